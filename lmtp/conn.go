@@ -2,6 +2,7 @@ package lmtp
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -16,10 +17,11 @@ import (
 // counts as part of the command line. So maxCommandLine must exceed the buffer of go-smtp.
 const maxCommandLine = 64 << 10
 
-// A conn is the connection of a client. go-smtp reads from it and writes to it. The conn does three
+// A conn is the connection of a client. go-smtp reads from it and writes to it. The conn does four
 // things that go-smtp does not do:
 //
 //   - it limits the time of each read, not only of reads that wait for a command;
+//   - it ends the connection when a read fails;
 //   - it ends an idle connection at shutdown;
 //   - it limits the length of lines in commands, but not in messages.
 type conn struct {
@@ -80,25 +82,31 @@ func (c *conn) stop() {
 
 var past = time.Unix(1, 0)
 
-// Read waits for data from the client, at most for the timeout. If the server is stopping and the
-// connection is idle, Read sends 421 and returns io.EOF immediately.
+// Read waits for data from the client, at most for the timeout, and not at all if the server is
+// stopping and the connection is idle. After a failure it closes the connection, and returns
+// net.ErrClosed. Within a chunk (BDAT), go-smtp would take io.EOF for the end of the message and
+// deliver a part of it, and would answer other errors with 554, so that the mail is returned.
 func (c *conn) Read(p []byte) (int, error) {
 	if err := c.arm(); err != nil {
 		return 0, err
 	}
 	n, err := c.Conn.Read(p)
 	c.mu.Lock()
-	leaving := c.stopping && c.idle && errors.Is(err, os.ErrDeadlineExceeded)
+	leaving := c.stopping && c.idle
 	long := c.idle && c.tooLong(p[:n])
 	c.mu.Unlock()
-	if leaving {
-		c.say("421 4.3.2 Service shutting down\r\n")
-		return n, io.EOF
-	}
-	if long {
+	switch late := errors.Is(err, os.ErrDeadlineExceeded); {
+	case long:
 		return 0, smtp.ErrTooLongLine
+	case err == nil:
+		return n, nil
+	case late && leaving:
+		c.say("421 4.3.2 Service shutting down\r\n")
+	case late:
+		c.say("421 4.4.2 Timeout\r\n")
 	}
-	return n, err
+	c.Close()
+	return n, fmt.Errorf("%w: %v", net.ErrClosed, err)
 }
 
 func (c *conn) arm() error {

@@ -176,8 +176,8 @@ func (s *Server) Deliver(ctx context.Context, to, from string, r io.Reader) (err
 	if rcpt.route == nil {
 		return s.deliver(ctx, m, rcpt)
 	}
-	var h hops
-	defer func() { h.close() }()
+	h := hops{}
+	defer h.close()
 	if err := h.add(ctx, s, m.trace, rcpt); err != nil {
 		return err
 	}

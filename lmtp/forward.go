@@ -69,8 +69,8 @@ type hops map[string]*hop
 
 // add asks the recipient's server whether it accepts the recipient. The server's own refusal is the
 // error.
-func (h *hops) add(ctx context.Context, s *Server, t trace, r recipient) error {
-	next := (*h)[r.route.Address]
+func (h hops) add(ctx context.Context, s *Server, t trace, r recipient) error {
+	next := h[r.route.Address]
 	if next == nil {
 		var err error
 		if next, err = s.dial(ctx, r.route, t); err != nil {
@@ -80,10 +80,7 @@ func (h *hops) add(ctx context.Context, s *Server, t trace, r recipient) error {
 			r.route.done()
 			return forwardError(r.route.Address, err)
 		}
-		if *h == nil {
-			*h = hops{}
-		}
-		(*h)[r.route.Address] = next
+		h[r.route.Address] = next
 	}
 	next.routes = append(next.routes, r.route)
 	if lost := r.route.Lost; lost != nil {
@@ -263,6 +260,7 @@ func (h *hop) send(m mail) map[string]error {
 		return all(err)
 	}
 	if _, err := io.Copy(w, io.MultiReader(strings.NewReader(m.trace.received("")), m.spool.reader())); err != nil {
+		h.client.Close() // QUIT would first end the message, so that a part of it is delivered
 		return all(err)
 	}
 	done, err := w.CloseWithLMTPResponse()

@@ -165,3 +165,29 @@ func TestForwardBroken(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestForwardUnreadableSpool: if the spool fails, the other server must not get a part of the message.
+func TestForwardUnreadableSpool(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	far, s := serveOn(t, ln, nil), newTestServer(t, nil)
+	m := mail{spool: new(spool)}
+	if err := m.spool.receive(strings.NewReader(strings.Repeat("x\r\n", spoolMemory)), s.o.MaxMessage, t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+	m.spool.close()
+	to, h := recipient{address: "alice@example.org", route: &Route{Address: ln.Addr().String()}}, hops{}
+	if err := h.add(t.Context(), s.Server, m.trace, to); err != nil {
+		t.Fatal(err)
+	}
+	if err := h.deliver(s.Server, m, []recipient{to})[to.address]; mailbox.KindOf(err) != mailbox.Unavailable {
+		t.Error(err)
+	}
+	h.close()
+	far.stopped(t)
+	if n := len(far.store.delivered("alice", "INBOX")); n != 0 {
+		t.Errorf("%d messages were delivered", n)
+	}
+}

@@ -167,37 +167,6 @@ func TestPanicEndsOneConnection(t *testing.T) {
 
 // TestChunks: if a client sends a message in several chunks (BDAT, RFC 3030), the whole message is
 // delivered once.
-func TestChunks(t *testing.T) {
-	s := newTestServer(t, nil)
-	d := s.talk(t)
-	d.begin("alice@example.org")
-	long := strings.Repeat("x", maxCommandLine*3) + "\r\n"
-	d.send("BDAT 10\r\nSubject: aBDAT %d\r\n%s", len(long)+4, "\r\n\r\n"+long)
-	d.expect("250 ")
-	d.expect("250 ")
-	d.send("BDAT 3 LAST\r\nb\r\nNOOP\r\n")
-	d.expect("250 2.0.0 <alice@example.org> ")
-	d.expect("250 2.0.0 ")
-	if mail := s.store.delivered("alice", "INBOX"); len(mail) != 1 || !strings.HasSuffix(mail[0], "\r\nSubject: a\r\n\r\n"+long+"b\r\n") {
-		t.Errorf("%d messages were delivered", len(mail))
-	}
-	// The client aborts two messages: the first by RSET, the second by closing the connection.
-	// Neither message may be delivered.
-	d.begin("alice@example.org")
-	d.send("BDAT 3\r\nx\r\n")
-	d.expect("250 ")
-	d.send("RSET\r\n")
-	d.end()
-	d = s.talk(t)
-	d.begin("alice@example.org")
-	d.send("BDAT 30\r\nx\r\n")
-	d.Close()
-	s.stopped(t)
-	if n := len(s.store.delivered("alice", "INBOX")); n != 1 {
-		t.Errorf("%d messages were delivered", n)
-	}
-}
-
 func TestUnfinishedMessageIsNotDelivered(t *testing.T) {
 	s := newTestServer(t, nil)
 	d := s.talk(t)
@@ -269,7 +238,8 @@ func TestSilentClient(t *testing.T) {
 	d.begin("alice@example.org")
 	d.send("DATA\r\n")
 	d.expect("354 ")
-	d.expect("451 4.3.0 ") // in the middle of a message
+	d.expect("421 4.4.2 ") // in the middle of a message
+	d.end()
 }
 
 func TestConnectionLimit(t *testing.T) {

@@ -19,13 +19,14 @@ type session struct {
 	conn *conn
 	smtp *smtp.Conn
 	log  zerolog.Logger
+	runs sync.WaitGroup // LMTPData
 
 	// For BDAT, go-smtp runs LMTPData in another goroutine, and the client may abort the
 	// transaction at the same time. So these fields need a lock.
-	mu        sync.Mutex
-	tx        transaction
-	receiving bool // LMTPData is running
-	aborted   bool // LMTPData has ended because the client has aborted the message
+	mu sync.Mutex
+	tx transaction
+	// unfinished means that a message is being received, or that the client has aborted it.
+	unfinished bool
 }
 
 // A transaction is the envelope of a message: the sender, and the recipients so far.
@@ -35,25 +36,25 @@ type transaction struct {
 	helo       string
 	utf8       bool
 	recipients []recipient
-	hops       *hops // to the servers of some recipients
+	hops       hops // to the servers of some recipients
 }
 
 var _ smtp.LMTPSession = (*session)(nil)
 
 // Reset ends the transaction. If the client aborts a message between two chunks (BDAT), Reset
-// closes the connection. The reason is that go-smtp v0.25.1 does not wait for the running LMTPData.
-// On an open connection, go-smtp would report the result of the aborted message as the result of
-// the next one.
+// closes the connection. The reason is that go-smtp v0.25.1 does not wait for its goroutine that
+// runs LMTPData. On an open connection, go-smtp would report the result of the aborted message as
+// the result of the next one.
 func (s *session) Reset() {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.tx.hops != nil && !s.receiving {
-		s.tx.hops.close()
-	}
+	tx, unfinished := s.tx, s.unfinished
 	s.tx = transaction{}
-	if s.receiving || s.aborted { // go-smtp tells LMTPData of the abort first, so LMTPData may have ended
+	s.mu.Unlock()
+	if unfinished {
 		s.conn.Conn.Close()
 	}
+	tx.hops.close()
+	s.runs.Wait()
 }
 
 // Logout ends the connections to other servers.
@@ -75,7 +76,7 @@ func (s *session) Mail(from string, o *smtp.MailOptions) error {
 		// 5321 §4.1.4).
 		return reply(503, 5, 5, 1, "MAIL within a transaction")
 	}
-	s.tx = transaction{open: true, from: from, helo: s.smtp.Hostname(), utf8: o.UTF8, hops: new(hops)}
+	s.tx = transaction{open: true, from: from, helo: s.smtp.Hostname(), utf8: o.UTF8, hops: hops{}}
 	return nil
 }
 
@@ -107,23 +108,21 @@ func (s *session) Data(io.Reader) error { return reply(503, 5, 5, 1, "DATA was c
 
 // LMTPData receives the message and delivers it to each recipient.
 func (s *session) LMTPData(r io.Reader, status smtp.StatusCollector) error {
-	tx := s.transaction()
-	s.setReceiving(true)
-	defer func() {
-		s.setReceiving(false)
-		tx.hops.close()
-		*tx.hops = nil
-	}()
+	tx, ok := s.take()
+	if !ok {
+		return s.srv.status(smtp.ErrDataReset)
+	}
+	defer s.runs.Done()
+	defer tx.hops.close()
 	m := mail{trace: s.srv.newTrace(tx.from, tx.helo, s.conn.RemoteAddr()), spool: new(spool)}
 	m.trace.utf8 = tx.utf8
 	defer m.spool.close()
-	if err := m.spool.receive(s.conn.message(r), s.srv.o.MaxMessage, s.srv.o.TempDir); err != nil {
+	err := m.spool.receive(s.conn.message(r), s.srv.o.MaxMessage, s.srv.o.TempDir)
+	s.mu.Lock()
+	s.unfinished = errors.Is(err, smtp.ErrDataReset)
+	s.mu.Unlock()
+	if err != nil {
 		s.log.Warn().Err(err).Str("from", tx.from).Msg("mail not received")
-		if errors.Is(err, smtp.ErrDataReset) {
-			s.mu.Lock()
-			s.aborted = true
-			s.mu.Unlock()
-		}
 		for range tx.recipients {
 			s.srv.answered(err)
 		}
@@ -148,11 +147,18 @@ func (s *session) LMTPData(r io.Reader, status smtp.StatusCollector) error {
 	return reply(451, 4, 3, 0, "not delivered")
 }
 
-// setReceiving records whether LMTPData is running.
-func (s *session) setReceiving(on bool) {
+// take moves the transaction to LMTPData, which then closes its hops. It returns false if the
+// client has aborted the transaction already.
+func (s *session) take() (transaction, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.receiving = on
+	tx := s.tx
+	if len(tx.recipients) == 0 {
+		return tx, false
+	}
+	s.tx, s.unfinished = transaction{}, true
+	s.runs.Add(1)
+	return tx, true
 }
 
 func (s *session) transaction() transaction {
