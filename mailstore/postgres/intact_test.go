@@ -4,7 +4,40 @@ import (
 	"io"
 	"net"
 	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 )
+
+// TestEndedConnection ends a connection while it waits in the pool. It must not be used again,
+// because the outcome of a write on it would be unknown. Another message precedes the end, as after
+// a crash of the server.
+func TestEndedConnection(t *testing.T) {
+	url := database(t)
+	pool, err := pgxpool.New(t.Context(), url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pool.Close()
+	s := &Store{pool: pool} // without maintenance, which would use the connection first
+	if err := s.onConn(t.Context(), func(c *pgx.Conn) error {
+		if _, err := c.Exec(t.Context(), `LISTEN last_words`); err != nil {
+			return err
+		}
+		exec(t, url, `NOTIFY last_words`)
+		for intact(c.PgConn().Conn()) {
+			pause(t.Context(), time.Millisecond)
+		}
+		exec(t, url, `SELECT pg_terminate_backend($1, 60000)`, c.PgConn().PID())
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.onConn(t.Context(), func(c *pgx.Conn) error { return c.Ping(t.Context()) }); err != nil {
+		t.Error(err)
+	}
+}
 
 func TestIntact(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

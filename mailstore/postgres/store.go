@@ -173,17 +173,15 @@ func positive(id mailbox.ID) int64 {
 	return int64(n>>1 | 1)
 }
 
-// acquire returns a connection that the server has not closed, as far as the client can tell
-// without a round trip.
+// acquire returns a connection that the server has not closed. Usually this needs no round trip.
 func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	for {
 		c, err := s.pool.Acquire(ctx)
 		if err != nil {
 			return nil, wireError(err)
 		}
-		// CheckConn waits for a millisecond if there is nothing to read.
-		//lint:ignore SA1019 Ping costs the round trip that this saves; CheckConn may miss a lost connection, but then the request is repeated
-		if p := c.Conn().PgConn(); intact(p.Conn()) || p.CheckConn() == nil {
+		// Unread data mostly announce the end, but only an answer tells for certain.
+		if intact(c.Conn().PgConn().Conn()) || c.Ping(ctx) == nil {
 			return c, nil
 		}
 		c.Conn().Close(ctx)
