@@ -28,9 +28,9 @@ var layers = map[string][]string{
 	"imapserver/stream": {},
 	"latency":           {},
 	"autoconfig":        {}, // ADR 0047
-	"acme":              {}, // ADR 0049
 	"seldom":            {},
 	"internal/lru":      {}, // ADR 0058
+	"internal/filelock": {}, // ADR 0062
 
 	// Most of these import only mailbox.
 	"msn":       {"mailbox"},
@@ -43,7 +43,8 @@ var layers = map[string][]string{
 	"sharing":   {"mailbox"}, // ADR 0050
 	"blob":      {"mailbox"},
 
-	"docs":              {}, // measured figures
+	"acme":              {"internal/filelock"}, // ADR 0049
+	"docs":              {},                    // measured figures
 	"internal/sizing":   {"docs"},
 	"internal/director": {"mailbox"},                                        // ADR 0060
 	"internal/relay":    {"mailbox", "auth", "imapserver/stream", "seldom"}, // ADR 0060
@@ -62,7 +63,7 @@ var layers = map[string][]string{
 	"blob/s3":            {"mailbox", "blob"},
 	"mailstore/incoming": {"mailbox", "mailstore", "message", "blob"}, // shared by the back ends: messages being received
 	"internal/records":   {"mailbox", "mailstore"},                    // shared by the SQL back ends: users and other data that change seldom (ADR 0057)
-	"mailstore/sqlite":   {"mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/records", "blob/fs"},
+	"mailstore/sqlite":   {"mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/records", "internal/filelock", "blob/fs"},
 	"mailstore/postgres": {"mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/records"},
 	"mailstore/upstream": {"mailbox", "mailstore", "message", "blob", "seldom", // limits repeated log lines (ADR 0013)
 		"imapserver/wire", "imapserver/stream"}, // mailbox names and search keys on the wire, and DEFLATE (ADR 0006)
@@ -92,9 +93,9 @@ var layers = map[string][]string{
 
 	// Import and export of other programs' files. Package wire decodes mailbox names in modified
 	// UTF-7.
-	"transfer": {"mailbox", "mailstore", "imapserver/wire"},
+	"transfer": {"mailbox", "mailstore", "imapserver/wire", "internal/filelock"},
 	// Import from IMAP servers, with the client for upstreams (ADR 0020).
-	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire"},
+	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire", "internal/filelock"},
 
 	// Test suites and fakes.
 	"eventbus/eventbustest":        {"mailbox", "eventbus"},
@@ -118,7 +119,7 @@ var layers = map[string][]string{
 	// The composition root: the only importer of back ends.
 	"cmd/imapd": {"mailbox", "config", "msn", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
 		"cluster", "blob/fs", "blob/s3", "mailstore/sqlite", "mailstore/postgres", "mailstore/sharded", "mailstore/upstream", "mailstore/routed",
-		"imapserver", "imapserver/wire", "imapserver/park", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "transfer", "transfer/remote", "probe", "autoconfig", "acme", "console", "seldom", "internal/director", "internal/relay", "internal/sizing"},
+		"imapserver", "imapserver/wire", "imapserver/park", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "transfer", "transfer/remote", "probe", "autoconfig", "acme", "console", "seldom", "internal/director", "internal/filelock", "internal/relay", "internal/sizing"},
 
 	// Programs that use the server from outside.
 	"e2e":      {},

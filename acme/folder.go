@@ -6,7 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"github.com/starling-mail/starling/internal/filelock"
 )
 
 // A Folder is a Store in a folder. All nodes that share a certificate need access to it.
@@ -25,16 +26,11 @@ func (f Folder) Load(context.Context) ([]byte, error) {
 
 // Update implements Store. The lock ends with the process, even if it is killed.
 func (f Folder) Update(ctx context.Context, change func([]byte) ([]byte, error)) (err error) {
-	lock, err := os.OpenFile(f.file()+".lock", os.O_RDWR|os.O_CREATE, 0o600)
+	lock, err := filelock.Open(f.file()+".lock", ErrBusy)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
-		return ErrBusy
-	} else if err != nil {
-		return err
-	}
 	old, err := f.Load(ctx)
 	if err != nil {
 		return err

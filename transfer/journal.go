@@ -11,11 +11,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/filelock"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -32,7 +32,7 @@ import (
 // order, beginning at the UIDNEXT that the journal recorded with the batch. This is sufficient,
 // because a batch is appended as a whole or not at all.
 type Journal struct {
-	file *os.File
+	file *filelock.File
 	// Done is the number of messages that the journal contained when it was opened.
 	Done int
 	done map[mailbox.ID]map[string]intentEntry // by Key
@@ -86,7 +86,7 @@ func OpenJournal(folder string, account mailbox.AccountID, source string, again 
 		return nil, err
 	}
 	sum := sha256.Sum256([]byte(account.String() + "\x00" + source))
-	file, err := os.OpenFile(filepath.Join(folder, hex.EncodeToString(sum[:16])+".journal"), os.O_RDWR|os.O_CREATE, 0o600)
+	file, err := filelock.Open(filepath.Join(folder, hex.EncodeToString(sum[:16])+".journal"), ErrBusy)
 	if err != nil {
 		return nil, err
 	}
@@ -102,12 +102,6 @@ func OpenJournal(folder string, account mailbox.AccountID, source string, again 
 func (j *Journal) Close() error { return j.file.Close() }
 
 func (j *Journal) load(head journalHead, again bool) error {
-	if err := syscall.Flock(int(j.file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return ErrBusy
-		}
-		return fmt.Errorf("lock %s: %w", j.file.Name(), err)
-	}
 	if again {
 		if err := j.file.Truncate(0); err != nil {
 			return err

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -17,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/blob/s3"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/filelock"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/postgres"
@@ -104,7 +104,7 @@ func (n *node) openPostgres(ctx context.Context, c *config.Config) (_ mailstore.
 // A lockedStore is a store in one PostgreSQL database, with the lock of this node's data folder.
 type lockedStore struct {
 	*postgres.Store
-	lock *os.File
+	lock *filelock.File
 }
 
 // Close implements mailstore.Store.
@@ -113,7 +113,7 @@ func (s lockedStore) Close() error { return errors.Join(s.Store.Close(), s.lock.
 // A lockedShards is a store in several databases, with the lock of this node's data folder.
 type lockedShards struct {
 	*sharded.Store
-	lock *os.File
+	lock *filelock.File
 }
 
 // Close implements mailstore.Store.
@@ -123,7 +123,7 @@ func (s lockedShards) Close() error { return errors.Join(s.Store.Close(), s.lock
 // this node's data folder.
 type lockedNone struct {
 	routed.None
-	lock *os.File
+	lock *filelock.File
 }
 
 // Close implements mailstore.Store.
@@ -182,28 +182,11 @@ func (n *node) openShards(ctx context.Context, c *config.Config) (*sharded.Store
 }
 
 // takeFolder locks the data folder. It creates the folder if necessary.
-func takeFolder(c *config.Config) (*os.File, error) {
+func takeFolder(c *config.Config) (*filelock.File, error) {
 	if err := os.MkdirAll(c.Server.DataDir, 0o700); err != nil {
 		return nil, err
 	}
-	return lockFolder(c.Server.DataDir)
-}
-
-// lockFolder locks a data folder for this process until the file is closed. If the process ends in
-// any way, the operating system releases the lock.
-func lockFolder(folder string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(folder, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		f.Close()
-		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, &mailbox.Error{Kind: mailbox.InUse, Op: "open store", Text: "another process has the data folder open", Err: err}
-		}
-		return nil, err
-	}
-	return f, nil
+	return filelock.Open(filepath.Join(c.Server.DataDir, "lock"), &mailbox.Error{Kind: mailbox.InUse, Op: "open store", Text: "another process has the data folder open"})
 }
 
 func parserLimits(c *config.Config) message.Limits {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/blob/fs"
+	"github.com/starling-mail/starling/internal/filelock"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
@@ -40,11 +41,11 @@ const backupID = 0x5374426b
 // checksums, and BackUp refuses to add another one.
 type Backups struct {
 	dir   string
-	lock  *os.File      // nil on a disk that cannot be written
-	db    *sqlite3.Conn // nil if the folder is a whole store
-	file  *os.File      // the database, to read its pages faster
-	list  []backupEntry // in the order of their numbers
-	cache int           // see pageCopier; fewer in tests
+	lock  *filelock.File // nil on a disk that cannot be written
+	db    *sqlite3.Conn  // nil if the folder is a whole store
+	file  *os.File       // the database, to read its pages faster
+	list  []backupEntry  // in the order of their numbers
+	cache int            // see pageCopier; fewer in tests
 }
 
 // A backupEntry describes a backup in the file indexName.
@@ -81,7 +82,7 @@ func openBackups(dir string, create bool) (_ *Backups, err error) {
 	} else if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		return nil, refuse(mailbox.NonExistent, op, dir+" has no backup")
 	}
-	f.lock, err = lock(filepath.Join(dir, lockName))
+	f.lock, err = lock(dir)
 	switch {
 	case mailbox.KindOf(err) == mailbox.InUse:
 		return nil, refuse(mailbox.InUse, op, "another process uses "+dir)
@@ -210,10 +211,11 @@ func (f *Backups) Close() error {
 	if f.db != nil {
 		errs = append(errs, f.db.Close())
 	}
-	for _, file := range []*os.File{f.file, f.lock} {
-		if file != nil {
-			errs = append(errs, file.Close())
-		}
+	if f.file != nil {
+		errs = append(errs, f.file.Close())
+	}
+	if f.lock != nil {
+		errs = append(errs, f.lock.Close())
 	}
 	return errors.Join(errs...)
 }

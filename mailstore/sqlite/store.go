@@ -15,12 +15,12 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	libsqlite "modernc.org/sqlite"
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/blob/fs"
+	"github.com/starling-mail/starling/internal/filelock"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/incoming"
@@ -49,7 +49,7 @@ type Store struct {
 type folder struct {
 	o        Options
 	path     string // of the database
-	lock     *os.File
+	lock     *filelock.File
 	system   [16]byte
 	line     uint64
 	blobs    *blob.Meter
@@ -113,7 +113,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if err := os.MkdirAll(s.o.Dir, 0o700); err != nil {
 		return err
 	}
-	if s.lock, err = lock(filepath.Join(s.o.Dir, lockName)); err != nil {
+	if s.lock, err = lock(s.o.Dir); err != nil {
 		return err
 	}
 	files := s.o.Files
@@ -260,19 +260,7 @@ func (s *Store) Close() error {
 	return s.cerr
 }
 
-// lock locks the data folder for this process until the returned file is closed. The system
-// releases the lock when the process ends, also after kill -9.
-func lock(path string) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		f.Close()
-		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, &mailbox.Error{Kind: mailbox.InUse, Op: "open store", Text: "another process has the data folder open", Err: err}
-		}
-		return nil, err
-	}
-	return f, nil
+// lock locks a folder for this process until the returned file is closed.
+func lock(dir string) (*filelock.File, error) {
+	return filelock.Open(filepath.Join(dir, lockName), &mailbox.Error{Kind: mailbox.InUse, Op: "open store", Text: "another process has the data folder open"})
 }

@@ -12,10 +12,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/filelock"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/transfer"
 )
@@ -28,7 +28,7 @@ import (
 // another name before the last run.
 type State struct {
 	path    string
-	file    *os.File
+	file    *filelock.File
 	head    stateHead
 	records []*record
 	lines   int  // number of lines written since the last rewrite
@@ -99,15 +99,8 @@ func OpenState(folder string, account mailbox.AccountID, user string, again bool
 // the new file.
 func (s *State) lock() error {
 	for {
-		file, err := os.OpenFile(s.path, os.O_RDWR|os.O_CREATE, 0o600)
+		file, err := filelock.Open(s.path, transfer.ErrBusy)
 		if err != nil {
-			return err
-		}
-		if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-			file.Close()
-			if errors.Is(err, syscall.EWOULDBLOCK) {
-				return transfer.ErrBusy
-			}
 			return err
 		}
 		mine, err := file.Stat()
