@@ -82,6 +82,9 @@ func (a *account) factsOf(r string) []string {
 	if len(v) < 2 {
 		return []string{r}
 	}
+	if i := slices.IndexFunc(v[1].list, func(x value) bool { return x.text == "name" }); kind == "ID" && i >= 0 {
+		return []string{"ID (" + v[1].list[i:i+2].String() + ")"} // the other fields change with each build of a server
+	}
 	a.unify(v)
 	if kind == "LIST" || kind == "LSUB" {
 		facts := []string{kind + " " + v[2:].String()}
