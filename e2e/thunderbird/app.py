@@ -36,7 +36,8 @@ PREFS = {
     "mail.server.server1.authMethod": 3,
     "mail.server.server1.check_new_mail": False,
     "mail.server.server1.login_at_startup": False,
-    "mail.server.server1.max_cached_connections": 5,
+    # More than there are folders: else Thunderbird leaves IDLE in one folder to synchronise another.
+    "mail.server.server1.max_cached_connections": 25,
     "mail.server.server1.type": "imap",
     "mail.server.server1.use_idle": True,
     "mail.shell.checkDefaultClient": False,
