@@ -67,7 +67,8 @@ func (g *gossipLog) Write(p []byte) (int, error) {
 	} else {
 		cause = withoutNumbers(line)
 	}
-	if g.ctx.Err() != nil {
+	// After a refusal memberlist answers with an error, for which the outsider need not wait.
+	if g.ctx.Err() != nil || strings.HasPrefix(line, "Failed to send error:") {
 		level = zerolog.DebugLevel
 	}
 	ok, since := g.lines.Due(cause)

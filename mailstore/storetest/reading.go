@@ -281,13 +281,15 @@ func testExpungeRetention(f *fixture) {
 	at := f.snapshot(inbox).ModSeq
 	f.expunge(inbox, span(1, 1))
 	f.expunge(inbox, span(2, 2))
-	// The expunge log has a resolution of one second, so it may keep a row until the next second.
+	// The expunge log has a resolution of one second, so it may keep a row until the next second,
+	// and the two rows may go one after the other.
+	last := f.snapshot(inbox).ModSeq
 	f.eventually(func() bool {
 		f.maintain()
-		return f.snapshot(inbox).Floor > at
+		return f.snapshot(inbox).Floor >= last
 	})
 	s := f.snapshot(inbox)
-	f.equal("floor", s.Floor, s.ModSeq) // of the last expunge
+	f.equal("floor", s.Floor, last)
 	if c, ok, err := f.store.ChangesSince(f.ctx, inbox, at); ok || err != nil {
 		f.Errorf("changes since a ModSeq below the floor: %+v, %v", c, err)
 	}
