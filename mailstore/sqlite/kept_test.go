@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
 // expungeAll deletes n messages in the same steps as the command EXPUNGE.
@@ -82,6 +83,38 @@ func TestKeptOnFullDisk(t *testing.T) {
 	if list := check(t, s, false); len(list) > 0 {
 		t.Errorf("check: %+v", list)
 	}
+}
+
+// TestLogOnFullDisk: a long read lets SQLite's log grow. New mail must be refused while the database
+// file can still take the log's pages. Otherwise no mail could be deleted any more.
+func TestLogOnFullDisk(t *testing.T) {
+	dir := t.TempDir()
+	if err := syscall.Mount("starling", dir, "tmpfs", 0, "size=16m"); err != nil {
+		t.Skipf("cannot mount a small file system here: %v", err)
+	}
+	defer syscall.Unmount(dir, syscall.MNT_DETACH)
+	s := open(t, Options{Dir: filepath.Join(dir, "store"), Uncompress: true})
+	_, inbox := account(t, s, "ada")
+	stored := 0
+	err := s.read(t.Context(), "test", func(c *sqlite3.Conn) error {
+		return rows(c, `SELECT 1 FROM store`, func(*sqlite3.Stmt) error {
+			for ; ; stored++ {
+				d := receive(t, s, mail(stored, 50_000))
+				_, err := s.Append(t.Context(), inbox, []mailstore.Incoming{{Draft: d}})
+				if d.Discard(); err != nil {
+					return err
+				}
+			}
+		})
+	})
+	if mailbox.KindOf(err) != mailbox.Limit || stored < 100 {
+		t.Fatalf("after %d messages: %v", stored, err)
+	}
+	expungeAll(t, s, inbox, stored)
+	if err := s.Maintain(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	add(t, s, inbox, mail(0, 50_000))
 }
 
 // TestCheckKept: a check corrects the recorded number of kept messages.

@@ -111,11 +111,14 @@ func (r *reserve) look() (full bool) {
 	return r.full
 }
 
-// roomFor returns an error if the disk is full and the free pages of the database have too little
-// room for this number of bytes.
+// roomFor returns an error if the disk is full, or is about to be, and the free pages of the database
+// have too little room for this number of bytes.
 func (t *tx) roomFor(op string, bytes int64) error {
 	if !t.s.reserve.exhausted() {
-		return nil
+		if t.canGrow(bytes) {
+			return nil
+		}
+		t.s.reserve.spend()
 	}
 	var free int64
 	t.row(`SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size`, func(r *sqlite3.Stmt) { free = r.Int(0) })
@@ -123,6 +126,25 @@ func (t *tx) roomFor(op string, bytes int64) error {
 		return mailbox.NoSpace(op, nil)
 	}
 	return nil
+}
+
+// canGrow reports whether the disk, with most of the reserve, has room for this number of bytes in
+// SQLite's log and in the database file, and for the new pages that are only in the log so far. A
+// log that cannot be emptied would prevent all writes, even the deletion of mail.
+func (t *tx) canGrow(bytes int64) bool {
+	reserved := t.s.reserve.size * 3 / 4
+	bytes = min(bytes, t.s.reserve.size/2) // large amounts are mostly blobs and copies, which need few pages
+	if reserved == 0 || t.s.log.size+2*bytes <= reserved {
+		return true
+	}
+	free, _, err := diskSpace(filepath.Dir(t.s.path))
+	file, err2 := os.Stat(t.s.path)
+	if err != nil || err2 != nil {
+		return true // the write shows it
+	}
+	var whole int64
+	t.row(`SELECT page_count * page_size FROM pragma_page_count, pragma_page_size`, func(r *sqlite3.Stmt) { whole = r.Int(0) })
+	return whole-file.Size()+2*bytes <= free+reserved
 }
 
 // A frugal blob store accepts no blobs on a full disk, so that they do not use up the space of the
