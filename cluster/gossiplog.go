@@ -67,7 +67,7 @@ func (g *gossipLog) Write(p []byte) (int, error) {
 	} else {
 		cause = withoutNumbers(line)
 	}
-	// After a refusal memberlist answers with an error, for which the outsider need not wait.
+	// memberlist sends an error to a refused outsider. It is no fault if the outsider has left.
 	if g.ctx.Err() != nil || strings.HasPrefix(line, "Failed to send error:") {
 		level = zerolog.DebugLevel
 	}

@@ -180,7 +180,7 @@ func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 		if err != nil {
 			return nil, wireError(err)
 		}
-		// Unread data mostly announce the end, but only an answer tells for certain.
+		// Unread data usually mean that the server has closed the connection. A ping confirms this.
 		if intact(c.Conn().PgConn().Conn()) || c.Ping(ctx) == nil {
 			return c, nil
 		}

@@ -128,9 +128,9 @@ func (t *tx) roomFor(op string, bytes int64) error {
 	return nil
 }
 
-// canGrow reports whether the disk, with most of the reserve, has room for this number of bytes in
-// SQLite's log and in the database file, and for the new pages that are only in the log so far. A
-// log that cannot be emptied would prevent all writes, even the deletion of mail.
+// canGrow reports whether the disk has room for new data twice: in SQLite's log, and in the database
+// file. The file must also take the new pages that are in the log already. Otherwise the log could
+// not be emptied, and no mail could be deleted. Three quarters of the reserve count as room.
 func (t *tx) canGrow(bytes int64) bool {
 	reserved := t.s.reserve.size * 3 / 4
 	bytes = min(bytes, t.s.reserve.size/2) // large amounts are mostly blobs and copies, which need few pages
