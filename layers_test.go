@@ -28,6 +28,7 @@ var layers = map[string][]string{
 	"seldom":            {},
 	"internal/lru":      {}, // ADR 0058
 	"internal/filelock": {}, // ADR 0062
+	"internal/jsonlog":  {"internal/filelock"},
 
 	// Most of these import only mailbox.
 	"msn":            {"mailbox"},
@@ -91,9 +92,9 @@ var layers = map[string][]string{
 
 	// Import and export of other programs' files. Package wire decodes mailbox names in modified
 	// UTF-7.
-	"transfer": {"mailbox", "mailstore", "imapserver/wire", "internal/filelock"},
+	"transfer": {"mailbox", "mailstore", "imapserver/wire", "internal/filelock", "internal/jsonlog"},
 	// Import from IMAP servers, with the client for upstreams (ADR 0020).
-	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire", "internal/filelock"},
+	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire", "internal/filelock", "internal/jsonlog"},
 
 	// Test suites and fakes.
 	"eventbus/eventbustest":        {"mailbox", "eventbus"},

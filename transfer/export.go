@@ -3,6 +3,7 @@ package transfer
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,7 +76,8 @@ func (ex *exporter) folder(ctx context.Context, info mailstore.Info, path string
 	defer list.Close()
 	// Messages that arrived after store.List are not exported, since their UIDs are not below this
 	// UIDNEXT.
-	uids := newUIDListWriter(list, info.UIDValidity, info.Counts.UIDNext)
+	uids := bufio.NewWriter(list)
+	fmt.Fprintf(uids, "3 V%d N%d\n", info.UIDValidity, info.Counts.UIDNext) // see readUIDList
 	var keywords keywordTable
 	for row, err := range ex.store.Rows(ctx, info.ID, 1) {
 		if err != nil {
@@ -97,24 +99,17 @@ func (ex *exporter) folder(ctx context.Context, info mailstore.Info, path string
 		if err != nil {
 			return err
 		}
-		uids.add(row.UID, base)
+		fmt.Fprintf(uids, "%d :%s\n", row.UID, base)
 		ex.result.Messages++
 		ex.watch.progress(info.Name, row.Size)
 	}
 	if len(keywords.lost) > 0 {
 		ex.watch.warn("%s: a Maildir can hold only %d keywords; these are lost: %s", info.Name, maildirKeywords, strings.Join(keywords.lost, " "))
 	}
-	if err := uids.close(); err != nil {
+	if err := uids.Flush(); err != nil || len(keywords.words) == 0 {
 		return err
 	}
-	if len(keywords.words) == 0 {
-		return nil
-	}
-	var b bytes.Buffer
-	if err := keywords.writeTo(&b); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(path, keywordsFile), b.Bytes(), 0o600)
+	return os.WriteFile(filepath.Join(path, keywordsFile), keywords.file(), 0o600)
 }
 
 // message writes a message to path/tmp/base, and then moves the file to path/cur/name.
@@ -205,14 +200,9 @@ func makeMaildir(path string) error {
 func writeSubscriptions(path string, infos []mailstore.Info) error {
 	var b bytes.Buffer
 	for _, info := range infos {
-		if !info.Subscribed {
-			continue
+		if info.Subscribed {
+			b.WriteString(cmp.Or(strings.TrimPrefix(nameToFolder(info.Name), "."), mailbox.Inbox) + "\n")
 		}
-		name := strings.TrimPrefix(nameToFolder(info.Name), ".")
-		if name == "" {
-			name = mailbox.Inbox
-		}
-		b.WriteString(name + "\n")
 	}
 	return os.WriteFile(filepath.Join(path, subscriptionsFile), b.Bytes(), 0o600)
 }

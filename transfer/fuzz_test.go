@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/emersion/go-imap/v2"
+
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -87,9 +89,7 @@ func FuzzMaildirName(f *testing.F) {
 		var table keywordTable
 		info := table.info(flags) // assigns letters to the keywords
 		var written strings.Builder
-		if err := table.writeTo(&written); err != nil {
-			t.Fatal(err)
-		}
+		written.Write(table.file())
 		words, err = readKeywords(strings.NewReader(written.String()))
 		if err != nil {
 			t.Fatal(err)
@@ -141,7 +141,7 @@ func FuzzMHSequences(f *testing.F) {
 			for _, number := range []string{from, cmp.Or(to, from)} {
 				n, _ := strconv.Atoi(number)
 				for name, s := range flags {
-					if !s.has(n) {
+					if !s.Contains(imap.UID(n + 1)) {
 						t.Errorf("%d is not in the sequence %q: %v", n, name, s)
 					}
 				}

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -353,10 +354,7 @@ func (im *importer) messages() iter.Seq2[Message, error] {
 		next := im.next
 		for _, item := range im.batch {
 			m := Message{Flags: item.Flags, Received: item.Received}
-			ask := item.UID
-			if ask == 0 {
-				ask = im.floor // lower UIDs may have belonged to other messages that clients know
-			}
+			ask := cmp.Or(item.UID, im.floor) // lower UIDs may have belonged to other messages that clients know
 			if im.keepUIDs && ask >= next {
 				m.UID, next = ask, ask
 			}

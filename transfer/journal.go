@@ -1,21 +1,16 @@
 package transfer
 
 import (
-	"bufio"
-	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/filelock"
+	"github.com/starling-mail/starling/internal/jsonlog"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -81,18 +76,16 @@ type journalLine struct {
 // OpenJournal opens the journal for a source and an account. It creates the folder and the journal
 // if they do not exist. If again is true, it removes all entries, so that everything is imported
 // again. The caller must close the journal.
-func OpenJournal(folder string, account mailbox.AccountID, source string, again bool) (*Journal, error) {
-	if err := os.MkdirAll(folder, 0o700); err != nil {
-		return nil, err
-	}
+func OpenJournal(folder string, account mailbox.AccountID, source string, again bool) (_ *Journal, err error) {
 	sum := sha256.Sum256([]byte(account.String() + "\x00" + source))
-	file, err := filelock.Open(filepath.Join(folder, hex.EncodeToString(sum[:16])+".journal"), ErrBusy)
+	j := &Journal{again: again, done: make(map[mailbox.ID]map[string]intentEntry), open: make(map[mailbox.ID]intent)}
+	var last *intent
+	j.file, err = jsonlog.Open(filepath.Join(folder, hex.EncodeToString(sum[:16])+".journal"), journalHead{journalVersion, source, account.String()},
+		again, ErrBusy, "remove this file to import everything again", func(l journalLine) error {
+			defer func() { last = l.Intent }()
+			return j.replay(l, last)
+		})
 	if err != nil {
-		return nil, err
-	}
-	j := &Journal{file: file, again: again, done: make(map[mailbox.ID]map[string]intentEntry), open: make(map[mailbox.ID]intent)}
-	if err := j.load(journalHead{journalVersion, source, account.String()}, again); err != nil {
-		file.Close()
 		return nil, err
 	}
 	return j, nil
@@ -101,72 +94,27 @@ func OpenJournal(folder string, account mailbox.AccountID, source string, again 
 // Close closes the journal.
 func (j *Journal) Close() error { return j.file.Close() }
 
-func (j *Journal) load(head journalHead, again bool) error {
-	if again {
-		if err := j.file.Truncate(0); err != nil {
-			return err
-		}
+// replay applies a line of the file. The parameter last is the intent of the line before it, or nil.
+func (j *Journal) replay(l journalLine, last *intent) error {
+	in := l.Intent
+	if l.OK != nil {
+		in = last
 	}
-	r := bufio.NewReader(j.file)
-	var whole int64 // bytes of complete lines; a crash may have cut off the last line
-	var last *intent
-	for first := true; ; first = false {
-		line, err := r.ReadBytes('\n')
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		if first {
-			var h journalHead
-			if err := json.Unmarshal(line, &h); err != nil || h != head {
-				return fmt.Errorf("%s is not the journal of %s: remove this file to import everything again", j.file.Name(), head.Source)
-			}
-		} else if last, err = j.replay(line, last); err != nil {
-			return fmt.Errorf("%s: %w: remove this file to import everything again", j.file.Name(), err)
-		}
-		whole += int64(len(line))
+	if in == nil {
+		return errors.New("a line is neither a batch nor the result of one")
 	}
-	if err := j.file.Truncate(whole); err != nil {
-		return err
-	}
-	if _, err := j.file.Seek(whole, io.SeekStart); err != nil {
-		return err
-	}
-	if whole == 0 {
-		return j.write(head)
-	}
-	return nil
-}
-
-func (j *Journal) replay(line []byte, last *intent) (*intent, error) {
-	var l journalLine
-	if err := json.Unmarshal(line, &l); err != nil {
-		return nil, err
-	}
+	box, err := mailbox.ParseID(in.Box)
 	switch {
-	case l.OK != nil && last == nil:
-		return nil, errors.New("a line has the result of a batch, but no batch precedes it")
-	case l.OK != nil:
-		box, err := mailbox.ParseID(last.Box)
-		if err != nil {
-			return nil, err
-		}
-		if *l.OK {
-			j.Done += len(last.Items)
-		}
-		j.settle(box, *last, *l.OK)
-		return nil, nil
-	case l.Intent == nil:
-		return nil, errors.New("a line is neither a batch nor the result of one")
+	case err != nil:
+		return err
+	case l.OK == nil:
+		j.open[box] = *in
+		return nil
+	case *l.OK:
+		j.Done += len(in.Items)
 	}
-	box, err := mailbox.ParseID(l.Intent.Box)
-	if err != nil {
-		return nil, err
-	}
-	j.open[box] = *l.Intent
-	return l.Intent, nil
+	j.settle(box, *in, *l.OK)
+	return nil
 }
 
 // has reports whether the message was imported into the mailbox. The user may have deleted it since
@@ -195,7 +143,7 @@ func (j *Journal) pending(box mailbox.ID) (intent, bool) {
 
 // intend writes a batch to the journal, and syncs the file.
 func (j *Journal) intend(in intent) error {
-	if err := j.write(journalLine{Intent: &in}); err != nil {
+	if err := jsonlog.Append(j.file, journalLine{Intent: &in}); err != nil {
 		return err
 	}
 	return j.file.Sync()
@@ -208,12 +156,12 @@ func (j *Journal) finish(box mailbox.ID, in intent, ok bool) error {
 	if _, pending := j.open[box]; pending {
 		// A result belongs to the intent in the line before it. Other intents may have followed the
 		// pending one, so write the pending intent again first.
-		if err := j.write(journalLine{Intent: &in}); err != nil {
+		if err := jsonlog.Append(j.file, journalLine{Intent: &in}); err != nil {
 			return err
 		}
 	}
 	j.settle(box, in, ok)
-	return j.write(journalLine{OK: &ok})
+	return jsonlog.Append(j.file, journalLine{OK: &ok})
 }
 
 func (j *Journal) settle(box mailbox.ID, in intent, ok bool) {
@@ -227,14 +175,4 @@ func (j *Journal) settle(box mailbox.ID, in intent, ok bool) {
 	for _, e := range in.Items {
 		j.done[box][e.Key] = e
 	}
-}
-
-// write appends one line with a single system call.
-func (j *Journal) write(v any) error {
-	var b bytes.Buffer
-	if err := json.NewEncoder(&b).Encode(v); err != nil {
-		return err
-	}
-	_, err := j.file.Write(b.Bytes())
-	return err
 }

@@ -29,7 +29,7 @@ func (l LeftOut) warning(source string) string {
 
 // writeLeftOut writes a line for each reason, with the names of the files and folders. Many folders
 // have files with the same names: such a name appears once, with the number of its files.
-func writeLeftOut(w io.Writer, c Count) error {
+func writeLeftOut(w *bufio.Writer, c Count) {
 	reason := func(l LeftOut) string { return l.Reason }
 	name := func(l LeftOut) string { return filepath.Base(l.Path) }
 	list := slices.SortedFunc(slices.Values(c.LeftOut), func(a, b LeftOut) int {
@@ -47,11 +47,8 @@ func writeLeftOut(w io.Writer, c Count) error {
 				line += fmt.Sprintf("%s%s (%d times)", separator, name(named[0]), len(named))
 			}
 		}
-		if _, err := fmt.Fprintln(w, line); err != nil {
-			return err
-		}
+		fmt.Fprintln(w, line)
 	}
-	return nil
 }
 
 // sameBy returns the first elements of list that have the same key.

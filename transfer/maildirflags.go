@@ -136,11 +136,10 @@ func (t *keywordTable) letter(word string) (byte, bool) {
 	return 'a' + byte(i), true
 }
 
-func (t *keywordTable) writeTo(w io.Writer) error {
+// file returns the content of a dovecot-keywords file.
+func (t *keywordTable) file() (b []byte) {
 	for i, word := range t.words {
-		if _, err := fmt.Fprintf(w, "%d %s\n", i, word); err != nil {
-			return err
-		}
+		b = fmt.Appendf(b, "%d %s\n", i, word)
 	}
-	return nil
+	return b
 }

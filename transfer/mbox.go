@@ -21,10 +21,7 @@ func openMbox(path string, info fs.FileInfo, o Options) (*Source, error) {
 		return nil, &fs.PathError{Op: "import", Path: path, Err: err}
 	}
 	defer file.Close()
-	name := mailbox.Inbox
-	if o.Into != "" {
-		name = o.Into
-	}
+	name := cmp.Or(o.Into, mailbox.Inbox)
 	if file.message {
 		return &Source{Path: path, Kind: "message", Folders: []Folder{{
 			Name: name, Size: info.Size(), Items: messageItems([]messageFile{{path, info.Name(), info.Size()}}),

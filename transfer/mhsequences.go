@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"bufio"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,11 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/mailbox/uidset"
 )
 
 // mhSequencesFile is the file in which MH and mutt keep the flags of a folder.
@@ -26,26 +26,8 @@ var mhDeleted = regexp.MustCompile("^[,#][0-9]+$")
 // maxSequences is the number of bytes of a sequences file that are read.
 const maxSequences = 16 << 20
 
-// An mhSequence has the numbers of messages, as ranges in ascending order.
-type mhSequence []mhRange
-
-type mhRange struct{ first, last int }
-
-func (s mhSequence) has(number int) bool {
-	_, ok := slices.BinarySearchFunc(s, number, func(r mhRange, n int) int {
-		switch {
-		case r.last < n:
-			return -1
-		case r.first > n:
-			return 1
-		}
-		return 0
-	})
-	return ok
-}
-
 // mhFlags are the flags of the messages in an MH folder. A nil map means that they are unknown.
-type mhFlags map[string]mhSequence // by the name of the sequence
+type mhFlags map[string]imap.UIDSet // by the name of the sequence; each number plus 1, as 0 would mean *
 
 // readMHFlags reads the sequences of a folder. Without a sequences file, it returns nil.
 func readMHFlags(folder string) (mhFlags, error) {
@@ -77,50 +59,36 @@ func parseMHFlags(r io.Reader) (mhFlags, error) {
 		}
 		for word := range strings.FieldsSeq(numbers) {
 			from, to, isRange := strings.Cut(word, "-")
-			first, err := strconv.Atoi(from)
-			last := first
-			if err == nil && isRange {
-				last, err = strconv.Atoi(to)
+			if !isRange {
+				to = from
 			}
-			if err != nil || first > last {
+			first, err := strconv.ParseUint(from, 10, 31)
+			last, err2 := strconv.ParseUint(to, 10, 31)
+			if err != nil || err2 != nil || first > last {
 				return nil, fmt.Errorf("%q is not a range of messages", word)
 			}
-			flags[name] = append(flags[name], mhRange{first, last})
+			flags[name] = append(flags[name], imap.UIDRange{Start: imap.UID(first + 1), Stop: imap.UID(last + 1)})
 		}
 	}
 	for name, s := range flags {
-		flags[name] = s.merged()
+		flags[name] = uidset.Merge(s)
 	}
 	return flags, lines.Err()
 }
 
-// merged sorts the ranges and joins those that overlap.
-func (s mhSequence) merged() mhSequence {
-	slices.SortFunc(s, func(a, b mhRange) int { return cmp.Compare(a.first, b.first) })
-	list := s[:0]
-	for _, r := range s {
-		if n := len(list); n > 0 && r.first <= list[n-1].last {
-			list[n-1].last = max(list[n-1].last, r.last)
-		} else {
-			list = append(list, r)
-		}
-	}
-	return list
-}
-
 // of returns the flags of the message in the file with this name.
 func (f mhFlags) of(name string) (flags []imap.Flag) {
-	number, err := strconv.Atoi(name)
+	number, err := strconv.ParseUint(name, 10, 31)
 	if f == nil || err != nil {
 		return nil
 	}
-	if !f["unseen"].has(number) {
+	if !f["unseen"].Contains(imap.UID(number + 1)) {
 		flags = append(flags, imap.FlagSeen)
 	}
-	if f["flagged"].has(number) {
+	if f["flagged"].Contains(imap.UID(number + 1)) {
 		flags = append(flags, imap.FlagFlagged)
 	}
-	if f["replied"].has(number) {
+	if f["replied"].Contains(imap.UID(number + 1)) {
 		flags = append(flags, imap.FlagAnswered)
 	}
 	return flags

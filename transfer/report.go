@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -99,7 +100,8 @@ func (r Report) Complete() bool {
 
 // Write writes the Report as a table, followed by the reasons for skipped messages.
 func (r Report) Write(w io.Writer) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
+	b := bufio.NewWriter(w) // keeps the first error
+	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "FOUND\tIMPORTED\tHERE ALREADY\tSKIPPED\t  FOLDER")
 	for _, c := range r {
 		if c.Found == 0 && c.Doubts+len(c.LeftOut) > 0 {
@@ -108,23 +110,15 @@ func (r Report) Write(w io.Writer) error {
 		all, _ := c.skipped()
 		fmt.Fprintf(t, "%d\t%d\t%d\t%d\t  %s\n", c.Found, c.Imported, c.Known, all, c.Folder)
 	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
+	t.Flush()
 	for _, c := range r {
 		for _, s := range c.Skipped {
-			if _, err := fmt.Fprintf(w, "%s: skipped %d: %s\n", c.Folder, s.Messages, s.Reason); err != nil {
-				return err
-			}
+			fmt.Fprintf(b, "%s: skipped %d: %s\n", c.Folder, s.Messages, s.Reason)
 		}
 		if c.Doubts > 0 {
-			if _, err := fmt.Fprintf(w, "%s: possible problems: %d, see the warnings\n", c.Folder, c.Doubts); err != nil {
-				return err
-			}
+			fmt.Fprintf(b, "%s: possible problems: %d, see the warnings\n", c.Folder, c.Doubts)
 		}
-		if err := writeLeftOut(w, c); err != nil {
-			return err
-		}
+		writeLeftOut(b, c)
 	}
-	return nil
+	return b.Flush()
 }

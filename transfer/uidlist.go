@@ -67,10 +67,7 @@ func readUIDList(r io.Reader) (*uidList, error) {
 			list.Next = imap.UID(n + 1)
 		}
 	}
-	if err := lines.Err(); err != nil {
-		return nil, err
-	}
-	return list, nil
+	return list, lines.Err()
 }
 
 func uidListHeader(line string) (*uidList, int, error) {
@@ -102,16 +99,3 @@ func uidListHeader(line string) (*uidList, int, error) {
 	list.Validity, list.Next = uint32(v), imap.UID(n)
 	return list, version, nil
 }
-
-// A uidListWriter writes a dovecot-uidlist of version 3.
-type uidListWriter struct{ w *bufio.Writer }
-
-func newUIDListWriter(w io.Writer, validity uint32, next imap.UID) uidListWriter {
-	u := uidListWriter{bufio.NewWriter(w)}
-	fmt.Fprintf(u.w, "3 V%d N%d\n", validity, next)
-	return u
-}
-
-func (u uidListWriter) add(uid imap.UID, name string) { fmt.Fprintf(u.w, "%d :%s\n", uid, name) }
-
-func (u uidListWriter) close() error { return u.w.Flush() }

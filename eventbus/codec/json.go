@@ -11,12 +11,11 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A jsonFrame is the envelope in JSON. E is a slice of events, or raw JSON if the events are
-// decoded one by one.
-type jsonFrame[E any] struct {
-	Origin string `json:"origin"` // 16 hexadecimal digits
-	First  uint64 `json:"first"`
-	Events E      `json:"events"`
+// A jsonFrame is the envelope in JSON.
+type jsonFrame struct {
+	Origin string          `json:"origin"` // 16 hexadecimal digits
+	First  uint64          `json:"first"`
+	Events json.RawMessage `json:"events"`
 }
 
 // A jsonEvent is an event; F is the type into which its flag changes are decoded.

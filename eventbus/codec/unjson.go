@@ -11,63 +11,10 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// decodeJSON decodes a frame as a whole if it looks like a frame of this version. Otherwise it
-// decodes the frame piece by piece. Then an invalid piece ends the decoding before further pieces
-// take memory, and unknown pieces are skipped.
+// decodeJSON decodes a frame piece by piece. So an invalid piece ends the decoding before further
+// pieces take memory, and unknown pieces are skipped.
 func decodeJSON(b []byte) (f Frame, ok bool) {
-	if f, ok = decodeJSONWhole(b); ok {
-		return f, true
-	}
-	return decodeJSONPieces(b)
-}
-
-// decodeJSONWhole decodes a frame in one step. If the frame has unknown fields, ok is false.
-func decodeJSONWhole(b []byte) (f Frame, ok bool) {
-	// Decoded values take more memory than their text, most of all small objects and nulls. Nodes
-	// of this version send neither, so a frame with many small objects or a null is not decoded
-	// here.
-	if bytes.Count(b, []byte("{"))*16 > len(b) || bytes.Contains(b, []byte("null")) {
-		return Frame{}, false
-	}
-	var j jsonFrame[[]jsonEvent[[]jsonFlags]]
-	if strictly(b, &j) != nil || len(j.Events) > MaxList {
-		return Frame{}, false
-	}
-	if f.Origin, ok = origin(j.Origin); !ok {
-		return Frame{}, false
-	}
-	f.First = j.First
-	for i := range j.Events {
-		if !known(j.Events[i].Kind) {
-			f.Unknown++
-			continue
-		}
-		e, ok := j.Events[i].event()
-		if !ok {
-			return Frame{}, false
-		}
-		if c := j.Events[i].Change; c != nil {
-			if e.Change, ok = c.change(); !ok || len(c.Flags) > MaxList {
-				return Frame{}, false
-			}
-			for k := range c.Flags {
-				change, ok := c.Flags[k].flagChange()
-				if !ok {
-					return Frame{}, false
-				}
-				e.Change.Flags = append(e.Change.Flags, change)
-			}
-		}
-		if !valid(&e) {
-			return Frame{}, false
-		}
-		f.Events = append(f.Events, e)
-	}
-	return f, true
-}
-
-func decodeJSONPieces(b []byte) (f Frame, ok bool) {
-	var j jsonFrame[json.RawMessage]
+	var j jsonFrame
 	if json.Unmarshal(b, &j) != nil {
 		return Frame{}, false
 	}
@@ -90,10 +37,7 @@ func decodeJSONPieces(b []byte) (f Frame, ok bool) {
 		}
 		return true
 	})
-	if !ok {
-		return Frame{}, false
-	}
-	return f, true
+	return f, ok
 }
 
 func origin(s string) (v uint64, ok bool) {

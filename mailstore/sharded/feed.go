@@ -11,24 +11,6 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// A feedState delays reading a shard's feed after a failure.
-type feedState struct {
-	mu    sync.Mutex
-	after time.Time // the feed is not read before this time
-}
-
-func (f *feedState) due(now time.Time) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return !now.Before(f.after)
-}
-
-func (f *feedState) failed(until time.Time) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.after = until
-}
-
 // A cursor has one part for each shard, in the order of the shards. A part is empty if its shard
 // was unavailable when the cursor was made. ReadFeed refuses such a cursor once the shard is
 // available again, because events may be missing.
@@ -108,7 +90,7 @@ func (s *Store) ask(ctx context.Context, want func(i int) bool, f func(ctx conte
 		if !want(i) {
 			continue
 		}
-		if !sh.feed.due(time.Now()) {
+		if pause := sh.feedPause.Load(); pause != nil && time.Now().Before(*pause) {
 			errs[i] = &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: errors.New("shard " + sh.Name + " could not be reached a moment ago")}
 			continue
 		}
@@ -121,7 +103,7 @@ func (s *Store) ask(ctx context.Context, want func(i int) bool, f func(ctx conte
 			}
 			if mailbox.KindOf(err) == mailbox.Unavailable && ctx.Err() == nil {
 				s.o.Log.Warn().Err(err).Str("shard", sh.Name).Msg("cannot read the shard's feed; trying again")
-				sh.feed.failed(time.Now().Add(s.o.RetryAfter))
+				sh.feedPause.Store(new(time.Now().Add(s.o.RetryAfter)))
 			}
 			errs[i] = err
 		})

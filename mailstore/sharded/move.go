@@ -78,11 +78,11 @@ func (s *Store) move(ctx context.Context, account mailbox.AccountID, to string, 
 		return 0, err
 	}
 	token := mailbox.NewID()
-	from, err := s.openStore(p.Shard)
+	from, err := s.openStore(opMove, p.Shard)
 	if err != nil {
 		return 0, err
 	}
-	dest, err := s.openStore(to)
+	dest, err := s.openStore(opMove, to)
 	if err != nil {
 		return 0, err
 	}
@@ -149,11 +149,11 @@ func (s *Store) endMove(ctx context.Context, account mailbox.AccountID, to strin
 // giveUp cancels a move before its point of no return. The process that runs the move fails at its
 // next step.
 func (s *Store) giveUp(ctx context.Context, p postgres.Place) error {
-	from, err := s.openStore(p.Shard)
+	from, err := s.openStore(opMove, p.Shard)
 	if err != nil {
 		return err
 	}
-	dest, err := s.openStore(p.Moving)
+	dest, err := s.openStore(opMove, p.Moving)
 	if err != nil {
 		return err
 	}
@@ -182,12 +182,12 @@ func (s *Store) giveUp(ctx context.Context, p postgres.Place) error {
 }
 
 // openStore returns the store of the shard with this name, if it is open.
-func (s *Store) openStore(name string) (*postgres.Store, error) {
-	sh, err := s.named(opMove, name)
+func (s *Store) openStore(op, name string) (*postgres.Store, error) {
+	sh, err := s.named(op, name)
 	if err != nil {
 		return nil, err
 	}
-	return sh.get(opMove)
+	return sh.get(op)
 }
 
 // copyOver copies an account while it is in use. The first round copies everything and verifies it.
@@ -251,7 +251,7 @@ func (s *Store) switchOver(ctx context.Context, from *postgres.Store, account ma
 // departed asks the shard p.Shard whether the account has moved away. It returns the name of the
 // new shard, or "" if the account is still on p.Shard.
 func (s *Store) departed(ctx context.Context, p postgres.Place) (string, error) {
-	from, err := s.openStore(p.Shard)
+	from, err := s.openStore(opMove, p.Shard)
 	if err != nil {
 		return "", err
 	}
@@ -261,7 +261,7 @@ func (s *Store) departed(ctx context.Context, p postgres.Place) (string, error) 
 // completeMove completes a move past its point of no return: the shard p.Shard has recorded that
 // the account has moved to p.Moving.
 func (s *Store) completeMove(ctx context.Context, p postgres.Place) error {
-	dest, err := s.openStore(p.Moving)
+	dest, err := s.openStore(opMove, p.Moving)
 	if err != nil {
 		return err
 	}

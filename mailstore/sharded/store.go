@@ -19,6 +19,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/incoming"
@@ -78,8 +79,8 @@ var _ mailstore.Store = (*Store)(nil)
 // A shard is a database that may not be open yet.
 type shard struct {
 	Shard
-	store atomic.Pointer[postgres.Store]
-	feed  feedState
+	store     atomic.Pointer[postgres.Store]
+	feedPause atomic.Pointer[time.Time] // after a failure, the feed is not read before this time
 }
 
 // get returns the shard's store, or an error of kind Unavailable.
@@ -174,12 +175,7 @@ func (s *Store) open(ctx context.Context, sh *shard) error {
 
 // openLater opens a shard as soon as it is available.
 func (s *Store) openLater(ctx context.Context, sh *shard) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(s.o.RetryAfter):
-		}
+	for pause.Sleep(ctx, s.o.RetryAfter) == nil {
 		err := s.open(ctx, sh)
 		if err == nil {
 			s.o.Log.Info().Str("shard", sh.Name).Msg("shard is available")

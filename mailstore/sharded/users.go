@@ -111,10 +111,7 @@ func (s *Store) AddUser(ctx context.Context, u mailbox.User, boxes []mailstore.N
 	if p, err = d.Add(ctx, p, u.Aliases); err != nil {
 		return mailbox.User{}, err
 	}
-	if sh, err = s.named(op, p.Shard); err != nil {
-		return mailbox.User{}, err
-	}
-	store, err := sh.get(op)
+	store, err := s.openStore(op, p.Shard)
 	if err != nil {
 		return mailbox.User{}, err
 	}
@@ -260,11 +257,7 @@ func (s *Store) RemoveUser(ctx context.Context, name string) error {
 // remove completes the work of RemoveUser, and reports whether the account existed.
 func (s *Store) remove(ctx context.Context, p postgres.Place) (existed bool, err error) {
 	const op = "remove user"
-	sh, err := s.named(op, p.Shard)
-	if err != nil {
-		return false, err
-	}
-	store, err := sh.get(op)
+	store, err := s.openStore(op, p.Shard)
 	if err != nil {
 		return false, err
 	}
@@ -300,13 +293,5 @@ func (s *Store) WriteUsers(ctx context.Context, list []mailbox.UserWrite, boxes 
 
 // RecordLogins implements mailstore.Users. Each shard records the logins of its users.
 func (s *Store) RecordLogins(ctx context.Context, logins map[string]mailbox.LastLogin) error {
-	errs := make([]error, len(s.shards))
-	for i, sh := range s.shards {
-		store, err := sh.get("record logins")
-		if err == nil {
-			err = store.RecordLogins(ctx, logins)
-		}
-		errs[i] = err
-	}
-	return errors.Join(errs...)
+	return s.each("record logins", func(store *postgres.Store) error { return store.RecordLogins(ctx, logins) })
 }

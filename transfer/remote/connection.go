@@ -8,6 +8,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -152,14 +153,8 @@ func (s *connection) rest(ctx context.Context) error {
 		s.failing = time.Now()
 	}
 	s.pause = s.nextPause()
-	t := time.NewTimer(s.pause)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	_ = pause.Sleep(ctx, s.pause)
+	return context.Cause(ctx)
 }
 
 // close logs out, unless the connection is already lost.

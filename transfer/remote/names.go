@@ -65,22 +65,14 @@ func localName(levels []string) string {
 	return mailbox.CanonicalName(name)
 }
 
-// free returns name. If the name is taken, it adds a number.
-func free(name string, taken func(string) bool) string {
-	for n := 2; ; n++ {
-		if !taken(name) {
-			return name
-		}
+// free returns the name base. If the name is taken, it adds a number.
+func free(base string, taken func(string) bool) string {
+	name := base
+	for n := 2; taken(name); n++ {
 		suffix := fmt.Sprintf(" (%d)", n)
-		base := name
-		if n > 2 {
-			base = name[:len(name)-len(fmt.Sprintf(" (%d)", n-1))]
-		}
-		if over := len(base) + len(suffix) - mailbox.MaxNameLen; over > 0 {
-			base = strings.ToValidUTF8(base[:len(base)-over], "")
-		}
-		name = base + suffix
+		name = strings.ToValidUTF8(base[:min(len(base), mailbox.MaxNameLen-len(suffix))], "") + suffix
 	}
+	return name
 }
 
 // A target is the local mailbox for a remote folder.

@@ -2,7 +2,7 @@ package remote
 
 import (
 	"context"
-	"crypto/x509"
+	"crypto/tls"
 	"errors"
 	"net"
 	"sync/atomic"
@@ -72,19 +72,12 @@ func (s *Server) retry(err error) retry {
 	if _, ok := errors.AsType[*conn.ProtocolError](err); ok {
 		return retryFew
 	}
-	if _, ok := errors.AsType[*conn.NetworkError](err); !ok || errors.Is(err, conn.ErrNoStartTLS) || distrusted(err) {
+	_, distrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	if _, ok := errors.AsType[*conn.NetworkError](err); !ok || errors.Is(err, conn.ErrNoStartTLS) || distrusted {
 		return retryNever
 	}
 	if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound || !s.reached.Load() {
 		return retryNever
 	}
 	return retryLong
-}
-
-// distrusted reports whether the connection failed because the server's certificate is not valid.
-func distrusted(err error) bool {
-	_, authority := errors.AsType[x509.UnknownAuthorityError](err)
-	_, invalid := errors.AsType[x509.CertificateInvalidError](err)
-	_, name := errors.AsType[x509.HostnameError](err)
-	return authority || invalid || name
 }

@@ -2,13 +2,10 @@ package remote
 
 import (
 	"bufio"
-	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +14,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/atomicfile"
 	"github.com/starling-mail/starling/internal/filelock"
+	"github.com/starling-mail/starling/internal/jsonlog"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/transfer"
 )
@@ -79,77 +77,15 @@ type flagRun struct {
 // login name of the remote account. OpenState creates the folder and the file if they do not exist.
 // If again is true, it removes all records, so that the next run starts from the beginning. The
 // caller must close the State. The error is transfer.ErrBusy if another run uses the State.
-func OpenState(folder string, account mailbox.AccountID, user string, again bool) (*State, error) {
-	if err := os.MkdirAll(folder, 0o700); err != nil {
-		return nil, err
-	}
+func OpenState(folder string, account mailbox.AccountID, user string, again bool) (_ *State, err error) {
 	head := stateHead{stateVersion, account.String(), user}
 	sum := sha256.Sum256([]byte(head.Account + "\x00imap\x00" + user))
 	s := &State{path: filepath.Join(folder, hex.EncodeToString(sum[:16])+".imap"), head: head}
-	if err := s.lock(); err != nil {
+	s.file, err = jsonlog.Open(s.path, head, again, transfer.ErrBusy, "remove the file, and the next import recognises messages by their content", s.replay)
+	if err != nil {
 		return nil, err
 	}
-	if err := s.load(again); err != nil {
-		s.file.Close()
-		return nil, fmt.Errorf("%s: %w", s.path, err)
-	}
 	return s, nil
-}
-
-// lock opens and locks the file. If another run has replaced the file in the meantime, lock opens
-// the new file.
-func (s *State) lock() error {
-	for {
-		file, err := filelock.Open(s.path, transfer.ErrBusy)
-		if err != nil {
-			return err
-		}
-		mine, err := file.Stat()
-		named, err2 := os.Stat(s.path)
-		if err == nil && err2 == nil && os.SameFile(mine, named) {
-			s.file = file
-			return nil
-		}
-		file.Close()
-	}
-}
-
-func (s *State) load(again bool) error {
-	if again {
-		if err := s.file.Truncate(0); err != nil {
-			return err
-		}
-	}
-	r := bufio.NewReader(s.file)
-	var whole int64 // bytes of complete lines; a crash may have cut off the last line
-	for first := true; ; first = false {
-		line, err := r.ReadBytes('\n')
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		if first {
-			var h stateHead
-			if err := json.Unmarshal(line, &h); err != nil || h != s.head {
-				return errors.New("the file belongs to another account: remove it, and the next import recognises messages by their content")
-			}
-		} else if err := s.replay(line); err != nil {
-			return fmt.Errorf("%w: remove the file, and the next import recognises messages by their content", err)
-		}
-		whole += int64(len(line))
-	}
-	if err := s.file.Truncate(whole); err != nil {
-		return err
-	}
-	if _, err := s.file.Seek(whole, io.SeekStart); err != nil {
-		return err
-	}
-	if whole == 0 {
-		return s.write(s.head)
-	}
-	return nil
 }
 
 // record returns the record of a folder with this UIDVALIDITY, or nil.
@@ -172,11 +108,7 @@ func (s *State) latest(name string, but *record) *record {
 	return nil
 }
 
-func (s *State) replay(text []byte) error {
-	var l stateLine
-	if err := json.Unmarshal(text, &l); err != nil {
-		return err
-	}
+func (s *State) replay(l stateLine) error {
 	s.lines++
 	r := s.record(l.Folder, l.Validity)
 	if l.Box != "" {
@@ -195,10 +127,7 @@ func (s *State) replay(text []byte) error {
 	}
 	r.drop(l.Drop)
 	r.add(pairs)
-	if l.Server != "" {
-		r.server = l.Server
-	}
-	r.next = max(r.next, l.Next)
+	r.server, r.next = cmp.Or(l.Server, r.server), max(r.next, l.Next)
 	r.subscribed, r.settled = r.subscribed || l.Subscribed, r.settled || l.Settled
 	if l.Mark != nil || len(pairs) > 0 {
 		r.mark = l.Mark
@@ -213,7 +142,8 @@ func (s *State) replay(text []byte) error {
 func (s *State) note(r *record, l stateLine) error {
 	l.Folder, l.Validity = r.name, r.validity
 	s.lines++
-	return s.write(l)
+	s.dirty = true
+	return jsonlog.Append(s.file, l)
 }
 
 // begin creates an empty record for a folder and its local mailbox.
@@ -285,37 +215,20 @@ func (s *State) saveMark(r *record, m mark) error {
 	return s.note(r, stateLine{Mark: &m})
 }
 
-// write appends one line with a single system call.
-func (s *State) write(v any) error {
-	s.dirty = true
-	return writeLine(s.file, v)
-}
-
-func writeLine(w io.Writer, v any) error {
-	var b bytes.Buffer
-	if err := json.NewEncoder(&b).Encode(v); err != nil {
-		return err
-	}
-	_, err := w.Write(b.Bytes())
-	return err
-}
-
 // Close closes the file. If many lines are outdated, it first replaces the file by a shorter one.
 func (s *State) Close() error {
 	var err error
 	if s.lines > 4*len(s.records)+16 {
-		err = s.rewrite()
+		err = atomicfile.Fill(s.path, s.writeAll)
 	} else if s.dirty {
 		err = s.file.Sync()
 	}
 	return errors.Join(err, s.file.Close())
 }
 
-func (s *State) rewrite() error { return atomicfile.Fill(s.path, s.writeAll) }
-
 func (s *State) writeAll(file *os.File) error {
 	w := bufio.NewWriter(file)
-	err := writeLine(w, s.head)
+	err := jsonlog.Append(w, s.head)
 	for _, r := range s.records {
 		l := lineOf(r.messages)
 		l.Folder, l.Validity, l.Box, l.Server = r.name, r.validity, r.box.String(), r.server
@@ -323,7 +236,7 @@ func (s *State) writeAll(file *os.File) error {
 		if len(r.rights) > 0 {
 			l.Rights = &r.rights
 		}
-		err = errors.Join(err, writeLine(w, l))
+		err = errors.Join(err, jsonlog.Append(w, l))
 	}
 	return errors.Join(err, w.Flush())
 }

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -62,9 +63,7 @@ func (l *userList) add(u User, err error) {
 	if err == nil && u.Here == "" {
 		err = errors.New("user missing")
 	}
-	if u.There == "" {
-		u.There = u.Here
-	}
+	u.There = cmp.Or(u.There, u.Here)
 	if err == nil && !l.master && u.Password == "" {
 		err = errors.New("password missing")
 	}

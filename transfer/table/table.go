@@ -5,13 +5,13 @@ package table
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"io"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	textunicode "golang.org/x/text/encoding/unicode"
 )
 
 // Delimiters are the possible separators of columns.
@@ -29,24 +29,16 @@ func Lines(r io.Reader) ([]string, error) {
 // plainText converts UTF-16 to UTF-8, and removes the byte-order mark. Excel calls a file in UTF-16
 // "Unicode text". Without a byte-order mark, the zero in the first letter shows the order.
 func plainText(b []byte) string {
-	var order binary.ByteOrder
+	order := textunicode.BigEndian
 	switch {
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):
-		order, b = binary.LittleEndian, b[2:]
-	case bytes.HasPrefix(b, []byte{0xfe, 0xff}):
-		order, b = binary.BigEndian, b[2:]
-	case len(b) > 1 && b[0] != 0 && b[1] == 0:
-		order = binary.LittleEndian
-	case len(b) > 1 && b[0] == 0 && b[1] != 0:
-		order = binary.BigEndian
+	case bytes.HasPrefix(b, []byte{0xff, 0xfe}), len(b) > 1 && b[0] != 0 && b[1] == 0:
+		order = textunicode.LittleEndian
+	case bytes.HasPrefix(b, []byte{0xfe, 0xff}), len(b) > 1 && b[0] == 0 && b[1] != 0:
 	default:
 		return strings.TrimPrefix(string(b), "\ufeff")
 	}
-	units := make([]uint16, 0, len(b)/2)
-	for ; len(b) >= 2; b = b[2:] {
-		units = append(units, order.Uint16(b))
-	}
-	return string(utf16.Decode(units))
+	text, _ := textunicode.UTF16(order, textunicode.UseBOM).NewDecoder().Bytes(b[:len(b)&^1]) // replaces invalid characters
+	return string(text)
 }
 
 // Blank reports whether a line has no content. This includes lines with only delimiters, which are

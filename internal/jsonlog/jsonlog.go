@@ -1,0 +1,80 @@
+// Package jsonlog has files of JSON lines that grow at their end and survive a crash at any moment.
+package jsonlog
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/starling-mail/starling/internal/filelock"
+)
+
+// Open opens and locks a file whose first line is head, and passes each further line to replay. It
+// creates a missing file and its folder. With empty, it first removes all lines. The error is busy if
+// another process has the file open. If the content is wrong, the error ends with the advice.
+func Open[Head comparable, Line any](path string, head Head, empty bool, busy error, advice string, replay func(Line) error) (_ *filelock.File, err error) {
+	f, err := lock(path, busy)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			f.Close()
+		}
+	}()
+	var whole int64 // bytes of complete lines; a crash may have cut off the last line
+	for r := bufio.NewReader(f); !empty; {
+		text, err := r.ReadBytes('\n')
+		if err == io.EOF {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		var found Head
+		var line Line
+		if whole > 0 {
+			if err = json.Unmarshal(text, &line); err == nil {
+				err = replay(line)
+			}
+		} else if json.Unmarshal(text, &found) != nil || found != head {
+			err = errors.New("the file belongs to another source or account")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w: %s", path, err, advice)
+		}
+		whole += int64(len(text))
+	}
+	if err = f.Truncate(whole); err == nil {
+		_, err = f.Seek(whole, io.SeekStart)
+	}
+	if err == nil && whole == 0 {
+		err = Append(f, head)
+	}
+	return f, err
+}
+
+// lock opens and locks the file. If another process has replaced it meanwhile, it opens the new one.
+func lock(path string, busy error) (*filelock.File, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+	for {
+		f, err := filelock.Open(path, busy)
+		if err != nil {
+			return nil, err
+		}
+		opened, err := f.Stat()
+		if named, err2 := os.Stat(path); err == nil && err2 == nil && os.SameFile(opened, named) {
+			return f, nil
+		}
+		f.Close()
+	}
+}
+
+// Append writes one line with a single call of Write.
+func Append(w io.Writer, line any) error { return json.NewEncoder(w).Encode(line) }
