@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // maxLog is the largest number of recorded toggles (buckets added or removed). A node that lacks
@@ -90,15 +91,8 @@ func (i *interest) toggle(b uint32, on bool) {
 // run removes buckets that have had no listener for the linger time, until ctx ends. Because of
 // this delay, clients that reconnect soon cause no announcements.
 func (i *interest) run(ctx context.Context) {
-	tick := time.NewTicker(max(i.linger/4, time.Millisecond))
-	defer tick.Stop()
-	for {
-		select {
-		case now := <-tick.C:
-			i.clear(now.Add(-i.linger))
-		case <-ctx.Done():
-			return
-		}
+	for now := range pause.Ticks(ctx, max(i.linger/4, time.Millisecond)) {
+		i.clear(now.Add(-i.linger))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/starling-mail/starling/eventbus/codec"
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // A queue holds the encoded events that wait to be sent to one other node. Every event has a
@@ -62,10 +63,7 @@ func (q *queue) drop(n int) {
 }
 
 func (q *queue) wake() {
-	select {
-	case q.ready <- struct{}{}:
-	default:
-	}
+	pause.Wake(q.ready)
 }
 
 // take removes the first events of the queue, as many as fit into a frame of about size bytes, and

@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -54,10 +55,7 @@ func (r *repair) begin(ctx context.Context) (err error) {
 
 // request asks for a reading of the feed. One reading serves all requests made before it starts.
 func (r *repair) request() {
-	select {
-	case r.requested <- struct{}{}:
-	default:
-	}
+	pause.Wake(r.requested)
 }
 
 // run reads the feed until ctx ends.
@@ -84,9 +82,7 @@ func (r *repair) wait(ctx context.Context, tick <-chan time.Time) bool {
 		select {
 		case <-tick:
 		case <-r.requested:
-			select {
-			case <-time.After(coalesce):
-			case <-ctx.Done():
+			if pause.Sleep(ctx, coalesce) != nil {
 				return false
 			}
 		case <-ctx.Done():
@@ -125,9 +121,7 @@ func (r *repair) read(ctx context.Context) error {
 func (r *repair) deliver(ctx context.Context, events []mailbox.Event) error {
 	events = r.chosen(events)
 	if r.recent.lacks(events) {
-		select {
-		case <-time.After(grace):
-		case <-ctx.Done():
+		if pause.Sleep(ctx, grace) != nil {
 			return ctx.Err()
 		}
 	}

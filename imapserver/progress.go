@@ -7,6 +7,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox/uidset"
 )
 
@@ -101,17 +102,9 @@ func (c *conn) whileConnected(work func(context.Context) error) error {
 	defer watch.Wait() // also if work panics, because only one goroutine may own the connection
 	defer end(nil)
 	watch.Go(func() {
-		tick := time.NewTicker(checkInterval)
-		defer tick.Stop()
-		for {
-			select {
-			case <-tick.C:
-				if err := c.checkClient(); err != nil {
-					end(err)
-					return
-				}
-			case <-ctx.Done():
-				return
+		for pause.Sleep(ctx, checkInterval) == nil {
+			if err := c.checkClient(); err != nil {
+				end(err)
 			}
 		}
 	})

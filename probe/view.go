@@ -9,6 +9,8 @@ import (
 
 	"github.com/emersion/go-imap"
 	"github.com/emersion/go-imap/responses"
+
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // A view records the server's reports to one connection about the selected mailbox, as far as a
@@ -60,10 +62,7 @@ func (v *view) tell(k Kind) {
 	if v.told[k].IsZero() {
 		v.told[k] = time.Now()
 	}
-	select {
-	case v.news <- struct{}{}:
-	default:
-	}
+	pause.Wake(v.news)
 }
 
 func flagged(fields []any) bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -98,10 +99,7 @@ func (w *Watcher) expire(accounts ...mailbox.AccountID) {
 }
 
 func (w *Watcher) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	pause.Wake(w.wake)
 }
 
 // Lost reads all rights again, in the background.
@@ -192,9 +190,7 @@ func (w *Watcher) run(ctx context.Context) {
 			if !failed {
 				w.log.Error().Err(err).Msg("cannot read the rights on shared mailboxes; trying again")
 			}
-			select {
-			case <-time.After(retryAfter):
-			case <-ctx.Done():
+			if pause.Sleep(ctx, retryAfter) != nil {
 				return
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -176,17 +177,10 @@ func (k *upstreamCheck) noticeByNoop(ctx context.Context, c *conn.Conn, change f
 	if done, err = change(); err != nil {
 		return done, told, err
 	}
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for told.IsZero() && time.Since(done) < k.f.wait {
-		if err := c.Do(ctx, &conn.Noop{}); err != nil {
+	for range pause.Ticks(ctx, 50*time.Millisecond) {
+		if err := c.Do(ctx, &conn.Noop{}); err != nil || !told.IsZero() || time.Since(done) >= k.f.wait {
 			return done, told, err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return done, told, context.Cause(ctx)
-		}
 	}
-	return done, told, nil
+	return done, told, context.Cause(ctx)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/node"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -73,9 +74,7 @@ func openControl(ctx context.Context, c *config.Config, a *app) (*admin.Service,
 			return nil, fmt.Errorf("%s is in use by another process, which does not answer on its control socket (see the log of the server): %w",
 				c.Server.DataDir, dialErr)
 		}
-		select {
-		case <-time.After(inUseRetry):
-		case <-ctx.Done():
+		if pause.Sleep(ctx, inUseRetry) != nil {
 			return nil, context.Cause(ctx)
 		}
 	}

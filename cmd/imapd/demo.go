@@ -21,6 +21,7 @@ import (
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/node"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/probe"
 )
 
@@ -335,16 +336,12 @@ func (d *demo) stop() error {
 func (d *demo) awaitStreams(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, joinTime, fmt.Errorf("the nodes did not find each other within %v", joinTime))
 	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !d.connected() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+	for range pause.Ticks(ctx, 20*time.Millisecond) {
+		if d.connected() {
+			return nil
 		}
 	}
-	return nil
+	return context.Cause(ctx)
 }
 
 func (d *demo) connected() bool {

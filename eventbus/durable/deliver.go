@@ -73,7 +73,7 @@ func (t *tenure) done(q *queue, d Delivery, err error) (tried int) {
 		t.room.Release(n)
 	default: // the dead letter keeps its place until it is recorded
 	}
-	signal(t.progress)
+	pause.Wake(t.progress)
 	return 0
 }
 
@@ -132,7 +132,7 @@ func (t *tenure) pause(why error) bool {
 // redeliver delivers dead letters again when an operator has asked for it.
 func (t *tenure) redeliver() {
 	if t.lease.Redeliver {
-		signal(t.redelivery)
+		pause.Wake(t.redelivery)
 	}
 	for {
 		select {

@@ -95,10 +95,10 @@ func (p *part) listen(s eventbus.Scope) (unlisten func(), announced <-chan struc
 	r := p.o.Bus.Listen(&eventbus.Listener{
 		Name: "durable group " + p.group.Name, Scope: s, Delivery: eventbus.Sync,
 		Handle: func([]mailbox.Event) error {
-			signal(p.hurry)
+			pause.Wake(p.hurry)
 			return nil
 		},
-		Lost: func() { signal(p.hurry) },
+		Lost: func() { pause.Wake(p.hurry) },
 	})
 	return r.Close, r.Announced()
 }

@@ -118,12 +118,3 @@ func (r *Runner) Close(ctx context.Context) error {
 	}
 	return context.Cause(ctx)
 }
-
-// signal puts an item into c, which has room for one. If c already has an item, signal does
-// nothing.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

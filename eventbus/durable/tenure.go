@@ -147,10 +147,10 @@ func (t *tenure) keep(ctx context.Context, asked time.Time) {
 			t.end(errRebuild)
 			return
 		case l.Redeliver:
-			signal(t.redelivery)
+			pause.Wake(t.redelivery)
 		}
 		expiry.Reset(time.Until(asked.Add(safe)))
-		signal(t.hurry) // in case the bus has lost an event
+		pause.Wake(t.hurry) // in case the bus has lost an event
 		delay = t.o.Lease / 3
 	}
 }
@@ -180,7 +180,7 @@ func (t *tenure) advance(ctx context.Context) {
 		return
 	}
 	if err := t.write(ctx, p); err != nil {
-		signal(t.progress) // again after a pause
+		pause.Wake(t.progress) // again after a pause
 		return
 	}
 	t.mu.Lock()
@@ -337,7 +337,7 @@ func (t *tenure) add(events []mailbox.Event, cursor mailstore.Cursor) {
 	added := t.window.add(events, cursor)
 	t.mu.Unlock()
 	if len(events) == 0 {
-		signal(t.progress) // the cursor alone has moved
+		pause.Wake(t.progress) // the cursor alone has moved
 	}
 	for _, q := range added {
 		t.deliveries.Go(func() { t.deliver(q) })

@@ -5,6 +5,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // readSize is the size of the read buffer. It is small because a waiting connection keeps it.
@@ -108,10 +110,7 @@ func (a *blockingReader) fill() {
 	defer a.mu.Unlock()
 	a.reading, a.bytes, a.err = false, a.buf[:n], err
 	a.spot.fire(a.number, Readable)
-	select {
-	case a.came <- struct{}{}:
-	default:
-	}
+	pause.Wake(a.came)
 }
 
 func (a *blockingReader) buffered() int {

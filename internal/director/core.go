@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // An instant is a reading of Options.Clock.
@@ -82,14 +84,6 @@ type task struct {
 	round int
 }
 
-// signal wakes the reader of a channel with room for one value.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // configure changes the settings.
 func (c *core) configure(voters []string, lease, pause time.Duration) {
 	c.lease, c.pause, c.configured.names = lease, pause, slices.Sorted(slices.Values(voters))
@@ -145,7 +139,7 @@ func (c *core) arrangeLinks() {
 			l.removed = true
 			delete(c.links, name)
 		}
-		signal(l.wake)
+		pause.Wake(l.wake)
 	}
 }
 
@@ -161,7 +155,7 @@ func (c *core) review() {
 		c.announced = true
 		for _, l := range c.links {
 			l.uninformed = true
-			signal(l.wake)
+			pause.Wake(l.wake)
 		}
 	}
 	for _, l := range c.links {
@@ -243,7 +237,7 @@ func (c *core) send(t task) {
 	for _, l := range c.links {
 		if l.bit&c.live != 0 {
 			l.queue = append(l.queue, t)
-			signal(l.wake)
+			pause.Wake(l.wake)
 		}
 	}
 }
@@ -322,7 +316,7 @@ func (c *core) receive(now instant, l *link, x *exchange, r *reply) {
 	}
 	if !l.complete {
 		l.complete = l.session != 0 && len(x.tasks) < maxQuestions
-		signal(l.wake)
+		pause.Wake(l.wake)
 	}
 	l.session, l.until, l.lists = r.session, until, r.lists
 	c.live |= l.bit

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/ask"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -153,8 +154,8 @@ func (d *Director) Configure(s Settings) {
 	}
 	d.configure(s.Voters, s.Lease, s.Pause)
 	d.updateVoters()
-	signal(d.moveDue)
-	signal(d.statusDue)
+	pause.Wake(d.moveDue)
+	pause.Wake(d.statusDue)
 }
 
 // updateVoters adopts the configured voters if that is possible now. d.mu is held.

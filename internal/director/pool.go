@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // A Pool is an upstream with several servers, of which each user has one at a time, or another upstream to
@@ -146,12 +148,12 @@ func (d *Director) recordProbe(now instant, s *server, err error, suspected bool
 		s.since = now
 	}
 	if wasFailing != (err != nil) {
-		signal(d.statusDue)
+		pause.Wake(d.statusDue)
 	}
 	if wasDead == s.dead() {
 		return
 	}
-	signal(d.moveDue)
+	pause.Wake(d.moveDue)
 	if err == nil {
 		d.o.Log.Info().Str("server", s.id).Msg("a server of a pool answers again")
 	} else {
@@ -173,7 +175,7 @@ func (d *Director) Check(ctx context.Context, pool, address string) {
 	}
 	probed := s.probed
 	d.mu.Unlock()
-	signal(s.wake)
+	pause.Wake(s.wake)
 	sleep(ctx, 2*probeTimeout, probed)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/ask"
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // A report is the status that each node sends to all others four times within a lease. No promise
@@ -60,7 +61,7 @@ func (d *Director) watchMembers(ctx context.Context) {
 		if members := append(others, d.self); !slices.Equal(members, d.members) {
 			d.members = members
 			d.arrangeLinks()
-			signal(d.statusDue)
+			pause.Wake(d.statusDue)
 		}
 		for _, name := range others {
 			d.view.seen[name] = now
@@ -108,7 +109,7 @@ func (d *Director) WatchDraining(draining func() bool) {
 func (d *Director) hurry(u *user) {
 	if d.o.Peers != nil && len(d.view.waiting) < maxQuestions {
 		d.view.waiting[u.key] = true
-		signal(d.statusDue)
+		pause.Wake(d.statusDue)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -22,9 +23,7 @@ const expungeEvery = 6 * time.Hour
 func (s *Server) expungeOld(ctx context.Context) {
 	ctx = mailstore.WithActor(ctx, "automatic deletion of old mail")
 	for longest := expungeEvery / 6; ; longest = 2 * expungeEvery { // the first search begins soon after the start
-		select {
-		case <-time.After(rand.N(longest)):
-		case <-ctx.Done():
+		if pause.Sleep(ctx, rand.N(longest)) != nil {
 			return
 		}
 		for _, box := range s.config.Load().Mailboxes.Default {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // trimEvery is the interval between two checks in trim.
@@ -19,15 +21,8 @@ const trimEvery = 10 * time.Second
 // next garbage collection may be minutes away. A busy server collects often enough by itself.
 func trim(ctx context.Context) {
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
-	tick := time.NewTicker(trimEvery)
-	defer tick.Stop()
 	var last, trimmed uint64
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for pause.Sleep(ctx, trimEvery) == nil {
 		metrics.Read(samples)
 		allocated, live := samples[0].Value.Uint64(), samples[1].Value.Uint64()
 		quiet := allocated-last < live/16

@@ -3,6 +3,7 @@ package pause
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -17,4 +18,28 @@ func Sleep(ctx context.Context, d time.Duration) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// Ticks yields at once, and then at intervals of d, until ctx ends.
+func Ticks(ctx context.Context, d time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		tick := time.NewTicker(d)
+		defer tick.Stop()
+		for now := time.Now(); yield(now); {
+			select {
+			case now = <-tick.C:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// Wake ends the wait of the goroutine that receives from c, now or at its next receive. It never
+// blocks. c needs room for one value.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/internal/records"
 )
 
@@ -18,18 +19,11 @@ const (
 
 // maintain runs Maintain every Options.MaintainEvery until ctx ends.
 func (s *Store) maintain(ctx context.Context) {
-	tick := time.NewTicker(s.o.MaintainEvery)
-	defer tick.Stop()
-	for {
+	for range pause.Ticks(ctx, s.o.MaintainEvery) {
 		if err := s.Maintain(ctx); err != nil && ctx.Err() == nil {
 			s.o.Log.Warn().Err(err).Msg("maintenance of the mail store failed")
 		}
 		s.seekSpace(ctx)
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/atomicfile"
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // traceEvery is the interval at which a trace is written to its file if it has changed.
@@ -137,14 +138,7 @@ func (t *trace) save(file string) error {
 // keepTrace saves the trace every traceEvery until ctx ends. Close saves it again after the last
 // commit.
 func (s *Store) keepTrace(ctx context.Context) {
-	tick := time.NewTicker(traceEvery)
-	defer tick.Stop()
-	for failed := false; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for failed := false; pause.Sleep(ctx, traceEvery) == nil; {
 		err := s.trace.save(s.o.TraceFile)
 		if err != nil && !failed {
 			s.o.Log.Warn().Err(err).Msg("cannot save the last known state of the database: if an old backup is restored while this node is stopped, the node may not notice this")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -100,10 +101,7 @@ func (r *Recorder) Publish(events []mailbox.Event) {
 	}
 	r.mu.Unlock()
 	r.next(events)
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	pause.Wake(r.wake)
 }
 
 // run records events until Close.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
@@ -134,10 +135,7 @@ func (p *checkpointer) committed(c *sqlite3.Conn) error {
 		defer p.mu.Unlock()
 	default:
 		p.next, p.unmoved = size+p.step, true
-		select {
-		case p.wake <- struct{}{}:
-		default:
-		}
+		pause.Wake(p.wake)
 		return nil
 	}
 	p.next, p.unmoved = size+p.step, false // if a reader still needs old pages, the log continues to grow

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -106,7 +107,7 @@ func (t *Table) updateSeen(now time.Time) time.Duration {
 		p.seen, changed = seen, true
 		switch {
 		case seen:
-			wake(t.rearm) // this node may be the next to drop out
+			pause.Wake(t.rearm) // this node may be the next to drop out
 			t.o.Log.Info().Str("peer", p.name).Msg("node takes part in elections")
 		case p.whole:
 			t.o.Log.Warn().Str("peer", p.name).Msg("node is silent: others take over its mailboxes")

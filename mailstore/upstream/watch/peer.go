@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -73,7 +74,7 @@ func (t *Table) find(name string) (int, bool) {
 // wakeAll wakes all senders, so that they send new changes. mu is held.
 func (t *Table) wakeAll() {
 	for _, p := range t.peers {
-		wake(p.wake)
+		pause.Wake(p.wake)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -193,7 +194,7 @@ func (t *Table) allowRetries(now time.Time) {
 			continue
 		}
 		if n++; n > maxHeld {
-			wake(t.rearm) // continue soon
+			pause.Wake(t.rearm) // continue soon
 			return
 		}
 		delete(t.failed, box)
@@ -254,7 +255,7 @@ func (t *Table) updateLeader(box mailbox.ID) {
 	if o.isLeader != o.reported && !o.queued {
 		o.queued = true
 		t.queue = append(t.queue, box)
-		wake(t.deliver)
+		pause.Wake(t.deliver)
 	}
 	t.put(box, o)
 }
@@ -272,7 +273,7 @@ func (t *Table) put(box mailbox.ID, o localBox) {
 // always current. mu is held.
 func (t *Table) updateAllSoon() {
 	t.stale = true
-	wake(t.rearm)
+	pause.Wake(t.rearm)
 }
 
 // maxHeld is how many mailboxes are handled before the lock is released: this takes a fraction of a
@@ -328,14 +329,6 @@ func (t *Table) nextChange() (mailbox.ID, bool, bool) {
 	}
 	t.queue = nil
 	return mailbox.ID{}, false, false
-}
-
-// wake sends a signal to the receiver of c. It does not block.
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // Alone is the Peers of a single node.
