@@ -42,6 +42,7 @@ type Options struct {
 	Profile   string         // the kind of certificate, by a name of the authority; empty: its default
 	Binding   Binding        // the customer's account at the authority (RFC 8555 §7.3.4); may be empty
 	Roots     *x509.CertPool // of the authority's own server; nil: those of the system
+	RootsFile string         // if set, the file of Roots, which is read again when it changes
 	Store     Store
 	File      string        // this node's copy of the certificate and its key
 	Changed   func() error  // called after File has changed

@@ -14,6 +14,8 @@ import (
 
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
+
+	"github.com/starling-mail/starling/internal/cafile"
 )
 
 // orderTimeout limits the time for getting a certificate.
@@ -22,13 +24,14 @@ const orderTimeout = 5 * time.Minute
 // client returns a client of the authority. Call done after the last request.
 func (m *Manager) client() (_ *acme.Client, done func()) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: m.o.Roots}}
+	client := &http.Client{Transport: cafile.Follow(transport, m.o.RootsFile), Timeout: time.Minute}
 	return &acme.Client{
 		Directory:    m.o.Directory,
-		HTTPClient:   &http.Client{Transport: transport, Timeout: time.Minute},
+		HTTPClient:   client,
 		UserAgent:    "starling",
 		PollInterval: time.Second,
 		PollTimeout:  orderTimeout,
-	}, transport.CloseIdleConnections
+	}, client.CloseIdleConnections
 }
 
 // order gets a certificate, and returns its private key and its chain in PEM. The authority learns

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/eventbus/durable"
+	"github.com/starling-mail/starling/internal/cafile"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -29,6 +30,7 @@ type Options struct {
 	// Connections is the largest number of connections to the receiver.
 	Connections int
 	Roots       *x509.CertPool // nil: the system's
+	RootsFile   string         // if set, the file of Roots, which is read again when it changes
 	UserAgent   string
 
 	// Kinds are the kinds of events to be sent, as in Event.Kind. The part of a kind before a dot
@@ -61,7 +63,7 @@ func New(o Options) *Hook {
 	transport.MaxResponseHeaderBytes = maxAnswerHeaders
 	transport.MaxConnsPerHost, transport.MaxIdleConnsPerHost = o.Connections, o.Connections
 	return &Hook{o: o, client: &http.Client{
-		Transport:     transport,
+		Transport:     cafile.Follow(transport, o.RootsFile),
 		Timeout:       o.Timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}

@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"net/http"
 	"time"
+
+	"github.com/starling-mail/starling/internal/cafile"
 )
 
 // Options configure a Store. Endpoint and Bucket are required. Other zero values mean the defaults.
@@ -21,6 +23,7 @@ type Options struct {
 	Insecure  bool              // use HTTP, for a server on the same machine or network
 	PathStyle bool              // write the bucket's name into the path; default: as the endpoint needs it
 	RootCAs   *x509.CertPool    // authorities for the server's certificate; default: the system's
+	RootsFile string            // if set, the file of RootCAs, which is read again when it changes
 	Transport http.RoundTripper // default: a new one with RootCAs and Connections
 
 	PartSize int           // size of the parts of an upload, which are sent from memory; default 8 MiB, at least 5 MiB
@@ -42,7 +45,7 @@ func (o Options) withDefaults() Options {
 	o.Retries = cmp.Or(o.Retries, 3)
 	o.Connections = cmp.Or(o.Connections, 64)
 	if o.Transport == nil {
-		o.Transport = newTransport(o)
+		o.Transport = cafile.Follow(newTransport(o), o.RootsFile)
 	}
 	return o
 }

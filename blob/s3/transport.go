@@ -16,7 +16,7 @@ const connectTimeout = 5 * time.Second
 const idleTime = 90 * time.Second
 
 // newTransport returns a transport for these options.
-func newTransport(o Options) http.RoundTripper {
+func newTransport(o Options) *http.Transport {
 	return &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		DialContext:           (&net.Dialer{Timeout: connectTimeout}).DialContext,

@@ -39,6 +39,13 @@ func Transport(t *http.Transport, roots func() *x509.CertPool) http.RoundTripper
 	return &transport{roots: roots, current: t}
 }
 
+// Follow returns a transport like t that follows the changes of file, from which the caller has
+// loaded the authorities of t. If file is empty, t's authorities stay.
+func Follow(t *http.Transport, file string) http.RoundTripper {
+	roots, _ := Watch(file) // as long as the file is faulty, t's authorities stay
+	return Transport(t, roots)
+}
+
 type transport struct {
 	roots func() *x509.CertPool
 
@@ -49,7 +56,7 @@ type transport struct {
 func (t *transport) get() *http.Transport {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if pool := t.roots(); pool != t.current.TLSClientConfig.RootCAs {
+	if pool := t.roots(); pool != nil && pool != t.current.TLSClientConfig.RootCAs {
 		t.current.CloseIdleConnections()
 		t.current = t.current.Clone()
 		t.current.TLSClientConfig.RootCAs = pool

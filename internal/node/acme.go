@@ -61,6 +61,7 @@ func (s *Server) newACME(c *config.Config) error {
 		Profile:   c.ACME.Profile,
 		Binding:   acme.Binding{KeyID: c.ACME.EABKeyID, MACKey: key},
 		Roots:     roots,
+		RootsFile: c.ACME.CAFile,
 		Store:     s.acmeStore(c),
 		File:      acmeFile(c),
 		Changed:   s.reloadCertificates,

@@ -48,7 +48,7 @@ func openS3(ctx context.Context, c *config.S3) (blob.Store, error) {
 		return nil, fmt.Errorf("store.s3.ca_file: %w", err)
 	}
 	o := s3Options(c)
-	o.RootCAs = roots
+	o.RootCAs, o.RootsFile = roots, c.CAFile
 	return s3.Open(ctx, o)
 }
 

@@ -157,7 +157,7 @@ func webhookOptions(c *config.Config) (list []webhook.Options, err error) {
 			headers.Add(h.Name, h.Value)
 		}
 		list = append(list, webhook.Options{URL: w.URL, Key: key, Headers: headers, Timeout: w.Timeout, Wait: w.WaitForReceiver, Connections: c.Events.Workers, Roots: roots,
-			UserAgent: "Starling/" + Version, Kinds: w.Kinds, Users: w.Wants})
+			RootsFile: w.CAFile, UserAgent: "Starling/" + Version, Kinds: w.Kinds, Users: w.Wants})
 	}
 	return list, errors.Join(faults...)
 }

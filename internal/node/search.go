@@ -87,6 +87,7 @@ func (n *Node) openSearchEngine(c *config.Config) error {
 	}
 	options := opensearch.Options{
 		Roots:     roots,
+		RootsFile: o.CAFile,
 		UserAgent: "Starling",
 		Store:     n.local,
 		Rate:      c.Search.Rate,

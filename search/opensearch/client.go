@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/cafile"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -37,7 +38,7 @@ func newClient(o *Options) (*client, error) {
 	transport.DisableCompression = true // it would cost more time than it saves in a local network
 	transport.MaxIdleConnsPerHost = 16
 	c := &client{url: strings.TrimSuffix(o.URL, "/"), host: u.Host, header: http.Header{"Content-Type": {"application/json"}, "User-Agent": {o.UserAgent}}}
-	c.http = http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	c.http = http.Client{Transport: cafile.Follow(transport, o.RootsFile), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	switch {
 	case o.APIKey != "":
 		c.header.Set("Authorization", "ApiKey "+o.APIKey)

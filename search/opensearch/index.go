@@ -22,6 +22,7 @@ type Options struct {
 	User, Password string // empty with an APIKey
 	APIKey         string
 	Roots          *x509.CertPool // nil: the system's
+	RootsFile      string         // if set, the file of Roots, which is read again when it changes
 	UserAgent      string
 
 	// Timeout limits the time of a search. Each request that changes the index may take longer, see
