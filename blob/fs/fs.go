@@ -11,8 +11,10 @@ import (
 	"io/fs"
 	"iter"
 	"path"
+	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
@@ -20,28 +22,29 @@ import (
 
 // A Store stores blobs as files in one folder. Only Stores may use this folder.
 type Store struct {
-	files    Files
-	incoming string // folder of this Store's incomplete blobs
+	files Files
+	node  string // empty if the files are not shared
 
 	mu     sync.Mutex
 	shards map[string]bool // folders that are known to be durable
 }
 
-// incoming is the name of the folder for incomplete blobs. OpenShared appends the name of the node.
-const incoming = "incoming"
+const (
+	// incoming is the folder of incomplete blobs. Their names end in @ and the name of their node.
+	incoming = "incoming"
+	// abandoned is the time without a write after which an incomplete blob has no writer any more.
+	abandoned = 24 * time.Hour
+)
 
 // Open returns the Store in the given Files, usually OS(folder). It removes incomplete blobs of
 // earlier processes, so no other Store may use the folder.
-func Open(files Files) (*Store, error) { return openAs(files, incoming) }
+func Open(files Files) (*Store, error) { return OpenShared(files, "") }
 
 // OpenShared is like Open, but several nodes may use the same files. Each node must have a
-// different name, which must be a valid file name.
+// different name, which must be a valid file name. It also removes the incomplete blobs of nodes
+// that have never returned.
 func OpenShared(files Files, node string) (*Store, error) {
-	return openAs(files, incoming+"-"+node)
-}
-
-func openAs(files Files, incoming string) (*Store, error) {
-	s := &Store{files: files, incoming: incoming, shards: make(map[string]bool)}
+	s := &Store{files: files, node: node, shards: make(map[string]bool)}
 	if err := s.folder(incoming); err != nil {
 		return nil, failure("open blobs", err)
 	}
@@ -50,9 +53,16 @@ func openAs(files Files, incoming string) (*Store, error) {
 		return nil, failure("open blobs", err)
 	}
 	for _, e := range left {
-		if err := files.Remove(path.Join(incoming, e.Name())); err != nil {
+		_, writer, _ := strings.Cut(e.Name(), "@")
+		if info, err := e.Info(); err != nil || writer != node && time.Since(info.ModTime()) < abandoned {
+			continue
+		}
+		if err := files.Remove(path.Join(incoming, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, failure("open blobs", err)
 		}
+	}
+	if node != "" {
+		files.Remove(incoming + "-" + node) // the node's folder in earlier versions, if it is empty
 	}
 	return s, nil
 }
@@ -87,7 +97,7 @@ func (s *Store) Put(ctx context.Context, id blob.ID, r io.Reader) (n int64, err 
 	if err := s.folder(dir); err != nil {
 		return 0, failure(op, err)
 	}
-	tmp := path.Join(s.incoming, id.String())
+	tmp := path.Join(incoming, id.String()+"@"+s.node)
 	f, err := s.files.Create(tmp)
 	if err != nil {
 		return 0, failure(op, err)

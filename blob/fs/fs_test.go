@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/blob/fs"
@@ -224,5 +225,27 @@ func TestParseID(t *testing.T) {
 		if _, err := blob.ParseID(s); err == nil {
 			t.Errorf("%q was accepted as an ID", s)
 		}
+	}
+}
+
+// TestNodesComeAndGo: nodes leave no folder of their own, and no incomplete blob for ever.
+func TestNodesComeAndGo(t *testing.T) {
+	dir := t.TempDir()
+	files, err := fs.OS(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(files.Mkdir("incoming"), files.Mkdir("incoming-n1"))
+	for name, age := range map[string]time.Duration{"own@n1": 0, "slow@n2": time.Hour, "abandoned@n3": 25 * time.Hour} {
+		file := filepath.Join(dir, "incoming", name)
+		err = errors.Join(err, os.WriteFile(file, nil, 0o600), os.Chtimes(file, time.Time{}, time.Now().Add(-age)))
+	}
+	if _, opened := fs.OpenShared(files, "n1"); err != nil || opened != nil {
+		t.Fatal(err, opened)
+	}
+	folders, _ := filepath.Glob(filepath.Join(dir, "*"))
+	left, _ := filepath.Glob(filepath.Join(dir, "incoming", "*"))
+	if len(folders) != 1 || len(left) != 1 || filepath.Base(left[0]) != "slow@n2" {
+		t.Errorf("folders %v with %v", folders, left)
 	}
 }
