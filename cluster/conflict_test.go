@@ -3,6 +3,7 @@ package cluster
 import (
 	"net/netip"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,11 +40,15 @@ func TestTwoOfOneName(t *testing.T) {
 // A joinRecorder is a Network that records the addresses to join.
 type joinRecorder struct {
 	Network
+	mu sync.Mutex
 	at []netip.AddrPort
 }
 
 func (j *joinRecorder) Join(at netip.AddrPort) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	j.at = append(j.at, at)
+	slices.SortFunc(j.at, netip.AddrPort.Compare)
 	return nil
 }
 
@@ -77,4 +82,48 @@ func joinAfterConflict(t *testing.T) {
 	joined(one, two)
 	time.Sleep(time.Nanosecond)
 	joined(two)
+}
+
+// TestReturnElsewhere: a killed node that returns at another address is a member as soon as gossip
+// has declared the old one dead, without a further attempt of its own to join.
+func TestReturnElsewhere(t *testing.T) {
+	all := startAll(t, 3, 1<<10, func(_ int, o *Options) { o.RejoinInterval = time.Hour })
+	all[2].kill()
+	began := time.Now()
+	back := start(t, Options{Name: "n3", Keys: all[0].o.Keys, Join: []string{all[0].GossipAddress().String()}, RejoinInterval: time.Hour}, 1<<10)
+	awaitStreams(t, all[0], all[1], back)
+	if took := time.Since(began); took > 14*time.Second { // gossip's own exchange comes every 15 s
+		t.Errorf("back after %v", took)
+	}
+}
+
+// A silentNetwork reaches a member at one address. At all others it waits until the test ends.
+type silentNetwork struct {
+	Network
+	t       *testing.T
+	members *members
+	answers netip.AddrPort
+}
+
+func (s silentNetwork) Join(at netip.AddrPort) error {
+	if at != s.answers {
+		<-s.t.Context().Done()
+		return s.t.Context().Err()
+	}
+	s.members.present("other", at, (&meta{}).append(nil))
+	return nil
+}
+
+// TestJoinPastSilence: the address of a node that has gone does not keep a new node unready.
+func TestJoinPastSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &Node{members: newMembers("self", zerolog.Nop()), log: zerolog.Nop()}
+		n.members.present("self", netip.MustParseAddrPort("127.0.0.1:1"), (&meta{}).append(nil))
+		n.network = silentNetwork{t: t, members: n.members, answers: netip.MustParseAddrPort("127.0.0.3:1")}
+		n.o.Join = []string{"127.0.0.2:1", "127.0.0.3:1", "127.0.0.4:1"}
+		go n.joinMissing(t.Context())
+		if synctest.Wait(); !n.Joined() {
+			t.Error("the node waits for silent addresses")
+		}
+	})
 }

@@ -37,7 +37,7 @@ func gossipConfig(o *Options, advertise netip.Addr, keyring *memberlist.Keyring,
 	c.EnableCompression = false
 	// A node that returns with another address, as containers do, need not wait until its old entry
 	// is forgotten.
-	c.DeadNodeReclaimTime = 5 * time.Second
+	c.DeadNodeReclaimTime = time.Nanosecond   // 0 would mean never
 	bound, _ := netip.ParseAddrPort(o.Gossip) // Options.complete has checked both addresses
 	c.BindAddr, c.BindPort = bound.Addr().String(), t.GetAutoBindPort()
 	c.AdvertiseAddr, c.AdvertisePort = advertise.String(), c.BindPort

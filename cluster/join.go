@@ -2,14 +2,17 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -131,8 +134,8 @@ func (n *Node) joinMissing(ctx context.Context) {
 			present[m.Gossip] = true
 		}
 	}
-	reached := len(n.o.Join) == 0 || len(members) > 1
-	var failure error // the last one
+	var failure error // of the last lookup
+	var missing []netip.AddrPort
 	for _, item := range n.o.Join {
 		lookup, cancel := context.WithTimeout(ctx, 5*time.Second)
 		list, err := addresses(lookup, n.o.Resolver, item)
@@ -142,23 +145,39 @@ func (n *Node) joinMissing(ctx context.Context) {
 			failure = err
 		}
 		for _, a := range list {
-			if present[a] || ctx.Err() != nil {
-				continue
+			if !present[a] {
+				present[a] = true // try each address once
+				missing = append(missing, a)
 			}
-			present[a] = true // try each address once
-			if err := n.network.Join(a); err != nil {
-				n.log.Debug().Err(err).Stringer("address", a).Msg("cannot join")
-				failure = err
-				continue
-			}
-			reached = true
 		}
 	}
+	// All at once: the address of a node that has gone may be silent until the time limit.
+	var joining sync.WaitGroup
+	failures := make([]error, len(missing))
+	for i, a := range missing {
+		joining.Go(func() { failures[i] = n.joinAt(a) })
+	}
+	joining.Wait()
+	slices.Reverse(failures) // the log shows the last one
 	if ctx.Err() != nil {
 		return
 	}
-	if n.joined.CompareAndSwap(false, true) {
-		n.log.Info().Bool("reached", reached).Int("members", len(n.members.all())).Msg("tried to join the cluster")
+	n.setJoined()
+	n.checkIsolation(cmp.Or(cmp.Or(failures...), failure))
+}
+
+func (n *Node) joinAt(a netip.AddrPort) error {
+	err := n.network.Join(a)
+	if err != nil {
+		n.log.Debug().Err(err).Stringer("address", a).Msg("cannot join")
+	} else if len(n.members.all()) > 1 {
+		n.setJoined()
 	}
-	n.checkIsolation(failure)
+	return err
+}
+
+func (n *Node) setJoined() {
+	if members := len(n.members.all()); n.joined.CompareAndSwap(false, true) {
+		n.log.Info().Bool("reached", len(n.o.Join) == 0 || members > 1).Int("members", members).Msg("tried to join the cluster")
+	}
 }

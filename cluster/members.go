@@ -37,12 +37,15 @@ type members struct {
 	self    string
 	log     zerolog.Logger
 	changed chan struct{} // holds an item after each change
+	// heirs gets the address of a node whose name has become free.
+	heirs chan netip.AddrPort
 
 	mu           sync.Mutex
 	byName       map[string]Member
-	malformed    uint64    // malformed metadata received
-	conflicts    uint64    // times that another node was seen with a member's name
-	conflictSeen time.Time // when another node was last seen with this node's name
+	claims       map[string]netip.AddrPort // the other address at which a member's name was last seen
+	malformed    uint64                    // malformed metadata received
+	conflicts    uint64                    // times that another node was seen with a member's name
+	conflictSeen time.Time                 // when another node was last seen with this node's name
 }
 
 // conflictMemory is the time after a name conflict during which other members possibly do not know
@@ -50,13 +53,22 @@ type members struct {
 const conflictMemory = time.Minute
 
 func newMembers(self string, log zerolog.Logger) *members {
-	return &members{self: self, log: log, changed: make(chan struct{}, 1), byName: make(map[string]Member)}
+	return &members{self: self, log: log, changed: make(chan struct{}, 1), heirs: make(chan netip.AddrPort, maxJoin),
+		byName: make(map[string]Member), claims: make(map[string]netip.AddrPort)}
 }
 
-// gone removes a node that has left or failed.
+// gone removes a node that has left or failed. If the node has already returned at another address,
+// gossip has refused it there, and does not hear of it again unless this node joins it.
 func (m *members) gone(name string) {
 	m.mu.Lock()
 	delete(m.byName, name)
+	if at, ok := m.claims[name]; ok {
+		delete(m.claims, name)
+		select {
+		case m.heirs <- at:
+		default:
+		}
+	}
 	m.mu.Unlock()
 	m.signal()
 }
@@ -67,6 +79,8 @@ func (m *members) conflict(name string, gossip, other netip.AddrPort) {
 	m.conflicts++
 	if name == m.self {
 		m.conflictSeen = time.Now()
+	} else {
+		m.claims[name] = other
 	}
 	m.mu.Unlock()
 	m.log.Error().Str("node", name).Stringer("address", gossip).Stringer("other", other).Msg("two nodes have one name")

@@ -143,8 +143,8 @@ func (n *Node) GossipAddress() netip.AddrPort {
 // unreachable stays a member for some seconds.
 func (n *Node) Members() []Member { return n.members.all() }
 
-// Joined reports whether this node has tried once to join all configured nodes. If none was
-// reachable, this node can serve nevertheless: the feed has the changes of the other nodes.
+// Joined reports whether this node has joined another node, or tried all configured ones. If none
+// was reachable, this node can serve nevertheless: the feed has the changes of the other nodes.
 func (n *Node) Joined() bool { return n.joined.Load() }
 
 // errNotStarted is returned by methods that need Start.
@@ -198,6 +198,8 @@ func (n *Node) followMembers(ctx context.Context) {
 		n.updatePeerList()
 		select {
 		case <-n.members.changed:
+		case at := <-n.members.heirs:
+			n.work.Go(func() { n.joinAt(at) })
 		case <-ctx.Done():
 			return
 		}
