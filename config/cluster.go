@@ -33,20 +33,21 @@ type Cluster struct {
 	// The name of the cluster. Nodes of other clusters are refused.
 	ClusterName string `toml:"cluster_name" default:"starling"`
 	// The file with the cluster's secret keys, one in each line. The first key is in use. "imapd
-	// cluster keys new" creates a key. All nodes need the same keys. The file's content is
-	// reloaded, but not this setting. [reload]
+	// cluster keys new" creates a key. All nodes need the same keys. The file is read again
+	// when it changes, but this setting is not reloaded. [reload]
 	KeysFile string `toml:"keys_file" default:"cluster.keys" path:"yes"`
 	// The addresses to listen on: gossip uses UDP and TCP, stream uses TCP. Use IP addresses, not
 	// host names.
 	Gossip string `toml:"gossip" default:"0.0.0.0:7946"`
 	Stream string `toml:"stream" default:"0.0.0.0:7947"`
 	// The addresses by which other nodes reach gossip and stream of this node, if the machine has
-	// several addresses or is behind address translation.
+	// several addresses or is behind address translation. The port may be left out, as in
+	// "env:POD_IP". If stream is at all addresses, it follows advertise_gossip.
 	AdvertiseGossip string `toml:"advertise_gossip"`
 	AdvertiseStream string `toml:"advertise_stream"`
 	// Other nodes: "host:port", "host", or "srv:name" for SRV records; join_file names a file with
-	// one of these in each line. The node tries all of them until it has joined the cluster, and
-	// again if it loses contact with all other nodes.
+	// one of these in each line. join = "env:NAME" reads a list with commas. The node tries all of
+	// them until it has joined the cluster, and again if it loses contact with all other nodes.
 	Join     []string `toml:"join"`
 	JoinFile string   `toml:"join_file" path:"yes"`
 	// The timing of gossip: lan, wan, or local for nodes on one machine.
@@ -75,6 +76,16 @@ type Cluster struct {
 	QueueLimit int `toml:"queue_limit" default:"65536" min:"1" max:"10000000"`
 }
 
+// withPortOf returns address. If that is an IP address alone, it adds the port of bound.
+func withPortOf(bound, address string) string {
+	ip, err := netip.ParseAddr(address)
+	if err != nil {
+		return address
+	}
+	b, _ := netip.ParseAddrPort(bound) // checkCluster reports the error
+	return netip.AddrPortFrom(ip, b.Port()).String()
+}
+
 func (d *decoder) checkCluster(c *Config) {
 	d.checkWitness(c)
 	l := &c.Cluster
@@ -90,6 +101,7 @@ func (d *decoder) checkCluster(c *Config) {
 			d.fault("cluster.keys_file", "must not be empty")
 		}
 	}
+	l.AdvertiseGossip, l.AdvertiseStream = withPortOf(l.Gossip, l.AdvertiseGossip), withPortOf(l.Stream, l.AdvertiseStream)
 	for _, a := range []struct {
 		key, address string
 		advertised   bool

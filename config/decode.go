@@ -108,7 +108,9 @@ func (d *decoder) value(path string, x any, v reflect.Value, tag reflect.StructT
 			d.fault(path, "%v", err)
 			return
 		}
-		x = text
+		if x = text; text != s && v.Kind() == reflect.Slice {
+			x = splitList(text)
+		}
 	}
 	if err := setScalar(v, x); err == nil {
 		d.bounds(path, v, tag)
@@ -178,6 +180,14 @@ func sliceOf(x any) ([]any, bool) {
 		return list, true
 	}
 	return nil, false
+}
+
+// splitList returns the elements of a list from the environment or a file, between commas or spaces.
+func splitList(text string) (list []any) {
+	for element := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
+		list = append(list, element)
+	}
+	return list
 }
 
 // whole returns the value of a whole number. The number may be in quotes, as all values from the

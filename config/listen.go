@@ -32,6 +32,10 @@ type Server struct {
 	DrainDelay time.Duration `toml:"drain_delay" default:"10s" min:"0s" max:"1h" reload:"yes"`
 	DrainGroup int           `toml:"drain_group" default:"50" min:"1" max:"1000000" reload:"yes"`
 	DrainEvery time.Duration `toml:"drain_every" default:"1s" min:"1ms" max:"10m" reload:"yes"`
+	// SIGTERM first drains the node, for at most this time, including drain_delay. Nodes that drain
+	// together then share drain_group, and groups are larger if the time is too short. 0s: all
+	// clients get BYE at once. The service manager must wait for this time and shutdown_timeout.
+	DrainOnStop time.Duration `toml:"drain_on_stop" min:"0s" max:"1d" reload:"yes"`
 	// Open files reserved for the store, delivery, other nodes and administration. Clients may use
 	// all other files that the system allows (ulimit -n, LimitNOFILE=). If none is left when a new
 	// client connects, the server closes the oldest connection that has not logged in.
@@ -94,15 +98,15 @@ func (l Listen) Mode() (fs.FileMode, error) {
 // TLS configures TLS for IMAP clients.
 type TLS struct {
 	// One or more pairs of PEM files. The server name that the client sends (SNI) selects the pair;
-	// the first pair is the default. An empty list disables TLS and STARTTLS. The files' contents
-	// are reloaded, but not this list. [reload]
+	// the first pair is the default. An empty list disables TLS and STARTTLS. The files are read
+	// again when they change, but this list is not reloaded. [reload]
 	Certificates []Certificate `toml:"certificates"`
 	// Further cipher suites of TLS 1.2 for old clients without AES-GCM and ChaCha20, by their IANA
 	// names: ["TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA"].
 	ExtraCiphers []string `toml:"extra_ciphers"`
 	// Let users log in with certificates instead of passwords: a PEM file with the certificate
 	// authorities of these certificates, and another with lists of revoked certificates. Empty: no
-	// such logins. The files' contents are reloaded. [reload]
+	// such logins. The files are read again when they change. [reload]
 	ClientCA  string `toml:"client_ca" path:"yes"`
 	ClientCRL string `toml:"client_crl" path:"yes"`
 	// The field of a certificate with the user's login name or alias: email, common-name or uid.

@@ -390,3 +390,27 @@ func TestSASLListener(t *testing.T) {
 		}
 	}
 }
+
+// TestClusterFromEnvironment: a list may come from one variable, and an advertised address may lack
+// its port.
+func TestClusterFromEnvironment(t *testing.T) {
+	t.Setenv("T_JOIN", "a.example, b.example:7000,srv:c.example")
+	for ip, want := range map[string]string{"10.1.2.3": "10.1.2.3:7000 10.1.2.3:7947", "fd00::1": "[fd00::1]:7000 [fd00::1]:7947", "10.1.2.3:9": "10.1.2.3:9 10.1.2.3:9"} {
+		t.Setenv("T_IP", ip)
+		c, err := Parse("", []byte("[cluster]\ngossip='0.0.0.0:7000'\njoin='env:T_JOIN'\nadvertise_gossip='env:T_IP'\nadvertise_stream='env:T_IP'\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Cluster.AdvertiseGossip + " " + c.Cluster.AdvertiseStream; got != want {
+			t.Errorf("%s: advertises %s, want %s", ip, got, want)
+		}
+		if diff := cmp.Diff([]string{"a.example", "b.example:7000", "srv:c.example"}, c.Cluster.Join); diff != "" {
+			t.Error(diff)
+		}
+	}
+	for _, doc := range []string{"cluster.join='a.example'", "cluster.advertise_gossip='0.0.0.0'", "listen='env:T_JOIN'", "admin.trusted='env:T_JOIN'"} {
+		if _, err := Parse("", []byte(doc)); err == nil {
+			t.Errorf("%s is accepted", doc)
+		}
+	}
+}

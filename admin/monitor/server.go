@@ -41,6 +41,7 @@ type Options struct {
 type Server struct {
 	o     Options
 	http  *http.Server
+	mux   atomic.Pointer[http.ServeMux] // nil until Started
 	probe *probe
 	away  atomic.Bool // the last answer of the store was an error
 }
@@ -50,9 +51,17 @@ const maxHeader = 16 << 10
 
 // New returns a Server. It answers requests only during Serve.
 func New(o Options) *Server {
+	s := NewStarting(o)
+	s.Started(o.Sources)
+	return s
+}
+
+// NewStarting is like New, for a node that is still starting. Until Started, /healthz answers 200
+// and all other paths 503, and the Server calls no function of o.
+func NewStarting(o Options) *Server {
 	s := &Server{o: o, probe: newProbe(o.Store, o.ProbeTimeout, o.ProbeLife)}
 	s.http = &http.Server{
-		Handler:        s.handler(),
+		Handler:        http.HandlerFunc(s.answer),
 		ReadTimeout:    o.Timeout,
 		WriteTimeout:   o.Timeout, // pprof extends it by the duration of the profile
 		IdleTimeout:    o.Timeout,
@@ -62,9 +71,24 @@ func New(o Options) *Server {
 	return s
 }
 
-func (s *Server) handler() http.Handler {
+func (s *Server) answer(w http.ResponseWriter, r *http.Request) {
+	switch mux := s.mux.Load(); {
+	case mux != nil:
+		mux.ServeHTTP(w, r)
+	case r.URL.Path == "/healthz":
+		alive(w, r)
+	default:
+		say(w, http.StatusServiceUnavailable, "starting")
+	}
+}
+
+func alive(w http.ResponseWriter, _ *http.Request) { say(w, http.StatusOK, "alive") }
+
+// Started gives a Server of NewStarting its sources. Call it once.
+func (s *Server) Started(sources Sources) {
+	s.o.Sources = sources
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { say(w, http.StatusOK, "alive") })
+	mux.HandleFunc("GET /healthz", alive)
 	mux.HandleFunc("GET /readyz", s.ready)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(s.o.Sources.collectors()...) // panics only for duplicates
@@ -78,7 +102,7 @@ func (s *Server) handler() http.Handler {
 		mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	}
-	return mux
+	s.mux.Store(mux)
 }
 
 // ready reports whether load balancers should send clients to this node.

@@ -22,8 +22,9 @@ func (a *app) serveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run the server",
-		Long: `Run the server in the foreground. SIGINT and SIGTERM stop it after all clients got BYE;
-a second signal ends it immediately. SIGHUP reloads the configuration and the certificates.
+		Long: `Run the server in the foreground. SIGINT and SIGTERM stop it after all clients got BYE,
+gradually with server.drain_on_stop; a second signal ends it immediately. SIGHUP reloads the
+configuration and the certificates.
 
 To try Starling on this machine, use --quickstart. It creates a data folder with a
 configuration, a self-signed certificate and a first user, and prints how to connect a
@@ -95,6 +96,9 @@ func (a *app) serve(ctx context.Context, q *quickstart) (err error) {
 		var once sync.Once
 		o.UpstreamLogin = func(caps imap.CapSet) { once.Do(func() { compareFeatures(a.stdout, q.upstream, caps) }) }
 	}
+	hangup := make(chan os.Signal, 1)
+	signal.Notify(hangup, syscall.SIGHUP) // before Start, which may wait long for the store
+	defer signal.Stop(hangup)
 	s, err := node.Start(ctx, c, o)
 	if errors.Is(err, node.ErrStopped) {
 		return nil
@@ -114,9 +118,6 @@ func (a *app) serve(ctx context.Context, q *quickstart) (err error) {
 		}
 		level.set(c.Server.LogLevel)
 	}
-	hangup := make(chan os.Signal, 1)
-	signal.Notify(hangup, syscall.SIGHUP)
-	defer signal.Stop(hangup)
 	return s.Run(ctx, hangup)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -85,6 +86,49 @@ func (d *drainer) DrainDefaults() admin.Drain {
 
 // Drain implements admin.Runner.
 func (d *drainer) Drain(ctx context.Context, how admin.Drain, report func(admin.DrainStep)) error {
+	return d.drain(ctx, how, report, func() admin.Drain { return how })
+}
+
+// beforeStop drains the node within server.drain_on_stop. It takes over a running Drain.
+func (d *drainer) beforeStop() {
+	limit := d.server.config.Load().Server.DrainOnStop
+	if limit == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(d.ctx, limit)
+	defer cancel()
+	end, _ := ctx.Deadline()
+	how := d.DrainDefaults()
+	how.Delay = min(how.Delay, limit/2)
+	d.mu.Lock()
+	if d.interrupt(ctx); d.close == nil {
+		how.Delay = 0 // load balancers have had their time
+	}
+	d.mu.Unlock()
+	err := d.drain(ctx, how, func(admin.DrainStep) {}, func() admin.Drain {
+		nodes := 1
+		if m := d.server.member; m != nil {
+			nodes += len(slices.DeleteFunc(m.Members(), func(m cluster.Member) bool { return m.Self || !m.Draining }))
+		}
+		return pace(how, nodes, d.server.doors.Open(), time.Until(end)*9/10)
+	})
+	if err != nil {
+		d.server.log.Warn().Int("clients", d.server.doors.Open()).Msg("stopping before all clients have left (server.drain_on_stop)")
+	}
+}
+
+// pace returns the groups of one of several draining nodes, which together keep the rate of how,
+// unless the clients need a higher rate to leave in time. The groups are small, so that those of
+// several nodes do not add up to a burst.
+func pace(how admin.Drain, nodes, clients int, left time.Duration) admin.Drain {
+	each := how.Every * time.Duration(nodes) / time.Duration(how.Group)
+	each = max(min(each, left/time.Duration(clients+1)), time.Microsecond)
+	group := 50*time.Millisecond/each + 1
+	return admin.Drain{Group: int(group), Every: group * each}
+}
+
+// drain calls groups after the delay, for the size of the groups and the pause between them.
+func (d *drainer) drain(ctx context.Context, how admin.Drain, report func(admin.DrainStep), groups func() admin.Drain) error {
 	ctx, finish, err := d.start(ctx)
 	if err != nil {
 		return err
@@ -100,6 +144,7 @@ func (d *drainer) Drain(ctx context.Context, how admin.Drain, report func(admin.
 		return interrupted(ctx)
 	}
 	d.refuse()
+	how = groups()
 	err = d.server.doors.Drain(ctx, how.Group, how.Every, func(left int) {
 		report(admin.DrainStep{Phase: admin.DrainBye, Left: left})
 	})
@@ -149,22 +194,29 @@ func (d *drainer) refuse() {
 	d.server.lmtp.Drain(true)
 }
 
-// Admit implements admin.Runner.
-func (d *drainer) Admit(ctx context.Context) error {
-	const op = "admit clients"
-	d.mu.Lock()
-	for d.cancel != nil {
+// interrupt ends the running Drain, and waits for that until ctx ends. The caller holds mu, which
+// is free meanwhile.
+func (d *drainer) interrupt(ctx context.Context) {
+	for d.cancel != nil && ctx.Err() == nil {
 		d.cancel()
 		done := d.done
 		d.mu.Unlock()
 		select {
 		case <-done:
 		case <-ctx.Done():
-			return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: context.Cause(ctx)}
 		}
 		d.mu.Lock()
 	}
+}
+
+// Admit implements admin.Runner.
+func (d *drainer) Admit(ctx context.Context) error {
+	const op = "admit clients"
+	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.interrupt(ctx); d.cancel != nil {
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: context.Cause(ctx)}
+	}
 	if d.ended {
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Text: "the server is stopping"}
 	}

@@ -2,45 +2,43 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
+
+	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/admin/monitor"
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/config"
 )
 
-// listenMonitor opens the HTTP listener for health checks and metrics, if configured.
-func (s *Server) listenMonitor(ctx context.Context, c *config.Config) (err error) {
-	if s.director != nil {
-		s.director.WatchDraining(func() bool { return s.stopping.Load() || s.drainer.draining.Load() })
-	}
-	if c.Admin.Listen == "" {
+// serveMonitor begins to answer health checks, if that is configured and has not begun yet. It does
+// not need the open store.
+func (s *Server) serveMonitor(ctx context.Context, c config.Admin, log zerolog.Logger) error {
+	if c.Listen == "" || s.monitor != nil {
 		return nil
 	}
-	var lc net.ListenConfig
-	if s.watched, err = lc.Listen(ctx, "tcp", c.Admin.Listen); err != nil {
+	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", c.Listen)
+	if err != nil {
 		return fmt.Errorf("admin.listen: %w", err)
 	}
-	o := monitor.Options{
-		Sources:        s.sources(),
+	s.monitor = monitor.NewStarting(monitor.Options{
 		State:          s.state,
-		Store:          s.store.Ready,
-		Log:            s.log,
-		Trusted:        c.Admin.Trusted,
-		Pprof:          c.Admin.Pprof,
-		MaxConnections: c.Admin.MaxConnections,
-		Timeout:        c.Admin.Timeout,
-		ProbeTimeout:   c.Admin.ProbeTimeout,
-		ProbeLife:      c.Admin.ProbeLife,
+		Store:          func(ctx context.Context) error { return s.store.Ready(ctx) },
+		Log:            log,
+		Trusted:        c.Trusted,
+		Pprof:          c.Pprof,
+		MaxConnections: c.MaxConnections,
+		Timeout:        c.Timeout,
+		ProbeTimeout:   c.ProbeTimeout,
+		ProbeLife:      c.ProbeLife,
+	})
+	s.monitoring.Go(func() { s.monitor.Serve(ln) }) // only closing ends it
+	line := log.Info()
+	if !c.Private() {
+		line = log.Warn().Str("warning", "not a loopback address: there is no password and no TLS, and all addresses in admin.trusted can read health checks and metrics")
 	}
-	s.monitor = monitor.New(o)
-	log := s.log.Info()
-	if !c.Admin.Private() {
-		log = s.log.Warn().Str("warning", "not a loopback address: there is no password and no TLS, and all addresses in admin.trusted can read health checks and metrics")
-	}
-	log.Stringer("address", s.watched.Addr()).Bool("pprof", c.Admin.Pprof).Msg("admin is listening")
+	line.Stringer("address", ln.Addr()).Bool("pprof", c.Pprof).Msg("admin is listening")
 	return nil
 }
 
@@ -48,11 +46,8 @@ func (s *Server) closeMonitor(ctx context.Context) error {
 	if s.monitor == nil {
 		return nil
 	}
-	err := s.watched.Close()
-	if errors.Is(err, net.ErrClosed) {
-		err = nil
-	}
-	return errors.Join(err, s.monitor.Close(ctx))
+	defer s.monitoring.Wait()
+	return s.monitor.Close(ctx)
 }
 
 // sources returns the functions that provide the metrics.

@@ -20,30 +20,33 @@ import (
 	"github.com/starling-mail/starling/tracker"
 )
 
-// newServer makes a server of an open node: the node joins its cluster and opens all listeners, but
-// does not serve clients yet. If newServer fails, it closes the node.
-func newServer(ctx context.Context, n *Node, c *config.Config, certs *stream.Certificates) (_ *Server, err error) {
+// prepare makes a server of the open node: the node joins its cluster and opens all listeners, but
+// does not serve clients yet. If prepare fails, it closes the node.
+func (s *Server) prepare(ctx context.Context, c *config.Config) (err error) {
+	n := s.Node
 	if err := n.join(ctx, c); err != nil {
-		return nil, errors.Join(err, n.close(ctx))
+		return errors.Join(err, n.close(ctx))
 	}
 	if err := n.serveEvents(c); err != nil {
-		return nil, errors.Join(err, n.close(ctx))
+		return errors.Join(err, n.close(ctx))
 	}
 	if err := n.serveSearch(c); err != nil {
-		return nil, errors.Join(err, n.close(ctx))
+		return errors.Join(err, n.close(ctx))
 	}
 	n.admin.ParseKeys = parseKeys(n.local, n.search.searcher())
-	s := &Server{Node: n, certs: certs}
-	if s.imap, s.trackers, err = n.newIMAP(c, certs); err != nil {
-		return nil, errors.Join(err, n.close(ctx))
+	if s.imap, s.trackers, err = n.newIMAP(c, s.certs); err != nil {
+		return errors.Join(err, n.close(ctx))
+	}
+	if s.director != nil {
+		s.director.WatchDraining(func() bool { return s.stopping.Load() || s.drainer.draining.Load() })
 	}
 	if err := s.listen(ctx, c); err != nil {
-		return nil, errors.Join(err, s.Close())
+		return errors.Join(err, s.Close())
 	}
 	room := connectionRoom(c.Server.ReservedFiles)
 	warnOfRoom(n.log, room, c.IMAP.MaxConnections)
 	s.imap.SetRoom(room)
-	return s, nil
+	return nil
 }
 
 // A Server is a node with its listeners.
@@ -56,16 +59,17 @@ type Server struct {
 	trackers *tracker.Set
 	relay    *relay.Server // for other protocols than IMAP
 
-	listeners []listener
-	control   net.Listener
-	watched   net.Listener    // the listener of monitor
-	monitor   *monitor.Server // nil if not configured
-	drainer   drainer
-	keys      keyring
-	acme      *acme.Manager // nil if not configured
-	reloading sync.Mutex    // held while certs are reloaded
-	stopping  atomic.Bool
-	shut      bool // the IMAP server has been shut down
+	listeners  []listener
+	control    net.Listener
+	monitor    *monitor.Server // nil if not configured
+	monitoring sync.WaitGroup
+	renewals   []*renewal
+	drainer    drainer
+	keys       keyring
+	acme       *acme.Manager // nil if not configured
+	reloading  sync.Mutex    // held while certs are reloaded
+	stopping   atomic.Bool
+	shut       bool // the IMAP server has been shut down
 }
 
 type listener struct {
@@ -80,7 +84,7 @@ func (s *Server) listen(ctx context.Context, c *config.Config) (err error) {
 	}
 	s.relay = s.newRelay(c)
 	var faults []error
-	if err := s.listenMonitor(ctx, c); err != nil {
+	if err := s.serveMonitor(ctx, c.Admin, s.log); err != nil {
 		faults = append(faults, err)
 	}
 	if err := s.listenAutoconfig(ctx, c); err != nil {
@@ -106,10 +110,10 @@ func (s *Server) listen(ctx context.Context, c *config.Config) (err error) {
 	return errors.Join(faults...)
 }
 
-// Run serves clients until ctx ends or a listener fails. Then it shuts down cleanly. Each signal
+// Run serves clients until stop ends or a listener fails. Then it shuts down cleanly. Each signal
 // from hangup reloads the configuration; hangup may be nil.
-func (s *Server) Run(ctx context.Context, hangup <-chan os.Signal) error {
-	ctx, fail := context.WithCancelCause(ctx)
+func (s *Server) Run(stop context.Context, hangup <-chan os.Signal) error {
+	ctx, fail := context.WithCancelCause(context.WithoutCancel(stop))
 	defer fail(nil)
 
 	var serving sync.WaitGroup
@@ -154,13 +158,9 @@ func (s *Server) Run(ctx context.Context, hangup <-chan os.Signal) error {
 	serving.Go(func() { s.expungeOld(ctx) })
 	serving.Go(func() { s.serveACME(ctx) })
 	serving.Go(func() { s.watchCertificates(ctx) })
-	var watching sync.WaitGroup
+	serving.Go(func() { watchRenewals(ctx, s.renewals) })
 	if s.monitor != nil {
-		watching.Go(func() {
-			if err := s.monitor.Serve(s.watched); err != nil {
-				fail(err)
-			}
-		})
+		s.monitor.Started(s.sources())
 	}
 	notify("READY=1")
 	s.log.Info().Str("version", Version).Msg("serving")
@@ -168,6 +168,9 @@ func (s *Server) Run(ctx context.Context, hangup <-chan os.Signal) error {
 		select {
 		case <-hangup:
 			s.reload()
+		case <-stop.Done():
+			s.drainer.beforeStop()
+			fail(context.Cause(stop))
 		case <-ctx.Done():
 		}
 	}
@@ -200,7 +203,6 @@ func (s *Server) Run(ctx context.Context, hangup <-chan os.Signal) error {
 	if err := s.closeMonitor(grace); err != nil { // last, as it reports that the node is stopping
 		s.log.Warn().Err(err).Msg("the admin listener did not stop in time")
 	}
-	watching.Wait()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
 		return err
 	}

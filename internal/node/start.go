@@ -34,15 +34,24 @@ var ErrStopped = errors.New("stopped before the mail store was open")
 // Start opens the store, joins the cluster and opens all listeners. Clients are served only when the
 // caller calls Run. The caller must call Close. The error is of kind mailbox.InUse if another
 // process has opened the store.
-func Start(ctx context.Context, c *config.Config, o Options) (*Server, error) {
+func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err error) {
 	if err := prepareACME(c, o.Log); err != nil {
 		return nil, err
 	}
-	certs, err := certificates(c)
-	if err != nil {
+	s := &Server{setLevel: o.SetLevel, file: o.File}
+	s.renewals = s.newRenewals(c)
+	if s.certs, err = certificates(c); err != nil {
 		return nil, config.Locate(o.File, err)
 	}
-	n, err := await(ctx, o.Log, c.Store.Postgres.StartWait, func() (*Node, error) {
+	// Waiting for the store, or changing its schema, must not look like a hanging process. If the
+	// port is taken, listen reports it: a store that another server has open is the better message.
+	s.serveMonitor(ctx, c.Admin, o.Log)
+	defer func() {
+		if err != nil {
+			s.closeMonitor(ctx)
+		}
+	}()
+	s.Node, err = await(ctx, o.Log, c.Store.Postgres.StartWait, func() (*Node, error) {
 		if o.Shared != nil {
 			return openOn(c, o.Log, func(n *Node) (mailstore.Store, error) { return o.Shared.open(ctx, n, c) })
 		}
@@ -55,12 +64,10 @@ func Start(ctx context.Context, c *config.Config, o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.upstreamLogin, n.admin.JustRemoved = o.UpstreamLogin, new(sync.Map)
-	s, err := newServer(ctx, n, c, certs)
-	if err != nil {
+	s.upstreamLogin, s.admin.JustRemoved = o.UpstreamLogin, new(sync.Map)
+	if err := s.prepare(ctx, c); err != nil {
 		return nil, err
 	}
-	s.setLevel, s.file = o.SetLevel, o.File
 	return s, nil
 }
 

@@ -1,0 +1,26 @@
+package node
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+)
+
+// TestRenewal: files are reloaded once, after the last of them was written.
+func TestRenewal(t *testing.T) {
+	cert, key := filepath.Join(t.TempDir(), "cert"), filepath.Join(t.TempDir(), "key")
+	reloads := 0
+	r := &renewal{files: func() []string { return []string{cert, key} }, reload: func() { reloads++ }}
+	r.loaded = r.content()
+	for i, step := range []struct {
+		file    string
+		reloads int
+	}{{"", 0}, {"", 0}, {cert, 0}, {key, 0}, {"", 1}, {"", 1}, {key, 1}, {"", 2}} {
+		if step.file != "" {
+			write(t, step.file, fmt.Sprint(i))
+		}
+		if r.look(); reloads != step.reloads {
+			t.Fatalf("step %d: %d reloads", i, reloads)
+		}
+	}
+}
