@@ -1,11 +1,14 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"runtime"
 	"slices"
@@ -16,22 +19,53 @@ import (
 	"github.com/starling-mail/starling/e2e/nginx"
 )
 
-// Files that publish writes.
-const (
-	page = "docs/performance.md"
-	data = "docs/performance.json" // medians by table, server and figure, for programs
-)
+// data has all figures by table, server and name, for programs.
+const data = "docs/performance.json"
 
-// tables are the names of the tables, in the order of their appearance.
-var tables = []string{"own-store", "proxy", "nodes"}
+// A section is a part of the figures that can be measured and published alone.
+type section struct {
+	name   string
+	scenes []scene
+}
 
-// quoted returns the measurements for docs/performance.md: with the fastest of the other servers.
-func quoted(imapd string) []scene {
-	all := slices.Concat(ownStore(imapd), proxies(imapd), nodes(imapd), mix(imapd, 10_000, 7040, 1, false), storm(imapd, 5000))
-	for i := range all {
-		all[i].peers = slices.DeleteFunc(all[i].peers, func(p peer) bool { return len(p.name) > len("Dovecot") && strings.HasPrefix(p.name, "Dovecot") })
+// sections returns the measurements for docs/performance.md: with the fastest of the other servers.
+// The large mailbox has the given number of messages.
+func sections(imapd string, messages int) []section {
+	all := []section{
+		{"own-store", ownStore(imapd)},
+		{"proxy", proxies(imapd)},
+		{"large", large(imapd, messages)},
+		{"large-postgres", largePostgres(imapd, messages)},
+		{"large-proxy", largeProxy(imapd, messages)},
+		{"disk", disk(imapd)},
+		{"nodes", nodes(imapd)},
+		{"deliveries", deliveries(imapd)},
+		{"mix", slices.Concat(mix(imapd, "mix", 10_000, 7040, 1, false), mix(imapd, "half_mix", 10_000, 3520, 1, false))},
+		{"storm", storm(imapd, 5000)},
+	}
+	for _, s := range all {
+		for i := range s.scenes {
+			s.scenes[i].peers = slices.DeleteFunc(s.scenes[i].peers, func(p peer) bool { return len(p.name) > len("Dovecot") && strings.HasPrefix(p.name, "Dovecot") })
+		}
 	}
 	return all
+}
+
+func scenesOf(list []section) (scenes []scene) {
+	for _, s := range list {
+		scenes = append(scenes, s.scenes...)
+	}
+	return scenes
+}
+
+// tablesOf returns the names of the tables, in the order of their appearance.
+func tablesOf(scenes []scene) (names []string) {
+	for _, s := range scenes {
+		if !slices.Contains(names, s.table) {
+			names = append(names, s.table)
+		}
+	}
+	return names
 }
 
 // A measured says what was measured, where and when.
@@ -66,36 +100,102 @@ func describe(ctx context.Context, imapd string) (m measured, err error) {
 	return m, nil
 }
 
-// publish writes the tables between their markers in docs/performance.md, and all medians to
-// docs/performance.json.
-func publish(about measured, r results, scenes []scene) error {
-	text, err := os.ReadFile(page)
+// A record is the content of docs/performance.json.
+type record struct {
+	About    measured                                 `json:"about"` // the latest section
+	Sections map[string]measured                      `json:"sections"`
+	Figures  map[string]map[string]map[string]float64 `json:"figures"` // medians of Runs
+	Runs     results                                  `json:"runs"`
+}
+
+func readRecord(root string) (*record, error) {
+	text, err := os.ReadFile(filepath.Join(root, data))
+	if err != nil {
+		return nil, err
+	}
+	rec := &record{Sections: map[string]measured{}, Runs: results{}}
+	return rec, json.Unmarshal(text, rec)
+}
+
+// origins returns the lines that say when and where each section was measured.
+func (rec *record) origins(all []section) (text string) {
+	var order []measured
+	names := map[measured][]string{}
+	for _, s := range all {
+		if m, ok := rec.Sections[s.name]; ok {
+			if names[m] == nil {
+				order = append(order, m)
+			}
+			names[m] = append(names[m], "`"+s.name+"`")
+		}
+	}
+	for _, m := range order {
+		text += "- " + strings.Join(names[m], ", ") + "\n  " + strings.ReplaceAll(m.text(), "\n", "\n  ") + "\n"
+	}
+	return text
+}
+
+// blocks returns the texts for the pages, by the names of their markers.
+func (rec *record) blocks(all []section) map[string]string {
+	scenes := scenesOf(all)
+	texts := map[string]string{"about": rec.origins(all)}
+	for _, table := range tablesOf(scenes) {
+		texts[table] = rec.Runs.markdown(table, scenes)
+	}
+	return texts
+}
+
+// shortLists matches the lists of numbers in indented JSON, which need no line for each number.
+var shortLists = regexp.MustCompile(`\[[^\[\]]*\]`)
+
+// publish adds the results of one section to docs/performance.json below the folder root, and writes
+// the tables between their markers in the pages of docs. Other figures stay as they are.
+func publish(root string, all []section, name string, about measured, r results) error {
+	rec, err := readRecord(root)
 	if err != nil {
 		return err
 	}
-	changed := string(text)
-	for name, content := range map[string]string{"about": about.text() + "\n", tables[0]: r.markdown(tables[0], scenes), tables[1]: r.markdown(tables[1], scenes), tables[2]: r.markdown(tables[2], scenes)} {
-		if changed, err = between(changed, name, content); err != nil {
+	rec.Runs.replace(r)
+	rec.About, rec.Sections[name] = about, about
+	return rec.write(root, all)
+}
+
+func (rec *record) write(root string, all []section) error {
+	rec.Figures = rec.Runs.medians()
+	text, err := json.MarshalIndent(rec, "", "\t")
+	if err != nil {
+		return err
+	}
+	text = shortLists.ReplaceAllFunc(text, func(list []byte) []byte { return bytes.Join(bytes.Fields(list), nil) })
+	if err := os.WriteFile(filepath.Join(root, data), append(text, '\n'), 0o644); err != nil {
+		return err
+	}
+	for name, content := range rec.blocks(all) {
+		page, before, _, after, err := findBlock(root, name)
+		if err == nil {
+			err = os.WriteFile(page, []byte(before+content+after), 0o644)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	figures, err := json.MarshalIndent(map[string]any{"about": about, "figures": r.medians()}, "", "\t")
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(data, append(figures, '\n'), 0o644); err != nil {
-		return err
-	}
-	return os.WriteFile(page, []byte(changed), 0o644)
+	return nil
 }
 
-// between replaces the text between the markers with this name.
-func between(text, name, content string) (string, error) {
+// findBlock returns the page of docs that has markers with this name, and its text: before, between
+// and after them.
+func findBlock(root, name string) (page, before, content, after string, err error) {
 	start, end := "<!-- figures: "+name+" -->\n", "<!-- end -->"
-	before, rest, ok := strings.Cut(text, start)
-	_, after, ended := strings.Cut(rest, end)
-	if !ok || !ended {
-		return "", fmt.Errorf("%s has no place for figures between %q and %q", page, strings.TrimSpace(start), end)
+	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
+	for _, page := range pages {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			return "", "", "", "", err
+		}
+		before, rest, _ := strings.Cut(string(text), start)
+		if content, after, ok := strings.Cut(rest, end); ok {
+			return page, before + start, content, end + after, nil
+		}
 	}
-	return before + start + content + end + after, nil
+	return "", "", "", "", cmp.Or(err, fmt.Errorf("no page has a place for figures between %q and %q", strings.TrimSpace(start), end))
 }

@@ -10,6 +10,8 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -23,7 +25,7 @@ proxies  Starling, nginx and Dovecot as proxies
 nodes    a node with the embedded store, and three nodes with PostgreSQL
 mix      thousands of clients with a mixture of commands
 storm    thousands of clients that need the server at the same moment
-figures  all of these, for docs/performance.md`
+figures  [SECTION...] measures these sections of docs/performance.md, or all, and writes them there`
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -43,7 +45,10 @@ func run(ctx context.Context) (err error) {
 	f := flag.NewFlagSet("bench "+command, flag.ExitOnError)
 	imapd := f.String("imapd", "bin/imapd", "`binary` of Starling")
 	only := f.String("only", "", "take only measurements whose name matches this `regexp` (the names appear during a run)")
-	repeat := f.Int("repeat", 3, "repetitions; the tables show medians")
+	repeat := f.Int("repeat", 3, "least number of runs; the tables show medians")
+	most := f.Int("most", 7, "largest number of runs, if they do not agree")
+	dry := f.Bool("n", false, "figures: print the tables, and write no file")
+	messages := f.Int("messages", largeSize, "figures: size of the large mailbox; another size implies -n")
 	t := f.Duration("t", 500*time.Millisecond, "length of each measurement of throughput")
 	clients := f.Int("clients", 10_000, "mix, storm: number of clients")
 	rate := f.Int("rate", 7040, "mix: commands a second")
@@ -51,23 +56,26 @@ func run(ctx context.Context) (err error) {
 	if err := f.Parse(os.Args[2:]); err != nil {
 		return err
 	}
-	var scenes []scene
+	var chosen []section
 	switch command {
 	case "compare":
-		scenes = ownStore(*imapd)
+		chosen = []section{{scenes: ownStore(*imapd)}}
 	case "proxies":
-		scenes = proxies(*imapd)
+		chosen = []section{{scenes: proxies(*imapd)}}
 	case "nodes":
-		scenes = nodes(*imapd)
+		chosen = []section{{scenes: nodes(*imapd)}, {scenes: deliveries(*imapd)}}
 	case "mix":
-		scenes = mix(*imapd, *clients, *rate, *count, true)
+		chosen = []section{{scenes: mix(*imapd, "mix", *clients, *rate, *count, true)}}
 	case "storm":
-		scenes = storm(*imapd, *clients)
+		chosen = []section{{scenes: storm(*imapd, *clients)}}
 	case "figures":
-		scenes = quoted(*imapd)
+		if chosen, err = choose(sections(*imapd, *messages), f.Args()); err != nil {
+			return err
+		}
 	default:
 		return errors.New(usage)
 	}
+	write := command == "figures" && !*dry && *messages == largeSize
 
 	dir, err := os.MkdirTemp("", "bench")
 	if err != nil {
@@ -83,7 +91,7 @@ func run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	r.repeat, r.t = *repeat, *t
+	r.repeat, r.most, r.t = *repeat, *most, *t
 	if r.only, err = regexp.Compile(*only); err != nil {
 		return err
 	}
@@ -91,19 +99,47 @@ func run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, s := range scenes {
-		if ctx.Err() == nil {
-			err = errors.Join(err, r.run(ctx, s))
+	all := results{}
+	for _, part := range chosen {
+		var failed error
+		r.results = results{}
+		for _, s := range part.scenes {
+			if ctx.Err() == nil {
+				failed = errors.Join(failed, r.run(ctx, s))
+			}
 		}
-	}
-	if command == "figures" && *only == "" && err == nil {
-		return publish(about, r.results, scenes)
+		all.replace(r.results)
+		// Each section is written at once, so that an interruption loses little.
+		if write && failed == nil && ctx.Err() == nil && len(r.results) > 0 {
+			failed = publish(".", sections(*imapd, largeSize), part.name, about, r.results)
+		}
+		err = errors.Join(err, failed)
 	}
 	fmt.Println(about.text())
-	for _, table := range tables {
-		if text := r.results.markdown(table, scenes); text != "" {
+	scenes := scenesOf(chosen)
+	for _, table := range tablesOf(scenes) {
+		if text := all.markdown(table, scenes); text != "" {
 			fmt.Println("\n" + text)
 		}
 	}
-	return err
+	return errors.Join(err, ctx.Err())
+}
+
+// choose returns the sections with these names, or all if there is no name.
+func choose(all []section, names []string) (chosen []section, err error) {
+	if len(names) == 0 {
+		return all, nil
+	}
+	var known []string
+	for _, s := range all {
+		known = append(known, s.name)
+	}
+	for _, name := range names {
+		i := slices.Index(known, name)
+		if i < 0 {
+			return nil, fmt.Errorf("unknown section %q: there are %s", name, strings.Join(known, ", "))
+		}
+		chosen = append(chosen, all[i])
+	}
+	return chosen, nil
 }

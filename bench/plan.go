@@ -23,6 +23,18 @@ func rate(name, label, args string) measurement {
 	return measurement{name: name, args: "mix -op " + args, rows: []row{perSecond(name, label)}}
 }
 
+// cost is a measurement of the CPU time of an operation.
+func cost(name, label, args string) measurement {
+	return measurement{name: name, args: "mix -op " + args, rows: []row{cpu(name, label)}}
+}
+
+// both is a measurement of the CPU time of an operation, and of its rate.
+func both(name, label, args string) measurement {
+	m := cost(name, label, args)
+	m.rows = append(m.rows, perSecond(name, label))
+	return m
+}
+
 // delay is a measurement of the median time of one client's operation.
 func delay(name, label, args string) measurement {
 	return measurement{name: name, args: "mix -n 1 -users 1 -op " + args, rows: []row{{name + "_ms", label + ", ms", "op_ms_p50", true}}}
@@ -140,22 +152,6 @@ const (
 // there are several.
 func nodes(imapd string) []scene {
 	const table, users, changes = "nodes", 24, "mix -op store -n 24 -mailbox other -fill 100 -rate 1000"
-	cost := func(name, label, args string) measurement {
-		return measurement{name: name, args: "mix -op " + args, rows: []row{cpu(name, label)}}
-	}
-	both := func(name, label, args string) measurement {
-		m := cost(name, label, args)
-		m.rows = append(m.rows, perSecond(name, label))
-		return m
-	}
-	deliveries := func(name, label string, index bool) scene {
-		with := func(kind string) node.Settings {
-			return node.Settings{"store": {"kind": kind}, "search": {"index": index}, "auth": {"default_domain": "example.org"}}
-		}
-		// The indexer can keep up with this rate, and each mailbox gets several of its batches.
-		return scene{table: table, users: users, peers: []peer{starling(oneNode, imapd, 1, with("sqlite")), starling(cluster, imapd, 3, with("postgres"))},
-			list: []measurement{cost(name, label, "deliver -n 8 -users 8 -size 4096 -rate 200 -t 8s")}}
-	}
 	busy := notices("notice_busy", "FETCH after a STORE, beside 1,000 other changes a second", "-op store -mailbox told -fill 100 -every 20ms -settle 200ms")
 	busy.beside = changes
 	return []scene{
@@ -174,8 +170,6 @@ func nodes(imapd string) []scene {
 			notices("notice", "FETCH after a STORE", "-op store -mailbox told -fill 100 -every 20ms -settle 200ms"),
 			busy,
 		}},
-		deliveries("deliver", "delivery of 4 KB by LMTP, 200 a second", false),
-		deliveries("deliver_indexed", "the same with indexing", true),
 		{table: table, users: users, peers: []peer{starling(oneNode, imapd, 1, node.Settings{"auth": {"argon2_memory": "19MiB", "argon2_time": 2, "cache_life": "0s"}})},
 			list: []measurement{cost("first_login", "first login of a user", "login -n 4")}},
 		{table: table, users: users, fresh: true, peers: []peer{starling(oneNode, imapd, 1, node.Settings{"imap": {"keepalive": "1s"}})}, list: []measurement{
@@ -183,23 +177,44 @@ func nodes(imapd string) []scene {
 	}
 }
 
+// receiving returns the settings of a node that gets mail by LMTP.
+func receiving(store string, index bool) node.Settings {
+	return node.Settings{"store": {"kind": store}, "search": {"index": index}, "auth": {"default_domain": "example.org"}}
+}
+
+// deliveries measures LMTP over both stores.
+func deliveries(imapd string) []scene {
+	stores := func(index bool) []peer {
+		return []peer{starling(oneNode, imapd, 1, receiving("sqlite", index)), starling(cluster, imapd, 3, receiving("postgres", index))}
+	}
+	// The indexer can keep up with this rate, and each mailbox gets several of its batches.
+	const paced = "deliver -n 8 -users 8 -size 4096 -rate 200 -t 5s"
+	return []scene{
+		{table: "nodes", users: 1000, peers: stores(false), list: []measurement{
+			both("deliver_changing", "delivery of 4 KB by LMTP to 1,000 users in turn, 32 connections", "deliver -n 32 -size 4096 -t 1s"),
+			cost("deliver", "delivery of 4 KB by LMTP, 200 a second", paced),
+		}},
+		{table: "nodes", users: 8, peers: stores(true), list: []measurement{cost("deliver_indexed", "the same with indexing", paced)}},
+	}
+}
+
 // mix measures the commands of Apache James' load test. With more than one node, or if the parameter
 // each is set, the table has the times of each command.
-func mix(imapd string, clients, rate, nodes int, each bool) []scene {
+func mix(imapd, name string, clients, rate, nodes int, each bool) []scene {
 	p := starling(oneNode, imapd, 1, nil)
 	if nodes > 1 {
 		p = starling(fmt.Sprintf("%d nodes, PostgreSQL", nodes), imapd, nodes, node.Settings{"store": {"kind": "postgres"}})
 	}
-	label := fmt.Sprintf("%s clients with a mixture of commands: ", number(float64(clients)))
-	rows := []row{{"mix_per_s", label + "commands, /s", "ops_per_s", false}, cpu("mix", label+"one command"),
-		{"mix_p50_ms", label + "median, ms", "op_ms_p50", true}, {"mix_p99_ms", label + "99 % within, ms", "op_ms_p99", true}}
+	label := fmt.Sprintf("%s clients ask for %s mixed commands a second: ", number(float64(clients)), number(float64(rate)))
+	rows := []row{{name + "_per_s", label + "answered, /s", "ops_per_s", false}, cpu(name, label+"one command"),
+		{name + "_p50_ms", label + "median, ms", "op_ms_p50", true}, {name + "_p99_ms", label + "99 % within, ms", "op_ms_p99", true}}
 	for _, c := range strings.Fields("status idle fetch_headers fetch_body getquotaroot noop append select store search_unseen search_deleted list check expunge unselect") {
 		if each {
 			rows = append(rows, row{c + "_p50_ms", c + ", median, ms", c + "_ms_p50", true}, row{c + "_p99_ms", c + ", 99 % within, ms", c + "_ms_p99", true})
 		}
 	}
 	return []scene{{table: "nodes", users: clients, peers: []peer{p}, fresh: true, list: []measurement{
-		{name: "mix", args: fmt.Sprintf("mix -op james -n %d -rate %d -t 15s -fill 10 -size 4096", clients, rate), rows: rows}}}}
+		{name: name, args: fmt.Sprintf("mix -op james -n %d -rate %d -t 15s -fill 10 -size 4096", clients, rate), rows: rows}}}}
 }
 
 // storm measures clients that need the server at the same moment.

@@ -29,7 +29,10 @@ type scene struct {
 	behind *dovecot.Config // the server with the mail, if the peers are proxies
 	delay  time.Duration   // round trip between the proxies and this server
 	fresh  bool            // new servers for each measurement: earlier work would increase their memory
-	list   []measurement
+	once   bool            // the measurements are not repeated
+	// prepare runs once for each peer before the measurements, for all peers at the same time.
+	prepare *measurement
+	list    []measurement
 }
 
 // A measurement is one run of imapload, and the figures taken from its report.
@@ -37,14 +40,20 @@ type measurement struct {
 	name   string // the flag -only selects measurements by name
 	args   string // of imapload
 	beside string // arguments for the clients of other users, who keep the server busy meanwhile
-	rows   []row
+	// run replaces imapload, and returns figures by row.key. behind is nil unless the peers are proxies.
+	run     func(ctx context.Context, on, behind *server) (map[string]float64, error)
+	once    bool // it is not repeated
+	restart bool // the server is restarted before each run
+	indexed bool // only for servers with a search index
+	rows    []row
 }
 
 // A runner takes measurements.
 type runner struct {
 	tool    string // path of the built imapload
 	only    *regexp.Regexp
-	repeat  int
+	repeat  int // least number of runs of a measurement
+	most    int // largest number, if the runs do not agree
 	t       time.Duration
 	mu      sync.Mutex // held while servers start, so that they choose different ports, and guards results
 	results results
@@ -66,13 +75,13 @@ func (r *runner) run(ctx context.Context, s scene) error {
 		return nil
 	}
 	if !s.fresh {
-		return r.with(ctx, s, s.peers, s.list, r.repeat)
+		return r.with(ctx, s, s.peers, s.list)
 	}
 	// Memory does not depend on the load of the machine, so these measurements run at the same time.
 	errs := make(chan error)
 	for _, m := range s.list {
 		for _, p := range s.peers {
-			go func() { errs <- r.with(ctx, s, []peer{p}, []measurement{m}, 1) }()
+			go func() { errs <- r.with(ctx, s, []peer{p}, []measurement{m}) }()
 		}
 	}
 	var err error
@@ -83,7 +92,7 @@ func (r *runner) run(ctx context.Context, s scene) error {
 }
 
 // with starts the peers, takes the measurements and stops the peers.
-func (r *runner) with(ctx context.Context, s scene, peers []peer, list []measurement, repeat int) (err error) {
+func (r *runner) with(ctx context.Context, s scene, peers []peer, list []measurement) (err error) {
 	behind, running, closers, err := r.start(ctx, s, peers)
 	defer func() {
 		for _, f := range slices.Backward(closers) {
@@ -93,27 +102,55 @@ func (r *runner) with(ctx context.Context, s scene, peers []peer, list []measure
 	if err != nil {
 		return err
 	}
-	for range repeat {
-		for _, m := range list {
-			for i, p := range peers {
-				figures, err := r.measure(ctx, s, m, running[i], behind)
-				if err != nil {
-					return fmt.Errorf("%s: %s: %w\n%s", p.name, m.name, err, lastLines(running[i].log(), 20))
-				}
-				var shown strings.Builder
-				r.mu.Lock()
-				for _, f := range m.rows {
-					r.results.add(s.table, p.name, f.name, figures[f.key])
-					fmt.Fprintf(&shown, " %s", number(figures[f.key]))
-				}
-				if cpu := figures["server_cpu_ms_per_op"]; cpu > 0 && behind == nil {
-					r.results.add(s.table, p.name, m.name+"_cpu_ms", cpu)
-				}
-				fmt.Fprintf(os.Stderr, "%s  %s, %s:%s (others used %.2f cores)\n", time.Now().Format("15:04:05"), m.name, p.name, shown.String(), figures["others_cores"])
-				r.mu.Unlock()
-			}
+	if s.prepare != nil {
+		errs := make([]error, len(peers))
+		var all sync.WaitGroup
+		for i, p := range peers {
+			all.Go(func() { errs[i] = r.take(ctx, s, *s.prepare, p, running[i], behind) })
+		}
+		all.Wait()
+		if err := errors.Join(errs...); err != nil {
+			return err
 		}
 	}
+	for runs := 1; len(list) > 0; runs++ {
+		for _, m := range list {
+			for i, p := range peers {
+				if err := r.take(ctx, s, m, p, running[i], behind); err != nil {
+					return err
+				}
+			}
+		}
+		list = slices.DeleteFunc(list, func(m measurement) bool {
+			return s.fresh || s.once || m.once || runs >= r.repeat && (runs >= r.most || r.results.agree(s.table, m.rows))
+		})
+	}
+	return nil
+}
+
+// take runs a measurement once, and adds its figures to the results.
+func (r *runner) take(ctx context.Context, s scene, m measurement, p peer, on, behind *server) error {
+	if m.indexed && on.index == nil {
+		return nil
+	}
+	figures, err := r.measure(ctx, s, m, on, behind)
+	if err != nil {
+		return fmt.Errorf("%s: %s: %w\n%s", p.name, m.name, err, lastLines(on.log(), 20))
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var shown strings.Builder
+	for _, f := range m.rows {
+		if v, ok := figures[f.key]; ok {
+			r.results.add(s.table, p.name, f.name, v)
+			fmt.Fprintf(&shown, " %s", number(v))
+		}
+	}
+	cpuName := m.name + "_cpu_ms"
+	if cpu := figures["server_cpu_ms_per_op"]; cpu > 0 && behind == nil && !slices.ContainsFunc(m.rows, func(f row) bool { return f.name == cpuName }) {
+		r.results.add(s.table, p.name, cpuName, cpu)
+	}
+	fmt.Fprintf(os.Stderr, "%s  %s, %s:%s (others used %.2f cores)\n", time.Now().Format("15:04:05"), m.name, p.name, shown.String(), figures["others_cores"])
 	return nil
 }
 
@@ -148,6 +185,14 @@ func (r *runner) start(ctx context.Context, s scene, peers []peer) (behind *serv
 
 // measure takes one measurement of one server.
 func (r *runner) measure(ctx context.Context, s scene, m measurement, on, behind *server) (map[string]float64, error) {
+	if m.restart {
+		if err := on.restart(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if m.run != nil {
+		return m.run(ctx, on, behind)
+	}
 	pids := slices.Clone(on.pids)
 	more := []string{}
 	switch {

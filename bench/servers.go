@@ -37,6 +37,11 @@ type server struct {
 	log               func() string               // returns the server's output
 	restart           func(context.Context) error // nil: it cannot restart
 	closers           []func() error
+
+	domain string                               // follows the name of a recipient, with its @
+	empty  int64                                // bytes on disk before the first mail
+	disk   func(context.Context) (int64, error) // returns the bytes that the mail takes
+	index  func(context.Context) (int64, error) // waits for the search index, and returns its bytes; nil: there is none
 }
 
 func (s *server) close() error {
@@ -77,6 +82,7 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 			}
 			maps.Copy(all[section], keys)
 		}
+		s.disk = func(context.Context) (int64, error) { return diskUse(dir) }
 		switch all["store"]["kind"] {
 		case "postgres":
 			db, err := pgtest.Start("max_connections=1000")
@@ -85,6 +91,7 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 			}
 			s.closers, s.pids = append(s.closers, db.Close), append(s.pids, db.Pid())
 			all["store"]["postgres"] = map[string]any{"dsn": db.URL("postgres"), "blobs": filepath.Join(dir, "blobs")}
+			s.disk = func(context.Context) (int64, error) { return databaseUse(db, dir) }
 		case "none":
 			keys := map[string]any{"address": behind, "tls": "none", "users": []string{"*"}, "login_burst": 1000, "login_interval": "0s"}
 			maps.Copy(keys, settings["upstream"])
@@ -100,10 +107,26 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 			s.lmtp = append(s.lmtp, n.LMTP)
 		}
 		first := running[0]
-		s.log = first.Log
-		s.restart = func(ctx context.Context) error { return errors.Join(first.Close(), first.Start(ctx)) }
+		s.log = func() string { return first.Log() }
+		s.restart = func(ctx context.Context) error {
+			at := slices.Index(s.pids, first.PID())
+			if err := errors.Join(first.Close(), first.Start(ctx)); err != nil {
+				return err
+			}
+			s.pids[at] = first.PID()
+			return nil
+		}
+		if all["search"]["index"] == true {
+			s.index = func(ctx context.Context) (int64, error) { return awaitIndex(ctx, first) }
+		}
 		if behind != "" {
 			return s, nil
+		}
+		if domain, ok := all["auth"]["default_domain"].(string); ok {
+			s.domain = "@" + domain
+		}
+		if s.empty, err = s.disk(ctx); err != nil {
+			return nil, err
 		}
 		return s, addUsers(ctx, first, users)
 	}}
@@ -143,7 +166,17 @@ func dovecotPeer(name string, c dovecot.Config) peer {
 		if err != nil {
 			return nil, err
 		}
-		return &server{imap: []string{d.IMAP}, imaps: []string{d.IMAPS}, pids: []int{d.PID()}, log: d.Log, closers: []func() error{d.Close}}, nil
+		s := &server{imap: []string{d.IMAP}, imaps: []string{d.IMAPS}, lmtp: []string{d.LMTP}, pids: []int{d.PID()}, closers: []func() error{d.Close}}
+		s.log = func() string { return d.Log() }
+		s.disk = func(context.Context) (int64, error) { return diskUse(d.Folder()) }
+		s.restart = func(ctx context.Context) error {
+			if err := errors.Join(d.Stop(time.Minute), d.Restart(ctx)); err != nil {
+				return err
+			}
+			s.pids[0] = d.PID()
+			return nil
+		}
+		return s, nil
 	}}
 }
 

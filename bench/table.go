@@ -28,6 +28,57 @@ func (r results) add(table, peer, name string, value float64) {
 	r[table][peer][name] = append(r[table][peer][name], value)
 }
 
+// tolerance is the factor by which runs may differ, and still agree.
+const tolerance = 1.25
+
+// span returns the lowest and the highest value. Of five and more, the two extremes do not count: a
+// single disturbed run says nothing about the server.
+func span(v []float64) (low, high float64) {
+	v = slices.Sorted(slices.Values(v))
+	if len(v) >= 5 {
+		v = v[1 : len(v)-1]
+	}
+	return v[0], v[len(v)-1]
+}
+
+// steady reports whether the runs of a figure agree, as far as a table shows them.
+func steady(v []float64) bool {
+	low, high := span(v)
+	return high-low <= max(0.01, (tolerance-1)*low)
+}
+
+// agree reports whether all peers have steady figures in the rows that a table shows.
+func (r results) agree(table string, rows []row) bool {
+	for _, figures := range r[table] {
+		for _, f := range rows {
+			if v := figures[f.name]; f.label != "" && len(v) > 0 && !steady(v) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// replace replaces the figures that newer has, and keeps all others.
+func (r results) replace(newer results) {
+	for table, peers := range newer {
+		for peer, figures := range peers {
+			for name, values := range figures {
+				delete(r[table][peer], name)
+				for _, v := range values {
+					r.add(table, peer, name, rounded(v))
+				}
+			}
+		}
+	}
+}
+
+// rounded rounds to four digits, the most that a table shows of small figures.
+func rounded(v float64) float64 {
+	v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', 4, 64), 64)
+	return v
+}
+
 // medians returns the medians of all figures, rounded to three digits.
 func (r results) medians() map[string]map[string]map[string]float64 {
 	all := map[string]map[string]map[string]float64{}
@@ -70,6 +121,10 @@ func (r results) markdown(table string, scenes []scene) string {
 	}
 	compared := peers[0] == "Starling" && len(peers) > 1
 	head := append([]string{""}, peers...)
+	published := publishedFigures[table]
+	if published.by != "" {
+		head = append(head, published.by)
+	}
 	if compared {
 		head = append(head, peers[0]+" : "+peers[1])
 	}
@@ -82,7 +137,10 @@ func (r results) markdown(table string, scenes []scene) string {
 				cells = append(cells, "")
 				continue
 			}
-			cells, measured = append(cells, number(median(values))), true
+			cells, measured = append(cells, cell(values)), true
+		}
+		if published.by != "" {
+			cells = append(cells, published.cells[f.name])
 		}
 		if compared {
 			cells = append(cells, ratio(r[table][peers[0]][f.name], r[table][peers[1]][f.name], f.lower))
@@ -94,20 +152,41 @@ func (r results) markdown(table string, scenes []scene) string {
 	return text
 }
 
-// ratio returns how many times better a is than b. It is empty without values, and for values near
-// zero, where a quotient means nothing.
+// cell returns the median of runs that agree, and otherwise their span.
+func cell(v []float64) string {
+	if steady(v) {
+		return number(median(v))
+	}
+	low, high := span(v)
+	return number(low) + " to " + number(high)
+}
+
+// ratio returns how many times better a is than b. It names no winner if another run could name the
+// other one. It is empty without values, and for values near zero, where a quotient means nothing.
 func ratio(a, b []float64, lower bool) string {
 	if len(a) == 0 || len(b) == 0 {
 		return ""
 	}
-	x, y := median(a), median(b)
 	if lower {
-		x, y = y, x
+		a, b = b, a
 	}
-	if min(x, y) < 0.001 {
+	lowA, highA := span(a)
+	lowB, highB := span(b)
+	if min(lowA, lowB) < 0.001 {
 		return ""
 	}
-	return number(x/y) + "x"
+	const margin = 1.1 // runs that follow each other are more alike than the runs of two days
+	least, most := lowA/highB, highA/lowB
+	near, agreed := least < margin && most > 1/margin, steady(a) && steady(b)
+	switch {
+	case near && agreed:
+		return "about 1x"
+	case near:
+		return "unclear"
+	case agreed:
+		return number(median(a)/median(b)) + "x"
+	}
+	return number(least) + "x to " + number(most) + "x"
 }
 
 func median(v []float64) float64 {

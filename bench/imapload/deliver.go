@@ -15,19 +15,22 @@ func (w *worker) openLMTP(o *options, i int) (err error) {
 	if w.lmtp, err = textproto.Dial("tcp", o.lmtp[i%len(o.lmtp)]); err != nil {
 		return err
 	}
-	w.recipient = strings.ReplaceAll(o.user, "%d", fmt.Sprint(i%o.users+1))
-	if !strings.Contains(w.recipient, "@") {
-		w.recipient += "@example.org"
-	}
+	w.recipient = i
 	if _, _, err := w.lmtp.ReadResponse(220); err != nil {
 		return err
 	}
 	return w.say("LHLO imapload.example", 250)
 }
 
-// deliverOne delivers a message to the worker's user. Like Postfix, it sends the envelope at once.
+// deliverOne delivers a message to the worker's next user. Like Postfix, it sends the envelope at
+// once.
 func deliverOne(o *options, w *worker) error {
-	if err := w.say("MAIL FROM:<sender@example.com>\r\nRCPT TO:<"+w.recipient+">\r\nDATA", 250, 250, 354); err != nil {
+	to := strings.ReplaceAll(o.user, "%d", fmt.Sprint(w.recipient%o.users+1))
+	if !strings.Contains(to, "@") {
+		to += "@example.org"
+	}
+	w.recipient += o.n
+	if err := w.say("MAIL FROM:<sender@example.com>\r\nRCPT TO:<"+to+">\r\nDATA", 250, 250, 354); err != nil {
 		return err
 	}
 	return w.say(strings.ReplaceAll(message(w.rnd.Intn(1e6), o.size), "\r\n.", "\r\n..")+".", 250)

@@ -18,6 +18,7 @@ import (
 // runs maps each command to its function.
 var runs = map[string]func(*options) (report, error){
 	"idle":    runIdle,
+	"large":   runLarge,
 	"latency": runLatency,
 	"mix":     runMix,
 	"storm":   runStorm,
@@ -44,7 +45,7 @@ type options struct {
 
 func main() {
 	if len(os.Args) < 2 || runs[os.Args[1]] == nil {
-		fatal(errors.New("usage: imapload idle|latency|mix|storm [flags]   (imapload COMMAND -h lists the flags)"))
+		fatal(errors.New("usage: imapload idle|large|latency|mix|storm [flags]   (imapload COMMAND -h lists the flags)"))
 	}
 	o, err := parseOptions(os.Args[1], os.Args[2:])
 	if err != nil {
@@ -117,7 +118,7 @@ func parseOptions(cmd string, args []string) (*options, error) {
 	f.IntVar(&o.n, "n", 10, "number of connections")
 	f.IntVar(&o.conc, "conc", 64, "connections set up at the same time")
 	f.StringVar(&o.mailbox, "mailbox", "INBOX", "mailbox; created if missing")
-	f.StringVar(&o.op, "op", "noop", "mix: an operation in README.md; latency: append or store")
+	f.StringVar(&o.op, "op", "noop", "mix, large: an operation in README.md; latency: append or store")
 	f.DurationVar(&o.every, "every", 100*time.Millisecond, "latency: time between operations")
 	f.Float64Var(&o.rate, "rate", 0, "mix: operations a second, all connections together (0: without pause)")
 	f.DurationVar(&o.dur, "t", 10*time.Second, "mix, latency: how long to measure")
@@ -130,7 +131,8 @@ func parseOptions(cmd string, args []string) (*options, error) {
 	switch {
 	case f.NArg() > 0 || len(o.addrs) == 0 || o.n < 1 || o.users < 1 || o.conc < 1 || o.every <= 0 || o.rate < 0:
 		return nil, errors.New("-addr is required, counts must be above zero, and only flags are allowed")
-	case cmd == "mix" && o.op != "login" && operations[o.op] == nil, cmd == "latency" && o.op != "append" && o.op != "store":
+	case cmd == "mix" && o.op != "login" && operations[o.op] == nil, cmd == "large" && largeJobs[o.op] == nil,
+		cmd == "latency" && o.op != "append" && o.op != "store":
 		return nil, errors.New("unknown -op " + strconv.Quote(o.op))
 	}
 	return o, nil

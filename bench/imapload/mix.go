@@ -17,17 +17,18 @@ import (
 
 // worker is one connection that repeats its operation.
 type worker struct {
-	c     *conn
-	rnd   *rand.Rand
-	uids  []string             // of the messages in the selected mailbox
-	next  int                  // index in uids of the message that fetchnext reads next
-	did   map[string][]float64 // durations in ms, by command
-	bytes int64
-	err   error
+	c       *conn
+	rnd     *rand.Rand
+	uids    []string             // of the messages in the selected mailbox
+	next    int                  // index in uids of the message that fetchnext reads next
+	flagged map[string]bool      // by UID, for op store
+	did     map[string][]float64 // durations in ms, by command
+	bytes   int64
+	err     error
 
 	// For op deliver.
 	lmtp      *textproto.Conn
-	recipient string
+	recipient int // number of the next user
 
 	// For op james.
 	command    string        // the last command; other operations have no name
@@ -67,7 +68,13 @@ var operations = map[string]func(o *options, w *worker) error{
 		return w.c.cmd("UID FETCH "+uid+" (BODY.PEEK[])", nil)
 	},
 	"store": func(_ *options, w *worker) error {
-		return w.c.cmd("UID STORE "+w.anyUID()+" "+string("+-"[w.rnd.Intn(2)])+`FLAGS (\Flagged)`, nil)
+		// Each command changes the flag. A STORE without effect is much faster, so the median of a
+		// mixture would be the time of either kind, by chance.
+		uid, sign := w.anyUID(), " -"
+		if w.flagged[uid] = !w.flagged[uid]; w.flagged[uid] {
+			sign = " +"
+		}
+		return w.c.cmd("UID STORE "+uid+sign+`FLAGS (\Flagged)`, nil)
 	},
 }
 
@@ -99,12 +106,25 @@ func (w *worker) prepare(o *options, i int) (err error) {
 	case o.op == "copy":
 		w.c.ensureBox(copies)
 	}
-	w.next = i
-	return w.c.cmd("UID SEARCH ALL", func(line []byte) {
+	w.next, w.flagged = i, map[string]bool{}
+	if w.uids, err = w.c.search("ALL"); err != nil || o.op != "store" {
+		return err
+	}
+	flagged, err := w.c.search("FLAGGED")
+	for _, uid := range flagged {
+		w.flagged[uid] = true
+	}
+	return err
+}
+
+// search returns the UIDs of the messages that match the keys.
+func (c *conn) search(keys string) (uids []string, err error) {
+	err = c.cmd("UID SEARCH "+keys, func(line []byte) {
 		if rest, ok := bytes.CutPrefix(line, []byte("* SEARCH ")); ok {
-			w.uids = strings.Fields(string(rest))
+			uids = strings.Fields(string(rest))
 		}
 	})
+	return uids, err
 }
 
 // login opens and closes the connection of session n.

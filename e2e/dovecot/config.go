@@ -251,8 +251,8 @@ func location(format string) (string, error) {
 	switch format {
 	case "", "maildir":
 		return "maildir:~/Maildir", nil
-	case "sdbox":
-		return "sdbox:~/sdbox", nil
+	case "sdbox", "mdbox":
+		return format + ":~/" + format, nil
 	}
 	return "", fmt.Errorf("unknown mailbox format %q", format)
 }

@@ -26,7 +26,7 @@ import (
 type Config struct {
 	Users     []string      // login names; all have the same password
 	Password  string        // stored without a hash
-	Format    string        // "maildir" (the default) or "sdbox"
+	Format    string        // "maildir" (the default), "sdbox" or "mdbox"
 	Hibernate time.Duration // imap_hibernate_timeout, whole seconds; 0: no hibernation
 	// IdleCheck is the interval, in whole seconds, at which Dovecot checks mailboxes of clients in
 	// IDLE whose process got no inotify instance (0: Dovecot's default of 30 s). All Dovecots on a
@@ -202,6 +202,9 @@ func (s *Server) Doveadm(ctx context.Context, stdin string, args ...string) (str
 	}
 	return string(out), err
 }
+
+// Folder returns the folder with the mail of all users.
+func (s *Server) Folder() string { return s.folder }
 
 // Mail returns the path of a user's Maildir.
 func (s *Server) Mail(name string) string { return filepath.Join(s.folder, name, "Maildir") }
