@@ -57,8 +57,14 @@ func (c *conn) expungeDeleted(uids imap.UIDSet) (expunged bool, err error) {
 		}
 		return false, nil
 	}
+	if !c.backend.DeletedUncounted && !view.HasDeleted() {
+		return false, nil
+	}
+	if uids, err = c.sift(view.ResolveUIDs(uids).UIDs, mailstore.Filter{With: mailbox.Deleted}); err != nil {
+		return false, err
+	}
 	var deleted imap.UIDSet
-	for chunk := range uidset.Chunks(view.ResolveUIDs(uids).UIDs, pageSize) {
+	for chunk := range uidset.Chunks(uids, pageSize) {
 		rows, err := view.Flags(c.srv.commands, chunk, c.rows[:0])
 		c.rows = rows
 		if err != nil {
@@ -66,7 +72,7 @@ func (c *conn) expungeDeleted(uids imap.UIDSet) (expunged bool, err error) {
 		}
 		for i := range rows {
 			if rows[i].Flags.System&mailbox.Deleted != 0 {
-				deleted.AddNum(rows[i].UID)
+				uidset.Add(&deleted, rows[i].UID)
 			}
 		}
 	}

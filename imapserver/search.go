@@ -107,9 +107,9 @@ func (c *conn) find(s *search, keys wire.SearchAnd) (found, error) {
 	if err := s.compile(keys); err != nil {
 		return found{}, err
 	}
-	candidates := c.session.view.ResolveUIDs(s.within).UIDs
-	if len(candidates) == 0 {
-		return found{}, nil
+	candidates, err := c.sift(c.session.view.ResolveUIDs(s.within).UIDs, s.filter(keys, mailstore.Filter{}))
+	if err != nil || len(candidates) == 0 {
+		return found{}, err
 	}
 	stored := len(s.byRows)+len(s.byTexts) > 0
 	switch {

@@ -81,6 +81,9 @@ func (c *conn) readSortValues(s *search, lack *sorting.Lack) ([]*sorting.Batch, 
 			r.fields |= mailstore.FieldReceived | mailstore.FieldStructure
 		}
 	}
+	if slices.Contains(r.keys, sorting.Sent) && slices.Max(r.keys) <= sorting.Size { // no key needs a text
+		r.fields |= mailstore.FieldSent
+	}
 	if c.backend.Relay != nil {
 		r.batches = []*sorting.Batch{sorting.NewBatch(r.keys)}
 		return r.batches, c.relaySortValues(lack.UIDs, r.fields, func(m sorting.Message) error {
@@ -132,7 +135,9 @@ func (r *sortReader) work(ctx context.Context, alive func() error) error {
 			}
 			for i := range page.Rows {
 				row := &page.Rows[i]
-				if r.fields&mailstore.FieldStructure != 0 {
+				if r.fields&mailstore.FieldSent != 0 && len(row.Structure) == 0 {
+					header.Date = row.Sent
+				} else if r.fields&mailstore.FieldStructure != 0 {
 					if err := message.DecodeSortData(row.Structure, &header); err != nil {
 						r.conn.log(r.conn.srv.opts.Log.Error()).Err(err).Str("mailbox", r.conn.session.name).Uint32("uid", uint32(row.UID)).
 							Msg("damaged message: it is sorted like a message without a header")

@@ -26,6 +26,9 @@ const (
 	FieldSaved                        // Saved
 	FieldBody                         // Body
 	FieldDeletedBy                    // DeletedBy
+	// FieldSent goes with FieldStructure, if the caller needs only the date of the structure. The
+	// store may then set Sent, and leave Structure empty.
+	FieldSent
 )
 
 // A Row is one message. Envelope and Structure are valid until the Page is filled again. The store
@@ -36,6 +39,7 @@ type Row struct {
 	Flags     mailbox.Flags
 	Received  time.Time // INTERNALDATE, with its zone
 	Saved     time.Time // SAVEDATE (RFC 8514): the time when the message was added to this mailbox
+	Sent      time.Time // message.SortData.Date; see FieldSent
 	Size      int64     // RFC822.SIZE
 	Envelope  []byte    // ENVELOPE in the form of a response (RFC 9051 §7.5.2); empty if it is damaged
 	Structure []byte    // input of message.Decode
@@ -62,6 +66,16 @@ type Page struct {
 	// private in the mailbox, the rows have the \Seen of this guest, and its ModSeqs. Zero: the
 	// rows have the flags of the owner.
 	Guest mailbox.AccountID
+	// Only is set by the caller: the store may leave out messages that do not pass this filter.
+	Only Filter
+}
+
+// A Filter describes messages by their flags, as the owner sees them, and by their age. All messages
+// pass the zero Filter.
+type Filter struct {
+	With, Without mailbox.SystemFlags // a message has all flags of With, and none of Without
+	ModSeq        mailbox.ModSeq      // its ModSeq is at least this
+	Since, Before int64               // Since <= its INTERNALDATE < Before, in Unix seconds; 0: no bound
 }
 
 // Add appends an empty row. It reuses the memory of an old row's Envelope and Structure.

@@ -242,6 +242,13 @@ func (v *View) Told() (count uint32, last imap.UID) {
 	return count, last
 }
 
+// HasDeleted reports whether a message has \Deleted, by the counts of the store.
+func (v *View) HasDeleted() bool {
+	v.t.mu.Lock()
+	defer v.t.mu.Unlock()
+	return v.t.counts.Deleted > 0 || v.t.gone != nil // the counts of a mailbox that has ended mean nothing
+}
+
 // ModSeq returns the ModSeq up to which the tracker has all changes.
 func (v *View) ModSeq() mailbox.ModSeq {
 	v.t.mu.Lock()

@@ -1,0 +1,71 @@
+package imapserver
+
+import (
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+const (
+	siftFrom = 5000 // fewer messages are read about as fast as the store is asked
+	siftRows = 2000 // limits the wasted work if most messages pass
+)
+
+// sift lets the store leave out messages of uids that do not pass a filter, so that a command which
+// concerns few messages does not read a large mailbox. The result may have other messages too.
+func (c *conn) sift(uids imap.UIDSet, only mailstore.Filter) (imap.UIDSet, error) {
+	if c.session.view.HasPrivateSeen() { // the filter is about the flags of the owner
+		only.With, only.Without, only.ModSeq = only.With&^mailbox.Seen, only.Without&^mailbox.Seen, 0
+	}
+	if only == (mailstore.Filter{}) || c.backend.Relay != nil || uidset.Count(uids) < siftFrom {
+		return uids, nil
+	}
+	page, all := mailstore.Page{Only: only}, imap.UIDSet{{Start: uids[0].Start, Stop: uids[len(uids)-1].Stop}}
+	if err := c.srv.opts.Store.Page(c.srv.commands, c.session.box, all, 0, siftRows, &page); err != nil {
+		return nil, err
+	}
+	var left imap.UIDSet
+	for i := range page.Rows {
+		uidset.Add(&left, page.Rows[i].UID)
+	}
+	if page.More {
+		left[len(left)-1].Stop = maxUID
+	}
+	return uidset.Intersect(uids, left), c.session.view.Reach(c.srv.commands, page.ModSeq)
+}
+
+// filter narrows f to messages that can match key.
+func (s *search) filter(key wire.SearchKey, f mailstore.Filter) mailstore.Filter {
+	const day, zones = 24 * 3600, 26 * 3600 // a date counts in the time zone of its message
+	switch k := key.(type) {
+	case wire.SearchAnd:
+		for _, part := range k {
+			f = s.filter(part, f)
+		}
+	case wire.SearchFlag:
+		f.With |= mailbox.SystemFlag(imap.Flag(k))
+	case wire.SearchNot:
+		if flag, ok := k.Key.(wire.SearchFlag); ok {
+			f.Without |= mailbox.SystemFlag(imap.Flag(flag))
+		}
+	case wire.SearchModSeq:
+		f.ModSeq = mailbox.ModSeq(k.ModSeq)
+	case wire.SearchAge:
+		if then := s.began.Unix() - int64(k.Seconds); k.Older {
+			f.Before = then + 1
+		} else {
+			f.Since = then
+		}
+	case wire.SearchDate:
+		if k.Of != wire.DateSent && k.When != wire.Before {
+			f.Since = k.Date.Unix() - zones
+		}
+		if k.Of != wire.DateSent && k.When != wire.Since {
+			f.Before = k.Date.Unix() + day + zones
+		}
+	}
+	return f
+}
