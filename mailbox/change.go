@@ -47,4 +47,7 @@ type Change struct {
 	// Merged means that the Change combines several transactions. Some of its messages then have a
 	// lower ModSeq than the Change.
 	Merged bool
+	// Delivered means that the added messages have newly arrived, and were not appended by a client,
+	// copied or imported. It is stored in the feed, but not sent to other nodes.
+	Delivered bool
 }

@@ -35,6 +35,9 @@ const (
 	// EventQuotaWarning: the account's usage has reached a threshold. Event.Warning has the
 	// details.
 	EventQuotaWarning EventKind = 12
+	// EventWatched: the watch of an account on an upstream has found a new message in the mailbox
+	// Name, or has begun or failed. Event.Report has the details.
+	EventWatched EventKind = 13
 )
 
 // EndsConnections reports whether the open connections of the event's user must end.
@@ -51,13 +54,16 @@ type Event struct {
 	Name    string    // mailbox name, or for EventCredentialsChanged the user's name
 	// OldName is set for EventRenamed, and for EventCredentialsChanged if the user's name has
 	// changed. For EventMetadataChanged it has the names of the changed annotations, separated by
-	// spaces.
+	// spaces. For EventWatched it is the name of a user whose mailbox Name all nodes must now watch.
 	OldName string
 	// User is set for EventACLChanged, for EventCredentialsChanged if the user's connections must
 	// end, and for EventMetadataChanged if the annotations are private to this user.
 	User AccountID
 
 	Warning *QuotaWarning // for EventQuotaWarning only
+	// Report is for EventWatched only: the event as JSON for webhooks. It is stored in the feed, but
+	// not sent to other nodes.
+	Report string
 
 	// Only events read from a feed have Seq and At. Seq is the number of the event in its feed, and
 	// is the same in every read. At is the time of the event.

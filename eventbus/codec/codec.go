@@ -159,7 +159,7 @@ func Decode(b []byte) (Frame, error) {
 
 // known reports whether this version has events of a kind.
 func known(kind uint64) bool {
-	return kind >= uint64(mailbox.EventChanged) && kind <= uint64(mailbox.EventQuotaWarning)
+	return kind >= uint64(mailbox.EventChanged) && kind <= uint64(mailbox.EventWatched)
 }
 
 // valid reports whether a node can have published e. It also copies the mailbox and the account of

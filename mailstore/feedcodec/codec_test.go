@@ -52,7 +52,10 @@ func drawEvent(t *rapid.T) mailbox.Event {
 		}
 		c.Counts = mailbox.Counts{Messages: rapid.Uint32().Draw(t, "messages"), Size: rapid.Int64Min(0).Draw(t, "size"), UIDNext: imap.UID(rapid.Uint32().Draw(t, "next"))}
 		c.Truncated = rapid.Bool().Draw(t, "truncated")
+		c.Delivered = rapid.Bool().Draw(t, "delivered")
 		e.Change = c
+	} else {
+		e.Report = rapid.StringN(0, 20, 80).Draw(t, "report")
 	}
 	return e
 }
@@ -69,7 +72,6 @@ func TestRoundTrip(t *testing.T) {
 			t.Fatalf("%+v %+v came back as %+v %+v", e, e.Change, got, got.Change)
 		}
 		// A later version may append fields. This version must ignore them.
-		b[2] |= 1 << 7
 		if got, err := Decode(append(b, rapid.SliceOf(rapid.Byte()).Draw(t, "added")...)); err != nil || !reflect.DeepEqual(got, e) {
 			t.Fatalf("an event with fields of a later version was decoded as %+v, %v", got, err)
 		}

@@ -1,8 +1,8 @@
 // Package feedcodec encodes events for feeds, and sets of UIDs for expunge logs. Back ends that
 // store mail themselves use it. The format is permanent: later versions read the data of earlier
 // ones. Earlier versions also read the data of later ones, because nodes of both versions can run
-// at the same time. So a new kind of event gets a new number, and a new field gets its own flag and
-// is encoded after all others.
+// at the same time. So a new kind of event gets a new number, and a new field is encoded after all
+// others: it is present if bytes remain, since all flags are taken.
 package feedcodec
 
 import (
@@ -30,6 +30,7 @@ const (
 	eventChange
 	eventTruncated
 	eventWarning
+	eventArrival // with a Change: it is Delivered; without one: there is a Report
 )
 
 // truncated returns a copy of e whose Change is marked as Truncated and lacks Added, Flags and
@@ -67,6 +68,7 @@ func appendEvent(dst []byte, e mailbox.Event) []byte {
 	set(eventChange, e.Change != nil)
 	set(eventTruncated, e.Change != nil && e.Change.Truncated)
 	set(eventWarning, e.Warning != nil)
+	set(eventArrival, e.Change != nil && e.Change.Delivered || e.Change == nil && e.Report != "")
 	dst = append(dst, eventVersion, byte(e.Kind), flags)
 	dst = append(dst, e.Account[:]...)
 	if flags&eventMailbox != 0 {
@@ -109,6 +111,9 @@ func appendEvent(dst []byte, e mailbox.Event) []byte {
 			dst = binary.AppendUvarint(dst, v)
 		}
 	}
+	if flags&(eventArrival|eventChange) == eventArrival {
+		dst = appendText(dst, e.Report)
+	}
 	return dst
 }
 
@@ -144,6 +149,11 @@ func Decode(b []byte) (e mailbox.Event, err error) {
 	}
 	if flags&eventWarning != 0 {
 		e.Warning = &mailbox.QuotaWarning{Resource: d.text(), Root: d.text(), Percent: int(int32(d.uvarint())), Usage: int64(d.uvarint()), Limit: int64(d.uvarint())}
+	}
+	if flags&eventArrival != 0 && e.Change != nil {
+		e.Change.Delivered = true
+	} else if flags&eventArrival != 0 {
+		e.Report = d.text()
 	}
 	// Bytes that remain in d.b are no failure: a later version has added fields.
 	if d.failed {

@@ -10,6 +10,5 @@ func nextVersion(b []byte) []byte {
 	if kind := &b[1]; *kind == byte(mailbox.EventSubscribed) {
 		*kind = 100
 	}
-	b[2] |= 1 << 7 // the additional field is present
 	return append(b, "added"...)
 }

@@ -61,6 +61,7 @@ func (m Mailbox) add(list []Message, check func(op string, f mailbox.Flags) erro
 		n.Flags.Keywords = keywords
 		Count(&c.Counts, 1, n.Size, n.Flags.System)
 		uidset.Add(&c.Added, n.UID)
+		c.Delivered = n.Delivery
 		flags.Add(n.UID, n.Flags)
 	}
 	c.Flags = flags.Changes()

@@ -31,6 +31,8 @@ type Message struct {
 	Size   int64
 	Body   int64 // the number that the back end gave to its body
 	Flags  mailbox.Flags
+	// Delivery marks a message that has newly arrived. It is not stored in the row.
+	Delivery bool
 }
 
 // Unchanged returns a Change without any effect.

@@ -1,0 +1,12 @@
+package sqlite
+
+import (
+	"testing"
+
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/storetest"
+)
+
+func TestEntries(t *testing.T) {
+	storetest.RunEntries(t, func(t *testing.T, o storetest.Options) mailstore.Store { return open(t, Options{Publish: o.Publish}) })
+}
