@@ -85,6 +85,9 @@ func (c *conn) capabilities() []imap.Cap {
 	}
 	caps = append(caps, imap.Cap("APPENDLIMIT="+strconv.FormatInt(c.appendLimit(), 10)))
 	caps = append(caps, c.passedCapabilities()...)
+	if c.pushSeal != 0 && !slices.Contains(caps, applePushService) {
+		caps = append(caps, applePushService)
+	}
 	if c.user.Admin && !c.lacks(mailstore.QuotaRoots) {
 		caps = append(caps, "QUOTASET") // RFC 9208 §4.1.3
 	}

@@ -77,6 +77,8 @@ var commands = map[string]command{
 	"MYRIGHTS":     {in: loggedIn, needs: mailstore.Sharing, passed: true, run: (*conn).myRights},
 	"CANCELUPDATE": {in: selected, run: (*conn).cancelUpdate},
 
+	applePushService: {in: loggedIn, run: (*conn).applePush},
+
 	"ESEARCH":     {in: loggedIn, onNamed: reads, run: (*conn).searchMailboxes},
 	"CHECK":       {in: selected, run: (*conn).noop}, // RFC 3501 §6.4.1
 	"CLOSE":       {in: selected, run: (*conn).close},

@@ -42,6 +42,7 @@ type conn struct {
 
 	user       connUser           // zero before login
 	credential mailbox.Credential // of a login to an upstream, else nil
+	pushSeal   uint64             // see ApplePush.Seal
 	backend    mailstore.Traits
 	session    *session  // nil unless selected
 	idle       string    // tag of the IDLE in progress; empty: none

@@ -64,6 +64,9 @@ func (c *conn) verify(mechanism string, shown auth.Credentials) (*login, error) 
 	var err error
 	if l.user, err = c.srv.opts.Auth.LoginAs(c.srv.commands, c.remote, shown); err != nil {
 		c.srv.door.SetLoggingIn((*doorClient)(c), false)
+		if push := c.srv.opts.ApplePush; push != nil && errors.Is(err, auth.ErrCredentials) {
+			push.Refused(c.srv.commands, shown)
+		}
 		if errors.Is(err, auth.ErrLastAttempt) {
 			c.leaving.CompareAndSwap(nil, errLastAttempt) // after the answer
 		}
@@ -87,6 +90,9 @@ func (c *conn) begin(l *login) error {
 	}
 	if !user.Created.IsZero() { // not a user of an upstream
 		c.password = c.srv.passwordSeal(user.Password)
+	}
+	if push := c.srv.opts.ApplePush; push != nil {
+		c.pushSeal = push.Seal(&user, l.shown)
 	}
 	c.user = connUser{user.Name, user.Account, user.Aliases, user.Admin, user.Agent}
 	c.state, c.lastCommand = authenticated, time.Now()

@@ -53,6 +53,8 @@ type Options struct {
 	// SubmissionUsers are the names under which submission servers log in, to read the messages that
 	// clients send by URL (RFC 4467 §3).
 	SubmissionUsers []string
+	// ApplePush keeps the devices of XAPPLEPUSHSERVICE; nil: the command is not offered.
+	ApplePush ApplePush
 	// Doors lets the servers of one node share open files, MaxPerAddress, MaxPerUser and Drain. Nil: the
 	// Server is alone.
 	Doors *door.Set
