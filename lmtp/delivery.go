@@ -82,16 +82,31 @@ type mail struct {
 	trace  trace
 	spool  *spool.Spool
 	sentAs sentAs // set once the spool has the message
+
+	several  bool            // the mail has several recipients
+	previous mailstore.Draft // the copy of the last recipient; nil: none
 }
 
-// deliver stores m in a mailbox of one recipient.
-func (s *Server) deliver(ctx context.Context, m mail, to recipient) error {
+// replace discards the copy of the previous recipient, which has kept the common bytes in the store.
+func (m *mail) replace(next mailstore.Draft) {
+	if m.previous != nil {
+		m.previous.Discard()
+	}
+	m.previous = next
+}
+
+// deliver stores m in a mailbox of one recipient. After the last one, call m.replace(nil).
+func (s *Server) deliver(ctx context.Context, m *mail, to recipient) error {
 	header := m.trace.header(to.address)
-	draft, err := s.o.Store.Receive(ctx, io.MultiReader(strings.NewReader(header), m.spool.Reader()), int64(len(header))+m.spool.Size())
+	r := io.MultiReader(strings.NewReader(header), m.spool.Reader())
+	if m.several {
+		r = mailstore.RecipientCopy{Reader: r, Own: len(header), Previous: m.previous}
+	}
+	draft, err := s.o.Store.Receive(ctx, r, int64(len(header))+m.spool.Size())
 	if err != nil {
 		return err
 	}
-	defer draft.Discard()
+	m.replace(draft)
 	box, err := s.target(ctx, to)
 	if err != nil {
 		return err
@@ -175,7 +190,8 @@ func (s *Server) Deliver(ctx context.Context, to, from string, r io.Reader) (err
 	s.took(m.spool.Size())
 	m.sentAs = readSentAs(m.spool.Head())
 	if rcpt.route == nil {
-		return s.deliver(ctx, m, rcpt)
+		defer m.replace(nil)
+		return s.deliver(ctx, &m, rcpt)
 	}
 	h := hops{}
 	defer h.close()

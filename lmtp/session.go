@@ -129,7 +129,8 @@ func (s *session) LMTPData(r io.Reader, status smtp.StatusCollector) error {
 		return s.srv.status(err) // the same for all recipients
 	}
 	defer received.Close()
-	m := mail{trace: s.srv.newTrace(tx.from, tx.helo, s.conn.RemoteAddr()), spool: received}
+	m := mail{trace: s.srv.newTrace(tx.from, tx.helo, s.conn.RemoteAddr()), spool: received, several: len(tx.recipients) > 1}
+	defer m.replace(nil)
 	m.trace.utf8 = tx.utf8
 	s.srv.took(m.spool.Size())
 	m.sentAs = readSentAs(m.spool.Head())
@@ -137,7 +138,7 @@ func (s *session) LMTPData(r io.Reader, status smtp.StatusCollector) error {
 	for _, to := range tx.recipients {
 		err := passed[to.address]
 		if to.route == nil {
-			err = s.srv.deliver(s.ctx, m, to)
+			err = s.srv.deliver(s.ctx, &m, to)
 		}
 		s.srv.answered(err)
 		if err != nil {

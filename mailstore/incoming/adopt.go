@@ -8,23 +8,53 @@ import (
 )
 
 // Adopt copies the draft d of another Receiver into rc; the two drafts are independent. If the
-// message is in a blob, Adopt reads it from the blob store in the parameter from.
+// message is in a blob, Adopt reads it from the blob store in the parameter from. Drafts that have
+// the same blob get the same copy of it, if rc uses frames.
 func (rc *Receiver) Adopt(ctx context.Context, d *Draft, from blob.Store) (*Draft, error) {
 	adopted := &Draft{rc: rc, Bytes: d.Bytes, Data: d.Data, Encoding: d.Encoding, EmailID: d.EmailID, Structure: d.Structure, Preview: d.Preview,
 		Thread: d.Thread, Keys: d.Keys, HasID: d.HasID}
 	if d.Blob.IsZero() {
 		return adopted, nil
 	}
-	b, err := from.Open(ctx, d.Blob)
+	if !d.use() {
+		return nil, notReceived("append")
+	}
+	defer d.hold.release(false)
+	var err error
+	if d.Encoding == Frames && rc.usesFrames(ctx) {
+		adopted.hold, err = d.hold.copyTo(ctx, rc, from)
+	} else {
+		adopted.Data, adopted.Encoding = nil, Plain
+		adopted.hold, err = rc.putPlain(ctx, from, &Stored{Data: d.Data, Encoding: d.Encoding, Blob: d.Blob}, d.Bytes)
+	}
 	if err != nil {
 		return nil, err
 	}
-	defer b.Close()
-	adopted.Blob = rc.NewBlob()
-	rc.track(adopted.Blob, true)
-	if _, err := rc.blobs.Put(ctx, adopted.Blob, io.NewSectionReader(b, 0, b.Size())); err != nil {
-		rc.track(adopted.Blob, false)
+	adopted.Blob = adopted.hold.id
+	return adopted, nil
+}
+
+// putPlain stores a whole message of the blob store from as a new blob without frames.
+func (rc *Receiver) putPlain(ctx context.Context, from blob.Store, b *Stored, size int64) (*hold, error) {
+	body, err := rc.codec.Open(ctx, from, b, size)
+	if err != nil {
 		return nil, err
 	}
-	return adopted, nil
+	defer body.Close()
+	return rc.put(ctx, io.NewSectionReader(body, 0, size))
+}
+
+// copyTo makes the caller a user of the copy that rc has of the blob. The first call copies it.
+func (h *hold) copyTo(ctx context.Context, rc *Receiver, from blob.Store) (*hold, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.copies[rc] == nil {
+		c, err := rc.putPlain(ctx, from, &Stored{Blob: h.id}, h.size) // the frames stay as they are
+		if err != nil {
+			return nil, err
+		}
+		h.copies[rc] = c
+	}
+	h.copies[rc].add()
+	return h.copies[rc], nil
 }

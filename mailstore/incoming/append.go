@@ -28,18 +28,22 @@ func (rc *Receiver) Begin(op string, messages []mailstore.Incoming) ([]Message, 
 		d, ok := m.Draft.(*Draft)
 		if !ok || !d.From(rc) || !d.use() {
 			End(list[:i], false)
-			return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the message was not received by this store"}
+			return nil, notReceived(op)
 		}
 		list[i] = Message{Draft: d, Flags: m.Flags, Received: m.Received, UID: m.UID, Delivery: m.Delivery}
 	}
 	return list, nil
 }
 
+func notReceived(op string) error {
+	return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the message was not received by this store"}
+}
+
 // End ends the append that Begin began. Set stored if mailboxes now use the blobs of the messages,
 // or if this is unknown. These blobs then stay when the drafts are discarded.
 func End(list []Message, stored bool) {
 	for _, m := range list {
-		m.Draft.done(stored)
+		m.Draft.hold.release(stored)
 	}
 }
 

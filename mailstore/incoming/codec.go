@@ -7,8 +7,6 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
-
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // An Encoding is the way in which a stored body is compressed. Databases contain these numbers, so
@@ -20,6 +18,10 @@ const (
 	Plain Encoding = 0
 	Zstd  Encoding = 1 // one zstd frame (RFC 8878)
 	S2    Encoding = 2 // one S2 block, an extension of Snappy's format
+	// Frames is for bodies with a blob, which is in zstd's seekable format. The data in the database
+	// are the size of the blob (8 bytes, big-endian), then the bytes of the message that precede the
+	// content of the blob. So the messages of several recipients can have the same blob.
+	Frames Encoding = 3
 )
 
 // MaxInline is the largest size in bytes of a body that a store may keep together with its
@@ -33,7 +35,7 @@ const minPack = 512
 // zero Codec packs nothing and unpacks only Plain bodies.
 type Codec struct {
 	s2  bool          // Pack uses S2
-	enc *zstd.Encoder // Pack uses Zstd; nil: it does not
+	enc *zstd.Encoder // for frames, and for Pack without S2; nil: nothing is compressed
 	dec *zstd.Decoder
 }
 
@@ -47,7 +49,8 @@ func NewCodec(compress bool) (*Codec, error) {
 	}
 	if compress {
 		c.enc, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(runtime.GOMAXPROCS(0)),
-			zstd.WithWindowSize(64<<10), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false))
+			zstd.WithWindowSize(frameSize), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false),
+			zstd.WithAllLitEntropyCompression(true)) // base64 has no repetitions, but only 64 different bytes
 	}
 	return c, err
 }
@@ -57,7 +60,7 @@ func NewCodec(compress bool) (*Codec, error) {
 // versions of Starling cannot read S2, so it is not for stores that several nodes share: after an
 // upgrade of one node, the others still have to read new mail.
 func NewFastCodec(compress bool) (*Codec, error) {
-	c, err := NewCodec(false)
+	c, err := NewCodec(compress)
 	if err == nil {
 		c.s2 = compress
 	}
@@ -89,9 +92,8 @@ func (c *Codec) Pack(body []byte) ([]byte, Encoding) {
 // share memory with data. The error is of kind Corrupt if data does not contain a body of this
 // size.
 func (c *Codec) Unpack(data []byte, e Encoding, size int64) ([]byte, error) {
-	corrupt := func(err error) error { return &mailbox.Error{Kind: mailbox.Corrupt, Op: "read body", Err: err} }
 	if size < 0 || size > MaxInline {
-		return nil, corrupt(fmt.Errorf("the recorded size of the body is %d bytes, which is impossible", size))
+		return nil, damaged(fmt.Errorf("the recorded size of the body is %d bytes, which is impossible", size))
 	}
 	var body []byte
 	switch {
@@ -100,25 +102,25 @@ func (c *Codec) Unpack(data []byte, e Encoding, size int64) ([]byte, error) {
 	case e == Zstd && c.dec != nil:
 		var err error
 		if body, err = c.dec.DecodeAll(data, make([]byte, 0, size)); err != nil {
-			return nil, corrupt(err)
+			return nil, damaged(err)
 		}
 	case e == S2:
 		// Decode allocates the length that the data claims, so check this length first.
 		n, err := s2.DecodedLen(data)
 		if err != nil {
-			return nil, corrupt(err)
+			return nil, damaged(err)
 		}
 		if int64(n) != size {
-			return nil, corrupt(fmt.Errorf("the body claims %d bytes, but its recorded size is %d", n, size))
+			return nil, damaged(fmt.Errorf("the body claims %d bytes, but its recorded size is %d", n, size))
 		}
 		if body, err = s2.Decode(nil, data); err != nil {
-			return nil, corrupt(err)
+			return nil, damaged(err)
 		}
 	default:
-		return nil, corrupt(errors.New("unknown encoding"))
+		return nil, damaged(errors.New("unknown encoding"))
 	}
 	if int64(len(body)) != size {
-		return nil, corrupt(fmt.Errorf("the body has %d bytes, but its recorded size is %d", len(body), size))
+		return nil, damaged(fmt.Errorf("the body has %d bytes, but its recorded size is %d", len(body), size))
 	}
 	return body, nil
 }

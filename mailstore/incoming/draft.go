@@ -1,7 +1,6 @@
 package incoming
 
 import (
-	"context"
 	"crypto/sha256"
 	"sync"
 
@@ -16,8 +15,8 @@ const maxThreadKeys = 20
 // except Body.
 type Draft struct {
 	Bytes     int64    // size of the message, unpacked
-	Data      []byte   // the message, packed as Encoding says; nil if it is in Blob
-	Encoding  Encoding // of Data
+	Data      []byte   // the message, packed as Encoding says; with a Blob, see Frames
+	Encoding  Encoding // of Data and Blob
 	Blob      blob.ID  // zero if the message is in Data
 	EmailID   [16]byte // the first half of the SHA-256 of the message
 	Structure []byte   // input of message.Decode
@@ -35,9 +34,8 @@ type Draft struct {
 	Body int64
 
 	rc        *Receiver
+	hold      *hold // of Blob; the draft is a user until Discard
 	mu        sync.Mutex
-	users     int  // appends in progress
-	owned     bool // a message uses Blob, or this is unknown
 	discarded bool
 }
 
@@ -82,48 +80,29 @@ func threadKey(id string) (key [16]byte) {
 	return key
 }
 
-// use begins an append of the draft. It returns false if the draft was discarded.
+// use makes the caller a user of the draft's hold. It returns false if the draft was discarded.
 func (d *Draft) use() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.discarded {
 		return false
 	}
-	d.users++
+	d.hold.add()
 	return true
-}
-
-// done ends an append that use began. Set stored if a message now uses the blob, or if this is
-// unknown. The blob then stays when the draft is discarded.
-func (d *Draft) done(stored bool) {
-	d.mu.Lock()
-	d.users--
-	d.owned = d.owned || stored
-	d.mu.Unlock()
-	d.free()
 }
 
 // Discard releases the draft. An append in progress can still read its bytes.
 func (d *Draft) Discard() {
 	d.mu.Lock()
-	d.discarded = true
-	d.mu.Unlock()
-	d.free()
+	defer d.mu.Unlock()
+	if !d.discarded {
+		d.discarded = true
+		d.hold.release(false)
+	}
 }
 
-// free deletes the blob if nothing needs it any more.
-func (d *Draft) free() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if !d.discarded || d.users > 0 || d.Blob.IsZero() || !d.rc.Pending(d.Blob) {
-		return
-	}
-	if !d.owned {
-		// If the deletion fails, maintenance deletes the blob later.
-		_ = d.rc.blobs.Delete(context.Background(), d.Blob)
-	}
-	d.rc.track(d.Blob, false)
-}
+// draft finds the Draft in a mailstore.Draft that embeds it.
+func (d *Draft) draft() *Draft { return d }
 
 // From reports whether rc received the draft.
 func (d *Draft) From(rc *Receiver) bool { return d.rc == rc }

@@ -127,7 +127,7 @@ func TestLife(t *testing.T) {
 						t.Error("not usable")
 					}
 				case 's', 'f':
-					d.done(s == 's')
+					d.hold.release(s == 's')
 				case 'd':
 					d.Discard()
 				}

@@ -7,14 +7,18 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"hash"
+	"hash/crc32"
 	"io"
 	"sync"
-	"syscall"
+
+	seekable "github.com/SaveTheRbtz/zstd-seekable-format-go/pkg"
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/message"
 )
 
@@ -24,6 +28,9 @@ type Receiver struct {
 	// NewBlob returns the ID of a new blob; default blob.NewID. It must not be changed after the
 	// first message.
 	NewBlob func() blob.ID
+	// UseFrames reports whether a large message may get the encoding Frames; default never. It must
+	// not be changed after the first message. A Codec that does not compress makes no frames.
+	UseFrames func(context.Context) bool
 
 	inline int
 	limits message.Limits
@@ -53,7 +60,8 @@ func NewReceiver(inline int, limits message.Limits, blobs blob.Store, codec *Cod
 }
 
 // Receive reads a message from src to its end. If the message has more than limit bytes, the error
-// is of kind TooBig. An error of src is returned unchanged.
+// is of kind TooBig. An error of src is returned unchanged. If src is a mailstore.RecipientCopy, the
+// draft may have the blob of the previous recipient.
 func (rc *Receiver) Receive(ctx context.Context, src io.Reader, limit int64) (*Draft, error) {
 	w := rc.work.Get().(*work)
 	defer rc.work.Put(w)
@@ -65,15 +73,11 @@ func (rc *Receiver) Receive(ctx context.Context, src io.Reader, limit int64) (*D
 	n, err := io.ReadFull(in, w.buf)
 	switch {
 	case err == nil: // more than the inline limit
-		d.Blob = rc.NewBlob()
-		rc.track(d.Blob, true)
-		if _, err := rc.blobs.Put(ctx, d.Blob, io.MultiReader(bytes.NewReader(w.buf), in)); err != nil {
-			rc.track(d.Blob, false)
-			if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-				err = mailbox.NoSpace("receive", err)
-			}
+		recipient, _ := src.(mailstore.RecipientCopy)
+		if err := rc.receiveLarge(ctx, d, io.MultiReader(bytes.NewReader(w.buf), in), recipient); err != nil {
 			return nil, err
 		}
+		d.Blob = d.hold.id
 	case in.err == io.EOF:
 		d.Data, d.Encoding = rc.codec.Pack(w.buf[:n])
 	default:
@@ -81,6 +85,54 @@ func (rc *Receiver) Receive(ctx context.Context, src io.Reader, limit int64) (*D
 	}
 	d.learn(w)
 	return d, nil
+}
+
+func (rc *Receiver) usesFrames(ctx context.Context) bool {
+	return rc.codec.enc != nil && rc.UseFrames != nil && rc.UseFrames(ctx)
+}
+
+// receiveLarge reads the message of d, and gives d a hold and the data that belong to its blob.
+func (rc *Receiver) receiveLarge(ctx context.Context, d *Draft, r io.Reader, recipient mailstore.RecipientCopy) (err error) {
+	if !rc.usesFrames(ctx) {
+		d.hold, err = rc.put(ctx, r)
+		return err
+	}
+	d.Encoding, d.Data = Frames, make([]byte, sizeField+recipient.Own)
+	if _, err := io.ReadFull(r, d.Data[sizeField:]); err != nil {
+		return err
+	}
+	sum := crc32.NewIEEE()
+	if d.hold = rc.share(recipient.Previous); d.hold != nil {
+		if _, err = io.Copy(sum, r); err == nil && sum.Sum32() != d.hold.sum {
+			err = &mailbox.Error{Kind: mailbox.Other, Op: "receive", Err: errors.New("the copies of a mail differ")}
+		}
+		if err != nil {
+			d.hold.release(false)
+			return err
+		}
+	} else {
+		encoder, err := seekable.NewEncoder(rc.codec.enc)
+		if err != nil {
+			return err
+		}
+		if d.hold, err = rc.put(ctx, &framer{src: io.TeeReader(r, sum), encoder: encoder}); err != nil {
+			return err
+		}
+		d.hold.sum = sum.Sum32()
+	}
+	binary.BigEndian.PutUint64(d.Data, uint64(d.hold.size))
+	return nil
+}
+
+// share makes the caller a user of the blob of another recipient's draft. It returns nil if the
+// draft has no blob to share.
+func (rc *Receiver) share(other mailstore.Draft) *hold {
+	if o, ok := other.(interface{ draft() *Draft }); ok {
+		if d := o.draft(); d.From(rc) && d.Encoding == Frames && d.use() {
+			return d.hold
+		}
+	}
+	return nil
 }
 
 // track records that a blob belongs to a draft, or that it no longer does.

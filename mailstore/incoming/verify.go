@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/message"
 )
 
@@ -32,29 +33,18 @@ func (c *Codec) Verify(ctx context.Context, blobs blob.Store, b *Stored, whole b
 		return "", nil
 	}
 	hash := sha256.New()
-	var size int64
-	if b.Blob.IsZero() {
-		body, err := c.Unpack(b.Data, b.Encoding, m.Size)
-		if err != nil {
-			return err.Error(), nil
-		}
-		size = int64(len(body))
-		hash.Write(body)
-	} else {
-		body, err := blobs.Open(ctx, b.Blob)
-		if err != nil {
-			return "", err
-		}
+	body, err := c.Open(ctx, blobs, b, m.Size)
+	if err == nil {
 		defer body.Close()
-		if size, err = io.Copy(hash, io.NewSectionReader(body, 0, body.Size())); err != nil {
+		if _, err = io.Copy(hash, io.NewSectionReader(body, 0, m.Size)); err != nil && mailbox.KindOf(err) != mailbox.Corrupt {
 			return fmt.Sprintf("its blob %s cannot be read: %v", b.Blob, err), err
 		}
 	}
 	switch {
-	case size != m.Size:
-		return fmt.Sprintf("it has %d bytes, its structure says %d", size, m.Size), nil
-	case !bytes.HasPrefix(hash.Sum(nil), b.EmailID):
+	case mailbox.KindOf(err) == mailbox.Corrupt:
+		return "its bytes are not those that were stored: " + err.Error(), nil
+	case err == nil && !bytes.HasPrefix(hash.Sum(nil), b.EmailID):
 		return "its bytes are not those that were stored", nil
 	}
-	return "", nil
+	return "", err
 }

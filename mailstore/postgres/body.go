@@ -1,13 +1,10 @@
 package postgres
 
 import (
-	"bytes"
 	"context"
-	"fmt"
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/internal/records"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -45,16 +42,9 @@ func (s *Store) body(ctx context.Context, sql string, id mailbox.ID, uid imap.UI
 	if !found {
 		return nil, refuse(mailbox.Expunged, op, "")
 	}
-	if name == nil {
-		b, err := s.codec.Unpack(data, incoming.Encoding(encoding), size)
-		if err != nil {
-			return nil, err
-		}
-		return inline{bytes.NewReader(b)}, nil
-	}
-	var blobID blob.ID
-	copy(blobID[:], name)
-	opened, err := s.blobs.Open(ctx, blobID)
+	stored := incoming.Stored{Data: data, Encoding: incoming.Encoding(encoding)}
+	copy(stored.Blob[:], name)
+	opened, err := s.codec.Open(ctx, s.blobs, &stored, size)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		// Either the message was expunged meanwhile, or the store is damaged. Reading the row again
 		// shows which.
@@ -67,17 +57,5 @@ func (s *Store) body(ctx context.Context, sql string, id mailbox.ID, uid imap.UI
 		}
 		return nil, &mailbox.Error{Kind: mailbox.Expunged, Op: op, Err: err}
 	}
-	if err != nil {
-		return nil, err
-	}
-	if opened.Size() != size {
-		opened.Close()
-		return nil, corrupt(op, fmt.Errorf("blob %s has %d bytes, want %d", blobID, opened.Size(), size))
-	}
-	return opened, nil
+	return opened, err
 }
-
-// inline is a body that is stored in the database.
-type inline struct{ *bytes.Reader }
-
-func (inline) Close() error { return nil }

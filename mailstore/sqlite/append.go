@@ -122,10 +122,11 @@ func (t *tx) storePacked(body int64, d *incoming.Draft) {
 	t.Exec(`INSERT INTO contents (body, email_id, structure, preview, packed) VALUES (?, ?, ?, '', last_insert_rowid())`, body, d.EmailID[:], d.Structure)
 }
 
-// storeBlob does the same as storePacked, for a body that is in a blob.
+// storeBlob does the same as storePacked, for a body that is in a blob. Other recipients' bodies
+// may have the same blob.
 func (t *tx) storeBlob(body int64, d *incoming.Draft) {
 	t.Exec(`DELETE FROM dead_blobs WHERE blob = ?`, d.Blob[:])
-	t.Exec(`INSERT INTO bodies (body, encoding, blob) VALUES (?, ?, ?)`, body, int(d.Encoding), d.Blob[:])
+	t.Exec(`INSERT INTO bodies (body, encoding, data, blob) VALUES (?, ?, ?, ?)`, body, int(d.Encoding), d.Data, d.Blob[:])
 	t.Exec(`INSERT INTO contents (body, email_id, structure, preview) VALUES (?, ?, ?, '')`, body, d.EmailID[:], d.Structure)
 }
 

@@ -103,7 +103,7 @@ func (b *backupRun) copyDatabase(ctx context.Context) (_ *changesFile, err error
 		return nil, err
 	}
 	b.new.Time = time.Now().UTC().Truncate(time.Second)
-	if err := rows(c, `SELECT blob FROM bodies WHERE blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
+	if err := rows(c, `SELECT DISTINCT blob FROM bodies WHERE blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
 		var id blob.ID
 		copy(id[:], r.Bytes(0))
 		if _, ok := b.spare[id]; ok {

@@ -20,11 +20,15 @@ import (
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
+// blobHash is SQL for the first half of the SHA-256 of a blob, from the tables bodies b and contents
+// c. It is zero for a blob with frames, which have checksums of their own.
+const blobHash = `iif(b.encoding = 0, c.email_id, zeroblob(16))`
+
 // A changesFile has the difference between a backup and the next one. It is compressed with zstd,
 // and its numbers are big-endian:
 //
 //	8 bytes                    number of bodies that the next backup does not need any more
-//	32 bytes for each of them  its blob.ID, and the first half of its SHA-256
+//	32 bytes for each of them  its blob.ID, and its blobHash
 //	4 bytes                    size of a page
 //	4 bytes and a page         number and content of a page that the next backup has replaced
 //	...                        up to the end of the file
@@ -65,7 +69,7 @@ func (f *Backups) begin(spare map[blob.ID]struct{}) (_ *changesFile, err error) 
 func (c *changesFile) head(db *sqlite3.Conn, spare map[blob.ID]struct{}) error {
 	var bodies []byte
 	for id := range spare {
-		if _, err := row(db, `SELECT c.email_id FROM bodies b JOIN contents c ON c.body = b.body WHERE b.blob = ?`, func(r *sqlite3.Stmt) {
+		if _, err := row(db, `SELECT `+blobHash+` FROM bodies b JOIN contents c ON c.body = b.body WHERE b.blob = ?`, func(r *sqlite3.Stmt) {
 			var hash [16]byte
 			copy(hash[:], r.Bytes(0))
 			bodies = append(append(bodies, id[:]...), hash[:]...)

@@ -101,7 +101,7 @@ func (f *Backups) restoreBodies(ctx context.Context, database string, files blob
 	}
 	work, ctx := errgroup.WithContext(ctx)
 	work.SetLimit(together)
-	err = rows(c, `SELECT blob FROM bodies WHERE blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
+	err = rows(c, `SELECT DISTINCT blob FROM bodies WHERE blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
 		var id blob.ID
 		copy(id[:], r.Bytes(0))
 		work.Go(func() error {

@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/incoming"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
@@ -126,6 +127,11 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 	if err != nil {
 		return err
 	}
+	codec, err := incoming.NewCodec(false)
+	if err != nil {
+		return err
+	}
+	defer codec.Close()
 	check := func(id blob.ID, want []byte) error {
 		fault := ""
 		switch b, err := blobs.Open(ctx, id); {
@@ -134,10 +140,9 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 		case err != nil:
 			fault = err.Error()
 		default:
-			h := sha256.New()
-			if _, err := io.Copy(h, io.NewSectionReader(b, 0, math.MaxInt64)); err != nil {
+			if sound, err := soundBlob(codec, b, want); err != nil {
 				fault = err.Error()
-			} else if !bytes.HasPrefix(h.Sum(nil), want) {
+			} else if !sound {
 				fault = "is damaged. Delete it: the next backup copies it again, unless the message was deleted"
 			}
 			b.Close()
@@ -148,7 +153,7 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 		}
 		return ctx.Err()
 	}
-	if err := rows(f.db, `SELECT b.blob, c.email_id FROM bodies b JOIN contents c ON c.body = b.body WHERE b.blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
+	if err := rows(f.db, `SELECT DISTINCT b.blob, `+blobHash+` FROM bodies b JOIN contents c ON c.body = b.body WHERE b.blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
 		var id blob.ID
 		copy(id[:], r.Bytes(0))
 		return check(id, r.Bytes(1))
@@ -164,4 +169,17 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 		}
 	}
 	return nil
+}
+
+// soundBlob reads a blob, and reports whether it matches its blobHash.
+func soundBlob(codec *incoming.Codec, b blob.Blob, want []byte) (sound bool, err error) {
+	if bytes.Equal(want, make([]byte, 16)) {
+		if b, err = codec.OpenFrames(nil, b); err == nil {
+			_, err = io.Copy(io.Discard, io.NewSectionReader(b, 0, b.Size()))
+		}
+		return err == nil, nil
+	}
+	h := sha256.New()
+	_, err = io.Copy(h, io.NewSectionReader(b, 0, math.MaxInt64))
+	return bytes.HasPrefix(h.Sum(nil), want), err
 }

@@ -3,11 +3,9 @@ package sqlite
 import (
 	"bytes"
 	"context"
-	"fmt"
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/incoming"
@@ -30,59 +28,28 @@ func (s *Store) Body(ctx context.Context, id mailbox.ID, uid imap.UID) (mailstor
 // message has in the column messages.box.
 func (s *Store) body(ctx context.Context, boxOf string, id mailbox.ID, uid imap.UID) (mailstore.Body, error) {
 	const op = "read body"
-	var st stored
+	var st incoming.Stored
+	var size int64
 	found := false
-	var opened blob.Blob
-	err := s.read(ctx, op, func(c *sqlite3.Conn) error {
+	if err := s.read(ctx, op, func(c *sqlite3.Conn) error {
 		_, err := row(c, `SELECT m.size, `+bodyColumns+`, b.blob, `+hiddenColumn+` FROM messages m JOIN contents c ON c.body = m.body`+bodyJoins+`
 			WHERE m.box = `+boxOf+` AND m.uid = ?`, func(r *sqlite3.Stmt) {
-			st.scan(r)
+			size, st.Encoding, st.Data = r.Int(0), incoming.Encoding(r.Int(1)), bytes.Clone(r.Bytes(2))
+			copy(st.Blob[:], r.Bytes(3))
 			found = !r.Null(1) && !hiddenUIDs(r.Bytes(4)).Contains(uid)
 		}, id[:], uint32(uid))
-		if err != nil || !found || st.blob.IsZero() {
-			return err
-		}
-		// The blob is opened right after its row is read, because maintenance may delete it soon.
-		// An open file stays readable after its deletion.
-		opened, err = s.blobs.Open(ctx, st.blob)
 		return err
-	})
-	if err != nil {
-		if found && mailbox.KindOf(err) == mailbox.NonExistent {
-			return nil, s.missing(ctx, boxOf, id, uid, err)
-		}
+	}); err != nil {
 		return nil, err
 	}
 	if !found {
 		return nil, refuse(mailbox.Expunged, op, "")
 	}
-	if opened != nil {
-		if opened.Size() != st.size {
-			opened.Close()
-			return nil, &mailbox.Error{Kind: mailbox.Corrupt, Op: op, Err: fmt.Errorf("blob %s has %d bytes instead of %d", st.blob, opened.Size(), st.size)}
-		}
-		return opened, nil
+	body, err := s.codec.Open(ctx, s.blobs, &st, size) // an open file stays readable after its deletion
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return nil, s.missing(ctx, boxOf, id, uid, err)
 	}
-	b, err := s.codec.Unpack(st.data, st.encoding, st.size)
-	if err != nil {
-		return nil, err
-	}
-	return inline{bytes.NewReader(b)}, nil
-}
-
-// stored has the row of a body in the database, and the size of its message.
-type stored struct {
-	size     int64
-	encoding incoming.Encoding
-	data     []byte
-	blob     blob.ID
-}
-
-// scan reads size, encoding, data and blob.
-func (b *stored) scan(r *sqlite3.Stmt) {
-	b.size, b.encoding = r.Int(0), incoming.Encoding(r.Int(1))
-	b.data = bytes.Clone(r.Bytes(2))
-	copy(b.blob[:], r.Bytes(3))
+	return body, err
 }
 
 // missing returns the error of Body for a missing blob. If the message is gone too, it was expunged
@@ -104,8 +71,3 @@ func (s *Store) missing(ctx context.Context, boxOf string, id mailbox.ID, uid im
 	}
 	return &mailbox.Error{Kind: mailbox.Expunged, Op: op, Err: cause}
 }
-
-// inline is a body stored in the database.
-type inline struct{ *bytes.Reader }
-
-func (inline) Close() error { return nil }

@@ -127,7 +127,7 @@ func TestCheckFinds(t *testing.T) {
 		"size":            {sql: `UPDATE messages SET size = size + 1 WHERE uid = 4`, want: "its structure says", lost: true},
 		"blob of nobody":  {want: "has no message", do: func(t *testing.T, s *Store) { orphan(t, s) }},
 		"missing blob":    {want: "is missing", lost: true, do: func(t *testing.T, s *Store) { eachBlob(t, s, os.Remove) }},
-		"truncated blob":  {want: "bytes, its structure says", lost: true, do: func(t *testing.T, s *Store) { eachBlob(t, s, func(f string) error { return os.Truncate(f, 9) }) }},
+		"truncated blob":  {want: "bytes instead of", lost: true, do: func(t *testing.T, s *Store) { eachBlob(t, s, func(f string) error { return os.Truncate(f, 9) }) }},
 		"dead box's mail": {sql: `DELETE FROM messages WHERE box IN (SELECT box FROM dead_boxes)`, want: "has no message"},
 	}
 	for n, name := range slices.Sorted(maps.Keys(cases)) {

@@ -72,7 +72,7 @@ func (t *tx) release(body int64) {
 	case owners == 2:
 		t.Exec(`DELETE FROM shared WHERE body = ?`, body)
 	default:
-		t.Exec(`INSERT INTO dead_blobs (blob) SELECT blob FROM bodies WHERE body = ? AND blob IS NOT NULL`, body)
+		t.Exec(`INSERT OR IGNORE INTO dead_blobs (blob) SELECT blob FROM bodies WHERE body = ? AND blob IS NOT NULL`, body)
 		t.Exec(`DELETE FROM bodies WHERE body = ?`, body)
 		t.Exec(`DELETE FROM packed WHERE number = (SELECT packed FROM contents WHERE body = ?)`, body)
 		t.Exec(`DELETE FROM contents WHERE body = ?`, body)

@@ -225,6 +225,8 @@ func (s *Store) clearBlobs(ctx context.Context) error {
 	// So a blob that has no draft now never gets a message again.
 	if err := s.write(ctx, op, func(t *tx) error {
 		ids = nil // the transaction may run again
+		// The bodies of other recipients may have the same blob.
+		t.Exec(`DELETE FROM dead_blobs WHERE EXISTS (SELECT 1 FROM bodies b WHERE b.blob = dead_blobs.blob)`)
 		return t.rows(`SELECT blob FROM dead_blobs`, func(r *sqlite3.Stmt) error {
 			var id blob.ID
 			copy(id[:], r.Bytes(0))
