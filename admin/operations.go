@@ -67,6 +67,7 @@ var operations = []handler{
 	reports[Drain]("POST /v1/drain", "cluster drain"),
 	answers[Admit]("DELETE /v1/drain", "cluster drain"), // --off
 	reports[Leave]("POST /v1/leave", "cluster leave"),
+	reports[Rebalance]("POST /v1/rebalance", "cluster rebalance"),
 	answers[ListKeys]("GET /v1/cluster/keys", ""),
 	answers[AddKey]("POST /v1/cluster/keys", "cluster keys add"),
 	answers[UseKey]("PUT /v1/cluster/keys/{fingerprint}", "cluster keys use"),

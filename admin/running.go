@@ -107,6 +107,31 @@ func (Admit) do(ctx context.Context, s *Service) (None, error) {
 	return None{}, r.Admit(ctx)
 }
 
+// Rebalance makes the fuller nodes of the cluster release idle clients, until all are within a fifth
+// of the mean. The error is of kind Cannot if the clients do not spread.
+type Rebalance struct {
+	Rate int `json:"rate"` // clients a second in the whole cluster; 0: as configured
+}
+
+// A RebalanceStep is the progress of a Rebalance.
+type RebalanceStep struct {
+	Clients  map[string]int `json:"clients"` // by node
+	Released int            `json:"released"`
+}
+
+func (o Rebalance) each(ctx context.Context, s *Service, report func(RebalanceStep)) error {
+	c, ok := s.Clients.(interface {
+		Rebalance(context.Context, int, func(RebalanceStep)) error
+	})
+	if !ok || s.Members == nil {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "rebalance", Text: "no server in a cluster is running here"}
+	}
+	if o.Rate < 0 || o.Rate > 10_000 {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "rebalance", Text: "the rate must be between 1 and 10000"}
+	}
+	return c.Rebalance(ctx, o.Rate, report)
+}
+
 // A Keyring manages the cluster keys of the running server, both in memory and in the key file.
 // Keys are named by their fingerprints, which reveal nothing about the keys. A change affects this
 // node only. The nodes announce their keys to each other by gossip, so this node knows whether the

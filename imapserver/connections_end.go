@@ -41,6 +41,23 @@ func (c *conn) leave(why *byeError) bool {
 	return true
 }
 
+// Release sends BYE to up to n clients that have been silent for two seconds, so that they connect to
+// other nodes. It returns their number.
+func (s *Server) Release(n int) int {
+	silent := time.Now().Add(-2 * time.Second).UnixNano()
+	chosen := s.present(func(c *conn) bool {
+		if n <= 0 || c.active.Load() > silent || !c.spot.Parked() {
+			return false
+		}
+		n--
+		return true
+	})
+	for _, c := range chosen {
+		(*doorClient)(c).Leave(door.Rebalanced)
+	}
+	return len(chosen)
+}
+
 // Disconnect ends the selected connections, for an administrator, and returns their number.
 func (s *Server) Disconnect(which Selection) (n int) {
 	for _, c := range s.chosen(which) {

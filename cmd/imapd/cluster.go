@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ import (
 
 func (a *app) clusterCommand() *cobra.Command {
 	return group(&cobra.Command{Use: "cluster", Short: "Show the cluster, drain this node, change the cluster's keys"},
-		a.clusterMembers(), a.clusterStatus(), a.clusterDrain(), a.clusterLeave(), a.clusterKeys())
+		a.clusterMembers(), a.clusterStatus(), a.clusterDrain(), a.clusterLeave(), a.clusterRebalance(), a.clusterKeys())
 }
 
 func (a *app) clusterMembers() *cobra.Command {
@@ -229,6 +230,28 @@ starts the node again.`,
 		},
 	}
 	flags.add(cmd)
+	return cmd
+}
+
+func (a *app) clusterRebalance() *cobra.Command {
+	var o admin.Rebalance
+	cmd := &cobra.Command{
+		Use:   "rebalance",
+		Short: "Move idle clients from fuller nodes to emptier ones",
+		Long: `Let the fuller nodes send BYE to idle IMAP clients, until all nodes are within a fifth of
+the mean. The load balancer chooses the next node of each client. The command fails if the
+emptier nodes gain no clients for a minute. cluster.rebalance does the same continuously.`,
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			return each(a, o, func(s admin.RebalanceStep) {
+				for _, node := range slices.Sorted(maps.Keys(s.Clients)) {
+					fmt.Fprintf(a.stdout, "%s: %d  ", node, s.Clients[node])
+				}
+				fmt.Fprintf(a.stdout, "(%s released)\n", countOf(s.Released, "client"))
+			})
+		},
+	}
+	cmd.Flags().IntVar(&o.Rate, "rate", 0, "clients a second in the whole cluster (default: cluster.rebalance_rate)")
 	return cmd
 }
 

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starling-mail/starling/imapserver/stream"
@@ -16,6 +17,7 @@ import (
 // value has no limits.
 type Set struct {
 	handshakes stream.Turns
+	Drains     atomic.Int32 // running calls of Drain
 
 	mu                         sync.Mutex
 	doors                      []*Door
@@ -256,6 +258,8 @@ func decrement[K comparable](m map[K]int, k K) {
 // at the end, Drain reports the number of remaining clients. It returns nil when none are left, or the
 // cause of ctx. New clients are sent away too: close the listeners first.
 func (s *Set) Drain(ctx context.Context, size int, pause time.Duration, report func(left int)) error {
+	s.Drains.Add(1)
+	defer s.Drains.Add(-1)
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
 	for {

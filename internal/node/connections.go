@@ -50,6 +50,7 @@ type connections struct {
 
 	description atomic.Pointer[func() console.Node] // describes this node; nil while it starts
 	silent      seldom.Lines                        // limits log lines about nodes that do not answer
+	released    atomic.Pointer[time.Time]           // when rebalancing last released clients
 }
 
 func (n *Node) connections() *connections { return n.admin.Clients.(*connections) }
@@ -73,12 +74,14 @@ const (
 	listLockouts    = "list lockouts"
 	listRefusals    = "list refusals"
 	listServers     = "list servers"
+	releaseClients  = "release clients"
 )
 
 type connectionsRequest struct {
-	Action string          `json:"action"`
-	Which  admin.Selection `json:"which"`
-	After  uint64          `json:"after,omitempty"` // number of the last connection on the previous page
+	Action  string          `json:"action"`
+	Which   admin.Selection `json:"which"`
+	After   uint64          `json:"after,omitempty"`   // number of the last connection on the previous page
+	Release int             `json:"release,omitempty"` // for releaseClients; 0 only asks for the load
 }
 
 type connectionsReply struct {
@@ -86,6 +89,7 @@ type connectionsReply struct {
 	Next        uint64             `json:"next,omitempty"` // value of After for the next page; 0: this is the last page
 	Ended       int                `json:"ended,omitempty"`
 	Node        *console.Node      `json:"node,omitempty"` // for describeNode
+	Load        load               `json:"load,omitzero"`  // for releaseClients
 	Lockouts    []auth.Lockout     `json:"lockouts,omitempty"`
 	Refusals    []auth.Refusal     `json:"refusals,omitempty"`
 	// Servers has the users on each server, by its name (UPSTREAM/ADDRESS), for listServers.
@@ -148,6 +152,8 @@ func (s *connections) here(ctx context.Context, r connectionsRequest) (connectio
 		return connectionsReply{Lockouts: s.auth.Lockouts(r.Which.User, network.Addr())}, nil
 	case listRefusals:
 		return connectionsReply{Refusals: s.auth.Refusals()}, nil
+	case releaseClients:
+		return s.release(srv, r.Release), nil
 	case listServers:
 		return connectionsReply{Servers: s.serverStats()}, nil
 	case describeNode:
@@ -172,8 +178,11 @@ func (s *connections) answer(ctx context.Context, request []byte) ([]byte, error
 	return json.Marshal(reply)
 }
 
-// there sends a request to another node, and returns the reply.
-func (s *connections) there(ctx context.Context, node string, r connectionsRequest) (out connectionsReply, err error) {
+// ask sends a request to a node, which may be this one, and returns the reply.
+func (s *connections) ask(ctx context.Context, node string, r connectionsRequest) (out connectionsReply, err error) {
+	if s.member == nil || node == s.member.Peers().Self() {
+		return s.here(ctx, r)
+	}
 	ctx, cancel := context.WithTimeout(ctx, nodeWait)
 	defer cancel()
 	b, err := json.Marshal(r)
@@ -193,9 +202,9 @@ func (s *connections) there(ctx context.Context, node string, r connectionsReque
 // fails or ctx ends.
 func (s *connections) each(ctx context.Context, r connectionsRequest, collect func(node string, reply connectionsReply)) (unanswered []string, err error) {
 	var mu sync.Mutex
-	askPages := func(node string, do func(context.Context, connectionsRequest) (connectionsReply, error)) error {
+	askPages := func(node string) error {
 		for r := r; ; {
-			reply, err := do(ctx, r)
+			reply, err := s.ask(ctx, node, r)
 			if err != nil {
 				return err
 			}
@@ -208,18 +217,12 @@ func (s *connections) each(ctx context.Context, r connectionsRequest, collect fu
 		}
 	}
 	if s.member == nil {
-		return nil, askPages("", s.here)
+		return nil, askPages("")
 	}
 	var asking sync.WaitGroup
 	for _, m := range s.member.Members() {
 		asking.Go(func() {
-			do := s.here
-			if !m.Self {
-				do = func(ctx context.Context, r connectionsRequest) (connectionsReply, error) {
-					return s.there(ctx, m.Name, r)
-				}
-			}
-			failed := askPages(m.Name, do)
+			failed := askPages(m.Name)
 			if failed == nil {
 				return
 			}

@@ -1,0 +1,79 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/balance"
+)
+
+// A load is one node's part of balance.Loads.
+type load struct {
+	Serves     bool `json:"serves"` // it listens for IMAP clients
+	Clients    int  `json:"clients"`
+	Busy       bool `json:"busy"`
+	Continuous bool `json:"continuous"`
+}
+
+// release lets up to n idle clients go, and describes the load of this node. It releases clients at
+// most once in a round, so that two commands do not double the rate.
+func (s *connections) release(srv *imapserver.Server, n int) (out connectionsReply) {
+	c, stats, last := s.config.Load(), srv.Stats(), s.released.Load()
+	out.Load = load{
+		Serves: !c.Cluster.Witness && slices.ContainsFunc(c.Listen, func(l config.Listen) bool {
+			return l.Protocol == config.ProtocolIMAP || l.Protocol == config.ProtocolIMAPS
+		}),
+		Clients:    int(stats.Authenticated + stats.Selected + stats.Idle),
+		Busy:       s.doors.Drains.Load() > 0 || last != nil && time.Since(*last) < balance.Round,
+		Continuous: c.Cluster.Rebalance,
+	}
+	if n > 0 && !out.Load.Busy && s.released.CompareAndSwap(last, new(time.Now())) {
+		out.Ended = srv.Release(n)
+	}
+	return out
+}
+
+// Loads implements balance.Cluster. Nodes that do not answer, such as older ones, do not count.
+func (s *connections) Loads(ctx context.Context) balance.Loads {
+	all, loads := balance.Loads{Clients: map[string]int{}}, map[string]load{}
+	s.each(ctx, connectionsRequest{Action: releaseClients}, func(node string, r connectionsReply) { loads[node] = r.Load })
+	for _, m := range slices.Backward(s.member.Members()) { // the first name leads
+		l := loads[m.Name]
+		all.Busy = all.Busy || l.Busy
+		if l.Serves && !m.Draining {
+			all.Clients[m.Name] = l.Clients
+		}
+		if l.Continuous {
+			all.Leads = m.Self
+		}
+	}
+	return all
+}
+
+// Release implements balance.Cluster.
+func (s *connections) Release(ctx context.Context, node string, n int) int {
+	reply, _ := s.ask(ctx, node, connectionsRequest{Action: releaseClients, Release: n}) // Loads logs silent nodes
+	return reply.Ended
+}
+
+// Rebalance carries out admin.Rebalance.
+func (s *connections) Rebalance(ctx context.Context, rate int, report func(admin.RebalanceStep)) error {
+	return balance.Run(ctx, s, cmp.Or(rate, s.config.Load().Cluster.RebalanceRate), func(l balance.Loads, released int) {
+		report(admin.RebalanceStep{Clients: l.Clients, Released: released})
+	})
+}
+
+// keepBalance rebalances continuously while cluster.rebalance is set, until ctx ends.
+func (n *Node) keepBalance(ctx context.Context) {
+	balance.Keep(ctx, n.connections(), func() int {
+		if c := &n.config.Load().Cluster; c.Rebalance && n.member != nil {
+			return c.RebalanceRate
+		}
+		return 0
+	}, n.log)
+}
