@@ -62,7 +62,8 @@ type Options struct {
 	// tokens.
 	Tokens Tokens
 	// SaltKey is the secret from which SCRAM derives the salts for unknown users. It must be the
-	// same on all nodes and after a restart, so that these salts do not change. Nil: a random key.
+	// same on all nodes and after a restart, so that these salts do not change, and so that nodes
+	// recognise a wrong password that is repeated. Nil: a random key.
 	SaltKey []byte
 	// AdminLogin allows administrators to log in for users who are no administrators.
 	AdminLogin bool
@@ -106,7 +107,7 @@ func New(o Options) *Authenticator {
 		rand.Read(o.SaltKey)
 	}
 	return &Authenticator{store: o.Users, names: o.Names, hasher: o.Hasher,
-		cache: newCache(o.Cache), queue: newQueue(), refused: refusals{table: newTable[refusalKey, Refusal](maxRefusals)}, throttle: newThrottle(o.Throttle), renew: o.Renew, upstream: o.Upstreams, tokens: o.Tokens, saltKey: o.SaltKey, sources: o.Sources, log: o.Log,
+		cache: newCache(o.Cache, o.SaltKey), queue: newQueue(), refused: refusals{table: newTable[refusalKey, Refusal](maxRefusals)}, throttle: newThrottle(o.Throttle), renew: o.Renew, upstream: o.Upstreams, tokens: o.Tokens, saltKey: o.SaltKey, sources: o.Sources, log: o.Log,
 		adminLogin: o.AdminLogin, used: o.Used}
 }
 
@@ -357,6 +358,7 @@ func (a *Authenticator) renewHash(ctx context.Context, u mailbox.User, password 
 		return u.Password
 	}
 	a.counters.renewed.Add(1)
+	a.hasher.logins.AddVerified(hash, password)
 	// Another login of the user may have renewed the hash first. Then its hash is stored.
 	if now, err := a.store.User(ctx, u.Name); err == nil && now.Password != hash {
 		if same, err := a.hasher.Verify(ctx, now.Password, password); err == nil && same {

@@ -3,7 +3,6 @@ package auth
 import (
 	"cmp"
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"net/netip"
 	"strconv"
@@ -27,7 +26,7 @@ type CacheOptions struct {
 type seal [sha256.Size]byte
 
 // A cache stores the users who have logged in recently. Instead of a password it has a seal, a
-// keyed hash whose key exists only in this process.
+// keyed hash that exists only in memory.
 type cache struct {
 	key  [32]byte
 	life time.Duration
@@ -49,12 +48,12 @@ func sourceKey(name string, c Credentials) string {
 	return name + "\x00" + c.Protocol + "\x00" + strconv.Itoa(int(c.Port))
 }
 
-func newCache(o CacheOptions) *cache {
+// newCache derives its key from a secret that all nodes have, so that they recognise the same wrong
+// passwords by their seals.
+func newCache(o CacheOptions, secret []byte) *cache {
 	o.Life = cmp.Or(o.Life, 5*time.Minute)
 	o.Size = cmp.Or(o.Size, 20_000)
-	c := &cache{life: o.Life, verified: newTable[string, verified](o.Size)}
-	rand.Read(c.key[:])
-	return c
+	return &cache{key: sha256.Sum256(append([]byte("seals"), secret...)), life: o.Life, verified: newTable[string, verified](o.Size)}
 }
 
 // seal returns the seal of a user name and a password. The name is normalised, so it cannot contain

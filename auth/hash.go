@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/text/secure/precis"
 
+	"github.com/starling-mail/starling/internal/logins"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -34,6 +35,8 @@ type HashOptions struct {
 	// If SCRAM is not 0, new hashes are keys for SCRAM-SHA-256, with this number of iterations,
 	// instead of Argon2id.
 	SCRAM int
+	// Logins, if set, remembers right passwords, which then need no hash.
+	Logins *logins.Memory
 }
 
 // A Hasher creates password hashes: Argon2id (RFC 9106) in PHC string format, or keys for SCRAM. It
@@ -42,6 +45,7 @@ type Hasher struct {
 	params  params
 	scram   int   // iterations of new hashes; 0: new hashes are Argon2id
 	budget  int64 // KiB
+	logins  *logins.Memory
 	memory  *semaphore.Weighted
 	slowest atomic.Int64 // time of the slowest check of a hash with other parameters, in ns
 
@@ -63,7 +67,7 @@ func NewHasher(o HashOptions) (*Hasher, error) {
 		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "password hash", Text: errTooDear.Error()}
 	}
 	budget := int64(o.Memory) * int64(o.Concurrent)
-	return &Hasher{params: p, scram: o.SCRAM, budget: budget, memory: semaphore.NewWeighted(budget)}, nil
+	return &Hasher{params: p, scram: o.SCRAM, budget: budget, logins: cmp.Or(o.Logins, logins.New(0, 0)), memory: semaphore.NewWeighted(budget)}, nil
 }
 
 // Hash returns the hash of password with a new random salt. It may have to wait for other
@@ -102,6 +106,14 @@ func (h *Hasher) Verify(ctx context.Context, hash, password string) (bool, error
 func (h *Hasher) check(ctx context.Context, hash, password string) (right bool, odd time.Duration, err error) {
 	if strings.HasPrefix(hash, mailbox.LockMark) {
 		return false, 0, h.spend(ctx, password)
+	}
+	defer func() {
+		if right {
+			h.logins.AddVerified(hash, password)
+		}
+	}()
+	if h.logins.Verified(hash, password) {
+		return true, 0, nil
 	}
 	if strings.HasPrefix(hash, "{") {
 		return h.checkForeign(ctx, hash, password)

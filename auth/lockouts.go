@@ -15,7 +15,7 @@ type Lockout struct {
 	// Wait is the time until the next login is checked, in nanoseconds in JSON. Attempts that wait
 	// already come first.
 	Wait time.Duration `json:"wait"`
-	Node string        `json:"node,omitempty"` // in a cluster, each node counts for itself
+	Node string        `json:"node,omitempty"` // in a cluster, each node reports its own delay
 }
 
 // maxLockouts is the largest number of results of Lockouts.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starling-mail/starling/internal/logins"
 	"github.com/starling-mail/starling/internal/pause"
 )
 
@@ -33,6 +34,9 @@ type ThrottleOptions struct {
 	// Size is the largest number of users whose wrong passwords are counted. The same limit applies
 	// to the number of addresses. Default 20,000.
 	Size int
+	// Logins, if set, has the known addresses instead of the field Known, and carries wrong passwords
+	// between the nodes of a cluster.
+	Logins *logins.Memory
 }
 
 const (
@@ -64,9 +68,7 @@ type throttle struct {
 	userAddresses *table[userAddress, failures]
 	addresses     *table[netip.Prefix, failures]
 	users         *table[string, failures] // counts each address once, whatever the number of wrong passwords there
-	// known has the addresses of successful logins, and the time until which each counts as known.
-	known *table[userAddress, time.Time]
-	moved chan struct{} // closed and replaced when an attempt ends that was no wrong password
+	moved         chan struct{}            // closed and replaced when an attempt ends that was no wrong password
 }
 
 // A userAddress is a user name with an address at which it was used.
@@ -94,6 +96,7 @@ type attempt struct {
 	user     string
 	from     netip.Prefix
 	guess    uint64
+	nodes    int  // of the cluster, if the attempt was made on another one
 	repeated bool // the password was wrong a short time ago
 	queues   []*failures
 	next     []time.Time // of each queue
@@ -105,8 +108,13 @@ func newThrottle(o ThrottleOptions) *throttle {
 	o.Window = cmp.Or(o.Window, 15*time.Minute)
 	o.Known = cmp.Or(o.Known, 30*24*time.Hour)
 	o.Size = cmp.Or(o.Size, 20_000)
-	return &throttle{o: o, userAddresses: newTable[userAddress, failures](o.Size), addresses: newTable[netip.Prefix, failures](o.Size),
-		users: newTable[string, failures](o.Size), known: newTable[userAddress, time.Time](o.Size), moved: make(chan struct{})}
+	o.Logins = cmp.Or(o.Logins, logins.New(0, o.Known))
+	t := &throttle{o: o, userAddresses: newTable[userAddress, failures](o.Size), addresses: newTable[netip.Prefix, failures](o.Size),
+		users: newTable[string, failures](o.Size), moved: make(chan struct{})}
+	o.Logins.OnFailure(func(f logins.Failure, nodes int) {
+		t.failed(&attempt{user: f.User, from: f.From, guess: f.Guess, nodes: nodes})
+	})
+	return t
 }
 
 // wait waits until the attempt may run. If that takes too long, it returns ErrThrottled. If ctx ends,
@@ -163,7 +171,7 @@ func (t *throttle) queues(a *attempt, now time.Time) (list []*failures) {
 	if a.user != "" {
 		add(t.userAddresses.Get(userAddress{a.user, a.from}))
 	}
-	if !t.isKnown(a.user, a.from, now) {
+	if !t.o.Logins.Known(a.user, a.from) {
 		add(t.users.Get(a.user))
 		add(t.addresses.Get(a.from))
 	}
@@ -214,6 +222,9 @@ func (t *throttle) failed(a *attempt) {
 	if t.o.Disabled {
 		return
 	}
+	if a.nodes == 0 {
+		t.o.Logins.AddFailure(logins.Failure{User: a.user, From: a.from, Guess: a.guess})
+	}
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -226,7 +237,7 @@ func (t *throttle) failed(a *attempt) {
 		return
 	}
 	allowance := 0
-	if t.isKnown(a.user, a.from, now) {
+	if t.o.Logins.Known(a.user, a.from) {
 		allowance = addressAllowance
 	}
 	t.count(here, 1, a, now, allowance)
@@ -253,7 +264,10 @@ func (t *throttle) count(f *failures, n int, a *attempt, now time.Time, allowanc
 	f.last = now
 	f.guesses[f.oldest] = a.guess
 	f.oldest = (f.oldest + 1) % rememberedGuesses
-	f.next = later(f.next, now.Add(t.delay(f)))
+	// All nodes may have given their turn to a guesser at the same moment. So the delays of other nodes
+	// add up, and the cluster checks as many passwords as one node would.
+	delay := t.delay(f)
+	f.next = later(f.next, now.Add(delay+min(later(f.next, now).Sub(now), delay*time.Duration(max(a.nodes-1, 0)))))
 }
 
 // succeeded ends an attempt with the right password of the given user. It keeps the failures, which
@@ -273,7 +287,7 @@ func (t *throttle) succeeded(a *attempt, user string) {
 		f.guesses[slices.Index(f.guesses[:], a.guess)] = 0
 	}
 	if a.from.IsValid() {
-		*t.known.at(userAddress{user, a.from}) = time.Now().Add(t.o.Known)
+		t.o.Logins.AddKnown(user, a.from)
 	}
 }
 
@@ -292,11 +306,6 @@ func (t *throttle) cancelled(a *attempt) {
 	}
 	close(t.moved)
 	t.moved = make(chan struct{})
-}
-
-func (t *throttle) isKnown(user string, from netip.Prefix, now time.Time) bool {
-	until := t.known.Get(userAddress{user, from})
-	return until != nil && now.Before(*until)
 }
 
 // delay returns the delay of the next attempt after the failures f.

@@ -358,7 +358,7 @@ func TestThrottleIsBounded(t *testing.T) {
 		logIn(t, th, fmt.Sprint(i), remote, i+1)
 		logIn(t, th, fmt.Sprint(i, "x"), remote, right)
 	}
-	if n := th.userAddresses.Size() + th.users.Size() + th.addresses.Size() + th.known.Size(); n > 40 {
+	if n := th.userAddresses.Size() + th.users.Size() + th.addresses.Size(); n > 30 {
 		t.Errorf("%d entries", n)
 	}
 }

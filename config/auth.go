@@ -35,8 +35,12 @@ type Auth struct {
 	// Let administrators ("imapd user add --admin") log in for users who are no administrators. The
 	// administrator root enters "alice*root" as the user name, and their own password.
 	AdminLogin bool `toml:"admin_login"`
-	// After a successful login, further logins with the same password need no hashing for
-	// cache_life. This works for up to cache_size users. "0s": never.
+	// A password that was right needs no hashing on any node until it has been unused for this time,
+	// or is changed. Nodes remember it only in memory (docs/login-methods.md). "0s": never.
+	RememberPasswords time.Duration `toml:"remember_passwords" default:"30d" min:"0s" max:"3650d"`
+	// After a successful login, further logins with the same password on this node ask neither the
+	// store nor a source for cache_life. This works for up to cache_size users. "0s": never, and
+	// passwords are not remembered either.
 	CacheLife time.Duration `toml:"cache_life" default:"5m" min:"0s" max:"1d"`
 	CacheSize int           `toml:"cache_size" default:"20000" min:"1" max:"10000000"`
 	// Slow down the guessing of passwords. After a wrong password, the next attempt for the same

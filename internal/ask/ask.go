@@ -27,3 +27,6 @@ const (
 
 // Clients asks for the connections of users, and the state of a node, for package internal/node.
 const Clients = 's'
+
+// Logins tells and asks about recent logins, for package internal/logins.
+const Logins = 'l'

@@ -2,10 +2,12 @@ package node
 
 import (
 	"fmt"
+	"path/filepath"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/logins"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -25,7 +27,7 @@ func (n *Node) newAuthenticator(c *config.Config) *auth.Authenticator {
 			Base:     c.Auth.ThrottleBase,
 			Max:      c.Auth.ThrottleMax,
 			Window:   c.Auth.ThrottleWindow,
-			Known:    c.Auth.ThrottleKnown,
+			Logins:   n.memory,
 			Exempt:   c.Auth.ThrottleExempt,
 			Size:     c.Auth.ThrottleSize,
 		},
@@ -41,6 +43,9 @@ func (n *Node) newAuthenticator(c *config.Config) *auth.Authenticator {
 	if n.sources != nil && c.Store.Kind != config.StoreNone { // otherwise they only know the servers of upstreams' users
 		o.Sources = n.sources
 	}
+	if err := n.memory.Load(addressFile(c)); err != nil {
+		n.log.Warn().Err(err).Msg("the known addresses of users cannot be read")
+	}
 	a := auth.New(o)
 	n.bus.Listen(&eventbus.Listener{
 		Name:     "auth",
@@ -55,6 +60,15 @@ func (n *Node) newAuthenticator(c *config.Config) *auth.Authenticator {
 	return a
 }
 
+func addressFile(c *config.Config) string { return filepath.Join(c.Server.DataDir, "known-addresses") }
+
+func newLoginMemory(c *config.Auth) *logins.Memory {
+	if c.CacheLife == 0 {
+		return logins.New(0, c.ThrottleKnown)
+	}
+	return logins.New(c.RememberPasswords, c.ThrottleKnown)
+}
+
 func Normalizer(c *config.Config) (*auth.Normalizer, error) {
 	n, err := auth.NewNormalizer(auth.NameOptions{DefaultDomain: c.Auth.DefaultDomain, Separators: c.Auth.DetailSeparators})
 	if err != nil {
@@ -63,7 +77,9 @@ func Normalizer(c *config.Config) (*auth.Normalizer, error) {
 	return n, nil
 }
 
-func Hasher(c *config.Config) (*auth.Hasher, error) {
+func Hasher(c *config.Config) (*auth.Hasher, error) { return newHasher(c, nil) }
+
+func newHasher(c *config.Config, memory *logins.Memory) (*auth.Hasher, error) {
 	iterations := 0
 	if c.Auth.PasswordHash == config.HashSCRAM {
 		iterations = c.Auth.SCRAMIterations
@@ -74,6 +90,7 @@ func Hasher(c *config.Config) (*auth.Hasher, error) {
 		Time:       uint32(c.Auth.Argon2Time),
 		Threads:    uint8(c.Auth.Argon2Threads),
 		Concurrent: c.Auth.HashesAtOnce,
+		Logins:     memory,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("auth.argon2_memory, argon2_time or argon2_threads: %w", err)

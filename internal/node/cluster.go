@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/rs/zerolog"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/eventbus/codec"
+	"github.com/starling-mail/starling/internal/balance"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -54,6 +56,18 @@ func (n *Node) join(ctx context.Context, c *config.Config) error {
 	n.member = member
 	n.admin.Members = n.cluster
 	return nil
+}
+
+// helpPeers shares logins and clients with the other nodes, and saves the known addresses of users,
+// until ctx ends.
+func (n *Node) helpPeers(ctx context.Context) {
+	var work sync.WaitGroup
+	defer work.Wait()
+	if n.member != nil && !n.config.Load().Cluster.Witness {
+		work.Go(func() { n.memory.Share(ctx, n.member.Peers()) })
+		work.Go(func() { balance.Keep(ctx, n.connections(), n.continuousRate, n.log) })
+	}
+	n.memory.Keep(ctx, addressFile(n.config.Load()), n.log)
 }
 
 // follow makes a node without a cluster read the feed of its store, if other processes may change

@@ -31,19 +31,19 @@ import (
 	"github.com/starling-mail/starling/saslsocket"
 )
 
-// saltKey returns the key for the salts of unknown users (auth.Options.SaltKey), or nil without
-// SCRAM. The nodes of a cluster derive it from the key that they share. A node without a cluster
-// stores it in its data folder.
+// saltKey returns the key for the salts of unknown users (auth.Options.SaltKey). The nodes of a
+// cluster derive it from the key that they share. A node without a cluster needs it only for SCRAM,
+// and stores it in its data folder.
 func saltKey(c *config.Config) ([]byte, error) {
-	if c.Auth.PasswordHash != config.HashSCRAM {
-		return nil, nil
-	}
 	if c.Cluster.Enabled {
 		keys, err := clusterKeys(c)
 		if err != nil {
 			return nil, err
 		}
 		return hkdf.Key(sha256.New, keys[0][:], nil, "salts for unknown users", sha256.Size)
+	}
+	if c.Auth.PasswordHash != config.HashSCRAM {
+		return nil, nil
 	}
 	path := filepath.Join(c.Server.DataDir, "scram.key")
 	key, err := os.ReadFile(path)

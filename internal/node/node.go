@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/director"
 	"github.com/starling-mail/starling/internal/door"
+	"github.com/starling-mail/starling/internal/logins"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/mailstore"
@@ -41,6 +42,7 @@ type Node struct {
 	names     *auth.Normalizer
 	auth      *auth.Authenticator // nil until newIMAP
 	hasher    *auth.Hasher
+	memory    *logins.Memory   // of the logins on all nodes
 	tokens    auth.Tokens      // nil unless configured
 	saltKey   []byte           // nil until newIMAP
 	sources   *source.Set      // users outside of the store; nil if none are configured
@@ -68,13 +70,13 @@ func open(ctx context.Context, c *config.Config, log zerolog.Logger) (*Node, err
 
 // openOn creates a node. The function openStore opens the node's store.
 func openOn(c *config.Config, log zerolog.Logger, openStore func(*Node) (mailstore.Store, error)) (_ *Node, err error) {
-	n := &Node{log: log}
+	n := &Node{log: log, memory: newLoginMemory(&c.Auth)}
 	n.relayer = &relayer{Node: n}
 	n.config.Store(c)
 	if n.names, err = Normalizer(c); err != nil {
 		return nil, err
 	}
-	if n.hasher, err = Hasher(c); err != nil {
+	if n.hasher, err = newHasher(c, n.memory); err != nil {
 		return nil, err
 	}
 	if n.tokens, err = tokens(c); err != nil {

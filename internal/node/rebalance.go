@@ -30,7 +30,7 @@ func (s *connections) release(srv *imapserver.Server, n int) (out connectionsRep
 		}),
 		Clients:    int(stats.Authenticated + stats.Selected + stats.Idle),
 		Busy:       s.doors.Drains.Load() > 0 || last != nil && time.Since(*last) < balance.Round,
-		Continuous: c.Cluster.Rebalance,
+		Continuous: c.Cluster.Rebalance && !c.Cluster.Witness,
 	}
 	if n > 0 && !out.Load.Busy && s.released.CompareAndSwap(last, new(time.Now())) {
 		out.Ended = srv.Release(n)
@@ -68,12 +68,10 @@ func (s *connections) Rebalance(ctx context.Context, rate int, report func(admin
 	})
 }
 
-// keepBalance rebalances continuously while cluster.rebalance is set, until ctx ends.
-func (n *Node) keepBalance(ctx context.Context) {
-	balance.Keep(ctx, n.connections(), func() int {
-		if c := &n.config.Load().Cluster; c.Rebalance && n.member != nil {
-			return c.RebalanceRate
-		}
-		return 0
-	}, n.log)
+// continuousRate returns the rate of continuous rebalancing, or 0 if it is off.
+func (n *Node) continuousRate() int {
+	if c := &n.config.Load().Cluster; c.Rebalance {
+		return c.RebalanceRate
+	}
+	return 0
 }

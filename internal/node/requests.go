@@ -18,6 +18,11 @@ func (n *Node) answer(ctx context.Context, from string, request []byte) ([]byte,
 	switch request[0] {
 	case ask.Clients:
 		return n.connections().answer(ctx, request[1:])
+	case ask.Logins:
+		if n.config.Load().Cluster.Witness {
+			return []byte("{}"), nil
+		}
+		return n.memory.Answer(request[1:])
 	case ask.Watched, ask.Look, ask.Compare, ask.Publish, ask.Snapshot, ask.Changes, ask.Page, ask.Verify, ask.Poll:
 		if n.upstreams != nil {
 			return n.upstreams.Answer(ctx, from, request)

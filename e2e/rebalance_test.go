@@ -1,0 +1,108 @@
+//go:build unix
+
+package e2e
+
+import (
+	"bytes"
+	"errors"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/starling-mail/starling/e2e/node"
+)
+
+// TestRebalance has idle clients that connect again by round robin. The command spreads them over two
+// nodes while the third is drained. When the third returns, cluster.rebalance gives it its share.
+func TestRebalance(t *testing.T) {
+	t.Parallel()
+	const idlers = 60
+	p := plan{repair: "1h", spots: loopback(t, 3), settings: onPostgres(t), cluster: map[string]any{"rebalance": false, "rebalance_rate": 30}}
+	p.settings["imap"] = map[string]any{"max_per_user": 2 * idlers, "max_per_address": 2 * idlers}
+	nodes := p.start(t)
+	command := func(n *node.Node, args ...string) string {
+		t.Helper()
+		out, err := n.Run(t.Context(), "", args...)
+		if err != nil {
+			t.Fatalf("%v: %v\n%s", args, err, out)
+		}
+		return out
+	}
+	command(nodes[2], "cluster", "drain", "--delay", "0s")
+	within(t, soon, "news of the drain", func() bool { return stateOn(t, nodes[1], "n3") == "draining" })
+
+	var mu sync.Mutex
+	var clients sync.WaitGroup
+	at, serving, turn := map[*rawConn]int{}, 2, 0
+	defer func() {
+		mu.Lock()
+		serving = 0
+		for c := range at {
+			c.Close()
+		}
+		mu.Unlock()
+		clients.Wait()
+	}()
+	for range idlers {
+		c := idling(t, nodes[0], false)
+		mu.Lock()
+		at[c] = 0
+		mu.Unlock()
+		clients.Go(func() {
+			for ok := true; ok; {
+				line, err := c.r.ReadString('\n')
+				mu.Lock()
+				if ok = serving > 0; ok && !strings.HasPrefix(line, "* BYE [UNAVAILABLE] other servers have more room") {
+					t.Errorf("%q, %v, want BYE", line, err)
+					ok = false
+				}
+				if c.Close(); ok {
+					delete(at, c)
+					turn++
+					if c, err = idlingAs(nodes[turn%serving].IMAP, user); err != nil {
+						t.Error(err)
+						ok = false
+					} else {
+						at[c] = turn % serving
+					}
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	spread := func(over int) func() bool {
+		return func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			count := make([]int, over)
+			for i := range maps.Values(at) {
+				count[i]++
+			}
+			return len(at) == idlers && slices.Min(count) >= idlers/over*4/5 && slices.Max(count) <= idlers/over*6/5
+		}
+	}
+
+	out := command(nodes[1], "cluster", "rebalance")
+	if !strings.HasPrefix(out, "n1: 60  n2: 0  (0 clients released)\n") || strings.Contains(out, "n3") {
+		t.Errorf("output:\n%s", out)
+	}
+	within(t, soon, "even load on two nodes", spread(2))
+
+	command(nodes[2], "cluster", "drain", "--off")
+	mu.Lock()
+	serving = 3
+	mu.Unlock()
+	for _, n := range nodes[1:] {
+		text, err := os.ReadFile(n.ConfigFile)
+		text = bytes.Replace(text, []byte("rebalance = false"), []byte("rebalance = true"), 1)
+		if err := errors.Join(err, os.WriteFile(n.ConfigFile, text, 0o600), n.Signal(syscall.SIGHUP)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	within(t, soon, "even load on three nodes", spread(3))
+	within(t, soon, "the end in the log", func() bool { return strings.Contains(nodes[1].Log(), "rebalanced") })
+}
