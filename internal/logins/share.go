@@ -145,8 +145,8 @@ func (m *Memory) Load(path string) error {
 // Keep saves the known addresses after changes, and a last time when ctx ends. It never writes
 // passwords.
 func (m *Memory) Keep(ctx context.Context, path string, log zerolog.Logger) {
-	for rest := time.Second; ctx.Err() == nil; {
-		pause.Sleep(ctx, rest)
+	for rest, last := time.Second, false; !last; {
+		last = pause.Sleep(ctx, rest) != nil
 		if !m.addresses.changed.Swap(false) {
 			continue
 		}
