@@ -24,6 +24,7 @@ const (
 	drainingFlag = 1 << iota
 	interestFlag
 	requestsFlag
+	batchFlag
 )
 
 var errMeta = errors.New("a member's metadata are malformed")
@@ -35,6 +36,7 @@ type meta struct {
 	// The node understands announcements, and sends other nodes only the events that they listen
 	// to.
 	interest bool
+	batch    bool          // see Options.Batch
 	requests bool          // the node accepts requests
 	codecs   []codec.Codec // codecs that the node can read
 	version  string        // version of the program, for people
@@ -59,6 +61,9 @@ func (m *meta) append(dst []byte) []byte {
 	if m.requests {
 		flags |= requestsFlag
 	}
+	if m.batch {
+		flags |= batchFlag
+	}
 	dst = append(dst, flags, byte(len(m.codecs)))
 	for _, c := range m.codecs {
 		dst = append(dst, byte(c))
@@ -78,7 +83,7 @@ func parseMeta(b []byte) (m meta, err error) {
 		return meta{}, errMeta
 	}
 	m.instance = binary.BigEndian.Uint64(b[1:])
-	m.draining, m.interest, m.requests = b[9]&drainingFlag != 0, b[9]&interestFlag != 0, b[9]&requestsFlag != 0
+	m.draining, m.interest, m.requests, m.batch = b[9]&drainingFlag != 0, b[9]&interestFlag != 0, b[9]&requestsFlag != 0, b[9]&batchFlag != 0
 	b = b[10:]
 	text := func(limit int) (s []byte) {
 		if err != nil || len(b) < 1 || int(b[0]) > min(limit, len(b)-1) {

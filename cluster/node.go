@@ -32,7 +32,7 @@ type Node struct {
 	recent        *recent
 	repair        *repair      // nil without a feed
 	broadcaster   *broadcaster // nil without broadcasts
-	interest      *interest    // nil if all events go to all nodes
+	interest      *interest    // nil without Options.Interest and Options.Batch
 	joined        atomic.Bool
 	isolation     isolation
 	requests      atomic.Uint64 // number of this node's last request
@@ -77,12 +77,12 @@ func New(o Options) (*Node, error) {
 	if o.Lanes.has(Broadcasts) {
 		n.broadcaster = newBroadcaster(n)
 	}
-	if o.Interest {
+	if o.Interest || o.Batch {
 		n.interest = newInterest(o.InterestLinger, o.AnnounceWait)
 	}
 	if o.Feed != nil {
 		n.repair = newRepair(o.Feed, o.Receiver, n.recent, o.RepairInterval/2, log)
-		if o.Interest {
+		if n.interest != nil {
 			n.repair.hasListeners = n.interest.set.wants
 		}
 	}
@@ -104,7 +104,7 @@ func (n *Node) Start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	about := &meta{instance: n.instance, codecs: []codec.Codec{codec.MessagePack, codec.JSON}, version: n.o.Version, interest: n.o.Interest, requests: n.o.Answer != nil, keys: fingerprints(n.o.Keys)}
+	about := &meta{instance: n.instance, codecs: []codec.Codec{codec.MessagePack, codec.JSON}, version: n.o.Version, interest: n.o.Interest, batch: n.o.Batch, requests: n.o.Answer != nil, keys: fingerprints(n.o.Keys)}
 	if n.o.Lanes.has(Streams) {
 		if about.stream, err = n.network.Listen(ctx); err != nil {
 			return err

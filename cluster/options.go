@@ -91,6 +91,10 @@ type Options struct {
 	// nodes in this mode, it sends only the events that they listen to. Interest mode needs the
 	// Streams lane. Nodes with and without it can be mixed: a node without it receives all events.
 	Interest bool
+	// Batch makes events cheap without interest mode. The node announces its interest, and gets all
+	// events nevertheless: those without a listener with the next heartbeat or the next wanted event.
+	// Gossip carries Changes only while a stream fails. It has no effect without the streams.
+	Batch bool
 	// InterestLinger delays the withdrawal of interest after the last listener has gone, so that
 	// clients which reconnect soon cause no announcements. 0: DefaultInterestLinger.
 	InterestLinger time.Duration
@@ -213,6 +217,7 @@ func (o *Options) complete() error {
 		faults = append(faults, errors.New("answering requests needs the streams lane"))
 	}
 	o.AnswerTimeout = cmp.Or(o.AnswerTimeout, DefaultAnswerTimeout)
+	o.Batch = o.Batch && !o.Interest && o.Lanes.has(Streams)
 	o.InterestLinger = cmp.Or(o.InterestLinger, DefaultInterestLinger)
 	o.AnnounceWait = cmp.Or(o.AnnounceWait, DefaultAnnounceWait)
 	o.RepairInterval = cmp.Or(o.RepairInterval, DefaultRepairInterval)

@@ -60,7 +60,7 @@ func newPeer(n *Node, m Member) *peer {
 		finish: make(chan struct{}), done: make(chan struct{}),
 	}
 	p.rpc = newRPC(n.instance, &n.requests, p.queue.wake)
-	if n.interest != nil && m.Interest {
+	if n.o.Interest && m.Interest || n.o.Batch && m.meta.batch {
 		p.announceState = &announceState{wake: p.queue.wake}
 	}
 	return p
@@ -249,7 +249,7 @@ func (p *peer) send(ctx context.Context, conn net.Conn) error {
 				return err
 			}
 		}
-		// Events and requests take turns, so that neither waits long.
+		// Events and requests take turns, so that neither waits long. Held events go along.
 		first, events, some := p.queue.take(batchSize)
 		if some {
 			if err := write(first, events); err != nil {
@@ -287,6 +287,12 @@ func (p *peer) announcements() []announcement {
 		return nil
 	}
 	return p.node.interest.next(p.announceState)
+}
+
+// failing reports whether there is no stream, or a heartbeat has been without an answer for too long.
+func (p *peer) failing() bool {
+	at := p.pinged.Load()
+	return !p.connected.Load() || at != 0 && p.node.now()-at > int64(p.node.times.heartbeat/4)
 }
 
 // wanted returns the interest of the other node. nil means that it receives all events.

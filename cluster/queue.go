@@ -28,7 +28,8 @@ func newQueue(limit, limitBytes int) *queue {
 }
 
 // put queues events. If there is no room, it drops the new events and all queued ones. It keeps
-// references to the events' bytes, not to the slice.
+// references to the events' bytes, not to the slice. It wakes the sender only if the queue begins to
+// fill; for urgent events, call wake.
 func (q *queue) put(events [][]byte) {
 	size := 0
 	for _, e := range events {
@@ -41,8 +42,10 @@ func (q *queue) put(events [][]byte) {
 		q.waiting = append(q.waiting, events...)
 		q.bytes += size
 	}
+	if q.mark || q.bytes >= batchSize || len(q.waiting) > q.limit/8 {
+		q.wake()
+	}
 	q.mu.Unlock()
-	q.wake()
 }
 
 // skip drops n events that cannot be sent, and all queued events. The receiver sees the gap.

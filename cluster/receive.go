@@ -160,7 +160,9 @@ func (n *Node) read(in *inbound, conn net.Conn) error {
 		}
 		if n.interest != nil && isAnnouncement(buf) {
 			number, ok := n.readAnnouncement(in, &announcements, buf)
-			if ok {
+			if p := n.peerOf(in.name, h.instance); p != nil && n.o.Batch {
+				p.queue.wake() // held events may be wanted now; the other node waits for no answer
+			} else if ok {
 				if err := reply(number | interestAnswer); err != nil {
 					return err
 				}

@@ -21,7 +21,9 @@ func (n *Node) Send(events []mailbox.Event) {
 	written := make(map[codec.Codec][][]byte, 2)
 	for _, p := range peers {
 		wanted := p.wanted()
-		if !wanted.any(events) {
+		if n.o.Batch {
+			wanted = nil
+		} else if !wanted.any(events) {
 			p.withheld.Add(uint64(len(events)))
 			continue
 		}
@@ -38,12 +40,15 @@ func (n *Node) Send(events []mailbox.Event) {
 		chosen := wanted.choose(events, list)
 		p.withheld.Add(uint64(len(list) - len(chosen)))
 		p.queue.put(chosen)
+		if !n.o.Batch || p.wanted().any(events) { // after put: a later announcement finds them queued
+			p.queue.wake()
+		}
 	}
 }
 
-// forGossip returns the events to send by gossip too. Without interest mode, these are all events.
-// In interest mode, gossip would send every Change to every node. So Changes go by gossip only
-// while an interested node has no stream.
+// forGossip returns the events to send by gossip too. Gossip brings each event to every node several
+// times. So if nodes announce their interest, Changes go by gossip only while an interested node has
+// no working stream.
 func (n *Node) forGossip(events []mailbox.Event, peers map[string]*peer, streamless bool) []mailbox.Event {
 	if n.interest == nil || streamless {
 		return events
@@ -57,10 +62,10 @@ func (n *Node) forGossip(events []mailbox.Event, peers map[string]*peer, streaml
 	return list
 }
 
-// wantedWithoutStream reports whether e is wanted by a node to which no stream is open.
+// wantedWithoutStream reports whether e is wanted by a node whose stream is failing.
 func wantedWithoutStream(peers map[string]*peer, e *mailbox.Event) bool {
 	for _, p := range peers {
-		if !p.connected.Load() && p.wanted().wants(e) {
+		if p.failing() && p.wanted().wants(e) {
 			return true
 		}
 	}
@@ -89,7 +94,7 @@ func (n *Node) Watch(k eventbus.Key, on bool) {
 
 // Announced implements eventbus.Selective.
 func (n *Node) Announced() <-chan struct{} {
-	if n.interest == nil {
+	if !n.o.Interest {
 		return nil
 	}
 	return n.interest.announced()

@@ -102,7 +102,7 @@ func (n *Node) Stats() Stats {
 	}
 	for name, p := range n.inbounds {
 		f := of(name)
-		f.Receiving, f.Next, f.Selective = p.open.Load() > 0, p.next.Load(), p.interest.Load() != nil
+		f.Receiving, f.Next, f.Selective = p.open.Load() > 0, p.next.Load(), n.o.Interest && p.interest.Load() != nil
 		f.Received, f.Losses, f.Repeated, f.Unknown, f.Trailing, f.Undecodable =
 			p.received.Load(), p.lost.Load(), p.repeated.Load(), p.unknown.Load(), p.trailing.Load(), p.undecodable.Load()
 		f.Answered, f.Refused, f.Stray = p.answered.Load(), p.refused.Load(), p.stray.Load()

@@ -81,7 +81,7 @@ func (n *node) start() {
 	o := cluster.Options{
 		Name: n.name, Cluster: "sim", Keys: []cluster.Key{{1}}, Version: "sim",
 		Gossip: addressOf(n.number).String(), Stream: addressOf(n.number).String(),
-		RejoinInterval: s.plan.rejoin, Lanes: s.plan.lanes, Interest: s.plan.interest, InterestLinger: s.plan.linger, Codec: s.plan.codecs[(n.number-1)%len(s.plan.codecs)], QueueLimit: s.plan.queue,
+		RejoinInterval: s.plan.rejoin, Lanes: s.plan.lanes, Interest: s.plan.interest, Batch: true, InterestLinger: s.plan.linger, Codec: s.plan.codecs[(n.number-1)%len(s.plan.codecs)], QueueLimit: s.plan.queue,
 		Receiver: i.bus, Feed: feed{i}, RepairInterval: s.plan.repairInterval, Network: i.endpoint, Log: log,
 	}
 	for other := 1; other <= s.plan.nodes; other++ {

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 const (
@@ -66,8 +68,11 @@ func (m *Memory) AddKnown(user string, from netip.Prefix) {
 
 // AddFailure passes a wrong password on to the other nodes.
 func (m *Memory) AddFailure(f Failure) {
-	offer(m.failures, f)
-	offer(m.wake, struct{}{})
+	select {
+	case m.failures <- f:
+	default:
+	}
+	pause.Wake(m.wake)
 }
 
 // OnFailure sets the function that gets the wrong passwords of other nodes, and the number of nodes.
@@ -75,15 +80,7 @@ func (m *Memory) OnFailure(f func(_ Failure, nodes int)) { m.failed.Store(&f) }
 
 func (m *Memory) add(s *set, d digest) {
 	if s.put(d, uint32(time.Now().Unix()), true) {
-		offer(m.wake, struct{}{})
-	}
-}
-
-// offer sends v unless c is full.
-func offer[T any](c chan T, v T) {
-	select {
-	case c <- v:
-	default:
+		pause.Wake(m.wake)
 	}
 }
 

@@ -113,6 +113,7 @@ func newMember(c *config.Config, r eventbus.Receiver, f cluster.Feed, a answerer
 		Codec:           encoding,
 		Lanes:           lanes(l),
 		Interest:        l.Mode == config.ModeInterest,
+		Batch:           true,
 		InterestLinger:  l.InterestLinger,
 		AnnounceWait:    l.AnnounceWait,
 		QueueLimit:      l.QueueLimit,
