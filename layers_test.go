@@ -38,7 +38,7 @@ var layers = map[string][]string{
 	"sorting":        {"mailbox", "message", "internal/lru"},    // ADR 0046
 	"internal/spool": {"mailbox"},
 	"quota":          {"mailbox"},
-	"auth":           {"mailbox", "internal/lru"},
+	"auth":           {"mailbox", "internal/lru", "internal/logins"},
 	"sharing":        {"mailbox"}, // ADR 0050
 	"blob":           {"mailbox"},
 
@@ -119,12 +119,15 @@ var layers = map[string][]string{
 	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/director", "internal/relay", "internal/lru"},
 	// Accepting clients, for all protocols (ADR 0064).
 	"internal/door": {"mailbox", "imapserver/stream", "seldom"},
+	// Nodes that share their logins and their clients (ADR 0066).
+	"internal/logins":  {"mailbox"},
+	"internal/balance": {"mailbox"},
 
 	// The running server: the only importer of back ends (ADR 0064).
 	"internal/node": {"mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
 		"cluster", "blob/fs", "blob/s3", "mailstore/sqlite", "mailstore/postgres", "mailstore/sharded", "mailstore/upstream", "mailstore/routed",
 		"imapserver", "imapserver/wire", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "autoconfig", "acme", "console", "seldom",
-		"internal/director", "internal/door", "internal/filelock", "internal/proxy", "internal/relay"},
+		"internal/balance", "internal/director", "internal/door", "internal/filelock", "internal/logins", "internal/proxy", "internal/relay"},
 	// Commands and their output. They reach the store through admin.
 	"cmd/imapd": {"mailbox", "config", "message", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "cluster", "webhook", "mailstore/upstream", "imapserver/wire", "lmtp",
 		"admin", "transfer", "transfer/remote", "probe", "internal/director", "internal/node", "internal/proxy", "internal/sizing"},

@@ -331,6 +331,7 @@ func TestEventsBetweenReplies(t *testing.T) {
 			t.Fatal(f)
 		}
 		p.queue.put(event)
+		p.queue.wake()
 		// One frame may have been built before the event was queued.
 		if a, b := next(), next(); a != "event" && b != "event" {
 			t.Fatalf("%s, %s", a, b)

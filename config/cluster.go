@@ -59,14 +59,15 @@ type Cluster struct {
 	// connection between all nodes, and takes some tens of milliseconds), or both. With both,
 	// gossip still delivers events if a stream is broken.
 	Lanes []string `toml:"lanes" default:"streams broadcast"`
-	// broadcast: every event goes to every node. interest: a node announces the mailboxes that its
-	// clients have open, and receives only the changes of these. This needs the streams, and
-	// reduces traffic if many nodes serve many users. Nodes with different modes work together.
+	// A node announces the mailboxes that its clients have open, and gets their changes at once.
+	// broadcast: it gets all other changes too, in batches. interest: it does not. This needs the
+	// streams, and reduces traffic if many nodes serve many users. Nodes with different modes work
+	// together, but send each other all events at once.
 	Mode string `toml:"mode" default:"broadcast" oneof:"broadcast interest"`
-	// For mode = "interest". interest_linger: how long a node still receives the changes of a
-	// mailbox after the last client has closed it. announce_wait: when a client opens a mailbox,
-	// the node announces this, and reads the mailbox again as soon as all nodes have confirmed the
-	// announcement, at the latest after announce_wait.
+	// interest_linger: how long a mailbox stays announced after the last client has closed it.
+	// announce_wait, for mode = "interest": when a client opens a mailbox, the node announces this,
+	// and reads the mailbox again as soon as all nodes have confirmed the announcement, at the
+	// latest after announce_wait.
 	InterestLinger time.Duration `toml:"interest_linger" default:"30s" min:"10ms" max:"1h"`
 	AnnounceWait   time.Duration `toml:"announce_wait" default:"200ms" min:"1ms" max:"10s"`
 	// After lost events or a crash of another node, this node is up to date again within this time:
@@ -74,6 +75,11 @@ type Cluster struct {
 	RepairInterval time.Duration `toml:"repair_interval" default:"2s" min:"100ms" max:"1h"`
 	// Maximum number of events queued for one other node.
 	QueueLimit int `toml:"queue_limit" default:"65536" min:"1" max:"10000000"`
+	// Move idle IMAP clients from fuller nodes to emptier ones whenever a node is more than a fifth
+	// from the mean, as "imapd cluster rebalance" does once (docs/balancing.md).
+	Rebalance bool `toml:"rebalance" reload:"yes"`
+	// The number of clients that rebalancing disconnects each second, in the whole cluster.
+	RebalanceRate int `toml:"rebalance_rate" default:"20" min:"1" max:"10000" reload:"yes"`
 }
 
 // withPortOf returns address. If that is an IP address alone, it adds the port of bound.

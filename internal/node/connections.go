@@ -89,7 +89,7 @@ type connectionsReply struct {
 	Next        uint64             `json:"next,omitempty"` // value of After for the next page; 0: this is the last page
 	Ended       int                `json:"ended,omitempty"`
 	Node        *console.Node      `json:"node,omitempty"` // for describeNode
-	Load        load               `json:"load,omitzero"`  // for releaseClients
+	Load        nodeLoad           `json:"load,omitzero"`  // for releaseClients
 	Lockouts    []auth.Lockout     `json:"lockouts,omitempty"`
 	Refusals    []auth.Refusal     `json:"refusals,omitempty"`
 	// Servers has the users on each server, by its name (UPSTREAM/ADDRESS), for listServers.

@@ -12,8 +12,8 @@ import (
 	"github.com/starling-mail/starling/internal/balance"
 )
 
-// A load is one node's part of balance.Loads.
-type load struct {
+// A nodeLoad is one node's part of balance.Loads.
+type nodeLoad struct {
 	Serves     bool `json:"serves"` // it listens for IMAP clients
 	Clients    int  `json:"clients"`
 	Busy       bool `json:"busy"`
@@ -24,7 +24,7 @@ type load struct {
 // most once in a round, so that two commands do not double the rate.
 func (s *connections) release(srv *imapserver.Server, n int) (out connectionsReply) {
 	c, stats, last := s.config.Load(), srv.Stats(), s.released.Load()
-	out.Load = load{
+	out.Load = nodeLoad{
 		Serves: !c.Cluster.Witness && slices.ContainsFunc(c.Listen, func(l config.Listen) bool {
 			return l.Protocol == config.ProtocolIMAP || l.Protocol == config.ProtocolIMAPS
 		}),
@@ -40,7 +40,7 @@ func (s *connections) release(srv *imapserver.Server, n int) (out connectionsRep
 
 // Loads implements balance.Cluster. Nodes that do not answer, such as older ones, do not count.
 func (s *connections) Loads(ctx context.Context) balance.Loads {
-	all, loads := balance.Loads{Clients: map[string]int{}}, map[string]load{}
+	all, loads := balance.Loads{Clients: map[string]int{}}, map[string]nodeLoad{}
 	s.each(ctx, connectionsRequest{Action: releaseClients}, func(node string, r connectionsReply) { loads[node] = r.Load })
 	for _, m := range slices.Backward(s.member.Members()) { // the first name leads
 		l := loads[m.Name]

@@ -155,6 +155,7 @@ func (s *Server) Run(stop context.Context, hangup <-chan os.Signal) error {
 		return nil
 	})
 	serving.Go(func() { trim(ctx) })
+	serving.Go(func() { s.helpPeers(ctx) })
 	serving.Go(func() { s.expungeOld(ctx) })
 	serving.Go(func() { s.serveACME(ctx) })
 	serving.Go(func() { s.watchCertificates(ctx) })
