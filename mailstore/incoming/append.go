@@ -8,6 +8,7 @@ import (
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/rules"
 )
 
 // A Message is a draft being appended.
@@ -59,4 +60,13 @@ func Usage(list []Message) mailbox.QuotaUsage {
 		u.Storage += m.Draft.Bytes
 	}
 	return u
+}
+
+// Rows returns the messages as values for package rules.
+func Rows(list []Message) []rules.Message {
+	rows := make([]rules.Message, len(list))
+	for i, m := range list {
+		rows[i] = rules.Message{UID: m.UID, Size: m.Draft.Bytes, Flags: m.Flags, Delivery: m.Delivery}
+	}
+	return rows
 }

@@ -42,6 +42,10 @@ type Draft struct {
 // Size returns the size of the message in bytes.
 func (d *Draft) Size() int64 { return d.Bytes }
 
+// Memory returns how many bytes of memory the draft takes, approximately. If the message is in a
+// blob, this is much less than its size.
+func (d *Draft) Memory() int64 { return int64(len(d.Data) + len(d.Structure) + len(d.Preview)) }
+
 // learn sets the fields that come from the parser and the hash.
 func (d *Draft) learn(w *work) {
 	m := w.parser.Finish()
