@@ -17,8 +17,8 @@ type Indexes interface {
 	Index(ctx context.Context, box mailbox.ID) (Index, error)
 
 	// IndexParts calls f for each of the parts, in any order. It leaves out missing parts. The
-	// parts of a removed block stay readable for some minutes. f must not use its argument data
-	// after it has returned.
+	// parts of a removed block may disappear at once. f must not use its argument data after it has
+	// returned.
 	IndexParts(ctx context.Context, box mailbox.ID, parts []IndexPart, f func(p IndexPart, data []byte)) error
 
 	// ChangeIndex makes all changes in c, or none. The error is of kind InUse if the index no

@@ -55,6 +55,35 @@ func TestSearchDamaged(t *testing.T) {
 	}
 }
 
+// A replacing store rebuilds the index once, between the two reads of a search. The parts of the old
+// blocks are gone then.
+type replacing struct {
+	*memory.Store
+	rebuild func()
+}
+
+func (s *replacing) IndexParts(ctx context.Context, box mailbox.ID, parts []mailstore.IndexPart, f func(mailstore.IndexPart, []byte)) error {
+	if s.rebuild == nil {
+		return s.Store.IndexParts(ctx, box, parts, f)
+	}
+	s.rebuild()
+	s.rebuild = nil
+	return nil
+}
+
+// TestSearchReplaced: a search whose blocks are replaced meanwhile uses the new ones.
+func TestSearchReplaced(t *testing.T) {
+	p := newTestMailbox(t)
+	p.add(messagetest.Mails(2, 200)...)
+	p.add("Subject: x\r\n\r\nthe needle\r\n")
+	p.must(p.maintainer().Complete(p.ctx, p.box))
+	store := &replacing{p.Store, func() { p.must(p.maintainer().Rebuild(p.ctx, p.box)) }}
+	s := NewSearcher(store, func(mailbox.ID, bool) { t.Error("a repair was requested") }, zerolog.Nop())
+	if found, err := s.Search(p.ctx, p.box, p.live(), wire.SearchText{In: wire.InBody, Text: "needle"}); err != nil || !found.Contains(201) || uidset.Count(found) > 20 {
+		t.Error(found, err)
+	}
+}
+
 // An unreadable store cannot read one message.
 type unreadable struct {
 	*memory.Store

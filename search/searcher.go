@@ -92,12 +92,8 @@ func (s *Searcher) Attachments(ctx context.Context, box mailbox.ID, uids imap.UI
 	return uidset.Intersect(uids, uidset.Merge(l.found)), nil
 }
 
-// report logs that the index x is damaged and requests its repair, unless the index has changed
-// since x was read.
-func (s *Searcher) report(ctx context.Context, box mailbox.ID, x *mailstore.Index) {
-	if now, err := s.store.Index(ctx, box); err != nil || now.Version != x.Version {
-		return
-	}
+// report logs that an index is damaged, and requests its repair.
+func (s *Searcher) report(box mailbox.ID) {
 	if ok, _ := s.lines.Due(box.String()); ok {
 		s.log.Error().Stringer("mailbox", box).Msg("the search index is damaged, or an earlier version has written it: it will be rebuilt, and until then each search reads the messages")
 	}
@@ -121,9 +117,20 @@ func (s *Searcher) lookUp(ctx context.Context, box mailbox.ID, x *mailstore.Inde
 	if err := l.read(ctx, s.store, box); err != nil {
 		return nil, err
 	}
-	if l.damaged {
-		s.report(ctx, box, x)
+	if !l.damaged {
+		return l, nil
 	}
+	now, err := s.store.Index(ctx, box)
+	if err != nil {
+		return nil, err
+	}
+	gone := func(b mailstore.IndexBlock) bool {
+		return !slices.ContainsFunc(now.Blocks, func(n mailstore.IndexBlock) bool { return n.ID == b.ID })
+	}
+	if slices.ContainsFunc(x.Blocks, gone) { // it was replaced meanwhile, so its parts may be missing
+		return s.lookUp(ctx, box, &now, uids, c)
+	}
+	s.report(box)
 	return l, nil
 }
 

@@ -12,9 +12,8 @@ import (
 )
 
 const (
-	// indexGrace is how long the parts of a removed index block are kept, because a search may
-	// still read them. A block that is still incomplete after this time is left over from a crash,
-	// and is removed too.
+	// indexGrace is the time for writing a block. A block that is still incomplete after this time
+	// is left over from a crash. Maintenance removes it, as it removes replaced blocks.
 	indexGrace = time.Hour
 	// indexStep is the largest number of parts written or removed in one transaction.
 	indexStep = 1000
@@ -119,7 +118,7 @@ func (s *Store) ChangeIndex(ctx context.Context, id mailbox.ID, change mailstore
 			return refuse(mailbox.InUse, op, "another process has changed the index")
 		}
 		t.Exec(`UPDATE index_blocks SET account = $1, box = $2 WHERE block = ANY($3)`, now.acct, now.box, added)
-		t.Exec(`UPDATE index_blocks SET box = NULL, at = clock_timestamp() WHERE account = $1 AND box = $2 AND block = ANY($3)`, now.acct, now.box, change.Remove)
+		t.Exec(`UPDATE index_blocks SET box = NULL, at = 'epoch' WHERE account = $1 AND box = $2 AND block = ANY($3)`, now.acct, now.box, change.Remove)
 		return nil
 	}})
 }

@@ -11,8 +11,8 @@ func TestIndex(t *testing.T) {
 	storetest.RunIndex(t, func(t *testing.T, o storetest.Options) mailstore.Store { return open(t, Options{Publish: o.Publish}) })
 }
 
-// TestClearIndex removes a block from an index. Maintenance must keep the parts of the block for
-// indexGrace, and then remove them.
+// TestClearIndex removes a block from an index. Maintenance must remove its parts, but keep those
+// of an incomplete block for indexGrace.
 func TestClearIndex(t *testing.T) {
 	url := database(t)
 	s := open(t, Options{URL: url})
@@ -29,7 +29,7 @@ func TestClearIndex(t *testing.T) {
 	if err := s.ChangeIndex(t.Context(), inbox, mailstore.IndexChange{Version: x.Version, Remove: []int64{x.Blocks[0].ID}}); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []int{3000, 1500} {
+	for step, want := range []int{1500, 1500, 0} {
 		if err := s.Maintain(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestClearIndex(t *testing.T) {
 		if n != want {
 			t.Errorf("%d parts, want %d", n, want)
 		}
-		exec(t, url, `UPDATE index_blocks SET at = at - interval '2 hours'`)
+		exec(t, url, []string{`UPDATE index_blocks SET box = NULL`, `UPDATE index_blocks SET at = at - interval '2 hours'`}[step%2])
 	}
 }
 

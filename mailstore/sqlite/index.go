@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// indexGrace is how long the parts of a removed block stay, because a search may still read
-	// them. Incomplete blocks that were begun longer ago are the leftovers of a crash.
+	// indexGrace is the time for writing a block. Incomplete blocks that were begun longer ago are
+	// the leftovers of a crash.
 	indexGrace = time.Hour
 	// maxIndexParts is the largest number of parts of a block.
 	maxIndexParts = 1 << 13
@@ -90,6 +90,14 @@ func (s *Store) ChangeIndex(ctx context.Context, id mailbox.ID, change mailstore
 		}
 		w = next
 	}
+	// The next blocks reuse the pages of the removed ones, so an import does not inflate the file.
+	// After an error, maintenance does this work.
+	for more, err := len(change.Remove) > 0, error(nil); more && err == nil; {
+		err = s.write(ctx, op, func(t *tx) (err error) {
+			more, err = t.clearIndex()
+			return err
+		})
+	}
 	return nil
 }
 
@@ -138,7 +146,7 @@ func (w *indexWriter) conclude(t *tx, num int64) error {
 		t.Exec(`UPDATE index_blocks SET box = ? WHERE block = ?`, num, block)
 	}
 	for _, block := range w.change.Remove {
-		t.Exec(`UPDATE index_blocks SET box = NULL, at = ? WHERE block = ? AND box = ?`, t.now.Unix(), block, num)
+		t.Exec(`UPDATE index_blocks SET box = NULL, at = 0 WHERE block = ? AND box = ?`, block, num)
 	}
 	t.Exec(`INSERT INTO indexes (box, version, done) VALUES (?1, 1, ?2) ON CONFLICT (box) DO UPDATE SET version = version + 1, done = ?2`,
 		num, int64(w.change.Done))
@@ -168,9 +176,8 @@ func (t *tx) clearIndex() (more bool, err error) {
 	}
 	t.Exec(`DELETE FROM index_parts WHERE part IN (SELECT part FROM index_parts WHERE part BETWEEN ? AND ? LIMIT ?)`,
 		partKey(block, 0), partKey(block, maxIndexParts-1), maintenanceStep)
-	if t.c.Changes() > 0 {
-		return true, nil
+	if t.c.Changes() < maintenanceStep {
+		t.Exec(`DELETE FROM index_blocks WHERE block = ?`, block)
 	}
-	t.Exec(`DELETE FROM index_blocks WHERE block = ?`, block)
 	return true, nil
 }

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -13,7 +14,7 @@ func TestIndex(t *testing.T) {
 	storetest.RunIndex(t, func(t *testing.T, o storetest.Options) mailstore.Store { return open(t, Options{Publish: o.Publish}) })
 }
 
-// TestClearIndex checks that maintenance removes unused blocks, but only after indexGrace.
+// TestClearIndex checks that a removed block goes at once, and an incomplete one after indexGrace.
 func TestClearIndex(t *testing.T) {
 	s := open(t, Options{})
 	_, inbox := account(t, s, "ann")
@@ -31,14 +32,6 @@ func TestClearIndex(t *testing.T) {
 	}
 	count := func() (n int64) {
 		t.Helper()
-		for more := true; more; {
-			if err := s.write(t.Context(), "test", func(t *tx) (err error) {
-				more, err = t.clearIndex()
-				return err
-			}); err != nil {
-				t.Fatal(err)
-			}
-		}
 		if err := s.read(t.Context(), "test", func(c *sqlite3.Conn) error {
 			_, err := row(c, `SELECT count(*) FROM index_parts`, func(r *sqlite3.Stmt) { n = r.Int(0) })
 			return err
@@ -47,14 +40,19 @@ func TestClearIndex(t *testing.T) {
 		}
 		return n
 	}
-	if n := count(); n != 1000 {
-		t.Errorf("%d parts are left before indexGrace has passed, want 1000", n)
-	}
-	if err := s.exec(t.Context(), "test", `UPDATE index_blocks SET at = at - 7200`); err != nil {
-		t.Fatal(err)
-	}
 	if n := count(); n != 500 {
-		t.Errorf("%d parts are left after indexGrace, want 500", n)
+		t.Errorf("%d parts are left after the removal, want 500", n)
+	}
+	for _, step := range []struct {
+		sql  string
+		want int64
+	}{{`UPDATE index_blocks SET box = NULL`, 500}, {`UPDATE index_blocks SET at = at - 7200`, 0}} {
+		if err := errors.Join(s.exec(t.Context(), "test", step.sql), s.Maintain(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		if n := count(); n != step.want {
+			t.Errorf("%d parts are left after %s, want %d", n, step.sql, step.want)
+		}
 	}
 }
 
