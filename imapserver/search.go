@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -19,6 +20,7 @@ func (c *conn) search() error {
 	args, err := c.dec.Search()
 	context, err := c.newContext(&args, err)
 	s := c.newSearch()
+	s.ends = endsOf(&args)
 	found, err := c.findFor(s, &args, err)
 	if err != nil {
 		return err
@@ -180,16 +182,39 @@ func (c *conn) findStored(s *search, keys wire.SearchAnd, uids imap.UIDSet) (fou
 			c.logFailure(zerolog.WarnLevel, "SEARCH", failed, "search index failed: all messages are read instead")
 		}
 	}
-	result, err := s.inStages(uids, func(texts bool, uids imap.UIDSet) (found, error) { return c.scan(s, keys, texts, uids) })
+	memory, learns := s.index.(mailstore.LearningSearcher)
+	learns = learns && query != nil && learnable(keys)
+	var known imap.UIDSet // matches that need not be read again, unless the answer has their mod-sequences
+	if m, ok := memory.(remembering); ok && learns && wire.EveryKey(keys, isNoModSeq) {
+		known = m.Matches(s.box, query)
+	}
+	result, rest, err := s.fromEnds(uids, func(uids imap.UIDSet) (found, error) {
+		f, err := s.inStages(uidset.Subtract(uids, known), func(texts bool, uids imap.UIDSet) (found, error) { return c.scan(s, keys, texts, uids) })
+		if len(known) > 0 {
+			f.uids = append(f.uids, uidset.List(uidset.Intersect(uids, known))...)
+			slices.Sort(f.uids)
+		}
+		return f, err
+	})
 	c.writeNewKeywords()
 	if err != nil || s.unread.Load() {
 		return result, err
 	}
-	s.decided = searched
-	if index, ok := s.index.(mailstore.LearningSearcher); ok && query != nil && learnable(keys) {
-		index.Learn(s.box, query, searched, uidset.Of(result.uids...))
+	s.decided = uidset.Subtract(searched, rest)
+	if learns {
+		memory.Learn(s.box, query, s.decided, uidset.Of(result.uids...))
 	}
 	return result, nil
+}
+
+// A remembering index tells the matches that it has learnt, as search.Memory does.
+type remembering interface {
+	Matches(box mailbox.ID, key wire.SearchKey) imap.UIDSet
+}
+
+func isNoModSeq(key wire.SearchKey) bool {
+	_, is := key.(wire.SearchModSeq)
+	return !is
 }
 
 // learnable reports whether a search gives an exact answer to the query that indexQuery makes of its

@@ -3,6 +3,7 @@ package imapserver_test
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -188,6 +189,75 @@ func TestSearchIndex(t *testing.T) {
 	indexed.ok("SEARCH BODY a")
 	if !strings.Contains(h.log.String(), "search index failed") {
 		t.Error("no log line about the failed index")
+	}
+}
+
+// TestSearchEnds: a SEARCH for the ends of its result, or for remembered matches, has the answer of a
+// search that reads all messages.
+func TestSearchEnds(t *testing.T) {
+	mails := messagetest.Mails(5, 120)
+	model := newSearchModel(mails)
+	model.seed.Store(3)
+	h := newHost(t, imapserver.DefaultSettings())
+	h.add(mails)
+	plain, indexed := h.beside(search.NewMemory(model, 1<<20))
+	keys := rapid.SampledFrom(rapid.SliceOfN(searchKeys(mails), 25, 25).Example(1)) // few, so that they are repeated
+	answer := func(c *client, command string) string {
+		_, found, _ := strings.Cut(strings.Join(c.ok(command), " "), `")`)
+		return found
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		key := command(keys.Draw(t, "key")) + rapid.SampledFrom([]string{"", "", " MODSEQ 1", " 20:100"}).Draw(t, "more")
+		from, to := rapid.IntRange(1, 60).Draw(t, "from"), rapid.IntRange(1, 60).Draw(t, "to")
+		options := rapid.SampledFrom([]string{"MIN", "MAX", "MIN MAX"}).Draw(t, "extremes")
+		if page := rapid.SampledFrom([]string{"", "PARTIAL %d:%d", "PARTIAL -%d:-%d"}).Draw(t, "page"); page != "" {
+			options = rapid.SampledFrom([]string{"", options + " "}).Draw(t, "with") + fmt.Sprintf(page, from, to)
+		}
+		// With COUNT, all messages are read. MODSEQ is then that of all matches.
+		other := regexp.MustCompile(` (COUNT|MODSEQ) \d+`)
+		want := other.ReplaceAllString(answer(plain, "SEARCH RETURN ("+options+" COUNT) "+key), "")
+		got, unindexed := answer(indexed, "SEARCH RETURN ("+options+") "+key), answer(plain, "SEARCH RETURN ("+options+") "+key)
+		if got != unindexed || other.ReplaceAllString(got, "") != want {
+			t.Fatalf("%s %s: %q with the index, %q without, want %q", options, key, got, unindexed, want)
+		}
+		if all := "SEARCH RETURN (ALL) " + key; rapid.Bool().Draw(t, "all") && answer(indexed, all) != answer(plain, all) {
+			t.Fatalf("%s: %q with the index, %q without", all, answer(indexed, all), answer(plain, all))
+		}
+	})
+}
+
+// A textCounter counts the messages whose text was read.
+type textCounter struct {
+	mailstore.Store
+	read atomic.Int32
+}
+
+func (s *textCounter) Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
+	err := s.Store.Page(ctx, box, uids, fields, limit, p)
+	if fields&mailstore.FieldBody != 0 {
+		s.read.Add(int32(len(p.Rows)))
+	}
+	return err
+}
+
+// TestSearchReadsLittle: the first page reads few messages, and no match is read twice.
+func TestSearchReadsLittle(t *testing.T) {
+	mails := slices.Repeat([]string{"Subject: x\r\n\r\nbudget\r\n"}, 200)
+	model := newSearchModel(mails)
+	model.seed.Store(1)
+	h := newHost(t, imapserver.DefaultSettings())
+	h.add(mails)
+	store := &textCounter{Store: h.options.Store}
+	h.options.Store = store
+	_, c := h.beside(search.NewMemory(model, 1<<20))
+	for _, step := range []struct {
+		options, want string
+		read          int32
+	}{{"MIN", "MIN 1", 17}, {"PARTIAL -1:-10", "191:200)", 26}, {"COUNT", "COUNT 200", 157}, {"ALL", "ALL 1:200", 0}} {
+		got := c.ok("SEARCH RETURN (" + step.options + ") BODY budget")[0]
+		if read := store.read.Swap(0); !strings.HasSuffix(got, step.want) || read != step.read {
+			t.Errorf("%s: %q after %d messages, want %q after %d", step.options, got, read, step.want, step.read)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package imapserver
 import (
 	"context"
 	"iter"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,8 @@ type search struct {
 	// match all others.
 	byFlags, byRows, byTexts matchers
 	within                   imap.UIDSet
+
+	ends ends // of the result that the answer needs
 
 	fields  mailstore.Fields // that the store's rows must have
 	buffers *message.Matcher // the matcher that has the buffers; all matchers use them in turn
@@ -107,6 +110,63 @@ func (s *searchScope) narrow(ctx context.Context, query wire.SearchKey, uids ima
 		return uids, err
 	}
 	return uidset.Intersect(uids, some), nil
+}
+
+// ends has the numbers of the first and of the last matches that an answer needs. If both are 0, it
+// needs all matches.
+type ends struct{ first, last uint32 }
+
+// endsOf returns the ends that a SEARCH asks for, by PARTIAL, MIN and MAX.
+func endsOf(args *wire.Search) (e ends) {
+	o, p := &args.Return, args.Partial
+	if !args.Extended || args.Update || o.ReturnCount || p == nil && (o.ReturnAll || args.Relevancy) {
+		return ends{}
+	}
+	if o.ReturnMin {
+		e.first = 1
+	}
+	if o.ReturnMax {
+		e.last = 1
+	}
+	if p != nil && p.FromLast {
+		e.last = max(p.Start, p.Stop)
+	} else if p != nil {
+		e.first = max(p.Start, p.Stop)
+	}
+	return e
+}
+
+// fromEnds calls find for growing parts of uids, from both ends, until it has the matches of s.ends.
+// The result rest has the messages in the middle, which were not needed.
+func (s *search) fromEnds(uids imap.UIDSet, find func(imap.UIDSet) (found, error)) (front found, rest imap.UIDSet, err error) {
+	if s.ends == (ends{}) {
+		front, err = find(uids)
+		return front, nil, err
+	}
+	var back found
+	for n := uint64(16); len(uids) > 0; n *= 2 {
+		part, lacks := wire.Partial{Start: 1}, int64(s.ends.first)-int64(len(front.uids))
+		if lacks <= 0 {
+			part.FromLast, lacks = true, int64(s.ends.last)-int64(len(back.uids))
+		}
+		if lacks <= 0 {
+			break
+		}
+		part.Stop = uint32(min(n+uint64(lacks), math.MaxUint32))
+		some := partialSet(uids, &part)
+		more, err := find(some)
+		if err != nil {
+			return found{}, nil, err
+		}
+		if uids = uidset.Subtract(uids, some); part.FromLast {
+			more.append(&back)
+			back = more
+		} else {
+			front.append(&more)
+		}
+	}
+	front.append(&back)
+	return front, uids, nil
 }
 
 // inStages evaluates the keys that need more than flags: first the ones that need only rows of the

@@ -16,8 +16,8 @@ import (
 )
 
 // A Memory is a Searcher that remembers the results of earlier searches. Messages never change, and
-// UIDs are never reused. So if a client repeats a search, only new messages and the earlier matches
-// are read. It implements mailstore.LearningSearcher. Any number of goroutines may use it.
+// UIDs are never reused. So if a client repeats a search, only new messages are read. It implements
+// mailstore.LearningSearcher. Any number of goroutines may use it.
 //
 // The text of attachments can change, because another program extracts it. So a Memory must not
 // belong to an index with such text.
@@ -57,14 +57,23 @@ func questionOf(box mailbox.ID, key wire.SearchKey) question {
 	return question{box, fmt.Sprintf("%#v", key)}
 }
 
+func (m *Memory) resultOf(box mailbox.ID, key wire.SearchKey) result {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if known := m.results.Get(questionOf(box, key)); known != nil {
+		return *known
+	}
+	return result{}
+}
+
+// Matches returns messages that certainly match key. The caller must not change the result.
+func (m *Memory) Matches(box mailbox.ID, key wire.SearchKey) imap.UIDSet {
+	return m.resultOf(box, key).found
+}
+
 // Search implements mailstore.Searcher.
 func (m *Memory) Search(ctx context.Context, box mailbox.ID, uids imap.UIDSet, key wire.SearchKey) (imap.UIDSet, error) {
-	var r result
-	m.mu.Lock()
-	if known := m.results.Get(questionOf(box, key)); known != nil {
-		r = *known
-	}
-	m.mu.Unlock()
+	r := m.resultOf(box, key)
 	known := uidset.Intersect(uids, r.found)
 	if uids = uidset.Subtract(uids, r.checked); len(uids) == 0 {
 		return known, nil
