@@ -1,9 +1,13 @@
 package imapserver
 
 import (
+	"context"
+
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/sorting"
 )
 
@@ -64,21 +68,44 @@ func (c *conn) sortFound(s *search, f *found, args *wire.Sort) (found, error) {
 		return found{}, err
 	}
 	defer end()
-	by, err := c.sortCriteria(s, f, args.Criteria)
-	if err != nil || len(f.uids) == 0 {
-		return found{}, err
+	sorted := found{highest: f.highest}
+	// Updates are placed by Starling's own order, and the server knows no relevancies.
+	if server, ok := c.backend.Relay.(sorter); ok && len(f.uids) > 0 && !args.Update && len(f.relevancy) == 0 {
+		err = c.whileConnected(func(ctx context.Context) error {
+			sorted.uids = server.Sort(ctx, s.box, uidset.Of(f.uids...), args.Criteria)
+			return nil
+		})
 	}
-	sorted := found{highest: f.highest, uids: make([]imap.UID, len(f.uids))}
-	for i, message := range sorting.Order(len(f.uids), by...) {
-		sorted.uids[i] = f.uids[message]
-		if len(f.relevancy) > 0 {
-			sorted.relevancy = append(sorted.relevancy, f.relevancy[message])
-		}
+	if err == nil && sorted.uids == nil {
+		sorted.uids, sorted.relevancy, err = c.order(s, f, args.Criteria)
 	}
-	if args.ModSeq && extremesOnly(&args.Return) {
+	if err == nil && len(sorted.uids) > 0 && args.ModSeq && extremesOnly(&args.Return) {
 		err = c.endModSeqs(&sorted)
 	}
 	return sorted, err
+}
+
+// A sorter is a mailstore.Relay that asks its server to sort. A nil result leaves the work to the
+// caller.
+type sorter interface {
+	Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, criteria []wire.SortCriterion) []imap.UID
+}
+
+// order sorts the messages of f, and their relevancies. It removes messages from f that were expunged
+// meanwhile.
+func (c *conn) order(s *search, f *found, criteria []wire.SortCriterion) (uids []imap.UID, relevancy []uint8, err error) {
+	by, err := c.sortCriteria(s, f, criteria)
+	if err != nil || len(f.uids) == 0 {
+		return nil, nil, err
+	}
+	uids = make([]imap.UID, len(f.uids))
+	for i, message := range sorting.Order(len(f.uids), by...) {
+		uids[i] = f.uids[message]
+		if len(f.relevancy) > 0 {
+			relevancy = append(relevancy, f.relevancy[message])
+		}
+	}
+	return uids, relevancy, nil
 }
 
 // sortCriteria returns the criteria with the values of the messages of f. It removes messages from f

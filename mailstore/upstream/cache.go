@@ -36,6 +36,8 @@ const (
 type cache struct {
 	budget, size int // octets of the cache and of a segment
 
+	orders orders // may take a quarter of the budget in addition
+
 	mu       sync.Mutex
 	boxes    map[boxKey]*cachedBox
 	numbers  map[uint32]boxKey // the mailboxes by number

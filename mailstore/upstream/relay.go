@@ -30,7 +30,8 @@ const (
 type relay struct {
 	find  func(box mailbox.ID) (readTarget, error)
 	cache *cache
-	owner uint64 // see openAccount.owner
+	caps  imap.CapSet // of the server
+	owner uint64      // see openAccount.owner
 	// receiver stores large sections that arrive before the client can get them.
 	receiver mailstore.Receiver
 }

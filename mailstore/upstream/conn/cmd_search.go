@@ -123,6 +123,36 @@ func (s *Search) esearch(r *reader) {
 
 func (s *Search) ended(*Conn) { s.UIDs = uidset.Merge(s.UIDs) }
 
+// Sort is UID SORT (RFC 5256 §3) of a set of messages.
+type Sort struct {
+	Reply
+	Criteria []wire.SortCriterion
+	UIDs     imap.UIDSet
+
+	answer Search
+}
+
+// Order returns the messages that the server has named, in its order. It may lack some.
+func (s *Sort) Order() []imap.UID { return uidset.List(s.answer.UIDs) }
+
+func (*Sort) name() string { return "UID SORT" }
+
+func (s *Sort) write(w *writer) {
+	var words []string
+	for _, by := range s.Criteria {
+		if by.Reverse {
+			words = append(words, "REVERSE")
+		}
+		words = append(words, string(by.Key))
+	}
+	w.raw("UID SORT (" + strings.Join(words, " ") + ") UTF-8 UID ")
+	w.uids(s.UIDs)
+}
+
+func (s *Sort) data(c *Conn, kind string, r *reader) bool {
+	return kind == "SORT" && s.answer.data(c, "SEARCH", r)
+}
+
 // A keyWriter is a wire.KeyWriter.
 type keyWriter struct{ *writer }
 

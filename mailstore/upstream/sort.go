@@ -1,0 +1,79 @@
+package upstream
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/lru"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+// orders has the servers' latest answers to SORT, by mailbox and criteria. Messages never change, so
+// an order stays right. Any number of goroutines may use it.
+type orders struct {
+	mu     sync.Mutex
+	latest lru.Map[string, []imap.UID] // the lists never change
+}
+
+// Sort returns the messages of uids in the order of the mailbox's server. It returns nil if the server
+// cannot sort by these criteria, fails, or leaves out a message.
+func (r *relay) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, criteria []wire.SortCriterion) (order []imap.UID) {
+	p, err := r.find(box)
+	if err != nil || slices.ContainsFunc(criteria, r.cannotSortBy) {
+		return nil
+	}
+	key, orders := fmt.Sprint(boxKey{box, p.want.UIDValidity, r.owner}, criteria), &r.cache.orders
+	orders.mu.Lock()
+	if known := orders.latest.Get(key); known != nil {
+		order = *known
+	}
+	orders.mu.Unlock()
+	if order = only(uids, order); order != nil {
+		return order
+	}
+
+	last := uids[len(uids)-1].Stop
+	asked := uids
+	if len(uids) > maxSet/len("4294967295:4294967295,") { // the set may not fit into a command
+		asked = imap.UIDSet{{Start: uids[0].Start, Stop: last}}
+	}
+	err = p.account.Run(ctx, p.want, true, func(c *conn.Conn) error {
+		v, sort := p.selection(c, last), &conn.Sort{Criteria: criteria, UIDs: asked}
+		if err := c.Do(ctx, append(v.takePending(), sort)...); err != nil {
+			return err
+		}
+		order = sort.Order()
+		return v.check()
+	})
+	if err != nil || int(uidset.Count(uidset.Of(order...))) != len(order) { // a message was named twice
+		return nil
+	}
+	orders.mu.Lock()
+	*orders.latest.At(key, int64(300+4*len(order))) = order
+	for orders.latest.Size() > int64(max(r.cache.budget/4, 0)) {
+		orders.latest.RemoveOldest()
+	}
+	orders.mu.Unlock()
+	return only(uids, order)
+}
+
+func (r *relay) cannotSortBy(by wire.SortCriterion) bool {
+	display := by.Key == wire.SortDisplayFrom || by.Key == wire.SortDisplayTo
+	return !r.caps.Has(imap.CapSort) || display && !r.caps.Has(imap.CapSortDisplay) || by.Key == wire.SortRelevancy
+}
+
+// only returns a copy of order with only the messages of uids, or nil if it lacks one of them.
+func only(uids imap.UIDSet, order []imap.UID) []imap.UID {
+	order = slices.DeleteFunc(slices.Clone(order), func(uid imap.UID) bool { return !uids.Contains(uid) })
+	if len(order) != int(uidset.Count(uids)) {
+		return nil
+	}
+	return order
+}
