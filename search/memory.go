@@ -93,7 +93,8 @@ func (m *Memory) Learn(box mailbox.ID, key wire.SearchKey, uids, found imap.UIDS
 	defer m.mu.Unlock()
 	r := m.results.At(q, 0)
 	r.checked = slices.Clip(uidset.Merge(slices.Concat(r.checked, uids)))
-	r.found = slices.Clip(uidset.Merge(slices.Concat(r.found, found)))
+	// Without the known matches, the list is usually in order already.
+	r.found = slices.Clip(uidset.Merge(slices.Concat(r.found, uidset.Subtract(found, r.found))))
 	m.results.At(q, r.bytes(q))
 	for m.results.Size() > m.limit {
 		m.results.RemoveOldest()
