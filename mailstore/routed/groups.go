@@ -58,6 +58,9 @@ const (
 	recordQueue = 10_000
 	// recordBatch is the number of events recorded in one transaction.
 	recordBatch = 500
+	// recordGather is the time in which events gather for one transaction. A transaction for each
+	// event would take a sixth of the CPU time of a STORE.
+	recordGather = 20 * time.Millisecond
 	// recordAgain is the pause before the next attempt after an error.
 	recordAgain = time.Second
 	// recordLast limits how long Close waits for the last events to be recorded.
@@ -119,6 +122,7 @@ func (r *Recorder) run() {
 		}
 		select {
 		case <-wake:
+			_ = pause.Sleep(context.Background(), recordGather)
 		case <-again:
 		case <-r.stop:
 			ctx, cancel := context.WithTimeout(context.Background(), recordLast)
