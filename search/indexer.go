@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/eventbus/durable"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -39,7 +40,7 @@ type Options struct {
 // An Indexer adds new messages to the index. Several Indexers may work on one store, on any nodes.
 type Indexer struct {
 	o       Options
-	pace    pace
+	pace    Pace
 	extract *extractor
 	batch   imap.UID // number of new messages that are indexed together
 	repairs chan repair
@@ -53,7 +54,7 @@ type Indexer struct {
 // close it.
 func NewIndexer(o Options) *Indexer {
 	ctx, stop := context.WithCancel(context.Background())
-	ix := &Indexer{o: o, pace: pace{rate: o.Rate}, extract: newExtractor(o.Extraction), batch: batch, repairs: make(chan repair, 100), stop: stop}
+	ix := &Indexer{o: o, pace: Pace{rate: o.Rate}, extract: newExtractor(o.Extraction), batch: batch, repairs: make(chan repair, 100), stop: stop}
 	if ix.extract != nil {
 		ix.batch = 1 // only the index has the text of attachments
 	}
@@ -234,43 +235,28 @@ func (ix *Indexer) repair(ctx context.Context) {
 	}
 }
 
-// A pace limits the number of messages indexed in a second, by all goroutines together.
-type pace struct {
+// A Pace limits the number of messages indexed in a second, by all goroutines together.
+type Pace struct {
 	mu   sync.Mutex
 	rate int       // 0: no limit
 	free time.Time // from this time on, the rate allows the next message
 }
 
-// wait waits for the time that n messages take at the limited rate. It must be called for all
+// NewPace returns a Pace with a limit of rate messages a second; 0: no limit.
+func NewPace(rate int) *Pace { return &Pace{rate: rate} }
+
+// Wait waits for the time that n messages take at the limited rate. It must be called for all
 // indexed messages.
-func (p *pace) wait(ctx context.Context, n int) error {
+func (p *Pace) Wait(ctx context.Context, n int) error {
 	if p.rate <= 0 {
 		return ctx.Err()
 	}
 	p.mu.Lock()
-	now := time.Now()
-	if p.free.Before(now) {
+	if now := time.Now(); p.free.Before(now) {
 		p.free = now
 	}
 	p.free = p.free.Add(time.Duration(n) * time.Second / time.Duration(p.rate))
-	pause := p.free.Sub(now)
+	until := p.free
 	p.mu.Unlock()
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return pause.Sleep(ctx, time.Until(until))
 }
-
-// A Pace limits the messages that another package indexes in a second.
-type Pace struct{ pace }
-
-// NewPace returns a Pace with a limit of rate messages a second; 0: no limit.
-func NewPace(rate int) *Pace { return &Pace{pace{rate: rate}} }
-
-// Wait waits for the time that n messages take at the limited rate. It must be called for all
-// indexed messages.
-func (p *Pace) Wait(ctx context.Context, n int) error { return p.wait(ctx, n) }

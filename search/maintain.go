@@ -18,7 +18,7 @@ import (
 // Maintainer, but Indexers may run at the same time.
 type Maintainer struct {
 	store     Store
-	pace      pace
+	pace      Pace
 	extractor *extractor
 	report    func(messages int)
 }
@@ -26,7 +26,7 @@ type Maintainer struct {
 // NewMaintainer returns a Maintainer. It calls report with the number of messages done since the
 // last call.
 func NewMaintainer(o Options, report func(messages int)) *Maintainer {
-	return &Maintainer{store: o.Store, pace: pace{rate: o.Rate}, extractor: newExtractor(o.Extraction), report: report}
+	return &Maintainer{store: o.Store, pace: Pace{rate: o.Rate}, extractor: newExtractor(o.Extraction), report: report}
 }
 
 // A Status describes the index of a mailbox.
@@ -101,7 +101,7 @@ func (m *Maintainer) Rebuild(ctx context.Context, box mailbox.ID) error {
 		}
 	}
 	u := m.update(box)
-	if err := u.renew(ctx); err != nil {
+	if err := u.repeat(ctx, u.renew); err != nil {
 		return err
 	}
 	return errors.Join(u.run(ctx), u.failure())

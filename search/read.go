@@ -20,7 +20,7 @@ const pageLen = 100
 type reader struct {
 	store mailstore.Messages
 	box   mailbox.ID
-	pace  *pace
+	pace  *Pace
 	// extractor is nil if attachments are not searched.
 	extractor *extractor
 
@@ -42,7 +42,7 @@ type failure struct {
 func (r *reader) read(ctx context.Context, b *block.Block, first, last imap.UID) (done imap.UID, err error) {
 	for err := range r.pages(ctx, first, last, mailstore.FieldStructure, pageLen) {
 		if err == nil {
-			err = r.pace.wait(ctx, len(r.page.Rows))
+			err = r.pace.Wait(ctx, len(r.page.Rows))
 		}
 		if err != nil {
 			return 0, err

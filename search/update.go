@@ -23,15 +23,18 @@ type update struct {
 	reader
 	indexes mailstore.Indexes
 	report  func(messages int) // called after each change, with the number of new messages
-	done    imap.UID           // Index.Done at the beginning of the last step
+	done    imap.UID           // the last message that is known to be done
 }
 
 // run indexes all messages above Index.Done. Several processes may do this at the same time: when
 // one has indexed some messages, the others continue with the messages after them.
-func (u *update) run(ctx context.Context) error {
+func (u *update) run(ctx context.Context) error { return u.repeat(ctx, u.step) }
+
+// repeat calls step until it has no more work. After a conflict it calls step again.
+func (u *update) repeat(ctx context.Context, step func(context.Context) (more bool, err error)) error {
 	for failed, done := 0, imap.UID(0); ; {
 		unreadable := len(u.failed)
-		more, err := u.step(ctx)
+		more, err := step(ctx)
 		if u.done != done { // some process has made progress
 			failed, done = 0, u.done
 		}
@@ -69,30 +72,13 @@ func (u *update) step(ctx context.Context) (more bool, err error) {
 	return change.Done+1 < x.UIDNext, nil
 }
 
-// renew replaces all blocks by new ones, and adds the messages up to Index.Done that are in no block.
-func (u *update) renew(ctx context.Context) error {
-	for next, failed := imap.UID(1), 0; ; {
-		unreadable := len(u.failed)
-		end, more, err := u.renewFrom(ctx, next)
-		kind := mailbox.KindOf(err)
-		switch {
-		case err != nil && (kind == mailbox.InUse || kind == mailbox.Unknown) && failed < conflicts:
-			u.failed = u.failed[:unreadable]
-			failed++
-		case err != nil || !more:
-			return err
-		default:
-			next, failed = end, 0
-		}
-	}
-}
-
-// renewFrom replaces the blocks with messages from next on, until a new block is full. The result
-// end is the UID after these messages.
-func (u *update) renewFrom(ctx context.Context, next imap.UID) (end imap.UID, more bool, err error) {
+// renew replaces the blocks with messages above u.done, until a new block is full. It adds the
+// messages up to Index.Done that are in no block.
+func (u *update) renew(ctx context.Context) (more bool, err error) {
+	next := u.done + 1
 	x, err := u.indexes.Index(ctx, u.box)
 	if err != nil {
-		return 0, false, err
+		return false, err
 	}
 	old := slices.DeleteFunc(heads(&x), func(s stored) bool { return s.Last() < next })
 	fresh := []*block.Block{new(block.Block)}
@@ -112,7 +98,7 @@ func (u *update) renewFrom(ctx context.Context, next imap.UID) (end imap.UID, mo
 			}
 			done, err := u.read(ctx, b, next, last)
 			if err != nil {
-				return 0, false, err
+				return false, err
 			}
 			next = done + 1
 		}
@@ -124,11 +110,12 @@ func (u *update) renewFrom(ctx context.Context, next imap.UID) (end imap.UID, mo
 	}
 	if len(change.Add)+len(change.Remove) > 0 {
 		if err := u.indexes.ChangeIndex(ctx, u.box, change); err != nil {
-			return 0, false, err
+			return false, err
 		}
 	}
 	u.report(n)
-	return next, next <= x.Done, nil
+	u.done = next - 1
+	return next <= x.Done, nil
 }
 
 // A stored is a block of an index, with its head.
