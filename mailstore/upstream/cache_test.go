@@ -110,80 +110,62 @@ func TestCacheKeepsToItsBudget(t *testing.T) {
 		box boxKey
 		uid imap.UID
 	}
-	var v values
 	model := map[key][cachedItems]string{}
 	hits, misses := 0, 0
 	for range 60_000 {
 		k := key{boxKey{mailbox.ID{byte(1 + random.IntN(2))}, uint32(random.IntN(2)), 0}, imap.UID(random.IntN(5_000))}
 		if random.IntN(2) == 0 {
-			v.reset()
+			var v values
 			known := model[k]
 			for n := range cachedItems {
 				if random.IntN(2) == 0 {
 					if known[n] == "" {
 						known[n] = strings.Repeat(string(rune('a'+random.IntN(26))), 1+random.IntN(200))
 					}
-					v.set(n, []byte(known[n]))
+					v[n] = []byte(known[n])
 				}
 			}
-			c.put(k.box, k.uid, &v)
+			c.put(k.box, k.uid, v)
 			model[k] = known
 			continue
 		}
-		var wanted [namedItems]bool
-		wanted[random.IntN(cachedItems)], wanted[random.IntN(cachedItems)] = true, true
-		if !c.get(k.box, k.uid, &wanted, &v) {
-			misses++
-			continue
-		}
-		hits++
-		for n := range cachedItems {
-			if wanted[n] && !bytes.Equal(v.get(n), []byte(model[k][n])) {
-				t.Fatalf("item %d of %v: %q, want %q", n, k, v.get(n), model[k][n])
+		for n, value := range c.get(k.box, k.uid) {
+			if value == nil {
+				misses++
+			} else if hits++; string(value) != model[k][n] {
+				t.Fatalf("item %d of %v: %q, want %q", n, k, value, model[k][n])
 			}
 		}
 	}
-	if used := len(c.segments)*c.size + len(c.index)*indexSize; used > budget || used < budget/2 {
-		t.Errorf("%d octets in use", used)
+	used := 0
+	for _, e := range c.entries.All() {
+		used += entryCost + cap(e.items)
 	}
-	entries := 0
-	for _, b := range c.boxes {
-		entries += b.entries
-	}
-	if entries != len(c.index) || hits < 1000 || misses < 1000 {
-		t.Errorf("the mailboxes have %d entries, the index %d; %d hits and %d misses, want 1000 of each", entries, len(c.index), hits, misses)
+	if used > budget || used < budget/2 || hits < 1000 || misses < 1000 {
+		t.Errorf("%d octets in use; %d hits and %d misses, want 1000 of each", used, hits, misses)
 	}
 }
 
 // TestCacheKeepsWhatIsUsed checks that entries that are read regularly stay in the cache while
-// others are evicted. When the last entry of a mailbox is evicted, the cache must forget the
-// mailbox too.
+// others are evicted.
 func TestCacheKeepsWhatIsUsed(t *testing.T) {
 	c := newCache(1 << 20)
-	var v, got values
-	v.set(itemEnvelope, bytes.Repeat([]byte("x"), 300))
-	wanted := [namedItems]bool{itemEnvelope: true}
+	v := values{itemEnvelope: bytes.Repeat([]byte("x"), 300)}
 	often, once := boxKey{box: mailbox.ID{1}, uidValidity: 1}, boxKey{box: mailbox.ID{1}, uidValidity: 2}
 	for uid := range imap.UID(100) {
-		c.put(often, uid, &v)
+		c.put(often, uid, v)
 	}
 	for uid := range imap.UID(20_000) {
-		c.put(once, uid, &v)
-		if !c.get(often, uid%100, &wanted, &got) {
+		c.put(once, uid, v)
+		if c.get(often, uid%100)[itemEnvelope] == nil {
 			t.Fatalf("message %d is forgotten", uid%100)
 		}
 	}
-	if c.get(once, 1, &wanted, &got) {
+	if c.get(once, 1)[itemEnvelope] != nil {
 		t.Error("message 1 was never read, and is still in the cache")
 	}
-	for uid := range imap.UID(20_000) {
-		c.put(boxKey{box: mailbox.ID{1}, uidValidity: 3}, uid, &v)
-	}
-	if len(c.boxes) != 1 || len(c.numbers) != 1 || c.holds(often, uidSet(1, 1)) {
-		t.Errorf("%d mailboxes", len(c.boxes))
-	}
 	off := newCache(-1)
-	if off.put(often, 1, &v); off.get(often, 1, &wanted, &got) {
+	if off.put(often, 1, v); off.get(often, 1)[itemEnvelope] != nil {
 		t.Error("a disabled cache keeps entries")
 	}
 }

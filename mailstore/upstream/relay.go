@@ -3,6 +3,7 @@ package upstream
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -42,7 +43,7 @@ func (r *relay) Fetch(ctx context.Context, box mailbox.ID, uids imap.UIDSet, ite
 	a.current = newHeldMessage(a.request)
 	a.target, a.err = r.find(box)
 	a.box = boxKey{box, a.target.want.UIDValidity, r.owner}
-	if a.request.cacheable() && r.cache.holds(a.box, uids) {
+	if a.request.cacheable() && len(uids) > 0 && uidset.Count(uids) <= maxLookups {
 		a.uids, a.next = uids, uids[0].Start
 	} else {
 		a.missing = uids
@@ -80,7 +81,6 @@ type relayed struct {
 	delivering bool
 	ready      []*heldMessage // to deliver before further responses are read
 	incomplete incomplete
-	values     values // of the current message, from the cache or for it
 }
 
 // Next implements mailstore.Relayed.
@@ -206,17 +206,17 @@ func (a *relayed) nextCached() bool {
 				a.next = a.uids[0].Start
 			}
 		}
-		if !a.relay.cache.get(a.box, uid, &a.request.named, &a.values) {
-			uidset.Add(&a.missing, uid)
-			continue
-		}
-		for n := range cachedItems {
-			if a.request.named[n] {
-				a.current.set(n, mailstore.RelayedItem{Name: itemNames[n], Value: a.values.get(n)})
+		for n, value := range a.relay.cache.get(a.box, uid) {
+			if a.request.named[n] && value != nil {
+				a.current.set(n, mailstore.RelayedItem{Name: itemNames[n], Value: value})
 			}
 		}
-		a.current.uid = uid
-		return true
+		if a.current.count == a.request.count {
+			a.current.uid = uid
+			return true
+		}
+		a.current.reset()
+		uidset.Add(&a.missing, uid)
 	}
 	return false
 }
@@ -232,13 +232,15 @@ func (a *relayed) markReported() {
 
 // cacheItems puts the current message's items into the cache.
 func (a *relayed) cacheItems() {
-	a.values.reset()
-	for n := range cachedItems {
+	var v values
+	for n := range v {
 		if a.current.got[n] {
-			a.values.set(n, a.current.items[n].Value)
+			v[n] = a.current.items[n].Value
 		}
 	}
-	a.relay.cache.put(a.box, a.current.uid, &a.values)
+	if slices.Contains(a.current.got[:cachedItems], true) {
+		a.relay.cache.put(a.box, a.current.uid, v)
+	}
 }
 
 // Item implements mailstore.Relayed.

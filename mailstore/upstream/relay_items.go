@@ -85,7 +85,7 @@ func newRequest(items *wire.FetchItems) *request {
 
 // cacheable reports whether the cache may have all requested items.
 func (q *request) cacheable() bool {
-	return len(q.sections)+len(q.others) == 0 && !slices.Contains(q.named[cachedItems:], true)
+	return q.count > 0 && len(q.sections)+len(q.others) == 0 && !slices.Contains(q.named[cachedItems:], true)
 }
 
 // firstSection returns the slot of the first section.

@@ -4,23 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/internal/lru"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
-
-// orders has the servers' latest answers to SORT, by mailbox and criteria. Messages never change, so
-// an order stays right. Any number of goroutines may use it.
-type orders struct {
-	mu     sync.Mutex
-	latest lru.Map[string, []imap.UID] // the lists never change
-}
 
 // Sort returns the messages of uids in the order of the mailbox's server. It returns nil if the server
 // cannot sort by these criteria, fails, or leaves out a message.
@@ -29,13 +20,8 @@ func (r *relay) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, crit
 	if err != nil || slices.ContainsFunc(criteria, r.cannotSortBy) {
 		return nil
 	}
-	key, orders := fmt.Sprint(boxKey{box, p.want.UIDValidity, r.owner}, criteria), &r.cache.orders
-	orders.mu.Lock()
-	if known := orders.latest.Get(key); known != nil {
-		order = *known
-	}
-	orders.mu.Unlock()
-	if order = only(uids, order); order != nil {
+	key := cacheKey{boxKey: boxKey{box, p.want.UIDValidity, r.owner}, criteria: fmt.Sprint(criteria)}
+	if order = only(uids, r.cache.entry(key).order); order != nil {
 		return order
 	}
 
@@ -55,12 +41,7 @@ func (r *relay) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, crit
 	if err != nil || int(uidset.Count(uidset.Of(order...))) != len(order) { // a message was named twice
 		return nil
 	}
-	orders.mu.Lock()
-	*orders.latest.At(key, int64(300+4*len(order))) = order
-	for orders.latest.Size() > int64(max(r.cache.budget/4, 0)) {
-		orders.latest.RemoveOldest()
-	}
-	orders.mu.Unlock()
+	r.cache.change(key, func(e *cacheEntry) { e.order = order })
 	return only(uids, order)
 }
 
