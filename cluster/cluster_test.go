@@ -69,6 +69,16 @@ func freeAddr(t testing.TB) string {
 // node's network.
 func start(t testing.TB, o Options, queue int, wrap ...func(Network) Network) *member {
 	t.Helper()
+	return startWith(t, o, queue, func(n *Node) {
+		for _, w := range wrap {
+			n.network = w(n.network)
+		}
+	})
+}
+
+// startWith is like start, but lets a function change the node before it starts.
+func startWith(t testing.TB, o Options, queue int, prepare func(*Node)) *member {
+	t.Helper()
 	bus := eventbus.New(eventbus.Options{QueueLimit: queue, Log: zerolog.Nop()})
 	if o.Cluster == "" {
 		o.Cluster = "test"
@@ -92,9 +102,7 @@ func start(t testing.TB, o Options, queue int, wrap ...func(Network) Network) *m
 		t.Fatal(err)
 	}
 	n.times.timeout = patience // streams must not break because the machine is busy
-	for _, w := range wrap {
-		n.network = w(n.network)
-	}
+	prepare(n)
 	if err := n.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,144 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/starling-mail/starling/internal/logins"
+)
+
+// peers lets one of several Memories reach the others.
+type peers struct {
+	all  []*logins.Memory
+	self int
+}
+
+func (p peers) Changed() <-chan struct{} { return nil }
+
+func (p peers) Others() (names []string) {
+	for i := range p.all {
+		names = append(names, string(rune('a'+i)))
+	}
+	return slices.Delete(names, p.self, p.self+1)
+}
+
+func (p peers) Ask(_ context.Context, to string, request []byte) ([]byte, error) {
+	return p.all[to[0]-'a'].Answer(request[1:])
+}
+
+// newTestCluster returns nodes over one store, and the server that administers it.
+func newTestCluster(t *testing.T, size int) (*testServer, []*Authenticator) {
+	s, all := newTestServer(t, nil), make([]*logins.Memory, size)
+	var nodes []*Authenticator
+	for i := range all {
+		all[i] = logins.New(time.Hour, time.Hour)
+		h, err := NewHasher(HashOptions{Memory: 8, Time: 1, Logins: all[i]})
+		if err != nil {
+			t.Fatal(err)
+		}
+		nodes = append(nodes, New(Options{Users: s.store, Names: newTestNames(t), Hasher: h, SaltKey: []byte("key"), Throttle: ThrottleOptions{Logins: all[i]}}))
+	}
+	for i, m := range all {
+		go m.Share(t.Context(), peers{all, i})
+	}
+	return s, nodes
+}
+
+func TestOneHashInCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, nodes := newTestCluster(t, 4)
+		check := func(node int, password string, want error, hashes uint64) {
+			t.Helper()
+			before := nodes[node].Stats().Hashes
+			_, err := nodes[node].Login(t.Context(), testRemote, "alice", password)
+			if got := nodes[node].Stats().Hashes - before; !errors.Is(err, want) || got != hashes {
+				t.Errorf("%q on node %d: %v with %d hashes, want %v with %d", password, node, err, got, want, hashes)
+			}
+			time.Sleep(time.Second)
+		}
+		check(0, "secret", nil, 1)
+		check(1, "wrong", ErrCredentials, 1)
+		check(1, "wrong", ErrCredentials, 1)
+		for range 5 { // each login prolongs the time
+			time.Sleep(40 * time.Minute)
+			check(1, "secret", nil, 0)
+		}
+		check(0, "secret", nil, 0)
+		time.Sleep(time.Hour)
+		check(0, "secret", nil, 1)
+
+		// The nodes get no event of the changes.
+		if err := s.Disable(t.Context(), "alice"); err != nil {
+			t.Fatal(err)
+		}
+		check(2, "secret", ErrDisabled, 0)
+		if err := errors.Join(s.Enable(t.Context(), "alice"), s.SetPassword(t.Context(), "alice", "new")); err != nil {
+			t.Fatal(err)
+		}
+		check(2, "secret", ErrCredentials, 1)
+		check(2, "new", nil, 1)
+		check(3, "new", nil, 0)
+	})
+}
+
+// A guesser with connections to ten nodes gets hardly more turns than at one node.
+func TestGuessesInCluster(t *testing.T) {
+	turns := func(size int) (checked uint64) {
+		synctest.Test(t, func(t *testing.T) {
+			_, nodes := newTestCluster(t, size)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
+			defer cancel()
+			var guessers sync.WaitGroup
+			for i, n := range nodes {
+				guessers.Go(func() {
+					for guess := 0; ctx.Err() == nil; guess++ {
+						n.Login(ctx, testRemote, "alice", fmt.Sprint(i, " ", guess))
+					}
+				})
+			}
+			guessers.Wait()
+			for _, n := range nodes {
+				checked += n.Stats().Failed
+			}
+		})
+		return checked
+	}
+	if one, ten := turns(1), turns(10); ten > one*5/4 || ten < one/2 {
+		t.Errorf("%d guesses at one node, %d at ten", one, ten)
+	}
+}
+
+// Behind a school's address, old passwords delay neither known users on any node, nor, if they are
+// repeated at other nodes, new users.
+func TestAddressInCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, nodes := newTestCluster(t, 3)
+		if _, err := s.Add(t.Context(), NewUser{Name: "bob", Password: "secret"}); err != nil {
+			t.Fatal(err)
+		}
+		login := func(node int, user, password string) {
+			nodes[node].Login(t.Context(), testRemote, user, password)
+			time.Sleep(100 * time.Millisecond)
+		}
+		delayed := func(user string) bool { return len(nodes[2].Lockouts(user+"@example.org", testRemote)) > 0 }
+		login(0, "alice", "secret")
+		for i := range 3 * addressAllowance {
+			login(i%3, fmt.Sprint("old", i/3), "old")
+		}
+		if delayed("bob") {
+			t.Error("repeated passwords count")
+		}
+		for i := range 5 {
+			login(0, fmt.Sprint("other", i), "old")
+		}
+		if delayed("alice") || !delayed("bob") {
+			t.Errorf("delayed: the known user %v, the new one %v", delayed("alice"), delayed("bob"))
+		}
+	})
+}

@@ -1,0 +1,184 @@
+package logins
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/mailbox"
+)
+
+var school = netip.MustParsePrefix("192.0.2.1/32")
+
+// A link leads to one other node, while it is up.
+type link struct {
+	other *Memory
+
+	mu      sync.Mutex
+	up      bool
+	fail    mailbox.Kind // of each request; 0: none fails
+	asked   int
+	changed chan struct{}
+}
+
+func (l *link) set(up bool, fail mailbox.Kind) {
+	l.mu.Lock()
+	if l.fail, l.asked = fail, 0; up != l.up {
+		close(l.changed)
+		l.up, l.changed = up, make(chan struct{})
+	}
+	l.mu.Unlock()
+	time.Sleep(time.Minute)
+}
+
+func (l *link) Changed() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.changed
+}
+
+func (l *link) Others() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.up {
+		return nil
+	}
+	return []string{"other"}
+}
+
+func (l *link) Ask(_ context.Context, _ string, request []byte) ([]byte, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.asked++; l.fail != 0 {
+		return nil, &mailbox.Error{Kind: l.fail}
+	}
+	return l.other.Answer(request[1:])
+}
+
+func TestFetch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, l := New(time.Hour, time.Hour), &link{other: New(time.Hour, time.Hour), changed: make(chan struct{})}
+		go m.Share(t.Context(), l)
+		const users = 30_000
+		for i := range users {
+			l.other.AddVerified(fmt.Sprint("hash", i), "secret")
+		}
+		l.set(true, mailbox.Unavailable)
+		l.set(true, 0)
+		for i := range users {
+			if hash := fmt.Sprint("hash", i); !m.Verified(hash, "secret") || m.Verified(hash, "other") {
+				t.Fatalf("user %d after a failed fetch", i)
+			}
+		}
+
+		l.set(false, 0)
+		l.other.AddKnown("alice", school)
+		l.set(true, 0)
+		if !m.Known("alice", school) || m.Known("bob", school) {
+			t.Error("a login during a partition")
+		}
+
+		l.set(false, 0)
+		l.set(true, mailbox.Cannot)
+		if l.mu.Lock(); l.asked != 1 {
+			t.Errorf("an older node was asked %d times", l.asked)
+		}
+		l.mu.Unlock()
+	})
+}
+
+func TestRepeatedLoginsAreNoNews(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New(30*time.Hour, 0)
+		for range 600 {
+			m.AddVerified("hash", "secret")
+			time.Sleep(time.Minute)
+		}
+		if n := len(m.passwords.takeNews()) / recordSize; n < 10 || n > 11 {
+			t.Errorf("%d records in ten hours", n)
+		}
+	})
+}
+
+func TestFileHasOnlyAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path, m := filepath.Join(t.TempDir(), "known"), New(time.Hour, time.Hour)
+		reloaded := func() *Memory {
+			next := New(time.Hour, time.Hour)
+			if err := next.Load(path); err != nil {
+				t.Fatal(err)
+			}
+			return next
+		}
+		reloaded() // without a file
+		ctx, stop := context.WithCancel(t.Context())
+		go m.Keep(ctx, path, zerolog.Nop())
+		m.AddVerified("hash", "secret")
+		m.AddKnown("alice", school)
+		time.Sleep(1500 * time.Millisecond)
+		if !reloaded().Known("alice", school) {
+			t.Error("the address would not survive a crash")
+		}
+		m.AddKnown("bob", school)
+		stop()
+		synctest.Wait()
+		if next := reloaded(); !next.Known("bob", school) || next.Verified("hash", "secret") {
+			t.Error("after a restart, the address must be known, and the password not")
+		}
+		if b, err := os.ReadFile(path); len(b) != 2*recordSize || bytes.Contains(b, []byte("alice")) {
+			t.Errorf("%q, %v", b, err)
+		}
+		time.Sleep(time.Hour)
+		if reloaded().Known("bob", school) {
+			t.Error("the address is known for ever")
+		}
+	})
+}
+
+func TestBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &set{life: time.Hour}
+		add := func(from, n int) {
+			for i := range n {
+				var d digest
+				binary.BigEndian.PutUint64(d[1:], uint64(from+i))
+				s.put(d, uint32(time.Now().Unix()), true)
+			}
+		}
+		if add(0, shardSize+1000); len(s.shards[0]) != shardSize || len(s.news) != maxNews*recordSize {
+			t.Errorf("%d digests, %d bytes of news", len(s.shards[0]), len(s.news))
+		}
+		time.Sleep(time.Hour)
+		if add(1<<20, 10_000); len(s.shards[0]) > shardSize-10_000 {
+			t.Errorf("%d digests: expired ones stay", len(s.shards[0]))
+		}
+	})
+}
+
+func FuzzAnswer(f *testing.F) {
+	for _, seed := range []string{``, `{}`, `{"shard":-1}`, `{"shard":64}`, `{"shard":3}`, `{"passwords":"AAAA","addresses":"////////////////////////////"}`,
+		`{"failures":[{"user":"a","from":"","guess":1}],"nodes":-5}`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, request []byte) {
+		m := New(time.Hour, time.Hour)
+		m.OnFailure(func(_ Failure, nodes int) {
+			if nodes < 2 {
+				t.Errorf("%d nodes: the failure would be sent on as the node's own", nodes)
+			}
+		})
+		if _, err := m.Answer(request); err != nil && mailbox.KindOf(err) != mailbox.Cannot {
+			t.Error(err)
+		}
+	})
+}
