@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/starling-mail/starling/internal/logins"
 )
 
@@ -45,7 +47,7 @@ func newTestCluster(t *testing.T, size int) (*testServer, []*Authenticator) {
 		nodes = append(nodes, New(Options{Users: s.store, Names: newTestNames(t), Hasher: h, SaltKey: []byte("key"), Throttle: ThrottleOptions{Logins: all[i]}}))
 	}
 	for i, m := range all {
-		go m.Share(t.Context(), peers{all, i})
+		go m.Share(t.Context(), peers{all, i}, zerolog.Nop())
 	}
 	return s, nodes
 }

@@ -132,7 +132,7 @@ func loginsAgain(ctx context.Context, t *trio) (map[string]float64, error) {
 // bystander measures the CPU time of a node without clients while a client of another node changes flags,
 // less the time that the node uses anyway.
 func bystander(ctx context.Context, t *trio) (map[string]float64, error) {
-	const length, mail = 4 * time.Second, "Subject: a\r\n\r\nb\r\n"
+	const length, mail = 6 * time.Second, "Subject: a\r\n\r\nb\r\n"
 	if err := t.nodes[0].AddUser(ctx, "writer", password); err != nil {
 		return nil, err
 	}

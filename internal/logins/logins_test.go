@@ -68,7 +68,7 @@ func (l *link) Ask(_ context.Context, _ string, request []byte) ([]byte, error) 
 func TestFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, l := New(time.Hour, time.Hour), &link{other: New(time.Hour, time.Hour), changed: make(chan struct{})}
-		go m.Share(t.Context(), l)
+		go m.Share(t.Context(), l, zerolog.Nop())
 		const users = 30_000
 		for i := range users {
 			l.other.AddVerified(fmt.Sprint("hash", i), "secret")

@@ -82,10 +82,10 @@ func (m *Memory) send(ctx context.Context, peers Peers, to string, out message) 
 }
 
 // Share sends this node's news to all other nodes, and fetches their records, until ctx ends.
-func (m *Memory) Share(ctx context.Context, peers Peers) {
+func (m *Memory) Share(ctx context.Context, peers Peers, log zerolog.Logger) {
 	var work sync.WaitGroup
 	defer work.Wait()
-	work.Go(func() { m.fetch(ctx, peers) })
+	work.Go(func() { m.fetch(ctx, peers, log) })
 	for pause.Sleep(ctx, sendEvery) == nil {
 		select {
 		case <-m.wake:
@@ -104,7 +104,7 @@ func (m *Memory) Share(ctx context.Context, peers Peers) {
 }
 
 // fetch copies all records of each node that becomes reachable: at the start, and after a partition.
-func (m *Memory) fetch(ctx context.Context, peers Peers) {
+func (m *Memory) fetch(ctx context.Context, peers Peers, log zerolog.Logger) {
 	var fetched []string
 	for ctx.Err() == nil {
 		changed, others := peers.Changed(), peers.Others()
@@ -120,9 +120,11 @@ func (m *Memory) fetch(ctx context.Context, peers Peers) {
 			}
 			if mailbox.KindOf(err) == mailbox.Unavailable {
 				retry = time.After(askWait)
-			} else { // also for an older node, which refuses the request
-				fetched = append(fetched, node)
+				continue
+			} else if err == nil {
+				log.Info().Str("peer", node).Msg("logins are copied from a node")
 			}
+			fetched = append(fetched, node) // also an older node, which refuses the request
 		}
 		select {
 		case <-changed:

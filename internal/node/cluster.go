@@ -64,7 +64,7 @@ func (n *Node) helpPeers(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	if n.member != nil && !n.config.Load().Cluster.Witness {
-		work.Go(func() { n.memory.Share(ctx, n.member.Peers()) })
+		work.Go(func() { n.memory.Share(ctx, n.member.Peers(), n.log) })
 		work.Go(func() { balance.Keep(ctx, n.connections(), n.continuousRate, n.log) })
 	}
 	n.memory.Keep(ctx, addressFile(n.config.Load()), n.log)

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"text/tabwriter"
@@ -37,7 +38,10 @@ const (
 	largeDisk  = 100 << 40 // of one machine
 	maxNodes   = 10        // larger clusters were not measured
 	baseMemory = 2 << 30
-	searchRate = 500 // the default of search.rate
+	// Each node remembers a password and about three addresses for each user of its cluster, and has room
+	// for 8 million of each.
+	perUser, clusterUsers = 4 * 50, 2_500_000
+	searchRate            = 500 // the default of search.rate
 	// comeBack is the time in which all clients of a node can log in again after a failure, in seconds. The
 	// figure is for stormClients clients and stormCores processors.
 	comeBack, stormClients, stormCores = 60, 5000, 2
@@ -115,18 +119,17 @@ func (l Load) rates() rates {
 }
 
 // A usage is a number of busy processors, by kind of work.
-type usage struct{ writes, index, hashes, other float64 }
+type usage struct{ writes, index, other float64 }
 
-func (u usage) all() float64 { return u.writes + u.index + u.hashes + u.other }
+func (u usage) all() float64 { return u.writes + u.index + u.other }
 
-// usage counts a password hash for each login: a node remembers a password for 5 minutes, and the
-// next login usually comes later, or to another node.
-func (r rates) usage(c costs, hash float64) usage {
+// usage counts no password hashes, because nodes remember right passwords. A login reads its user from
+// the store instead, which counts as a second SELECT.
+func (r rates) usage(c costs) usage {
 	return usage{
 		writes: (r.mails*c.Deliver + r.changes*c.Store) / 1000,
 		index:  r.mails * max(0, c.Indexed-c.Deliver) / 1000,
-		hashes: r.logins * hash / 1000,
-		other:  (r.reads*c.Body + r.notices*c.Notice + r.logins*(c.Login+c.Select)) / 1000,
+		other:  (r.reads*c.Body + r.notices*c.Notice + r.logins*(c.Login+2*c.Select)) / 1000,
 	}
 }
 
@@ -145,17 +148,17 @@ func (l Load) Plan() (Plan, error) {
 	one := f.Figures.Nodes[embedded]
 	reconnect := one.Storm * stormCores / stormClients // CPU seconds for a client, without the hash
 	const logins = "logins after a failure"
-	u := r.usage(one, one.FirstLogin)
-	// After a restart, the clients of one user share a hash.
+	u := r.usage(one)
+	// A single node forgets the passwords at a restart. Then the clients of one user share a hash.
 	byWork, byClients := u.all()*free, (float64(p.Connected)*reconnect+float64(min(l.Users, p.Connected))*one.FirstLogin/1000)/comeBack
 	if max(byWork, byClients) <= largest && p.Disk <= largeDisk>>30 {
 		p.Store, p.Clusters, p.Nodes, p.FullCores, p.SearchRate = "embedded", 1, 1, u.all(), ceil(r.mails)
 		p.Cores = max(2, ceil(max(byWork, byClients)))
-		p.Memory = gigabytes(baseMemory + 2*idle*float64(p.Connected))
+		p.Memory = gigabytes(baseMemory + 2*idle*float64(p.Connected) + 2*perUser*float64(l.Users))
 		p.Limit = first(map[string]float64{logins: byClients / largest, "processors": byWork / largest, "the disk": p.Disk / (largeDisk >> 30)})
 		return p, nil
 	}
-	u = r.usage(f.Figures.Nodes[postgres], one.FirstLogin)
+	u = r.usage(f.Figures.Nodes[postgres])
 	p.Store, p.FullCores, p.Cores = "postgres", u.all(), nodeCores
 	// The databases do most of the work of a change, and the nodes at most a quarter. Indexing
 	// counts for both, because their shares were not measured.
@@ -163,25 +166,23 @@ func (l Load) Plan() (Plan, error) {
 	dbCores := (u.writes + u.index) * free
 	// If one of n+1 nodes fails, the free processors of the other n take its clients. So n(n+1),
 	// summed over all clusters, must be at least this.
-	product := float64(p.Connected) * (reconnect + one.FirstLogin/1000) / (comeBack * nodeCores / free)
+	product := float64(p.Connected) * (reconnect + f.Figures.Nodes[postgres].Select/1000) / (comeBack * nodeCores / free)
 	const working = maxNodes - 1
-	p.Clusters = max(1, ceil(max(byWork/working, product/(working*maxNodes))))
+	// One node at a time indexes the mail of a database, and it may be the same for all of a cluster.
+	byIndex, byUsers := u.index*free/nodeCores, float64(l.Users)/clusterUsers
+	byNodes := max(byWork/working, product/(working*maxNodes))
+	p.Clusters = ceil(max(byNodes, byIndex, byUsers))
 	clusters := float64(p.Clusters)
 	byClients = (math.Sqrt(1+4*product/clusters) - 1) / 2 * clusters
 	needed := max(p.Clusters, ceil(max(byWork, byClients)))
 	p.Nodes = needed + p.Clusters
-	// One node at a time indexes the mail of a database, and it may be the same for all of a cluster.
-	p.Databases = max(p.Clusters, ceil(dbCores/largest), ceil(u.index*free/nodeCores))
+	p.Databases = max(p.Clusters, ceil(dbCores/largest))
 	p.SearchRate = ceil(r.mails / clusters)
 	p.DBCores = min(largest, max(4, ceil(dbCores/float64(p.Databases))))
-	p.Memory = gigabytes(baseMemory + 2*idle*float64(p.Connected)/float64(needed))
-	work := "processors of the nodes"
-	if u.hashes > u.all()/2 {
-		work = "password hashes"
-	}
-	p.Limit = first(map[string]float64{logins: byClients, work: byWork, "processors of the databases": dbCores / largest})
+	p.Memory = gigabytes(baseMemory + 2*idle*float64(p.Connected)/float64(needed) + 2*perUser*float64(l.Users)/clusters)
+	p.Limit = first(map[string]float64{logins: byClients, "processors of the nodes": byWork, "processors of the databases": dbCores / largest})
 	if p.Clusters > 1 {
-		p.Limit = "nodes of a cluster, needed for " + p.Limit
+		p.Limit = first(map[string]float64{"nodes of a cluster, needed for " + p.Limit: byNodes, "the node that indexes": byIndex, "users of a cluster": byUsers})
 	}
 	return p, nil
 }
@@ -211,9 +212,5 @@ func gigabytes(bytes float64) float64 { return math.Ceil(bytes / (1 << 30)) }
 
 // first returns the name with the highest value.
 func first(use map[string]float64) string {
-	names := make([]string, 0, len(use))
-	for name := range use {
-		names = append(names, name)
-	}
-	return slices.MaxFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(use[a], use[b]), cmp.Compare(b, a)) })
+	return slices.MaxFunc(slices.Sorted(maps.Keys(use)), func(a, b string) int { return cmp.Compare(use[a], use[b]) })
 }

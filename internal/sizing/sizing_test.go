@@ -47,13 +47,13 @@ func TestMillion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, hash := l.rates(), f.Figures.Nodes[embedded].FirstLogin/1000
-	if least := r.logins*hash + r.mails*f.Figures.Nodes[postgres].Indexed/1000; p.FullCores < least {
-		t.Errorf("%.0f processors are busy, but hashes, deliveries and the index need %.0f", p.FullCores, least)
+	r, login := l.rates(), f.Figures.Nodes[postgres].Login/1000
+	if least := r.logins*login + r.mails*f.Figures.Nodes[postgres].Indexed/1000; p.FullCores < least {
+		t.Errorf("%.0f processors are busy, but logins, deliveries and the index need %.0f", p.FullCores, least)
 	}
 	others := float64(p.Nodes/p.Clusters-1) * nodeCores
-	if took := float64(p.Connected/p.Nodes) * hash / others; took > comeBack {
-		t.Errorf("the hashes for the clients of a failed node take %.0f s", took)
+	if took := float64(p.Connected/p.Nodes) * login / others; took > comeBack {
+		t.Errorf("the logins of the clients of a failed node take %.0f s", took)
 	}
 	if float64(p.SearchRate*p.Clusters) < r.mails {
 		t.Errorf("%d clusters index %d of %.0f messages a second each", p.Clusters, p.SearchRate, r.mails)
@@ -80,8 +80,8 @@ func TestMeasured(t *testing.T) {
 	}
 	const commands = 5
 	c := m.Figures.Nodes[embedded]
-	c.Deliver, c.Indexed = f.Figures.Nodes[embedded].Append, 0 // the mixture has neither an index nor costly hashes
-	cores := rates{mails: 1, changes: 1, reads: 1, logins: 1}.usage(c, 0).all()
+	c.Deliver, c.Indexed = f.Figures.Nodes[embedded].Append, 0 // the mixture has no index
+	cores := rates{mails: 1, changes: 1, reads: 1, logins: 1}.usage(c).all()
 	if estimate, got := cores*1000/commands, f.Figures.Nodes[embedded].Mix; estimate < got/2 || estimate > got*2 {
 		t.Errorf("a command takes %.2f ms of CPU time, and the estimate is %.2f ms", got, estimate)
 	}

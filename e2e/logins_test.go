@@ -1,0 +1,97 @@
+//go:build unix
+
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/testhost"
+)
+
+// TestLoginsInCluster: a password is hashed once, although both nodes are replaced in turn and lose their
+// files. The user's address stays known, also after both were down. Wrong passwords count on both.
+func TestLoginsInCluster(t *testing.T) {
+	t.Parallel()
+	p := plan{repair: "1h", spots: loopback(t, 2), settings: onPostgres(t)}
+	p.settings["auth"] = map[string]any{"throttle_base": "1m", "throttle_max": "10m"}
+	var monitors [2]string
+	for i := range monitors {
+		var err error
+		if monitors[i], err = testhost.FreeAddr(); err != nil {
+			t.Fatal(err)
+		}
+		p.spots[i].settings = node.Settings{"admin": {"listen": monitors[i]}}
+	}
+	nodes := p.start(t)
+	hashes := func(i int) string {
+		t.Helper()
+		r, err := http.Get("http://" + monitors[i] + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Body.Close()
+		b, _ := io.ReadAll(r.Body)
+		return string(regexp.MustCompile(`(?m)^\w+_hashes_total (\d+)$`).FindSubmatch(b)[1])
+	}
+	file := func(n *node.Node) string { return filepath.Join(filepath.Dir(n.ConfigFile), "data", "known-addresses") }
+	learnt := func(n *node.Node) {
+		t.Helper()
+		within(t, soon, "the known address", func() bool {
+			b, _ := os.ReadFile(file(n))
+			return len(b) > 0 && !bytes.Contains(b, []byte(user))
+		})
+	}
+	idling(t, nodes[0], false)
+	learnt(nodes[1])
+	for i, n := range nodes {
+		n.Kill()
+		if err := os.Remove(file(n)); err != nil && !os.IsNotExist(err) {
+			t.Fatal(err)
+		}
+		if err := n.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		within(t, soon, "the copy of the logins", func() bool { return strings.Contains(n.Log(), "logins are copied") })
+		learnt(n)
+		if idling(t, n, false); hashes(i) != "0" {
+			t.Errorf("node %d has computed %s hashes", i+1, hashes(i))
+		}
+	}
+
+	for _, n := range nodes {
+		n.Kill()
+	}
+	for _, n := range nodes {
+		if err := n.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, n := range nodes {
+		awaitStreams(t, n, 1)
+	}
+	for i := range 11 {
+		if _, err := rawConnect(t, nodes[0].IMAP).try(fmt.Sprintf("LOGIN pupil%d old", i)); err == nil {
+			t.Fatal("a wrong password is accepted")
+		}
+	}
+	delays := func(name string) string {
+		out, _ := nodes[1].Run(t.Context(), "", "auth", "test", name, "--address", "127.0.0.1", "--json")
+		return out
+	}
+	within(t, soon, "a delay on the other node", func() bool { return strings.Contains(delays("stranger"), `"n2"`) })
+	if out := delays(user); strings.Contains(out, "lockouts") {
+		t.Errorf("the user waits at a known address: %s", out)
+	}
+	if idling(t, nodes[1], false); hashes(1) != "1" {
+		t.Errorf("%s hashes after all nodes were down", hashes(1))
+	}
+}
