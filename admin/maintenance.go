@@ -21,6 +21,22 @@ func (o CheckStore) each(ctx context.Context, s *Service, report func(mailstore.
 	return s.Store.Check(ctx, mailstore.CheckOptions(o), report)
 }
 
+// StoreFormat returns the format of large messages in PostgreSQL, 1 or 2. If To is not 0, it first
+// changes the format.
+type StoreFormat struct {
+	To int `json:"to"`
+}
+
+func (o StoreFormat) do(ctx context.Context, s *Service) (int, error) {
+	store, ok := s.Store.(interface {
+		Format(ctx context.Context, to int) (int, error)
+	})
+	if !ok {
+		return 0, &mailbox.Error{Kind: mailbox.Cannot, Op: "change format", Text: "only a store in PostgreSQL has a choice of formats"}
+	}
+	return store.Format(ctx, o.To)
+}
+
 // BackUp adds a backup to a folder on the server's machine, see mailstore.Backuper. The folder is
 // given by an absolute path. A running server of the first released version knows only CopyStore.
 type BackUp struct {

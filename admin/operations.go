@@ -45,6 +45,7 @@ var operations = []handler{
 	answers[PrivateSeen]("PUT /v1/users/{user}/seen", "mailbox seen"),
 
 	lists[CheckStore]("POST /v1/check", "check-store"),
+	answers[StoreFormat]("POST /v1/format", "store-format"),
 	answers[CopyStore]("POST /v1/backup", "backup"),
 	answers[BackUp]("POST /v1/backups", "backup"),
 	answers[BackupChecked]("POST /v1/backups/checked", "backup verify"),

@@ -16,6 +16,10 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// tailSize is the number of bytes at the end of a blob that are read together, and stored beside the
+// chunk. Readers look there for the table of frames, and then return to the first chunk.
+const tailSize = 16 << 10
+
 // opened is an open blob. It stores the chunk that was read last, so that small or repeated reads
 // need few requests.
 type opened struct {
@@ -28,6 +32,7 @@ type opened struct {
 	mu    sync.Mutex
 	at    int64  // offset of chunk
 	chunk []byte // immutable; replaced as a whole
+	tail  []byte // the end of the blob, once it was asked for; immutable
 }
 
 // first reads the first chunk of a blob, and stores the size of the blob in o.size.
@@ -108,6 +113,9 @@ func (o *opened) ReadAt(p []byte, off int64) (n int, err error) {
 		}
 		o.mu.Lock()
 		begin, chunk := o.at, o.chunk
+		if tailAt := o.size - int64(len(o.tail)); at >= tailAt {
+			begin, chunk = tailAt, o.tail
+		}
 		o.mu.Unlock()
 		if at < begin || at >= begin+int64(len(chunk)) {
 			if begin, chunk, err = o.fetch(at); err != nil {
@@ -119,9 +127,11 @@ func (o *opened) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-// fetch reads the chunk that begins at this offset. It returns the offset and the chunk, and keeps
-// both for later reads.
+// fetch reads the chunk that begins at this offset, or the tail. It returns the offset and the
+// bytes, and keeps both for later reads.
 func (o *opened) fetch(at int64) (int64, []byte, error) {
+	tailAt := max(o.size-int64(min(tailSize, o.s.o.Chunk)), 0)
+	at = min(at, tailAt)
 	b := make([]byte, min(int64(o.s.o.Chunk), o.size-at))
 	n, _, err := o.s.get(o.ctx, o.id, b, at)
 	if err != nil {
@@ -132,7 +142,11 @@ func (o *opened) fetch(at int64) (int64, []byte, error) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.at, o.chunk = at, b
+	if at == tailAt {
+		o.tail = b
+	} else {
+		o.at, o.chunk = at, b
+	}
 	return at, b, nil
 }
 

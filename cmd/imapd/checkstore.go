@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -71,4 +73,25 @@ type storeFault struct {
 	Fault    string `json:"fault"`
 	Repaired bool   `json:"repaired"`
 	Lost     bool   `json:"lost"` // mail is lost or damaged
+}
+
+func (a *app) storeFormatCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "store-format [1|2]",
+		Short: "Show or change the format of large messages in PostgreSQL",
+		Long: `Format 2 compresses new large messages, and stores them once for all recipients.
+Earlier versions cannot use such a database: choose it after the last node was upgraded.
+The return to format 1 rewrites these messages. The servers may keep running.`,
+		Example:   `  imapd store-format 2`,
+		ValidArgs: []string{"1", "2"},
+		Args:      cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
+		RunE: func(_ *cobra.Command, args []string) error {
+			to, _ := strconv.Atoi(strings.Join(args, "")) // 0 without an argument
+			format, err := do(a, admin.StoreFormat{To: to})
+			if err == nil {
+				_, err = fmt.Fprintln(a.stdout, format)
+			}
+			return err
+		},
+	}
 }

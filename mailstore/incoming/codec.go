@@ -28,6 +28,11 @@ const (
 // metadata. Larger bodies are blobs.
 const MaxInline = 1 << 20
 
+// Small is the size in bytes up to which the data about a message need nearly as much space as the
+// message itself, and Zstd takes little time. The structure of such a message has no preview unless
+// it is in a blob: a store keeps Draft.Preview, or calls Receiver.Preview.
+const Small = 3 << 10
+
 // minPack is the smallest size in bytes of a body that Pack tries to compress.
 const minPack = 512
 
@@ -55,8 +60,8 @@ func NewCodec(compress bool) (*Codec, error) {
 	return c, err
 }
 
-// NewFastCodec is like NewCodec, but Pack uses S2. For a small mail, S2 packs in 5 us instead of
-// 170 us and unpacks in a fifth of the time, and the result is 1.3 to 1.6 times as large. Older
+// NewFastCodec is like NewCodec, but Pack uses S2 for bodies above Small. S2 packs in a fifth and
+// unpacks in a third of the time, and the result is 1.3 to 1.6 times as large. Older
 // versions of Starling cannot read S2, so it is not for stores that several nodes share: after an
 // upgrade of one node, the others still have to read new mail.
 func NewFastCodec(compress bool) (*Codec, error) {
@@ -74,7 +79,7 @@ func (c *Codec) Pack(body []byte) ([]byte, Encoding) {
 		var packed []byte
 		e := Plain
 		switch {
-		case c.s2:
+		case c.s2 && len(body) > Small:
 			packed, e = s2.Encode(nil, body), S2
 		case c.enc != nil:
 			packed, e = c.enc.EncodeAll(body, make([]byte, 0, len(body))), Zstd

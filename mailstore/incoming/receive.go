@@ -135,6 +135,15 @@ func (rc *Receiver) share(other mailstore.Draft) *hold {
 	return nil
 }
 
+// Preview returns the preview of a message that is in memory.
+func (rc *Receiver) Preview(body []byte) string {
+	w := rc.work.Get().(*work)
+	defer rc.work.Put(w)
+	w.parser.Reset()
+	w.parser.Write(body)
+	return w.parser.Finish().Preview
+}
+
 // track records that a blob belongs to a draft, or that it no longer does.
 func (rc *Receiver) track(id blob.ID, pending bool) {
 	rc.mu.Lock()

@@ -19,6 +19,7 @@ const deepStep = 50
 // A described is a row of the table bodies.
 type described struct {
 	acct, num int64
+	empty     bool // it has neither data nor a blob
 	incoming.Stored
 }
 
@@ -53,8 +54,11 @@ func (c *checker) sizes() error {
 
 // contents checks the structure of each body. A deep check also reads the bytes, whose hash must be
 // the EMAILID.
-func (c *checker) contents() error {
-	data, step := `NULL::bytea`, checkStep
+func (c *checker) contents() error { return c.bodies(c.content) }
+
+// bodies calls f for each body. The data of bodies without a blob are read only in a deep check.
+func (c *checker) bodies(f func(*described) error) error {
+	data, step := `CASE WHEN blob IS NOT NULL THEN data END`, checkStep
 	if c.deep {
 		data, step = `data`, deepStep
 	}
@@ -64,25 +68,19 @@ func (c *checker) contents() error {
 		var list []*described
 		if err := c.read(stmt{SQL: sql, Args: []any{acct, num, step}, Scan: func(r records.Row) error {
 			d := new(described)
-			var encoding int16
 			var name []byte
-			var lost bool
-			if err := r.Scan(&d.acct, &d.num, &encoding, &d.EmailID, &d.Structure, &name, &lost, &d.Data); err != nil {
+			if err := r.Scan(&d.acct, &d.num, &d.Encoding, &d.EmailID, &d.Structure, &name, &d.empty, &d.Data); err != nil {
 				return err
 			}
-			d.Encoding = incoming.Encoding(encoding)
 			copy(d.Blob[:], name)
 			acct, num = d.acct, d.num
-			if lost {
-				c.found(true, "%s has no bytes", d)
-			}
 			list = append(list, d)
 			return nil
 		}}); err != nil {
 			return err
 		}
 		for _, d := range list {
-			if err := c.content(d); err != nil {
+			if err := f(d); err != nil {
 				return err
 			}
 		}
@@ -93,7 +91,10 @@ func (c *checker) contents() error {
 
 // content checks the structure of one body, and in a deep check its bytes.
 func (c *checker) content(d *described) error {
-	fault, err := c.s.codec.Verify(c.ctx, c.s.blobs, &d.Stored, c.deep && (d.Data != nil || !d.Blob.IsZero()))
+	if d.empty {
+		c.found(true, "%s has no bytes", d)
+	}
+	fault, err := c.s.codec.Verify(c.ctx, c.s.blobs, &d.Stored, c.deep && !d.empty)
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent: // blobs reports this
 		return nil
@@ -174,15 +175,16 @@ func (c *checker) owned(page []blob.Info, before time.Time) error {
 		ids[i] = page[i].ID[:]
 	}
 	type owner struct {
-		structure    []byte
+		incoming.Stored
 		dead, doomed bool
 	}
 	owners := make(map[blob.ID]owner)
-	if err := c.read(stmt{SQL: `SELECT u.blob, (SELECT structure FROM bodies b WHERE b.blob = u.blob LIMIT 1), d.blob IS NOT NULL, coalesce(d.state > 0, false)
-		FROM unnest($1::bytea[]) AS u(blob) LEFT JOIN dead_blobs d ON d.blob = u.blob`, Args: []any{ids}, Scan: func(r records.Row) error {
+	if err := c.read(stmt{SQL: `SELECT u.blob, b.structure, coalesce(b.encoding, 0), b.data, d.blob IS NOT NULL, coalesce(d.state > 0, false)
+		FROM unnest($1::bytea[]) AS u(blob) LEFT JOIN dead_blobs d ON d.blob = u.blob
+		LEFT JOIN LATERAL (SELECT * FROM bodies WHERE blob = u.blob LIMIT 1) AS b ON true`, Args: []any{ids}, Scan: func(r records.Row) error {
 		var id []byte
 		var o owner
-		err := r.Scan(&id, &o.structure, &o.dead, &o.doomed)
+		err := r.Scan(&id, &o.Structure, &o.Encoding, &o.Data, &o.dead, &o.doomed)
 		owners[blob.ID(id)] = o
 		return err
 	}}); err != nil {
@@ -190,11 +192,11 @@ func (c *checker) owned(page []blob.Info, before time.Time) error {
 	}
 	for _, b := range page {
 		switch o := owners[b.ID]; {
-		case o.structure != nil && o.doomed:
+		case o.Structure != nil && o.doomed:
 			c.found(true, "blob %s is marked for deletion, but a message needs it", b.ID)
-		case o.structure != nil:
-			if m, err := message.Decode(o.structure); err == nil && m.Size != b.Size {
-				c.found(true, "blob %s has %d bytes, the structure of its body says %d", b.ID, b.Size, m.Size)
+		case o.Structure != nil:
+			if m, err := message.Decode(o.Structure); err == nil && o.BlobSize(m.Size) != b.Size {
+				c.found(true, "blob %s has %d bytes, its body says %d", b.ID, b.Size, o.BlobSize(m.Size))
 			}
 		case !o.dead && b.Modified.Before(before):
 			c.found(false, "blob %s of %d bytes has no message", b.ID, b.Size)

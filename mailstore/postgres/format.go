@@ -1,5 +1,106 @@
 package postgres
 
-// framesLock is the first key of an advisory lock that all connections hold whose program can read
-// bodies with frames.
-const framesLock = 0x53746166
+import (
+	"context"
+	"io"
+
+	"github.com/starling-mail/starling/internal/records"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/incoming"
+	"github.com/starling-mail/starling/message"
+)
+
+const (
+	opFormat = "change format"
+	// framesSchema is the first schema whose programs can read bodies with frames.
+	framesSchema = 26
+	// framesLock is the first key of an advisory lock that all connections of such programs hold.
+	framesLock = 0x53746166
+	// admitEarlier lets programs without frames use the database, unless a later schema forbids it.
+	admitEarlier = `UPDATE compatibility SET since = 7 WHERE since = $1 AND NOT frames`
+	// earlierNodes lists the addresses of such programs. The first releases hold no locks at all.
+	earlierNodes = `WITH locks AS (SELECT pid, classid::bigint FROM pg_locks WHERE locktype = 'advisory' AND pid IS NOT NULL)
+		SELECT coalesce(string_agg(DISTINCT coalesce(host(client_addr), 'the database''s machine'), ', '), '') FROM pg_stat_activity
+		WHERE datname = current_database() AND pid NOT IN (SELECT pid FROM locks WHERE classid = $1) AND (pid IN (SELECT pid FROM locks WHERE classid = $2)
+			OR application_name = current_setting('application_name') AND backend_start < now() - interval '1 s')`
+)
+
+// usesFrames reports whether new large bodies may have frames. Without frames they are always
+// right, so it can ignore errors.
+func (s *Store) usesFrames(ctx context.Context) (frames bool) {
+	return s.read(ctx, "receive", []stmt{{SQL: `SELECT frames FROM compatibility`, Scan: records.Into(&frames)}}) == nil && frames
+}
+
+// Format returns the format of large messages: 1 if earlier programs can use the database, else 2.
+// If the parameter to is not 0, it first changes the format, while all nodes continue.
+//
+// The change to 2 concerns new messages only. Its error is of kind InUse while an earlier program is
+// connected. The change to 1 rewrites all messages with frames, and can be repeated after an error.
+func (s *Store) Format(ctx context.Context, to int) (format int, err error) {
+	switch to {
+	case 1:
+		err = s.removeFrames(ctx)
+	case 2:
+		err = s.write(ctx, &request{op: opFormat, run: func(t *tx) error {
+			var nodes string
+			if err := t.Rows(earlierNodes, records.Into(&nodes), framesLock, witnessLock); err != nil {
+				return err
+			}
+			if nodes != "" {
+				return refuse(mailbox.InUse, opFormat, "upgrade or stop the nodes of an earlier version first. They are connected from "+nodes)
+			}
+			t.Exec(`UPDATE compatibility SET frames = true, since = greatest(since, $1)`, framesSchema)
+			return nil
+		}})
+	}
+	if err == nil {
+		err = s.read(ctx, opFormat, []stmt{{SQL: `SELECT CASE WHEN since < $1 THEN 1 ELSE 2 END FROM compatibility`, Args: []any{framesSchema}, Scan: records.Into(&format)}})
+	}
+	return format, err
+}
+
+// removeFrames returns to format 1. After its first statement the database accepts no further
+// bodies with frames, so one pass finds all.
+func (s *Store) removeFrames(ctx context.Context) error {
+	if err := s.exec(ctx, opFormat, `UPDATE compatibility SET frames = false`); err != nil {
+		return err
+	}
+	if err := (&checker{s: s, ctx: ctx}).bodies(func(d *described) error {
+		if d.Encoding != incoming.Frames {
+			return nil
+		}
+		err := s.rewrite(ctx, d)
+		if kind := mailbox.KindOf(err); kind == mailbox.NonExistent || kind == mailbox.Corrupt {
+			s.o.Log.Warn().Err(err).Stringer("body", d).Msg("a large message keeps format 2: it was deleted just now, or is damaged")
+			return nil // no version can read it
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	return s.exec(ctx, opFormat, admitEarlier, framesSchema)
+}
+
+// rewrite gives a body a blob of its own, without frames. Maintenance deletes the old and the new
+// blob unless a body has it.
+func (s *Store) rewrite(ctx context.Context, d *described) error {
+	m, err := message.Decode(d.Structure)
+	if err != nil {
+		return corrupt(opFormat, err)
+	}
+	body, err := s.codec.Open(ctx, s.blobs, &d.Stored, m.Size)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	id := s.newBlob()
+	if _, err := s.blobs.Put(ctx, id, io.NewSectionReader(body, 0, m.Size)); err != nil {
+		return err
+	}
+	return s.write(ctx, &request{op: opFormat, run: func(t *tx) error {
+		t.Exec(`SELECT 1 FROM accounts WHERE account = $1 FOR UPDATE`, d.acct) // see release
+		t.Exec(`UPDATE bodies SET encoding = 0, data = NULL, blob = $4 WHERE account = $1 AND body = $2 AND blob = $3`, d.acct, d.num, d.Blob[:], id[:])
+		t.Exec(`INSERT INTO dead_blobs (blob) VALUES ($1), ($2) ON CONFLICT (blob) DO UPDATE SET at = excluded.at`, d.Blob[:], id[:])
+		return nil
+	}})
+}

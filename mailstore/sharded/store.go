@@ -132,6 +132,7 @@ func Open(ctx context.Context, o Options) (_ *Store, err error) {
 		first.Inline = postgres.DefaultInline
 	}
 	s.receiver = incoming.NewReceiver(min(first.Inline, incoming.MaxInline), first.Message, s.drafts, s.codec)
+	s.receiver.UseFrames = func(context.Context) bool { return true } // a shard with format 1 unpacks the draft
 	for _, sh := range o.Shards {
 		sh.Postgres.Shard = sh.Name
 		s.shards = append(s.shards, &shard{Shard: sh})
@@ -253,6 +254,16 @@ func (s *Store) each(op string, f func(*postgres.Store) error) error {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+// Format is postgres.Store.Format for all shards. It returns the highest of their formats.
+func (s *Store) Format(ctx context.Context, to int) (highest int, err error) {
+	err = s.each("change format", func(store *postgres.Store) error {
+		format, err := store.Format(ctx, to)
+		highest = max(highest, format)
+		return err
+	})
+	return highest, err
 }
 
 // Close implements mailstore.Store. It may be called twice.

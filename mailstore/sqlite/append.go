@@ -115,8 +115,8 @@ func (t *tx) store(body int64, d *incoming.Draft) int64 {
 	return body
 }
 
-// storePacked writes a body that is kept in the database. The column preview stays empty, because the
-// structure contains the preview too.
+// storePacked writes a body that is kept in the database. The column preview stays empty: see
+// scanRow and addPreviews.
 func (t *tx) storePacked(body int64, d *incoming.Draft) {
 	t.Exec(`INSERT INTO packed (encoding, data) VALUES (?, ?)`, int(d.Encoding), d.Data)
 	t.Exec(`INSERT INTO contents (body, email_id, structure, preview, packed) VALUES (?, ?, ?, '', last_insert_rowid())`, body, d.EmailID[:], d.Structure)

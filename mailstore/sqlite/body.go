@@ -71,3 +71,18 @@ func (s *Store) missing(ctx context.Context, boxOf string, id mailbox.ID, uid im
 	}
 	return &mailbox.Error{Kind: mailbox.Expunged, Op: op, Err: cause}
 }
+
+// addPreviews computes the previews that the structures of small messages lack. The preview of a
+// damaged message stays empty.
+func (s *Store) addPreviews(c *sqlite3.Conn, box int64, p *mailstore.Page) (err error) {
+	for i := 0; i < len(p.Rows) && err == nil; i++ {
+		if m := &p.Rows[i]; m.Preview == "" {
+			_, err = row(c, `SELECT m.size, p.encoding, p.data FROM messages m JOIN contents c ON c.body = m.body JOIN packed p ON p.number = c.packed
+				WHERE m.box = ? AND m.uid = ? AND m.size <= ?`, func(r *sqlite3.Stmt) {
+				body, _ := s.codec.Unpack(r.Bytes(2), incoming.Encoding(r.Int(1)), r.Int(0))
+				m.Preview = s.receiver.Preview(body)
+			}, box, uint32(m.UID), incoming.Small)
+		}
+	}
+	return err
+}

@@ -138,6 +138,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 		return err
 	}
 	s.receiver = incoming.NewReceiver(s.o.Inline, s.o.Message, s.blobs, s.codec)
+	s.receiver.UseFrames = func(context.Context) bool { return true }
 	if err := s.migrate(ctx); err != nil {
 		return err
 	}
