@@ -203,7 +203,7 @@ func TestPack(t *testing.T) {
 		codec *Codec
 		want  Encoding
 	}{
-		{text, none, Plain}, {text, small, Zstd}, {text, fast, S2},
+		{text, none, Plain}, {text, small, Zstd}, {text, fast, S2}, {text[:Small], fast, Zstd},
 		{noise, small, Plain}, {noise, fast, Plain}, {text[:100], small, Plain}, {text[:100], fast, Plain}, {nil, fast, Plain},
 	} {
 		data, e := c.codec.Pack(c.body)
