@@ -42,6 +42,7 @@ func sections(imapd string, messages int) []section {
 		{"deliveries", deliveries(imapd)},
 		{"mix", slices.Concat(mix(imapd, "mix", 10_000, 7040, 1, false), mix(imapd, "half_mix", 10_000, 3520, 1, false))},
 		{"storm", storm(imapd, 5000)},
+		{"helping", helping(imapd)},
 	}
 	for _, s := range all {
 		for i := range s.scenes {

@@ -17,8 +17,8 @@ var publishedFigures = map[string]struct {
 	cells map[string]string // by row.name
 }{
 	"large": {"Stalwart 1.0, published", map[string]string{ // github.com/stalwartlabs/benchmarks
-		"select_ms": "0.09", "flags_ms": "20.5", "sort_ms": "21.8", "search_again_ms": "3.75", "mark_ms": "622", "move_ms": "156", "expunge_ms": "104",
-		"first_select_ms": "1.9", "first_flags_ms": "21.7", "first_sort_ms": "29.6",
+		"select_ms": "0.09", "flags_ms": "20.5", "sort_ms": "21.8", "search_ms": "7.67", "search_again_ms": "3.75",
+		"mark_ms": "622", "move_ms": "156", "expunge_ms": "104", "first_select_ms": "1.9", "first_flags_ms": "21.7", "first_sort_ms": "29.6",
 	}},
 }
 

@@ -44,7 +44,7 @@ func run(ctx context.Context) (err error) {
 	command := os.Args[1]
 	f := flag.NewFlagSet("bench "+command, flag.ExitOnError)
 	imapd := f.String("imapd", "bin/imapd", "`binary` of Starling")
-	only := f.String("only", "", "take only measurements whose name matches this `regexp` (the names appear during a run)")
+	only := f.String("only", "", "take only measurements whose name matches this `regexp` (the names appear during a run); implies -n")
 	repeat := f.Int("repeat", 3, "least number of runs; the tables show medians")
 	most := f.Int("most", 7, "largest number of runs, if they do not agree")
 	dry := f.Bool("n", false, "figures: print the tables, and write no file")
@@ -75,7 +75,7 @@ func run(ctx context.Context) (err error) {
 	default:
 		return errors.New(usage)
 	}
-	write := command == "figures" && !*dry && *messages == largeSize
+	write := command == "figures" && !*dry && *only == "" && *messages == largeSize
 
 	dir, err := os.MkdirTemp("", "bench")
 	if err != nil {
@@ -110,7 +110,7 @@ func run(ctx context.Context) (err error) {
 		}
 		all.replace(r.results)
 		// Each section is written at once, so that an interruption loses little.
-		if write && failed == nil && ctx.Err() == nil && len(r.results) > 0 {
+		if write && failed == nil && ctx.Err() == nil {
 			failed = publish(".", sections(*imapd, largeSize), part.name, about, r.results)
 		}
 		err = errors.Join(err, failed)

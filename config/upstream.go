@@ -241,7 +241,7 @@ type Proxy struct {
 	// How often a watched mailbox is compared as a whole, in case the server has not reported a
 	// change. If the server has CONDSTORE, it only sends the flags that have changed.
 	CompareInterval time.Duration `toml:"compare_interval" default:"5m" min:"1s" max:"1d" reload:"yes"`
-	// Memory for cached envelopes and structures of upstreams' messages. 0: no cache.
+	// Memory for cached envelopes, structures and sort orders of upstreams' messages. 0: no cache.
 	CacheSize Size `toml:"cache_size" default:"64MiB" min:"0" max:"64GiB"`
 	// An appended message is received completely before it is sent to the upstream. Messages up to
 	// spool_memory are buffered in memory, larger ones in files below data_dir. spool_size limits
