@@ -19,7 +19,8 @@ type Store struct {
 	// nodes may share (see [cluster]). none: all users and mail are on upstreams.
 	Kind string `toml:"kind" default:"sqlite" oneof:"sqlite postgres none"`
 	// Messages up to the size inline are stored in the database, larger ones in files of their own.
-	// With compress, messages are compressed if that saves space.
+	// With compress, messages are compressed, and the recipients of one delivery share the file of
+	// a large message (postgres: see "imapd help store-format").
 	Inline   Size `toml:"inline" default:"64KiB" min:"1KiB" max:"1MiB"`
 	Compress bool `toml:"compress" default:"true"`
 	// sqlite: the number of connections for reading, the page cache of each, and the writer's page
