@@ -3,7 +3,9 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,8 +14,8 @@ import (
 	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
-// countedCommands are the commands whose round trips TestRoundTrips counts, besides LOGIN. The
-// character # stands for the number of the repetition.
+// countedCommands are the commands whose round trips TestRoundTrips counts, besides LOGIN and
+// LMTP. The character # stands for the number of the repetition.
 var countedCommands = []struct {
 	name    string
 	most    int      // allowed round trips
@@ -38,6 +40,9 @@ var countedCommands = []struct {
 	{"EXPUNGE, one message", 2, []string{appendTo("INBOX"), `STORE * +FLAGS.SILENT (\Deleted)`}, "EXPUNGE"},
 	{"EXPUNGE, no message", 0, nil, "EXPUNGE"},
 }
+
+// countedStatements are the allowed statements of the commonest writes, with BEGIN and COMMIT.
+var countedStatements = map[string]int{"LMTP": 6, "STORE": 8}
 
 // appendTo returns an APPEND whose client sends the message without waiting for "+".
 func appendTo(box string) string {
@@ -72,6 +77,22 @@ func TestRoundTrips(t *testing.T) {
 			least[name] = trips
 		}
 	}
+	mta, err := dialLMTP(n.LMTP)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mta.Close()
+	for i := range repetitions { // each user gets one mail, so the node knows nothing of the mailbox
+		name := fmt.Sprintf("user%d@example.org", i)
+		if err := n.AddUser(t.Context(), name, password); err != nil {
+			t.Fatal(err)
+		}
+		measure("LMTP", func() {
+			if err := errors.Join(mta.say(250, "MAIL FROM:<>"), mta.say(250, "RCPT TO:<"+name+">"), mta.say(354, "DATA"), mta.say(250, mail("Round trips")+".")); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
 	client := rawLogin(t, n.IMAP)
 	for i := range repetitions {
 		other := rawConnect(t, n.IMAP)
@@ -84,8 +105,8 @@ func TestRoundTrips(t *testing.T) {
 			measure(counted.name, func() { client.command(t, number(counted.command)) })
 		}
 	}
-	allowed := map[string]int{"LOGIN": 0}
-	names := []string{"LOGIN"}
+	allowed := map[string]int{"LOGIN": 0, "LMTP": 2}
+	names := []string{"LOGIN", "LMTP"}
 	for _, counted := range countedCommands {
 		names = append(names, counted.name)
 		allowed[counted.name] = counted.most
@@ -100,6 +121,9 @@ func TestRoundTrips(t *testing.T) {
 			}
 		}
 		t.Logf("| %s | %d |%s", name, len(trips), texts.String())
+		if n := len(slices.Concat(trips...)); n > countedStatements[name] && countedStatements[name] > 0 {
+			t.Errorf("%s takes %d statements, %d are allowed", name, n, countedStatements[name])
+		}
 		if len(trips) > allowed[name] {
 			t.Errorf("%s takes %d round trips, %d are allowed", name, len(trips), allowed[name])
 		}

@@ -16,9 +16,9 @@ import (
 // A recipient is a user who can receive mail.
 type recipient struct {
 	address string // as the sender wrote it
-	user    mailbox.User
-	detail  string
-	route   *Route // if another server keeps the mail; user then has only a name
+	mailstore.Recipient
+	detail string
+	route  *Route // if another server keeps the mail; User then has only a name
 }
 
 // resolve finds the user with an address. The error is of kind NonExistent if there is no such
@@ -33,7 +33,7 @@ func (s *Server) resolve(ctx context.Context, address string) (recipient, error)
 		return recipient{}, err
 	}
 	for _, c := range append(candidates, catchAll(candidates)...) {
-		u, err := s.o.Store.User(ctx, c.Name)
+		r, err := s.o.Find(ctx, c.Name)
 		switch {
 		case mailbox.KindOf(err) == mailbox.NonExistent:
 			continue
@@ -41,10 +41,10 @@ func (s *Server) resolve(ctx context.Context, address string) (recipient, error)
 			return s.elsewhere(ctx, address, candidates, err)
 		case err != nil:
 			return recipient{}, err
-		case u.Disabled:
+		case r.User.Disabled:
 			return recipient{}, &mailbox.Error{Kind: mailbox.NoPerm, Op: "recipient", Text: "user is disabled"}
 		}
-		return recipient{address: address, user: u, detail: c.Detail}, nil
+		return recipient{address: address, Recipient: r, detail: c.Detail}, nil
 	}
 	return recipient{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "recipient", Text: "no such user"}
 }
@@ -59,7 +59,7 @@ func (s *Server) elsewhere(ctx context.Context, address string, candidates []aut
 		}
 		route, routeErr := s.o.Route(ctx, c.Name)
 		if route != nil {
-			return recipient{address: address, user: mailbox.User{Name: candidates[0].Name}, detail: c.Detail, route: route}, nil
+			return recipient{address: address, Recipient: mailstore.Recipient{User: mailbox.User{Name: candidates[0].Name}}, detail: c.Detail, route: route}, nil
 		}
 		if err = cmp.Or(routeErr, err); routeErr != nil && mailbox.KindOf(routeErr) != mailbox.NonExistent {
 			break
@@ -114,14 +114,14 @@ func (s *Server) deliver(ctx context.Context, m *mail, to recipient) error {
 	appended, err := s.o.Store.Append(ctx, box.ID, []mailstore.Incoming{{Draft: draft, Delivery: true}})
 	if mailbox.KindOf(err) == mailbox.NonExistent && box.Name != mailbox.Inbox {
 		// The mailbox was deleted after target had found it: use INBOX instead.
-		if box, err = s.o.Store.Lookup(ctx, to.user.Account, mailbox.Inbox); err == nil {
+		if box, err = s.inbox(ctx, to); err == nil {
 			appended, err = s.o.Store.Append(ctx, box.ID, []mailstore.Incoming{{Draft: draft, Delivery: true}})
 		}
 	}
 	if err != nil {
 		return err
 	}
-	s.o.Log.Info().Str("id", m.trace.id).Str("user", to.user.Name).Str("mailbox", box.Name).
+	s.o.Log.Info().Str("id", m.trace.id).Str("user", to.User.Name).Str("mailbox", box.Name).
 		Str("uid", appended.Change.Added.String()).Int64("size", draft.Size()).Str("from", m.trace.from).
 		Str("message_id", m.sentAs.messageID).Str("queue_id", m.sentAs.queueID).Msg("mail delivered")
 	return nil
@@ -133,25 +133,32 @@ func (s *Server) deliver(ctx context.Context, m *mail, to recipient) error {
 // exactly this name, target ignores the case, unless several mailboxes match. Options.MayPost can
 // refuse the mailbox.
 func (s *Server) target(ctx context.Context, to recipient) (mailstore.Info, error) {
-	inbox := func() (mailstore.Info, error) { return s.o.Store.Lookup(ctx, to.user.Account, mailbox.Inbox) }
-	box, err := s.detailed(ctx, to, inbox)
-	if err == nil && box.Name != mailbox.Inbox && s.o.MayPost != nil && !s.o.MayPost(to.user, box.ID) {
-		return inbox()
+	box, err := s.detailed(ctx, to)
+	if err == nil && box.Name != mailbox.Inbox && s.o.MayPost != nil && !s.o.MayPost(to.User, box.ID) {
+		return s.inbox(ctx, to)
 	}
 	return box, err
 }
 
-// detailed returns the mailbox that the detail of the address names, or the result of inbox.
-func (s *Server) detailed(ctx context.Context, to recipient, inbox func() (mailstore.Info, error)) (mailstore.Info, error) {
+// inbox returns the ID and the name of the recipient's INBOX.
+func (s *Server) inbox(ctx context.Context, to recipient) (mailstore.Info, error) {
+	if !to.Inbox.IsZero() {
+		return mailstore.Info{ID: to.Inbox, Name: mailbox.Inbox}, nil
+	}
+	return s.o.Store.Lookup(ctx, to.User.Account, mailbox.Inbox)
+}
+
+// detailed returns the mailbox that the detail of the address names, or INBOX.
+func (s *Server) detailed(ctx context.Context, to recipient) (mailstore.Info, error) {
 	name := mailbox.CanonicalName(to.detail)
 	if s.o.IgnoreDetail || mailbox.CheckName(name) != nil {
-		return inbox()
+		return s.inbox(ctx, to)
 	}
-	box, err := s.o.Store.Lookup(ctx, to.user.Account, name)
+	box, err := s.o.Store.Lookup(ctx, to.User.Account, name)
 	if mailbox.KindOf(err) != mailbox.NonExistent {
 		return box, err
 	}
-	all, err := s.o.Store.List(ctx, to.user.Account)
+	all, err := s.o.Store.List(ctx, to.User.Account)
 	if err != nil {
 		return mailstore.Info{}, err
 	}
@@ -164,7 +171,7 @@ func (s *Server) detailed(ctx context.Context, to recipient, inbox func() (mails
 	if len(found) == 1 {
 		return found[0], nil
 	}
-	return inbox()
+	return s.inbox(ctx, to)
 }
 
 // Deliver delivers the message in r to the user with this name or address. The address may have a

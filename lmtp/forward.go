@@ -50,7 +50,7 @@ func (r recipient) forwarded() string {
 		return path(name)
 	}
 	if !strings.Contains(r.address, "@") {
-		return path(r.user.Name)
+		return path(r.User.Name)
 	}
 	return path(r.address)
 }

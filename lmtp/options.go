@@ -58,6 +58,8 @@ type Options struct {
 	// IgnoreDetail delivers mail for user+detail to INBOX. Otherwise such mail goes to the mailbox
 	// with the name of the detail, if the mailbox exists. A delivery never creates a mailbox.
 	IgnoreDetail bool
+	// Find replaces Store.User, see mailstore.RecipientFinder. Nil: Store.User is used.
+	Find func(ctx context.Context, name string) (mailstore.Recipient, error)
 	// MayPost reports whether a mailbox accepts mail for an address with a detail. If not, the mail
 	// goes to INBOX. Nil: all mailboxes accept it.
 	MayPost func(owner mailbox.User, box mailbox.ID) bool
@@ -98,6 +100,12 @@ func New(o Options) *Server {
 	o.MaxConnections = cmp.Or(o.MaxConnections, 100)
 	o.Timeout = cmp.Or(o.Timeout, 5*time.Minute)
 	o.Grace = cmp.Or(o.Grace, 10*time.Second)
+	if o.Find == nil {
+		o.Find = func(ctx context.Context, name string) (mailstore.Recipient, error) {
+			u, err := o.Store.User(ctx, name)
+			return mailstore.Recipient{User: u}, err
+		}
+	}
 	if o.Trusted == nil {
 		o.Trusted = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
 	}

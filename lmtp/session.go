@@ -87,9 +87,9 @@ func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 	if err == nil && r.route != nil {
 		tx := s.transaction()
 		err = tx.hops.add(s.ctx, s.srv, trace{from: tx.from, utf8: tx.utf8, via: tx.via}, r)
-	} else if err == nil && s.srv.o.Full != nil {
+	} else if err == nil && s.srv.o.Full != nil && !r.Room {
 		// After an error, the delivery decides.
-		if full, _ := s.srv.o.Full(s.ctx, r.user.Account); full {
+		if full, _ := s.srv.o.Full(s.ctx, r.User.Account); full {
 			err = &mailbox.Error{Kind: mailbox.OverQuota, Op: "recipient", Text: "mailbox is full"}
 		}
 	}

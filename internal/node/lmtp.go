@@ -1,11 +1,13 @@
 package node
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/lmtp"
+	"github.com/starling-mail/starling/mailstore"
 )
 
 func (n *Node) newLMTP(c *config.Config) (*lmtp.Server, error) {
@@ -18,7 +20,8 @@ func (n *Node) newLMTP(c *config.Config) (*lmtp.Server, error) {
 		return nil, err
 	}
 	o := lmtp.Options{
-		Store:              n.proxy.LocalRecipients(n.recipients()),
+		Store:              n.local,
+		Find:               n.findRecipient,
 		Names:              n.names,
 		Hostname:           hostname,
 		Grace:              c.Server.ShutdownTimeout,
@@ -37,4 +40,20 @@ func (n *Node) newLMTP(c *config.Config) (*lmtp.Server, error) {
 		Trusted:            c.LMTP.Trusted,
 	}
 	return lmtp.New(o), nil
+}
+
+// findRecipient implements lmtp.Options.Find. A source of users may first create the account.
+func (n *Node) findRecipient(ctx context.Context, name string) (r mailstore.Recipient, err error) {
+	finder, can := n.local.(mailstore.RecipientFinder)
+	switch {
+	case n.sources != nil:
+		if r.User, err = n.sources.Recipient(ctx, name); err == nil && can {
+			r, err = finder.Recipient(ctx, r.User.Name)
+		}
+	case can:
+		r, err = finder.Recipient(ctx, name)
+	default:
+		r.User, err = n.local.User(ctx, name)
+	}
+	return r, n.proxy.RefuseElsewhere(name, r.User, err)
 }

@@ -48,28 +48,19 @@ func noRecipient(err error) error {
 	return err
 }
 
-// LocalRecipients returns a store for deliveries that refuses mail for users of an upstream, with
-// lmtp.ErrElsewhere. In the local store they would never see it.
-func (p *Proxy) LocalRecipients(store lmtp.Store) lmtp.Store { return localRecipients{store, p} }
-
-type localRecipients struct {
-	lmtp.Store
-	proxy *Proxy
-}
-
-// User implements auth.Directory. An address of an upstream's domain may still be the alias of a
-// local user.
-func (r localRecipients) User(ctx context.Context, name string) (mailbox.User, error) {
-	u, err := r.Store.User(ctx, name)
+// RefuseElsewhere takes the result of a search for a local recipient. It returns err, or
+// lmtp.ErrElsewhere for a user of an upstream, who would never see mail in the local store. An address
+// of an upstream's domain may still be the alias of a local user.
+func (p *Proxy) RefuseElsewhere(name string, u mailbox.User, err error) error {
 	switch {
 	case err == nil:
 		name = u.Name
 	case mailbox.KindOf(err) != mailbox.NonExistent:
-		return u, err
+		return err
 	}
-	if up := r.proxy.UpstreamOf(name); up != nil {
-		return mailbox.User{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "recipient",
+	if up := p.UpstreamOf(name); up != nil {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "recipient",
 			Text: fmt.Sprintf("the mail of this user is on the upstream %q: deliver it there", up.Name), Err: lmtp.ErrElsewhere}
 	}
-	return u, err
+	return err
 }

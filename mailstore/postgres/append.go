@@ -12,16 +12,11 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/incoming"
 	"github.com/starling-mail/starling/mailstore/rules"
+	"github.com/starling-mail/starling/message"
 )
 
 // maxUID is the highest UID (RFC 9051 §2.3.1.1).
 const maxUID = 1<<32 - 1
-
-// Limits of one INSERT statement: the number of rows, and the bytes of their bodies.
-const (
-	insertRows  = 1000
-	insertBytes = 8 << 20
-)
 
 // Receive implements mailstore.Messages.
 func (s *Store) Receive(ctx context.Context, r io.Reader, limit int64) (mailstore.Draft, error) {
@@ -47,7 +42,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		return mailstore.Appended{}, err
 	}
 	var a mailstore.Appended
-	err = s.write(ctx, &request{op: op, boxes: []mailbox.ID{id}, charges: true, reads: len(list) == 0, run: func(t *tx) error {
+	err = s.write(ctx, &request{op: op, boxes: []mailbox.ID{id}, charges: true, reads: len(list) == 0, small: len(list) == 1, run: func(t *tx) error {
 		b, err := t.box(op, id)
 		if err != nil {
 			return err
@@ -80,58 +75,34 @@ func (t *tx) append(op string, b *box, list []incoming.Message) (*mailbox.Change
 	if err := t.learn(op, b, a.Keywords, false); err != nil {
 		return nil, err
 	}
-	rows := newRows{t: t, b: b, modseq: a.Change.ModSeq, bodies: make(map[*incoming.Draft]int64)}
+	bodies, owners := make(map[*incoming.Draft]int64), make(map[int64]int64)
 	for i, added := range a.Messages {
-		rows.add(added, list[i])
+		d := list[i].Draft
+		if bodies[d] == 0 {
+			bodies[d] = b.num<<32 | int64(added.UID)
+			t.insertBody(b, bodies[d], d)
+		}
+		added.Body, added.ModSeq = bodies[d], a.Change.ModSeq
+		owners[added.Body]++
+		t.insertMessage(b, added, list[i])
 	}
-	rows.end()
+	for body, n := range owners {
+		if n > 1 {
+			t.execRow(`INSERT INTO shared (account, body, owners) SELECT * FROM @rows AS u`, b.acct, body, n)
+		}
+	}
 	t.conclude(b, a.Change)
 	return a.Change, nil
 }
 
-// newRows collects the rows of new messages, so that one statement inserts many of them.
-type newRows struct {
-	t      *tx
-	b      *box
-	modseq mailbox.ModSeq
-	bodies map[*incoming.Draft]int64 // numbers of the bodies, by draft
-	shared map[int64]int64           // number of messages of each body that several messages share
-
-	// Columns of the table messages.
-	uids, sizes, received, owned []int64
-	flags                        []int16
-	zones                        []int32
-	keywords                     []string
-	keys, threads                [][]byte
-
-	// Columns of the table bodies.
-	numbers                                      []int64
-	encodings                                    []int16
-	emailIDs, previews, blobs, structures, datas [][]byte
-	bytes                                        int
-}
-
-func (n *newRows) add(added rules.Message, m incoming.Message) {
-	if len(n.uids) == insertRows || n.bytes > insertBytes {
-		n.flush()
-	}
-	d := m.Draft
-	body, again := n.bodies[d]
-	if !again {
-		body = n.b.num<<32 | int64(added.UID)
-		n.bodies[d] = body
-		n.body(body, d)
-	} else {
-		if n.shared == nil {
-			n.shared = make(map[int64]int64)
-		}
-		n.shared[body] = max(n.shared[body], 1) + 1
-	}
-	received := m.Received
+func (t *tx) insertMessage(b *box, added rules.Message, m incoming.Message) {
+	d, received := m.Draft, m.Received
 	if received.IsZero() {
-		received = n.t.now
+		received = t.now
 	}
 	_, zone := received.Zone()
+	var header message.SortData
+	_ = message.DecodeSortData(d.Structure, &header) // the receiver has just encoded it
 	// A message belongs to the thread of the messages that it answers. So their IDs come first, and
 	// its own ID comes last.
 	keys := make([]byte, 0, 16*len(d.Keys))
@@ -141,54 +112,23 @@ func (n *newRows) add(added rules.Message, m incoming.Message) {
 		}
 		keys = append(keys, d.Keys[i][:]...)
 	}
-	n.uids, n.sizes, n.owned = append(n.uids, int64(added.UID)), append(n.sizes, d.Bytes), append(n.owned, body)
-	n.received, n.zones = append(n.received, received.Unix()), append(n.zones, int32(zone))
-	n.flags, n.keywords = append(n.flags, int16(added.Flags.System)), append(n.keywords, added.Flags.Keywords)
-	n.keys, n.threads = append(n.keys, keys), append(n.threads, d.Thread[:])
+	t.execRow(`INSERT INTO messages (account, box, uid, modseq, created, saved, size, received, zone, flags, keywords, body, sent, thread)
+		SELECT account, box, uid, modseq, modseq, saved, size, received, zone, flags, keywords, body, sent, starling_thread(account, keys, thread)
+		FROM @rows AS u(account, box, uid, modseq, saved, size, received, zone, flags, keywords, body, sent, keys, thread)`,
+		b.acct, b.num, int64(added.UID), int64(added.ModSeq), t.now.Unix(), d.Bytes, received.Unix(), int32(zone),
+		int16(added.Flags.System), added.Flags.Keywords, added.Body, header.Date.Unix(), keys, d.Thread[:])
 }
 
-func (n *newRows) body(body int64, d *incoming.Draft) {
+func (t *tx) insertBody(b *box, body int64, d *incoming.Draft) {
 	var blob []byte
 	if !d.Blob.IsZero() {
 		blob = d.Blob[:]
 		// The blob may be marked for deletion, because the last message that used it is gone. It
 		// can still be used unless its deletion has begun.
-		n.t.Exec(`WITH again AS (DELETE FROM dead_blobs WHERE blob = $1 RETURNING state) SELECT starling_must(NOT EXISTS (SELECT FROM again WHERE state > 0))`, blob)
+		t.Exec(`WITH again AS (DELETE FROM dead_blobs WHERE blob = $1 RETURNING state) SELECT starling_must(NOT EXISTS (SELECT FROM again WHERE state > 0))`, blob)
 	}
-	n.numbers, n.encodings, n.blobs = append(n.numbers, body), append(n.encodings, int16(d.Encoding)), append(n.blobs, blob)
-	n.emailIDs, n.previews = append(n.emailIDs, d.EmailID[:]), append(n.previews, []byte(d.Preview))
-	n.structures, n.datas = append(n.structures, d.Structure), append(n.datas, d.Data)
-	n.bytes += len(d.Structure) + len(d.Data)
-}
-
-// flush queues statements for the collected rows.
-func (n *newRows) flush() {
-	if len(n.numbers) > 0 {
-		n.t.Exec(`INSERT INTO bodies (account, body, encoding, email_id, preview, blob, structure, data)
-			SELECT $1, * FROM unnest($2::bigint[], $3::smallint[], $4::bytea[], $5::bytea[], $6::bytea[], $7::bytea[], $8::bytea[])`,
-			n.b.acct, n.numbers, n.encodings, n.emailIDs, n.previews, n.blobs, n.structures, n.datas)
-	}
-	if len(n.uids) > 0 {
-		n.t.Exec(`INSERT INTO messages (account, box, modseq, created, saved, uid, size, received, zone, flags, keywords, body, thread)
-			SELECT $1, $2, $3, $3, $4, u.uid, u.size, u.received, u.zone, u.flags, u.keywords, u.body, starling_thread($1, u.keys, u.thread)
-			FROM unnest($5::bigint[], $6::bigint[], $7::bigint[], $8::integer[], $9::smallint[], $10::text[], $11::bigint[], $12::bytea[], $13::bytea[])
-				AS u(uid, size, received, zone, flags, keywords, body, keys, thread)`,
-			n.b.acct, n.b.num, int64(n.modseq), n.t.now.Unix(), n.uids, n.sizes, n.received, n.zones, n.flags, n.keywords, n.owned, n.keys, n.threads)
-	}
-	*n = newRows{t: n.t, b: n.b, modseq: n.modseq, bodies: n.bodies, shared: n.shared}
-}
-
-// end queues statements for the remaining rows.
-func (n *newRows) end() {
-	n.flush()
-	if len(n.shared) == 0 {
-		return
-	}
-	bodies, owners := make([]int64, 0, len(n.shared)), make([]int64, 0, len(n.shared))
-	for body, n := range n.shared {
-		bodies, owners = append(bodies, body), append(owners, n)
-	}
-	n.t.Exec(`INSERT INTO shared (account, body, owners) SELECT $1, * FROM unnest($2::bigint[], $3::bigint[])`, n.b.acct, bodies, owners)
+	t.execRow(`INSERT INTO bodies (account, body, encoding, email_id, preview, blob, structure, data) SELECT * FROM @rows AS u`,
+		b.acct, body, int16(d.Encoding), d.EmailID[:], []byte(d.Preview), blob, d.Structure, d.Data)
 }
 
 // Replace implements mailstore.Replacer.

@@ -17,8 +17,9 @@ type box struct {
 	num, acct int64 // mailboxes.box and account
 	mailstore.Info
 	floor    mailbox.ModSeq
-	keywords []string // replaced by a new slice when it grows
-	was      figures  // the values in the database
+	keywords []string           // replaced by a new slice when it grows
+	was      figures            // the values in the database
+	add      mailbox.QuotaUsage // added to the account's usage by a guess (see tx)
 }
 
 // figures are the columns of a box that change with its messages.
@@ -64,7 +65,7 @@ func (b *box) figures() figures { return figures{b.ModSeq, b.Counts, b.UIDValidi
 
 // changed reports whether the row must be written.
 func (b *box) changed() bool {
-	return b.ModSeq != b.was.modseq || b.Counts != b.was.counts || b.UIDValidity != b.was.uidValidity || len(b.keywords) != len(b.was.keywords)
+	return b.ModSeq != b.was.modseq || b.Counts != b.was.counts || b.UIDValidity != b.was.uidValidity
 }
 
 // reset sets the figures of b back to the values in the database.
@@ -77,27 +78,19 @@ func (o *Options) keywords() rules.Keywords {
 	return rules.Keywords{Number: o.MaxKeywords, Length: o.KeywordLength, Size: o.KeywordSize}.WithDefaults()
 }
 
-const saveBox = `UPDATE mailboxes SET uidnext = $3, modseq = $4, messages = $5, unseen = $6, deleted = $7, size = $8, deleted_size = $9,
-	uidvalidity = $10, keywords = coalesce($11, keywords) WHERE account = $1 AND box = $2`
-
-// save returns the statement that writes a box. If the transaction relies on a remembered row (a
-// guess, see tx), the statement fails if another node has changed the row, or has removed the
-// account. The removal shows in the mailbox's ID, which is then longer than 16 bytes.
+// save returns the statement that writes a box. It fails if the row is not as the transaction knows
+// it: in a guess (see tx), another node may have changed the row, or removed the account, which
+// changes the ID. The condition with ANY keeps all plans from reading other mailboxes.
 func (t *tx) save(b *box) stmt {
-	var keywords []string // NULL: unchanged
-	if len(b.keywords) != len(b.was.keywords) {
-		keywords = b.keywords
-	}
 	c := b.Counts
-	st := stmt{SQL: saveBox, Args: []any{b.acct, b.num, int64(c.UIDNext), int64(b.ModSeq), int64(c.Messages), int64(c.Unseen), int64(c.Deleted),
-		c.Size, c.DeletedSize, int64(b.UIDValidity), keywords}}
-	if t.guess {
-		st.SQL = `WITH u AS (` + saveBox + ` AND modseq = $12 AND uidnext = $13 AND uidvalidity = $14
-			AND octet_length(id) = 16 RETURNING 1)
-			SELECT pg_current_xact_id()::text, starling_must(EXISTS (SELECT FROM u))`
-		st.Args = append(st.Args, int64(b.was.modseq), int64(b.was.counts.UIDNext), int64(b.was.uidValidity))
-		st.Scan = records.Into(&t.xid, nil)
-	}
+	st := rowStmt(`WITH saved AS (UPDATE mailboxes m SET uidnext = u.uidnext, modseq = u.modseq, uidvalidity = u.uidvalidity,
+			messages = u.messages, unseen = u.unseen, deleted = u.deleted, size = u.size, deleted_size = u.deleted_size
+		FROM @rows AS u(id, uidnext, modseq, uidvalidity, messages, unseen, deleted, size, deleted_size, old_uidnext, old_modseq, old_uidvalidity)
+		WHERE m.id = u.id AND m.id = ANY(@keys) AND (m.uidnext, m.modseq, m.uidvalidity) = (u.old_uidnext, u.old_modseq, u.old_uidvalidity) RETURNING 1)
+		SELECT pg_current_xact_id()::text, starling_must(count(*) = cardinality(@keys)) FROM saved`,
+		b.ID[:], int64(c.UIDNext), int64(b.ModSeq), int64(b.UIDValidity), int64(c.Messages), int64(c.Unseen), int64(c.Deleted), c.Size, c.DeletedSize,
+		int64(b.was.counts.UIDNext), int64(b.was.modseq), int64(b.was.uidValidity))
+	st.Scan = records.Into(&t.xid, nil)
 	return st
 }
 
@@ -110,7 +103,9 @@ func (t *tx) rules(op string, b *box) rules.Mailbox {
 // account's quota usage.
 func (t *tx) learn(op string, b *box, keywords []string, move bool) error {
 	known := b.keywords
-	b.keywords = keywords
+	if b.keywords = keywords; len(keywords) != len(known) {
+		t.Exec(`UPDATE mailboxes SET keywords = $2 WHERE id = $1`, b.ID[:], keywords)
+	}
 	return t.chargeKeywords(op, b, known, move)
 }
 
@@ -153,6 +148,6 @@ func numbers(set imap.UIDSet) []int64 {
 func (b *box) clone() *box {
 	c := *b
 	c.keywords = slices.Clone(b.keywords)
-	c.was = c.figures()
+	c.was, c.add = c.figures(), mailbox.QuotaUsage{}
 	return &c
 }

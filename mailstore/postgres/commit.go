@@ -31,7 +31,7 @@ const (
 func (s *Store) commitGroup(group []*request) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.o.Timeout)
 	defer cancel()
-	err := s.try(ctx, group)
+	err := s.tryBatched(ctx, group)
 	if noPart(err) && s.partFeed(ctx) == nil {
 		err = s.try(ctx, group)
 	}
@@ -64,30 +64,38 @@ func (s *Store) commitGroup(group []*request) {
 // row. If that row is outdated, or if the group must read other rows, try locks and reads the row,
 // and runs the group again. An error without a Kind means that nothing was committed.
 func (s *Store) try(ctx context.Context, group []*request) error {
-	if b := s.guessFor(group); b != nil {
-		err := s.attempt(ctx, group, b)
-		if !errors.Is(err, errNeedsLock) && stateOf(err) != stateStale {
-			return err
+	if guess := s.guessFor(group); guess != nil {
+		err := s.attempt(ctx, group, guess)
+		if err != nil {
+			s.known.forget(guess[0].ID)
 		}
-		if stateOf(err) == stateStale {
-			s.known.forget(b.ID)
+		if !errors.Is(err, errAlone) && stateOf(err) != stateStale {
+			return err
 		}
 	}
 	return s.attempt(ctx, group, nil)
 }
 
-// guessFor returns the row of the group's mailbox as this node last knew it, or nil if the group
-// must read the row.
-func (s *Store) guessFor(group []*request) *box {
+// guessFor returns the rows of the requests' mailboxes as this node last knew them, or nil if they
+// must be read.
+func (s *Store) guessFor(group []*request) (list []*box) {
 	for _, r := range group {
 		if r.reads || r.alone() {
 			return nil
 		}
+		if len(list) > 0 && list[0].ID == r.boxes[0] {
+			continue
+		}
+		b := s.known.guess(r.boxes[0])
+		if b == nil || slices.ContainsFunc(list, func(other *box) bool { return other.acct == b.acct }) { // see chargeGuessed
+			return nil
+		}
+		list = append(list, b)
 	}
-	return s.known.guess(group[0].boxes[0])
+	return list
 }
 
-func (s *Store) attempt(ctx context.Context, group []*request, guess *box) (err error) {
+func (s *Store) attempt(ctx context.Context, group []*request, guess []*box) (err error) {
 	c, err := s.acquire(ctx)
 	if err != nil {
 		return unavailable(group[0].op, err)
@@ -99,9 +107,13 @@ func (s *Store) attempt(ctx context.Context, group []*request, guess *box) (err 
 		}
 	}()
 	t := &tx{s: s, ctx: ctx, c: c.Conn(), now: time.Now(), line: s.line.Load()}
-	if guess != nil && !s.jumping() {
-		t.guess, t.boxes = true, []*box{guess}
-	} else {
+	t.batch = len(group) > 1 && group[0].boxes[0] != group[1].boxes[0]
+	switch {
+	case t.batch && s.jumping():
+		return errAlone
+	case guess != nil && !s.jumping():
+		t.guess, t.boxes = true, guess
+	default:
 		t.begin(group)
 	}
 	if err := t.runAll(group); err != nil {
@@ -112,18 +124,15 @@ func (s *Store) attempt(ctx context.Context, group []*request, guess *box) (err 
 		t.rollback()
 		return nil
 	}
-	if err = s.witness.commit(t); unanswered(err) {
+	if err = s.guarantor.commit(t); unanswered(err) {
 		err = s.resolve(t, err)
 	}
 	if err != nil {
 		t.rollback()
-		for _, b := range t.boxes {
-			s.known.forget(b.ID)
-		}
 		return err
 	}
 	for _, b := range t.boxes {
-		s.known.committed(b, b.was.modseq)
+		s.known.put(b, true)
 	}
 	if row, ok := t.feedRow(); ok {
 		s.trace.see(int64(t.line), row.XID, row.At)

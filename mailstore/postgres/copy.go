@@ -111,8 +111,8 @@ func (t *tx) copyRows(src int64, dst *box, list []rules.Message, a rules.Additio
 	for i, m := range a.Messages {
 		old[i], uids[i], flags[i], keywords[i] = int64(list[i].UID), int64(m.UID), int16(m.Flags.System), m.Flags.Keywords
 	}
-	t.Exec(`INSERT INTO messages (account, box, uid, modseq, created, flags, keywords, size, received, zone, saved, body, thread)
-		SELECT m.account, $2, u.uid, $3, $3, u.flags, u.keywords, m.size, m.received, m.zone, $4, m.body, m.thread
+	t.Exec(`INSERT INTO messages (account, box, uid, modseq, created, flags, keywords, size, received, zone, saved, body, thread, sent)
+		SELECT m.account, $2, u.uid, $3, $3, u.flags, u.keywords, m.size, m.received, m.zone, $4, m.body, m.thread, m.sent
 		FROM unnest($6::bigint[], $7::bigint[], $8::smallint[], $9::text[]) AS u(old, uid, flags, keywords), LATERAL
 		(SELECT * FROM messages WHERE account = $1 AND box = $5 AND uid = u.old OFFSET 0) AS m`,
 		dst.acct, dst.num, int64(a.Change.ModSeq), t.now.Unix(), src, old, uids, flags, keywords)

@@ -69,5 +69,5 @@ func (t *tx) release(acct int64, bodies []int64) {
 		fewer AS (UPDATE shared s SET owners = (SELECT remain FROM owned o WHERE o.body = s.body) WHERE `+find+`shared`+of+`remain > 1))),
 		alone AS (DELETE FROM shared WHERE `+find+`shared`+of+`remain <= 1))),
 		dead AS (DELETE FROM bodies WHERE `+find+`bodies`+of+`remain <= 0)) RETURNING blob)
-		INSERT INTO dead_blobs (blob) SELECT DISTINCT blob FROM dead WHERE blob IS NOT NULL ON CONFLICT (blob) DO UPDATE SET at = excluded.at, state = 0`, acct, bodies)
+		INSERT INTO dead_blobs (blob) SELECT DISTINCT blob FROM dead WHERE blob IS NOT NULL ORDER BY blob ON CONFLICT (blob) DO UPDATE SET at = excluded.at, state = 0`, acct, bodies)
 }

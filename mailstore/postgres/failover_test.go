@@ -332,7 +332,7 @@ func TestUnprovenSwitchOver(t *testing.T) {
 				p.t.Fatal(err)
 			}
 			p.t.Cleanup(func() { c.Close(context.Background()) })
-			eventually(p.t, func() bool { return s.heartbeat(p.t.Context()) == nil && s.witness.unlisted })
+			eventually(p.t, func() bool { return s.heartbeat(p.t.Context()) == nil && s.guarantor.unlisted })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

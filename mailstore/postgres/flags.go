@@ -4,9 +4,11 @@ import (
 	"context"
 
 	"github.com/emersion/go-imap/v2"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/starling-mail/starling/internal/records"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/rules"
 )
@@ -15,31 +17,47 @@ import (
 // limit messages, in ascending order of UID. It needs the mailbox's ID but not its row, so the
 // statements that lock the row can be sent in the same round trip.
 func (t *tx) messageRows(id mailbox.ID, uids imap.UIDSet, with mailbox.SystemFlags, limit int64) (list []rules.Message, err error) {
-	if len(uids) == 0 {
-		return nil, t.flush()
+	if !t.batch { // for a batch, begin has queued this statement
+		t.readMessages(map[mailbox.ID]imap.UIDSet{id: uids}, with, limit)
 	}
-	words := rules.Words{}
-	from, to := spans(uids)
-	err = t.Rows(`SELECT m.uid, greatest(m.modseq, (SELECT base FROM mailboxes WHERE id = $1)), m.size, m.body, m.flags, m.keywords FROM unnest($2::bigint[], $3::bigint[]) AS s(first, last), LATERAL
-		(SELECT * FROM messages WHERE `+inBox+` AND uid BETWEEN s.first AND s.last AND flags & $5 = $5 ORDER BY uid LIMIT $4) AS m ORDER BY m.uid LIMIT $4`, func(r records.Row) error {
-		var m rules.Message
-		var uid, modseq int64
-		var flags int16
-		var keywords []byte
-		err := r.Scan(&uid, &modseq, &m.Size, &m.Body, &flags, &keywords)
-		m.UID, m.ModSeq = imap.UID(uid), mailbox.ModSeq(modseq)
-		m.Flags = mailbox.Flags{System: mailbox.SystemFlags(flags), Keywords: words.Text(keywords)}
-		list = append(list, m)
+	if !t.batch || t.sent == 0 {
+		err = t.flush()
+	}
+	return t.found[id], err
+}
+
+// readMessages queues the statement of messageRows for several mailboxes. It fills t.found. For the
+// order of the rows, see pageQuery.
+func (t *tx) readMessages(wanted map[mailbox.ID]imap.UIDSet, with mailbox.SystemFlags, limit int64) {
+	var ids [][]byte
+	var from, to []int64
+	for id, uids := range wanted {
+		for _, r := range uids {
+			ids, from, to = append(ids, id[:]), append(from, int64(r.Start)), append(to, int64(r.Stop))
+		}
+	}
+	t.found = make(map[mailbox.ID][]rules.Message)
+	var id mailbox.ID
+	var uid, modseq, size, body int64
+	var flags int16
+	var keywords pgtype.DriverBytes
+	words, dest := rules.Words{}, []any{records.ID(id[:]), &uid, &modseq, &size, &body, &flags, &keywords}
+	t.read(`SELECT s.id, m.uid, greatest(m.modseq, b.base), m.size, m.body, m.flags, m.keywords FROM unnest($1::bytea[], $2::bigint[], $3::bigint[]) WITH ORDINALITY AS s(id, first, last, n),
+		LATERAL (SELECT account, box, base FROM mailboxes WHERE id = s.id OFFSET 0) AS b,
+		LATERAL (SELECT * FROM messages WHERE account = b.account AND box = b.box AND uid BETWEEN s.first AND s.last AND flags & $5 = $5 ORDER BY uid LIMIT $4) AS m
+		ORDER BY s.n LIMIT $4`, func(r records.Row) error {
+		err := r.Scan(dest...)
+		t.found[id] = append(t.found[id], rules.Message{UID: imap.UID(uid), ModSeq: mailbox.ModSeq(modseq), Size: size, Body: body,
+			Flags: mailbox.Flags{System: mailbox.SystemFlags(flags), Keywords: words.Text(keywords)}})
 		return err
-	}, id[:], from, to, limit, int16(with))
-	return list, err
+	}, ids, from, to, limit, int16(with))
 }
 
 // UpdateFlags implements mailstore.Messages.
 func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
 	const op = "store flags"
 	var out mailstore.Flagged
-	err := s.write(ctx, &request{op: op, boxes: []mailbox.ID{id}, reads: true, run: func(t *tx) error {
+	err := s.write(ctx, &request{op: op, boxes: []mailbox.ID{id}, reads: true, small: uidset.Count(uids) <= batchUIDs && u.Guest.IsZero(), uids: uids, run: func(t *tx) error {
 		list, err := t.messageRows(id, uids, 0, maxUID)
 		if err != nil {
 			return err
@@ -82,8 +100,12 @@ func (t *tx) updateFlags(op string, b *box, list []rules.Message, own []rules.Pr
 			t.setSeen(b, f, out.Change.ModSeq)
 			continue
 		}
-		t.Exec(`UPDATE messages SET flags = $4, keywords = $5, modseq = $6 WHERE `+theseMessages,
-			b.acct, b.num, numbers(f.UIDs), int16(f.Flags.System), f.Flags.Keywords, int64(out.Change.ModSeq))
+		for _, r := range f.UIDs {
+			t.execRow(`UPDATE messages m SET flags = u.flags, keywords = u.keywords, modseq = u.modseq
+				FROM @rows AS u(account, box, first, last, flags, keywords, modseq),
+				LATERAL (SELECT ctid FROM messages WHERE account = u.account AND box = u.box AND uid BETWEEN u.first AND u.last OFFSET 0) AS found WHERE m.ctid = found.ctid`,
+				b.acct, b.num, int64(r.Start), int64(r.Stop), int16(f.Flags.System), f.Flags.Keywords, int64(out.Change.ModSeq))
+		}
 	}
 	t.conclude(b, out.Change)
 	return out, nil

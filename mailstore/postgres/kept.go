@@ -17,7 +17,7 @@ const keptUsage = `SELECT coalesce(sum(size), 0)::bigint, coalesce(sum(messages)
 
 // KeptPage implements mailstore.Keeper.
 func (s *Store) KeptPage(ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
-	err := s.page(ctx, ofKept(pageQuery(fields)), id, uids, fields, limit, p)
+	err := s.page(ctx, ofKept(pageQuery(fields, p.Only)), id, uids, fields, limit, p)
 	if deleted := int64(p.ModSeq); deleted > 1 && fields&mailstore.FieldSaved != 0 {
 		for i := range p.Rows {
 			p.Rows[i].Saved = rules.Time(deleted, 0)

@@ -9,8 +9,8 @@ import (
 // maxKnown limits the number of mailbox rows that are remembered.
 const maxKnown = 4096
 
-// known remembers mailbox rows as this node last wrote them. Other nodes may have changed them
-// since. So the server checks a remembered row when a transaction relies on it (a guess, see tx).
+// known remembers mailbox rows as this node last saw them. Other nodes may have changed them since.
+// So the server checks a remembered row when a transaction relies on it (a guess, see tx).
 type known struct {
 	mu sync.Mutex
 	m  map[mailbox.ID]*remembered
@@ -34,10 +34,8 @@ func (k *known) guess(id mailbox.ID) *box {
 	return r.box.clone()
 }
 
-// committed remembers a row after a transaction. The parameter found is the mailbox's ModSeq before
-// the transaction.
-func (k *known) committed(b *box, found mailbox.ModSeq) {
-	b = b.clone()
+// put remembers a row that this node has just read, or has written in a transaction.
+func (k *known) put(b *box, written bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	old := k.m[b.ID]
@@ -50,7 +48,9 @@ func (k *known) committed(b *box, found mailbox.ModSeq) {
 			break
 		}
 	}
-	k.m[b.ID] = &remembered{box: b, shared: old != nil && old.box.ModSeq != found}
+	if written || old == nil || old.box.ModSeq <= b.ModSeq { // a write may have overtaken the read
+		k.m[b.ID] = &remembered{box: b.clone(), shared: written && old != nil && old.box.ModSeq != b.was.modseq}
+	}
 }
 
 // forget drops a row that may be wrong.

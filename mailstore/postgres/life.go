@@ -75,7 +75,7 @@ func (s *Store) greet(ctx context.Context, c *pgx.Conn) error {
 		{SQL: `SELECT pg_advisory_lock_shared($1, 0)`, Args: []any{framesLock}},
 		// Without synchronous_commit, PostgreSQL acknowledges transactions that a crash may lose.
 		{SQL: `SELECT pg_advisory_lock_shared($1, $2), set_config('synchronous_commit', CASE current_setting('synchronous_commit')
-			WHEN 'off' THEN 'on' ELSE current_setting('synchronous_commit') END, false)`, Args: []any{witnessLock, s.witness.id}},
+			WHEN 'off' THEN 'on' ELSE current_setting('synchronous_commit') END, false)`, Args: []any{witnessLock, s.guarantor.id}},
 		{SQL: schemaQuery, Scan: records.Into(&have, &since)},
 	}, false); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (s *Store) greet(ctx context.Context, c *pgx.Conn) error {
 		}
 	}
 	socketOf(c.PgConn()).greeted.Store(true)
-	return s.witness.join(ctx, c)
+	return s.guarantor.join(ctx, c)
 }
 
 // follow records the ID of the store and its Line.
@@ -158,7 +158,7 @@ func (s *Store) continuity(ctx context.Context, c *pgx.Conn, life string) (is co
 }
 
 // revive records the life of the database (see lifeQuery). After a restore or fail-over it begins a
-// jump, unless the witnesses prove that nothing was lost.
+// jump, unless the guarantors prove that nothing was lost.
 func (s *Store) revive(ctx context.Context, c *pgx.Conn, life string) error {
 	s.reviving.Lock() // so that the next connection sees the updated trace
 	defer s.reviving.Unlock()
@@ -168,7 +168,7 @@ func (s *Store) revive(ctx context.Context, c *pgx.Conn, life string) error {
 	}
 	reason := "the database is a restored copy"
 	if is.promoted && !is.behind {
-		if reason, err = s.awaitWitnesses(ctx, c, life, is.recorded); err != nil {
+		if reason, err = s.awaitGuarantors(ctx, c, life, is.recorded); err != nil {
 			return err
 		}
 	}

@@ -161,6 +161,9 @@ func (t *tx) renameInbox(op string, inbox *box, to string) error {
 	return nil
 }
 
+// asyncCommit keeps a transaction from waiting for the disk.
+const asyncCommit = `SELECT set_config('synchronous_commit', 'off', true)`
+
 // ClaimRecent implements mailstore.Mailboxes. Each new message in a mailbox that a client watches
 // needs a claim. So a claim takes one round trip, and does not wait for the disk: if the server
 // loses the claim in a crash, the messages are recent once more, which does no harm. A claim locks
@@ -169,7 +172,7 @@ func (s *Store) ClaimRecent(ctx context.Context, id mailbox.ID, upTo imap.UID) (
 	const op = "claim recent messages"
 	var claimed, now int64
 	if err := s.read(ctx, op, []stmt{
-		{SQL: `SELECT set_config('synchronous_commit', 'off', true)`}, // until the end of this transaction
+		{SQL: asyncCommit},
 		{SQL: `WITH old AS (SELECT account, box, recent_from FROM mailboxes WHERE id = $1 AND recent_from < $2 FOR UPDATE),
 			claim AS (UPDATE mailboxes m SET recent_from = $2 FROM old WHERE m.account = old.account AND m.box = old.box)
 			SELECT recent_from FROM old`, Args: []any{id[:], int64(upTo)}, Scan: records.Into(&claimed)},

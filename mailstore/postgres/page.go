@@ -2,7 +2,7 @@ package postgres
 
 import (
 	"context"
-	"slices"
+	"math"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
@@ -17,17 +17,42 @@ import (
 	"github.com/starling-mail/starling/message"
 )
 
-// pageRanges is the largest number of UID ranges that one statement reads. The database reads rows
-// for every range, even if the first ranges already fill the page. So with more ranges it would
-// read more rows in vain.
-const pageRanges = 64
-
 // contentFields are the fields in the table bodies.
 const contentFields = mailstore.FieldEnvelope | mailstore.FieldStructure | mailstore.FieldPreview | mailstore.FieldIDs | mailstore.FieldBody
 
+// These are the conditions of the indexes messages_unseen and messages_marked (\Flagged or \Deleted).
+const (
+	isUnseen = ` AND flags & 1 = 0`
+	isMarked = ` AND flags & 12 <> 0`
+)
+
+// onlySent reports whether the column sent can replace the structure.
+func onlySent(fields mailstore.Fields) bool {
+	return fields&mailstore.FieldSent != 0 && fields&contentFields == mailstore.FieldStructure
+}
+
 // pageQuery returns the statement that reads the fields. Each row also has the ModSeq of the mailbox.
-// If the mailbox has none of the messages, there is one row, with NULL as UID.
-func pageQuery(fields mailstore.Fields) string {
+// If the mailbox has none of the messages, there is one row, with NULL as UID. A filter has the
+// parameters $5 to $9.
+//
+// All joins are lateral, so they keep the order of the ranges and of the index. Nothing is sorted,
+// and no row is read beyond the limit.
+func pageQuery(fields mailstore.Fields, only mailstore.Filter) string {
+	structure, filter := `, c.structure, NULL::bigint`, ``
+	if onlySent(fields) {
+		structure = `, CASE WHEN m.sent IS NULL THEN (SELECT structure FROM bodies WHERE account = m.account AND body = m.body) END, m.sent`
+	}
+	if only != (mailstore.Filter{}) {
+		filter = ` AND flags & $5 = $5 AND flags & $6 = 0 AND greatest(m.modseq, b.base) >= $7 AND ($8::bigint = 0 OR received >= $8) AND ($9::bigint = 0 OR received < $9)`
+	}
+	switch {
+	case only.With&(mailbox.Flagged|mailbox.Deleted) != 0:
+		filter += isMarked
+	case only.Without&mailbox.Seen != 0:
+		filter += isUnseen
+	case only.Since != 0:
+		filter += ` AND m.uid > coalesce((SELECT max(uid) FROM uid_dates WHERE mailbox = $1 AND latest < $8), 0)`
+	}
 	var q strings.Builder
 	q.WriteString(`SELECT b.modseq, m.* FROM mailboxes b LEFT JOIN LATERAL (SELECT m.uid, greatest(m.modseq, b.base)`)
 	for _, f := range []struct {
@@ -40,7 +65,7 @@ func pageQuery(fields mailstore.Fields) string {
 		{mailstore.FieldSaved, `, m.saved`},
 		{mailstore.FieldIDs, `, m.thread, c.email_id`},
 		{mailstore.FieldPreview, `, c.preview`},
-		{mailstore.FieldEnvelope | mailstore.FieldStructure, `, c.structure`},
+		{mailstore.FieldEnvelope | mailstore.FieldStructure, structure},
 		{mailstore.FieldBody, `, m.size AS length, c.encoding, c.data`},
 		{mailstore.FieldDeletedBy, `, m.deleted_by`},
 	} {
@@ -48,44 +73,39 @@ func pageQuery(fields mailstore.Fields) string {
 			q.WriteString(f.columns)
 		}
 	}
-	q.WriteString(` FROM (SELECT m.* FROM unnest($2::bigint[], $3::bigint[]) AS s(first, last), LATERAL
-		(SELECT * FROM messages m WHERE m.account = b.account AND m.box = b.box AND m.uid BETWEEN s.first AND s.last ORDER BY m.uid LIMIT $4) AS m
-		ORDER BY m.uid LIMIT $4) AS m`)
-	if fields&contentFields != 0 {
+	q.WriteString(` FROM unnest($2::bigint[], $3::bigint[]) WITH ORDINALITY AS s(first, last, n), LATERAL
+		(SELECT * FROM messages m WHERE m.account = b.account AND m.box = b.box AND m.uid BETWEEN s.first AND s.last` + filter + ` ORDER BY m.uid LIMIT $4) AS m`)
+	if fields&contentFields != 0 && !onlySent(fields) {
 		q.WriteString(`, LATERAL (SELECT * FROM bodies WHERE account = m.account AND body = m.body OFFSET 0) AS c`) // see bodyQuery
 	}
-	q.WriteString(`) AS m ON true WHERE b.id = $1 ORDER BY m.uid`)
+	q.WriteString(` ORDER BY s.n LIMIT $4) AS m ON true WHERE b.id = $1`)
 	return q.String()
 }
 
-// Page implements mailstore.Messages. It takes one round trip for up to pageRanges ranges.
+// Page implements mailstore.Messages. It usually takes one round trip.
 func (s *Store) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
-	return s.page(ctx, pageQuery(fields), id, uids, fields, limit, p)
+	return s.page(ctx, pageQuery(fields, p.Only), id, uids, fields, limit, p)
 }
 
 // page implements Page and KeptPage, which differ in their queries.
 func (s *Store) page(ctx context.Context, query string, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
 	const op = "read messages"
-	p.Rows, p.ModSeq, p.More = p.Rows[:0], 0, false
-	scan := s.rowScanner(fields, limit, p)
 	var seen guestSeen
-	next := func(chunk imap.UIDSet) []stmt {
-		from, to := spans(chunk)
-		most := int64(limit - len(p.Rows) + 1)
-		list := []stmt{{SQL: query, Args: []any{id[:], from, to, most}, Scan: scan}}
-		if !p.Guest.IsZero() {
-			list = append(list, seen.read(id, p.Guest, from, to, most))
-		}
-		return list
-	}
 	var err error
-	switch {
-	case len(uids) > pageRanges:
-		err = s.pageByChunks(ctx, op, id, uids, next, p)
-	case p.Guest.IsZero():
-		err = s.readJumped(ctx, op, jumpMailbox(id), next(uids))
-	default:
-		err = s.readJumped(ctx, op, jumpMailbox(id), inSnapshot(next(uids)))
+	// The first ranges fill the page, unless some have no messages.
+	for n := limit + 1; ; n *= 8 {
+		p.Rows, p.ModSeq, p.More, seen = p.Rows[:0], 0, false, guestSeen{}
+		from, to := spans(uids[:min(n, len(uids))])
+		list := []stmt{{SQL: query, Args: []any{id[:], from, to, limit + 1}, Scan: s.rowScanner(fields, limit, p)}}
+		if f := p.Only; f != (mailstore.Filter{}) {
+			list[0].Args = append(list[0].Args, int16(f.With), int16(f.Without), int64(min(f.ModSeq, math.MaxInt64)), f.Since, f.Before)
+		}
+		if !p.Guest.IsZero() {
+			list = inSnapshot(append(list, seen.read(id, p.Guest, from, to, int64(limit+1))))
+		}
+		if err = s.readJumped(ctx, op, jumpMailbox(id), list); err != nil || p.More || n >= len(uids) {
+			break
+		}
 	}
 	if err == nil && p.ModSeq == 0 {
 		err = refuse(mailbox.NonExistent, op, "no such mailbox")
@@ -96,36 +116,13 @@ func (s *Store) page(ctx context.Context, query string, id mailbox.ID, uids imap
 	return err
 }
 
-// pageByChunks reads many ranges until the page is full, in one snapshot.
-func (s *Store) pageByChunks(ctx context.Context, op string, id mailbox.ID, uids imap.UIDSet, next func(imap.UIDSet) []stmt, p *mailstore.Page) error {
-	if s.writeQueues.closed() {
-		return unavailable(op, errClosed)
-	}
-	ctx, cancel := s.bounded(ctx)
-	defer cancel()
-	return failure(op, s.onConn(ctx, func(c *pgx.Conn) error {
-		if err := s.jumpFirst(ctx, c, jumpMailbox(id)); err != nil {
-			return err
-		}
-		list := []stmt{{SQL: `begin isolation level repeatable read read only`}}
-		for chunk := range slices.Chunk(uids, pageRanges) {
-			if err := send(ctx, c, append(list, next(chunk)...), false); err != nil {
-				return err
-			}
-			if list = nil; p.More {
-				break
-			}
-		}
-		return send(ctx, c, []stmt{{SQL: `commit`}}, false)
-	}))
-}
-
 // rowScanner returns a function that reads rows of pageQuery into p, until p has limit rows or
 // mailstore.PageSize bytes.
 func (s *Store) rowScanner(fields mailstore.Fields, limit int, p *mailstore.Page) func(records.Row) error {
 	var latest, uid, modseq, received, size, saved, length int64
 	var flags, encoding int16
 	var zone int32
+	var sent pgtype.Int8
 	// These slices are valid until the next row is read.
 	var keywords, structure, preview, thread, emailID, body, deletedBy pgtype.DriverBytes
 	dest := []any{&latest, &uid, &modseq}
@@ -139,7 +136,7 @@ func (s *Store) rowScanner(fields mailstore.Fields, limit int, p *mailstore.Page
 		{mailstore.FieldSaved, []any{&saved}},
 		{mailstore.FieldIDs, []any{&thread, &emailID}},
 		{mailstore.FieldPreview, []any{&preview}},
-		{mailstore.FieldEnvelope | mailstore.FieldStructure, []any{&structure}},
+		{mailstore.FieldEnvelope | mailstore.FieldStructure, []any{&structure, &sent}},
 		{mailstore.FieldBody, []any{&length, &encoding, &body}},
 		{mailstore.FieldDeletedBy, []any{&deletedBy}},
 	} {
@@ -171,6 +168,9 @@ func (s *Store) rowScanner(fields mailstore.Fields, limit int, p *mailstore.Page
 		}
 		if fields&mailstore.FieldSaved != 0 {
 			m.Saved = rules.Time(saved, 0)
+		}
+		if sent.Valid {
+			m.Sent = rules.Time(sent.Int64, 0)
 		}
 		m.Size, m.Preview, m.DeletedBy = size, string(preview), string(deletedBy)
 		copy(m.ThreadID[:], thread)

@@ -20,7 +20,8 @@ type stmt = records.Statement
 // the server skips the rest. Without BEGIN in the list, all statements are one transaction,
 // committed if there is no error.
 //
-// If early is set, the server answers the first statement before it has received all others.
+// If early is set, the server answers the first statement with a Scan before it has received all
+// others.
 //
 // An error of the connection is a *connError, and closes the connection.
 func send(ctx context.Context, c *pgx.Conn, list []stmt, early bool) error {
@@ -42,8 +43,9 @@ func send(ctx context.Context, c *pgx.Conn, list []stmt, early bool) error {
 	p := c.PgConn().StartPipeline(ctx)
 	for i, b := range ready {
 		p.SendQueryStatement(b.StatementDescription, b.ParamValues, b.ParamFormats, b.ResultFormats)
-		if i == 0 && early {
+		if early && list[i].Scan != nil {
 			p.SendFlushRequest()
+			early = false
 		}
 	}
 	if err := p.Sync(); err != nil {

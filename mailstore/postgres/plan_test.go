@@ -16,8 +16,8 @@ func TestPlansForEmptyTables(t *testing.T) {
 	_, inbox := addAccount(t, s, "ada")
 	queries := []stmt{
 		{SQL: bodyQuery, Args: []any{inbox[:], int64(7)}},
-		{SQL: pageQuery(^mailstore.Fields(0)), Args: []any{inbox[:], []int64{7}, []int64{7}, int64(10)}},
-		{SQL: pageQuery(mailstore.FieldFlags), Args: []any{inbox[:], []int64{7}, []int64{7}, int64(10)}},
+		{SQL: pageQuery(^mailstore.Fields(0), mailstore.Filter{}), Args: []any{inbox[:], []int64{7}, []int64{7}, int64(10)}},
+		{SQL: pageQuery(mailstore.FieldFlags, mailstore.Filter{}), Args: []any{inbox[:], []int64{7}, []int64{7}, int64(10)}},
 	}
 	for _, q := range queries {
 		if err := s.readAll(t.Context(), "plan", []stmt{q}); err != nil {

@@ -77,7 +77,7 @@ func (p *primary) beforeConnect(_ context.Context, c *pgx.ConnConfig) error {
 // disconnect closes all connections of the pool. The caller holds s.primary.mu.
 func (s *Store) disconnect() {
 	if s.primary.sockets.alive() {
-		s.witness.doubt() // the old primary may still serve nodes that this one does not know
+		s.guarantor.doubt() // the old primary may still serve nodes that this one does not know
 	}
 	s.primary.sockets.closeAll()
 	s.primary.sockets = newSockets()

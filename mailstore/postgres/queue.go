@@ -9,10 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/emersion/go-imap/v2"
+
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// groupLen limits how many requests for a mailbox are committed together.
+// groupLen limits how many requests are committed together.
 const groupLen = 64
 
 // The states of a request.
@@ -31,6 +33,9 @@ type request struct {
 	account mailbox.AccountID
 	charges bool // quota usage or the number of messages of a body changes, so the account's row is locked too
 	reads   bool // run reads rows, so the transaction must lock them first and cannot be a guess (see tx)
+	// small marks a short request that may join a batch. If it reads, it reads only the messages uids.
+	small bool
+	uids  imap.UIDSet
 	// run does the work. After a failure it may be called again from the start. It must read before
 	// it writes.
 	run func(*tx) error
@@ -38,9 +43,10 @@ type request struct {
 	state atomic.Int32
 	done  chan error // has a capacity of one
 
-	// Only the queue's goroutine uses these fields.
-	err    error
-	events []mailbox.Event
+	// Only the queue's goroutine uses these fields, or the goroutine that runs the request's batch.
+	batched chan error // the outcome of the batch
+	err     error
+	events  []mailbox.Event
 }
 
 // keys returns the queues that a request goes through, in the order in which it enters them.
@@ -221,7 +227,7 @@ func (s *Store) write(ctx context.Context, r *request) (err error) {
 		if err != nil {
 			return err
 		}
-		r = &request{op: r.op, boxes: r.boxes, account: r.account, charges: r.charges, reads: r.reads, run: r.run}
+		r = &request{op: r.op, boxes: r.boxes, account: r.account, charges: r.charges, reads: r.reads, small: r.small, uids: r.uids, run: r.run}
 	}
 	return unavailable(r.op, errors.New("too many requests need the same shared quota at the same time"))
 }

@@ -100,6 +100,13 @@ func (q terms) stamp() int64 {
 	return int64(h.Sum64())
 }
 
+// calm returns the stamp, and the highest storage and number of messages that cause neither a warning
+// nor a refusal under the default limits.
+func (q terms) calm() []any {
+	calm := rules.Calm(q.limits, mailbox.QuotaUsage{}, q.policy.Warnings)
+	return []any{q.stamp(), calm.Storage, calm.Messages}
+}
+
 // calm returns the end of a statement that changes the usage of an account. This end also records
 // how far the usage can rise without a warning or a refusal under the current terms. Up to there,
 // messages can be appended without locking the account first (see chargeGuessed). args are the
@@ -152,9 +159,7 @@ func (t *tx) charge(op string, b *box, add mailbox.QuotaUsage) error {
 // (see rules.Room).
 func (t *tx) chargeMail(op string, b *box, add mailbox.QuotaUsage, delivery bool) error {
 	if t.guess {
-		t.add.account = b.acct
-		t.add.Storage += add.Storage
-		t.add.Messages += add.Messages
+		b.add = b.add.Add(add)
 		return nil
 	}
 	add, t.freed = add.Add(t.freed), mailbox.QuotaUsage{}
@@ -202,14 +207,20 @@ func (t *tx) chargeKeywords(op string, b *box, known []string, move bool) error 
 	return err
 }
 
-// chargeGuessed returns the statement that adds t.add to the usage of an account that is not
-// locked. The statement fails if this may reach a limit or a warning threshold. Then the requests
-// run again, in a transaction that first locks the account.
-func (t *tx) chargeGuessed() stmt {
-	return stmt{SQL: `WITH u AS (UPDATE accounts SET storage = storage + $2, messages = messages + $3 WHERE account = $1
-		AND storage + $2 <= calm_storage AND messages + $3 <= calm_messages AND calm_terms = $4 RETURNING 1)
-		SELECT starling_must(EXISTS (SELECT FROM u))`,
-		Args: []any{t.add.account, t.add.Storage, t.add.Messages, t.s.terms().stamp()}}
+// staysCalm is the condition that the usage c can be added to the account a without reaching a limit
+// or a warning threshold. Either the account has a record of this (see tx.calm), or only the default
+// limits apply. The last three columns of c are those of terms.calm.
+const staysCalm = `(a.calm_terms = c.terms AND a.storage + c.storage <= a.calm_storage AND a.messages + c.messages <= a.calm_messages
+	OR coalesce(a.storage_limit, a.each_storage, a.part_storage) IS NULL AND a.storage + c.storage <= c.calm_storage AND a.messages + c.messages <= c.calm_messages)`
+
+// chargeGuessed returns the statement that adds b.add to the usage of an account that is not locked.
+// The statement fails unless the account stays calm. Then the requests run again, in a transaction
+// that first locks the account. A batch has each account only once.
+func (t *tx) chargeGuessed(b *box) stmt {
+	return rowStmt(`WITH charged AS (UPDATE accounts a SET storage = a.storage + c.storage, messages = a.messages + c.messages
+		FROM @rows AS c(account, storage, messages, terms, calm_storage, calm_messages)
+		WHERE a.account = c.account AND a.account = ANY(@keys) AND `+staysCalm+` RETURNING 1)
+		SELECT starling_must(count(*) = cardinality(@keys)) FROM charged`, append([]any{b.acct, b.add.Storage, b.add.Messages}, t.s.terms().calm()...)...)
 }
 
 // saveUsage returns the statement that writes the changed usage of the locked account.

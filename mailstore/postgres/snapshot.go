@@ -19,11 +19,24 @@ import (
 // inBox is a condition that selects the messages of the mailbox with ID $1.
 const inBox = `account = (SELECT account FROM mailboxes WHERE id = $1) AND box = (SELECT box FROM mailboxes WHERE id = $1)`
 
-// Snapshot implements mailstore.Mailboxes, in one round trip. The server sends only the ends of UID
-// ranges, not each UID.
+const (
+	// uidSet has the stored UIDs of the mailbox with ID $1, if the expunge log reaches back to them.
+	uidSet = ` FROM uid_sets WHERE mailbox = $1 AND modseq >= (SELECT floor FROM mailboxes WHERE id = $1)`
+	// uidSetAfter is the number of new and expunged messages from which on Snapshot stores the UIDs.
+	uidSetAfter = 1000
+	// extendDates adds rows to uid_dates for the messages after its last row.
+	extendDates = `WITH last AS (SELECT uid, latest FROM uid_dates WHERE mailbox = $1 ORDER BY uid DESC LIMIT 1)
+		INSERT INTO uid_dates (mailbox, uid, latest) SELECT $1, max(uid), greatest((SELECT latest FROM last), max(max(received)) OVER (ORDER BY uid / 1024))
+		FROM messages WHERE ` + inBox + ` AND uid > coalesce((SELECT uid FROM last), 0) GROUP BY uid / 1024 ON CONFLICT DO NOTHING`
+)
+
+// Snapshot implements mailstore.Mailboxes, in one round trip. For a large mailbox it stores the UIDs
+// from time to time, so that later calls on all nodes read only the changes.
 func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapshot, error) {
 	const op = "open mailbox"
 	var b box
+	var gone imap.UIDSet
+	var added int64
 	snap := new(mailstore.Snapshot)
 	line := s.line.Load()
 	if err := s.readJumped(ctx, op, jumpMailbox(id), inSnapshot([]stmt{
@@ -34,26 +47,18 @@ func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapsho
 			snap.Line, snap.EndedLine, snap.Ended = uint64(line), uint64(endedLine), mailbox.ModSeq(ended)
 			return err
 		}},
-		{SQL: `SELECT uid, before FROM (SELECT uid, lag(uid) OVER (ORDER BY uid) AS before FROM messages WHERE ` + inBox + `) AS m
-			WHERE before IS NULL OR uid > before + 1 ORDER BY uid`, Args: []any{id[:]}, Scan: func(r records.Row) error {
-			var uid int64
-			var before *int64
-			if err := r.Scan(&uid, &before); err != nil {
-				return err
-			}
-			if before != nil {
-				snap.UIDs[len(snap.UIDs)-1].Stop = imap.UID(*before)
-			}
-			snap.UIDs = append(snap.UIDs, imap.UIDRange{Start: imap.UID(uid)})
-			return nil
-		}},
-		{SQL: `SELECT uid FROM messages WHERE ` + inBox + ` ORDER BY uid DESC LIMIT 1`, Args: []any{id[:]}, Scan: func(r records.Row) error {
-			var uid int64
-			err := r.Scan(&uid)
-			snap.UIDs[len(snap.UIDs)-1].Stop = imap.UID(uid)
+		{SQL: `SELECT uids` + uidSet, Args: []any{id[:]}, Scan: addUIDs(op, &snap.UIDs)},
+		{SQL: `SELECT uids FROM expunged WHERE ` + inBox + ` AND modseq > (SELECT modseq` + uidSet + `)`, Args: []any{id[:]}, Scan: addUIDs(op, &gone)},
+		// Consecutive UIDs have the same distance from their row numbers.
+		{SQL: `SELECT min(uid), max(uid) FROM (SELECT uid, uid - row_number() OVER (ORDER BY uid) AS distance FROM messages WHERE ` + inBox + `
+			AND uid >= coalesce((SELECT uidnext` + uidSet + `), 0)) AS m GROUP BY distance ORDER BY 1`, Args: []any{id[:]}, Scan: func(r records.Row) error {
+			var first, last int64
+			err := r.Scan(&first, &last)
+			snap.UIDs.AddRange(imap.UID(first), imap.UID(last))
+			added += last - first + 1
 			return err
 		}},
-		{SQL: `SELECT uid FROM messages WHERE ` + inBox + ` AND flags & 1 = 0 AND (SELECT unseen FROM mailboxes WHERE id = $1) > 0
+		{SQL: `SELECT uid FROM messages WHERE ` + inBox + isUnseen + ` AND (SELECT unseen FROM mailboxes WHERE id = $1) > 0
 			ORDER BY uid LIMIT 1`, Args: []any{id[:]}, Scan: func(r records.Row) error {
 			var uid int64
 			err := r.Scan(&uid)
@@ -71,7 +76,30 @@ func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapsho
 		return s.Snapshot(ctx, id)
 	}
 	snap.Info, snap.Floor, snap.Keywords = b.Info, b.floor, b.keywords
+	snap.UIDs = uidset.Subtract(snap.UIDs, gone)
+	if added+int64(uidset.Count(gone)) >= uidSetAfter {
+		// An error or a crash only makes the next call read more, so this does not wait for the disk.
+		_ = s.read(ctx, op, []stmt{{SQL: asyncCommit}, {SQL: extendDates, Args: []any{id[:]}}, {SQL: `INSERT INTO uid_sets (mailbox, modseq, uidnext, uids) VALUES ($1, $2, $3, $4)
+			ON CONFLICT (mailbox) DO UPDATE SET modseq = $2, uidnext = $3, uids = $4`,
+			Args: []any{id[:], int64(b.ModSeq), int64(b.Counts.UIDNext), uidset.AppendEncoded(nil, snap.UIDs)}}})
+	}
 	return snap, nil
+}
+
+// addUIDs returns a function for a statement whose rows are encoded sets of UIDs. It adds them to set.
+func addUIDs(op string, set *imap.UIDSet) func(records.Row) error {
+	return func(r records.Row) error {
+		var encoded []byte
+		if err := r.Scan(&encoded); err != nil {
+			return err
+		}
+		uids, err := feedcodec.DecodeUIDs(encoded)
+		if err != nil {
+			return corrupt(op, err)
+		}
+		set.AddSet(uids)
+		return nil
+	}
 }
 
 // ChangesSince implements mailstore.Mailboxes. Its cost depends on the number of changes, not on
@@ -105,18 +133,7 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 			return nil
 		}},
 		{SQL: `SELECT e.uids FROM mailboxes b, expunged e WHERE b.id = $1 AND b.floor <= $2 AND e.account = b.account AND e.box = b.box AND e.modseq > $2
-			ORDER BY e.modseq`, Args: []any{id[:], after}, Scan: func(r records.Row) error {
-			var set []byte
-			if err := r.Scan(&set); err != nil {
-				return err
-			}
-			uids, err := feedcodec.DecodeUIDs(set)
-			if err != nil {
-				return corrupt(op, err)
-			}
-			gone.AddSet(uids)
-			return nil
-		}},
+			ORDER BY e.modseq`, Args: []any{id[:], after}, Scan: addUIDs(op, &gone)},
 	})); err != nil {
 		return nil, false, err
 	}

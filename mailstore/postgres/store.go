@@ -5,7 +5,8 @@
 // usage changes, the change then locks the row of the account. On one node, the requests for a
 // mailbox wait in a queue, and all waiting requests are committed together. The node that last
 // wrote to a mailbox knows the mailbox's row. So this node appends in one round trip, on the
-// condition that the row has not changed.
+// condition that the row has not changed. Under load, small requests for different mailboxes share
+// a transaction.
 //
 // Acknowledged changes are as durable as PostgreSQL's configuration makes them. With fsync on,
 // which is the default, they survive a crash of the server. To survive the loss of the server, a
@@ -57,7 +58,7 @@ type Store struct {
 	lifeForm    atomic.Int32  // index of the first of lifeQueries that the server allows
 	trace       trace
 	primary     primary
-	witness     witness
+	guarantor   guarantor
 	reviving    sync.Mutex
 	blobs       *blob.Meter
 	tally       mailstore.Tally
@@ -67,6 +68,8 @@ type Store struct {
 	receiver    *incoming.Receiver
 	writeQueues writeQueues
 	known       known
+
+	guessBatches, flagBatches batcher
 
 	ctx  context.Context // for transactions; it ends after Close has waited for them
 	end  context.CancelFunc
@@ -82,9 +85,9 @@ var _ mailstore.Store = (*Store)(nil)
 // wait for each other.
 func Open(ctx context.Context, o Options) (*Store, error) {
 	const op = "open store"
-	s := &Store{o: o.withDefaults(), stop: func() {}}
+	s := &Store{o: o.withDefaults(), stop: func() {}, guessBatches: newBatcher(), flagBatches: newBatcher()}
 	s.shared = newShared(s)
-	s.witness.id = rand.Int32()
+	s.guarantor.id = rand.Int32()
 	s.ctx, s.end = context.WithCancel(context.WithoutCancel(ctx))
 	if err := s.open(ctx); err != nil {
 		s.Close()
@@ -117,7 +120,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 		return err
 	}
 	s.receiver = incoming.NewReceiver(s.o.Inline, s.o.Message, s.blobs, s.codec)
-	s.receiver.NewBlob = s.newBlob
+	s.receiver.NewBlob, s.receiver.UseFrames = s.newBlob, s.usesFrames
 	config, err := pgxpool.ParseConfig(s.o.URL)
 	if err != nil {
 		return err // this error does not contain the password

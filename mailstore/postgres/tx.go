@@ -3,23 +3,26 @@ package postgres
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/emersion/go-imap/v2"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/starling-mail/starling/internal/records"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/feedcodec"
+	"github.com/starling-mail/starling/mailstore/rules"
 )
 
-// errNeedsLock is returned if a request must read rows in a guess (see tx). The request then runs
-// again in a transaction that first locks the rows.
-var errNeedsLock = errors.New("the transaction needs locks")
+// errAlone is returned if a request must read rows that a guess or a batch cannot read. The request
+// then runs again in an ordinary transaction.
+var errAlone = errors.New("the request needs its own transaction")
 
 // A tx is a transaction that serves a group of requests. Only one goroutine uses it.
 //
-// A tx can be a guess: it relies on the row of a mailbox as this node last wrote it. A guess reads
+// A tx can be a guess: it relies on the row of a mailbox as this node last saw it. A guess reads
 // no rows, and all its statements are sent together. If the row has changed, the server refuses the
 // guess, and the requests run again in an ordinary tx. An ordinary tx first locks rows. It sends no
 // statement until a request must read, or until the end.
@@ -28,27 +31,22 @@ type tx struct {
 	ctx   context.Context
 	c     *pgx.Conn
 	guess bool
+	batch bool // each request is for another mailbox
 	now   time.Time
 	line  uint64
 
-	boxes  []*box             // locked, or in a guess the last known row
-	acct   *account           // locked; nil in a guess
-	add    usage              // usage added to the account in a guess
-	freed  mailbox.QuotaUsage // negative usage of the message that the new one replaces; zero in a guess
-	queue  []stmt             // statements to be sent
-	sent   int                // number of statements already sent
-	events []mailbox.Event    // all events, for the feed
-	xid    string             // transaction number, as soon as it is known
-	row    struct {           // the last row written to the feed
+	boxes  []*box                         // locked, or in a guess the last known row
+	found  map[mailbox.ID][]rules.Message // by readMessages
+	acct   *account                       // locked; nil in a guess
+	freed  mailbox.QuotaUsage             // negative usage of the message that the new one replaces; zero in a guess
+	queue  []stmt                         // statements to be sent
+	sent   int                            // number of statements already sent
+	events []mailbox.Event                // all events, for the feed
+	xid    string                         // transaction number, as soon as it is known
+	row    struct {                       // the last row written to the feed
 		xid string
 		at  time.Time
 	}
-}
-
-// A usage is the usage that a transaction adds to an account.
-type usage struct {
-	account int64
-	mailbox.QuotaUsage
 }
 
 // begin queues the locking statements. Mailboxes are locked in the order of their IDs. Then the
@@ -56,12 +54,16 @@ type usage struct {
 func (t *tx) begin(group []*request) {
 	t.Exec(`begin`)
 	ids := make([][]byte, 0, 2)
-	charges := false
+	charges := slices.ContainsFunc(group, func(r *request) bool { return r.charges })
+	wanted := make(map[mailbox.ID]imap.UIDSet)
 	for _, r := range group {
-		charges = charges || r.charges
+		for _, id := range r.boxes {
+			ids, wanted[id] = append(ids, id[:]), r.uids
+		}
 	}
-	for _, id := range group[0].boxes { // several requests in a group are all for one mailbox
-		ids = append(ids, id[:])
+	if t.batch {
+		t.Exec(batchTimeout)
+		defer t.readMessages(wanted, 0, maxUID) // after the locks
 	}
 	if len(ids) > 0 {
 		if t.s.jumping() {
@@ -76,10 +78,8 @@ func (t *tx) begin(group []*request) {
 			t.read(accountQuery+`WHERE account = (SELECT account FROM mailboxes WHERE id = $1) FOR UPDATE`, t.scanAccount, ids[0])
 		}
 	}
-	t.read(`SELECT pg_current_xact_id()::text`, t.scanXID)
+	t.read(`SELECT pg_current_xact_id()::text`, records.Into(&t.xid))
 }
-
-func (t *tx) scanXID(r records.Row) error { return r.Scan(&t.xid) }
 
 // feedRow returns the last row that the transaction has written to the feed, if the server has
 // reported one.
@@ -91,6 +91,9 @@ func (t *tx) feedRow() (row feedRow, ok bool) {
 // Exec queues a statement without results.
 func (t *tx) Exec(sql string, args ...any) { t.queue = append(t.queue, stmt{SQL: sql, Args: args}) }
 
+// execRow is like Exec for rowStmt.
+func (t *tx) execRow(sql string, values ...any) { t.queue = append(t.queue, rowStmt(sql, values...)) }
+
 // read queues a statement with results.
 func (t *tx) read(sql string, scan func(records.Row) error, args ...any) {
 	t.queue = append(t.queue, stmt{SQL: sql, Args: args, Scan: scan})
@@ -98,8 +101,8 @@ func (t *tx) read(sql string, scan func(records.Row) error, args ...any) {
 
 // flush sends the queued statements.
 func (t *tx) flush() error {
-	if t.guess {
-		return errNeedsLock
+	if t.guess || t.batch && t.sent > 0 {
+		return errAlone
 	}
 	if len(t.queue) == 0 {
 		return nil
@@ -107,7 +110,7 @@ func (t *tx) flush() error {
 	t.sent += len(t.queue)
 	list := t.queue
 	t.queue = nil
-	return send(t.ctx, t.c, list, false)
+	return send(t.ctx, t.c, joinRows(list), false)
 }
 
 // Rows sends the queued statements and then the statement sql. It passes each row of sql to scan.
@@ -138,12 +141,11 @@ func (t *tx) Emit(events ...mailbox.Event) { t.events = append(t.events, events.
 type mark struct {
 	boxes          []box
 	acct           account
-	add            usage
 	queued, events int
 }
 
 func (t *tx) mark() mark {
-	m := mark{add: t.add, queued: t.sent + len(t.queue), events: len(t.events)}
+	m := mark{queued: t.sent + len(t.queue), events: len(t.events)}
 	for _, b := range t.boxes {
 		m.boxes = append(m.boxes, *b)
 	}
@@ -164,36 +166,37 @@ func (t *tx) back(m mark) {
 	if t.acct != nil {
 		t.acct.add = m.acct.add
 	}
-	t.add, t.events = m.add, t.events[:m.events]
+	t.events = t.events[:m.events]
 	t.queue = t.queue[:max(0, min(len(t.queue), m.queued-t.sent))]
 }
 
 // last returns the statements that end the transaction: the rows of mailboxes and the account, then
 // the queued statements, then the feed.
 func (t *tx) last() (list []stmt) {
+	if t.guess && t.batch {
+		list = append(list, stmt{SQL: batchTimeout})
+	}
 	for _, b := range t.boxes {
 		if b.changed() {
 			list = append(list, t.save(b))
 		}
 	}
-	if t.guess && t.add != (usage{}) {
-		list = append(list, t.chargeGuessed())
+	for _, b := range t.boxes {
+		if b.add != (mailbox.QuotaUsage{}) {
+			list = append(list, t.chargeGuessed(b))
+		}
 	}
 	if t.acct != nil && t.acct.add != (mailbox.QuotaUsage{}) {
 		list = append(list, t.saveUsage())
 	}
 	list = append(list, t.queue...)
-	if len(t.events) > 0 {
-		events := make([][]byte, len(t.events))
-		for i, e := range t.events {
-			events[i] = feedcodec.Encode(e)
-		}
-		// The rows are numbered in the order in which they are inserted.
-		list = append(list, stmt{SQL: `INSERT INTO feed (event) SELECT e FROM unnest($1::bytea[]) WITH ORDINALITY AS u(e, n) ORDER BY n RETURNING xid::text, at`,
-			Args: []any{events}, Scan: records.Into(&t.row.xid, &t.row.at)})
+	for _, e := range t.events { // the rows are numbered in the order in which they are inserted
+		st := rowStmt(`INSERT INTO feed (event) SELECT * FROM @rows AS u RETURNING xid::text, at`, feedcodec.Encode(e))
+		st.Scan = records.Into(&t.row.xid, &t.row.at)
+		list = append(list, st)
 	}
 	if !t.guess {
 		list = append(list, stmt{SQL: `commit`})
 	}
-	return list
+	return joinRows(list)
 }

@@ -46,6 +46,7 @@ func TestUnknownOutcome(t *testing.T) {
 			t.Errorf("after the server has ended the connection: %v", err)
 		}
 	}
+	s.commitGroup([]*request{change(), change()}) // prepares the statements for several rows
 	end, runs = func(tx *tx) { socketOf(tx.c.PgConn()).Conn.Close() }, 0
 	group := []*request{change(), change()}
 	s.commitGroup(group)

@@ -15,22 +15,44 @@ import (
 	"github.com/starling-mail/starling/mailstore/postgres"
 )
 
-// User implements mailstore.Users. It finds the account of the name in the directory, and the user
-// on the account's shard.
+// User implements mailstore.Users.
 func (s *Store) User(ctx context.Context, name string) (u mailbox.User, err error) {
+	if err := s.onUser(ctx, name, func(store *postgres.Store) (_ mailbox.AccountID, err error) {
+		u, err = store.User(ctx, name)
+		return u.Account, err
+	}); err != nil {
+		return mailbox.User{}, err
+	}
+	return u, nil
+}
+
+// Recipient implements mailstore.RecipientFinder.
+func (s *Store) Recipient(ctx context.Context, name string) (r mailstore.Recipient, err error) {
+	err = s.onUser(ctx, name, func(store *postgres.Store) (_ mailbox.AccountID, err error) {
+		r, err = store.Recipient(ctx, name)
+		s.routes.addBoxes(mailstore.Info{ID: r.Inbox, Account: r.User.Account})
+		return r.User.Account, err
+	})
+	return r, err
+}
+
+// onUser finds the account of a name in the directory, and calls f with the account's shard. f
+// returns the account that has the name there.
+func (s *Store) onUser(ctx context.Context, name string, f func(*postgres.Store) (mailbox.AccountID, error)) error {
 	const op = "find user"
+	noUser := &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such user"}
 	ask := func(account mailbox.AccountID) error {
-		return s.on(ctx, op, account, func(store *postgres.Store) (err error) {
-			u, err = store.User(ctx, name)
-			if err == nil && u.Account != account { // the name now belongs to another account on this shard
-				err = &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such user"}
+		return s.on(ctx, op, account, func(store *postgres.Store) error {
+			found, err := f(store)
+			if err == nil && found != account { // the name now belongs to another account on this shard
+				return noUser
 			}
 			return err
 		})
 	}
 	if account, ok := s.routes.names.get(name); ok {
 		if err := ask(account); !missing(err) {
-			return u, err
+			return err
 		}
 		s.routes.names.forget(name)
 	}
@@ -42,13 +64,12 @@ func (s *Store) User(ctx context.Context, name string) (u mailbox.User, err erro
 		err = ask(p.Account)
 	}
 	if mailbox.KindOf(err) == mailbox.NonExistent {
-		return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such user"}
+		return noUser
 	}
-	if err != nil {
-		return mailbox.User{}, err
+	if err == nil {
+		s.routes.names.put(name, p.Account)
 	}
-	s.routes.names.put(name, p.Account)
-	return u, nil
+	return err
 }
 
 // UserList implements mailstore.Users. It needs all shards.

@@ -1,0 +1,197 @@
+package postgres
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/starling-mail/starling/internal/records"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+// number returns the result of a query for one number.
+func number(t *testing.T, s *Store, sql string, args ...any) (n int64) {
+	t.Helper()
+	if err := s.read(t.Context(), "test", []stmt{{SQL: sql, Args: args, Scan: records.Into(&n)}}); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// crowd returns a store whose small requests all wait for a batch, and the inboxes of its users. Each
+// has one message.
+func crowd(t *testing.T) (s *Store, inboxes []mailbox.ID) {
+	s = open(t, Options{})
+	for i := range 8 {
+		_, inbox := addAccount(t, s, fmt.Sprint("user", i))
+		add(t, s, inbox, mail(i, 200))
+		inboxes = append(inboxes, inbox)
+	}
+	for range batchTurns {
+		s.guessBatches.turns <- struct{}{}
+		s.flagBatches.turns <- struct{}{}
+	}
+	return s, inboxes
+}
+
+// atOnce calls f for all mailboxes at the same time.
+func atOnce(t *testing.T, boxes []mailbox.ID, f func(i int, box mailbox.ID) error) {
+	var all sync.WaitGroup
+	for i, box := range boxes {
+		all.Go(func() {
+			if err := f(i, box); err != nil {
+				t.Errorf("mailbox %d: %v", i, err)
+			}
+		})
+	}
+	all.Wait()
+}
+
+func setFlag(t *testing.T, s *Store, box mailbox.ID, uid imap.UID, flag imap.Flag) error {
+	_, err := s.UpdateFlags(t.Context(), box, imap.UIDSetNum(uid), mailstore.FlagUpdate{Op: imap.StoreFlagsSet, Flags: mailbox.NewFlags(flag)})
+	return err
+}
+
+// hasMail checks the bytes and the only flag of a message.
+func hasMail(t *testing.T, s *Store, box mailbox.ID, uid imap.UID, text []byte, flag imap.Flag) {
+	t.Helper()
+	var p mailstore.Page
+	if err := s.Page(t.Context(), box, imap.UIDSetNum(uid), mailstore.FieldFlags|mailstore.FieldBody, 1, &p); err != nil {
+		t.Fatal(err)
+	}
+	if len(p.Rows) != 1 || string(p.Rows[0].Body) != string(text) || p.Rows[0].Flags != mailbox.NewFlags(flag) {
+		t.Errorf("message %d should have %s and %.120q: %v", uid, flag, text, p.Rows)
+	}
+}
+
+func TestBatches(t *testing.T) {
+	s, inboxes := crowd(t)
+	flags := []imap.Flag{imap.FlagSeen, imap.FlagDeleted, imap.FlagFlagged}
+	const batches = `SELECT count(*) FROM (SELECT FROM messages WHERE (flags <> 0) = $1 GROUP BY xmin::text HAVING count(DISTINCT box) > 1) AS b`
+	uid := imap.UID(1)
+	for appended, flagged := false, false; !appended || !flagged; {
+		if uid++; uid > 100 {
+			t.Fatalf("appends have shared a transaction: %t; changes of flags: %t", appended, flagged)
+		}
+		text := func(i int) []byte { return mail(100*int(uid)+i, 200+100*i) }
+		atOnce(t, inboxes, func(i int, box mailbox.ID) error { _, err := try(s, box, text(i)); return err })
+		appended = appended || number(t, s, batches, false) > 0
+		atOnce(t, inboxes, func(i int, box mailbox.ID) error { return setFlag(t, s, box, uid, flags[i%3]) })
+		flagged = flagged || number(t, s, batches, true) > 0
+		for i, box := range inboxes {
+			hasMail(t, s, box, uid, text(i), flags[i%3])
+		}
+	}
+	if found := check(t, s, true); len(found) > 0 {
+		t.Error(found)
+	}
+}
+
+// A request that cannot be done in a batch has the same outcome as alone, and harms no other one.
+func TestBatchWithExceptions(t *testing.T) {
+	s, inboxes := crowd(t)
+	other := open(t, Options{URL: s.o.URL, Blobs: s.o.Blobs})
+	add(t, other, inboxes[0], mail(1, 200)) // the row that s knows is outdated
+	full, err := s.User(t.Context(), "user1")
+	if err == nil {
+		err = other.SetQuota(t.Context(), full.Account, &mailbox.QuotaLimits{Storage: -1, Messages: 1})
+	}
+	if err == nil {
+		err = other.RemoveUser(t.Context(), "user2")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	refusals := map[int]mailbox.Kind{1: mailbox.OverQuota, 2: mailbox.NonExistent}
+	uids := make([]imap.UID, len(inboxes))
+	atOnce(t, inboxes, func(i int, box mailbox.ID) error {
+		c, err := try(s, box, mail(i, 300))
+		if kind, refused := refusals[i]; refused {
+			if mailbox.KindOf(err) != kind {
+				return fmt.Errorf("got %v, want %v", err, kind)
+			}
+			return nil
+		}
+		if err == nil {
+			uids[i] = c.Added[0].Start
+		}
+		return err
+	})
+	// New keywords are charged to the accounts, which a batch cannot lock.
+	atOnce(t, inboxes[3:], func(_ int, box mailbox.ID) error { return setFlag(t, s, box, 2, "Work") })
+	for i := 3; i < len(inboxes); i++ {
+		hasMail(t, s, inboxes[i], 2, mail(i, 300), "Work")
+	}
+	if found := check(t, s, true); len(found) > 0 || uids[0] != 3 {
+		t.Error(found, uids)
+	}
+}
+
+func TestLockedMailboxHoldsUpNoBatch(t *testing.T) {
+	s, inboxes := crowd(t)
+	c, err := pgx.Connect(t.Context(), s.o.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close(t.Context())
+	for _, write := range []func(mailbox.ID) error{
+		func(box mailbox.ID) error { _, err := try(s, box, mail(1, 200)); return err },
+		func(box mailbox.ID) error { return setFlag(t, s, box, 1, imap.FlagSeen) },
+	} {
+		lock, err := c.Begin(t.Context())
+		if err == nil {
+			_, err = lock.Exec(t.Context(), `SELECT FROM mailboxes WHERE id = $1 FOR UPDATE`, inboxes[0][:])
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		start, waiter := time.Now(), make(chan error)
+		go func() { waiter <- write(inboxes[0]) }()
+		atOnce(t, inboxes[1:], func(_ int, box mailbox.ID) error { return write(box) })
+		if took := time.Since(start); took > s.o.Timeout/2 {
+			t.Errorf("the others have waited for %v", took)
+		}
+		lock.Rollback(t.Context())
+		if err := <-waiter; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// The row of INBOX that Recipient remembers never decides against the database.
+func TestRecipient(t *testing.T) {
+	limits := mailbox.QuotaLimits{Storage: -1, Messages: 3}
+	s := open(t, Options{DefaultQuota: func() mailbox.QuotaLimits { return limits }})
+	other := open(t, s.o)
+	u, err := other.AddUser(t.Context(), mailbox.User{Name: "ada", Password: "hash", Aliases: []string{"countess"}}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	find := func(room bool) mailbox.ID {
+		t.Helper()
+		r, err := s.Recipient(t.Context(), "countess")
+		if err != nil || r.User.Name != "ada" || r.User.Password != "hash" || r.User.Account != u.Account || r.Room != room {
+			t.Fatalf("room should be %t: %+v, %v", room, r, err)
+		}
+		return r.Inbox
+	}
+	inbox := find(true)
+	add(t, other, inbox, mail(1, 200))
+	if uid := add(t, s, inbox, mail(2, 200)); uid != 2 {
+		t.Errorf("UID %d", uid)
+	}
+	add(t, s, find(true), mail(3, 200))
+	if _, err := try(s, find(false), mail(4, 200)); mailbox.KindOf(err) != mailbox.OverQuota {
+		t.Errorf("beyond the default limit: %v", err)
+	}
+	for _, name := range []string{"bob", "a\x00", "\xff"} {
+		if _, err := s.Recipient(t.Context(), name); mailbox.KindOf(err) != mailbox.NonExistent {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+}

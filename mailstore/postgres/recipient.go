@@ -1,0 +1,31 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/starling-mail/starling/internal/records"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+// Recipient implements mailstore.RecipientFinder. It remembers the row of INBOX, so that the
+// delivery takes only one further round trip (a guess, see tx).
+func (s *Store) Recipient(ctx context.Context, name string) (to mailstore.Recipient, err error) {
+	const op = "find user"
+	var b box
+	if records.Text(name) {
+		err = s.read(ctx, op, []stmt{{SQL: boxColumns + `, u.name, u.password, u.disabled, coalesce(` + staysCalm + `, false)` + boxTables + `JOIN users u ON u.account = m.account,
+			(VALUES (1, 1, $1::bigint, $2::bigint, $3::bigint)) AS c(storage, messages, terms, calm_storage, calm_messages)
+			WHERE u.name = (SELECT username FROM names WHERE name = $4) AND m.name = 'INBOX'`, Args: append(s.terms().calm(), name),
+			Scan: func(r records.Row) error {
+				return b.scan(r, &to.User.Name, &to.User.Password, &to.User.Disabled, &to.Room)
+			}}})
+	}
+	if err == nil && b.num == 0 {
+		err = refuse(mailbox.NonExistent, op, "no such user")
+	}
+	if to.User.Account, to.Inbox = b.Account, b.ID; err == nil && to.Room {
+		s.known.put(&b, false)
+	}
+	return to, err
+}
