@@ -85,19 +85,33 @@ const (
 
 // Address returns the first address of a member of the ENVELOPE, and whether there is one.
 func (d *SortData) Address(member int) (Address, bool) {
-	r := envelopeReader{d.envelope}
+	r := addressesOf(d.envelope, member)
+	return r.address()
+}
+
+// addressesOf returns a reader at the first address of a member of an ENVELOPE.
+func addressesOf(envelope []byte, member int) envelopeReader {
+	r := envelopeReader{envelope}
 	r.skip('(')
 	for range member {
 		r.member()
 	}
-	if list := r.skip('('); !list || !r.skip('(') {
-		return Address{}, false
+	if !r.skip('(') {
+		return envelopeReader{}
 	}
-	var a Address
+	return r
+}
+
+// address returns the next address of a list, and whether there is one.
+func (r *envelopeReader) address() (a Address, ok bool) {
+	if !r.skip('(') {
+		return a, false
+	}
 	a.Name, _ = r.nstring()
 	_, _ = r.nstring() // the source route
 	a.Mailbox, _ = r.nstring()
 	a.Host, _ = r.nstring()
+	r.skip(')')
 	return a, true
 }
 

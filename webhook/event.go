@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"encoding/json"
 	"strings"
 	"time"
 
@@ -45,6 +46,12 @@ type Event struct {
 	Counts    *Counts `json:"counts,omitempty"`
 
 	Quota *Quota `json:"quota,omitempty"` // for account.quota_warning only
+
+	// These fields describe a new message, for receivers that ask for this.
+	Message    *Message           `json:"message,omitempty"`
+	SpecialUse []imap.MailboxAttr `json:"special_use,omitempty"` // of the mailbox (RFC 6154)
+
+	Error string `json:"error,omitempty"` // for KindWatchFailed only
 }
 
 // Flags are all flags that some messages have after the change.
@@ -92,6 +99,10 @@ var kinds = map[mailbox.EventKind]string{
 // newEvent returns the JSON form of e without the names of the user and the mailbox.
 func newEvent(e mailbox.Event) Event {
 	out := Event{Version: Version, ID: idOf(e), Time: e.At.UTC(), Kind: kinds[e.Kind], AccountID: e.Account.String(), Mailbox: e.Name}
+	if e.Kind == mailbox.EventWatched {
+		_ = json.Unmarshal([]byte(e.Report), &out) // written by Event.Report; without a kind, no Hook sends it
+		return out
+	}
 	if !e.Mailbox.IsZero() {
 		out.MailboxID = e.Mailbox.String()
 	}
@@ -152,6 +163,9 @@ func idOf(e mailbox.Event) string {
 // KindMessages that the Change has.
 func effects(e mailbox.Event) []string {
 	c := e.Change
+	if e.Kind == mailbox.EventWatched {
+		return []string{strings.Replace(newEvent(e).Kind, KindMessages, KindAdded, 1)}
+	}
 	if c == nil {
 		if kind := kinds[e.Kind]; kind != "" {
 			return []string{kind}
@@ -180,6 +194,13 @@ const (
 	KindAdded    = "messages.added"
 	KindFlags    = "messages.flags"
 	KindExpunged = "messages.expunged"
+)
+
+// Kinds of the events about the watch of an account on an upstream.
+const (
+	KindWatchStarted = "watch.started" // for the first time, or after a failure
+	KindWatchFailed  = "watch.failed"
+	KindWatchReset   = "watch.reset" // a mailbox has another UIDVALIDITY
 )
 
 // covers reports whether a configured kind chooses an effect. It does if both are equal, or if the

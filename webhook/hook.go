@@ -11,11 +11,15 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"sync"
 	"time"
+
+	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/eventbus/durable"
 	"github.com/starling-mail/starling/internal/cafile"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
 )
 
 // Options of a Hook.
@@ -40,6 +44,8 @@ type Options struct {
 	// Users reports whether events of a user are to be sent; nil: all.
 	Users func(name string) bool
 	Names *Names
+	// Describe sends an event of its own for each new message, with Event.Message.
+	Describe bool
 }
 
 // A Hook sends events to one receiver. Each event has a request of its own, and the events of a
@@ -47,6 +53,7 @@ type Options struct {
 type Hook struct {
 	o      Options
 	client *http.Client
+	sent   sync.Map // by the ID of a Change whose messages were sent in part: the last imap.UID
 }
 
 // Limits for the answers of a receiver. The content of an answer is ignored. But a short content is
@@ -76,26 +83,74 @@ func (h *Hook) Close() { h.client.CloseIdleConnections() }
 // function Handle of a durable.Group.
 func (h *Hook) Handle(ctx context.Context, d durable.Delivery) error {
 	for _, e := range d.Events {
-		if !h.chooses(e) {
-			continue
-		}
-		out, err := h.o.Names.Event(ctx, e)
-		if err != nil {
-			return fmt.Errorf("find the names for an event: %w", err)
-		}
-		if h.o.Users != nil && !h.o.Users(out.User) {
-			continue
-		}
-		if err := h.send(ctx, out); err != nil {
+		if err := h.handle(ctx, e); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// chooses reports whether the kind of e is to be sent.
-func (h *Hook) chooses(e mailbox.Event) bool {
-	return slices.ContainsFunc(effects(e), func(effect string) bool {
+func (h *Hook) handle(ctx context.Context, e mailbox.Event) error {
+	if !h.chooses(effects(e)...) {
+		return nil
+	}
+	out, err := h.o.Names.Event(ctx, e)
+	if err != nil {
+		return fmt.Errorf("find the names for an event: %w", err)
+	}
+	if h.o.Users != nil && !h.o.Users(out.User) {
+		return nil
+	}
+	if !h.o.Describe {
+		out.Message, out.SpecialUse = nil, nil
+	}
+	if e.Change == nil || !slices.Contains(effects(e), KindAdded) {
+		return h.send(ctx, out)
+	}
+	watched, err := h.o.Names.watched(ctx, e, out)
+	switch {
+	case err != nil:
+		return err
+	case watched: // the watch reports the new messages
+	case !h.o.Describe || e.Change.Truncated:
+		return h.send(ctx, out)
+	case h.chooses(KindAdded):
+		if err := h.sendEach(ctx, e, out.ID); err != nil {
+			return err
+		}
+	}
+	rest := only(e, func(uids imap.UIDSet) imap.UIDSet { return uidset.Subtract(uids, e.Change.Added) })
+	if h.chooses(slices.DeleteFunc(effects(rest), func(effect string) bool { return effect == KindAdded })...) {
+		out.Added, out.Flags = "", newEvent(rest).Flags
+		if err := h.send(ctx, out); err != nil {
+			return err
+		}
+	}
+	h.sent.Delete(out.ID)
+	return nil
+}
+
+// sendEach sends an event for each new message of a Change. After an error, the next call goes on
+// where this one stopped: a receiver that limits the rate would otherwise never get the last ones.
+func (h *Hook) sendEach(ctx context.Context, e mailbox.Event, id string) error {
+	if last, ok := h.sent.Load(id); ok {
+		e = only(e, func(uids imap.UIDSet) imap.UIDSet { return uidset.Above(uids, last.(imap.UID)) })
+	}
+	for out, err := range h.o.Names.NewMessages(ctx, e, false) {
+		if err == nil {
+			err = h.send(ctx, out)
+		}
+		if err != nil {
+			return err
+		}
+		h.sent.Store(id, imap.UID(out.Message.UID))
+	}
+	return nil
+}
+
+// chooses reports whether an event with these effects is to be sent.
+func (h *Hook) chooses(effects ...string) bool {
+	return slices.ContainsFunc(effects, func(effect string) bool {
 		return len(h.o.Kinds) == 0 || slices.ContainsFunc(h.o.Kinds, func(kind string) bool { return covers(kind, effect) })
 	})
 }
@@ -147,7 +202,7 @@ func cause(err error) error {
 // "mailbox.created". Options.Kinds may also contain the part before the dot, which Kinds does not
 // list.
 func Kinds() []string {
-	list := []string{KindAdded, KindFlags, KindExpunged}
+	list := []string{KindAdded, KindFlags, KindExpunged, KindWatchStarted, KindWatchFailed, KindWatchReset}
 	for _, kind := range kinds {
 		if kind != KindMessages {
 			list = append(list, kind)

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"sync"
 
+	"github.com/emersion/go-imap/v2"
+
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -17,6 +19,8 @@ const maxNamed = 100_000
 // event would take too long with large accounts, and burden upstreams.
 type Names struct {
 	store mailstore.Store
+	// Upstreams must be set before the first use, if there are accounts on other servers.
+	Upstreams Upstreams
 
 	mu    sync.Mutex
 	users map[mailbox.AccountID]string // "": there is no such user
@@ -30,6 +34,7 @@ type Names struct {
 type named struct {
 	name     string
 	validity uint32
+	use      []imap.MailboxAttr
 }
 
 // NewNames returns the Names of a store.
@@ -46,7 +51,7 @@ func (n *Names) OnEvents(events []mailbox.Event) {
 		if e.Kind != mailbox.EventChanged {
 			n.turn++
 			delete(n.boxes, e.Mailbox)
-		} else if n.boxes[e.Mailbox] == (named{}) {
+		} else if n.boxes[e.Mailbox].name == "" {
 			delete(n.boxes, e.Mailbox) // there is such a mailbox now
 		}
 		if e.Kind == mailbox.EventCredentialsChanged && e.Name != "" {
@@ -127,7 +132,7 @@ func (n *Names) mailbox(ctx context.Context, account mailbox.AccountID, id mailb
 		if info.ID.IsZero() {
 			continue
 		}
-		found := named{info.Name, info.UIDValidity}
+		found := named{info.Name, info.UIDValidity, info.SpecialUse}
 		if info.ID == id {
 			box = found
 		}
@@ -151,7 +156,7 @@ func (n *Names) Event(ctx context.Context, e mailbox.Event) (Event, error) {
 		}
 		out.User = name
 	}
-	if e.Mailbox.IsZero() || e.Kind == mailbox.EventDeleted {
+	if e.Mailbox.IsZero() || e.Kind == mailbox.EventDeleted || e.Kind == mailbox.EventWatched {
 		return out, nil
 	}
 	box, err := n.mailbox(ctx, e.Account, e.Mailbox)
