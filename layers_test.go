@@ -55,7 +55,10 @@ var layers = map[string][]string{
 	// An index of messages, and its storage (ADR 0035).
 	"search": {"mailbox", "mailstore", "message", "imapserver/wire", "eventbus", "eventbus/durable", "seldom", "internal/lru"},
 	// Events for other systems, by HTTP (ADR 0036).
-	"webhook": {"mailbox", "mailstore", "eventbus/durable"},
+	"webhook": {"mailbox", "mailstore", "message", "eventbus/durable"},
+	// New mail on upstreams, without clients (ADR 0071).
+	"internal/mailwatch": {"mailbox", "mailstore", "mailstore/upstream", "webhook", "seldom"},
+	"internal/tokenfile": {"mailstore/upstream"},
 
 	// Back ends.
 	"blob/fs":            {"mailbox", "blob"},
@@ -124,12 +127,12 @@ var layers = map[string][]string{
 	"internal/balance": {"mailbox"},
 
 	// The running server: the only importer of back ends (ADR 0064).
-	"internal/node": {"mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
+	"internal/node": {"internal/mailwatch", "internal/tokenfile", "mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
 		"cluster", "blob/fs", "blob/s3", "mailstore/sqlite", "mailstore/postgres", "mailstore/sharded", "mailstore/upstream", "mailstore/routed",
 		"imapserver", "imapserver/wire", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "autoconfig", "acme", "console", "seldom",
 		"internal/balance", "internal/director", "internal/door", "internal/filelock", "internal/logins", "internal/proxy", "internal/relay"},
 	// Commands and their output. They reach the store through admin.
-	"cmd/imapd": {"mailbox", "config", "message", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "cluster", "webhook", "mailstore/upstream", "imapserver/wire", "lmtp",
+	"cmd/imapd": {"mailbox", "internal/mailwatch", "internal/tokenfile", "config", "message", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "cluster", "webhook", "mailstore/upstream", "imapserver/wire", "lmtp",
 		"admin", "transfer", "transfer/remote", "probe", "internal/director", "internal/node", "internal/proxy", "internal/sizing"},
 
 	// Programs that use the server from outside.
@@ -153,7 +156,7 @@ var foreign = map[string][]string{
 	"github.com/BurntSushi/toml":                {"config"},
 	"github.com/spf13/cobra":                    {"cmd/imapd"},
 	"github.com/schollz/progressbar":            {"cmd/imapd"},
-	"github.com/vmihailenco/msgpack":            {"eventbus", "cluster"},
+	"github.com/tinylib/msgp":                   {"eventbus"},
 	"github.com/pressly/goose":                  {"mailstore/sqlite", "mailstore/postgres"},
 	"modernc.org/sqlite":                        {"mailstore/sqlite", "auth/source"},
 	"github.com/jackc/pgx":                      {"mailstore/postgres", "auth/source"},

@@ -49,6 +49,10 @@ type Group struct {
 	// If Rebuild is nil, a new group begins with the first event after its creation. A group that
 	// has missed events continues with the events that are still in the feed.
 	Rebuild func(ctx context.Context, source string) error
+
+	// Lead, if set, runs on one node at a time: the holder of the lease, until ctx ends. If it returns
+	// earlier, the other nodes get a chance to take the lease. Such a group has only the first source.
+	Lead func(ctx context.Context)
 }
 
 // ErrPause is returned by Handle to pause the group. An operator can resume it.

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"context"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -41,8 +42,11 @@ func (p *part) run() {
 		if lease == nil {
 			return
 		}
-		newTenure(p, lease).run(asked)
-		if pause.Sleep(p.stopping, p.o.shortPause()) != nil {
+		t, rest := newTenure(p, lease), p.o.shortPause()
+		if t.run(asked); context.Cause(t.ctx) == errYielded {
+			rest = p.o.Lease / 2 // the other nodes ask meanwhile
+		}
+		if pause.Sleep(p.stopping, rest) != nil {
 			return
 		}
 	}

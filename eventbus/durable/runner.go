@@ -66,6 +66,9 @@ func (r *Runner) Serve(g Group) error {
 		p := newPart(r, g, s)
 		r.parts = append(r.parts, p)
 		r.work.Go(p.run)
+		if g.Lead != nil {
+			break
+		}
 	}
 	return nil
 }

@@ -51,6 +51,7 @@ var (
 	errMissed  = errors.New("the feed does not reach back to the last handled event: the group must be rebuilt")
 	errRebuild = errors.New("a rebuild was asked for")
 	errPaused  = errors.New("the listener has paused the group")
+	errYielded = errors.New("the listener leaves the group to another node")
 )
 
 func newTenure(p *part, l *mailstore.Lease) *tenure {
@@ -84,6 +85,9 @@ func (t *tenure) run(asked time.Time) {
 	if cursor, ok := t.begin(); ok {
 		t.window = newWindow(t.group.Name, cursor, cmp.Or(t.group.Batch, t.o.Batch), t.o.Attempts)
 		inputs.Go(func() { t.redeliver() })
+		if t.group.Lead != nil {
+			inputs.Go(t.lead)
+		}
 		t.read(cursor)
 	}
 	inputs.Wait()
@@ -92,6 +96,13 @@ func (t *tenure) run(asked time.Time) {
 	others.Wait()
 	t.counters.queued.Store(0)
 	t.leave()
+}
+
+// lead runs Group.Lead.
+func (t *tenure) lead() {
+	if t.group.Lead(t.reading); t.reading.Err() == nil {
+		t.end(errYielded)
+	}
 }
 
 // until returns a context that ends as soon as parent or other ends, or when the function stop is
@@ -106,11 +117,11 @@ func until(parent, other context.Context) (ctx context.Context, stop func()) {
 }
 
 // leave records the rest of the progress and releases the lease, if the tenure ended because the
-// Runner closes or the listener paused the group. If the tenure ended for another reason, leave
-// only logs the reason.
+// Runner closes or the listener paused or left the group. If the tenure ended for another reason,
+// leave only logs the reason.
 func (t *tenure) leave() {
 	cause := context.Cause(t.ctx)
-	if cause != nil && !errors.Is(cause, errClosed) && !errors.Is(cause, errPaused) {
+	if cause != nil && !errors.Is(cause, errClosed) && !errors.Is(cause, errPaused) && cause != errYielded {
 		t.log.Warn().Err(cause).Msg("no longer serving a durable group")
 		return
 	}

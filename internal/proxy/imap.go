@@ -18,17 +18,36 @@ var _ auth.Upstreams = (*Proxy)(nil)
 // Verify implements auth.Upstreams: it logs in to the user's IMAP server, and opens the account until
 // EndLogin of the store.
 func (p *Proxy) Verify(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (u mailbox.User, err error) {
-	c.Protocol, c.Until = auth.ProtocolIMAP, nil
-	l := Login{Name: name, Remote: remote, Credentials: c}
-	_, err = p.follow(ctx, l, func(r *Route) (err error) {
-		login := r.storeLogin(l)
-		if r.Upstream.Lookup != "" {
-			login.Verifier = &lookupVerifier{p, l, r.storeName}
-		}
-		u, err = p.store.LogIn(ctx, login)
-		return authError(err)
+	err = p.logIn(ctx, Login{Name: name, Remote: remote, Credentials: c}, func(l upstream.RoutedLogin) (err error) {
+		u, err = p.store.LogIn(ctx, l)
+		return err
 	})
 	return u, err
+}
+
+// Unattended calls connect with a login for a user who has no client here. Without a password or a
+// token in c, it is the login of the master user.
+func (p *Proxy) Unattended(ctx context.Context, name string, c auth.Credentials, connect func(upstream.RoutedLogin) error) error {
+	return p.logIn(ctx, Login{Name: name, Credentials: c, nobody: c.Password == "" && c.Token == ""}, connect)
+}
+
+// logIn calls connect with the login to the user's IMAP server, which takes over the route.
+func (p *Proxy) logIn(ctx context.Context, l Login, connect func(upstream.RoutedLogin) error) error {
+	l.Protocol, l.Until = auth.ProtocolIMAP, nil
+	_, err := p.follow(ctx, l, func(r *Route) error {
+		login := r.storeLogin(l)
+		switch {
+		case l.nobody && r.Master == nil:
+			r.Release()
+			return errors.New("there is neither a master user, nor a password or token for this user")
+		case l.nobody:
+			login.Login = pool.Login{Auth: *r.Master, Acting: true}
+		case r.Upstream.Lookup != "":
+			login.Verifier = &lookupVerifier{p, l, r.storeName}
+		}
+		return authError(connect(login))
+	})
+	return err
 }
 
 // storeLogin returns a login on this route for package upstream.

@@ -29,7 +29,20 @@ var ErrMoved = errors.New("the user has left the server during the login")
 
 // LogIn lets the user's server verify a login, and opens the account until EndLogin. The error is
 // ErrMoved, or one of Verify.
-func (s *Store) LogIn(ctx context.Context, l RoutedLogin) (mailbox.User, error) {
+func (s *Store) LogIn(ctx context.Context, l RoutedLogin) (u mailbox.User, err error) {
+	err = s.atServer(ctx, &l, func(ctx context.Context, sv *server, af *affinity) error {
+		if u, err = s.logInAt(ctx, sv, af, &l); err == nil && af != nil && af.leaving.Load() {
+			s.EndLogin(u.Account)
+			u, err = mailbox.User{}, ErrMoved
+		}
+		return err
+	})
+	return u, err
+}
+
+// atServer keeps the user on the server of a login while it calls f. The affinity is nil if the
+// upstream has only one server.
+func (s *Store) atServer(ctx context.Context, l *RoutedLogin, f func(context.Context, *server, *affinity) error) error {
 	var p Place
 	if l.Place != nil {
 		p = *l.Place
@@ -38,19 +51,19 @@ func (s *Store) LogIn(ctx context.Context, l RoutedLogin) (mailbox.User, error) 
 	switch {
 	case sv == nil, sv.placed == nil && p.Address != "":
 		p.release()
-		return mailbox.User{}, unavailable(errors.New("the upstream has changed during the login"))
+		return unavailable(errors.New("the upstream has changed during the login"))
 	case sv.placed == nil:
 		p.release()
-		return s.logInAt(ctx, sv, nil, &l)
+		return f(ctx, sv, nil)
 	}
 	if err := sv.placed.complete(&p); err != nil {
-		return mailbox.User{}, err
+		return err
 	}
 	entering, stop := sv.placed.loginTimeout(ctx)
 	af, err := s.attach(entering, sv.placed, l.User, p)
 	stop()
 	if err != nil {
-		return mailbox.User{}, err
+		return err
 	}
 	defer af.done()
 	ctx, cancel := context.WithCancel(ctx)
@@ -59,24 +72,23 @@ func (s *Store) LogIn(ctx context.Context, l RoutedLogin) (mailbox.User, error) 
 	if af.place.Held != nil {
 		l.Fence = af
 	}
-	u, err := s.logInAt(ctx, sv, af, &l)
-	switch {
-	case err == nil && af.leaving.Load():
-		s.EndLogin(u.Account)
-		return mailbox.User{}, ErrMoved
-	case err != nil && (af.allowed.Err() != nil || af.Held() != nil):
-		return mailbox.User{}, ErrMoved
+	if err = f(ctx, sv, af); err != nil && (af.allowed.Err() != nil || af.Held() != nil) {
+		return ErrMoved
 	}
-	return u, err
+	return err
 }
 
-// logInAt logs in to the server of af or, if af is nil, to the only server of sv.
-func (s *Store) logInAt(ctx context.Context, sv *server, af *affinity, l *RoutedLogin) (mailbox.User, error) {
-	at := sv.Server
+// poolOf returns the server of af or, if af is nil, the only server of sv.
+func (sv *server) poolOf(af *affinity) *pool.Server {
 	if af != nil {
-		at = af.server.Server
+		return af.server.Server
 	}
-	a, err := at.Login(ctx, l.Account, l.Login)
+	return sv.Server
+}
+
+// logInAt logs in, and opens the account.
+func (s *Store) logInAt(ctx context.Context, sv *server, af *affinity, l *RoutedLogin) (mailbox.User, error) {
+	a, err := sv.poolOf(af).Login(ctx, l.Account, l.Login)
 	if err != nil && l.Verified && conn.LoginRefused(err) {
 		return mailbox.User{}, unavailable(fmt.Errorf("the server refuses the credentials from the lookup: %v", err))
 	} else if err != nil {

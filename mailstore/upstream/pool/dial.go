@@ -14,6 +14,12 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
+// Connect makes a connection outside of any account, within the limits of logins. The caller must
+// close it. The errors are those of Login.
+func (s *Server) Connect(ctx context.Context, name string, l Login) (*conn.Conn, error) {
+	return s.connect(ctx, name, l.pool(), &l)
+}
+
 // connect makes a connection and logs in to the account with this name, for the client of l.
 func (s *Server) connect(ctx context.Context, name string, auth conn.Auth, l *Login) (*conn.Conn, error) {
 	err := s.backoffs.wait(ctx, name)
