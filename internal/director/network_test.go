@@ -37,9 +37,9 @@ type network struct {
 }
 
 const (
-	lease    = 10 * time.Second
-	pause    = time.Second
-	veryLate = 8 * time.Second
+	lease     = 10 * time.Second
+	movePause = time.Second
+	veryLate  = 8 * time.Second
 )
 
 var testServers = []string{"a", "b", "c"}
@@ -76,7 +76,7 @@ func (n *network) node(name string) *Director {
 func (n *network) configure(name string, change func(*Settings)) {
 	s, ok := n.settings[name]
 	if !ok {
-		s = Settings{Lease: lease, Pause: pause, Rate: 100, Pools: []Pool{{Name: "pool", Servers: testServers, Probe: func(ctx context.Context, address string) error {
+		s = Settings{Lease: lease, Pause: movePause, Rate: 100, Pools: []Pool{{Name: "pool", Servers: testServers, Probe: func(ctx context.Context, address string) error {
 			n.mu.Lock()
 			cut := n.cut[[2]string{name, address}]
 			n.mu.Unlock()

@@ -69,7 +69,7 @@ func TestRollingRestart(t *testing.T) {
 			}
 			busy := n.startAll("n1", "n2", "n3", "n4")[3]
 			holds := holdAll(t, busy, 20)
-			time.Sleep(pause) // the third vote arrives
+			time.Sleep(movePause) // the third vote arrives
 			defer keepBusy(t, busy)()
 			for _, name := range []string{"n1", "n2", "n3", "n1"} {
 				n.kill(name)
@@ -77,7 +77,7 @@ func TestRollingRestart(t *testing.T) {
 				for d := n.start(name); d.Starting(); {
 					time.Sleep(time.Millisecond)
 				}
-				if took := time.Since(begun); took < lease+pause || released == nil && took > lease+2*pause {
+				if took := time.Since(begun); took < lease+movePause || released == nil && took > lease+2*movePause {
 					t.Errorf("%s is ready after %v", name, took)
 				}
 				allHeld(t, "after the restart of "+name, holds)
@@ -133,7 +133,7 @@ func TestMisspeltVoters(t *testing.T) {
 			t.Errorf("%+v", h)
 		}
 		n.configure("n4", voters("n1", "n2", "n3"))
-		holdWithin(t, pause, d, "ada")
+		holdWithin(t, movePause, d, "ada")
 	})
 }
 
@@ -147,7 +147,7 @@ func TestFirstPool(t *testing.T) {
 		}
 		time.Sleep(2 * lease)
 		n.configure("n1", func(s *Settings) { s.Pools[0].Servers, s.Voters = testServers, names })
-		holdWithin(t, pause, n.node("n1"), "ada")
+		holdWithin(t, movePause, n.node("n1"), "ada")
 	})
 }
 
@@ -241,7 +241,7 @@ func TestDrain(t *testing.T) {
 			t.Errorf("%d users have left in ten seconds", left)
 		}
 		for i := range 30 {
-			if h := holdWithin(t, 2*pause, nodes[1], fmt.Sprintf("user%d@example.org", i)); h.Address() == "a" {
+			if h := holdWithin(t, 2*movePause, nodes[1], fmt.Sprintf("user%d@example.org", i)); h.Address() == "a" {
 				t.Error("a user gets the draining server")
 			}
 		}

@@ -238,7 +238,7 @@ func (s *simulation) randomEvents() {
 		s.configure(name, voters(lists[r.IntN(len(lists))]...))
 		s.start(name)
 	}
-	time.Sleep(lease + 2*pause)
+	time.Sleep(lease + 2*movePause)
 	for range 40 {
 		time.Sleep(time.Duration(r.IntN(5000)) * time.Millisecond)
 		s.step(r, names, lists, restarts)

@@ -10,7 +10,7 @@ import (
 // lease that another holder has received meanwhile.
 func TestLeaseOfAnother(t *testing.T) {
 	s := open(t, Options{})
-	resume, ended := pause(t, s), make(chan struct{})
+	resume, ended := pauseWriter(t, s), make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		_, err := s.LeaseGroup(ctx, "index", "slow", time.Hour)

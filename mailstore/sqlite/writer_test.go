@@ -10,9 +10,9 @@ import (
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
-// pause stops the writer until resume is called. Requests wait in its queue meanwhile. Maintenance
+// pauseWriter stops the writer until resume is called. Requests wait in its queue meanwhile. Maintenance
 // ends, because it would add requests.
-func pause(t *testing.T, s *Store) (resume func()) {
+func pauseWriter(t *testing.T, s *Store) (resume func()) {
 	s.stop()
 	s.tasks.Wait()
 	started, end, ended := make(chan struct{}, 2), make(chan struct{}), make(chan error, 1)
@@ -39,7 +39,7 @@ func pause(t *testing.T, s *Store) (resume func()) {
 func TestFailInGroup(t *testing.T) {
 	s := open(t, Options{})
 	account(t, s, "ada")
-	resume := pause(t, s)
+	resume := pauseWriter(t, s)
 	refused := errors.New("refused")
 	const n = 6
 	results := make([]chan error, n)
