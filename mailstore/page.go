@@ -78,6 +78,12 @@ type Filter struct {
 	Since, Before int64               // Since <= its INTERNALDATE < Before, in Unix seconds; 0: no bound
 }
 
+// Passes reports whether a message passes the filter. The parameter received is in Unix seconds.
+func (f *Filter) Passes(flags mailbox.SystemFlags, m mailbox.ModSeq, received int64) bool {
+	return flags&f.With == f.With && flags&f.Without == 0 && m >= f.ModSeq &&
+		(f.Since == 0 || received >= f.Since) && (f.Before == 0 || received < f.Before)
+}
+
 // Add appends an empty row. It reuses the memory of an old row's Envelope and Structure.
 func (p *Page) Add() *Row {
 	n := len(p.Rows)

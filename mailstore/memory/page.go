@@ -23,6 +23,9 @@ func (s *Store) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, field
 		}
 		size := 0
 		for m := range b.in(uids) {
+			if !p.Only.Passes(m.flags.System, m.modseq, m.received.Unix()) {
+				continue
+			}
 			if p.More = len(p.Rows) >= limit || size >= mailstore.PageSize; p.More {
 				return nil
 			}

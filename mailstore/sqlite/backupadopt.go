@@ -55,5 +55,11 @@ func jump(c *sqlite3.Conn) error {
 		return err
 	}
 	// Clients may have seen newer flags of any message, so all count as changed.
-	return c.Exec(`UPDATE messages SET modseq = (SELECT b.modseq FROM mailboxes b WHERE b.box = messages.box) WHERE box IN (SELECT box FROM mailboxes)`)
+	if err := c.Exec(`UPDATE messages SET modseq = (SELECT b.modseq FROM mailboxes b WHERE b.box = messages.box) WHERE box IN (SELECT box FROM mailboxes)`); err != nil {
+		return err
+	}
+	if ok, err := row(c, `SELECT 1 FROM sqlite_schema WHERE name = 'bundles'`, func(*sqlite3.Stmt) {}); !ok { // the backup may have an earlier schema
+		return err
+	}
+	return c.Exec(`UPDATE bundles SET modseq = b.modseq, least = b.modseq FROM mailboxes b WHERE b.box = bundles.box`)
 }

@@ -98,7 +98,24 @@ func (t *tx) conclude(b *box, c *mailbox.Change) {
 			t.forgetSeen(b, c.Expunged)
 		}
 	}
+	if size := imap.UID(t.s.o.bundleSize); len(c.Added) > 0 && (c.Added[0].Start-1)/size != (b.Counts.UIDNext-1)/size &&
+		b.Counts.Messages >= uint32(size) && t.bundle(b.num) {
+		t.s.clearSoon()
+	}
 	t.Emit(mailbox.ChangeEvent(c))
+}
+
+// setModSeqs gives all messages of a box a new ModSeq.
+func (t *tx) setModSeqs(b *box, m mailbox.ModSeq) {
+	t.Exec(`UPDATE messages SET modseq = ? WHERE box = ?`, int64(m), b.num)
+	t.Exec(`UPDATE bundles SET modseq = ?1, least = ?1 WHERE box = ?2`, int64(m), b.num)
+}
+
+// reload concludes a Change that makes the trackers load the mailbox again.
+func (t *tx) reload(b *box, c *mailbox.Change) {
+	c.Truncated = true
+	t.Exec(`UPDATE mailboxes SET floor = ? WHERE box = ?`, int64(c.ModSeq), b.num)
+	t.conclude(b, c)
 }
 
 // keywordList reads the keywords of a mailbox in the order of their first use.

@@ -2,11 +2,14 @@ package sqlite
 
 import (
 	"context"
+	"errors"
+	"math"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/rules"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
@@ -14,16 +17,12 @@ import (
 // takeCensus counts the messages of a mailbox and reads its expunge log.
 func takeCensus(db *sqlite3.Conn, b *box) (*rules.Census, error) {
 	n := new(rules.Census)
-	if err := rows(db, `SELECT uid, modseq, flags, size FROM messages WHERE box = ? ORDER BY uid`, func(r *sqlite3.Stmt) error {
-		uid := imap.UID(r.Int(0))
-		if b.hidden.Contains(uid) {
-			return nil
-		}
-		uidset.Add(&n.Live, uid)
-		n.Highest, n.ModSeq = uid, max(n.ModSeq, mailbox.ModSeq(r.Int(1)))
-		rules.Count(&n.Counts, 1, r.Int(3), mailbox.SystemFlags(r.Int(2)))
+	if err := b.each(db, allUIDs, mailstore.Filter{}, func(e *entry) error {
+		uidset.Add(&n.Live, e.UID)
+		n.Highest, n.ModSeq = e.UID, max(n.ModSeq, e.ModSeq)
+		rules.Count(&n.Counts, 1, e.Size, e.Flags.System)
 		return nil
-	}, b.num); err != nil {
+	}); err != nil {
 		return nil, err
 	}
 	// A body's number contains the UID of the message with which it was stored. Copies of that
@@ -42,6 +41,9 @@ func takeCensus(db *sqlite3.Conn, b *box) (*rules.Census, error) {
 // mailbox checks one mailbox in one snapshot. If the Check includes repairs, it also repairs the
 // mailbox.
 func (c *checker) mailbox(id mailbox.ID) error {
+	if usable, err := c.bundles(id); err != nil || !usable {
+		return err
+	}
 	var b box
 	var n *rules.Census
 	look := func(db *sqlite3.Conn) (err error) {
@@ -107,11 +109,87 @@ func (t *tx) mendBox(b *box, n *rules.Census) {
 		b.ModSeq = told + modseqJump
 		// Later changes may have reused ModSeqs that clients had already seen. So all messages
 		// count as changed.
-		t.Exec(`UPDATE messages SET modseq = ? WHERE box = ?`, int64(b.ModSeq), b.num)
+		t.setModSeqs(b, b.ModSeq)
 	}
 	c := t.next(b)
-	c.Prev, c.Truncated = told, true
+	c.Prev = told
 	t.Exec(`DELETE FROM expunged WHERE box = ?`, b.num)
-	t.Exec(`UPDATE mailboxes SET floor = ? WHERE box = ?`, int64(c.ModSeq), b.num)
-	t.conclude(b, c)
+	t.reload(b, c)
+}
+
+// bundles checks the bundles of a mailbox, and reports whether its messages can be read now.
+func (c *checker) bundles(id mailbox.ID) (usable bool, err error) {
+	var b box
+	err = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) (err error) {
+		if b, err = findBox(db, opCheck, id); err != nil {
+			return err
+		}
+		return checkBundles(db, b.num)
+	})
+	if !errors.Is(err, errBundle) {
+		return true, err
+	}
+	if c.repair {
+		if err := c.s.write(c.ctx, opCheck, func(t *tx) error { return t.unbundle(id) }); err != nil {
+			return false, err
+		}
+	}
+	c.found(c.repair, false, "mailbox %q of account %s: a bundle differs from its messages; a repair may set some flags back", b.Name, b.Account)
+	return c.repair, nil
+}
+
+// checkBundles returns errBundle unless each bundle agrees with the rows of its messages, and its
+// columns with its entries.
+func checkBundles(db *sqlite3.Conn, box int64) error {
+	var want bundle
+	_, err := eachBundle(db, box, allUIDs, mailstore.Filter{}, func(b *bundle) error {
+		list, err := rowEntries(db, box, want.last, b.last, math.MaxInt32)
+		if err != nil {
+			return err
+		}
+		want = bundle{}
+		if err := b.each(func(e *entry) error {
+			if len(list) == 0 {
+				return errBundle
+			}
+			if list[0].Flags, list[0].ModSeq = e.Flags, e.ModSeq; list[0] != *e {
+				return errBundle
+			}
+			want.add(e)
+			list = list[1:]
+			return nil
+		}); err != nil {
+			return err
+		}
+		ok, err := row(db, `SELECT 1 FROM bundles WHERE (`+bundleColumns+`, box) = (?, ?, ?, ?, ?, ?, ?)`, func(*sqlite3.Stmt) {}, want.values(box)...)
+		if err == nil && !ok {
+			err = errBundle
+		}
+		return err
+	})
+	return err
+}
+
+// unbundle writes the flags of all readable entries into the rows of their messages, and lets
+// maintenance bundle them again. The other messages get back the flags that their rows have.
+func (t *tx) unbundle(id mailbox.ID) error {
+	b, err := findBox(t.c, opCheck, id)
+	if err == nil {
+		_, err = eachBundle(t.c, b.num, allUIDs, mailstore.Filter{}, func(old *bundle) error {
+			_ = old.each(func(e *entry) error {
+				t.Exec(`UPDATE messages SET flags = ?, keywords = ? WHERE box = ? AND uid = ?`, int(e.Flags.System), e.Flags.Keywords, b.num, uint32(e.UID))
+				return nil
+			})
+			return nil
+		})
+	}
+	if err != nil {
+		return err
+	}
+	t.Exec(`DELETE FROM bundles WHERE box = ?`, b.num)
+	t.Exec(`INSERT OR IGNORE INTO unbundled (box) VALUES (?)`, b.num)
+	c := t.next(&b)
+	t.setModSeqs(&b, c.ModSeq)
+	t.reload(&b, c)
+	return nil
 }

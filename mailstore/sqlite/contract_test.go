@@ -7,21 +7,21 @@ import (
 	"github.com/starling-mail/starling/mailstore/storetest"
 )
 
-func TestContract(t *testing.T) { testContract(t, 0) }
+func TestContract(t *testing.T) { testContract(t, 0, 0) }
 
 // TestContractSlices runs the tests of package storetest, with every COPY and MOVE divided into
-// short transactions (slices).
+// short transactions (slices), and with bundles of two messages.
 func TestContractSlices(t *testing.T) {
 	if testing.Short() {
 		t.Skip("repeats TestContract")
 	}
-	testContract(t, 1)
+	testContract(t, 1, 2)
 }
 
-func testContract(t *testing.T, largeCopy int) {
+func testContract(t *testing.T, largeCopy, bundleSize int) {
 	storetest.Run(t, func(t *testing.T, o storetest.Options) mailstore.Store {
 		return open(t, Options{Publish: o.Publish, DefaultQuota: o.DefaultQuota, QuotaPolicy: o.QuotaPolicy, MaxMailboxes: o.MaxMailboxes, MaxKeywords: o.MaxKeywords,
 			MaxCopy: o.MaxCopy, FeedRetention: o.FeedRetention, GroupRetention: o.GroupRetention, ExpungeRetention: o.ExpungeRetention, RemovedRetention: o.RemovedRetention,
-			DeletedRetention: o.DeletedRetention, largeCopy: largeCopy})
+			DeletedRetention: o.DeletedRetention, largeCopy: largeCopy, bundleSize: bundleSize})
 	})
 }

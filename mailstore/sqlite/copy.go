@@ -70,12 +70,7 @@ func (t *tx) transfer(op string, src, dst *box, list []rules.Message, move bool)
 	if err := t.addKeywords(op, dst, len(m.Keywords), a.Keywords, move); err != nil {
 		return out, err
 	}
-	for i, added := range a.Messages {
-		t.copyRow(src, list[i].UID, dst, added, a.Change.ModSeq)
-		if !move {
-			t.share(added.Body)
-		}
-	}
+	t.copyRows(src.num, list, dst.num, a.Messages, a.Change.ModSeq, !move)
 	out.Source, out.Dest, out.Change = rules.UIDs(list), a.Change.Added, a.Change
 	t.conclude(dst, a.Change)
 	if !move {
@@ -87,9 +82,21 @@ func (t *tx) transfer(op string, src, dst *box, list []rules.Message, move bool)
 	return out, nil
 }
 
-// copyRow writes the row of a copy.
-func (t *tx) copyRow(src *box, uid imap.UID, dst *box, added rules.Message, modseq mailbox.ModSeq) {
-	t.Exec(`INSERT INTO messages (box, uid, modseq, created, flags, keywords, size, received, zone, saved, body, thread)
-		SELECT ?1, ?2, ?3, ?3, ?8, ?4, size, received, zone, ?5, body, thread FROM messages WHERE box = ?6 AND uid = ?7`,
-		dst.num, uint32(added.UID), int64(modseq), added.Flags.Keywords, t.now.Unix(), src.num, uint32(uid), int(added.Flags.System))
+// copyRows writes the rows of copies, with one statement for consecutive originals that have the same
+// flags. If share is true, it counts the copies as further owners of their bodies.
+func (t *tx) copyRows(src int64, originals []rules.Message, dst int64, copies []rules.Message, modseq mailbox.ModSeq, share bool) {
+	for i, n := 0, 0; i < len(copies); i += n {
+		first, m := originals[i].UID, copies[i]
+		for n = 1; i+n < len(copies) && originals[i+n].UID == first+imap.UID(n) && copies[i+n].Flags == m.Flags; {
+			n++
+		}
+		last := originals[i+n-1].UID
+		t.Exec(`INSERT INTO messages (box, uid, modseq, created, flags, keywords, size, received, zone, saved, body, thread)
+			SELECT ?1, uid - ?7 + ?2, ?3, ?3, ?9, ?4, size, received, zone, ?5, body, thread FROM messages WHERE box = ?6 AND uid BETWEEN ?7 AND ?8`,
+			dst, uint32(m.UID), int64(modseq), m.Flags.Keywords, t.now.Unix(), src, uint32(first), uint32(last), int(m.Flags.System))
+		if share {
+			t.Exec(`INSERT INTO shared (body, owners) SELECT body, 2 FROM messages WHERE box = ? AND uid BETWEEN ? AND ?
+				ON CONFLICT (body) DO UPDATE SET owners = owners + 1`, src, uint32(first), uint32(last))
+		}
+	}
 }

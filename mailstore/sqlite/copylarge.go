@@ -15,6 +15,9 @@ import (
 // sliceTime limits the duration of a slice: a short transaction that does a part of a large change.
 const sliceTime = 5 * time.Millisecond
 
+// copyStep is the number of messages after which a slice looks at the time.
+const copyStep = 200
+
 // A largeCopy is a Copy or Move of many messages. It writes the rows of the copies in several short
 // transactions (slices). Meanwhile these rows are hidden, and the hold h prevents other changes of
 // both mailboxes. The last transaction is small: it reveals the copies and, for a Move, hides the
@@ -110,9 +113,10 @@ func (l *largeCopy) write(ctx context.Context) error {
 			if done == 0 {
 				t.hide(dst, l.copy.Change.Added)
 			}
-			for start := time.Now(); n < len(l.list) && time.Since(start) < sliceTime; n++ {
-				t.copyRow(src, l.list[n].UID, dst, l.copy.Messages[n], l.copy.Change.ModSeq)
-				t.share(l.list[n].Body)
+			for start := time.Now(); n < len(l.list) && time.Since(start) < sliceTime; {
+				end := min(n+copyStep, len(l.list))
+				t.copyRows(src.num, l.list[n:end], dst.num, l.copy.Messages[n:end], l.copy.Change.ModSeq, true)
+				n = end
 			}
 			return nil
 		}); err != nil {

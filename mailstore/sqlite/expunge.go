@@ -56,6 +56,7 @@ func (t *tx) expunge(op string, b *box, uids imap.UIDSet, by string) (*mailbox.C
 
 // remove deletes the rows of all messages in the ranges of gone.
 func (t *tx) remove(box int64, gone imap.UIDSet) {
+	t.rewrite(box, gone, func(e *entry) bool { return !gone.Contains(e.UID) })
 	for _, r := range gone {
 		t.Exec(`DELETE FROM messages WHERE box = ? AND uid BETWEEN ? AND ?`, box, uint32(r.Start), uint32(r.Stop))
 	}

@@ -55,12 +55,21 @@ func (t *tx) updateFlags(op string, b *box, uids imap.UIDSet, u mailstore.FlagUp
 	if err := t.addKeywords(op, b, len(m.Keywords), keywords, false); err != nil {
 		return out, err
 	}
+	rest := t.rewrite(b.num, uids, func(e *entry) bool {
+		for i := range out.Change.Flags {
+			if f := &out.Change.Flags[i]; f.User.IsZero() && f.UIDs.Contains(e.UID) {
+				e.Flags, e.ModSeq = f.Flags, out.Change.ModSeq
+				break
+			}
+		}
+		return true
+	})
 	for _, f := range out.Change.Flags {
 		if !f.User.IsZero() {
 			t.setSeen(b, f, out.Change.ModSeq)
 			continue
 		}
-		for _, r := range f.UIDs {
+		for _, r := range uidset.Intersect(f.UIDs, rest) {
 			t.Exec(`UPDATE messages SET flags = ?, keywords = ?, modseq = ? WHERE box = ? AND uid BETWEEN ? AND ?`,
 				int(f.Flags.System), f.Flags.Keywords, int64(out.Change.ModSeq), b.num, uint32(r.Start), uint32(r.Stop))
 		}
@@ -73,18 +82,13 @@ func (t *tx) updateFlags(op string, b *box, uids imap.UIDSet, u mailstore.FlagUp
 // ascending order of UID. It leaves out hidden messages. If there are more than limit messages, the
 // error is of kind Limit.
 func messageRows(c *sqlite3.Conn, op string, b *box, uids imap.UIDSet, with mailbox.SystemFlags, limit int) (list []rules.Message, err error) {
-	words := rules.Words{}
-	for _, r := range b.visible(uids) {
-		if err := rows(c, `SELECT uid, modseq, size, body, flags, keywords FROM messages WHERE box = ?1 AND uid BETWEEN ?2 AND ?3 AND flags & ?4 = ?4 ORDER BY uid`, func(r *sqlite3.Stmt) error {
-			if len(list) == limit {
-				return refuse(mailbox.Limit, op, "too many messages at once")
-			}
-			list = append(list, rules.Message{UID: imap.UID(r.Int(0)), ModSeq: mailbox.ModSeq(r.Int(1)), Size: r.Int(2), Body: r.Int(3),
-				Flags: mailbox.Flags{System: mailbox.SystemFlags(r.Int(4)), Keywords: words.Text(r.Bytes(5))}})
-			return nil
-		}, b.num, uint32(r.Start), uint32(r.Stop), int(with)); err != nil {
-			return nil, err
+	list = make([]rules.Message, 0, min(uidset.Count(uids), b.Counts.Messages, mailstore.ChunkSize))
+	err = b.each(c, uids, mailstore.Filter{With: with}, func(e *entry) error {
+		if len(list) == limit {
+			return refuse(mailbox.Limit, op, "too many messages at once")
 		}
-	}
-	return list, nil
+		list = append(list, e.Message)
+		return nil
+	})
+	return list, err
 }

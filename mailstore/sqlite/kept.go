@@ -86,9 +86,7 @@ func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UI
 		if err := t.addKeywords(op, &dst, len(m.Keywords), a.Keywords, true); err != nil {
 			return err
 		}
-		for i, added := range a.Messages {
-			t.copyRow(&k.box, list[i].UID, &dst, added, a.Change.ModSeq)
-		}
+		t.copyRows(k.num, list, dst.num, a.Messages, a.Change.ModSeq, false)
 		t.removeKept(k.num, list)
 		out.Source, out.Dest, out.Change = rules.UIDs(list), a.Change.Added, a.Change
 		t.conclude(&dst, a.Change)
@@ -155,19 +153,26 @@ func (s *Store) keeps() bool { return s.o.DeletedRetention > 0 && !s.reserve.exh
 // expunge.
 func (t *tx) discard(b *box, list []rules.Message, at mailbox.ModSeq, by string) error {
 	var kept []rules.Message
+	gone := rules.UIDs(list)
 	if t.s.keeps() {
 		kept, list = rules.Keep(b.SpecialUse, list)
 	}
-	for _, r := range rules.UIDs(kept) {
-		t.Exec(`UPDATE messages SET box = -box, modseq = ?, saved = ?, flags = flags & ~?, deleted_by = nullif(?, '') WHERE box = ? AND uid BETWEEN ? AND ?`,
-			int64(at), t.now.Unix(), int(mailbox.Deleted), by, b.num, uint32(r.Start), uint32(r.Stop))
+	var groups rules.Flagging // the rows get the flags, because kept messages have no bundles
+	for _, m := range kept {
+		groups.Add(m.UID, m.Flags)
+	}
+	for _, g := range groups.Changes() {
+		for _, r := range g.UIDs {
+			t.Exec(`UPDATE messages SET box = -box, modseq = ?, saved = ?, flags = ?, keywords = ?, deleted_by = nullif(?, '') WHERE box = ? AND uid BETWEEN ? AND ?`,
+				int64(at), t.now.Unix(), int(g.Flags.System&^mailbox.Deleted), g.Flags.Keywords, by, b.num, uint32(r.Start), uint32(r.Stop))
+		}
 	}
 	if len(kept) > 0 {
 		if err := t.addKept(b, -b.num, 0, "", rules.Charge(1, kept)); err != nil {
 			return err
 		}
 	}
-	t.remove(b.num, rules.UIDs(list))
+	t.remove(b.num, gone)
 	for _, m := range list {
 		t.release(m.Body)
 	}

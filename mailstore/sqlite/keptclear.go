@@ -88,8 +88,11 @@ func (t *tx) clearKept(op string, need int64) (more bool, freed int64, err error
 		need = max(need, excess)
 	}
 	var list []rules.KeptMessage
-	// Messages have the ModSeq of their expunge, so the oldest ones come first.
-	if err := t.rows(`SELECT uid, size, body, saved FROM messages INDEXED BY messages_by_modseq WHERE box = ? ORDER BY modseq LIMIT ?`, func(r *sqlite3.Stmt) error {
+	query := `SELECT uid, size, body, saved FROM messages WHERE box = ? ORDER BY uid LIMIT ?`
+	if num < 0 { // messages have the ModSeq of their expunge, so the oldest ones come first
+		query = `SELECT uid, size, body, saved FROM messages INDEXED BY messages_by_expunge WHERE box = ? AND box < 0 ORDER BY modseq LIMIT ?`
+	}
+	if err := t.rows(query, func(r *sqlite3.Stmt) error {
 		m := rules.KeptMessage{Message: rules.Message{UID: imap.UID(r.Int(0)), Size: r.Int(1), Body: r.Int(2)}, Deleted: cmp.Or(deleted, r.Int(3))}
 		list = append(list, m)
 		return nil

@@ -55,13 +55,13 @@ func (s *Store) clearSoon() {
 // Maintain does one run of maintenance now. An open store also does this regularly
 // (Options.MaintainEvery). Maintain deletes removed accounts and kept messages whose retention is
 // over, the messages of deleted mailboxes that are not kept, and blobs that belong to no message. It
-// also trims the feed and the expunge log.
+// also trims the feed and the expunge log, and adds missing bundles.
 func (s *Store) Maintain(ctx context.Context) error {
 	if err := s.clearKept(ctx); err != nil {
 		return err
 	}
 	for _, task := range []func(*tx) (more bool, err error){
-		(*tx).clearHidden, func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t) }, (*tx).clearBox, (*tx).clearAccount, (*tx).clearIndex, (*tx).trimFeed,
+		(*tx).clearHidden, func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t) }, (*tx).clearBox, (*tx).clearAccount, (*tx).clearIndex, (*tx).trimFeed, (*tx).bundleMore,
 	} {
 		for more := true; more; {
 			s.log.pace(maintenanceStep)
@@ -99,6 +99,7 @@ func (t *tx) clearBox() (more bool, err error) {
 			t.release(body)
 		}
 		t.Exec(`DELETE FROM seen WHERE box = ? AND uid <= ?`, num, last)
+		t.Exec(`DELETE FROM bundles WHERE box = ? AND last <= ?`, num, last)
 		t.Exec(`DELETE FROM messages WHERE box = ? AND uid <= ?`, num, last)
 		return true, nil
 	}

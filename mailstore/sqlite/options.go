@@ -75,7 +75,8 @@ type Options struct {
 	// VFS names SQLite's interface to the operating system; "": the default one.
 	VFS string
 
-	largeCopy int // a COPY or MOVE of this many messages or more is a largeCopy; default 500, fewer in tests
+	largeCopy  int // a COPY or MOVE of this many messages or more is a largeCopy; default 500, fewer in tests
+	bundleSize int // messages in a new bundle; default 128, fewer in tests
 }
 
 func (o Options) withDefaults() Options {
@@ -90,6 +91,7 @@ func (o Options) withDefaults() Options {
 	set(&o.MaxMailboxes, 10_000)
 	set(&o.MaxCopy, 100_000)
 	set(&o.largeCopy, 500)
+	set(&o.bundleSize, 128)
 	set(&o.FeedSize, 256<<20)
 	set(&o.FeedRetention, 7*24*time.Hour)
 	set(&o.GroupRetention, 30*24*time.Hour)

@@ -2,11 +2,13 @@ package sqlite
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/incoming"
 	"github.com/starling-mail/starling/mailstore/rules"
@@ -76,29 +78,79 @@ func (s *Store) page(ctx context.Context, uids imap.UIDSet, fields mailstore.Fie
 			return err
 		}
 		p.ModSeq = b.ModSeq
-		words, size := rules.Words{}, 0
-		q := pageQuery(fields)
-		for _, r := range b.visible(uids) {
-			if err := rows(c, q, func(r *sqlite3.Stmt) error {
-				if p.More = p.More || len(p.Rows) == limit || size >= mailstore.PageSize; p.More {
-					return nil
-				}
-				row := p.Add()
-				s.scanRow(r, fields, words, row)
-				size += len(row.Envelope) + len(row.Structure) + len(row.Body)
-				return nil
-			}, b.num, uint32(r.Start), uint32(r.Stop), limit-len(p.Rows)+1); err != nil {
-				return err
-			}
-			if p.More {
-				break
-			}
+		if err := s.fillPage(c, &b, uids, fields, limit, p); err != nil && err != errPageFull {
+			return err
 		}
 		if b.PrivateSeen && !p.Guest.IsZero() {
 			return showGuest(c, b.num, p)
 		}
 		return nil
 	})
+}
+
+var errPageFull = errors.New("the page is full")
+
+// fillPage adds the rows of a page. It reads only the bundles if they have all requested fields.
+func (s *Store) fillPage(c *sqlite3.Conn, b *box, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) (err error) {
+	inBundles := mailstore.FieldFlags | mailstore.FieldReceived | mailstore.FieldSize | mailstore.FieldSent
+	if fields&mailstore.FieldSent != 0 {
+		inBundles |= mailstore.FieldStructure
+	}
+	if uids = b.visible(uids); fields&^inBundles == 0 {
+		uids, err = scanBundles(c, b.num, uids, p.Only, func(e *entry) error {
+			if p.More = len(p.Rows) == limit; p.More {
+				return errPageFull
+			}
+			e.fill(p.Add(), fields)
+			return nil
+		})
+	}
+	if err != nil || len(uids) == 0 {
+		return err
+	}
+	var read imap.UIDSet
+	words, size, q, i := rules.Words{}, 0, pageQuery(fields), len(p.Rows)
+	for ; len(uids) > 0 && err == nil; uids = uids[1:] {
+		err = rows(c, q, func(r *sqlite3.Stmt) error {
+			if p.More = len(p.Rows) == limit || size >= mailstore.PageSize; p.More {
+				return errPageFull
+			}
+			row := p.Add()
+			s.scanRow(r, fields, words, row)
+			uidset.Add(&read, row.UID)
+			size += len(row.Envelope) + len(row.Structure) + len(row.Body)
+			return nil
+		}, b.num, uint32(uids[0].Start), uint32(uids[0].Stop), limit-len(p.Rows)+1)
+	}
+	if err != nil && err != errPageFull {
+		return err
+	}
+	_, err = scanBundles(c, b.num, read, mailstore.Filter{}, func(e *entry) error {
+		if i == len(p.Rows) || p.Rows[i].UID != e.UID {
+			return errBundle
+		}
+		e.fill(&p.Rows[i], fields&mailstore.FieldFlags)
+		i++
+		return nil
+	})
+	return err
+}
+
+// fill sets the fields of a row that an entry has.
+func (e *entry) fill(m *mailstore.Row, fields mailstore.Fields) {
+	m.UID, m.ModSeq = e.UID, e.ModSeq
+	if fields&mailstore.FieldFlags != 0 {
+		m.Flags = e.Flags
+	}
+	if fields&mailstore.FieldReceived != 0 {
+		m.Received = rules.Time(e.received, e.zone)
+	}
+	if fields&mailstore.FieldSize != 0 {
+		m.Size = e.Size
+	}
+	if fields&mailstore.FieldSent != 0 {
+		m.Sent = rules.Time(e.sent, 0)
+	}
 }
 
 // scanRow reads a row of pageQuery.

@@ -20,13 +20,11 @@ func (s *Store) SetPrivateSeen(ctx context.Context, id mailbox.ID, private bool)
 		if err != nil || b.PrivateSeen == private {
 			return err
 		}
-		c := t.next(&b)
-		c.Truncated = true // the trackers load the mailbox again
 		t.Exec(`DELETE FROM seen WHERE box = ?`, b.num)
-		// Guests see other flags now, so all messages count as changed.
-		t.Exec(`UPDATE messages SET modseq = ? WHERE box = ?`, int64(c.ModSeq), b.num)
-		t.Exec(`UPDATE mailboxes SET private_seen = ?, floor = ? WHERE box = ?`, private, int64(c.ModSeq), b.num)
-		t.conclude(&b, c)
+		t.Exec(`UPDATE mailboxes SET private_seen = ? WHERE box = ?`, private, b.num)
+		c := t.next(&b)
+		t.setModSeqs(&b, c.ModSeq) // guests see other flags now
+		t.reload(&b, c)
 		return nil
 	})
 }

@@ -1,11 +1,7 @@
 package sqlite
 
 import (
-	"cmp"
 	"context"
-	"slices"
-
-	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
@@ -32,20 +28,16 @@ func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapsho
 			return err
 		}
 		n := 0
-		return rows(c, `SELECT uid, flags FROM messages WHERE box = ? ORDER BY uid`, func(r *sqlite3.Stmt) error {
-			uid := imap.UID(r.Int(0))
-			if b.hidden.Contains(uid) {
-				return nil
-			}
-			uidset.Add(&snap.UIDs, uid)
-			if snap.FirstUnseen == 0 && mailbox.SystemFlags(r.Int(1))&mailbox.Seen == 0 {
-				snap.FirstUnseen = uid
+		return b.each(c, allUIDs, mailstore.Filter{}, func(e *entry) error {
+			uidset.Add(&snap.UIDs, e.UID)
+			if snap.FirstUnseen == 0 && e.Flags.System&mailbox.Seen == 0 {
+				snap.FirstUnseen = e.UID
 			}
 			if n++; n%10_000 == 0 {
 				return ctx.Err()
 			}
 			return nil
-		}, b.num)
+		})
 	})
 	if err != nil {
 		return nil, err
@@ -92,35 +84,17 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 	return c, true, nil
 }
 
-// liveSince adds to c the messages that were added or changed after the ModSeq since. It finds them
-// by an index, so its cost depends on the number of changes, not on the size of the mailbox.
+// liveSince adds to c the messages that were added or changed after the ModSeq since. It reads only
+// the bundles with such messages.
 func liveSince(db *sqlite3.Conn, b *box, since mailbox.ModSeq, c *mailbox.Change) error {
-	type live struct {
-		uid   imap.UID
-		added bool
-		flags mailbox.Flags
-	}
-	var list []live
-	words := rules.Words{}
-	if err := rows(db, `SELECT uid, created, flags, keywords FROM messages INDEXED BY messages_by_modseq WHERE box = ? AND modseq > ?`, func(r *sqlite3.Stmt) error {
-		uid := imap.UID(r.Int(0))
-		if b.hidden.Contains(uid) {
-			return nil
-		}
-		list = append(list, live{uid, mailbox.ModSeq(r.Int(1)) > since,
-			mailbox.Flags{System: mailbox.SystemFlags(r.Int(2)), Keywords: words.Text(r.Bytes(3))}})
-		return nil
-	}, b.num, int64(since)); err != nil {
-		return err
-	}
-	slices.SortFunc(list, func(x, y live) int { return cmp.Compare(x.uid, y.uid) })
 	var flags rules.Flagging
-	for _, m := range list {
-		if m.added {
-			uidset.Add(&c.Added, m.uid)
+	err := b.each(db, allUIDs, mailstore.Filter{ModSeq: since + 1}, func(e *entry) error {
+		if e.created > since {
+			uidset.Add(&c.Added, e.UID)
 		}
-		flags.Add(m.uid, m.flags)
-	}
+		flags.Add(e.UID, e.Flags)
+		return nil
+	})
 	c.Flags = flags.Changes()
-	return nil
+	return err
 }
