@@ -60,11 +60,15 @@ func (s *search) filter(key wire.SearchKey, f mailstore.Filter) mailstore.Filter
 			f.Since = then
 		}
 	case wire.SearchDate:
-		if k.Of != wire.DateSent && k.When != wire.Before {
-			f.Since = k.Date.Unix() - zones
+		since, before := &f.Since, &f.Before
+		if k.Of == wire.DateSent {
+			since, before = &f.SentSince, &f.SentBefore
 		}
-		if k.Of != wire.DateSent && k.When != wire.Since {
-			f.Before = k.Date.Unix() + day + zones
+		if k.When != wire.Before {
+			*since = k.Date.Unix() - zones
+		}
+		if k.When != wire.Since {
+			*before = k.Date.Unix() + day + zones
 		}
 	}
 	return f

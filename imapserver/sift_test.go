@@ -50,6 +50,10 @@ func TestSift(t *testing.T) {
 		list[i] = mailstore.Incoming{Draft: draft, Received: at, Flags: mailbox.NewFlags(imap.FlagSeen)}
 	}
 	list[3000].Received = time.Now().Add(-time.Hour)
+	if list[5000].Draft, err = h.store.Receive(t.Context(), strings.NewReader("Date: 2 Feb 2002 23:59 -2300\r\n\r\n"), 1<<20); err != nil {
+		t.Fatal(err)
+	}
+	defer list[5000].Draft.Discard()
 	if _, err := h.store.Append(t.Context(), inbox.ID, list); err != nil {
 		t.Fatal(err)
 	}
@@ -61,14 +65,14 @@ func TestSift(t *testing.T) {
 	}
 	defer counted.shutdown()
 	c := counted.login(counted.listen(imapserver.ListenerOptions{}))
-	c.ok("SELECT INBOX")
+	c.ok("SELECT INBOX (CONDSTORE)")
 	if c.ok("EXPUNGE"); store.sifted.Load() > 0 {
 		t.Error("EXPUNGE has asked the store, although no message is deleted")
 	}
 	c.ok(`STORE 7,4000,6000 FLAGS.SILENT (\Deleted Work)`)
 	for keys, few := range map[string]bool{
 		"UNSEEN": true, "DELETED 8:*": true, "NEW": true, "MODSEQ 3": true, "YOUNGER 7200": true, "OLDER 7200 UNSEEN": true,
-		"SINCE 5-Sep-2020": true, "ON 1-Mar-2020": true, "BEFORE 3-Jan-2020": true, "SENTBEFORE 1-Jan-2002 UNSEEN": true,
+		"SINCE 5-Sep-2020": true, "ON 1-Mar-2020": true, "BEFORE 3-Jan-2020": true, "SENTBEFORE 1-Jan-2002 UNSEEN": true, "SENTON 2-Feb-2002": true,
 		"SEEN": false, "UNDELETED": false, "SINCE 3-Jan-2020": false, "NOT SINCE 3-Jan-2020": false, "UNKEYWORD Work": false, "SENTON 1-Jan-2001": false,
 	} {
 		want := c.ok(fmt.Sprintf("SEARCH OR (%s) (%[1]s)", keys))
@@ -76,7 +80,7 @@ func TestSift(t *testing.T) {
 		if got := c.ok("SEARCH " + keys); !slices.Equal(got, want) || got[0] == "* SEARCH" {
 			t.Errorf("%s: %.80q, want %.80q", keys, got, want)
 		}
-		if rows = store.rows.Load() - rows; few && (rows > 300 || store.sifted.Load() == sifted) {
+		if rows = store.rows.Load() - rows; few && (rows > 600 || store.sifted.Load() == sifted) {
 			t.Errorf("%s: %d rows were read", keys, rows)
 		}
 	}

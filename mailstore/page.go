@@ -73,15 +73,17 @@ type Page struct {
 // A Filter describes messages by their flags, as the owner sees them, and by their age. All messages
 // pass the zero Filter.
 type Filter struct {
-	With, Without mailbox.SystemFlags // a message has all flags of With, and none of Without
-	ModSeq        mailbox.ModSeq      // its ModSeq is at least this
-	Since, Before int64               // Since <= its INTERNALDATE < Before, in Unix seconds; 0: no bound
+	With, Without         mailbox.SystemFlags // a message has all flags of With, and none of Without
+	ModSeq                mailbox.ModSeq      // its ModSeq is at least this
+	Since, Before         int64               // Since <= its INTERNALDATE < Before, in Unix seconds; 0: no bound
+	SentSince, SentBefore int64               // the same for Row.Sent
 }
 
-// Passes reports whether a message passes the filter. The parameter received is in Unix seconds.
-func (f *Filter) Passes(flags mailbox.SystemFlags, m mailbox.ModSeq, received int64) bool {
+// Passes reports whether a message passes the filter. Its dates are in Unix seconds.
+func (f *Filter) Passes(flags mailbox.SystemFlags, m mailbox.ModSeq, received, sent int64) bool {
 	return flags&f.With == f.With && flags&f.Without == 0 && m >= f.ModSeq &&
-		(f.Since == 0 || received >= f.Since) && (f.Before == 0 || received < f.Before)
+		(f.Since == 0 || received >= f.Since) && (f.Before == 0 || received < f.Before) &&
+		(f.SentSince == 0 || sent >= f.SentSince) && (f.SentBefore == 0 || sent < f.SentBefore)
 }
 
 // Add appends an empty row. It reuses the memory of an old row's Envelope and Structure.

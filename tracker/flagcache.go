@@ -110,25 +110,26 @@ func (c *flagCache) apply(ch *mailbox.Change, exact bool, x *msn.Index) {
 // setAll sets the flags of all live messages in uids to f.
 func (c *flagCache) setAll(uids imap.UIDSet, f mailbox.Flags, m mailbox.ModSeq, x *msn.Index) {
 	set := c.intern(f)
+	var rows []cachedFlags
+	block, cached, i := ^uint32(0), false, 0 // i is probably the index in rows of the next UID
 	for _, r := range uids {
 		for uid := range x.Range(r.Start, r.Stop) {
-			c.set(cachedFlags{uid, set, m})
+			if b := uint32(uid) >> blockShift; b != block {
+				block = b
+				rows, cached = c.blocks[b]
+			}
+			has := i < len(rows) && rows[i].uid == uid
+			if !has {
+				i, has = find(rows, uid)
+			}
+			if has {
+				rows[i] = cachedFlags{uid, set, m}
+			} else if cached {
+				rows = slices.Insert(rows, i, cachedFlags{uid, set, m})
+				c.put(block, rows)
+			}
+			i++
 		}
-	}
-}
-
-// set replaces or adds a row if its block is cached.
-func (c *flagCache) set(row cachedFlags) {
-	b := uint32(row.uid) >> blockShift
-	rows, ok := c.blocks[b]
-	if !ok {
-		return
-	}
-	i, has := find(rows, row.uid)
-	if has {
-		rows[i] = row
-	} else {
-		c.put(b, slices.Insert(rows, i, row))
 	}
 }
 

@@ -64,9 +64,12 @@ func (v *View) numberLocked(rows []FlagRow, n int) []FlagRow {
 		if !v.t.index.Contains(r.UID) {
 			continue
 		}
-		if r.Number, _ = v.numbers.Number(&v.t.index, r.UID); r.Number > 0 {
-			kept = append(kept, r)
+		if k := len(kept); k > n && kept[k-1].UID == r.UID-1 && r.UID <= v.numbers.Told() {
+			r.Number = kept[k-1].Number + 1
+		} else if r.Number, _ = v.numbers.Number(&v.t.index, r.UID); r.Number == 0 {
+			continue
 		}
+		kept = append(kept, r)
 	}
 	return kept
 }
@@ -90,9 +93,10 @@ func clip(set imap.UIDSet, most imap.UID) imap.UIDSet {
 // rows appends the flags of the live messages in uids to dst, without sequence numbers. They come
 // from the cache or from the store.
 func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]FlagRow, error) {
-	var page mailstore.Page
+	page := t.set.pages.Get().(*mailstore.Page)
 	loaded := false
 	defer func() {
+		t.set.pages.Put(page)
 		if loaded {
 			idle, cache, _ := t.memory()
 			t.set.updateMemory(t, idle, cache)
@@ -123,7 +127,7 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 		line, have := t.line, t.modseq
 		t.mu.Unlock()
 
-		if err := t.set.Store.Page(ctx, t.box, load, mailstore.FieldFlags, n, &page); err != nil {
+		if err := t.set.Store.Page(ctx, t.box, load, mailstore.FieldFlags, n, page); err != nil {
 			return dst, err
 		}
 		outdated := page.ModSeq < have
@@ -144,7 +148,7 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 			_ = pause.Sleep(ctx, oldPause)
 			continue
 		}
-		loaded = t.cachePage(load, &page) || loaded
+		loaded = t.cachePage(load, page) || loaded
 		if tries < loadTries {
 			continue
 		}
@@ -286,9 +290,13 @@ func (t *tracker) cachePage(load imap.UIDSet, page *mailstore.Page) bool {
 				rows = rows[n:]
 				continue // not cached, so it will be read again
 			}
-			block := make([]cachedFlags, n)
-			for i, row := range rows[:n] {
-				block[i] = cachedFlags{row.UID, t.cache.intern(row.Flags), row.ModSeq}
+			block, set := make([]cachedFlags, n), uint32(0)
+			for i := range block {
+				row := &rows[i]
+				if i == 0 || row.Flags != t.cache.sets[set] {
+					set = t.cache.intern(row.Flags)
+				}
+				block[i] = cachedFlags{row.UID, set, row.ModSeq}
 			}
 			t.cache.put(b, block)
 			rows = rows[n:]

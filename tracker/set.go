@@ -68,6 +68,7 @@ type Set struct {
 	repairs    atomic.Int32 // number of mailboxes under repair
 	comparison comparison
 	counters   counters
+	pages      sync.Pool // of *mailstore.Page, for reading flags
 
 	mu       sync.Mutex
 	trackers map[mailbox.ID]*tracker
@@ -82,6 +83,7 @@ func New(o Options) *Set {
 	var seed [8]byte
 	rand.Read(seed[:])
 	s := &Set{Options: o, seed: binary.BigEndian.Uint64(seed[:]), trackers: make(map[mailbox.ID]*tracker)}
+	s.pages.New = func() any { return new(mailstore.Page) }
 	s.background.start()
 	return s
 }

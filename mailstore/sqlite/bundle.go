@@ -76,11 +76,11 @@ func (b *bundle) each(visit func(*entry) error) error {
 		mask, before := binary.LittleEndian.Uint16(data), n[0]
 		data = data[2:]
 		for rest := mask % newKeywords; rest != 0; rest &= rest - 1 {
-			difference, size := binary.Varint(data)
+			zigzag, size := binary.Uvarint(data) // Varint is not inlined
 			if size <= 0 {
 				return errBundle
 			}
-			n[bits.TrailingZeros16(rest)] += difference
+			n[bits.TrailingZeros16(rest)] += int64(zigzag>>1) ^ -int64(zigzag&1)
 			data = data[size:]
 		}
 		if mask&newKeywords != 0 {

@@ -102,7 +102,7 @@ func history(t *testing.T, s *Store, seed uint64) (told []string) {
 		must(nil, s.Page(ctx, box, allUIDs, small, 10_000, &p))
 		var passed imap.UIDSet
 		for _, m := range p.Rows {
-			if p.Only.Passes(m.Flags.System, m.ModSeq, m.Received.Unix()) {
+			if p.Only.Passes(m.Flags.System, m.ModSeq, m.Received.Unix(), 0) {
 				uidset.Add(&passed, m.UID)
 			}
 		}

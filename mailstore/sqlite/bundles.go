@@ -58,7 +58,7 @@ func scanBundles(c *sqlite3.Conn, box int64, uids imap.UIDSet, only mailstore.Fi
 			for len(uids) > 0 && uids[0].Stop < e.UID {
 				uids = uids[1:]
 			}
-			if len(uids) == 0 || e.UID < uids[0].Start || !only.Passes(e.Flags.System, e.ModSeq, e.received) {
+			if len(uids) == 0 || e.UID < uids[0].Start || !only.Passes(e.Flags.System, e.ModSeq, e.received, e.sent) {
 				return nil
 			}
 			return visit(e)
