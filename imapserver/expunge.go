@@ -2,10 +2,11 @@ package imapserver
 
 import (
 	"context"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -60,22 +61,13 @@ func (c *conn) expungeDeleted(uids imap.UIDSet) (expunged bool, err error) {
 	if !c.backend.DeletedUncounted && !view.HasDeleted() {
 		return false, nil
 	}
-	if uids, err = c.sift(view.ResolveUIDs(uids).UIDs, mailstore.Filter{With: mailbox.Deleted}); err != nil {
+	s := c.newSearch()
+	s.deadline, s.closing = time.Time{}, c.srv.commands // unlike a search, the command is not given up
+	found, err := c.find(s, wire.SearchAnd{wire.SearchSet{Set: uids}, wire.SearchFlag(imap.FlagDeleted)})
+	if err != nil {
 		return false, err
 	}
-	var deleted imap.UIDSet
-	for chunk := range uidset.Chunks(uids, pageSize) {
-		rows, err := view.Flags(c.srv.commands, chunk, c.rows[:0])
-		c.rows = rows
-		if err != nil {
-			return false, err
-		}
-		for i := range rows {
-			if rows[i].Flags.System&mailbox.Deleted != 0 {
-				uidset.Add(&deleted, rows[i].UID)
-			}
-		}
-	}
+	deleted := uidset.Of(found.uids...)
 	gone, all := uint32(0), uidset.Count(deleted)
 	for chunk := range uidset.Chunks(deleted, mailstore.ChunkSize) {
 		some, err := c.expungeChunk(chunk)

@@ -160,12 +160,9 @@ func (c *conn) replyModified(modified imap.UIDSet) error {
 	var set imap.NumSet = modified
 	if !c.byUID {
 		var seqs imap.SeqSet
-		for part := range uidset.Chunks(modified, pageSize) {
-			uids, _ := part.Nums()
-			for _, n := range c.session.view.Numbers(uids, nil) {
-				if n > 0 {
-					seqs.AddNum(n)
-				}
+		for _, n := range c.session.view.Numbers(uidset.List(modified), nil) {
+			if n > 0 {
+				seqs.AddNum(n)
 			}
 		}
 		set = seqs

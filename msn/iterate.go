@@ -126,19 +126,13 @@ func appendRuns(set imap.UIDSet, w uint32, b uint64) imap.UIDSet {
 		n := bits.TrailingZeros64(^(b >> from))
 		b = b >> from >> n << n << from
 		start := imap.UID(w<<6) + imap.UID(from)
-		set = appendRun(set, start, start+imap.UID(n-1))
+		if k := len(set) - 1; k >= 0 && set[k].Stop >= start-1 {
+			set[k].Stop = max(set[k].Stop, start+imap.UID(n-1))
+		} else {
+			set = append(set, imap.UIDRange{Start: start, Stop: start + imap.UID(n-1)})
+		}
 	}
 	return set
-}
-
-// appendRun appends the UIDs from lo to hi to set. They may touch or overlap the last range of set,
-// but not begin before it.
-func appendRun(set imap.UIDSet, lo, hi imap.UID) imap.UIDSet {
-	if n := len(set); n > 0 && set[n-1].Stop >= lo-1 {
-		set[n-1].Stop = max(set[n-1].Stop, hi)
-		return set
-	}
-	return append(set, imap.UIDRange{Start: lo, Stop: hi})
 }
 
 // Minus returns the UIDs that are live in x but not in the Index other. Let x be the Index of a

@@ -2,9 +2,10 @@ package msn
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/mailbox/uidset"
 )
 
 // A Selection is the messages that a command names. A command resolves its set once, at its start.
@@ -30,17 +31,17 @@ func (v *View) Resolve(x *Index, set imap.SeqSet) Selection {
 // result beyond is the same as Selection.Beyond.
 func (v *View) Reach(x *Index, set imap.SeqSet) (uids imap.UIDSet, beyond bool) {
 	count := v.Count(x)
-	spans := make([]span, 0, len(set))
 	for _, r := range set {
-		s := spanOf(r.Start, r.Stop, count)
-		beyond = beyond || s.hi > count || s.lo == 0
-		s.lo, s.hi = max(s.lo, 1), min(s.hi, count)
-		spans = append(spans, s)
+		lo, hi := ends(r.Start, r.Stop, count)
+		beyond = beyond || hi > count || lo == 0
+		if lo, hi = max(lo, 1), min(hi, count); lo <= hi {
+			uids = append(uids, imap.UIDRange{Start: imap.UID(lo), Stop: imap.UID(hi)})
+		}
 	}
-	for _, s := range union(spans) {
-		lo, _, _ := v.UID(x, s.lo)
-		hi, _, _ := v.UID(x, s.hi)
-		uids = append(uids, imap.UIDRange{Start: lo, Stop: hi})
+	uids = uidset.Merge(uids) // still numbers, so that adjacent ones are joined
+	for i, r := range uids {
+		uids[i].Start, _, _ = v.UID(x, uint32(r.Start))
+		uids[i].Stop, _, _ = v.UID(x, uint32(r.Stop))
 	}
 	return uids, beyond
 }
@@ -59,54 +60,25 @@ func (v *View) ReachUIDs(x *Index, set imap.UIDSet) (uids imap.UIDSet) {
 	if !ok {
 		return nil
 	}
-	spans := make([]span, 0, len(set))
 	for _, r := range set {
-		s := spanOf(uint32(r.Start), uint32(r.Stop), uint32(last))
-		s.hi = min(s.hi, uint32(v.told))
-		spans = append(spans, s)
+		if lo, hi := ends(r.Start, r.Stop, last); lo <= v.told {
+			uids = append(uids, imap.UIDRange{Start: lo, Stop: min(hi, v.told)})
+		}
 	}
-	for _, s := range union(spans) {
-		uids = append(uids, imap.UIDRange{Start: imap.UID(s.lo), Stop: imap.UID(s.hi)})
-	}
-	return uids
+	return uidset.Merge(uids)
 }
 
 // selection returns the messages in uids that the client was told of.
 func (v *View) selection(x *Index, uids imap.UIDSet) (sel Selection) {
 	for _, r := range uids {
 		sel.Live = x.AppendRuns(sel.Live, r.Start, r.Stop)
-		sel.Gone = v.pending.appendRuns(sel.Gone, r.Start, r.Stop)
+		sel.Gone = v.gone().AppendRuns(sel.Gone, r.Start, r.Stop)
 	}
 	return sel
 }
 
-// A span is a range of numbers or UIDs without `*`. It is empty if lo > hi.
-type span struct{ lo, hi uint32 }
-
-// spanOf returns the span of a range. Its ends may have any order, and 0 means `*`.
-func spanOf(a, b, star uint32) span {
-	if a == 0 {
-		a = star
-	}
-	if b == 0 {
-		b = star
-	}
-	return span{min(a, b), max(a, b)}
-}
-
-// union sorts the spans, joins spans that touch or overlap, and drops empty spans.
-func union(spans []span) []span {
-	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.lo, b.lo) })
-	joined := spans[:0]
-	for _, s := range spans {
-		n := len(joined)
-		switch {
-		case s.lo > s.hi:
-		case n > 0 && joined[n-1].hi >= s.lo-1:
-			joined[n-1].hi = max(joined[n-1].hi, s.hi)
-		default:
-			joined = append(joined, s)
-		}
-	}
-	return joined
+// ends returns the lower and the higher end of a range. Its ends may have any order, and 0 means `*`.
+func ends[T ~uint32](a, b, star T) (lo, hi T) {
+	a, b = cmp.Or(a, star), cmp.Or(b, star)
+	return min(a, b), max(a, b)
 }

@@ -1,9 +1,9 @@
 package msn
 
 import (
+	"cmp"
 	"iter"
 	"math"
-	"slices"
 	"sort"
 
 	"github.com/emersion/go-imap/v2"
@@ -21,35 +21,45 @@ import (
 // The zero value is a client that has been told nothing.
 type View struct {
 	told    imap.UID // highest UID told
-	pending pending  // UIDs that were expunged but that the client still counts
+	pending *Index   // UIDs that were expunged but that the client still counts; nil if there are none
 }
+
+// empty is an Index that never changes.
+var empty Index
+
+// gone returns the pending UIDs, for reading.
+func (v *View) gone() *Index { return cmp.Or(v.pending, &empty) }
 
 // Told returns the highest UID that the client may know. The message with this UID may already be
 // expunged.
 func (v *View) Told() imap.UID { return v.told }
 
 // Count returns the number of messages that the client counts.
-func (v *View) Count(x *Index) uint32 { return x.Rank(v.told) + v.pending.len() }
+func (v *View) Count(x *Index) uint32 { return x.Rank(v.told) + v.gone().Len() }
 
 // HasPending reports whether the client has to be told of expunges.
-func (v *View) HasPending() bool { return v.pending.len() > 0 }
+func (v *View) HasPending() bool { return v.pending != nil }
 
 // Expunged records that uid was removed from the Index. If the client was not told of this message
 // yet, it never learns of it.
 func (v *View) Expunged(uid imap.UID) {
-	if uid <= v.told {
-		v.pending.add(uid)
+	if uid == 0 || uid > v.told {
+		return
 	}
+	if v.pending == nil {
+		v.pending = new(Index)
+	}
+	v.pending.Add(uid)
 }
 
 // Number returns the sequence number of uid, and whether the client counts this message. An
 // expunged message keeps its number until the client is told of the expunge. A message that the
 // client was not told of has no number yet.
 func (v *View) Number(x *Index, uid imap.UID) (n uint32, ok bool) {
-	if uid > v.told || !x.Contains(uid) && !v.pending.contains(uid) {
+	if uid > v.told || !x.Contains(uid) && !v.gone().Contains(uid) {
 		return 0, false
 	}
-	return x.Rank(uid) + v.pending.rank(uid), true
+	return x.Rank(uid) + v.gone().Rank(uid), true
 }
 
 // UID returns the UID of message n, whether it is still live, and whether the client counts at
@@ -59,14 +69,12 @@ func (v *View) UID(x *Index, n uint32) (uid imap.UID, live, ok bool) {
 		return 0, false, false
 	}
 	// k is the number of pending UIDs with a number below n.
-	k := sort.Search(int(v.pending.len()), func(i int) bool {
-		k := uint32(i) + 1
-		return x.Rank(v.pending.at(k))+k >= n
+	k := sort.Search(int(v.gone().Len()), func(i int) bool {
+		uid, _ := v.pending.UID(uint32(i) + 1)
+		return x.Rank(uid)+uint32(i)+1 >= n
 	})
-	if k < int(v.pending.len()) {
-		if uid := v.pending.at(uint32(k) + 1); x.Rank(uid)+uint32(k)+1 == n {
-			return uid, false, true
-		}
+	if uid, ok := v.gone().UID(uint32(k) + 1); ok && x.Rank(uid)+uint32(k)+1 == n {
+		return uid, false, true
 	}
 	uid, ok = x.UID(n - uint32(k))
 	return uid, true, ok
@@ -104,7 +112,7 @@ func (e Expunges) Numbers() iter.Seq[uint32] {
 
 // TakeExpunges returns the pending expunges and marks them as told.
 func (v *View) TakeExpunges(x *Index) Expunges {
-	e := Expunges{UIDs: v.pending.runs()}
+	e := Expunges{UIDs: v.gone().AppendRuns(nil, 1, math.MaxUint32)}
 	var before uint32 // pending UIDs before the run
 	for _, run := range e.UIDs {
 		// A run contains no live UIDs, so its numbers are consecutive, too.
@@ -113,91 +121,6 @@ func (v *View) TakeExpunges(x *Index) Expunges {
 		e.seqs = append(e.seqs, imap.SeqRange{Start: first, Stop: first + n})
 		before += n + 1
 	}
-	v.pending = pending{}
+	v.pending = nil
 	return e
 }
-
-// maxFew is the most UIDs that a pending set stores as a slice.
-const maxFew = 64
-
-// pending is the set of expunged UIDs that a client still counts. It is a sorted slice if it is
-// small, otherwise an Index. At most one of the two is in use.
-type pending struct {
-	few  []imap.UID
-	many *Index
-}
-
-// add adds uid to the set.
-func (p *pending) add(uid imap.UID) {
-	if p.many != nil {
-		p.many.Add(uid)
-		return
-	}
-	i, has := slices.BinarySearch(p.few, uid)
-	if has {
-		return
-	}
-	if len(p.few) < maxFew {
-		p.few = slices.Insert(p.few, i, uid)
-		return
-	}
-	p.many = new(Index)
-	for _, u := range p.few {
-		p.many.Add(u)
-	}
-	p.many.Add(uid)
-	p.few = nil
-}
-
-// len returns the number of UIDs in the set.
-func (p *pending) len() uint32 {
-	if p.many != nil {
-		return p.many.Len()
-	}
-	return uint32(len(p.few))
-}
-
-// contains reports whether the set contains uid.
-func (p *pending) contains(uid imap.UID) bool {
-	if p.many != nil {
-		return p.many.Contains(uid)
-	}
-	_, has := slices.BinarySearch(p.few, uid)
-	return has
-}
-
-// rank returns the number of UIDs in the set up to and including uid.
-func (p *pending) rank(uid imap.UID) uint32 {
-	if p.many != nil {
-		return p.many.Rank(uid)
-	}
-	i, has := slices.BinarySearch(p.few, uid)
-	if has {
-		i++
-	}
-	return uint32(i)
-}
-
-// at returns the k-th UID of the set, counted from 1. It must exist.
-func (p *pending) at(k uint32) imap.UID {
-	if p.many != nil {
-		uid, _ := p.many.UID(k)
-		return uid
-	}
-	return p.few[k-1]
-}
-
-// appendRuns appends the UIDs of p between lo and hi, both included, to the parameter set.
-func (p *pending) appendRuns(set imap.UIDSet, lo, hi imap.UID) imap.UIDSet {
-	if p.many != nil {
-		return p.many.AppendRuns(set, lo, hi)
-	}
-	i, _ := slices.BinarySearch(p.few, lo)
-	for ; i < len(p.few) && p.few[i] <= hi; i++ {
-		set = appendRun(set, p.few[i], p.few[i])
-	}
-	return set
-}
-
-// runs returns the whole set as ranges.
-func (p *pending) runs() imap.UIDSet { return p.appendRuns(nil, 1, math.MaxUint32) }

@@ -405,8 +405,8 @@ func TestViewManyPending(t *testing.T) {
 		x.Remove(uid)
 		v.Expunged(uid)
 	}
-	if v.pending.few != nil || v.pending.many.Bytes() > 16<<10 {
-		t.Fatalf("99,999 pending expunges are kept as %d UIDs and an Index of %d bytes", len(v.pending.few), v.pending.many.Bytes())
+	if v.pending.Bytes() > 16<<10 {
+		t.Fatalf("99,999 pending expunges take %d bytes", v.pending.Bytes())
 	}
 	if n, ok := v.Number(&x, 100000); n != 100000 || !ok {
 		t.Fatalf("Number = %d, %v", n, ok)

@@ -7,6 +7,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/msn"
 )
 
@@ -145,9 +146,7 @@ func (c *flagCache) remove(uid imap.UID) {
 // drop drops the blocks that uids touch.
 func (c *flagCache) drop(uids imap.UIDSet) {
 	for b, rows := range c.blocks {
-		lo := imap.UID(b << blockShift)
-		hi := lo + 1<<blockShift - 1
-		if slices.ContainsFunc(uids, func(r imap.UIDRange) bool { return r.Start <= hi && lo <= r.Stop }) {
+		if lo, hi := span(b); uidset.Overlap(uids, imap.UIDSet{{Start: lo, Stop: hi}}) {
 			c.n -= len(rows)
 			delete(c.blocks, b)
 		}

@@ -2,6 +2,7 @@ package tracker
 
 import (
 	"slices"
+	"sort"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -92,13 +93,7 @@ func size(entries []flagEntry) (n int) {
 
 // after returns the entries after m, oldest first. m must not be lower than l.from.
 func (l *flagLog) after(m mailbox.ModSeq) []flagEntry {
-	i, _ := slices.BinarySearchFunc(l.entries, m+1, func(e flagEntry, m mailbox.ModSeq) int {
-		if e.modseq < m {
-			return -1
-		}
-		return 1
-	})
-	return l.entries[i:]
+	return l.entries[sort.Search(len(l.entries), func(i int) bool { return l.entries[i].modseq > m }):]
 }
 
 // touches reports whether uids has a UID that is not above the parameter highest.

@@ -36,29 +36,23 @@ const (
 // the client was told of. uids must be static and ascending, and should contain at most about 1,000
 // messages. When Flags returns, the tracker has all changes that the rows are based on.
 func (v *View) Flags(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]FlagRow, error) {
-	n := len(dst)
-	dst, err := v.rows(ctx, clip(uids, v.told()), dst)
+	v.t.mu.Lock()
+	n, told := len(dst), v.numbers.Told()
+	v.t.mu.Unlock()
+	if len(uids) > 0 && uids[len(uids)-1].Stop > told {
+		uids = uidset.Intersect(uids, upTo(told))
+	}
+	dst, err := v.rows(ctx, uids, dst)
 	if err != nil {
 		return dst[:n], err
 	}
-	return v.number(dst, n), nil
-}
-
-// told returns the highest UID that the client was told of.
-func (v *View) told() imap.UID {
 	v.t.mu.Lock()
 	defer v.t.mu.Unlock()
-	return v.numbers.Told()
+	return v.number(dst, n), nil
 }
 
 // number sets the sequence numbers of rows[n:], and drops the rows of expunged messages.
 func (v *View) number(rows []FlagRow, n int) []FlagRow {
-	v.t.mu.Lock()
-	defer v.t.mu.Unlock()
-	return v.numberLocked(rows, n)
-}
-
-func (v *View) numberLocked(rows []FlagRow, n int) []FlagRow {
 	kept := rows[:n]
 	for _, r := range rows[n:] {
 		if !v.t.index.Contains(r.UID) {
@@ -72,22 +66,6 @@ func (v *View) numberLocked(rows []FlagRow, n int) []FlagRow {
 		kept = append(kept, r)
 	}
 	return kept
-}
-
-// clip returns the UIDs of set up to the highest allowed UID, which is the parameter most. set must
-// be ascending.
-func clip(set imap.UIDSet, most imap.UID) imap.UIDSet {
-	for i, r := range set {
-		if r.Stop <= most {
-			continue
-		}
-		clipped := append(imap.UIDSet(nil), set[:i]...)
-		if r.Start <= most {
-			clipped = append(clipped, imap.UIDRange{Start: r.Start, Stop: most})
-		}
-		return clipped
-	}
-	return set
 }
 
 // rows appends the flags of the live messages in uids to dst, without sequence numbers. They come
@@ -217,8 +195,7 @@ func (t *tracker) logged(uids imap.UIDSet, from imap.UID, dst []FlagRow) ([]Flag
 	if len(t.log.entries) == 0 || t.privateSeen || uidset.Count(uids) > maxLogged {
 		return dst, false
 	}
-	live := t.index.AppendRuns(nil, max(uids[0].Start, from), uids[len(uids)-1].Stop)
-	rows, unknown := t.log.values(uidset.Intersect(live, uids), 0, &t.index, dst)
+	rows, unknown := t.log.values(uidset.Above(uids, from-1), 0, &t.index, dst)
 	if len(unknown) > 0 {
 		return dst, false
 	}
@@ -281,25 +258,21 @@ func (t *tracker) cachePage(load imap.UIDSet, page *mailstore.Page) bool {
 	rows := page.Rows
 	for _, r := range load {
 		for b := uint32(r.Start) >> blockShift; b <= uint32(r.Stop)>>blockShift; b++ {
-			_, hi := span(b)
-			n := 0
-			for n < len(rows) && rows[n].UID <= hi {
-				n++
-			}
-			if lo, _ := span(b); n == 0 || !t.hasAllLive(rows[:n], lo, hi) {
-				rows = rows[n:]
+			lo, hi := span(b)
+			n := sort.Search(len(rows), func(i int) bool { return rows[i].UID > hi })
+			own := rows[:n]
+			if rows = rows[n:]; n == 0 || !t.hasAllLive(own, lo, hi) {
 				continue // not cached, so it will be read again
 			}
 			block, set := make([]cachedFlags, n), uint32(0)
 			for i := range block {
-				row := &rows[i]
+				row := &own[i]
 				if i == 0 || row.Flags != t.cache.sets[set] {
 					set = t.cache.intern(row.Flags)
 				}
 				block[i] = cachedFlags{row.UID, set, row.ModSeq}
 			}
 			t.cache.put(b, block)
-			rows = rows[n:]
 		}
 	}
 	return true

@@ -1,6 +1,7 @@
 package tracker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -43,7 +44,7 @@ func (v *View) Flush(ctx context.Context, expunges bool, limit int, u *Update) e
 		return nil
 	}
 	v.flushNumbers(expunges, u)
-	u.Flags = v.numberLocked(u.Flags, 0)
+	u.Flags = v.number(u.Flags, 0)
 	u.Keywords = v.newKeywords()
 	u.ModSeq = v.flagsTold
 	u.More = v.news(expunges)
@@ -212,21 +213,24 @@ func (v *View) gatherFlags(ctx context.Context, limit int, u *Update) error {
 // dirty returns the messages with flag changes in the log, without the suppressed changes of this
 // session.
 func (v *View) dirty() imap.UIDSet {
-	var set msn.Index
-	t, told := v.t, v.numbers.Told()
-	for _, e := range t.log.after(v.flagsTold) {
+	var changed imap.UIDSet
+	for _, e := range v.t.log.after(v.flagsTold) {
 		if v.isSuppressed(e) {
 			continue
 		}
 		for _, f := range e.flags {
-			for _, r := range v.seen(&e, f) {
-				for uid := range t.index.Range(r.Start, min(r.Stop, told)) {
-					set.Add(uid)
-				}
-			}
+			changed = append(changed, v.seen(&e, f)...)
 		}
 	}
-	return set.AppendRuns(nil, 1, told)
+	return v.t.live(changed, v.numbers.Told())
+}
+
+// live returns the live messages up to the UID told in ranges of any order, which it overwrites.
+func (t *tracker) live(ranges imap.UIDSet, told imap.UID) (set imap.UIDSet) {
+	for _, r := range uidset.Merge(ranges) {
+		set = t.index.AppendRuns(set, r.Start, min(r.Stop, told))
+	}
+	return set
 }
 
 // dirtyInStore returns the messages whose flags have changed in the store after the ModSeq since,
@@ -238,7 +242,6 @@ func (v *View) dirtyInStore(ctx context.Context, since mailbox.ModSeq, told imap
 	if err != nil {
 		return nil, 0, err
 	}
-	var set msn.Index
 	if ok && t.otherLine(c) {
 		err, ok = t.reach(ctx, 0, 0), false
 		if err != nil {
@@ -255,14 +258,11 @@ func (v *View) dirtyInStore(ctx context.Context, since mailbox.ModSeq, told imap
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	var changed imap.UIDSet
 	for _, f := range c.Flags {
-		for _, r := range v.seen(new(flagEntry), f) {
-			for uid := range t.index.Range(r.Start, min(r.Stop, told)) {
-				set.Add(uid)
-			}
-		}
+		changed = append(changed, v.seen(new(flagEntry), f)...)
 	}
-	return set.AppendRuns(nil, 1, told), c.ModSeq, nil
+	return t.live(changed, told), c.ModSeq, nil
 }
 
 // otherLine reports whether c has another Line than the tracker. If so, it requests a Snapshot.
@@ -344,12 +344,4 @@ func (l *flagLog) values(portion imap.UIDSet, m mailbox.ModSeq, x *msn.Index, ro
 // The mark is in the field Number, which gets the sequence number only later.
 const inexact = 1
 
-func byUID(a, b FlagRow) int {
-	switch {
-	case a.UID < b.UID:
-		return -1
-	case a.UID > b.UID:
-		return 1
-	}
-	return 0
-}
+func byUID(a, b FlagRow) int { return cmp.Compare(a.UID, b.UID) }

@@ -203,11 +203,7 @@ func (v *View) Ranges(set imap.NumSet) (uids imap.UIDSet) {
 }
 
 func resolved(sel msn.Selection) Resolved {
-	r := Resolved{UIDs: sel.Live, Gone: sel.Gone}
-	for _, run := range sel.Live {
-		r.Count += uint32(run.Stop-run.Start) + 1
-	}
-	return r
+	return Resolved{UIDs: sel.Live, Count: uidset.Count(sel.Live), Gone: sel.Gone}
 }
 
 // Number returns the sequence number of uid, and whether the client counts this message.
@@ -382,17 +378,13 @@ func (v *View) ChangedSince(ctx context.Context, m Moment) (imap.UIDSet, Moment,
 	if m.line != now.line {
 		return t.index.AppendRuns(nil, 1, told), now, nil // the ModSeqs cannot be compared
 	}
-	var set msn.Index
+	var changed imap.UIDSet
 	for _, e := range t.log.after(m.modseq) {
 		for _, f := range e.flags {
-			for _, r := range f.UIDs {
-				for uid := range t.index.Range(r.Start, min(r.Stop, told)) {
-					set.Add(uid)
-				}
-			}
+			changed = append(changed, f.UIDs...)
 		}
 	}
-	return set.AppendRuns(nil, 1, told), now, nil
+	return t.live(changed, told), now, nil
 }
 
 // UIDValidity returns the mailbox's UIDVALIDITY, which stays the same for the life of the View.

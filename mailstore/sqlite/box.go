@@ -47,19 +47,13 @@ func (b *box) scan(r *sqlite3.Stmt) {
 
 // findBox reads one box by its ID.
 func findBox(c *sqlite3.Conn, op string, id mailbox.ID) (b box, err error) {
-	ok, err := row(c, boxQuery+`WHERE m.id = ?`, b.scan, id[:])
-	if err == nil && !ok {
-		err = refuse(mailbox.NonExistent, op, "no such mailbox")
-	}
+	err = needRow(c, op, "no such mailbox", boxQuery+`WHERE m.id = ?`, b.scan, id[:])
 	return b, err
 }
 
 // findName reads one box by its name.
 func findName(c *sqlite3.Conn, op string, account mailbox.AccountID, name string) (b box, err error) {
-	ok, err := row(c, boxQuery+`WHERE a.id = ? AND m.name = ?`, b.scan, account[:], name)
-	if err == nil && !ok {
-		err = refuse(mailbox.NonExistent, op, "no such mailbox")
-	}
+	err = needRow(c, op, "no such mailbox", boxQuery+`WHERE a.id = ? AND m.name = ?`, b.scan, account[:], name)
 	return b, err
 }
 
@@ -119,32 +113,25 @@ func (t *tx) reload(b *box, c *mailbox.Change) {
 }
 
 // keywordList reads the keywords of a mailbox in the order of their first use.
-func keywordList(c *sqlite3.Conn, box int64) (list []string, err error) {
-	err = rows(c, `SELECT name FROM keywords WHERE box = ? ORDER BY n`, func(r *sqlite3.Stmt) error {
-		list = append(list, r.Text(0))
-		return nil
-	}, box)
-	return list, err
+func keywordList(c *sqlite3.Conn, box int64) ([]string, error) {
+	return collect(c, `SELECT name FROM keywords WHERE box = ? ORDER BY n`, firstText, box)
 }
 
 // addKeywords writes new keywords of a mailbox, and adds them to the usage of its account. names
 // has all keywords of the mailbox, of which the first n are already stored. If move is true, the
 // usage may exceed the quota: a user without room must still be able to move mail to the trash.
-func (t *tx) addKeywords(op string, b *box, n int, names []string, move bool) error {
+func (t *tx) addKeywords(op string, b *box, n int, names []string, move bool) (err error) {
 	add := mailbox.QuotaUsage{Storage: rules.KeywordStorage(names[n:])}
 	if add.Storage == 0 {
 		return nil
 	}
-	if !move {
-		if err := t.s.fits(t.c, op, b, add); err != nil {
-			return err
-		}
+	if move {
+		err = t.addUsage(b, add)
+	} else {
+		err = t.charge(op, b, add)
 	}
-	if err := t.addUsage(b, add); err != nil {
-		return err
-	}
-	for ; n < len(names); n++ {
+	for ; n < len(names) && err == nil; n++ {
 		t.Exec(`INSERT INTO keywords (box, n, name) VALUES (?, ?, ?)`, b.num, n, names[n])
 	}
-	return nil
+	return err
 }

@@ -124,17 +124,15 @@ func (b *bundle) values(others ...any) []any {
 }
 
 // rowEntries reads the entries of at most n messages from their rows, with their dates.
-func rowEntries(c *sqlite3.Conn, box int64, above, last imap.UID, n int) (list []entry, err error) {
+func rowEntries(c *sqlite3.Conn, box int64, above, last imap.UID, n int) ([]entry, error) {
 	var header message.SortData
-	err = rows(c, `SELECT `+entryColumns+`, m.received, m.zone, c.structure FROM messages m LEFT JOIN contents c ON c.body = m.body
-		WHERE m.box = ? AND m.uid > ? AND m.uid <= ? ORDER BY m.uid LIMIT ?`, func(r *sqlite3.Stmt) error {
+	return collect(c, `SELECT `+entryColumns+`, m.received, m.zone, c.structure FROM messages m LEFT JOIN contents c ON c.body = m.body
+		WHERE m.box = ? AND m.uid > ? AND m.uid <= ? ORDER BY m.uid LIMIT ?`, func(r *sqlite3.Stmt) entry {
 		_ = message.DecodeSortData(r.Bytes(9), &header) // a damaged message has no date
 		e := entry{received: r.Int(7), zone: r.Int(8), sent: header.Date.Unix()}
 		e.scan(r)
-		list = append(list, e)
-		return nil
+		return e
 	}, box, uint32(above), uint32(last), n)
-	return list, err
 }
 
 // bundleStep is the largest number of bundles that one request adds.

@@ -57,36 +57,19 @@ func (c *checker) database() error {
 
 // mailboxes compares the recorded state of each mailbox with its messages and its expunge log.
 func (c *checker) mailboxes() error {
-	var boxes []mailbox.ID
-	if err := c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error {
-		return rows(db, `SELECT id FROM mailboxes ORDER BY account, name`, func(r *sqlite3.Stmt) error {
-			var id mailbox.ID
-			copy(id[:], r.Bytes(0))
-			boxes = append(boxes, id)
-			return nil
-		})
-	}); err != nil {
-		return err
-	}
+	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT id FROM mailboxes ORDER BY account, name`, firstID)
 	for _, id := range boxes {
 		if err := c.mailbox(id); err != nil && mailbox.KindOf(err) != mailbox.NonExistent { // deleted meanwhile
 			return err
 		}
 	}
-	return nil
+	return err
 }
 
 // accounts compares each account's usage with its messages and keywords.
 func (c *checker) accounts() error {
-	var ids []mailbox.AccountID
-	if err := c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error {
-		return rows(db, `SELECT id FROM accounts ORDER BY account`, func(r *sqlite3.Stmt) error {
-			var id mailbox.AccountID
-			copy(id[:], r.Bytes(0))
-			ids = append(ids, id)
-			return nil
-		})
-	}); err != nil {
+	ids, err := readAll(c.ctx, c.s, opCheck, `SELECT id FROM accounts ORDER BY account`, firstID)
+	if err != nil {
 		return err
 	}
 	for _, id := range ids {
@@ -98,7 +81,7 @@ func (c *checker) accounts() error {
 			return err
 		}
 		if was != is {
-			c.found(c.repair, false, "account %s: the usage is %+v, but the messages and keywords add up to %+v", id, was, is)
+			c.found(c.repair, false, "account %s: the usage is %+v, but the messages and keywords add up to %+v", mailbox.AccountID(id), was, is)
 		}
 	}
 	return nil
@@ -115,13 +98,8 @@ const wrongSums = `SELECT q.name, s.storage, s.messages, s.mailboxes, s.accounts
 // shared compares the usage of each shared quota with its accounts. Triggers of the database update
 // this usage, so it is wrong only after a fault of the database.
 func (c *checker) shared() error {
-	var wrong []string
-	if err := c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error {
-		return rows(db, wrongSums, func(r *sqlite3.Stmt) error {
-			wrong = append(wrong, r.Text(0))
-			return nil
-		})
-	}); err != nil || len(wrong) == 0 {
+	wrong, err := readAll(c.ctx, c.s, opCheck, wrongSums, firstText)
+	if err != nil || len(wrong) == 0 {
 		return err
 	}
 	if c.repair {
@@ -145,13 +123,8 @@ const wrongKept = `SELECT k.box, k.messages, k.size, count(m.uid) AS is_messages
 // kept checks the recorded number and size of kept messages.
 func (c *checker) kept() error {
 	type fault struct{ box, messages, size, isMessages, isSize int64 }
-	var list []fault
-	if err := c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error {
-		return rows(db, wrongKept, func(r *sqlite3.Stmt) error {
-			list = append(list, fault{r.Int(0), r.Int(1), r.Int(2), r.Int(3), r.Int(4)})
-			return nil
-		})
-	}); err != nil {
+	list, err := readAll(c.ctx, c.s, opCheck, wrongKept, func(r *sqlite3.Stmt) fault { return fault{r.Int(0), r.Int(1), r.Int(2), r.Int(3), r.Int(4)} })
+	if err != nil {
 		return err
 	}
 	for _, f := range list {

@@ -8,6 +8,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/rules"
+	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
 // Copy implements mailstore.Messages.
@@ -22,6 +23,7 @@ func (s *Store) Move(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet)
 
 func (s *Store) transfer(ctx context.Context, op string, from, to mailbox.ID, uids imap.UIDSet, move bool) (mailstore.Copied, error) {
 	var out mailstore.Copied
+	x := transfer{op: op, move: move}
 	large, limit := false, min(s.o.largeCopy-1, s.o.MaxCopy)
 	h := &hold{done: make(chan struct{})}
 	defer s.holds.end(h)
@@ -30,70 +32,100 @@ func (s *Store) transfer(ctx context.Context, op string, from, to mailbox.ID, ui
 		if err != nil {
 			return err
 		}
-		list, err := messageRows(t.c, op, src, uids, 0, limit)
+		x.list, err = messageRows(t.c, op, src, uids, 0, limit)
 		if large = mailbox.KindOf(err) == mailbox.Limit && s.o.MaxCopy > limit; large {
 			t.hold(src, dst)
 			return nil
 		}
 		if err == nil {
-			out, err = t.transfer(op, src, dst, list, move)
+			out, err = x.run(t, src.num, dst)
+		}
+		if err == nil && move && len(x.list) > 0 {
+			t.remove(src.num, out.Source)
+			out.Expunge = x.expunge(t, src)
 		}
 		return err
 	}); err != nil {
 		return mailstore.Copied{}, err
 	}
 	if large {
-		return (&largeCopy{s: s, h: h, op: op, from: from, to: to, move: move}).run(ctx, uids)
+		return (&largeCopy{transfer: x, s: s, h: h, from: from, to: to}).run(ctx, uids)
 	}
 	return out, nil
 }
 
-// transfer copies or moves messages. Within one mailbox src and dst must be the same pointer.
-func (t *tx) transfer(op string, src, dst *box, list []rules.Message, move bool) (out mailstore.Copied, err error) {
-	out.UIDValidity = dst.UIDValidity
-	if len(list) == 0 {
-		return out, nil
-	}
-	if !move {
-		if err := t.charge(op, dst, rules.Charge(1, list)); err != nil {
-			return out, err
-		}
-	}
-	m, err := t.s.rulesToAdd(t.c, op, dst, list)
-	if err != nil {
-		return out, err
-	}
-	a, err := m.Copy(list, move)
-	if err != nil {
-		return out, err
-	}
-	if err := t.addKeywords(op, dst, len(m.Keywords), a.Keywords, move); err != nil {
-		return out, err
-	}
-	t.copyRows(src.num, list, dst.num, a.Messages, a.Change.ModSeq, !move)
-	out.Source, out.Dest, out.Change = rules.UIDs(list), a.Change.Added, a.Change
-	t.conclude(dst, a.Change)
-	if !move {
-		return out, nil
-	}
-	t.remove(src.num, out.Source)
-	out.Expunge = t.s.rules(op, src).Expunge(list)
-	t.conclude(src, out.Expunge)
-	return out, nil
+// A transfer adds copies of messages to a mailbox.
+type transfer struct {
+	op   string
+	move bool            // the originals are removed, so the copies take no quota
+	list []rules.Message // the originals
+
+	// Set by plan.
+	known int // number of keywords that the destination has
+	copy  rules.Addition
 }
 
-// copyRows writes the rows of copies, with one statement for consecutive originals that have the same
-// flags. If share is true, it counts the copies as further owners of their bodies.
-func (t *tx) copyRows(src int64, originals []rules.Message, dst int64, copies []rules.Message, modseq mailbox.ModSeq, share bool) {
-	for i, n := 0, 0; i < len(copies); i += n {
-		first, m := originals[i].UID, copies[i]
-		for n = 1; i+n < len(copies) && originals[i+n].UID == first+imap.UID(n) && copies[i+n].Flags == m.Flags; {
-			n++
+// run does all steps in one transaction. The originals, in the box src, stay.
+func (x *transfer) run(t *tx, src int64, dst *box) (out mailstore.Copied, err error) {
+	if len(x.list) == 0 {
+		return mailstore.Copied{UIDValidity: dst.UIDValidity}, nil
+	}
+	if err := x.plan(t.s, t.c, dst); err != nil {
+		return out, err
+	}
+	if err := x.charge(t, dst); err != nil {
+		return out, err
+	}
+	x.writeRows(t, src, dst.num, 0, len(x.list), !x.move)
+	return x.conclude(t, dst), nil
+}
+
+// plan gives the copies their UIDs and flags.
+func (x *transfer) plan(s *Store, c *sqlite3.Conn, dst *box) error {
+	m, err := s.rulesToAdd(c, x.op, dst, x.list)
+	if err == nil {
+		x.known = len(m.Keywords)
+		x.copy, err = m.Copy(x.list, x.move)
+	}
+	return err
+}
+
+// charge adds the copies and their new keywords to the usage of the account.
+func (x *transfer) charge(t *tx, dst *box) error {
+	if !x.move {
+		if err := t.charge(x.op, dst, rules.Charge(1, x.list)); err != nil {
+			return err
 		}
-		last := originals[i+n-1].UID
+	}
+	return t.addKeywords(x.op, dst, x.known, x.copy.Keywords, x.move)
+}
+
+// conclude concludes the Change of the destination.
+func (x *transfer) conclude(t *tx, dst *box) mailstore.Copied {
+	t.conclude(dst, x.copy.Change)
+	return mailstore.Copied{UIDValidity: dst.UIDValidity, Source: rules.UIDs(x.list), Dest: x.copy.Change.Added, Change: x.copy.Change}
+}
+
+// expunge concludes the Change of the source of a move. Within one mailbox, src must be the pointer
+// that conclude has got.
+func (x *transfer) expunge(t *tx, src *box) *mailbox.Change {
+	c := t.s.rules(x.op, src).Expunge(x.list)
+	t.conclude(src, c)
+	return c
+}
+
+// writeRows writes the rows of the copies from index i up to end, with one statement for consecutive
+// originals that have the same flags. If share is true, it counts the copies as further owners of
+// their bodies.
+func (x *transfer) writeRows(t *tx, src, dst int64, i, end int, share bool) {
+	for i < end {
+		first, last, m := x.list[i].UID, x.list[i].UID, x.copy.Messages[i]
+		for i++; i < end && x.list[i].UID == last+1 && x.copy.Messages[i].Flags == m.Flags; i++ {
+			last++
+		}
 		t.Exec(`INSERT INTO messages (box, uid, modseq, created, flags, keywords, size, received, zone, saved, body, thread)
 			SELECT ?1, uid - ?7 + ?2, ?3, ?3, ?9, ?4, size, received, zone, ?5, body, thread FROM messages WHERE box = ?6 AND uid BETWEEN ?7 AND ?8`,
-			dst, uint32(m.UID), int64(modseq), m.Flags.Keywords, t.now.Unix(), src, uint32(first), uint32(last), int(m.Flags.System))
+			dst, uint32(m.UID), int64(x.copy.Change.ModSeq), m.Flags.Keywords, t.now.Unix(), src, uint32(first), uint32(last), int(m.Flags.System))
 		if share {
 			t.Exec(`INSERT INTO shared (body, owners) SELECT body, 2 FROM messages WHERE box = ? AND uid BETWEEN ? AND ?
 				ON CONFLICT (body) DO UPDATE SET owners = owners + 1`, src, uint32(first), uint32(last))

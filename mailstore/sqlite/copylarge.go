@@ -23,15 +23,10 @@ const copyStep = 200
 // both mailboxes. The last transaction is small: it reveals the copies and, for a Move, hides the
 // originals. Maintenance removes all rows that stay hidden, also after a crash.
 type largeCopy struct {
+	transfer
 	s        *Store
 	h        *hold
-	op       string
 	from, to mailbox.ID
-	move     bool
-
-	list  []rules.Message // the originals
-	known int             // number of keywords that the destination has
-	copy  rules.Addition  // the copies
 }
 
 // run does the whole copy.
@@ -44,7 +39,7 @@ func (l *largeCopy) run(ctx context.Context, uids imap.UIDSet) (mailstore.Copied
 	if !l.move && l.s.reserve.exhausted() { // a Move is allowed, so that mail can still go to the trash
 		return out, mailbox.NoSpace(l.op, nil)
 	}
-	if err := l.plan(ctx, uids); err != nil {
+	if err := l.prepare(ctx, uids); err != nil {
 		return out, err
 	}
 	if err := l.write(ctx); err != nil {
@@ -53,7 +48,7 @@ func (l *largeCopy) run(ctx context.Context, uids imap.UIDSet) (mailstore.Copied
 	// Other requests may change the mailboxes only after the outcome is known. So the end of ctx
 	// does not interrupt this transaction.
 	err := l.s.writeFor(context.WithoutCancel(ctx), l.h, l.op, func(t *tx) (err error) {
-		out, err = l.conclude(t)
+		out, err = l.finish(t)
 		return err
 	})
 	if err != nil {
@@ -75,8 +70,8 @@ func findEnds(c *sqlite3.Conn, op string, from, to mailbox.ID) (src, dst *box, e
 	return &s, &d, err
 }
 
-// plan reads the messages without the writer, and refuses a copy that cannot succeed.
-func (l *largeCopy) plan(ctx context.Context, uids imap.UIDSet) error {
+// prepare reads the messages without the writer, and refuses a copy that cannot succeed.
+func (l *largeCopy) prepare(ctx context.Context, uids imap.UIDSet) error {
 	return l.s.read(ctx, l.op, func(c *sqlite3.Conn) error {
 		src, dst, err := findEnds(c, l.op, l.from, l.to)
 		if err != nil {
@@ -85,17 +80,13 @@ func (l *largeCopy) plan(ctx context.Context, uids imap.UIDSet) error {
 		if l.list, err = messageRows(c, l.op, src, uids, 0, l.s.o.MaxCopy); err != nil {
 			return err
 		}
-		m, err := l.s.rulesToAdd(c, l.op, dst, l.list)
-		if err != nil {
-			return err
-		}
-		l.known = len(m.Keywords)
-		if l.copy, err = m.Copy(l.list, l.move); err != nil || l.move {
+		if err := l.plan(l.s, c, dst); err != nil || l.move {
 			return err
 		}
 		add := rules.Charge(1, l.list)
 		add.Storage += rules.KeywordStorage(l.copy.Keywords[l.known:])
-		return l.s.fits(c, l.op, dst, add)
+		_, _, err = l.s.fits(c, l.op, dst, add, false)
+		return err
 	})
 }
 
@@ -115,7 +106,7 @@ func (l *largeCopy) write(ctx context.Context) error {
 			}
 			for start := time.Now(); n < len(l.list) && time.Since(start) < sliceTime; {
 				end := min(n+copyStep, len(l.list))
-				t.copyRows(src.num, l.list[n:end], dst.num, l.copy.Messages[n:end], l.copy.Change.ModSeq, true)
+				l.writeRows(t, src.num, dst.num, n, end, true)
 				n = end
 			}
 			return nil
@@ -127,8 +118,8 @@ func (l *largeCopy) write(ctx context.Context) error {
 	return nil
 }
 
-// conclude makes the copies visible. For a Move, it also hides the originals.
-func (l *largeCopy) conclude(t *tx) (out mailstore.Copied, err error) {
+// finish makes the copies visible. For a Move, it also hides the originals.
+func (l *largeCopy) finish(t *tx) (out mailstore.Copied, err error) {
 	src, dst, err := findEnds(t.c, l.op, l.from, l.to)
 	if err != nil {
 		return out, err
@@ -137,22 +128,13 @@ func (l *largeCopy) conclude(t *tx) (out mailstore.Copied, err error) {
 	if dst.Counts.UIDNext > c.Added[0].Start || dst.ModSeq != c.Prev {
 		return out, refuse(mailbox.Unavailable, l.op, "another change used the planned UIDs")
 	}
-	if !l.move {
-		if err := t.charge(l.op, dst, rules.Charge(1, l.list)); err != nil {
-			return out, err
-		}
-	}
-	if err := t.addKeywords(l.op, dst, l.known, l.copy.Keywords, l.move); err != nil {
+	if err := l.charge(t, dst); err != nil {
 		return out, err
 	}
 	t.reveal(dst, c.Added)
-	out = mailstore.Copied{UIDValidity: dst.UIDValidity, Source: rules.UIDs(l.list), Dest: c.Added, Change: c}
-	t.conclude(dst, c)
-	if !l.move {
-		return out, nil
+	if out = l.conclude(t, dst); l.move {
+		t.hide(src, out.Source)
+		out.Expunge = l.expunge(t, src)
 	}
-	t.hide(src, out.Source)
-	out.Expunge = t.s.rules(l.op, src).Expunge(l.list)
-	t.conclude(src, out.Expunge)
 	return out, nil
 }

@@ -16,29 +16,21 @@ import (
 // Expunge implements mailstore.Messages.
 func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
 	const op = "expunge"
-	var c *mailbox.Change
 	s.log.pace(int(min(uidset.Count(uids), manyMessages)))
-	err := s.write(ctx, op, func(t *tx) error {
+	c, err := writeOne(ctx, s, op, func(t *tx) (*mailbox.Change, error) {
 		b, err := findBox(t.c, op, id)
-		if err != nil {
-			return err
+		if err != nil || b.Counts.Deleted == 0 {
+			return nil, err
 		}
-		c, err = t.expunge(op, &b, uids, mailstore.Actor(ctx))
-		return err
+		return t.expunge(op, &b, uids, mailstore.Actor(ctx))
 	})
-	if err != nil {
-		return nil, err
-	}
 	if s.reserve.exhausted() {
 		s.clearSoon() // maintenance frees the space of large bodies
 	}
-	return c, nil
+	return c, err
 }
 
 func (t *tx) expunge(op string, b *box, uids imap.UIDSet, by string) (*mailbox.Change, error) {
-	if b.Counts.Deleted == 0 {
-		return nil, nil
-	}
 	list, err := messageRows(t.c, op, b, uids, mailbox.Deleted, math.MaxInt)
 	if err != nil || len(list) == 0 {
 		return nil, err

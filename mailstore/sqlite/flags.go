@@ -16,23 +16,16 @@ import (
 // UpdateFlags implements mailstore.Messages.
 func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
 	const op = "store flags"
-	var out mailstore.Flagged
 	s.log.pace(int(min(uidset.Count(uids), manyMessages)))
-	err := s.write(ctx, op, func(t *tx) error {
-		b, err := findBox(t.c, op, id)
-		if err != nil {
-			return err
-		}
-		out, err = t.updateFlags(op, &b, uids, u)
-		return err
-	})
-	if err != nil {
-		return mailstore.Flagged{}, err
-	}
-	return out, nil
+	return writeOne(ctx, s, op, func(t *tx) (mailstore.Flagged, error) { return t.updateFlags(op, id, uids, u) })
 }
 
-func (t *tx) updateFlags(op string, b *box, uids imap.UIDSet, u mailstore.FlagUpdate) (out mailstore.Flagged, err error) {
+func (t *tx) updateFlags(op string, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (out mailstore.Flagged, err error) {
+	found, err := findBox(t.c, op, id)
+	if err != nil {
+		return out, err
+	}
+	b := &found
 	m := t.s.rules(op, b)
 	if u.Flags.Keywords != "" {
 		if m.Keywords, err = keywordList(t.c, b.num); err != nil {

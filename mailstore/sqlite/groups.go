@@ -137,11 +137,8 @@ func (s *Store) ReleaseGroup(_ context.Context, l *mailstore.Lease) error {
 // GroupList implements mailstore.Groups.
 func (s *Store) GroupList(ctx context.Context) (list []mailstore.Group, err error) {
 	err = s.read(ctx, "list groups", func(c *sqlite3.Conn) error {
-		var groups []group
-		if err := rows(c, groupQuery+` ORDER BY name`, func(r *sqlite3.Stmt) error {
-			groups = append(groups, s.scanGroup(r))
-			return nil
-		}); err != nil {
+		groups, err := collect(c, groupQuery+` ORDER BY name`, s.scanGroup)
+		if err != nil {
 			return err
 		}
 		for _, g := range groups {

@@ -1,13 +1,14 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/rules"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
@@ -22,12 +23,9 @@ type keptBox struct {
 }
 
 func findKept(c *sqlite3.Conn, op string, id mailbox.ID) (k keptBox, err error) {
-	ok, err := row(c, `SELECT m.box, m.account, m.deleted, m.deleted_by, `+hiddenColumn+` FROM kept m WHERE m.id = ?`, func(r *sqlite3.Stmt) {
+	err = needRow(c, op, "these deleted messages are gone", `SELECT m.box, m.account, m.deleted, m.deleted_by, `+hiddenColumn+` FROM kept m WHERE m.id = ?`, func(r *sqlite3.Stmt) {
 		k.num, k.acct, k.deleted, k.by, k.hidden = r.Int(0), r.Int(1), r.Int(2), r.Text(3), hiddenUIDs(r.Bytes(4))
 	}, id[:])
-	if err == nil && !ok {
-		err = refuse(mailbox.NonExistent, op, "these deleted messages are gone")
-	}
 	return k, err
 }
 
@@ -54,68 +52,46 @@ func (s *Store) KeptBody(ctx context.Context, id mailbox.ID, uid imap.UID) (mail
 // RestoreKept implements mailstore.Keeper.
 func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
 	const op = "restore messages"
-	var out mailstore.Copied
-	if err := s.write(ctx, op, func(t *tx) error {
-		out = mailstore.Copied{}
+	return writeOne(ctx, s, op, func(t *tx) (out mailstore.Copied, err error) {
 		dst, err := findBox(t.c, op, to)
 		if err != nil {
-			return err
+			return out, err
 		}
 		k, list, err := t.keptRows(op, id, uids)
 		if err != nil {
-			return err
+			return out, err
 		}
 		if k.acct != dst.acct {
-			return refuse(mailbox.Cannot, op, "the mailboxes belong to different accounts")
-		}
-		if out.UIDValidity = dst.UIDValidity; len(list) == 0 {
-			return nil
+			return out, refuse(mailbox.Cannot, op, "the mailboxes belong to different accounts")
 		}
 		rules.Undeleted(list)
-		if err := t.charge(op, &dst, rules.Charge(1, list)); err != nil {
-			return err
+		if len(list) > 0 {
+			if err := t.charge(op, &dst, rules.Charge(1, list)); err != nil {
+				return out, err
+			}
 		}
-		m, err := s.rulesToAdd(t.c, op, &dst, list)
-		if err != nil {
-			return err
+		x := transfer{op: op, move: true, list: list}
+		if out, err = x.run(t, k.num, &dst); err == nil && len(list) > 0 {
+			t.removeKept(k.num, list)
 		}
-		a, err := m.Copy(list, true)
-		if err != nil {
-			return err
-		}
-		if err := t.addKeywords(op, &dst, len(m.Keywords), a.Keywords, true); err != nil {
-			return err
-		}
-		t.copyRows(k.num, list, dst.num, a.Messages, a.Change.ModSeq, false)
-		t.removeKept(k.num, list)
-		out.Source, out.Dest, out.Change = rules.UIDs(list), a.Change.Added, a.Change
-		t.conclude(&dst, a.Change)
-		return nil
-	}); err != nil {
-		return mailstore.Copied{}, err
-	}
-	return out, nil
+		return out, err
+	})
 }
 
 // DeleteKept implements mailstore.Keeper.
 func (s *Store) DeleteKept(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (int, error) {
 	const op = "delete messages for good"
-	deleted := 0
-	if err := s.write(ctx, op, func(t *tx) error {
+	deleted, err := writeOne(ctx, s, op, func(t *tx) (int, error) {
 		k, list, err := t.keptRows(op, id, uids)
-		if err != nil {
-			return err
+		if err == nil {
+			t.dropKept(k.num, list)
 		}
-		deleted = len(list)
-		t.dropKept(k.num, list)
-		return nil
-	}); err != nil {
-		return 0, err
-	}
+		return len(list), err
+	})
 	if s.reserve.exhausted() {
 		s.clearSoon() // maintenance frees the space of large bodies
 	}
-	return deleted, nil
+	return deleted, err
 }
 
 // keptRows reads kept messages and their keptBox.
@@ -129,11 +105,8 @@ func (t *tx) keptRows(op string, id mailbox.ID, uids imap.UIDSet) (k keptBox, li
 // removeKept removes the rows of kept messages. The caller must release their bodies or use them
 // again.
 func (t *tx) removeKept(num int64, list []rules.Message) {
-	gone := make(imap.UIDSet, len(list))
-	for i, m := range list {
-		gone[i] = imap.UIDRange{Start: m.UID, Stop: m.UID}
-	}
-	t.remove(num, uidset.Merge(gone))
+	slices.SortFunc(list, func(a, b rules.Message) int { return cmp.Compare(a.UID, b.UID) })
+	t.remove(num, rules.UIDs(list))
 	u := rules.Charge(1, list)
 	t.Exec(`UPDATE kept SET messages = messages - ?, size = size - ? WHERE box = ?`, u.Messages, u.Storage, num)
 }

@@ -87,16 +87,14 @@ func (t *tx) clearKept(op string, need int64) (more bool, freed int64, err error
 		}
 		need = max(need, excess)
 	}
-	var list []rules.KeptMessage
 	query := `SELECT uid, size, body, saved FROM messages WHERE box = ? ORDER BY uid LIMIT ?`
 	if num < 0 { // messages have the ModSeq of their expunge, so the oldest ones come first
 		query = `SELECT uid, size, body, saved FROM messages INDEXED BY messages_by_expunge WHERE box = ? AND box < 0 ORDER BY modseq LIMIT ?`
 	}
-	if err := t.rows(query, func(r *sqlite3.Stmt) error {
-		m := rules.KeptMessage{Message: rules.Message{UID: imap.UID(r.Int(0)), Size: r.Int(1), Body: r.Int(2)}, Deleted: cmp.Or(deleted, r.Int(3))}
-		list = append(list, m)
-		return nil
-	}, num, maintenanceStep+1); err != nil {
+	list, err := collect(t.c, query, func(r *sqlite3.Stmt) rules.KeptMessage {
+		return rules.KeptMessage{Message: rules.Message{UID: imap.UID(r.Int(0)), Size: r.Int(1), Body: r.Int(2)}, Deleted: cmp.Or(deleted, r.Int(3))}
+	}, num, maintenanceStep+1)
+	if err != nil {
 		return false, 0, err
 	}
 	gone, freed, next := rules.Expire(list, before, need, maintenanceStep)

@@ -103,13 +103,8 @@ func (t *tx) clearBox() (more bool, err error) {
 		t.Exec(`DELETE FROM messages WHERE box = ? AND uid <= ?`, num, last)
 		return true, nil
 	}
-	for _, sql := range []string{
-		`DELETE FROM expunged WHERE box = ?`,
-		`DELETE FROM keywords WHERE box = ?`,
-		`DELETE FROM seen WHERE box = ?`,
-		`DELETE FROM dead_boxes WHERE box = ?`,
-	} {
-		t.Exec(sql, num)
+	for _, table := range []string{"expunged", "keywords", "seen", "dead_boxes"} {
+		t.Exec(`DELETE FROM `+table+` WHERE box = ?`, num)
 	}
 	return true, nil
 }
@@ -190,13 +185,9 @@ func (s *Store) trimExpunged(ctx context.Context) error {
 	before := time.Now().Add(-s.o.ExpungeRetention).Unix()
 	type old struct{ box, modseq int64 }
 	for more := true; more; {
-		var list []old
-		if err := s.read(ctx, op, func(c *sqlite3.Conn) error {
-			return rows(c, `SELECT box, max(modseq) FROM expunged WHERE at < ? GROUP BY box LIMIT ?`, func(r *sqlite3.Stmt) error {
-				list = append(list, old{r.Int(0), r.Int(1)})
-				return nil
-			}, before, maintenanceStep)
-		}); err != nil {
+		list, err := readAll(ctx, s, op, `SELECT box, max(modseq) FROM expunged WHERE at < ? GROUP BY box LIMIT ?`,
+			func(r *sqlite3.Stmt) old { return old{r.Int(0), r.Int(1)} }, before, maintenanceStep)
+		if err != nil {
 			return err
 		}
 		for _, o := range list {

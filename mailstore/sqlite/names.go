@@ -21,18 +21,15 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) (list []mai
 		if err != nil {
 			return err
 		}
-		if err := rows(c, boxQuery+`WHERE a.id = ? ORDER BY m.name`, func(r *sqlite3.Stmt) error {
+		if list, err = collect(c, boxQuery+`WHERE a.id = ? ORDER BY m.name`, func(r *sqlite3.Stmt) mailstore.Info {
 			var b box
 			b.scan(r)
-			list = append(list, b.Info)
-			return nil
+			return b.Info
 		}, account[:]); err != nil {
 			return err
 		}
-		return rows(c, `SELECT name FROM subscriptions WHERE account = ?`, func(r *sqlite3.Stmt) error {
-			names = append(names, r.Text(0))
-			return nil
-		}, acct)
+		names, err = collect(c, `SELECT name FROM subscriptions WHERE account = ?`, firstText, acct)
+		return err
 	})
 	if err != nil {
 		return nil, err
@@ -68,10 +65,7 @@ func subscribed(c *sqlite3.Conn, acct int64, name string) (bool, error) {
 
 // accountNumber returns the number that an account has in the database.
 func accountNumber(c *sqlite3.Conn, op string, id mailbox.AccountID) (acct int64, err error) {
-	ok, err := row(c, `SELECT account FROM accounts WHERE id = ?`, func(r *sqlite3.Stmt) { acct = r.Int(0) }, id[:])
-	if err == nil && !ok {
-		err = refuse(mailbox.NonExistent, op, "no such account")
-	}
+	err = needRow(c, op, "no such account", `SELECT account FROM accounts WHERE id = ?`, func(r *sqlite3.Stmt) { acct = r.Int(0) }, id[:])
 	return acct, err
 }
 
@@ -113,14 +107,13 @@ func (t *tx) bury(b *box, by string) error {
 // writer.
 func (s *Store) ClaimRecent(ctx context.Context, id mailbox.ID, upTo imap.UID) (imap.UID, error) {
 	const op = "claim recent messages"
-	var first imap.UID
-	if err := s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
-		first, err = recentFrom(c, op, id)
-		return err
-	}); err != nil || first >= upTo {
-		return first, err
-	}
 	var b box
+	if err := s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
+		b, err = findBox(c, op, id)
+		return err
+	}); err != nil || b.RecentFrom >= upTo {
+		return b.RecentFrom, err
+	}
 	err := s.write(context.WithoutCancel(ctx), op, func(t *tx) (err error) {
 		if b, err = findBox(t.c, op, id); err == nil && b.RecentFrom < upTo {
 			t.Exec(`UPDATE mailboxes SET recent_from = ? WHERE box = ?`, uint32(upTo), b.num)
@@ -139,12 +132,4 @@ func (s *Store) AdoptUIDs(ctx context.Context, id mailbox.ID, validity uint32, n
 	err := s.shared.AdoptUIDs(context.WithoutCancel(ctx), id, validity, next)
 	s.lookups.clear() // a new UIDNEXT has no event
 	return err
-}
-
-func recentFrom(c *sqlite3.Conn, op string, id mailbox.ID) (first imap.UID, err error) {
-	ok, err := row(c, `SELECT recent_from FROM mailboxes WHERE id = ?`, func(r *sqlite3.Stmt) { first = imap.UID(r.Int(0)) }, id[:])
-	if err == nil && !ok {
-		err = refuse(mailbox.NonExistent, op, "no such mailbox")
-	}
-	return first, err
 }

@@ -57,13 +57,10 @@ func pageQuery(fields mailstore.Fields) string {
 // Page implements mailstore.Messages.
 func (s *Store) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
 	return s.page(ctx, uids, fields, limit, p, func(c *sqlite3.Conn, op string) (b box, err error) {
-		ok, err := row(c, `SELECT m.box, m.modseq, m.private_seen, `+hiddenColumn+` FROM mailboxes m WHERE m.id = ?`, func(r *sqlite3.Stmt) {
+		err = needRow(c, op, "no such mailbox", `SELECT m.box, m.modseq, m.private_seen, `+hiddenColumn+` FROM mailboxes m WHERE m.id = ?`, func(r *sqlite3.Stmt) {
 			b.num, b.PrivateSeen, b.hidden = r.Int(0), r.Int(2) != 0, hiddenUIDs(r.Bytes(3))
 			b.ModSeq = mailbox.ModSeq(r.Int(1))
 		}, id[:])
-		if err == nil && !ok {
-			err = refuse(mailbox.NonExistent, op, "no such mailbox")
-		}
 		return b, err
 	})
 }

@@ -13,7 +13,7 @@ import (
 func (s *Store) accountQuota(c *sqlite3.Conn, op string, account mailbox.AccountID) (q mailbox.Quota, err error) {
 	q.Account = account
 	def := s.o.DefaultQuota()
-	ok, err := row(c, `SELECT a.storage, a.messages, a.storage_limit, a.messages_limit, a.mailboxes_limit, q.each_storage, q.each_messages, q.each_mailboxes
+	err = needRow(c, op, "no such account", `SELECT a.storage, a.messages, a.storage_limit, a.messages_limit, a.mailboxes_limit, q.each_storage, q.each_messages, q.each_mailboxes
 		FROM accounts a LEFT JOIN quota_members m ON m.account = a.account AND m.domain LEFT JOIN shared_quotas q ON q.name = m.name WHERE a.id = ?`, func(r *sqlite3.Stmt) {
 		q.Usage = mailbox.QuotaUsage{Storage: r.Int(0), Messages: r.Int(1)}
 		if q.Domain = !r.Null(5); q.Domain {
@@ -26,9 +26,6 @@ func (s *Store) accountQuota(c *sqlite3.Conn, op string, account mailbox.Account
 			}
 		}
 	}, account[:])
-	if err == nil && !ok {
-		err = refuse(mailbox.NonExistent, op, "no such account")
-	}
 	if q.Domain = q.Domain && !q.Own; !q.Own {
 		q.Limits = def
 	}
@@ -44,15 +41,10 @@ func countMailboxes(c *sqlite3.Conn, q *mailbox.Quota) error {
 	return err
 }
 
-// fits returns an error of kind OverQuota if the account of b has no room for the additional usage.
-func (s *Store) fits(c *sqlite3.Conn, op string, b *box, add mailbox.QuotaUsage) error {
-	_, _, err := s.fitsMail(c, op, b, add, false)
-	return err
-}
-
-// fitsMail does the same as fits, for new messages, and returns the quotas of the account. If
-// delivery is true, the messages may exceed the storage limit once, by up to QuotaPolicy.Grace.
-func (s *Store) fitsMail(c *sqlite3.Conn, op string, b *box, add mailbox.QuotaUsage, delivery bool) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
+// fits returns the quotas of the account of b, or an error of kind OverQuota if it has no room for the
+// additional usage. If delivery is true, new messages may exceed the storage limit once, by up to
+// QuotaPolicy.Grace.
+func (s *Store) fits(c *sqlite3.Conn, op string, b *box, add mailbox.QuotaUsage, delivery bool) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
 	if own, err = s.accountQuota(c, op, b.Account); err != nil {
 		return own, nil, err
 	}
@@ -69,11 +61,11 @@ func (t *tx) charge(op string, b *box, add mailbox.QuotaUsage) error {
 }
 
 // chargeMail does the same as charge, for new messages. The parameter delivery means the same as in
-// fitsMail.
+// fits.
 func (t *tx) chargeMail(op string, b *box, add mailbox.QuotaUsage, delivery bool) error {
 	t.touch(b.num)
 	growth := add.Add(t.freed)
-	own, shared, err := t.s.fitsMail(t.c, op, b, growth, delivery)
+	own, shared, err := t.s.fits(t.c, op, b, growth, delivery)
 	if err != nil {
 		return err
 	}
@@ -219,12 +211,11 @@ func countUsage(c *sqlite3.Conn, account mailbox.AccountID) (u mailbox.QuotaUsag
 	}, account[:]); err != nil {
 		return u, err
 	}
-	if err := rows(c, `SELECT k.name FROM mailboxes m JOIN keywords k ON k.box = m.box WHERE m.account = (SELECT account FROM accounts WHERE id = ?)`, func(r *sqlite3.Stmt) error {
-		u.Storage += rules.KeywordStorage([]string{r.Text(0)})
-		return nil
-	}, account[:]); err != nil {
+	keywords, err := collect(c, `SELECT k.name FROM mailboxes m JOIN keywords k ON k.box = m.box WHERE m.account = (SELECT account FROM accounts WHERE id = ?)`, firstText, account[:])
+	if err != nil {
 		return u, err
 	}
+	u.Storage += rules.KeywordStorage(keywords)
 	return u, rows(c, `SELECT m.box, h.uids FROM mailboxes m JOIN hidden h ON h.box = m.box WHERE m.account = (SELECT account FROM accounts WHERE id = ?)`, func(h *sqlite3.Stmt) error {
 		for _, uids := range hiddenUIDs(h.Bytes(1)) {
 			if _, err := row(c, `SELECT coalesce(sum(size), 0), count(*) FROM messages WHERE box = ? AND uid BETWEEN ? AND ?`, func(r *sqlite3.Stmt) {

@@ -24,12 +24,8 @@ func scanShared(r *sqlite3.Stmt) mailbox.SharedQuota {
 }
 
 // sharedOf returns the shared quotas of an account.
-func sharedOf(c *sqlite3.Conn, acct int64) (list []mailbox.SharedQuota, err error) {
-	err = rows(c, sharedQuery+`JOIN quota_members m ON m.name = q.name WHERE m.account = ? ORDER BY q.name`, func(r *sqlite3.Stmt) error {
-		list = append(list, scanShared(r))
-		return nil
-	}, acct)
-	return list, err
+func sharedOf(c *sqlite3.Conn, acct int64) ([]mailbox.SharedQuota, error) {
+	return collect(c, sharedQuery+`JOIN quota_members m ON m.name = q.name WHERE m.account = ? ORDER BY q.name`, scanShared, acct)
 }
 
 // fitsShared returns the shared quotas of an account, or an error of kind OverQuota if the additional
@@ -49,23 +45,13 @@ func fitsShared(c *sqlite3.Conn, op string, acct int64, add mailbox.QuotaUsage) 
 
 // SharedQuotaList implements mailstore.SharedQuotas.
 func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota, err error) {
-	err = s.read(ctx, "list shared quotas", func(c *sqlite3.Conn) error {
-		if err := rows(c, sharedQuery+`ORDER BY q.name`, func(r *sqlite3.Stmt) error {
-			list = append(list, scanShared(r))
-			return nil
-		}); err != nil {
-			return err
+	err = s.read(ctx, "list shared quotas", func(c *sqlite3.Conn) (err error) {
+		list, err = collect(c, sharedQuery+`ORDER BY q.name`, scanShared)
+		for i := 0; i < len(list) && err == nil; i++ {
+			list[i].Added, err = collect(c, `SELECT u.name FROM quota_members m JOIN users u ON u.account = m.account WHERE m.name = ? AND NOT m.domain ORDER BY u.name`,
+				firstText, list[i].Name)
 		}
-		for i := range list {
-			q := &list[i]
-			if err := rows(c, `SELECT u.name FROM quota_members m JOIN users u ON u.account = m.account WHERE m.name = ? AND NOT m.domain ORDER BY u.name`, func(r *sqlite3.Stmt) error {
-				q.Added = append(q.Added, r.Text(0))
-				return nil
-			}, q.Name); err != nil {
-				return err
-			}
-		}
-		return nil
+		return err
 	})
 	return list, err
 }

@@ -75,14 +75,9 @@ func (t *tx) LeaveQuotas(a records.Account, _ string) (added []string, err error
 	}, a.Number); err != nil {
 		return nil, err
 	}
-	if err := t.rows(`SELECT name FROM quota_members WHERE account = ? AND NOT domain ORDER BY name`, func(r *sqlite3.Stmt) error {
-		added = append(added, r.Text(0))
-		return nil
-	}, a.Number); err != nil {
-		return nil, err
-	}
+	added, err = collect(t.c, `SELECT name FROM quota_members WHERE account = ? AND NOT domain ORDER BY name`, firstText, a.Number)
 	t.Exec(`DELETE FROM quota_members WHERE account = ?`, a.Number)
-	return added, nil
+	return added, err
 }
 
 // JoinQuotas implements records.Tx.

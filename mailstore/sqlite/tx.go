@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"context"
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -78,6 +79,52 @@ func row(c *sqlite3.Conn, sql string, scan func(*sqlite3.Stmt), args ...any) (bo
 		scan(st)
 	}
 	return ok, err
+}
+
+// needRow is row for a row that must exist: otherwise the error is of kind NonExistent, with this text.
+func needRow(c *sqlite3.Conn, op, text, sql string, scan func(*sqlite3.Stmt), args ...any) error {
+	ok, err := row(c, sql, scan, args...)
+	if err == nil && !ok {
+		return refuse(mailbox.NonExistent, op, text)
+	}
+	return err
+}
+
+// collect returns the results of scan for all rows.
+func collect[T any](c *sqlite3.Conn, sql string, scan func(*sqlite3.Stmt) T, args ...any) (list []T, err error) {
+	err = rows(c, sql, func(r *sqlite3.Stmt) error {
+		list = append(list, scan(r))
+		return nil
+	}, args...)
+	return list, err
+}
+
+// readAll is collect in a snapshot of its own.
+func readAll[T any](ctx context.Context, s *Store, op, sql string, scan func(*sqlite3.Stmt) T, args ...any) (list []T, err error) {
+	err = s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
+		list, err = collect(c, sql, scan, args...)
+		return err
+	})
+	return list, err
+}
+
+// writeOne is Store.write for a function with a result. After an error the result is zero.
+func writeOne[T any](ctx context.Context, s *Store, op string, run func(*tx) (T, error)) (zero T, _ error) {
+	var out T // the writer may still set it after an error
+	if err := s.write(ctx, op, func(t *tx) (err error) {
+		out, err = run(t)
+		return err
+	}); err != nil {
+		return zero, err
+	}
+	return out, nil
+}
+
+// firstText and firstID read the first column, for collect.
+func firstText(r *sqlite3.Stmt) string { return r.Text(0) }
+func firstID(r *sqlite3.Stmt) (id [16]byte) {
+	copy(id[:], r.Bytes(0))
+	return id
 }
 
 func rows(c *sqlite3.Conn, sql string, scan func(*sqlite3.Stmt) error, args ...any) error {
