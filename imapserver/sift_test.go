@@ -57,6 +57,9 @@ func TestSift(t *testing.T) {
 	if _, err := h.store.Append(t.Context(), inbox.ID, list); err != nil {
 		t.Fatal(err)
 	}
+	if err := h.store.Maintain(t.Context()); err != nil { // the store applies filters to bundles
+		t.Fatal(err)
+	}
 	store := &rowCounter{Store: h.store}
 	counted := &host{t: t, log: h.log, store: h.store, user: h.user, options: h.options}
 	counted.options.Store = store

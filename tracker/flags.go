@@ -3,6 +3,7 @@ package tracker
 import (
 	"context"
 	"math"
+	"sort"
 	"time"
 
 	"github.com/emersion/go-imap/v2"

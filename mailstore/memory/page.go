@@ -21,14 +21,8 @@ func (s *Store) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, field
 		if b.PrivateSeen && !p.Guest.IsZero() {
 			defer func() { rules.ShowPrivateSeen(p.Rows, b.guestSeen[p.Guest]) }()
 		}
-		size, header := 0, message.SortData{}
+		size := 0
 		for m := range b.in(uids) {
-			if p.Only.SentSince != 0 || p.Only.SentBefore != 0 {
-				_ = message.DecodeSortData(m.draft.Structure, &header)
-			}
-			if !p.Only.Passes(m.flags.System, m.modseq, m.received.Unix(), header.Date.Unix()) {
-				continue
-			}
 			if p.More = len(p.Rows) >= limit || size >= mailstore.PageSize; p.More {
 				return nil
 			}

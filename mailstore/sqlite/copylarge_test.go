@@ -66,7 +66,7 @@ func leftovers(t testing.TB, s *Store) (n int64) {
 // written begins a large COPY or MOVE of the messages 1 to n and stops before its last transaction.
 func written(t *testing.T, s *Store, from, to mailbox.ID, move bool, n int) *largeCopy {
 	t.Helper()
-	l := &largeCopy{s: s, h: &hold{done: make(chan struct{})}, op: "test", from: from, to: to, move: move}
+	l := &largeCopy{s: s, h: &hold{done: make(chan struct{})}, transfer: transfer{op: "test", move: move}, from: from, to: to}
 	if err := s.writeFor(t.Context(), l.h, l.op, func(t *tx) error {
 		src, dst, err := findEnds(t.c, l.op, from, to)
 		t.hold(src, dst)
@@ -74,7 +74,7 @@ func written(t *testing.T, s *Store, from, to mailbox.ID, move bool, n int) *lar
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.plan(t.Context(), imap.UIDSet{{Start: 1, Stop: imap.UID(n)}}); err != nil {
+	if err := l.prepare(t.Context(), imap.UIDSet{{Start: 1, Stop: imap.UID(n)}}); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.write(t.Context()); err != nil {
@@ -105,7 +105,7 @@ func TestOthersWriteMeanwhile(t *testing.T) {
 		t.Errorf("append to the destination: %v", err)
 	}
 	if err := s.writeFor(t.Context(), l.h, l.op, func(t *tx) error {
-		_, err := l.conclude(t)
+		_, err := l.finish(t)
 		return err
 	}); err != nil {
 		t.Fatal(err)

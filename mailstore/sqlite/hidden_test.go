@@ -20,7 +20,7 @@ func TestHiddenOriginals(t *testing.T) {
 		t.Helper()
 		l := written(t, s, from, to, true, n)
 		if err := s.writeFor(t.Context(), l.h, l.op, func(t *tx) error {
-			_, err := l.conclude(t)
+			_, err := l.finish(t)
 			return err
 		}); err != nil {
 			t.Fatal(err)
@@ -97,7 +97,7 @@ func TestBackupDuringMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.writeFor(t.Context(), l.h, l.op, func(t *tx) error {
-		_, err := l.conclude(t)
+		_, err := l.finish(t)
 		return err
 	}); err != nil {
 		t.Fatal(err)

@@ -136,7 +136,8 @@ func (t *tx) discard(b *box, list []rules.Message, at mailbox.ModSeq, by string)
 	}
 	for _, g := range groups.Changes() {
 		for _, r := range g.UIDs {
-			t.Exec(`UPDATE messages SET box = -box, modseq = ?, saved = ?, flags = ?, keywords = ?, deleted_by = nullif(?, '') WHERE box = ? AND uid BETWEEN ? AND ?`,
+			t.Exec(`INSERT INTO messages (modseq, saved, flags, keywords, deleted_by, box, uid, created, size, received, zone, body, thread)
+				SELECT ?, ?, ?, ?, nullif(?, ''), -box, uid, created, size, received, zone, body, thread FROM messages WHERE box = ? AND uid BETWEEN ? AND ?`,
 				int64(at), t.now.Unix(), int(g.Flags.System&^mailbox.Deleted), g.Flags.Keywords, by, b.num, uint32(r.Start), uint32(r.Stop))
 		}
 	}

@@ -78,6 +78,11 @@ func (s *Store) page(ctx context.Context, uids imap.UIDSet, fields mailstore.Fie
 		if err := s.fillPage(c, &b, uids, fields, limit, p); err != nil && err != errPageFull {
 			return err
 		}
+		if fields&mailstore.FieldPreview != 0 {
+			if err := s.addPreviews(c, b.num, p); err != nil {
+				return err
+			}
+		}
 		if b.PrivateSeen && !p.Guest.IsZero() {
 			return showGuest(c, b.num, p)
 		}
