@@ -138,10 +138,7 @@ func (a *Authenticator) Login(ctx context.Context, remote netip.Addr, user, pass
 // login does the work of LoginAs, but does not check c.Identity for users of the local store.
 func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
 	user := c.User
-	name, err := a.names.Normalize(user)
-	if err != nil {
-		name = "" // no user has such a name; throttle by address alone
-	}
+	name, _ := a.names.Normalize(user) // empty if no user can have it: throttle by address alone
 	guess := a.cache.seal(name, c.secret())
 	a.counters.delayed.Add(1)
 	attempt, err := a.throttle.wait(ctx, name, remote, guess)

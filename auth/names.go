@@ -137,25 +137,11 @@ func join(local, domain string) string {
 
 // fold applies the profile UsernameCaseMapped to one part of a name.
 func fold(part string) (string, error) {
-	if plain(part) {
-		return part, nil
-	}
 	folded, err := precis.UsernameCaseMapped.String(part)
 	if err != nil || folded == "" {
 		return "", badName("user name is empty or has a character that is not allowed")
 	}
 	return folded, nil
-}
-
-// plain is a quick check that is enough for most names. If it returns true, the profile leaves s
-// unchanged. If it returns false, the caller must apply the profile.
-func plain(s string) bool {
-	for i := range len(s) {
-		if c := s[i]; c <= ' ' || c >= 0x7f || 'A' <= c && c <= 'Z' {
-			return false
-		}
-	}
-	return s != ""
 }
 
 func badName(text string) error {

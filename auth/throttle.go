@@ -186,13 +186,11 @@ func (t *throttle) pause(ctx context.Context, queues []*failures, d time.Duratio
 	}
 	moved := t.moved
 	t.mu.Unlock()
-	timer := time.NewTimer(d)
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-moved:
 	case <-ctx.Done():
 	}
-	timer.Stop()
 	t.mu.Lock()
 	for _, f := range queues {
 		f.waiting--

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // maxHandshakes is the largest number of connections that have not been authenticated yet.
@@ -23,12 +25,8 @@ func (t *tcpNetwork) accept(d Delegate) {
 				return
 			}
 			t.log.Warn().Err(err).Msg("cannot accept a stream")
-			select { // most likely too many files are open
-			case <-time.After(100 * time.Millisecond):
-				continue
-			case <-t.ctx.Done():
-				return
-			}
+			pause.Sleep(t.ctx, 100*time.Millisecond) // most likely too many files are open
+			continue
 		}
 		pending.add(raw)
 		t.work.Go(func() {
@@ -48,7 +46,7 @@ func (t *tcpNetwork) accept(d Delegate) {
 
 // admit authenticates a new stream.
 func (t *tcpNetwork) admit(raw net.Conn) (name string, s *tlsStream, err error) {
-	config, shown := t.id.server()
+	config, shown := t.id.config("")
 	ctx, cancel := context.WithTimeout(t.ctx, handshakeTimeout)
 	defer cancel()
 	s, err = t.authenticate(ctx, raw, tls.Server(raw, config), shown, func(n string) error {

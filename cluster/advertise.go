@@ -162,12 +162,4 @@ func defaultInterface() string {
 }
 
 // order compares two values for sorting: true comes before false.
-func order(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
-}
+func order(a, b bool) int { return int(flagByte(b)) - int(flagByte(a)) }

@@ -62,14 +62,7 @@ func isAnnouncement(b []byte) bool {
 // each bucket once. So if the previous toggle is for bucket b, the next one is at least 2*(b+1),
 // and only its difference from this minimum is encoded.
 func (a *announcement) append(dst []byte) []byte {
-	flags := byte(0)
-	if a.whole {
-		flags |= wholeFlag
-	}
-	if a.more {
-		flags |= moreFlag
-	}
-	dst = append(dst, announcementVersion, interestFrame, flags)
+	dst = append(dst, announcementVersion, interestFrame, flagByte(a.whole, a.more))
 	dst = binary.AppendUvarint(dst, a.number)
 	dst = binary.AppendUvarint(dst, uint64(len(a.toggles)))
 	next := toggle(0)

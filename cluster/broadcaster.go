@@ -73,19 +73,16 @@ func (bc *broadcaster) send(events []mailbox.Event) {
 
 // run handles received broadcasts until ctx ends.
 func (bc *broadcaster) run(ctx context.Context) {
-	timer := time.NewTimer(streamGrace)
-	defer timer.Stop()
 	for {
+		var due <-chan time.Time
+		if len(bc.waiting) > 0 {
+			due = time.After(time.Until(bc.waiting[0].until))
+		}
 		select {
 		case b := <-bc.inbox:
 			bc.take(b)
-		case <-timer.C:
+		case <-due:
 			bc.release(time.Now())
-			next := streamGrace
-			if len(bc.waiting) > 0 {
-				next = max(time.Until(bc.waiting[0].until), time.Millisecond)
-			}
-			timer.Reset(next)
 		case <-ctx.Done():
 			return
 		}

@@ -81,9 +81,8 @@ func (q *broadcastQueue) put(b *broadcast, replace bool) {
 
 // crowded reports whether Changes should be sent as hints.
 func (q *broadcastQueue) crowded() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return len(q.waiting) >= crowd
+	waiting, _ := q.figures()
+	return waiting >= crowd
 }
 
 // take returns frames for one packet. The total size of the frames, plus overhead bytes for each

@@ -3,6 +3,7 @@ package cluster
 import (
 	"iter"
 	"math/bits"
+	"slices"
 	"sync/atomic"
 
 	"github.com/starling-mail/starling/eventbus"
@@ -51,12 +52,7 @@ func (s *bucketSet) wants(e *mailbox.Event) bool {
 
 // any reports whether s wants at least one of the events.
 func (s *bucketSet) any(events []mailbox.Event) bool {
-	for i := range events {
-		if s.wants(&events[i]) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(events, func(e mailbox.Event) bool { return s.wants(&e) })
 }
 
 // choose returns the encoded events that s wants. The parameter list has the encoded form of each

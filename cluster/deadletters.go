@@ -28,28 +28,16 @@ type deadLetters struct {
 	list []DeadLetter
 }
 
-func (l *deadLetters) keep(from string, err error, frame []byte) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.list) == maxDeadLetters {
-		l.list = append(l.list[:0], l.list[1:]...)
-	}
-	l.list = append(l.list, DeadLetter{time.Now(), from, err.Error(), len(frame), bytes.Clone(frame[:min(len(frame), maxDeadLetterSize)])})
-}
-
 // keepDeadLetter stores an unreadable frame. For each node, the log gets at most one line every 10
 // seconds (seldom.Every).
 func (n *Node) keepDeadLetter(from string, err error, frame []byte) {
-	n.deadLetters.keep(from, err, frame)
-	ok, since := n.deadLetterLog.Due(from)
-	if !ok {
-		return
+	if ok, since := n.deadLetterLog.Due(from); ok {
+		n.log.Warn().Err(err).Str("from", from).Int("size", len(frame)).Int("and_before", since).Msg("a frame of another node cannot be read")
 	}
-	e := n.log.Warn().Err(err).Str("from", from).Int("size", len(frame))
-	if since > 0 {
-		e = e.Int("and_before", since)
-	}
-	e.Msg("a frame of another node cannot be read")
+	l := &n.deadLetters
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.list = append(l.list[max(len(l.list)+1-maxDeadLetters, 0):], DeadLetter{time.Now(), from, err.Error(), len(frame), bytes.Clone(frame[:min(len(frame), maxDeadLetterSize)])})
 }
 
 // DeadLetters returns the latest unreadable frames, the oldest first.

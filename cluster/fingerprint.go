@@ -10,12 +10,9 @@ import (
 type Fingerprint [8]byte
 
 // Fingerprint returns the key's fingerprint.
-func (k Key) Fingerprint() (f Fingerprint) {
-	h := sha256.New()
-	h.Write([]byte("starling cluster key fingerprint v1\x00"))
-	h.Write(k[:])
-	copy(f[:], h.Sum(nil))
-	return f
+func (k Key) Fingerprint() Fingerprint {
+	sum := sha256.Sum256(append([]byte("starling cluster key fingerprint v1\x00"), k[:]...))
+	return Fingerprint(sum[:])
 }
 
 func fingerprints(keys []Key) (list []Fingerprint) {

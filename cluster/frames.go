@@ -61,6 +61,16 @@ func parseHello(b []byte) (h hello, err error) {
 	return h, nil
 }
 
+// flagByte encodes up to eight flags, the first one in the lowest bit.
+func flagByte(flags ...bool) (b byte) {
+	for i, set := range flags {
+		if set {
+			b |= 1 << i
+		}
+	}
+	return b
+}
+
 // appendFrame appends a frame: its length, then the bytes that the function write appends.
 func appendFrame(dst []byte, write func([]byte) []byte) []byte {
 	at := len(dst)

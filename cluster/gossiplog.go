@@ -3,7 +3,6 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"io"
 	"log"
 	"slices"
 	"strings"
@@ -27,8 +26,6 @@ type gossipLog struct {
 	refused *atomic.Uint64
 	lines   seldom.Lines
 }
-
-var _ io.Writer = (*gossipLog)(nil)
 
 // gossipRefusals are the first words of memberlist's messages about packets and connections that
 // are not encrypted with a key of the cluster, have the label of another cluster, or are no gossip
@@ -71,15 +68,13 @@ func (g *gossipLog) Write(p []byte) (int, error) {
 	if g.ctx.Err() != nil || strings.HasPrefix(line, "Failed to send error:") {
 		level = zerolog.DebugLevel
 	}
-	ok, since := g.lines.Due(cause)
-	if !ok {
-		return len(p), nil
+	if ok, since := g.lines.Due(cause); ok {
+		e := g.log.WithLevel(level).Str("from", "memberlist")
+		if since > 0 {
+			e = e.Int("and_before", since)
+		}
+		e.Msg(line)
 	}
-	e := g.log.WithLevel(level).Str("from", "memberlist")
-	if since > 0 {
-		e = e.Int("and_before", since)
-	}
-	e.Msg(line)
 	return len(p), nil
 }
 

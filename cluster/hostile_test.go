@@ -91,7 +91,7 @@ func TestWrongClusterName(t *testing.T) {
 
 // dialAs opens a stream to one node in the name of another node, and sends a hello.
 func dialAs(t *testing.T, as, to *Node, greeting []byte) (*tls.Conn, error) {
-	config, _ := as.tcpNetwork().id.client(to.o.Name)
+	config, _ := as.tcpNetwork().id.config(to.o.Name)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	c, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", to.tcpNetwork().listener.Addr().String())
@@ -233,7 +233,7 @@ func TestNoKeyAtAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config, _ := stranger.client("n1")
+	config, _ := stranger.config("n1")
 	if c, err := tls.Dial("tcp", victim.tcpNetwork().listener.Addr().String(), config); err == nil {
 		if _, err := io.ReadFull(c, make([]byte, 1)); err == nil {
 			t.Error("an unauthenticated connection got an answer")

@@ -128,9 +128,10 @@ func (id *identity) setKeys(keys []Key) error {
 	return nil
 }
 
-// client returns the TLS configuration for a stream to a node, and the key that proves this node's
-// identity there.
-func (id *identity) client(node string) (*tls.Config, Key) {
+// config returns the TLS configuration for either end of a stream, and the key that proves this
+// node's identity there. For a stream that this node opens, node is the name that the certificate of
+// the other end must have.
+func (id *identity) config(node string) (*tls.Config, Key) {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	return &tls.Config{
@@ -138,20 +139,7 @@ func (id *identity) client(node string) (*tls.Config, Key) {
 		NextProtos:             []string{streamProtocol},
 		Certificates:           []tls.Certificate{*id.cert},
 		RootCAs:                id.roots,
-		ServerName:             node, // the certificate of the other end must have this name
-		SessionTicketsDisabled: true,
-	}, id.authorities[0].key
-}
-
-// server returns the TLS configuration for a stream from another node, and the key that proves this
-// node's identity there.
-func (id *identity) server() (*tls.Config, Key) {
-	id.mu.Lock()
-	defer id.mu.Unlock()
-	return &tls.Config{
-		MinVersion:             tls.VersionTLS13,
-		NextProtos:             []string{streamProtocol},
-		Certificates:           []tls.Certificate{*id.cert},
+		ServerName:             node,
 		ClientCAs:              id.roots,
 		ClientAuth:             tls.RequireAndVerifyClientCert,
 		SessionTicketsDisabled: true,

@@ -144,9 +144,7 @@ func (i *interest) next(a *announceState) []announcement {
 		a.begun, a.sent = true, i.number
 		return i.whole()
 	}
-	if behind > maxToggles {
-		behind = maxToggles
-	}
+	behind = min(behind, maxToggles)
 	at := len(i.log) - int(i.number-a.sent)
 	a.sent += behind
 	return []announcement{{number: a.sent, toggles: last(i.log[at : at+int(behind)])}}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"errors"
 	"slices"
 	"strings"
@@ -22,12 +21,7 @@ func AddKey(file []byte, k Key) ([]byte, error) {
 	if slices.Contains(keys, k) {
 		return file, nil
 	}
-	out := bytes.Clone(file)
-	if !bytes.HasSuffix(out, []byte("\n")) {
-		out = append(out, '\n')
-	}
-	out = append(append(out, k.String()...), '\n')
-	return checked(out)
+	return checked(append(splitKeys(file), k.String()+"\n").join())
 }
 
 // UseKey returns the content of a key file with one of its keys moved to the first place: the first

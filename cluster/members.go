@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // A Member is a node as gossip describes it.
@@ -143,12 +145,7 @@ func parseMember(name string, gossip netip.AddrPort, meta []byte) (Member, error
 	return member, nil
 }
 
-func (m *members) signal() {
-	select {
-	case m.changed <- struct{}{}:
-	default:
-	}
-}
+func (m *members) signal() { pause.Wake(m.changed) }
 
 // all returns the members, sorted by name.
 func (m *members) all() []Member {

@@ -51,19 +51,7 @@ type meta struct {
 func (m *meta) append(dst []byte) []byte {
 	dst = append(dst, metaVersion)
 	dst = binary.BigEndian.AppendUint64(dst, m.instance)
-	flags := byte(0)
-	if m.draining {
-		flags |= drainingFlag
-	}
-	if m.interest {
-		flags |= interestFlag
-	}
-	if m.requests {
-		flags |= requestsFlag
-	}
-	if m.batch {
-		flags |= batchFlag
-	}
+	flags := flagByte(m.draining, m.interest, m.requests, m.batch)
 	dst = append(dst, flags, byte(len(m.codecs)))
 	for _, c := range m.codecs {
 		dst = append(dst, byte(c))

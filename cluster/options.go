@@ -193,15 +193,11 @@ func (o *Options) complete() error {
 		}
 		check(what, err)
 	}
-	if len(o.Version) > maxVersion {
-		o.Version = o.Version[:maxVersion]
-	}
+	o.Version = o.Version[:min(len(o.Version), maxVersion)]
 	if o.Receiver == nil {
 		faults = append(faults, errors.New("no receiver"))
 	}
-	if o.Profile == "" {
-		o.Profile = LAN
-	}
+	o.Profile = cmp.Or(o.Profile, LAN)
 	if o.Profile != LAN && o.Profile != WAN && o.Profile != Local {
 		faults = append(faults, fmt.Errorf("unknown profile %q: want lan, wan or local", o.Profile))
 	}

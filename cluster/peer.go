@@ -66,7 +66,7 @@ func newPeer(n *Node, m Member) *peer {
 	return p
 }
 
-// randomNumber returns a random number that is unique for all practical purposes.
+// randomNumber returns a number that is unique in practice. Simulations can seed crypto/rand.
 func randomNumber() uint64 {
 	var b [8]byte
 	rand.Read(b[:])
@@ -99,14 +99,11 @@ func (p *peer) run(ctx context.Context) {
 			p.log.Debug().Err(err).Msg("cannot open a stream to a node")
 		}
 		// A random wait keeps nodes that lost each other from reconnecting at the same moment.
-		timer := time.NewTimer(wait/2 + time.Duration(jitter.Int64N(int64(wait))))
 		select {
-		case <-timer.C:
+		case <-time.After(wait/2 + time.Duration(jitter.Int64N(int64(wait)))):
 		case <-p.finish: // without a stream, the queued events cannot be sent
-			timer.Stop()
 			return
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		}
 		wait = min(2*wait, longestWait)

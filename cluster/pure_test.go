@@ -79,8 +79,8 @@ func shake(t *testing.T, client, server *identity, name string, spoil func(*tls.
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()
-	cc, _ := client.client(name)
-	sc, _ := server.server()
+	cc, _ := client.config(name)
+	sc, _ := server.config("")
 	if spoil != nil {
 		spoil(cc)
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"hash/maphash"
+	"slices"
 	"sync"
 	"time"
 
@@ -76,7 +77,7 @@ func (r *recent) key(e *mailbox.Event) uint64 {
 }
 
 // fromStream records events that a stream has brought or this node has published. It returns the
-// events that were not delivered yet. The result is a new slice if any event is left out.
+// events that were not delivered yet.
 func (r *recent) fromStream(events []mailbox.Event) []mailbox.Event {
 	return r.filter(events, byStream)
 }
@@ -96,19 +97,7 @@ func (r *recent) filter(events []mailbox.Event, by way) []mailbox.Event {
 	if now := time.Now(); len(r.young) >= recentSize || now.Sub(r.since) >= r.life {
 		r.young, r.old, r.since = make(map[uint64]arrivals), r.young, now
 	}
-	for i := range events {
-		if r.note(&events[i], by) {
-			continue
-		}
-		fresh := append([]mailbox.Event(nil), events[:i]...)
-		for _, e := range events[i+1:] {
-			if r.note(&e, by) {
-				fresh = append(fresh, e)
-			}
-		}
-		return fresh
-	}
-	return events
+	return slices.DeleteFunc(slices.Clone(events), func(e mailbox.Event) bool { return !r.note(&e, by) })
 }
 
 // lacks reports whether any of these events from the feed was not delivered yet. It records nothing.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -138,13 +139,7 @@ func (r *repair) chosen(events []mailbox.Event) []mailbox.Event {
 	if r.hasListeners == nil {
 		return events
 	}
-	var list []mailbox.Event
-	for i := range events {
-		if r.hasListeners(&events[i]) {
-			list = append(list, events[i])
-		}
-	}
-	return list
+	return slices.DeleteFunc(slices.Clone(events), func(e mailbox.Event) bool { return !r.hasListeners(&e) })
 }
 
 // reload makes all listeners compare their state with the store, because the feed cannot list the

@@ -49,14 +49,7 @@ func isRPCFrame(b []byte) bool {
 // append encodes p: the two bytes that begin each frame, a byte of flags, the caller in eight
 // bytes, the number, the offset, the timeout, the length of the data, and the data.
 func (p *rpcFrame) append(dst []byte) []byte {
-	flags := byte(0)
-	if p.last {
-		flags |= lastFlag
-	}
-	if p.failed {
-		flags |= failedFlag
-	}
-	dst = append(dst, rpcVersion, p.kind, flags)
+	dst = append(dst, rpcVersion, p.kind, flagByte(p.last, p.failed))
 	dst = binary.BigEndian.AppendUint64(dst, p.caller)
 	for _, v := range []uint64{p.number, p.offset, uint64(p.timeout.Milliseconds()), uint64(len(p.data))} {
 		dst = binary.AppendUvarint(dst, v)

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"slices"
+
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/eventbus/codec"
 	"github.com/starling-mail/starling/mailbox"
@@ -53,13 +55,9 @@ func (n *Node) forGossip(events []mailbox.Event, peers map[string]*peer, streaml
 	if n.interest == nil || streamless {
 		return events
 	}
-	var list []mailbox.Event
-	for i := range events {
-		if events[i].Kind != mailbox.EventChanged || wantedWithoutStream(peers, &events[i]) {
-			list = append(list, events[i])
-		}
-	}
-	return list
+	return slices.DeleteFunc(slices.Clone(events), func(e mailbox.Event) bool {
+		return e.Kind == mailbox.EventChanged && !wantedWithoutStream(peers, &e)
+	})
 }
 
 // wantedWithoutStream reports whether e is wanted by a node whose stream is failing.

@@ -73,13 +73,12 @@ func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) error {
 			return err
 		}
 	}
-	if t.keyring, err = memberlist.NewKeyring(nil, t.o.Keys[0][:]); err != nil {
-		return err
+	var keys [][]byte
+	for _, k := range t.o.Keys {
+		keys = append(keys, k[:])
 	}
-	for _, k := range t.o.Keys[1:] {
-		if err := t.keyring.AddKey(k[:]); err != nil {
-			return err
-		}
+	if t.keyring, err = memberlist.NewKeyring(keys, keys[0]); err != nil {
+		return err
 	}
 	logger := newGossipLogger(t.ctx, t.log, &t.refused.gossip)
 	gossip, err := newGossipTransport(t.ctx, t.o, logger)
@@ -173,7 +172,7 @@ var errNode = errors.New("another node answers at this address")
 
 // Dial implements Network.
 func (t *tcpNetwork) Dial(ctx context.Context, to Member) (Stream, error) {
-	config, shown := t.id.client(to.Name)
+	config, shown := t.id.config(to.Name)
 	raw, err := new(net.Dialer).DialContext(ctx, "tcp", to.Stream)
 	if err != nil {
 		return nil, err

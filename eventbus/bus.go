@@ -3,6 +3,7 @@ package eventbus
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/rs/zerolog"
@@ -82,7 +83,7 @@ func (b *Bus) deliver(events []mailbox.Event) {
 	}
 	b.deliverTo(b.entries(scopeKey(Cluster)), events)
 	if all := b.entries(scopeKey(AllAccounts)); len(all) > 0 {
-		b.deliverTo(all, without(events, func(e *mailbox.Event) bool { return e.Kind == mailbox.EventChanged }))
+		b.deliverTo(all, without(events, func(e mailbox.Event) bool { return e.Kind == mailbox.EventChanged }))
 	}
 }
 
@@ -138,24 +139,15 @@ func (b *Bus) entries(k Key) []*entry {
 
 // without returns the events for which the function drop returns false. It copies the slice only if
 // it drops any event.
-func without(events []mailbox.Event, drop func(*mailbox.Event) bool) []mailbox.Event {
-	for i := range events {
-		if !drop(&events[i]) {
-			continue
-		}
-		kept := append([]mailbox.Event(nil), events[:i]...)
-		for _, e := range events[i+1:] {
-			if !drop(&e) {
-				kept = append(kept, e)
-			}
-		}
-		return kept
+func without(events []mailbox.Event, drop func(mailbox.Event) bool) []mailbox.Event {
+	if !slices.ContainsFunc(events, drop) {
+		return events
 	}
-	return events
+	return slices.DeleteFunc(slices.Clone(events), drop)
 }
 
 // idle reports whether e is a Change without effect.
-func idle(e *mailbox.Event) bool {
+func idle(e mailbox.Event) bool {
 	return e.Kind == mailbox.EventChanged && (e.Change == nil || e.Change.ModSeq <= e.Change.Prev)
 }
 

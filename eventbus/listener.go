@@ -1,6 +1,7 @@
 package eventbus
 
 import (
+	"hash/fnv"
 	"slices"
 	"sync/atomic"
 
@@ -28,19 +29,12 @@ type Key struct {
 // Scope returns the scope of the listeners that may use the key.
 func (k Key) Scope() Scope { return k.scope }
 
-// FNV-1a with 64 bits, without the allocations of hash/fnv.
-const (
-	fnvOffset uint64 = 14695981039346656037
-	fnvPrime  uint64 = 1099511628211
-)
-
 // Hash returns a number that is equal on every node and in every version.
 func (k Key) Hash() uint64 {
-	h := (fnvOffset ^ uint64(k.scope)) * fnvPrime
-	for _, b := range k.id {
-		h = (h ^ uint64(b)) * fnvPrime
-	}
-	return h
+	h := fnv.New64a()
+	h.Write([]byte{byte(k.scope)})
+	h.Write(k.id[:])
+	return h.Sum64()
 }
 
 // chosen reports whether the listeners on k decide which events other nodes send to this node.
@@ -110,15 +104,12 @@ func (b *Bus) Listen(l *Listener, keys ...Key) *Registration {
 	if l.Scope == Local || l.Scope == Cluster || l.Scope == AllAccounts {
 		keys = []Key{scopeKey(l.Scope)}
 	}
-	r := &Registration{bus: b}
+	r := &Registration{bus: b, entries: make([]*entry, 0, len(keys))}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i, k := range keys {
 		if k.scope != l.Scope || slices.Contains(keys[:i], k) {
 			continue
-		}
-		if r.entries == nil {
-			r.entries = make([]*entry, 0, len(keys))
 		}
 		r.entries = append(r.entries, b.join(l, k))
 	}
@@ -158,12 +149,7 @@ func (r *Registration) Close() {
 			continue
 		}
 		b.stats.listeners.Add(-1)
-		rest := make([]*entry, 0, len(b.keyed[t.key])-1)
-		for _, u := range b.keyed[t.key] {
-			if u != t {
-				rest = append(rest, u)
-			}
-		}
+		rest := slices.DeleteFunc(slices.Clone(b.keyed[t.key]), func(u *entry) bool { return u == t })
 		if len(rest) == 0 {
 			delete(b.keyed, t.key)
 			b.watch(t.key, false)

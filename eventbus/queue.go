@@ -54,10 +54,9 @@ func (b *Bus) enqueueLost(t *entry, all bool) {
 
 // queueFor returns the queue of l.
 func (l *Listener) queueFor() *queue {
-	if q := l.queue.Load(); q != nil {
-		return q
+	if l.queue.Load() == nil {
+		l.queue.CompareAndSwap(nil, new(queue))
 	}
-	l.queue.CompareAndSwap(nil, new(queue))
 	return l.queue.Load()
 }
 

@@ -3,6 +3,7 @@ package eventbus
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -156,12 +157,9 @@ func (b *Bus) affected(keys []Key) []*entry {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	if len(keys) == 0 {
-		for k := range b.keyed {
-			keys = append(keys, k)
-		}
 		// Listeners ask the store in the order in which they are notified. A fixed order makes
 		// simulations repeatable.
-		slices.SortFunc(keys, func(a, b Key) int { return cmp.Or(cmp.Compare(a.scope, b.scope), bytes.Compare(a.id[:], b.id[:])) })
+		keys = slices.SortedFunc(maps.Keys(b.keyed), func(a, b Key) int { return cmp.Or(cmp.Compare(a.scope, b.scope), bytes.Compare(a.id[:], b.id[:])) })
 	} else {
 		keys = append(slices.Clone(keys), scopeKey(Cluster), scopeKey(AllAccounts))
 	}

@@ -1,6 +1,7 @@
 package oauth
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -41,7 +42,7 @@ func (c claims) check(o *Options, now time.Time) (why refusal, ok bool) {
 	}
 	// The program that has requested the token is in the claim azp of ID tokens, and in client_id
 	// of access tokens (RFC 9068). Okta calls it cid, and Microsoft appid.
-	if client := c.first("azp", "client_id", "cid", "appid"); len(o.Clients) > 0 && !slices.Contains(o.Clients, client) {
+	if client := cmp.Or(c.text("azp"), c.text("client_id"), c.text("cid"), c.text("appid")); len(o.Clients) > 0 && !slices.Contains(o.Clients, client) {
 		return refusal{"token-client", client}, false
 	}
 	scopes := append(c.list("scope"), c.list("scp")...) // Microsoft and Okta call it scp
@@ -69,16 +70,6 @@ func (c claims) text(name string) string {
 	case bool, float64:
 		b, _ := json.Marshal(v) // never fails for these types
 		return string(b)
-	}
-	return ""
-}
-
-// first returns the first of these claims that is not empty.
-func (c claims) first(names ...string) string {
-	for _, name := range names {
-		if s := c.text(name); s != "" {
-			return s
-		}
 	}
 	return ""
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/starling-mail/starling/internal/lru"
 )
 
 // introspect asks the provider about a token. It returns the answer, or nil if the token is
@@ -53,8 +55,7 @@ type cache struct {
 	life time.Duration
 
 	mu      sync.Mutex
-	answers map[[sha256.Size]byte]cached
-	pruned  time.Time
+	answers lru.Map[[sha256.Size]byte, cached]
 }
 
 type cached struct {
@@ -62,30 +63,20 @@ type cached struct {
 	until  time.Time
 }
 
-func newCache(life time.Duration) *cache {
-	return &cache{life: life, answers: make(map[[sha256.Size]byte]cached)}
-}
-
 func (c *cache) get(key [sha256.Size]byte) (answer []byte, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	a, ok := c.answers[key]
-	return a.answer, ok && time.Now().Before(a.until)
+	if a := c.answers.Get(key); a != nil && time.Now().Before(a.until) {
+		return a.answer, true
+	}
+	return nil, false
 }
 
 func (c *cache) put(key [sha256.Size]byte, answer []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := time.Now()
-	if now.Sub(c.pruned) > c.life {
-		c.pruned = now
-		for k, a := range c.answers {
-			if now.After(a.until) {
-				delete(c.answers, k)
-			}
-		}
-	}
-	if len(c.answers) < maxCached {
-		c.answers[key] = cached{answer, now.Add(c.life)}
+	*c.answers.At(key, 1) = cached{answer, time.Now().Add(c.life)}
+	if c.answers.Size() > maxCached {
+		c.answers.RemoveOldest()
 	}
 }

@@ -60,7 +60,7 @@ func New(o Options) *Verifier {
 	o.Client = &client
 	v := &Verifier{o: o}
 	if o.Introspection != "" {
-		v.cache = newCache(o.CacheLife)
+		v.cache = &cache{life: o.CacheLife}
 	} else {
 		v.keys = newKeys(o.Issuer, o.Client)
 	}
@@ -77,11 +77,8 @@ func (v *Verifier) Verify(ctx context.Context, token string) (auth.Token, error)
 	if err != nil {
 		return auth.Token{}, &mailbox.Error{Kind: mailbox.Unavailable, Op: "verify token", Err: err}
 	}
-	if payload == nil {
-		return auth.Token{}, v.refuse(refusal{reason: "token-invalid"})
-	}
 	var c claims
-	if err := json.Unmarshal(payload, &c); err != nil {
+	if err := json.Unmarshal(payload, &c); err != nil { // also without a payload
 		return auth.Token{}, v.refuse(refusal{reason: "token-invalid"})
 	}
 	if why, ok := c.check(&v.o, time.Now()); !ok {

@@ -3,7 +3,6 @@ package codec
 import (
 	"bytes"
 	"encoding/json"
-	"io"
 	"strconv"
 
 	"github.com/emersion/go-imap/v2"
@@ -18,53 +17,30 @@ func decodeJSON(b []byte) (f Frame, ok bool) {
 	if json.Unmarshal(b, &j) != nil {
 		return Frame{}, false
 	}
-	if f.Origin, ok = origin(j.Origin); !ok {
+	origin, err := strconv.ParseUint(j.Origin, 16, 64)
+	if err != nil || len(j.Origin) != 16 {
 		return Frame{}, false
 	}
-	f.First = j.First
+	f.Origin, f.First = origin, j.First
 	ok = elements(j.Events, func(b json.RawMessage) bool {
-		e, known, trailing := decodeJSONEvent(b)
-		switch {
-		case !known:
-			f.Unknown++
-			return true
-		case !valid(&e):
-			return false
-		}
-		f.Events = append(f.Events, e)
-		if trailing {
-			f.Trailing++
-		}
-		return true
+		return f.add(decodeJSONEvent(b))
 	})
 	return f, ok
-}
-
-func origin(s string) (v uint64, ok bool) {
-	v, err := strconv.ParseUint(s, 16, 64)
-	return v, err == nil && len(s) == 16
 }
 
 // decodeJSONEvent decodes one event. If an event of a known kind cannot be read, e is an event that
 // the function valid refuses.
 func decodeJSONEvent(b []byte) (e mailbox.Event, isKnown, trailing bool) {
-	var j jsonEvent[json.RawMessage]
-	if trailing = strictly(b, &j) != nil; trailing {
-		var head struct {
-			Kind uint64 `json:"kind"`
-		}
-		if json.Unmarshal(b, &head) == nil && !known(head.Kind) {
-			return e, false, false
-		}
-		j = jsonEvent[json.RawMessage]{}
-		if json.Unmarshal(b, &j) != nil {
-			return mailbox.Event{Kind: mailbox.EventChanged}, true, false
-		}
+	var head struct {
+		Kind uint64 `json:"kind"`
 	}
-	if !known(j.Kind) {
+	if json.Unmarshal(b, &head) == nil && !known(head.Kind) {
 		return e, false, false
 	}
-	e, ok := j.event()
+	j, trailing, ok := piece[jsonEvent[json.RawMessage]](b)
+	if ok {
+		e, ok = j.event()
+	}
 	if j.Change != nil && ok {
 		var more bool
 		if e.Change, ok = j.Change.change(); ok {
@@ -88,17 +64,15 @@ func (j *jsonEvent[F]) event() (e mailbox.Event, ok bool) {
 	return e, ok
 }
 
-// strictly is like json.Unmarshal, but refuses unknown names.
-func strictly(b []byte, v any) error {
+// piece decodes one element of an array, and reports whether it has unknown names.
+func piece[T any](b []byte) (v *T, trailing, ok bool) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
-	if err := d.Decode(v); err != nil {
-		return err
+	if v = new(T); d.Decode(v) == nil {
+		return v, false, true
 	}
-	if d.InputOffset() < int64(len(b)) {
-		return ErrMalformed // a frame is one value
-	}
-	return nil
+	v = new(T)
+	return v, true, json.Unmarshal(b, v) == nil
 }
 
 // change returns j's Change without its flag changes.
@@ -131,22 +105,17 @@ func flagPieces(b json.RawMessage) (list []mailbox.FlagChange, trailing, ok bool
 		return nil, false, true
 	}
 	ok = elements(b, func(b json.RawMessage) bool {
-		var f jsonFlags
-		if strictly(b, &f) != nil {
-			if trailing, f = true, (jsonFlags{}); json.Unmarshal(b, &f) != nil {
-				return false
-			}
-		}
+		f, more, read := piece[jsonFlags](b)
 		c, ok := f.flagChange()
-		list = append(list, c)
-		return ok
+		list, trailing = append(list, c), trailing || more
+		return read && ok
 	})
 	return list, trailing, ok
 }
 
 // elements calls the function each for every element of an array. If this function returns false,
-// elements stops and returns false. It also returns false if b is not an array of at most MaxList
-// elements.
+// elements stops and returns false. It also returns false if b, which is one valid JSON value, is not
+// an array of at most MaxList elements.
 func elements(b []byte, each func(json.RawMessage) bool) bool {
 	d := json.NewDecoder(bytes.NewReader(b))
 	if t, err := d.Token(); err != nil || t != json.Delim('[') {
@@ -158,11 +127,7 @@ func elements(b []byte, each func(json.RawMessage) bool) bool {
 			return false
 		}
 	}
-	if _, err := d.Token(); err != nil { // the closing bracket
-		return false
-	}
-	_, err := d.Token()
-	return err == io.EOF
+	return true
 }
 
 // id decodes the result of textID.
@@ -177,11 +142,8 @@ func id(s string, dst *[16]byte) bool {
 
 // ranges decodes the result of bounds; an empty set is nil.
 func ranges(list []uint32) (set imap.UIDSet, ok bool) {
-	if len(list)%2 != 0 {
-		return nil, false
-	}
-	if len(list) == 0 {
-		return nil, true
+	if len(list) == 0 || len(list)%2 != 0 {
+		return nil, len(list) == 0
 	}
 	set = make(imap.UIDSet, 0, len(list)/2)
 	last := uint64(0)

@@ -1,33 +1,24 @@
 package codec
 
 import (
-	"bytes"
-	"io"
 	"math"
 
 	"github.com/emersion/go-imap/v2"
-	"github.com/vmihailenco/msgpack/v5"
-	"github.com/vmihailenco/msgpack/v5/msgpcode"
+	"github.com/tinylib/msgp/msgp"
 
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // An unpacker decodes MessagePack from b. It checks every length against the remaining bytes before
-// it allocates memory, because the library does not always check this. After a failure, the
-// unpacker returns zero values.
+// it allocates memory. After a failure, the unpacker returns zero values.
 type unpacker struct {
-	b        []byte
-	r        *bytes.Reader // over b
-	d        *msgpack.Decoder
+	b        []byte // the rest
 	failed   bool
 	trailing bool // elements unknown to this version were skipped
 }
 
 func decodePacked(b []byte) (f Frame, ok bool) {
-	u := &unpacker{b: b, r: bytes.NewReader(b), d: msgpack.GetDecoder()}
-	defer msgpack.PutDecoder(u.d)
-	u.d.Reset(u.r) // from a ByteScanner the Decoder reads no more than it needs
-
+	u := &unpacker{b: b}
 	extra := u.list(frameFields)
 	f.Origin = u.uint(math.MaxUint64)
 	f.First = u.uint(math.MaxUint64)
@@ -38,40 +29,37 @@ func decodePacked(b []byte) (f Frame, ok bool) {
 	for range n {
 		u.trailing = false
 		e, known := u.event()
-		switch {
-		case u.failed:
+		if u.failed || !f.add(e, known, u.trailing) {
 			return Frame{}, false
-		case !known:
-			f.Unknown++
-			continue
-		case !valid(&e):
-			return Frame{}, false
-		}
-		f.Events = append(f.Events, e)
-		if u.trailing {
-			f.Trailing++
 		}
 	}
 	u.skip(extra)
-	return f, !u.failed && u.r.Len() == 0
+	return f, !u.failed && len(u.b) == 0
+}
+
+// add adds or counts a decoded event. It returns false for an invalid one.
+func (f *Frame) add(e mailbox.Event, known, trailing bool) bool {
+	if !known {
+		f.Unknown++
+		return true
+	}
+	if trailing {
+		f.Trailing++
+	}
+	f.Events = append(f.Events, e)
+	return valid(&e)
 }
 
 // event decodes one event. If the kind is unknown, event skips the rest and returns false.
 func (u *unpacker) event() (e mailbox.Event, ok bool) {
 	fields := u.list(0)
-	if fields < 1 {
-		u.failed = true
-		return e, false
-	}
+	u.check(fields >= 1)
 	kind := u.uint(math.MaxUint64)
 	if !known(kind) {
 		u.skip(fields - 1)
 		return e, false
 	}
-	if fields < eventFields {
-		u.failed = true
-		return e, false
-	}
+	u.check(fields >= eventFields)
 	e.Kind = mailbox.EventKind(kind)
 	e.Account = u.id()
 	e.Mailbox = u.id()
@@ -134,11 +122,7 @@ func (u *unpacker) change() *mailbox.Change {
 
 func (u *unpacker) uids() imap.UIDSet {
 	n := u.list(0)
-	if u.failed || n%2 != 0 {
-		u.failed = true
-		return nil
-	}
-	if n == 0 {
+	if u.check(n%2 == 0); u.failed || n == 0 {
 		return nil
 	}
 	set := make(imap.UIDSet, 0, n/2)
@@ -162,89 +146,76 @@ func (u *unpacker) check(ok bool) {
 	}
 }
 
+// read decodes the next value with a function of the library.
+func read[T any](u *unpacker, decode func([]byte) (T, []byte, error)) (zero T) {
+	// With 32 bits, the library would take the length of a huge string or extension for negative.
+	const bin32, ext32, str32 = 0xc6, 0xc9, 0xdb
+	if u.check(len(u.b) < 2 || u.b[1] == 0 || u.b[0] != bin32 && u.b[0] != ext32 && u.b[0] != str32); u.failed {
+		return zero
+	}
+	v, rest, err := decode(u.b)
+	if u.check(err == nil); u.failed {
+		return zero
+	}
+	u.b = rest
+	return v
+}
+
 // list reads the head of an array, which must have at least the given number of elements. It
 // returns the number of additional elements.
 func (u *unpacker) list(least int) int {
-	if u.failed {
+	n := int64(read(u, msgp.ReadArrayHeaderBytes))
+	if u.check(n >= int64(least) && n <= int64(len(u.b))); u.failed { // an element takes at least one byte
 		return 0
 	}
-	n, err := u.d.DecodeArrayLen()
-	if u.check(err == nil && n >= least && n <= u.r.Len()); u.failed { // an element takes at least one byte
-		return 0
-	}
-	return n - least
+	return int(n) - least
 }
 
 // uint reads a number of at most limit.
 func (u *unpacker) uint(limit uint64) uint64 {
-	if u.failed {
-		return 0
-	}
-	code, err := u.d.PeekCode()
-	// The library would also accept negative numbers and nil.
-	unsigned := code <= msgpcode.PosFixedNumHigh || code >= msgpcode.Uint8 && code <= msgpcode.Uint64
-	if u.check(err == nil && unsigned); u.failed {
-		return 0
-	}
-	v, err := u.d.DecodeUint64()
-	if u.check(err == nil && v <= limit); u.failed {
-		return 0
-	}
-	return v
+	v := read(u, msgp.ReadUint64Bytes)
+	u.check(v <= limit)
+	return min(v, limit)
 }
 
-// take reads a text or byte string. The result refers to memory of u.
-func (u *unpacker) take() []byte {
-	if u.failed {
-		return nil
-	}
-	n, err := u.d.DecodeBytesLen()
-	if u.check(err == nil && n >= 0 && n <= u.r.Len()); u.failed {
-		return nil
-	}
-	return u.next(n)
-}
-
-// next returns the next n bytes. The caller must have checked that there are n bytes.
-func (u *unpacker) next(n int) []byte {
-	at := len(u.b) - u.r.Len()
-	_, err := u.r.Seek(int64(n), io.SeekCurrent)
-	u.check(err == nil)
-	return u.b[at : at+n]
-}
-
-func (u *unpacker) text() string { return string(u.take()) }
+func (u *unpacker) text() string { return read(u, msgp.ReadStringBytes) }
+func (u *unpacker) bool() bool   { return read(u, msgp.ReadBoolBytes) }
 
 // id decodes an id. If it is nil, the result is zero.
 func (u *unpacker) id() (id [16]byte) {
-	if u.absent() {
-		return id
-	}
-	b := u.take()
-	if u.check(len(b) == len(id)); !u.failed {
+	if !u.absent() {
+		b := read(u, msgp.ReadBytesZC)
+		u.check(len(b) == len(id))
 		copy(id[:], b)
 	}
 	return id
 }
 
-func (u *unpacker) bool() bool {
-	v, err := u.d.DecodeBool()
-	u.check(err == nil)
-	return v && err == nil
-}
-
 // absent reports whether the next value is nil, and skips this nil. After a failure it returns
 // true.
 func (u *unpacker) absent() bool {
-	if u.failed {
-		return true
-	}
-	code, err := u.d.PeekCode()
-	if u.check(err == nil); u.failed || code != msgpcode.Nil {
+	if !msgp.IsNil(u.b) {
 		return u.failed
 	}
-	u.check(u.d.DecodeNil() == nil)
+	u.b = u.b[1:]
 	return true
+}
+
+// skip skips n values of any type. Unlike the library's Skip it does not recurse for nested values.
+func (u *unpacker) skip(n int) {
+	for left := int64(n); left > 0 && !u.failed; left-- {
+		switch msgp.NextType(u.b) {
+		case msgp.ArrayType:
+			left += int64(read(u, msgp.ReadArrayHeaderBytes))
+		case msgp.MapType:
+			left += 2 * int64(read(u, msgp.ReadMapHeaderBytes))
+		default:
+			read(u, func(b []byte) (any, []byte, error) {
+				rest, err := msgp.Skip(b)
+				return nil, rest, err
+			})
+		}
+	}
 }
 
 // rest skips n elements that this version does not know.

@@ -113,8 +113,7 @@ func (t *tenure) backoff(o owner, failures int, err error) time.Duration {
 // own source; the caller then tries the event again later. If another source fails, pause only logs
 // this: the listener can pause the group there when it gets the next event of that source.
 func (t *tenure) pause(why error) bool {
-	yes := true
-	paused := mailstore.GroupChange{Paused: &yes}
+	paused := mailstore.GroupChange{Paused: new(true)}
 	if err := t.source.ChangeGroup(t.ctx, t.group.Name, paused); err != nil {
 		t.warn(err, "cannot pause a group")
 		return false

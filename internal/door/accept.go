@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // A Conn is the connection of a client, after its PROXY header.
@@ -121,10 +122,7 @@ func (d *Door) next(ctx context.Context, ln net.Listener) (net.Conn, error) {
 		if due, more := d.lines.Due("accept"); due {
 			d.o.Log.Error().Err(err).Int("not_logged", more).Msg("cannot accept a connection; trying again")
 		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-		}
+		pause.Sleep(ctx, delay)
 	}
 }
 
