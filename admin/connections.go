@@ -89,9 +89,11 @@ type Ended struct {
 	Grants int `json:"grants,omitempty"`
 }
 
-// selection checks the fields of the given Selection, and replaces an alias by the user's login
-// name.
+// selection checks the fields of which, and replaces an alias by the user's login name.
 func (s *Service) selection(ctx context.Context, which Selection) (Selection, error) {
+	if err := s.unlessRunning(); err != nil {
+		return which, err
+	}
 	if _, err := which.Network(); err != nil {
 		return which, &mailbox.Error{Kind: mailbox.Cannot, Op: "select connections", Text: "not an IP address or network: " + which.Address}
 	}
@@ -109,13 +111,6 @@ func (s *Service) selection(ctx context.Context, which Selection) (Selection, er
 	return which, nil
 }
 
-func (s *Service) connections() (Connections, error) {
-	if s.Clients == nil {
-		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "ask for connections", Text: "no server is running here"}
-	}
-	return s.Clients, nil
-}
-
 // ListConnections reports the selected connections in any order, at the end the names of the nodes
 // that did not answer. The errors of this operation and the next ones are of kind Cannot if no
 // server is running.
@@ -128,14 +123,11 @@ type ConnectionItem struct {
 }
 
 func (o ListConnections) each(ctx context.Context, s *Service, report func(ConnectionItem)) error {
-	all, err := s.connections()
-	if err == nil {
-		o.Selection, err = s.selection(ctx, o.Selection)
-	}
+	which, err := s.selection(ctx, o.Selection)
 	if err != nil {
 		return err
 	}
-	unanswered, err := all.Connections(ctx, o.Selection, func(c Connection) { report(ConnectionItem{Connection: &c}) })
+	unanswered, err := s.Clients.Connections(ctx, which, func(c Connection) { report(ConnectionItem{Connection: &c}) })
 	if len(unanswered) > 0 {
 		report(ConnectionItem{Unanswered: unanswered})
 	}
@@ -146,14 +138,11 @@ func (o ListConnections) each(ctx context.Context, s *Service, report func(Conne
 type Disconnect struct{ Selection }
 
 func (o Disconnect) do(ctx context.Context, s *Service) (Ended, error) {
-	all, err := s.connections()
-	if err == nil {
-		o.Selection, err = s.selection(ctx, o.Selection)
-	}
+	which, err := s.selection(ctx, o.Selection)
 	if err != nil {
 		return Ended{}, err
 	}
-	return all.Disconnect(ctx, o.Selection)
+	return s.Clients.Disconnect(ctx, which)
 }
 
 // CountLoggedOut counts the connections that ended because of the latest change to a user, see
@@ -163,15 +152,11 @@ type CountLoggedOut struct {
 }
 
 func (o CountLoggedOut) do(ctx context.Context, s *Service) (Ended, error) {
-	all, err := s.connections()
-	which := Selection{User: o.User}
-	if err == nil {
-		which, err = s.selection(ctx, which)
-	}
+	which, err := s.selection(ctx, Selection{User: o.User})
 	if err != nil {
 		return Ended{}, err
 	}
-	ended, err := all.LoggedOut(ctx, which.User)
+	ended, err := s.Clients.LoggedOut(ctx, which.User)
 	if err != nil || s.Sharing == nil {
 		return ended, err
 	}
@@ -195,8 +180,7 @@ type LockedOut struct {
 func (o ListLockouts) do(ctx context.Context, s *Service) (out LockedOut, err error) {
 	all, ok := s.Clients.(Lockouts)
 	if !ok {
-		_, err := s.connections()
-		return out, err
+		return out, s.unlessRunning()
 	}
 	if o.User, err = s.Names.Normalize(o.User); err != nil {
 		return out, err
@@ -210,6 +194,13 @@ func (s *Service) Refusals(ctx context.Context) ([]auth.Refusal, []string, error
 	if all, ok := s.Clients.(Refusals); ok {
 		return all.Refusals(ctx)
 	}
-	_, err := s.connections()
-	return nil, nil, err
+	return nil, nil, s.unlessRunning()
+}
+
+// unlessRunning returns an error if no server is running.
+func (s *Service) unlessRunning() error {
+	if s.Clients == nil {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "ask for connections", Text: "no server is running here"}
+	}
+	return nil
 }

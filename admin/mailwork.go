@@ -113,10 +113,8 @@ func (w *MailWork) check() error {
 	switch w.Do {
 	case MailSearch, MailFetch, MailExpunge, MailPurge:
 	case MailRestore:
-		if w.To != "" {
-			if err := mailbox.CheckName(mailbox.CanonicalName(w.To)); err != nil {
-				return err
-			}
+		if err := mailbox.CheckName(mailbox.CanonicalName(w.To)); err != nil && w.To != "" {
+			return err
 		}
 	case MailFlag:
 		if len(w.Add)+len(w.Remove) == 0 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/emersion/go-imap/v2"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
@@ -42,13 +43,7 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 	if err != nil {
 		return err
 	}
-	var users []mailbox.User
-	if w.User == "" {
-		users, err = s.Store.UserList(ctx)
-	} else {
-		users = make([]mailbox.User, 1)
-		users[0], err = s.user(ctx, w.User)
-	}
+	users, err := s.users(ctx, w.User)
 	if err != nil {
 		return err
 	}
@@ -59,21 +54,10 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 		defer mu.Unlock()
 		report(x)
 	}}
-	if r.Parallel == 0 {
-		r.Parallel = defaultParallel
-	}
-	var next atomic.Int64
-	var workers sync.WaitGroup
-	for range min(r.Parallel, len(users)) {
-		workers.Go(func() {
-			for ctx.Err() == nil {
-				n := int(next.Add(1)) - 1
-				if n >= len(users) {
-					return
-				}
-				r.user(ctx, users[n])
-			}
-		})
+	var workers errgroup.Group
+	workers.SetLimit(cmp.Or(w.Parallel, defaultParallel))
+	for i := 0; i < len(users) && ctx.Err() == nil; i++ {
+		workers.Go(func() error { r.user(ctx, users[i]); return nil })
 	}
 	workers.Wait()
 	switch {

@@ -255,14 +255,7 @@ var indexWorks = map[string]func(context.Context, search.Maintenance, mailbox.ID
 }
 
 func (s *Service) indexedBoxes(ctx context.Context, w IndexWork) (list []indexedBox, err error) {
-	var users []mailbox.User
-	if w.User == "" {
-		users, err = s.Store.UserList(ctx)
-	} else {
-		var u mailbox.User
-		u, err = s.user(ctx, w.User)
-		users = []mailbox.User{u}
-	}
+	users, err := s.users(ctx, w.User)
 	if err != nil {
 		return nil, err
 	}

@@ -3,10 +3,10 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
-	"mime"
 	"mime/multipart"
 	"net/http"
 	"net/textproto"
@@ -128,16 +128,11 @@ type appendPart struct {
 
 func serveAppend(s *Service, _ *handler, w http.ResponseWriter, r *http.Request) {
 	box, err := mailbox.ParseID(r.PathValue("box"))
-	if err != nil {
+	parts, err2 := r.MultipartReader()
+	if err := errors.Join(err, err2); err != nil {
 		writeError(w, badRequest(err))
 		return
 	}
-	_, params, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	if err != nil {
-		writeError(w, badRequest(err))
-		return
-	}
-	parts := multipart.NewReader(r.Body, params["boundary"])
 	uids, err := (&mail{s: s}).Append(r.Context(), box, partMessages(parts))
 	if err != nil {
 		writeError(w, err)

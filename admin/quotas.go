@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -59,19 +60,9 @@ type Recounted struct {
 }
 
 func (o Recount) each(ctx context.Context, s *Service, report func(Recounted)) error {
-	var users []mailbox.User
-	for _, name := range o.Users {
-		u, err := s.user(ctx, name)
-		if err != nil {
-			return err
-		}
-		users = append(users, u)
-	}
-	if len(o.Users) == 0 {
-		var err error
-		if users, err = s.Store.UserList(ctx); err != nil {
-			return err
-		}
+	users, err := s.users(ctx, o.Users...)
+	if err != nil {
+		return err
 	}
 	sum, err := quota.Recount(ctx, s.Store, users, o.Mend, func(r quota.Recounted) {
 		report(Recounted{User: r.User, Was: r.Was, Is: r.Is, Err: bodyOf(r.Err)})
@@ -156,18 +147,11 @@ func (s *Service) copyDomainQuota(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	var old *mailbox.SharedQuota
-	for i := range list {
-		switch list[i].Name {
-		case to:
-			return nil
-		case from:
-			old = &list[i]
-		}
-	}
-	if old == nil {
+	i := slices.IndexFunc(list, func(q mailbox.SharedQuota) bool { return q.Name == from })
+	if i < 0 || slices.ContainsFunc(list, func(q mailbox.SharedQuota) bool { return q.Name == to }) {
 		return nil
 	}
+	old := list[i]
 	c := mailbox.SharedQuotaChange{Limits: &old.Limits, Each: old.Each}
 	if c.Add, err = s.accounts(ctx, old.Added); err != nil {
 		return err

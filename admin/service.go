@@ -97,3 +97,15 @@ func (s *Service) accounts(ctx context.Context, names []string) (list []mailbox.
 	}
 	return list, nil
 }
+
+// users finds the users with these names or aliases. An empty name stands for all users.
+func (s *Service) users(ctx context.Context, names ...string) (list []mailbox.User, err error) {
+	if len(names) == 0 || len(names) == 1 && names[0] == "" {
+		return s.Store.UserList(ctx)
+	}
+	list = make([]mailbox.User, len(names))
+	for i := 0; i < len(names) && err == nil; i++ {
+		list[i], err = s.user(ctx, names[i])
+	}
+	return list, err
+}
