@@ -75,6 +75,7 @@ var operations = []handler{
 	answers[RemoveKey]("DELETE /v1/cluster/keys/{fingerprint}", "cluster keys remove"),
 
 	lists[ListEventGroups]("GET /v1/events/groups", ""),
+	lists[ListWatches]("GET /v1/events/watches", ""),
 	answers[ChangeEventGroup]("PUT /v1/events/groups/{group}", "events"),
 	answers[RemoveEventGroup]("DELETE /v1/events/groups/{group}", "events remove"),
 	lists[ListDead]("GET /v1/events/dead?group={group}&limit={limit}", ""),

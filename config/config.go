@@ -58,10 +58,13 @@ type Config struct {
 	Events Events `toml:"events"`
 	// An HTTP receiver of events (docs/events.md). A file may have any number of these tables.
 	Webhooks []Webhook `toml:"webhook"`
-	Tracker  Tracker   `toml:"tracker"`
-	Cluster  Cluster   `toml:"cluster"`
-	Admin    Admin     `toml:"admin"`
-	ACME     ACME      `toml:"acme"`
+	// Accounts on upstreams whose new mail is reported without any client (docs/watch.md). A file may
+	// have any number of these tables.
+	Watches []Watch `toml:"watch" reload:"yes"`
+	Tracker Tracker `toml:"tracker"`
+	Cluster Cluster `toml:"cluster"`
+	Admin   Admin   `toml:"admin"`
+	ACME    ACME    `toml:"acme"`
 	// Mail clients can ask for the settings of an account by HTTP (docs/client-setup.md).
 	Autoconfig Autoconfig `toml:"autoconfig"`
 	Console    Console    `toml:"console"`

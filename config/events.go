@@ -36,6 +36,12 @@ type Events struct {
 	Attempts  int           `toml:"attempts" default:"8" min:"1" max:"1000"`
 	RetryBase time.Duration `toml:"retry_base" default:"1s" min:"10ms" max:"1h"`
 	RetryMax  time.Duration `toml:"retry_max" default:"1m" min:"10ms" max:"1d"`
+	// The time between two comparisons of an account of [[watch]], which find mail without a hint. At
+	// most 100 accounts are compared in a second.
+	WatchInterval time.Duration `toml:"watch_interval" default:"5m" min:"1s" max:"1d"`
+	// The connections with which such accounts wait in IDLE: one for each mailbox, and one for each
+	// account. Further accounts rely on hints and comparisons.
+	WatchConnections int `toml:"watch_connections" default:"400" min:"0" max:"1000000" decides:"yes"`
 }
 
 // A Webhook is an HTTP server that receives events.
@@ -58,6 +64,8 @@ type Webhook struct {
 	Kinds []string `toml:"kinds"` // see WebhookKinds
 	// The users whose events are sent, with patterns as in [[upstream]]; empty: all.
 	Users []string `toml:"users"` // see Wants
+	// Send an event for each new message, with its sender, recipients, subject, preview and more.
+	Describe bool `toml:"describe"`
 	// Time limit of one request.
 	Timeout time.Duration `toml:"timeout" default:"10s" min:"100ms" max:"10m"`
 	// While the receiver is down, an event is sent events.attempts times, and then becomes a dead
@@ -97,7 +105,7 @@ func (w *Webhook) Wants(name string) bool { return len(w.Users) == 0 || serves(w
 // part before a dot, which means all kinds that begin with it.
 func WebhookKinds() []string {
 	return []string{"account.credentials", "account.quota", "account.quota_warning", "mailbox.created", "mailbox.deleted", "mailbox.metadata", "mailbox.renamed", "mailbox.rights",
-		"mailbox.subscribed", "mailbox.uidvalidity", "mailbox.unsubscribed", "messages.added", "messages.expunged", "messages.flags"}
+		"mailbox.subscribed", "mailbox.uidvalidity", "mailbox.unsubscribed", "messages.added", "messages.expunged", "messages.flags", "watch.failed", "watch.reset", "watch.started"}
 }
 
 func (d *decoder) checkWebhooks(c *Config) {

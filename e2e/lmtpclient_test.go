@@ -25,7 +25,10 @@ func dialLMTP(addr string) (*lmtpClient, error) {
 }
 
 // deliver delivers one message. It returns an error unless the server accepts it.
-func (l *lmtpClient) deliver(text string) error {
+func (l *lmtpClient) deliver(text string) error { return l.deliverTo(user, text) }
+
+// deliverTo is deliver for any recipient.
+func (l *lmtpClient) deliverTo(user, text string) error {
 	for _, step := range []struct {
 		code    int
 		command string

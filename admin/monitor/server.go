@@ -95,6 +95,9 @@ func (s *Server) Started(sources Sources) {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{
 		ErrorLog: logger{s.o.Log}, ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 2, EnableOpenMetrics: true,
 	}))
+	if sources.Hint != nil {
+		mux.HandleFunc("PUT /hint", s.hint)
+	}
 	if s.o.Pprof {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)

@@ -47,6 +47,8 @@ type Sources struct {
 	Search  func() search.Stats
 	Groups  func() []Group // the state of the durable groups in the store
 	Durable func() []durable.Stats
+	Watches func() Watches
+	Hint    func(user string) // gets the hints that are sent to /hint
 
 	AuthSources  func() []auth.SourceStats // counts of each source of users outside of the store
 	Certificates func() []Certificate      // the server's TLS certificates
@@ -93,6 +95,7 @@ func (s Sources) Collect(ch chan<- prometheus.Metric) {
 	collect(e, s.Search, collectSearch)
 	collect(e, s.Groups, collectGroups)
 	collect(e, s.Durable, collectDurable)
+	collect(e, s.Watches, collectWatches)
 }
 
 // collect emits the metrics of one source, if the node has it.

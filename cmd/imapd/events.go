@@ -23,7 +23,7 @@ func (a *app) eventsCommand() *cobra.Command {
 		Long: `Show and control the durable groups. Each group handles every event of the store: the group
 of a webhook sends the events to a receiver. An event that the group cannot handle becomes
 a dead letter after some attempts, and the group goes on.`,
-	}, a.eventsGroups(), a.eventsLag(), a.eventsDead(),
+	}, a.eventsGroups(), a.eventsLag(), a.eventsDead(), a.eventsWatches(),
 		a.changesGroup("pause", "Stop a group until \"imapd events resume\"; its events wait", admin.ChangeEventGroup{Paused: &yes}),
 		a.changesGroup("resume", "Let a paused group go on where it stopped", admin.ChangeEventGroup{Paused: &no}),
 		a.changesGroup("rebuild", "Let a group read the whole store again; this has no effect on webhooks", admin.ChangeEventGroup{Rebuild: &yes}),

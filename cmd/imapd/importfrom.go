@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/internal/cafile"
+	"github.com/starling-mail/starling/internal/tokenfile"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/transfer"
@@ -31,7 +32,7 @@ type importFrom struct {
 	there        string
 	passwordFile string
 	tokenFile    string
-	tokens       *tokenFile // nil without --token-file
+	tokens       *tokenfile.File // nil without --token-file
 	master       upstream.Master
 	addUsers     bool
 	jobs         int
@@ -39,6 +40,10 @@ type importFrom struct {
 	exclude      []string
 	o            remote.Options
 }
+
+// tokenFileHelp is part of the help of import.
+const tokenFileHelp = `Microsoft 365 and Google accept OAuth 2.0 tokens. --token-file names a file with a token, which is
+read again for each login, or with the credentials to get tokens. docs/moving.md has examples.`
 
 // importFromHelp is part of the help of import.
 const importFromHelp = `With --from the source is another IMAP server. This imports all folders, with flags, keywords and
@@ -71,7 +76,7 @@ func (f *importFrom) flags(cmd *cobra.Command) {
 	s.BoolVar(&f.o.Overwrite, "overwrite-flags", false, "with --from: set all flags as on the old server, even if they were changed here")
 	s.BoolVar(&f.o.Quick, "quick", false, "with --from: on servers without CONDSTORE, check only folders whose message counts have changed")
 	s.BoolVar(&f.o.DryRun, "dry-run", false, "with --from: only report the messages to import")
-	f.tls.flags(cmd)
+	f.tls.flags(cmd, "with --from: ")
 }
 
 // given reports whether the command line has --from.
@@ -131,7 +136,7 @@ func (a *app) importFrom(args []string, f *importFrom) error {
 	if err != nil {
 		return err
 	}
-	dialer, err := f.tls.dialer(f.url)
+	dialer, err := f.tls.dialer("--from", f.url)
 	if err != nil {
 		return &exitError{exitUsage, err}
 	}
@@ -156,8 +161,8 @@ func (a *app) importUsers(f *importFrom, args []string) ([]remote.User, error) {
 	users := []remote.User{}
 	if f.tokenFile != "" {
 		var err error
-		if f.tokens, err = openTokenFile(f.tokenFile); err != nil {
-			return nil, err
+		if f.tokens, err = tokenfile.Open(f.tokenFile); err != nil {
+			return nil, fmt.Errorf("--token-file: %w", err)
 		}
 	}
 	if f.userList != "" {
@@ -215,7 +220,7 @@ func (r *importRun) account(u remote.User) remote.Account {
 	}}
 	switch {
 	case r.tokens != nil:
-		a.Login = r.tokens.login(u.There)
+		a.Login = r.tokens.Login(u.There)
 	case r.master.User != "":
 		a.Auth = r.master.Auth(u.There)
 	default:
@@ -232,25 +237,26 @@ type importTLS struct {
 	plaintext bool
 }
 
-func (t *importTLS) flags(cmd *cobra.Command) {
+// flags adds the flags, whose descriptions begin with prefix.
+func (t *importTLS) flags(cmd *cobra.Command, prefix string) {
 	s := cmd.Flags()
-	s.StringVar(&t.caFile, "ca-file", "", "with --from: PEM `file` with the authorities, or the server's certificate, to trust in place of the system's authorities")
-	s.StringVar(&t.name, "tls-name", "", "with --from: the `name` in the server's certificate, if it differs from the name in the URL")
-	s.BoolVar(&t.old, "old-tls", false, "with --from: also accept TLS 1.0 and unsafe ciphers, for very old servers")
-	s.BoolVar(&t.plaintext, "plaintext", false, "with --from imap://: send passwords and mail without TLS (always so for this machine)")
+	s.StringVar(&t.caFile, "ca-file", "", prefix+"PEM `file` with the authorities, or the server's certificate, to trust in place of the system's authorities")
+	s.StringVar(&t.name, "tls-name", "", prefix+"the `name` in the server's certificate, if it differs from the name in the URL")
+	s.BoolVar(&t.old, "old-tls", false, prefix+"also accept TLS 1.0 and unsafe ciphers, for very old servers")
+	s.BoolVar(&t.plaintext, "plaintext", false, prefix+"send passwords and mail to imap:// without TLS (always so for this machine)")
 }
 
-// dialer returns a Dialer for the server at a URL.
-func (t *importTLS) dialer(server string) (*conn.Dialer, error) {
+// dialer returns a Dialer for the server at a URL, which is the value of a flag.
+func (t *importTLS) dialer(flag, server string) (*conn.Dialer, error) {
 	if !strings.Contains(server, "://") {
 		server = "imaps://" + server
 	}
 	u, err := url.Parse(server)
 	if err != nil {
-		return nil, fmt.Errorf("--from: %w", err)
+		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
 	if u.Hostname() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil {
-		return nil, fmt.Errorf("--from %s: the URL must be imaps://host or imaps://host:port, without user or path", u.Redacted())
+		return nil, fmt.Errorf("%s %s: the URL must be imaps://host or imaps://host:port, without user or path", flag, u.Redacted())
 	}
 	d := &conn.Dialer{Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts()}
 	d.Limits.Memory = 256 << 20            // for the flags of a large folder
@@ -266,7 +272,7 @@ func (t *importTLS) dialer(server string) (*conn.Dialer, error) {
 			d.Security = conn.Plain
 		}
 	default:
-		return nil, fmt.Errorf("--from %s: the URL must begin with imaps:// or imap://", server)
+		return nil, fmt.Errorf("%s %s: the URL must begin with imaps:// or imap://", flag, server)
 	}
 	if t.plaintext && d.Security != conn.Plain {
 		return nil, errors.New("--plaintext needs a URL with imap://")

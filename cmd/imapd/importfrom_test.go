@@ -31,7 +31,7 @@ func TestImportFromURL(t *testing.T) {
 		{url: "imaps://old.example.org/INBOX", fault: "must be imaps://host"},
 		{url: "imaps://old example", fault: "--from"},
 	} {
-		d, err := (&importTLS{plaintext: c.plaintext}).dialer(c.url)
+		d, err := (&importTLS{plaintext: c.plaintext}).dialer("--from", c.url)
 		if err != nil {
 			if c.fault == "" || !strings.Contains(err.Error(), c.fault) || strings.Contains(err.Error(), "secret") {
 				t.Errorf("%s: %v, want %q", c.url, err, c.fault)

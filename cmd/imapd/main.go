@@ -117,7 +117,7 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 	root.PersistentFlags().StringVarP(&a.configFile, "config", "c", file, "configuration `file`; its default can be set by "+configVariable)
 	root.AddCommand(a.serveCommand(), a.setupCommand(), a.checkConfigCommand(), a.copyCertificatesCommand(), a.checkUpstreamCommand(), a.upstreamCommand(), a.userCommand(), a.authCommand(), a.accountCommand(), a.quotaCommand(), a.aclCommand(), a.mailboxCommand(), a.eventsCommand(), a.importCommand(),
 		a.exportCommand(), a.mailCommand(), a.deliverCommand(), a.checkStoreCommand(), a.storeFormatCommand(), a.backupCommand(), a.indexCommand(), a.clusterCommand(), a.whoCommand(), a.kickCommand(),
-		a.probeCommand(), a.planCommand(), a.demoCommand(), a.manCommand(), a.versionCommand())
+		a.probeCommand(), a.watchCommand(), a.planCommand(), a.demoCommand(), a.manCommand(), a.versionCommand())
 	a.noteBegin(root)
 	a.completeValues(root)
 	root.Version = versionText()

@@ -33,6 +33,7 @@ type configuration struct {
 	POP3, Sieve, LMTP     string // ports; "": only IMAP
 	Folder                string // of the mail
 	Log                   string // file with logins and logouts; "": none
+	Hints                 string // URL for the OX driver; "": none
 }
 
 // conf is the configuration of a Dovecot that uses only its own folder. It is made for many
@@ -185,6 +186,12 @@ service lmtp {
 protocol lmtp {
   mail_plugins = $mail_plugins sieve
   postmaster_address = postmaster@example.org
+{{- if .Hints}}
+  mail_plugins = $mail_plugins notify push_notification
+}
+plugin {
+  push_notification_driver = ox:url={{.Hints}} user_from_metadata
+{{- end}}
 }
 {{- end}}
 service anvil {

@@ -52,6 +52,9 @@ type Config struct {
 	Folder string
 	// Log is a file for messages about logins and logouts. "": none.
 	Log string
+	// Hints is the URL to which the OX driver reports deliveries by LMTP, for users who have its
+	// annotation. It needs Services and Metadata.
+	Hints string
 
 	// Capability is the list announced after the login; "": all capabilities. Clients that respect
 	// it see a server with fewer features, although Dovecot still supports the others.
@@ -137,7 +140,7 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 	processes, host := max(c.Clients, 1000), cmp.Or(c.Host, "127.0.0.1")
 	f := configuration{
 		Dir: dir, Host: host, IdleCheck: seconds(c.IdleCheck), Hibernate: seconds(c.Hibernate), Capability: c.Capability, Master: c.Master, Reuse: max(c.Reuse, 1), Deflate: c.Deflate, Xapian: c.Xapian, Quota: c.Quota, ACL: c.ACL || c.Shared, NoSync: c.NoSync, Metadata: c.Metadata, Trusts: c.Trusts || c.Master != "", HAProxy: c.HAProxy,
-		Folder: cmp.Or(c.Folder, filepath.Join(dir, "mail")), Log: c.Log,
+		Folder: cmp.Or(c.Folder, filepath.Join(dir, "mail")), Log: c.Log, Hints: c.Hints,
 		Clients: processes + 100, Processes: processes, // every process is also a client of the services auth and anvil
 	}
 	var err error

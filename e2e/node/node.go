@@ -22,7 +22,8 @@ import (
 // Settings are the sections of the configuration file, with their keys and values as in
 // config.toml.example. The section upstream is different, as there may be several upstreams: each
 // of its keys is the name of an upstream, and the value is a map with the upstream's settings. The
-// section listen has further listeners: the keys are protocols, and the values addresses.
+// sections webhook and watch have the same form. The section listen has further listeners: the keys
+// are protocols, and the values addresses.
 type Settings map[string]map[string]any
 
 // A Node is one imapd, running or not. It keeps its addresses and data when it starts again.
@@ -124,16 +125,19 @@ func configuration(n *Node, data, key string, settings Settings) map[string]any 
 	for name, keys := range sections {
 		file[name] = keys
 	}
-	if len(sections["upstream"]) > 0 {
+	for _, table := range []string{"upstream", "webhook", "watch"} {
 		var list []map[string]any
-		for _, name := range slices.Sorted(maps.Keys(sections["upstream"])) {
+		for _, name := range slices.Sorted(maps.Keys(sections[table])) {
 			one := map[string]any{"name": name}
-			if keys, ok := sections["upstream"][name].(map[string]any); ok {
+			if table == "watch" {
+				clear(one)
+			}
+			if keys, ok := sections[table][name].(map[string]any); ok {
 				maps.Copy(one, keys)
 			}
 			list = append(list, one)
+			file[table] = list
 		}
-		file["upstream"] = list
 	}
 	return file
 }

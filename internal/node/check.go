@@ -30,7 +30,7 @@ func Check(c *config.Config) error {
 	}
 	return errors.Join(certs, names, hash, checkSources(c), authorities("store.s3.ca_file", c.Store.S3.CAFile),
 		authorities("search.opensearch.ca_file", c.Search.OpenSearch.CAFile), authorities("acme.ca_file", c.ACME.CAFile),
-		oauth, upstreams, hooks, warning, checkDatabases(c), checkFolders(c), checkCluster(c))
+		oauth, upstreams, hooks, checkWatches(c), warning, checkDatabases(c), checkFolders(c), checkCluster(c))
 }
 
 // Warnings returns the problems of a configuration in which Check has found no fault. file is its

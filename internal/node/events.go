@@ -30,6 +30,9 @@ type events struct {
 	hooks     []*webhook.Hook
 	upstreams *upstreamNames         // nil without hooks or upstreams
 	listening *eventbus.Registration // nil without hooks
+	watches   *watches               // nil without upstreams
+	// deviceWatches, if set, returns the mailboxes that devices of users need watched, by user.
+	deviceWatches func(context.Context) (map[string][]string, error)
 }
 
 // serveEvents starts to serve the durable groups. Before that, the store must be open, and the node
@@ -55,11 +58,16 @@ func (n *Node) serveEvents(c *config.Config) error {
 	if err := n.serveQuotaNotices(c, n.events.runner); err != nil {
 		return err
 	}
+	if n.upstreams != nil {
+		n.events.watches = n.newWatches(c)
+		defer n.events.watches.start()
+	}
 	if len(hooks) == 0 {
 		return nil
 	}
 	names := webhook.NewNames(n.store)
 	if n.upstreams != nil {
+		names.Upstreams = n.events.watches
 		n.events.upstreams = openUpstreamNames(c, names, n.log)
 	}
 	n.events.listening = n.bus.Listen(&eventbus.Listener{
@@ -96,6 +104,7 @@ func (e *events) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, groupsGrace)
 	defer cancel()
 	err := e.runner.Close(ctx)
+	e.watches.close()
 	for _, h := range e.hooks {
 		h.Close()
 	}
@@ -157,7 +166,7 @@ func webhookOptions(c *config.Config) (list []webhook.Options, err error) {
 			headers.Add(h.Name, h.Value)
 		}
 		list = append(list, webhook.Options{URL: w.URL, Key: key, Headers: headers, Timeout: w.Timeout, Wait: w.WaitForReceiver, Connections: c.Events.Workers, Roots: roots,
-			RootsFile: w.CAFile, UserAgent: "Starling/" + Version, Kinds: w.Kinds, Users: w.Wants})
+			RootsFile: w.CAFile, UserAgent: "Starling/" + Version, Kinds: w.Kinds, Users: w.Wants, Describe: w.Describe})
 	}
 	return list, errors.Join(faults...)
 }

@@ -82,6 +82,7 @@ func (s *Server) sources() monitor.Sources {
 			delete(voters, "") // the only voter of a node without a cluster
 			return voters
 		}
+		out.Hint, out.Watches = s.hint, func() monitor.Watches { return monitor.Watches(s.events.watches.Stats()) }
 		out.Differences = func() int { return len(s.director.Health().Differences) }
 	}
 	if s.relay != nil {

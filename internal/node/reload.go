@@ -38,6 +38,7 @@ func (s *Server) reload() {
 		}
 	}
 	s.config.Store(&merged)
+	s.events.watches.reload()
 	if s.director != nil {
 		s.setPools(&merged)
 	}

@@ -38,6 +38,7 @@ func (n *Node) openUpstreams(c *config.Config, peers watch.Peers) error {
 			srv.LogOut(account)
 		}
 		n.endRelayed(func(s *relay.Session) bool { return s.Account == account })
+		n.events.watches.LogOut(account)
 	}
 	events := n.recordUpstreams(c)
 	if events != nil {

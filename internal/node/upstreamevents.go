@@ -79,7 +79,7 @@ func openUpstreamNames(c *config.Config, names *webhook.Names, log zerolog.Logge
 
 // set records the name of a user who has logged in.
 func (u *upstreamNames) set(id mailbox.AccountID, name string) {
-	if !u.names.SetUser(id, name) || u.file == nil {
+	if u == nil || !u.names.SetUser(id, name) || u.file == nil {
 		return
 	}
 	line, err := json.Marshal(userName{id.String(), name})

@@ -1,4 +1,4 @@
-package main
+package tokenfile
 
 import (
 	"crypto/rand"
@@ -54,12 +54,12 @@ func TestTokenFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "token")
-	open := func(text string) (*tokenFile, error) {
+	open := func(text string) (*File, error) {
 		t.Helper()
 		if err := os.WriteFile(path, []byte(strings.ReplaceAll(text, "$URL", server.URL)), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return openTokenFile(path)
+		return Open(path)
 	}
 	for text, want := range map[string][3]string{
 		"\ufeffabc\r\nnext": {"abc", "abc", "abc"},
@@ -75,7 +75,7 @@ func TestTokenFile(t *testing.T) {
 			continue
 		}
 		for i, user := range []string{"ada", "bob", "ada"} {
-			if got, err := f.token(t.Context(), user); err != nil || got != want[i] {
+			if got, err := f.Token(t.Context(), user); err != nil || got != want[i] {
 				t.Errorf("%s: token %d is %q %v, want %q", text, i, got, err, want[i])
 			}
 		}
@@ -86,7 +86,7 @@ func TestTokenFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	login := f.login("ada")
+	login := f.Login("ada")
 	for _, token := range []string{"old", "new"} {
 		if err := os.WriteFile(path, []byte(token), 0o600); err != nil {
 			t.Fatal(err)
@@ -101,7 +101,7 @@ func TestTokenFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if _, err := f.token(t.Context(), "ada"); err != nil {
+		if _, err := f.Token(t.Context(), "ada"); err != nil {
 			t.Error(err)
 		}
 	}
@@ -115,7 +115,7 @@ func TestTokenFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		status = code
-		_, err := f.token(t.Context(), "ada")
+		_, err := f.Token(t.Context(), "ada")
 		if _, network := errors.AsType[*conn.NetworkError](err); err == nil || network != again {
 			t.Errorf("status %d: %v", code, err)
 		}

@@ -1,4 +1,5 @@
-package main
+// Package tokenfile gets OAuth 2.0 tokens for logins to other IMAP servers.
+package tokenfile
 
 import (
 	"context"
@@ -19,13 +20,9 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// tokenFileHelp is part of the help of import.
-const tokenFileHelp = `Microsoft 365 and Google accept OAuth 2.0 tokens. --token-file names a file with a token, which is
-read again for each login, or with the credentials to get tokens. docs/moving.md has examples.`
-
-// A tokenFile has OAuth 2.0 tokens for the old server, or the credentials to get them. Tokens
+// A File has OAuth 2.0 tokens, or the credentials to get them. Tokens
 // usually expire after an hour, so each login asks for the present one.
-type tokenFile struct {
+type File struct {
 	path string
 	keys tokenKeys // empty: the first line of the file is a token
 
@@ -54,11 +51,12 @@ const (
 	googleMail   = "https://mail.google.com/" // the scope for IMAP
 )
 
-func openTokenFile(path string) (*tokenFile, error) {
-	f := &tokenFile{path: path, sources: map[string]oauth2.TokenSource{}}
+// Open reads a file. Its errors name the path.
+func Open(path string) (*File, error) {
+	f := &File{path: path, sources: map[string]oauth2.TokenSource{}}
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("--token-file: %w", err)
+		return nil, err
 	}
 	text := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff"))
 	if !strings.HasPrefix(text, "{") {
@@ -67,7 +65,7 @@ func openTokenFile(path string) (*tokenFile, error) {
 	}
 	k := &f.keys
 	if err := json.Unmarshal([]byte(text), k); err != nil {
-		return nil, fmt.Errorf("--token-file %s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if k.TokenURL == "" {
 		k.TokenURL = k.TokenURI
@@ -87,23 +85,24 @@ func openTokenFile(path string) (*tokenFile, error) {
 		err = errors.New(`"client_secret" or "refresh_token" is missing`)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("--token-file %s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return f, nil
 }
 
 // line returns the token in the first line of the file.
-func (f *tokenFile) line() (string, error) {
-	token, err := firstLine("--token-file", f.path)
+func (f *File) line() (string, error) {
+	b, err := os.ReadFile(f.path)
+	token, _, _ := strings.Cut(string(b), "\n")
 	token = strings.TrimSpace(strings.TrimPrefix(token, "\ufeff"))
 	if err == nil && token == "" {
-		err = fmt.Errorf("--token-file %s: the first line is empty", f.path)
+		err = fmt.Errorf("%s: the first line is empty", f.path)
 	}
 	return token, err
 }
 
-// token returns a valid token for the user.
-func (f *tokenFile) token(ctx context.Context, user string) (string, error) {
+// Token returns a valid token for the user. A temporary failure is a *conn.NetworkError.
+func (f *File) Token(ctx context.Context, user string) (string, error) {
 	if f.keys.TokenURL == "" {
 		return f.line()
 	}
@@ -115,11 +114,11 @@ func (f *tokenFile) token(ctx context.Context, user string) (string, error) {
 	if e, ok := errors.AsType[*oauth2.RetrieveError](err); ok && e.Response.StatusCode < 500 && e.Response.StatusCode != http.StatusTooManyRequests {
 		return "", err
 	}
-	return "", &conn.NetworkError{Op: "token", Err: err} // the import tries again
+	return "", &conn.NetworkError{Op: "token", Err: err} // the caller tries again
 }
 
 // source returns the source of the user's tokens, which keeps each token until it expires.
-func (f *tokenFile) source(ctx context.Context, user string) oauth2.TokenSource {
+func (f *File) source(ctx context.Context, user string) oauth2.TokenSource {
 	k := f.keys
 	if k.Type != "service_account" {
 		user = ""
@@ -151,11 +150,11 @@ func (f *tokenFile) source(ctx context.Context, user string) oauth2.TokenSource 
 	return s
 }
 
-// login returns the function with which remote.Account gets the user's credentials. Microsoft knows
+// Login returns the function with which remote.Account gets the user's credentials. Microsoft knows
 // only XOAUTH2.
-func (f *tokenFile) login(user string) func(context.Context, imap.CapSet) (conn.Auth, error) {
+func (f *File) Login(user string) func(context.Context, imap.CapSet) (conn.Auth, error) {
 	return func(ctx context.Context, caps imap.CapSet) (conn.Auth, error) {
-		token, err := f.token(ctx, user)
+		token, err := f.Token(ctx, user)
 		if caps.Has("AUTH=OAUTHBEARER") && !caps.Has("AUTH=XOAUTH2") {
 			return conn.OAuthBearer(user, "", 0, token), err
 		}

@@ -1,0 +1,36 @@
+package monitor
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+)
+
+// Watches count a node's work for the accounts on upstreams that are watched without clients.
+type Watches struct {
+	Accounts, Failing, Connections int
+	Hints, Looks, Messages, Resets uint64
+}
+
+func collectWatches(e emitter, w Watches) {
+	e.gauge("watch_accounts", "Watched accounts on upstreams; 0 unless this node holds the group watch.", float64(w.Accounts))
+	e.gauge("watch_failing", "Watched accounts whose last look has failed; 0 unless this node holds the group watch.", float64(w.Failing))
+	e.gauge("watch_connections", "Connections reserved for watched accounts with IDLE.", float64(w.Connections))
+	e.counter("watch_hints_total", "Hints at new mail in watched accounts.", w.Hints)
+	e.counter("watch_looks_total", "Looks for new mail in watched accounts.", w.Looks)
+	e.counter("watch_messages_total", "New messages found in watched accounts.", w.Messages)
+	e.counter("watch_resets_total", "Watched mailboxes that have got another UIDVALIDITY.", w.Resets)
+}
+
+// hint accepts a notice of Dovecot's OX driver. The notice has no signature, so only the user's name
+// is taken from it.
+func (s *Server) hint(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Connection", "close") // Dovecot's processes would occupy all connections
+	var notice struct{ User string }
+	if err := json.NewDecoder(io.LimitReader(r.Body, 1<<20)).Decode(&notice); err != nil || notice.User == "" {
+		say(w, http.StatusBadRequest, `a hint is JSON, such as {"user": "alice@example.org"}`)
+		return
+	}
+	s.o.Sources.Hint(notice.User)
+	w.WriteHeader(http.StatusNoContent)
+}

@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+// A Watch is the state of an account on an upstream that is watched without a client.
+type Watch struct {
+	User      string    `json:"user"`
+	Error     string    `json:"error,omitempty"` // empty while the watch works
+	Since     time.Time `json:"since,omitzero"`  // when it began to work or to fail
+	LastMail  time.Time `json:"last_mail,omitzero"`
+	LastReset time.Time `json:"last_reset,omitzero"` // when a mailbox last got another UIDVALIDITY
+	Mailboxes map[string]struct {
+		UIDValidity uint32 `json:"uidvalidity"`
+		Next        uint32 `json:"next_uid"`
+	} `json:"mailboxes"`
+}
+
+// ListWatches reports the watches that have begun.
+type ListWatches struct{}
+
+func (ListWatches) each(ctx context.Context, s *Service, report func(Watch)) error {
+	entries, ok := s.Store.(mailstore.Entries)
+	if !ok {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "list watches", Text: "this kind of store has no watches"}
+	}
+	for e, err := range entries.EachEntry(ctx, "watch") {
+		w := Watch{User: e.Key}
+		if err == nil {
+			err = json.Unmarshal(e.Value, &w)
+		}
+		if err != nil {
+			return err
+		}
+		report(w)
+	}
+	return nil
+}

@@ -1,0 +1,67 @@
+package source
+
+import (
+	"context"
+	"errors"
+
+	"github.com/go-ldap/ldap/v3"
+)
+
+// Users returns the names of users: all of a file, the result of the SQL statement query, or those
+// who match the LDAP filter query.
+func (s *Source) Users(ctx context.Context, query string) ([]string, error) {
+	switch b := s.o.Backend.(type) {
+	case *PasswdFile:
+		return b.list()
+	case *SQL:
+		return b.list(ctx, query)
+	case *LDAP:
+		return b.list(ctx, query)
+	}
+	return nil, errors.New("this kind of source cannot list its users")
+}
+
+func (f *PasswdFile) list() (names []string, _ error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.refresh(); f.users == nil || f.partial {
+		return nil, err
+	}
+	for _, u := range f.users { // an alias repeats the name
+		names = append(names, u.Name)
+	}
+	return names, nil
+}
+
+func (s *SQL) list(ctx context.Context, query string) (names []string, _ error) {
+	rows, err := s.db.QueryContext(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var name any
+		if err := rows.Scan(&name); err != nil {
+			return nil, err
+		}
+		names = append(names, text(name))
+	}
+	return names, rows.Err()
+}
+
+func (d *LDAP) list(ctx context.Context, filter string) (names []string, err error) {
+	err = d.use(ctx, func(c *ldapConn) error {
+		if err := d.bindForSearch(c); err != nil {
+			return err
+		}
+		result, err := c.SearchWithPaging(&ldap.SearchRequest{BaseDN: d.o.Base, Scope: ldap.ScopeWholeSubtree, Filter: filter, Attributes: []string{d.o.NameAttribute}}, 500)
+		if err != nil {
+			return err
+		}
+		for _, e := range result.Entries {
+			names = append(names, e.GetEqualFoldAttributeValue(d.o.NameAttribute))
+		}
+		return nil
+	})
+	return names, err
+}

@@ -1,0 +1,50 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A Watch names accounts on upstreams whose new mail is reported without any client.
+type Watch struct {
+	// The login names. Starling logs in as the upstream's master user, unless password or token_file
+	// is set.
+	Users []string `toml:"users" example:"orders@example.org"`
+	// Also all users of this [[auth.source]] who are on an upstream; it is asked every minute. Of an
+	// LDAP server, query is a filter. Of an SQL database, it is a statement that returns the names.
+	Source string `toml:"source"`
+	Query  string `toml:"query"`
+	// With "/" between the levels.
+	Mailboxes []string `toml:"mailboxes" default:"INBOX"`
+	Password  string   `toml:"password" secret:"yes"`
+	// A file with an OAuth 2.0 token, or with the credentials to get tokens (docs/moving.md).
+	TokenFile string `toml:"token_file" path:"yes"`
+}
+
+func (d *decoder) checkWatches(c *Config) {
+	for i := range c.Watches {
+		w, key := &c.Watches[i], fmt.Sprintf("watch[%d]", i)
+		switch {
+		case c.Store.Kind == StoreNone:
+			d.fault(key, `needs a store for its positions, even if all mail is on upstreams; allowed: store.kind = %q for one node, or %q for a cluster`, StoreSQLite, StorePostgres)
+		case len(c.Upstreams) == 0:
+			d.fault(key, "needs an [[upstream]]; webhooks get the new mail of local users without a watch")
+		case len(w.Users) == 0 && w.Source == "", len(w.Mailboxes) == 0:
+			d.fault(key, "watches nothing; it needs users or a source, and mailboxes")
+		case w.Password != "" && w.TokenFile != "":
+			d.fault(key+".token_file", "cannot be used together with password")
+		case slices.ContainsFunc(slices.Concat(w.Users, w.Mailboxes), func(name string) bool { return strings.Contains(name, "*") }):
+			d.fault(key, `has a pattern with "*"; allowed: full names of users and mailboxes, or a source of users`)
+		}
+		switch s := c.AuthSource(w.Source); {
+		case w.Source == "" && w.Query == "":
+		case s == nil:
+			d.fault(key+".source", "%q; allowed: the name of an [[auth.source]]", w.Source)
+		case s.Kind != SourcePasswdFile && s.Kind != SourceSQL && (s.Kind != SourceLDAP || s.NameAttribute == "" || s.Base == ""):
+			d.fault(key+".source", "%q cannot list its users; allowed: a source of kind passwd-file or sql, or ldap with base and name_attribute", w.Source)
+		case (w.Query == "") != (s.Kind == SourcePasswdFile):
+			d.fault(key+".query", "is needed for a source of kind sql or ldap, and only for these")
+		}
+	}
+}

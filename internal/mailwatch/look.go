@@ -1,0 +1,228 @@
+package mailwatch
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/webhook"
+)
+
+// batch limits the messages that one look reads from a mailbox.
+const batch = 100
+
+// A look compares one account with its state.
+type look struct {
+	*Watcher
+	*account
+	names   []string  // of the mailboxes
+	since   time.Time // earlier mail is old in a mailbox without a position
+	patient bool      // a temporary failure is not reported yet
+
+	state  state
+	boxes  []mailbox.ID
+	events []mailbox.Event
+	more   bool
+	fault  error // of single mailboxes
+
+	messages, resets uint64
+}
+
+// errOvertaken means that another node has stored a look at the account meanwhile.
+var errOvertaken = errors.New("the state has changed")
+
+// run looks, and stores the result. more means that there may be further new messages.
+func (l *look) run(ctx context.Context) (more bool, err error) {
+	if err = l.adjustIdler(ctx); l.names == nil {
+		return false, nil
+	}
+	begun := time.Now()
+	old, stored, loadErr := l.load(ctx, l.user)
+	if loadErr != nil {
+		return false, loadErr
+	}
+	compare := func(p *upstream.Peeker) error { return l.compare(ctx, p, old) }
+	switch {
+	case err != nil:
+	case l.idler == nil:
+		err = l.o.Route(ctx, l.user, func(login upstream.RoutedLogin) error { return l.o.Store.Peek(ctx, login, compare) })
+	default:
+		if err = l.o.Store.PeekOpen(ctx, l.idler.user.Account, compare); err != nil {
+			l.endIdler()
+		} else {
+			l.idler.watch(l.boxes)
+		}
+	}
+	if err != nil {
+		l.begin(old)
+	}
+	fault := cmp.Or(err, l.fault)
+	if !Temporary(fault) || !l.patient {
+		l.noteFault(fault)
+	}
+	if err := l.save(ctx, stored); err != nil {
+		if l.begin(old); errors.Is(err, errOvertaken) {
+			return true, fault
+		}
+		return false, err
+	}
+	if fault == nil && !l.more {
+		l.looked = begun
+	}
+	return l.more, fault
+}
+
+// begin starts with the stored state, for the mailboxes that are watched now.
+func (l *look) begin(old state) {
+	l.state, l.boxes, l.events, l.more, l.fault = old, nil, nil, false, nil
+	l.state.Positions, l.messages, l.resets = map[string]position{}, 0, 0
+	for _, name := range l.names {
+		l.state.Positions[name] = cmp.Or(old.Positions[name], position{At: l.since.UTC()})
+	}
+}
+
+// compare finds the new messages of all mailboxes. One that cannot be read holds up no other one.
+func (l *look) compare(ctx context.Context, p *upstream.Peeker, old state) error {
+	l.begin(old)
+	for _, name := range l.names {
+		if err := l.compareMailbox(ctx, p, name); p.Broken() {
+			return err
+		} else if err != nil && l.fault == nil {
+			l.fault = fmt.Errorf("mailbox %q: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (l *look) compareMailbox(ctx context.Context, p *upstream.Peeker, name string) error {
+	box, err := p.Status(ctx, name)
+	if err != nil {
+		return err
+	}
+	l.state.Account, l.boxes = box.Account.String(), append(l.boxes, box.ID)
+	at, top := l.state.Positions[name], box.Counts.UIDNext
+	event := webhook.Event{Mailbox: name, UIDValidity: box.UIDValidity}
+	if at.UIDValidity != box.UIDValidity || at.Next > top {
+		if at.Next, err = firstSince(ctx, p, &box, at.At); err != nil {
+			return err
+		}
+		if at.UIDValidity != 0 {
+			event.Kind = webhook.KindWatchReset
+			l.report(event, box.ID)
+			l.resets, l.state.LastReset = l.resets+1, time.Now().UTC()
+		}
+		at.UIDValidity = box.UIDValidity
+	}
+	at.ID = box.ID.String()
+	if l.state.Positions[name] = at; at.Next == top {
+		return nil
+	}
+	uids, err := p.Open(ctx, &box, imap.UIDSet{{Start: at.Next, Stop: top - 1}})
+	if err != nil || len(uids) == 0 {
+		return err // the position stays: a message may become visible later than its UID
+	}
+	more := uidset.Count(uids) > batch
+	for uids = range uidset.Chunks(uids, batch) {
+		break
+	}
+	found, err := p.Fetch(ctx, uids, true)
+	if err != nil {
+		return err
+	}
+	event.SpecialUse, event.Counts = box.SpecialUse, &webhook.Counts{Messages: box.Counts.Messages, Unseen: box.Counts.Unseen, Size: box.Counts.Size, UIDNext: uint32(top)}
+	for _, uid := range uidset.List(uids) {
+		m := cmp.Or(found[uid], &upstream.Peeked{UID: uid})
+		out := describe(m, &box, later(at.At, l.looked))
+		out.Arrived = out.Arrived && (out.Missing || l.state.firstSight(m))
+		// A restored mailbox may give the same UID to another message.
+		l.report(webhook.MessageEvent(event, fmt.Sprint(box.ID, box.UIDValidity, m.Received.Unix()), out, m.Flags), box.ID)
+		at.Next = uid + 1
+	}
+	if l.more = l.more || more; !more {
+		at.At = time.Now().UTC()
+	}
+	l.state.Positions[name], l.messages, l.state.LastMail = at, l.messages+uint64(uidset.Count(uids)), time.Now().UTC()
+	return nil
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// firstSince returns the UID from which on all messages were received after a time. So a mailbox
+// without a valid position loses no mail, even if its first look is late.
+func firstSince(ctx context.Context, p *upstream.Peeker, box *mailstore.Info, since time.Time) (imap.UID, error) {
+	first := box.Counts.UIDNext
+	for low, n := uint64(first), uint64(4); low > 1 && box.Counts.Messages > 0; n *= 8 {
+		high := low - 1
+		low -= min(n, high)
+		uids, err := p.Open(ctx, box, imap.UIDSet{{Start: imap.UID(low), Stop: imap.UID(high)}})
+		var found map[imap.UID]*upstream.Peeked
+		if err == nil && len(uids) > 0 {
+			found, err = p.Fetch(ctx, uids, false)
+		}
+		if err != nil {
+			return 0, err
+		}
+		for _, uid := range slices.Backward(slices.Sorted(maps.Keys(found))) {
+			if received := found[uid].Received; !received.After(since) || time.Until(received) > skew {
+				return first, nil
+			}
+			first = uid
+		}
+	}
+	return first, nil
+}
+
+// noteFault records the outcome of a look, and reports a change between success and failure.
+func (l *look) noteFault(fault error) {
+	switch s := &l.state; {
+	case fault == nil && !s.Started:
+		s.Started, s.Error, s.Since = true, "", time.Now().UTC()
+		l.report(webhook.Event{Kind: webhook.KindWatchStarted}, mailbox.ID{})
+	case fault != nil && (s.Error == "" || !Temporary(fault) && s.Error != errorText(fault)):
+		s.Started, s.Error, s.Since = false, errorText(fault), time.Now().UTC()
+		l.report(webhook.Event{Kind: webhook.KindWatchFailed, Error: s.Error}, mailbox.ID{})
+	}
+}
+
+func errorText(err error) string { return fmt.Sprintf("%.500s", err) }
+
+// report adds an event to those that are stored with the state.
+func (l *look) report(e webhook.Event, box mailbox.ID) {
+	account, err := mailbox.ParseAccountID(l.state.Account)
+	if err != nil { // no login has succeeded yet
+		account = entryOf(l.user)
+	}
+	e.ID, e.Time, e.User = cmp.Or(e.ID, mailbox.NewID().String()), time.Now().UTC(), l.user
+	l.events = append(l.events, e.Report(account, box))
+}
+
+// save stores the state and the events, unless the entry has changed since it had the value stored.
+func (l *look) save(ctx context.Context, stored []byte) error {
+	value, err := json.Marshal(l.state)
+	if err != nil || bytes.Equal(value, stored) {
+		return err
+	}
+	return l.o.Entries.ChangeEntry(ctx, Kind, entryOf(l.user), l.user, func(now []byte) ([]byte, []mailbox.Event, error) {
+		if !bytes.Equal(now, stored) {
+			return nil, nil, errOvertaken
+		}
+		return value, l.events, nil
+	})
+}

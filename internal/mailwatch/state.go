@@ -1,0 +1,134 @@
+package mailwatch
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/webhook"
+)
+
+// Kind is the kind of the entries with the states of watches. Their keys are the names of the users.
+const Kind = "watch"
+
+// entryOf returns the account of a user's entry. The real account is unknown before the first login.
+func entryOf(user string) mailbox.AccountID { return upstream.AccountID("", user) }
+
+// A state is the stored form of a watch. admin.Watch reads some of its fields.
+type state struct {
+	Account   string              `json:"account_id,omitempty"`
+	Started   bool                `json:"started,omitempty"` // the last reported look has succeeded
+	Error     string              `json:"error,omitempty"`
+	Since     time.Time           `json:"since,omitzero"` // the last change of Started or Error
+	LastMail  time.Time           `json:"last_mail,omitzero"`
+	LastReset time.Time           `json:"last_reset,omitzero"`
+	Positions map[string]position `json:"mailboxes"`
+	Recent    []uint32            `json:"recent,omitempty"` // see firstSight
+}
+
+// A position divides the reported messages of a mailbox from the new ones.
+type position struct {
+	ID          string    `json:"id,omitempty"`
+	UIDValidity uint32    `json:"uidvalidity,omitempty"` // 0 until a look has succeeded
+	Next        imap.UID  `json:"next_uid,omitempty"`
+	At          time.Time `json:"at"` // all mail before this time is reported or old
+}
+
+// load returns the state of a user's watch, also in its stored form.
+func (w *Watcher) load(ctx context.Context, user string) (s state, stored []byte, err error) {
+	list, err := w.o.Entries.EntriesOf(ctx, Kind, entryOf(user))
+	if err != nil || len(list) == 0 {
+		return s, nil, err
+	}
+	return s, list[0].Value, json.Unmarshal(list[0].Value, &s)
+}
+
+// Prune removes the states of users who are not watched, so that a later watch reports no old mail.
+func (w *Watcher) Prune(ctx context.Context, entries mailstore.Entries) error {
+	for e, err := range entries.EachEntry(ctx, Kind) {
+		if err == nil && w.Mailboxes(e.Key) == nil {
+			err = entries.ChangeEntry(ctx, Kind, e.Account, e.Key, func([]byte) ([]byte, []mailbox.Event, error) { return nil, nil, nil })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Watched implements webhook.Upstreams. The caller has seen new messages, so this is a hint too.
+func (w *Watcher) Watched(ctx context.Context, user, name string, box mailbox.ID) (watched bool, err error) {
+	names := w.Mailboxes(user)
+	if watched = slices.Contains(names, name); name == "" && names != nil {
+		var s state
+		s, _, err = w.load(ctx, user)
+		watched = slices.ContainsFunc(slices.Collect(maps.Values(s.Positions)), func(p position) bool { return p.ID == box.String() })
+	}
+	if watched {
+		w.Hint(user)
+	}
+	return watched, err
+}
+
+// Describe implements webhook.Upstreams.
+func (w *Watcher) Describe(ctx context.Context, e mailbox.Event, box mailstore.Info, uids imap.UIDSet) (map[imap.UID]webhook.Message, error) {
+	list := map[imap.UID]webhook.Message{}
+	if box.Name == "" {
+		return list, nil
+	}
+	err := w.o.Store.PeekOpen(ctx, e.Account, func(p *upstream.Peeker) error {
+		if _, err := p.Open(ctx, &box, uids); err != nil {
+			return err
+		}
+		found, err := p.Fetch(ctx, uids, true)
+		for uid, m := range found {
+			list[uid] = describe(m, &box, e.At)
+		}
+		return err
+	})
+	if errors.Is(err, upstream.ErrUIDValidity) {
+		err = nil
+	}
+	return list, err
+}
+
+// skew is the difference between the clocks of a server and of this node that does no harm.
+const skew = 10 * time.Minute
+
+// describe returns the description of a message that was not in its mailbox at the time absent. IMAP
+// does not tell how it came there. But copies keep their INTERNALDATE, and clients mark the messages
+// that they append.
+func describe(m *upstream.Peeked, box *mailstore.Info, absent time.Time) webhook.Message {
+	out := webhook.Message{UID: uint32(m.UID), Missing: m.Summary == nil, Received: m.Received.UTC(), Size: m.Size}
+	if out.Received.Year() > 9999 { // JSON has no form for it
+		out.Received = time.Time{}
+	}
+	if m.Summary != nil {
+		out.Summary = *m.Summary
+	}
+	age := absent.Sub(m.Received)
+	old := !m.Received.IsZero() && (age > skew || age > time.Second && m.Saved.Sub(m.Received) > time.Second)
+	own := m.Flags.System&mailbox.Draft != 0 || m.Flags.System&mailbox.Seen != 0 && box.Name != mailbox.Inbox ||
+		slices.Contains(box.SpecialUse, imap.MailboxAttrSent) || slices.Contains(box.SpecialUse, imap.MailboxAttrDrafts)
+	out.Arrived = !old && !own
+	return out
+}
+
+// firstSight reports whether m differs from the last 128 arrived messages of the account, and then
+// records it. So a message that is moved right after its arrival does not arrive twice.
+func (s *state) firstSight(m *upstream.Peeked) bool {
+	mark := m.Digest + uint32(m.Received.Unix())
+	if slices.Contains(s.Recent, mark) {
+		return false
+	}
+	s.Recent = append(slices.Clip(s.Recent[max(0, len(s.Recent)-127):]), mark)
+	return true
+}

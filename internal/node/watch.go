@@ -1,0 +1,285 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/eventbus/durable"
+	"github.com/starling-mail/starling/internal/mailwatch"
+	"github.com/starling-mail/starling/internal/pause"
+	"github.com/starling-mail/starling/internal/tokenfile"
+	"github.com/starling-mail/starling/lmtp"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/upstream"
+)
+
+// listInterval is the time between two readings of the watched users, and the limit for one.
+const listInterval = time.Minute
+
+// watches are the accounts on upstreams that a node watches without clients.
+type watches struct {
+	*mailwatch.Watcher
+	n       *Node
+	entries mailstore.Entries                     // nil without a store; then no account is watched
+	logins  atomic.Pointer[map[string]watchLogin] // of the users with a password or a token
+	leading atomic.Bool
+	pruned  atomic.Bool // the store has no states of other users
+	wake    chan struct{}
+	stop    func()
+
+	// Owned by the goroutine that reads the list.
+	config *config.Config             // at the last reading
+	tokens map[string]*tokenfile.File // by path
+	served bool
+}
+
+type watchLogin struct {
+	password string
+	tokens   *tokenfile.File
+}
+
+// newWatches returns watches that do nothing until start.
+func (n *Node) newWatches(c *config.Config) *watches {
+	w := &watches{n: n, wake: make(chan struct{}, 1), stop: func() {}}
+	w.entries, _ = n.local.(mailstore.Entries)
+	w.logins.Store(new(map[string]watchLogin))
+	w.Watcher = mailwatch.New(mailwatch.Options{Store: n.upstreams, Entries: w.entries, Route: w.route,
+		Interval: c.Events.WatchInterval, Connections: c.Events.WatchConnections, Log: n.log,
+		Opened: func(account mailbox.AccountID, user string) { n.events.upstreams.set(account, user) }})
+	return w
+}
+
+// start reads the list of accounts, and keeps it up to date until close.
+func (w *watches) start() {
+	added := w.n.bus.Listen(&eventbus.Listener{Name: "new watches", Scope: eventbus.AllAccounts, Handle: func(events []mailbox.Event) error {
+		for _, e := range events {
+			if e.Kind == mailbox.EventWatched && e.OldName != "" {
+				w.Set(map[string][]string{e.OldName: {e.Name}}, time.Now(), false)
+			}
+		}
+		return nil
+	}})
+	ctx, cancel := context.WithCancel(context.Background())
+	w.read(ctx, 5*time.Second) // webhooks and hints need the list
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		for {
+			select {
+			case <-w.wake:
+			case <-time.After(listInterval):
+			case <-ctx.Done():
+				return
+			}
+			w.read(ctx, listInterval)
+		}
+	})
+	w.stop = func() {
+		added.Close()
+		cancel()
+		reading.Wait()
+	}
+}
+
+func (w *watches) close() {
+	if w != nil {
+		w.stop()
+		w.Close()
+	}
+}
+
+// reload makes the list be read again.
+func (w *watches) reload() {
+	if w != nil {
+		pause.Wake(w.wake)
+	}
+}
+
+// read gives the Watcher the present list. After a failure, no account is removed.
+func (w *watches) read(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	c, begun, devices := w.n.config.Load(), time.Now(), w.n.events.deviceWatches
+	if w.entries == nil || len(c.Watches) == 0 && devices == nil && !w.served {
+		return
+	}
+	if c != w.config { // a reload may have repaired credentials
+		w.config, w.tokens = c, map[string]*tokenfile.File{}
+		defer w.Retry()
+	}
+	list, logins := map[string][]string{}, map[string]watchLogin{}
+	var faults []error
+	if devices != nil {
+		found, err := devices(ctx)
+		for user, mailboxes := range found {
+			if w.n.proxy.Serves(user) {
+				list[user] = mailboxes
+			}
+		}
+		faults = append(faults, err)
+	}
+	for _, t := range c.Watches {
+		login, err := w.login(t)
+		users, listErr := w.users(ctx, c, t)
+		faults = append(faults, err, listErr)
+		for _, user := range users {
+			list[user] = slices.Concat(list[user], t.Mailboxes)
+			if login != (watchLogin{}) {
+				logins[user] = login
+			}
+		}
+	}
+	err := errors.Join(faults...)
+	if err != nil { // the users who stay need their credentials
+		for user, login := range *w.logins.Load() {
+			logins[user] = cmp.Or(logins[user], login)
+		}
+	}
+	w.logins.Store(&logins)
+	if w.Set(list, begun, err == nil) {
+		w.pruned.Store(false)
+	}
+	if !w.served {
+		w.served, err = true, errors.Join(err, w.n.events.runner.Serve(durable.Group{Name: "watch", Lead: w.lead,
+			Handle: func(context.Context, durable.Delivery) error { return nil }}))
+	}
+	if err == nil && w.leading.Load() && !w.pruned.Load() {
+		err = w.Prune(ctx, w.entries)
+		w.pruned.Store(err == nil)
+	}
+	if err != nil && ctx.Err() != context.Canceled {
+		w.n.log.Error().Err(err).Msg("cannot read all watched users; the earlier ones stay watched")
+	}
+}
+
+// users returns the normalised names of the users on upstreams that a table names.
+func (w *watches) users(ctx context.Context, c *config.Config, t config.Watch) (list []string, err error) {
+	names, source := t.Users, c.AuthSource(t.Source)
+	if source != nil {
+		var listed []string
+		listed, err = w.n.sources.Source(t.Source).Users(ctx, t.Query)
+		names, err = slices.Concat(names, listed), atKey("source "+t.Source, err)
+	}
+	for i, name := range names {
+		if name, err := w.n.names.Normalize(name); err == nil && w.n.proxy.Serves(name) && (i < len(t.Users) || source.Wants(name)) {
+			list = append(list, name)
+		}
+	}
+	return list, err
+}
+
+// lead runs on one node of the cluster.
+func (w *watches) lead(ctx context.Context) {
+	defer w.n.bus.Listen(&eventbus.Listener{Name: "watches", Scope: eventbus.Cluster, Lost: w.OnLoss, Handle: func(events []mailbox.Event) error {
+		w.OnEvents(events)
+		return nil
+	}}).Close()
+	w.leading.Store(true)
+	defer w.leading.Store(false)
+	w.pruned.Store(false)
+	w.reload()
+	var giveUp time.Duration
+	if w.n.member != nil {
+		giveUp = w.n.config.Load().Events.Lease
+	}
+	w.Lead(ctx, giveUp)
+}
+
+// route implements mailwatch.Options.Route.
+func (w *watches) route(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) (err error) {
+	login := (*w.logins.Load())[user]
+	c := auth.Credentials{Password: login.password}
+	if u := w.n.proxy.UpstreamOf(user); u != nil && login.tokens != nil {
+		c.Mechanism = auth.XOAuth2
+		if len(u.Tokens) > 0 {
+			c.Mechanism = strings.ToUpper(u.Tokens[0])
+		}
+		if c.Token, err = login.tokens.Token(ctx, user); err != nil {
+			return mailwatch.TokenFault(err)
+		}
+	}
+	return w.n.proxy.Unattended(ctx, user, c, connect)
+}
+
+// hint says that a user of an upstream may have new mail.
+func (n *Node) hint(user string) {
+	if name, err := n.names.Normalize(user); err == nil && n.events != nil && n.events.watches != nil {
+		n.events.watches.Hint(name)
+	}
+}
+
+// routeDelivery is Proxy.Deliver, and makes each delivery a hint.
+func (n *Node) routeDelivery(ctx context.Context, name string) (*lmtp.Route, error) {
+	r, err := n.proxy.Deliver(ctx, name)
+	if r != nil {
+		release := r.Done
+		r.Done = func() {
+			release()
+			n.hint(name)
+		}
+	}
+	return r, err
+}
+
+// canWatch reports whether the node learns of a user's new mail without a client.
+func (n *Node) canWatch(user string) bool {
+	u := n.proxy.UpstreamOf(user)
+	return u == nil || n.events.watches.entries != nil && (u.Login == config.LoginMaster || (*n.events.watches.logins.Load())[user] != watchLogin{})
+}
+
+// watchNow makes all nodes watch mailboxes that events.deviceWatches has begun to return.
+func (n *Node) watchNow(user string, mailboxes []string) {
+	for _, name := range mailboxes {
+		if n.proxy.Serves(user) {
+			n.bus.Publish([]mailbox.Event{{Kind: mailbox.EventWatched, Account: upstream.AccountID("", user), Name: name, OldName: user}})
+		}
+	}
+}
+
+// checkWatches returns the faults of the tables [[watch]].
+func checkWatches(c *config.Config) error {
+	names, err := Normalizer(c)
+	if err != nil {
+		return nil // reported by the caller
+	}
+	var faults []error
+	for i, t := range c.Watches {
+		fault := func(key string, err error) { faults = append(faults, atKey(fmt.Sprintf("watch[%d].%s", i, key), err)) }
+		if t.TokenFile != "" {
+			_, err := tokenfile.Open(t.TokenFile)
+			fault("token_file", err)
+		}
+		for _, name := range t.Mailboxes {
+			fault("mailboxes", mailbox.CheckName(name))
+		}
+		for _, user := range t.Users {
+			switch name, err := names.Normalize(user); {
+			case err != nil || c.Upstream(name) < 0:
+				fault("users", cmp.Or(err, fmt.Errorf("no upstream has %q; webhooks get the new mail of local users without a watch", user)))
+			case t.Password == "" && t.TokenFile == "" && c.Upstreams[c.Upstream(name)].Login != config.LoginMaster:
+				fault("users", fmt.Errorf(`%q needs password or token_file, or an upstream with login = "master"`, user))
+			}
+		}
+	}
+	return errors.Join(faults...)
+}
+
+// login returns the credentials of a table. It opens a file again only after a reload: the file
+// keeps the tokens that it has got.
+func (w *watches) login(t config.Watch) (l watchLogin, err error) {
+	if l.password, l.tokens = t.Password, w.tokens[t.TokenFile]; t.TokenFile != "" && l.tokens == nil {
+		l.tokens, err = tokenfile.Open(t.TokenFile)
+		w.tokens[t.TokenFile] = l.tokens
+	}
+	return l, err
+}
