@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -18,9 +17,6 @@ import (
 	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/cafile"
-	"github.com/starling-mail/starling/lmtp"
-	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // newSources returns the configured sources of users, or nil if there are none.
@@ -186,22 +182,4 @@ func sourceWarnings(c *config.Config) (list []string) {
 		}
 	}
 	return list
-}
-
-// recipients returns the store for deliveries. It also finds users of the sources.
-func (n *Node) recipients() lmtp.Store {
-	if n.sources == nil {
-		return n.local
-	}
-	return recipients{n.local, n.sources}
-}
-
-type recipients struct {
-	mailstore.Store
-	sources *source.Set
-}
-
-// User implements auth.Directory.
-func (r recipients) User(ctx context.Context, name string) (mailbox.User, error) {
-	return r.sources.Recipient(ctx, name)
 }
