@@ -22,7 +22,7 @@ CONCURRENT = $(shell git grep -lE '^\s*go |\.Go\b|"sync(/atomic)?"$$' -- '*.go' 
 # check` runs vet.
 TESTFLAGS = -vet=off -p $$((2 * $$(getconf _NPROCESSORS_ONLN)))
 
-.PHONY: build run demo demo-postgres test test-all test-patroni packages race simulations vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api model check format tidy package
+.PHONY: build run demo demo-postgres test test-all test-patroni test-pods packages race simulations vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api model check format tidy package
 
 build:
 	$(GO) build -trimpath -ldflags '-X github.com/starling-mail/starling/internal/node.Version=$(VERSION)' -o bin/ ./cmd/imapd
@@ -51,6 +51,7 @@ test:
 
 # All that make test leaves out.
 test-all: race simulations
+	@scripts/install-conda-packages || true # the last line names the tests that were left out
 
 # Fail-overs of PostgreSQL under Patroni, with the pauses of docs/failover.md; about ten minutes.
 test-patroni:
@@ -59,6 +60,11 @@ test-patroni:
 
 packages:
 	scripts/install-test-packages
+	scripts/install-conda-packages || true
+
+# The Helm chart's nodes with 1,000 idle clients, as in docs/kubernetes.md; about ten minutes, as root.
+test-pods: packages
+	STARLING_E2E=1 STARLING_PODS=1000 $(GO) test -count 1 -timeout 40m -parallel 1 -v -run TestPods ./e2e
 
 # All tests with real clients and servers, and again those of concurrent code. The slowest package
 # begins first. Repetitions that only cost time under the race detector are left out (testing.Short),

@@ -31,7 +31,7 @@ func TestOpenSearch(t *testing.T) {
 	}
 	index := "test-" + mailbox.NewID().String()
 	defer func() {
-		if err := errors.Join(engine.Delete(index+"-v1"), engine.Close()); err != nil {
+		if err := errors.Join(engine.Delete(index+"-v3"), engine.Close()); err != nil {
 			t.Error(err)
 		}
 	}()
@@ -71,8 +71,8 @@ func TestOpenSearch(t *testing.T) {
 		}
 		defer c.Close()
 		c.SetDeadline(time.Now().Add(patience))
-		fmt.Fprint(c, "a LOGIN ada secret\r\nb SELECT INBOX\r\nc SEARCH BODY \"text number 42\"\r\nd LOGOUT\r\n")
-		if out, err := io.ReadAll(c); err != nil || !strings.Contains(string(out), "* SEARCH 43\r\n") {
+		fmt.Fprint(c, "a LOGIN ada secret\r\nb SELECT INBOX\r\nc SEARCH BODY \"text number 100\"\r\nd LOGOUT\r\n")
+		if out, err := io.ReadAll(c); err != nil || !strings.Contains(string(out), "* SEARCH 101\r\n") {
 			t.Errorf("%v: %s", err, out)
 		}
 	}

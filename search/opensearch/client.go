@@ -80,12 +80,17 @@ func (r *refusal) kind() mailbox.Kind {
 }
 
 // do sends a request within a time limit, and decodes the answer into out unless that is nil. path
-// may have a query.
-func (c *client) do(ctx context.Context, limit time.Duration, method, path string, body []byte, out any) error {
+// may have a query. in is the body: nil, bytes, or a value for JSON.
+func (c *client) do(ctx context.Context, limit time.Duration, method, path string, in, out any) (err error) {
+	body, encoded := in.([]byte)
+	if in != nil && !encoded {
+		if body, err = json.Marshal(in); err != nil {
+			return err
+		}
+	}
 	limited, stop := context.WithTimeout(ctx, limit)
 	defer stop()
-	err := c.exchange(limited, method, path, body, out)
-	if err == nil {
+	if err = c.exchange(limited, method, path, body, out); err == nil {
 		return nil
 	}
 	kind := mailbox.Unavailable

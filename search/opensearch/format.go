@@ -2,7 +2,6 @@ package opensearch
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 
@@ -61,11 +60,7 @@ func (x *Index) prepare(ctx context.Context) error {
 	if ok || err != nil {
 		return err
 	}
-	body, err := json.Marshal(x.template())
-	if err != nil {
-		return err
-	}
-	if err := x.client.do(ctx, writeTimeout, http.MethodPut, "/_index_template/"+x.name, body, nil); err != nil {
+	if err := x.client.do(ctx, writeTimeout, http.MethodPut, "/_index_template/"+x.name, x.template(), nil); err != nil {
 		return err
 	}
 	failed := x.client.do(ctx, writeTimeout, http.MethodPut, "/"+x.name, nil, nil)

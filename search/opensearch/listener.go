@@ -2,7 +2,6 @@ package opensearch
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"slices"
 
@@ -180,10 +179,7 @@ func (x *Index) sweep(ctx context.Context) error {
 		return err
 	}
 	for after := ""; ; {
-		body, err := json.Marshal(object{"query": object{"exists": object{"field": "done"}}, "size": 1000, "sort": []string{"mailbox"}, "search_after": []string{after}, "_source": false})
-		if err != nil {
-			return err
-		}
+		body := object{"query": object{"exists": object{"field": "done"}}, "size": 1000, "sort": []string{"mailbox"}, "search_after": []string{after}, "_source": false}
 		var out struct {
 			Hits struct{ Hits []struct{ Sort []string } }
 		}

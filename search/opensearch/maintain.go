@@ -2,7 +2,6 @@ package opensearch
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 
@@ -66,12 +65,8 @@ func (m *Maintainer) Status(ctx context.Context, box mailbox.ID) (search.Status,
 
 // count returns the number of a mailbox's documents that match a query.
 func (m *Maintainer) count(ctx context.Context, box mailbox.ID, query object) (int, error) {
-	body, err := json.Marshal(object{"query": query})
-	if err != nil {
-		return 0, err
-	}
 	var out struct{ Count int }
-	err = m.client.do(ctx, writeTimeout, http.MethodPost, m.path("_count", box), body, &out)
+	err := m.client.do(ctx, writeTimeout, http.MethodPost, m.path("_count", box), object{"query": query}, &out)
 	return out.Count, err
 }
 

@@ -2,7 +2,6 @@ package opensearch
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"math"
 	"net/http"
@@ -99,7 +98,7 @@ type hit struct {
 // considers all UIDs from the first to the last one in uids.
 func (x *Index) ask(ctx context.Context, box mailbox.ID, uids imap.UIDSet, query object) (*answer, error) {
 	span := object{"range": object{"uid": object{"gte": uids[0].Start, "lte": uids[len(uids)-1].Stop}}}
-	body, err := json.Marshal(object{
+	body := object{
 		"query":            all(ofMailbox(box), anyOf(object{"exists": object{"field": "done"}}, all(span, query))),
 		"size":             x.hits,
 		"track_total_hits": true,
@@ -107,9 +106,6 @@ func (x *Index) ask(ctx context.Context, box mailbox.ID, uids imap.UIDSet, query
 		"_source":          false,
 		"stored_fields":    "_none_",
 		"docvalue_fields":  []string{"uid", "build", "done"},
-	})
-	if err != nil {
-		return nil, err
 	}
 	var out struct {
 		TimedOut *bool                 `json:"timed_out"`
@@ -120,7 +116,7 @@ func (x *Index) ask(ctx context.Context, box mailbox.ID, uids imap.UIDSet, query
 		}
 	}
 	path := x.path("_search", box) + "&allow_partial_search_results=false&filter_path=timed_out,_shards.failed,hits.total.value,hits.hits.fields"
-	err = x.client.do(ctx, x.o.Timeout, http.MethodPost, path, body, &out)
+	err := x.client.do(ctx, x.o.Timeout, http.MethodPost, path, body, &out)
 	if refused(err, http.StatusNotFound) {
 		return new(answer), nil // there is no index yet
 	}

@@ -30,12 +30,18 @@ import (
 )
 
 // server starts one server for all tests.
-var server = sync.OnceValues(opensearchtest.Start)
+var server = sync.OnceValues(func() (_ *opensearchtest.Server, err error) {
+	started, err = opensearchtest.Start()
+	return started, err
+})
+
+// started is nil if no test has needed the server.
+var started *opensearchtest.Server
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	if s, err := server(); err == nil {
-		if err := s.Close(); err != nil {
+	if started != nil {
+		if err := started.Close(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			code = 1
 		}
@@ -157,7 +163,11 @@ func (p *testMailbox) check() (indexed, waiting int) {
 // TestSearch: the engine never leaves out a match, for odd mails and any part of their text.
 func TestSearch(t *testing.T) {
 	p := newTestMailbox(t)
-	mails := messagetest.Mails(1, 150)
+	written, count := 150, 300
+	if testing.Short() {
+		written, count = 40, 60
+	}
+	mails := messagetest.Mails(1, written)
 	for _, o := range messagetest.Oddities() {
 		if len(o.Mail) < 100_000 {
 			mails = append(mails, o.Mail)
@@ -187,7 +197,7 @@ func TestSearch(t *testing.T) {
 	}
 	r := rand.New(rand.NewPCG(1, 1))
 	needles := []string{"山田", "山", "漢字か", "😀 Кир", "ИЛЛИЦ", "عرب", "a\r\nb", "ü", "GRÜSS"}
-	for len(needles) < 300 {
+	for len(needles) < count {
 		m := mails[r.IntN(len(mails))]
 		at := r.IntN(len(m))
 		needles = append(needles, strings.ToValidUTF8(m[at:min(len(m), at+1+r.IntN(20))], ""))
@@ -205,7 +215,7 @@ func TestSearch(t *testing.T) {
 			excluded += len(mails) - int(uidset.Count(found))
 		}
 	}
-	if excluded < 150*len(mails) { // a quarter of all
+	if excluded < count/2*len(mails) { // a quarter of all
 		t.Errorf("only %d messages are excluded by %d searches", excluded, 2*len(needles))
 	}
 }
@@ -215,12 +225,12 @@ func TestKeys(t *testing.T) {
 	p := newTestMailbox(t)
 	p.hits = 7 // so that most answers come in pieces
 	for i := range 60 {
-		p.add(fmt.Sprintf("Subject: number %03d\r\nX-Parity: %s\r\n\r\nthe lantern %c%c%c\r\n", i, []string{"even", "odd"}[i%2], 'a'+i%3, 'a'+i%3, 'a'+i%3))
+		p.add(fmt.Sprintf("Subject: number %04d\r\nX-Parity: %s\r\n\r\nthe lantern %c%c%c\r\n", i, []string{"even", "odd"}[i%2], 'a'+i%3, 'a'+i%3, 'a'+i%3))
 	}
 	p.must(p.Maintainer(0, func(int) {}).Complete(p.ctx, p.box))
 	var many wire.SearchOr
-	for i := range 90 {
-		many = append(many, body(fmt.Sprintf("word %d %s", i, strings.Repeat("x", 500))))
+	for i := range maxWords / 2 {
+		many = append(many, body(fmt.Sprintf("word%d %s", i, strings.Repeat("x", 500))))
 	}
 	deep := wire.SearchKey(body("aaa"))
 	for range 100 {
@@ -232,10 +242,11 @@ func TestKeys(t *testing.T) {
 	}{
 		"all":              {body("ANTER"), 60},
 		"none":             {body("lanterns"), 0},
-		"header":           {wire.SearchText{In: wire.InHeader, Field: "Subject", Text: "Number 01"}, 10},
+		"header":           {wire.SearchText{In: wire.InHeader, Field: "Subject", Text: "Number 003"}, 11}, // 0003 too
+		"a short word":     {wire.SearchText{In: wire.InHeader, Field: "Subject", Text: "Number 03"}, 60},
 		"body in header":   {wire.SearchText{In: wire.InHeader, Field: "Subject", Text: "lantern"}, 0},
 		"header in body":   {body("number"), 0},
-		"anywhere":         {wire.SearchText{In: wire.InText, Text: "number 02"}, 10},
+		"anywhere":         {wire.SearchText{In: wire.InText, Text: "number 002"}, 11},
 		"and":              {wire.SearchAnd{body("aaa"), wire.SearchText{In: wire.InHeader, Field: "X-Parity", Text: "odd"}}, 10},
 		"and not":          {wire.SearchAnd{body("aaa"), wire.SearchNot{Key: body("lantern")}}, 20},
 		"or":               {wire.SearchOr{body("aaa"), body("bbb")}, 40},
@@ -267,7 +278,7 @@ func TestHandle(t *testing.T) {
 		t.Errorf("after it: %d indexed, %d wait", indexed, waiting)
 	}
 	p.add("Subject: z\r\n\r\nnothing\r\n")
-	if got := p.search(body("needle")); got.String() != "64:65,66" {
+	if got := p.search(body("needle")); got.String() != "64:66" {
 		t.Errorf("found %v, want two matches and the message that is not indexed", got)
 	}
 	p.expunge(1, 2, 64)

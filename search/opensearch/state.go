@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -60,15 +59,11 @@ func (x *Index) state(ctx context.Context, box mailbox.ID) (state, error) {
 
 // setState stores a state. The error is of kind InUse if another process has changed the state.
 func (x *Index) setState(ctx context.Context, box mailbox.ID, s *state) error {
-	body, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
 	path := x.path("_create/"+box.String(), box)
 	if s.exists() {
 		path = x.path("_doc/"+box.String(), box) + fmt.Sprintf("&if_seq_no=%d&if_primary_term=%d", s.version.Seq, s.version.Term)
 	}
-	return x.client.do(ctx, writeTimeout, http.MethodPut, path, body, &s.version)
+	return x.client.do(ctx, writeTimeout, http.MethodPut, path, s, &s.version)
 }
 
 // begin begins a new, empty build of a mailbox's index. It deletes the documents of the previous
@@ -93,12 +88,9 @@ func (x *Index) remove(ctx context.Context, box mailbox.ID) error {
 
 // deleteWhere deletes the documents of a mailbox that match a query.
 func (x *Index) deleteWhere(ctx context.Context, box mailbox.ID, query object) error {
-	body, err := json.Marshal(object{"query": query})
-	if err != nil {
-		return err
-	}
-	if err = x.refresh(ctx); err == nil { // otherwise it would miss the newest documents
-		err = x.client.do(ctx, writeTimeout, http.MethodPost, x.path("_delete_by_query", box)+"&conflicts=proceed&refresh=true", body, nil)
+	err := x.refresh(ctx) // otherwise it would miss the newest documents
+	if err == nil {
+		err = x.client.do(ctx, writeTimeout, http.MethodPost, x.path("_delete_by_query", box)+"&conflicts=proceed&refresh=true", object{"query": query}, nil)
 	}
 	if refused(err, http.StatusNotFound) {
 		return nil // there is no index

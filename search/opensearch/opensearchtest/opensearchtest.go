@@ -21,7 +21,7 @@ import (
 )
 
 // ErrMissing is returned if OpenSearch is not installed.
-var ErrMissing = errors.New("OpenSearch is not installed (conda-forge: micromamba create -p DIR -c conda-forge opensearch, then add DIR/bin to PATH)")
+var ErrMissing = errors.New("OpenSearch is not installed (scripts/install-conda-packages), or STARLING_E2E is not set")
 
 // startTime limits how long a server may take to start.
 const startTime = 2 * time.Minute
@@ -44,6 +44,9 @@ func Start() (_ *Server, err error) {
 		return &Server{URL: url}, nil
 	}
 	program, err := exec.LookPath("opensearch")
+	if err != nil && os.Getenv("STARLING_E2E") != "" {
+		program, err = exec.LookPath("/opt/starling-tests/conda/bin/opensearch")
+	}
 	if err != nil {
 		return nil, ErrMissing
 	}
