@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // Limits on the input of address lookups.
@@ -111,15 +113,8 @@ func fileAddresses(ctx context.Context, r Resolver, path string) ([]netip.AddrPo
 
 // join tries at intervals to join all configured nodes that are not members.
 func (n *Node) join(ctx context.Context) {
-	tick := time.NewTicker(n.o.RejoinInterval)
-	defer tick.Stop()
-	for {
+	for range pause.Ticks(ctx, n.o.RejoinInterval) {
 		n.joinMissing(ctx)
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 

@@ -17,19 +17,13 @@ import (
 	"github.com/starling-mail/starling/admin/monitor"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // watchCertificates warns once a day of problems of certificates, until ctx ends.
 func (s *Server) watchCertificates(ctx context.Context) {
-	tick := time.NewTicker(24 * time.Hour)
-	defer tick.Stop()
-	for {
+	for range pause.Ticks(ctx, 24*time.Hour) {
 		s.warnOfCertificates()
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 

@@ -56,7 +56,6 @@ func (d *drainer) end() {
 	d.ended = true
 	if d.close != nil {
 		d.close()
-		d.close = nil
 	}
 }
 
@@ -75,6 +74,7 @@ func (d *drainer) serve(list []listener) {
 	d.close = func() {
 		cancel()
 		serving.Wait()
+		d.close = nil
 	}
 }
 
@@ -189,7 +189,6 @@ func (d *drainer) refuse() {
 	defer d.mu.Unlock()
 	if d.close != nil {
 		d.close()
-		d.close = nil
 	}
 	d.server.lmtp.Drain(true)
 }
@@ -276,5 +275,3 @@ type running struct {
 	*drainer
 	*keyring
 }
-
-var _ admin.Runner = (*running)(nil)

@@ -17,6 +17,7 @@ import (
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/atomicfile"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -168,10 +169,9 @@ func (k *keyring) await(ctx context.Context, op string, how admin.KeyChange, aga
 	}
 	ctx, cancel := context.WithTimeout(ctx, how.Wait)
 	defer cancel()
-	tick := time.NewTicker(askMembersEvery)
-	defer tick.Stop()
-	for {
-		var why []string
+	var why []string
+	for range pause.Ticks(ctx, askMembersEvery) {
+		why = nil
 		for _, m := range k.server.member.Members() {
 			reason := against(m)
 			if len(m.Keys) == 0 {
@@ -184,12 +184,8 @@ func (k *keyring) await(ctx context.Context, op string, how admin.KeyChange, aga
 		if len(why) == 0 {
 			return nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return cannot(op, "this would split the cluster: %s", strings.Join(why, ", "))
-		}
 	}
+	return cannot(op, "this would split the cluster: %s", strings.Join(why, ", "))
 }
 
 // reload reads the key file and makes the member use its keys.
