@@ -139,6 +139,7 @@ func (r *release) imageFiles(tree string) ([]byte, error) {
 		add("usr/share/doc/starling/", 0o755, 0, nil),
 		add("usr/share/doc/starling/copyright", 0o644, 0, copyright),
 		add("var/lib/imapd/", 0o700, imageUser, nil),
+		add("var/lib/imapd-blobs/", 0o700, imageUser, nil), // a volume that nodes share gets this owner
 		archive.Close())
 	return b.Bytes(), err
 }

@@ -52,6 +52,10 @@ func (r *release) fill(tree, here, arch string) error {
 		"CHANGELOG.md":                    "share/doc/starling/CHANGELOG.md",
 		"packaging/prometheus/alerts.yml": "share/doc/starling/packaging/prometheus/alerts.yml",
 
+		// Not the whole folder, in which a trial leaves secrets.
+		"packaging/compose/compose.yaml": "share/doc/starling/packaging/compose/compose.yaml",
+		"packaging/compose/haproxy.cfg":  "share/doc/starling/packaging/compose/haproxy.cfg",
+
 		"packaging/prometheus/dashboard.json": "share/doc/starling/packaging/prometheus/dashboard.json",
 	} {
 		text, err := os.ReadFile(filepath.Join(r.source, from))
@@ -62,8 +66,10 @@ func (r *release) fill(tree, here, arch string) error {
 			return err
 		}
 	}
-	if err := os.CopyFS(filepath.Join(documentation, "docs"), os.DirFS(filepath.Join(r.source, "docs"))); err != nil {
-		return err
+	for _, folder := range []string{"docs", "packaging/helm", "packaging/compose/imapd"} {
+		if err := os.CopyFS(filepath.Join(documentation, folder), os.DirFS(filepath.Join(r.source, folder))); err != nil {
+			return err
+		}
 	}
 	licences, err := r.licences(arch)
 	if err != nil {

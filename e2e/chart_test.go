@@ -1,0 +1,364 @@
+//go:build linux
+
+package e2e
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/e2e/testhost"
+)
+
+const (
+	chart = "../packaging/helm/starling"
+	// The least that config must have for each way to run.
+	withS3   = "[store.s3]\nendpoint = '127.0.0.1:1'\nbucket = 'mail'\naccess_key = 'a'\nsecret_key = 's'\n"
+	withPool = "auth.default_domain = 'example.org'\n[[upstream]]\nname = 'pool'\nservers = ['127.0.0.1:1']\nusers = ['*']\n"
+)
+
+// conda returns the path of a program of conda-forge. Without it the test is skipped: `make test-all`
+// says so, and CI fails.
+func conda(t *testing.T, name string) string {
+	t.Helper()
+	testhost.NeedReal(t)
+	path, err := exec.LookPath("/opt/starling-tests/conda/bin/" + name)
+	if err != nil {
+		t.Skipf("%s is not installed: run scripts/install-conda-packages", name)
+	}
+	return path
+}
+
+// helm runs a command for the release mail, with this config.toml. Only the arguments can name a
+// cluster.
+func helm(t *testing.T, command, configuration string, args ...string) (string, error) {
+	t.Helper()
+	dir := t.TempDir()
+	cmd := exec.CommandContext(t.Context(), conda(t, "helm"), append([]string{command, "mail", chart, "--namespace", "mail",
+		"--set", "image=starling:test", "--set-file", "config=" + write(t, dir, "config.toml", configuration)}, args...)...)
+	cmd.Env = []string{"HOME=" + dir, "KUBECONFIG=" + write(t, dir, "kubeconfig", "")}
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// A manifest is a rendered object, with the fields that the tests read.
+type manifest struct {
+	Kind     string
+	Metadata struct{ Name string }
+	Data     map[string]string
+	Spec     struct {
+		ClusterIP string `yaml:"clusterIP"`
+		Template  struct{ Spec podSpec }
+	}
+}
+
+// render returns the chart's objects by their kinds. The Service is the headless one.
+func render(t *testing.T, configuration string, args ...string) map[string]manifest {
+	t.Helper()
+	out, err := helm(t, "template", configuration, args...)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	all := make(map[string]manifest)
+	for documents := yaml.NewDecoder(strings.NewReader(out)); ; {
+		var m manifest
+		if err := documents.Decode(&m); errors.Is(err, io.EOF) {
+			return all
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		if m.Kind != "Service" || m.Spec.ClusterIP == "None" {
+			all[m.Kind] = m
+		}
+	}
+}
+
+// TestChartConfiguration: the chart chooses store, voters and mode, and config overrides its choices.
+func TestChartConfiguration(t *testing.T) {
+	t.Parallel()
+	const proxy = "[[upstream]]\nname = 'one'\naddress = '127.0.0.1:1'\nusers = ['*']\n"
+	for _, c := range []struct{ config, set, want string }{
+		{withS3, "replicas=9", "postgres [] broadcast true [imap imaps]"},
+		{withS3, "replicas=10", "postgres [] interest true [imap imaps]"},
+		{withS3, "autoscaling.maxReplicas=12,service.ports.imap=null", "postgres [] interest true [imaps]"},
+		{"cluster.rebalance = false\nlmtp.trusted = ['10.0.0.0/8']\nsasl.trusted = ['10.0.0.0/8']\n" + withS3,
+			"service.proxyFrom={10.0.0.0/8}", "postgres [] broadcast false [imap+PROXY imaps+PROXY lmtp sasl]"},
+		{proxy + "pop3 = ':995'\n", "replicas=1,service.ports.pop3s=995", "none [] broadcast true [imap imaps pop3s]"},
+		{withPool, "replicas=5", "none [mail-starling-0 mail-starling-1 mail-starling-2] broadcast true [imap imaps]"},
+		{"director.voters = ['mail-starling-0']\n" + withPool, "replicas=1", "none [mail-starling-0] broadcast true [imap imaps]"},
+	} {
+		text := render(t, c.config, "--set", c.set)["ConfigMap"].Data["config.toml"]
+		text = strings.NewReplacer("env:POD_IP", "127.0.0.1", "file:/secrets/dsn", "postgres://127.0.0.1:1/mail").Replace(text)
+		got, err := config.Parse("config.toml", []byte(text))
+		if err != nil {
+			t.Errorf("%s: %v", c.set, err)
+			continue
+		}
+		var listeners []string
+		for _, l := range got.Listen {
+			listeners = append(listeners, l.Protocol+strings.Repeat("+PROXY", len(l.ProxyFrom)))
+		}
+		if got := fmt.Sprintf("%s %v %s %v %v", got.Store.Kind, got.Director.Voters, got.Cluster.Mode, got.Cluster.Rebalance, listeners); got != c.want {
+			t.Errorf("%s: %s, want %s", c.set, got, c.want)
+		}
+	}
+	for _, c := range []struct{ config, set, want string }{
+		{"", "replicas=3", "needs an [[upstream]], or [store.s3]"},
+		{"[store", "replicas=3", "config: toml"},
+		{"store.kind = 'sqlite'", "replicas=3", "cannot share the embedded store"},
+		{"cluster.name = 'n1'\n" + withS3, "replicas=3", "the chart sets cluster.name"},
+		{withS3 + "[[listen]]\naddress = ':143'", "replicas=3", "the chart writes [[listen]]"},
+		{withPool, "replicas=2", "needs three nodes"},
+		{withS3, "replica=3", "replica"},
+		{withS3, "tls.issuerRef.name=letsencrypt", "tls.dnsNames"},
+		{withS3, "autoscaling.maxReplicas=2", "autoscaling.maxReplicas"},
+	} {
+		if out, err := helm(t, "template", c.config, "--set", c.set); err == nil || !strings.Contains(out, c.want) {
+			t.Errorf("%s with %q: %v, want %q:\n%.300s", c.set, c.config, err, c.want, out)
+		}
+	}
+}
+
+// An apiServer is the API server of Kubernetes, without controllers and kubelets.
+type apiServer struct {
+	url, kubeconfig string
+	client          *http.Client
+}
+
+func startAPIServer(t *testing.T) *apiServer {
+	t.Helper()
+	etcd, server, dir := conda(t, "etcd"), conda(t, "kube-apiserver"), t.TempDir()
+	var addr [3]string
+	cert, key, err := testhost.SelfSigned(dir)
+	for i := 0; i < len(addr) && err == nil; i++ {
+		addr[i], err = testhost.FreeAddr()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	start := func(addr, program string, args ...string) {
+		p, err := testhost.Start(t.Context(), []testhost.Endpoint{{Network: "tcp", Addr: addr}}, program, args...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			if p.Kill(); t.Failed() {
+				t.Logf("%s:\n%s", program, p.Log()[max(0, len(p.Log())-3000):])
+			}
+		})
+	}
+	clients, peers := "http://"+addr[0], "http://"+addr[1]
+	start(addr[0], etcd, "--data-dir", filepath.Join(dir, "etcd"), "--unsafe-no-fsync", "--listen-client-urls", clients, "--advertise-client-urls", clients,
+		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
+	start(addr[2], server, "--etcd-servers", clients, "--bind-address", "127.0.0.1", "--secure-port", port(addr[2]), "--advertise-address", "127.0.0.1",
+		"--endpoint-reconciler-type", "none", "--tls-cert-file", cert, "--tls-private-key-file", key, "--cert-dir", dir,
+		"--token-auth-file", write(t, dir, "tokens.csv", "secret,admin,1,system:masters\n"), "--authorization-mode", "RBAC",
+		"--service-cluster-ip-range", "10.96.0.0/24", "--disable-admission-plugins", "ServiceAccount",
+		"--service-account-issuer", "https://127.0.0.1", "--service-account-key-file", cert, "--service-account-signing-key-file", key)
+
+	roots := x509.NewCertPool()
+	text, _ := os.ReadFile(cert)
+	roots.AppendCertsFromPEM(text)
+	s := &apiServer{url: "https://" + addr[2], client: &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: soon}}
+	s.kubeconfig = write(t, dir, "kubeconfig", fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: test,
+clusters: [{name: test, cluster: {server: %q, certificate-authority: %q}}],
+users: [{name: admin, user: {token: secret}}], contexts: [{name: test, context: {cluster: test, user: admin}}]}`, s.url, cert))
+	s.await(t, "/readyz")
+	return s
+}
+
+// request sends a GET, or a POST if there is a body. The error has the answer of the server.
+func (s *apiServer) request(path, body string) ([]byte, error) {
+	method := http.MethodGet
+	if body != "" {
+		method = http.MethodPost
+	}
+	req, _ := http.NewRequest(method, s.url+path, strings.NewReader(body))
+	req.Header = http.Header{"Authorization": {"Bearer secret"}, "Content-Type": {"application/yaml"}}
+	resp, err := s.client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(resp.Body)
+	if resp.StatusCode >= 300 {
+		err = fmt.Errorf("%s %s: %s", method, path, answer)
+	}
+	return answer, err
+}
+
+func (s *apiServer) must(t *testing.T, path, body string) []byte {
+	t.Helper()
+	answer, err := s.request(path, body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return answer
+}
+
+func (s *apiServer) await(t *testing.T, path string) {
+	t.Helper()
+	slowly(t, soon, func() error {
+		_, err := s.request(path, "")
+		return err
+	})
+}
+
+// slowly calls f five times a second until it succeeds. After limit, its error fails the test.
+func slowly(t *testing.T, limit time.Duration, f func() error) {
+	t.Helper()
+	tick := time.NewTicker(200 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(limit); ; <-tick.C {
+		if err := f(); err == nil {
+			return
+		} else if time.Now().After(end) {
+			t.Fatalf("after %v: %v", limit, err)
+		}
+	}
+}
+
+// TestChartInstalls installs the chart for both ways to run, and upgrades it. The API server must
+// admit its pods at the Pod Security level restricted.
+func TestChartInstalls(t *testing.T) {
+	t.Parallel()
+	s := startAPIServer(t)
+	s.must(t, "/api/v1/namespaces", "metadata: {name: mail, labels: {pod-security.kubernetes.io/enforce: restricted}}")
+	// These stand in for the definitions of cert-manager and the Prometheus Operator, and accept any field.
+	for kind, group := range map[string]string{"Certificate": "cert-manager.io", "PodMonitor": "monitoring.coreos.com", "PrometheusRule": "monitoring.coreos.com"} {
+		plural := strings.ToLower(kind) + "s"
+		s.must(t, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", fmt.Sprintf(`metadata: {name: %[1]s.%[2]s}
+spec: {group: %[2]s, scope: Namespaced, names: {plural: %[1]s, kind: %[3]s}, versions: [{name: v1, served: true, storage: true,
+  schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}`, plural, group, kind))
+		s.await(t, "/apis/"+group+"/v1/"+plural)
+	}
+	// admit creates a pod as the controller of the StatefulSet would.
+	admit := func() error {
+		var set struct {
+			Spec struct {
+				Template             struct{ Spec map[string]any }
+				VolumeClaimTemplates []struct{ Metadata struct{ Name string } }
+			}
+		}
+		if err := json.Unmarshal(s.must(t, "/apis/apps/v1/namespaces/mail/statefulsets/mail-starling", ""), &set); err != nil {
+			t.Fatal(err)
+		}
+		spec := set.Spec.Template.Spec
+		for _, claim := range set.Spec.VolumeClaimTemplates {
+			spec["volumes"] = append(spec["volumes"].([]any), map[string]any{"name": claim.Metadata.Name, "persistentVolumeClaim": map[string]any{"claimName": "data-0"}})
+		}
+		pod, _ := json.Marshal(map[string]any{"metadata": map[string]any{"name": "mail-starling-0"}, "spec": spec})
+		_, err := s.request("/api/v1/namespaces/mail/pods?dryRun=All&fieldValidation=Strict", string(pod))
+		return err
+	}
+	apply := func(command, configuration string, args ...string) {
+		t.Helper()
+		if out, err := helm(t, command, configuration, append(args, "--kubeconfig", s.kubeconfig)...); err != nil || strings.Contains(out, "Warning") {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+
+	apply("install", "lmtp.trusted = ['10.0.0.0/8']\n"+withS3, "--set-file", "prometheus.alerts=../packaging/prometheus/alerts.yml",
+		"--set", "autoscaling.maxReplicas=12,prometheus.enabled=true,prometheus.labels.release=p,service.proxyFrom={10.0.0.0/8}",
+		"--set", "tls.issuerRef.name=letsencrypt,tls.dnsNames={mail.example.org},podSpec.nodeSelector.disk=fast")
+	if err := admit(); err != nil {
+		t.Error(err)
+	}
+	for path, want := range map[string]string{
+		"/apis/autoscaling/v2/namespaces/mail/horizontalpodautoscalers":  `"maxReplicas":12`,
+		"/apis/policy/v1/namespaces/mail/poddisruptionbudgets":           `"maxUnavailable":1`,
+		"/apis/cert-manager.io/v1/namespaces/mail/certificates":          `"secretName":"mail-starling-tls"`,
+		"/apis/monitoring.coreos.com/v1/namespaces/mail/podmonitors":     `"release":"p"`,
+		"/apis/monitoring.coreos.com/v1/namespaces/mail/prometheusrules": `{{ $labels.instance }} does not answer`,
+		"/api/v1/namespaces/mail/services":                               `"targetPort":"lmtp"`,
+	} {
+		if got := s.must(t, path, ""); !bytes.Contains(got, []byte(want)) {
+			t.Errorf("%s lacks %s:\n%.2000s", path, want, got)
+		}
+	}
+
+	apply("upgrade", withPool, "--set", "replicas=6")
+	if err := admit(); err != nil {
+		t.Error(err)
+	}
+	helm(t, "upgrade", withPool, "--set", "podSpec.hostPID=true", "--kubeconfig", s.kubeconfig)
+	if err := admit(); err == nil || !strings.Contains(err.Error(), "violates PodSecurity") {
+		t.Errorf("the namespace does not enforce its level: %v", err)
+	}
+}
+
+// TestCompose: Compose, Starling and HAProxy accept the files in packaging/compose, and these agree
+// on ports and addresses.
+func TestCompose(t *testing.T) {
+	t.Parallel()
+	const folder = "../packaging/compose/"
+	cmd := exec.CommandContext(t.Context(), conda(t, "docker-compose"), "--file", folder+"compose.yaml", "config", "--format", "json")
+	cmd.Env = []string{"HOME=" + t.TempDir(), "STARLING_IMAGE=starling:test"}
+	out, err := cmd.CombinedOutput()
+	var project struct {
+		Services map[string]struct {
+			Hostname string
+			Grace    string `json:"stop_grace_period"`
+			Ports    []struct{ Target int }
+			Networks map[string]struct {
+				Address string `json:"ipv4_address"`
+			}
+		}
+	}
+	if err := errors.Join(err, json.Unmarshal(out, &project)); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	text, err := os.ReadFile(folder + "imapd/config.toml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := config.Parse("config.toml", bytes.ReplaceAll(text, []byte("file:/secrets/dsn"), []byte("postgres://127.0.0.1:1/mail")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	balancing, err := os.ReadFile(folder + "haproxy.cfg")
+	if err != nil {
+		t.Fatal(err)
+	}
+	haproxy := project.Services["haproxy"]
+	for _, l := range c.Listen {
+		trusted, header := c.LMTP.Trusted, ""
+		if l.Protocol != config.ProtocolLMTP {
+			trusted, header = l.ProxyFrom, " send-proxy-v2"
+		}
+		published := slices.ContainsFunc(haproxy.Ports, func(p struct{ Target int }) bool { return fmt.Sprint(":", p.Target) == l.Address })
+		if !published || fmt.Sprint(trusted) != "["+haproxy.Networks["default"].Address+"/32]" {
+			t.Errorf("%s trusts %v, and HAProxy is %+v", l.Protocol, trusted, haproxy)
+		}
+		for _, name := range c.Cluster.Join {
+			if line := fmt.Sprintf("server %[1]s %[1]s%s%s\n", name, l.Address, header); !bytes.Contains(balancing, []byte(line)) {
+				t.Errorf("haproxy.cfg lacks %q", line)
+			}
+		}
+	}
+	for _, name := range c.Cluster.Join {
+		n := project.Services[name]
+		if grace, _ := time.ParseDuration(n.Grace); n.Hostname != name || grace < c.Server.DrainOnStop+c.Server.ShutdownTimeout {
+			t.Errorf("%s: %+v", name, n)
+		}
+	}
+	need(t, "haproxy")
+	// Without the engine's name server, the nodes' names must not be looked up.
+	offline := strings.NewReplacer("parse-resolv-conf", "nameserver none 127.0.0.1:1", "libc,none", "none").Replace(string(balancing))
+	run(t, "haproxy", "-c", "-f", write(t, t.TempDir(), "haproxy.cfg", offline))
+}

@@ -1,0 +1,63 @@
+{{/* The nodes' config.toml: the chart's settings, and over them those of the value config. */}}
+{{- define "starling.config" -}}
+{{- $given := fromToml .Values.config -}}
+{{- with $given.Error }}{{ fail (printf "config: %s" .) }}{{ end -}}
+{{- if $given.listen }}{{ fail "config: the chart writes [[listen]]: set service.ports, lmtp.trusted or sasl.trusted" }}{{ end -}}
+{{- range list "server.data_dir" "server.drain_on_stop" "admin.listen" "cluster.enabled" "cluster.name" "cluster.gossip" "cluster.stream" "cluster.advertise_gossip" -}}
+  {{- $key := split "." . -}}
+  {{- if hasKey (get $given $key._0 | default dict) $key._1 }}{{ fail (printf "config: the chart sets %s" .) }}{{ end -}}
+{{- end -}}
+{{- $config := mergeOverwrite (include "starling.defaults" . | fromToml) $given -}}
+
+{{- if not (dig "store" "kind" "" $config) -}}
+  {{- $config = mergeOverwrite $config (dict "store" (dict "kind" (ternary "postgres" "none" (empty $given.upstream)))) -}}
+{{- end -}}
+{{- if eq $config.store.kind "postgres" -}}
+  {{- if not (dig "s3" "endpoint" "" $config.store) }}{{ fail "config: needs an [[upstream]], or [store.s3] for the large messages" }}{{ end -}}
+  {{- if not $config.store.shards }}{{ $config = merge $config (fromToml "store.postgres.dsn = 'file:/secrets/dsn'") }}{{ end -}}
+{{- else if ne $config.store.kind "none" -}}
+  {{- fail "config: store.kind must be postgres or none: nodes cannot share the embedded store" -}}
+{{- end -}}
+
+{{- /* A StatefulSet removes its last pods first, so the first three vote. */ -}}
+{{- range $given.upstream -}}
+  {{- if and .servers (not (dig "director" "voters" nil $config)) -}}
+    {{- if has (int $.Values.replicas) (list 1 2) }}{{ fail "replicas: a pool of servers needs three nodes as its voters" }}{{ end -}}
+    {{- $name := include "starling.name" $ -}}
+    {{- $config = merge $config (dict "director" (dict "voters" (list (print $name "-0") (print $name "-1") (print $name "-2")))) -}}
+  {{- end -}}
+{{- end -}}
+{{- toToml $config -}}
+{{- end }}
+
+{{- define "starling.defaults" -}}
+[server]
+drain_on_stop = "{{ int .Values.drainSeconds }}s"
+drain_group = 40
+
+[tls]
+certificates = [{ cert = "/tls/tls.crt", key = "/tls/tls.key" }]
+
+[admin]
+listen = ":8993"
+trusted = ["0.0.0.0/0", "::/0"] # the kubelet's address is not known
+
+[cluster]
+enabled = true
+cluster_name = "{{ include "starling.name" . }}"
+keys_file = "/secrets/cluster.keys"
+advertise_gossip = "env:POD_IP"
+join = ["{{ include "starling.name" . }}-nodes.{{ .Release.Namespace }}.svc"]
+rebalance = true
+mode = "{{ ternary "interest" "broadcast" (ge (max .Values.replicas .Values.autoscaling.maxReplicas) 10) }}"
+
+{{- range $protocol, $port := include "starling.ports" . | fromYaml }}
+
+[[listen]]
+address = ":{{ add 10000 $port }}"
+protocol = "{{ $protocol }}"
+{{- if and $.Values.service.proxyFrom (hasKey $.Values.service.ports $protocol) }}
+proxy_from = {{ toJson $.Values.service.proxyFrom }}
+{{- end }}
+{{- end }}
+{{- end }}

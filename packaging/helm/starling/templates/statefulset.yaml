@@ -1,0 +1,108 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ include "starling.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "starling.labels" . | nindent 4 }}
+spec:
+  {{- if not .Values.autoscaling.maxReplicas }}
+  replicas: {{ .Values.replicas }}
+  {{- end }}
+  serviceName: {{ include "starling.name" . }}-nodes
+  # In front of a pool, the first node is not ready until the second one votes.
+  podManagementPolicy: Parallel
+  # Load balancers must have noticed a new pod before the next one stops.
+  minReadySeconds: 10
+  selector:
+    matchLabels:
+      {{- include "starling.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "starling.labels" . | nindent 8 }}
+      annotations:
+        checksum/config: {{ include "starling.config" . | sha256sum | quote }}
+    spec:
+      {{- mergeOverwrite (include "starling.pod" . | fromYaml) .Values.podSpec | toYaml | nindent 6 }}
+  {{- with .Values.data.size }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $.Values.data.storageClassName }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ quote . }}
+  {{- end }}
+
+{{- define "starling.pod" }}
+automountServiceAccountToken: false
+enableServiceLinks: false
+terminationGracePeriodSeconds: {{ add .Values.drainSeconds 30 }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 990
+  runAsGroup: 990
+  fsGroup: 990
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+topologySpreadConstraints:
+  {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+  - topologyKey: {{ . }}
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels:
+        {{- include "starling.selector" $ | nindent 8 }}
+  {{- end }}
+containers:
+  - name: starling
+    image: {{ required "image: name Starling's image in your registry" .Values.image | quote }}
+    args: [serve]
+    env:
+      - name: POD_IP
+        valueFrom:
+          fieldRef: { fieldPath: status.podIP }
+    ports:
+      {{- range $protocol, $port := include "starling.ports" . | fromYaml }}
+      - { name: {{ $protocol }}, containerPort: {{ add 10000 $port }} }
+      {{- end }}
+      - { name: admin, containerPort: 8993 }
+    # /healthz also answers while the node waits for the database or changes its schema.
+    livenessProbe:
+      httpGet: { path: /healthz, port: admin }
+      timeoutSeconds: 5
+      failureThreshold: 6
+    readinessProbe:
+      httpGet: { path: /readyz, port: admin }
+      periodSeconds: 2
+      timeoutSeconds: 3
+      failureThreshold: 2
+    resources: {{ toJson .Values.resources }}
+    securityContext:
+      allowPrivilegeEscalation: false
+      readOnlyRootFilesystem: true
+      capabilities: { drop: [ALL] }
+    # No subPath: the kubelet would not renew such files.
+    volumeMounts:
+      - { name: config, mountPath: /etc/imapd, readOnly: true }
+      - { name: secrets, mountPath: /secrets, readOnly: true }
+      - { name: tls, mountPath: /tls, readOnly: true }
+      - { name: data, mountPath: /var/lib/imapd }
+      - { name: tmp, mountPath: /tmp }
+volumes:
+  - name: config
+    configMap: { name: {{ include "starling.name" . }} }
+  - name: secrets
+    secret: { secretName: {{ .Values.secretName | default (include "starling.name" .) | quote }}, defaultMode: 0440 }
+  - name: tls
+    secret: { secretName: {{ include "starling.tlsSecret" . | quote }}, defaultMode: 0440 }
+  - { name: tmp, emptyDir: {} }
+  {{- if not .Values.data.size }}
+  - { name: data, emptyDir: {} }
+  {{- end }}
+{{- end }}
