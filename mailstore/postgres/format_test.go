@@ -1,0 +1,164 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+// deliver appends a mail for several recipients, and returns the message of each.
+func deliver(t *testing.T, s *Store, rest []byte, boxes ...mailbox.ID) (texts []string) {
+	t.Helper()
+	var previous mailstore.Draft
+	for i, box := range boxes {
+		own := fmt.Sprintf("Delivered-To: %s\r\n", strings.Repeat("a", i+1))
+		texts = append(texts, own+string(rest))
+		d, err := s.Receive(t.Context(), mailstore.RecipientCopy{Reader: strings.NewReader(texts[i]), Own: len(own), Previous: previous}, 1<<30)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.Discard()
+		previous = d
+		if _, err := s.Append(t.Context(), box, []mailstore.Incoming{{Draft: d}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return texts
+}
+
+func setFormat(t *testing.T, s *Store, to int) {
+	t.Helper()
+	if got, err := s.Format(t.Context(), to); got != to || err != nil {
+		t.Fatalf("format %d instead of %d: %v", got, to, err)
+	}
+}
+
+// settle deletes all blobs that no message needs, and checks the store.
+func settle(t *testing.T, s *Store, blobs int) {
+	t.Helper()
+	for range 2 {
+		if err := s.Maintain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if n, faults := count(t, s), check(t, s, true); n != blobs || len(faults) > 0 {
+		t.Errorf("%d blobs instead of %d; faults: %+v", n, blobs, faults)
+	}
+}
+
+func TestFramesSchema(t *testing.T) {
+	if _, err := fs.Stat(migrations, fmt.Sprintf("migrations/%05d_frames.sql", framesSchema)); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestFormats delivers to three recipients in both formats, and changes between them.
+func TestFormats(t *testing.T) {
+	url := database(t)
+	s := open(t, Options{URL: url, BodyGrace: time.Microsecond, MaintainEvery: time.Hour})
+	_, ada := addAccount(t, s, "ada")
+	_, bob := addAccount(t, s, "bob")
+	_, cy := addAccount(t, s, "cy")
+	texts := deliver(t, s, mail(1, 200_000), ada, bob, cy)
+	same := func() {
+		t.Helper()
+		if string(body(t, s, bob, 1)) != texts[1] || string(body(t, s, cy, 1)) != texts[2] {
+			t.Error("a message has changed")
+		}
+	}
+	expunge(t, s, ada)
+	settle(t, s, 1)
+	same()
+
+	late := receiveMail(t, s, mail(2, 200_000))
+	setFormat(t, s, 1)
+	if _, err := s.Append(t.Context(), ada, []mailstore.Incoming{{Draft: late}}); err == nil {
+		t.Error("a body with frames arrived after the return to format 1")
+	}
+	late.Discard()
+	settle(t, s, 2)
+	same()
+	deliver(t, s, mail(3, 200_000), ada, bob)
+	settle(t, s, 4)
+	if n := one[int](t, url, `SELECT count(*) FROM bodies WHERE encoding <> 0 OR data IS NOT NULL`); n > 0 || one[int](t, url, `SELECT since FROM compatibility`) != 7 {
+		t.Errorf("earlier programs cannot use the database: %d bodies with frames", n)
+	}
+
+	setFormat(t, s, 2)
+	deliver(t, s, mail(4, 200_000), ada, bob, cy)
+	settle(t, s, 5)
+	same()
+	for _, box := range []mailbox.ID{ada, bob, cy} {
+		expunge(t, s, box)
+	}
+	settle(t, s, 0)
+}
+
+// TestFormatDamaged: a message without its blob does not prevent the return to format 1.
+func TestFormatDamaged(t *testing.T) {
+	url := database(t)
+	s := open(t, Options{URL: url})
+	_, ada := addAccount(t, s, "ada")
+	deliver(t, s, mail(1, 200_000), ada)
+	if err := s.blobs.Delete(t.Context(), blob.ID(one[[]byte](t, url, `SELECT blob FROM bodies`))); err != nil {
+		t.Fatal(err)
+	}
+	deliver(t, s, mail(2, 200_000), ada)
+	setFormat(t, s, 1)
+	if n := one[int](t, url, `SELECT count(*) FROM bodies WHERE encoding = 3`); n != 1 {
+		t.Errorf("%d bodies with frames", n)
+	}
+}
+
+// TestSlowRecipient: one recipient deletes a mail while the transaction of another one is open. The
+// blob must stay, however long this transaction takes.
+func TestSlowRecipient(t *testing.T) {
+	url := database(t)
+	s := open(t, Options{URL: url, BodyGrace: time.Microsecond, MaintainEvery: time.Hour})
+	_, ada := addAccount(t, s, "ada")
+	deliver(t, s, mail(1, 200_000), ada)
+	settle(t, s, 1)
+	slow, err := pgx.Connect(t.Context(), url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer slow.Close(context.Background())
+	if _, err := slow.Exec(t.Context(), `BEGIN; INSERT INTO bodies (account, body, encoding, email_id, preview, blob, structure, data)
+		SELECT account + 1, body, encoding, email_id, preview, blob, structure, data FROM bodies`); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		expunge(t, s, ada)
+		for range 2 {
+			if err := s.Maintain(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}
+	}()
+	eventually(t, func() bool {
+		select {
+		case <-done:
+			return true
+		default:
+			return one[bool](t, url, `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'transactionid')`)
+		}
+	})
+	if _, err := slow.Exec(t.Context(), `COMMIT`); err != nil {
+		t.Fatal(err)
+	}
+	<-done
+	if n := count(t, s); n != 1 {
+		t.Errorf("%d blobs, want the one of the slow recipient", n)
+	}
+}
