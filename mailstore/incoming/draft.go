@@ -52,8 +52,11 @@ func (d *Draft) learn(w *work) {
 	sum := w.hash.Sum(nil)
 	copy(d.EmailID[:], sum)
 	d.Bytes = m.Size
-	d.Structure = m.AppendBinary(nil)
 	d.Preview = m.Preview
+	if d.Blob.IsZero() && m.Size <= Small {
+		m.Preview = ""
+	}
+	d.Structure = m.AppendBinary(nil)
 
 	add := func(id string) {
 		if id != "" && len(d.Keys) < maxThreadKeys {

@@ -141,10 +141,10 @@ func TestCheckFinds(t *testing.T) {
 		{name: "order of the feed", sql: `WITH a AS (SELECT seq, event FROM feed ORDER BY seq OFFSET 8 LIMIT 1), b AS (SELECT seq, event FROM feed ORDER BY seq OFFSET 11 LIMIT 1)
 			UPDATE feed f SET event = CASE WHEN f.seq = a.seq THEN b.event ELSE a.event END FROM a, b WHERE f.seq IN (a.seq, b.seq)`, want: "the feed: after modseq"},
 		{name: "no event", sql: `UPDATE feed SET event = '\xff'`, want: "the feed cannot be read"},
-		{name: "doomed blob", sql: `INSERT INTO dead_blobs (blob, state) SELECT blob, 1 FROM bodies WHERE blob IS NOT NULL`, want: "is marked for deletion", lost: true},
+		{name: "doomed blob", sql: `INSERT INTO dead_blobs (blob, state) SELECT blob, 1 FROM bodies WHERE blob IS NOT NULL ON CONFLICT (blob) DO UPDATE SET state = 1`, want: "is marked for deletion", lost: true},
 		{name: "blob without body", want: "has no message"},
 		{name: "missing blob", want: "is missing", lost: true},
-		{name: "truncated blob", want: "the structure of its body says", lost: true},
+		{name: "truncated blob", want: "its body says", lost: true},
 	} {
 		if testing.Short() && n%5 > 0 {
 			continue
