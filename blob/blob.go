@@ -57,6 +57,20 @@ type Store interface {
 	List(ctx context.Context) iter.Seq2[Info, error]
 }
 
+// Copy stores the blob id of the Store from under the ID newID in the Store to, and returns its size.
+func Copy(ctx context.Context, to Store, newID ID, from Store, id ID) (int64, error) {
+	b, err := from.Open(ctx, id)
+	if err != nil {
+		return 0, err
+	}
+	defer b.Close()
+	n, err := to.Put(ctx, newID, io.NewSectionReader(b, 0, b.Size()))
+	if err == nil && n != b.Size() {
+		err = fmt.Errorf("blob %s has %d bytes, but only %d were read", id, b.Size(), n)
+	}
+	return n, err
+}
+
 // A Blob is an open blob. ReadAt may be called concurrently.
 type Blob interface {
 	io.ReaderAt

@@ -3,8 +3,9 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"io"
+	"maps"
 	"math"
+	"reflect"
 	"slices"
 
 	"github.com/starling-mail/starling/blob"
@@ -147,44 +148,38 @@ func (l *Leaving) changed(from *leavingBox, to *arrivingBox) (uids []int64, err 
 	return uids, err
 }
 
-// movedRows are rows of messages, stored by column.
-type movedRows struct {
-	uids, modseqs, created, bodies, sizes, received, saved []int64
-	zones                                                  []int32
-	flags                                                  []int16
-	keywords                                               []string
-	threads                                                [][]byte
-	deletedBy                                              []*string
+// columns returns a function that appends each value of a row to the slice for its column. The
+// arguments are pointers to slices.
+func columns(lists ...any) func(records.Row) error {
+	dest := make([]any, len(lists))
+	return func(r records.Row) error {
+		for i, list := range lists {
+			v := reflect.ValueOf(list).Elem()
+			v.Set(reflect.Append(v, reflect.Zero(v.Type().Elem())))
+			dest[i] = v.Index(v.Len() - 1).Addr().Interface()
+		}
+		return r.Scan(dest...)
+	}
 }
 
 // copyMessages copies some messages with their bodies.
 func (a *Arrival) copyMessages(ctx context.Context, l *Leaving, from *leavingBox, to *arrivingBox, uids []int64) (bytes int64, err error) {
-	var m movedRows
-	if err := l.rows(`SELECT m.uid, m.modseq, m.created, m.body, m.size, m.received, m.saved, m.zone, m.flags, m.keywords, m.thread, m.deleted_by FROM unnest($3::bigint[]) AS u(uid),
-		LATERAL (SELECT * FROM messages WHERE account = $1 AND box = $2 AND uid = u.uid OFFSET 0) AS m ORDER BY m.uid`, func(r records.Row) error {
-		var uid, modseq, created, body, size, received, saved int64
-		var zone int32
-		var flags int16
-		var keywords string
-		var thread []byte
-		var deletedBy *string
-		err := r.Scan(&uid, &modseq, &created, &body, &size, &received, &saved, &zone, &flags, &keywords, &thread, &deletedBy)
-		m.uids, m.modseqs, m.created, m.bodies = append(m.uids, uid), append(m.modseqs, modseq), append(m.created, created), append(m.bodies, body)
-		m.sizes, m.received, m.saved = append(m.sizes, size), append(m.received, received), append(m.saved, saved)
-		m.zones, m.flags, m.keywords, m.threads = append(m.zones, zone), append(m.flags, flags), append(m.keywords, keywords), append(m.threads, thread)
-		m.deletedBy = append(m.deletedBy, deletedBy)
-		bytes += size
-		return err
-	}, l.acct, from.num, uids); err != nil {
-		return 0, err
+	var m struct {
+		uids, modseqs, created, bodies, sizes, received, saved, zones, flags []int64
+		keywords, deletedBy                                                  []*string
+		threads                                                              [][]byte
 	}
-	if len(m.uids) == 0 {
-		return 0, nil
+	if err := l.rows(`SELECT m.uid, m.modseq, m.created, m.body, m.size, m.received, m.saved, m.zone, m.flags, m.keywords, m.thread, m.deleted_by FROM unnest($3::bigint[]) AS u(uid),
+		LATERAL (SELECT * FROM messages WHERE account = $1 AND box = $2 AND uid = u.uid OFFSET 0) AS m ORDER BY m.uid`,
+		columns(&m.uids, &m.modseqs, &m.created, &m.bodies, &m.sizes, &m.received, &m.saved, &m.zones, &m.flags, &m.keywords, &m.threads, &m.deletedBy),
+		l.acct, from.num, uids); err != nil || len(m.uids) == 0 {
+		return 0, err
 	}
 	if err := a.copyBodies(ctx, l, m.bodies); err != nil {
 		return 0, err
 	}
 	for i, body := range m.bodies {
+		bytes += m.sizes[i]
 		if m.bodies[i], err = a.body(ctx, body); err != nil {
 			return 0, err
 		}
@@ -229,24 +224,13 @@ func (a *Arrival) copyBodies(ctx context.Context, l *Leaving, bodies []int64) er
 		}
 		missing[here] = body
 	}
-	wanted := make([]int64, 0, len(missing))
-	for here := range missing {
-		wanted = append(wanted, here)
-	}
-	if err := a.s.read(ctx, opMove, []stmt{{SQL: `SELECT b.body FROM ` + theseBodies, Args: []any{a.acct, wanted}, Scan: func(r records.Row) error {
+	if err := a.s.read(ctx, opMove, []stmt{{SQL: `SELECT b.body FROM ` + theseBodies, Args: []any{a.acct, slices.Collect(maps.Keys(missing))}, Scan: func(r records.Row) error {
 		var here int64
 		err := r.Scan(&here)
 		delete(missing, here)
 		return err
-	}}}); err != nil {
+	}}}); err != nil || len(missing) == 0 {
 		return err
-	}
-	wanted = wanted[:0]
-	for _, there := range missing {
-		wanted = append(wanted, there)
-	}
-	if len(wanted) == 0 {
-		return nil
 	}
 	// Copy them in batches of limited size, to limit the memory.
 	var batch []int64
@@ -261,7 +245,7 @@ func (a *Arrival) copyBodies(ctx context.Context, l *Leaving, bodies []int64) er
 			batch, size = nil, 0
 		}
 		return err
-	}, l.acct, wanted); err != nil {
+	}, l.acct, slices.Collect(maps.Values(missing))); err != nil {
 		return err
 	}
 	for _, batch := range append(batches, batch) {
@@ -277,16 +261,8 @@ func (a *Arrival) copyBatch(ctx context.Context, l *Leaving, bodies []int64) err
 	var numbers []int64
 	var encodings []int16
 	var emailIDs, previews, blobs, structures, datas [][]byte
-	if err := l.rows(`SELECT b.body, b.encoding, b.email_id, b.preview, b.blob, b.structure, b.data FROM `+theseBodies, func(r records.Row) error {
-		var body int64
-		var encoding int16
-		var emailID, preview, name, structure, data []byte
-		err := r.Scan(&body, &encoding, &emailID, &preview, &name, &structure, &data)
-		numbers, encodings = append(numbers, body), append(encodings, encoding)
-		emailIDs, previews, blobs = append(emailIDs, emailID), append(previews, preview), append(blobs, name)
-		structures, datas = append(structures, structure), append(datas, data)
-		return err
-	}, l.acct, bodies); err != nil {
+	if err := l.rows(`SELECT b.body, b.encoding, b.email_id, b.preview, b.blob, b.structure, b.data FROM `+theseBodies,
+		columns(&numbers, &encodings, &emailIDs, &previews, &blobs, &structures, &datas), l.acct, bodies); err != nil {
 		return err
 	}
 	for i := range numbers {
@@ -295,29 +271,16 @@ func (a *Arrival) copyBatch(ctx context.Context, l *Leaving, bodies []int64) err
 			return err
 		}
 		if blobs[i] != nil {
-			if blobs[i], err = a.copyBlob(ctx, l, blob.ID(blobs[i])); err != nil {
+			id := a.s.newBlob()
+			if _, err := blob.Copy(ctx, a.s.blobs, id, l.s.blobs, blob.ID(blobs[i])); err != nil {
 				return err
 			}
+			blobs[i] = id[:]
 		}
 	}
 	return a.exec(ctx, `INSERT INTO bodies (account, body, encoding, email_id, preview, blob, structure, data)
 			SELECT $1, * FROM unnest($2::bigint[], $3::smallint[], $4::bytea[], $5::bytea[], $6::bytea[], $7::bytea[], $8::bytea[]) ON CONFLICT DO NOTHING`,
 		a.acct, numbers, encodings, emailIDs, previews, blobs, structures, datas)
-}
-
-// copyBlob copies a large body and returns the name of its new blob.
-func (a *Arrival) copyBlob(ctx context.Context, l *Leaving, id blob.ID) ([]byte, error) {
-	from, err := l.s.blobs.Open(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	defer from.Close()
-	to := a.s.newBlob()
-	n, err := a.s.blobs.Put(ctx, to, io.NewSectionReader(from, 0, from.Size()))
-	if err == nil && n != from.Size() {
-		err = corrupt(opMove, fmt.Errorf("blob %s has %d bytes, %d were read", id, from.Size(), n))
-	}
-	return to[:], err
 }
 
 // copyExpunged copies new entries of the expunge log, and removes the messages that they list from
@@ -327,23 +290,15 @@ func (a *Arrival) copyExpunged(ctx context.Context, l *Leaving, from *leavingBox
 		var modseqs, at, gone []int64
 		var sets [][]byte
 		if err := l.rows(`SELECT modseq, (extract(epoch FROM at) * 1000000)::bigint, uids FROM expunged WHERE account = $1 AND box = $2 AND modseq > $3 ORDER BY modseq LIMIT $4`,
-			func(r records.Row) error {
-				var modseq, micros int64
-				var set []byte
-				if err := r.Scan(&modseq, &micros, &set); err != nil {
-					return err
-				}
-				uids, err := feedcodec.DecodeUIDs(set)
-				if err != nil {
-					return corrupt(opMove, err)
-				}
-				modseqs, at, sets, gone = append(modseqs, modseq), append(at, micros), append(sets, set), append(gone, numbers(uids)...)
-				return nil
-			}, l.acct, from.num, to.logged, moveRows); err != nil {
+			columns(&modseqs, &at, &sets), l.acct, from.num, to.logged, moveRows); err != nil || len(modseqs) == 0 {
 			return err
 		}
-		if len(modseqs) == 0 {
-			return nil
+		for _, set := range sets {
+			uids, err := feedcodec.DecodeUIDs(set)
+			if err != nil {
+				return corrupt(opMove, err)
+			}
+			gone = append(gone, numbers(uids)...)
 		}
 		last := modseqs[len(modseqs)-1]
 		var bodies []int64
@@ -373,12 +328,6 @@ func (a *Arrival) copyThreads(ctx context.Context, l *Leaving) error {
 	last := []byte{}
 	for more := true; more; {
 		var keys, threads [][]byte
-		scan := func(r records.Row) error {
-			var key, thread []byte
-			err := r.Scan(&key, &thread)
-			keys, threads = append(keys, key), append(threads, thread)
-			return err
-		}
 		// Transaction numbers wrap around. So the threads of some very old transactions look new,
 		// and are copied again.
 		sql, args := `SELECT key, thread FROM threads WHERE account = $1 AND key > $2 ORDER BY key LIMIT $3`, []any{l.acct, last, moveKeys}
@@ -386,7 +335,7 @@ func (a *Arrival) copyThreads(ctx context.Context, l *Leaving) error {
 			sql = `SELECT key, thread FROM threads WHERE account = $1 AND key > $2 AND (xmin::text::bigint - $4 + 4294967296) % 4294967296 < 2147483648 ORDER BY key LIMIT $3`
 			args = append(args, int64(*a.since))
 		}
-		if err := l.rows(sql, scan, args...); err != nil {
+		if err := l.rows(sql, columns(&keys, &threads), args...); err != nil {
 			return err
 		}
 		if len(keys) > 0 {
@@ -421,10 +370,6 @@ func (a *Arrival) Seal(ctx context.Context, l *Leaving) error {
 	if err := l.rows(`SELECT name FROM subscriptions WHERE account = $1`, records.Column(&subscriptions), l.acct); err != nil {
 		return err
 	}
-	touched := make([]int64, 0, len(a.touched))
-	for body := range a.touched {
-		touched = append(touched, body)
-	}
 	err := a.write(ctx, func(t *tx) error {
 		taken := ""
 		if err := t.Rows(`SELECT name FROM names WHERE name IN (SELECT jsonb_array_elements_text($1::text::jsonb -> 'names')) LIMIT 1`, records.Into(&taken), l.owner); err != nil {
@@ -445,8 +390,8 @@ func (a *Arrival) Seal(ctx context.Context, l *Leaving) error {
 		switch {
 		case a.recount:
 			t.countOwners(a.acct)
-		case len(touched) > 0:
-			t.countOwnersOf(a.acct, touched)
+		case len(a.touched) > 0:
+			t.countOwnersOf(a.acct, slices.Collect(maps.Keys(a.touched)))
 		}
 		t.Exec(`UPDATE arrivals SET owner = $2::text::jsonb WHERE account = $1`, a.acct, l.owner)
 		return nil

@@ -21,26 +21,27 @@ func (l *Leaving) scanKept(r records.Row) error {
 	return err
 }
 
-// keptNumber returns the number that kept messages have in the column messages.box of this database.
-func (a *Arrival) keptNumber(ctx context.Context, num int64) (int64, error) {
-	b, err := a.number(ctx, max(num, -num))
-	if err != nil {
-		return 0, err
+// keptNumbers returns for each entry of l.kept the number that its messages have in the column
+// messages.box of this database.
+func (a *Arrival) keptNumbers(ctx context.Context, l *Leaving) ([]int64, error) {
+	here := make([]int64, len(l.kept))
+	for i, k := range l.kept {
+		b, err := a.number(ctx, max(k.num, -k.num))
+		if err != nil {
+			return nil, err
+		}
+		if here[i] = b.box; k.num < 0 {
+			here[i] = -b.box
+		}
 	}
-	if num < 0 {
-		return -b.box, nil
-	}
-	return b.box, nil
+	return here, nil
 }
 
 // copyKept copies the kept messages. No log lists their changes, so it compares the UIDs.
 func (a *Arrival) copyKept(ctx context.Context, l *Leaving, report func(Copied)) error {
-	here := make([]int64, len(l.kept))
-	for i, k := range l.kept {
-		var err error
-		if here[i], err = a.keptNumber(ctx, k.num); err != nil {
-			return err
-		}
+	here, err := a.keptNumbers(ctx, l)
+	if err != nil {
+		return err
 	}
 	// Remove mailboxes whose kept messages have all expired or returned since the last copy.
 	if err := a.deleteMessages(ctx, `box < 0 AND box <> ALL($2)`, here); err != nil {
@@ -101,12 +102,9 @@ func (a *Arrival) deleteMessages(ctx context.Context, where string, args ...any)
 
 // sealKept copies the rows of the table kept.
 func (a *Arrival) sealKept(ctx context.Context, l *Leaving) error {
-	here := make([]int64, len(l.kept))
-	for i, k := range l.kept {
-		var err error
-		if here[i], err = a.keptNumber(ctx, k.num); err != nil {
-			return err
-		}
+	here, err := a.keptNumbers(ctx, l)
+	if err != nil {
+		return err
 	}
 	return a.write(ctx, func(t *tx) error {
 		t.Exec(`DELETE FROM kept WHERE account = $1`, a.acct)

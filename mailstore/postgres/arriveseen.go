@@ -1,10 +1,6 @@
 package postgres
 
-import (
-	"context"
-
-	"github.com/starling-mail/starling/internal/records"
-)
+import "context"
 
 // copySeen copies the private \Seen flags of guests that have changed after the ModSeq since.
 func (a *Arrival) copySeen(ctx context.Context, l *Leaving, from *leavingBox, to *arrivingBox, since int64) error {
@@ -22,14 +18,8 @@ func (a *Arrival) copySeen(ctx context.Context, l *Leaving, from *leavingBox, to
 		var guests [][]byte
 		var uids, modseqs []int64
 		var seen []bool
-		if err := l.rows(`SELECT guest, uid, seen, modseq FROM seen WHERE box = $1 AND modseq > $2 AND (guest, uid) > ($3, $4) ORDER BY guest, uid LIMIT $5`, func(r records.Row) error {
-			var guest []byte
-			var uid, modseq int64
-			var s bool
-			err := r.Scan(&guest, &uid, &s, &modseq)
-			guests, uids, seen, modseqs = append(guests, guest), append(uids, uid), append(seen, s), append(modseqs, modseq)
-			return err
-		}, from.num, since, lastGuest, lastUID, moveKeys); err != nil {
+		if err := l.rows(`SELECT guest, uid, seen, modseq FROM seen WHERE box = $1 AND modseq > $2 AND (guest, uid) > ($3, $4) ORDER BY guest, uid LIMIT $5`,
+			columns(&guests, &uids, &seen, &modseqs), from.num, since, lastGuest, lastUID, moveKeys); err != nil {
 			return err
 		}
 		n := len(guests)

@@ -13,19 +13,12 @@ import (
 
 // drafts holds large incoming messages until their shard is known. They do not survive the process.
 // This is safe, because none of them has been acknowledged.
+//
+// Unlike in other blob stores, Delete ends all reading: a Receiver deletes no blob that it reads.
 type drafts struct {
 	dir   string
-	mu    sync.Mutex
-	files map[blob.ID]*spooled
+	files sync.Map // of *spool.Spool, by blob.ID
 }
-
-// A spooled file is closed when it is deleted and no reader has it open.
-type spooled struct {
-	*spool.Spool
-	users int
-}
-
-func newDrafts(dir string) *drafts { return &drafts{dir: dir, files: make(map[blob.ID]*spooled)} }
 
 // Put implements blob.Store.
 func (s *drafts) Put(_ context.Context, id blob.ID, r io.Reader) (int64, error) {
@@ -35,34 +28,24 @@ func (s *drafts) Put(_ context.Context, id blob.ID, r io.Reader) (int64, error) 
 		f.Close()
 		return 0, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.files[id] = &spooled{Spool: f, users: 1}
+	s.files.Store(id, f)
 	return n, nil
 }
 
 // Open implements blob.Store.
 func (s *drafts) Open(_ context.Context, id blob.ID) (blob.Blob, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	f := s.files[id]
-	if f == nil {
-		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: "open draft"}
+	if f, ok := s.files.Load(id); ok {
+		return opened{f.(*spool.Spool)}, nil
 	}
-	f.users++
-	return &opened{f, s}, nil
+	return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: "open draft"}
 }
 
 // Delete implements blob.Store.
 func (s *drafts) Delete(_ context.Context, id blob.ID) error {
-	s.mu.Lock()
-	f := s.files[id]
-	delete(s.files, id)
-	s.mu.Unlock()
-	if f == nil {
-		return nil
+	if f, ok := s.files.LoadAndDelete(id); ok {
+		return f.(*spool.Spool).Close()
 	}
-	return s.release(f)
+	return nil
 }
 
 // List implements blob.Store. It yields nothing, because drafts cannot be forgotten.
@@ -70,20 +53,6 @@ func (s *drafts) List(context.Context) iter.Seq2[blob.Info, error] {
 	return func(func(blob.Info, error) bool) {}
 }
 
-func (s *drafts) release(f *spooled) error {
-	s.mu.Lock()
-	f.users--
-	last := f.users == 0
-	s.mu.Unlock()
-	if last {
-		return f.Close()
-	}
-	return nil
-}
+type opened struct{ *spool.Spool }
 
-type opened struct {
-	*spooled
-	drafts *drafts
-}
-
-func (o *opened) Close() error { return o.drafts.release(o.spooled) }
+func (opened) Close() error { return nil }

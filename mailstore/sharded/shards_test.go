@@ -95,7 +95,7 @@ func TestDraftForSeveralShards(t *testing.T) {
 			t.Errorf("%d bytes, want %d", len(got), len(want))
 		}
 	}
-	if n := len(s.drafts.files); n > 0 {
+	if n := draftCount(s); n > 0 {
 		t.Errorf("%d files stay in the spool", n)
 	}
 }
@@ -448,4 +448,11 @@ func TestFeedOfMany(t *testing.T) {
 	if n != each*len(boxes) {
 		t.Errorf("%d events, want %d", n, each*len(boxes))
 	}
+}
+
+func draftCount(s *Store) (n int) {
+	for range s.drafts.files.Range {
+		n++
+	}
+	return n
 }

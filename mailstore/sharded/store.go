@@ -118,7 +118,7 @@ func Open(ctx context.Context, o Options) (_ *Store, err error) {
 		}
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
-	s := &Store{o: o, routes: newRoutes(o.Remember), drafts: newDrafts(o.TempDir), stop: stop}
+	s := &Store{o: o, routes: newRoutes(o.Remember), drafts: &drafts{dir: o.TempDir}, stop: stop}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Close())

@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
-	"math"
 	"os"
 	"path/filepath"
 	"time"
@@ -134,16 +132,12 @@ func (b *backupRun) copyDatabase(ctx context.Context) (_ *changesFile, err error
 // copyBodies copies the bodies that the folder does not have yet.
 func (b *backupRun) copyBodies(ctx context.Context) error {
 	for _, id := range b.lack {
-		from, err := b.s.blobs.Open(ctx, id)
+		n, err := blob.Copy(ctx, b.blobs, id, b.s.blobs, id)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
 			b.done.Missing++
 			continue
 		}
 		if err != nil {
-			return err
-		}
-		n, err := b.blobs.Put(ctx, id, io.NewSectionReader(from, 0, math.MaxInt64))
-		if err = errors.Join(err, from.Close()); err != nil {
 			return err
 		}
 		b.done.Written += n

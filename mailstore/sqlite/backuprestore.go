@@ -105,15 +105,10 @@ func (f *Backups) restoreBodies(ctx context.Context, database string, files blob
 		var id blob.ID
 		copy(id[:], r.Bytes(0))
 		work.Go(func() error {
-			b, err := from.Open(ctx, id)
+			_, err := blob.Copy(ctx, to, id, from, id)
 			if mailbox.KindOf(err) == mailbox.NonExistent {
 				return nil // check-store names the message; all others are restored
 			}
-			if err != nil {
-				return err
-			}
-			defer b.Close()
-			_, err = to.Put(ctx, id, io.NewSectionReader(b, 0, math.MaxInt64))
 			return err
 		})
 		return ctx.Err()
