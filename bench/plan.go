@@ -191,7 +191,7 @@ func deliveries(imapd string) []scene {
 	const paced = "deliver -n 8 -users 8 -size 4096 -rate 200 -t 5s"
 	return []scene{
 		{table: "nodes", users: 1000, peers: stores(false), list: []measurement{
-			both("deliver_changing", "delivery of 4 KB by LMTP to 1,000 users in turn, 32 connections", "deliver -n 32 -size 4096 -t 1s"),
+			both("deliver_changing", "delivery of 4 KB by LMTP to 1,000 users in turn, 32 connections", "deliver -n 32 -size 4096 -t 2s"),
 			cost("deliver", "delivery of 4 KB by LMTP, 200 a second", paced),
 		}},
 		{table: "nodes", users: 8, peers: stores(true), list: []measurement{cost("deliver_indexed", "the same with indexing", paced)}},
