@@ -59,6 +59,8 @@ var layers = map[string][]string{
 	// New mail on upstreams, without clients (ADR 0071).
 	"internal/mailwatch": {"mailbox", "mailstore", "mailstore/upstream", "webhook", "seldom"},
 	"internal/tokenfile": {"mailstore/upstream"},
+	// Notices on phones (ADR 0072).
+	"internal/push": {"mailbox", "mailstore", "auth", "webhook", "imapserver/wire", "seldom"},
 
 	// Back ends.
 	"blob/fs":            {"mailbox", "blob"},
@@ -79,7 +81,7 @@ var layers = map[string][]string{
 	"imapserver": {"mailbox", "msn", "tracker", "message", "eventbus", "mailstore", "quota", "search", "sorting", "sharing", "auth",
 		"imapserver/wire", "imapserver/park", "imapserver/stream", "latency", "seldom", "internal/lru", "internal/door"},
 	"lmtp":  {"mailbox", "mailstore", "message", "quota", "auth", "eventbus", "seldom", "internal/door", "imapserver/stream"},
-	"admin": {"mailbox", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "webhook"}, // shows dead letters as webhooks send them (ADR 0036)
+	"admin": {"mailbox", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/push", "webhook"}, // shows dead letters as webhooks send them (ADR 0036)
 
 	// Users in LDAP, SQL databases, files and web services (ADR 0043).
 	"auth/source": {"mailbox", "auth", "seldom"},
@@ -88,10 +90,10 @@ var layers = map[string][]string{
 	"saslsocket": {"mailbox", "auth", "seldom", "imapserver/stream", "internal/door"},
 
 	// Web pages for administrators and users (ADR 0053).
-	"console": {"mailbox", "latency", "mailstore", "quota", "auth", "admin", "autoconfig"},
+	"console": {"mailbox", "latency", "mailstore", "quota", "auth", "admin", "autoconfig", "internal/push"},
 
 	// Metrics of all other packages, for Prometheus.
-	"admin/monitor": {"mailbox", "latency", "eventbus", "eventbus/durable", "mailstore", "search", "blob", "tracker", "auth", "cluster", "imapserver", "lmtp", "internal/relay", "internal/door", "internal/director"},
+	"admin/monitor": {"mailbox", "latency", "eventbus", "eventbus/durable", "mailstore", "search", "blob", "tracker", "auth", "cluster", "imapserver", "lmtp", "internal/push", "internal/relay", "internal/door", "internal/director"},
 
 	// Import and export of other programs' files. Package wire decodes mailbox names in modified
 	// UTF-7.
@@ -130,10 +132,10 @@ var layers = map[string][]string{
 	"internal/node": {"internal/mailwatch", "internal/tokenfile", "mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
 		"cluster", "blob/fs", "blob/s3", "mailstore/sqlite", "mailstore/postgres", "mailstore/sharded", "mailstore/upstream", "mailstore/routed",
 		"imapserver", "imapserver/wire", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "autoconfig", "acme", "console", "seldom",
-		"internal/balance", "internal/director", "internal/door", "internal/filelock", "internal/logins", "internal/proxy", "internal/relay"},
+		"internal/balance", "internal/director", "internal/door", "internal/filelock", "internal/logins", "internal/proxy", "internal/push", "internal/relay"},
 	// Commands and their output. They reach the store through admin.
 	"cmd/imapd": {"mailbox", "internal/mailwatch", "internal/tokenfile", "config", "message", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "cluster", "webhook", "mailstore/upstream", "imapserver/wire", "lmtp",
-		"admin", "transfer", "transfer/remote", "probe", "internal/director", "internal/node", "internal/proxy", "internal/sizing"},
+		"admin", "transfer", "transfer/remote", "probe", "internal/director", "internal/node", "internal/proxy", "internal/push", "internal/sizing"},
 
 	// Programs that use the server from outside.
 	"e2e":      {},

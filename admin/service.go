@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/push"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/search"
@@ -43,6 +44,8 @@ type Service struct {
 	Clients Connections
 	// Director manages the servers behind the running server; nil if there are none.
 	Director Director
+	// Push keeps the devices that get notices of new mail; nil if it is not configured.
+	Push *push.Service
 	// Running is the server that runs on Store, or nil.
 	Running Runner
 	// Extraction says how the search index extracts the text of attachments.

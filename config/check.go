@@ -24,6 +24,7 @@ func (d *decoder) check(c *Config) {
 	d.checkSearch(&c.Search)
 	d.ascending("events.retry_base", c.Events.RetryBase, "events.retry_max", c.Events.RetryMax)
 	d.checkWebhooks(c)
+	d.checkPush(c)
 	d.checkWatches(c)
 	d.checkCluster(c)
 	d.checkHTTP("admin.listen", c.Admin.Listen, "127.0.0.1:8993")

@@ -61,6 +61,8 @@ type Config struct {
 	// Accounts on upstreams whose new mail is reported without any client (docs/watch.md). A file may
 	// have any number of these tables.
 	Watches []Watch `toml:"watch" reload:"yes"`
+	// Notices of new mail on phones, by ntfy, Gotify and Apple Mail (docs/phones.md).
+	Push    Push    `toml:"push"`
 	Tracker Tracker `toml:"tracker"`
 	Cluster Cluster `toml:"cluster"`
 	Admin   Admin   `toml:"admin"`

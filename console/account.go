@@ -20,6 +20,7 @@ type accountPage struct {
 	MinPassword int
 	NoAdmin     string // see whyNoAdmin
 	Offers      []admin.Offer
+	Push        *deviceList
 }
 
 func (v *visit) account() error {
@@ -29,6 +30,9 @@ func (v *visit) account() error {
 		return err
 	}
 	if page.Connections, err = v.connectionsOf(admin.Selection{User: v.user.Name}); err != nil {
+		return err
+	}
+	if page.Push, err = v.devices(); err != nil {
 		return err
 	}
 	return v.show("account", "My account", page)
@@ -57,8 +61,11 @@ func (v *visit) changePassword() error {
 	if err != nil {
 		return wrong(v.textOf(err))
 	}
-	v.render(v.w, http.StatusOK, "message", view{Title: "Your password was changed",
-		Data: "Please log in with the new password. Your mail programs will ask for it too. App passwords still work, and mailboxes that you share stay shared."})
+	text := "Please log in with the new password. Your mail programs will ask for it too. App passwords still work, and mailboxes that you share stay shared."
+	if p := v.o.Admin.Push; p != nil && len(p.Servers()) > 0 {
+		text += " If you have added phones for notices, add them again."
+	}
+	v.render(v.w, http.StatusOK, "message", view{Title: "Your password was changed", Data: text})
 	return nil
 }
 

@@ -132,6 +132,22 @@ var actions = map[string]action{
 		run: func(v *visit) (string, error) {
 			return "The app password is revoked.", change(v, admin.RevokeAppPassword{User: v.user.Name, Name: v.field("name")})
 		}},
+	"add device": {command: "user device add", question: "Send notices of your mail to %s?", button: "Send notices",
+		note:    "The operator of this server can read the notices. With ntfy, so can everybody who guesses the topic, unless the server asks for a login.",
+		subject: func(v *visit) (string, error) { return v.newDevice().Server, nil },
+		run: func(v *visit) (string, error) {
+			_, err := do(v, admin.AddDevice{User: v.user.Name, Device: v.newDevice()})
+			return "The device is added. You can now send it a test.", err
+		}},
+	"test device": {command: "user device test", question: "Send a test to this device of %s?", button: "Send a test",
+		run: func(v *visit) (string, error) {
+			return "The test is sent.", change(v, admin.TestDevice{User: v.user.Name, ID: v.field("id")})
+		}},
+	"remove device": {command: "user device remove", question: "End the notices on this device of %s?", button: "End the notices",
+		note: "Apple Mail adds itself again while its password is valid.",
+		run: func(v *visit) (string, error) {
+			return "The device is removed.", change(v, admin.RemoveDevice{User: v.user.Name, ID: v.field("id")})
+		}},
 	"accept": {command: "acl accept", question: "Show the mailboxes that %s shares with you?", button: "Show them", subject: offerSubject,
 		note: "You see them in your mail programs below “Other Users”.",
 		run:  func(v *visit) (string, error) { return "You now see the mailboxes.", v.answerOffer(true) }},

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/starling-mail/starling/e2e/node"
 	"github.com/starling-mail/starling/e2e/testhost"
@@ -31,10 +32,21 @@ func TestConsole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := startNode(t, node.Settings{"console": {"listen": addr}})
+	p, push := pushTo(t, 300*24*time.Hour)
+	n := startNode(t, node.Settings{"console": {"listen": addr}, "push": push})
+	c := rawLogin(t, n.IMAP)
+	c.command(t, `CREATE "<b>Work"`)
+	c.command(t, register(appleToken("a"), `INBOX "<b>Work"`))
+	c.command(t, "LOGOUT")
 	const administrator = "root@example.org"
 	if _, err := n.Run(t.Context(), password+"\n", "user", "add", administrator, "--admin", "--password-stdin"); err != nil {
 		t.Fatal(err)
 	}
 	run(t, "node", dir+"/console.js", chromium, "https://"+addr, n.IMAP, administrator, user, password)
+	if got := p.Notices("k3x9-q7mw"); len(got) != 1 || got[0].Title != "Test" {
+		t.Errorf("ntfy got %q", got)
+	}
+	awaitDevices(t, n, 2)
+	administer(t, n, "", "user", "passwd", user, "--random")
+	awaitDevices(t, n, 0)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/eventbus/durable"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/push"
 	"github.com/starling-mail/starling/internal/relay"
 	"github.com/starling-mail/starling/latency"
 	"github.com/starling-mail/starling/lmtp"
@@ -47,6 +48,7 @@ type Sources struct {
 	Search  func() search.Stats
 	Groups  func() []Group // the state of the durable groups in the store
 	Durable func() []durable.Stats
+	Push    func() map[push.Outcome]uint64
 	Watches func() Watches
 	Hint    func(user string) // gets the hints that are sent to /hint
 
@@ -95,6 +97,7 @@ func (s Sources) Collect(ch chan<- prometheus.Metric) {
 	collect(e, s.Search, collectSearch)
 	collect(e, s.Groups, collectGroups)
 	collect(e, s.Durable, collectDurable)
+	collect(e, s.Push, collectPush)
 	collect(e, s.Watches, collectWatches)
 }
 

@@ -24,7 +24,7 @@ func (a *app) userCommand() *cobra.Command {
 
 New mail is refused with a temporary error, so senders keep it and try again, usually
 for some days. Stored mail is kept.`, true),
-		a.userAppPassword(), a.userRename(), a.userRemove(), a.userRemoved(), a.userRestore())
+		a.userAppPassword(), a.userDevice(), a.userRename(), a.userRemove(), a.userRemoved(), a.userRestore())
 }
 
 // A passwordSource tells where a new password comes from.

@@ -90,6 +90,33 @@ async function manageDevices(browser) {
   assert.equal(width.width, 390, 'the page is wider than the phone');
 }
 
+// The user adds two phones for notices, tests both, and removes the one that does not work.
+async function getNotices(browser) {
+  const page = await open(browser, user, { viewport: { width: 390, height: 800 }, javaScriptEnabled: false });
+  const add = async (name, server, field, secret) => {
+    await page.getByLabel('Name of the phone').fill(name);
+    await page.getByLabel('App and server').selectOption({ index: server });
+    await page.getByLabel(field).fill(secret);
+    await page.getByLabel('<b>Work').check();
+    await page.getByRole('button', { name: 'Add the phone' }).click();
+    await page.getByRole('button', { name: 'Send notices' }).click();
+    await page.getByText('The device is added.').waitFor();
+    assert.ok(!(await page.content()).includes(secret), 'the page shows the secret');
+    await page.getByRole('button', { name: `Send a test to ${name}` }).click();
+  };
+  await page.getByRole('row', { name: /Apple Mail/ }).getByText('<b>Work').waitFor();
+  assert.equal(await page.getByLabel('Junk').count(), 0);
+  await add('<i>Pixel', 0, 'Topic, for ntfy', 'k3x9-q7mw');
+  await page.getByText('The test is sent.').waitFor();
+  await add('Old phone', 1, 'Token, for Gotify', 'Adeleted');
+  await page.getByText('the server answered 401 Unauthorized').waitFor();
+  const list = await page.getByRole('region', { name: 'Notices on phones' }).getByRole('table').boundingBox();
+  assert.ok(list.x + list.width <= 390, 'the list is wider than the phone');
+  await page.getByRole('button', { name: 'Remove Old phone' }).click();
+  await page.getByRole('button', { name: 'End the notices' }).click();
+  await page.getByText('The device is removed.').waitFor();
+}
+
 (async () => {
   // Chromium cannot run its sandbox as root.
   const browser = await chromium.launch({ executablePath, timeout: patience, chromiumSandbox: process.getuid() !== 0,
@@ -97,6 +124,7 @@ async function manageDevices(browser) {
   try {
     await administer(browser);
     await manageDevices(browser);
+    await getNotices(browser);
   } finally {
     await browser.close();
   }

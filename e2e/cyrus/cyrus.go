@@ -38,6 +38,8 @@ const realm = "localhost"
 type Config struct {
 	Users    []string
 	Password string
+	// AppleTopic is the topic of XAPPLEPUSHSERVICE; "": the command is refused. Cyrus itself sends no pushes.
+	AppleTopic string
 }
 
 // Admin is the name of Cyrus's administrator, who can log in if Config.Users has the name.
@@ -67,7 +69,11 @@ sasl_pwcheck_method: auxprop
 sasl_auxprop_plugin: sasldb
 sasl_sasldb_path: {{.Dir}}/users
 sasl_mech_list: PLAIN
-`))
+{{with .AppleTopic}}aps_topic: {{.}}
+event_notifier: log
+event_groups: applepushservice
+notifysocket: {{$.Dir}}/notify
+{{end}}`))
 
 var cyrusConf = template.Must(template.New("cyrus.conf").Parse(`START {
   recover cmd="{{.Programs}}/ctl_cyrusdb -C {{.Dir}}/imapd.conf -r"
@@ -117,7 +123,7 @@ func (s *Server) start(ctx context.Context, c Config) (err error) {
 			return err
 		}
 	}
-	values := struct{ Dir, User, Addr, Programs string }{s.dir, owner.Username, s.IMAP, Folder + "/usr/lib/cyrus/bin"}
+	values := struct{ Dir, User, Addr, Programs, AppleTopic string }{s.dir, owner.Username, s.IMAP, Folder + "/usr/lib/cyrus/bin", c.AppleTopic}
 	for _, file := range []*template.Template{imapdConf, cyrusConf} {
 		var text bytes.Buffer
 		if err := errors.Join(file.Execute(&text, values), os.WriteFile(filepath.Join(s.dir, file.Name()), text.Bytes(), 0o644)); err != nil {

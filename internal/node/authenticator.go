@@ -20,7 +20,7 @@ func (n *Node) newAuthenticator(c *config.Config) *auth.Authenticator {
 		Users:  n.local,
 		Names:  n.names,
 		Hasher: n.hasher,
-		Renew:  n.local.RenewPassword,
+		Renew:  n.renewPassword,
 		Cache:  auth.CacheOptions{Life: life, Size: c.Auth.CacheSize},
 		Throttle: auth.ThrottleOptions{
 			Disabled: !c.Auth.Throttle,

@@ -12,6 +12,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/cafile"
 	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/internal/push"
 	"github.com/starling-mail/starling/mailstore/postgres"
 )
 
@@ -30,14 +31,15 @@ func Check(c *config.Config) error {
 	}
 	return errors.Join(certs, names, hash, checkSources(c), authorities("store.s3.ca_file", c.Store.S3.CAFile),
 		authorities("search.opensearch.ca_file", c.Search.OpenSearch.CAFile), authorities("acme.ca_file", c.ACME.CAFile),
-		oauth, upstreams, hooks, checkWatches(c), warning, checkDatabases(c), checkFolders(c), checkCluster(c))
+		oauth, upstreams, hooks, checkWatches(c), warning, checkDatabases(c), checkFolders(c), checkPush(c), checkCluster(c))
 }
 
 // Warnings returns the problems of a configuration in which Check has found no fault. file is its
 // path.
 func Warnings(c *config.Config, file string) (list []string) {
 	certs, _ := certificates(c) // Check reports the error
-	for _, p := range certificateProblems(certs, c.TLS.ExpiryWarning, time.Now()) {
+	apple, _ := push.LoadCertificate(c.Push.AppleCertificate)
+	for _, p := range append(certificateProblems(certs, c.TLS.ExpiryWarning, time.Now()), appleProblems(c, apple)...) {
 		list = append(list, p.File+": "+p.text)
 	}
 	old := filepath.Join(c.Server.DataDir, "mail.db")

@@ -62,7 +62,7 @@ func (n *Node) serveEvents(c *config.Config) error {
 		n.events.watches = n.newWatches(c)
 		defer n.events.watches.start()
 	}
-	if len(hooks) == 0 {
+	if len(hooks) == 0 && n.admin.Push == nil {
 		return nil
 	}
 	names := webhook.NewNames(n.store)
@@ -87,7 +87,7 @@ func (n *Node) serveEvents(c *config.Config) error {
 			return err
 		}
 	}
-	return nil
+	return n.servePush(names)
 }
 
 // groupsGrace is the time limit for events that are being handled when the node stops. Unfinished

@@ -33,6 +33,9 @@ func (n *Node) newIMAP(c *config.Config, certs *stream.Certificates) (*imapserve
 	o := imapserver.Options{Store: n.store, Trackers: trackers, Auth: recordedAuth{n.auth, n.logins}, Settings: settings(c), Index: n.search.searcher(), Contact: c.IMAP.Contact, Log: n.log}
 	o.Names, o.Sharing, o.SubmissionUsers = n.names, n.share(c), c.IMAP.SubmissionUsers
 	o.Doors = &n.doors
+	if n.admin.Push.Certificate() != nil {
+		o.ApplePush = n.admin.Push
+	}
 	if n.upstreams != nil {
 		o.Lacks = ^mailstore.Ability(0) // an upstream's abilities are known only after one of its users has logged in
 	}

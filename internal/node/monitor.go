@@ -88,6 +88,9 @@ func (s *Server) sources() monitor.Sources {
 	if s.relay != nil {
 		out.Relay = s.relay.Stats
 	}
+	if s.admin.Push != nil {
+		out.Push = s.admin.Push.Stats
+	}
 	if s.search != nil {
 		out.Search = s.search.stats
 	}

@@ -104,6 +104,7 @@ func openOn(c *config.Config, log zerolog.Logger, openStore func(*Node) (mailsto
 
 		Extraction: extraction(c),
 		OpenBackup: openBackup,
+		Push:       n.newPush(c),
 	}
 	if err := n.openSearchEngine(c); err != nil {
 		return nil, errors.Join(err, n.local.Close())
@@ -115,6 +116,9 @@ func openOn(c *config.Config, log zerolog.Logger, openStore func(*Node) (mailsto
 // store, and waits until the bus has delivered all published events.
 func (n *Node) close(ctx context.Context) error {
 	left := n.events.close(ctx)
+	if n.admin.Push != nil {
+		n.admin.Push.Close()
+	}
 	n.search.close()
 	if n.member != nil {
 		left = errors.Join(left, n.member.Close(ctx))

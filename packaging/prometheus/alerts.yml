@@ -112,6 +112,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.group }} could not handle {{ $value }} events. The command "imapd events dead list" shows them.'
+      - alert: StarlingNoticesFail
+        expr: 'sum by (kind) (rate(starling_push_notices_total{result=~"delayed|failed"}[15m])) > sum by (kind) (rate(starling_push_notices_total{result="sent"}[15m]))'
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Most notices for phones of the kind {{ $labels.kind }} are not accepted. The log has the answer of the server.'
       - alert: StarlingNodeAlone
         expr: 'starling_cluster_alone == 1'
         for: 1m

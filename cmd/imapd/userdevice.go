@@ -1,0 +1,61 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/push"
+)
+
+func (a *app) userDevice() *cobra.Command {
+	list := a.withJSON("a JSON array", &cobra.Command{Use: "list USER", Short: "List the devices of a user", Args: cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			return showAll(a, admin.ListDevices{User: args[0]}, "ID\tNAME\tKIND\tSERVER\tFOLDERS\tSHOWS\tEXPIRES", func(d push.Device) []any {
+				return []any{d.ID, d.Name, d.Kind, d.Server, strings.Join(d.Folders, ","), d.Shows, minuteOf(d.Expires)}
+			})
+		}})
+	test := &cobra.Command{Use: "test USER ID", Short: "Send a notice to a device", Args: cobra.ExactArgs(2),
+		RunE: func(_ *cobra.Command, args []string) error {
+			return change(a, admin.TestDevice{User: args[0], ID: args[1]})
+		}}
+	remove := &cobra.Command{Use: "remove USER ID", Short: "End the notices on a device", Args: cobra.ExactArgs(2),
+		RunE: func(_ *cobra.Command, args []string) error {
+			return change(a, admin.RemoveDevice{User: args[0], ID: args[1]})
+		}}
+	return group(&cobra.Command{Use: "device", Short: "Add, list, test and remove phones that get notices of new mail"}, a.deviceAdd(), list, test, remove)
+}
+
+func (a *app) deviceAdd() *cobra.Command {
+	var d push.Device
+	var tokenFile string
+	cmd := &cobra.Command{
+		Use:   "add USER ntfy|gotify",
+		Short: "Send notices of a user's new mail to ntfy or Gotify, and print the ID of the device",
+		Long: `Send notices of a user's new mail to ntfy or Gotify, and print the ID of the device. It replaces a
+device with the same topic or token. Apple Mail adds its devices itself.`,
+		Example: `  imapd user device add alice@example.org ntfy --topic k3x9-q7mw-z2 --folder INBOX --folder Work
+  imapd user device add alice@example.org gotify --token-file token.txt --shows sender`,
+		Args: cobra.ExactArgs(2),
+		RunE: func(_ *cobra.Command, args []string) (err error) {
+			if d.Kind = args[1]; tokenFile != "" {
+				if d.Token, err = firstLine("--token-file", tokenFile); err != nil {
+					return err
+				}
+			}
+			if d, err = do(a, admin.AddDevice{User: args[0], Device: d}); err == nil {
+				_, err = fmt.Fprintln(a.stdout, d.ID)
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&d.Topic, "topic", "", "the `topic` at ntfy")
+	cmd.Flags().StringVar(&tokenFile, "token-file", "", "`file` with the token of an application at Gotify, or with an access token for ntfy")
+	cmd.Flags().StringVar(&d.Server, "server", "", "`URL` of the server, if [push] has several of this kind")
+	cmd.Flags().StringVar(&d.Name, "name", "", "`name` of the device, such as Phone")
+	cmd.Flags().StringArrayVar(&d.Folders, "folder", []string{"INBOX"}, "tell of new mail in this `folder`; repeatable")
+	cmd.Flags().StringVar(&d.Shows, "shows", "subject", "how `much` a notice says: count, sender, subject or preview")
+	return cmd
+}

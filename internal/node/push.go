@@ -1,0 +1,112 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/eventbus/durable"
+	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/cafile"
+	"github.com/starling-mail/starling/internal/push"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/webhook"
+)
+
+// newPush returns the service for devices, or nil if it is not configured.
+func (n *Node) newPush(c *config.Config) *push.Service {
+	entries, ok := n.local.(mailstore.Entries)
+	if !ok || !c.Push.Enabled() {
+		return nil
+	}
+	o := push.Options{AppleCertificate: c.Push.AppleCertificate, AppleURL: c.Push.AppleURL, CAFile: c.Push.CAFile,
+		Store: n.local, Entries: entries, User: n.findUser, Watch: n.watchNow, Log: n.log,
+		CanWatch: func(user string) bool { return n.events == nil || n.canWatch(user) }} // only a running server can tell
+	for _, url := range c.Push.Ntfy {
+		o.Servers = append(o.Servers, push.Server{Kind: push.Ntfy, URL: url})
+	}
+	for _, url := range c.Push.Gotify {
+		o.Servers = append(o.Servers, push.Server{Kind: push.Gotify, URL: url})
+	}
+	return push.New(o)
+}
+
+// findUser finds a local user, or one on an upstream.
+func (n *Node) findUser(ctx context.Context, name string) (mailbox.User, error) {
+	normal, err := n.names.Normalize(name)
+	if err != nil || !n.proxy.Serves(normal) {
+		return auth.FindUser(ctx, n.local, n.names, name)
+	}
+	a, _, err := n.proxy.Find(ctx, normal)
+	if err != nil {
+		return mailbox.User{}, err
+	}
+	return mailbox.User{Name: a.Name, Account: a.ID()}, nil
+}
+
+// servePush starts to send notices to devices.
+func (n *Node) servePush(names *webhook.Names) error {
+	if n.admin.Push == nil {
+		return nil
+	}
+	if err := n.admin.Push.Start(); err != nil {
+		return atKey("push.apple_certificate", err)
+	}
+	n.events.deviceWatches = n.admin.Push.Watches
+	return n.events.runner.Serve(durable.Group{Name: "push", Handle: func(ctx context.Context, d durable.Delivery) error {
+		return n.admin.Push.Handle(ctx, names, d.Events)
+	}})
+}
+
+// renewPassword is auth.Options.Renew.
+func (n *Node) renewPassword(ctx context.Context, name, old, renewed string) error {
+	if n.admin.Push != nil {
+		if err := n.admin.Push.Reseal(ctx, name, old, renewed); err != nil {
+			return err
+		}
+	}
+	return n.local.RenewPassword(ctx, name, old, renewed)
+}
+
+// appleValidity returns the validity of a certificate for pushes, or nothing if it is nil.
+func appleValidity(c *config.Config, cert *push.Certificate) []stream.Validity {
+	if cert == nil {
+		return nil
+	}
+	return []stream.Validity{{File: c.Push.AppleCertificate, From: cert.Leaf.NotBefore, Until: cert.Leaf.NotAfter}}
+}
+
+// appleProblems is certificateProblems for a certificate for pushes, which may be nil.
+func appleProblems(c *config.Config, cert *push.Certificate) (list []certificateProblem) {
+	for _, v := range appleValidity(c, cert) {
+		if left := time.Until(v.Until); left <= 0 {
+			list = append(list, certificateProblem{v, "the certificate expired on " + v.Until.UTC().Format(time.DateOnly) + ", so Apple refuses pushes"})
+		} else if left <= v.Warning(c.TLS.ExpiryWarning) {
+			list = append(list, certificateProblem{v, expiryProblem(v, time.Now())})
+		}
+	}
+	return list
+}
+
+// checkPush returns the faults of the files in [push].
+func checkPush(c *config.Config) error {
+	_, roots := cafile.Load(c.Push.CAFile)
+	var apple error
+	if c.Push.AppleCertificate != "" {
+		_, apple = push.LoadCertificate(c.Push.AppleCertificate)
+	}
+	return errors.Join(atKey("push.ca_file", roots), atKey("push.apple_certificate", apple))
+}
+
+// DescribePush returns a line about the certificate for pushes, or "".
+func DescribePush(c *config.Config) string {
+	cert, err := push.LoadCertificate(c.Push.AppleCertificate)
+	if err != nil {
+		return "" // there is none, or Check reports the error
+	}
+	return fmt.Sprintf("push.apple_certificate: for the topic %s, until %s\n", cert.Topic, cert.Leaf.NotAfter.UTC().Format(time.DateOnly))
+}
