@@ -48,7 +48,7 @@ func (n *Names) OnEvents(events []mailbox.Event) {
 	defer n.mu.Unlock()
 	for _, e := range events {
 		n.seen++
-		if e.Kind != mailbox.EventChanged {
+		if e.Kind != mailbox.EventChanged && e.Kind != mailbox.EventWatched {
 			n.turn++
 			delete(n.boxes, e.Mailbox)
 		} else if n.boxes[e.Mailbox].name == "" {

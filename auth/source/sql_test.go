@@ -103,6 +103,8 @@ func testSQL(t *testing.T, dsn string) {
 		checked = "SELECT hash = '{PLAIN}' || {password} AS allowed FROM users WHERE login = {local} AND {domain} = 'example.org'"
 		found   = "SELECT true AS allowed FROM users WHERE email = {user} AND hash = '{PLAIN}' || {password}"
 	)
+	wantUsers(t, newSQL(t, dsn, stored), "SELECT email FROM users WHERE login IN ('alice', 'bob')", "alice@example.org", "bob@example.org")
+	wantUsers(t, newSQL(t, dsn, stored), "SELECT email, login FROM users")
 	for _, c := range []struct {
 		query, user, password string
 		name                  string

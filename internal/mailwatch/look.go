@@ -66,7 +66,9 @@ func (l *look) run(ctx context.Context) (more bool, err error) {
 		}
 	}
 	if err != nil {
-		l.begin(old)
+		if l.begin(old); ctx.Err() != nil {
+			return false, err // the node stops, which is no fault of the watch
+		}
 	}
 	fault := cmp.Or(err, l.fault)
 	if !Temporary(fault) || !l.patient {

@@ -100,8 +100,12 @@ func (w *Watcher) Describe(ctx context.Context, e mailbox.Event, box mailstore.I
 	return list, err
 }
 
-// skew is the difference between the clocks of a server and of this node that does no harm.
-const skew = 10 * time.Minute
+const (
+	// skew is the difference between the clocks of a server and of this node that does no harm.
+	skew = 10 * time.Minute
+	// slowDelivery is the longest time from the INTERNALDATE of a delivered message to its SAVEDATE.
+	slowDelivery = 5 * time.Second
+)
 
 // describe returns the description of a message that was not in its mailbox at the time absent. IMAP
 // does not tell how it came there. But copies keep their INTERNALDATE, and clients mark the messages
@@ -115,7 +119,7 @@ func describe(m *upstream.Peeked, box *mailstore.Info, absent time.Time) webhook
 		out.Summary = *m.Summary
 	}
 	age := absent.Sub(m.Received)
-	old := !m.Received.IsZero() && (age > skew || age > time.Second && m.Saved.Sub(m.Received) > time.Second)
+	old := !m.Received.IsZero() && (age > skew || min(age, m.Saved.Sub(m.Received)) > slowDelivery)
 	own := m.Flags.System&mailbox.Draft != 0 || m.Flags.System&mailbox.Seen != 0 && box.Name != mailbox.Inbox ||
 		slices.Contains(box.SpecialUse, imap.MailboxAttrSent) || slices.Contains(box.SpecialUse, imap.MailboxAttrDrafts)
 	out.Arrived = !old && !own

@@ -1,0 +1,186 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/textproto"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/starling-mail/starling/bench/proc"
+	"github.com/starling-mail/starling/e2e/dovecot"
+	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/testhost"
+)
+
+// manyWatched is the number of accounts whose cost is measured.
+const manyWatched = 100_000
+
+// watching measures accounts on Dovecot that one node watches without clients.
+func watching(imapd string) []scene {
+	self := peer{"Starling", func(context.Context, int, string) (*server, error) {
+		return &server{log: func() string { return "" }}, nil // the measurement starts its own servers
+	}}
+	figure := func(key, label string) row { return row{"watch_" + key, label, key, true} }
+	return []scene{{table: "watching", once: true, peers: []peer{self}, list: []measurement{{name: "watch",
+		run: func(ctx context.Context, _, _ *server) (map[string]float64, error) { return measureWatches(ctx, imapd) },
+		rows: []row{
+			figure("lmtp_ms", "from a delivery through Starling's LMTP to the webhook, ms"),
+			figure("ox_ms", "from a delivery with a hint of Dovecot, ms"),
+			figure("idle_ms", "from a delivery that only IDLE shows, ms"),
+			figure("busy_ms", "through LMTP, while 100,000 accounts are compared, ms"),
+			figure("connections", "100,000 accounts: most connections to the server"),
+			figure("kib", "100,000 accounts: memory for each, KiB"),
+			figure("cpu_ms", "first look at an account: the node's CPU time, ms"),
+		}}}}}
+}
+
+// A watchLab is Dovecot, and a receiver of the events about its accounts.
+type watchLab struct {
+	imapd, admin, hook string
+	users              []string
+	dovecot            *dovecot.Server
+	started            chan struct{}
+	told               chan time.Time
+	mails              int
+}
+
+func measureWatches(ctx context.Context, imapd string) (_ map[string]float64, err error) {
+	l := &watchLab{imapd: imapd, started: make(chan struct{}, manyWatched), told: make(chan time.Time, 1)}
+	for i := range manyWatched {
+		l.users = append(l.users, fmt.Sprintf(userPattern, i+1))
+	}
+	if l.admin, err = testhost.FreeAddr(); err != nil {
+		return nil, err
+	}
+	l.dovecot, err = dovecot.Start(ctx, dovecot.Config{Users: l.users, Password: password, Master: "master", Services: true, Metadata: true,
+		Hints: "http://" + l.admin + "/hint", Reuse: 1000, NoSync: true})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, l.dovecot.Close()) }()
+	if _, err := l.dovecot.Doveadm(ctx, "", "mailbox", "metadata", "set", "-u", l.users[1], "-s", "", "/private/vendor/vendor.dovecot/http-notify", "user="+l.users[1]); err != nil {
+		return nil, err
+	}
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var e struct{ Kind string }
+		if json.NewDecoder(r.Body).Decode(&e); e.Kind == "watch.started" {
+			l.started <- struct{}{}
+		} else {
+			l.told <- time.Now()
+		}
+	}))
+	defer receiver.Close()
+	l.hook = receiver.URL
+
+	figures, few := map[string]float64{}, 0.0
+	err = l.with(ctx, 2, 0, func(n *node.Node) (err error) {
+		if figures["lmtp_ms"], err = l.median(ctx, n.LMTP, l.users[0], 21); err == nil {
+			figures["ox_ms"], err = l.median(ctx, l.dovecot.LMTP, l.users[1], 21)
+		}
+		few = float64(proc.MeasureMemory([]int{n.PID()}).PSS)
+		return err
+	})
+	err = errors.Join(err, l.with(ctx, 2, 400, func(*node.Node) (err error) {
+		figures["idle_ms"], err = l.median(ctx, l.dovecot.LMTP, l.users[0], 5)
+		return err
+	}))
+	return figures, errors.Join(err, l.with(ctx, manyWatched, 400, func(n *node.Node) (err error) {
+		cpu := proc.CPUSeconds([]int{n.PID()})
+		for range 150 { // the accounts with IDLE come first
+			time.Sleep(100 * time.Millisecond)
+			open, err := proc.Connections(l.dovecot.IMAP)
+			if err != nil {
+				return err
+			}
+			figures["connections"] = max(figures["connections"], float64(open))
+		}
+		figures["cpu_ms"] = (proc.CPUSeconds([]int{n.PID()}) - cpu) * 1000 / float64(max(len(l.started), 1))
+		figures["busy_ms"], err = l.median(ctx, n.LMTP, l.users[manyWatched-1], 21)
+		figures["kib"] = (float64(proc.MeasureMemory([]int{n.PID()}).PSS) - few) / manyWatched
+		return err
+	}))
+}
+
+// with calls f with a new node, after the watches of two of its accounts have begun.
+func (l *watchLab) with(ctx context.Context, accounts, connections int, f func(*node.Node) error) (err error) {
+	dir, err := os.MkdirTemp("", "starling")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	nodes, err := node.StartCluster(ctx, l.imapd, dir, 1, node.Settings{
+		"server": {"log_level": "warn"}, "admin": {"listen": l.admin}, "search": {"index": false},
+		"events": {"watch_connections": connections},
+		"upstream": {"dovecot": map[string]any{"address": l.dovecot.IMAP, "tls": "none", "lmtp": l.dovecot.LMTP, "users": []string{"*"},
+			"login": "master", "master_user": "master", "master_password": password}},
+		"watch": {"": map[string]any{"users": l.users[:accounts]}},
+		"webhook": {"bench": map[string]any{"url": l.hook, "secret": "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA", "describe": true,
+			"kinds": []string{"messages.added", "watch.started"}}},
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, node.Close(nodes)) }()
+	for range 2 {
+		if _, err := next(ctx, l.started); err != nil {
+			return err
+		}
+	}
+	return f(nodes[0])
+}
+
+func next[T any](ctx context.Context, c <-chan T) (v T, err error) {
+	select {
+	case v = <-c:
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-time.After(time.Minute):
+		err = errors.New("the webhook has got no event for a minute")
+	}
+	return v, err
+}
+
+// median delivers mails one after the other, and returns the median time from the server's answer to
+// the webhook's request, in ms.
+func (l *watchLab) median(ctx context.Context, lmtp, user string, count int) (float64, error) {
+	c, err := textproto.Dial("tcp", lmtp)
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	_, _, err = c.ReadResponse(220)
+	say := func(code int, text string) {
+		if err == nil {
+			err = c.PrintfLine("%s", text)
+		}
+		if err == nil {
+			_, _, err = c.ReadResponse(code)
+		}
+	}
+	say(250, "LHLO bench.example")
+	var times []float64
+	for range count {
+		time.Sleep(100 * time.Millisecond)
+		l.mails++
+		say(250, "MAIL FROM:<bench@example.org>")
+		say(250, "RCPT TO:<"+user+">")
+		say(354, "DATA")
+		if say(250, fmt.Sprintf("Subject: mail %d\r\n\r\ntext\r\n.", l.mails)); err != nil {
+			return 0, err
+		}
+		delivered := time.Now()
+		told, err := next(ctx, l.told)
+		if err != nil {
+			return 0, err
+		}
+		times = append(times, told.Sub(delivered).Seconds()*1000)
+	}
+	slices.Sort(times)
+	return times[count/2], nil
+}

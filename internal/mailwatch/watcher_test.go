@@ -1,0 +1,254 @@
+package mailwatch
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+	"github.com/emersion/go-imap/v2/imapclient"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/sqlite"
+	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/mailstore/upstream/pool"
+	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
+	"github.com/starling-mail/starling/message"
+	"github.com/starling-mail/starling/webhook"
+)
+
+// A lab is an upstream with the user ada, and a store for watches.
+type lab struct {
+	*testing.T
+	addr   string
+	client *imapclient.Client
+	store  *sqlite.Store
+	down   atomic.Bool // logins fail
+	mails  int
+
+	mu     sync.Mutex
+	events []webhook.Event
+}
+
+func newLab(t *testing.T) *lab {
+	l := &lab{T: t, addr: upstreamtest.Starling(t)}
+	var err error
+	l.client, err = imapclient.DialInsecure(l.addr, nil)
+	l.must(err)
+	t.Cleanup(func() { l.client.Close() })
+	l.must(l.client.Login("ada", "secret").Wait())
+	l.store, err = sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir(), Publish: func(events []mailbox.Event) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for _, e := range events {
+			var out webhook.Event
+			if err := json.Unmarshal([]byte(e.Report), &out); err != nil {
+				t.Error(err)
+			}
+			l.events = append(l.events, out)
+		}
+	}})
+	l.must(err)
+	t.Cleanup(func() { l.store.Close() })
+	return l
+}
+
+func (l *lab) must(err error) {
+	l.Helper()
+	if err != nil {
+		l.Fatal(err)
+	}
+}
+
+// node returns a Watcher whose watch of ada has begun an hour ago.
+func (l *lab) node(mailboxes ...string) *Watcher {
+	d := &conn.Dialer{Addr: l.addr, Security: conn.Plain, Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts()}
+	store := upstream.Open(upstream.StoreOptions{Servers: []upstream.ServerOptions{{Name: "u", Options: pool.DefaultOptions(d)}}})
+	w := New(Options{Store: store, Entries: l.store, Interval: time.Hour, Route: func(_ context.Context, user string, connect func(upstream.RoutedLogin) error) error {
+		if l.down.Load() {
+			return &mailbox.Error{Kind: mailbox.Unavailable, Op: "connect"}
+		}
+		return connect(upstream.RoutedLogin{Upstream: "u", User: user, Account: user, Login: pool.Login{Auth: conn.Password(user, "secret")}})
+	}})
+	l.Cleanup(func() {
+		w.Close()
+		store.Close()
+	})
+	w.Set(map[string][]string{"ada": mailboxes}, time.Now().Add(-time.Hour), true)
+	return w
+}
+
+// add appends messages that were received some time ago.
+func (l *lab) add(box string, count int, ago time.Duration) {
+	for range count {
+		l.mails++
+		text := fmt.Sprintf("Subject: %d\r\n\r\n", l.mails)
+		cmd := l.client.Append(box, int64(len(text)), &imap.AppendOptions{Time: time.Now().Add(-ago)})
+		_, err := cmd.Write([]byte(text))
+		l.must(errors.Join(err, cmd.Close()))
+		_, err = cmd.Wait()
+		l.must(err)
+	}
+}
+
+// look looks until nothing is left.
+func (l *lab) look(w *Watcher) {
+	for w.run(w.accounts["ada"], false) {
+	}
+}
+
+// want compares the events since the last call: subjects of messages, and other kinds.
+func (l *lab) want(want ...string) {
+	l.Helper()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var got []string
+	for _, e := range l.events {
+		if got = append(got, e.Kind); e.Message != nil {
+			got[len(got)-1] = e.Message.Subject
+		}
+	}
+	if l.events = nil; !slices.Equal(got, want) {
+		l.Errorf("%q, want %q", got, want)
+	}
+}
+
+// TestLateFirstLook: the mail since the start of the watch is new, and all earlier mail is old.
+func TestLateFirstLook(t *testing.T) {
+	l := newLab(t)
+	l.add("INBOX", 2, 2*time.Hour)
+	l.add("INBOX", 1, -24*time.Hour) // a wrong date
+	l.add("INBOX", 6, time.Minute)
+	l.look(l.node("inbox"))
+	l.want("4", "5", "6", "7", "8", "9", webhook.KindWatchStarted)
+}
+
+// TestSimultaneousLooks: nodes that look at the same time report each message once, and in order.
+func TestSimultaneousLooks(t *testing.T) {
+	l := newLab(t)
+	nodes := []*Watcher{l.node("INBOX"), l.node("INBOX"), l.node("INBOX")}
+	l.look(nodes[0])
+	l.add("INBOX", batch+20, 0)
+	var looks sync.WaitGroup
+	for _, w := range nodes {
+		looks.Go(func() { l.look(w) })
+	}
+	looks.Wait()
+	want, counted := []string{webhook.KindWatchStarted}, uint64(0)
+	for i := range batch + 20 {
+		want = append(want, fmt.Sprint(i+1))
+	}
+	l.want(want...)
+	for _, w := range nodes {
+		counted += w.Stats().Messages
+	}
+	if counted != batch+20 {
+		t.Errorf("%d messages are counted", counted)
+	}
+}
+
+// TestFailures: an outage is reported once, after some attempts, and loses nothing. A missing mailbox
+// holds up no other one.
+func TestFailures(t *testing.T) {
+	l := newLab(t)
+	w := l.node("INBOX", "Later")
+	l.add("INBOX", 1, 0)
+	l.look(w)
+	l.look(w)
+	l.want("1", webhook.KindWatchFailed)
+	l.must(l.client.Create("Later", nil).Wait())
+	l.add("Later", 1, 0)
+	l.look(w)
+	l.want("2", webhook.KindWatchStarted)
+
+	l.down.Store(true)
+	l.add("INBOX", 1, 0)
+	for range patience - 1 {
+		l.look(w)
+	}
+	l.want()
+	l.look(w)
+	l.look(w)
+	l.want(webhook.KindWatchFailed)
+	l.down.Store(false)
+	l.look(l.node("INBOX", "Later"))
+	l.want("3", webhook.KindWatchStarted)
+
+	l.must(l.client.Delete("Later").Wait())
+	l.must(l.client.Create("Later", nil).Wait())
+	l.add("Later", 2, time.Minute) // restored
+	l.add("Later", 1, -2*time.Second)
+	l.look(w)
+	l.want(webhook.KindWatchReset, "6")
+}
+
+// TestGiveUp: a node that reaches no account stops leading.
+func TestGiveUp(t *testing.T) {
+	l := newLab(t)
+	l.down.Store(true)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if l.node("INBOX").Lead(ctx, 10*time.Millisecond); ctx.Err() != nil {
+		t.Error("it goes on leading")
+	}
+}
+
+// TestSet: only a complete list ends watches, and only those that are older than the list.
+func TestSet(t *testing.T) {
+	l := newLab(t)
+	w, now := l.node("INBOX"), time.Now()
+	l.look(w)
+	w.Set(map[string][]string{"ada": {"Archive"}, "bob": {"INBOX"}}, now, false)
+	w.Set(map[string][]string{"ada": {"INBOX"}}, now.Add(-time.Second), true)
+	if got := fmt.Sprint(w.Mailboxes("ada"), w.Mailboxes("bob")); got != "[INBOX Archive] [INBOX]" {
+		t.Error(got)
+	}
+	for _, want := range []int{1, 0} {
+		l.must(w.Prune(t.Context(), l.store))
+		if list, err := l.store.EntriesOf(t.Context(), Kind, entryOf("ada")); err != nil || len(list) != want {
+			t.Errorf("%v: %d entries, want %d", err, len(list), want)
+		}
+		w.Set(nil, now.Add(time.Second), true)
+	}
+}
+
+func TestArrived(t *testing.T) {
+	looked := time.Now()
+	for _, c := range []struct {
+		name            string
+		received, saved time.Duration // after the last look; saved 0: unknown
+		flag            imap.Flag
+		box             string
+		want            bool
+	}{
+		{"delivered", time.Second, time.Second, "", "INBOX", true},
+		{"the server's clock is slow", -5 * time.Minute, -5 * time.Minute, "", "INBOX", true},
+		{"read during an outage", time.Hour, 2 * time.Hour, imap.FlagSeen, "INBOX", true},
+		{"moved", -time.Hour, 0, "", "INBOX", false},
+		{"moved soon", -time.Minute, time.Second, "", "INBOX", false},
+		{"draft", time.Second, 0, imap.FlagDraft, "INBOX", false},
+		{"saved by a client", time.Second, 0, imap.FlagSeen, "Archive", false},
+		{"sent", time.Second, 0, "", "Sent", false},
+	} {
+		m := &upstream.Peeked{Received: looked.Add(c.received), Flags: mailbox.NewFlags(c.flag), Summary: new(message.Summary)}
+		if c.saved != 0 {
+			m.Saved = looked.Add(c.saved)
+		}
+		box := &mailstore.Info{Name: c.box}
+		if strings.HasPrefix(c.box, "Sent") {
+			box.SpecialUse = []imap.MailboxAttr{imap.MailboxAttrSent}
+		}
+		if got := describe(m, box, looked).Arrived; got != c.want {
+			t.Errorf("%s: %t", c.name, got)
+		}
+	}
+}

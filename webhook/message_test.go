@@ -1,0 +1,90 @@
+package webhook
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/memory"
+)
+
+// TestDescribeEach: each new message has its own event. After a refusal the Hook goes on with the same
+// message under the same ID, even if the message is gone by then.
+func TestDescribeEach(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, s, r := t.Context(), memory.New(memory.Options{}).Open(memory.Node{Publish: func([]mailbox.Event) {}}), newReceiver(t)
+	u, err := s.AddUser(ctx, mailbox.User{Name: "ada"}, nil)
+	must(err)
+	box, err := s.Lookup(ctx, u.Account, "INBOX")
+	must(err)
+	var list []mailstore.Incoming
+	for i := range 3 {
+		d, err := s.Receive(ctx, strings.NewReader(fmt.Sprintf("Subject: s%d\r\n\r\n", i+1)), 100)
+		must(err)
+		defer d.Discard()
+		list = append(list, mailstore.Incoming{Draft: d, Flags: mailbox.NewFlags(imap.FlagDeleted)})
+	}
+	added, err := s.Append(ctx, box.ID, list)
+	must(err)
+	e := mailbox.ChangeEvent(added.Change)
+	h := New(Options{URL: r.URL, Timeout: time.Minute, Names: NewNames(s), Describe: true})
+	defer h.Close()
+	r.answers(func(w http.ResponseWriter, _ *http.Request) {
+		if len(r.got) == 2 {
+			w.WriteHeader(http.StatusTooManyRequests)
+		}
+	})
+	if deliver(t, h, e) == nil {
+		t.Fatal("the refusal is lost")
+	}
+	_, err = s.Expunge(ctx, box.ID, uids(2, 2))
+	must(err)
+	must(deliver(t, h, e))
+	var got []string
+	for _, e := range r.got {
+		got = append(got, fmt.Sprint(e.Added, e.Flags, e.Message.Subject, " ", e.Message.Arrived, e.Message.Missing))
+	}
+	want := []string{`1[{1 [\Deleted]}]s1 false false`, `2[{2 [\Deleted]}]s2 false false`, `2[{2 [\Deleted]}] false true`, `3[{3 [\Deleted]}]s3 false false`}
+	if !slices.Equal(got, want) || r.got[1].ID != r.got[2].ID || r.got[0].ID == r.got[1].ID {
+		t.Errorf("%q, want %q", got, want)
+	}
+	for out := range h.o.Names.NewMessages(ctx, e, true) {
+		t.Errorf("%+v has arrived", out)
+	}
+}
+
+type allWatched struct{ Upstreams }
+
+func (allWatched) Watched(context.Context, string, string, mailbox.ID) (bool, error) {
+	return true, nil
+}
+
+// TestWatchedChange: new messages of a watched mailbox come only from the watch. The rest of a Change
+// is still sent.
+func TestWatchedChange(t *testing.T) {
+	r := newReceiver(t)
+	h := r.hook(t, Options{})
+	h.o.Names.Upstreams = allWatched{}
+	both := delivery(inbox, 2)
+	both.Change.Expunged = uids(1, 1)
+	report := MessageEvent(Event{User: "ada", Mailbox: "INBOX"}, "key", Message{UID: 2}, mailbox.Flags{}).Report(ada, inbox)
+	if err := deliver(t, h, delivery(inbox, 1), both, report); err != nil {
+		t.Fatal(err)
+	}
+	if len(r.got) != 2 || r.got[0].Added != "" || r.got[0].Flags != nil || r.got[0].Expunged != "1" || r.got[1].Added != "2" || r.got[1].Message != nil {
+		t.Errorf("%+v", r.got)
+	}
+}
