@@ -205,8 +205,8 @@ func TestMoveColumns(t *testing.T) {
 	}
 	slices.Sort(got)
 	// The search index (index_blocks, indexes) is not copied: the new shard builds a new one.
-	// Removed accounts cannot be moved.
-	const want = "accounts arrivals arriving_boxes bodies dead_accounts dead_boxes departures directory directory_names expunged index_blocks indexes kept mailboxes messages removed_accounts shared subscriptions threads users"
+	// Removed accounts cannot be moved, and all entries stay in the first shard.
+	const want = "accounts arrivals arriving_boxes bodies dead_accounts dead_boxes departures directory directory_names entries expunged index_blocks indexes kept mailboxes messages removed_accounts shared subscriptions threads users"
 	if g := strings.Join(got, " "); g != want {
 		t.Errorf("tables with accounts: %s, but a move handles %s", g, want)
 	}
