@@ -103,7 +103,10 @@ func (c *flagCache) apply(ch *mailbox.Change, exact bool, x *msn.Index) {
 	}
 	for _, r := range ch.Expunged {
 		for uid := range x.Range(r.Start, r.Stop) {
-			c.remove(uid)
+			b := uint32(uid) >> blockShift
+			if i, has := find(c.blocks[b], uid); has {
+				c.put(b, slices.Delete(c.blocks[b], i, i+1))
+			}
 		}
 	}
 }
@@ -131,15 +134,6 @@ func (c *flagCache) setAll(uids imap.UIDSet, f mailbox.Flags, m mailbox.ModSeq, 
 			}
 			i++
 		}
-	}
-}
-
-// remove removes the row of uid.
-func (c *flagCache) remove(uid imap.UID) {
-	b := uint32(uid) >> blockShift
-	rows := c.blocks[b]
-	if i, has := find(rows, uid); has {
-		c.put(b, slices.Delete(rows, i, i+1))
 	}
 }
 

@@ -59,11 +59,10 @@ func (c *checker) mailbox(id mailbox.ID) error {
 	if len(faults) > 0 && c.repair {
 		if err := c.mend(id, look, func(t *tx) error {
 			b, err := findBox(t.c, opCheck, id) // again, as AdoptUIDs may have raised UIDNEXT
-			if err != nil || len(n.Faults(b.Counts, b.ModSeq, b.floor)) == 0 {
-				return err
+			if err == nil && len(n.Faults(b.Counts, b.ModSeq, b.floor)) > 0 {
+				t.mendBox(&b, n)
 			}
-			t.mendBox(&b, n)
-			return nil
+			return err
 		}); err != nil {
 			return err
 		}

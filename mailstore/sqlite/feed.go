@@ -55,21 +55,16 @@ func (s *Store) FeedEnd(ctx context.Context) (mailstore.Cursor, error) {
 
 // ReadFeed implements mailstore.Feed. Changes too large for the feed are Truncated.
 func (s *Store) ReadFeed(ctx context.Context, after mailstore.Cursor, limit int) ([]mailbox.Event, mailstore.Cursor, error) {
-	const op = "read feed"
-	lost := refuse(mailbox.NonExistent, op, "the feed no longer has all events after the cursor")
+	const op, lost = "read feed", "the feed no longer has all events after the cursor"
 	p, ok := parsePosition(after)
 	if !ok || p.system != s.system {
-		return nil, "", lost
+		return nil, "", refuse(mailbox.NonExistent, op, lost)
 	}
 	var events []mailbox.Event
 	err := s.read(ctx, op, func(c *sqlite3.Conn) error {
-		known, err := row(c, `SELECT 1 FROM feed WHERE seq = ?1 AND at = ?2 UNION ALL SELECT 1 FROM store WHERE feed_floor = ?1 AND feed_floor_at = ?2`,
-			func(*sqlite3.Stmt) {}, p.seq, p.at)
-		if err != nil {
+		if err := needRow(c, op, lost, `SELECT 1 FROM feed WHERE seq = ?1 AND at = ?2 UNION ALL SELECT 1 FROM store WHERE feed_floor = ?1 AND feed_floor_at = ?2`,
+			func(*sqlite3.Stmt) {}, p.seq, p.at); err != nil {
 			return err
-		}
-		if !known {
-			return lost
 		}
 		return rows(c, `SELECT seq, at, event FROM feed WHERE seq > ? ORDER BY seq LIMIT ?`, func(r *sqlite3.Stmt) error {
 			e, err := feedcodec.Decode(r.Bytes(2))

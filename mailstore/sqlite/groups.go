@@ -158,10 +158,7 @@ func (s *Store) GroupList(ctx context.Context) (list []mailstore.Group, err erro
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return list, nil
+	return list, err
 }
 
 // ChangeGroup implements mailstore.Groups.
