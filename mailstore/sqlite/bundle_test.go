@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
@@ -145,8 +146,8 @@ func TestBundlesAnswerLikeRows(t *testing.T) {
 
 // bundled returns a store whose INBOX has 10 bundles of 4 messages. The messages 1 to 39 have got
 // \Seen since they were bundled.
-func bundled(t *testing.T) (*Store, mailbox.AccountID, mailbox.ID) {
-	s := open(t, Options{bundleSize: 4})
+func bundled(t *testing.T, keep time.Duration) (*Store, mailbox.AccountID, mailbox.ID) {
+	s := open(t, Options{bundleSize: 4, DeletedRetention: keep})
 	a, inbox := account(t, s, "ada")
 	d := receive(t, s, mail(1, 300))
 	defer d.Discard()
@@ -174,7 +175,7 @@ func pageOf(t *testing.T, s *Store, box mailbox.ID, only mailstore.Filter) []mai
 
 // TestFilterSkipsBundles: a filter does not even read bundles without a match.
 func TestFilterSkipsBundles(t *testing.T) {
-	s, _, inbox := bundled(t)
+	s, _, inbox := bundled(t, 0)
 	spoil(t, s, `UPDATE bundles SET data = x'' WHERE last < 40`)
 	now := time.Now().Unix()
 	for only, want := range map[mailstore.Filter]int{
@@ -195,7 +196,7 @@ func TestRepairBundles(t *testing.T) {
 		`UPDATE messages SET received = 7 WHERE uid = 6`:                        1,
 		`UPDATE bundles SET data = unhex(hex(data) || '010002') WHERE last = 8`: 1,
 	} {
-		s, a, inbox := bundled(t)
+		s, a, inbox := bundled(t, 0)
 		before := pageOf(t, s, inbox, mailstore.Filter{})[0].ModSeq
 		spoil(t, s, sql)
 		for _, repair := range []bool{false, true} {
@@ -218,7 +219,7 @@ func TestRepairBundles(t *testing.T) {
 
 // TestJumpRaisesBundles: after a restore, bundled messages count as changed, and keep their flags.
 func TestJumpRaisesBundles(t *testing.T) {
-	s, _, inbox := bundled(t)
+	s, _, inbox := bundled(t, 0)
 	want := pageOf(t, s, inbox, mailstore.Filter{})
 	top := want[0].ModSeq + modseqJump
 	for i := range want {
@@ -237,7 +238,7 @@ func TestJumpRaisesBundles(t *testing.T) {
 
 // TestDeleteBundles: no bundle outlives its messages.
 func TestDeleteBundles(t *testing.T) {
-	s, a, _ := bundled(t)
+	s, a, _ := bundled(t, 0)
 	for _, err := range []error{s.Rename(t.Context(), a, mailbox.Inbox, "old"), s.Delete(t.Context(), a, "old"), s.Maintain(t.Context())} {
 		if err != nil {
 			t.Fatal(err)
@@ -245,6 +246,18 @@ func TestDeleteBundles(t *testing.T) {
 	}
 	if n := countOf(t, s, "bundles"); n > 0 {
 		t.Errorf("%d bundles are left", n)
+	}
+}
+
+// TestRepairKeptBundles: the bundles of a deleted mailbox are checked too.
+func TestRepairKeptBundles(t *testing.T) {
+	s, a, _ := bundled(t, time.Hour)
+	if err := errors.Join(s.Rename(t.Context(), a, mailbox.Inbox, "old"), s.Delete(t.Context(), a, "old")); err != nil {
+		t.Fatal(err)
+	}
+	spoil(t, s, `UPDATE bundles SET data = x'ff' WHERE last = 8`)
+	if found := check(t, s, true); len(found) != 1 || !found[0].Mended || len(check(t, s, false)) > 0 {
+		t.Errorf("%+v", found)
 	}
 }
 

@@ -28,7 +28,7 @@ const opCheck = "check store"
 // body are reported as lost, and stay unchanged.
 func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func(mailstore.Finding)) error {
 	c := &checker{s: s, ctx: ctx, repair: o.Repair, report: report}
-	for _, step := range []func() error{c.database, c.mailboxes, c.kept, c.owners, c.strays, c.contents, c.blobs, c.accounts, c.shared} {
+	for _, step := range []func() error{c.database, c.bundles, c.mailboxes, c.kept, c.owners, c.strays, c.contents, c.blobs, c.accounts, c.shared} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -59,7 +59,8 @@ func (c *checker) database() error {
 func (c *checker) mailboxes() error {
 	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT id FROM mailboxes ORDER BY account, name`, firstID)
 	for _, id := range boxes {
-		if err := c.mailbox(id); err != nil && mailbox.KindOf(err) != mailbox.NonExistent { // deleted meanwhile
+		// A mailbox may be deleted meanwhile, and damaged bundles are already reported.
+		if err := c.mailbox(id); err != nil && err != errBundle && mailbox.KindOf(err) != mailbox.NonExistent {
 			return err
 		}
 	}

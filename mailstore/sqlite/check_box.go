@@ -1,8 +1,8 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"math"
 
 	"github.com/emersion/go-imap/v2"
@@ -41,9 +41,6 @@ func takeCensus(db *sqlite3.Conn, b *box) (*rules.Census, error) {
 // mailbox checks one mailbox in one snapshot. If the Check includes repairs, it also repairs the
 // mailbox.
 func (c *checker) mailbox(id mailbox.ID) error {
-	if usable, err := c.bundles(id); err != nil || !usable {
-		return err
-	}
 	var b box
 	var n *rules.Census
 	look := func(db *sqlite3.Conn) (err error) {
@@ -116,25 +113,23 @@ func (t *tx) mendBox(b *box, n *rules.Census) {
 	t.reload(b, c)
 }
 
-// bundles checks the bundles of a mailbox, and reports whether its messages can be read now.
-func (c *checker) bundles(id mailbox.ID) (usable bool, err error) {
-	var b box
-	err = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) (err error) {
-		if b, err = findBox(db, opCheck, id); err != nil {
-			return err
+// bundles checks the bundles of all mailboxes, also of deleted ones whose messages are kept.
+func (c *checker) bundles() error {
+	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT box FROM bundles EXCEPT SELECT box FROM dead_boxes`, func(r *sqlite3.Stmt) int64 { return r.Int(0) })
+	for i := 0; i < len(boxes) && err == nil; i++ {
+		b := box{num: boxes[i], Info: mailstore.Info{Name: "(deleted)"}}
+		if err = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error {
+			_, err := row(db, boxQuery+`WHERE m.box = ?`, b.scan, b.num)
+			return cmp.Or(err, checkBundles(db, b.num))
+		}); err != errBundle {
+			continue
 		}
-		return checkBundles(db, b.num)
-	})
-	if !errors.Is(err, errBundle) {
-		return true, err
-	}
-	if c.repair {
-		if err := c.s.write(c.ctx, opCheck, func(t *tx) error { return t.unbundle(id) }); err != nil {
-			return false, err
+		if err = nil; c.repair {
+			err = c.s.write(c.ctx, opCheck, func(t *tx) error { return t.unbundle(boxes[i]) })
 		}
+		c.found(c.repair && err == nil, false, "mailbox %q of account %s: a bundle differs from its messages; a repair may set some flags back", b.Name, b.Account)
 	}
-	c.found(c.repair, false, "mailbox %q of account %s: a bundle differs from its messages; a repair may set some flags back", b.Name, b.Account)
-	return c.repair, nil
+	return err
 }
 
 // checkBundles returns errBundle unless each bundle agrees with the rows of its messages, and its
@@ -171,24 +166,20 @@ func checkBundles(db *sqlite3.Conn, box int64) error {
 
 // unbundle writes the flags of all readable entries into the rows of their messages, and lets
 // maintenance bundle them again. The other messages get back the flags that their rows have.
-func (t *tx) unbundle(id mailbox.ID) error {
-	b, err := findBox(t.c, opCheck, id)
-	if err == nil {
-		_, err = eachBundle(t.c, b.num, allUIDs, mailstore.Filter{}, func(old *bundle) error {
-			_ = old.each(func(e *entry) error {
-				t.Exec(`UPDATE messages SET flags = ?, keywords = ? WHERE box = ? AND uid = ?`, int(e.Flags.System), e.Flags.Keywords, b.num, uint32(e.UID))
-				return nil
-			})
+func (t *tx) unbundle(num int64) error {
+	_, err := eachBundle(t.c, num, allUIDs, mailstore.Filter{}, func(old *bundle) error {
+		_ = old.each(func(e *entry) error {
+			t.Exec(`UPDATE messages SET flags = ?, keywords = ? WHERE box = ? AND uid = ?`, int(e.Flags.System), e.Flags.Keywords, num, uint32(e.UID))
 			return nil
 		})
+		return nil
+	})
+	t.Exec(`DELETE FROM bundles WHERE box = ?`, num)
+	t.Exec(`INSERT OR IGNORE INTO unbundled (box) VALUES (?)`, num)
+	if b := new(box); t.row(boxQuery+`WHERE m.box = ?`, b.scan, num) {
+		c := t.next(b)
+		t.setModSeqs(b, c.ModSeq)
+		t.reload(b, c)
 	}
-	if err != nil {
-		return err
-	}
-	t.Exec(`DELETE FROM bundles WHERE box = ?`, b.num)
-	t.Exec(`INSERT OR IGNORE INTO unbundled (box) VALUES (?)`, b.num)
-	c := t.next(&b)
-	t.setModSeqs(&b, c.ModSeq)
-	t.reload(&b, c)
-	return nil
+	return err
 }
