@@ -43,6 +43,7 @@ func sections(imapd string, messages int) []section {
 		{"mix", slices.Concat(mix(imapd, "mix", 10_000, 7040, 1, false), mix(imapd, "half_mix", 10_000, 3520, 1, false))},
 		{"storm", storm(imapd, 5000)},
 		{"helping", helping(imapd)},
+		{"watching", watching(imapd)},
 	}
 	for _, s := range all {
 		for i := range s.scenes {
