@@ -28,7 +28,7 @@ func (n *Node) newLMTP(c *config.Config) (*lmtp.Server, error) {
 		IgnoreDetail:       !c.LMTP.DetailToMailbox,
 		MayPost:            n.mayPost,
 		Full:               n.accountFull,
-		Route:              n.proxy.Deliver,
+		Route:              n.routeDelivery,
 		OverQuotaPermanent: c.LMTP.OverQuota == "permanent",
 		TempDir:            temporary,
 		Doors:              &n.doors,

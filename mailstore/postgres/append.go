@@ -41,25 +41,19 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 	if err != nil {
 		return mailstore.Appended{}, err
 	}
-	var a mailstore.Appended
-	err = s.write(ctx, &request{op: op, boxes: []mailbox.ID{id}, charges: true, reads: len(list) == 0, small: len(list) == 1, run: func(t *tx) error {
+	r := &request{op: op, boxes: []mailbox.ID{id}, charges: true, reads: len(list) == 0, small: len(list) == 1}
+	a, err := result(ctx, s, r, func(t *tx) (a mailstore.Appended, err error) {
 		b, err := t.box(op, id)
 		if err != nil {
-			return err
+			return a, err
 		}
-		a.UIDValidity = b.UIDValidity
-		if len(list) == 0 {
-			a.Change = t.rules(op, b).Unchanged()
-			return nil
+		if a.UIDValidity, a.Change = b.UIDValidity, t.rules(op, b).Unchanged(); len(list) > 0 {
+			a.Change, err = t.append(op, b, list)
 		}
-		a.Change, err = t.append(op, b, list)
-		return err
-	}})
+		return a, err
+	})
 	incoming.End(list, err == nil || mailbox.KindOf(err) == mailbox.Unknown)
-	if err != nil {
-		return mailstore.Appended{}, err
-	}
-	return a, nil
+	return a, err
 }
 
 // append adds messages to b in one Change. It reads no rows, so it also works in a transaction that
@@ -138,33 +132,29 @@ func (s *Store) Replace(ctx context.Context, from mailbox.ID, uid imap.UID, to m
 	if err != nil {
 		return mailstore.Replaced{}, err
 	}
-	var r mailstore.Replaced
-	err = s.write(ctx, &request{op: op, boxes: endIDs(from, to), charges: true, reads: true, run: func(t *tx) error {
+	r, err := result(ctx, s, &request{op: op, boxes: []mailbox.ID{from, to}, charges: true, reads: true}, func(t *tx) (r mailstore.Replaced, err error) {
 		old, err := t.messageRows(from, imap.UIDSetNum(uid), 0, 1)
 		if err != nil {
-			return err
+			return r, err
 		}
 		src, dst, err := t.ends(op, from, to)
 		if err != nil {
-			return err
+			return r, err
 		}
 		if len(old) == 0 {
-			return refuse(mailbox.Expunged, op, "no such message")
+			return r, refuse(mailbox.Expunged, op, "no such message")
 		}
 		t.freed = rules.Charge(-1, old)
 		r.UIDValidity = dst.UIDValidity
 		if r.Change, err = t.append(op, dst, list); err != nil {
-			return err
+			return r, err
 		}
 		r.Expunge = t.rules(op, src).Expunge(old)
-		t.remove(src, numbers(r.Expunge.Expunged))
-		t.release(src.acct, []int64{old[0].Body})
+		t.remove(src.acct, src.num, old)
+		t.release(src.acct, bodiesOf(old))
 		t.conclude(src, r.Expunge)
-		return nil
-	}})
+		return r, nil
+	})
 	incoming.End(list, err == nil || mailbox.KindOf(err) == mailbox.Unknown)
-	if err != nil {
-		return mailstore.Replaced{}, err
-	}
-	return r, nil
+	return r, err
 }

@@ -65,7 +65,7 @@ func (s *Store) BeginArrival(ctx context.Context, account mailbox.AccountID, fro
 			}, a.acct)
 		}
 		here := false
-		if err := t.Rows(`SELECT true FROM accounts WHERE id = $1`, records.Into(&here), account[:]); err != nil {
+		if err := t.Rows(hasAccount, records.Into(&here), account[:]); err != nil {
 			return err
 		}
 		if here {
@@ -87,12 +87,9 @@ func (s *Store) BeginArrival(ctx context.Context, account mailbox.AccountID, fro
 // the error is of kind InUse.
 func (a *Arrival) write(ctx context.Context, f func(*tx) error) error {
 	return a.s.write(ctx, &request{op: opMove, run: func(t *tx) error {
-		ours := false
-		if err := t.Rows(`SELECT token = $2 FROM arrivals WHERE id = $1 FOR UPDATE`, records.Into(&ours), a.id[:], a.token[:]); err != nil {
+		if err := t.require(refuse(mailbox.InUse, opMove, "another process is moving the account"),
+			`SELECT token = $2 FROM arrivals WHERE id = $1 FOR UPDATE`, a.id[:], a.token[:]); err != nil {
 			return err
-		}
-		if !ours {
-			return refuse(mailbox.InUse, opMove, "another process is moving the account")
 		}
 		return f(t)
 	}})
@@ -109,12 +106,7 @@ func (a *Arrival) exec(ctx context.Context, sql string, args ...any) error {
 // ArrivalToken returns the token of the move that copies an account to this database, or zero if
 // there is none.
 func (s *Store) ArrivalToken(ctx context.Context, account mailbox.AccountID) (token MoveToken, err error) {
-	err = s.read(ctx, opMove, []stmt{{SQL: `SELECT token FROM arrivals WHERE id = $1`, Args: []any{account[:]}, Scan: func(r records.Row) error {
-		var b []byte
-		err := r.Scan(&b)
-		copy(token[:], b)
-		return err
-	}}})
+	err = s.read(ctx, opMove, []stmt{{SQL: `SELECT token FROM arrivals WHERE id = $1`, Args: []any{account[:]}, Scan: records.Into(records.ID(token[:]))}})
 	return token, err
 }
 

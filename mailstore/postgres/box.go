@@ -42,15 +42,12 @@ const (
 
 // scan reads a row of boxQuery into b, and any further columns into more.
 func (b *box) scan(r records.Row, more ...any) error {
-	var id, account []byte
 	var use string
 	var uidValidity, uidNext, modSeq, floor, recentFrom, messages, unseen, deleted int64
-	if err := r.Scan(append([]any{&b.num, &b.acct, &id, &account, &b.Name, &use, &uidValidity, &uidNext, &modSeq, &floor, &recentFrom,
+	if err := r.Scan(append([]any{&b.num, &b.acct, records.ID(b.ID[:]), records.ID(b.Account[:]), &b.Name, &use, &uidValidity, &uidNext, &modSeq, &floor, &recentFrom,
 		&messages, &unseen, &deleted, &b.Counts.Size, &b.Counts.DeletedSize, &b.keywords, &b.PrivateSeen}, more...)...); err != nil {
 		return err
 	}
-	copy(b.ID[:], id)
-	copy(b.Account[:], account)
 	b.SpecialUse = rules.ParseUse(use)
 	b.UIDValidity = uint32(uidValidity)
 	b.ModSeq, b.floor = mailbox.ModSeq(modSeq), mailbox.ModSeq(floor)

@@ -68,25 +68,11 @@ func (c *checker) read(list ...stmt) error {
 // feed reads the whole feed, as nodes do, and checks that the Changes of each mailbox follow each
 // other.
 func (c *checker) feed() error {
-	end, err := c.s.FeedEnd(c.ctx)
-	if err != nil {
+	var f feedState
+	if err := c.read(stmt{SQL: feedQuery, Scan: f.scan}); err != nil {
 		return err
 	}
-	at, ok := parsePosition(end)
-	if !ok {
-		return corrupt(opCheck, fmt.Errorf("the feed ends at %q", end))
-	}
-	if err := c.read(stmt{SQL: `SELECT feed_floor::text FROM store`, Scan: func(r records.Row) error {
-		var floor string
-		if err := r.Scan(&floor); err != nil {
-			return err
-		}
-		n, err := strconv.ParseUint(floor, 10, 63)
-		at.seen = txSnapshot{xmax: n + 1}
-		return err
-	}}); err != nil {
-		return err
-	}
+	at := feedPosition{system: c.s.system, line: f.line, seen: txSnapshot{xmax: f.floor + 1}}
 	for cursor := at.cursor(); ; {
 		events, next, err := c.s.ReadFeed(c.ctx, cursor, checkStep)
 		switch kind := mailbox.KindOf(err); {
@@ -129,10 +115,8 @@ func (c *checker) mailboxes() error {
 		var ids []mailbox.ID
 		if err := c.read(stmt{SQL: `SELECT account, box, id FROM mailboxes WHERE (account, box) > ($1, $2) ORDER BY account, box LIMIT $3`,
 			Args: []any{acct, num, checkStep}, Scan: func(r records.Row) error {
-				var b []byte
-				err := r.Scan(&acct, &num, &b)
 				var id mailbox.ID
-				copy(id[:], b)
+				err := r.Scan(&acct, &num, records.ID(id[:]))
 				ids = append(ids, id)
 				return err
 			}}); err != nil {

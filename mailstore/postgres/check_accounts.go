@@ -55,10 +55,9 @@ func (c *checker) accounts() error {
 		var list []key
 		if err := c.read(stmt{SQL: `SELECT account, id FROM accounts WHERE account > $1 ORDER BY account LIMIT $2`, Args: []any{last, checkStep},
 			Scan: func(r records.Row) error {
-				var id []byte
-				err := r.Scan(&last, &id)
-				k := key{num: last}
-				copy(k.id[:], id)
+				var k key
+				err := r.Scan(&k.num, records.ID(k.id[:]))
+				last = k.num
 				list = append(list, k)
 				return err
 			}}); err != nil {

@@ -21,35 +21,31 @@ func (s *Store) Move(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet)
 }
 
 func (s *Store) transfer(ctx context.Context, op string, from, to mailbox.ID, uids imap.UIDSet, move bool) (mailstore.Copied, error) {
-	var out mailstore.Copied
-	err := s.write(ctx, &request{op: op, boxes: endIDs(from, to), charges: !move, reads: true, run: func(t *tx) error {
-		out = mailstore.Copied{}
+	return result(ctx, s, &request{op: op, boxes: []mailbox.ID{from, to}, charges: !move, reads: true}, func(t *tx) (out mailstore.Copied, err error) {
 		list, err := t.messageRows(from, uids, 0, int64(s.o.MaxCopy)+1)
 		if err != nil {
-			return err
+			return out, err
 		}
 		src, dst, err := t.ends(op, from, to)
 		if err != nil {
-			return err
+			return out, err
 		}
 		if len(list) > s.o.MaxCopy {
-			return refuse(mailbox.Limit, op, "too many messages at once")
+			return out, refuse(mailbox.Limit, op, "too many messages at once")
 		}
-		out, err = t.transfer(op, src, dst, list, move)
-		return err
-	}})
-	if err != nil {
-		return mailstore.Copied{}, err
-	}
-	return out, nil
-}
-
-// endIDs returns the IDs of the mailboxes between which messages are copied, each once.
-func endIDs(from, to mailbox.ID) []mailbox.ID {
-	if from == to {
-		return []mailbox.ID{from}
-	}
-	return []mailbox.ID{from, to}
+		if out, err = t.copyRows(op, src.num, dst, list, !move, move); out.Change == nil {
+			return out, err
+		}
+		if move {
+			t.remove(src.acct, src.num, list)
+			out.Expunge = t.rules(op, src).Expunge(list)
+			t.conclude(src, out.Expunge)
+			return out, nil
+		}
+		t.Exec(`INSERT INTO shared (account, body, owners) SELECT $1, body, count(*) + 1 FROM unnest($2::bigint[]) AS body GROUP BY body
+			ON CONFLICT (account, body) DO UPDATE SET owners = shared.owners + excluded.owners - 1`, dst.acct, bodiesOf(list))
+		return out, nil
+	})
 }
 
 // ends returns two locked mailboxes of one account. If from and to are equal, src and dst are the
@@ -67,53 +63,35 @@ func (t *tx) ends(op string, from, to mailbox.ID) (src, dst *box, err error) {
 	return src, dst, nil
 }
 
-// transfer copies or moves messages. Within one mailbox, src and dst must be the same pointer.
-func (t *tx) transfer(op string, src, dst *box, list []rules.Message, move bool) (out mailstore.Copied, err error) {
-	out.UIDValidity = dst.UIDValidity
-	if len(list) == 0 {
+// copyRows adds copies of messages to dst. src is the number that the originals have in the column
+// messages.box. If charge is set, the copies add to the quota usage. For move, see rules.Mailbox.Copy.
+// The result has no Change if the list is empty.
+func (t *tx) copyRows(op string, src int64, dst *box, list []rules.Message, charge, move bool) (out mailstore.Copied, err error) {
+	if out.UIDValidity = dst.UIDValidity; len(list) == 0 {
 		return out, nil
 	}
-	if !move {
+	if charge {
 		if err := t.charge(op, dst, rules.Charge(1, list)); err != nil {
 			return out, err
 		}
 	}
 	a, err := t.rules(op, dst).Copy(list, move)
+	if err == nil {
+		err = t.learn(op, dst, a.Keywords, move)
+	}
 	if err != nil {
 		return out, err
 	}
-	if err := t.learn(op, dst, a.Keywords, move); err != nil {
-		return out, err
-	}
-	t.copyRows(src.num, dst, list, a)
-	if !move {
-		bodies := make([]int64, len(list))
-		for i, m := range list {
-			bodies[i] = m.Body
-		}
-		t.Exec(`INSERT INTO shared (account, body, owners) SELECT $1, body, count(*) + 1 FROM unnest($2::bigint[]) AS body GROUP BY body
-			ON CONFLICT (account, body) DO UPDATE SET owners = shared.owners + excluded.owners - 1`, dst.acct, bodies)
-	}
-	out.Source, out.Dest, out.Change = rules.UIDs(list), a.Change.Added, a.Change
-	t.conclude(dst, a.Change)
-	if move {
-		t.remove(src, numbers(out.Source))
-		out.Expunge = t.rules(op, src).Expunge(list)
-		t.conclude(src, out.Expunge)
-	}
-	return out, nil
-}
-
-// copyRows writes the rows of copies. src is the number that the originals have in the column
-// messages.box.
-func (t *tx) copyRows(src int64, dst *box, list []rules.Message, a rules.Addition) {
-	old, uids, flags, keywords := make([]int64, len(list)), make([]int64, len(list)), make([]int16, len(list)), make([]string, len(list))
+	flags, keywords := make([]int16, len(list)), make([]string, len(list))
 	for i, m := range a.Messages {
-		old[i], uids[i], flags[i], keywords[i] = int64(list[i].UID), int64(m.UID), int16(m.Flags.System), m.Flags.Keywords
+		flags[i], keywords[i] = int16(m.Flags.System), m.Flags.Keywords
 	}
 	t.Exec(`INSERT INTO messages (account, box, uid, modseq, created, flags, keywords, size, received, zone, saved, body, thread, sent)
 		SELECT m.account, $2, u.uid, $3, $3, u.flags, u.keywords, m.size, m.received, m.zone, $4, m.body, m.thread, m.sent
 		FROM unnest($6::bigint[], $7::bigint[], $8::smallint[], $9::text[]) AS u(old, uid, flags, keywords), LATERAL
 		(SELECT * FROM messages WHERE account = $1 AND box = $5 AND uid = u.old OFFSET 0) AS m`,
-		dst.acct, dst.num, int64(a.Change.ModSeq), t.now.Unix(), src, old, uids, flags, keywords)
+		dst.acct, dst.num, int64(a.Change.ModSeq), t.now.Unix(), src, uidsOf(list), uidsOf(a.Messages), flags, keywords)
+	out.Source, out.Dest, out.Change = rules.UIDs(list), a.Change.Added, a.Change
+	t.conclude(dst, a.Change)
+	return out, nil
 }

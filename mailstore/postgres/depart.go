@@ -12,7 +12,12 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-const opMove = "move account"
+const (
+	opMove = "move account"
+
+	hasAccount    = `SELECT true FROM accounts WHERE id = $1`
+	lockDeparture = `SELECT gone FROM departures WHERE account = $1 FOR UPDATE`
+)
 
 // A MoveToken identifies one attempt to move an account. A new attempt takes over from earlier
 // attempts, whose further steps then fail with kind InUse.
@@ -21,31 +26,19 @@ type MoveToken = mailbox.ID
 // BeginDeparture prepares to move an account to another shard. If the account has already left, it
 // returns true and does nothing.
 func (s *Store) BeginDeparture(ctx context.Context, account mailbox.AccountID, to string, token MoveToken) (bool, error) {
-	var gone bool
-	err := s.write(ctx, &request{op: opMove, run: func(t *tx) error {
-		gone = false
-		here := false
+	return result(ctx, s, &request{op: opMove}, func(t *tx) (gone bool, err error) {
 		// If another process is just completing a move of the account, this statement waits for it.
-		if err := t.Rows(`SELECT gone FROM departures WHERE account = $1 FOR UPDATE`, records.Into(&gone), account[:]); err != nil || gone {
-			return err
+		if err := t.Rows(lockDeparture, records.Into(&gone), account[:]); err != nil || gone {
+			return gone, err
 		}
-		if err := t.Rows(`SELECT true FROM accounts WHERE id = $1`, records.Into(&here), account[:]); err != nil {
-			return err
+		if err := t.require(refuse(mailbox.NonExistent, opMove, "no such account"), hasAccount, account[:]); err != nil {
+			return false, err
 		}
-		if !here {
-			return refuse(mailbox.NonExistent, opMove, "no such account")
-		}
-		if err := t.Rows(schemaQuery, s.knows); err != nil {
-			return err
-		}
+		err = t.Rows(schemaQuery, s.knows)
 		t.Exec(`INSERT INTO departures (account, token, shard) VALUES ($1, $2, $3)
 			ON CONFLICT (account) DO UPDATE SET token = excluded.token, shard = excluded.shard`, account[:], token[:], to)
-		return nil
-	}})
-	if err != nil { // if ctx has ended, the request may still be running and change gone
 		return false, err
-	}
-	return gone, nil
+	})
 }
 
 // knows scans the result of schemaQuery. It refuses a schema that is newer than this program,
@@ -244,7 +237,7 @@ func (s *Store) departed(account mailbox.AccountID, cause error) error {
 		err := s.write(ctx, &request{op: opMove, run: func(t *tx) error {
 			// If the transaction is still running, it has locked this row, and the statement waits
 			// for its end.
-			return t.Rows(`SELECT gone FROM departures WHERE account = $1 FOR UPDATE`, records.Into(&gone), account[:])
+			return t.Rows(lockDeparture, records.Into(&gone), account[:])
 		}})
 		switch {
 		case err == nil && gone:

@@ -38,10 +38,7 @@ type Place struct {
 const placeQuery = `SELECT d.account, d.username, d.shard, d.state, coalesce(d.moving, '') FROM directory d `
 
 func (p *Place) scan(r records.Row) error {
-	var id []byte
-	err := r.Scan(&id, &p.UserName, &p.Shard, &p.State, &p.Moving)
-	copy(p.Account[:], id)
-	return err
+	return r.Scan(records.ID(p.Account[:]), &p.UserName, &p.Shard, &p.State, &p.Moving)
 }
 
 // Find returns the entry of an account, or an error of kind NonExistent.
@@ -101,14 +98,11 @@ func (t *tx) claim(op string, account mailbox.AccountID, names []string) error {
 		if name == "" || !records.Text(name) {
 			return refuse(mailbox.Cannot, op, "a name must be non-empty, valid text")
 		}
-		ours := false
 		// This statement waits for a transaction that is adding the same name.
 		t.Exec(`INSERT INTO directory_names (name, account) VALUES ($1, $2) ON CONFLICT DO NOTHING`, name, account[:])
-		if err := t.Rows(`SELECT account = $2 FROM directory_names WHERE name = $1`, records.Into(&ours), name, account[:]); err != nil {
+		if err := t.require(refuse(mailbox.AlreadyExists, op, "the name "+name+" is taken"),
+			`SELECT account = $2 FROM directory_names WHERE name = $1`, name, account[:]); err != nil {
 			return err
-		}
-		if !ours {
-			return refuse(mailbox.AlreadyExists, op, "the name "+name+" is taken")
 		}
 	}
 	return nil
@@ -119,27 +113,20 @@ func (t *tx) claim(op string, account mailbox.AccountID, names []string) error {
 // returns that entry. The error is of kind AlreadyExists if a name is taken.
 func (d Directory) Add(ctx context.Context, p Place, aliases []string) (Place, error) {
 	const op = "add user"
-	add := p
-	err := d.s.write(ctx, &request{op: op, run: func(t *tx) error {
-		p = add
+	return result(ctx, d.s, &request{op: op}, func(t *tx) (Place, error) {
 		var old Place
 		if err := t.Rows(placeQuery+`WHERE d.account = (SELECT account FROM directory_names WHERE name = $1) FOR UPDATE`, old.scan, p.UserName); err != nil {
-			return err
+			return old, err
 		}
 		switch {
 		case old.Account.IsZero():
 			t.Exec(`INSERT INTO directory (account, username, shard, state) VALUES ($1, $2, $3, $4)`, p.Account[:], p.UserName, p.Shard, int16(Adding))
-		case old.UserName == p.UserName && old.State == Adding:
-			p = old
-		default:
-			return refuse(mailbox.AlreadyExists, op, "the name "+p.UserName+" is taken")
+			old = p
+		case old.UserName != p.UserName || old.State != Adding:
+			return old, refuse(mailbox.AlreadyExists, op, "the name "+p.UserName+" is taken")
 		}
-		return t.claim(op, p.Account, append([]string{p.UserName}, aliases...))
-	}})
-	if err != nil { // if ctx has ended, the request may still be running and change p
-		return Place{}, err
-	}
-	return p, nil
+		return old, t.claim(op, old.Account, append([]string{p.UserName}, aliases...))
+	})
 }
 
 // Claim assigns further names to an account. The error is of kind AlreadyExists if another account
@@ -153,17 +140,12 @@ func (d Directory) Claim(ctx context.Context, account mailbox.AccountID, names [
 // other names. The error is of kind NonExistent if the entry is missing or the account is being
 // removed.
 func (d Directory) Settle(ctx context.Context, account mailbox.AccountID, aliases []string) error {
-	return d.settle(ctx, account, "", aliases)
+	return d.Rename(ctx, account, "", aliases)
 }
 
-// Rename is like Settle, but also replaces the user's name in the directory. Call it after the
-// account's shard has changed the name.
+// Rename is like Settle, but also replaces the user's name in the directory, unless name is empty.
+// Call it after the account's shard has changed the name.
 func (d Directory) Rename(ctx context.Context, account mailbox.AccountID, name string, aliases []string) error {
-	return d.settle(ctx, account, name, aliases)
-}
-
-// settle is Settle if name is empty, otherwise Rename.
-func (d Directory) settle(ctx context.Context, account mailbox.AccountID, name string, aliases []string) error {
 	const op = "settle account"
 	return d.change(ctx, op, account, func(t *tx, p Place) error {
 		if p.State == Removing {
@@ -224,11 +206,7 @@ func (d Directory) Abandon(ctx context.Context, account mailbox.AccountID) error
 
 // Forget removes the entry of an account that no longer exists.
 func (d Directory) Forget(ctx context.Context, account mailbox.AccountID) error {
-	return d.s.write(ctx, &request{op: "remove user", run: func(t *tx) error {
-		t.Exec(`DELETE FROM directory_names WHERE account = $1`, account[:])
-		t.Exec(`DELETE FROM directory WHERE account = $1`, account[:])
-		return nil
-	}})
+	return d.s.exec(ctx, "remove user", `WITH names AS (DELETE FROM directory_names WHERE account = $1) DELETE FROM directory WHERE account = $1`, account[:])
 }
 
 // An Entry is a Place with all names of its user, sorted.
@@ -242,9 +220,7 @@ func (d Directory) Entries(ctx context.Context) (list []Entry, err error) {
 	err = d.s.read(ctx, "read directory", []stmt{{SQL: `SELECT d.account, d.username, d.shard, d.state, coalesce(d.moving, ''),
 		ARRAY(SELECT n.name FROM directory_names n WHERE n.account = d.account ORDER BY n.name) FROM directory d ORDER BY d.username`, Scan: func(r records.Row) error {
 		var e Entry
-		var id []byte
-		err := r.Scan(&id, &e.UserName, &e.Shard, &e.State, &e.Moving, &e.Names)
-		copy(e.Account[:], id)
+		err := r.Scan(records.ID(e.Account[:]), &e.UserName, &e.Shard, &e.State, &e.Moving, &e.Names)
 		list = append(list, e)
 		return err
 	}}})

@@ -13,37 +13,23 @@ import (
 // Expunge implements mailstore.Messages.
 func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
 	const op = "expunge"
-	var c *mailbox.Change
-	err := s.write(ctx, &request{op: op, boxes: []mailbox.ID{id}, charges: true, reads: true, run: func(t *tx) error {
-		c = nil
+	return result(ctx, s, &request{op: op, boxes: []mailbox.ID{id}, charges: true, reads: true}, func(t *tx) (*mailbox.Change, error) {
 		list, err := t.messageRows(id, uids, mailbox.Deleted, maxUID)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		b, err := t.box(op, id)
-		if err != nil {
-			return err
+		if err != nil || len(list) == 0 {
+			return nil, err
 		}
-		c, err = t.expunge(op, b, list, mailstore.Actor(ctx))
-		return err
-	}})
-	if err != nil {
-		return nil, err
-	}
-	return c, nil
-}
-
-func (t *tx) expunge(op string, b *box, list []rules.Message, by string) (*mailbox.Change, error) {
-	if len(list) == 0 {
-		return nil, nil
-	}
-	if err := t.charge(op, b, rules.Charge(-1, list)); err != nil {
-		return nil, err
-	}
-	c := t.rules(op, b).Expunge(list)
-	t.discard(b, list, c.ModSeq, by)
-	t.conclude(b, c)
-	return c, nil
+		if err := t.charge(op, b, rules.Charge(-1, list)); err != nil {
+			return nil, err
+		}
+		c := t.rules(op, b).Expunge(list)
+		t.discard(b, list, c.ModSeq, mailstore.Actor(ctx))
+		t.conclude(b, c)
+		return c, nil
+	})
 }
 
 // theseMessages is a condition that selects messages of a locked mailbox by their UIDs. It looks up
@@ -53,8 +39,22 @@ const theseMessages = `ctid = ANY(ARRAY(SELECT m.ctid FROM unnest($3::bigint[]) 
 	LATERAL (SELECT ctid FROM messages WHERE account = $1 AND box = $2 AND uid = u.uid OFFSET 0) AS m))`
 
 // remove deletes rows of messages.
-func (t *tx) remove(b *box, uids []int64) {
-	t.Exec(`DELETE FROM messages WHERE `+theseMessages, b.acct, b.num, uids)
+func (t *tx) remove(acct, num int64, list []rules.Message) {
+	t.Exec(`DELETE FROM messages WHERE `+theseMessages, acct, num, uidsOf(list))
+}
+
+func uidsOf(list []rules.Message) (uids []int64) {
+	for _, m := range list {
+		uids = append(uids, int64(m.UID))
+	}
+	return uids
+}
+
+func bodiesOf(list []rules.Message) (bodies []int64) {
+	for _, m := range list {
+		bodies = append(bodies, m.Body)
+	}
+	return bodies
 }
 
 // release records that messages were removed, and deletes the bodies that no message has any more.

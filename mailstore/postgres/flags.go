@@ -56,38 +56,29 @@ func (t *tx) readMessages(wanted map[mailbox.ID]imap.UIDSet, with mailbox.System
 // UpdateFlags implements mailstore.Messages.
 func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
 	const op = "store flags"
-	var out mailstore.Flagged
-	err := s.write(ctx, &request{op: op, boxes: []mailbox.ID{id}, reads: true, small: uidset.Count(uids) <= batchUIDs && u.Guest.IsZero(), uids: uids, run: func(t *tx) error {
-		list, err := t.messageRows(id, uids, 0, maxUID)
-		if err != nil {
-			return err
-		}
-		b, err := t.box(op, id)
-		if err != nil {
-			return err
-		}
-		var seen guestSeen
-		if b.PrivateSeen && !u.Guest.IsZero() {
-			from, to := spans(uids)
-			st := seen.read(id, u.Guest, from, to, maxUID)
-			if err := t.Rows(st.SQL, st.Scan, st.Args...); err != nil {
-				return err
-			}
-		}
-		out, err = t.updateFlags(op, b, list, seen.flags, u)
-		return err
-	}})
-	if err != nil {
-		return mailstore.Flagged{}, err
-	}
-	return out, nil
+	r := &request{op: op, boxes: []mailbox.ID{id}, reads: true, small: uidset.Count(uids) <= batchUIDs && u.Guest.IsZero(), uids: uids}
+	return result(ctx, s, r, func(t *tx) (mailstore.Flagged, error) { return t.updateFlags(op, id, uids, u) })
 }
 
-// updateFlags changes the flags of the messages in list. The parameter own has the private \Seen
-// flags of u.Guest.
-func (t *tx) updateFlags(op string, b *box, list []rules.Message, own []rules.PrivateSeen, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
+func (t *tx) updateFlags(op string, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (out mailstore.Flagged, err error) {
+	list, err := t.messageRows(id, uids, 0, maxUID)
+	if err != nil {
+		return out, err
+	}
+	b, err := t.box(op, id)
+	if err != nil {
+		return out, err
+	}
+	var seen guestSeen
+	if b.PrivateSeen && !u.Guest.IsZero() {
+		from, to := spans(uids)
+		t.queue = append(t.queue, seen.read(id, u.Guest, from, to, maxUID))
+		if err := t.flush(); err != nil {
+			return out, err
+		}
+	}
 	m := t.rules(op, b)
-	m.GuestSeen = own
+	m.GuestSeen = seen.flags
 	out, keywords, err := m.UpdateFlags(list, u)
 	if err != nil || out.Change == nil {
 		return out, err

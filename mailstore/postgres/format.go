@@ -43,7 +43,7 @@ func (s *Store) Format(ctx context.Context, to int) (format int, err error) {
 	case 2:
 		err = s.write(ctx, &request{op: opFormat, run: func(t *tx) error {
 			var nodes string
-			if err := t.Rows(earlierNodes, records.Into(&nodes), framesLock, witnessLock); err != nil {
+			if err := t.Rows(earlierNodes, records.Into(&nodes), framesLock, guarantorLock); err != nil {
 				return err
 			}
 			if nodes != "" {

@@ -26,11 +26,9 @@ func (s *Store) LeaseGroup(ctx context.Context, name, holder string, ttl time.Du
 	if err := rules.CheckGroup(op, name); err != nil {
 		return nil, err
 	}
-	var l *mailstore.Lease
-	err := s.write(ctx, &request{op: op, run: func(t *tx) error {
+	return result(ctx, s, &request{op: op}, func(t *tx) (l *mailstore.Lease, err error) {
 		var f feedState
 		exists := false
-		l = nil
 		lease := func() {
 			t.read(leaseQuery, func(r records.Row) error {
 				l = &mailstore.Lease{Group: name, Holder: holder}
@@ -40,26 +38,20 @@ func (s *Store) LeaseGroup(ctx context.Context, name, holder string, ttl time.Du
 		lease()
 		t.read(`SELECT true FROM feed_groups WHERE name = $1`, records.Into(&exists), name)
 		if err := t.Rows(feedQuery, f.scan); err != nil { // last, so that it is not older than the cursor
-			return err
+			return nil, err
 		}
 		if !exists {
 			end := feedPosition{system: s.system, line: f.line, seen: f.now}
 			t.Exec(`INSERT INTO feed_groups (name, cursor, line, first) VALUES ($1, $2, $3, $4::text::xid8) ON CONFLICT DO NOTHING`,
 				name, string(end.cursor()), end.line, end.first())
 			lease()
-			if err := t.flush(); err != nil {
-				return err
-			}
+			err = t.flush()
 		}
 		if l != nil && !s.reaches(&f, l.Cursor) {
 			l.Rebuild = true
 		}
-		return nil
-	}})
-	if err != nil {
-		return nil, err
-	}
-	return l, nil
+		return l, err
+	})
 }
 
 // reaches reports whether the feed still has all events after a cursor.

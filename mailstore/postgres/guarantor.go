@@ -21,8 +21,8 @@ const (
 	switchWait = 15 * time.Second
 	// maxCommits limits guarantor.commits while heartbeats fail.
 	maxCommits = 100_000
-	// witnessLock is the first key of the advisory lock that all connections of a guarantor hold.
-	witnessLock = 0x53746177
+	// guarantorLock is the first key of the advisory lock that all connections of a guarantor hold.
+	guarantorLock = 0x53746177
 )
 
 // localCommit keeps a transaction from waiting for a synchronous standby.
@@ -119,11 +119,11 @@ func (s *Store) heartbeat(ctx context.Context) (err error) {
 	if err := send(ctx, c.Conn(), []stmt{
 		{SQL: localCommit},
 		{SQL: `INSERT INTO witnesses (id, beat) VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET beat = excluded.beat, at = excluded.at`, Args: []any{g.id, beat}},
-		{SQL: `DELETE FROM witnesses WHERE CASE WHEN id <> $2 AND at < clock_timestamp() - interval '3 s' THEN pg_try_advisory_xact_lock($1, id) END`, Args: []any{witnessLock, g.id}},
+		{SQL: `DELETE FROM witnesses WHERE CASE WHEN id <> $2 AND at < clock_timestamp() - interval '3 s' THEN pg_try_advisory_xact_lock($1, id) END`, Args: []any{guarantorLock, g.id}},
 		{SQL: `SELECT EXISTS (SELECT FROM pg_stat_replication), EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database()
 			AND application_name = current_setting('application_name') AND backend_start < now() - interval '1 s'
 			AND pid NOT IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND classid::bigint = $1 AND pid IS NOT NULL))`,
-			Args: []any{witnessLock}, Scan: records.Into(&replicated, &unlisted)},
+			Args: []any{guarantorLock}, Scan: records.Into(&replicated, &unlisted)},
 		{SQL: `SELECT ` + lineColumns + ` FROM store`, Scan: records.Into(&is.system, &is.line, &is.steps, &is.jumping)},
 	}, false); err != nil {
 		return err

@@ -42,64 +42,37 @@ func (s *Store) KeptBody(ctx context.Context, id mailbox.ID, uid imap.UID) (mail
 // RestoreKept implements mailstore.Keeper.
 func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
 	const op = "restore messages"
-	var out mailstore.Copied
-	err := s.write(ctx, &request{op: op, boxes: []mailbox.ID{to}, charges: true, reads: true, run: func(t *tx) error {
-		out = mailstore.Copied{}
+	return result(ctx, s, &request{op: op, boxes: []mailbox.ID{to}, charges: true, reads: true}, func(t *tx) (out mailstore.Copied, err error) {
 		dst, err := t.box(op, to)
 		if err != nil {
-			return err
+			return out, err
 		}
 		acct, num, list, err := t.keptRows(op, id, uids)
 		if err != nil {
-			return err
+			return out, err
 		}
 		if acct != dst.acct {
-			return refuse(mailbox.Cannot, op, "the mailboxes belong to different accounts")
-		}
-		if out.UIDValidity = dst.UIDValidity; len(list) == 0 {
-			return nil
+			return out, refuse(mailbox.Cannot, op, "the mailboxes belong to different accounts")
 		}
 		rules.Undeleted(list)
-		if err := t.charge(op, dst, rules.Charge(1, list)); err != nil {
-			return err
+		if out, err = t.copyRows(op, num, dst, list, true, true); out.Change != nil {
+			t.removeKept(acct, num, list)
 		}
-		a, err := t.rules(op, dst).Copy(list, true)
-		if err != nil {
-			return err
-		}
-		if err := t.learn(op, dst, a.Keywords, true); err != nil {
-			return err
-		}
-		t.copyRows(num, dst, list, a)
-		t.removeKept(acct, num, list)
-		out.Source, out.Dest, out.Change = rules.UIDs(list), a.Change.Added, a.Change
-		t.conclude(dst, a.Change)
-		return nil
-	}})
-	if err != nil {
-		return mailstore.Copied{}, err
-	}
-	return out, nil
+		return out, err
+	})
 }
 
 // DeleteKept implements mailstore.Keeper.
 func (s *Store) DeleteKept(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (int, error) {
 	const op = "delete messages for good"
-	deleted := 0
-	err := s.write(ctx, &request{op: op, run: func(t *tx) error {
+	return result(ctx, s, &request{op: op}, func(t *tx) (int, error) {
 		t.Exec(`SELECT 1 FROM accounts WHERE account = (SELECT account FROM kept WHERE id = $1) FOR UPDATE`, id[:])
 		acct, num, list, err := t.keptRows(op, id, uids)
-		if err != nil {
-			return err
+		if err == nil {
+			t.dropKept(acct, num, list)
 		}
-		deleted = len(list)
-		t.dropKept(acct, num, list)
-		return nil
-	}})
-	if err != nil {
-		return 0, err
-	}
-	return deleted, nil
+		return len(list), err
+	})
 }
 
 // keptRows reads kept messages, and the account and the number in the column messages.box that they
@@ -128,11 +101,7 @@ func (t *tx) keptRows(op string, id mailbox.ID, uids imap.UIDSet) (acct, num int
 // removeKept removes the rows of kept messages. The caller must release their bodies or use them
 // again.
 func (t *tx) removeKept(acct, num int64, list []rules.Message) {
-	uids := make([]int64, len(list))
-	for i, m := range list {
-		uids[i] = int64(m.UID)
-	}
-	t.remove(&box{acct: acct, num: num}, uids)
+	t.remove(acct, num, list)
 	u := rules.Charge(1, list)
 	t.Exec(`UPDATE kept SET messages = messages - $3, size = size - $4 WHERE account = $1 AND box = $2`, acct, num, u.Messages, u.Storage)
 }
@@ -140,15 +109,7 @@ func (t *tx) removeKept(acct, num int64, list []rules.Message) {
 // dropKept deletes kept messages for good. The account is locked.
 func (t *tx) dropKept(acct, num int64, list []rules.Message) {
 	t.removeKept(acct, num, list)
-	t.releaseAll(acct, list)
-}
-
-func (t *tx) releaseAll(acct int64, list []rules.Message) {
-	bodies := make([]int64, len(list))
-	for i, m := range list {
-		bodies[i] = m.Body
-	}
-	t.release(acct, bodies)
+	t.release(acct, bodiesOf(list))
 }
 
 // discard takes expunged messages out of their mailbox. The parameter at is the ModSeq of the
@@ -160,12 +121,12 @@ func (t *tx) discard(b *box, list []rules.Message, at mailbox.ModSeq, by string)
 	}
 	if len(kept) > 0 {
 		t.Exec(`UPDATE messages SET box = -box, modseq = $4, saved = $5, flags = flags & ~$6::smallint, deleted_by = nullif($7, '') WHERE `+theseMessages,
-			b.acct, b.num, numbers(rules.UIDs(kept)), int64(at), t.now.Unix(), int16(mailbox.Deleted), by)
+			b.acct, b.num, uidsOf(kept), int64(at), t.now.Unix(), int16(mailbox.Deleted), by)
 		t.addKept(b, -b.num, 0, "", rules.Charge(1, kept))
 	}
 	if len(list) > 0 {
-		t.remove(b, numbers(rules.UIDs(list)))
-		t.releaseAll(b.acct, list)
+		t.remove(b.acct, b.num, list)
+		t.release(b.acct, bodiesOf(list))
 	}
 }
 

@@ -75,7 +75,7 @@ func (s *Store) greet(ctx context.Context, c *pgx.Conn) error {
 		{SQL: `SELECT pg_advisory_lock_shared($1, 0)`, Args: []any{framesLock}},
 		// Without synchronous_commit, PostgreSQL acknowledges transactions that a crash may lose.
 		{SQL: `SELECT pg_advisory_lock_shared($1, $2), set_config('synchronous_commit', CASE current_setting('synchronous_commit')
-			WHEN 'off' THEN 'on' ELSE current_setting('synchronous_commit') END, false)`, Args: []any{witnessLock, s.guarantor.id}},
+			WHEN 'off' THEN 'on' ELSE current_setting('synchronous_commit') END, false)`, Args: []any{guarantorLock, s.guarantor.id}},
 		{SQL: schemaQuery, Scan: records.Into(&have, &since)},
 	}, false); err != nil {
 		return err

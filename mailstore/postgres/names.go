@@ -17,7 +17,7 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) (list []mai
 	there := false
 	var names []string
 	if err := s.readJumped(ctx, op, jumpAccount(account), inSnapshot([]stmt{
-		{SQL: `SELECT true FROM accounts WHERE id = $1`, Args: []any{account[:]}, Scan: records.Into(&there)},
+		{SQL: hasAccount, Args: []any{account[:]}, Scan: records.Into(&there)},
 		{SQL: boxQuery + `WHERE a.id = $1 ORDER BY m.name`, Args: []any{account[:]}, Scan: func(r records.Row) error {
 			var b box
 			err := b.scan(r)

@@ -232,6 +232,19 @@ func (s *Store) write(ctx context.Context, r *request) (err error) {
 	return unavailable(r.op, errors.New("too many requests need the same shared quota at the same time"))
 }
 
+// result is like write, for a request whose function run has a result.
+func result[T any](ctx context.Context, s *Store, r *request, run func(*tx) (T, error)) (none T, err error) {
+	var v T
+	r.run = func(t *tx) (err error) {
+		v, err = run(t)
+		return err
+	}
+	if err := s.write(ctx, r); err != nil { // if ctx has ended, run may still be running and change v
+		return none, err
+	}
+	return v, nil
+}
+
 // exec runs one statement in a transaction of its own.
 func (s *Store) exec(ctx context.Context, op, sql string, args ...any) error {
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {

@@ -30,10 +30,9 @@ const accountQuery = `SELECT account, id, storage, messages, storage_limit, mess
 	each_storage, each_messages, each_mailboxes, part_storage, part_messages, quotas FROM accounts `
 
 func (a *account) scan(r records.Row) error {
-	var id []byte
 	var storage, messages, partStorage, partMessages *int64
 	var each [3]*int64
-	if err := r.Scan(&a.num, &id, &a.used.Storage, &a.used.Messages, &storage, &messages, &a.boxes,
+	if err := r.Scan(&a.num, records.ID(a.id[:]), &a.used.Storage, &a.used.Messages, &storage, &messages, &a.boxes,
 		&each[0], &each[1], &each[2], &partStorage, &partMessages, &a.quotas); err != nil {
 		return err
 	}
@@ -41,7 +40,6 @@ func (a *account) scan(r records.Row) error {
 	if partStorage != nil && partMessages != nil {
 		a.part = &mailbox.QuotaLimits{Storage: *partStorage, Messages: *partMessages}
 	}
-	copy(a.id[:], id)
 	if storage != nil && messages != nil {
 		a.own = &mailbox.QuotaLimits{Storage: *storage, Messages: *messages}
 	}

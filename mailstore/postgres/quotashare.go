@@ -38,14 +38,10 @@ func (s *Store) needsShare(op string, err error, n *NeedsShare) error {
 // QuotaTurn returns a number for a process that is about to distribute shares. A process that
 // begins later gets a higher number.
 func (s *Store) QuotaTurn(ctx context.Context) (int64, error) {
-	var turn int64
-	err := s.writeOnce(ctx, &request{op: "share quota", run: func(t *tx) error {
-		return t.Rows(`SELECT nextval('quota_turns')`, records.Into(&turn))
-	}})
-	if err != nil { // if ctx has ended, the request may still be running and change turn
-		return 0, err
-	}
-	return turn, nil
+	return result(ctx, s, &request{op: "share quota"}, func(t *tx) (turn int64, err error) {
+		err = t.Rows(`SELECT nextval('quota_turns')`, records.Into(&turn))
+		return turn, err
+	})
 }
 
 // TakeShare records turn, a number from QuotaTurn, and returns the state of the quota. If reclaim
@@ -53,38 +49,27 @@ func (s *Store) QuotaTurn(ctx context.Context) (int64, error) {
 // process with a higher number has begun to distribute the quota.
 func (s *Store) TakeShare(ctx context.Context, name string, turn int64, reclaim bool) (QuotaShare, error) {
 	const op = "share quota"
-	var q QuotaShare
-	err := s.writeOnce(ctx, &request{op: op, run: func(t *tx) error {
-		q = QuotaShare{}
+	return result(ctx, s, &request{op: op}, func(t *tx) (q QuotaShare, err error) {
 		if reclaim {
-			if err := t.Rows(`SELECT 1 FROM accounts WHERE quotas @> ARRAY[$1] AND (part_storage > storage OR part_messages > messages) ORDER BY account FOR UPDATE`, nil, name); err != nil {
-				return err
-			}
+			t.Exec(`SELECT 1 FROM accounts WHERE quotas @> ARRAY[$1] AND (part_storage > storage OR part_messages > messages) ORDER BY account FOR UPDATE`, name)
 			t.Exec(`UPDATE accounts SET part_storage = storage, part_messages = messages, calm_terms = NULL
 				WHERE quotas @> ARRAY[$1] AND (part_storage > storage OR part_messages > messages)`, name)
 		}
-		there := false
-		if err := t.Rows(`UPDATE shared_quotas SET turn = $2 WHERE name = $1 AND turn <= $2 RETURNING true`, records.Into(&there), name, turn); err != nil {
-			return err
-		}
-		if !there {
-			return refuse(mailbox.InUse, op, "another process is distributing the shared quota, or has removed it")
+		if err := t.require(refuse(mailbox.InUse, op, "another process is distributing the shared quota, or has removed it"),
+			`UPDATE shared_quotas SET turn = $2 WHERE name = $1 AND turn <= $2 RETURNING true`, name, turn); err != nil {
+			return q, err
 		}
 		// An account that is arriving from another shard already counts. See the SQL function
 		// starling_move_part.
 		if reclaim {
 			t.Exec(setShare, name)
 		}
-		return t.Rows(`SELECT storage_limit, messages_limit, mailboxes_limit, greatest(share_storage, u.part_storage), greatest(share_messages, u.part_messages),
-			greatest(share_mailboxes, u.mailboxes), u.storage, u.messages, u.mailboxes, warned_storage, warned_messages FROM shared_quotas q, `+sums+`WHERE name = $1`, func(r records.Row) error {
-			return r.Scan(&q.Limits.Storage, &q.Limits.Messages, &q.Limits.Mailboxes, &q.Share.Storage, &q.Share.Messages, &q.Share.Mailboxes,
-				&q.Usage.Storage, &q.Usage.Messages, &q.Usage.Mailboxes, &q.Warned.Storage, &q.Warned.Messages)
-		}, name)
-	}})
-	if err != nil { // if ctx has ended, the request may still be running and change q
-		return QuotaShare{}, err
-	}
-	return q, nil
+		err = t.Rows(`SELECT storage_limit, messages_limit, mailboxes_limit, greatest(share_storage, u.part_storage), greatest(share_messages, u.part_messages),
+			greatest(share_mailboxes, u.mailboxes), u.storage, u.messages, u.mailboxes, warned_storage, warned_messages FROM shared_quotas q, `+sums+`WHERE name = $1`,
+			records.Into(&q.Limits.Storage, &q.Limits.Messages, &q.Limits.Mailboxes, &q.Share.Storage, &q.Share.Messages, &q.Share.Mailboxes,
+				&q.Usage.Storage, &q.Usage.Messages, &q.Usage.Mailboxes, &q.Warned.Storage, &q.Warned.Messages), name)
+		return q, err
+	})
 }
 
 // ShareQuotas gives this database a share of each shared quota that was created while the database
@@ -113,14 +98,10 @@ const setShare = `UPDATE shared_quotas SET share_storage = u.part_storage, share
 func (s *Store) GiveShare(ctx context.Context, n *NeedsShare, turn int64, l mailbox.QuotaLimits, share mailbox.QuotaUsage, warnings []*mailbox.QuotaWarning) error {
 	const op = "share quota"
 	return s.writeOnce(ctx, &request{op: op, run: func(t *tx) error {
-		done := false
-		if err := t.Rows(`UPDATE shared_quotas SET share_storage = greatest(share_storage, $3), share_messages = greatest(share_messages, $4), share_mailboxes = greatest(share_mailboxes, $5)
-			WHERE name = $1 AND turn = $2 AND storage_limit = $6 AND messages_limit = $7 AND mailboxes_limit = $8 RETURNING true`, records.Into(&done),
-			n.Name, turn, share.Storage, share.Messages, share.Mailboxes, l.Storage, l.Messages, l.Mailboxes); err != nil {
+		if err := t.require(refuse(mailbox.InUse, op, "another process is distributing the shared quota, or has changed it"),
+			`UPDATE shared_quotas SET share_storage = greatest(share_storage, $3), share_messages = greatest(share_messages, $4), share_mailboxes = greatest(share_mailboxes, $5)
+			WHERE name = $1 AND turn = $2 AND storage_limit = $6 AND messages_limit = $7 AND mailboxes_limit = $8 RETURNING true`, n.Name, turn, share.Storage, share.Messages, share.Mailboxes, l.Storage, l.Messages, l.Mailboxes); err != nil {
 			return err
-		}
-		if !done {
-			return refuse(mailbox.InUse, op, "another process is distributing the shared quota, or has changed it")
 		}
 		for _, w := range warnings {
 			t.Emit(mailbox.Event{Kind: mailbox.EventQuotaWarning, Account: n.Account, Warning: w})
@@ -132,8 +113,5 @@ func (s *Store) GiveShare(ctx context.Context, n *NeedsShare, turn int64, l mail
 // SetWarned records the thresholds that users have been warned of. These are kept only in the first
 // database.
 func (s *Store) SetWarned(ctx context.Context, name string, warned mailbox.QuotaUsage) error {
-	return s.writeOnce(ctx, &request{op: "share quota", run: func(t *tx) error {
-		t.Exec(`UPDATE shared_quotas SET warned_storage = $2, warned_messages = $3 WHERE name = $1`, name, warned.Storage, warned.Messages)
-		return nil
-	}})
+	return s.exec(ctx, "share quota", `UPDATE shared_quotas SET warned_storage = $2, warned_messages = $3 WHERE name = $1`, name, warned.Storage, warned.Messages)
 }

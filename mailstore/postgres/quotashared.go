@@ -48,12 +48,17 @@ func (t *tx) addUpSums() (more bool, err error) {
 const sharedQuery = `SELECT q.name, q.storage_limit, q.messages_limit, q.mailboxes_limit, q.each_storage, q.each_messages, q.each_mailboxes,
 	u.storage, u.messages, u.mailboxes, u.accounts FROM shared_quotas q, ` + sums
 
-func scanShared(r records.Row) (q mailbox.SharedQuota, err error) {
-	var each [3]*int64
-	err = r.Scan(&q.Name, &q.Limits.Storage, &q.Limits.Messages, &q.Limits.Mailboxes, &each[0], &each[1], &each[2],
-		&q.Usage.Storage, &q.Usage.Messages, &q.Usage.Mailboxes, &q.Accounts)
-	q.Each = limitsOf(each)
-	return q, err
+// scanShared returns a function that appends the rows of sharedQuery to a list.
+func scanShared(list *[]mailbox.SharedQuota) func(records.Row) error {
+	return func(r records.Row) error {
+		var q mailbox.SharedQuota
+		var each [3]*int64
+		err := r.Scan(&q.Name, &q.Limits.Storage, &q.Limits.Messages, &q.Limits.Mailboxes, &each[0], &each[1], &each[2],
+			&q.Usage.Storage, &q.Usage.Messages, &q.Usage.Mailboxes, &q.Accounts)
+		q.Each = limitsOf(each)
+		*list = append(*list, q)
+		return err
+	}
 }
 
 // limitsOf returns the limits in three columns, or nil if the columns are NULL.
@@ -67,11 +72,7 @@ func limitsOf(c [3]*int64) *mailbox.QuotaLimits {
 // SharedQuotaList implements mailstore.SharedQuotas.
 func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota, err error) {
 	err = s.readAll(ctx, "list shared quotas", []stmt{
-		{SQL: sharedQuery + `ORDER BY q.name`, Scan: func(r records.Row) error {
-			q, err := scanShared(r)
-			list = append(list, q)
-			return err
-		}},
+		{SQL: sharedQuery + `ORDER BY q.name`, Scan: scanShared(&list)},
 		{SQL: `SELECT q.name, n.name FROM shared_quotas q JOIN accounts a ON a.quotas @> ARRAY[q.name] JOIN users n ON n.account = a.account
 			WHERE right(n.name, length(q.name)) <> q.name ORDER BY n.name`, Scan: func(r records.Row) error {
 			var name, user string
@@ -96,22 +97,14 @@ func (s *Store) SharedQuotasOf(ctx context.Context, account mailbox.AccountID) (
 // AllQuotas implements mailstore.QuotaReader.
 func (s *Store) AllQuotas(ctx context.Context, account mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
 	own, err = s.quotaAnd(ctx, account, []stmt{
-		{SQL: sharedQuery + `WHERE q.name = ANY(SELECT unnest(quotas) FROM accounts WHERE id = $1) ORDER BY q.name`, Args: []any{account[:]}, Scan: func(r records.Row) error {
-			q, err := scanShared(r)
-			shared = append(shared, q)
-			return err
-		}},
+		{SQL: sharedQuery + `WHERE q.name = ANY(SELECT unnest(quotas) FROM accounts WHERE id = $1) ORDER BY q.name`, Args: []any{account[:]}, Scan: scanShared(&shared)},
 	})
 	return own, shared, err
 }
 
 // SharedQuotasNamed returns the shared quotas with these names, sorted by name.
 func (s *Store) SharedQuotasNamed(ctx context.Context, names []string) (list []mailbox.SharedQuota, err error) {
-	err = s.read(ctx, "read quota", []stmt{{SQL: sharedQuery + `WHERE q.name = ANY($1) ORDER BY q.name`, Args: []any{names}, Scan: func(r records.Row) error {
-		q, err := scanShared(r)
-		list = append(list, q)
-		return err
-	}}})
+	err = s.read(ctx, "read quota", []stmt{{SQL: sharedQuery + `WHERE q.name = ANY($1) ORDER BY q.name`, Args: []any{names}, Scan: scanShared(&list)}})
 	return list, err
 }
 
@@ -123,9 +116,7 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 		return err
 	}
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {
-		if err := t.lockShared(name); err != nil {
-			return err
-		}
+		t.lockShared(name)
 		// Earlier versions do not add their changes to the usage of shared quotas. So they must no
 		// longer use this database.
 		t.Exec(`UPDATE compatibility SET since = greatest(since, $1)`, sharedSince)
@@ -144,12 +135,9 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 				FROM users u WHERE a.id = $1 AND u.account = a.account RETURNING true`, c.Remove},
 		} {
 			for _, id := range step.list {
-				there := false
-				if err := t.Rows(step.sql, records.Into(&there), id[:], name); err != nil {
+				if err := t.require(refuse(mailbox.NonExistent, op, "no such account"),
+					step.sql, id[:], name); err != nil {
 					return err
-				}
-				if !there {
-					return refuse(mailbox.NonExistent, op, "no such account")
 				}
 				t.Exec(freeParts+`WHERE id = $1`, id[:])
 			}
@@ -179,27 +167,22 @@ const freeParts = `UPDATE accounts SET calm_terms = NULL,
 
 // lockShared locks all accounts to which a shared quota applies, in the order of their numbers.
 // Until the commit, no other transaction can change shared quotas or add users to the domain.
-func (t *tx) lockShared(name string) error {
+func (t *tx) lockShared(name string) {
 	t.Exec(lockSums)
 	t.Exec(`SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, name)
 	t.Exec(`SELECT set_config('starling.sums', 'later', true)`) // the caller runs correctSums
-	return t.Rows(`SELECT 1 FROM accounts a WHERE a.quotas @> ARRAY[$1] OR a.account IN (SELECT account FROM users WHERE right(name, length($1)) = $1)
-		ORDER BY a.account FOR UPDATE OF a`, nil, name)
+	t.Exec(`SELECT 1 FROM accounts a WHERE a.quotas @> ARRAY[$1] OR a.account IN (SELECT account FROM users WHERE right(name, length($1)) = $1)
+		ORDER BY a.account FOR UPDATE OF a`, name)
 }
 
 // RemoveSharedQuota implements mailstore.SharedQuotas.
 func (s *Store) RemoveSharedQuota(ctx context.Context, name string) error {
 	const op = "remove quota"
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {
-		if err := t.lockShared(name); err != nil {
+		t.lockShared(name)
+		if err := t.require(refuse(mailbox.NonExistent, op, "no such shared quota"),
+			`DELETE FROM shared_quotas WHERE name = $1 RETURNING true`, name); err != nil {
 			return err
-		}
-		there := false
-		if err := t.Rows(`DELETE FROM shared_quotas WHERE name = $1 RETURNING true`, records.Into(&there), name); err != nil {
-			return err
-		}
-		if !there {
-			return refuse(mailbox.NonExistent, op, "no such shared quota")
 		}
 		t.Exec(freeParts+`WHERE quotas @> ARRAY[$1]`, name)
 		t.Exec(copyEach, name)

@@ -81,14 +81,14 @@ func (s *Store) Shard() string { return s.o.Shard }
 
 // Holds reports whether this database has the account. An account elsewhere is no error.
 func (s *Store) Holds(ctx context.Context, account mailbox.AccountID) (here bool, err error) {
-	err = s.read(ctx, "find account", []stmt{{SQL: `SELECT true FROM accounts WHERE id = $1`, Args: []any{account[:]},
+	err = s.read(ctx, "find account", []stmt{{SQL: hasAccount, Args: []any{account[:]},
 		Scan: records.Into(&here)}})
 	return here, err
 }
 
 // HasRemoved reports whether this database keeps a removed account with this ID.
 func (s *Store) HasRemoved(ctx context.Context, account mailbox.AccountID) (here bool, err error) {
-	err = s.read(ctx, "find removed account", []stmt{{SQL: `SELECT true FROM accounts WHERE id = $1`, Args: []any{records.RemovedID(account)},
+	err = s.read(ctx, "find removed account", []stmt{{SQL: hasAccount, Args: []any{records.RemovedID(account)},
 		Scan: records.Into(&here)}})
 	return here, err
 }
@@ -98,12 +98,7 @@ func (s *Store) Owner(ctx context.Context, id mailbox.ID) (account mailbox.Accou
 	const op = "find mailbox"
 	if err := s.read(ctx, op, []stmt{{SQL: `SELECT a.id FROM mailboxes m JOIN accounts a ON a.account = m.account WHERE m.id = $1
 		UNION ALL SELECT a.id FROM kept k JOIN accounts a ON a.account = k.account WHERE k.id = $1`, Args: []any{id[:]},
-		Scan: func(r records.Row) error {
-			var b []byte
-			err := r.Scan(&b)
-			copy(account[:], b)
-			return err
-		}}}); err != nil {
+		Scan: records.Into(records.ID(account[:]))}}); err != nil {
 		return account, err
 	}
 	if account.IsZero() {

@@ -36,20 +36,14 @@ func (s *Store) SharedFile(ctx context.Context, name string) (content []byte, er
 func (s *Store) ChangeSharedFile(ctx context.Context, name string, change func(old []byte) ([]byte, error)) error {
 	const op = "change shared file"
 	holder := rand.Text() // a repeated request must recognise its own row
-	var old []byte
-	held := false
-	err := s.write(ctx, &request{op: op, run: func(t *tx) error {
-		held = false
-		return t.Rows(holdFileQuery, func(r records.Row) error {
-			held = true
-			return r.Scan(&old)
-		}, name, holder, sharedFileHold.Seconds())
-	}})
+	old, err := result(ctx, s, &request{op: op}, func(t *tx) (old []byte, err error) {
+		if err = t.Rows(holdFileQuery, records.Into(&old), name, holder, sharedFileHold.Seconds()); err == nil && old == nil { // content is never NULL
+			err = refuse(mailbox.InUse, op, "another node is changing the file")
+		}
+		return old, err
+	})
 	if err != nil {
 		return err
-	}
-	if !held {
-		return refuse(mailbox.InUse, op, "another node is changing the file")
 	}
 	content, err := change(old)
 	if err != nil {
@@ -59,13 +53,7 @@ func (s *Store) ChangeSharedFile(ctx context.Context, name string, change func(o
 		return errors.Join(err, s.exec(ctx, op, releaseFileQuery, name, holder))
 	}
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {
-		written := false
-		if err := t.Rows(writeFileQuery, records.Into(&written), name, holder, content); err != nil {
-			return err
-		}
-		if !written {
-			return refuse(mailbox.InUse, op, "the change took too long, and another node has changed the file")
-		}
-		return nil
+		return t.require(refuse(mailbox.InUse, op, "the change took too long, and another node has changed the file"),
+			writeFileQuery, name, holder, content)
 	}})
 }

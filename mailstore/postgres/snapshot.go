@@ -41,12 +41,7 @@ func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapsho
 	line := s.line.Load()
 	if err := s.readJumped(ctx, op, jumpMailbox(id), inSnapshot([]stmt{
 		{SQL: subscribedQuery + `WHERE m.id = $1`, Args: []any{id[:]}, Scan: func(r records.Row) error { return b.scan(r, &b.Subscribed) }},
-		{SQL: `SELECT s.line, m.ended_line, m.ended FROM store s, mailboxes m WHERE m.id = $1`, Args: []any{id[:]}, Scan: func(r records.Row) error {
-			var line, endedLine, ended int64
-			err := r.Scan(&line, &endedLine, &ended)
-			snap.Line, snap.EndedLine, snap.Ended = uint64(line), uint64(endedLine), mailbox.ModSeq(ended)
-			return err
-		}},
+		{SQL: `SELECT s.line, m.ended_line, m.ended FROM store s, mailboxes m WHERE m.id = $1`, Args: []any{id[:]}, Scan: records.Into(&snap.Line, &snap.EndedLine, &snap.Ended)},
 		{SQL: `SELECT uids` + uidSet, Args: []any{id[:]}, Scan: addUIDs(op, &snap.UIDs)},
 		{SQL: `SELECT uids FROM expunged WHERE ` + inBox + ` AND modseq > (SELECT modseq` + uidSet + `)`, Args: []any{id[:]}, Scan: addUIDs(op, &gone)},
 		// Consecutive UIDs have the same distance from their row numbers.
@@ -59,12 +54,7 @@ func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapsho
 			return err
 		}},
 		{SQL: `SELECT uid FROM messages WHERE ` + inBox + isUnseen + ` AND (SELECT unseen FROM mailboxes WHERE id = $1) > 0
-			ORDER BY uid LIMIT 1`, Args: []any{id[:]}, Scan: func(r records.Row) error {
-			var uid int64
-			err := r.Scan(&uid)
-			snap.FirstUnseen = imap.UID(uid)
-			return err
-		}},
+			ORDER BY uid LIMIT 1`, Args: []any{id[:]}, Scan: records.Into(&snap.FirstUnseen)},
 	})); err != nil {
 		return nil, err
 	}

@@ -119,6 +119,15 @@ func (t *tx) Rows(sql string, scan func(records.Row) error, args ...any) error {
 	return t.flush()
 }
 
+// require is like Rows for a statement with one boolean. It returns the refusal unless that is true.
+func (t *tx) require(refusal error, sql string, args ...any) error {
+	ok := false
+	if err := t.Rows(sql, records.Into(&ok), args...); err != nil || ok {
+		return err
+	}
+	return refusal
+}
+
 // box returns a locked mailbox.
 func (t *tx) box(op string, id mailbox.ID) (*box, error) {
 	if !t.guess && t.sent == 0 {

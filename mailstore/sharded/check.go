@@ -15,14 +15,11 @@ import (
 // with the shards. All shards must be available.
 func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func(mailstore.Finding)) error {
 	for _, sh := range s.shards {
-		store, err := sh.get("check store")
-		if err != nil {
-			return err
-		}
-		if err := store.Check(ctx, o, func(f mailstore.Finding) {
+		prefixed := func(f mailstore.Finding) {
 			f.What = "shard " + sh.Name + ": " + f.What
 			report(f)
-		}); err != nil {
+		}
+		if err := sh.do("check store", func(store *postgres.Store) error { return store.Check(ctx, o, prefixed) }); err != nil {
 			return err
 		}
 	}

@@ -24,9 +24,9 @@ func (s *Store) GroupSources() (list []mailstore.GroupSource) {
 // first time, all calls fail with kind Unavailable.
 type groups struct{ sh *shard }
 
-// told calls f with the shard's store.
-func (g groups) told(op string, f func(*postgres.Store) error) error {
-	store, err := g.sh.get(op)
+// do calls f with the shard's store, or returns an error of kind Unavailable.
+func (sh *shard) do(op string, f func(*postgres.Store) error) error {
+	store, err := sh.get(op)
 	if err != nil {
 		return err
 	}
@@ -50,11 +50,11 @@ func (g groups) LeaseGroup(ctx context.Context, name, holder string, ttl time.Du
 }
 
 func (g groups) AdvanceGroup(ctx context.Context, l *mailstore.Lease, p mailstore.Progress) error {
-	return g.told("record progress of group", func(s *postgres.Store) error { return s.AdvanceGroup(ctx, l, p) })
+	return g.sh.do("record progress of group", func(s *postgres.Store) error { return s.AdvanceGroup(ctx, l, p) })
 }
 
 func (g groups) ReleaseGroup(ctx context.Context, l *mailstore.Lease) error {
-	return g.told("release group", func(s *postgres.Store) error { return s.ReleaseGroup(ctx, l) })
+	return g.sh.do("release group", func(s *postgres.Store) error { return s.ReleaseGroup(ctx, l) })
 }
 
 func (g groups) GroupList(ctx context.Context) ([]mailstore.Group, error) {
@@ -62,11 +62,11 @@ func (g groups) GroupList(ctx context.Context) ([]mailstore.Group, error) {
 }
 
 func (g groups) ChangeGroup(ctx context.Context, name string, c mailstore.GroupChange) error {
-	return g.told("change group", func(s *postgres.Store) error { return s.ChangeGroup(ctx, name, c) })
+	return g.sh.do("change group", func(s *postgres.Store) error { return s.ChangeGroup(ctx, name, c) })
 }
 
 func (g groups) RemoveGroup(ctx context.Context, name string) error {
-	return g.told("remove group", func(s *postgres.Store) error { return s.RemoveGroup(ctx, name) })
+	return g.sh.do("remove group", func(s *postgres.Store) error { return s.RemoveGroup(ctx, name) })
 }
 
 func (g groups) DeadLetters(ctx context.Context, group string, after int64, limit int) ([]mailstore.DeadLetter, error) {

@@ -76,17 +76,12 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 	if err := s.each(opShare, func(store *postgres.Store) error { return store.SetSharedQuota(ctx, name, all) }); err != nil {
 		return err
 	}
-	for _, id := range c.Add {
-		if err := s.on(ctx, opShare, id, func(store *postgres.Store) error {
-			return store.SetSharedQuota(ctx, name, mailbox.SharedQuotaChange{Add: []mailbox.AccountID{id}})
-		}); err != nil {
-			return err
+	for i, id := range slices.Concat(c.Add, c.Remove) {
+		one := mailbox.SharedQuotaChange{Add: []mailbox.AccountID{id}}
+		if i >= len(c.Add) {
+			one.Add, one.Remove = nil, one.Add
 		}
-	}
-	for _, id := range c.Remove {
-		if err := s.on(ctx, opShare, id, func(store *postgres.Store) error {
-			return store.SetSharedQuota(ctx, name, mailbox.SharedQuotaChange{Remove: []mailbox.AccountID{id}})
-		}); err != nil {
+		if err := s.on(ctx, opShare, id, func(store *postgres.Store) error { return store.SetSharedQuota(ctx, name, one) }); err != nil {
 			return err
 		}
 	}
@@ -137,10 +132,7 @@ func (s *Store) raiseShare(ctx context.Context, sh *shard, n *postgres.NeedsShar
 // a process with an earlier number, such as one that hung for a while, cannot raise a share any
 // more.
 func (s *Store) distribute(ctx context.Context, sh *shard, n *postgres.NeedsShare, reclaim bool) (done bool, err error) {
-	first, err := s.shards[0].get(opShare)
-	if err != nil {
-		return false, err
-	}
+	first := s.main()
 	turn, err := first.QuotaTurn(ctx)
 	if err != nil {
 		return false, err
@@ -150,11 +142,9 @@ func (s *Store) distribute(ctx context.Context, sh *shard, n *postgres.NeedsShar
 	states := make([]postgres.QuotaShare, len(s.shards))
 	for range 2 {
 		for i, other := range s.shards {
-			store, err := other.get(opShare)
-			if err != nil {
-				return false, err
-			}
-			q, err := store.TakeShare(ctx, n.Name, turn, reclaim)
+			q, err := ask(other, opShare, func(store *postgres.Store) (postgres.QuotaShare, error) {
+				return store.TakeShare(ctx, n.Name, turn, reclaim)
+			})
 			if err != nil {
 				return false, err
 			}
@@ -206,11 +196,7 @@ func (s *Store) distribute(ctx context.Context, sh *shard, n *postgres.NeedsShar
 			warnings = append(warnings, &mailbox.QuotaWarning{Root: n.Name, Resource: r.name, Percent: warn, Usage: p.Usage - used + want, Limit: r.limit})
 		}
 	}
-	store, err := sh.get(opShare)
-	if err != nil {
-		return false, err
-	}
-	if err := store.GiveShare(ctx, n, turn, own.Limits, share, warnings); err != nil {
+	if err := sh.do(opShare, func(store *postgres.Store) error { return store.GiveShare(ctx, n, turn, own.Limits, share, warnings) }); err != nil {
 		return false, err
 	}
 	return true, first.SetWarned(ctx, n.Name, warned)

@@ -40,12 +40,11 @@ func (s *Store) Recipient(ctx context.Context, name string) (r mailstore.Recipie
 // returns the account that has the name there.
 func (s *Store) onUser(ctx context.Context, name string, f func(*postgres.Store) (mailbox.AccountID, error)) error {
 	const op = "find user"
-	noUser := &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such user"}
 	ask := func(account mailbox.AccountID) error {
 		return s.on(ctx, op, account, func(store *postgres.Store) error {
 			found, err := f(store)
 			if err == nil && found != account { // the name now belongs to another account on this shard
-				return noUser
+				return noUser(op)
 			}
 			return err
 		})
@@ -64,12 +63,16 @@ func (s *Store) onUser(ctx context.Context, name string, f func(*postgres.Store)
 		err = ask(p.Account)
 	}
 	if mailbox.KindOf(err) == mailbox.NonExistent {
-		return noUser
+		return noUser(op)
 	}
 	if err == nil {
 		s.routes.names.put(name, p.Account)
 	}
 	return err
+}
+
+func noUser(op string) error {
+	return &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such user"}
 }
 
 // UserList implements mailstore.Users. It needs all shards.
@@ -79,10 +82,7 @@ func (s *Store) UserList(ctx context.Context) ([]mailbox.User, error) {
 	var asking sync.WaitGroup
 	for i, sh := range s.shards {
 		asking.Go(func() {
-			var store *postgres.Store
-			if store, errs[i] = sh.get(op); errs[i] == nil {
-				lists[i], errs[i] = store.UserList(ctx)
-			}
+			lists[i], errs[i] = ask(sh, op, func(store *postgres.Store) ([]mailbox.User, error) { return store.UserList(ctx) })
 		})
 	}
 	asking.Wait()
@@ -231,7 +231,7 @@ func (s *Store) RenewPassword(ctx context.Context, name, old, renewed string) er
 func (s *Store) placeOf(ctx context.Context, op, name string) (postgres.Place, error) {
 	p, err := s.findName(ctx, name)
 	if mailbox.KindOf(err) == mailbox.NonExistent || err == nil && (p.UserName != name || p.State == postgres.Removing) {
-		return p, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such user"}
+		return p, noUser(op)
 	}
 	return p, err
 }
@@ -259,7 +259,7 @@ func (s *Store) findName(ctx context.Context, name string) (postgres.Place, erro
 func (s *Store) RemoveUser(ctx context.Context, name string) error {
 	p, err := s.findName(ctx, name)
 	if mailbox.KindOf(err) == mailbox.NonExistent || err == nil && p.UserName != name {
-		return &mailbox.Error{Kind: mailbox.NonExistent, Op: "remove user", Text: "no such user"}
+		return noUser("remove user")
 	}
 	if err != nil {
 		return err
@@ -270,7 +270,7 @@ func (s *Store) RemoveUser(ctx context.Context, name string) error {
 	p.State = postgres.Removing
 	existed, err := s.remove(ctx, p)
 	if err == nil && !existed {
-		err = &mailbox.Error{Kind: mailbox.NonExistent, Op: "remove user", Text: "no such user"}
+		err = noUser("remove user")
 	}
 	return err
 }
