@@ -168,10 +168,11 @@ func (a *Arrival) copyMessages(ctx context.Context, l *Leaving, from *leavingBox
 		uids, modseqs, created, bodies, sizes, received, saved, zones, flags []int64
 		keywords, deletedBy                                                  []*string
 		threads                                                              [][]byte
+		sent                                                                 []*int64
 	}
-	if err := l.rows(`SELECT m.uid, m.modseq, m.created, m.body, m.size, m.received, m.saved, m.zone, m.flags, m.keywords, m.thread, m.deleted_by FROM unnest($3::bigint[]) AS u(uid),
+	if err := l.rows(`SELECT m.uid, m.modseq, m.created, m.body, m.size, m.received, m.saved, m.zone, m.flags, m.keywords, m.thread, m.deleted_by, m.sent FROM unnest($3::bigint[]) AS u(uid),
 		LATERAL (SELECT * FROM messages WHERE account = $1 AND box = $2 AND uid = u.uid OFFSET 0) AS m ORDER BY m.uid`,
-		columns(&m.uids, &m.modseqs, &m.created, &m.bodies, &m.sizes, &m.received, &m.saved, &m.zones, &m.flags, &m.keywords, &m.threads, &m.deletedBy),
+		columns(&m.uids, &m.modseqs, &m.created, &m.bodies, &m.sizes, &m.received, &m.saved, &m.zones, &m.flags, &m.keywords, &m.threads, &m.deletedBy, &m.sent),
 		l.acct, from.num, uids); err != nil || len(m.uids) == 0 {
 		return 0, err
 	}
@@ -186,11 +187,11 @@ func (a *Arrival) copyMessages(ctx context.Context, l *Leaving, from *leavingBox
 	}
 	upTo := max(to.uid, m.uids[len(m.uids)-1])
 	err = a.write(ctx, func(t *tx) error {
-		t.Exec(`INSERT INTO messages (account, box, uid, modseq, created, body, size, received, saved, zone, flags, keywords, thread, deleted_by)
+		t.Exec(`INSERT INTO messages (account, box, uid, modseq, created, body, size, received, saved, zone, flags, keywords, thread, deleted_by, sent)
 			SELECT $1, $2, * FROM unnest($3::bigint[], $4::bigint[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bigint[], $10::integer[],
-				$11::smallint[], $12::text[], $13::bytea[], $14::text[])
+				$11::smallint[], $12::text[], $13::bytea[], $14::text[], $15::bigint[])
 			ON CONFLICT (account, box, uid) DO UPDATE SET modseq = excluded.modseq, flags = excluded.flags, keywords = excluded.keywords`,
-			a.acct, to.box, m.uids, m.modseqs, m.created, m.bodies, m.sizes, m.received, m.saved, m.zones, m.flags, m.keywords, m.threads, m.deletedBy)
+			a.acct, to.box, m.uids, m.modseqs, m.created, m.bodies, m.sizes, m.received, m.saved, m.zones, m.flags, m.keywords, m.threads, m.deletedBy, m.sent)
 		t.Exec(`UPDATE arriving_boxes SET uid = $3 WHERE account = $1 AND source = $2`, a.acct, from.num, upTo)
 		return nil
 	})

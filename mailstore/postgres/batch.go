@@ -22,7 +22,8 @@ const (
 
 var batchTimeout = fmt.Sprintf(`SELECT set_config('lock_timeout', '%d', true)`, batchWait.Milliseconds())
 
-// A batcher gathers the requests for the batches of one kind: guesses (see tx), or changes of flags.
+// A batcher gathers the requests for the batches of one kind: guesses (see tx), or changes of
+// flags.
 type batcher struct {
 	turns   chan struct{} // has an element for each running batch
 	waiting chan *request // not buffered

@@ -23,8 +23,8 @@ func number(t *testing.T, s *Store, sql string, args ...any) (n int64) {
 	return n
 }
 
-// crowd returns a store whose small requests all wait for a batch, and the inboxes of its users. Each
-// has one message.
+// crowd returns a store whose small requests all wait for a batch, and the inboxes of its users.
+// Each has one message.
 func crowd(t *testing.T) (s *Store, inboxes []mailbox.ID) {
 	s = open(t, Options{})
 	for i := range 8 {

@@ -29,9 +29,10 @@ const (
 const localCommit = `SELECT set_config('synchronous_commit', 'local', true)`
 
 // A guarantor can tell whether a promoted standby has every change that this process has made or
-// seen. A standby has a prefix of the primary's commits. So if it has the guarantor's last heartbeat,
-// it has all earlier commits of all nodes. Each later commit is in the list of the guarantor that
-// made it. If all guarantors confirm, no client has seen a lost change, and no number need jump.
+// seen. A standby has a prefix of the primary's commits. So if it has the guarantor's last
+// heartbeat, it has all earlier commits of all nodes. Each later commit is in the list of the
+// guarantor that made it. If all guarantors confirm, no client has seen a lost change, and no
+// number need jump.
 type guarantor struct {
 	id int32
 	// committing is held for reading from the sending of a commit until it is in the list.
@@ -94,8 +95,8 @@ func (g *guarantor) join(ctx context.Context, c *pgx.Conn) error {
 	return err
 }
 
-// heartbeat records that the guarantor is alive, and removes the rows of processes that have lost all
-// their connections.
+// heartbeat records that the guarantor is alive, and removes the rows of processes that have lost
+// all their connections.
 func (s *Store) heartbeat(ctx context.Context) (err error) {
 	g := &s.guarantor
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
@@ -159,8 +160,9 @@ func (s *Store) leave() {
 	}
 }
 
-// confirm records that the promoted server of c has all changes that the guarantor knows of. If this
-// is not certain, it returns the reason. A process that has just started has nothing to confirm.
+// confirm records that the promoted server of c has all changes that the guarantor knows of. If
+// this is not certain, it returns the reason. A process that has just started has nothing to
+// confirm.
 func (g *guarantor) confirm(ctx context.Context, c *pgx.Conn, life string) (objection string, err error) {
 	g.committing.Lock() // all connections to the old primary are closed, so this does not take long
 	g.mu.Lock()

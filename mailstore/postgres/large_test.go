@@ -30,7 +30,8 @@ func grow(t *testing.T, s *Store, box mailbox.ID, first, last imap.UID) {
 	}
 }
 
-// rowsRead returns how many rows of messages the database reads for f. The store has one connection.
+// rowsRead returns how many rows of messages the database reads for f. The store has one
+// connection.
 func rowsRead(t *testing.T, s *Store, f func()) int64 {
 	t.Helper()
 	// The counts of a session reach the statistics only after some time.

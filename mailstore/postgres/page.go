@@ -20,7 +20,8 @@ import (
 // contentFields are the fields in the table bodies.
 const contentFields = mailstore.FieldEnvelope | mailstore.FieldStructure | mailstore.FieldPreview | mailstore.FieldIDs | mailstore.FieldBody
 
-// These are the conditions of the indexes messages_unseen and messages_marked (\Flagged or \Deleted).
+// These are the conditions of the indexes messages_unseen and messages_marked (\Flagged or
+// \Deleted).
 const (
 	isUnseen = ` AND flags & 1 = 0`
 	isMarked = ` AND flags & 12 <> 0`
@@ -31,9 +32,9 @@ func onlySent(fields mailstore.Fields) bool {
 	return fields&mailstore.FieldSent != 0 && fields&contentFields == mailstore.FieldStructure
 }
 
-// pageQuery returns the statement that reads the fields. Each row also has the ModSeq of the mailbox.
-// If the mailbox has none of the messages, there is one row, with NULL as UID. A filter has the
-// parameters $5 to $9.
+// pageQuery returns the statement that reads the fields. Each row also has the ModSeq of the
+// mailbox. If the mailbox has none of the messages, there is one row, with NULL as UID. A filter
+// has the parameters $5 to $9.
 //
 // All joins are lateral, so they keep the order of the ranges and of the index. Nothing is sorted,
 // and no row is read beyond the limit.

@@ -98,8 +98,8 @@ func (q terms) stamp() int64 {
 	return int64(h.Sum64())
 }
 
-// calm returns the stamp, and the highest storage and number of messages that cause neither a warning
-// nor a refusal under the default limits.
+// calm returns the stamp, and the highest storage and number of messages that cause neither a
+// warning nor a refusal under the default limits.
 func (q terms) calm() []any {
 	calm := rules.Calm(q.limits, mailbox.QuotaUsage{}, q.policy.Warnings)
 	return []any{q.stamp(), calm.Storage, calm.Messages}
@@ -205,15 +205,15 @@ func (t *tx) chargeKeywords(op string, b *box, known []string, move bool) error 
 	return err
 }
 
-// staysCalm is the condition that the usage c can be added to the account a without reaching a limit
-// or a warning threshold. Either the account has a record of this (see tx.calm), or only the default
-// limits apply. The last three columns of c are those of terms.calm.
+// staysCalm is the condition that the usage c can be added to the account a without reaching a
+// limit or a warning threshold. Either the account has a record of this (see tx.calm), or only the
+// default limits apply. The last three columns of c are those of terms.calm.
 const staysCalm = `(a.calm_terms = c.terms AND a.storage + c.storage <= a.calm_storage AND a.messages + c.messages <= a.calm_messages
 	OR coalesce(a.storage_limit, a.each_storage, a.part_storage) IS NULL AND a.storage + c.storage <= c.calm_storage AND a.messages + c.messages <= c.calm_messages)`
 
-// chargeGuessed returns the statement that adds b.add to the usage of an account that is not locked.
-// The statement fails unless the account stays calm. Then the requests run again, in a transaction
-// that first locks the account. A batch has each account only once.
+// chargeGuessed returns the statement that adds b.add to the usage of an account that is not
+// locked. The statement fails unless the account stays calm. Then the requests run again, in a
+// transaction that first locks the account. A batch has each account only once.
 func (t *tx) chargeGuessed(b *box) stmt {
 	return rowStmt(`WITH charged AS (UPDATE accounts a SET storage = a.storage + c.storage, messages = a.messages + c.messages
 		FROM @rows AS c(account, storage, messages, terms, calm_storage, calm_messages)

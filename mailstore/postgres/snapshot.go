@@ -30,8 +30,8 @@ const (
 		FROM messages WHERE ` + inBox + ` AND uid > coalesce((SELECT uid FROM last), 0) GROUP BY uid / 1024 ON CONFLICT DO NOTHING`
 )
 
-// Snapshot implements mailstore.Mailboxes, in one round trip. For a large mailbox it stores the UIDs
-// from time to time, so that later calls on all nodes read only the changes.
+// Snapshot implements mailstore.Mailboxes, in one round trip. For a large mailbox it stores the
+// UIDs from time to time, so that later calls on all nodes read only the changes.
 func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapshot, error) {
 	const op = "open mailbox"
 	var b box
@@ -76,7 +76,8 @@ func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapsho
 	return snap, nil
 }
 
-// addUIDs returns a function for a statement whose rows are encoded sets of UIDs. It adds them to set.
+// addUIDs returns a function for a statement whose rows are encoded sets of UIDs. It adds them to
+// set.
 func addUIDs(op string, set *imap.UIDSet) func(records.Row) error {
 	return func(r records.Row) error {
 		var encoded []byte

@@ -119,7 +119,8 @@ func (t *tx) Rows(sql string, scan func(records.Row) error, args ...any) error {
 	return t.flush()
 }
 
-// require is like Rows for a statement with one boolean. It returns the refusal unless that is true.
+// require is like Rows for a statement with one boolean. It returns the refusal unless that is
+// true.
 func (t *tx) require(refusal error, sql string, args ...any) error {
 	ok := false
 	if err := t.Rows(sql, records.Into(&ok), args...); err != nil || ok {

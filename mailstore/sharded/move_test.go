@@ -172,7 +172,7 @@ func TestMoveColumns(t *testing.T) {
 	// The tables accounts and mailboxes are not in this list, because a move copies all their
 	// columns.
 	for table, want := range map[string]string{
-		"messages":      "account body box created deleted_by flags keywords modseq received saved size thread uid zone",
+		"messages":      "account body box created deleted_by flags keywords modseq received saved sent size thread uid zone",
 		"bodies":        "account blob body data email_id encoding preview structure",
 		"shared":        "account body owners",
 		"expunged":      "account at box modseq uids",
