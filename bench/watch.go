@@ -53,7 +53,7 @@ type watchLab struct {
 func measureWatches(ctx context.Context, imapd string) (_ map[string]float64, err error) {
 	l := &watchLab{imapd: imapd, started: make(chan struct{}, manyWatched), told: make(chan time.Time, 1)}
 	for i := range manyWatched {
-		l.users = append(l.users, fmt.Sprintf(userPattern, i+1))
+		l.users = append(l.users, fmt.Sprintf(userPattern+"@example.org", i+1))
 	}
 	if l.admin, err = testhost.FreeAddr(); err != nil {
 		return nil, err
