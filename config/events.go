@@ -39,8 +39,8 @@ type Events struct {
 	// The time between two comparisons of an account of [[watch]], which find mail without a hint. At
 	// most 100 accounts are compared in a second.
 	WatchInterval time.Duration `toml:"watch_interval" default:"5m" min:"1s" max:"1d"`
-	// The connections with which such accounts wait in IDLE: one for each mailbox, and one for each
-	// account. Further accounts rely on hints and comparisons.
+	// The connections with which such accounts wait in IDLE: each reserves two, and one for each
+	// mailbox. Further accounts rely on hints and comparisons.
 	WatchConnections int `toml:"watch_connections" default:"400" min:"0" max:"1000000" decides:"yes"`
 }
 

@@ -289,7 +289,7 @@ func TestWatch(t *testing.T) {
 	write(t, filepath.Dir(list), "users", "local@example.net:{PLAIN}unused\n")
 	must(t, n.Signal(syscall.SIGHUP))
 	within(t, soon, "the watch ends", func() bool {
-		return !strings.Contains(status(), user) && strings.Contains(metricsOf(t, admin), "\nstarling_watch_connections 2\n")
+		return !strings.Contains(status(), user) && strings.Contains(metricsOf(t, admin), "\nstarling_watch_connections 3\n")
 	})
 	got := slices.DeleteFunc(log.added(), func(s string) bool { return s == "INBOX 1 for bob" }) // old if it came in the second of the start
 	if want := []string{"INBOX 2 first", "INBOX 3 second", "INBOX 4 third", "INBOX 5 fourth", "INBOX 6 fifth"}; !slices.Equal(got, want) {

@@ -110,7 +110,7 @@ func watchFaults(t *testing.T, server string, mails int) {
 	log := newNoticeLog(t, network.Outside())
 	settings := stormSettings(t, socketDatabase(t))
 	settings["admin"] = map[string]any{"listen": ":8993", "trusted": []string{"198.18.0.0/15"}}
-	settings["events"] = map[string]any{"lease": "1500ms", "retry_base": "50ms", "retry_max": "500ms", "watch_interval": "2s", "watch_connections": 4}
+	settings["events"] = map[string]any{"lease": "1500ms", "retry_base": "50ms", "retry_max": "500ms", "watch_interval": "2s", "watch_connections": 6}
 	settings["proxy"] = map[string]any{"local": []string{user}}
 	settings["upstream"], settings["watch"] = map[string]any{"server": upstream}, map[string]any{"": watch}
 	settings["webhook"] = map[string]any{"all": log.table(true, "messages.added", "watch")}

@@ -14,7 +14,7 @@ type idler struct {
 	w     *Watcher
 	name  string
 	user  mailbox.User
-	cost  int // connections: one for each mailbox, and one for looks
+	cost  int // connections: one for each mailbox, one for looks, and one with which listeners find names
 	stops map[mailbox.ID]func()
 	ended atomic.Bool // it must log in again
 }
@@ -62,7 +62,7 @@ func (w *Watcher) OnLoss() {
 // adjustIdler gives the account an idler if this node leads and has connections left, and takes an
 // outdated one away.
 func (l *look) adjustIdler(ctx context.Context) error {
-	i := &idler{w: l.Watcher, name: l.user, cost: len(l.names) + 1}
+	i := &idler{w: l.Watcher, name: l.user, cost: len(l.names) + 2}
 	l.mu.Lock()
 	wanted := l.leading && l.names != nil
 	l.mu.Unlock()

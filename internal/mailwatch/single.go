@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"strings"
 	"time"
@@ -63,7 +64,7 @@ func (s *Single) Run(parent context.Context) (err error) {
 	server := upstream.ServerOptions{Name: s.Dialer.Addr, Options: pool.DefaultOptions(s.Dialer)}
 	store := upstream.Open(upstream.StoreOptions{Servers: []upstream.ServerOptions{server}, Publish: publish, Here: publish})
 	defer store.Close()
-	w = New(Options{Store: store, Entries: s, Interval: s.Interval, Connections: len(s.Mailboxes) + 1,
+	w = New(Options{Store: store, Entries: s, Interval: s.Interval, Connections: math.MaxInt,
 		Route: func(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) error {
 			auth, err := s.Login(ctx, caps)
 			if err != nil {
