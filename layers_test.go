@@ -70,6 +70,7 @@ var layers = map[string][]string{
 	"mailstore/sqlite":   {"mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/records", "internal/filelock", "blob/fs"},
 	"mailstore/postgres": {"mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/records"},
 	"mailstore/upstream": {"mailbox", "mailstore", "message", "blob", "seldom", // limits repeated log lines (ADR 0013)
+		"internal/lru",                          // ADR 0070
 		"imapserver/wire", "imapserver/stream"}, // mailbox names and search keys on the wire, and DEFLATE (ADR 0006)
 	// Several PostgreSQL databases as one store (ADR 0007).
 	"mailstore/sharded": {"mailbox", "mailstore", "blob", "mailstore/incoming", "mailstore/postgres"},

@@ -3,7 +3,6 @@ package e2e
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -125,13 +124,7 @@ func TestNotices(t *testing.T) {
 			t.Errorf("%s is in:\n%s", secret, shown)
 		}
 	}
-	resp, err := http.Get("http://" + metrics + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, _ := io.ReadAll(resp.Body)
-	shown = string(text) + n.Log() + administer(t, n, "", "check-config")
+	shown = metricsOf(t, metrics) + n.Log() + administer(t, n, "", "check-config")
 	for _, want := range []string{`starling_push_notices_total{kind="gotify",result="sent"} 1`, "the topic " + phone.Topic, "apple.pem: the certificate expires on",
 		fmt.Sprintf("starling_tls_certificate_expiry_timestamp_seconds{file=%q}", push["apple_certificate"])} {
 		if !strings.Contains(shown, want) {
@@ -292,7 +285,6 @@ func TestApplePushLikeCyrus(t *testing.T) {
 		name,
 	} {
 		want := answer(real, command)
-		t.Log(want)
 		if got, through := answer(own, command), answer(passed, command); got != want || through != want {
 			t.Errorf("%s\nStarling: %s\npassed on: %s\nCyrus: %s", command, got, through, want)
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/eventbus/durable"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/push"
 	"github.com/starling-mail/starling/internal/relay"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/mailbox"
@@ -102,7 +103,9 @@ func newTestNode(t *testing.T) *testNode {
 		Groups: func() []Group {
 			return []Group{{Shard: "eu", Group: mailstore.Group{Name: "webhook:crm", Behind: 4, Since: time.Now().Add(-time.Hour), Dead: 2, Paused: true}}}
 		},
-		Search: func() search.Stats { return search.Stats{} },
+		Search:  func() search.Stats { return search.Stats{} },
+		Watches: func() Watches { return Watches{} },
+		Push:    func() map[push.Outcome]uint64 { return map[push.Outcome]uint64{{Kind: push.Ntfy, Result: "sent"}: 1} },
 		Durable: func() []durable.Stats {
 			return []durable.Stats{{Group: "webhook:crm", Source: "eu", Holding: true, Handled: 6, Failures: 3, Dead: 1}}
 		},

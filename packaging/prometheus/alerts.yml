@@ -112,6 +112,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.group }} could not handle {{ $value }} events. The command "imapd events dead list" shows them.'
+      - alert: StarlingWatchFails
+        expr: 'sum(starling_watch_failing) > 0'
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} watched accounts cannot be read. The command "imapd events watches --failing" shows why.'
       - alert: StarlingNoticesFail
         expr: 'sum by (kind) (rate(starling_push_notices_total{result=~"delayed|failed"}[15m])) > sum by (kind) (rate(starling_push_notices_total{result="sent"}[15m]))'
         for: 30m
