@@ -4,16 +4,7 @@ import (
 	"context"
 
 	"github.com/starling-mail/starling/internal/push"
-	"github.com/starling-mail/starling/mailbox"
 )
-
-// deviceOwner finds a user who can have devices. The user's mail may be on an upstream.
-func (s *Service) deviceOwner(ctx context.Context, name string) (mailbox.User, error) {
-	if s.Push == nil {
-		return mailbox.User{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "device", Text: "the configuration has no server and no certificate in [push]"}
-	}
-	return s.Push.User(ctx, name)
-}
 
 // ListDevices returns the devices that get notices of a user's mail, without their secrets.
 type ListDevices struct {
@@ -21,7 +12,7 @@ type ListDevices struct {
 }
 
 func (o ListDevices) do(ctx context.Context, s *Service) ([]push.Device, error) {
-	u, err := s.deviceOwner(ctx, o.User)
+	u, err := s.Push.User(ctx, o.User)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +26,7 @@ type AddDevice struct {
 }
 
 func (o AddDevice) do(ctx context.Context, s *Service) (push.Device, error) {
-	u, err := s.deviceOwner(ctx, o.User)
+	u, err := s.Push.User(ctx, o.User)
 	if err != nil {
 		return push.Device{}, err
 	}
@@ -49,7 +40,7 @@ type RemoveDevice struct {
 }
 
 func (o RemoveDevice) do(ctx context.Context, s *Service) (None, error) {
-	u, err := s.deviceOwner(ctx, o.User)
+	u, err := s.Push.User(ctx, o.User)
 	if err != nil {
 		return None{}, err
 	}
@@ -60,7 +51,7 @@ func (o RemoveDevice) do(ctx context.Context, s *Service) (None, error) {
 type TestDevice RemoveDevice
 
 func (o TestDevice) do(ctx context.Context, s *Service) (None, error) {
-	u, err := s.deviceOwner(ctx, o.User)
+	u, err := s.Push.User(ctx, o.User)
 	if err != nil {
 		return None{}, err
 	}

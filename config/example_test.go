@@ -49,7 +49,7 @@ func TestExample(t *testing.T) {
 	}
 	written := indexLines(string(doc))
 	for _, k := range keysOf(t, Default()) {
-		if k.path == "upstream" || k.path == "webhook" || k.path == "auth.source" {
+		if k.path == "upstream" || k.path == "webhook" || k.path == "watch" || k.path == "auth.source" {
 			continue // TestExampleTables, TestExampleSources
 		}
 		if written[k.path] == 0 {

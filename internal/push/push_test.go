@@ -380,9 +380,6 @@ func TestAppleDevicesExpire(t *testing.T) {
 		w.hasDevices(1)
 		time.Sleep(2 * time.Hour)
 		w.hasDevices(0)
-		if watches, err := w.Watches(w.Context()); err != nil || len(watches) > 0 {
-			w.Error(watches, err)
-		}
 		w.node(w.o)
 		if synctest.Wait(); len(w.entries.list(devicesEntry)) > 0 {
 			w.Error("the device is still stored")
@@ -457,6 +454,9 @@ func TestBadDevices(t *testing.T) {
 			w.Error("an administrator can register a device for another user")
 		}
 		w.register(deviceToken)
+		if first, other, again := w.ntfy("0", ""), w.ntfy("1", ""), w.ntfy("0", "count"); again.ID != first.ID || again.ID == other.ID {
+			w.Errorf("%s was added again as %s", first.ID, again.ID)
+		}
 		for i := range maxDevices { // the last one replaces the Apple device
 			w.ntfy(fmt.Sprint(i), "")
 		}
@@ -524,5 +524,21 @@ func TestJunkAndOtherChanges(t *testing.T) {
 		w.after(0, "t")
 		handle(arrival("INBOX"))
 		w.after(0, "t", "New mail")
+	})
+}
+
+// TestForeignPassword: a device whose password another server verifies ends when this password is
+// refused, and no other device does.
+func TestForeignPassword(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for i, password := range []string{"old", "other"} {
+			seal := w.Seal(&mailbox.User{Name: "ada", Created: time.Now()}, auth.Credentials{Password: password})
+			_, err := w.Register(w.Context(), "ada", seal, wire.ApplePush{AccountID: accountID, Token: strings.Repeat(fmt.Sprint(i+1), 64), Subtopic: "com.apple.mobilemail"})
+			w.must(err)
+		}
+		w.Refused(w.Context(), auth.Credentials{User: "ada", Password: "a guess"})
+		w.hasDevices(2)
+		w.Refused(w.Context(), auth.Credentials{User: "ada", Password: "old"})
+		w.hasDevices(1)
 	})
 }

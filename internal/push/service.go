@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"reflect"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,8 +67,11 @@ func New(o Options) *Service {
 // Servers returns Options.Servers.
 func (s *Service) Servers() []Server { return s.o.Servers }
 
-// User calls Options.User.
+// User finds a user who can have devices. s is nil if there are none.
 func (s *Service) User(ctx context.Context, name string) (mailbox.User, error) {
+	if s == nil {
+		return mailbox.User{}, refuse(mailbox.Cannot, "the configuration has no server and no certificate in [push]")
+	}
 	return s.o.User(ctx, name)
 }
 
@@ -90,7 +92,8 @@ func (s *Service) Start() error {
 	})
 	s.running.Go(func() {
 		for range pause.Ticks(s.ctx, 24*time.Hour) {
-			s.logFailure(s.removeExpired(), "cannot remove expired devices")
+			_, err := s.Watches(s.ctx)
+			s.logFailure(err, "cannot remove expired devices")
 		}
 	})
 	return nil
@@ -186,35 +189,23 @@ func (s *Service) drop(ctx context.Context, account mailbox.AccountID, unwanted 
 	return s.edit(ctx, account, func(d *Device) bool { return !unwanted(*d) })
 }
 
-// eachAccount calls visit for each account with devices.
-func (s *Service) eachAccount(ctx context.Context, visit func(mailbox.AccountID, []Device)) error {
+// Watches returns the folders of all devices, by the names of their users. It removes the expired
+// devices that it finds.
+func (s *Service) Watches(ctx context.Context) (map[string][]string, error) {
+	folders := make(map[string][]string)
 	for e, err := range s.o.Entries.EachEntry(ctx, devicesEntry) {
 		if err != nil {
-			return err
+			return folders, err
 		}
 		list, err := decode[[]Device](e.Value)
 		s.logFailure(err, "cannot read the devices of an account")
-		visit(e.Account, list)
-	}
-	return nil
-}
-
-func (s *Service) removeExpired() error {
-	return s.eachAccount(s.ctx, func(account mailbox.AccountID, list []Device) {
-		if slices.ContainsFunc(list, Device.expired) {
-			s.logFailure(s.drop(s.ctx, account, Device.expired), "cannot remove expired devices")
-		}
-	})
-}
-
-// Watches returns the folders of all devices, by the names of their users.
-func (s *Service) Watches(ctx context.Context) (map[string][]string, error) {
-	folders := make(map[string][]string)
-	return folders, s.eachAccount(ctx, func(_ mailbox.AccountID, list []Device) {
 		for _, d := range list {
-			if !d.expired() && s.offers(&d) {
+			if d.expired() {
+				s.logFailure(s.drop(ctx, e.Account, Device.expired), "cannot remove expired devices")
+			} else if s.offers(&d) {
 				folders[d.User] = append(folders[d.User], d.Folders...)
 			}
 		}
-	})
+	}
+	return folders, nil
 }
