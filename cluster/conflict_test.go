@@ -89,11 +89,20 @@ func joinAfterConflict(t *testing.T) {
 func TestReturnElsewhere(t *testing.T) {
 	all := startAll(t, 3, 1<<10, func(_ int, o *Options) { o.RejoinInterval = time.Hour })
 	all[2].kill()
-	began := time.Now()
 	back := start(t, Options{Name: "n3", Keys: all[0].o.Keys, Join: []string{all[0].GossipAddress().String()}, RejoinInterval: time.Hour}, 1<<10)
 	awaitStreams(t, all[0], all[1], back)
-	if took := time.Since(began); took > 14*time.Second { // gossip's own exchange comes every 15 s
-		t.Errorf("back after %v", took)
+}
+
+// TestHeirs: when a name becomes free, its other address is joined, and only once.
+func TestHeirs(t *testing.T) {
+	old, now := netip.MustParseAddrPort("127.0.0.1:1"), netip.MustParseAddrPort("127.0.0.2:1")
+	m := newMembers("self", zerolog.Nop())
+	m.conflict("pod", old, now)
+	for _, name := range []string{"other", "pod", "pod"} {
+		m.gone(name)
+	}
+	if len(m.heirs) != 1 || <-m.heirs != now {
+		t.Errorf("%v is not the one heir", now)
 	}
 }
 

@@ -38,7 +38,7 @@ func TestPods(t *testing.T) {
 	idlers, _ := strconv.Atoi(os.Getenv("STARLING_PODS"))
 	full, settings := idlers > 0, "auth.argon2_memory = '8KiB'\nauth.argon2_time = 1\n"
 	if !full {
-		// Half the rate leaves room for a machine that stalls. Four nodes must still share it.
+		// A lower rate leaves room for a machine that stalls. Four nodes must still share it.
 		idlers, settings = 90, settings+"server.drain_delay = '2s'\nserver.drain_group = 20\ndirector.lease = '5s'\n"
 	}
 	t.Run("postgres", func(t *testing.T) {

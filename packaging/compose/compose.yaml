@@ -43,6 +43,7 @@ services:
   haproxy:
     image: haproxy:3.2
     restart: unless-stopped
+    ulimits: { nofile: 200000 }
     ports:
       - "143:10143"
       - "993:10993"

@@ -26,13 +26,9 @@ type bulk struct {
 	withoutText bool // the engine refused these documents with their text, so they are sent again without it
 }
 
-// An action is the first line of a change.
-type action struct {
-	ID string `json:"_id"`
-}
-
-func (b *bulk) action(uid imap.UID) action {
-	return action{fmt.Sprintf("%s-%s-%d", b.box, b.build, uid)}
+// action returns the content of the first line of a change.
+func (b *bulk) action(uid imap.UID) object {
+	return object{"_id": fmt.Sprintf("%s-%s-%d", b.box, b.build, uid)}
 }
 
 // index adds or replaces a message. If its document is too large for a request, index stores the

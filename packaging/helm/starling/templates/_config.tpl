@@ -33,7 +33,7 @@
 {{- define "starling.defaults" -}}
 [server]
 drain_on_stop = "{{ int .Values.drainSeconds }}s"
-drain_group = 40
+drain_group = 30 # with rebalance_rate below 50 a second, also when one follows the other
 
 [tls]
 certificates = [{ cert = "/tls/tls.crt", key = "/tls/tls.key" }]
@@ -49,6 +49,7 @@ keys_file = "/secrets/cluster.keys"
 advertise_gossip = "env:POD_IP"
 join = ["{{ include "starling.name" . }}-nodes.{{ .Release.Namespace }}.svc"]
 rebalance = true
+rebalance_rate = 15
 mode = "{{ ternary "interest" "broadcast" (ge (max .Values.replicas .Values.autoscaling.maxReplicas) 10) }}"
 
 {{- range $protocol, $port := include "starling.ports" . | fromYaml }}
