@@ -27,10 +27,11 @@ var batchTimeout = fmt.Sprintf(`SELECT set_config('lock_timeout', '%d', true)`, 
 type batcher struct {
 	turns   chan struct{} // has an element for each running batch
 	waiting chan *request // not buffered
+	wait    time.Duration // for a turn
 }
 
 func newBatcher() batcher {
-	return batcher{turns: make(chan struct{}, batchTurns), waiting: make(chan *request)}
+	return batcher{turns: make(chan struct{}, batchTurns), waiting: make(chan *request), wait: batchWait}
 }
 
 // tryBatched is like try, but a single small request may join the requests for other mailboxes. If
@@ -49,7 +50,7 @@ func (s *Store) tryBatched(ctx context.Context, group []*request) error {
 	case b.turns <- struct{}{}:
 		defer func() { <-b.turns }()
 		s.runBatch(ctx, b, r)
-	case <-time.After(batchWait):
+	case <-time.After(b.wait):
 		s.runBatch(ctx, b, r)
 	}
 	if err := <-r.batched; err == nil || mailbox.KindOf(err) == mailbox.Unknown {
@@ -58,9 +59,8 @@ func (s *Store) tryBatched(ctx context.Context, group []*request) error {
 	return s.try(ctx, group)
 }
 
-// runBatch runs first together with the waiting requests, and sends the outcome to each of them.
-func (s *Store) runBatch(ctx context.Context, b batcher, first *request) {
-	batch := []*request{first}
+// runBatch runs requests together with the waiting ones, and sends the outcome to each of them.
+func (s *Store) runBatch(ctx context.Context, b batcher, batch ...*request) {
 	for more := true; more && len(batch) < groupLen; {
 		select {
 		case r := <-b.waiting:
@@ -70,7 +70,7 @@ func (s *Store) runBatch(ctx context.Context, b batcher, first *request) {
 		}
 	}
 	err := errAlone
-	if guess := s.guessFor(batch); len(batch) > 1 && (first.reads || guess != nil) {
+	if guess := s.guessFor(batch); len(batch) > 1 && (batch[0].reads || guess != nil) {
 		err = s.attempt(ctx, batch, guess)
 	}
 	for _, r := range batch {

@@ -32,6 +32,7 @@ func crowd(t *testing.T) (s *Store, inboxes []mailbox.ID) {
 		add(t, s, inbox, mail(i, 200))
 		inboxes = append(inboxes, inbox)
 	}
+	s.guessBatches.wait, s.flagBatches.wait = time.Hour, time.Hour
 	for range batchTurns {
 		s.guessBatches.turns <- struct{}{}
 		s.flagBatches.turns <- struct{}{}
@@ -39,17 +40,21 @@ func crowd(t *testing.T) (s *Store, inboxes []mailbox.ID) {
 	return s, inboxes
 }
 
-// atOnce calls f for all mailboxes at the same time.
-func atOnce(t *testing.T, boxes []mailbox.ID, f func(i int, box mailbox.ID) error) {
+// inBatch calls f for all mailboxes of a crowd, and makes one batch of the requests. The function
+// ended waits for all calls.
+func inBatch(t *testing.T, s *Store, b batcher, boxes []mailbox.ID, f func(i int, box mailbox.ID) error) (ended func()) {
 	var all sync.WaitGroup
+	var batch []*request
 	for i, box := range boxes {
 		all.Go(func() {
 			if err := f(i, box); err != nil {
 				t.Errorf("mailbox %d: %v", i, err)
 			}
 		})
+		batch = append(batch, <-b.waiting)
 	}
-	all.Wait()
+	s.runBatch(t.Context(), b, batch...)
+	return all.Wait
 }
 
 func setFlag(t *testing.T, s *Store, box mailbox.ID, uid imap.UID, flag imap.Flag) error {
@@ -72,20 +77,19 @@ func hasMail(t *testing.T, s *Store, box mailbox.ID, uid imap.UID, text []byte, 
 func TestBatches(t *testing.T) {
 	s, inboxes := crowd(t)
 	flags := []imap.Flag{imap.FlagSeen, imap.FlagDeleted, imap.FlagFlagged}
-	const batches = `SELECT count(*) FROM (SELECT FROM messages WHERE (flags <> 0) = $1 GROUP BY xmin::text HAVING count(DISTINCT box) > 1) AS b`
-	uid := imap.UID(1)
-	for appended, flagged := false, false; !appended || !flagged; {
-		if uid++; uid > 100 {
-			t.Fatalf("appends have shared a transaction: %t; changes of flags: %t", appended, flagged)
+	oneTransaction := func() {
+		t.Helper()
+		if n := number(t, s, `SELECT count(DISTINCT xmin::text) FROM messages WHERE uid = 2`); n != 1 {
+			t.Errorf("%d transactions", n)
 		}
-		text := func(i int) []byte { return mail(100*int(uid)+i, 200+100*i) }
-		atOnce(t, inboxes, func(i int, box mailbox.ID) error { _, err := try(s, box, text(i)); return err })
-		appended = appended || number(t, s, batches, false) > 0
-		atOnce(t, inboxes, func(i int, box mailbox.ID) error { return setFlag(t, s, box, uid, flags[i%3]) })
-		flagged = flagged || number(t, s, batches, true) > 0
-		for i, box := range inboxes {
-			hasMail(t, s, box, uid, text(i), flags[i%3])
-		}
+	}
+	text := func(i int) []byte { return mail(100+i, 200+100*i) }
+	inBatch(t, s, s.guessBatches, inboxes, func(i int, box mailbox.ID) error { _, err := try(s, box, text(i)); return err })()
+	oneTransaction()
+	inBatch(t, s, s.flagBatches, inboxes, func(i int, box mailbox.ID) error { return setFlag(t, s, box, 2, flags[i%3]) })()
+	oneTransaction()
+	for i, box := range inboxes {
+		hasMail(t, s, box, 2, text(i), flags[i%3])
 	}
 	if found := check(t, s, true); len(found) > 0 {
 		t.Error(found)
@@ -109,7 +113,7 @@ func TestBatchWithExceptions(t *testing.T) {
 	}
 	refusals := map[int]mailbox.Kind{1: mailbox.OverQuota, 2: mailbox.NonExistent}
 	uids := make([]imap.UID, len(inboxes))
-	atOnce(t, inboxes, func(i int, box mailbox.ID) error {
+	inBatch(t, s, s.guessBatches, inboxes, func(i int, box mailbox.ID) error {
 		c, err := try(s, box, mail(i, 300))
 		if kind, refused := refusals[i]; refused {
 			if mailbox.KindOf(err) != kind {
@@ -121,9 +125,9 @@ func TestBatchWithExceptions(t *testing.T) {
 			uids[i] = c.Added[0].Start
 		}
 		return err
-	})
+	})()
 	// New keywords are charged to the accounts, which a batch cannot lock.
-	atOnce(t, inboxes[3:], func(_ int, box mailbox.ID) error { return setFlag(t, s, box, 2, "Work") })
+	inBatch(t, s, s.flagBatches, inboxes[3:], func(_ int, box mailbox.ID) error { return setFlag(t, s, box, 2, "Work") })()
 	for i := 3; i < len(inboxes); i++ {
 		hasMail(t, s, inboxes[i], 2, mail(i, 300), "Work")
 	}
@@ -139,9 +143,9 @@ func TestLockedMailboxHoldsUpNoBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close(t.Context())
-	for _, write := range []func(mailbox.ID) error{
-		func(box mailbox.ID) error { _, err := try(s, box, mail(1, 200)); return err },
-		func(box mailbox.ID) error { return setFlag(t, s, box, 1, imap.FlagSeen) },
+	for b, write := range map[batcher]func(mailbox.ID) error{
+		s.guessBatches: func(box mailbox.ID) error { _, err := try(s, box, mail(1, 200)); return err },
+		s.flagBatches:  func(box mailbox.ID) error { return setFlag(t, s, box, 1, imap.FlagSeen) },
 	} {
 		lock, err := c.Begin(t.Context())
 		if err == nil {
@@ -150,16 +154,18 @@ func TestLockedMailboxHoldsUpNoBatch(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		start, waiter := time.Now(), make(chan error)
-		go func() { waiter <- write(inboxes[0]) }()
-		atOnce(t, inboxes[1:], func(_ int, box mailbox.ID) error { return write(box) })
-		if took := time.Since(start); took > s.o.Timeout/2 {
-			t.Errorf("the others have waited for %v", took)
+		start, done := time.Now(), make(chan int, len(inboxes))
+		ended := inBatch(t, s, b, inboxes, func(i int, box mailbox.ID) error {
+			defer func() { done <- i }()
+			return write(box)
+		})
+		for range inboxes[1:] {
+			if i, took := <-done, time.Since(start); i == 0 || took > s.o.Timeout/2 {
+				t.Errorf("the write to mailbox %d has ended after %v", i, took)
+			}
 		}
 		lock.Rollback(t.Context())
-		if err := <-waiter; err != nil {
-			t.Error(err)
-		}
+		ended()
 	}
 }
 
