@@ -2,6 +2,7 @@ package imapserver_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,10 +11,12 @@ import (
 	"time"
 
 	"github.com/emersion/go-imap/v2"
+	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/sharing"
 )
 
 // A rowCounter counts the rows that the server reads, other than through the tracker.
@@ -62,12 +65,21 @@ func TestSift(t *testing.T) {
 	}
 	store := &rowCounter{Store: h.store}
 	counted := &host{t: t, log: h.log, store: h.store, user: h.user, options: h.options}
-	counted.options.Store = store
+	bob, err := h.store.AddUser(t.Context(), mailbox.User{Name: "bob"}, nil)
+	if err == nil {
+		err = h.store.ChangeRights(t.Context(), mailbox.RightsChange{Mailbox: inbox.ID, Owner: h.user.Account, To: mailbox.Grantee{User: bob.Account}, Add: mailbox.AllRights})
+	}
+	counted.options.Store, counted.options.Sharing = store, sharing.Watch(h.store, zerolog.Nop())
+	defer counted.options.Sharing.Close()
+	if err := errors.Join(err, counted.options.Sharing.Refresh(t.Context())); err != nil {
+		t.Fatal(err)
+	}
 	if counted.server, err = imapserver.New(counted.options); err != nil {
 		t.Fatal(err)
 	}
 	defer counted.shutdown()
-	c := counted.login(counted.listen(imapserver.ListenerOptions{}))
+	addr := counted.listen(imapserver.ListenerOptions{})
+	c := counted.login(addr)
 	c.ok("SELECT INBOX (CONDSTORE)")
 	if c.ok("EXPUNGE"); store.sifted.Load() > 0 {
 		t.Error("EXPUNGE has asked the store, although no message is deleted")
@@ -89,5 +101,16 @@ func TestSift(t *testing.T) {
 	}
 	if got, want := c.ok("EXPUNGE"), []string{"* 6000 EXPUNGE", "* 4000 EXPUNGE", "* 7 EXPUNGE"}; len(got) < 3 || !slices.Equal(got[:3], want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+
+	// A guest with a private \Seen has read none of the messages that the owner has read.
+	if err := h.store.SetPrivateSeen(t.Context(), inbox.ID, true); err != nil {
+		t.Fatal(err)
+	}
+	guest := counted.greeted(addr)
+	guest.ok("LOGIN bob secret")
+	guest.ok(`SELECT "Other Users/alice/INBOX"`)
+	if got := guest.ok("SEARCH RETURN (COUNT) UNSEEN"); len(got) != 1 || !strings.HasSuffix(got[0], " COUNT 5997") {
+		t.Errorf("the guest has got %q", got)
 	}
 }
