@@ -542,3 +542,18 @@ func TestForeignPassword(t *testing.T) {
 		w.hasDevices(1)
 	})
 }
+
+// TestEarlyTimer: a timer sends no notice that is not due, or that another node has claimed.
+func TestEarlyTimer(t *testing.T) {
+	inWorld(t, func(w *world) {
+		key := noticeKey{w.user.Account, w.ntfy("t", "").ID}
+		w.phones.Answer("t", phone.Hang)
+		w.arrive("one")
+		for asked := range 2 {
+			if w.must(w.attempt(key)); w.phones.Asked("t") != asked {
+				w.Fatalf("%d requests, want %d", w.phones.Asked("t"), asked)
+			}
+			time.Sleep(2 * time.Second)
+		}
+	})
+}
