@@ -59,7 +59,12 @@ func TestSame(t *testing.T) {
 	if !a.Blob.IsZero() || b.Blob.IsZero() || b.Data != nil {
 		t.Fatalf("blobs %s and %s", a.Blob, b.Blob)
 	}
-	if a.EmailID != b.EmailID || a.Thread != b.Thread || !bytes.Equal(a.Structure, b.Structure) || a.Preview != b.Preview || a.Size() != b.Size() || a.Size() != int64(len(mail)) {
+	m, err := message.Decode(b.Structure)
+	if err != nil || m.Preview != b.Preview || small.Preview([]byte(mail)) != b.Preview {
+		t.Fatalf("structure %+v, %v", m, err)
+	}
+	m.Preview = "" // the structure of a small inline message has none
+	if a.EmailID != b.EmailID || a.Thread != b.Thread || !bytes.Equal(a.Structure, m.AppendBinary(nil)) || a.Preview != b.Preview || a.Size() != b.Size() || a.Size() != int64(len(mail)) {
 		t.Errorf("inline %+v\nblob   %+v", a, b)
 	}
 	if !a.HasID || len(a.Keys) != 4 || a.Keys[0] != threadKey("me@x") || a.Keys[1] != threadKey("parent@x") || a.Thread != threadKey("root@x") {
