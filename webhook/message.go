@@ -145,7 +145,7 @@ func (n *Names) eachAdded(ctx context.Context, e mailbox.Event, onlyArrived bool
 
 // describe reads messages of the local store.
 func (n *Names) describe(ctx context.Context, c *mailbox.Change, uids imap.UIDSet) (map[imap.UID]Message, error) {
-	const fields = mailstore.FieldReceived | mailstore.FieldSize | mailstore.FieldStructure
+	const fields = mailstore.FieldReceived | mailstore.FieldSize | mailstore.FieldStructure | mailstore.FieldPreview
 	found, page := map[imap.UID]Message{}, mailstore.Page{}
 	for err := range mailstore.Pages(ctx, n.store, c.Mailbox, uids, fields, describeBatch, &page) {
 		if err != nil {
@@ -153,6 +153,7 @@ func (n *Names) describe(ctx context.Context, c *mailbox.Change, uids imap.UIDSe
 		}
 		for _, r := range page.Rows {
 			if m, err := message.Decode(r.Structure); err == nil {
+				m.Preview = r.Preview
 				found[r.UID] = Message{UID: uint32(r.UID), Arrived: c.Delivered, Received: r.Received.UTC(), Size: r.Size, Summary: m.Summary()}
 			}
 		}

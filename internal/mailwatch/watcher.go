@@ -177,7 +177,7 @@ func (w *Watcher) Retry() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, a := range w.accounts {
-		if a.failures > 0 {
+		if a.failures > 0 || a.busy {
 			a.due = time.Time{}
 		}
 	}
@@ -202,7 +202,7 @@ func (w *Watcher) start(a *account, slots chan struct{}) {
 func (w *Watcher) run(a *account, hinted bool) (again bool) {
 	w.mu.Lock()
 	l := look{Watcher: w, account: a, names: a.mailboxes, since: a.added, patient: a.failures+1 < patience}
-	a.again = false
+	a.again, a.due = false, time.Now().Add(w.o.Interval) // not at the end: it may become due meanwhile
 	w.mu.Unlock()
 	more, err := l.run(w.ctx)
 	if err != nil && w.ctx.Err() == nil {
@@ -214,19 +214,19 @@ func (w *Watcher) run(a *account, hinted bool) (again bool) {
 	defer w.mu.Unlock()
 	w.stats.Looks++
 	w.stats.Messages, w.stats.Resets = w.stats.Messages+l.messages, w.stats.Resets+l.resets
-	rest := w.o.Interval
 	if a.failures++; err == nil {
 		a.failures = 0
 	}
 	if Temporary(err) {
-		rest, w.unreached = min(rest, 250*time.Millisecond<<min(a.failures, retries)), cmp.Or(w.unreached, time.Now())
+		rest := min(w.o.Interval, 250*time.Millisecond<<min(a.failures, retries))
+		a.due, w.unreached = time.Now().Add(rest), cmp.Or(w.unreached, time.Now())
 		if hinted && a.failures <= retries {
 			time.AfterFunc(rest, func() { w.Hint(a.user) })
 		}
 	} else {
 		w.unreached = time.Time{}
 	}
-	a.due, a.busy = time.Now().Add(rest), (a.again || more) && w.ctx.Err() == nil
+	a.busy = (a.again || more) && w.ctx.Err() == nil
 	return a.busy
 }
 

@@ -202,6 +202,24 @@ func TestGiveUp(t *testing.T) {
 	}
 }
 
+// TestLeadDuringLook: a node that begins to lead during a look looks again, to begin IDLE.
+func TestLeadDuringLook(t *testing.T) {
+	l := newLab(t)
+	w := l.node("INBOX")
+	route := w.o.Route
+	w.o.Route = func(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) error {
+		w.setLeading(true)
+		return route(ctx, user, connect)
+	}
+	if l.look(w); len(w.dueAccounts()) != 1 {
+		t.Error("the account is not due")
+	}
+	w.o.Route = route
+	if l.look(w); len(w.dueAccounts()) != 0 {
+		t.Error("the account is due again")
+	}
+}
+
 // TestSet: only a complete list ends watches, and only those that are older than the list.
 func TestSet(t *testing.T) {
 	l := newLab(t)
