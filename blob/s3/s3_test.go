@@ -384,6 +384,11 @@ func TestRequests(t *testing.T) {
 		}
 		b.ReadAt(make([]byte, 1<<20), 0)
 	})
+	count("table of frames", 1, func() {
+		b.ReadAt(make([]byte, 9), b.Size()-9)
+		b.ReadAt(make([]byte, 600), b.Size()-600)
+		b.ReadAt(make([]byte, 50_000), 0)
+	})
 	count("read", 2, func() { read(t, b) })
 	b.Close()
 }
