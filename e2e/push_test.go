@@ -208,7 +208,7 @@ func TestPushForUpstream(t *testing.T) {
 	}
 	c = rawLogin(t, n.IMAP)
 	c.command(t, "SELECT INBOX")
-	c.command(t, "MOVE 1:2 Work")
+	c.command(t, "MOVE 2 Work") // the old mail is only seconds old, so its move would count as an arrival
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
