@@ -7,8 +7,8 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// Users returns the names of users: all of a file, the result of the SQL statement query, or those
-// who match the LDAP filter query.
+// Users returns the names of all users of a file, in the result of the SQL statement query, or in
+// the entries that match the LDAP filter query.
 func (s *Source) Users(ctx context.Context, query string) ([]string, error) {
 	switch b := s.o.Backend.(type) {
 	case *PasswdFile:
