@@ -62,7 +62,7 @@ packages:
 	scripts/install-test-packages
 	scripts/install-conda-packages || true
 
-# The Helm chart's nodes with 1,000 idle clients, as in docs/kubernetes.md; about ten minutes, as root.
+# The Helm chart's nodes with 1,000 idle clients, as in docs/kubernetes.md; about a quarter of an hour, as root.
 test-pods: packages
 	STARLING_E2E=1 STARLING_PODS=1000 $(GO) test -count 1 -timeout 40m -parallel 1 -v -run TestPods ./e2e
 
