@@ -27,8 +27,8 @@ var allUIDs = imap.UIDSet{{Start: 1, Stop: maxUID}}
 // returns the part of uids that is above all bundles.
 func eachBundle(c *sqlite3.Conn, box int64, uids imap.UIDSet, only mailstore.Filter, visit func(*bundle) error) (rest imap.UIDSet, err error) {
 	var end imap.UID
-	if _, err := row(c, `SELECT max(last) FROM bundles WHERE box = ?`, func(r *sqlite3.Stmt) { end = imap.UID(r.Int(0)) }, box); err != nil {
-		return nil, err
+	if _, err := row(c, `SELECT max(last) FROM bundles WHERE box = ?`, func(r *sqlite3.Stmt) { end = imap.UID(r.Int(0)) }, box); err != nil || end == 0 {
+		return uids, err
 	}
 	var b bundle
 	for _, r := range uids {

@@ -110,7 +110,7 @@ func (s *Store) fillPage(c *sqlite3.Conn, b *box, uids imap.UIDSet, fields mails
 	if err != nil || len(uids) == 0 {
 		return err
 	}
-	var read imap.UIDSet // their rows may have outdated flags
+	read := make(imap.UIDSet, 0, 8) // their rows may have outdated flags
 	words, size, q, i := rules.Words{}, 0, pageQuery(fields), len(p.Rows)
 	for ; len(uids) > 0 && err == nil; uids = uids[1:] {
 		err = rows(c, q, func(r *sqlite3.Stmt) error {
