@@ -299,3 +299,23 @@ func TestTooManyEarly(t *testing.T) {
 		c.same(t)
 	})
 }
+
+// TestOpenAfterLostChanges shows that a client gets the store's state, even if the node remembers
+// changes of the closed mailbox that the store has lost.
+func TestOpenAfterLostChanges(t *testing.T) {
+	for name, lose := range map[string]func(*world){
+		"StoreWentBack": func(w *world) { w.store.rewind() },
+		"MessageIsBack": func(w *world) { w.store.revive(3); w.store.trim() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.store.add(5, 0)
+				w.store.expunge(3)
+				openClient(t, w.set, w.store).view.Close()
+				lose(w)
+				w.tracker().compareLater()
+				openClient(t, w.set, w.store).same(t)
+			})
+		})
+	}
+}

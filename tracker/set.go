@@ -152,8 +152,16 @@ func (s *Set) open(ctx context.Context, box mailbox.ID, guest mailbox.AccountID,
 			t.markStale()
 		}
 		announced := t.announcement()
-		if err := t.reach(ctx, 0, 0); err != nil {
+		remembered, _ := t.knowledge()
+		err = t.reach(ctx, 0, 0)
+		if _, doubted := t.knowledge(); doubted && err == nil {
+			err = t.reach(ctx, 0, 0) // a second Snapshot decides
+		}
+		if err != nil {
 			s.release(t)
+			if remembered && t.ended() != nil {
+				continue // the store contradicts the tracker, but this client knows nothing yet
+			}
 			return nil, err
 		}
 		t.findUnseen(ctx)
@@ -297,4 +305,12 @@ func (s *Set) Stats() Stats {
 	out.Repairs, out.Resyncs, out.Failed = n.repairs.Load(), n.resyncs.Load(), n.failures.Load()
 	out.SetBack = n.setBack.Load()
 	return out
+}
+
+// knowledge reports whether t has loaded the mailbox, and whether expunged messages seem to exist
+// again.
+func (t *tracker) knowledge() (loaded, doubted bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.loaded, len(t.revived) > 0
 }
