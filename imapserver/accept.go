@@ -55,8 +55,8 @@ func byeFor(why door.Reason) *byeError {
 // serves the client.
 func (c *conn) greet(why park.Reason) error {
 	if c.listener.ImplicitTLS {
-		if err := c.stream.StartTLS(c.srv.closing, c.srv.opts.TLS, c.spot.Buffered()); err != nil {
-			return &handshakeError{err}
+		if err := c.handshake(); err != nil {
+			return err
 		}
 	}
 	c.enc.Begin("", imap.StatusResponseTypeOK)

@@ -2,7 +2,6 @@ package imapserver
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"github.com/emersion/go-imap/v2"
@@ -12,8 +11,8 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// append is APPEND (RFC 9051 §6.3.12). It checks everything it can before the client sends the
-// message.
+// append is APPEND (RFC 9051 §6.3.12). It checks everything it can before the client sends a
+// message. Of several messages it appends all or none (RFC 3502).
 func (c *conn) append() error {
 	args, err := c.dec.Append()
 	if err != nil {
@@ -26,25 +25,51 @@ func (c *conn) append() error {
 	if err != nil {
 		return err
 	}
-	if err := c.mayAppend(&args, &box); err != nil {
-		return err
+	var list []mailstore.Incoming
+	for {
+		if err := c.mayAppend(&args, &box); err != nil {
+			return err
+		}
+		draft, err := c.receiveMessage(&args)
+		if err != nil {
+			return err
+		}
+		defer draft.Discard()
+		list = append(list, c.incoming(&args, &box, draft))
+		memory := appendMemory(&args, draft)
+		if another, err := c.dec.AppendNext(&args); err != nil {
+			return err
+		} else if !another {
+			break
+		}
+		if c.lacks(mailstore.MultiAppend) {
+			return errUnknown
+		}
+		defer c.srv.appending.Add(-memory)
+		if st := c.srv.settings.Load(); c.srv.appending.Add(memory) > st.AppendMemory || len(list) >= st.AppendMessages {
+			return no(imap.ResponseCodeLimit, "too many messages at once: append them in several commands")
+		}
+		if err := c.checkMessage(&args); err != nil {
+			return err
+		}
 	}
-	draft, err := c.receiveMessage(&args)
-	if err != nil {
-		return err
-	}
-	defer draft.Discard()
-	if several, err := c.appendSeveral(&args, &box, draft); several || err != nil {
-		return err
-	}
-	list := []mailstore.Incoming{c.incoming(&args, &box, draft)}
+
 	seen := c.withoutSeen(&box, list)
 	done, err := c.srv.opts.Store.Append(c.srv.commands, box.ID, list)
 	if err != nil {
 		return tryCreate(args.Mailbox, err) // it was deleted meanwhile
 	}
-	c.markAdded(&box, done.New(), seen)
-	return c.appended(&box, &done)
+	uids := done.New()
+	c.markAdded(&box, uids, seen)
+	if c.session != nil && c.session.box == box.ID {
+		if err := c.catchUp(done.Change); err != nil {
+			return err
+		}
+	}
+	if c.mayKnowUIDs(&box) && len(uids) > 0 {
+		c.reply = func(tag string) { c.enc.AppendUID(tag, done.UIDValidity, uids, "APPEND completed") }
+	}
+	return nil
 }
 
 // checkMessage returns an error if the arguments for a message are not valid.
@@ -92,6 +117,7 @@ const smallMessage = 64 << 10
 
 var (
 	errEmpty  = no(imap.ResponseCodeCannot, "the message is empty")
+	errFull   = no(imap.ResponseCodeOverQuota, "the mailbox is full")
 	errTooBig = no(imap.ResponseCodeTooBig, "the message is larger than this server accepts") // RFC 7889 §4
 )
 
@@ -120,52 +146,9 @@ func (c *conn) mayAppend(args *wire.Append, to *mailstore.Info) error {
 		return err
 	}
 	if !q.Limits.Fits(q.Usage, mailbox.QuotaUsage{Storage: m.Size, Messages: 1}) {
-		return no(imap.ResponseCodeOverQuota, "the mailbox is full")
+		return errFull
 	}
 	return nil
-}
-
-// appendSeveral reads on after the first message of APPEND. If further messages follow, it receives
-// them, appends all messages or none (RFC 3502), answers the command, and returns true.
-func (c *conn) appendSeveral(args *wire.Append, box *mailstore.Info, first mailstore.Draft) (several bool, err error) {
-	message, memory := c.incoming(args, box, first), appendMemory(args, first)
-	if several, err = c.dec.AppendNext(args); err != nil || !several {
-		return several, err
-	}
-	if err := c.require(mailstore.MultiAppend, true); err != nil {
-		return true, err
-	}
-	list := []mailstore.Incoming{message}
-	held := &c.srv.appending
-	for several {
-		st := c.srv.settings.Load()
-		defer held.Add(-memory)
-		if held.Add(memory) > st.AppendMemory || len(list) >= st.AppendMessages {
-			return true, no(imap.ResponseCodeLimit, "too many messages at once: append them in several commands")
-		}
-		if err := c.checkMessage(args); err != nil {
-			return true, err
-		}
-		if err := c.mayAppend(args, box); err != nil {
-			return true, err
-		}
-		draft, err := c.receiveMessage(args)
-		if err != nil {
-			return true, err
-		}
-		defer draft.Discard()
-		list, memory = append(list, c.incoming(args, box, draft)), appendMemory(args, draft)
-		if several, err = c.dec.AppendNext(args); err != nil {
-			return true, err
-		}
-	}
-	seen := c.withoutSeen(box, list)
-	done, err := c.srv.opts.Store.Append(c.srv.commands, box.ID, list)
-	if err != nil {
-		return true, err
-	}
-	c.markAdded(box, done.New(), seen)
-	return true, c.appended(box, &done)
 }
 
 // appendMemory returns how much a received message counts towards Settings.AppendMemory, in bytes.
@@ -191,20 +174,6 @@ func draftMemory(d mailstore.Draft) int64 {
 func (c *conn) incoming(args *wire.Append, to *mailstore.Info, draft mailstore.Draft) mailstore.Incoming {
 	flags := c.rightsOn(to).Limit(mailbox.Flags{}, mailbox.NewFlags(args.Flags...))
 	return mailstore.Incoming{Draft: draft, Flags: flags, Received: args.Date}
-}
-
-// appended brings the selected mailbox up to date with the new messages, if they are in it, and
-// puts their UIDs into the tagged response.
-func (c *conn) appended(box *mailstore.Info, done *mailstore.Appended) error {
-	if c.session != nil && c.session.box == box.ID {
-		if err := c.catchUp(done.Change); err != nil {
-			return err
-		}
-	}
-	if uids, validity := done.New(), done.UIDValidity; c.mayKnowUIDs(box) && len(uids) > 0 {
-		c.reply = func(tag string) { c.enc.AppendUID(tag, validity, uids, "APPEND completed") }
-	}
-	return nil
 }
 
 // replace is REPLACE and UID REPLACE (RFC 8508 §3): clients use it to save a draft again. It
@@ -235,7 +204,7 @@ func (c *conn) replace() error {
 	if err := c.checkMessage(&args.Append); err != nil {
 		return err
 	}
-	if err := c.mayAppend(&args.Append, &to); err != nil && !overQuota(err) {
+	if err := c.mayAppend(&args.Append, &to); err != nil && err != errFull {
 		return err // the store decides about the quota, because the old message makes room
 	}
 	draft, err := c.receiveMessage(&args.Append)
@@ -269,9 +238,4 @@ func (c *conn) replace() error {
 		c.replyModSeq("replaced")
 	}
 	return nil
-}
-
-func overQuota(err error) bool {
-	st, ok := errors.AsType[*statusError](err)
-	return ok && st.code == imap.ResponseCodeOverQuota
 }

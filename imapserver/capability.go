@@ -1,6 +1,7 @@
 package imapserver
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -116,7 +117,7 @@ func (c *conn) enable() error {
 	if err != nil {
 		return err
 	}
-	var now []string
+	response := "* ENABLED"
 	for _, name := range names {
 		var bits extension
 		var needs mailstore.Ability
@@ -137,14 +138,11 @@ func (c *conn) enable() error {
 				c.useCondStore()
 			}
 			c.enabled |= bits
-			now = append(now, name) // even if it was enabled before
+			response += " " + name // even if it was enabled before
 		}
 	}
 	c.configure()
-	c.enc.Raw("* ENABLED")
-	if len(now) > 0 {
-		c.enc.Raw(" " + strings.Join(now, " "))
-	}
+	c.enc.Raw(response)
 	c.enc.CRLF()
 	return nil
 }
@@ -211,39 +209,14 @@ func (c *conn) require(a mailstore.Ability, used bool) error {
 }
 
 func (c *conn) requireForFetch(items *wire.FetchItems) error {
-	if c.backend.Lacks == 0 {
-		return nil
+	binary := func(s wire.FetchSection) bool {
+		return s.Kind == wire.SectionBinary || s.Kind == wire.SectionBinarySize
 	}
-	binary := false
-	for i := range items.Sections {
-		k := items.Sections[i].Kind
-		binary = binary || k == wire.SectionBinary || k == wire.SectionBinarySize
-	}
-	var uses mailstore.Ability
-	for _, item := range []struct {
-		wanted bool
-		needs  mailstore.Ability
-	}{
-		{items.EmailID || items.ThreadID, mailstore.ObjectIDs},
-		{items.SaveDate, mailstore.SaveDates},
-		{items.Preview, mailstore.Previews},
-		{binary, mailstore.Binary},
-	} {
-		if item.wanted {
-			uses |= item.needs
-		}
-	}
-	return c.require(uses, true)
-}
-
-func (c *conn) requireForStatus(o *imap.StatusOptions, mailboxID bool) error {
-	if err := c.require(mailstore.ObjectIDs, mailboxID); err != nil {
-		return err
-	}
-	if err := c.require(mailstore.ModSeqs, o.HighestModSeq); err != nil {
-		return err
-	}
-	return c.require(mailstore.Sizes, o.Size || o.NumDeleted || o.DeletedStorage)
+	return cmp.Or(
+		c.require(mailstore.ObjectIDs, items.EmailID || items.ThreadID),
+		c.require(mailstore.SaveDates, items.SaveDate),
+		c.require(mailstore.Previews, items.Preview),
+		c.require(mailstore.Binary, slices.ContainsFunc(items.Sections, binary)))
 }
 
 // useCondStore notes that the client uses mod-sequences, and sends the HIGHESTMODSEQ of the

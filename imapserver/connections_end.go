@@ -3,6 +3,7 @@ package imapserver
 import (
 	"context"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/door"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -184,9 +186,7 @@ func (s *Server) CompareUsers() {
 		if ok, _ := s.logLimiter.Due("compare users"); ok {
 			s.opts.Log.Warn().Err(err).Msg("cannot compare the users of open connections with the store; trying again")
 		}
-		select {
-		case <-time.After(retryAfter):
-		case <-s.closing.Done():
+		if pause.Sleep(s.closing, retryAfter) != nil {
 			return
 		}
 	}
@@ -239,11 +239,7 @@ func (l *userChanges) begin(name string, account mailbox.AccountID) {
 	now := time.Now()
 	if now.Sub(l.pruned) > userChangeLife {
 		l.pruned = now
-		for name, o := range l.byUser {
-			if now.Sub(o.at) > userChangeLife {
-				delete(l.byUser, name)
-			}
-		}
+		maps.DeleteFunc(l.byUser, func(_ string, o *userChange) bool { return now.Sub(o.at) > userChangeLife })
 	}
 	o := l.user(name)
 	o.account, o.at, o.done = account, now, false

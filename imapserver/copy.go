@@ -37,10 +37,9 @@ func (c *conn) copyMessages(move bool) error {
 	if err := which.expunged(); err != nil {
 		return err
 	}
-	transfer := c.copier(&to, move)
 	var done mailstore.Copied
 	err = c.whileWorking(func() (err error) {
-		done, err = transfer(c.srv.commands, c.session.box, to.ID, which.UIDs)
+		done, err = c.transfer(&to, which.UIDs, move)
 		return err
 	})
 	copyUID := c.mayKnowUIDs(&to) && len(done.Dest) > 0
@@ -59,11 +58,8 @@ func (c *conn) copyMessages(move bool) error {
 		}
 	}
 	if !move {
-		if !copyUID {
-			return nil
-		}
-		c.reply = func(tag string) {
-			c.enc.CopyUID(tag, done.UIDValidity, done.Source, done.Dest, "copied")
+		if copyUID {
+			c.reply = func(tag string) { c.enc.CopyUID(tag, done.UIDValidity, done.Source, done.Dest, "copied") }
 		}
 		return nil
 	}
@@ -81,20 +77,16 @@ func (c *conn) copyMessages(move bool) error {
 	return nil
 }
 
-// copier returns the function that copies or moves messages from the selected mailbox to another
-// one. The store does it in one transaction, but only within an account, and with the flags that the
-// owner sees.
-func (c *conn) copier(to *mailstore.Info, move bool) func(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	rights, info := c.rightsOn(to), to
-	switch {
+// transfer copies or moves messages from the selected mailbox to another one. The store does it in
+// one transaction, but only within an account, and with the flags that the owner sees.
+func (c *conn) transfer(to *mailstore.Info, uids imap.UIDSet, move bool) (mailstore.Copied, error) {
+	switch rights := c.rightsOn(to); {
 	case c.srv.opts.Sharing != nil && (to.Account != c.session.account || c.session.view.HasPrivateSeen() || c.hasPrivateSeen(to) || !rights.Has(mailbox.RightSeen|mailbox.RightWrite|mailbox.RightDelete)):
-		return func(ctx context.Context, from, _ mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-			return c.copyAcross(ctx, from, info, uids, rights, move)
-		}
+		return c.copyAcross(c.srv.commands, c.session.box, to, uids, rights, move)
 	case move:
-		return c.srv.opts.Store.Move
+		return c.srv.opts.Store.Move(c.srv.commands, c.session.box, to.ID, uids)
 	}
-	return c.srv.opts.Store.Copy
+	return c.srv.opts.Store.Copy(c.srv.commands, c.session.box, to.ID, uids)
 }
 
 // copyAcross copies messages to any mailbox, all or none. The parameter rights has the user's rights

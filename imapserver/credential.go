@@ -6,21 +6,6 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// holdCredential makes the connection end when an upstream refuses the password or token of its
-// login. credential is nil for other logins.
-func (c *conn) holdCredential(credential mailbox.Credential) {
-	if c.credential = credential; credential != nil {
-		credential.Hold(c)
-	}
-}
-
-// releaseCredential undoes holdCredential, after the last command.
-func (c *conn) releaseCredential() {
-	if c.credential != nil {
-		c.credential.Release(c)
-	}
-}
-
 // Revoked implements mailbox.CredentialHolder.
 func (c *conn) Revoked(why *mailbox.Error) {
 	bye := &byeError{code: imap.ResponseCodeUnavailable, text: why.Text}

@@ -2,6 +2,7 @@ package imapserver
 
 import (
 	"encoding/hex"
+	"slices"
 
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
@@ -148,16 +149,7 @@ func (f *fetcher) cached(uids imap.UIDSet) error {
 		if r.ModSeq <= f.since {
 			continue
 		}
-		f.beginFetch(r)
-		if f.items.UID {
-			f.enc.FetchUID(r.UID)
-		}
-		if f.items.Flags {
-			f.writeFlagList(r.UID, r.Flags)
-		}
-		if f.items.ModSeq {
-			f.enc.FetchModSeq(uint64(r.ModSeq))
-		}
+		f.begin(r, false)
 		f.enc.FetchEnd()
 		if err := f.flushFull(); err != nil {
 			return err
@@ -225,19 +217,10 @@ func (f *fetcher) markSeen(uids imap.UIDSet) (seenModSeq mailbox.ModSeq, seen im
 	return done.Change.ModSeq, changedBy(done.Change), true
 }
 
-// marksSeen reports whether the FETCH must set \Seen.
+// marksSeen reports whether the FETCH must set \Seen, because it reads a section without PEEK.
 func (f *fetcher) marksSeen() bool {
-	return !f.session.readOnly && f.setsSeen() && f.rights().Has(mailbox.RightSeen)
-}
-
-// setsSeen reports whether the FETCH sets \Seen: it does if it reads a section without PEEK.
-func (f *fetcher) setsSeen() bool {
-	for i := range f.items.Sections {
-		if !f.items.Sections[i].Peek {
-			return true
-		}
-	}
-	return false
+	reads := slices.ContainsFunc(f.items.Sections, func(s wire.FetchSection) bool { return !s.Peek })
+	return reads && !f.session.readOnly && f.rights().Has(mailbox.RightSeen)
 }
 
 // message writes the response for message n. If it fails, it has written nothing, unless the error
@@ -254,12 +237,20 @@ func (f *fetcher) message(n uint32, r *mailstore.Row, nowSeen bool) error {
 	if items.Envelope && len(r.Envelope) == 0 {
 		return &mailbox.Error{Kind: mailbox.Corrupt, Op: "fetch", Err: message.ErrCorrupt}
 	}
-	sections, err := f.sections(r, m)
-	if err != nil {
-		return err
-	}
-	if sections != nil {
-		defer sections.Close()
+	sections := sectionWriter{conn: f.conn}
+	if len(items.Sections) > 0 {
+		var err error
+		if sections.body, err = openBody(f.srv.commands, f.srv.opts.Store, f.session.box, r); err != nil {
+			return err
+		}
+		defer sections.body.Close()
+		for i := range items.Sections {
+			p, err := sections.find(&items.Sections[i], m)
+			if err != nil {
+				return err
+			}
+			sections.pieces = append(sections.pieces, p)
+		}
 	}
 	f.begin(&tracker.FlagRow{Number: n, UID: r.UID, Flags: r.Flags, ModSeq: r.ModSeq}, nowSeen)
 	if items.InternalDate {
@@ -292,11 +283,12 @@ func (f *fetcher) message(n uint32, r *mailstore.Row, nowSeen bool) error {
 		enc.FetchItem("SAVEDATE")
 		enc.DateTime(r.Saved)
 	}
-	f.writePreview(r)
-	if sections != nil {
-		if err := sections.write(); err != nil {
-			return err
-		}
+	if items.Preview { // it was made when the message arrived, so LAZY makes no difference (RFC 8970)
+		enc.FetchItem("PREVIEW")
+		enc.String(r.Preview)
+	}
+	if err := sections.write(); err != nil {
+		return err
 	}
 	enc.FetchEnd()
 	return nil
@@ -315,14 +307,5 @@ func (f *fetcher) begin(r *tracker.FlagRow, nowSeen bool) {
 	}
 	if f.items.ModSeq || nowSeen && f.sendsModSeq() {
 		f.enc.FetchModSeq(uint64(r.ModSeq))
-	}
-}
-
-// writePreview adds PREVIEW to a FETCH response, if the client has requested it (RFC 8970). The
-// preview was made when the message arrived, so LAZY makes no difference.
-func (f *fetcher) writePreview(r *mailstore.Row) {
-	if f.items.Preview {
-		f.enc.FetchItem("PREVIEW")
-		f.enc.String(r.Preview)
 	}
 }

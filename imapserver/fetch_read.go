@@ -2,6 +2,8 @@ package imapserver
 
 import (
 	"bytes"
+	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -85,12 +87,12 @@ func (f *fetcher) bodyKey() bodyKey {
 	return bodyKey{box: f.session.box, uidValidity: f.session.view.UIDValidity()}
 }
 
-// open returns the bytes of a message.
-func (f *fetcher) open(r *mailstore.Row) (mailstore.Body, error) {
+// openBody returns the bytes of a message.
+func openBody(ctx context.Context, store mailstore.Store, box mailbox.ID, r *mailstore.Row) (mailstore.Body, error) {
 	if len(r.Body) > 0 {
 		return readBody{bytes.NewReader(r.Body)}, nil
 	}
-	return f.srv.opts.Store.Body(f.srv.commands, f.session.box, r.UID)
+	return store.Body(ctx, box, r.UID)
 }
 
 // A bodyCache keeps messages that clients have just read, because the other devices of a user read
@@ -145,8 +147,7 @@ func (b *bodyCache) find(key bodyKey, uids imap.UIDSet, dst []*mailstore.Row) ([
 	defer b.mu.Unlock()
 	for _, r := range uids {
 		for uid := uint64(r.Start); uid <= uint64(r.Stop); uid++ {
-			key.uid = imap.UID(uid)
-			row := b.get(key)
+			row := b.get(key, imap.UID(uid))
 			if row == nil {
 				b.misses.Add(n)
 				return dst, false
@@ -162,18 +163,12 @@ func (b *bodyCache) find(key bodyKey, uids imap.UIDSet, dst []*mailstore.Row) ([
 func (b *bodyCache) holds(key bodyKey, uids imap.UIDSet) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, r := range uids {
-		for uid := uint64(r.Start); uid <= uint64(r.Stop); uid++ {
-			if key.uid = imap.UID(uid); b.get(key) == nil {
-				return false
-			}
-		}
-	}
-	return true
+	return !slices.ContainsFunc(uidset.List(uids), func(uid imap.UID) bool { return b.get(key, uid) == nil })
 }
 
 // get returns an entry, or nil. The caller holds mu.
-func (b *bodyCache) get(key bodyKey) *mailstore.Row {
+func (b *bodyCache) get(key bodyKey, uid imap.UID) *mailstore.Row {
+	key.uid = uid
 	c := b.bodies.Get(key)
 	if c == nil {
 		return nil

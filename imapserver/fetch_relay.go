@@ -164,7 +164,9 @@ func (f *fetcher) relayItem(item *mailstore.RelayedItem, body *bodyCopy) error {
 	case s == nil:
 		enc.FetchItem(item.Name)
 		enc.Buf = append(enc.Buf, item.Value...)
-		body.noteSize(item)
+		if item.Name == "RFC822.SIZE" {
+			body.row.Size, _ = strconv.ParseInt(string(item.Value), 10, 64) // 0 means unknown
+		}
 	case s.Kind == wire.SectionBinarySize:
 		enc.FetchBinarySize(s, item.Size)
 	case item.Data == nil:
@@ -265,11 +267,4 @@ func (f *fetcher) tap(item *mailstore.RelayedItem, c *bodyCopy) io.Reader {
 	}
 	c.row.Body = make([]byte, 0, item.Size)
 	return io.TeeReader(item.Data, c)
-}
-
-// noteSize copies the value of RFC822.SIZE.
-func (c *bodyCopy) noteSize(item *mailstore.RelayedItem) {
-	if item.Name == "RFC822.SIZE" {
-		c.row.Size, _ = strconv.ParseInt(string(item.Value), 10, 64) // 0 means unknown
-	}
 }

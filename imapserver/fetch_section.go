@@ -15,7 +15,7 @@ import (
 	"github.com/starling-mail/starling/message"
 )
 
-// A sectionWriter writes the requested sections of one message. The method sections creates it, and
+// A sectionWriter writes the requested sections of one message. The method find prepares each, and
 // finds all errors that can be found before the first byte of the response.
 type sectionWriter struct {
 	*conn
@@ -38,52 +38,20 @@ type piece struct {
 	decoded *contentCounter // of the whole part without its transfer encoding; nil: data is as stored
 }
 
-// sections opens the message and finds the requested sections. It returns nil if none are
-// requested.
-func (f *fetcher) sections(r *mailstore.Row, m *message.Message) (*sectionWriter, error) {
-	if len(f.items.Sections) == 0 {
-		return nil, nil
-	}
-	body, err := f.open(r)
-	if err != nil {
-		return nil, err
-	}
-	w := &sectionWriter{conn: f.conn, body: body}
-	for i := range f.items.Sections {
-		p, err := w.find(&f.items.Sections[i], m)
-		if err != nil {
-			w.Close()
-			return nil, err
-		}
-		w.pieces = append(w.pieces, p)
-	}
-	return w, nil
-}
-
-func (w *sectionWriter) Close() error { return w.body.Close() }
-
 // find prepares the answer for one section (RFC 9051 §6.4.5).
 func (w *sectionWriter) find(s *wire.FetchSection, m *message.Message) (piece, error) {
+	if (s.Kind == wire.SectionBinary || s.Kind == wire.SectionBinarySize) && len(s.Part) > 0 {
+		return w.decoded(s, m)
+	}
 	p := piece{section: s}
 	spec := message.Whole
-	switch s.Kind {
-	case wire.SectionBinary, wire.SectionBinarySize:
-		if len(s.Part) > 0 {
-			return w.decoded(s, m)
-		}
-	case wire.SectionRFC822Header:
+	switch s.Specifier {
+	case imap.PartSpecifierHeader:
 		spec = message.Header
-	case wire.SectionRFC822Text:
+	case imap.PartSpecifierText:
 		spec = message.Text
-	case wire.SectionBody:
-		switch s.Specifier {
-		case imap.PartSpecifierHeader:
-			spec = message.Header
-		case imap.PartSpecifierText:
-			spec = message.Text
-		case imap.PartSpecifierMIME:
-			spec = message.MIME
-		}
+	case imap.PartSpecifierMIME:
+		spec = message.MIME
 	}
 	r, ok := m.Section(s.Part, spec)
 	if !ok {
@@ -185,12 +153,10 @@ func (w *sectionWriter) write() error {
 	for i := range w.pieces {
 		p := &w.pieces[i]
 		switch {
-		case p.absent && p.section.Kind == wire.SectionBinarySize:
-			w.enc.FetchBinarySize(p.section, 0)
+		case p.section.Kind == wire.SectionBinarySize:
+			w.enc.FetchBinarySize(p.section, p.size) // 0 if the section is absent
 		case p.absent:
 			w.enc.FetchSectionNIL(p.section)
-		case p.section.Kind == wire.SectionBinarySize:
-			w.enc.FetchBinarySize(p.section, p.size)
 		default:
 			w.enc.FetchSectionLiteral(p.section, p.size, p.binary)
 			if err := w.copyLiteral(p.data, p.size, p.noNUL); err != nil {

@@ -271,22 +271,16 @@ type pattern string
 // newPattern replaces each run of wildcards by a single wildcard: "*" if the run contains a "*",
 // otherwise "%".
 func newPattern(p string) pattern {
-	var b strings.Builder
-	for i := 0; i < len(p); {
-		if p[i] != '*' && p[i] != '%' {
-			b.WriteByte(p[i])
-			i++
-			continue
+	wild := func(c byte) bool { return c == '*' || c == '%' }
+	var b []byte
+	for _, c := range []byte(p) {
+		if last := len(b) - 1; last < 0 || !wild(c) || !wild(b[last]) {
+			b = append(b, c)
+		} else if c == '*' {
+			b[last] = c
 		}
-		wild := byte('%')
-		for ; i < len(p) && (p[i] == '*' || p[i] == '%'); i++ {
-			if p[i] == '*' {
-				wild = '*'
-			}
-		}
-		b.WriteByte(wild)
 	}
-	return pattern(b.String())
+	return pattern(b)
 }
 
 // match reports whether name matches. Its time is at most proportional to the product of both
@@ -342,10 +336,7 @@ func newPatterns(reference string, list []string) (patterns, error) {
 }
 
 func (ps patterns) match(name string) bool {
-	for _, p := range ps {
-		if p.match(name) || name == mailbox.Inbox && pattern(strings.ToUpper(string(p))).match(name) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(ps, func(p pattern) bool {
+		return p.match(name) || name == mailbox.Inbox && pattern(strings.ToUpper(string(p))).match(name)
+	})
 }

@@ -36,7 +36,7 @@ func (c *conn) tellNow() error {
 		if err := c.tell(true); err != nil {
 			return err
 		}
-	} else if err := c.tellUnasked(!n.delayed); err != nil {
+	} else if err := c.tellChanges(!n.delayed, false); err != nil {
 		return err
 	}
 	if n == nil || n.others == nil {

@@ -96,7 +96,9 @@ func (c *conn) begin(l *login) error {
 	}
 	c.user = connUser{user.Name, user.Account, user.Aliases, user.Admin, user.Agent}
 	c.state, c.lastCommand = authenticated, time.Now()
-	c.holdCredential(user.Credential)
+	if c.credential = user.Credential; c.credential != nil {
+		c.credential.Hold(c) // the connection ends when the upstream refuses the password or token
+	}
 	if l.shown.Mechanism != sasl.External {
 		c.certified = nil
 	}
@@ -248,7 +250,9 @@ func (c *conn) exchange(verify func(auth.Credentials) error) auth.Exchange {
 // endLogin ends the notifications of a login, and tells the store that the login has ended.
 func (c *conn) endLogin(account mailbox.AccountID) {
 	c.stopNotifying()
-	c.releaseCredential()
+	if c.credential != nil {
+		c.credential.Release(c)
+	}
 	c.srv.opts.Store.EndLogin(account)
 }
 

@@ -35,14 +35,15 @@ func (c *conn) create() error {
 	if err != nil && len(args.SpecialUse) > 0 && mailbox.KindOf(err) == mailbox.Cannot {
 		return no("USEATTR", "this special use is not available") // RFC 6154 §3
 	}
-	if err == nil {
-		c.inherit(&created)
-		c.hasCreated(name, &created)
+	if err != nil {
+		return err
 	}
-	if err == nil && !c.lacks(mailstore.ObjectIDs) {
+	c.inherit(&created)
+	c.hasCreated(name, &created)
+	if !c.lacks(mailstore.ObjectIDs) {
 		c.reply = func(tag string) { c.enc.MailboxID(tag, mailboxID(created.ID), "CREATE completed") } // RFC 8474 §4.1
 	}
-	return err
+	return nil
 }
 
 // delete is DELETE (RFC 9051 §6.3.5).

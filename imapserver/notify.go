@@ -2,6 +2,7 @@ package imapserver
 
 import (
 	"slices"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -132,7 +133,8 @@ func (c *conn) follow(groups []wire.EventGroup, status bool) (*follower, error) 
 	}
 	f := newFollower(c.user.Account, groups, c.spot.Wake)
 	if c.backend.Passer != nil {
-		f.pollEvery(c.backend.Passer.PollInterval(c.user.Account))
+		f.pollInterval = max(c.backend.Passer.PollInterval(c.user.Account), time.Second)
+		f.poll = time.AfterFunc(f.pollInterval, f.lost)
 	}
 	c.listen(f)
 	names, err := c.names(f.wanted&wire.MessageNew != 0)

@@ -54,12 +54,6 @@ func newFollower(account mailbox.AccountID, groups []wire.EventGroup, wake func(
 	return f
 }
 
-// pollEvery makes the connection read the list of mailboxes again and again.
-func (f *follower) pollEvery(interval time.Duration) {
-	f.pollInterval = max(interval, time.Second)
-	f.poll = time.AfterFunc(f.pollInterval, f.lost)
-}
-
 // stop ends the notifications.
 func (f *follower) stop() {
 	f.registration.Close()

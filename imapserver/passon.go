@@ -20,7 +20,7 @@ func (c *conn) upstreamRuns(spec *command) bool {
 	return c.backend.Passer != nil && c.state != notAuthenticated && (spec.run == nil || spec.passed)
 }
 
-// passOn upstreamRuns the command with its arguments on to the account's server.
+// passOn passes the command with its arguments on to the account's server.
 func (c *conn) passOn(name string) error {
 	args, err := c.dec.Arguments()
 	if err != nil {
@@ -30,7 +30,7 @@ func (c *conn) passOn(name string) error {
 }
 
 // understood reads the arguments of a command by the function read. If the account is on an upstream
-// and Starling does not know some of the arguments, it upstreamRuns the command on and returns false.
+// and Starling does not know some of the arguments, it passes the command on and returns false.
 func understood[T any](c *conn, name string, read func(*wire.Decoder) (T, error), knows func(*T) error) (args T, ok bool, err error) {
 	if c.backend.Passer == nil {
 		if args, err = read(&c.dec); err == nil {

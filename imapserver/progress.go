@@ -48,26 +48,14 @@ func (x *scan) progress() (done, goal uint32) {
 // Meanwhile it notifies the client that the command is in progress. If the client disconnects, work
 // continues.
 func (c *conn) whileWorking(work func() error) error {
-	var (
-		mu    sync.Mutex // held while the timer's goroutine writes to the client
-		ended bool
-		timer *time.Timer
-	)
-	mu.Lock()
-	timer = time.AfterFunc(progressInterval-time.Since(c.progressed), func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if !ended && c.writeProgress(0, 0) == nil {
-			timer.Reset(progressInterval)
+	ctx, end := context.WithCancel(context.Background())
+	var writer sync.WaitGroup
+	defer writer.Wait() // also after a panic, because only one goroutine may own the connection
+	defer end()
+	writer.Go(func() {
+		for pause.Sleep(ctx, progressInterval-time.Since(c.progressed)) == nil && c.writeProgress(0, 0) == nil {
 		}
 	})
-	mu.Unlock()
-	defer func() { // also after a panic, because only one goroutine may own the connection
-		mu.Lock()
-		defer mu.Unlock()
-		ended = true
-		timer.Stop()
-	}()
 	return work()
 }
 

@@ -193,11 +193,7 @@ func (c *conn) warn(w *mailbox.QuotaWarning) {
 		before := c.warnings.Load()
 		var list []*mailbox.QuotaWarning
 		if before != nil {
-			for _, old := range *before {
-				if old.Root != w.Root || old.Resource != w.Resource {
-					list = append(list, old)
-				}
-			}
+			list = slices.DeleteFunc(slices.Clone(*before), func(old *mailbox.QuotaWarning) bool { return old.Root == w.Root && old.Resource == w.Resource })
 		}
 		list = append(list, w)
 		if c.warnings.CompareAndSwap(before, &list) {

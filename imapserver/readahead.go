@@ -123,15 +123,11 @@ func (f *fetcher) readAhead() {
 func (b *bodyCache) lacks(key bodyKey, uids []imap.UID) (missing []imap.UID, size int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	row := func(uid imap.UID) *mailstore.Row {
-		key.uid = uid
-		return b.get(key)
-	}
-	if len(uids) == 0 || row(uids[len(uids)/2]) != nil {
+	if len(uids) == 0 || b.get(key, uids[len(uids)/2]) != nil {
 		return nil, 0
 	}
 	for _, uid := range uids {
-		if r := row(uid); r != nil {
+		if r := b.get(key, uid); r != nil {
 			size += int64(len(r.Body))
 		} else {
 			missing = append(missing, uid)
@@ -227,25 +223,25 @@ func (a *aheadReader) read(sizes map[imap.UID]int64) {
 // one of them can wait for it, and does not request it again.
 type aheadSet struct {
 	mu    sync.Mutex
-	boxes map[bodyKey]*aheadBox
+	boxes map[bodyKey]aheadBox
 }
 
 type aheadBox struct {
 	uids imap.UIDSet   // not read yet
-	came chan struct{} // closed when uids changes; nil if no client waits
+	came chan struct{} // closed when this aheadBox is replaced or removed
 }
 
 // begin adds messages of a mailbox. It returns false if others are being read there already.
 func (s *aheadSet) begin(key bodyKey, uids []imap.UID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.boxes[key] != nil {
+	if _, reading := s.boxes[key]; reading {
 		return false
 	}
 	if s.boxes == nil {
-		s.boxes = map[bodyKey]*aheadBox{}
+		s.boxes = map[bodyKey]aheadBox{}
 	}
-	s.boxes[key] = &aheadBox{uids: imap.UIDSetNum(uids...)}
+	s.boxes[key] = aheadBox{imap.UIDSetNum(uids...), make(chan struct{})}
 	return true
 }
 
@@ -253,23 +249,16 @@ func (s *aheadSet) begin(key bodyKey, uids []imap.UID) bool {
 func (s *aheadSet) remain(key bodyKey, uids imap.UIDSet) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.boxes[key].set(uids)
+	close(s.boxes[key].came)
+	s.boxes[key] = aheadBox{uids, make(chan struct{})}
 }
 
 // end undoes begin.
 func (s *aheadSet) end(key bodyKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.boxes[key].set(nil)
+	close(s.boxes[key].came)
 	delete(s.boxes, key)
-}
-
-func (b *aheadBox) set(uids imap.UIDSet) {
-	b.uids = uids
-	if b.came != nil {
-		close(b.came)
-		b.came = nil
-	}
 }
 
 // wait waits until none of uids is being read in advance.
@@ -277,17 +266,12 @@ func (s *aheadSet) wait(ctx context.Context, key bodyKey, uids imap.UIDSet) {
 	for {
 		s.mu.Lock()
 		b := s.boxes[key]
-		if b == nil || !uidset.Overlap(b.uids, uids) {
-			s.mu.Unlock()
+		s.mu.Unlock()
+		if !uidset.Overlap(b.uids, uids) {
 			return
 		}
-		if b.came == nil {
-			b.came = make(chan struct{})
-		}
-		came := b.came
-		s.mu.Unlock()
 		select {
-		case <-came:
+		case <-b.came:
 		case <-ctx.Done():
 			return
 		}

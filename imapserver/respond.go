@@ -1,6 +1,7 @@
 package imapserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -82,10 +83,6 @@ func statusFor(err error) *statusError {
 		return &statusError{imap.StatusResponseTypeNo, imap.ResponseCodeUnknownCTE, "unknown content transfer encoding"}
 	}
 	if e, ok := errors.AsType[*mailbox.Error](err); ok {
-		text := e.Text
-		if text == "" {
-			text = e.Kind.String()
-		}
 		code, known := codes[e.Kind]
 		switch {
 		case e.Code == mailbox.NoCode:
@@ -95,7 +92,7 @@ func statusFor(err error) *statusError {
 		case !known:
 			code = "SERVERBUG"
 		}
-		return &statusError{imap.StatusResponseTypeNo, code, text}
+		return &statusError{imap.StatusResponseTypeNo, code, cmp.Or(e.Text, e.Kind.String())}
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return &statusError{imap.StatusResponseTypeNo, imap.ResponseCodeUnavailable, "temporarily unavailable"}

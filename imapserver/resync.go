@@ -41,7 +41,20 @@ func (c *conn) resync(m missed) error {
 	if len(m.vanished) > 0 {
 		c.enc.Vanished(true, m.vanished)
 	}
-	return c.fetchFlags(c.session.view.ResolveUIDs(m.changed).UIDs, m.since)
+	for chunk := range uidset.Chunks(c.session.view.ResolveUIDs(m.changed).UIDs, pageSize) {
+		if err := c.readFlags(chunk); err != nil {
+			return err
+		}
+		for i := range c.rows {
+			if c.rows[i].ModSeq > m.since {
+				c.writeFlags(&c.rows[i], c.sendsUID())
+			}
+		}
+		if err := c.flushFull(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // changesSince returns the messages in known that have changed after a mod-sequence, and the
@@ -99,23 +112,4 @@ func (c *conn) agreed(q *wire.QResync) (last imap.UID) {
 		}
 	}
 	return last
-}
-
-// fetchFlags writes UID, FLAGS and MODSEQ of the messages among uids that changed after the given
-// mod-sequence.
-func (c *conn) fetchFlags(uids imap.UIDSet, since mailbox.ModSeq) error {
-	for chunk := range uidset.Chunks(uids, pageSize) {
-		if err := c.readFlags(chunk); err != nil {
-			return err
-		}
-		for i := range c.rows {
-			if c.rows[i].ModSeq > since {
-				c.writeFlags(&c.rows[i], c.sendsUID())
-			}
-		}
-		if err := c.flushFull(); err != nil {
-			return err
-		}
-	}
-	return nil
 }

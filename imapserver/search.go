@@ -147,13 +147,13 @@ func (c *conn) findByFlags(s *search, keys matchers, uids imap.UIDSet) (result f
 			return found{}, err
 		}
 		for i := range c.rows {
-			m.FlagRow = &c.rows[i]
+			m.FlagRow = c.rows[i]
 			ok, err := keys.all(&m)
 			if err != nil {
 				return found{}, err
 			}
 			if ok {
-				result.add(m.FlagRow.UID, m.FlagRow.ModSeq)
+				result.add(m.UID, m.ModSeq)
 			}
 		}
 	}

@@ -78,20 +78,10 @@ func (f *found) modSeq(o *imap.SearchOptions) (m mailbox.ModSeq) {
 // toSave returns the new value of "$" (RFC 5182 §2.4): the messages of MIN and MAX if only these
 // are requested, otherwise all.
 func (f *found) toSave(o *imap.SearchOptions) imap.UIDSet {
-	var set imap.UIDSet
-	switch {
-	case len(f.uids) == 0:
-	case extremesOnly(o):
-		if o.ReturnMin {
-			set.AddNum(f.uids[0])
-		}
-		if o.ReturnMax {
-			set.AddNum(f.uids[len(f.uids)-1])
-		}
-	default:
-		set.AddNum(f.uids...)
+	if extremesOnly(o) {
+		return f.selected(o, nil)
 	}
-	return set
+	return uidset.Of(f.uids...)
 }
 
 // selected returns the messages that a search with PARTIAL selects, and SAVE saves (RFC 9394 §3.2):

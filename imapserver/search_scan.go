@@ -15,6 +15,7 @@ import (
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/message"
+	"github.com/starling-mail/starling/tracker"
 )
 
 // A search is the evaluation of the keys of one SEARCH in one mailbox, by one goroutine.
@@ -218,7 +219,7 @@ func (s *search) evaluate(ctx context.Context, texts bool, uids imap.UIDSet, ali
 // matchRow adds the message of row to result if it matches all keys.
 func (s *search) matchRow(keys matchers, row *mailstore.Row, result *found) error {
 	m := &s.current
-	*m = candidate{search: s, row: row}
+	*m = candidate{search: s, row: row, FlagRow: tracker.FlagRow{UID: row.UID, ModSeq: row.ModSeq, Flags: row.Flags}}
 	defer m.close()
 	ok, err := keys.all(m)
 	switch mailbox.KindOf(err) {

@@ -18,11 +18,11 @@ import (
 // ignored.
 const maxHeader = message.MaxSearchedHeader
 
-// A candidate is a message that may match. Either FlagRow or row is set. The fields after row are
-// read when a key needs them.
+// A candidate is a message that may match. Its row is nil if the keys need only flags. The fields
+// after row are read when a key needs them.
 type candidate struct {
 	*search
-	*tracker.FlagRow
+	tracker.FlagRow
 	row     *mailstore.Row
 	message *message.Message
 	body    mailstore.Body
@@ -34,26 +34,9 @@ type candidate struct {
 	score, scores int // sum and number of the relevancies found by FUZZY keys
 }
 
-func (m *candidate) uid() imap.UID {
-	if m.row != nil {
-		return m.row.UID
-	}
-	return m.FlagRow.UID
-}
-
-func (m *candidate) flags() mailbox.Flags {
-	if m.row != nil {
-		return m.row.Flags
-	}
-	return m.FlagRow.Flags
-}
-
-func (m *candidate) modSeq() mailbox.ModSeq {
-	if m.row != nil {
-		return m.row.ModSeq
-	}
-	return m.FlagRow.ModSeq
-}
+func (m *candidate) uid() imap.UID          { return m.UID }
+func (m *candidate) flags() mailbox.Flags   { return m.Flags }
+func (m *candidate) modSeq() mailbox.ModSeq { return m.ModSeq }
 
 // structure decodes the MIME structure in the store's row.
 func (m *candidate) structure() (*message.Message, error) {
@@ -85,19 +68,14 @@ func (m *candidate) readEnvelope() error {
 
 // open opens the message's bytes.
 func (m *candidate) open() (io.ReaderAt, error) {
-	if m.body != nil {
-		return m.body, nil
+	if m.body == nil {
+		body, err := openBody(m.commands, m.store, m.box, m.row)
+		if err != nil {
+			return nil, err
+		}
+		m.body = body
 	}
-	if len(m.row.Body) > 0 {
-		m.body = readBody{bytes.NewReader(m.row.Body)}
-		return m.body, nil
-	}
-	body, err := m.store.Body(m.commands, m.box, m.row.UID)
-	if err != nil {
-		return nil, err
-	}
-	m.body = body
-	return body, nil
+	return m.body, nil
 }
 
 // A readBody is a body that was read with its row.

@@ -132,11 +132,8 @@ func (c *conn) remoteOwner() uint64 {
 // error only if the connection has to end.
 func (c *conn) tell(expunges bool) error { return c.tellChanges(expunges, true) }
 
-// tellUnasked is tell for a client that listens without a command in progress. It does not send
-// HIGHESTMODSEQ alone, because such a client has got no mod-sequences since the last call.
-func (c *conn) tellUnasked(expunges bool) error { return c.tellChanges(expunges, false) }
-
-// tellChanges is tell, or tellUnasked if answering is false.
+// tellChanges is tell. If answering is false, the client listens without a command in progress. Then
+// HIGHESTMODSEQ is not sent alone, because the client has got no mod-sequences since the last call.
 func (c *conn) tellChanges(expunges, answering bool) error {
 	s := c.session
 	// limited means that the client already has the right HIGHESTMODSEQ. This is so if the store has
@@ -308,27 +305,17 @@ func (c *conn) writeNewKeywords() {
 	}
 }
 
-// isRecent reports whether a message has \Recent in this session.
-func (s *session) isRecent(uid imap.UID) bool {
-	return len(s.recent) > 0 && s.recent.Contains(uid)
-}
-
 // writeFlags writes a FETCH response with a message's flags.
 func (c *conn) writeFlags(r *tracker.FlagRow, uid bool) {
 	c.beginFetch(r)
 	if uid {
 		c.enc.FetchUID(r.UID)
 	}
-	c.writeFlagItems(r.UID, r.Flags, r.ModSeq)
-	c.enc.FetchEnd()
-}
-
-// writeFlagItems writes FLAGS and, for clients that use mod-sequences, MODSEQ.
-func (c *conn) writeFlagItems(uid imap.UID, flags mailbox.Flags, modSeq mailbox.ModSeq) {
-	c.writeFlagList(uid, flags)
+	c.writeFlagList(r.UID, r.Flags)
 	if c.sendsModSeq() {
-		c.enc.FetchModSeq(uint64(modSeq))
+		c.enc.FetchModSeq(uint64(r.ModSeq))
 	}
+	c.enc.FetchEnd()
 }
 
 // writeFlagList writes the FLAGS item, with \Recent if the message is recent in this session.
@@ -337,7 +324,7 @@ func (c *conn) writeFlagList(uid imap.UID, flags mailbox.Flags) {
 	c.enc.Raw("(")
 	start := len(c.enc.Buf)
 	c.enc.Buf = flags.Append(c.enc.Buf)
-	if c.session.isRecent(uid) {
+	if len(c.session.recent) > 0 && c.session.recent.Contains(uid) {
 		if len(c.enc.Buf) > start {
 			c.enc.SP()
 		}

@@ -137,15 +137,8 @@ func (c *conn) sortCriteria(s *search, f *found, criteria []wire.SortCriterion) 
 
 // endModSeqs sets the mod-sequences of the first and the last message.
 func (c *conn) endModSeqs(f *found) (err error) {
-	first, last := f.uids[0], f.uids[len(f.uids)-1]
-	c.rows, err = c.session.view.Flags(c.srv.commands, imap.UIDSetNum(first, last), c.rows[:0])
-	for i := range c.rows {
-		if c.rows[i].UID == first {
-			f.first = c.rows[i].ModSeq
-		}
-		if c.rows[i].UID == last {
-			f.last = c.rows[i].ModSeq
-		}
+	if f.first, err = c.highestAmong(uidset.Of(f.uids[0])); err == nil {
+		f.last, err = c.highestAmong(uidset.Of(f.uids[len(f.uids)-1]))
 	}
 	return err
 }

@@ -1,12 +1,10 @@
 package imapserver
 
-import "github.com/emersion/go-imap/v2"
+import (
+	"fmt"
 
-// handshakeError is a failed TLS handshake. No response can be sent to the client.
-type handshakeError struct{ err error }
-
-func (e *handshakeError) Error() string { return "TLS handshake: " + e.err.Error() }
-func (e *handshakeError) Unwrap() error { return e.err }
+	"github.com/emersion/go-imap/v2"
+)
 
 func (c *conn) secure() bool {
 	_, ok := c.stream.TLS()
@@ -51,10 +49,15 @@ func (c *conn) startTLS() error {
 		if err := c.flush(); err != nil {
 			return err
 		}
-		if err := c.stream.StartTLS(c.srv.closing, c.srv.opts.TLS, c.unread()); err != nil {
-			return &handshakeError{err}
-		}
-		return nil
+		return c.handshake()
+	}
+	return nil
+}
+
+// handshake begins TLS. After a failure, no response can be sent to the client.
+func (c *conn) handshake() error {
+	if err := c.stream.StartTLS(c.srv.closing, c.srv.opts.TLS, c.unread()); err != nil {
+		return fmt.Errorf("TLS handshake: %w", err)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package imapserver
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -58,13 +59,12 @@ type counters struct {
 	working        atomic.Int64
 	received, sent atomic.Uint64
 	commands       map[string]*commandCounter // the map never changes
-	unknown        commandCounter
 }
 
 type commandCounter [outcomes]latency.Histogram
 
 func newCounters() *counters {
-	n := &counters{commands: make(map[string]*commandCounter, len(commands))}
+	n := &counters{commands: map[string]*commandCounter{OtherCommand: {}}}
 	for name := range commands {
 		n.commands[name] = new(commandCounter)
 	}
@@ -84,11 +84,7 @@ const (
 
 // ended counts a command that has ended.
 func (n *counters) ended(name string, how outcome, took time.Duration) {
-	c := n.commands[name]
-	if c == nil {
-		c = &n.unknown
-	}
-	c[how].Observe(took)
+	cmp.Or(n.commands[name], n.commands[OtherCommand])[how].Observe(took)
 }
 
 // A gauge selects the field of Stats in which a connection is counted.
@@ -137,14 +133,10 @@ func (s *Server) Stats() Stats {
 		BodiesCached: s.bodies.hits.Load(), BodiesRead: s.bodies.misses.Load(), BodyCacheSize: s.bodies.size(),
 		SortMemory: s.sorted.Bytes(),
 	}
-	of := func(name string, c *commandCounter) CommandStats {
-		return CommandStats{name, c[outcomeOK].Snapshot(), c[outcomeNO].Snapshot(), c[outcomeBAD].Snapshot(), c[outcomeCut].Snapshot()}
+	for _, name := range slices.Sorted(maps.Keys(n.commands)) {
+		c := n.commands[name]
+		out.Commands = append(out.Commands, CommandStats{name, c[outcomeOK].Snapshot(), c[outcomeNO].Snapshot(), c[outcomeBAD].Snapshot(), c[outcomeCut].Snapshot()})
 	}
-	for name, c := range n.commands {
-		out.Commands = append(out.Commands, of(name, c))
-	}
-	out.Commands = append(out.Commands, of(OtherCommand, &n.unknown))
-	slices.SortFunc(out.Commands, func(a, b CommandStats) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 

@@ -1,6 +1,8 @@
 package imapserver
 
 import (
+	"cmp"
+
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
@@ -42,7 +44,10 @@ func (c *conn) knowsStatus(items *imap.StatusOptions, mailboxID bool) error {
 	if c.backend.Passer != nil && (items.NumRecent || items.NumDeleted || items.DeletedStorage) {
 		return errUnknown
 	}
-	return c.requireForStatus(items, mailboxID)
+	return cmp.Or(
+		c.require(mailstore.ObjectIDs, mailboxID),
+		c.require(mailstore.ModSeqs, items.HighestModSeq),
+		c.require(mailstore.Sizes, items.Size || items.NumDeleted || items.DeletedStorage))
 }
 
 // writeStatus writes the STATUS response for one mailbox. The parameter withID adds MAILBOXID.
@@ -68,18 +73,15 @@ func (c *conn) writeStatus(items *imap.StatusOptions, withID bool, info *mailsto
 	if hidesModSeqs(info) {
 		data.HighestModSeq = 0 // RFC 7162 §3.1.7
 	}
-	if items.NumRecent && info.PrivateSeen {
-		data.NumRecent = new(uint32(0)) // see session.noRecent
-	} else if items.NumRecent {
-		recent, err := c.recentIn(info)
-		if err != nil {
+	// Recent messages are those that no session has claimed yet (RFC 3501 §6.3.10).
+	if items.NumRecent && !info.PrivateSeen { // see session.noRecent
+		data.NumRecent = new(uint32)
+		if err := c.eachIn(info, info.RecentFrom, 0, func(*mailstore.Row) { *data.NumRecent++ }); err != nil {
 			return err
 		}
-		data.NumRecent = &recent
 	}
 	if items.AppendLimit {
-		limit := uint32(min(c.appendLimit(), 1<<32-1))
-		data.AppendLimit = &limit
+		data.AppendLimit = new(uint32(min(c.appendLimit(), 1<<32-1)))
 	}
 	id := ""
 	if withID {
@@ -87,12 +89,6 @@ func (c *conn) writeStatus(items *imap.StatusOptions, withID bool, info *mailsto
 	}
 	c.enc.MailboxStatusID(items, &data, id)
 	return nil
-}
-
-// recentIn counts the recent messages: those that no session has claimed yet (RFC 3501 §6.3.10).
-func (c *conn) recentIn(info *mailstore.Info) (n uint32, err error) {
-	err = c.eachIn(info, info.RecentFrom, 0, func(*mailstore.Row) { n++ })
-	return n, err
 }
 
 // countDeleted counts the messages with \Deleted and their size.

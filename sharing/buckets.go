@@ -1,6 +1,9 @@
 package sharing
 
-import "hash/maphash"
+import (
+	"hash/maphash"
+	"maps"
+)
 
 // buckets is a map that a Table shares with the Table before it. It is divided into small maps, so
 // that a new Table copies only those that differ.
@@ -37,9 +40,7 @@ func (b buckets[K, V]) own(t *Table, key K) map[K]V {
 	at := b.at(key)
 	if at.of != t {
 		m := make(map[K]V, len(at.m)+1)
-		for k, v := range at.m {
-			m[k] = v
-		}
+		maps.Copy(m, at.m)
 		at.of, at.m = t, m
 	}
 	return at.m

@@ -229,7 +229,7 @@ func (t *Table) Owners(u User) []Owner {
 // owner first. That is so if only users have given the rights, from another domain or without
 // TrustsDomain.
 func (t *Table) Offers(u User) []Offer {
-	var found map[Owner]Offer
+	found := make(map[Owner]Offer)
 	t.grantees(u, func(to mailbox.Grantee) {
 		for _, s := range t.owners.get(to) {
 			if s.Account == u.Account {
@@ -238,16 +238,10 @@ func (t *Table) Offers(u User) []Offer {
 			answer := t.answers.get(answer{s.Account, u.Account})
 			trusted := !s.offered || answer.Has(mailbox.Accepted) || u.TrustsDomain && mailbox.DomainQuota(s.Name) == mailbox.DomainQuota(u.Name)
 			declined := answer.Has(mailbox.Declined)
-			if found == nil {
-				found = make(map[Owner]Offer)
-			}
 			found[s.Owner] = Offer{s.Owner, (trusted || found[s.Owner].Shown) && !declined, declined}
 		}
 	})
 	if k, ok := t.keeper(u); ok {
-		if found == nil {
-			found = make(map[Owner]Offer)
-		}
 		found[k] = Offer{Owner: k, Shown: true}
 	}
 	return slices.SortedFunc(maps.Values(found), func(a, b Offer) int { return cmp.Compare(a.Name, b.Name) })

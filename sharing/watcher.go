@@ -95,10 +95,6 @@ func (w *Watcher) expire(accounts ...mailbox.AccountID) {
 		w.outdated[a] = true
 	}
 	w.mu.Unlock()
-	w.signal()
-}
-
-func (w *Watcher) signal() {
 	pause.Wake(w.wake)
 }
 
@@ -107,7 +103,7 @@ func (w *Watcher) Lost() {
 	w.mu.Lock()
 	w.lost = true
 	w.mu.Unlock()
-	w.signal()
+	pause.Wake(w.wake)
 }
 
 // Refresh reads all rights now.

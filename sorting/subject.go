@@ -35,22 +35,12 @@ func BaseSubject(subject string) (base string, reply bool) {
 	}
 }
 
-// singleSpaces replaces each run of white space by one space (step 1).
+// singleSpaces replaces each run of white space between words by one space (step 1).
 func singleSpaces(s string) string {
 	if !strings.ContainsAny(s, "\t\r\n") && !strings.Contains(s, "  ") {
 		return s
 	}
-	var b strings.Builder
-	for i := range len(s) {
-		c := s[i]
-		if c == '\t' || c == '\r' || c == '\n' {
-			c = ' '
-		}
-		if c != ' ' || i == 0 || strings.IndexByte(" \t\r\n", s[i-1]) < 0 {
-			b.WriteByte(c)
-		}
-	}
-	return b.String()
+	return strings.Join(strings.FieldsFunc(s, func(c rune) bool { return strings.ContainsRune(" \t\r\n", c) }), " ")
 }
 
 // cutBlobs cuts all texts in brackets off the start of s. It also returns the last of them, with

@@ -24,14 +24,11 @@ func (t *tracker) compareLater() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.needSnapshot = true
-	if !t.queued {
-		t.queued = true
-		t.set.comparison.add(t)
+	if t.queued {
+		return
 	}
-}
-
-// add appends t to the queue.
-func (c *comparison) add(t *tracker) {
+	t.queued = true
+	c := &t.set.comparison
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.queue = append(c.queue, t)

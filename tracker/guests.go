@@ -13,24 +13,6 @@ import (
 // If \Seen is private in a mailbox, Views of guests read all flags from the store (ADR 0054). The
 // tracker only learns from Changes that a guest must be told of new flags.
 
-// addGuest records that v belongs to a guest, unless the parameter guest is zero.
-func (t *tracker) addGuest(v *View, guest mailbox.AccountID) {
-	if guest.IsZero() {
-		return
-	}
-	if t.guests == nil {
-		t.guests = make(map[*View]mailbox.AccountID)
-	}
-	t.guests[v] = guest
-}
-
-// removeGuest is called when v is detached.
-func (t *tracker) removeGuest(v *View) {
-	if delete(t.guests, v); len(t.guests) == 0 {
-		t.guests = nil
-	}
-}
-
 // withNews returns the Views that have anything to tell their clients.
 func (t *tracker) withNews() (views []*View) {
 	for _, v := range t.views {

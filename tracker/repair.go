@@ -206,13 +206,9 @@ func (t *tracker) readFailed(err error, snapshot bool) error {
 // applyMerged applies the result of ChangesSince. It returns false if a Snapshot is needed.
 func (t *tracker) applyMerged(c *mailbox.Change, heard mailbox.ModSeq) bool {
 	t.mu.Lock()
-	if t.gone != nil {
+	if ended := t.gone != nil; ended || c.Line != t.line {
 		t.mu.Unlock()
-		return true
-	}
-	if c.Line != t.line {
-		t.mu.Unlock()
-		return false
+		return ended
 	}
 	changed := c.ModSeq > t.modseq
 	if changed {

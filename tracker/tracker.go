@@ -235,7 +235,9 @@ func (t *tracker) apply(c *mailbox.Change, exact bool) {
 		}
 	}
 	t.checkRevived(revived)
-	t.learn(c.Flags)
+	for i := range c.Flags {
+		t.learnKeywords(c.Flags[i].Flags.KeywordList())
+	}
 	t.unseen.flagged(c.Flags, &t.index)
 	if t.cache != nil {
 		t.cache.apply(c, exact, &t.index)
@@ -300,13 +302,7 @@ func (t *tracker) expunge(uids imap.UIDSet) {
 	t.ahead = uidset.Merge(slices.Concat(t.ahead, uids))
 }
 
-// learn adds keywords that are new to the mailbox.
-func (t *tracker) learn(changes []mailbox.FlagChange) {
-	for i := range changes {
-		t.learnKeywords(changes[i].Flags.KeywordList())
-	}
-}
-
+// learnKeywords adds keywords that are new to the mailbox.
 func (t *tracker) learnKeywords(words []string) {
 	for _, k := range words {
 		if !slices.ContainsFunc(t.keywords, func(have string) bool { return strings.EqualFold(have, k) }) {
@@ -325,7 +321,12 @@ func (t *tracker) attach(w Watcher, guest mailbox.AccountID) *View {
 		t.log.reset(t.modseq)
 	}
 	t.views = append(slices.Clip(t.views), v)
-	t.addGuest(v, guest)
+	if !guest.IsZero() {
+		if t.guests == nil {
+			t.guests = make(map[*View]mailbox.AccountID)
+		}
+		t.guests[v] = guest
+	}
 	t.set.counters.views.Add(1)
 	if t.behind() {
 		t.scheduleRepair(t.set.GapWait)
@@ -342,7 +343,9 @@ func (t *tracker) detach(v *View) bool {
 		return false
 	}
 	t.views = slices.Delete(slices.Clone(t.views), i, i+1)
-	t.removeGuest(v)
+	if delete(t.guests, v); len(t.guests) == 0 {
+		t.guests = nil
+	}
 	t.set.counters.views.Add(-1)
 	if len(t.views) == 0 {
 		t.views = nil

@@ -208,17 +208,7 @@ func (s *Spot) Wake() {
 }
 
 // Pending reports whether Wake was called since the last wake-up, and clears this state.
-func (s *Spot) Pending() bool {
-	for {
-		old := s.state.Load()
-		if old&pending == 0 {
-			return false
-		}
-		if s.state.CompareAndSwap(old, old&^pending) {
-			return true
-		}
-	}
-}
+func (s *Spot) Pending() bool { return s.state.And(^pending)&pending != 0 }
 
 // Close ends the use of the Spot. No later event calls wake, but a wake-up in progress continues.
 // Close reports whether the connection was parked: then the caller is now its owner. Otherwise the
@@ -229,19 +219,13 @@ func (s *Spot) Pending() bool {
 func (s *Spot) Close() (wasParked bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for {
-		old := s.state.Load()
-		if old&closed != 0 {
-			return false
-		}
-		if s.state.CompareAndSwap(old, closed) {
-			wasParked = old&parked != 0
-			break
-		}
+	old := s.state.Swap(closed)
+	if old&closed != 0 {
+		return false
 	}
 	s.lot.wheel.drop(s)
 	if s.reader == nil {
 		s.lot.poller.remove(s)
 	}
-	return wasParked
+	return old&parked != 0
 }

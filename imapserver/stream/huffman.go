@@ -1,6 +1,10 @@
 package stream
 
-import "math/bits"
+import (
+	"math/bits"
+	"slices"
+	"sync"
+)
 
 const (
 	maxCode  = 15 // bits of the longest code (RFC 1951 §3.2.7)
@@ -80,27 +84,12 @@ func (h *huffman) decode(next uint64, have uint) (sym int, n uint) {
 }
 
 // fixed returns the fixed codes, for blocks without codes of their own (RFC 1951 §3.2.6).
-func fixed() (lit, dist huffman) {
-	var lengths [288]uint8
-	for sym := range lengths {
-		switch {
-		case sym < 144:
-			lengths[sym] = 8
-		case sym < 256:
-			lengths[sym] = 9
-		case sym < 280:
-			lengths[sym] = 7
-		default:
-			lengths[sym] = 8
-		}
-	}
-	lit.init(lengths[:])
-	for sym := range 32 {
-		lengths[sym] = 5
-	}
-	dist.init(lengths[:32])
+var fixed = sync.OnceValues(func() (lit, dist huffman) {
+	lengths := func(symbols int, bits uint8) []uint8 { return slices.Repeat([]uint8{bits}, symbols) }
+	lit.init(slices.Concat(lengths(144, 8), lengths(112, 9), lengths(24, 7), lengths(8, 8)))
+	dist.init(lengths(32, 5))
 	return lit, dist
-}
+})
 
 // codeOrder is the order in which a block lists the lengths of the codes that encode all other code
 // lengths (RFC 1951 §3.2.7).

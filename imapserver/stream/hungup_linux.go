@@ -10,17 +10,18 @@ import (
 // case the client may still wait for a response. HungUp reads nothing and may be called while other
 // goroutines read or write.
 func (c *Conn) HungUp() (closed bool) {
-	socket, ok := c.socket.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return false
-	}
-	_ = raw.Control(func(fd uintptr) { // fails only after Close, and then writing fails too
+	c.control(func(fd uintptr) {
 		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
 		closed = n > 0
 	})
 	return closed
+}
+
+// control calls f with the descriptor of the socket, if there is one.
+func (c *Conn) control(f func(fd uintptr)) {
+	if socket, ok := c.socket.(syscall.Conn); ok {
+		if raw, err := socket.SyscallConn(); err == nil {
+			_ = raw.Control(f) // fails only after Close, and then writing fails too
+		}
+	}
 }

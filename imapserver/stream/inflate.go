@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"encoding/binary"
 	"errors"
 	"io"
 )
@@ -78,31 +77,23 @@ func (i *inflater) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// more gets eight more bits. If all input is used, it waits for input only if Read has nothing to
-// return; otherwise it returns errNeedInput.
-func (i *inflater) more() error {
-	for len(i.unread) == 0 {
-		if i.waiting > 0 {
-			return errNeedInput
-		}
-		n, err := i.below.Read(i.in[:])
-		i.unread = i.in[:n]
-		if n == 0 && err != nil {
-			return err // also io.EOF: clients hang up without ending the stream
-		}
-	}
-	i.bits |= uint64(i.unread[0]) << i.nbits
-	i.nbits += 8
-	i.unread = i.unread[1:]
-	return nil
-}
-
-// need gets input until there are n bits, at most 48.
+// need gets input until there are n bits, at most 48. If all input is used, it waits for input only if
+// Read has nothing to return; otherwise it returns errNeedInput.
 func (i *inflater) need(n uint) error {
 	for i.nbits < n {
-		if err := i.more(); err != nil {
-			return err
+		for len(i.unread) == 0 {
+			if i.waiting > 0 {
+				return errNeedInput
+			}
+			got, err := i.below.Read(i.in[:])
+			i.unread = i.in[:got]
+			if got == 0 && err != nil {
+				return err // also io.EOF: clients hang up without ending the stream
+			}
 		}
+		i.bits |= uint64(i.unread[0]) << i.nbits
+		i.nbits += 8
+		i.unread = i.unread[1:]
 	}
 	return nil
 }
@@ -166,9 +157,7 @@ func (i *inflater) beginStored() error {
 	if err := i.need(32); err != nil {
 		return err
 	}
-	var b [4]byte
-	binary.LittleEndian.PutUint32(b[:], uint32(i.take(32)))
-	length, check := binary.LittleEndian.Uint16(b[:]), binary.LittleEndian.Uint16(b[2:])
+	length, check := uint16(i.take(16)), uint16(i.take(16))
 	if length != ^check {
 		return errDeflate
 	}

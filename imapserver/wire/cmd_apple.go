@@ -31,9 +31,7 @@ func (d *Decoder) ApplePush() (a ApplePush, err error) {
 		case "mailboxes":
 			d.sp()
 			d.list(true, func() {
-				if len(a.Mailboxes) == maxPushMailboxes {
-					d.syntax("too many mailboxes")
-				}
+				d.needRoom(len(a.Mailboxes), maxPushMailboxes, "mailboxes")
 				a.Mailboxes = append(a.Mailboxes, d.mailbox())
 			})
 		default:

@@ -192,8 +192,6 @@ func (f *FetchItems) macro(name string) bool {
 }
 
 func (d *Decoder) addSection(f *FetchItems, s FetchSection) {
-	if len(f.Sections) == maxFetchSections {
-		d.syntax("too many FETCH items")
-	}
+	d.needRoom(len(f.Sections), maxFetchSections, "FETCH items")
 	f.Sections = append(f.Sections, s)
 }

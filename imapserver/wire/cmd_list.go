@@ -37,9 +37,7 @@ func (d *Decoder) List() (List, error) {
 	d.sp()
 	l.Extended = l.Extended || d.peek() == '('
 	d.itemOrList(func() {
-		if len(l.Patterns) == maxPatterns {
-			d.syntax("too many patterns")
-		}
+		d.needRoom(len(l.Patterns), maxPatterns, "patterns")
 		l.Patterns = append(l.Patterns, d.mailbox())
 	})
 	if d.more() {

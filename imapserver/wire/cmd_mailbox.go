@@ -1,8 +1,6 @@
 package wire
 
 import (
-	"strings"
-
 	"github.com/emersion/go-imap/v2"
 )
 
@@ -36,9 +34,7 @@ func (d *Decoder) Create() (Create, error) {
 			d.sp()
 			c.SpecialUse = []imap.MailboxAttr{}
 			d.list(true, func() {
-				if len(c.SpecialUse) == maxUseAttrs {
-					d.syntax("too many special-use attributes")
-				}
+				d.needRoom(len(c.SpecialUse), maxUseAttrs, "special-use attributes")
 				c.SpecialUse = append(c.SpecialUse, d.useAttr())
 			})
 		})
@@ -57,14 +53,6 @@ func (d *Decoder) useAttr() imap.MailboxAttr {
 		d.syntax("expected a special-use attribute")
 		return ""
 	}
-	name := string(d.seg[start:d.pos])
-	for _, a := range [...]imap.MailboxAttr{
-		imap.MailboxAttrAll, imap.MailboxAttrArchive, imap.MailboxAttrDrafts, imap.MailboxAttrFlagged,
-		imap.MailboxAttrJunk, imap.MailboxAttrSent, imap.MailboxAttrTrash, imap.MailboxAttrImportant,
-	} {
-		if strings.EqualFold(string(a), name) {
-			return a
-		}
-	}
-	return imap.MailboxAttr(name)
+	return spelling(string(d.seg[start:d.pos]), imap.MailboxAttrAll, imap.MailboxAttrArchive, imap.MailboxAttrDrafts,
+		imap.MailboxAttrFlagged, imap.MailboxAttrJunk, imap.MailboxAttrSent, imap.MailboxAttrTrash, imap.MailboxAttrImportant)
 }

@@ -28,8 +28,6 @@ type SetMetadata struct {
 // maxEntries limits the entries of one command.
 const maxEntries = 1000
 
-var errEntries = syntax("too many entries")
-
 // GetMetadata reads the arguments of GETMETADATA. The options may be before or after the mailbox,
 // because the examples in the RFC differ from its grammar.
 func (d *Decoder) GetMetadata() (GetMetadata, error) {
@@ -92,9 +90,8 @@ func (d *Decoder) SetMetadata() (SetMetadata, error) {
 			d.syntax("an entry has at least two parts, such as /private/comment")
 		}
 		d.sp()
-		if entry.Value = d.entryValue(); len(s.Entries) == maxEntries {
-			d.fail(errEntries)
-		}
+		entry.Value = d.entryValue()
+		d.needRoom(len(s.Entries), maxEntries, "entries")
 		s.Entries = append(s.Entries, entry)
 	})
 	return s, d.End()
@@ -112,9 +109,7 @@ func (d *Decoder) entryValue() []byte {
 }
 
 func (d *Decoder) addEntry(list *[]string) {
-	if len(*list) == maxEntries {
-		d.fail(errEntries)
-	}
+	d.needRoom(len(*list), maxEntries, "entries")
 	*list = append(*list, d.entryName())
 }
 
@@ -122,12 +117,9 @@ func (d *Decoder) addEntry(list *[]string) {
 // (RFC 5464 §3.2).
 func (d *Decoder) entryName() string {
 	name := strings.ToLower(d.astring())
-	for _, c := range []byte(name) {
-		if c < ' ' || c > '~' || c == '*' || c == '%' {
-			d.syntax("invalid character in the name of an entry")
-		}
-	}
 	switch {
+	case strings.ContainsFunc(name, func(c rune) bool { return c < ' ' || c > '~' || c == '*' || c == '%' }):
+		d.syntax("invalid character in the name of an entry")
 	case name != "/private" && name != "/shared" && !strings.HasPrefix(name, "/private/") && !strings.HasPrefix(name, "/shared/"):
 		d.syntax("the name of an entry begins with /private or /shared")
 	case strings.Contains(name, "//") || strings.HasSuffix(name, "/"):

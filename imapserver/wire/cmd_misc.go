@@ -1,6 +1,9 @@
 package wire
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // An IDField is one pair of the ID command (RFC 2971 §3.1).
 type IDField struct {
@@ -51,9 +54,7 @@ const maxCaps = 64
 func (d *Decoder) Enable() (caps []string, err error) {
 	d.sp()
 	d.items(func() {
-		if len(caps) == maxCaps {
-			d.syntax("too many capabilities")
-		}
+		d.needRoom(len(caps), maxCaps, "capabilities")
 		caps = append(caps, d.keyword())
 	})
 	return caps, d.End()
@@ -75,36 +76,18 @@ const maxLanguages = 64
 func (d *Decoder) Language() (ranges []string, err error) {
 	for d.more() {
 		r := d.astring()
-		if !isLanguageRange(r) {
+		if !languageRange.MatchString(r) {
 			d.syntax("not a language range")
 		}
-		if len(ranges) == maxLanguages {
-			d.syntax("too many languages")
-		}
+		d.needRoom(len(ranges), maxLanguages, "languages")
 		ranges = append(ranges, r)
 	}
 	return ranges, d.End()
 }
 
-// isLanguageRange reports whether s has the form of a language range: subtags of up to eight
-// letters and digits, or "*", with "-" between them (RFC 4647 §2).
-func isLanguageRange(s string) bool {
-	for i, subtag := range strings.Split(s, "-") {
-		if subtag == "*" {
-			continue
-		}
-		if len(subtag) == 0 || len(subtag) > 8 {
-			return false
-		}
-		for _, c := range []byte(subtag) {
-			letter := 'a' <= c|0x20 && c|0x20 <= 'z'
-			if !letter && (i == 0 || !isDigit(c)) {
-				return false
-			}
-		}
-	}
-	return true
-}
+// languageRange is the form of a language range: subtags of up to eight letters and digits, or "*",
+// with "-" between them (RFC 4647 §2).
+var languageRange = regexp.MustCompile(`^(\*|[A-Za-z]{1,8})(-(\*|[A-Za-z0-9]{1,8}))*$`)
 
 // Languages appends a whole LANGUAGE response (RFC 5255 §3.3): the language in use, or the list of
 // all languages.

@@ -29,9 +29,7 @@ func (d *Decoder) SetQuota() (SetQuota, error) {
 	s := SetQuota{Root: d.spAString()}
 	d.sp()
 	d.list(true, func() {
-		if len(s.Limits) == maxResources {
-			d.syntax("too many resources")
-		}
+		d.needRoom(len(s.Limits), maxResources, "resources")
 		resource := imap.QuotaResourceType(d.keyword())
 		d.sp()
 		s.Limits = append(s.Limits, QuotaLimit{Resource: resource, Limit: d.number64()})

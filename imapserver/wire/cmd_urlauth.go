@@ -3,8 +3,6 @@ package wire
 // maxURLs limits the URLs of one command.
 const maxURLs = 1000
 
-var errURLs = syntax("too many URLs")
-
 // A URLRequest is a URL that GENURLAUTH is to authorize, with the mechanism for it (RFC 4467 §7).
 type URLRequest struct {
 	URL       string // as sent by the client, see ParseURL
@@ -17,9 +15,8 @@ func (d *Decoder) GenURLAuth() (list []URLRequest, err error) {
 	d.items(func() {
 		r := URLRequest{URL: d.astring()}
 		d.sp()
-		if r.Mechanism = d.keyword(); len(list) == maxURLs {
-			d.fail(errURLs)
-		}
+		r.Mechanism = d.keyword()
+		d.needRoom(len(list), maxURLs, "URLs")
 		list = append(list, r)
 	})
 	return list, d.End()
@@ -33,9 +30,7 @@ func (d *Decoder) ResetKey() (mailbox string, mechanisms []string, all bool, err
 	}
 	mailbox = d.mailbox()
 	for d.more() {
-		if len(mechanisms) == maxURLs {
-			d.syntax("too many mechanisms")
-		}
+		d.needRoom(len(mechanisms), maxURLs, "mechanisms")
 		mechanisms = append(mechanisms, d.keyword())
 	}
 	return mailbox, mechanisms, false, d.End()
@@ -60,9 +55,7 @@ func (d *Decoder) URLFetch() (list []URLFetch, err error) {
 		} else {
 			f.URL = d.astring()
 		}
-		if len(list) == maxURLs {
-			d.fail(errURLs)
-		}
+		d.needRoom(len(list), maxURLs, "URLs")
 		list = append(list, f)
 	})
 	return list, d.End()

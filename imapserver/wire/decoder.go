@@ -97,14 +97,10 @@ func (d *Decoder) Command() (Command, error) {
 	}
 	cmd.Name = upper(name)
 	if cmd.Name == "UID" {
-		if !d.more() {
+		if !d.more() || !isAtomChar(d.peek()) {
 			return cmd, syntax("UID needs a command")
 		}
-		name = d.take(isAtomChar)
-		if len(name) == 0 {
-			return cmd, syntax("UID needs a command")
-		}
-		cmd.Name = "UID " + upper(name)
+		cmd.Name = "UID " + d.keyword()
 	}
 	return cmd, nil
 }

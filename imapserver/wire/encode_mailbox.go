@@ -88,13 +88,10 @@ func (e *Encoder) listHead(name string, l *imap.ListData) {
 }
 
 func (e *Encoder) delim(r rune) {
-	switch {
-	case r == 0:
+	if r == 0 {
 		e.NIL()
-	case r == '"' || r == '\\':
-		e.Buf = append(e.Buf, '"', '\\', byte(r), '"')
-	default:
-		e.Buf = append(e.Buf, '"', byte(r), '"')
+	} else {
+		e.quoted(string([]byte{byte(r)}))
 	}
 }
 
@@ -131,17 +128,12 @@ func (e *Encoder) MailboxStatusID(o *imap.StatusOptions, s *imap.StatusData, id 
 	e.Raw("* STATUS ")
 	e.Mailbox(s.Mailbox)
 	e.Raw(" (")
-	start := len(e.Buf)
+	e.inFetch = false // the items are separated as those of FETCH
 	item := func(want bool, name string, n uint64) {
-		if !want {
-			return
+		if want {
+			e.FetchItem(name)
+			e.Number(n)
 		}
-		if len(e.Buf) > start {
-			e.SP()
-		}
-		e.Raw(name)
-		e.SP()
-		e.Number(n)
 	}
 	item(o.NumMessages, "MESSAGES", uint64(value(s.NumMessages)))
 	item(o.NumRecent, "RECENT", uint64(value(s.NumRecent)))
@@ -153,18 +145,14 @@ func (e *Encoder) MailboxStatusID(o *imap.StatusOptions, s *imap.StatusData, id 
 	item(o.HighestModSeq, "HIGHESTMODSEQ", s.HighestModSeq)
 	item(o.DeletedStorage, "DELETED-STORAGE", uint64(value(s.DeletedStorage)))
 	if o.AppendLimit && s.AppendLimit == nil {
-		if len(e.Buf) > start {
-			e.SP()
-		}
-		e.Raw("APPENDLIMIT NIL")
+		e.FetchItem("APPENDLIMIT")
+		e.NIL()
 	} else {
 		item(o.AppendLimit, "APPENDLIMIT", uint64(value(s.AppendLimit)))
 	}
 	if id != "" {
-		if len(e.Buf) > start {
-			e.SP()
-		}
-		e.Raw("MAILBOXID (" + id + ")")
+		e.FetchItem("MAILBOXID")
+		e.Raw("(" + id + ")")
 	}
 	e.Raw(")")
 	e.CRLF()
@@ -200,11 +188,16 @@ func (e *Encoder) Quota(root string, resources []Quota) {
 
 // QuotaRoot appends a whole QUOTAROOT response (RFC 9208 §4.2.2).
 func (e *Encoder) QuotaRoot(mailbox string, roots []string) {
-	e.Raw("* QUOTAROOT ")
+	e.mailboxWords("* QUOTAROOT ", mailbox, roots...)
+}
+
+// mailboxWords appends a whole response: its start, a mailbox name, and astrings.
+func (e *Encoder) mailboxWords(start, mailbox string, words ...string) {
+	e.Raw(start)
 	e.Mailbox(mailbox)
-	for _, r := range roots {
+	for _, w := range words {
 		e.SP()
-		e.AString(r)
+		e.AString(w)
 	}
 	e.CRLF()
 }

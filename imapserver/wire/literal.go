@@ -3,7 +3,7 @@ package wire
 import (
 	"bytes"
 	"io"
-	"math"
+	"strconv"
 )
 
 // A Literal is the message of an APPEND, read as a stream (RFC 9051 §4.3). The caller checks Size,
@@ -48,38 +48,25 @@ func (l *Literal) Read(p []byte) (int, error) {
 // literalHeader parses the header of a literal at the end of the given line: {n}, {n+}, ~{n} or
 // ~{n+}. A size that is too large for int64 becomes the largest int64.
 func literalHeader(line []byte) (size int64, nonSync, binary, ok bool) {
-	i := len(line) - 1
-	if i < 0 || line[i] != '}' {
+	line, closed := bytes.CutSuffix(line, []byte("}"))
+	line, nonSync = bytes.CutSuffix(line, []byte("+"))
+	start := bytes.TrimRight(line, "0123456789")
+	if !closed || !bytes.HasSuffix(start, []byte("{")) || len(start) == len(line) {
 		return 0, false, false, false
 	}
-	i--
-	if i >= 0 && line[i] == '+' {
-		nonSync = true
-		i--
-	}
-	end := i + 1
-	for i >= 0 && isDigit(line[i]) {
-		i--
-	}
-	if i < 0 || line[i] != '{' || i+1 == end {
-		return 0, false, false, false
-	}
-	for _, c := range line[i+1 : end] {
-		digit := int64(c - '0')
-		if size > (math.MaxInt64-digit)/10 {
-			size = math.MaxInt64
-			break
-		}
-		size = size*10 + digit
-	}
-	return size, nonSync, i > 0 && line[i-1] == '~', true
+	size, _ = strconv.ParseInt(string(line[len(start):]), 10, 64)
+	return size, nonSync, bytes.HasSuffix(start, []byte("~{")), true
 }
 
 // literal reads the header of a literal, which must be at the end of the line. The literal itself
 // is still to be read. After an error the result is nil.
 func (d *Decoder) literal() *Literal {
 	size, nonSync, binary, ok := literalHeader(d.seg)
-	if !ok || d.pos != d.headerStart() {
+	start := bytes.LastIndexByte(d.seg, '{')
+	if binary {
+		start--
+	}
+	if !ok || d.pos != start {
 		d.syntax("malformed literal")
 		return nil
 	}
@@ -90,18 +77,6 @@ func (d *Decoder) literal() *Literal {
 		return nil
 	}
 	return d.lit
-}
-
-// headerStart returns the index of the literal header that ends the line.
-func (d *Decoder) headerStart() int {
-	i := len(d.seg) - 1
-	for d.seg[i] != '{' {
-		i--
-	}
-	if i > 0 && d.seg[i-1] == '~' {
-		i--
-	}
-	return i
 }
 
 // bufferedLiteral reads a literal in place of a string, and the next line. The literal must not

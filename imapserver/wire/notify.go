@@ -172,13 +172,7 @@ func (g *EventGroup) Names(name string) bool {
 // MetadataChanged appends a whole METADATA response with the names of changed entries (RFC 5464
 // §4.4.2). An empty mailbox means the server.
 func (e *Encoder) MetadataChanged(mailbox string, entries []string) {
-	e.Raw("* METADATA ")
-	e.Mailbox(mailbox)
-	for _, name := range entries {
-		e.SP()
-		e.AString(name)
-	}
-	e.CRLF()
+	e.mailboxWords("* METADATA ", mailbox, entries...)
 }
 
 // NoAccess is the attribute of a mailbox that a client wants to follow, but may not read (RFC 5465

@@ -35,9 +35,7 @@ func (d *Decoder) Arguments() ([]Value, error) {
 	}
 	var list []Value
 	for v := d.value(); v != (Value{Form: Punctuation}); v = d.value() {
-		if len(list) == maxValues {
-			d.syntax("too many arguments")
-		}
+		d.needRoom(len(list), maxValues, "arguments")
 		list = append(list, v)
 	}
 	return list, d.End()

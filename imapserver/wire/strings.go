@@ -124,23 +124,23 @@ func (d *Decoder) nstring() (s string, ok bool) {
 // quoted reads a quoted string, from its first quote.
 func (d *Decoder) quoted() string {
 	d.pos++
-	start, escapes := d.pos, 0
+	start, escaped := d.pos, false
 	for ; d.pos < len(d.seg); d.pos++ {
 		switch c := d.seg[d.pos]; {
 		case c == '"':
-			raw := d.seg[start:d.pos]
+			s := string(d.seg[start:d.pos])
 			d.pos++
-			if escapes == 0 {
-				return string(raw)
+			if escaped {
+				return unescaper.Replace(s)
 			}
-			return unescape(raw, escapes)
+			return s
 		case c == '\\':
 			d.pos++
 			if next := d.peek(); next != '"' && next != '\\' {
 				d.syntax("bad escape in a quoted string")
 				return ""
 			}
-			escapes++
+			escaped = true
 		case c == 0 || c == '\r':
 			d.syntax("control character in a quoted string")
 			return ""
@@ -150,17 +150,14 @@ func (d *Decoder) quoted() string {
 	return ""
 }
 
-// unescape removes the backslashes of a quoted string.
-func unescape(raw []byte, escapes int) string {
-	var b strings.Builder
-	b.Grow(len(raw) - escapes)
-	for i := 0; i < len(raw); i++ {
-		if raw[i] == '\\' {
-			i++
-		}
-		b.WriteByte(raw[i])
+// unescaper removes the backslashes of a quoted string.
+var unescaper = strings.NewReplacer(`\\`, `\`, `\"`, `"`)
+
+// needRoom is called before an item is added to a list that has n items. It fails if the list is full.
+func (d *Decoder) needRoom(n, limit int, items string) {
+	if n == limit {
+		d.syntax("too many " + items)
 	}
-	return b.String()
 }
 
 // list reads "(" item *(SP item) ")", or "()" if empty is allowed.

@@ -2,6 +2,8 @@ package wire
 
 import (
 	"math"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -17,28 +19,27 @@ const maxFlags = 256
 // returned too; the caller decides whether to accept them.
 func (d *Decoder) flag() imap.Flag {
 	start := d.pos
-	system := d.accept('\\')
+	d.accept('\\')
 	if len(d.take(isAtomChar)) == 0 {
 		d.syntax("expected a flag")
 		return ""
 	}
-	name := string(d.seg[start:d.pos])
-	if !system {
-		return imap.Flag(name)
-	}
-	return systemFlag(name)
+	return systemFlag(string(d.seg[start:d.pos]))
 }
 
-// systemFlag returns the standard spelling of a flag with a backslash.
+// systemFlag returns the standard spelling of a system flag. Other names stay as they are.
 func systemFlag(name string) imap.Flag {
-	for _, f := range [...]imap.Flag{
-		imap.FlagSeen, imap.FlagAnswered, imap.FlagFlagged, imap.FlagDeleted, imap.FlagDraft, FlagRecent,
-	} {
-		if strings.EqualFold(string(f), name) {
-			return f
+	return spelling(name, imap.FlagSeen, imap.FlagAnswered, imap.FlagFlagged, imap.FlagDeleted, imap.FlagDraft, FlagRecent)
+}
+
+// spelling returns the known name that differs from name only in letter case, or else name itself.
+func spelling[T ~string](name string, known ...T) T {
+	for _, k := range known {
+		if strings.EqualFold(string(k), name) {
+			return k
 		}
 	}
-	return imap.Flag(name)
+	return T(name)
 }
 
 // FlagRecent is \Recent, which exists only in IMAP4rev1 (RFC 3501 §2.3.2).
@@ -51,9 +52,7 @@ func (d *Decoder) flagList() (flags []imap.Flag) {
 }
 
 func (d *Decoder) addFlag(flags *[]imap.Flag) {
-	if len(*flags) == maxFlags {
-		d.syntax("too many flags")
-	}
+	d.needRoom(len(*flags), maxFlags, "flags")
 	*flags = append(*flags, d.flag())
 }
 
@@ -106,14 +105,10 @@ func (d *Decoder) number64() int64 {
 	if len(digits) == 0 {
 		d.syntax("expected a number")
 	}
-	var n int64
-	for _, c := range digits {
-		digit := int64(c - '0')
-		if n > (math.MaxInt64-digit)/10 {
-			d.syntax("number is too large")
-			return 0
-		}
-		n = n*10 + digit
+	n, err := strconv.ParseInt(string(digits), 10, 64)
+	if err != nil {
+		d.syntax("number is too large")
+		return 0
 	}
 	return n
 }
@@ -152,16 +147,13 @@ const maxObjectID = 255
 // objectID reads an object identifier (RFC 8474 §7). Upper and lower case are different.
 func (d *Decoder) objectID() string {
 	id := d.astring()
-	valid := id != "" && len(id) <= maxObjectID
-	for i := range len(id) {
-		c := id[i]
-		valid = valid && (isDigit(c) || 'a' <= c|0x20 && c|0x20 <= 'z' || c == '-' || c == '_')
-	}
-	if !valid {
+	if len(id) > maxObjectID || !objectIDForm.MatchString(id) {
 		d.syntax("not an object identifier")
 	}
 	return id
 }
+
+var objectIDForm = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 
 // MailboxID appends a whole OK [MAILBOXID (id)] (RFC 8474 §4.1, §4.2).
 func (e *Encoder) MailboxID(tag, id, text string) {
