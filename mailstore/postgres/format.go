@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"io"
 
 	"github.com/starling-mail/starling/internal/records"
@@ -72,11 +73,20 @@ func (s *Store) removeFrames(ctx context.Context) error {
 		err := s.rewrite(ctx, d)
 		if kind := mailbox.KindOf(err); kind == mailbox.NonExistent || kind == mailbox.Corrupt {
 			s.o.Log.Warn().Err(err).Stringer("body", d).Msg("a large message keeps format 2: it was deleted just now, or is damaged")
-			return nil // no version can read it
+			return nil // it is counted below, unless it was deleted
 		}
 		return err
 	}); err != nil {
 		return err
+	}
+	// A message that cannot be read now may be intact, for example on a disk that is not mounted.
+	var left int64
+	if err := s.read(ctx, opFormat, []stmt{{SQL: `SELECT count(*) FROM bodies WHERE encoding = $1`, Args: []any{int(incoming.Frames)}, Scan: records.Into(&left)}}); err != nil {
+		return err
+	}
+	if left > 0 {
+		return refuse(mailbox.Corrupt, opFormat, fmt.Sprintf(`the format is still 2, because large messages are missing or damaged (%d): `+
+			`"imapd check-store --deep" lists them. Bring their files back, and repeat the command (docs/upgrading.md)`, left))
 	}
 	return s.exec(ctx, opFormat, admitEarlier, framesSchema)
 }

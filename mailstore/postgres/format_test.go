@@ -1,8 +1,11 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"strings"
 	"testing"
@@ -103,20 +106,32 @@ func TestFormats(t *testing.T) {
 	settle(t, s, 0)
 }
 
-// TestFormatDamaged: a message without its blob does not prevent the return to format 1.
+// TestFormatDamaged: earlier programs stay out until a message without its blob is rewritten too.
 func TestFormatDamaged(t *testing.T) {
 	url := database(t)
 	s := open(t, Options{URL: url})
 	_, ada := addAccount(t, s, "ada")
 	deliver(t, s, mail(1, 200_000), ada)
-	if err := s.blobs.Delete(t.Context(), blob.ID(one[[]byte](t, url, `SELECT blob FROM bodies`))); err != nil {
+	id := blob.ID(one[[]byte](t, url, `SELECT blob FROM bodies`))
+	b, err := s.blobs.Open(t.Context(), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	saved, err := io.ReadAll(io.NewSectionReader(b, 0, b.Size()))
+	if err := errors.Join(err, b.Close(), s.blobs.Delete(t.Context(), id)); err != nil {
 		t.Fatal(err)
 	}
 	deliver(t, s, mail(2, 200_000), ada)
-	setFormat(t, s, 1)
-	if n := one[int](t, url, `SELECT count(*) FROM bodies WHERE encoding = 3`); n != 1 {
-		t.Errorf("%d bodies with frames", n)
+	if _, err := s.Format(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "missing or damaged (1)") {
+		t.Errorf("with a missing blob: %v", err)
 	}
+	if since := one[int](t, url, `SELECT since FROM compatibility`); since != framesSchema {
+		t.Errorf("programs of schema %d are admitted", since)
+	}
+	if _, err := s.blobs.Put(t.Context(), id, bytes.NewReader(saved)); err != nil {
+		t.Fatal(err)
+	}
+	setFormat(t, s, 1)
 }
 
 // TestSlowRecipient: one recipient deletes a mail while the transaction of another one is open. The
