@@ -100,6 +100,8 @@ func (c *checker) content(d *described) error {
 		return nil
 	case err != nil:
 		return err
+	case fault != "" && d.Blob != blob.ID{}:
+		c.found(true, "%s: %s; blob %s", d, fault, d.Blob)
 	case fault != "":
 		c.found(true, "%s: %s", d, fault)
 	}

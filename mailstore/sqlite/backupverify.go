@@ -143,7 +143,8 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 			if sound, err := soundBlob(codec, b, want); err != nil {
 				fault = err.Error()
 			} else if !sound {
-				fault = "is damaged. Delete it: the next backup copies it again, unless the message was deleted"
+				fault = `is damaged. If "imapd check-store" names this blob too, see docs/backup.md. ` +
+					"Otherwise delete the file: the next backup copies it again, unless the message was deleted"
 			}
 			b.Close()
 		}

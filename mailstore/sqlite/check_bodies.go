@@ -137,7 +137,7 @@ func (c *checker) contents() error {
 			}
 			switch {
 			case fault != "":
-				c.found(false, true, "body %d:%d (mailbox number:UID): %s", b.num>>32, b.num&maxUID, fault)
+				c.found(false, true, "body %d:%d (mailbox number:UID): %s%s", b.num>>32, b.num&maxUID, fault, c.origin(b.num, b.Blob))
 			case err != nil:
 				return err
 			}
@@ -146,6 +146,21 @@ func (c *checker) contents() error {
 		n = len(list)
 	}
 	return nil
+}
+
+// origin names the blob of a body, and the mailbox of its first message, as far as they are known.
+// Finding the messages that have the body now would read all messages for each fault.
+func (c *checker) origin(body int64, id blob.ID) (text string) {
+	if id != (blob.ID{}) {
+		text = "; blob " + id.String()
+	}
+	_ = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error { // the fault is reported also without names
+		return rows(db, `SELECT m.name, u.name FROM mailboxes m JOIN users u ON u.account = m.account WHERE m.box = ?`, func(r *sqlite3.Stmt) error {
+			text += fmt.Sprintf("; first stored in %q of %s", r.Text(0), r.Text(1))
+			return nil
+		}, body>>32)
+	})
+	return text
 }
 
 // owned reports whether a body has the blob.

@@ -123,6 +123,8 @@ func TestCheckFinds(t *testing.T) {
 		"no structure":    {sql: `DELETE FROM contents WHERE body & 4294967295 = 4`, want: "has no structure", lost: true},
 		"bad structure":   {sql: `UPDATE contents SET structure = x'00'`, want: "structure cannot be read", lost: true},
 		"wrong hash":      {sql: `UPDATE contents SET email_id = zeroblob(16)`, want: "not those that were stored", lost: true},
+		"named body":      {sql: `UPDATE contents SET email_id = zeroblob(16)`, want: `; first stored in "INBOX" of `, lost: true},
+		"named blob":      {sql: `UPDATE contents SET email_id = zeroblob(16)`, want: "; blob ", lost: true},
 		"spoilt body":     {sql: `UPDATE packed SET data = substr(data, 2)`, want: "corrupt", lost: true},
 		"size":            {sql: `UPDATE messages SET size = size + 1 WHERE uid = 4`, want: "its structure says", lost: true},
 		"blob of nobody":  {want: "has no message", do: func(t *testing.T, s *Store) { orphan(t, s) }},
