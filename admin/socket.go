@@ -99,6 +99,9 @@ func (s *server) do(ctx context.Context, method, path, contentType string, body 
 		if ue, ok := err.(*url.Error); ok {
 			err = ue.Err // without the URL, which means nothing to users
 		}
+		if errors.Is(err, io.EOF) {
+			err = fmt.Errorf("%w: the server stopped before it answered. When it runs again, repeat the command unless its work is done", err)
+		}
 		return nil, fmt.Errorf("control socket: %w", err)
 	}
 	if resp.StatusCode < 300 {

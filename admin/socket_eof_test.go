@@ -1,0 +1,30 @@
+package admin
+
+import (
+	"io"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestServerStops: the user learns what to do if the server ends during a command.
+func TestServerStops(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "s")
+	ln, err := Listen(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	go http.Serve(ln, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		panic(http.ErrAbortHandler)
+	}))
+	c, err := Dial(t.Context(), path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.server.send(t.Context(), StoreFormat{To: 1}); err == nil || !strings.Contains(err.Error(), "repeat the command") {
+		t.Error(err)
+	}
+}
