@@ -127,9 +127,33 @@ func TestChartConfiguration(t *testing.T) {
 		{withS3, "replica=3", "replica"},
 		{withS3, "tls.issuerRef.name=letsencrypt", "tls.dnsNames"},
 		{withS3, "autoscaling.maxReplicas=2", "autoscaling.maxReplicas"},
+		{withS3, "autoscaling.maxReplicas=2,replicas=0", "autoscaling needs at least 1"},
+		{"admin.trusted = ['10.9.9.9/32']\n" + withS3, "replicas=3", "the chart sets admin.trusted"},
+		{"[upstream]\nname = 'one'", "replicas=3", "double brackets"},
+		{withPool + withS3, "replicas=3", "remove [store.s3]"},
+		{withS3, "podSpec.volumes[0].name=tls", "the chart uses the name tls"},
+		{withS3, "service.annotations.x=true", "want string"},
+		{withS3, "prometheus.labels.x=1", "want string"},
+		{withS3, "data.size=5GB", "5GB"},
+		{withS3, "service.ports.imap=993", "the same port"},
+		{withS3, "service.ports.pop3=110", "only a proxy"},
+		{withS3, "service.proxyFrom={10.0.0.1}", "prefix length"},
 	} {
 		if out, err := helm(t, "template", c.config, "--set", c.set); err == nil || !strings.Contains(out, c.want) {
 			t.Errorf("%s with %q: %v, want %q:\n%.300s", c.set, c.config, err, c.want, out)
+		}
+	}
+}
+
+// TestChartAdditions: values add to the pod and the Service, and remove nothing.
+func TestChartAdditions(t *testing.T) {
+	t.Parallel()
+	out, err := helm(t, "template", "server.shutdown_timeout = '1m30s'\n"+withS3, "--set",
+		"podSpec.volumes[0].name=extra,podSpec.containers[0].name=side,service.externalTrafficPolicy=Cluster,service.loadBalancerIP=192.0.2.1")
+	for _, want := range []string{"name: extra", "name: side", "secretName: mail-starling-tls", "image: starling:test",
+		"terminationGracePeriodSeconds: 235", "externalTrafficPolicy: Cluster", `loadBalancerIP: "192.0.2.1"`} {
+		if err != nil || !strings.Contains(out, want) {
+			t.Fatalf("%v, want %q:\n%s", err, want, out)
 		}
 	}
 }

@@ -26,6 +26,11 @@ tls:
 service:
   type: LoadBalancer
   annotations: {}
+  # Local keeps the clients' addresses, by which wrong passwords and connections are counted.
+  # Cluster hides them: choose it only with proxyFrom.
+  externalTrafficPolicy: Local
+  # A fixed address, for load balancers that do not take it from an annotation.
+  loadBalancerIP: ""
   # Ports by the protocols of [[listen]]; null removes one. A proxy may add pop3, pop3s,
   # managesieve, submission and submissions.
   ports:
@@ -64,4 +69,5 @@ resources:
     memory: 512Mi
 
 # Further fields of the pods' spec, such as nodeSelector, imagePullSecrets or serviceAccountName.
+# Its containers and volumes are added to those of the chart. Other lists replace the chart's.
 podSpec: {}

@@ -3,13 +3,23 @@
 {{- $given := fromToml .Values.config -}}
 {{- with $given.Error }}{{ fail (printf "config: %s" .) }}{{ end -}}
 {{- if $given.listen }}{{ fail "config: the chart writes [[listen]]: set service.ports, lmtp.trusted or sasl.trusted" }}{{ end -}}
-{{- range list "server.data_dir" "server.drain_on_stop" "admin.listen" "cluster.enabled" "cluster.name" "cluster.gossip" "cluster.stream" "cluster.advertise_gossip" -}}
+{{- range list "server.data_dir" "server.drain_on_stop" "admin.listen" "admin.trusted" "cluster.enabled" "cluster.name" "cluster.gossip" "cluster.stream" "cluster.advertise_gossip" -}}
   {{- $key := split "." . -}}
   {{- if hasKey (get $given $key._0 | default dict) $key._1 }}{{ fail (printf "config: the chart sets %s" .) }}{{ end -}}
+{{- end -}}
+{{- if kindIs "map" $given.upstream }}{{ fail "config: write [[upstream]], with double brackets" }}{{ end -}}
+{{- range .Values.service.proxyFrom -}}
+  {{- if not (contains "/" .) }}{{ fail (printf "service.proxyFrom: %s needs a prefix length, such as /32" .) }}{{ end -}}
+{{- end -}}
+{{- $ports := include "starling.ports" . | fromYaml -}}
+{{- if ne (len $ports) (values $ports | uniq | len) }}{{ fail (printf "service.ports: two protocols have the same port: %v" $ports) }}{{ end -}}
+{{- range omit $ports "imap" "imaps" "lmtp" "sasl" | keys | sortAlpha -}}
+  {{- if not (or $given.upstream $given.proxy) }}{{ fail (printf "service.ports.%s: only a proxy has this protocol, and config has no [[upstream]]" .) }}{{ end -}}
 {{- end -}}
 {{- $config := mergeOverwrite (include "starling.defaults" . | fromToml) $given -}}
 
 {{- if not (dig "store" "kind" "" $config) -}}
+  {{- if and $given.upstream (dig "store" "s3" nil $given) }}{{ fail "config: with an [[upstream]], remove [store.s3] or set store.kind = 'postgres'" }}{{ end -}}
   {{- $config = mergeOverwrite $config (dict "store" (dict "kind" (ternary "postgres" "none" (empty $given.upstream)))) -}}
 {{- end -}}
 {{- if eq $config.store.kind "postgres" -}}

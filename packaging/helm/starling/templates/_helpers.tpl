@@ -1,5 +1,6 @@
 {{/* The name of the StatefulSet. Kubernetes adds 11 characters in a label of at most 63. */}}
 {{- define "starling.name" -}}
+{{- if regexMatch "^[0-9]" .Release.Name }}{{ fail "the name of the release must begin with a letter, as the names of Services do" }}{{ end -}}
 {{- ternary .Release.Name (printf "%s-starling" .Release.Name) (contains "starling" .Release.Name) | replace "." "-" | trunc 52 | trimSuffix "-" -}}
 {{- end }}
 

@@ -10,8 +10,10 @@ metadata:
 spec:
   type: {{ .Values.service.type }}
   {{- if ne .Values.service.type "ClusterIP" }}
-  # Keeps the clients' addresses, by which wrong passwords and connections are counted.
-  externalTrafficPolicy: Local
+  externalTrafficPolicy: {{ .Values.service.externalTrafficPolicy }}
+  {{- end }}
+  {{- with .Values.service.loadBalancerIP }}
+  loadBalancerIP: {{ quote . }}
   {{- end }}
   ports:
     {{- range $protocol, $port := .Values.service.ports }}

@@ -24,7 +24,14 @@ spec:
       annotations:
         checksum/config: {{ include "starling.config" . | sha256sum | quote }}
     spec:
-      {{- mergeOverwrite (include "starling.pod" . | fromYaml) .Values.podSpec | toYaml | nindent 6 }}
+      {{- $pod := include "starling.pod" . | fromYaml }}
+      {{- range $list, $taken := dict "containers" (list "starling") "volumes" (list "config" "secrets" "tls" "tmp" "data") }}
+        {{- range get $.Values.podSpec $list | default list }}
+          {{- if has .name $taken }}{{ fail (printf "podSpec.%s: the chart uses the name %s" $list .name) }}{{ end }}
+          {{- $_ := set $pod $list (append (get $pod $list) .) }}
+        {{- end }}
+      {{- end }}
+      {{- mergeOverwrite $pod (omit .Values.podSpec "containers" "volumes") | toYaml | nindent 6 }}
   {{- with .Values.data.size }}
   volumeClaimTemplates:
     - metadata:
@@ -42,7 +49,10 @@ spec:
 {{- define "starling.pod" }}
 automountServiceAccountToken: false
 enableServiceLinks: false
-terminationGracePeriodSeconds: {{ add .Values.drainSeconds 30 }}
+{{- /* Templates can parse a duration only by adding it to a date. */}}
+{{- $shutdown := dig "server" "shutdown_timeout" "5s" (fromToml .Values.config) | toString }}
+{{- $seconds := toDate "2006-01-02Z07" "1970-01-01Z" | mustDateModify $shutdown | unixEpoch }}
+terminationGracePeriodSeconds: {{ add .Values.drainSeconds $seconds 25 }}
 securityContext:
   runAsNonRoot: true
   runAsUser: 990
