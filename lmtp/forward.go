@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // A Route leads to the LMTP server of a user whose mail another server keeps. All fields but Address may
@@ -86,28 +87,26 @@ func (h hops) add(ctx context.Context, s *Server, t trace, r recipient) error {
 // deliver sends a message to all servers at the same time. It returns the error for each recipient, by
 // the address as the sender wrote it.
 func (h hops) deliver(s *Server, m mail, recipients []recipient) map[string]error {
-	type result struct {
-		hop  *hop
-		errs map[string]error
-	}
-	results := make(chan result, len(h))
-	for _, next := range h {
-		go func() { results <- result{next, next.send(m)} }()
-	}
 	out := make(map[string]error)
-	for range h {
-		r := <-results
-		for _, to := range recipients {
-			if to.route == nil || to.route.Address != r.hop.address {
-				continue
+	var mu sync.Mutex // guards out
+	var sending sync.WaitGroup
+	for address, next := range h {
+		sending.Go(func() {
+			errs := next.send(m)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, to := range recipients {
+				if to.route == nil || to.route.Address != address {
+					continue
+				}
+				if out[to.address] = errs[to.forwarded()]; out[to.address] == nil {
+					s.o.Log.Info().Str("id", m.trace.id).Str("to", to.address).Str("server", address).Int64("size", m.spool.Size()).Str("from", m.trace.from).
+						Str("message_id", m.sentAs.messageID).Str("queue_id", m.sentAs.queueID).Msg("mail passed on")
+				}
 			}
-			err := r.errs[to.forwarded()]
-			if out[to.address] = err; err == nil {
-				s.o.Log.Info().Str("id", m.trace.id).Str("to", to.address).Str("server", r.hop.address).Int64("size", m.spool.Size()).Str("from", m.trace.from).
-					Str("message_id", m.sentAs.messageID).Str("queue_id", m.sentAs.queueID).Msg("mail passed on")
-			}
-		}
+		})
 	}
+	sending.Wait()
 	return out
 }
 

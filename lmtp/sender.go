@@ -2,6 +2,7 @@ package lmtp
 
 import (
 	"bytes"
+	"regexp"
 	"strings"
 
 	"github.com/starling-mail/starling/message"
@@ -16,19 +17,15 @@ type sentAs struct {
 // maxLogged is the largest length of an identifier in the log, in bytes.
 const maxLogged = 250
 
+// fieldValue matches a line and the following ones that begin with a space or tab.
+var fieldValue = regexp.MustCompile(`^.*(\n[ \t].*)*`)
+
 // readSentAs finds the identifiers in the header. start is the beginning of the message.
 func readSentAs(start []byte) sentAs {
 	value := func(field string) string { // value of the first field with this name
 		lines := message.FilterHeader(start, []string{field}, false)
 		_, text, _ := bytes.Cut(lines, []byte(":"))
-		end := 0
-		for end < len(text) { // the field ends before the first line that does not begin with a space or tab
-			n := bytes.IndexByte(text[end:], '\n') + 1
-			if end += n; n == 0 || end == len(text) || text[end] != ' ' && text[end] != '\t' {
-				break
-			}
-		}
-		return strings.TrimSpace(string(text[:end]))
+		return string(bytes.TrimSpace(fieldValue.Find(text)))
 	}
 	id := value("Message-ID")
 	return sentAs{messageID: id[:min(len(id), maxLogged)], queueID: queueID(value("Received"))}

@@ -2,6 +2,7 @@ package lmtp
 
 import (
 	"crypto/rand"
+	"fmt"
 	"net"
 	"strings"
 	"time"
@@ -28,11 +29,7 @@ func (s *Server) newTrace(from, helo string, peer net.Addr) trace {
 // §4.4). Delivered-To has the address of the recipient (RFC 9228). For a blind copy, no other field
 // contains this address.
 func (t trace) header(recipient string) string {
-	var b strings.Builder
-	b.WriteString("Return-Path: <" + path(t.from) + ">\r\n")
-	b.WriteString("Delivered-To: " + path(recipient) + "\r\n")
-	b.WriteString(t.received(recipient))
-	return b.String()
+	return fmt.Sprintf("Return-Path: <%s>\r\nDelivered-To: %s\r\n%s", path(t.from), path(recipient), t.received(recipient))
 }
 
 // received returns the Received field. It names no recipient if the message is for several.
@@ -47,12 +44,10 @@ func (t trace) received(recipient string) string {
 		b.WriteString("\r\n\t")
 	}
 	b.WriteString("by " + token(t.host))
-	if t.helo != "" {
-		with := "LMTP"
-		if t.utf8 {
-			with = "UTF8LMTP" // RFC 6531 §4.3
-		}
-		b.WriteString(" with " + with)
+	if t.helo != "" && t.utf8 {
+		b.WriteString(" with UTF8LMTP") // RFC 6531 §4.3
+	} else if t.helo != "" {
+		b.WriteString(" with LMTP")
 	}
 	b.WriteString(" id " + t.id)
 	if recipient != "" {

@@ -146,11 +146,6 @@ func (c *core) arrangeLinks() {
 // review announces this node's list, and brings others up to date with the last replies.
 func (c *core) review() {
 	changed := false
-	learn := func(list []string) {
-		if !slices.Equal(list, c.voters.names) && !c.isOther(list) {
-			c.others, changed = append(c.others, quorum{names: list}), true
-		}
-	}
 	if !c.announced && c.voters.metBy(c.live) {
 		c.announced = true
 		for _, l := range c.links {
@@ -160,7 +155,9 @@ func (c *core) review() {
 	}
 	for _, l := range c.links {
 		for _, list := range l.lists {
-			learn(list)
+			if !slices.Equal(list, c.voters.names) && !c.isOther(list) {
+				c.others, changed = append(c.others, quorum{names: list}), true
+			}
 		}
 	}
 	c.others = slices.DeleteFunc(c.others, func(q quorum) bool {

@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 
 	"github.com/starling-mail/starling/auth"
@@ -124,10 +123,4 @@ func (p *Proxy) follow(ctx context.Context, l Login, connect func(*Route) error)
 
 func unavailable(err error) error {
 	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "find the user's server", Err: err}
-}
-
-// masterRefused is the error if a server refuses credentials that are not the client's. The client's
-// password is right, so the client must not be told otherwise.
-func masterRefused(err error) error {
-	return unavailable(fmt.Errorf("the server refuses the master user, or the password from the lookup: %v", err))
 }

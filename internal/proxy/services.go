@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
@@ -99,7 +100,8 @@ func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect func(con
 	}
 	err = connect(ctx, t)
 	if asMaster && errors.Is(err, auth.ErrCredentials) {
-		err = masterRefused(err)
+		// The client's password is right, so the client must not be told otherwise.
+		err = unavailable(fmt.Errorf("the server refuses the master user, or the password from the lookup: %v", err))
 	}
 	return t, err
 }

@@ -34,28 +34,9 @@ const (
 
 // informedPeers records which nodes have got all announcements.
 type informedPeers struct {
-	mu sync.Mutex
-	// complete is false for nodes that have missed one, and lacks nodes that have joined since the
-	// last call of informPeers.
-	complete map[string]bool
-}
-
-// set records whether a node has got all announcements.
-func (p *informedPeers) set(node string, complete bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.complete == nil {
-		p.complete = map[string]bool{}
-	}
-	p.complete[node] = complete
-}
-
-// missed reports whether a node has missed an announcement.
-func (p *informedPeers) missed(node string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	complete, known := p.complete[node]
-	return known && !complete
+	// complete has a bool for each name. It is false for nodes that have missed one, and lacks nodes
+	// that have joined since the last call of informPeers.
+	complete sync.Map
 }
 
 // announcer returns the function that announces a credential of an upstream to all other nodes, and
@@ -65,7 +46,7 @@ func (s *Store) announcer(upstream string, kind byte) func(context.Context, stri
 		entry := appendAnnounced(nil, AccountID(upstream, account), f)
 		var asking sync.WaitGroup
 		for _, node := range s.o.Peers.Others() {
-			if s.informed.missed(node) {
+			if complete, _ := s.informed.complete.Load(node); complete == false {
 				continue
 			}
 			asking.Go(func() {
@@ -74,7 +55,7 @@ func (s *Store) announcer(upstream string, kind byte) func(context.Context, stri
 					_, err = s.askWithin(ctx, verifyWait, node, append([]byte{ask.Verify, awaitVerification}, entry...))
 				}
 				if err != nil {
-					s.informed.set(node, false)
+					s.informed.complete.Store(node, false)
 				}
 			})
 		}
@@ -90,19 +71,23 @@ func appendAnnounced(b []byte, id mailbox.AccountID, f pool.Fingerprint) []byte 
 // announcement.
 func (s *Store) informPeers(ctx context.Context) {
 	others := s.o.Peers.Others()
-	s.informed.mu.Lock()
-	maps.DeleteFunc(s.informed.complete, func(node string, _ bool) bool { return !slices.Contains(others, node) })
-	others = slices.DeleteFunc(slices.Clone(others), func(node string) bool { return s.informed.complete[node] })
-	s.informed.mu.Unlock()
+	for node := range s.informed.complete.Range {
+		if !slices.Contains(others, node.(string)) {
+			s.informed.complete.Delete(node)
+		}
+	}
 	var asking sync.WaitGroup
 	for _, node := range others {
+		if complete, _ := s.informed.complete.Load(node); complete == true {
+			continue
+		}
 		asking.Go(func() {
 			if _, err := s.ask(ctx, node, []byte{ask.Verify, credentialAccepted}); err != nil {
 				return // logins must not wait for this node yet
 			}
-			s.informed.set(node, true) // first, so that no login in between is left out
+			s.informed.complete.Store(node, true) // first, so that no login in between is left out
 			if s.announceAll(ctx, node) != nil {
-				s.informed.set(node, false)
+				s.informed.complete.Store(node, false)
 			}
 		})
 	}

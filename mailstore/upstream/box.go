@@ -28,12 +28,12 @@ type box struct {
 	status      atomic.Pointer[conn.StatusData] // the server's latest STATUS
 	// writes is set when a client has opened the mailbox by SELECT. Then commands that open it for the
 	// client use SELECT too, so that the client's next STORE need not.
-	writes atomic.Bool
-	answer atomic.Pointer[opened] // nil until a client has opened the mailbox by SELECT
+	writes    atomic.Bool
+	answer    atomic.Pointer[opened] // nil until a client has opened the mailbox by SELECT
+	lacksConn atomic.Bool            // the watcher got no connection of its own at its last attempt
 
-	mu        sync.Mutex
-	watcher   *watcher // not nil while this node leads the mailbox
-	lacksConn bool     // the watcher got no connection of its own at its last attempt
+	mu      sync.Mutex
+	watcher *watcher // not nil while this node leads the mailbox
 	// nextPoll waits for the end of sentPoll, the latest request to another node. Either may be nil.
 	nextPoll, sentPoll *pollRound
 	// recentFrom is the first message that is recent and that no session has claimed; 0: unknown.
@@ -116,6 +116,13 @@ func (s *Store) box(id mailbox.ID, op string) (*box, error) {
 	return nil, errNoBox(op)
 }
 
+// knownBox returns a mailbox of an open account, or nil.
+func (s *Store) knownBox(id mailbox.ID) *box {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.boxes[id]
+}
+
 // knownBoxes returns the mailboxes of the account that this node knows so far. The keys are the
 // names on the server.
 func (s *Store) knownBoxes(acc *openAccount) map[string]*box {
@@ -155,29 +162,17 @@ func (s *Store) learn(acc *openAccount, name string, st *conn.StatusData) *box {
 	}
 	b := &box{Box: Box{ID: id, Account: acc.id}, account: acc, name: name, uidValidity: st.UIDValidity}
 	b.status.Store(st)
-	return s.put(b, acc.qresync && st.HighestModSeq > 0)
-}
-
-// put adds b to the store, and replaces a mailbox with the same ID. modSeqs says whether the server
-// numbers the changes of b. mu is held.
-func (s *Store) put(b *box, modSeqs bool) *box {
-	if old := s.boxes[b.ID]; old != nil {
-		s.drop(old)
+	if same != nil {
+		s.drop(same)
 	}
-	s.setSource(b, modSeqs)
-	b.account.boxes[b.name], s.boxes[b.ID] = b, b
-	s.startWatching(b)
-	return b
-}
-
-// setSource sets the source of a new mailbox's changes: the server if native is set, otherwise the
-// mailbox's leader.
-func (s *Store) setSource(b *box, native bool) {
-	if native {
+	if acc.qresync && st.HighestModSeq > 0 { // the server numbers the changes
 		b.source = newNative(s, b)
 	} else {
 		b.source = &mirrorSource{store: s, box: b}
 	}
+	acc.boxes[name], s.boxes[id] = b, b
+	s.startWatching(b)
+	return b
 }
 
 // drop removes a mailbox from the store and stops its watcher. mu is held.

@@ -48,12 +48,10 @@ func (s *Store) Compare(ctx context.Context) []mailbox.Event {
 				reported, err := s.askProgress(ctx, leader, some)
 				mu.Lock()
 				for i, id := range some {
-					at := last[id]
-					if err == nil && reported[i].modseq > 0 && (reported[i] != at || s.readsOtherEpoch(id, reported[i].epoch)) {
-						at = reported[i]
-						events = append(events, s.hint(id, at)...)
+					if now[id] = last[id]; err == nil && reported[i].modseq > 0 {
+						now[id] = reported[i]
+						events = append(events, s.hint(id, now[id], now[id] != last[id])...)
 					}
-					now[id] = at
 				}
 				mu.Unlock()
 			}
@@ -61,25 +59,14 @@ func (s *Store) Compare(ctx context.Context) []mailbox.Event {
 	}
 	asking.Wait()
 	for _, id := range s.mirroredHere() {
-		if at := s.progress(id); at.modseq > 0 && s.readsOtherEpoch(id, at.epoch) {
-			events = append(events, s.hint(id, at)...)
+		if at := s.progress(id); at.modseq > 0 {
+			events = append(events, s.hint(id, at, false)...)
 		}
 	}
 	s.compared.mu.Lock()
 	s.compared.last = now
 	s.compared.mu.Unlock()
 	return events
-}
-
-// readsOtherEpoch reports whether the last snapshot that this node has read belongs to another
-// epoch than the given one.
-func (s *Store) readsOtherEpoch(id mailbox.ID, epoch uint64) bool {
-	b, err := s.box(id, "compare")
-	if err != nil {
-		return false
-	}
-	o, ok := b.source.(*mirrorSource)
-	return ok && o.readsOtherEpoch(epoch)
 }
 
 // mirroredHere returns the mailboxes whose changes this node numbers.
@@ -106,14 +93,17 @@ func (s *Store) progress(id mailbox.ID) (at progress) {
 	return at
 }
 
-// hint returns an event with a mailbox's progress. It returns no event if the account is not open
-// any more.
-func (s *Store) hint(id mailbox.ID, at progress) []mailbox.Event {
-	b, err := s.box(id, "compare")
-	if err != nil {
+// hint returns an event with a mailbox's progress if that is news, or if the last snapshot that this
+// node has read belongs to another epoch. It returns no event if the account is not open any more.
+func (s *Store) hint(id mailbox.ID, at progress, news bool) []mailbox.Event {
+	b := s.knownBox(id)
+	if b == nil {
 		return nil
 	}
-	return []mailbox.Event{mailbox.ChangeEvent(b.hint(at))}
+	if o, mirrored := b.source.(*mirrorSource); news || mirrored && o.readsOtherEpoch(at.epoch) {
+		return []mailbox.Event{mailbox.ChangeEvent(b.hint(at))}
+	}
+	return nil
 }
 
 // hint returns a Change that contains only the mailbox's progress. Its Prev is 0, since the bus

@@ -8,7 +8,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -73,23 +72,14 @@ func (b Box) Delta(k Known, s *conn.Select, status *conn.StatusData) (*mailbox.C
 		c.Truncated = true
 		return c, nil
 	}
-	c.Expunged = s.Vanished
-	groups := map[mailbox.Flags]int{}
+	g := newGrouping(k.UIDNext)
 	for _, r := range rows {
 		c.Merged = c.Merged || r.ModSeq != c.ModSeq
-		if r.UID >= k.UIDNext {
-			uidset.Add(&c.Added, r.UID)
-		}
-		i, ok := groups[r.Flags]
-		if !ok {
-			i = len(c.Flags)
-			groups[r.Flags] = i
-			c.Flags = append(c.Flags, mailbox.FlagChange{Flags: r.Flags})
-		}
-		uidset.Add(&c.Flags[i].UIDs, r.UID)
+		g.add(r.UID, r.Flags)
 		// The server may report a message that arrived after it had sent UIDNEXT.
 		c.Counts.UIDNext = max(c.Counts.UIDNext, r.UID+1)
 	}
+	c.Added, c.Flags, c.Expunged = g.added, g.flags, s.Vanished
 	return c, nil
 }
 

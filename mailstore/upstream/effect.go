@@ -49,19 +49,16 @@ func (s *Store) publishEffectHere(b *box, e *effect) *mailbox.Change {
 
 // applyEffect implements changeSource.
 func (n *nativeSource) applyEffect(e *effect) (c *mailbox.Change, news bool) {
-	c = &e.Change
-	if known, news := n.adopt(e); !news {
-		if !known {
-			return nil, false
-		}
-		return c, false // the server has reported it to the watcher, too
+	known, news := n.adopt(e) // no news: the server has reported it to the watcher, too
+	if !known {
+		return nil, false
 	}
-	if w := n.box.currentWatcher(); w != nil {
+	if w := n.box.currentWatcher(); news && w != nil {
 		if f, ok := w.syncer.(*nativeSyncer); ok {
-			f.notePublished(c)
+			f.notePublished(&e.Change)
 		}
 	}
-	return c, true
+	return &e.Change, news
 }
 
 // adopt brings the counts up to date with e, and copies them to it. The result known is false if e does

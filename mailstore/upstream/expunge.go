@@ -21,27 +21,23 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 		return nil, err
 	}
 	done, marked, gone := false, imap.UIDSet(nil), imap.UIDSet(nil)
-	if b.account.can(imap.CapUIDPlus) {
-		err = s.change(ctx, b, op, 0, func(c *conn.Conn) error {
-			// If Line is 0, the mailbox's leader numbers the changes, and must check each removed
-			// message. uids may cover the whole mailbox, so find out which messages will be
-			// removed.
-			if b.Line == 0 {
-				deleted, err := searchDeleted(ctx, c)
-				if err != nil {
-					return err
-				}
-				marked = append(marked, uidset.Intersect(deleted, uids)...)
-			}
-			gone, err = uidExpunge(ctx, c, uids, &done)
-			return err
-		})
-	} else {
-		err = s.change(ctx, b, op, 0, func(c *conn.Conn) error {
+	err = s.change(ctx, b, op, 0, func(c *conn.Conn) (err error) {
+		if !b.account.can(imap.CapUIDPlus) {
 			done, marked, err = s.expungeWithoutUIDPlus(ctx, b, c, uids)
 			return err
-		})
-	}
+		}
+		// If Line is 0, the mailbox's leader numbers the changes, and must check each removed
+		// message. uids may cover the whole mailbox, so find out which messages will be removed.
+		if b.Line == 0 {
+			deleted, err := searchDeleted(ctx, c)
+			if err != nil {
+				return err
+			}
+			marked = append(marked, uidset.Intersect(deleted, uids)...)
+		}
+		gone, err = uidExpunge(ctx, c, uids, &done)
+		return err
+	})
 	if err != nil && !done && !outcomeUnknown(err) {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
@@ -67,13 +66,10 @@ var featureRows = []featureRow{
 
 // support returns how clients get the feature from a server with these capabilities.
 func (r *featureRow) support(has func(imap.Cap) bool) How {
-	all := func(caps []imap.Cap) bool {
-		return !slices.ContainsFunc(caps, func(c imap.Cap) bool { return !has(c) })
-	}
 	switch {
-	case r.native != nil && all(r.native):
+	case r.native != nil && missingCaps(r.native, has) == nil:
 		return Native
-	case r.emulation != "" && all(r.emulated):
+	case r.emulation != "" && missingCaps(r.emulated, has) == nil:
 		return Emulated
 	}
 	return Absent
@@ -105,7 +101,7 @@ func Features(caps imap.CapSet) []Feature {
 		case Emulated:
 			f.Note = r.emulation
 		case Absent:
-			f.Note = "the server lacks " + missingCaps(r.native, caps)
+			f.Note = "the server lacks " + strings.Join(missingCaps(r.native, caps.Has), ", ")
 		}
 		list = append(list, f)
 	}
@@ -116,15 +112,14 @@ func Features(caps imap.CapSet) []Feature {
 	return append(list, rev2)
 }
 
-// missingCaps lists the wanted capabilities that are not in caps.
-func missingCaps(want []imap.Cap, caps imap.CapSet) string {
-	var list []string
+// missingCaps lists the wanted capabilities that the server lacks.
+func missingCaps(want []imap.Cap, has func(imap.Cap) bool) (list []string) {
 	for _, c := range want {
-		if !caps.Has(c) {
+		if !has(c) {
 			list = append(list, string(c))
 		}
 	}
-	return strings.Join(list, ", ")
+	return list
 }
 
 // appendLimit returns the limit that the server has announced for all mailboxes (RFC 7889), or 0.

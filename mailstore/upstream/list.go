@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -166,6 +167,7 @@ func (l *listing) askStatus(ctx context.Context, c *conn.Conn, names []string) (
 			}
 		}
 		switch {
+		case st.Err == nil && st.Data.UIDValidity == 0: // EXAMINE was refused
 		case st.Err == nil:
 			l.status[st.Mailbox] = &st.Data
 		case mailbox.KindOf(boxFault("find mailbox", st.Mailbox, st.Err)) == mailbox.NonExistent:
@@ -184,9 +186,6 @@ func (s *Store) infos(l *listing) []mailstore.Info {
 	ids := map[mailbox.ID]bool{}
 	for _, name := range slices.Sorted(maps.Keys(l.attrs)) {
 		st, known := l.status[name], l.known[name]
-		if st != nil && st.UIDValidity == 0 { // EXAMINE was refused
-			st = nil
-		}
 		if st == nil && known != nil {
 			st = known.status.Load()
 		}
@@ -232,7 +231,7 @@ func specialUses(attrs []imap.MailboxAttr) []imap.MailboxAttr {
 	var uses []imap.MailboxAttr
 	for _, use := range []imap.MailboxAttr{imap.MailboxAttrAll, imap.MailboxAttrArchive, imap.MailboxAttrDrafts, imap.MailboxAttrFlagged,
 		imap.MailboxAttrJunk, imap.MailboxAttrSent, imap.MailboxAttrTrash, imap.MailboxAttrImportant} {
-		if slices.ContainsFunc(attrs, func(a imap.MailboxAttr) bool { return is(a, use) }) {
+		if slices.ContainsFunc(attrs, func(a imap.MailboxAttr) bool { return strings.EqualFold(string(a), string(use)) }) {
 			uses = append(uses, use)
 		}
 	}

@@ -55,14 +55,14 @@ func (s *Store) look(ctx context.Context, b *box, written imap.UIDSet) (*mailbox
 	if w == nil {
 		return nil, nil // the watcher has not started, and will look when it does
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.o.Takeover)
-	defer cancel()
-	return w.lookOrHint(ctx, written)
+	return s.lookHere(ctx, w, written)
 }
 
-// lookOrHint calls look. If nothing has changed, it returns a Truncated Change with the mailbox's
-// current mod-sequence.
-func (w *watcher) lookOrHint(ctx context.Context, written imap.UIDSet) (*mailbox.Change, error) {
+// lookHere lets a watcher of this node look. If nothing has changed, it returns a Truncated Change
+// with the mailbox's current mod-sequence.
+func (s *Store) lookHere(ctx context.Context, w *watcher, written imap.UIDSet) (*mailbox.Change, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.o.Takeover)
+	defer cancel()
 	c, at, err := w.look(ctx, written)
 	if err == nil && c == nil {
 		c = w.box.hint(at)
@@ -80,9 +80,7 @@ func (s *Store) answerLook(ctx context.Context, p *parser) ([]byte, error) {
 	if w == nil {
 		return nil, errStopped
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.o.Takeover)
-	defer cancel()
-	c, err := w.lookOrHint(ctx, written)
+	c, err := s.lookHere(ctx, w, written)
 	if err != nil {
 		return nil, err
 	}

@@ -22,17 +22,14 @@ import (
 // counts that the server supports.
 func (acc *openAccount) statusItems() conn.StatusItems {
 	items := conn.StatusMessages | conn.StatusUIDNext | conn.StatusUIDValidity | conn.StatusUnseen
-	for _, i := range []struct {
-		cap  imap.Cap
-		item conn.StatusItems
-	}{
-		{imap.CapStatusSize, conn.StatusSize},
-		{imap.CapIMAP4rev2, conn.StatusDeleted},
-		{imap.CapCondStore, conn.StatusHighestModSeq},
-	} {
-		if acc.can(i.cap) {
-			items |= i.item
-		}
+	if acc.can(imap.CapStatusSize) {
+		items |= conn.StatusSize
+	}
+	if acc.can(imap.CapIMAP4rev2) {
+		items |= conn.StatusDeleted
+	}
+	if acc.can(imap.CapCondStore) {
+		items |= conn.StatusHighestModSeq
 	}
 	if !acc.namesOnly && acc.can(imap.CapObjectID) {
 		items |= conn.StatusMailboxID
@@ -180,11 +177,8 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 // \Recent, so that no message is recent in two sessions.
 func (s *Store) ClaimRecent(_ context.Context, id mailbox.ID, upTo imap.UID) (imap.UID, error) {
 	b, err := s.box(id, "claim recent messages")
-	if err != nil {
+	if leader, _ := s.table.Leader(id); err != nil || leader != s.o.Peers.Self() {
 		return upTo, err
-	}
-	if leader, _ := s.table.Leader(id); leader != s.o.Peers.Self() {
-		return upTo, nil
 	}
 	return b.claimRecent(upTo), nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"iter"
+	"math"
 	"slices"
 
 	"github.com/emersion/go-imap/v2"
@@ -232,11 +233,15 @@ func (s *messageList) tidy(b int) {
 
 // all returns an iterator over the messages with at least this UID.
 func (s *messageList) all(uid imap.UID) iter.Seq[entry] {
+	return s.within(imap.UIDRange{Start: uid, Stop: math.MaxUint32})
+}
+
+// within returns an iterator over the messages in some ranges.
+func (s *messageList) within(ranges ...imap.UIDRange) iter.Seq[entry] {
 	return func(yield func(entry) bool) {
-		b, i := s.from(uid)
-		for ; b < len(s.blocks); b, i = b+1, 0 {
-			for _, e := range s.blocks[b].entries[i:] {
-				if !yield(e) {
+		for _, r := range ranges {
+			for b, i := s.from(r.Start); b < len(s.blocks) && s.blocks[b].entries[i].uid <= r.Stop; b, i = s.after(b, i) {
+				if !yield(s.blocks[b].entries[i]) {
 					return
 				}
 			}
@@ -288,11 +293,7 @@ func (s *messageList) vanished(uids imap.UIDSet, gone func(imap.UID)) error {
 	}
 	s.exists -= unknown
 	for _, r := range uids {
-		for {
-			b, i := s.from(r.Start)
-			if b == len(s.blocks) || s.blocks[b].entries[i].uid > r.Stop {
-				break
-			}
+		for b, i := s.from(r.Start); b < len(s.blocks) && s.blocks[b].entries[i].uid <= r.Stop; b, i = s.from(r.Start) {
 			gone(s.remove(b, i))
 		}
 	}

@@ -106,10 +106,6 @@ func (m *mirror) dirty() bool {
 func (m *mirror) replace(s *messageList) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.replaceLocked(s)
-}
-
-func (m *mirror) replaceLocked(s *messageList) error {
 	// same translates the mirror's numbers of flag combinations: same[n]-1 is the number of
 	// combination n in s. If same[n] is 0, the number was not looked up yet.
 	same := make([]uint32, len(m.messages.flags.list))
@@ -156,10 +152,7 @@ func (m *mirror) unreported(uids imap.UIDSet) (set imap.UIDSet) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range uids {
-		for e := range m.messages.all(r.Start) {
-			if e.uid > r.Stop {
-				break
-			}
+		for e := range m.messages.within(r) {
 			if e.flagSet&changed == 0 {
 				uidset.Add(&set, e.uid)
 			}
@@ -216,7 +209,7 @@ func (m *mirror) commit() *mailbox.Change {
 				x.flagSet &^= changed
 				if !first && g.ranges <= maxChangeRanges {
 					uidset.Add(&e.touched, x.uid)
-					g.add(x.uid, x.flagSet)
+					g.add(x.uid, m.messages.flags.list[x.flagSet])
 				}
 			}
 		}
@@ -231,7 +224,7 @@ func (m *mirror) commit() *mailbox.Change {
 		m.log, m.ranges = nil, 0
 		return c
 	}
-	c.Added, c.Flags, c.Expunged = g.added, g.flags(&m.messages.flags), e.gone
+	c.Added, c.Flags, c.Expunged = g.added, g.flags, e.gone
 	m.remember(e)
 	return c
 }
@@ -281,18 +274,16 @@ func (m *mirror) changesSince(since mailbox.ModSeq) (*mailbox.Change, bool) {
 	}
 	c.Expunged = uidset.Merge(gone)
 	g := newGrouping(missing[0].from)
-	for _, r := range uidset.Merge(touched) {
-		for e := range m.messages.all(r.Start) {
-			if e.uid > r.Stop || g.ranges > maxChangeRanges {
-				break
-			}
-			g.add(e.uid, e.flagSet&^changed)
+	for e := range m.messages.within(uidset.Merge(touched)...) {
+		if g.ranges > maxChangeRanges {
+			break
 		}
+		g.add(e.uid, m.messages.flags.list[e.flagSet&^changed])
 	}
 	if g.ranges+len(c.Expunged) > maxChangeRanges {
 		return nil, false
 	}
-	c.Added, c.Flags = g.added, g.flags(&m.messages.flags)
+	c.Added, c.Flags = g.added, g.flags
 	return c, true
 }
 
@@ -322,17 +313,11 @@ func (m *mirror) page(uids imap.UIDSet, limit int, p *mailstore.Page) {
 	defer m.mu.Unlock()
 	p.ModSeq, p.More = m.modseq, false
 	limit += len(p.Rows)
-	for _, r := range uids {
-		for e := range m.messages.all(r.Start) {
-			if e.uid > r.Stop {
-				break
-			}
-			if len(p.Rows) == limit {
-				p.More = true
-				return
-			}
-			p.Rows = append(p.Rows, mailstore.Row{UID: e.uid, ModSeq: m.modseq, Flags: m.messages.flags.list[e.flagSet&^changed]})
+	for e := range m.messages.within(uids...) {
+		if p.More = len(p.Rows) == limit; p.More {
+			return
 		}
+		p.Rows = append(p.Rows, mailstore.Row{UID: e.uid, ModSeq: m.modseq, Flags: m.messages.flags.list[e.flagSet&^changed]})
 	}
 }
 
@@ -340,34 +325,27 @@ func (m *mirror) page(uids imap.UIDSet, limit int, p *mailstore.Page) {
 type grouping struct {
 	from   imap.UID // messages with at least this UID are new
 	added  imap.UIDSet
-	groups []imap.UIDSet
-	sets   []uint32 // the flags of each group
-	index  map[uint32]int
+	flags  []mailbox.FlagChange
+	index  map[mailbox.Flags]int // in flags
 	ranges int
 }
 
-func newGrouping(from imap.UID) *grouping { return &grouping{from: from, index: map[uint32]int{}} }
+func newGrouping(from imap.UID) *grouping {
+	return &grouping{from: from, index: map[mailbox.Flags]int{}}
+}
 
 // add adds a message with a higher UID than all before.
-func (g *grouping) add(uid imap.UID, set uint32) {
-	i, ok := g.index[set]
+func (g *grouping) add(uid imap.UID, f mailbox.Flags) {
+	i, ok := g.index[f]
 	if !ok {
-		i = len(g.groups)
-		g.index[set] = i
-		g.groups, g.sets = append(g.groups, nil), append(g.sets, set)
+		i = len(g.flags)
+		g.index[f], g.flags = i, append(g.flags, mailbox.FlagChange{Flags: f})
 	}
-	before := len(g.groups[i]) + len(g.added)
-	uidset.Add(&g.groups[i], uid)
+	group := &g.flags[i].UIDs
+	before := len(*group) + len(g.added)
+	uidset.Add(group, uid)
 	if uid >= g.from {
 		uidset.Add(&g.added, uid)
 	}
-	g.ranges += len(g.groups[i]) + len(g.added) - before
-}
-
-// flags returns the groups with their flags.
-func (g *grouping) flags(t *flagTable) (list []mailbox.FlagChange) {
-	for i, uids := range g.groups {
-		list = append(list, mailbox.FlagChange{UIDs: uids, Flags: t.list[g.sets[i]]})
-	}
-	return list
+	g.ranges += len(*group) + len(g.added) - before
 }

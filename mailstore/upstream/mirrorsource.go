@@ -164,11 +164,10 @@ func (o *mirrorSource) askOnce(ctx context.Context, request []byte, here func(m 
 		return p.end()
 	}
 	m, err := o.box.mirrorFor(ctx, request[0])
-	if err != nil {
-		return err
+	if err == nil {
+		here(m)
 	}
-	here(m)
-	return nil
+	return err
 }
 
 // mirrorFor returns the mirror that answers a request of this kind. For a snapshot it first lets
@@ -197,15 +196,12 @@ func (b *box) mirrorFor(ctx context.Context, kind byte) (*mirror, error) {
 
 // mirror returns the mailbox's watcher and mirror, or nil if this node does not lead the mailbox.
 func (b *box) mirror() (*watcher, *mirror) {
-	w := b.currentWatcher()
-	if w == nil {
-		return nil, nil
+	if w := b.currentWatcher(); w != nil {
+		if f, ok := w.syncer.(*mirrorSyncer); ok {
+			return w, f.m
+		}
 	}
-	f, ok := w.syncer.(*mirrorSyncer)
-	if !ok {
-		return nil, nil
-	}
-	return w, f.m
+	return nil, nil
 }
 
 // mirrorLacks reports whether this node leads the mailbox, and the mirror shows another state than the
@@ -222,10 +218,7 @@ func (b *box) mirrorLacks(st *conn.StatusData) bool {
 }
 
 // isCurrent reports whether the store still has b, and has not replaced it.
-func (s *Store) isCurrent(b *box) bool {
-	now, _ := s.box(b.ID, "compare")
-	return now == b
-}
+func (s *Store) isCurrent(b *box) bool { return s.knownBox(b.ID) == b }
 
 // errNoLeader is the error for a question about a mailbox that nobody leads yet, or that another
 // node leads.
@@ -247,28 +240,17 @@ func (s *Store) answerMirror(ctx context.Context, kind byte, p *parser) ([]byte,
 	}
 	switch kind {
 	case ask.Snapshot:
-		if err := p.end(); err != nil {
-			return nil, err
-		}
-		return appendSnapshot(nil, m.snapshot()), nil
+		return appendSnapshot(nil, m.snapshot()), p.end()
 	case ask.Changes:
-		since := p.modSeq()
-		if err := p.end(); err != nil {
-			return nil, err
+		if c, ok := m.changesSince(p.modSeq()); ok {
+			return appendChange([]byte{1}, c), p.end()
 		}
-		c, ok := m.changesSince(since)
-		if !ok {
-			return []byte{0}, nil
-		}
-		return appendChange([]byte{1}, c), nil
+		return []byte{0}, p.end()
 	}
 	limit, uids := int(p.number(maxPageRows)), p.uids()
-	if err := p.end(); err != nil {
-		return nil, err
-	}
 	var page mailstore.Page
 	m.page(uids, limit, &page)
-	return appendPage(nil, m.epoch, &page), nil
+	return appendPage(nil, m.epoch, &page), p.end()
 }
 
 // appendSnapshot appends a mirror's snapshot without the properties that the receiver knows.
@@ -278,7 +260,7 @@ func appendSnapshot(b []byte, s *mailstore.Snapshot) []byte {
 	b = appendUIDs(b, s.UIDs)
 	b = appendNumber(b, len(s.Keywords))
 	for _, k := range s.Keywords {
-		b = append(appendNumber(b, len(k)), k...)
+		b = appendText(b, k)
 	}
 	return b
 }
@@ -289,7 +271,7 @@ func (p *parser) snapshot(box *box) *mailstore.Snapshot {
 	s.Counts, s.FirstUnseen = p.counts(), imap.UID(p.number(math.MaxUint32))
 	s.UIDs = p.uids()
 	for range p.length(1) {
-		s.Keywords = append(s.Keywords, string(p.octets(p.number(math.MaxUint32))))
+		s.Keywords = append(s.Keywords, p.text())
 	}
 	return s
 }

@@ -293,10 +293,7 @@ const maxSpan = 1 << 16
 // page implements changeSource.
 func (n *nativeSource) page(ctx context.Context, uids imap.UIDSet, limit int, p *mailstore.Page) error {
 	err := n.box.account.Run(ctx, n.box.want(true), true, func(c *conn.Conn) error { return n.readPage(ctx, c, uids, limit, p) })
-	if err != nil {
-		return n.box.fault(n.host, "read flags", err)
-	}
-	return nil
+	return n.box.fault(n.host, "read flags", err)
 }
 
 // readPage fills p with the flags of the messages in uids. The page has the mod-sequence that
@@ -383,17 +380,12 @@ func (n *nativeSource) fetch(ctx context.Context, c *conn.Conn, uids imap.UIDSet
 	return nil
 }
 
-// first returns the first n UIDs of a set without "*", and whether there are more.
+// first returns the first n UIDs of a set without "*", and whether there are more. n must be
+// positive.
 func first(set imap.UIDSet, n int) (imap.UIDSet, bool) {
-	for i, r := range set {
-		switch here := uint64(r.Stop) - uint64(r.Start) + 1; {
-		case n == 0:
-			return set[:i], true
-		case here > uint64(n):
-			cut := append(set[:i:i], imap.UIDRange{Start: r.Start, Stop: r.Start + imap.UID(n) - 1})
-			return cut, true
-		default:
-			n -= int(here)
+	if int(uidset.Count(set)) > n {
+		for some := range uidset.Chunks(set, uint32(n)) {
+			return some, true
 		}
 	}
 	return set, false

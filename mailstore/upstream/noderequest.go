@@ -44,11 +44,10 @@ func (s *Store) Answer(ctx context.Context, from string, request []byte) ([]byte
 
 // watcher returns the watcher of a mailbox that this node leads, or nil.
 func (s *Store) watcher(id mailbox.ID) *watcher {
-	b, err := s.box(id, "find watcher")
-	if err != nil {
-		return nil
+	if b := s.knownBox(id); b != nil {
+		return b.currentWatcher()
 	}
-	return b.currentWatcher()
+	return nil
 }
 
 // currentWatcher returns the mailbox's watcher, or nil if this node does not lead the mailbox.
@@ -208,16 +207,16 @@ func (p *parser) uids() imap.UIDSet {
 }
 
 func appendFlags(b []byte, f mailbox.Flags) []byte {
-	b = append(b, byte(f.System))
-	b = binary.AppendUvarint(b, uint64(len(f.Keywords)))
-	return append(b, f.Keywords...)
+	return appendText(append(b, byte(f.System)), f.Keywords)
 }
 
 func (p *parser) flags() mailbox.Flags {
-	f := mailbox.Flags{System: mailbox.SystemFlags(p.number(math.MaxUint8))}
-	f.Keywords = string(p.octets(p.number(uint64(len(p.rest)))))
-	return f
+	return mailbox.Flags{System: mailbox.SystemFlags(p.number(math.MaxUint8)), Keywords: p.text()}
 }
+
+func appendText(b []byte, s string) []byte { return append(appendNumber(b, len(s)), s...) }
+
+func (p *parser) text() string { return string(p.octets(uint64(p.length(1)))) }
 
 func appendCounts(b []byte, c mailbox.Counts) []byte {
 	for _, n := range [...]uint64{uint64(c.Messages), uint64(c.Unseen), uint64(c.Deleted), uint64(c.Size), uint64(c.DeletedSize), uint64(c.UIDNext)} {

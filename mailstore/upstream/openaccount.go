@@ -68,11 +68,7 @@ func (s *Store) account(account mailbox.AccountID) *openAccount {
 func (s *Store) HasAccount(account mailbox.AccountID) bool { return s.account(account) != nil }
 
 // HasMailbox reports whether an open account has the mailbox.
-func (s *Store) HasMailbox(id mailbox.ID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.boxes[id] != nil
-}
+func (s *Store) HasMailbox(id mailbox.ID) bool { return s.knownBox(id) != nil }
 
 var errAccountClosed = errors.New("the account was closed during the login")
 
@@ -164,9 +160,9 @@ func (acc *openAccount) learnServer(ctx context.Context) error {
 		if ns := c.Namespaces(); len(ns.Personal) > 0 {
 			acc.delimiter = ns.Personal[0].Delimiter
 			acc.spaces = acc.namespaces(&ns)
-			return nil
+		} else {
+			acc.delimiter = c.Delimiter()
 		}
-		acc.delimiter = c.Delimiter()
 		return nil
 	})
 }
@@ -196,17 +192,14 @@ func (s *Store) EndLogin(account mailbox.AccountID) {
 		return
 	}
 	acc.logins--
-	if left := acc.Trusted(); acc.logins == 0 && left > 0 && (acc.affinity == nil || !acc.affinity.leaving.Load()) {
-		acc.closing = time.AfterFunc(left, func() { s.closeAccount(acc) })
-		s.mu.Unlock()
-		return
-	}
-	last := acc.logins == 0
-	if last {
+	closes := acc.logins == 0
+	if left := acc.Trusted(); closes && left > 0 && (acc.affinity == nil || !acc.affinity.leaving.Load()) {
+		acc.closing, closes = time.AfterFunc(left, func() { s.closeAccount(acc) }), false
+	} else if closes {
 		s.dropAccount(acc)
 	}
 	s.mu.Unlock()
-	if last {
+	if closes {
 		acc.Release()
 	}
 }
@@ -268,9 +261,6 @@ func (acc *openAccount) lacks() mailstore.Ability {
 		return acc.can(c)
 	})
 }
-
-// is(a, b) reports whether two mailbox attributes are equal, regardless of case.
-func is(a, b imap.MailboxAttr) bool { return strings.EqualFold(string(a), string(b)) }
 
 // can reports whether the server has a capability.
 func (acc *openAccount) can(c imap.Cap) bool { return acc.caps.Has(c) }

@@ -149,12 +149,10 @@ func (r remote) Owner() uint64 { return r.account.owner }
 
 // Answer implements mailstore.Remote.
 func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
-	b, err := r.store.box(id, "describe mailbox")
-	if err != nil {
-		return nil, false
-	}
-	if a := b.answer.Load(); a != nil {
-		return a.permanent, a.readOnly
+	if b := r.store.knownBox(id); b != nil {
+		if a := b.answer.Load(); a != nil {
+			return a.permanent, a.readOnly
+		}
 	}
 	return nil, false
 }
@@ -164,9 +162,8 @@ func (r remote) Parallel() bool { return r.account.server.o.MaxConnections > 1 }
 
 // Look implements mailstore.Remote.
 func (r remote) Look(ctx context.Context, id mailbox.ID) *mailbox.Change {
-	b, err := r.store.box(id, "look at mailbox")
-	if err != nil {
-		return nil
+	if b := r.store.knownBox(id); b != nil {
+		return r.store.lookAfterWrite(ctx, b, nil)
 	}
-	return r.store.lookAfterWrite(ctx, b, nil)
+	return nil
 }

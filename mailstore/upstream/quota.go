@@ -77,10 +77,7 @@ func (s *Store) quotaRoots(ctx context.Context, op string, account mailbox.Accou
 
 // narrow replaces a limit if the new one leaves less room.
 func narrow(limit, usage *int64, l, u int64) {
-	if l < 0 {
-		return
-	}
-	if *limit < 0 || l-u < *limit-*usage {
+	if l >= 0 && (*limit < 0 || l-u < *limit-*usage) {
 		*limit, *usage = l, u
 	}
 }

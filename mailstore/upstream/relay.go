@@ -171,18 +171,15 @@ func (a *relayed) finishCommand() {
 			return
 		}
 	}
-	if a.repair.active() {
-		if !partial(err) {
-			a.err = a.fault(err)
-		}
-		return
+	repairing := a.repair.active()
+	if !repairing {
+		a.missing = a.missing[len(a.piece):]
 	}
-	a.missing = a.missing[len(a.piece):]
 	if err != nil && !partial(err) {
 		a.err = a.fault(err)
-		return
+	} else if !repairing {
+		a.beginRepair(a.fault(err))
 	}
-	a.beginRepair(a.fault(err))
 }
 
 // fault returns the client's error for the error of a FETCH.
@@ -261,11 +258,8 @@ func (a *relayed) Close() error {
 	a.incomplete.clear()
 	a.ready, a.delivering = nil, false
 	if a.messages != nil {
-		err := a.messages.Close()
+		a.err = cmp.Or(a.err, Fault("fetch", a.messages.Close(), false))
 		a.messages = nil
-		if a.err == nil {
-			a.err = Fault("fetch", err, false)
-		}
 	}
 	if a.lease != nil {
 		a.lease.Release()

@@ -2,8 +2,8 @@ package upstream
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
@@ -188,11 +188,7 @@ func appendSection(e *wire.Encoder, s *wire.FetchSection) {
 		e.Buf = slices.Insert(e.Buf, at, []byte(".PEEK")...)
 	}
 	if p := s.Partial; p != nil {
-		e.Buf = append(e.Buf, '<')
-		e.Buf = strconv.AppendInt(e.Buf, p.Offset, 10)
-		e.Buf = append(e.Buf, '.')
-		e.Buf = strconv.AppendInt(e.Buf, p.Size, 10)
-		e.Buf = append(e.Buf, '>')
+		e.Buf = fmt.Appendf(e.Buf, "<%d.%d>", p.Offset, p.Size)
 	}
 }
 

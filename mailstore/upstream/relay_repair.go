@@ -3,6 +3,7 @@ package upstream
 import (
 	"cmp"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -110,11 +111,8 @@ func (a *relayed) askAgain() {
 	var uids imap.UIDSet
 	for _, uid := range waiting {
 		m := a.incomplete.byUID[uid]
-		for _, slot := range slots {
-			if m == nil || !m.got[slot] {
-				uidset.Add(&uids, uid)
-				break
-			}
+		if slices.ContainsFunc(slots, func(slot int) bool { return m == nil || !m.got[slot] }) {
+			uidset.Add(&uids, uid)
 		}
 	}
 	if len(uids) > 0 {

@@ -13,7 +13,7 @@ import (
 type readTarget struct {
 	account *pool.Account
 	want    pool.Want // read-only, so that \Seen does not change
-	// gone, if set, is called when the mailbox turns out to be deleted or replaced.
+	// gone is called when the mailbox turns out to be deleted or replaced.
 	gone func(kind mailbox.EventKind)
 }
 
@@ -71,18 +71,12 @@ func (v *selection) check() error {
 		if mailbox.KindOf(err) != mailbox.NonExistent {
 			return err
 		}
-		v.reportGone(mailbox.EventDeleted)
+		v.gone(mailbox.EventDeleted)
 		return &mailbox.Error{Kind: mailbox.Expunged, Op: "select mailbox", Err: v.sel.Err}
 	}
 	if v.c.Selected().UIDValidity != v.want.UIDValidity {
-		v.reportGone(mailbox.EventUIDValidityChanged)
+		v.gone(mailbox.EventUIDValidityChanged)
 		return &mailbox.Error{Kind: mailbox.Expunged, Op: "select mailbox", Err: ErrUIDValidity}
 	}
 	return nil
-}
-
-func (v *selection) reportGone(kind mailbox.EventKind) {
-	if v.gone != nil {
-		v.gone(kind)
-	}
 }

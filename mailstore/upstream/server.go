@@ -161,14 +161,12 @@ func (s *Store) Stats() []mailstore.UpstreamStats {
 			continue
 		}
 		of.Mailboxes++
-		b.mu.Lock()
-		if b.watcher != nil {
+		if b.currentWatcher() != nil {
 			of.Followed++
-			if b.lacksConn {
+			if b.lacksConn.Load() {
 				of.Crowded++
 			}
 		}
-		b.mu.Unlock()
 	}
 	return list
 }

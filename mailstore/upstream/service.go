@@ -82,13 +82,8 @@ func (s *Store) Visit(ctx context.Context, name string) (*Visit, error) {
 //
 // Deprecated: Find the user's server before the login, and use LogIn.
 func (s *Store) Reachable(upstream, address string) bool {
-	for _, sv := range s.serverList() {
-		if sv.o.Name != upstream || sv.placed == nil {
-			continue
-		}
-		return sv.placed.reachable(endpoint{address, sv.o.Dialer.Security, false})
-	}
-	return true
+	sv := s.serverNamed(upstream)
+	return sv == nil || sv.placed == nil || sv.placed.reachable(endpoint{address, sv.o.Dialer.Security, false})
 }
 
 // A Host is the machine with a user's mail, for connections to its other services.

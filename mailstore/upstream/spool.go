@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -31,12 +32,8 @@ type spooler struct {
 }
 
 func newSpooler(o SpoolOptions) *spooler {
-	if o.Memory <= 0 {
-		o.Memory = 64 << 10
-	}
-	if o.Total <= 0 {
-		o.Total = 4 << 30
-	}
+	o.Memory = cmp.Or(max(o.Memory, 0), 64<<10)
+	o.Total = cmp.Or(max(o.Total, 0), 4<<30)
 	return &spooler{o: o}
 }
 

@@ -3,13 +3,13 @@ package upstream
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
@@ -145,17 +145,12 @@ func (w *flagWriter) effect(b *box) (e *effect, clear bool) {
 		return nil, true
 	}
 	e = &effect{Change: mailbox.Change{Mailbox: b.ID, Account: b.Account, Line: b.Line, Prev: w.known, ModSeq: w.known + 1}}
-	groups := map[mailbox.Flags]imap.UIDSet{}
+	g := newGrouping(math.MaxUint32)
 	for _, uid := range slices.Sorted(maps.Keys(latest)) {
-		f := latest[uid]
-		set := groups[f]
-		uidset.Add(&set, uid)
-		groups[f] = set
-		w.count(e, uid, f)
+		g.add(uid, latest[uid])
+		w.count(e, uid, latest[uid])
 	}
-	for f, set := range groups {
-		e.Flags = append(e.Flags, mailbox.FlagChange{Flags: f, UIDs: set})
-	}
+	e.Flags = g.flags
 	return e, true
 }
 

@@ -19,20 +19,17 @@ import (
 // refuses one of them, Copy removes the copies made so far. If that is impossible, because the
 // server lacks UIDPLUS or the connection has ended, the error has the kind Unknown.
 func (s *Store) Copy(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return s.transfer(ctx, from, to, uids, "copy", copyTo)
+	return s.transfer(ctx, from, to, uids, "copy")
 }
 
 // Move implements mailstore.Messages. It uses MOVE. If the server has only UIDPLUS, it uses COPY,
 // STORE and UID EXPUNGE (RFC 6851 §3.3). After an error of kind Unknown, some messages may have
 // moved. Without MOVE, some may also be in both mailboxes.
 func (s *Store) Move(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return s.transfer(ctx, from, to, uids, "move", moveTo)
+	return s.transfer(ctx, from, to, uids, "move")
 }
 
-// A transferFunc copies or moves messages from the selected mailbox to the mailbox with this name.
-type transferFunc func(ctx context.Context, acc *openAccount, c *conn.Conn, uids imap.UIDSet, name string, out *transferred) error
-
-// transferred is the result of a transferFunc so far.
+// transferred is the result of a copy or move so far.
 type transferred struct {
 	done         bool             // at least one command has succeeded
 	moved        bool             // messages may be gone from the source
@@ -45,17 +42,18 @@ type transferred struct {
 	gone         imap.UIDSet // messages that the server has reported as expunged
 }
 
-func (s *Store) transfer(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet, op string, do transferFunc) (mailstore.Copied, error) {
+func (s *Store) transfer(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet, op string) (mailstore.Copied, error) {
 	b, dest, err := s.ends(op, from, to)
-	if err != nil {
+	if err != nil || len(uids) == 0 {
 		return mailstore.Copied{}, err
 	}
-	if len(uids) == 0 {
-		return mailstore.Copied{}, nil
-	}
 	t := transferred{before: dest.status.Load()}
-	err = s.change(ctx, b, op, 0, func(c *conn.Conn) error {
-		err := do(ctx, b.account, c, uids, dest.name, &t)
+	err = s.change(ctx, b, op, 0, func(c *conn.Conn) (err error) {
+		if move := op == "move"; move && !b.account.can(imap.CapMove) {
+			err = moveByCopy(ctx, b.account, c, uids, dest.name, &t)
+		} else {
+			err = copyAll(ctx, c, uids, dest.name, move, &t)
+		}
 		if err != nil && c.Err() == nil && t.done && !t.moved && !t.keepCopies && t.uidValidity == dest.uidValidity {
 			t.undone = undo(ctx, c, dest, &t) == nil
 		}
@@ -113,17 +111,9 @@ func (s *Store) ends(op string, from, to mailbox.ID) (src, dst *box, err error) 
 	return src, dst, nil
 }
 
-// copyTo is the transferFunc of Copy.
-func copyTo(ctx context.Context, _ *openAccount, c *conn.Conn, uids imap.UIDSet, name string, out *transferred) error {
-	return copyAll(ctx, c, uids, name, false, out)
-}
-
-// moveTo is the transferFunc of Move.
-func moveTo(ctx context.Context, acc *openAccount, c *conn.Conn, uids imap.UIDSet, name string, out *transferred) error {
-	switch {
-	case acc.can(imap.CapMove):
-		return copyAll(ctx, c, uids, name, true, out)
-	case !acc.can(imap.CapUIDPlus):
+// moveByCopy moves messages from the selected mailbox to the mailbox with this name, without MOVE.
+func moveByCopy(ctx context.Context, acc *openAccount, c *conn.Conn, uids imap.UIDSet, name string, out *transferred) error {
+	if !acc.can(imap.CapUIDPlus) {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "move", Text: "the server of this mailbox cannot move messages"}
 	}
 	// Find the existing messages first: messages that arrive after the COPY must not be removed.
@@ -214,11 +204,7 @@ func copyAll(ctx context.Context, c *conn.Conn, uids imap.UIDSet, name string, m
 // uids needs several commands, joined shortens the set: it merges ranges if no other message has a
 // UID between them.
 func joined(ctx context.Context, c *conn.Conn, uids imap.UIDSet) (imap.UIDSet, error) {
-	pieces := 0
-	for range conn.Pieces(uids, maxSet) {
-		pieces++
-	}
-	if pieces <= 1 {
+	if len(slices.Collect(conn.Pieces(uids, maxSet))) <= 1 {
 		return uids, nil
 	}
 	all := conn.Search{Key: wire.SearchAnd{}}
@@ -256,7 +242,6 @@ func undo(ctx context.Context, c *conn.Conn, dest *box, t *transferred) error {
 	if err := storeDeleted(ctx, c, copies, imap.StoreFlagsAdd); err != nil {
 		return err
 	}
-	done := false
-	_, err := uidExpunge(ctx, c, copies, &done)
+	_, err := uidExpunge(ctx, c, copies, new(bool))
 	return err
 }

@@ -220,29 +220,15 @@ func (w *watcher) rest(d time.Duration) {
 	})
 }
 
-// setLacksConn records whether the watcher lacks a connection of its own, and reports whether that
-// has changed.
-func (b *box) setLacksConn(lacks bool) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	was := b.lacksConn
-	b.lacksConn = lacks
-	return lacks != was
-}
-
 // leadsWithoutConn reports whether this node leads the mailbox, but has no connection to watch it.
-func (b *box) leadsWithoutConn() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.lacksConn && b.watcher != nil
-}
+func (b *box) leadsWithoutConn() bool { return b.lacksConn.Load() && b.currentWatcher() != nil }
 
 // waitForConn waits until the mailbox must be checked again, while its watcher has no connection of
 // its own. It returns after a call of look, after CompareInterval, or when a connection becomes
 // free. It offers the mailbox to other nodes at the first call, and whenever CompareInterval passes
 // without a call of look.
 func (w *watcher) waitForConn() {
-	if w.box.setLacksConn(true) {
+	if !w.box.lacksConn.Swap(true) {
 		w.logSeldom(zerolog.WarnLevel, pool.ErrWatchers, "mailbox is checked for changes only now and then")
 		w.host.able(w.box.ID, false)
 	}

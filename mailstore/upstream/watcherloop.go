@@ -23,7 +23,7 @@ func (w *watcher) run() {
 		l, err := w.begin(&hinted)
 		connected := err == nil
 		if connected {
-			if w.box.setLacksConn(false) || failed > 0 {
+			if w.box.lacksConn.Swap(false) || failed > 0 {
 				w.logSeldom(zerolog.InfoLevel, nil, "mailbox is followed again")
 			}
 			w.host.able(w.box.ID, true)

@@ -27,13 +27,11 @@ func write(ctx context.Context, acc *openAccount, w pool.Want, op string, repeat
 		err = func() error {
 			defer l.Release()
 			before, err := enter(l)
+			if err == nil && before && !repeatable && !l.Quiet() {
+				err = l.Do(ctx, &conn.Noop{})
+			}
 			if err != nil {
 				return err
-			}
-			if before && !repeatable && !l.Quiet() {
-				if err := l.Do(ctx, &conn.Noop{}); err != nil {
-					return err
-				}
 			}
 			begun = true
 			return f(l.Conn)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -31,11 +32,7 @@ const tryLastFor = time.Minute
 func (f *failures) note(addr string, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for a, t := range f.at {
-		if a == addr || time.Since(t) >= tryLastFor {
-			delete(f.at, a)
-		}
-	}
+	maps.DeleteFunc(f.at, func(a string, t time.Time) bool { return a == addr || time.Since(t) >= tryLastFor })
 	if !ok {
 		if f.at == nil {
 			f.at = map[string]time.Time{}

@@ -2,6 +2,7 @@ package conn
 
 import (
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
@@ -185,14 +186,11 @@ type StatusData struct {
 func (s *StatusData) read(from *reader, items []byte, asked StatusItems) bool {
 	r, folded := from.text(items), false
 	r.list(func() {
-		item := r.keyword()
-		r.spaces()
 		has := StatusItems(0)
-		for bit, known := range statusNames {
-			if item == known {
-				has = 1 << bit
-			}
+		if bit := slices.Index(statusNames[:], r.keyword()); bit >= 0 {
+			has = 1 << bit
 		}
+		r.spaces()
 		s.Has |= has
 		switch has {
 		case StatusMessages:

@@ -64,20 +64,7 @@ func OAuthBearer(user, host string, port int, token string) Auth {
 }
 
 // saslName escapes a user name for OAUTHBEARER (RFC 7628).
-func saslName(s string) string {
-	var b []byte
-	for i := range len(s) {
-		switch s[i] {
-		case ',':
-			b = append(b, "=2C"...)
-		case '=':
-			b = append(b, "=3D"...)
-		default:
-			b = append(b, s[i])
-		}
-	}
-	return string(b)
-}
+func saslName(s string) string { return strings.NewReplacer(",", "=2C", "=", "=3D").Replace(s) }
 
 // Login logs in, and asks for the capabilities if the server does not send them. After a wrong
 // password the error is a *StatusError. Not every server sends the code AUTHENTICATIONFAILED, so

@@ -65,11 +65,10 @@ func (s *Search) next(l *messageLimit, refused bool) (more, stuck bool) {
 }
 
 func (s *Search) data(_ *Conn, kind string, r *reader) bool {
-	if kind != "SEARCH" {
-		return false
+	if kind == "SEARCH" {
+		s.plain(r)
 	}
-	s.plain(r)
-	return true
+	return kind == "SEARCH"
 }
 
 // plain reads a SEARCH response (RFC 3501 §7.2.5). A server may send several, or none if it has
@@ -88,11 +87,10 @@ func (s *Search) plain(r *reader) {
 			}
 		case c == '(': // (MODSEQ n), RFC 7162 §3.1.5
 			r.list(func() {
-				if r.keyword() != "MODSEQ" {
-					return
+				if r.keyword() == "MODSEQ" {
+					r.spaces()
+					s.ModSeq = r.modSeq()
 				}
-				r.spaces()
-				s.ModSeq = r.modSeq()
 			})
 		default:
 			return

@@ -249,12 +249,7 @@ func FirstError(cmds ...Command) error {
 
 // isDone reports whether the command's reply has been read.
 func (c *Conn) isDone(cmd Command) bool {
-	for _, p := range c.pending {
-		if p.cmd == cmd {
-			return p.done && !p.more
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.pending, func(p *pending) bool { return p.cmd == cmd && p.done && !p.more })
 }
 
 // send writes commands.
@@ -284,30 +279,33 @@ func (c *Conn) ambiguous(cmd Command) bool {
 
 // wait reads responses until all commands have ended.
 func (c *Conn) wait() error {
-	for c.current() != nil || c.proceed() {
-		a, err := c.step()
-		if err != nil {
-			return err
-		}
-		switch a {
-		case continued:
-			return c.end(&ProtocolError{Msg: "unexpected continuation request"})
-		case message:
-			return nil
+	_, err := c.advance(true)
+	return err
+}
+
+// advance reads responses until a message for Messages begins, or until all commands have ended. If
+// repeat is set, it sends the commands again that have messages left.
+func (c *Conn) advance(repeat bool) (atMessage bool, err error) {
+	for c.current() != nil || repeat && c.proceed() {
+		switch a, err := c.step(); {
+		case err != nil:
+			return false, err
+		case a == continued:
+			return false, c.end(&ProtocolError{Msg: "unexpected continuation request"})
+		case a == message:
+			return true, nil
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // await reads responses until the server sends "+" for p. It returns false if the server has ended
 // p instead.
 func (c *Conn) await(p *pending) (bool, error) {
 	for !p.done {
-		a, err := c.step()
-		if err != nil {
+		switch a, err := c.step(); {
+		case err != nil:
 			return false, err
-		}
-		switch {
 		case a == continued && c.current() == p.cmd:
 			return true, nil
 		case a == continued:

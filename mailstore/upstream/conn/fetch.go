@@ -85,25 +85,11 @@ func (c *Conn) Fetch(ctx context.Context, f Fetch, before ...Command) *Messages 
 
 // Next goes to the next message and reports whether there is one. It skips unread items of the
 // previous message.
-func (m *Messages) Next() bool {
-	if m.fault != nil || m.finish == nil {
-		return false
+func (m *Messages) Next() (found bool) {
+	if m.fault == nil && m.finish != nil {
+		found, m.fault = m.c.advance(!m.closing)
 	}
-	for m.c.current() != nil || !m.closing && m.c.proceed() {
-		a, err := m.c.step()
-		if err != nil {
-			m.fault = err
-			return false
-		}
-		switch a {
-		case message:
-			return true
-		case continued:
-			m.fault = m.c.end(&ProtocolError{Msg: "unexpected continuation request"})
-			return false
-		}
-	}
-	return false
+	return found
 }
 
 // Close ends the fetch. It returns the first error of the commands before it, of the fetch itself,

@@ -7,7 +7,6 @@ import "io"
 type Literal struct {
 	size int64
 	left int64
-	mem  []byte // the content, if it came as a quoted string
 	c    *Conn
 	r    *reader
 	// binary is set for a literal8.
@@ -34,11 +33,6 @@ func (l *Literal) Read(p []byte) (int, error) {
 	if l.left == 0 {
 		return 0, io.EOF
 	}
-	if l.mem != nil {
-		n := copy(p, l.mem[l.size-l.left:])
-		l.left -= int64(n)
-		return n, nil
-	}
 	r := l.r
 	if r.literal != l {
 		return 0, io.ErrClosedPipe
@@ -62,34 +56,22 @@ func (l *Literal) Read(p []byte) (int, error) {
 
 // WriteTo implements io.WriterTo. It writes the unread octets to w while they arrive, without a
 // buffer of its own.
-func (l *Literal) WriteTo(w io.Writer) (int64, error) {
-	written := int64(0)
-	for l.left > 0 {
-		var chunk []byte
-		if l.mem == nil {
-			r := l.r
-			if r.literal != l {
-				return written, io.ErrClosedPipe
-			}
-			chunk = r.unread()
-			if r.err != nil {
-				return written, l.broken()
-			}
-			chunk = chunk[:min(int64(len(chunk)), l.left)]
-		} else {
-			chunk = l.mem[l.size-l.left:]
+func (l *Literal) WriteTo(w io.Writer) (written int64, err error) {
+	for r := l.r; l.left > 0 && err == nil; {
+		if r.literal != l {
+			return written, io.ErrClosedPipe
 		}
-		n, err := w.Write(chunk)
-		if l.mem == nil {
-			l.r.pos += n
+		chunk := r.unread()
+		if r.err != nil {
+			return written, l.broken()
 		}
+		var n int
+		n, err = w.Write(chunk[:min(int64(len(chunk)), l.left)])
+		r.pos += n
 		l.left -= int64(n)
 		written += int64(n)
-		if err != nil {
-			return written, err
-		}
 	}
-	return written, nil
+	return written, err
 }
 
 func (l *Literal) broken() error {
@@ -116,7 +98,9 @@ func (r *reader) body() *Literal {
 		if r.err != nil {
 			return nil
 		}
-		return &Literal{size: int64(len(b)), left: int64(len(b)), mem: b, r: r}
+		quoted := r.text(b)
+		quoted.literal = &Literal{size: int64(len(b)), left: int64(len(b)), r: quoted}
+		return quoted.literal
 	}
 	if _, ok := r.nstring(); ok {
 		r.syntax("expected the content of a body")
@@ -126,10 +110,8 @@ func (r *reader) body() *Literal {
 
 // closeLiteral skips the unread octets of the open literal.
 func (r *reader) closeLiteral() {
-	l := r.literal
-	if l == nil {
-		return
+	if l := r.literal; l != nil {
+		r.literal = nil
+		r.drop(l.left)
 	}
-	r.literal = nil
-	r.drop(l.left)
 }

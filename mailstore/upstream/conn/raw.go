@@ -2,6 +2,7 @@ package conn
 
 import (
 	"math"
+	"strconv"
 	"strings"
 
 	"github.com/starling-mail/starling/imapserver/wire"
@@ -137,21 +138,12 @@ func trailingLiteral(ring []byte, n int) (int64, bool) {
 		line = append(line, ring[i%len(ring)])
 	}
 	s := strings.TrimSuffix(string(line), "\r")
-	s, ok := strings.CutSuffix(s, "}")
-	if !ok {
-		return 0, false
-	}
+	s, closed := strings.CutSuffix(s, "}")
 	s = strings.TrimSuffix(s, "+")
 	digits := s[strings.LastIndexByte(s, '{')+1:]
-	if len(digits) == len(s) || digits == "" || len(digits) > 19 {
+	if !closed || len(digits) == len(s) || len(digits) > 19 {
 		return 0, false
 	}
-	var size int64
-	for _, c := range []byte(digits) {
-		if !isDigit(c) || size > (math.MaxInt64-9)/10 {
-			return 0, false
-		}
-		size = size*10 + int64(c-'0')
-	}
-	return size, true
+	size, err := strconv.ParseUint(digits, 10, 63)
+	return int64(size), err == nil
 }

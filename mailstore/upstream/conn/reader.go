@@ -152,9 +152,7 @@ func (r *reader) recover(requested bool) (text string, ok bool) {
 // fill reads more octets into the empty buffer.
 func (r *reader) fill() bool {
 	switch {
-	case r.err != nil:
-		return false
-	case r.src == nil:
+	case r.err != nil, r.src == nil:
 		return false
 	case r.base+int64(r.end) >= r.limit:
 		r.lose("response of more than %d octets", r.limits.Response)
@@ -258,12 +256,7 @@ func (r *reader) reserveRow(n int) bool {
 }
 
 // allow extends the current response's limit by n octets.
-func (r *reader) allow(n int64) {
-	if n > math.MaxInt64-r.limit {
-		n = math.MaxInt64 - r.limit
-	}
-	r.limit += n
-}
+func (r *reader) allow(n int64) { r.limit += min(n, math.MaxInt64-r.limit) }
 
 // discard skips n octets that do not count against Limits.Response.
 func (r *reader) discard(n int64) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -85,12 +86,7 @@ func (c *Conn) broken(err error) error {
 func (c *Conn) tagged() arrival {
 	r := &c.r
 	tag := string(r.atom())
-	i := -1
-	for j, p := range c.pending {
-		if p.tag == tag {
-			i = j
-		}
-	}
+	i := slices.IndexFunc(c.pending, func(p *pending) bool { return p.tag == tag })
 	if i < 0 || c.pending[i].done {
 		if isTag(tag) {
 			r.lost = true // the reply to another command would be missing
@@ -216,11 +212,8 @@ func (c *Conn) untagged() arrival {
 		r.lost = kind == "SEARCH"
 		if c.offer(func(p *pending) bool { return p.cmd.data(c, kind, r) }) {
 			r.line()
-			return untagged
-		}
-		if r.err == nil {
-			c.skipped++
-			r.rest()
+		} else {
+			c.skipUnknown()
 		}
 	}
 	return untagged
@@ -258,10 +251,7 @@ func (c *Conn) numbered() arrival {
 	case "RECENT":
 		r.rest()
 	default:
-		if r.err == nil {
-			c.skipped++
-			r.rest()
-		}
+		c.skipUnknown()
 	}
 	return untagged
 }
@@ -306,9 +296,16 @@ func (c *Conn) esearch() {
 		}
 		return ok
 	})
-	if !took && r.err == nil {
+	if !took {
+		c.skipUnknown()
+	}
+}
+
+// skipUnknown skips the rest of a response that no command wants.
+func (c *Conn) skipUnknown() {
+	if c.r.err == nil {
 		c.skipped++
-		r.rest()
+		c.r.rest()
 	}
 }
 
@@ -327,10 +324,7 @@ func (c *Conn) update(u *Update) {
 	} else if !took {
 		s.overtaken = true
 	}
-	if took {
-		return
-	}
-	if c.Updates != nil {
+	if !took && c.Updates != nil {
 		c.Updates(*u)
 	}
 }

@@ -51,17 +51,22 @@ func (w *writer) command(p *pending) {
 
 // flush writes the collected octets.
 func (w *writer) flush() error {
-	if w.err == nil && len(w.e.Buf) > 0 {
-		if _, err := w.c.top.Write(w.e.Buf); err != nil {
-			w.fail(&NetworkError{Op: "write", Err: err})
-		}
-	}
+	w.send(w.e.Buf)
 	if w.secret {
 		clear(w.e.Buf)
 		w.secret = false
 	}
 	w.e.Buf = w.e.Buf[:0]
 	return w.err
+}
+
+// send writes to the server, unless there was an error.
+func (w *writer) send(b []byte) {
+	if w.err == nil && len(b) > 0 {
+		if _, err := w.c.top.Write(b); err != nil {
+			w.fail(&NetworkError{Op: "write", Err: err})
+		}
+	}
 }
 
 // release frees the buffer unless it is small enough to keep for the next command.
@@ -145,13 +150,11 @@ func (w *writer) literal(n int64, binary bool) {
 		return
 	}
 	allowed := w.c.caps.Has(imap.CapLiteralPlus) || n <= literalMinus && w.c.caps.Has(imap.CapLiteralMinus)
-	if allowed && !w.c.IsCyrus() {
-		w.e.LiteralHeader(n, binary)
+	if w.e.LiteralHeader(n, binary); allowed && !w.c.IsCyrus() {
 		w.e.Buf = append(w.e.Buf[:len(w.e.Buf)-len("}\r\n")], "+}\r\n"...)
-		return
+	} else {
+		w.await()
 	}
-	w.e.LiteralHeader(n, binary)
-	w.await()
 }
 
 // await waits for the server's "+".
@@ -175,13 +178,7 @@ func (w *writer) copy(src io.Reader, n int64) {
 	if start := len(w.e.Buf); !w.dead() && n <= int64(flushSize-start) {
 		// Send a small message together with its command.
 		w.e.Buf = slices.Grow(w.e.Buf, int(n))[:start+int(n)]
-		switch _, err := io.ReadFull(src, w.e.Buf[start:]); err {
-		case nil:
-		case io.EOF, io.ErrUnexpectedEOF:
-			w.fail(errShort)
-		default:
-			w.fail(err)
-		}
+		w.fill(w.e.Buf[start:], src)
 		return
 	}
 	if w.flush() != nil || w.refused {
@@ -189,23 +186,18 @@ func (w *writer) copy(src io.Reader, n int64) {
 	}
 	buf := w.c.dialer.buffers.get()
 	defer w.c.dialer.buffers.put(buf)
-	for n > 0 {
-		k, err := src.Read(buf[:min(int64(len(buf)), n)])
-		if k > 0 {
-			if _, err := w.c.top.Write(buf[:k]); err != nil {
-				w.fail(&NetworkError{Op: "write", Err: err})
-				return
-			}
-			n -= int64(k)
-		}
-		switch {
-		case n == 0:
-		case err == io.EOF:
-			w.fail(errShort)
-			return
-		case err != nil:
-			w.fail(err)
-			return
-		}
+	for ; n > 0 && w.err == nil; n -= bufferSize {
+		chunk := buf[:min(bufferSize, n)]
+		w.fill(chunk, src)
+		w.send(chunk)
+	}
+}
+
+// fill reads the next part of a message into b.
+func (w *writer) fill(b []byte, src io.Reader) {
+	if _, err := io.ReadFull(src, b); err == io.EOF || err == io.ErrUnexpectedEOF {
+		w.fail(errShort)
+	} else if err != nil {
+		w.fail(err)
 	}
 }

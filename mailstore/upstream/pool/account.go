@@ -111,12 +111,9 @@ func (a *Account) OnEnd(f func()) bool {
 // tellEnd calls the function set by OnEnd when its time has come.
 func (a *Account) tellEnd() {
 	a.mu.Lock()
-	f := a.ended
-	if !a.released || a.commands+a.watchers+a.leaving > 0 {
-		f = nil
-	}
-	if f != nil {
-		a.ended = nil
+	var f func()
+	if a.released && a.commands+a.watchers+a.leaving == 0 {
+		f, a.ended = a.ended, nil
 	}
 	a.mu.Unlock()
 	if f != nil {

@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -50,11 +51,7 @@ func (r *userBackoffs) refused(name string, e *conn.StatusError) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	for n, x := range r.users {
-		if now.Sub(x.until) > r.o.BackoffMax {
-			delete(r.users, n)
-		}
-	}
+	maps.DeleteFunc(r.users, func(_ string, b backoff) bool { return now.Sub(b.until) > r.o.BackoffMax })
 	before := r.users[name]
 	if now.Before(before.until) {
 		return // e answers a request that was sent before the back-off began

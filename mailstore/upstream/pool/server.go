@@ -3,7 +3,9 @@ package pool
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -173,13 +175,10 @@ func (s *Server) Close() {
 }
 
 // inUse returns the accounts that are in use.
-func (s *Server) inUse() (accounts []*Account) {
+func (s *Server) inUse() []*Account {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, a := range s.accounts {
-		accounts = append(accounts, a)
-	}
-	return accounts
+	return slices.Collect(maps.Values(s.accounts))
 }
 
 // Reachable reports whether the last attempt to reach the server has succeeded. If not, it lets another

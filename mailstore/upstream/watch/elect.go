@@ -49,12 +49,16 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// elect returns the leader of box in this node's view. mu is held.
-func (t *Table) elect(box mailbox.ID) (string, bool) {
+// elect returns the leader of box in this node's view, or in that of p unless p is nil. It ignores
+// the nodes that only p sees, because their lists may be unknown here. So this node may wrongly
+// conclude that it wins in p's view, but not that it loses. mu is held.
+func (t *Table) elect(box mailbox.ID, p *peer) (string, bool) {
 	var b ballot
 	b.put(t.self, t.hash, box, t.local[box].state)
-	for _, p := range t.seen {
-		b.put(p.name, p.hash, box, p.state(box))
+	for _, q := range t.seen {
+		if p == nil || q == p || p.sees(q.name) {
+			b.put(q.name, q.hash, box, q.state(box))
+		}
 	}
 	return b.node, b.best != absent
 }
@@ -62,29 +66,11 @@ func (t *Table) elect(box mailbox.ID) (string, bool) {
 // wins reports whether this node is the leader of box, in its own view or in the view of another
 // node that watches box. mu is held.
 func (t *Table) wins(box mailbox.ID) bool {
-	if node, _ := t.elect(box); node == t.self {
-		return true
+	winsFor := func(p *peer) bool {
+		node, _ := t.elect(box, p)
+		return node == t.self
 	}
-	for _, p := range t.diverging {
-		if p.state(box) != absent && p.sees(t.self) && t.winsFor(p, box) {
-			return true
-		}
-	}
-	return false
-}
-
-// winsFor reports whether this node is the leader of box in p's view. It ignores the nodes that
-// only p sees, because their lists may be unknown here. So this node may wrongly conclude that it
-// wins, but not that it loses. mu is held.
-func (t *Table) winsFor(p *peer, box mailbox.ID) bool {
-	var b ballot
-	b.put(t.self, t.hash, box, t.local[box].state)
-	for _, q := range t.seen {
-		if q == p || p.sees(q.name) {
-			b.put(q.name, q.hash, box, q.state(box))
-		}
-	}
-	return b.node == t.self
+	return winsFor(nil) || slices.ContainsFunc(t.diverging, func(p *peer) bool { return p.state(box) != absent && p.sees(t.self) && winsFor(p) })
 }
 
 // updateSeen finds out which other nodes take part in elections now: the nodes that have sent their
@@ -144,13 +130,4 @@ func (t *Table) compareViews() {
 			t.diverging = append(t.diverging, p)
 		}
 	}
-}
-
-// names returns the names of the nodes that this node sees. mu is held.
-func (t *Table) names() []string {
-	names := make([]string, len(t.seen))
-	for i, p := range t.seen {
-		names[i] = p.name
-	}
-	return names
 }

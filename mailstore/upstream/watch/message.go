@@ -72,22 +72,15 @@ func appendEntry(b []byte, box mailbox.ID, s state) []byte {
 // decode reads a message. The result refers to b.
 func decode(b []byte) (*message, error) {
 	r := reader{b: b}
-	if kind := r.bytes(1); r.failed || kind[0] != ask.Watched {
-		return nil, errMessage
-	}
-	m := &message{}
-	if instance := r.bytes(8); !r.failed {
-		m.instance = binary.BigEndian.Uint64(instance)
-	}
-	m.number, m.base = r.uvarint(), r.uvarint()
-	if flags := r.bytes(1); !r.failed {
-		m.whole, m.hasView = flags[0]&flagWhole != 0, flags[0]&flagView != 0
-	}
+	kind := r.bytes(1)[0]
+	m := &message{instance: binary.BigEndian.Uint64(r.bytes(8)), number: r.uvarint(), base: r.uvarint()}
+	flags := r.bytes(1)[0]
+	m.whole, m.hasView = flags&flagWhole != 0, flags&flagView != 0
 	if m.hasView {
 		m.view = r.names()
 	}
 	entries := r.uvarint()
-	if r.failed || m.base >= m.number || entries != uint64(len(r.b)/entrySize) || len(r.b)%entrySize != 0 {
+	if r.failed || kind != ask.Watched || m.base >= m.number || entries != uint64(len(r.b)/entrySize) || len(r.b)%entrySize != 0 {
 		return nil, errMessage
 	}
 	m.raw = r.b
@@ -108,16 +101,16 @@ func (m *message) entries(yield func(mailbox.ID, state) bool) {
 	}
 }
 
-// A reader reads from b. If b is too short, it fails, and all later reads fail too.
+// A reader reads from b. If b is too short, it fails, and returns zeros from then on.
 type reader struct {
 	b      []byte
 	failed bool
 }
 
 func (r *reader) bytes(n int) []byte {
-	if r.failed || n > len(r.b) {
-		r.failed = true
-		return nil
+	if n > len(r.b) {
+		r.b, r.failed = nil, true
+		return make([]byte, n)
 	}
 	b := r.b[:n]
 	r.b = r.b[n:]
@@ -127,7 +120,7 @@ func (r *reader) bytes(n int) []byte {
 func (r *reader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 {
-		r.failed = true
+		r.b, r.failed = nil, true
 		return 0
 	}
 	r.bytes(n)
@@ -138,18 +131,13 @@ func (r *reader) uvarint() uint64 {
 func (r *reader) names() []string {
 	n := r.uvarint()
 	if n > min(maxView, uint64(len(r.b))) {
-		r.failed = true
-	}
-	if r.failed {
+		r.b, r.failed = nil, true
 		return nil
 	}
-	names := make([]string, 0, n)
-	for range n {
-		size := r.bytes(1)
-		if r.failed {
-			return nil
-		}
-		names = append(names, string(r.bytes(int(size[0]))))
+	names := make([]string, n)
+	for i := range names {
+		size := r.bytes(1)[0]
+		names[i] = string(r.bytes(int(size)))
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

@@ -17,13 +17,10 @@ type draft struct {
 
 // send sends p all changes, and signs of life in between, until ctx ends.
 func (t *Table) send(ctx context.Context, p *peer) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	// sleep returns false if ctx has ended.
 	sleep := func(d time.Duration, woken <-chan struct{}) bool {
-		timer.Reset(d)
 		select {
-		case <-timer.C:
+		case <-time.After(d):
 		case <-woken:
 		case <-ctx.Done():
 		}
@@ -79,8 +76,10 @@ func (t *Table) compose(p *peer) ([]byte, draft) {
 	behind := min(t.number-p.at, uint64(t.o.MaxEntries-d.rest))
 	d.at = p.at + behind
 	m := message{instance: t.instance, number: d.number, base: p.base, whole: d.rest == len(p.rest)}
-	if p.viewSent != t.view {
-		m.hasView, m.view = true, t.names()
+	if m.hasView = p.viewSent != t.view; m.hasView {
+		for _, q := range t.seen {
+			m.view = append(m.view, q.name)
+		}
 	}
 	b := m.append(nil, d.rest+int(behind))
 	for _, box := range p.rest[:d.rest] {

@@ -209,7 +209,7 @@ func (t *Table) allowRetries(now time.Time) {
 func (t *Table) Leader(box mailbox.ID) (node string, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.elect(box)
+	return t.elect(box, nil)
 }
 
 // Owner is the old name of Leader.
@@ -225,7 +225,7 @@ func (t *Table) Elsewhere() map[string][]mailbox.ID {
 		if t.local[box].state == absent {
 			return
 		}
-		if node, ok := t.elect(box); ok && node != t.self {
+		if node, ok := t.elect(box, nil); ok && node != t.self {
 			boxes[node] = append(boxes[node], box)
 		}
 	})
