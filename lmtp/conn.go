@@ -117,7 +117,7 @@ func (c *conn) message(r io.Reader) (_ io.Reader, skipRest func()) {
 			return r.Read(p)
 		}), func() {}
 	}
-	data := &dataReader{in: c.in}
+	data := dataReader(c.in)
 	return data, func() {
 		if _, err := io.Copy(io.Discard, data); err == nil {
 			c.pending = []byte(".\r\n") // go-smtp still looks for the end

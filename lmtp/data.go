@@ -6,48 +6,30 @@ import (
 	"io"
 )
 
-// A dataReader reads the message after DATA, up to the line with a single dot, and removes the dot at the
+// dataReader reads the message after DATA, up to the line with a single dot, and removes the dot at the
 // beginning of other lines (RFC 5321 §4.5.2). Only CRLF ends a line: a dot after a bare LF would allow SMTP
 // smuggling. The reader of go-smtp v0.25.1 overlooks the CRLF in CR CR LF.
-type dataReader struct {
-	in      *bufio.Reader
-	pending []byte
-	inLine  bool // the last piece did not end a line
-	cr      bool // it ended with CR
-	err     error
-}
-
-func (d *dataReader) Read(p []byte) (int, error) {
-	for len(d.pending) == 0 {
-		if d.err != nil {
-			return 0, d.err
+func dataReader(in *bufio.Reader) io.Reader {
+	var inLine, cr bool // the last piece did not end a line; it ended with CR
+	return &pieceReader{next: func() ([]byte, error) {
+		piece, err := in.ReadSlice('\n') // a line, or a piece of a long one
+		if err == io.EOF {
+			err = io.ErrUnexpectedEOF
 		}
-		d.pending, d.err = d.next()
-	}
-	n := copy(p, d.pending)
-	d.pending = d.pending[n:]
-	return n, nil
-}
-
-// next returns the next line, or a piece of a long one.
-func (d *dataReader) next() ([]byte, error) {
-	piece, err := d.in.ReadSlice('\n')
-	if err == io.EOF {
-		err = io.ErrUnexpectedEOF
-	}
-	if err != nil && err != bufio.ErrBufferFull {
-		return nil, err
-	}
-	first := !d.inLine
-	d.inLine = !bytes.HasSuffix(piece, []byte("\r\n")) && !(d.cr && piece[0] == '\n')
-	d.cr = piece[len(piece)-1] == '\r'
-	if !first {
-		return piece, nil
-	}
-	if string(piece) == ".\r\n" {
-		return nil, io.EOF
-	}
-	return bytes.TrimPrefix(piece, []byte(".")), nil
+		if err != nil && err != bufio.ErrBufferFull {
+			return nil, err
+		}
+		first := !inLine
+		inLine = !bytes.HasSuffix(piece, []byte("\r\n")) && !(cr && piece[0] == '\n')
+		cr = piece[len(piece)-1] == '\r'
+		if !first {
+			return piece, nil
+		}
+		if string(piece) == ".\r\n" {
+			return nil, io.EOF
+		}
+		return bytes.TrimPrefix(piece, []byte(".")), nil
+	}}
 }
 
 // writeData is the reverse of dataReader, for a message in which each LF follows a CR. The writer of
@@ -76,4 +58,23 @@ func writeData(to io.Writer, message io.Reader) error {
 			return w.Flush()
 		}
 	}
+}
+
+// A pieceReader reads the pieces that next returns. The last piece may come with the error.
+type pieceReader struct {
+	next    func() ([]byte, error)
+	pending []byte
+	err     error
+}
+
+func (r *pieceReader) Read(p []byte) (int, error) {
+	for len(r.pending) == 0 {
+		if r.err != nil {
+			return 0, r.err
+		}
+		r.pending, r.err = r.next()
+	}
+	n := copy(p, r.pending)
+	r.pending = r.pending[n:]
+	return n, nil
 }

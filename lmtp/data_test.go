@@ -38,8 +38,8 @@ func FuzzData(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		io.Copy(io.Discard, &dataReader{in: bufio.NewReaderSize(strings.NewReader(text), 16)})
-		want, _ := io.ReadAll(&crlfReader{r: strings.NewReader(text)})
+		io.Copy(io.Discard, dataReader(bufio.NewReaderSize(strings.NewReader(text), 16)))
+		want, _ := io.ReadAll(crlfReader(strings.NewReader(text)))
 		var wire bytes.Buffer
 		if err := writeData(&wire, bytes.NewReader(want)); err != nil {
 			t.Fatal(err)
@@ -49,7 +49,7 @@ func FuzzData(f *testing.F) {
 		}
 		wire.WriteString("QUIT")
 		in := bufio.NewReaderSize(&wire, 16)
-		got, err := io.ReadAll(&dataReader{in: in})
+		got, err := io.ReadAll(dataReader(in))
 		if rest, _ := io.ReadAll(in); err != nil || !bytes.Equal(got, want) || string(rest) != "QUIT" {
 			t.Errorf("%q, then %q: %v; want %q", got, rest, err, want)
 		}

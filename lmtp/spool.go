@@ -2,6 +2,7 @@ package lmtp
 
 import (
 	"io"
+	"slices"
 
 	"github.com/starling-mail/starling/internal/spool"
 	"github.com/starling-mail/starling/mailbox"
@@ -17,7 +18,7 @@ const spoolMemory = 128 << 10
 // returned unchanged. The caller must close the spool.
 func receive(r io.Reader, limit int64, dir string) (*spool.Spool, error) {
 	s := &spool.Spool{Dir: dir, Memory: spoolMemory}
-	_, err := io.Copy(s, io.LimitReader(&crlfReader{r: r}, limit+1))
+	_, err := io.Copy(s, io.LimitReader(crlfReader(r), limit+1))
 	if err == nil && s.Size() > limit {
 		err = &mailbox.Error{Kind: mailbox.TooBig, Op: "receive mail"}
 	}
@@ -28,34 +29,18 @@ func receive(r io.Reader, limit int64, dir string) (*spool.Spool, error) {
 	return s, nil
 }
 
-// A crlfReader adds a CR before each LF that has none. It does not change a CR without an LF.
-type crlfReader struct {
-	r       io.Reader
-	buf     [4096]byte
-	pending []byte // the part of buf that was read but not returned
-	err     error  // the error to return after the bytes in pending
-	last    byte   // the last byte returned
-}
-
-func (c *crlfReader) Read(p []byte) (n int, err error) {
-	if len(p) == 0 {
-		return 0, nil
-	}
-	for len(c.pending) == 0 {
-		if c.err != nil {
-			return 0, c.err
+// crlfReader adds a CR before each LF that has none. It does not change a CR without an LF.
+func crlfReader(r io.Reader) io.Reader {
+	in, out, last := make([]byte, 4096), []byte(nil), byte(0)
+	return &pieceReader{next: func() ([]byte, error) {
+		n, err := r.Read(in)
+		out = slices.Grow(out[:0], n)
+		for _, b := range in[:n] {
+			if b == '\n' && last != '\r' {
+				out = append(out, '\r')
+			}
+			out, last = append(out, b), b
 		}
-		n, c.err = c.r.Read(c.buf[:])
-		c.pending = c.buf[:n]
-	}
-	for n = 0; n < len(p) && len(c.pending) > 0; n++ {
-		b := c.pending[0]
-		if b == '\n' && c.last != '\r' {
-			b = '\r' // the LF follows in the next round
-		} else {
-			c.pending = c.pending[1:]
-		}
-		p[n], c.last = b, b
-	}
-	return n, nil
+		return out, err
+	}}
 }

@@ -32,13 +32,6 @@ const (
 	verifyWait = 20 * time.Second
 )
 
-// informedPeers records which nodes have got all announcements.
-type informedPeers struct {
-	// complete has a bool for each name. It is false for nodes that have missed one, and lacks nodes
-	// that have joined since the last call of informPeers.
-	complete sync.Map
-}
-
 // announcer returns the function that announces a credential of an upstream to all other nodes, and
 // waits for their verifications. A node that does not answer delays only one call.
 func (s *Store) announcer(upstream string, kind byte) func(context.Context, string, pool.Fingerprint) {
@@ -46,7 +39,7 @@ func (s *Store) announcer(upstream string, kind byte) func(context.Context, stri
 		entry := appendAnnounced(nil, AccountID(upstream, account), f)
 		var asking sync.WaitGroup
 		for _, node := range s.o.Peers.Others() {
-			if complete, _ := s.informed.complete.Load(node); complete == false {
+			if complete, _ := s.informed.Load(node); complete == false {
 				continue
 			}
 			asking.Go(func() {
@@ -55,7 +48,7 @@ func (s *Store) announcer(upstream string, kind byte) func(context.Context, stri
 					_, err = s.askWithin(ctx, verifyWait, node, append([]byte{ask.Verify, awaitVerification}, entry...))
 				}
 				if err != nil {
-					s.informed.complete.Store(node, false)
+					s.informed.Store(node, false)
 				}
 			})
 		}
@@ -71,23 +64,23 @@ func appendAnnounced(b []byte, id mailbox.AccountID, f pool.Fingerprint) []byte 
 // announcement.
 func (s *Store) informPeers(ctx context.Context) {
 	others := s.o.Peers.Others()
-	for node := range s.informed.complete.Range {
+	for node := range s.informed.Range {
 		if !slices.Contains(others, node.(string)) {
-			s.informed.complete.Delete(node)
+			s.informed.Delete(node)
 		}
 	}
 	var asking sync.WaitGroup
 	for _, node := range others {
-		if complete, _ := s.informed.complete.Load(node); complete == true {
+		if complete, _ := s.informed.Load(node); complete == true {
 			continue
 		}
 		asking.Go(func() {
 			if _, err := s.ask(ctx, node, []byte{ask.Verify, credentialAccepted}); err != nil {
 				return // logins must not wait for this node yet
 			}
-			s.informed.complete.Store(node, true) // first, so that no login in between is left out
+			s.informed.Store(node, true) // first, so that no login in between is left out
 			if s.announceAll(ctx, node) != nil {
-				s.informed.complete.Store(node, false)
+				s.informed.Store(node, false)
 			}
 		})
 	}

@@ -19,12 +19,6 @@ type progress struct {
 	modseq mailbox.ModSeq
 }
 
-// A comparison stores the latest progress that leaders have reported.
-type comparison struct {
-	mu   sync.Mutex
-	last map[mailbox.ID]progress
-}
-
 // Compare asks the leaders of the mailboxes watched here for their progress. For each mailbox with
 // new progress it returns a hint: a Truncated Change, which makes trackers ask for the changes that
 // they lack.
@@ -34,9 +28,7 @@ type comparison struct {
 // node has read the mailbox again. If a leader does not answer within StoreOptions.Takeover, the
 // next call of Compare asks it again.
 func (s *Store) Compare(ctx context.Context) []mailbox.Event {
-	s.compared.mu.Lock()
-	last := s.compared.last
-	s.compared.mu.Unlock()
+	last, _ := s.compared.Load().(map[mailbox.ID]progress)
 	var events []mailbox.Event
 	now := map[mailbox.ID]progress{}
 	var mu sync.Mutex // guards events and now
@@ -63,9 +55,7 @@ func (s *Store) Compare(ctx context.Context) []mailbox.Event {
 			events = append(events, s.hint(id, at, false)...)
 		}
 	}
-	s.compared.mu.Lock()
-	s.compared.last = now
-	s.compared.mu.Unlock()
+	s.compared.Store(now)
 	return events
 }
 

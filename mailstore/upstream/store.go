@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/maphash"
@@ -63,8 +64,10 @@ type Store struct {
 
 	watchers sync.WaitGroup // running watchers, including those that must stop, and requests of lookSoon
 	requests requestLimits  // to other nodes
-	compared comparison
-	informed informedPeers
+	compared atomic.Value   // the latest progress that leaders have reported, by mailbox
+	// informed says for each node whether it has got all announcements. It lacks nodes that have joined
+	// since the last call of informPeers.
+	informed sync.Map
 }
 
 // Open returns a Store. It does not connect yet. The caller must Close it.
@@ -72,12 +75,8 @@ func Open(o StoreOptions) *Store {
 	if o.Peers == nil {
 		o.Peers = watch.Alone{}
 	}
-	if o.Takeover <= 0 {
-		o.Takeover = time.Second
-	}
-	if o.CacheSize == 0 {
-		o.CacheSize = 64 << 20
-	}
+	o.Takeover = cmp.Or(max(o.Takeover, 0), time.Second)
+	o.CacheSize = cmp.Or(o.CacheSize, 64<<20)
 	s := &Store{o: o, cache: newCache(o.CacheSize), spool: newSpooler(o.Spool), seed: maphash.MakeSeed(),
 		accounts: map[mailbox.AccountID]*openAccount{}, boxes: map[mailbox.ID]*box{}, leads: map[mailbox.ID]struct{}{}}
 	s.SetServers(o.Servers)

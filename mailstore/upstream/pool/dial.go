@@ -32,13 +32,7 @@ func (s *Server) connect(ctx context.Context, name string, auth conn.Auth, l *Lo
 	}
 	c, greeted, err := s.dial(ctx, name, auth, l)
 	fenced := err != nil && l.Fence != nil && l.Fence.Held() != nil
-	if s.limiter.done(err, !fenced && serverDown(ctx, greeted, err)) {
-		if err == nil {
-			s.o.Log.Info().Msg("upstream is reached again")
-		} else {
-			s.o.Log.Warn().Err(err).Msg("upstream cannot be reached")
-		}
-	}
+	s.endAttempt(err, !fenced && serverDown(ctx, greeted, err))
 	if conn.LoginRefused(err) {
 		s.refused.Add(1)
 		return nil, err
@@ -54,6 +48,16 @@ func (s *Server) connect(ctx context.Context, name string, auth conn.Auth, l *Lo
 	}
 	s.opened.Add(1)
 	return c, nil
+}
+
+// endAttempt gives the outcome of an attempt to the limiter, and logs if the server has just gone
+// down or come back.
+func (s *Server) endAttempt(err error, serversFault bool) {
+	if turned := s.limiter.done(err, serversFault); turned && err == nil {
+		s.o.Log.Info().Msg("upstream is reached again")
+	} else if turned {
+		s.o.Log.Warn().Err(err).Msg("upstream cannot be reached")
+	}
 }
 
 // dial makes a connection and logs in. greeted reports whether the server has sent its greeting.

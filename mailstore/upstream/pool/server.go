@@ -201,14 +201,7 @@ func (s *Server) Check() {
 		if err == nil {
 			c.Close()
 		}
-		if !s.limiter.done(err, err != nil && s.open.Err() == nil) {
-			return
-		}
-		if err == nil {
-			s.o.Log.Info().Msg("upstream is reached again")
-		} else {
-			s.o.Log.Warn().Err(err).Msg("upstream cannot be reached")
-		}
+		s.endAttempt(err, err != nil && s.open.Err() == nil)
 	})
 }
 
