@@ -2,27 +2,16 @@ package cyrus
 
 import (
 	"context"
-	"fmt"
-	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"syscall"
 
 	"github.com/starling-mail/starling/e2e/testhost"
 )
 
-// Crash kills Cyrus's master and the processes that serve clients.
+// Crash kills all of Cyrus. idled is no child of the master, but it is in its process group.
 func (s *Server) Crash() error {
-	s.Signal(syscall.SIGSTOP) // it starts no new processes
-	children, err := os.ReadFile(fmt.Sprintf("/proc/%[1]d/task/%[1]d/children", s.PID()))
-	for child := range strings.FieldsSeq(string(children)) {
-		if pid, err := strconv.Atoi(child); err == nil {
-			syscall.Kill(pid, syscall.SIGKILL)
-		}
-	}
-	s.Kill()
-	return err
+	defer s.Kill()
+	return syscall.Kill(-s.PID(), syscall.SIGKILL)
 }
 
 // Restart starts Cyrus again after Crash, on the same port.
