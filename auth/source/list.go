@@ -54,14 +54,23 @@ func (d *LDAP) list(ctx context.Context, filter string) (names []string, err err
 		if err := d.bindForSearch(c); err != nil {
 			return err
 		}
-		result, err := c.SearchWithPaging(&ldap.SearchRequest{BaseDN: d.o.Base, Scope: ldap.ScopeWholeSubtree, Filter: filter, Attributes: []string{d.o.NameAttribute}}, 500)
-		if err != nil {
-			return err
+		names = nil // of another server
+		for page := ldap.NewControlPaging(250); ; {
+			c.socket.left.Store(ldapAnswer) // the limit is for each page
+			result, err := c.Search(&ldap.SearchRequest{BaseDN: d.o.Base, Scope: ldap.ScopeWholeSubtree, Filter: filter,
+				Attributes: []string{d.o.NameAttribute}, Controls: []ldap.Control{page}})
+			if err != nil {
+				return err
+			}
+			for _, e := range result.Entries {
+				names = append(names, e.GetEqualFoldAttributeValue(d.o.NameAttribute))
+			}
+			next, _ := ldap.FindControl(result.Controls, ldap.ControlTypePaging).(*ldap.ControlPaging)
+			if next == nil || len(next.Cookie) == 0 || ctx.Err() != nil {
+				return ctx.Err()
+			}
+			page.SetCookie(next.Cookie)
 		}
-		for _, e := range result.Entries {
-			names = append(names, e.GetEqualFoldAttributeValue(d.o.NameAttribute))
-		}
-		return nil
 	})
 	return names, err
 }
