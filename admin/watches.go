@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -11,15 +12,19 @@ import (
 
 // A Watch is the state of an account on an upstream that is watched without a client.
 type Watch struct {
-	User      string    `json:"user"`
-	Error     string    `json:"error,omitempty"` // empty while the watch works
-	Since     time.Time `json:"since,omitzero"`  // when it began to work or to fail
-	LastMail  time.Time `json:"last_mail,omitzero"`
-	LastReset time.Time `json:"last_reset,omitzero"` // when a mailbox last got another UIDVALIDITY
-	Mailboxes map[string]struct {
-		UIDValidity uint32 `json:"uidvalidity"`
-		Next        uint32 `json:"next_uid"`
-	} `json:"mailboxes"`
+	User      string                   `json:"user"`
+	Error     string                   `json:"error,omitempty"` // empty while the watch works
+	Since     time.Time                `json:"since,omitzero"`  // when it began to work or to fail
+	LastMail  time.Time                `json:"last_mail,omitzero"`
+	LastReset time.Time                `json:"last_reset,omitzero"` // when a mailbox last got another UIDVALIDITY
+	Mailboxes map[string]WatchPosition `json:"mailboxes"`
+}
+
+// A WatchPosition tells how far a mailbox is reported.
+type WatchPosition struct {
+	UIDValidity uint32    `json:"uidvalidity"`
+	Next        uint32    `json:"next_uid"`
+	Unlisted    time.Time `json:"unlisted,omitzero"` // when the watch ended; ListWatches leaves these out
 }
 
 // ListWatches reports the watches that have begun.
@@ -38,7 +43,10 @@ func (ListWatches) each(ctx context.Context, s *Service, report func(Watch)) err
 		if err != nil {
 			return err
 		}
-		report(w)
+		maps.DeleteFunc(w.Mailboxes, func(_ string, p WatchPosition) bool { return !p.Unlisted.IsZero() })
+		if len(w.Mailboxes) > 0 {
+			report(w)
+		}
 	}
 	return nil
 }

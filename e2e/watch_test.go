@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -379,4 +381,42 @@ func TestWatchCommand(t *testing.T) {
 			t.Errorf("%v: %v: %s", c.args, err, out)
 		}
 	}
+}
+
+// TestWatchToken: a watch logs in with a token from the credentials in token_file. It reports that
+// the provider refuses them, and recovers.
+func TestWatchToken(t *testing.T) {
+	t.Parallel()
+	var granted atomic.Bool
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		switch {
+		case r.URL.Path == "/introspect":
+			fmt.Fprintf(w, `{"active": %t, "client_id": "web", "email": %q, "email_verified": true, "scope": "email"}`, r.FormValue("token") == "fresh", user)
+		case granted.Load():
+			fmt.Fprint(w, `{"access_token": "fresh", "token_type": "Bearer", "expires_in": 3600}`)
+		default:
+			http.Error(w, `{"error": "invalid_client"}`, http.StatusUnauthorized)
+		}
+	}))
+	defer provider.Close()
+	server := startNode(t, node.Settings{"auth": {"oauth": map[string]any{"issuer": provider.URL, "clients": []string{"web"},
+		"introspection": provider.URL + "/introspect", "client_id": "web", "client_secret": "secret"}}})
+	log := newNoticeLog(t, "127.0.0.1")
+	n, err := node.New(binary, t.TempDir(), node.Settings{
+		"events":   {"watch_interval": "1s"},
+		"upstream": {"server": map[string]any{"address": server.IMAP, "tls": "none", "users": []string{"*"}}},
+		"webhook":  {"all": log.table(true)},
+		"watch": {"": map[string]any{"users": []string{user}, "token_file": write(t, t.TempDir(), "token.json",
+			fmt.Sprintf(`{"token_url": %q, "client_id": "web", "client_secret": "secret"}`, provider.URL))}},
+	})
+	must(t, err)
+	serve(t, n)
+	if e := log.awaitKind(t, 1, "watch.failed"); !strings.Contains(e.Error, "invalid_client") {
+		t.Errorf("%+v", e)
+	}
+	granted.Store(true)
+	log.awaitKind(t, 1, "watch.started")
+	deliverAt(t, server.LMTP, user, mail("by token"))
+	log.awaitMail(t, "INBOX", "by token")
 }

@@ -32,8 +32,8 @@ type Message struct {
 
 // Upstreams read mail on other servers.
 type Upstreams interface {
-	// Watched reports whether a watch reports the new messages of a mailbox, whose name may be unknown.
-	Watched(ctx context.Context, user, name string, box mailbox.ID) (bool, error)
+	// Watched reports whether a watch reports the new messages of e. The mailbox's name may be unknown.
+	Watched(ctx context.Context, user, name string, e mailbox.Event) (bool, error)
 	// Describe returns the readable messages among uids, which e has added to an open account.
 	Describe(ctx context.Context, e mailbox.Event, box mailstore.Info, uids imap.UIDSet) (map[imap.UID]Message, error)
 }
@@ -75,7 +75,7 @@ func (n *Names) watched(ctx context.Context, e mailbox.Event, out Event) (bool, 
 	if n.Upstreams == nil {
 		return false, nil
 	}
-	return n.Upstreams.Watched(ctx, out.User, out.Mailbox, e.Mailbox)
+	return n.Upstreams.Watched(ctx, out.User, out.Mailbox, e)
 }
 
 // describeBatch is the number of messages that are read at a time.

@@ -68,7 +68,7 @@ func TestDescribeEach(t *testing.T) {
 
 type allWatched struct{ Upstreams }
 
-func (allWatched) Watched(context.Context, string, string, mailbox.ID) (bool, error) {
+func (allWatched) Watched(context.Context, string, string, mailbox.Event) (bool, error) {
 	return true, nil
 }
 

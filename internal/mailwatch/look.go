@@ -86,12 +86,16 @@ func (l *look) run(ctx context.Context) (more bool, err error) {
 	return l.more, fault
 }
 
-// begin starts with the stored state, for the mailboxes that are watched now.
+// begin starts with the stored state. It keeps the positions of mailboxes that this node does not
+// watch: its list may be older than that of other nodes, or incomplete.
 func (l *look) begin(old state) {
 	l.state, l.boxes, l.events, l.more, l.fault = old, nil, nil, false, nil
 	l.state.Positions, l.messages, l.resets = map[string]position{}, 0, 0
+	maps.Copy(l.state.Positions, old.Positions)
 	for _, name := range l.names {
-		l.state.Positions[name] = cmp.Or(old.Positions[name], position{At: l.since.UTC()})
+		p := cmp.Or(old.Positions[name], position{At: l.since.UTC(), Begun: l.since.UTC()})
+		p.Unlisted = time.Time{}
+		l.state.Positions[name] = p
 	}
 }
 
@@ -146,7 +150,7 @@ func (l *look) compareMailbox(ctx context.Context, p *upstream.Peeker, name stri
 	event.SpecialUse, event.Counts = box.SpecialUse, &webhook.Counts{Messages: box.Counts.Messages, Unseen: box.Counts.Unseen, Size: box.Counts.Size, UIDNext: uint32(top)}
 	for _, uid := range uidset.List(uids) {
 		m := cmp.Or(found[uid], &upstream.Peeked{UID: uid})
-		out := describe(m, &box, later(at.At, l.looked))
+		out := describe(m, &box, slices.MaxFunc([]time.Time{at.At, l.looked}, time.Time.Compare))
 		out.Arrived = out.Arrived && (out.Missing || l.state.firstSight(m))
 		// A restored mailbox may give the same UID to another message.
 		l.report(webhook.MessageEvent(event, fmt.Sprint(box.ID, box.UIDValidity, m.Received.Unix()), out, m.Flags), box.ID)
@@ -159,18 +163,12 @@ func (l *look) compareMailbox(ctx context.Context, p *upstream.Peeker, name stri
 	return nil
 }
 
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
-
-// firstSince returns the UID from which on all messages were received after a time. So a mailbox
-// without a valid position loses no mail, even if its first look is late.
+// firstSince returns the UID of the first message that was received after a time. So a mailbox
+// without a valid position loses no mail, even if its first look is late. Old mail may have been moved
+// behind the new, so the search goes back in growing steps until one has only old mail.
 func firstSince(ctx context.Context, p *upstream.Peeker, box *mailstore.Info, since time.Time) (imap.UID, error) {
 	first := box.Counts.UIDNext
-	for low, n := uint64(first), uint64(4); low > 1 && box.Counts.Messages > 0; n *= 8 {
+	for low, n := uint64(first), uint64(16); low > 1 && box.Counts.Messages > 0; n *= 8 {
 		high := low - 1
 		low -= min(n, high)
 		uids, err := p.Open(ctx, box, imap.UIDSet{{Start: imap.UID(low), Stop: imap.UID(high)}})
@@ -181,11 +179,13 @@ func firstSince(ctx context.Context, p *upstream.Peeker, box *mailstore.Info, si
 		if err != nil {
 			return 0, err
 		}
-		for _, uid := range slices.Backward(slices.Sorted(maps.Keys(found))) {
-			if received := found[uid].Received; !received.After(since) || time.Until(received) > skew {
-				return first, nil
+		for uid, m := range found {
+			if m.Received.After(since) && time.Until(m.Received) <= skew {
+				first = min(first, uid)
 			}
-			first = uid
+		}
+		if len(found) > 0 && uint64(first) > high {
+			break
 		}
 	}
 	return first, nil

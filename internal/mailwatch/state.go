@@ -1,10 +1,11 @@
 package mailwatch
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -39,7 +40,9 @@ type position struct {
 	ID          string    `json:"id,omitempty"`
 	UIDValidity uint32    `json:"uidvalidity,omitempty"` // 0 until a look has succeeded
 	Next        imap.UID  `json:"next_uid,omitempty"`
-	At          time.Time `json:"at"` // all mail before this time is reported or old
+	At          time.Time `json:"at"`                // all mail before this time is reported or old
+	Begun       time.Time `json:"begun,omitzero"`    // earlier mail is old
+	Unlisted    time.Time `json:"unlisted,omitzero"` // since when the leader's list lacks the mailbox
 }
 
 // load returns the state of a user's watch, also in its stored form.
@@ -51,31 +54,59 @@ func (w *Watcher) load(ctx context.Context, user string) (s state, stored []byte
 	return s, list[0].Value, json.Unmarshal(list[0].Value, &s)
 }
 
-// Prune removes the states of users who are not watched, so that a later watch reports no old mail.
-func (w *Watcher) Prune(ctx context.Context, entries mailstore.Entries) error {
+// grace is how long a position outlasts its watch. Nodes do not get a new list at the same time.
+const grace = 15 * time.Minute
+
+// Prune marks the positions of mailboxes that are not watched, and removes them after the grace, so
+// that a later watch reports no old mail. done means that no marked position is left.
+func (w *Watcher) Prune(ctx context.Context, entries mailstore.Entries, now time.Time) (done bool, err error) {
+	done = true
 	for e, err := range entries.EachEntry(ctx, Kind) {
-		if err == nil && w.Mailboxes(e.Key) == nil {
-			err = entries.ChangeEntry(ctx, Kind, e.Account, e.Key, func([]byte) ([]byte, []mailbox.Event, error) { return nil, nil, nil })
+		names := w.Mailboxes(e.Key)
+		prune := func(value []byte) ([]byte, []mailbox.Event, error) {
+			var s state
+			if json.Unmarshal(value, &s) != nil {
+				return value, nil, nil // looks report it
+			}
+			for name, p := range s.Positions {
+				if slices.Contains(names, name) {
+					continue
+				}
+				p.Unlisted, done = cmp.Or(p.Unlisted, now.UTC()), false
+				if s.Positions[name] = p; now.Sub(p.Unlisted) > grace {
+					delete(s.Positions, name)
+				}
+			}
+			if len(s.Positions) == 0 {
+				return nil, nil, nil
+			}
+			value, err := json.Marshal(s)
+			return value, nil, err
+		}
+		if value, _, _ := prune(e.Value); !bytes.Equal(value, e.Value) {
+			err = entries.ChangeEntry(ctx, Kind, e.Account, e.Key, prune)
 		}
 		if err != nil {
-			return err
+			return false, err
 		}
 	}
-	return nil
+	return done, nil
 }
 
 // Watched implements webhook.Upstreams. The caller has seen new messages, so this is a hint too.
-func (w *Watcher) Watched(ctx context.Context, user, name string, box mailbox.ID) (watched bool, err error) {
+func (w *Watcher) Watched(ctx context.Context, user, name string, e mailbox.Event) (bool, error) {
 	names := w.Mailboxes(user)
-	if watched = slices.Contains(names, name); name == "" && names != nil {
-		var s state
-		s, _, err = w.load(ctx, user)
-		watched = slices.ContainsFunc(slices.Collect(maps.Values(s.Positions)), func(p position) bool { return p.ID == box.String() })
+	if names == nil {
+		return false, nil
 	}
-	if watched {
-		w.Hint(user)
+	s, _, err := w.load(ctx, user)
+	for _, watched := range names {
+		if p := s.Positions[watched]; watched == name || name == "" && p.ID == e.Mailbox.String() {
+			w.Hint(user)
+			return !e.At.Before(p.Begun), err // an event may have waited since before the watch
+		}
 	}
-	return watched, err
+	return false, err
 }
 
 // Describe implements webhook.Upstreams.

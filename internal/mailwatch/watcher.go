@@ -113,7 +113,7 @@ func (w *Watcher) Close() {
 }
 
 // Set watches the users and mailboxes of a list that was read at the given time. If the list is
-// complete, all others are no longer watched. Set reports whether it has removed users.
+// complete, all others are no longer watched. Set reports whether it has removed mailboxes.
 func (w *Watcher) Set(list map[string][]string, read time.Time, complete bool) (removed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -131,6 +131,7 @@ func (w *Watcher) Set(list map[string][]string, read time.Time, complete bool) (
 			names = slices.Concat(a.mailboxes, names)
 		}
 		if w.accounts[user], names = a, canonical(names); !slices.Equal(a.mailboxes, names) {
+			removed = removed || slices.ContainsFunc(a.mailboxes, func(name string) bool { return !slices.Contains(names, name) })
 			a.mailboxes, a.added, a.due = names, read, time.Time{}
 		}
 	}

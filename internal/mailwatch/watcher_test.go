@@ -128,8 +128,9 @@ func TestLateFirstLook(t *testing.T) {
 	l.add("INBOX", 2, 2*time.Hour)
 	l.add("INBOX", 1, -24*time.Hour) // a wrong date
 	l.add("INBOX", 6, time.Minute)
+	l.add("INBOX", 1, 2*time.Hour) // moved there after the new mail
 	l.look(l.node("inbox"))
-	l.want("4", "5", "6", "7", "8", "9", webhook.KindWatchStarted)
+	l.want("4", "5", "6", "7", "8", "9", "10", webhook.KindWatchStarted)
 }
 
 // TestSimultaneousLooks: nodes that look at the same time report each message once, and in order.
@@ -230,12 +231,57 @@ func TestSet(t *testing.T) {
 	if got := fmt.Sprint(w.Mailboxes("ada"), w.Mailboxes("bob")); got != "[INBOX Archive] [INBOX]" {
 		t.Error(got)
 	}
-	for _, want := range []int{1, 0} {
-		l.must(w.Prune(t.Context(), l.store))
-		if list, err := l.store.EntriesOf(t.Context(), Kind, entryOf("ada")); err != nil || len(list) != want {
-			t.Errorf("%v: %d entries, want %d", err, len(list), want)
+	if !w.Set(map[string][]string{"ada": {"INBOX"}, "bob": {"INBOX"}}, now.Add(time.Second), true) {
+		t.Error("the removal of a mailbox is not reported")
+	}
+}
+
+// TestOtherLists: a node whose list lacks a mailbox or a user loses no position, until the grace ends.
+func TestOtherLists(t *testing.T) {
+	l := newLab(t)
+	l.must(l.client.Create("Work", nil).Wait())
+	l.look(l.node("INBOX", "Work"))
+	l.want(webhook.KindWatchStarted)
+	short, none := l.node("INBOX"), l.node()
+	prune := func(w *Watcher, after time.Duration, want bool) {
+		t.Helper()
+		if done, err := w.Prune(t.Context(), l.store, time.Now().Add(after)); err != nil || done != want {
+			t.Errorf("done %t, %v", done, err)
 		}
-		w.Set(nil, now.Add(time.Second), true)
+	}
+	for i, w := range []*Watcher{short, none, none} {
+		l.add("Work", 1, 2*time.Hour) // only the position shows that it is new
+		l.look(short)
+		prune(w, time.Duration(i)*2*grace, false) // the last look has removed the mark
+		l.look(l.node("INBOX", "Work"))
+		l.want(fmt.Sprint(i + 1))
+	}
+	l.add("Work", 1, 2*time.Hour)
+	prune(short, 0, false)
+	prune(short, 2*grace, false)
+	prune(short, 2*grace, true)
+	l.look(l.node("INBOX", "Work"))
+	l.want()
+	prune(none, 0, false)
+	prune(none, 2*grace, false)
+	if list, err := l.store.EntriesOf(t.Context(), Kind, entryOf("ada")); err != nil || len(list) != 0 {
+		t.Errorf("%v: %d entries are left", err, len(list))
+	}
+}
+
+// TestWatched: a watch takes over only the events since its start.
+func TestWatched(t *testing.T) {
+	l := newLab(t)
+	w := l.node("INBOX")
+	l.look(w)
+	for _, c := range []struct {
+		user, box string
+		ago       time.Duration
+		want      bool
+	}{{"ada", "INBOX", 0, true}, {"ada", "INBOX", 2 * time.Hour, false}, {"ada", "Work", 0, false}, {"bob", "INBOX", 0, false}} {
+		if got, err := w.Watched(t.Context(), c.user, c.box, mailbox.Event{At: time.Now().Add(-c.ago)}); err != nil || got != c.want {
+			t.Errorf("%v: %t, %v", c, got, err)
+		}
 	}
 }
 

@@ -34,7 +34,7 @@ type watches struct {
 	entries mailstore.Entries                     // nil without a store; then no account is watched
 	logins  atomic.Pointer[map[string]watchLogin] // of the users with a password or a token
 	leading atomic.Bool
-	pruned  atomic.Bool // the store has no states of other users
+	pruned  atomic.Bool // the store has no positions of other mailboxes
 	wake    chan struct{}
 	stop    func()
 
@@ -154,8 +154,9 @@ func (w *watches) read(ctx context.Context, limit time.Duration) {
 			Handle: func(context.Context, durable.Delivery) error { return nil }}))
 	}
 	if err == nil && w.leading.Load() && !w.pruned.Load() {
-		err = w.Prune(ctx, w.entries)
-		w.pruned.Store(err == nil)
+		var done bool
+		done, err = w.Prune(ctx, w.entries, time.Now())
+		w.pruned.Store(done)
 	}
 	if err != nil && ctx.Err() != context.Canceled {
 		w.n.log.Error().Err(err).Msg("cannot read all watched users; the earlier ones stay watched")

@@ -1,6 +1,7 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -98,10 +99,7 @@ func describe(m *webhook.Message, shows string) string {
 	if level < 1 || m.Missing {
 		return ""
 	}
-	text := clip(m.From.Name, 100)
-	if text == "" {
-		text = clip(m.From.Address, 100)
-	}
+	text := cmp.Or(clip(m.From.Name, 100), clip(m.From.Address, 100))
 	if subject := clip(m.Subject, 250); level >= 2 && subject != "" {
 		text = strings.TrimPrefix(text+": "+subject, ": ")
 	}

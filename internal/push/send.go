@@ -59,7 +59,7 @@ func (r *refusal) ends(d *Device) bool {
 // is only in the notice's body: ntfy would decode a title once more, as it does with header fields.
 func (s *Service) send(ctx context.Context, d *Device, id, title, text string) error {
 	if !s.offers(d) {
-		return errWithdrawn
+		return errors.New("the device's server is no longer in the configuration")
 	}
 	base, header := strings.TrimSuffix(d.Server, "/"), make(http.Header)
 	switch d.Kind {
@@ -81,8 +81,6 @@ func (s *Service) send(ctx context.Context, d *Device, id, title, text string) e
 	header.Set("Apns-Expiration", strconv.FormatInt(time.Now().Add(noticeLife).Unix(), 10))
 	return post(ctx, apple.client, strings.TrimSuffix(s.o.AppleURL, "/")+"/3/device/"+d.Token, header, map[string]any{"aps": map[string]string{"account-id": d.AppleAccount}})
 }
-
-var errWithdrawn = errors.New("the device's server is no longer in the configuration")
 
 // offers reports whether the operator allows the device's server.
 func (s *Service) offers(d *Device) bool {

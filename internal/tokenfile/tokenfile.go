@@ -2,6 +2,7 @@
 package tokenfile
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -67,9 +68,7 @@ func Open(path string) (*File, error) {
 	if err := json.Unmarshal([]byte(text), k); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if k.TokenURL == "" {
-		k.TokenURL = k.TokenURI
-	}
+	k.TokenURL = cmp.Or(k.TokenURL, k.TokenURI)
 	if k.TokenURL == "" && k.Type != "" { // as in all files of Google with a type
 		k.TokenURL = googleTokens
 	}
@@ -134,9 +133,7 @@ func (f *File) source(ctx context.Context, user string) oauth2.TokenSource {
 	var s oauth2.TokenSource
 	switch {
 	case k.Type == "service_account":
-		if len(scopes) == 0 {
-			scopes = []string{googleMail}
-		}
+		scopes = strings.Fields(cmp.Or(strings.TrimSpace(k.Scope), googleMail))
 		c := jwt.Config{Email: k.ClientEmail, PrivateKey: []byte(k.PrivateKey), PrivateKeyID: k.PrivateKeyID, Subject: user, Scopes: scopes, TokenURL: k.TokenURL}
 		s = c.TokenSource(ctx)
 	case k.RefreshToken != "":
