@@ -2,7 +2,6 @@ package imapserver
 
 import (
 	"cmp"
-	"crypto/rand"
 	"crypto/tls"
 	"net/netip"
 	"slices"
@@ -117,9 +116,6 @@ func (s *Server) present(has func(*conn) bool) (list []*conn) {
 	}
 	return list
 }
-
-// newServerName returns a random text with which the login IDs of this Server begin.
-func newServerName() string { return strings.ToLower(rand.Text()[:6]) }
 
 func (s *Server) loginID(number uint64) string {
 	return string(strconv.AppendUint(append(append(make([]byte, 0, 32), s.name...), '-'), number, 10))

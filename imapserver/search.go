@@ -25,15 +25,7 @@ func (c *conn) search() error {
 	if err != nil {
 		return err
 	}
-	if args.Partial != nil {
-		err = c.writePage(&args, found)
-	} else {
-		if args.Extended && args.Return.ReturnSave {
-			c.session.saved = found.toSave(&args.Return)
-		}
-		err = c.writeFound(&args, found)
-	}
-	if err == nil {
+	if err = c.writeFound(&args, found); err == nil {
 		c.startContext(context, s, found.uids)
 	}
 	return err
@@ -253,7 +245,7 @@ func (s *search) delegate(key wire.SearchKey) (matcher, error) {
 	}
 	x := &delegated{key: key}
 	s.delegated = append(s.delegated, x)
-	return matcher{byBody, func(m *candidate) (bool, error) { return x.found.Contains(m.uid()), nil }}, nil
+	return matcher{byBody, func(m *candidate) (bool, error) { return x.found.Contains(m.UID), nil }}, nil
 }
 
 // askUpstream lets the upstream evaluate the keys that were delegated to it.

@@ -100,8 +100,14 @@ func (f *found) selected(o *imap.SearchOptions, page []imap.UID) imap.UIDSet {
 	return set
 }
 
-// writeFound writes the SEARCH or ESEARCH response.
+// writeFound writes the SEARCH or ESEARCH response, and saves the result if SAVE was given.
 func (c *conn) writeFound(args *wire.Search, f found) error {
+	if args.Partial != nil {
+		return c.writePage(args, f)
+	}
+	if args.Extended && args.Return.ReturnSave {
+		c.session.saved = f.toSave(&args.Return)
+	}
 	if !args.Extended && c.enabled&rev2 == 0 {
 		c.enc.SearchBegin()
 		return c.writeNumbers(c.numbersOf(f.uids, c.byUID), args.ModSeq, f.highest)

@@ -46,15 +46,15 @@ func entryOf(key wire.SearchKey) keyEntry {
 	case wire.SearchSet:
 		return keyEntry{prepare: func(s *search, key wire.SearchKey) (match, error) {
 			set, err := s.resolve(key.(wire.SearchSet).Set)
-			return func(m *candidate) (bool, error) { return set.Contains(m.uid()), nil }, err
+			return func(m *candidate) (bool, error) { return set.Contains(m.UID), nil }, err
 		}}
 	case wire.SearchFlag:
 		if imap.Flag(k) == wire.FlagRecent {
-			return keyEntry{match: func(m *candidate) (bool, error) { return m.recent.Contains(m.uid()), nil }}
+			return keyEntry{match: func(m *candidate) (bool, error) { return m.recent.Contains(m.UID), nil }}
 		}
-		return keyEntry{match: func(m *candidate) (bool, error) { return m.flags().Has(imap.Flag(k)), nil }}
+		return keyEntry{match: func(m *candidate) (bool, error) { return m.Flags.Has(imap.Flag(k)), nil }}
 	case wire.SearchModSeq:
-		return keyEntry{match: func(m *candidate) (bool, error) { return m.modSeq() >= mailbox.ModSeq(k.ModSeq), nil }}
+		return keyEntry{match: func(m *candidate) (bool, error) { return m.ModSeq >= mailbox.ModSeq(k.ModSeq), nil }}
 	case wire.SearchSize:
 		return keyEntry{cost: byRow, fields: mailstore.FieldSize, indexed: true, match: func(m *candidate) (bool, error) {
 			return k.Larger && m.row.Size > k.Size || !k.Larger && m.row.Size < k.Size, nil
@@ -149,12 +149,8 @@ func unchanging(key wire.SearchKey) bool {
 
 // exactlyIndexed reports whether indexKey keeps the whole of key.
 func exactlyIndexed(key wire.SearchKey) bool {
-	return wire.EveryKey(key, func(k wire.SearchKey) bool { return entryOf(k).indexed && !isFuzzy(k) })
-}
-
-func isFuzzy(key wire.SearchKey) bool {
-	k, ok := key.(wire.SearchText)
-	return ok && k.Fuzzy
+	return wire.EveryKey(key, func(k wire.SearchKey) bool { return entryOf(k).indexed }) &&
+		!containsText(key, func(t wire.SearchText) bool { return t.Fuzzy })
 }
 
 // containsText reports whether key contains a text key that the given function accepts.

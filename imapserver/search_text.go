@@ -34,10 +34,6 @@ type candidate struct {
 	score, scores int // sum and number of the relevancies found by FUZZY keys
 }
 
-func (m *candidate) uid() imap.UID          { return m.UID }
-func (m *candidate) flags() mailbox.Flags   { return m.Flags }
-func (m *candidate) modSeq() mailbox.ModSeq { return m.ModSeq }
-
 // structure decodes the MIME structure in the store's row.
 func (m *candidate) structure() (*message.Message, error) {
 	var err error
@@ -158,7 +154,7 @@ func (x *hasText) inAttachments(m *candidate) bool {
 			m.indexFailed(err)
 		}
 	}
-	return x.attached.Contains(m.uid())
+	return x.attached.Contains(m.UID)
 }
 
 // A fuzzyText is a text key after FUZZY: it matches similar words, too (RFC 6203 §3).

@@ -118,7 +118,7 @@ func (c *conn) writeSelected(info *mailstore.Info, q *wire.QResync) (err error) 
 func (c *conn) openMailbox(name string, readOnly bool) (*session, mailstore.Info, error) {
 	if c.backend.Remote != nil {
 		name = mailbox.CanonicalName(name)
-		_, known := c.known(name, false)
+		_, known := c.known(name)
 		s, info, err := c.openRemote(name, readOnly, false)
 		if known && mailbox.KindOf(err) == mailbox.NonExistent { // another mailbox may have this name now
 			return c.openRemote(name, readOnly, true)
@@ -185,13 +185,12 @@ func (c *conn) newSession(info *mailstore.Info, readOnly bool) *session {
 		noRecent: info.PrivateSeen}
 }
 
-// known returns a mailbox on another server, if this node knows it, without asking the server. The
-// parameter writes says that the client opens the mailbox and may change messages in it.
-func (c *conn) known(name string, writes bool) (mailstore.Info, bool) {
+// known returns a mailbox on another server, if this node knows it, without asking the server.
+func (c *conn) known(name string) (mailstore.Info, bool) {
 	if c.backend.Remote == nil {
 		return mailstore.Info{}, false
 	}
-	return c.backend.Remote.Known(mailbox.CanonicalName(name), writes)
+	return c.backend.Remote.Known(mailbox.CanonicalName(name), false)
 }
 
 // describe writes the responses to SELECT that describe the mailbox. Sessions on other nodes have
@@ -293,7 +292,7 @@ func (c *conn) unselectCommand() error {
 // destination finds the mailbox to which a message is to be added. If it does not exist, TRYCREATE
 // tells the client to create it (RFC 9051 §7.1).
 func (c *conn) destination(name string) (mailstore.Info, error) {
-	if info, ok := c.known(name, false); ok {
+	if info, ok := c.known(name); ok {
 		return info, nil
 	}
 	info, err := c.lookup(name)

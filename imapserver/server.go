@@ -2,9 +2,11 @@ package imapserver
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"hash/maphash"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +30,7 @@ type Server struct {
 	logLimiter  seldom.Lines
 	userChanges *userChanges
 	seed        maphash.Seed  // of passwordSeal
-	name        string        // see loginID
+	name        string        // random; all login IDs begin with it
 	logins      atomic.Uint64 // number of the last login
 	agents      atomic.Bool   // an administrator has logged in for a user
 	bufferPool  sync.Pool     // of *connBuffers
@@ -61,7 +63,7 @@ func New(o Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{opts: o, lot: park.NewLot(0), counters: newCounters(), deflate: deflate,
-		userChanges: newUserChanges(), seed: maphash.MakeSeed(), name: newServerName()}
+		userChanges: newUserChanges(), seed: maphash.MakeSeed(), name: strings.ToLower(rand.Text()[:6])}
 	s.door = door.New(o.Doors, door.Options{Public: true, Files: 1, Keys: "imap.max_connections imap.max_per_address", Log: o.Log})
 	s.commands, s.endCommands = context.WithCancel(context.Background())
 	s.closing, s.beginClose = context.WithCancel(s.commands)

@@ -352,24 +352,18 @@ func (r resolved) expunged() error {
 func (c *conn) resolve(set imap.NumSet) (resolved, error) {
 	view := c.session.view
 	if imap.IsSearchRes(set) {
-		return resolved{view.ResolveUIDs(c.session.saved), true}, nil
+		set = c.session.saved
 	}
-	switch set := set.(type) {
-	case imap.UIDSet:
-		return resolved{view.ResolveUIDs(set), true}, nil
-	case imap.SeqSet:
-		r, err := view.Resolve(set)
-		if n, _ := view.Told(); err != nil && n == 0 && set.Dynamic() {
-			// "1:*" is not valid in an empty mailbox (RFC 9051 §9, seq-number), but many clients
-			// send it.
-			err = nil
-		}
-		if err != nil {
-			return resolved{}, bad("no message has this number")
-		}
-		return resolved{r, false}, nil
+	seqs, ok := set.(imap.SeqSet)
+	if !ok {
+		return resolved{view.ResolveUIDs(set.(imap.UIDSet)), true}, nil
 	}
-	return resolved{}, bad("not a set of messages")
+	r, err := view.Resolve(seqs)
+	// "1:*" is not valid in an empty mailbox (RFC 9051 §9, seq-number), but many clients send it.
+	if n, _ := view.Told(); err != nil && (n > 0 || !seqs.Dynamic()) {
+		return resolved{}, bad("no message has this number")
+	}
+	return resolved{r, false}, nil
 }
 
 // eachRow reads uids of the selected mailbox page by page. It brings the view up to date with each

@@ -28,18 +28,7 @@ func (c *conn) sort() error {
 		c.enc.SortBegin()
 		return c.writeNumbers(c.numbersOf(sorted.uids, c.byUID), args.ModSeq, sorted.highest)
 	}
-	if args.Partial != nil {
-		err = c.writePage(&args.Search, sorted)
-	} else {
-		if args.Return.ReturnSave {
-			c.session.saved = found.toSave(&args.Return)
-			if extremesOnly(&args.Return) {
-				c.session.saved = sorted.toSave(&args.Return)
-			}
-		}
-		err = c.writeFound(&args.Search, sorted)
-	}
-	if context != nil && err == nil {
+	if err = c.writeFound(&args.Search, sorted); err == nil && context != nil {
 		context.criteria, context.order = args.Criteria, sorted.uids
 		c.startContext(context, s, found.uids)
 	}

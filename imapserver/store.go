@@ -37,15 +37,15 @@ func (c *conn) store() error {
 	if err := c.requireModSeqs(args.Conditional); err != nil {
 		return err
 	}
-	update, err := flagUpdate(&args)
-	if err != nil {
+	if err := checkFlags(args.Flags.Flags); err != nil {
 		return err
 	}
+	update := mailstore.FlagUpdate{Op: args.Flags.Op, Flags: mailbox.NewFlags(args.Flags.Flags...), Guest: c.visitor(c.guest())}
 	if update.By, err = c.mayStore(args.Flags.Flags); err != nil {
 		return err
 	}
-	update.Guest = c.visitor(c.guest())
 	if args.Conditional {
+		update.UnchangedSince = new(mailbox.ModSeq(args.UnchangedSince))
 		c.useCondStore()
 	}
 	which, err := c.resolve(args.Set)
@@ -92,19 +92,6 @@ func (c *conn) store() error {
 		return no("EXPUNGEISSUED", "some of the messages no longer exist")
 	}
 	return which.expunged()
-}
-
-// flagUpdate converts the arguments for the store.
-func flagUpdate(args *wire.Store) (mailstore.FlagUpdate, error) {
-	if err := checkFlags(args.Flags.Flags); err != nil {
-		return mailstore.FlagUpdate{}, err
-	}
-	u := mailstore.FlagUpdate{Op: args.Flags.Op, Flags: mailbox.NewFlags(args.Flags.Flags...)}
-	if args.Conditional {
-		m := mailbox.ModSeq(args.UnchangedSince)
-		u.UnchangedSince = &m
-	}
-	return u, nil
 }
 
 // checkFlags returns an error for system flags that do not exist (RFC 9051 §2.3.2).

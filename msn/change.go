@@ -40,7 +40,9 @@ func (x *Index) Add(uid imap.UID) bool {
 		s.n++
 		x.shorten(i, int(s.n)-1)
 	default:
-		s.set(insert(s.uids(&room), u))
+		uids := s.uids(&room)
+		at, _ := slices.BinarySearch(uids, u)
+		s.set(slices.Insert(uids, at, u))
 		x.shorten(i, int(s.n)/2)
 	}
 	return true

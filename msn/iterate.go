@@ -4,6 +4,7 @@ import (
 	"iter"
 	"math"
 	"math/bits"
+	"slices"
 
 	"github.com/emersion/go-imap/v2"
 )
@@ -99,12 +100,7 @@ func (x *Index) Range(lo, hi imap.UID) iter.Seq[imap.UID] {
 func (x *Index) All() iter.Seq[imap.UID] { return x.Range(0, math.MaxUint32) }
 
 // AppendUIDs appends the live UIDs to uids, ascending.
-func (x *Index) AppendUIDs(uids []imap.UID) []imap.UID {
-	for uid := range x.All() {
-		uids = append(uids, uid)
-	}
-	return uids
-}
+func (x *Index) AppendUIDs(uids []imap.UID) []imap.UID { return slices.AppendSeq(uids, x.All()) }
 
 // AppendRuns appends the live UIDs from lo to hi to set, ascending and in as few ranges as
 // possible. The UIDs that set has already must not be above lo.

@@ -2,7 +2,6 @@ package msn
 
 import (
 	"encoding/binary"
-	"slices"
 )
 
 // maxSparse is the most UIDs in a sparse segment. Scanning so few of them costs about as much as
@@ -54,11 +53,10 @@ func (s sparse) rank(base, uid uint32) (n uint32, has bool) {
 	for len(s) > 0 {
 		var d uint32
 		d, s = s.next()
-		if base += d; base >= uid {
-			if base == uid {
-				return n + 1, true
-			}
-			return n, false
+		if base += d; base == uid {
+			return n + 1, true
+		} else if base > uid {
+			break
 		}
 		n++
 	}
@@ -76,10 +74,4 @@ func (s sparse) at(base, k uint32) uint32 {
 		}
 		k--
 	}
-}
-
-// insert inserts uid into uids at its sorted position. uids must not contain it yet.
-func insert(uids []uint32, uid uint32) []uint32 {
-	i, _ := slices.BinarySearch(uids, uid)
-	return slices.Insert(uids, i, uid)
 }

@@ -83,10 +83,6 @@ type background struct {
 	running sync.WaitGroup
 }
 
-func (b *background) start() {
-	b.ctx, b.cancel = context.WithCancel(context.Background())
-}
-
 // run calls f on a new goroutine and returns true. After the method stop was called, run does
 // nothing and returns false. f must end soon after ctx does.
 func (b *background) run(f func()) bool {

@@ -68,9 +68,7 @@ func (v *View) flushNumbers(expunges bool, u *Update) {
 	if expunges && v.numbers.HasPending() {
 		e := v.numbers.TakeExpunges(&v.t.index)
 		u.Vanished = e.UIDs
-		for n := range e.Numbers() {
-			u.Expunged = append(u.Expunged, n)
-		}
+		u.Expunged = slices.AppendSeq(u.Expunged, e.Numbers())
 		v.beforePending = 0
 	}
 	told := v.numbers.Told()

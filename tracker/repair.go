@@ -2,7 +2,6 @@ package tracker
 
 import (
 	"context"
-	"encoding/binary"
 	"math/rand/v2"
 	"time"
 
@@ -82,8 +81,6 @@ func (t *tracker) repair(wait time.Duration) {
 	ctx := t.set.background.ctx
 	t.set.repairs.Add(1)
 	defer t.set.repairs.Add(-1)
-	// Random pauses spread the load if many nodes lose the store at the same time.
-	jitter := rand.New(rand.NewPCG(t.set.seed, binary.BigEndian.Uint64(t.box[:])))
 	for backoff := minPause; pause.Sleep(ctx, wait) == nil; backoff = min(2*backoff, t.set.longestPause()) {
 		err := t.reach(ctx, 0, 0)
 		t.mu.Lock()
@@ -98,7 +95,7 @@ func (t *tracker) repair(wait time.Duration) {
 			continue
 		}
 		t.set.Log.Warn().Err(err).Stringer("mailbox", t.box).Msg("mailbox cannot be brought up to date")
-		wait = backoff + time.Duration(jitter.Int64N(int64(backoff)))
+		wait = backoff + rand.N(backoff) // spreads the load if many nodes lose the store at the same time
 	}
 }
 

@@ -3,8 +3,6 @@ package tracker
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,7 +62,6 @@ type Watcher interface {
 type Set struct {
 	Options
 	background background
-	seed       uint64       // for this node's random pauses
 	repairs    atomic.Int32 // number of mailboxes under repair
 	comparison comparison
 	counters   counters
@@ -80,11 +77,9 @@ func New(o Options) *Set {
 	o.GapWait = cmp.Or(o.GapWait, DefaultGapWait)
 	o.Budget = cmp.Or(o.Budget, DefaultBudget)
 	o.CompareRate = cmp.Or(o.CompareRate, DefaultCompareRate)
-	var seed [8]byte
-	rand.Read(seed[:])
-	s := &Set{Options: o, seed: binary.BigEndian.Uint64(seed[:]), trackers: make(map[mailbox.ID]*tracker)}
+	s := &Set{Options: o, trackers: make(map[mailbox.ID]*tracker)}
 	s.pages.New = func() any { return new(mailstore.Page) }
-	s.background.start()
+	s.background.ctx, s.background.cancel = context.WithCancel(context.Background())
 	return s
 }
 

@@ -252,23 +252,19 @@ func (v *View) ModSeq() mailbox.ModSeq {
 	return v.t.modseq
 }
 
-// expungesTold returns the ModSeq up to which all expunges have been told.
-func (v *View) expungesTold() mailbox.ModSeq {
-	if v.numbers.HasPending() {
-		return min(v.t.modseq, v.beforePending)
-	}
-	return v.t.modseq
-}
-
 // Tellable returns the highest ModSeq that may be sent as HIGHESTMODSEQ now. The result is lower
 // than the ModSeq of each expunge and flag change that the client was not told of (RFC 7162 §3.2).
 func (v *View) Tellable() mailbox.ModSeq {
 	v.t.mu.Lock()
 	defer v.t.mu.Unlock()
-	if v.flagNews() {
-		return min(v.flagsTold, v.expungesTold())
+	m := v.t.modseq
+	if v.numbers.HasPending() {
+		m = min(m, v.beforePending)
 	}
-	return v.expungesTold()
+	if v.flagNews() {
+		m = min(m, v.flagsTold)
+	}
+	return m
 }
 
 // Reach waits until the tracker has all changes up to m. It reads missing changes from the store

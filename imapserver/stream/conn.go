@@ -172,7 +172,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 // client, so write whole responses.
 func (c *Conn) Write(p []byte) (int, error) {
 	if c.deflate != nil {
-		return c.deflate.write(c, p)
+		return c.deflate.Compress(c.write, p)
 	}
 	return c.write(p)
 }

@@ -34,9 +34,6 @@ func NewDeflate(level int) (*Deflate, error) {
 	return d, nil
 }
 
-// write compresses p and writes it to c.
-func (d *Deflate) write(c *Conn, p []byte) (int, error) { return d.Compress(c.write, p) }
-
 // Compress compresses p in pieces and passes each to the function write. Every piece is flushed, so
 // the receiver can read all of p. The result is the number of bytes of p written. During the calls
 // of write, Compress holds only the compressed piece, not a compressor.
