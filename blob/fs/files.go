@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/starling-mail/starling/internal/atomicfile"
 )
 
 // Files is the file system of a Store. Names are paths relative to the Store's folder, separated by
@@ -67,14 +69,7 @@ func (d osFiles) Open(name string) (File, error) {
 	return osFile{f}, nil
 }
 
-func (d osFiles) SyncDir(name string) error {
-	f, err := os.Open(d.path(name))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return f.Sync()
-}
+func (d osFiles) SyncDir(name string) error { return atomicfile.SyncFolder(d.path(name)) }
 
 type osFile struct{ *os.File }
 

@@ -3,6 +3,7 @@
 package fs
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -104,21 +105,13 @@ func (s *Store) Put(ctx context.Context, id blob.ID, r io.Reader) (n int64, err 
 	}
 	w := &writer{ctx: ctx, f: f}
 	n, err = io.Copy(w, r)
-	switch {
-	case w.err != nil:
+	if w.err != nil {
 		err = failure(op, w.err)
-	case err == nil:
-		if err = f.Sync(); err != nil {
-			err = failure(op, err)
-		}
+	} else if err == nil {
+		err = failure(op, f.Sync())
 	}
-	if e := f.Close(); err == nil && e != nil {
-		err = failure(op, e)
-	}
-	if err == nil {
-		if e := s.publish(tmp, dir, file); e != nil {
-			err = failure(op, e)
-		}
+	if err = cmp.Or(err, failure(op, f.Close())); err == nil {
+		err = failure(op, s.publish(tmp, dir, file))
 	}
 	if err != nil {
 		s.files.Remove(tmp) // may be gone already; otherwise the next Open removes it
@@ -231,6 +224,8 @@ func failure(op string, err error) error {
 	kind := mailbox.Other
 	text := ""
 	switch {
+	case err == nil:
+		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		kind = mailbox.NonExistent
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 
 	"github.com/minio/minio-go/v7"
 
@@ -47,13 +46,8 @@ func response(err error) minio.ErrorResponse {
 
 // network reports whether the connection failed before the whole answer arrived.
 func network(err error) bool {
-	if _, ok := errors.AsType[net.Error](err); ok {
-		return true
-	}
-	if _, ok := errors.AsType[*url.Error](err); ok {
-		return true
-	}
-	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.ErrUnexpectedEOF)
+	_, ok := errors.AsType[net.Error](err) // also a *url.Error
+	return ok || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // Refused reports whether Open has failed because the server refuses this node, or because this

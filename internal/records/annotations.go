@@ -3,6 +3,7 @@ package records
 import (
 	"bytes"
 	"context"
+	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -13,10 +14,7 @@ import (
 // readAccount reads columns of an account into dest. The account is called a in the columns.
 func (s *Store) readAccount(ctx context.Context, op string, account mailbox.AccountID, columns string, dest ...any) error {
 	there := false
-	err := s.db.Read(ctx, op, Statement{`SELECT ` + columns + ` FROM accounts a WHERE a.id = $1`, []any{account[:]}, func(r Row) error {
-		there = true
-		return r.Scan(dest...)
-	}})
+	err := s.db.Read(ctx, op, Statement{`SELECT ` + columns + `, true FROM accounts a WHERE a.id = $1`, []any{account[:]}, Into(append(dest, &there)...)})
 	if err == nil && !there {
 		err = refuse(mailbox.NonExistent, op, "no such account")
 	}
@@ -33,11 +31,7 @@ func (s *Store) URLKeys(ctx context.Context, account mailbox.AccountID) (keys []
 func (s *Store) ReplaceURLKeys(ctx context.Context, account mailbox.AccountID, old, renewed []byte) ([]byte, error) {
 	const op = "replace URL keys"
 	var now []byte
-	if err := s.db.Write(ctx, op, account, func(t Tx) error {
-		a, err := t.Account(op, account)
-		if err != nil {
-			return err
-		}
+	if err := s.writeAccount(ctx, op, account, func(t Tx, a Account) error {
 		now = nil
 		if err := t.Rows(`SELECT url_keys FROM accounts WHERE account = $1`, Into(&now), a.Number); err != nil {
 			return err
@@ -67,11 +61,7 @@ func (s *Store) annotations() string { return `coalesce(` + s.o.Annotations + `,
 // Annotate implements mailstore.Annotator.
 func (s *Store) Annotate(ctx context.Context, account mailbox.AccountID, changes []mailbox.Annotation) error {
 	const op = "annotate"
-	return s.db.Write(ctx, op, account, func(t Tx) error {
-		a, err := t.Account(op, account)
-		if err != nil {
-			return err
-		}
+	return s.writeAccount(ctx, op, account, func(t Tx, a Account) error {
 		return s.annotate(t, op, a, func([]mailbox.Annotation) []mailbox.Annotation { return changes })
 	})
 }
@@ -108,13 +98,6 @@ func (s *Store) annotate(t Tx, op string, a Account, changes func([]mailbox.Anno
 	return nil
 }
 
-// CopyAnnotations copies the annotations of a mailbox to another one of the same locked account.
-func CopyAnnotations(s *Store, t Tx, op string, a Account, from, to mailbox.ID) error {
-	return s.annotate(t, op, a, func(have []mailbox.Annotation) []mailbox.Annotation {
-		return rules.CopyAnnotations(a.ID, have, from, to)
-	})
-}
-
 // SetSpecialUse implements mailstore.Annotator.
 func (s *Store) SetSpecialUse(ctx context.Context, id mailbox.ID, use []imap.MailboxAttr) error {
 	const op = "set special use"
@@ -123,16 +106,11 @@ func (s *Store) SetSpecialUse(ctx context.Context, id mailbox.ID, use []imap.Mai
 		if err != nil {
 			return err
 		}
-		uses := ""
-		if err := t.Rows(`SELECT use FROM mailboxes WHERE account = $1 AND id <> $2`, func(r Row) error {
-			var u string
-			err := r.Scan(&u)
-			uses += u + " "
-			return err
-		}, a.Number, id[:]); err != nil {
+		var uses []string
+		if err := t.Rows(`SELECT use FROM mailboxes WHERE account = $1 AND id <> $2`, Column(&uses), a.Number, id[:]); err != nil {
 			return err
 		}
-		now, err := rules.CheckUse(op, use, rules.ParseUse(uses))
+		now, err := rules.CheckUse(op, use, rules.ParseUse(strings.Join(uses, " ")))
 		if err != nil {
 			return err
 		}

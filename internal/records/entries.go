@@ -13,12 +13,10 @@ const entryPage = 500
 
 // entries reads the entries of a kind that meet a condition, whose arguments begin with $2.
 func (s *Store) entries(ctx context.Context, kind, condition string, args ...any) (list []mailstore.Entry, err error) {
-	err = s.db.Read(ctx, "read entries", Statement{`SELECT account, name, value FROM entries WHERE kind = $1 AND ` + condition, append([]any{kind}, args...), func(r Row) error {
-		e := mailstore.Entry{Kind: kind}
-		err := r.Scan(ID(e.Account[:]), &e.Key, &e.Value)
-		list = append(list, e)
-		return err
-	}})
+	err = s.db.Read(ctx, "read entries", Statement{`SELECT account, name, value FROM entries WHERE kind = $1 AND ` + condition, append([]any{kind}, args...), Collect(&list, func(e *mailstore.Entry) []any {
+		e.Kind = kind
+		return []any{ID(e.Account[:]), &e.Key, &e.Value}
+	})})
 	return list, err
 }
 

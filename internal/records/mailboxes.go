@@ -19,17 +19,10 @@ const maxNumber = 1<<31 - 1
 func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error) {
 	const op = "create mailbox"
 	var created mailstore.Info
-	if err := s.db.Write(ctx, op, account, func(t Tx) error {
-		a, err := t.Account(op, account)
-		if err != nil {
-			return err
+	if err := s.writeAccount(ctx, op, account, func(t Tx, a Account) (err error) {
+		if created, err = s.newMailbox(t, op, a, name, use); err == nil {
+			_, created.Subscribed, err = subscriptions(t, a, name)
 		}
-		b, err := NewMailbox(s, t, op, a, name, use)
-		if err != nil {
-			return err
-		}
-		_, b.Subscribed, err = subscriptions(t, a, name)
-		created = b
 		return err
 	}); err != nil {
 		return mailstore.Info{}, err
@@ -37,8 +30,20 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 	return created, nil
 }
 
-// NewMailbox adds an empty mailbox to a locked account and emits EventCreated.
-func NewMailbox(s *Store, t Tx, op string, a Account, name string, use []imap.MailboxAttr) (b mailstore.Info, err error) {
+// NewForInbox adds the mailbox to which a locked account's INBOX is renamed, with copies of the
+// annotations of INBOX.
+func NewForInbox(s *Store, t Tx, op string, a Account, inbox mailbox.ID, name string) (mailbox.ID, error) {
+	b, err := s.newMailbox(t, op, a, name, nil)
+	if err != nil {
+		return b.ID, err
+	}
+	return b.ID, s.annotate(t, op, a, func(have []mailbox.Annotation) []mailbox.Annotation {
+		return rules.CopyAnnotations(a.ID, have, inbox, b.ID)
+	})
+}
+
+// newMailbox adds an empty mailbox to a locked account and emits EventCreated.
+func (s *Store) newMailbox(t Tx, op string, a Account, name string, use []imap.MailboxAttr) (b mailstore.Info, err error) {
 	if err := mailbox.CheckName(name); err != nil {
 		return b, err
 	}
@@ -150,12 +155,10 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 			return err
 		}
 		var all []mailstore.Info
-		if err := t.Rows(`SELECT id, name FROM mailboxes WHERE account = $1 ORDER BY name`, func(r Row) error {
-			b := mailstore.Info{Account: account}
-			err := r.Scan(ID(b.ID[:]), &b.Name)
-			all = append(all, b)
-			return err
-		}, a.Number); err != nil {
+		if err := t.Rows(`SELECT id, name FROM mailboxes WHERE account = $1 ORDER BY name`, Collect(&all, func(b *mailstore.Info) []any {
+			b.Account = account
+			return []any{ID(b.ID[:]), &b.Name}
+		}), a.Number); err != nil {
 			return err
 		}
 		renamed, err := rules.Rename(op, all, from, to)
@@ -177,13 +180,7 @@ func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name s
 	} else if !Text(name) {
 		return nil
 	}
-	return s.db.Write(ctx, op, account, func(t Tx) error {
-		a, err := t.Account(op, account)
-		if err != nil {
-			return err
-		}
-		return s.subscribe(t, op, a, name, on)
-	})
+	return s.writeAccount(ctx, op, account, func(t Tx, a Account) error { return s.subscribe(t, op, a, name, on) })
 }
 
 // subscriptions counts the subscriptions of an account, and reports whether a name is one of them.

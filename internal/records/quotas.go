@@ -1,6 +1,10 @@
 package records
 
-import "github.com/starling-mail/starling/mailbox"
+import (
+	"context"
+
+	"github.com/starling-mail/starling/mailbox"
+)
 
 // SetSharedLimits changes the limits of a shared quota that exists.
 func SetSharedLimits(t Tx, name string, c mailbox.SharedQuotaChange) {
@@ -26,4 +30,10 @@ func limitArgs(name string, l mailbox.QuotaLimits) []any {
 		}
 	}
 	return args
+}
+
+// SetQuota implements mailstore.Quotas.
+func (s *Store) SetQuota(ctx context.Context, account mailbox.AccountID, l *mailbox.QuotaLimits) error {
+	const op = "set quota"
+	return s.db.Write(ctx, op, account, func(t Tx) error { return t.SetQuota(op, account, l) })
 }

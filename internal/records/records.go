@@ -116,12 +116,29 @@ func Into(dest ...any) func(Row) error {
 
 // Column returns a function for a Statement with one column: it appends each value to a list.
 func Column[T any](list *[]T) func(Row) error {
+	return Collect(list, func(v *T) []any { return []any{v} })
+}
+
+// Collect returns a function for a Statement that appends a value to a list for each row. The
+// function columns returns the destinations for Scan in a new value.
+func Collect[T any](list *[]T, columns func(*T) []any) func(Row) error {
 	return func(r Row) error {
 		var v T
-		err := r.Scan(&v)
+		err := r.Scan(columns(&v)...)
 		*list = append(*list, v)
 		return err
 	}
+}
+
+// writeAccount is Database.Write for a function that needs a locked account.
+func (s *Store) writeAccount(ctx context.Context, op string, account mailbox.AccountID, run func(Tx, Account) error) error {
+	return s.db.Write(ctx, op, account, func(t Tx) error {
+		a, err := t.Account(op, account)
+		if err != nil {
+			return err
+		}
+		return run(t, a)
+	})
 }
 
 func refuse(kind mailbox.Kind, op, text string) error {

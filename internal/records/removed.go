@@ -35,12 +35,10 @@ const mailboxesOf = `SELECT m.id, m.name FROM mailboxes m WHERE m.account = (SEL
 
 // lockMailboxes locks the mailboxes of an account, and returns an event of the given kind for each.
 func lockMailboxes(t Tx, kind mailbox.EventKind, account mailbox.AccountID, id []byte) (list []mailbox.Event, err error) {
-	err = t.Rows(mailboxesOf, func(r Row) error {
-		e := mailbox.Event{Kind: kind, Account: account}
-		err := r.Scan(ID(e.Mailbox[:]), &e.Name)
-		list = append(list, e)
-		return err
-	}, id)
+	err = t.Rows(mailboxesOf, Collect(&list, func(e *mailbox.Event) []any {
+		e.Kind, e.Account = kind, account
+		return []any{ID(e.Mailbox[:]), &e.Name}
+	}), id)
 	return list, err
 }
 

@@ -40,12 +40,7 @@ func (s *Store) grants(acl *mailbox.ACL, which string, args ...any) Statement {
 // members returns the statement that adds members of groups to acl.
 func (s *Store) members(acl *mailbox.ACL, which string, args ...any) Statement {
 	return Statement{`SELECT name, member, username FROM (SELECT g.name, g.member, ` + s.o.UserName("g.member") + ` AS username FROM user_groups g` + which + `) AS m
-		WHERE username <> ''`, args, func(r Row) error {
-		var m mailbox.Member
-		err := r.Scan(&m.Group, ID(m.User[:]), &m.Name)
-		acl.Members = append(acl.Members, m)
-		return err
-	}}
+		WHERE username <> ''`, args, Collect(&acl.Members, func(m *mailbox.Member) []any { return []any{&m.Group, ID(m.User[:]), &m.Name} })}
 }
 
 // ChangeRights implements mailstore.ACLs.

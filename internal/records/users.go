@@ -145,7 +145,7 @@ func (s *Store) addUser(t Tx, op string, u *mailbox.User, boxes []mailstore.NewM
 		boxes = append([]mailstore.NewMailbox{{Name: mailbox.Inbox}}, boxes...)
 	}
 	for _, b := range boxes {
-		if _, err := NewMailbox(s, t, op, a, b.Name, b.SpecialUse); err != nil {
+		if _, err := s.newMailbox(t, op, a, b.Name, b.SpecialUse); err != nil {
 			return err
 		}
 		if err := s.subscribe(t, op, a, b.Name, true); err != nil {

@@ -348,8 +348,7 @@ func (a *Arrival) copyThreads(ctx context.Context, l *Leaving) error {
 		}
 		more = len(keys) == moveKeys
 	}
-	since := l.since
-	a.since = &since
+	a.since = new(l.since)
 	return nil
 }
 

@@ -14,13 +14,6 @@ type leavingKept struct {
 	name, by                            *string
 }
 
-func (l *Leaving) scanKept(r records.Row) error {
-	var k leavingKept
-	err := r.Scan(&k.num, &k.id, &k.name, &k.deleted, &k.since, &k.messages, &k.size, &k.by)
-	l.kept = append(l.kept, k)
-	return err
-}
-
 // keptNumbers returns for each entry of l.kept the number that its messages have in the column
 // messages.box of this database.
 func (a *Arrival) keptNumbers(ctx context.Context, l *Leaving) ([]int64, error) {
@@ -114,4 +107,8 @@ func (a *Arrival) sealKept(ctx context.Context, l *Leaving) error {
 		}
 		return nil
 	})
+}
+
+func (k *leavingKept) columns() []any {
+	return []any{&k.num, &k.id, &k.name, &k.deleted, &k.since, &k.messages, &k.size, &k.by}
 }

@@ -110,12 +110,7 @@ func (s *Store) unused(ctx context.Context) error {
 func (t *tx) doomBlobs() (more bool, err error) {
 	var ids, doomed [][]byte
 	if err := t.Rows(`SELECT blob FROM dead_blobs WHERE state = $1 AND at <= clock_timestamp() - $2 * interval '1 microsecond' ORDER BY at LIMIT $3 FOR UPDATE`,
-		func(r records.Row) error {
-			var id []byte
-			err := r.Scan(&id)
-			ids = append(ids, id)
-			return err
-		}, blobUnowned, ago(t.s.o.BodyGrace), maintenanceStep); err != nil || len(ids) == 0 {
+		records.Column(&ids), blobUnowned, ago(t.s.o.BodyGrace), maintenanceStep); err != nil || len(ids) == 0 {
 		return false, err
 	}
 	for _, id := range ids {
@@ -133,13 +128,9 @@ func (t *tx) doomBlobs() (more bool, err error) {
 // clearBlobs deletes some of the blobs that doomBlobs has selected. If a crash interrupts it, the
 // next run deletes them again.
 func (t *tx) clearBlobs() (more bool, err error) {
+	t.patient()
 	var ids [][]byte
-	if err := t.Rows(`SELECT blob FROM dead_blobs WHERE state = $1 ORDER BY at LIMIT $2`, func(r records.Row) error {
-		var id []byte
-		err := r.Scan(&id)
-		ids = append(ids, id)
-		return err
-	}, blobDoomed, blobStep); err != nil || len(ids) == 0 {
+	if err := t.Rows(`SELECT blob FROM dead_blobs WHERE state = $1 ORDER BY at LIMIT $2`, records.Column(&ids), blobDoomed, blobStep); err != nil || len(ids) == 0 {
 		return false, err
 	}
 	if owner, err := t.s.ownsBlobs(t.ctx); err != nil || !owner {
@@ -163,10 +154,10 @@ func (t *tx) forgetBlobs() (more bool, err error) {
 // findOrphans looks for blobs that never had a message, because their node died between storing the
 // blob and the message. It marks these blobs for deletion. It runs only once in orphansEvery.
 func (s *Store) findOrphans(ctx context.Context) error {
-	due := false
-	if err := s.step(ctx, func(t *tx) error {
-		return t.Rows(`UPDATE store SET orphans_at = clock_timestamp() WHERE orphans_at < clock_timestamp() - $1 * interval '1 microsecond' RETURNING true`,
+	if due, err := s.step(ctx, func(t *tx) (due bool, err error) {
+		err = t.Rows(`UPDATE store SET orphans_at = clock_timestamp() WHERE orphans_at < clock_timestamp() - $1 * interval '1 microsecond' RETURNING true`,
 			records.Into(&due), ago(orphansEvery))
+		return due, err
 	}); err != nil || !due {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 // bodyQuery reads the body of the message with the UID $2. PostgreSQL may have planned it while the
 // tables were empty. OFFSET 0 makes it look up each row by its key nevertheless, instead of reading
 // all bodies of the account.
-const bodyQuery = `SELECT m.size, c.encoding, c.data, c.blob FROM mailboxes b,
+const bodyQuery = `SELECT true, m.size, c.encoding, c.data, c.blob FROM mailboxes b,
 	LATERAL (SELECT * FROM messages WHERE account = b.account AND box = b.box AND uid = $2 OFFSET 0) AS m,
 	LATERAL (SELECT * FROM bodies WHERE account = m.account AND body = m.body OFFSET 0) AS c WHERE b.id = $1`
 
@@ -28,22 +28,15 @@ func (s *Store) Body(ctx context.Context, id mailbox.ID, uid imap.UID) (mailstor
 func (s *Store) body(ctx context.Context, sql string, id mailbox.ID, uid imap.UID) (mailstore.Body, error) {
 	const op = "read body"
 	var size int64
-	var encoding int16
-	var data, name []byte
+	var stored incoming.Stored
 	found := false
-	query := stmt{SQL: sql, Args: []any{id[:], int64(uid)},
-		Scan: func(r records.Row) error {
-			found = true
-			return r.Scan(&size, &encoding, &data, &name)
-		}}
+	query := stmt{SQL: sql, Args: []any{id[:], int64(uid)}, Scan: records.Into(&found, &size, &stored.Encoding, &stored.Data, records.ID(stored.Blob[:]))}
 	if err := s.read(ctx, op, []stmt{query}); err != nil {
 		return nil, err
 	}
 	if !found {
 		return nil, refuse(mailbox.Expunged, op, "")
 	}
-	stored := incoming.Stored{Data: data, Encoding: incoming.Encoding(encoding)}
-	copy(stored.Blob[:], name)
 	opened, err := s.codec.Open(ctx, s.blobs, &stored, size)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		// Either the message was expunged meanwhile, or the store is damaged. Reading the row again

@@ -110,25 +110,27 @@ func (c *checker) follows(ch *mailbox.Change) {
 
 // mailboxes compares the row of each mailbox with its messages and its expunge log.
 func (c *checker) mailboxes() error {
-	var acct, num int64
-	for {
-		var ids []mailbox.ID
-		if err := c.read(stmt{SQL: `SELECT account, box, id FROM mailboxes WHERE (account, box) > ($1, $2) ORDER BY account, box LIMIT $3`,
-			Args: []any{acct, num, checkStep}, Scan: func(r records.Row) error {
-				var id mailbox.ID
-				err := r.Scan(&acct, &num, records.ID(id[:]))
-				ids = append(ids, id)
-				return err
-			}}); err != nil {
+	return eachRow(c, `SELECT account, box, id FROM mailboxes WHERE (account, box) > ($1, $2) ORDER BY account, box LIMIT $3`, 2, checkStep,
+		func(b *box) []any { return []any{&b.acct, &b.num, records.ID(b.ID[:])} },
+		func(b *box) error { return c.mailbox(b.ID) })
+}
+
+// eachRow reads all rows of a query, step rows at a time, and calls f with each. The function
+// columns returns the destinations for a row. The first keys columns order the rows: their values
+// in the last row, and then step, are the arguments of the next query.
+func eachRow[T any](c *checker, sql string, keys, step int, columns func(*T) []any, f func(*T) error) error {
+	var last T
+	for n := step; n == step; {
+		var list []T
+		if err := c.read(stmt{SQL: sql, Args: append(columns(&last)[:keys], step), Scan: records.Collect(&list, columns)}); err != nil {
 			return err
 		}
-		for _, id := range ids {
-			if err := c.mailbox(id); err != nil {
+		for _, last = range list {
+			if err := f(&last); err != nil {
 				return err
 			}
 		}
-		if len(ids) < checkStep {
-			return nil
-		}
+		n = len(list)
 	}
+	return nil
 }

@@ -47,40 +47,19 @@ const ownersQuery = `WITH owned AS (SELECT body, count(*) AS n FROM messages WHE
 
 // accounts checks the usage of each account, and how many messages share each of its bodies.
 func (c *checker) accounts() error {
-	for last := int64(0); ; {
-		type key struct {
-			num int64
-			id  mailbox.AccountID
-		}
-		var list []key
-		if err := c.read(stmt{SQL: `SELECT account, id FROM accounts WHERE account > $1 ORDER BY account LIMIT $2`, Args: []any{last, checkStep},
-			Scan: func(r records.Row) error {
-				var k key
-				err := r.Scan(&k.num, records.ID(k.id[:]))
-				last = k.num
-				list = append(list, k)
-				return err
-			}}); err != nil {
-			return err
-		}
-		for _, k := range list {
-			was, is, err := c.s.recount(c.ctx, k.id, c.repair)
-			switch {
-			case mailbox.KindOf(err) == mailbox.NonExistent: // removed meanwhile
-				continue
-			case err != nil:
-				return err
-			case !is.Explains(was):
-				c.wrong("account %s: the usage is %+v, its messages and keywords make %+v", k.id, was, is.Total())
-			}
-			if err := c.owners(k.num, k.id); err != nil {
-				return err
-			}
-		}
-		if len(list) < checkStep {
+	columns := func(a *account) []any { return []any{&a.num, records.ID(a.id[:])} }
+	return eachRow(c, `SELECT account, id FROM accounts WHERE account > $1 ORDER BY account LIMIT $2`, 1, checkStep, columns, func(a *account) error {
+		was, is, err := c.s.recount(c.ctx, a.id, c.repair)
+		switch {
+		case mailbox.KindOf(err) == mailbox.NonExistent: // removed meanwhile
 			return nil
+		case err != nil:
+			return err
+		case !is.Explains(was):
+			c.wrong("account %s: the usage is %+v, its messages and keywords make %+v", a.id, was, is.Total())
 		}
-	}
+		return c.owners(a.num, a.id)
+	})
 }
 
 // shared compares the usage of each shared quota with its accounts.
@@ -190,20 +169,16 @@ func (l leftover) query() string {
 }
 
 func (c *checker) leftover(l leftover) error {
-	for acct, num, n := int64(0), int64(0), checkStep; n == checkStep; {
-		n = 0
-		if err := c.read(stmt{SQL: l.query(), Args: []any{acct, num, checkStep}, Scan: func(r records.Row) error {
-			var there bool
-			err := r.Scan(&acct, &num, &there)
-			if n++; !there && err == nil {
-				c.found(false, "the table %s has rows of account number %d, mailbox number %d, which is gone", l.table, acct, num)
-			}
-			return err
-		}}); err != nil {
-			return err
-		}
+	type owner struct {
+		acct, num int64
+		there     bool
 	}
-	return nil
+	return eachRow(c, l.query(), 2, checkStep, func(o *owner) []any { return []any{&o.acct, &o.num, &o.there} }, func(o *owner) error {
+		if !o.there {
+			c.found(false, "the table %s has rows of account number %d, mailbox number %d, which is gone", l.table, o.acct, o.num)
+		}
+		return nil
+	})
 }
 
 // kept checks the recorded number and size of kept messages.

@@ -21,13 +21,8 @@ func (n *census) take(id mailbox.ID, b *box) []stmt {
 	return []stmt{
 		{SQL: `SELECT count(*), count(*) FILTER (WHERE flags & 1 = 0), count(*) FILTER (WHERE flags & 8 <> 0),
 			coalesce(sum(size), 0)::bigint, coalesce(sum(size) FILTER (WHERE flags & 8 <> 0), 0)::bigint,
-			coalesce(max(uid), 0), greatest(max(modseq), max(created), 0) FROM messages WHERE ` + inBox, Args: []any{id[:]}, Scan: func(r records.Row) error {
-			var messages, unseen, deleted, highest, modseq int64
-			err := r.Scan(&messages, &unseen, &deleted, &n.Counts.Size, &n.Counts.DeletedSize, &highest, &modseq)
-			n.Counts.Messages, n.Counts.Unseen, n.Counts.Deleted = uint32(messages), uint32(unseen), uint32(deleted)
-			n.Highest, n.ModSeq = imap.UID(highest), mailbox.ModSeq(modseq)
-			return err
-		}},
+			coalesce(max(uid), 0), greatest(max(modseq), max(created), 0) FROM messages WHERE ` + inBox, Args: []any{id[:]},
+			Scan: records.Into(&n.Counts.Messages, &n.Counts.Unseen, &n.Counts.Deleted, &n.Counts.Size, &n.Counts.DeletedSize, &n.Highest, &n.ModSeq)},
 		// The number of a body contains the UID of its first message, even if only copies of this
 		// message are left. UIDNEXT must be higher, because a new message with this UID could not
 		// be stored.

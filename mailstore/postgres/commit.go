@@ -116,19 +116,15 @@ func (s *Store) attempt(ctx context.Context, group []*request, guess []*box) (er
 	default:
 		t.begin(group)
 	}
-	if err := t.runAll(group); err != nil {
-		t.rollback()
+	if err := t.runAll(group); err != nil || !slices.ContainsFunc(group, func(r *request) bool { return r.err == nil }) {
+		rollback(ctx, t.c)
 		return err
-	}
-	if !slices.ContainsFunc(group, func(r *request) bool { return r.err == nil }) {
-		t.rollback()
-		return nil
 	}
 	if err = s.guarantor.commit(t); unanswered(err) {
 		err = s.resolve(t, err)
 	}
 	if err != nil {
-		t.rollback()
+		rollback(ctx, t.c)
 		return err
 	}
 	for _, b := range t.boxes {
@@ -151,7 +147,7 @@ func (t *tx) runAll(group []*request) error {
 			r.events = t.events[m.events:len(t.events):len(t.events)]
 			continue
 		}
-		if _, refused := errors.AsType[*mailbox.Error](err); !refused {
+		if !has[*mailbox.Error](err) { // no refusal
 			return err
 		}
 		r.err = err
@@ -161,12 +157,10 @@ func (t *tx) runAll(group []*request) error {
 }
 
 // rollback ends the transaction if it is still open.
-func (t *tx) rollback() {
-	if t.c.IsClosed() || t.c.PgConn().TxStatus() == 'I' {
-		return
+func rollback(ctx context.Context, c *pgx.Conn) {
+	if !c.IsClosed() && c.PgConn().TxStatus() != 'I' {
+		_ = c.PgConn().Exec(ctx, `rollback`).Close() // if this fails, Release closes the connection
 	}
-	// If this fails, Release closes the connection.
-	_ = t.c.PgConn().Exec(t.ctx, `rollback`).Close()
 }
 
 // resolve finds the outcome of a transaction whose COMMIT was not answered. It returns nil if the
@@ -237,8 +231,6 @@ func (s *Store) outcome(ctx context.Context, t *tx) (done, committed bool, err e
 		return false, false, fmt.Errorf("the server no longer knows transaction %s", t.xid)
 	case *status == "committed":
 		return true, there, nil
-	case *status == "aborted":
-		return true, false, nil
 	}
-	return false, false, nil
+	return *status == "aborted", false, nil
 }

@@ -103,29 +103,24 @@ func (l *Leaving) rows(sql string, scan func(records.Row) error, args ...any) er
 
 // load reads the account, its user and its mailboxes.
 func (l *Leaving) load() error {
-	var snapshot string
 	if err := send(l.ctx, l.c, []stmt{
-		{SQL: `SELECT (pg_snapshot_xmin(pg_current_snapshot())::text::numeric % 4294967296)::bigint::text`, Scan: records.Into(&snapshot)},
+		{SQL: `SELECT (pg_snapshot_xmin(pg_current_snapshot())::text::numeric % 4294967296)::bigint`, Scan: records.Into(&l.since)},
 		{SQL: `SELECT a.account, to_jsonb(a)::text, coalesce((SELECT to_jsonb(u) || jsonb_build_object('names',
 			ARRAY(SELECT n.name FROM names n WHERE n.username = u.name)) FROM users u WHERE u.account = a.account), '{}')::text FROM accounts a WHERE a.id = $1`,
 			Args: []any{l.id[:]}, Scan: records.Into(&l.acct, &l.row, &l.owner)},
 		{SQL: `SELECT m.box, m.modseq, m.floor, m.id, m.name, m.size, to_jsonb(m)::text, m.private_seen FROM mailboxes m WHERE m.account = (SELECT account FROM accounts WHERE id = $1) ORDER BY m.box`,
-			Args: []any{l.id[:]}, Scan: func(r records.Row) error {
-				var b leavingBox
-				err := r.Scan(&b.num, &b.modseq, &b.floor, &b.id, &b.name, &b.size, &b.row, &b.privateSeen)
-				l.boxes = append(l.boxes, b)
-				return err
-			}},
+			Args: []any{l.id[:]}, Scan: records.Collect(&l.boxes, func(b *leavingBox) []any {
+				return []any{&b.num, &b.modseq, &b.floor, &b.id, &b.name, &b.size, &b.row, &b.privateSeen}
+			})},
 		{SQL: `SELECT box, id, name, deleted, since, messages, size, deleted_by FROM kept WHERE account = (SELECT account FROM accounts WHERE id = $1) ORDER BY box`,
-			Args: []any{l.id[:]}, Scan: l.scanKept},
+			Args: []any{l.id[:]}, Scan: records.Collect(&l.kept, (*leavingKept).columns)},
 	}, false); err != nil {
 		return err
 	}
 	if l.acct == 0 {
 		return refuse(mailbox.NonExistent, opMove, "no such account")
 	}
-	_, err := fmt.Sscan(snapshot, &l.since)
-	return err
+	return nil
 }
 
 // Survey calls f with a snapshot of an account. Unlike Depart, it does not lock the account.

@@ -37,8 +37,8 @@ type Place struct {
 
 const placeQuery = `SELECT d.account, d.username, d.shard, d.state, coalesce(d.moving, '') FROM directory d `
 
-func (p *Place) scan(r records.Row) error {
-	return r.Scan(records.ID(p.Account[:]), &p.UserName, &p.Shard, &p.State, &p.Moving)
+func (p *Place) columns() []any {
+	return []any{records.ID(p.Account[:]), &p.UserName, &p.Shard, &p.State, &p.Moving}
 }
 
 // Find returns the entry of an account, or an error of kind NonExistent.
@@ -57,7 +57,7 @@ func (d Directory) FindName(ctx context.Context, name string) (Place, error) {
 
 func (d Directory) find(ctx context.Context, query string, arg any) (p Place, err error) {
 	const op = "find account"
-	if err := d.s.read(ctx, op, []stmt{{SQL: query, Args: []any{arg}, Scan: p.scan}}); err != nil {
+	if err := d.s.read(ctx, op, []stmt{{SQL: query, Args: []any{arg}, Scan: records.Into(p.columns()...)}}); err != nil {
 		return p, err
 	}
 	if p.Account.IsZero() {
@@ -68,12 +68,7 @@ func (d Directory) find(ctx context.Context, query string, arg any) (p Place, er
 
 // Moves returns the entries of all accounts that are being moved.
 func (d Directory) Moves(ctx context.Context) (list []Place, err error) {
-	err = d.s.read(ctx, "find moves", []stmt{{SQL: placeQuery + `WHERE d.moving IS NOT NULL`, Scan: func(r records.Row) error {
-		var p Place
-		err := p.scan(r)
-		list = append(list, p)
-		return err
-	}}})
+	err = d.s.read(ctx, "find moves", []stmt{{SQL: placeQuery + `WHERE d.moving IS NOT NULL`, Scan: records.Collect(&list, (*Place).columns)}})
 	return list, err
 }
 
@@ -81,7 +76,7 @@ func (d Directory) Moves(ctx context.Context) (list []Place, err error) {
 func (d Directory) change(ctx context.Context, op string, account mailbox.AccountID, f func(*tx, Place) error) error {
 	return d.s.write(ctx, &request{op: op, run: func(t *tx) error {
 		var p Place
-		if err := t.Rows(placeQuery+`WHERE d.account = $1 FOR UPDATE`, p.scan, account[:]); err != nil {
+		if err := t.Rows(placeQuery+`WHERE d.account = $1 FOR UPDATE`, records.Into(p.columns()...), account[:]); err != nil {
 			return err
 		}
 		if p.Account.IsZero() {
@@ -115,7 +110,7 @@ func (d Directory) Add(ctx context.Context, p Place, aliases []string) (Place, e
 	const op = "add user"
 	return result(ctx, d.s, &request{op: op}, func(t *tx) (Place, error) {
 		var old Place
-		if err := t.Rows(placeQuery+`WHERE d.account = (SELECT account FROM directory_names WHERE name = $1) FOR UPDATE`, old.scan, p.UserName); err != nil {
+		if err := t.Rows(placeQuery+`WHERE d.account = (SELECT account FROM directory_names WHERE name = $1) FOR UPDATE`, records.Into(old.columns()...), p.UserName); err != nil {
 			return old, err
 		}
 		switch {
@@ -218,11 +213,7 @@ type Entry struct {
 // Entries returns all entries.
 func (d Directory) Entries(ctx context.Context) (list []Entry, err error) {
 	err = d.s.read(ctx, "read directory", []stmt{{SQL: `SELECT d.account, d.username, d.shard, d.state, coalesce(d.moving, ''),
-		ARRAY(SELECT n.name FROM directory_names n WHERE n.account = d.account ORDER BY n.name) FROM directory d ORDER BY d.username`, Scan: func(r records.Row) error {
-		var e Entry
-		err := r.Scan(records.ID(e.Account[:]), &e.UserName, &e.Shard, &e.State, &e.Moving, &e.Names)
-		list = append(list, e)
-		return err
-	}}})
+		ARRAY(SELECT n.name FROM directory_names n WHERE n.account = d.account ORDER BY n.name) FROM directory d ORDER BY d.username`,
+		Scan: records.Collect(&list, func(e *Entry) []any { return append(e.columns(), &e.Names) })}})
 	return list, err
 }

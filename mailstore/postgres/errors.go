@@ -49,11 +49,14 @@ func forbidden(err error) bool {
 // transient reports whether the same transaction may succeed if it is repeated immediately. Errors
 // that already have a Kind do not count, because the outcome may be unknown.
 func transient(err error) bool {
-	if _, ok := errors.AsType[*mailbox.Error](err); ok {
-		return false
-	}
 	s := stateOf(err)
-	return s == stateSerialization || s == stateDeadlock
+	return !has[*mailbox.Error](err) && (s == stateSerialization || s == stateDeadlock)
+}
+
+// has reports whether err is or wraps an error of the type E.
+func has[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
 }
 
 // A connError is a failure of the connection. It is unknown what the server has done since its last
@@ -66,42 +69,26 @@ func (e *connError) Unwrap() error { return e.err }
 // severed reports whether err means that the connection is lost. Errors that already have a Kind do
 // not count.
 func severed(err error) bool {
-	if _, ok := errors.AsType[*mailbox.Error](err); ok {
-		return false
-	}
-	if _, ok := errors.AsType[*connError](err); ok {
-		return true
-	}
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (pg.Severity == "FATAL" || pg.Severity == "PANIC")
+	return !has[*mailbox.Error](err) && (has[*connError](err) || ok && (pg.Severity == "FATAL" || pg.Severity == "PANIC"))
 }
 
 // unanswered reports whether the connection was lost after the statements were sent.
-func unanswered(err error) bool {
-	_, never := errors.AsType[unsent](err)
-	return severed(err) && !never
-}
+func unanswered(err error) bool { return severed(err) && !has[unsent](err) }
 
 // failure wraps an error in a mailbox.Error of the right kind.
 func failure(op string, err error) error {
-	if err == nil {
-		return nil
-	}
-	if _, ok := errors.AsType[*mailbox.Error](err); ok {
+	switch state := stateOf(err); {
+	case err == nil || has[*mailbox.Error](err):
 		return err
+	case state == stateDiskFull:
+		return mailbox.NoSpace(op, err)
+	case has[*pgconn.PgError](err):
+		return &mailbox.Error{Kind: kindOf(state), Op: op, Err: err}
+	case severed(err) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded):
+		return unavailable(op, err)
 	}
-	e := &mailbox.Error{Kind: mailbox.Other, Op: op, Err: err}
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
-		e.Kind = kindOf(pg.Code)
-		if pg.Code == stateDiskFull {
-			return mailbox.NoSpace(op, err)
-		}
-		return e
-	}
-	if severed(err) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		e.Kind = mailbox.Unavailable
-	}
-	return e
+	return &mailbox.Error{Kind: mailbox.Other, Op: op, Err: err}
 }
 
 func kindOf(state string) mailbox.Kind {
@@ -157,6 +144,5 @@ func Refused(err error) bool {
 		"42501": // no permission
 		return true
 	}
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	return untrusted
+	return has[*tls.CertificateVerificationError](err)
 }

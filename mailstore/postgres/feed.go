@@ -3,7 +3,7 @@ package postgres
 import (
 	"context"
 	"encoding/hex"
-	"strconv"
+	"fmt"
 	"strings"
 	"time"
 
@@ -32,17 +32,11 @@ func (f *feedState) scan(r records.Row) error {
 	if err := r.Scan(&snapshot, &f.line, &floor, &last, &f.at); err != nil {
 		return err
 	}
-	var numbers [3]uint64
 	xmax, _, _ := strings.Cut(snapshot[strings.IndexByte(snapshot, ':')+1:], ":")
-	for i, text := range []string{floor, last, xmax} {
-		n, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			return err
-		}
-		numbers[i] = n
+	_, err := fmt.Sscanf(floor+" "+last+" "+xmax, "%d %d %d", &f.floor, &f.last, &f.next)
+	if err != nil {
+		return err
 	}
-	f.floor, f.last, f.next = numbers[0], numbers[1], numbers[2]
-	var err error
 	f.now, err = newTxSnapshot(snapshot, max(f.floor, f.last))
 	return err
 }

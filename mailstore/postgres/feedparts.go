@@ -119,8 +119,6 @@ func noPart(err error) bool {
 
 // partFeed creates missing partitions now.
 func (s *Store) partFeed(ctx context.Context) error {
-	return s.step(ctx, func(t *tx) error {
-		_, err := t.extendFeed()
-		return err
-	})
+	_, err := s.step(ctx, (*tx).extendFeed)
+	return err
 }

@@ -38,10 +38,10 @@ func (s *Store) seekSpace(ctx context.Context) {
 	if !s.full.database.Load() {
 		return
 	}
-	if err := s.step(ctx, func(t *tx) error {
+	if _, err := s.step(ctx, func(t *tx) (bool, error) {
 		t.Exec(`CREATE UNLOGGED TABLE space AS SELECT repeat('x', 1000) AS filler FROM generate_series(1, 16000)`) // 16 MB
 		t.Exec(`DROP TABLE space`)
-		return nil
+		return false, nil
 	}); err == nil {
 		s.record(&s.full.database, false, nil)
 	}

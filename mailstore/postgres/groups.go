@@ -69,10 +69,7 @@ func (p *feedPosition) first() string { return strconv.FormatUint(p.seen.first()
 // name and fulfils the condition, the error has the given kind and text.
 func (t *tx) lockGroup(kind mailbox.Kind, op, text, name, condition string, args ...any) (f feedState, cursor mailstore.Cursor, rebuild bool, err error) {
 	found := false
-	t.read(`SELECT cursor, rebuild FROM feed_groups WHERE name = $1`+condition+` FOR UPDATE`, func(r records.Row) error {
-		found = true
-		return r.Scan(&cursor, &rebuild)
-	}, append([]any{name}, args...)...)
+	t.read(`SELECT true, cursor, rebuild FROM feed_groups WHERE name = $1`+condition+` FOR UPDATE`, records.Into(&found, &cursor, &rebuild), append([]any{name}, args...)...)
 	if err = t.Rows(feedQuery, f.scan); err == nil && !found {
 		err = refuse(kind, op, text)
 	}

@@ -42,12 +42,7 @@ func (s *Store) Index(ctx context.Context, id mailbox.ID) (mailstore.Index, erro
 	if err := s.readAll(ctx, op, []stmt{
 		{SQL: indexQuery, Args: []any{id[:]}, Scan: x.scan},
 		{SQL: `SELECT b.block, b.head, b.size FROM mailboxes m JOIN index_blocks b ON b.account = m.account AND b.box = m.box WHERE m.id = $1 ORDER BY b.block`,
-			Args: []any{id[:]}, Scan: func(r records.Row) error {
-				var b mailstore.IndexBlock
-				err := r.Scan(&b.ID, &b.Head, &b.Size)
-				blocks = append(blocks, b)
-				return err
-			}},
+			Args: []any{id[:]}, Scan: records.Collect(&blocks, func(b *mailstore.IndexBlock) []any { return []any{&b.ID, &b.Head, &b.Size} })},
 	}); err != nil {
 		return mailstore.Index{}, err
 	}
@@ -108,14 +103,11 @@ func (s *Store) ChangeIndex(ctx context.Context, id mailbox.ID, change mailstore
 		if now.box == 0 {
 			return refuse(mailbox.NonExistent, op, "no such mailbox")
 		}
-		changed := false
-		if err := t.Rows(`INSERT INTO indexes AS i (account, box, version, done) VALUES ($1, $2, 1, $4) ON CONFLICT (account, box)
+		if err := t.require(refuse(mailbox.InUse, op, "another process has changed the index"),
+			`INSERT INTO indexes AS i (account, box, version, done) VALUES ($1, $2, 1, $4) ON CONFLICT (account, box)
 			DO UPDATE SET version = i.version + 1, done = $4 WHERE i.version = $3 RETURNING i.version = $3 + 1`,
-			records.Into(&changed), now.acct, now.box, change.Version, int64(change.Done)); err != nil {
+			now.acct, now.box, change.Version, int64(change.Done)); err != nil {
 			return err
-		}
-		if !changed {
-			return refuse(mailbox.InUse, op, "another process has changed the index")
 		}
 		t.Exec(`UPDATE index_blocks SET account = $1, box = $2 WHERE block = ANY($3)`, now.acct, now.box, added)
 		t.Exec(`UPDATE index_blocks SET box = NULL, at = 'epoch' WHERE account = $1 AND box = $2 AND block = ANY($3)`, now.acct, now.box, change.Remove)
@@ -133,19 +125,17 @@ func (s *Store) writeIndexBlock(ctx context.Context, op string, acct int64, b *m
 			numbers, parts = append(numbers, int64(n)), append(parts, append([]byte(nil), b.Part(n)...))
 			size += int64(len(parts[len(parts)-1]))
 		}
-		id := block
-		err := s.write(ctx, &request{op: op, run: func(t *tx) error {
-			id = block // a transaction that was rolled back may run again
-			if id == 0 {
+		id, err := result(ctx, s, &request{op: op}, func(t *tx) (id int64, err error) {
+			if id = block; id == 0 {
 				if err := t.Rows(`INSERT INTO index_blocks (account, size, head) VALUES ($1, 0, $2) RETURNING block`,
 					records.Into(&id), acct, b.Head); err != nil {
-					return err
+					return 0, err
 				}
 			}
 			t.Exec(`INSERT INTO index_parts (block, part, data) SELECT $1, n, d FROM unnest($2::bigint[], $3::bytea[]) AS p(n, d)`, id, numbers, parts)
 			t.Exec(`UPDATE index_blocks SET size = $2 WHERE block = $1`, id, size)
-			return nil
-		}})
+			return id, nil
+		})
 		if err != nil {
 			return 0, err
 		}
@@ -160,12 +150,7 @@ func (s *Store) Unindexed(ctx context.Context, _ string, after mailbox.ID, waiti
 		SQL: `SELECT m.id FROM mailboxes m LEFT JOIN indexes i ON i.account = m.account AND i.box = m.box
 			WHERE m.id > $1 AND length(m.id) = 16 AND m.uidnext - 1 - coalesce(i.done, 0) >= $2 ORDER BY m.id LIMIT $3`, // longer IDs belong to arriving or removed accounts
 		Args: []any{after[:], int64(waiting), int64(limit)},
-		Scan: func(r records.Row) error {
-			var b []byte
-			err := r.Scan(&b)
-			list = append(list, mailbox.ID(b))
-			return err
-		},
+		Scan: records.Collect(&list, func(id *mailbox.ID) []any { return []any{records.ID(id[:])} }),
 	}})
 	return list, err
 }

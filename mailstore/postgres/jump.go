@@ -38,7 +38,7 @@ const foreignQuery = `SELECT greatest(feed_floor, (SELECT xid FROM feed ORDER BY
 //     Groups that cannot be rebuilt continue at their cursor in the database. So the feed is kept,
 //     unless its transactions have numbers that this server has not reached yet.
 func (s *Store) beginJump(ctx context.Context, c *pgx.Conn, life string, ended int64) error {
-	line, known := positive(mailbox.NewID()), s.trace.latest()
+	line, known := newLine(), s.trace.latest()
 	foreign := false
 	if err := c.QueryRow(ctx, foreignQuery).Scan(&foreign); err != nil {
 		return err
@@ -103,10 +103,10 @@ func (s *Store) jumpFirst(ctx context.Context, c *pgx.Conn, jump *stmt) error {
 func (s *Store) keepJumping(ctx context.Context) {
 	for ctx.Err() == nil {
 		more := false
-		if !s.jumping() || s.write(ctx, &request{op: "jump", run: func(t *tx) (err error) {
-			more, err = jumpNext(t)
-			return err
-		}}) != nil || !more {
+		if s.jumping() {
+			more, _ = result(ctx, s, &request{op: "jump"}, jumpNext)
+		}
+		if !more {
 			pause.Sleep(ctx, heartbeatEvery)
 		}
 	}
@@ -123,12 +123,8 @@ func jumpNext(t *tx) (more bool, err error) {
 	// The lock keeps the IDs from changing. A deadlock with a request for two mailboxes is rare, and
 	// its loser tries again.
 	var ids [][]byte
-	if err := t.Rows(`SELECT account, box, id FROM mailboxes WHERE (account, box) > ($1, $2) ORDER BY account, box LIMIT $3 FOR UPDATE`, func(r records.Row) error {
-		var id []byte
-		err := r.Scan(&account, &box, &id)
-		ids = append(ids, id)
-		return err
-	}, account, box, maintenanceStep); err != nil {
+	if err := t.Rows(`SELECT account, box, id FROM mailboxes WHERE (account, box) > ($1, $2) ORDER BY account, box LIMIT $3 FOR UPDATE`,
+		records.Collect(&ids, func(id *[]byte) []any { return []any{&account, &box, id} }), account, box, maintenanceStep); err != nil {
 		return false, err
 	}
 	more = len(ids) == maintenanceStep

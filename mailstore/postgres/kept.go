@@ -86,15 +86,10 @@ func (t *tx) keptRows(op string, id mailbox.ID, uids imap.UIDSet) (acct, num int
 	}
 	from, to := spans(uids)
 	err = t.Rows(`SELECT m.uid, m.size, m.body, m.flags, m.keywords FROM unnest($3::bigint[], $4::bigint[]) AS s(first, last), LATERAL
-		(SELECT * FROM messages WHERE account = $1 AND box = $2 AND uid BETWEEN s.first AND s.last) AS m ORDER BY m.uid`, func(r records.Row) error {
-		var m rules.Message
-		var uid int64
-		var flags int16
-		err := r.Scan(&uid, &m.Size, &m.Body, &flags, &m.Flags.Keywords)
-		m.UID, m.Flags.System = imap.UID(uid), mailbox.SystemFlags(flags)
-		list = append(list, m)
-		return err
-	}, acct, num, from, to)
+		(SELECT * FROM messages WHERE account = $1 AND box = $2 AND uid BETWEEN s.first AND s.last) AS m ORDER BY m.uid`,
+		records.Collect(&list, func(m *rules.Message) []any {
+			return []any{&m.UID, &m.Size, &m.Body, &m.Flags.System, &m.Flags.Keywords}
+		}), acct, num, from, to)
 	return acct, num, list, err
 }
 

@@ -32,17 +32,12 @@ func (s *Store) maintain(ctx context.Context) {
 // the expunge log, and deletes blobs without messages. Only one node at a time runs a step.
 func (s *Store) Maintain(ctx context.Context) error {
 	for _, task := range []func(*tx) (more bool, err error){
-		func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t) }, (*tx).clearKept, (*tx).clearBox, (*tx).clearAccount, (*tx).clearIndex, (*tx).addUpSums, (*tx).extendFeed, (*tx).trimFeed, (*tx).trimExpunged, (*tx).doomBlobs, patiently((*tx).clearBlobs), (*tx).forgetBlobs,
+		func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t) }, (*tx).clearKept, (*tx).clearBox, (*tx).clearAccount, (*tx).clearIndex, (*tx).addUpSums, (*tx).extendFeed, (*tx).trimFeed, (*tx).trimExpunged, (*tx).doomBlobs, (*tx).clearBlobs, (*tx).forgetBlobs,
 	} {
 		for more := true; more; {
-			err := s.step(ctx, func(t *tx) (err error) {
-				more, err = task(t)
-				return err
-			})
-			switch {
-			case stateOf(err) == stateLocked: // a long transaction uses the table: the next maintenance tries again
-				more = false
-			case err != nil:
+			var err error
+			// If a long transaction uses the table, the next maintenance tries again.
+			if more, err = s.step(ctx, task); err != nil && stateOf(err) != stateLocked {
 				return err
 			}
 		}
@@ -53,24 +48,17 @@ func (s *Store) Maintain(ctx context.Context) error {
 	return s.findOrphans(ctx)
 }
 
-// step runs f in a separate transaction, while no other node runs a step.
-func (s *Store) step(ctx context.Context, f func(*tx) error) error {
-	return s.write(ctx, &request{op: "maintain", run: func(t *tx) error {
+// step runs f in a separate transaction, while no other node runs a step. After an error the result
+// is false.
+func (s *Store) step(ctx context.Context, f func(*tx) (bool, error)) (bool, error) {
+	return result(ctx, s, &request{op: "maintain"}, func(t *tx) (bool, error) {
 		t.Exec(`SELECT pg_advisory_xact_lock($1)`, maintenanceLock)
 		return f(t)
-	}})
+	})
 }
 
-// patiently lets f wait for something other than the database, such as the blob store. f must not
-// lock any rows that mail requests need.
-func patiently(f func(*tx) (bool, error)) func(*tx) (bool, error) {
-	return func(t *tx) (bool, error) {
-		t.patient()
-		return f(t)
-	}
-}
-
-// patient lets this transaction wait for the blob store as long as Options.Timeout allows.
+// patient lets this transaction wait for the blob store as long as Options.Timeout allows. It must
+// not lock any rows that mail requests need.
 func (t *tx) patient() {
 	t.Exec(fmt.Sprintf(`SET LOCAL idle_in_transaction_session_timeout = %d`, t.s.o.Timeout.Milliseconds()))
 }
@@ -88,12 +76,7 @@ func (t *tx) clearBox() (more bool, err error) {
 	}
 	var uids, bodies []int64
 	t.Exec(`SELECT 1 FROM accounts WHERE account = $1 FOR UPDATE`, acct) // the account may be gone too
-	if err := t.Rows(`SELECT uid, body FROM messages WHERE account = $1 AND box = $2 ORDER BY uid LIMIT $3`, func(r records.Row) error {
-		var uid, body int64
-		err := r.Scan(&uid, &body)
-		uids, bodies = append(uids, uid), append(bodies, body)
-		return err
-	}, acct, box, maintenanceStep); err != nil {
+	if err := t.Rows(`SELECT uid, body FROM messages WHERE account = $1 AND box = $2 ORDER BY uid LIMIT $3`, columns(&uids, &bodies), acct, box, maintenanceStep); err != nil {
 		return false, err
 	}
 	if len(uids) > 0 {

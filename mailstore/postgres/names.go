@@ -135,15 +135,12 @@ func (t *tx) renameInbox(op string, inbox *box, to string) error {
 	if err != nil {
 		return err
 	}
-	created, err := records.NewMailbox(t.s.shared, t, op, a, to, nil)
-	if err == nil {
-		err = records.CopyAnnotations(t.s.shared, t, op, a, inbox.ID, created.ID)
-	}
+	created, err := records.NewForInbox(t.s.shared, t, op, a, inbox.ID, to)
 	if err != nil || inbox.Counts.Messages == 0 {
 		return err
 	}
 	b := new(box)
-	if err := t.Rows(boxQuery+`WHERE m.id = $1`, func(r records.Row) error { return b.scan(r) }, created.ID[:]); err != nil {
+	if err := t.Rows(boxQuery+`WHERE m.id = $1`, func(r records.Row) error { return b.scan(r) }, created[:]); err != nil {
 		return err
 	}
 	t.boxes = append(t.boxes, b)

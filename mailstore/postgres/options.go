@@ -99,7 +99,6 @@ func (o Options) withDefaults() Options {
 	o.Inline = min(o.Inline, incoming.MaxInline)
 	set(&o.Connections, 16)
 	set(&o.MaxMailboxes, 10_000)
-	set(&o.MaxKeywords, 200)
 	set(&o.MaxCopy, 100_000)
 	set(&o.Timeout, 30*time.Second)
 	set(&o.StallTimeout, 3*time.Second)

@@ -2,8 +2,8 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -102,10 +102,7 @@ func receive(p *pgconn.Pipeline, c *pgx.Conn, list []stmt) error {
 
 // wireError marks errors that are not the server's answers as failures of the connection.
 func wireError(err error) error {
-	if _, ok := errors.AsType[*pgconn.PgError](err); ok || err == nil {
-		return err
-	}
-	if _, ok := errors.AsType[*connError](err); ok {
+	if err == nil || has[*pgconn.PgError](err) || has[*connError](err) {
 		return err
 	}
 	return &connError{err}
@@ -154,8 +151,8 @@ func (s *Store) readJumped(ctx context.Context, op string, jump *stmt, list []st
 			return err
 		}
 		err := send(ctx, c, once, false)
-		if err != nil && !c.IsClosed() && c.PgConn().TxStatus() != 'I' {
-			_ = c.PgConn().Exec(ctx, `rollback`).Close()
+		if err != nil {
+			rollback(ctx, c)
 		}
 		return err
 	}
@@ -175,8 +172,5 @@ func (s *Store) readAll(ctx context.Context, op string, list []stmt) error {
 
 // inSnapshot puts read-only statements into a transaction with one snapshot.
 func inSnapshot(list []stmt) []stmt {
-	all := make([]stmt, 0, len(list)+2)
-	all = append(all, stmt{SQL: `begin isolation level repeatable read read only`})
-	all = append(all, list...)
-	return append(all, stmt{SQL: `commit`})
+	return slices.Concat([]stmt{{SQL: `begin isolation level repeatable read read only`}}, list, []stmt{{SQL: `commit`}})
 }

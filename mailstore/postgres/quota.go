@@ -254,12 +254,6 @@ func (s *Store) quotaAnd(ctx context.Context, id mailbox.AccountID, further []st
 	return mailbox.Quota{Account: id, Limits: s.limits(&a), Own: a.own != nil, Domain: a.own == nil && a.each != nil, Usage: a.used}, nil
 }
 
-// SetQuota implements mailstore.Quotas.
-func (s *Store) SetQuota(ctx context.Context, id mailbox.AccountID, l *mailbox.QuotaLimits) error {
-	const op = "set quota"
-	return s.write(ctx, &request{op: op, account: id, run: func(t *tx) error { return t.SetQuota(op, id, l) }})
-}
-
 // SetQuota implements records.Tx.
 func (t *tx) SetQuota(op string, id mailbox.AccountID, l *mailbox.QuotaLimits) error {
 	a, err := t.account(op, id)

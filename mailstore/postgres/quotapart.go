@@ -78,12 +78,7 @@ func (t *tx) raisePart(op string, need *needsPart, reclaim bool) (rules.Answer, 
 	}
 	t.Exec(`SELECT 1 FROM shared_quotas WHERE name = ANY($1) ORDER BY name FOR UPDATE`, a.quotas)
 	var pools []sharedPool
-	if err := t.Rows(poolQuery, func(r records.Row) error {
-		var p sharedPool
-		err := p.scan(r)
-		pools = append(pools, p)
-		return err
-	}, a.quotas); err != nil {
+	if err := t.Rows(poolQuery, records.Collect(&pools, (*sharedPool).columns), a.quotas); err != nil {
 		return 0, err
 	}
 	part := mailbox.QuotaLimits{Storage: math.MaxInt64, Messages: math.MaxInt64}
@@ -132,13 +127,11 @@ type sharedPool struct {
 // were locked: then it includes all parts that others have raised.
 const poolQuery = `SELECT q.name, CASE WHEN q.storage_limit < 0 THEN -1 ELSE coalesce(q.share_storage, q.storage_limit) END,
 	CASE WHEN q.messages_limit < 0 THEN -1 ELSE coalesce(q.share_messages, q.messages_limit) END, q.warned_storage, q.warned_messages,
-	u.accounts, u.storage, u.messages, u.part_storage, u.part_messages, u.rows FROM shared_quotas q, ` + sums + `WHERE q.name = ANY($1) ORDER BY q.name`
+	u.accounts, u.accounts, u.storage, u.messages, u.part_storage, u.part_messages, u.rows FROM shared_quotas q, ` + sums + `WHERE q.name = ANY($1) ORDER BY q.name`
 
-func (p *sharedPool) scan(r records.Row) error {
-	err := r.Scan(&p.name, &p.storage.Limit, &p.messages.Limit, &p.storage.Warned, &p.messages.Warned, &p.storage.Holders,
-		&p.storage.Usage, &p.messages.Usage, &p.storage.Parts, &p.messages.Parts, &p.rows)
-	p.messages.Holders = p.storage.Holders
-	return err
+func (p *sharedPool) columns() []any {
+	return []any{&p.name, &p.storage.Limit, &p.messages.Limit, &p.storage.Warned, &p.messages.Warned, &p.storage.Holders, &p.messages.Holders,
+		&p.storage.Usage, &p.messages.Usage, &p.storage.Parts, &p.messages.Parts, &p.rows}
 }
 
 // raise decides whether the part of an account can be raised to cover the usage in the parameter

@@ -37,11 +37,10 @@ const (
 // addUpSums shortens the table quota_sums.
 func (t *tx) addUpSums() (more bool, err error) {
 	var names []string
-	if err := t.Rows(`SELECT name FROM quota_sums GROUP BY name HAVING count(*) > $1`, records.Column(&names), sumRows); err != nil || len(names) == 0 {
-		return false, err
+	if err = t.Rows(`SELECT name FROM quota_sums GROUP BY name HAVING count(*) > $1`, records.Column(&names), sumRows); len(names) > 0 {
+		t.Exec(addUp, names)
 	}
-	t.Exec(addUp, names)
-	return false, nil
+	return false, err
 }
 
 // sharedQuery reads shared quotas. A WHERE clause must follow.

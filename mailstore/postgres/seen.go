@@ -33,19 +33,15 @@ func (s *Store) SetPrivateSeen(ctx context.Context, id mailbox.ID, private bool)
 // private flags of expunged messages in the table, and Unseen ignores these flags.
 func (s *Store) Unseen(ctx context.Context, id mailbox.ID, guest mailbox.AccountID) (n uint32, err error) {
 	const op = "count unseen messages"
+	var unseen int64
 	there := false
-	err = s.read(ctx, op, []stmt{{SQL: `SELECT CASE WHEN b.private_seen THEN b.messages - (SELECT count(*) FROM seen s WHERE s.guest = $2 AND s.box = b.box AND s.seen
+	err = s.read(ctx, op, []stmt{{SQL: `SELECT true, CASE WHEN b.private_seen THEN b.messages - (SELECT count(*) FROM seen s WHERE s.guest = $2 AND s.box = b.box AND s.seen
 			AND EXISTS (SELECT FROM messages m WHERE m.account = b.account AND m.box = b.box AND m.uid = s.uid)) ELSE b.unseen END::bigint
-		FROM mailboxes b WHERE b.id = $1`, Args: []any{id[:], guest[:]}, Scan: func(r records.Row) error {
-		var unseen int64
-		err := r.Scan(&unseen)
-		n, there = uint32(unseen), true
-		return err
-	}}})
+		FROM mailboxes b WHERE b.id = $1`, Args: []any{id[:], guest[:]}, Scan: records.Into(&there, &unseen)}})
 	if err == nil && !there {
 		err = refuse(mailbox.NonExistent, op, "no such mailbox")
 	}
-	return n, err
+	return uint32(unseen), err
 }
 
 // A guestSeen has the private \Seen flags that a guest has set or removed in a mailbox.
@@ -90,15 +86,13 @@ func (s *Store) seenSince(ctx context.Context, op string, b *box, c *mailbox.Cha
 	n := 0
 	err := s.read(ctx, op, []stmt{{SQL: `SELECT guest, uid, seen FROM (SELECT * FROM seen WHERE box = $1 AND modseq > $2 LIMIT $3) AS s ORDER BY guest, seen, uid`,
 		Args: []any{b.num, int64(c.Prev), int64(rules.MaxPrivateChanges + 1)}, Scan: func(r records.Row) error {
-			var guest []byte
+			var guest mailbox.AccountID
 			var uid int64
 			var seen bool
-			if err := r.Scan(&guest, &uid, &seen); err != nil {
-				return err
-			}
-			c.Flags = rules.AddPrivateSeen(c.Flags, mailbox.AccountID(guest), imap.UID(uid), seen)
+			err := r.Scan(records.ID(guest[:]), &uid, &seen)
+			c.Flags = rules.AddPrivateSeen(c.Flags, guest, imap.UID(uid), seen)
 			n++
-			return nil
+			return err
 		}}})
 	return n <= rules.MaxPrivateChanges, err
 }

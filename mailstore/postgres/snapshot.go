@@ -117,11 +117,9 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 			var uid, created int64
 			var flags int16
 			var keywords []byte
-			if err := r.Scan(&uid, &created, &flags, &keywords); err != nil {
-				return err
-			}
+			err := r.Scan(&uid, &created, &flags, &keywords)
 			list = append(list, live{imap.UID(uid), created > after, mailbox.Flags{System: mailbox.SystemFlags(flags), Keywords: words.Text(keywords)}})
-			return nil
+			return err
 		}},
 		{SQL: `SELECT e.uids FROM mailboxes b, expunged e WHERE b.id = $1 AND b.floor <= $2 AND e.account = b.account AND e.box = b.box AND e.modseq > $2
 			ORDER BY e.modseq`, Args: []any{id[:], after}, Scan: addUIDs(op, &gone)},

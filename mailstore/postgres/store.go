@@ -155,7 +155,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 
 // identify reads the ID of the store, or assigns one.
 func (s *Store) identify(ctx context.Context) error {
-	id, line := mailbox.NewID(), mailbox.NewID()
+	id := mailbox.NewID()
 	var system []byte
 	var number int64
 	var fsync string
@@ -167,7 +167,7 @@ func (s *Store) identify(ctx context.Context) error {
 		}
 		if err := send(ctx, c, []stmt{
 			{SQL: `INSERT INTO store (one, system, line, life) SELECT 1, $1, $2, $3 WHERE NOT EXISTS (SELECT FROM store) ON CONFLICT DO NOTHING`,
-				Args: []any{id[:], positive(line), life}},
+				Args: []any{id[:], newLine(), life}},
 			{SQL: `SELECT system, line, shard, directory, current_setting('fsync') FROM store`, Scan: records.Into(&system, &number, &is.shard, &is.directory, &fsync)},
 		}, false); err != nil {
 			return err
@@ -185,14 +185,8 @@ func (s *Store) identify(ctx context.Context) error {
 	return s.belong(ctx, is)
 }
 
-// positive returns a positive number derived from a random ID.
-func positive(id mailbox.ID) int64 {
-	var n uint64
-	for _, b := range id[:8] {
-		n = n<<8 | uint64(b)
-	}
-	return int64(n>>1 | 1)
-}
+// newLine returns a random, positive number for a Line.
+func newLine() int64 { return rand.Int64() | 1 }
 
 // acquire returns a connection to the primary. During a switch-over it waits for the new one, so
 // that clients get no error.

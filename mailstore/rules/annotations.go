@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"encoding/json"
 	"slices"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -26,9 +25,6 @@ const DefaultAnnotationSize = 1 << 20
 // FormatAnnotations returns the annotations of an account as the text that back ends store. An
 // empty list is an empty text.
 func FormatAnnotations(list []mailbox.Annotation) (string, error) {
-	if len(list) == 0 {
-		return "", nil
-	}
 	stored := make([]annotation, len(list))
 	for i, a := range list {
 		stored[i] = annotation{Name: a.Name, Value: a.Value}
@@ -39,26 +35,19 @@ func FormatAnnotations(list []mailbox.Annotation) (string, error) {
 			stored[i].User = a.User.String()
 		}
 	}
-	b, err := json.Marshal(stored)
-	return string(b), err
+	return formatList(stored)
 }
 
 // ParseAnnotations parses the result of FormatAnnotations.
 func ParseAnnotations(text string) ([]mailbox.Annotation, error) {
-	if text == "" {
-		return nil, nil
-	}
-	corrupt := func(err error) error {
-		return &mailbox.Error{Kind: mailbox.Corrupt, Op: "read annotations", Err: err}
-	}
-	var stored []annotation
-	if err := json.Unmarshal([]byte(text), &stored); err != nil {
-		return nil, corrupt(err)
+	const op = "read annotations"
+	stored, err := parseList[annotation](op, text)
+	if stored == nil {
+		return nil, err
 	}
 	list := make([]mailbox.Annotation, len(stored))
 	for i, s := range stored {
 		a := mailbox.Annotation{Name: s.Name, Value: s.Value}
-		var err error
 		if s.Mailbox != "" {
 			a.Mailbox, err = mailbox.ParseID(s.Mailbox)
 		}
@@ -66,7 +55,7 @@ func ParseAnnotations(text string) ([]mailbox.Annotation, error) {
 			a.User, err = mailbox.ParseAccountID(s.User)
 		}
 		if err != nil {
-			return nil, corrupt(err)
+			return nil, &mailbox.Error{Kind: mailbox.Corrupt, Op: op, Err: err}
 		}
 		if a.Value == nil {
 			a.Value = []byte{}
@@ -74,11 +63,6 @@ func ParseAnnotations(text string) ([]mailbox.Annotation, error) {
 		list[i] = a
 	}
 	return list, nil
-}
-
-// sameAnnotation reports whether a and b are versions of the same annotation.
-func sameAnnotation(a, b mailbox.Annotation) bool {
-	return a.Mailbox == b.Mailbox && a.User == b.User && a.Name == b.Name
 }
 
 // annotationSize returns the size that counts towards the limit, and the part of it that belongs to
@@ -112,7 +96,7 @@ func Annotate(op string, account mailbox.AccountID, have, changes []mailbox.Anno
 		if !c.Mailbox.IsZero() && boxes[c.Mailbox] == "" {
 			return nil, nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such mailbox"}
 		}
-		same := func(a mailbox.Annotation) bool { return sameAnnotation(a, c) }
+		same := func(a mailbox.Annotation) bool { return a.Mailbox == c.Mailbox && a.User == c.User && a.Name == c.Name }
 		i := slices.IndexFunc(now, same)
 		if i >= 0 {
 			now = slices.Delete(now, i, i+1)

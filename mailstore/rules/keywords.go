@@ -1,7 +1,9 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
@@ -21,15 +23,7 @@ type Keywords struct {
 
 // WithDefaults returns l with defaults for zero fields.
 func (l Keywords) WithDefaults() Keywords {
-	for _, d := range []struct {
-		v   *int
-		def int
-	}{{&l.Number, 200}, {&l.Length, 255}, {&l.Size, 2000}} {
-		if *d.v <= 0 {
-			*d.v = d.def
-		}
-	}
-	return l
+	return Keywords{Number: cmp.Or(max(l.Number, 0), 200), Length: cmp.Or(max(l.Length, 0), 255), Size: cmp.Or(max(l.Size, 0), 2000)}
 }
 
 // Check returns an error of kind Limit if f has keywords that are too long for any message.
@@ -77,21 +71,11 @@ func Spell(known []string, f mailbox.Flags, add bool) (mailbox.Flags, []string) 
 	}
 	var flags []imap.Flag
 	for _, k := range f.KeywordList() {
-		name := ""
-		for _, n := range known {
-			if strings.EqualFold(n, k) {
-				name = n
-				break
-			}
+		if i := slices.IndexFunc(known, func(n string) bool { return strings.EqualFold(n, k) }); i >= 0 {
+			flags = append(flags, imap.Flag(known[i]))
+		} else if add {
+			flags, known = append(flags, imap.Flag(k)), append(slices.Clip(known), k)
 		}
-		if name == "" {
-			if !add {
-				continue
-			}
-			name = k
-			known = append(known[:len(known):len(known)], k)
-		}
-		flags = append(flags, imap.Flag(name))
 	}
 	return mailbox.Flags{System: f.System, Keywords: mailbox.NewFlags(flags...).Keywords}, known
 }

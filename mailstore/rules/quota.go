@@ -84,22 +84,19 @@ func Warnings(was, now mailbox.Quota, thresholds []int) (list []*mailbox.QuotaWa
 // Calm returns the highest storage usage and the highest number of messages that an account with
 // the usage u can reach without causing a warning or exceeding a limit.
 func Calm(l mailbox.QuotaLimits, u mailbox.QuotaUsage, thresholds []int) (calm mailbox.QuotaUsage) {
-	for _, r := range resources(l, u) {
-		most := int64(math.MaxInt64)
-		if r.limit >= 0 {
-			most = r.limit
-		}
-		for _, p := range thresholds {
-			if at := threshold(r.limit, p); r.limit > 0 && r.usage < at {
-				most = min(most, at-1)
-			}
-		}
-		switch r.name {
-		case "STORAGE":
-			calm.Storage = most
-		case "MESSAGE":
-			calm.Messages = most
+	all := resources(l, u)
+	return mailbox.QuotaUsage{Storage: all[0].calm(thresholds), Messages: all[1].calm(thresholds)}
+}
+
+func (r resource) calm(thresholds []int) (most int64) {
+	if r.limit < 0 {
+		return math.MaxInt64
+	}
+	most = r.limit
+	for _, p := range thresholds {
+		if at := threshold(r.limit, p); r.limit > 0 && r.usage < at {
+			most = min(most, at-1)
 		}
 	}
-	return calm
+	return most
 }

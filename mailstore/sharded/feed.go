@@ -3,12 +3,14 @@ package sharded
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/postgres"
 )
 
 // A cursor has one part for each shard, in the order of the shards. A part is empty if its shard
@@ -95,12 +97,9 @@ func (s *Store) ask(ctx context.Context, want func(i int) bool, f func(ctx conte
 			continue
 		}
 		asking.Go(func() {
-			store, err := sh.get(op)
-			if err == nil {
-				ctx, cancel := context.WithTimeout(ctx, s.o.FeedTimeout)
-				err = f(ctx, i, store)
-				cancel()
-			}
+			limited, cancel := context.WithTimeout(ctx, s.o.FeedTimeout)
+			defer cancel()
+			err := sh.do(op, func(store *postgres.Store) error { return f(limited, i, store) })
 			if mailbox.KindOf(err) == mailbox.Unavailable && ctx.Err() == nil {
 				s.o.Log.Warn().Err(err).Str("shard", sh.Name).Msg("cannot read the shard's feed; trying again")
 				sh.feedPause.Store(new(time.Now().Add(s.o.RetryAfter)))
@@ -122,10 +121,7 @@ func (s *Store) ReadFeed(ctx context.Context, after mailstore.Cursor, limit int)
 	}
 	var events []mailbox.Event
 	failed := make([]error, len(s.shards))
-	left := make([]bool, len(s.shards)) // shards that may have more events
-	for i := range left {
-		left[i] = true
-	}
+	left := slices.Repeat([]bool{true}, len(s.shards)) // shards that may have more events
 	// Each round divides the rest of the limit equally among the shards that may have more events.
 	for n := len(left); n > 0 && len(events) < limit; {
 		room := limit - len(events)

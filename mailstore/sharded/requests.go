@@ -217,29 +217,3 @@ func (s *Store) URLKeys(ctx context.Context, account mailbox.AccountID) ([]byte,
 func (s *Store) ReplaceURLKeys(ctx context.Context, account mailbox.AccountID, old, renewed []byte) ([]byte, error) {
 	return from(ctx, s, "replace URL keys", account, func(p *postgres.Store) ([]byte, error) { return p.ReplaceURLKeys(ctx, account, old, renewed) })
 }
-
-// The first shard has the rights on the mailboxes of all shards, and the files that all nodes share.
-
-func (s *Store) ACL(ctx context.Context) (mailbox.ACL, error) { return s.main().ACL(ctx) }
-
-func (s *Store) ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbox.ACL, error) {
-	return s.main().ACLOf(ctx, accounts)
-}
-
-func (s *Store) ChangeRights(ctx context.Context, c mailbox.RightsChange) error {
-	return s.main().ChangeRights(ctx, c)
-}
-
-func (s *Store) ChangeMembers(ctx context.Context, group string, add, remove []mailbox.AccountID) error {
-	return s.main().ChangeMembers(ctx, group, add, remove)
-}
-
-// SharedFile returns the content of a file that all nodes share.
-func (s *Store) SharedFile(ctx context.Context, name string) ([]byte, error) {
-	return s.main().SharedFile(ctx, name)
-}
-
-// ChangeSharedFile changes a file that all nodes share; see postgres.Store.
-func (s *Store) ChangeSharedFile(ctx context.Context, name string, change func(old []byte) ([]byte, error)) error {
-	return s.main().ChangeSharedFile(ctx, name, change)
-}

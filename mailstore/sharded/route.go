@@ -118,25 +118,20 @@ func (s *Store) onBox(ctx context.Context, op string, box mailbox.ID, f func(*po
 // owner returns the account of a mailbox, and caches it.
 func (s *Store) owner(ctx context.Context, op string, box mailbox.ID) (account mailbox.AccountID, err error) {
 	account, ok := s.routes.boxes.get(box)
-	if !ok {
-		if account, err = s.accountOf(ctx, op, box); err == nil {
-			s.routes.boxes.put(box, account)
+	if ok {
+		return account, nil
+	}
+	// In the middle of a move, an account is on neither shard. So if no shard has the mailbox,
+	// complete all such moves and ask again.
+	if account, err = s.askAll(ctx, op, box); mailbox.KindOf(err) == mailbox.NonExistent {
+		if err = s.finishMoves(ctx); err == nil {
+			account, err = s.askAll(ctx, op, box)
 		}
 	}
+	if err == nil {
+		s.routes.boxes.put(box, account)
+	}
 	return account, err
-}
-
-// accountOf asks the shards for the account of a mailbox. In the middle of a move, an account is on neither
-// shard. So if no shard has the mailbox, accountOf completes all such moves and asks again.
-func (s *Store) accountOf(ctx context.Context, op string, box mailbox.ID) (mailbox.AccountID, error) {
-	account, err := s.askAll(ctx, op, box)
-	if mailbox.KindOf(err) != mailbox.NonExistent {
-		return account, err
-	}
-	if err := s.finishMoves(ctx); err != nil {
-		return account, err
-	}
-	return s.askAll(ctx, op, box)
 }
 
 // askAll asks all shards for the account of a mailbox.

@@ -7,11 +7,9 @@ import (
 
 // Trouble implements mailstore.Troubled. It returns the trouble of one shard.
 func (s *Store) Trouble() string {
-	for _, sh := range s.shards {
-		if store := sh.store.Load(); store != nil {
-			if t := store.Trouble(); t != "" {
-				return "database " + sh.Name + ": " + t
-			}
+	for _, store := range s.reached() {
+		if t := store.Trouble(); t != "" {
+			return "database " + store.Shard() + ": " + t
 		}
 	}
 	return ""
@@ -19,11 +17,7 @@ func (s *Store) Trouble() string {
 
 // Stats implements mailstore.Meter. It returns the sums over all shards.
 func (s *Store) Stats() (sum mailstore.Stats) {
-	for _, sh := range s.shards {
-		store := sh.store.Load()
-		if store == nil {
-			continue
-		}
+	for _, store := range s.reached() {
 		one := store.Stats()
 		for i, n := range one.Commits.Counts {
 			sum.Commits.Counts[i] += n
@@ -44,11 +38,7 @@ func (s *Store) Stats() (sum mailstore.Stats) {
 
 // Blobs returns the summed blob statistics of the shards.
 func (s *Store) Blobs() (sum blob.Stats) {
-	for _, sh := range s.shards {
-		store := sh.store.Load()
-		if store == nil {
-			continue
-		}
+	for _, store := range s.reached() {
 		b := store.Blobs()
 		sum.Puts, sum.Opens, sum.Deletes, sum.Errors = sum.Puts+b.Puts, sum.Opens+b.Opens, sum.Deletes+b.Deletes, sum.Errors+b.Errors
 		sum.WrittenBytes, sum.ReadBytes = sum.WrittenBytes+b.WrittenBytes, sum.ReadBytes+b.ReadBytes

@@ -11,6 +11,7 @@
 package sharded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -53,9 +54,19 @@ type Options struct {
 	MovePause time.Duration
 }
 
+// central has the requests that only the first shard answers. It has the rights on the mailboxes of
+// all shards, the files that all nodes share, and all entries: their accounts may be in no shard.
+type central interface {
+	mailstore.ACLs
+	mailstore.Entries
+	SharedFile(ctx context.Context, name string) ([]byte, error)
+	ChangeSharedFile(ctx context.Context, name string, change func(old []byte) ([]byte, error)) error
+}
+
 // A Store gives access to all shards.
 type Store struct {
 	mailstore.Defaults
+	central
 	o        Options
 	shards   []*shard
 	routes   routes
@@ -106,17 +117,10 @@ func Open(ctx context.Context, o Options) (_ *Store, err error) {
 	if len(o.Shards) == 0 {
 		return nil, errors.New("no shards are configured")
 	}
-	if o.Remember <= 0 {
-		o.Remember = 100_000
-	}
-	for _, d := range []struct {
-		v   *time.Duration
-		def time.Duration
-	}{{&o.RetryAfter, time.Second}, {&o.FeedTimeout, time.Second}, {&o.MovePause, 10 * time.Second}} {
-		if *d.v <= 0 {
-			*d.v = d.def
-		}
-	}
+	o.Remember = cmp.Or(max(o.Remember, 0), 100_000)
+	o.RetryAfter = cmp.Or(max(o.RetryAfter, 0), time.Second)
+	o.FeedTimeout = cmp.Or(max(o.FeedTimeout, 0), time.Second)
+	o.MovePause = cmp.Or(max(o.MovePause, 0), 10*time.Second)
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s := &Store{o: o, routes: newRoutes(o.Remember), drafts: &drafts{dir: o.TempDir}, stop: stop}
 	defer func() {
@@ -128,9 +132,7 @@ func Open(ctx context.Context, o Options) (_ *Store, err error) {
 	if s.codec, err = incoming.NewCodec(!first.Uncompress); err != nil {
 		return nil, err
 	}
-	if first.Inline <= 0 {
-		first.Inline = postgres.DefaultInline
-	}
+	first.Inline = cmp.Or(max(first.Inline, 0), postgres.DefaultInline)
 	s.receiver = incoming.NewReceiver(min(first.Inline, incoming.MaxInline), first.Message, s.drafts, s.codec)
 	s.receiver.UseFrames = func(context.Context) bool { return true } // a shard with format 1 unpacks the draft
 	for _, sh := range o.Shards {
@@ -140,6 +142,7 @@ func Open(ctx context.Context, o Options) (_ *Store, err error) {
 	if err := s.open(ctx, s.shards[0]); err != nil {
 		return nil, err
 	}
+	s.central = s.main()
 	errs := make([]error, len(s.shards))
 	var opening sync.WaitGroup
 	for i, sh := range s.shards[1:] {
@@ -163,15 +166,14 @@ func (s *Store) open(ctx context.Context, sh *shard) error {
 		o.Directory = s.main()
 	}
 	store, err := postgres.Open(ctx, o)
-	if err == nil {
-		if err = s.shareQuotas(ctx, sh, store); err != nil {
-			err = errors.Join(err, store.Close())
-		}
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		sh.store.Store(store)
+	if err := s.shareQuotas(ctx, sh, store); err != nil {
+		return errors.Join(err, store.Close())
 	}
-	return err
+	sh.store.Store(store)
+	return nil
 }
 
 // openLater opens a shard as soon as it is available.
@@ -190,6 +192,16 @@ func (s *Store) openLater(ctx context.Context, sh *shard) {
 
 // main returns the first shard, which is always open.
 func (s *Store) main() *postgres.Store { return s.shards[0].store.Load() }
+
+// reached returns the stores of the shards that are open.
+func (s *Store) reached() (list []*postgres.Store) {
+	for _, sh := range s.shards {
+		if store := sh.store.Load(); store != nil {
+			list = append(list, store)
+		}
+	}
+	return list
+}
 
 // directory returns the directory.
 func (s *Store) directory() postgres.Directory { return s.main().Directory() }
@@ -221,11 +233,7 @@ func (s *Store) first(ctx context.Context, op string, f func(context.Context, *p
 	answers := make(chan error, len(s.shards))
 	for _, sh := range s.shards {
 		asking.Go(func() {
-			store, err := sh.get(op)
-			if err == nil {
-				err = f(ctx, store)
-			}
-			answers <- err
+			answers <- sh.do(op, func(store *postgres.Store) error { return f(ctx, store) })
 		})
 	}
 	for range s.shards {
@@ -247,11 +255,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 func (s *Store) each(op string, f func(*postgres.Store) error) error {
 	var errs []error
 	for _, sh := range s.shards {
-		store, err := sh.get(op)
-		if err == nil {
-			err = f(store)
-		}
-		errs = append(errs, err)
+		errs = append(errs, sh.do(op, f))
 	}
 	return errors.Join(errs...)
 }
@@ -271,10 +275,8 @@ func (s *Store) Close() error {
 	s.once.Do(func() {
 		s.stop()
 		s.tasks.Wait()
-		for _, sh := range s.shards {
-			if store := sh.store.Load(); store != nil {
-				s.err = errors.Join(s.err, store.Close())
-			}
+		for _, store := range s.reached() {
+			s.err = errors.Join(s.err, store.Close())
 		}
 		if s.codec != nil {
 			s.codec.Close()

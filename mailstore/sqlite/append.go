@@ -32,26 +32,21 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 	if err != nil {
 		return mailstore.Appended{}, err
 	}
-	var a mailstore.Appended
 	s.log.pace(len(list))
-	err = s.write(ctx, op, func(t *tx) error {
+	a, err := writeOne(ctx, s, op, func(t *tx) (a mailstore.Appended, err error) {
 		b, err := findBox(t.c, op, id)
 		if err != nil {
-			return err
+			return a, err
 		}
-		a.UIDValidity = b.UIDValidity
-		if len(list) == 0 {
+		if a.UIDValidity = b.UIDValidity; len(list) == 0 {
 			a.Change = t.s.rules(op, &b).Unchanged()
-			return nil
+			return a, nil
 		}
 		a.Change, err = t.append(op, &b, list)
-		return err
+		return a, err
 	})
 	incoming.End(list, err == nil || mailbox.KindOf(err) == mailbox.Unknown)
-	if err != nil {
-		return mailstore.Appended{}, err
-	}
-	return a, nil
+	return a, err
 }
 
 // append adds messages to b in one Change.
@@ -140,35 +135,22 @@ func (t *tx) share(body int64) {
 // message's IDs as members of the thread.
 func (t *tx) thread(acct int64, d *incoming.Draft) (thread [16]byte) {
 	thread = d.Thread
-	if len(d.Keys) == 0 {
-		return thread
-	}
-	known := make([]bool, len(d.Keys))
-	found := false
-	// The IDs of the messages that this one answers take precedence over its own ID.
-	look := func(i int) {
-		known[i] = t.row(`SELECT thread FROM threads WHERE account = ? AND key = ?`, func(r *sqlite3.Stmt) {
-			if !found {
-				copy(thread[:], r.Bytes(0))
-				found = true
-			}
-		}, acct, d.Keys[i][:])
-	}
-	first := 0
-	if d.HasID {
-		first = 1
-	}
-	for i := first; i < len(d.Keys); i++ {
-		look(i)
-	}
-	if d.HasID {
-		look(0)
-	}
-	for i, k := range d.Keys {
-		if known[i] {
-			continue
+	var unknown []int // indexes of Keys
+	for n := range d.Keys {
+		i := n
+		if d.HasID { // the IDs of the messages that this one answers take precedence over its own ID
+			i = (n + 1) % len(d.Keys)
 		}
-		t.Exec(`INSERT OR IGNORE INTO threads (account, key, thread) VALUES (?, ?, ?)`, acct, k[:], thread[:])
+		if !t.row(`SELECT thread FROM threads WHERE account = ? AND key = ?`, func(r *sqlite3.Stmt) {
+			if len(unknown) == n { // the first known ID
+				copy(thread[:], r.Bytes(0))
+			}
+		}, acct, d.Keys[i][:]) {
+			unknown = append(unknown, i)
+		}
+	}
+	for _, i := range unknown {
+		t.Exec(`INSERT OR IGNORE INTO threads (account, key, thread) VALUES (?, ?, ?)`, acct, d.Keys[i][:], thread[:])
 	}
 	return thread
 }
@@ -180,33 +162,29 @@ func (s *Store) Replace(ctx context.Context, from mailbox.ID, uid imap.UID, to m
 	if err != nil {
 		return mailstore.Replaced{}, err
 	}
-	var r mailstore.Replaced
-	err = s.write(ctx, op, func(t *tx) error {
+	r, err := writeOne(ctx, s, op, func(t *tx) (r mailstore.Replaced, err error) {
 		src, dst, err := findEnds(t.c, op, from, to)
 		if err != nil {
-			return err
+			return r, err
 		}
 		old, err := messageRows(t.c, op, src, imap.UIDSetNum(uid), 0, 1)
 		if err != nil {
-			return err
+			return r, err
 		}
 		if len(old) == 0 {
-			return refuse(mailbox.Expunged, op, "no such message")
+			return r, refuse(mailbox.Expunged, op, "no such message")
 		}
 		t.freed = rules.Charge(-1, old)
 		r.UIDValidity = dst.UIDValidity
 		if r.Change, err = t.append(op, dst, list); err != nil {
-			return err
+			return r, err
 		}
 		r.Expunge = t.s.rules(op, src).Expunge(old)
 		t.remove(src.num, r.Expunge.Expunged)
 		t.release(old[0].Body)
 		t.conclude(src, r.Expunge)
-		return nil
+		return r, nil
 	})
 	incoming.End(list, err == nil || mailbox.KindOf(err) == mailbox.Unknown)
-	if err != nil {
-		return mailstore.Replaced{}, err
-	}
-	return r, nil
+	return r, err
 }

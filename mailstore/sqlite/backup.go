@@ -102,8 +102,7 @@ func (b *backupRun) copyDatabase(ctx context.Context) (_ *changesFile, err error
 	}
 	b.new.Time = time.Now().UTC().Truncate(time.Second)
 	if err := rows(c, `SELECT DISTINCT blob FROM bodies WHERE blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
-		var id blob.ID
-		copy(id[:], r.Bytes(0))
+		id := firstID[blob.ID](r)
 		if _, ok := b.spare[id]; ok {
 			delete(b.spare, id)
 		} else {
@@ -121,7 +120,7 @@ func (b *backupRun) copyDatabase(ctx context.Context) (_ *changesFile, err error
 	if err := p.run(); err != nil {
 		return changes, err
 	}
-	b.new.Number, b.new.Size, b.new.Hash = p.number, p.size, p.sum()
+	b.new.Number, b.new.Size, b.new.Hash = p.number, p.size, p.hash.sum()
 	b.done.Written = p.written
 	if changes != nil && p.oldHash.sum() != b.newest().Hash {
 		changes.damaged, b.done.Damaged = true, true

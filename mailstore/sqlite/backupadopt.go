@@ -29,17 +29,12 @@ func adoptBackup(c *sqlite3.Conn, dir string) error {
 	if err := jump(c); err != nil { // closing c ends the transaction
 		return err
 	}
-	var version int64
-	if _, err := row(c, `SELECT max(version_id) FROM goose_db_version`, func(r *sqlite3.Stmt) { version = r.Int(0) }); err != nil {
+	version, err := integer(c, `SELECT max(version_id) FROM goose_db_version`)
+	if err != nil {
 		return err
 	}
-	if err := c.Exec(fmt.Sprintf(`PRAGMA application_id = %d`, applicationID)); err != nil {
-		return err
-	}
-	if err := c.Exec(fmt.Sprintf(`PRAGMA user_version = %d`, version)); err != nil { // it was the number of the backup
-		return err
-	}
-	return c.Exec(`COMMIT`)
+	// Until now, user_version was the number of the backup.
+	return execAll(c, fmt.Sprintf(`PRAGMA application_id = %d`, applicationID), fmt.Sprintf(`PRAGMA user_version = %d`, version), `COMMIT`)
 }
 
 // jump raises UIDNEXT and HIGHESTMODSEQ of each mailbox, and begins another Line. So no number that
@@ -47,7 +42,7 @@ func adoptBackup(c *sqlite3.Conn, dir string) error {
 // the ModSeq after which the expunge log is complete, because the log lacks changes made after the
 // backup.
 func jump(c *sqlite3.Conn) error {
-	if err := c.Exec(`UPDATE store SET line = ?`, number(mailbox.NewID())); err != nil {
+	if err := c.Exec(`UPDATE store SET line = ?`, newLine()); err != nil {
 		return err
 	}
 	if err := c.Exec(`UPDATE mailboxes SET uidnext = min(uidnext + ?1, ?2), modseq = modseq + ?3, floor = modseq + ?3`,

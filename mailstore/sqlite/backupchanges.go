@@ -70,15 +70,14 @@ func (c *changesFile) head(db *sqlite3.Conn, spare map[blob.ID]struct{}) error {
 	var bodies []byte
 	for id := range spare {
 		if _, err := row(db, `SELECT `+blobHash+` FROM bodies b JOIN contents c ON c.body = b.body WHERE b.blob = ?`, func(r *sqlite3.Stmt) {
-			var hash [16]byte
-			copy(hash[:], r.Bytes(0))
+			hash := firstID[[16]byte](r)
 			bodies = append(append(bodies, id[:]...), hash[:]...)
 		}, id[:]); err != nil {
 			return err
 		}
 	}
-	var size int64
-	if _, err := row(db, `PRAGMA page_size`, func(r *sqlite3.Stmt) { size = r.Int(0) }); err != nil {
+	size, err := integer(db, `PRAGMA page_size`)
+	if err != nil {
 		return err
 	}
 	c.buf.Write(binary.BigEndian.AppendUint64(nil, uint64(len(bodies)/32))) // Flush returns the errors of all writes
@@ -89,9 +88,7 @@ func (c *changesFile) head(db *sqlite3.Conn, spare map[blob.ID]struct{}) error {
 
 // page adds the old content of a page.
 func (c *changesFile) page(n int64, was []byte) error {
-	var number [4]byte
-	binary.BigEndian.PutUint32(number[:], uint32(n))
-	c.buf.Write(number[:])
+	c.buf.Write(binary.BigEndian.AppendUint32(nil, uint32(n)))
 	_, err := c.buf.Write(was)
 	return err
 }

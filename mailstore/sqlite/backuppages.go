@@ -104,32 +104,17 @@ func (p *pageCopier) run() error {
 	return p.write(1, first)
 }
 
-func (p *pageCopier) sum() string { return p.hash.sum() }
-
-func (p *pageCopier) prepare() error {
-	number := func(c *sqlite3.Conn, pragma string) (n int64, err error) {
-		_, err = row(c, pragma, func(r *sqlite3.Stmt) { n = r.Int(0) })
-		return n, err
-	}
-	var err error
-	if p.pageSize, err = number(p.from, `PRAGMA page_size`); err != nil {
-		return err
-	}
-	if p.oldSize == 0 {
+func (p *pageCopier) prepare() (err error) {
+	if p.pageSize, err = integer(p.from, `PRAGMA page_size`); err == nil && p.oldSize == 0 {
 		err = p.to.Exec(fmt.Sprintf(`PRAGMA page_size = %d`, p.pageSize))
 	}
 	if err != nil {
 		return err
 	}
-	if size, err := number(p.to, `PRAGMA page_size`); err != nil || size != p.pageSize {
+	if size, err := integer(p.to, `PRAGMA page_size`); err != nil || size != p.pageSize {
 		return errors.Join(err, refuse(mailbox.AlreadyExists, opBackup, "the folder has backups of a store with another page size: choose another folder"))
 	}
-	for _, sql := range []string{`PRAGMA synchronous = EXTRA`, fmt.Sprintf(`PRAGMA cache_size = -%d`, p.cache>>10), `BEGIN IMMEDIATE`} {
-		if err := p.to.Exec(sql); err != nil {
-			return err
-		}
-	}
-	return nil
+	return execAll(p.to, `PRAGMA synchronous = EXTRA`, fmt.Sprintf(`PRAGMA cache_size = -%d`, p.cache>>10), `BEGIN IMMEDIATE`)
 }
 
 func (p *pageCopier) write(n int64, page []byte) error {

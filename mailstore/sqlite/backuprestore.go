@@ -102,8 +102,7 @@ func (f *Backups) restoreBodies(ctx context.Context, database string, files blob
 	work, ctx := errgroup.WithContext(ctx)
 	work.SetLimit(together)
 	err = rows(c, `SELECT DISTINCT blob FROM bodies WHERE blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
-		var id blob.ID
-		copy(id[:], r.Bytes(0))
+		id := firstID[blob.ID](r)
 		work.Go(func() error {
 			_, err := blob.Copy(ctx, to, id, from, id)
 			if mailbox.KindOf(err) == mailbox.NonExistent {

@@ -31,7 +31,8 @@ func (s *Store) body(ctx context.Context, boxOf string, id mailbox.ID, uid imap.
 	var st incoming.Stored
 	var size int64
 	found := false
-	if err := s.read(ctx, op, func(c *sqlite3.Conn) error {
+	look := func(c *sqlite3.Conn) error {
+		found = false
 		_, err := row(c, `SELECT m.size, `+bodyColumns+`, b.blob, `+hiddenColumn+` FROM messages m JOIN contents c ON c.body = m.body`+bodyJoins+`
 			WHERE m.box = `+boxOf+` AND m.uid = ?`, func(r *sqlite3.Stmt) {
 			size, st.Encoding, st.Data = r.Int(0), incoming.Encoding(r.Int(1)), bytes.Clone(r.Bytes(2))
@@ -39,37 +40,26 @@ func (s *Store) body(ctx context.Context, boxOf string, id mailbox.ID, uid imap.
 			found = !r.Null(1) && !hiddenUIDs(r.Bytes(4)).Contains(uid)
 		}, id[:], uint32(uid))
 		return err
-	}); err != nil {
+	}
+	if err := s.read(ctx, op, look); err != nil {
 		return nil, err
 	}
 	if !found {
 		return nil, refuse(mailbox.Expunged, op, "")
 	}
 	body, err := s.codec.Open(ctx, s.blobs, &st, size) // an open file stays readable after its deletion
-	if mailbox.KindOf(err) == mailbox.NonExistent {
-		return nil, s.missing(ctx, boxOf, id, uid, err)
+	if mailbox.KindOf(err) != mailbox.NonExistent {
+		return body, err
 	}
-	return body, err
-}
-
-// missing returns the error of Body for a missing blob. If the message is gone too, it was expunged
-// after Body had read its row, and the error is of kind Expunged. Otherwise the store is damaged,
-// and the error is of kind Corrupt.
-func (s *Store) missing(ctx context.Context, boxOf string, id mailbox.ID, uid imap.UID, cause error) error {
-	const op = "read body"
-	there := false
-	if err := s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
-		_, err = row(c, `SELECT `+hiddenColumn+` FROM messages m WHERE m.box = `+boxOf+` AND m.uid = ?`, func(r *sqlite3.Stmt) {
-			there = !hiddenUIDs(r.Bytes(0)).Contains(uid)
-		}, id[:], uint32(uid))
-		return err
-	}); err != nil {
-		return err
+	// Either the message was expunged meanwhile, or the store is damaged. Reading the row again shows
+	// which.
+	if err := s.read(ctx, op, look); err != nil {
+		return nil, err
 	}
-	if there {
-		return &mailbox.Error{Kind: mailbox.Corrupt, Op: op, Err: cause}
+	if found {
+		return nil, &mailbox.Error{Kind: mailbox.Corrupt, Op: op, Err: err}
 	}
-	return &mailbox.Error{Kind: mailbox.Expunged, Op: op, Err: cause}
+	return nil, &mailbox.Error{Kind: mailbox.Expunged, Op: op, Err: err}
 }
 
 // addPreviews computes the previews that the structures of small messages lack. The preview of a

@@ -45,19 +45,18 @@ func (c *checker) found(mended, lost bool, format string, args ...any) {
 
 // database lets SQLite check the structure of its file.
 func (c *checker) database() error {
-	return c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error {
-		return rows(db, `PRAGMA integrity_check(100)`, func(r *sqlite3.Stmt) error {
-			if msg := r.Text(0); msg != "ok" {
-				c.found(false, true, "database: %s", msg)
-			}
-			return nil
-		})
-	})
+	list, err := readAll(c.ctx, c.s, opCheck, `PRAGMA integrity_check(100)`, firstText)
+	for _, msg := range list {
+		if msg != "ok" {
+			c.found(false, true, "database: %s", msg)
+		}
+	}
+	return err
 }
 
 // mailboxes compares the recorded state of each mailbox with its messages and its expunge log.
 func (c *checker) mailboxes() error {
-	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT id FROM mailboxes ORDER BY account, name`, firstID)
+	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT id FROM mailboxes ORDER BY account, name`, firstID[mailbox.ID])
 	for _, id := range boxes {
 		// A mailbox may be deleted meanwhile, and damaged bundles are already reported.
 		if err := c.mailbox(id); err != nil && err != errBundle && mailbox.KindOf(err) != mailbox.NonExistent {
@@ -69,7 +68,7 @@ func (c *checker) mailboxes() error {
 
 // accounts compares each account's usage with its messages and keywords.
 func (c *checker) accounts() error {
-	ids, err := readAll(c.ctx, c.s, opCheck, `SELECT id FROM accounts ORDER BY account`, firstID)
+	ids, err := readAll(c.ctx, c.s, opCheck, `SELECT id FROM accounts ORDER BY account`, firstID[mailbox.AccountID])
 	if err != nil {
 		return err
 	}
@@ -82,7 +81,7 @@ func (c *checker) accounts() error {
 			return err
 		}
 		if was != is {
-			c.found(c.repair, false, "account %s: the usage is %+v, but the messages and keywords add up to %+v", mailbox.AccountID(id), was, is)
+			c.found(c.repair, false, "account %s: the usage is %+v, but the messages and keywords add up to %+v", id, was, is)
 		}
 	}
 	return nil

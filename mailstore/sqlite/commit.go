@@ -109,17 +109,11 @@ func (w *writer) reopen() (err error) {
 func (w *writer) checkpoint() error {
 	w.s.log.mu.Lock()
 	defer w.s.log.mu.Unlock()
-	st, err := w.c.Prepare("PRAGMA wal_checkpoint(TRUNCATE)")
-	if err != nil {
-		return err
-	}
-	st.Start()
-	defer st.Reset()
-	row, err := st.Step()
-	if err != nil {
+	emptied := false
+	if _, err := row(w.c, "PRAGMA wal_checkpoint(TRUNCATE)", func(r *sqlite3.Stmt) { emptied = r.Int(0) == 0 }); err != nil {
 		return errors.Join(err, w.c.CopyAgain())
 	}
-	if !row || st.Int(0) != 0 {
+	if !emptied {
 		return errors.New("the write-ahead log of the database could not be emptied, because a reader still uses it")
 	}
 	return nil

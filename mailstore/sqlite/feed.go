@@ -45,11 +45,7 @@ func (s *Store) feedEnd(c *sqlite3.Conn) (feedPosition, error) {
 
 // FeedEnd implements mailstore.Feed.
 func (s *Store) FeedEnd(ctx context.Context) (mailstore.Cursor, error) {
-	var p feedPosition
-	err := s.read(ctx, "read feed", func(c *sqlite3.Conn) (err error) {
-		p, err = s.feedEnd(c)
-		return err
-	})
+	p, err := readOne(ctx, s, "read feed", s.feedEnd)
 	return p.cursor(), err
 }
 

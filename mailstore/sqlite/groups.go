@@ -48,11 +48,8 @@ func (s *Store) LeaseGroup(ctx context.Context, name, holder string, ttl time.Du
 	if err := rules.CheckGroup(op, name); err != nil {
 		return nil, err
 	}
-	var g group
-	if err := s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
-		g, err = s.findGroup(c, name)
-		return err
-	}); err != nil {
+	g, err := readOne(ctx, s, op, func(c *sqlite3.Conn) (group, error) { return s.findGroup(c, name) })
+	if err != nil {
 		return nil, err
 	}
 	if g.paused || !s.leases.free(name, holder) {

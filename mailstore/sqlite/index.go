@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -37,14 +38,11 @@ func (s *Store) Index(ctx context.Context, id mailbox.ID) (x mailstore.Index, er
 
 // findIndex reads an index without its blocks, and the number of its mailbox.
 func findIndex(c *sqlite3.Conn, op string, id mailbox.ID) (num int64, x mailstore.Index, err error) {
-	ok, err := row(c, `SELECT m.box, m.uidnext, coalesce(i.version, 0), coalesce(i.done, 0) FROM mailboxes m LEFT JOIN indexes i ON i.box = m.box WHERE m.id = ?`,
+	err = needRow(c, op, "no such mailbox", `SELECT m.box, m.uidnext, coalesce(i.version, 0), coalesce(i.done, 0) FROM mailboxes m LEFT JOIN indexes i ON i.box = m.box WHERE m.id = ?`,
 		func(r *sqlite3.Stmt) {
 			num = r.Int(0)
 			x = mailstore.Index{UIDNext: imap.UID(r.Int(1)), Version: r.Int(2), Done: imap.UID(r.Int(3))}
 		}, id[:])
-	if err == nil && !ok {
-		err = refuse(mailbox.NonExistent, op, "no such mailbox")
-	}
 	return num, x, err
 }
 
@@ -73,7 +71,8 @@ func (s *Store) ChangeIndex(ctx context.Context, id mailbox.ID, change mailstore
 	for done := false; !done; {
 		var next indexWriter
 		if err := s.write(ctx, op, func(t *tx) (err error) {
-			next = w.clone() // the transaction may run again
+			next = w // the transaction may run again
+			next.blocks = slices.Clone(w.blocks)
 			num, now, err := findIndex(t.c, op, id)
 			if err != nil {
 				return err
@@ -92,11 +91,8 @@ func (s *Store) ChangeIndex(ctx context.Context, id mailbox.ID, change mailstore
 	}
 	// The next blocks reuse the pages of the removed ones, so an import does not inflate the file.
 	// After an error, maintenance does this work.
-	for more, err := len(change.Remove) > 0, error(nil); more && err == nil; {
-		err = s.write(ctx, op, func(t *tx) (err error) {
-			more, err = t.clearIndex()
-			return err
-		})
+	for more := len(change.Remove) > 0; more; {
+		more, _ = writeOne(ctx, s, op, (*tx).clearIndex)
 	}
 	return nil
 }
@@ -108,12 +104,6 @@ type indexWriter struct {
 	now    int     // the block that is being written
 	part   int     // next part of this block
 	size   int64   // bytes in the parts written so far
-}
-
-func (w *indexWriter) clone() indexWriter {
-	next := *w
-	next.blocks = append([]int64(nil), w.blocks...)
-	return next
 }
 
 // slice writes parts for a short time. It reports whether all blocks are complete.
@@ -154,17 +144,10 @@ func (w *indexWriter) conclude(t *tx, num int64) error {
 }
 
 // Unindexed implements mailstore.Indexes.
-func (s *Store) Unindexed(ctx context.Context, _ string, after mailbox.ID, waiting, limit int) (list []mailbox.ID, err error) {
-	err = s.read(ctx, "find unindexed mailboxes", func(c *sqlite3.Conn) error {
-		return rows(c, `SELECT m.id FROM mailboxes m LEFT JOIN indexes i ON i.box = m.box WHERE m.id > ? AND length(m.id) = 16 AND m.uidnext - 1 - coalesce(i.done, 0) >= ?
-			ORDER BY m.id LIMIT ?`, func(r *sqlite3.Stmt) error { // longer IDs belong to removed accounts
-			var id mailbox.ID
-			copy(id[:], r.Bytes(0))
-			list = append(list, id)
-			return nil
-		}, after[:], waiting, limit)
-	})
-	return list, err
+func (s *Store) Unindexed(ctx context.Context, _ string, after mailbox.ID, waiting, limit int) ([]mailbox.ID, error) {
+	// Longer IDs belong to removed accounts.
+	return readAll(ctx, s, "find unindexed mailboxes", `SELECT m.id FROM mailboxes m LEFT JOIN indexes i ON i.box = m.box
+		WHERE m.id > ? AND length(m.id) = 16 AND m.uidnext - 1 - coalesce(i.done, 0) >= ? ORDER BY m.id LIMIT ?`, firstID[mailbox.ID], after[:], waiting, limit)
 }
 
 // clearIndex removes some parts of a block that is no longer needed.

@@ -18,8 +18,7 @@ func (t *tx) keptExcess(acct int64) (excess int64, err error) {
 	var size int64
 	found := t.row(`SELECT id, (SELECT coalesce(sum(size), 0) FROM kept WHERE account = ?1) FROM accounts WHERE account = ?1 AND length(id) = 16`,
 		func(r *sqlite3.Stmt) {
-			copy(id[:], r.Bytes(0))
-			size = r.Int(1)
+			id, size = firstID[mailbox.AccountID](r), r.Int(1)
 		}, acct)
 	if !found { // a removed account keeps its messages
 		return 0, nil

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/internal/records"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
@@ -45,12 +47,7 @@ func (s *Store) maintain(ctx context.Context) {
 
 // clearSoon makes the next run of maintenance begin as soon as possible. It does not wait for this
 // run.
-func (s *Store) clearSoon() {
-	select {
-	case s.soon <- struct{}{}:
-	default:
-	}
-}
+func (s *Store) clearSoon() { pause.Wake(s.soon) }
 
 // Maintain does one run of maintenance now. An open store also does this regularly
 // (Options.MaintainEvery). Maintain deletes removed accounts and kept messages whose retention is
@@ -65,10 +62,8 @@ func (s *Store) Maintain(ctx context.Context) error {
 	} {
 		for more := true; more; {
 			s.log.pace(maintenanceStep)
-			if err := s.write(ctx, "maintain", func(t *tx) (err error) {
-				more, err = task(t)
-				return err
-			}); err != nil {
+			var err error
+			if more, err = writeOne(ctx, s, "maintain", task); err != nil {
 				return err
 			}
 		}
@@ -116,21 +111,19 @@ func (t *tx) clearAccount() (more bool, err error) {
 		return false, nil
 	}
 	t.Exec(`DELETE FROM threads WHERE account = ?1 AND key IN (SELECT key FROM threads WHERE account = ?1 LIMIT ?2)`, acct, maintenanceStep)
-	if t.c.Changes() > 0 {
-		return true, nil
+	if t.c.Changes() == 0 {
+		t.Exec(`DELETE FROM dead_accounts WHERE account = ?`, acct)
 	}
-	t.Exec(`DELETE FROM dead_accounts WHERE account = ?`, acct)
 	return true, nil
 }
 
 // measureFeed computes the size of the feed. The writer then keeps it up to date.
 func (s *Store) measureFeed(ctx context.Context) error {
 	const op = "measure feed"
-	var size int64
-	if err := s.read(ctx, op, func(c *sqlite3.Conn) error {
-		_, err := row(c, `SELECT coalesce(sum(length(event)), 0) FROM feed`, func(r *sqlite3.Stmt) { size = r.Int(0) })
-		return err
-	}); err != nil {
+	size, err := readOne(ctx, s, op, func(c *sqlite3.Conn) (int64, error) {
+		return integer(c, `SELECT coalesce(sum(length(event)), 0) FROM feed`)
+	})
+	if err != nil {
 		return err
 	}
 	return s.write(ctx, op, func(t *tx) error {
@@ -212,22 +205,15 @@ func (s *Store) clearBlobs(ctx context.Context) error {
 		return nil // a backup needs the blobs: wait for the next run
 	}
 	defer s.keepBlobs.Unlock()
-	var ids []blob.ID
 	// The writer's goroutine runs this function. The same goroutine stores the messages of drafts.
 	// So a blob that has no draft now never gets a message again.
-	if err := s.write(ctx, op, func(t *tx) error {
-		ids = nil // the transaction may run again
+	ids, err := writeOne(ctx, s, op, func(t *tx) ([]blob.ID, error) {
 		// The bodies of other recipients may have the same blob.
 		t.Exec(`DELETE FROM dead_blobs WHERE EXISTS (SELECT 1 FROM bodies b WHERE b.blob = dead_blobs.blob)`)
-		return t.rows(`SELECT blob FROM dead_blobs`, func(r *sqlite3.Stmt) error {
-			var id blob.ID
-			copy(id[:], r.Bytes(0))
-			if !s.receiver.Pending(id) {
-				ids = append(ids, id)
-			}
-			return nil
-		})
-	}); err != nil {
+		ids, err := collect(t.c, `SELECT blob FROM dead_blobs`, firstID[blob.ID])
+		return slices.DeleteFunc(ids, s.receiver.Pending), err
+	})
+	if err != nil {
 		return err
 	}
 	for _, id := range ids {

@@ -116,14 +116,8 @@ func claim(path string) (err error) {
 	case id != 0 || tables != 0:
 		return fmt.Errorf("the database is not a mail store of Starling: its application ID is %#x", id)
 	}
-	for _, pragma := range []string{
+	return execAll(c,
 		fmt.Sprintf("PRAGMA page_size = %d", pageSize), // must precede the first write
 		"PRAGMA journal_mode = WAL",
-		fmt.Sprintf("PRAGMA application_id = %d", applicationID),
-	} {
-		if err := c.Exec(pragma); err != nil {
-			return err
-		}
-	}
-	return nil
+		fmt.Sprintf("PRAGMA application_id = %d", applicationID))
 }

@@ -107,14 +107,11 @@ func (t *tx) bury(b *box, by string) error {
 // writer.
 func (s *Store) ClaimRecent(ctx context.Context, id mailbox.ID, upTo imap.UID) (imap.UID, error) {
 	const op = "claim recent messages"
-	var b box
-	if err := s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
-		b, err = findBox(c, op, id)
-		return err
-	}); err != nil || b.RecentFrom >= upTo {
+	b, err := readOne(ctx, s, op, func(c *sqlite3.Conn) (box, error) { return findBox(c, op, id) })
+	if err != nil || b.RecentFrom >= upTo {
 		return b.RecentFrom, err
 	}
-	err := s.write(context.WithoutCancel(ctx), op, func(t *tx) (err error) {
+	err = s.write(context.WithoutCancel(ctx), op, func(t *tx) (err error) {
 		if b, err = findBox(t.c, op, id); err == nil && b.RecentFrom < upTo {
 			t.Exec(`UPDATE mailboxes SET recent_from = ? WHERE box = ?`, uint32(upTo), b.num)
 		}

@@ -34,10 +34,8 @@ func (s *Store) accountQuota(c *sqlite3.Conn, op string, account mailbox.Account
 
 // countMailboxes adds the number of mailboxes to the usage in q. Only requests that change or
 // report this number need to call it.
-func countMailboxes(c *sqlite3.Conn, q *mailbox.Quota) error {
-	_, err := row(c, `SELECT count(*) FROM mailboxes WHERE account = (SELECT account FROM accounts WHERE id = ?)`, func(r *sqlite3.Stmt) {
-		q.Usage.Mailboxes = r.Int(0)
-	}, q.Account[:])
+func countMailboxes(c *sqlite3.Conn, q *mailbox.Quota) (err error) {
+	q.Usage.Mailboxes, err = integer(c, `SELECT count(*) FROM mailboxes WHERE account = (SELECT account FROM accounts WHERE id = ?)`, q.Account[:])
 	return err
 }
 
@@ -144,12 +142,6 @@ func (t *tx) AddMailbox(op string, a records.Account, have int) error {
 func (s *Store) Quota(ctx context.Context, account mailbox.AccountID) (mailbox.Quota, error) {
 	own, _, err := s.AllQuotas(ctx, account)
 	return own, err
-}
-
-// SetQuota implements mailstore.Quotas.
-func (s *Store) SetQuota(ctx context.Context, account mailbox.AccountID, l *mailbox.QuotaLimits) error {
-	const op = "set quota"
-	return s.write(ctx, op, func(t *tx) error { return t.SetQuota(op, account, l) })
 }
 
 // SetQuota implements records.Tx.

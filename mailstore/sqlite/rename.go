@@ -4,8 +4,6 @@ import (
 	"context"
 	"math"
 
-	"github.com/emersion/go-imap/v2"
-
 	"github.com/starling-mail/starling/internal/records"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/rules"
@@ -34,22 +32,18 @@ const tellMoved = 10_000
 // exchange their numbers (mailboxes.box), so that no message has to be written. The expunge log
 // stays with the messages, and INBOX begins a new one.
 func (t *tx) moveInbox(op string, inbox *box, to string) error {
-	a := records.Account{Number: inbox.acct, ID: inbox.Account}
-	created, err := records.NewMailbox(t.s.shared, t, op, a, to, nil)
-	if err == nil {
-		err = records.CopyAnnotations(t.s.shared, t, op, a, inbox.ID, created.ID)
-	}
+	created, err := records.NewForInbox(t.s.shared, t, op, records.Account{Number: inbox.acct, ID: inbox.Account}, inbox.ID, to)
 	if err != nil || inbox.Counts.Messages == 0 {
 		return err
 	}
-	b, err := findBox(t.c, op, created.ID)
+	b, err := findBox(t.c, op, created)
 	if err != nil {
 		return err
 	}
 	var list []rules.Message
 	truncated := inbox.Counts.Messages > tellMoved
 	if !truncated {
-		if list, err = messageRows(t.c, op, inbox, imap.UIDSet{{Start: 1, Stop: maxUID}}, 0, math.MaxInt); err != nil {
+		if list, err = messageRows(t.c, op, inbox, allUIDs, 0, math.MaxInt); err != nil {
 			return err
 		}
 	}

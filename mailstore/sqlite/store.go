@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -168,7 +169,7 @@ func (s *Store) connect(cache int) (*sqlite3.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, pragma := range []string{
+	if err := execAll(c,
 		"PRAGMA busy_timeout = 5000",
 		"PRAGMA journal_mode = WAL",
 		"PRAGMA synchronous = FULL", // NORMAL can lose acknowledged mail
@@ -176,10 +177,8 @@ func (s *Store) connect(cache int) (*sqlite3.Conn, error) {
 		"PRAGMA temp_store = MEMORY",
 		"PRAGMA trusted_schema = OFF",
 		"PRAGMA wal_autocheckpoint = 0", // see checkpointer
-	} {
-		if err := c.Exec(pragma); err != nil {
-			return nil, errors.Join(err, c.Close())
-		}
+	); err != nil {
+		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
@@ -188,9 +187,9 @@ func (s *Store) connect(cache int) (*sqlite3.Conn, error) {
 // identify creates them.
 func (s *Store) identify(ctx context.Context) error {
 	return s.write(ctx, "open store", func(t *tx) error {
-		id, line := mailbox.NewID(), mailbox.NewID()
+		id := mailbox.NewID()
 		t.Exec(`INSERT OR IGNORE INTO store (one, system, line, commits, feed_floor, feed_floor_at) VALUES (1, ?, ?, 0, 0, 0)`,
-			id[:], number(line))
+			id[:], newLine())
 		t.row(`SELECT system, line FROM store`, func(r *sqlite3.Stmt) {
 			copy(s.system[:], r.Bytes(0))
 			s.line = uint64(r.Int(1))
@@ -199,14 +198,8 @@ func (s *Store) identify(ctx context.Context) error {
 	})
 }
 
-// number converts a random ID into a positive number.
-func number(id mailbox.ID) int64 {
-	var n uint64
-	for _, b := range id[:8] {
-		n = n<<8 | uint64(b)
-	}
-	return int64(n>>1 | 1)
-}
+// newLine returns a random, positive number for a Line.
+func newLine() int64 { return rand.Int64() | 1 }
 
 // Ready implements mailstore.Store.
 func (s *Store) Ready(context.Context) error {

@@ -90,6 +90,31 @@ func needRow(c *sqlite3.Conn, op, text, sql string, scan func(*sqlite3.Stmt), ar
 	return err
 }
 
+// integer returns the first column of the first row, or 0.
+func integer(c *sqlite3.Conn, sql string, args ...any) (n int64, err error) {
+	_, err = row(c, sql, func(r *sqlite3.Stmt) { n = r.Int(0) }, args...)
+	return n, err
+}
+
+// execAll runs statements up to the first error.
+func execAll(c *sqlite3.Conn, list ...string) error {
+	for _, sql := range list {
+		if err := c.Exec(sql); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readOne is Store.read for a function with a result.
+func readOne[T any](ctx context.Context, s *Store, op string, f func(*sqlite3.Conn) (T, error)) (out T, err error) {
+	err = s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
+		out, err = f(c)
+		return err
+	})
+	return out, err
+}
+
 // collect returns the results of scan for all rows.
 func collect[T any](c *sqlite3.Conn, sql string, scan func(*sqlite3.Stmt) T, args ...any) (list []T, err error) {
 	err = rows(c, sql, func(r *sqlite3.Stmt) error {
@@ -100,12 +125,8 @@ func collect[T any](c *sqlite3.Conn, sql string, scan func(*sqlite3.Stmt) T, arg
 }
 
 // readAll is collect in a snapshot of its own.
-func readAll[T any](ctx context.Context, s *Store, op, sql string, scan func(*sqlite3.Stmt) T, args ...any) (list []T, err error) {
-	err = s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
-		list, err = collect(c, sql, scan, args...)
-		return err
-	})
-	return list, err
+func readAll[T any](ctx context.Context, s *Store, op, sql string, scan func(*sqlite3.Stmt) T, args ...any) ([]T, error) {
+	return readOne(ctx, s, op, func(c *sqlite3.Conn) ([]T, error) { return collect(c, sql, scan, args...) })
 }
 
 // writeOne is Store.write for a function with a result. After an error the result is zero.
@@ -122,7 +143,7 @@ func writeOne[T any](ctx context.Context, s *Store, op string, run func(*tx) (T,
 
 // firstText and firstID read the first column, for collect.
 func firstText(r *sqlite3.Stmt) string { return r.Text(0) }
-func firstID(r *sqlite3.Stmt) (id [16]byte) {
+func firstID[ID ~[16]byte](r *sqlite3.Stmt) (id ID) {
 	copy(id[:], r.Bytes(0))
 	return id
 }
