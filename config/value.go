@@ -128,7 +128,7 @@ func fetch(s string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r"), nil
+		return strings.TrimSuffix(strings.TrimSuffix(strings.TrimPrefix(string(b), "\ufeff"), "\n"), "\r"), nil
 	}
 	return s, nil
 }
