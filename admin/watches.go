@@ -44,6 +44,9 @@ func (ListWatches) each(ctx context.Context, s *Service, report func(Watch)) err
 			return err
 		}
 		maps.DeleteFunc(w.Mailboxes, func(_ string, p WatchPosition) bool { return !p.Unlisted.IsZero() })
+		if w.Since.IsZero() {
+			w.Error = "no look has succeeded yet"
+		}
 		if len(w.Mailboxes) > 0 {
 			report(w)
 		}

@@ -120,24 +120,40 @@ func (l *look) compareMailbox(ctx context.Context, p *upstream.Peeker, name stri
 	l.state.Account, l.boxes = box.Account.String(), append(l.boxes, box.ID)
 	at, top := l.state.Positions[name], box.Counts.UIDNext
 	event := webhook.Event{Mailbox: name, UIDValidity: box.UIDValidity}
-	if at.UIDValidity != box.UIDValidity || at.Next > top {
-		if at.Next, err = firstSince(ctx, p, &box, at.At); err != nil {
+	valid := at.UIDValidity == box.UIDValidity && at.Next <= top
+	var uids imap.UIDSet
+	if low := cmp.Or(at.LastUID, at.Next); valid && low < top {
+		if uids, err = p.Open(ctx, &box, imap.UIDSet{{Start: low, Stop: top - 1}}); err != nil {
 			return err
 		}
-		if at.UIDValidity != 0 {
-			event.Kind = webhook.KindWatchReset
-			l.report(event, box.ID)
-			l.resets, l.state.LastReset = l.resets+1, time.Now().UTC()
+	}
+	if at.LastUID != 0 && uids.Contains(at.LastUID) {
+		found, err := p.Fetch(ctx, uidset.Of(at.LastUID), false)
+		if err != nil {
+			return err
 		}
-		at.UIDValidity = box.UIDValidity
+		valid = found[at.LastUID] == nil || found[at.LastUID].Received.Unix() == at.LastDate
+	}
+	reset := !valid && at.UIDValidity != 0
+	if !valid {
+		at.UIDValidity, at.Next, at.ByDate, at.LastUID, at.LastDate = box.UIDValidity, 1, true, 0, 0
+	}
+	if uids = uidset.Above(uids, at.Next-1); at.ByDate {
+		if uids, err = receivedAfter(ctx, p, &box, at); err != nil {
+			return err
+		}
+		if len(uids) == 0 {
+			at.Next, at.ByDate = top, false
+		}
+	}
+	if reset {
+		event.Kind = webhook.KindWatchReset
+		l.report(event, box.ID)
+		l.resets, l.state.LastReset = l.resets+1, time.Now().UTC()
 	}
 	at.ID = box.ID.String()
-	if l.state.Positions[name] = at; at.Next == top {
-		return nil
-	}
-	uids, err := p.Open(ctx, &box, imap.UIDSet{{Start: at.Next, Stop: top - 1}})
-	if err != nil || len(uids) == 0 {
-		return err // the position stays: a message may become visible later than its UID
+	if l.state.Positions[name] = at; len(uids) == 0 {
+		return nil // the position stays: a message may become visible later than its UID
 	}
 	more := uidset.Count(uids) > batch
 	for uids = range uidset.Chunks(uids, batch) {
@@ -154,7 +170,12 @@ func (l *look) compareMailbox(ctx context.Context, p *upstream.Peeker, name stri
 		out.Arrived = out.Arrived && (out.Missing || l.state.firstSight(m))
 		// A restored mailbox may give the same UID to another message.
 		l.report(webhook.MessageEvent(event, fmt.Sprint(box.ID, box.UIDValidity, m.Received.Unix()), out, m.Flags), box.ID)
-		at.Next = uid + 1
+		if at.Next = uid + 1; !m.Received.IsZero() {
+			at.LastUID, at.LastDate = uid, m.Received.Unix()
+		}
+	}
+	if at.ByDate && !more {
+		at.Next, at.ByDate = top, false
 	}
 	if l.more = l.more || more; !more {
 		at.At = time.Now().UTC()
@@ -163,32 +184,37 @@ func (l *look) compareMailbox(ctx context.Context, p *upstream.Peeker, name stri
 	return nil
 }
 
-// firstSince returns the UID of the first message that was received after a time. So a mailbox
-// without a valid position loses no mail, even if its first look is late. Old mail may have been moved
-// behind the new, so the search goes back in growing steps until one has only old mail.
-func firstSince(ctx context.Context, p *upstream.Peeker, box *mailstore.Info, since time.Time) (imap.UID, error) {
-	first := box.Counts.UIDNext
-	for low, n := uint64(first), uint64(16); low > 1 && box.Counts.Messages > 0; n *= 8 {
-		high := low - 1
-		low -= min(n, high)
-		uids, err := p.Open(ctx, box, imap.UIDSet{{Start: imap.UID(low), Stop: imap.UID(high)}})
-		var found map[imap.UID]*upstream.Peeked
-		if err == nil && len(uids) > 0 {
-			found, err = p.Fetch(ctx, uids, false)
-		}
+// receivedAfter returns the messages from at.Next on that were received after at.At, or more than a
+// batch of them. So a mailbox without a valid position loses no mail, even if its first look is late,
+// and in whatever order a restore has numbered its messages.
+func receivedAfter(ctx context.Context, p *upstream.Peeker, box *mailstore.Info, at position) (imap.UIDSet, error) {
+	if box.Counts.Messages == 0 || at.Next >= box.Counts.UIDNext {
+		return nil, nil
+	}
+	all, err := p.Open(ctx, box, imap.UIDSet{{Start: at.Next, Stop: box.Counts.UIDNext - 1}})
+	if err != nil {
+		return nil, err
+	}
+	recent, err := p.Since(ctx, at.At)
+	if err != nil {
+		return nil, err
+	}
+	var list imap.UIDSet
+	for uids := range uidset.Chunks(uidset.Intersect(all, recent), 10*batch) {
+		found, err := p.Fetch(ctx, uids, false)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		for uid, m := range found {
-			if m.Received.After(since) && time.Until(m.Received) <= skew {
-				first = min(first, uid)
+		for _, uid := range uidset.List(uids) {
+			if m := found[uid]; m != nil && m.Received.After(at.At) && time.Until(m.Received) <= skew {
+				list.AddNum(uid)
 			}
 		}
-		if len(found) > 0 && uint64(first) > high {
+		if uidset.Count(list) > batch {
 			break
 		}
 	}
-	return first, nil
+	return list, nil
 }
 
 // noteFault records the outcome of a look, and reports a change between success and failure.

@@ -40,9 +40,12 @@ type position struct {
 	ID          string    `json:"id,omitempty"`
 	UIDValidity uint32    `json:"uidvalidity,omitempty"` // 0 until a look has succeeded
 	Next        imap.UID  `json:"next_uid,omitempty"`
-	At          time.Time `json:"at"`                // all mail before this time is reported or old
-	Begun       time.Time `json:"begun,omitzero"`    // earlier mail is old
-	Unlisted    time.Time `json:"unlisted,omitzero"` // since when the leader's list lacks the mailbox
+	At          time.Time `json:"at"`                  // all mail before this time is reported or old
+	ByDate      bool      `json:"by_date,omitempty"`   // old and new mail is mixed from Next on
+	LastUID     imap.UID  `json:"last_uid,omitempty"`  // of the last reported message
+	LastDate    int64     `json:"last_date,omitempty"` // its INTERNALDATE, which reveals a restore
+	Begun       time.Time `json:"begun,omitzero"`      // earlier mail is old
+	Unlisted    time.Time `json:"unlisted,omitzero"`   // since when the leader's list lacks the mailbox
 }
 
 // load returns the state of a user's watch, also in its stored form.

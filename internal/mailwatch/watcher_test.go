@@ -130,7 +130,7 @@ func TestLateFirstLook(t *testing.T) {
 	l.add("INBOX", 6, time.Minute)
 	l.add("INBOX", 1, 2*time.Hour) // moved there after the new mail
 	l.look(l.node("inbox"))
-	l.want("4", "5", "6", "7", "8", "9", "10", webhook.KindWatchStarted)
+	l.want("4", "5", "6", "7", "8", "9", webhook.KindWatchStarted)
 }
 
 // TestSimultaneousLooks: nodes that look at the same time report each message once, and in order.
@@ -315,4 +315,33 @@ func TestArrived(t *testing.T) {
 			t.Errorf("%s: %t", c.name, got)
 		}
 	}
+}
+
+// TestRestore: after a reset, the new mail is reported and no old mail, in any order of the UIDs.
+func TestRestore(t *testing.T) {
+	l := newLab(t)
+	l.add("INBOX", 1, time.Minute)
+	l.look(l.node("INBOX"))
+	l.want("1", webhook.KindWatchStarted)
+	// The server has given the reported UID to another message.
+	l.must(l.store.ChangeEntry(t.Context(), Kind, entryOf("ada"), "ada", func(value []byte) ([]byte, []mailbox.Event, error) {
+		var s state
+		err := json.Unmarshal(value, &s)
+		p := s.Positions["INBOX"]
+		p.At, p.LastDate = time.Now().Add(-time.Hour), p.LastDate-1
+		s.Positions["INBOX"] = p
+		value, _ = json.Marshal(s)
+		return value, nil, err
+	}))
+	want := []string{webhook.KindWatchReset, "1"}
+	for range batch + 2 {
+		l.add("INBOX", 1, 2*time.Hour)
+		l.add("INBOX", 1, 0)
+		want = append(want, fmt.Sprint(l.mails))
+	}
+	l.add("INBOX", 20, 2*time.Hour)
+	w := l.node("INBOX")
+	l.look(w)
+	l.look(w)
+	l.want(want...)
 }

@@ -157,3 +157,11 @@ func (m *Peeked) add(i *conn.Item) {
 		}
 	}
 }
+
+// Since returns the messages of the open mailbox that were received after t, and some earlier ones:
+// IMAP compares only days, in any zone.
+func (p *Peeker) Since(ctx context.Context, t time.Time) (imap.UIDSet, error) {
+	search := conn.Search{Key: wire.SearchDate{Of: wire.DateInternal, When: wire.Since, Date: t.UTC().AddDate(0, 0, -1).Truncate(24 * time.Hour)}}
+	err := p.c.Do(ctx, &search)
+	return search.UIDs, Fault("find new mail", err, false)
+}
