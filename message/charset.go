@@ -59,11 +59,7 @@ func (c charset) reader(r io.Reader) io.Reader {
 // transfer encoding is read as 8bit. Text in an unknown charset, and invalid octets in UTF-8 or
 // US-ASCII, are read as windows-1252.
 func (p *Part) Text(mail io.ReaderAt) io.Reader {
-	r, err := p.Decoded(mail)
-	if err != nil {
-		r = p.Open(mail)
-	}
-	return p.charsetIn(mail).reader(r)
+	return p.charsetIn(mail).reader(p.octets(mail))
 }
 
 // guess is a Transformer that keeps valid UTF-8 and reads all other octets as windows-1252.
@@ -102,16 +98,8 @@ func guessString(s string) string {
 	if utf8.ValidString(s) {
 		return s
 	}
-	var b strings.Builder
-	for i, r := range s {
-		if r == utf8.RuneError && s[i] >= utf8.RuneSelf {
-			if _, size := utf8.DecodeRuneInString(s[i:]); size == 1 {
-				r = charmap.Windows1252.DecodeByte(s[i])
-			}
-		}
-		b.WriteRune(r)
-	}
-	return b.String()
+	s, _, _ = transform.String(guess{}, s) // never fails
+	return s
 }
 
 func isASCII(b []byte) bool { return asciiPrefix(b) == len(b) }
@@ -128,4 +116,12 @@ func asciiPrefix(b []byte) int {
 		i++
 	}
 	return i
+}
+
+// octets is like Decoded, but reads an unknown transfer encoding as 8bit.
+func (p *Part) octets(mail io.ReaderAt) io.Reader {
+	if r, err := p.Decoded(mail); err == nil {
+		return r
+	}
+	return p.Open(mail)
 }

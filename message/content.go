@@ -1,5 +1,7 @@
 package message
 
+import "strings"
+
 const (
 	maxParams    = 100 // in one field
 	maxLanguages = 32
@@ -218,55 +220,17 @@ func lowerToken(token []byte) string {
 
 // sharedString returns b as a string, without allocating memory for the most frequent values.
 func sharedString(b []byte) string {
-	switch string(b) {
-	case "text":
-		return "text"
-	case "plain":
-		return "plain"
-	case "html":
-		return "html"
-	case "multipart":
-		return "multipart"
-	case "mixed":
-		return "mixed"
-	case "alternative":
-		return "alternative"
-	case "related":
-		return "related"
-	case "message":
-		return "message"
-	case "rfc822":
-		return "rfc822"
-	case "image":
-		return "image"
-	case "application":
-		return "application"
-	case "7bit":
-		return "7bit"
-	case "8bit":
-		return "8bit"
-	case "base64":
-		return "base64"
-	case "quoted-printable":
-		return "quoted-printable"
-	case "charset":
-		return "charset"
-	case "utf-8":
-		return "utf-8"
-	case "UTF-8":
-		return "UTF-8"
-	case "us-ascii":
-		return "us-ascii"
-	case "boundary":
-		return "boundary"
-	case "name":
-		return "name"
-	case "filename":
-		return "filename"
-	case "attachment":
-		return "attachment"
-	case "inline":
-		return "inline"
+	if s, ok := sharedStrings[string(b)]; ok {
+		return s
 	}
 	return string(b)
 }
+
+var sharedStrings = func() map[string]string {
+	all := map[string]string{}
+	for s := range strings.FieldsSeq(`text plain html multipart mixed alternative related message rfc822 image application
+		7bit 8bit base64 quoted-printable charset utf-8 UTF-8 us-ascii boundary name filename attachment inline`) {
+		all[s] = s
+	}
+	return all
+}()

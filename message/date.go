@@ -58,8 +58,8 @@ func parseDate(s string) time.Time {
 		default:
 			if m := monthNamed(word); m != 0 && month == 0 {
 				month = m
-			} else if o, ok := namedZone(word); ok {
-				offset = o
+			} else if hours, ok := zoneHours[strings.ToUpper(word)]; ok {
+				offset = hours * 3600
 			}
 		}
 	}
@@ -134,26 +134,6 @@ func numericZone(s string) int {
 	return offset
 }
 
-// namedZone returns the offset in seconds of the zones named in RFC 5322 §4.3.
-func namedZone(s string) (int, bool) {
-	const hour = 3600
-	switch strings.ToUpper(s) {
-	case "UT", "GMT", "UTC", "Z":
-		return 0, true
-	case "EDT":
-		return -4 * hour, true
-	case "EST", "CDT":
-		return -5 * hour, true
-	case "CST", "MDT":
-		return -6 * hour, true
-	case "MST", "PDT":
-		return -7 * hour, true
-	case "PST":
-		return -8 * hour, true
-	}
-	return 0, false
-}
-
 func monthNamed(s string) time.Month {
 	if len(s) < 3 {
 		return 0
@@ -164,3 +144,6 @@ func monthNamed(s string) time.Month {
 	}
 	return time.Month(i/3 + 1)
 }
+
+// zoneHours has the offsets of the zones named in RFC 5322 §4.3.
+var zoneHours = map[string]int{"UT": 0, "GMT": 0, "UTC": 0, "Z": 0, "EDT": -4, "EST": -5, "CDT": -5, "CST": -6, "MDT": -6, "MST": -7, "PDT": -7, "PST": -8}

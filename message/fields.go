@@ -1,18 +1,11 @@
 package message
 
-import "bytes"
-
 // AppendFields appends all fields with this name to dst, unchanged. Matcher.Header finds the same
 // matches in them as in the whole header, so a search for many texts in one field need not read the
 // other fields each time.
 func AppendFields(dst, header []byte, name string) []byte {
-	for len(header) > 0 {
-		field := header[:fieldLen(header)]
-		header = header[len(field):]
-		if isBlankLine(field) {
-			break
-		}
-		if n := fieldName(field); len(n) == len(name) && bytes.EqualFold(n, []byte(name)) {
+	for n, field := range headerFields(header) {
+		if isName(n, name) {
 			dst = append(dst, field...)
 		}
 	}

@@ -141,47 +141,16 @@ func fieldNamed(name []byte) field {
 	if len(name) > len(buf) {
 		return fieldOther
 	}
-	switch string(appendLower(buf[:0], name)) {
-	case "date":
-		return fieldDate
-	case "subject":
-		return fieldSubject
-	case "from":
-		return fieldFrom
-	case "sender":
-		return fieldSender
-	case "reply-to":
-		return fieldReplyTo
-	case "to":
-		return fieldTo
-	case "cc":
-		return fieldCc
-	case "bcc":
-		return fieldBcc
-	case "in-reply-to":
-		return fieldInReplyTo
-	case "message-id":
-		return fieldMessageID
-	case "references":
-		return fieldReferences
-	case "content-type":
-		return fieldContentType
-	case "content-transfer-encoding":
-		return fieldContentEncoding
-	case "content-id":
-		return fieldContentID
-	case "content-description":
-		return fieldContentDescription
-	case "content-disposition":
-		return fieldContentDisposition
-	case "content-language":
-		return fieldContentLanguage
-	case "content-location":
-		return fieldContentLocation
-	case "content-md5":
-		return fieldContentMD5
-	}
-	return fieldOther
+	return fieldsByName[string(appendLower(buf[:0], name))]
+}
+
+var fieldsByName = map[string]field{
+	"date": fieldDate, "subject": fieldSubject, "from": fieldFrom, "sender": fieldSender, "reply-to": fieldReplyTo,
+	"to": fieldTo, "cc": fieldCc, "bcc": fieldBcc,
+	"in-reply-to": fieldInReplyTo, "message-id": fieldMessageID, "references": fieldReferences,
+	"content-type": fieldContentType, "content-transfer-encoding": fieldContentEncoding, "content-id": fieldContentID,
+	"content-description": fieldContentDescription, "content-disposition": fieldContentDisposition,
+	"content-language": fieldContentLanguage, "content-location": fieldContentLocation, "content-md5": fieldContentMD5,
 }
 
 // appendLower appends b with its ASCII letters in lower case.

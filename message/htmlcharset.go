@@ -22,12 +22,8 @@ func (p *Part) charsetIn(mail io.ReaderAt) charset {
 	if !p.inHTML() {
 		return p.charset()
 	}
-	r, err := p.Decoded(mail)
-	if err != nil {
-		r = p.Open(mail)
-	}
 	head := make([]byte, htmlHead)
-	n, _ := io.ReadFull(r, head) // the caller reads the text again, and gets the same error
+	n, _ := io.ReadFull(p.octets(mail), head) // the caller reads the text again, and gets the same error
 	return charsetOfHTML(head[:n])
 }
 

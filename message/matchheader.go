@@ -9,13 +9,8 @@ import (
 // Header reports whether header has a field with this name whose decoded value contains the needle
 // (SEARCH HEADER, FROM, SUBJECT, ...). If the needle is empty, the field need only exist.
 func (x *Matcher) Header(header []byte, name string) bool {
-	for len(header) > 0 {
-		field := header[:fieldLen(header)]
-		header = header[len(field):]
-		if isBlankLine(field) {
-			break
-		}
-		if n := fieldName(field); len(n) != len(name) || !bytes.EqualFold(n, []byte(name)) {
+	for n, field := range headerFields(header) {
+		if !isName(n, name) {
 			continue
 		}
 		if len(x.needle) == 0 {
@@ -35,19 +30,11 @@ func (x *Matcher) Header(header []byte, name string) bool {
 func (x *Matcher) headerRange(r Range, mail io.ReaderAt) (bool, error) {
 	x.window, x.breaks = x.window[:0], false
 	for at := r.Start; at < r.End; {
-		n := int(min(r.End-at, matchBlock))
-		x.block = slices.Grow(x.block[:0], n)[:n]
-		if err := readAt(mail, x.block, at); err != nil {
-			return false, err
-		}
-		piece := x.block
-		if int64(n) < r.End-at {
-			piece = piece[:lastFieldEnd(piece)]
+		piece, err := x.readHeader(mail, at, r.End)
+		if err != nil || x.headerPiece(piece) {
+			return err == nil, err
 		}
 		at += int64(len(piece))
-		if x.headerPiece(piece) {
-			return true, nil
-		}
 	}
 	return false, nil
 }
@@ -117,4 +104,14 @@ func (x *Matcher) addField(b []byte) bool {
 	x.window = append(x.window, b...)
 	lower(x.window[kept:])
 	return true
+}
+
+// readHeader reads the piece of a header that begins at an offset, into x.block.
+func (x *Matcher) readHeader(mail io.ReaderAt, at, end int64) (piece []byte, err error) {
+	n := int(min(end-at, matchBlock))
+	x.block = slices.Grow(x.block[:0], n)[:n]
+	if err = readAt(mail, x.block, at); int64(n) < end-at {
+		n = lastFieldEnd(x.block)
+	}
+	return x.block[:n], err
 }

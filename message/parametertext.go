@@ -85,7 +85,7 @@ func joinSections(list []section) string {
 				label, s.value = parts[0], parts[2]
 			}
 		}
-		octets = appendPercent(octets, s.value)
+		octets = appendUnescaped(octets, s.value, '%')
 	}
 	if !percent {
 		return DecodeHeader(string(octets)) // some programs divide an encoded word
@@ -93,11 +93,11 @@ func joinSections(list []section) string {
 	return charsetNamed(label).text(octets)
 }
 
-// appendPercent appends s with each octet written as %C3 decoded.
-func appendPercent(dst []byte, s string) []byte {
+// appendUnescaped appends s, and decodes octets written as the mark and two hexadecimal digits.
+func appendUnescaped(dst []byte, s string, mark byte) []byte {
 	for i := 0; i < len(s); i++ {
 		c := s[i]
-		if c == '%' && i+2 < len(s) && isHex(s[i+1]) && isHex(s[i+2]) {
+		if c == mark && i+2 < len(s) && isHex(s[i+1]) && isHex(s[i+2]) {
 			c = unhex(s[i+1])<<4 | unhex(s[i+2])
 			i += 2
 		}

@@ -136,19 +136,13 @@ func (t *SearchedText) header(area Area, r Range, mail io.ReaderAt) error {
 		return nil
 	}
 	for at := r.Start; at < r.End; {
-		n := int(min(r.End-at, matchBlock))
-		t.x.block = slices.Grow(t.x.block[:0], n)[:n]
-		if err := readAt(mail, t.x.block, at); err != nil {
+		piece, err := t.x.readHeader(mail, at, r.End)
+		if err != nil {
 			return err
 		}
-		piece := t.x.block
-		if int64(n) < r.End-at {
-			piece = piece[:lastFieldEnd(piece)]
-			if len(piece) == n {
-				t.whole = false // the field may be cut here, which can change its decoded text
-			}
+		if at += int64(len(piece)); len(piece) == matchBlock && at < r.End {
+			t.whole = false // the field may be cut here, which can change its decoded text
 		}
-		at += int64(len(piece))
 		for len(piece) > 0 {
 			field := piece[:fieldLen(piece)]
 			piece = piece[len(field):]

@@ -2,7 +2,8 @@ package message
 
 import (
 	"bytes"
-	"strings"
+	"iter"
+	"slices"
 )
 
 // A Specifier selects a piece of a part (RFC 9051 §6.4.5).
@@ -80,20 +81,8 @@ func (m *Message) Section(path []int, spec Specifier) (Range, bool) {
 // fields are unchanged, and a blank line follows them. The case of names does not matter.
 func FilterHeader(header []byte, fields []string, not bool) []byte {
 	out := make([]byte, 0, min(len(header), 1024))
-	for len(header) > 0 {
-		field := header[:fieldLen(header)]
-		header = header[len(field):]
-		if isBlankLine(field) {
-			break
-		}
-		name := fieldName(field)
-		listed := false
-		for _, f := range fields {
-			if listed = len(f) == len(name) && strings.EqualFold(f, string(name)); listed {
-				break
-			}
-		}
-		if listed != not {
+	for name, field := range headerFields(header) {
+		if slices.ContainsFunc(fields, func(f string) bool { return isName(name, f) }) != not {
 			out = append(out, field...)
 		}
 	}
@@ -142,4 +131,21 @@ func fieldName(field []byte) []byte {
 
 func isBlankLine(line []byte) bool {
 	return len(line) == 1 && line[0] == '\n' || len(line) == 2 && line[0] == '\r' && line[1] == '\n'
+}
+
+// headerFields returns the names and whole texts of the fields before the first blank line. The name
+// is nil for a line that is not a field.
+func headerFields(header []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(name, field []byte) bool) {
+		for len(header) > 0 {
+			field := header[:fieldLen(header)]
+			if header = header[len(field):]; isBlankLine(field) || !yield(fieldName(field), field) {
+				return
+			}
+		}
+	}
+}
+
+func isName(name []byte, want string) bool {
+	return len(name) == len(want) && bytes.EqualFold(name, []byte(want))
 }

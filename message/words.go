@@ -94,17 +94,7 @@ func (d *wordDecoder) word(w encodedWord) {
 		d.octets = t.base64(d.octets, []byte(w.text))
 		return
 	}
-	for i := 0; i < len(w.text); i++ {
-		c := w.text[i]
-		switch {
-		case c == '_':
-			c = ' '
-		case c == '=' && i+2 < len(w.text) && isHex(w.text[i+1]) && isHex(w.text[i+2]):
-			c = unhex(w.text[i+1])<<4 | unhex(w.text[i+2])
-			i += 2
-		}
-		d.octets = append(d.octets, c)
-	}
+	d.octets = appendUnescaped(d.octets, strings.ReplaceAll(w.text, "_", " "), '=')
 }
 
 // text adds text outside encoded words.
