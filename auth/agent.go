@@ -11,10 +11,10 @@ import (
 // Many mail programs cannot send an authorization identity, and Dovecot accepts this form too.
 func (a *Authenticator) splitAgent(c Credentials) Credentials {
 	user, agent, ok := strings.Cut(c.User, "*")
-	if !ok || user == "" || agent == "" || !a.adminLogin || c.Identity != "" {
+	if !ok || user == "" || agent == "" || !a.o.AdminLogin || c.Identity != "" {
 		return c
 	}
-	if name, err := a.names.Normalize(c.User); err == nil && a.isUpstream(name) {
+	if name, err := a.o.Names.Normalize(c.User); err == nil && a.isUpstream(name) {
 		return c // the upstream may know this form too
 	}
 	c.Identity, c.User = user, agent
@@ -26,11 +26,11 @@ func (a *Authenticator) splitAgent(c Credentials) Credentials {
 // kind NoPerm.
 func (a *Authenticator) actFor(ctx context.Context, u mailbox.User, identity string) (mailbox.User, error) {
 	refused := &mailbox.Error{Kind: mailbox.NoPerm, Op: "login", Text: "not allowed to act for this user"}
-	name, err := a.names.Normalize(identity)
-	if err != nil || !a.adminLogin || !u.Admin {
+	name, err := a.o.Names.Normalize(identity)
+	if err != nil || !a.o.AdminLogin || !u.Admin {
 		return mailbox.User{}, refused
 	}
-	user, err := a.store.User(ctx, name) // also a user who has left a source of users
+	user, err := a.o.Users.User(ctx, name) // also a user who has left a source of users
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent, err == nil && user.Admin:
 		return mailbox.User{}, refused

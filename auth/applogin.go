@@ -46,8 +46,8 @@ func (a *Authenticator) verifyAppPassword(ctx context.Context, remote netip.Addr
 		u, reason, err = a.refuse(ctx, c.Password, reason)
 		return u, reason, true, err
 	}
-	if a.used != nil && time.Since(p.Used) >= useEvery {
-		a.used(u.Name, mailbox.AppPasswordUse{Hash: hash, At: time.Now().UTC().Truncate(time.Second), Address: remote.Unmap()})
+	if a.o.Used != nil && time.Since(p.Used) >= useEvery {
+		a.o.Used(u.Name, mailbox.AppPasswordUse{Hash: hash, At: time.Now().UTC().Truncate(time.Second), Address: remote.Unmap()})
 	}
 	// The server ends a connection when the hash in Password is no longer valid: here, when the app
 	// password is revoked.

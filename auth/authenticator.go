@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -80,24 +79,13 @@ type Options struct {
 // receive the events of all accounts. Otherwise an old password remains valid until its entry in
 // the cache expires.
 type Authenticator struct {
-	store    Directory // the users with their passwords
-	names    *Normalizer
-	hasher   *Hasher
-	cache    *cache
-	queue    *queue
-	throttle *throttle
-	renew    func(ctx context.Context, name, old, renewed string) error // or nil
-	upstream Upstreams
-	tokens   Tokens // or nil
-	saltKey  []byte
-	sources  Sources // or nil
-	log      zerolog.Logger
-	counters counters
-	refused  refusals
-
-	adminLogin     bool
-	used           func(user string, use mailbox.AppPasswordUse) // or nil
-	slowestRefusal atomic.Int64                                  // in ns; only with sources, see alignRefusal
+	o              Options
+	cache          *cache
+	queue          queue
+	throttle       *throttle
+	counters       counters
+	refused        refusals
+	slowestRefusal slowest // only with sources, see alignRefusal
 }
 
 // New returns an Authenticator.
@@ -106,23 +94,22 @@ func New(o Options) *Authenticator {
 		o.SaltKey = make([]byte, 32)
 		rand.Read(o.SaltKey)
 	}
-	return &Authenticator{store: o.Users, names: o.Names, hasher: o.Hasher,
-		cache: newCache(o.Cache, o.SaltKey), queue: newQueue(), refused: refusals{table: newTable[refusalKey, Refusal](maxRefusals)}, throttle: newThrottle(o.Throttle), renew: o.Renew, upstream: o.Upstreams, tokens: o.Tokens, saltKey: o.SaltKey, sources: o.Sources, log: o.Log,
-		adminLogin: o.AdminLogin, used: o.Used}
+	return &Authenticator{o: o, cache: newCache(o.Cache, o.SaltKey), throttle: newThrottle(o.Throttle),
+		refused: refusals{table: newTable[refusalKey, Refusal](maxRefusals)}}
 }
 
 // Mechanisms returns the SASL mechanisms for AUTH= capabilities. Some of them may work only for
 // users of upstreams.
 func (a *Authenticator) Mechanisms() []string {
 	list := Mechanisms()
-	if a.hasher.scram > 0 && a.upstream == nil && a.sources == nil { // both need the password
+	if a.o.Hasher.scram > 0 && a.o.Upstreams == nil && a.o.Sources == nil { // both need the password
 		list = append(list, SCRAM)
 	}
-	if a.tokens != nil {
+	if a.o.Tokens != nil {
 		return append(list, OAuthBearer, XOAuth2)
 	}
-	if a.upstream != nil {
-		list = append(list, a.upstream.Mechanisms()...)
+	if a.o.Upstreams != nil {
+		list = append(list, a.o.Upstreams.Mechanisms()...)
 	}
 	return list
 }
@@ -138,7 +125,7 @@ func (a *Authenticator) Login(ctx context.Context, remote netip.Addr, user, pass
 // login does the work of LoginAs, but does not check c.Identity for users of the local store.
 func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
 	user := c.User
-	name, _ := a.names.Normalize(user) // empty if no user can have it: throttle by address alone
+	name, _ := a.o.Names.Normalize(user) // empty if no user can have it: throttle by address alone
 	guess := a.cache.seal(name, c.secret())
 	a.counters.delayed.Add(1)
 	attempt, err := a.throttle.wait(ctx, name, remote, guess)
@@ -146,7 +133,7 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 	if errors.Is(err, ErrThrottled) {
 		a.counters.throttled.Add(1)
 		a.refused.add(user, remote, "throttled")
-		a.log.Info().Str("remote", remote.String()).Str("user", shorten(user)).Msg("authentication throttled")
+		a.o.Log.Info().Str("remote", remote.String()).Str("user", shorten(user)).Msg("authentication throttled")
 		return mailbox.User{}, err
 	} else if err != nil {
 		a.counters.errors.Add(1)
@@ -160,11 +147,11 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 		u, reason, err = a.verifyProof(ctx, remote, c)
 	case a.isUpstream(name):
 		reason = "upstream"
-		if identity, err := a.names.Normalize(c.Identity); err == nil {
+		if identity, err := a.o.Names.Normalize(c.Identity); err == nil {
 			c.Identity = identity // normalised, as Verify expects
 		}
 		if verify == nil {
-			verify = a.upstream.Verify
+			verify = a.o.Upstreams.Verify
 		}
 		u, err = verify(ctx, remote, name, c)
 	case c.Mechanism != "": // never compare a token with a password
@@ -175,9 +162,7 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 			u, reason, err = a.verify(ctx, remote, name, c, guess)
 		}
 	}
-	if name == "" {
-		name = u.Name // the client has sent only a token
-	}
+	name = cmp.Or(name, u.Name) // the client may have sent only a token
 	refused, isToken := errors.AsType[*TokenError](err)
 	wrong := errors.Is(err, ErrCredentials) && !(isToken && refused.Expired)
 	if !wrong && err != nil {
@@ -195,7 +180,7 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 		a.refused.add(user, remote, reason)
 		// The filter in docs/logs.md relies on the order of the fields: the address must come before
 		// any text from the client.
-		line := a.log.Warn().Str("remote", remote.String()).Str("reason", reason).Str("user", shorten(user))
+		line := a.o.Log.Warn().Str("remote", remote.String()).Str("reason", reason).Str("user", shorten(user))
 		if isToken && refused.Found != "" {
 			line = line.Str("found", refused.Found)
 		}
@@ -203,7 +188,7 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 	case isToken && refused.Expired:
 		a.counters.disabled.Add(1)
 		a.refused.add(user, remote, "expired")
-		a.log.Info().Str("remote", remote.String()).Str("user", shorten(user)).Msg("login with an expired token")
+		a.o.Log.Info().Str("remote", remote.String()).Str("user", shorten(user)).Msg("login with an expired token")
 	case errors.Is(err, ErrDisabled), errors.Is(err, ErrExpired):
 		a.counters.disabled.Add(1)
 		message, reason := "login of a disabled user", "disabled"
@@ -211,7 +196,7 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 			message, reason = "login with an expired password", "expired"
 		}
 		a.refused.add(user, remote, reason)
-		a.log.Info().Str("remote", remote.String()).Str("user", name).Msg(message)
+		a.o.Log.Info().Str("remote", remote.String()).Str("user", name).Msg(message)
 	default:
 		a.counters.errors.Add(1)
 	}
@@ -242,12 +227,12 @@ func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c C
 	if err != nil || c.Identity == "" || c.Identity == c.User || a.isNameOf(u, c.Identity) {
 		return u, err
 	}
-	if name, err := a.names.Normalize(c.User); err == nil && a.isUpstream(name) {
+	if name, err := a.o.Names.Normalize(c.User); err == nil && a.isUpstream(name) {
 		return u, nil // the upstream has checked c.Identity
 	}
 	user, err := a.actFor(ctx, u, c.Identity)
 	if mailbox.KindOf(err) == mailbox.NoPerm {
-		a.log.Info().Str("remote", remote.String()).Str("user", u.Name).Str("authzid", shorten(c.Identity)).Msg("login refused: the user may not act for somebody else")
+		a.o.Log.Info().Str("remote", remote.String()).Str("user", u.Name).Str("authzid", shorten(c.Identity)).Msg("login refused: the user may not act for somebody else")
 	}
 	return user, err
 }
@@ -255,15 +240,12 @@ func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c C
 // isUpstream reports whether an upstream verifies the logins of the user with this name. The cache
 // does not store such logins.
 func (a *Authenticator) isUpstream(name string) bool {
-	return a.upstream != nil && name != "" && a.upstream.Serves(name)
+	return a.o.Upstreams != nil && name != "" && a.o.Upstreams.Serves(name)
 }
 
 func (a *Authenticator) isNameOf(u mailbox.User, name string) bool {
-	name, err := a.names.Normalize(name)
-	if err != nil {
-		return false
-	}
-	return u.Name == name || slices.Contains(u.Aliases, name)
+	name, err := a.o.Names.Normalize(name)
+	return err == nil && (u.Name == name || slices.Contains(u.Aliases, name))
 }
 
 // OnEvents removes accounts with changed credentials from the cache.
@@ -300,42 +282,40 @@ func (a *Authenticator) verify(ctx context.Context, remote netip.Addr, name stri
 	if name == "" {
 		return a.refuse(ctx, password, "bad-name")
 	}
-	if a.sources != nil {
+	if a.o.Sources != nil {
 		defer a.alignRefusal(ctx, time.Now(), &err)
 	}
-	u, err = a.store.User(ctx, name)
-	if a.sources != nil && (mailbox.KindOf(err) == mailbox.NonExistent || err == nil && u.Password == "") {
+	u, err = a.o.Users.User(ctx, name)
+	if a.o.Sources != nil && (mailbox.KindOf(err) == mailbox.NonExistent || err == nil && u.Password == "") {
 		u, reason, err = a.askSources(ctx, remote, cmp.Or(u.Name, name), c) // not by an alias, which only the store knows
 		if err == nil {
 			a.cache.remember(bySource, guess, u, generation)
 		}
 		return u, reason, err
 	}
-	if mailbox.KindOf(err) == mailbox.NonExistent {
+	switch {
+	case mailbox.KindOf(err) == mailbox.NonExistent:
 		return a.refuse(ctx, password, "unknown-user")
-	}
-	if err != nil {
+	case err != nil:
 		return mailbox.User{}, "", err
-	}
-	if u.Password == "" || password == "" || len(password) > MaxPasswordLen {
+	case u.Password == "" || password == "" || len(password) > MaxPasswordLen:
 		return a.refuse(ctx, password, "no-password")
-	}
-	if u.Locked() {
+	case u.Locked():
 		return a.refuse(ctx, password, "locked")
 	}
-	right, odd, err := a.hasher.check(ctx, u.Password, password)
+	right, odd, err := a.o.Hasher.check(ctx, u.Password, password)
 	switch {
 	case err != nil:
 		return mailbox.User{}, "", err
 	case !right:
-		if err := a.hasher.disguise(ctx, password, odd); err != nil {
+		if err := a.o.Hasher.disguise(ctx, password, odd); err != nil {
 			return mailbox.User{}, "", err
 		}
 		return mailbox.User{}, "wrong-password", ErrCredentials
 	case u.Disabled:
 		return u, "", ErrDisabled
 	}
-	if a.renew != nil && a.hasher.Outdated(u.Password) {
+	if a.o.Renew != nil && a.o.Hasher.Outdated(u.Password) {
 		u.Password = a.renewHash(ctx, u, password)
 	}
 	a.cache.remember(name, guess, u, generation)
@@ -346,19 +326,19 @@ func (a *Authenticator) verify(ctx context.Context, remote netip.Addr, name stri
 // one with the current cost, and returns the hash that is now stored. If the replacement fails, the
 // login still succeeds, and the next login tries again.
 func (a *Authenticator) renewHash(ctx context.Context, u mailbox.User, password string) string {
-	hash, err := a.hasher.Hash(ctx, password)
+	hash, err := a.o.Hasher.Hash(ctx, password)
 	if err == nil {
-		err = a.renew(ctx, u.Name, u.Password, hash)
+		err = a.o.Renew(ctx, u.Name, u.Password, hash)
 	}
 	if err != nil {
-		a.log.Warn().Err(err).Str("user", u.Name).Msg("password hash cannot be renewed")
+		a.o.Log.Warn().Err(err).Str("user", u.Name).Msg("password hash cannot be renewed")
 		return u.Password
 	}
 	a.counters.renewed.Add(1)
-	a.hasher.logins.AddVerified(hash, password)
+	a.o.Hasher.logins.AddVerified(hash, password)
 	// Another login of the user may have renewed the hash first. Then its hash is stored.
-	if now, err := a.store.User(ctx, u.Name); err == nil && now.Password != hash {
-		if same, err := a.hasher.Verify(ctx, now.Password, password); err == nil && same {
+	if now, err := a.o.Users.User(ctx, u.Name); err == nil && now.Password != hash {
+		if same, err := a.o.Hasher.Verify(ctx, now.Password, password); err == nil && same {
 			return now.Password
 		}
 	}
@@ -368,9 +348,9 @@ func (a *Authenticator) renewHash(ctx context.Context, u mailbox.User, password 
 // refuse returns ErrCredentials after the time that the check of a wrong password takes.
 func (a *Authenticator) refuse(ctx context.Context, password, reason string) (mailbox.User, string, error) {
 	password = password[:min(len(password), MaxPasswordLen)]
-	err := a.hasher.spend(ctx, password)
+	err := a.o.Hasher.spend(ctx, password)
 	if err == nil {
-		err = a.hasher.disguise(ctx, password, 0)
+		err = a.o.Hasher.disguise(ctx, password, 0)
 	}
 	if err != nil {
 		return mailbox.User{}, "", err

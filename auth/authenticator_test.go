@@ -226,7 +226,7 @@ func TestStoreDown(t *testing.T) {
 // neither login gets an answer.
 func TestUnknownUserCostsAHash(t *testing.T) {
 	s := newTestServer(t, func(o *Options) { o.Throttle.Disabled = true })
-	h := s.Authenticator.hasher
+	h := s.Authenticator.o.Hasher
 	if err := h.memory.Acquire(t.Context(), h.budget); err != nil {
 		t.Fatal(err)
 	}

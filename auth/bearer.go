@@ -85,42 +85,37 @@ func parseOAuthBearer(s string) (c Credentials, ok bool) {
 			return c, false
 		}
 	}
-	ok = readPairs(&c, pairs)
+	c.Token, ok = readToken(pairs)
 	return c, ok
 }
 
 // parseXOAuth2 parses "user=name^Aauth=Bearer token^A^A".
-func parseXOAuth2(s string) (c Credentials, ok bool) {
-	user, pairs, _ := strings.Cut(s, "\x01")
-	if c.User, ok = strings.CutPrefix(user, "user="); !ok {
-		return c, false
-	}
-	ok = readPairs(&c, pairs)
-	return c, ok
+func parseXOAuth2(s string) (Credentials, bool) {
+	first, pairs, _ := strings.Cut(s, "\x01")
+	user, named := strings.CutPrefix(first, "user=")
+	token, ok := readToken(pairs)
+	return Credentials{User: user, Token: token}, named && ok
 }
 
-// readPairs reads any number of "key=value^A", and a final "^A". It ignores unknown keys (RFC 7628
-// §3.1).
-func readPairs(c *Credentials, s string) bool {
+// readToken finds the token in any number of "key=value^A" and a final "^A". It ignores unknown keys
+// (RFC 7628 §3.1).
+func readToken(s string) (token string, ok bool) {
 	s, ended := strings.CutSuffix(s, "\x01\x01")
-	if !ended {
-		return false
-	}
 	for pair := range strings.SplitSeq(s, "\x01") {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			return false
+			return "", false
 		}
 		if key != "auth" {
 			continue
 		}
-		scheme, token, ok := strings.Cut(value, " ")
-		if !ok || !strings.EqualFold(scheme, "Bearer") || c.Token != "" {
-			return false
+		scheme, rest, ok := strings.Cut(value, " ")
+		if !ok || !strings.EqualFold(scheme, "Bearer") || token != "" {
+			return "", false
 		}
-		c.Token = strings.TrimLeft(token, " ")
+		token = strings.TrimLeft(rest, " ")
 	}
-	return c.Token != "" && strings.IndexFunc(c.Token, func(r rune) bool { return r <= ' ' || r >= 0x7f }) < 0
+	return token, ended && token != "" && !strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r >= 0x7f })
 }
 
 // readSASLName decodes a saslname (RFC 5801 §4): "=2C" is a comma, "=3D" an equals sign.

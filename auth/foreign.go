@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/starling-mail/starling/internal/pause"
@@ -48,14 +49,22 @@ func (h *Hasher) disguise(ctx context.Context, password string, odd time.Duratio
 			return err
 		}
 	}
-	slowest := h.slowest.Load()
-	for int64(odd) > slowest && !h.slowest.CompareAndSwap(slowest, int64(odd)) {
-		slowest = h.slowest.Load()
-	}
-	if err := pause.Sleep(ctx, min(time.Duration(slowest)-odd, maxDisguise)); err != nil {
+	if err := pause.Sleep(ctx, min(h.slowest.note(odd)-odd, maxDisguise)); err != nil {
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "login", Err: err}
 	}
 	return nil
+}
+
+// A slowest is the longest time of an operation so far.
+type slowest struct{ atomic.Int64 }
+
+// note records that the operation took d, and returns the longest time before that.
+func (s *slowest) note(d time.Duration) time.Duration {
+	before := s.Load()
+	for int64(d) > before && !s.CompareAndSwap(before, int64(d)) {
+		before = s.Load()
+	}
+	return time.Duration(before)
 }
 
 // adopt returns the stored form of a hash that an administrator has given. A hash with the

@@ -6,9 +6,7 @@ import (
 	"crypto/rand"
 	"runtime"
 	"strings"
-	"sync/atomic"
 	"time"
-	"unicode/utf8"
 
 	"golang.org/x/crypto/argon2"
 	"golang.org/x/sync/semaphore"
@@ -47,7 +45,7 @@ type Hasher struct {
 	budget  int64 // KiB
 	logins  *logins.Memory
 	memory  *semaphore.Weighted
-	slowest atomic.Int64 // time of the slowest check of a hash with other parameters, in ns
+	slowest slowest // of the checks of hashes with other parameters
 
 	counters hashCounters
 }
@@ -87,10 +85,7 @@ func (h *Hasher) compute(ctx context.Context, password string, salt []byte) (has
 			hash = phc{params: h.params, salt: salt, key: h.params.derive(password, salt, keyLen)}.String()
 		}
 	})
-	if waited != nil {
-		return "", waited
-	}
-	return hash, err
+	return hash, cmp.Or(waited, err)
 }
 
 // Verify reports whether hash belongs to password. The hash is a result of Hash, or has the form of
@@ -187,13 +182,11 @@ func (h *Hasher) run(ctx context.Context, memory uint32, compute func()) error {
 // differently. If the profile does not allow the password, it stays unchanged: another server may
 // have accepted it.
 func prepare(password string) string {
-	for i := range len(password) {
-		if password[i] >= utf8.RuneSelf {
-			if s, err := precis.OpaqueString.String(password); err == nil {
-				return s
-			}
-			break
-		}
+	if isASCII(password) {
+		return password
+	}
+	if s, err := precis.OpaqueString.String(password); err == nil {
+		return s
 	}
 	return password
 }

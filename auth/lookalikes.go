@@ -63,17 +63,14 @@ func mixesScripts(s string) bool {
 // scriptOf returns the script of the letter r, or "" for digits and other characters that all
 // scripts share.
 func scriptOf(r rune) string {
-	if r < utf8.RuneSelf {
-		if unicode.IsLetter(r) {
-			return "Latin"
-		}
+	switch {
+	case unicode.Is(unicode.Latin, r): // the usual case
+		return "Latin"
+	case unicode.In(r, unicode.Common, unicode.Inherited):
 		return ""
 	}
 	for name, table := range unicode.Scripts {
 		if unicode.Is(table, r) {
-			if name == "Common" || name == "Inherited" {
-				return ""
-			}
 			return name
 		}
 	}
@@ -98,7 +95,7 @@ func lookalikes(name string) []string {
 		latin = replace(latin, a.letters, a.latin)
 	}
 	var list []string
-	if latin != name && isASCIIName(latin) {
+	if latin != name && isASCII(latin) {
 		list = append(list, latin)
 	}
 	local, domain, hasDomain := strings.Cut(latin, "@") // most local parts have no lookalike
@@ -117,7 +114,7 @@ func lookalikes(name string) []string {
 	return list
 }
 
-func isASCIIName(s string) bool {
+func isASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf })
 }
 

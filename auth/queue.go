@@ -9,33 +9,23 @@ import (
 // user log in at the same time. Then only the first of these logins has to compute the hash, and the
 // others find the user in the cache.
 type queue struct {
-	mu    sync.Mutex
-	first map[seal]chan struct{} // closed when the first login has ended
+	first sync.Map // for each seal, a channel that is closed when its first login has ended
 }
-
-func newQueue() *queue { return &queue{first: map[seal]chan struct{}{}} }
 
 // enter returns immediately for the first login with this seal. The caller must call leave after the
 // login. Otherwise enter waits until the first login has left, or until ctx ends, and reports that
 // it has waited.
 func (q *queue) enter(ctx context.Context, s seal) (waited bool, leave func()) {
-	q.mu.Lock()
-	first := q.first[s]
-	if first != nil {
-		q.mu.Unlock()
+	ended := make(chan struct{})
+	if first, waits := q.first.LoadOrStore(s, ended); waits {
 		select {
-		case <-first:
+		case <-first.(chan struct{}):
 		case <-ctx.Done():
 		}
 		return true, func() {}
 	}
-	first = make(chan struct{})
-	q.first[s] = first
-	q.mu.Unlock()
 	return false, func() {
-		q.mu.Lock()
-		delete(q.first, s)
-		q.mu.Unlock()
-		close(first)
+		q.first.Delete(s)
+		close(ended)
 	}
 }

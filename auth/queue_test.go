@@ -15,11 +15,11 @@ func TestLoginsTogether(t *testing.T) {
 	for password, want := range map[string]struct{ logins, hashes int }{"secret": {devices, 1}, "wrong": {0, devices}} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newTestServer(t, func(o *Options) { o.Throttle.Disabled = true })
-			budget := s.Authenticator.hasher.budget
-			if err := s.Authenticator.hasher.memory.Acquire(t.Context(), budget); err != nil { // no hash can be computed yet
+			budget := s.Authenticator.o.Hasher.budget
+			if err := s.Authenticator.o.Hasher.memory.Acquire(t.Context(), budget); err != nil { // no hash can be computed yet
 				t.Fatal(err)
 			}
-			before := s.Authenticator.hasher.counters.done.Load()
+			before := s.Authenticator.o.Hasher.counters.done.Load()
 			var mu sync.Mutex
 			logins := 0
 			var all sync.WaitGroup
@@ -33,13 +33,13 @@ func TestLoginsTogether(t *testing.T) {
 				})
 			}
 			synctest.Wait()
-			s.Authenticator.hasher.memory.Release(budget)
+			s.Authenticator.o.Hasher.memory.Release(budget)
 			all.Wait()
-			if hashes := int(s.Authenticator.hasher.counters.done.Load() - before); logins != want.logins || hashes != want.hashes {
+			if hashes := int(s.Authenticator.o.Hasher.counters.done.Load() - before); logins != want.logins || hashes != want.hashes {
 				t.Errorf("password %q: %d logins and %d computed hashes, want %+v", password, logins, hashes, want)
 			}
-			if n := len(s.queue.first); n > 0 {
-				t.Errorf("%d logins are still in the queue", n)
+			for range s.queue.first.Range {
+				t.Error("a login is still in the queue")
 			}
 		})
 	}
@@ -47,7 +47,7 @@ func TestLoginsTogether(t *testing.T) {
 
 // TestLeaveQueue lets a login end while it waits for another one.
 func TestLeaveQueue(t *testing.T) {
-	q := newQueue()
+	q := new(queue)
 	waited, leave := q.enter(t.Context(), seal{1})
 	if waited {
 		t.Error("the first login waited")

@@ -138,12 +138,10 @@ func renameIn(u mailbox.User, from, to string, keep bool) (c mailbox.UserChange,
 				aliases = append(aliases, name)
 			}
 		}
-		if name == u.Name {
-			if now != name {
-				c.Name = &now
-			}
-		} else {
+		if name != u.Name {
 			aliases = append(aliases, now)
+		} else if now != name {
+			c.Name = &now
 		}
 	}
 	slices.Sort(aliases)

@@ -69,7 +69,7 @@ func TestRenew(t *testing.T) {
 	}
 	// If a new password is set between the check and the renewal, it stays.
 	third := with(HashOptions{Memory: 8, Time: 5})
-	set := New(Options{Users: s.store, Names: newTestNames(t), Hasher: third.Authenticator.hasher, Throttle: ThrottleOptions{Disabled: true},
+	set := New(Options{Users: s.store, Names: newTestNames(t), Hasher: third.Authenticator.o.Hasher, Throttle: ThrottleOptions{Disabled: true},
 		Renew: func(ctx context.Context, name, old, renewed string) error {
 			if err := s.SetPassword(ctx, name, "other"); err != nil {
 				return err
@@ -90,7 +90,7 @@ func TestRenew(t *testing.T) {
 // TestRenewForeign: the first login with the right password replaces a hash from another server.
 func TestRenewForeign(t *testing.T) {
 	s := newTestServer(t, func(o *Options) { o.Throttle.Disabled = true })
-	a := New(Options{Users: s.store, Names: newTestNames(t), Hasher: s.Authenticator.hasher, Renew: s.store.RenewPassword, Throttle: ThrottleOptions{Disabled: true}})
+	a := New(Options{Users: s.store, Names: newTestNames(t), Hasher: s.Authenticator.o.Hasher, Renew: s.store.RenewPassword, Throttle: ThrottleOptions{Disabled: true}})
 	s.Authenticator = a
 	for _, foreign := range []string{"{SSHA}MksjCghFoI9OBpvue+eoak/lfYlsv4I3", "{BLF-CRYPT}$2y$05$aqbxscDz1wpTKZibNWrnVertHgUTNXnuXTHw.I5f4b/AV5WxlgyGK"} {
 		if err := s.store.UpdateUser(t.Context(), s.alice.Name, mailbox.UserChange{Password: &foreign}); err != nil {

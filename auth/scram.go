@@ -196,7 +196,7 @@ func channelBindings(kind scram.ChannelBindingType, state *tls.ConnectionState, 
 // user had some. So it does not tell who has an account here.
 func (a *Authenticator) Keys(ctx context.Context, user string) (Keys, error) {
 	user = a.splitAgent(Credentials{User: user}).User // in "alice*root", the password is that of root
-	name, err := a.names.Normalize(user)
+	name, err := a.o.Names.Normalize(user)
 	if err == nil {
 		u, err := a.usersFor(Credentials{}).User(ctx, name)
 		if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
@@ -206,12 +206,12 @@ func (a *Authenticator) Keys(ctx context.Context, user string) (Keys, error) {
 			return Keys{hash: u.Password, stored: stored}, nil
 		}
 	}
-	salt := hmac.New(sha256.New, a.saltKey)
+	salt := hmac.New(sha256.New, a.o.SaltKey)
 	salt.Write([]byte(name))
 	keys := make([]byte, 2*sha256.Size)
 	rand.Read(keys)
 	return Keys{stored: scram.StoredCredentials{
-		KeyFactors: scram.KeyFactors{Salt: string(salt.Sum(nil)[:saltLen]), Iters: a.hasher.scram},
+		KeyFactors: scram.KeyFactors{Salt: string(salt.Sum(nil)[:saltLen]), Iters: a.o.Hasher.scram},
 		StoredKey:  keys[:sha256.Size], ServerKey: keys[sha256.Size:],
 	}}, nil
 }

@@ -131,7 +131,7 @@ func TestSCRAM(t *testing.T) {
 		t.Errorf("alice logs in for another user: got %v, want an error of kind NoPerm", err)
 	}
 	// After a login with the password, the user has keys.
-	s.renew = s.store.RenewPassword
+	s.o.Renew = s.store.RenewPassword
 	if _, err := s.Login(t.Context(), testRemote, "old", "secret"); err != nil {
 		t.Fatal(err)
 	}

@@ -13,20 +13,9 @@ import (
 	"github.com/xdg-go/stringprep"
 )
 
-// scramKeys are the stored form of a password for SCRAM (RFC 5802 §3).
-type scramKeys struct {
-	iterations int
-	salt       []byte
-	stored     []byte // verifies the client
-	server     []byte // proves to the client that this is the right server
-}
-
-// deriveSCRAM computes the keys of a password.
-func deriveSCRAM(digest func() hash.Hash, password string, salt []byte, iterations int) (scramKeys, error) {
-	salted, err := pbkdf2.Key(digest, password, salt, iterations, digest().Size())
-	if err != nil {
-		return scramKeys{}, err
-	}
+// deriveSCRAM computes the keys of a password (RFC 5802 §3).
+func deriveSCRAM(digest func() hash.Hash, password string, f scram.KeyFactors) (scram.StoredCredentials, error) {
+	salted, err := pbkdf2.Key(digest, password, []byte(f.Salt), f.Iters, digest().Size())
 	sign := func(text string) []byte {
 		h := hmac.New(digest, salted)
 		h.Write([]byte(text))
@@ -34,29 +23,26 @@ func deriveSCRAM(digest func() hash.Hash, password string, salt []byte, iteratio
 	}
 	stored := digest()
 	stored.Write(sign("Client Key"))
-	return scramKeys{iterations: iterations, salt: salt, stored: stored.Sum(nil), server: sign("Server Key")}, nil
+	return scram.StoredCredentials{KeyFactors: f, StoredKey: stored.Sum(nil), ServerKey: sign("Server Key")}, err
 }
 
-func (k scramKeys) String() string {
-	b64 := base64.StdEncoding.EncodeToString
-	return fmt.Sprintf("%d,%s,%s,%s", k.iterations, b64(k.salt), b64(k.stored), b64(k.server))
-}
-
-// readSCRAM parses the output of String.
-func readSCRAM(digest func() hash.Hash, s string) (k scramKeys, err error) {
+// readSCRAM parses the stored form of keys: the iterations, the salt, the stored key and the server key.
+func readSCRAM(digest func() hash.Hash, s string) (k scram.StoredCredentials, err error) {
 	parts := strings.Split(s, ",")
 	if len(parts) != 4 {
 		return k, errBadHash
 	}
-	if k.iterations, err = iterations(parts[0]); err != nil {
+	if k.Iters, err = iterations(parts[0]); err != nil {
 		return k, err
 	}
-	for i, field := range []*[]byte{&k.salt, &k.stored, &k.server} {
+	var salt []byte
+	for i, field := range []*[]byte{&salt, &k.StoredKey, &k.ServerKey} {
 		*field, err = base64.StdEncoding.DecodeString(parts[i+1])
 		if err != nil || len(*field) == 0 || i > 0 && len(*field) != digest().Size() {
 			return k, errBadHash
 		}
 	}
+	k.Salt = string(salt)
 	return k, nil
 }
 
@@ -68,8 +54,8 @@ func parseSCRAM(name string, digest func() hash.Hash, s string) (foreign, error)
 	}
 	return foreign{scheme: name, data: s, match: func(password []byte) bool {
 		fits := func(form string) bool {
-			got, err := deriveSCRAM(digest, form, k.salt, k.iterations)
-			return err == nil && equal(got.stored, k.stored)
+			got, err := deriveSCRAM(digest, form, k.KeyFactors)
+			return err == nil && equal(got.StoredKey, k.StoredKey)
 		}
 		// Some servers derive the keys from the password as it was typed.
 		typed, prepared := string(password), saslPrep(string(password))
@@ -90,16 +76,14 @@ const scramPrefix = "{" + SCRAM + "}"
 
 // newSCRAM returns the stored form of a new password.
 func newSCRAM(password string, salt []byte, iterations int) (string, error) {
-	k, err := deriveSCRAM(sha256.New, saslPrep(password), salt, iterations)
-	return scramPrefix + k.String(), err
+	k, err := deriveSCRAM(sha256.New, saslPrep(password), scram.KeyFactors{Salt: string(salt), Iters: iterations})
+	b64 := base64.StdEncoding.EncodeToString
+	return fmt.Sprintf("%s%d,%s,%s,%s", scramPrefix, iterations, b64(salt), b64(k.StoredKey), b64(k.ServerKey)), err
 }
 
 // scramCredentials returns the keys in a stored hash. It returns false for hashes of other kinds.
-func scramCredentials(hash string) (c scram.StoredCredentials, ok bool) {
+func scramCredentials(hash string) (scram.StoredCredentials, bool) {
 	data, ok := strings.CutPrefix(hash, scramPrefix)
-	if !ok {
-		return c, false
-	}
 	k, err := readSCRAM(sha256.New, data)
-	return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(k.salt), Iters: k.iterations}, StoredKey: k.stored, ServerKey: k.server}, err == nil
+	return k, ok && err == nil
 }

@@ -39,16 +39,16 @@ type ProtocolSources interface {
 
 // sourcesFor returns the sources for a login. There must be some.
 func (a *Authenticator) sourcesFor(c Credentials) Sources {
-	if s, ok := a.sources.(ProtocolSources); ok {
+	if s, ok := a.o.Sources.(ProtocolSources); ok {
 		return s.For(c)
 	}
-	return a.sources
+	return a.o.Sources
 }
 
 // usersFor returns the users who may log in as c does.
 func (a *Authenticator) usersFor(c Credentials) Directory {
-	if a.sources == nil {
-		return a.store
+	if a.o.Sources == nil {
+		return a.o.Users
 	}
 	return a.sourcesFor(c)
 }
@@ -93,12 +93,8 @@ func (a *Authenticator) alignRefusal(ctx context.Context, start time.Time, err *
 	if !errors.Is(*err, ErrCredentials) {
 		return
 	}
-	took := int64(time.Since(start))
-	slowest := a.slowestRefusal.Load()
-	for took > slowest && !a.slowestRefusal.CompareAndSwap(slowest, took) {
-		slowest = a.slowestRefusal.Load()
-	}
-	if e := pause.Sleep(ctx, min(time.Duration(slowest), maxDisguise)-time.Duration(took)); e != nil {
+	took := time.Since(start)
+	if e := pause.Sleep(ctx, min(a.slowestRefusal.note(took), maxDisguise)-took); e != nil {
 		*err = &mailbox.Error{Kind: mailbox.Unavailable, Op: "login", Err: e}
 	}
 }

@@ -30,7 +30,7 @@ type hashCounters struct {
 
 // Stats returns the current counts.
 func (a *Authenticator) Stats() Stats {
-	n, h := &a.counters, &a.hasher.counters
+	n, h := &a.counters, &a.o.Hasher.counters
 	return Stats{
 		OK: n.ok.Load(), Cached: n.cached.Load(), Renewed: n.renewed.Load(), Failed: n.failed.Load(), Disabled: n.disabled.Load(),
 		Throttled: n.throttled.Load(), Errors: n.errors.Load(), Delayed: n.delayed.Load(),

@@ -312,10 +312,8 @@ func (t *throttle) delay(f *failures) time.Duration {
 		return 0
 	}
 	d := t.o.Base
-	for range min(f.count-1, 32) {
-		if d *= 2; d >= t.o.Max {
-			return t.o.Max
-		}
+	for i := 1; i < f.count && i <= 32 && d < t.o.Max; i++ {
+		d *= 2
 	}
 	return min(d, t.o.Max)
 }

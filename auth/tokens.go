@@ -47,10 +47,10 @@ func (e *TokenError) Unwrap() error { return ErrCredentials }
 // verifyToken checks the token of a user in the local store. With ErrCredentials, it also returns
 // the reason.
 func (a *Authenticator) verifyToken(ctx context.Context, remote netip.Addr, c Credentials) (u mailbox.User, reason string, err error) {
-	if a.tokens == nil {
+	if a.o.Tokens == nil {
 		return a.refuse(ctx, "", "no-tokens")
 	}
-	token, err := a.tokens.Verify(ctx, c.Token)
+	token, err := a.o.Tokens.Verify(ctx, c.Token)
 	if refused, ok := errors.AsType[*TokenError](err); ok {
 		return mailbox.User{}, refused.Reason, err
 	} else if err != nil {
@@ -69,7 +69,7 @@ func (a *Authenticator) verifyToken(ctx context.Context, remote netip.Addr, c Cr
 // trusted returns the user with this name, if the user may log in. The caller has verified the
 // client without a password. With ErrCredentials, trusted also returns the reason.
 func (a *Authenticator) trusted(ctx context.Context, remote netip.Addr, name string, c Credentials) (u mailbox.User, reason string, err error) {
-	if name, err = a.names.Normalize(name); err != nil {
+	if name, err = a.o.Names.Normalize(name); err != nil {
 		return mailbox.User{}, "bad-name", ErrCredentials
 	}
 	u, err = a.usersFor(c).User(ctx, name)

@@ -49,7 +49,7 @@ func (t *tcpNetwork) admit(raw net.Conn) (name string, s *tlsStream, err error) 
 	config, shown := t.id.config("")
 	ctx, cancel := context.WithTimeout(t.ctx, handshakeTimeout)
 	defer cancel()
-	s, err = t.authenticate(ctx, raw, tls.Server(raw, config), shown, func(n string) error {
+	s, err = t.authenticate(ctx, tls.Server(raw, config), shown, func(n string) error {
 		if n == t.o.Name {
 			return errors.New("another node has the name of this node")
 		}

@@ -82,12 +82,9 @@ func advertised(bound netip.Addr, others []netip.Addr, from func(netip.Addr) net
 	return netip.Addr{}, fmt.Errorf("cannot choose the address to advertise: set cluster.advertise_gossip; addresses of this machine: %s", strings.Join(all, ", "))
 }
 
-// advertise chooses the gossip address that this node advertises. The choice depends on the current
-// interfaces and routes.
+// advertise chooses the gossip address that this node advertises if bound is unspecified. The choice
+// depends on the current interfaces and routes.
 func (t *tcpNetwork) advertise(ctx context.Context, bound netip.Addr) (netip.Addr, error) {
-	if !bound.IsUnspecified() {
-		return bound, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var others []netip.Addr

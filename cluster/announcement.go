@@ -26,12 +26,7 @@ var errAnnouncement = errors.New("malformed announcement of a node's interest")
 // bucket, plus one if the bucket is added.
 type toggle uint32
 
-func newToggle(bucket uint32, on bool) toggle {
-	if on {
-		return toggle(2*bucket + 1)
-	}
-	return toggle(2 * bucket)
-}
+func newToggle(bucket uint32, on bool) toggle { return toggle(2*bucket) + toggle(flagByte(on)) }
 
 func (t toggle) bucket() uint32 { return uint32(t / 2) }
 func (t toggle) on() bool       { return t%2 == 1 }

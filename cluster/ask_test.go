@@ -211,16 +211,12 @@ func (m *member) cutOne(name string, out bool) {
 	address := m.peers[name].member.Stream
 	m.mu.RUnlock()
 	if !out {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.conn.Close()
+		(*s.conn.Load()).Close()
 		return
 	}
-	m.tcpNetwork().streams.mu.Lock()
-	defer m.tcpNetwork().streams.mu.Unlock()
-	for k := range m.tcpNetwork().streams.open {
-		if k.conn.RemoteAddr().String() == address {
-			k.conn.Close()
+	for key := range m.tcpNetwork().streams.Range {
+		if conn := key.(*tlsStream).NetConn(); conn.RemoteAddr().String() == address {
+			conn.Close()
 		}
 	}
 }

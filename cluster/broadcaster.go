@@ -147,19 +147,16 @@ func (n *Node) hasStreamFrom(instance uint64) bool {
 
 // generations is a set of broadcasts, each identified by its origin and number. The size of the set
 // is limited: when it is full, it forgets its older half.
-type generations struct{ young, old map[[2]uint64]struct{} }
+type generations struct{ young, old map[[2]uint64]bool }
 
 // add adds v and returns false if the set had it already.
 func (g *generations) add(v [2]uint64) bool {
-	if _, ok := g.young[v]; ok {
-		return false
-	}
-	if _, ok := g.old[v]; ok {
+	if g.young[v] || g.old[v] {
 		return false
 	}
 	if g.young == nil || len(g.young) >= recentSize {
-		g.young, g.old = make(map[[2]uint64]struct{}), g.young
+		g.young, g.old = make(map[[2]uint64]bool), g.young
 	}
-	g.young[v] = struct{}{}
+	g.young[v] = true
 	return true
 }

@@ -120,9 +120,7 @@ func (q *broadcastQueue) figures() (waiting int, dropped uint64) {
 // the event from the feed.
 func newBroadcast(origin, number uint64, e *mailbox.Event, hint bool) (b *broadcast, replace bool) {
 	for _, short := range []bool{hint, true} {
-		if short && e.Change == nil {
-			short = false
-		}
+		short = short && e.Change != nil
 		told := *e
 		if short {
 			told.Change = &mailbox.Change{Mailbox: e.Mailbox, Account: e.Account, Line: e.Change.Line, ModSeq: e.Change.ModSeq, Truncated: true}

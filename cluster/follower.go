@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -17,7 +18,7 @@ import (
 type Follower struct {
 	recent *recent
 	cancel context.CancelFunc
-	done   chan struct{}
+	work   sync.WaitGroup
 }
 
 var _ eventbus.Transport = (*Follower)(nil)
@@ -25,17 +26,14 @@ var _ eventbus.Transport = (*Follower)(nil)
 // Follow starts a Follower at the current end of the feed, so call it before opening the first
 // mailbox. ctx bounds the start only. repairInterval means the same as in Options.
 func Follow(ctx context.Context, feed Feed, receiver eventbus.Receiver, repairInterval time.Duration, log zerolog.Logger) (*Follower, error) {
-	f := &Follower{recent: newRecent(recentLife * repairInterval), done: make(chan struct{})}
+	f := &Follower{recent: newRecent(recentLife * repairInterval)}
 	r := newRepair(feed, receiver, f.recent, repairInterval/2, log)
 	if err := r.begin(ctx); err != nil {
 		return nil, err
 	}
 	running, cancel := context.WithCancel(context.Background())
 	f.cancel = cancel
-	go func() {
-		defer close(f.done)
-		r.run(running)
-	}()
+	f.work.Go(func() { r.run(running) })
 	return f, nil
 }
 
@@ -45,5 +43,5 @@ func (f *Follower) Send(events []mailbox.Event) { f.recent.fromStream(events) }
 // Close stops reading and waits until it has stopped.
 func (f *Follower) Close() {
 	f.cancel()
-	<-f.done
+	f.work.Wait()
 }

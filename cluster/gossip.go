@@ -59,11 +59,7 @@ type gossipTransport struct {
 	end  context.CancelFunc
 }
 
-func newGossipTransport(ctx context.Context, o *Options, logger *log.Logger) (*gossipTransport, error) {
-	bound, err := netip.ParseAddrPort(o.Gossip)
-	if err != nil {
-		return nil, err
-	}
+func newGossipTransport(ctx context.Context, bound netip.AddrPort, logger *log.Logger) (*gossipTransport, error) {
 	config := &memberlist.NetTransportConfig{BindAddrs: []string{bound.Addr().String()}, BindPort: int(bound.Port()), Logger: logger}
 	t, err := memberlist.NewNetTransport(config)
 	// A port that is free for TCP may be in use for UDP. So try some further ports.
@@ -143,9 +139,6 @@ func (g gossipDelegate) NotifyConflict(existing, other *memberlist.Node) {
 // addressOf returns the gossip address of a node. It is invalid if memberlist received a malformed
 // one.
 func addressOf(n *memberlist.Node) netip.AddrPort {
-	ip, ok := netip.AddrFromSlice(n.Addr)
-	if !ok {
-		return netip.AddrPort{}
-	}
+	ip, _ := netip.AddrFromSlice(n.Addr)
 	return netip.AddrPortFrom(ip.Unmap(), n.Port)
 }

@@ -45,11 +45,8 @@ func TestKeyRotation(t *testing.T) {
 		w.await(t, mailbox.ModSeq(step+1))
 	}
 	await(t, "the end of all streams with the removed key", func() bool {
-		s := &all[0].tcpNetwork().streams
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		for k := range s.open {
-			if k.keys != [2]Key{next, next} {
+		for key := range all[0].tcpNetwork().streams.Range {
+			if key.(*tlsStream).keys != [2]Key{next, next} {
 				return false
 			}
 		}

@@ -134,6 +134,9 @@ func (i *interest) streamOpened(a *announceState) {
 // next returns the announcements to send to a node now: none, the whole interest in parts, or the
 // toggles since the last announcement.
 func (i *interest) next(a *announceState) []announcement {
+	if a == nil { // the node gets no announcements, and i may be nil
+		return nil
+	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if a.begun && a.sent == i.number {
@@ -153,14 +156,9 @@ func (i *interest) next(a *announceState) []announcement {
 // last returns the last toggle of each bucket, sorted by bucket.
 func last(log []toggle) []toggle {
 	list := slices.Clone(log)
+	slices.Reverse(list) // CompactFunc keeps the first
 	slices.SortStableFunc(list, func(a, b toggle) int { return cmp.Compare(a.bucket(), b.bucket()) })
-	kept := list[:0]
-	for n, t := range list {
-		if n+1 == len(list) || list[n+1].bucket() != t.bucket() {
-			kept = append(kept, t)
-		}
-	}
-	return kept
+	return slices.CompactFunc(list, func(a, b toggle) bool { return a.bucket() == b.bucket() })
 }
 
 // whole returns the whole interest as announcements. The caller holds mu.

@@ -14,8 +14,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/starling-mail/starling/internal/pause"
 )
 
 // Limits on the input of address lookups.
@@ -111,13 +109,7 @@ func fileAddresses(ctx context.Context, r Resolver, path string) ([]netip.AddrPo
 	return nil, fault
 }
 
-// join tries at intervals to join all configured nodes that are not members.
-func (n *Node) join(ctx context.Context) {
-	for range pause.Ticks(ctx, n.o.RejoinInterval) {
-		n.joinMissing(ctx)
-	}
-}
-
+// joinMissing tries to join all configured nodes that are not members.
 func (n *Node) joinMissing(ctx context.Context) {
 	present := make(map[netip.AddrPort]bool)
 	members, shadowed := n.members.all(), n.members.hasNameConflict()

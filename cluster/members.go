@@ -119,10 +119,7 @@ func parseMember(name string, gossip netip.AddrPort, meta []byte) (Member, error
 		return Member{}, err
 	}
 	about, err := parseMeta(meta)
-	if err != nil {
-		return Member{}, err
-	}
-	if !gossip.IsValid() {
+	if err != nil || !gossip.IsValid() {
 		return Member{}, errMeta
 	}
 	member := Member{

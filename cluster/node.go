@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/eventbus/codec"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/seldom"
 )
 
@@ -122,7 +123,11 @@ func (n *Node) Start(ctx context.Context) (err error) {
 		n.work.Go(func() { n.interest.run(n.running) })
 	}
 	n.work.Go(func() { n.followMembers(n.running) })
-	n.work.Go(func() { n.join(n.running) })
+	n.work.Go(func() {
+		for range pause.Ticks(n.running, n.o.RejoinInterval) {
+			n.joinMissing(n.running)
+		}
+	})
 	if n.repair != nil {
 		n.work.Go(func() { n.repair.run(n.running) })
 	}
@@ -250,17 +255,6 @@ func (n *Node) reconcile(ctx context.Context) {
 	n.peers, n.streamless = now, streamless
 }
 
-// repairLoss makes up for lost events: it reads the feed, or without a feed reports the loss to the
-// bus.
-func (n *Node) repairLoss() {
-	n.stats.losses.Add(1)
-	if n.repair != nil {
-		n.repair.request()
-		return
-	}
-	n.o.Receiver.Lost()
-}
-
 // Close sends the queued events to all reachable nodes, tells them that this node leaves, and stops
 // everything. If ctx ends first, the remaining events are not sent; the feed has them.
 func (n *Node) Close(ctx context.Context) error {
@@ -286,14 +280,13 @@ func (n *Node) Close(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
-	var err error
 	if ctx.Err() == nil {
-		if err = n.network.Leave(leaveTime); err != nil {
+		if err := n.network.Leave(leaveTime); err != nil {
 			n.log.Info().Err(err).Msg("cannot tell the other nodes that this node leaves")
 		}
 	}
 	n.cancel()
-	err = n.network.Close()
+	err := n.network.Close()
 	n.work.Wait()
 	return err
 }

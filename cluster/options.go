@@ -198,7 +198,7 @@ func (o *Options) complete() error {
 		faults = append(faults, errors.New("no receiver"))
 	}
 	o.Profile = cmp.Or(o.Profile, LAN)
-	if o.Profile != LAN && o.Profile != WAN && o.Profile != Local {
+	if _, known := timesOf[o.Profile]; !known {
 		faults = append(faults, fmt.Errorf("unknown profile %q: want lan, wan or local", o.Profile))
 	}
 	o.Codec = cmp.Or(o.Codec, codec.MessagePack)

@@ -123,7 +123,11 @@ func (p *peer) runStream(ctx context.Context) (opened bool, err error) {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	r := bufio.NewReaderSize(conn, 512)
 	if err := p.sendHello(conn, r); err != nil {
-		p.exchangeMembers()
+		// Most likely the other node was restarted. Then it may know no other members, and this node
+		// does not know its new instance yet.
+		if err := p.node.network.Join(p.member.Gossip); err != nil {
+			p.log.Debug().Err(err).Msg("cannot exchange the lists of members with a node that refuses streams")
+		}
 		return false, err
 	}
 	p.connects.Add(1)
@@ -169,15 +173,6 @@ func (p *peer) sendHello(conn net.Conn, r *bufio.Reader) error {
 	var answer [answerSize]byte
 	_, err := io.ReadFull(r, answer[:])
 	return err
-}
-
-// exchangeMembers exchanges the lists of members with a node that has refused a hello. Most likely
-// the other node was restarted. Then it may know no other members, and this node does not know its
-// new instance yet.
-func (p *peer) exchangeMembers() {
-	if err := p.node.network.Join(p.member.Gossip); err != nil {
-		p.log.Debug().Err(err).Msg("cannot exchange the lists of members with a node that refuses streams")
-	}
 }
 
 // readAnswers reads the answers on the stream. It returns the error that ended the stream.
@@ -241,7 +236,7 @@ func (p *peer) send(ctx context.Context, conn net.Conn) error {
 			}
 		default:
 		}
-		for _, a := range p.announcements() {
+		for _, a := range p.node.interest.next(p.announceState) {
 			if err := frame(a.append); err != nil {
 				return err
 			}
@@ -276,14 +271,6 @@ func (p *peer) send(ctx context.Context, conn net.Conn) error {
 			return context.Cause(ctx)
 		}
 	}
-}
-
-// announcements returns the announcements to send to the other node now.
-func (p *peer) announcements() []announcement {
-	if p.announceState == nil {
-		return nil
-	}
-	return p.node.interest.next(p.announceState)
 }
 
 // failing reports whether there is no stream, or a heartbeat has been without an answer for too long.

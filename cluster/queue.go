@@ -65,9 +65,7 @@ func (q *queue) drop(n int) {
 	q.waiting, q.bytes, q.mark = nil, 0, true
 }
 
-func (q *queue) wake() {
-	pause.Wake(q.ready)
-}
+func (q *queue) wake() { pause.Wake(q.ready) }
 
 // take removes the first events of the queue, as many as fit into a frame of about size bytes, and
 // returns them with the number of the first event. The result ok is false if there is nothing to

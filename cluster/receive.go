@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -21,8 +22,7 @@ const maxInbounds = 4096
 type inbound struct {
 	name string
 
-	mu   sync.Mutex
-	conn net.Conn // the newest stream
+	conn atomic.Pointer[Stream] // the newest stream
 
 	// turn is held while a stream from this node is read. A new stream waits until the previous one
 	// has ended.
@@ -51,7 +51,8 @@ type remoteInterest struct {
 	set      *bucketSet
 }
 
-// serve handles a stream from another node.
+// serve handles a stream from another node. It waits until the previous stream from the node has
+// ended, then reads this one to its end.
 func (n *Node) serve(name string, conn Stream) {
 	in := n.inboundFrom(name)
 	if in == nil {
@@ -60,7 +61,16 @@ func (n *Node) serve(name string, conn Stream) {
 		return
 	}
 	defer context.AfterFunc(n.running, func() { conn.Close() })()
-	n.receive(in, conn)
+	if previous := in.conn.Swap(&conn); previous != nil {
+		(*previous).Close()
+	}
+	in.turn.Lock()
+	defer in.turn.Unlock()
+	in.open.Add(1)
+	defer in.open.Add(-1)
+	if err := n.read(in, conn); !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
+		n.log.Warn().Err(err).Str("peer", name).Msg("stream from a node broke")
+	}
 }
 
 // inboundFrom returns the state for a node, or nil if there are too many nodes.
@@ -78,25 +88,6 @@ func (n *Node) inboundLocked(name string) *inbound {
 		n.inbounds[name] = in
 	}
 	return in
-}
-
-// receive waits until the previous stream from the node has ended, then reads this one to its end.
-func (n *Node) receive(in *inbound, conn net.Conn) {
-	in.mu.Lock()
-	if in.conn != nil {
-		in.conn.Close()
-	}
-	in.conn = conn
-	in.mu.Unlock()
-
-	in.turn.Lock()
-	defer in.turn.Unlock()
-	in.open.Add(1)
-	defer in.open.Add(-1)
-	err := n.read(in, conn)
-	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
-		n.log.Warn().Err(err).Str("peer", in.name).Msg("stream from a node broke")
-	}
 }
 
 // read reads a stream and returns the error that ended it.
@@ -118,7 +109,14 @@ func (n *Node) read(in *inbound, conn net.Conn) error {
 	if err := expect(); err != nil {
 		return err
 	}
-	h, buf, err := n.readHello(r)
+	var h hello
+	buf, err := readFrame(r, nil, maxHello)
+	if err == nil {
+		h, err = parseHello(buf)
+	}
+	if err == nil && h.to != n.instance {
+		err = errHello // meant for an earlier process with this name and address
+	}
 	if err != nil {
 		n.refused.streams.Add(1)
 		return err
@@ -169,27 +167,18 @@ func (n *Node) read(in *inbound, conn net.Conn) error {
 			}
 			continue
 		}
+		heartbeat := false
 		if isRPCFrame(buf) {
 			n.receiveRPC(requests, buf)
-			if time.Since(answered) >= n.times.heartbeat {
-				if err := answer(); err != nil {
-					return err
-				}
-			}
-			continue
-		}
-		f, err := codec.Decode(buf)
-		if err == nil && f.Origin != h.instance {
-			err = errHello
-		}
-		if err != nil {
+		} else if f, err := codec.Decode(buf); err != nil || f.Origin != h.instance {
 			// The events of this frame are lost. The next frame reveals this by its event number.
-			in.undecodable.Add(1)
-			n.keepDeadLetter(in.name, err, buf)
+			n.undecodable(in, cmp.Or(err, errHello), buf)
 			continue
+		} else {
+			n.take(in, &f)
+			heartbeat = f.Next() == f.First
 		}
-		n.take(in, &f)
-		if f.Next() == f.First || time.Since(answered) >= n.times.heartbeat {
+		if heartbeat || time.Since(answered) >= n.times.heartbeat {
 			if err := answer(); err != nil {
 				return err
 			}
@@ -208,8 +197,7 @@ func (n *Node) readAnnouncement(in *inbound, h *interestReader, frame []byte) (n
 	if err != nil {
 		*h = interestReader{}
 		in.interest.Store(nil)
-		in.undecodable.Add(1)
-		n.keepDeadLetter(in.name, err, frame)
+		n.undecodable(in, err, frame)
 		return 0, false
 	}
 	if known := in.interest.Load(); h.interest != nil && (known == nil || known.set != h.interest) {
@@ -223,8 +211,7 @@ func (n *Node) receiveRPC(requests *rpcServer, frame []byte) {
 	in := requests.inbound
 	p, err := parseRPCFrame(frame)
 	if err != nil {
-		in.undecodable.Add(1)
-		n.keepDeadLetter(in.name, err, frame)
+		n.undecodable(in, err, frame)
 		return
 	}
 	var taken bool
@@ -238,17 +225,10 @@ func (n *Node) receiveRPC(requests *rpcServer, frame []byte) {
 	}
 }
 
-// readHello reads the first frame of a stream.
-func (n *Node) readHello(r *bufio.Reader) (hello, []byte, error) {
-	buf, err := readFrame(r, nil, maxHello)
-	if err != nil {
-		return hello{}, nil, err
-	}
-	h, err := parseHello(buf)
-	if err == nil && h.to != n.instance {
-		err = errHello // meant for an earlier process with this name and address
-	}
-	return h, buf, err
+// undecodable counts and keeps an unreadable frame.
+func (n *Node) undecodable(in *inbound, err error, frame []byte) {
+	in.undecodable.Add(1)
+	n.keepDeadLetter(in.name, err, frame)
 }
 
 // take handles one frame of events.
@@ -270,9 +250,15 @@ func (n *Node) take(in *inbound, f *codec.Frame) {
 	}
 }
 
-// lost is called when events from a node may be missing. It starts their repair.
+// lost is called when events from a node may be missing. To make up for them, it reads the feed, or
+// without a feed reports the loss to the bus.
 func (n *Node) lost(in *inbound, why string) {
 	in.lost.Add(1)
+	n.stats.losses.Add(1)
 	n.log.Debug().Str("peer", in.name).Str("why", why).Msg("events from a node may be missing")
-	n.repairLoss()
+	if n.repair != nil {
+		n.repair.request()
+	} else {
+		n.o.Receiver.Lost()
+	}
 }

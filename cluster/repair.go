@@ -55,18 +55,13 @@ func (r *repair) begin(ctx context.Context) (err error) {
 }
 
 // request asks for a reading of the feed. One reading serves all requests made before it starts.
-func (r *repair) request() {
-	pause.Wake(r.requested)
-}
+func (r *repair) request() { pause.Wake(r.requested) }
 
 // run reads the feed until ctx ends.
 func (r *repair) run(ctx context.Context) {
 	tick := time.NewTicker(r.every)
 	defer tick.Stop()
-	for {
-		if !r.wait(ctx, tick.C) {
-			return
-		}
+	for r.wait(ctx, tick.C) {
 		if err := r.read(ctx); err != nil && ctx.Err() == nil {
 			r.log.Warn().Err(err).Msg("cannot read the feed; trying again")
 		}
@@ -83,11 +78,8 @@ func (r *repair) wait(ctx context.Context, tick <-chan time.Time) bool {
 		select {
 		case <-tick:
 		case <-r.requested:
-			if pause.Sleep(ctx, coalesce) != nil {
-				return false
-			}
+			pause.Sleep(ctx, coalesce)
 		case <-ctx.Done():
-			return false
 		}
 	}
 	// This reading serves all requests made so far, so forget them.
@@ -120,26 +112,17 @@ func (r *repair) read(ctx context.Context) error {
 
 // deliver delivers the events that were not delivered yet.
 func (r *repair) deliver(ctx context.Context, events []mailbox.Event) error {
-	events = r.chosen(events)
-	if r.recent.lacks(events) {
-		if pause.Sleep(ctx, grace) != nil {
-			return ctx.Err()
-		}
+	if r.hasListeners != nil { // skipping the others loses nothing: a listener that registers later loads the current state
+		events = slices.DeleteFunc(slices.Clone(events), func(e mailbox.Event) bool { return !r.hasListeners(&e) })
+	}
+	if r.recent.lacks(events) && pause.Sleep(ctx, grace) != nil {
+		return ctx.Err()
 	}
 	if missing := r.recent.fromFeed(events); len(missing) > 0 {
 		r.receiver.Receive(missing)
 		r.events.Add(uint64(len(missing)))
 	}
 	return nil
-}
-
-// chosen returns the events that have listeners on this node. Skipping the others loses nothing: a
-// listener that registers later loads the current state.
-func (r *repair) chosen(events []mailbox.Event) []mailbox.Event {
-	if r.hasListeners == nil {
-		return events
-	}
-	return slices.DeleteFunc(slices.Clone(events), func(e mailbox.Event) bool { return !r.hasListeners(&e) })
 }
 
 // reload makes all listeners compare their state with the store, because the feed cannot list the
@@ -160,10 +143,7 @@ func (r *repair) reload(ctx context.Context) error {
 }
 
 // ended records that the feed was read to its end.
-func (r *repair) ended() {
-	now := time.Now()
-	r.last.Store(&now)
-}
+func (r *repair) ended() { r.last.Store(new(time.Now())) }
 
 // age returns the time since the feed was last read to its end, or 0 if it never was.
 func (r *repair) age() time.Duration {

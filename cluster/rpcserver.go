@@ -21,8 +21,7 @@ type rpcServer struct {
 	last    uint64              // highest request number so far
 	partial map[uint64]*request // incomplete requests by number
 
-	mu      sync.Mutex
-	running map[uint64]context.CancelFunc // cancels the requests being answered, by number
+	running sync.Map // the context.CancelFunc of each request being answered, by number
 }
 
 // A request is a request of another node, complete or not.
@@ -33,7 +32,7 @@ type request struct {
 }
 
 func newRPCServer(ctx context.Context, n *Node, from *inbound, instance uint64) *rpcServer {
-	return &rpcServer{node: n, inbound: from, instance: instance, ctx: ctx, partial: make(map[uint64]*request), running: make(map[uint64]context.CancelFunc)}
+	return &rpcServer{node: n, inbound: from, instance: instance, ctx: ctx, partial: make(map[uint64]*request)}
 }
 
 // close is called when the stream has ended.
@@ -96,11 +95,8 @@ func (s *rpcServer) cancelRequest(p *rpcFrame, r *request) {
 		s.drop(r)
 		return
 	}
-	s.mu.Lock()
-	cancel := s.running[p.number]
-	s.mu.Unlock()
-	if cancel != nil {
-		cancel()
+	if cancel, ok := s.running.Load(p.number); ok {
+		cancel.(context.CancelFunc)()
 	}
 	if to := s.node.peerOf(s.inbound.name, s.instance); to != nil {
 		to.rpc.dropReply(p.number, p.caller)
@@ -114,17 +110,11 @@ func (s *rpcServer) start(r *request) {
 		timeout = min(timeout, r.timeout)
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
-	s.mu.Lock()
-	s.running[r.number] = cancel
-	s.mu.Unlock()
+	s.running.Store(r.number, cancel)
 	s.node.work.Go(func() {
 		defer cancel()
 		defer s.inbound.requests.Add(-1)
-		defer func() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			delete(s.running, r.number)
-		}()
+		defer s.running.Delete(r.number)
 		reply, err := s.node.answer(ctx, s.inbound.name, r.data)
 		if err == nil && len(reply) > MaxReply {
 			err = &mailbox.Error{Kind: mailbox.Limit, Op: "answer", Text: "the reply is too large"}

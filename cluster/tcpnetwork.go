@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -27,7 +28,7 @@ type tcpNetwork struct {
 	log     zerolog.Logger
 	id      *identity
 	refused *refusals
-	streams openStreams
+	streams sync.Map // its keys are the open tlsStreams in both directions
 
 	// ctx ends with Close.
 	ctx    context.Context
@@ -55,20 +56,14 @@ func (t *tcpNetwork) Listen(ctx context.Context) (address string, err error) {
 	if t.listener, err = new(net.ListenConfig).Listen(ctx, "tcp", t.o.Stream); err != nil {
 		return "", err
 	}
-	if t.o.AdvertiseStream != "" {
-		return t.o.AdvertiseStream, nil
-	}
-	return t.listener.Addr().String(), nil
+	return cmp.Or(t.o.AdvertiseStream, t.listener.Addr().String()), nil
 }
 
 // Gossip implements Network.
-func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) error {
-	bound, err := netip.ParseAddrPort(t.o.Gossip)
-	if err != nil {
-		return err
-	}
+func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) (err error) {
+	bound, _ := netip.ParseAddrPort(t.o.Gossip) // Options.complete has checked it
 	at := bound.Addr()
-	if t.o.AdvertiseGossip == "" {
+	if t.o.AdvertiseGossip == "" && at.IsUnspecified() {
 		if at, err = t.advertise(ctx, at); err != nil {
 			return err
 		}
@@ -81,7 +76,7 @@ func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) error {
 		return err
 	}
 	logger := newGossipLogger(t.ctx, t.log, &t.refused.gossip)
-	gossip, err := newGossipTransport(t.ctx, t.o, logger)
+	gossip, err := newGossipTransport(t.ctx, bound, logger)
 	if err != nil {
 		return err
 	}
@@ -102,10 +97,7 @@ func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) error {
 // Join implements Network.
 func (t *tcpNetwork) Join(at netip.AddrPort) error {
 	_, err := t.list.Join([]string{at.String()})
-	if one := errors.Unwrap(err); one != nil {
-		return one // the cause alone, because memberlist's list of errors has several lines
-	}
-	return err
+	return cmp.Or(errors.Unwrap(err), err) // the cause alone, because memberlist's list of errors has several lines
 }
 
 // Update implements Network.
@@ -136,7 +128,13 @@ func (t *tcpNetwork) SetKeys(keys []Key) (closed int, err error) {
 			}
 		}
 	}
-	return t.streams.closeWithout(t.id), nil
+	for key := range t.streams.Range {
+		if s := key.(*tlsStream); !s.valid() {
+			s.Close()
+			closed++
+		}
+	}
+	return closed, nil
 }
 
 // Close implements Network.
@@ -157,13 +155,18 @@ func (t *tcpNetwork) Close() (err error) {
 // A tlsStream is an authenticated stream.
 type tlsStream struct {
 	*tls.Conn
-	release func()
+	network *tcpNetwork
+	keys    [2]Key // shown by this end and by the other end
 }
+
+// valid reports whether the cluster still has both keys of the stream.
+func (s *tlsStream) valid() bool { return s.network.id.has(s.keys[0]) && s.network.id.has(s.keys[1]) }
 
 // Close closes the TCP connection directly. Closing TLS would wait until its last message is
 // written.
 func (s *tlsStream) Close() error {
-	s.release()
+	s.NetConn().Close()
+	s.network.streams.Delete(s)
 	return nil
 }
 
@@ -177,7 +180,7 @@ func (t *tcpNetwork) Dial(ctx context.Context, to Member) (Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := t.authenticate(ctx, raw, tls.Client(raw, config), shown, func(name string) error {
+	s, err := t.authenticate(ctx, tls.Client(raw, config), shown, func(name string) error {
 		if name != to.Name {
 			return errNode
 		}
@@ -193,7 +196,7 @@ func (t *tcpNetwork) Dial(ctx context.Context, to Member) (Stream, error) {
 
 // authenticate does the TLS handshake. The function check decides whether the name of the other end
 // is right.
-func (t *tcpNetwork) authenticate(ctx context.Context, raw net.Conn, c *tls.Conn, shown Key, check func(name string) error) (*tlsStream, error) {
+func (t *tcpNetwork) authenticate(ctx context.Context, c *tls.Conn, shown Key, check func(name string) error) (*tlsStream, error) {
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
@@ -204,9 +207,13 @@ func (t *tcpNetwork) authenticate(ctx context.Context, raw net.Conn, c *tls.Conn
 	if err := check(name); err != nil {
 		return nil, err
 	}
-	release, ok := t.streams.add(raw, t.id, shown, key)
-	if !ok {
+	s := &tlsStream{c, t, [2]Key{shown, key}}
+	t.streams.Store(s, nil)
+	// This check must follow the registration. So if a key is removed at the same time, either this
+	// check or SetKeys closes the stream.
+	if !s.valid() {
+		s.Close()
 		return nil, errPeer
 	}
-	return &tlsStream{c, release}, nil
+	return s, nil
 }

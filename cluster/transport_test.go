@@ -94,10 +94,8 @@ func (m *member) of(name string) PeerStats {
 
 // cut closes all streams of m.
 func (m *member) cut() {
-	m.tcpNetwork().streams.mu.Lock()
-	defer m.tcpNetwork().streams.mu.Unlock()
-	for k := range m.tcpNetwork().streams.open {
-		k.conn.Close()
+	for key := range m.tcpNetwork().streams.Range {
+		key.(*tlsStream).NetConn().Close()
 	}
 }
 

@@ -69,8 +69,12 @@ func (b *Bus) Publish(events []mailbox.Event) {
 	}
 	defer b.work.leave()
 	b.stats.published.Add(uint64(len(events)))
-	events = without(events, idle)
-	b.send(events)
+	if events = without(events, idle); len(events) == 0 {
+		return
+	}
+	for _, t := range b.transports() {
+		(*t).Send(events)
+	}
 	b.deliver(events)
 	b.deliverTo(b.entries(scopeKey(Local)), events)
 }
@@ -122,13 +126,8 @@ func (b *Bus) deliverTo(entries []*entry, events []mailbox.Event) {
 	}
 }
 
-// sync reports whether the publisher itself calls l.
-func (b *Bus) sync(l *Listener) bool {
-	if b.delivery != Mixed {
-		return b.delivery == Sync
-	}
-	return l.Delivery == Sync
-}
+// sync reports whether the publisher itself calls l. Mixed is zero.
+func (b *Bus) sync(l *Listener) bool { return cmp.Or(b.delivery, l.Delivery) == Sync }
 
 // entries returns the listeners on a key.
 func (b *Bus) entries(k Key) []*entry {

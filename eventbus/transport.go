@@ -91,10 +91,7 @@ func (b *Bus) watch(k Key, on bool) {
 // afterwards. It must call Announced before it loads its state for the first time, because nil says
 // nothing about the time before the call.
 func (r *Registration) Announced() <-chan struct{} {
-	r.bus.mu.RLock()
-	links := r.bus.links
-	r.bus.mu.RUnlock()
-	for _, t := range links {
+	for _, t := range r.bus.transports() {
 		if s, ok := (*t).(Selective); ok {
 			return s.Announced()
 		}
@@ -102,17 +99,11 @@ func (r *Registration) Announced() <-chan struct{} {
 	return nil
 }
 
-// send passes events to the Transports.
-func (b *Bus) send(events []mailbox.Event) {
-	if len(events) == 0 {
-		return
-	}
+// transports returns the connected Transports.
+func (b *Bus) transports() []*Transport {
 	b.mu.RLock()
-	links := b.links
-	b.mu.RUnlock()
-	for _, t := range links {
-		(*t).Send(events)
-	}
+	defer b.mu.RUnlock()
+	return b.links
 }
 
 // Receive implements Receiver. It delivers the events to all listeners except the local ones. On a

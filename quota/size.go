@@ -57,10 +57,7 @@ func parseCount(s string) (int64, error) {
 }
 
 func badSize(s string) error {
-	if len(s) > 40 {
-		s = s[:40]
-	}
-	return &mailbox.Error{Kind: mailbox.Cannot, Op: "quota", Text: fmt.Sprintf("%q is not a size; expected a number of bytes such as 10000, 500M or 2G", s)}
+	return &mailbox.Error{Kind: mailbox.Cannot, Op: "quota", Text: fmt.Sprintf("%q is not a size; expected a number of bytes such as 10000, 500M or 2G", s[:min(len(s), 40)])}
 }
 
 // FormatSize formats a number of bytes for people: as a whole number below 1 KiB, otherwise in the

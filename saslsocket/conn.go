@@ -83,20 +83,16 @@ func (c *conn) greeting() string {
 // write writes the answers until the channel is closed. After an error or hangUp, it drops all
 // further answers.
 func (c *conn) write() {
-	closed := false
 	for answer := range c.answers {
-		if closed {
-			continue
+		if answer == hangUp {
+			break
 		}
-		if answer != hangUp {
-			_, err := io.WriteString(c, answer)
-			closed = err != nil
-		} else {
-			closed = true
+		if _, err := io.WriteString(c, answer); err != nil {
+			break
 		}
-		if closed {
-			c.Close() // ends read
-		}
+	}
+	c.Close() // ends read
+	for range c.answers {
 	}
 }
 

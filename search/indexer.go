@@ -129,7 +129,7 @@ func gone(err error) error {
 }
 
 func (ix *Indexer) update(box mailbox.ID) *update {
-	return &update{reader: reader{store: ix.o.Store, box: box, pace: &ix.pace, extractor: ix.extract}, indexes: ix.o.Store, report: func(n int) { ix.indexed.Add(uint64(n)) }}
+	return &update{reader: reader{store: ix.o.Store, box: box, pace: &ix.pace, extractor: ix.extract}, report: func(n int) { ix.indexed.Add(uint64(n)) }}
 }
 
 // run runs an update. If a message cannot be read, the index records that every search must return
@@ -138,18 +138,12 @@ func (ix *Indexer) run(ctx context.Context, u *update) error {
 	if err := u.run(ctx); err != nil {
 		return err
 	}
-	if len(u.failed) == 0 {
-		return nil
-	}
 	ix.unreadable.Add(uint64(len(u.failed)))
 	return u.failure()
 }
 
-// failure returns an error about the messages that could not be read.
+// failure returns an error about the messages that could not be read, or nil.
 func (u *update) failure() error {
-	if len(u.failed) == 0 {
-		return nil
-	}
 	var errs []error
 	for _, f := range u.failed[:min(len(u.failed), 5)] {
 		errs = append(errs, fmt.Errorf("message %d cannot be indexed, and is read by each search: %w", f.uid, f.err))
@@ -165,29 +159,17 @@ func (ix *Indexer) catchUp(ctx context.Context, source string) error {
 	if !ix.keeps(source) {
 		return nil
 	}
-	return each(ctx, ix.o.Store, source, int(ix.batch), func(box mailbox.ID) error {
-		err := gone(ix.run(ctx, ix.update(box)))
-		switch kind := mailbox.KindOf(err); {
-		case err == nil || ctx.Err() != nil:
-			return err
-		case kind == mailbox.Corrupt || kind == mailbox.Other: // go on with the other mailboxes
-			ix.o.Log.Warn().Err(err).Stringer("mailbox", box).Msg("some messages cannot be indexed")
-			return nil
-		}
-		return err
-	})
-}
-
-// each calls f for every mailbox of a source whose number of unindexed UIDs is not below the
-// parameter waiting.
-func each(ctx context.Context, indexes mailstore.Indexes, source string, waiting int, f func(mailbox.ID) error) error {
 	for after := (mailbox.ID{}); ; {
-		list, err := indexes.Unindexed(ctx, source, after, waiting, 1000)
+		list, err := ix.o.Store.Unindexed(ctx, source, after, int(ix.batch), 1000)
 		if err != nil || len(list) == 0 {
 			return err
 		}
 		for _, box := range list {
-			if err := f(box); err != nil {
+			switch err := gone(ix.run(ctx, ix.update(box))); {
+			case err == nil:
+			case ctx.Err() == nil && (mailbox.KindOf(err) == mailbox.Corrupt || mailbox.KindOf(err) == mailbox.Other): // go on with the other mailboxes
+				ix.o.Log.Warn().Err(err).Stringer("mailbox", box).Msg("some messages cannot be indexed")
+			default:
 				return err
 			}
 		}

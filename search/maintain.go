@@ -78,7 +78,7 @@ func Waiting(ctx context.Context, store mailstore.Store, box mailbox.ID, done, n
 }
 
 func (m *Maintainer) update(box mailbox.ID) *update {
-	return &update{reader: reader{store: m.store, box: box, pace: &m.pace, extractor: m.extractor}, indexes: m.store, report: m.report}
+	return &update{reader: reader{store: m.store, box: box, pace: &m.pace, extractor: m.extractor}, report: m.report}
 }
 
 // Complete indexes all messages that are not indexed yet. If some of them cannot be read, Complete

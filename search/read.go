@@ -18,7 +18,7 @@ const pageLen = 100
 
 // A reader turns the messages of a mailbox into blocks. Only one goroutine may use it at a time.
 type reader struct {
-	store mailstore.Messages
+	store Store
 	box   mailbox.ID
 	pace  *Pace
 	// extractor is nil if attachments are not searched.
@@ -62,21 +62,19 @@ func (r *reader) read(ctx context.Context, b *block.Block, first, last imap.UID)
 
 // add adds one message. Its error concerns the store, not the message.
 func (r *reader) add(ctx context.Context, b *block.Block, row *mailstore.Row) error {
+	defer r.writer.Reset()
 	whole, err := r.readText(ctx, row)
 	switch kind := mailbox.KindOf(err); {
 	case err == nil && whole:
 		r.writer.Finish(b, row.UID)
 		return nil
 	case kind == mailbox.Expunged:
-		r.writer.Reset()
 		return nil
 	case kind == mailbox.Unavailable || ctx.Err() != nil:
-		r.writer.Reset()
 		return err
 	case err != nil:
 		r.failed = append(r.failed, failure{row.UID, err})
 	}
-	r.writer.Reset()
 	b.AddAny(row.UID)
 	return nil
 }

@@ -106,16 +106,13 @@ func (s *Searcher) report(box mailbox.ID) {
 // leaves out the messages of damaged blocks.
 func (s *Searcher) lookUp(ctx context.Context, box mailbox.ID, x *mailstore.Index, uids imap.UIDSet, c *block.Condition) (*lookup, error) {
 	l := &lookup{condition: c}
-	for _, b := range x.Blocks {
+	for i, b := range x.Blocks {
 		l.add(&b, uids)
-		if len(l.parts) >= partsAtOnce {
+		if len(l.parts) >= partsAtOnce || i == len(x.Blocks)-1 {
 			if err := l.read(ctx, s.store, box); err != nil {
 				return nil, err
 			}
 		}
-	}
-	if err := l.read(ctx, s.store, box); err != nil {
-		return nil, err
 	}
 	if !l.damaged {
 		return l, nil

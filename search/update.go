@@ -21,9 +21,8 @@ const conflicts = 20
 // An update brings the index of one mailbox up to date.
 type update struct {
 	reader
-	indexes mailstore.Indexes
-	report  func(messages int) // called after each change, with the number of new messages
-	done    imap.UID           // the last message that is known to be done
+	report func(messages int) // called after each change, with the number of new messages
+	done   imap.UID           // the last message that is known to be done
 }
 
 // run indexes all messages above Index.Done. Several processes may do this at the same time: when
@@ -38,9 +37,8 @@ func (u *update) repeat(ctx context.Context, step func(context.Context) (more bo
 		if u.done != done { // some process has made progress
 			failed, done = 0, u.done
 		}
-		kind := mailbox.KindOf(err)
-		switch {
-		case err != nil && (kind == mailbox.InUse || kind == mailbox.Unknown) && failed < conflicts:
+		switch kind := mailbox.KindOf(err); {
+		case (kind == mailbox.InUse || kind == mailbox.Unknown) && failed < conflicts:
 			u.failed = u.failed[:unreadable]
 			failed++
 		case err != nil || !more:
@@ -51,7 +49,7 @@ func (u *update) repeat(ctx context.Context, step func(context.Context) (more bo
 
 // step indexes messages until a block is full.
 func (u *update) step(ctx context.Context) (more bool, err error) {
-	x, err := u.indexes.Index(ctx, u.box)
+	x, err := u.store.Index(ctx, u.box)
 	if err != nil || x.Done+1 >= x.UIDNext {
 		return false, err
 	}
@@ -65,7 +63,7 @@ func (u *update) step(ctx context.Context) (more bool, err error) {
 	if err := u.join(ctx, &x, fresh, &change); err != nil {
 		return false, err
 	}
-	if err := u.indexes.ChangeIndex(ctx, u.box, change); err != nil {
+	if err := u.store.ChangeIndex(ctx, u.box, change); err != nil {
 		return false, err
 	}
 	u.report(n)
@@ -76,7 +74,7 @@ func (u *update) step(ctx context.Context) (more bool, err error) {
 // messages up to Index.Done that are in no block.
 func (u *update) renew(ctx context.Context) (more bool, err error) {
 	next := u.done + 1
-	x, err := u.indexes.Index(ctx, u.box)
+	x, err := u.store.Index(ctx, u.box)
 	if err != nil {
 		return false, err
 	}
@@ -109,7 +107,7 @@ func (u *update) renew(ctx context.Context) (more bool, err error) {
 		n += b.Messages()
 	}
 	if len(change.Add)+len(change.Remove) > 0 {
-		if err := u.indexes.ChangeIndex(ctx, u.box, change); err != nil {
+		if err := u.store.ChangeIndex(ctx, u.box, change); err != nil {
 			return false, err
 		}
 	}
@@ -182,7 +180,7 @@ func (u *update) keepLive(ctx context.Context, to *block.Block, list []stored, c
 		return err
 	}
 	for _, s := range list {
-		b, err := load(ctx, u.indexes, u.box, s)
+		b, err := load(ctx, u.store, u.box, s)
 		if errors.Is(err, block.ErrCorrupt) {
 			continue // each search reads its messages, and will report the damage
 		}
@@ -265,7 +263,7 @@ func reset(ctx context.Context, indexes mailstore.Indexes, box mailbox.ID) error
 
 // retry indexes those messages of uids that could not be read before.
 func (u *update) retry(ctx context.Context, uids imap.UIDSet) error {
-	x, err := u.indexes.Index(ctx, u.box)
+	x, err := u.store.Index(ctx, u.box)
 	if err != nil {
 		return err
 	}
@@ -284,7 +282,7 @@ func (u *update) retry(ctx context.Context, uids imap.UIDSet) error {
 		if len(fresh.UIDs) == 0 || s.Columns()+fresh.Columns() > block.Width {
 			continue
 		}
-		old, err := load(ctx, u.indexes, u.box, s)
+		old, err := load(ctx, u.store, u.box, s)
 		if err != nil {
 			return err
 		}
@@ -303,7 +301,7 @@ func (u *update) retry(ctx context.Context, uids imap.UIDSet) error {
 		addBlock(&change, whole)
 	}
 	if len(change.Add) > 0 {
-		if err := u.indexes.ChangeIndex(ctx, u.box, change); err != nil {
+		if err := u.store.ChangeIndex(ctx, u.box, change); err != nil {
 			return err
 		}
 	}

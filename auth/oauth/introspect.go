@@ -8,17 +8,13 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
-	"time"
-
-	"github.com/starling-mail/starling/internal/lru"
 )
 
 // introspect asks the provider about a token. It returns the answer, or nil if the token is
 // invalid.
 func (v *Verifier) introspect(ctx context.Context, token string) ([]byte, error) {
 	key := sha256.Sum256([]byte(token)) // the cache must not contain tokens
-	if answer, ok := v.cache.get(key); ok {
+	if answer, ok := v.cache.Get(key); ok {
 		return answer, nil
 	}
 	form := url.Values{"token": {token}, "token_type_hint": {"access_token"}}
@@ -42,41 +38,9 @@ func (v *Verifier) introspect(ctx context.Context, token string) ([]byte, error)
 	if !*state.Active {
 		answer = nil
 	}
-	v.cache.put(key, answer)
+	v.cache.Put(key, answer)
 	return answer, nil
 }
 
-// maxCached is the largest number of answers in a cache.
+// maxCached is the largest number of answers in Verifier.cache.
 const maxCached = 10_000
-
-// A cache has the latest answers to introspections, by the hash of the token. It saves requests,
-// because a mail client opens several connections with the same token.
-type cache struct {
-	life time.Duration
-
-	mu      sync.Mutex
-	answers lru.Map[[sha256.Size]byte, cached]
-}
-
-type cached struct {
-	answer []byte // nil: the token is invalid
-	until  time.Time
-}
-
-func (c *cache) get(key [sha256.Size]byte) (answer []byte, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if a := c.answers.Get(key); a != nil && time.Now().Before(a.until) {
-		return a.answer, true
-	}
-	return nil, false
-}
-
-func (c *cache) put(key [sha256.Size]byte, answer []byte) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	*c.answers.At(key, 1) = cached{answer, time.Now().Add(c.life)}
-	if c.answers.Size() > maxCached {
-		c.answers.RemoveOldest()
-	}
-}

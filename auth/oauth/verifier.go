@@ -6,12 +6,14 @@ package oauth
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/lru"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -47,9 +49,11 @@ type Options struct {
 
 // A Verifier verifies tokens. Any number of goroutines may use it.
 type Verifier struct {
-	o     Options
-	keys  *keys  // nil with introspection
-	cache *cache // nil without introspection
+	o    Options
+	keys *keys // nil with introspection
+	// cache has the latest answers to introspections, by the hash of the token; nil for an invalid token.
+	// It saves requests, because a mail client opens several connections with the same token.
+	cache lru.Expiring[[sha256.Size]byte, []byte]
 }
 
 // New returns a Verifier. It does not connect to the provider yet.
@@ -58,10 +62,8 @@ func New(o Options) *Verifier {
 	// A redirection could lead to a URL without encryption.
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	o.Client = &client
-	v := &Verifier{o: o}
-	if o.Introspection != "" {
-		v.cache = &cache{life: o.CacheLife}
-	} else {
+	v := &Verifier{o: o, cache: lru.Expiring[[sha256.Size]byte, []byte]{Life: o.CacheLife, Max: maxCached}}
+	if o.Introspection == "" {
 		v.keys = newKeys(o.Issuer, o.Client)
 	}
 	return v

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 
@@ -71,36 +72,19 @@ func (h *HTTP) Lookup(ctx context.Context, user string) (string, error) {
 // password is valid only there.
 func (h *HTTP) Find(ctx context.Context, l Login) (e Entry, err error) {
 	if l.Password == "" {
-		return e, h.lookup(ctx, l.User)
+		if h.o.LookupURL == "" {
+			return e, ErrNoLookup
+		}
+		return e, h.ask(ctx, h.o.LookupURL, question{User: l.User}, http.StatusNotFound, ErrUnknown)
 	}
 	q := question{User: l.User, Password: l.Password}
 	if l.Remote.IsValid() {
 		q.Address = l.Remote.String()
 	}
-	status, err := h.ask(ctx, h.o.URL, q)
-	if err == nil && status == http.StatusUnauthorized {
-		return e, ErrRefused
+	if err = h.ask(ctx, h.o.URL, q, http.StatusUnauthorized, ErrRefused); err != ErrRefused {
+		e.From = only(l.Remote)
 	}
-	e.From = only(l.Remote)
-	return e, statusError(status, err)
-}
-
-func (h *HTTP) lookup(ctx context.Context, user string) error {
-	if h.o.LookupURL == "" {
-		return ErrNoLookup
-	}
-	status, err := h.ask(ctx, h.o.LookupURL, question{User: user})
-	if err == nil && status == http.StatusNotFound {
-		return ErrUnknown
-	}
-	return statusError(status, err)
-}
-
-func statusError(status int, err error) error {
-	if err == nil && status != http.StatusOK {
-		err = fmt.Errorf("unexpected status %d %s", status, http.StatusText(status))
-	}
-	return err
+	return e, err
 }
 
 // Close implements Backend.
@@ -109,28 +93,35 @@ func (h *HTTP) Close() error {
 	return nil
 }
 
-// ask sends a question and returns the status of the answer.
-func (h *HTTP) ask(ctx context.Context, address string, q question) (int, error) {
-	body, err := json.Marshal(q)
-	if err != nil {
-		return 0, err
-	}
+// ask sends a question. If the answer has the status no, the error is refusal.
+func (h *HTTP) ask(ctx context.Context, address string, q question, no int, refusal error) error {
+	body, _ := json.Marshal(q) // never fails for texts
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
-		return 0, cause(err)
+		return cause(err)
 	}
-	for name, values := range h.o.Headers {
-		r.Header[name] = values
-	}
+	maps.Copy(r.Header, h.o.Headers)
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("User-Agent", h.o.UserAgent)
-	answer, err := h.client.Do(r)
+	answer, err := send(h.client, r)
+	switch {
+	case err != nil || answer.StatusCode == http.StatusOK:
+		return err
+	case answer.StatusCode == no:
+		return refusal
+	}
+	return fmt.Errorf("unexpected status %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+}
+
+// send sends a request, and returns the answer without its body.
+func send(client *http.Client, r *http.Request) (*http.Response, error) {
+	answer, err := client.Do(r)
 	if err != nil {
-		return 0, fmt.Errorf("%s: %w", r.URL.Host, cause(err))
+		return nil, fmt.Errorf("%s: %w", r.URL.Host, cause(err))
 	}
 	defer answer.Body.Close()
 	io.Copy(io.Discard, io.LimitReader(answer.Body, 64<<10)) // so that the connection can be used again
-	return answer.StatusCode, nil
+	return answer, nil
 }
 
 // cause returns the error inside a url.Error, whose text shows the URL. The URL may have a key in

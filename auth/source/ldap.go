@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -147,11 +148,8 @@ func (d *LDAP) bindForSearch(c *ldapConn) error {
 
 // find searches the entry of a user. It also returns the entry's DN.
 func (d *LDAP) find(c *ldapConn, r ldap.SearchRequest) (e Entry, dn string, err error) {
-	for _, name := range []string{d.o.NameAttribute, d.o.Place.Host, d.o.Place.Port, d.o.Place.TLS, d.o.Place.User} {
-		if name != "" {
-			r.Attributes = append(r.Attributes, name)
-		}
-	}
+	names := []string{d.o.NameAttribute, d.o.Place.Host, d.o.Place.Port, d.o.Place.TLS, d.o.Place.User}
+	r.Attributes = slices.DeleteFunc(names, func(name string) bool { return name == "" })
 	if len(r.Attributes) == 0 {
 		r.Attributes = []string{"1.1"} // no attribute (RFC 4511 §4.5.1.8)
 	}
@@ -174,33 +172,26 @@ func (d *LDAP) find(c *ldapConn, r ldap.SearchRequest) (e Entry, dn string, err 
 			return e, "", fmt.Errorf("%w: %q has no value of %s", errEntry, entry.DN, d.o.NameAttribute)
 		}
 	}
-	return e, entry.DN, d.o.Place.read(entry, &e.Place)
+	err = d.o.Place.read(entry, &e.Place)
+	return e, entry.DN, err
 }
 
 // read sets the fields of p.
 func (a PlaceAttributes) read(entry *ldap.Entry, p *auth.Place) error {
-	for _, f := range []struct {
-		name string
-		set  func(string) error
-	}{
-		{a.Port, func(v string) error { p.Port = v; return nil }},
-		{a.Host, func(v string) error { p.SetHost(v); return nil }}, // after the port, which it may contain too
-		{a.TLS, p.SetTLS},
-		{a.User, func(v string) error { p.User = v; return nil }},
-	} {
-		if f.name == "" {
-			continue
+	var host, tls string
+	fields := []*string{&p.Port, &host, &tls, &p.User}
+	for i, name := range []string{a.Port, a.Host, a.TLS, a.User} {
+		switch values := entry.GetEqualFoldAttributeValues(name); {
+		case name == "" || len(values) == 0:
+		case len(values) > 1: // LDAP does not keep their order
+			return fmt.Errorf("%w: %q has several values of %s", errEntry, entry.DN, name)
+		default:
+			*fields[i] = values[0]
 		}
-		values := entry.GetEqualFoldAttributeValues(f.name)
-		if len(values) > 1 { // LDAP does not keep their order
-			return fmt.Errorf("%w: %q has several values of %s", errEntry, entry.DN, f.name)
-		}
-		if len(values) == 0 {
-			continue
-		}
-		if err := f.set(values[0]); err != nil {
-			return fmt.Errorf("%w: %s: %w", errEntry, f.name, err)
-		}
+	}
+	p.SetHost(host) // after the port, which it may contain too
+	if err := p.SetTLS(tls); err != nil {
+		return fmt.Errorf("%w: %s: %w", errEntry, a.TLS, err)
 	}
 	return nil
 }

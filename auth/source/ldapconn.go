@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -137,10 +138,7 @@ func (d *LDAP) dial(ctx context.Context, address string) (*ldapConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	port := u.Port()
-	if port == "" {
-		port = map[string]string{"ldap": ldap.DefaultLdapPort, "ldaps": ldap.DefaultLdapsPort}[u.Scheme]
-	}
+	port := cmp.Or(u.Port(), map[string]string{"ldap": ldap.DefaultLdapPort, "ldaps": ldap.DefaultLdapsPort}[u.Scheme])
 	nc, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), port))
 	if err != nil {
 		return nil, err
@@ -155,16 +153,16 @@ func (d *LDAP) dial(ctx context.Context, address string) (*ldapConn, error) {
 		config.RootCAs = d.o.RenewedRoots()
 	}
 	c := &ldapConn{socket: s, searches: d.o.BindDN == ""} // a new connection is anonymous
+	var stream net.Conn = s
 	if u.Scheme == "ldaps" {
 		secure := tls.Client(s, config)
 		if err := secure.HandshakeContext(ctx); err != nil {
 			nc.Close()
 			return nil, err
 		}
-		c.Conn = ldap.NewConn(secure, true)
-	} else {
-		c.Conn = ldap.NewConn(s, false)
+		stream = secure
 	}
+	c.Conn = ldap.NewConn(stream, u.Scheme == "ldaps")
 	c.Start()
 	if d.o.StartTLS {
 		if err := c.StartTLS(config); err != nil {

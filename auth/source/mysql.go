@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"database/sql"
@@ -13,10 +14,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 )
-
-func isMySQL(dsn string) bool {
-	return strings.HasPrefix(dsn, "mysql:") || strings.HasPrefix(dsn, "mariadb:")
-}
 
 // openMySQL returns a MySQL or MariaDB database. It does not connect yet. Errors do not contain the
 // password.
@@ -45,11 +42,7 @@ func mysqlConfig(dsn string) (*mysql.Config, error) {
 	if c.DBName = strings.TrimPrefix(u.Path, "/"); c.DBName == "" || strings.Contains(c.DBName, "/") {
 		return nil, errors.New("the name of the database is missing: mysql://user:password@host/database")
 	}
-	port := u.Port()
-	if port == "" {
-		port = "3306"
-	}
-	c.Net, c.Addr = "tcp", net.JoinHostPort(u.Hostname(), port)
+	c.Net, c.Addr = "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "3306"))
 	c.Logger = silent{} // errors are returned too
 	mode, authority := "", ""
 	for name, values := range u.Query() {
@@ -86,11 +79,9 @@ func secure(c *mysql.Config, mode, authority, host string) error {
 	}
 	switch mode {
 	case "DISABLED":
-		return nil
 	case "PREFERRED", "REQUIRED":
 		c.TLS = &tls.Config{InsecureSkipVerify: true}
 		c.AllowFallbackToPlaintext = mode == "PREFERRED"
-		return nil
 	case "VERIFY_IDENTITY":
 		c.TLS = &tls.Config{ServerName: host}
 	default:

@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/netip"
 	"regexp"
@@ -60,10 +59,11 @@ func (n *Nginx) Find(ctx context.Context, l Login) (e Entry, err error) {
 		return e, ErrNoLookup
 	}
 	for attempt := max(l.Attempt, 1); ; attempt++ {
-		h, err := n.ask(ctx, l, attempt)
+		answer, err := n.ask(ctx, l, attempt)
 		if err != nil {
 			return e, err
 		}
+		h := answer.Header
 		switch status := h.Get("Auth-Status"); {
 		case status == "OK":
 			e.From = only(l.Remote)
@@ -110,8 +110,8 @@ func nginxRefusal(status string, wait time.Duration) *auth.RefusedError {
 // them to the client, without distinguishing them from refusals.
 var temporary = regexp.MustCompile(`(?i)temporar|unavailable|again later|internal|server error`)
 
-// ask returns the header of the service's answer. Like nginx, it ignores the status and the body.
-func (n *Nginx) ask(ctx context.Context, l Login, attempt int) (http.Header, error) {
+// ask returns the service's answer. As in nginx, only its header counts, not the status or the body.
+func (n *Nginx) ask(ctx context.Context, l Login, attempt int) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, n.o.URL, nil)
 	if err != nil {
 		return nil, cause(err)
@@ -136,13 +136,7 @@ func (n *Nginx) ask(ctx context.Context, l Login, attempt int) (http.Header, err
 	if l.Remote.IsValid() {
 		r.Header["Client-IP"] = []string{l.Remote.Unmap().WithZone("").String()} // in nginx's own spelling
 	}
-	answer, err := n.client.Do(r)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", r.URL.Host, cause(err))
-	}
-	defer answer.Body.Close()
-	io.Copy(io.Discard, io.LimitReader(answer.Body, 64<<10)) // so that the connection can be used again
-	return answer.Header, nil
+	return send(n.client, r)
 }
 
 // escapeHeader escapes a user name or password as nginx does, and also DEL, which Go refuses to send.

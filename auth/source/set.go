@@ -76,7 +76,9 @@ func (s *Set) Source(name string) *Source {
 // Forget forgets the remembered answers about a user.
 func (s *Set) Forget(user string) {
 	for _, src := range s.o.Sources {
-		src.lookups.forget(user)
+		for _, protocol := range []string{"", auth.ProtocolIMAP, auth.ProtocolPOP3, auth.ProtocolSieve, auth.ProtocolSMTP, protocolLMTP} {
+			src.lookups.Remove(lookupKey{user, protocol})
+		}
 	}
 }
 
@@ -184,10 +186,8 @@ func (s *Set) Recipient(ctx context.Context, name string) (mailbox.User, error) 
 	if mailbox.KindOf(err) != mailbox.NonExistent || strings.HasPrefix(name, "*@") {
 		return u, err
 	}
-	if has, storeErr := s.hasWithoutDetail(ctx, name); storeErr != nil {
-		return u, storeErr
-	} else if has {
-		return u, err
+	if has, storeErr := s.hasWithoutDetail(ctx, name); has || storeErr != nil {
+		return u, cmp.Or(storeErr, err)
 	}
 	known, _, err := s.find(ctx, Login{User: name, Delivery: true}, nil)
 	if errors.Is(err, auth.ErrDisabled) {

@@ -393,11 +393,17 @@ func TestAccountFails(t *testing.T) {
 
 // TestLookupsAreBounded: strangers cannot fill the memory with names.
 func TestLookupsAreBounded(t *testing.T) {
-	l := lookups{life: time.Minute, size: 100}
+	l := &NewSource(SourceOptions{Remember: time.Minute, Size: 100}).lookups
 	for i := range 1000 {
-		l.put(lookupKey{user: fmt.Sprint(i)}, lookup{err: ErrUnknown})
+		l.Put(lookupKey{user: fmt.Sprint(i)}, lookup{err: ErrUnknown})
 	}
-	if _, ok := l.get(lookupKey{user: "999"}); len(l.names) > 100 || !ok {
-		t.Errorf("%d names, the last one: %v", len(l.names), ok)
+	kept := 0
+	for i := range 1000 {
+		if _, ok := l.Get(lookupKey{user: fmt.Sprint(i)}); ok {
+			kept++
+		}
+	}
+	if _, ok := l.Get(lookupKey{user: "999"}); kept > 100 || !ok {
+		t.Errorf("%d names, the last one: %v", kept, ok)
 	}
 }

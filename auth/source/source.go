@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/lru"
 	"github.com/starling-mail/starling/seldom"
 )
 
@@ -93,8 +94,8 @@ type SourceOptions struct {
 // A Source is one member of a Set.
 type Source struct {
 	o       SourceOptions
-	slots   chan struct{} // one for each running question
-	lookups lookups
+	slots   chan struct{}                   // one for each running question
+	lookups lru.Expiring[lookupKey, lookup] // answers to lookups without a password, since senders of spam try many names
 	log     zerolog.Logger
 	faults  seldom.Lines
 	ignored sync.Map // the fields that the log has named
@@ -105,9 +106,18 @@ type Source struct {
 	spent                        atomic.Int64 // in ns
 }
 
+// A lookupKey is a question. The protocol is empty unless the source's answers depend on it.
+type lookupKey struct{ user, protocol string }
+
+// A lookup is an answer: the user's entry, or ErrUnknown.
+type lookup struct {
+	entry Entry
+	err   error
+}
+
 // NewSource returns a Source.
 func NewSource(o SourceOptions) *Source {
-	return &Source{o: o, slots: make(chan struct{}, o.Connections), lookups: lookups{life: o.Remember, size: o.Size}, log: zerolog.Nop()}
+	return &Source{o: o, slots: make(chan struct{}, o.Connections), lookups: lru.Expiring[lookupKey, lookup]{Life: o.Remember, Max: o.Size}, log: zerolog.Nop()}
 }
 
 // ask asks the Backend. Unless fresh is set, it may answer from the remembered lookups.
@@ -117,7 +127,7 @@ func (s *Source) ask(ctx context.Context, l Login, fresh bool) (e Entry, err err
 		key.protocol = l.protocol()
 	}
 	if l.Password == "" && !fresh {
-		if known, ok := s.lookups.get(key); ok {
+		if known, ok := s.lookups.Get(key); ok {
 			known.entry.remembered = true
 			return known.entry, known.err
 		}
@@ -132,7 +142,7 @@ func (s *Source) ask(ctx context.Context, l Login, fresh bool) (e Entry, err err
 	}
 	e, err = find(ctx, s.o.Backend, l)
 	if l.Password == "" && (err == nil || errors.Is(err, ErrUnknown)) {
-		s.lookups.put(key, lookup{entry: e, err: err})
+		s.lookups.Put(key, lookup{entry: e, err: err})
 	}
 	for _, field := range e.ignored {
 		if _, logged := s.ignored.LoadOrStore(field, true); !logged {

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -45,10 +46,9 @@ func NewSQL(o SQLOptions) (s *SQL, err error) {
 	parameter := func(i int) string { return fmt.Sprint("$", i+1) }
 	if path, ok := strings.CutPrefix(o.DSN, "sqlite:"); ok {
 		parameter = func(i int) string { return fmt.Sprint("?", i+1) }
-		if s.file, err = newSQLiteFile(path, o.Timeout); err == nil {
-			s.db, err = s.file.open(false)
-		}
-	} else if isMySQL(o.DSN) {
+		s.file = &sqliteFile{path, o.Timeout}
+		s.db, err = s.file.open(false)
+	} else if strings.HasPrefix(o.DSN, "mysql:") || strings.HasPrefix(o.DSN, "mariadb:") {
 		parameter = nil // a ? for each placeholder, without a number
 		s.db, err = openMySQL(o.DSN)
 	} else {
@@ -169,10 +169,7 @@ func queryRow(ctx context.Context, db *sql.DB, query string, args []any) (r row,
 	}
 	defer rows.Close()
 	if !rows.Next() {
-		if err := rows.Err(); err != nil {
-			return r, err
-		}
-		return r, ErrUnknown
+		return r, cmp.Or(rows.Err(), ErrUnknown)
 	}
 	columns, err := rows.Columns()
 	if err != nil {

@@ -21,15 +21,11 @@ type sqliteFile struct {
 	timeout time.Duration // how long to wait while another program writes
 }
 
-func newSQLiteFile(path string, timeout time.Duration) (*sqliteFile, error) {
-	if !filepath.IsAbs(path) {
-		return nil, errors.New(`the path after "sqlite:" must be absolute`)
-	}
-	return &sqliteFile{path, timeout}, nil
-}
-
 // open opens the file. With unwritten, SQLite relies on the promise that no program writes.
 func (f *sqliteFile) open(unwritten bool) (*sql.DB, error) {
+	if !filepath.IsAbs(f.path) {
+		return nil, errors.New(`the path after "sqlite:" must be absolute`)
+	}
 	query := fmt.Sprintf("mode=ro&_pragma=busy_timeout(%d)", f.timeout.Milliseconds())
 	if unwritten {
 		query += "&immutable=1"

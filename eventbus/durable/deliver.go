@@ -52,12 +52,9 @@ func (t *tenure) done(q *queue, d Delivery, err error) (tried int) {
 		where := fmt.Errorf("account %s, mailbox %s, attempt %d: %w", d.Events[0].Account, d.Events[0].Mailbox, d.Attempt, err)
 		if tried > 0 {
 			t.warn(where, "a durable listener failed; trying again")
-		} else {
-			t.warn(where, "a durable listener failed for the last time: the event is a dead letter")
+			return tried
 		}
-	}
-	if tried > 0 {
-		return tried
+		t.warn(where, "a durable listener failed for the last time: the event is a dead letter")
 	}
 	n := int64(len(d.Events))
 	t.counters.queued.Add(-n)

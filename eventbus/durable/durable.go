@@ -155,14 +155,3 @@ func CheckName(name string) error {
 	}
 	return nil
 }
-
-// check reports why g cannot be served.
-func (g *Group) check() error {
-	if err := CheckName(g.Name); err != nil {
-		return err
-	}
-	if g.Handle == nil {
-		return errors.New("group " + g.Name + " has no handler")
-	}
-	return nil
-}

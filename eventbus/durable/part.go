@@ -79,13 +79,11 @@ func (p *part) await() (lease *mailstore.Lease, asked time.Time) {
 		if pause.Sleep(p.stopping, p.o.shortPause()) != nil {
 			break
 		}
-		timer := time.NewTimer(p.o.Lease/3 - p.o.shortPause())
 		select {
 		case <-p.hurry:
-		case <-timer.C:
+		case <-time.After(p.o.Lease/3 - p.o.shortPause()):
 		case <-p.stopping.Done():
 		}
-		timer.Stop()
 	}
 	return nil, asked
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -46,8 +47,11 @@ func New(o Options) *Runner {
 // Serve begins to serve a group, and does not wait for its lease. It refuses a second group with
 // the same name.
 func (r *Runner) Serve(g Group) error {
-	if err := g.check(); err != nil {
+	if err := CheckName(g.Name); err != nil {
 		return err
+	}
+	if g.Handle == nil {
+		return fmt.Errorf("group %s has no handler", g.Name)
 	}
 	if len(r.o.Sources) == 0 {
 		return fmt.Errorf("group %s: the store does not support durable groups", g.Name)
@@ -57,10 +61,8 @@ func (r *Runner) Serve(g Group) error {
 	if r.stopping.Err() != nil {
 		return fmt.Errorf("group %s: %w", g.Name, errClosed)
 	}
-	for _, p := range r.parts {
-		if p.group.Name == g.Name {
-			return fmt.Errorf("group %s is served already", g.Name)
-		}
+	if slices.ContainsFunc(r.parts, func(p *part) bool { return p.group.Name == g.Name }) {
+		return fmt.Errorf("group %s is served already", g.Name)
 	}
 	for _, s := range r.o.Sources {
 		p := newPart(r, g, s)
@@ -113,11 +115,9 @@ func (r *Runner) Close(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	r.end(errClosed)
-	patience := time.NewTimer(farewell)
-	defer patience.Stop()
 	select {
 	case <-done:
-	case <-patience.C:
+	case <-time.After(farewell):
 	}
 	return context.Cause(ctx)
 }

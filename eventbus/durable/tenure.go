@@ -72,10 +72,10 @@ func (t *tenure) run(asked time.Time) {
 	t.log.Info().Int64("fence", t.lease.Fence).Msg("serving a durable group")
 	defer t.end(nil)
 	var stopReading, stopCalling func()
-	t.reading, stopReading = until(t.ctx, t.stopping)
-	defer stopReading()
-	t.calling, stopCalling = until(t.ctx, t.wrapping)
-	defer stopCalling()
+	t.reading, stopReading = context.WithCancel(t.ctx)
+	defer context.AfterFunc(t.stopping, stopReading)()
+	t.calling, stopCalling = context.WithCancel(t.ctx)
+	defer context.AfterFunc(t.wrapping, stopCalling)()
 
 	var inputs, others sync.WaitGroup
 	handled, allHandled := context.WithCancel(t.ctx)
@@ -84,7 +84,7 @@ func (t *tenure) run(asked time.Time) {
 	others.Go(func() { t.record(handled) })
 	if cursor, ok := t.begin(); ok {
 		t.window = newWindow(t.group.Name, cursor, cmp.Or(t.group.Batch, t.o.Batch), t.o.Attempts)
-		inputs.Go(func() { t.redeliver() })
+		inputs.Go(t.redeliver)
 		if t.group.Lead != nil {
 			inputs.Go(t.lead)
 		}
@@ -102,17 +102,6 @@ func (t *tenure) run(asked time.Time) {
 func (t *tenure) lead() {
 	if t.group.Lead(t.reading); t.reading.Err() == nil {
 		t.end(errYielded)
-	}
-}
-
-// until returns a context that ends as soon as parent or other ends, or when the function stop is
-// called.
-func until(parent, other context.Context) (ctx context.Context, stop func()) {
-	ctx, cancel := context.WithCancel(parent)
-	forget := context.AfterFunc(other, cancel)
-	return ctx, func() {
-		forget()
-		cancel()
 	}
 }
 
@@ -248,8 +237,7 @@ func (t *tenure) begin() (cursor mailstore.Cursor, ok bool) {
 // resume replaces the rebuild for a group without the function Rebuild: the group continues with
 // the events that the feed still has. The result is the cursor before these events.
 func (t *tenure) resume() (mailstore.Cursor, error) {
-	no := false
-	if err := t.source.ChangeGroup(t.ctx, t.group.Name, mailstore.GroupChange{Rebuild: &no}); err != nil {
+	if err := t.source.ChangeGroup(t.ctx, t.group.Name, mailstore.GroupChange{Rebuild: new(false)}); err != nil {
 		return "", err
 	}
 	l, err := t.source.LeaseGroup(t.ctx, t.group.Name, t.o.Node, t.o.Lease)
@@ -308,8 +296,7 @@ func (t *tenure) read(cursor mailstore.Cursor) {
 		t.room.Release(int64(size - len(events)))
 		switch {
 		case mailbox.KindOf(err) == mailbox.NonExistent:
-			yes := true
-			if err := t.source.ChangeGroup(t.ctx, t.group.Name, mailstore.GroupChange{Rebuild: &yes}); err != nil {
+			if err := t.source.ChangeGroup(t.ctx, t.group.Name, mailstore.GroupChange{Rebuild: new(true)}); err != nil {
 				t.warn(err, "cannot ask for a group's rebuild; trying again")
 			}
 			t.end(errMissed)

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"container/list"
 	"errors"
 	"strings"
 	"time"
@@ -19,7 +20,7 @@ type window struct {
 	batch, attempts int
 
 	queues         map[owner]*queue
-	oldest, newest *page
+	pages          list.List        // of *page, the oldest first
 	cursor         mailstore.Cursor // all events before it are handled or dead letters
 	recordedCursor mailstore.Cursor
 	dead           []mailstore.DeadLetter // new or failed again; not recorded in the store yet
@@ -60,9 +61,9 @@ type item struct {
 // A page is the result of one reading of the feed. It is removed when all its events are handled or
 // dead letters, so there are never more pages than events in the window.
 type page struct {
-	cursor     mailstore.Cursor // after its events, and after later pages that are handled already
-	open       int
-	prev, next *page
+	cursor mailstore.Cursor // after its events, and after later pages that are handled already
+	open   int
+	place  *list.Element // in window.pages
 }
 
 func newWindow(group string, cursor mailstore.Cursor, batch, attempts int) window {
@@ -71,13 +72,8 @@ func newWindow(group string, cursor mailstore.Cursor, batch, attempts int) windo
 
 // add adds the events of one reading and the cursor after them. It returns the new queues.
 func (w *window) add(events []mailbox.Event, cursor mailstore.Cursor) (added []*queue) {
-	p := &page{cursor: cursor, open: len(events), prev: w.newest}
-	if w.newest == nil {
-		w.oldest = p
-	} else {
-		w.newest.next = p
-	}
-	w.newest = p
+	p := &page{cursor: cursor, open: len(events)}
+	p.place = w.pages.PushBack(p)
 	for _, e := range events {
 		if q := w.push(item{event: e, page: p}); q != nil {
 			added = append(added, q)
@@ -109,16 +105,12 @@ func (w *window) settle(p *page) {
 	if p.open > 0 {
 		return
 	}
-	if p.prev == nil {
-		w.cursor, w.oldest = p.cursor, p.next
+	if prev := p.place.Prev(); prev != nil {
+		prev.Value.(*page).cursor = p.cursor
 	} else {
-		p.prev.cursor, p.prev.next = p.cursor, p.next
+		w.cursor = p.cursor
 	}
-	if p.next == nil {
-		w.newest = p.prev
-	} else {
-		p.next.prev = p.prev
-	}
+	w.pages.Remove(p.place)
 }
 
 // next returns the next events of a queue for one call of the listener. If the queue is empty, next

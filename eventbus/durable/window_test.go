@@ -132,10 +132,7 @@ func (m *model) check(t *rapid.T) {
 			open++
 		}
 	}
-	pages := 0
-	for p := m.window.oldest; p != nil; p = p.next {
-		pages++
-	}
+	pages := m.window.pages.Len()
 	want := 0 // the last end of a page before the first open event
 	for _, end := range m.ends {
 		if end <= first {

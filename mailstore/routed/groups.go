@@ -180,9 +180,8 @@ func (r *Recorder) rebuild(ctx context.Context) error {
 	if len(groups) > 0 {
 		r.log.Error().Msg("too many changes of upstream mailboxes waited to be recorded: durable groups have missed some and must be rebuilt")
 	}
-	yes := true
 	for _, g := range groups {
-		if err := r.to.ChangeGroup(ctx, g.Name, mailstore.GroupChange{Rebuild: &yes}); err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
+		if err := r.to.ChangeGroup(ctx, g.Name, mailstore.GroupChange{Rebuild: new(true)}); err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
 			return err
 		}
 	}

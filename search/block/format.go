@@ -32,17 +32,13 @@ var checksums = crc32.MakeTable(crc32.Castagnoli)
 // seal appends to b a checksum of the bytes b[start:]. n is the number of the part, or -1 for the
 // head, so that parts cannot be confused.
 func seal(b []byte, start, n int) []byte {
-	return binary.LittleEndian.AppendUint32(b, sum(b[start:], n))
-}
-
-func sum(b []byte, n int) uint32 {
-	return crc32.Update(uint32(n), checksums, b)
+	return binary.LittleEndian.AppendUint32(b, crc32.Update(uint32(n), checksums, b[start:]))
 }
 
 // open checks the checksum that seal has appended, and returns the bytes before it.
 func open(b []byte, n int) ([]byte, error) {
 	end := len(b) - 4
-	if end < 0 || binary.LittleEndian.Uint32(b[end:]) != sum(b[:end], n) {
+	if end < 0 || binary.LittleEndian.Uint32(b[end:]) != crc32.Update(uint32(n), checksums, b[:end]) {
 		return nil, ErrCorrupt
 	}
 	return b[:end], nil

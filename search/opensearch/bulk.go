@@ -107,7 +107,7 @@ func (b *bulk) send(ctx context.Context) error {
 	if answer.Errors == nil || len(answer.Items) != len(uids) {
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "change search index", Err: errors.New("the answer of the search engine is incomplete")}
 	}
-	var refused []imap.UID
+	again := &bulk{Index: b.Index, box: b.box, build: b.build, withoutText: true}
 	for i, item := range answer.Items {
 		r := item.Index
 		if r == nil || r.Status >= 200 && r.Status < 300 {
@@ -119,20 +119,7 @@ func (b *bulk) send(ctx context.Context) error {
 		}
 		b.unreadable.Add(1)
 		b.warn(b.box, uids[i], err)
-		refused = append(refused, uids[i])
-	}
-	return b.storeAny(ctx, refused)
-}
-
-// storeAny stores messages without their text, because the engine has refused the text. Every
-// search then returns these messages.
-func (b *bulk) storeAny(ctx context.Context, uids []imap.UID) error {
-	if len(uids) == 0 {
-		return nil
-	}
-	again := &bulk{Index: b.Index, box: b.box, build: b.build, withoutText: true}
-	for _, uid := range uids {
-		if err := again.index(ctx, &document{UID: uid, Any: true}); err != nil {
+		if err := again.index(ctx, &document{UID: uids[i], Any: true}); err != nil {
 			return err
 		}
 	}

@@ -151,9 +151,7 @@ func (x *Index) catchUp(ctx context.Context, source string) error {
 			err := x.catchUpBox(ctx, box)
 			if mailbox.KindOf(err) == mailbox.Corrupt { // go on with the other mailboxes
 				x.o.Log.Warn().Err(err).Stringer("mailbox", box).Msg("a mailbox cannot be indexed")
-				continue
-			}
-			if err != nil {
+			} else if err != nil {
 				return err
 			}
 		}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/emersion/go-imap/v2"
-
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/search"
@@ -40,11 +38,7 @@ func (m *Maintainer) Status(ctx context.Context, box mailbox.ID) (search.Status,
 	if err != nil {
 		return status, err
 	}
-	var done imap.UID
-	if s.exists() {
-		done = s.Done
-	}
-	if status.Waiting, err = search.Waiting(ctx, m.o.Store, box, done, now.UIDNext); err != nil || !s.exists() {
+	if status.Waiting, err = search.Waiting(ctx, m.o.Store, box, s.Done, now.UIDNext); err != nil || !s.exists() {
 		return status, err
 	}
 	build := object{"term": object{"build": s.Build}}

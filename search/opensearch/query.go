@@ -20,7 +20,10 @@ const (
 func ofMailbox(box mailbox.ID) object { return object{"term": object{"mailbox": box.String()}} }
 
 func all(conditions ...object) object {
-	if len(conditions) == 1 {
+	switch len(conditions) {
+	case 0:
+		return nil
+	case 1:
 		return conditions[0]
 	}
 	return object{"bool": object{"filter": conditions}}
@@ -50,9 +53,7 @@ func (t *translator) condition(key wire.SearchKey, depth int) object {
 				list = append(list, c)
 			}
 		}
-		if len(list) > 0 {
-			return all(list...)
-		}
+		return all(list...)
 	case wire.SearchOr:
 		for _, part := range k {
 			c := t.condition(part, depth+1)
@@ -96,9 +97,6 @@ func (t *translator) text(k wire.SearchText) object {
 		}
 		list = append(list, anyOf(in...))
 	}
-	if len(list) == 0 {
-		return nil
-	}
 	return all(list...)
 }
 
@@ -106,15 +104,9 @@ func (t *translator) text(k wire.SearchText) object {
 // a word of one or two characters, as in Chinese, the query looks for trigrams that begin with the
 // word.
 func contains(field, word string) object {
-	n := 0
-	for i := range word {
-		if n++; n > maxTerm {
-			word = word[:i]
-			break
-		}
-	}
-	if n < 3 {
+	letters := []rune(word)
+	if len(letters) < 3 {
 		return object{"prefix": object{field: word}}
 	}
-	return object{"match_phrase": object{field: word}}
+	return object{"match_phrase": object{field: string(letters[:min(len(letters), maxTerm)])}}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -137,17 +136,11 @@ func (x *Index) ask(ctx context.Context, box mailbox.ID, uids imap.UIDSet, query
 
 // messages returns the messages among the hits. It leaves out documents that do not belong to the
 // current build of the mailbox's index.
-func (a *answer) messages() imap.UIDSet {
-	list := make([]imap.UID, 0, len(a.hits))
+func (a *answer) messages() (set imap.UIDSet) {
 	for i := range a.hits {
 		if f := &a.hits[i].Fields; len(f.UID) == 1 && len(f.Build) == 1 && f.Build[0] == a.build {
-			list = append(list, f.UID[0])
+			set = append(set, imap.UIDRange{Start: f.UID[0], Stop: f.UID[0]})
 		}
 	}
-	slices.Sort(list)
-	var set imap.UIDSet
-	for _, uid := range list {
-		uidset.Add(&set, uid)
-	}
-	return set
+	return uidset.Merge(set)
 }
