@@ -92,6 +92,7 @@ func TestRecorder(t *testing.T) {
 			}
 		}
 		publish(1200)
+		time.Sleep(time.Second) // events gather before they are recorded
 		check("at first", true) // a new group must be rebuilt first
 		kept.set(errors.New("disk failed"))
 		publish(3)
