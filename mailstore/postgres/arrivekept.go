@@ -70,13 +70,11 @@ func (a *Arrival) copyKept(ctx context.Context, l *Leaving, report func(Copied))
 const keptUIDs = `SELECT uid FROM messages WHERE account = $1 AND box = $2 ORDER BY uid`
 
 // without returns the numbers of a that are not in b. Both lists are sorted.
-func without(a, b []int64) (rest []int64) {
-	for _, n := range a {
-		if _, there := slices.BinarySearch(b, n); !there {
-			rest = append(rest, n)
-		}
-	}
-	return rest
+func without(a, b []int64) []int64 {
+	return slices.DeleteFunc(slices.Clone(a), func(n int64) bool {
+		_, there := slices.BinarySearch(b, n)
+		return there
+	})
 }
 
 // deleteMessages deletes messages of the copy. The parameter where is an SQL condition. Its arguments

@@ -25,13 +25,12 @@ var nameFaults = []struct{ what, sql string }{
 // names runs the queries of nameFaults.
 func (c *checker) names() error {
 	for _, q := range nameFaults {
-		if err := c.read(stmt{SQL: q.sql, Scan: func(r records.Row) error {
-			var name string
-			err := r.Scan(&name)
+		var names []string
+		if err := c.read(stmt{SQL: q.sql, Scan: records.Column(&names)}); err != nil {
+			return err
+		}
+		for _, name := range names {
 			c.found(false, q.what, name)
-			return err
-		}}); err != nil {
-			return err
 		}
 	}
 	return nil

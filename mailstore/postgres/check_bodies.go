@@ -32,24 +32,16 @@ func (c *checker) sizes() error {
 	const sql = `SELECT m.account, m.box, m.uid, m.size, b.structure FROM
 		(SELECT * FROM messages WHERE (account, box, uid) > ($1, $2, $3) ORDER BY account, box, uid LIMIT $4) AS m
 		LEFT JOIN bodies b ON b.account = m.account AND b.body = m.body ORDER BY m.account, m.box, m.uid`
-	for acct, num, uid, n := int64(0), int64(0), int64(0), checkStep; n == checkStep; {
-		n = 0
-		if err := c.read(stmt{SQL: sql, Args: []any{acct, num, uid, checkStep}, Scan: func(r records.Row) error {
-			var size int64
-			var structure []byte
-			if err := r.Scan(&acct, &num, &uid, &size, &structure); err != nil {
-				return err
-			}
-			n++
-			if m, err := message.Decode(structure); err == nil && m.Size != size {
-				c.found(false, "account number %d: message %d:%d: its size is %d, its structure says %d", acct, num, uid, size, m.Size)
-			}
-			return nil
-		}}); err != nil {
-			return err
-		}
+	type sized struct {
+		acct, num, uid, size int64
+		structure            []byte
 	}
-	return nil
+	return eachRow(c, sql, 3, checkStep, func(s *sized) []any { return []any{&s.acct, &s.num, &s.uid, &s.size, &s.structure} }, func(s *sized) error {
+		if m, err := message.Decode(s.structure); err == nil && m.Size != s.size {
+			c.found(false, "account number %d: message %d:%d: its size is %d, its structure says %d", s.acct, s.num, s.uid, s.size, m.Size)
+		}
+		return nil
+	})
 }
 
 // contents checks the structure of each body. A deep check also reads the bytes, whose hash must be
@@ -64,29 +56,9 @@ func (c *checker) bodies(f func(*described) error) error {
 	}
 	sql := `SELECT account, body, encoding, email_id, structure, blob, data IS NULL AND blob IS NULL, ` + data + `
 		FROM bodies WHERE (account, body) > ($1, $2) ORDER BY account, body LIMIT $3`
-	for acct, num, n := int64(0), int64(0), step; n == step; {
-		var list []*described
-		if err := c.read(stmt{SQL: sql, Args: []any{acct, num, step}, Scan: func(r records.Row) error {
-			d := new(described)
-			var name []byte
-			if err := r.Scan(&d.acct, &d.num, &d.Encoding, &d.EmailID, &d.Structure, &name, &d.empty, &d.Data); err != nil {
-				return err
-			}
-			copy(d.Blob[:], name)
-			acct, num = d.acct, d.num
-			list = append(list, d)
-			return nil
-		}}); err != nil {
-			return err
-		}
-		for _, d := range list {
-			if err := f(d); err != nil {
-				return err
-			}
-		}
-		n = len(list)
-	}
-	return nil
+	return eachRow(c, sql, 2, step, func(d *described) []any {
+		return []any{&d.acct, &d.num, &d.Encoding, &d.EmailID, &d.Structure, records.ID(d.Blob[:]), &d.empty, &d.Data}
+	}, f)
 }
 
 // content checks the structure of one body, and in a deep check its bytes.
@@ -115,30 +87,15 @@ func (c *checker) blobs() error {
 	if err != nil {
 		return err
 	}
-	for last, n := []byte{}, checkStep; n == checkStep; {
-		n = 0
-		var missing []blob.ID
-		if err := c.read(stmt{SQL: `SELECT blob FROM bodies WHERE blob > $1 ORDER BY blob LIMIT $2`, Args: []any{last, checkStep}, Scan: func(r records.Row) error {
-			var id blob.ID
-			if err := r.Scan(&last); err != nil {
-				return err
-			}
-			copy(id[:], last)
-			n++
-			if _, ok := slices.BinarySearch(there, short(id)); !ok {
-				missing = append(missing, id)
-			}
+	var previous blob.ID // several bodies may have the same blob
+	columns := func(id *blob.ID) []any { return []any{records.ID(id[:])} }
+	return eachRow(c, `SELECT blob FROM bodies WHERE blob > $1 ORDER BY blob LIMIT $2`, 1, checkStep, columns, func(id *blob.ID) error {
+		if _, ok := slices.BinarySearch(there, short(*id)); ok || *id == previous {
 			return nil
-		}}); err != nil {
-			return err
 		}
-		for _, id := range slices.Compact(missing) {
-			if err := c.missing(id); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+		previous = *id
+		return c.missing(*id)
+	})
 }
 
 // short shortens a blob's name to save memory. Names are random, so two blobs are unlikely to get

@@ -22,28 +22,24 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 		if err != nil || b.Counts.Deleted == 0 {
 			return nil, err
 		}
-		return t.expunge(op, &b, uids, mailstore.Actor(ctx))
+		list, err := messageRows(t.c, op, &b, uids, mailbox.Deleted, math.MaxInt)
+		if err != nil || len(list) == 0 {
+			return nil, err
+		}
+		c := t.s.rules(op, &b).Expunge(list)
+		if err := t.discard(&b, list, c.ModSeq, mailstore.Actor(ctx)); err != nil {
+			return nil, err
+		}
+		if err := t.charge(op, &b, rules.Charge(-1, list)); err != nil {
+			return nil, err
+		}
+		t.conclude(&b, c)
+		return c, nil
 	})
 	if s.reserve.exhausted() {
 		s.clearSoon() // maintenance frees the space of large bodies
 	}
 	return c, err
-}
-
-func (t *tx) expunge(op string, b *box, uids imap.UIDSet, by string) (*mailbox.Change, error) {
-	list, err := messageRows(t.c, op, b, uids, mailbox.Deleted, math.MaxInt)
-	if err != nil || len(list) == 0 {
-		return nil, err
-	}
-	c := t.s.rules(op, b).Expunge(list)
-	if err := t.discard(b, list, c.ModSeq, by); err != nil {
-		return nil, err
-	}
-	if err := t.charge(op, b, rules.Charge(-1, list)); err != nil {
-		return nil, err
-	}
-	t.conclude(b, c)
-	return c, nil
 }
 
 // remove deletes the rows of all messages in the ranges of gone.

@@ -1,6 +1,9 @@
 package sqlite
 
-import "sync"
+import (
+	"maps"
+	"sync"
+)
 
 // A hold protects the mailboxes of a large change, which consists of several short transactions
 // (slices). Other requests run between the slices. If they want to change one of these mailboxes,
@@ -53,11 +56,7 @@ func (l *holds) end(h *hold) {
 	if h.ended {
 		return
 	}
-	for num, by := range l.by {
-		if by == h {
-			delete(l.by, num)
-		}
-	}
+	maps.DeleteFunc(l.by, func(_ int64, by *hold) bool { return by == h })
 	h.ended = true
 	close(h.done)
 }

@@ -80,10 +80,10 @@ func (s *Store) ChangeIndex(ctx context.Context, id mailbox.ID, change mailstore
 			if now.Version != change.Version {
 				return refuse(mailbox.InUse, op, "another process has changed the index")
 			}
-			if done, err = next.slice(t, op); err != nil || !done {
-				return err
+			if done, err = next.slice(t, op); done {
+				next.conclude(t, num)
 			}
-			return next.conclude(t, num)
+			return err
 		}); err != nil {
 			return err
 		}
@@ -131,7 +131,7 @@ func (w *indexWriter) slice(t *tx, op string) (done bool, err error) {
 }
 
 // conclude makes the change visible. num is the number of the mailbox.
-func (w *indexWriter) conclude(t *tx, num int64) error {
+func (w *indexWriter) conclude(t *tx, num int64) {
 	for _, block := range w.blocks {
 		t.Exec(`UPDATE index_blocks SET box = ? WHERE block = ?`, num, block)
 	}
@@ -140,7 +140,6 @@ func (w *indexWriter) conclude(t *tx, num int64) error {
 	}
 	t.Exec(`INSERT INTO indexes (box, version, done) VALUES (?1, 1, ?2) ON CONFLICT (box) DO UPDATE SET version = version + 1, done = ?2`,
 		num, int64(w.change.Done))
-	return nil
 }
 
 // Unindexed implements mailstore.Indexes.

@@ -37,9 +37,8 @@ func (s *Store) Unseen(ctx context.Context, id mailbox.ID, guest mailbox.Account
 		if n = b.Counts.Unseen; err != nil || !b.PrivateSeen {
 			return err
 		}
-		_, err = row(c, `SELECT count(*) FROM seen WHERE guest = ? AND box = ? AND seen`, func(r *sqlite3.Stmt) {
-			n = b.Counts.Messages - uint32(r.Int(0))
-		}, guest[:], b.num)
+		seen, err := integer(c, `SELECT count(*) FROM seen WHERE guest = ? AND box = ? AND seen`, guest[:], b.num)
+		n = b.Counts.Messages - uint32(seen)
 		return err
 	})
 	return n, err

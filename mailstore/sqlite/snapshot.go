@@ -63,9 +63,17 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 		if since == b.ModSeq {
 			return nil
 		}
-		if err := liveSince(db, &b, since, c); err != nil {
+		var flags rules.Flagging
+		if err := b.each(db, allUIDs, mailstore.Filter{ModSeq: since + 1}, func(e *entry) error {
+			if e.created > since {
+				uidset.Add(&c.Added, e.UID)
+			}
+			flags.Add(e.UID, e.Flags)
+			return nil
+		}); err != nil {
 			return err
 		}
+		c.Flags = flags.Changes()
 		if complete, err = seenSince(db, &b, c); err != nil || !complete {
 			return err
 		}
@@ -82,19 +90,4 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 		return nil, false, err
 	}
 	return c, true, nil
-}
-
-// liveSince adds to c the messages that were added or changed after the ModSeq since. It reads only
-// the bundles with such messages.
-func liveSince(db *sqlite3.Conn, b *box, since mailbox.ModSeq, c *mailbox.Change) error {
-	var flags rules.Flagging
-	err := b.each(db, allUIDs, mailstore.Filter{ModSeq: since + 1}, func(e *entry) error {
-		if e.created > since {
-			uidset.Add(&c.Added, e.UID)
-		}
-		flags.Add(e.UID, e.Flags)
-		return nil
-	})
-	c.Flags = flags.Changes()
-	return err
 }
