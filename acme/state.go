@@ -59,20 +59,13 @@ func (c certificate) paused(now time.Time) bool {
 
 // leafOf returns the first certificate in a PEM file, or nil if there is none.
 func leafOf(data []byte) *x509.Certificate {
-	for {
-		block, rest := pem.Decode(data)
-		if block == nil {
-			return nil
-		}
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" {
-			leaf, err := x509.ParseCertificate(block.Bytes)
-			if err != nil {
-				return nil
-			}
+			leaf, _ := x509.ParseCertificate(block.Bytes) // nil after an error
 			return leaf
 		}
-		data = rest
 	}
+	return nil
 }
 
 // newAccount gives s the key of a new account, unless another node has done so.

@@ -119,11 +119,8 @@ func (d *decoder) checkAuth(a *Auth) {
 }
 
 func (d *decoder) checkOAuth(o *OAuth) {
-	for key, address := range map[string]string{"issuer": o.Issuer, "introspection": o.Introspection} {
-		if err := checkProvider(address); err != nil {
-			d.fault("auth.oauth."+key, "%v", err)
-		}
-	}
+	d.report("auth.oauth.issuer", checkProvider(o.Issuer))
+	d.report("auth.oauth.introspection", checkProvider(o.Introspection))
 	if !o.Enabled() {
 		return
 	}

@@ -124,13 +124,14 @@ func (d *decoder) checkAuthSources(c *Config) {
 		case SourceLDAP:
 			d.checkLDAP(key, s)
 		case SourceSQL:
-			d.need(key, [][2]string{{"dsn", s.DSN}, {"query", s.Query}})
+			d.need(key+".dsn", s.DSN)
+			d.need(key+".query", s.Query)
 			d.checkDomain(key, "query", s.Query, s)
 			if strings.Contains(s.Query, "'{") {
 				d.fault(key+".query", "has quotes around a placeholder; allowed: a query such as SELECT password FROM users WHERE email = {user}")
 			}
 		case SourcePasswdFile:
-			d.need(key, [][2]string{{"file", s.File}})
+			d.need(key+".file", s.File)
 		case SourceHTTP, SourceNginx:
 			d.checkSourceURL(key+".url", s.URL, s)
 			if s.LookupURL != "" {
@@ -168,17 +169,15 @@ func (d *decoder) checkLookup(c *Config, key string, u *Upstream) {
 	}
 }
 
-// need reports empty keys.
-func (d *decoder) need(key string, values [][2]string) {
-	for _, v := range values {
-		if v[1] == "" && !d.faulty(key+"."+v[0]) {
-			d.fault(key+"."+v[0], "must not be empty")
-		}
+// need reports an empty key.
+func (d *decoder) need(key, value string) {
+	if value == "" && !d.faulty(key) {
+		d.fault(key, "must not be empty")
 	}
 }
 
 func (d *decoder) checkLDAP(key string, s *AuthSource) {
-	d.need(key, [][2]string{{"url", s.URL}})
+	d.need(key+".url", s.URL)
 	for _, address := range strings.Fields(s.URL) {
 		u, err := url.Parse(address)
 		switch {
@@ -192,7 +191,7 @@ func (d *decoder) checkLDAP(key string, s *AuthSource) {
 	}
 	d.together(key, "bind_dn", s.BindDN, "bind_password", s.BindPassword)
 	if s.UserDN == "" {
-		d.need(key, [][2]string{{"filter", s.Filter}})
+		d.need(key+".filter", s.Filter)
 		d.checkDomain(key, "filter", s.Filter, s)
 		return
 	}
@@ -232,7 +231,5 @@ func (d *decoder) checkSourceURL(key, address string, s *AuthSource) {
 	if u, e := url.Parse(address); e == nil && u.Scheme == "http" && err != nil && u.User == nil && u.Hostname() != "" {
 		err = errors.New("sends passwords without encryption; allowed: https, or http to this machine, or insecure = true")
 	}
-	if err != nil && !d.faulty(key) {
-		d.fault(key, "%v", err)
-	}
+	d.report(key, err)
 }

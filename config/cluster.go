@@ -103,9 +103,7 @@ func (d *decoder) checkCluster(c *Config) {
 		case c.Store.Postgres.Blobs == "" && c.Store.S3.Endpoint == "":
 			d.fault("store.postgres.blobs", "must name a folder that all nodes of the cluster share, unless store.s3 names an object store")
 		}
-		if l.KeysFile == "" {
-			d.fault("cluster.keys_file", "must not be empty")
-		}
+		d.need("cluster.keys_file", l.KeysFile)
 	}
 	l.AdvertiseGossip, l.AdvertiseStream = withPortOf(l.Gossip, l.AdvertiseGossip), withPortOf(l.Stream, l.AdvertiseStream)
 	for _, a := range []struct {
@@ -129,9 +127,7 @@ func (d *decoder) checkCluster(c *Config) {
 		}
 	}
 	for i, j := range l.Join {
-		if j == "" {
-			d.fault(fmt.Sprintf("cluster.join[%d]", i), "must not be empty")
-		}
+		d.need(fmt.Sprintf("cluster.join[%d]", i), j)
 	}
 	d.checkChoices("cluster.lanes", l.Lanes, LaneStreams, LaneBroadcast)
 	if len(l.Lanes) == 0 {

@@ -75,6 +75,13 @@ func (d *decoder) fault(key, format string, args ...any) {
 	d.faults = append(d.faults, Fault{File: d.file, Line: line, Key: key, Problem: fmt.Sprintf(format, args...)})
 }
 
+// report records err as the fault of a key, unless it is nil or the key has a fault already.
+func (d *decoder) report(key string, err error) {
+	if err != nil && !d.faulty(key) {
+		d.fault(key, "%v", err)
+	}
+}
+
 // table sets the fields of the struct v to the values of a TOML table. The parameter path is the
 // key of the table.
 func (d *decoder) table(path string, tree map[string]any, v reflect.Value) {
@@ -109,7 +116,7 @@ func (d *decoder) value(path string, x any, v reflect.Value, tag reflect.StructT
 			return
 		}
 		if x = text; text != s && v.Kind() == reflect.Slice {
-			x = splitList(text)
+			x = strings.Fields(strings.ReplaceAll(text, ",", " ")) // a list from the environment or a file
 		}
 	}
 	if err := setScalar(v, x); err == nil {
@@ -128,8 +135,8 @@ func (d *decoder) value(path string, x any, v reflect.Value, tag reflect.StructT
 		d.table(path, tree, v)
 		return
 	}
-	elements, ok := sliceOf(x)
-	if !ok {
+	elements := reflect.ValueOf(x) // a list of tables has another Go type than other lists
+	if elements.Kind() != reflect.Slice {
 		if what := allowed(v.Type().Elem(), ""); what == "tables" {
 			d.fault(path, "must be a list of tables: [[%s]]", path)
 		} else {
@@ -137,17 +144,17 @@ func (d *decoder) value(path string, x any, v reflect.Value, tag reflect.StructT
 		}
 		return
 	}
-	if len(elements) == 0 {
+	if elements.Len() == 0 {
 		v.SetZero()
 		return
 	}
-	list := reflect.MakeSlice(v.Type(), len(elements), len(elements))
-	for i, element := range elements {
+	list := reflect.MakeSlice(v.Type(), elements.Len(), elements.Len())
+	for i := range elements.Len() {
 		if v.Type().Elem().Kind() == reflect.Struct {
 			setDefaults(list.Index(i))
 		}
 		path := path + "[" + strconv.Itoa(i) + "]"
-		d.value(path, element, list.Index(i), "")
+		d.value(path, elements.Index(i).Interface(), list.Index(i), "")
 		d.missing(path, list.Index(i))
 	}
 	v.Set(list)
@@ -164,30 +171,6 @@ func (d *decoder) missing(path string, v reflect.Value) {
 			d.fault(key, "is missing; allowed: %s", allowed(f.Type, f.Tag))
 		}
 	}
-}
-
-// sliceOf returns the elements of a TOML list. A list of tables has another Go type than other
-// lists.
-func sliceOf(x any) ([]any, bool) {
-	switch x := x.(type) {
-	case []any:
-		return x, true
-	case []map[string]any:
-		list := make([]any, len(x))
-		for i := range x {
-			list[i] = x[i]
-		}
-		return list, true
-	}
-	return nil, false
-}
-
-// splitList returns the elements of a list from the environment or a file, between commas or spaces.
-func splitList(text string) (list []any) {
-	for element := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
-		list = append(list, element)
-	}
-	return list
 }
 
 // whole returns the value of a whole number. The number may be in quotes, as all values from the

@@ -123,13 +123,9 @@ type Certificate struct {
 }
 
 func (d *decoder) checkServer(s *Server) {
-	if s.DataDir == "" {
-		d.fault("server.data_dir", "must not be empty")
-	}
-	switch n := len(s.ControlSocket); {
-	case n == 0:
-		d.fault("server.control_socket", "must not be empty")
-	case n > maxSocketPath:
+	d.need("server.data_dir", s.DataDir)
+	d.need("server.control_socket", s.ControlSocket)
+	if len(s.ControlSocket) > maxSocketPath {
 		d.fault("server.control_socket", "%q; allowed: a path of at most %d bytes", s.ControlSocket, maxSocketPath)
 	}
 }

@@ -25,18 +25,13 @@ func (p *Push) Enabled() bool { return len(p.Ntfy)+len(p.Gotify) > 0 || p.AppleC
 
 func (d *decoder) checkPush(c *Config) {
 	p := &c.Push
-	check := func(key, address string) {
-		if err := checkURL(address, p.Insecure); err != nil && !d.faulty(key) {
-			d.fault(key, "%v", err)
-		}
-	}
 	for i, address := range p.Ntfy {
-		check(fmt.Sprintf("push.ntfy[%d]", i), address)
+		d.report(fmt.Sprintf("push.ntfy[%d]", i), checkURL(address, p.Insecure))
 	}
 	for i, address := range p.Gotify {
-		check(fmt.Sprintf("push.gotify[%d]", i), address)
+		d.report(fmt.Sprintf("push.gotify[%d]", i), checkURL(address, p.Insecure))
 	}
-	check("push.apple_url", p.AppleURL)
+	d.report("push.apple_url", checkURL(p.AppleURL, p.Insecure))
 	if p.Enabled() && c.Store.Kind == StoreNone {
 		d.fault("store.kind", `"none" cannot store the devices of [push]; allowed: "sqlite" on one node, "postgres" in a cluster`)
 	}

@@ -85,9 +85,7 @@ func (d *decoder) checkSearch(s *Search) {
 		d.fault("search.extractor", `only the engine "builtin" searches attachments`)
 	}
 	o := &s.OpenSearch
-	if err := o.checkURL(); err != nil && !d.faulty("search.opensearch.url") {
-		d.fault("search.opensearch.url", "%v", err)
-	}
+	d.report("search.opensearch.url", o.checkURL())
 	if !indexName.MatchString(o.Index) {
 		d.fault("search.opensearch.index", "%q; allowed: 1 to 100 lower-case letters, digits, underscores and hyphens, beginning with a letter", o.Index)
 	}

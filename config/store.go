@@ -221,9 +221,7 @@ func (d *decoder) checkS3(c *Config) {
 	if strings.Contains(o.Endpoint, "/") {
 		d.fault("store.s3.endpoint", "%q; allowed: a host or host:port; tls says whether it is https", redacted(o.Endpoint))
 	}
-	if o.Bucket == "" {
-		d.fault("store.s3.bucket", "must not be empty")
-	}
+	d.need("store.s3.bucket", o.Bucket)
 	d.together("store.s3", "access_key", o.AccessKey, "secret_key", o.SecretKey)
 	if o.CAFile != "" && !o.TLS {
 		d.fault("store.s3.ca_file", "is only for connections with TLS")

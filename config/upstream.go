@@ -267,15 +267,7 @@ func (c *Config) Upstream(name string) int {
 
 // relays reports whether clients of a protocol can be passed to a server.
 func (c *Config) relays(protocol string) bool {
-	if c.Proxy.Service(protocol) != "" {
-		return true
-	}
-	for i := range c.Upstreams {
-		if c.Upstreams[i].Service(protocol) != "" {
-			return true
-		}
-	}
-	return false
+	return c.Proxy.Service(protocol) != "" || slices.ContainsFunc(c.Upstreams, func(u Upstream) bool { return u.Service(protocol) != "" })
 }
 
 // Service returns the address of a service for the users of the upstream: host:port, :port for the

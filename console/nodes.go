@@ -121,10 +121,7 @@ func within(s latency.Snapshot, percent uint64) string {
 			text = duration(bound)
 		}
 	})
-	if text == "" {
-		text = "over " + duration(last)
-	}
-	return text
+	return cmp.Or(text, "over "+duration(last))
 }
 
 // slowest returns the slow commands of all nodes, the slowest first.

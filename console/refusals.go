@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -61,9 +62,4 @@ var reasons = map[string]string{
 	"no-tokens":             "the program must send a password, not a token",
 }
 
-func reason(word string) string {
-	if text := reasons[word]; text != "" {
-		return text
-	}
-	return word
-}
+func reason(word string) string { return cmp.Or(reasons[word], word) }

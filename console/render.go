@@ -115,12 +115,10 @@ func size(n int64) string {
 // number separates each three digits by a comma.
 func number[N int | int64 | uint32 | uint64](n N) string {
 	digits := strconv.FormatInt(int64(n), 10)
-	var groups []string
-	for len(digits) > 3 {
-		groups = append([]string{digits[len(digits)-3:]}, groups...)
-		digits = digits[:len(digits)-3]
+	for i := len(digits) - 3; i > 0; i -= 3 {
+		digits = digits[:i] + "," + digits[i:]
 	}
-	return strings.Join(append([]string{digits}, groups...), ",")
+	return digits
 }
 
 // plural returns a number with its noun, such as "1 node" or "2 nodes".

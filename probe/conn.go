@@ -10,6 +10,7 @@ import (
 	"io"
 	"log"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -135,10 +136,7 @@ func (c *conn) open(ctx context.Context, o *Options) (err error) {
 // tlsConfig returns a copy of the settings t. If they have no server name, it adds the host in
 // addr.
 func tlsConfig(t *tls.Config, addr string) *tls.Config {
-	if t == nil {
-		t = new(tls.Config)
-	}
-	t = t.Clone()
+	t = cmp.Or(t, new(tls.Config)).Clone()
 	if t.ServerName == "" {
 		t.ServerName, _, _ = net.SplitHostPort(addr)
 	}
@@ -199,12 +197,7 @@ func (c *conn) login(user, password string) error {
 }
 
 func ascii(s string) bool {
-	for i := range len(s) {
-		if s[i] < ' ' || s[i] > '~' {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
 // close ends the connection immediately, and waits for the client's reader.

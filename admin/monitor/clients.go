@@ -27,14 +27,11 @@ func collectIMAP(e emitter, s imapserver.Stats) {
 	e.gauge("imap_body_cache_bytes", "Memory of the cached messages.", float64(s.BodyCacheSize))
 	e.gauge("imap_sort_bytes", "Memory for the dates, subjects and addresses by which mailboxes were sorted (imap.sort_memory).", float64(s.SortMemory))
 	for _, c := range s.Commands {
-		for _, o := range []struct {
-			name string
-			took latency.Snapshot
-		}{{"ok", c.OK}, {"no", c.NO}, {"bad", c.BAD}, {"cut", c.Cut}} {
-			if o.took.Count() > 0 {
+		for result, took := range map[string]latency.Snapshot{"ok": c.OK, "no": c.NO, "bad": c.BAD, "cut": c.Cut} {
+			if took.Count() > 0 {
 				e.histogram("imap_command_seconds",
 					"Duration of IMAP commands, from their name to their answer; for IDLE, until it begins; for APPEND, with the transfer of the message. Command other: unknown ones. Result cut: the connection ended during the command.",
-					o.took, "command", strings.ToLower(c.Name), "result", o.name)
+					took, "command", strings.ToLower(c.Name), "result", result)
 			}
 		}
 	}

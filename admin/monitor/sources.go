@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/blob"
@@ -59,15 +58,6 @@ type Sources struct {
 
 // prefix begins the names of all metrics of Starling.
 const prefix = "starling_"
-
-// collectors returns the collectors of all metrics.
-func (s Sources) collectors() []prometheus.Collector {
-	return []prometheus.Collector{
-		s,
-		collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-	}
-}
 
 // Describe implements prometheus.Collector. It sends nothing, since the set of metrics changes at
 // run time. The registry checks them at each collection instead.

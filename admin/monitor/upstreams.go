@@ -13,18 +13,12 @@ func collectUpstreams(e emitter, list []mailstore.UpstreamStats) {
 		e.gauge("upstream_mailboxes", "Known mailboxes of these users.", float64(s.Mailboxes), of...)
 		e.gauge("upstream_followed", "Mailboxes that this node watches for the whole cluster.", float64(s.Followed), of...)
 		e.gauge("upstream_crowded", "Watched mailboxes that are only compared every compare_interval, because their user has more mailboxes open than watchers allows.", float64(s.Crowded), of...)
-		for _, c := range []struct {
-			state string
-			n     int
-		}{{"working", s.Working}, {"idle", s.Idle}, {"watching", s.Watching}} {
-			e.gauge("upstream_connections", "Open connections to the server, by state; each watching one watches one mailbox.", float64(c.n), "upstream", s.Name, "state", c.state)
+		for state, n := range map[string]int{"working": s.Working, "idle": s.Idle, "watching": s.Watching} {
+			e.gauge("upstream_connections", "Open connections to the server, by state; each watching one watches one mailbox.", float64(n), "upstream", s.Name, "state", state)
 		}
 		e.gauge("upstream_waiting", "Requests that wait for a connection of their user.", float64(s.Waiting), of...)
-		for _, c := range []struct {
-			result string
-			n      uint64
-		}{{"ok", s.Opened}, {"refused", s.Refused}, {"failed", s.Failed}, {"turned_away", s.Turned}} {
-			e.counter("upstream_connects_total", "Attempts to connect and log in, by result: ok, refused (user or password), failed, turned_away (not tried, because the server was down a moment ago, or because there were too many attempts).", c.n, "upstream", s.Name, "result", c.result)
+		for result, n := range map[string]uint64{"ok": s.Opened, "refused": s.Refused, "failed": s.Failed, "turned_away": s.Turned} {
+			e.counter("upstream_connects_total", "Attempts to connect and log in, by result: ok, refused (user or password), failed, turned_away (not tried, because the server was down a moment ago, or because there were too many attempts).", n, "upstream", s.Name, "result", result)
 		}
 		e.counter("upstream_trusted_total", "Logins that were accepted without asking the server (trust).", s.Trusted, of...)
 		e.counter("upstream_broken_total", "Connections that broke during use.", s.Broken, of...)
@@ -54,11 +48,8 @@ func collectDifferences(e emitter, n int) {
 func collectRelay(e emitter, list []relay.Stats) {
 	for _, s := range list {
 		e.gauge("relay_connections", "Clients with other protocols than IMAP that are logged in.", float64(s.Open), "service", string(s.Service))
-		for _, c := range []struct {
-			result string
-			n      int64
-		}{{"ok", s.Logins}, {"refused", s.Refused}, {"failed", s.Failed}} {
-			e.counter("relay_logins_total", "Logins of these clients, by result: ok, refused (user or password), failed (at the user's server).", uint64(c.n), "service", string(s.Service), "result", c.result)
+		for result, n := range map[string]int64{"ok": s.Logins, "refused": s.Refused, "failed": s.Failed} {
+			e.counter("relay_logins_total", "Logins of these clients, by result: ok, refused (user or password), failed (at the user's server).", uint64(n), "service", string(s.Service), "result", result)
 		}
 	}
 }

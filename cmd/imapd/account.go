@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -45,8 +44,7 @@ After an interruption, give the same command again: it continues the copy.`,
 			}); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(a.stdout, "%s is on shard %s; changes to the account waited %s at most\n", args[0], to, last.Paused.Round(time.Millisecond))
-			return err
+			return a.printf("%s is on shard %s; changes to the account waited %s at most\n", args[0], to, last.Paused.Round(time.Millisecond))
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "`shard` to move the account to")

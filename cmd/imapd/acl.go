@@ -55,6 +55,7 @@ func parseRights(rights string) (string, error) {
 	if letters, ok := rightsWords[rights]; ok {
 		return letters, nil
 	}
+	sorted := func(word string) string { return string(slices.Sorted(slices.Values([]byte(word)))) }
 	// All letters of these words are rights: "raed" would let others administer the mailbox.
 	for word := range rightsWords {
 		if sorted(word) == sorted(rights) {
@@ -67,24 +68,13 @@ func parseRights(rights string) (string, error) {
 	return rights, nil
 }
 
-// sorted returns the letters of a word in alphabetical order.
-func sorted(word string) string {
-	letters := []byte(word)
-	slices.Sort(letters)
-	return string(letters)
-}
-
 // setRights replaces the rights of a user or a group on a mailbox.
 func (a *app) setRights(user, box, who, rights string) error {
 	letters, err := parseRights(rights)
 	if err != nil {
 		return err
 	}
-	return a.changeRights(user, admin.RightsChange{Mailbox: box, Who: who, Add: letters, Remove: mailbox.AllRights.String()})
-}
-
-func (a *app) changeRights(user string, c admin.RightsChange) error {
-	return change(a, admin.ChangeRights{User: user, RightsChange: c})
+	return change(a, admin.ChangeRights{User: user, RightsChange: admin.RightsChange{Mailbox: box, Who: who, Add: letters, Remove: mailbox.AllRights.String()}})
 }
 
 func (a *app) aclSet() *cobra.Command {
@@ -112,7 +102,7 @@ change takes effect immediately, on all nodes.
 					return &exitError{exitUsage, err}
 				}
 			}
-			return a.changeRights(args[0], admin.RightsChange{Mailbox: args[1], Who: args[2], Add: add, Remove: remove})
+			return change(a, admin.ChangeRights{User: args[0], RightsChange: admin.RightsChange{Mailbox: args[1], Who: args[2], Add: add, Remove: remove}})
 		},
 	}
 	cmd.Flags().StringVar(&add, "add", "", "give the rights with these `letters` in addition")
@@ -263,8 +253,7 @@ load the flags of all messages again.`,
 			if seen.Private {
 				state = "private"
 			}
-			_, err = fmt.Fprintln(a.stdout, state)
-			return err
+			return a.printf("%s\n", state)
 		},
 	}
 }

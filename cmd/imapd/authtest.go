@@ -45,10 +45,9 @@ Exit codes: 0 the user may log in, or without a password: the user exists; 1 oth
 		Example: `  imapd auth test alice@example.org
   imapd auth test alice@example.org --password-stdin --json < password`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			password := ""
 			if withPassword {
-				var err error
 				if password, err = a.password(passwordSource{stdin: true}); err != nil {
 					return err
 				}
@@ -57,7 +56,6 @@ Exit codes: 0 the user may log in, or without a password: the user exists; 1 oth
 			defer stop()
 			var remote netip.Addr
 			if address != "" {
-				var err error
 				if remote, err = netip.ParseAddr(address); err != nil {
 					return &exitError{exitUsage, fmt.Errorf("--address: %w", err)}
 				}
@@ -79,8 +77,7 @@ Exit codes: 0 the user may log in, or without a password: the user exists; 1 oth
 	}
 	cmd.Flags().BoolVar(&withPassword, "password-stdin", false, "test the password in the first line of standard input")
 	cmd.Flags().StringVar(&address, "address", "", "IP `address` of the mail program")
-	cmd.Flags().BoolVar(&a.json, "json", false, "print a JSON object")
-	return cmd
+	return a.withJSON("a JSON object", cmd)
 }
 
 // A loginTest is the output of auth test --json.
@@ -107,11 +104,7 @@ func (r *loginTest) add(from string, took time.Duration, answer string) {
 // testLogin asks the store and the sources about a user. If the password is empty, it only looks
 // for the name. The address remote of the client may be unknown.
 func (a *app) testLogin(ctx context.Context, user, password string, remote netip.Addr) (*loginTest, error) {
-	c, err := a.config()
-	if err != nil {
-		return nil, err
-	}
-	names, err := node.Normalizer(c)
+	c, names, err := a.names()
 	if err != nil {
 		return nil, err
 	}

@@ -98,7 +98,7 @@ are files of their own, and do not count.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withBackups(cmd, args[0], func(_ context.Context, b node.BackupFolder) error {
 				return show(a, b.List(), "TIME\tSIZE", func(p mailstore.BackupPoint) []any {
-					return []any{p.Time.Local().Format("2006-01-02 15:04:05"), quota.FormatSize(p.Size)}
+					return []any{p.Time.Local().Format(time.DateTime), quota.FormatSize(p.Size)}
 				})
 			})
 		},
@@ -138,7 +138,7 @@ the newest backup is older than --max-age.`,
 				newest := list[len(list)-1].Time
 				old := age > 0 && time.Since(newest) > age
 				if old {
-					fmt.Fprintf(a.stdout, "the newest backup is of %s, which is longer ago than %s\n", newest.Local().Format("2006-01-02 15:04:05"), maxAge)
+					fmt.Fprintf(a.stdout, "the newest backup is of %s, which is longer ago than %s\n", newest.Local().Format(time.DateTime), maxAge)
 				}
 				fmt.Fprintf(a.stdout, "%s, %s\n", countOf(len(list), "backup"), countOf(faults, "fault"))
 				if faults > 0 || old {
@@ -201,8 +201,7 @@ restore --from FOLDER". The server then keeps running.`,
 				if err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(a.stdout, "the backup of %s is in %s\n", made.Local().Format("2006-01-02 15:04:05"), args[1])
-				return err
+				return a.printf("the backup of %s is in %s\n", made.Local().Format(time.DateTime), args[1])
 			})
 		},
 	}

@@ -38,8 +38,7 @@ Exit codes: 0 no faults; 3 faults found; 2 wrong usage.`,
 			for _, w := range node.Warnings(c, a.configFile) {
 				fmt.Fprintln(a.stdout, "warning:", w)
 			}
-			_, err = fmt.Fprintf(a.stdout, "%s%s: no faults\n", node.DescribePush(c), a.configFile)
-			return err
+			return a.printf("%s%s: no faults\n", node.DescribePush(c), a.configFile)
 		},
 	}
 }

@@ -53,19 +53,15 @@ Exit codes: 0 no faults, or all were repaired; 1 failure; 2 wrong usage; 3 fault
 			} else {
 				_, err = fmt.Fprintf(a.stdout, "%s, %d repaired, %d with lost mail\n", countOf(len(found), "fault"), mended, lost)
 			}
-			if err != nil {
-				return err
-			}
-			if len(found) > mended {
+			if err == nil && len(found) > mended {
 				return &exitError{code: exitFaults}
 			}
-			return nil
+			return err
 		},
 	}
 	cmd.Flags().BoolVar(&o.Repair, "repair", false, "correct wrong counts, and remove data that belongs to no message")
 	cmd.Flags().BoolVar(&o.Deep, "deep", false, "read each message and compare its hash (for PostgreSQL; the embedded store always does)")
-	cmd.Flags().BoolVar(&a.json, "json", false, "print a JSON array of the faults")
-	return cmd
+	return a.withJSON("a JSON array of the faults", cmd)
 }
 
 // A storeFault is a fault in the output of "check-store --json".
@@ -88,10 +84,10 @@ The return to format 1 rewrites these messages. The servers may keep running.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			to, _ := strconv.Atoi(strings.Join(args, "")) // 0 without an argument
 			format, err := do(a, admin.StoreFormat{To: to})
-			if err == nil {
-				_, err = fmt.Fprintln(a.stdout, format)
+			if err != nil {
+				return err
 			}
-			return err
+			return a.printf("%d\n", format)
 		},
 	}
 }

@@ -92,11 +92,7 @@ func (a *app) checkUpstream(ctx context.Context, f checkUpstreamFlags) error {
 	if f.user == "" || f.wait <= 0 || f.certDays < 0 {
 		return &exitError{exitUsage, errors.New("give --user; --wait must be more than 0, and --cert-days must not be negative")}
 	}
-	c, err := a.config()
-	if err != nil {
-		return &exitError{exitUsage, err}
-	}
-	names, err := node.Normalizer(c)
+	c, names, err := a.names()
 	if err != nil {
 		return &exitError{exitUsage, err}
 	}
@@ -210,7 +206,7 @@ func (k *upstreamCheck) explain(err error) string {
 	u := k.upstream
 	at := u.HostPort()
 	if e, ok := errors.AsType[*conn.StatusError](err); ok {
-		return explainStatus(e)
+		return statusHints[e.Code] + e.Error()
 	}
 	if e, ok := errors.AsType[*net.DNSError](err); ok {
 		if e.IsNotFound {
@@ -254,25 +250,12 @@ func (k *upstreamCheck) explain(err error) string {
 	return fmt.Sprintf("%s: %v", at, err)
 }
 
-// explainStatus describes why a server has refused a command.
-func explainStatus(e *conn.StatusError) string {
-	hint := ""
-	switch e.Code {
-	case imap.ResponseCodeAuthenticationFailed:
-		hint = "wrong user name or password"
-	case imap.ResponseCodePrivacyRequired:
-		hint = "the server wants TLS before a password (check tls)"
-	case imap.ResponseCodeAuthorizationFailed:
-		hint = "this user may not log in for others (check master_user)"
-	case imap.ResponseCodeExpired:
-		hint = "the password has expired"
-	case imap.ResponseCodeUnavailable:
-		hint = "a system behind the server is down"
-	case imap.ResponseCodeNonExistent:
-		hint = "no such mailbox"
-	}
-	if hint == "" {
-		return e.Error()
-	}
-	return hint + "; " + e.Error()
+// statusHints explain the codes with which a server refuses a command.
+var statusHints = map[imap.ResponseCode]string{
+	imap.ResponseCodeAuthenticationFailed: "wrong user name or password; ",
+	imap.ResponseCodePrivacyRequired:      "the server wants TLS before a password (check tls); ",
+	imap.ResponseCodeAuthorizationFailed:  "this user may not log in for others (check master_user); ",
+	imap.ResponseCodeExpired:              "the password has expired; ",
+	imap.ResponseCodeUnavailable:          "a system behind the server is down; ",
+	imap.ResponseCodeNonExistent:          "no such mailbox; ",
 }

@@ -48,8 +48,7 @@ func (k *upstreamCheck) fault(format string, args ...any) {
 // run does all checks. It stops at the first error. Faults, such as a certificate that expires
 // soon, are only added to k.faults.
 func (k *upstreamCheck) run(ctx context.Context) error {
-	u := k.upstream
-	k.say("upstream", "%s, for %s", u.Name, k.name)
+	k.say("upstream", "%s, for %s", k.upstream.Name, k.name)
 	if err := k.find(ctx); err != nil {
 		return err
 	}
@@ -97,7 +96,7 @@ func (k *upstreamCheck) run(ctx context.Context) error {
 			return err
 		}
 	}
-	k.say("verdict", "%s", k.verdict())
+	k.say("verdict", "%s", cmp.Or(strings.Join(k.faults, "; "), "all is well"))
 	return nil
 }
 
@@ -121,13 +120,6 @@ func (k *upstreamCheck) find(ctx context.Context) error {
 	k.upstream, k.dialer = &at, place.Dialer(k.dialer)
 	k.say("lookup", "%s: %s, as %s, in %s", cmp.Or(at.Lookup, "director"), r.Address, r.LoginName, milliseconds(time.Since(begun)))
 	return nil
-}
-
-func (k *upstreamCheck) verdict() string {
-	if len(k.faults) == 0 {
-		return "all is well"
-	}
-	return strings.Join(k.faults, "; ")
 }
 
 // milliseconds formats a duration. All durations have the same unit, so that they are easy to

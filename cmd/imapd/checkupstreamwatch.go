@@ -61,15 +61,11 @@ func (k *upstreamCheck) watch(ctx context.Context, c *conn.Conn) error {
 // tryWrites creates a mailbox and adds messages to it over a second connection. It measures how
 // soon the server reports these changes to c.
 func (k *upstreamCheck) tryWrites(ctx context.Context, c *conn.Conn) (err error) {
-	writer, err := k.dialer.Dial(ctx)
+	writer, err := k.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer writer.Close()
-	auth := *cmp.Or(k.route.Master, &k.route.Own)
-	if err := writer.Login(ctx, auth); err != nil {
-		return err
-	}
 	name := k.probeName()
 	if err := writer.Do(ctx, &conn.Create{Mailbox: name}); err != nil {
 		return err
@@ -79,7 +75,7 @@ func (k *upstreamCheck) tryWrites(ctx context.Context, c *conn.Conn) (err error)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), k.f.wait)
 		defer cancel()
 		c.Close() // some servers refuse to delete a selected mailbox
-		if derr := k.remove(ctx, writer, auth, name); derr != nil {
+		if derr := k.remove(ctx, writer, name); derr != nil {
 			err = errors.Join(err, fmt.Errorf("delete the mailbox %s yourself: %w", name, derr))
 		}
 	}()
@@ -111,19 +107,26 @@ func (k *upstreamCheck) tryWrites(ctx context.Context, c *conn.Conn) (err error)
 }
 
 // remove deletes the mailbox. If the connection w has ended, it opens a new one.
-func (k *upstreamCheck) remove(ctx context.Context, w *conn.Conn, auth conn.Auth, name string) error {
+func (k *upstreamCheck) remove(ctx context.Context, w *conn.Conn, name string) (err error) {
 	if w.Err() != nil {
-		fresh, err := k.dialer.Dial(ctx)
-		if err != nil {
+		if w, err = k.connect(ctx); err != nil {
 			return err
 		}
-		defer fresh.Close()
-		if err := fresh.Login(ctx, auth); err != nil {
-			return err
-		}
-		w = fresh
+		defer w.Close()
 	}
 	return w.Do(ctx, &conn.Delete{Mailbox: name})
+}
+
+// connect opens a further connection and logs in.
+func (k *upstreamCheck) connect(ctx context.Context) (*conn.Conn, error) {
+	c, err := k.dialer.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err = c.Login(ctx, *cmp.Or(k.route.Master, &k.route.Own)); err != nil {
+		c.Close()
+	}
+	return c, err
 }
 
 func probeMessage(i int) conn.Message {
@@ -144,25 +147,20 @@ func (k *upstreamCheck) noticeByIdle(ctx context.Context, c *conn.Conn, change f
 		}
 	}
 	defer func() { c.Updates = nil }()
-	type outcome struct {
-		at  time.Time
-		err error
-	}
-	changed := make(chan outcome, 1)
+	changed := make(chan error, 1)
 	const head = 100 * time.Millisecond // enough time for IDLE to begin
 	start := time.AfterFunc(head, func() {
-		at, err := change()
-		if err != nil {
+		var err error
+		if done, err = change(); err != nil {
 			stop()
 		}
-		changed <- outcome{at, err}
+		changed <- err
 	})
 	err = c.Idle(ctx, until)
-	if start.Stop() {
-		return done, told, err // IDLE ended before the change was made
+	if !start.Stop() { // otherwise IDLE ended before the change was made
+		err = errors.Join(<-changed, err)
 	}
-	o := <-changed
-	return o.at, told, errors.Join(o.err, err)
+	return done, told, err
 }
 
 // noticeByNoop does the same as noticeByIdle for a server without IDLE: it sends NOOP until the

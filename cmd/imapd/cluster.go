@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -70,16 +68,7 @@ From a node:
 // showsCluster completes a command that shows the cluster as this node sees it.
 func (a *app) showsCluster(cmd *cobra.Command, write func(io.Writer, admin.Cluster) error) *cobra.Command {
 	cmd.Args = cobra.NoArgs
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		status, err := do(a, admin.GetCluster{})
-		if err != nil {
-			return err
-		}
-		if a.json {
-			return printJSON(a.stdout, status)
-		}
-		return write(a.stdout, status)
-	}
+	cmd.RunE = func(*cobra.Command, []string) error { return showOne(a, admin.GetCluster{}, write) }
 	return a.withJSON("everything as a JSON object", cmd)
 }
 
@@ -183,7 +172,7 @@ drain_every.`
 
 func (a *app) clusterDrain() *cobra.Command {
 	var off bool
-	var flags drainFlags
+	var given admin.Drain
 	cmd := &cobra.Command{
 		Use:   "drain",
 		Short: "Move all clients off this node, before it is stopped",
@@ -201,16 +190,15 @@ If the command is interrupted, the remaining clients stay, and /readyz answers 5
 			if off {
 				return change(a, admin.Admit{})
 			}
-			return a.drain(cmd, flags, false)
+			return a.drain(cmd, given, false)
 		},
 	}
 	cmd.Flags().BoolVar(&off, "off", false, "accept clients again; this also ends a running drain")
-	flags.add(cmd)
-	return cmd
+	return withDrainFlags(cmd, &given)
 }
 
 func (a *app) clusterLeave() *cobra.Command {
-	var flags drainFlags
+	var given admin.Drain
 	cmd := &cobra.Command{
 		Use:   "leave",
 		Short: "Drain this node, then stop it",
@@ -222,15 +210,13 @@ The process ends with exit code 0. A systemd unit needs Restart=on-failure, or s
 starts the node again.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.drain(cmd, flags, true); err != nil {
+			if err := a.drain(cmd, given, true); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintln(a.stdout, "the node is stopping")
-			return err
+			return a.printf("the node is stopping\n")
 		},
 	}
-	flags.add(cmd)
-	return cmd
+	return withDrainFlags(cmd, &given)
 }
 
 func (a *app) clusterRebalance() *cobra.Command {
@@ -255,28 +241,27 @@ emptier nodes gain no clients for a minute. cluster.rebalance does the same cont
 	return cmd
 }
 
-type drainFlags struct{ given admin.Drain }
-
-func (f *drainFlags) add(cmd *cobra.Command) {
-	cmd.Flags().DurationVar(&f.given.Delay, "delay", 0, "time until connections are refused")
-	cmd.Flags().IntVar(&f.given.Group, "group", 0, "number of clients that get BYE at the same time")
-	cmd.Flags().DurationVar(&f.given.Every, "every", 0, "time between two groups")
+func withDrainFlags(cmd *cobra.Command, given *admin.Drain) *cobra.Command {
+	cmd.Flags().DurationVar(&given.Delay, "delay", 0, "time until connections are refused")
+	cmd.Flags().IntVar(&given.Group, "group", 0, "number of clients that get BYE at the same time")
+	cmd.Flags().DurationVar(&given.Every, "every", 0, "time between two groups")
+	return cmd
 }
 
 // drain drains the server and prints the progress. If leave is true, the server stops at the end.
-func (a *app) drain(cmd *cobra.Command, flags drainFlags, leave bool) error {
+func (a *app) drain(cmd *cobra.Command, given admin.Drain, leave bool) error {
 	how, err := do(a, admin.DrainDefaults{})
 	if err != nil {
 		return err
 	}
 	if cmd.Flags().Changed("delay") {
-		how.Delay = flags.given.Delay
+		how.Delay = given.Delay
 	}
 	if cmd.Flags().Changed("group") {
-		how.Group = flags.given.Group
+		how.Group = given.Group
 	}
 	if cmd.Flags().Changed("every") {
-		how.Every = flags.given.Every
+		how.Every = given.Every
 	}
 	var o admin.Report[admin.DrainStep] = how
 	if leave {
@@ -336,8 +321,7 @@ between the nodes.`,
 		Example: `  (umask 077; imapd cluster keys new > /etc/imapd/cluster.keys)`,
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintln(a.stdout, cluster.NewKey())
-			return err
+			return a.printf("%s\n", cluster.NewKey())
 		},
 	}
 }
@@ -348,13 +332,12 @@ func (a *app) clusterKeysList() *cobra.Command {
 		Short: "List the keys by fingerprint, and the members that have them",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			names := func(list []string) string { return cmp.Or(strings.Join(list, " "), "-") }
 			return showAll(a, admin.ListKeys{}, "FINGERPRINT\tHERE\tUSED BY\tALSO ON\tMISSING ON\tUNKNOWN ON", func(k admin.ClusterKey) []any {
 				here := "no"
 				if k.Here {
 					here = "yes"
 				}
-				return []any{k.Fingerprint, here, names(k.UsedBy), names(k.HadBy), names(k.MissingOn), names(k.UnknownOn)}
+				return []any{k.Fingerprint, here, orDash(k.UsedBy), orDash(k.HadBy), orDash(k.MissingOn), orDash(k.UnknownOn)}
 			})
 		},
 	})
@@ -376,8 +359,7 @@ cluster.keys_file, and does not send with it yet.`,
 			if err := change(a, admin.AddKey{Key: key.String()}); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintln(a.stdout, key.Fingerprint())
-			return err
+			return a.printf("%s\n", key.Fingerprint())
 		},
 	}
 }
@@ -385,15 +367,11 @@ cluster.keys_file, and does not send with it yet.`,
 // readKey reads a file that contains one key.
 func (a *app) readKey(path string) (cluster.Key, error) {
 	const limit = 4 << 10
-	in := a.stdin
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return cluster.Key{}, err
-		}
-		defer f.Close()
-		in = f
+	in, err := a.open(path)
+	if err != nil {
+		return cluster.Key{}, err
 	}
+	defer in.Close()
 	b, err := io.ReadAll(io.LimitReader(in, limit))
 	if err != nil {
 		return cluster.Key{}, err

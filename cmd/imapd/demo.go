@@ -9,9 +9,9 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
-	"text/template"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -160,13 +160,9 @@ func (d *demo) makeUsers(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	known := map[string]bool{}
-	for _, u := range there {
-		known[u.Name] = true
-	}
 	for _, name := range []string{demoUser, demoProber} {
 		passwords[name] = strings.ToLower(rand.Text()[:12])
-		if known[name] {
+		if slices.ContainsFunc(there, func(u admin.User) bool { return u.Name == name }) {
 			_, err = admin.Do(ctx, control, admin.SetPassword{User: name, Password: passwords[name]})
 		} else {
 			_, err = admin.Do(ctx, control, admin.NewUser{Name: name, Password: passwords[name], Admin: name == demoUser})
@@ -200,11 +196,7 @@ func (d *demo) introduce(a *app, passwords map[string]string) error {
 			return err
 		}
 	}
-	t, err := template.New("demo").Parse(demoText)
-	if err != nil {
-		return err
-	}
-	return t.Execute(a.stdout, about)
+	return fill(a.stdout, demoText, about)
 }
 
 // demoNodes is the number of nodes of a demonstration.
@@ -323,8 +315,7 @@ func (d *demo) stop() error {
 	for _, s := range d.servers {
 		s.level.set(zerolog.LevelFatalValue)
 	}
-	for i := len(d.servers) - 1; i >= 0; i-- {
-		s := d.servers[i]
+	for _, s := range slices.Backward(d.servers) {
 		s.end()
 		<-s.done
 		errs = append(errs, s.err, s.Close())

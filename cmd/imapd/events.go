@@ -84,14 +84,12 @@ func (a *app) eventsGroups() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&shards, "shards", false, "show one row for each database of the store")
-	cmd.Flags().BoolVar(&a.json, "json", false, "print a JSON list")
-	return cmd
+	return a.withJSON("a JSON list", cmd)
 }
 
 func (a *app) showGroups(list []admin.EventGroup, shards bool) error {
 	if len(list) == 0 {
-		_, err := fmt.Fprintln(a.stdout, "there are no groups; each [[webhook]] in the configuration makes one")
-		return err
+		return a.printf("there are no groups; each [[webhook]] in the configuration makes one\n")
 	}
 	columns := "GROUP\tSTATE\tBEHIND\tLAG\tDEAD\tNODE"
 	if shards {
@@ -168,8 +166,7 @@ Exit codes: 0 success; 1 failure; 2 wrong usage; 3 with --over: a group is furth
 		},
 	}
 	cmd.Flags().StringVar(&limit, "over", "", "exit with 3 if a group is behind by more than this `time`, such as 10m")
-	cmd.Flags().BoolVar(&a.json, "json", false, "print a JSON list, as \"imapd events groups\" does")
-	return cmd
+	return a.withJSON("a JSON list, as \"imapd events groups\" does", cmd)
 }
 
 func (a *app) changesGroup(name, short string, o admin.ChangeEventGroup) *cobra.Command {
@@ -232,14 +229,12 @@ func (a *app) deadList() *cobra.Command {
 		},
 	}
 	cmd.Flags().IntVar(&limit, "limit", 100, "show at most this `number`")
-	cmd.Flags().BoolVar(&a.json, "json", false, "print a JSON list, with events as webhooks send them")
-	return cmd
+	return a.withJSON("a JSON list, with events as webhooks send them", cmd)
 }
 
 func (a *app) showDead(list []admin.DeadEvent, limit int) error {
 	if len(list) == 0 {
-		_, err := fmt.Fprintln(a.stdout, "no dead letters")
-		return err
+		return a.printf("no dead letters\n")
 	}
 	err := writeTable(a.stdout, list, "ID\tGROUP\tLAST ATTEMPT\tATTEMPTS\tEVENT\tERROR", func(d admin.DeadEvent) []any {
 		state := ""
@@ -251,8 +246,7 @@ func (a *app) showDead(list []admin.DeadEvent, limit int) error {
 	if err != nil || len(list) < limit {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "these are only the first %d; --limit shows more\n", limit)
-	return err
+	return a.printf("these are only the first %d; --limit shows more\n", limit)
 }
 
 // eventSummary describes an event in a few words.
@@ -317,8 +311,7 @@ func (a *app) handlesDead(name, short, long, done string, handle func(admin.Dead
 					return fmt.Errorf("%w (before that: %d %s)", err, sum, done)
 				}
 			}
-			_, err := fmt.Fprintf(a.stdout, "%s %s\n", countOf(sum, "dead letter"), done)
-			return err
+			return a.printf("%s %s\n", countOf(sum, "dead letter"), done)
 		},
 	}
 	cmd.Flags().StringVar(&group, "group", "", "all dead letters of this `group`")

@@ -136,8 +136,7 @@ empty or absent. A dot in a mailbox's name becomes \2e, like with Dovecot's plug
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(a.stdout, "%s, %s exported\n", countOf(result.Folders, "folder"), countOf(result.Messages, "message"))
-			return err
+			return a.printf("%s, %s exported\n", countOf(result.Folders, "folder"), countOf(result.Messages, "message"))
 		},
 	}
 }

@@ -5,15 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/term"
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
@@ -35,9 +34,10 @@ type importRun struct {
 	users   []remote.User // all listed users
 	show    *importProgress
 
-	mu         sync.Mutex
-	incomplete int // number of users with missing mail
-	refused    int // number of users refused by the old server; -1 once a login has succeeded
+	incomplete atomic.Int64 // number of users with missing mail
+
+	mu      sync.Mutex
+	refused int // number of users refused by the old server; -1 once a login has succeeded
 }
 
 // maxRefused is the number of users who may fail to log in as long as no login has succeeded. After
@@ -84,10 +84,10 @@ func (r *importRun) importAll(ctx context.Context, users []remote.User) error {
 		return errAllRefused
 	case ctx.Err() != nil:
 		return errors.New("interrupted: run the same command again to continue")
-	case r.incomplete > 0 && len(r.users) == 1:
+	case r.incomplete.Load() > 0 && len(r.users) == 1:
 		return errors.New("some mail was not imported, see above: run the same command again to try the rest")
-	case r.incomplete > 0:
-		return fmt.Errorf("for %d of %d users, some mail was not imported, see above: run the same command again to try the rest", r.incomplete, len(r.users))
+	case r.incomplete.Load() > 0:
+		return fmt.Errorf("for %d of %d users, some mail was not imported, see above: run the same command again to try the rest", r.incomplete.Load(), len(r.users))
 	}
 	return nil
 }
@@ -163,16 +163,9 @@ func (r *importRun) importUser(ctx context.Context, store remote.Store, u remote
 		r.show.warn(u.Here, err.Error())
 	}
 	if err != nil || !result.Complete() {
-		r.fail()
+		r.incomplete.Add(1)
 	}
 	r.show.done(u.Here, &result, summary(&result, r.o.DryRun), r.userList == "")
-}
-
-// fail counts a user with missing mail.
-func (r *importRun) fail() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.incomplete++
 }
 
 // count records whether the old server refused the user's login.
@@ -207,9 +200,11 @@ func (r *importRun) sync(ctx context.Context, store remote.Store, u remote.User)
 	return result, err
 }
 
-// total adds up the Counts of a Report.
-func total(report transfer.Report) (t transfer.Count, skipped int) {
-	for _, c := range report {
+// summary returns one line about the import of a user.
+func summary(r *remote.Result, dry bool) string {
+	var t transfer.Count
+	skipped := 0
+	for _, c := range r.Report {
 		t.Found += c.Found
 		t.Imported += c.Imported
 		t.Known += c.Known
@@ -217,12 +212,6 @@ func total(report transfer.Report) (t transfer.Count, skipped int) {
 			skipped += s.Messages
 		}
 	}
-	return t, skipped
-}
-
-// summary returns one line about the import of a user.
-func summary(r *remote.Result, dry bool) string {
-	t, skipped := total(r.Report)
 	text := []string{fmt.Sprintf("%s, %s: %d imported, %d here already, %d skipped", countOf(len(r.Report), "folder"), countOf(t.Found, "message"), t.Imported, t.Known, skipped)}
 	if r.Flagged > 0 {
 		text = append(text, "flags of "+countOf(r.Flagged, "message")+" changed")
@@ -252,8 +241,7 @@ func (r *importRun) addUsers(ctx context.Context, users []remote.User, stop cont
 		}
 		lines[name] = append(lines[name], i)
 	}
-	var mu sync.Mutex
-	left := map[int]bool{} // users without an account
+	left := make([]bool, len(users)) // users without an account
 	r.parallel(ctx, len(names), func(i int) {
 		for _, line := range lines[names[i]] {
 			added, err := r.addUser(ctx, users[line])
@@ -262,13 +250,9 @@ func (r *importRun) addUsers(ctx context.Context, users []remote.User, stop cont
 			}
 			if err != nil && ctx.Err() == nil {
 				r.show.warn(users[line].Here, "not added and not imported: "+err.Error())
-				r.fail()
+				r.incomplete.Add(1)
 			}
-			if !added {
-				mu.Lock()
-				left[line] = true
-				mu.Unlock()
-			}
+			left[line] = !added
 		}
 	})
 	if err := context.Cause(ctx); err == errAllRefused {
@@ -358,9 +342,8 @@ type importProgress struct {
 }
 
 func (a *app) newImportProgress(users int) *importProgress {
-	f, ok := a.stderr.(*os.File)
 	return &importProgress{
-		stdout: a.stdout, stderr: a.stderr, terminal: ok && term.IsTerminal(int(f.Fd())), many: users > 1, users: users, last: time.Now(),
+		stdout: a.stdout, stderr: a.stderr, terminal: isTerminal(a.stderr), many: users > 1, users: users, last: time.Now(),
 	}
 }
 

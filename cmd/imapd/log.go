@@ -3,14 +3,12 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
 	"github.com/rs/zerolog"
-	"golang.org/x/term"
 
 	"github.com/starling-mail/starling/config"
 )
@@ -35,8 +33,7 @@ func (l *logLevel) set(name string) {
 }
 
 func newLog(w io.Writer, c config.Server) (zerolog.Logger, *logLevel) {
-	file, _ := w.(*os.File)
-	tty := file != nil && term.IsTerminal(int(file.Fd()))
+	tty := isTerminal(w)
 	w = escaper{w}
 	if c.LogFormat == "console" || c.LogFormat == "auto" && tty {
 		w = zerolog.ConsoleWriter{Out: w, TimeFormat: time.RFC3339, NoColor: !tty, FormatPrepare: func(line map[string]any) error {

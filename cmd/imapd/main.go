@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/node"
 )
 
 // Exit codes of most commands. deliver uses those of sysexits.h, and probe has its own.
@@ -110,10 +113,7 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	file := os.Getenv(configVariable)
-	if file == "" {
-		file = defaultConfigFile
-	}
+	file := cmp.Or(os.Getenv(configVariable), defaultConfigFile)
 	root.PersistentFlags().StringVarP(&a.configFile, "config", "c", file, "configuration `file`; its default can be set by "+configVariable)
 	root.AddCommand(a.serveCommand(), a.setupCommand(), a.checkConfigCommand(), a.copyCertificatesCommand(), a.checkUpstreamCommand(), a.upstreamCommand(), a.userCommand(), a.authCommand(), a.accountCommand(), a.quotaCommand(), a.aclCommand(), a.mailboxCommand(), a.eventsCommand(), a.importCommand(),
 		a.exportCommand(), a.mailCommand(), a.deliverCommand(), a.checkStoreCommand(), a.storeFormatCommand(), a.backupCommand(), a.indexCommand(), a.clusterCommand(), a.whoCommand(), a.kickCommand(),
@@ -152,11 +152,9 @@ func group(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 
 // needsSubcommand returns an error, since the subcommand is missing or unknown.
 func needsSubcommand(cmd *cobra.Command, args []string) error {
-	var err error
+	err := fmt.Errorf("%q needs a command", cmd.CommandPath())
 	if len(args) > 0 {
 		err = fmt.Errorf("unknown command %q for %q", args[0], cmd.CommandPath())
-	} else {
-		err = fmt.Errorf("%q needs a command", cmd.CommandPath())
 	}
 	return &exitError{exitUsage, fmt.Errorf("%w; see \"%s --help\"", err, cmd.CommandPath())}
 }
@@ -173,4 +171,14 @@ func (a *app) config() (*config.Config, error) {
 		return nil, fmt.Errorf("no configuration: %w\nName the file by --config or %s. To try Starling without one: imapd serve --quickstart", err, configVariable)
 	}
 	return nil, fmt.Errorf("the configuration has faults:\n%w", err)
+}
+
+// names loads the configuration, and returns its rules for the names of users too.
+func (a *app) names() (*config.Config, *auth.Normalizer, error) {
+	c, err := a.config()
+	if err != nil {
+		return nil, nil, err
+	}
+	names, err := node.Normalizer(c)
+	return c, names, err
 }

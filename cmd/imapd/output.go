@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"text/tabwriter"
+	"text/template"
 	"time"
 	"unicode"
 
@@ -30,6 +31,29 @@ func printJSON(w io.Writer, v any) error {
 	out := json.NewEncoder(w)
 	out.SetIndent("", "  ")
 	return out.Encode(v)
+}
+
+// printf prints to standard output.
+func (a *app) printf(format string, args ...any) error {
+	_, err := fmt.Fprintf(a.stdout, format, args...)
+	return err
+}
+
+// fill writes a template with its values. The templates are part of the program.
+func fill(w io.Writer, text string, values any) error {
+	return template.Must(template.New("").Parse(text)).Execute(w, values)
+}
+
+// showOne carries out an operation and prints its answer: as JSON with --json, otherwise by write.
+func showOne[T any](a *app, o admin.Operation[T], write func(io.Writer, T) error) error {
+	answer, err := do(a, o)
+	if err != nil {
+		return err
+	}
+	if a.json {
+		return printJSON(a.stdout, answer)
+	}
+	return write(a.stdout, answer)
 }
 
 // show prints a list: as JSON with --json, otherwise as a table.
@@ -109,9 +133,19 @@ func shorten(s string, n int) string {
 
 // hasTerminal reports whether standard input is a terminal, so that the administrator can answer
 // questions.
-func (a *app) hasTerminal() bool {
-	file, ok := a.stdin.(*os.File)
+func (a *app) hasTerminal() bool { return isTerminal(a.stdin) }
+
+func isTerminal(stream any) bool {
+	file, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
+}
+
+// open opens a file to read. "-" is standard input.
+func (a *app) open(path string) (io.ReadCloser, error) {
+	if path == "-" {
+		return io.NopCloser(a.stdin), nil
+	}
+	return os.Open(path)
 }
 
 // confirm asks a question on the terminal. It returns an error unless the answer is "yes".

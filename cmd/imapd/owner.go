@@ -31,13 +31,9 @@ func (a *app) becomeOwner() error {
 		return nil // commands that need the configuration report the error
 	}
 	folder := c.Server.DataDir
-	info, err := os.Stat(folder)
-	if err != nil {
-		return nil // the user who creates the folder will own it
-	}
-	owner, ok := info.Sys().(*syscall.Stat_t)
-	if !ok || owner.Uid == 0 {
-		return nil
+	owner := ownerOf(folder)
+	if owner == nil {
+		return nil // it is root's, or the user who creates the folder will own it
 	}
 	if !mayBecomeOther() {
 		return nil // in a container or systemd unit without capabilities, the server runs as root too, with the same rights

@@ -159,7 +159,11 @@ func (a *app) probe(ctx context.Context, o probe.Options, f probeFlags) error {
 	report, err := probe.Run(ctx, o)
 	var failed error
 	if a.json {
-		failed = a.probeJSON(report, failures, err)
+		out := probeResult{report.InTime() && err == nil, "", report, failures}
+		if err != nil {
+			out.Error = err.Error()
+		}
+		failed = printJSON(a.stdout, out)
 	} else {
 		failed = showReport(a.stdout, report)
 	}
@@ -198,14 +202,6 @@ type probeResult struct {
 	Error  string `json:"error,omitempty"`
 	probe.Report
 	Failures []probeFailure `json:"failures"`
-}
-
-func (a *app) probeJSON(r probe.Report, failures []probeFailure, err error) error {
-	out := probeResult{r.InTime() && err == nil, "", r, failures}
-	if err != nil {
-		out.Error = err.Error()
-	}
-	return printJSON(a.stdout, out)
 }
 
 // A roundPrinter prints failures as they happen, and a line for each round.
@@ -287,26 +283,20 @@ func (p *roundPrinter) pair(s probe.Sample) string {
 
 // showReport prints a table of the latencies, and the number of failed rounds with the reasons.
 func showReport(out io.Writer, r probe.Report) error {
-	if err := showFigures(out, r.Figures); err != nil || len(r.Faults) == 0 {
-		return err
-	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d of %d rounds failed:\n", r.Failed, r.Rounds+r.Failed)
+	if len(r.Figures) > 0 {
+		_ = writeTable(&b, r.Figures, "FROM\tTO\tCHANGE\tIN TIME\tLATE\tMISSING\tMIN\tP50\tP99\tMAX", func(f probe.Figures) []any { // a Builder returns no errors
+			return []any{f.From, f.To, f.Kind, f.Told, f.Late, f.Missing, short(f.Min), short(f.P50), short(f.P99), short(f.Max)}
+		})
+	}
+	if len(r.Faults) > 0 {
+		fmt.Fprintf(&b, "%d of %d rounds failed:\n", r.Failed, r.Rounds+r.Failed)
+	}
 	for _, f := range r.Faults {
 		fmt.Fprintf(&b, "%5d times, %s to %s: %s\n", f.Count, f.First.Format(time.DateTime), f.Last.Format(time.DateTime), f.Error)
 	}
 	_, err := io.WriteString(out, b.String())
 	return err
-}
-
-// showFigures prints the table of the latencies.
-func showFigures(out io.Writer, figures []probe.Figures) error {
-	if len(figures) == 0 {
-		return nil
-	}
-	return writeTable(out, figures, "FROM\tTO\tCHANGE\tIN TIME\tLATE\tMISSING\tMIN\tP50\tP99\tMAX", func(f probe.Figures) []any {
-		return []any{f.From, f.To, f.Kind, f.Told, f.Late, f.Missing, short(f.Min), short(f.P50), short(f.P99), short(f.Max)}
-	})
 }
 
 // short rounds a latency to its significant digits.

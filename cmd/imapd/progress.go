@@ -3,11 +3,9 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
-	"golang.org/x/term"
 
 	"github.com/starling-mail/starling/transfer"
 )
@@ -27,7 +25,7 @@ type progress struct {
 // newProgress returns a progress that counts items with this name, or bytes if the name is empty.
 func (a *app) newProgress(total int64, items string) *progress {
 	p := &progress{w: a.stderr, total: total, last: time.Now()}
-	if f, ok := a.stderr.(*os.File); !ok || !term.IsTerminal(int(f.Fd())) {
+	if !isTerminal(a.stderr) {
 		return p
 	}
 	options := []progressbar.Option{progressbar.OptionSetWriter(a.stderr), progressbar.OptionClearOnFinish(), progressbar.OptionThrottle(100 * time.Millisecond)}

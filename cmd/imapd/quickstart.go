@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"text/template"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -48,18 +47,38 @@ type quickstart struct {
 
 // prepare creates the missing files in the data folder, and sets a.configFile to the configuration
 // there.
-func (a *app) prepare(data string) (*quickstart, error) {
+//
+// With an upstream (host or host:port), the configuration is for a proxy in front of this server.
+// prepare connects to it, so that a wrong address is noticed at once.
+func (a *app) prepare(ctx context.Context, data, upstream string) (*quickstart, error) {
+	values := struct{ Address, TLS string }{upstream, config.UpstreamImplicit}
+	if _, port, err := net.SplitHostPort(upstream); err == nil && port == "143" {
+		values.TLS = config.UpstreamStartTLS
+	}
+	text := bytes.NewBuffer(quickstartConfig)
+	if upstream != "" {
+		text = new(bytes.Buffer)
+		if err := fill(text, quickstartUpstreamConfig, values); err != nil {
+			return nil, err
+		}
+	}
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		return nil, err
 	}
 	a.configFile = filepath.Join(data, "config.toml")
-	if err := writeNew(a.configFile, onFreePorts(quickstartConfig)); err != nil && !errors.Is(err, fs.ErrExist) {
+	err := writeNew(a.configFile, onFreePorts(text.Bytes()))
+	created := err == nil
+	if !created && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
-	if err := node.SelfSigned(filepath.Join(data, "tls.crt"), filepath.Join(data, "tls.key")); err != nil {
-		return nil, err
+	err = node.SelfSigned(filepath.Join(data, "tls.crt"), filepath.Join(data, "tls.key"))
+	if err == nil && upstream != "" {
+		err = a.tryUpstream(ctx, upstream)
 	}
-	return &quickstart{program: os.Args[0], config: a.configFile}, nil
+	if err != nil && created && upstream != "" { // so that the next start may have another address
+		err = errors.Join(err, os.Remove(a.configFile))
+	}
+	return &quickstart{program: os.Args[0], config: a.configFile, upstream: upstream}, err
 }
 
 var listenAddress = regexp.MustCompile(`(?m)^(address = "127\.0\.0\.1:)(\d+)"`)
@@ -122,14 +141,17 @@ func (i *introduction) address(list []config.Listen) {
 	}
 }
 
-// introduce adds the first user, if there is none, and prints the next steps.
+// introduce prints the next steps. Without an upstream, it adds the first user if there is none.
 func (q *quickstart) introduce(ctx context.Context, conf *config.Config, s *admin.Service, w io.Writer) error {
+	about := introduction{User: quickstartUser, Program: q.program, Config: q.config, Upstream: q.upstream}
+	about.address(conf.Listen)
+	if q.upstream != "" {
+		return fill(w, quickstartUpstreamText, about)
+	}
 	users, err := admin.Do(ctx, s, admin.ListUsers{})
 	if err != nil {
 		return err
 	}
-	about := introduction{User: quickstartUser, Program: q.program, Config: q.config}
-	about.address(conf.Listen)
 	if len(users) == 0 {
 		about.Password = rand.Text()
 		if _, err := admin.Do(ctx, s, admin.NewUser{Name: about.User, Password: about.Password}); err != nil {
@@ -138,11 +160,7 @@ func (q *quickstart) introduce(ctx context.Context, conf *config.Config, s *admi
 	} else {
 		about.User = users[0].Name
 	}
-	t, err := template.New("quickstart").Parse(quickstartText)
-	if err != nil {
-		return err
-	}
-	return t.Execute(w, about)
+	return fill(w, quickstartText, about)
 }
 
 // quickstartUpstreamConfig is the first configuration of a quick start with an upstream.
@@ -154,40 +172,6 @@ var quickstartUpstreamConfig string
 //
 //go:embed quickstartupstream.txt
 var quickstartUpstreamText string
-
-// prepareUpstream is like prepare, for a proxy in front of the server at an address (host or
-// host:port). It connects to the server, so that a wrong address is noticed at once.
-func (a *app) prepareUpstream(ctx context.Context, data, address string) (*quickstart, error) {
-	values := struct{ Address, TLS string }{address, config.UpstreamImplicit}
-	if _, port, err := net.SplitHostPort(address); err == nil && port == "143" {
-		values.TLS = config.UpstreamStartTLS
-	}
-	var text bytes.Buffer
-	if err := template.Must(template.New("config").Parse(quickstartUpstreamConfig)).Execute(&text, values); err != nil {
-		return nil, err
-	}
-	if err := os.MkdirAll(data, 0o700); err != nil {
-		return nil, err
-	}
-	a.configFile = filepath.Join(data, "config.toml")
-	created := true
-	if err := writeNew(a.configFile, onFreePorts(text.Bytes())); errors.Is(err, fs.ErrExist) {
-		created = false
-	} else if err != nil {
-		return nil, err
-	}
-	err := node.SelfSigned(filepath.Join(data, "tls.crt"), filepath.Join(data, "tls.key"))
-	if err == nil {
-		err = a.tryUpstream(ctx, address)
-	}
-	if err != nil {
-		if created { // so that the next start may have another address
-			err = errors.Join(err, os.Remove(a.configFile))
-		}
-		return nil, err
-	}
-	return &quickstart{program: os.Args[0], config: a.configFile, upstream: address}, nil
-}
 
 // tryUpstream connects to the server at an address, which must be the configured upstream.
 func (a *app) tryUpstream(ctx context.Context, address string) error {
@@ -208,18 +192,6 @@ func (a *app) tryUpstream(ctx context.Context, address string) error {
 		return errors.New(printable((&upstreamCheck{upstream: u}).explain(err)))
 	}
 	return server.Close()
-}
-
-// introduceUpstream prints the next steps for a quick start with an upstream. After the first
-// login it prints the features that the server lacks.
-func (q *quickstart) introduceUpstream(conf *config.Config, w io.Writer) error {
-	about := introduction{Upstream: q.upstream}
-	about.address(conf.Listen)
-	t, err := template.New("quickstart").Parse(quickstartUpstreamText)
-	if err != nil {
-		return err
-	}
-	return t.Execute(w, about)
 }
 
 // compareFeatures prints the features that a server with these capabilities lacks.

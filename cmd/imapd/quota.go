@@ -329,8 +329,7 @@ func (a *app) printQuotas(users []userQuota, shared []mailbox.SharedQuota) error
 	for _, q := range shared {
 		r := quotaRecord{Name: q.Name, Usage: usageAmounts(q.Usage), Limits: limitAmounts(q.Limits), Users: q.Accounts, Added: q.Added}
 		if q.Each != nil {
-			each := limitAmounts(*q.Each)
-			r.Each = &each
+			r.Each = new(limitAmounts(*q.Each))
 		}
 		list = append(list, r)
 	}

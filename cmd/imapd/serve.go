@@ -47,17 +47,10 @@ account. No local user is needed.`,
 			if !quick {
 				return a.serve(ctx, nil)
 			}
-			if upstream != "" {
-				if !cmd.Flags().Changed("data") {
-					data += "-upstream"
-				}
-				q, err := a.prepareUpstream(ctx, data, upstream)
-				if err != nil {
-					return err
-				}
-				return a.serve(ctx, q)
+			if upstream != "" && !cmd.Flags().Changed("data") {
+				data += "-upstream"
 			}
-			q, err := a.prepare(data)
+			q, err := a.prepare(ctx, data, upstream)
 			if err != nil {
 				return err
 			}
@@ -108,12 +101,7 @@ func (a *app) serve(ctx context.Context, q *quickstart) (err error) {
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if q != nil {
-		if q.upstream != "" {
-			err = q.introduceUpstream(c, a.stdout)
-		} else {
-			err = q.introduce(ctx, c, s.Admin(), a.stdout)
-		}
-		if err != nil {
+		if err := q.introduce(ctx, c, s.Admin(), a.stdout); err != nil {
 			return err
 		}
 		level.set(c.Server.LogLevel)

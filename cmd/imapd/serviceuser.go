@@ -41,12 +41,8 @@ func (a *app) serviceUser(c *config.Config) *serviceUser {
 		u, err = user.Lookup(packagedUser)
 	}
 	if err != nil {
-		info, err := os.Stat(c.Server.DataDir)
-		if err != nil {
-			return nil
-		}
-		owner, ok := info.Sys().(*syscall.Stat_t)
-		if !ok || owner.Uid == 0 {
+		owner := ownerOf(c.Server.DataDir)
+		if owner == nil {
 			return nil
 		}
 		s := &serviceUser{name: strconv.Itoa(int(owner.Uid)), uid: int(owner.Uid), gid: int(owner.Gid)}
@@ -57,16 +53,23 @@ func (a *app) serviceUser(c *config.Config) *serviceUser {
 	s := &serviceUser{name: u.Username}
 	s.uid, _ = strconv.Atoi(u.Uid)
 	s.gid, _ = strconv.Atoi(u.Gid)
-	groups, err := u.GroupIds()
-	if err != nil {
-		return s
-	}
+	groups, _ := u.GroupIds() // none after an error
 	for _, g := range groups {
 		if id, err := strconv.ParseUint(g, 10, 32); err == nil {
 			s.groups = append(s.groups, uint32(id))
 		}
 	}
 	return s
+}
+
+// ownerOf returns the owner of a folder, or nil if the folder is missing or belongs to root.
+func ownerOf(folder string) *syscall.Stat_t {
+	if info, err := os.Stat(folder); err == nil {
+		if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 {
+			return owner
+		}
+	}
+	return nil
 }
 
 // run runs this program again as the user, with the same arguments and further variables in the

@@ -6,7 +6,6 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -16,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/template"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,12 +40,8 @@ var installedConfig []byte
 
 // installed reports whether the systemd unit of Starling's packages is installed.
 func installed() bool {
-	for _, folder := range []string{"/usr", "/usr/local"} {
-		if _, err := os.Stat(folder + "/lib/systemd/system/imapd.service"); err == nil {
-			return true
-		}
-	}
-	return false
+	const unit = "/lib/systemd/system/imapd.service"
+	return exists("/usr"+unit) || exists("/usr/local"+unit)
 }
 
 // A setup has the values of both templates.
@@ -151,14 +145,8 @@ func (a *app) setUp(s *setup, yes bool) error {
 		}
 	}
 	var conf, steps bytes.Buffer
-	for text, w := range map[string]io.Writer{setupConfig: &conf, setupText: &steps} {
-		t, err := template.New("setup").Parse(text)
-		if err != nil {
-			return err
-		}
-		if err := t.Execute(w, s); err != nil {
-			return err
-		}
+	if err := errors.Join(fill(&conf, setupConfig, s), fill(&steps, setupText, s)); err != nil {
+		return err
 	}
 	if !yes && s.done(a.configFile) {
 		fmt.Fprintf(a.stdout, "%s stays as it is\n", a.configFile)
@@ -179,8 +167,7 @@ func (a *app) setUp(s *setup, yes bool) error {
 	if err := a.giveToService(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(a.stdout, "\n%s", steps.Bytes())
-	return err
+	return a.printf("\n%s", steps.Bytes())
 }
 
 // done reports whether a configuration already has the values of s. The administrator may have
@@ -232,8 +219,7 @@ func (a *app) writeConfig(conf []byte, yes bool) error {
 			return err
 		}
 	}
-	_, err = fmt.Fprintf(a.stdout, "The configuration is %s\n", a.configFile)
-	return err
+	return a.printf("The configuration is %s\n", a.configFile)
 }
 
 // keepFile copies the old content of a configuration file to a new file, if the administrator
@@ -251,8 +237,7 @@ func (a *app) keepFile(path string, old []byte, yes bool) error {
 	if err := writeNew(kept, old); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(a.stdout, "The old configuration is now %s\n", kept)
-	return err
+	return a.printf("The old configuration is now %s\n", kept)
 }
 
 // firstAdmin adds an administrator if there are no users yet.
@@ -265,8 +250,7 @@ func (a *app) firstAdmin(domain string) error {
 	if _, err := do(a, u); err != nil {
 		return fmt.Errorf("add user %s: %w", u.Name, err)
 	}
-	_, err = fmt.Fprintf(a.stdout, "The first administrator is %s with the password %s\n", u.Name, u.Password)
-	return err
+	return a.printf("The first administrator is %s with the password %s\n", u.Name, u.Password)
 }
 
 // setupDovecot and setupDovecot24 are the templates of the configuration with which Dovecot filters
@@ -324,8 +308,7 @@ func (a *app) addFilters(s *setup, yes bool) error {
 		return err
 	}
 	if bytes.HasPrefix(old, []byte(dovecotMark)) && !yes {
-		_, err := fmt.Fprintf(a.stdout, "%s stays as it is\n", s.Dovecot)
-		return err
+		return a.printf("%s stays as it is\n", s.Dovecot)
 	}
 	users, err := do(a, admin.ListUsers{})
 	if err != nil {
@@ -356,12 +339,8 @@ func (a *app) addFilters(s *setup, yes bool) error {
 	if err != nil {
 		return err
 	}
-	t, err := template.New("dovecot").Parse(text)
-	if err != nil {
-		return err
-	}
 	var conf bytes.Buffer
-	if err := t.Execute(&conf, s); err != nil {
+	if err := fill(&conf, text, s); err != nil {
 		return err
 	}
 	if err := os.Remove(s.Dovecot); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -370,8 +349,7 @@ func (a *app) addFilters(s *setup, yes bool) error {
 	if err := writeNew(s.Dovecot, conf.Bytes()); err != nil { // only root may read the password
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "Dovecot's configuration is %s\n", s.Dovecot)
-	return err
+	return a.printf("Dovecot's configuration is %s\n", s.Dovecot)
 }
 
 // makeFilterFolder creates the folder of the filters, with the filter for spam.

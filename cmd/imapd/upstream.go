@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -35,30 +37,20 @@ func (a *app) upstreamList() *cobra.Command {
 		Short: "List the servers with their users",
 		Long:  "List the servers with their users. A user counts once for each node on which the user has clients.",
 		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			s, err := do(a, admin.ListServers{})
-			if err != nil {
-				return err
-			}
-			if a.json {
-				return printJSON(a.stdout, s)
-			}
-			return writeTable(a.stdout, s.Servers, "SERVER\tSTATE\tWEIGHT\tUSERS\tUNREACHABLE FROM", func(u admin.UpstreamServer) []any {
-				weight := "-"
-				if u.Pool {
-					weight = strconv.Itoa(u.Weight)
-				}
-				return []any{u.Upstream + "/" + u.Address, u.State, weight, u.Users, orDash(u.Failing)}
-			})
-		},
+		RunE:  func(*cobra.Command, []string) error { return showOne(a, admin.ListServers{}, showServers) },
 	})
 }
 
-func orDash(list []string) string {
-	if len(list) == 0 {
-		return "-"
-	}
-	return strings.Join(list, " ")
+func orDash(list []string) string { return cmp.Or(strings.Join(list, " "), "-") }
+
+func showServers(out io.Writer, s admin.Servers) error {
+	return writeTable(out, s.Servers, "SERVER\tSTATE\tWEIGHT\tUSERS\tUNREACHABLE FROM", func(u admin.UpstreamServer) []any {
+		weight := "-"
+		if u.Pool {
+			weight = strconv.Itoa(u.Weight)
+		}
+		return []any{u.Upstream + "/" + u.Address, u.State, weight, u.Users, orDash(u.Failing)}
+	})
 }
 
 func (a *app) upstreamStatus() *cobra.Command {
@@ -126,26 +118,19 @@ func (a *app) upstreamMap() *cobra.Command {
 		Short: "Show the server of a user",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			u, err := do(a, admin.ServerOf{User: args[0]})
-			if err != nil {
-				return err
-			}
-			if a.json {
-				return printJSON(a.stdout, u)
-			}
-			if u.Upstream == "" {
-				_, err = fmt.Fprintf(a.stdout, "%s is a local user\n", u.User)
-				return err
-			}
-			state := "not logged in; the next login goes there"
-			if u.Used {
-				state = "logged in there"
-			}
-			if u.Moved != "" {
-				state += "; moved by an administrator to " + u.Moved
-			}
-			_, err = fmt.Fprintf(a.stdout, "%s\t%s/%s (%s)\n", u.User, u.Upstream, u.Address, state)
-			return err
+			return showOne(a, admin.ServerOf{User: args[0]}, func(_ io.Writer, u admin.UserServer) error {
+				if u.Upstream == "" {
+					return a.printf("%s is a local user\n", u.User)
+				}
+				state := "not logged in; the next login goes there"
+				if u.Used {
+					state = "logged in there"
+				}
+				if u.Moved != "" {
+					state += "; moved by an administrator to " + u.Moved
+				}
+				return a.printf("%s\t%s/%s (%s)\n", u.User, u.Upstream, u.Address, state)
+			})
 		},
 	})
 }
@@ -165,11 +150,7 @@ copied: the servers of a pool share it, and other upstreams must have it already
 			if back == (len(args) == 2) {
 				return fmt.Errorf("needs either SERVER or --back")
 			}
-			o := admin.MoveToServer{User: args[0]}
-			if !back {
-				o.To = args[1]
-			}
-			return a.decide(o)
+			return a.decide(admin.MoveToServer{User: args[0], To: strings.Join(args[1:], "")})
 		},
 	}
 	cmd.Flags().BoolVar(&back, "back", false, "forget the move: the server is chosen as for other users")

@@ -162,8 +162,7 @@ func (a *app) tellPassword(user string, p passwordSource, password string) error
 	if !p.random {
 		return nil
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s %s\n", user, password)
-	return err
+	return a.printf("%s %s\n", user, password)
 }
 
 func (a *app) userPasswd() *cobra.Command {

@@ -57,15 +57,13 @@ mail server that asks Starling for passwords. It never gives the rights of an ad
 					Password string `json:"password"`
 				}{p.Name, made.Password})
 			}
-			_, err = fmt.Fprintln(a.stdout, made.Password)
-			return err
+			return a.printf("%s\n", made.Password)
 		},
 	}
 	cmd.Flags().StringVar(&p.Name, "name", "", "`name` of the device or program, such as Phone")
 	cmd.Flags().StringSliceVar(&p.Protocols, "protocol", nil, "accept the password only for `imap` or smtp; repeatable")
 	cmd.Flags().StringSliceVar(&from, "from", nil, "accept the password only from this IP `address` or network; repeatable")
-	cmd.Flags().BoolVar(&a.json, "json", false, "print a JSON object")
-	return cmd
+	return a.withJSON("a JSON object", cmd)
 }
 
 func (a *app) appPasswordList() *cobra.Command {

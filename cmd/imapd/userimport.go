@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -67,15 +66,11 @@ Exit codes: 0 all users were imported; 1 failure; 2 wrong usage.`,
 }
 
 func (a *app) readUserList(path string, o userlist.Options) (*userlist.List, error) {
-	in := a.stdin
-	if path != "-" {
-		file, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer file.Close()
-		in = file
+	in, err := a.open(path)
+	if err != nil {
+		return nil, err
 	}
+	defer in.Close()
 	list, err := userlist.Read(in, o)
 	if err != nil {
 		return nil, fmt.Errorf("%s has errors, so nothing was changed:\n%w", path, err)

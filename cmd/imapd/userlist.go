@@ -12,7 +12,6 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/admin/userlist"
 	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -35,11 +34,7 @@ passwords: see "imapd user export".`,
 			if a.json || asCSV {
 				return a.listForPrograms(asCSV)
 			}
-			users, err := do(a, admin.ListUsers{})
-			if err != nil {
-				return err
-			}
-			return writeTable(a.stdout, users, "NAME\tSTATE\tCREATED\tALIASES", func(u admin.User) []any {
+			return showAll(a, admin.ListUsers{}, "NAME\tSTATE\tCREATED\tALIASES", func(u admin.User) []any {
 				return []any{u.Name, userState(u), u.Created.Format("2006-01-02"), strings.Join(u.Aliases, " ")}
 			})
 		},
@@ -138,14 +133,11 @@ logged in now. The log has all logins.`,
 				}
 			}
 			slices.SortStableFunc(users, func(a, b admin.User) int { return b.LastLogin.At.Compare(a.LastLogin.At) })
-			if a.json {
-				list := make([]userLogin, len(users))
-				for i, u := range users {
-					list[i] = userLogin{u.Name, u.LastLogin}
-				}
-				return printJSON(a.stdout, list)
+			list := make([]userLogin, len(users))
+			for i, u := range users {
+				list[i] = userLogin{u.Name, u.LastLogin}
 			}
-			return writeTable(a.stdout, users, "NAME\tLAST LOGIN\tPROTOCOL\tADDRESS", func(u admin.User) []any {
+			return show(a, list, "NAME\tLAST LOGIN\tPROTOCOL\tADDRESS", func(u userLogin) []any {
 				l := u.LastLogin
 				return []any{u.Name, cmp.Or(minuteOf(l.At), "-"), cmp.Or(l.Protocol, "-"), addressOf(l.Address)}
 			})
@@ -155,11 +147,7 @@ logged in now. The log has all logins.`,
 
 // usersNamed returns the users with these names or aliases.
 func (a *app) usersNamed(users []admin.User, names []string) (list []admin.User, err error) {
-	c, err := a.config()
-	if err != nil {
-		return nil, err
-	}
-	n, err := node.Normalizer(c)
+	_, n, err := a.names()
 	if err != nil {
 		return nil, err
 	}

@@ -164,8 +164,7 @@ and gets new mail, when the command has finished.`,
 			if len(u.Aliases) > 0 {
 				text += " (aliases: " + strings.Join(u.Aliases, ", ") + ")"
 			}
-			_, err = fmt.Fprintln(a.stdout, text)
-			return err
+			return a.printf("%s\n", text)
 		},
 	}
 	cmd.Flags().StringVar(&as, "as", "", "the new `name` of the user")

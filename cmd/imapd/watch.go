@@ -99,6 +99,5 @@ func (a *app) eventsWatches() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&failing, "failing", false, "show only the watches that do not work")
-	cmd.Flags().BoolVar(&a.json, "json", false, "print a JSON list")
-	return cmd
+	return a.withJSON("a JSON list", cmd)
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -44,10 +43,7 @@ command failed; 2 wrong usage.`,
   imapd who alice@example.org`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var which admin.Selection
-			if len(args) > 0 {
-				which.User = args[0]
-			}
+			which := admin.Selection{User: strings.Join(args, "")}
 			found := whoResult{Connections: []admin.Connection{}}
 			err := each(a, admin.ListConnections{Selection: which}, func(i admin.ConnectionItem) {
 				if i.Connection != nil {
@@ -137,9 +133,7 @@ there is no such user, or the command failed; 2 wrong usage.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			given := len(args)
-			if given > 0 {
-				which.User = args[0]
-			}
+			which.User = strings.Join(args, "")
 			for _, name := range []string{"address", "session"} {
 				if cmd.Flags().Changed(name) {
 					given++
@@ -165,19 +159,14 @@ there is no such user, or the command failed; 2 wrong usage.`,
 	}
 	cmd.Flags().StringVar(&which.Address, "address", "", "IP `address` or network of the clients")
 	cmd.Flags().StringVar(&which.LoginID, "session", "", "the connection with this `SESSION` in the output of \"imapd who\"")
-	cmd.Flags().BoolVar(&a.json, "json", false, "print a JSON object")
-	return cmd
+	return a.withJSON("a JSON object", cmd)
 }
 
 // checkUser returns an error if name is not empty and no user has it, or just had it. Each name may belong to a
 // user of an upstream that serves it.
 func (a *app) checkUser(name string) error {
-	c, err := a.config()
+	c, names, err := a.names()
 	if name == "" || err != nil {
-		return err
-	}
-	names, err := node.Normalizer(c)
-	if err != nil {
 		return err
 	}
 	if normal, err := names.Normalize(name); err != nil || c.Upstream(normal) >= 0 {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/starling-mail/starling/acme"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/cafile"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -78,10 +80,9 @@ func (s *Server) serveACME(ctx context.Context) {
 		return
 	}
 	c := s.config.Load().ACME
-	var lc net.ListenConfig
-	ln, err := lc.Listen(ctx, "tcp", c.Listen)
 	var renewing sync.WaitGroup
 	defer renewing.Wait()
+	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", c.Listen)
 	renewing.Go(func() { s.acme.Run(ctx) })
 	for logged := ""; ; {
 		if err == nil {
@@ -95,12 +96,10 @@ func (s *Server) serveACME(ctx context.Context) {
 			logged = err.Error()
 			s.log.Error().Err(err).Str("key", "acme.listen").Msg("the certificate authority cannot ask this server, so the certificate may not be renewed; trying again every minute")
 		}
-		select {
-		case <-time.After(time.Minute):
-		case <-ctx.Done():
+		if pause.Sleep(ctx, time.Minute) != nil {
 			return
 		}
-		ln, err = lc.Listen(ctx, "tcp", c.Listen)
+		ln, err = new(net.ListenConfig).Listen(ctx, "tcp", c.Listen)
 	}
 }
 
@@ -141,10 +140,7 @@ func (n *Node) acmeStore(c *config.Config) acme.Store {
 	if files, ok := n.local.(sharedFiles); ok && c.ACME.Folder == "" {
 		return acmeRecord{files}
 	}
-	if c.ACME.Folder == "" {
-		return acme.Folder(c.Server.DataDir)
-	}
-	return acme.Folder(c.ACME.Folder)
+	return acme.Folder(cmp.Or(c.ACME.Folder, c.Server.DataDir))
 }
 
 // sharedFiles are files in the database of several nodes.

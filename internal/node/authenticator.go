@@ -8,7 +8,6 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/logins"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 func (n *Node) newAuthenticator(c *config.Config) *auth.Authenticator {
@@ -47,16 +46,7 @@ func (n *Node) newAuthenticator(c *config.Config) *auth.Authenticator {
 		n.log.Warn().Err(err).Msg("the known addresses of users cannot be read")
 	}
 	a := auth.New(o)
-	n.bus.Listen(&eventbus.Listener{
-		Name:     "auth",
-		Scope:    eventbus.AllAccounts,
-		Delivery: eventbus.Sync, // the old password must be invalid once the change is acknowledged
-		Handle: func(events []mailbox.Event) error {
-			a.OnEvents(events)
-			return nil
-		},
-		Lost: a.ForgetAll,
-	})
+	n.subscribe("auth", eventbus.Sync, a.OnEvents, a.ForgetAll) // Sync: the old password must be invalid once the change is acknowledged
 	return a
 }
 

@@ -1,9 +1,9 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
-	"fmt"
 	"net"
 	"strconv"
 
@@ -13,20 +13,6 @@ import (
 
 // protocolAutoconfig is the protocol of the listener that tells mail clients their settings.
 const protocolAutoconfig = "autoconfig"
-
-// listenAutoconfig opens the listener for mail clients that ask for their settings, if configured.
-func (s *Server) listenAutoconfig(ctx context.Context, c *config.Config) error {
-	if c.Autoconfig.Listen == "" {
-		return nil
-	}
-	var lc net.ListenConfig
-	ln, err := lc.Listen(ctx, "tcp", c.Autoconfig.Listen)
-	if err != nil {
-		return fmt.Errorf("autoconfig.listen: %w", err)
-	}
-	s.listeners = append(s.listeners, listener{ln, config.Listen{Address: c.Autoconfig.Listen, Protocol: protocolAutoconfig}})
-	return nil
-}
 
 // serveAutoconfig answers mail clients until ctx ends.
 func (s *Server) serveAutoconfig(ctx context.Context, ln net.Listener) error {
@@ -39,18 +25,15 @@ func (s *Server) serveAutoconfig(ctx context.Context, ln net.Listener) error {
 
 // clientSettings returns the settings that mail clients receive.
 func (s *Server) clientSettings(c config.Autoconfig) autoconfig.Settings {
-	out := autoconfig.Settings{
-		Name:        c.Name,
-		IMAP:        clientServer(c.IMAP, c.IMAPTLS),
+	imap := clientServer(c.IMAP, c.IMAPTLS)
+	return autoconfig.Settings{
+		Name:        cmp.Or(c.Name, imap.Host),
+		IMAP:        imap,
 		Submission:  clientServer(c.Submission, c.SubmissionTLS),
 		LocalPart:   c.Login == "local-part",
 		Certificate: s.signer,
 		Log:         s.log,
 	}
-	if out.Name == "" {
-		out.Name = out.IMAP.Host
-	}
-	return out
 }
 
 // clientServer converts an address that config has checked.

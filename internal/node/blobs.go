@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -23,12 +24,8 @@ func openBlobs(ctx context.Context, c *config.Config, below string) (blob.Store,
 		}
 		return openS3(ctx, &o)
 	}
-	folder := c.Store.Postgres.Blobs
-	if folder == "" {
-		folder = filepath.Join(c.Server.DataDir, "blobs")
-	}
-	folder = filepath.Join(folder, below)
-	files, err := fs.OS(folder)
+	folder := cmp.Or(c.Store.Postgres.Blobs, filepath.Join(c.Server.DataDir, "blobs"))
+	files, err := fs.OS(filepath.Join(folder, below))
 	if err != nil {
 		return nil, err
 	}

@@ -122,7 +122,7 @@ func pairFault(p config.Certificate, err error) error {
 	if fault := formatFault(key, "openssl pkey -inform der"); fault != "" {
 		return fmt.Errorf("%s %s", configuredPath(p.Key), fault)
 	}
-	for block := range pemBlocks(key) {
+	for _, block := range pemBlocks(key) {
 		if block.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED") {
 			return fmt.Errorf("the key has a passphrase, which nobody can enter when the server starts; write a copy without it by: openssl pkey -in %s -out FILE", configuredPath(p.Key))
 		}
@@ -156,19 +156,16 @@ func formatFault(text []byte, convert string) string {
 }
 
 // pemBlocks returns the blocks of a PEM file.
-func pemBlocks(text []byte) func(yield func(*pem.Block) bool) {
-	return func(yield func(*pem.Block) bool) {
-		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-			if !yield(block) {
-				return
-			}
-		}
+func pemBlocks(text []byte) (list []*pem.Block) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		list = append(list, block)
 	}
+	return list
 }
 
 // certificatesIn returns the certificates in a PEM file, without unreadable ones.
 func certificatesIn(text []byte) (list []*x509.Certificate) {
-	for block := range pemBlocks(text) {
+	for _, block := range pemBlocks(text) {
 		if block.Type != "CERTIFICATE" {
 			continue
 		}

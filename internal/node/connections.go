@@ -24,22 +24,17 @@ import (
 // disabled or removed. It also lets administrators list and end connections.
 func (n *Node) endLogins(srv *imapserver.Server) {
 	n.connections().server.Store(srv)
-	n.bus.Listen(&eventbus.Listener{
-		Name:     "sessions",
-		Scope:    eventbus.AllAccounts,
-		Delivery: eventbus.Async, // the handler reads from the store
-		Handle: func(events []mailbox.Event) error {
-			n.auth.OnEvents(events) // must be first: otherwise a client could log in again with the old password
-			srv.OnEvents(events)
-			n.relayer.onEvents(events)
-			return nil
-		},
-		Lost: func() {
-			n.auth.ForgetAll()
-			n.relayer.endOutdated(func(*relay.Session) bool { return true })
-			srv.CompareUsers()
-		},
-	})
+	changed := func(events []mailbox.Event) {
+		n.auth.OnEvents(events) // must be first: otherwise a client could log in again with the old password
+		srv.OnEvents(events)
+		n.relayer.onEvents(events)
+	}
+	lost := func() {
+		n.auth.ForgetAll()
+		n.relayer.endOutdated(func(*relay.Session) bool { return true })
+		srv.CompareUsers()
+	}
+	n.subscribe("sessions", eventbus.Async, changed, lost) // Async: the handler reads from the store
 }
 
 // connections gives access to the connections of users on all nodes. join stores it in

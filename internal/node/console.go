@@ -19,23 +19,6 @@ import (
 // protocolConsole is the protocol of the listener with the web pages.
 const ProtocolConsole = "console"
 
-// listenConsole opens the listener for the web pages, if configured. Without it, the node still
-// describes itself to other nodes.
-func (s *Server) listenConsole(ctx context.Context, c *config.Config) error {
-	describe := s.describe
-	s.connections().description.Store(&describe)
-	if c.Console.Listen == "" {
-		return nil
-	}
-	var lc net.ListenConfig
-	ln, err := lc.Listen(ctx, "tcp", c.Console.Listen)
-	if err != nil {
-		return fmt.Errorf("console.listen: %w", err)
-	}
-	s.listeners = append(s.listeners, listener{ln, config.Listen{Address: ln.Addr().String(), Protocol: ProtocolConsole}})
-	return nil
-}
-
 // serveConsole answers browsers until ctx ends.
 func (s *Server) serveConsole(ctx context.Context, ln net.Listener) error {
 	c := s.config.Load()

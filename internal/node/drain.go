@@ -11,6 +11,7 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -35,13 +36,7 @@ type drainer struct {
 // begin starts to serve the listeners of mail clients that s has opened.
 func (d *drainer) begin(ctx context.Context, fail context.CancelCauseFunc, s *Server) {
 	d.server, d.ctx, d.fail = s, ctx, fail
-	var list []listener
-	for _, l := range s.listeners {
-		if l.forMailClients() {
-			list = append(list, l)
-		}
-	}
-	d.serve(list)
+	d.serve(slices.DeleteFunc(slices.Clone(s.listeners), func(l listener) bool { return !l.forMailClients() }))
 }
 
 // forMailClients reports whether the protocol is IMAP, or one of the relay.
@@ -138,9 +133,7 @@ func (d *drainer) drain(ctx context.Context, how admin.Drain, report func(admin.
 	log.Info().Dur("delay", how.Delay).Int("group", how.Group).Dur("every", how.Every).Msg("draining")
 	d.announce(true)
 	report(admin.DrainStep{Phase: admin.DrainDelay, Left: d.server.doors.Open()})
-	select {
-	case <-time.After(how.Delay):
-	case <-ctx.Done():
+	if pause.Sleep(ctx, how.Delay) != nil {
 		return interrupted(ctx)
 	}
 	d.refuse()

@@ -70,15 +70,7 @@ func (n *Node) serveEvents(c *config.Config) error {
 		names.Upstreams = n.events.watches
 		n.events.upstreams = openUpstreamNames(c, names, n.log)
 	}
-	n.events.listening = n.bus.Listen(&eventbus.Listener{
-		Name:  "webhook names",
-		Scope: eventbus.AllAccounts,
-		Handle: func(events []mailbox.Event) error {
-			names.OnEvents(events)
-			return nil
-		},
-		Lost: names.Forget,
-	})
+	n.events.listening = n.subscribe("webhook names", eventbus.Async, names.OnEvents, names.Forget)
 	for i, o := range hooks {
 		o.Names = names
 		hook := webhook.New(o)
@@ -157,10 +149,7 @@ func webhookOptions(c *config.Config) (list []webhook.Options, err error) {
 		w := &c.Webhooks[i]
 		key, keyErr := w.Key()
 		roots, rootsErr := cafile.Load(w.CAFile)
-		if rootsErr != nil {
-			rootsErr = fmt.Errorf("webhook[%d].ca_file: %w", i, rootsErr)
-		}
-		faults = append(faults, keyErr, rootsErr)
+		faults = append(faults, keyErr, atKey(fmt.Sprintf("webhook[%d].ca_file", i), rootsErr))
 		headers := make(http.Header)
 		for _, h := range w.Headers {
 			headers.Add(h.Name, h.Value)

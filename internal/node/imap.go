@@ -6,7 +6,6 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/imapserver/stream"
 	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/tracker"
 )
@@ -14,20 +13,18 @@ import (
 // newIMAP creates the IMAP server and its trackers. The caller must close the server first, then
 // the trackers.
 func (n *Node) newIMAP(c *config.Config, certs *stream.Certificates) (*imapserver.Server, *tracker.Set, error) {
-	following := tracker.Options{
+	var err error
+	if n.saltKey, err = saltKey(c); err != nil {
+		return nil, nil, err
+	}
+	trackers := tracker.New(tracker.Options{
 		Store:       n.store,
 		Bus:         n.bus,
 		Log:         n.log,
 		Budget:      int64(c.Tracker.Budget),
 		GapWait:     c.Tracker.GapWait,
 		CompareRate: c.Tracker.CompareRate,
-	}
-	trackers := tracker.New(following)
-	var err error
-	if n.saltKey, err = saltKey(c); err != nil {
-		trackers.Close()
-		return nil, nil, err
-	}
+	})
 	n.auth = n.newAuthenticator(c)
 	n.logins = newLastLogins(n.local, n.log)
 	o := imapserver.Options{Store: n.store, Trackers: trackers, Auth: recordedAuth{n.auth, n.logins}, Settings: settings(c), Index: n.search.searcher(), Contact: c.IMAP.Contact, Log: n.log}
@@ -52,10 +49,7 @@ func (n *Node) newIMAP(c *config.Config, certs *stream.Certificates) (*imapserve
 		return nil, nil, err
 	}
 	n.endLogins(srv)
-	n.bus.Listen(&eventbus.Listener{Name: "quota warnings", Scope: eventbus.AllAccounts, Delivery: eventbus.Async, Handle: func(events []mailbox.Event) error {
-		srv.WarnOfQuotas(events)
-		return nil
-	}})
+	n.subscribe("quota warnings", eventbus.Async, srv.WarnOfQuotas, nil)
 	return srv, trackers, nil
 }
 

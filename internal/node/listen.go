@@ -74,6 +74,22 @@ func listenFault(l config.Listen, err error) error {
 	return fmt.Errorf("%s (%s): %w", l.Address, l.Protocol, err)
 }
 
+// listenHTTP opens the listener with the key PROTOCOL.listen, unless its address is empty.
+func (s *Server) listenHTTP(ctx context.Context, protocol, address string) error {
+	if address == "" {
+		return nil
+	}
+	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	if err != nil {
+		return atKey(protocol+".listen", err)
+	}
+	if protocol == ProtocolConsole {
+		address = ln.Addr().String()
+	}
+	s.listeners = append(s.listeners, listener{ln, config.Listen{Address: address, Protocol: protocol}})
+	return nil
+}
+
 // httpLimits are the limits of an HTTP listener.
 type httpLimits struct {
 	protocol    string // for the log

@@ -24,8 +24,6 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver/stream"
 	"github.com/starling-mail/starling/internal/cafile"
-	"github.com/starling-mail/starling/internal/proxy"
-	"github.com/starling-mail/starling/internal/relay"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/saslsocket"
@@ -265,18 +263,4 @@ func (v verifyOnly) LoginAs(ctx context.Context, remote netip.Addr, c auth.Crede
 		v.node.logins.record(&u, remote, c.Protocol)
 	}
 	return u, err
-}
-
-// logInRelayed verifies and records a login with a relayed protocol; see relay.Options.Login.
-func (n *Node) logInRelayed(ctx context.Context, service relay.Service, remote netip.Addr, c auth.Credentials, connect func(context.Context, *relay.Target) error) (*relay.Target, error) {
-	c.Protocol = proxy.Protocol(service)
-	t, err := n.proxy.Relay(ctx, n.auth, remote, c, connect)
-	if err != nil {
-		return nil, err
-	}
-	if service != relay.Submission {
-		c.Protocol = string(service) // as the user's last login shows it
-	}
-	n.logins.record(&t.User, remote, c.Protocol)
-	return t, nil
 }

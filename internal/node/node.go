@@ -19,6 +19,7 @@ import (
 	"github.com/starling-mail/starling/internal/logins"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/lmtp"
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/search/opensearch"
@@ -110,6 +111,14 @@ func openOn(c *config.Config, log zerolog.Logger, openStore func(*Node) (mailsto
 		return nil, errors.Join(err, n.local.Close())
 	}
 	return n, nil
+}
+
+// subscribe makes the bus call handle with the events of all accounts. lost may be nil.
+func (n *Node) subscribe(name string, delivery eventbus.Delivery, handle func([]mailbox.Event), lost func()) *eventbus.Registration {
+	return n.bus.Listen(&eventbus.Listener{Name: name, Scope: eventbus.AllAccounts, Delivery: delivery, Lost: lost, Handle: func(events []mailbox.Event) error {
+		handle(events)
+		return nil
+	}})
 }
 
 // close lets other nodes take over the durable groups, and leaves the cluster. Then it closes the

@@ -10,6 +10,7 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/door"
+	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/relay"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -64,24 +65,26 @@ func (s *Server) serveRelayed(ctx context.Context, l listener) error {
 
 // mayOmitTLS reports whether clients with this address may log in without TLS.
 func mayOmitTLS(c *config.Config, remote netip.Addr) bool {
-	switch c.IMAP.PlaintextAuth {
-	case config.PlaintextAlways:
-		return true
-	case config.PlaintextLoopback:
-		return remote.IsLoopback()
-	}
-	return false
+	return c.IMAP.PlaintextAuth == config.PlaintextAlways || c.IMAP.PlaintextAuth == config.PlaintextLoopback && remote.IsLoopback()
 }
 
-// logIn implements relay.Options.Login.
+// logIn verifies and records a login. It implements relay.Options.Login.
 func (r *relayer) logIn(ctx context.Context, service relay.Service, remote netip.Addr, c auth.Credentials, connect func(context.Context, *relay.Target) error) (*relay.Target, error) {
 	changes := r.changes.Load()
-	t, err := r.logInRelayed(ctx, service, remote, c, connect)
+	c.Protocol = proxy.Protocol(service)
+	t, err := r.proxy.Relay(ctx, r.auth, remote, c, connect)
+	if err != nil {
+		return nil, err
+	}
+	if service != relay.Submission {
+		c.Protocol = string(service) // as the user's last login shows it
+	}
+	r.logins.record(&t.User, remote, c.Protocol)
 	// The event of a change may have come before the session existed.
-	if err == nil && changes != r.changes.Load() && r.outdated(ctx, &t.User) {
+	if changes != r.changes.Load() && r.outdated(ctx, &t.User) {
 		return nil, auth.ErrCredentials // t needs no Done: a local user has no hold
 	}
-	return t, err
+	return t, nil
 }
 
 // onEvents ends the sessions of users whose password was changed, or who were disabled or removed.

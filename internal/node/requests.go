@@ -4,16 +4,12 @@ import (
 	"context"
 
 	"github.com/starling-mail/starling/internal/ask"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // answer handles a request of another node. The compiler refuses two kinds with the same byte.
 func (n *Node) answer(ctx context.Context, from string, request []byte) ([]byte, error) {
-	refuse := func(text string) ([]byte, error) {
-		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "answer", Text: text}
-	}
 	if len(request) == 0 {
-		return refuse("the request is empty")
+		return nil, cannot("answer", "the request is empty")
 	}
 	switch request[0] {
 	case ask.Clients:
@@ -32,7 +28,7 @@ func (n *Node) answer(ctx context.Context, from string, request []byte) ([]byte,
 			return n.director.Answer(ctx, from, request)
 		}
 	default:
-		return refuse("this version has no such request")
+		return nil, cannot("answer", "this version has no such request")
 	}
-	return refuse("this node has no upstreams")
+	return nil, cannot("answer", "this node has no upstreams")
 }

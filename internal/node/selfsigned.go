@@ -8,7 +8,6 @@ import (
 	"crypto/x509/pkix"
 	_ "embed"
 	"encoding/pem"
-	"math/big"
 	"net"
 	"os"
 	"time"
@@ -29,17 +28,12 @@ func SelfSigned(certFile, keyFile string, addresses ...net.IP) error {
 	if err != nil {
 		return err
 	}
-	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
-	if err != nil {
-		return err
-	}
 	names := []string{"localhost"}
 	if name, err := os.Hostname(); err == nil && name != "localhost" {
 		names = append(names, name)
 	}
 	now := time.Now()
 	template := &x509.Certificate{
-		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: "localhost"},
 		NotBefore:             now.Add(-time.Hour),
 		NotAfter:              now.Add(certificateLife),

@@ -83,16 +83,7 @@ func (s *Server) listen(ctx context.Context, c *config.Config) (err error) {
 		return err
 	}
 	s.relay = s.newRelay(c)
-	var faults []error
-	if err := s.serveMonitor(ctx, c.Admin, s.log); err != nil {
-		faults = append(faults, err)
-	}
-	if err := s.listenAutoconfig(ctx, c); err != nil {
-		faults = append(faults, err)
-	}
-	if err := s.newACME(c); err != nil {
-		faults = append(faults, err)
-	}
+	faults := []error{s.serveMonitor(ctx, c.Admin, s.log), s.listenHTTP(ctx, protocolAutoconfig, c.Autoconfig.Listen), s.newACME(c)}
 	for _, l := range c.Listen {
 		ln, err := listenOn(ctx, l)
 		if err != nil {
@@ -104,10 +95,8 @@ func (s *Server) listen(ctx context.Context, c *config.Config) (err error) {
 		}
 		s.listeners = append(s.listeners, listener{ln, l})
 	}
-	if err := s.listenConsole(ctx, c); err != nil {
-		faults = append(faults, err)
-	}
-	return errors.Join(faults...)
+	s.connections().description.Store(new(s.describe)) // also without a console here: other nodes ask for it
+	return errors.Join(append(faults, s.listenHTTP(ctx, ProtocolConsole, c.Console.Listen))...)
 }
 
 // Run serves clients until stop ends or a listener fails. Then it shuts down cleanly. Each signal

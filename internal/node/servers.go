@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -134,11 +133,9 @@ func (s servers) ServerOf(ctx context.Context, user string) (out admin.UserServe
 		out.Address, out.Used, err = s.director.ServerOf(ctx, out.Upstream, account.PoolKey)
 		return out, err
 	}
-	used := false
 	_, err = s.connections().each(ctx, connectionsRequest{Action: listConnections, Which: admin.Selection{User: user}}, func(_ string, r connectionsReply) {
-		used = used || len(r.Connections) > 0
+		out.Used = out.Used || len(r.Connections) > 0
 	})
-	out.Used = used
 	return out, err
 }
 
@@ -165,7 +162,7 @@ func (s servers) decide(ctx context.Context, out *admin.Decided, key, value stri
 }
 
 func refuseServer(format string, values ...any) error {
-	return &mailbox.Error{Kind: mailbox.Cannot, Op: "change servers", Text: fmt.Sprintf(format, values...)}
+	return cannot("change servers", format, values...)
 }
 
 // fullName returns the full name (UPSTREAM/ADDRESS) of a server in a pool.

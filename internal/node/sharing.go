@@ -22,16 +22,7 @@ func (n *Node) share(c *config.Config) *sharing.Watcher {
 	}
 	n.sharing = sharing.Watch(n.local, n.log)
 	n.admin.Sharing = n.sharing
-	n.bus.Listen(&eventbus.Listener{
-		Name:     "sharing",
-		Scope:    eventbus.AllAccounts,
-		Delivery: eventbus.Sync, // the handler only wakes a goroutine
-		Handle: func(events []mailbox.Event) error {
-			n.sharing.OnEvents(events)
-			return nil
-		},
-		Lost: n.sharing.Lost,
-	})
+	n.subscribe("sharing", eventbus.Sync, n.sharing.OnEvents, n.sharing.Lost) // Sync: the handler only wakes a goroutine
 	ctx, cancel := context.WithTimeout(context.Background(), firstRights)
 	defer cancel()
 	if err := n.sharing.Refresh(ctx); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/starling-mail/starling/blob/s3"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/filelock"
+	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/postgres"
@@ -269,20 +270,17 @@ const (
 // the last error.
 func await[T any](ctx context.Context, log zerolog.Logger, patience time.Duration, open func() (T, error)) (T, error) {
 	end := time.Now().Add(patience)
-	for pause := shortestAwait; ; pause = min(2*pause, longestAwait) {
+	for wait := shortestAwait; ; wait = min(2*wait, longestAwait) {
 		v, err := open()
 		left := time.Until(end)
 		if err == nil || ctx.Err() != nil || left <= 0 || !isOutage(err) {
 			return v, err
 		}
-		pause = min(pause, left)
-		log.Warn().Err(err).Dur("again_in", pause).Dur("for", left).Msg("the mail store cannot be reached: waiting for it")
+		wait = min(wait, left)
+		log.Warn().Err(err).Dur("again_in", wait).Dur("for", left).Msg("the mail store cannot be reached: waiting for it")
 		// Without EXTEND_TIMEOUT_USEC, systemd would end a service that takes long to start.
 		notify("STATUS=Waiting for the mail store: " + strings.Join(strings.Fields(err.Error()), " ") + "\nEXTEND_TIMEOUT_USEC=60000000")
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		_ = pause.Sleep(ctx, wait) // if ctx ends, the next attempt is the last
 	}
 }
 
