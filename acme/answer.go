@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"strings"
 
 	"github.com/mholt/acmez/v3/acme"
 )
@@ -15,9 +16,8 @@ var token = regexp.MustCompile(`^[A-Za-z0-9_-]{1,128}$`)
 // ServeHTTP answers the authority (RFC 8555 §8.3). The answer depends only on the token and the
 // account, so every node can give it.
 func (m *Manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	const folder = "/.well-known/acme-challenge/"
-	path := r.URL.Path
-	if len(path) <= len(folder) || path[:len(folder)] != folder || !token.MatchString(path[len(folder):]) {
+	asked, ok := strings.CutPrefix(r.URL.Path, "/.well-known/acme-challenge/")
+	if !ok || !token.MatchString(asked) {
 		http.NotFound(w, r)
 		return
 	}
@@ -36,7 +36,7 @@ func (m *Manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/plain")
-	io.WriteString(w, path[len(folder):]+"."+print)
+	io.WriteString(w, asked+"."+print)
 }
 
 // lookUp loads an account that another node has just created. Authorities ask from several places

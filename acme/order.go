@@ -6,7 +6,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net/http"
@@ -101,9 +100,4 @@ func join(key, chain []byte) ([]byte, error) {
 		return nil, fmt.Errorf("the authority has issued an unusable certificate: %w", err)
 	}
 	return b, nil
-}
-
-// encodeCertificate returns a certificate in PEM.
-func encodeCertificate(der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }

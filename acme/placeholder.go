@@ -3,6 +3,7 @@ package acme
 import (
 	"crypto/rand"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"io/fs"
 	"os"
@@ -37,7 +38,7 @@ func Placeholder(file string, domains []string) (created bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	data, err := join(text, encodeCertificate(der))
+	data, err := join(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	if err != nil {
 		return false, err
 	}

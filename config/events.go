@@ -113,12 +113,9 @@ func (d *decoder) checkWebhooks(c *Config) {
 	for i := range c.Webhooks {
 		w, key := &c.Webhooks[i], fmt.Sprintf("webhook[%d]", i)
 		d.checkName(key+".name", w.Name, shortName, seen)
-		if err := checkURL(w.URL, w.Insecure); err != nil && !d.faulty(key+".url") {
-			d.fault(key+".url", "%v", err)
-		}
-		if _, err := w.Key(); err != nil && !d.faulty(key+".secret") {
-			d.fault(key+".secret", "%v", err)
-		}
+		d.report(key+".url", checkURL(w.URL, w.Insecure))
+		_, err := w.Key()
+		d.report(key+".secret", err)
 		for j, h := range w.Headers {
 			d.checkHeader(fmt.Sprintf("%s.headers[%d]", key, j), h)
 		}

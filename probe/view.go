@@ -70,14 +70,8 @@ func flagged(fields []any) bool {
 		return false
 	}
 	items, ok := fields[1].([]any)
-	if !ok {
-		return false
-	}
 	var m imap.Message
-	if err := m.Parse(items); err != nil {
-		return false
-	}
-	return slices.ContainsFunc(m.Flags, func(f string) bool { return strings.EqualFold(f, imap.FlaggedFlag) })
+	return ok && m.Parse(items) == nil && slices.ContainsFunc(m.Flags, func(f string) bool { return strings.EqualFold(f, imap.FlaggedFlag) })
 }
 
 // at returns the time at which the server reported a change of kind k, or zero.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +17,6 @@ import (
 )
 
 func (a *app) eventsCommand() *cobra.Command {
-	yes, no := true, false
 	return group(&cobra.Command{
 		Use:   "events",
 		Short: "Show and control the groups that handle all events, such as webhooks",
@@ -24,9 +24,9 @@ func (a *app) eventsCommand() *cobra.Command {
 of a webhook sends the events to a receiver. An event that the group cannot handle becomes
 a dead letter after some attempts, and the group goes on.`,
 	}, a.eventsGroups(), a.eventsLag(), a.eventsDead(), a.eventsWatches(),
-		a.changesGroup("pause", "Stop a group until \"imapd events resume\"; its events wait", admin.ChangeEventGroup{Paused: &yes}),
-		a.changesGroup("resume", "Let a paused group go on where it stopped", admin.ChangeEventGroup{Paused: &no}),
-		a.changesGroup("rebuild", "Let a group read the whole store again; this has no effect on webhooks", admin.ChangeEventGroup{Rebuild: &yes}),
+		a.changesGroup("pause", "Stop a group until \"imapd events resume\"; its events wait", admin.ChangeEventGroup{Paused: new(true)}),
+		a.changesGroup("resume", "Let a paused group go on where it stopped", admin.ChangeEventGroup{Paused: new(false)}),
+		a.changesGroup("rebuild", "Let a group read the whole store again; this has no effect on webhooks", admin.ChangeEventGroup{Rebuild: new(true)}),
 		a.eventsRemove())
 }
 
@@ -269,15 +269,10 @@ func (a *app) deadShow() *cobra.Command {
   imapd events dead show 17 --json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := do(a, admin.GetDead{ID: args[0]})
-			if err != nil {
-				return err
-			}
-			if a.json {
-				return printJSON(a.stdout, d)
-			}
-			fmt.Fprintf(a.stdout, "dead letter %s of %s\n%s, the last at %s: %s\n", d.ID, d.Group, countOf(d.Attempts, "attempt"), d.Last.Local().Format(time.DateTime), printable(d.Error))
-			return printJSON(a.stdout, d.Event)
+			return showOne(a, admin.GetDead{ID: args[0]}, func(out io.Writer, d admin.DeadEvent) error {
+				fmt.Fprintf(out, "dead letter %s of %s\n%s, the last at %s: %s\n", d.ID, d.Group, countOf(d.Attempts, "attempt"), d.Last.Local().Format(time.DateTime), printable(d.Error))
+				return printJSON(out, d.Event)
+			})
 		},
 	})
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -10,6 +11,8 @@ import (
 	"net/url"
 	"os"
 	"path"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,16 +44,13 @@ type importFrom struct {
 	o            remote.Options
 }
 
-// tokenFileHelp is part of the help of import.
-const tokenFileHelp = `Microsoft 365 and Google accept OAuth 2.0 tokens. --token-file names a file with a token, which is
-read again for each login, or with the credentials to get tokens. docs/moving.md has examples.`
-
 // importFromHelp is part of the help of import.
 const importFromHelp = `With --from the source is another IMAP server. This imports all folders, with flags, keywords and
 dates, of one user or of all users in --user-list. Run it again to import the changes since: this
 is quick, never duplicates a message, and keeps changes made here. See docs/moving.md.
 
-` + tokenFileHelp
+Microsoft 365 and Google accept OAuth 2.0 tokens. --token-file names a file with a token, which is
+read again for each login, or with the credentials to get tokens. docs/moving.md has examples.`
 
 const importFromExample = `  imapd import alice@example.org --from imaps://old.example.org --user-there alice
   imapd import --from imaps://old.example.org --user-list users.csv --jobs 8`
@@ -120,15 +120,10 @@ func (f *importFrom) args(cmd *cobra.Command, args []string) error {
 
 // excluded reports whether --exclude matches the name of a folder.
 func (f *importFrom) excluded(name string) bool {
-	for _, p := range f.exclude {
-		if strings.EqualFold(p, name) {
-			return true
-		}
-		if ok, _ := path.Match(strings.ToLower(p), strings.ToLower(name)); ok {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.exclude, func(p string) bool {
+		matches, _ := path.Match(strings.ToLower(p), strings.ToLower(name))
+		return matches || strings.EqualFold(p, name)
+	})
 }
 
 func (a *app) importFrom(args []string, f *importFrom) error {
@@ -141,7 +136,7 @@ func (a *app) importFrom(args []string, f *importFrom) error {
 		return &exitError{exitUsage, err}
 	}
 	run := &importRun{
-		importFrom: f, app: a, folder: journalFolder(c),
+		importFrom: f, app: a, folder: filepath.Join(c.Server.DataDir, journals),
 		server: &remote.Server{Dialer: dialer, Patience: f.patience, Pause: time.Second},
 	}
 	run.o.Exclude = f.excluded
@@ -178,11 +173,7 @@ func (a *app) importUsers(f *importFrom, args []string) ([]remote.User, error) {
 			return users, nil
 		}
 	} else {
-		there := f.there
-		if there == "" {
-			there = args[0]
-		}
-		users = append(users, remote.User{Here: args[0], There: there})
+		users = append(users, remote.User{Here: args[0], There: cmp.Or(f.there, args[0])})
 	}
 	if f.tokens != nil {
 		return users, nil
@@ -277,10 +268,7 @@ func (t *importTLS) dialer(flag, server string) (*conn.Dialer, error) {
 	if t.plaintext && d.Security != conn.Plain {
 		return nil, errors.New("--plaintext needs a URL with imap://")
 	}
-	if u.Port() != "" {
-		port = u.Port()
-	}
-	d.Addr = net.JoinHostPort(u.Hostname(), port)
+	d.Addr = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
 	roots, err := cafile.Load(t.caFile)
 	if err != nil {
 		return nil, fmt.Errorf("--ca-file: %w", err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,13 +14,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/transfer"
 	"github.com/starling-mail/starling/transfer/remote"
 )
-
-func journalFolder(c *config.Config) string { return filepath.Join(c.Server.DataDir, journals) }
 
 // An importRun is one run of the command "import --from".
 type importRun struct {
@@ -157,7 +153,7 @@ func (r *importRun) importUser(ctx context.Context, store remote.Store, u remote
 	}
 	result, err := r.sync(ctx, store, u)
 	r.count(remote.LoginRefused(err))
-	if ctx.Err() != nil && err != nil {
+	if ctx.Err() != nil {
 		err = nil // importAll reports the interruption once
 	} else if err != nil {
 		r.show.warn(u.Here, err.Error())

@@ -82,19 +82,16 @@ func (a *app) eventsWatches() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list = append([]admin.Watch{}, slices.DeleteFunc(list, func(w admin.Watch) bool { return failing && w.Error == "" })...) // [] in JSON
+			list = slices.DeleteFunc(list, func(w admin.Watch) bool { return failing && w.Error == "" })
 			slices.SortFunc(list, func(x, y admin.Watch) int { return strings.Compare(x.User, y.User) })
-			if a.json {
-				return printJSON(a.stdout, list)
-			}
-			show := func(t time.Time) string {
+			at := func(t time.Time) string {
 				if t.IsZero() {
 					return "-"
 				}
 				return t.Local().Format(time.DateTime)
 			}
-			return writeTable(a.stdout, list, "USER\tMAILBOXES\tLAST MAIL\tLAST RESET\tSINCE\tSTATE", func(w admin.Watch) []any {
-				return []any{w.User, len(w.Mailboxes), show(w.LastMail), show(w.LastReset), show(w.Since), cmp.Or(printable(w.Error), "watching")}
+			return show(a, list, "USER\tMAILBOXES\tLAST MAIL\tLAST RESET\tSINCE\tSTATE", func(w admin.Watch) []any {
+				return []any{w.User, len(w.Mailboxes), at(w.LastMail), at(w.LastReset), at(w.Since), cmp.Or(printable(w.Error), "watching")}
 			})
 		},
 	}

@@ -130,12 +130,12 @@ func sourceBackend(c *config.Config, s *config.AuthSource, names *auth.Normalize
 	return source.NewHTTP(source.HTTPOptions{URL: s.URL, LookupURL: s.LookupURL, Headers: headers, RenewedRoots: roots, UserAgent: "Starling/" + Version}), nil
 }
 
-// checkSources returns the faults of the configured sources that package config cannot find. It
-// connects to no server.
-func checkSources(c *config.Config) error {
+// checkSources returns warnings about the fields of sources that have no effect, and the faults that
+// package config cannot find. It connects to no server.
+func checkSources(c *config.Config) (warnings []string, err error) {
 	names, err := Normalizer(c)
 	if err != nil {
-		return nil // reported already
+		return nil, nil // reported already
 	}
 	var faults []error
 	for i := range c.Auth.Sources {
@@ -145,28 +145,19 @@ func checkSources(c *config.Config) error {
 			continue
 		}
 		if file, ok := backend.(*source.PasswdFile); ok {
-			if err := file.Check(); err != nil {
-				faults = append(faults, fmt.Errorf("auth.source[%d].file: %w", i, err))
-			}
+			faults = append(faults, atKey(fmt.Sprintf("auth.source[%d].file", i), file.Check()))
+		}
+		if b, ok := backend.(interface{ Ignored() []string }); ok && len(b.Ignored()) > 0 {
+			warnings = append(warnings, fmt.Sprintf("auth.source[%d]: Starling ignores these fields: %s (docs/login-sources.md)", i, strings.Join(b.Ignored(), ", ")))
 		}
 		faults = append(faults, backend.Close())
 	}
-	return errors.Join(faults...)
+	return warnings, errors.Join(faults...)
 }
 
 // sourceWarnings names the fields of sources that have no effect.
 func sourceWarnings(c *config.Config) (list []string) {
-	names, _ := Normalizer(c) // Check reports the errors
-	for i := range c.Auth.Sources {
-		backend, err := sourceBackend(c, &c.Auth.Sources[i], names, nil, zerolog.Nop())
-		if err != nil {
-			continue
-		}
-		if b, ok := backend.(interface{ Ignored() []string }); ok && len(b.Ignored()) > 0 {
-			list = append(list, fmt.Sprintf("auth.source[%d]: Starling ignores these fields: %s (docs/login-sources.md)", i, strings.Join(b.Ignored(), ", ")))
-		}
-		backend.Close()
-	}
+	list, _ = checkSources(c) // Check reports the errors
 	for i := range c.Upstreams {
 		u := &c.Upstreams[i]
 		if u.Lookup != "" && u.StripDomain && u.Address != "" {

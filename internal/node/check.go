@@ -21,6 +21,7 @@ func Check(c *config.Config) error {
 	_, certs := certificates(c)
 	_, names := Normalizer(c)
 	_, hash := Hasher(c)
+	_, sources := checkSources(c)
 	_, oauth := tokens(c)
 	_, upstreams := proxy.New(proxy.Options{}).StoreOptions(c)
 	_, hooks := webhookOptions(c)
@@ -29,7 +30,7 @@ func Check(c *config.Config) error {
 		_, err := cafile.Load(file)
 		return atKey(key, err)
 	}
-	return errors.Join(certs, names, hash, checkSources(c), authorities("store.s3.ca_file", c.Store.S3.CAFile),
+	return errors.Join(certs, names, hash, sources, authorities("store.s3.ca_file", c.Store.S3.CAFile),
 		authorities("search.opensearch.ca_file", c.Search.OpenSearch.CAFile), authorities("acme.ca_file", c.ACME.CAFile),
 		oauth, upstreams, hooks, checkWatches(c), warning, checkDatabases(c), checkFolders(c), checkPush(c), checkCluster(c))
 }

@@ -32,9 +32,6 @@ func (n *Node) openDirector(c *config.Config, peers director.Peers) error {
 	return err
 }
 
-// setPools gives the director the present servers and settings.
-func (n *Node) setPools(c *config.Config) { n.director.Configure(directorSettings(c)) }
-
 func directorSettings(c *config.Config) director.Settings {
 	s := director.Settings{Voters: c.Director.Voters, Lease: c.Director.Lease, Pause: c.Director.Pause, Rate: c.Director.Rate,
 		Shared: map[string]string{"auth.default_domain": c.Auth.DefaultDomain}}

@@ -101,40 +101,35 @@ func (k *keyring) AddKey(_ context.Context, text string) error {
 
 // UseKey implements admin.Keyring.
 func (k *keyring) UseKey(ctx context.Context, fingerprint string, how admin.KeyChange) error {
-	const op = "use key"
-	f, err := k.find(op, fingerprint)
-	if err != nil {
-		return err
-	}
-	err = k.await(ctx, op, how, func(m cluster.Member) string {
+	return k.changeKey(ctx, "use key", fingerprint, how, cluster.UseKey, func(m cluster.Member, f cluster.Fingerprint) string {
 		if m.Self || slices.Contains(m.Keys, f) {
 			return ""
 		}
 		return m.Name + " does not have the key"
 	})
-	if err != nil {
-		return err
-	}
-	return k.change(op, func(file []byte) ([]byte, error) { return cluster.UseKey(file, f) })
 }
 
 // RemoveKey implements admin.Keyring.
 func (k *keyring) RemoveKey(ctx context.Context, fingerprint string, how admin.KeyChange) error {
-	const op = "remove key"
-	f, err := k.find(op, fingerprint)
-	if err != nil {
-		return err
-	}
-	err = k.await(ctx, op, how, func(m cluster.Member) string {
+	return k.changeKey(ctx, "remove key", fingerprint, how, cluster.RemoveKey, func(m cluster.Member, f cluster.Fingerprint) string {
 		if !m.Self && len(m.Keys) > 0 && m.Keys[0] == f {
 			return m.Name + " uses the key"
 		}
 		return ""
 	})
+}
+
+// changeKey finds a key, awaits the members, and edits the key file.
+func (k *keyring) changeKey(ctx context.Context, op, fingerprint string, how admin.KeyChange,
+	edit func([]byte, cluster.Fingerprint) ([]byte, error), against func(cluster.Member, cluster.Fingerprint) string) error {
+	f, err := k.find(op, fingerprint)
 	if err != nil {
 		return err
 	}
-	return k.change(op, func(file []byte) ([]byte, error) { return cluster.RemoveKey(file, f) })
+	if err := k.await(ctx, op, how, func(m cluster.Member) string { return against(m, f) }); err != nil {
+		return err
+	}
+	return k.change(op, func(file []byte) ([]byte, error) { return edit(file, f) })
 }
 
 // find returns the fingerprint of a key of this node. The argument may be the beginning of the

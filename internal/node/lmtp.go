@@ -19,7 +19,7 @@ func (n *Node) newLMTP(c *config.Config) (*lmtp.Server, error) {
 	if err := os.MkdirAll(temporary, 0o700); err != nil {
 		return nil, err
 	}
-	o := lmtp.Options{
+	return lmtp.New(lmtp.Options{
 		Store:              n.local,
 		Find:               n.findRecipient,
 		Names:              n.names,
@@ -38,8 +38,7 @@ func (n *Node) newLMTP(c *config.Config) (*lmtp.Server, error) {
 		MaxConnections:     c.LMTP.MaxConnections,
 		Timeout:            c.LMTP.Timeout,
 		Trusted:            c.LMTP.Trusted,
-	}
-	return lmtp.New(o), nil
+	}), nil
 }
 
 // findRecipient implements lmtp.Options.Find. A source of users may first create the account.

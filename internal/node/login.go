@@ -89,7 +89,7 @@ func tokens(c *config.Config) (auth.Tokens, error) {
 		IdleConnTimeout:     time.Minute,
 		MaxIdleConnsPerHost: 10,
 	}
-	options := oauth.Options{
+	return oauth.New(oauth.Options{
 		KeepConnections: !o.EndAtExpiry,
 		Client:          &http.Client{Transport: cafile.Transport(transport, roots), Timeout: o.Timeout},
 		Issuer:          o.Issuer,
@@ -102,8 +102,7 @@ func tokens(c *config.Config) (auth.Tokens, error) {
 		ClientID:        o.ClientID,
 		ClientSecret:    o.ClientSecret,
 		CacheLife:       o.CacheLife,
-	}
-	return oauth.New(options), nil
+	}), nil
 }
 
 const (
@@ -237,15 +236,14 @@ func (a recordedAuth) LoginAs(ctx context.Context, remote netip.Addr, c auth.Cre
 
 // newSASL returns the server that verifies logins for mail servers. newIMAP must have set n.auth.
 func (n *Node) newSASL(c *config.Config) *saslsocket.Server {
-	o := saslsocket.Options{
+	return saslsocket.New(saslsocket.Options{
 		Auth:           verifyOnly{n.auth, n},
 		Log:            n.log,
 		MaxConnections: c.SASL.MaxConnections,
 		MaxLogins:      c.SASL.MaxLogins,
 		Timeout:        c.SASL.Timeout,
 		Trusted:        c.SASL.Trusted,
-	}
-	return saslsocket.New(o)
+	})
 }
 
 // verifyOnly is an Authenticator for logins that only check a password: no connection to the user's

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -62,23 +63,22 @@ func (n *Node) notify(ctx context.Context, notice *quota.Notice, e mailbox.Event
 	if err != nil {
 		return err
 	}
-	for _, u := range users {
-		if u.Account != e.Account {
-			continue
-		}
-		b, err := notice.Message(u.Name, *e.Warning, time.Now(), fmt.Sprintf("%s%d", source, e.Seq))
-		if err != nil {
-			return err
-		}
-		err = n.lmtp.Deliver(ctx, u.Name, "", bytes.NewReader(b))
-		switch mailbox.KindOf(err) {
-		case mailbox.OverQuota, mailbox.NonExistent, mailbox.NoPerm: // the mailbox is full, or the user does not exist or is disabled
-			n.log.Info().Err(err).Str("user", u.Name).Msg("quota warning not delivered")
-			return nil
-		}
+	i := slices.IndexFunc(users, func(u mailbox.User) bool { return u.Account == e.Account })
+	if i < 0 {
+		return nil
+	}
+	name := users[i].Name
+	b, err := notice.Message(name, *e.Warning, time.Now(), fmt.Sprintf("%s%d", source, e.Seq))
+	if err != nil {
 		return err
 	}
-	return nil
+	err = n.lmtp.Deliver(ctx, name, "", bytes.NewReader(b))
+	switch mailbox.KindOf(err) {
+	case mailbox.OverQuota, mailbox.NonExistent, mailbox.NoPerm: // the mailbox is full, or the user does not exist or is disabled
+		n.log.Info().Err(err).Str("user", name).Msg("quota warning not delivered")
+		return nil
+	}
+	return err
 }
 
 // accountFull reports whether the quotas of an account have no room for any further message.

@@ -85,7 +85,7 @@ func (n *Node) openSearchEngine(c *config.Config) error {
 	if err != nil {
 		return fmt.Errorf("search.opensearch.ca_file: %w", err)
 	}
-	options := opensearch.Options{
+	x, err := opensearch.New(opensearch.Options{
 		Roots:     roots,
 		RootsFile: o.CAFile,
 		UserAgent: "Starling",
@@ -100,8 +100,7 @@ func (n *Node) openSearchEngine(c *config.Config) error {
 		Shards:    o.Shards,
 		Timeout:   o.Timeout,
 		Request:   int(o.Request),
-	}
-	x, err := opensearch.New(options)
+	})
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func (n *Node) openUpstreams(c *config.Config, peers watch.Peers) error {
 	}
 	n.upstreams = upstream.Open(o)
 	n.proxy.Attach(n.upstreams, n.director)
-	n.setPools(c)
+	n.director.Configure(directorSettings(c))
 	store := routed.New(n.local, n.upstreams)
 	store.SetRecorder(events)
 	n.store = store
@@ -102,7 +102,7 @@ func (n *Node) reloadUpstreams(c *config.Config) error {
 	old := n.config.Swap(c)
 	n.upstreams.SetServers(o.Servers)
 	n.endRelayed(func(s *relay.Session) bool { return proxy.Changed(old, c, s.User) })
-	n.setPools(c)
+	n.director.Configure(directorSettings(c))
 	n.logUpstreams(c)
 	return nil
 }
