@@ -18,6 +18,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
 )
 
@@ -37,7 +38,7 @@ func TestExpiryWarnings(t *testing.T) {
 			t.Fatal(err)
 		}
 		var log bytes.Buffer
-		s := &Server{Node: &Node{log: zerolog.New(&log)}, certs: certs}
+		s := &Server{Node: &Node{log: zerolog.New(&log), admin: new(admin.Service)}, certs: certs}
 		s.config.Store(c)
 		time.Sleep(certificateLife - 22*day + time.Hour)
 		go s.watchCertificates(t.Context())
