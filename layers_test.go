@@ -85,7 +85,7 @@ var layers = map[string][]string{
 	"admin": {"mailbox", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/push", "webhook"}, // shows dead letters as webhooks send them (ADR 0036)
 
 	// Users in LDAP, SQL databases, files and web services (ADR 0043).
-	"auth/source": {"mailbox", "auth", "seldom"},
+	"auth/source": {"mailbox", "auth", "seldom", "internal/lru"},
 
 	// Logins for mail servers (ADR 0039).
 	"saslsocket": {"mailbox", "auth", "seldom", "imapserver/stream", "internal/door"},
