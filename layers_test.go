@@ -57,7 +57,7 @@ var layers = map[string][]string{
 	// Events for other systems, by HTTP (ADR 0036).
 	"webhook": {"mailbox", "mailstore", "message", "eventbus/durable"},
 	// New mail on upstreams, without clients (ADR 0071).
-	"internal/mailwatch": {"mailbox", "mailstore", "mailstore/upstream", "webhook", "seldom"},
+	"internal/mailwatch": {"mailbox", "mailstore", "mailstore/upstream", "webhook", "seldom", "internal/filelock"},
 	"internal/tokenfile": {"mailstore/upstream"},
 	// Notices on phones (ADR 0072).
 	"internal/push": {"mailbox", "mailstore", "auth", "webhook", "imapserver/wire", "seldom"},

@@ -428,7 +428,7 @@ func (d *decoder) checkHost(key, address, hostPort string) {
 		return
 	}
 	if err != nil || host == "" || port == "0" {
-		d.fault(key, `%q; allowed: host or host:port such as "imap.example.org:993"`, redacted(address))
+		d.fault(key, `%q; allowed: host or host:port such as "imap.example.org:993" (the key tls chooses the encryption)`, redacted(address))
 	}
 }
 

@@ -133,7 +133,6 @@ var actions = map[string]action{
 			return "The app password is revoked.", change(v, admin.RevokeAppPassword{User: v.user.Name, Name: v.field("name")})
 		}},
 	"add device": {command: "user device add", question: "Send notices of your mail to %s?", button: "Send notices",
-		note:    "The operator of this server can read the notices. With ntfy, so can everybody who guesses the topic, unless the server asks for a login.",
 		subject: func(v *visit) (string, error) { return v.newDevice().Server, nil },
 		run: func(v *visit) (string, error) {
 			_, err := do(v, admin.AddDevice{User: v.user.Name, Device: v.newDevice()})
@@ -197,7 +196,10 @@ func (v *visit) do() error {
 	}
 	done, err := a.run(v)
 	v.audit(a.command, user, err)
-	if err != nil {
+	if err != nil && v.field("do") == "add device" { // no redirect: its URL must not have the topic
+		v.notice = notice{v.textOf(err), true}
+		return v.account()
+	} else if err != nil {
 		return v.back(v.origin(), notice{v.textOf(err), true})
 	}
 	return v.back(cmp.Or(a.back, v.origin()), notice{Text: done})

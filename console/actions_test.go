@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/autoconfig"
+	"github.com/starling-mail/starling/internal/push"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite"
 )
@@ -199,4 +200,19 @@ func TestDevices(t *testing.T) {
 	if len(s.clients.list) != 1 || s.clients.list[0].User != root {
 		t.Errorf("the other connections: %+v", s.clients.list)
 	}
+}
+
+// TestAddPhone: after a mistake, the form comes back with the error and the entries.
+func TestAddPhone(t *testing.T) {
+	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	phones := push.New(push.Options{Servers: []push.Server{{Kind: push.Ntfy, URL: "https://127.0.0.1"}}, Store: store, Entries: store, User: store.User})
+	defer phones.Close()
+	b := newBrowser(t, newSiteOn(t, store, func(o *Options) { o.Admin.Push = phones })).logIn(ada, adaPassword).get("/account")
+	choices := []string{"server", "ntfy https://127.0.0.1", "shows", "count", "folder", "INBOX"}
+	b.press("Add the phone", append(choices, "name", "Pocket")...).sees("needs a topic", "No device gets notices yet.")
+	b.press("Add the phone", append(choices, "topic", "k3x9")...).sees("The device is added.", "Pocket", "ntfy: https://127.0.0.1")
 }

@@ -15,6 +15,7 @@ type deviceList struct {
 	Devices []push.Device
 	Servers []push.Server
 	Folders []string
+	New     push.Device // the entries of a form that was refused
 }
 
 // devices returns nil if the server sends no notices.
@@ -26,7 +27,7 @@ func (v *visit) devices() (*deviceList, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := &deviceList{Servers: v.o.Admin.Push.Servers()}
+	list := &deviceList{Servers: v.o.Admin.Push.Servers(), New: v.newDevice()}
 	for _, box := range boxes {
 		if !box.ID.IsZero() && !slices.Contains(box.SpecialUse, imap.MailboxAttrJunk) {
 			list.Folders = append(list.Folders, box.Name)

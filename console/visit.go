@@ -18,8 +18,9 @@ type visit struct {
 	w      http.ResponseWriter
 	r      *http.Request
 	client client
-	admin  bool // the user may administer others, from this address
-	live   bool // the script asks for new values; the user does nothing
+	admin  bool   // the user may administer others, from this address
+	live   bool   // the script asks for new values; the user does nothing
+	notice notice // for a page that is sent without a redirect
 }
 
 func (s *Server) visit(w http.ResponseWriter, r *http.Request, c client, n login) *visit {
@@ -143,7 +144,7 @@ func (v *visit) show(page, title string, data any) error {
 }
 
 func (v *visit) send(status int, page, title string, data any) error {
-	out := view{Title: title, Page: page, User: v.user.Name, Admin: v.admin, Servers: v.o.Admin.Director != nil, Local: v.o.Operator == nil, Token: v.token(), Form: rand.Text(), Data: data}
+	out := view{Title: title, Page: page, User: v.user.Name, Admin: v.admin, Servers: v.o.Admin.Director != nil, Local: v.o.Operator == nil, Token: v.token(), Form: rand.Text(), Notice: v.notice, Data: data}
 	if stored := cookieOf(v.r, v.client, noticeCookie); stored != "" && !v.live {
 		setCookie(v.w, v.client, noticeCookie, "")
 		out.Notice = parseNotice(stored)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // A Summary describes a mail for people and for other programs. All texts are decoded, and on one
@@ -38,10 +39,11 @@ const maxListed, maxName = 100, 320
 
 // Summary returns the Summary of m, which shares no memory with m.
 func (m *Message) Summary() Summary {
-	s := Summary{To: m.contacts(EnvelopeTo), Cc: m.contacts(EnvelopeCc), Subject: m.Subject, MessageID: shortName(m.MessageID), Preview: m.Preview,
+	s := Summary{To: m.contacts(EnvelopeTo), Cc: m.contacts(EnvelopeCc), Subject: withoutControls(m.Subject), MessageID: shortName(m.MessageID), Preview: m.Preview,
 		Attachments: m.Root.appendAttachments(nil)}
 	if from := m.contacts(EnvelopeFrom); len(from) > 0 {
-		s.From = from[0]
+		// In "Doe, John <j@x.org>" without quotes, the first member is no address.
+		s.From = from[max(0, slices.IndexFunc(from, func(c Contact) bool { return strings.Contains(c.Address, "@") }))]
 	}
 	if _, err := m.Date.MarshalText(); err == nil { // JSON has no form for some years and zones
 		s.Date = m.Date
@@ -49,7 +51,14 @@ func (m *Message) Summary() Summary {
 	return s
 }
 
-func shortName(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxName)], "") }
+func shortName(s string) string {
+	return withoutControls(strings.ToValidUTF8(s[:min(len(s), maxName)], ""))
+}
+
+// withoutControls replaces control characters by spaces, since a terminal would obey them.
+func withoutControls(s string) string {
+	return strings.Join(strings.FieldsFunc(s, unicode.IsControl), " ")
+}
 
 // contacts returns the addresses in a member of the ENVELOPE, without the names of groups.
 func (m *Message) contacts(member int) (list []Contact) {

@@ -16,6 +16,8 @@ func summaryOf(text string) Summary {
 func TestSummary(t *testing.T) {
 	for text, want := range map[string]string{
 		"": `{"subject":"","preview":""}`,
+		"From: Doe, John <j@x>\nSubject: =?utf-8?q?a=1B[2J=C2=9Bb?=\n\n":               `{"from":{"name":"John","address":"j@x"},"subject":"a [2J b","preview":""}`,
+		"From: =?utf-8?q?a=1Bb?= <root>\n\n":                                           `{"from":{"name":"a b","address":"root"},"subject":"","preview":""}`,
 		"From: =?utf-8?q?a=0D=0Ab?= <a@x>, c@x\nTo: nobody:;\nCc: \"q\\\"\" <d@x>\n\n": `{"from":{"name":"a b","address":"a@x"},"cc":[{"name":"q\"","address":"d@x"}],"subject":"","preview":""}`,
 		"Content-Type: multipart/mixed; boundary=b\n\n--b\nContent-Type: image/png; NAME=\"=?utf-8?q?=C3=A4.png?=\"\n\n1\n" +
 			"--b\nContent-Type: a/b; name=no\nContent-Disposition: inline; filename=no; filename*1=z; filename*0*=utf-8''x%0Ay\n\n12\n" +

@@ -116,14 +116,16 @@ func newEvent(e mailbox.Event) Event {
 		out.Quota = &Quota{Root: w.Root, Resource: w.Resource, Percent: w.Percent, Usage: w.Usage, Limit: w.Limit}
 	}
 	if c := e.Change; c != nil {
-		out.Added, out.Expunged, out.Truncated = text(c.Added), text(c.Expunged), c.Truncated
+		out.Added, out.Expunged, out.Truncated = c.Added.String(), c.Expunged.String(), c.Truncated
 		for _, f := range c.Flags {
 			if f.User.IsZero() { // otherwise a private \Seen
 				out.Flags = append(out.Flags, flagsOf(f))
 			}
 		}
 		out.Since, out.ModSeq = uint64(c.Prev), uint64(c.ModSeq)
-		out.Counts = &Counts{Messages: c.Counts.Messages, Unseen: c.Counts.Unseen, Size: c.Counts.Size, UIDNext: uint32(c.Counts.UIDNext)}
+		if !c.Truncated || c.Counts.UIDNext != 0 { // an upstream's hint at possible changes has no counts
+			out.Counts = &Counts{Messages: c.Counts.Messages, Unseen: c.Counts.Unseen, Size: c.Counts.Size, UIDNext: uint32(c.Counts.UIDNext)}
+		}
 	}
 	return out
 }
@@ -133,14 +135,7 @@ func flagsOf(f mailbox.FlagChange) Flags {
 	for _, flag := range f.Flags.List() {
 		list = append(list, string(flag))
 	}
-	return Flags{UIDs: text(f.UIDs), Flags: list}
-}
-
-func text(set imap.UIDSet) string {
-	if len(set) == 0 {
-		return ""
-	}
-	return set.String()
+	return Flags{UIDs: f.UIDs.String(), Flags: list}
 }
 
 // idOf returns the ID of an event. The ID of a Change follows from its mailbox, Line and ModSeq,
@@ -202,9 +197,3 @@ const (
 	KindWatchFailed  = "watch.failed"
 	KindWatchReset   = "watch.reset" // a mailbox has another UIDVALIDITY
 )
-
-// covers reports whether a configured kind chooses an effect. It does if both are equal, or if the
-// kind is the part of the effect before a dot.
-func covers(kind, effect string) bool {
-	return kind == effect || strings.HasPrefix(effect, kind+".")
-}

@@ -141,3 +141,10 @@ func TestID(t *testing.T) {
 		seen[idOf(e)] = i
 	}
 }
+
+// TestHintHasNoCounts: unknown figures are left out, and not sent as 0.
+func TestHintHasNoCounts(t *testing.T) {
+	if out := newEvent(mailbox.ChangeEvent(&mailbox.Change{Mailbox: inbox, ModSeq: 5, Truncated: true})); !out.Truncated || out.Counts != nil {
+		t.Errorf("%+v", out)
+	}
+}

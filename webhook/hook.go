@@ -6,11 +6,13 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
-	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -148,15 +150,16 @@ func (h *Hook) sendEach(ctx context.Context, e mailbox.Event, id string) error {
 	return nil
 }
 
-// chooses reports whether an event with these effects is to be sent.
+// chooses reports whether an event with these effects is to be sent. A configured kind chooses
+// an effect if both are equal, or if the kind is the part of the effect before a dot.
 func (h *Hook) chooses(effects ...string) bool {
 	return slices.ContainsFunc(effects, func(effect string) bool {
-		return len(h.o.Kinds) == 0 || slices.ContainsFunc(h.o.Kinds, func(kind string) bool { return covers(kind, effect) })
+		return len(h.o.Kinds) == 0 || slices.ContainsFunc(h.o.Kinds, func(kind string) bool { return kind == effect || strings.HasPrefix(effect, kind+".") })
 	})
 }
 
 // send sends one event. Its errors show only the host of the URL, because many receivers have a
-// secret in the path.
+// secret in the path. So it unwraps each url.Error.
 func (h *Hook) send(ctx context.Context, e Event) error {
 	body, err := json.Marshal(e)
 	if err != nil {
@@ -164,38 +167,23 @@ func (h *Hook) send(ctx context.Context, e Event) error {
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, h.o.URL, bytes.NewReader(body))
 	if err != nil {
-		return cause(err)
+		return errors.Unwrap(err)
 	}
-	for name, values := range h.o.Headers {
-		req.Header[name] = values
-	}
+	maps.Copy(req.Header, h.o.Headers)
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", h.o.UserAgent)
 	sign(req.Header, h.o.Key, e.ID, time.Now(), body)
+	failure := mailbox.Other // the kind of the error for a receiver that is down or fails
+	if h.o.Wait {
+		failure = mailbox.Unavailable // durable groups do not count it as an attempt
+	}
 	resp, err := h.client.Do(req)
 	if err != nil {
-		return &mailbox.Error{Kind: h.o.failure(), Op: "send to " + req.URL.Host, Err: cause(err)}
+		return &mailbox.Error{Kind: failure, Op: "send to " + req.URL.Host, Err: errors.Unwrap(err)}
 	}
 	defer resp.Body.Close()
 	_, _ = io.CopyN(io.Discard, resp.Body, maxAnswer) // only the status counts
-	return judge(resp, time.Now(), h.o.failure())
-}
-
-// failure returns the kind of the error for a receiver that is down or fails. Durable groups do not
-// count errors of kind Unavailable as attempts.
-func (o *Options) failure() mailbox.Kind {
-	if o.Wait {
-		return mailbox.Unavailable
-	}
-	return mailbox.Other
-}
-
-// cause returns the error inside a url.Error, whose text would reveal the URL.
-func cause(err error) error {
-	if e, ok := err.(*url.Error); ok {
-		return e.Err
-	}
-	return err
+	return judge(resp, time.Now(), failure)
 }
 
 // Kinds lists the full names of the kinds that Options.Kinds may contain, such as
@@ -203,11 +191,7 @@ func cause(err error) error {
 // list.
 func Kinds() []string {
 	list := []string{KindAdded, KindFlags, KindExpunged, KindWatchStarted, KindWatchFailed, KindWatchReset}
-	for _, kind := range kinds {
-		if kind != KindMessages {
-			list = append(list, kind)
-		}
-	}
+	list = slices.AppendSeq(list, maps.Values(kinds))
 	slices.Sort(list)
-	return list
+	return slices.DeleteFunc(list, func(kind string) bool { return kind == KindMessages })
 }

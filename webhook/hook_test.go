@@ -214,7 +214,7 @@ func TestCovers(t *testing.T) {
 		kind, effect string
 		want         bool
 	}{{"messages", KindAdded, true}, {KindAdded, KindAdded, true}, {"mail", "mailbox.created", false}, {KindAdded, KindMessages, false}} {
-		if covers(c.kind, c.effect) != c.want {
+		if New(Options{Kinds: []string{c.kind}}).chooses(c.effect) != c.want {
 			t.Errorf("%q, %q", c.kind, c.effect)
 		}
 	}

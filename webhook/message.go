@@ -44,7 +44,7 @@ func MessageEvent(e Event, key string, m Message, flags mailbox.Flags) Event {
 	sum := sha256.Sum256(fmt.Append(nil, key, " ", m.UID))
 	added := mailbox.FlagChange{UIDs: uidset.Of(imap.UID(m.UID)), Flags: flags}
 	e.ID, e.Kind, e.Message = hex.EncodeToString(sum[:16]), KindMessages, &m
-	e.Added, e.Flags, e.Expunged = text(added.UIDs), []Flags{flagsOf(added)}, ""
+	e.Added, e.Flags, e.Expunged = added.UIDs.String(), []Flags{flagsOf(added)}, ""
 	return e
 }
 

@@ -186,6 +186,6 @@ func firstLine(flag, file string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", flag, err)
 	}
-	line, _, _ := strings.Cut(string(b), "\n")
+	line, _, _ := strings.Cut(strings.TrimPrefix(string(b), "\ufeff"), "\n") // editors on Windows add the mark
 	return strings.TrimSuffix(line, "\r"), nil
 }

@@ -99,7 +99,6 @@ async function getNotices(browser) {
     await page.getByLabel(field).fill(secret);
     await page.getByLabel('<b>Work').check();
     await page.getByRole('button', { name: 'Add the phone' }).click();
-    await page.getByRole('button', { name: 'Send notices' }).click();
     await page.getByText('The device is added.').waitFor();
     assert.ok(!(await page.content()).includes(secret), 'the page shows the secret');
     await page.getByRole('button', { name: `Send a test to ${name}` }).click();

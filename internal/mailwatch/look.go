@@ -114,7 +114,10 @@ func (l *look) compare(ctx context.Context, p *upstream.Peeker, old state) error
 
 func (l *look) compareMailbox(ctx context.Context, p *upstream.Peeker, name string) error {
 	box, err := p.Status(ctx, name)
-	if err != nil {
+	if kind := mailbox.KindOf(err); kind == mailbox.NonExistent || kind == mailbox.Cannot {
+		// Not the server's text: Dovecot's has timings, so each look would report another failure.
+		return errors.New(`it does not exist (write "/" between levels, whatever the server uses)`)
+	} else if err != nil {
 		return err
 	}
 	l.state.Account, l.boxes = box.Account.String(), append(l.boxes, box.ID)
@@ -219,17 +222,15 @@ func receivedAfter(ctx context.Context, p *upstream.Peeker, box *mailstore.Info,
 
 // noteFault records the outcome of a look, and reports a change between success and failure.
 func (l *look) noteFault(fault error) {
-	switch s := &l.state; {
+	switch s, text := &l.state, fmt.Sprintf("%.500s", fault); {
 	case fault == nil && !s.Started:
 		s.Started, s.Error, s.Since = true, "", time.Now().UTC()
 		l.report(webhook.Event{Kind: webhook.KindWatchStarted}, mailbox.ID{})
-	case fault != nil && (s.Error == "" || !Temporary(fault) && s.Error != errorText(fault)):
-		s.Started, s.Error, s.Since = false, errorText(fault), time.Now().UTC()
+	case fault != nil && (s.Error == "" || !Temporary(fault) && s.Error != text):
+		s.Started, s.Error, s.Since = false, text, time.Now().UTC()
 		l.report(webhook.Event{Kind: webhook.KindWatchFailed, Error: s.Error}, mailbox.ID{})
 	}
 }
-
-func errorText(err error) string { return fmt.Sprintf("%.500s", err) }
 
 // report adds an event to those that are stored with the state.
 func (l *look) report(e webhook.Event, box mailbox.ID) {

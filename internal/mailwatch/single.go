@@ -15,6 +15,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/atomicfile"
+	"github.com/starling-mail/starling/internal/filelock"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream"
@@ -41,6 +42,13 @@ type Single struct {
 
 // Run watches until ctx ends. It fails if the first look does, or if it cannot write.
 func (s *Single) Run(parent context.Context) (err error) {
+	if s.State != "" { // each save replaces the file, so another one has the lock
+		lock, err := filelock.Open(s.State+".lock", fmt.Errorf("another imapd watch uses %s", s.State))
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+	}
 	if s.value, err = os.ReadFile(s.State); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -97,9 +105,6 @@ func TokenFault(err error) error {
 
 // EntriesOf implements Entries.
 func (s *Single) EntriesOf(context.Context, string, mailbox.AccountID) ([]mailstore.Entry, error) {
-	if len(s.value) == 0 {
-		return nil, nil
-	}
 	return []mailstore.Entry{{Value: s.value}}, nil
 }
 

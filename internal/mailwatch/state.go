@@ -51,7 +51,7 @@ type position struct {
 // load returns the state of a user's watch, also in its stored form.
 func (w *Watcher) load(ctx context.Context, user string) (s state, stored []byte, err error) {
 	list, err := w.o.Entries.EntriesOf(ctx, Kind, entryOf(user))
-	if err != nil || len(list) == 0 {
+	if err != nil || len(list) == 0 || len(list[0].Value) == 0 {
 		return s, nil, err
 	}
 	return s, list[0].Value, json.Unmarshal(list[0].Value, &s)

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -344,4 +346,28 @@ func TestRestore(t *testing.T) {
 	l.look(w)
 	l.look(w)
 	l.want(want...)
+}
+
+// TestSingle: a missing mailbox is named once, and a state file serves one command at a time.
+func TestSingle(t *testing.T) {
+	l, file := newLab(t), filepath.Join(t.TempDir(), "state")
+	run := func(ctx context.Context, box string, say func(string)) error {
+		s := Single{Dialer: &conn.Dialer{Addr: l.addr, Security: conn.Plain, Limits: conn.DefaultLimits()}, User: "ada",
+			Login:     func(context.Context, imap.CapSet) (conn.Auth, error) { return conn.Password("ada", "secret"), nil },
+			Mailboxes: []string{box}, Interval: time.Hour, State: file, Out: io.Discard, Say: say}
+		return s.Run(ctx)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	if err := run(ctx, "Nope", func(string) { stop() }); !strings.HasPrefix(fmt.Sprint(err), `mailbox "Nope": it does not exist (`) {
+		t.Error(err)
+	}
+	var second error
+	l.must(run(ctx, "INBOX", func(string) {
+		stop()
+		second = run(ctx, "INBOX", func(string) {})
+	}))
+	if !strings.Contains(fmt.Sprint(second), "another imapd watch uses") {
+		t.Error(second)
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"net/http"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -31,7 +32,12 @@ type Certificate struct {
 
 // LoadCertificate reads a PEM file with a certificate of Apple's and its key.
 func LoadCertificate(file string) (*Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(file, file)
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	text = []byte(strings.TrimPrefix(string(text), "\ufeff")) // editors on Windows add it
+	pair, err := tls.X509KeyPair(text, text)
 	if err != nil {
 		return nil, err
 	}

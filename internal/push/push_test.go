@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -556,4 +558,16 @@ func TestEarlyTimer(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 	})
+}
+
+func TestCertificateWithByteOrderMark(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "apple.pem")
+	phone.WriteCertificate(t, file, phone.Topic, 1, time.Now().Add(time.Hour))
+	text, err := os.ReadFile(file)
+	if err = errors.Join(err, os.WriteFile(file, append([]byte("\ufeff"), text...), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := LoadCertificate(file); err != nil {
+		t.Error(err)
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,10 +100,8 @@ func post(ctx context.Context, client *http.Client, address string, header http.
 	req.Header = header
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := client.Do(req)
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		return e.Err // without the URL, which may have a token
-	} else if err != nil {
-		return err
+	if err != nil {
+		return errors.Unwrap(err) // without the URL, which may have a token
 	}
 	defer resp.Body.Close()
 	answer, _ := io.ReadAll(io.LimitReader(resp.Body, 16<<10)) // the status counts even without it

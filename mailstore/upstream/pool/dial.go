@@ -3,6 +3,8 @@ package pool
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/netip"
 	"sync"
@@ -79,6 +81,9 @@ func (s *Server) dial(ctx context.Context, name string, auth conn.Auth, l *Login
 		err = c.Login(ctx, auth)
 	}
 	if err != nil {
+		if c.IsDovecot() && (errors.Is(err, io.ErrUnexpectedEOF) || conn.CodeOf(err) == imap.ResponseCodeUnavailable) {
+			err = fmt.Errorf("%w (Dovecot also does this if its userdb lacks the user %q)", err, name)
+		}
 		c.Close()
 		return nil, true, err
 	}
@@ -103,7 +108,7 @@ func (s *Server) forwardAddress(ctx context.Context, c *conn.Conn, remote netip.
 // serverDown reports whether err concerns the server as a whole. A server that answers a login is
 // up, even if the answer is UNAVAILABLE: a proxy answers this if it cannot reach the server with
 // this user's mail, while other users can log in. So after the greeting, only a broken connection
-// counts.
+// counts, and none that the server has closed: Dovecot does so for a user whom its userdb lacks.
 func serverDown(ctx context.Context, greeted bool, err error) bool {
 	if err == nil || err == errPerAddress || ctx.Err() != nil {
 		return false // the client gave up, or the server limits connections
@@ -113,7 +118,7 @@ func serverDown(ctx context.Context, greeted bool, err error) bool {
 	}
 	_, answered := errors.AsType[*conn.StatusError](err)
 	_, broken := errors.AsType[*conn.NetworkError](err)
-	return !answered && (broken || !greeted)
+	return !answered && (!greeted || broken && !errors.Is(err, io.ErrUnexpectedEOF))
 }
 
 // A dialLimiter limits the rate of new connections to a server. While the server is down, it allows

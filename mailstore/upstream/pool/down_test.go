@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"io"
 	"testing"
 	"time"
 
@@ -32,6 +33,8 @@ func TestDown(t *testing.T) {
 		"no server":    {t.Context(), false, &conn.ProtocolError{Msg: "first response is not a greeting"}, true},
 		"odd answer":   {t.Context(), true, &conn.ProtocolError{Msg: "number is too large"}, false},
 		"one user":     {t.Context(), true, &conn.ByeError{Text: "mailbox is locked"}, false},
+		"unknown user": {t.Context(), true, &conn.NetworkError{Op: "read", Err: io.ErrUnexpectedEOF}, false},
+		"no greeting":  {t.Context(), false, &conn.NetworkError{Op: "read", Err: io.ErrUnexpectedEOF}, true},
 		"hung up":      {t.Context(), true, &conn.NetworkError{Op: "read", Err: refused}, true},
 	} {
 		if got := serverDown(c.ctx, c.greeted, c.err); got != c.want {
