@@ -25,7 +25,8 @@ RIGHTS is one of the words read (lrs), write (lrswite), all and none, or letters
 
 func (a *app) aclCommand() *cobra.Command {
 	return group(&cobra.Command{Use: "acl", Short: "Show and change the rights of users on the mailboxes of others"},
-		a.aclList(), a.aclSet(), a.aclDelete(), a.aclOffers(), a.aclAnswer("accept", true), a.aclAnswer("decline", false), a.aclGroups(), a.aclGroup())
+		a.aclList(), a.aclSet(), a.aclDelete(), a.aclOffers(), a.aclAnswer("accept", "Show a user all mailboxes that an owner shares with the user"),
+		a.aclAnswer("decline", "Hide all mailboxes that an owner shares with a user, now and later"), a.aclGroups(), a.aclGroup())
 }
 
 func (a *app) aclList() *cobra.Command {
@@ -138,18 +139,14 @@ func (a *app) aclOffers() *cobra.Command {
 }
 
 // aclAnswer returns the subcommand "accept" or "decline".
-func (a *app) aclAnswer(word string, accept bool) *cobra.Command {
-	short := "Show a user all mailboxes that an owner shares with the user"
-	if !accept {
-		short = "Hide all mailboxes that an owner shares with a user, now and later"
-	}
+func (a *app) aclAnswer(word, short string) *cobra.Command {
 	return &cobra.Command{
 		Use:     word + " USER OWNER",
 		Short:   short,
 		Example: "  imapd acl " + word + " bob@example.org alice@example.com",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return change(a, admin.AnswerOffer{User: args[0], OfferAnswer: admin.OfferAnswer{Owner: args[1], Accept: accept}})
+			return change(a, admin.AnswerOffer{User: args[0], OfferAnswer: admin.OfferAnswer{Owner: args[1], Accept: word == "accept"}})
 		},
 	}
 }
@@ -249,11 +246,10 @@ load the flags of all messages again.`,
 			if err != nil || set != nil {
 				return err
 			}
-			state := "shared"
 			if seen.Private {
-				state = "private"
+				return a.printf("private\n")
 			}
-			return a.printf("%s\n", state)
+			return a.printf("shared\n")
 		},
 	}
 }

@@ -127,14 +127,12 @@ func (a *app) testLogin(ctx context.Context, user, password string, remote netip
 	if err != nil {
 		return nil, err
 	}
-	name := r.User
-	if known != nil {
-		name = known.Name
-	}
+	login := source.Login{User: r.User, Password: password, Remote: remote}
 	switch {
 	case known == nil:
 		r.add("store", time.Since(start), "no account")
 	case !known.HasPassword:
+		login.User = known.Name
 		r.add("store", time.Since(start), "the account has no password here, so the sources decide")
 	default:
 		r.OK, err = a.testStored(ctx, r, hashes, known, password, start)
@@ -142,7 +140,6 @@ func (a *app) testLogin(ctx context.Context, user, password string, remote netip
 		r.OK = r.OK && len(r.Lockouts) == 0
 		return r, err
 	}
-	login := source.Login{User: name, Password: password, Remote: remote}
 	if err := r.askSources(ctx, c, names, accountsHere{app: a}, login); err != nil {
 		return nil, err
 	}

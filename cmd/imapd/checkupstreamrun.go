@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -82,17 +83,12 @@ func (k *upstreamCheck) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := k.abilities(ctx, c); err != nil {
-		return err
-	}
-	if err := k.mailboxes(ctx, c); err != nil {
-		return err
-	}
-	if err := k.watch(ctx, c); err != nil {
-		return err
-	}
+	checks := []func(context.Context, *conn.Conn) error{k.abilities, k.mailboxes, k.watch}
 	if k.f.write {
-		if err := k.tryWrites(ctx, c); err != nil {
+		checks = append(checks, k.tryWrites)
+	}
+	for _, check := range checks {
+		if err := check(ctx, c); err != nil {
 			return err
 		}
 	}
@@ -184,17 +180,10 @@ func (k *upstreamCheck) abilities(ctx context.Context, c *conn.Conn) error {
 		if err := conn.IgnoreRefusal(c.Do(ctx, &id)); err != nil {
 			return err
 		}
-		var words []string
-		for _, f := range id.Server {
-			words = append(words, f[0]+" "+f[1])
-		}
+		words := mapped(id.Server, func(f [2]string) string { return f[0] + " " + f[1] })
 		k.say("server", "%s", strings.Join(words, ", "))
 	}
-	var list []string
-	for name := range caps {
-		list = append(list, string(name))
-	}
-	slices.Sort(list)
+	list := mapped(slices.Sorted(maps.Keys(caps)), func(name imap.Cap) string { return string(name) })
 	k.say("capabilities", "%s", strings.Join(list, " "))
 	if caps.Has(imap.CapQResync) {
 		if err := conn.IgnoreRefusal(c.Do(ctx, &conn.Enable{Caps: []imap.Cap{imap.CapQResync}})); err != nil {

@@ -121,9 +121,14 @@ func (a *app) changeLogin(user string, o admin.Operation[admin.None]) error {
 // userNames returns the names of all users.
 func (a *app) userNames() ([]string, error) {
 	users, err := do(a, admin.ListUsers{})
-	names := make([]string, len(users))
-	for i, u := range users {
-		names[i] = u.Name
+	return mapped(users, func(u admin.User) string { return u.Name }), err
+}
+
+// mapped returns the results of f for the items of a list.
+func mapped[In, Out any](list []In, f func(In) Out) []Out {
+	out := make([]Out, len(list))
+	for i, item := range list {
+		out[i] = f(item)
 	}
-	return names, err
+	return out
 }

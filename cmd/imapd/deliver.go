@@ -53,9 +53,6 @@ user; 73 over quota, if the configuration makes this a permanent failure;
 // deliverCode returns the exit code for an error. If a later attempt may succeed, the code means a
 // temporary failure, so that the MTA tries again.
 func deliverCode(err error, overQuotaPermanent bool) int {
-	if e, ok := errors.AsType[*exitError](err); ok {
-		return e.code
-	}
 	switch mailbox.KindOf(err) {
 	case mailbox.NonExistent, mailbox.Cannot:
 		return exNoUser

@@ -83,11 +83,16 @@ Exit codes: 0 ended by Ctrl-C; 1 a node did not start or has failed; 2 wrong usa
 
 // demo runs a demonstration until ctx ends or a node fails.
 func (a *app) demo(ctx context.Context, o demoOptions) (err error) {
-	folder, remove, err := demoFolder(o.data)
+	if o.data == "" {
+		if o.data, err = os.MkdirTemp("", "starling-demo-"); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(o.data)) }()
+	}
+	folder, err := filepath.Abs(o.data)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, remove()) }()
 	d, err := a.startDemo(ctx, folder, o)
 	if err != nil {
 		return err
@@ -123,17 +128,6 @@ func (a *app) showDemo(ctx context.Context, d *demo, o demoOptions) error {
 		err = nil
 	}
 	return err
-}
-
-// demoFolder returns the folder with the name in data, or a new temporary folder if data is empty.
-// The function remove deletes the temporary folder.
-func demoFolder(data string) (folder string, remove func() error, err error) {
-	if data != "" {
-		folder, err = filepath.Abs(data)
-		return folder, func() error { return nil }, err
-	}
-	folder, err = os.MkdirTemp("", "starling-demo-")
-	return folder, func() error { return os.RemoveAll(folder) }, err
 }
 
 // prepareDemo creates the key file and the certificate that all nodes share.

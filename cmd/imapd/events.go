@@ -237,11 +237,10 @@ func (a *app) showDead(list []admin.DeadEvent, limit int) error {
 		return a.printf("no dead letters\n")
 	}
 	err := writeTable(a.stdout, list, "ID\tGROUP\tLAST ATTEMPT\tATTEMPTS\tEVENT\tERROR", func(d admin.DeadEvent) []any {
-		state := ""
 		if d.Due {
-			state = "(to be handled again) "
+			d.Error = "(to be handled again) " + d.Error
 		}
-		return []any{d.ID, d.Group, d.Last.Local().Format(time.DateTime), d.Attempts, eventSummary(d.Event), state + printable(d.Error)}
+		return []any{d.ID, d.Group, d.Last.Local().Format(time.DateTime), d.Attempts, eventSummary(d.Event), printable(d.Error)}
 	})
 	if err != nil || len(list) < limit {
 		return err
@@ -288,10 +287,7 @@ func (a *app) handlesDead(name, short, long, done string, handle func(admin.Dead
 		Example: "  imapd events dead " + name + ` 17 18
   imapd events dead ` + name + " --group webhook:crm",
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			choices := make([]admin.DeadChoice, 0, len(ids)+1)
-			for _, id := range ids {
-				choices = append(choices, admin.DeadChoice{ID: id})
-			}
+			choices := mapped(ids, func(id string) admin.DeadChoice { return admin.DeadChoice{ID: id} })
 			if group != "" || all {
 				choices = append(choices, admin.DeadChoice{Group: group})
 			}

@@ -32,8 +32,8 @@ type importRun struct {
 
 	incomplete atomic.Int64 // number of users with missing mail
 
-	mu      sync.Mutex
-	refused int // number of users refused by the old server; -1 once a login has succeeded
+	refused  atomic.Int64 // number of users refused by the old server
+	accepted atomic.Bool  // a login has succeeded
 }
 
 // maxRefused is the number of users who may fail to log in as long as no login has succeeded. After
@@ -166,20 +166,14 @@ func (r *importRun) importUser(ctx context.Context, store remote.Store, u remote
 
 // count records whether the old server refused the user's login.
 func (r *importRun) count(refused bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !refused {
-		r.refused = -1
-	} else if r.refused >= 0 {
-		r.refused++
+	if refused {
+		r.refused.Add(1)
+	} else {
+		r.accepted.Store(true)
 	}
 }
 
-func (r *importRun) allRefused() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.refused >= maxRefused
-}
+func (r *importRun) allRefused() bool { return r.refused.Load() >= maxRefused && !r.accepted.Load() }
 
 func (r *importRun) sync(ctx context.Context, store remote.Store, u remote.User) (result remote.Result, err error) {
 	state, err := remote.OpenState(r.folder, store.Account(), u.There, r.again && !r.o.DryRun)
@@ -189,8 +183,7 @@ func (r *importRun) sync(ctx context.Context, store remote.Store, u remote.User)
 	defer func() { err = errors.Join(err, state.Close()) }()
 	a := r.account(u)
 	a.Store, a.State, a.ChangeRights = store, state, r.changeRights(u)
-	result, err = a.Sync(ctx)
-	if err != nil {
+	if result, err = a.Sync(ctx); err != nil {
 		err = fmt.Errorf("the rest was not imported: %w", err)
 	}
 	return result, err
@@ -254,13 +247,13 @@ func (r *importRun) addUsers(ctx context.Context, users []remote.User, stop cont
 	if err := context.Cause(ctx); err == errAllRefused {
 		return nil, err
 	}
-	kept := make([]remote.User, 0, len(users))
+	var kept []remote.User
 	for i, u := range users {
 		if !left[i] {
 			kept = append(kept, u)
 		}
 	}
-	return slices.Clip(kept), nil
+	return kept, nil
 }
 
 // addUser adds a user unless the user exists. It reports whether the user exists afterwards.
@@ -326,7 +319,6 @@ func (r *importRun) nameHere(u remote.User, who string) string {
 type importProgress struct {
 	stdout, stderr io.Writer
 	terminal       bool
-	many           bool // the import has several users
 
 	mu       sync.Mutex
 	users    int
@@ -338,9 +330,7 @@ type importProgress struct {
 }
 
 func (a *app) newImportProgress(users int) *importProgress {
-	return &importProgress{
-		stdout: a.stdout, stderr: a.stderr, terminal: isTerminal(a.stderr), many: users > 1, users: users, last: time.Now(),
-	}
+	return &importProgress{stdout: a.stdout, stderr: a.stderr, terminal: isTerminal(a.stderr), users: users, last: time.Now()}
 }
 
 // add counts an imported message.
@@ -358,7 +348,7 @@ func (p *importProgress) add(size int64) {
 	}
 	p.last = time.Now()
 	text := fmt.Sprintf("%s, %d MB", countOf(p.messages, "message"), p.bytes>>20)
-	if p.many {
+	if p.users > 1 {
 		text = fmt.Sprintf("%d of %d users, %s", p.ready, p.users, text)
 	}
 	if p.terminal {
@@ -381,7 +371,7 @@ func (p *importProgress) warn(user, text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.clear()
-	if p.many {
+	if p.users > 1 {
 		text = user + ": " + text
 	}
 	fmt.Fprintf(p.stderr, "imapd: %s\n", printable(strings.ReplaceAll(text, "\n", "; ")))

@@ -116,16 +116,12 @@ func (a *app) index(w admin.IndexWork) error {
 // faults.
 func (a *app) showIndex(w admin.IndexWork, list []admin.IndexReport) error {
 	var sum admin.IndexedText
-	faulty, failed := 0, 0
+	faulty, failed := false, false
 	for _, r := range list {
 		s := r.State
 		sum.Messages, sum.Indexed, sum.Unindexed, sum.Always, sum.Size = sum.Messages+s.Messages, sum.Indexed+s.Indexed, sum.Unindexed+s.Unindexed, sum.Always+s.Always, sum.Size+s.Size
-		if len(s.Faults) > 0 {
-			faulty++
-		}
-		if s.Error != "" {
-			failed++
-		}
+		faulty = faulty || len(s.Faults) > 0
+		failed = failed || s.Error != ""
 		if !a.json {
 			for _, fault := range s.Faults {
 				fmt.Fprintf(a.stdout, "%s %s: %s\n", r.User, r.Mailbox, fault)
@@ -144,9 +140,9 @@ func (a *app) showIndex(w admin.IndexWork, list []admin.IndexReport) error {
 	switch {
 	case err != nil:
 		return err
-	case failed > 0:
+	case failed:
 		return errors.New("some mailboxes or messages could not be read; the reasons are above")
-	case faulty > 0 && w.Do == admin.IndexVerify:
+	case faulty && w.Do == admin.IndexVerify:
 		return &exitError{code: exitFaults}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -87,9 +88,8 @@ func searchKeys(args []string) string {
 	if len(args) == 1 {
 		return args[0]
 	}
-	quoted := make([]string, len(args))
+	quoted := slices.Clone(args)
 	for i, arg := range args {
-		quoted[i] = arg
 		foreign := strings.ContainsFunc(arg, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`"\{%`, r) })
 		if (arg == "" || foreign) && !strings.HasPrefix(arg, `"`) && !strings.HasPrefix(arg, "(") {
 			quoted[i] = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(arg) + `"`

@@ -143,20 +143,17 @@ func (a *app) noteBegin(cmd *cobra.Command) {
 	}
 }
 
-// group returns a command that only has subcommands.
+// group returns a command that only has subcommands. It fails if the subcommand is missing or unknown.
 func group(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
-	cmd.RunE = needsSubcommand
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		err := fmt.Errorf("%q needs a command", cmd.CommandPath())
+		if len(args) > 0 {
+			err = fmt.Errorf("unknown command %q for %q", args[0], cmd.CommandPath())
+		}
+		return &exitError{exitUsage, fmt.Errorf("%w; see \"%s --help\"", err, cmd.CommandPath())}
+	}
 	cmd.AddCommand(subcommands...)
 	return cmd
-}
-
-// needsSubcommand returns an error, since the subcommand is missing or unknown.
-func needsSubcommand(cmd *cobra.Command, args []string) error {
-	err := fmt.Errorf("%q needs a command", cmd.CommandPath())
-	if len(args) > 0 {
-		err = fmt.Errorf("unknown command %q for %q", args[0], cmd.CommandPath())
-	}
-	return &exitError{exitUsage, fmt.Errorf("%w; see \"%s --help\"", err, cmd.CommandPath())}
 }
 
 // config loads the configuration. If this fails, the error lists the faults, or says how to name

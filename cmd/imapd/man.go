@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -78,17 +79,13 @@ func manPage(cmd *cobra.Command) []byte {
 	return b.Bytes()
 }
 
-// roff escapes text for the format of manual pages, in which lines that begin with a dot or an
-// apostrophe are requests.
+// requestStart matches the characters that make a line of a manual page a request.
+var requestStart = regexp.MustCompile(`(?m)^[.']`)
+
+// roff escapes text for the format of manual pages.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "`", "\\`", "^", `\(ha`, "~", `\(ti`).Replace(text)
-	lines := strings.Split(text, "\n")
-	for i, line := range lines {
-		if strings.HasPrefix(line, ".") || strings.HasPrefix(line, "'") {
-			lines[i] = `\&` + line
-		}
-	}
-	return strings.Join(lines, "\n")
+	return requestStart.ReplaceAllString(text, `\&$0`)
 }
 
 func init() {

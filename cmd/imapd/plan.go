@@ -28,14 +28,12 @@ processors like those in docs/performance.md, and says what would be exhausted f
 				return err
 			}
 			l.Stored = float64(n)
-			var plans []sizing.Plan
-			for _, n := range users {
-				l.Users = n
-				p, err := l.Plan()
-				if err != nil {
+			plans := make([]sizing.Plan, len(users))
+			for i := range users {
+				l.Users = users[i]
+				if plans[i], err = l.Plan(); err != nil {
 					return err
 				}
-				plans = append(plans, p)
 			}
 			if a.json {
 				return printJSON(a.stdout, plans)

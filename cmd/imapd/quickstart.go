@@ -38,19 +38,12 @@ var quickstartText string
 // quickstart.toml has localhost as the default domain.
 const quickstartUser = "alice@localhost"
 
-// A quickstart has the paths of the program and of the configuration file. They are inserted into
-// the example commands that a quick start prints.
-type quickstart struct {
-	program, config string
-	upstream        string // address of the upstream, or "" for a store on this machine
-}
-
 // prepare creates the missing files in the data folder, and sets a.configFile to the configuration
 // there.
 //
 // With an upstream (host or host:port), the configuration is for a proxy in front of this server.
 // prepare connects to it, so that a wrong address is noticed at once.
-func (a *app) prepare(ctx context.Context, data, upstream string) (*quickstart, error) {
+func (a *app) prepare(ctx context.Context, data, upstream string) (*introduction, error) {
 	values := struct{ Address, TLS string }{upstream, config.UpstreamImplicit}
 	if _, port, err := net.SplitHostPort(upstream); err == nil && port == "143" {
 		values.TLS = config.UpstreamStartTLS
@@ -78,7 +71,7 @@ func (a *app) prepare(ctx context.Context, data, upstream string) (*quickstart, 
 	if err != nil && created && upstream != "" { // so that the next start may have another address
 		err = errors.Join(err, os.Remove(a.configFile))
 	}
-	return &quickstart{program: os.Args[0], config: a.configFile, upstream: upstream}, err
+	return &introduction{User: quickstartUser, Program: os.Args[0], Config: a.configFile, Upstream: upstream}, err
 }
 
 var listenAddress = regexp.MustCompile(`(?m)^(address = "127\.0\.0\.1:)(\d+)"`)
@@ -113,7 +106,7 @@ func writeNew(path string, content []byte) error {
 // An introduction has the values that quickstart.txt shows.
 type introduction struct {
 	User, Password, Program, Config string
-	Upstream                        string // its address
+	Upstream                        string // its address, or "" for a store on this machine
 
 	Host, Port, Connection string // for a mail client
 	Plain                  string // the port with STARTTLS; empty if there is none
@@ -142,25 +135,24 @@ func (i *introduction) address(list []config.Listen) {
 }
 
 // introduce prints the next steps. Without an upstream, it adds the first user if there is none.
-func (q *quickstart) introduce(ctx context.Context, conf *config.Config, s *admin.Service, w io.Writer) error {
-	about := introduction{User: quickstartUser, Program: q.program, Config: q.config, Upstream: q.upstream}
-	about.address(conf.Listen)
-	if q.upstream != "" {
-		return fill(w, quickstartUpstreamText, about)
+func (i *introduction) introduce(ctx context.Context, conf *config.Config, s *admin.Service, w io.Writer) error {
+	i.address(conf.Listen)
+	if i.Upstream != "" {
+		return fill(w, quickstartUpstreamText, i)
 	}
 	users, err := admin.Do(ctx, s, admin.ListUsers{})
 	if err != nil {
 		return err
 	}
 	if len(users) == 0 {
-		about.Password = rand.Text()
-		if _, err := admin.Do(ctx, s, admin.NewUser{Name: about.User, Password: about.Password}); err != nil {
-			return fmt.Errorf("add user %s: %w", about.User, err)
+		i.Password = rand.Text()
+		if _, err := admin.Do(ctx, s, admin.NewUser{Name: i.User, Password: i.Password}); err != nil {
+			return fmt.Errorf("add user %s: %w", i.User, err)
 		}
 	} else {
-		about.User = users[0].Name
+		i.User = users[0].Name
 	}
-	return fill(w, quickstartText, about)
+	return fill(w, quickstartText, i)
 }
 
 // quickstartUpstreamConfig is the first configuration of a quick start with an upstream.

@@ -145,10 +145,11 @@ the configuration. --add adds users of other domains. A name that is not a domai
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, f := range []limitFlags{given, each} {
-				if _, err := f.parse(); err != nil {
+				l, err := f.parse()
+				if err != nil {
 					return &exitError{exitUsage, err}
 				}
-				if f.zero() {
+				if l.Storage == 0 || l.Messages == 0 {
 					if err := a.confirmZero(args[0], yes); err != nil {
 						return err
 					}
@@ -227,10 +228,13 @@ this command; 3 with --check: some usage is wrong.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var sum quota.Summary
 			err := each(a, admin.Recount{Users: args, Mend: !check}, func(r admin.Recounted) {
-				if r.Summary != nil {
+				switch {
+				case r.Summary != nil:
 					sum = *r.Summary
-				} else {
-					a.showRecount(r)
+				case r.Err != nil:
+					fmt.Fprintf(a.stderr, "%s: %s\n", r.User, r.Err.Text)
+				case r.Was != r.Is:
+					fmt.Fprintf(a.stdout, "%s: recorded %s, found %s\n", r.User, showUsage(r.Was), showUsage(r.Is))
 				}
 			})
 			if err != nil {
@@ -250,23 +254,8 @@ this command; 3 with --check: some usage is wrong.`,
 	return cmd
 }
 
-func (a *app) showRecount(r admin.Recounted) {
-	switch {
-	case r.Err != nil:
-		fmt.Fprintf(a.stderr, "%s: %s\n", r.User, r.Err.Text)
-	case r.Was != r.Is:
-		fmt.Fprintf(a.stdout, "%s: recorded %s, found %s\n", r.User, showUsage(r.Was), showUsage(r.Is))
-	}
-}
-
 func showUsage(u mailbox.QuotaUsage) string {
 	return countOf(u.Storage, "byte") + " in " + countOf(u.Messages, "message")
-}
-
-// zero reports whether f has a limit of 0 on storage or messages. The texts in f must be valid.
-func (f limitFlags) zero() bool {
-	l, _ := f.parse()
-	return l.Storage == 0 || l.Messages == 0
 }
 
 // confirmZero warns that a limit of 0 stops all new mail, because on other servers 0 means no

@@ -72,7 +72,7 @@ func signalContext(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // serve runs the server until ctx ends. q is nil if this is not a quick start.
-func (a *app) serve(ctx context.Context, q *quickstart) (err error) {
+func (a *app) serve(ctx context.Context, q *introduction) (err error) {
 	c, err := a.config()
 	if err != nil {
 		return err
@@ -85,9 +85,9 @@ func (a *app) serve(ctx context.Context, q *quickstart) (err error) {
 		log.Warn().Str("key", w.Key).Msg(w.Problem)
 	}
 	o := node.Options{File: a.configFile, Log: log, SetLevel: level.set}
-	if q != nil && q.upstream != "" {
+	if q != nil && q.Upstream != "" {
 		var once sync.Once
-		o.UpstreamLogin = func(caps imap.CapSet) { once.Do(func() { compareFeatures(a.stdout, q.upstream, caps) }) }
+		o.UpstreamLogin = func(caps imap.CapSet) { once.Do(func() { compareFeatures(a.stdout, q.Upstream, caps) }) }
 	}
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP) // before Start, which may wait long for the store

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	_ "embed"
 	"errors"
@@ -80,9 +81,7 @@ old file is kept. Existing users stay as they are.`,
 		Annotations: staysRoot,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Host, s.File = strings.ToLower(args[0]), a.configFile
-			if s.Domain = strings.ToLower(s.Domain); s.Domain == "" {
-				s.Domain = mailDomain(s.Host)
-			}
+			s.Domain = cmp.Or(strings.ToLower(s.Domain), mailDomain(s.Host))
 			for _, name := range []string{s.Host, s.Domain} {
 				if !dnsName.MatchString(name) {
 					return fmt.Errorf("%q is not a full name in DNS, such as mail.example.org", name)
@@ -364,10 +363,9 @@ func (s *setup) makeFilterFolder() error {
 		return err
 	}
 	spam := filepath.Join(s.Scripts, "spam.sieve")
-	if err := writeNew(spam, setupSpam); err != nil {
-		if errors.Is(err, fs.ErrExist) {
-			return nil // the administrator may have changed it
-		}
+	if err := writeNew(spam, setupSpam); errors.Is(err, fs.ErrExist) {
+		return nil // the administrator may have changed it
+	} else if err != nil {
 		return err
 	}
 	return os.Chown(spam, uid, gid)

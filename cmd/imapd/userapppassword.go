@@ -79,19 +79,11 @@ func (a *app) appPasswordList() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return showAll(a, admin.ListAppPasswords{User: args[0]}, "NAME\tPROTOCOLS\tALLOWED FROM\tCREATED\tLAST USED\tLAST ADDRESS", func(p mailbox.AppPassword) []any {
-				return []any{p.Name, cmp.Or(strings.Join(p.Protocols, ","), "all"), cmp.Or(joinNetworks(p.From), "all"),
+				return []any{p.Name, cmp.Or(strings.Join(p.Protocols, ","), "all"), cmp.Or(strings.Join(mapped(p.From, netip.Prefix.String), ","), "all"),
 					p.Created.Local().Format("2006-01-02"), cmp.Or(minuteOf(p.Used), "never"), addressOf(p.Address)}
 			})
 		},
 	})
-}
-
-func joinNetworks(list []netip.Prefix) string {
-	var text []string
-	for _, n := range list {
-		text = append(text, n.String())
-	}
-	return strings.Join(text, ",")
 }
 
 func (a *app) appPasswordRevoke() *cobra.Command {

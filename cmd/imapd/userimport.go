@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -88,7 +89,7 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 		return err
 	}
 	if f.dry {
-		a.sumUp(list.Users, actions, "dry run: nothing was changed")
+		a.sumUp(list.Users, actions, "; dry run: nothing was changed")
 		return nil
 	}
 	show := a.newProgress(int64(len(list.Users)), "users")
@@ -113,7 +114,7 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 }
 
 // batches splits a list into parts that are small enough for ImportUsers.
-func batches(list []userlist.Entry) func(yield func([]auth.ListedUser) bool) {
+func batches(list []userlist.Entry) iter.Seq[[]auth.ListedUser] {
 	const maxBytes = 100_000
 	return func(yield func([]auth.ListedUser) bool) {
 		var batch []auth.ListedUser
@@ -176,7 +177,7 @@ func (a *app) checkUsers(list []userlist.Entry, existing auth.Existing) (map[aut
 }
 
 // sumUp prints the result of an import.
-func (a *app) sumUp(list []userlist.Entry, actions map[auth.Action]int, note string) {
+func (a *app) sumUp(list []userlist.Entry, actions map[auth.Action]int, suffix string) {
 	without := 0
 	for _, u := range list {
 		if u.Secret == (auth.Secret{}) {
@@ -187,10 +188,7 @@ func (a *app) sumUp(list []userlist.Entry, actions map[auth.Action]int, note str
 	if without > 0 {
 		text += fmt.Sprintf(", %d listed without a password", without)
 	}
-	if note != "" {
-		text += "; " + note
-	}
-	fmt.Fprintln(a.stdout, text)
+	fmt.Fprintln(a.stdout, text+suffix)
 }
 
 func (a *app) userExport() *cobra.Command {

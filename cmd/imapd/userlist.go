@@ -95,13 +95,11 @@ func (a *app) listForPrograms(asCSV bool) error {
 	for _, u := range listed {
 		limits[u.Name] = u
 	}
-	records := make([]userRecord, len(users))
-	for i, u := range users {
+	return printJSON(a.stdout, mapped(users, func(u admin.User) userRecord {
 		r := userRecord{Name: u.Name, Aliases: append([]string{}, u.Aliases...), Admin: u.Admin, Disabled: u.Disabled, HasPassword: u.HasPassword, Created: u.Created}
 		r.Quota, r.QuotaMessages, r.QuotaMailboxes = userlist.FormatLimits(limits[u.Name].Quota)
-		records[i] = r
-	}
-	return printJSON(a.stdout, records)
+		return r
+	}))
 }
 
 // A userLogin is a user in the output of "user logins --json".
@@ -133,10 +131,7 @@ logged in now. The log has all logins.`,
 				}
 			}
 			slices.SortStableFunc(users, func(a, b admin.User) int { return b.LastLogin.At.Compare(a.LastLogin.At) })
-			list := make([]userLogin, len(users))
-			for i, u := range users {
-				list[i] = userLogin{u.Name, u.LastLogin}
-			}
+			list := mapped(users, func(u admin.User) userLogin { return userLogin{u.Name, u.LastLogin} })
 			return show(a, list, "NAME\tLAST LOGIN\tPROTOCOL\tADDRESS", func(u userLogin) []any {
 				l := u.LastLogin
 				return []any{u.Name, cmp.Or(minuteOf(l.At), "-"), cmp.Or(l.Protocol, "-"), addressOf(l.Address)}

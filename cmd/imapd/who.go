@@ -76,11 +76,10 @@ func showWho(out io.Writer, found whoResult, now time.Time) error {
 	}
 	for _, c := range found.Connections {
 		users[c.User], nodes[c.Node] = true, true
-		user := c.User
 		if c.Agent != "" {
-			user += " (by " + c.Agent + ")"
+			c.User += " (by " + c.Agent + ")"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", user, c.Address, cmp.Or(c.Client, c.Protocol, "-"), cmp.Or(strings.TrimPrefix(c.TLS, "TLS "), "none"),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", c.User, c.Address, cmp.Or(c.Client, c.Protocol, "-"), cmp.Or(strings.TrimPrefix(c.TLS, "TLS "), "none"),
 			cmp.Or(c.Mailbox, "-"), c.Since.Local().Format("2006-01-02 15:04"), idleTime(now.Sub(c.Active)), c.LoginID, cmp.Or(c.Node, "-"))
 	}
 	if err := w.Flush(); err != nil {

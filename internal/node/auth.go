@@ -110,11 +110,7 @@ func sourceBackend(c *config.Config, s *config.AuthSource, names *auth.Normalize
 			if list == nil {
 				return nil, err
 			}
-			users := make([]auth.ListedUser, len(list.Users))
-			for i, u := range list.Users {
-				users[i] = u.ListedUser
-			}
-			return users, err
+			return mapped(list.Users, func(u userlist.Entry) auth.ListedUser { return u.ListedUser }), err
 		}
 		return source.NewPasswdFile(source.PasswdFileOptions{Path: s.File, Read: read, Names: names, Hashes: hashes,
 			Log: log.With().Str("source", s.Name).Logger()}), nil

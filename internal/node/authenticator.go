@@ -1,7 +1,7 @@
 package node
 
 import (
-	"fmt"
+	"cmp"
 	"path/filepath"
 
 	"github.com/starling-mail/starling/auth"
@@ -11,16 +11,12 @@ import (
 )
 
 func (n *Node) newAuthenticator(c *config.Config) *auth.Authenticator {
-	life := c.Auth.CacheLife
-	if life == 0 {
-		life = -1
-	}
 	o := auth.Options{
 		Users:  n.local,
 		Names:  n.names,
 		Hasher: n.hasher,
 		Renew:  n.renewPassword,
-		Cache:  auth.CacheOptions{Life: life, Size: c.Auth.CacheSize},
+		Cache:  auth.CacheOptions{Life: cmp.Or(c.Auth.CacheLife, -1), Size: c.Auth.CacheSize},
 		Throttle: auth.ThrottleOptions{
 			Disabled: !c.Auth.Throttle,
 			Base:     c.Auth.ThrottleBase,
@@ -61,10 +57,7 @@ func newLoginMemory(c *config.Auth) *logins.Memory {
 
 func Normalizer(c *config.Config) (*auth.Normalizer, error) {
 	n, err := auth.NewNormalizer(auth.NameOptions{DefaultDomain: c.Auth.DefaultDomain, Separators: c.Auth.DetailSeparators})
-	if err != nil {
-		return nil, fmt.Errorf("auth.default_domain: %w", err)
-	}
-	return n, nil
+	return n, atKey("auth.default_domain", err)
 }
 
 func Hasher(c *config.Config) (*auth.Hasher, error) { return newHasher(c, nil) }
@@ -82,8 +75,5 @@ func newHasher(c *config.Config, memory *logins.Memory) (*auth.Hasher, error) {
 		Concurrent: c.Auth.HashesAtOnce,
 		Logins:     memory,
 	})
-	if err != nil {
-		return nil, fmt.Errorf("auth.argon2_memory, argon2_time or argon2_threads: %w", err)
-	}
-	return h, nil
+	return h, atKey("auth.argon2_memory, argon2_time or argon2_threads", err)
 }

@@ -199,10 +199,7 @@ func certificates(c *config.Config) (*stream.Certificates, error) {
 	if err := checkCertificates(list); err != nil {
 		return nil, err
 	}
-	var pairs []stream.KeyPair
-	for _, p := range list {
-		pairs = append(pairs, stream.KeyPair{Cert: p.Cert, Key: p.Key})
-	}
+	pairs := mapped(list, func(p config.Certificate) stream.KeyPair { return stream.KeyPair{Cert: p.Cert, Key: p.Key} })
 	certs, err := stream.LoadCertificates(pairs...)
 	if err == nil {
 		err = certs.AllowSuites(c.TLS.ExtraCiphers...)

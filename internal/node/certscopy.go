@@ -35,9 +35,7 @@ func CopyCertificates(c *config.Config, folder string, group int) error {
 			return
 		}
 		copied[copyName(path)] = true
-		if err := copyForGroup(path, filepath.Join(folder, copyName(path)), group); err != nil {
-			faults = append(faults, fmt.Errorf("%s: %w", key, err))
-		}
+		faults = append(faults, atKey(key, copyForGroup(path, filepath.Join(folder, copyName(path)), group)))
 	}
 	for i, p := range c.TLS.Certificates {
 		copyFile(fmt.Sprintf("tls.certificates[%d].cert", i), p.Cert)

@@ -97,7 +97,7 @@ func newMember(c *config.Config, r eventbus.Receiver, f cluster.Feed, a answerer
 	}
 	others := l.Join
 	if l.JoinFile != "" {
-		others = append(others[:len(others):len(others)], "file:"+l.JoinFile)
+		others = append(slices.Clip(others), "file:"+l.JoinFile)
 	}
 	return cluster.New(cluster.Options{
 		Name:            name,
@@ -166,10 +166,7 @@ func clusterKeys(c *config.Config) ([]cluster.Key, error) {
 		return nil, fmt.Errorf("cluster.keys_file: %w", err)
 	}
 	keys, err := cluster.ParseKeys(b)
-	if err != nil {
-		return nil, fmt.Errorf("cluster.keys_file: %s: %w", c.Cluster.KeysFile, err)
-	}
-	return keys, nil
+	return keys, atKey("cluster.keys_file: "+c.Cluster.KeysFile, err)
 }
 
 // A feed gives the cluster access to the store's feed. It implements cluster.Feed.
@@ -199,19 +196,12 @@ func (n *Node) cluster() admin.Cluster {
 		Refused: stats.Refused, Conflicts: stats.Conflicts, Unsent: stats.Unsent, BusQueued: n.bus.Stats().Queued,
 		Gossip: admin.Broadcasts{Received: stats.Gossiped, First: stats.GossipTold, Dropped: stats.GossipMissed, Queued: stats.GossipQueued, Refused: stats.GossipRefused},
 	}
-	out.DeadLetters = []admin.DeadLetter{}
-	for _, l := range n.member.DeadLetters() {
-		out.DeadLetters = append(out.DeadLetters, admin.DeadLetter(l))
-	}
+	out.DeadLetters = mapped(n.member.DeadLetters(), func(l cluster.DeadLetter) admin.DeadLetter { return admin.DeadLetter(l) })
 	for _, m := range n.member.Members() {
 		p := peers[m.Name]
-		keys := make([]string, len(m.Keys))
-		for i, k := range m.Keys {
-			keys[i] = k.String()
-		}
 		out.Members = append(out.Members, admin.Member{
 			Name: m.Name, Self: m.Self, Instance: fmt.Sprintf("%016x", m.Instance), Gossip: m.Gossip.String(), Stream: m.Stream,
-			Version: m.Version, Draining: m.Draining, Keys: keys,
+			Version: m.Version, Draining: m.Draining, Keys: mapped(m.Keys, cluster.Fingerprint.String),
 
 			Sending: p.Connected, Connects: p.Connects, Codec: p.Codec, RoundTrip: p.RoundTrip, Queued: p.Queued,
 			Sent: p.Sent, NextSent: p.NextSent, Dropped: p.Dropped, Withheld: p.Withheld,

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/starling-mail/starling/admin/monitor"
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/console"
@@ -122,11 +124,8 @@ func (s *Server) describeAll(ctx context.Context) (nodes []console.Node, unanswe
 
 // describe describes this node for the console.
 func (s *Server) describe() console.Node {
-	name, err := nodeName(s.config.Load())
-	if err != nil { // only possible without a cluster
-		name = "this node"
-	}
-	out := console.Node{Name: name, Version: Version, State: s.state(), Trouble: s.local.Trouble()}
+	name, _ := nodeName(s.config.Load()) // can fail only without a cluster
+	out := console.Node{Name: cmp.Or(name, "this node"), Version: Version, State: s.state(), Trouble: s.local.Trouble()}
 	if s.member != nil {
 		for _, p := range s.member.Stats().Peers {
 			out.Peers = append(out.Peers, console.Peer{Name: p.Name, Connected: p.Connected && p.Receiving, RoundTrip: p.RoundTrip, Queued: p.Queued})
@@ -148,8 +147,6 @@ func (s *Server) describe() console.Node {
 	for _, c := range s.imap.SlowCommands() {
 		out.Slow = append(out.Slow, console.SlowCommand{Name: c.Name, User: c.User, Mailbox: c.Mailbox, Began: c.Began, Took: c.Took})
 	}
-	for _, c := range s.certificateMetrics() {
-		out.Certificates = append(out.Certificates, console.Certificate(c))
-	}
+	out.Certificates = mapped(s.certificateMetrics(), func(c monitor.Certificate) console.Certificate { return console.Certificate(c) })
 	return out
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,10 +132,8 @@ func (n namedUsers) Verify(ctx context.Context, remote netip.Addr, name string, 
 // groupHolder returns the name of this process for the leases of durable groups. The name is unique
 // for each process, except with the embedded store, which only one process can open.
 func groupHolder(c *config.Config) string {
-	name, err := nodeName(c)
-	if err != nil {
-		name = "node" // there is no cluster
-	}
+	name, _ := nodeName(c) // can fail only without a cluster
+	name = cmp.Or(name, "node")
 	if c.Store.Kind == config.StoreSQLite {
 		return name
 	}

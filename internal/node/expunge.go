@@ -22,10 +22,7 @@ const expungeEvery = 6 * time.Hour
 // make this rare.
 func (s *Server) expungeOld(ctx context.Context) {
 	ctx = mailstore.WithActor(ctx, "automatic deletion of old mail")
-	for longest := expungeEvery / 6; ; longest = 2 * expungeEvery { // the first search begins soon after the start
-		if pause.Sleep(ctx, rand.N(longest)) != nil {
-			return
-		}
+	for longest := expungeEvery / 6; pause.Sleep(ctx, rand.N(longest)) == nil; longest = 2 * expungeEvery { // the first search begins soon after the start
 		for _, box := range s.config.Load().Mailboxes.Default {
 			if box.Expunge == 0 {
 				continue

@@ -68,8 +68,7 @@ func describeKeys(members []cluster.Member) []admin.ClusterKey {
 			}
 		}
 	}
-	list := make([]admin.ClusterKey, 0, len(all))
-	for _, f := range all {
+	return mapped(all, func(f cluster.Fingerprint) admin.ClusterKey {
 		key := admin.ClusterKey{Fingerprint: f.String()}
 		for _, m := range members {
 			switch has := slices.Contains(m.Keys, f); {
@@ -84,9 +83,8 @@ func describeKeys(members []cluster.Member) []admin.ClusterKey {
 			}
 			key.Here = key.Here || m.Self && slices.Contains(m.Keys, f)
 		}
-		list = append(list, key)
-	}
-	return list
+		return key
+	})
 }
 
 // AddKey implements admin.Keyring.
@@ -142,12 +140,9 @@ func (k *keyring) find(op, fingerprint string) (cluster.Fingerprint, error) {
 	if err != nil {
 		return cluster.Fingerprint{}, cannot(op, "%v", err)
 	}
-	var found []cluster.Fingerprint
-	for _, key := range keys {
-		if f := key.Fingerprint(); fingerprint != "" && strings.HasPrefix(f.String(), fingerprint) {
-			found = append(found, f)
-		}
-	}
+	found := slices.DeleteFunc(mapped(keys, cluster.Key.Fingerprint), func(f cluster.Fingerprint) bool {
+		return fingerprint == "" || !strings.HasPrefix(f.String(), fingerprint)
+	})
 	if len(found) != 1 {
 		return cluster.Fingerprint{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op,
 			Text: fmt.Sprintf("%d keys of this node have a fingerprint that begins with %q; \"imapd cluster keys list\" shows all", len(found), fingerprint)}

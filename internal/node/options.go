@@ -1,7 +1,6 @@
 package node
 
 import (
-	"fmt"
 	"os"
 
 	"github.com/starling-mail/starling/config"
@@ -23,8 +22,14 @@ func hostname(c *config.Config) (string, error) {
 		return c.Server.Hostname, nil
 	}
 	name, err := os.Hostname()
-	if err != nil {
-		return "", fmt.Errorf("server.hostname is empty and the system has none: %w", err)
+	return name, atKey("server.hostname is empty and the system has none", err)
+}
+
+// mapped returns the results of f for the items of a list. The result is never nil.
+func mapped[In, Out any](list []In, f func(In) Out) []Out {
+	out := make([]Out, len(list))
+	for i, item := range list {
+		out[i] = f(item)
 	}
-	return name, nil
+	return out
 }

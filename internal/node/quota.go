@@ -52,10 +52,7 @@ func quotaNotice(c *config.Config) (*quota.Notice, error) {
 		return nil, fmt.Errorf("quota.warning_message: %s is not in UTF-8: save it in this encoding", c.Quota.WarningMessage)
 	}
 	notice, err := quota.ParseNotice(string(text))
-	if err != nil {
-		return nil, fmt.Errorf("quota.warning_message: %s: %w", c.Quota.WarningMessage, err)
-	}
-	return notice, nil
+	return notice, atKey("quota.warning_message: "+c.Quota.WarningMessage, err)
 }
 
 func (n *Node) notify(ctx context.Context, notice *quota.Notice, e mailbox.Event, source string) error {
@@ -88,11 +85,8 @@ func (n *Node) accountFull(ctx context.Context, account mailbox.AccountID) (bool
 	if err != nil {
 		return false, err
 	}
-	full := !own.Limits.Fits(own.Usage, smallest)
-	for _, q := range shared {
-		full = full || !q.Limits.Fits(q.Usage, smallest)
-	}
-	return full, nil
+	full := func(q mailbox.SharedQuota) bool { return !q.Limits.Fits(q.Usage, smallest) }
+	return !own.Limits.Fits(own.Usage, smallest) || slices.ContainsFunc(shared, full), nil
 }
 
 // defaultQuota returns the default limits in the current configuration.

@@ -46,13 +46,11 @@ func (s *Server) newRelay(c *config.Config) *relay.Server {
 }
 
 // relayMechanisms returns the mechanisms that give the server behind the relay credentials, too.
-func (n *Node) relayMechanisms() (list []string) {
-	for _, m := range n.auth.Mechanisms() {
-		if _, ok := auth.NewSASLServer(m, nil); ok && m != "EXTERNAL" {
-			list = append(list, m)
-		}
-	}
-	return list
+func (n *Node) relayMechanisms() []string {
+	return slices.DeleteFunc(slices.Clone(n.auth.Mechanisms()), func(m string) bool {
+		_, ok := auth.NewSASLServer(m, nil)
+		return !ok || m == "EXTERNAL"
+	})
 }
 
 // serveRelayed serves the clients of a listener.

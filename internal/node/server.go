@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -214,17 +215,11 @@ func (s *Server) serveClients(ctx context.Context, l listener) error {
 // Close closes the node and everything that it uses. Call it after run has returned, or instead of
 // run.
 func (s *Server) Close() error {
-	var errs []error
-	for _, l := range s.listeners {
-		if err := l.Listener.Close(); !errors.Is(err, net.ErrClosed) {
-			errs = append(errs, err)
-		}
-	}
+	errs := mapped(s.listeners, func(l listener) error { return l.Listener.Close() })
 	if s.control != nil {
-		if err := s.control.Close(); !errors.Is(err, net.ErrClosed) {
-			errs = append(errs, err)
-		}
+		errs = append(errs, s.control.Close())
 	}
+	errs = slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, net.ErrClosed) })
 	grace, cancel := context.WithTimeout(context.Background(), s.config.Load().Server.ShutdownTimeout)
 	defer cancel()
 	errs = append(errs, s.closeMonitor(grace)) // needed if run was not called

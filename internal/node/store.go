@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -40,10 +41,6 @@ func (n *Node) openStore(ctx context.Context, c *config.Config) (mailstore.Store
 }
 
 func (n *Node) openSQLite(ctx context.Context, c *config.Config) (*sqlite.Store, error) {
-	reserve := int64(c.Store.Reserve)
-	if reserve == 0 {
-		reserve = -1 // 0 would be the store's default
-	}
 	o := sqlite.Options{
 		Dir:              c.Server.DataDir,
 		Publish:          n.bus.Publish,
@@ -54,7 +51,7 @@ func (n *Node) openSQLite(ctx context.Context, c *config.Config) (*sqlite.Store,
 		Message:          parserLimits(c),
 		ReaderCache:      int(c.Store.ReaderCache >> 10),
 		WriterCache:      int(c.Store.WriterCache >> 10),
-		Reserve:          reserve,
+		Reserve:          cmp.Or(int64(c.Store.Reserve), -1), // 0 would be the store's default
 		GroupRetention:   c.Events.Backlog,
 		NoUpgrade:        n.noUpgrade,
 		Inline:           int(c.Store.Inline),

@@ -82,10 +82,8 @@ func (u *upstreamNames) set(id mailbox.AccountID, name string) {
 	if u == nil || !u.names.SetUser(id, name) || u.file == nil {
 		return
 	}
-	line, err := json.Marshal(userName{id.String(), name})
-	if err == nil {
-		_, err = u.file.Write(append([]byte("\n"), line...)) // the first "\n" ends a line that a crash may have cut off
-	}
+	line, _ := json.Marshal(userName{id.String(), name})  // strings cause no error
+	_, err := u.file.Write(append([]byte("\n"), line...)) // the first "\n" ends a line that a crash may have cut off
 	if err != nil && !errors.Is(err, os.ErrClosed) {
 		u.log.Warn().Err(err).Msg("cannot save the name of a user on an upstream")
 	}

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -102,11 +103,7 @@ func (s *Store) expungeWithoutUIDPlus(ctx context.Context, b *box, c *conn.Conn,
 	}
 	others := uidset.Subtract(deleted, uids)
 	if len(others) > 0 {
-		defer func() {
-			if err2 := s.restoreDeleted(ctx, b, c, others); err == nil {
-				err = err2
-			}
-		}()
+		defer func() { err = cmp.Or(err, s.restoreDeleted(ctx, b, c, others)) }()
 		if err := storeDeleted(ctx, c, others, imap.StoreFlagsDel); err != nil {
 			return false, nil, err
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -26,16 +27,14 @@ func Fault(op string, err error, writes bool) error {
 	if _, ok := errors.AsType[*mailbox.Error](err); ok {
 		return err
 	}
-	kind := mailbox.Unavailable
-	if conn.LoginRefused(err) { // the password was changed, or a token has expired
-		return &mailbox.Error{Kind: kind, Op: op, Err: err}
-	}
-	if e, ok := errors.AsType[*conn.StatusError](err); ok {
+	switch e, isStatus := errors.AsType[*conn.StatusError](err); {
+	case conn.LoginRefused(err): // the password was changed, or a token has expired
+	case isStatus:
 		return refused(op, statusKind(e), e, err)
-	} else if writes {
+	case writes:
 		return &mailbox.Error{Kind: mailbox.Unknown, Op: op, Text: "the server's answer was lost: the command may have been done or not", Err: err}
 	}
-	return &mailbox.Error{Kind: kind, Op: op, Err: err}
+	return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: err}
 }
 
 // clientFault works like Fault, for a command whose arguments come from the client. After BAD, the
@@ -188,11 +187,7 @@ func isInbox(name string) bool { return strings.EqualFold(name, mailbox.Inbox) }
 // onlyReads reports whether a command changes nothing and has no arguments that a server may
 // reject.
 func onlyReads(command string) bool {
-	switch command {
-	case "SELECT", "EXAMINE", "STATUS", "LIST", "LSUB", "NAMESPACE", "NOOP", "IDLE", "UID FETCH":
-		return true
-	}
-	return false
+	return slices.Contains([]string{"SELECT", "EXAMINE", "STATUS", "LIST", "LSUB", "NAMESPACE", "NOOP", "IDLE", "UID FETCH"}, command)
 }
 
 // unexplained reports whether the server has refused a command, and neither the response code nor

@@ -94,8 +94,7 @@ func missingAbilities(has func(imap.Cap) bool) mailstore.Ability {
 // the server's capabilities after login.
 func Features(caps imap.CapSet) []Feature {
 	var list []Feature
-	for i := range featureRows {
-		r := &featureRows[i]
+	for _, r := range featureRows {
 		f := Feature{Name: r.name, How: r.support(caps.Has)}
 		switch f.How {
 		case Emulated:

@@ -182,7 +182,7 @@ func (l *listing) askStatus(ctx context.Context, c *conn.Conn, names []string) (
 
 // infos records the listed mailboxes and returns them sorted by name.
 func (s *Store) infos(l *listing) []mailstore.Info {
-	byName := map[string]*mailstore.Info{}
+	byName := map[string]mailstore.Info{}
 	ids := map[mailbox.ID]bool{}
 	for _, name := range slices.Sorted(maps.Keys(l.attrs)) {
 		st, known := l.status[name], l.known[name]
@@ -192,37 +192,29 @@ func (s *Store) infos(l *listing) []mailstore.Info {
 		if st == nil { // STATUS was not sent, or refused
 			info := mailstore.Info{ID: boxID(l.u.server.o.Name, l.u.Name(), "", name, 0), Account: l.u.id, Name: swapDelimiters(name, l.u.delimiter),
 				SpecialUse: specialUses(l.attrs[name])}
-			byName[info.Name] = &info
+			byName[info.Name] = info
 			continue
 		}
 		// A server may list one mailbox under two names.
-		if id := l.u.boxID(name, st); ids[id] {
+		id := l.u.boxID(name, st)
+		if ids[id] {
 			continue
-		} else {
-			ids[id] = true
 		}
+		ids[id] = true
 		if b := s.learn(l.u, name, st); b != nil {
 			info := l.u.info(b, st)
 			info.SpecialUse = specialUses(l.attrs[name])
-			byName[info.Name] = &info
+			byName[info.Name] = info
 		}
 	}
 	for _, e := range l.lsub.Entries {
-		name, ok := l.u.localName(e.Name)
-		switch {
-		case !ok:
-		case byName[name] != nil:
-			byName[name].Subscribed = true
-		default:
-			byName[name] = &mailstore.Info{Account: l.u.id, Name: name, Subscribed: true}
+		if name, ok := l.u.localName(e.Name); ok {
+			info := byName[name] // the mailbox need not exist
+			info.Account, info.Name, info.Subscribed = l.u.id, name, true
+			byName[name] = info
 		}
 	}
-	list := make([]mailstore.Info, 0, len(byName))
-	for _, info := range byName {
-		list = append(list, *info)
-	}
-	slices.SortFunc(list, func(a, b mailstore.Info) int { return cmp.Compare(a.Name, b.Name) })
-	return list
+	return slices.SortedFunc(maps.Values(byName), func(a, b mailstore.Info) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // specialUses returns the special-use attributes (RFC 6154 §2) and \Important. Servers may write

@@ -171,12 +171,11 @@ func (s *Store) Replace(ctx context.Context, from mailbox.ID, uid imap.UID, to m
 		return mailstore.Replaced{}, err
 	}
 	out := mailstore.Replaced{Appended: s.appended(ctx, dst, before, &cmd.Append)}
-	added := out.UIDs
 	var looks sync.WaitGroup
 	if src != dst {
 		looks.Go(func() { out.Expunge = s.lookAfterWrite(ctx, src, imap.UIDSetNum(uid)) })
 	}
-	looks.Go(func() { out.Change = s.lookAfterWrite(ctx, dst, added) })
+	looks.Go(func() { out.Change = s.lookAfterWrite(ctx, dst, out.UIDs) })
 	looks.Wait()
 	if src == dst {
 		out.Expunge = out.Change

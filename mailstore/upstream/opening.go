@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -95,10 +96,7 @@ func (b *box) claimRecent(upTo imap.UID) imap.UID {
 func (b *box) recent(next imap.UID) imap.UID {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.recentFrom == 0 {
-		return next
-	}
-	return b.recentFrom
+	return cmp.Or(b.recentFrom, next)
 }
 
 // A remote implements mailstore.Remote for one account.

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -157,10 +158,7 @@ func (p *passing) reply(ctx context.Context, x *conn.Raw, err error) (mailstore.
 		}
 		r.Change = p.store.lookAfterWrite(ctx, p.selected, written)
 	}
-	if x.Lost != nil {
-		err = x.Lost
-	}
-	return r, err
+	return r, cmp.Or(x.Lost, err)
 }
 
 // serverArguments translates the mailbox names among the arguments into the server's form.

@@ -16,11 +16,9 @@ import (
 	"github.com/starling-mail/starling/message"
 )
 
-const (
-	// minSet is the minimum space for UIDs in a command, in octets. It applies even if the list of
-	// items alone fills maxSet.
-	minSet = 1000
-)
+// minSet is the minimum space for UIDs in a command, in octets. It applies even if the list of
+// items alone fills maxSet.
+const minSet = 1000
 
 // A relay passes the servers' answers to FETCH on to clients. It implements mailstore.Relay.
 //

@@ -136,12 +136,7 @@ func (q *request) step(step int) (items string, slots []int) {
 	default:
 		items = " " + itemNames[step]
 	}
-	for _, slot := range fills {
-		if q.named[slot] {
-			slots = append(slots, slot)
-		}
-	}
-	return items, slots
+	return items, slices.DeleteFunc(fills, func(slot int) bool { return !q.named[slot] })
 }
 
 // derive fills the current message's empty slots from its parsed header or text. A message without

@@ -72,9 +72,7 @@ type Store struct {
 
 // Open returns a Store. It does not connect yet. The caller must Close it.
 func Open(o StoreOptions) *Store {
-	if o.Peers == nil {
-		o.Peers = watch.Alone{}
-	}
+	o.Peers = cmp.Or[watch.Peers](o.Peers, watch.Alone{})
 	o.Takeover = cmp.Or(max(o.Takeover, 0), time.Second)
 	o.CacheSize = cmp.Or(o.CacheSize, 64<<20)
 	s := &Store{o: o, cache: newCache(o.CacheSize), spool: newSpooler(o.Spool), seed: maphash.MakeSeed(),
@@ -96,7 +94,7 @@ func (s *Store) serverList() []*server {
 // of the other ones, and users whom another server serves now, must log in again.
 func (s *Store) SetServers(list []ServerOptions) {
 	old := s.serverList()
-	next, kept := make([]*server, len(list)), make(map[*server]bool)
+	next := make([]*server, len(list))
 	for i, so := range list {
 		same := slices.IndexFunc(old, func(sv *server) bool { return sv.o.Name == so.Name && sv.o.Revision == so.Revision })
 		if same >= 0 {
@@ -106,13 +104,12 @@ func (s *Store) SetServers(list []ServerOptions) {
 			so.Accepted, so.Revoked = s.announcer(so.Name, credentialAccepted), s.announcer(so.Name, credentialRevoked)
 			next[i] = newServer(so)
 		}
-		kept[next[i]] = true
 	}
 	s.servers.Store(&next)
 	var leaving []*openAccount
 	s.mu.Lock()
 	for _, acc := range s.accounts {
-		if !kept[acc.server] || s.serverOf(acc.loginName) != acc.server {
+		if !slices.Contains(next, acc.server) || s.serverOf(acc.loginName) != acc.server {
 			leaving = append(leaving, acc)
 		}
 	}
@@ -132,7 +129,7 @@ func (s *Store) SetServers(list []ServerOptions) {
 			s.closeAccount(acc)
 		}
 		for _, sv := range old {
-			if !kept[sv] {
+			if !slices.Contains(next, sv) {
 				sv.close()
 			}
 		}

@@ -102,8 +102,7 @@ func (c *Conn) TLS() *tls.ConnectionState {
 	if c.tls == nil {
 		return nil
 	}
-	s := c.tls.ConnectionState()
-	return &s
+	return new(c.tls.ConnectionState())
 }
 
 // Remote returns the server's address.

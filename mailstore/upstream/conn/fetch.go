@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -108,9 +109,7 @@ func (m *Messages) Close() error {
 		if r.Err == nil && m.fault != nil && !m.c.isDone(cmd) {
 			r.Err = m.fault
 		}
-		if m.fault == nil {
-			m.fault = r.Err
-		}
+		m.fault = cmp.Or(m.fault, r.Err)
 	}
 	m.c.messages, m.open = nil, false
 	m.fault = m.finish(m.fault)

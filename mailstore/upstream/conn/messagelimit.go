@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -171,11 +172,7 @@ func (c *Conn) exceeds(set imap.UIDSet, selecting bool) bool {
 	}
 	n := uint64(0)
 	for _, r := range set {
-		stop := uint64(r.Stop)
-		if stop == 0 {
-			stop = last
-		}
-		if stop = min(stop, last); stop >= uint64(r.Start) {
+		if stop := min(cmp.Or(uint64(r.Stop), last), last); stop >= uint64(r.Start) {
 			n += stop - uint64(r.Start) + 1
 		}
 	}
