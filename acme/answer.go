@@ -43,11 +43,11 @@ func (m *Manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // at the same time: one request asks the store, and the others wait for it.
 func (m *Manager) lookUp(r *http.Request) *ecdsa.PrivateKey {
 	select {
-	case <-m.lookups:
+	case m.lookups <- struct{}{}:
 	case <-r.Context().Done():
 		return nil
 	}
-	defer func() { m.lookups <- struct{}{} }()
+	defer func() { <-m.lookups }()
 	if key := m.account.Load(); key != nil {
 		return key
 	}

@@ -4,9 +4,11 @@ package acme
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -20,6 +22,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/atomicfile"
+	"github.com/starling-mail/starling/internal/pause"
 )
 
 // A Store keeps the data that all nodes share: the account's key, the certificate and its key.
@@ -60,7 +63,7 @@ type Manager struct {
 	o       Options
 	request string                           // names the authority and the domains
 	account atomic.Pointer[ecdsa.PrivateKey] // nil until it was loaded
-	lookups chan struct{}                    // has one element while no request loads the account
+	lookups chan struct{}                    // has one element while a request loads the account
 	retry   chan struct{}                    // see Retry
 	changed bool                             // File has changed, and Options.Changed has not succeeded yet
 	// unsaved is the result of an attempt that the store does not have yet, for example because the
@@ -70,16 +73,12 @@ type Manager struct {
 
 // New returns a Manager. Call Run to begin.
 func New(o Options) *Manager {
-	if o.Every == 0 {
-		o.Every = time.Minute
-	}
+	o.Every = cmp.Or(o.Every, time.Minute)
 	request := strings.Join(append([]string{o.Directory}, slices.Sorted(slices.Values(o.Domains))...), " ")
 	if o.Profile != "" {
 		request += " profile=" + o.Profile
 	}
-	m := &Manager{o: o, request: request, lookups: make(chan struct{}, 1), retry: make(chan struct{}, 1)}
-	m.lookups <- struct{}{}
-	return m
+	return &Manager{o: o, request: request, lookups: make(chan struct{}, 1), retry: make(chan struct{}, 1)}
 }
 
 // Run renews the certificate when necessary, and takes over the certificates that other nodes have
@@ -103,12 +102,7 @@ func (m *Manager) Run(ctx context.Context) {
 }
 
 // Retry makes Run try again immediately if the last renewal has failed.
-func (m *Manager) Retry() {
-	select {
-	case m.retry <- struct{}{}:
-	default: // Run has not noticed the previous call yet
-	}
-}
+func (m *Manager) Retry() { pause.Wake(m.retry) }
 
 // round does everything that is necessary at this moment. If now is true, it does not wait after
 // failed attempts.
@@ -189,7 +183,7 @@ func (m *Manager) renew(ctx context.Context, s *state) error {
 			m.o.Log.Info().Strs("domains", m.o.Domains).Msg("the authority has issued a new certificate")
 		} else {
 			c.Failures++
-			c.Next = time.Now().Add(pause(c.Failures)).UTC().Truncate(time.Second)
+			c.Next = time.Now().Add(pauseAfter(c.Failures)).UTC().Truncate(time.Second)
 			m.o.Log.Error().Err(err).Strs("domains", m.o.Domains).Time("next", c.Next).Msg("there is no new certificate; the next attempt follows later, or after a reload")
 		}
 		m.unsaved = &c
@@ -201,9 +195,9 @@ func (m *Manager) renew(ctx context.Context, s *state) error {
 // longestPause is the longest time between two attempts.
 const longestPause = 12 * time.Hour
 
-// pause returns the time after a number of failed attempts. Let's Encrypt allows five failures an
-// hour.
-func pause(failures int) time.Duration {
+// pauseAfter returns the time after a number of failed attempts. Let's Encrypt allows five failures
+// an hour.
+func pauseAfter(failures int) time.Duration {
 	return min(15*time.Minute<<min(failures-1, 10), longestPause)
 }
 
@@ -250,7 +244,7 @@ func (m *Manager) update(ctx context.Context, change func(*state) error) (s *sta
 		if err := change(s); err != nil {
 			return nil, err
 		}
-		return s.encode()
+		return json.Marshal(s)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("store the shared certificate: %w", err)

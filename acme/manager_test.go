@@ -291,7 +291,7 @@ func TestPaused(t *testing.T) {
 
 func TestPause(t *testing.T) {
 	for failures, want := range map[int]time.Duration{1: 15 * time.Minute, 2: 30 * time.Minute, 6: 8 * time.Hour, 7: 12 * time.Hour, 1000: 12 * time.Hour} {
-		if got := pause(failures); got != want {
+		if got := pauseAfter(failures); got != want {
 			t.Errorf("after %d failures: %v, want %v", failures, got, want)
 		}
 	}

@@ -43,8 +43,6 @@ func decode(data []byte) (*state, error) {
 	return s, nil
 }
 
-func (s *state) encode() ([]byte, error) { return json.Marshal(s) }
-
 // expired reports whether there is a certificate, but no longer valid.
 func (c certificate) expired(now time.Time) bool {
 	leaf := leafOf([]byte(c.PEM))
@@ -74,11 +72,8 @@ func (m *Manager) newAccount(s *state) error {
 		return nil
 	}
 	_, text, err := newKey()
-	if err != nil {
-		return err
-	}
-	s.Accounts[m.o.Directory] = string(text)
-	return nil
+	s.Accounts[m.o.Directory] = string(text) // not stored after an error
+	return err
 }
 
 // newKey returns a new private key, also in PEM.

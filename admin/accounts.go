@@ -197,11 +197,7 @@ func (s *Service) removedNamed(ctx context.Context, op, name string) (found []ma
 	if err != nil {
 		return nil, err
 	}
-	for _, u := range list {
-		if u.User.Name == name {
-			found = append(found, u)
-		}
-	}
+	found = slices.DeleteFunc(slices.Clone(list), func(u mailbox.RemovedUser) bool { return u.User.Name != name })
 	if len(found) == 0 {
 		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no removed user has the name " + name}
 	}

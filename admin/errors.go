@@ -16,9 +16,14 @@ type errorBody struct {
 
 // A remoteError is an error of a Service that a Client has received. The text is complete: it needs
 // no prefix.
-type remoteError struct{ text string }
+type remoteError struct {
+	text string
+	kind mailbox.Error // for mailbox.KindOf
+}
 
 func (e *remoteError) Error() string { return e.text }
+
+func (e *remoteError) Unwrap() error { return &e.kind }
 
 // bodyOf returns nil if err is nil.
 func bodyOf(err error) *errorBody {
@@ -36,16 +41,8 @@ func (e *errorBody) err() error {
 	if e.Kind > mailbox.Unknown {
 		e.Kind = mailbox.Other // a newer server may have further kinds
 	}
-	return &kindError{remoteError{e.Text}, mailbox.Error{Kind: e.Kind, Op: "control"}}
+	return &remoteError{e.Text, mailbox.Error{Kind: e.Kind, Op: "control"}}
 }
-
-// A kindError is a remoteError with a kind, which mailbox.KindOf returns.
-type kindError struct {
-	remoteError
-	kind mailbox.Error
-}
-
-func (e *kindError) Unwrap() error { return &e.kind }
 
 // statusOf chooses the HTTP status for an error. The status is for people who use curl: a Client
 // reads the kind in the body.

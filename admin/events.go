@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -46,12 +47,7 @@ type DeadChoice struct {
 // deadPage is the number of dead letters read at a time.
 const deadPage = 100
 
-func (s *Service) whole() mailstore.Store {
-	if s.Whole != nil {
-		return s.Whole
-	}
-	return s.Store
-}
+func (s *Service) whole() mailstore.Store { return cmp.Or(s.Whole, s.Store) }
 
 // groupSources returns the databases that have durable groups, or an error if there are none.
 func (s *Service) groupSources(op string) ([]mailstore.GroupSource, error) {

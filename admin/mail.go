@@ -8,7 +8,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/transfer"
 )
@@ -115,8 +114,7 @@ func (o subscribe) do(ctx context.Context, s *Service) (None, error) {
 }
 
 func (m *mail) Subscribe(ctx context.Context, name string) error {
-	_, err := Do(ctx, m.s, subscribe{m.account, name})
-	return err
+	return change(ctx, m.s, subscribe{m.account, name})
 }
 
 type adoptUIDs struct {
@@ -130,8 +128,7 @@ func (o adoptUIDs) do(ctx context.Context, s *Service) (None, error) {
 }
 
 func (m *mail) AdoptUIDs(ctx context.Context, box mailbox.ID, validity uint32, next imap.UID) error {
-	_, err := Do(ctx, m.s, adoptUIDs{box, validity, next})
-	return err
+	return change(ctx, m.s, adoptUIDs{box, validity, next})
 }
 
 type changeFlags struct {
@@ -158,8 +155,7 @@ func (o changeFlags) do(ctx context.Context, s *Service) (None, error) {
 
 // ChangeFlags changes messages from an earlier import.
 func (m *mail) ChangeFlags(ctx context.Context, box mailbox.ID, uids imap.UIDSet, add, remove mailbox.Flags) error {
-	_, err := Do(ctx, m.s, changeFlags{box, uids, add, remove})
-	return err
+	return change(ctx, m.s, changeFlags{box, uids, add, remove})
 }
 
 type remove struct {
@@ -174,19 +170,16 @@ func (o remove) do(ctx context.Context, s *Service) (None, error) {
 
 // Remove removes messages from an earlier import.
 func (m *mail) Remove(ctx context.Context, box mailbox.ID, uids imap.UIDSet) error {
-	_, err := Do(ctx, m.s, remove{box, uids})
-	return err
+	return change(ctx, m.s, remove{box, uids})
 }
 
-// rowsOf returns messages of a mailbox in ascending order of UID. The function read is a method
-// such as Page of a store.
-func rowsOf(ctx context.Context, read func(context.Context, mailbox.ID, imap.UIDSet, mailstore.Fields, int, *mailstore.Page) error,
-	box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields) iter.Seq2[*mailstore.Row, error] {
+// rowsOf returns messages of a mailbox in ascending order of UID.
+func rowsOf(ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields) iter.Seq2[*mailstore.Row, error] {
 	const atOnce = 500
 	return func(yield func(*mailstore.Row, error) bool) {
 		var page mailstore.Page
-		for len(uids) > 0 {
-			if err := read(ctx, box, uids, fields, atOnce, &page); err != nil {
+		for err := range mailstore.Pages(ctx, store, box, uids, fields, atOnce, &page) {
+			if err != nil {
 				yield(nil, err)
 				return
 			}
@@ -195,10 +188,6 @@ func rowsOf(ctx context.Context, read func(context.Context, mailbox.ID, imap.UID
 					return
 				}
 			}
-			if !page.More {
-				return
-			}
-			uids = uidset.Subtract(uids, imap.UIDSet{{Start: 1, Stop: page.Rows[len(page.Rows)-1].UID}})
 		}
 	}
 }
@@ -213,7 +202,7 @@ type listRows struct {
 
 func (o listRows) each(ctx context.Context, s *Service, report func(transfer.Row)) error {
 	const fields = mailstore.FieldFlags | mailstore.FieldReceived | mailstore.FieldSize | mailstore.FieldIDs
-	for r, err := range rowsOf(ctx, s.Store.Page, o.Box, uidsFrom(o.From), fields) {
+	for r, err := range rowsOf(ctx, s.Store, o.Box, uidsFrom(o.From), fields) {
 		if err != nil {
 			return err
 		}

@@ -206,7 +206,7 @@ func (r *mailRun) describe(ctx context.Context, box mailbox.ID, uids imap.UIDSet
 		fields |= mailstore.FieldSaved | mailstore.FieldDeletedBy
 	}
 	var header message.SortData
-	for row, err := range rowsOf(ctx, r.store.Page, box, uids, fields) {
+	for row, err := range rowsOf(ctx, r.store, box, uids, fields) {
 		if err != nil {
 			return nil, err
 		}
@@ -314,7 +314,7 @@ func expunge(ctx context.Context, store mailstore.Store, box mailbox.ID, uids im
 // selected returns those kept messages that the work concerns. The result leftOut is the number of
 // messages that are not restored because they were withdrawn.
 func (w *MailWork) selected(ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet) (list imap.UIDSet, leftOut int, err error) {
-	for row, err := range rowsOf(ctx, store.Page, box, uids, mailstore.FieldSaved|mailstore.FieldFlags) {
+	for row, err := range rowsOf(ctx, store, box, uids, mailstore.FieldSaved|mailstore.FieldFlags) {
 		switch {
 		case err != nil:
 			return nil, 0, err

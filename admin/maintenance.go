@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -186,8 +187,7 @@ func (w IndexWork) command() string { return "index " + w.Do }
 
 func (w IndexWork) each(ctx context.Context, s *Service, report func(IndexReport)) error {
 	const op = "search index"
-	work, ok := indexWorks[w.Do]
-	if !ok {
+	if !slices.Contains([]string{IndexStatus, IndexRebuild, IndexComplete, IndexVerify, IndexFix}, w.Do) {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "unknown work on the index"}
 	}
 	boxes, err := s.indexedBoxes(ctx, w)
@@ -202,7 +202,7 @@ func (w IndexWork) each(ctx context.Context, s *Service, report func(IndexReport
 	for _, b := range boxes {
 		m := s.maintenance(w.Rate, func(n int) { report(IndexReport{User: b.user, Mailbox: b.name, Read: n}) })
 		state := IndexedText{Messages: b.messages}
-		err := work(ctx, m, b.id, &state)
+		err := w.workOn(ctx, m, b.id, &state)
 		status, failed := m.Status(ctx, b.id)
 		err = errors.Join(err, failed)
 		if ctx.Err() != nil {
@@ -229,31 +229,6 @@ func (s *Service) maintenance(rate int, report func(messages int)) search.Mainte
 	return search.NewMaintainer(search.Options{Store: s.Store, Rate: rate, Extraction: s.Extraction}, report)
 }
 
-// indexWorks has a function for each kind of IndexWork, which does the work on one mailbox.
-var indexWorks = map[string]func(context.Context, search.Maintenance, mailbox.ID, *IndexedText) error{
-	IndexStatus: func(context.Context, search.Maintenance, mailbox.ID, *IndexedText) error { return nil },
-	IndexRebuild: func(ctx context.Context, m search.Maintenance, box mailbox.ID, state *IndexedText) error {
-		state.Rebuilt = true
-		return m.Rebuild(ctx, box)
-	},
-	IndexComplete: func(ctx context.Context, m search.Maintenance, box mailbox.ID, _ *IndexedText) error {
-		return m.Complete(ctx, box)
-	},
-	IndexVerify: func(ctx context.Context, m search.Maintenance, box mailbox.ID, state *IndexedText) (err error) {
-		state.Faults, err = m.Verify(ctx, box)
-		return err
-	},
-	IndexFix: func(ctx context.Context, m search.Maintenance, box mailbox.ID, state *IndexedText) (err error) {
-		if state.Faults, err = m.Verify(ctx, box); err != nil {
-			return err
-		}
-		if state.Rebuilt = len(state.Faults) > 0; state.Rebuilt {
-			return m.Rebuild(ctx, box)
-		}
-		return m.Complete(ctx, box)
-	},
-}
-
 func (s *Service) indexedBoxes(ctx context.Context, w IndexWork) (list []indexedBox, err error) {
 	users, err := s.users(ctx, w.User)
 	if err != nil {
@@ -277,4 +252,19 @@ func (s *Service) indexedBoxes(ctx context.Context, w IndexWork) (list []indexed
 		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: "search index", Text: "no such mailbox"}
 	}
 	return list, nil
+}
+
+// workOn does the work on one mailbox.
+func (w IndexWork) workOn(ctx context.Context, m search.Maintenance, box mailbox.ID, state *IndexedText) (err error) {
+	if w.Do == IndexVerify || w.Do == IndexFix {
+		state.Faults, err = m.Verify(ctx, box)
+	}
+	switch {
+	case err != nil, w.Do == IndexStatus, w.Do == IndexVerify:
+		return err
+	case w.Do == IndexRebuild, len(state.Faults) > 0:
+		state.Rebuilt = true
+		return m.Rebuild(ctx, box)
+	}
+	return m.Complete(ctx, box)
 }

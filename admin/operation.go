@@ -172,7 +172,8 @@ func (h *handler) read(w http.ResponseWriter, r *http.Request, o any) error {
 	}
 	fields := reflect.ValueOf(o).Elem()
 	query := r.URL.Query()
-	for _, name := range h.fields() {
+	for _, braced := range placeholder.FindAllString(h.route, -1) {
+		name := strings.Trim(braced, "{}")
 		text := cmp.Or(r.PathValue(name), query.Get(name))
 		if err := parseField(fieldOf(fields, name).Addr().Interface(), text); err != nil {
 			return badRequest(err)
@@ -189,16 +190,8 @@ func (h *handler) read(w http.ResponseWriter, r *http.Request, o any) error {
 	return nil
 }
 
+// placeholder matches the name of a field in a route.
 var placeholder = regexp.MustCompile(`{\w+}`)
-
-// fields returns the names of the fields in the route.
-func (h *handler) fields() []string {
-	names := placeholder.FindAllString(h.route, -1)
-	for i, name := range names {
-		names[i] = name[1 : len(name)-1]
-	}
-	return names
-}
 
 // fieldOf returns the field of a request with this name in lower case.
 func fieldOf(request reflect.Value, name string) reflect.Value {

@@ -96,7 +96,7 @@ func (r *restorer) restore(ctx context.Context, x MailReport) (n int, found []Ma
 		uidset.Add(&uids, m.UID)
 	}
 	var lost []MailMessage
-	for row, err := range rowsOf(ctx, r.from.Page, box, uids, mailstore.FieldIDs) {
+	for row, err := range rowsOf(ctx, r.from, box, uids, mailstore.FieldIDs) {
 		switch {
 		case err != nil:
 			return len(lost), lost, leftOut, err
@@ -107,11 +107,8 @@ func (r *restorer) restore(ctx context.Context, x MailReport) (n int, found []Ma
 			lost = append(lost, wanted[row.UID])
 		}
 	}
-	if r.work.DryRun {
+	if r.work.DryRun || len(lost) == 0 {
 		return len(lost), lost, leftOut, nil
-	}
-	if len(lost) == 0 {
-		return 0, nil, leftOut, nil
 	}
 	to := destination{account: r.account, name: cmp.Or(mailbox.CanonicalName(r.work.To), x.Mailbox), create: true}
 	for _, b := range r.boxes {
@@ -183,7 +180,7 @@ func withdrawnFrom(ctx context.Context, store mailstore.Store, account mailbox.A
 	}
 	ids := make(map[[16]byte]bool)
 	for _, box := range boxes {
-		for row, err := range rowsOf(ctx, store.KeptPage, box.ID, uidsFrom(1), mailstore.FieldFlags|mailstore.FieldIDs) {
+		for row, err := range rowsOf(ctx, keptMail{store}, box.ID, uidsFrom(1), mailstore.FieldFlags|mailstore.FieldIDs) {
 			if err != nil {
 				return nil, err
 			}
@@ -215,7 +212,7 @@ func countCopies(ctx context.Context, store mailstore.Store, boxes []mailstore.I
 		if b.ID.IsZero() {
 			continue
 		}
-		for row, err := range rowsOf(ctx, store.Page, b.ID, uidsFrom(1), mailstore.FieldIDs) {
+		for row, err := range rowsOf(ctx, store, b.ID, uidsFrom(1), mailstore.FieldIDs) {
 			if err != nil {
 				return nil, err
 			}

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"reflect"
 	"strings"
@@ -96,9 +95,7 @@ func (s *server) do(ctx context.Context, method, path, contentType string, body 
 	req.Header.Set("Content-Type", contentType)
 	resp, err := s.http.Do(req)
 	if err != nil {
-		if ue, ok := err.(*url.Error); ok {
-			err = ue.Err // without the URL, which means nothing to users
-		}
+		err = errors.Unwrap(err) // without the URL of the url.Error, which means nothing to users
 		if errors.Is(err, io.EOF) {
 			err = fmt.Errorf("%w: the server stopped before it answered. When it runs again, repeat the command unless its work is done", err)
 		}

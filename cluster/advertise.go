@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -52,11 +53,8 @@ func advertised(bound netip.Addr, others []netip.Addr, from func(netip.Addr) net
 			routed = a
 		}
 	}
-	if routed.IsValid() {
-		return routed, nil
-	}
-	if loopback.IsValid() { // all nodes are on this machine
-		return loopback, nil
+	if a := cmp.Or(routed, loopback); a.IsValid() { // with only loopback, all nodes are on this machine
+		return a, nil
 	}
 	var private, public []netip.Addr
 	var all []string
@@ -76,10 +74,7 @@ func advertised(bound netip.Addr, others []netip.Addr, from func(netip.Addr) net
 	if list := append(private, public...); len(list) > 0 {
 		return list[0], nil
 	}
-	if len(all) == 0 {
-		all = []string{"none"}
-	}
-	return netip.Addr{}, fmt.Errorf("cannot choose the address to advertise: set cluster.advertise_gossip; addresses of this machine: %s", strings.Join(all, ", "))
+	return netip.Addr{}, fmt.Errorf("cannot choose the address to advertise: set cluster.advertise_gossip; addresses of this machine: %s", cmp.Or(strings.Join(all, ", "), "none"))
 }
 
 // advertise chooses the gossip address that this node advertises if bound is unspecified. The choice

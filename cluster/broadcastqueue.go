@@ -61,10 +61,8 @@ func (q *broadcastQueue) put(b *broadcast, replace bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if replace && !b.about.IsZero() {
-		for _, w := range q.waiting {
-			if w.about == b.about && w.line == b.line && w.modseq > b.modseq {
-				return
-			}
+		if slices.ContainsFunc(q.waiting, func(w *broadcast) bool { return w.about == b.about && w.line == b.line && w.modseq > b.modseq }) {
+			return
 		}
 		q.waiting = slices.DeleteFunc(q.waiting, func(w *broadcast) bool { return w.about == b.about && w.line == b.line })
 	}

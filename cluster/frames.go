@@ -89,9 +89,7 @@ func readFrame(r *bufio.Reader, buf []byte, limit int) ([]byte, error) {
 	if uint64(size) > uint64(limit) {
 		return buf[:0], errTooLarge
 	}
-	if _, err := r.Discard(frameHead); err != nil {
-		return buf[:0], err
-	}
+	r.Discard(frameHead) // cannot fail after Peek
 	if cap(buf) < int(size) {
 		buf = make([]byte, size, min(2*int(size), codec.MaxFrame))
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"sync"
 	"time"
 )
@@ -38,9 +39,7 @@ func (n *Node) checkIsolation(failure error) {
 		s.since, s.logged = time.Time{}, time.Time{}
 		return
 	}
-	if s.since.IsZero() {
-		s.since = time.Now()
-	}
+	s.since = cmp.Or(s.since, time.Now())
 	if time.Since(s.logged) >= isolationReminder {
 		s.logged = time.Now()
 		n.log.Warn().Err(failure).Msg("no other node of the cluster can be reached")

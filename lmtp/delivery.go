@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/auth"
@@ -162,12 +163,7 @@ func (s *Server) detailed(ctx context.Context, to recipient) (mailstore.Info, er
 	if err != nil {
 		return mailstore.Info{}, err
 	}
-	var found []mailstore.Info
-	for _, b := range all {
-		if !b.ID.IsZero() && strings.EqualFold(b.Name, name) {
-			found = append(found, b)
-		}
-	}
+	found := slices.DeleteFunc(slices.Clone(all), func(b mailstore.Info) bool { return b.ID.IsZero() || !strings.EqualFold(b.Name, name) })
 	if len(found) == 1 {
 		return found[0], nil
 	}

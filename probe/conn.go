@@ -59,9 +59,7 @@ func (s *socket) note(err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.cause == nil {
-		s.cause = err
-	}
+	s.cause = cmp.Or(s.cause, err)
 }
 
 // cut closes the connection, and records the cause instead of the error that the client then gets.
@@ -106,7 +104,10 @@ func dial(ctx context.Context, o *Options, n Node) (_ *conn, err error) {
 
 // open begins TLS, if the node needs it, and logs in.
 func (c *conn) open(ctx context.Context, o *Options) (err error) {
-	conf := tlsConfig(o.TLS, c.node.Addr)
+	conf := cmp.Or(o.TLS, new(tls.Config)).Clone()
+	if conf.ServerName == "" {
+		conf.ServerName, _, _ = net.SplitHostPort(c.node.Addr)
+	}
 	var stream net.Conn = c.wire
 	if c.node.Security == ImplicitTLS {
 		t := tls.Client(c.wire, conf)
@@ -131,16 +132,6 @@ func (c *conn) open(ctx context.Context, o *Options) (err error) {
 	}
 	c.idles, err = cl.Support("IDLE")
 	return err
-}
-
-// tlsConfig returns a copy of the settings t. If they have no server name, it adds the host in
-// addr.
-func tlsConfig(t *tls.Config, addr string) *tls.Config {
-	t = cmp.Or(t, new(tls.Config)).Clone()
-	if t.ServerName == "" {
-		t.ServerName, _, _ = net.SplitHostPort(addr)
-	}
-	return t
 }
 
 // startTLS begins TLS. If the server does not offer STARTTLS, startTLS returns an error, unless the

@@ -27,8 +27,7 @@ func (x *exchange) run(ctx context.Context) error {
 		return err
 	}
 	if told {
-		told, err = x.change(ctx, Flag, func() error { return x.from.addFlag(uid, imap.FlaggedFlag) })
-		if err != nil {
+		if told, err = x.change(ctx, Flag, func() error { return x.from.addFlag(uid, imap.FlaggedFlag) }); err != nil {
 			return err
 		}
 	}

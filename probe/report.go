@@ -98,7 +98,6 @@ const keep = 10_000
 type series struct {
 	Figures
 	latest []time.Duration // a ring once it has keep elements
-	next   int
 }
 
 func (s *series) add(x Sample) {
@@ -119,8 +118,7 @@ func (s *series) add(x Sample) {
 		s.latest = append(s.latest, x.Latency)
 		return
 	}
-	s.latest[s.next] = x.Latency
-	s.next = (s.next + 1) % keep
+	s.latest[(s.Told+s.Late-1)%keep] = x.Latency
 }
 
 // figures returns the figures with their percentiles (nearest rank).
@@ -167,8 +165,7 @@ func (f *faults) add(text string, at time.Time) {
 	i := slices.IndexFunc(f.list, func(x Fault) bool { return x.Error == text })
 	if i < 0 && len(f.list) < maxFaults {
 		f.list, i = append(f.list, Fault{Error: text, First: at}), len(f.list)
-	}
-	if i < 0 {
+	} else if i < 0 {
 		i = maxFaults - 1
 		f.list[i].Error = "others"
 	}

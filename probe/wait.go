@@ -66,11 +66,9 @@ func (h *idling) Handle(resp imap.Resp) error {
 }
 
 func (w *waiting) poll() error {
-	t := time.NewTicker(w.c.poll)
-	defer t.Stop()
-	for {
+	for tick := time.Tick(w.c.poll); ; {
 		select {
-		case <-t.C:
+		case <-tick:
 			if err := w.c.noop(); err != nil {
 				return err
 			}
@@ -83,15 +81,13 @@ func (w *waiting) poll() error {
 // until waits until the server reports a change of kind k, and returns the time of the report. It
 // returns zero if there is no report by the deadline.
 func (w *waiting) until(ctx context.Context, k Kind, deadline time.Time) (time.Time, error) {
-	t := time.NewTimer(time.Until(deadline))
-	defer t.Stop()
-	for {
+	for late := time.After(time.Until(deadline)); ; {
 		if at := w.c.view.at(k); !at.IsZero() {
 			return at, nil
 		}
 		select {
 		case <-w.c.view.news:
-		case <-t.C:
+		case <-late:
 			return w.c.view.at(k), nil
 		case <-w.done:
 			return time.Time{}, w.ended()

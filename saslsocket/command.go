@@ -1,6 +1,7 @@
 package saslsocket
 
 import (
+	"cmp"
 	"encoding/base64"
 	"net/netip"
 	"strconv"
@@ -68,10 +69,7 @@ func parse(line string) (command, error) {
 	case "AUTH":
 		c.parameters(rest)
 	case "CONT":
-		c.respond(rest)
-		if c.response == nil {
-			c.response = []byte{}
-		}
+		c.respond(cmp.Or(rest, "=")) // CONT always has a response
 	}
 	return c, nil
 }

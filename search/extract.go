@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -89,12 +90,10 @@ func isDocument(p *message.Part) bool {
 
 // wants reports whether the program reads attachments of this type.
 func (e *extractor) wants(p *message.Part) bool {
-	for _, pattern := range e.Types {
-		if ok, err := path.Match(pattern, p.Type+"/"+p.Subtype); ok && err == nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(e.Types, func(pattern string) bool {
+		ok, _ := path.Match(pattern, p.Type+"/"+p.Subtype) // false for an invalid pattern
+		return ok
+	})
 }
 
 // run returns the text that the program writes for one attachment. An error of the program is of

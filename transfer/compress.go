@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
@@ -70,11 +71,10 @@ const magicSize = 16
 // decompress returns a reader for the content of r, which may be compressed or not.
 func decompress(r *bufio.Reader) (io.Reader, error) {
 	head, _ := r.Peek(magicSize) // Read returns the error again
-	c := compressionOf(head)
-	if c == nil {
-		return r, nil
+	if c := compressionOf(head); c != nil {
+		return c.open(r)
 	}
-	return c.open(r)
+	return r, nil
 }
 
 func openZstd(r io.Reader) (io.Reader, error) {
@@ -113,10 +113,7 @@ func (d *dovecotLZ4Reader) Read(p []byte) (int, error) {
 		if size == 0 || size > maxLZ4Chunk {
 			return 0, fmt.Errorf("lz4: invalid chunk size of %d bytes", size)
 		}
-		if int(size) > cap(d.in) {
-			d.in = make([]byte, size)
-		}
-		d.in = d.in[:size]
+		d.in = slices.Grow(d.in[:0], int(size))[:size]
 		if _, err := io.ReadFull(d.r, d.in); err != nil {
 			return 0, io.ErrUnexpectedEOF
 		}

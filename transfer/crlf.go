@@ -26,9 +26,7 @@ const firstLine = 4096
 func newCRLFReader(r io.Reader) *crlfReader { return &crlfReader{r: bufio.NewReaderSize(r, firstLine)} }
 
 func newExactReader(r io.Reader) *crlfReader {
-	c := newCRLFReader(r)
-	c.exact = true
-	return c
+	return &crlfReader{r: bufio.NewReaderSize(r, firstLine), exact: true}
 }
 
 func (c *crlfReader) Read(p []byte) (n int, err error) {

@@ -30,7 +30,7 @@ func newDovecotIndex(uids []imap.UID) *dovecotIndex {
 // million messages has about 40 MB.
 const maxDovecotIndex = 1 << 30
 
-var errIndexFormat = errors.New("unknown format")
+var errFormat = errors.New("unknown format")
 
 // readAllIndex reads a whole index file.
 func readAllIndex(r io.Reader) ([]byte, error) {
@@ -79,14 +79,14 @@ func (x *dovecotIndex) readState(r io.Reader) error {
 		return err
 	}
 	if len(b) < dovecotHead || b[0] != 7 || b[12]&1 == 0 {
-		return errIndexFormat
+		return errFormat
 	}
 	number := func(at int) int { return int(min(binary.LittleEndian.Uint32(b[at:]), maxDovecotIndex)) }
 	short := func(at int) int { return int(binary.LittleEndian.Uint16(b[at:])) }
 	aligned := func(n int) int { return (n + 7) &^ 7 }
 	records, size, count := number(4), number(8), number(32)
 	if records > len(b) || size < 4 || count > (len(b)-records)/size {
-		return errIndexFormat
+		return errFormat
 	}
 	x.validity, x.log, x.next = binary.LittleEndian.Uint32(b[24:]), binary.LittleEndian.Uint32(b[60:]), binary.LittleEndian.Uint32(b[68:])
 	for at := aligned(short(2)); at+dovecotExtension <= records; {
@@ -94,7 +94,7 @@ func (x *dovecotIndex) readState(r io.Reader) error {
 		data := aligned(name + short(at+14))
 		end := data + number(at)
 		if end > records {
-			return errIndexFormat
+			return errFormat
 		}
 		if string(b[name:name+short(at+14)]) != "keywords" {
 			at = aligned(end)
@@ -103,7 +103,7 @@ func (x *dovecotIndex) readState(r io.Reader) error {
 		words, err := dovecotWords(b[data:end])
 		from, to := short(at+8), short(at+8)+short(at+10)
 		if err != nil || to > size {
-			return errIndexFormat
+			return errFormat
 		}
 		for record := range slices.Chunk(b[records:records+count*size], size) {
 			uid := imap.UID(binary.LittleEndian.Uint32(record))
@@ -126,17 +126,17 @@ func dovecotWords(b []byte) ([]imap.Flag, error) {
 	}
 	count := int(min(binary.LittleEndian.Uint32(b), maxDovecotIndex))
 	if count > (len(b)-4)/8 {
-		return nil, errIndexFormat
+		return nil, errFormat
 	}
 	words, names := make([]imap.Flag, count), b[4+8*count:]
 	for i := range words {
 		at := int(min(binary.LittleEndian.Uint32(b[8+8*i:]), maxDovecotIndex))
 		if at > len(names) {
-			return nil, errIndexFormat
+			return nil, errFormat
 		}
 		end := slices.Index(names[at:], 0)
 		if end < 0 {
-			return nil, errIndexFormat
+			return nil, errFormat
 		}
 		words[i] = imap.Flag(names[at : at+end])
 	}

@@ -23,7 +23,7 @@ func (x *dovecotIndex) readLog(r io.Reader) error {
 		return err
 	}
 	if len(b) < 36 || b[0] != 1 || b[32]&1 == 0 {
-		return errIndexFormat
+		return errFormat
 	}
 	head := func(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
 	number, previous, previousEnd := head(8), head(12), head(16)

@@ -155,10 +155,8 @@ func (ex *exporter) write(ctx context.Context, box mailbox.ID, row Row, path str
 // before a CRLF, or if it begins like a compressed file.
 func toLF(w *bufio.Writer, r io.Reader) (exact bool, err error) {
 	in := bufio.NewReader(r)
-	exact = true
-	if head, _ := in.Peek(2); string(head) == "\x1f\x8b" {
-		exact = false
-	}
+	head, _ := in.Peek(2)
+	exact = string(head) != "\x1f\x8b"
 	var before, beforeThat byte
 	for {
 		b, err := in.ReadByte()

@@ -250,7 +250,7 @@ func (im *importer) open(ctx context.Context, f Folder, boxes []mailstore.Info) 
 	if !im.journal.knows(im.box) {
 		im.share(f)
 	}
-	if in, ok := im.journal.pending(im.box); ok {
+	if in, ok := im.journal.open[im.box]; ok {
 		found, err := im.find(ctx, in)
 		if err != nil {
 			return err

@@ -156,10 +156,10 @@ func TestJournal(t *testing.T) {
 	if j, err = open(false); err != nil {
 		t.Fatal(err)
 	}
-	if in, ok := j.pending(a); !ok || len(in.Items) != 2 || in.Next != 5 {
+	if in, ok := j.open[a]; !ok || len(in.Items) != 2 || in.Next != 5 {
 		t.Errorf("pending: %+v %v", in, ok)
 	}
-	if _, ok := j.pending(b); ok || !j.has(b, "k3") || j.has(b, "k1") || j.Done != 1 {
+	if _, ok := j.open[b]; ok || !j.has(b, "k3") || j.has(b, "k1") || j.Done != 1 {
 		t.Errorf("%+v", j)
 	}
 	for _, err := range []error{j.finish(a, inA, true), j.Close()} {
@@ -171,7 +171,7 @@ func TestJournal(t *testing.T) {
 	if j, err = open(false); err != nil {
 		t.Fatal(err)
 	}
-	if _, ok := j.pending(a); ok || !j.has(a, "k2") || j.Done != 3 {
+	if _, ok := j.open[a]; ok || !j.has(a, "k2") || j.Done != 3 {
 		t.Errorf("%+v", j)
 	}
 	j.Close()

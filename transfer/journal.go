@@ -33,7 +33,7 @@ type Journal struct {
 	done map[mailbox.ID]map[string]intentEntry // by Key
 	// again means that messages are imported even if the mailbox already has them.
 	again bool
-	open  map[mailbox.ID]intent
+	open  map[mailbox.ID]intent // pending batches: the journal does not tell whether they were appended
 }
 
 // ErrBusy means that another import of the same source into the same account is running.
@@ -133,13 +133,6 @@ func (j *Journal) hadFile(box mailbox.ID, item Item) bool {
 
 // knows reports whether any message of the source was imported into the mailbox.
 func (j *Journal) knows(box mailbox.ID) bool { return len(j.done[box]) > 0 }
-
-// pending returns the last batch for the mailbox, if the journal does not tell whether it was
-// appended. Otherwise it returns false.
-func (j *Journal) pending(box mailbox.ID) (intent, bool) {
-	in, ok := j.open[box]
-	return in, ok
-}
 
 // intend writes a batch to the journal, and syncs the file.
 func (j *Journal) intend(in intent) error {

@@ -49,23 +49,11 @@ func openMaildirFolder(path, name string) (f Folder, others []string, err error)
 		return f, nil, err
 	}
 	files, others, err := listMaildir(path, index.UIDs)
-	f = Folder{Name: name, UIDValidity: index.Validity, UIDNext: index.Next, Items: doubted(maildirItems(files, index.keywords), index.doubts)}
+	f = Folder{Name: name, UIDValidity: index.Validity, UIDNext: index.Next, Items: maildirItems(files, index)}
 	for _, file := range files {
 		f.Size += file.size
 	}
 	return f, others, err
-}
-
-// doubted returns an iterator that first yields the doubts, and then everything in items.
-func doubted(items iter.Seq2[Item, error], doubts []*Doubt) iter.Seq2[Item, error] {
-	return func(yield func(Item, error) bool) {
-		for _, doubt := range doubts {
-			if !yield(Item{}, doubt) {
-				return
-			}
-		}
-		items(yield)
-	}
 }
 
 // A maildirFile is one message of a Maildir.
@@ -118,11 +106,17 @@ func listMaildir(path string, uids map[string]imap.UID) (files []maildirFile, ot
 	return files, others, nil
 }
 
-func maildirItems(files []maildirFile, keywords maildirKeywordList) iter.Seq2[Item, error] {
+// maildirItems yields the doubts about the index, and then the messages.
+func maildirItems(files []maildirFile, index maildirIndex) iter.Seq2[Item, error] {
+	keywords, doubts := index.keywords, index.doubts // the list of UIDs need not stay in memory
 	return func(yield func(Item, error) bool) {
+		for _, doubt := range doubts {
+			if !yield(Item{}, doubt) {
+				return
+			}
+		}
 		for _, f := range files {
-			item, err := maildirItem(f, keywords)
-			if !yield(item, err) {
+			if !yield(maildirItem(f, keywords)) {
 				return
 			}
 		}

@@ -63,11 +63,10 @@ var infoMarks = []string{";2,", "!2,", "\uf03a2,", "\uf0222,", "%3A2,"}
 // flags.
 func cutInfo(name string) (base, letters string) {
 	if base, info, ok := strings.Cut(name, ":"); ok {
-		letters, _ := strings.CutPrefix(info, "2,")
-		if letters == info {
-			letters = ""
+		if letters, ok := strings.CutPrefix(info, "2,"); ok {
+			return base, letters
 		}
-		return base, letters
+		return base, ""
 	}
 	for _, mark := range infoMarks {
 		if base, letters, ok := strings.Cut(name, mark); ok {

@@ -50,22 +50,14 @@ func readMaildirIndex(path string) (x maildirIndex, err error) {
 		}
 		return err
 	}
-	for _, read := range []func() error{
-		func() error { return readIndex(path, uidListFile, uids) },
-		func() error { return readIndex(path, courierUIDs, uids) }, // has the same format
-		func() error {
-			return readIndex(path, keywordsFile, func(r io.Reader) (err error) {
-				x.keywords.letters, err = readKeywords(r)
-				return err
-			})
-		},
-		func() (err error) {
-			x.keywords.files, err = readCourierKeywords(path)
-			return err
-		},
-		func() error { return x.readFurtherKeywords(path) },
-	} {
-		err := read()
+	letters := func(r io.Reader) (err error) {
+		x.keywords.letters, err = readKeywords(r)
+		return err
+	}
+	// Courier's list of UIDs has the same format as Dovecot's.
+	errs := []error{readIndex(path, uidListFile, uids), readIndex(path, courierUIDs, uids), readIndex(path, keywordsFile, letters)}
+	x.keywords.files, err = readCourierKeywords(path)
+	for _, err := range append(errs, err, x.readFurtherKeywords(path)) {
 		if doubt, ok := errors.AsType[*Doubt](err); ok {
 			x.doubts = append(x.doubts, doubt)
 		} else if err != nil {

@@ -58,8 +58,8 @@ var zones = map[string]string{
 // mail programs write it. ok is false if the line has neither a date nor a time of day.
 func fromDate(fields []string) (date time.Time, ok bool) {
 	for i, f := range fields {
-		ok = ok || isClock(f)
-		if !isWeekday(f) {
+		ok = ok || hasLayout(f, time.TimeOnly)
+		if !hasLayout(strings.TrimSuffix(f, ","), "Mon") {
 			continue
 		}
 		// The next 6 words contain the month, the day, the time, the year, and perhaps time zones.
@@ -72,15 +72,14 @@ func fromDate(fields []string) (date time.Time, ok bool) {
 				zone = w
 			case zones[strings.ToUpper(w)] != "":
 				zone = zones[strings.ToUpper(w)]
-			case len(words) < 4 && (len(words) == 0 || w[0] >= '0' && w[0] <= '9' || isMonth(w)):
+			case len(words) < 4 && (len(words) == 0 || w[0] >= '0' && w[0] <= '9' || hasLayout(w, "Jan")):
 				words = append(words, w)
 			}
 		}
 		text := strings.Join(words, " ")
 		for _, layout := range fromLayouts {
 			if zone != "" {
-				date, err := time.Parse(layout+" -0700", text+" "+zone)
-				if err == nil {
+				if date, err := time.Parse(layout+" -0700", text+" "+zone); err == nil {
 					return date, true
 				}
 			} else if date, err := time.ParseInLocation(layout, text, time.Local); err == nil {
@@ -91,23 +90,8 @@ func fromDate(fields []string) (date time.Time, ok bool) {
 	return time.Time{}, ok
 }
 
-func isWeekday(s string) bool {
-	_, err := time.Parse("Mon", strings.TrimSuffix(s, ","))
-	return err == nil
-}
-
-func isMonth(s string) bool {
-	_, err := time.Parse("Jan", s)
-	return err == nil
-}
-
 func isOffset(s string) bool {
 	return len(s) == 5 && (s[0] == '+' || s[0] == '-') && strings.Trim(s[1:], "0123456789") == ""
-}
-
-func isClock(s string) bool {
-	_, err := time.Parse("15:04:05", s)
-	return err == nil
 }
 
 // An ahead describes the text after a From line.
@@ -173,4 +157,10 @@ func (f fromLine) judge(next ahead, afterEmpty bool) verdict {
 		return isDoubtful
 	}
 	return isText
+}
+
+// hasLayout reports whether s is a time, or a part of one, in the given layout.
+func hasLayout(s, layout string) bool {
+	_, err := time.Parse(layout, s)
+	return err == nil
 }

@@ -163,14 +163,11 @@ func (s *mboxSplitter) lengthEnd() (end int64, ok bool) {
 // the next read. At the end of the file the error is io.EOF, but there may still be a last line.
 func mboxLine(r *bufio.Reader) (line []byte, n int64, err error) {
 	part, err := r.ReadSlice('\n')
-	n = int64(len(part))
-	if err == bufio.ErrBufferFull {
-		line = bytes.Clone(part[:min(len(part), maxFromLine)])
-		for err == bufio.ErrBufferFull {
-			part, err = r.ReadSlice('\n')
-			n += int64(len(part))
-		}
-		return line, n, err
+	line, n = part[:min(len(part), maxFromLine)], int64(len(part))
+	for err == bufio.ErrBufferFull {
+		line = bytes.Clone(line) // the next read overwrites the buffer
+		part, err = r.ReadSlice('\n')
+		n += int64(len(part))
 	}
-	return part[:min(len(part), maxFromLine)], n, err
+	return line, n, err
 }

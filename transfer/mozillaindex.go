@@ -105,11 +105,9 @@ func (t *tree) indexAlone(path string) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.doubt(path, err)
-		return
-	}
-	if n := len(readMork(text, mozillaMessages)); n > 0 {
+	} else if n := len(readMork(text, mozillaMessages)); n > 0 {
 		t.doubt(path, fmt.Errorf("there is only an index of the %d messages that Thunderbird shows in this folder: import them from their server with --from", n))
-		return
+	} else {
+		t.leaveOut(path, noMail)
 	}
-	t.leaveOut(path, noMail)
 }

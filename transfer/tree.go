@@ -276,14 +276,12 @@ func (t *tree) messages(levels []string, files []messageFile) {
 // file adds an mbox file. It returns an error if the file has another format.
 func (t *tree) file(path string, info fs.FileInfo, levels []string) error {
 	text, err := openText(path)
-	if err == nil {
-		text.Close()
-		if text.message {
-			err = errors.New("it looks like a single message: give it a name that ends in .eml")
-		}
-	}
 	if err != nil {
 		return err
+	}
+	text.Close()
+	if text.message {
+		return errors.New("it looks like a single message: give it a name that ends in .eml")
 	}
 	name := t.shownName(path)
 	if hasSuffixFold(name, ".mbox") {

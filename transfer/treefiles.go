@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -91,8 +90,6 @@ func isPackage(path string) bool {
 	return hasSuffixFold(path, ".mbox") || hasSuffixFold(path, ".imapmbox")
 }
 
-var errUnknown = errors.New("unknown format")
-
 // packaged adds a mailbox of Apple Mail. If the mailbox was exported, it has a single file with the
 // name "mbox". Otherwise it has a file for each message, in several levels of folders.
 func (t *tree) packaged(path string, levels []string) error {
@@ -136,7 +133,7 @@ func (t *tree) packaged(path string, levels []string) error {
 		case notMail(e.Name(), info.Size()):
 			t.examine(full)
 		default:
-			t.doubt(full, errUnknown)
+			t.doubt(full, errFormat)
 		}
 		return nil
 	})
@@ -153,10 +150,7 @@ func mozillaAccounts(path string) (accounts []string) {
 		return nil
 	}
 	for _, kind := range []string{"Mail", "ImapMail"} {
-		entries, err := os.ReadDir(filepath.Join(path, kind))
-		if err != nil {
-			continue
-		}
+		entries, _ := os.ReadDir(filepath.Join(path, kind)) // a profile may lack one of the two
 		for _, e := range entries {
 			if e.IsDir() {
 				accounts = append(accounts, filepath.Join(path, kind, e.Name()))

@@ -46,16 +46,11 @@ func readUIDList(r io.Reader) (*uidList, error) {
 		if err != nil || n == 0 {
 			continue
 		}
-		name := rest
-		if version == 3 {
-			// Other fields, which begin with a letter, may precede the name.
-			_, after, ok := strings.Cut(" "+rest, " :")
-			if !ok {
-				continue
-			}
-			name = after
+		if version == 3 { // other fields, which begin with a letter, may precede the name
+			_, rest, _ = strings.Cut(" "+rest, " :")
 		}
-		if name, _, _ = strings.Cut(name, ":"); name == "" {
+		name, _, _ := strings.Cut(rest, ":")
+		if name == "" {
 			continue
 		}
 		if len(list.UIDs) >= maxUIDs {

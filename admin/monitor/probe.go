@@ -58,12 +58,10 @@ func (p *probe) close(ctx context.Context) error {
 // before the timeout.
 func (p *probe) ask(ctx context.Context) error {
 	a := p.current()
-	timer := time.NewTimer(p.timeout)
-	defer timer.Stop()
 	select {
 	case <-a.done:
 		return a.err
-	case <-timer.C:
+	case <-time.After(p.timeout):
 		return errSilent
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -132,8 +132,7 @@ func expand(value, user string) (string, error) {
 // As in Dovecot, 0 means no limit.
 func addRule(u *auth.ListedUser, rule string) error {
 	if u.Quota == nil {
-		l := unlisted
-		u.Quota = &l
+		u.Quota = new(unlisted)
 	}
 	for part := range strings.SplitSeq(rule, ":") {
 		name, value, _ := strings.Cut(part, "=")

@@ -2,15 +2,16 @@ package source
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
-	"net/url"
 
 	"github.com/starling-mail/starling/internal/cafile"
 )
@@ -126,9 +127,4 @@ func send(client *http.Client, r *http.Request) (*http.Response, error) {
 
 // cause returns the error inside a url.Error, whose text shows the URL. The URL may have a key in
 // its path or query.
-func cause(err error) error {
-	if e, ok := err.(*url.Error); ok {
-		return e.Err
-	}
-	return err
-}
+func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }

@@ -54,15 +54,13 @@ func (d osFiles) Remove(name string) error     { return os.Remove(d.path(name)) 
 func (d osFiles) ReadDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(d.path(name)) }
 
 func (d osFiles) Create(name string) (File, error) {
-	f, err := os.OpenFile(d.path(name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	return osFile{f}, nil
+	return d.open(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
 }
 
-func (d osFiles) Open(name string) (File, error) {
-	f, err := os.Open(d.path(name))
+func (d osFiles) Open(name string) (File, error) { return d.open(name, os.O_RDONLY) }
+
+func (d osFiles) open(name string, flags int) (File, error) {
+	f, err := os.OpenFile(d.path(name), flags, 0o600)
 	if err != nil {
 		return nil, err
 	}

@@ -38,8 +38,7 @@ type Options struct {
 const minPartSize = 5 << 20
 
 func (o Options) withDefaults() Options {
-	o.PartSize = cmp.Or(o.PartSize, 8<<20)
-	o.PartSize = max(o.PartSize, minPartSize)
+	o.PartSize = max(cmp.Or(o.PartSize, 8<<20), minPartSize)
 	o.Chunk = cmp.Or(o.Chunk, 1<<20)
 	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
 	o.Retries = cmp.Or(o.Retries, 3)

@@ -45,14 +45,9 @@ type holding struct {
 func Open(ctx context.Context, o Options) (*Store, error) {
 	const op = "open blobs"
 	s := &Store{o: o.withDefaults(), open: make(map[blob.ID]*holding)}
-	s.buffers.New = func() any {
-		b := make([]byte, s.o.PartSize)
-		return &b
-	}
-	var creds *credentials.Credentials
-	if o.AccessKey != "" || o.SecretKey != "" {
-		creds = credentials.NewStaticV4(o.AccessKey, o.SecretKey, "")
-	} else {
+	s.buffers.New = func() any { return new(make([]byte, s.o.PartSize)) }
+	creds := credentials.NewStaticV4(o.AccessKey, o.SecretKey, "")
+	if o.AccessKey == "" && o.SecretKey == "" {
 		creds = credentials.NewIAM("")
 	}
 	options := &minio.Options{Creds: creds, Secure: !o.Insecure, Region: o.Region,
@@ -116,12 +111,11 @@ func (s *Store) Open(ctx context.Context, id blob.ID) (blob.Blob, error) {
 		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Err: errors.New("the blob is deleted")}
 	}
 	o := &opened{s: s, ctx: context.WithoutCancel(ctx), id: id}
-	first, err := s.first(ctx, o)
-	if err != nil {
+	var err error
+	if o.chunk, err = s.first(ctx, o); err != nil {
 		s.release(o.ctx, id)
 		return nil, failure(op, err)
 	}
-	o.chunk = first
 	return o, nil
 }
 

@@ -159,7 +159,7 @@ func (t *Target) credentials() (c auth.Credentials) {
 // saslFor returns a mechanism that a server offers for the credentials of t, and the client's messages
 // in base64. If there is none, it returns the mechanism of t, since not all servers name theirs.
 func (t *Target) saslFor(offered []string) (mechanism string, messages []string) {
-	b64 := func(s string) string { return encode([]byte(s), "") }
+	b64 := func(s string) string { return encode([]byte(s)) }
 	switch c := t.credentials(); {
 	case has(offered, t.Mechanism):
 	case has(offered, "LOGIN") && c.Password != "" && (c.Identity == "" || c.Identity == c.User):
@@ -170,7 +170,7 @@ func (t *Target) saslFor(offered []string) (mechanism string, messages []string)
 		name := strings.NewReplacer("=", "=3D", ",", "=2C").Replace(c.User) // RFC 5801 §4
 		return auth.OAuthBearer, []string{b64("n,a=" + name + ",\x01auth=Bearer " + c.Token + "\x01\x01")}
 	}
-	return t.Mechanism, []string{encode(t.Initial, "")}
+	return t.Mechanism, []string{encode(t.Initial)}
 }
 
 // exchange sends a command that logs in, and answers the server's challenges with the messages. A server

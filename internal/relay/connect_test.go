@@ -18,7 +18,7 @@ import (
 
 // TestMechanismOfTheServer: the relay logs in by a mechanism that the server has.
 func TestMechanismOfTheServer(t *testing.T) {
-	b64 := func(s string) string { return encode([]byte(s), "") }
+	b64 := func(s string) string { return encode([]byte(s)) }
 	user, password := b64("ada"), b64("secret")
 	xoauth2 := "user=ada\x01auth=Bearer t\x01\x01"
 	bearer := "n,a=ada,\x01auth=Bearer t\x01\x01"

@@ -61,29 +61,19 @@ func (pop3) capabilities(c *client) []string {
 
 // authenticate handles the commands that log in.
 func (pop3) authenticate(c *client, name, arguments string) error {
-	var r response
-	var err error
-	switch name {
-	case "USER":
-		if arguments == "" {
-			break
-		}
+	switch {
+	case name == "USER" && arguments != "":
 		c.user = arguments
 		return c.say("+OK")
-	case "PASS":
-		if c.user == "" {
-			break
-		}
+	case name == "PASS" && c.user != "":
 		user := c.user
 		c.user = ""
-		r, err = c.logIn("USER", auth.Credentials{User: user, Password: arguments})
+		r, err := c.logIn("USER", auth.Credentials{User: user, Password: arguments})
 		return c.answerLogin(r, err, pop3Refusals)
-	case "AUTH":
-		if arguments == "" { // an old way to ask for the mechanisms
-			return c.say(append(append([]string{"+OK"}, c.srv.o.Mechanisms()...), ".")...)
-		}
-		mechanism, initial, given := strings.Cut(arguments, " ")
-		r, err = c.sasl(mechanism, initial, given, "+ ")
+	case name == "AUTH" && arguments == "": // an old way to ask for the mechanisms
+		return c.say(append(append([]string{"+OK"}, c.srv.o.Mechanisms()...), ".")...)
+	case name == "AUTH":
+		r, err := c.sasl(arguments, "+ ")
 		return c.answerLogin(r, err, pop3Refusals)
 	}
 	c.faults++
@@ -91,29 +81,21 @@ func (pop3) authenticate(c *client, name, arguments string) error {
 }
 
 // sasl runs an exchange in the form of POP3 and SMTP: each challenge is a line that begins with prompt.
-func (c *client) sasl(mechanism, initial string, given bool, prompt string) (r response, err error) {
+func (c *client) sasl(arguments, prompt string) (r response, err error) {
 	var first []byte
-	if given {
-		if first, err = decode(initial, "="); err != nil {
+	mechanism, initial, given := strings.Cut(arguments, " ")
+	if initial == "=" {
+		first = []byte{}
+	} else if given {
+		if first, err = decode(initial); err != nil {
 			return r, auth.ErrSASL
 		}
 	}
-	return c.authenticate(mechanism, first, func(challenge []byte) ([]byte, error) {
-		if err := c.say(prompt + encode(challenge, "")); err != nil {
-			return nil, err
+	return c.authenticate(mechanism, first, func(challenge string) (string, error) {
+		if err := c.say(prompt + challenge); err != nil {
+			return "", err
 		}
-		line, err := c.line()
-		if err != nil {
-			return nil, err
-		}
-		if line == "*" {
-			return nil, errCancelled
-		}
-		answer, err := decode(line, "")
-		if err != nil {
-			return nil, auth.ErrSASL
-		}
-		return answer, nil
+		return c.line()
 	})
 }
 

@@ -15,8 +15,8 @@ var (
 )
 
 // authenticate runs a SASL exchange with a client. initial is the client's first message, or nil. ask
-// sends a challenge and returns the client's response.
-func (c *client) authenticate(mechanism string, initial []byte, ask func(challenge []byte) ([]byte, error)) (r response, err error) {
+// sends a challenge and returns the client's response, both in base64.
+func (c *client) authenticate(mechanism string, initial []byte, ask func(challenge string) (string, error)) (r response, err error) {
 	var failed error // the exchange may replace the error of a login
 	if !has(c.srv.o.Mechanisms(), mechanism) {
 		return r, errMechanism
@@ -36,8 +36,15 @@ func (c *client) authenticate(mechanism string, initial []byte, ask func(challen
 		case err != nil || done:
 			return r, err
 		}
-		if message, err = ask(challenge); err != nil {
+		answer, err := ask(encode(challenge))
+		if err != nil {
 			return r, err
+		}
+		if answer == "*" {
+			return r, errCancelled
+		}
+		if message, err = decode(answer); err != nil {
+			return r, auth.ErrSASL
 		}
 	}
 }

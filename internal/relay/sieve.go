@@ -1,11 +1,10 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
-
-	"github.com/starling-mail/starling/auth"
 )
 
 // sieve is ManageSieve (RFC 5804).
@@ -78,31 +77,24 @@ func (sieve) authenticate(c *client, mechanism string, initial []string) error {
 	var first []byte
 	if len(initial) > 0 {
 		var err error
-		if first, err = decode(initial[0], ""); err != nil {
+		if first, err = decode(initial[0]); err != nil {
 			c.faults++
 			return c.say(`NO "Invalid base64"`)
 		}
 	}
-	r, err := c.authenticate(mechanism, first, func(challenge []byte) ([]byte, error) {
-		if err := c.say(quote(encode(challenge, ""))); err != nil {
-			return nil, err
+	r, err := c.authenticate(mechanism, first, func(challenge string) (string, error) {
+		if err := c.say(quote(challenge)); err != nil {
+			return "", err
 		}
 		line, err := c.line()
 		if err != nil {
-			return nil, err
+			return "", err
 		}
 		words, err := c.readStrings(line)
-		switch {
-		case err != nil:
-			return nil, err
-		case len(words) != 1 || words[0] == "*":
-			return nil, errCancelled
+		if err != nil || len(words) != 1 {
+			return "", cmp.Or(err, errCancelled)
 		}
-		answer, err := decode(words[0], "")
-		if err != nil {
-			return nil, auth.ErrSASL
-		}
-		return answer, nil
+		return words[0], nil
 	})
 	return c.answerLogin(r, err, sieveRefusals)
 }

@@ -36,8 +36,7 @@ func (p submission) command(c *client, line string) error {
 		c.faults++
 		return c.say("538 5.7.11 Begin TLS with STARTTLS first")
 	case name == "AUTH" && arguments != "":
-		mechanism, initial, given := strings.Cut(arguments, " ")
-		r, err := c.sasl(mechanism, initial, given, "334 ")
+		r, err := c.sasl(arguments, "334 ")
 		return c.answerLogin(r, err, smtpRefusals)
 	case name == "MAIL", name == "RCPT", name == "DATA":
 		c.faults++
@@ -81,13 +80,11 @@ func replyText(r response) (lines []string) {
 
 // helloReply is the reverse of replyText, for the code 250.
 func helloReply(lines []string) []string {
-	for i := range lines {
-		separator := "-"
-		if i == len(lines)-1 {
-			separator = " "
-		}
-		lines[i] = "250" + separator + lines[i]
+	last := len(lines) - 1
+	for i := range last {
+		lines[i] = "250-" + lines[i]
 	}
+	lines[last] = "250 " + lines[last]
 	return lines
 }
 

@@ -96,22 +96,6 @@ func expect(r response, err error) error {
 	return err
 }
 
-// encode returns the base64 form of a SASL message. An empty one needs a sign of its own.
-func encode(b []byte, empty string) string {
-	if len(b) == 0 {
-		return empty
-	}
-	return base64.StdEncoding.EncodeToString(b)
-}
-
-// decode reads the base64 form of a SASL response of a client.
-func decode(s, empty string) ([]byte, error) {
-	if s == empty {
-		return []byte{}, nil
-	}
-	return base64.StdEncoding.DecodeString(s)
-}
-
 // readStrings splits a line of ManageSieve into its strings and words (RFC 5804 §1.2). It reads the
 // literals to which the line refers.
 func (t *text) readStrings(line string) (list []string, err error) {
@@ -174,3 +158,6 @@ func fields(lines []string, name string) ([]string, bool) {
 func has(list []string, word string) bool {
 	return slices.ContainsFunc(list, func(w string) bool { return strings.EqualFold(w, word) })
 }
+
+// The messages of SASL are in base64. An empty one decodes to a slice that is not nil.
+var encode, decode = base64.StdEncoding.EncodeToString, base64.StdEncoding.DecodeString

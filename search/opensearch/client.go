@@ -2,6 +2,7 @@ package opensearch
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -131,13 +132,8 @@ func (c *client) exchange(ctx context.Context, method, path string, body []byte,
 	return nil
 }
 
-// cause returns an error without the URL of its request, which may contain a password.
-func cause(err error) error {
-	if e, ok := err.(*url.Error); ok {
-		return e.Err
-	}
-	return err
-}
+// cause returns the error inside a url.Error, whose text has the URL and perhaps a password.
+func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }
 
 // reason returns the explanation in the answer to a refused request.
 func reason(answer []byte) string {

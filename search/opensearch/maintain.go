@@ -28,12 +28,11 @@ func (x *Index) Maintainer(rate int, report func(messages int)) *Maintainer {
 
 // Status implements search.Maintenance. The size is an estimate from the average size of a
 // document.
-func (m *Maintainer) Status(ctx context.Context, box mailbox.ID) (search.Status, error) {
+func (m *Maintainer) Status(ctx context.Context, box mailbox.ID) (status search.Status, err error) {
 	now, err := m.o.Store.Index(ctx, box)
 	if err != nil {
-		return search.Status{}, err
+		return status, err
 	}
-	var status search.Status
 	s, err := m.state(ctx, box)
 	if err != nil {
 		return status, err

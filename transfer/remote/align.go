@@ -23,20 +23,16 @@ func (v *folderImport) align(ctx context.Context, fresh []imap.UID) ([]imap.UID,
 	if v.record.settled || !v.keepUIDs || v.next == 1 {
 		return fresh, nil
 	}
-	known := v.record.here()
+	known := v.record.here(everything)
 	here := map[imap.UID]transfer.Row{}
+	var ask imap.UIDSet
 	for row, err := range v.Store.Rows(ctx, v.record.box, 1) {
 		if err != nil {
 			return nil, err
 		}
 		if _, ok := slices.BinarySearch(fresh, row.UID); ok && !known.Contains(row.UID) {
 			here[row.UID] = row
-		}
-	}
-	var ask imap.UIDSet
-	for _, uid := range fresh {
-		if _, ok := here[uid]; ok {
-			ask.AddNum(uid)
+			ask.AddNum(row.UID)
 		}
 	}
 	for some := range conn.Pieces(ask, maxSet) {

@@ -123,9 +123,8 @@ func (v *folderImport) insist(ctx context.Context, s *batch, l spooledMessage, r
 		return nil
 	}
 	v.doubt("message with UID %d was imported without its keywords %.200s: %v", l.uid, there.Keywords, refused)
-	known := *p
-	known.flags = there // record the remote flags, so that the next run does not try again
-	return v.State.saveMessages(v.record, []pair{known})
+	// Record the remote flags, so that the next run does not try again.
+	return v.State.saveMessages(v.record, []pair{{p.there, p.here, there, p.print}})
 }
 
 func (v *folderImport) progress(size int64) {

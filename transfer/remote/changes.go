@@ -57,9 +57,7 @@ func (v *folderImport) merge(ctx context.Context, changed []conn.Row) error {
 	for _, row := range changed {
 		p, _ := v.record.find(row.UID)
 		need.need(p.here, deltaOf(p.flags, row.Flags))
-		now := *p
-		now.flags = row.Flags
-		pairs = append(pairs, now)
+		pairs = append(pairs, pair{p.there, p.here, row.Flags, p.print})
 	}
 	if err := v.apply(ctx, need); err != nil {
 		return err
@@ -119,12 +117,7 @@ func (v *folderImport) expunge(ctx context.Context) error {
 
 // remove deletes the imported messages of a folder that have these remote UIDs.
 func (b *accountImport) remove(ctx context.Context, r *record, there imap.UIDSet) error {
-	var here imap.UIDSet
-	for _, p := range r.messages {
-		if p.here != 0 && there.Contains(p.there) {
-			here.AddNum(p.here)
-		}
-	}
+	here := r.here(there)
 	if b.Options.DryRun {
 		b.result.Removed += int(uidset.Count(here))
 		return nil

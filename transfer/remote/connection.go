@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,9 +118,7 @@ func (s *connection) wait(ctx context.Context, most int, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if s.failing.IsZero() {
-		s.failing = time.Now()
-	}
+	s.failing = cmp.Or(s.failing, time.Now())
 	if LoginRefused(err) {
 		most = loginAttempts
 	}
@@ -149,9 +148,7 @@ func (s *connection) impatient(most time.Duration) bool {
 
 // rest waits for the next pause, which is longer than the previous one.
 func (s *connection) rest(ctx context.Context) error {
-	if s.failing.IsZero() {
-		s.failing = time.Now()
-	}
+	s.failing = cmp.Or(s.failing, time.Now())
 	s.pause = s.nextPause()
 	_ = pause.Sleep(ctx, s.pause)
 	return context.Cause(ctx)

@@ -223,18 +223,16 @@ func (d *download) settle(ctx context.Context, asked []imap.UID) error {
 	}
 	alone := d.size == 1
 	d.size = 1
-	var there imap.UIDSet
+	var there conn.Search
 	if err := d.withFolder(ctx, func(c *conn.Conn) error {
-		s := conn.Search{Key: wire.SearchSet{Set: imap.UIDSetNum(left...)}}
-		err := c.Do(ctx, &s)
-		there = s.UIDs
-		return err
+		there = conn.Search{Key: wire.SearchSet{Set: imap.UIDSetNum(left...)}}
+		return c.Do(ctx, &there)
 	}); err != nil {
 		return err
 	}
 	for _, uid := range left {
 		switch {
-		case !there.Contains(uid):
+		case !there.UIDs.Contains(uid):
 			d.count.Skip("deleted on the old server during the import", true)
 		case alone:
 			d.skip(uid, "sent without text by the server", nil)
@@ -251,8 +249,5 @@ func (d *download) settle(ctx context.Context, asked []imap.UID) error {
 func (v *folderImport) skip(uid imap.UID, reason string, why error) {
 	v.missing = true
 	v.count.Skip(reason, false)
-	if why == nil {
-		why = errors.New(reason)
-	}
-	v.warn("%s: message with UID %d is not imported: %v", v.folder.name, uid, why)
+	v.warn("%s: message with UID %d is not imported: %v", v.folder.name, uid, cmp.Or(why, errors.New(reason)))
 }

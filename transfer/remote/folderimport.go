@@ -165,11 +165,10 @@ func (v *folderImport) examine(ctx context.Context, c *conn.Conn) error {
 	if s.NoUIDValidity {
 		s.UIDValidity = 0 // the UIDs may not last, so messages are recognised by their content
 	}
-	if v.selected.Mailbox != "" && v.selected.UIDValidity != s.UIDValidity {
-		return errRenumbered
-	}
 	if v.selected.Mailbox == "" {
 		v.selected = s
+	} else if v.selected.UIDValidity != s.UIDValidity {
+		return errRenumbered
 	}
 	return nil
 }
@@ -213,13 +212,12 @@ func (v *folderImport) open(ctx context.Context) error {
 
 // mailbox finds or creates the local mailbox.
 func (v *folderImport) mailbox(ctx context.Context) (info mailstore.Info, err error) {
-	i := slices.IndexFunc(v.boxes, func(b mailstore.Info) bool { return b.Name == v.target.name && !b.ID.IsZero() })
-	switch {
-	case i >= 0:
+	if i := slices.IndexFunc(v.boxes, func(b mailstore.Info) bool { return b.Name == v.target.name && !b.ID.IsZero() }); i >= 0 {
 		return v.boxes[i], nil
-	case len(v.target.use) > 0:
+	}
+	if len(v.target.use) > 0 {
 		info, err = v.Store.CreateFor(ctx, v.target.name, v.target.use)
-	default:
+	} else {
 		info, err = v.Store.Create(ctx, v.target.name)
 	}
 	if err == nil {

@@ -46,11 +46,11 @@ func (m match) change(there mailbox.Flags) delta {
 //   - messages with a record of an earlier UIDVALIDITY, whose remote UIDs are not valid any more.
 func (v *folderImport) recognise(ctx context.Context) error {
 	v.known = matches{}
-	taken, from := v.record.here(), imap.UID(1)
+	taken, from := v.record.here(everything), imap.UID(1)
 	if v.former != nil {
 		v.known.remember(v.former, v.record, taken)
 		if v.former.box == v.record.box {
-			taken.AddSet(v.former.here())
+			taken.AddSet(v.former.here(everything))
 		}
 	}
 	if v.record.settled {

@@ -66,10 +66,10 @@ func (r *record) add(pairs []pair) {
 	}
 }
 
-// here returns the local UIDs of all messages.
-func (r *record) here() (uids imap.UIDSet) {
+// here returns the local UIDs of the messages with these remote UIDs.
+func (r *record) here(there imap.UIDSet) (uids imap.UIDSet) {
 	for _, p := range r.messages {
-		if p.here != 0 {
+		if p.here != 0 && there.Contains(p.there) {
 			uids.AddNum(p.here)
 		}
 	}

@@ -34,49 +34,36 @@ var errLine = errors.New("invalid line")
 // pairs returns the messages that the line describes.
 func (l *stateLine) pairs() ([]pair, error) {
 	n := len(l.Prints) / len(fingerprint{})
-	if len(l.Prints)%len(fingerprint{}) != 0 || !fits(l.There, n) || !fits(l.Here, n) {
+	there, okThere := expand(l.There, n)
+	here, okHere := expand(l.Here, n)
+	if len(l.Prints)%len(fingerprint{}) != 0 || !okThere || !okHere {
 		return nil, errLine
 	}
-	pairs := make([]pair, n)
-	each(l.There, func(i int, uid imap.UID) { pairs[i].there = uid })
-	each(l.Here, func(i int, uid imap.UID) { pairs[i].here = uid })
-	flagged := 0
+	pairs := make([]pair, 0, n)
 	for _, f := range l.Flags {
-		if f.N < 0 || f.N > n-flagged {
+		if f.N < 0 || f.N > n-len(pairs) {
 			return nil, errLine
 		}
 		for range f.N {
-			pairs[flagged].flags = f.F
-			flagged++
+			i := len(pairs)
+			pairs = append(pairs, pair{there[i], here[i], f.F, fingerprint(l.Prints[i*len(fingerprint{}):])})
 		}
 	}
-	if flagged != n {
+	if len(pairs) != n {
 		return nil, errLine
-	}
-	for i := range pairs {
-		copy(pairs[i].print[:], l.Prints[i*len(fingerprint{}):])
 	}
 	return pairs, nil
 }
 
-// fits reports whether the ranges have exactly n UIDs in total.
-func fits(runs []run, n int) bool {
-	left := uint64(n)
+// expand returns the UIDs of the ranges. It reports whether these are exactly n.
+func expand(runs []run, n int) (uids []imap.UID, ok bool) {
 	for _, r := range runs {
-		if r[1] < r[0] || uint64(r[1]-r[0]) >= left {
-			return false
+		if r[1] < r[0] || uint64(r[1]-r[0]) >= uint64(n-len(uids)) {
+			return nil, false
 		}
-		left -= uint64(r[1]-r[0]) + 1
-	}
-	return left == 0
-}
-
-func each(runs []run, f func(i int, uid imap.UID)) {
-	i := 0
-	for _, r := range runs {
-		for uid := uint64(r[0]); uid <= uint64(r[1]); uid++ {
-			f(i, imap.UID(uid))
-			i++
+		for i := range r[1] - r[0] + 1 {
+			uids = append(uids, r[0]+i)
 		}
 	}
+	return uids, len(uids) == n
 }

@@ -110,8 +110,7 @@ func sides(list *table.List) (here, there table.Column) {
 	if !ok {
 		here, _ = list.First(table.Address, table.Login, table.Account, table.There)
 	}
-	there, ok = list.First(table.There, table.Login)
-	if !ok {
+	if there, ok = list.First(table.There, table.Login); !ok {
 		there = here
 	}
 	return here, there

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -141,10 +142,7 @@ func columnOf(text string) (c Column, rank int, unit string, ok bool) {
 		}
 		if m := unitHeading.FindStringSubmatch(word); m != nil {
 			if c, rank, ok = columnNamed(m[1]); ok && c == Quota {
-				if unit = strings.ToUpper(m[2]); unit == "" {
-					unit = "B"
-				}
-				return c, rank, unit, true
+				return c, rank, cmp.Or(strings.ToUpper(m[2]), "B"), true
 			}
 		}
 	}

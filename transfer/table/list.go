@@ -66,17 +66,11 @@ func Read(r io.Reader) (*List, error) {
 			break
 		}
 	}
-	for _, line := range l.Lines[:max(l.begin-1, 0)] {
-		l.noteTitle(line)
-	}
+	l.above = slices.ContainsFunc(l.Lines[:max(l.begin-1, 0)], func(line string) bool {
+		fields, err := Split(line, l.delimiter)
+		return !Blank(line) && (err != nil || filled(fields) > 1)
+	})
 	return l, nil
-}
-
-// noteTitle remembers whether a line above the header may be a user.
-func (l *List) noteTitle(line string) {
-	if fields, err := Split(line, l.delimiter); !Blank(line) && (err != nil || filled(fields) > 1) {
-		l.above = true
-	}
 }
 
 func filled(fields []Field) (n int) {
@@ -158,15 +152,10 @@ func (l *List) Has(list ...Column) bool {
 
 // Rows returns the rows after the header that are not empty and no comments.
 func (l *List) Rows() iter.Seq[Row] {
+	if l.Lines == nil {
+		return slices.Values(l.rows)
+	}
 	return func(yield func(Row) bool) {
-		if l.Lines == nil {
-			for _, r := range l.rows {
-				if !yield(r) {
-					return
-				}
-			}
-			return
-		}
 		for i := l.begin; i < len(l.Lines); i++ {
 			if Blank(l.Lines[i]) {
 				continue
@@ -219,24 +208,18 @@ func (l *List) longRow(i int) ([]Field, int) {
 // Cell returns the cell in the first of the columns that the list has. If the cell is missing, it is
 // empty. The error is for a cell that cannot be read.
 func (r Row) Cell(list ...Column) (Field, error) {
-	for _, c := range list {
-		i := r.list.at[c]
-		if i < 0 {
-			continue
-		}
-		if i >= len(r.fields) {
-			return Field{}, nil
-		}
-		f := r.fields[i]
-		if err := CheckText(f.Text); err != nil {
-			return f, err
-		}
-		if text := strings.TrimSpace(f.Text); !f.Quoted && formulaError.MatchString(text) {
-			return Field{}, fmt.Errorf("%s in place of a value: correct the formula in the spreadsheet", text)
-		}
-		return f, nil
+	c, ok := r.list.First(list...)
+	if !ok || r.list.at[c] >= len(r.fields) {
+		return Field{}, nil
 	}
-	return Field{}, nil
+	f := r.fields[r.list.at[c]]
+	if err := CheckText(f.Text); err != nil {
+		return f, err
+	}
+	if text := strings.TrimSpace(f.Text); !f.Quoted && formulaError.MatchString(text) {
+		return Field{}, fmt.Errorf("%s in place of a value: correct the formula in the spreadsheet", text)
+	}
+	return f, nil
 }
 
 // formulaError matches the text of a cell whose formula has failed, in many languages of Excel and
