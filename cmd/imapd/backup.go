@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,14 +119,11 @@ the newest backup is older than --max-age.`,
 		Example: `  imapd backup verify /backup/mail --max-age 25h`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var age time.Duration
-			if maxAge != "" {
-				var err error
-				if age, err = config.ParseDuration(maxAge); err != nil {
-					return &exitError{exitUsage, fmt.Errorf("--max-age: %w", err)}
-				}
+			age, err := config.ParseDuration(cmp.Or(maxAge, "0s"))
+			if err != nil {
+				return &exitError{exitUsage, fmt.Errorf("--max-age: %w", err)}
 			}
-			err := a.withBackups(cmd, args[0], func(ctx context.Context, b node.BackupFolder) error {
+			err = a.withBackups(cmd, args[0], func(ctx context.Context, b node.BackupFolder) error {
 				faults := 0
 				if err := b.Verify(ctx, func(fault string) {
 					faults++

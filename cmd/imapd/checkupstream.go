@@ -174,11 +174,16 @@ func mappings(c *config.Config) string {
 	return strings.Join(list, "; ")
 }
 
-// upstreamLogin reads the credentials of the user.
+// upstreamLogin reads the credentials of the user from a file, standard input or the terminal. On
+// the command line they would not be safe, because all users of the machine can read them there.
 func (a *app) upstreamLogin(u *config.Upstream, f checkUpstreamFlags) (c auth.Credentials, err error) {
 	switch {
+	case f.passwordFile != "":
+		c.Password, err = firstLine("--password-file", f.passwordFile)
+	case f.stdin:
+		c.Password, err = a.password(passwordSource{stdin: true})
 	case f.tokenFile == "":
-		c.Password, err = a.upstreamPassword(f)
+		c.Password, err = a.askPassword("Password: ", "--password-file or --password-stdin")
 	case len(u.Tokens) == 0:
 		err = fmt.Errorf("--token-file: \"tokens\" is empty for the upstream %s", u.Name)
 	default:
@@ -186,18 +191,6 @@ func (a *app) upstreamLogin(u *config.Upstream, f checkUpstreamFlags) (c auth.Cr
 		c.Token, err = firstLine("--token-file", f.tokenFile)
 	}
 	return c, err
-}
-
-// upstreamPassword reads the password from a file, standard input or the terminal. On the command
-// line it would not be safe, because all users of the machine can read it there.
-func (a *app) upstreamPassword(f checkUpstreamFlags) (string, error) {
-	if f.passwordFile != "" {
-		return firstLine("--password-file", f.passwordFile)
-	}
-	if f.stdin {
-		return a.password(passwordSource{stdin: true})
-	}
-	return a.askPassword("Password: ", "--password-file or --password-stdin")
 }
 
 // explain describes err for an administrator. If a setting may be the reason, it names the key in

@@ -82,15 +82,14 @@ func (k *upstreamCheck) tryWrites(ctx context.Context, c *conn.Conn) (err error)
 	if err := c.Do(ctx, &conn.Select{Mailbox: name, ReadOnly: true}); err != nil {
 		return err
 	}
-	idles := c.Caps().Has(imap.CapIdle)
+	notice := k.noticeByNoop
+	if c.Caps().Has(imap.CapIdle) {
+		notice = k.noticeByIdle
+	}
 	for i := range 3 {
 		change := func() (time.Time, error) {
 			err := writer.Do(ctx, &conn.Append{Mailbox: name, Messages: []conn.Message{probeMessage(i)}})
 			return time.Now(), err
-		}
-		notice := k.noticeByNoop
-		if idles {
-			notice = k.noticeByIdle
 		}
 		done, told, err := notice(ctx, c, change)
 		switch {

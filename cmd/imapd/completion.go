@@ -99,9 +99,7 @@ func (a *app) valuesOf(ctx context.Context, word, user, begun string) ([]string,
 	default:
 		var users []admin.User
 		users, err = admin.Do(ctx, client.Service, admin.ListUsers{})
-		for _, u := range users {
-			list = append(list, u.Name)
-		}
+		list = mapped(users, func(u admin.User) string { return u.Name })
 	}
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp

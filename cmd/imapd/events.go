@@ -136,12 +136,9 @@ Exit codes: 0 success; 1 failure; 2 wrong usage; 3 with --over: a group is furth
 		Example: `  imapd events lag
   imapd events lag webhook:crm --over 10m`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var over time.Duration
-			if limit != "" {
-				var err error
-				if over, err = config.ParseDuration(limit); err != nil {
-					return &exitError{exitUsage, fmt.Errorf("--over: %w", err)}
-				}
+			over, err := config.ParseDuration(cmp.Or(limit, "0s"))
+			if err != nil {
+				return &exitError{exitUsage, fmt.Errorf("--over: %w", err)}
 			}
 			states, err := all(a, admin.ListEventGroups{})
 			if err != nil {

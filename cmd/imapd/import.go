@@ -42,13 +42,13 @@ Exit codes: 0 all mail was imported; 1 failure, or some mail could not be read o
   imapd import alice@example.org ~alice/.thunderbird/x1y2z3.default
   imapd import alice@example.org old.mbox --into Archive/2019`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if from.given() {
+			if from.url != "" {
 				return from.args(cmd, args)
 			}
 			return cobra.ExactArgs(2)(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if from.given() {
+			if from.url != "" {
 				return a.importFrom(args, &from)
 			}
 			return a.importMail(cmd.Context(), args[0], args[1], o, again)

@@ -79,9 +79,6 @@ func (f *importFrom) flags(cmd *cobra.Command) {
 	f.tls.flags(cmd, "with --from: ")
 }
 
-// given reports whether the command line has --from.
-func (f *importFrom) given() bool { return f.url != "" }
-
 // args checks the arguments and the combination of flags.
 func (f *importFrom) args(cmd *cobra.Command, args []string) error {
 	for _, name := range []string{"into", "mboxo"} {

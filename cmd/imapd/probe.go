@@ -23,7 +23,8 @@ const (
 	exitNoProbe = 2 // the nodes were not measured; also for wrong usage
 )
 
-// probePassword is the environment variable for the password.
+// probePassword is the environment variable for the password. On the command line it would not be
+// safe, because all users of the machine can read it there.
 const probePassword = "IMAPD_PROBE_PASSWORD"
 
 type probeFlags struct {
@@ -125,20 +126,13 @@ func (a *app) probeOptions(o *probe.Options, f probeFlags) error {
 		}
 	}
 	var err error
-	o.Password, err = a.probePassword(f.passwordFile)
+	var found bool
+	if f.passwordFile != "" {
+		o.Password, err = firstLine("--password-file", f.passwordFile)
+	} else if o.Password, found = os.LookupEnv(probePassword); !found {
+		o.Password, err = a.askPassword("Password: ", "--password-file or "+probePassword)
+	}
 	return err
-}
-
-// probePassword reads the password from a file, the environment or the terminal. On the command
-// line it would not be safe, because all users of the machine can read it there.
-func (a *app) probePassword(file string) (string, error) {
-	if file != "" {
-		return firstLine("--password-file", file)
-	}
-	if p, ok := os.LookupEnv(probePassword); ok {
-		return p, nil
-	}
-	return a.askPassword("Password: ", "--password-file or "+probePassword)
 }
 
 // probe runs a probe and prints its results.
@@ -167,10 +161,9 @@ func (a *app) probe(ctx context.Context, o probe.Options, f probeFlags) error {
 	} else {
 		failed = showReport(a.stdout, report)
 	}
-	if failed != nil {
-		return failed
-	}
 	switch {
+	case failed != nil:
+		return failed
 	case err != nil:
 		return &exitError{exitNoProbe, err}
 	case !report.InTime():

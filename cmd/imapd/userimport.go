@@ -52,9 +52,14 @@ Exit codes: 0 all users were imported; 1 failure; 2 wrong usage.`,
 			default:
 				return &exitError{exitUsage, errors.New("--existing must be fail, skip or update")}
 			}
-			list, err := a.readUserList(args[0], f.o)
+			in, err := a.open(args[0])
 			if err != nil {
 				return err
+			}
+			defer in.Close()
+			list, err := userlist.Read(in, f.o)
+			if err != nil {
+				return fmt.Errorf("%s has errors, so nothing was changed:\n%w", args[0], err)
 			}
 			return a.importUserList(list, f)
 		},
@@ -64,19 +69,6 @@ Exit codes: 0 all users were imported; 1 failure; 2 wrong usage.`,
 	cmd.Flags().BoolVar(&f.o.Literal, "literal", false, `take the column "password" as plain text, even if it looks like a hash`)
 	cmd.Flags().BoolVar(&f.dry, "dry-run", false, "check the file and the users, and change nothing")
 	return cmd
-}
-
-func (a *app) readUserList(path string, o userlist.Options) (*userlist.List, error) {
-	in, err := a.open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer in.Close()
-	list, err := userlist.Read(in, o)
-	if err != nil {
-		return nil, fmt.Errorf("%s has errors, so nothing was changed:\n%w", path, err)
-	}
-	return list, nil
 }
 
 func (a *app) importUserList(list *userlist.List, f userImport) error {

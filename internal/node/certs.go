@@ -207,8 +207,5 @@ func certificates(c *config.Config) (*stream.Certificates, error) {
 	if err == nil && c.TLS.ClientCA != "" {
 		err = certs.AllowClients(c.TLS.ClientCA, c.TLS.ClientCRL)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("tls: %w", err)
-	}
-	return certs, nil
+	return certs, atKey("tls", err)
 }

@@ -62,7 +62,9 @@ func (w *watcher) run() {
 		if !connected {
 			w.finishPolls(progress{}, unavailable(fmt.Errorf("%w: %w", errServerFailed, err)))
 		}
-		w.backOff(failed)
+		// The pause grows with each failure. A call of look shortens it to BackoffMin.
+		_ = pause.Sleep(w.stopping, w.o.BackoffMin)
+		w.rest(w.o.Backoff(failed) - w.o.BackoffMin)
 	}
 }
 
@@ -200,11 +202,4 @@ func (w *watcher) verdict(c *conn.Conn, err error) mailbox.EventKind {
 		}
 	}
 	return 0
-}
-
-// backOff waits before the next attempt. The pause grows with each failure. A call of look shortens
-// it to BackoffMin.
-func (w *watcher) backOff(failed int) {
-	_ = pause.Sleep(w.stopping, w.o.BackoffMin)
-	w.rest(w.o.Backoff(failed) - w.o.BackoffMin)
 }

@@ -225,7 +225,9 @@ func (c *Conn) run(cmds []Command) error {
 		err = c.wait()
 	}
 	if err == nil {
-		c.answered(begun)
+		if took := time.Since(begun); c.roundTrip == 0 || took < c.roundTrip {
+			c.roundTrip = took
+		}
 		return FirstError(cmds...)
 	}
 	for _, cmd := range cmds {
@@ -328,13 +330,6 @@ func (c *Conn) ModSeq() mailbox.ModSeq { return c.modseq }
 // RoundTrip returns the shortest time in which the server has answered commands. It is 0 before the
 // first answer.
 func (c *Conn) RoundTrip() time.Duration { return c.roundTrip }
-
-// answered records the time since the commands in progress were begun.
-func (c *Conn) answered(begun time.Time) {
-	if took := time.Since(begun); c.roundTrip == 0 || took < c.roundTrip {
-		c.roundTrip = took
-	}
-}
 
 // reported adjusts ModSeq to a message whose latest change has mod-sequence m, or 0 if that is
 // unknown.

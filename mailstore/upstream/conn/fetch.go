@@ -125,22 +125,10 @@ func (m *Messages) Position() uint64 { return uint64(m.expunges)<<32 | uint64(m.
 // connection. The last Item may then be incomplete.
 func (m *Messages) Damaged() bool { return m.damaged }
 
-// renumber is called when sequence numbers change.
-func (m *Messages) renumber() {
-	m.expunges++
-	m.parts = nil
-}
-
 // begin starts a message. The next octet must open the list of its items.
 func (m *Messages) begin(num uint32) {
 	m.c.r.expect('(')
 	m.num, m.items, m.open, m.damaged = num, 0, true, false
-}
-
-// skip skips the unread items of the current message.
-func (m *Messages) skip() {
-	for m.Item() != nil {
-	}
 }
 
 func (*Messages) name() string { return "UID FETCH" }

@@ -26,8 +26,7 @@ const (
 // step reads one response. If it is a FETCH response for Messages, step reads only its beginning.
 func (c *Conn) step() (arrival, error) {
 	r := &c.r
-	if m := c.messages; m != nil && m.open {
-		m.skip()
+	for c.messages != nil && c.messages.Item() != nil { // skip the unread items of the previous message
 	}
 	r.response()
 	a := untagged
@@ -315,7 +314,8 @@ func (c *Conn) update(u *Update) {
 		return
 	}
 	if m := c.messages; m != nil && (u.Kind == Expunged || u.Kind == Vanished && !u.Earlier) {
-		m.renumber()
+		m.expunges++ // the sequence numbers have changed
+		m.parts = nil
 	}
 	s, selecting := c.current().(*Select)
 	took := c.offer(func(p *pending) bool { return p.cmd.update(&c.r, u) })
