@@ -97,7 +97,7 @@ bench:
 bench-compare bench-proxies bench-nodes bench-mix bench-storm: build
 	$(GO) run ./bench $(@:bench-%=%) $(ARGS)
 
-# All measurements for docs/performance.md, in about ten minutes, written into this page.
+# All measurements for docs/performance.md, in about half an hour, written into this page.
 figures: build
 	$(GO) run ./bench figures $(ARGS)
 	$(GO) test ./internal/sizing -run TestPage -update # docs/sizing.md calculates with them

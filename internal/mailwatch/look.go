@@ -189,7 +189,7 @@ func (l *look) compareMailbox(ctx context.Context, p *upstream.Peeker, name stri
 
 // receivedAfter returns the messages from at.Next on that were received after at.At, or more than a
 // batch of them. So a mailbox without a valid position loses no mail, even if its first look is late,
-// and in whatever order a restore has numbered its messages.
+// or a restore has numbered its messages in another order.
 func receivedAfter(ctx context.Context, p *upstream.Peeker, box *mailstore.Info, at position) (imap.UIDSet, error) {
 	if box.Counts.Messages == 0 || at.Next >= box.Counts.UIDNext {
 		return nil, nil

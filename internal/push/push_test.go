@@ -311,7 +311,7 @@ func TestRefusals(t *testing.T) {
 		{phone.Refuse(400, "BadDeviceToken"), "gone", 0},
 		{phone.Refuse(410, "Unregistered"), "gone", 0},
 		{func(w http.ResponseWriter, _ *http.Request) { // the device has registered since
-			http.Error(w, `{"reason": "Unregistered", "timestamp": 1000}`, 410)
+			http.Error(w, `{"reason": "Unregistered", "timestamp": 1000}`, http.StatusGone)
 		}, "failed", 1},
 		{phone.Refuse(400, "DeviceTokenNotForTopic"), "failed", 1},
 		{phone.Refuse(403, "BadCertificate"), "failed", 1},

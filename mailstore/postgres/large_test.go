@@ -51,7 +51,7 @@ func rowsRead(t *testing.T, s *Store, f func()) int64 {
 	return count() - before
 }
 
-// Stored UIDs give the same Snapshot as the rows, whatever has happened since they were stored.
+// Stored UIDs give the same Snapshot as the rows, after any change since they were stored.
 func TestStoredUIDs(t *testing.T) {
 	s := open(t, Options{Connections: 1, NoMaintenance: true})
 	account, inbox := addAccount(t, s, "ada")
