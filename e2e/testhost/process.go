@@ -16,6 +16,10 @@ import (
 // startTimeout is the time limit until a server listens. It is long for the sake of busy machines.
 const startTimeout = 2 * time.Minute
 
+// orphanTime is how long the children of a server may outlive it. Dovecot leaves a mail process
+// behind if it is stopped during a login.
+const orphanTime = 20 * time.Second
+
 // A Process is a server that runs as a child process.
 type Process struct {
 	cmd    *exec.Cmd
@@ -34,13 +38,15 @@ type Endpoint struct{ Network, Addr string }
 func Start(ctx context.Context, listens []Endpoint, name string, args ...string) (*Process, error) {
 	p := &Process{cmd: exec.Command(name, args...), done: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = &p.log, &p.log
-	p.cmd.SysProcAttr = procAttr()
+	p.cmd.SysProcAttr, p.cmd.WaitDelay = procAttr(), orphanTime
 	if err := p.cmd.Start(); err != nil {
 		return nil, err
 	}
 	go func() {
 		defer close(p.done)
-		p.cmd.Wait() // cmd.ProcessState has the result
+		if errors.Is(p.cmd.Wait(), exec.ErrWaitDelay) { // else cmd.ProcessState has the result
+			syscall.Kill(-p.PID(), syscall.SIGKILL)
+		}
 	}()
 
 	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, errors.New("the time limit is over"))
