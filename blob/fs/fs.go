@@ -35,6 +35,7 @@ const (
 	incoming = "incoming"
 	// abandoned is the time without a write after which an incomplete blob has no writer any more.
 	abandoned = 24 * time.Hour
+	opOpen    = "open blob"
 )
 
 // Open returns the Store in the given Files, usually OS(folder). It removes incomplete blobs of
@@ -150,16 +151,15 @@ func (w *writer) Write(b []byte) (n int, err error) {
 
 // Open implements blob.Store.
 func (s *Store) Open(_ context.Context, id blob.ID) (blob.Blob, error) {
-	const op = "open blob"
 	_, file := paths(id)
 	f, err := s.files.Open(file)
 	if err != nil {
-		return nil, failure(op, err)
+		return nil, failure(opOpen, err)
 	}
 	size, err := f.Size()
 	if err != nil {
 		f.Close()
-		return nil, failure(op, err)
+		return nil, failure(opOpen, err)
 	}
 	return &opened{f, size}, nil
 }
@@ -221,17 +221,16 @@ func (s *Store) List(ctx context.Context) iter.Seq2[blob.Info, error] {
 
 // failure wraps an error of the file system in a *mailbox.Error of the matching Kind.
 func failure(op string, err error) error {
-	kind := mailbox.Other
-	text := ""
+	kind, text := mailbox.Other, ""
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist) && op == opOpen: // otherwise a folder is missing, perhaps a whole disk
 		kind = mailbox.NonExistent
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		kind, text = mailbox.Unavailable, "the disk is full"
 	case errors.Is(err, syscall.EIO), errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE),
-		errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		errors.Is(err, fs.ErrNotExist), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		kind = mailbox.Unavailable
 	}
 	return &mailbox.Error{Kind: kind, Op: op, Text: text, Err: fmt.Errorf("blob/fs: %w", err)}

@@ -249,3 +249,17 @@ func TestNodesComeAndGo(t *testing.T) {
 		t.Errorf("folders %v with %v", folders, left)
 	}
 }
+
+// TestFolderGone: callers take NonExistent for a missing blob or user, so Put never returns it.
+func TestFolderGone(t *testing.T) {
+	for _, gone := range []string{".", "incoming"} {
+		dir := t.TempDir()
+		s := open(t, dir)
+		if err := os.RemoveAll(filepath.Join(dir, gone)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Put(t.Context(), blob.NewID(), strings.NewReader("mail")); mailbox.KindOf(err) != mailbox.Unavailable {
+			t.Errorf("without the folder %q: %v, of kind %v", gone, err, mailbox.KindOf(err))
+		}
+	}
+}
