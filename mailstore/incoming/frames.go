@@ -7,8 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"sync"
 
 	seekable "github.com/SaveTheRbtz/zstd-seekable-format-go/pkg"
+	"github.com/cespare/xxhash/v2"
+	"github.com/klauspost/compress/zstd"
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
@@ -107,27 +111,62 @@ func (c *Codec) OpenFrames(own []byte, stored blob.Blob) (blob.Blob, error) {
 		return nil, err
 	}
 	table, err := frames.SeekTable()
-	return &framed{Closer: stored, own: own, frames: frames, size: int64(len(own)) + int64(table.Size())}, err
+	return &framed{Blob: stored, own: own, table: table, dec: c.dec}, err
 }
 
+// framed reads frames into the same two buffers. The reader of the library allocates both for each
+// frame, which takes as long as unpacking, and believes a size of 128 MiB in a damaged table.
 type framed struct {
-	io.Closer
-	own    []byte
-	frames *seekable.Reader
-	size   int64
+	blob.Blob
+	own   []byte
+	table seekable.SeekTable
+	dec   *zstd.Decoder
+
+	mu            sync.Mutex
+	frame         seekable.FrameOffsetEntry // describes plain; zero: no frame
+	packed, plain []byte
 }
 
-func (f *framed) Size() int64 { return f.size }
+func (f *framed) Size() int64 { return int64(len(f.own)) + int64(f.table.Size()) }
 
 func (f *framed) ReadAt(p []byte, off int64) (n int, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if 0 <= off && off < int64(len(f.own)) {
 		n = copy(p, f.own[off:])
 	}
-	more, err := f.frames.ReadAt(p[n:], off+int64(n-len(f.own)))
-	if err != nil && err != io.EOF {
-		err = damaged(err)
+	for n < len(p) {
+		at := uint64(off + int64(n-len(f.own)))
+		frame, ok := f.table.EntryByDecompressedOffset(at)
+		if !ok {
+			return n, io.EOF
+		}
+		if frame != f.frame {
+			if f.frame, err = frame, f.unpack(frame); err != nil {
+				f.frame = seekable.FrameOffsetEntry{}
+				return n, damaged(fmt.Errorf("frame at byte %d: %w", frame.CompressedOffset, err))
+			}
+		}
+		n += copy(p[n:], f.plain[at-frame.DecompressedOffset:])
 	}
-	return n + more, err
+	return n, nil
+}
+
+// unpack reads a frame into f.plain.
+func (f *framed) unpack(frame seekable.FrameOffsetEntry) (err error) {
+	size := frame.CompressedSize
+	if size > 2*frameSize {
+		return errors.New("impossible size")
+	}
+	f.packed = slices.Grow(f.packed[:0], int(size))[:size]
+	if _, err := f.Blob.ReadAt(f.packed, int64(frame.CompressedOffset)); err != nil && err != io.EOF { // a short frame fails below
+		return err
+	}
+	f.plain, err = f.dec.DecodeAll(f.packed, f.plain[:0])
+	if err == nil && (len(f.plain) != int(frame.DecompressedSize) || uint32(xxhash.Sum64(f.plain)) != frame.Checksum) {
+		return errors.New("wrong checksum")
+	}
+	return err
 }
 
 // damaged returns an error of kind Corrupt, unless the blob store has failed for the moment.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -17,7 +18,7 @@ import (
 )
 
 // framing returns a Receiver that uses frames, and whose blob store counts.
-func framing(t *testing.T) (*Receiver, *blob.Meter) {
+func framing(t testing.TB) (*Receiver, *blob.Meter) {
 	rc := receiver(t, 100)
 	meter := blob.NewMeter(rc.blobs)
 	rc.blobs, rc.UseFrames = meter, func(context.Context) bool { return true }
@@ -260,3 +261,46 @@ type failing struct {
 }
 
 func (f failing) ReadAt([]byte, int64) (int, error) { return 0, f.err }
+
+// TestHugeFrame: a damaged table does not make a reader allocate the size that it claims.
+func TestHugeFrame(t *testing.T) {
+	rc, _ := framing(t)
+	d := mustCopy(t, rc, "", attachment(1000), nil)
+	file, err := rc.blobs.Open(t.Context(), d.Blob)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	data, _ := io.ReadAll(io.NewSectionReader(file, 0, file.Size()))
+	data[len(data)-9-12+3] = 7 // the highest byte of the only frame's size: 112 MiB
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	b, err := rc.codec.Open(t.Context(), oneBlob{data: data}, stored(d), d.Bytes)
+	if err == nil {
+		_, err = b.ReadAt(make([]byte, 10), 0)
+	}
+	runtime.ReadMemStats(&after)
+	if n := after.TotalAlloc - before.TotalAlloc; mailbox.KindOf(err) != mailbox.Corrupt || n > 50<<20 {
+		t.Errorf("%d bytes allocated: %v", n, err)
+	}
+}
+
+// BenchmarkReadFrames reads a message of 5 MB with an attachment.
+func BenchmarkReadFrames(b *testing.B) {
+	rc, _ := framing(b)
+	d, err := receiveCopy(b.Context(), rc, "", attachment(5<<20), nil)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.ReportAllocs()
+	for b.Loop() {
+		body, err := rc.codec.Open(b.Context(), rc.blobs, stored(d), d.Bytes)
+		if err == nil {
+			_, err = io.Copy(io.Discard, io.NewSectionReader(body, 0, d.Bytes))
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+		body.Close()
+	}
+}

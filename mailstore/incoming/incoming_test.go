@@ -28,7 +28,7 @@ func codec(t testing.TB, compress bool) *Codec {
 	return c
 }
 
-func receiver(t *testing.T, inline int) *Receiver {
+func receiver(t testing.TB, inline int) *Receiver {
 	t.Helper()
 	files, err := fs.OS(t.TempDir())
 	if err != nil {
