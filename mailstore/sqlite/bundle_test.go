@@ -284,3 +284,24 @@ func FuzzBundle(f *testing.F) {
 		}
 	})
 }
+
+// TestRepairDeletesNothing: a message does not get back the \Deleted that it had when it was bundled.
+func TestRepairDeletesNothing(t *testing.T) {
+	s := open(t, Options{bundleSize: 4})
+	_, inbox := account(t, s, "ada")
+	d := receive(t, s, mail(1, 300))
+	defer d.Discard()
+	deleted := mailbox.NewFlags(imap.FlagDeleted)
+	_, err := s.Append(t.Context(), inbox, slices.Repeat([]mailstore.Incoming{{Draft: d, Flags: deleted}}, 9))
+	if err == nil {
+		_, err = s.UpdateFlags(t.Context(), inbox, imap.UIDSet{{Start: 1, Stop: 7}}, mailstore.FlagUpdate{Op: imap.StoreFlagsDel, Flags: deleted})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	spoil(t, s, `UPDATE bundles SET data = x'ff' WHERE last = 4`)
+	check(t, s, true)
+	if c, err := s.Expunge(t.Context(), inbox, allUIDs); err != nil || c == nil || c.Expunged.String() != "8:9" {
+		t.Errorf("%+v, %v", c, err)
+	}
+}

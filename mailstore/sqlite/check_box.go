@@ -165,8 +165,10 @@ func checkBundles(db *sqlite3.Conn, box int64) error {
 }
 
 // unbundle writes the flags of all readable entries into the rows of their messages, and lets
-// maintenance bundle them again. The other messages get back the flags that their rows have.
+// maintenance bundle them again. The other messages get back the flags that their rows have,
+// but not \Deleted: the user may have removed it since, and the next EXPUNGE would take the message.
 func (t *tx) unbundle(num int64) error {
+	t.Exec(`UPDATE messages SET flags = flags & ~?2 WHERE box = ?1 AND uid <= (SELECT max(last) FROM bundles WHERE box = ?1)`, num, int(mailbox.Deleted))
 	_, err := eachBundle(t.c, num, allUIDs, mailstore.Filter{}, func(old *bundle) error {
 		_ = old.each(func(e *entry) error {
 			t.Exec(`UPDATE messages SET flags = ?, keywords = ? WHERE box = ? AND uid = ?`, int(e.Flags.System), e.Flags.Keywords, num, uint32(e.UID))
