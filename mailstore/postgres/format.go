@@ -18,7 +18,8 @@ const (
 	// framesLock is the first key of an advisory lock that all connections of such programs hold.
 	framesLock = 0x53746166
 	// admitEarlier lets programs without frames use the database, unless a later schema forbids it.
-	admitEarlier = `UPDATE compatibility SET since = 7 WHERE since = $1 AND NOT frames`
+	// Its arguments are framesSchema and sharedSince.
+	admitEarlier = `UPDATE compatibility SET since = coalesce((SELECT $2::bigint FROM shared_quotas LIMIT 1), 7) WHERE since = $1 AND NOT frames`
 	// earlierNodes lists the addresses of such programs. The first releases hold no locks at all.
 	earlierNodes = `WITH locks AS (SELECT pid, classid::bigint FROM pg_locks WHERE locktype = 'advisory' AND pid IS NOT NULL)
 		SELECT coalesce(string_agg(DISTINCT coalesce(host(client_addr), 'the database''s machine'), ', '), '') FROM pg_stat_activity
@@ -88,7 +89,7 @@ func (s *Store) removeFrames(ctx context.Context) error {
 		return refuse(mailbox.Corrupt, opFormat, fmt.Sprintf(`the format is still 2, because large messages are missing or damaged (%d): `+
 			`"imapd check-store --deep" lists them. Bring their files back, and repeat the command (docs/upgrading.md)`, left))
 	}
-	return s.exec(ctx, opFormat, admitEarlier, framesSchema)
+	return s.exec(ctx, opFormat, admitEarlier, framesSchema, sharedSince)
 }
 
 // rewrite gives a body a blob of its own, without frames. Maintenance deletes the old and the new

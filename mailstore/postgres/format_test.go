@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/emersion/go-imap/v2"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/starling-mail/starling/blob"
@@ -175,5 +177,72 @@ func TestSlowRecipient(t *testing.T) {
 	<-done
 	if n := count(t, s); n != 1 {
 		t.Errorf("%d blobs, want the one of the slow recipient", n)
+	}
+}
+
+// TestFormatKeepsSharedQuotas: format 1 does not admit programs that would not count shared quotas.
+func TestFormatKeepsSharedQuotas(t *testing.T) {
+	s := open(t, Options{})
+	if err := s.SetSharedQuota(t.Context(), "@team", mailbox.SharedQuotaChange{}); err != nil {
+		t.Fatal(err)
+	}
+	setFormat(t, s, 1)
+	if since := one[int](t, s.o.URL, `SELECT since FROM compatibility`); since != sharedSince {
+		t.Errorf("programs of schema %d are admitted", since)
+	}
+}
+
+// interrupting is a blob store that calls step before and after each Put, and fails with its error.
+type interrupting struct {
+	blob.Store
+	step func() error
+}
+
+func (s interrupting) Put(ctx context.Context, id blob.ID, r io.Reader) (n int64, err error) {
+	if err = s.step(); err == nil {
+		n, err = s.Store.Put(ctx, id, r)
+	}
+	return n, cmp.Or(err, s.step())
+}
+
+// TestFormatInterrupted stops the return to format 1 before and after each new blob. All mail stays
+// readable, earlier programs stay out, and the command can be repeated.
+func TestFormatInterrupted(t *testing.T) {
+	o := Options{URL: database(t), Blobs: blobs(t), BodyGrace: time.Microsecond, OrphanAge: time.Microsecond, NoMaintenance: true}
+	s := open(t, o)
+	_, ada := addAccount(t, s, "ada")
+	_, bob := addAccount(t, s, "bob")
+	left := 0 // steps until the interruption
+	o.Blobs = interrupting{o.Blobs, func() error {
+		if left--; left == -1 {
+			return context.Canceled
+		}
+		return nil
+	}}
+	command := open(t, o)
+	for at := range 4 {
+		uid := imap.UID(at + 1)
+		setFormat(t, s, 2)
+		texts := deliver(t, s, mail(at, 200_000), ada, bob)
+		same := func(blobs int) {
+			t.Helper()
+			if err := s.collectOrphans(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			settle(t, s, 2*at+blobs)
+			if string(body(t, s, ada, uid)) != texts[0] || string(body(t, s, bob, uid)) != texts[1] {
+				t.Errorf("step %d: a message has changed", at)
+			}
+		}
+		left = at
+		if _, err := command.Format(t.Context(), 1); !errors.Is(err, context.Canceled) {
+			t.Fatalf("step %d: %v", at, err)
+		}
+		if format, err := s.Format(t.Context(), 0); format != 2 || err != nil {
+			t.Errorf("step %d: format %d, %v", at, format, err)
+		}
+		same(1 + at/2)
+		setFormat(t, command, 1)
+		same(2)
 	}
 }

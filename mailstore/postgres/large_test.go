@@ -202,3 +202,25 @@ func TestSentOrStructure(t *testing.T) {
 		}
 	}
 }
+
+// TestWrongStoredUIDs: stored UIDs that cannot be right neither reach a client nor block SELECT.
+func TestWrongStoredUIDs(t *testing.T) {
+	s := open(t, Options{NoMaintenance: true})
+	_, inbox := addAccount(t, s, "ada")
+	grow(t, s, inbox, 1, 1200)
+	for _, sql := range []string{`SELECT 1`, `UPDATE uid_sets SET uids = '\xff'`, `UPDATE uid_sets SET uids = substr(uids, 1, 0)`,
+		`UPDATE mailboxes SET messages = 7`, `SELECT 1`} {
+		exec(t, s.o.URL, sql)
+		if snap, err := s.Snapshot(t.Context(), inbox); err != nil || snap.UIDs.String() != "1:1200" {
+			t.Fatalf("%s: %+v, %v", sql, snap, err)
+		}
+	}
+	repair(t, s)
+	if _, err := s.Snapshot(t.Context(), inbox); err != nil {
+		t.Fatal(err)
+	}
+	exec(t, s.o.URL, `UPDATE uid_sets SET uids = $1`, uidset.AppendEncoded(nil, imap.UIDSet{{Start: 1, Stop: 1100}}))
+	if snap, err := s.Snapshot(t.Context(), inbox); err != nil || snap.UIDs.String() != "1:1200" {
+		t.Errorf("with too few UIDs: %+v, %v", snap, err)
+	}
+}

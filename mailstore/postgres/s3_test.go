@@ -3,6 +3,7 @@ package postgres
 import (
 	"bytes"
 	"errors"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"sync/atomic"
@@ -89,4 +90,31 @@ func TestBodiesInS3(t *testing.T) {
 	if n := count(t, nodes[0]); n != 0 {
 		t.Errorf("%d blobs are left", n)
 	}
+	shareBlob(t, nodes[0], nodes[1])
+}
+
+// shareBlob delivers one mail to three recipients at one node, and reads and deletes it at the other.
+// The mail does not compress, so its blob has several chunks.
+func shareBlob(t *testing.T, first, second *Store) {
+	var boxes []mailbox.ID
+	for _, name := range []string{"bob", "cy", "dan"} {
+		_, box := addAccount(t, first, name)
+		boxes = append(boxes, box)
+	}
+	noise := make([]byte, 2<<20)
+	rand.NewChaCha8([32]byte{}).Read(noise)
+	texts := deliver(t, first, append(mail(4, 1000), noise...), boxes...)
+	for i := range boxes {
+		if i == 2 { // the last recipient gets an object without frames
+			setFormat(t, second, 1)
+		}
+		settle(t, second, 1)
+		for j := i; j < len(boxes); j++ {
+			if string(body(t, second, boxes[j], 1)) != texts[j] {
+				t.Errorf("after %d expunges, the message of recipient %d has changed", i, j)
+			}
+		}
+		expunge(t, second, boxes[i])
+	}
+	settle(t, first, 0)
 }

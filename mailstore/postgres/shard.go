@@ -62,7 +62,7 @@ func (s *Store) becomeShard(ctx context.Context, op string, directory [16]byte, 
 		t.Exec(`UPDATE store SET shard = $1, directory = $2, line = $3`, s.o.Shard, directory[:], int64(line))
 		if s.o.Directory != nil && !s.o.Directory.usesFrames(ctx) { // the other shards may have earlier nodes
 			t.Exec(`UPDATE compatibility SET frames = false`)
-			t.Exec(admitEarlier, framesSchema)
+			t.Exec(admitEarlier, framesSchema, sharedSince)
 		}
 		if s.o.Directory == nil {
 			t.Exec(`INSERT INTO directory (account, username, shard, state) SELECT a.id, u.name, $1, $2 FROM users u JOIN accounts a ON a.account = u.account`, s.o.Shard, int16(Settled))

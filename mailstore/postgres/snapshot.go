@@ -37,12 +37,13 @@ func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapsho
 	var b box
 	var gone imap.UIDSet
 	var added int64
+	var stored []byte
 	snap := new(mailstore.Snapshot)
 	line := s.line.Load()
 	if err := s.readJumped(ctx, op, jumpMailbox(id), inSnapshot([]stmt{
 		{SQL: subscribedQuery + `WHERE m.id = $1`, Args: []any{id[:]}, Scan: func(r records.Row) error { return b.scan(r, &b.Subscribed) }},
 		{SQL: `SELECT s.line, m.ended_line, m.ended FROM store s, mailboxes m WHERE m.id = $1`, Args: []any{id[:]}, Scan: records.Into(&snap.Line, &snap.EndedLine, &snap.Ended)},
-		{SQL: `SELECT uids` + uidSet, Args: []any{id[:]}, Scan: addUIDs(op, &snap.UIDs)},
+		{SQL: `SELECT uids` + uidSet, Args: []any{id[:]}, Scan: records.Into(&stored)},
 		{SQL: `SELECT uids FROM expunged WHERE ` + inBox + ` AND modseq > (SELECT modseq` + uidSet + `)`, Args: []any{id[:]}, Scan: addUIDs(op, &gone)},
 		// Consecutive UIDs have the same distance from their row numbers.
 		{SQL: `SELECT min(uid), max(uid) FROM (SELECT uid, uid - row_number() OVER (ORDER BY uid) AS distance FROM messages WHERE ` + inBox + `
@@ -66,8 +67,15 @@ func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapsho
 		return s.Snapshot(ctx, id)
 	}
 	snap.Info, snap.Floor, snap.Keywords = b.Info, b.floor, b.keywords
-	snap.UIDs = uidset.Subtract(snap.UIDs, gone)
-	if added+int64(uidset.Count(gone)) >= uidSetAfter {
+	earlier, _ := feedcodec.DecodeUIDs(stored) // damage shows in the number of messages
+	snap.UIDs = uidset.Subtract(uidset.Merge(append(earlier, snap.UIDs...)), gone)
+	switch right := uidset.Count(snap.UIDs) == b.Counts.Messages; {
+	case !right && stored != nil:
+		if err := s.exec(ctx, op, `DELETE FROM uid_sets WHERE mailbox = $1`, id[:]); err != nil {
+			return nil, err
+		}
+		return s.Snapshot(ctx, id)
+	case right && added+int64(uidset.Count(gone)) >= uidSetAfter:
 		// An error or a crash only makes the next call read more, so this does not wait for the disk.
 		_ = s.read(ctx, op, []stmt{{SQL: asyncCommit}, {SQL: extendDates, Args: []any{id[:]}}, {SQL: `INSERT INTO uid_sets (mailbox, modseq, uidnext, uids) VALUES ($1, $2, $3, $4)
 			ON CONFLICT (mailbox) DO UPDATE SET modseq = $2, uidnext = $3, uids = $4`,
