@@ -43,7 +43,7 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 	if err != nil {
 		return err
 	}
-	users, err := s.users(ctx, w.User)
+	users, err := s.users(ctx, optional(w.User))
 	if err != nil {
 		return err
 	}

@@ -230,7 +230,7 @@ func (s *Service) maintenance(rate int, report func(messages int)) search.Mainte
 }
 
 func (s *Service) indexedBoxes(ctx context.Context, w IndexWork) (list []indexedBox, err error) {
-	users, err := s.users(ctx, w.User)
+	users, err := s.users(ctx, optional(w.User))
 	if err != nil {
 		return nil, err
 	}

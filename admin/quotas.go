@@ -60,7 +60,7 @@ type Recounted struct {
 }
 
 func (o Recount) each(ctx context.Context, s *Service, report func(Recounted)) error {
-	users, err := s.users(ctx, o.Users...)
+	users, err := s.users(ctx, o.Users)
 	if err != nil {
 		return err
 	}

@@ -49,3 +49,10 @@ func TestCopyDomainQuota(t *testing.T) {
 		t.Errorf("%+v, %v", list, err)
 	}
 }
+
+// TestRecountOfEmptyName: an unset variable in a script must not select all users.
+func TestRecountOfEmptyName(t *testing.T) {
+	if err := Each(t.Context(), newService(t), Recount{Users: []string{""}, Mend: true}, func(Recounted) {}); err == nil {
+		t.Error("the empty name was accepted")
+	}
+}

@@ -9,6 +9,7 @@ package admin
 import (
 	"context"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -101,9 +102,9 @@ func (s *Service) accounts(ctx context.Context, names []string) (list []mailbox.
 	return list, nil
 }
 
-// users finds the users with these names or aliases. An empty name stands for all users.
-func (s *Service) users(ctx context.Context, names ...string) (list []mailbox.User, err error) {
-	if len(names) == 0 || len(names) == 1 && names[0] == "" {
+// users finds the users with these names or aliases. Without any name, it returns all users.
+func (s *Service) users(ctx context.Context, names []string) (list []mailbox.User, err error) {
+	if len(names) == 0 {
 		return s.Store.UserList(ctx)
 	}
 	list = make([]mailbox.User, len(names))
@@ -111,4 +112,9 @@ func (s *Service) users(ctx context.Context, names ...string) (list []mailbox.Us
 		list[i], err = s.user(ctx, names[i])
 	}
 	return list, err
+}
+
+// optional returns a list with the name, or none if the name is empty.
+func optional(name string) []string {
+	return slices.DeleteFunc([]string{name}, func(name string) bool { return name == "" })
 }
