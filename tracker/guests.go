@@ -2,8 +2,6 @@ package tracker
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -28,7 +26,15 @@ func (t *tracker) withNews() (views []*View) {
 // isSeen reports whether any View can see the new flags in f. All Views see flags that are the same
 // for all users, and only Views of the guest f.User see a private \Seen.
 func isSeen(f mailbox.FlagChange, guests map[*View]mailbox.AccountID) bool {
-	return f.User.IsZero() || slices.Contains(slices.Collect(maps.Values(guests)), f.User)
+	if f.User.IsZero() {
+		return true
+	}
+	for _, guest := range guests {
+		if guest == f.User {
+			return true
+		}
+	}
+	return false
 }
 
 // seen returns the messages of which the user of v sees other flags after f, a part of e.
