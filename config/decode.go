@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -104,6 +105,9 @@ func fieldsOf(t reflect.Type) map[string]reflect.StructField {
 	return fields
 }
 
+// listGaps matches the commas and comments in a list from the environment or a file.
+var listGaps = regexp.MustCompile(`(?m),|(^|\s)#.*`)
+
 // value sets the field v, which has the key path, to the value x of the document.
 func (d *decoder) value(path string, x any, v reflect.Value, tag reflect.StructTag) {
 	if s, ok := x.(string); ok {
@@ -116,7 +120,7 @@ func (d *decoder) value(path string, x any, v reflect.Value, tag reflect.StructT
 			return
 		}
 		if x = text; text != s && v.Kind() == reflect.Slice {
-			x = strings.Fields(strings.ReplaceAll(text, ",", " ")) // a list from the environment or a file
+			x = strings.Fields(listGaps.ReplaceAllString(text, " "))
 		}
 	}
 	if err := setScalar(v, x); err == nil {

@@ -180,7 +180,7 @@ const exampleHead = `# Starling's configuration. Each of these two is complete, 
 #
 # Any value can be read from elsewhere: "env:NAME" is the value of the environment variable NAME,
 # and "file:PATH" is the content of a file, without its last line end. For a list, separate the
-# elements there by commas or spaces.
+# elements there by commas, spaces or line ends; a word that begins with # starts a comment.
 #
 # Durations: "20ms", "30s", "1h30m", "7d". Sizes: 512, "64KiB", "64MiB", "10GiB". Keys whose default
 # is "none" have no limit by default.

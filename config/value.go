@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 // A Size is a number of bytes. In a file it has the form 512, "64KiB", "64MiB", "10GiB" or "1TiB",
@@ -124,11 +126,8 @@ func fetch(s string) (string, error) {
 		if info.Size() > maxFileValue {
 			return "", fmt.Errorf("%s is larger than %v", path, Size(maxFileValue))
 		}
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return "", err
-		}
-		return strings.TrimSuffix(strings.TrimSuffix(strings.TrimPrefix(string(b), "\ufeff"), "\n"), "\r"), nil
+		text, err := textfile.Read(path)
+		return strings.TrimSuffix(text, "\n"), err
 	}
 	return s, nil
 }

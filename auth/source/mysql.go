@@ -3,16 +3,16 @@ package source
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"database/sql"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/starling-mail/starling/internal/cafile"
 )
 
 // openMySQL returns a MySQL or MariaDB database. It does not connect yet. Errors do not contain the
@@ -83,20 +83,13 @@ func secure(c *mysql.Config, mode, authority, host string) error {
 		c.TLS = &tls.Config{InsecureSkipVerify: true}
 		c.AllowFallbackToPlaintext = mode == "PREFERRED"
 	case "VERIFY_IDENTITY":
-		c.TLS = &tls.Config{ServerName: host}
+		roots, err := cafile.Load(authority)
+		if err != nil {
+			return fmt.Errorf("ssl-ca: %w", err)
+		}
+		c.TLS = &tls.Config{ServerName: host, RootCAs: roots}
 	default:
 		return fmt.Errorf("ssl-mode=%s; allowed: DISABLED, PREFERRED, REQUIRED, VERIFY_IDENTITY", mode)
-	}
-	if authority == "" {
-		return nil
-	}
-	pem, err := os.ReadFile(authority)
-	if err != nil {
-		return fmt.Errorf("ssl-ca: %w", err)
-	}
-	c.TLS.RootCAs = x509.NewCertPool()
-	if !c.TLS.RootCAs.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("ssl-ca: %s has no certificate in PEM", authority)
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 // withJSON adds the flag --json to a command. The parameter kind completes the help of the flag:
@@ -182,10 +183,10 @@ func (a *app) askPassword(prompt, instead string) (string, error) {
 // firstLine reads a secret from the first line of a file. The parameter flag is the name of the
 // command-line flag, for errors.
 func firstLine(flag, file string) (string, error) {
-	b, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", flag, err)
 	}
-	line, _, _ := strings.Cut(strings.TrimPrefix(string(b), "\ufeff"), "\n") // editors on Windows add the mark
-	return strings.TrimSuffix(line, "\r"), nil
+	line, _, _ := strings.Cut(text, "\n")
+	return line, nil
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/starling-mail/starling/internal/cafile"
 	"github.com/starling-mail/starling/probe"
 )
 
@@ -114,18 +114,11 @@ func (a *app) probeOptions(o *probe.Options, f probeFlags) error {
 		}
 		o.Nodes = append(o.Nodes, n)
 	}
-	o.TLS = &tls.Config{ServerName: f.serverName}
-	if f.caFile != "" {
-		pem, err := os.ReadFile(f.caFile)
-		if err != nil {
-			return fmt.Errorf("--ca: %w", err)
-		}
-		o.TLS.RootCAs = x509.NewCertPool()
-		if !o.TLS.RootCAs.AppendCertsFromPEM(pem) {
-			return fmt.Errorf("--ca: no certificate in %s", f.caFile)
-		}
+	roots, err := cafile.Load(f.caFile)
+	if err != nil {
+		return fmt.Errorf("--ca: %w", err)
 	}
-	var err error
+	o.TLS = &tls.Config{ServerName: f.serverName, RootCAs: roots}
 	var found bool
 	if f.passwordFile != "" {
 		o.Password, err = firstLine("--password-file", f.passwordFile)

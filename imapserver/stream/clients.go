@@ -6,8 +6,9 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 // clientAuthorities verify the certificates of clients.
@@ -59,12 +60,12 @@ func (c *Certificates) loadClients() (*clientAuthorities, error) {
 
 // readPEM calls the function add for each block of one type in a file. There must be at least one.
 func readPEM(file, kind string, add func(der []byte) error) error {
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return err
 	}
 	found := false
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != kind {
 			continue
 		}

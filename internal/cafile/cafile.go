@@ -4,7 +4,8 @@ package cafile
 import (
 	"crypto/x509"
 	"fmt"
-	"os"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 // Load reads a file with certificate authorities. If file is empty, it returns nil, which means
@@ -13,12 +14,12 @@ func Load(file string) (*x509.CertPool, error) {
 	if file == "" {
 		return nil, nil
 	}
-	b, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return nil, err
 	}
 	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(b) {
+	if !pool.AppendCertsFromPEM([]byte(text)) {
 		return nil, fmt.Errorf("%s contains no certificate", file)
 	}
 	return pool, nil

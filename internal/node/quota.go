@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 	"unicode/utf8"
 
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus/durable"
+	"github.com/starling-mail/starling/internal/textfile"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/quota"
 )
@@ -43,15 +43,14 @@ func quotaNotice(c *config.Config) (*quota.Notice, error) {
 	if c.Quota.WarningMessage == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(c.Quota.WarningMessage)
+	text, err := textfile.Read(c.Quota.WarningMessage)
 	if err != nil {
 		return nil, fmt.Errorf("quota.warning_message: %w", err)
 	}
-	text = bytes.TrimPrefix(text, []byte("\ufeff")) // editors on Windows add it
-	if !utf8.Valid(text) {
+	if !utf8.ValidString(text) {
 		return nil, fmt.Errorf("quota.warning_message: %s is not in UTF-8: save it in this encoding", c.Quota.WarningMessage)
 	}
-	notice, err := quota.ParseNotice(string(text))
+	notice, err := quota.ParseNotice(text)
 	return notice, atKey("quota.warning_message: "+c.Quota.WarningMessage, err)
 }
 

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 // A List is a list of users as people keep them: CSV, an Excel workbook, JSON, or another text.
@@ -237,9 +239,7 @@ func readAll(r io.Reader) ([]byte, error) {
 	return b, err
 }
 
-func splitLines(b []byte) []string {
-	return strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plainText(b)), "\n")
-}
+func splitLines(b []byte) []string { return strings.Split(textfile.Decode(b), "\n") }
 
 func isJSON(b []byte) bool {
 	b = bytes.TrimLeft(bytes.TrimPrefix(b, []byte("\ufeff")), " \t\r\n")

@@ -4,14 +4,11 @@
 package table
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	textunicode "golang.org/x/text/encoding/unicode"
 )
 
 // Delimiters are the possible separators of columns.
@@ -24,21 +21,6 @@ func Lines(r io.Reader) ([]string, error) {
 		return nil, err
 	}
 	return splitLines(b), nil
-}
-
-// plainText converts UTF-16 to UTF-8, and removes the byte-order mark. Excel calls a file in UTF-16
-// "Unicode text". Without a byte-order mark, the zero in the first letter shows the order.
-func plainText(b []byte) string {
-	order := textunicode.BigEndian
-	switch {
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe}), len(b) > 1 && b[0] != 0 && b[1] == 0:
-		order = textunicode.LittleEndian
-	case bytes.HasPrefix(b, []byte{0xfe, 0xff}), len(b) > 1 && b[0] == 0 && b[1] != 0:
-	default:
-		return strings.TrimPrefix(string(b), "\ufeff")
-	}
-	text, _ := textunicode.UTF16(order, textunicode.UseBOM).NewDecoder().Bytes(b[:len(b)&^1]) // replaces invalid characters
-	return string(text)
 }
 
 // Blank reports whether a line has no content. This includes lines with only delimiters, which are
