@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,6 +20,9 @@ import (
 
 // binary is the path of the tested imapd, built by TestMain.
 var binary string
+
+// watchMails, if not 0, is the size of TestWatchFaults.
+var watchMails, _ = strconv.Atoi(os.Getenv("STARLING_WATCH_MAILS"))
 
 const (
 	user     = "ada@example.org"
@@ -66,7 +70,7 @@ func serve(t *testing.T, n *node.Node) {
 		t.Fatal(err)
 	}
 	// If the test hangs, make the node print its goroutines and end.
-	watchdog := time.AfterFunc(patience+soak(), func() { n.Signal(syscall.SIGQUIT) })
+	watchdog := time.AfterFunc(patience+soak()+time.Duration(watchMails)*time.Second, func() { n.Signal(syscall.SIGQUIT) })
 	t.Cleanup(func() {
 		watchdog.Stop()
 		if err := n.Close(); err != nil {

@@ -7,20 +7,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"net/netip"
 	"net/url"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/emersion/go-imap/v2/imapclient"
-
 	"github.com/starling-mail/starling/e2e/cyrus"
 	"github.com/starling-mail/starling/e2e/dovecot"
+	"github.com/starling-mail/starling/e2e/netns"
 	"github.com/starling-mail/starling/e2e/node"
 	"github.com/starling-mail/starling/e2e/relay"
 )
@@ -28,23 +31,20 @@ import (
 // A watchedServer is the upstream of TestWatchFaults.
 type watchedServer struct {
 	address string // for the nodes
-	deliver func(user, text string) error
+	// dial returns a connection that delivers to a user.
+	dial    func(user string) (deliver func(text string) error, c io.Closer, err error)
 	crash   func()
 	restart func(context.Context) error
 }
 
 func watchedDovecot(t *testing.T, host, hints string, users []string) watchedServer {
-	d := startUpstream(t, dovecot.Config{Host: host, Services: true, Metadata: true, Master: "master", Hints: hints}, users...)
+	d := startUpstream(t, dovecot.Config{Host: host, Services: true, Metadata: true, Master: "master", Hints: hints, NoSync: true}, users...)
 	for _, name := range users {
 		annotate(t, d, name, name)
 	}
-	return watchedServer{d.IMAP, func(user, text string) error {
+	return watchedServer{d.IMAP, func(user string) (func(string) error, io.Closer, error) {
 		l, err := dialLMTP(d.LMTP)
-		if err != nil {
-			return err
-		}
-		defer l.Close()
-		return l.deliverTo(user, text)
+		return func(text string) error { return l.deliverTo(user, text) }, l, err
 	}, func() { d.Crash() }, d.Restart}
 }
 
@@ -58,37 +58,33 @@ func watchedCyrus(t *testing.T, host string, users []string) watchedServer {
 	r, err := relay.Listen(host, c.IMAP, relay.Faults{})
 	must(t, err)
 	t.Cleanup(func() { r.Close() })
-	return watchedServer{r.Addr(), func(user, text string) error {
-		client, err := imapclient.DialInsecure(c.IMAP, nil)
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		if err := client.Login(user, password).Wait(); err != nil {
-			return err
-		}
-		cmd := client.Append("INBOX", int64(len(text)), nil)
-		_, err = cmd.Write([]byte(text))
-		err = cmp.Or(err, cmd.Close())
-		_, waitErr := cmd.Wait()
-		return cmp.Or(err, waitErr)
+	return watchedServer{r.Addr(), func(user string) (func(string) error, io.Closer, error) {
+		client, err := imapLogin(c.IMAP, user, password)
+		return func(text string) error {
+			cmd := client.Append("INBOX", int64(len(text)), nil)
+			_, err := cmd.Write([]byte(text))
+			err = cmp.Or(err, cmd.Close())
+			_, waitErr := cmd.Wait()
+			return cmp.Or(err, waitErr)
+		}, client, err
 	}, func() { must(t, c.Crash()) }, c.Restart}
 }
 
 // TestWatchFaults delivers mail to a server while the three nodes that watch it, and the server itself,
 // are killed and cut off. Each mail must be reported under one ID, and no old one. Half of the accounts
-// are watched by IDLE. STARLING_WATCH_MAILS sets the number of mails.
+// are watched by IDLE. With STARLING_WATCH_MAILS, the number of mails, each server meets all faults.
+// Otherwise the servers share them.
 func TestWatchFaults(t *testing.T) {
-	mails, _ := strconv.Atoi(cmp.Or(os.Getenv("STARLING_WATCH_MAILS"), "70"))
+	t.Parallel()
 	for _, server := range []string{"dovecot", "dovecot with OX", "cyrus"} {
 		t.Run(server, func(t *testing.T) {
 			t.Parallel()
-			watchFaults(t, server, mails)
+			watchFaults(t, server)
 		})
 	}
 }
 
-func watchFaults(t *testing.T, server string, mails int) {
+func watchFaults(t *testing.T, server string) {
 	network, spots := apart(t, 3)
 	users := []string{"u0", "u1", "u2", "u3"}
 	upstream := map[string]any{"tls": "none", "plaintext": true, "users": []string{"*"}, "keepalive_timeout": "3s", "dial_timeout": "1s", "backoff_max": "500ms"}
@@ -100,12 +96,12 @@ func watchFaults(t *testing.T, server string, mails int) {
 	case "dovecot":
 		s, watch["password"] = watchedDovecot(t, network.Outside(), "", users), password
 	default:
-		s = watchedDovecot(t, network.Outside(), "http://"+network.Machines[1].Addr+":8993/hint", users)
+		s = watchedDovecot(t, network.Outside(), balanceHints(t, network), users)
 		upstream["login"], upstream["master_user"], upstream["master_password"] = "master", "master", password
 	}
 	upstream["address"] = s.address
 	for _, name := range users {
-		must(t, s.deliver(name, mail("old")))
+		s.deliver(t.Context(), name, 1, func() string { return "old" })
 	}
 	log := newNoticeLog(t, network.Outside())
 	settings := stormSettings(t, socketDatabase(t))
@@ -118,16 +114,16 @@ func watchFaults(t *testing.T, server string, mails int) {
 	log.awaitKind(t, len(users), "watch.started")
 
 	var accepted []string
-	attempts := 0
-	deliver := func(count int) {
-		for count += len(accepted); len(accepted) < count && t.Context().Err() == nil; attempts++ {
-			subject := fmt.Sprint("mail ", attempts)
-			if s.deliver(users[attempts%len(users)], mail(subject)) == nil {
-				accepted = append(accepted, subject)
-			} else {
-				pause(t.Context(), 50*time.Millisecond)
-			}
+	var attempts atomic.Int64
+	subject := func() string { return fmt.Sprint("mail ", attempts.Add(1)) }
+	deliver := func(each int) {
+		lists := make([][]string, len(users))
+		var all sync.WaitGroup
+		for i, name := range users {
+			all.Go(func() { lists[i] = s.deliver(t.Context(), name, each, subject) })
 		}
+		all.Wait()
+		accepted = append(accepted, slices.Concat(lists...)...)
 	}
 	awaitAll := func(when string) {
 		within(t, soon, "all mail is reported "+when, func() bool {
@@ -152,16 +148,17 @@ func watchFaults(t *testing.T, server string, mails int) {
 	startHit, heal := func() { must(t, nodes[hit].Start(t.Context())) }, func() { must(t, network.Lose(nil)) }
 	faults := []struct {
 		name        string
+		server      string // in the small form
 		begin, end  func()
 		reportsStop bool // until the fault ends
 	}{
-		{"the leader is killed", func() { hit = leader(); nodes[hit].Kill() }, startHit, false},
-		{"the server is killed", func() { s.crash(); must(t, s.restart(t.Context())) }, func() {}, false},
-		{"a firewall forgets the connections", func() { must(t, network.Forget(address)) }, heal, false},
-		{"the leader is cut off from the server", func() { must(t, network.Separate(address, leader())) }, heal, false},
-		{"the nodes are cut off from each other", func() { must(t, network.Lose(func(int, int) int { return 100 })) }, heal, false},
-		{"all nodes are cut off from the server", func() { must(t, network.Separate(address, 0, 1, 2)) }, heal, true},
-		{"all nodes are killed", func() {
+		{"the leader is killed", "dovecot with OX", func() { hit = leader(); nodes[hit].Kill() }, startHit, false},
+		{"the server is killed", "cyrus", func() { s.crash(); must(t, s.restart(t.Context())) }, func() {}, false},
+		{"a firewall forgets the connections", "dovecot", func() { must(t, network.Forget(address)) }, heal, false},
+		{"the leader is cut off from the server", "cyrus", func() { must(t, network.Separate(address, leader())) }, heal, false},
+		{"the nodes are cut off from each other", "dovecot with OX", func() { must(t, network.Lose(func(int, int) int { return 100 })) }, heal, false},
+		{"all nodes are cut off from the server", "dovecot", func() { must(t, network.Separate(address, 0, 1, 2)) }, heal, true},
+		{"all nodes are killed", "dovecot with OX", func() {
 			for _, n := range nodes {
 				n.Kill()
 			}
@@ -171,19 +168,25 @@ func watchFaults(t *testing.T, server string, mails int) {
 			}
 		}, true},
 	}
-	for i, f := range faults {
-		count, begun := mails*(i+1)/len(faults)-len(accepted), time.Now()
-		deliver(count / 4)
+	quarter := max(1, (watchMails-1)/(4*len(faults)*len(users))+1) // of a user's mails during one fault
+	for _, f := range faults {
+		if watchMails == 0 && f.server != server {
+			continue
+		}
+		begun := time.Now()
+		deliver(quarter)
 		var delivering sync.WaitGroup
-		delivering.Go(func() { deliver(count / 2) })
+		delivering.Go(func() { deliver(2 * quarter) })
 		f.begin()
 		delivering.Wait()
-		if deliver(count - count/4 - count/2); !f.reportsStop {
+		deliver(quarter)
+		delivered := time.Since(begun)
+		if !f.reportsStop {
 			awaitAll("while " + f.name)
 		}
 		f.end()
 		awaitAll("after " + f.name)
-		t.Logf("%s: %v", f.name, time.Since(begun).Round(time.Millisecond))
+		t.Logf("%s: delivered after %.1f s, reported after %.1f s", f.name, delivered.Seconds(), time.Since(begun).Seconds())
 	}
 	ids := map[string]string{}
 	for _, n := range log.matching(func(n notice) bool { return n.Added != "" }) {
@@ -193,6 +196,18 @@ func watchFaults(t *testing.T, server string, mails int) {
 		ids[n.subject()] = n.ID
 	}
 	t.Logf("%d mails accepted, %d reported", len(accepted), len(ids))
+}
+
+// balanceHints returns the URL of a load balancer, which passes each hint to one node in turn. If
+// Dovecot sent them to a node that is down, each delivery would wait for seconds.
+func balanceHints(t *testing.T, network *netns.Network) string {
+	var turn atomic.Int64
+	server := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		m := network.Machines[turn.Add(1)%int64(len(network.Machines))]
+		r.SetURL(&url.URL{Scheme: "http", Host: m.Addr + ":8993"})
+	}, ErrorHandler: func(http.ResponseWriter, *http.Request, error) {}}) // the hint is lost
+	t.Cleanup(server.Close)
+	return server.URL + "/hint"
 }
 
 // socketDatabase starts PostgreSQL on a Unix socket, which nodes in all network namespaces can reach.
@@ -205,4 +220,24 @@ func socketDatabase(t *testing.T) (dsn string) {
 	must(t, err)
 	u.RawQuery, u.Host = url.Values{"host": {folder}, "port": {u.Port()}}.Encode(), ""
 	return u.String()
+}
+
+// deliver returns when the server has accepted count mails for a user, with their subjects.
+func (s watchedServer) deliver(ctx context.Context, user string, count int, subject func() string) (accepted []string) {
+	for len(accepted) < count && ctx.Err() == nil {
+		send, c, err := s.dial(user)
+		if err != nil {
+			pause(ctx, 50*time.Millisecond)
+			continue
+		}
+		for len(accepted) < count {
+			text := subject()
+			if send(mail(text)) != nil {
+				break
+			}
+			accepted = append(accepted, text)
+		}
+		c.Close()
+	}
+	return accepted
 }
