@@ -33,7 +33,8 @@ func watching(imapd string) []scene {
 			figure("lmtp_ms", "from a delivery through Starling's LMTP to the webhook, ms"),
 			figure("ox_ms", "from a delivery with a hint of Dovecot, ms"),
 			figure("idle_ms", "from a delivery that only IDLE shows, ms"),
-			figure("busy_ms", "through LMTP, while 100,000 accounts are compared, ms"),
+			figure("phone_ms", "from a delivery through LMTP to a phone's notice (ntfy), ms"),
+			figure("busy_ms", "through LMTP to the webhook, while 100,000 accounts are compared, ms"),
 			figure("connections", "100,000 accounts: most connections to the server"),
 			figure("kib", "100,000 accounts: memory for each, KiB"),
 			figure("cpu_ms", "first look at an account: the node's CPU time, ms"),
@@ -46,12 +47,13 @@ type watchLab struct {
 	users              []string
 	dovecot            *dovecot.Server
 	started            chan struct{}
-	told               chan time.Time
+	told, noticed      chan time.Time // the webhook, the phone
+	phone              bool           // median waits for notices too
 	mails              int
 }
 
 func measureWatches(ctx context.Context, imapd string) (_ map[string]float64, err error) {
-	l := &watchLab{imapd: imapd, started: make(chan struct{}, manyWatched), told: make(chan time.Time, 1)}
+	l := &watchLab{imapd: imapd, started: make(chan struct{}, manyWatched), told: make(chan time.Time, 1), noticed: make(chan time.Time, 1)}
 	for i := range manyWatched {
 		l.users = append(l.users, fmt.Sprintf(userPattern+"@example.org", i+1))
 	}
@@ -71,6 +73,8 @@ func measureWatches(ctx context.Context, imapd string) (_ map[string]float64, er
 		var e struct{ Kind string }
 		if json.NewDecoder(r.Body).Decode(&e); e.Kind == "watch.started" {
 			l.started <- struct{}{}
+		} else if r.URL.Path == "/ntfy/" {
+			l.noticed <- time.Now()
 		} else {
 			l.told <- time.Now()
 		}
@@ -84,6 +88,13 @@ func measureWatches(ctx context.Context, imapd string) (_ map[string]float64, er
 			figures["ox_ms"], err = l.median(ctx, l.dovecot.LMTP, l.users[1], 21)
 		}
 		few = float64(proc.MeasureMemory([]int{n.PID()}).PSS)
+		if err == nil {
+			_, err = n.Run(ctx, "", "user", "device", "add", l.users[0], "ntfy", "--topic", "bench")
+		}
+		if l.phone = true; err == nil {
+			figures["phone_ms"], err = l.median(ctx, n.LMTP, l.users[0], 5)
+		}
+		l.phone = false
 		return err
 	})
 	err = errors.Join(err, l.with(ctx, 2, 400, func(*node.Node) (err error) {
@@ -116,7 +127,7 @@ func (l *watchLab) with(ctx context.Context, accounts, connections int, f func(*
 	defer os.RemoveAll(dir)
 	nodes, err := node.StartCluster(ctx, l.imapd, dir, 1, node.Settings{
 		"server": {"log_level": "warn"}, "admin": {"listen": l.admin}, "search": {"index": false},
-		"events": {"watch_connections": connections},
+		"events": {"watch_connections": connections}, "push": {"ntfy": []string{l.hook + "/ntfy"}},
 		"upstream": {"dovecot": map[string]any{"address": l.dovecot.IMAP, "tls": "none", "lmtp": l.dovecot.LMTP, "users": []string{"*"},
 			"login": "master", "master_user": "master", "master_password": password}},
 		"watch": {"": map[string]any{"users": l.users[:accounts]}},
@@ -147,7 +158,7 @@ func next[T any](ctx context.Context, c <-chan T) (v T, err error) {
 }
 
 // median delivers mails one after the other, and returns the median time from the server's answer to
-// the webhook's request, in ms.
+// the request for the webhook or the phone, in ms.
 func (l *watchLab) median(ctx context.Context, lmtp, user string, count int) (float64, error) {
 	c, err := textproto.Dial("tcp", lmtp)
 	if err != nil {
@@ -176,6 +187,9 @@ func (l *watchLab) median(ctx context.Context, lmtp, user string, count int) (fl
 		}
 		delivered := time.Now()
 		told, err := next(ctx, l.told)
+		if l.phone && err == nil {
+			told, err = next(ctx, l.noticed)
+		}
 		if err != nil {
 			return 0, err
 		}
