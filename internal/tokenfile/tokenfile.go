@@ -8,7 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +18,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/oauth2/jwt"
 
+	"github.com/starling-mail/starling/internal/textfile"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -55,24 +56,22 @@ const (
 // Open reads a file. Its errors name the path.
 func Open(path string) (*File, error) {
 	f := &File{path: path, sources: map[string]oauth2.TokenSource{}}
-	b, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
-	text := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff"))
-	if !strings.HasPrefix(text, "{") {
+	if !strings.HasPrefix(strings.TrimSpace(text), "{") {
 		_, err := f.line()
 		return f, err
 	}
 	k := &f.keys
-	if err := json.Unmarshal([]byte(text), k); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
+	err = json.Unmarshal([]byte(text), k)
 	k.TokenURL = cmp.Or(k.TokenURL, k.TokenURI)
 	if k.TokenURL == "" && k.Type != "" { // as in all files of Google with a type
 		k.TokenURL = googleTokens
 	}
 	switch {
+	case err != nil:
 	case k.TokenURL == "":
 		err = errors.New(`"token_url" is missing`)
 	case k.Type == "service_account" && (k.ClientEmail == "" || k.PrivateKey == ""):
@@ -89,16 +88,17 @@ func Open(path string) (*File, error) {
 	return f, nil
 }
 
-// line returns the token in the first line of the file.
+// line returns the token in the first line of the file. Other text may be secret, and goes to no server.
 func (f *File) line() (string, error) {
-	b, err := os.ReadFile(f.path)
-	token, _, _ := strings.Cut(string(b), "\n")
-	token = strings.TrimSpace(strings.TrimPrefix(token, "\ufeff"))
-	if err == nil && token == "" {
-		err = fmt.Errorf("%s: the first line is empty", f.path)
+	text, err := textfile.Read(f.path)
+	token, _, _ := strings.Cut(text, "\n")
+	if token = strings.TrimSpace(token); err == nil && !tokenForm.MatchString(token) {
+		return "", fmt.Errorf("%s: the first line is empty, or neither a token nor the start of a JSON object", f.path)
 	}
 	return token, err
 }
+
+var tokenForm = regexp.MustCompile("^[^[:^graph:]\"`{]+$")
 
 // Token returns a valid token for the user. A temporary failure is a *conn.NetworkError.
 func (f *File) Token(ctx context.Context, user string) (string, error) {

@@ -134,3 +134,16 @@ func TestTokenFile(t *testing.T) {
 		}
 	}
 }
+
+// TestOtherText: credentials in an unknown form are not taken for a token.
+func TestOtherText(t *testing.T) {
+	for text, valid := range map[string]bool{"\xff\xfet\x00\n\x00": true, "a.b-c_~+/=\n": true, "// note\n{}": false, "```json\n{}": false} {
+		path := filepath.Join(t.TempDir(), "token")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Open(path); (err == nil) != valid {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
