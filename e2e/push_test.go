@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -156,7 +158,7 @@ func TestApplePush(t *testing.T) {
 	c.command(t, register(unknown, "INBOX"))
 	c = rawConnect(t, nodes[1].IMAP)
 	c.command(t, fmt.Sprintf("LOGIN %q %q", user, administer(t, n, "", "user", "app-password", "add", user, "--name", "Phone")))
-	c.command(t, register(app, "INBOX"))
+	c.command(t, strings.TrimSuffix(register(app, ""), " mailboxes ()")) // means INBOX
 	awaitDevices(t, n, 3)
 
 	administer(t, n, mail("one"), "deliver", user)
@@ -174,8 +176,8 @@ func TestApplePush(t *testing.T) {
 	}
 }
 
-// TestPushForUpstream: devices make mailboxes on Dovecot watched, also after a restart. An Apple
-// device ends when Dovecot refuses its password.
+// TestPushForUpstream: devices make mailboxes on Dovecot watched, also after a restart with another
+// upstream. An Apple device ends when Dovecot refuses its password.
 func TestPushForUpstream(t *testing.T) {
 	t.Parallel()
 	p, push := pushTo(t, 300*24*time.Hour)
@@ -197,6 +199,13 @@ func TestPushForUpstream(t *testing.T) {
 	}
 	c.command(t, "CREATE Work")
 	c.command(t, "LOGOUT")
+	for _, c := range []struct{ user, folder, want string }{
+		{user, "Wrok", "there is no folder Wrok"}, {"typo@example.org", "INBOX", "cannot be read on the upstream"},
+	} {
+		if _, err := n.Run(t.Context(), "", "user", "device", "add", c.user, "ntfy", "--topic", "z", "--folder", c.folder); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s of %s: %v", c.folder, c.user, err)
+		}
+	}
 	administer(t, n, "", "user", "device", "add", user, "ntfy", "--topic", "k3x9", "--folder", "INBOX", "--folder", "Work")
 	within(t, soon, "the mailbox is watched", func() bool {
 		return strings.Count(administer(t, n, "", "events", "watches", "--json"), "next_uid") == 2
@@ -213,9 +222,13 @@ func TestPushForUpstream(t *testing.T) {
 		t.Fatal(err)
 	}
 	arrive("second")
+	text, err := os.ReadFile(n.ConfigFile)
+	must(t, err)
+	must(t, os.WriteFile(n.ConfigFile, regexp.MustCompile(`name = .dovecot.`).ReplaceAll(text, []byte(`name = "moved"`)), 0o600))
 	if err := errors.Join(n.Start(t.Context()), d.SetPassword("ada", "another one")); err != nil {
 		t.Fatal(err)
 	}
+	within(t, soon, "the upstream has another name", func() bool { return strings.Contains(n.Log(), "upstream=moved") })
 	if got := awaitNotice(t, p, "k3x9", "second"); slices.ContainsFunc(got, func(n phone.Notice) bool { return n.Title != "New mail" || strings.Contains(n.Text, "old") }) {
 		t.Errorf("ntfy got %q", got)
 	}

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -21,6 +22,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapclient"
@@ -33,6 +35,7 @@ import (
 type notice struct {
 	ID, Kind, User, Mailbox, Added, Error string
 	UIDValidity                           uint32
+	Truncated                             bool
 	Message                               map[string]any
 }
 
@@ -47,6 +50,8 @@ type noticeLog struct {
 	mu   sync.Mutex
 	list []notice
 	ids  map[string]bool
+	// While stalled is set, truncated events get 503.
+	stalled atomic.Bool
 }
 
 // newNoticeLog listens on a host.
@@ -62,6 +67,9 @@ func newNoticeLog(t *testing.T, host string) *noticeLog {
 		if json.NewDecoder(r.Body).Decode(&n) != nil {
 			w.WriteHeader(http.StatusBadRequest) // the node was killed
 			return
+		}
+		if n.Truncated && l.stalled.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -296,6 +304,104 @@ func TestWatch(t *testing.T) {
 	got := slices.DeleteFunc(log.added(), func(s string) bool { return s == "INBOX 1 for bob" }) // old if it came in the second of the start
 	if want := []string{"INBOX 2 first", "INBOX 3 second", "INBOX 4 third", "INBOX 5 fourth", "INBOX 6 fifth"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// TestWatchAfterStop: a change that has waited for a webhook through a restart repeats no mail, even if
+// the list of watched users takes long to read. A message that Dovecot cannot read holds up no other.
+func TestWatchAfterStop(t *testing.T) {
+	t.Parallel()
+	d, log := startUpstream(t, dovecot.Config{Services: true}, "ada"), newNoticeLog(t, "127.0.0.1")
+	slow, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer slow.Close()
+	go func() {
+		for c, err := slow.Accept(); err == nil; c, err = slow.Accept() {
+			time.AfterFunc(500*time.Millisecond, func() { c.Close() })
+		}
+	}()
+	n := nodeBefore(t, d, node.Settings{
+		"events": {"watch_interval": "1d", "retry_base": "50ms", "retry_max": "100ms"},
+		"auth": {"source": []map[string]any{{"name": "slow", "kind": "ldap", "url": "ldap://" + slow.Addr().String(),
+			"base": "dc=example", "filter": "(mail={user})", "name_attribute": "mail"}}},
+		"webhook": {"all": log.table(true, "messages")},
+		"watch": {"1": map[string]any{"users": []string{user}, "password": password},
+			"2": map[string]any{"source": "slow", "query": "(mail=*)", "password": password}},
+	}, nil)
+	following := func(n notice) bool { return n.Truncated }
+	log.stalled.Store(true) // so the later changes of the mailbox wait
+	serve(t, n)
+	log.await(t, 1, "the mailbox is followed", following)
+	deliverAt(t, d.LMTP, "ada", mail("first"))
+	log.awaitMail(t, "INBOX", "first")
+	must(t, n.Close())
+
+	for _, subject := range []string{"second", "damaged", "fourth"} {
+		deliverAt(t, d.LMTP, "ada", mail(subject))
+	}
+	files, err := filepath.Glob(filepath.Join(d.Mail("ada"), "*", "*,S=*"))
+	must(t, err)
+	for _, file := range files {
+		if text, _ := os.ReadFile(file); strings.Contains(string(text), "damaged") {
+			must(t, os.Chmod(file, 0))
+		}
+	}
+	log.stalled.Store(false)
+	must(t, n.Start(t.Context()))
+	log.await(t, 2, "the mailbox is followed again", following)
+	log.awaitMail(t, "INBOX", "fourth")
+	if got, want := log.added(), []string{"INBOX 1 first", "INBOX 2 second", "INBOX 3", "INBOX 4 fourth"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// TestWatchRouted: watches reach the server that a lookup names, also under two names of one account,
+// and follow a user from one server of a pool to another. With connections, only IDLE can show the mail.
+func TestWatchRouted(t *testing.T) {
+	t.Parallel()
+	if os.Getuid() != 0 {
+		t.Skip("Dovecot must be started by root")
+	}
+	shared, err := os.MkdirTemp("", "pool") // other users cannot enter the parents of t.TempDir
+	must(t, err)
+	t.Cleanup(func() { os.RemoveAll(shared) })
+	must(t, os.Chmod(shared, 0o755))
+	const alias, pooled = "orders@example.org", "bob@pool.example"
+	var servers []*dovecot.Server
+	for range 2 {
+		servers = append(servers, startUpstream(t, dovecot.Config{Services: true, Master: "master", NoSync: true, Folder: filepath.Join(shared, "mail")}, "ada", "bob"))
+	}
+	upstream := func(keys map[string]any) map[string]any {
+		maps.Copy(keys, map[string]any{"tls": "none", "strip_domain": true, "login": "master", "master_user": "master", "master_password": password})
+		return keys
+	}
+	place := ":::::::proxy=y nopassword=y host=127.0.0.1 port=" + port(servers[0].IMAP)
+	places := write(t, t.TempDir(), "places", user+place+"\n"+alias+place+" user="+user+"\n")
+	for _, events := range []map[string]any{{"watch_interval": "1d"}, {"watch_interval": "1s", "watch_connections": 0}} {
+		log := newNoticeLog(t, "127.0.0.1")
+		n, err := node.New(binary, t.TempDir(), node.Settings{
+			"events": events,
+			"auth":   {"default_domain": "example.org", "source": []map[string]any{{"name": "places", "kind": "passwd-file", "file": places}}},
+			"upstream": {
+				"found": upstream(map[string]any{"lookup": "places", "users": []string{"*@example.org"}}),
+				"pool":  upstream(map[string]any{"servers": []string{servers[0].IMAP, servers[1].IMAP}, "users": []string{"*@pool.example"}})},
+			"webhook": {"all": log.table(true, "messages.added", "watch")},
+			"watch":   {"": map[string]any{"users": []string{user, alias, pooled}}},
+		})
+		must(t, err)
+		serve(t, n)
+		log.awaitKind(t, 3, "watch.started")
+		deliverAt(t, servers[0].LMTP, "ada", mail("looked up"))
+		within(t, soon, "both names have the mail", func() bool {
+			return strings.Count(administer(t, n, "", "events", "watches", "--json"), "last_mail") == 2
+		})
+		log.awaitMail(t, "INBOX", "looked up")
+		for _, d := range servers {
+			administer(t, n, "", "upstream", "move", pooled, d.IMAP)
+			deliverAt(t, d.LMTP, "bob", mail("at "+port(d.IMAP)))
+			log.awaitMail(t, "INBOX", "at "+port(d.IMAP))
+		}
+		must(t, n.Close())
 	}
 }
 

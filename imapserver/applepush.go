@@ -36,10 +36,11 @@ func (c *conn) applePush() error {
 	if err != nil {
 		return err
 	}
-	names := a.Mailboxes
-	if a.Mailboxes = nil; a.Version == "1" {
+	names, implied := a.Mailboxes, a.Version == "1" || a.Mailboxes == nil
+	if a.Mailboxes = nil; implied {
 		names = []string{mailbox.Inbox}
-	} else {
+	}
+	if a.Version != "1" {
 		a.Version = "2"
 	}
 	var found []string // as the client has written them
@@ -57,7 +58,7 @@ func (c *conn) applePush() error {
 		return err
 	}
 	for _, name := range found {
-		if a.Version != "1" {
+		if !implied {
 			c.enc.Raw(`* XAPPLEPUSHSERVICE "mailbox" `)
 			c.enc.Mailbox(name)
 			c.enc.CRLF()

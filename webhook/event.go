@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -123,12 +124,15 @@ func newEvent(e mailbox.Event) Event {
 			}
 		}
 		out.Since, out.ModSeq = uint64(c.Prev), uint64(c.ModSeq)
-		if !c.Truncated || c.Counts.UIDNext != 0 { // an upstream's hint at possible changes has no counts
+		if !isHint(c) {
 			out.Counts = &Counts{Messages: c.Counts.Messages, Unseen: c.Counts.Unseen, Size: c.Counts.Size, UIDNext: uint32(c.Counts.UIDNext)}
 		}
 	}
 	return out
 }
+
+// isHint reports whether c only says that a node has begun to follow a mailbox on an upstream.
+func isHint(c *mailbox.Change) bool { return c.Truncated && c.Counts.UIDNext == 0 }
 
 func flagsOf(f mailbox.FlagChange) Flags {
 	list := make([]string, 0, 4) // [] rather than null
@@ -168,17 +172,14 @@ func effects(e mailbox.Event) []string {
 		return nil // of a later version
 	}
 	var list []string
-	if len(c.Added) > 0 || c.Truncated {
+	if len(c.Added) > 0 || c.Truncated && !isHint(c) {
 		list = append(list, KindAdded)
 	}
 	if len(c.Expunged) > 0 || c.Truncated {
 		list = append(list, KindExpunged)
 	}
-	changed := c.Truncated
-	for _, f := range c.Flags {
-		changed = changed || f.User.IsZero() && len(uidset.Subtract(f.UIDs, c.Added)) > 0
-	}
-	if changed {
+	ofOlder := func(f mailbox.FlagChange) bool { return f.User.IsZero() && len(uidset.Subtract(f.UIDs, c.Added)) > 0 }
+	if c.Truncated || slices.ContainsFunc(c.Flags, ofOlder) {
 		list = append(list, KindFlags)
 	}
 	return list

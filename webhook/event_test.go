@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -142,9 +143,10 @@ func TestID(t *testing.T) {
 	}
 }
 
-// TestHintHasNoCounts: unknown figures are left out, and not sent as 0.
-func TestHintHasNoCounts(t *testing.T) {
-	if out := newEvent(mailbox.ChangeEvent(&mailbox.Change{Mailbox: inbox, ModSeq: 5, Truncated: true})); !out.Truncated || out.Counts != nil {
-		t.Errorf("%+v", out)
+// TestHint: the start of following a mailbox is no news of added messages, and has no counts.
+func TestHint(t *testing.T) {
+	e := mailbox.ChangeEvent(&mailbox.Change{Mailbox: inbox, ModSeq: 5, Truncated: true})
+	if out := newEvent(e); !out.Truncated || out.Counts != nil || !slices.Equal(effects(e), []string{KindExpunged, KindFlags}) {
+		t.Errorf("%+v: %q", out, effects(e))
 	}
 }

@@ -138,16 +138,13 @@ func (h *Hook) sendEach(ctx context.Context, e mailbox.Event, id string) error {
 	if last, ok := h.sent.Load(id); ok {
 		e = only(e, func(uids imap.UIDSet) imap.UIDSet { return uidset.Above(uids, last.(imap.UID)) })
 	}
-	for out, err := range h.o.Names.NewMessages(ctx, e, false) {
+	return h.o.Names.NewMessages(ctx, e, false, func(out Event) error {
+		err := h.send(ctx, out)
 		if err == nil {
-			err = h.send(ctx, out)
+			h.sent.Store(id, imap.UID(out.Message.UID))
 		}
-		if err != nil {
-			return err
-		}
-		h.sent.Store(id, imap.UID(out.Message.UID))
-	}
-	return nil
+		return err
+	})
 }
 
 // chooses reports whether an event with these effects is to be sent. A configured kind chooses

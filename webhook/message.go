@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"iter"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -41,6 +40,9 @@ type Upstreams interface {
 // MessageEvent returns the event about one new message. Its ID follows from the parameter key and
 // the UID.
 func MessageEvent(e Event, key string, m Message, flags mailbox.Flags) Event {
+	if _, err := m.Received.MarshalText(); err != nil { // JSON has no form for some years
+		m.Received = time.Time{}
+	}
 	sum := sha256.Sum256(fmt.Append(nil, key, " ", m.UID))
 	added := mailbox.FlagChange{UIDs: uidset.Of(imap.UID(m.UID)), Flags: flags}
 	e.ID, e.Kind, e.Message = hex.EncodeToString(sum[:16]), KindMessages, &m
@@ -81,23 +83,15 @@ func (n *Names) watched(ctx context.Context, e mailbox.Event, out Event) (bool, 
 // describeBatch is the number of messages that are read at a time.
 const describeBatch = 50
 
-// NewMessages yields an Event with a Message for each new message that e reports, or only for those
-// that have arrived. An error ends the loop.
-func (n *Names) NewMessages(ctx context.Context, e mailbox.Event, onlyArrived bool) iter.Seq2[Event, error] {
-	return func(yield func(Event, error) bool) {
-		tell := func(out Event) bool {
-			return out.Message == nil || onlyArrived && !out.Message.Arrived || yield(out, nil)
+// NewMessages calls tell with an Event for each new message that e reports, or only for those that
+// have arrived. It stops at the first error.
+func (n *Names) NewMessages(ctx context.Context, e mailbox.Event, onlyArrived bool, tell func(Event) error) error {
+	if e.Change == nil { // perhaps the report of a watch
+		if out := newEvent(e); out.Message != nil && (out.Message.Arrived || !onlyArrived) {
+			return tell(out)
 		}
-		if e.Change == nil {
-			tell(newEvent(e))
-		} else if err := n.eachAdded(ctx, e, onlyArrived, tell); err != nil {
-			yield(Event{}, err)
-		}
+		return nil
 	}
-}
-
-// eachAdded calls tell for the messages that a Change has added, until it returns false.
-func (n *Names) eachAdded(ctx context.Context, e mailbox.Event, onlyArrived bool, tell func(Event) bool) error {
 	c, remote := e.Change, n.store.Traits(e.Account).Relay != nil
 	if len(c.Added) == 0 || onlyArrived && !remote && !c.Delivered {
 		return nil
@@ -135,8 +129,10 @@ func (n *Names) eachAdded(ctx context.Context, e mailbox.Event, onlyArrived bool
 					flags = f.Flags
 				}
 			}
-			if !tell(MessageEvent(out, out.ID, m, flags)) {
-				return nil
+			if m.Arrived || !onlyArrived {
+				if err := tell(MessageEvent(out, out.ID, m, flags)); err != nil {
+					return err
+				}
 			}
 		}
 	}

@@ -61,9 +61,7 @@ func TestDescribeEach(t *testing.T) {
 	if !slices.Equal(got, want) || r.got[1].ID != r.got[2].ID || r.got[0].ID == r.got[1].ID {
 		t.Errorf("%q, want %q", got, want)
 	}
-	for out := range h.o.Names.NewMessages(ctx, e, true) {
-		t.Errorf("%+v has arrived", out)
-	}
+	must(h.o.Names.NewMessages(ctx, e, true, func(out Event) error { return fmt.Errorf("%+v has arrived", out) }))
 }
 
 type allWatched struct{ Upstreams }
@@ -86,5 +84,15 @@ func TestWatchedChange(t *testing.T) {
 	}
 	if len(r.got) != 2 || r.got[0].Added != "" || r.got[0].Flags != nil || r.got[0].Expunged != "1" || r.got[1].Added != "2" || r.got[1].Message != nil {
 		t.Errorf("%+v", r.got)
+	}
+}
+
+// TestOddYears: a date that JSON cannot hold does not cost the event.
+func TestOddYears(t *testing.T) {
+	for _, year := range []int{-1, 10000} {
+		m := Message{UID: 1, Received: time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)}
+		if out := newEvent(MessageEvent(Event{}, "", m, mailbox.Flags{}).Report(ada, inbox)); out.Added != "1" {
+			t.Errorf("%d: %+v", year, out)
+		}
 	}
 }

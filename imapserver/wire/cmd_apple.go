@@ -9,7 +9,7 @@ type ApplePush struct {
 	AccountID string // names the mail account on the device
 	Token     string // names the device at Apple
 	Subtopic  string
-	Mailboxes []string
+	Mailboxes []string // nil without the key
 }
 
 // maxPushMailboxes limits the mailboxes of one XAPPLEPUSHSERVICE.
@@ -29,6 +29,7 @@ func (d *Decoder) ApplePush() (a ApplePush, err error) {
 		case "aps-subtopic":
 			a.Subtopic = d.spAString()
 		case "mailboxes":
+			a.Mailboxes = []string{}
 			d.sp()
 			d.list(true, func() {
 				d.needRoom(len(a.Mailboxes), maxPushMailboxes, "mailboxes")

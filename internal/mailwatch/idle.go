@@ -2,6 +2,7 @@ package mailwatch
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -11,27 +12,27 @@ import (
 // An idler keeps an account open and its mailboxes watched, as a client in IDLE would. So real
 // clients share the connections that watch the mailboxes.
 type idler struct {
-	w     *Watcher
-	name  string
-	user  mailbox.User
-	cost  int // connections: one for each mailbox, one for looks, and one with which listeners find names
-	stops map[mailbox.ID]func()
-	ended atomic.Bool // it must log in again
+	w       *Watcher
+	account *account
+	user    mailbox.User
+	cost    int // connections: one for each mailbox, one for looks, and one with which listeners find names
+	stops   map[mailbox.ID]func()
+	ended   atomic.Bool // it must log in again
 }
 
 // Revoked implements mailbox.CredentialHolder.
 func (i *idler) Revoked(*mailbox.Error) {
 	i.ended.Store(true)
-	i.w.Hint(i.name)
+	i.w.Hint(i.account.user)
 }
 
 // LogOut makes the watch of an account log in again, like the account's clients.
 func (w *Watcher) LogOut(id mailbox.AccountID) {
 	w.mu.Lock()
-	i := w.idling[id]
-	w.mu.Unlock()
-	if i != nil {
-		i.Revoked(nil)
+	defer w.mu.Unlock()
+	for _, i := range w.idling[id] {
+		i.ended.Store(true)
+		w.start(i.account, w.hinted)
 	}
 }
 
@@ -41,8 +42,8 @@ func (w *Watcher) OnEvents(events []mailbox.Event) {
 	defer w.mu.Unlock()
 	for _, e := range events {
 		if c := e.Change; e.Kind != mailbox.EventWatched && (c == nil || c.Truncated || len(c.Added) > 0) {
-			if i := w.idling[e.Account]; i != nil && w.accounts[i.name] != nil {
-				w.start(w.accounts[i.name], w.hinted)
+			for _, i := range w.idling[e.Account] {
+				w.start(i.account, w.hinted)
 			}
 		}
 	}
@@ -52,9 +53,9 @@ func (w *Watcher) OnEvents(events []mailbox.Event) {
 func (w *Watcher) OnLoss() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, i := range w.idling {
-		if a := w.accounts[i.name]; a != nil {
-			w.start(a, w.hinted)
+	for _, list := range w.idling {
+		for _, i := range list {
+			w.start(i.account, w.hinted)
 		}
 	}
 }
@@ -62,7 +63,7 @@ func (w *Watcher) OnLoss() {
 // adjustIdler gives the account an idler if this node leads and has connections left, and takes an
 // outdated one away.
 func (l *look) adjustIdler(ctx context.Context) error {
-	i := &idler{w: l.Watcher, name: l.user, cost: len(l.names) + 2}
+	i := &idler{w: l.Watcher, account: l.account, cost: len(l.names) + 2}
 	l.mu.Lock()
 	wanted := l.leading && l.names != nil
 	l.mu.Unlock()
@@ -84,7 +85,7 @@ func (l *look) adjustIdler(ctx context.Context) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.idler, l.idling[i.user.Account] = i, i
+	l.idler, l.idling[i.user.Account] = i, append(l.idling[i.user.Account], i)
 	l.again = l.again || !l.leading // setLeading has not seen i
 	return nil
 }
@@ -109,7 +110,10 @@ func (l *look) endIdler() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.idler = nil
-	delete(l.idling, i.user.Account)
+	l.idling[i.user.Account] = slices.DeleteFunc(l.idling[i.user.Account], func(other *idler) bool { return other == i })
+	if len(l.idling[i.user.Account]) == 0 {
+		delete(l.idling, i.user.Account)
+	}
 }
 
 // watch replaces the watched mailboxes. Those that stay are watched without a gap.

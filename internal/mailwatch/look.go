@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -57,7 +58,7 @@ func (l *look) run(ctx context.Context) (more bool, err error) {
 	switch {
 	case err != nil:
 	case l.idler == nil:
-		err = l.o.Route(ctx, l.user, func(login upstream.RoutedLogin) error { return l.o.Store.Peek(ctx, login, compare) })
+		err = l.peek(ctx, l.user, compare)
 	default:
 		if err = l.o.Store.PeekOpen(ctx, l.idler.user.Account, compare); err != nil {
 			l.endIdler()
@@ -71,7 +72,7 @@ func (l *look) run(ctx context.Context) (more bool, err error) {
 		}
 	}
 	fault := cmp.Or(err, l.fault)
-	if !Temporary(fault) || !l.patient {
+	if !temporary(fault) || !l.patient {
 		l.noteFault(fault)
 	}
 	if err := l.save(ctx, stored); err != nil {
@@ -84,6 +85,11 @@ func (l *look) run(ctx context.Context) (more bool, err error) {
 		l.looked = begun
 	}
 	return l.more, fault
+}
+
+// peek calls f on a connection of its own.
+func (w *Watcher) peek(ctx context.Context, user string, f func(*upstream.Peeker) error) error {
+	return w.o.Route(ctx, user, func(login upstream.RoutedLogin) error { return w.o.Store.Peek(ctx, login, f) })
 }
 
 // begin starts with the stored state. It keeps the positions of mailboxes that this node does not
@@ -126,7 +132,7 @@ func (l *look) compareMailbox(ctx context.Context, p *upstream.Peeker, name stri
 	valid := at.UIDValidity == box.UIDValidity && at.Next <= top
 	var uids imap.UIDSet
 	if low := cmp.Or(at.LastUID, at.Next); valid && low < top {
-		if uids, err = p.Open(ctx, &box, imap.UIDSet{{Start: low, Stop: top - 1}}); err != nil {
+		if uids, err = p.Open(ctx, &box, imap.UIDSet{{Start: low, Stop: top - 1}}, time.Time{}); err != nil {
 			return err
 		}
 	}
@@ -154,18 +160,30 @@ func (l *look) compareMailbox(ctx context.Context, p *upstream.Peeker, name stri
 		l.report(event, box.ID)
 		l.resets, l.state.LastReset = l.resets+1, time.Now().UTC()
 	}
-	at.ID = box.ID.String()
+	if id := box.ID.String(); !strings.HasPrefix(at.IDs, id) {
+		at.IDs = fmt.Sprintf("%.300s", id+" "+at.IDs)
+	}
 	if l.state.Positions[name] = at; len(uids) == 0 {
 		return nil // the position stays: a message may become visible later than its UID
 	}
-	more := uidset.Count(uids) > batch
-	for uids = range uidset.Chunks(uids, batch) {
+	// A damaged message must not hold up later ones, though Dovecot ends the connection for it. So
+	// after a failure the messages are read singly, and one that fails repeatedly is reported as missing.
+	size := uint32(batch)
+	if l.misreads[name] > 0 {
+		size = 1
+	}
+	more := uidset.Count(uids) > size
+	for uids = range uidset.Chunks(uids, size) {
 		break
 	}
-	found, err := p.Fetch(ctx, uids, true)
-	if err != nil {
-		return err
+	var found map[imap.UID]*upstream.Peeked
+	if l.misreads[name] < patience {
+		if found, err = p.Fetch(ctx, uids, true); err != nil {
+			l.misreads[name]++
+			return &mailbox.Error{Kind: mailbox.Unavailable, Op: "UID " + uids.String(), Err: err}
+		}
 	}
+	delete(l.misreads, name)
 	event.SpecialUse, event.Counts = box.SpecialUse, &webhook.Counts{Messages: box.Counts.Messages, Unseen: box.Counts.Unseen, Size: box.Counts.Size, UIDNext: uint32(top)}
 	for _, uid := range uidset.List(uids) {
 		m := cmp.Or(found[uid], &upstream.Peeked{UID: uid})
@@ -194,16 +212,12 @@ func receivedAfter(ctx context.Context, p *upstream.Peeker, box *mailstore.Info,
 	if box.Counts.Messages == 0 || at.Next >= box.Counts.UIDNext {
 		return nil, nil
 	}
-	all, err := p.Open(ctx, box, imap.UIDSet{{Start: at.Next, Stop: box.Counts.UIDNext - 1}})
-	if err != nil {
-		return nil, err
-	}
-	recent, err := p.Since(ctx, at.At)
+	recent, err := p.Open(ctx, box, imap.UIDSet{{Start: at.Next, Stop: box.Counts.UIDNext - 1}}, at.At)
 	if err != nil {
 		return nil, err
 	}
 	var list imap.UIDSet
-	for uids := range uidset.Chunks(uidset.Intersect(all, recent), 10*batch) {
+	for uids := range uidset.Chunks(recent, 10*batch) {
 		found, err := p.Fetch(ctx, uids, false)
 		if err != nil {
 			return nil, err
@@ -226,7 +240,7 @@ func (l *look) noteFault(fault error) {
 	case fault == nil && !s.Started:
 		s.Started, s.Error, s.Since = true, "", time.Now().UTC()
 		l.report(webhook.Event{Kind: webhook.KindWatchStarted}, mailbox.ID{})
-	case fault != nil && (s.Error == "" || !Temporary(fault) && s.Error != text):
+	case fault != nil && (s.Error == "" || !temporary(fault) && s.Error != text):
 		s.Started, s.Error, s.Since = false, text, time.Now().UTC()
 		l.report(webhook.Event{Kind: webhook.KindWatchFailed, Error: s.Error}, mailbox.ID{})
 	}

@@ -55,7 +55,7 @@ func (s *Single) Run(parent context.Context) (err error) {
 	var old state
 	if account := upstream.AccountID(s.Dialer.Addr, s.User).String(); len(s.value) > 0 &&
 		(json.Unmarshal(s.value, &old) != nil || old.Positions == nil || old.Account != "" && old.Account != account) {
-		return fmt.Errorf("%s is not the state of %s at %s", s.State, s.User, s.Dialer.Addr)
+		return fmt.Errorf("%s is damaged, or is not the state of %s at %s", s.State, s.User, s.Dialer.Addr)
 	}
 	ctx, fail := context.WithCancelCause(parent)
 	defer fail(nil)
@@ -76,7 +76,7 @@ func (s *Single) Run(parent context.Context) (err error) {
 		Route: func(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) error {
 			auth, err := s.Login(ctx, caps)
 			if err != nil {
-				return TokenFault(err)
+				return err
 			}
 			return connect(upstream.RoutedLogin{Upstream: server.Name, Name: user, User: user, Account: user, Login: pool.Login{Auth: auth}})
 		}})
@@ -93,14 +93,6 @@ func (s *Single) Run(parent context.Context) (err error) {
 		return context.Cause(ctx)
 	}
 	return nil
-}
-
-// TokenFault gives an error of package tokenfile its kind.
-func TokenFault(err error) error {
-	if _, temporary := errors.AsType[*conn.NetworkError](err); temporary {
-		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "login", Err: err}
-	}
-	return err
 }
 
 // EntriesOf implements Entries.

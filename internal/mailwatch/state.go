@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -37,7 +38,7 @@ type state struct {
 
 // A position divides the reported messages of a mailbox from the new ones.
 type position struct {
-	ID          string    `json:"id,omitempty"`
+	IDs         string    `json:"ids,omitempty"`         // the mailbox's latest ones: events may wait until after a reset
 	UIDValidity uint32    `json:"uidvalidity,omitempty"` // 0 until a look has succeeded
 	Next        imap.UID  `json:"next_uid,omitempty"`
 	At          time.Time `json:"at"`                  // all mail before this time is reported or old
@@ -104,12 +105,23 @@ func (w *Watcher) Watched(ctx context.Context, user, name string, e mailbox.Even
 	}
 	s, _, err := w.load(ctx, user)
 	for _, watched := range names {
-		if p := s.Positions[watched]; watched == name || name == "" && p.ID == e.Mailbox.String() {
+		if p := s.Positions[watched]; watched == name || name == "" && strings.Contains(p.IDs, e.Mailbox.String()) {
 			w.Hint(user)
 			return !e.At.Before(p.Begun), err // an event may have waited since before the watch
 		}
 	}
 	return false, err
+}
+
+// Lookup returns a mailbox with its special uses. The user need not be watched.
+func (w *Watcher) Lookup(ctx context.Context, user, name string) (box mailstore.Info, err error) {
+	err = w.peek(ctx, user, func(p *upstream.Peeker) (err error) {
+		if box, err = p.Status(ctx, name); err == nil {
+			_, err = p.Open(ctx, &box, imap.UIDSetNum(1), time.Time{})
+		}
+		return err
+	})
+	return box, err
 }
 
 // Describe implements webhook.Upstreams.
@@ -119,14 +131,14 @@ func (w *Watcher) Describe(ctx context.Context, e mailbox.Event, box mailstore.I
 		return list, nil
 	}
 	err := w.o.Store.PeekOpen(ctx, e.Account, func(p *upstream.Peeker) error {
-		if _, err := p.Open(ctx, &box, uids); err != nil {
+		if _, err := p.Open(ctx, &box, uids, time.Time{}); err != nil {
 			return err
 		}
-		found, err := p.Fetch(ctx, uids, true)
+		found, _ := p.Fetch(ctx, uids, true) // a damaged message must not hold up later events
 		for uid, m := range found {
 			list[uid] = describe(m, &box, e.At)
 		}
-		return err
+		return nil
 	})
 	if errors.Is(err, upstream.ErrUIDValidity) {
 		err = nil
@@ -146,9 +158,6 @@ const (
 // that they append.
 func describe(m *upstream.Peeked, box *mailstore.Info, absent time.Time) webhook.Message {
 	out := webhook.Message{UID: uint32(m.UID), Missing: m.Summary == nil, Received: m.Received.UTC(), Size: m.Size}
-	if out.Received.Year() > 9999 { // JSON has no form for it
-		out.Received = time.Time{}
-	}
 	if m.Summary != nil {
 		out.Summary = *m.Summary
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/seldom"
 )
 
@@ -66,8 +67,8 @@ type Watcher struct {
 	lines           seldom.Lines
 
 	mu        sync.Mutex
-	accounts  map[string]*account // by user
-	idling    map[mailbox.AccountID]*idler
+	accounts  map[string]*account            // by user
+	idling    map[mailbox.AccountID][]*idler // a lookup may give several users the same account
 	leading   bool
 	unreached time.Time // of the first temporary failure since the last successful look
 	stats     Stats
@@ -85,8 +86,9 @@ type account struct {
 	failures    int       // in a row
 
 	// Owned by the goroutine that looks.
-	looked time.Time // the start of the last complete look
-	idler  *idler    // nil without IDLE
+	looked   time.Time      // the start of the last complete look
+	idler    *idler         // nil without IDLE
+	misreads map[string]int // by mailbox: the failed attempts in a row to read its new messages
 }
 
 // Stats count the work of one node.
@@ -99,7 +101,7 @@ type Stats struct {
 // New returns a Watcher without accounts. The caller must Close it.
 func New(o Options) *Watcher {
 	w := &Watcher{o: o, hinted: make(chan struct{}, hintedLooks), regular: make(chan struct{}, regularLooks),
-		accounts: map[string]*account{}, idling: map[mailbox.AccountID]*idler{}}
+		accounts: map[string]*account{}, idling: map[mailbox.AccountID][]*idler{}}
 	w.ctx, w.end = context.WithCancel(context.Background())
 	return w
 }
@@ -126,7 +128,7 @@ func (w *Watcher) Set(list map[string][]string, read time.Time, complete bool) (
 		}
 	}
 	for user, names := range list {
-		a := cmp.Or(w.accounts[user], &account{user: user})
+		a := cmp.Or(w.accounts[user], &account{user: user, misreads: map[string]int{}})
 		if !complete || a.added.After(read) {
 			names = slices.Concat(a.mailboxes, names)
 		}
@@ -157,10 +159,7 @@ func canonical(names []string) []string {
 func (w *Watcher) Mailboxes(user string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if a := w.accounts[user]; a != nil {
-		return a.mailboxes
-	}
-	return nil
+	return cmp.Or(w.accounts[user], new(account)).mailboxes
 }
 
 // Hint says that a user may have new mail. It does not wait, and ignores users who are not watched.
@@ -218,7 +217,7 @@ func (w *Watcher) run(a *account, hinted bool) (again bool) {
 	if a.failures++; err == nil {
 		a.failures = 0
 	}
-	if Temporary(err) {
+	if temporary(err) {
 		rest := min(w.o.Interval, 250*time.Millisecond<<min(a.failures, retries))
 		a.due, w.unreached = time.Now().Add(rest), cmp.Or(w.unreached, time.Now())
 		if hinted && a.failures <= retries {
@@ -231,10 +230,11 @@ func (w *Watcher) run(a *account, hinted bool) (again bool) {
 	return a.busy
 }
 
-// Temporary reports whether a look may succeed later without any help.
-func Temporary(err error) bool {
+// temporary reports whether a look may succeed later without any help.
+func temporary(err error) bool {
+	_, network := errors.AsType[*conn.NetworkError](err) // also of package tokenfile
 	kind := mailbox.KindOf(err)
-	return kind == mailbox.Unavailable || kind == mailbox.Limit || kind == mailbox.InUse || kind == mailbox.Unknown || errors.Is(err, context.Canceled)
+	return network || kind == mailbox.Unavailable || kind == mailbox.Limit || kind == mailbox.InUse || kind == mailbox.Unknown || errors.Is(err, context.Canceled)
 }
 
 // Lead compares all accounts regularly, and watches some by IDLE, until ctx ends. If giveUp is not 0,

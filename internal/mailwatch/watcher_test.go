@@ -287,6 +287,26 @@ func TestWatched(t *testing.T) {
 	}
 }
 
+// TestWatchedAfterReset: an event that has waited until after resets has no name, but still belongs
+// to the watch.
+func TestWatchedAfterReset(t *testing.T) {
+	l := newLab(t)
+	w := l.node("Work")
+	var ids []mailbox.ID
+	for range 3 {
+		l.must(l.client.Create("Work", nil).Wait())
+		l.look(w)
+		box, err := w.Lookup(t.Context(), "ada", "Work")
+		l.must(errors.Join(err, l.client.Delete("Work").Wait()))
+		ids = append(ids, box.ID)
+	}
+	for i, id := range append(ids, mailbox.NewID()) {
+		if got, err := w.Watched(t.Context(), "ada", "", mailbox.Event{Mailbox: id, At: time.Now()}); err != nil || got != (i < len(ids)) {
+			t.Errorf("mailbox %d: %t, %v", i, got, err)
+		}
+	}
+}
+
 func TestArrived(t *testing.T) {
 	looked := time.Now()
 	for _, c := range []struct {

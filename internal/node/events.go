@@ -32,8 +32,6 @@ type events struct {
 	upstreams *upstreamNames         // nil without hooks or upstreams
 	listening *eventbus.Registration // nil without hooks
 	watches   *watches               // nil without upstreams
-	// deviceWatches, if set, returns the mailboxes that devices of users need watched, by user.
-	deviceWatches func(context.Context) (map[string][]string, error)
 }
 
 // serveEvents starts to serve the durable groups. Before that, the store must be open, and the node
@@ -59,17 +57,20 @@ func (n *Node) serveEvents(c *config.Config) error {
 	if err := n.serveQuotaNotices(c, n.events.runner); err != nil {
 		return err
 	}
-	if n.upstreams != nil {
-		n.events.watches = n.newWatches(c)
-		defer n.events.watches.start()
+	if n.admin.Push != nil {
+		if err := n.admin.Push.Start(); err != nil {
+			return atKey("push.apple_certificate", err)
+		}
 	}
-	if len(hooks) == 0 && n.admin.Push == nil {
+	names, listeners := webhook.NewNames(n.store), len(hooks) > 0 || n.admin.Push != nil
+	if n.upstreams != nil {
+		if listeners {
+			n.events.upstreams = openUpstreamNames(c, names, n.log)
+		}
+		names.Upstreams = n.startWatches(c) // before the groups: they would report waiting mail of a watched mailbox a second time
+	}
+	if !listeners {
 		return nil
-	}
-	names := webhook.NewNames(n.store)
-	if n.upstreams != nil {
-		names.Upstreams = n.events.watches
-		n.events.upstreams = openUpstreamNames(c, names, n.log)
 	}
 	n.events.listening = n.subscribe("webhook names", eventbus.Async, names.OnEvents, names.Forget)
 	for i, o := range hooks {
@@ -104,7 +105,8 @@ func (e *events) close(ctx context.Context) error {
 	if e.listening != nil {
 		e.listening.Close()
 	}
-	return errors.Join(err, e.upstreams.close())
+	e.upstreams.close()
+	return err
 }
 
 // named wraps u, so that webhooks learn the names of users who log in.

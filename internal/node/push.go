@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/internal/push"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/webhook"
 )
 
@@ -24,8 +25,7 @@ func (n *Node) newPush(c *config.Config) *push.Service {
 		return nil
 	}
 	o := push.Options{AppleCertificate: c.Push.AppleCertificate, AppleURL: c.Push.AppleURL, CAFile: c.Push.CAFile,
-		Store: n.local, Entries: entries, User: n.findUser, Watch: n.watchNow, Log: n.log,
-		CanWatch: func(user string) bool { return n.events == nil || n.canWatch(user) }} // only a running server can tell
+		Store: n.local, Entries: entries, User: n.findUser, CanWatch: n.canWatch, Watch: n.watchNow, Folder: n.upstreamFolder, Log: n.log}
 	for _, url := range c.Push.Ntfy {
 		o.Servers = append(o.Servers, push.Server{Kind: push.Ntfy, URL: url})
 	}
@@ -35,30 +35,32 @@ func (n *Node) newPush(c *config.Config) *push.Service {
 	return push.New(o)
 }
 
-// findUser finds a local user, or one on an upstream.
+// findUser finds a local user, or one on an upstream. The account of the second kind follows from the
+// name alone, so the user's devices outlast a move to another upstream.
 func (n *Node) findUser(ctx context.Context, name string) (mailbox.User, error) {
 	normal, err := n.names.Normalize(name)
 	if err != nil || !n.proxy.Serves(normal) {
 		return auth.FindUser(ctx, n.local, n.names, name)
 	}
 	a, _, err := n.proxy.Find(ctx, normal)
-	if err != nil {
-		return mailbox.User{}, err
-	}
-	return mailbox.User{Name: a.Name, Account: a.ID()}, nil
+	return mailbox.User{Name: a.Name, Account: upstream.AccountID("", a.Name)}, err
 }
 
-// servePush starts to send notices to devices.
+// servePush starts to turn events into notices for devices.
 func (n *Node) servePush(names *webhook.Names) error {
 	if n.admin.Push == nil {
 		return nil
 	}
-	if err := n.admin.Push.Start(); err != nil {
-		return atKey("push.apple_certificate", err)
-	}
-	n.events.deviceWatches = n.admin.Push.Watches
 	return n.events.runner.Serve(durable.Group{Name: "push", Handle: func(ctx context.Context, d durable.Delivery) error {
-		return n.admin.Push.Handle(ctx, names, d.Events)
+		e := d.Events[0]
+		if e.Kind == mailbox.EventWatched || n.store.Traits(e.Account).Relay != nil {
+			named, err := names.Event(ctx, mailbox.Event{Kind: e.Kind, Account: e.Account, Report: e.Report})
+			if err != nil {
+				return err
+			}
+			e.Account = upstream.AccountID("", named.User) // as in findUser
+		}
+		return n.admin.Push.Handle(ctx, names, e.Account, d.Events)
 	}})
 }
 

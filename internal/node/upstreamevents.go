@@ -64,9 +64,7 @@ func openUpstreamNames(c *config.Config, names *webhook.Names, log zerolog.Logge
 	lines := bufio.NewScanner(file)
 	for lines.Scan() {
 		var line userName
-		if json.Unmarshal(lines.Bytes(), &line) != nil {
-			continue // the line is empty, or was cut off by a crash
-		}
+		_ = json.Unmarshal(lines.Bytes(), &line) // a line that is empty, or was cut off by a crash, has no account
 		if id, err := mailbox.ParseAccountID(line.Account); err == nil {
 			names.SetUser(id, line.Name)
 		}
@@ -89,12 +87,8 @@ func (u *upstreamNames) set(id mailbox.AccountID, name string) {
 	}
 }
 
-func (u *upstreamNames) close() error {
-	if u == nil || u.file == nil {
-		return nil
+func (u *upstreamNames) close() {
+	if u != nil && u.file != nil {
+		_ = u.file.Close() // set has checked each write
 	}
-	if err := u.file.Close(); !errors.Is(err, os.ErrClosed) {
-		return err
-	}
-	return nil
 }

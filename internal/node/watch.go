@@ -49,27 +49,21 @@ type watchLogin struct {
 	tokens   *tokenfile.File
 }
 
-// newWatches returns watches that do nothing until start.
-func (n *Node) newWatches(c *config.Config) *watches {
-	w := &watches{n: n, wake: make(chan struct{}, 1), stop: func() {}}
+// startWatches sets events.watches, reads the list of accounts, and keeps it up to date until close.
+func (n *Node) startWatches(c *config.Config) *watches {
+	w := &watches{n: n, wake: make(chan struct{}, 1)}
 	w.entries, _ = n.local.(mailstore.Entries)
 	w.logins.Store(new(map[string]watchLogin))
 	w.Watcher = mailwatch.New(mailwatch.Options{Store: n.upstreams, Entries: w.entries, Route: w.route,
-		Interval: c.Events.WatchInterval, Connections: c.Events.WatchConnections, Log: n.log,
-		Opened: func(account mailbox.AccountID, user string) { n.events.upstreams.set(account, user) }})
-	return w
-}
-
-// start reads the list of accounts, and keeps it up to date until close.
-func (w *watches) start() {
-	added := w.n.bus.Listen(&eventbus.Listener{Name: "new watches", Scope: eventbus.AllAccounts, Handle: func(events []mailbox.Event) error {
+		Interval: c.Events.WatchInterval, Connections: c.Events.WatchConnections, Log: n.log, Opened: n.events.upstreams.set})
+	n.events.watches = w
+	added := n.subscribe("new watches", eventbus.Async, func(events []mailbox.Event) {
 		for _, e := range events {
 			if e.Kind == mailbox.EventWatched && e.OldName != "" {
 				w.Set(map[string][]string{e.OldName: {e.Name}}, time.Now(), false)
 			}
 		}
-		return nil
-	}})
+	}, nil)
 	ctx, cancel := context.WithCancel(context.Background())
 	w.read(ctx, 5*time.Second) // webhooks and hints need the list
 	var reading sync.WaitGroup
@@ -89,6 +83,7 @@ func (w *watches) start() {
 		cancel()
 		reading.Wait()
 	}
+	return w
 }
 
 func (w *watches) close() {
@@ -109,7 +104,7 @@ func (w *watches) reload() {
 func (w *watches) read(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	c, begun, devices := w.n.config.Load(), time.Now(), w.n.events.deviceWatches
+	c, begun, devices := w.n.config.Load(), time.Now(), w.n.admin.Push
 	if w.entries == nil || len(c.Watches) == 0 && devices == nil && !w.served {
 		return
 	}
@@ -120,7 +115,7 @@ func (w *watches) read(ctx context.Context, limit time.Duration) {
 	list, logins := map[string][]string{}, map[string]watchLogin{}
 	var faults []error
 	if devices != nil {
-		found, err := devices(ctx)
+		found, err := devices.Watches(ctx)
 		for user, mailboxes := range found {
 			if w.n.proxy.Serves(user) {
 				list[user] = mailboxes
@@ -206,7 +201,7 @@ func (w *watches) route(ctx context.Context, user string, connect func(upstream.
 			c.Mechanism = strings.ToUpper(u.Tokens[0])
 		}
 		if c.Token, err = login.tokens.Token(ctx, user); err != nil {
-			return mailwatch.TokenFault(err)
+			return err
 		}
 	}
 	return w.n.proxy.Unattended(ctx, user, c, connect)
@@ -232,18 +227,25 @@ func (n *Node) routeDelivery(ctx context.Context, name string) (*lmtp.Route, err
 	return r, err
 }
 
-// canWatch reports whether the node learns of a user's new mail without a client.
+// canWatch reports whether the node can learn of new mail on a user's upstream without a client. Only
+// a running server can tell.
 func (n *Node) canWatch(user string) bool {
 	u := n.proxy.UpstreamOf(user)
-	return u == nil || n.events.watches.entries != nil && (u.Login == config.LoginMaster || (*n.events.watches.logins.Load())[user] != watchLogin{})
+	return n.events == nil || u != nil && (u.Login == config.LoginMaster || (*n.events.watches.logins.Load())[user] != watchLogin{})
 }
 
-// watchNow makes all nodes watch mailboxes that events.deviceWatches has begun to return.
+// upstreamFolder implements push.Options.Folder. Without a running server it checks only the name.
+func (n *Node) upstreamFolder(ctx context.Context, user, name string) (box mailstore.Info, err error) {
+	if err := mailbox.CheckName(name); err != nil || n.events == nil {
+		return box, err
+	}
+	return n.events.watches.Lookup(ctx, user, name)
+}
+
+// watchNow makes all nodes watch mailboxes of a new device.
 func (n *Node) watchNow(user string, mailboxes []string) {
 	for _, name := range mailboxes {
-		if n.proxy.Serves(user) {
-			n.bus.Publish([]mailbox.Event{{Kind: mailbox.EventWatched, Account: upstream.AccountID("", user), Name: name, OldName: user}})
-		}
+		n.bus.Publish([]mailbox.Event{{Kind: mailbox.EventWatched, Account: upstream.AccountID("", user), Name: name, OldName: user}})
 	}
 }
 

@@ -36,9 +36,6 @@ type Account struct {
 	acting     bool // another user logs in for this one, by an authorization identity
 }
 
-// ID returns the ID that the account has in stores and events.
-func (a Account) ID() mailbox.AccountID { return upstream.AccountID(a.Upstream.Name, a.storeName) }
-
 // Find returns the account of the user with this normalised name, without a login. Upstream is nil for
 // a local user. address is that of the IMAP server; it is empty in a pool.
 func (p *Proxy) Find(ctx context.Context, name string) (a Account, address string, err error) {

@@ -10,7 +10,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"net/http"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/textfile"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -32,12 +32,11 @@ type Certificate struct {
 
 // LoadCertificate reads a PEM file with a certificate of Apple's and its key.
 func LoadCertificate(file string) (*Certificate, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return nil, err
 	}
-	text = []byte(strings.TrimPrefix(string(text), "\ufeff")) // editors on Windows add it
-	pair, err := tls.X509KeyPair(text, text)
+	pair, err := tls.X509KeyPair([]byte(text), []byte(text))
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +123,7 @@ func (s *Service) Register(ctx context.Context, user string, seal uint64, a wire
 	case a.Subtopic != "com.apple.mobilemail":
 		return "", refuse(mailbox.Cannot, "aps-subtopic must be com.apple.mobilemail")
 	}
-	u, err := s.o.User(ctx, user) // on an upstream, the watched account may have another ID than the client's
+	u, err := s.o.User(ctx, user)
 	if err != nil {
 		return "", err
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 )
 
 // The kinds of devices.
@@ -150,16 +151,20 @@ func (s *Service) Add(ctx context.Context, u mailbox.User, d Device) (Device, er
 }
 
 // checkFolder returns an error if new mail in a folder would never make a notice.
-func (s *Service) checkFolder(ctx context.Context, u *mailbox.User, name string) error {
-	if upstream(u) { // its folders are not known without a login
-		return mailbox.CheckName(name)
+func (s *Service) checkFolder(ctx context.Context, u *mailbox.User, name string) (err error) {
+	var info mailstore.Info
+	if upstream(u) {
+		info, err = s.o.Folder(ctx, u.Name, name)
+	} else {
+		info, err = s.o.Store.Lookup(ctx, u.Account, name)
 	}
-	info, err := s.o.Store.Lookup(ctx, u.Account, name)
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent:
 		return refuse(mailbox.NonExistent, "there is no folder "+clip(name, 100))
 	case err == nil && slices.Contains(info.SpecialUse, junk):
 		return refuse(mailbox.Cannot, "junk makes no notices")
+	case err != nil && upstream(u):
+		return refuse(mailbox.Cannot, "the user's folder cannot be read on the upstream: "+err.Error())
 	}
 	return err
 }

@@ -16,10 +16,9 @@ import (
 
 const junk = imap.MailboxAttrJunk
 
-// Handle handles events of one mailbox or account for a durable group. It never waits for the server of a
-// device.
-func (s *Service) Handle(ctx context.Context, names *webhook.Names, events []mailbox.Event) error {
-	account := events[0].Account
+// Handle handles events of one mailbox or account for a durable group. account is the one that
+// Options.User gives their user. Handle never waits for the server of a device.
+func (s *Service) Handle(ctx context.Context, names *webhook.Names, account mailbox.AccountID, events []mailbox.Event) error {
 	list, err := s.devices(ctx, account)
 	if err != nil || len(list) == 0 {
 		return err
@@ -40,17 +39,14 @@ func (s *Service) Handle(ctx context.Context, names *webhook.Names, events []mai
 		case mailbox.EventWatched:
 			folder.Mailbox = e.Name
 		}
+		if err == nil && slices.ContainsFunc(list, wants) {
+			err = names.NewMessages(ctx, e, true, func(mail webhook.Event) error {
+				arrived = append(arrived, mail)
+				return nil
+			})
+		}
 		if err != nil {
 			return err
-		}
-		if !slices.ContainsFunc(list, wants) {
-			continue
-		}
-		for mail, err := range names.NewMessages(ctx, e, true) {
-			if err != nil {
-				return err
-			}
-			arrived = append(arrived, mail)
 		}
 	}
 	loud := len(arrived) > 0 && !slices.Contains(arrived[0].SpecialUse, junk)

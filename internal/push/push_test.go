@@ -188,7 +188,7 @@ func (w *world) change(c mailbox.UserChange) {
 	was := w.user.Name
 	w.must(w.o.Store.UpdateUser(w.Context(), was, c))
 	c.Apply(&w.user)
-	w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), c.Events(was, &w.user)))
+	w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), w.user.Account, c.Events(was, &w.user)))
 }
 
 func TestManyMailsMakeOneNotice(t *testing.T) {
@@ -418,10 +418,10 @@ func TestDevicesFollowTheirUser(t *testing.T) {
 
 		late := []mailbox.Event{mailbox.UserChanged(&w.user, true)}
 		w.must(w.o.Store.UpdateUser(w.Context(), "lovelace", mailbox.UserChange{Name: new("king")}))
-		w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), late))
+		w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), w.user.Account, late))
 		w.hasDevices(1)
 		w.must(w.o.Store.RemoveUser(w.Context(), "king"))
-		w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), late))
+		w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), w.user.Account, late))
 		w.hasDevices(0)
 	})
 }
@@ -512,7 +512,7 @@ func TestJunkAndOtherChanges(t *testing.T) {
 		inbox, err := w.o.Store.Lookup(w.Context(), w.user.Account, "INBOX")
 		w.must(err)
 		handle := func(e mailbox.Event) {
-			w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), []mailbox.Event{e}))
+			w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), w.user.Account, []mailbox.Event{e}))
 			time.Sleep(time.Minute)
 		}
 		arrival := func(folder string, use ...imap.MailboxAttr) mailbox.Event {

@@ -90,9 +90,7 @@ func post(ctx context.Context, client *http.Client, address string, header http.
 	var body bytes.Buffer
 	out := json.NewEncoder(&body)
 	out.SetEscapeHTML(false) // six bytes for each "<" would exceed the limit of ntfy
-	if err := out.Encode(content); err != nil {
-		return err
-	}
+	_ = out.Encode(content)  // strings and numbers cause no error
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, &body)
 	if err != nil {
 		return errors.Unwrap(err)

@@ -34,9 +34,10 @@ type Options struct {
 	// User finds a user by any name. Users of upstreams have only Name and Account.
 	User func(ctx context.Context, name string) (mailbox.User, error)
 	// CanWatch reports whether the mail of a user on an upstream can be watched without a client, and
-	// Watch begins with it. Both return immediately.
+	// Watch begins with it. Both return immediately. Folder asks the upstream.
 	CanWatch func(user string) bool
 	Watch    func(user string, folders []string)
+	Folder   func(ctx context.Context, user, name string) (mailstore.Info, error)
 	Log      zerolog.Logger
 }
 
@@ -102,10 +103,7 @@ func (s *Service) Start() error {
 // Close cuts off the requests in progress. Their notices stay in the store.
 func (s *Service) Close() {
 	s.mu.Lock()
-	s.stop()
-	for _, t := range s.timers {
-		t.Stop()
-	}
+	s.stop() // timers start no attempt after this
 	s.mu.Unlock()
 	s.running.Wait()
 	s.client.CloseIdleConnections()

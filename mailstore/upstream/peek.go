@@ -84,10 +84,14 @@ func (p *Peeker) Status(ctx context.Context, name string) (mailstore.Info, error
 		Counts: mailbox.Counts{Messages: d.Messages, Unseen: d.Unseen, Size: d.Size, UIDNext: d.UIDNext}}, nil
 }
 
-// Open selects a mailbox for Fetch, sets its special uses, and returns those of uids that exist.
-func (p *Peeker) Open(ctx context.Context, box *mailstore.Info, uids imap.UIDSet) (imap.UIDSet, error) {
-	sel := conn.Select{Mailbox: p.acc.serverName(box.Name), ReadOnly: true}
-	search, list := conn.Search{Key: wire.SearchSet{Set: uids}}, conn.List{Patterns: []string{sel.Mailbox}}
+// Open selects a mailbox for Fetch, sets its special uses, and returns those of uids that exist. It
+// leaves out messages from days before since, with a margin: IMAP compares only days, in any zone.
+func (p *Peeker) Open(ctx context.Context, box *mailstore.Info, uids imap.UIDSet, since time.Time) (imap.UIDSet, error) {
+	sel, key := conn.Select{Mailbox: p.acc.serverName(box.Name), ReadOnly: true}, wire.SearchAnd{wire.SearchSet{Set: uids}}
+	if !since.IsZero() {
+		key = append(key, wire.SearchDate{Of: wire.DateInternal, When: wire.Since, Date: since.UTC().AddDate(0, 0, -1).Truncate(24 * time.Hour)})
+	}
+	search, list := conn.Search{Key: key}, conn.List{Patterns: []string{sel.Mailbox}}
 	err := p.c.Do(ctx, &sel, &search, &list)
 	if err == nil && sel.UIDValidity != box.UIDValidity {
 		err = ErrUIDValidity
@@ -109,7 +113,7 @@ type Peeked struct {
 }
 
 // Fetch returns messages of the open mailbox, by UID. With content, it also parses their first 32
-// MiB. Messages that are gone, or that the server cannot read, are left out.
+// MiB. Messages that are gone are left out. After an error, the result has the earlier messages.
 func (p *Peeker) Fetch(ctx context.Context, uids imap.UIDSet, content bool) (map[imap.UID]*Peeked, error) {
 	items := "UID FLAGS INTERNALDATE"
 	if content && p.acc.can(imap.CapSaveDate) {
@@ -131,11 +135,7 @@ func (p *Peeker) Fetch(ctx context.Context, uids imap.UIDSet, content bool) (map
 			found[last.UID] = last
 		}
 	}
-	err := m.Close()
-	if _, refused := errors.AsType[*conn.StatusError](err); refused && content && p.c.Err() == nil {
-		err = nil // one damaged message must not hold up all later ones
-	}
-	return found, Fault("read new mail", err, false)
+	return found, Fault("read new mail", m.Close(), false)
 }
 
 func (m *Peeked) add(i *conn.Item) {
@@ -156,12 +156,4 @@ func (m *Peeked) add(i *conn.Item) {
 			m.Summary, m.Digest = new(parser.Finish().Summary()), digest.Sum32()
 		}
 	}
-}
-
-// Since returns the messages of the open mailbox that were received after t, and some earlier ones:
-// IMAP compares only days, in any zone.
-func (p *Peeker) Since(ctx context.Context, t time.Time) (imap.UIDSet, error) {
-	search := conn.Search{Key: wire.SearchDate{Of: wire.DateInternal, When: wire.Since, Date: t.UTC().AddDate(0, 0, -1).Truncate(24 * time.Hour)}}
-	err := p.c.Do(ctx, &search)
-	return search.UIDs, Fault("find new mail", err, false)
 }
