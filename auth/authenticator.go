@@ -165,7 +165,9 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 	name = cmp.Or(name, u.Name) // the client may have sent only a token
 	refused, isToken := errors.AsType[*TokenError](err)
 	wrong := errors.Is(err, ErrCredentials) && !(isToken && refused.Expired)
-	if !wrong && err != nil {
+	if !wrong && err != nil && ctx.Err() == context.Canceled {
+		a.throttle.abandoned(attempt)
+	} else if !wrong && err != nil {
 		a.throttle.cancelled(attempt)
 	}
 	switch {

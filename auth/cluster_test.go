@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/logins"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // peers lets one of several Memories reach the others.
@@ -143,4 +145,76 @@ func TestAddressInCluster(t *testing.T) {
 			t.Errorf("delayed: the known user %v, the new one %v", delayed("alice"), delayed("bob"))
 		}
 	})
+}
+
+// A right password is confirmed at once. So a guesser could hang up instead of waiting for the hash.
+func TestAbandonedLoginsCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, nodes := newTestCluster(t, 2)
+		abandon := func(ctx context.Context) (delayed bool) {
+			h := nodes[0].o.Hasher
+			h.memory.Acquire(t.Context(), h.budget) // all processors are busy
+			defer h.memory.Release(h.budget)
+			if _, err := nodes[0].Login(ctx, testRemote, "alice", "guess"); mailbox.KindOf(err) != mailbox.Unavailable {
+				t.Fatal(err)
+			}
+			time.Sleep(100 * time.Millisecond)
+			return len(nodes[1].Lockouts("alice@example.org", testRemote)) > 0
+		}
+		slow, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if abandon(slow) {
+			t.Error("the server's own slowness counts against the user")
+		}
+		client, hangUp := context.WithCancel(t.Context())
+		time.AfterFunc(5*time.Millisecond, hangUp)
+		if !abandon(client) {
+			t.Error("the guess does not count")
+		}
+	})
+}
+
+// The digest of an unsalted hash could be guessed without the store.
+func TestSimpleDigestsAreNotRemembered(t *testing.T) {
+	memory := logins.New(time.Hour, 0)
+	h, err := NewHasher(HashOptions{Memory: 8, Time: 1, Logins: memory})
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys, _ := newSCRAM("secret", []byte("salt"), 4096)
+	for hash, want := range map[string]bool{"{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=": false, keys: true} {
+		if right, err := h.Verify(t.Context(), hash, "secret"); !right || memory.Verified(hash, "secret") != want {
+			t.Errorf("%s: right %v, remembered %v, %v", hash, right, !want, err)
+		}
+	}
+}
+
+// A source's changes bring no event. Once the cache has expired, the remembered password must not
+// outlast them.
+func TestRememberedPasswordOfChangedHash(t *testing.T) {
+	h, err := NewHasher(HashOptions{Memory: 8, Time: 1, Logins: logins.New(time.Hour, 0)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	old, _ := h.Hash(t.Context(), "old")
+	other, _ := h.Hash(t.Context(), "other")
+	for _, c := range []struct {
+		hash, password string
+		right          bool
+	}{{old, "old", true}, {other, "other", true}, {other, "old", false}, {mailbox.LockMark + old, "old", false}, {old, "old\x00", false}, {old, "", false}} {
+		if right, err := h.Verify(t.Context(), c.hash, c.password); right != c.right || err != nil {
+			t.Errorf("%+v: %v, %v", c, right, err)
+		}
+	}
+}
+
+// The throttle's tables are limited by their number of entries, so the names must be limited too.
+func TestLongNamesFromOtherNodes(t *testing.T) {
+	memory := logins.New(0, time.Hour)
+	throttle := newThrottle(ThrottleOptions{Logins: memory})
+	for _, length := range []int{MaxNameLen, 100_000} {
+		if _, err := memory.Answer(fmt.Appendf(nil, `{"failures":[{"user":%q}]}`, strings.Repeat("a", length))); err != nil || throttle.users.Size() != 1 {
+			t.Errorf("%d users after a name of %d bytes: %v", throttle.users.Size(), length, err)
+		}
+	}
 }

@@ -14,8 +14,7 @@ import (
 const maxDisguise = 2 * time.Second
 
 // checkForeign does the work of check for a hash from another server.
-func (h *Hasher) checkForeign(ctx context.Context, hash, password string) (right bool, odd time.Duration, err error) {
-	scheme, data, _ := strings.Cut(strings.TrimPrefix(hash, "{"), "}")
+func (h *Hasher) checkForeign(ctx context.Context, scheme, data, password string) (right bool, odd time.Duration, err error) {
 	f, err := parseForeign(scheme, "", data)
 	if err != nil {
 		return false, 0, corrupt(err)
@@ -29,7 +28,7 @@ func (h *Hasher) checkForeign(ctx context.Context, hash, password string) (right
 		if prepared := prepare(password); !right && prepared != password {
 			right = f.match([]byte(prepared))
 		}
-		if keys, ok := scramCredentials(hash); !ok || keys.Iters != h.scram {
+		if keys, ok := scramCredentials(f.String()); !ok || keys.Iters != h.scram {
 			odd = max(time.Since(start), 1)
 		}
 	})

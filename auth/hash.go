@@ -102,8 +102,10 @@ func (h *Hasher) check(ctx context.Context, hash, password string) (right bool, 
 	if strings.HasPrefix(hash, mailbox.LockMark) {
 		return false, 0, h.spend(ctx, password)
 	}
+	scheme, data, _ := strings.Cut(strings.TrimPrefix(hash, "{"), "}")
 	defer func() {
-		if right {
+		// A simple digest costs nothing. Without a salt, it could be guessed from the memory alone.
+		if right && schemes[scheme].digest == nil {
 			h.logins.AddVerified(hash, password)
 		}
 	}()
@@ -111,7 +113,7 @@ func (h *Hasher) check(ctx context.Context, hash, password string) (right bool, 
 		return true, 0, nil
 	}
 	if strings.HasPrefix(hash, "{") {
-		return h.checkForeign(ctx, hash, password)
+		return h.checkForeign(ctx, scheme, data, password)
 	}
 	stored, err := parsePHC(hash)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
@@ -90,8 +91,8 @@ type failures struct {
 	repeat  time.Time                 // the earliest time of the next attempt with one of guesses
 }
 
-// An attempt is a login that the throttle lets run. The caller must end it with succeeded, failed or
-// cancelled.
+// An attempt is a login that the throttle lets run. The caller must end it with succeeded, failed,
+// abandoned or cancelled.
 type attempt struct {
 	user     string
 	from     netip.Prefix
@@ -112,7 +113,9 @@ func newThrottle(o ThrottleOptions) *throttle {
 	t := &throttle{o: o, userAddresses: newTable[userAddress, failures](o.Size), addresses: newTable[netip.Prefix, failures](o.Size),
 		users: newTable[string, failures](o.Size), moved: make(chan struct{})}
 	o.Logins.OnFailure(func(f logins.Failure, nodes int) {
-		t.failed(&attempt{user: f.User, from: f.From, guess: f.Guess, nodes: nodes})
+		if len(f.User) <= 2*MaxNameLen { // with the default domain; the tables limit only the number of names
+			t.failed(&attempt{user: f.User, from: f.From, guess: f.Guess, nodes: nodes})
+		}
 	})
 	return t
 }
@@ -287,6 +290,13 @@ func (t *throttle) succeeded(a *attempt, user string) {
 	if a.from.IsValid() {
 		t.o.Logins.AddKnown(user, a.from)
 	}
+}
+
+// abandoned ends an attempt whose client has hung up. It counts as a wrong password: a remembered one
+// is confirmed at once, so a guesser need not wait for the refusal.
+func (t *throttle) abandoned(a *attempt) {
+	a.guess = rand.Uint64() // the password may be right, and must not reach other nodes
+	t.failed(a)
 }
 
 // cancelled ends an attempt that was no wrong password, so the next attempt need not wait for it.

@@ -182,3 +182,32 @@ func FuzzAnswer(f *testing.F) {
 		}
 	})
 }
+
+// A clock that is ahead, here or on another node, must not prolong the life of a digest.
+func TestRecordsFromTheFuture(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		record := appendRecord(nil, digestOf("hash", "secret"), uint32(time.Now().AddDate(1, 0, 0).Unix()))
+		off, m := New(0, 0), New(time.Hour, 0)
+		off.passwords.merge(record)
+		if off.Verified("hash", "secret") {
+			t.Error("a node that must not remember passwords has accepted one")
+		}
+		if m.passwords.merge(record); !m.Verified("hash", "secret") {
+			t.Error("the record is ignored")
+		}
+		if time.Sleep(time.Hour); m.Verified("hash", "secret") {
+			t.Error("the digest has outlived its time")
+		}
+	})
+}
+
+func TestExpiredRecordsAreNotPassedOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New(time.Hour, 0)
+		m.AddVerified("hash", "secret")
+		time.Sleep(time.Hour)
+		if b := m.passwords.appendShard(nil, int(digestOf("hash", "secret")[0]%shards)); len(b) != 0 {
+			t.Errorf("%x", b)
+		}
+	})
+}

@@ -27,7 +27,7 @@ const (
 
 // A Memory has the logins that a node knows. It may be used from any number of goroutines.
 type Memory struct {
-	passwords, addresses set
+	passwords, addresses *set
 	failures             chan Failure // to be sent
 	wake                 chan struct{}
 	failed               atomic.Pointer[func(Failure, int)]
@@ -43,7 +43,7 @@ type Failure struct {
 // New returns a Memory that keeps passwords and addresses for the given times after their last login.
 func New(passwords, addresses time.Duration) *Memory {
 	m := &Memory{failures: make(chan Failure, maxNews/20), wake: make(chan struct{}, 1)}
-	m.passwords.life, m.addresses.life = passwords, addresses
+	m.passwords, m.addresses = &set{life: passwords, wake: m.wake}, &set{life: addresses, wake: m.wake}
 	return m
 }
 
@@ -54,7 +54,7 @@ func (m *Memory) Verified(hash, password string) bool {
 }
 
 // AddVerified notes a login with a password that matches the stored hash.
-func (m *Memory) AddVerified(hash, password string) { m.add(&m.passwords, digestOf(hash, password)) }
+func (m *Memory) AddVerified(hash, password string) { m.passwords.add(digestOf(hash, password)) }
 
 // Known reports whether the user has logged in from a network.
 func (m *Memory) Known(user string, from netip.Prefix) bool {
@@ -63,7 +63,7 @@ func (m *Memory) Known(user string, from netip.Prefix) bool {
 
 // AddKnown notes a login of the user from a network.
 func (m *Memory) AddKnown(user string, from netip.Prefix) {
-	m.add(&m.addresses, digestOf(from.String(), user))
+	m.addresses.add(digestOf(from.String(), user))
 }
 
 // AddFailure passes a wrong password on to the other nodes.
@@ -78,12 +78,6 @@ func (m *Memory) AddFailure(f Failure) {
 // OnFailure sets the function that gets the wrong passwords of other nodes, and the number of nodes.
 func (m *Memory) OnFailure(f func(_ Failure, nodes int)) { m.failed.Store(&f) }
 
-func (m *Memory) add(s *set, d digest) {
-	if s.put(d, uint32(time.Now().Unix()), true) {
-		pause.Wake(m.wake)
-	}
-}
-
 type digest [16]byte
 
 func digestOf(key, text string) digest {
@@ -95,7 +89,8 @@ func digestOf(key, text string) digest {
 // A set has digests with the time of their last login, and forgets them after the time life.
 type set struct {
 	life    time.Duration
-	changed atomic.Bool // since the set was saved
+	wake    chan struct{} // gets a value when there are news
+	changed atomic.Bool   // since the set was saved
 
 	mu     sync.Mutex
 	shards [shards]map[digest]uint32
@@ -111,15 +106,17 @@ func (s *set) has(d digest) bool {
 	return ok && s.fresh(at)
 }
 
-// put notes a login, and reports whether it is news: the first one, or the first in a new thirtieth of
-// life. So frequent logins cause neither traffic nor writes. Only the node's own news is sent.
-func (s *set) put(d digest, at uint32, own bool) bool {
+func (s *set) add(d digest) { s.put(d, uint32(time.Now().Unix()), true) }
+
+// put notes a login if it is news: the first one, or the first in a new thirtieth of life. So frequent
+// logins cause neither traffic nor writes. Only the node's own news is sent.
+func (s *set) put(d digest, at uint32, own bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	shard := &s.shards[d[0]%shards]
 	before, step := (*shard)[d], uint32(s.life/time.Second/30+1)
 	if !s.fresh(at) || at/step <= before/step {
-		return false
+		return
 	}
 	if *shard == nil {
 		*shard = map[digest]uint32{}
@@ -137,8 +134,8 @@ func (s *set) put(d digest, at uint32, own bool) bool {
 	s.changed.Store(true)
 	if own && len(s.news) < maxNews*recordSize {
 		s.news = appendRecord(s.news, d, at)
+		pause.Wake(s.wake)
 	}
-	return true
 }
 
 func appendRecord(b []byte, d digest, at uint32) []byte {
@@ -150,15 +147,17 @@ func (s *set) appendShard(b []byte, shard int) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for d, at := range s.shards[shard] {
-		b = appendRecord(b, d, at)
+		if s.fresh(at) {
+			b = appendRecord(b, d, at)
+		}
 	}
 	return b
 }
 
-// merge adds records from another node or from a file.
+// merge adds records from another node or from a file. A clock that is ahead prolongs no life.
 func (s *set) merge(records []byte) {
 	for r := range slices.Chunk(records[:len(records)/recordSize*recordSize], recordSize) {
-		s.put(digest(r), binary.BigEndian.Uint32(r[len(digest{}):]), false)
+		s.put(digest(r), min(binary.BigEndian.Uint32(r[len(digest{}):]), uint32(time.Now().Unix())), false)
 	}
 }
 
