@@ -237,7 +237,7 @@ func BenchmarkThroughput(b *testing.B) {
 			await(b, "all changes", func() bool { return heard() == r.published })
 			b.ReportMetric(float64(r.published)/time.Since(began).Seconds(), "events/s")
 			// Opening the stream counts as one loss.
-			b.ReportMetric(float64(r.all[1].Stats().Losses-1), "losses")
+			b.ReportMetric(float64(r.all[1].Stats().Losses), "losses")
 		})
 	}
 }

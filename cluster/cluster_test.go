@@ -197,3 +197,10 @@ func change(id mailbox.ID, m mailbox.ModSeq) mailbox.Event {
 
 // tcpNetwork returns the node's network.
 func (n *Node) tcpNetwork() *tcpNetwork { return n.network.(*tcpNetwork) }
+
+// inboundFrom returns the state of the streams from a node.
+func (n *Node) inboundFrom(name string) *inbound {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.inboundLocked(name)
+}

@@ -136,3 +136,33 @@ func TestJoinPastSilence(t *testing.T) {
 		}
 	})
 }
+
+// TestReturnAfterOthersLeft: gossip must not wait for nodes that have left to confirm a death. That
+// took 11 to 24 seconds instead of 4.
+func TestReturnAfterOthersLeft(t *testing.T) {
+	for lanes, want := range map[Lanes]int{Streams | Broadcasts: 1, Broadcasts: 6} {
+		o := &Options{Profile: LAN, Lanes: lanes, Gossip: "127.0.0.1:0"}
+		transport, err := newGossipTransport(t.Context(), netip.MustParseAddrPort(o.Gossip), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := gossipConfig(o, netip.Addr{}, nil, transport, nil).SuspicionMaxTimeoutMult; got != want {
+			t.Errorf("lanes %v: an unconfirmed suspicion lasts %d times as long, want %d", lanes, got, want)
+		}
+		transport.Shutdown()
+	}
+}
+
+// TestFirstStreamIsNoLoss: a new cluster reports no losses, but a node that returns may have lost events.
+func TestFirstStreamIsNoLoss(t *testing.T) {
+	all := startAll(t, 2, 64, nil)
+	await(t, "the hello", func() bool {
+		return all[0].hasStreamFrom(all[1].instance) && all[0].peerOf("n2", all[1].instance).inbound.hellos.Load() > 0
+	})
+	if n := all[0].Stats().Losses; n != 0 {
+		t.Errorf("%d losses", n)
+	}
+	all[1].kill()
+	start(t, all[1].o, 64)
+	await(t, "a loss", func() bool { return all[0].Stats().Losses > 0 })
+}

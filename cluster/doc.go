@@ -6,8 +6,7 @@
 // Publishers never wait for the network: queues are bounded and drop events that do not fit, and
 // the receiver sees the gap in the numbers. After a gap, and also at regular intervals, the
 // receiver reads the store's feed, which has every event. So streams make notifications fast, and
-// the feed makes them certain. Gossip carries the same events a second time, to reach nodes without
-// a working stream.
+// the feed makes them certain. Gossip carries events too, to reach nodes without a working stream.
 //
 // The promises, each with the test that shows it:
 //

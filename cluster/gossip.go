@@ -25,6 +25,11 @@ func gossipConfig(o *Options, advertise netip.Addr, keyring *memberlist.Keyring,
 	default:
 		c = memberlist.DefaultLANConfig()
 	}
+	// memberlist waits six times as long for a dead node until others confirm its death, and counts on
+	// nodes that have just left. Streams make a wrong verdict harmless.
+	if o.Lanes.has(Streams) && o.Profile != Local {
+		c.SuspicionMaxTimeoutMult = 1
+	}
 	c.Name = o.Name
 	// The label is authenticated in every packet, so that clusters with the same key do not mix.
 	c.Label = "starling/" + o.Cluster

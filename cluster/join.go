@@ -54,19 +54,15 @@ func addresses(ctx context.Context, r Resolver, item string) ([]netip.AddrPort, 
 }
 
 // hostAddresses resolves a host name. An IP address is returned as it is.
-func hostAddresses(ctx context.Context, r Resolver, host string, port uint16) ([]netip.AddrPort, error) {
+func hostAddresses(ctx context.Context, r Resolver, host string, port uint16) (list []netip.AddrPort, _ error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return []netip.AddrPort{netip.AddrPortFrom(ip.Unmap(), port)}, nil
 	}
 	ips, err := r.LookupNetIP(ctx, "ip", host)
-	if err != nil {
-		return nil, err
-	}
-	var list []netip.AddrPort
 	for _, ip := range ips[:min(len(ips), maxJoin)] {
 		list = append(list, netip.AddrPortFrom(ip.Unmap(), port))
 	}
-	return list, nil
+	return list, err
 }
 
 // fileAddresses resolves the items of a file: one in each line, without empty lines and comments

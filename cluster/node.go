@@ -136,12 +136,9 @@ func (n *Node) Start(ctx context.Context) (err error) {
 
 // GossipAddress returns the address by which other nodes join this one. It is invalid before Start.
 func (n *Node) GossipAddress() netip.AddrPort {
-	for _, m := range n.members.all() {
-		if m.Self {
-			return m.Gossip
-		}
-	}
-	return netip.AddrPort{}
+	n.members.mu.Lock()
+	defer n.members.mu.Unlock()
+	return n.members.byName[n.o.Name].Gossip
 }
 
 // Members returns all members including this node, sorted by name. A node that has become

@@ -54,7 +54,9 @@ type remoteInterest struct {
 // serve handles a stream from another node. It waits until the previous stream from the node has
 // ended, then reads this one to its end.
 func (n *Node) serve(name string, conn Stream) {
-	in := n.inboundFrom(name)
+	n.mu.Lock()
+	in := n.inboundLocked(name)
+	n.mu.Unlock()
 	if in == nil {
 		n.refused.streams.Add(1)
 		n.log.Warn().Str("peer", name).Msg("stream refused: too many nodes")
@@ -73,14 +75,7 @@ func (n *Node) serve(name string, conn Stream) {
 	}
 }
 
-// inboundFrom returns the state for a node, or nil if there are too many nodes.
-func (n *Node) inboundFrom(name string) *inbound {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.inboundLocked(name)
-}
-
-// inboundLocked is inboundFrom for a caller that holds mu.
+// inboundLocked returns the state for a node, or nil if there are too many nodes. The caller holds mu.
 func (n *Node) inboundLocked(name string) *inbound {
 	in := n.inbounds[name]
 	if in == nil && len(n.inbounds) < maxInbounds {
@@ -122,7 +117,10 @@ func (n *Node) read(in *inbound, conn net.Conn) error {
 		return err
 	}
 	in.instance.Store(h.instance)
-	if in.sequence.open(h.instance, h.epoch, h.next) {
+	first := !in.sequence.known && h.next == 0 // no loss, but the node may have published before
+	if lost := in.sequence.open(h.instance, h.epoch, h.next); first {
+		n.catchUp()
+	} else if lost {
 		n.lost(in, "stream")
 	}
 	if err := answer(); err != nil {
@@ -250,12 +248,16 @@ func (n *Node) take(in *inbound, f *codec.Frame) {
 	}
 }
 
-// lost is called when events from a node may be missing. To make up for them, it reads the feed, or
-// without a feed reports the loss to the bus.
+// lost is called when events from a node may be missing.
 func (n *Node) lost(in *inbound, why string) {
 	in.lost.Add(1)
 	n.stats.losses.Add(1)
 	n.log.Debug().Str("peer", in.name).Str("why", why).Msg("events from a node may be missing")
+	n.catchUp()
+}
+
+// catchUp reads the feed, or without a feed reports a loss to the bus.
+func (n *Node) catchUp() {
 	if n.repair != nil {
 		n.repair.request()
 	} else {

@@ -17,9 +17,6 @@ func (n *Node) Send(events []mailbox.Event) {
 	if n.broadcaster != nil {
 		n.broadcaster.send(n.forGossip(events, peers, streamless))
 	}
-	if len(peers) == 0 {
-		return
-	}
 	written := make(map[codec.Codec][][]byte, 2)
 	for _, p := range peers {
 		wanted := p.wanted()
@@ -56,18 +53,13 @@ func (n *Node) forGossip(events []mailbox.Event, peers map[string]*peer, streaml
 		return events
 	}
 	return slices.DeleteFunc(slices.Clone(events), func(e mailbox.Event) bool {
-		return e.Kind == mailbox.EventChanged && !wantedWithoutStream(peers, &e)
-	})
-}
-
-// wantedWithoutStream reports whether e is wanted by a node whose stream is failing.
-func wantedWithoutStream(peers map[string]*peer, e *mailbox.Event) bool {
-	for _, p := range peers {
-		if p.failing() && p.wanted().wants(e) {
-			return true
+		for _, p := range peers {
+			if p.failing() && p.wanted().wants(&e) {
+				return false
+			}
 		}
-	}
-	return false
+		return e.Kind == mailbox.EventChanged
+	})
 }
 
 // encode encodes events one by one. It returns nil if one of them cannot be sent.

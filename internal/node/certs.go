@@ -48,10 +48,7 @@ func certificateProblems(certs *stream.Certificates, before time.Duration, now t
 		list = append(list, certificateProblem{v, expiryProblem(v, now)})
 	}
 	for _, v := range certs.Validity() {
-		text, err := os.ReadFile(v.File)
-		if err != nil {
-			continue // the server still has the certificate; the next reload reports the error
-		}
+		text, _ := os.ReadFile(v.File) // the server still has the certificate; the next reload reports the error
 		if problem := chainProblem(certificatesIn(text)); problem != "" {
 			list = append(list, certificateProblem{v, problem})
 		}
