@@ -118,7 +118,7 @@ func TestChartConfiguration(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ config, set, want string }{
-		{"", "replicas=3", "needs an [[upstream]], or [store.s3]"},
+		{"# empty", "replicas=3", "needs an [[upstream]], or [store.s3]"},
 		{"[store", "replicas=3", "config: toml"},
 		{"store.kind = 'sqlite'", "replicas=3", "cannot share the embedded store"},
 		{"cluster.name = 'n1'\n" + withS3, "replicas=3", "the chart sets cluster.name"},
@@ -141,6 +141,23 @@ func TestChartConfiguration(t *testing.T) {
 	} {
 		if out, err := helm(t, "template", c.config, "--set", c.set); err == nil || !strings.Contains(out, c.want) {
 			t.Errorf("%s with %q: %v, want %q:\n%.300s", c.set, c.config, err, c.want, out)
+		}
+	}
+}
+
+// TestChartLint: lint only mentions the failures of templates, so the schema demands the values.
+func TestChartLint(t *testing.T) {
+	t.Parallel()
+	config := "config=" + write(t, t.TempDir(), "config.toml", withS3)
+	for want, args := range map[string][]string{
+		"/image":   {"--set-file", config},
+		"/config":  {"--set", "image=starling:test"},
+		"0 chart(": {"--set-file", config, "--set", "image=starling:test"},
+	} {
+		cmd := exec.CommandContext(t.Context(), conda(t, "helm"), append([]string{"lint", "--strict", chart}, args...)...)
+		cmd.Env = []string{"HOME=" + t.TempDir()}
+		if out, err := cmd.CombinedOutput(); (err == nil) != (len(args) == 4) || !bytes.Contains(out, []byte(want)) {
+			t.Errorf("%v: %v, want %q:\n%s", args, err, want, out)
 		}
 	}
 }

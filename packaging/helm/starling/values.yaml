@@ -8,7 +8,7 @@ replicas: 3
 
 # Starling's config.toml, best given by --set-file config=config.toml. The chart adds the listeners,
 # the cluster and the certificate. With an [[upstream]], the nodes are a proxy. Without one, they
-# use PostgreSQL and need [store.s3].
+# use PostgreSQL and need [store.s3]. Required.
 config: ""
 
 # A Secret whose keys become files in /secrets: cluster.keys, for PostgreSQL dsn, and all others

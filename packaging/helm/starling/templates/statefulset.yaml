@@ -71,7 +71,7 @@ topologySpreadConstraints:
   {{- end }}
 containers:
   - name: starling
-    image: {{ required "image: name Starling's image in your registry" .Values.image | quote }}
+    image: {{ quote .Values.image }}
     args: [serve]
     env:
       - name: POD_IP
