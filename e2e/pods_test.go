@@ -140,6 +140,7 @@ type audience struct {
 	exists  []int            // the number of messages that each idle client knows
 	written map[int][]string // acknowledged subjects by user
 	left    []time.Time      // when idle clients lost their connections during this step
+	stall   time.Duration    // the longest time in this step for which the machine did not run the test
 	crashed *pod             // need not say BYE
 }
 
@@ -148,13 +149,20 @@ func newAudience(t *testing.T, k *kubelet, roots *x509.CertPool, idlers int) *au
 	ctx := t.Context()
 	var clients sync.WaitGroup
 	t.Cleanup(clients.Wait)
+	const retry = 100 * time.Millisecond
 	repeat := func(after time.Duration, f func()) {
 		clients.Go(func() {
-			for d := after; wait.Sleep(ctx, d) == nil; d = 100 * time.Millisecond {
+			for d := after; wait.Sleep(ctx, d) == nil; d = retry {
 				f()
 			}
 		})
 	}
+	awake := time.Now()
+	repeat(0, func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.stall, awake = max(a.stall, time.Since(awake)-retry), time.Now()
+	})
 	for i := range idlers {
 		repeat(time.Duration(i)*10*time.Millisecond, func() { a.idle(ctx, i) })
 	}
@@ -270,15 +278,16 @@ func (a *audience) step(name string, change func()) {
 	})
 	even := time.Since(began)
 	a.mu.Lock()
-	left, peak := a.left, 0
-	a.left = nil
+	left, stall, peak := a.left, a.stall, 0
+	a.left, a.stall = nil, 0
 	a.mu.Unlock()
 	for i, at := range left {
 		first, _ := slices.BinarySearchFunc(left, at.Add(-time.Second), time.Time.Compare)
 		peak = max(peak, i+1-first)
 	}
-	if peak > 50 && a.crashed == nil {
-		a.t.Errorf("%s: %d reconnections in one second", name, peak)
+	// After a stall, clients notice at once all that the nodes have sent meanwhile.
+	if float64(peak) > 50*(1+stall.Seconds()) && a.crashed == nil {
+		a.t.Errorf("%s: %d reconnections in one second, with stalls of up to %v", name, peak, stall)
 	}
 	a.t.Logf("%s: took %.1f s, even after %.0f s %v, %d reconnections, at most %d a second, %d mails so far",
 		name, changed.Seconds(), even.Seconds(), load, len(left), peak, a.audit())

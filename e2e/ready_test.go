@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/emersion/go-imap/v2/imapclient"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/starling-mail/starling/e2e/node"
 	"github.com/starling-mail/starling/e2e/testhost"
@@ -47,6 +48,45 @@ func TestReady(t *testing.T) {
 	if _, err := client.Select("INBOX", nil).Wait(); err != nil {
 		t.Errorf("the connected client: %v", err)
 	}
+}
+
+// TestAliveWhileMigrating: a node is alive but not ready while it changes the schema.
+func TestAliveWhileMigrating(t *testing.T) {
+	t.Parallel()
+	ctx, db := t.Context(), startPostgres(t)
+	addr, err := testhost.FreeAddr()
+	if err != nil {
+		t.Fatal(err)
+	}
+	other, err := pgx.Connect(ctx, db.URL("postgres"))
+	if err == nil {
+		defer other.Close(ctx)
+		_, err = other.Exec(ctx, "BEGIN; CREATE TABLE accounts ()") // the migration waits for this name
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := node.New(binary, t.TempDir(), node.Settings{
+		"store": {"kind": "postgres", "postgres": map[string]any{"dsn": db.URL("postgres"), "connections": 4, "blobs": filepath.Join(t.TempDir(), "blobs")}},
+		"admin": {"listen": addr},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := testhost.Start(ctx, []testhost.Endpoint{{Network: "tcp", Addr: addr}}, binary, "serve", "--config", n.ConfigFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Kill()
+	within(t, soon, "the migration", func() bool { return strings.Contains(p.Log(), "bringing the database's schema up to date") })
+	if status, _ := fetch(t, "http://"+addr+"/healthz"); status != http.StatusOK {
+		t.Errorf("/healthz: status %d", status)
+	}
+	awaitReady(t, addr, http.StatusServiceUnavailable, "starting")
+	if _, err := other.Exec(ctx, "ROLLBACK"); err != nil {
+		t.Fatal(err)
+	}
+	awaitReady(t, addr, http.StatusOK, "ready")
 }
 
 // TestReadyWithVoters checks that load balancers send no clients to a node that cannot log them in, because

@@ -300,6 +300,28 @@ func TestHostileFrames(t *testing.T) {
 	}
 }
 
+// TestHostileLengths puts each type with a large length at each place of a valid frame.
+func TestHostileLengths(t *testing.T) {
+	valid := frame(t, MessagePack, 1, 1, sample()...)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	frames := uint64(0)
+	for at := 2; at < len(valid); at++ {
+		for head := 0xc0; head < 0xe0; head++ {
+			for _, length := range []string{"\xff\xff\xff\xff", "\x7f\xff\xff\xff", "\x00\xff\xff\xff", "\xff", ""} {
+				b := append(append(valid[:at:at], byte(head)), length...)
+				Decode(b)
+				Decode(append(b, valid[at+1:]...))
+				frames += 2
+			}
+		}
+	}
+	runtime.ReadMemStats(&after)
+	if each := (after.TotalAlloc - before.TotalAlloc) / frames; each > uint64(16*len(valid)) {
+		t.Errorf("frames of %d bytes took %d bytes each", len(valid), each)
+	}
+}
+
 func TestParse(t *testing.T) {
 	for _, c := range codecs {
 		if got, err := Parse(c.String()); got != c || err != nil {
