@@ -13,6 +13,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/webhook"
@@ -100,7 +101,7 @@ func (w *Watcher) Prune(ctx context.Context, entries mailstore.Entries, now time
 // Watched implements webhook.Upstreams. The caller has seen new messages, so this is a hint too.
 func (w *Watcher) Watched(ctx context.Context, user, name string, e mailbox.Event) (bool, error) {
 	names := w.Mailboxes(user)
-	if names == nil {
+	if names == nil && time.Since(time.Unix(w.removed.Load(), 0)) > grace {
 		return false, nil
 	}
 	s, _, err := w.load(ctx, user)
@@ -108,6 +109,11 @@ func (w *Watcher) Watched(ctx context.Context, user, name string, e mailbox.Even
 		if p := s.Positions[watched]; watched == name || name == "" && strings.Contains(p.IDs, e.Mailbox.String()) {
 			w.Hint(user)
 			return !e.At.Before(p.Begun), err // an event may have waited since before the watch
+		}
+	}
+	for _, p := range s.Positions { // a watch that has ended may have reported the messages
+		if strings.HasPrefix(p.IDs, e.Mailbox.String()) && !e.At.Before(p.Begun) {
+			return !e.Change.Truncated && len(uidset.Above(e.Change.Added, p.Next-1)) == 0, nil
 		}
 	}
 	return false, err

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -65,6 +66,7 @@ type Watcher struct {
 	work            sync.WaitGroup
 	hinted, regular chan struct{} // a value for each running look
 	lines           seldom.Lines
+	removed         atomic.Int64 // when the last watch of a mailbox ended, in Unix seconds
 
 	mu        sync.Mutex
 	accounts  map[string]*account            // by user
@@ -136,6 +138,9 @@ func (w *Watcher) Set(list map[string][]string, read time.Time, complete bool) (
 			removed = removed || slices.ContainsFunc(a.mailboxes, func(name string) bool { return !slices.Contains(names, name) })
 			a.mailboxes, a.added, a.due = names, read, time.Time{}
 		}
+	}
+	if removed {
+		w.removed.Store(time.Now().Unix())
 	}
 	return removed
 }

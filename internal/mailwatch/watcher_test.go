@@ -287,6 +287,24 @@ func TestWatched(t *testing.T) {
 	}
 }
 
+// TestWatchedAfterEnd: an event that has waited until the end of a watch repeats none of its mail.
+func TestWatchedAfterEnd(t *testing.T) {
+	l := newLab(t)
+	w := l.node("INBOX")
+	l.look(w)
+	l.add("INBOX", 1, 0)
+	l.look(w)
+	box, err := w.Lookup(t.Context(), "ada", "INBOX")
+	l.must(err)
+	w.Set(nil, time.Now(), true)
+	for uid, want := range map[imap.UID]bool{box.Counts.UIDNext - 1: true, box.Counts.UIDNext: false} {
+		e := mailbox.Event{Mailbox: box.ID, At: time.Now(), Change: &mailbox.Change{Added: imap.UIDSetNum(uid)}}
+		if got, err := w.Watched(t.Context(), "ada", "", e); err != nil || got != want {
+			t.Errorf("UID %d: %t, %v", uid, got, err)
+		}
+	}
+}
+
 // TestWatchedAfterReset: an event that has waited until after resets has no name, but still belongs
 // to the watch.
 func TestWatchedAfterReset(t *testing.T) {

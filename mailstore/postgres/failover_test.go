@@ -131,11 +131,16 @@ func TestDeposedPrimary(t *testing.T) {
 	p.detach()
 	lost := add(t, listed, inbox, mail(1, 100))
 
+	// Ready would not do: a new connection finds the mark up to a probe before the open ones are closed.
+	connections := cutOff.primary.currentSockets()
 	p.promote(p.standby)
 	moving.redirect(p.standby.Addr())
 	eventually(t, func() bool {
-		return timelineOf(listed) == 2 && timelineOf(moved) == 2 && cutOff.Ready(t.Context()) != nil
+		return timelineOf(listed) == 2 && timelineOf(moved) == 2 && connections.ctx.Err() != nil
 	})
+	if cutOff.Ready(t.Context()) == nil {
+		t.Error("a node is ready on the deposed primary")
+	}
 	var last imap.UID
 	for _, s := range []*Store{listed, moved, p.node()} {
 		if last = add(t, s, inbox, mail(2, 100)); last <= lost {
