@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/e2e/dovecot"
+	"github.com/starling-mail/starling/e2e/node"
 )
 
 // TestSortLikeDovecot: Starling and Dovecot sort and thread the same messages in the same way. The
@@ -48,6 +49,33 @@ func TestSortLikeDovecot(t *testing.T) {
 				t.Errorf("%s:\nStarling %q\nDovecot  %q", command+keys, answers[0], answers[1])
 			}
 		}
+	}
+}
+
+// TestProxySort: the proxy remembers Dovecot's lasting order. Dovecot's first answer after new mail has
+// messages with equal texts in another one.
+func TestProxySort(t *testing.T) {
+	t.Parallel()
+	d := startUpstream(t, dovecot.Config{}, user)
+	n := nodeBefore(t, d, node.Settings{}, map[string]any{"strip_domain": false})
+	serve(t, n)
+	proxied, direct := rawLogin(t, n.IMAP), rawLogin(t, d.IMAP)
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 2 {
+		for range 30 {
+			direct.append(t, "01-Jan-2020 10:00:00 +0000", sortedMail(random))
+		}
+		proxied.command(t, "EXAMINE INBOX")
+		direct.command(t, "EXAMINE INBOX")
+		for _, by := range []string{"REVERSE SUBJECT", "REVERSE TO", "FROM", "REVERSE DATE"} {
+			command := "UID SORT (" + by + ") UTF-8 ALL"
+			got := proxied.command(t, command)
+			direct.command(t, command)
+			if want := direct.command(t, command); !slices.Equal(got, want) {
+				t.Errorf("%s:\nStarling %q\nDovecot  %q", command, got, want)
+			}
+		}
+		direct.command(t, "CLOSE")
 	}
 }
 

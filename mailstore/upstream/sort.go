@@ -32,7 +32,14 @@ func (r *relay) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, crit
 	}
 	err = p.account.Run(ctx, p.want, true, func(c *conn.Conn) error {
 		v, sort := p.selection(c, last), &conn.Sort{Criteria: criteria, UIDs: asked}
-		if err := c.Do(ctx, append(v.takePending(), sort)...); err != nil {
+		err := c.Do(ctx, append(v.takePending(), sort)...)
+		// Dovecot misplaces new messages in the answer for which it indexes their texts. The order
+		// is remembered, so it must be that of the later answers.
+		if by := criteria[0].Key; err == nil && by != wire.SortArrival && by != wire.SortDate && by != wire.SortSize {
+			sort = &conn.Sort{Criteria: criteria, UIDs: asked}
+			err = c.Do(ctx, sort)
+		}
+		if err != nil {
 			return err
 		}
 		order = sort.Order()

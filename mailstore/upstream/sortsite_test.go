@@ -14,10 +14,10 @@ func TestSortOnServer(t *testing.T) {
 				s.Errorf("%s: the server has sorted %d times, want %d", command, sorts, asked)
 			}
 		}
-		step("SORT (SUBJECT) UTF-8 ALL", "* SORT 2 1\r\n", 1)
+		step("SORT (SUBJECT) UTF-8 ALL", "* SORT 2 1\r\n", 2)
 		step("SORT RETURN (MAX) (SUBJECT) UTF-8 ALL", "MAX 1\r\n", 0)
 		c.ok(appendTo("INBOX", "b"))
-		step("SORT (SUBJECT) UTF-8 ALL", "* SORT 2 3 1\r\n", 1)
+		step("SORT (SUBJECT) UTF-8 ALL", "* SORT 2 3 1\r\n", 2)
 		step("SORT RETURN (ALL UPDATE) (REVERSE SUBJECT) UTF-8 ALL", "ALL 1,3,2\r\n", 0)
 	})
 }
