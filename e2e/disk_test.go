@@ -209,6 +209,14 @@ func TestReleasedReturn(t *testing.T) {
 	deliverAll(t, n.Node, releasedUsers, before, all)
 	n.restart(t, binary)
 	deliverAll(t, n.Node, releasedUsers, after, all)
+	folder := t.TempDir()
+	backup := func(args ...string) {
+		t.Helper()
+		if out, err := n.Run(t.Context(), "", append(append([]string{"backup"}, args...), folder)...); err != nil {
+			t.Fatalf("backup %v: %s%v", args, out, err)
+		}
+	}
+	backup()
 	n.stop(t)
 	aside := filepath.Join(data, "after-upgrade")
 	if err := os.Mkdir(aside, 0o700); err != nil {
@@ -222,7 +230,11 @@ func TestReleasedReturn(t *testing.T) {
 	returnTo(t, data)
 	n.restart(t, old)
 	wantCopies(t, n.Node, map[string][]string{releasedUsers[0]: {before}, releasedUsers[1]: {before}})
+	backup() // records the hash of a whole message for the blob with frames
 	n.restart(t, binary)
+	backup("verify")
+	backup()
+	backup("verify")
 	if _, err := n.Run(t.Context(), "", "mail", "restore", "--all", "--from", aside, "ALL"); err != nil {
 		t.Fatal(err)
 	}

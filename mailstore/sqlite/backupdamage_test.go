@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"maps"
 	"os"
@@ -212,5 +213,26 @@ func TestBackupAccess(t *testing.T) {
 	}
 	if err := explainAccess("/backup/mail", os.ErrNotExist); mailbox.KindOf(err) != mailbox.Other {
 		t.Errorf("another cause: %v", err)
+	}
+}
+
+// TestSoundBlob: a blob without frames must match its hash, even if it is empty.
+func TestSoundBlob(t *testing.T) {
+	s := open(t, Options{})
+	whole := mail(1, 3000)
+	hash := sha256.Sum256(whole)
+	for _, size := range []int{0, 1, 2000, len(whole)} {
+		id := blob.NewID()
+		if _, err := s.blobs.Put(t.Context(), id, bytes.NewReader(whole[:size])); err != nil {
+			t.Fatal(err)
+		}
+		b, err := s.blobs.Open(t.Context(), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if sound, err := soundBlob(s.codec, b, hash[:16]); sound != (size == len(whole)) || err != nil {
+			t.Errorf("with %d bytes: %v, %v", size, sound, err)
+		}
+		b.Close()
 	}
 }

@@ -172,15 +172,17 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 	return nil
 }
 
-// soundBlob reads a blob, and reports whether it matches its blobHash.
+// soundBlob reads a blob, and reports whether it matches its blobHash or the checksums of its frames.
+// Earlier versions record a hash also for a blob with frames, which then never matches.
 func soundBlob(codec *incoming.Codec, b blob.Blob, want []byte) (sound bool, err error) {
-	if bytes.Equal(want, make([]byte, 16)) {
-		if b, err = codec.OpenFrames(nil, b); err == nil {
-			_, err = io.Copy(io.Discard, io.NewSectionReader(b, 0, b.Size()))
+	if !bytes.Equal(want, make([]byte, 16)) {
+		h := sha256.New()
+		if _, err = io.Copy(h, io.NewSectionReader(b, 0, math.MaxInt64)); err != nil || bytes.HasPrefix(h.Sum(nil), want) {
+			return err == nil, err
 		}
-		return err == nil, nil
 	}
-	h := sha256.New()
-	_, err = io.Copy(h, io.NewSectionReader(b, 0, math.MaxInt64))
-	return bytes.HasPrefix(h.Sum(nil), want), err
+	if b, err = codec.OpenFrames(nil, b); err == nil {
+		_, err = io.Copy(io.Discard, io.NewSectionReader(b, 0, b.Size()))
+	}
+	return err == nil, nil
 }
