@@ -46,7 +46,7 @@ func (s *Store) commitGroup(group []*request) {
 	switch {
 	case err == nil:
 		return
-	case len(group) > 1 && stateOf(err) != "" && kind != mailbox.Unavailable && kind != mailbox.Unknown:
+	case len(group) > 1 && stateOf(err) != "" && (kind != mailbox.Unavailable || stateOf(err) == stateFormat) && kind != mailbox.Unknown:
 		// One of the requests cannot be stored. Run each request alone, so that the others succeed.
 		for i := range group {
 			s.commitGroup(group[i : i+1])

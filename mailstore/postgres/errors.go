@@ -14,6 +14,7 @@ import (
 // These are the SQLSTATEs that the store handles specially (PostgreSQL, appendix A).
 const (
 	stateStale         = "STAR1" // from the SQL function starling_must: an assumption of the transaction is no longer true
+	stateFormat        = "STAR2" // from the SQL function starling_frames: the database has returned to format 1
 	stateSerialization = "40001"
 	stateDeadlock      = "40P01"
 	stateReadOnly      = "25006"
@@ -93,7 +94,7 @@ func failure(op string, err error) error {
 
 func kindOf(state string) mailbox.Kind {
 	switch state {
-	case stateReadOnly, stateSerialization, stateDeadlock, stateStale,
+	case stateReadOnly, stateSerialization, stateDeadlock, stateStale, stateFormat,
 		"25P03",     // idle in transaction too long
 		stateLocked, // lock timeout
 		"57014",     // statement timeout

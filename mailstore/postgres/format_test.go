@@ -18,6 +18,7 @@ import (
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/incoming"
 )
 
 // deliver appends a mail for several recipients, and returns the message of each.
@@ -86,8 +87,8 @@ func TestFormats(t *testing.T) {
 
 	late := receiveMail(t, s, mail(2, 200_000))
 	setFormat(t, s, 1)
-	if _, err := s.Append(t.Context(), ada, []mailstore.Incoming{{Draft: late}}); err == nil {
-		t.Error("a body with frames arrived after the return to format 1")
+	if _, err := s.Append(t.Context(), ada, []mailstore.Incoming{{Draft: late}}); mailbox.KindOf(err) != mailbox.Unavailable {
+		t.Errorf("a body with frames after the return to format 1: %v", err)
 	}
 	late.Discard()
 	settle(t, s, 2)
@@ -244,5 +245,26 @@ func TestFormatInterrupted(t *testing.T) {
 		same(1 + at/2)
 		setFormat(t, command, 1)
 		same(2)
+	}
+}
+
+// TestFormatInGroup: a body that comes too late for format 2 does not fail the other requests of its
+// transaction.
+func TestFormatInGroup(t *testing.T) {
+	s := open(t, Options{})
+	_, ada := addAccount(t, s, "ada")
+	add(t, s, ada, mail(1, 300))
+	setFormat(t, s, 1)
+	var group []*request
+	for _, encoding := range []incoming.Encoding{incoming.Frames, incoming.Plain} {
+		group = append(group, &request{op: "append", boxes: []mailbox.ID{ada}, reads: true, run: func(t *tx) error {
+			t.Exec(`INSERT INTO bodies (account, body, encoding, email_id, preview, structure, data)
+				SELECT account, body + 1, $1, email_id, preview, structure, data FROM bodies`, int16(encoding))
+			return nil
+		}})
+	}
+	s.commitGroup(group)
+	if mailbox.KindOf(group[0].err) != mailbox.Unavailable || group[1].err != nil {
+		t.Errorf("with frames: %v; without: %v", group[0].err, group[1].err)
 	}
 }

@@ -14,7 +14,7 @@ DECLARE
 BEGIN
     -- With the lock, a return to format 1 waits for this transaction, and then finds its body.
     IF NOT (SELECT frames FROM compatibility FOR SHARE) THEN
-        RAISE EXCEPTION 'the message has format 2, and this database format 1: see "imapd help store-format"';
+        RAISE EXCEPTION 'the message has format 2, and this database format 1: see "imapd help store-format"' USING ERRCODE = 'STAR2';
     END IF;
     -- Another account may remove its body with the same blob just now. The lock on this row keeps
     -- maintenance from deciding on the blob before it can see the new body.
