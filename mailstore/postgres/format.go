@@ -38,6 +38,7 @@ func (s *Store) usesFrames(ctx context.Context) (frames bool) {
 //
 // The change to 2 concerns new messages only. Its error is of kind InUse while an earlier program is
 // connected. The change to 1 rewrites all messages with frames, and can be repeated after an error.
+// Until it is complete, the database has neither format, and the error is of kind Cannot.
 func (s *Store) Format(ctx context.Context, to int) (format int, err error) {
 	switch to {
 	case 1:
@@ -55,10 +56,21 @@ func (s *Store) Format(ctx context.Context, to int) (format int, err error) {
 			return nil
 		}})
 	}
-	if err == nil {
-		err = s.read(ctx, opFormat, []stmt{{SQL: `SELECT CASE WHEN since < $1 THEN 1 ELSE 2 END FROM compatibility`, Args: []any{framesSchema}, Scan: records.Into(&format)}})
+	if err != nil {
+		return 0, err
 	}
-	return format, err
+	var since int64
+	frames := false
+	switch err := s.read(ctx, opFormat, []stmt{{SQL: `SELECT since, frames FROM compatibility`, Scan: records.Into(&since, &frames)}}); {
+	case err != nil:
+		return 0, err
+	case frames:
+		return 2, nil
+	case since == framesSchema:
+		return 0, refuse(mailbox.Cannot, "show format", `the return to format 1 is not complete, so earlier versions still refuse the database. `+
+			`Unless it is still running, run "imapd store-format 1" again, or "imapd store-format 2"`)
+	}
+	return 1, nil
 }
 
 // removeFrames returns to format 1. After its first statement the database accepts no further
@@ -86,7 +98,7 @@ func (s *Store) removeFrames(ctx context.Context) error {
 		return err
 	}
 	if left > 0 {
-		return refuse(mailbox.Corrupt, opFormat, fmt.Sprintf(`the format is still 2, because large messages are missing or damaged (%d): `+
+		return refuse(mailbox.Corrupt, opFormat, fmt.Sprintf(`the return to format 1 is not complete, because large messages are missing or damaged (%d): `+
 			`"imapd check-store --deep" lists them. Bring their files back, and repeat the command (docs/upgrading.md)`, left))
 	}
 	return s.exec(ctx, opFormat, admitEarlier, framesSchema, sharedSince)

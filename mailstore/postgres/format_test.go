@@ -239,8 +239,11 @@ func TestFormatInterrupted(t *testing.T) {
 		if _, err := command.Format(t.Context(), 1); !errors.Is(err, context.Canceled) {
 			t.Fatalf("step %d: %v", at, err)
 		}
-		if format, err := s.Format(t.Context(), 0); format != 2 || err != nil {
+		if format, err := s.Format(t.Context(), 0); mailbox.KindOf(err) != mailbox.Cannot || !strings.Contains(err.Error(), `"imapd store-format 1" again`) {
 			t.Errorf("step %d: format %d, %v", at, format, err)
+		}
+		if since := one[int](t, o.URL, `SELECT since FROM compatibility`); since != framesSchema {
+			t.Errorf("step %d: programs of schema %d are admitted", at, since)
 		}
 		same(1 + at/2)
 		setFormat(t, command, 1)

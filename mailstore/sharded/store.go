@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -260,14 +261,21 @@ func (s *Store) each(op string, f func(*postgres.Store) error) error {
 	return errors.Join(errs...)
 }
 
-// Format is postgres.Store.Format for all shards. It returns the highest of their formats.
-func (s *Store) Format(ctx context.Context, to int) (highest int, err error) {
-	err = s.each("change format", func(store *postgres.Store) error {
-		format, err := store.Format(ctx, to)
-		highest = max(highest, format)
-		return err
+// Format is postgres.Store.Format for all shards. The error is of kind Cannot if their formats differ.
+func (s *Store) Format(ctx context.Context, to int) (format int, err error) {
+	names := make(map[int][]string)
+	err = s.each("change format", func(store *postgres.Store) (err error) {
+		if format, err = store.Format(ctx, to); err != nil {
+			return fmt.Errorf("shard %s: %w", store.Shard(), err)
+		}
+		names[format] = append(names[format], store.Shard())
+		return nil
 	})
-	return highest, err
+	if err == nil && len(names) > 1 {
+		return 0, &mailbox.Error{Kind: mailbox.Cannot, Op: "show format", Text: fmt.Sprintf(
+			`the shards %v have format 1, and %v format 2: run "imapd store-format 1" or "imapd store-format 2"`, names[1], names[2])}
+	}
+	return format, err
 }
 
 // Close implements mailstore.Store. It may be called twice.
