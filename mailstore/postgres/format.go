@@ -74,30 +74,38 @@ func (s *Store) Format(ctx context.Context, to int) (format int, err error) {
 }
 
 // removeFrames returns to format 1. After its first statement the database accepts no further
-// bodies with frames, so one pass finds all.
+// bodies with frames, so one pass finds all, unless another command chooses format 2 again.
 func (s *Store) removeFrames(ctx context.Context) error {
 	if err := s.exec(ctx, opFormat, `UPDATE compatibility SET frames = false`); err != nil {
 		return err
 	}
-	if err := (&checker{s: s, ctx: ctx}).bodies(func(d *described) error {
-		if d.Encoding != incoming.Frames {
+	overtaken := refuse(mailbox.InUse, opFormat, `"imapd store-format 2" was run meanwhile: repeat the command if you still want format 1`)
+	c := &checker{s: s, ctx: ctx}
+	var failed, left int64
+	if err := c.bodies(func(d *described) error {
+		switch {
+		case d.Encoding != incoming.Frames:
 			return nil
+		case s.usesFrames(ctx):
+			return overtaken
 		}
 		err := s.rewrite(ctx, d)
 		if kind := mailbox.KindOf(err); kind == mailbox.NonExistent || kind == mailbox.Corrupt {
 			s.o.Log.Warn().Err(err).Stringer("body", d).Msg("a large message keeps format 2: it was deleted just now, or is damaged")
+			failed++
 			return nil // it is counted below, unless it was deleted
 		}
 		return err
 	}); err != nil {
 		return err
 	}
-	// A message that cannot be read now may be intact, for example on a disk that is not mounted.
-	var left int64
-	if err := s.read(ctx, opFormat, []stmt{{SQL: `SELECT count(*) FROM bodies WHERE encoding = $1`, Args: []any{int(incoming.Frames)}, Scan: records.Into(&left)}}); err != nil {
+	frames := false
+	switch err := c.read(stmt{SQL: `SELECT frames, (SELECT count(*) FROM bodies WHERE encoding = $1) FROM compatibility`, Args: []any{int(incoming.Frames)}, Scan: records.Into(&frames, &left)}); {
+	case err != nil:
 		return err
-	}
-	if left > 0 {
+	case frames || left > failed:
+		return overtaken
+	case left > 0: // a message that cannot be read now may be intact, for example on a disk that is not mounted
 		return refuse(mailbox.Corrupt, opFormat, fmt.Sprintf(`the return to format 1 is not complete, because large messages are missing or damaged (%d): `+
 			`"imapd check-store --deep" lists them. Bring their files back, and repeat the command (docs/upgrading.md)`, left))
 	}

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -269,5 +271,39 @@ func TestFormatInGroup(t *testing.T) {
 	s.commitGroup(group)
 	if mailbox.KindOf(group[0].err) != mailbox.Unavailable || group[1].err != nil {
 		t.Errorf("with frames: %v; without: %v", group[0].err, group[1].err)
+	}
+}
+
+// TestFormatOvertaken chooses format 2 while the return to format 1 writes its first blob.
+func TestFormatOvertaken(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		before, after int  // messages with frames
+		again         bool // a further return to format 1 begins
+	}{{"no new mail", 1, 0, false}, {"new mail", 1, 1, false}, {"more to rewrite", 3, 0, false}, {"twice", 1, 1, true}} {
+		t.Run(c.name, func(t *testing.T) {
+			o := Options{URL: database(t), Blobs: blobs(t)}
+			s := open(t, o)
+			_, ada := addAccount(t, s, "ada")
+			deliver(t, s, mail(1, 200_000), slices.Repeat([]mailbox.ID{ada}, c.before)...)
+			overtake := sync.OnceFunc(func() {
+				setFormat(t, s, 2)
+				deliver(t, s, mail(2, 200_000), slices.Repeat([]mailbox.ID{ada}, c.after)...)
+				if c.again {
+					exec(t, o.URL, `UPDATE compatibility SET frames = false`)
+				}
+			})
+			o.Blobs = interrupting{o.Blobs, func() error {
+				overtake()
+				return nil
+			}}
+			if _, err := open(t, o).Format(t.Context(), 1); mailbox.KindOf(err) != mailbox.InUse || !strings.Contains(err.Error(), "was run meanwhile") {
+				t.Errorf("the return to format 1: %v", err)
+			}
+			if n := one[int](t, o.URL, `SELECT count(*) FROM bodies WHERE encoding = 3`); n != c.before+c.after-1 {
+				t.Errorf("%d bodies have frames", n)
+			}
+			setFormat(t, s, 1)
+		})
 	}
 }
