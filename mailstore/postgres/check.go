@@ -40,7 +40,7 @@ type checker struct {
 // share a body. It removes bodies without a message. It only reports all other faults.
 func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func(mailstore.Finding)) error {
 	c := &checker{s: s, ctx: ctx, repair: o.Repair, deep: o.Deep, report: report, fed: make(map[mailbox.ID]mailbox.ModSeq), lines: make(map[mailbox.ID]uint64)}
-	for _, step := range []func() error{c.feed, c.names, c.mailboxes, c.leftovers, c.kept, c.accounts, c.shared, c.sizes, c.contents, c.blobs} {
+	for _, step := range []func() error{c.feed, c.names, c.mailboxes, c.leftovers, c.kept, c.accounts, c.shared, c.contents} {
 		if err := step(); err != nil {
 			return err
 		}

@@ -36,13 +36,11 @@ func (c *checker) names() error {
 	return nil
 }
 
-// ownersQuery finds bodies of an account that are missing, and bodies for which the recorded number
-// of messages is wrong.
+// ownersQuery finds bodies of an account for which the recorded number of messages is wrong.
 const ownersQuery = `WITH owned AS (SELECT body, count(*) AS n FROM messages WHERE account = $1 GROUP BY body),
 	every AS (SELECT body FROM owned UNION SELECT body FROM bodies WHERE account = $1 UNION SELECT body FROM shared WHERE account = $1)
-	SELECT e.body, coalesce(o.n, 0), coalesce(s.owners, 1), b.body IS NOT NULL FROM every e LEFT JOIN owned o ON o.body = e.body
-	LEFT JOIN shared s ON s.account = $1 AND s.body = e.body LEFT JOIN bodies b ON b.account = $1 AND b.body = e.body
-	WHERE coalesce(o.n, 0) <> coalesce(s.owners, 1) OR b.body IS NULL ORDER BY e.body`
+	SELECT e.body, coalesce(o.n, 0), coalesce(s.owners, 1) FROM every e LEFT JOIN owned o ON o.body = e.body
+	LEFT JOIN shared s ON s.account = $1 AND s.body = e.body WHERE coalesce(o.n, 0) <> coalesce(s.owners, 1) ORDER BY e.body`
 
 // accounts checks the usage of each account, and how many messages share each of its bodies.
 func (c *checker) accounts() error {
@@ -86,20 +84,14 @@ func (c *checker) owners(num int64, id mailbox.AccountID) error {
 	wrong := false
 	if err := c.read(stmt{SQL: ownersQuery, Args: []any{num}, Scan: func(r records.Row) error {
 		var body, messages, written int64
-		var stored bool
-		if err := r.Scan(&body, &messages, &written, &stored); err != nil {
+		if err := r.Scan(&body, &messages, &written); err != nil {
 			return err
 		}
-		where := fmt.Sprintf("account %s: %s", id, bodyName(body))
-		switch {
-		case messages == 0:
-			wrong = true
-			c.wrong("%s has no message", where)
-		case !stored:
-			c.found(true, "%s is missing, %d messages have it", where, messages)
-		default:
-			wrong = true
-			c.wrong("%s has %d messages, %d are written down", where, messages, written)
+		wrong = true
+		if messages == 0 {
+			c.wrong("account %s: %s has no message", id, bodyName(body))
+		} else {
+			c.wrong("account %s: %s has %d messages, %d are written down", id, bodyName(body), messages, written)
 		}
 		return nil
 	}}); err != nil || !wrong || !c.repair {

@@ -16,10 +16,14 @@ import (
 // deepStep is how many bodies a deep check reads at once: each may have up to 1 MiB.
 const deepStep = 50
 
+// A bodyKey names a body by the numbers of its account and of itself.
+type bodyKey struct{ acct, num int64 }
+
 // A described is a row of the table bodies.
 type described struct {
-	acct, num int64
-	empty     bool // it has neither data nor a blob
+	bodyKey
+	empty  bool // it has neither data nor a blob
+	doomed bool // maintenance will delete its blob
 	incoming.Stored
 }
 
@@ -27,26 +31,70 @@ func (d *described) String() string {
 	return fmt.Sprintf("account number %d: %s", d.acct, bodyName(d.num))
 }
 
-// sizes compares the size of each message with the structure of its body.
-func (c *checker) sizes() error {
-	const sql = `SELECT m.account, m.box, m.uid, m.size, b.structure FROM
+// A damage is the fault of a body, and the blob that the body had then.
+type damage struct {
+	fault string
+	blob  blob.ID
+}
+
+// contents checks each body, and then reports each message with a damaged one. No index leads from a
+// body to its messages. Nodes may delete bodies and blobs meanwhile: these have no message any more.
+func (c *checker) contents() error {
+	there, err := c.listed()
+	if err != nil {
+		return err
+	}
+	damaged := make(map[bodyKey]damage)
+	if err := c.bodies(func(d *described) error {
+		fault, err := c.fault(d, there)
+		if fault != "" {
+			damaged[d.bodyKey] = damage{fault, d.Blob}
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	return c.messages(damaged)
+}
+
+// messages reports the messages whose body is missing or damaged, or has another size.
+func (c *checker) messages(damaged map[bodyKey]damage) error {
+	const sql = `SELECT m.account, m.box, m.uid, m.size, m.body, b.body IS NULL, b.structure, b.blob FROM
 		(SELECT * FROM messages WHERE (account, box, uid) > ($1, $2, $3) ORDER BY account, box, uid LIMIT $4) AS m
 		LEFT JOIN bodies b ON b.account = m.account AND b.body = m.body ORDER BY m.account, m.box, m.uid`
-	type sized struct {
-		acct, num, uid, size int64
-		structure            []byte
+	type row struct {
+		described
+		box, uid, size int64
+		missing        bool
 	}
-	return eachRow(c, sql, 3, checkStep, func(s *sized) []any { return []any{&s.acct, &s.num, &s.uid, &s.size, &s.structure} }, func(s *sized) error {
-		if m, err := message.Decode(s.structure); err == nil && m.Size != s.size {
-			c.found(false, "account number %d: message %d:%d: its size is %d, its structure says %d", s.acct, s.num, s.uid, s.size, m.Size)
+	return eachRow(c, sql, 3, checkStep, func(r *row) []any {
+		return []any{&r.acct, &r.box, &r.uid, &r.size, &r.num, &r.missing, &r.Structure, records.ID(r.Blob[:])}
+	}, func(r *row) error {
+		m, err := message.Decode(r.Structure)
+		switch d, ok := damaged[r.bodyKey]; {
+		case r.missing:
+			c.found(true, "%s, UID %d: its body is missing", c.place(r.acct, r.box), r.uid)
+		case ok && d.blob == r.Blob: // otherwise a change of the format has replaced the blob
+			c.found(true, "%s, UID %d: %s", c.place(r.acct, r.box), r.uid, d.fault)
+		case err == nil && m.Size != r.size:
+			c.found(false, "%s, UID %d: its size is %d, its structure says %d", c.place(r.acct, r.box), r.uid, r.size, m.Size)
 		}
 		return nil
 	})
 }
 
-// contents checks the structure of each body. A deep check also reads the bytes, whose hash must be
-// the EMAILID.
-func (c *checker) contents() error { return c.bodies(c.content) }
+// place names the user and the mailbox of a message, as far as they are known.
+func (c *checker) place(acct, box int64) string {
+	user, name, deleted := fmt.Sprint("account number ", acct), fmt.Sprint("number ", box), false
+	_ = c.read( // the fault is reported also without names
+		stmt{SQL: `SELECT 'user ' || name FROM users WHERE account = $1`, Args: []any{acct}, Scan: records.Into(&user)},
+		stmt{SQL: `SELECT to_json(name)::text, box <> $2 FROM mailboxes WHERE account = $1 AND box = abs($2::bigint)
+			UNION ALL SELECT to_json(name)::text, true FROM kept WHERE account = $1 AND box = $2 AND name IS NOT NULL`, Args: []any{acct, box}, Scan: records.Into(&name, &deleted)})
+	if deleted {
+		return user + ", deleted mail of mailbox " + name
+	}
+	return user + ", mailbox " + name
+}
 
 // bodies calls f for each body. The data of bodies without a blob are read only in a deep check.
 func (c *checker) bodies(f func(*described) error) error {
@@ -54,57 +102,44 @@ func (c *checker) bodies(f func(*described) error) error {
 	if c.deep {
 		data, step = `data`, deepStep
 	}
-	sql := `SELECT account, body, encoding, email_id, structure, blob, data IS NULL AND blob IS NULL, ` + data + `
-		FROM bodies WHERE (account, body) > ($1, $2) ORDER BY account, body LIMIT $3`
+	sql := `SELECT account, body, encoding, email_id, structure, blob, data IS NULL AND blob IS NULL,
+		coalesce((SELECT state > 0 FROM dead_blobs d WHERE d.blob = b.blob), false), ` + data + `
+		FROM bodies b WHERE (account, body) > ($1, $2) ORDER BY account, body LIMIT $3`
 	return eachRow(c, sql, 2, step, func(d *described) []any {
-		return []any{&d.acct, &d.num, &d.Encoding, &d.EmailID, &d.Structure, records.ID(d.Blob[:]), &d.empty, &d.Data}
+		return []any{&d.acct, &d.num, &d.Encoding, &d.EmailID, &d.Structure, records.ID(d.Blob[:]), &d.empty, &d.doomed, &d.Data}
 	}, f)
 }
 
-// content checks the structure of one body, and in a deep check its bytes.
-func (c *checker) content(d *described) error {
-	if d.empty {
-		c.found(true, "%s has no bytes", d)
+// fault returns the fault of a body, or "". The parameter there is the result of listed. The bytes,
+// whose hash must be the EMAILID, are read in a deep check, and if the blob was not listed with the
+// right size: it may also be newer than the list.
+func (c *checker) fault(d *described, there []uint64) (string, error) {
+	whole := c.deep
+	switch m, err := message.Decode(d.Structure); {
+	case d.empty:
+		return "it has no bytes", nil
+	case err == nil && !d.Blob.IsZero():
+		_, listed := slices.BinarySearch(there, short(d.Blob, d.BlobSize(m.Size)))
+		whole = whole || !listed
 	}
-	fault, err := c.s.codec.Verify(c.ctx, c.s.blobs, &d.Stored, c.deep && !d.empty)
+	fault, err := c.s.codec.Verify(c.ctx, c.s.blobs, &d.Stored, whole)
 	switch {
-	case mailbox.KindOf(err) == mailbox.NonExistent: // blobs reports this
-		return nil
-	case err != nil:
-		return err
-	case fault != "" && d.Blob != blob.ID{}:
-		c.found(true, "%s: %s; blob %s", d, fault, d.Blob)
-	case fault != "":
-		c.found(true, "%s: %s", d, fault)
+	case mailbox.KindOf(err) == mailbox.NonExistent:
+		return fmt.Sprintf("its blob %s is missing", d.Blob), nil
+	case d.doomed:
+		return fmt.Sprintf("its blob %s is marked for deletion", d.Blob), err
+	case fault != "" && !d.Blob.IsZero():
+		fault += "; blob " + d.Blob.String()
 	}
-	return nil
+	return fault, err
 }
 
-// blobs compares the blob store with the bodies in the database. Nodes may store and delete blobs
-// meanwhile, so missing blobs are looked up a second time.
-func (c *checker) blobs() error {
-	there, err := c.listed()
-	if err != nil {
-		return err
-	}
-	var previous blob.ID // several bodies may have the same blob
-	columns := func(id *blob.ID) []any { return []any{records.ID(id[:])} }
-	return eachRow(c, `SELECT blob FROM bodies WHERE blob > $1 ORDER BY blob LIMIT $2`, 1, checkStep, columns, func(id *blob.ID) error {
-		if _, ok := slices.BinarySearch(there, short(*id)); ok || *id == previous {
-			return nil
-		}
-		previous = *id
-		return c.missing(*id)
-	})
-}
+// short combines a blob's name and size in one number, to save memory. Names are random, so two
+// blobs are unlikely to get the same number.
+func short(id blob.ID, size int64) uint64 { return binary.BigEndian.Uint64(id[:]) + uint64(size) }
 
-// short shortens a blob's name to save memory. Names are random, so two blobs are unlikely to get
-// the same short name.
-func short(id blob.ID) uint64 { return binary.BigEndian.Uint64(id[:]) }
-
-// listed returns the short names of all blobs in the blob store, sorted. It reports blobs of the
-// wrong size, blobs that are marked for deletion although a message needs them, and old blobs that
-// no message needs.
+// listed returns the results of short for all blobs in the blob store, sorted. It reports old blobs
+// that no message needs.
 func (c *checker) listed() (there []uint64, err error) {
 	before := time.Now().Add(-c.s.o.OrphanAge - orphansEvery)
 	var page []blob.Info
@@ -112,71 +147,32 @@ func (c *checker) listed() (there []uint64, err error) {
 		if err != nil {
 			return nil, err
 		}
-		there = append(there, short(info.ID))
-		if info.ID == blob.ID(c.s.system) || info.ID == c.s.ownerID() || c.s.receiver.Pending(info.ID) {
+		there = append(there, short(info.ID, info.Size))
+		if info.ID == blob.ID(c.s.system) || info.ID == c.s.ownerID() || c.s.receiver.Pending(info.ID) || !info.Modified.Before(before) {
 			continue
 		}
 		if page = append(page, info); len(page) == checkStep {
-			if err := c.owned(page, before); err != nil {
+			if err := c.orphans(page); err != nil {
 				return nil, err
 			}
 			page = page[:0]
 		}
 	}
 	slices.Sort(there)
-	return there, c.owned(page, before)
+	return there, c.orphans(page)
 }
 
-// owned compares some blobs with the bodies that refer to them.
-func (c *checker) owned(page []blob.Info, before time.Time) error {
+// orphans reports the blobs that neither a body nor maintenance knows.
+func (c *checker) orphans(page []blob.Info) error {
 	ids := make([][]byte, len(page))
 	for i := range page {
 		ids[i] = page[i].ID[:]
 	}
-	type owner struct {
-		incoming.Stored
-		dead, doomed bool
+	var numbers []int
+	err := c.read(stmt{SQL: `SELECT n - 1 FROM unnest($1::bytea[]) WITH ORDINALITY AS u(blob, n) WHERE NOT EXISTS (SELECT FROM dead_blobs d WHERE d.blob = u.blob)
+		AND NOT EXISTS (SELECT FROM bodies b WHERE b.blob = u.blob OFFSET 0) ORDER BY n`, Args: []any{ids}, Scan: records.Column(&numbers)})
+	for _, n := range numbers {
+		c.found(false, "blob %s of %d bytes has no message", page[n].ID, page[n].Size)
 	}
-	owners := make(map[blob.ID]owner)
-	if err := c.read(stmt{SQL: `SELECT u.blob, b.structure, coalesce(b.encoding, 0), b.data, d.blob IS NOT NULL, coalesce(d.state > 0, false)
-		FROM unnest($1::bytea[]) AS u(blob) LEFT JOIN dead_blobs d ON d.blob = u.blob
-		LEFT JOIN LATERAL (SELECT * FROM bodies WHERE blob = u.blob LIMIT 1) AS b ON true`, Args: []any{ids}, Scan: func(r records.Row) error {
-		var id []byte
-		var o owner
-		err := r.Scan(&id, &o.Structure, &o.Encoding, &o.Data, &o.dead, &o.doomed)
-		owners[blob.ID(id)] = o
-		return err
-	}}); err != nil {
-		return err
-	}
-	for _, b := range page {
-		switch o := owners[b.ID]; {
-		case o.Structure != nil && o.doomed:
-			c.found(true, "blob %s is marked for deletion, but a message needs it", b.ID)
-		case o.Structure != nil:
-			if m, err := message.Decode(o.Structure); err == nil && o.BlobSize(m.Size) != b.Size {
-				c.found(true, "blob %s has %d bytes, its body says %d", b.ID, b.Size, o.BlobSize(m.Size))
-			}
-		case !o.dead && b.Modified.Before(before):
-			c.found(false, "blob %s of %d bytes has no message", b.ID, b.Size)
-		}
-	}
-	return nil
-}
-
-// missing reports a blob that a body refers to, if it really does not exist.
-func (c *checker) missing(id blob.ID) error {
-	b, err := c.s.blobs.Open(c.ctx, id)
-	if err == nil {
-		return b.Close()
-	}
-	if mailbox.KindOf(err) != mailbox.NonExistent {
-		return err
-	}
-	return c.read(stmt{SQL: `SELECT account, body FROM bodies WHERE blob = $1`, Args: []any{id[:]}, Scan: func(r records.Row) error {
-		d := new(described)
-		err := r.Scan(&d.acct, &d.num)
-		c.found(true, "%s: its blob %s is missing", d, id)
-		return err
-	}})
+	return err
 }

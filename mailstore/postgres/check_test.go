@@ -121,7 +121,7 @@ func TestCheckFinds(t *testing.T) {
 		{name: "owners", sql: `UPDATE shared SET owners = owners + 1`, want: "are written down", mended: true},
 		{name: "owners unknown", sql: `DELETE FROM shared`, want: "are written down", mended: true},
 		{name: "body without message", sql: `INSERT INTO bodies SELECT account, 77, 0, email_id, '', NULL, structure, '' FROM bodies LIMIT 1`, want: "0:77 has no message", mended: true},
-		{name: "no body", sql: `DELETE FROM bodies WHERE body & 4294967295 = 4`, want: "is missing, 1 messages", lost: true},
+		{name: "no body", sql: `DELETE FROM bodies WHERE body & 4294967295 = 4`, want: `user ada, mailbox "INBOX", UID 4: its body is missing`, lost: true},
 		{name: "no bytes", sql: `UPDATE bodies SET data = NULL, blob = NULL WHERE body & 4294967295 = 4`, want: "has no bytes", lost: true},
 		{name: "bad structure", sql: `UPDATE bodies SET structure = '\x00'`, want: "structure cannot be read", lost: true},
 		{name: "wrong hash", sql: `UPDATE bodies SET email_id = '\x00000000000000000000000000000000'`, want: "not those that were stored", deep: true, lost: true},
@@ -144,7 +144,7 @@ func TestCheckFinds(t *testing.T) {
 		{name: "doomed blob", sql: `INSERT INTO dead_blobs (blob, state) SELECT blob, 1 FROM bodies WHERE blob IS NOT NULL ON CONFLICT (blob) DO UPDATE SET state = 1`, want: "is marked for deletion", lost: true},
 		{name: "blob without body", want: "has no message"},
 		{name: "missing blob", want: "is missing", lost: true},
-		{name: "truncated blob", want: "its body says", lost: true},
+		{name: "truncated blob", want: "it has 4 bytes instead of", lost: true},
 	} {
 		if testing.Short() && n%5 > 0 {
 			continue
@@ -436,4 +436,51 @@ func TestRepairOnline(t *testing.T) {
 			compareNow(t, s, box)
 		}
 	}
+}
+
+// TestCheckNamesMessages damages the blob of one delivery. Each message with it is one finding, also
+// a copy and a deleted one.
+func TestCheckNamesMessages(t *testing.T) {
+	s := open(t, Options{DeletedRetention: time.Hour, NoMaintenance: true})
+	a, ada := addAccount(t, s, "ada")
+	_, bob := addAccount(t, s, "bob")
+	add(t, s, ada, mail(1, 300))
+	deliver(t, s, mail(2, 200_000), ada, bob)
+	for _, name := range []string{"Entwürfe", "gone"} {
+		b, err := s.Create(t.Context(), a, name, nil)
+		if err == nil {
+			_, err = s.Copy(t.Context(), ada, b.ID, imap.UIDSetNum(2))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Delete(t.Context(), a, "gone"); err != nil {
+		t.Fatal(err)
+	}
+	expunge(t, s, bob)
+	id := blob.ID(one[[]byte](t, s.o.URL, `SELECT blob FROM bodies WHERE blob IS NOT NULL LIMIT 1`))
+	want := []string{`user ada, mailbox "INBOX", UID 2`, `user ada, mailbox "Entwürfe", UID 1`,
+		`user ada, deleted mail of mailbox "gone", UID 1`, `user bob, deleted mail of mailbox "INBOX", UID 1`}
+	wantAll := func(fault string) {
+		t.Helper()
+		for _, deep := range []bool{false, true} {
+			var places []string
+			for _, f := range check(t, s, deep) {
+				place, what, _ := strings.Cut(f.What, ": ")
+				if places = append(places, place); !f.Lost || !strings.Contains(what, fault) || !strings.Contains(what, id.String()) {
+					t.Errorf("deep %v: %+v", deep, f)
+				}
+			}
+			if !slices.Equal(places, want) {
+				t.Errorf("%s, deep %v: %q", fault, deep, places)
+			}
+		}
+	}
+	if err := s.blobs.Delete(t.Context(), id); err != nil {
+		t.Fatal(err)
+	}
+	wantAll("is missing")
+	put(t, s, id, "less", 0)
+	wantAll("it has 4 bytes")
 }
