@@ -64,12 +64,8 @@ func (s *Store) BeginArrival(ctx context.Context, account mailbox.AccountID, fro
 				return err
 			}, a.acct)
 		}
-		here := false
-		if err := t.Rows(hasAccount, records.Into(&here), account[:]); err != nil {
+		if err := t.require(refuse(mailbox.AlreadyExists, opMove, "the account is already on this shard"), `SELECT NOT EXISTS (`+hasAccount+`)`, account[:]); err != nil {
 			return err
-		}
-		if here {
-			return refuse(mailbox.AlreadyExists, opMove, "the account is already on this shard")
 		}
 		if err := t.Rows(`INSERT INTO accounts (id) VALUES ($1) RETURNING account`, records.Into(&a.acct), append(account[:], maskID...)); err != nil {
 			return err
@@ -143,20 +139,17 @@ func (t *tx) drop(acct int64) {
 // countOwners records how many messages share each body of an account, and removes bodies that no
 // message has.
 func (t *tx) countOwners(acct int64) {
-	t.Exec(`DELETE FROM shared WHERE account = $1`, acct)
-	t.Exec(`INSERT INTO shared (account, body, owners) SELECT $1, body, count(*) FROM messages WHERE account = $1 GROUP BY body HAVING count(*) > 1`, acct)
-	t.Exec(`WITH dead AS (DELETE FROM bodies WHERE account = $1 AND body = ANY(ARRAY(
-			SELECT body FROM bodies WHERE account = $1 EXCEPT SELECT body FROM messages WHERE account = $1)) RETURNING blob)
-		INSERT INTO dead_blobs (blob) SELECT DISTINCT blob FROM dead WHERE blob IS NOT NULL ON CONFLICT DO NOTHING`, acct)
+	t.countOwnersWhere(`account = $1`, acct)
 }
 
-// countOwnersOf is like countOwners, but only for some bodies.
-func (t *tx) countOwnersOf(acct int64, bodies []int64) {
-	t.Exec(`DELETE FROM shared WHERE account = $1 AND body = ANY($2)`, acct, bodies)
-	t.Exec(`INSERT INTO shared (account, body, owners) SELECT $1, body, count(*) FROM messages WHERE account = $1 AND body = ANY($2) GROUP BY body HAVING count(*) > 1`, acct, bodies)
+// countOwnersWhere is like countOwners for the bodies that an SQL condition selects by their columns
+// account, which must be $1, and body.
+func (t *tx) countOwnersWhere(where string, args ...any) {
+	t.Exec(`DELETE FROM shared WHERE `+where, args...)
+	t.Exec(`INSERT INTO shared (account, body, owners) SELECT $1, body, count(*) FROM messages WHERE `+where+` GROUP BY body HAVING count(*) > 1`, args...)
 	t.Exec(`WITH dead AS (DELETE FROM bodies WHERE account = $1 AND body = ANY(ARRAY(
-			SELECT unnest($2::bigint[]) EXCEPT SELECT body FROM messages WHERE account = $1)) RETURNING blob)
-		INSERT INTO dead_blobs (blob) SELECT DISTINCT blob FROM dead WHERE blob IS NOT NULL ON CONFLICT DO NOTHING`, acct, bodies)
+			SELECT body FROM bodies WHERE `+where+` EXCEPT SELECT body FROM messages WHERE account = $1)) RETURNING blob)
+		INSERT INTO dead_blobs (blob) SELECT DISTINCT blob FROM dead WHERE blob IS NOT NULL ON CONFLICT DO NOTHING`, args...)
 }
 
 // Activate makes the copy of an account usable after the account has left the other shard. It may

@@ -391,7 +391,7 @@ func (a *Arrival) Seal(ctx context.Context, l *Leaving) error {
 		case a.recount:
 			t.countOwners(a.acct)
 		case len(a.touched) > 0:
-			t.countOwnersOf(a.acct, slices.Collect(maps.Keys(a.touched)))
+			t.countOwnersWhere(`account = $1 AND body = ANY($2)`, a.acct, slices.Collect(maps.Keys(a.touched)))
 		}
 		t.Exec(`UPDATE arrivals SET owner = $2::text::jsonb WHERE account = $1`, a.acct, l.owner)
 		return nil

@@ -1,10 +1,7 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
-
-	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/records"
 	"github.com/starling-mail/starling/mailbox"
@@ -43,14 +40,8 @@ func (t *tx) clearKept() (more bool, err error) {
 	}
 	var list []rules.KeptMessage
 	// Messages have the ModSeq of their expunge, so the oldest ones come first.
-	if err := t.Rows(`SELECT uid, size, body, saved FROM messages WHERE account = $1 AND -box = $2 ORDER BY modseq LIMIT $3`, func(r records.Row) error {
-		var m rules.KeptMessage
-		var uid, saved int64
-		err := r.Scan(&uid, &m.Size, &m.Body, &saved)
-		m.UID, m.Deleted = imap.UID(uid), cmp.Or(deleted, saved)
-		list = append(list, m)
-		return err
-	}, acct, -num, maintenanceStep+1); err != nil {
+	if err := t.Rows(`SELECT uid, size, body, coalesce(nullif($4::bigint, 0), saved) FROM messages WHERE account = $1 AND -box = $2 ORDER BY modseq LIMIT $3`,
+		records.Collect(&list, func(m *rules.KeptMessage) []any { return []any{&m.UID, &m.Size, &m.Body, &m.Deleted} }), acct, -num, maintenanceStep+1, deleted); err != nil {
 		return false, err
 	}
 	gone, _, next := rules.Expire(list, before, need, maintenanceStep)

@@ -35,7 +35,7 @@ func (f *Backups) Verify(ctx context.Context, report func(fault string)) error {
 	if f.db == nil {
 		return f.verifyWhole(ctx, report)
 	}
-	sum, err := f.hash(ctx)
+	sum, err := hashDatabase(ctx, f.file, f.newest().Size)
 	if err != nil {
 		return failure("verify backups", err)
 	}
@@ -70,11 +70,6 @@ func (f *Backups) verifyWhole(ctx context.Context, report func(fault string)) er
 		err = nil
 	}
 	return errors.Join(err, s.closeCopy())
-}
-
-// hash returns the hash of the newest backup's database.
-func (f *Backups) hash(ctx context.Context) (string, error) {
-	return hashDatabase(ctx, f.file, f.newest().Size)
 }
 
 // hashDatabase returns the hash of a file with a database. If the file is shorter than the given
@@ -155,9 +150,7 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 		return ctx.Err()
 	}
 	if err := rows(f.db, `SELECT DISTINCT b.blob, `+blobHash+` FROM bodies b JOIN contents c ON c.body = b.body WHERE b.blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
-		var id blob.ID
-		copy(id[:], r.Bytes(0))
-		return check(id, r.Bytes(1))
+		return check(firstID[blob.ID](r), r.Bytes(1))
 	}); err != nil {
 		return err
 	}
