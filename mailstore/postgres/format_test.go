@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -305,5 +307,24 @@ func TestFormatOvertaken(t *testing.T) {
 			}
 			setFormat(t, s, 1)
 		})
+	}
+}
+
+// TestFormatSpace runs the manual's query for the space that format 1 needs.
+func TestFormatSpace(t *testing.T) {
+	manual, err := os.ReadFile("../../docs/upgrading.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	query := regexp.MustCompile(`SELECT count[^;]*`).Find(manual)
+	s := open(t, Options{})
+	_, ada := addAccount(t, s, "ada")
+	_, bob := addAccount(t, s, "bob")
+	deliver(t, s, mail(1, 200<<10), ada, bob)
+	if _, err := s.Copy(t.Context(), ada, ada, imap.UIDSetNum(1)); err != nil { // shares the body in both formats
+		t.Fatal(err)
+	}
+	if got := one[string](t, s.o.URL, `SELECT q::text FROM (`+string(query)+`) AS q`); got != `(2,"400 kB")` {
+		t.Errorf("the query returns %s", got)
 	}
 }
