@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestTwoOfOneName shows that two processes with the same name, which replace each other's streams
@@ -165,4 +167,14 @@ func TestFirstStreamIsNoLoss(t *testing.T) {
 	all[1].kill()
 	start(t, all[1].o, 64)
 	await(t, "a loss", func() bool { return all[0].Stats().Losses > 0 })
+}
+
+// TestFirstStreamCatchesUp: a new node may have published before its first stream, so listeners
+// must look again.
+func TestFirstStreamCatchesUp(t *testing.T) {
+	keys := []Key{NewKey()}
+	a := start(t, Options{Name: "n1", Keys: keys}, 64)
+	w := watch(t, a.bus, mailbox.NewID())
+	start(t, Options{Name: "n2", Keys: keys, Join: []string{a.GossipAddress().String()}}, 64)
+	await(t, "the call of the listener", func() bool { return w.lost() > 0 })
 }

@@ -303,6 +303,10 @@ func TestWatchedAfterEnd(t *testing.T) {
 			t.Errorf("UID %d: %t, %v", uid, got, err)
 		}
 	}
+	e := mailbox.Event{Mailbox: box.ID, At: time.Now(), Change: &mailbox.Change{Truncated: true}}
+	if got, err := w.Watched(t.Context(), "ada", "", e); err != nil || got {
+		t.Errorf("an event that does not list its messages: %t, %v", got, err)
+	}
 }
 
 // TestWatchedAfterReset: an event that has waited until after resets has no name, but still belongs
@@ -407,5 +411,31 @@ func TestSingle(t *testing.T) {
 	}))
 	if !strings.Contains(fmt.Sprint(second), "another imapd watch uses") {
 		t.Error(second)
+	}
+}
+
+// TestMovedMailArrivesOnce: a message that is moved right after its arrival does not arrive again,
+// even if another node finds it.
+func TestMovedMailArrivesOnce(t *testing.T) {
+	l := newLab(t)
+	l.must(l.client.Create("Work", nil).Wait())
+	l.look(l.node("INBOX", "Work"))
+	l.add("INBOX", 1, -5*time.Minute) // not older than any look, however slow the machine is
+	l.look(l.node("INBOX", "Work"))
+	_, err := l.client.Select("INBOX", nil).Wait()
+	l.must(err)
+	_, err = l.client.Move(imap.SeqSetNum(1), "Work").Wait()
+	l.must(err)
+	l.look(l.node("INBOX", "Work"))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var got []string
+	for _, e := range l.events {
+		if e.Message != nil {
+			got = append(got, fmt.Sprint(e.Mailbox, " ", e.Message.Arrived))
+		}
+	}
+	if want := []string{"INBOX true", "Work false"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -571,3 +571,38 @@ func TestCertificateWithByteOrderMark(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestLateResult: a node whose claim has ended removes no mail from the next notice.
+func TestLateResult(t *testing.T) {
+	inWorld(t, func(w *world) {
+		key := noticeKey{w.user.Account, w.ntfy("t", "").ID}
+		answer := make(chan struct{})
+		w.phones.Answer("t", func(http.ResponseWriter, *http.Request) { <-answer })
+		w.arrive("one")
+		w.after(firstQuiet, "t")
+		w.phones.Answer("t", nil)
+		w.must(w.changeNotice(w.Context(), key, func(n *notice) { n.Held = time.Time{} }))
+		w.after(0, "t", "New mail")
+		w.arrive("two")
+		close(answer)
+		w.after(time.Minute, "t", "New mail", "New mail")
+	})
+}
+
+// TestDevicesFollowFolders: a device follows a renamed folder, but stays with INBOX.
+func TestDevicesFollowFolders(t *testing.T) {
+	inWorld(t, func(w *world) {
+		_, err := w.o.Store.Create(w.Context(), w.user.Account, "Work", nil)
+		w.must(err)
+		_, err = w.Add(w.Context(), w.user, Device{Kind: Ntfy, Topic: "t", Folders: []string{"INBOX", "Work"}})
+		w.must(err)
+		for _, name := range []string{"INBOX", "Work"} {
+			e := mailbox.Event{Kind: mailbox.EventRenamed, Account: w.user.Account, OldName: name, Name: "Old " + name}
+			w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), w.user.Account, []mailbox.Event{e}))
+		}
+		list, err := w.List(w.Context(), w.user)
+		if err != nil || len(list) != 1 || !slices.Equal(list[0].Folders, []string{"INBOX", "Old Work"}) {
+			w.Errorf("%+v, %v", list, err)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package postgres
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,8 +26,8 @@ func number(t *testing.T, s *Store, sql string, args ...any) (n int64) {
 
 // crowd returns a store whose small requests all wait for a batch, and the inboxes of its users.
 // Each has one message.
-func crowd(t *testing.T) (s *Store, inboxes []mailbox.ID) {
-	s = open(t, Options{})
+func crowd(t *testing.T, o Options) (s *Store, inboxes []mailbox.ID) {
+	s = open(t, o)
 	for i := range 8 {
 		_, inbox := addAccount(t, s, fmt.Sprint("user", i))
 		add(t, s, inbox, mail(i, 200))
@@ -75,7 +76,7 @@ func hasMail(t *testing.T, s *Store, box mailbox.ID, uid imap.UID, text []byte, 
 }
 
 func TestBatches(t *testing.T) {
-	s, inboxes := crowd(t)
+	s, inboxes := crowd(t, Options{})
 	flags := []imap.Flag{imap.FlagSeen, imap.FlagDeleted, imap.FlagFlagged}
 	oneTransaction := func() {
 		t.Helper()
@@ -98,7 +99,7 @@ func TestBatches(t *testing.T) {
 
 // A request that cannot be done in a batch has the same outcome as alone, and harms no other one.
 func TestBatchWithExceptions(t *testing.T) {
-	s, inboxes := crowd(t)
+	s, inboxes := crowd(t, Options{})
 	other := open(t, Options{URL: s.o.URL, Blobs: s.o.Blobs})
 	add(t, other, inboxes[0], mail(1, 200)) // the row that s knows is outdated
 	full, err := s.User(t.Context(), "user1")
@@ -137,7 +138,7 @@ func TestBatchWithExceptions(t *testing.T) {
 }
 
 func TestLockedMailboxHoldsUpNoBatch(t *testing.T) {
-	s, inboxes := crowd(t)
+	s, inboxes := crowd(t, Options{})
 	c, err := pgx.Connect(t.Context(), s.o.URL)
 	if err != nil {
 		t.Fatal(err)
@@ -199,5 +200,56 @@ func TestRecipient(t *testing.T) {
 		if _, err := s.Recipient(t.Context(), name); mailbox.KindOf(err) != mailbox.NonExistent {
 			t.Errorf("%q: %v", name, err)
 		}
+	}
+}
+
+// If the outcome of a batch is unknown, no request runs again: a message could be stored twice.
+func TestBatchWithUnknownOutcome(t *testing.T) {
+	s, inboxes := crowd(t, Options{MaintainEvery: time.Hour, Connections: 1})
+	var runs atomic.Int64
+	change := func(id mailbox.ID, cut bool) error {
+		return s.write(t.Context(), &request{op: "test", boxes: []mailbox.ID{id}, small: true, run: func(tx *tx) error {
+			b, err := tx.box("test", id)
+			if err != nil {
+				return err
+			}
+			tx.conclude(b, tx.next(b))
+			if cut && runs.Add(1) == 1 {
+				socketOf(tx.c.PgConn()).Conn.Close()
+			}
+			return nil
+		}})
+	}
+	// The first batch prepares the statements.
+	inBatch(t, s, s.guessBatches, inboxes, func(_ int, box mailbox.ID) error { return change(box, false) })()
+	inBatch(t, s, s.guessBatches, inboxes, func(_ int, box mailbox.ID) error {
+		if err := change(box, true); mailbox.KindOf(err) != mailbox.Unknown {
+			return fmt.Errorf("the outcome is %v", err)
+		}
+		return nil
+	})()
+	if n := runs.Load(); n != int64(len(inboxes)) {
+		t.Errorf("%d requests ran %d times", len(inboxes), n)
+	}
+}
+
+// During a jump, each message of a batch gets a UID after the jump, and counts for its own account.
+func TestBatchDuringJump(t *testing.T) {
+	s, inboxes := crowd(t, Options{NoMaintenance: true})
+	s.stop() // nothing finishes the jump
+	s.tasks.Wait()
+	exec(t, s.o.URL, `INSERT INTO mailboxes (account, id, name, use, uidvalidity) SELECT account, uuid_send(gen_random_uuid()), n::text, '', 1
+		FROM (SELECT min(account) AS account FROM accounts) AS a, generate_series(1, $1::integer) AS n`, maintenanceStep)
+	exec(t, s.o.URL, `UPDATE store SET life = 'restored'`)
+	s.pool.Reset()
+	inBatch(t, s, s.guessBatches, inboxes, func(i int, box mailbox.ID) error {
+		c, err := try(s, box, mail(i, 300))
+		if err == nil && c.Added[0].Start <= uidJump {
+			return fmt.Errorf("UID %s", c.Added)
+		}
+		return err
+	})()
+	if n := number(t, s, `SELECT count(*) FROM accounts WHERE messages <> 2`); n > 0 || !s.jumping() {
+		t.Errorf("%d accounts have a wrong usage; jumping: %t", n, s.jumping())
 	}
 }
