@@ -96,3 +96,38 @@ func TestOddYears(t *testing.T) {
 		}
 	}
 }
+
+// TestReportOfMovedMail: a watch also reports mail that has not arrived, which not all callers want.
+func TestReportOfMovedMail(t *testing.T) {
+	report := MessageEvent(Event{}, "", Message{UID: 1}, mailbox.Flags{}).Report(ada, inbox)
+	for _, onlyArrived := range []bool{false, true} {
+		told := false
+		err := NewNames(nil).NewMessages(t.Context(), report, onlyArrived, func(Event) error { told = true; return nil })
+		if err != nil || told == onlyArrived {
+			t.Errorf("only arrived mail %t: told %t, %v", onlyArrived, told, err)
+		}
+	}
+}
+
+// TestPrivateSeenOfNewMessage: one user's \Seen does not replace the flags of a new message.
+func TestPrivateSeenOfNewMessage(t *testing.T) {
+	s := memory.New(memory.Options{}).Open(memory.Node{Publish: func([]mailbox.Event) {}})
+	defer s.Close()
+	u, err := s.AddUser(t.Context(), mailbox.User{Name: "ada"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	box, err := s.Lookup(t.Context(), u.Account, "INBOX")
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := mailbox.ChangeEvent(&mailbox.Change{Account: u.Account, Mailbox: box.ID, Added: uids(1, 1), Flags: []mailbox.FlagChange{
+		{UIDs: uids(1, 1), Flags: mailbox.NewFlags(imap.FlagFlagged)},
+		{UIDs: uids(1, 1), Flags: mailbox.NewFlags(imap.FlagSeen), User: ada},
+	}})
+	got := ""
+	err = NewNames(s).NewMessages(t.Context(), e, false, func(out Event) error { got += fmt.Sprint(out.Flags); return nil })
+	if want := `[{1 [\Flagged]}]`; err != nil || got != want {
+		t.Errorf("%s, %v; want %s", got, err, want)
+	}
+}

@@ -303,6 +303,10 @@ func TestWatchedAfterEnd(t *testing.T) {
 			t.Errorf("UID %d: %t, %v", uid, got, err)
 		}
 	}
+	early := mailbox.Event{Mailbox: box.ID, At: time.Now().Add(-2 * time.Hour), Change: &mailbox.Change{Added: imap.UIDSetNum(1)}}
+	if got, err := w.Watched(t.Context(), "ada", "", early); err != nil || got {
+		t.Errorf("an event from before the watch: %t, %v", got, err)
+	}
 	e := mailbox.Event{Mailbox: box.ID, At: time.Now(), Change: &mailbox.Change{Truncated: true}}
 	if got, err := w.Watched(t.Context(), "ada", "", e); err != nil || got {
 		t.Errorf("an event that does not list its messages: %t, %v", got, err)
@@ -438,4 +442,34 @@ func TestMovedMailArrivesOnce(t *testing.T) {
 	if want := []string{"INBOX true", "Work false"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
+}
+
+// TestLowerUIDNext: a restore that keeps UIDVALIDITY and lowers UIDNEXT hides no new mail.
+func TestLowerUIDNext(t *testing.T) {
+	l := newLab(t)
+	l.look(l.node("INBOX"))
+	l.want(webhook.KindWatchStarted)
+	l.must(l.store.ChangeEntry(t.Context(), Kind, entryOf("ada"), "ada", func(value []byte) ([]byte, []mailbox.Event, error) {
+		var s state
+		err := json.Unmarshal(value, &s)
+		p := s.Positions["INBOX"]
+		p.Next += 10
+		s.Positions["INBOX"] = p
+		value, _ = json.Marshal(s)
+		return value, nil, err
+	}))
+	l.add("INBOX", 1, 0)
+	l.look(l.node("INBOX"))
+	l.want(webhook.KindWatchReset, "1")
+}
+
+// TestUnreadableMessage: only the message that fails repeatedly is reported without a description.
+func TestUnreadableMessage(t *testing.T) {
+	l := newLab(t)
+	w := l.node("INBOX")
+	l.look(w)
+	l.add("INBOX", 3, 0)
+	w.accounts["ada"].misreads["INBOX"] = patience
+	l.look(w)
+	l.want(webhook.KindWatchStarted, "", "2", "3")
 }

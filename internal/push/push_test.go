@@ -606,3 +606,67 @@ func TestDevicesFollowFolders(t *testing.T) {
 		}
 	})
 }
+
+type unreachable struct{}
+
+func (unreachable) RoundTrip(*http.Request) (*http.Response, error) {
+	return nil, errors.New("no route")
+}
+
+// TestErrorsShowNoSecret: neither a server's answer nor a URL brings a token into an error.
+func TestErrorsShowNoSecret(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.phones.Answer("secret", phone.Refuse(403, "no access to secret"))
+		if err := w.Test(w.Context(), w.user, w.ntfy("secret", "").ID); err == nil || strings.Contains(err.Error(), "secret") {
+			w.Errorf("ntfy: %v", err)
+		}
+		w.Certificate().client.Transport = unreachable{}
+		if err := w.send(w.Context(), &Device{Kind: Apple, Token: deviceToken}, "", "", ""); err == nil || strings.Contains(err.Error(), deviceToken) {
+			w.Errorf("Apple: %v", err)
+		}
+	})
+}
+
+// TestOnlyAppleEndsDevices: other devices do not register again, so no answer removes them.
+func TestOnlyAppleEndsDevices(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.ntfy("t", "")
+		w.phones.Answer("t", phone.Refuse(410, ""))
+		w.arrive("one")
+		w.after(time.Minute, "t")
+		w.hasDevices(1)
+	})
+}
+
+// TestNameOfAnotherUser: a notice waits while its device has a name that is now another user's.
+func TestNameOfAnotherUser(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.ntfy("t", "")
+		c := mailbox.UserChange{Name: new("lovelace")}
+		w.must(w.o.Store.UpdateUser(w.Context(), "ada", c))
+		_, err := w.o.Store.AddUser(w.Context(), mailbox.User{Name: "ada"}, nil)
+		w.must(err)
+		w.arrive("one")
+		w.after(time.Minute, "t")
+		c.Apply(&w.user)
+		w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), w.user.Account, c.Events("ada", &w.user)))
+		w.after(time.Minute, "t", "New mail")
+	})
+}
+
+// TestDeviceEndsWithAppPassword: the user's other app passwords keep no device alive.
+func TestDeviceEndsWithAppPassword(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for _, name := range []string{"lost", "kept"} {
+			w.change(mailbox.UserChange{AddAppPassword: &mailbox.AppPassword{Name: name, Hash: name}})
+			d := Device{Kind: Ntfy, Topic: name, Folders: []string{"INBOX"}}
+			d.EndWith(name)
+			_, err := w.Add(w.Context(), w.user, d)
+			w.must(err)
+		}
+		w.change(mailbox.UserChange{RemoveAppPassword: new("lost")})
+		w.arrive("one")
+		w.after(time.Minute, "kept", "New mail")
+		w.after(0, "lost")
+	})
+}

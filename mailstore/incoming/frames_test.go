@@ -285,6 +285,46 @@ func TestHugeFrame(t *testing.T) {
 	}
 }
 
+// TestDamagedFrameReadAgain: a second read of a damaged frame fails too, and others stay readable.
+func TestDamagedFrameReadAgain(t *testing.T) {
+	rc, _ := framing(t)
+	text := attachment(2 * frameSize)
+	d := mustCopy(t, rc, "", text, nil)
+	file, err := rc.blobs.Open(t.Context(), d.Blob)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	data, _ := io.ReadAll(io.NewSectionReader(file, 0, file.Size()))
+	data[len(data)-9-12-1] ^= 1 // the checksum of the first of two frames
+	b, err := rc.codec.Open(t.Context(), oneBlob{data: data}, stored(d), d.Bytes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := make([]byte, 10)
+	for range 2 {
+		if _, err := b.ReadAt(got, frameSize); err != nil || string(got) != text[frameSize:][:10] {
+			t.Errorf("the intact frame: %q, %v", got, err)
+		}
+		for range 2 {
+			if n, err := b.ReadAt(got, 0); n > 0 || mailbox.KindOf(err) != mailbox.Corrupt {
+				t.Errorf("the damaged frame: %q, %v", got[:n], err)
+			}
+		}
+	}
+}
+
+// TestOwnBytesLost: a copy that lacks some of its own bytes is damaged, though its blob is intact.
+func TestOwnBytesLost(t *testing.T) {
+	rc, _ := framing(t)
+	d := mustCopy(t, rc, "To: ada\r\n", attachment(1000), nil)
+	short := stored(d)
+	short.Data = short.Data[:len(short.Data)-1]
+	if _, err := rc.codec.Open(t.Context(), rc.blobs, short, d.Bytes); mailbox.KindOf(err) != mailbox.Corrupt {
+		t.Errorf("got %v, want kind Corrupt", err)
+	}
+}
+
 // BenchmarkReadFrames reads a message of 5 MB with an attachment.
 func BenchmarkReadFrames(b *testing.B) {
 	rc, _ := framing(b)

@@ -253,3 +253,23 @@ func TestBatchDuringJump(t *testing.T) {
 		t.Errorf("%d accounts have a wrong usage; jumping: %t", n, s.jumping())
 	}
 }
+
+// If two mailboxes of a batch have the same account, each message still counts for its own account.
+func TestBatchWithAccountTwice(t *testing.T) {
+	s, inboxes := crowd(t, Options{})
+	u, err := s.User(t.Context(), "user0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	work, err := s.Create(t.Context(), u.Account, "Work", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-s.guessBatches.turns
+	add(t, s, work.ID, mail(1, 200)) // now s knows the row
+	s.guessBatches.turns <- struct{}{}
+	inBatch(t, s, s.guessBatches, append(inboxes, work.ID), func(i int, box mailbox.ID) error { _, err := try(s, box, mail(i, 300)); return err })()
+	if found := check(t, s, true); len(found) > 0 {
+		t.Error(found)
+	}
+}

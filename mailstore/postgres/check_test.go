@@ -484,3 +484,16 @@ func TestCheckNamesMessages(t *testing.T) {
 	put(t, s, id, "less", 0)
 	wantAll("it has 4 bytes")
 }
+
+// A message is not lost if a change of the format has replaced its blob during the check.
+func TestCheckReplacedBlob(t *testing.T) {
+	s := open(t, Options{Inline: 5000, NoMaintenance: true})
+	_, inbox := addAccount(t, s, "ada")
+	add(t, s, inbox, mail(1, 20_000))
+	var found []mailstore.Finding
+	c := &checker{s: s, ctx: t.Context(), report: func(f mailstore.Finding) { found = append(found, f) }}
+	key := bodyKey{number(t, s, `SELECT account FROM bodies`), number(t, s, `SELECT body FROM bodies`)}
+	if err := c.messages(map[bodyKey]damage{key: {"its blob is missing", blob.ID{1}}}); err != nil || len(found) > 0 {
+		t.Error(found, err)
+	}
+}

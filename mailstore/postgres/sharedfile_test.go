@@ -19,7 +19,11 @@ func TestSharedFile(t *testing.T) {
 		return func([]byte) ([]byte, error) { return []byte(text), err }
 	}
 	err := a.ChangeSharedFile(ctx, "x", func(old []byte) ([]byte, error) {
-		if err := b.ChangeSharedFile(ctx, "x", to("b", nil)); mailbox.KindOf(err) != mailbox.InUse {
+		second := func([]byte) ([]byte, error) {
+			t.Error("two nodes change the file at the same time")
+			return []byte("b"), nil
+		}
+		if err := b.ChangeSharedFile(ctx, "x", second); mailbox.KindOf(err) != mailbox.InUse {
 			t.Errorf("a change by another node: %v, want kind InUse", err)
 		}
 		if err := b.ChangeSharedFile(ctx, "y", to("y", nil)); err != nil {
