@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/starling-mail/starling/e2e/node"
 )
@@ -150,6 +151,7 @@ func TestReleasedFormat(t *testing.T) {
 			store := map[string]any{"kind": "postgres", "postgres": map[string]any{"dsn": startPostgres(t).URL("postgres"), "blobs": t.TempDir()}}
 			old, _ := releasedNode(t, program, node.Settings{"store": store})
 			old.restart(t, program)
+			connected := time.Now()
 			if err := old.AddUsers(t.Context(), releasedUsers, password); err != nil {
 				t.Fatal(err)
 			}
@@ -171,6 +173,8 @@ func TestReleasedFormat(t *testing.T) {
 			format("1")
 			deliver(1)
 			wantCopies(t, old.Node, want)
+			// In its first second, a connection may belong to a new node that has not said so yet.
+			within(t, soon, "the earlier node counts", func() bool { return time.Since(connected) > time.Second })
 			if _, err := n.Run(t.Context(), "", "store-format", "2"); err == nil || !strings.Contains(err.Error(), "nodes of an earlier version") {
 				t.Fatalf("format 2 beside an earlier node: %v", err)
 			}

@@ -185,9 +185,9 @@ func TestDescribe(t *testing.T) {
 	t.Parallel()
 	const local, watched, open = "ada@example.net", "bob@example.org", "cy@example.org"
 	d := startUpstream(t, dovecot.Config{Services: true, Master: "master"}, "bob", "cy")
-	described, plain := newNoticeLog(t, "127.0.0.1"), newNoticeLog(t, "127.0.0.1")
+	described, plain, all := newNoticeLog(t, "127.0.0.1"), newNoticeLog(t, "127.0.0.1"), newNoticeLog(t, "127.0.0.1")
 	n := nodeBefore(t, d, node.Settings{
-		"webhook": {"described": described.table(true, "messages.added", "watch"), "plain": plain.table(false, "messages.added")},
+		"webhook": {"described": described.table(true, "messages.added", "watch"), "plain": plain.table(false, "messages.added"), "all": all.table(false, "messages")},
 		"watch":   {"": map[string]any{"users": []string{watched}, "mailboxes": []string{"INBOX", "Work/2026"}, "password": password}},
 	}, map[string]any{"address": d.IMAP, "tls": "none", "ca_file": "", "server_name": "", "lmtp": d.LMTP})
 	must(t, loginAt(t, d.IMAP, "bob").Create("Work.2026", nil).Wait())
@@ -206,6 +206,9 @@ func TestDescribe(t *testing.T) {
 		}
 		_, err := c.Select("INBOX", nil).Wait()
 		must(t, err)
+		if name == open { // earlier mail is part of the mailbox's first state
+			all.await(t, 1, "the node follows the mailbox", func(n notice) bool { return n.User == open && n.Truncated })
+		}
 		deliverAt(t, n.LMTP, name, describedMail)
 		got := described.await(t, 1, name, func(n notice) bool { return n.User == name && n.Message != nil }).Message
 		size, _ := got["size"].(float64)

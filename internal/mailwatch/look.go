@@ -262,10 +262,11 @@ func (l *look) save(ctx context.Context, stored []byte) error {
 	if err != nil || bytes.Equal(value, stored) {
 		return err
 	}
+	events := l.events // the store may still call the function after ctx has ended
 	return l.o.Entries.ChangeEntry(ctx, Kind, entryOf(l.user), l.user, func(now []byte) ([]byte, []mailbox.Event, error) {
 		if !bytes.Equal(now, stored) {
 			return nil, nil, errOvertaken
 		}
-		return value, l.events, nil
+		return value, events, nil
 	})
 }

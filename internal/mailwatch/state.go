@@ -63,9 +63,9 @@ func (w *Watcher) load(ctx context.Context, user string) (s state, stored []byte
 const grace = 15 * time.Minute
 
 // Prune marks the positions of mailboxes that are not watched, and removes them after the grace, so
-// that a later watch reports no old mail. done means that no marked position is left.
-func (w *Watcher) Prune(ctx context.Context, entries mailstore.Entries, now time.Time) (done bool, err error) {
-	done = true
+// that a later watch reports no old mail. It reports whether no marked position is left.
+func (w *Watcher) Prune(ctx context.Context, entries mailstore.Entries, now time.Time) (bool, error) {
+	done := true // no named result: the store may still call prune after ctx has ended
 	for e, err := range entries.EachEntry(ctx, Kind) {
 		names := w.Mailboxes(e.Key)
 		prune := func(value []byte) ([]byte, []mailbox.Event, error) {

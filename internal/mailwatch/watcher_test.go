@@ -271,6 +271,28 @@ func TestOtherLists(t *testing.T) {
 	}
 }
 
+// lateEntries give up waiting for a change, and make it later, like a store whose context has ended.
+type lateEntries struct {
+	Entries
+	finish func() error
+}
+
+func (e *lateEntries) ChangeEntry(ctx context.Context, kind string, account mailbox.AccountID, key string, change mailstore.EntryChange) error {
+	e.finish = func() error { return e.Entries.ChangeEntry(ctx, kind, account, key, change) }
+	return &mailbox.Error{Kind: mailbox.Unknown, Op: "change entry"}
+}
+
+// TestLateSave: a position that is stored after its look has ended still comes with its events.
+func TestLateSave(t *testing.T) {
+	l := newLab(t)
+	w, late := l.node("INBOX"), &lateEntries{Entries: l.store}
+	w.o.Entries = late
+	l.add("INBOX", 1, 0)
+	l.look(w)
+	l.must(late.finish())
+	l.want("1", webhook.KindWatchStarted)
+}
+
 // TestWatched: a watch takes over only the events since its start.
 func TestWatched(t *testing.T) {
 	l := newLab(t)
