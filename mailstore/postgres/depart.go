@@ -159,7 +159,12 @@ func (s *Store) Depart(ctx context.Context, account mailbox.AccountID, token Mov
 			return err
 		}
 		l := &Leaving{s: s, ctx: ctx, c: c, id: account}
-		if err := l.lock(token, pause); err != nil {
+		err := l.lock(token, pause)
+		for stateOf(err) == stateLocked || transient(err) { // until ctx ends
+			rollback(ctx, c)
+			err = l.lock(token, pause)
+		}
+		if err != nil {
 			return err
 		}
 		if err := l.load(); err != nil {
@@ -190,7 +195,8 @@ func (l *Leaving) lock(token MoveToken, pause time.Duration) error {
 		{SQL: `SELECT 1 FROM users WHERE account = (SELECT account FROM accounts WHERE id = $1) FOR UPDATE`, Args: []any{l.id[:]}},
 		{SQL: boxes, Args: []any{l.id[:]}},
 		{SQL: `SELECT 1 FROM accounts WHERE id = $1 FOR UPDATE`, Args: []any{l.id[:]}},
-		{SQL: boxes, Args: []any{l.id[:]}}, // while the account is locked, no further mailbox can be created
+		// No further mailbox can be created now. The writer of a new one may be waiting for the account: a wait for it would be a deadlock.
+		{SQL: boxes + ` NOWAIT`, Args: []any{l.id[:]}},
 		{SQL: schemaQuery, Scan: l.s.knows},
 	}, false); err != nil {
 		return err
