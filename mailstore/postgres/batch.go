@@ -27,11 +27,10 @@ var batchTimeout = fmt.Sprintf(`SELECT set_config('lock_timeout', '%d', true)`, 
 type batcher struct {
 	turns   chan struct{} // has an element for each running batch
 	waiting chan *request // not buffered
-	wait    time.Duration // for a turn
 }
 
 func newBatcher() batcher {
-	return batcher{turns: make(chan struct{}, batchTurns), waiting: make(chan *request), wait: batchWait}
+	return batcher{turns: make(chan struct{}, batchTurns), waiting: make(chan *request)}
 }
 
 // tryBatched is like try, but a single small request may join the requests for other mailboxes. If
@@ -50,7 +49,7 @@ func (s *Store) tryBatched(ctx context.Context, group []*request) error {
 	case b.turns <- struct{}{}:
 		defer func() { <-b.turns }()
 		s.runBatch(ctx, b, r)
-	case <-time.After(b.wait):
+	case <-time.After(s.o.turnWait):
 		s.runBatch(ctx, b, r)
 	}
 	if err := <-r.batched; err == nil || mailbox.KindOf(err) == mailbox.Unknown {

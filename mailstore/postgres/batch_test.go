@@ -27,13 +27,13 @@ func number(t *testing.T, s *Store, sql string, args ...any) (n int64) {
 // crowd returns a store whose small requests all wait for a batch, and the inboxes of its users.
 // Each has one message.
 func crowd(t *testing.T, o Options) (s *Store, inboxes []mailbox.ID) {
+	o.turnWait = time.Hour
 	s = open(t, o)
 	for i := range 8 {
 		_, inbox := addAccount(t, s, fmt.Sprint("user", i))
 		add(t, s, inbox, mail(i, 200))
 		inboxes = append(inboxes, inbox)
 	}
-	s.guessBatches.wait, s.flagBatches.wait = time.Hour, time.Hour
 	for range batchTurns {
 		s.guessBatches.turns <- struct{}{}
 		s.flagBatches.turns <- struct{}{}

@@ -91,7 +91,8 @@ type Options struct {
 	// otherwise update. The error is of kind Cannot.
 	NoUpgrade bool
 
-	migrations fs.FS // set by tests; nil: the migrations of this version
+	migrations fs.FS         // set by tests; nil: the migrations of this version
+	turnWait   time.Duration // set by tests; how long a request waits for a batch's turn
 }
 
 func (o Options) withDefaults() Options {
@@ -109,6 +110,7 @@ func (o Options) withDefaults() Options {
 	set(&o.BodyGrace, 10*time.Minute)
 	set(&o.OrphanAge, 48*time.Hour)
 	set(&o.MaintainEvery, time.Minute)
+	set(&o.turnWait, batchWait)
 	if o.Publish == nil {
 		o.Publish = func([]mailbox.Event) {}
 	}
