@@ -28,6 +28,7 @@ func number(t *testing.T, s *Store, sql string, args ...any) (n int64) {
 // Each has one message.
 func crowd(t *testing.T, o Options) (s *Store, inboxes []mailbox.ID) {
 	o.turnWait = time.Hour
+	o.StallTimeout = time.Minute // if the server ends a slow batch, its requests run alone
 	s = open(t, o)
 	for i := range 8 {
 		_, inbox := addAccount(t, s, fmt.Sprint("user", i))
