@@ -20,6 +20,8 @@ import (
 // store have one blob, until the last recipient deletes the mail.
 func TestRecipients(t *testing.T) {
 	s, dir, rest := open(t, Options{}), t.TempDir(), mail(1, 200_000)
+	s.stop() // Maintain leaves the blobs to another run that is deleting blobs
+	s.tasks.Wait()
 	var boxes []mailbox.ID
 	var texts []string
 	var previous mailstore.Draft
