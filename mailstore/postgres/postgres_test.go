@@ -68,6 +68,10 @@ func start(t testing.TB, settings ...string) *pgtest.Server {
 	return s
 }
 
+// patientConnect is a parameter of URLs: on a busy machine, a new connection may take longer than
+// the store waits by default.
+const patientConnect = "&connect_timeout=60"
+
 // database creates a database on the shared server and returns its URL.
 func database(t testing.TB) string {
 	t.Helper()
@@ -93,7 +97,7 @@ func database(t testing.TB) string {
 	}
 	name := uniqueName("test")
 	create(t, server.Server, name, "template")
-	return server.URL(name)
+	return server.URL(name) + patientConnect
 }
 
 // uniqueName returns a name for a database or a role on the shared server.

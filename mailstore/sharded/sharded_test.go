@@ -76,6 +76,10 @@ func exec(t testing.TB, url, sql string, args ...any) {
 	}
 }
 
+// patientConnect is a parameter of URLs: on a busy machine, a new connection may take longer than
+// the store waits by default.
+const patientConnect = "&connect_timeout=60"
+
 // database creates a database on the shared server and returns its URL.
 func database(t testing.TB) string {
 	t.Helper()
@@ -86,7 +90,7 @@ func database(t testing.TB) string {
 	}
 	if !server.template {
 		exec(t, server.URL("postgres"), `CREATE DATABASE "template" TEMPLATE template0`)
-		s, err := postgres.Open(context.Background(), postgres.Options{URL: server.URL("template"), Blobs: blobs(t)})
+		s, err := postgres.Open(context.Background(), postgres.Options{URL: server.URL("template") + patientConnect, Blobs: blobs(t)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,7 +106,7 @@ func database(t testing.TB) string {
 	server.count++
 	name := fmt.Sprint("test", server.count)
 	exec(t, server.URL("postgres"), `CREATE DATABASE "`+name+`" TEMPLATE "template"`)
-	return server.URL(name)
+	return server.URL(name) + patientConnect
 }
 
 // blobs returns a blob store in a temporary folder.
