@@ -118,3 +118,16 @@ func subjects(t *testing.T, n *node.Node) []string {
 	}
 	return list
 }
+
+func loginAt(t *testing.T, addr, name string) *imapclient.Client {
+	t.Helper()
+	c, err := imapclient.DialInsecure(addr, nil)
+	if err == nil {
+		t.Cleanup(func() { c.Close() })
+		err = c.Login(name, password).Wait()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}

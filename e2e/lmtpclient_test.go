@@ -3,6 +3,7 @@ package e2e
 import (
 	"net/textproto"
 	"strings"
+	"testing"
 )
 
 // An lmtpClient delivers messages to the test's user, one after the other.
@@ -52,4 +53,16 @@ func (l *lmtpClient) say(code int, command string) error {
 	}
 	_, _, err := l.ReadResponse(code)
 	return err
+}
+
+func deliverAt(t *testing.T, addr, to, text string) {
+	t.Helper()
+	l, err := dialLMTP(addr)
+	if err == nil {
+		defer l.Close()
+		err = l.deliverTo(to, text)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -134,3 +134,22 @@ This is the text of %s.
 }
 
 func port(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// reconfigure replaces a text in the configuration of a running node.
+func reconfigure(t *testing.T, n *node.Node, old, replacement string) {
+	t.Helper()
+	text, err := os.ReadFile(n.ConfigFile)
+	must(t, err)
+	if !strings.Contains(string(text), old) {
+		t.Fatalf("no %s in\n%s", old, text)
+	}
+	must(t, os.WriteFile(n.ConfigFile, []byte(strings.Replace(string(text), old, replacement, 1)), 0o600))
+	must(t, n.Signal(syscall.SIGHUP))
+}

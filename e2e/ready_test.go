@@ -170,3 +170,13 @@ func fetch(t *testing.T, url string) (status int, body string) {
 	}
 	return resp.StatusCode, string(b)
 }
+
+func metricsOf(t *testing.T, addr string) string {
+	t.Helper()
+	resp, err := http.Get("http://" + addr + "/metrics")
+	must(t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	must(t, err)
+	return string(text)
+}

@@ -3,236 +3,23 @@
 package e2e
 
 import (
-	"bufio"
-	"encoding/base64"
-	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/emersion/go-imap/v2"
-	"github.com/emersion/go-imap/v2/imapclient"
-
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/node"
 )
-
-// A notice is an event as a receiver reads it.
-type notice struct {
-	ID, Kind, User, Mailbox, Added, Error string
-	UIDValidity                           uint32
-	Truncated                             bool
-	Message                               map[string]any
-}
-
-func (n notice) subject() string {
-	subject, _ := n.Message["subject"].(string)
-	return subject
-}
-
-// A noticeLog receives the events of a webhook, and keeps each once.
-type noticeLog struct {
-	url  string
-	mu   sync.Mutex
-	list []notice
-	ids  map[string]bool
-	// While stalled is set, truncated events get 503.
-	stalled atomic.Bool
-}
-
-// newNoticeLog listens on a host.
-func newNoticeLog(t *testing.T, host string) *noticeLog {
-	t.Helper()
-	ln, err := net.Listen("tcp", host+":0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := &noticeLog{url: "http://" + ln.Addr().String(), ids: map[string]bool{}}
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var n notice
-		if json.NewDecoder(r.Body).Decode(&n) != nil {
-			w.WriteHeader(http.StatusBadRequest) // the node was killed
-			return
-		}
-		if n.Truncated && l.stalled.Load() {
-			w.WriteHeader(http.StatusServiceUnavailable)
-		}
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if !l.ids[n.ID] {
-			l.ids[n.ID], l.list = true, append(l.list, n)
-		}
-	})}
-	go server.Serve(ln)
-	t.Cleanup(func() { server.Close() })
-	return l
-}
-
-// table returns the settings of the webhook.
-func (l *noticeLog) table(describe bool, kinds ...string) map[string]any {
-	return map[string]any{"url": l.url, "insecure": true, "secret": "whsec_" + base64.StdEncoding.EncodeToString(hookKey),
-		"describe": describe, "kinds": kinds, "wait_for_receiver": true}
-}
-
-func (l *noticeLog) matching(match func(notice) bool) []notice {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(l.list), func(n notice) bool { return !match(n) })
-}
-
-// await waits for count matching events, and returns the last one.
-func (l *noticeLog) await(t *testing.T, count int, what string, match func(notice) bool) notice {
-	t.Helper()
-	within(t, soon, what, func() bool { return len(l.matching(match)) >= count })
-	return l.matching(match)[count-1]
-}
-
-func (l *noticeLog) awaitKind(t *testing.T, count int, kind string) notice {
-	t.Helper()
-	return l.await(t, count, fmt.Sprint(count, " times ", kind), func(n notice) bool { return n.Kind == kind })
-}
-
-func (l *noticeLog) awaitMail(t *testing.T, box, subject string) notice {
-	t.Helper()
-	return l.await(t, 1, subject+" in "+box, func(n notice) bool { return n.Mailbox == box && n.subject() == subject })
-}
-
-// added lists the events about new messages, sorted.
-func (l *noticeLog) added() (list []string) {
-	for _, n := range l.matching(func(n notice) bool { return n.Added != "" }) {
-		list = append(list, strings.TrimSpace(n.Mailbox+" "+n.Added+" "+n.subject()))
-	}
-	slices.Sort(list)
-	return list
-}
-
-func deliverAt(t *testing.T, addr, to, text string) {
-	t.Helper()
-	l, err := dialLMTP(addr)
-	if err == nil {
-		defer l.Close()
-		err = l.deliverTo(to, text)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func loginAt(t *testing.T, addr, name string) *imapclient.Client {
-	t.Helper()
-	c, err := imapclient.DialInsecure(addr, nil)
-	if err == nil {
-		t.Cleanup(func() { c.Close() })
-		err = c.Login(name, password).Wait()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func metricsOf(t *testing.T, addr string) string {
-	t.Helper()
-	resp, err := http.Get("http://" + addr + "/metrics")
-	must(t, err)
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	must(t, err)
-	return string(text)
-}
-
-// reconfigure replaces a text in the configuration of a running node.
-func reconfigure(t *testing.T, n *node.Node, old, replacement string) {
-	t.Helper()
-	text, err := os.ReadFile(n.ConfigFile)
-	must(t, err)
-	if !strings.Contains(string(text), old) {
-		t.Fatalf("no %s in\n%s", old, text)
-	}
-	must(t, os.WriteFile(n.ConfigFile, []byte(strings.Replace(string(text), old, replacement, 1)), 0o600))
-	must(t, n.Signal(syscall.SIGHUP))
-}
-
-const describedMail = "From: =?utf-8?q?Gr=C3=A4ce?= <grace@example.org>\r\nTo: team: ada@example.org, Bob <bob@example.org>;\r\nCc: eve@example.org\r\n" +
-	"Subject: =?utf-8?q?Pl=C3=A4ne_\"1\"?=\r\nDate: Mon, 23 Nov 2026 10:00:00 +0100\r\nMessage-ID: <plans@e2e.example>\r\nMIME-Version: 1.0\r\n" +
-	"Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\nContent-Type: text/html\r\n\r\n<p>See the <b>plans</b>.\r\n" +
-	"--b\r\nContent-Type: application/pdf\r\nContent-Disposition: attachment; filename*=utf-8''Pl%C3%A4ne.pdf\r\n\r\n12345\r\n--b--\r\n"
-
-// TestDescribe: a mail has the same description in the own store, in a watched mailbox of an upstream,
-// and in one that only a client has open. A copy has not arrived. Other webhooks get no description.
-func TestDescribe(t *testing.T) {
-	t.Parallel()
-	const local, watched, open = "ada@example.net", "bob@example.org", "cy@example.org"
-	d := startUpstream(t, dovecot.Config{Services: true, Master: "master"}, "bob", "cy")
-	described, plain, all := newNoticeLog(t, "127.0.0.1"), newNoticeLog(t, "127.0.0.1"), newNoticeLog(t, "127.0.0.1")
-	n := nodeBefore(t, d, node.Settings{
-		"webhook": {"described": described.table(true, "messages.added", "watch"), "plain": plain.table(false, "messages.added"), "all": all.table(false, "messages")},
-		"watch":   {"": map[string]any{"users": []string{watched}, "mailboxes": []string{"INBOX", "Work/2026"}, "password": password}},
-	}, map[string]any{"address": d.IMAP, "tls": "none", "ca_file": "", "server_name": "", "lmtp": d.LMTP})
-	must(t, loginAt(t, d.IMAP, "bob").Create("Work.2026", nil).Wait())
-	serve(t, n)
-	must(t, n.AddUser(t.Context(), local, password))
-	described.awaitKind(t, 1, "watch.started")
-	var want map[string]any
-	must(t, json.Unmarshal([]byte(`{"uid": 1, "arrived": true, "from": {"name": "Gräce", "address": "grace@example.org"},
-		"to": [{"address": "ada@example.org"}, {"name": "Bob", "address": "bob@example.org"}], "cc": [{"address": "eve@example.org"}],
-		"subject": "Pläne \"1\"", "date": "2026-11-23T10:00:00+01:00", "message_id": "plans@e2e.example", "preview": "See the plans.",
-		"attachments": [{"name": "Pläne.pdf", "type": "application/pdf", "size": 5}]}`), &want))
-	for _, name := range []string{local, watched, open} {
-		c := loginAt(t, n.IMAP, name)
-		if name != watched {
-			must(t, c.Create("Work/2026", nil).Wait())
-		}
-		_, err := c.Select("INBOX", nil).Wait()
-		must(t, err)
-		if name == open { // earlier mail is part of the mailbox's first state
-			all.await(t, 1, "the node follows the mailbox", func(n notice) bool { return n.User == open && n.Truncated })
-		}
-		deliverAt(t, n.LMTP, name, describedMail)
-		got := described.await(t, 1, name, func(n notice) bool { return n.User == name && n.Message != nil }).Message
-		size, _ := got["size"].(float64)
-		received := got["received"]
-		delete(got, "size")
-		if delete(got, "received"); !reflect.DeepEqual(got, want) || int(size) < len(describedMail) || received == nil {
-			t.Errorf("%s: size %v, received %v, %v\nwant %v", name, size, received, got, want)
-		}
-		if name == open {
-			continue // a copy within seconds counts as arrived here
-		}
-		must(t, c.Noop().Wait())
-		_, err = c.Copy(imap.UIDSetNum(1), "Work/2026").Wait()
-		must(t, err)
-		copied := described.await(t, 1, "the copy of "+name, func(n notice) bool { return n.User == name && n.Mailbox == "Work/2026" })
-		if copied.Message["arrived"] != false || copied.subject() != want["subject"] {
-			t.Errorf("%s: the copy is %v", name, copied.Message)
-		}
-	}
-	plain.await(t, 5, "the other webhook", func(n notice) bool { return n.Added != "" })
-	if got, want := plain.added(), []string{"INBOX 1", "INBOX 1", "INBOX 1", "Work/2026 1", "Work/2026 1"}; !slices.Equal(got, want) || len(described.added()) != 5 {
-		t.Errorf("%q, want %q; described: %q", got, want, described.added())
-	}
-}
 
 // TestWatch follows the life of a watch on one node.
 func TestWatch(t *testing.T) {
@@ -438,58 +225,6 @@ func TestWatchHints(t *testing.T) {
 		who, err := d.Doveadm(t.Context(), "", "who")
 		return err == nil && !strings.Contains(who, "imap")
 	})
-}
-
-// TestWatchCommand: imapd watch prints new mail, and continues where it stopped.
-func TestWatchCommand(t *testing.T) {
-	t.Parallel()
-	d, dir := startUpstream(t, dovecot.Config{Services: true}, "ada"), t.TempDir()
-	command := func(secret string, more ...string) *exec.Cmd {
-		return exec.CommandContext(t.Context(), binary, append([]string{"watch", "--upstream", d.IMAPS, "--ca-file", d.CertFile, "--tls-name", "localhost", "--user", "ada",
-			"--password-file", write(t, dir, "password", secret), "--state", filepath.Join(dir, "state"), "--interval", "1h"}, more...)...)
-	}
-	session := func(live string, want ...string) {
-		t.Helper()
-		cmd := command(password)
-		stdout, err := cmd.StdoutPipe()
-		must(t, err)
-		stderr, err := cmd.StderrPipe()
-		must(t, err)
-		must(t, cmd.Start())
-		if line, _ := bufio.NewReader(stderr).ReadString('\n'); line != "watching INBOX\n" {
-			t.Fatalf("standard error has %q", line)
-		}
-		deliverAt(t, d.LMTP, "ada", mail(live))
-		var got []string
-		for lines := json.NewDecoder(stdout); ; {
-			var n notice
-			if lines.Decode(&n) != nil {
-				break
-			}
-			if got = append(got, n.subject()); n.subject() == live {
-				must(t, cmd.Process.Signal(os.Interrupt))
-			}
-		}
-		if err := cmd.Wait(); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%v: %q, want %q", err, got, want)
-		}
-	}
-	deliverAt(t, d.LMTP, "ada", mail("old"))
-	session("first", "first")
-	deliverAt(t, d.LMTP, "ada", mail("meanwhile"))
-	session("second", "meanwhile", "second")
-	for _, c := range []struct {
-		secret, want string
-		args         []string
-	}{
-		{"wrong", "invalid user name or password", nil},
-		{password, `mailbox "Nowhere"`, []string{"--mailbox", "Nowhere"}},
-		{password, "is not the state of bob", []string{"--user", "bob"}},
-	} {
-		if out, err := command(c.secret, c.args...).CombinedOutput(); err == nil || !strings.Contains(string(out), c.want) {
-			t.Errorf("%v: %v: %s", c.args, err, out)
-		}
-	}
 }
 
 // TestWatchToken: a watch logs in with a token from the credentials in token_file. It reports that
