@@ -79,9 +79,10 @@ cluster = { enabled = true, name = "n1", gossip = %q, stream = %q }
 // TestDrainOnStop: SIGTERM takes over a slow drain, serves clients during the delay, and sends them
 // away one by one, fast enough for the time that it has.
 func TestDrainOnStop(t *testing.T) {
+	t.Parallel() // it mostly waits: the delay, half of the limit, must outlast a stall of the machine
 	admin, imap := freeAddr(t), freeAddr(t)
 	_, file := folder(t, "")
-	write(t, file, strings.Replace(testConfig, "[tls]", "drain_on_stop = '10s'\ndrain_delay = '1h'\ndrain_group = 1\ndrain_every = '10m'\n[tls]", 1)+
+	write(t, file, strings.Replace(testConfig, "[tls]", "drain_on_stop = '30s'\ndrain_delay = '1h'\ndrain_group = 1\ndrain_every = '10m'\n[tls]", 1)+
 		fmt.Sprintf("[[listen]]\naddress = %q\nprotocol = 'imap'\n[admin]\nlisten = %q\n", imap, admin))
 	p := start(t, "serve", "--config", file)
 	p.await("serving")
@@ -98,7 +99,7 @@ func TestDrainOnStop(t *testing.T) {
 	for _, c := range append(clients, dialIMAP(t, imap)) {
 		drained += strings.Count(c.until("* BYE"), "taken out of service")
 	}
-	if took := time.Since(began); took < 6*time.Second || drained < 2 { // a busy machine may not reach the last one
+	if took := time.Since(began); took < 18*time.Second || drained < 2 { // a busy machine may not reach the last one
 		t.Errorf("%d clients were sent away within %v", drained, took)
 	}
 	if code, rest := p.end(); code != 0 {
