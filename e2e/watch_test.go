@@ -217,6 +217,7 @@ func TestWatchHints(t *testing.T) {
 	}, map[string]any{"address": d.IMAP, "tls": "none", "ca_file": "", "server_name": "", "lmtp": d.LMTP, "login": "master", "master_user": "master", "master_password": password})
 	serve(t, n)
 	log.awaitKind(t, 2, "watch.started")
+	awaitReady(t, admin, http.StatusOK, "ready") // a node that starts refuses hints
 	deliverAt(t, d.LMTP, "ada", mail("by OX"))
 	log.awaitMail(t, "INBOX", "by OX")
 	deliverAt(t, n.LMTP, "bob@example.org", mail("by LMTP"))
