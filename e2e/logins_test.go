@@ -5,7 +5,6 @@ package e2e
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -21,7 +20,8 @@ import (
 // files. The user's address stays known, also after both were down. Wrong passwords count on both.
 func TestLoginsInCluster(t *testing.T) {
 	t.Parallel()
-	p := plan{repair: "1h", spots: loopback(t, 2), settings: onPostgres(t)}
+	// Wrong passwords are sent only once, so the streams must outlast a stall of a node.
+	p := plan{repair: "1h", spots: loopback(t, 2), settings: onPostgres(t), cluster: map[string]any{"profile": "wan"}}
 	p.settings["auth"] = map[string]any{"throttle_base": "1m", "throttle_max": "10m"}
 	var monitors [2]string
 	for i := range monitors {
@@ -34,13 +34,8 @@ func TestLoginsInCluster(t *testing.T) {
 	nodes := p.start(t)
 	hashes := func(i int) string {
 		t.Helper()
-		r, err := http.Get("http://" + monitors[i] + "/metrics")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer r.Body.Close()
-		b, _ := io.ReadAll(r.Body)
-		return string(regexp.MustCompile(`(?m)^\w+_hashes_total (\d+)$`).FindSubmatch(b)[1])
+		awaitReady(t, monitors[i], http.StatusOK, "ready") // logins work a moment before the metrics
+		return regexp.MustCompile(`(?m)^\w+_hashes_total (\d+)$`).FindStringSubmatch(metricsOf(t, monitors[i]))[1]
 	}
 	file := func(n *node.Node) string { return filepath.Join(filepath.Dir(n.ConfigFile), "data", "known-addresses") }
 	learnt := func(n *node.Node) {
