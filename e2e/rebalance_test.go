@@ -3,14 +3,10 @@
 package e2e
 
 import (
-	"bytes"
-	"errors"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/starling-mail/starling/e2e/node"
@@ -22,7 +18,7 @@ func TestRebalance(t *testing.T) {
 	t.Parallel()
 	const idlers = 60
 	p := plan{repair: "1h", spots: loopback(t, 3), settings: onPostgres(t), cluster: map[string]any{"rebalance": false, "rebalance_rate": 30}}
-	p.settings["imap"] = map[string]any{"max_per_user": 2 * idlers, "max_per_address": 2 * idlers}
+	p.settings["imap"] = map[string]any{"max_per_user": 2 * idlers, "max_per_address": 2 * idlers, "keepalive": "0s"}
 	nodes := p.start(t)
 	command := func(n *node.Node, args ...string) string {
 		t.Helper()
@@ -48,7 +44,8 @@ func TestRebalance(t *testing.T) {
 		clients.Wait()
 	}()
 	for range idlers {
-		c := idling(t, nodes[0], false)
+		c, err := idlingAs(nodes[0].IMAP, user) // without a deadline: some clients stay to the end
+		must(t, err)
 		mu.Lock()
 		at[c] = 0
 		mu.Unlock()
@@ -96,12 +93,9 @@ func TestRebalance(t *testing.T) {
 	mu.Lock()
 	serving = 3
 	mu.Unlock()
-	for _, n := range nodes[1:] {
-		text, err := os.ReadFile(n.ConfigFile)
-		text = bytes.Replace(text, []byte("rebalance = false"), []byte("rebalance = true"), 1)
-		if err := errors.Join(err, os.WriteFile(n.ConfigFile, text, 0o600), n.Signal(syscall.SIGHUP)); err != nil {
-			t.Fatal(err)
-		}
+	for _, n := range nodes[1:] { // in turn: n3 would lead until n2 has the setting
+		reconfigure(t, n, "rebalance = false", "rebalance = true")
+		within(t, soon, "the reload", func() bool { return strings.Contains(n.Log(), "the configuration is reloaded") })
 	}
 	within(t, soon, "even load on three nodes", spread(3))
 	within(t, soon, "the end in the log", func() bool { return strings.Contains(nodes[1].Log(), "rebalanced") })
