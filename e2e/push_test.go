@@ -185,12 +185,12 @@ func TestPushForUpstream(t *testing.T) {
 	n := nodeBefore(t, d, node.Settings{"push": push}, map[string]any{"login": "master", "master_user": "master", "master_password": password, "trust": "0s"})
 	serve(t, n)
 	awaitPushGroup(t, n)
-	arrive := func(subject string) {
-		if _, err := d.Doveadm(t.Context(), mail(subject), "save", "-u", "ada", "-m", "INBOX"); err != nil {
+	arrive := func(box, subject string) {
+		if _, err := d.Doveadm(t.Context(), mail(subject), "save", "-u", "ada", "-m", box); err != nil {
 			t.Fatal(err)
 		}
 	}
-	arrive("old")
+	arrive("INBOX", "old")
 	token := appleToken("c")
 	c := rawConnect(t, n.IMAP)
 	c.command(t, fmt.Sprintf("LOGIN Ada@example.org %q", password))
@@ -207,10 +207,11 @@ func TestPushForUpstream(t *testing.T) {
 		}
 	}
 	administer(t, n, "", "user", "device", "add", user, "ntfy", "--topic", "k3x9", "--folder", "INBOX", "--folder", "Work")
+	administer(t, n, "", "user", "device", "add", user, "ntfy", "--topic", "work", "--folder", "Work")
 	within(t, soon, "the mailbox is watched", func() bool {
 		return strings.Count(administer(t, n, "", "events", "watches", "--json"), "next_uid") == 2
 	})
-	arrive("first")
+	arrive("INBOX", "first")
 	awaitNotice(t, p, token, appleAccount)
 	if got := awaitNotice(t, p, "k3x9", "first"); len(got) != 1 || got[0].Text != "Grace Hopper: first" {
 		t.Errorf("ntfy got %q", got)
@@ -221,7 +222,7 @@ func TestPushForUpstream(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	arrive("second")
+	arrive("INBOX", "second")
 	text, err := os.ReadFile(n.ConfigFile)
 	must(t, err)
 	must(t, os.WriteFile(n.ConfigFile, regexp.MustCompile(`name = .dovecot.`).ReplaceAll(text, []byte(`name = "moved"`)), 0o600))
@@ -229,13 +230,18 @@ func TestPushForUpstream(t *testing.T) {
 		t.Fatal(err)
 	}
 	within(t, soon, "the upstream has another name", func() bool { return strings.Contains(n.Log(), "upstream=moved") })
-	if got := awaitNotice(t, p, "k3x9", "second"); slices.ContainsFunc(got, func(n phone.Notice) bool { return n.Title != "New mail" || strings.Contains(n.Text, "old") }) {
+	// The stop may have cut off the first notice, which is then repeated, perhaps as part of the second.
+	if got := awaitNotice(t, p, "k3x9", "second"); slices.ContainsFunc(got, func(n phone.Notice) bool { return strings.Contains(n.Text, "old") }) {
 		t.Errorf("ntfy got %q", got)
+	}
+	arrive("Work", "third")
+	if got := awaitNotice(t, p, "work", "third"); !slices.Equal(got, []phone.Notice{{Title: "New mail", Text: "Grace Hopper: third"}}) {
+		t.Errorf("after a move and a new mail, ntfy got %q", got)
 	}
 	for _, step := range []struct {
 		password string
 		devices  int
-	}{{"a guess", 2}, {password, 1}} {
+	}{{"a guess", 3}, {password, 2}} {
 		if _, err := rawConnect(t, n.IMAP).try(fmt.Sprintf("LOGIN %q %q", user, step.password)); err == nil {
 			t.Fatal("a wrong password was accepted")
 		}
