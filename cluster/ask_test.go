@@ -214,8 +214,8 @@ func (m *member) cutOne(name string, out bool) {
 		(*s.conn.Load()).Close()
 		return
 	}
-	for key := range m.tcpNetwork().streams.Range {
-		if conn := key.(*tlsStream).NetConn(); conn.RemoteAddr().String() == address {
+	for _, conn := range m.conns() {
+		if conn.RemoteAddr().String() == address {
 			conn.Close()
 		}
 	}

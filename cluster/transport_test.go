@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -92,10 +93,19 @@ func (m *member) of(name string) PeerStats {
 	return PeerStats{}
 }
 
+// conns returns the connections of m's streams. A loop that closed them during Range could also
+// meet, and close, their replacements.
+func (m *member) conns() (list []net.Conn) {
+	for key := range m.tcpNetwork().streams.Range {
+		list = append(list, key.(*tlsStream).NetConn())
+	}
+	return list
+}
+
 // cut closes all streams of m.
 func (m *member) cut() {
-	for key := range m.tcpNetwork().streams.Range {
-		key.(*tlsStream).NetConn().Close()
+	for _, conn := range m.conns() {
+		conn.Close()
 	}
 }
 
