@@ -152,6 +152,14 @@ func startAll(t testing.TB, count, queue int, configure func(i int, o *Options))
 	return all
 }
 
+// awaitJoin waits for the first successful join of a node with a long RejoinInterval. It repeats
+// only failed attempts: memberlist gives each one a second.
+func awaitJoin(t testing.TB, m, to *member) {
+	t.Helper()
+	await(t, "the first attempt to join", m.Joined)
+	await(t, "the join", func() bool { return len(m.Members()) > 1 || m.joinAt(to.GossipAddress()) == nil })
+}
+
 // awaitStreams waits until each node has a stream to every other node.
 func awaitStreams(t testing.TB, all ...*member) {
 	t.Helper()
