@@ -54,34 +54,44 @@ func (n *Node) serveEvents(c *config.Config) error {
 	}
 	n.events = &events{runner: durable.New(o)}
 	n.admin.Whole = n.store
-	if err := n.serveQuotaNotices(c, n.events.runner); err != nil {
+	groups, err := n.quotaGroups(c)
+	if err != nil {
 		return err
+	}
+	names, listeners := webhook.NewNames(n.store), len(hooks) > 0 || n.admin.Push != nil
+	for i, o := range hooks {
+		o.Names = names
+		hook := webhook.New(o)
+		n.events.hooks = append(n.events.hooks, hook)
+		groups = append(groups, durable.Group{Name: webhookGroup + c.Webhooks[i].Name, Batch: 1, Handle: hook.Handle})
 	}
 	if n.admin.Push != nil {
 		if err := n.admin.Push.Start(); err != nil {
 			return atKey("push.apple_certificate", err)
 		}
+		groups = append(groups, n.pushGroup(names))
 	}
-	names, listeners := webhook.NewNames(n.store), len(hooks) > 0 || n.admin.Push != nil
+	// A new group gets only the events after its first lease, so no watch or client may begin earlier.
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	for _, g := range groups {
+		for _, s := range o.Sources {
+			_, _ = s.LeaseGroup(ctx, g.Name, o.Node, o.Lease) // Serve asks again, and logs errors
+		}
+	}
 	if n.upstreams != nil {
 		if listeners {
 			n.events.upstreams = openUpstreamNames(c, names, n.log)
 		}
 		names.Upstreams = n.startWatches(c) // before the groups: they would report waiting mail of a watched mailbox a second time
 	}
-	if !listeners {
-		return nil
+	if listeners {
+		n.events.listening = n.subscribe("webhook names", eventbus.Async, names.OnEvents, names.Forget)
 	}
-	n.events.listening = n.subscribe("webhook names", eventbus.Async, names.OnEvents, names.Forget)
-	for i, o := range hooks {
-		o.Names = names
-		hook := webhook.New(o)
-		n.events.hooks = append(n.events.hooks, hook)
-		if err := n.events.runner.Serve(durable.Group{Name: webhookGroup + c.Webhooks[i].Name, Batch: 1, Handle: hook.Handle}); err != nil {
-			return err
-		}
+	for _, g := range groups {
+		err = errors.Join(err, n.events.runner.Serve(g))
 	}
-	return n.servePush(names)
+	return err
 }
 
 // groupsGrace is the time limit for events that are being handled when the node stops. Unfinished

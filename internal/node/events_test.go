@@ -14,7 +14,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -58,16 +57,6 @@ users = ["ada"]
 	account := func() mailbox.AccountID {
 		n := serve()
 		defer n.close(context.Background())
-		if err := eventually(func() error {
-			var list []admin.EventGroup
-			err := admin.Each(t.Context(), n.admin, admin.ListEventGroups{}, func(g admin.EventGroup) { list = append(list, g) })
-			if err == nil && (len(list) != 2 || list[0].Node == "" || list[1].Node == "") {
-				err = fmt.Errorf("groups: %+v", list)
-			}
-			return err
-		}); err != nil {
-			t.Fatal(err)
-		}
 		u, err := n.events.named(n.proxy).Verify(t.Context(), netip.MustParseAddr("127.0.0.1"), "ada", auth.Credentials{User: "ada", Password: "secret"})
 		if err != nil {
 			t.Fatal(err)
@@ -101,5 +90,67 @@ users = ["ada"]
 	e, err := n.events.upstreams.names.Event(t.Context(), mailbox.Event{Kind: mailbox.EventQuotaChanged, Account: account})
 	if err != nil || e.User != "ada" {
 		t.Errorf("after a restart: %+v, %v", e, err)
+	}
+}
+
+// leaseOrder is a store that reports the name of a group after each request for its lease.
+type leaseOrder struct {
+	mailstore.Store
+	asked chan string
+}
+
+func (s leaseOrder) GroupSources() []mailstore.GroupSource {
+	list := s.Store.GroupSources()[:1]
+	list[0].Groups = reportedLeases{list[0].Groups, s.asked}
+	return list
+}
+
+type reportedLeases struct {
+	mailstore.Groups
+	asked chan string
+}
+
+func (g reportedLeases) LeaseGroup(ctx context.Context, name, holder string, ttl time.Duration) (*mailstore.Lease, error) {
+	lease, err := g.Groups.LeaseGroup(ctx, name, holder, ttl)
+	select {
+	case g.asked <- name:
+	default:
+	}
+	return lease, err
+}
+
+// At the first start, the group of a webhook exists before a watch can report anything.
+func TestGroupsBeforeWatches(t *testing.T) {
+	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer srv.Close()
+	c := load(t, fmt.Sprintf(`
+[[upstream]]
+name = "far"
+users = ["ada"]
+address = %q
+tls = "none"
+[[watch]]
+users = ["ada"]
+password = "secret"
+[[webhook]]
+name = "crm"
+url = %q
+secret = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+`, upstreamtest.Starling(t), srv.URL))
+	n, err := open(t.Context(), c, zerolog.Nop())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.close(context.Background())
+	if err := n.join(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	asked := make(chan string, 100)
+	n.store = leaseOrder{n.store, asked}
+	if err := n.serveEvents(c); err != nil {
+		t.Fatal(err)
+	}
+	if first := <-asked; first != webhookGroup+"crm" {
+		t.Errorf("the first group is %q", first)
 	}
 }

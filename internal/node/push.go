@@ -46,12 +46,9 @@ func (n *Node) findUser(ctx context.Context, name string) (mailbox.User, error) 
 	return mailbox.User{Name: a.Name, Account: upstream.AccountID("", a.Name)}, err
 }
 
-// servePush starts to turn events into notices for devices.
-func (n *Node) servePush(names *webhook.Names) error {
-	if n.admin.Push == nil {
-		return nil
-	}
-	return n.events.runner.Serve(durable.Group{Name: "push", Handle: func(ctx context.Context, d durable.Delivery) error {
+// pushGroup returns the durable group that turns events into notices for devices.
+func (n *Node) pushGroup(names *webhook.Names) durable.Group {
+	return durable.Group{Name: "push", Handle: func(ctx context.Context, d durable.Delivery) error {
 		e := d.Events[0]
 		if e.Kind == mailbox.EventWatched || n.store.Traits(e.Account).Relay != nil {
 			named, err := names.Event(ctx, mailbox.Event{Kind: e.Kind, Account: e.Account, Report: e.Report})
@@ -61,7 +58,7 @@ func (n *Node) servePush(names *webhook.Names) error {
 			e.Account = upstream.AccountID("", named.User) // as in findUser
 		}
 		return n.admin.Push.Handle(ctx, names, e.Account, d.Events)
-	}})
+	}}
 }
 
 // renewPassword is auth.Options.Renew.

@@ -18,15 +18,14 @@ import (
 // quotaGroup is the durable group that sends quota warnings to users.
 const quotaGroup = "quota-warnings"
 
-// serveQuotaNotices starts the durable group that sends a message to users whose usage reaches a
-// threshold. Only one node of the cluster sends it. Without a template in the configuration,
-// serveQuotaNotices does nothing.
-func (n *Node) serveQuotaNotices(c *config.Config, runner *durable.Runner) error {
+// quotaGroups returns the durable group that sends a message to users whose usage reaches a
+// threshold, or no group without a template. Only one node of the cluster sends the message.
+func (n *Node) quotaGroups(c *config.Config) ([]durable.Group, error) {
 	notice, err := quotaNotice(c)
 	if notice == nil || err != nil {
-		return err
+		return nil, err
 	}
-	return runner.Serve(durable.Group{Name: quotaGroup, Handle: func(ctx context.Context, d durable.Delivery) error {
+	return []durable.Group{{Name: quotaGroup, Handle: func(ctx context.Context, d durable.Delivery) error {
 		for _, e := range d.Events {
 			if e.Kind == mailbox.EventQuotaWarning && e.Warning != nil {
 				if err := n.notify(ctx, notice, e, d.Source); err != nil {
@@ -35,7 +34,7 @@ func (n *Node) serveQuotaNotices(c *config.Config, runner *durable.Runner) error
 			}
 		}
 		return nil
-	}})
+	}}}, nil
 }
 
 // quotaNotice reads the template of the message, or returns nil if none is configured.
