@@ -167,9 +167,6 @@ func (s *Store) Depart(ctx context.Context, account mailbox.AccountID, token Mov
 		if err != nil {
 			return err
 		}
-		if err := l.load(); err != nil {
-			return err
-		}
 		if err := f(l); err != nil {
 			return err
 		}
@@ -182,8 +179,8 @@ func (s *Store) Depart(ctx context.Context, account mailbox.AccountID, token Mov
 	return failure(opMove, err)
 }
 
-// lock locks all rows that writers of the account lock, in the same order. If this process hangs,
-// the server ends the transaction after the time limit pause, so that writers do not wait longer.
+// lock locks all rows that writers of the account lock, in the same order, and loads them. If this
+// process hangs, the server ends the transaction after the time limit pause, so writers wait no longer.
 func (l *Leaving) lock(token MoveToken, pause time.Duration) error {
 	ms := fmt.Sprint(max(1, pause.Milliseconds()))
 	ours := false
@@ -204,7 +201,7 @@ func (l *Leaving) lock(token MoveToken, pause time.Duration) error {
 	if !ours {
 		return refuse(mailbox.InUse, opMove, "another process is moving the account")
 	}
-	return nil
+	return l.load()
 }
 
 // leave returns the statements that remove the account. Its messages are removed later. Their blobs
