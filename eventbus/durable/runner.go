@@ -2,9 +2,10 @@ package durable
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -34,7 +35,9 @@ var errClosed = errors.New("the node stops")
 
 // New returns a Runner without groups.
 func New(o Options) *Runner {
-	r := &Runner{o: o.withDefaults(), seed: rand.Uint64()}
+	var seed [8]byte
+	rand.Read(seed[:]) // not math/rand, which a simulation cannot make repeat
+	r := &Runner{o: o.withDefaults(), seed: binary.NativeEndian.Uint64(seed[:])}
 	r.ctx, r.end = context.WithCancelCause(context.Background())
 	r.stopping, r.stop = context.WithCancel(r.ctx)
 	r.wrapping, r.wrapped = context.WithCancel(r.ctx)

@@ -53,14 +53,3 @@ func write(t *testing.T, file, content string) {
 		t.Fatal(err)
 	}
 }
-
-// eventually calls f until it succeeds. After patience, it returns the last error.
-func eventually(f func() error) error {
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(patience); ; <-tick.C {
-		if err := f(); err == nil || time.Now().After(end) {
-			return err
-		}
-	}
-}

@@ -58,7 +58,7 @@ func TestJunkAndOtherChanges(t *testing.T) {
 		w.must(err)
 		handle := func(e mailbox.Event) {
 			w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), w.user.Account, []mailbox.Event{e}))
-			time.Sleep(time.Minute)
+			w.pass(time.Minute)
 		}
 		arrival := func(folder string, use ...imap.MailboxAttr) mailbox.Event {
 			return webhook.MessageEvent(webhook.Event{Mailbox: folder, SpecialUse: use}, "", webhook.Message{UID: 1, Arrived: true}, mailbox.Flags{}).Report(w.user.Account, inbox.ID)

@@ -18,7 +18,7 @@ func TestManyMailsMakeOneNotice(t *testing.T) {
 		w.after(time.Second, "t", "New mail")
 		for i := range 200 {
 			w.arrive(fmt.Sprint(i))
-			time.Sleep(time.Duration(i%50/49)*2*time.Second + 10*time.Millisecond)
+			w.pass(time.Duration(i%50/49)*2*time.Second + 10*time.Millisecond)
 		}
 		got := w.after(laterQuiet, "t", "New mail", "200 new mails")
 		if want := "g@example.org: 199\ng@example.org: 198\ng@example.org: 197\ng@example.org: 196\ng@example.org: 195\nand 195 more"; got[1].Text != want {
@@ -26,7 +26,7 @@ func TestManyMailsMakeOneNotice(t *testing.T) {
 		}
 		for range 100 { // mail that never stops
 			w.arrive("more")
-			time.Sleep(700 * time.Millisecond)
+			w.pass(700 * time.Millisecond)
 		}
 		w.after(laterQuiet, "t", "New mail", "200 new mails", "86 new mails", "14 new mails")
 		if left := w.entries.list(noticeEntry); len(left) > 0 {
@@ -38,9 +38,9 @@ func TestManyMailsMakeOneNotice(t *testing.T) {
 func TestMailWhileANoticeIsSent(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.ntfy("t", "")
-		w.phones.Answer("t", func(http.ResponseWriter, *http.Request) { time.Sleep(10 * time.Second) })
+		w.phones.Answer("t", func(http.ResponseWriter, *http.Request) { w.pass(10 * time.Second) })
 		w.arrive("one")
-		time.Sleep(2 * time.Second)
+		w.pass(2 * time.Second)
 		w.phones.Answer("t", nil)
 		w.arrive("two")
 		w.after(8*time.Second, "t")
@@ -58,7 +58,7 @@ func TestAnotherNodeContinues(t *testing.T) {
 		w.ntfy("t", "")
 		w.phones.Answer("t", phone.Hang)
 		w.arrive("one")
-		time.Sleep(14 * time.Second)
+		w.pass(14 * time.Second)
 		w.Close()
 		w.phones.Answer("t", nil)
 		w.after(sweepEvery, "t", "New mail")
@@ -93,7 +93,7 @@ func TestEarlyTimer(t *testing.T) {
 			if w.must(w.attempt(key)); w.phones.Asked("t") != asked {
 				w.Fatalf("%d requests, want %d", w.phones.Asked("t"), asked)
 			}
-			time.Sleep(2 * time.Second)
+			w.pass(2 * time.Second)
 		}
 	})
 }

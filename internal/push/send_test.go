@@ -27,7 +27,7 @@ func TestTroubleDelaysOnlyItsOwn(t *testing.T) {
 		w.after(time.Second, "good", "New mail")
 		w.arrive("two")
 		w.after(time.Second, "good", "New mail", "New mail")
-		time.Sleep(9 * time.Minute)
+		w.pass(9 * time.Minute)
 		if limited, failed := w.phones.Asked("limits"), w.phones.Asked("fails"); limited != 1 || failed < 5 || failed > 20 {
 			w.Errorf("%d requests after Retry-After, %d after 503", limited, failed)
 		}

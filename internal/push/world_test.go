@@ -158,6 +158,9 @@ func (w *world) arrive(subjects ...string) {
 	}
 }
 
+// pass waits for a duration of the world's fake time.
+func (w *world) pass(d time.Duration) { time.Sleep(d) }
+
 // after lets time pass, and compares the titles of all notices for a topic or token.
 func (w *world) after(d time.Duration, to string, titles ...string) []phone.Notice {
 	w.Helper()

@@ -43,12 +43,11 @@ type arrivingBox struct {
 // BeginArrival prepares this database for an account from another shard, or continues an earlier
 // attempt.
 func (s *Store) BeginArrival(ctx context.Context, account mailbox.AccountID, from string, token MoveToken) (*Arrival, error) {
-	var a *Arrival
-	err := s.write(ctx, &request{op: opMove, run: func(t *tx) error {
-		a = &Arrival{s: s, id: account, token: token, boxes: make(map[int64]*arrivingBox), recount: true, touched: make(map[int64]bool)}
+	return result(ctx, s, &request{op: opMove}, func(t *tx) (*Arrival, error) {
+		a := &Arrival{s: s, id: account, token: token, boxes: make(map[int64]*arrivingBox), recount: true, touched: make(map[int64]bool)}
 		var shard string
 		if err := t.Rows(`SELECT account, shard FROM arrivals WHERE id = $1 FOR UPDATE`, records.Into(&a.acct, &shard), account[:]); err != nil {
-			return err
+			return nil, err
 		}
 		if a.acct != 0 && shard != from { // the account has left that shard since, so the old copy is outdated
 			t.drop(a.acct)
@@ -56,7 +55,7 @@ func (s *Store) BeginArrival(ctx context.Context, account mailbox.AccountID, fro
 		}
 		if a.acct != 0 {
 			t.Exec(`UPDATE arrivals SET token = $2 WHERE id = $1`, account[:], token[:])
-			return t.Rows(`SELECT source, box, id, modseq, uid, logged FROM arriving_boxes WHERE account = $1`, func(r records.Row) error {
+			return a, t.Rows(`SELECT source, box, id, modseq, uid, logged FROM arriving_boxes WHERE account = $1`, func(r records.Row) error {
 				var source int64
 				b := new(arrivingBox)
 				err := r.Scan(&source, &b.box, &b.id, &b.modseq, &b.uid, &b.logged)
@@ -65,18 +64,14 @@ func (s *Store) BeginArrival(ctx context.Context, account mailbox.AccountID, fro
 			}, a.acct)
 		}
 		if err := t.require(refuse(mailbox.AlreadyExists, opMove, "the account is already on this shard"), `SELECT NOT EXISTS (`+hasAccount+`)`, account[:]); err != nil {
-			return err
+			return nil, err
 		}
 		if err := t.Rows(`INSERT INTO accounts (id) VALUES ($1) RETURNING account`, records.Into(&a.acct), append(account[:], maskID...)); err != nil {
-			return err
+			return nil, err
 		}
 		t.Exec(`INSERT INTO arrivals (account, id, token, shard) VALUES ($1, $2, $3, $4)`, a.acct, account[:], token[:], from)
-		return nil
-	}})
-	if err != nil {
-		return nil, err
-	}
-	return a, nil
+		return a, nil
+	})
 }
 
 // write runs f in a transaction that changes the copy. If another process has taken over the move,
