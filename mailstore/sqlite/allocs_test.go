@@ -11,6 +11,9 @@ import (
 // TestAppendAllocs limits the number of allocations for receiving and storing one message, in all
 // goroutines together.
 func TestAppendAllocs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("short runs use the race detector, under which sync.Pool drops items at random")
+	}
 	s := open(t, Options{})
 	_, inbox := account(t, s, "ada")
 	s.stop() // maintenance would count too
