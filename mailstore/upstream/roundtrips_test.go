@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -119,8 +120,21 @@ func delay(from, to *imaptest.Conn) {
 		due  time.Time
 	}
 	chunks := make(chan chunk, 1000)
-	from.Tap = func(b []byte) { chunks <- chunk{string(b), time.Now().Add(roundTrip / 2)} }
-	from.Ended = func() { close(chunks) }
+	var mu sync.Mutex // a write may be under way when the connection is closed
+	ended := false
+	from.Tap = func(b []byte) {
+		mu.Lock()
+		defer mu.Unlock()
+		if !ended {
+			chunks <- chunk{string(b), time.Now().Add(roundTrip / 2)}
+		}
+	}
+	from.Ended = func() {
+		mu.Lock()
+		defer mu.Unlock()
+		ended = true
+		close(chunks)
+	}
 	go func() {
 		for c := range chunks {
 			elapse(time.Until(c.due))
