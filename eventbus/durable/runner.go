@@ -36,7 +36,7 @@ var errClosed = errors.New("the node stops")
 // New returns a Runner without groups.
 func New(o Options) *Runner {
 	var seed [8]byte
-	rand.Read(seed[:]) // not math/rand, which a simulation cannot make repeat
+	rand.Read(seed[:]) // simulations seed crypto/rand, so that their runs repeat
 	r := &Runner{o: o.withDefaults(), seed: binary.NativeEndian.Uint64(seed[:])}
 	r.ctx, r.end = context.WithCancelCause(context.Background())
 	r.stopping, r.stop = context.WithCancel(r.ctx)

@@ -192,7 +192,8 @@ func (l *Leaving) lock(token MoveToken, pause time.Duration) error {
 		{SQL: `SELECT 1 FROM users WHERE account = (SELECT account FROM accounts WHERE id = $1) FOR UPDATE`, Args: []any{l.id[:]}},
 		{SQL: boxes, Args: []any{l.id[:]}},
 		{SQL: `SELECT 1 FROM accounts WHERE id = $1 FOR UPDATE`, Args: []any{l.id[:]}},
-		// No further mailbox can be created now. The writer of a new one may be waiting for the account: a wait for it would be a deadlock.
+		// The account's lock prevents further mailboxes. Waiting for a mailbox that was just created
+		// could be a deadlock, because its writer may need the account.
 		{SQL: boxes + ` NOWAIT`, Args: []any{l.id[:]}},
 		{SQL: schemaQuery, Scan: l.s.knows},
 	}, false); err != nil {
