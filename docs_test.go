@@ -11,7 +11,7 @@ import (
 	"unicode"
 )
 
-// TestNamedTests checks that all tests named in docs/consistency.md and docs/testing.md exist.
+// TestNamedTests checks that all tests named in docs/internals/consistency.md and docs/internals/testing.md exist.
 func TestNamedTests(t *testing.T) {
 	declared := make(map[string]bool)
 	function := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -28,7 +28,7 @@ func TestNamedTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, path := range []string{"docs/consistency.md", "docs/testing.md"} {
+	for _, path := range []string{"docs/internals/consistency.md", "docs/internals/testing.md"} {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -45,10 +45,10 @@ func TestNamedTests(t *testing.T) {
 	}
 }
 
-// TestNamedFunctions checks that all functions exist that docs/architecture.md names on the path of a
+// TestNamedFunctions checks that all functions exist that docs/internals/architecture.md names on the path of a
 // mail. In the table, each row names the package of its function.
 func TestNamedFunctions(t *testing.T) {
-	text, err := os.ReadFile("docs/architecture.md")
+	text, err := os.ReadFile("docs/internals/architecture.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestNamedFunctions(t *testing.T) {
 	}
 	rows := regexp.MustCompile("(?m)^\\| \\d \\| `([a-z/]+)` \\| `(\\w+\\.\\w+)` \\|").FindAllStringSubmatch(section, -1)
 	if len(rows) == 0 {
-		t.Fatal("docs/architecture.md does not name any function")
+		t.Fatal("docs/internals/architecture.md does not name any function")
 	}
 	for _, row := range rows {
 		if !methods[row[1]+" "+row[2]] {
@@ -90,7 +90,7 @@ func TestNamedFunctions(t *testing.T) {
 // and heading.
 func TestLinks(t *testing.T) {
 	pages := make(map[string]string)
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/adr/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

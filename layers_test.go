@@ -13,7 +13,7 @@ import (
 
 const module = "github.com/starling-mail/starling/"
 
-// layers lists the layers that each layer may import, as described in docs/architecture.md
+// layers lists the layers that each layer may import, as described in docs/internals/architecture.md
 // ("Imports go in one direction only"). A layer is a package with all packages below it, except
 // those with a line of their own. A new or longer line needs an ADR under docs/adr/.
 var layers = map[string][]string{

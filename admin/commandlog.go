@@ -12,7 +12,7 @@ import (
 )
 
 // LogCommands returns a handler that calls h, the result of NewHandler, and logs each command that
-// changes something or reads mail. docs/logs.md describes the lines. The ConnContext of the
+// changes something or reads mail. docs/reference/logs.md describes the lines. The ConnContext of the
 // http.Server must be CallerContext.
 //
 // The handlers of operations set the Pattern of the request to the subcommand, and path values to

@@ -71,7 +71,7 @@ type Options struct {
 	Used func(user string, use mailbox.AppPasswordUse)
 	// Sources verify the passwords of users who have none in the store; nil if there are none.
 	Sources Sources
-	// Log gets one line for each failure, in the format of docs/logs.md.
+	// Log gets one line for each failure, in the format of docs/reference/logs.md.
 	Log zerolog.Logger
 }
 
@@ -180,7 +180,7 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 		a.counters.failed.Add(1)
 		a.throttle.failed(attempt)
 		a.refused.add(user, remote, reason)
-		// The filter in docs/logs.md relies on the order of the fields: the address must come before
+		// The filter in docs/reference/logs.md relies on the order of the fields: the address must come before
 		// any text from the client.
 		line := a.o.Log.Warn().Str("remote", remote.String()).Str("reason", reason).Str("user", shorten(user))
 		if isToken && refused.Found != "" {

@@ -43,14 +43,14 @@ func failedLogins(t *testing.T, users ...string) map[string]string {
 
 func documentedFilter(t *testing.T) (filter string, expressions []string) {
 	t.Helper()
-	doc, err := os.ReadFile("../docs/logs.md")
+	doc, err := os.ReadFile("../docs/reference/logs.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, _ := strings.Cut(string(doc), "```ini\n[Definition]\n")
 	filter, _, ok := strings.Cut(rest, "```")
 	if !ok {
-		t.Fatal("no filter in docs/logs.md")
+		t.Fatal("no filter in docs/reference/logs.md")
 	}
 	_, list, _ := strings.Cut(filter, "failregex = ")
 	list, _, _ = strings.Cut(list, "ignoreregex")

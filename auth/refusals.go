@@ -10,7 +10,7 @@ import (
 type Refusal struct {
 	User    string     `json:"user"` // as the client has sent it; long names are cut off
 	Address netip.Addr `json:"address,omitzero"`
-	// Reason is a reason in docs/logs.md, or "disabled", "expired" or "throttled".
+	// Reason is a reason in docs/reference/logs.md, or "disabled", "expired" or "throttled".
 	Reason string    `json:"reason"`
 	Count  int       `json:"count"`
 	Last   time.Time `json:"last"`

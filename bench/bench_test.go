@@ -52,8 +52,8 @@ func TestPages(t *testing.T) {
 // TestPublish checks that a section replaces its own figures, and leaves all others.
 func TestPublish(t *testing.T) {
 	root := t.TempDir()
-	page := filepath.Join(root, "docs", "page.md")
-	if err := errors.Join(os.Mkdir(filepath.Dir(page), 0o755), os.WriteFile(filepath.Join(root, data), []byte("{}"), 0o644),
+	page := filepath.Join(root, "docs", "internals", "page.md")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(page), 0o755), os.WriteFile(filepath.Join(root, data), []byte("{}"), 0o644),
 		os.WriteFile(page, []byte("a\n<!-- figures: about -->\n<!-- end -->\nb\n<!-- figures: t -->\nold\n<!-- end -->\nc\n"), 0o644)); err != nil {
 		t.Fatal(err)
 	}

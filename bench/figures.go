@@ -28,7 +28,7 @@ type section struct {
 	scenes []scene
 }
 
-// sections returns the measurements for docs/performance.md: with the fastest of the other servers.
+// sections returns the measurements for docs/internals/performance.md: with the fastest of the other servers.
 // The large mailbox has the given number of messages.
 func sections(imapd string, messages int) []section {
 	all := []section{
@@ -188,7 +188,7 @@ func (rec *record) write(root string, all []section) error {
 // and after them.
 func findBlock(root, name string) (page, before, content, after string, err error) {
 	start, end := "<!-- figures: "+name+" -->\n", "<!-- end -->"
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
+	pages, err := filepath.Glob(filepath.Join(root, "docs", "*", "*.md"))
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
 		if err != nil {

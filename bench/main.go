@@ -1,5 +1,5 @@
 // Bench measures Starling and other mail servers on one machine, by running bench/imapload. See
-// docs/performance.md.
+// docs/internals/performance.md.
 package main
 
 import (
@@ -25,7 +25,7 @@ proxies  Starling, nginx and Dovecot as proxies
 nodes    a node with the embedded store, and three nodes with PostgreSQL
 mix      thousands of clients with a mixture of commands
 storm    thousands of clients that need the server at the same moment
-figures  [SECTION...] measures these sections of docs/performance.md, or all, and writes them there`
+figures  [SECTION...] measures these sections of docs/internals/performance.md, or all, and writes them there`
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -23,7 +23,7 @@ import (
 
 // A scene is a list of measurements of the same servers, which become rows of one table.
 type scene struct {
-	table  string // name in docs/performance.md
+	table  string // name in docs/internals/performance.md
 	peers  []peer
 	users  int
 	behind *dovecot.Config // the server with the mail, if the peers are proxies

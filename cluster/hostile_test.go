@@ -110,7 +110,7 @@ func dialAs(t *testing.T, as, to *Node, greeting []byte) (*tls.Conn, error) {
 	return conn, nil
 }
 
-// TestHostileStream shows promise P7 (docs/architecture.md) on streams from a node that has the
+// TestHostileStream shows promise P7 (docs/internals/architecture.md) on streams from a node that has the
 // key: invalid bytes are refused or skipped, and counted, and valid frames after them are used.
 func TestHostileStream(t *testing.T) {
 	key := NewKey()
@@ -357,7 +357,7 @@ func TestTooMuchGossip(t *testing.T) {
 	await(t, "the refusal", func() bool { return victim.Stats().GossipRefused == 1 })
 }
 
-// TestHostileAnnouncements shows promise P7 (docs/architecture.md) for the announcements of a node
+// TestHostileAnnouncements shows promise P7 (docs/internals/architecture.md) for the announcements of a node
 // that has the key. Invalid announcements are counted and stored as dead letters. The node then
 // receives all events until it has announced its whole interest again.
 func TestHostileAnnouncements(t *testing.T) {

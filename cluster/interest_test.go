@@ -229,7 +229,7 @@ func TestAnnounced(t *testing.T) {
 	})
 }
 
-// FuzzAnnouncement shows promise P7 (docs/architecture.md) for announcements. A valid announcement
+// FuzzAnnouncement shows promise P7 (docs/internals/architecture.md) for announcements. A valid announcement
 // keeps the limits, and is the same after encoding and parsing it again. An interestReader that has
 // read the announcement has a complete interest or none.
 func FuzzAnnouncement(f *testing.F) {

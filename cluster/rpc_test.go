@@ -65,7 +65,7 @@ func (d *rpc) outgoingFrames(t testing.TB) (list []rpcFrame) {
 	}
 }
 
-// TestHostileRequests shows promise P7 (docs/architecture.md) for requests and replies of a node
+// TestHostileRequests shows promise P7 (docs/internals/architecture.md) for requests and replies of a node
 // that has the key. Frames that belong to no request are counted, requests over the limits are
 // refused or dropped, and no memory stays in use.
 func TestHostileRequests(t *testing.T) {
@@ -149,7 +149,7 @@ func TestHostileRequests(t *testing.T) {
 	}
 }
 
-// TestHostileReplies shows promise P7 (docs/architecture.md) for the replies to this node's
+// TestHostileReplies shows promise P7 (docs/internals/architecture.md) for the replies to this node's
 // requests: an invalid reply ends the call with an error, and no memory stays in use.
 func TestHostileReplies(t *testing.T) {
 	for what, c := range map[string]struct {

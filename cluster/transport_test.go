@@ -160,7 +160,7 @@ func TestWronglyGivenUp(t *testing.T) {
 	w.await(t, 2)
 }
 
-// TestSlowNode shows promise P5 (docs/architecture.md) between nodes: a node that does not read
+// TestSlowNode shows promise P5 (docs/internals/architecture.md) between nodes: a node that does not read
 // delays neither the publisher nor other nodes. Its events are queued up to the limit. After that,
 // the node learns that it has lost events.
 func TestSlowNode(t *testing.T) {
@@ -342,7 +342,7 @@ func TestRestartOfAll(t *testing.T) {
 	w.await(t, 1)
 }
 
-// TestCloseSendsWhatWaits shows promise P9 (docs/architecture.md): a leaving node first sends its
+// TestCloseSendsWhatWaits shows promise P9 (docs/internals/architecture.md): a leaving node first sends its
 // queued events.
 func TestCloseSendsWhatWaits(t *testing.T) {
 	all := startAll(t, 3, 20_000, nil)

@@ -10,14 +10,14 @@ import (
 // quotas.
 type Quota struct {
 	// Limits for accounts if neither the account nor its domain has its own (imapd quota set;
-	// docs/quota.md). default_mailboxes includes INBOX and the default mailboxes below.
+	// docs/guides/quota.md). default_mailboxes includes INBOX and the default mailboxes below.
 	DefaultStorage   Size  `toml:"default_storage" default:"none" none:"yes" reload:"yes" decides:"yes"`
 	DefaultMessages  Count `toml:"default_messages" default:"none" none:"yes" reload:"yes"`
 	DefaultMailboxes Count `toml:"default_mailboxes" default:"none" none:"yes" reload:"yes"`
 	// Users are warned when their usage reaches these percentages of a limit.
 	Warnings []int `toml:"warnings" default:"80 95" reload:"yes"`
 	// A file with the template of a message that is delivered to a user with each warning
-	// (docs/quota.md). Empty: no message.
+	// (docs/guides/quota.md). Empty: no message.
 	WarningMessage string `toml:"warning_message" path:"yes"`
 	// If an account is still below its limit, one delivery may exceed the limit by up to this size.
 	DeliveryGrace Size `toml:"delivery_grace" reload:"yes" decides:"yes"`
@@ -31,7 +31,7 @@ type Quota struct {
 type Mailboxes struct {
 	// Mailboxes of a new account besides INBOX. use is a special use of RFC 6154. expunge, such as
 	// expunge = "30d", deletes messages that have been in the mailbox for so long, also in accounts
-	// that exist already (docs/mail-commands.md).
+	// that exist already (docs/guides/mail-commands.md).
 	Default []Mailbox `toml:"default"`
 }
 
@@ -44,7 +44,7 @@ type Mailbox struct {
 	Expunge time.Duration `toml:"expunge" min:"0s" max:"3650d"`
 }
 
-// Sharing configures mailboxes that users share with each other (docs/sharing.md).
+// Sharing configures mailboxes that users share with each other (docs/guides/sharing.md).
 type Sharing struct {
 	Enabled bool `toml:"enabled" default:"true"`
 	// Whether all users may share with everybody ("anyone"), with a domain ("@example.org") and

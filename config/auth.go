@@ -17,7 +17,7 @@ type Auth struct {
 	// alice+lists@example.org.
 	DetailSeparators string `toml:"detail_separators" default:"+"`
 	// How new passwords are stored: argon2id, or scram-sha-256. With scram-sha-256 the server
-	// offers the login mechanism SCRAM; see docs/login-methods.md before you change this. A login
+	// offers the login mechanism SCRAM; see docs/guides/login-methods.md before you change this. A login
 	// with the password replaces a hash of the other kind.
 	PasswordHash string `toml:"password_hash" default:"argon2id" oneof:"argon2id scram-sha-256"`
 	// With scram-sha-256: the number of iterations for computing a hash. More iterations slow down
@@ -36,7 +36,7 @@ type Auth struct {
 	// administrator root enters "alice*root" as the user name, and their own password.
 	AdminLogin bool `toml:"admin_login"`
 	// A password that was right needs no hashing on any node until it has been unused for this time,
-	// or is changed. Nodes remember it only in memory (docs/login-methods.md). "0s": never.
+	// or is changed. Nodes remember it only in memory (docs/guides/login-methods.md). "0s": never.
 	RememberPasswords time.Duration `toml:"remember_passwords" default:"30d" min:"0s" max:"3650d"`
 	// After a successful login, further logins with the same password on this node ask neither the
 	// store nor a source for cache_life. This works for up to cache_size users. "0s": never, and
@@ -62,9 +62,9 @@ type Auth struct {
 	ThrottleSize int `toml:"throttle_size" default:"20000" min:"1" max:"10000000"`
 
 	// Users of the local store log in with OAuth 2.0 tokens of an OpenID provider, such as
-	// Keycloak. See docs/login-methods.md.
+	// Keycloak. See docs/guides/login-methods.md.
 	OAuth OAuth `toml:"oauth"`
-	// Users outside of the store: in LDAP, SQL, a file or a web service (docs/login-sources.md).
+	// Users outside of the store: in LDAP, SQL, a file or a web service (docs/guides/login-sources.md).
 	// The sources are asked in this order about users who have no password in the store. Keys that
 	// all kinds have are described in the first table.
 	Sources []AuthSource `toml:"source"`

@@ -115,9 +115,9 @@ func TestAuthSourceFaults(t *testing.T) {
 	}
 }
 
-// TestDocumentedSources checks the examples of docs/login-sources.md.
+// TestDocumentedSources checks the examples of docs/guides/login-sources.md.
 func TestDocumentedSources(t *testing.T) {
-	page, err := os.ReadFile("../docs/login-sources.md")
+	page, err := os.ReadFile("../docs/guides/login-sources.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestDocumentedSources(t *testing.T) {
 	}
 	for _, e := range examples {
 		doc := regexp.MustCompile(`"file:[^"]*"`).ReplaceAll(e[1], []byte(`"secret"`))
-		if _, err := Parse("docs/login-sources.md", doc); err != nil {
+		if _, err := Parse("docs/guides/login-sources.md", doc); err != nil {
 			t.Errorf("%v\n%s", err, doc)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // An AuthSource finds users outside of the store and verifies their passwords
-// (docs/login-sources.md). Most fields belong to one kind.
+// (docs/guides/login-sources.md). Most fields belong to one kind.
 type AuthSource struct {
 	// Names this source in the log and the metrics.
 	Name string `toml:"name" example:"staff"`

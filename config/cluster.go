@@ -20,11 +20,11 @@ const ModeInterest = "interest"
 // Cluster configures the connections to other nodes that serve the same mail.
 type Cluster struct {
 	// Several nodes over one PostgreSQL database, or in front of the same upstreams, that notify
-	// each other of changes (docs/cluster.md). Nodes over one database should all be in the
+	// each other of changes (docs/guides/cluster.md). Nodes over one database should all be in the
 	// cluster: a node outside learns of the others' changes only from the database, every
 	// repair_interval.
 	Enabled bool `toml:"enabled"`
-	// A witness only votes in the director, as the third voter beside two nodes (docs/servers.md). It
+	// A witness only votes in the director, as the third voter beside two nodes (docs/guides/server-pools.md). It
 	// needs no other table than [cluster].
 	Witness bool `toml:"witness"`
 	// The unique name of this node: lower-case letters, digits, hyphens and dots. Empty: the
@@ -76,7 +76,7 @@ type Cluster struct {
 	// Maximum number of events queued for one other node.
 	QueueLimit int `toml:"queue_limit" default:"65536" min:"1" max:"10000000"`
 	// Move idle IMAP clients from fuller nodes to emptier ones whenever a node is more than a fifth
-	// from the mean, as "imapd cluster rebalance" does once (docs/balancing.md).
+	// from the mean, as "imapd cluster rebalance" does once (docs/guides/balancing.md).
 	Rebalance bool `toml:"rebalance" reload:"yes"`
 	// The number of clients that rebalancing disconnects each second, in the whole cluster.
 	RebalanceRate int `toml:"rebalance_rate" default:"20" min:"1" max:"10000" reload:"yes"`

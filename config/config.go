@@ -38,36 +38,36 @@ type Config struct {
 	// Settings of listeners with the protocol sasl.
 	SASL  SASL  `toml:"sasl"`
 	Store Store `toml:"store"`
-	// An upstream: another IMAP server that stores the mail of some users (docs/proxy.md). A file
+	// An upstream: another IMAP server that stores the mail of some users (docs/guides/proxy.md). A file
 	// may have any number of these tables; by default there is none.
 	Upstreams []Upstream `toml:"upstream" reload:"yes"`
 	// Settings of all upstreams.
 	Proxy Proxy `toml:"proxy"`
 	// The director decides which server of a pool (servers in [[upstream]]) has a user. Its users get a
 	// server as long as more than half of the voters are connected. Otherwise they wait, so that no user
-	// is ever on two servers (docs/servers.md).
+	// is ever on two servers (docs/guides/server-pools.md).
 	Director  Director  `toml:"director"`
 	Quota     Quota     `toml:"quota"`
 	Mailboxes Mailboxes `toml:"mailboxes"`
 	EventBus  EventBus  `toml:"eventbus"`
 	Search    Search    `toml:"search"`
 	// Users can share mailboxes with each other, by their mail program or "imapd acl"
-	// (docs/sharing.md).
+	// (docs/guides/sharing.md).
 	Sharing Sharing `toml:"sharing"`
-	// Durable groups are listeners that do not miss any event, such as webhooks (docs/events.md).
+	// Durable groups are listeners that do not miss any event, such as webhooks (docs/guides/events.md).
 	Events Events `toml:"events"`
-	// An HTTP receiver of events (docs/events.md). A file may have any number of these tables.
+	// An HTTP receiver of events (docs/guides/events.md). A file may have any number of these tables.
 	Webhooks []Webhook `toml:"webhook"`
-	// Accounts on upstreams whose new mail is reported without any client (docs/watch.md). A file may
+	// Accounts on upstreams whose new mail is reported without any client (docs/guides/watch.md). A file may
 	// have any number of these tables.
 	Watches []Watch `toml:"watch" reload:"yes"`
-	// Notices of new mail on phones, by ntfy, Gotify and Apple Mail (docs/phones.md).
+	// Notices of new mail on phones, by ntfy, Gotify and Apple Mail (docs/guides/push-notifications.md).
 	Push    Push    `toml:"push"`
 	Tracker Tracker `toml:"tracker"`
 	Cluster Cluster `toml:"cluster"`
 	Admin   Admin   `toml:"admin"`
 	ACME    ACME    `toml:"acme"`
-	// Mail clients can ask for the settings of an account by HTTP (docs/client-setup.md).
+	// Mail clients can ask for the settings of an account by HTTP (docs/guides/client-setup.md).
 	Autoconfig Autoconfig `toml:"autoconfig"`
 	Console    Console    `toml:"console"`
 }

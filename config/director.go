@@ -9,7 +9,7 @@ import (
 // Director configures the choice of servers in pools.
 type Director struct {
 	// The names of the nodes that vote ([cluster] name), for example three of them. All nodes should have
-	// the same list. To change it, reload one node after another (docs/servers.md).
+	// the same list. To change it, reload one node after another (docs/guides/server-pools.md).
 	Voters []string `toml:"voters" reload:"yes"`
 	// If a node does not reach the voters for this long, its users may get another server, and it has
 	// ended their connections before. A voter that has just started neither votes nor is ready until

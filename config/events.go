@@ -21,7 +21,7 @@ type EventBus struct {
 	QueueLimit int `toml:"queue_limit" default:"1024" min:"1" max:"1000000"`
 }
 
-// Events configures the durable groups, which handle every event of the store (docs/events.md).
+// Events configures the durable groups, which handle every event of the store (docs/guides/events.md).
 type Events struct {
 	// How long the store keeps events that a group has not handled yet. Older events are lost for
 	// the group. The embedded store also limits these events to 1 GiB, and keeps none on a full

@@ -167,7 +167,7 @@ func TestExampleStarts(t *testing.T) {
 
 const exampleHead = `# Starling's configuration. Each of these two is complete, and serves the ports 143 and 993.
 #
-# In front of an IMAP server that keeps the mail and the accounts (docs/proxy.md):
+# In front of an IMAP server that keeps the mail and the accounts (docs/guides/proxy.md):
 #
 %s#
 # With its own store in /var/lib/imapd ("imapd setup" writes a longer one, with Postfix):

@@ -14,7 +14,7 @@ import (
 // Admin configures the HTTP listener for health checks and metrics.
 type Admin struct {
 	// An HTTP listener for monitoring: /healthz, /readyz for load balancers, /metrics for
-	// Prometheus (docs/operations.md). host:port, such as "127.0.0.1:8993"; empty: no listener. It
+	// Prometheus (docs/guides/monitoring.md). host:port, such as "127.0.0.1:8993"; empty: no listener. It
 	// has no password and no TLS, so do not use a public address.
 	Listen string `toml:"listen"`
 	// Addresses that may connect.
@@ -39,7 +39,7 @@ func (a Admin) Private() bool {
 // ACME configures certificates that the server gets and renews itself (RFC 8555).
 type ACME struct {
 	// The server gets a certificate for these domains from an authority with the protocol ACME,
-	// such as Let's Encrypt, and renews it (docs/certificates.md). Empty: only tls.certificates.
+	// such as Let's Encrypt, and renews it (docs/guides/certificates.md). Empty: only tls.certificates.
 	Domains []string `toml:"domains"`
 	// The authority may send messages to this address. Empty: none.
 	Email string `toml:"email"`
@@ -116,7 +116,7 @@ type Autoconfig struct {
 // Console configures the web pages for administrators and users.
 type Console struct {
 	// Web pages on which administrators see the cluster, users and connections, and on which users
-	// change their passwords and manage their devices (docs/console.md). host:port, such as
+	// change their passwords and manage their devices (docs/guides/console.md). host:port, such as
 	// ":8443"; empty: no such pages.
 	Listen string `toml:"listen"`
 	// Use HTTPS with tls.certificates. false is possible only on a loopback address, for a web

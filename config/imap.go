@@ -90,7 +90,7 @@ type IMAP struct {
 	// "https://example.org/help". Clients with METADATA can show it.
 	Contact string `toml:"contact"`
 	// The names under which submission servers log in, to read the messages that clients send by
-	// URL (URLAUTH): see docs/postfix.md.
+	// URL (URLAUTH): see docs/guides/postfix.md.
 	SubmissionUsers []string `toml:"submission_users"`
 }
 
@@ -119,7 +119,7 @@ type LMTP struct {
 }
 
 // SASL has the limits of listeners with the protocol sasl, on which mail servers verify the logins
-// of their users (docs/postfix.md).
+// of their users (docs/guides/postfix.md).
 type SASL struct {
 	// Maximum number of connections. Each Postfix process that serves submission needs one.
 	MaxConnections int `toml:"max_connections" default:"500" min:"1" max:"1000000"`

@@ -63,8 +63,8 @@ type Listen struct {
 	// host:port, :port for all addresses, or unix: and the path of a socket.
 	Address string `toml:"address"`
 	// imap (with STARTTLS), imaps (TLS from the first byte), lmtp, or sasl: a socket that Postfix
-	// and Exim use to verify passwords (docs/postfix.md). pop3, pop3s, managesieve, submission and
-	// submissions pass their clients to the users' own servers (docs/proxy.md).
+	// and Exim use to verify passwords (docs/guides/postfix.md). pop3, pop3s, managesieve, submission and
+	// submissions pass their clients to the users' own servers (docs/guides/protocols.md).
 	Protocol string `toml:"protocol" oneof:"imap imaps lmtp sasl pop3 pop3s managesieve submission submissions"`
 	// Proxies whose connections must begin with a PROXY protocol header (v1 or v2), such as
 	// ["10.0.0.1/32", "fd00::/8"]. Other clients must not send one.
@@ -112,7 +112,7 @@ type TLS struct {
 	// The field of a certificate with the user's login name or alias: email, common-name or uid.
 	ClientUser string `toml:"client_user" default:"email" oneof:"email common-name uid"`
 	// The log warns once a day of a certificate that will expire within this time
-	// (docs/certificates.md).
+	// (docs/guides/certificates.md).
 	ExpiryWarning time.Duration `toml:"expiry_warning" default:"20d" min:"1d" max:"3650d"`
 }
 

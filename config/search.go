@@ -13,10 +13,10 @@ import (
 // EngineOpenSearch is the value of Search.Engine for a search index in OpenSearch or Elasticsearch.
 const EngineOpenSearch = "opensearch"
 
-// Search configures the index with which the command SEARCH finds text (docs/search.md).
+// Search configures the index with which the command SEARCH finds text (docs/guides/search.md).
 type Search struct {
 	// Whether there is an index of the text of messages. Without an index, SEARCH reads all
-	// messages. The index takes about half as many bytes as the text (docs/search.md).
+	// messages. The index takes about half as many bytes as the text (docs/guides/search.md).
 	Index bool `toml:"index" default:"true"`
 	// "builtin" stores the index in the mail store. "opensearch" stores it in OpenSearch or
 	// Elasticsearch, for installations that already run one of them. The built-in index is smaller,

@@ -219,7 +219,7 @@ type Proxy struct {
 	// as in [[upstream]].
 	Local []string `toml:"local" reload:"yes"`
 	// Services for local users, as host:port: a Dovecot server beside Starling can provide them
-	// (docs/sieve.md).
+	// (docs/guides/sieve.md).
 	POP3        string `toml:"pop3" reload:"yes"`
 	ManageSieve string `toml:"managesieve" reload:"yes"`
 	Submission  string `toml:"submission" reload:"yes"`

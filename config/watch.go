@@ -18,7 +18,7 @@ type Watch struct {
 	// With "/" between the levels.
 	Mailboxes []string `toml:"mailboxes" default:"INBOX"`
 	Password  string   `toml:"password" secret:"yes"`
-	// A file with an OAuth 2.0 token, or with the credentials to get tokens (docs/moving.md).
+	// A file with an OAuth 2.0 token, or with the credentials to get tokens (docs/guides/migration.md).
 	TokenFile string `toml:"token_file" path:"yes"`
 }
 

@@ -1,4 +1,4 @@
-// Package docs has the measured figures of docs/performance.md, for programs that calculate with them.
+// Package docs has the measured figures of docs/internals/performance.md, for programs that calculate with them.
 package docs
 
 import _ "embed"

@@ -15,17 +15,17 @@ import (
 	"github.com/starling-mail/starling/e2e/node"
 )
 
-// documentedCertificates runs the commands in docs/login-methods.md that make an authority and a
+// documentedCertificates runs the commands in docs/guides/login-methods.md that make an authority and a
 // certificate for the tests' user. It returns the folder with the files.
 func documentedCertificates(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile("../docs/login-methods.md")
+	text, err := os.ReadFile("../docs/guides/login-methods.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	commands := regexp.MustCompile("(?s)```\n(openssl .*?)```").FindSubmatch(text)
 	if commands == nil {
-		t.Fatal("docs/login-methods.md has no commands for openssl")
+		t.Fatal("docs/guides/login-methods.md has no commands for openssl")
 	}
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", strings.Replace(string(commands[1]), "pkcs12", "pkcs12 -passout pass:", 1))

@@ -88,7 +88,7 @@ func directorFailures(t *testing.T) {
 			}
 			cut := time.Now()
 			l.awaitAll("without the server")
-			l.outages = append(l.outages, outage{i, cut, l.servers[i].Crash()}) // as docs/servers.md demands
+			l.outages = append(l.outages, outage{i, cut, l.servers[i].Crash()}) // as docs/guides/server-pools.md demands
 			return errors.Join(l.servers[i].Restart(t.Context()), net.Lose(nil))
 		})
 		l.step("use the server again", func() error { return l.upstream(0, "up", l.addresses[server(0)]) })

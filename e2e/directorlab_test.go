@@ -187,7 +187,7 @@ func (l *poolLab) awaitAll(what string) {
 }
 
 // step lets something happen, waits until all clients work, and logs the longest wait of a client for a
-// login and a stored message (docs/servers.md). It returns the reasons of all failures.
+// login and a stored message (docs/guides/server-pools.md). It returns the reasons of all failures.
 func (l *poolLab) step(what string, event func() error) map[string]int {
 	l.t.Helper()
 	begun := time.Now()

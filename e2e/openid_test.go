@@ -222,13 +222,13 @@ func TestOpenID(t *testing.T) {
 }
 
 // TestPostfixOpenID submits mail with tokens, as Thunderbird does. Postfix needs the setting in
-// docs/postfix.md for long tokens.
+// docs/guides/postfix.md for long tokens.
 func TestPostfixOpenID(t *testing.T) {
 	t.Parallel()
 	p := startProvider(t)
 	const setting = "line_length_limit = 12288"
-	if page, err := os.ReadFile("../docs/postfix.md"); err != nil || !strings.Contains(string(page), setting) {
-		t.Errorf("docs/postfix.md does not have %q, %v", setting, err)
+	if page, err := os.ReadFile("../docs/guides/postfix.md"); err != nil || !strings.Contains(string(page), setting) {
+		t.Errorf("docs/guides/postfix.md does not have %q, %v", setting, err)
 	}
 	mta, n := startPostfix(t, node.Settings{"auth": {"oauth": map[string]any{"issuer": p.issuer, "audience": []string{"web"}}}}, setting+"\n")
 	for _, length := range []int{1, 4000} {
@@ -260,18 +260,18 @@ func TestThunderbirdOpenID(t *testing.T) {
 	}
 }
 
-// documentedAddon returns a folder with the add-on for Thunderbird from docs/login-methods.md, with
+// documentedAddon returns a folder with the add-on for Thunderbird from docs/guides/login-methods.md, with
 // the URLs of the provider.
 func documentedAddon(t *testing.T, p *provider) string {
 	t.Helper()
-	text, err := os.ReadFile("../docs/login-methods.md")
+	text, err := os.ReadFile("../docs/guides/login-methods.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, _ := strings.Cut(string(text), "```json\n{\n  \"manifest_version\"")
 	manifest, _, ok := strings.Cut(rest, "```")
 	if !ok {
-		t.Fatal("docs/login-methods.md has no manifest.json")
+		t.Fatal("docs/guides/login-methods.md has no manifest.json")
 	}
 	manifest = "{\n  \"manifest_version\"" + manifest
 	for documented, here := range map[string]string{

@@ -30,7 +30,7 @@ import (
 	"github.com/starling-mail/starling/saslsocket"
 )
 
-// TestPostfix sets up Debian's Postfix with the commands and files in docs/postfix.md, which it
+// TestPostfix sets up Debian's Postfix with the commands and files in docs/guides/postfix.md, which it
 // reads from there. Then mail is submitted and delivered, and unknown users are refused.
 func TestPostfix(t *testing.T) {
 	t.Parallel()
@@ -94,7 +94,7 @@ func TestPostfix(t *testing.T) {
 	check(send("submission", right, user, "without a store"), "AUTH 454")
 }
 
-// startPostfix starts a node, and Postfix with the commands and files in docs/postfix.md. The
+// startPostfix starts a node, and Postfix with the commands and files in docs/guides/postfix.md. The
 // parameter more has further lines for main.cf.
 func startPostfix(t *testing.T, settings node.Settings, more string) (*postfix.Server, *node.Node) {
 	t.Helper()
@@ -132,7 +132,7 @@ func addListeners(t *testing.T, n *node.Node, listeners string) {
 	}
 }
 
-// onThisMachine returns the names and addresses in docs/postfix.md, with those that replace them in
+// onThisMachine returns the names and addresses in docs/guides/postfix.md, with those that replace them in
 // a test, and adds them to more.
 func onThisMachine(mta *postfix.Server, n *node.Node, more map[string]string) map[string]string {
 	maps.Copy(more, map[string]string{
@@ -148,7 +148,7 @@ func onThisMachine(mta *postfix.Server, n *node.Node, more map[string]string) ma
 }
 
 // TestPostfixNodes delivers to two nodes on other machines, by the settings for several nodes in
-// docs/postfix.md. While one node is down, the other one gets all mail.
+// docs/guides/postfix.md. While one node is down, the other one gets all mail.
 func TestPostfixNodes(t *testing.T) {
 	t.Parallel()
 	mta := newPostfix(t)
@@ -284,27 +284,27 @@ func submit(t *testing.T, addr, service string, config *tls.Config, credentials 
 	return ""
 }
 
-// A postfixPage has the parts of docs/postfix.md.
+// A postfixPage has the parts of docs/guides/postfix.md.
 type postfixPage struct{ command, listeners, main, services, nodes string }
 
 // documentedPostfix reads the page. It replaces the names and addresses of a real machine: the page
 // must contain each key of the map replace, which is replaced by its value.
 func documentedPostfix(t *testing.T, replace map[string]string) postfixPage {
 	t.Helper()
-	text, err := os.ReadFile("../docs/postfix.md")
+	text, err := os.ReadFile("../docs/guides/postfix.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	page, _, _ := strings.Cut(string(text), "\n## Exim")
 	for old, now := range replace {
 		if !strings.Contains(page, old) {
-			t.Errorf("docs/postfix.md does not have %s", old)
+			t.Errorf("docs/guides/postfix.md does not have %s", old)
 		}
 		page = strings.ReplaceAll(page, old, now)
 	}
 	blocks := regexp.MustCompile("(?s)\n```[a-z]*\n(.*?)```\n").FindAllStringSubmatch(page, -1)
 	if len(blocks) != 6 {
-		t.Fatalf("docs/postfix.md has %d blocks for Postfix, want 6", len(blocks))
+		t.Fatalf("docs/guides/postfix.md has %d blocks for Postfix, want 6", len(blocks))
 	}
 	return postfixPage{command: blocks[0][1], listeners: blocks[1][1], main: blocks[2][1], services: blocks[3][1], nodes: blocks[5][1]}
 }

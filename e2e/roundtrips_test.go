@@ -50,7 +50,7 @@ func appendTo(box string) string {
 	return fmt.Sprintf("APPEND %s {%d}\r\n%s", box, len(text), text)
 }
 
-// TestRoundTrips counts the round trips to PostgreSQL that each command waits for. docs/cluster.md
+// TestRoundTrips counts the round trips to PostgreSQL that each command waits for. docs/guides/cluster.md
 // names some of them.
 func TestRoundTrips(t *testing.T) {
 	db := startPostgres(t, "fsync=off")

@@ -93,7 +93,7 @@ func (c *conn) wake(why park.Reason) { c.takeOver(why, (*conn).serve) }
 
 // takeOver runs the function work as the owner of the connection, until the connection is parked
 // again or has ended. A panic is a bug in the server and ends only this connection (promise P5 of
-// docs/architecture.md).
+// docs/internals/architecture.md).
 func (c *conn) takeOver(why park.Reason, work func(*conn, park.Reason) error) {
 	defer func() {
 		if p := recover(); p != nil {

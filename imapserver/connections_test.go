@@ -211,7 +211,7 @@ func TestConnections(t *testing.T) {
 	other.ended("* BYE ")
 }
 
-// TestLogOfLogins checks the lines that docs/logs.md describes.
+// TestLogOfLogins checks the lines that docs/reference/logs.md describes.
 func TestLogOfLogins(t *testing.T) {
 	h := newHost(t, imapserver.DefaultSettings())
 	plain, secure := h.listen(imapserver.ListenerOptions{}), h.listen(imapserver.ListenerOptions{ImplicitTLS: true})

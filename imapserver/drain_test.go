@@ -12,7 +12,7 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 )
 
-// TestDrain tests promise P9 of docs/architecture.md: clients are disconnected in groups, parked
+// TestDrain tests promise P9 of docs/internals/architecture.md: clients are disconnected in groups, parked
 // ones first. A command in progress is answered before its connection ends. Commands that the
 // client has sent after it do not run.
 func TestDrain(t *testing.T) {

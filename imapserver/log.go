@@ -51,7 +51,7 @@ func (c *conn) logRefusal(command string, st *statusError, err error) {
 	}
 }
 
-// docs/logs.md describes the log lines of logins and logouts.
+// docs/reference/logs.md describes the log lines of logins and logouts.
 
 // logLogin logs a successful login.
 func (c *conn) logLogin(mechanism string, shown auth.Credentials) {

@@ -183,7 +183,7 @@ func (m *mirror) begin() {
 }
 
 // TestMirrors lets clients change one mailbox at the same time, disconnect and return. Between
-// rounds each client's Picture must equal the store (promise P1 of docs/architecture.md; RFC 7162
+// rounds each client's Picture must equal the store (promise P1 of docs/internals/architecture.md; RFC 7162
 // §3.2, §6).
 func TestMirrors(t *testing.T) {
 	const rounds, steps = 3, 25

@@ -12,7 +12,7 @@ import (
 )
 
 // Accounts on an upstream get every command that Starling need not understand from their server, as
-// docs/architecture.md describes.
+// docs/internals/architecture.md describes.
 
 // upstreamRuns reports whether the account's server runs a command. spec is the command's row of the
 // table, or zero.

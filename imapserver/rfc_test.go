@@ -20,10 +20,10 @@ var (
 	commentEnd = regexp.MustCompile(`\n\s*//[ \t]*`)
 )
 
-// readRFCs returns the sections of each RFC listed in docs/rfc.md. The section "" is the whole RFC.
+// readRFCs returns the sections of each RFC listed in docs/reference/rfc.md. The section "" is the whole RFC.
 func readRFCs(t *testing.T) map[string]map[string]bool {
 	t.Helper()
-	b, err := os.ReadFile("../docs/rfc.md")
+	b, err := os.ReadFile("../docs/reference/rfc.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,11 +73,11 @@ func covered(sections map[string]bool, s string) bool {
 	}
 }
 
-// TestCitedSectionsAreListed shows that docs/rfc.md lists each section that the code cites.
+// TestCitedSectionsAreListed shows that docs/reference/rfc.md lists each section that the code cites.
 func TestCitedSectionsAreListed(t *testing.T) {
 	listed := readRFCs(t)
 	if len(listed) < 80 || len(listed["9051"]) < 30 {
-		t.Fatalf("docs/rfc.md could not be read: %d RFCs", len(listed))
+		t.Fatalf("docs/reference/rfc.md could not be read: %d RFCs", len(listed))
 	}
 	cited := map[string]bool{}
 	for _, root := range []string{"imapserver", "message", "msn", "tracker", "mailbox", "mailstore", "lmtp", "auth", "quota", "transfer", "admin"} {
@@ -94,12 +94,12 @@ func TestCitedSectionsAreListed(t *testing.T) {
 				rfc := m[1]
 				cited[rfc] = true
 				if listed[rfc] == nil {
-					t.Errorf("%s cites RFC %s: add it to docs/rfc.md", path, rfc)
+					t.Errorf("%s cites RFC %s: add it to docs/reference/rfc.md", path, rfc)
 					continue
 				}
 				for _, s := range rfcSection.FindAllStringSubmatch(m[2], -1) {
 					if section := strings.TrimRight(s[1], "."); !covered(listed[rfc], section) {
-						t.Errorf("%s cites RFC %s §%s: add it to docs/rfc.md", path, rfc, section)
+						t.Errorf("%s cites RFC %s §%s: add it to docs/reference/rfc.md", path, rfc, section)
 					}
 				}
 			}

@@ -128,7 +128,7 @@ func (c *conn) remoteOwner() uint64 {
 }
 
 // tell writes the changes in the selected mailbox that the client has not got yet (promise P1 of
-// docs/architecture.md). Expunged messages are reported only if expunges is true. tell returns an
+// docs/internals/architecture.md). Expunged messages are reported only if expunges is true. tell returns an
 // error only if the connection has to end.
 func (c *conn) tell(expunges bool) error { return c.tellChanges(expunges, true) }
 
@@ -218,7 +218,7 @@ func (c *conn) remind() {
 }
 
 // writeUpdate writes one batch of changes: first expunges, then EXISTS, then flags (promise P1 of
-// docs/architecture.md).
+// docs/internals/architecture.md).
 func (c *conn) writeUpdate(u *tracker.Update) error {
 	c.session.repeatExists = c.session.repeatExists || u.ByOthers && c.idle == ""
 	if len(u.Expunged) > 0 {

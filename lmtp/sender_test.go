@@ -40,7 +40,7 @@ func FuzzSentAs(f *testing.F) {
 	})
 }
 
-// TestLogOfDelivery checks the log lines that docs/logs.md describes.
+// TestLogOfDelivery checks the log lines that docs/reference/logs.md describes.
 func TestLogOfDelivery(t *testing.T) {
 	var log bytes.Buffer
 	s := newTestServer(t, func(o *Options) { o.Log = zerolog.New(&log) })

@@ -1,5 +1,5 @@
 /* A tracker follows the changes of one mailbox by events that the network may lose, delay, repeat
- * and reorder (docs/consistency.md, steps 2 and 3). It applies a change only if Prev <= have < ModSeq.
+ * and reorder (docs/internals/consistency.md, steps 2 and 3). It applies a change only if Prev <= have < ModSeq.
  * Then the Index is always the store's state at have, and a client counts the same messages as the
  * server. With -DFAULT the tracker ignores missing changes. */
 

@@ -11,7 +11,7 @@ import (
 )
 
 // A change is the store's answer about some of its transactions: their net effect, like a Change in
-// docs/architecture.md.
+// docs/internals/architecture.md.
 type change struct {
 	prev, modseq    int
 	added, expunged []imap.UID
@@ -428,7 +428,7 @@ func TestViewManyPending(t *testing.T) {
 }
 
 // TestUntoldVanishSilently shows that the client never learns of a message that was added and
-// expunged between two commands (promise P1 in docs/architecture.md).
+// expunged between two commands (promise P1 in docs/internals/architecture.md).
 func TestUntoldVanishSilently(t *testing.T) {
 	var x Index
 	var v View

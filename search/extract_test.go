@@ -116,7 +116,7 @@ func TestExtractionFails(t *testing.T) {
 // TestAttachedWords searches attachments with real text for words. Hardly any attachment without
 // the word may be found. The documentation serves as text.
 func TestAttachedWords(t *testing.T) {
-	files, err := filepath.Glob("../docs/*.md")
+	files, err := filepath.Glob("../docs/*/*.md")
 	if err != nil || len(files) < 10 {
 		t.Fatal(files, err)
 	}

@@ -85,7 +85,7 @@ func (c *client) flush(t failer, expunges bool, limit int) {
 	}
 }
 
-// apply applies an Update. It fails if the Update breaks promise P1 (docs/architecture.md).
+// apply applies an Update. It fails if the Update breaks promise P1 (docs/internals/architecture.md).
 func (c *client) apply(t failer, expunges bool, limit, before int) {
 	t.Helper()
 	u := &c.update

@@ -13,7 +13,7 @@ import (
 )
 
 // An Update is a portion of the changes that a client must be told, in the order of the fields
-// (promise P1 in docs/architecture.md).
+// (promise P1 in docs/internals/architecture.md).
 type Update struct {
 	Gone          error          // why the mailbox cannot be followed any more: send only BYE
 	Expunged      []uint32       // sequence numbers for EXPUNGE, in the order to send them: descending

@@ -202,7 +202,7 @@ func (w *world) settle(t failer) {
 }
 
 // TestHistories shows that clients learn the store's state, perhaps late but never wrongly, even if
-// the bus loses, repeats and reorders events (promises P1 and P4 in docs/architecture.md).
+// the bus loses, repeats and reorders events (promises P1 and P4 in docs/internals/architecture.md).
 func TestHistories(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		inBubble(t, rt, func(t failer) {

@@ -12,7 +12,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestFlushOrder shows promise P1 (docs/architecture.md) for one client: which changes are
+// TestFlushOrder shows promise P1 (docs/internals/architecture.md) for one client: which changes are
 // withheld, the order of the others, and that the client never learns of a message that was added
 // and expunged in between.
 func TestFlushOrder(t *testing.T) {

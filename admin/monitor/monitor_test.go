@@ -415,9 +415,9 @@ func TestDocumented(t *testing.T) {
 		must(t, err)
 		return string(b)
 	}
-	named := regexp.MustCompile(`starling_[a-z_]+[a-z]\b`).FindAllString(page("operations.md"), -1)
+	named := regexp.MustCompile(`starling_[a-z_]+[a-z]\b`).FindAllString(page("guides/monitoring.md"), -1)
 	// The last column of the symptoms has names without their prefix.
-	for _, row := range regexp.MustCompile(`(?m)^\|.*\| ([^|]+) \|$`).FindAllStringSubmatch(page("cluster-troubleshooting.md"), -1) {
+	for _, row := range regexp.MustCompile(`(?m)^\|.*\| ([^|]+) \|$`).FindAllStringSubmatch(page("troubleshooting.md"), -1) {
 		for _, m := range regexp.MustCompile("`([a-z]+_[a-z_]+)`").FindAllStringSubmatch(row[1], -1) {
 			named = append(named, "starling_"+m[1])
 		}

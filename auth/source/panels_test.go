@@ -12,7 +12,7 @@ import (
 )
 
 // panels has the tables with users of mail administration programs: the columns that the queries of
-// docs/login-sources.md need, and those that must not confuse them. All passwords are "secret".
+// docs/guides/login-sources.md need, and those that must not confuse them. All passwords are "secret".
 var panels = map[string]string{
 	"postfixadmin": `CREATE TABLE domain (domain varchar(255) PRIMARY KEY, active tinyint(1) NOT NULL DEFAULT 1) CHARSET latin1;
 		CREATE TABLE mailbox (username varchar(255) PRIMARY KEY, password varchar(255) NOT NULL, name varchar(255) CHARACTER SET utf8mb4 NOT NULL,
@@ -41,17 +41,17 @@ var panels = map[string]string{
 			('mute@example.org', 'mute@example.org', '{PLAIN}secret', '', 'y');`,
 }
 
-// TestPanels runs the queries of docs/login-sources.md for mail administration programs.
+// TestPanels runs the queries of docs/guides/login-sources.md for mail administration programs.
 func TestPanels(t *testing.T) {
 	s := startMariaDB(t)
-	page, err := os.ReadFile("../../docs/login-sources.md")
+	page, err := os.ReadFile("../../docs/guides/login-sources.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, tables := range panels {
 		query := regexp.MustCompile(`(?s)name = "` + name + `".*?query = """\n(.*?)"""`).FindSubmatch(page)
 		if query == nil {
-			t.Errorf("docs/login-sources.md has no query for %s", name)
+			t.Errorf("docs/guides/login-sources.md has no query for %s", name)
 			continue
 		}
 		if err := s.Exec(t.Context(), "CREATE DATABASE "+name+"; GRANT SELECT ON "+name+".* TO starling@'127.0.0.1'; USE "+name+"; "+tables); err != nil {

@@ -21,7 +21,7 @@ type SQLOptions struct {
 	// DSN is sqlite: and the absolute path of a file, or the URL of a MySQL, MariaDB or PostgreSQL
 	// database.
 	DSN string
-	// Query returns one row for a user, with the columns described in docs/login-sources.md. Its
+	// Query returns one row for a user, with the columns described in docs/guides/login-sources.md. Its
 	// placeholders become parameters.
 	Query       string
 	Connections int

@@ -18,7 +18,7 @@ func (a *app) planCommand() *cobra.Command {
 processors stay free, and each cluster has one node more than it needs.
 
 The estimate is for the busiest hour of a day, in which 15 % of the day's mail arrives. It counts on
-processors like those in docs/performance.md, and says what would be exhausted first.`,
+processors like those in docs/internals/performance.md, and says what would be exhausted first.`,
 		Example: `  imapd plan --users 10000
   imapd plan --users 200000,1000000 --clients 2 --stored 5GiB`,
 		Args: cobra.NoArgs,

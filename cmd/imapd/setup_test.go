@@ -27,7 +27,7 @@ func TestSetup(t *testing.T) {
 		t.Error(err)
 	}
 	// The settings for Postfix are those of the documentation, which e2e tests with Postfix.
-	text, err := os.ReadFile("../../docs/postfix.md")
+	text, err := os.ReadFile("../../docs/guides/postfix.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestSetup(t *testing.T) {
 	section, _, _ = strings.Cut(section, "\n## ")
 	blocks := strings.Split(section, "```")
 	if len(blocks) != 5 {
-		t.Fatalf("docs/postfix.md has %d parts, want 2 blocks of settings between 3 texts", len(blocks))
+		t.Fatalf("docs/guides/postfix.md has %d parts, want 2 blocks of settings between 3 texts", len(blocks))
 	}
 	for _, want := range []string{blocks[1], blocks[3], "\nexample.org. MX 10 mail.example.org.\n"} {
 		if !strings.Contains(first, want) {

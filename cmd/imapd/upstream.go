@@ -104,7 +104,7 @@ func voterFaults(s admin.Servers) (faults []string) {
 	if 2*len(s.Missing) >= len(s.Voters) {
 		faults = append(faults, "fewer than half of the voters answer, or only half: users of a pool cannot log in")
 	} else if len(s.NoMajority) > 0 {
-		faults = append(faults, "users of a pool cannot log in: nodes may still use the voters "+strings.Join(s.NoMajority, " ")+", and too few of these answer (docs/servers.md)")
+		faults = append(faults, "users of a pool cannot log in: nodes may still use the voters "+strings.Join(s.NoMajority, " ")+", and too few of these answer (docs/guides/server-pools.md)")
 	}
 	for _, name := range s.Unknown {
 		faults = append(faults, fmt.Sprintf("the voter %s has not been in the cluster since this node started: is its name in director.voters right?", name))

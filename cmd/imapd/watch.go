@@ -26,7 +26,7 @@ func (a *app) watchCommand() *cobra.Command {
 		Short: "Print a line of JSON for each new mail on any IMAP server",
 		Long: `Print a line of JSON for each new mail of an account on any IMAP server, until interrupted.
 This needs no configuration, and changes nothing on the server. After a failure it connects
-again, and prints the mail that has arrived meanwhile. See docs/watch.md.`,
+again, and prints the mail that has arrived meanwhile. See docs/guides/watch.md.`,
 		Example: `  imapd watch --upstream imap.example.org --user alice | jq -r .message.subject
   imapd watch --upstream imap.example.org --user alice --password-file pw --state alice.json`,
 		Args: cobra.NoArgs,

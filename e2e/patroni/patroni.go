@@ -1,7 +1,7 @@
 //go:build linux
 
 // Package patroni runs Debian's etcd, three PostgreSQL servers under Patroni, and HAProxy on free
-// loopback ports, with the settings of docs/failover.md.
+// loopback ports, with the settings of docs/guides/failover.md.
 package patroni
 
 import (

@@ -145,7 +145,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// TestNewerNode shows promise P8 (docs/architecture.md): additions of a newer node are skipped and
+// TestNewerNode shows promise P8 (docs/internals/architecture.md): additions of a newer node are skipped and
 // counted, and the rest of the frame is used.
 func TestNewerNode(t *testing.T) {
 	plain := sample()[1]
@@ -266,7 +266,7 @@ func hostile() [][]byte {
 	}
 }
 
-// TestHostileFrames shows promise P7 (docs/architecture.md): decoding a malicious frame takes no
+// TestHostileFrames shows promise P7 (docs/internals/architecture.md): decoding a malicious frame takes no
 // more memory than a small multiple of the frame's size.
 func TestHostileFrames(t *testing.T) {
 	for i, b := range append(hostile(), bytes.Repeat([]byte{version}, MaxFrame+1)) {

@@ -139,7 +139,7 @@ func nothingChanged(t *testing.T, b Buses) {
 	everything.want(t, 5, 6)
 }
 
-// registerThenLoad shows promise P3 (docs/architecture.md) for the bus: a listener that registers
+// registerThenLoad shows promise P3 (docs/internals/architecture.md) for the bus: a listener that registers
 // and then loads gets every change, by loading or as an event, or both. If other nodes must first
 // learn of the registration, the listener loads again after that.
 func registerThenLoad(t *testing.T, b Buses) {

@@ -1,5 +1,5 @@
 // Learn teaches Rspamd from the decisions of users: a message that somebody moves to Junk is spam,
-// and a message that somebody moves out of Junk is not (docs/sieve.md). It receives a webhook of
+// and a message that somebody moves out of Junk is not (docs/guides/sieve.md). It receives a webhook of
 // Starling, and runs on the machine of a Starling server.
 package main
 
@@ -111,7 +111,7 @@ func lessonOf(mailbox string, message []byte) string {
 	if err != nil {
 		return ""
 	}
-	// The filter of docs/sieve.md looks at the same two headers.
+	// The filter of docs/guides/sieve.md looks at the same two headers.
 	marked := strings.EqualFold(m.Header.Get("X-Spam"), "yes") || strings.EqualFold(m.Header.Get("X-Spam-Flag"), "yes")
 	switch {
 	case mailbox == "Junk" && !marked:

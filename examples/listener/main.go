@@ -1,5 +1,5 @@
 // Listener receives the events that Starling sends to a webhook, and prints them. It is an example
-// to copy: it checks each request's signature and recognises repeated events (docs/events.md).
+// to copy: it checks each request's signature and recognises repeated events (docs/guides/events.md).
 package main
 
 import (

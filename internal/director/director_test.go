@@ -217,7 +217,7 @@ func (p direct) Ask(ctx context.Context, to string, b []byte) ([]byte, error) {
 	return d.(*Director).Answer(ctx, p.self, b)
 }
 
-// BenchmarkUsers connects a million users of 50 servers through 10 nodes (docs/consistency.md).
+// BenchmarkUsers connects a million users of 50 servers through 10 nodes (docs/internals/consistency.md).
 func BenchmarkUsers(b *testing.B) {
 	const nodes, users = 10, 1_000_000
 	var servers []string

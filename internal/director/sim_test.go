@@ -227,7 +227,7 @@ func simulate(t *testing.T, seed uint64, f fault, events func(*simulation)) (twi
 func (s *simulation) randomEvents() {
 	r, names := rand.New(rand.NewPCG(s.seed, 0)), simNodes
 	// A restarted node has forgotten the lists of the others, and a partition can hide them
-	// (docs/servers.md). So one half of the runs restarts nodes with lists whose majorities overlap, and
+	// (docs/guides/server-pools.md). So one half of the runs restarts nodes with lists whose majorities overlap, and
 	// the other half reloads them with any list.
 	lists, restarts := [][]string{names[:3], names}, s.seed%2 == 0
 	if !restarts {

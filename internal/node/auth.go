@@ -144,7 +144,7 @@ func checkSources(c *config.Config) (warnings []string, err error) {
 			faults = append(faults, atKey(fmt.Sprintf("auth.source[%d].file", i), file.Check()))
 		}
 		if b, ok := backend.(interface{ Ignored() []string }); ok && len(b.Ignored()) > 0 {
-			warnings = append(warnings, fmt.Sprintf("auth.source[%d]: Starling ignores these fields: %s (docs/login-sources.md)", i, strings.Join(b.Ignored(), ", ")))
+			warnings = append(warnings, fmt.Sprintf("auth.source[%d]: Starling ignores these fields: %s (docs/guides/login-sources.md)", i, strings.Join(b.Ignored(), ", ")))
 		}
 		faults = append(faults, backend.Close())
 	}

@@ -45,7 +45,7 @@ func Warnings(c *config.Config, file string) (list []string) {
 	}
 	old := filepath.Join(c.Server.DataDir, "mail.db")
 	if _, err := os.Stat(old); err == nil && c.Store.Kind == config.StorePostgres {
-		list = append(list, "the users and the mail in "+old+" are not in PostgreSQL (docs/cluster.md); move this file away when you no longer need it")
+		list = append(list, "the users and the mail in "+old+" are not in PostgreSQL (docs/guides/cluster.md); move this file away when you no longer need it")
 	}
 	list = append(list, sourceWarnings(c)...)
 	list = append(list, directorWarnings(c)...)

@@ -93,7 +93,7 @@ func (n *Node) directorState() string {
 // directorWarnings returns the problems of the settings for pools and their administration.
 func directorWarnings(c *config.Config) (list []string) {
 	if c.Cluster.Enabled && len(c.Director.Voters) == 2 {
-		list = append(list, "director.voters: with two voters, the stop of either one ends all sessions of a pool's users; add a witness as the third (docs/servers.md)")
+		list = append(list, "director.voters: with two voters, the stop of either one ends all sessions of a pool's users; add a witness as the third (docs/guides/server-pools.md)")
 	}
 	if c.Store.Kind == config.StoreNone && c.Console.Listen != "" && c.Console.AdminUser == "" {
 		list = append(list, `console.admin_user: without it, nobody can log in to the console of a node with store.kind = "none"`)

@@ -41,7 +41,7 @@ type service struct {
 // configNames has the names of the relayed protocols in the configuration.
 var configNames = map[string]string{auth.ProtocolPOP3: config.ProtocolPOP3, auth.ProtocolSieve: config.ProtocolManageSieve, auth.ProtocolSMTP: config.ProtocolSubmission}
 
-var errNoService = errors.New("this service is not configured for the user (docs/protocols.md)")
+var errNoService = errors.New("this service is not configured for the user (docs/guides/protocols.md)")
 
 // serviceOf returns the service of an upstream for a protocol.
 func serviceOf(u *config.Upstream, protocol string) (s service, err error) {

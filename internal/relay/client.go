@@ -219,7 +219,7 @@ func (c *client) logIn(mechanism string, credentials auth.Credentials) (r respon
 	return r, nil
 }
 
-// log begins a line about the session. docs/logs.md describes it.
+// log begins a line about the session. docs/reference/logs.md describes it.
 func (c *client) log() *zerolog.Event {
 	s := c.session.Load()
 	return c.srv.o.Log.Info().Str("protocol", string(c.o.Service)).Stringer("remote", c.remote).Str("user", s.User).Str("session", s.ID)

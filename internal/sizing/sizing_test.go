@@ -87,11 +87,11 @@ func TestMeasured(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "write the table of docs/sizing.md")
+var update = flag.Bool("update", false, "write the table of docs/guides/sizing.md")
 
-// TestPage: docs/sizing.md has the present estimate.
+// TestPage: docs/guides/sizing.md has the present estimate.
 func TestPage(t *testing.T) {
-	const page, start, end = "../../docs/sizing.md", "$ imapd plan\n", "```"
+	const page, start, end = "../../docs/guides/sizing.md", "$ imapd plan\n", "```"
 	users := []int{10_000, 1_000_000, 100_000_000}
 	var plans []Plan
 	for _, n := range users {

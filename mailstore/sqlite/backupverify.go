@@ -138,7 +138,7 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 			if sound, err := soundBlob(codec, b, want); err != nil {
 				fault = err.Error()
 			} else if !sound {
-				fault = `is damaged. If "imapd check-store" names this blob too, see docs/backup.md. ` +
+				fault = `is damaged. If "imapd check-store" names this blob too, see docs/guides/backup.md. ` +
 					"Otherwise delete the file: the next backup copies it again, unless the message was deleted"
 			}
 			b.Close()

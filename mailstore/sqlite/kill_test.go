@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	goroutines.RunTests(m)
 }
 
-// TestKill tests promise P2 of docs/architecture.md. A child process appends, flags, moves and
+// TestKill tests promise P2 of docs/internals/architecture.md. A child process appends, flags, moves and
 // expunges in many goroutines, and reports each step before it begins and after its
 // acknowledgement. It is killed at a random moment, many times. All acknowledged changes must be
 // there, no UID may ever name another message, and Check may find only leftover blobs.

@@ -144,7 +144,7 @@ func (d *disk) SyncDir(name string) error {
 	return nil
 }
 
-// TestPowerLoss tests promise P2 of docs/architecture.md for a machine that stops: the power fails
+// TestPowerLoss tests promise P2 of docs/internals/architecture.md for a machine that stops: the power fails
 // at a random moment, and only synced data is sure to survive. All acknowledged changes must be
 // there.
 func TestPowerLoss(t *testing.T) {

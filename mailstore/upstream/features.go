@@ -35,7 +35,7 @@ type featureRow struct {
 	without   string            // consequence for clients where it is absent
 }
 
-// featureRows are all features that depend on the server. The table in docs/proxy.md has the same
+// featureRows are all features that depend on the server. The table in docs/reference/proxy-features.md has the same
 // rows.
 var featureRows = []featureRow{
 	{name: "message numbers, and changes reported to all clients on all nodes", emulation: "by Starling"},

@@ -63,9 +63,9 @@ func TestUnstableMailboxIDs(t *testing.T) {
 	}
 }
 
-// TestFeaturesDoc checks that docs/proxy.md has the table of featureRows.
+// TestFeaturesDoc checks that docs/reference/proxy-features.md has the table of featureRows.
 func TestFeaturesDoc(t *testing.T) {
-	const file = "../../docs/proxy.md"
+	const file = "../../docs/reference/proxy-features.md"
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

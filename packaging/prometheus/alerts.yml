@@ -1,5 +1,5 @@
 # Alert rules for Prometheus (rule_files). They expect that the job that reads Starling's metrics is
-# named "starling". docs/operations.md has remedies and further conditions.
+# named "starling". docs/guides/monitoring.md has remedies and further conditions.
 groups:
   - name: starling
     rules:

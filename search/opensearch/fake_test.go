@@ -129,13 +129,13 @@ func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f
 
 // TestDocumented: the manual names the index that operators must delete.
 func TestDocumented(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/search.md")
+	manual, err := os.ReadFile("../../docs/guides/search.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"creates an index named `starling-%s`", "delete the index and the template `starling-%s`"} {
 		if text = fmt.Sprintf(text, format); !strings.Contains(string(manual), text) {
-			t.Errorf("docs/search.md lacks %q", text)
+			t.Errorf("docs/guides/search.md lacks %q", text)
 		}
 	}
 }

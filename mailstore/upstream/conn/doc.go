@@ -26,7 +26,7 @@
 // returns the reason.
 //
 // Many servers send invalid responses, or refuse extensions that they offer. This package knows
-// these faults for all its callers (docs/quirks.md). A response that it cannot read nevertheless is
+// these faults for all its callers (docs/reference/quirks.md). A response that it cannot read nevertheless is
 // skipped and reported to [Conn.Odd] and in the command's result. It ends the connection only if
 // message numbers or results would be wrong without it.
 //

@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains the chart.
+# docs/guides/kubernetes.md explains the chart.
 
 # The image in your registry, such as registry.example.org/starling:VERSION. Required.
 image: ""
