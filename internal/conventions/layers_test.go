@@ -1,4 +1,4 @@
-package starling_test
+package conventions_test
 
 import (
 	"encoding/json"
@@ -138,6 +138,9 @@ var layers = map[string][]string{
 	"cmd/imapd": {"mailbox", "internal/mailwatch", "internal/tokenfile", "config", "message", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "cluster", "webhook", "mailstore/upstream", "imapserver/wire", "lmtp",
 		"admin", "transfer", "transfer/remote", "probe", "internal/director", "internal/node", "internal/proxy", "internal/push", "internal/sizing"},
 
+	// Only tests.
+	"internal/conventions": {},
+
 	// Programs that use the server from outside.
 	"e2e":      {},
 	"e2e/demo": {"e2e", "mailstore/postgres/pgtest"},
@@ -193,10 +196,7 @@ func TestLayers(t *testing.T) {
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		path, ours := strings.CutPrefix(p.ImportPath, module)
-		if !ours {
-			continue // the root folder, which contains only tests
-		}
+		path := strings.TrimPrefix(p.ImportPath, module)
 		for _, fault := range faults(path, p.Imports) {
 			t.Error(fault)
 		}

@@ -1,4 +1,4 @@
-package starling_test
+package conventions_test
 
 import (
 	"io/fs"
@@ -135,6 +135,48 @@ func TestLinks(t *testing.T) {
 		t.Error("no page has a link")
 	}
 }
+
+// TestLinksInCode checks that each page that a message, a comment, an alert or a package names
+// exists, with the heading if one is named.
+func TestLinksInCode(t *testing.T) {
+	reference := regexp.MustCompile(`\b(docs/[a-z0-9/-]+\.md)(?:#([a-z0-9-]+))?`)
+	references := 0
+	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() && slices.Contains(notSources, entry.Name()) {
+			return fs.SkipDir
+		}
+		if !entry.Type().IsRegular() {
+			return nil
+		}
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		for _, m := range reference.FindAllStringSubmatch(string(text), -1) {
+			references++
+			file, heading := m[1], m[2]
+			page, err := os.ReadFile(file)
+			if err != nil {
+				t.Errorf("%s: %v", path, err)
+			} else if heading != "" && !slices.Contains(anchors(string(page)), heading) {
+				t.Errorf("%s: %s has no heading #%s", path, file, heading)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if references == 0 {
+		t.Error("no file names a page")
+	}
+}
+
+// notSources are the directories with built files, mail, and files of released versions.
+var notSources = []string{".cache", ".git", "bin", "data", "dist", "node_modules", "testdata"}
 
 // anchors returns the names by which links refer to the headings of a page, as GitHub forms them.
 func anchors(page string) (names []string) {

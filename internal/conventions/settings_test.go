@@ -1,4 +1,4 @@
-package starling_test
+package conventions_test
 
 import (
 	"encoding/json"
