@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/emersion/go-imap/v2"
-	"github.com/tinylib/msgp/msgp"
+	"github.com/vmihailenco/msgpack/v5"
 	"pgregory.net/rapid"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -152,14 +152,14 @@ func TestNewerNode(t *testing.T) {
 	account := plain.Account
 	// The frame has an event of the unknown kind 90, a known event with an additional field, and an
 	// ordinary event.
-	unknown := packed(nil, func(p *packer) {
+	unknown := packed(nil, func(p packer) {
 		p.list(3)
 		p.uint(90)
 		p.list(1)
-		p.b, _ = msgp.AppendIntf(p.b, map[string]any{"deep": []any{map[string]any{"a": 1.5, "b": []byte{1}, "c": nil, "d": -7}}})
+		_ = p.e.Encode(map[string]any{"deep": []any{map[string]any{"a": 1.5, "b": []byte{1}, "c": nil, "d": -7}}})
 		p.bool(true)
 	})
-	longer := packed(nil, func(p *packer) {
+	longer := packed(nil, func(p packer) {
 		p.list(eventFields + 2)
 		p.uint(uint64(mailbox.EventQuotaChanged))
 		p.bytes(account)
@@ -169,7 +169,7 @@ func TestNewerNode(t *testing.T) {
 		p.none()
 		p.none()
 		p.text("new")
-		p.b, _ = msgp.AppendIntf(p.b, []any{strings.Repeat("x", 70000), 1 << 40, uint32(5), int16(-300), float32(1), true})
+		_ = p.e.Encode([]any{strings.Repeat("x", 70000), 1 << 40, uint32(5), int16(-300), float32(1), true})
 	})
 	same := appendPackedEvent(nil, &plain)
 	b := MessagePack.AppendFrame(nil, 1, 7, [][]byte{unknown, longer, same})
@@ -360,15 +360,15 @@ func FuzzJSON(f *testing.F)        { fuzz(f, JSON) }
 // a value.
 func TestSkipAgreesWithLibrary(t *testing.T) {
 	values := []any{nil, true, -1, 1 << 40, 1.5, float32(2), "text", strings.Repeat("t", 300), strings.Repeat("t", 70000), []byte{1}, make([]byte, 70000),
-		[]int{1, 2, 3}, make([]int, 20), make([]int, 70000), map[string]any{"a": map[string]any{"b": 3}}}
+		[]int{1, 2, 3}, make([]int, 20), make([]int, 70000), map[string]int{"a": 1}, map[int]any{1: map[int]int{2: 3}}}
 	for _, v := range values {
-		b, err := msgp.AppendIntf(nil, v)
+		b, err := msgpack.Marshal(v)
 		if err != nil {
 			t.Fatal(err)
 		}
-		u := &unpacker{b: append(b, 0xc3)}
-		if u.skip(1); u.failed || len(u.b) != 1 {
-			t.Errorf("%.40v: failed %v, %d bytes left, want 1", v, u.failed, len(u.b))
+		u := &unpacker{b: append(b, 0xc3), r: bytes.NewReader(append(b, 0xc3))}
+		if u.skip(1); u.failed || u.r.Len() != 1 {
+			t.Errorf("%.40v: failed %v, %d bytes left, want 1", v, u.failed, u.r.Len())
 		}
 	}
 }
@@ -410,10 +410,4 @@ func TestMerged(t *testing.T) {
 			t.Errorf("%s: %+v, %v", c, f, err)
 		}
 	}
-}
-
-func packed(dst []byte, write func(*packer)) []byte {
-	p := packer{dst}
-	write(&p)
-	return p.b
 }

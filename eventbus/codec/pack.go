@@ -1,8 +1,10 @@
 package codec
 
 import (
+	"bytes"
+
 	"github.com/emersion/go-imap/v2"
-	"github.com/tinylib/msgp/msgp"
+	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -25,23 +27,18 @@ const (
 	warningFields = 5
 )
 
-// A packer appends MessagePack to b.
-type packer struct{ b []byte }
+// A packer encodes MessagePack. It writes to memory, so it ignores the Encoder's errors.
+type packer struct{ e *msgpack.Encoder }
 
-func (p *packer) list(n int)       { p.b = msgp.AppendArrayHeader(p.b, uint32(n)) }
-func (p *packer) text(s string)    { p.b = msgp.AppendString(p.b, s) }
-func (p *packer) bool(v bool)      { p.b = msgp.AppendBool(p.b, v) }
-func (p *packer) none()            { p.b = msgp.AppendNil(p.b) }
-func (p *packer) bytes(b [16]byte) { p.b = msgp.AppendBytes(p.b, b[:]) }
-
-func (p *packer) uint(values ...uint64) {
-	for _, v := range values {
-		p.b = msgp.AppendUint64(p.b, v)
-	}
-}
+func (p packer) list(n int)       { _ = p.e.EncodeArrayLen(n) }
+func (p packer) uint(v uint64)    { _ = p.e.EncodeUint(v) }
+func (p packer) text(s string)    { _ = p.e.EncodeString(s) }
+func (p packer) bool(v bool)      { _ = p.e.EncodeBool(v) }
+func (p packer) none()            { _ = p.e.EncodeNil() }
+func (p packer) bytes(b [16]byte) { _ = p.e.EncodeBytes(b[:]) }
 
 // id encodes an id, or nil if the id is zero.
-func (p *packer) id(b [16]byte) {
+func (p packer) id(b [16]byte) {
 	if b == [16]byte{} {
 		p.none()
 		return
@@ -49,51 +46,67 @@ func (p *packer) id(b [16]byte) {
 	p.bytes(b)
 }
 
+// packed appends the output of the function write to dst.
+func packed(dst []byte, write func(packer)) []byte {
+	buf := bytes.NewBuffer(dst)
+	e := msgpack.GetEncoder()
+	defer msgpack.PutEncoder(e)
+	e.Reset(buf)
+	write(packer{e})
+	return buf.Bytes()
+}
+
 func appendPackedFrame(dst []byte, origin, first uint64, events [][]byte) []byte {
-	p := packer{dst}
-	p.list(frameFields)
-	p.uint(origin, first)
-	p.list(len(events))
+	dst = packed(dst, func(p packer) {
+		p.list(frameFields)
+		p.uint(origin)
+		p.uint(first)
+		p.list(len(events))
+	})
 	for _, e := range events {
-		p.b = append(p.b, e...)
+		dst = append(dst, e...)
 	}
-	return p.b
+	return dst
 }
 
 func appendPackedEvent(dst []byte, e *mailbox.Event) []byte {
-	p := packer{dst}
-	if e.Warning == nil {
-		p.list(eventFields)
-	} else {
-		p.list(eventFields + 1)
-	}
-	p.uint(uint64(e.Kind))
-	p.bytes(e.Account)
-	p.id(e.Mailbox)
-	p.text(e.Name)
-	p.text(e.OldName)
-	p.id(e.User)
-	if e.Change == nil {
-		p.none()
-	} else {
-		p.change(e.Change)
-	}
-	if w := e.Warning; w != nil {
-		p.list(warningFields)
-		p.text(w.Resource)
-		p.uint(uint64(w.Percent), uint64(w.Usage), uint64(w.Limit))
-		p.text(w.Root)
-	}
-	return p.b
+	return packed(dst, func(p packer) {
+		if e.Warning == nil {
+			p.list(eventFields)
+		} else {
+			p.list(eventFields + 1)
+		}
+		p.uint(uint64(e.Kind))
+		p.bytes(e.Account)
+		p.id(e.Mailbox)
+		p.text(e.Name)
+		p.text(e.OldName)
+		p.id(e.User)
+		if e.Change == nil {
+			p.none()
+		} else {
+			p.change(e.Change)
+		}
+		if w := e.Warning; w != nil {
+			p.list(warningFields)
+			p.text(w.Resource)
+			p.uint(uint64(w.Percent))
+			p.uint(uint64(w.Usage))
+			p.uint(uint64(w.Limit))
+			p.text(w.Root)
+		}
+	})
 }
 
-func (p *packer) change(c *mailbox.Change) {
+func (p packer) change(c *mailbox.Change) {
 	if c.Merged {
 		p.list(changeFields + 1)
 	} else {
 		p.list(changeFields)
 	}
-	p.uint(c.Line, uint64(c.Prev), uint64(c.ModSeq))
+	p.uint(c.Line)
+	p.uint(uint64(c.Prev))
+	p.uint(uint64(c.ModSeq))
 	p.uids(c.Added)
 	p.uids(c.Expunged)
 	p.list(len(c.Flags))
@@ -107,18 +120,21 @@ func (p *packer) change(c *mailbox.Change) {
 	}
 	n := &c.Counts
 	p.list(countsFields)
-	p.uint(uint64(n.Messages), uint64(n.Unseen), uint64(n.Deleted), uint64(n.Size), uint64(n.DeletedSize), uint64(n.UIDNext))
+	for _, v := range [countsFields]uint64{uint64(n.Messages), uint64(n.Unseen), uint64(n.Deleted), uint64(n.Size), uint64(n.DeletedSize), uint64(n.UIDNext)} {
+		p.uint(v)
+	}
 	p.bool(c.Truncated)
 	if c.Merged {
 		p.bool(true)
 	}
 }
 
-func (p *packer) uids(set imap.UIDSet) {
+func (p packer) uids(set imap.UIDSet) {
 	p.list(2 * len(set))
 	last := imap.UID(0)
 	for _, r := range set {
-		p.uint(uint64(r.Start-last), uint64(r.Stop-r.Start))
+		p.uint(uint64(r.Start - last))
+		p.uint(uint64(r.Stop - r.Start))
 		last = r.Stop
 	}
 }

@@ -1,24 +1,33 @@
 package codec
 
 import (
+	"bytes"
+	"io"
 	"math"
 
 	"github.com/emersion/go-imap/v2"
-	"github.com/tinylib/msgp/msgp"
+	"github.com/vmihailenco/msgpack/v5"
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
 
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // An unpacker decodes MessagePack from b. It checks every length against the remaining bytes before
-// it allocates memory. After a failure, the unpacker returns zero values.
+// it allocates memory, because the library does not always check this. After a failure, the
+// unpacker returns zero values.
 type unpacker struct {
-	b        []byte // the rest
+	b        []byte
+	r        *bytes.Reader // over b
+	d        *msgpack.Decoder
 	failed   bool
 	trailing bool // elements unknown to this version were skipped
 }
 
 func decodePacked(b []byte) (f Frame, ok bool) {
-	u := &unpacker{b: b}
+	u := &unpacker{b: b, r: bytes.NewReader(b), d: msgpack.GetDecoder()}
+	defer msgpack.PutDecoder(u.d)
+	u.d.Reset(u.r) // from a ByteScanner the Decoder reads no more than it needs
+
 	extra := u.list(frameFields)
 	f.Origin = u.uint(math.MaxUint64)
 	f.First = u.uint(math.MaxUint64)
@@ -29,12 +38,16 @@ func decodePacked(b []byte) (f Frame, ok bool) {
 	for range n {
 		u.trailing = false
 		e, known := u.event()
-		if u.failed || !f.add(e, known, u.trailing) {
+		if u.failed {
+			return Frame{}, false
+		}
+		ok := f.add(e, known, u.trailing)
+		if !ok {
 			return Frame{}, false
 		}
 	}
 	u.skip(extra)
-	return f, !u.failed && len(u.b) == 0
+	return f, !u.failed && u.r.Len() == 0
 }
 
 // add adds or counts a decoded event. It returns false for an invalid one.
@@ -53,13 +66,19 @@ func (f *Frame) add(e mailbox.Event, known, trailing bool) bool {
 // event decodes one event. If the kind is unknown, event skips the rest and returns false.
 func (u *unpacker) event() (e mailbox.Event, ok bool) {
 	fields := u.list(0)
-	u.check(fields >= 1)
+	if fields < 1 {
+		u.failed = true
+		return e, false
+	}
 	kind := u.uint(math.MaxUint64)
 	if !known(kind) {
 		u.skip(fields - 1)
 		return e, false
 	}
-	u.check(fields >= eventFields)
+	if fields < eventFields {
+		u.failed = true
+		return e, false
+	}
 	e.Kind = mailbox.EventKind(kind)
 	e.Account = u.id()
 	e.Mailbox = u.id()
@@ -122,7 +141,11 @@ func (u *unpacker) change() *mailbox.Change {
 
 func (u *unpacker) uids() imap.UIDSet {
 	n := u.list(0)
-	if u.check(n%2 == 0); u.failed || n == 0 {
+	if u.failed || n%2 != 0 {
+		u.failed = true
+		return nil
+	}
+	if n == 0 {
 		return nil
 	}
 	set := make(imap.UIDSet, 0, n/2)
@@ -130,7 +153,8 @@ func (u *unpacker) uids() imap.UIDSet {
 	for range n / 2 {
 		start := last + u.uint(math.MaxUint32)
 		stop := start + u.uint(math.MaxUint32)
-		if u.check(follows(last, start, stop)); u.failed {
+		u.check(follows(last, start, stop))
+		if u.failed {
 			return nil
 		}
 		set = append(set, uidRange(start, stop))
@@ -146,76 +170,95 @@ func (u *unpacker) check(ok bool) {
 	}
 }
 
-// read decodes the next value with a function of the library.
-func read[T any](u *unpacker, decode func([]byte) (T, []byte, error)) (zero T) {
-	// With 32 bits, the library would take the length of a huge string or extension for negative.
-	const bin32, ext32, str32 = 0xc6, 0xc9, 0xdb
-	if u.check(len(u.b) < 2 || u.b[1] == 0 || u.b[0] != bin32 && u.b[0] != ext32 && u.b[0] != str32); u.failed {
-		return zero
-	}
-	v, rest, err := decode(u.b)
-	if u.check(err == nil); u.failed {
-		return zero
-	}
-	u.b = rest
-	return v
-}
-
 // list reads the head of an array, which must have at least the given number of elements. It
 // returns the number of additional elements.
 func (u *unpacker) list(least int) int {
-	n := int64(read(u, msgp.ReadArrayHeaderBytes))
-	if u.check(n >= int64(least) && n <= int64(len(u.b))); u.failed { // an element takes at least one byte
+	if u.failed {
 		return 0
 	}
-	return int(n) - least
+	n, err := u.d.DecodeArrayLen()
+	u.check(err == nil && n >= least && n <= u.r.Len()) // an element takes at least one byte
+	if u.failed {
+		return 0
+	}
+	return n - least
 }
 
 // uint reads a number of at most limit.
 func (u *unpacker) uint(limit uint64) uint64 {
-	v := read(u, msgp.ReadUint64Bytes)
-	u.check(v <= limit)
-	return min(v, limit)
+	if u.failed {
+		return 0
+	}
+	code, err := u.d.PeekCode()
+	// The library would also accept negative numbers and nil.
+	unsigned := code <= msgpcode.PosFixedNumHigh || code >= msgpcode.Uint8 && code <= msgpcode.Uint64
+	u.check(err == nil && unsigned)
+	if u.failed {
+		return 0
+	}
+	v, err := u.d.DecodeUint64()
+	u.check(err == nil && v <= limit)
+	if u.failed {
+		return 0
+	}
+	return v
 }
 
-func (u *unpacker) text() string { return read(u, msgp.ReadStringBytes) }
-func (u *unpacker) bool() bool   { return read(u, msgp.ReadBoolBytes) }
+// take reads a text or byte string. The result refers to memory of u.
+func (u *unpacker) take() []byte {
+	if u.failed {
+		return nil
+	}
+	n, err := u.d.DecodeBytesLen()
+	u.check(err == nil && n >= 0 && n <= u.r.Len())
+	if u.failed {
+		return nil
+	}
+	return u.next(n)
+}
+
+// next returns the next n bytes. The caller must have checked that there are n bytes.
+func (u *unpacker) next(n int) []byte {
+	at := len(u.b) - u.r.Len()
+	_, err := u.r.Seek(int64(n), io.SeekCurrent)
+	u.check(err == nil)
+	return u.b[at : at+n]
+}
+
+func (u *unpacker) text() string { return string(u.take()) }
 
 // id decodes an id. If it is nil, the result is zero.
 func (u *unpacker) id() (id [16]byte) {
-	if !u.absent() {
-		b := read(u, msgp.ReadBytesZC)
-		u.check(len(b) == len(id))
+	if u.absent() {
+		return id
+	}
+	b := u.take()
+	u.check(len(b) == len(id))
+	if !u.failed {
 		copy(id[:], b)
 	}
 	return id
 }
 
+func (u *unpacker) bool() bool {
+	v, err := u.d.DecodeBool()
+	u.check(err == nil)
+	return v && err == nil
+}
+
 // absent reports whether the next value is nil, and skips this nil. After a failure it returns
 // true.
 func (u *unpacker) absent() bool {
-	if !msgp.IsNil(u.b) {
+	if u.failed {
+		return true
+	}
+	code, err := u.d.PeekCode()
+	u.check(err == nil)
+	if u.failed || code != msgpcode.Nil {
 		return u.failed
 	}
-	u.b = u.b[1:]
+	u.check(u.d.DecodeNil() == nil)
 	return true
-}
-
-// skip skips n values of any type. Unlike the library's Skip it does not recurse for nested values.
-func (u *unpacker) skip(n int) {
-	for left := int64(n); left > 0 && !u.failed; left-- {
-		switch msgp.NextType(u.b) {
-		case msgp.ArrayType:
-			left += int64(read(u, msgp.ReadArrayHeaderBytes))
-		case msgp.MapType:
-			left += 2 * int64(read(u, msgp.ReadMapHeaderBytes))
-		default:
-			read(u, func(b []byte) (any, []byte, error) {
-				rest, err := msgp.Skip(b)
-				return nil, rest, err
-			})
-		}
-	}
 }
 
 // rest skips n elements that this version does not know.
