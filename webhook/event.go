@@ -4,13 +4,12 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
-	"encoding/json"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 )
@@ -99,11 +98,11 @@ var kinds = map[mailbox.EventKind]string{
 
 // newEvent returns the JSON form of e without the names of the user and the mailbox.
 func newEvent(e mailbox.Event) Event {
-	out := Event{Version: Version, ID: idOf(e), Time: e.At.UTC(), Kind: kinds[e.Kind], AccountID: e.Account.String(), Mailbox: e.Name}
-	if e.Kind == mailbox.EventWatched {
-		_ = json.Unmarshal([]byte(e.Report), &out) // written by Event.Report; without a kind, no Hook sends it
-		return out
+	report, queued := newmail.Decode(e)
+	if queued {
+		return reportEvent(report)
 	}
+	out := Event{Version: Version, ID: idOf(e), Time: e.At.UTC(), Kind: kinds[e.Kind], AccountID: e.Account.String(), Mailbox: e.Name}
 	if !e.Mailbox.IsZero() {
 		out.MailboxID = e.Mailbox.String()
 	}
@@ -125,7 +124,7 @@ func newEvent(e mailbox.Event) Event {
 		}
 		out.Since, out.ModSeq = uint64(c.Prev), uint64(c.ModSeq)
 		if !isHint(c) {
-			out.Counts = &Counts{Messages: c.Counts.Messages, Unseen: c.Counts.Unseen, Size: c.Counts.Size, UIDNext: uint32(c.Counts.UIDNext)}
+			out.Counts = countsOf(c.Counts)
 		}
 	}
 	return out
@@ -133,6 +132,10 @@ func newEvent(e mailbox.Event) Event {
 
 // isHint reports whether c only says that a node has begun to follow a mailbox on an upstream.
 func isHint(c *mailbox.Change) bool { return c.Truncated && c.Counts.UIDNext == 0 }
+
+func countsOf(c mailbox.Counts) *Counts {
+	return &Counts{Messages: c.Messages, Unseen: c.Unseen, Size: c.Size, UIDNext: uint32(c.UIDNext)}
+}
 
 func flagsOf(f mailbox.FlagChange) Flags {
 	list := make([]string, 0, 4) // [] rather than null
@@ -142,18 +145,15 @@ func flagsOf(f mailbox.FlagChange) Flags {
 	return Flags{UIDs: f.UIDs.String(), Flags: list}
 }
 
-// idOf returns the ID of an event. The ID of a Change follows from its mailbox, Line and ModSeq,
-// and that of any other event from its row in the feed.
+// idOf returns the ID of an event. Without a Change, it follows from the event's row in the feed.
 func idOf(e mailbox.Event) string {
+	if e.Change != nil {
+		return newmail.ChangeID(e)
+	}
 	b := append([]byte{byte(e.Kind)}, e.Account[:]...)
 	b = append(b, e.Mailbox[:]...)
-	if c := e.Change; c != nil {
-		b = binary.BigEndian.AppendUint64(b, c.Line)
-		b = binary.BigEndian.AppendUint64(b, uint64(c.ModSeq))
-	} else {
-		b = binary.BigEndian.AppendUint64(b, uint64(e.Seq))
-		b = binary.BigEndian.AppendUint64(b, uint64(e.At.UnixMicro()))
-	}
+	b = binary.BigEndian.AppendUint64(b, uint64(e.Seq))
+	b = binary.BigEndian.AppendUint64(b, uint64(e.At.UnixMicro()))
 	sum := sha256.Sum256(b)
 	return hex.EncodeToString(sum[:16])
 }
@@ -162,8 +162,12 @@ func idOf(e mailbox.Event) string {
 // KindMessages that the Change has.
 func effects(e mailbox.Event) []string {
 	c := e.Change
-	if e.Kind == mailbox.EventWatched {
-		return []string{strings.Replace(newEvent(e).Kind, KindMessages, KindAdded, 1)}
+	report, queued := newmail.Decode(e)
+	switch {
+	case queued && report.Mail != nil:
+		return []string{KindAdded}
+	case queued:
+		return []string{string(report.Status.Kind)}
 	}
 	if c == nil {
 		if kind := kinds[e.Kind]; kind != "" {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/starling-mail/starling/eventbus/durable"
 	"github.com/starling-mail/starling/internal/cafile"
+	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 )
@@ -109,7 +110,7 @@ func (h *Hook) handle(ctx context.Context, e mailbox.Event) error {
 	if e.Change == nil || !slices.Contains(effects(e), KindAdded) {
 		return h.send(ctx, out)
 	}
-	watched, err := h.o.Names.watched(ctx, e, out)
+	watched, err := h.watched(ctx, e, out)
 	switch {
 	case err != nil:
 		return err
@@ -138,13 +139,35 @@ func (h *Hook) sendEach(ctx context.Context, e mailbox.Event, id string) error {
 	if last, ok := h.sent.Load(id); ok {
 		e = only(e, func(uids imap.UIDSet) imap.UIDSet { return uidset.Above(uids, last.(imap.UID)) })
 	}
-	return h.o.Names.NewMessages(ctx, e, false, func(out Event) error {
-		err := h.send(ctx, out)
+	return h.o.Names.Reader().Each(ctx, e, func(m newmail.Mail) error {
+		err := h.send(ctx, MailEvent(m))
 		if err == nil {
-			h.sent.Store(id, imap.UID(out.Message.UID))
+			h.sent.Store(id, imap.UID(m.Message.UID))
 		}
 		return err
 	})
+}
+
+// watched reports whether a watch reports the new messages of a Change.
+func (h *Hook) watched(ctx context.Context, e mailbox.Event, out Event) (bool, error) {
+	if h.o.Names.Upstreams == nil {
+		return false, nil
+	}
+	return h.o.Names.Upstreams.Watched(ctx, out.User, out.Mailbox, e)
+}
+
+// only returns e with the added messages and the flags of the UIDs that keep returns.
+func only(e mailbox.Event, keep func(imap.UIDSet) imap.UIDSet) mailbox.Event {
+	c := *e.Change
+	c.Added, c.Flags = keep(c.Added), nil
+	for _, f := range e.Change.Flags {
+		f.UIDs = keep(f.UIDs)
+		if len(f.UIDs) > 0 {
+			c.Flags = append(c.Flags, f)
+		}
+	}
+	e.Change = &c
+	return e
 }
 
 // chooses reports whether an event with these effects is to be sent. A configured kind chooses

@@ -5,8 +5,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/emersion/go-imap/v2"
-
+	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -23,23 +22,17 @@ type Names struct {
 	Upstreams Upstreams
 
 	mu    sync.Mutex
-	users map[mailbox.AccountID]string // "": there is no such user
-	boxes map[mailbox.ID]named         // zero: there is no such mailbox
+	users map[mailbox.AccountID]string   // "": there is no such user
+	boxes map[mailbox.ID]newmail.Mailbox // without a name: there is no such mailbox
 	// seen counts all events, and turn counts those that may change names. A lookup compares both
 	// numbers before and after its request to the store. So it caches only names that are still
 	// valid.
 	seen, turn uint64
 }
 
-type named struct {
-	name     string
-	validity uint32
-	use      []imap.MailboxAttr
-}
-
 // NewNames returns the Names of a store.
 func NewNames(s mailstore.Store) *Names {
-	return &Names{store: s, users: make(map[mailbox.AccountID]string), boxes: make(map[mailbox.ID]named)}
+	return &Names{store: s, users: make(map[mailbox.AccountID]string), boxes: make(map[mailbox.ID]newmail.Mailbox)}
 }
 
 // OnEvents updates the cached names. It must get all events of the bus (the scope AllAccounts).
@@ -51,7 +44,7 @@ func (n *Names) OnEvents(events []mailbox.Event) {
 		if e.Kind != mailbox.EventChanged && e.Kind != mailbox.EventWatched {
 			n.turn++
 			delete(n.boxes, e.Mailbox)
-		} else if n.boxes[e.Mailbox].name == "" {
+		} else if n.boxes[e.Mailbox].Name == "" {
 			delete(n.boxes, e.Mailbox) // there is such a mailbox now
 		}
 		if e.Kind == mailbox.EventCredentialsChanged && e.Name != "" {
@@ -81,9 +74,9 @@ func (n *Names) Forget() {
 	maps.DeleteFunc(n.users, func(_ mailbox.AccountID, name string) bool { return name == "" })
 }
 
-// user returns the name of an account's user, or "" if neither the cache nor the store knows the
+// UserName returns the name of an account's user, or "" if neither the cache nor the store knows the
 // user.
-func (n *Names) user(ctx context.Context, id mailbox.AccountID) (string, error) {
+func (n *Names) UserName(ctx context.Context, id mailbox.AccountID) (string, error) {
 	n.mu.Lock()
 	name, ok := n.users[id]
 	n.mu.Unlock()
@@ -105,9 +98,9 @@ func (n *Names) user(ctx context.Context, id mailbox.AccountID) (string, error) 
 	return n.users[id], nil
 }
 
-// mailbox returns the name and UIDVALIDITY of a mailbox. The result is zero if the mailbox was
-// deleted, or if it is on an upstream and its user is not logged in.
-func (n *Names) mailbox(ctx context.Context, account mailbox.AccountID, id mailbox.ID) (named, error) {
+// Mailbox returns the name and UIDVALIDITY of a mailbox. The result has only the ID if the
+// mailbox was deleted, or if it is on an upstream and its user is not logged in.
+func (n *Names) Mailbox(ctx context.Context, account mailbox.AccountID, id mailbox.ID) (newmail.Mailbox, error) {
 	n.mu.Lock()
 	box, ok := n.boxes[id]
 	seen, turn := n.seen, n.turn
@@ -115,12 +108,13 @@ func (n *Names) mailbox(ctx context.Context, account mailbox.AccountID, id mailb
 	if ok {
 		return box, nil
 	}
+	box.ID = id
 	list, err := n.store.List(ctx, account)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
-		return named{}, nil // removed, or on an upstream where the user is not logged in now
+		return box, nil // removed, or on an upstream where the user is not logged in now
 	}
 	if err != nil {
-		return named{}, err
+		return box, err
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -132,7 +126,7 @@ func (n *Names) mailbox(ctx context.Context, account mailbox.AccountID, id mailb
 		if info.ID.IsZero() {
 			continue
 		}
-		found := named{info.Name, info.UIDValidity, info.SpecialUse}
+		found := newmail.Mailbox{ID: info.ID, Name: info.Name, UIDValidity: info.UIDValidity, SpecialUse: info.SpecialUse}
 		if info.ID == id {
 			box = found
 		}
@@ -150,7 +144,7 @@ func (n *Names) mailbox(ctx context.Context, account mailbox.AccountID, id mailb
 func (n *Names) Event(ctx context.Context, e mailbox.Event) (Event, error) {
 	out := newEvent(e)
 	if out.User == "" {
-		name, err := n.user(ctx, e.Account)
+		name, err := n.UserName(ctx, e.Account)
 		if err != nil {
 			return out, err
 		}
@@ -159,10 +153,10 @@ func (n *Names) Event(ctx context.Context, e mailbox.Event) (Event, error) {
 	if e.Mailbox.IsZero() || e.Kind == mailbox.EventDeleted || e.Kind == mailbox.EventWatched {
 		return out, nil
 	}
-	box, err := n.mailbox(ctx, e.Account, e.Mailbox)
+	box, err := n.Mailbox(ctx, e.Account, e.Mailbox)
 	if out.Mailbox == "" {
-		out.Mailbox = box.name
+		out.Mailbox = box.Name
 	}
-	out.UIDValidity = box.validity
+	out.UIDValidity = box.UIDValidity
 	return out, err
 }

@@ -1,0 +1,40 @@
+package newmail
+
+import (
+	"context"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/message"
+)
+
+// local is the Producer for Starling's own store, which records how each message was added.
+type local struct{ store mailstore.Store }
+
+// Watched implements Producer. The feed has all changes of the own store, so it needs no watch.
+func (local) Watched(context.Context, string, string, mailbox.Event) (bool, error) {
+	return false, nil
+}
+
+// Describe implements Producer.
+func (l local) Describe(ctx context.Context, e mailbox.Event, _ mailstore.Info, uids imap.UIDSet) (map[imap.UID]Message, error) {
+	const fields = mailstore.FieldReceived | mailstore.FieldSize | mailstore.FieldStructure | mailstore.FieldPreview
+	found := map[imap.UID]Message{}
+	var page mailstore.Page
+	for err := range mailstore.Pages(ctx, l.store, e.Change.Mailbox, uids, fields, describeBatch, &page) {
+		if err != nil {
+			return nil, err
+		}
+		for _, row := range page.Rows {
+			m, err := message.Decode(row.Structure)
+			if err != nil {
+				continue // a damaged message must not hold up later ones
+			}
+			m.Preview = row.Preview
+			found[row.UID] = Message{UID: uint32(row.UID), Arrived: e.Change.Delivered, Received: row.Received.UTC(), Size: row.Size, Summary: m.Summary()}
+		}
+	}
+	return found, nil
+}
