@@ -130,12 +130,12 @@ func (c *conn) changeRights(name, identifier string, change mailbox.RightsChange
 func (c *conn) storeRights(changes ...mailbox.RightsChange) error {
 	owners := make([]mailbox.AccountID, len(changes))
 	for i, change := range changes {
-		if err := c.srv.opts.Store.ChangeRights(c.srv.commands, change); err != nil {
+		if err := c.srv.opts.Store.ChangeRights(c.ctx(), change); err != nil {
 			return err
 		}
 		owners[i] = change.Owner
 	}
-	if err := c.srv.opts.Sharing.Update(c.srv.commands, owners...); err != nil {
+	if err := c.srv.opts.Sharing.Update(c.ctx(), owners...); err != nil {
 		c.logFailure(zerolog.WarnLevel, "SETACL", err, "changed rights have no effect on this node yet; trying again")
 	}
 	return nil
@@ -193,7 +193,7 @@ func (c *conn) grant(box *mailstore.Info, identifier string) (g mailbox.Grant, e
 	if err != nil || mailbox.IsGroup(name) {
 		return g, err
 	}
-	u, err := c.srv.opts.Store.User(c.srv.commands, name)
+	u, err := c.srv.opts.Store.User(c.ctx(), name)
 	if mailbox.KindOf(err) == mailbox.NonExistent || err == nil && u.Name != name {
 		return g, nil
 	}

@@ -62,7 +62,7 @@ func (c *conn) elsewhere(name string) (l location, ok bool) {
 // the result missing is the error to return, otherwise nil.
 func (c *conn) named(name string) (info mailstore.Info, missing, err error) {
 	name = mailbox.CanonicalName(name)
-	info, missing = c.srv.opts.Store.Lookup(c.srv.commands, c.user.Account, name)
+	info, missing = c.srv.opts.Store.Lookup(c.ctx(), c.user.Account, name)
 	if mailbox.KindOf(missing) != mailbox.NonExistent {
 		return info, nil, missing
 	}
@@ -70,7 +70,7 @@ func (c *conn) named(name string) (info mailstore.Info, missing, err error) {
 	if !ok || l.account.IsZero() {
 		return info, missing, missing
 	}
-	info, err = c.srv.opts.Store.Lookup(c.srv.commands, l.account, l.name)
+	info, err = c.srv.opts.Store.Lookup(c.ctx(), l.account, l.name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return info, missing, missing
 	}
@@ -149,7 +149,7 @@ func (c *conn) newLocation(name string) (location, error) {
 // parent returns the nearest existing mailbox above a location. If there is none, the result has
 // only the account.
 func (c *conn) parent(l location) (mailstore.Info, error) {
-	info, err := mailstore.Parent(c.srv.commands, c.srv.opts.Store, l.account, l.name)
+	info, err := mailstore.Parent(c.ctx(), c.srv.opts.Store, l.account, l.name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return mailstore.Info{Account: l.account}, nil
 	}
@@ -164,7 +164,7 @@ func (c *conn) inherit(created *mailstore.Info) {
 	if t == nil || t.Entries(created.Account) == 0 {
 		return
 	}
-	some, err := mailstore.InheritRights(c.srv.commands, c.srv.opts.Store, c.srv.opts.Store, created, func(parent mailbox.ID) []mailbox.Grant {
+	some, err := mailstore.InheritRights(c.ctx(), c.srv.opts.Store, c.srv.opts.Store, created, func(parent mailbox.ID) []mailbox.Grant {
 		list := t.Grants(parent)
 		if t.Entries(created.Account)+len(list) > c.srv.settings.Load().MaxGrants {
 			return nil
@@ -172,7 +172,7 @@ func (c *conn) inherit(created *mailstore.Info) {
 		return list
 	})
 	if some && err == nil {
-		err = c.srv.opts.Sharing.Update(c.srv.commands, created.Account)
+		err = c.srv.opts.Sharing.Update(c.ctx(), created.Account)
 	}
 	if err != nil {
 		c.logFailure(zerolog.WarnLevel, "CREATE", err, "cannot copy the rights on the parent to a new mailbox")
@@ -191,7 +191,7 @@ func (c *conn) addShared(own []mailstore.Info) ([]mailstore.Info, error) {
 		at[own[i].Name] = i
 	}
 	for _, o := range owners {
-		list, err := c.srv.opts.Store.List(c.srv.commands, o.Account)
+		list, err := c.srv.opts.Store.List(c.ctx(), o.Account)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
 			continue // the owner was removed a moment ago
 		}

@@ -34,7 +34,7 @@ func (c *conn) catenate(receive func(context.Context, io.Reader, int64) (mailsto
 	r := &catenation{conn: c, limit: c.appendLimit()}
 	defer r.last.close()
 	defer r.closeURL()
-	draft, err := receive(c.srv.commands, r, r.limit)
+	draft, err := receive(c.ctx(), r, r.limit)
 	switch {
 	case r.err != nil && r.err != io.EOF:
 		err = r.err // the store may have wrapped it

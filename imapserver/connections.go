@@ -193,6 +193,6 @@ func (c *conn) publish(loginBegan time.Time) {
 	c.loggedIn.Store(true)
 	// The event of a new password may have come before loggedIn was set.
 	if c.srv.userChanges.concern(c.user.Account, c.user.Name, loginBegan) || agent != nil && c.srv.userChanges.concern(agent.Account, agent.Name, loginBegan) {
-		c.leaveIfOutdated(c.srv.opts.Store.User(c.srv.commands, c.user.Name))
+		c.leaveIfOutdated(c.srv.opts.Store.User(c.ctx(), c.user.Name))
 	}
 }

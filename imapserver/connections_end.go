@@ -140,7 +140,7 @@ func (c *conn) outdated(u mailbox.User, err error) *byeError {
 // agentOutdated returns the BYE if the administrator who has logged in for the user could no longer
 // do this, otherwise nil.
 func (c *conn) agentOutdated() *byeError {
-	a, err := c.srv.opts.Store.User(c.srv.commands, c.user.Agent.Name)
+	a, err := c.srv.opts.Store.User(c.ctx(), c.user.Agent.Name)
 	switch {
 	case err != nil && mailbox.KindOf(err) != mailbox.NonExistent:
 		return errChanged
@@ -160,7 +160,7 @@ func (c *conn) loggedInWith(u *mailbox.User) bool {
 // the store whether the user was removed too, because the event of the user may come later.
 func (c *conn) mailboxGone() error {
 	if c.password != 0 { // the user belongs to this store
-		if _, err := c.srv.opts.Store.User(c.srv.commands, c.user.Name); mailbox.KindOf(err) == mailbox.NonExistent {
+		if _, err := c.srv.opts.Store.User(c.ctx(), c.user.Name); mailbox.KindOf(err) == mailbox.NonExistent {
 			c.srv.userChanges.add(c, errRemoved)
 			return c.leaving.Load()
 		}

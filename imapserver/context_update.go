@@ -97,7 +97,7 @@ func (c *conn) changesForContexts(flags bool) (changes contextChanges, err error
 		changes.ends = imap.UIDSetNum(max(all.last, 1), max(changes.last, 1)) // 0 would mean "*"
 	}
 	if changes.until = all.flags; flags {
-		changes.flagged, changes.until, err = c.session.view.ChangedSince(c.srv.commands, all.flags)
+		changes.flagged, changes.until, err = c.session.view.ChangedSince(c.ctx(), all.flags)
 	}
 	return changes, err
 }

@@ -1,10 +1,26 @@
 package imapserver
 
 import (
+	"context"
+
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 )
+
+// ctx returns the context for the client's commands. It names the client's credential, so that an
+// upstream runs them with the rights of this login.
+func (c *conn) ctx() context.Context { return mailbox.WithCredential(c.srv.commands, c.credential) }
+
+// traits returns the store's traits for the account, as they apply to the client's credential.
+func (c *conn) traits(account mailbox.AccountID) mailstore.Traits {
+	traits := c.srv.opts.Store.Traits(account)
+	if remote, ok := traits.Remote.(mailstore.CredentialScoped); ok && c.credential != nil {
+		traits.Remote = remote.For(c.credential)
+	}
+	return traits
+}
 
 // Revoked implements mailbox.CredentialHolder.
 func (c *conn) Revoked(why *mailbox.Error) {
@@ -21,7 +37,7 @@ func (c *conn) checkCredential(spec *command) error {
 	if c.credential == nil || spec.in == anyState && c.session == nil {
 		return nil
 	}
-	c.credential.Check(c.srv.commands)
+	c.credential.Check(c.ctx())
 	if why := c.leaving.Load(); why != nil {
 		return why
 	}

@@ -50,7 +50,7 @@ func (f *fetcher) askEarly(uids imap.UIDSet) *earlyAnswer {
 	if r := f.backend.Remote; r == nil || !r.Parallel() || f.since > 0 || !f.marksSeen() || f.holdsBodies(uids) {
 		return nil
 	}
-	answer := f.backend.Relay.Fetch(f.srv.commands, f.session.box, uids, f.items)
+	answer := f.backend.Relay.Fetch(f.ctx(), f.session.box, uids, f.items)
 	a := &earlyAnswer{answer, make(chan imap.UID, 1), sync.OnceValue(answer.Close)}
 	go func(first chan<- imap.UID) { first <- answer.Next() }(a.first)
 	return a
@@ -89,14 +89,14 @@ func (f *fetcher) relay(uids, seen imap.UIDSet, early *earlyAnswer) (err error) 
 		wanted.AddNum(rows[i].UID)
 	}
 	if f.relayCache = f.relayCacheSize(len(rows)); f.relayCache > 0 && early == nil {
-		f.srv.bodies.ahead.wait(f.srv.commands, f.bodyKey(), wanted)
+		f.srv.bodies.ahead.wait(f.ctx(), f.bodyKey(), wanted)
 		if done, err := f.relayCached(rows, wanted, seen); done {
 			return err
 		}
 	}
 	var answer mailstore.Relayed = early
 	if early == nil {
-		answer = f.backend.Relay.Fetch(f.srv.commands, f.session.box, wanted, f.items)
+		answer = f.backend.Relay.Fetch(f.ctx(), f.session.box, wanted, f.items)
 	}
 	left := len(rows)
 	var bodies []*mailstore.Row // for the cache
@@ -217,7 +217,7 @@ func (f *fetcher) holdsBodies(uids imap.UIDSet) bool {
 	if f.relayCacheSize(int(uidset.Count(uids))) == 0 {
 		return false
 	}
-	f.srv.bodies.ahead.wait(f.srv.commands, f.bodyKey(), uids)
+	f.srv.bodies.ahead.wait(f.ctx(), f.bodyKey(), uids)
 	return f.srv.bodies.holds(f.bodyKey(), uids)
 }
 

@@ -117,12 +117,12 @@ func (c *conn) nextUpdate(expunges bool) error {
 	view, u, n := c.session.view, &c.update, c.notifier
 	switch {
 	case n == nil || n.flags || n.catchUp:
-		return view.Flush(c.srv.commands, expunges, pageSize, u)
+		return view.Flush(c.ctx(), expunges, pageSize, u)
 	case n.messages || expunges && view.ExpungedHere(): // EXPUNGE must be answered in any case
 		view.FlushNumbers(expunges, u)
 	default:
 		// The client has a snapshot of the mailbox (RFC 5465 §5), whose numbers stay valid.
-		*u = tracker.Update{Expunged: u.Expunged[:0], Flags: u.Flags[:0], Gone: view.Reach(c.srv.commands, 0)}
+		*u = tracker.Update{Expunged: u.Expunged[:0], Flags: u.Flags[:0], Gone: view.Reach(c.ctx(), 0)}
 	}
 	return nil
 }

@@ -89,7 +89,7 @@ func annotates(r mailbox.Rights) bool {
 
 // annotations returns the annotations of an account that the user can see.
 func (c *conn) annotations(account mailbox.AccountID) ([]mailbox.Annotation, error) {
-	all, err := c.srv.opts.Store.Annotations(c.srv.commands, account)
+	all, err := c.srv.opts.Store.Annotations(c.ctx(), account)
 	return slices.DeleteFunc(all, func(a mailbox.Annotation) bool { return !a.User.IsZero() && a.User != c.user.Account }), err
 }
 
@@ -172,7 +172,7 @@ func (c *conn) setMetadata() error {
 			if len(args.Entries) > 1 { // the store cannot change both in one transaction
 				return no(imap.ResponseCodeCannot, "set "+mailbox.UseAnnotation+" with a command of its own")
 			}
-			err := store.SetSpecialUse(c.srv.commands, info.ID, parseUse(args.Entries[i].Value))
+			err := store.SetSpecialUse(c.ctx(), info.ID, parseUse(args.Entries[i].Value))
 			if mailbox.KindOf(err) == mailbox.Cannot {
 				return no("USEATTR", "this special use is not available") // RFC 6154 §4
 			}
@@ -191,7 +191,7 @@ func (c *conn) setMetadata() error {
 			return no(imap.ResponseCodeNoPerm, "you may change only private entries of this mailbox")
 		}
 	}
-	err = store.Annotate(c.srv.commands, info.Account, changes)
+	err = store.Annotate(c.ctx(), info.Account, changes)
 	if e, ok := errors.AsType[*mailbox.Error](err); ok && e.Kind == mailbox.Limit {
 		return no("METADATA TOOMANY", e.Text)
 	}

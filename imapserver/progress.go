@@ -85,7 +85,7 @@ func (c *conn) checkClient() error {
 // whileConnected runs the function work with a context that ends when the client closes the
 // connection. The function must not write to the client.
 func (c *conn) whileConnected(work func(context.Context) error) error {
-	ctx, end := context.WithCancelCause(c.srv.commands)
+	ctx, end := context.WithCancelCause(c.ctx())
 	var watch sync.WaitGroup
 	defer watch.Wait() // also if work panics, because only one goroutine may own the connection
 	defer end(nil)

@@ -46,7 +46,7 @@ func (c *conn) getQuotaRoot() error {
 
 // quotaRoots returns the limits and the usage of each quota root of the account.
 func (c *conn) quotaRoots() (list []quota.Report, err error) {
-	own, shared, err := c.srv.opts.Store.AllQuotas(c.srv.commands, c.user.Account)
+	own, shared, err := c.srv.opts.Store.AllQuotas(c.ctx(), c.user.Account)
 	if err != nil {
 		return nil, err
 	}
@@ -92,13 +92,13 @@ func (c *conn) quotaReport(root string) (quota.Report, error) {
 		return quota.Report{}, missing
 	}
 	if user, ok := quota.RootUser(root); ok {
-		u, err := c.srv.opts.Store.User(c.srv.commands, user)
+		u, err := c.srv.opts.Store.User(c.ctx(), user)
 		if err != nil {
 			return quota.Report{}, err
 		}
 		return c.ownQuota(u.Name, u.Account)
 	}
-	all, err := c.srv.opts.Store.SharedQuotaList(c.srv.commands)
+	all, err := c.srv.opts.Store.SharedQuotaList(c.ctx())
 	if err != nil {
 		return quota.Report{}, err
 	}
@@ -142,22 +142,22 @@ func (c *conn) setQuota() error {
 
 func (c *conn) storeQuota(root string, limits mailbox.QuotaLimits) error {
 	if strings.HasPrefix(root, "@") {
-		return c.srv.opts.Store.SetSharedQuota(c.srv.commands, root, mailbox.SharedQuotaChange{Limits: &limits})
+		return c.srv.opts.Store.SetSharedQuota(c.ctx(), root, mailbox.SharedQuotaChange{Limits: &limits})
 	}
 	account := c.user.Account
 	if name, ok := quota.RootUser(root); ok && name != c.user.Name {
-		u, err := c.srv.opts.Store.User(c.srv.commands, name)
+		u, err := c.srv.opts.Store.User(c.ctx(), name)
 		if err != nil {
 			return err
 		}
 		account = u.Account
 	}
-	return c.srv.opts.Store.SetQuota(c.srv.commands, account, &limits)
+	return c.srv.opts.Store.SetQuota(c.ctx(), account, &limits)
 }
 
 // ownQuota returns the limits and the usage of a user's account, without its shared quotas.
 func (c *conn) ownQuota(user string, account mailbox.AccountID) (quota.Report, error) {
-	q, err := c.srv.opts.Store.Quota(c.srv.commands, account)
+	q, err := c.srv.opts.Store.Quota(c.ctx(), account)
 	if err != nil {
 		return quota.Report{}, err
 	}

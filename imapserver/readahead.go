@@ -113,7 +113,8 @@ func (f *fetcher) readAhead() {
 	if len(missing) == 0 || cached >= size/2 || !f.srv.bodies.ahead.begin(key, missing) {
 		return
 	}
-	a := aheadReader{srv: f.srv, relay: f.backend.Relay, key: key, uids: missing, size: size - cached, cache: f.relayCache}
+	ctx := mailbox.WithCredential(f.srv.closing, f.credential)
+	a := aheadReader{ctx: ctx, srv: f.srv, relay: f.backend.Relay, key: key, uids: missing, size: size - cached, cache: f.relayCache}
 	f.srv.serving.Go(a.run)
 }
 
@@ -138,6 +139,7 @@ func (b *bodyCache) lacks(key bodyKey, uids []imap.UID) (missing []imap.UID, siz
 
 // An aheadReader reads messages into the bodyCache before clients request them.
 type aheadReader struct {
+	ctx   context.Context
 	srv   *Server
 	relay mailstore.Relay
 	key   bodyKey    // the mailbox
@@ -162,7 +164,7 @@ func (a *aheadReader) run() {
 // are too large for the cache.
 func (a *aheadReader) sizes() map[imap.UID]int64 {
 	sizes := map[imap.UID]int64{}
-	answer := a.relay.Fetch(a.srv.closing, a.key.box, imap.UIDSetNum(a.uids...), &wire.FetchItems{Size: true})
+	answer := a.relay.Fetch(a.ctx, a.key.box, imap.UIDSetNum(a.uids...), &wire.FetchItems{Size: true})
 	for uid := answer.Next(); uid != 0; uid = answer.Next() {
 		if item := answer.Item(); item != nil {
 			sizes[uid], _ = strconv.ParseInt(string(item.Value), 10, 64)
@@ -191,9 +193,9 @@ func (a *aheadReader) read(sizes map[imap.UID]int64) {
 		left.AddNum(uid)
 	}
 	a.srv.bodies.ahead.remain(a.key, left)
-	answer := a.relay.Fetch(a.srv.closing, a.key.box, left, &wire.FetchItems{Sections: make([]wire.FetchSection, 1)}) // BODY.PEEK[]
-	room := 2 * a.size                                                                                                // RFC822.SIZE may be an estimate
-	var doubtful []*mailstore.Row                                                                                     // their length differs from RFC822.SIZE
+	answer := a.relay.Fetch(a.ctx, a.key.box, left, &wire.FetchItems{Sections: make([]wire.FetchSection, 1)}) // BODY.PEEK[]
+	room := 2 * a.size                                                                                        // RFC822.SIZE may be an estimate
+	var doubtful []*mailstore.Row                                                                             // their length differs from RFC822.SIZE
 	defer func() {
 		if intact(answer.Close()) { // an error concerns no client: clients can still request the messages
 			for _, row := range doubtful {

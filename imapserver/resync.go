@@ -63,7 +63,7 @@ func (c *conn) resync(m missed) error {
 // view is at least as new as the result.
 func (c *conn) changesSince(since mailbox.ModSeq, known imap.UIDSet, agreed imap.UID) (changed, vanished imap.UIDSet, err error) {
 	s, store := c.session, c.srv.opts.Store
-	change, ok, err := store.ChangesSince(c.srv.commands, s.box, since)
+	change, ok, err := store.ChangesSince(c.ctx(), s.box, since)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -76,7 +76,7 @@ func (c *conn) changesSince(since mailbox.ModSeq, known imap.UIDSet, agreed imap
 		// The store does not know all changes after the client's mod-sequence, for example because
 		// its expunge log is too short. So all missing messages are reported as vanished (RFC 7162
 		// §3.2.6).
-		is, err := store.Snapshot(c.srv.commands, s.box)
+		is, err := store.Snapshot(c.ctx(), s.box)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -85,7 +85,7 @@ func (c *conn) changesSince(since mailbox.ModSeq, known imap.UIDSet, agreed imap
 		}
 		reached, changed = is.ModSeq, allUIDs
 	}
-	if err := s.view.Reach(c.srv.commands, reached); err != nil {
+	if err := s.view.Reach(c.ctx(), reached); err != nil {
 		return nil, nil, err
 	}
 	vanished = uidset.Intersect(vanished, known)

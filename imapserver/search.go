@@ -60,7 +60,7 @@ func (c *conn) unsave(args *wire.Search, err error) error {
 // newSearch returns a search of the selected mailbox, without keys. If no mailbox is selected, it has
 // only a deadline.
 func (c *conn) newSearch() *search {
-	scope := &searchScope{store: c.srv.opts.Store, index: c.srv.opts.Index, upstream: c.backend.Searcher, commands: c.srv.commands, closing: c.srv.closing,
+	scope := &searchScope{store: c.srv.opts.Store, index: c.srv.opts.Index, upstream: c.backend.Searcher, commands: c.ctx(), closing: c.srv.closing,
 		began: c.began, hasView: true, resolve: c.resolveKey, messageFailed: c.messageFailed, indexFailed: c.indexFailed}
 	if s := c.session; s != nil {
 		scope.box, scope.guest, scope.recent, scope.reach = s.box, c.visitor(s.guest), s.recent, s.view.Reach
@@ -135,7 +135,7 @@ func (c *conn) findByFlags(s *search, keys matchers, uids imap.UIDSet) (result f
 		if err := s.checkDeadline(); err != nil {
 			return found{}, err
 		}
-		if c.rows, err = c.session.view.Flags(c.srv.commands, chunk, c.rows[:0]); err != nil {
+		if c.rows, err = c.session.view.Flags(c.ctx(), chunk, c.rows[:0]); err != nil {
 			return found{}, err
 		}
 		for i := range c.rows {
@@ -222,7 +222,7 @@ func (c *conn) writeLeftOut(key wire.SearchKey, uids imap.UIDSet) {
 	if !ok || !containsText(key, func(t wire.SearchText) bool { return t.In != wire.InHeader && t.Text != "" }) {
 		return
 	}
-	messages, err := index.Attachments(c.srv.commands, c.session.box, uids, mailstore.LeftOut)
+	messages, err := index.Attachments(c.ctx(), c.session.box, uids, mailstore.LeftOut)
 	if err == nil && len(messages) > 0 { // the search itself reports errors of the index
 		c.untagged(imap.StatusResponseTypeOK, "", fmt.Sprint("messages with attachments that were not searched: ", uidset.Count(messages)))
 	}

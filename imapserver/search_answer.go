@@ -225,7 +225,7 @@ func numSet(nums []uint32, byUID bool) imap.NumSet {
 // are none.
 func (c *conn) highestAmong(uids imap.UIDSet) (highest mailbox.ModSeq, err error) {
 	for chunk := range uidset.Chunks(uids, pageSize) {
-		if c.rows, err = c.session.view.Flags(c.srv.commands, chunk, c.rows[:0]); err != nil {
+		if c.rows, err = c.session.view.Flags(c.ctx(), chunk, c.rows[:0]); err != nil {
 			return 0, err
 		}
 		for i := range c.rows {

@@ -129,7 +129,7 @@ type worker func(ctx context.Context, alive func() error) error
 // their number, including the first one. The function prepare makes each worker, and is only called
 // on the connection's goroutine.
 func (c *conn) share(most int, prepare func() (worker, error)) error {
-	ctx, stop := context.WithCancelCause(c.srv.commands)
+	ctx, stop := context.WithCancelCause(c.ctx())
 	var helpers sync.WaitGroup
 	defer helpers.Wait() // also after a panic, because only one goroutine may own the connection
 	defer stop(nil)

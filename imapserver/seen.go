@@ -36,7 +36,7 @@ func (c *conn) countUnseen(info *mailstore.Info) error {
 	if !c.hasPrivateSeen(info) {
 		return nil
 	}
-	n, err := c.srv.opts.Store.Unseen(c.srv.commands, info.ID, c.user.Account)
+	n, err := c.srv.opts.Store.Unseen(c.ctx(), info.ID, c.user.Account)
 	if mailbox.KindOf(err) == mailbox.NonExistent { // deleted a moment ago
 		return nil
 	}
@@ -82,7 +82,7 @@ func (c *conn) markAdded(to *mailstore.Info, added imap.UIDSet, had []int) {
 		}
 	}
 	for chunk := range uidset.Chunks(seen, mailstore.ChunkSize) {
-		if _, err := c.srv.opts.Store.UpdateFlags(c.srv.commands, to.ID, chunk,
+		if _, err := c.srv.opts.Store.UpdateFlags(c.ctx(), to.ID, chunk,
 			mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.Flags{System: mailbox.Seen}, Guest: c.user.Account}); err != nil {
 			c.logFailure(zerolog.WarnLevel, "", err, "cannot set \\Seen on new messages")
 			return

@@ -81,7 +81,7 @@ func (c *conn) writeSelected(info *mailstore.Info, q *wire.QResync) (err error) 
 	if q != nil {
 		latest = max(latest, mailbox.ModSeq(q.ModSeq))
 	}
-	if err := view.Reach(c.srv.commands, latest); err != nil {
+	if err := view.Reach(c.ctx(), latest); err != nil {
 		c.log(c.srv.opts.Log.Debug()).Err(err).Msg("mailbox opened without its latest changes")
 	}
 	is := view.Select()
@@ -130,7 +130,7 @@ func (c *conn) openMailbox(name string, readOnly bool) (*session, mailstore.Info
 		return nil, info, err
 	}
 	s := c.newSession(&info, readOnly)
-	s.view, err = c.srv.opts.Trackers.OpenAs(c.srv.commands, info.ID, c.visitor(s.guest), s)
+	s.view, err = c.srv.opts.Trackers.OpenAs(c.ctx(), info.ID, c.visitor(s.guest), s)
 	return s, info, err
 }
 
@@ -148,7 +148,7 @@ func (c *conn) openRemote(name string, readOnly, mustFind bool) (*session, mails
 			polling.Go(func() { polled = c.poll(id) })
 		}
 		var err error
-		info, err = r.Find(c.srv.commands, name, !readOnly)
+		info, err = r.Find(c.ctx(), name, !readOnly)
 		polling.Wait()
 		if err != nil {
 			return nil, info, err
@@ -161,7 +161,7 @@ func (c *conn) openRemote(name string, readOnly, mustFind bool) (*session, mails
 	}
 	s := c.newSession(&info, readOnly)
 	var err error
-	s.view, err = c.srv.opts.Trackers.OpenRemote(c.srv.commands, info.ID, s, tracker.Remote{Latest: numbered(&info), Owner: c.remoteOwner()})
+	s.view, err = c.srv.opts.Trackers.OpenRemote(c.ctx(), info.ID, s, tracker.Remote{Latest: numbered(&info), Owner: c.remoteOwner()})
 	if err != nil {
 		return nil, info, err
 	}

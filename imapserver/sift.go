@@ -24,7 +24,7 @@ func (c *conn) sift(uids imap.UIDSet, only mailstore.Filter) (imap.UIDSet, error
 		return uids, nil
 	}
 	page, all := mailstore.Page{Only: only}, imap.UIDSet{{Start: uids[0].Start, Stop: uids[len(uids)-1].Stop}}
-	if err := c.srv.opts.Store.Page(c.srv.commands, c.session.box, all, 0, siftRows, &page); err != nil {
+	if err := c.srv.opts.Store.Page(c.ctx(), c.session.box, all, 0, siftRows, &page); err != nil {
 		return nil, err
 	}
 	var left imap.UIDSet
@@ -34,7 +34,7 @@ func (c *conn) sift(uids imap.UIDSet, only mailstore.Filter) (imap.UIDSet, error
 	if page.More {
 		left[len(left)-1].Stop = maxUID
 	}
-	return uidset.Intersect(uids, left), c.session.view.Reach(c.srv.commands, page.ModSeq)
+	return uidset.Intersect(uids, left), c.session.view.Reach(c.ctx(), page.ModSeq)
 }
 
 // filter narrows f to messages that can match key.

@@ -27,7 +27,7 @@ func (c *conn) status() error {
 		// The client must learn of new messages in the selected mailbox before STATUS counts them.
 		// Otherwise the client would store the new HIGHESTMODSEQ and never ask for the changes
 		// before it. If the store fails here, these changes are reported later.
-		_ = s.view.Reach(c.srv.commands, info.ModSeq)
+		_ = s.view.Reach(c.ctx(), info.ModSeq)
 	}
 	if err := c.countUnseen(&info); err != nil {
 		return err
@@ -110,7 +110,7 @@ func (c *conn) eachIn(info *mailstore.Info, from imap.UID, fields mailstore.Fiel
 	}
 	c.page.Guest = c.visitor(c.foreign(info))
 	uids := imap.UIDSet{{Start: from, Stop: info.Counts.UIDNext - 1}}
-	for err := range mailstore.Pages(c.srv.commands, c.srv.opts.Store, info.ID, uids, fields, pageSize, &c.page) {
+	for err := range mailstore.Pages(c.ctx(), c.srv.opts.Store, info.ID, uids, fields, pageSize, &c.page) {
 		if err != nil {
 			return err
 		}

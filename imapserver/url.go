@@ -78,7 +78,7 @@ func (c *conn) openURL(last *urlMessage, box *mailstore.Info, u *wire.URL) (*url
 		return nil, err
 	}
 	if last.body == nil {
-		if last.body, err = c.srv.opts.Store.Body(c.srv.commands, box.ID, u.UID); err != nil {
+		if last.body, err = c.srv.opts.Store.Body(c.ctx(), box.ID, u.UID); err != nil {
 			return nil, expunged(err)
 		}
 	}
@@ -95,7 +95,7 @@ func (c *conn) structure(last *urlMessage, box *mailstore.Info, uid imap.UID) (*
 		return last.structure, nil
 	}
 	var page mailstore.Page
-	if err := c.srv.opts.Store.Page(c.srv.commands, box.ID, imap.UIDSetNum(uid), mailstore.FieldStructure, 1, &page); err != nil {
+	if err := c.srv.opts.Store.Page(c.ctx(), box.ID, imap.UIDSetNum(uid), mailstore.FieldStructure, 1, &page); err != nil {
 		return nil, expunged(err)
 	}
 	if len(page.Rows) == 0 {
@@ -126,7 +126,7 @@ func (c *conn) relayURL(box *mailstore.Info, u *wire.URL) (*urlPart, error) {
 		// Older servers know only 32-bit numbers, and have no larger messages.
 		section.Partial = &imap.SectionPartial{Offset: p.Offset, Size: math.MaxUint32}
 	}
-	answer := c.backend.Relay.Fetch(c.srv.commands, box.ID, imap.UIDSetNum(u.UID), &wire.FetchItems{Sections: []wire.FetchSection{section}})
+	answer := c.backend.Relay.Fetch(c.ctx(), box.ID, imap.UIDSetNum(u.UID), &wire.FetchItems{Sections: []wire.FetchSection{section}})
 	if answer.Next() == u.UID {
 		if item := answer.Item(); item != nil {
 			return &urlPart{piece{section: &u.Section, absent: item.Data == nil, data: item.Data, size: item.Size, binary: item.Binary}, answer.Close}, nil

@@ -51,7 +51,7 @@ func (c *conn) genURLAuth() error {
 		return err
 	}
 	// The password may have been changed, and the keys removed, since this connection logged in.
-	if why := c.outdated(c.srv.opts.Store.User(c.srv.commands, c.user.Name)); why != nil {
+	if why := c.outdated(c.srv.opts.Store.User(c.ctx(), c.user.Name)); why != nil {
 		return why
 	}
 	c.enc.Raw("* GENURLAUTH")
@@ -174,7 +174,7 @@ func (c *conn) actAs(name string) (*conn, error) {
 	var u mailbox.User
 	name, err := c.normalize(name)
 	if err == nil {
-		u, err = c.srv.opts.Store.User(c.srv.commands, name)
+		u, err = c.srv.opts.Store.User(c.ctx(), name)
 		if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
 			return nil, err
 		}
@@ -277,7 +277,7 @@ func (c *conn) urlKeys() (urlKeys, error) {
 	if !c.hasURLKeys() {
 		return nil, nil
 	}
-	keys, err := c.srv.opts.Store.URLKeys(c.srv.commands, c.user.Account)
+	keys, err := c.srv.opts.Store.URLKeys(c.ctx(), c.user.Account)
 	if err == nil && keys != nil && !urlKeys(keys).valid() {
 		err = &mailbox.Error{Kind: mailbox.Corrupt, Op: "read URL keys", Err: errors.New("wrong length")}
 	}
@@ -297,7 +297,7 @@ func (c *conn) changeURLKeys(change func(urlKeys) (urlKeys, error)) (urlKeys, er
 		if err != nil || bytes.Equal(have, want) {
 			return want, err
 		}
-		now, err := c.srv.opts.Store.ReplaceURLKeys(c.srv.commands, c.user.Account, have, want)
+		now, err := c.srv.opts.Store.ReplaceURLKeys(c.ctx(), c.user.Account, have, want)
 		if err != nil || bytes.Equal(now, want) {
 			return want, err
 		}
