@@ -162,7 +162,7 @@ var foreign = map[string][]string{
 	"github.com/BurntSushi/toml":                {"config"},
 	"github.com/spf13/cobra":                    {"cmd/imapd"},
 	"github.com/schollz/progressbar":            {"cmd/imapd"},
-	"github.com/tinylib/msgp":                   {"eventbus"},
+	"github.com/vmihailenco/msgpack":            {"eventbus"},
 	"github.com/pressly/goose":                  {"mailstore/sqlite", "mailstore/postgres"},
 	"modernc.org/sqlite":                        {"mailstore/sqlite", "auth/source"},
 	"github.com/jackc/pgx":                      {"mailstore/postgres", "auth/source"},
@@ -203,6 +203,33 @@ func TestLayers(t *testing.T) {
 	}
 	if packages < 2 {
 		t.Errorf("go list found %d packages", packages)
+	}
+}
+
+// designLibraries are the libraries that Starling's design names. None of them may be replaced by
+// another library or by code of our own.
+var designLibraries = []string{
+	"github.com/emersion/go-imap/v2",
+	"github.com/emersion/go-imap-idle",
+	"github.com/hashicorp/memberlist",
+	"github.com/vmihailenco/msgpack/v5",
+	"github.com/rs/zerolog",
+	"github.com/BurntSushi/toml",
+}
+
+// TestDesignLibraries checks that Starling's own packages in the binary import each of the
+// designLibraries. An import by another library does not count.
+func TestDesignLibraries(t *testing.T) {
+	const ownImports = `{{if and .Module .Module.Main}}{{join .Imports "\n"}}{{end}}`
+	out, err := exec.Command("go", "list", "-deps", "-f", ownImports, module+"cmd/imapd").Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	imports := strings.Fields(string(out))
+	for _, library := range designLibraries {
+		if !slices.Contains(imports, library) {
+			t.Errorf("no package of imapd imports %s", library)
+		}
 	}
 }
 
