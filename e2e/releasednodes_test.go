@@ -16,7 +16,7 @@ import (
 )
 
 // releases are the commits that count as released, see CONTRIBUTING.md.
-var releases = []string{"ff14820", "c11812ba", "1b9258a0"}
+var releases = []string{"ff14820", "c11812ba", "1b9258a0", "ac222cb2"}
 
 var buildingRelease sync.Mutex
 
@@ -29,6 +29,18 @@ func buildRelease(t *testing.T, commit string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
+	dir := releasedSource(t, commit)
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", path, "./cmd/imapd") // -trimpath: the build cache works in any folder
+	build.Dir = dir
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v\n%s", commit, err, out)
+	}
+	return path
+}
+
+// releasedSource returns a directory with the files of a released commit.
+func releasedSource(t *testing.T, commit string) string {
+	t.Helper()
 	dir := t.TempDir()
 	archive := filepath.Join(dir, "source.tar")
 	top := strings.TrimSpace(run(t, "git", "rev-parse", "--show-toplevel"))
@@ -36,12 +48,7 @@ func buildRelease(t *testing.T, commit string) string {
 		t.Fatalf("this clone lacks the released commit %s; git fetch --unshallow gets it: %v\n%s", commit, err, out)
 	}
 	run(t, "tar", "-xf", archive, "-C", dir)
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", path, "./cmd/imapd") // -trimpath: the build cache works in any folder
-	build.Dir = dir
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", commit, err, out)
-	}
-	return path
+	return dir
 }
 
 // TestReleasedNodes upgrades one of two nodes of each released version, while clients of both change

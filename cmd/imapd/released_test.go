@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/push"
+	"github.com/starling-mail/starling/internal/sizing"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -70,6 +72,11 @@ func commandLine() (list []string) {
 		"imapd probe --json":                  probeResult{},
 		"imapd user app-password list --json": []mailbox.AppPassword{},
 		"imapd user logins --json":            []userLogin{},
+		"imapd plan --json":                   []sizing.Plan{},
+		"imapd upstream list --json":          admin.Servers{},
+		"imapd upstream map --json":           admin.UserServer{},
+		"imapd user device list --json":       []push.Device{},
+		"imapd user list --json":              []userRecord{},
 		"imapd who --json":                    whoResult{},
 	} {
 		for _, field := range jsonFields(reflect.TypeOf(value)) {
