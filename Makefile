@@ -117,8 +117,8 @@ api:
 model:
 	scripts/check-models
 
-# Debian packages, archives and OCI images for x86 and ARM, in dist/. Then the Debian package is
-# installed in a clean system and used as a mail server (as root).
+# Debian packages, archives and OCI images for x86 and ARM, and the Helm chart, in dist/. Then the
+# Debian package is installed in a clean system and used as a mail server (as root).
 package:
 	rm -rf dist
 	cd packaging && SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(GO) run . -version $(VERSION) -out ../dist

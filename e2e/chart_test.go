@@ -4,16 +4,12 @@ package e2e
 
 import (
 	"bytes"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -30,6 +26,12 @@ const (
 	// The least that config must have for each way to run.
 	withS3   = "[store.s3]\nendpoint = '127.0.0.1:1'\nbucket = 'mail'\naccess_key = 'a'\nsecret_key = 's'\n"
 	withPool = "auth.default_domain = 'example.org'\n[[upstream]]\nname = 'pool'\nservers = ['127.0.0.1:1']\nusers = ['*']\n"
+
+	withConsole = "console.listen = ':8443'\n"
+	// Large messages on a volume, and the values that mount it.
+	withBlobs   = "store.postgres.blobs = '/blobs/mail'\n"
+	mountBlobs  = "volumeMounts[0].name=blobs,volumeMounts[0].mountPath=/blobs"
+	sharedBlobs = mountBlobs + ",podSpec.volumes[0].name=blobs,podSpec.volumes[0].persistentVolumeClaim.claimName=blobs"
 )
 
 // conda returns the path of a program of conda-forge. Without it the test is skipped: `make test-all`
@@ -48,8 +50,14 @@ func conda(t *testing.T, name string) string {
 // cluster.
 func helm(t *testing.T, command, configuration string, args ...string) (string, error) {
 	t.Helper()
+	return helmWith(t, chart, command, configuration, args...)
+}
+
+// helmWith is helm for the chart in another directory.
+func helmWith(t *testing.T, directory, command, configuration string, args ...string) (string, error) {
+	t.Helper()
 	dir := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), conda(t, "helm"), append([]string{command, "mail", chart, "--namespace", "mail",
+	cmd := exec.CommandContext(t.Context(), conda(t, "helm"), append([]string{command, "mail", directory, "--namespace", "mail",
 		"--set", "image=starling:test", "--set-file", "config=" + write(t, dir, "config.toml", configuration)}, args...)...)
 	cmd.Env = []string{"HOME=" + dir, "KUBECONFIG=" + write(t, dir, "kubeconfig", "")}
 	out, err := cmd.CombinedOutput()
@@ -99,6 +107,7 @@ func TestChartConfiguration(t *testing.T) {
 		{"cluster.rebalance = false\nlmtp.trusted = ['10.0.0.0/8']\nsasl.trusted = ['10.0.0.0/8']\n" + withS3,
 			"service.proxyFrom={10.0.0.0/8}", "postgres [] broadcast false [imap+PROXY imaps+PROXY lmtp sasl]"},
 		{proxy + "pop3 = ':995'\n", "replicas=1,service.ports.pop3s=995", "none [] broadcast true [imap imaps pop3s]"},
+		{withBlobs, sharedBlobs, "postgres [] broadcast true [imap imaps]"},
 		{withPool, "replicas=5", "none [mail-starling-0 mail-starling-1 mail-starling-2] broadcast true [imap imaps]"},
 		{"director.voters = ['mail-starling-0']\n" + withPool, "replicas=1", "none [mail-starling-0] broadcast true [imap imaps]"},
 	} {
@@ -138,6 +147,22 @@ func TestChartConfiguration(t *testing.T) {
 		{withS3, "service.ports.imap=993", "the same port"},
 		{withS3, "service.ports.pop3=110", "only a proxy"},
 		{withS3, "service.proxyFrom={10.0.0.1}", "prefix length"},
+		{withS3, "service.type=NodePort,service.loadBalancerClass=x", "needs service.type=LoadBalancer"},
+		{withS3, "service.loadBalancerSourceRanges={10.0.0.1}", "loadBalancerSourceRanges"},
+		{withS3, "service.type=ClusterIP,service.nodePorts.imap=30143", "needs service.type=NodePort"},
+		{withS3, "service.nodePorts.pop3=30110", "no such port"},
+		{withS3, "consoleService.type=LoadBalancer", "console.listen"},
+		{withConsole + withS3, "consoleService.nodePort=30443", "needs consoleService.type"},
+		{withS3, "env[0].name=POD_IP", "the chart sets POD_IP"},
+		{withS3, `podLabels.app\.kubernetes\.io/name=x`, "podLabels: the chart sets"},
+		{withS3, "podAnnotations.checksum/config=x", "podAnnotations: the chart sets"},
+		{withS3, mountBlobs, "no volume blobs"},
+		{withS3, "volumeMounts[0].name=tmp,volumeMounts[0].mountPath=/tls/", "mounted already"},
+		{withBlobs, "replicas=3", "all pods share"},
+		{withBlobs, mountBlobs + ",podSpec.volumes[0].name=blobs,podSpec.volumes[0].emptyDir.medium=Memory", "all pods share"},
+		{withBlobs, sharedBlobs + ",volumeMounts[0].readOnly=true", "all pods share"},
+		{withBlobs, sharedBlobs + ",volumeMounts[0].mountPath=/blo", "all pods share"},
+		{withBlobs + withPool, sharedBlobs, "remove store.postgres.blobs"},
 	} {
 		if out, err := helm(t, "template", c.config, "--set", c.set); err == nil || !strings.Contains(out, c.want) {
 			t.Errorf("%s with %q: %v, want %q:\n%.300s", c.set, c.config, err, c.want, out)
@@ -175,102 +200,16 @@ func TestChartAdditions(t *testing.T) {
 	}
 }
 
-// An apiServer is the API server of Kubernetes, without controllers and kubelets.
-type apiServer struct {
-	url, kubeconfig string
-	client          *http.Client
-}
-
-func startAPIServer(t *testing.T) *apiServer {
-	t.Helper()
-	etcd, server, dir := conda(t, "etcd"), conda(t, "kube-apiserver"), t.TempDir()
-	var addr [3]string
-	cert, key, err := testhost.SelfSigned(dir)
-	for i := 0; i < len(addr) && err == nil; i++ {
-		addr[i], err = testhost.FreeAddr()
+// TestChartDisabled: the whole chart, and the Service for clients, can be left out.
+func TestChartDisabled(t *testing.T) {
+	t.Parallel()
+	out, err := helm(t, "template", "", "--set", "enabled=false,image=,autoscaling.maxReplicas=5,prometheus.enabled=true")
+	if err != nil || strings.Contains(out, "kind:") {
+		t.Errorf("enabled=false: %v\n%s", err, out)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	start := func(addr, program string, args ...string) {
-		p, err := testhost.Start(t.Context(), []testhost.Endpoint{{Network: "tcp", Addr: addr}}, program, args...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			if p.Kill(); t.Failed() {
-				t.Logf("%s:\n%s", program, p.Log()[max(0, len(p.Log())-3000):])
-			}
-		})
-	}
-	clients, peers := "http://"+addr[0], "http://"+addr[1]
-	start(addr[0], etcd, "--data-dir", filepath.Join(dir, "etcd"), "--unsafe-no-fsync", "--listen-client-urls", clients, "--advertise-client-urls", clients,
-		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
-	start(addr[2], server, "--etcd-servers", clients, "--bind-address", "127.0.0.1", "--secure-port", port(addr[2]), "--advertise-address", "127.0.0.1",
-		"--endpoint-reconciler-type", "none", "--tls-cert-file", cert, "--tls-private-key-file", key, "--cert-dir", dir,
-		"--token-auth-file", write(t, dir, "tokens.csv", "secret,admin,1,system:masters\n"), "--authorization-mode", "RBAC",
-		"--service-cluster-ip-range", "10.96.0.0/24", "--disable-admission-plugins", "ServiceAccount",
-		"--service-account-issuer", "https://127.0.0.1", "--service-account-key-file", cert, "--service-account-signing-key-file", key)
-
-	roots := x509.NewCertPool()
-	text, _ := os.ReadFile(cert)
-	roots.AppendCertsFromPEM(text)
-	s := &apiServer{url: "https://" + addr[2], client: &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: soon}}
-	s.kubeconfig = write(t, dir, "kubeconfig", fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: test,
-clusters: [{name: test, cluster: {server: %q, certificate-authority: %q}}],
-users: [{name: admin, user: {token: secret}}], contexts: [{name: test, context: {cluster: test, user: admin}}]}`, s.url, cert))
-	s.await(t, "/readyz")
-	return s
-}
-
-// request sends a GET, or a POST if there is a body. The error has the answer of the server.
-func (s *apiServer) request(path, body string) ([]byte, error) {
-	method := http.MethodGet
-	if body != "" {
-		method = http.MethodPost
-	}
-	req, _ := http.NewRequest(method, s.url+path, strings.NewReader(body))
-	req.Header = http.Header{"Authorization": {"Bearer secret"}, "Content-Type": {"application/yaml"}}
-	resp, err := s.client.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
-	if resp.StatusCode >= 300 {
-		err = fmt.Errorf("%s %s: %s", method, path, answer)
-	}
-	return answer, err
-}
-
-func (s *apiServer) must(t *testing.T, path, body string) []byte {
-	t.Helper()
-	answer, err := s.request(path, body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return answer
-}
-
-func (s *apiServer) await(t *testing.T, path string) {
-	t.Helper()
-	slowly(t, soon, func() error {
-		_, err := s.request(path, "")
-		return err
-	})
-}
-
-// slowly calls f five times a second until it succeeds. After limit, its error fails the test.
-func slowly(t *testing.T, limit time.Duration, f func() error) {
-	t.Helper()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(limit); ; <-tick.C {
-		if err := f(); err == nil {
-			return
-		} else if time.Now().After(end) {
-			t.Fatalf("after %v: %v", limit, err)
-		}
+	out, err = helm(t, "template", withS3, "--set", "service.enabled=false")
+	if err != nil || strings.Contains(out, "LoadBalancer") || !strings.Contains(out, "clusterIP: None") {
+		t.Errorf("service.enabled=false: %v\n%s", err, out)
 	}
 }
 
@@ -296,7 +235,7 @@ spec: {group: %[2]s, scope: Namespaced, names: {plural: %[1]s, kind: %[3]s}, ver
 				VolumeClaimTemplates []struct{ Metadata struct{ Name string } }
 			}
 		}
-		if err := json.Unmarshal(s.must(t, "/apis/apps/v1/namespaces/mail/statefulsets/mail-starling", ""), &set); err != nil {
+		if err := json.Unmarshal(s.must(t, statefulSetPath, ""), &set); err != nil {
 			t.Fatal(err)
 		}
 		spec := set.Spec.Template.Spec
@@ -330,6 +269,27 @@ spec: {group: %[2]s, scope: Namespaced, names: {plural: %[1]s, kind: %[3]s}, ver
 	} {
 		if got := s.must(t, path, ""); !bytes.Contains(got, []byte(want)) {
 			t.Errorf("%s lacks %s:\n%.2000s", path, want, got)
+		}
+	}
+
+	apply("upgrade", withConsole+withBlobs, "--set", sharedBlobs,
+		"--set", "env[0].name=DSN,env[0].valueFrom.secretKeyRef.name=db-app,env[0].valueFrom.secretKeyRef.key=uri",
+		"--set", "envFrom[0].secretRef.name=more,podLabels.team=post,podAnnotations.backup=never",
+		"--set", "service.ipFamilyPolicy=PreferDualStack,service.nodePorts.imaps=30993,service.loadBalancerSourceRanges={192.0.2.0/24}",
+		"--set", "consoleService.type=LoadBalancer,consoleService.loadBalancerClass=example.org/inner")
+	if err := admit(); err != nil {
+		t.Error(err)
+	}
+	for path, wants := range map[string][]string{
+		statefulSetPath: {`"key":"uri"`, `"secretRef":{"name":"more"}`, `"mountPath":"/blobs"`, `"team":"post"`, `"backup":"never"`},
+		"/api/v1/namespaces/mail/services/mail-starling":         {`"nodePort":30993`, `"PreferDualStack"`, `["192.0.2.0/24"]`},
+		"/api/v1/namespaces/mail/services/mail-starling-console": {`"targetPort":8443`, `"example.org/inner"`, `"externalTrafficPolicy":"Local"`},
+	} {
+		got := s.must(t, path, "")
+		for _, want := range wants {
+			if !bytes.Contains(got, []byte(want)) {
+				t.Errorf("%s lacks %s:\n%.2000s", path, want, got)
+			}
 		}
 	}
 

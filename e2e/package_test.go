@@ -1,3 +1,5 @@
+//go:build linux
+
 package e2e
 
 import (
@@ -5,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
 )
 
@@ -29,6 +32,7 @@ func TestPackages(t *testing.T) {
 		t.Fatalf("packages in %s: %q, %v", folder, packages, err)
 	}
 	packaging(t, "./try-install", packages[0])
+	t.Run("chart", func(t *testing.T) { checkPackagedChart(t, folder) })
 	if built == "" {
 		return
 	}
@@ -37,6 +41,23 @@ func TestPackages(t *testing.T) {
 		t.Fatalf("images in %s: %q, %v", folder, images, err)
 	}
 	packaging(t, "go", "run", "./run-image", images[0], "check-config")
+}
+
+// checkPackagedChart checks that Helm renders the chart of a release, and reads its appVersion.
+func checkPackagedChart(t *testing.T, folder string) {
+	charts, err := filepath.Glob(filepath.Join(folder, "starling-*.tgz"))
+	if err != nil || len(charts) != 1 {
+		t.Fatalf("charts in %s: %q, %v", folder, charts, err)
+	}
+	program := conda(t, "helm")
+	if shown := run(t, program, "show", "chart", charts[0]); !strings.Contains(shown, "appVersion: ") {
+		t.Errorf("the chart has no appVersion:\n%s", shown)
+	}
+	config := write(t, t.TempDir(), "config.toml", withPool)
+	rendered := run(t, program, "template", "mail", charts[0], "--set", "image=starling:test", "--set-file", "config="+config)
+	if !strings.Contains(rendered, "kind: StatefulSet") {
+		t.Errorf("the chart has no StatefulSet:\n%s", rendered)
+	}
 }
 
 // debianArch returns Debian's name of this machine's architecture.

@@ -14,20 +14,25 @@ import (
 
 // writeArchive writes all files to a compressed archive, whose only folder can be unpacked to
 // /usr/local.
-func (r *release) writeArchive(tree, arch string) (_ string, err error) {
+func (r *release) writeArchive(tree, arch string) (string, error) {
 	name := "starling-" + r.version + "-linux-" + arch
 	file := filepath.Join(r.out, name+".tar.gz")
+	return file, r.compress(file, tree, name)
+}
+
+// compress writes a folder to a compressed archive, in which it has the given name.
+func (r *release) compress(file, folder, name string) (err error) {
 	f, err := os.Create(file)
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	compressed := gzip.NewWriter(f)
 	archive := tar.NewWriter(compressed)
-	if err := addTree(archive, tree, name, r.date); err != nil {
-		return "", err
+	if err := addTree(archive, folder, name, r.date); err != nil {
+		return err
 	}
-	return file, errors.Join(archive.Close(), compressed.Close())
+	return errors.Join(archive.Close(), compressed.Close())
 }
 
 // addTree adds a folder to an archive, with the given name. All files belong to root and get the

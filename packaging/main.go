@@ -1,5 +1,5 @@
 // Packaging builds the files of a release for each architecture: a Debian package, an archive for
-// other systems, and an OCI image. The same source always gives the same files.
+// other systems, and an OCI image; and the Helm chart. The same source always gives the same files.
 package main
 
 import (
@@ -69,6 +69,11 @@ func (r *release) buildAll(architectures []string) error {
 			fmt.Println(file)
 		}
 	}
+	file, err := r.writeChart(temporary)
+	if err != nil {
+		return fmt.Errorf("chart: %w", err)
+	}
+	fmt.Println(file)
 	return nil
 }
 

@@ -1,5 +1,8 @@
 # docs/guides/kubernetes.md explains the chart.
 
+# false: the chart creates nothing. A parent chart can name this value as its condition.
+enabled: true
+
 # The image in your registry, such as registry.example.org/starling:VERSION. Required.
 image: ""
 
@@ -8,7 +11,7 @@ replicas: 3
 
 # Starling's config.toml, best given by --set-file config=config.toml. The chart adds the listeners,
 # the cluster and the certificate. With an [[upstream]], the nodes are a proxy. Without one, they
-# use PostgreSQL and need [store.s3]. Required.
+# use PostgreSQL, and need [store.s3] or a shared volume at store.postgres.blobs. Required.
 config: ""
 
 # A Secret whose keys become files in /secrets: cluster.keys, for PostgreSQL dsn, and all others
@@ -24,6 +27,8 @@ tls:
 
 # The Service for mail clients.
 service:
+  # false: you provide this Service yourself. The pods listen on the ports below, plus 10000.
+  enabled: true
   type: LoadBalancer
   annotations: {}
   # Local keeps the clients' addresses, by which wrong passwords and connections are counted.
@@ -31,13 +36,36 @@ service:
   externalTrafficPolicy: Local
   # A fixed address, for load balancers that do not take it from an annotation.
   loadBalancerIP: ""
+  # The load balancer's implementation, if it is not the cluster's default.
+  loadBalancerClass: ""
+  # The only addresses that the load balancer admits, such as [192.0.2.0/24]. Empty: all.
+  loadBalancerSourceRanges: []
+  # For dual stack: PreferDualStack or RequireDualStack, and the order, such as [IPv6, IPv4].
+  # Both also apply to the Services for the console and for mail servers.
+  ipFamilyPolicy: ""
+  ipFamilies: []
   # Ports by the protocols of [[listen]]; null removes one. A proxy may add pop3, pop3s,
   # managesieve, submission and submissions.
   ports:
     imap: 143
     imaps: 993
+  # Fixed node ports by the same protocols, such as { imaps: 30993 }. Kubernetes chooses the others.
+  nodePorts: {}
   # The addresses from which a load balancer connects with a PROXY header, such as [10.0.0.0/24].
   proxyFrom: []
+
+# The Service for the console. It exists if config has console.listen = ":8443", or another port.
+consoleService:
+  type: ClusterIP
+  port: 443
+  annotations: {}
+  # Cluster hides the browsers' addresses, so that console.admins_from would admit everybody.
+  externalTrafficPolicy: Local
+  # 0: Kubernetes chooses it.
+  nodePort: 0
+  loadBalancerIP: ""
+  loadBalancerClass: ""
+  loadBalancerSourceRanges: []
 
 # A pod that stops has this time to send its clients away.
 drainSeconds: 120
@@ -47,6 +75,9 @@ autoscaling:
   maxReplicas: 0
   # The aim for the use of CPU, in percent of resources.requests.cpu.
   cpuPercent: 70
+  # For Argo CD and other users of `helm template`, which cannot read the current number of pods.
+  # true: the manifest has no number. false: it has replicas, and each sync returns to that.
+  omitReplicas: false
 
 # For the Prometheus Operator.
 prometheus:
@@ -67,6 +98,15 @@ resources:
   requests:
     cpu: 500m
     memory: 512Mi
+
+# Added to Starling's container, in the syntax of Kubernetes. config reads a variable by "env:NAME".
+env: []
+envFrom: []
+# Their volumes are in podSpec.volumes.
+volumeMounts: []
+
+podLabels: {}
+podAnnotations: {}
 
 # Further fields of the pods' spec, such as nodeSelector, imagePullSecrets or serviceAccountName.
 # Its containers and volumes are added to those of the chart. Other lists replace the chart's.

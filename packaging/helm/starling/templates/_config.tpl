@@ -20,10 +20,16 @@
 
 {{- if not (dig "store" "kind" "" $config) -}}
   {{- if and $given.upstream (dig "store" "s3" nil $given) }}{{ fail "config: with an [[upstream]], remove [store.s3] or set store.kind = 'postgres'" }}{{ end -}}
+  {{- if and $given.upstream (dig "store" "postgres" "blobs" nil $given) }}{{ fail "config: with an [[upstream]], remove store.postgres.blobs or set store.kind = 'postgres'" }}{{ end -}}
   {{- $config = mergeOverwrite $config (dict "store" (dict "kind" (ternary "postgres" "none" (empty $given.upstream)))) -}}
 {{- end -}}
 {{- if eq $config.store.kind "postgres" -}}
-  {{- if not (dig "s3" "endpoint" "" $config.store) }}{{ fail "config: needs an [[upstream]], or [store.s3] for the large messages" }}{{ end -}}
+  {{- $blobs := dig "postgres" "blobs" "" $config.store -}}
+  {{- if $blobs -}}
+    {{- include "starling.checkBlobs" (list $ $blobs) -}}
+  {{- else if not (dig "s3" "endpoint" "" $config.store) -}}
+    {{- fail "config: needs an [[upstream]], or [store.s3] or store.postgres.blobs for the large messages" -}}
+  {{- end -}}
   {{- if not $config.store.shards }}{{ $config = merge $config (fromToml "store.postgres.dsn = 'file:/secrets/dsn'") }}{{ end -}}
 {{- else if ne $config.store.kind "none" -}}
   {{- fail "config: store.kind must be postgres or none: nodes cannot share the embedded store" -}}
@@ -38,6 +44,25 @@
   {{- end -}}
 {{- end -}}
 {{- toToml $config -}}
+{{- end }}
+
+{{/* Mail on a volume that only one pod sees would be missing on the others, and lost with the pod. */}}
+{{- define "starling.checkBlobs" -}}
+{{- $values := (first .).Values -}}
+{{- $blobs := last . | clean -}}
+{{- $mount := dict "mountPath" "" -}}
+{{- range $values.volumeMounts -}}
+  {{- $contains := hasPrefix (print (clean .mountPath) "/") (print $blobs "/") -}}
+  {{- if and $contains (gt (len .mountPath) (len $mount.mountPath)) }}{{ $mount = . }}{{ end -}}
+{{- end -}}
+{{- $shared := false -}}
+{{- range $values.podSpec.volumes -}}
+  {{- $ofOnePod := or (hasKey . "emptyDir") (hasKey . "ephemeral") -}}
+  {{- if and (eq .name (toString $mount.name)) (not $ofOnePod) (not $mount.readOnly) }}{{ $shared = true }}{{ end -}}
+{{- end -}}
+{{- if not $shared -}}
+  {{- fail (printf "config: store.postgres.blobs (%s) must be on a writable volume that all pods share: add it to podSpec.volumes and volumeMounts" $blobs) -}}
+{{- end -}}
 {{- end }}
 
 {{- define "starling.defaults" -}}

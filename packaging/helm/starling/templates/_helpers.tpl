@@ -38,3 +38,46 @@ sasl: 12345
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{/*
+"true" unless the key enabled of these values is false. The key is missing after
+`helm upgrade --reuse-values` from a chart that did not have it; so may be each other newer key.
+*/}}
+{{- define "starling.enabled" -}}
+{{- if ne (toString .enabled) "false" }}true{{ end -}}
+{{- end }}
+
+{{/* The fields of a Service that choose between IPv4, IPv6 and both. */}}
+{{- define "starling.ipFamilies" -}}
+{{- with .Values.service.ipFamilyPolicy }}
+ipFamilyPolicy: {{ . }}
+{{- end }}
+{{- with .Values.service.ipFamilies }}
+ipFamilies: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The fields of a Service that expose it. The arguments are the name of its values, and these. */}}
+{{- define "starling.exposure" -}}
+{{- $key := first . -}}
+{{- $service := last . -}}
+type: {{ $service.type }}
+{{- if ne $service.type "ClusterIP" }}
+externalTrafficPolicy: {{ $service.externalTrafficPolicy }}
+{{- end }}
+{{- with $service.loadBalancerIP }}
+loadBalancerIP: {{ quote . }}
+{{- end }}
+{{- range $field := list "loadBalancerClass" "loadBalancerSourceRanges" }}
+{{- with get $service $field }}
+{{- if ne $service.type "LoadBalancer" }}{{ fail (printf "%s.%s: needs %s.type=LoadBalancer" $key $field $key) }}{{ end }}
+{{ $field }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The port of console.listen. Empty if the console is off, or cannot be reached from other pods. */}}
+{{- define "starling.consolePort" -}}
+{{- $listen := dig "console" "listen" "" (fromToml .Values.config) | toString -}}
+{{- if regexMatch `^(|0\.0\.0\.0|\[::\]):[0-9]+$` $listen }}{{ splitList ":" $listen | last }}{{ end -}}
+{{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.autoscaling.maxReplicas }}
+{{- if and (include "starling.enabled" .Values) .Values.autoscaling.maxReplicas }}
 {{- if lt (int .Values.autoscaling.maxReplicas) (int .Values.replicas) }}{{ fail "autoscaling.maxReplicas: must not be less than replicas" }}{{ end }}
 {{- if not .Values.replicas }}{{ fail "replicas: autoscaling needs at least 1" }}{{ end }}
 apiVersion: autoscaling/v2

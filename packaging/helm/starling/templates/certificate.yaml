@@ -1,4 +1,4 @@
-{{- if .Values.tls.issuerRef }}
+{{- if and (include "starling.enabled" .Values) .Values.tls.issuerRef }}
 {{- if not .Values.tls.dnsNames }}{{ fail "tls.dnsNames: cert-manager needs the names of the server" }}{{ end }}
 apiVersion: cert-manager.io/v1
 kind: Certificate

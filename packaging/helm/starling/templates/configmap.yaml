@@ -1,3 +1,4 @@
+{{- if include "starling.enabled" .Values }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -8,3 +9,4 @@ metadata:
 data:
   config.toml: |
     {{- include "starling.config" . | nindent 4 }}
+{{- end }}

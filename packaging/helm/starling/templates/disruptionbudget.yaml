@@ -1,3 +1,4 @@
+{{- if include "starling.enabled" .Values }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -12,3 +13,4 @@ spec:
   selector:
     matchLabels:
       {{- include "starling.selector" . | nindent 6 }}
+{{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.prometheus.enabled }}
+{{- if and (include "starling.enabled" .Values) .Values.prometheus.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

@@ -1,3 +1,5 @@
+{{- if include "starling.enabled" .Values }}
+{{- if include "starling.enabled" .Values.service }}
 # For mail clients.
 apiVersion: v1
 kind: Service
@@ -8,21 +10,27 @@ metadata:
     {{- include "starling.labels" . | nindent 4 }}
   annotations: {{ toJson .Values.service.annotations }}
 spec:
-  type: {{ .Values.service.type }}
-  {{- if ne .Values.service.type "ClusterIP" }}
-  externalTrafficPolicy: {{ .Values.service.externalTrafficPolicy }}
-  {{- end }}
-  {{- with .Values.service.loadBalancerIP }}
-  loadBalancerIP: {{ quote . }}
+  {{- include "starling.exposure" (list "service" .Values.service) | nindent 2 }}
+  {{- include "starling.ipFamilies" . | nindent 2 }}
+  {{- $nodePorts := .Values.service.nodePorts | default dict }}
+  {{- range $protocol, $port := $nodePorts }}
+    {{- if and $port (eq $.Values.service.type "ClusterIP") }}{{ fail "service.nodePorts: needs service.type=NodePort or LoadBalancer" }}{{ end }}
+    {{- if and $port (not (get $.Values.service.ports $protocol)) }}{{ fail (printf "service.nodePorts.%s: service.ports has no such port" $protocol) }}{{ end }}
   {{- end }}
   ports:
     {{- range $protocol, $port := .Values.service.ports }}
     {{- if $port }}
-    - { name: {{ $protocol }}, port: {{ $port }}, targetPort: {{ $protocol }} }
+    - name: {{ $protocol }}
+      port: {{ $port }}
+      targetPort: {{ $protocol }}
+      {{- with get $nodePorts $protocol }}
+      nodePort: {{ . }}
+      {{- end }}
     {{- end }}
     {{- end }}
   selector:
     {{- include "starling.selector" . | nindent 4 }}
+{{- end }}
 ---
 # Nodes find each other by this name, before they are ready.
 apiVersion: v1
@@ -52,10 +60,12 @@ metadata:
   labels:
     {{- include "starling.labels" . | nindent 4 }}
 spec:
+  {{- include "starling.ipFamilies" . | nindent 2 }}
   ports:
     {{- range $protocol, $port := include "starling.internalPorts" . | fromYaml }}
     - { name: {{ $protocol }}, port: {{ $port }}, targetPort: {{ $protocol }} }
     {{- end }}
   selector:
     {{- include "starling.selector" . | nindent 4 }}
+{{- end }}
 {{- end }}

@@ -1,3 +1,5 @@
+{{- if include "starling.enabled" .Values }}
+{{- include "starling.checkVolume" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -5,9 +7,12 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "starling.labels" . | nindent 4 }}
+  annotations:
+    # The next upgrade sees by this whether the value has changed.
+    starling/replicas: {{ .Values.replicas | toString | quote }}
 spec:
-  {{- if not .Values.autoscaling.maxReplicas }}
-  replicas: {{ .Values.replicas }}
+  {{- with include "starling.replicas" . }}
+  replicas: {{ . }}
   {{- end }}
   serviceName: {{ include "starling.name" . }}-nodes
   # In front of a pool, the first node is not ready until the second one votes.
@@ -21,8 +26,16 @@ spec:
     metadata:
       labels:
         {{- include "starling.labels" . | nindent 8 }}
+        {{- range $label, $value := .Values.podLabels }}
+        {{- if hasKey (include "starling.labels" $ | fromYaml) $label }}{{ fail (printf "podLabels: the chart sets %s" $label) }}{{ end }}
+        {{ quote $label }}: {{ quote $value }}
+        {{- end }}
       annotations:
         checksum/config: {{ include "starling.config" . | sha256sum | quote }}
+        {{- range $annotation, $value := .Values.podAnnotations }}
+        {{- if eq $annotation "checksum/config" }}{{ fail "podAnnotations: the chart sets checksum/config" }}{{ end }}
+        {{ quote $annotation }}: {{ quote $value }}
+        {{- end }}
     spec:
       {{- $pod := include "starling.pod" . | fromYaml }}
       {{- range $list, $taken := dict "containers" (list "starling") "volumes" (list "config" "secrets" "tls" "tmp" "data") }}
@@ -31,6 +44,7 @@ spec:
           {{- $_ := set $pod $list (append (get $pod $list) .) }}
         {{- end }}
       {{- end }}
+      {{- include "starling.checkMounts" $pod }}
       {{- mergeOverwrite $pod (omit .Values.podSpec "containers" "volumes") | toYaml | nindent 6 }}
   {{- with .Values.data.size }}
   volumeClaimTemplates:
@@ -45,6 +59,7 @@ spec:
           requests:
             storage: {{ quote . }}
   {{- end }}
+{{- end }}
 
 {{- define "starling.pod" }}
 automountServiceAccountToken: false
@@ -77,6 +92,13 @@ containers:
       - name: POD_IP
         valueFrom:
           fieldRef: { fieldPath: status.podIP }
+      {{- range .Values.env }}
+      {{- if eq .name "POD_IP" }}{{ fail "env: the chart sets POD_IP" }}{{ end }}
+      - {{ toJson . }}
+      {{- end }}
+    {{- with .Values.envFrom }}
+    envFrom: {{ toJson . }}
+    {{- end }}
     ports:
       {{- range $protocol, $port := include "starling.ports" . | fromYaml }}
       - { name: {{ $protocol }}, containerPort: {{ add 10000 $port }} }
@@ -104,6 +126,9 @@ containers:
       - { name: tls, mountPath: /tls, readOnly: true }
       - { name: data, mountPath: /var/lib/imapd }
       - { name: tmp, mountPath: /tmp }
+      {{- range .Values.volumeMounts }}
+      - {{ toJson . }}
+      {{- end }}
 volumes:
   - name: config
     configMap: { name: {{ include "starling.name" . }} }
@@ -115,4 +140,18 @@ volumes:
   {{- if not .Values.data.size }}
   - { name: data, emptyDir: {} }
   {{- end }}
+{{- end }}
+
+{{/* The API server accepts these mistakes in a StatefulSet, and then refuses its pods. */}}
+{{- define "starling.checkMounts" }}
+{{- $volumes := list "data" }}
+{{- range .volumes }}
+  {{- $volumes = append $volumes .name }}
+{{- end }}
+{{- $paths := list }}
+{{- range (first .containers).volumeMounts }}
+  {{- if not (has .name $volumes) }}{{ fail (printf "volumeMounts: podSpec.volumes has no volume %s" .name) }}{{ end }}
+  {{- if has (clean .mountPath) $paths }}{{ fail (printf "volumeMounts: %s is mounted already" .mountPath) }}{{ end }}
+  {{- $paths = append $paths (clean .mountPath) }}
+{{- end }}
 {{- end }}

@@ -1,0 +1,60 @@
+{{/*
+These templates compare the values with the objects in the cluster. A failure stops the upgrade
+before anything is applied. `helm template` has no cluster, and finds no objects.
+*/}}
+
+{{/* The StatefulSet's number of replicas. Empty: the manifest leaves it out. */}}
+{{- define "starling.replicas" -}}
+{{- $name := include "starling.name" . -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $running := dig "spec" "replicas" 0 $set | int -}}
+{{- $wanted := int .Values.replicas -}}
+{{- $previous := dig "metadata" "annotations" "starling/replicas" "" $set -}}
+
+{{- /* Only a release that can have an autoscaler needs the right to read one. */ -}}
+{{- $autoscaler := dict -}}
+{{- if or .Values.autoscaling.maxReplicas (gt $running $wanted) -}}
+  {{- $autoscaler = lookup "autoscaling/v2" "HorizontalPodAutoscaler" .Release.Namespace $name -}}
+{{- end -}}
+
+{{- if not .Values.autoscaling.maxReplicas -}}
+  {{- if and (gt $running $wanted) (or $autoscaler (eq $previous (toString $wanted))) -}}
+    {{- fail (printf "replicas: this upgrade would scale down from %d pods to %d. Set replicas=%d; to scale down, lower it in the next upgrade" $running $wanted $running) -}}
+  {{- end -}}
+  {{- $wanted -}}
+{{- else if and $autoscaler $running -}}
+  {{- /* The autoscaler owns the number, and enforces its own bounds. */ -}}
+  {{- $running -}}
+{{- else if or $set (not .Values.autoscaling.omitReplicas) -}}
+  {{- /* Without the field, Kubernetes would use 1. After a resize, only the autoscaler is left. */ -}}
+  {{- max $wanted $running (dig "status" "desiredReplicas" 0 $autoscaler) -}}
+{{- end -}}
+{{- end }}
+
+{{/* Kubernetes refuses a changed volume claim template, but only after Helm has applied other objects. */}}
+{{- define "starling.checkVolume" -}}
+{{- $name := include "starling.name" . -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+  {{- $claim := .spec.volumeClaimTemplates | default list | first | default dict -}}
+  {{- $size := dig "spec" "resources" "requests" "storage" "" $claim -}}
+  {{- $class := dig "spec" "storageClassName" "" $claim -}}
+  {{- $newSize := $.Values.data.size | default "" -}}
+  {{- $newClass := $.Values.data.storageClassName | default "" -}}
+  {{- $remedy := printf "Keep the value, or run `kubectl -n %s delete statefulset %s --cascade=orphan`, which leaves the pods running, and upgrade again. Existing volumes do not change by this: see docs/guides/kubernetes.md#resize-the-volumes" $.Release.Namespace $name -}}
+  {{- if ne (include "starling.bytes" $size) (include "starling.bytes" $newSize) -}}
+    {{- fail (printf "data.size: Kubernetes cannot change it from %q to %q in a StatefulSet. %s" $size $newSize $remedy) -}}
+  {{- end -}}
+  {{- if and $size (ne $class $newClass) -}}
+    {{- fail (printf "data.storageClassName: Kubernetes cannot change it from %q to %q in a StatefulSet. %s" $class $newClass $remedy) -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* A quantity in bytes. The API server rewrites quantities: 1.5Gi comes back as 1536Mi. */}}
+{{- define "starling.bytes" -}}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 -}}
+{{- $units = merge $units (dict "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624) -}}
+{{- $number := regexFind "^[0-9.]*" . -}}
+{{- $unit := trimPrefix $number . -}}
+{{- mulf ($number | default "0") (get $units $unit) | int64 -}}
+{{- end }}
