@@ -1,7 +1,6 @@
 package imapserver
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/emersion/go-imap/v2"
@@ -37,16 +36,19 @@ func (c *conn) append() error {
 		defer draft.Discard()
 		list = append(list, c.incoming(&args, &box, draft))
 		memory := appendMemory(&args, draft)
-		if another, err := c.dec.AppendNext(&args); err != nil {
+		another, err := c.dec.AppendNext(&args)
+		if err != nil {
 			return err
-		} else if !another {
+		}
+		if !another {
 			break
 		}
 		if c.lacks(mailstore.MultiAppend) {
 			return errUnknown
 		}
+		inUse := c.srv.appending.Add(memory)
 		defer c.srv.appending.Add(-memory)
-		if st := c.srv.settings.Load(); c.srv.appending.Add(memory) > st.AppendMemory || len(list) >= st.AppendMessages {
+		if st := c.srv.settings.Load(); inUse > st.AppendMemory || len(list) >= st.AppendMessages {
 			return no(imap.ResponseCodeLimit, "too many messages at once: append them in several commands")
 		}
 		if err := c.checkMessage(&args); err != nil {
@@ -55,16 +57,14 @@ func (c *conn) append() error {
 	}
 
 	seen := c.withoutSeen(&box, list)
-	done, err := c.srv.opts.Store.Append(c.srv.commands, box.ID, list)
+	done, err := c.srv.opts.Store.Append(c.ctx(), box.ID, list)
 	if err != nil {
 		return tryCreate(args.Mailbox, err) // it was deleted meanwhile
 	}
 	uids := done.New()
 	c.markAdded(&box, uids, seen)
 	if c.session != nil && c.session.box == box.ID {
-		if err := c.catchUp(done.Change); err != nil {
-			return err
-		}
+		c.reachAdded(done.Change)
 	}
 	if c.mayKnowUIDs(&box) && len(uids) > 0 {
 		c.reply = func(tag string) { c.enc.AppendUID(tag, done.UIDValidity, uids, "APPEND completed") }
@@ -82,9 +82,14 @@ func (c *conn) checkMessage(args *wire.Append) error {
 	return checkFlags(args.Flags)
 }
 
-// appendLimit returns the size of the largest message that the account accepts, in octets.
+// appendLimit returns the size of the largest message that the account accepts, in octets. An
+// upstream can lower the limit but not raise it, because messages wait on this node.
 func (c *conn) appendLimit() int64 {
-	return cmp.Or(c.backend.AppendLimit, c.srv.settings.Load().AppendLimit)
+	limit := c.srv.settings.Load().AppendLimit
+	if c.backend.AppendLimit > 0 {
+		return min(limit, c.backend.AppendLimit)
+	}
+	return limit
 }
 
 // checkLiteral returns an error if the client may not send this kind of literal. The parameter utf8
@@ -108,7 +113,7 @@ func (c *conn) receiveMessage(args *wire.Append) (mailstore.Draft, error) {
 	if err := args.Message.Accept(); err != nil {
 		return nil, err
 	}
-	return receive(c.srv.commands, args.Message, args.Message.Size)
+	return receive(c.ctx(), args.Message, args.Message.Size)
 }
 
 // smallMessage is the size in bytes up to which a message is received even if it may be refused
@@ -141,7 +146,7 @@ func (c *conn) mayAppend(args *wire.Append, to *mailstore.Info) error {
 	if c.backend.Remote != nil || m.NonSync && m.Size <= smallMessage || slices.Contains(to.SpecialUse, imap.MailboxAttrTrash) {
 		return nil
 	}
-	q, err := c.srv.opts.Store.Quota(c.srv.commands, to.Account)
+	q, err := c.srv.opts.Store.Quota(c.ctx(), to.Account)
 	if err != nil {
 		return err
 	}
@@ -217,7 +222,7 @@ func (c *conn) replace() error {
 	}
 	list := []mailstore.Incoming{c.incoming(&args.Append, &to, draft)}
 	seen := c.withoutSeen(&to, list)
-	done, err := c.srv.opts.Store.Replace(c.srv.commands, c.session.box, old, to.ID, list[0])
+	done, err := c.srv.opts.Store.Replace(c.ctx(), c.session.box, old, to.ID, list[0])
 	if err != nil {
 		return err
 	}
@@ -229,10 +234,11 @@ func (c *conn) replace() error {
 	}
 	for _, change := range []*mailbox.Change{done.Change, done.Expunge} {
 		if change != nil && change.Mailbox == c.session.box {
-			if err := c.session.view.ReachChange(c.srv.commands, change); err != nil {
-				return err
-			}
+			c.reachWritten(change)
 		}
+	}
+	if done.Change == nil && to.ID == c.session.box {
+		c.session.behind = true
 	}
 	if done.Expunge != nil {
 		c.replyModSeq("replaced")

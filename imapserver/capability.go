@@ -18,11 +18,12 @@ import (
 type extension uint8
 
 const (
-	condStore  extension = 1 << iota // RFC 7162 §3.1: FETCH responses carry MODSEQ
-	qResync                          // RFC 7162 §3.2: VANISHED instead of EXPUNGE
-	utf8Accept                       // RFC 6855
-	rev2                             // RFC 9051
-	uidOnly                          // RFC 9586: UIDs instead of sequence numbers
+	condStore   extension = 1 << iota // RFC 7162 §3.1: FETCH responses carry MODSEQ
+	qResync                           // RFC 7162 §3.2: VANISHED instead of EXPUNGE
+	utf8Accept                        // RFC 6855
+	rev2                              // RFC 9051
+	uidOnly                           // RFC 9586: UIDs instead of sequence numbers
+	gmailLabels                       // changes of X-GM-LABELS are reported
 )
 
 // offered lists the capabilities offered after login, with the ability that the account's store
@@ -166,17 +167,23 @@ func (c *conn) id() error {
 }
 
 // noop is NOOP and CHECK. The server reports changes at the end of every command, but must first ask
-// an upstream for them. NOOP succeeds even if the upstream does not answer (RFC 9051 §6.1.2).
+// an upstream for them. If the upstream fails, so does the command: OK would tell the client that
+// there is no new mail.
 func (c *conn) noop() error {
 	if err := c.dec.End(); err != nil || c.session == nil {
 		return err
 	}
-	change := c.poll(c.session.box)
+	if c.backend.Remote == nil && !c.session.behind {
+		return nil
+	}
+	err := c.catchUp()
 	if why := c.leaving.Load(); why != nil && c.credential != nil {
 		return why // the server may just have refused the login
 	}
-	c.reachPolled(c.session.view, change)
-	return nil
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return nil // the mailbox is gone, and BYE follows
+	}
+	return err
 }
 
 func (c *conn) logout() error {

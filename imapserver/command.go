@@ -146,6 +146,9 @@ func (c *conn) run(cmd wire.Command) error {
 		return err
 	}
 	err := c.permitted(&spec)
+	if err == nil && spec.onSelected != 0 {
+		err = c.catchUpIfBehind()
+	}
 	if err == nil {
 		err = spec.run(c)
 	}

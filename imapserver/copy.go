@@ -53,9 +53,7 @@ func (c *conn) copyMessages(move bool) error {
 		return nil
 	}
 	if to.ID == c.session.box {
-		if err := c.catchUp(done.Change); err != nil {
-			return err
-		}
+		c.reachAdded(done.Change)
 	}
 	if !move {
 		if copyUID {
@@ -70,9 +68,7 @@ func (c *conn) copyMessages(move bool) error {
 	if done.Expunge == nil {
 		return nil // the EXPUNGEs follow later
 	}
-	if err := c.session.view.ReachChange(c.srv.commands, done.Expunge); err != nil {
-		return err
-	}
+	c.reachWritten(done.Expunge)
 	c.replyModSeq("moved")
 	return nil
 }
@@ -80,13 +76,16 @@ func (c *conn) copyMessages(move bool) error {
 // transfer copies or moves messages from the selected mailbox to another one. The store does it in
 // one transaction, but only within an account, and with the flags that the owner sees.
 func (c *conn) transfer(to *mailstore.Info, uids imap.UIDSet, move bool) (mailstore.Copied, error) {
-	switch rights := c.rightsOn(to); {
-	case c.srv.opts.Sharing != nil && (to.Account != c.session.account || c.session.view.HasPrivateSeen() || c.hasPrivateSeen(to) || !rights.Has(mailbox.RightSeen|mailbox.RightWrite|mailbox.RightDelete)):
-		return c.copyAcross(c.srv.commands, c.session.box, to, uids, rights, move)
+	rights := c.rightsOn(to)
+	privateSeen := c.session.view.HasPrivateSeen() || c.hasPrivateSeen(to)
+	keepsFlags := rights.Has(mailbox.RightSeen | mailbox.RightWrite | mailbox.RightDelete)
+	switch {
+	case c.srv.opts.Sharing != nil && (to.Account != c.session.account || privateSeen || !keepsFlags):
+		return c.copyAcross(c.ctx(), c.session.box, to, uids, rights, move)
 	case move:
-		return c.srv.opts.Store.Move(c.srv.commands, c.session.box, to.ID, uids)
+		return c.srv.opts.Store.Move(c.ctx(), c.session.box, to.ID, uids)
 	}
-	return c.srv.opts.Store.Copy(c.srv.commands, c.session.box, to.ID, uids)
+	return c.srv.opts.Store.Copy(c.ctx(), c.session.box, to.ID, uids)
 }
 
 // copyAcross copies messages to any mailbox, all or none. The parameter rights has the user's rights
@@ -119,7 +118,8 @@ func (c *conn) copyAcross(ctx context.Context, from mailbox.ID, to *mailstore.In
 			defer draft.Discard()
 			memory := draftMemory(draft)
 			held += memory
-			if c.srv.appending.Add(memory) > st.AppendMemory && len(list) > 0 {
+			inUse := c.srv.appending.Add(memory)
+			if inUse > st.AppendMemory && len(list) > 0 {
 				return done, tooMany
 			}
 			list = append(list, mailstore.Incoming{Draft: draft, Flags: rights.Limit(mailbox.Flags{}, r.Flags), Received: r.Received})

@@ -2,6 +2,7 @@ package imapserver
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -29,7 +30,13 @@ func (c *conn) uidExpunge() error {
 	if err != nil {
 		return err
 	}
-	return c.expungeUIDs(which.UIDs)
+	uids := which.UIDs
+	if named, ok := imap.NumSet(set).(imap.UIDSet); ok && !named.Dynamic() && !imap.IsSearchRes(named) {
+		// The client may know the UID of a new message from another of its connections.
+		_, last := c.session.view.Told()
+		uids = uidset.Merge(slices.Concat(uids, uidset.Above(named, last)))
+	}
+	return c.expungeUIDs(uids)
 }
 
 // expungeUIDs removes the messages among uids that have \Deleted, and puts HIGHESTMODSEQ into the
@@ -45,29 +52,31 @@ func (c *conn) expungeUIDs(uids imap.UIDSet) error {
 	return err
 }
 
-// expungeDeleted removes the messages among uids that have \Deleted and are known to the client, in
-// chunks. It reports whether any was removed.
+// expungeDeleted removes the messages among uids that have \Deleted, in chunks. This includes flags
+// and messages that the client was not told of yet (RFC 9051 §6.4.3: "all messages that have the
+// \Deleted flag set"). It reports whether any was removed.
 func (c *conn) expungeDeleted(uids imap.UIDSet) (expunged bool, err error) {
-	view := c.session.view
-	if c.backend.Late {
-		// The client may just have stored \Deleted and got OK, although the view does not show the
-		// flag yet. So the store decides which messages have the flag (RFC 9051 §6.4.3: "all
-		// messages that have the \Deleted flag set").
-		if _, last := view.Told(); last > 0 {
-			return c.expungeChunk(uidset.Intersect(uids, imap.UIDSet{{Start: 1, Stop: last}}))
-		}
+	if len(uids) == 0 {
 		return false, nil
 	}
+	if c.backend.Late { // only the store knows which messages have the flag
+		return c.expungeChunk(uids)
+	}
+	if err := c.catchUp(); err != nil { // another node may just have acknowledged a STORE
+		return false, err
+	}
+	view := c.session.view
 	if !c.backend.DeletedUncounted && !view.HasDeleted() {
 		return false, nil
 	}
 	s := c.newSearch()
-	s.deadline, s.closing = time.Time{}, c.srv.commands // unlike a search, the command is not given up
+	s.deadline, s.closing = time.Time{}, c.ctx() // unlike a search, the command is not given up
 	found, err := c.find(s, wire.SearchAnd{wire.SearchSet{Set: uids}, wire.SearchFlag(imap.FlagDeleted)})
 	if err != nil {
 		return false, err
 	}
-	deleted := uidset.Of(found.uids...)
+	// The search covers only the messages that the client knows. The store checks the others.
+	deleted := slices.Concat(uidset.Of(found.uids...), uidset.Intersect(view.Untold(), uids))
 	gone, all := uint32(0), uidset.Count(deleted)
 	for chunk := range uidset.Chunks(deleted, mailstore.ChunkSize) {
 		some, err := c.expungeChunk(chunk)
@@ -100,9 +109,10 @@ func (c *conn) asActor(ctx context.Context) context.Context {
 // expungeChunk lets the store remove the messages among uids that have \Deleted. It reports whether
 // the store has removed any.
 func (c *conn) expungeChunk(uids imap.UIDSet) (expunged bool, err error) {
-	change, err := c.srv.opts.Store.Expunge(c.asActor(c.srv.commands), c.session.box, uids)
+	change, err := c.srv.opts.Store.Expunge(c.asActor(c.ctx()), c.session.box, uids)
 	if err != nil || change == nil {
 		return false, err
 	}
-	return true, c.session.view.ReachChange(c.srv.commands, change)
+	c.reachWritten(change)
+	return true, nil
 }

@@ -150,14 +150,14 @@ func TestVagueStore(t *testing.T) {
 }
 
 // TestLateStore shows that EXPUNGE removes messages that the client has just marked \Deleted, even
-// if this node does not know of the flag yet. Messages that the client does not know or has not
-// named stay (RFC 9051 §6.4.3, §6.4.9).
+// if this node does not know of the flag yet. Messages that the client has not named
+// stay (RFC 9051 §6.4.3, §6.4.9).
 func TestLateStore(t *testing.T) {
 	for script, want := range map[string]struct{ said, asked string }{
-		". STORE 2 +FLAGS.SILENT (\\Deleted)\r\n. EXPUNGE\r\n":                                              {"* 2 EXPUNGE\r\n", "1:3"},
-		". STORE 1:2 +FLAGS.SILENT (\\Deleted)\r\n. UID EXPUNGE 2:9\r\n":                                    {"* 2 EXPUNGE\r\n", "2:3"},
-		". STORE 2 +FLAGS.SILENT (\\Deleted)\r\n. CLOSE\r\n. STATUS INBOX (MESSAGES)\r\n":                   {"(MESSAGES 2)\r\n", "1:3"},
-		". STORE 2 +FLAGS.SILENT (\\Deleted)\r\n. UID EXPUNGE 7\r\n. NOOP\r\n. STATUS INBOX (MESSAGES)\r\n": {"(MESSAGES 3)\r\n", ""},
+		". STORE 2 +FLAGS.SILENT (\\Deleted)\r\n. EXPUNGE\r\n":                                              {"* 2 EXPUNGE\r\n", "1:4294967295"},
+		". STORE 1:2 +FLAGS.SILENT (\\Deleted)\r\n. UID EXPUNGE 2:9\r\n":                                    {"* 2 EXPUNGE\r\n", "2:9"},
+		". STORE 2 +FLAGS.SILENT (\\Deleted)\r\n. CLOSE\r\n. STATUS INBOX (MESSAGES)\r\n":                   {"(MESSAGES 2)\r\n", "1:4294967295"},
+		". STORE 2 +FLAGS.SILENT (\\Deleted)\r\n. UID EXPUNGE 7\r\n. NOOP\r\n. STATUS INBOX (MESSAGES)\r\n": {"(MESSAGES 3)\r\n", "7"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			store := &fakeUpstream{backend: mailstore.Traits{Late: true}}

@@ -34,6 +34,7 @@ func (c *conn) fetch() error {
 	if items.ModSeq {
 		c.useCondStore()
 	}
+	c.noteLabels(items)
 	which, err := c.resolve(args.Set)
 	if err != nil {
 		return err
@@ -201,7 +202,7 @@ func (f *fetcher) markSeen(uids imap.UIDSet) (seenModSeq mailbox.ModSeq, seen im
 	if !f.marksSeen() {
 		return 0, nil, true
 	}
-	done, err := f.srv.opts.Store.UpdateFlags(f.srv.commands, f.session.box, uids,
+	done, err := f.srv.opts.Store.UpdateFlags(f.ctx(), f.session.box, uids,
 		mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.Flags{System: mailbox.Seen}, Guest: f.visitor(f.guest())})
 	if err != nil {
 		f.logFailure(zerolog.WarnLevel, "FETCH", err, "cannot set \\Seen on fetched messages")
@@ -210,7 +211,7 @@ func (f *fetcher) markSeen(uids imap.UIDSet) (seenModSeq mailbox.ModSeq, seen im
 	if done.Change == nil {
 		return 0, nil, true
 	}
-	if err := f.session.view.ReachChange(f.srv.commands, done.Change); err != nil {
+	if err := f.session.view.ReachChange(f.ctx(), done.Change); err != nil {
 		return 0, nil, true // reported later
 	}
 	f.session.suppressEcho(done.Change, uids) // the FETCH responses contain the flags
@@ -240,7 +241,7 @@ func (f *fetcher) message(n uint32, r *mailstore.Row, nowSeen bool) error {
 	sections := sectionWriter{conn: f.conn}
 	if len(items.Sections) > 0 {
 		var err error
-		if sections.body, err = openBody(f.srv.commands, f.srv.opts.Store, f.session.box, r); err != nil {
+		if sections.body, err = openBody(f.ctx(), f.srv.opts.Store, f.session.box, r); err != nil {
 			return err
 		}
 		defer sections.body.Close()

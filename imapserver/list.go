@@ -11,8 +11,8 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// A listed is a name that LIST may return: a mailbox, a subscribed name, or a missing parent of
-// either.
+// A listed is a name that LIST may return: a mailbox, a subscribed name, an empty folder of an
+// upstream, or a missing parent of one of these.
 type listed struct {
 	mailstore.Info
 	children        bool // it has a mailbox below it
@@ -26,9 +26,9 @@ func (c *conn) names(counts bool) ([]listed, error) {
 	var infos []mailstore.Info
 	var err error
 	if r := c.backend.Remote; r != nil && !counts {
-		infos, err = r.Names(c.srv.commands)
+		infos, err = r.Names(c.ctx())
 	} else {
-		infos, err = c.srv.opts.Store.List(c.srv.commands, c.user.Account)
+		infos, err = c.srv.opts.Store.List(c.ctx(), c.user.Account)
 	}
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (c *conn) names(counts bool) ([]listed, error) {
 				p = &listed{Info: mailstore.Info{Name: parent}}
 				all[parent] = p
 			}
-			p.children = p.children || !info.ID.IsZero()
+			p.children = p.children || !info.ID.IsZero() || info.NoSelect
 			p.subscribedBelow = p.subscribedBelow || info.Subscribed
 		}
 	}
@@ -162,7 +162,7 @@ func selects(o *imap.ListOptions, n *listed) bool {
 	}
 	// A name without a mailbox is listed if it is the parent of a mailbox, or if it is subscribed
 	// and the client has asked for subscriptions.
-	return !n.ID.IsZero() || n.children || o.SelectSubscribed
+	return !n.ID.IsZero() || n.NoSelect || n.children || o.SelectSubscribed
 }
 
 // attrs returns the attributes of a name. A name without a mailbox is \Noselect, and for clients that use
@@ -170,7 +170,7 @@ func selects(o *imap.ListOptions, n *listed) bool {
 func attrs(o *imap.ListOptions, n *listed, extended bool) []imap.MailboxAttr {
 	var list []imap.MailboxAttr
 	if n.ID.IsZero() {
-		if extended {
+		if extended && !n.NoSelect {
 			list = append(list, imap.MailboxAttrNonExistent)
 		}
 		list = append(list, imap.MailboxAttrNoSelect)

@@ -105,7 +105,7 @@ func (c *conn) begin(l *login) error {
 	if !l.until.IsZero() {
 		c.until = l.until.UnixNano()
 	}
-	c.backend = c.srv.opts.Store.Traits(user.Account)
+	c.backend = c.traits(user.Account)
 	if c.srv.opts.Sharing == nil {
 		c.backend.Lacks |= mailstore.Sharing
 	}
@@ -139,10 +139,16 @@ func loginFailure(err error) error {
 		return no(imap.ResponseCodeExpired, "the password has expired")
 	case errors.Is(err, auth.ErrThrottled):
 		return no(imap.ResponseCodeLimit, "too many failed logins, try again later")
-	case mailbox.KindOf(err) == mailbox.NoPerm:
+	case mailbox.KindOf(err) == mailbox.NoPerm && !hasOwnCode(err):
 		return no(imap.ResponseCodeAuthorizationFailed, "acting for another user is not allowed")
 	}
 	return err
+}
+
+// hasOwnCode reports whether err has the response code of an upstream, and with it the upstream's text.
+func hasOwnCode(err error) bool {
+	e, ok := errors.AsType[*mailbox.Error](err)
+	return ok && e.Code != ""
 }
 
 // authenticate is AUTHENTICATE (RFC 9051 §6.2.2) with SASL-IR (RFC 4959).

@@ -31,12 +31,15 @@ func (c *conn) create() error {
 		// As a trash, for example, the mailbox would get the owner's deleted mail.
 		return no("USEATTR", "only the owner of a mailbox can give it a special use")
 	}
-	created, err := c.srv.opts.Store.Create(c.srv.commands, at.account, at.name, args.SpecialUse)
+	created, err := c.srv.opts.Store.Create(c.ctx(), at.account, at.name, args.SpecialUse)
 	if err != nil && len(args.SpecialUse) > 0 && mailbox.KindOf(err) == mailbox.Cannot {
 		return no("USEATTR", "this special use is not available") // RFC 6154 §3
 	}
 	if err != nil {
 		return err
+	}
+	if created.ID.IsZero() {
+		return nil // an upstream has said OK, but has no status for the name
 	}
 	c.inherit(&created)
 	c.hasCreated(name, &created)
@@ -58,11 +61,14 @@ func (c *conn) delete() error {
 			return failure
 		}
 	}
+	if err != nil && c.backend.Remote != nil { // the name may be an empty folder with \Noselect
+		return c.srv.opts.Store.Delete(c.ctx(), c.user.Account, mailbox.CanonicalName(name))
+	}
 	if err != nil {
 		return err
 	}
 	at := c.locationOf(&info)
-	if err := c.srv.opts.Store.Delete(c.asActor(c.srv.commands), at.account, at.name); err != nil {
+	if err := c.srv.opts.Store.Delete(c.asActor(c.ctx()), at.account, at.name); err != nil {
 		return err
 	}
 	c.hasDeleted(info.Name)
@@ -97,7 +103,7 @@ func (c *conn) rename() error {
 	if old.account != renamed.account {
 		return no(imap.ResponseCodeCannot, "a mailbox cannot be moved to another user")
 	}
-	if err := c.srv.opts.Store.Rename(c.srv.commands, old.account, old.name, renamed.name); err != nil {
+	if err := c.srv.opts.Store.Rename(c.ctx(), old.account, old.name, renamed.name); err != nil {
 		return err
 	}
 	c.hasRenamed(from, to)
@@ -120,7 +126,7 @@ func (c *conn) setSubscribed(on bool) error {
 	if err := mailbox.CheckName(name); err != nil {
 		return err
 	}
-	if err := c.srv.opts.Store.Subscribe(c.srv.commands, c.user.Account, name, on); err != nil {
+	if err := c.srv.opts.Store.Subscribe(c.ctx(), c.user.Account, name, on); err != nil {
 		return err
 	}
 	c.hasSubscribed(name, on)

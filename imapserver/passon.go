@@ -60,7 +60,7 @@ func (c *conn) pass(name string, args []wire.Value) error {
 	if s := c.session; s != nil {
 		p.Selected, p.ReadOnly = s.box, s.readOnly
 	}
-	reply, err := c.backend.Passer.Pass(c.srv.commands, c.user.Account, p, passedResponses{c})
+	reply, err := c.backend.Passer.Pass(c.ctx(), c.user.Account, p, passedResponses{c})
 	switch {
 	case reply.Incomplete:
 		return &clientError{err}
@@ -70,10 +70,10 @@ func (c *conn) pass(name string, args []wire.Value) error {
 		return &statusError{reply.Type, reply.Code, reply.Text}
 	}
 	c.reply = func(tag string) { c.enc.Status(tag, reply.Type, reply.Code, reply.Text) }
-	if reply.Change == nil {
-		return nil
+	if reply.Change != nil {
+		c.reachWritten(reply.Change)
 	}
-	return c.session.view.ReachChange(c.srv.commands, reply.Change)
+	return nil
 }
 
 // passedResponses writes the responses of a server to the client.

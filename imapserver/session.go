@@ -44,6 +44,9 @@ type session struct {
 	noRecent bool
 	saved    imap.UIDSet // the result of SEARCH RETURN (SAVE): "$" (RFC 5182)
 
+	behind       bool        // the view lacks the effects of a command that got OK
+	untoldLabels imap.UIDSet // messages whose labels the client must still get
+
 	contexts *contexts // the searches whose changes the client is told (RFC 5267); nil: none
 
 	wakeOnChange atomic.Bool // changes are reported immediately: in IDLE, or because of NOTIFY
@@ -78,45 +81,6 @@ func (c *conn) endSession() *tracker.View {
 		c.notifier.unsent, c.notifier.catchUp = nil, false
 	}
 	return view
-}
-
-// catchUp brings the view up to date after a command has added messages to the selected mailbox. The
-// parameter change is the Change of this command, or nil if the store learns of it later.
-func (c *conn) catchUp(change *mailbox.Change) error {
-	view, r := c.session.view, c.backend.Remote
-	switch {
-	case change != nil:
-		return view.ReachChange(c.srv.commands, change)
-	case r == nil:
-		return nil
-	case !c.session.noModSeqs && !c.lacks(mailstore.ModSeqs):
-		return view.Refresh(c.srv.commands)
-	}
-	if change = r.Look(c.srv.commands, c.session.box); change == nil {
-		return nil // reported later
-	}
-	return view.ReachChange(c.srv.commands, change)
-}
-
-// poll asks an upstream for the changes of a mailbox. It returns the Change up to which they are
-// known, or nil if the mailbox is local or the upstream does not answer. Any goroutine may call it.
-func (c *conn) poll(box mailbox.ID) *mailbox.Change {
-	p, ok := c.backend.Remote.(mailstore.Poller)
-	if !ok {
-		return nil
-	}
-	change, _ := p.Poll(c.srv.commands, box) // the mailbox's watcher logs failures
-	return change
-}
-
-// reachPolled brings a view up to the result of poll. After a failure the changes are reported later.
-func (c *conn) reachPolled(view *tracker.View, change *mailbox.Change) {
-	if change == nil {
-		return
-	}
-	if err := view.ReachChange(c.srv.commands, change); err != nil {
-		c.log(c.srv.opts.Log.Debug()).Err(err).Msg("command answered without the latest changes")
-	}
 }
 
 // remoteOwner returns the number of mailstore.Owned, or 0.
@@ -174,6 +138,9 @@ func (c *conn) tellChanges(expunges, answering bool) error {
 			return err
 		}
 		if err := c.fetchNew(u.Added); err != nil {
+			return err
+		}
+		if err := c.tellLabels(u.Flags); err != nil {
 			return err
 		}
 		if last {
@@ -272,7 +239,7 @@ func (c *conn) writeRecent() error {
 // prevent opening a mailbox. Messages that could not be claimed can become recent in another
 // session.
 func (s *session) claimRecent() {
-	claimed, err := s.view.ClaimRecent(s.conn.srv.commands)
+	claimed, err := s.view.ClaimRecent(s.conn.ctx())
 	if err != nil {
 		s.conn.logFailure(zerolog.WarnLevel, "", err, "cannot claim \\Recent for a session")
 	}
@@ -291,7 +258,7 @@ func (c *conn) countRecent() uint32 {
 // readFlags reads the flags of messages into c.rows. New keywords are written before the first
 // message that has them.
 func (c *conn) readFlags(uids imap.UIDSet) (err error) {
-	c.rows, err = c.session.view.Flags(c.srv.commands, uids, c.rows[:0])
+	c.rows, err = c.session.view.Flags(c.ctx(), uids, c.rows[:0])
 	if err == nil {
 		c.writeNewKeywords()
 	}
@@ -354,16 +321,17 @@ func (c *conn) resolve(set imap.NumSet) (resolved, error) {
 	if imap.IsSearchRes(set) {
 		set = c.session.saved
 	}
-	seqs, ok := set.(imap.SeqSet)
-	if !ok {
-		return resolved{view.ResolveUIDs(set.(imap.UIDSet)), true}, nil
+	switch set := set.(type) {
+	case imap.UIDSet:
+		return resolved{Resolved: view.ResolveUIDs(set), byUID: true}, nil
+	case imap.SeqSet:
+		r, err := view.Resolve(set)
+		// "1:*" is not valid in an empty mailbox (RFC 9051 §9, seq-number), but many clients send it.
+		if n, _ := view.Told(); err == nil || n == 0 && set.Dynamic() {
+			return resolved{Resolved: r}, nil
+		}
 	}
-	r, err := view.Resolve(seqs)
-	// "1:*" is not valid in an empty mailbox (RFC 9051 §9, seq-number), but many clients send it.
-	if n, _ := view.Told(); err != nil && (n > 0 || !seqs.Dynamic()) {
-		return resolved{}, bad("no message has this number")
-	}
-	return resolved{r, false}, nil
+	return resolved{}, bad("no message has this number")
 }
 
 // eachRow reads uids of the selected mailbox page by page. It brings the view up to date with each
@@ -372,9 +340,9 @@ func (c *conn) resolve(set imap.NumSet) (resolved, error) {
 func (c *conn) eachRow(uids imap.UIDSet, fields mailstore.Fields, do func(*mailstore.Row) error) error {
 	s := c.session
 	c.page.Guest = c.visitor(s.guest)
-	for err := range mailstore.Pages(c.srv.commands, c.srv.opts.Store, s.box, uids, fields, pageSize, &c.page) {
+	for err := range mailstore.Pages(c.ctx(), c.srv.opts.Store, s.box, uids, fields, pageSize, &c.page) {
 		if err == nil {
-			err = s.view.Reach(c.srv.commands, c.page.ModSeq)
+			err = s.view.Reach(c.ctx(), c.page.ModSeq)
 		}
 		if err != nil {
 			return err

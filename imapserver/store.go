@@ -18,7 +18,17 @@ func (c *conn) storeOther(args *wire.Store) error {
 		return err
 	}
 	set := []wire.Value{{Form: wire.Word, Text: which.UIDs.String()}, {Form: wire.Punctuation, Text: " "}}
-	return c.pass("UID STORE", append(set, args.Other...))
+	if err := c.pass("UID STORE", append(set, args.Other...)); err != nil {
+		return err
+	}
+	labels, silent := storesLabels(args.Other[0].Text)
+	if labels {
+		c.enabled |= gmailLabels
+	}
+	if labels && !silent {
+		c.session.untoldLabels.AddSet(which.UIDs)
+	}
+	return nil
 }
 
 // store is STORE and UID STORE (RFC 9051 §6.4.6, RFC 7162 §3.1.3). It works in chunks, each in
@@ -55,32 +65,37 @@ func (c *conn) store() error {
 	var modified imap.UIDSet
 	var suppressed mailbox.ModSeq // of the first Change that the View suppresses
 	missed := false
-	// After NO the client must still learn which flags have changed.
-	failed := func(err error) error {
-		c.session.view.TellAgain(suppressed)
-		return err
-	}
 	for chunk := range uidset.Chunks(which.UIDs, mailstore.ChunkSize) {
-		done, err := c.srv.opts.Store.UpdateFlags(c.srv.commands, c.session.box, chunk, update)
+		done, err := c.srv.opts.Store.UpdateFlags(c.ctx(), c.session.box, chunk, update)
 		if err != nil {
-			return failed(err)
+			c.session.view.TellAgain(suppressed) // after NO the client must learn which flags have changed
+			return err
 		}
 		modified.AddSet(done.Modified)
 		var changed imap.UIDSet
 		if done.Change != nil {
-			if err := c.session.view.ReachChange(c.srv.commands, done.Change); err != nil {
-				return failed(err)
-			}
-			if c.session.suppressEcho(done.Change, chunk) && suppressed == 0 {
-				suppressed = done.Change.ModSeq
-			}
+			c.reachWritten(done.Change)
 			changed = uidset.Intersect(changedBy(done.Change), chunk)
 		}
+		if c.session.behind {
+			continue // the view has the old flags; the new ones are reported later
+		}
 		gone, err := c.writeStored(&args, uidset.Subtract(chunk, done.Modified), changed)
+		if isFatal(err) {
+			return err
+		}
 		if err != nil {
-			return failed(err)
+			c.fallBehind(err)
+			continue
 		}
 		missed = missed || gone
+		if done.Change == nil {
+			continue
+		}
+		isSuppressed := c.session.suppressEcho(done.Change, chunk)
+		if isSuppressed && suppressed == 0 {
+			suppressed = done.Change.ModSeq
+		}
 	}
 	if len(modified) > 0 {
 		return c.replyModified(modified)

@@ -9,7 +9,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// An Info describes one mailbox. If ID is zero, Name is a subscribed name without a mailbox.
+// An Info describes one mailbox. If ID is zero, Name is a subscribed name without a mailbox, or
+// NoSelect is set.
 type Info struct {
 	ID          mailbox.ID
 	Account     mailbox.AccountID
@@ -23,6 +24,9 @@ type Info struct {
 	// NoModSeqs marks a mailbox without ModSeqs in an account whose other mailboxes have them (RFC
 	// 7162 §3.1.2.2). Only Lookup and List set it.
 	NoModSeqs bool
+	// NoSelect marks a name that exists on an upstream, but can hold only other mailboxes (\Noselect,
+	// RFC 9051 §7.3.1).
+	NoSelect bool
 	// PrivateSeen marks a mailbox in which each guest has a private \Seen (see the interface
 	// PrivateSeen). Counts.Unseen is then the figure of the owner.
 	PrivateSeen bool

@@ -238,7 +238,19 @@ func (v *View) Told() (count uint32, last imap.UID) {
 	return count, last
 }
 
-// HasDeleted reports whether a message has \Deleted, by the counts of the store.
+// Untold returns the live messages that the client was not told of yet.
+func (v *View) Untold() imap.UIDSet {
+	v.t.mu.Lock()
+	defer v.t.mu.Unlock()
+	told, last := v.numbers.Told(), v.t.index.Max()
+	if told >= last {
+		return nil
+	}
+	return v.t.index.AppendRuns(nil, told+1, last)
+}
+
+// HasDeleted reports whether a message has \Deleted, by the counts of the last Change. Call Sync
+// first to include changes that are still on their way from other nodes.
 func (v *View) HasDeleted() bool {
 	v.t.mu.Lock()
 	defer v.t.mu.Unlock()
@@ -286,13 +298,26 @@ func (v *View) Refresh(ctx context.Context) error {
 	return v.t.reach(ctx, 0, 0)
 }
 
+// Sync waits until the tracker has all changes that the store has committed before the call. Unlike
+// Refresh, it expects that nothing is missing, and then does not count as a repair.
+func (v *View) Sync(ctx context.Context) error {
+	c, ok, err := v.t.set.Store.ChangesSince(ctx, v.t.box, v.ModSeq())
+	if err != nil {
+		return err
+	}
+	if !ok || v.t.otherLine(c) {
+		return v.Refresh(ctx)
+	}
+	return v.Reach(ctx, c.ModSeq)
+}
+
 // ReachChange waits until the tracker has c, a Change made by a command of this session. If the
 // tracker has another Line than c, it asks the store for its current Line. If this is not c's Line
 // either, ReachChange does not wait for c: with an upstream, c may come from a node that is no
 // longer, or not yet, the owner. The client then learns of c as of any other change.
 //
 // If the ModSeq of c is 0, the store does not know it yet. Then c has only expunged messages, which
-// the tracker removes immediately.
+// the tracker removes immediately, and ReachChange waits for the changes up to its Prev.
 func (v *View) ReachChange(ctx context.Context, c *mailbox.Change) error {
 	v.t.mu.Lock()
 	if !c.Merged && len(c.Added)+len(c.Expunged) > 0 {
@@ -302,7 +327,10 @@ func (v *View) ReachChange(ctx context.Context, c *mailbox.Change) error {
 	if c.ModSeq == 0 {
 		v.t.expunge(c.Expunged)
 		v.t.unlockAndNotify(true)
-		return nil
+		if c.Prev == 0 {
+			return nil
+		}
+		return v.Reach(ctx, c.Prev)
 	}
 	same := c.Line == v.t.line
 	v.t.needSnapshot = v.t.needSnapshot || !same

@@ -3,6 +3,7 @@ package upstream
 import (
 	"cmp"
 	"context"
+	"math"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -13,15 +14,22 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// Expunge implements mailstore.Messages. A server without UIDPLUS can only remove all messages with
-// \Deleted together. So Expunge removes this flag for a moment from the messages that must stay.
+// Expunge implements mailstore.Messages. The result covers all changes that the server has
+// acknowledged before, unless the server fails meanwhile.
+//
+// A server without UIDPLUS can only remove all messages with \Deleted together. So Expunge removes
+// this flag for a moment from the messages that must stay.
 func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
 	const op = "expunge"
 	b, err := s.box(id, op)
 	if err != nil || len(uids) == 0 {
 		return nil, err
 	}
-	done, marked, gone := false, imap.UIDSet(nil), imap.UIDSet(nil)
+	var (
+		done         bool // some messages may be gone
+		marked, gone imap.UIDSet
+		known        mailbox.ModSeq // not 0: the only change after it is this expunge
+	)
 	err = s.change(ctx, b, op, 0, func(c *conn.Conn) (err error) {
 		if !b.account.can(imap.CapUIDPlus) {
 			done, marked, err = s.expungeWithoutUIDPlus(ctx, b, c, uids)
@@ -34,20 +42,41 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 			if err != nil {
 				return err
 			}
-			marked = append(marked, uidset.Intersect(deleted, uids)...)
+			marked = uidset.Intersect(deleted, uids)
 		}
+		before := c.ModSeq()
 		gone, err = uidExpunge(ctx, c, uids, &done)
+		if isOnlyChange(before, c.ModSeq(), gone) {
+			known = before
+		}
 		return err
 	})
 	if err != nil && !done && !outcomeUnknown(err) {
 		return nil, err
 	}
-	if err == nil && b.Line != 0 {
-		s.lookSoon(b, marked)
-		return b.expunged(gone), nil
+	if err == nil && b.Line != 0 && known != 0 {
+		if len(gone) == 0 {
+			return b.hint(progress{b.Line, known}), nil
+		}
+		s.lookSoon(b, nil)
+		change := b.expunged(gone)
+		change.Prev = known
+		return change, nil
 	}
 	change := s.lookAfterWrite(ctx, b, marked)
+	if change == nil {
+		change = b.expunged(gone)
+	}
 	return change, partlyDone(op, done, err)
+}
+
+// isOnlyChange reports whether the removal of gone, which may be empty, explains the step between two
+// values of conn.Conn.ModSeq.
+func isOnlyChange(before, after mailbox.ModSeq, gone imap.UIDSet) bool {
+	if len(gone) == 0 {
+		return after == before
+	}
+	return after == before+1
 }
 
 // expunged returns a Change with messages that are gone for good, so that clients can be told at once.
@@ -65,6 +94,9 @@ func (b *box) expunged(uids imap.UIDSet) *mailbox.Change {
 func uidExpunge(ctx context.Context, c *conn.Conn, uids imap.UIDSet, done *bool) (gone imap.UIDSet, err error) {
 	for set := range conn.Pieces(uids, maxSet) {
 		cmd := conn.Expunge{UIDs: set}
+		if uidset.Count(set) == math.MaxUint32 {
+			cmd.UIDs = nil // plain EXPUNGE
+		}
 		if err := c.Do(ctx, &cmd); err != nil {
 			return gone, err
 		}
@@ -98,7 +130,8 @@ func (s *Store) expungeWithoutUIDPlus(ctx context.Context, b *box, c *conn.Conn,
 	if err != nil {
 		return false, nil, err
 	}
-	if marked = uidset.Intersect(deleted, uids); len(marked) == 0 {
+	marked = uidset.Intersect(deleted, uids)
+	if len(marked) == 0 {
 		return false, nil, nil
 	}
 	others := uidset.Subtract(deleted, uids)

@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -69,7 +68,7 @@ var ownCodes = map[imap.ResponseCode]bool{
 
 // loginAnswer returns the server's answer to a refused login as its client should get it. It returns
 // nil if Starling's own answer says as much: the words for a wrong password must not show which
-// users exist.
+// users exist, and those for a failure must not show details of the site before a login.
 func loginAnswer(err error) *conn.StatusError {
 	e, ok := errors.AsType[*conn.StatusError](err)
 	if bye, ended := errors.AsType[*conn.ByeError](err); ended && bye.Code == imap.ResponseCodeAlert {
@@ -82,12 +81,20 @@ func loginAnswer(err error) *conn.StatusError {
 	switch {
 	case e.Alert != "" && e.Code != imap.ResponseCodeAlert:
 		answer.Code, answer.Text = imap.ResponseCodeAlert, oneLine(e.Alert)
-	case e.Code != imap.ResponseCodeAlert && (conn.Transient(e) || onlyWrongPassword.MatchString(e.Text)):
+	case e.Code != imap.ResponseCodeAlert && (onlyWrongPassword.MatchString(e.Text) || serverFailure(e)):
 		return nil
+	case e.Code != imap.ResponseCodeAlert && conn.Transient(e): // the error's kind gives the code
 	case ownCodes[e.Code], e.Code == imap.ResponseCodeAuthenticationFailed, e.Code == imap.ResponseCodeAuthorizationFailed, e.Code == imap.ResponseCodeNoPerm:
 		answer.Code = e.Code
 	}
 	return answer
+}
+
+// serverFailure reports whether a refusal is temporary, and due to the server instead of a limit or a
+// lock of the user.
+func serverFailure(e *conn.StatusError) bool {
+	kind := statusKind(e)
+	return conn.Transient(e) && kind != mailbox.Limit && kind != mailbox.InUse && !conn.ConnectionLimit(e)
 }
 
 // onlyWrongPassword matches texts that say no more than "wrong user name or password".
@@ -101,7 +108,11 @@ func withAnswer(meaning, cause error) error {
 		return meaning
 	}
 	if kind := mailbox.KindOf(meaning); kind != mailbox.Other {
-		return &mailbox.Error{Kind: kind, Op: "login", Code: cmp.Or(string(answer.Code), mailbox.NoCode), Text: answer.Text, Err: cause}
+		code := string(answer.Code)
+		if code == "" && !conn.Transient(cause) {
+			code = mailbox.NoCode
+		}
+		return &mailbox.Error{Kind: kind, Op: "login", Code: code, Text: answer.Text, Err: cause}
 	}
 	return fmt.Errorf("%w: %w", meaning, answer)
 }

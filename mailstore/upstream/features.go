@@ -8,6 +8,9 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
+// capGmail is the capability of Gmail's extensions, among them labels.
+const capGmail imap.Cap = "X-GM-EXT-1"
+
 // A How says how clients get a feature.
 type How string
 
@@ -123,7 +126,7 @@ func missingCaps(want []imap.Cap, has func(imap.Cap) bool) (list []string) {
 
 // appendLimit returns the limit that the server has announced for all mailboxes (RFC 7889), or 0.
 func (acc *openAccount) appendLimit() int64 {
-	if limit, _ := acc.caps.AppendLimit(); limit != nil {
+	if limit, announced := acc.caps.AppendLimit(); announced && limit != nil {
 		return int64(*limit)
 	}
 	return 0

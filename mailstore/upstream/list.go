@@ -31,8 +31,9 @@ type listing struct {
 	skipped    int             // number of names that clients cannot use
 }
 
-// List implements mailstore.Mailboxes. It omits mailboxes that cannot be selected. If it must omit
-// a name that clients cannot use, they get an ALERT.
+// List implements mailstore.Mailboxes. Of the names that cannot be selected it returns the empty
+// folders, since the others follow from the names below them. If it must omit a name that clients
+// cannot use, they get an ALERT.
 //
 // If the server has no LIST-STATUS, List asks for the STATUS of each mailbox.
 // If the server refuses a STATUS, List returns the last known counts of that mailbox.
@@ -95,7 +96,11 @@ func (l *listing) ask(ctx context.Context, c *conn.Conn) error {
 	}
 	for _, entries := range [][]conn.Entry{l.list.Entries, l.lsub.Entries} {
 		for i := range entries {
-			entries[i].Name = conn.FillLevels(entries[i].Name, cmp.Or(acc.delimiter, mailbox.Delimiter))
+			e, delimiter := &entries[i], cmp.Or(acc.delimiter, mailbox.Delimiter)
+			if !e.Selectable() { // some servers end the name of a folder with the delimiter
+				e.Name = strings.TrimSuffix(e.Name, delimiter)
+			}
+			e.Name = conn.FillLevels(e.Name, delimiter)
 		}
 	}
 	acc.noteSpellings(l.list.Entries)
@@ -106,7 +111,8 @@ func (l *listing) ask(ctx context.Context, c *conn.Conn) error {
 		if l.skip(e) {
 			continue
 		}
-		if l.attrs[e.Name] = e.Attrs; e.Status != nil && e.Status.UIDValidity != 0 {
+		l.attrs[e.Name] = e.Attrs
+		if e.Status != nil && e.Status.UIDValidity != 0 {
 			l.status[e.Name] = e.Status
 		} else {
 			missing = append(missing, e.Name)
@@ -207,6 +213,11 @@ func (s *Store) infos(l *listing) []mailstore.Info {
 			byName[info.Name] = info
 		}
 	}
+	for _, name := range l.emptyFolders() {
+		if _, isMailbox := byName[name]; !isMailbox {
+			byName[name] = mailstore.Info{Account: l.u.id, Name: name, NoSelect: true}
+		}
+	}
 	for _, e := range l.lsub.Entries {
 		if name, ok := l.u.localName(e.Name); ok {
 			info := byName[name] // the mailbox need not exist
@@ -217,13 +228,46 @@ func (s *Store) infos(l *listing) []mailstore.Info {
 	return slices.SortedFunc(maps.Values(byName), func(a, b mailstore.Info) int { return cmp.Compare(a.Name, b.Name) })
 }
 
+// emptyFolders returns the existing names with \Noselect that have no name below them, as clients
+// write them.
+func (l *listing) emptyFolders() []string {
+	var folders []string
+	for _, e := range l.list.Entries {
+		if e.Selectable() || hasAttr(e.Attrs, imap.MailboxAttrNonExistent) {
+			continue
+		}
+		if name, ok := l.u.localName(e.Name); ok {
+			folders = append(folders, name)
+		}
+	}
+	if len(folders) == 0 {
+		return nil
+	}
+	isParent := map[string]bool{}
+	for _, e := range l.list.Entries {
+		name, ok := l.u.localName(e.Name)
+		if !ok || hasAttr(e.Attrs, imap.MailboxAttrNonExistent) {
+			continue
+		}
+		for _, parent := range mailbox.Parents(name) {
+			isParent[parent] = true
+		}
+	}
+	return slices.DeleteFunc(folders, func(name string) bool { return isParent[name] })
+}
+
+// hasAttr compares attributes regardless of case.
+func hasAttr(attrs []imap.MailboxAttr, attr imap.MailboxAttr) bool {
+	return slices.ContainsFunc(attrs, func(a imap.MailboxAttr) bool { return strings.EqualFold(string(a), string(attr)) })
+}
+
 // specialUses returns the special-use attributes (RFC 6154 §2) and \Important. Servers may write
 // them in upper or lower case; the result has the spelling of package imap.
 func specialUses(attrs []imap.MailboxAttr) []imap.MailboxAttr {
 	var uses []imap.MailboxAttr
 	for _, use := range []imap.MailboxAttr{imap.MailboxAttrAll, imap.MailboxAttrArchive, imap.MailboxAttrDrafts, imap.MailboxAttrFlagged,
 		imap.MailboxAttrJunk, imap.MailboxAttrSent, imap.MailboxAttrTrash, imap.MailboxAttrImportant} {
-		if slices.ContainsFunc(attrs, func(a imap.MailboxAttr) bool { return strings.EqualFold(string(a), string(use)) }) {
+		if hasAttr(attrs, use) {
 			uses = append(uses, use)
 		}
 	}

@@ -3,7 +3,6 @@ package upstream
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -208,7 +207,8 @@ func (acc *openAccount) changeNames(ctx context.Context, op string, again bool, 
 	})
 }
 
-// Create implements mailstore.Mailboxes.
+// Create implements mailstore.Mailboxes. If the server accepts CREATE, but then gives no status of
+// the mailbox, the result has no ID.
 func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error) {
 	const op = "create mailbox"
 	acc := s.account(account)
@@ -224,17 +224,20 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	create := conn.Create{Mailbox: acc.serverName(name), Use: use}
 	st := conn.Status{Mailbox: create.Mailbox, Items: acc.statusItems()}
-	err = acc.changeNames(ctx, op, false, func() []conn.Command { return []conn.Command{&create, &st} })
+	sent := false
+	err = acc.changeNames(ctx, op, false, func() []conn.Command {
+		sent = true
+		return []conn.Command{&create, &st}
+	})
 	if err == nil && st.Data.UIDValidity == 0 {
 		err = Fault(op, acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error { return conn.IgnoreRefusal(statusByExamine(ctx, c, &st)) }), false)
 	}
-	_, noStatus := errors.AsType[*conn.StatusError](st.Err)
 	switch {
 	case err == nil && name == mailbox.Inbox: // Dovecot accepts it as long as INBOX has no folder
 		return mailstore.Info{}, &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op} // RFC 9051 §6.3.4
 	case err == nil && st.Data.UIDValidity != 0:
-	case create.Err == nil && (err == nil || noStatus):
-		return mailstore.Info{}, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the mailbox cannot hold messages", Err: st.Err}
+	case sent && create.Err == nil:
+		return mailstore.Info{Account: account, Name: name}, nil
 	case mailbox.KindOf(err) == mailbox.Cannot && st.Data.UIDValidity != 0:
 		// The server has refused CREATE without a reason, but STATUS has found the mailbox.
 		return mailstore.Info{}, withKind(err, mailbox.AlreadyExists)
@@ -264,13 +267,19 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	// Lookup records the mailbox's ID, which the event about the deletion needs: sessions on other
 	// nodes know the mailbox only by its ID.
-	info, err := s.Lookup(ctx, account, name)
-	if err != nil {
-		return err
+	info, notFound := s.Lookup(ctx, account, name)
+	switch {
+	case notFound == nil:
+		name = info.Name
+	case mailbox.CheckName(name) != nil, mailbox.KindOf(notFound) == mailbox.Unavailable && !unexplained(notFound):
+		return notFound
 	}
-	name = info.Name
+	// An empty folder with \Noselect has no status, so the server decides whether the name exists.
 	b := s.knownBoxes(acc)[acc.serverName(name)]
-	err = acc.changeNames(ctx, op, false, func() []conn.Command { return []conn.Command{&conn.Delete{Mailbox: acc.serverName(name)}} })
+	err := acc.changeNames(ctx, op, false, func() []conn.Command { return []conn.Command{&conn.Delete{Mailbox: acc.serverName(name)}} })
+	if notFound != nil && unexplained(err) {
+		return notFound
+	}
 	if b != nil && (err == nil || mailbox.KindOf(err) == mailbox.NonExistent) {
 		s.forget(b, mailbox.EventDeleted)
 	}

@@ -66,7 +66,8 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		return l.Used, nil
 	}
 	err = write(ctx, b.account, pool.Want{}, op, false, enter, func(c *conn.Conn) error {
-		if doUnselected(ctx, c, b.name, cmd); refusesKeywords(cmd.Err, flags) {
+		doUnselected(ctx, c, b.name, cmd)
+		if refusesKeywords(cmd.Err, flags) {
 			cmd = appendCommand(b, messages, false)
 			doUnselected(ctx, c, b.name, cmd)
 		}

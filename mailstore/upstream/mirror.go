@@ -38,7 +38,9 @@ type mirror struct {
 	uidValidity uint32
 	epoch       uint64
 	start       mailbox.ModSeq // mod-sequence of the first complete listing
-	ready       chan struct{}  // closed after the first complete listing
+	// hasLabels means that the server also reports changes of labels. The mirror does not keep them,
+	// so each reported message counts as changed, and sessions fetch its labels.
+	hasLabels bool
 
 	mu       sync.Mutex
 	messages messageList
@@ -59,7 +61,7 @@ type logEntry struct {
 // newMirror returns an empty mirror with a random epoch. start is the mod-sequence of the first
 // complete listing, and must be at least 1.
 func newMirror(b Box, uidValidity uint32, start mailbox.ModSeq) *mirror {
-	return &mirror{box: b, uidValidity: uidValidity, epoch: rand.Uint64(), start: start, ready: make(chan struct{})}
+	return &mirror{box: b, uidValidity: uidValidity, epoch: rand.Uint64(), start: start}
 }
 
 // at returns the epoch and the number of the last commit. The number is 0 if the mailbox was not
@@ -76,7 +78,21 @@ func (m *mirror) update(u *conn.Update) (news bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	err = m.messages.update(u, m.expunged)
+	if err == nil && u.Kind == conn.Fetched && m.hasLabels {
+		m.markChanged(u.Row.Num)
+	}
 	return m.messages.exists > m.messages.n || m.dirty(), err
+}
+
+// markChanged adds the message with this sequence number to the next Change. mu is held.
+func (m *mirror) markChanged(num uint32) {
+	num = m.messages.number(num)
+	if num == 0 || num > m.messages.n {
+		return
+	}
+	b, i := m.messages.at(num)
+	m.messages.blocks[b].entries[i].flagSet |= changed
+	m.messages.blocks[b].changed = true
 }
 
 // addRow handles a row of a listing, like messageList.addRow.
@@ -216,7 +232,6 @@ func (m *mirror) commit() *mailbox.Change {
 	}
 	m.gone, m.next = nil, m.messages.next
 	if first {
-		close(m.ready)
 		return nil
 	}
 	if g.ranges+len(e.gone) > maxChangeRanges {

@@ -19,8 +19,6 @@ import (
 )
 
 const (
-	// leaderPause is the time before a question to the mailbox's leader is repeated.
-	leaderPause = 20 * time.Millisecond
 	// maxPageRows limits the rows in the answer to one ask.Page request, and maxPageRanges the
 	// ranges of UIDs in the request.
 	maxPageRows   = 8192
@@ -45,7 +43,9 @@ func (o *mirrorSource) readsOtherEpoch(epoch uint64) bool {
 
 // newSyncer implements changeSource. Each syncer has a new mirror, and so a new epoch.
 func (o *mirrorSource) newSyncer() syncer {
-	return &mirrorSyncer{box: o.box, m: newMirror(o.box.Box, o.box.uidValidity, mailbox.ModSeq(time.Now().UnixMicro()))}
+	m := newMirror(o.box.Box, o.box.uidValidity, mailbox.ModSeq(time.Now().UnixMicro()))
+	m.hasLabels = o.box.account.can(capGmail)
+	return &mirrorSyncer{box: o.box, m: m}
 }
 
 // snapshot implements changeSource.
@@ -127,7 +127,8 @@ func (o *mirrorSource) pageWith(ctx context.Context, uids imap.UIDSet, limit int
 // the answer from the reply. If the leader has not listed the mailbox yet, ask waits. If the leader
 // does not answer, ask repeats the request, since another node may take over.
 func (o *mirrorSource) ask(ctx context.Context, op string, request []byte, here func(m *mirror), there func(p *parser)) error {
-	ctx, cancel := context.WithTimeout(ctx, o.store.leaderPatience(o.box))
+	giveUp := time.Now().Add(o.store.leaderPatience(o.box))
+	ctx, cancel := context.WithTimeout(ctx, o.store.answerTimeout(o.box))
 	defer cancel()
 	for {
 		err := o.askOnce(ctx, request, here, there)
@@ -136,17 +137,12 @@ func (o *mirrorSource) ask(ctx context.Context, op string, request []byte, here 
 		}
 		_ = pause.Sleep(ctx, leaderPause)
 		switch {
-		case ctx.Err() != nil:
+		case ctx.Err() != nil || time.Now().After(giveUp):
 			return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: err}
 		case !o.store.isCurrent(o.box):
 			return errNoBox(op)
 		}
 	}
-}
-
-// leaderPatience returns the time that a new leader of b needs to be elected and to log in.
-func (s *Store) leaderPatience(b *box) time.Duration {
-	return b.account.server.o.LoginWait + 2*s.o.Takeover
 }
 
 // askOnce sends the request like ask, but does not repeat it.
@@ -156,7 +152,7 @@ func (o *mirrorSource) askOnce(ctx context.Context, request []byte, here func(m 
 	case !ok:
 		return errNoLeader
 	case leader != o.store.o.Peers.Self():
-		p, err := o.store.ask(ctx, leader, request)
+		p, err := o.store.askLeader(ctx, o.box, leader, request)
 		if err != nil {
 			return err
 		}
@@ -179,14 +175,7 @@ func (b *box) mirrorFor(ctx context.Context, kind byte) (*mirror, error) {
 	if w == nil {
 		return nil, errNoLeader
 	}
-	select {
-	case <-m.ready:
-	case <-w.stopping.Done():
-		return nil, errNoLeader
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	if kind == ask.Snapshot {
+	if listed := m.at().modseq > 0; !listed || kind == ask.Snapshot {
 		if _, _, err := w.look(ctx, nil); err != nil {
 			return nil, err
 		}
@@ -231,26 +220,37 @@ func (s *Store) answerMirror(ctx context.Context, kind byte, p *parser) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	// The other node waits for at most Takeover, and then asks again. So answer or fail earlier.
-	ctx, cancel := context.WithTimeout(ctx, s.o.Takeover/2)
-	defer cancel()
-	m, err := b.mirrorFor(ctx, kind)
+	var (
+		since mailbox.ModSeq
+		limit int
+		uids  imap.UIDSet
+	)
+	switch kind {
+	case ask.Changes:
+		since = p.modSeq()
+	case ask.Page:
+		limit = int(p.number(maxPageRows))
+		uids = p.uids()
+	}
+	if err := p.end(); err != nil {
+		return nil, err
+	}
+	m, err := b.mirrorFor(ctx, kind) // ctx ends when the other node stops waiting
 	if err != nil {
 		return nil, err
 	}
 	switch kind {
 	case ask.Snapshot:
-		return appendSnapshot(nil, m.snapshot()), p.end()
+		return appendSnapshot(nil, m.snapshot()), nil
 	case ask.Changes:
-		if c, ok := m.changesSince(p.modSeq()); ok {
-			return appendChange([]byte{1}, c), p.end()
+		if c, ok := m.changesSince(since); ok {
+			return appendChange([]byte{1}, c), nil
 		}
-		return []byte{0}, p.end()
+		return []byte{0}, nil
 	}
-	limit, uids := int(p.number(maxPageRows)), p.uids()
 	var page mailstore.Page
 	m.page(uids, limit, &page)
-	return appendPage(nil, m.epoch, &page), p.end()
+	return appendPage(nil, m.epoch, &page), nil
 }
 
 // appendSnapshot appends a mirror's snapshot without the properties that the receiver knows.

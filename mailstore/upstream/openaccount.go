@@ -236,7 +236,7 @@ func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
 		return mailstore.Traits{Lacks: ^mailstore.Ability(0)}
 	}
 	return mailstore.Traits{Lacks: acc.lacks(), Late: true, DeletedUncounted: true, Namespaces: acc.spaces, AppendLimit: acc.appendLimit(), Delimiter: acc.ownDelimiter(),
-		Receiver: s, Relay: &relay{find: s.readTarget, cache: s.cache, caps: acc.caps, owner: acc.owner, receiver: s}, Searcher: &searcher{find: s.readTarget},
+		Receiver: accountReceiver{s.spool, acc.id}, Relay: &relay{find: s.readTarget, cache: s.cache, caps: acc.caps, owner: acc.owner, receiver: s}, Searcher: &searcher{find: s.readTarget},
 		Remote: remote{s, acc}, Passer: s}
 }
 

@@ -48,7 +48,7 @@ func (r remote) Poll(ctx context.Context, id mailbox.ID) (*mailbox.Change, error
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.leaderPatience(b))
+	ctx, cancel := context.WithTimeout(ctx, s.answerTimeout(b))
 	defer cancel()
 	poll := s.pollTogether
 	if leader, _ := s.table.Leader(id); leader == s.o.Peers.Self() {
@@ -85,22 +85,25 @@ func (s *Store) pollTogether(ctx context.Context, b *box) (progress, error) {
 }
 
 // poll lets the mailbox's leader poll the server. If the leader does not answer, it waits for the
-// next one. The time for another node's answer grows with each attempt, since the server may be slow.
+// next one.
 func (s *Store) poll(ctx context.Context, b *box) (at progress, err error) {
-	for limit := s.o.Takeover; ; limit = min(2*limit, s.leaderPatience(b)) {
+	giveUp := time.Now().Add(s.leaderPatience(b))
+	for {
 		leader, ok := s.table.Leader(b.ID)
 		switch {
-		case !ok || !s.isCurrent(b):
+		case !s.isCurrent(b):
+			return at, errNoBox("poll mailbox")
+		case !ok:
 			return at, unavailable(errStopped)
 		case leader == s.o.Peers.Self():
 			at, err = b.pollHere(ctx)
 		default:
-			at, err = s.askPoll(ctx, limit, leader, b)
+			at, err = s.askPoll(ctx, leader, b)
 		}
 		if err == nil {
 			return at, nil
 		}
-		ended := pause.Sleep(ctx, leaderPause) != nil
+		ended := pause.Sleep(ctx, leaderPause) != nil || time.Now().After(giveUp)
 		if now, _ := s.table.Leader(b.ID); ended || now == leader && errors.Is(err, errServerFailed) {
 			return at, err
 		}
@@ -117,8 +120,8 @@ func (b *box) pollHere(ctx context.Context) (progress, error) {
 }
 
 // askPoll asks another node for a poll.
-func (s *Store) askPoll(ctx context.Context, limit time.Duration, leader string, b *box) (progress, error) {
-	p, err := s.askWithin(ctx, limit, leader, appendID([]byte{ask.Poll}, b.ID))
+func (s *Store) askPoll(ctx context.Context, leader string, b *box) (progress, error) {
+	p, err := s.askLeader(ctx, b, leader, appendID([]byte{ask.Poll}, b.ID))
 	if err != nil { // nodes of older versions can only look
 		c, err := s.look(ctx, b, nil)
 		if err != nil || c == nil {
@@ -143,7 +146,7 @@ func (s *Store) answerPoll(ctx context.Context, p *parser) ([]byte, error) {
 	if err = cmp.Or(p.end(), err); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.leaderPatience(b))
+	ctx, cancel := context.WithTimeout(ctx, s.answerTimeout(b))
 	defer cancel()
 	at, err := b.pollHere(ctx)
 	if err != nil && !errors.Is(err, errServerFailed) {

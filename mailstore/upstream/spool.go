@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"sync/atomic"
 
 	"github.com/starling-mail/starling/internal/spool"
@@ -21,28 +22,62 @@ type SpoolOptions struct {
 	// Memory is the largest size of a message that is kept in memory, in octets. 0: 64 KiB.
 	Memory int64
 	// Total limits the size of all messages in Dir together, in octets. Further messages are
-	// refused with the kind Unavailable. 0: 4 GiB.
+	// refused with the kind Unavailable. Several messages of one account get at most half of it.
+	// 0: 4 GiB.
 	Total int64
 }
 
 // A spooler holds messages on their way to a server. It does not parse them.
 type spooler struct {
-	o    SpoolOptions
-	used atomic.Int64 // octets in files, with those being written
+	o SpoolOptions
+
+	mu        sync.Mutex
+	used      int64 // octets in files, with those being written
+	byAccount map[mailbox.AccountID]int64
 }
 
 func newSpooler(o SpoolOptions) *spooler {
 	o.Memory = cmp.Or(max(o.Memory, 0), 64<<10)
 	o.Total = cmp.Or(max(o.Total, 0), 4<<30)
-	return &spooler{o: o}
+	return &spooler{o: o, byAccount: map[mailbox.AccountID]int64{}}
+}
+
+// reserve counts n more octets for d. One account cannot fill the spool with many connections: only
+// a single message may take more than half of it.
+func (p *spooler) reserve(d *draft, n int64) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	own := p.byAccount[d.account]
+	switch {
+	case p.used+n > p.o.Total:
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "receive", Err: errSpoolFull}
+	case !d.account.IsZero() && own > d.reserved && own+n > p.o.Total/2:
+		return &mailbox.Error{Kind: mailbox.Limit, Op: "receive", Text: "too many large messages at once: append them one by one"}
+	}
+	p.used += n
+	p.byAccount[d.account] += n
+	d.reserved += n
+	return nil
+}
+
+// release ends the reservations of d.
+func (p *spooler) release(d *draft) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.used -= d.reserved
+	p.byAccount[d.account] -= d.reserved
+	if p.byAccount[d.account] == 0 {
+		delete(p.byAccount, d.account)
+	}
 }
 
 // A draft is a message in a spooler. It must not be read after Discard.
 type draft struct {
 	spool.Spool
 	owner    *spooler
-	reserved int64 // the draft's part of owner.used
-	nul      bool  // it has a NUL octet, and needs a literal8
+	account  mailbox.AccountID // zero: not known
+	reserved int64             // the draft's part of owner.used
+	nul      bool              // it has a NUL octet, and needs a literal8
 
 	discarded atomic.Bool
 }
@@ -51,15 +86,18 @@ var errSpoolFull = errors.New("the folder for messages on their way to a server 
 
 // Receive implements mailstore.Receiver. The draft can be appended to mailboxes of this store only.
 func (s *Store) Receive(ctx context.Context, r io.Reader, limit int64) (mailstore.Draft, error) {
-	d, err := s.spool.receive(ctx, r, limit)
-	if err != nil {
-		return nil, err
-	}
-	return d, nil
+	return accountReceiver{spool: s.spool}.Receive(ctx, r, limit)
 }
 
-func (p *spooler) receive(ctx context.Context, r io.Reader, limit int64) (*draft, error) {
-	d := &draft{Spool: spool.Spool{Dir: p.o.Dir, Memory: p.o.Memory}, owner: p}
+// An accountReceiver receives the messages that one account appends.
+type accountReceiver struct {
+	spool   *spooler
+	account mailbox.AccountID
+}
+
+// Receive implements mailstore.Receiver.
+func (a accountReceiver) Receive(ctx context.Context, r io.Reader, limit int64) (mailstore.Draft, error) {
+	d := &draft{Spool: spool.Spool{Dir: a.spool.o.Dir, Memory: a.spool.o.Memory}, owner: a.spool, account: a.account}
 	if _, err := io.CopyBuffer(intake{ctx, d, limit}, r, make([]byte, min(max(limit, 0), 32<<10)+1)); err != nil {
 		d.Discard()
 		return nil, err
@@ -77,15 +115,16 @@ type intake struct {
 func (in intake) Write(b []byte) (int, error) {
 	d := in.draft
 	size := d.Size() + int64(len(b))
-	more := max(size-d.Memory, 0) - d.reserved
-	d.reserved += more
-	switch used := d.owner.used.Add(more); {
+	switch {
 	case in.ctx.Err() != nil:
 		return 0, &mailbox.Error{Kind: mailbox.Unavailable, Op: "receive", Err: in.ctx.Err()}
 	case size > in.limit:
 		return 0, &mailbox.Error{Kind: mailbox.TooBig, Op: "receive"}
-	case more > 0 && used > d.owner.o.Total:
-		return 0, &mailbox.Error{Kind: mailbox.Unavailable, Op: "receive", Err: errSpoolFull}
+	}
+	if more := size - d.Memory - d.reserved; more > 0 {
+		if err := d.owner.reserve(d, more); err != nil {
+			return 0, err
+		}
 	}
 	d.nul = d.nul || bytes.IndexByte(b, 0) >= 0
 	return d.Write(b)
@@ -95,6 +134,6 @@ func (in intake) Write(b []byte) (int, error) {
 func (d *draft) Discard() {
 	if !d.discarded.Swap(true) {
 		d.Close() // an error does not matter: the content is not needed any more
-		d.owner.used.Add(-d.reserved)
+		d.owner.release(d)
 	}
 }

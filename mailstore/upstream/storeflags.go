@@ -94,9 +94,8 @@ func (w *flagWriter) send(ctx context.Context, c *conn.Conn, set imap.UIDSet, fl
 	var err error
 	if w.native && w.mixesSeen() {
 		before := &conn.Search{Key: wire.SearchAnd{wire.SearchSet{Set: set}, wire.SearchNot{Key: wire.SearchFlag(imap.FlagSeen)}}}
-		if err = c.Do(ctx, before, st); c.Err() == nil {
-			err = st.Err
-		}
+		_ = c.Do(ctx, before, st) // each has its own result
+		err = st.Err
 		w.unseen.AddSet(before.UIDs)
 		w.unclear = w.unclear || before.Err != nil || before.Truncated
 	} else {

@@ -19,14 +19,14 @@ import (
 // refuses one of them, Copy removes the copies made so far. If that is impossible, because the
 // server lacks UIDPLUS or the connection has ended, the error has the kind Unknown.
 func (s *Store) Copy(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return s.transfer(ctx, from, to, uids, "copy")
+	return s.transfer(ctx, "copy", from, to, uids, sendCopy)
 }
 
 // Move implements mailstore.Messages. It uses MOVE. If the server has only UIDPLUS, it uses COPY,
 // STORE and UID EXPUNGE (RFC 6851 §3.3). After an error of kind Unknown, some messages may have
 // moved. Without MOVE, some may also be in both mailboxes.
 func (s *Store) Move(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return s.transfer(ctx, from, to, uids, "move")
+	return s.transfer(ctx, "move", from, to, uids, sendMove)
 }
 
 // transferred is the result of a copy or move so far.
@@ -42,18 +42,19 @@ type transferred struct {
 	gone         imap.UIDSet // messages that the server has reported as expunged
 }
 
-func (s *Store) transfer(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet, op string) (mailstore.Copied, error) {
+// A sendFunc sends the commands that copy or move messages from the selected mailbox to dest, and
+// records their results in out.
+type sendFunc func(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, out *transferred) error
+
+// transfer copies or moves messages, and undoes a part if the rest fails. op is for errors.
+func (s *Store) transfer(ctx context.Context, op string, from, to mailbox.ID, uids imap.UIDSet, send sendFunc) (mailstore.Copied, error) {
 	b, dest, err := s.ends(op, from, to)
 	if err != nil || len(uids) == 0 {
 		return mailstore.Copied{}, err
 	}
 	t := transferred{before: dest.status.Load()}
-	err = s.change(ctx, b, op, 0, func(c *conn.Conn) (err error) {
-		if move := op == "move"; move && !b.account.can(imap.CapMove) {
-			err = moveByCopy(ctx, b.account, c, uids, dest.name, &t)
-		} else {
-			err = copyAll(ctx, c, uids, dest.name, move, &t)
-		}
+	err = s.change(ctx, b, op, 0, func(c *conn.Conn) error {
+		err := send(ctx, c, uids, dest, &t)
 		if err != nil && c.Err() == nil && t.done && !t.moved && !t.keepCopies && t.uidValidity == dest.uidValidity {
 			t.undone = undo(ctx, c, dest, &t) == nil
 		}
@@ -111,9 +112,26 @@ func (s *Store) ends(op string, from, to mailbox.ID) (src, dst *box, err error) 
 	return src, dst, nil
 }
 
-// moveByCopy moves messages from the selected mailbox to the mailbox with this name, without MOVE.
-func moveByCopy(ctx context.Context, acc *openAccount, c *conn.Conn, uids imap.UIDSet, name string, out *transferred) error {
-	if !acc.can(imap.CapUIDPlus) {
+// sendCopy is the sendFunc of Copy. It uses as few commands as possible.
+func sendCopy(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, out *transferred) error {
+	uids, err := joined(ctx, c, uids)
+	if err != nil {
+		return err
+	}
+	return sendInPieces(ctx, c, uids, conn.Copy{Mailbox: dest.name}, out)
+}
+
+// sendMove is the sendFunc of Move. A partial result is allowed (RFC 6851 §3.3).
+func sendMove(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, out *transferred) error {
+	if !dest.account.can(imap.CapMove) {
+		return moveByCopy(ctx, c, uids, dest, out)
+	}
+	return sendInPieces(ctx, c, uids, conn.Copy{Mailbox: dest.name, Move: true}, out)
+}
+
+// moveByCopy is sendMove for a server without MOVE.
+func moveByCopy(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, out *transferred) error {
+	if !dest.account.can(imap.CapUIDPlus) {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "move", Text: "the server of this mailbox cannot move messages"}
 	}
 	// Find the existing messages first: messages that arrive after the COPY must not be removed.
@@ -121,19 +139,21 @@ func moveByCopy(ctx context.Context, acc *openAccount, c *conn.Conn, uids imap.U
 	if err != nil || len(there) == 0 {
 		return err
 	}
-	if err := copyAll(ctx, c, there, name, false, out); err != nil {
+	if err := sendCopy(ctx, c, there, dest, out); err != nil {
 		return err
 	}
 	if left := uidset.Subtract(there, uidset.Merge(slices.Clone(out.source))); len(left) > 0 && !out.keepCopies {
 		// Either they were expunged meanwhile, or the server has left them out. Then they must stay.
-		if left, _, err = present(ctx, c, left); err == nil && len(left) > 0 {
-			err = &mailbox.Error{Kind: mailbox.Unavailable, Op: "move", Text: "the server has not copied all messages"}
-		}
+		left, _, err = present(ctx, c, left)
 		if err != nil {
 			return err
 		}
+		if len(left) > 0 {
+			return &mailbox.Error{Kind: mailbox.Unavailable, Op: "move", Text: "the server has not copied all messages"}
+		}
 	}
-	if err = storeDeleted(ctx, c, there, imap.StoreFlagsAdd); err == nil {
+	err = storeDeleted(ctx, c, there, imap.StoreFlagsAdd)
+	if err == nil {
 		out.gone, err = uidExpunge(ctx, c, there, &out.moved)
 	}
 	if err != nil && !out.moved && c.Err() == nil {
@@ -170,21 +190,17 @@ func unmark(ctx context.Context, c *conn.Conn, uids, marked imap.UIDSet) bool {
 	return err == nil && len(uidset.Subtract(uids, there)) == 0 && len(uidset.Subtract(still, marked)) == 0
 }
 
-// copyAll sends COPY with as few commands as possible. If move is set, it sends MOVE, for which a
-// partial result is allowed (RFC 6851 §3.3).
-func copyAll(ctx context.Context, c *conn.Conn, uids imap.UIDSet, name string, move bool, out *transferred) (err error) {
-	if !move {
-		if uids, err = joined(ctx, c, uids); err != nil {
-			return err
-		}
-	}
+// sendInPieces sends a command like template for each piece of uids that fits into a line.
+func sendInPieces(ctx context.Context, c *conn.Conn, uids imap.UIDSet, template conn.Copy, out *transferred) error {
 	for set := range conn.Pieces(uids, maxSet) {
-		cmd := conn.Copy{UIDs: set, Mailbox: name, Move: move}
+		cmd := template
+		cmd.UIDs = set
 		err := c.Do(ctx, &cmd)
 		if err != nil && cmd.UIDValidity == 0 {
 			return err
 		}
-		out.done, out.moved, out.gone = true, move, append(out.gone, cmd.Gone.Gone...)
+		out.done, out.moved = true, cmd.Move
+		out.gone = append(out.gone, cmd.Gone.Gone...)
 		wrong := uidset.Count(cmd.Source) != uidset.Count(cmd.Dest) || !areNew(cmd.Dest, cmd.UIDValidity, out.before) ||
 			len(uidset.Subtract(uidset.Merge(slices.Clone(cmd.Source)), set)) > 0
 		out.unsure = out.unsure || wrong

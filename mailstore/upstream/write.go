@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -72,7 +73,8 @@ func (s *Store) change(ctx context.Context, b *box, op string, upTo imap.UID, f 
 			// on the connection, so send a NOOP. Send it alone: if another command followed in the
 			// same write, Dovecot would look for new messages only after that command.
 			seen := b.counted()
-			if err = l.Do(ctx, &conn.Noop{}); err == nil {
+			err = l.Do(ctx, &conn.Noop{})
+			if err == nil {
 				l.Seen = seen
 			}
 		}
@@ -99,11 +101,22 @@ func (b *box) counted() mailbox.ModSeq {
 	return 0
 }
 
+// confirmTimeout limits the wait for the effects of a write that the server has acknowledged. Clients
+// give up after a minute or two without an answer, and would then repeat the write.
+const confirmTimeout = 30 * time.Second
+
 // lookAfterWrite returns the Change that the mailbox's leader finds after a write. written is
-// nil if the changed messages are not known. If the leader does
-// not answer in time, lookAfterWrite returns nil, and sessions get the changes later.
+// nil if the changed messages are not known. If the server fails or confirmTimeout passes,
+// lookAfterWrite returns nil, and sessions get the changes later.
 func (s *Store) lookAfterWrite(ctx context.Context, b *box, written imap.UIDSet) *mailbox.Change {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
 	c, err := s.look(ctx, b, written)
+	if err != nil { // the server is slow, or the leader is being replaced
+		var at progress
+		at, err = s.poll(ctx, b)
+		c = b.hint(at)
+	}
 	if err != nil {
 		s.o.Log.Debug().Err(err).Str("user", b.account.Name()).Str("mailbox", b.name).Msg("the mailbox's leader has not confirmed a write in time")
 		return nil
@@ -121,7 +134,7 @@ func (s *Store) lookSoon(b *box, written imap.UIDSet) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if !s.closed {
-			s.watchers.Go(func() { s.lookAfterWrite(context.Background(), b, written) })
+			s.watchers.Go(func() { _, _ = s.look(context.Background(), b, written) }) // else the next poll finds them
 		}
 	default:
 		if w := b.currentWatcher(); w != nil {

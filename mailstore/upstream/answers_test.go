@@ -1,0 +1,266 @@
+package upstream_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/starling-mail/starling/mailstore/upstream"
+)
+
+// A link is the network between the nodes and the server of a site. Tests change it at any time.
+type link struct {
+	mu      sync.Mutex
+	delay   time.Duration       // of each command
+	rewrite func(string) string // changes responses; nil: none
+	last    string              // the server goes down after a response with this text
+	down    bool
+}
+
+var errDown = errors.New("the server is down")
+
+func (l *link) set(change func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	change()
+}
+
+// install puts the link in front of the server.
+func (l *link) install(o *upstream.ServerOptions) {
+	connect := o.Dialer.Connect
+	o.Dialer.Connect = func(ctx context.Context, network, address string) (net.Conn, error) {
+		l.mu.Lock()
+		down := l.down
+		l.mu.Unlock()
+		if down {
+			return nil, errDown
+		}
+		c, err := connect(ctx, network, address)
+		return &linkConn{Conn: c, link: l}, err
+	}
+}
+
+type linkConn struct {
+	net.Conn
+	link   *link
+	unread string
+}
+
+func (c *linkConn) Write(p []byte) (int, error) {
+	c.link.mu.Lock()
+	delay, down := c.link.delay, c.link.down
+	c.link.mu.Unlock()
+	if down {
+		return 0, errDown
+	}
+	if delay > 0 {
+		data := append([]byte(nil), p...)
+		time.AfterFunc(delay, func() { c.Conn.Write(data) })
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+func (c *linkConn) Read(p []byte) (int, error) {
+	for c.unread == "" {
+		n, err := c.Conn.Read(p)
+		if err != nil {
+			return 0, err
+		}
+		if !c.pass(string(p[:n])) {
+			return 0, errDown
+		}
+	}
+	n := copy(p, c.unread)
+	c.unread = c.unread[n:]
+	return n, nil
+}
+
+// pass makes responses readable, unless the server is down.
+func (c *linkConn) pass(responses string) bool {
+	l := c.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.down {
+		return false
+	}
+	if l.rewrite != nil {
+		responses = l.rewrite(responses)
+	}
+	c.unread = responses
+	l.down = l.last != "" && strings.Contains(responses, l.last)
+	return true
+}
+
+// behindLink runs f on two nodes, in front of a server with and without QRESYNC.
+func behindLink(t *testing.T, f func(s *site, l *link)) {
+	for _, hidden := range []string{"", "QRESYNC"} {
+		t.Run("without "+hidden, func(t *testing.T) {
+			l := new(link)
+			onSite(t, 2, l.install, func(s *site) {
+				s.hidden = hidden
+				f(s, l)
+				l.set(func() { l.delay = 0 })
+				elapse(time.Minute) // until delayed commands have arrived
+			})
+		})
+	}
+}
+
+// refused runs a command that must get NO with the given text.
+func (c *siteClient) refused(command, want string) {
+	c.t.Helper()
+	if answer := c.run(command); !strings.Contains(answer, fmt.Sprintf("t%d NO %s", c.tags, want)) {
+		c.t.Errorf("%.40q: answer %q, want NO %s", command, answer, want)
+	}
+}
+
+// TestAcknowledgedWriteGetsOK: the server goes down right after its OK. The client gets OK too, and
+// no later command claims to have worked on the new message before it can.
+func TestAcknowledgedWriteGetsOK(t *testing.T) {
+	for _, write := range []struct{ command, acknowledgement string }{
+		{appendTo("INBOX", "second"), "OK [APPENDUID"},
+		{"UID COPY 1 INBOX", "OK [COPYUID"},
+	} {
+		behindLink(t, func(s *site, l *link) {
+			c := s.client(0, "secret", appendTo("INBOX", "first"), "SELECT INBOX")
+			elapse(time.Second)
+			l.set(func() { l.last = write.acknowledgement })
+			c.ok(write.command, write.acknowledgement)
+			c.refused(`UID STORE 2 +FLAGS (\Flagged)`, "[UNAVAILABLE]")
+			c.refused("UID FETCH 2 (FLAGS)", "[UNAVAILABLE]")
+			c.refused("NOOP", "[UNAVAILABLE]")
+			l.set(func() { l.last, l.down = "", false })
+			elapse(time.Minute)
+			c.ok(`UID STORE 2 +FLAGS (\Flagged)`, "* 2 EXISTS", `\Flagged`)
+		})
+	}
+}
+
+// TestAcknowledgedCreateGetsOK: the answer to the STATUS behind CREATE does not matter.
+func TestAcknowledgedCreateGetsOK(t *testing.T) {
+	behindLink(t, func(s *site, l *link) {
+		c := s.client(0, "secret")
+		l.set(func() {
+			l.last = "CREATE completed"
+			l.rewrite = func(responses string) string { return strings.SplitAfter(responses, "CREATE completed\r\n")[0] }
+		})
+		c.ok("CREATE Work")
+	})
+}
+
+// TestSlowServer: each command has its effects and reports them, on the leader and on another node.
+func TestSlowServer(t *testing.T) {
+	for _, delay := range []time.Duration{700 * time.Millisecond, 3 * time.Second} {
+		behindLink(t, func(s *site, l *link) {
+			clients := []*siteClient{s.client(0, "secret"), s.client(1, "secret")}
+			l.set(func() { l.delay = delay })
+			for _, c := range clients {
+				c.ok("SELECT INBOX")
+			}
+			for i, c := range clients {
+				c.ok("NOOP")
+				c.ok(appendTo("INBOX", "draft"), "* 1 EXISTS")
+				c.ok(fmt.Sprintf(`UID STORE %d +FLAGS (\Deleted)`, i+1), `\Deleted`)
+				c.ok("EXPUNGE", "* 1 EXPUNGE")
+			}
+		})
+	}
+}
+
+// TestNoopWaitsForSlowServer: NOOP shows new mail as long as the server answers within its timeout.
+func TestNoopWaitsForSlowServer(t *testing.T) {
+	behindLink(t, func(s *site, l *link) {
+		clients := []*siteClient{s.client(0, "secret", "SELECT INBOX"), s.client(1, "secret", "SELECT INBOX")}
+		elapse(time.Second)
+		l.set(func() { l.delay = 14 * time.Second })
+		for i, c := range clients {
+			s.direct().ok(appendTo("INBOX", "new"))
+			c.ok("NOOP", fmt.Sprintf("* %d EXISTS", i+1))
+		}
+	})
+}
+
+// TestExpungeCoversEarlierChanges: EXPUNGE removes messages that the client has not heard of, and
+// reports the changes of others, even if IDLE reports nothing.
+func TestExpungeCoversEarlierChanges(t *testing.T) {
+	forEachServer(t, nil, func(s *site) {
+		s.silent = true
+		direct := s.direct()
+		direct.ok("SELECT INBOX")
+		clients := []*siteClient{s.client(0, "secret", "SELECT INBOX"), s.client(1, "secret", "SELECT INBOX")}
+		for _, c := range clients {
+			direct.ok(appendTo("INBOX", "old"))
+			c.ok("NOOP", "* 1 EXISTS")
+			c.ok("EXPUNGE")
+			direct.ok(`STORE 1 +FLAGS (\Deleted)`)
+			direct.ok("EXPUNGE")
+			c.ok("EXPUNGE", "* 1 EXPUNGE")
+			direct.ok(appendTo(`INBOX (\Deleted)`, "untold"))
+			c.ok("EXPUNGE")
+			direct.ok("STATUS INBOX (MESSAGES)", "MESSAGES 0")
+			direct.ok("NOOP")
+		}
+	})
+}
+
+// TestAppendLimitOfProxy: the lower of the node's and the server's limit applies.
+func TestAppendLimitOfProxy(t *testing.T) {
+	const own = "APPENDLIMIT=67108864"
+	for announced, want := range map[string]string{"X-NONE": own, "APPENDLIMIT": own, "APPENDLIMIT=4000000000": own, "APPENDLIMIT=1000": "APPENDLIMIT=1000"} {
+		l := &link{rewrite: strings.NewReplacer(own, announced).Replace}
+		onSite(t, 1, l.install, func(s *site) {
+			c := s.client(0, "secret")
+			c.ok("CAPABILITY", want)
+			c.refused("APPEND INBOX {67108865}", "[TOOBIG]")
+		})
+	}
+}
+
+// TestLoginKeepsRefusal: the client gets the server's words.
+func TestLoginKeepsRefusal(t *testing.T) {
+	for _, refusal := range []string{"[AUTHORIZATIONFAILED] Create a mailbox first", "[LIMIT] Too many logins, wait an hour"} {
+		l := &link{rewrite: strings.NewReplacer("[AUTHENTICATIONFAILED] wrong user name or password", refusal).Replace}
+		onSite(t, 1, l.install, func(s *site) {
+			s.open(s.nodes[0].ln).refused("LOGIN ada other", refusal)
+		})
+	}
+}
+
+// TestEmptyFolder: an empty name with \Noselect is listed, and can be deleted.
+func TestEmptyFolder(t *testing.T) {
+	for _, spelling := range []string{"Projects", "Projects/"} {
+		l := new(link)
+		onSite(t, 1, l.install, func(s *site) {
+			c, direct := s.client(0, "secret"), s.direct()
+			direct.ok("CREATE Projects")
+			l.set(func() {
+				l.rewrite = func(responses string) (out string) {
+					for line := range strings.Lines(responses) {
+						switch tag, _, _ := strings.Cut(line, " "); {
+						case strings.HasPrefix(line, "* LIST") && strings.Contains(line, "Projects"):
+							out += `* LIST (\Noselect) "/" ` + spelling + "\r\n" + `* LIST (\NonExistent) "/" Gone` + "\r\n"
+						case strings.HasPrefix(line, "* STATUS"):
+						case strings.Contains(line, "OK STATUS"):
+							out += tag + " NO [NONEXISTENT] not selectable\r\n"
+						default:
+							out += line
+						}
+					}
+					return out
+				}
+			})
+			answer := c.ok(`LIST () "" *`, `(\Noselect \HasNoChildren) "/" "Projects"`)
+			if strings.Contains(answer, "Gone") {
+				s.Errorf("a name that does not exist is listed: %q", answer)
+			}
+			c.ok("DELETE Projects")
+			direct.refused("STATUS Projects (MESSAGES)", "[NONEXISTENT]")
+		})
+	}
+}
