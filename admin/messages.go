@@ -50,11 +50,12 @@ func serveDeliver(s *Service, _ *handler, w http.ResponseWriter, r *http.Request
 
 func (m *mail) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (io.ReadCloser, error) {
 	if m.s.server != nil {
-		resp, err := m.s.server.do(ctx, "GET", fmt.Sprintf("/v1/mailboxes/%s/messages/%d", box, uid), "", nil)
+		path := fmt.Sprintf("/v1/mailboxes/%s/messages/%d", box, uid)
+		resp, err := m.s.server.do(ctx, "GET", path, "", nil)
 		if err != nil {
 			return nil, err
 		}
-		return resp.Body, nil
+		return &remoteBody{ReadCloser: resp.Body, ctx: ctx, server: m.s.server, path: path}, nil
 	}
 	body, err := m.s.Store.Body(ctx, box, uid)
 	if err != nil {
@@ -66,6 +67,31 @@ func (m *mail) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (io.ReadC
 	}{io.NewSectionReader(body, 0, body.Size()), body}, nil
 }
 
+// A remoteBody is a message that the running server sends. If the server cannot read the message to
+// its end, it can only cut off the answer.
+type remoteBody struct {
+	io.ReadCloser
+	ctx    context.Context
+	server *server
+	path   string
+}
+
+// Read asks the server for the reason if the answer is cut off.
+func (b *remoteBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err == nil || err == io.EOF {
+		return n, err
+	}
+	resp, reason := b.server.do(b.ctx, "GET", b.path+"?verify", "", nil)
+	if reason != nil {
+		return n, reason
+	}
+	resp.Body.Close()
+	return n, fmt.Errorf("%w: %w", errCutOff, err)
+}
+
+// serveBody sends a message. With the parameter verify, it first reads the whole message, so that
+// it can still answer with an error.
 func serveBody(s *Service, _ *handler, w http.ResponseWriter, r *http.Request) {
 	box, err := mailbox.ParseID(r.PathValue("box"))
 	uid, err2 := strconv.ParseUint(r.PathValue("uid"), 10, 32)
@@ -79,6 +105,12 @@ func serveBody(s *Service, _ *handler, w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer body.Close()
+	if r.URL.Query().Has("verify") {
+		if _, err := io.Copy(io.Discard, io.NewSectionReader(body, 0, body.Size())); err != nil {
+			writeError(w, err)
+			return
+		}
+	}
 	w.Header().Set("Content-Type", "message/rfc822")
 	w.Header().Set("Content-Length", strconv.FormatInt(body.Size(), 10))
 	io.Copy(w, io.NewSectionReader(body, 0, body.Size())) // the client notices the missing bytes by the length
@@ -102,7 +134,7 @@ func (m *mail) Append(ctx context.Context, box mailbox.ID, messages iter.Seq2[tr
 		if err != nil {
 			return nil, err
 		}
-		batch = append(batch, mailstore.Incoming{Draft: draft, Flags: msg.Flags, Received: msg.Received, UID: msg.UID})
+		batch = append(batch, mailstore.Incoming{Draft: draft, Flags: msg.Flags, Received: msg.Received, Saved: msg.Saved, UID: msg.UID})
 	}
 	if len(batch) == 0 {
 		return nil, nil
@@ -124,6 +156,7 @@ type appendPart struct {
 	Flags    mailbox.Flags `json:"flags"`
 	Received time.Time     `json:"received"`
 	UID      imap.UID      `json:"uid,omitempty"`
+	Saved    time.Time     `json:"saved,omitzero"`
 }
 
 func serveAppend(s *Service, _ *handler, w http.ResponseWriter, r *http.Request) {
@@ -157,7 +190,7 @@ func partMessages(parts *multipart.Reader) iter.Seq2[transfer.Message, error] {
 				yield(transfer.Message{}, badRequest(fmt.Errorf("%s: %w", partField, err)))
 				return
 			}
-			if !yield(transfer.Message{Flags: p.Flags, Received: p.Received, UID: p.UID, Body: part}, nil) {
+			if !yield(transfer.Message{Flags: p.Flags, Received: p.Received, Saved: p.Saved, UID: p.UID, Body: part}, nil) {
 				return
 			}
 		}
@@ -200,7 +233,7 @@ func writeParts(form *multipart.Writer, messages iter.Seq2[transfer.Message, err
 		if err != nil {
 			return err
 		}
-		meta, err := json.Marshal(appendPart{msg.Flags, msg.Received, msg.UID})
+		meta, err := json.Marshal(appendPart{msg.Flags, msg.Received, msg.UID, msg.Saved})
 		if err != nil {
 			return err
 		}

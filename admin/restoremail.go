@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"iter"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -12,7 +11,6 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/transfer"
 )
 
 // restoreFromBackup does the work w, a MailRestore, with a backup. It restores only messages that
@@ -119,12 +117,16 @@ func (r *restorer) restore(ctx context.Context, x MailReport) (n int, found []Ma
 	if err := to.find(ctx, r.to); err != nil {
 		return 0, nil, leftOut, err
 	}
-	rows := make([]transfer.Row, len(lost))
+	rows := make([]mailstore.Row, len(lost))
 	for i, m := range lost {
-		rows[i] = transfer.Row{UID: m.UID, Flags: mailbox.NewFlags(m.Flags...), Received: m.Received, Size: m.Size}
+		rows[i] = mailstore.Row{UID: m.UID, Flags: mailbox.NewFlags(m.Flags...), Received: m.Received, Size: m.Size}
 		rows[i].Flags.System &^= mailbox.Deleted // otherwise the mail program may delete the message again
 	}
-	n, err = appendFrom(ctx, mailIn(r.from), mailIn(r.to), box, to.id, rows, false)
+	copier := mailboxCopier{from: mailIn(r.from), to: mailIn(r.to), source: box, dest: to.id, name: x.Mailbox, damage: new(mailstore.Damage)}
+	n, err = copier.copy(ctx, rows)
+	if err == nil {
+		err = damagedInBackup("restore mail", copier.damage)
+	}
 	return n, nil, leftOut, err
 }
 
@@ -220,49 +222,4 @@ func countCopies(ctx context.Context, store mailstore.Store, boxes []mailstore.I
 		}
 	}
 	return all, nil
-}
-
-// Limits of the messages that appendFrom appends in one transaction.
-const (
-	appendMessages = 200
-	appendBytes    = 16 << 20
-)
-
-// appendFrom appends messages of another store, and returns how many were appended. If keepUIDs is
-// set, they keep their UIDs.
-func appendFrom(ctx context.Context, from, to *mail, source, dest mailbox.ID, messages []transfer.Row, keepUIDs bool) (n int, err error) {
-	for n < len(messages) {
-		end, size := n, int64(0)
-		for end < len(messages) && end-n < appendMessages && (end == n || size+messages[end].Size <= appendBytes) {
-			size += messages[end].Size
-			end++
-		}
-		if _, err := to.Append(ctx, dest, readFrom(ctx, from, source, messages[n:end], keepUIDs)); err != nil {
-			return n, err
-		}
-		n = end
-	}
-	return n, nil
-}
-
-// readFrom reads messages of a mailbox, for transfer.Store.Append.
-func readFrom(ctx context.Context, from *mail, box mailbox.ID, messages []transfer.Row, keepUIDs bool) iter.Seq2[transfer.Message, error] {
-	return func(yield func(transfer.Message, error) bool) {
-		for _, row := range messages {
-			body, err := from.Body(ctx, box, row.UID)
-			if err != nil {
-				yield(transfer.Message{}, err)
-				return
-			}
-			m := transfer.Message{Flags: row.Flags, Received: row.Received, Body: body}
-			if keepUIDs {
-				m.UID = row.UID
-			}
-			more := yield(m, nil)
-			body.Close()
-			if !more {
-				return
-			}
-		}
-	}
 }

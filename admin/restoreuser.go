@@ -11,12 +11,12 @@ import (
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/transfer"
 )
 
 // RestoreUserFrom restores a user who no longer exists, with mail, passwords, quota and rights. The
 // user is disabled until everything is restored, so that new mail waits in the queue of the mail
-// server. After an error the user is removed again.
+// server. After an error the user is removed again, unless only single messages are damaged in the
+// backup: then the error, of kind Corrupt, names them.
 type RestoreUserFrom struct {
 	Folder string    `json:"folder" log:"name"` // an absolute path on the server's machine
 	At     time.Time `json:"at,omitzero"`       // use the last backup made at this time or before it; zero: the newest one
@@ -60,7 +60,10 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 		return User{}, errors.Join(err, s.Store.RemoveUser(context.WithoutCancel(ctx), u.Name))
 	}
 	u.Disabled = old.Disabled
-	return publicUser(u), s.Store.UpdateUser(ctx, u.Name, mailbox.UserChange{Disabled: &old.Disabled})
+	if err := s.Store.UpdateUser(ctx, u.Name, mailbox.UserChange{Disabled: &old.Disabled}); err != nil {
+		return User{}, err
+	}
+	return publicUser(u), damagedInBackup(op, &r.damage)
 }
 
 // A userRestorer restores one account from a backup.
@@ -68,6 +71,7 @@ type userRestorer struct {
 	from, to mailstore.Store
 	old, new mailbox.User
 	boxes    map[mailbox.ID]mailbox.ID // the new ID of each mailbox, by the old one
+	damage   mailstore.Damage
 }
 
 func (r *userRestorer) run(ctx context.Context) error {
@@ -128,17 +132,20 @@ func (r *userRestorer) mailbox(ctx context.Context, b mailstore.Info) error {
 	if err := to.AdoptUIDs(ctx, made.ID, b.UIDValidity, 1); err != nil {
 		return err
 	}
-	var batch []transfer.Row
+	copier := mailboxCopier{from: from, to: to, source: b.ID, dest: made.ID, name: b.Name, exact: true, damage: &r.damage}
+	var batch []mailstore.Row
 	flush := func() error {
-		_, err := appendFrom(ctx, from, to, b.ID, made.ID, batch, true)
+		_, err := copier.copy(ctx, batch)
 		batch = batch[:0]
 		return err
 	}
-	for row, err := range from.Rows(ctx, b.ID, 1) {
+	const fields = mailstore.FieldFlags | mailstore.FieldReceived | mailstore.FieldSize | mailstore.FieldSaved
+	for row, err := range rowsOf(ctx, r.from, b.ID, uidsFrom(1), fields) {
 		if err != nil {
 			return err
 		}
-		if batch = append(batch, row); len(batch) == appendMessages {
+		batch = append(batch, *row)
+		if len(batch) == appendMessages {
 			if err := flush(); err != nil {
 				return err
 			}

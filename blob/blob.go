@@ -57,16 +57,36 @@ type Store interface {
 	List(ctx context.Context) iter.Seq2[Info, error]
 }
 
-// Copy stores the blob id of the Store from under the ID newID in the Store to, and returns its size.
+// Copy stores the blob id of the Store from under the ID newID in the Store to, and returns its
+// size. If the original cannot be opened or read, the error is a *SourceError.
 func Copy(ctx context.Context, to Store, newID ID, from Store, id ID) (int64, error) {
 	b, err := from.Open(ctx, id)
 	if err != nil {
-		return 0, err
+		return 0, &SourceError{err}
 	}
 	defer b.Close()
-	n, err := to.Put(ctx, newID, io.NewSectionReader(b, 0, b.Size()))
+	n, err := to.Put(ctx, newID, source{io.NewSectionReader(b, 0, b.Size())})
 	if err == nil && n != b.Size() {
-		err = fmt.Errorf("blob %s has %d bytes, but only %d were read", id, b.Size(), n)
+		err = &SourceError{fmt.Errorf("blob %s has %d bytes, but only %d were read", id, b.Size(), n)}
+	}
+	return n, err
+}
+
+// A SourceError is an error of Copy that concerns the original, not the destination.
+type SourceError struct{ Err error }
+
+func (e *SourceError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *SourceError) Unwrap() error { return e.Err }
+
+// A source reads the original of a Copy, and marks its errors.
+type source struct{ r io.Reader }
+
+func (s source) Read(p []byte) (int, error) {
+	n, err := s.r.Read(p)
+	if err != nil && err != io.EOF {
+		return n, &SourceError{err}
 	}
 	return n, err
 }

@@ -104,8 +104,8 @@ func fieldsFor(items *wire.FetchItems) mailstore.Fields {
 	return f
 }
 
-// maxFailures is the number of unreadable messages after which a FETCH or SEARCH ends. SEARCH does
-// not count corrupt messages.
+// maxFailures is the number of unreadable messages after which a FETCH or SEARCH ends. Corrupt
+// messages do not end them.
 const maxFailures = 16
 
 // A fetcher carries out one FETCH.
@@ -180,9 +180,12 @@ func (f *fetcher) stored(uids imap.UIDSet) error {
 			return err
 		default:
 			// If one message is unreadable, continue with the others.
-			f.log(f.srv.opts.Log.Error()).Err(err).Str("mailbox", f.session.name).Uint32("uid", uint32(r.UID)).Msg("message cannot be fetched")
 			f.failed = err
-			if f.failures++; f.failures >= maxFailures {
+			f.failures++
+			if f.failures <= maxFailures {
+				f.log(f.srv.opts.Log.Error()).Err(err).Str("mailbox", f.session.name).Uint32("uid", uint32(r.UID)).Msg("message cannot be fetched")
+			}
+			if f.failures >= maxFailures && mailbox.KindOf(err) != mailbox.Corrupt {
 				return err
 			}
 		}
@@ -238,7 +241,8 @@ func (f *fetcher) message(n uint32, r *mailstore.Row, nowSeen bool) error {
 	if items.Envelope && len(r.Envelope) == 0 {
 		return &mailbox.Error{Kind: mailbox.Corrupt, Op: "fetch", Err: message.ErrCorrupt}
 	}
-	sections := sectionWriter{conn: f.conn}
+	sections := sectionWriter{conn: f.conn, key: f.bodyKey()}
+	sections.key.uid = r.UID
 	if len(items.Sections) > 0 {
 		var err error
 		if sections.body, err = openBody(f.ctx(), f.srv.opts.Store, f.session.box, r); err != nil {
@@ -251,6 +255,12 @@ func (f *fetcher) message(n uint32, r *mailstore.Row, nowSeen bool) error {
 				return err
 			}
 			sections.pieces = append(sections.pieces, p)
+		}
+		if len(r.Body) == 0 { // otherwise the whole message is in memory
+			if err := sections.prefetch(); err != nil {
+				return err
+			}
+			defer sections.release()
 		}
 	}
 	f.begin(&tracker.FlagRow{Number: n, UID: r.UID, Flags: r.Flags, ModSeq: r.ModSeq}, nowSeen)

@@ -3,14 +3,12 @@ package imapserver
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/message"
 )
@@ -22,6 +20,9 @@ type sectionWriter struct {
 	body   mailstore.Body
 	pieces []piece
 	held   int // bytes of header fields in pieces
+
+	key        bodyKey       // of the message
+	prefetched *bytes.Buffer // see prefetch
 }
 
 // maxHeld limits how many bytes of header fields are in memory for one message.
@@ -143,11 +144,6 @@ func clip(partial *imap.SectionPartial, size int64) (from, n int64) {
 	return from, min(partial.Size, size-from)
 }
 
-// unreadable is the error for an existing message whose bytes cannot be read.
-func unreadable(err error) error {
-	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "read message", Err: err}
-}
-
 // write appends the sections to the response in progress.
 func (w *sectionWriter) write() error {
 	for i := range w.pieces {
@@ -159,7 +155,11 @@ func (w *sectionWriter) write() error {
 			w.enc.FetchSectionNIL(p.section)
 		default:
 			w.enc.FetchSectionLiteral(p.section, p.size, p.binary)
-			if err := w.copyLiteral(p.data, p.size, p.noNUL); err != nil {
+			err := w.copyLiteral(p.data, p.size, p.noNUL)
+			if _, cut := errors.AsType[*cutShortError](err); cut {
+				w.srv.suspects.add(w.key)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -182,7 +182,7 @@ func (c *conn) copyLiteral(data io.Reader, size int64, noNUL bool) error {
 		if _, err := io.ReadFull(data, chunk); err != nil {
 			c.enc.Buf = c.enc.Buf[:start]
 			c.log(c.srv.opts.Log.Error()).Err(err).Msg("message body cannot be read completely")
-			return &clientError{fmt.Errorf("message cut short: %w", err)}
+			return &clientError{&cutShortError{err}}
 		}
 		if noNUL {
 			// An ordinary literal must not contain NUL (RFC 9051 §9, CHAR8). BINARY returns the

@@ -21,25 +21,27 @@ import (
 
 // A Server serves IMAP clients. One process may run several Servers.
 type Server struct {
-	opts        Options
-	settings    atomic.Pointer[Settings]
-	lot         *park.Lot
-	door        *door.Door
-	counters    *counters
-	slow        slowCommands
-	logLimiter  seldom.Lines
-	userChanges *userChanges
-	seed        maphash.Seed  // of passwordSeal
-	name        string        // random; all login IDs begin with it
-	logins      atomic.Uint64 // number of the last login
-	agents      atomic.Bool   // an administrator has logged in for a user
-	bufferPool  sync.Pool     // of *connBuffers
-	bodies      bodyCache
-	guests      guests // connections that have selected mailboxes of other users
-	followers   guests // connections that follow mailboxes by NOTIFY: new rights may concern them
-	deflate     *stream.Deflate
-	sorted      sorting.Cache
-	sorting     sortQueue
+	opts         Options
+	settings     atomic.Pointer[Settings]
+	lot          *park.Lot
+	door         *door.Door
+	counters     *counters
+	slow         slowCommands
+	logLimiter   seldom.Lines
+	userChanges  *userChanges
+	seed         maphash.Seed  // of passwordSeal
+	name         string        // random; all login IDs begin with it
+	logins       atomic.Uint64 // number of the last login
+	agents       atomic.Bool   // an administrator has logged in for a user
+	bufferPool   sync.Pool     // of *connBuffers
+	prefetchPool sync.Pool     // of *bytes.Buffer, see sectionWriter.prefetch
+	bodies       bodyCache
+	suspects     suspectSet
+	guests       guests // connections that have selected mailboxes of other users
+	followers    guests // connections that follow mailboxes by NOTIFY: new rights may concern them
+	deflate      *stream.Deflate
+	sorted       sorting.Cache
+	sorting      sortQueue
 	// appending is the memory of messages that are waiting for the others of their APPEND.
 	appending atomic.Int64
 	// searchWorkers counts the goroutines that help connections with SEARCH.

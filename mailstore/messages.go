@@ -29,6 +29,9 @@ type Incoming struct {
 	// UID is the UID that an import requests, or 0 for the next UID. Requested UIDs must be in
 	// ascending order, and not below UIDNEXT.
 	UID imap.UID
+	// Saved is the SAVEDATE (RFC 8514) of a message that is restored with its mailbox. Zero: now.
+	// Upstreams ignore it.
+	Saved time.Time
 }
 
 // Appended is the outcome of Append.

@@ -55,7 +55,9 @@ type Backup struct {
 	Size    int64     `json:"size"`    // bytes of the database
 	Written int64     `json:"written"` // bytes that the folder did not have yet: of the database, and of large messages
 	Kept    int       `json:"kept"`    // backups in the folder
-	Missing int       `json:"missing"` // large messages that the store has lost, see Checker
+	Missing int       `json:"missing"` // blobs of large messages that are missing, unreadable or damaged in the store
+	// Lost names the messages of the Missing blobs. It is nil if there are none.
+	Lost *Damage `json:"lost,omitempty"`
 	// Damaged means that earlier backups in the folder are damaged.
 	Damaged bool `json:"damaged,omitempty"`
 }
@@ -80,6 +82,8 @@ type MoveReport struct {
 	Bytes   int64         // copied since the previous report
 	Done    bool          // the account is on its new shard
 	Paused  time.Duration // how long writers had to wait at the end; 0 if the account was already on that shard
+	// Damaged names a message that is missing or damaged, and its fault. It is moved as it is.
+	Damaged string `json:",omitempty"`
 }
 
 // An AccountMover moves accounts between the databases of a store, the shards. Each shard keeps some

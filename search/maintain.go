@@ -160,6 +160,11 @@ func (m *Maintainer) verifyBlock(ctx context.Context, box mailbox.ID, b mailstor
 			break
 		}
 	}
+	for _, f := range u.failed {
+		if !head.Any.Contains(f.uid) { // otherwise the index already says that it lacks the text
+			return fmt.Sprintf("the message with UID %d can no longer be read: %v", f.uid, f.err), nil
+		}
+	}
 	if len(missing) == 0 {
 		return "", nil
 	}

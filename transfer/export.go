@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,9 @@ import (
 //
 // As usual in Maildirs, lines end in LF instead of CRLF. If Import could not restore a message
 // exactly from this form, its line ends stay unchanged.
+//
+// A damaged message does not stop the export. It is named in a warning and counted in
+// Result.Failed. If all its bytes can still be read, it is written nevertheless.
 func Export(ctx context.Context, store Store, folder string, total func(bytes int64), w Watcher) (Result, error) {
 	var result Result
 	if entries, err := os.ReadDir(folder); err == nil && len(entries) > 0 {
@@ -79,29 +83,44 @@ func (ex *exporter) folder(ctx context.Context, info mailstore.Info, path string
 	uids := bufio.NewWriter(list)
 	fmt.Fprintf(uids, "3 V%d N%d\n", info.UIDValidity, info.Counts.UIDNext) // see readUIDList
 	var keywords keywordTable
+	listed := 0
 	for row, err := range ex.store.Rows(ctx, info.ID, 1) {
+		if mailbox.KindOf(err) == mailbox.Corrupt {
+			ex.watch.warn("%s: not exported after its first %d messages: %v", info.Name, listed, err)
+			ex.result.Failed += max(int(info.Counts.Messages)-listed, 1)
+			break
+		}
 		if err != nil {
 			return err
 		}
 		if row.UID >= info.Counts.UIDNext {
 			break
 		}
+		listed++
 		// In the file name, W is the size with CRLF line ends, even if the lines in the file end in
 		// LF. Dovecot relies on this.
 		base := fmt.Sprintf("%d.V%dU%d%sW=%d", row.Received.Unix(), info.UIDValidity, row.UID, exportedMark, row.Size)
 		if _, offset := row.Received.Zone(); offset != 0 {
 			base += exportedZone + row.Received.Format("-0700")
 		}
-		err := ex.message(ctx, info.ID, row, path, base, base+":"+keywords.info(row.Flags))
-		if mailbox.KindOf(err) == mailbox.Expunged {
+		intact, err := ex.message(ctx, info.ID, row, path, base, base+":"+keywords.info(row.Flags))
+		ex.watch.progress(info.Name, row.Size)
+		switch {
+		case mailbox.KindOf(err) == mailbox.Expunged:
 			continue // expunged during the export
-		}
-		if err != nil {
+		case concernsOneMessage(err) && ctx.Err() == nil:
+			ex.watch.warn("%s: the message with UID %d cannot be read, and is not exported: %v", info.Name, row.UID, err)
+			ex.result.Failed++
+			continue
+		case err != nil:
 			return err
+		case intact:
+			ex.result.Messages++
+		default:
+			ex.watch.warn("%s: the message with UID %d is damaged, and is exported as it is: %s", info.Name, row.UID, base)
+			ex.result.Failed++
 		}
 		fmt.Fprintf(uids, "%d :%s\n", row.UID, base)
-		ex.result.Messages++
-		ex.watch.progress(info.Name, row.Size)
 	}
 	if len(keywords.lost) > 0 {
 		ex.watch.warn("%s: a Maildir can hold only %d keywords; these are lost: %s", info.Name, maildirKeywords, strings.Join(keywords.lost, " "))
@@ -112,42 +131,59 @@ func (ex *exporter) folder(ctx context.Context, info mailstore.Info, path string
 	return os.WriteFile(filepath.Join(path, keywordsFile), keywords.file(), 0o600)
 }
 
-// message writes a message to path/tmp/base, and then moves the file to path/cur/name.
-func (ex *exporter) message(ctx context.Context, box mailbox.ID, row Row, path, base, name string) error {
-	temporary := filepath.Join(path, "tmp", base)
-	exact, err := ex.write(ctx, box, row, temporary, true)
-	if err == nil && !exact {
-		_, err = ex.write(ctx, box, row, temporary, false)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(temporary))
-	}
-	if err := os.Chtimes(temporary, row.Received, row.Received); err != nil {
-		return err
-	}
-	return os.Rename(temporary, filepath.Join(path, "cur", name))
+// concernsOneMessage reports whether the store has failed to supply a message, but can probably
+// supply the others. Errors of the exported files and of the connection to the server are no
+// *mailbox.Error.
+func concernsOneMessage(err error) bool {
+	e, ok := errors.AsType[*mailbox.Error](err)
+	return ok && (e.Kind == mailbox.Corrupt || e.Kind == mailbox.Other)
 }
 
-// write writes the body of a message to a file. If lf is true, it converts CRLF to LF. The result
-// exact is true if a crlfReader can restore the original bytes.
-func (ex *exporter) write(ctx context.Context, box mailbox.ID, row Row, path string, lf bool) (exact bool, err error) {
+// message writes a message to path/tmp/base, and then moves the file to path/cur/name. The result
+// intact is false if the bytes differ from those that the store has received.
+func (ex *exporter) message(ctx context.Context, box mailbox.ID, row Row, path, base, name string) (intact bool, err error) {
+	temporary := filepath.Join(path, "tmp", base)
+	sum, exact, err := ex.write(ctx, box, row, temporary, true)
+	if err == nil && !exact {
+		sum, _, err = ex.write(ctx, box, row, temporary, false)
+	}
+	if err != nil {
+		_ = os.Remove(temporary) // it may not exist; readers of a Maildir ignore tmp
+		return false, err
+	}
+	if err := os.Chtimes(temporary, row.Received, row.Received); err != nil {
+		return false, err
+	}
+	intact = row.Sum == "" || row.Sum == sum
+	return intact, os.Rename(temporary, filepath.Join(path, "cur", name))
+}
+
+// write writes the body of a message to a file, and returns its Sum. If lf is true, it converts
+// CRLF to LF. The result exact is true if a crlfReader can restore the original bytes.
+func (ex *exporter) write(ctx context.Context, box mailbox.ID, row Row, path string, lf bool) (sum string, exact bool, err error) {
 	body, err := ex.store.Body(ctx, box, row.UID)
 	if err != nil {
-		return false, err
+		return "", false, err
 	}
 	defer body.Close()
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
-		return false, err
+		return "", false, err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	if !lf {
-		_, err = io.Copy(file, body)
-		return true, err
-	}
+	hash := sha256.New()
+	in := io.TeeReader(body, hash)
 	out := bufio.NewWriter(file)
-	exact, err = toLF(out, body)
-	return exact, errors.Join(err, out.Flush())
+	exact = true
+	if lf {
+		exact, err = toLF(out, in)
+	} else {
+		_, err = io.Copy(out, in)
+	}
+	if err != nil {
+		return "", false, err
+	}
+	return hashText(hash), exact, out.Flush()
 }
 
 // toLF copies r to w and converts CRLF to LF. The result exact is true if the opposite conversion
@@ -155,7 +191,10 @@ func (ex *exporter) write(ctx context.Context, box mailbox.ID, row Row, path str
 // before a CRLF, or if it begins like a compressed file.
 func toLF(w *bufio.Writer, r io.Reader) (exact bool, err error) {
 	in := bufio.NewReader(r)
-	head, _ := in.Peek(2)
+	head, err := in.Peek(2)
+	if err != nil && err != io.EOF {
+		return false, err
+	}
 	exact = string(head) != "\x1f\x8b"
 	var before, beforeThat byte
 	for {

@@ -49,6 +49,7 @@ type Message struct {
 	Received time.Time
 	UID      imap.UID // the desired UID; 0: the next free UID
 	Body     io.Reader
+	Saved    time.Time // SAVEDATE (RFC 8514); zero: now
 }
 
 // A Row describes a message in a Store.

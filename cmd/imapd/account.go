@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,29 +27,53 @@ The account stays in use, and clients notice nothing: UIDs and all other numbers
 that they know stay the same. At the end, when the copy is complete and verified,
 changes to the account wait for a moment, at most store.sharding.move_pause.
 
-After an interruption, give the same command again: it continues the copy.`,
+After an interruption, give the same command again: it continues the copy.
+
+Exit codes: 0 success; 1 failure; 2 wrong usage; 3 the account was moved, but it
+has missing or damaged messages (the command names them).`,
 		Example: `  imapd account move alice@example.org --to b`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if to == "" {
 				return &exitError{exitUsage, errors.New("--to is missing: name the shard to move the account to")}
 			}
-			bar := a.newProgress(0, "")
-			defer bar.finish()
-			var last mailstore.MoveReport
-			if err := each(a, admin.MoveAccount{User: args[0], To: to}, func(m mailstore.MoveReport) {
-				if last = m; m.Total > 0 {
-					bar.setTotal(m.Total)
-				}
-				bar.add(m.Mailbox, m.Bytes)
-			}); err != nil {
-				return err
-			}
-			return a.printf("%s is on shard %s; changes to the account waited %s at most\n", args[0], to, last.Paused.Round(time.Millisecond))
+			return a.moveAccount(args[0], to)
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "`shard` to move the account to")
 	return cmd
+}
+
+// moveAccount moves a user's account, with a progress bar.
+func (a *app) moveAccount(user, shard string) error {
+	bar := a.newProgress(0, "")
+	var paused time.Duration
+	var damage mailstore.Damage
+	err := each(a, admin.MoveAccount{User: user, To: shard}, func(m mailstore.MoveReport) {
+		switch {
+		case m.Done:
+			paused = m.Paused
+		case m.Damaged != "":
+			damage.Add(m.Damaged)
+		case m.Total > 0:
+			bar.setTotal(m.Total)
+		default:
+			bar.add(m.Mailbox, m.Bytes)
+		}
+	})
+	bar.finish()
+	if damage.Count() > 0 {
+		fmt.Fprintln(a.stderr, &damage)
+	}
+	if err != nil {
+		return err
+	}
+	err = a.printf("%s is on shard %s; changes to the account waited %s at most\n", user, shard, paused.Round(time.Millisecond))
+	if err == nil && damage.Count() > 0 {
+		return &exitError{exitFaults, fmt.Errorf(`the account had lost %s before the move: run "imapd check-store --deep"`,
+			countOf(damage.Count(), "message"))}
+	}
+	return err
 }
 
 // An accountPlace is a user in the output of "account where --json".

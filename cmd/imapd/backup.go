@@ -34,8 +34,8 @@ interrupted, the earlier ones stay intact.
 A running server writes the backup itself, so its user needs write access to FOLDER. Back up
 PostgreSQL with its own tools instead.
 
-Exit codes: 0 success; 1 failure; 2 wrong usage; 3 the backup is complete, but the store has lost
-messages ("imapd check-store" names them), or earlier backups in FOLDER are damaged.`,
+Exit codes: 0 success; 1 failure; 2 wrong usage; 3 the backup is complete, but large messages are
+missing or damaged in the store (the command names them), or earlier backups in FOLDER are damaged.`,
 		Example: `  imapd backup /backup/mail
   imapd backup list /backup/mail
   imapd backup verify /backup/mail --max-age 25h
@@ -63,6 +63,9 @@ messages ("imapd check-store" names them), or earlier backups in FOLDER are dama
 				fmt.Fprintf(a.stderr, "backup complete: the running server has an earlier version, and has copied the whole store to %s\n", folder)
 			default:
 				fmt.Fprintf(a.stderr, "backup complete: %s written, %s in %s\n", quota.FormatSize(done.Written), countOf(done.Kept, "backup"), folder)
+			}
+			if done.Lost != nil {
+				fmt.Fprintln(a.stderr, done.Lost)
 			}
 			if done.Missing > 0 {
 				return &exitError{exitFaults, fmt.Errorf(`the backup is complete, but the store has lost %s: run "imapd check-store"`, countOf(done.Missing, "message"))}
@@ -185,7 +188,10 @@ func (a *app) backupRestore() *cobra.Command {
 server, and replace its data folder by NEW-FOLDER.
 
 To restore only messages or a removed user, use "imapd mail restore --from FOLDER" or "imapd user
-restore --from FOLDER". The server then keeps running.`,
+restore --from FOLDER". The server then keeps running.
+
+Exit codes: 0 success; 1 failure; 2 wrong usage; 3 everything is restored except large messages
+that are missing or damaged in the backup (the command names them).`,
 		Example: `  imapd backup restore /backup/mail /var/lib/imapd-restored
   imapd backup restore /backup/mail /var/lib/imapd-restored --at "2026-06-01 14:30"`,
 		Args: cobra.ExactArgs(2),
@@ -196,6 +202,11 @@ restore --from FOLDER". The server then keeps running.`,
 			}
 			return a.withBackups(cmd, args[0], func(ctx context.Context, b node.BackupFolder) error {
 				made, err := b.Restore(ctx, t, args[1])
+				if damage, ok := errors.AsType[*mailstore.Damage](err); ok {
+					fmt.Fprintln(a.stderr, damage)
+					return &exitError{exitFaults, fmt.Errorf("the backup of %s is in %s, but it has lost %s",
+						made.Local().Format(time.DateTime), args[1], countOf(damage.Count(), "message"))}
+				}
 				if err != nil {
 					return err
 				}

@@ -118,7 +118,10 @@ func (a *app) exportCommand() *cobra.Command {
 		Short: "Write a user's mail as a Maildir++ tree",
 		Long: `Write a user's mail as a Maildir++ tree with flags, keywords and dates, and with
 Dovecot's files for UIDs, UIDVALIDITY, keywords and subscriptions. FOLDER must be
-empty or absent. A dot in a mailbox's name becomes \2e, like with Dovecot's plugin listescape.`,
+empty or absent. A dot in a mailbox's name becomes \2e, like with Dovecot's plugin listescape.
+
+Exit codes: 0 success; 1 failure; 2 wrong usage; 3 all intact messages are exported, but
+others are damaged (the command names them).`,
 		Example: `  imapd export alice@example.org /backup/alice`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -136,7 +139,12 @@ empty or absent. A dot in a mailbox's name becomes \2e, like with Dovecot's plug
 			if err != nil {
 				return err
 			}
-			return a.printf("%s, %s exported\n", countOf(result.Folders, "folder"), countOf(result.Messages, "message"))
+			err = a.printf("%s, %s exported\n", countOf(result.Folders, "folder"), countOf(result.Messages, "message"))
+			if err == nil && result.Failed > 0 {
+				return &exitError{exitFaults, fmt.Errorf(`%s could not be exported intact: run "imapd check-store --deep"`,
+					countOf(result.Failed, "message"))}
+			}
+			return err
 		},
 	}
 }

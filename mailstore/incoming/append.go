@@ -18,6 +18,15 @@ type Message struct {
 	Received time.Time // zero: now
 	UID      imap.UID  // requested UID; 0: the next
 	Delivery bool
+	Saved    time.Time // zero: now
+}
+
+// SaveDate returns the SAVEDATE of a message that is appended at the time now.
+func (m Message) SaveDate(now time.Time) time.Time {
+	if m.Saved.IsZero() {
+		return now
+	}
+	return m.Saved
 }
 
 // Begin begins an append. It returns the messages with their drafts, whose bytes stay readable
@@ -31,7 +40,7 @@ func (rc *Receiver) Begin(op string, messages []mailstore.Incoming) ([]Message, 
 			End(list[:i], false)
 			return nil, notReceived(op)
 		}
-		list[i] = Message{Draft: d, Flags: m.Flags, Received: m.Received, UID: m.UID, Delivery: m.Delivery}
+		list[i] = Message{Draft: d, Flags: m.Flags, Received: m.Received, UID: m.UID, Delivery: m.Delivery, Saved: m.Saved}
 	}
 	return list, nil
 }

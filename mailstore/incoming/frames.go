@@ -80,7 +80,7 @@ func (c *Codec) Open(ctx context.Context, blobs blob.Store, b *Stored, size int6
 	if err != nil {
 		return nil, err
 	}
-	body := stored
+	var body blob.Blob = unframed{stored}
 	switch {
 	case stored.Size() != b.BlobSize(size):
 		err = fmt.Errorf("it has %d bytes instead of %d", stored.Size(), b.BlobSize(size))
@@ -96,6 +96,18 @@ func (c *Codec) Open(ctx context.Context, blobs blob.Store, b *Stored, size int6
 		return nil, damaged(fmt.Errorf("blob %s: %w", b.Blob, err))
 	}
 	return body, nil
+}
+
+// unframed is a body whose blob has the message as it is. Its errors are of the same kinds as those
+// of frames.
+type unframed struct{ blob.Blob }
+
+func (u unframed) ReadAt(p []byte, off int64) (int, error) {
+	n, err := u.Blob.ReadAt(p, off)
+	if err != nil && err != io.EOF {
+		return n, damaged(err)
+	}
+	return n, err
 }
 
 // inline is a body that is stored in the database.

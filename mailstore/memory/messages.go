@@ -77,7 +77,7 @@ func (t *tx) append(b *box, list []incoming.Message) (*mailbox.Change, error) {
 			received = t.now
 		}
 		b.messages = append(b.messages, &mail{uid: added.UID, modseq: a.Change.ModSeq, created: a.Change.ModSeq, flags: added.Flags,
-			received: seconds(received), saved: seconds(t.now.UTC()), draft: m.Draft, data: data, thread: b.owner.thread(m.Draft)})
+			received: seconds(received), saved: seconds(m.SaveDate(t.now).UTC()), draft: m.Draft, data: data, thread: b.owner.thread(m.Draft)})
 	}
 	t.conclude(b, a.Change)
 	return a.Change, nil

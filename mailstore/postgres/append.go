@@ -109,7 +109,7 @@ func (t *tx) insertMessage(b *box, added rules.Message, m incoming.Message) {
 	t.execRow(`INSERT INTO messages (account, box, uid, modseq, created, saved, size, received, zone, flags, keywords, body, sent, thread)
 		SELECT account, box, uid, modseq, modseq, saved, size, received, zone, flags, keywords, body, sent, starling_thread(account, keys, thread)
 		FROM @rows AS u(account, box, uid, modseq, saved, size, received, zone, flags, keywords, body, sent, keys, thread)`,
-		b.acct, b.num, int64(added.UID), int64(added.ModSeq), t.now.Unix(), d.Bytes, received.Unix(), int32(zone),
+		b.acct, b.num, int64(added.UID), int64(added.ModSeq), m.SaveDate(t.now).Unix(), d.Bytes, received.Unix(), int32(zone),
 		int16(added.Flags.System), added.Flags.Keywords, added.Body, header.Date.Unix(), keys, d.Thread[:])
 }
 

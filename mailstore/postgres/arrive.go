@@ -29,6 +29,9 @@ type Arrival struct {
 	since   *uint32        // the threads of all transactions with lower numbers have been copied; nil: unknown
 	recount bool           // the messages of all bodies must be counted again, see countOwners
 	touched map[int64]bool // bodies whose messages must be counted again
+
+	faults  map[int64]string // of missing and damaged bodies, by their numbers on the old shard
+	damaged map[string]bool  // see Damaged
 }
 
 // An arrivingBox records how much of a mailbox has been copied. It is a row of the table
@@ -44,7 +47,8 @@ type arrivingBox struct {
 // attempt.
 func (s *Store) BeginArrival(ctx context.Context, account mailbox.AccountID, from string, token MoveToken) (*Arrival, error) {
 	return result(ctx, s, &request{op: opMove}, func(t *tx) (*Arrival, error) {
-		a := &Arrival{s: s, id: account, token: token, boxes: make(map[int64]*arrivingBox), recount: true, touched: make(map[int64]bool)}
+		a := &Arrival{s: s, id: account, token: token, boxes: make(map[int64]*arrivingBox), recount: true, touched: make(map[int64]bool),
+			faults: make(map[int64]string), damaged: make(map[string]bool)}
 		var shard string
 		if err := t.Rows(`SELECT account, shard FROM arrivals WHERE id = $1 FOR UPDATE`, records.Into(&a.acct, &shard), account[:]); err != nil {
 			return nil, err

@@ -8,10 +8,10 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/internal/records"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/feedcodec"
+	"github.com/starling-mail/starling/mailstore/incoming"
 )
 
 const (
@@ -177,8 +177,9 @@ func (a *Arrival) copyMessages(ctx context.Context, l *Leaving, from *leavingBox
 		return 0, err
 	}
 	if err := a.copyBodies(ctx, l, m.bodies); err != nil {
-		return 0, err
+		return 0, nameUnreadable(err, from, m.uids, m.bodies)
 	}
+	a.noteDamage(from, m.uids, m.bodies)
 	for i, body := range m.bodies {
 		bytes += m.sizes[i]
 		if m.bodies[i], err = a.body(ctx, body); err != nil {
@@ -266,17 +267,18 @@ func (a *Arrival) copyBatch(ctx context.Context, l *Leaving, bodies []int64) err
 		columns(&numbers, &encodings, &emailIDs, &previews, &blobs, &structures, &datas), l.acct, bodies); err != nil {
 		return err
 	}
-	for i := range numbers {
-		var err error
-		if numbers[i], err = a.body(ctx, numbers[i]); err != nil {
+	for i, body := range numbers {
+		stored := incoming.Stored{EmailID: emailIDs[i], Structure: structures[i], Data: datas[i], Encoding: incoming.Encoding(encodings[i])}
+		copy(stored.Blob[:], blobs[i])
+		id, err := a.moveBody(ctx, l, body, &stored)
+		if err != nil {
 			return err
 		}
-		if blobs[i] != nil {
-			id := a.s.newBlob()
-			if _, err := blob.Copy(ctx, a.s.blobs, id, l.s.blobs, blob.ID(blobs[i])); err != nil {
-				return err
-			}
+		if !id.IsZero() {
 			blobs[i] = id[:]
+		}
+		if numbers[i], err = a.body(ctx, body); err != nil {
+			return err
 		}
 	}
 	return a.exec(ctx, `INSERT INTO bodies (account, body, encoding, email_id, preview, blob, structure, data)

@@ -15,7 +15,7 @@ const settled = ` AND NOT EXISTS (SELECT FROM arrivals r WHERE r.account = a.acc
 var nameFaults = []struct{ what, sql string }{
 	{"user %s has no account", `SELECT name FROM users u WHERE NOT EXISTS (SELECT FROM accounts a WHERE a.account = u.account)`},
 	{"account %s belongs to no user", `SELECT encode(id, 'hex') FROM accounts a WHERE NOT EXISTS (SELECT FROM users u WHERE u.account = a.account)` + settled},
-	{"account %s has no INBOX", `SELECT encode(id, 'hex') FROM accounts a WHERE NOT EXISTS (SELECT FROM mailboxes m WHERE m.account = a.account AND m.name = 'INBOX')` + settled},
+	{"%s has no INBOX", `SELECT coalesce((SELECT 'user ' || name FROM users u WHERE u.account = a.account), 'account ' || encode(id, 'hex')) FROM accounts a WHERE NOT EXISTS (SELECT FROM mailboxes m WHERE m.account = a.account AND m.name = 'INBOX')` + settled},
 	{"mailbox %s has no account", `SELECT encode(id, 'hex') FROM mailboxes m WHERE NOT EXISTS (SELECT FROM accounts a WHERE a.account = m.account)`},
 	{"mailbox %s has a higher UIDVALIDITY than its account has assigned", `SELECT encode(m.id, 'hex') FROM mailboxes m JOIN accounts a ON a.account = m.account WHERE m.uidvalidity > a.uidvalidity`},
 	{"the name %s belongs to no user", `SELECT name FROM names n WHERE NOT EXISTS (SELECT FROM users u WHERE u.name = n.username)`},
@@ -53,7 +53,7 @@ func (c *checker) accounts() error {
 		case err != nil:
 			return err
 		case !is.Explains(was):
-			c.wrong("account %s: the usage is %+v, its messages and keywords make %+v", a.id, was, is.Total())
+			c.wrong("%s: the usage is %+v, its messages and keywords make %+v", c.owner(a.id), was, is.Total())
 		}
 		return c.owners(a.num, a.id)
 	})
@@ -81,21 +81,22 @@ func (c *checker) shared() error {
 // owners checks the recorded number of messages that share each body of an account. A repair
 // corrects wrong numbers, and removes bodies without a message.
 func (c *checker) owners(num int64, id mailbox.AccountID) error {
-	wrong := false
-	if err := c.read(stmt{SQL: ownersQuery, Args: []any{num}, Scan: func(r records.Row) error {
-		var body, messages, written int64
-		if err := r.Scan(&body, &messages, &written); err != nil {
-			return err
-		}
-		wrong = true
-		if messages == 0 {
-			c.wrong("account %s: %s has no message", id, bodyName(body))
-		} else {
-			c.wrong("account %s: %s has %d messages, %d are written down", id, bodyName(body), messages, written)
-		}
-		return nil
-	}}); err != nil || !wrong || !c.repair {
+	type ownership struct{ body, messages, written int64 }
+	var wrong []ownership
+	columns := func(o *ownership) []any { return []any{&o.body, &o.messages, &o.written} }
+	if err := c.read(stmt{SQL: ownersQuery, Args: []any{num}, Scan: records.Collect(&wrong, columns)}); err != nil || len(wrong) == 0 {
 		return err
+	}
+	owner := c.owner(id)
+	for _, o := range wrong {
+		if o.messages == 0 {
+			c.wrong("%s: %s has no message", owner, bodyName(o.body))
+		} else {
+			c.wrong("%s: %s has %d messages, %d are written down", owner, bodyName(o.body), o.messages, o.written)
+		}
+	}
+	if !c.repair {
+		return nil
 	}
 	err := c.s.write(c.ctx, &request{op: opCheck, account: id, run: func(t *tx) error {
 		_, err := t.account(opCheck, id)
@@ -108,6 +109,14 @@ func (c *checker) owners(num int64, id mailbox.AccountID) error {
 		return nil
 	}
 	return err
+}
+
+// owner names the user of an account. It names the account by its ID if there is no such user.
+func (c *checker) owner(id mailbox.AccountID) string {
+	const query = `SELECT 'user ' || u.name FROM accounts a JOIN users u ON u.account = a.account WHERE a.id = $1`
+	owner := "account " + id.String()
+	_ = c.read(stmt{SQL: query, Args: []any{id[:]}, Scan: records.Into(&owner)}) // the fault is reported also without the name
+	return owner
 }
 
 // bodyName names a body in findings by the first message that had it: the number of the message's
@@ -174,24 +183,25 @@ func (c *checker) leftover(l leftover) error {
 
 // kept checks the recorded number and size of kept messages.
 func (c *checker) kept() error {
-	var accts, boxes []int64
-	if err := c.read(stmt{SQL: `SELECT k.account, k.box, k.messages, k.size, m.messages, m.size FROM kept k,
+	const query = `SELECT k.account, k.box, k.messages, k.size, m.messages, m.size FROM kept k,
 		LATERAL (SELECT count(*) AS messages, coalesce(sum(size), 0)::bigint AS size FROM messages m WHERE m.account = k.account AND m.box = k.box) AS m
-		WHERE k.messages <> m.messages OR k.size <> m.size`, Scan: func(r records.Row) error {
-		var acct, box, messages, size, isMessages, isSize int64
-		err := r.Scan(&acct, &box, &messages, &size, &isMessages, &isSize)
-		accts, boxes = append(accts, acct), append(boxes, box)
-		c.wrong("account number %d, deleted messages of mailbox number %d: %d with %d bytes are kept, but %d with %d bytes are written down",
-			acct, max(box, -box), isMessages, isSize, messages, size)
-		return err
-	}}); err != nil || !c.repair {
+		WHERE k.messages <> m.messages OR k.size <> m.size`
+	type fault struct{ acct, box, messages, size, isMessages, isSize int64 }
+	var faults []fault
+	columns := func(f *fault) []any { return []any{&f.acct, &f.box, &f.messages, &f.size, &f.isMessages, &f.isSize} }
+	if err := c.read(stmt{SQL: query, Scan: records.Collect(&faults, columns)}); err != nil {
 		return err
 	}
-	for i := range accts {
+	for _, f := range faults {
+		c.wrong("%s: %d messages with %d bytes are kept, but %d with %d bytes are written down",
+			c.place(f.acct, f.box), f.isMessages, f.isSize, f.messages, f.size)
+		if !c.repair {
+			continue
+		}
 		if err := c.s.write(c.ctx, &request{op: opCheck, run: func(t *tx) error {
-			t.Exec(`SELECT 1 FROM accounts WHERE account = $1 FOR UPDATE`, accts[i])
+			t.Exec(`SELECT 1 FROM accounts WHERE account = $1 FOR UPDATE`, f.acct)
 			t.Exec(`UPDATE kept k SET (messages, size) = (SELECT count(*), coalesce(sum(size), 0) FROM messages m WHERE m.account = k.account AND m.box = k.box)
-				WHERE account = $1 AND box = $2`, accts[i], boxes[i])
+				WHERE account = $1 AND box = $2`, f.acct, f.box)
 			return nil
 		}}); err != nil {
 			return err

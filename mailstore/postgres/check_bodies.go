@@ -59,19 +59,22 @@ func (c *checker) contents() error {
 
 // messages reports the messages whose body is missing or damaged, or has another size.
 func (c *checker) messages(damaged map[bodyKey]damage) error {
-	const sql = `SELECT m.account, m.box, m.uid, m.size, m.body, b.body IS NULL, b.structure, b.blob FROM
+	const sql = `SELECT m.account, m.box, m.uid, m.size, m.body, b.body IS NULL, b.structure, b.blob,
+		EXISTS (SELECT FROM dead_boxes d WHERE d.account = m.account AND d.box = m.box) FROM
 		(SELECT * FROM messages WHERE (account, box, uid) > ($1, $2, $3) ORDER BY account, box, uid LIMIT $4) AS m
 		LEFT JOIN bodies b ON b.account = m.account AND b.body = m.body ORDER BY m.account, m.box, m.uid`
 	type row struct {
 		described
 		box, uid, size int64
 		missing        bool
+		dead           bool // its mailbox was deleted or moved to another shard, and maintenance will remove it
 	}
 	return eachRow(c, sql, 3, checkStep, func(r *row) []any {
-		return []any{&r.acct, &r.box, &r.uid, &r.size, &r.num, &r.missing, &r.Structure, records.ID(r.Blob[:])}
+		return []any{&r.acct, &r.box, &r.uid, &r.size, &r.num, &r.missing, &r.Structure, records.ID(r.Blob[:]), &r.dead}
 	}, func(r *row) error {
 		m, err := message.Decode(r.Structure)
 		switch d, ok := damaged[r.bodyKey]; {
+		case r.dead:
 		case r.missing:
 			c.found(true, "%s, UID %d: its body is missing", c.place(r.acct, r.box), r.uid)
 		case ok && d.blob == r.Blob: // otherwise a change of the format has replaced the blob

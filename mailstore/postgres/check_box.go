@@ -79,7 +79,7 @@ func (c *checker) mailbox(id mailbox.ID) error {
 		}
 	}
 	for _, f := range faults {
-		c.wrong("mailbox %q of account %s: %s", b.Name, b.Account, f)
+		c.wrong("mailbox %q of %s: %s", b.Name, c.owner(b.Account), f)
 	}
 	return nil
 }

@@ -104,6 +104,11 @@ func (s *Store) move(ctx context.Context, account mailbox.AccountID, to string, 
 	if err != nil {
 		return 0, err
 	}
+	defer func() { // also after a failure: the next attempt does not copy these messages again
+		for _, line := range a.Damaged() {
+			report(mailstore.MoveReport{Damaged: line})
+		}
+	}()
 	if err := s.copyOver(ctx, from, account, a, report); err != nil {
 		return 0, err
 	}

@@ -85,7 +85,7 @@ func (t *tx) insert(b *box, modseq mailbox.ModSeq, added rules.Message, m incomi
 	_, zone := received.Zone()
 	t.Exec(`INSERT INTO messages (box, uid, modseq, created, flags, keywords, size, received, zone, saved, body, thread)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		b.num, uint32(added.UID), int64(modseq), int64(modseq), int(added.Flags.System), added.Flags.Keywords, d.Bytes, received.Unix(), zone, t.now.Unix(), body, thread[:])
+		b.num, uint32(added.UID), int64(modseq), int64(modseq), int(added.Flags.System), added.Flags.Keywords, d.Bytes, received.Unix(), zone, m.SaveDate(t.now).Unix(), body, thread[:])
 }
 
 // store writes the body of d under the number in the parameter body, and returns this number. If an

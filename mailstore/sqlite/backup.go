@@ -47,7 +47,7 @@ type backupRun struct {
 	s     *Store
 	blobs blob.Store           // bodies in the folder
 	spare map[blob.ID]struct{} // bodies in the folder that the new backup does not need
-	lack  []blob.ID            // bodies that the folder does not have yet
+	lack  []blobRef            // bodies of which the folder has no intact copy yet
 	new   backupEntry
 	done  mailstore.Backup
 }
@@ -101,12 +101,15 @@ func (b *backupRun) copyDatabase(ctx context.Context) (_ *changesFile, err error
 		return nil, err
 	}
 	b.new.Time = time.Now().UTC().Truncate(time.Second)
-	if err := rows(c, `SELECT DISTINCT blob FROM bodies WHERE blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
-		id := firstID[blob.ID](r)
-		if _, ok := b.spare[id]; ok {
-			delete(b.spare, id)
-		} else {
-			b.lack = append(b.lack, id)
+	faulty := make(map[string]bool)
+	for _, id := range b.newest().FaultyBlobs {
+		faulty[id] = true
+	}
+	if err := eachBlobRef(c, func(ref blobRef) error {
+		_, copied := b.spare[ref.id]
+		delete(b.spare, ref.id)
+		if !copied || faulty[ref.id.String()] {
+			b.lack = append(b.lack, ref)
 		}
 		return nil
 	}); err != nil {
@@ -128,20 +131,30 @@ func (b *backupRun) copyDatabase(ctx context.Context) (_ *changesFile, err error
 	return changes, nil
 }
 
-// copyBodies copies the bodies that the folder does not have yet.
+// copyBodies copies the bodies of which the folder has no intact copy yet. A fault of one body does
+// not keep it from copying the others.
 func (b *backupRun) copyBodies(ctx context.Context) error {
-	for _, id := range b.lack {
-		n, err := blob.Copy(ctx, b.blobs, id, b.s.blobs, id)
-		if mailbox.KindOf(err) == mailbox.NonExistent {
-			b.done.Missing++
-			continue
-		}
+	copier := blobCopier{from: b.s.blobs, to: b.blobs, codec: b.s.codec}
+	faults := make(map[blob.ID]string)
+	for _, ref := range b.lack {
+		written, fault, err := copier.copy(ctx, ref)
 		if err != nil {
 			return err
 		}
-		b.done.Written += n
+		b.done.Written += written
+		if fault != "" {
+			faults[ref.id] = fault
+			b.new.FaultyBlobs = append(b.new.FaultyBlobs, ref.id.String())
+		}
 	}
-	return nil
+	if len(faults) == 0 {
+		return nil
+	}
+	b.done.Missing = len(faults)
+	return b.s.read(ctx, opBackup, func(c *sqlite3.Conn) error {
+		b.done.Lost = describeDamage(c, faults)
+		return nil
+	})
 }
 
 // prune deletes the oldest backups, and all bodies that no backup needs. Such bodies can also be

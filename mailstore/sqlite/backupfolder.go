@@ -58,6 +58,9 @@ type backupEntry struct {
 	Changes string    `json:"changes_sha256,omitempty"` // of the changesFile; the newest backup has none
 	// Damaged means that the database had another hash when the next backup replaced its pages.
 	Damaged bool `json:"damaged,omitempty"`
+	// FaultyBlobs were missing or damaged in the store. The next backup copies them again, because
+	// they may have been repaired.
+	FaultyBlobs []string `json:"faulty_blobs,omitempty"`
 }
 
 // OpenBackups opens a folder with backups that BackUp has made. The error is of kind NonExistent if

@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"time"
 
@@ -18,6 +19,8 @@ import (
 	blobfs "github.com/starling-mail/starling/blob/fs"
 	"github.com/starling-mail/starling/internal/atomicfile"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/incoming"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
@@ -28,6 +31,9 @@ const opRestore = "restore backup"
 //
 // Clients have already seen newer UIDs and ModSeqs than those in the backup. When a store opens the
 // data folder, it continues with numbers far ahead, see jump.
+//
+// If large messages are missing or damaged in the backup, Restore restores everything else, and the
+// error is a *mailstore.Damage.
 func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.Time, error) {
 	e, err := f.at(at)
 	if err != nil {
@@ -40,12 +46,19 @@ func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.T
 	if err != nil {
 		return time.Time{}, failure(opRestore, err)
 	}
-	return e.Time, failure(opRestore, atomicfile.Fill(filepath.Join(dir, databaseName), func(file *os.File) error {
-		if err := f.writeDatabase(ctx, e, file); err != nil {
+	var damage *mailstore.Damage
+	err = atomicfile.Fill(filepath.Join(dir, databaseName), func(file *os.File) error {
+		err := f.writeDatabase(ctx, e, file)
+		if err != nil {
 			return err
 		}
-		return f.restoreBodies(ctx, file.Name(), files)
-	}))
+		damage, err = f.restoreBodies(ctx, file.Name(), files)
+		return err
+	})
+	if err == nil && damage != nil {
+		return e.Time, damage
+	}
+	return e.Time, failure(opRestore, err)
 }
 
 // at returns the last backup that was made at the given time or before it.
@@ -84,38 +97,49 @@ func (f *Backups) writeDatabase(ctx context.Context, e backupEntry, file *os.Fil
 	return err
 }
 
-// restoreBodies copies the bodies of a restored database.
-func (f *Backups) restoreBodies(ctx context.Context, database string, files blobfs.Files) error {
+// restoreBodies copies the bodies of a restored database. The result is nil if all are intact.
+func (f *Backups) restoreBodies(ctx context.Context, database string, files blobfs.Files) (_ *mailstore.Damage, err error) {
 	const together = 16 // each copy waits for the disk
-	from, err := f.readBodies()
-	if err != nil {
-		return err
+	var copier blobCopier
+	if copier.from, err = f.readBodies(); err != nil {
+		return nil, err
 	}
-	to, err := blobfs.Open(files)
-	if err != nil {
-		return err
+	if copier.to, err = blobfs.Open(files); err != nil {
+		return nil, err
 	}
+	if copier.codec, err = incoming.NewCodec(false); err != nil {
+		return nil, err
+	}
+	defer copier.codec.Close()
 	c, err := sqlite3.Open(database, "unix-none")
 	if err != nil {
-		return err
+		return nil, err
 	}
+	defer func() { err = errors.Join(err, c.Close()) }()
+
+	var mu sync.Mutex // guards faults
+	faults := make(map[blob.ID]string)
 	work, ctx := errgroup.WithContext(ctx)
 	work.SetLimit(together)
-	err = rows(c, `SELECT DISTINCT blob FROM bodies WHERE blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
-		id := firstID[blob.ID](r)
+	listErr := eachBlobRef(c, func(ref blobRef) error {
 		work.Go(func() error {
-			_, err := blob.Copy(ctx, to, id, from, id)
-			if mailbox.KindOf(err) == mailbox.NonExistent {
-				return nil // check-store names the message; all others are restored
+			_, fault, err := copier.copy(ctx, ref)
+			if fault != "" {
+				mu.Lock()
+				defer mu.Unlock()
+				faults[ref.id] = fault
 			}
 			return err
 		})
 		return ctx.Err()
 	})
-	if e := work.Wait(); e != nil {
-		err = e // the reason why ctx has ended
+	if err := work.Wait(); err != nil { // also the reason for listErr
+		return nil, err
 	}
-	return errors.Join(err, c.Close())
+	if listErr != nil || len(faults) == 0 {
+		return nil, listErr
+	}
+	return describeDamage(c, faults), nil
 }
 
 // A BackupStore is a backup that was opened to read from it. Changes are lost when it is closed.

@@ -43,6 +43,33 @@ func (c *checker) found(mended, lost bool, format string, args ...any) {
 	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...), Mended: mended, Lost: lost})
 }
 
+// owner names the user of an account. It names the account by its ID if there is no such user.
+func (c *checker) owner(id mailbox.AccountID) string {
+	const query = `SELECT u.name FROM accounts a JOIN users u ON u.account = a.account WHERE a.id = ?`
+	owner := "account " + id.String()
+	_ = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error { // the fault is reported also without the name
+		_, err := row(db, query, func(r *sqlite3.Stmt) { owner = "user " + r.Text(0) }, id[:])
+		return err
+	})
+	return owner
+}
+
+// place names a mailbox and its user, as far as they are known. The parameter box is a value of the
+// column messages.box.
+func (c *checker) place(box int64) string {
+	const query = `SELECT u.name, x.name FROM (
+		SELECT account, name FROM mailboxes WHERE box = ?1
+		UNION ALL SELECT account, name FROM kept WHERE box = ?1 AND name IS NOT NULL
+		) x JOIN users u ON u.account = x.account`
+	number := max(box, -box)
+	place := fmt.Sprintf("mailbox number %d", number)
+	_ = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error { // the fault is reported also without the names
+		_, err := row(db, query, func(r *sqlite3.Stmt) { place = fmt.Sprintf("mailbox %q of user %s", r.Text(1), r.Text(0)) }, number)
+		return err
+	})
+	return place
+}
+
 // database lets SQLite check the structure of its file.
 func (c *checker) database() error {
 	list, err := readAll(c.ctx, c.s, opCheck, `PRAGMA integrity_check(100)`, firstText)
@@ -81,7 +108,7 @@ func (c *checker) accounts() error {
 			return err
 		}
 		if was != is {
-			c.found(c.repair, false, "account %s: the usage is %+v, but the messages and keywords add up to %+v", id, was, is)
+			c.found(c.repair, false, "%s: the usage is %+v, but the messages and keywords add up to %+v", c.owner(id), was, is)
 		}
 	}
 	return nil
@@ -133,8 +160,8 @@ func (c *checker) kept() error {
 				return err
 			}
 		}
-		c.found(c.repair, false, "deleted messages of mailbox number %d: %d with %d bytes are kept, but %d with %d bytes are written down",
-			max(f.box, -f.box), f.isMessages, f.isSize, f.messages, f.size)
+		c.found(c.repair, false, "deleted messages of %s: %d with %d bytes are kept, but %d with %d bytes are written down",
+			c.place(f.box), f.isMessages, f.isSize, f.messages, f.size)
 	}
 	return nil
 }

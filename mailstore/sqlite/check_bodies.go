@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
@@ -70,7 +71,7 @@ func (c *checker) owners() error {
 		}
 	}
 	for _, o := range list {
-		c.found(c.repair && !o.lost(), o.lost(), "%s", o)
+		c.found(c.repair && !o.lost(), o.lost(), "%s%s", o, c.origin(o.body, blob.ID{}))
 	}
 	return nil
 }
@@ -194,11 +195,15 @@ func (c *checker) sizes(num int64) error {
 }
 
 // blobs finds blobs that belong to no message. A crash leaves such a blob if it happens after the
-// blob was stored and before its message was committed.
+// blob was stored and before its message was committed. This is no fault until maintenance
+// should have deleted the blob, but a repair deletes it at once.
 func (c *checker) blobs() error {
 	for info, err := range c.s.blobs.List(c.ctx) {
 		if err != nil {
 			return err
+		}
+		if !c.repair && time.Since(info.Modified) < orphanAge+surveyEvery {
+			continue
 		}
 		var lost []blob.ID
 		look := func(db *sqlite3.Conn) (err error) {

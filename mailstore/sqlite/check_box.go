@@ -65,7 +65,7 @@ func (c *checker) mailbox(id mailbox.ID) error {
 		}
 	}
 	for _, f := range faults {
-		c.found(c.repair, false, "mailbox %q of account %s: %s", b.Name, b.Account, f)
+		c.found(c.repair, false, "mailbox %q of %s: %s", b.Name, c.owner(b.Account), f)
 	}
 	return c.sizes(b.num)
 }
@@ -127,7 +127,7 @@ func (c *checker) bundles() error {
 		if err = nil; c.repair {
 			err = c.s.write(c.ctx, opCheck, func(t *tx) error { return t.unbundle(boxes[i]) })
 		}
-		c.found(c.repair && err == nil, false, "mailbox %q of account %s: a bundle differs from its messages; a repair may set some flags back", b.Name, b.Account)
+		c.found(c.repair && err == nil, false, "mailbox %q of %s: a bundle differs from its messages; a repair may set some flags back", b.Name, c.owner(b.Account))
 	}
 	return err
 }

@@ -127,7 +127,7 @@ func TestCheckFinds(t *testing.T) {
 		"named blob":      {sql: `UPDATE contents SET email_id = zeroblob(16)`, want: "; blob ", lost: true},
 		"spoilt body":     {sql: `UPDATE packed SET data = substr(data, 2)`, want: "corrupt", lost: true},
 		"size":            {sql: `UPDATE messages SET size = size + 1 WHERE uid = 4`, want: "its structure says", lost: true},
-		"blob of nobody":  {want: "has no message", do: func(t *testing.T, s *Store) { orphan(t, s) }},
+		"blob of nobody":  {want: "has no message", do: oldOrphan},
 		"missing blob":    {want: "is missing", lost: true, do: func(t *testing.T, s *Store) { eachBlob(t, s, os.Remove) }},
 		"truncated blob":  {want: "bytes instead of", lost: true, do: func(t *testing.T, s *Store) { eachBlob(t, s, func(f string) error { return os.Truncate(f, 9) }) }},
 		"dead box's mail": {sql: `DELETE FROM messages WHERE box IN (SELECT box FROM dead_boxes)`, want: "has no message"},
@@ -299,6 +299,44 @@ func TestRepairDuringCommit(t *testing.T) {
 func orphan(t *testing.T, s *Store) {
 	if _, err := s.blobs.Put(t.Context(), blob.NewID(), strings.NewReader("nobody's")); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// oldOrphan stores a blob without a message, which maintenance should have deleted by now.
+func oldOrphan(t *testing.T, s *Store) {
+	orphan(t, s)
+	old := time.Now().Add(-orphanAge - surveyEvery)
+	eachBlob(t, s, func(file string) error { return os.Chtimes(file, old, old) })
+}
+
+// TestCheckAfterCrash checks that the blob of an interrupted delivery is no fault, and that a
+// repair frees its space.
+func TestCheckAfterCrash(t *testing.T) {
+	s, _, _ := populated(t, Options{})
+	orphan(t, s)
+	if found := check(t, s, false); len(found) > 0 {
+		t.Errorf("check: %+v", found)
+	}
+	if found := check(t, s, true); len(found) != 1 || !found[0].Mended {
+		t.Errorf("repair: %+v", found)
+	}
+}
+
+// TestCheckNamesUsers checks that faults name the user, whom an administrator knows, instead of the
+// account's ID.
+func TestCheckNamesUsers(t *testing.T) {
+	s, _, _ := populated(t, Options{DeletedRetention: time.Hour})
+	spoil(t, s, `UPDATE accounts SET storage = storage + 1`)
+	spoil(t, s, `UPDATE mailboxes SET unseen = unseen + 1 WHERE name = 'INBOX'`)
+	spoil(t, s, `UPDATE kept SET size = size + 1`)
+	found := check(t, s, false)
+	if len(found) < 3 {
+		t.Errorf("check: %+v", found)
+	}
+	for _, f := range found {
+		if !strings.Contains(f.What, "user ada") {
+			t.Errorf("no user in %q", f.What)
+		}
 	}
 }
 

@@ -55,6 +55,15 @@ func testAppend(f *fixture) {
 	}
 	f.usage(a, mailbox.QuotaUsage{Storage: int64(len(mail) + len("ab")), Messages: 1})
 
+	if f.gives(OwnMessages) { // a restored message keeps its SAVEDATE
+		_, restored := f.inbox()
+		d := f.receive(mail)
+		_, err := f.store.Append(f.ctx, restored, []mailstore.Incoming{{Draft: d, Saved: received}})
+		d.Discard()
+		f.must(err)
+		f.equal("saved", f.rows(restored, mailstore.FieldSaved)[0].Saved.Unix(), received.Unix())
+	}
+
 	// A message without a date gets the current time.
 	uid := f.add(inbox)
 	for _, r := range f.rows(inbox, mailstore.FieldReceived) {

@@ -104,6 +104,36 @@ func TestContested(t *testing.T) {
 	}
 }
 
+// A lostBody is a store that has lost the body of the message with UID 2.
+type lostBody struct{ *memory.Store }
+
+func (s lostBody) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
+	if uid == 2 {
+		return nil, &mailbox.Error{Kind: mailbox.Corrupt, Op: "read body"}
+	}
+	return s.Store.Body(ctx, box, uid)
+}
+
+// TestCompleteNamesDamage: the operator learns of a message that cannot be read, after the others
+// were indexed.
+func TestCompleteNamesDamage(t *testing.T) {
+	store, inbox := inboxOf(t, 3)
+	x := newFake(t, Options{Store: lostBody{store}}, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if strings.HasSuffix(r.URL.Path, "/_bulk") {
+			items := strings.Repeat(`,{"index":{"status":201}}`, strings.Count(string(body), "\n")/2)
+			fmt.Fprintf(w, `{"errors":false,"items":[%s]}`, items[1:])
+			return
+		}
+		fmt.Fprint(w, `{"found":true,"_seq_no":1,"_primary_term":1,"_source":{"build":"b","done":0}}`)
+	})
+	done := 0
+	err := x.Maintainer(0, func(n int) { done += n }).Complete(t.Context(), inbox)
+	if err == nil || !strings.HasPrefix(err.Error(), "message 2 cannot be indexed") || done != 3 {
+		t.Errorf("after %d messages: %v", done, err)
+	}
+}
+
 // TestBehind: a search requests the indexing of a mailbox that lacks many messages, for example after
 // an interrupted rebuild.
 func TestBehind(t *testing.T) {

@@ -80,14 +80,21 @@ func (m *Maintainer) averageSize(ctx context.Context) (float64, error) {
 	return p.Store.Size / max(1, p.Docs.Count), err
 }
 
-// Complete implements search.Maintenance.
+// Complete implements search.Maintenance. If some messages cannot be read, it indexes the others,
+// and then returns an error.
 func (m *Maintainer) Complete(ctx context.Context, box mailbox.ID) error {
 	u := m.update(box)
 	u.pace, u.report = m.pace, m.report
 	if err := u.run(ctx); err != nil {
 		return err
 	}
-	return m.refreshed(ctx)
+	if err := m.refreshed(ctx); err != nil {
+		return err
+	}
+	if u.damage.Count() > 0 {
+		return &u.damage
+	}
+	return nil
 }
 
 // refreshed does the same as refresh, but without an error if the index does not exist.

@@ -2,6 +2,7 @@ package opensearch
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -27,8 +28,9 @@ type update struct {
 	report func(messages int) // called after each step
 	done   imap.UID           // state.Done at the beginning of the last step
 
-	page mailstore.Page
-	text message.SearchedText
+	page   mailstore.Page
+	text   message.SearchedText
+	damage mailstore.Damage // messages that could not be read
 }
 
 func (x *Index) update(box mailbox.ID) *update {
@@ -123,6 +125,7 @@ func (u *update) add(ctx context.Context, b *bulk, row *mailstore.Row) error {
 	case err != nil:
 		u.unreadable.Add(1)
 		u.warn(u.box, row.UID, err)
+		u.damage.Add(fmt.Sprintf("message %d cannot be indexed, and is read by each search: %v", row.UID, err))
 	}
 	if !whole || err != nil {
 		d.Any, d.Header, d.Body = true, "", ""

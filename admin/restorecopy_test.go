@@ -1,0 +1,71 @@
+package admin
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+// A damagedBackup cannot read the message with UID 2.
+type damagedBackup struct{ mailstore.Store }
+
+func (damagedBackup) Close() error { return nil }
+
+func (b damagedBackup) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
+	if uid == 2 {
+		return nil, &mailbox.Error{Kind: mailbox.Corrupt, Op: "read body"}
+	}
+	return b.Store.Body(ctx, box, uid)
+}
+
+// TestRestoreUserFromDamagedBackup checks that a restored user has all intact messages, each with
+// its old SAVEDATE, and that the error names the damaged one.
+func TestRestoreUserFromDamagedBackup(t *testing.T) {
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	backup := newService(t).Store
+	u, err := backup.AddUser(ctx, mailbox.User{Name: "ada"}, nil)
+	must(err)
+	inbox, err := backup.Lookup(ctx, u.Account, mailbox.Inbox)
+	must(err)
+	for range 3 {
+		draft, err := backup.Receive(ctx, strings.NewReader("Subject: x\r\n\r\ny\r\n"), 100)
+		must(err)
+		_, err = backup.Append(ctx, inbox.ID, []mailstore.Incoming{{Draft: draft, Saved: day}})
+		draft.Discard()
+		must(err)
+	}
+
+	s := newService(t)
+	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return damagedBackup{backup}, nil }
+	_, err = s.RestoreUserFrom(ctx, "/backup", time.Time{}, "ada", "")
+	if mailbox.KindOf(err) != mailbox.Corrupt || !strings.Contains(err.Error(), `mailbox "INBOX", UID 2`) {
+		t.Errorf("restore: %v", err)
+	}
+	u, err = s.Store.User(ctx, "ada")
+	must(err)
+	inbox, err = s.Store.Lookup(ctx, u.Account, mailbox.Inbox)
+	must(err)
+	var uids imap.UIDSet
+	for row, err := range rowsOf(ctx, s.Store, inbox.ID, uidsFrom(1), mailstore.FieldSaved) {
+		must(err)
+		uids.AddNum(row.UID)
+		if !row.Saved.Equal(day) {
+			t.Errorf("UID %d was saved %v, want %v", row.UID, row.Saved, day)
+		}
+	}
+	if uids.String() != "1,3" || u.Disabled {
+		t.Errorf("the user has the UIDs %s; disabled: %v", uids, u.Disabled)
+	}
+}

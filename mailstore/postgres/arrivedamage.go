@@ -1,0 +1,100 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/incoming"
+)
+
+// Damaged returns a line for each missing or damaged message that Copy has found. These messages
+// have the same fault in the copy.
+func (a *Arrival) Damaged() []string { return slices.Sorted(maps.Keys(a.damaged)) }
+
+// An unreadableBody is the error for a body whose blob exists, but cannot be read. It ends the
+// move: the blob may be readable later, but the old shard deletes it after the move.
+type unreadableBody struct {
+	body int64 // its number on the old shard
+	err  error
+}
+
+func (e *unreadableBody) Error() string { return e.err.Error() }
+func (e *unreadableBody) Unwrap() error { return e.err }
+
+// moveBody verifies a body of the old shard, and copies its blob if it has one. It returns the ID
+// of the blob on this shard. If the body is missing or damaged, it records the fault in a.faults.
+func (a *Arrival) moveBody(ctx context.Context, l *Leaving, body int64, stored *incoming.Stored) (blob.ID, error) {
+	fault, err := a.s.codec.Verify(ctx, l.s.blobs, stored, true)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		if err := l.s.blobsPresent(ctx); err != nil {
+			return blob.ID{}, err
+		}
+		a.faults[body] = fmt.Sprintf("its blob %s is missing", stored.Blob)
+		return stored.Blob, nil // under this name, the blob can be found in a backup
+	}
+	if err != nil {
+		return blob.ID{}, &unreadableBody{body, err}
+	}
+	if stored.Blob.IsZero() {
+		if fault != "" {
+			a.faults[body] = fault
+		}
+		return blob.ID{}, nil
+	}
+	id := a.s.newBlob()
+	_, err = blob.Copy(ctx, a.s.blobs, id, l.s.blobs, stored.Blob)
+	if _, ok := errors.AsType[*blob.SourceError](err); ok {
+		return blob.ID{}, &unreadableBody{body, err}
+	}
+	if err != nil {
+		return blob.ID{}, err
+	}
+	if fault != "" {
+		a.faults[body] = fmt.Sprintf("%s; blob %s, on the new shard %s", fault, stored.Blob, id)
+	}
+	return id, nil
+}
+
+// blobsPresent returns an error unless the blob store has its marker. Without the marker, a missing
+// blob is not lost: its disk is not mounted, for example.
+func (s *Store) blobsPresent(ctx context.Context) error {
+	b, err := s.blobs.Open(ctx, blob.ID(s.system))
+	if err != nil {
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: opMove, Err: err,
+			Text: "the folder or bucket with the large messages of the old shard is not available"}
+	}
+	return b.Close()
+}
+
+// nameUnreadable adds the message's place to an unreadableBody, and returns other errors unchanged.
+// The lists uids and bodies describe the messages that were being copied.
+func nameUnreadable(err error, from *leavingBox, uids, bodies []int64) error {
+	unreadable, ok := errors.AsType[*unreadableBody](err)
+	if !ok {
+		return err
+	}
+	uid := uids[slices.Index(bodies, unreadable.body)]
+	return fmt.Errorf("%s cannot be read, so the account stays on its shard: %w", from.place(uid), err)
+}
+
+// noteDamage records the messages among uids whose bodies have faults.
+func (a *Arrival) noteDamage(from *leavingBox, uids, bodies []int64) {
+	for i, body := range bodies {
+		if fault, ok := a.faults[body]; ok {
+			a.damaged[from.place(uids[i])+": "+fault] = true
+		}
+	}
+}
+
+// place names a message of the mailbox for an administrator.
+func (b *leavingBox) place(uid int64) string {
+	if b.name == "" { // see copyKept
+		return fmt.Sprintf("deleted mail, UID %d", uid)
+	}
+	return fmt.Sprintf("mailbox %q, UID %d", b.name, uid)
+}

@@ -1,0 +1,100 @@
+package sqlite
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/incoming"
+	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
+)
+
+// A blobRef is a blob that a database needs.
+type blobRef struct {
+	id   blob.ID
+	hash []byte // see blobHash
+}
+
+// eachBlobRef calls do for each blob that the database needs.
+func eachBlobRef(c *sqlite3.Conn, do func(blobRef) error) error {
+	const query = `SELECT b.blob, ` + blobHash + ` FROM bodies b LEFT JOIN contents c ON c.body = b.body
+		WHERE b.blob IS NOT NULL GROUP BY b.blob`
+	return rows(c, query, func(r *sqlite3.Stmt) error {
+		return do(blobRef{id: firstID[blob.ID](r), hash: bytes.Clone(r.Bytes(1))})
+	})
+}
+
+// A blobCopier copies blobs into a backup or out of it.
+type blobCopier struct {
+	from, to blob.Store
+	codec    *incoming.Codec
+}
+
+// copy copies a blob and verifies the copy. If the original is missing, unreadable or damaged,
+// fault says so; a damaged blob is still copied, because most of it is usually intact. An error
+// concerns the destination or all blobs.
+func (c blobCopier) copy(ctx context.Context, ref blobRef) (written int64, fault string, err error) {
+	written, err = blob.Copy(ctx, c.to, ref.id, c.from, ref.id)
+	if unreadable, ok := errors.AsType[*blob.SourceError](err); ok && ctx.Err() == nil {
+		if mailbox.KindOf(err) == mailbox.NonExistent {
+			return 0, "is missing", nil
+		}
+		return 0, "cannot be read: " + unreadable.Error(), nil
+	}
+	if err != nil {
+		return 0, "", err
+	}
+	copied, err := c.to.Open(ctx, ref.id)
+	if err != nil {
+		return 0, "", err
+	}
+	defer copied.Close()
+	sound, err := soundBlob(c.codec, copied, ref.hash)
+	if err != nil {
+		return 0, "", err
+	}
+	if !sound {
+		return written, "is damaged", nil
+	}
+	return written, "", nil
+}
+
+// describeDamage names the messages whose blobs have faults. No index leads from a body to its
+// messages, so it reads all messages once.
+func describeDamage(c *sqlite3.Conn, faults map[blob.ID]string) *mailstore.Damage {
+	const query = `SELECT b.blob, m.uid, m.box, x.name, u.name FROM messages m
+		CROSS JOIN bodies b ON b.body = m.body
+		LEFT JOIN mailboxes x ON x.box = abs(m.box) LEFT JOIN users u ON u.account = x.account
+		WHERE b.blob IS NOT NULL ORDER BY m.box, m.uid`
+	damage := new(mailstore.Damage)
+	named := make(map[blob.ID]bool)
+	// After an error, the remaining blobs are reported without their messages.
+	_ = rows(c, query, func(r *sqlite3.Stmt) error {
+		id := firstID[blob.ID](r)
+		fault, faulty := faults[id]
+		if !faulty {
+			return nil
+		}
+		uid, box, name, user := r.Int(1), r.Int(2), r.Text(3), r.Text(4)
+		place := fmt.Sprintf("user %s, mailbox %q", user, name)
+		switch {
+		case user == "":
+			place = "a deleted mailbox or user"
+		case box < 0:
+			place = fmt.Sprintf("user %s, deleted mail of mailbox %q", user, name)
+		}
+		damage.Add(fmt.Sprintf("%s, UID %d: its blob %s %s", place, uid, id, fault))
+		named[id] = true
+		return nil
+	})
+	for id, fault := range faults {
+		if !named[id] {
+			damage.Add(fmt.Sprintf("blob %s %s", id, fault))
+		}
+	}
+	return damage
+}

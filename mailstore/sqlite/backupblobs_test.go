@@ -1,0 +1,89 @@
+package sqlite
+
+import (
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starling-mail/starling/mailstore"
+)
+
+// blobDamage has the ways in which the file of a blob can be damaged, by their names.
+var blobDamage = map[string]struct {
+	do    func(file string) error
+	fault string
+}{
+	"missing":   {os.Remove, "is missing"},
+	"truncated": {func(file string) error { return os.Truncate(file, 100) }, "is damaged"},
+	"unreadable": {func(file string) error { // even root cannot read a folder as a file
+		return errors.Join(os.Remove(file), os.MkdirAll(filepath.Join(file, "x"), 0o700))
+	}, "cannot be read"},
+	"wrong bit": {func(file string) error {
+		b, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		b[len(b)/2] ^= 1
+		return os.WriteFile(file, b, 0o600)
+	}, "is damaged"},
+}
+
+// TestBackupOfDamage checks that a damaged message neither stops a backup nor its restore, that
+// each of them names it, and that the next backup after a repair has the intact message.
+func TestBackupOfDamage(t *testing.T) {
+	for name, damage := range blobDamage {
+		for format, uncompressed := range map[string]bool{"frames": false, "plain": true} {
+			t.Run(name+" "+format, func(t *testing.T) {
+				s := open(t, Options{Inline: 1000, Uncompress: uncompressed})
+				_, inbox := account(t, s, "ada")
+				add(t, s, inbox, mail(1, 20_000))
+				var file string
+				eachBlob(t, s, func(f string) error { file = f; return nil })
+				add(t, s, inbox, mail(2, 20_000))
+				want := messages(t, s, inbox)
+				intact, err := os.ReadFile(file)
+				if err = errors.Join(err, damage.do(file)); err != nil {
+					t.Fatal(err)
+				}
+				const place = `user ada, mailbox "INBOX", UID 1: its blob `
+				dir := t.TempDir()
+				for range 2 { // the damage must not be forgotten
+					done, err := s.BackUp(t.Context(), dir, 5)
+					if err != nil || done.Missing != 1 || done.Lost == nil || done.Lost.Count() != 1 {
+						t.Fatalf("backup: %+v, %v", done, err)
+					}
+					if line := done.Lost.Messages[0]; !strings.HasPrefix(line, place) || !strings.Contains(line, damage.fault) {
+						t.Errorf("the backup reports %q", line)
+					}
+				}
+
+				f, err := OpenBackups(dir)
+				if err != nil {
+					t.Fatal(err)
+				}
+				data := filepath.Join(t.TempDir(), "new")
+				_, err = f.Restore(t.Context(), time.Time{}, data)
+				if lost, ok := errors.AsType[*mailstore.Damage](err); !ok || !strings.HasPrefix(lost.Error(), place) {
+					t.Errorf("restore: %v", err)
+				}
+				if got := body(t, open(t, Options{Dir: data}), inbox, 2); string(got) != want[2] {
+					t.Error("the intact message was not restored")
+				}
+
+				if err := errors.Join(f.Close(), os.RemoveAll(file), os.WriteFile(file, intact, 0o600)); err != nil {
+					t.Fatal(err)
+				}
+				if done, err := s.BackUp(t.Context(), dir, 5); err != nil || done.Missing != 0 || done.Lost != nil {
+					t.Fatalf("backup after the repair: %+v, %v", done, err)
+				}
+				if got := restored(t, backups(t, dir), time.Time{}, inbox); !maps.Equal(got, want) {
+					t.Error("the backup after the repair has other messages")
+				}
+			})
+		}
+	}
+}
