@@ -3,19 +3,26 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/blob/fs"
 	"github.com/starling-mail/starling/blob/s3"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/atomicfile"
 	"github.com/starling-mail/starling/internal/cafile"
 )
 
 // openBlobs opens the storage for large bodies: the object store, the folder that the cluster
 // shares, or a folder of this node. If the parameter below is not empty, openBlobs uses the
-// subfolder with this name. Blob names never begin with the name of a subfolder.
+// subfolder with this name. Blob names never begin with the name of a subfolder. The caller has the
+// lock of the data folder.
 func openBlobs(ctx context.Context, c *config.Config, below string) (blob.Store, error) {
 	if c.Store.S3.Endpoint != "" {
 		o := c.Store.S3
@@ -29,14 +36,38 @@ func openBlobs(ctx context.Context, c *config.Config, below string) (blob.Store,
 	if err != nil {
 		return nil, err
 	}
-	if !c.Cluster.Enabled {
-		return fs.Open(files)
-	}
-	name, err := nodeName(c)
+	writer, err := blobWriter(c.Server.DataDir)
 	if err != nil {
 		return nil, err
 	}
-	return fs.OpenShared(files, name)
+	return fs.OpenShared(files, writer)
+}
+
+// blobWriterFile is a file in the data folder with a random name, see blobWriter.
+const blobWriterFile = "blob-writer"
+
+// blobWriter returns the name under which this process writes incomplete blobs. When it opens the
+// blobs, it deletes all incomplete ones of this name, so no running process may have the same.
+//
+// The name of the node is not enough: nodes outside a cluster have none, and a command may run with
+// a copy of a node's configuration. But only one process has the lock of a data folder. The name
+// includes the host and the path, because data folders get copied with their machines.
+func blobWriter(dataDir string) (string, error) {
+	path := filepath.Join(dataDir, blobWriterFile)
+	random, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		random = []byte(rand.Text() + "\n")
+		err = atomicfile.Write(path, random, 0o600)
+	}
+	if err != nil {
+		return "", err
+	}
+	host, err := os.Hostname()
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%s\n%s", host, path, random))
+	return hex.EncodeToString(sum[:8]), nil
 }
 
 func openS3(ctx context.Context, c *config.S3) (blob.Store, error) {
