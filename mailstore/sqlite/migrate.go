@@ -68,7 +68,10 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 		return err
 	}
 	if have == 0 || have == newest {
-		if copied := filepath.Join(s.o.Dir, earlierStoreName); exists(copied) {
+		for _, copied := range s.earlierFolders() {
+			if !exists(copied) {
+				continue
+			}
 			s.o.Log.Info().Str("folder", copied).Msg("this folder still has a copy of the mail from before the last upgrade; delete it when you do not need it any more")
 		}
 		return convert()

@@ -2,18 +2,21 @@ package sqlite
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/starling-mail/starling/internal/atomicfile"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
-// earlierStoreName is the folder with the store as it was before the last upgrade.
+// earlierStoreName is the folder with the store as it was before the last upgrade. If the
+// blobs are on a disk of their own, their folder has a subfolder of this name too.
 const earlierStoreName = "before-upgrade"
 
 // upgrade converts the store from the schema have to the schema newest. It first copies the store,
@@ -25,6 +28,16 @@ func (s *Store) upgrade(ctx context.Context, have, newest int64, whole bool, con
 			"Start the server, which converts it, or use the earlier program", s.o.Dir, have, newest))
 	}
 	log := s.o.Log.With().Str("store", s.o.Dir).Int64("from", have).Int64("to", newest).Logger()
+	if whole {
+		// The copy from an earlier upgrade must not pass for the copy from this one.
+		removed, err := s.removeEarlier()
+		if err != nil {
+			return fmt.Errorf("the outdated copy from an earlier upgrade cannot be deleted: %w", err)
+		}
+		if removed {
+			log.Info().Str("folder", filepath.Join(s.o.Dir, earlierStoreName)).Msg("deleted the outdated copy from an earlier upgrade")
+		}
+	}
 	if whole && s.o.UpgradeCopy > 0 {
 		size, err := s.keepEarlier(ctx)
 		if ctx.Err() != nil {
@@ -43,6 +56,28 @@ func (s *Store) upgrade(ctx context.Context, have, newest int64, whole bool, con
 	}
 	log.Warn().Msg("converted the mail store: earlier versions cannot open it")
 	return nil
+}
+
+// earlierFolders returns the folders that may have a part of the copy: the one in the data folder,
+// and the one on the disk of the blobs.
+func (s *Store) earlierFolders() []string {
+	return []string{filepath.Join(s.o.Dir, earlierStoreName), filepath.Join(s.o.Dir, blobsName, earlierStoreName)}
+}
+
+// removeEarlier deletes the copy from the last upgrade, and reports whether there was one.
+func (s *Store) removeEarlier() (removed bool, err error) {
+	// The database goes first, so that a partly deleted copy cannot be used.
+	err = os.Remove(filepath.Join(s.o.Dir, earlierStoreName, databaseName))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return false, err
+	}
+	removed = err == nil
+	for _, folder := range s.earlierFolders() {
+		if err := os.RemoveAll(folder); err != nil {
+			return removed, err
+		}
+	}
+	return removed, atomicfile.SyncFolder(s.o.Dir)
 }
 
 // keepEarlier copies the store to the folder earlierStoreName, and returns the size of the copied
@@ -70,14 +105,16 @@ func (s *Store) keepEarlier(ctx context.Context) (size int64, err error) {
 	if err := errors.Join(os.RemoveAll(partial), os.Mkdir(partial, 0o700)); err != nil {
 		return 0, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(partial)) }()
-	if err := linkFolder(ctx, filepath.Join(s.o.Dir, blobsName), filepath.Join(partial, blobsName)); err != nil {
+	defer func() {
+		if err != nil {
+			_, removeErr := s.removeEarlier()
+			err = errors.Join(err, removeErr, os.RemoveAll(partial))
+		}
+	}()
+	if err := keepBlobs(ctx, filepath.Join(s.o.Dir, blobsName), filepath.Join(partial, blobsName)); err != nil {
 		return 0, err
 	}
 	if err := atomicfile.Fill(filepath.Join(partial, databaseName), func(to *os.File) error { return copyStore(ctx, to, from, size) }); err != nil {
-		return 0, err
-	}
-	if err := os.RemoveAll(dir); err != nil {
 		return 0, err
 	}
 	if err := os.Rename(partial, dir); err != nil {
@@ -86,23 +123,70 @@ func (s *Store) keepEarlier(ctx context.Context) (size int64, err error) {
 	return size, atomicfile.SyncFolder(s.o.Dir)
 }
 
-// linkFolder creates a folder with hard links to the files of another one, and with its subfolders.
-func linkFolder(ctx context.Context, from, to string) error {
-	list, err := os.ReadDir(from)
-	if err == nil {
-		err = os.Mkdir(to, 0o700)
+// keepBlobs makes the blobs of the folder from available as the folder to, by hard links. These
+// cannot cross file systems. So if the blobs have a disk of their own, the links are in a subfolder
+// there, and to is a symbolic link to it.
+func keepBlobs(ctx context.Context, from, to string) error {
+	err := linkBlobs(ctx, from, to)
+	if !errors.Is(err, syscall.EXDEV) {
+		return err
 	}
-	for i := 0; i < len(list) && err == nil; i++ {
-		name := list[i].Name()
-		if list[i].IsDir() {
-			err = linkFolder(ctx, filepath.Join(from, name), filepath.Join(to, name))
-		} else {
-			err = os.Link(filepath.Join(from, name), filepath.Join(to, name))
+	if err := os.RemoveAll(to); err != nil {
+		return err
+	}
+	// The symbolic link must stay valid when it is moved, also to the place of the folder from.
+	disk, err := filepath.EvalSymlinks(from)
+	if err != nil {
+		return err
+	}
+	links, err := filepath.Abs(filepath.Join(disk, earlierStoreName))
+	if err != nil {
+		return err
+	}
+	if err := linkBlobs(ctx, disk, links); err != nil {
+		return err
+	}
+	if err := atomicfile.SyncFolder(disk); err != nil {
+		return err
+	}
+	return os.Symlink(links, to)
+}
+
+// linkBlobs creates the folder to, with hard links to the blobs in the folder from. It ignores
+// everything but the 256 subfolders of package blob/fs, such as lost+found.
+func linkBlobs(ctx context.Context, from, to string) error {
+	if err := os.Mkdir(to, 0o700); err != nil {
+		return err
+	}
+	for i := range 256 {
+		name := hex.EncodeToString([]byte{byte(i)})
+		if err := linkFiles(ctx, filepath.Join(from, name), filepath.Join(to, name)); err != nil {
+			return err
 		}
-		err = errors.Join(err, ctx.Err())
+	}
+	return atomicfile.SyncFolder(to)
+}
+
+// linkFiles creates the folder to, with hard links to the files in the folder from. It does nothing
+// if there is no folder from.
+func linkFiles(ctx context.Context, from, to string) error {
+	files, err := os.ReadDir(from)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
 	}
 	if err != nil {
 		return err
+	}
+	if err := os.Mkdir(to, 0o700); err != nil {
+		return err
+	}
+	for _, file := range files {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := os.Link(filepath.Join(from, file.Name()), filepath.Join(to, file.Name())); err != nil {
+			return err
+		}
 	}
 	return atomicfile.SyncFolder(to)
 }

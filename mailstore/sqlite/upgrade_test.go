@@ -2,10 +2,12 @@ package sqlite
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -100,34 +102,59 @@ func TestUpgradeCopy(t *testing.T) {
 	}
 }
 
-// TestNoUpgradeCopy checks the cases in which a store is converted without a copy.
+// TestUpgradeCopyOfOtherDisk checks the copy of a store whose blobs have a file system of their own.
+func TestUpgradeCopyOfOtherDisk(t *testing.T) {
+	dir := unpack(t, "v1")
+	disk, err := os.MkdirTemp("/dev/shm", "blobs")
+	if err != nil {
+		t.Skip("no second file system:", err)
+	}
+	t.Cleanup(func() { os.RemoveAll(disk) })
+	if err := os.Link(filepath.Join(dir, databaseName), filepath.Join(disk, "link")); !errors.Is(err, syscall.EXDEV) {
+		t.Skip("no second file system")
+	}
+	blobs := filepath.Join(dir, blobsName)
+	outdated := filepath.Join(disk, earlierStoreName, "outdated")
+	if err := errors.Join(os.CopyFS(disk, os.DirFS(blobs)), os.RemoveAll(blobs), os.Symlink(disk, blobs), os.MkdirAll(outdated, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	s := open(t, Options{Dir: dir, UpgradeCopy: 1 << 30})
+	deleted := 0
+	eachBlob(t, s, func(file string) error { deleted++; return os.Remove(file) }) // as if users had deleted the mail
+	if faults := verify(t, filepath.Join(dir, earlierStoreName)); len(faults) > 0 || deleted == 0 {
+		t.Errorf("after %d blobs were deleted, the copy has the faults %q", deleted, faults)
+	}
+	if exists(outdated) {
+		t.Error("the blobs of an earlier copy are still there")
+	}
+}
+
+// TestNoUpgradeCopy checks the cases in which a store is converted without a copy. The copy from an
+// earlier upgrade must not stay, because the way back would restore its outdated mail.
 func TestNoUpgradeCopy(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		size   int64
-		folder func(t *testing.T, dir string)
-		log    string
+		name        string
+		size        int64
+		interrupted bool // the copy belongs to this upgrade
+		log         string
 	}{
-		{"not wanted", 0, nil, "converted the mail store"},
-		{"too large", 1000, nil, "more than store.upgrade_copy allows"},
-		{"interrupted conversion", 1 << 30, func(t *testing.T, dir string) { setPragma(t, dir, "user_version = 0") }, "converted the mail store"},
+		{"not wanted", 0, false, "deleted the outdated copy"},
+		{"too large", 1000, false, "more than store.upgrade_copy allows"},
+		{"interrupted conversion", 1 << 30, true, "converted the mail store"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := unpack(t, "v1")
-			kept := filepath.Join(dir, earlierStoreName, "file") // of an earlier upgrade, or of the interrupted one
-			if err := os.Mkdir(filepath.Dir(kept), 0o700); err != nil {
+			copied := filepath.Join(dir, earlierStoreName)
+			if err := errors.Join(os.Mkdir(copied, 0o700), os.WriteFile(filepath.Join(copied, databaseName), nil, 0o600)); err != nil {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(kept, nil, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if c.folder != nil {
-				c.folder(t, dir)
+			if c.interrupted {
+				setPragma(t, dir, "user_version = 0")
 			}
 			var log bytes.Buffer
 			open(t, Options{Dir: dir, UpgradeCopy: c.size, Log: zerolog.New(&log)})
-			if !exists(kept) || !strings.Contains(log.String(), c.log) {
-				t.Errorf("the folder with the copy was changed, or the log lacks %q:\n%s", c.log, &log)
+			if exists(copied) != c.interrupted || !strings.Contains(log.String(), c.log) {
+				t.Errorf("the copy exists: %v; the log must have %q:\n%s", exists(copied), c.log, &log)
 			}
 		})
 	}
