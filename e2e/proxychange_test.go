@@ -118,7 +118,7 @@ func TestProxyOutage(t *testing.T) {
 	if !unavailable(err) {
 		t.Errorf("FETCH without the upstream: %v", err)
 	}
-	if err := session.Noop().Wait(); err != nil {
+	if err := session.Noop().Wait(); !unavailable(err) {
 		t.Errorf("NOOP without the upstream: %v", err)
 	}
 	// Change the mail while the upstream is down.

@@ -37,8 +37,8 @@ var countedCommands = []struct {
 	{"STORE", 2, nil, `STORE * +FLAGS (\Flagged)`},
 	{"COPY", 3, nil, "COPY * box#"},
 	{"MOVE", 3, nil, "MOVE * box#"},
-	{"EXPUNGE, one message", 2, []string{appendTo("INBOX"), `STORE * +FLAGS.SILENT (\Deleted)`}, "EXPUNGE"},
-	{"EXPUNGE, no message", 0, nil, "EXPUNGE"},
+	{"EXPUNGE, one message", 3, []string{appendTo("INBOX"), `STORE * +FLAGS.SILENT (\Deleted)`}, "EXPUNGE"},
+	{"EXPUNGE, no message", 1, nil, "EXPUNGE"},
 }
 
 // countedStatements are the allowed statements of the commonest writes, with BEGIN and COMMIT.

@@ -277,7 +277,7 @@ func TestUpstreamBeside(t *testing.T) {
 	if got := subjects(t, n); !slices.Equal(got, []string{"here"}) {
 		t.Errorf("without the upstream, the local mailbox has %q", got)
 	}
-	if err := bob.Noop().Wait(); err != nil {
+	if err := bob.Noop().Wait(); !unavailable(err) {
 		t.Errorf("NOOP of a connected client: %v", err)
 	}
 }
