@@ -36,7 +36,13 @@ const capability = "IMAP4rev1 UIDPLUS CHILDREN NAMESPACE QUOTA"
 type Config struct {
 	Users    []string
 	Password string
+	// MaxPerIP limits the connections from one address; 0: no limit. Like couriertcpd, the server
+	// closes further ones without a greeting. Debian's package has PackagedMaxPerIP.
+	MaxPerIP int
 }
+
+// PackagedMaxPerIP is MAXPERIP in Debian's configuration.
+const PackagedMaxPerIP = 20
 
 // A Server is a listening Courier.
 type Server struct {
@@ -46,6 +52,10 @@ type Server struct {
 	ln     net.Listener
 	stop   context.CancelFunc
 	served sync.WaitGroup
+
+	mu        sync.Mutex
+	passwords map[string]string   // by user
+	conns     map[net.Conn]string // the address of each client, without its port
 }
 
 // Start starts the server. The caller must Close it.
@@ -57,8 +67,9 @@ func Start(ctx context.Context, c Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{dir: dir, config: c}
+	s := &Server{dir: dir, config: c, passwords: map[string]string{}, conns: map[net.Conn]string{}}
 	for _, u := range c.Users {
+		s.passwords[u] = c.Password
 		for _, sub := range []string{"cur", "new", "tmp"} {
 			err = errors.Join(err, os.MkdirAll(filepath.Join(dir, u, "Maildir", sub), 0o700))
 		}
@@ -86,6 +97,46 @@ func (s *Server) Close() error {
 // Mail returns the path of a user's Maildir.
 func (s *Server) Mail(user string) string { return filepath.Join(s.dir, user, "Maildir") }
 
+// SetPassword sets the password of a user for later logins. Connections of the user continue.
+func (s *Server) SetPassword(user, password string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.passwords[user] = password
+}
+
+// Disconnect ends all connections, as a restart does.
+func (s *Server) Disconnect() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		c.Close()
+	}
+}
+
+// admit registers a connection, unless its address has reached MaxPerIP.
+func (s *Server) admit(c net.Conn) bool {
+	host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	open := 0
+	for _, other := range s.conns {
+		if other == host {
+			open++
+		}
+	}
+	if s.config.MaxPerIP > 0 && open >= s.config.MaxPerIP {
+		return false
+	}
+	s.conns[c] = host
+	return true
+}
+
+func (s *Server) release(c net.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.conns, c)
+}
+
 func (s *Server) accept(ctx context.Context) {
 	for {
 		c, err := s.ln.Accept()
@@ -94,6 +145,10 @@ func (s *Server) accept(ctx context.Context) {
 		}
 		s.served.Go(func() {
 			defer c.Close()
+			if !s.admit(c) {
+				return
+			}
+			defer s.release(c)
 			defer context.AfterFunc(ctx, func() { c.Close() })()
 			s.serve(ctx, c)
 		})
@@ -137,10 +192,10 @@ func (s *Server) serve(ctx context.Context, c net.Conn) {
 func (s *Server) check(args string) (user string, ok bool) {
 	user, password, _ := strings.Cut(args, " ")
 	user, password = strings.Trim(user, `"`), strings.Trim(password, `"`)
-	for _, u := range s.config.Users {
-		ok = ok || u == user
-	}
-	return user, ok && password == s.config.Password
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	right, known := s.passwords[user]
+	return user, known && password == right
 }
 
 // imapd runs Courier's imapd until it ends or the client disconnects.

@@ -5,6 +5,7 @@ package cyrus
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +41,12 @@ type Config struct {
 	Password string
 	// AppleTopic is the topic of XAPPLEPUSHSERVICE; "": the command is refused. Cyrus itself sends no pushes.
 	AppleTopic string
+	// MaxChild limits the connections; 0: 500. Debian's package has PackagedMaxChild.
+	MaxChild int
 }
+
+// PackagedMaxChild is the limit of IMAP processes in Debian's cyrus.conf.
+const PackagedMaxChild = 100
 
 // Admin is the name of Cyrus's administrator, who can log in if Config.Users has the name.
 const Admin = "cyrus"
@@ -80,7 +86,7 @@ var cyrusConf = template.Must(template.New("cyrus.conf").Parse(`START {
   idled cmd="{{.Programs}}/idled -C {{.Dir}}/imapd.conf"
 }
 SERVICES {
-  imap cmd="{{.Programs}}/imapd -C {{.Dir}}/imapd.conf" listen="{{.Addr}}" prefork=1 maxchild=500
+  imap cmd="{{.Programs}}/imapd -C {{.Dir}}/imapd.conf" listen="{{.Addr}}" prefork=1 maxchild={{.MaxChild}}
 }
 EVENTS {
 }
@@ -123,7 +129,10 @@ func (s *Server) start(ctx context.Context, c Config) (err error) {
 			return err
 		}
 	}
-	values := struct{ Dir, User, Addr, Programs, AppleTopic string }{s.dir, owner.Username, s.IMAP, Folder + "/usr/lib/cyrus/bin", c.AppleTopic}
+	values := struct {
+		Dir, User, Addr, Programs, AppleTopic string
+		MaxChild                              int
+	}{s.dir, owner.Username, s.IMAP, Folder + "/usr/lib/cyrus/bin", c.AppleTopic, cmp.Or(c.MaxChild, 500)}
 	for _, file := range []*template.Template{imapdConf, cyrusConf} {
 		var text bytes.Buffer
 		if err := errors.Join(file.Execute(&text, values), os.WriteFile(filepath.Join(s.dir, file.Name()), text.Bytes(), 0o644)); err != nil {

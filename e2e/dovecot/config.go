@@ -23,7 +23,7 @@ type configuration struct {
 	HAProxy               bool   // expect PROXY headers
 	ProxyHost, ProxyPort  string // upstream of a proxy; "": this server has mail of its own
 	Clients, Processes    int    // limits of connections, and of processes per service
-	Reuse                 int
+	Reuse, PerUser        int
 	Deflate               bool
 	Xapian                bool
 	Quota                 string // quota_rule without its mailbox; "": no quota
@@ -59,7 +59,7 @@ mail_gid = {{.Mail}}
 mail_home = {{.Folder}}/%n
 mail_location = {{.Location}}
 mail_fsync = {{if .NoSync}}never{{else}}always{{end}}
-mail_max_userip_connections = 0
+mail_max_userip_connections = {{.PerUser}}
 disable_plaintext_auth = no
 auth_mechanisms = plain login
 auth_failure_delay = 0
@@ -133,6 +133,10 @@ passdb {
 passdb {
   driver = passwd-file
   args = {{.Dir}}/users
+}
+passdb {
+  driver = passwd-file
+  args = {{.Dir}}/apps
 }
 {{- end}}
 userdb {

@@ -32,10 +32,13 @@ type Config struct {
 	// IDLE whose process got no inotify instance (0: Dovecot's default of 30 s). All Dovecots on a
 	// machine share a few instances; see RaiseInotify.
 	IdleCheck time.Duration
-	Clients   int  // largest number of simultaneous connections; 0: 1,000
-	Reuse     int  // connections that an imap process serves before it ends; 0: 1
-	Deflate   bool // offer COMPRESS=DEFLATE
-	Xapian    bool // index the text of messages (Debian's package dovecot-fts-xapian)
+	Clients   int // largest number of simultaneous connections; 0: 1,000
+	// PerUser limits the connections of a user from one address (mail_max_userip_connections); 0: no
+	// limit. Debian's package has PackagedPerUser.
+	PerUser int
+	Reuse   int  // connections that an imap process serves before it ends; 0: 1
+	Deflate bool // offer COMPRESS=DEFLATE
+	Xapian  bool // index the text of messages (Debian's package dovecot-fts-xapian)
 	// Quota limits each account, such as "storage=10M:messages=1000"; "": no quota.
 	Quota    string
 	ACL      bool   // let users share mailboxes (RFC 4314)
@@ -66,6 +69,9 @@ type Config struct {
 	// and leaves the check of passwords to the upstream.
 	Proxy string
 }
+
+// PackagedPerUser is the default of mail_max_userip_connections.
+const PackagedPerUser = 10
 
 // Values for Config.Capability.
 const (
@@ -140,7 +146,7 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 	processes, host := max(c.Clients, 1000), cmp.Or(c.Host, "127.0.0.1")
 	f := configuration{
 		Dir: dir, Host: host, IdleCheck: seconds(c.IdleCheck), Hibernate: seconds(c.Hibernate), Capability: c.Capability, Master: c.Master, Reuse: max(c.Reuse, 1), Deflate: c.Deflate, Xapian: c.Xapian, Quota: c.Quota, ACL: c.ACL || c.Shared, NoSync: c.NoSync, Metadata: c.Metadata, Trusts: c.Trusts || c.Master != "", HAProxy: c.HAProxy,
-		Folder: cmp.Or(c.Folder, filepath.Join(dir, "mail")), Log: c.Log, Hints: c.Hints,
+		Folder: cmp.Or(c.Folder, filepath.Join(dir, "mail")), Log: c.Log, Hints: c.Hints, PerUser: c.PerUser,
 		Clients: processes + 100, Processes: processes, // every process is also a client of the services auth and anvil
 	}
 	var err error
@@ -179,6 +185,7 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 	if err := errors.Join(
 		os.WriteFile(s.file, text.Bytes(), 0o644),
 		os.WriteFile(filepath.Join(dir, "users"), []byte(usersFile(c.Users, c.Password)), 0o644),
+		os.WriteFile(filepath.Join(dir, "apps"), nil, 0o644),
 		os.WriteFile(filepath.Join(dir, "masters"), []byte(usersFile([]string{c.Master}, c.Password)), 0o644),
 	); err != nil {
 		return nil, err

@@ -22,28 +22,71 @@ func (s *Server) Reassign(name, password string) error {
 	return s.changeUser(name, func(fields []string) { fields[1], fields[7] = "{PLAIN}"+password, "userdb_home="+home })
 }
 
-// changeUser changes the eight fields of a user in the passwd-file.
+// SetAppPassword gives a user a second password for the same account, or removes it if password is
+// empty. Logins with it belong to the ACL group, unless that is empty. As with SetPassword,
+// connections continue, and Dovecot needs a moment.
+func (s *Server) SetAppPassword(name, password, group string) error {
+	users, err := s.readLines("users")
+	if err != nil {
+		return err
+	}
+	_, fields, err := findUser(users, name)
+	if err != nil {
+		return err
+	}
+	apps, err := s.readLines("apps")
+	if err != nil {
+		return err
+	}
+	apps = slices.DeleteFunc(apps, func(line string) bool { return strings.HasPrefix(line, name+":") })
+	if password != "" {
+		fields[1] = "{PLAIN}" + password
+		fields[7] = strings.TrimSpace(fields[7] + " userdb_acl_groups=" + group)
+		apps = append(apps, strings.Join(fields, ":"))
+	}
+	return s.writeLines("apps", apps)
+}
+
+// changeUser changes the fields of a user in the passwd-file.
 func (s *Server) changeUser(name string, change func(fields []string)) error {
-	path := filepath.Join(s.dir, "users")
+	lines, err := s.readLines("users")
+	if err != nil {
+		return err
+	}
+	i, fields, err := findUser(lines, name)
+	if err != nil {
+		return err
+	}
+	change(fields)
+	lines[i] = strings.Join(fields, ":")
+	return s.writeLines("users", lines)
+}
+
+// findUser returns the index and the eight fields of a user's line in a passwd-file.
+func findUser(lines []string, name string) (int, []string, error) {
+	i := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, name+":") })
+	if i < 0 {
+		return 0, nil, fmt.Errorf("there is no user %q", name)
+	}
+	fields := make([]string, 8)
+	copy(fields, strings.SplitN(lines[i], ":", len(fields)))
+	return i, fields, nil
+}
+
+func (s *Server) readLines(file string) ([]string, error) {
+	text, err := os.ReadFile(filepath.Join(s.dir, file))
+	return strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' }), err
+}
+
+// writeLines replaces a passwd-file so that Dovecot notices it.
+func (s *Server) writeLines(file string, lines []string) error {
+	path := filepath.Join(s.dir, file)
 	old, err := os.Stat(path)
 	if err != nil {
 		return err
 	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	lines := strings.Split(string(text), "\n")
-	i := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, name+":") })
-	if i < 0 {
-		return fmt.Errorf("there is no user %q", name)
-	}
-	fields := make([]string, 8)
-	copy(fields, strings.SplitN(lines[i], ":", len(fields)))
-	change(fields)
-	lines[i] = strings.Join(fields, ":")
 	next := path + ".new"
-	if err := os.WriteFile(next, []byte(strings.Join(lines, "\n")), 0o644); err != nil {
+	if err := os.WriteFile(next, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 		return err
 	}
 	// Dovecot compares the file's time in whole seconds.

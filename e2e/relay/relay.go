@@ -27,12 +27,16 @@ type Relay struct {
 	target *net.UDPAddr
 	tcp    net.Listener
 	udp    *net.UDPConn
+	delay  atomic.Int64 // of TCP streams, as a time.Duration
 	flying atomic.Int64 // number of delayed packets
 	wg     sync.WaitGroup
 
 	mu    sync.Mutex
-	conns map[net.Conn]bool // nil after Close
+	conns map[net.Conn][]byte // the first octets that each has sent; nil after Close
 }
+
+// maxHead is the number of octets of each TCP stream that CutIf can look at. It covers a login.
+const maxHead = 2 << 10
 
 // Limits of delayed data.
 const (
@@ -47,7 +51,8 @@ func Listen(host, to string, f Faults) (*Relay, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Relay{faults: f, to: to, target: target, conns: map[net.Conn]bool{}}
+	r := &Relay{faults: f, to: to, target: target, conns: map[net.Conn][]byte{}}
+	r.SetDelay(f.Delay)
 	for range 20 { // a port that is free for TCP may be in use for UDP
 		if r.tcp, err = net.Listen("tcp", net.JoinHostPort(host, "0")); err != nil {
 			return nil, err
@@ -82,10 +87,29 @@ func (r *Relay) Close() error {
 
 // Cut closes all TCP connections. The relay still accepts new ones.
 func (r *Relay) Cut() {
+	r.CutIf(func([]byte) bool { return true })
+}
+
+// CutIf closes the TCP connections for which match accepts the first octets of one direction.
+func (r *Relay) CutIf(match func(head []byte) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for c := range r.conns {
-		c.Close()
+	for c, head := range r.conns {
+		if match(head) {
+			c.Close()
+		}
+	}
+}
+
+// SetDelay changes the delay of TCP streams, in each direction.
+func (r *Relay) SetDelay(d time.Duration) { r.delay.Store(int64(d)) }
+
+// record adds data to the first octets that c has sent.
+func (r *Relay) record(c net.Conn, data []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if head, open := r.conns[c]; open && len(head) < maxHead {
+		r.conns[c] = append(head, data[:min(len(data), maxHead-len(head))]...)
 	}
 }
 
@@ -156,7 +180,7 @@ func (r *Relay) hold(conns ...net.Conn) bool {
 		if r.conns == nil {
 			return false
 		}
-		r.conns[c] = true
+		r.conns[c] = nil
 	}
 	return true
 }
@@ -183,7 +207,8 @@ func (r *Relay) stream(dst, src net.Conn) {
 		for {
 			n, err := src.Read(buf)
 			if n > 0 {
-				pieces <- piece{append([]byte(nil), buf[:n]...), time.Now().Add(r.faults.Delay)}
+				r.record(src, buf[:n])
+				pieces <- piece{append([]byte(nil), buf[:n]...), time.Now().Add(time.Duration(r.delay.Load()))}
 			}
 			if err != nil {
 				return
