@@ -151,6 +151,9 @@ func (c *conn) follow(groups []wire.EventGroup, status bool) (*follower, error) 
 			err = c.writeFigures(f, true)
 		}
 	}
+	if err == nil {
+		err = c.watchUpstream(f)
+	}
 	if err != nil {
 		f.stop()
 		return nil, err

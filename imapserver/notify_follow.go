@@ -29,10 +29,11 @@ type follower struct {
 	owners       []sharing.Owner // the other users to whose accounts f listens
 	foreign      []string        // prefixes of the names of other users' mailboxes
 	rights       *sharing.Table  // the rights on them that the connection knows
-	// poll reads the list of mailboxes again after pollInterval, if the store does not learn of
-	// changes in mailboxes that nobody has selected. Otherwise it is nil.
+	// poll reads the list of mailboxes again after pollInterval, if they are on an upstream, which does
+	// not report subscriptions and metadata. Otherwise it is nil.
 	poll         *time.Timer
 	pollInterval time.Duration
+	stopWatching func() // see watchUpstream; may be nil
 
 	mu      sync.Mutex
 	stale   bool       // the list of mailboxes must be read again
@@ -40,6 +41,8 @@ type follower struct {
 	boxes   []followed // sorted by name; only the owner of the connection adds and removes elements
 	entries []entry    // empty unless events of METADATA are requested
 	unsure  bool       // any of the entries may have changed
+	// reported has the mailboxes on an upstream whose counts must be read again.
+	reported map[string]bool
 	// newRights is set by the event of changed rights, which may come before the new rights.
 	newRights bool
 }
@@ -59,6 +62,9 @@ func (f *follower) stop() {
 	f.registration.Close()
 	if f.poll != nil {
 		f.poll.Stop()
+	}
+	if f.stopWatching != nil {
+		f.stopWatching()
 	}
 }
 

@@ -153,9 +153,11 @@ type UpstreamStats struct {
 
 	// Mailboxes is the number of known mailboxes of the logged-in users. Followed is the number of
 	// those that this node leads: it reports their changes to all nodes. Crowded is the number of
-	// Followed mailboxes that this node only polls, because their users have more mailboxes open
-	// than connections to watch them.
+	// watched mailboxes that this node only polls because too few connections are allowed.
 	Mailboxes, Followed, Crowded int
+	// These are the mailboxes that this node watches, by method. They include mailboxes that are
+	// watched for an AccountWatcher's callers.
+	ByNotify, ByIdle, ByPolling int
 	// These are the current connections. Working connections serve requests, Idle connections are
 	// unused, and Watching connections wait for changes.
 	Working, Idle, Watching int

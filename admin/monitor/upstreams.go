@@ -12,9 +12,12 @@ func collectUpstreams(e emitter, list []mailstore.UpstreamStats) {
 		e.gauge("upstream_users", "Users of the server who are logged in on this node.", float64(s.Users), of...)
 		e.gauge("upstream_mailboxes", "Known mailboxes of these users.", float64(s.Mailboxes), of...)
 		e.gauge("upstream_followed", "Mailboxes that this node watches for the whole cluster.", float64(s.Followed), of...)
-		e.gauge("upstream_crowded", "Watched mailboxes that are only compared every compare_interval, because their user has more mailboxes open than watchers allows.", float64(s.Crowded), of...)
+		e.gauge("upstream_crowded", "Watched mailboxes that are only polled, because the server or the key watchers allows too few connections.", float64(s.Crowded), of...)
+		for method, n := range map[string]int{"notify": s.ByNotify, "idle": s.ByIdle, "poll": s.ByPolling} {
+			e.gauge("upstream_watched", "Mailboxes that this node watches, by method: notify, idle, poll.", float64(n), "upstream", s.Name, "method", method)
+		}
 		for state, n := range map[string]int{"working": s.Working, "idle": s.Idle, "watching": s.Watching} {
-			e.gauge("upstream_connections", "Open connections to the server, by state; each watching one watches one mailbox.", float64(n), "upstream", s.Name, "state", state)
+			e.gauge("upstream_connections", "Open connections to the server, by state; a watching one waits in IDLE or NOTIFY.", float64(n), "upstream", s.Name, "state", state)
 		}
 		e.gauge("upstream_waiting", "Requests that wait for a connection of their user.", float64(s.Waiting), of...)
 		for result, n := range map[string]uint64{"ok": s.Opened, "refused": s.Refused, "failed": s.Failed, "turned_away": s.Turned} {

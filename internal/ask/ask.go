@@ -11,6 +11,7 @@ const (
 	Publish  = 0x12 // publish the effect of my client's command, in a mailbox that you lead
 	Verify   = 0x13 // verify your credentials for accounts that I use
 	Poll     = 0x14 // send NOOP in a mailbox that you lead, and report your progress
+	Hint     = 0x15 // these users may have new mail: check their mailboxes that you watch
 	Snapshot = 0x20 // send all messages of a mailbox whose changes you number
 	Changes  = 0x21 // send its changes since a mod-sequence
 	Page     = 0x22 // send the flags of some of its messages

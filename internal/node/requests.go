@@ -19,7 +19,7 @@ func (n *Node) answer(ctx context.Context, from string, request []byte) ([]byte,
 			return []byte("{}"), nil
 		}
 		return n.memory.Answer(request[1:])
-	case ask.Watched, ask.Look, ask.Compare, ask.Publish, ask.Snapshot, ask.Changes, ask.Page, ask.Verify, ask.Poll:
+	case ask.Watched, ask.Look, ask.Compare, ask.Publish, ask.Snapshot, ask.Changes, ask.Page, ask.Verify, ask.Poll, ask.Hint:
 		if n.upstreams != nil {
 			return n.upstreams.Answer(ctx, from, request)
 		}

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/door"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/relay"
@@ -33,6 +34,7 @@ func (n *Node) openUpstreams(c *config.Config, peers watch.Peers) error {
 		return err
 	}
 	o.Publish, o.Here, o.Peers, o.Log = n.bus.Publish, n.bus.Receive, peers, n.log
+	o.Listen = n.listenToAccount
 	o.LogOut = func(account mailbox.AccountID) {
 		if srv := n.connections().server.Load(); srv != nil {
 			srv.LogOut(account)
@@ -52,6 +54,31 @@ func (n *Node) openUpstreams(c *config.Config, peers watch.Peers) error {
 	n.store = store
 	n.logUpstreams(c)
 	return nil
+}
+
+// listenToAccount implements upstream.StoreOptions.Listen.
+func (n *Node) listenToAccount(account mailbox.AccountID, handle func([]mailbox.Event), lost func()) (stop func()) {
+	listener := &eventbus.Listener{Name: "watched account", Scope: eventbus.Account, Delivery: eventbus.Sync, Lost: lost}
+	listener.Handle = func(events []mailbox.Event) error {
+		handle(events)
+		return nil
+	}
+	registration := n.bus.Listen(listener, eventbus.AccountKey(account))
+	stopped := make(chan struct{})
+	if announced := registration.Announced(); announced != nil {
+		// Until all nodes know of the listener, they may not send their events here.
+		go func() {
+			select {
+			case <-announced:
+				lost()
+			case <-stopped:
+			}
+		}()
+	}
+	return func() {
+		close(stopped)
+		registration.Close()
+	}
 }
 
 // endRelayed tells the matching clients of POP3, ManageSieve and submission to log in again.

@@ -4,13 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
-	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -468,7 +466,7 @@ func TestNativeOvertaken(t *testing.T) {
 				})
 				n, _ := s.numbered()
 				h := &recordingHost{}
-				w := newWatcher(h, n.box, n.newSyncer(), new(sync.WaitGroup), zerolog.Nop())
+				w := s.startWatcher(h, n.box, n.newSyncer())
 				defer func() { w.stop(); <-w.done }()
 				synctest.Wait()
 				h.take() // the first hint

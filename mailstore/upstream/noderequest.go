@@ -34,6 +34,8 @@ func (s *Store) Answer(ctx context.Context, from string, request []byte) ([]byte
 		return s.answerPublish(p)
 	case ask.Poll:
 		return s.answerPoll(ctx, p)
+	case ask.Hint:
+		return s.answerHints(p)
 	case ask.Verify:
 		return s.answerVerify(ctx, p)
 	case ask.Snapshot, ask.Changes, ask.Page:

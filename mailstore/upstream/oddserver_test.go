@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/starling-mail/starling/imapserver/imaptest"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -26,7 +27,7 @@ func oddServer(t *testing.T, caps string, reply func(command string) string, cha
 
 // newLoginServer returns a scriptedServer for a Store that logs in itself.
 func newLoginServer(t *testing.T, caps string, reply func(command string) string) *scriptedServer {
-	st := &scriptedServer{t: t, caps: caps, idles: nil}
+	st := &scriptedServer{t: t, caps: caps, idles: map[*imaptest.Conn]string{}}
 	st.o.Dialer = &conn.Dialer{Addr: "mail.example.org:143", Security: conn.Plain, Limits: conn.DefaultLimits(),
 		Timeouts: conn.DefaultTimeouts(), Connect: st.connect}
 	st.reply = func(command string) string {

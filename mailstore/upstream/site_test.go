@@ -38,9 +38,11 @@ type site struct {
 	conns     map[*imaptest.Conn]bool // of the nodes, while they are open
 	commands  []string                // that the nodes have sent, without tags
 	refused   int                     // logins
-	hidden    string                  // a capability that the nodes do not see
+	hidden    string                  // capabilities that the nodes do not see
 	silent    bool                    // IDLE reports nothing
 	parted    bool                    // the nodes cannot reach each other
+	// intercept may answer a command in place of the server, with "$" for the tag.
+	intercept func(command string) string
 	clients   []*rawClient
 }
 
@@ -151,6 +153,8 @@ func (s *site) dial(context.Context, string, string) (net.Conn, error) {
 			case idleTag != "" && tag == "DONE":
 				answer([]byte(idleTag + " OK done\r\n"))
 				idleTag = ""
+			case s.intercept != nil && s.intercept(command) != "":
+				answer([]byte(strings.ReplaceAll(s.intercept(command), "$", tag) + "\r\n"))
 			default:
 				passed += line
 			}
@@ -168,7 +172,13 @@ func (s *site) dial(context.Context, string, string) (net.Conn, error) {
 	s.conns[near] = true
 	s.mu.Unlock()
 	if hidden != "" {
-		far.Tap = func(b []byte) { answer([]byte(strings.ReplaceAll(string(b), " "+hidden, ""))) }
+		far.Tap = func(b []byte) {
+			text := string(b)
+			for name := range strings.FieldsSeq(hidden) {
+				text = strings.ReplaceAll(text, " "+name, "")
+			}
+			answer([]byte(text))
+		}
 	}
 	server.Offer(far)
 	return near, nil
@@ -180,7 +190,7 @@ func (n *siteNode) start(change func(*upstream.ServerOptions)) {
 	if change != nil {
 		change(&o)
 	}
-	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Receive, Peers: n, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
+	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Receive, Listen: n.listen, Peers: n, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
 	n.site.set(func() { n.store = store })
 	n.ln = serve(n.site.T, routed.New(routed.None{}, store), n.bus, func(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
 		u, err := store.Verify(ctx, remote, c.User, upstream.Credentials{User: c.User, Password: c.Password})
@@ -199,6 +209,15 @@ func (n *siteNode) publish(events []mailbox.Event) {
 			time.AfterFunc(time.Millisecond, func() { other.bus.Receive(events) })
 		}
 	}
+}
+
+func (n *siteNode) listen(account mailbox.AccountID, handle func([]mailbox.Event), lost func()) (stop func()) {
+	listener := &eventbus.Listener{Scope: eventbus.Account, Delivery: eventbus.Sync, Lost: lost}
+	listener.Handle = func(events []mailbox.Event) error {
+		handle(events)
+		return nil
+	}
+	return n.bus.Listen(listener, eventbus.AccountKey(account)).Close
 }
 
 func (n *siteNode) Self() string             { return n.name }

@@ -28,6 +28,9 @@ type StoreOptions struct {
 	Publish mailstore.Publish
 	// Here receives the events that concern only sessions on this node. It may be nil.
 	Here mailstore.Publish
+	// Listen calls handle with the events of an account that any node publishes, and lost after some
+	// were missed, until stop is called. Only WatchAccount needs it, and only if there are Peers.
+	Listen func(account mailbox.AccountID, handle func([]mailbox.Event), lost func()) (stop func())
 	// LogOut ends the connections of an account's clients on this node with BYE, so that they log in
 	// again. It may be called several times, and must not wait. Only Locate needs it.
 	LogOut func(mailbox.AccountID)
@@ -61,10 +64,13 @@ type Store struct {
 	boxes    map[mailbox.ID]*box
 	leads    map[mailbox.ID]struct{} // mailboxes that this node leads, by decision of the table
 	closed   bool
+	// accountWatchers has the accounts of which this node watches any mailbox.
+	accountWatchers map[*openAccount]*accountWatcher
 
 	watchers sync.WaitGroup // running watchers, including those that must stop, and requests of lookSoon
-	requests requestLimits  // to other nodes
-	compared atomic.Value   // the latest progress that leaders have reported, by mailbox
+	hints    hintRouter
+	requests requestLimits // to other nodes
+	compared atomic.Value  // the latest progress that leaders have reported, by mailbox
 	// informed says for each node whether it has got all announcements. It lacks nodes that have joined
 	// since the last call of informPeers.
 	informed sync.Map
@@ -76,7 +82,8 @@ func Open(o StoreOptions) *Store {
 	o.Takeover = cmp.Or(max(o.Takeover, 0), time.Second)
 	o.CacheSize = cmp.Or(o.CacheSize, 64<<20)
 	s := &Store{o: o, cache: newCache(o.CacheSize), spool: newSpooler(o.Spool), seed: maphash.MakeSeed(),
-		accounts: map[mailbox.AccountID]*openAccount{}, boxes: map[mailbox.ID]*box{}, leads: map[mailbox.ID]struct{}{}}
+		accounts: map[mailbox.AccountID]*openAccount{}, boxes: map[mailbox.ID]*box{}, leads: map[mailbox.ID]struct{}{},
+		accountWatchers: map[*openAccount]*accountWatcher{}}
 	s.SetServers(o.Servers)
 	s.table = watch.New(watch.Options{Peers: o.Peers, Takeover: o.Takeover, Changed: s.setLeader, Log: o.Log})
 	return s
@@ -171,6 +178,9 @@ func (s *Store) Close() error {
 	for _, b := range s.boxes {
 		s.drop(b)
 	}
+	for _, a := range s.accountWatchers {
+		a.close()
+	}
 	for _, acc := range s.accounts {
 		if acc.closing != nil {
 			acc.closing.Stop()
@@ -189,6 +199,9 @@ func (s *Store) Close() error {
 func (s *Store) publish(events []mailbox.Event) {
 	if len(events) > 0 && s.o.Publish != nil {
 		s.o.Publish(events)
+	}
+	if s.o.Listen == nil {
+		s.tellSubscribers(events)
 	}
 }
 
@@ -242,7 +255,7 @@ func (s *Store) startWatching(b *box) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.watcher == nil {
-		b.watcher = newWatcher(s, b, b.source.newSyncer(), &s.watchers, b.account.server.o.Log)
+		b.watcher = newWatcher(s, s.useAccountWatcher(b.account), b, b.source.newSyncer(), &s.watchers)
 	}
 }
 

@@ -1,12 +1,11 @@
 package upstream
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -17,14 +16,26 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// A watcher watches one mailbox that this node leads. On its own connection it waits in IDLE or
-// polls the server, and publishes the changes that its syncer finds.
+// A watcher watches one mailbox that this node leads, and publishes the changes that its syncer
+// finds. Its accountWatcher decides whether it waits in IDLE on a connection of its own, or for
+// reports from NOTIFY and polls.
 type watcher struct {
-	host   host
-	box    *box
-	syncer syncer
-	o      *pool.Options
-	log    zerolog.Logger
+	host    host
+	group   *accountWatcher
+	box     *box
+	syncer  syncer
+	o       *pool.Options
+	log     zerolog.Logger
+	inIdle  atomic.Bool // on its own connection it uses IDLE, not NOOP
+	failing atomic.Bool // its last attempt has failed
+
+	// Owned by the watcher's goroutine.
+	announced bool      // this node's progress was published
+	failures  int       // attempts in a row that have failed
+	stale     bool      // there may be changes that no report will show
+	synced    time.Time // when the syncer's begin last succeeded
+	restUntil time.Time // no resync for reports begins earlier
+	offered   time.Time // see noteLimit
 
 	// The method stop cancels the context stopping: then the current IDLE ends, and no new
 	// operation begins. ctx is the context of operations. It ends a little later, so that the
@@ -33,14 +44,16 @@ type watcher struct {
 	end           context.CancelFunc
 	done          chan struct{}
 
-	mu        sync.Mutex
-	looks     []chan lookResult  // callers of look that wait for the next refresh
-	written   imap.UIDSet        // messages that these callers have written
-	nextPoll  *pollRound         // its callers wait for the next NOOP; nil: there are none
-	sentPolls []*pollRound       // their callers wait until the reported changes are published
-	news      bool               // the server has reported changes since the last refresh began
-	wake      context.CancelFunc // ends IDLE or a pause; nil if there is neither
-	ended     bool               // look fails from now on
+	mu         sync.Mutex
+	looks      []chan lookResult  // callers of look that wait for the next refresh
+	written    imap.UIDSet        // messages that these callers have written
+	nextPoll   *pollRound         // its callers wait for the next NOOP; nil: there are none
+	sentPolls  []*pollRound       // their callers wait until the reported changes are published
+	news       bool               // the server has reported changes since the last refresh began
+	wake       context.CancelFunc // ends IDLE or a pause; nil if there is neither
+	ended      bool               // look fails from now on
+	mayConnect bool               // it may have a connection of its own
+	connectAt  time.Time          // it does not ask for one earlier
 }
 
 // A host is the part of a Store that a watcher uses. Its methods do not block.
@@ -66,21 +79,19 @@ type lookResult struct {
 // errStopped is the error of watcher.look after the watcher has ended.
 var errStopped = errors.New("mailbox is not watched here any more")
 
-// newWatcher starts a watcher of b. The WaitGroup work waits for its goroutine. The caller must
-// call stop, unless the watcher has reported that b is gone.
-func newWatcher(h host, b *box, f syncer, work *sync.WaitGroup, log zerolog.Logger) *watcher {
-	w := &watcher{host: h, box: b, syncer: f, o: &b.account.server.o.Options, done: make(chan struct{}),
-		log: log.With().Str("user", b.account.Name()).Str("mailbox", b.name).Logger()}
-	ctx, cancel := context.WithCancel(context.Background())
+// newWatcher starts a watcher of b, which takes over one use of group. The WaitGroup work waits for
+// its goroutine. The caller must call stop, unless the watcher has reported that b is gone.
+func newWatcher(h host, group *accountWatcher, b *box, f syncer, work *sync.WaitGroup) *watcher {
+	w := &watcher{host: h, group: group, box: b, syncer: f, o: group.o, done: make(chan struct{}),
+		log: group.log.With().Str("mailbox", b.name).Logger(), stale: true, offered: time.Now()}
+	w.stopping, w.end = context.WithCancel(context.Background())
+	ctx, cancel := withGrace(w.stopping, w.o.CheckTimeout)
 	w.ctx = ctx
-	w.stopping, w.end = context.WithCancel(ctx)
+	group.add(w)
 	work.Go(func() {
 		defer close(w.done)
+		defer group.remove(w)
 		defer cancel()
-		defer context.AfterFunc(w.stopping, func() {
-			grace := time.AfterFunc(w.o.CheckTimeout, cancel)
-			context.AfterFunc(ctx, func() { grace.Stop() })
-		})()
 		w.run()
 	})
 	return w
@@ -167,6 +178,13 @@ func (w *watcher) takeLooks() (looks []chan lookResult, written imap.UIDSet, new
 	return looks, written, news
 }
 
+// returnLooks undoes takeLooks, so that the next refresh answers these callers.
+func (w *watcher) returnLooks(looks []chan lookResult) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.looks = append(looks, w.looks...)
+}
+
 // refuseLooks makes all further calls of look fail, and answers waiting callers with errStopped.
 func (w *watcher) refuseLooks() {
 	w.mu.Lock()
@@ -218,37 +236,4 @@ func (w *watcher) rest(d time.Duration) {
 		<-until.Done()
 		return nil
 	})
-}
-
-// leadsWithoutConn reports whether this node leads the mailbox, but has no connection to watch it.
-func (b *box) leadsWithoutConn() bool { return b.lacksConn.Load() && b.currentWatcher() != nil }
-
-// waitForConn waits until the mailbox must be checked again, while its watcher has no connection of
-// its own. It returns after a call of look, after CompareInterval, or when a connection becomes
-// free. It offers the mailbox to other nodes at the first call, and whenever CompareInterval passes
-// without a call of look.
-func (w *watcher) waitForConn() {
-	if !w.box.lacksConn.Swap(true) {
-		w.logSeldom(zerolog.WarnLevel, pool.ErrWatchers, "mailbox is checked for changes only now and then")
-		w.host.able(w.box.ID, false)
-	}
-	w.mu.Lock()
-	w.news = false // reported on the connection that is given back
-	w.mu.Unlock()
-	due := time.Now().Add(cmp.Or(w.o.CompareInterval, w.o.PollMax))
-	for w.stopping.Err() == nil && !w.hasLooks() && !w.box.account.CanWatch() {
-		left := time.Until(due)
-		if left <= 0 {
-			w.host.able(w.box.ID, false)
-			return
-		}
-		w.rest(min(left, w.o.BackoffMax/2+rand.N(w.o.BackoffMax/2+1)))
-	}
-}
-
-// hasLooks reports whether callers are waiting, or messages have been written.
-func (w *watcher) hasLooks() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return len(w.looks) > 0 || len(w.written) > 0 || w.polled()
 }

@@ -149,6 +149,9 @@ type scriptedServer struct {
 	reply  func(command string) string // "" or an answer, with "$" for the tag; a final NUL hangs up
 	server *server
 	user   *pool.Account
+	// The first watcher creates these.
+	store   *Store
+	account *openAccount
 
 	mu      sync.Mutex
 	conns   []*imaptest.Conn // open connections
@@ -275,10 +278,28 @@ func (s *scriptedServer) heard(command string) (n int) {
 }
 
 // watch starts a watcher of INBOX with the syncer f.
-func (s *scriptedServer) watch(f syncer) (*watcher, *recordingHost) {
+func (s *scriptedServer) watch(f syncer) (*watcher, *recordingHost) { return s.watchNamed("INBOX", f) }
+
+// startWatcher starts a watcher of b. All watchers of s belong to the account of the first one.
+func (s *scriptedServer) startWatcher(h host, b *box, f syncer) *watcher {
+	if s.account == nil {
+		s.store = &Store{accountWatchers: map[*openAccount]*accountWatcher{}}
+		s.account = b.account
+		if strings.Contains(s.caps, "IDLE") {
+			s.account.caps = imap.CapSet{imap.CapIdle: {}}
+		}
+		s.t.Cleanup(s.store.watchers.Wait)
+	}
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	return newWatcher(h, s.store.useAccountWatcher(s.account), b, f, new(sync.WaitGroup))
+}
+
+// watchNamed starts a watcher of a mailbox with the syncer f.
+func (s *scriptedServer) watchNamed(name string, f syncer) (*watcher, *recordingHost) {
 	n := &recordingHost{}
-	b := &box{Box: Box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}}, account: &openAccount{Account: s.user, server: s.server}, name: "INBOX", uidValidity: 7}
-	w := newWatcher(n, b, f, new(sync.WaitGroup), s.o.Log)
+	b := &box{Box: Box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}}, account: &openAccount{Account: s.user, server: s.server}, name: name, uidValidity: 7}
+	w := s.startWatcher(n, b, f)
 	s.t.Cleanup(func() {
 		w.stop()
 		<-w.done

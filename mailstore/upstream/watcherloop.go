@@ -14,104 +14,165 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
+// A goneError means that the mailbox was deleted or replaced.
+type goneError struct {
+	error
+	kind mailbox.EventKind // of the event to publish
+}
+
 // run watches the mailbox until stop is called, until the mailbox is deleted or replaced, or until
 // the server refuses the user's credentials for good.
 func (w *watcher) run() {
 	defer w.refuseLooks()
-	hinted := false // this node's progress was published
-	for failed := 0; ; failed++ {
-		l, err := w.begin(&hinted)
-		connected := err == nil
-		if connected {
-			if w.box.lacksConn.Swap(false) || failed > 0 {
-				w.logSeldom(zerolog.InfoLevel, nil, "mailbox is followed again")
-			}
-			w.host.able(w.box.ID, true)
-			begun := time.Now()
-			err = w.watch(l)
-			if time.Since(begun) >= w.o.BackoffMax { // it worked for a while
-				failed = 0
-			}
+	for {
+		err := w.watchConnected()
+		if err == nil && w.stopping.Err() == nil {
+			err = w.watchShared()
 		}
-		kind := mailbox.EventKind(0)
-		if l != nil {
-			if err != nil && w.stopping.Err() == nil {
-				kind = w.verdict(l.Conn, err)
-			}
-			l.Release()
-		}
+		gone, isGone := errors.AsType[*goneError](err)
 		switch {
 		case w.stopping.Err() != nil:
 			return
-		case kind != 0:
-			w.logSeldom(zerolog.InfoLevel, err, "mailbox is gone")
-			w.host.gone(w.box, kind)
-			return
-		case err == pool.ErrWatchers:
-			failed = -1
-			w.waitForConn()
+		case err == nil:
 			continue
+		case isGone:
+			w.logSeldom(zerolog.InfoLevel, gone.error, "mailbox is gone")
+			w.host.gone(w.box, gone.kind)
+			return
 		case w.box.account.NeedsLogin():
 			w.host.able(w.box.ID, false) // other nodes may have newer credentials
 			w.host.endSessions(w.box)
 			return
-		case failed == 0:
-			w.logSeldom(zerolog.WarnLevel, err, "mailbox cannot be followed")
 		}
-		w.host.able(w.box.ID, false)
-		if !connected {
-			w.finishPolls(progress{}, unavailable(fmt.Errorf("%w: %w", errServerFailed, err)))
-		}
-		// The pause grows with each failure. A call of look shortens it to BackoffMin.
-		_ = pause.Sleep(w.stopping, w.o.BackoffMin)
-		w.rest(w.o.Backoff(failed) - w.o.BackoffMin)
+		w.backOff(err)
 	}
 }
 
-// begin gets a connection and lets the syncer find all changes since its last connection. If the
-// limit of watchers is reached, begin uses a connection for commands instead, and returns it
-// together with ErrWatchers. After other errors the lease may be nil.
-func (w *watcher) begin(hinted *bool) (*pool.Lease, error) {
-	want := pool.Want{Mailbox: w.box.name, UIDValidity: w.box.uidValidity, ReadOnly: true, Watch: true}
-	var looks []chan lookResult
+// backOff lets other nodes take over after a failure, and pauses. The pause grows with each failure.
+// A call of look shortens it to BackoffMin.
+func (w *watcher) backOff(err error) {
+	if w.failures == 0 {
+		w.logSeldom(zerolog.WarnLevel, err, "mailbox cannot be followed")
+	}
+	w.host.able(w.box.ID, false)
+	w.stale = true
+	w.failing.Store(true)
+	delay := w.o.Backoff(w.failures)
+	w.failures++
+	_ = pause.Sleep(w.stopping, w.o.BackoffMin)
+	w.takeNews() // the next attempt finds all changes
+	w.rest(delay - w.o.BackoffMin)
+}
+
+// recovered logs the first success after a failure.
+func (w *watcher) recovered() {
+	if w.failing.Swap(false) {
+		w.logSeldom(zerolog.InfoLevel, nil, "mailbox is followed again")
+	}
+}
+
+// watchConnected watches the mailbox on a connection of its own. It returns nil after stop, and if
+// the watcher gets no connection or must give it up.
+func (w *watcher) watchConnected() error {
+	if !w.connAllowed() {
+		return nil
+	}
+	l, err := w.begin(true)
+	if err == errNoSpareConn {
+		w.connectLater()
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	w.box.lacksConn.Store(false)
+	w.recovered()
+	w.host.able(w.box.ID, true)
+	w.group.connected(w)
+
+	begun := time.Now()
+	err = w.release(l, w.watch(l))
+	w.stale = true
+	if time.Since(begun) >= w.o.BackoffMax { // it worked for a while
+		w.failures = 0
+	}
+	if errors.Is(err, conn.ErrClosed) { // the pool needs the connection for a login or a command
+		w.connectLater()
+		return nil
+	}
+	return err
+}
+
+// errNoSpareConn means that a limit of connections leaves none for a watcher.
+var errNoSpareConn = errors.New("no connection to spare for watching")
+
+// begin gets a connection and lets the syncer find all changes since its last one. If own is set, the
+// connection is the watcher's own, and otherwise one for commands. Only without an error there is a
+// lease.
+func (w *watcher) begin(own bool) (*pool.Lease, error) {
+	want := pool.Want{Mailbox: w.box.name, UIDValidity: w.box.uidValidity, ReadOnly: true, Watch: own}
 	for {
 		l, err := w.box.account.Get(w.stopping, want)
-		if errors.Is(err, pool.ErrWatchers) {
-			want.Watch = false
-			l, err = w.box.account.Get(w.stopping, want)
+		if own && connectionLimited(err) {
+			return nil, errNoSpareConn
 		}
-		more, _, _ := w.takeLooks() // begin checks all messages
-		looks = append(looks, more...)
+		looks, _, _ := w.takeLooks() // the syncer's begin checks all messages
 		w.sendPoll()
 		if err != nil {
 			answerLooks(looks, lookResult{err: err})
-			return nil, err
+			return nil, w.failPolls(err)
 		}
 		l.Updates = w.onUpdate
-		c, err := w.syncer.begin(w.ctx, l.Conn)
+		change, err := w.syncer.begin(w.ctx, l.Conn)
 		if err != nil && l.Stale(w.stopping) {
 			l.Release()
+			w.returnLooks(looks)
 			want.Fresh = true
 			continue
 		}
-		if err == nil && c == nil && !*hinted {
-			// Publish a hint, so that trackers that lack changes of the previous leader ask for
-			// them.
+		if err != nil {
+			w.report(looks, nil, err)
+			return nil, w.failPolls(w.release(l, err))
+		}
+		if change == nil && !w.announced {
+			// Trackers that lack changes of the previous leader then ask for them.
 			w.publish(w.box.hint(w.syncer.at()))
 		}
-		*hinted = *hinted || err == nil
-		w.report(looks, c, err)
-		if err == nil && !want.Watch {
-			err = pool.ErrWatchers
-		}
-		return l, err
+		w.announced = true
+		w.stale = false
+		w.synced = time.Now()
+		w.report(looks, change, nil)
+		return l, nil
 	}
+}
+
+// failPolls answers the polls that were sent, unless the watcher is about to end, and returns err.
+func (w *watcher) failPolls(err error) error {
+	_, gone := errors.AsType[*goneError](err)
+	if !gone && w.stopping.Err() == nil {
+		w.finishPolls(progress{}, unavailable(fmt.Errorf("%w: %w", errServerFailed, err)))
+	}
+	return err
+}
+
+// release releases l after its last operation has returned err. The result is err, as a goneError if
+// the mailbox was deleted or replaced.
+func (w *watcher) release(l *pool.Lease, err error) error {
+	defer l.Release()
+	if err == nil || w.stopping.Err() != nil {
+		return err
+	}
+	if kind := w.verdict(l.Conn, err); kind != 0 {
+		return &goneError{err, kind}
+	}
+	return err
 }
 
 // report publishes the result of a refresh, and answers the waiting callers.
 func (w *watcher) report(looks []chan lookResult, c *mailbox.Change, err error) {
 	if err == nil && c != nil {
 		w.publish(c)
+		w.group.noteChange(w)
 	}
 	s := lookResult{change: c, err: Fault("look at mailbox", err, false)}
 	if err == nil {
@@ -129,14 +190,15 @@ func (w *watcher) publish(c *mailbox.Change) {
 // send further NOOPs at once, and each IDLE costs a round trip.
 const pollLinger = 5 * time.Millisecond
 
-// watch watches the mailbox on l until an error, or until stop is called.
+// watch watches the mailbox on l until an error, until stop is called, or until it must give l up.
 func (w *watcher) watch(l *pool.Lease) error {
 	c := l.Conn
 	p := &pacer{record: w.box.account.idleRecord(), idles: c.Caps().Has(imap.CapIdle) && !w.o.NoIdle, interval: w.o.PollMin, compared: time.Now()}
 	p.record.watchers.Add(1)
 	defer p.record.watchers.Add(-1)
 	var rested time.Time // when the next refresh for reported changes may begin
-	for w.stopping.Err() == nil {
+	for w.stopping.Err() == nil && w.connAllowed() {
+		w.inIdle.Store(p.idles && !p.silent)
 		looks, written, news := w.takeLooks()
 		full := w.o.CompareInterval > 0 && time.Since(p.compared) >= w.o.CompareInterval
 		if news && len(looks) == 0 {

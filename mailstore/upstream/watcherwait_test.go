@@ -18,18 +18,26 @@ func (n *recordingHost) ables() []bool {
 	return slices.Clone(n.abilities)
 }
 
-// TestTooManyWatchers checks a mailbox without a connection to watch it. The watcher must look for
-// changes on request and after each CompareInterval, and must watch the mailbox as soon as a
-// connection is free. Other nodes must get a chance to own the mailbox at first, and after each
-// interval without a request.
+// TestTooManyWatchers checks a mailbox without a connection to watch it. The watcher must resync on
+// request and when STATUS shows a change, but not otherwise. It must use IDLE as soon as a connection
+// is free. Other nodes must get a chance to lead the mailbox at first, and after each CompareInterval.
 func TestTooManyWatchers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &logLines{times: map[string]int{}}
-		s := newScriptedServer(t, func(s *scriptedServer) { s.o.MaxWatchers, s.o.Log = 1, zerolog.New(log).Level(zerolog.InfoLevel) })
+		messages := 1
+		s := newScriptedServer(t, func(s *scriptedServer) {
+			s.o.MaxWatchers, s.o.Log = 1, zerolog.New(log).Level(zerolog.InfoLevel)
+			s.reply = func(command string) string {
+				if strings.HasPrefix(command, "STATUS") {
+					return fmt.Sprintf("* STATUS Other (MESSAGES %d)\n$ OK\n", messages)
+				}
+				return ""
+			}
+		})
 		first, _ := s.watch(&countingSyncer{server: 100})
 		synctest.Wait()
-		f := &countingSyncer{server: 100}
-		w, n := s.watch(f)
+		f := selects(&countingSyncer{server: 100}, "Other")
+		w, n := s.watchNamed("Other", f)
 		pass(s.o.BackoffMax)
 		same(t, "able", n.ables(), []bool{false})
 		same(t, "at first", n.take(), []string{"hint 100"})
@@ -38,25 +46,28 @@ func TestTooManyWatchers(t *testing.T) {
 		_, at, err := w.look(t.Context(), nil)
 		same(t, "look", []any{at.modseq, err}, []any{101, nil})
 		same(t, "published", n.take(), []string{"100-101"})
-		same(t, "able", n.ables(), []bool{false})
+		resyncs := f.count(&f.begins)
+		pass(3 * s.o.PollMax)
+		same(t, "resyncs without a change", f.count(&f.begins), resyncs)
 		f.change()
-		pass(s.o.CompareInterval)
+		s.set(func() { messages++ })
+		pass(s.o.PollMax)
 		same(t, "published in time", n.take(), []string{"101-102"})
-		same(t, "looked", f.count(&f.begins), 3)
+		same(t, "able", n.ables(), []bool{false})
+		pass(s.o.CompareInterval)
 		same(t, "able", n.ables(), []bool{false, false})
-		same(t, "lines", log.count("mailbox is checked for changes only now and then"), 1)
-		pass(s.o.MaxIdle)
+		same(t, "lines", log.count("too few connections to the upstream are allowed: some mailboxes are only polled"), 1)
 		open, idle := s.count()
-		same(t, "connections", []int{open, idle}, []int{1, 1}) // the unused connection has expired
+		same(t, "connections", []int{open, idle}, []int{2, 1})
 
 		first.stop()
 		pass(s.o.BackoffMax)
 		same(t, "able", n.ables()[len(n.ables())-1], true)
 		_, idle = s.count()
 		same(t, "in IDLE", idle, 1)
-		same(t, "lines", log.count("mailbox is followed again"), 1)
-		w.stop()
-		<-w.done
+		s.heard("")
+		pass(2 * s.o.PollMax)
+		same(t, "polls", s.heard("STATUS Other (MESSAGES UIDNEXT UIDVALIDITY UNSEEN)"), 0)
 	})
 }
 
@@ -80,7 +91,7 @@ func TestMailboxWithoutWatcherConnection(t *testing.T) {
 		}
 		return ""
 	}
-	oddServer(t, "", reply, func(o *ServerOptions) { o.MaxWatchers = 1 }, func(s *testStore, st *scriptedServer) {
+	oddServer(t, "IDLE", reply, func(o *ServerOptions) { o.MaxWatchers = 1 }, func(s *testStore, st *scriptedServer) {
 		s.login()
 		inbox, other := s.lookup("INBOX").ID, s.lookup("Other").ID
 		defer s.Watch(inbox)()

@@ -63,7 +63,7 @@ func TestLeaderIsToldOfWrites(t *testing.T) {
 		}
 		return ""
 	}
-	oddServer(t, "UIDPLUS MOVE LITERAL+", reply, func(o *ServerOptions) { o.CompareInterval = 0 }, func(s *testStore, st *scriptedServer) {
+	oddServer(t, "IDLE UIDPLUS MOVE LITERAL+", reply, func(o *ServerOptions) { o.CompareInterval = 0 }, func(s *testStore, st *scriptedServer) {
 		s.login()
 		in, inbox := s.record("INBOX")
 		other, there := s.record("Other")
@@ -117,7 +117,7 @@ func TestLostAnswer(t *testing.T) {
 			}
 			return ""
 		}
-		oddServer(t, "UIDPLUS MOVE", reply, func(o *ServerOptions) { o.CompareInterval = 0 }, func(s *testStore, _ *scriptedServer) {
+		oddServer(t, "IDLE UIDPLUS MOVE", reply, func(o *ServerOptions) { o.CompareInterval = 0 }, func(s *testStore, _ *scriptedServer) {
 			s.login()
 			in, inbox := s.record("INBOX")
 			other, there := s.record("Other")

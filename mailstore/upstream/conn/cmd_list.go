@@ -84,7 +84,10 @@ func (l *List) data(c *Conn, kind string, r *reader) bool {
 		var s StatusData
 		raw, items := r.nameAndRest(statusItemsAt)
 		name, _ := decodeName(raw, c.utf8)
-		if i, ok := l.byName[name]; ok && s.read(r, items, l.Status) && r.reserve(96) {
+		i, listed := l.byName[name]
+		if c.notifying && (!listed || l.Entries[i].Status != nil) {
+			c.notifyStatus(name, items)
+		} else if listed && s.read(r, items, l.Status) && r.reserve(96) {
 			l.Entries[i].Status = &s
 		}
 		return true
@@ -257,7 +260,9 @@ func (s *Status) data(c *Conn, kind string, r *reader) bool {
 			return true
 		}
 	}
-	if !s.named { // the server may spell the name in its own way
+	if c.notifying {
+		c.notifyStatus(name, items)
+	} else if !s.named { // the server may spell the name in its own way
 		s.Data = StatusData{}
 		s.Data.read(r, items, s.Items)
 	}

@@ -164,6 +164,7 @@ func (s *Select) code(c *Conn, code imap.ResponseCode, arg *reader) bool {
 func (s *Select) ended(c *Conn) {
 	s.Vanished, s.NoExists, s.counted = uidset.Merge(s.Vanished), !s.counted, false
 	c.selected, c.uidNext, c.modseq, c.Seen = Selected{}, 0, 0, 0
+	c.latest = s.HighestModSeq
 	if s.Err == nil {
 		s.NoUIDValidity, s.UIDValidity = s.UIDValidity == 0, max(s.UIDValidity, 1)
 		s.NoModSeq = s.NoModSeq || s.folded // QRESYNC needs the server's own UIDVALIDITY

@@ -48,10 +48,12 @@ type Conn struct {
 	capsKnown    bool   // false if the server may have other capabilities now, after STARTTLS or a login
 	utf8         bool   // ENABLE UTF8=ACCEPT or IMAP4rev2
 	qresync      bool
+	notifying    bool // NOTIFY SET is in effect
 	loggedIn     bool
 	selected     Selected
 	uidNext      imap.UID       // see UIDNext
 	modseq       mailbox.ModSeq // see ModSeq
+	latest       mailbox.ModSeq // see LatestModSeq
 	vanishing    mailbox.ModSeq // modseq before the last VANISHED, if nothing else was reported since
 	roundTrip    time.Duration  // see RoundTrip
 	namespaces   Namespaces
@@ -327,6 +329,10 @@ func (c *Conn) await(p *pending) (bool, error) {
 // mailbox was removed.
 func (c *Conn) ModSeq() mailbox.ModSeq { return c.modseq }
 
+// LatestModSeq returns the highest mod-sequence that the server has reported for the selected mailbox.
+// Unlike with ModSeq, the connection may not know all changes up to it.
+func (c *Conn) LatestModSeq() mailbox.ModSeq { return c.latest }
+
 // RoundTrip returns the shortest time in which the server has answered commands. It is 0 before the
 // first answer.
 func (c *Conn) RoundTrip() time.Duration { return c.roundTrip }
@@ -334,6 +340,7 @@ func (c *Conn) RoundTrip() time.Duration { return c.roundTrip }
 // reported adjusts ModSeq to a message whose latest change has mod-sequence m, or 0 if that is
 // unknown.
 func (c *Conn) reported(m mailbox.ModSeq) {
+	c.latest = max(c.latest, m)
 	switch {
 	case m == c.modseq+1 && c.modseq != 0:
 		c.modseq = m

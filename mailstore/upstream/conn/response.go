@@ -211,7 +211,7 @@ func (c *Conn) untagged() arrival {
 		r.lost = kind == "SEARCH"
 		if c.offer(func(p *pending) bool { return p.cmd.data(c, kind, r) }) {
 			r.line()
-		} else {
+		} else if !c.notification(kind) {
 			c.skipUnknown()
 		}
 	}
@@ -446,6 +446,8 @@ const (
 	Fetched  UpdateKind = 4 // the flags of a message have changed; Row has the new ones
 	Notice   UpdateKind = 5 // OK, NO or BAD with Code and Text, such as keep-alives, ALERT, HIGHESTMODSEQ
 	Flags    UpdateKind = 6 // the mailbox has other keywords now
+	Counted  UpdateKind = 7 // after Notify: another mailbox has changed; Status has some of its counts
+	Listed   UpdateKind = 8 // after Notify: a mailbox was created, renamed or deleted
 )
 
 // An Update is data from the server that no command in progress requested (RFC 9051 §7).
@@ -461,6 +463,8 @@ type Update struct {
 	Row     Row
 	Code    imap.ResponseCode
 	Text    string
+	Mailbox string      // for Counted
+	Status  *StatusData // for Counted
 }
 
 // A Row has the sequence number, UID, mod-sequence and flags from a FETCH response.

@@ -1,0 +1,321 @@
+package upstream
+
+import (
+	"context"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+// intervalPerMailbox raises the shortest time between the polls of an account with many mailboxes,
+// because providers throttle users who send too many commands. Options.PollMax still applies.
+const intervalPerMailbox = 50 * time.Millisecond
+
+// A polledMailbox is a mailbox as the last poll or notification has shown it.
+type polledMailbox struct {
+	status   conn.StatusData
+	reported time.Time
+}
+
+// A statusPoll asks the server for the STATUS of mailboxes.
+type statusPoll struct {
+	account *openAccount
+	all     bool            // of all listed mailboxes, too
+	names   map[string]bool // the mailboxes to ask for
+	fresh   []*subscriber   // they have not got their first reports
+
+	found    map[string]*conn.StatusData // a nil value: the mailbox exists, but its state is unknown
+	selected string                      // the connection reports this mailbox's changes itself
+}
+
+// untilPoll returns the time until the next poll.
+func (a *accountWatcher) untilPoll() time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	due := a.nextPoll
+	if due.Before(a.restUntil) {
+		due = a.restUntil
+	}
+	return time.Until(due)
+}
+
+// pollAt brings the next poll forward to t. mu is held.
+func (a *accountWatcher) pollAt(t time.Time) {
+	if t.Before(a.nextPoll) {
+		a.nextPoll = t
+		a.interrupt()
+	}
+}
+
+// pollSoon returns to the shortest interval between polls. mu is held.
+func (a *accountWatcher) pollSoon() {
+	a.interval = a.o.PollMin
+	soon := time.Now().Add(a.interval)
+	if a.stop == nil {
+		a.nextPoll = soon
+	}
+	a.pollAt(soon)
+}
+
+// poll lets ask run the next poll, and reports the mailboxes that have changed.
+func (a *accountWatcher) poll(ctx context.Context, ask func(*statusPoll) error) error {
+	begun := time.Now()
+	a.releaseDropped()
+	p := a.beginPoll()
+	if p.all || len(p.names) > 0 {
+		if err := ask(p); err != nil {
+			a.repeatPoll()
+			return err
+		}
+	}
+	a.deliver(a.finishPoll(p, begun)...)
+	for _, sub := range p.fresh {
+		for name := range p.found {
+			sub.tell(name)
+		}
+	}
+	a.holdFound(ctx, p)
+	return nil
+}
+
+// beginPoll chooses the mailboxes of a poll. Mailboxes in IDLE are left out, except after a hint.
+func (a *accountWatcher) beginPoll() *statusPoll {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p := &statusPoll{account: a.account, names: map[string]bool{}}
+	for _, m := range a.members {
+		if m.state == memberSharing || a.hinted {
+			p.names[m.name] = true
+		}
+	}
+	for _, sub := range a.subscribers {
+		p.all = p.all || sub.all
+		for name := range sub.names {
+			if _, held := a.held[name]; !held || a.hinted || sub.fresh {
+				p.names[name] = true
+			}
+		}
+		if sub.fresh {
+			p.fresh = append(p.fresh, sub)
+		}
+	}
+	a.hinted = false
+	a.nextPoll = time.Now().Add(a.o.PollMax) // first, so that a hint during the poll causes another one
+	return p
+}
+
+func (a *accountWatcher) repeatPoll() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.nextPoll = time.Now()
+}
+
+// finishPoll compares the result of a poll with the previous one, and schedules the next one.
+func (a *accountWatcher) finishPoll(p *statusPoll, begun time.Time) []report {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	reports, active := a.compare(p)
+	for _, sub := range p.fresh {
+		sub.fresh = false
+	}
+	for _, m := range a.members {
+		status, exists := p.found[m.name]
+		if p.names[m.name] && m.name != p.selected && status == nil {
+			// Only the watcher can find out whether the mailbox has changed or is gone.
+			m.remind(nil)
+		}
+		if p.names[m.name] {
+			m.hidden = !exists
+		}
+	}
+
+	if active {
+		a.interval = a.o.PollMin
+	} else {
+		a.interval = min(a.interval+a.interval/2, a.o.PollMax)
+	}
+	wait := min(max(a.interval, time.Duration(len(p.found))*intervalPerMailbox), a.o.PollMax)
+	wait -= rand.N(wait/8 + 1) // spreads the polls of accounts that started together
+	a.pollAt(begun.Add(wait))
+	// Constant hints keep the server busy for at most half of the time.
+	a.restUntil = time.Now().Add(time.Since(begun))
+
+	// NOTIFY ends here and not with the last but one watcher, since clients often switch mailboxes.
+	if !a.wantsNotify() {
+		a.notify = notifyOff
+	}
+	a.plan()
+	return reports
+}
+
+// compare records the result of a poll, and returns the differences. The result active is set if
+// the messages of a mailbox have changed without a notification. mu is held.
+func (a *accountWatcher) compare(p *statusPoll) (reports []report, active bool) {
+	for name := range a.mailboxes {
+		_, exists := p.found[name]
+		if !exists && (p.all || p.names[name]) {
+			reports = append(reports, report{name: name})
+			delete(a.mailboxes, name)
+		} else if !a.interested(name) {
+			delete(a.mailboxes, name)
+		}
+	}
+	for name, status := range p.found {
+		known := a.mailboxes[name]
+		if known == nil {
+			known = new(polledMailbox)
+			a.mailboxes[name] = known
+		}
+		if status == nil || *status == known.status {
+			continue
+		}
+		// Courier invents a UIDVALIDITY for each STATUS until the mailbox is first selected.
+		known.status.UIDValidity = status.UIDValidity
+		if known.status.Has != 0 && *status != known.status {
+			active = true
+			known.reported = time.Now()
+		}
+		known.status = *status
+		reports = append(reports, report{name, status})
+	}
+	return reports, active
+}
+
+// interested reports whether a watcher or a subscriber wants reports of a mailbox. mu is held.
+func (a *accountWatcher) interested(name string) bool {
+	return slices.ContainsFunc(a.subscribers, func(sub *subscriber) bool { return sub.wants(name) }) ||
+		slices.ContainsFunc(a.members, func(m *member) bool { return m.name == name })
+}
+
+// noteNotified records a notification, so that the next poll does not report the same change.
+func (a *accountWatcher) noteNotified(r report) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	known := a.mailboxes[r.name]
+	if known == nil {
+		return
+	}
+	known.reported = time.Now()
+	if r.status == nil {
+		return
+	}
+	sent := r.status.Has & known.status.Has
+	if sent&conn.StatusMessages != 0 {
+		known.status.Messages = r.status.Messages
+	}
+	if sent&conn.StatusUIDNext != 0 {
+		known.status.UIDNext = r.status.UIDNext
+	}
+	if sent&conn.StatusUnseen != 0 {
+		known.status.Unseen = r.status.Unseen
+	}
+	if sent&conn.StatusHighestModSeq != 0 {
+		known.status.HighestModSeq = r.status.HighestModSeq
+	}
+}
+
+// runBesideInbox is run for the connection with NOTIFY, on which INBOX stays selected. STATUS is not
+// defined for the selected mailbox (RFC 9051 §6.3.11), so NOOP takes its place.
+func (p *statusPoll) runBesideInbox(ctx context.Context, c *conn.Conn) error {
+	p.selected = c.Selected().Name
+	if err := conn.IgnoreRefusal(c.Do(ctx, &conn.Noop{})); err != nil {
+		return err
+	}
+	return p.run(ctx, c)
+}
+
+// run fills p.found. It uses LIST-STATUS (RFC 5819) if that saves round trips, and otherwise
+// pipelines STATUS commands.
+func (p *statusPoll) run(ctx context.Context, c *conn.Conn) error {
+	p.found = map[string]*conn.StatusData{}
+	wanted := maps.Clone(p.names)
+	if p.all || len(wanted) > statusBatch && p.account.can(imap.CapListStatus) {
+		if err := p.list(ctx, c, wanted); err != nil {
+			return err
+		}
+	}
+	if wanted[p.selected] {
+		p.found[p.selected] = nil
+	}
+	var missing []string
+	for name := range wanted {
+		if p.found[name] == nil && name != p.selected {
+			missing = append(missing, name)
+		}
+	}
+	slices.Sort(missing)
+	for batch := range slices.Chunk(missing, statusBatch) {
+		if err := p.askStatus(ctx, c, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// items returns the STATUS items that show changes, and cost the server little.
+func (p *statusPoll) items() conn.StatusItems {
+	items := conn.StatusMessages | conn.StatusUIDNext | conn.StatusUIDValidity | conn.StatusUnseen
+	if p.account.can(imap.CapCondStore) {
+		items |= conn.StatusHighestModSeq
+	}
+	return items
+}
+
+// list lists all mailboxes, with their STATUS if the server can. If p.all is set, it adds their
+// names to wanted.
+func (p *statusPoll) list(ctx context.Context, c *conn.Conn, wanted map[string]bool) error {
+	var list conn.List
+	var cmds []conn.Command
+	if p.account.can(imap.CapListStatus) {
+		list.Status = p.items()
+		if p.selected == "" {
+			cmds = unselect(c, c.Selected().Name)
+		}
+	}
+	if err := conn.IgnoreRefusal(c.Do(ctx, cmds...)); err != nil {
+		return err
+	}
+	if err := c.ListAll(ctx, &list, nil); err != nil {
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "list mailboxes", Err: err}
+	}
+	for _, e := range list.Entries {
+		name, usable := p.account.localName(e.Name)
+		if usable && e.Selectable() && (p.all || wanted[name]) {
+			wanted[name] = true
+			p.found[name] = e.Status
+		}
+	}
+	return nil
+}
+
+// askStatus asks for the STATUS of some mailboxes in one write.
+func (p *statusPoll) askStatus(ctx context.Context, c *conn.Conn, names []string) error {
+	answers := make([]conn.Status, len(names))
+	var cmds []conn.Command
+	for i, name := range names {
+		answers[i] = conn.Status{Mailbox: p.account.serverName(name), Items: p.items()}
+		cmds = append(cmds, unselect(c, answers[i].Mailbox)...)
+		cmds = append(cmds, &answers[i])
+	}
+	if err := conn.IgnoreRefusal(c.Do(ctx, cmds...)); err != nil {
+		return err
+	}
+	for i, name := range names {
+		answer := &answers[i]
+		switch {
+		case conn.ReasonOf(answer.Err) == conn.Throttled:
+			return &mailbox.Error{Kind: mailbox.Limit, Op: "poll mailboxes", Err: answer.Err}
+		case answer.Err == nil && answer.Data.Has != 0:
+			p.found[name] = &answer.Data
+		case answer.Err == nil || conn.Transient(answer.Err):
+			p.found[name] = nil
+		}
+	}
+	return nil
+}
