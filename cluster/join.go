@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -14,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 // Limits on the input of address lookups.
@@ -82,7 +83,7 @@ func fileAddresses(ctx context.Context, r Resolver, path string) ([]netip.AddrPo
 	}
 	var list []netip.AddrPort
 	var fault error
-	for line := range strings.Lines(string(bytes.TrimPrefix(b, byteOrderMark))) {
+	for line := range strings.Lines(textfile.Decode(b)) {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue

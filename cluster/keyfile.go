@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 var (
@@ -57,11 +59,11 @@ func checked(file []byte) ([]byte, error) {
 	return file, err
 }
 
-// keyLines are the lines of a key file with their line ends.
+// keyLines are the lines of a key file with their line ends, in UTF-8.
 type keyLines []string
 
 func splitKeys(file []byte) keyLines {
-	lines := slices.Collect(strings.Lines(string(file)))
+	lines := slices.Collect(strings.Lines(textfile.Decode(file)))
 	if n := len(lines); n > 0 && !strings.HasSuffix(lines[n-1], "\n") {
 		lines[n-1] += "\n"
 	}

@@ -64,3 +64,19 @@ func TestKeyFile(t *testing.T) {
 		t.Error("AddKey accepted too many keys")
 	}
 }
+
+// TestKeyFileInUTF16: PowerShell saves the output of a command in this way.
+func TestKeyFileInUTF16(t *testing.T) {
+	first, second := NewKey(), NewKey()
+	file := []byte{0xff, 0xfe}
+	for _, c := range []byte("# keys\r\n" + first.String() + "\r\n") {
+		file = append(file, c, 0)
+	}
+	file, err := AddKey(file, second)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if keys, err := ParseKeys(file); err != nil || len(keys) != 2 || keys[0] != first {
+		t.Errorf("%d keys, %v", len(keys), err)
+	}
+}

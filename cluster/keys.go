@@ -2,13 +2,14 @@ package cluster
 
 import (
 	"bufio"
-	"bytes"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 // KeySize is the size of a Key in bytes.
@@ -31,15 +32,12 @@ func NewKey() (k Key) {
 // String returns the key in the form that ParseKeys reads.
 func (k Key) String() string { return base64.StdEncoding.EncodeToString(k[:]) }
 
-// byteOrderMark begins files that some editors have saved.
-var byteOrderMark = []byte("\ufeff")
-
 // ParseKeys reads a key file: one base64 key in each line, with empty lines and comments (#)
 // ignored. The first key is in use; all keys are accepted from other nodes. Errors name the line
 // but contain no part of a key.
 func ParseKeys(b []byte) ([]Key, error) {
 	var keys []Key
-	lines := bufio.NewScanner(bytes.NewReader(bytes.TrimPrefix(b, byteOrderMark)))
+	lines := bufio.NewScanner(strings.NewReader(textfile.Decode(b)))
 	for n := 1; lines.Scan(); n++ {
 		line := strings.TrimSpace(lines.Text())
 		if line == "" || strings.HasPrefix(line, "#") {

@@ -47,7 +47,8 @@ type Auth struct {
 	// user from the same address waits for throttle_base. The time doubles with each different
 	// wrong password, up to throttle_max. An attempt whose turn has not come by then is refused.
 	// Wrong passwords are forgotten after throttle_window. After ten from one address (IPv6: a /64
-	// network), attempts of users who have not logged in from there wait in the same way.
+	// network), attempts of users who have not logged in from there wait in the same way. A
+	// password that is being checked counts as wrong until the check ends.
 	Throttle       bool          `toml:"throttle" default:"true"`
 	ThrottleBase   time.Duration `toml:"throttle_base" default:"500ms" min:"1ms" max:"1m"`
 	ThrottleMax    time.Duration `toml:"throttle_max" default:"15s" min:"1ms" max:"10m"`

@@ -3,7 +3,7 @@
 //
 // Instead of a value, the file can name the place of the value. "env:NAME" is replaced by the
 // environment variable NAME, and "file:PATH" by the content of a file, without its last line end.
-// Both also work for numbers and booleans.
+// Both also work for numbers, booleans and lists.
 package config
 
 // A Config is the whole configuration. Each setting is a field, with all facts about the setting in
@@ -23,6 +23,7 @@ package config
 //	none:"yes"          allows "none", which means no limit
 //	reload:"yes"        can change while the server runs
 //	path:"yes"          a file or folder; a relative path begins in data_dir
+//	spaces:"yes"        a list whose items may contain spaces, see parseList
 //	secret:"yes"        see Exposed
 //	kinds:"ldap http"   the kinds of tables that may have this key
 //	decides:"yes"       a number that config.toml.example does not list among the keys that only tune

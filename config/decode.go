@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 // Parse reads a TOML document. Missing keys have their default values. Relative paths do not
@@ -23,9 +24,10 @@ func Parse(file string, doc []byte) (*Config, error) { return parse(file, doc, "
 // beginning from this folder.
 func parse(file string, doc []byte, folder string) (*Config, error) {
 	c := Default()
-	d := decoder{file: file, lines: indexLines(string(doc))}
+	text := textfile.Decode(doc)
+	d := decoder{file: file, lines: indexLines(text)}
 	var tree map[string]any
-	if err := toml.Unmarshal(doc, &tree); err != nil {
+	if err := toml.Unmarshal([]byte(text), &tree); err != nil {
 		return nil, Faults{syntaxFault(file, err)}
 	}
 	d.table("", tree, reflect.ValueOf(c).Elem())
@@ -105,23 +107,65 @@ func fieldsOf(t reflect.Type) map[string]reflect.StructField {
 	return fields
 }
 
-// listGaps matches the commas and comments in a list from the environment or a file.
-var listGaps = regexp.MustCompile(`(?m),|(^|\s)#.*`)
+// fetchValue replaces "env:NAME" and "file:PATH" in the value x of a field of type t.
+func fetchValue(x any, t reflect.Type, tag reflect.StructTag) (any, error) {
+	isList := t.Kind() == reflect.Slice
+	hasSpaces := tag.Get("spaces") != ""
+	switch x := x.(type) {
+	case string:
+		if isList && isReference(x) {
+			return fetchList(x, hasSpaces)
+		}
+		return fetch(x)
+	case []any:
+		if isList && !hasSpaces { // otherwise each reference is one item
+			return fetchItems(x)
+		}
+	}
+	return x, nil
+}
+
+// fetchItems replaces each reference among the items of a list by the items that it stands for.
+func fetchItems(list []any) ([]any, error) {
+	var all []any
+	for _, item := range list {
+		reference, _ := item.(string)
+		if !isReference(reference) {
+			all = append(all, item)
+			continue
+		}
+		items, err := fetchList(reference, false)
+		if err != nil {
+			return nil, err
+		}
+		for _, fetched := range items {
+			all = append(all, fetched)
+		}
+	}
+	return all, nil
+}
+
+func fetchList(reference string, hasSpaces bool) ([]string, error) {
+	text, err := fetch(reference)
+	if err != nil {
+		return nil, err
+	}
+	items, err := parseList(text, hasSpaces)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", reference, err)
+	}
+	return items, nil
+}
 
 // value sets the field v, which has the key path, to the value x of the document.
 func (d *decoder) value(path string, x any, v reflect.Value, tag reflect.StructTag) {
-	if s, ok := x.(string); ok {
-		if tag.Get("secret") != "" && d.secrets != nil {
-			d.secrets[path] = s
-		}
-		text, err := fetch(s)
-		if err != nil {
-			d.fault(path, "%v", err)
-			return
-		}
-		if x = text; text != s && v.Kind() == reflect.Slice {
-			x = strings.Fields(listGaps.ReplaceAllString(text, " "))
-		}
+	if s, ok := x.(string); ok && tag.Get("secret") != "" && d.secrets != nil {
+		d.secrets[path] = s
+	}
+	x, err := fetchValue(x, v.Type(), tag)
+	if err != nil {
+		d.fault(path, "%v", err)
+		return
 	}
 	if err := setScalar(v, x); err == nil {
 		d.bounds(path, v, tag)

@@ -180,7 +180,8 @@ const exampleHead = `# Starling's configuration. Each of these two is complete, 
 #
 # Any value can be read from elsewhere: "env:NAME" is the value of the environment variable NAME,
 # and "file:PATH" is the content of a file, without its last line end. For a list, separate the
-# elements there by commas, spaces or line ends; a word that begins with # starts a comment.
+# elements there by commas, semicolons, spaces or line ends, or write it as in this file:
+# ["a", "b"]. A word that begins with # starts a comment. Put elements with spaces in quotes.
 #
 # Durations: "20ms", "30s", "1h30m", "7d". Sizes: 512, "64KiB", "64MiB", "10GiB". Keys whose default
 # is "none" have no limit by default.

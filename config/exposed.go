@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 // others is the permission bit with which all users can read a file.
@@ -18,15 +20,15 @@ const others fs.FileMode = 0o004
 // is in the configuration file at path, or in a file that is named by "file:". The configuration
 // must have been loaded by Load without faults.
 func Exposed(path string) Faults {
-	doc, err := os.ReadFile(path)
+	doc, err := textfile.Read(path)
 	if err != nil {
 		return nil
 	}
 	var tree map[string]any
-	if err := toml.Unmarshal(doc, &tree); err != nil {
+	if err := toml.Unmarshal([]byte(doc), &tree); err != nil {
 		return nil
 	}
-	d := decoder{lines: indexLines(string(doc)), secrets: make(map[string]string)}
+	d := decoder{lines: indexLines(doc), secrets: make(map[string]string)}
 	d.table("", tree, reflect.ValueOf(Default()).Elem())
 	found := decoder{file: path, lines: d.lines}
 	for key, text := range d.secrets {

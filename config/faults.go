@@ -2,8 +2,9 @@ package config
 
 import (
 	"fmt"
-	"os"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 // A Fault is one mistake in a configuration.
@@ -50,8 +51,8 @@ func Locate(path string, err error) error {
 	if err == nil {
 		return nil
 	}
-	doc, _ := os.ReadFile(path) // if the file has gone, the faults have no line
-	d := decoder{file: path, lines: indexLines(string(doc))}
+	doc, _ := textfile.Read(path) // if the file has gone, the faults have no line
+	d := decoder{file: path, lines: indexLines(doc)}
 	for text := range strings.SplitSeq(err.Error(), "\n") {
 		key, problem, ok := strings.Cut(text, ": ")
 		if !ok || strings.Contains(key, " ") { // not a key

@@ -31,7 +31,7 @@ type Search struct {
 	// A program that extracts the text of attachments, with its arguments, such as ["pdftotext",
 	// "-", "-"]. The program reads an attachment from standard input and writes UTF-8 text to
 	// standard output. Empty: attachments are not searched.
-	Extractor []string `toml:"extractor"`
+	Extractor []string `toml:"extractor" spaces:"yes"`
 	// The content types of the attachments for this program, such as "application/pdf" or
 	// "application/*".
 	ExtractorTypes []string `toml:"extractor_types" default:"application/pdf"`

@@ -108,6 +108,8 @@ func formatDuration(d time.Duration) string {
 // maxFileValue is the largest size of a file that "file:" can name, in bytes.
 const maxFileValue = 64 << 10
 
+func isReference(s string) bool { return strings.HasPrefix(s, "env:") || strings.HasPrefix(s, "file:") }
+
 // fetch returns the value that a string in the configuration stands for. For "env:NAME" and
 // "file:PATH" this is the content of the variable or file. Any other string is the value itself.
 func fetch(s string) (string, error) {
