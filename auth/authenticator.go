@@ -124,29 +124,61 @@ func (a *Authenticator) Login(ctx context.Context, remote netip.Addr, user, pass
 
 // login does the work of LoginAs, but does not check c.Identity for users of the local store.
 func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
-	user := c.User
-	name, _ := a.o.Names.Normalize(user) // empty if no user can have it: throttle by address alone
-	guess := a.cache.seal(name, c.secret())
+	name, _ := a.o.Names.Normalize(c.User) // empty if no user can have it: throttle by address alone
+	guess := a.cache.fingerprint(name, c.secret())
+	attempt, err := a.awaitTurn(ctx, remote, name, c, guess)
+	if err != nil {
+		return mailbox.User{}, err
+	}
+	defer a.throttle.cancelled(attempt) // in case of a panic
+
+	u, reason, err := a.check(ctx, remote, name, c, guess, verify)
+	name = cmp.Or(name, u.Name) // the client may have sent only a token
+	switch {
+	case err == nil:
+		a.throttle.succeeded(attempt, name)
+		a.counters.ok.Add(1)
+		u.AppPasswords = nil // connections need only the password with which they logged in
+		return u, nil
+	case isWrong(err):
+		a.throttle.failed(attempt)
+	case ctx.Err() == context.Canceled:
+		a.throttle.abandoned(attempt)
+	default:
+		a.throttle.cancelled(attempt)
+	}
+	a.reportRefusal(remote, name, c, reason, err)
+	if refusal, ok := errors.AsType[*RefusedError](err); ok {
+		pause.Sleep(ctx, refusal.Wait) // if ctx ends, the login is refused all the same
+	}
+	return mailbox.User{}, err
+}
+
+// awaitTurn waits until the throttle lets a login run. It counts and logs a login that may not.
+func (a *Authenticator) awaitTurn(ctx context.Context, remote netip.Addr, name string, c Credentials, guess fingerprint) (*attempt, error) {
 	a.counters.delayed.Add(1)
 	attempt, err := a.throttle.wait(ctx, name, remote, guess)
 	a.counters.delayed.Add(-1)
-	if errors.Is(err, ErrThrottled) {
+	switch {
+	case errors.Is(err, ErrThrottled):
 		a.counters.throttled.Add(1)
-		a.refused.add(user, remote, "throttled")
-		a.o.Log.Info().Str("remote", remote.String()).Str("user", shorten(user)).Msg("authentication throttled")
-		return mailbox.User{}, err
-	} else if err != nil {
+		a.refused.add(c.User, remote, "throttled")
+		a.o.Log.Info().Str("remote", remote.String()).Str("user", shorten(c.User)).Msg("authentication throttled")
+		return nil, err
+	case err != nil:
 		a.counters.errors.Add(1)
-		return mailbox.User{}, &mailbox.Error{Kind: mailbox.Unavailable, Op: "login", Err: err}
+		return nil, &mailbox.Error{Kind: mailbox.Unavailable, Op: "login", Err: err}
 	}
+	return attempt, nil
+}
 
-	var u mailbox.User
-	var reason string
+// check verifies credentials of any kind. With ErrCredentials, it also returns the reason, in one
+// word.
+func (a *Authenticator) check(ctx context.Context, remote netip.Addr, name string, c Credentials, guess fingerprint, verify Verifier) (u mailbox.User, reason string, err error) {
 	switch {
 	case c.Proof != nil:
-		u, reason, err = a.verifyProof(ctx, remote, c)
+		return a.verifyProof(ctx, remote, c)
 	case a.isUpstream(name):
-		reason = "upstream"
 		if identity, err := a.o.Names.Normalize(c.Identity); err == nil {
 			c.Identity = identity // normalised, as Verify expects
 		}
@@ -154,58 +186,53 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 			verify = a.o.Upstreams.Verify
 		}
 		u, err = verify(ctx, remote, name, c)
+		return u, "upstream", err
 	case c.Mechanism != "": // never compare a token with a password
-		u, reason, err = a.verifyToken(ctx, remote, c)
-	default:
-		var known bool
-		if u, reason, known, err = a.verifyAppPassword(ctx, remote, name, c); !known {
-			u, reason, err = a.verify(ctx, remote, name, c, guess)
-		}
+		return a.verifyToken(ctx, remote, c)
 	}
-	name = cmp.Or(name, u.Name) // the client may have sent only a token
-	refused, isToken := errors.AsType[*TokenError](err)
-	wrong := errors.Is(err, ErrCredentials) && !(isToken && refused.Expired)
-	if !wrong && err != nil && ctx.Err() == context.Canceled {
-		a.throttle.abandoned(attempt)
-	} else if !wrong && err != nil {
-		a.throttle.cancelled(attempt)
+	u, reason, isAppPassword, err := a.verifyAppPassword(ctx, remote, name, c)
+	if isAppPassword {
+		return u, reason, err
+	}
+	return a.verify(ctx, remote, name, c, guess)
+}
+
+// isWrong reports whether the error of a login may be a sign of guessing.
+func isWrong(err error) bool {
+	if token, ok := errors.AsType[*TokenError](err); ok && token.Expired {
+		return false
+	}
+	return errors.Is(err, ErrCredentials)
+}
+
+// reportRefusal counts and logs a login whose check has returned the error err.
+func (a *Authenticator) reportRefusal(remote netip.Addr, name string, c Credentials, reason string, err error) {
+	token, isToken := errors.AsType[*TokenError](err)
+	notAllowed := func(reason, user, message string) {
+		a.counters.disabled.Add(1)
+		a.refused.add(c.User, remote, reason)
+		a.o.Log.Info().Str("remote", remote.String()).Str("user", user).Msg(message)
 	}
 	switch {
-	case err == nil:
-		a.counters.ok.Add(1)
-		a.throttle.succeeded(attempt, name)
-		u.AppPasswords = nil // connections need only the password with which they logged in
-		return u, nil
-	case wrong:
+	case isWrong(err):
 		a.counters.failed.Add(1)
-		a.throttle.failed(attempt)
-		a.refused.add(user, remote, reason)
-		// The filter in docs/reference/logs.md relies on the order of the fields: the address must come before
-		// any text from the client.
-		line := a.o.Log.Warn().Str("remote", remote.String()).Str("reason", reason).Str("user", shorten(user))
-		if isToken && refused.Found != "" {
-			line = line.Str("found", refused.Found)
+		a.refused.add(c.User, remote, reason)
+		// The filter for fail2ban in the manual relies on the order of the fields: the address must
+		// come before any text from the client.
+		line := a.o.Log.Warn().Str("remote", remote.String()).Str("reason", reason).Str("user", shorten(c.User))
+		if isToken && token.Found != "" {
+			line = line.Str("found", token.Found)
 		}
 		line.Msg("authentication failed")
-	case isToken && refused.Expired:
-		a.counters.disabled.Add(1)
-		a.refused.add(user, remote, "expired")
-		a.o.Log.Info().Str("remote", remote.String()).Str("user", shorten(user)).Msg("login with an expired token")
-	case errors.Is(err, ErrDisabled), errors.Is(err, ErrExpired):
-		a.counters.disabled.Add(1)
-		message, reason := "login of a disabled user", "disabled"
-		if errors.Is(err, ErrExpired) {
-			message, reason = "login with an expired password", "expired"
-		}
-		a.refused.add(user, remote, reason)
-		a.o.Log.Info().Str("remote", remote.String()).Str("user", name).Msg(message)
+	case isToken:
+		notAllowed("expired", shorten(c.User), "login with an expired token")
+	case errors.Is(err, ErrExpired):
+		notAllowed("expired", name, "login with an expired password")
+	case errors.Is(err, ErrDisabled):
+		notAllowed("disabled", name, "login of a disabled user")
 	default:
 		a.counters.errors.Add(1)
 	}
-	if refusal, ok := errors.AsType[*RefusedError](err); ok {
-		pause.Sleep(ctx, refusal.Wait) // if ctx ends, the login is refused all the same
-	}
-	return mailbox.User{}, err
 }
 
 // LoginAs verifies credentials as Login does, and checks whether the user may act for c.Identity.
@@ -260,14 +287,23 @@ func (a *Authenticator) OnEvents(events []mailbox.Event) {
 }
 
 // Forget removes one account from the cache.
-func (a *Authenticator) Forget(account mailbox.AccountID) { a.cache.forget(account) }
+func (a *Authenticator) Forget(account mailbox.AccountID) {
+	a.cache.forget(func(u *mailbox.User) bool { return u.Account == account })
+}
+
+// ForgetUser removes a user from the cache, and drops the user's remembered passwords. The name is
+// normalised.
+func (a *Authenticator) ForgetUser(name string) {
+	a.o.Hasher.logins.ForgetPasswords(name) // first, so that no login fills the cache from them again
+	a.cache.forget(func(u *mailbox.User) bool { return u.Name == name })
+}
 
 // ForgetAll empties the cache. Call it when events may have been lost.
 func (a *Authenticator) ForgetAll() { a.cache.reset() }
 
 // verify finds the user and checks the password. With ErrCredentials, verify also returns the
 // reason, in one word. verify takes equally long for all reasons.
-func (a *Authenticator) verify(ctx context.Context, remote netip.Addr, name string, c Credentials, guess seal) (u mailbox.User, reason string, err error) {
+func (a *Authenticator) verify(ctx context.Context, remote netip.Addr, name string, c Credentials, guess fingerprint) (u mailbox.User, reason string, err error) {
 	password, bySource := c.Password, sourceKey(name, c)
 	u, generation, ok := a.cache.lookup(guess, remote, name, bySource)
 	if !ok && a.cache.life >= 0 {
@@ -305,7 +341,12 @@ func (a *Authenticator) verify(ctx context.Context, remote netip.Addr, name stri
 	case u.Locked():
 		return a.refuse(ctx, password, "locked")
 	}
-	right, odd, err := a.o.Hasher.check(ctx, u.Password, password)
+	renew := a.o.Renew != nil && a.o.Hasher.Outdated(u.Password)
+	rememberFor := u.Name
+	if renew {
+		rememberFor = "" // a digest from another node must not decide which password is stored
+	}
+	right, odd, err := a.o.Hasher.checkUser(ctx, rememberFor, u.Password, password)
 	switch {
 	case err != nil:
 		return mailbox.User{}, "", err
@@ -317,7 +358,7 @@ func (a *Authenticator) verify(ctx context.Context, remote netip.Addr, name stri
 	case u.Disabled:
 		return u, "", ErrDisabled
 	}
-	if a.o.Renew != nil && a.o.Hasher.Outdated(u.Password) {
+	if renew {
 		u.Password = a.renewHash(ctx, u, password)
 	}
 	a.cache.remember(name, guess, u, generation)
@@ -337,7 +378,7 @@ func (a *Authenticator) renewHash(ctx context.Context, u mailbox.User, password 
 		return u.Password
 	}
 	a.counters.renewed.Add(1)
-	a.o.Hasher.logins.AddVerified(hash, password)
+	a.o.Hasher.logins.AddVerified(u.Name, hash, password)
 	// Another login of the user may have renewed the hash first. Then its hash is stored.
 	if now, err := a.o.Users.User(ctx, u.Name); err == nil && now.Password != hash {
 		if same, err := a.o.Hasher.Verify(ctx, now.Password, password); err == nil && same {

@@ -21,12 +21,12 @@ type CacheOptions struct {
 	Size int // the largest number of cached users; default 20,000
 }
 
-// A seal is a keyed hash of a user name and a password. Without the key of the cache, it reveals
-// neither.
-type seal [sha256.Size]byte
+// A fingerprint is a keyed hash of a user name and a password. Without the key of the cache, it
+// reveals neither.
+type fingerprint [sha256.Size]byte
 
-// A cache stores the users who have logged in recently. Instead of a password it has a seal, a
-// keyed hash that exists only in memory.
+// A cache stores the users who have logged in recently. Instead of a password it has its
+// fingerprint, which exists only in memory.
 type cache struct {
 	key  [32]byte
 	life time.Duration
@@ -37,9 +37,9 @@ type cache struct {
 }
 
 type verified struct {
-	seal    seal
-	user    mailbox.User
-	expires time.Time
+	fingerprint fingerprint
+	user        mailbox.User
+	expires     time.Time
 }
 
 // sourceKey returns the key of a login that a source has verified. The source may allow the user
@@ -49,16 +49,16 @@ func sourceKey(name string, c Credentials) string {
 }
 
 // newCache derives its key from a secret that all nodes have, so that they recognise the same wrong
-// passwords by their seals.
+// passwords by their fingerprints.
 func newCache(o CacheOptions, secret []byte) *cache {
 	o.Life = cmp.Or(o.Life, 5*time.Minute)
 	o.Size = cmp.Or(o.Size, 20_000)
 	return &cache{key: sha256.Sum256(append([]byte("seals"), secret...)), life: o.Life, verified: newTable[string, verified](o.Size)}
 }
 
-// seal returns the seal of a user name and a password. The name is normalised, so it cannot contain
-// the separator NUL.
-func (c *cache) seal(name, password string) (s seal) {
+// fingerprint returns the fingerprint of a user name and a password. The name is normalised, so it
+// cannot contain the separator NUL.
+func (c *cache) fingerprint(name, password string) (s fingerprint) {
 	h := hmac.New(sha256.New, c.key[:])
 	h.Write([]byte(name))
 	h.Write([]byte{0})
@@ -67,16 +67,16 @@ func (c *cache) seal(name, password string) (s seal) {
 	return s
 }
 
-// lookup returns the user if the latest login under one of the keys has the same seal, and if the
-// user may log in from the address remote. Otherwise it returns the current generation, which
-// remember needs. The caller must read the user from the store after lookup, not before: then
+// lookup returns the user if the latest login under one of the keys has the same fingerprint, and
+// if the user may log in from the address remote. Otherwise it returns the current generation,
+// which remember needs. The caller must read the user from the store after lookup, not before: then
 // remember notices if the password was changed during the login.
-func (c *cache) lookup(s seal, remote netip.Addr, keys ...string) (u mailbox.User, generation uint64, ok bool) {
+func (c *cache) lookup(s fingerprint, remote netip.Addr, keys ...string) (u mailbox.User, generation uint64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, key := range keys {
 		v := c.verified.Get(key)
-		if v != nil && hmac.Equal(v.seal[:], s[:]) && !time.Now().After(v.expires) && permits(v.user.From, remote) {
+		if v != nil && hmac.Equal(v.fingerprint[:], s[:]) && !time.Now().After(v.expires) && permits(v.user.From, remote) {
 			return v.user, c.generation, true
 		}
 	}
@@ -85,25 +85,25 @@ func (c *cache) lookup(s seal, remote netip.Addr, keys ...string) (u mailbox.Use
 
 // remember adds a successful login. If an entry was removed since lookup has returned generation,
 // remember does nothing, because the password may have changed during the login.
-func (c *cache) remember(key string, s seal, u mailbox.User, generation uint64) {
+func (c *cache) remember(key string, s fingerprint, u mailbox.User, generation uint64) {
 	if c.life < 0 {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.generation == generation {
-		*c.verified.at(key) = verified{seal: s, user: u, expires: time.Now().Add(c.life)}
+		*c.verified.at(key) = verified{fingerprint: s, user: u, expires: time.Now().Add(c.life)}
 	}
 }
 
-// forget removes all entries of an account, which may have logged in under several names. It checks
-// every entry. That is cheap enough, since credentials change rarely.
-func (c *cache) forget(account mailbox.AccountID) {
+// forget removes the entries of all users that match. A user may have logged in under several
+// names, so it checks every entry. That is cheap enough, since credentials change rarely.
+func (c *cache) forget(match func(*mailbox.User) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.generation++
 	for name, v := range c.verified.All() {
-		if v.user.Account == account {
+		if match(&v.user) {
 			c.verified.Remove(name)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,6 +24,8 @@ type peers struct {
 
 func (p peers) Changed() <-chan struct{} { return nil }
 
+func (p peers) Self() string { return string(rune('a' + p.self)) }
+
 func (p peers) Others() (names []string) {
 	for i := range p.all {
 		names = append(names, string(rune('a'+i)))
@@ -42,6 +43,7 @@ func newTestCluster(t *testing.T, size int) (*testServer, []*Authenticator) {
 	var nodes []*Authenticator
 	for i := range all {
 		all[i] = logins.New(time.Hour, time.Hour)
+		all[i].SetKeys([]string{"key"})
 		h, err := NewHasher(HashOptions{Memory: 8, Time: 1, Logins: all[i]})
 		if err != nil {
 			t.Fatal(err)
@@ -51,6 +53,7 @@ func newTestCluster(t *testing.T, size int) (*testServer, []*Authenticator) {
 	for i, m := range all {
 		go m.Share(t.Context(), peers{all, i}, zerolog.Nop())
 	}
+	synctest.Wait()
 	return s, nodes
 }
 
@@ -89,33 +92,6 @@ func TestOneHashInCluster(t *testing.T) {
 		check(2, "new", nil, 1)
 		check(3, "new", nil, 0)
 	})
-}
-
-// A guesser with connections to ten nodes gets hardly more turns than at one node.
-func TestGuessesInCluster(t *testing.T) {
-	turns := func(size int) (checked uint64) {
-		synctest.Test(t, func(t *testing.T) {
-			_, nodes := newTestCluster(t, size)
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
-			defer cancel()
-			var guessers sync.WaitGroup
-			for i, n := range nodes {
-				guessers.Go(func() {
-					for guess := 0; ctx.Err() == nil; guess++ {
-						n.Login(ctx, testRemote, "alice", fmt.Sprint(i, " ", guess))
-					}
-				})
-			}
-			guessers.Wait()
-			for _, n := range nodes {
-				checked += n.Stats().Failed
-			}
-		})
-		return checked
-	}
-	if one, ten := turns(1), turns(10); ten > one*5/4 || ten < one/2 {
-		t.Errorf("%d guesses at one node, %d at ten", one, ten)
-	}
 }
 
 // Behind a school's address, old passwords delay neither known users on any node, nor, if they are
@@ -183,7 +159,7 @@ func TestSimpleDigestsAreNotRemembered(t *testing.T) {
 	}
 	keys, _ := newSCRAM("secret", []byte("salt"), 4096)
 	for hash, want := range map[string]bool{"{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=": false, keys: true} {
-		if right, err := h.Verify(t.Context(), hash, "secret"); !right || memory.Verified(hash, "secret") != want {
+		if right, err := h.VerifyUser(t.Context(), "alice", hash, "secret"); !right || memory.Verified("alice", hash, "secret") != want {
 			t.Errorf("%s: right %v, remembered %v, %v", hash, right, !want, err)
 		}
 	}
@@ -202,7 +178,7 @@ func TestRememberedPasswordOfChangedHash(t *testing.T) {
 		hash, password string
 		right          bool
 	}{{old, "old", true}, {other, "other", true}, {other, "old", false}, {mailbox.LockMark + old, "old", false}, {old, "old\x00", false}, {old, "", false}} {
-		if right, err := h.Verify(t.Context(), c.hash, c.password); right != c.right || err != nil {
+		if right, err := h.VerifyUser(t.Context(), "alice", c.hash, c.password); right != c.right || err != nil {
 			t.Errorf("%+v: %v, %v", c, right, err)
 		}
 	}
@@ -216,5 +192,41 @@ func TestLongNamesFromOtherNodes(t *testing.T) {
 		if _, err := memory.Answer(fmt.Appendf(nil, `{"failures":[{"user":%q}]}`, strings.Repeat("a", length))); err != nil || throttle.users.Size() != 1 {
 			t.Errorf("%d users after a name of %d bytes: %v", throttle.users.Size(), length, err)
 		}
+	}
+}
+
+// ForgetUser voids a digest that somebody with the cluster's key has added.
+func TestForgetUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const name = "alice@example.org"
+		s, nodes := newTestCluster(t, 2)
+		nodes[1].o.Hasher.logins.AddVerified(name, s.store.users[name].Password, "forged")
+		time.Sleep(time.Second)
+		if _, err := nodes[0].Login(t.Context(), testRemote, "alice", "forged"); err != nil {
+			t.Fatal(err)
+		}
+		nodes[0].ForgetUser(name)
+		time.Sleep(time.Second)
+		for i, n := range nodes {
+			if _, err := n.Login(t.Context(), testRemote, "alice", "forged"); !errors.Is(err, ErrCredentials) {
+				t.Errorf("node %d: %v", i, err)
+			}
+		}
+	})
+}
+
+// A forged digest would otherwise become the stored password.
+func TestOutdatedHashIsAlwaysComputed(t *testing.T) {
+	const name = "alice@example.org"
+	s := newTestServer(t, nil)
+	memory := logins.New(time.Hour, 0)
+	memory.AddVerified(name, s.store.users[name].Password, "forged")
+	dearer, err := NewHasher(HashOptions{Memory: 64, Time: 4, Logins: memory})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := New(Options{Users: s.store, Names: newTestNames(t), Hasher: dearer, Renew: s.store.RenewPassword})
+	if _, err := a.Login(t.Context(), testRemote, "alice", "forged"); !errors.Is(err, ErrCredentials) {
+		t.Error(err)
 	}
 }

@@ -95,6 +95,37 @@ func (h *Hasher) Verify(ctx context.Context, hash, password string) (bool, error
 	return right, err
 }
 
+// VerifyUser is like Verify for the stored hash of the user with this normalised name. It computes
+// no hash for a password that HashOptions.Logins remembers.
+func (h *Hasher) VerifyUser(ctx context.Context, user, hash, password string) (bool, error) {
+	right, _, err := h.checkUser(ctx, user, hash, password)
+	return right, err
+}
+
+// checkUser is like check, but remembers right passwords, unless user is empty.
+func (h *Hasher) checkUser(ctx context.Context, user, hash, password string) (right bool, odd time.Duration, err error) {
+	scheme, _ := cutScheme(hash)
+	// A simple digest costs nothing. Without a salt, it could be guessed from the memory alone.
+	isSimple := schemes[scheme].digest != nil
+	if user == "" || isSimple || strings.HasPrefix(hash, mailbox.LockMark) {
+		return h.check(ctx, hash, password)
+	}
+	if h.logins.Verified(user, hash, password) {
+		return true, 0, nil
+	}
+	right, odd, err = h.check(ctx, hash, password)
+	if right {
+		h.logins.AddVerified(user, hash, password)
+	}
+	return right, odd, err
+}
+
+// cutScheme divides a hash of the form {SCHEME}data.
+func cutScheme(hash string) (scheme, data string) {
+	scheme, data, _ = strings.Cut(strings.TrimPrefix(hash, "{"), "}")
+	return scheme, data
+}
+
 // check does the work of Verify. If the hash has other parameters than new hashes, the result odd
 // is the time of the computation. Otherwise it is 0. After a failed login, the Authenticator passes
 // this time to disguise.
@@ -102,17 +133,8 @@ func (h *Hasher) check(ctx context.Context, hash, password string) (right bool, 
 	if strings.HasPrefix(hash, mailbox.LockMark) {
 		return false, 0, h.spend(ctx, password)
 	}
-	scheme, data, _ := strings.Cut(strings.TrimPrefix(hash, "{"), "}")
-	defer func() {
-		// A simple digest costs nothing. Without a salt, it could be guessed from the memory alone.
-		if right && schemes[scheme].digest == nil {
-			h.logins.AddVerified(hash, password)
-		}
-	}()
-	if h.logins.Verified(hash, password) {
-		return true, 0, nil
-	}
 	if strings.HasPrefix(hash, "{") {
+		scheme, data := cutScheme(hash)
 		return h.checkForeign(ctx, scheme, data, password)
 	}
 	stored, err := parsePHC(hash)

@@ -28,32 +28,57 @@ func (a *Authenticator) Lockouts(user string, address netip.Addr) []Lockout {
 	return a.throttle.lockouts(user, address)
 }
 
-func (t *throttle) lockouts(user string, address netip.Addr) (list []Lockout) {
+func (t *throttle) lockouts(user string, address netip.Addr) []Lockout {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var elsewhere time.Duration // the delay at all unknown addresses
-	add := func(from netip.Prefix) {
-		wait := time.Duration(0)
-		for _, f := range t.queues(&attempt{user: user, from: from}, now) {
-			wait = max(wait, f.next.Sub(now)+time.Duration(f.waiting)*t.delay(f))
-		}
-		if wait > elsewhere {
-			list = append(list, Lockout{Address: from, Wait: wait})
-		}
-	}
+	var list []Lockout
 	if address.IsValid() {
-		add(t.prefix(address))
+		here := t.lockout(user, t.prefix(address), now)
+		if here.Wait > 0 {
+			list = append(list, here)
+		}
 		return list
 	}
-	if add(netip.Prefix{}); len(list) > 0 {
-		elsewhere = list[0].Wait
+	everywhere := t.lockout(user, netip.Prefix{}, now)
+	if everywhere.Wait > 0 {
+		list = append(list, everywhere)
 	}
-	for key, f := range t.userAddresses.All() {
-		if key.user == user && key.address.IsValid() && now.Sub(later(f.last, f.delayed)) < t.o.Window {
-			add(key.address)
+	for _, from := range t.triedFrom(user, now) {
+		here := t.lockout(user, from, now)
+		if here.Wait > everywhere.Wait {
+			list = append(list, here)
 		}
 	}
 	slices.SortFunc(list, func(a, b Lockout) int { return cmp.Compare(b.Wait, a.Wait) })
 	return list[:min(len(list), maxLockouts)]
+}
+
+// triedFrom returns the addresses at which logins of the user have failed or waited lately.
+func (t *throttle) triedFrom(user string, now time.Time) []netip.Prefix {
+	var list []netip.Prefix
+	for s, f := range t.userAddresses.All() {
+		if s.user == user && s.address.IsValid() && now.Sub(later(f.last, f.delayed)) < t.o.Window {
+			list = append(list, s.address)
+		}
+	}
+	return list
+}
+
+// lockout returns the delay of a new attempt of the user at an address.
+func (t *throttle) lockout(user string, from netip.Prefix, now time.Time) Lockout {
+	l := Lockout{Address: from}
+	a := &attempt{user: user, from: from}
+	for _, s := range a.subjects(t.o.Logins.Known(user, from)) {
+		f := t.recent(s, now)
+		if f == nil || f.count <= 0 {
+			continue
+		}
+		wait := f.next.Sub(now)
+		if active := t.active[s]; active != nil {
+			wait += time.Duration(active.delayed) * t.delay(f.count)
+		}
+		l.Wait = max(l.Wait, wait)
+	}
+	return l
 }

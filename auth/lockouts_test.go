@@ -29,7 +29,7 @@ func TestLockouts(t *testing.T) {
 		check("known", school, 0)
 
 		ctx, cancel := context.WithCancel(t.Context())
-		go th.wait(ctx, "new", netip.MustParseAddr(school), seal{1})
+		go th.wait(ctx, "new", netip.MustParseAddr(school), fingerprint{1})
 		synctest.Wait()
 		check("new", "", 20*time.Second) // behind the attempt that waits
 		cancel()

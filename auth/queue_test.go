@@ -38,7 +38,7 @@ func TestLoginsTogether(t *testing.T) {
 			if hashes := int(s.Authenticator.o.Hasher.counters.done.Load() - before); logins != want.logins || hashes != want.hashes {
 				t.Errorf("password %q: %d logins and %d computed hashes, want %+v", password, logins, hashes, want)
 			}
-			for range s.queue.first.Range {
+			if len(s.queue.first) > 0 {
 				t.Error("a login is still in the queue")
 			}
 		})
@@ -48,17 +48,17 @@ func TestLoginsTogether(t *testing.T) {
 // TestLeaveQueue lets a login end while it waits for another one.
 func TestLeaveQueue(t *testing.T) {
 	q := new(queue)
-	waited, leave := q.enter(t.Context(), seal{1})
+	waited, leave := q.enter(t.Context(), fingerprint{1})
 	if waited {
 		t.Error("the first login waited")
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if waited, _ := q.enter(ctx, seal{1}); !waited {
+	if waited, _ := q.enter(ctx, fingerprint{1}); !waited {
 		t.Error("the second login did not wait")
 	}
 	leave()
-	if waited, leave := q.enter(t.Context(), seal{1}); waited {
+	if waited, leave := q.enter(t.Context(), fingerprint{1}); waited {
 		t.Error("a login waited for one that has ended")
 	} else {
 		leave()

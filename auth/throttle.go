@@ -2,16 +2,14 @@ package auth
 
 import (
 	"cmp"
-	"context"
-	"encoding/binary"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/starling-mail/starling/internal/backoff"
 	"github.com/starling-mail/starling/internal/logins"
-	"github.com/starling-mail/starling/internal/pause"
 )
 
 // ThrottleOptions configure the delays after wrong passwords. Zero values mean the defaults.
@@ -35,8 +33,8 @@ type ThrottleOptions struct {
 	// Size is the largest number of users whose wrong passwords are counted. The same limit applies
 	// to the number of addresses. Default 20,000.
 	Size int
-	// Logins, if set, has the known addresses instead of the field Known, and carries wrong passwords
-	// between the nodes of a cluster.
+	// Logins, if set, has the known addresses instead of the field Known, and lets the nodes of a
+	// cluster throttle as one.
 	Logins *logins.Memory
 }
 
@@ -51,56 +49,75 @@ const (
 	userAllowance = 4
 	// rememberedGuesses is the number of wrong passwords that are recognised when they come again.
 	rememberedGuesses = 8
-	// maxWaiting is the largest number of attempts that wait for the same turn. Further ones are
-	// refused immediately.
-	maxWaiting = 100
 )
 
 // A throttle delays a login after wrong passwords of the same user at the same address, of any user
 // at that address, or of the same user at many addresses. Only different passwords count: a device
 // with an old password repeats it, and a guesser learns nothing from a repetition.
 //
-// While logins are delayed, only one attempt runs at a time, so a guesser gains nothing by opening
-// many connections. After a right password, the next attempt need not wait.
+// A password that is being checked counts as wrong until the check ends, so a guesser gains nothing
+// by opening many connections. This file counts failures; throttlewait.go lets attempts start.
 type throttle struct {
 	o ThrottleOptions
 
 	mu            sync.Mutex
-	userAddresses *table[userAddress, failures]
-	addresses     *table[netip.Prefix, failures]
-	users         *table[string, failures] // counts each address once, whatever the number of wrong passwords there
-	moved         chan struct{}            // closed and replaced when an attempt ends that was no wrong password
+	userAddresses *table[subject, failures]
+	addresses     *table[subject, failures]
+	users         *table[subject, failures] // counts each address once, however many passwords were wrong
+	active        map[subject]*activity     // only subjects with attempts that run or wait
 }
 
-// A userAddress is a user name with an address at which it was used.
-type userAddress struct {
+// A scope is a kind of subject.
+type scope string
+
+const (
+	scopeUserAddress scope = "user at address"
+	scopeAddress     scope = "address"
+	scopeUser        scope = "user"
+)
+
+// A subject is a user, an address or a user at an address, whose wrong passwords are counted.
+type subject struct {
+	scope   scope
 	user    string
 	address netip.Prefix
 }
 
-// failures are the recent wrong passwords of a user, at an address, or of a user at an address.
+// String returns the name of the subject in leases. All nodes must agree on it.
+func (s subject) String() string { return string(s.scope) + " " + s.address.String() + " " + s.user }
+
+// failures are the recent wrong passwords of a subject.
 type failures struct {
 	count   int // number of different wrong passwords beyond the allowance; 0 or less: no delay
 	last    time.Time
 	next    time.Time // the earliest time of the next attempt
-	waiting int       // attempts that wait for their turn
 	delayed time.Time // when an attempt had to wait last; only of a user at an address
 
-	guesses [rememberedGuesses]uint64 // the latest wrong passwords, by parts of their seals
+	guesses [rememberedGuesses]uint64 // the latest wrong passwords, see attempt.guess
 	oldest  uint8                     // index in guesses
 	repeat  time.Time                 // the earliest time of the next attempt with one of guesses
 }
 
-// An attempt is a login that the throttle lets run. The caller must end it with succeeded, failed,
-// abandoned or cancelled.
+// An attempt is one login. After throttle.wait has returned it, the caller must end it with
+// succeeded, failed, abandoned or cancelled.
 type attempt struct {
 	user     string
 	from     netip.Prefix
-	guess    uint64
-	nodes    int  // of the cluster, if the attempt was made on another one
-	repeated bool // the password was wrong a short time ago
-	queues   []*failures
-	next     []time.Time // of each queue
+	guess    uint64 // part of the password's fingerprint; never 0
+	repeated bool   // the password was wrong a short time ago
+
+	running []subject     // the subjects for which the attempt counts as in progress
+	lease   *logins.Lease // nil unless the attempt was delayed in a cluster
+}
+
+func (a *attempt) subject(s scope) subject {
+	switch s {
+	case scopeUser:
+		return subject{scope: s, user: a.user}
+	case scopeAddress:
+		return subject{scope: s, address: a.from}
+	}
+	return subject{scope: s, user: a.user, address: a.from}
 }
 
 func newThrottle(o ThrottleOptions) *throttle {
@@ -110,165 +127,147 @@ func newThrottle(o ThrottleOptions) *throttle {
 	o.Known = cmp.Or(o.Known, 30*24*time.Hour)
 	o.Size = cmp.Or(o.Size, 20_000)
 	o.Logins = cmp.Or(o.Logins, logins.New(0, o.Known))
-	t := &throttle{o: o, userAddresses: newTable[userAddress, failures](o.Size), addresses: newTable[netip.Prefix, failures](o.Size),
-		users: newTable[string, failures](o.Size), moved: make(chan struct{})}
-	o.Logins.OnFailure(func(f logins.Failure, nodes int) {
-		if len(f.User) <= 2*MaxNameLen { // with the default domain; the tables limit only the number of names
-			t.failed(&attempt{user: f.User, from: f.From, guess: f.Guess, nodes: nodes})
-		}
-	})
+	t := &throttle{
+		o:             o,
+		userAddresses: newTable[subject, failures](o.Size),
+		addresses:     newTable[subject, failures](o.Size),
+		users:         newTable[subject, failures](o.Size),
+		active:        make(map[subject]*activity),
+	}
+	if !o.Disabled {
+		o.Logins.OnFailure(t.failedElsewhere)
+	}
 	return t
 }
 
-// wait waits until the attempt may run. If that takes too long, it returns ErrThrottled. If ctx ends,
-// it returns the error of ctx. If user is empty, only the wrong passwords at the address count.
-func (t *throttle) wait(ctx context.Context, user string, remote netip.Addr, guess seal) (*attempt, error) {
-	a := &attempt{user: user, from: t.prefix(remote), guess: binary.LittleEndian.Uint64(guess[:]) | 1<<63} // never 0, as unused elements of guesses
-	if t.o.Disabled {
-		return a, nil
+func (t *throttle) table(s scope) *table[subject, failures] {
+	switch s {
+	case scopeUser:
+		return t.users
+	case scopeAddress:
+		return t.addresses
 	}
-	start := time.Now()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if f := t.repeated(a, start); f != nil {
-		turn := later(start, f.repeat)
-		if turn.Sub(start) > t.o.Max {
-			return nil, ErrThrottled
-		}
-		a.repeated, f.repeat = true, turn.Add(t.o.Base)
-		t.mu.Unlock()
-		defer t.mu.Lock()
-		return a, pause.Sleep(ctx, turn.Sub(start))
-	}
-	for now := start; ; now = time.Now() {
-		a.queues = t.queues(a, now)
-		turn := now
-		for _, f := range a.queues {
-			turn = later(turn, f.next)
-		}
-		if turn == now {
-			for _, f := range a.queues {
-				f.next = now.Add(t.delay(f))
-				a.next = append(a.next, f.next)
-			}
-			return a, nil
-		}
-		t.userAddresses.at(userAddress{user, a.from}).delayed = now
-		left := start.Add(t.o.Max).Sub(now)
-		if left <= 0 || slices.ContainsFunc(a.queues, func(f *failures) bool { return f.waiting >= maxWaiting }) {
-			return nil, ErrThrottled
-		}
-		if err := t.pause(ctx, a.queues, min(turn.Sub(now), left)); err != nil {
-			return nil, err
-		}
-	}
+	return t.userAddresses
 }
 
-// queues returns the failures that delay an attempt.
-func (t *throttle) queues(a *attempt, now time.Time) (list []*failures) {
-	add := func(f *failures) {
-		if f != nil && f.count > 0 && now.Sub(f.last) < t.o.Window {
-			list = append(list, f)
-		}
+// recent returns the failures of a subject, or nil if it has none within ThrottleOptions.Window.
+func (t *throttle) recent(s subject, now time.Time) *failures {
+	f := t.table(s.scope).Get(s)
+	if f == nil || now.Sub(f.last) >= t.o.Window {
+		return nil
 	}
-	if a.user != "" {
-		add(t.userAddresses.Get(userAddress{a.user, a.from}))
-	}
-	if !t.o.Logins.Known(a.user, a.from) {
-		add(t.users.Get(a.user))
-		add(t.addresses.Get(a.from))
-	}
-	return list
+	return f
 }
 
-// pause waits for d, or until another attempt in these queues may have made room. The caller holds
-// the lock, which pause releases meanwhile.
-func (t *throttle) pause(ctx context.Context, queues []*failures, d time.Duration) error {
-	for _, f := range queues {
-		f.waiting++
+// allowance returns the number of a subject's first failures that cause no delay. The parameter
+// known tells whether the user has logged in from the address before.
+func allowance(s scope, known bool) int {
+	switch {
+	case s == scopeUser:
+		return userAllowance
+	case s == scopeAddress, known:
+		return addressAllowance
 	}
-	moved := t.moved
-	t.mu.Unlock()
-	select {
-	case <-time.After(d):
-	case <-moved:
-	case <-ctx.Done():
-	}
-	t.mu.Lock()
-	for _, f := range queues {
-		f.waiting--
-	}
-	return ctx.Err()
+	return 0
 }
 
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
+// delay returns the delay after count failures beyond the allowance.
+func (t *throttle) delay(count int) time.Duration {
+	return backoff.Delay(t.o.Base, t.o.Max, count)
 }
 
 // repeated returns the failures that have the attempt's password, or nil if it was not wrong lately.
 func (t *throttle) repeated(a *attempt, now time.Time) *failures {
-	for _, f := range []*failures{t.userAddresses.Get(userAddress{a.user, a.from}), t.users.Get(a.user)} {
-		if f != nil && now.Sub(f.last) < t.o.Window && slices.Contains(f.guesses[:], a.guess) {
+	for _, s := range []scope{scopeUserAddress, scopeUser} {
+		f := t.recent(a.subject(s), now)
+		if f != nil && slices.Contains(f.guesses[:], a.guess) {
 			return f
 		}
 	}
 	return nil
 }
 
-// failed ends an attempt with a wrong password, and counts the password unless it is repeated.
-func (t *throttle) failed(a *attempt) {
+// failed ends an attempt with a wrong password.
+func (t *throttle) failed(a *attempt) { t.failedWith(a, a.guess) }
+
+// abandoned ends an attempt whose client has hung up. It counts as a wrong password: a remembered one
+// is confirmed at once, so a guesser need not wait for the refusal.
+func (t *throttle) abandoned(a *attempt) {
+	t.failedWith(a, rand.Uint64()) // the password may be right, and must not reach other nodes
+}
+
+// failedWith ends an attempt, and counts guess as its wrong password on all nodes.
+func (t *throttle) failedWith(a *attempt, guess uint64) {
 	if t.o.Disabled {
 		return
 	}
-	if a.nodes == 0 {
-		t.o.Logins.AddFailure(logins.Failure{User: a.user, From: a.from, Guess: a.guess})
-	}
-	now := time.Now()
+	t.o.Logins.AddFailure(logins.Failure{User: a.user, From: a.from, Guess: guess})
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	here := t.userAddresses.at(userAddress{a.user, a.from})
-	lately := now.Sub(here.last) < t.o.Window
+	t.countFailure(&attempt{user: a.user, from: a.from, guess: guess, repeated: a.repeated})
+	if t.o.Logins.Nodes() > 1 {
+		t.awaitOtherFailures(a.running)
+	}
+	t.finish(a)
+	a.lease = nil // it expires: other nodes may not know of the failure yet
+}
+
+// awaitOtherFailures holds back the next attempts of subjects, until the wrong passwords that other
+// nodes have checked at the same time are counted here too.
+func (t *throttle) awaitOtherFailures(subjects []subject) {
+	now := time.Now()
+	for _, s := range subjects {
+		if f := t.recent(s, now); f != nil {
+			f.next = later(f.next, now.Add(min(logins.Latency, t.o.Base)))
+		}
+	}
+}
+
+// failedElsewhere counts a wrong password that another node has checked.
+func (t *throttle) failedElsewhere(f logins.Failure) {
+	if len(f.User) > 2*MaxNameLen { // with the default domain; the tables limit only the number of names
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.countFailure(&attempt{user: f.User, from: f.From, guess: f.Guess})
+}
+
+// countFailure counts a wrong password for its subjects, unless it is repeated.
+func (t *throttle) countFailure(a *attempt) {
+	now := time.Now()
+	here := t.recent(a.subject(scopeUserAddress), now)
 	if a.repeated || t.repeated(a, now) != nil { // also by an attempt that ran at the same time
-		if lately {
+		if here != nil {
 			here.last = now // remember the password as long as a device repeats it
 		}
 		return
 	}
-	allowance := 0
-	if t.o.Logins.Known(a.user, a.from) {
-		allowance = addressAllowance
-	}
-	t.count(here, 1, a, now, allowance)
+	t.add(a, scopeUserAddress, 1, now)
 	if a.user != "" {
-		addresses := 1
-		if lately {
-			addresses = 0
+		newAddresses := 0
+		if here == nil {
+			newAddresses = 1
 		}
-		t.count(t.users.at(a.user), addresses, a, now, userAllowance)
+		t.add(a, scopeUser, newAddresses, now)
 	}
 	if a.from.IsValid() {
-		t.count(t.addresses.at(a.from), 1, a, now, addressAllowance)
+		t.add(a, scopeAddress, 1, now)
 	}
 }
 
-// count adds n to the count, and remembers the password of the attempt. The parameter allowance is
-// the number of first failures that cause no delay. If the last failure is older than
-// ThrottleOptions.Window, the count starts again.
-func (t *throttle) count(f *failures, n int, a *attempt, now time.Time, allowance int) {
+// add adds n to the count of one of the attempt's subjects, and remembers the password. If the last
+// failure is older than ThrottleOptions.Window, the count starts again.
+func (t *throttle) add(a *attempt, s scope, n int, now time.Time) {
+	f := t.table(s).at(a.subject(s))
 	if now.Sub(f.last) >= t.o.Window { // also for the first failure
-		f.count, f.guesses = -allowance, [rememberedGuesses]uint64{}
+		*f = failures{count: -allowance(s, t.o.Logins.Known(a.user, a.from))}
 	}
 	f.count += n
 	f.last = now
+	f.next = later(f.next, now.Add(t.delay(f.count)))
 	f.guesses[f.oldest] = a.guess
 	f.oldest = (f.oldest + 1) % rememberedGuesses
-	// All nodes may have given their turn to a guesser at the same moment. So the delays of other nodes
-	// add up, and the cluster checks as many passwords as one node would.
-	delay := t.delay(f)
-	f.next = later(f.next, now.Add(delay+min(later(f.next, now).Sub(now), delay*time.Duration(max(a.nodes-1, 0)))))
 }
 
 // succeeded ends an attempt with the right password of the given user. It keeps the failures, which
@@ -277,55 +276,46 @@ func (t *throttle) succeeded(a *attempt, user string) {
 	if t.o.Disabled {
 		return
 	}
-	t.cancelled(a)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for a.repeated { // the password has become right
+	if a.repeated {
+		t.forgetGuess(a) // the password has become right
+	}
+	if a.from.IsValid() {
+		if !t.o.Logins.Known(user, a.from) {
+			t.widen(a.subject(scopeAddress))
+		}
+		t.o.Logins.AddKnown(user, a.from)
+	}
+	t.withdraw(a)
+}
+
+// forgetGuess removes the attempt's password from the remembered wrong ones.
+func (t *throttle) forgetGuess(a *attempt) {
+	for {
 		f := t.repeated(a, time.Now())
 		if f == nil {
-			break
+			return
 		}
 		f.guesses[slices.Index(f.guesses[:], a.guess)] = 0
 	}
-	if a.from.IsValid() {
-		t.o.Logins.AddKnown(user, a.from)
-	}
 }
 
-// abandoned ends an attempt whose client has hung up. It counts as a wrong password: a remembered one
-// is confirmed at once, so a guesser need not wait for the refusal.
-func (t *throttle) abandoned(a *attempt) {
-	a.guess = rand.Uint64() // the password may be right, and must not reach other nodes
-	t.failed(a)
-}
-
-// cancelled ends an attempt that was no wrong password, so the next attempt need not wait for it.
+// cancelled ends an attempt that was no wrong password. If the attempt has ended already, it does
+// nothing.
 func (t *throttle) cancelled(a *attempt) {
-	if len(a.queues) == 0 {
-		return
-	}
-	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i, f := range a.queues {
-		if f.next.Equal(a.next[i]) { // nobody has failed meanwhile
-			f.next = now
-		}
-	}
-	close(t.moved)
-	t.moved = make(chan struct{})
+	t.withdraw(a)
 }
 
-// delay returns the delay of the next attempt after the failures f.
-func (t *throttle) delay(f *failures) time.Duration {
-	if f.count <= 0 {
-		return 0
+// withdraw ends an attempt, so that no other attempt waits for it, on any node.
+func (t *throttle) withdraw(a *attempt) {
+	t.finish(a)
+	if a.lease != nil {
+		t.o.Logins.Release(*a.lease)
+		a.lease = nil
 	}
-	d := t.o.Base
-	for i := 1; i < f.count && i <= 32 && d < t.o.Max; i++ {
-		d *= 2
-	}
-	return min(d, t.o.Max)
 }
 
 // prefix returns the network that counts as one address. For IPv4 this is the address itself. For

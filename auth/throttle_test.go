@@ -19,7 +19,7 @@ const right = 0
 func logIn(t *testing.T, th *throttle, user, remote string, password int) time.Duration {
 	t.Helper()
 	start := time.Now()
-	a, err := th.wait(t.Context(), user, netip.MustParseAddr(remote), seal{byte(password), byte(password >> 8), 1})
+	a, err := th.wait(t.Context(), user, netip.MustParseAddr(remote), fingerprint{byte(password), byte(password >> 8), 1})
 	if err != nil {
 		t.Fatalf("%s from %s: %v", user, remote, err)
 	}
@@ -80,7 +80,7 @@ func TestOldPasswords(t *testing.T) {
 		for i := range 30 {
 			devices.Go(func() {
 				for ctx.Err() == nil {
-					if a, err := th.wait(ctx, fmt.Sprint("pupil", i), netip.MustParseAddr(school), seal{byte(i), 2}); err == nil {
+					if a, err := th.wait(ctx, fmt.Sprint("pupil", i), netip.MustParseAddr(school), fingerprint{byte(i), 2}); err == nil {
 						th.failed(a)
 					}
 					time.Sleep(10 * time.Second)
@@ -112,14 +112,14 @@ func TestOldPasswords(t *testing.T) {
 func TestGuesserAndVictim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := newThrottle(ThrottleOptions{Base: time.Second, Max: 10 * time.Second})
-		var guesses atomic.Uint32
+		var passwords, guesses atomic.Uint32
 		ctx, stop := context.WithCancel(t.Context())
 		var guessing sync.WaitGroup
 		for range 20 { // connections
 			guessing.Go(func() {
 				for ctx.Err() == nil {
-					n := guesses.Load() + 1
-					if a, err := th.wait(ctx, "alice", netip.MustParseAddr("192.0.2.1"), seal{byte(n), byte(n >> 8), 2}); err == nil {
+					n := passwords.Add(1)
+					if a, err := th.wait(ctx, "alice", netip.MustParseAddr("192.0.2.1"), fingerprint{byte(n), byte(n >> 8), 2, byte(n >> 16)}); err == nil {
 						guesses.Add(1)
 						th.failed(a)
 					} else {
@@ -200,7 +200,8 @@ func TestWindowForgets(t *testing.T) {
 	})
 }
 
-// Simultaneous attempts run one after the other. An attempt whose turn does not come in time is
+// Simultaneous attempts start as if the earlier ones had failed.
+// An attempt whose turn does not come in time is
 // refused, and of very many attempts some are refused immediately.
 func TestAttemptsQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -212,14 +213,14 @@ func TestAttemptsQueue(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range maxWaiting + 10 {
 			all.Go(func() {
-				_, err := th.wait(t.Context(), "alice", netip.MustParseAddr("192.0.2.1"), seal{byte(i), 2})
+				_, err := th.wait(t.Context(), "alice", netip.MustParseAddr("192.0.2.1"), fingerprint{byte(i), 2})
 				mu.Lock()
 				defer mu.Unlock()
 				turns[fmt.Sprint(time.Since(start), " ", errors.Is(err, ErrThrottled))]++
 			})
 		}
 		all.Wait()
-		for at, n := range map[string]int{"1s false": 1, "2s false": 1, "3s false": 1, "3s true": maxWaiting - 3, "0s true": 10} {
+		for at, n := range map[string]int{"1s false": 1, "3s false": 1, "3s true": maxWaiting - 2, "0s true": 10} {
 			if turns[at] != n {
 				t.Errorf("%d attempts at %v, want %d: %v", turns[at], at, n, turns)
 			}
@@ -263,7 +264,7 @@ func TestExemptAddress(t *testing.T) {
 		th := newThrottle(ThrottleOptions{Exempt: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
 		guess(t, th, "", "127.0.0.1", 100)
 		for i := range 100 {
-			a, err := th.wait(t.Context(), fmt.Sprint("other", i), netip.Addr{}, seal{byte(i)}) // a Unix socket
+			a, err := th.wait(t.Context(), fmt.Sprint("other", i), netip.Addr{}, fingerprint{byte(i)}) // a Unix socket
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -293,7 +294,7 @@ func TestRepeatedGuessCountsOnce(t *testing.T) {
 		}
 		for i := range 10 { // the first time, the throttle cannot know that the password is right again
 			start := time.Now()
-			a, err := th.wait(t.Context(), "alice", netip.MustParseAddr("192.0.2.1"), seal{1, 0, 1})
+			a, err := th.wait(t.Context(), "alice", netip.MustParseAddr("192.0.2.1"), fingerprint{1, 0, 1})
 			if took := time.Since(start); err != nil || took > time.Second || i > 0 && took > 0 {
 				t.Fatalf("the old password is right again, and waited %v, %v", took, err)
 			}

@@ -18,6 +18,7 @@ import (
 
 // TestLoginsInCluster: a password is hashed once, although both nodes are replaced in turn and lose their
 // files. The user's address stays known, also after both were down. Wrong passwords count on both.
+// A kick and the removal of a key make nodes forget the password.
 func TestLoginsInCluster(t *testing.T) {
 	t.Parallel()
 	// Wrong passwords are sent only once, so the streams must outlast a stall of a node.
@@ -88,5 +89,23 @@ func TestLoginsInCluster(t *testing.T) {
 	}
 	if idling(t, nodes[1], false); hashes(1) != "1" {
 		t.Errorf("%s hashes after all nodes were down", hashes(1))
+	}
+
+	command := func(args ...string) string {
+		t.Helper()
+		out, err := nodes[1].Run(t.Context(), "", args...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.TrimSpace(out)
+	}
+	command("kick", user)
+	if idling(t, nodes[1], false); hashes(1) != "2" {
+		t.Errorf("%s hashes after a kick", hashes(1))
+	}
+	key := command("cluster", "keys", "add", write(t, t.TempDir(), "new.key", run(t, binary, "cluster", "keys", "new")))
+	command("cluster", "keys", "remove", key, "--force")
+	if idling(t, nodes[1], false); hashes(1) != "3" {
+		t.Errorf("%s hashes after a key was removed", hashes(1))
 	}
 }

@@ -31,6 +31,7 @@ func (l *reading) readRows(list *table.List) {
 	for _, name := range l.Ignored {
 		if strings.HasPrefix(strings.ToLower(name), "allow_") {
 			l.add(list.HeaderLine(), auth.ListedUser{}, fmt.Errorf("the column %s would limit the users to networks, but is understood only in a passwd-file that serves as a source of users", name))
+			return
 		}
 	}
 	for row := range list.Rows() {

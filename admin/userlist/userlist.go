@@ -52,7 +52,9 @@ func Read(r io.Reader, o Options) (*List, error) {
 	switch {
 	case list.HasHeader():
 		l.readRows(list)
-	case first >= 0 && strings.Contains(list.Lines[first], ":"):
+	case first >= 0 && isPasswdLine(list.Lines[first]):
+		l.readPasswdFile(list.Lines)
+	case o.Source && slices.ContainsFunc(list.Lines, isPasswdLine): // a damaged first line locks out nobody else
 		l.readPasswdFile(list.Lines)
 	case first >= 0:
 		return nil, fmt.Errorf("line %d: neither a line of a passwd-file nor known headings: %s", first+1, table.KnownHeadings)
@@ -67,6 +69,8 @@ func Read(r io.Reader, o Options) (*List, error) {
 	}
 	return &l.List, errors.Join(l.errs...)
 }
+
+func isPasswdLine(line string) bool { return !table.Blank(line) && strings.Contains(line, ":") }
 
 // maxFaults is the largest number of invalid lines that an error describes.
 const maxFaults = 20

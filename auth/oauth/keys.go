@@ -3,6 +3,7 @@ package oauth
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync/atomic"
@@ -22,6 +23,9 @@ const (
 
 // algorithms lists the accepted kinds of signatures. All of them use public keys.
 var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
+
+// errNoKeys means that the provider has answered, and has withdrawn all keys.
+var errNoKeys = errors.New("has no key that can verify tokens")
 
 // keys are the public keys of a provider. They are fetched when the first token arrives, so that
 // the server can start without the provider.
@@ -100,7 +104,7 @@ func (k *keys) fetch(ctx context.Context, age time.Duration) *fetched {
 	}
 	// Other logins will use the result too, so the end of ctx must not prevent it.
 	keys, err := k.request(context.WithoutCancel(ctx))
-	if err != nil {
+	if err != nil && !errors.Is(err, errNoKeys) {
 		keys = k.latest.Load().keys
 	}
 	f := &fetched{at: time.Now(), keys: keys, err: err}
@@ -139,7 +143,7 @@ func (k *keys) request(ctx context.Context) ([]jose.JSONWebKey, error) {
 		}
 	}
 	if len(public) == 0 {
-		return nil, fmt.Errorf("%s has no key that can verify tokens", metadata.Keys)
+		return nil, fmt.Errorf("%s %w", metadata.Keys, errNoKeys)
 	}
 	return public, nil
 }

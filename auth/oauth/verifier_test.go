@@ -264,3 +264,19 @@ func BenchmarkVerify(b *testing.B) {
 		}
 	}
 }
+
+// A provider that withdraws its last key is not treated like one that does not answer.
+func TestLastKeyWithdrawn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newProvider(t)
+		v := p.verifier(nil)
+		if _, err := v.Verify(t.Context(), p.token(nil)); err != nil {
+			t.Fatal(err)
+		}
+		p.set(func() { p.answers["/keys"] = `{"keys":[]}` })
+		time.Sleep(keysLife)
+		if _, err := v.Verify(t.Context(), p.token(nil)); err == nil {
+			t.Error("the withdrawn key is still valid")
+		}
+	})
+}

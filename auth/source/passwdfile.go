@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/filewatch"
 )
 
 // PasswdFileOptions configure a file with users. All fields must be set, except Log.
@@ -27,23 +28,26 @@ type PasswdFileOptions struct {
 
 // A PasswdFile is a Backend for a file with users. It reads the file again after each change.
 //
-// A fault in the line of a user concerns only this user, whose previous line stays in use. If the
-// file itself is damaged, for example because a program is still writing it, the whole previous
-// version stays in use. Without a previous version, the users of the valid lines can log in.
+// The present content always decides. A user whose line has a fault cannot log in. If a line has no
+// name, or the file has no users, the answer about an unlisted user is an error instead of
+// ErrUnknown, so that mail is deferred. Only while the file cannot be read at all, its previous
+// version stays.
 type PasswdFile struct {
 	o PasswdFileOptions
 
 	mu      sync.Mutex
-	seen    fs.FileInfo                 // of the last version that was read, with or without a fault; nil: read the file again
-	users   map[string]*auth.ListedUser // by normalised name and alias; nil before the first usable version
+	file    filewatch.File
+	users   map[string]*auth.ListedUser // by normalised name and alias; nil before the file was read
 	partial bool                        // users may lack some users, since a line could not be read
-	fault   error                       // the faults of the version in seen; nil if it has none
+	fault   error                       // of the last attempt to read the file; nil if there was none
 }
 
 var _ Finder = (*PasswdFile)(nil)
 
 // NewPasswdFile returns a PasswdFile. It does not read the file yet.
-func NewPasswdFile(o PasswdFileOptions) *PasswdFile { return &PasswdFile{o: o} }
+func NewPasswdFile(o PasswdFileOptions) *PasswdFile {
+	return &PasswdFile{o: o, file: filewatch.File{Path: o.Path}}
+}
 
 // Verify implements Backend.
 func (f *PasswdFile) Verify(ctx context.Context, l Login) (string, error) { return nameOf(ctx, f, l) }
@@ -76,7 +80,7 @@ func (f *PasswdFile) Find(ctx context.Context, l Login) (e Entry, err error) {
 	case u.Restrictions.AnyPassword && u.Secret != (auth.Secret{}):
 		err = fmt.Errorf("%w: the user has a password, although nopassword is set", errEntry)
 	case l.Password != "" && !u.Restrictions.AnyPassword:
-		err = f.o.Hashes.matchSecret(ctx, u.Secret, l.Password)
+		err = f.o.Hashes.matchSecret(ctx, f.o.Hashes.owner(l, e), u.Secret, l.Password)
 	}
 	return e, err
 }
@@ -107,54 +111,54 @@ func (f *PasswdFile) Check() error {
 
 // refresh reads the file if it has changed since the last time. The caller must hold the lock.
 func (f *PasswdFile) refresh() error {
-	info, err := os.Stat(f.o.Path)
-	if err != nil {
-		f.note(nil, err, f.users != nil)
-		return err
-	}
-	if f.seen != nil && os.SameFile(info, f.seen) && info.ModTime().Equal(f.seen.ModTime()) && info.Size() == f.seen.Size() {
+	changed, err := f.file.Changed()
+	if err == nil && !changed {
 		return f.fault
 	}
-	users, faulty, err := f.read()
-	previous := err != nil && f.users != nil && !f.partial
-	if users != nil && !previous {
-		f.users, f.partial = users, err != nil
+	var list []auth.ListedUser
+	if err == nil {
+		list, err = f.read()
 	}
-	if _, unread := errors.AsType[*fs.PathError](err); unread {
-		info = nil // try again next time: new permissions do not change the file's time
+	if _, unreadable := errors.AsType[*fs.PathError](err); unreadable {
+		f.file.Forget()
+		f.setFault(err, f.users != nil)
+		return f.fault
 	}
-	f.note(info, errors.Join(err, faulty), previous)
+	users, userFaults := f.index(list)
+	f.users = users
+	f.partial = err != nil
+	f.setFault(errors.Join(err, userFaults), false)
 	return f.fault
 }
 
-// note records the version of the file that was read last, and logs its faults once. The parameter
+// setFault records the result of an attempt to read the file, and logs a fault once. The parameter
 // previous tells whether the previous version stays in use.
-func (f *PasswdFile) note(info fs.FileInfo, fault error, previous bool) {
-	repeated := fault != nil && f.fault != nil && fault.Error() == f.fault.Error()
-	if fault != nil && !repeated {
-		f.o.Log.Error().Err(fault).Str("file", f.o.Path).Bool("previous_version_in_use", previous).Msg("the file with users has a fault")
-	} else if fault == nil {
+func (f *PasswdFile) setFault(fault error, previous bool) {
+	switch {
+	case fault == nil:
 		f.o.Log.Info().Str("file", f.o.Path).Int("names", len(f.users)).Msg("the file with users was read")
+	case f.fault == nil || fault.Error() != f.fault.Error():
+		f.o.Log.Error().Err(fault).Str("file", f.o.Path).Bool("previous_version_in_use", previous).Msg("the file with users has a fault")
 	}
-	f.seen, f.fault = info, fault
+	f.fault = fault
+}
+
+// read returns the users of the file. With an error, it returns those of the valid lines.
+func (f *PasswdFile) read() ([]auth.ListedUser, error) {
+	file, err := os.Open(f.o.Path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return f.o.Read(file)
 }
 
 // maxFaults is the largest number of faults that are logged for one version of the file.
 const maxFaults = 20
 
-// read returns the users of the file by all of their names, and the faults that concern only some of
-// them. With err, users lacks the users of the lines that could not be read.
-func (f *PasswdFile) read() (users map[string]*auth.ListedUser, faulty, err error) {
-	file, err := os.Open(f.o.Path)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer file.Close()
-	list, err := f.o.Read(file)
-	if len(list) == 0 {
-		return nil, nil, err
-	}
-	users = make(map[string]*auth.ListedUser, len(list))
+// index returns the users by all of their names, and the faults that concern only some of them.
+func (f *PasswdFile) index(list []auth.ListedUser) (map[string]*auth.ListedUser, error) {
+	users := make(map[string]*auth.ListedUser, len(list))
 	var faults []error
 	for i := range list {
 		u := &list[i]
@@ -172,14 +176,11 @@ func (f *PasswdFile) read() (users map[string]*auth.ListedUser, faulty, err erro
 				entry = &auth.ListedUser{Fault: fmt.Errorf("the name %s occurs twice", key)}
 				faults = append(faults, entry.Fault)
 			}
-			if old := f.users[key]; entry.Fault != nil && old != nil && old.Fault == nil {
-				entry = old
-			}
 			users[key] = entry
 		}
 	}
 	if more := len(faults) - maxFaults; more > 0 {
 		faults = append(faults[:maxFaults], fmt.Errorf("and %d more faults", more))
 	}
-	return users, errors.Join(faults...), err
+	return users, errors.Join(faults...)
 }

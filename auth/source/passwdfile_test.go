@@ -34,8 +34,8 @@ func testNames(t testing.TB) *auth.Normalizer {
 	return names
 }
 
-// TestPasswdFile: changes of the file count immediately, but a damaged version does not. A fault in
-// one line concerns only this user.
+// TestPasswdFile: changes of the file count immediately. A fault in one line concerns only this
+// user. The previous version stays only while the file is unreadable.
 func TestPasswdFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users")
 	var log bytes.Buffer
@@ -68,14 +68,30 @@ func TestPasswdFile(t *testing.T) {
 	name, err := f.Lookup(t.Context(), "a.smith@example.org")
 	wantAnswer(t, "alias", name, err, "alice", nil)
 
+	const bob = "bob:{PLAIN}secret\n"
 	for text, want := range map[string]string{
-		"alice:{MD4}damaged\n":             "line 1",
-		"alice:{PLAIN}new\nbob":            "line 2",
-		"":                                 "no users",
-		"alice:{PLAIN}new\nAlice:{PLAIN}x": "occurs twice",
+		"alice:{MD4}damaged\n" + bob:            "line 1",
+		"alice:*LK*{PLAIN}secret2\n" + bob:      "line 1",
+		"alice:x\n" + bob:                       "line 1",
+		"alice:DISABLED\n" + bob:                "line 1",
+		"alice\n" + bob:                         "line 1",
+		"locked\n" + bob:                        "line 1",
+		bob + "alice":                           "line 2",
+		"":                                      "no users",
+		"#alice:{PLAIN}secret2\n":               "no users",
+		"alice":                                 "line 1",
+		"alice:{PLAIN}secret2\nAlice:x\n" + bob: "occurs twice",
+		"name;password;allow_nets\nalice;secret2;::1": "allow_nets",
 	} {
-		write(text)
+		write("alice:{PLAIN}secret2\n")
 		check("alice@example.org", "secret2", nil)
+		write(text)
+		if _, err := f.Verify(t.Context(), Login{User: "alice@example.org", Password: "secret2"}); err == nil || errors.Is(err, ErrUnknown) {
+			t.Errorf("%q: the old password gives %v", text, err)
+		}
+		if strings.Contains(text, bob) {
+			check("bob@example.org", "secret", nil)
+		}
 		if err := f.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", text, err, want)
 		}

@@ -14,11 +14,26 @@ type Hashes struct {
 	// Scheme is the scheme of stored texts that do not begin with a {SCHEME}, like Dovecot's
 	// default_pass_scheme. If it is empty, such texts must have the form of crypt(3).
 	Scheme string
+	// Names normalises the user's own name in the source, under which a right password is
+	// remembered. If it is nil, the login name is used.
+	Names *auth.Normalizer
+}
+
+// owner returns the name by which an administrator can have the passwords of an entry forgotten.
+func (h Hashes) owner(l Login, e Entry) string {
+	if h.Names == nil || len(e.Names) == 0 {
+		return l.User
+	}
+	name, err := h.Names.Normalize(e.Names[0])
+	if err != nil {
+		return l.User
+	}
+	return name
 }
 
 // match returns nil if the password belongs to the stored text, and otherwise auth.ErrCredentials.
 // If the text is not readable, the error is another one.
-func (h Hashes) match(ctx context.Context, stored, password string) error {
+func (h Hashes) match(ctx context.Context, owner, stored, password string) error {
 	if stored == "" {
 		return fmt.Errorf("%w: the user has no password in this source", auth.ErrCredentials)
 	}
@@ -32,17 +47,18 @@ func (h Hashes) match(ctx context.Context, stored, password string) error {
 		}
 		return fmt.Errorf("%w: the stored password is unusable: %w", errEntry, err)
 	}
-	return h.matchSecret(ctx, secret, password)
+	return h.matchSecret(ctx, owner, secret, password)
 }
 
-func (h Hashes) matchSecret(ctx context.Context, secret auth.Secret, password string) error {
+func (h Hashes) matchSecret(ctx context.Context, owner string, secret auth.Secret, password string) error {
 	if len(password) > auth.MaxPasswordLen { // some schemes take long for long passwords
 		return auth.ErrCredentials
 	}
 	right := secret.Password != "" && subtle.ConstantTimeCompare([]byte(secret.Password), []byte(password)) == 1
 	if secret.Hash != "" {
 		var err error
-		if right, err = h.Hasher.Verify(ctx, secret.Hash, password); err != nil {
+		right, err = h.Hasher.VerifyUser(ctx, owner, secret.Hash, password)
+		if err != nil {
 			return err
 		}
 	}

@@ -114,13 +114,13 @@ func (s *SQL) Find(ctx context.Context, l Login) (Entry, error) {
 		r.setField(l.User, f[0], f[1])
 	}
 	if err == nil && l.Password != "" {
-		err = s.match(ctx, r, l.Password)
+		err = s.match(ctx, r, l)
 	}
 	return r.Entry, err
 }
 
-// match returns nil if the password belongs to the row.
-func (s *SQL) match(ctx context.Context, r row, password string) error {
+// match returns nil if the login's password belongs to the row.
+func (s *SQL) match(ctx context.Context, r row, l Login) error {
 	switch {
 	case r.AnyPassword:
 		if r.password != nil && *r.password != "" {
@@ -134,7 +134,7 @@ func (s *SQL) match(ctx context.Context, r row, password string) error {
 	case r.allowed != nil && !*r.allowed:
 		return auth.ErrCredentials
 	case r.password != nil:
-		return s.hashes.match(ctx, *r.password, password)
+		return s.hashes.match(ctx, s.hashes.owner(l, r.Entry), *r.password, l.Password)
 	}
 	return nil
 }

@@ -41,8 +41,9 @@ func LoadCertificates(pairs ...KeyPair) (*Certificates, error) {
 	return c, nil
 }
 
-// Reload reads the files again. Later handshakes use the new certificates. If any file is faulty,
-// nothing changes, and the error names all faulty files.
+// Reload reads the files again. Later handshakes use the new certificates. If one of them is
+// faulty, all stay as they are. For the authorities of clients see AllowClients. The error names
+// all faulty files.
 func (c *Certificates) Reload() error {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: c.suites}
 	var faults []error
@@ -54,20 +55,19 @@ func (c *Certificates) Reload() error {
 		}
 		config.Certificates = append(config.Certificates, cert)
 	}
-	clients, err := c.loadClients()
-	if err != nil {
+	if len(faults) == 0 {
+		c.note(config.Certificates)
+	} else if previous := c.current.Load(); previous != nil {
+		config.Certificates = previous.Certificates
+	}
+	if err := c.reloadClients(); err != nil {
 		faults = append(faults, fmt.Errorf("certificate authorities of clients: %w", err))
 	}
-	if len(faults) > 0 {
-		return errors.Join(faults...)
-	}
-	if clients != nil {
+	if clients := c.clients.Load(); clients != nil {
 		config.ClientAuth, config.ClientCAs = tls.RequestClientCert, clients.pool
 	}
-	c.clients.Store(clients)
-	c.note(config.Certificates)
 	c.current.Store(config)
-	return nil
+	return errors.Join(faults...)
 }
 
 // note adds new certificates to the list that Shown returns.

@@ -6,6 +6,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/starling-mail/starling/internal/textfile"
@@ -20,10 +21,25 @@ type clientAuthorities struct {
 // AllowClients requests certificates from clients. Both parameters are names of PEM files. Valid
 // certificates come from one of the authorities in the first file, and are in none of the
 // revocation lists in the second. If revoked is empty, there are no such lists. Reload reads both
-// files again. Call AllowClients before Config is used.
+// files again. While one of them is unreadable, the previous authorities and lists stay. While one
+// has a fault, no certificate is valid. Call AllowClients before Config is used.
 func (c *Certificates) AllowClients(authorities, revoked string) error {
 	c.clientFiles = [2]string{authorities, revoked}
 	return c.Reload()
+}
+
+// reloadClients applies the files of AllowClients.
+func (c *Certificates) reloadClients() error {
+	clients, err := c.loadClients()
+	_, unreadable := errors.AsType[*fs.PathError](err)
+	switch {
+	case unreadable:
+	case err != nil: // the change may have been meant to revoke a certificate
+		c.clients.Store(&clientAuthorities{pool: x509.NewCertPool()})
+	default:
+		c.clients.Store(clients)
+	}
+	return err
 }
 
 // loadClients reads the files of AllowClients.

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"math/big"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -118,6 +119,26 @@ func TestClientCertificates(t *testing.T) {
 	}
 	if got := connect(t, c, cache); got != "the certificate was revoked" {
 		t.Errorf("certificate revoked before Reload: got %q", got)
+	}
+
+	// A missing file changes nothing. After a fault in a file, no certificate is valid. A fault in
+	// the server's own certificate does not hold back a revocation.
+	for _, step := range []struct {
+		name   string
+		change func()
+		valid  bool
+	}{
+		{"repaired", func() { ours.revoke(list) }, true},
+		{"missing list", func() { os.Remove(list) }, true},
+		{"list of another authority", func() { other.revoke(list) }, false},
+		{"missing key of the server", func() { os.Remove(c.pairs[0].Key); ours.revoke(list) }, true},
+		{"revoked meanwhile", func() { ours.revoke(list, 2) }, false},
+	} {
+		step.change()
+		c.Reload()
+		if got := connect(t, c, &tls.Config{Certificates: []tls.Certificate{good}}); (got == "") != step.valid {
+			t.Errorf("%s: %q", step.name, got)
+		}
 	}
 
 	other.revoke(list)

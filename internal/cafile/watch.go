@@ -2,32 +2,57 @@ package cafile
 
 import (
 	"crypto/x509"
+	"errors"
+	"io/fs"
 	"net/http"
-	"os"
 	"sync"
+
+	"github.com/starling-mail/starling/internal/filewatch"
 )
 
 // Watch is like Load, but returns a function that gives the file's present authorities. While the
-// file is missing or has no certificate, the previous ones stay. Any goroutine may call it.
+// file cannot be read, the previous ones stay. While it has no certificate, no authority is
+// trusted. Any goroutine may call the function.
 func Watch(file string) (func() *x509.CertPool, error) {
-	seen, _ := os.Stat(file) // before Load, so that no change is missed
-	pool, err := Load(file)
-	var mu sync.Mutex
-	return func() *x509.CertPool {
-		if file == "" {
-			return nil
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		now, err := os.Stat(file)
-		if err != nil || os.SameFile(now, seen) && now.ModTime().Equal(seen.ModTime()) && now.Size() == seen.Size() {
-			return pool
-		}
-		if renewed, err := Load(file); err == nil {
-			pool, seen = renewed, now
-		}
-		return pool
-	}, err
+	if file == "" {
+		return func() *x509.CertPool { return nil }, nil
+	}
+	w := &watchedPool{file: filewatch.File{Path: file}}
+	err := w.refresh()
+	return w.get, err
+}
+
+// A watchedPool has the authorities of a file.
+type watchedPool struct {
+	mu   sync.Mutex
+	file filewatch.File
+	pool *x509.CertPool // nil until the file could be read
+}
+
+func (w *watchedPool) get() *x509.CertPool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.refresh() // the handshakes report an empty pool
+	return w.pool
+}
+
+// refresh reads the file if it has changed.
+func (w *watchedPool) refresh() error {
+	changed, err := w.file.Changed()
+	if !changed {
+		return err
+	}
+	pool, err := Load(w.file.Path)
+	_, unreadable := errors.AsType[*fs.PathError](err)
+	switch {
+	case unreadable:
+		w.file.Forget()
+	case err != nil:
+		w.pool = x509.NewCertPool()
+	default:
+		w.pool = pool
+	}
+	return err
 }
 
 // Transport returns a transport like t that verifies servers with the present result of roots. t must
@@ -42,7 +67,7 @@ func Transport(t *http.Transport, roots func() *x509.CertPool) http.RoundTripper
 // Follow returns a transport like t that follows the changes of file, from which the caller has
 // loaded the authorities of t. If file is empty, t's authorities stay.
 func Follow(t *http.Transport, file string) http.RoundTripper {
-	roots, _ := Watch(file) // as long as the file is faulty, t's authorities stay
+	roots, _ := Watch(file) // as long as the file is unreadable, t's authorities stay
 	return Transport(t, roots)
 }
 

@@ -1,6 +1,7 @@
 package cafile
 
 import (
+	"bytes"
 	"crypto/tls"
 	"encoding/pem"
 	"net/http"
@@ -11,7 +12,8 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 )
 
-// TestRenewal: a renewed file counts without a restart, and a damaged one does not.
+// TestRenewal: a renewed file counts without a restart, also an emptied one. A missing file
+// changes nothing.
 func TestRenewal(t *testing.T) {
 	srv := httptest.NewTLSServer(http.NotFoundHandler())
 	defer srv.Close()
@@ -27,12 +29,19 @@ func TestRenewal(t *testing.T) {
 	if _, err := client.Head(srv.URL); err == nil {
 		t.Error("a certificate of another authority was accepted")
 	}
-	for _, content := range [][]byte{pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw}), []byte("damaged")} {
+	right := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw})
+	for _, content := range [][]byte{right, []byte("# removed"), right} {
 		if err := os.WriteFile(file, content, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := client.Head(srv.URL); err != nil {
+		if _, err := client.Head(srv.URL); (err == nil) != bytes.Equal(content, right) {
 			t.Errorf("with %.10q: %v", content, err)
 		}
+	}
+	if err := os.Remove(file); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := client.Head(srv.URL); err != nil {
+		t.Errorf("without the file: %v", err)
 	}
 }

@@ -47,6 +47,8 @@ func (l *link) Changed() <-chan struct{} {
 	return l.changed
 }
 
+func (l *link) Self() string { return "self" }
+
 func (l *link) Others() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,16 +69,16 @@ func (l *link) Ask(_ context.Context, _ string, request []byte) ([]byte, error) 
 
 func TestFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, l := New(time.Hour, time.Hour), &link{other: New(time.Hour, time.Hour), changed: make(chan struct{})}
+		m, l := newMember("k"), &link{other: newMember("k"), changed: make(chan struct{})}
 		go m.Share(t.Context(), l, zerolog.Nop())
 		const users = 30_000
 		for i := range users {
-			l.other.AddVerified(fmt.Sprint("hash", i), "secret")
+			l.other.AddVerified(fmt.Sprint("hash", i), fmt.Sprint("hash", i), "secret")
 		}
 		l.set(true, mailbox.Unavailable)
 		l.set(true, 0)
 		for i := range users {
-			if hash := fmt.Sprint("hash", i); !m.Verified(hash, "secret") || m.Verified(hash, "other") {
+			if hash := fmt.Sprint("hash", i); !m.Verified(hash, hash, "secret") || m.Verified(hash, hash, "other") {
 				t.Fatalf("user %d after a failed fetch", i)
 			}
 		}
@@ -101,10 +103,10 @@ func TestRepeatedLoginsAreNoNews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New(30*time.Hour, 0)
 		for range 600 {
-			m.AddVerified("hash", "secret")
+			m.AddVerified("alice", "hash", "secret")
 			time.Sleep(time.Minute)
 		}
-		if n := len(m.passwords.takeNews()) / recordSize; n < 10 || n > 11 {
+		if n := len(m.takeNews().Passwords) / recordSize; n < 10 || n > 11 {
 			t.Errorf("%d records in ten hours", n)
 		}
 	})
@@ -123,7 +125,7 @@ func TestFileHasOnlyAddresses(t *testing.T) {
 		reloaded() // without a file
 		ctx, stop := context.WithCancel(t.Context())
 		go m.Keep(ctx, path, zerolog.Nop())
-		m.AddVerified("hash", "secret")
+		m.AddVerified("alice", "hash", "secret")
 		m.AddKnown("alice", school)
 		time.Sleep(1500 * time.Millisecond)
 		if !reloaded().Known("alice", school) {
@@ -132,7 +134,7 @@ func TestFileHasOnlyAddresses(t *testing.T) {
 		m.AddKnown("bob", school)
 		stop()
 		synctest.Wait()
-		if next := reloaded(); !next.Known("bob", school) || next.Verified("hash", "secret") {
+		if next := reloaded(); !next.Known("bob", school) || next.Verified("alice", "hash", "secret") {
 			t.Error("after a restart, the address must be known, and the password not")
 		}
 		if b, err := os.ReadFile(path); len(b) != 2*recordSize || bytes.Contains(b, []byte("alice")) {
@@ -152,7 +154,7 @@ func TestBounded(t *testing.T) {
 			for i := range n {
 				var d digest
 				binary.BigEndian.PutUint64(d[1:], uint64(from+i))
-				s.put(d, uint32(time.Now().Unix()), true)
+				s.add(d)
 			}
 		}
 		if add(0, shardSize+1000); len(s.shards[0]) != shardSize || len(s.news) != maxNews*recordSize {
@@ -167,16 +169,12 @@ func TestBounded(t *testing.T) {
 
 func FuzzAnswer(f *testing.F) {
 	for _, seed := range []string{``, `{}`, `{"shard":-1}`, `{"shard":64}`, `{"shard":3}`, `{"passwords":"AAAA","addresses":"////////////////////////////"}`,
-		`{"failures":[{"user":"a","from":"","guess":1}],"nodes":-5}`} {
+		`{"failures":[{"user":"a","from":"","guess":1}],"nodes":-5}`, `{"keys":["k"],"passwords":"AAAAAAAAAAAAAAAAAAAAAP////8="}`,
+		`{"acquire":{"id":1,"terms":[{"subject":"a","duration":-1}]},"release":[{"terms":[{}]}]}`} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, request []byte) {
-		m := New(time.Hour, time.Hour)
-		m.OnFailure(func(_ Failure, nodes int) {
-			if nodes < 2 {
-				t.Errorf("%d nodes: the failure would be sent on as the node's own", nodes)
-			}
-		})
+		m := newMember("k")
 		if _, err := m.Answer(request); err != nil && mailbox.KindOf(err) != mailbox.Cannot {
 			t.Error(err)
 		}
@@ -186,16 +184,17 @@ func FuzzAnswer(f *testing.F) {
 // A clock that is ahead, here or on another node, must not prolong the life of a digest.
 func TestRecordsFromTheFuture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		record := appendRecord(nil, digestOf("hash", "secret"), uint32(time.Now().AddDate(1, 0, 0).Unix()))
-		off, m := New(0, 0), New(time.Hour, 0)
-		off.passwords.merge(record)
-		if off.Verified("hash", "secret") {
+		record := record{passwordDigest("alice", "hash", "secret"), unixTime(time.Now().AddDate(1, 0, 0).Unix())}.appendTo(nil)
+		off, m, keys := New(0, 0), newMember("k"), []string{"k"}
+		off.SetKeys(keys)
+		off.passwords.merge(record, keys)
+		if off.Verified("alice", "hash", "secret") {
 			t.Error("a node that must not remember passwords has accepted one")
 		}
-		if m.passwords.merge(record); !m.Verified("hash", "secret") {
+		if m.passwords.merge(record, keys); !m.Verified("alice", "hash", "secret") {
 			t.Error("the record is ignored")
 		}
-		if time.Sleep(time.Hour); m.Verified("hash", "secret") {
+		if time.Sleep(time.Hour); m.Verified("alice", "hash", "secret") {
 			t.Error("the digest has outlived its time")
 		}
 	})
@@ -204,9 +203,9 @@ func TestRecordsFromTheFuture(t *testing.T) {
 func TestExpiredRecordsAreNotPassedOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New(time.Hour, 0)
-		m.AddVerified("hash", "secret")
+		m.AddVerified("alice", "hash", "secret")
 		time.Sleep(time.Hour)
-		if b := m.passwords.appendShard(nil, int(digestOf("hash", "secret")[0]%shards)); len(b) != 0 {
+		if b, _ := m.passwords.shard(passwordDigest("alice", "hash", "secret").shard()); len(b) != 0 {
 			t.Errorf("%x", b)
 		}
 	})

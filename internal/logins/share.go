@@ -3,9 +3,6 @@ package logins
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"io/fs"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -13,115 +10,154 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/ask"
-	"github.com/starling-mail/starling/internal/atomicfile"
 	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/seldom"
 )
 
 const (
-	sendEvery = 50 * time.Millisecond // the shortest time between two messages with news
-	askWait   = 5 * time.Second       // for one reply, and before a failed fetch is repeated
-	saveRate  = 20_000                // bytes a second, on average: a large file is saved seldom
+	sendEvery  = 50 * time.Millisecond // the shortest time between two messages with news
+	askTimeout = 5 * time.Second       // for one reply
+	fetchRetry = 5 * time.Second       // the pause after a failed fetch
 )
+
+// Latency is the time after which the other nodes know of a failure, on a healthy network.
+const Latency = 2 * sendEvery
 
 // Peers are the other nodes, see cluster.Peers.
 type Peers interface {
+	Self() string
 	Others() []string
 	Changed() <-chan struct{}
 	Ask(ctx context.Context, to string, request []byte) ([]byte, error)
 }
 
+// A membership connects a Memory to its cluster.
+type membership struct {
+	peers      Peers
+	log        zerolog.Logger
+	unanswered seldom.Lines
+}
+
+func (c *membership) logUnanswered(node string, err error) {
+	due, more := c.unanswered.Due("")
+	if due {
+		c.log.Warn().Err(err).Str("peer", node).Int("not_logged", more).
+			Msg("the node that coordinates delayed logins does not answer: guesses may be checked on several nodes at once")
+	}
+}
+
 // A message is a request of the kind ask.Logins, or its reply.
 type message struct {
 	Passwords []byte    `json:"passwords,omitempty"` // records
-	Addresses []byte    `json:"addresses,omitempty"`
+	Keys      []string  `json:"keys,omitempty"`      // fingerprints of the sender's cluster keys
+	Addresses []byte    `json:"addresses,omitempty"` // records
 	Failures  []Failure `json:"failures,omitempty"`
-	Nodes     int       `json:"nodes,omitempty"` // of the cluster
+	Nodes     int       `json:"nodes,omitempty"` // of the cluster; only older versions read it
 	Shard     *int      `json:"shard,omitempty"` // asks for the records of this shard
+
+	Acquire *Lease  `json:"acquire,omitempty"`
+	Granted *bool   `json:"granted,omitempty"` // the answer to Acquire
+	Release []Lease `json:"release,omitempty"`
 }
 
 // Answer answers a request of another node.
 func (m *Memory) Answer(request []byte) ([]byte, error) {
-	in, err := m.receive(request)
-	if err != nil {
+	var in, out message
+	if err := json.Unmarshal(request, &in); err != nil {
 		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "read logins", Err: err}
 	}
-	var out message
-	if i := in.Shard; i != nil && *i >= 0 && *i < shards {
-		out.Passwords, out.Addresses = m.passwords.appendShard(nil, *i), m.addresses.appendShard(nil, *i)
+	m.learn(in)
+	if in.Shard != nil && *in.Shard >= 0 && *in.Shard < shards {
+		out.Passwords, out.Keys = m.passwords.shard(*in.Shard)
+		out.Addresses = m.addresses.appendShard(nil, *in.Shard)
+	}
+	if in.Acquire != nil {
+		out.Granted = new(m.leases.acquire(*in.Acquire))
 	}
 	return json.Marshal(out)
 }
 
-func (m *Memory) receive(b []byte) (in message, err error) {
-	if err := json.Unmarshal(b, &in); err != nil {
-		return in, err
-	}
-	m.passwords.merge(in.Passwords)
+// learn applies the news or the shard in a message.
+func (m *Memory) learn(in message) {
+	m.passwords.merge(in.Passwords, in.Keys)
 	m.addresses.merge(in.Addresses)
-	if failed := m.failed.Load(); failed != nil {
-		for _, f := range in.Failures {
-			(*failed)(f, max(in.Nodes, 2))
-		}
+	m.notify(in.Failures)
+	for _, l := range in.Release {
+		m.leases.release(l)
 	}
-	return in, nil
 }
 
-// send sends a message, and learns from the reply.
-func (m *Memory) send(ctx context.Context, peers Peers, to string, out message) error {
-	ctx, cancel := context.WithTimeout(ctx, askWait)
+// exchange sends a message to a node, and returns its reply.
+func exchange(ctx context.Context, peers Peers, to string, out message) (message, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	b, err := json.Marshal(out)
-	if err == nil {
-		b, err = peers.Ask(ctx, to, append([]byte{ask.Logins}, b...))
+	request, err := json.Marshal(out)
+	if err != nil {
+		return message{}, err
 	}
-	if err == nil {
-		_, err = m.receive(b)
+	reply, err := peers.Ask(ctx, to, append([]byte{ask.Logins}, request...))
+	if err != nil {
+		return message{}, err
 	}
-	return err
+	var in message
+	err = json.Unmarshal(reply, &in)
+	return in, err
 }
 
 // Share sends this node's news to all other nodes, and fetches their records, until ctx ends.
 func (m *Memory) Share(ctx context.Context, peers Peers, log zerolog.Logger) {
+	m.cluster.Store(&membership{peers: peers, log: log})
+	defer m.cluster.Store(nil)
 	var work sync.WaitGroup
 	defer work.Wait()
-	work.Go(func() { m.fetch(ctx, peers, log) })
+	work.Go(func() { m.fetchFromNewPeers(ctx, peers, log) })
 	for pause.Sleep(ctx, sendEvery) == nil {
 		select {
 		case <-m.wake:
 		case <-ctx.Done():
 			return
 		}
-		others := peers.Others()
-		news := message{Passwords: m.passwords.takeNews(), Addresses: m.addresses.takeNews(), Nodes: len(others) + 1}
-		for range len(m.failures) {
-			news.Failures = append(news.Failures, <-m.failures)
-		}
-		for _, node := range others {
-			work.Go(func() { m.send(ctx, peers, node, news) }) // a node that misses it fetches it when it is back
+		news := m.takeNews()
+		for _, node := range peers.Others() {
+			// A node that misses the records fetches them when it is back.
+			work.Go(func() { exchange(ctx, peers, node, news) })
 		}
 	}
 }
 
-// fetch copies all records of each node that becomes reachable: at the start, and after a partition.
-func (m *Memory) fetch(ctx context.Context, peers Peers, log zerolog.Logger) {
+// takeNews removes and returns everything that waits to be sent. Only Share may call it.
+func (m *Memory) takeNews() message {
+	news := message{Addresses: m.addresses.takeNews(), Nodes: m.Nodes()}
+	news.Passwords, news.Keys = m.passwords.takeNews()
+	for range len(m.failures) {
+		news.Failures = append(news.Failures, <-m.failures)
+	}
+	for range len(m.ended) {
+		news.Release = append(news.Release, <-m.ended)
+	}
+	return news
+}
+
+// fetchFromNewPeers copies all records of each node that becomes reachable: at the start, and after
+// a partition.
+func (m *Memory) fetchFromNewPeers(ctx context.Context, peers Peers, log zerolog.Logger) {
 	var fetched []string
 	for ctx.Err() == nil {
-		changed, others := peers.Changed(), peers.Others()
+		changed := peers.Changed()
+		others := peers.Others()
 		fetched = slices.DeleteFunc(fetched, func(node string) bool { return !slices.Contains(others, node) })
 		var retry <-chan time.Time
 		for _, node := range others {
 			if slices.Contains(fetched, node) {
 				continue
 			}
-			var err error
-			for i := 0; i < shards && err == nil; i++ {
-				err = m.send(ctx, peers, node, message{Shard: &i})
-			}
+			err := m.fetch(ctx, peers, node)
 			if mailbox.KindOf(err) == mailbox.Unavailable {
-				retry = time.After(askWait)
+				retry = time.After(fetchRetry)
 				continue
-			} else if err == nil {
+			}
+			if err == nil {
 				log.Info().Str("peer", node).Msg("logins are copied from a node")
 			}
 			fetched = append(fetched, node) // also an older node, which refuses the request
@@ -134,33 +170,14 @@ func (m *Memory) fetch(ctx context.Context, peers Peers, log zerolog.Logger) {
 	}
 }
 
-// Load adds the known addresses from a file of Keep, if it exists.
-func (m *Memory) Load(path string) error {
-	b, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+// fetch copies all records of a node.
+func (m *Memory) fetch(ctx context.Context, peers Peers, node string) error {
+	for shard := range shards {
+		reply, err := exchange(ctx, peers, node, message{Shard: &shard})
+		if err != nil {
+			return err
+		}
+		m.learn(reply)
 	}
-	m.addresses.merge(b)
-	return err
-}
-
-// Keep saves the known addresses after changes, and a last time when ctx ends. It never writes
-// passwords.
-func (m *Memory) Keep(ctx context.Context, path string, log zerolog.Logger) {
-	for rest, last := time.Second, false; !last; {
-		last = pause.Sleep(ctx, rest) != nil
-		if !m.addresses.changed.Swap(false) {
-			continue
-		}
-		var b []byte
-		for i := range shards {
-			b = m.addresses.appendShard(b, i)
-		}
-		rest = time.Duration(1+len(b)/saveRate) * time.Second
-		if err := atomicfile.Write(path, b, 0o600); err != nil {
-			log.Warn().Err(err).Msg("the known addresses of users cannot be saved")
-			m.addresses.changed.Store(true)
-			rest = max(rest, 5*time.Minute)
-		}
-	}
+	return nil
 }

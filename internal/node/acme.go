@@ -107,7 +107,9 @@ func (s *Server) serveACME(ctx context.Context) {
 func (s *Server) reloadCertificates() error {
 	s.reloading.Lock()
 	defer s.reloading.Unlock()
-	if err := s.certs.Reload(); err != nil {
+	err := s.certs.Reload()
+	s.imap.CompareCertificates() // the authorities of clients may have changed in spite of an error
+	if err != nil {
 		if fault := checkCertificates(presentCertificates(s.config.Load())); fault != nil {
 			err = fault // names the cause
 		}
@@ -115,7 +117,6 @@ func (s *Server) reloadCertificates() error {
 		return err
 	}
 	s.log.Info().Msg("certificates are reloaded")
-	s.imap.CompareCertificates()
 	s.warnOfCertificates()
 	return nil
 }

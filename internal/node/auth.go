@@ -85,7 +85,7 @@ func sourceBackend(c *config.Config, s *config.AuthSource, names *auth.Normalize
 	if err != nil {
 		return nil, fmt.Errorf("ca_file: %w", err)
 	}
-	hashes := source.Hashes{Hasher: hasher, Scheme: s.Scheme}
+	hashes := source.Hashes{Hasher: hasher, Scheme: s.Scheme, Names: names}
 	switch s.Kind {
 	case config.SourceLDAP:
 		return source.NewLDAP(source.LDAPOptions{

@@ -12,23 +12,15 @@ import (
 
 func (n *Node) newAuthenticator(c *config.Config) *auth.Authenticator {
 	o := auth.Options{
-		Users:  n.local,
-		Names:  n.names,
-		Hasher: n.hasher,
-		Renew:  n.renewPassword,
-		Cache:  auth.CacheOptions{Life: cmp.Or(c.Auth.CacheLife, -1), Size: c.Auth.CacheSize},
-		Throttle: auth.ThrottleOptions{
-			Disabled: !c.Auth.Throttle,
-			Base:     c.Auth.ThrottleBase,
-			Max:      c.Auth.ThrottleMax,
-			Window:   c.Auth.ThrottleWindow,
-			Logins:   n.memory,
-			Exempt:   c.Auth.ThrottleExempt,
-			Size:     c.Auth.ThrottleSize,
-		},
-		Tokens:  n.tokens,
-		SaltKey: n.saltKey,
-		Log:     n.log,
+		Users:    n.local,
+		Names:    n.names,
+		Hasher:   n.hasher,
+		Renew:    n.renewPassword,
+		Cache:    auth.CacheOptions{Life: cmp.Or(c.Auth.CacheLife, -1), Size: c.Auth.CacheSize},
+		Throttle: n.throttleOptions(c),
+		Tokens:   n.tokens,
+		SaltKey:  n.saltKey,
+		Log:      n.log,
 	}
 	n.uses = newAppPasswordUses(n.local, n.log)
 	o.AdminLogin, o.Used = c.Auth.AdminLogin, n.uses.record
@@ -44,6 +36,26 @@ func (n *Node) newAuthenticator(c *config.Config) *auth.Authenticator {
 	a := auth.New(o)
 	n.subscribe("auth", eventbus.Sync, a.OnEvents, a.ForgetAll) // Sync: the old password must be invalid once the change is acknowledged
 	return a
+}
+
+func (n *Node) throttleOptions(c *config.Config) auth.ThrottleOptions {
+	return auth.ThrottleOptions{
+		Disabled: !c.Auth.Throttle,
+		Base:     c.Auth.ThrottleBase,
+		Max:      c.Auth.ThrottleMax,
+		Window:   c.Auth.ThrottleWindow,
+		Logins:   n.memory,
+		Exempt:   c.Auth.ThrottleExempt,
+		Size:     c.Auth.ThrottleSize,
+	}
+}
+
+// forgetLogins makes the next login of a user ask the store or the sources, and compute the hash.
+func (n *Node) forgetLogins(user string) {
+	n.auth.ForgetUser(user)
+	if n.sources != nil {
+		n.sources.Forget(user)
+	}
 }
 
 func addressFile(c *config.Config) string { return filepath.Join(c.Server.DataDir, "known-addresses") }

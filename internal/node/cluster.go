@@ -32,6 +32,11 @@ func (n *Node) join(ctx context.Context, c *config.Config) error {
 		}
 		return n.follow(ctx, c)
 	}
+	keys, err := clusterKeys(c)
+	if err != nil {
+		return err
+	}
+	n.memory.SetKeys(keyFingerprints(keys))
 	var answer answerer // nil: without streams, the node cannot answer requests
 	if l := lanes(&c.Cluster); l == 0 || l&cluster.Streams != 0 {
 		answer = n.answer

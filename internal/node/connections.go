@@ -127,11 +127,11 @@ func (s *connections) here(ctx context.Context, r connectionsRequest) (connectio
 		}
 		return out, nil
 	case endConnections:
+		if which.User != "" {
+			s.forgetLogins(which.User) // first, since clients reconnect immediately
+		}
 		ended := srv.Disconnect(which) + s.relayer.server.Load().End(relayed)
 		if which.User != "" && s.upstreams != nil {
-			if s.sources != nil {
-				s.sources.Forget(which.User)
-			}
 			s.upstreams.Relocate(which.User)
 		}
 		return connectionsReply{Ended: ended}, nil

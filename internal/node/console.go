@@ -65,9 +65,8 @@ func (s *Server) addOperator(ctx context.Context, c *config.Config, o *console.O
 	if u.Password, err = s.hasher.Hash(context.WithoutCancel(ctx), c.Console.AdminPassword); err != nil {
 		return fmt.Errorf("console.admin_password: %w", err)
 	}
-	throttle := auth.ThrottleOptions{Disabled: !c.Auth.Throttle, Base: c.Auth.ThrottleBase, Max: c.Auth.ThrottleMax, Window: c.Auth.ThrottleWindow, Exempt: c.Auth.ThrottleExempt}
 	o.Operator = (*mailbox.User)(&u)
-	o.Login = auth.New(auth.Options{Users: u, Names: s.names, Hasher: s.hasher, Throttle: throttle, Log: s.log}).Login
+	o.Login = auth.New(auth.Options{Users: u, Names: s.names, Hasher: s.hasher, Throttle: s.throttleOptions(c), SaltKey: s.saltKey, Log: s.log}).Login
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/atomicfile"
 	"github.com/starling-mail/starling/internal/pause"
+	"github.com/starling-mail/starling/internal/textfile"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -178,21 +179,70 @@ func (k *keyring) await(ctx context.Context, op string, how admin.KeyChange, aga
 	return cannot(op, "this would split the cluster: %s", strings.Join(why, ", "))
 }
 
-// reload reads the key file and makes the member use its keys.
+// reload reads the key file and makes the member use its keys. If the file has a fault, the member
+// gets no new key, but still loses the keys that are no longer in the file.
 func (k *keyring) reload(c *config.Config) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	keys, err := clusterKeys(c)
-	if err != nil {
+	if err == nil {
+		return k.apply(keys)
+	}
+	text, _ := textfile.Read(c.Cluster.KeysFile) // err tells why it is unreadable
+	remaining := keysInText(k.present(), text)
+	if len(remaining) == 0 { // a member cannot be without a key
 		return err
 	}
-	return k.server.member.SetKeys(keys)
+	return errors.Join(err, k.apply(remaining))
+}
+
+// present returns the fingerprints of the member's keys.
+func (k *keyring) present() []cluster.Fingerprint {
+	for _, m := range k.server.member.Members() {
+		if m.Self {
+			return m.Keys
+		}
+	}
+	return nil
+}
+
+// keysInText returns the keys with the given fingerprints that are valid lines of a key file.
+func keysInText(fingerprints []cluster.Fingerprint, text string) []cluster.Key {
+	var found []cluster.Key
+	for _, f := range fingerprints {
+		for line := range strings.Lines(text) {
+			keys, err := cluster.ParseKeys([]byte(line))
+			if err == nil && keys[0].Fingerprint() == f {
+				found = append(found, keys[0])
+				break
+			}
+		}
+	}
+	return found
+}
+
+// apply makes the member use these keys. The loss of a key drops all remembered passwords, since
+// anybody with that key could have added some.
+func (k *keyring) apply(keys []cluster.Key) error {
+	s := k.server
+	if err := s.member.SetKeys(keys); err != nil {
+		return err
+	}
+	dropped := s.memory.SetKeys(keyFingerprints(keys))
+	if dropped && s.auth != nil { // a witness verifies no logins
+		s.auth.ForgetAll()
+		s.log.Info().Msg("remembered passwords are dropped, because a key of the cluster was removed")
+	}
+	return nil
+}
+
+func keyFingerprints(keys []cluster.Key) []string {
+	return mapped(keys, func(k cluster.Key) string { return k.Fingerprint().String() })
 }
 
 // change edits the key file, and then makes the member use the keys in it.
 func (k *keyring) change(op string, edit func([]byte) ([]byte, error)) error {
-	m, err := k.member(op)
-	if err != nil {
+	if _, err := k.member(op); err != nil {
 		return err
 	}
 	k.mu.Lock()
@@ -215,7 +265,7 @@ func (k *keyring) change(op string, edit func([]byte) ([]byte, error)) error {
 			return cannot(op, "%v", err)
 		}
 	}
-	return m.SetKeys(keys)
+	return k.apply(keys)
 }
 
 // replaceFile replaces the content of a file, which keeps its mode and, if permitted, its owner. If

@@ -60,3 +60,13 @@ func TestReplaceFile(t *testing.T) {
 		t.Error("a missing file was replaced")
 	}
 }
+
+// TestKeysInText: a spoiled line removes its key, although the file is invalid, and adds no other.
+func TestKeysInText(t *testing.T) {
+	kept, spoiled, added := cluster.NewKey(), cluster.NewKey(), cluster.NewKey()
+	text := added.String() + "\nLEAKED " + spoiled.String() + "\n" + kept.String() + "\n" + kept.String()
+	got := keysInText([]cluster.Fingerprint{spoiled.Fingerprint(), kept.Fingerprint()}, text)
+	if len(got) != 1 || got[0] != kept {
+		t.Errorf("%d keys", len(got))
+	}
+}

@@ -2,20 +2,22 @@ package node
 
 import (
 	"context"
-	"crypto/sha256"
-	"os"
 	"time"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/filewatch"
 	"github.com/starling-mail/starling/internal/pause"
 )
 
-// A renewal reloads files whose content changes. It reads them by their paths, because neither
-// inotify nor a file's times show every change behind symbolic links or on network file systems.
+// renewalInterval is the time between two polls of the files.
+const renewalInterval = time.Second
+
+// A renewal reloads files whose content changes.
 type renewal struct {
-	files        func() []string
-	reload       func()
-	loaded, seen [sha256.Size]byte // the content at the last reload, and at the last look
+	files  func() []string
+	reload func()
+	loaded filewatch.Fingerprint // the content at the last reload
+	seen   filewatch.Fingerprint // the content at the last poll
 }
 
 // newRenewals returns the renewals of the certificates and the cluster's keys. Call it before these
@@ -39,18 +41,11 @@ func (s *Server) newRenewals(c *config.Config) (list []*renewal) {
 	return list
 }
 
-func (r *renewal) content() [sha256.Size]byte {
-	h := sha256.New()
-	for _, file := range r.files() {
-		b, _ := os.ReadFile(file) // reload reports the error
-		h.Write(b)
-	}
-	return [sha256.Size]byte(h.Sum(nil))
-}
+func (r *renewal) content() filewatch.Fingerprint { return filewatch.Sum(r.files()...) }
 
-// look reloads changed files once they are the same as at the last look: a certificate and its key
+// poll reloads changed files once they are the same as at the last poll: a certificate and its key
 // are written one after the other.
-func (r *renewal) look() {
+func (r *renewal) poll() {
 	now := r.content()
 	if now == r.seen && now != r.loaded {
 		r.loaded = now
@@ -59,11 +54,11 @@ func (r *renewal) look() {
 	r.seen = now
 }
 
-// watchRenewals looks at the files every second, until ctx ends.
+// watchRenewals polls the files until ctx ends.
 func watchRenewals(ctx context.Context, list []*renewal) {
-	for pause.Sleep(ctx, time.Second) == nil {
+	for pause.Sleep(ctx, renewalInterval) == nil {
 		for _, r := range list {
-			r.look()
+			r.poll()
 		}
 	}
 }

@@ -19,7 +19,8 @@ func TestRenewal(t *testing.T) {
 		if step.file != "" {
 			write(t, step.file, fmt.Sprint(i))
 		}
-		if r.look(); reloads != step.reloads {
+		r.poll()
+		if reloads != step.reloads {
 			t.Fatalf("step %d: %d reloads", i, reloads)
 		}
 	}

@@ -1,0 +1,298 @@
+package auth
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"net/netip"
+	"time"
+
+	"github.com/starling-mail/starling/internal/logins"
+	"github.com/starling-mail/starling/internal/pause"
+)
+
+const (
+	// maxWaiting is the largest number of attempts that the failures of one subject delay. Further
+	// ones are refused immediately.
+	maxWaiting = 100
+	// leaseRetry is the pause after another node had the lease. That node releases it early if its
+	// password is right.
+	leaseRetry = 50 * time.Millisecond
+	// maxJitter bounds a random addition to delays in a cluster. Without it, the node that has seen
+	// a failure first would always get the next turn, and users at other nodes none.
+	maxJitter = 250 * time.Millisecond
+)
+
+// errStalled is not ErrThrottled, since no password was wrong: a store, source or upstream is slow.
+var errStalled = errors.New("earlier logins of this user or from this address have not ended")
+
+// An activity has the attempts of one subject that run or wait.
+type activity struct {
+	running   map[uint64]int // number of attempts in progress, by their guess
+	lastStart time.Time      // of the latest new guess in running
+
+	waiting int           // attempts that wait for this subject
+	delayed int           // those among them that wait because of failures
+	wake    chan struct{} // lets one waiting attempt check again
+
+	// Each new user who logs in from an address while others wait adds one to the extra attempts
+	// that may run there. So their number doubles with each round, as in TCP's slow start, and a
+	// webmail server gets as many as it needs.
+	extra     int
+	lastExtra time.Time
+}
+
+// A turn tells when an attempt may start.
+type turn struct {
+	at      time.Time
+	subject subject // the one that causes the wait
+	delayed bool    // because the subject has failures; otherwise only attempts in progress
+}
+
+// wait waits until the attempt may run. If that takes too long, it returns ErrThrottled or
+// errStalled. If ctx ends, it returns the error of ctx. If user is empty, only the wrong passwords
+// at the address count.
+func (t *throttle) wait(ctx context.Context, user string, remote netip.Addr, password fingerprint) (*attempt, error) {
+	a := &attempt{user: user, from: t.prefix(remote), guess: binary.LittleEndian.Uint64(password[:]) | 1<<63}
+	if t.o.Disabled {
+		return a, nil
+	}
+	w := &waiter{throttle: t, attempt: a, nodes: t.o.Logins.Nodes(), deadline: time.Now().Add(t.o.Max)}
+	if w.nodes > 1 {
+		w.jitter = rand.N(min(maxJitter, t.o.Base))
+		w.deadline = w.deadline.Add(w.jitter)
+	}
+	for {
+		if err := w.awaitLocalTurn(ctx); err != nil {
+			return nil, err
+		}
+		if a.lease == nil {
+			return a, nil
+		}
+		granted := t.o.Logins.Acquire(ctx, *a.lease)
+		if granted {
+			return a, nil
+		}
+		// The attempt counts as in progress during the pause, so this node's other attempts do not
+		// ask the coordinator too.
+		a.lease = nil
+		err := pause.Sleep(ctx, leaseRetry)
+		t.cancelled(a)
+		if err != nil {
+			return nil, err
+		}
+		if time.Now().After(w.deadline.Add(leaseRetry)) {
+			return nil, ErrThrottled
+		}
+	}
+}
+
+// A waiter is the state of one call of throttle.wait.
+type waiter struct {
+	*throttle
+	attempt  *attempt
+	nodes    int // of the cluster
+	jitter   time.Duration
+	deadline time.Time
+}
+
+// awaitLocalTurn waits until this node has no objection, and then counts the attempt as in
+// progress.
+func (w *waiter) awaitLocalTurn(ctx context.Context) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var awaited subject
+	// An ended attempt wakes only one waiter. That one wakes the next when it stops waiting.
+	defer func() { w.wakeNext(awaited) }()
+	for {
+		now := time.Now()
+		if f := w.repeated(w.attempt, now); f != nil {
+			return w.awaitRepetition(ctx, f, now)
+		}
+		next := w.nextTurn(now)
+		if !next.at.After(now) {
+			w.start(now)
+			return nil
+		}
+		if next.subject != awaited {
+			w.wakeNext(awaited)
+			awaited = next.subject
+		}
+		if err := w.awaitTurn(ctx, next, now); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitRepetition spaces out the attempts with a password that was wrong lately. They reveal
+// nothing, but each costs a hash. The caller holds the lock, which is released meanwhile.
+func (w *waiter) awaitRepetition(ctx context.Context, f *failures, now time.Time) error {
+	at := later(now, f.repeat)
+	if at.After(w.deadline) {
+		return ErrThrottled
+	}
+	w.attempt.repeated = true
+	f.repeat = at.Add(w.o.Base)
+	w.mu.Unlock()
+	defer w.mu.Lock()
+	return pause.Sleep(ctx, at.Sub(now))
+}
+
+// subjects returns the subjects that can delay an attempt.
+func (a *attempt) subjects(known bool) []subject {
+	var list []subject
+	if a.user != "" {
+		list = append(list, a.subject(scopeUserAddress))
+	}
+	if a.user != "" && !known {
+		list = append(list, a.subject(scopeUser))
+	}
+	if a.from.IsValid() && !known {
+		list = append(list, a.subject(scopeAddress))
+	}
+	return list
+}
+
+// nextTurn returns the latest of the turns that the attempt's subjects allow.
+func (w *waiter) nextTurn(now time.Time) turn {
+	known := w.o.Logins.Known(w.attempt.user, w.attempt.from)
+	var latest turn
+	for _, s := range w.attempt.subjects(known) {
+		next := turn{subject: s}
+		count := -allowance(s.scope, known)
+		if f := w.recent(s, now); f != nil {
+			count = f.count
+			next.at = f.next
+		}
+		next.at = w.afterRunning(s, count, next.at)
+		next.delayed = count > 0
+		if next.delayed {
+			next.at = next.at.Add(w.jitter)
+		}
+		if next.at.After(latest.at) {
+			latest = next
+		}
+	}
+	return latest
+}
+
+// afterRunning postpones the time at as if the subject's attempts in progress had failed. The
+// parameter count is that of the subject's failures.
+func (w *waiter) afterRunning(s subject, count int, at time.Time) time.Time {
+	active := w.active[s]
+	if active == nil || len(active.running) == 0 {
+		return at
+	}
+	if active.running[w.attempt.guess] > 0 {
+		return at // the same password is no further guess
+	}
+	if count <= 0 {
+		// Nodes do not know each other's attempts in progress, so they divide the allowance.
+		count = count/w.nodes - active.extra
+	}
+	return later(at, active.lastStart.Add(w.delay(count+len(active.running))))
+}
+
+// awaitTurn waits until the turn, or until it may have moved. It refuses an attempt that has waited
+// too long. The caller holds the lock, which is released meanwhile.
+func (w *waiter) awaitTurn(ctx context.Context, next turn, now time.Time) error {
+	active := w.activity(next.subject)
+	defer w.dropIfIdle(next.subject)
+	deadline := w.deadline
+	if next.delayed {
+		w.userAddresses.at(w.attempt.subject(scopeUserAddress)).delayed = now
+		if !now.Before(deadline) || active.delayed >= maxWaiting {
+			return ErrThrottled
+		}
+		active.delayed++
+		defer func() { active.delayed-- }()
+	} else {
+		deadline = later(deadline, active.lastExtra.Add(w.o.Max)) // the queue moves
+		if !now.Before(deadline) {
+			return errStalled
+		}
+	}
+	active.waiting++
+	w.mu.Unlock()
+	select {
+	case <-time.After(min(next.at.Sub(now), deadline.Sub(now))):
+	case <-active.wake:
+	case <-ctx.Done():
+	}
+	w.mu.Lock()
+	active.waiting--
+	return ctx.Err()
+}
+
+// start counts the attempt as in progress. In a cluster, it also prepares the lease that the
+// attempt needs for its subjects with a delay.
+func (w *waiter) start(now time.Time) {
+	a := w.attempt
+	a.running = a.subjects(w.o.Logins.Known(a.user, a.from))
+	var terms []logins.Term
+	for _, s := range a.running {
+		active := w.activity(s)
+		if active.running[a.guess] == 0 {
+			active.lastStart = now
+		}
+		active.running[a.guess]++
+		if f := w.recent(s, now); f != nil && f.count > 0 {
+			terms = append(terms, logins.Term{Subject: s.String(), Duration: w.delay(f.count)})
+		}
+	}
+	if w.nodes > 1 && len(terms) > 0 {
+		a.lease = &logins.Lease{ID: rand.Uint64(), Terms: terms}
+	}
+}
+
+// finish ends the attempt's time in progress.
+func (t *throttle) finish(a *attempt) {
+	for _, s := range a.running {
+		active := t.active[s]
+		active.running[a.guess]--
+		if active.running[a.guess] == 0 {
+			delete(active.running, a.guess)
+		}
+		t.wakeNext(s)
+		t.dropIfIdle(s)
+	}
+	a.running = nil
+}
+
+// widen lets one more attempt run at an address, if some wait there.
+func (t *throttle) widen(address subject) {
+	active := t.active[address]
+	if active != nil && active.waiting > 0 {
+		active.extra++
+		active.lastExtra = time.Now()
+	}
+}
+
+// activity returns the activity of a subject, and adds an empty one if there is none.
+func (t *throttle) activity(s subject) *activity {
+	if t.active[s] == nil {
+		t.active[s] = &activity{running: make(map[uint64]int), wake: make(chan struct{}, 1)}
+	}
+	return t.active[s]
+}
+
+func (t *throttle) dropIfIdle(s subject) {
+	active := t.active[s]
+	if len(active.running) == 0 && active.waiting == 0 {
+		delete(t.active, s)
+	}
+}
+
+func (t *throttle) wakeNext(s subject) {
+	if active := t.active[s]; active != nil {
+		pause.Wake(active.wake)
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
