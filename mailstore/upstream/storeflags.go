@@ -36,6 +36,9 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 	err = s.change(ctx, b, op, upTo, func(c *conn.Conn) error {
 		if n, ok := b.source.(*nativeSource); ok {
 			w.known, w.next = n.at()
+			// The next mod-sequence may be another client's, and STORE would show only a part of
+			// that change.
+			w.unclear = c.LatestModSeq() > w.known
 		}
 		for set := range conn.Pieces(uids, maxSet) {
 			if err := w.store(ctx, c, set); err != nil {
