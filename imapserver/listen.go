@@ -50,6 +50,7 @@ func (c *conn) writeFollowed(f *follower) error {
 	if f.rights != c.shared() {
 		c.checkRights(f)
 	}
+	c.readReported(f)
 	for f.begin() {
 		c.listen(f)
 		names, err := c.names(f.wanted&wire.MessageNew != 0)

@@ -163,9 +163,11 @@ func (s *Store) Stats() []mailstore.UpstreamStats {
 		of.Mailboxes++
 		if b.currentWatcher() != nil {
 			of.Followed++
-			if b.lacksConn.Load() {
-				of.Crowded++
-			}
+		}
+	}
+	for acc, watcher := range s.accountWatchers {
+		if of := byServer[acc.server]; of != nil {
+			watcher.count(of)
 		}
 	}
 	return list
