@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -19,13 +17,13 @@ import (
 const (
 	// Round is the time between two groups of released clients.
 	Round = time.Second
-	// patience is the number of rounds without progress after which Run gives up.
-	patience = 60
-	// A fair balancer sends one in n clients to each of n nodes. So Run releases trial*n clients
-	// before it needs to see progress, and price*n more for each client that emptier nodes have gained.
-	trial, price = 20, 4
-	// firstPause is the time for which Keep rests after it has given up. It doubles each time.
-	firstPause = 5 * time.Minute
+	// maxStalledRounds is the number of rounds without progress after which Run gives up.
+	maxStalledRounds = 60
+	// A fair load balancer sends one in n clients to each of n nodes. So Run may release
+	// initialBudget*n clients before it needs to see progress, and budgetPerGain*n more for each
+	// client that the emptier nodes have gained.
+	initialBudget = 20
+	budgetPerGain = 4
 )
 
 // ErrGaveUp is the error of Run if the clients do not spread.
@@ -46,118 +44,128 @@ type Loads struct {
 	Leads   bool           // this node is the one that rebalances continuously
 }
 
+// A tolerance says how far a node may be from the mean number of clients.
+type tolerance struct {
+	divisor float64 // the mean divided by it
+	clients float64 // or this many clients, if that is more
+}
+
+// Rebalancing begins beyond startTolerance, and goes on to stopTolerance. The latter is a little
+// narrower, so that the next logout does not start it again.
+var (
+	startTolerance = tolerance{divisor: 5, clients: 2}
+	stopTolerance  = tolerance{divisor: 6, clients: 1}
+)
+
+// covers reports whether all nodes are within the tolerance.
+func (t tolerance) covers(clients map[string]int) bool {
+	mean := float64(sum(clients)) / float64(len(clients))
+	allowed := max(mean/t.divisor, t.clients)
+	for _, n := range clients {
+		if math.Abs(float64(n)-mean) > allowed {
+			return false
+		}
+	}
+	return true
+}
+
 // Run releases up to rate clients in each Round, until all nodes are within a fifth of the mean. It
 // reports the loads and the number of clients released so far in each Round.
 func Run(ctx context.Context, c Cluster, rate int, report func(l Loads, released int)) error {
-	var a attempt
-	// Once begun, go a little further than a fifth, so that the next logout does not start it again.
-	for released, part, slack := 0, 5.0, 2.0; ; part, slack = 6, 1 {
-		l := c.Loads(ctx)
-		report(l, released)
+	var current attempt
+	released := 0
+	goal := startTolerance
+	for {
+		loads := c.Loads(ctx)
+		report(loads, released)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case l.Busy:
-		case even(l.Clients, part, slack):
+		case loads.Busy: // clients are on their way, so the numbers are not final
+		case goal.covers(loads.Clients):
 			return nil
-		case a.stalled >= patience:
+		case current.stalledRounds >= maxStalledRounds:
 			return ErrGaveUp
 		default:
-			for node, n := range a.next(maps.Clone(l.Clients), rate) {
-				n = c.Release(ctx, node, n)
-				a.released, released = a.released+n, released+n
-			}
+			released += current.round(ctx, c, loads.Clients, rate)
 		}
+		goal = stopTolerance
 		pause.Sleep(ctx, Round)
-	}
-}
-
-// Keep calls Run whenever the nodes are uneven and this node leads, until ctx ends. It does nothing
-// while rate returns 0.
-func Keep(ctx context.Context, c Cluster, rate func() int, log zerolog.Logger) {
-	var failed []string // the nodes at the last failure; other nodes are worth a new attempt at once
-	var retry time.Time
-	rest, uneven := firstPause, 0
-	for pause.Sleep(ctx, 2*Round) == nil {
-		began := rate()
-		if began == 0 {
-			continue
-		}
-		l := c.Loads(ctx)
-		if uneven++; !l.Leads || even(l.Clients, 5, 2) {
-			uneven = 0
-		}
-		if !slices.Equal(names(l.Clients), failed) || even(l.Clients, 6, 1) {
-			rest, retry = firstPause, time.Time{}
-		}
-		if uneven < 2 || time.Now().Before(retry) { // one look may catch a burst of short connections
-			continue
-		}
-		log.Info().Interface("clients", l.Clients).Msg("rebalancing")
-		running, stop := context.WithCancel(ctx)
-		err := Run(running, c, began, func(now Loads, _ int) {
-			if l = now; !l.Leads || rate() != began {
-				stop()
-			}
-		})
-		stop()
-		if err == ErrGaveUp {
-			log.Warn().Err(err).Interface("clients", l.Clients).Dur("pause", rest).Msg("clients cannot be rebalanced")
-			failed, retry, rest = names(l.Clients), time.Now().Add(rest), 2*rest
-		} else if err == nil {
-			log.Info().Interface("clients", l.Clients).Msg("rebalanced")
-		}
 	}
 }
 
 // An attempt is the progress with one set of nodes.
 type attempt struct {
-	nodes    []string
-	total    int     // clients at the beginning
-	lack     float64 // the share of all clients that the emptier nodes lacked at the beginning
-	gained   int     // the most clients that they have gained since then
-	released int
-	stalled  int // rounds since gained has grown
+	nodes         []string // sorted
+	total         int      // clients at the beginning
+	deficit       float64  // the share of all clients that the emptier nodes lacked at the beginning
+	gained        int      // the most clients that they have gained since then
+	released      int
+	stalledRounds int // since gained has grown
 }
 
-// next returns the number of clients that each node should release now. It changes clients.
-func (a *attempt) next(clients map[string]int, rate int) map[string]int {
-	// Released clients that have not returned yet still count. Otherwise the mean would sink, and the
-	// fuller nodes would follow it until they are empty.
-	total := sum(clients)
-	total += min(max(a.total-total, 0), a.released, rate*patience)
-	mean, lack := float64(total)/float64(len(clients)), 0.0
+// round notes the progress, releases the next clients, and returns their number.
+func (a *attempt) round(ctx context.Context, c Cluster, clients map[string]int, rate int) (released int) {
+	total := a.expectedTotal(clients, rate)
+	mean := float64(total) / float64(len(clients))
+	deficit := shortfall(clients, mean) / float64(total)
+	nodes := names(clients)
+	if !slices.Equal(nodes, a.nodes) {
+		*a = attempt{nodes: nodes, total: total, deficit: deficit}
+	}
+	a.noteProgress(deficit)
+
+	budget := len(nodes)*(initialBudget+budgetPerGain*a.gained) - a.released
+	for node, n := range takeFromFullest(clients, mean, min(rate, budget)) {
+		released += c.Release(ctx, node, n)
+	}
+	a.released += released
+	return released
+}
+
+// expectedTotal returns the number of clients, including released ones that have not returned yet.
+// Without these the mean would sink, and the fuller nodes would follow it until they are empty.
+func (a *attempt) expectedTotal(clients map[string]int, rate int) int {
+	connected := sum(clients)
+	missing := max(a.total-connected, 0)
+	releasedLately := min(a.released, rate*maxStalledRounds)
+	return connected + min(missing, releasedLately)
+}
+
+// noteProgress counts a round in which the emptier nodes lack this share of all clients.
+func (a *attempt) noteProgress(deficit float64) {
+	gained := int(math.Round((a.deficit - deficit) * float64(a.total)))
+	if gained > a.gained {
+		a.gained = gained
+		a.stalledRounds = 0
+	} else {
+		a.stalledRounds++
+	}
+}
+
+// shortfall returns the number of clients that the nodes below the mean lack.
+func shortfall(clients map[string]int, mean float64) (lacking float64) {
 	for _, n := range clients {
-		lack += max(mean-float64(n), 0) / float64(total)
+		lacking += max(mean-float64(n), 0)
 	}
-	if nodes := names(clients); !slices.Equal(nodes, a.nodes) {
-		*a = attempt{nodes: nodes, total: total, lack: lack}
-	}
-	a.stalled++
-	if gained := int(math.Round((a.lack - lack) * float64(a.total))); gained > a.gained {
-		a.gained, a.stalled = gained, 0
-	}
-	release := map[string]int{}
-	for range min(rate, len(clients)*(trial+price*a.gained)-a.released) {
-		fullest := slices.MaxFunc(a.nodes, func(x, y string) int { return clients[x] - clients[y] })
-		if float64(clients[fullest]) <= mean {
+	return lacking
+}
+
+// takeFromFullest chooses up to limit clients of the nodes above the mean, and returns their numbers
+// by node.
+func takeFromFullest(clients map[string]int, mean float64, limit int) map[string]int {
+	nodes := names(clients)
+	left := maps.Clone(clients)
+	taken := map[string]int{}
+	for range limit {
+		fullest := slices.MaxFunc(nodes, func(x, y string) int { return left[x] - left[y] })
+		if float64(left[fullest]) <= mean {
 			break
 		}
-		clients[fullest]--
-		release[fullest]++
+		left[fullest]--
+		taken[fullest]++
 	}
-	return release
-}
-
-// even reports whether no node differs from the mean by more than a part of it, or by slack clients.
-func even(clients map[string]int, part, slack float64) bool {
-	mean := float64(sum(clients)) / float64(len(clients))
-	for _, n := range clients {
-		if math.Abs(float64(n)-mean) > max(mean/part, slack) {
-			return false
-		}
-	}
-	return true
+	return taken
 }
 
 func names(clients map[string]int) []string { return slices.Sorted(maps.Keys(clients)) }

@@ -103,7 +103,7 @@ func TestConverges(t *testing.T) {
 							t.Fatalf("%v: %v", c.clients, err)
 						}
 						time.Sleep(delay)
-						if !even(c.Loads(t.Context()).Clients, 5, 2) || c.released > total*5/4 {
+						if !startTolerance.covers(c.Loads(t.Context()).Clients) || c.released > total*5/4 {
 							t.Errorf("%v after %d released clients", c.clients, c.released)
 						}
 						for _, n := range c.bySecond {
@@ -185,7 +185,7 @@ func TestKeep(t *testing.T) {
 			t.Errorf("%d released, though it was switched off after 20", c.released)
 		}
 		c.keep(t.Context(), time.Minute, twenty)
-		if !even(c.Loads(t.Context()).Clients, 5, 2) {
+		if !startTolerance.covers(c.Loads(t.Context()).Clients) {
 			t.Errorf("clients: %v", c.clients)
 		}
 	})
@@ -201,11 +201,60 @@ func TestKeepRests(t *testing.T) {
 			}
 		}
 		c.keep(t.Context(), 24*time.Hour+5*time.Minute, twenty)
-		if want := 9 * trial * 3; inDay != want {
+		if want := 9 * initialBudget * 3; inDay != want {
 			t.Errorf("%d clients released in a day, want %d", inDay, want)
 		}
-		if !even(c.Loads(t.Context()).Clients, 5, 2) {
+		if !startTolerance.covers(c.Loads(t.Context()).Clients) {
 			t.Errorf("after a new node has come: %v", c.clients)
+		}
+	})
+}
+
+// TestKeepIgnoresBursts: one poll with uneven nodes starts nothing.
+func TestKeepIgnoresBursts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := newTier(sticky, 0, 100), time.Now()
+		c.each = func(c *tier) {
+			c.clients[0] = 100
+			if time.Since(began)%(2*pollInterval) == 0 {
+				c.clients[0] = 1000
+			}
+		}
+		c.keep(t.Context(), time.Minute, twenty)
+		if c.released > 0 {
+			t.Errorf("%d clients released", c.released)
+		}
+	})
+}
+
+// TestKeepStopsWithoutLead: two nodes must not release clients at the same time.
+func TestKeepStopsWithoutLead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTier(balancers["round robin"], 1000, 0)
+		c.each = func(c *tier) { c.follows = c.released > 0 }
+		c.keep(t.Context(), time.Minute, twenty)
+		if c.released != 20 {
+			t.Errorf("%d clients released", c.released)
+		}
+	})
+}
+
+// TestRunGoesBeyondTheStart: the next logout must not start it again.
+func TestRunGoesBeyondTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTier(balancers["least connections"], 121, 79)
+		if err := c.run(t.Context(), 1); err != nil || !slices.Equal(c.clients, []int{116, 84}) {
+			t.Errorf("%v, %v", c.clients, err)
+		}
+	})
+}
+
+// TestNoNodeFallsBelowTheMean: a high rate releases only the surplus.
+func TestNoNodeFallsBelowTheMean(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTier(balancers["least connections"], 10, 0)
+		if err := c.run(t.Context(), 1000); err != nil || c.released != 5 {
+			t.Errorf("%d clients released, %v", c.released, err)
 		}
 	})
 }
