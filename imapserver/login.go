@@ -300,7 +300,7 @@ func (c *conn) startOver() {
 	next := &conn{srv: c.srv, listener: c.listener, stream: c.stream, spot: c.spot, remote: c.remote, state: notAuthenticated,
 		lastCommand: time.Now(), backend: mailstore.Traits{Lacks: c.srv.opts.Lacks}}
 	c.spot.SetWake(next.wake)
-	if !c.srv.door.Replace((*doorClient)(c), (*doorClient)(next)) {
+	if !c.srv.door.Replace((*doorClient)(c), (*doorClient)(next), c.stream) {
 		c.end(errClosing)
 		return
 	}

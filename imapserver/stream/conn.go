@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"sync/atomic"
@@ -50,6 +51,7 @@ type Conn struct {
 	failed  atomic.Bool              // a Write failed
 	deflate *Deflate                 // nil without COMPRESS
 	inflate *inflater
+	meter   atomic.Pointer[func(n int)] // nil: none
 }
 
 // Accept wraps an accepted connection. If the remote address is one of o.Proxies, it first reads
@@ -80,6 +82,9 @@ func (c *Conn) StartTLS(ctx context.Context, config *tls.Config, unread int) err
 		return err
 	}
 	socket := c.socket
+	if c.meter.Load() != nil {
+		socket = &handshakeConn{socket, c}
+	}
 	if c.options.Turns != nil {
 		turn := &turn{ctx: ctx, turns: c.options.Turns}
 		defer turn.leave() // after an error
@@ -162,10 +167,45 @@ func (c *Conn) NetConn() net.Conn {
 }
 
 func (c *Conn) Read(p []byte) (int, error) {
+	var r io.Reader = c.top()
 	if c.inflate != nil {
-		return c.inflate.Read(p)
+		r = c.inflate
 	}
-	return c.top().Read(p)
+	n, err := r.Read(p)
+	c.measure(n)
+	return n, err
+}
+
+// SetMeter makes the Conn call meter with the size of all input, on the goroutine that reads it: of
+// the TLS handshake, and of the data that Read returns. Nil ends this. Any goroutine may call it.
+func (c *Conn) SetMeter(meter func(n int)) {
+	if meter == nil {
+		c.meter.Store(nil)
+		return
+	}
+	c.meter.Store(&meter)
+}
+
+func (c *Conn) measure(n int) {
+	meter := c.meter.Load()
+	if meter != nil && n > 0 {
+		(*meter)(n)
+	}
+}
+
+// A handshakeConn is the socket below TLS. It measures the input until the handshake is complete,
+// because package tls collects unfinished messages of up to 256 KiB.
+type handshakeConn struct {
+	net.Conn
+	owner *Conn
+}
+
+func (c *handshakeConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.owner.tls.Load() == nil {
+		c.owner.measure(n)
+	}
+	return n, err
 }
 
 // Write writes all of p, subject to WriteTimeout. With compression, each Write is flushed to the

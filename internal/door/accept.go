@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/backoff"
 	"github.com/starling-mail/starling/internal/pause"
 )
 
@@ -37,14 +38,14 @@ func (d *Door) Serve(ctx context.Context, ln net.Listener, l Listener) error {
 // the clients of ln away, and waits until they are gone. After grace it closes their connections.
 func (d *Door) Run(ctx context.Context, ln net.Listener, l Listener, grace time.Duration) error {
 	ctx, stop := context.WithCancel(ctx)
-	late, cutOff := context.WithCancel(context.WithoutCancel(ctx))
+	graceOver, cutOff := context.WithCancel(context.WithoutCancel(ctx))
 	defer cutOff()
 	var serving sync.WaitGroup
 	err := d.accept(ctx, ln, &l, &serving, func(c Client) {
 		defer d.Exit(c)
 		defer c.Close()
 		defer context.AfterFunc(ctx, func() { c.Leave(Shutdown) })()
-		defer context.AfterFunc(late, func() { c.Close() })()
+		defer context.AfterFunc(graceOver, func() { c.Close() })()
 		c.Serve()
 	})
 	stop()
@@ -56,7 +57,7 @@ func (d *Door) Run(ctx context.Context, ln net.Listener, l Listener, grace time.
 // accept calls serve for each admitted client of ln, on a goroutine of serving.
 func (d *Door) accept(ctx context.Context, ln net.Listener, l *Listener, serving *sync.WaitGroup, serve func(Client)) error {
 	defer ln.Close()
-	if !d.begin(0) {
+	if !d.addListener() {
 		return nil
 	}
 	defer d.open.Done()
@@ -64,55 +65,89 @@ func (d *Door) accept(ctx context.Context, ln net.Listener, l *Listener, serving
 	defer stop()
 	defer context.AfterFunc(d.closing, stop)()
 	defer context.AfterFunc(ctx, func() { ln.Close() })()
+
+	// The connections share their options until the limits change, to save memory.
 	var limits *Limits
-	var shared *stream.Options // by the connections, to save memory
+	var shared *stream.Options
 	for {
 		nc, err := d.next(ctx, ln)
 		if err != nil && ctx.Err() != nil {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return fmt.Errorf("%s listener %v: %w", l.Protocol, ln.Addr(), err)
 		}
-		if now := d.limits.Load(); now != limits {
-			limits = now
-			shared = &stream.Options{Proxies: l.ProxyFrom, Turns: d.set.handshakes,
-				WriteTimeout: now.WriteTimeout, HandshakeTimeout: now.LoginTimeout, HeaderTimeout: now.LoginTimeout}
+		if current := d.limits.Load(); current != limits {
+			limits = current
+			shared = d.streamOptions(l, limits)
 		}
-		options := shared
-		if !d.begin(1) {
+		if !d.addArrival() {
 			nc.Close()
 			return nil
 		}
-		serving.Go(func() {
-			defer d.open.Done()
-			defer func() {
-				if p := recover(); p != nil {
-					d.o.Log.Error().Interface("panic", p).Bytes("stack", debug.Stack()).Msg("new connection ended by a panic")
-					nc.Close()
-				}
-			}()
-			if c := d.arrive(nc, l, options); c != nil {
-				serve(c)
-			}
-		})
+		options := shared
+		serving.Go(func() { d.handle(nc, l, options, serve) })
 	}
 }
 
-// begin adds a listener or an arriving connection to d.open. It returns false after Shutdown.
-func (d *Door) begin(arriving int) bool {
+func (d *Door) streamOptions(l *Listener, limits *Limits) *stream.Options {
+	return &stream.Options{
+		Proxies:          l.ProxyFrom,
+		Turns:            d.set.handshakes,
+		WriteTimeout:     limits.WriteTimeout,
+		HandshakeTimeout: limits.LoginTimeout,
+		HeaderTimeout:    limits.LoginTimeout,
+	}
+}
+
+// handle admits and serves a connection that addArrival has counted. A panic ends only this connection.
+func (d *Door) handle(nc net.Conn, l *Listener, o *stream.Options, serve func(Client)) {
+	defer d.open.Done()
+	defer func() {
+		if p := recover(); p != nil {
+			d.o.Log.Error().Interface("panic", p).Bytes("stack", debug.Stack()).Msg("new connection ended by a panic")
+			nc.Close()
+		}
+	}()
+	c := d.arrive(nc, l, o)
+	if c != nil {
+		serve(c)
+	}
+}
+
+// addListener adds a listener to d.open. It returns false after Shutdown.
+func (d *Door) addListener() bool {
 	d.set.mu.Lock()
 	defer d.set.mu.Unlock()
 	if d.closing.Err() != nil {
 		return false
 	}
-	d.stats.Arriving += arriving
 	d.open.Add(1)
 	return true
 }
 
+// addArrival adds an accepted connection to d.open. It returns false after Shutdown.
+func (d *Door) addArrival() bool {
+	d.set.mu.Lock()
+	defer d.set.mu.Unlock()
+	if d.closing.Err() != nil {
+		return false
+	}
+	d.open.Add(1)
+	d.stats.Arriving++
+	return true
+}
+
+// The pauses after failures of Accept. The first is short, since a client that yields frees a file
+// at once.
+const (
+	firstAcceptDelay = 5 * time.Millisecond
+	maxAcceptDelay   = time.Second
+)
+
 // next returns the next connection of ln. It fails only if ln is closed or ctx has ended.
 func (d *Door) next(ctx context.Context, ln net.Listener) (net.Conn, error) {
-	for delay := 5 * time.Millisecond; ; delay = min(2*delay, time.Second) {
+	for failures := 1; ; failures++ {
 		nc, err := ln.Accept()
 		if err == nil || ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			return nc, err
@@ -122,36 +157,45 @@ func (d *Door) next(ctx context.Context, ln net.Listener) (net.Conn, error) {
 		if due, more := d.lines.Due("accept"); due {
 			d.o.Log.Error().Err(err).Int("not_logged", more).Msg("cannot accept a connection; trying again")
 		}
-		pause.Sleep(ctx, delay)
+		pause.Sleep(ctx, backoff.Delay(firstAcceptDelay, maxAcceptDelay, failures))
 	}
 }
 
-// arrive reads the PROXY header of a connection that begin has counted, and admits it. It returns nil if
-// the connection is refused.
+// arrive reads the PROXY header of a connection that addArrival has counted, and admits it. It returns
+// nil if the connection is refused.
 func (d *Door) arrive(nc net.Conn, l *Listener, o *stream.Options) Client {
 	stop := context.AfterFunc(d.closing, func() { nc.Close() })
 	conn, err := stream.Accept(nc, o)
 	stop()
-	c, yielded, err := d.admit(conn, l, err)
-	for _, y := range yielded {
-		y.leave()
+	if err != nil {
+		d.refuseArrival()
+		d.refuse(nc, l, err)
+		return nil
 	}
-	if err == nil {
-		return c
+	c, yielded, err := d.admit(conn, l)
+	sendAway(yielded, tooManyConnections)
+	if err != nil {
+		d.refuse(conn, l, err)
+		return nil
 	}
+	return c
+}
+
+// refuse logs why a connection is not admitted, tells the client if possible, and closes it.
+func (d *Door) refuse(nc net.Conn, l *Listener, err error) {
+	defer nc.Close()
 	remote := AddressOf(nc)
-	if conn != nil {
-		remote = AddressOf(conn)
-	}
 	if due, more := d.lines.Due(remote.String()); due {
-		d.o.Log.Warn().Str("protocol", l.Protocol).Stringer("remote", remote).AnErr("reason", err).Str("keys", d.o.Keys).Int("not_logged", more).
-			Msg("connection refused")
+		d.o.Log.Warn().Str("protocol", l.Protocol).Stringer("remote", remote).AnErr("reason", err).
+			Str("keys", d.o.Keys).Int("not_logged", more).Msg("connection refused")
 	}
-	if why, ok := errors.AsType[Reason](err); ok && !l.ImplicitTLS && LastWords(l.Protocol, why) != "" {
-		io.WriteString(conn, LastWords(l.Protocol, why))
+	why, ok := errors.AsType[Reason](err)
+	if !ok || l.ImplicitTLS {
+		return
 	}
-	nc.Close()
-	return nil
+	if words := LastWords(l.Protocol, why); words != "" {
+		io.WriteString(nc, words)
+	}
 }
 
 // AddressOf returns the IP address of the other end of c, or the zero Addr for a Unix socket.

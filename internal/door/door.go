@@ -1,6 +1,7 @@
 // Package door lets the clients of all protocols in and out. It accepts connections, reads PROXY
-// headers, enforces the limits for connections, addresses, users and open files, and ends connections
-// for a drain and at shutdown. Each server has a Door, and the Doors of a node form a Set.
+// headers, enforces the limits for connections, addresses, users, open files and input before the
+// login, and ends connections for a drain and at shutdown. Each server has a Door, and the Doors of a
+// node form a Set.
 package door
 
 import (
@@ -119,10 +120,10 @@ type Door struct {
 
 	// set.mu guards the following fields.
 
-	// clients has each client's element in anonymous or loggingIn; nil if it is in neither.
-	clients   map[Client]*list.Element
-	anonymous list.List           // of clients without a login; the first one yields next
-	loggingIn list.List           // of clients whose credentials are being checked
+	// clients has all admitted clients. The value is nil unless the client can yield.
+	clients   map[Client]*stranger
+	anonymous list.List           // of *stranger; the first one yields next
+	loggingIn list.List           // of *stranger whose credentials are being checked
 	yielding  map[Client]struct{} // the part of clients that has yielded, and counts for no total any more
 	draining  bool
 	stats     Stats
@@ -141,7 +142,7 @@ func New(set *Set, o Options) *Door {
 	if set == nil {
 		set = new(Set)
 	}
-	d := &Door{o: o, set: set, clients: map[Client]*list.Element{}, yielding: map[Client]struct{}{}}
+	d := &Door{o: o, set: set, clients: map[Client]*stranger{}, yielding: map[Client]struct{}{}}
 	d.closing, d.beginClose = context.WithCancel(context.Background())
 	d.SetLimits(o.Limits)
 	set.add(d)
@@ -169,8 +170,9 @@ func Clients[C Client](d *Door, match func(C) bool) (list []C) {
 	d.set.mu.Lock()
 	defer d.set.mu.Unlock()
 	for c := range d.clients {
-		if c := c.(C); match(c) {
-			list = append(list, c)
+		typed := c.(C)
+		if match(typed) {
+			list = append(list, typed)
 		}
 	}
 	return list
@@ -200,13 +202,14 @@ func (d *Door) Shutdown(ctx context.Context) error {
 	for _, c := range clients {
 		c.Leave(Shutdown)
 	}
-	cutOff := context.AfterFunc(ctx, func() {
+	stopCutOff := context.AfterFunc(ctx, func() {
 		for _, c := range clients {
 			c.Close()
 		}
 	})
 	d.open.Wait()
-	if !cutOff() {
+	inTime := stopCutOff()
+	if !inTime {
 		return ctx.Err()
 	}
 	return nil

@@ -1,6 +1,7 @@
 package door
 
 import (
+	"crypto/tls"
 	"net"
 	"net/http"
 	"net/netip"
@@ -15,7 +16,8 @@ func HTTP(ln net.Listener, protocol string, o Options) net.Listener {
 
 // TrackHTTP is the ConnState of an http.Server behind a public Door. It lets idle connections yield first.
 func TrackHTTP(nc net.Conn, state http.ConnState) {
-	if c := nc.(*httpConn); state == http.StateActive || state == http.StateIdle {
+	c := nc.(*httpConn)
+	if state == http.StateActive || state == http.StateIdle {
 		c.door.SetLoggingIn(c, state == http.StateActive)
 	}
 }
@@ -32,13 +34,19 @@ func (l *httpListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		l.door.begin(1)
-		c := l.door.arrive(nc, &Listener{Protocol: l.protocol, Open: func(*stream.Conn) Client { return &httpConn{nc, l.door} }}, new(stream.Options))
-		l.door.open.Done()
+		c := l.admit(nc)
 		if c != nil {
-			return c.(net.Conn), nil
+			return c.(*httpConn), nil
 		}
 	}
+}
+
+// admit returns nil if the connection is refused. It does not wait, since there is no PROXY header.
+func (l *httpListener) admit(nc net.Conn) Client {
+	l.door.addArrival() // it cannot fail: this Door is never shut down
+	defer l.door.open.Done()
+	open := func(*stream.Conn) Client { return &httpConn{nc, l.door} }
+	return l.door.arrive(nc, &Listener{Protocol: l.protocol, Open: open}, new(stream.Options))
 }
 
 // An httpConn is served by net/http, and never drained.
@@ -50,7 +58,14 @@ type httpConn struct {
 func (c *httpConn) Serve()             {}
 func (c *httpConn) State() State       { return Working }
 func (c *httpConn) Remote() netip.Addr { return AddressOf(c) }
-func (c *httpConn) Leave(Reason)       { go c.Close() } // with TLS, Close may wait for the client
+
+// Leave closes the connection. With TLS this could wait for the client, so it closes the socket first.
+func (c *httpConn) Leave(Reason) {
+	if secure, ok := c.Conn.(*tls.Conn); ok {
+		secure.NetConn().Close()
+	}
+	c.Close()
+}
 
 func (c *httpConn) Close() error {
 	c.door.Exit(c)
