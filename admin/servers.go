@@ -44,7 +44,21 @@ type UpstreamServer struct {
 	Weight   int      `json:"weight,omitempty"`  // its share of users, compared with the other servers of the pool
 	Users    int      `json:"users"`             // logged in now
 	Failing  []string `json:"failing,omitempty"` // nodes that cannot reach it
+	// Problems are the other findings of the nodes: services that are full or fail.
+	Problems []ServerProblem `json:"problems,omitempty"`
 }
+
+// A ServerProblem is a service of a server that does not work for a node.
+type ServerProblem struct {
+	Node string `json:"node"`
+	// Service is imap, imap commands, lmtp, pop3, managesieve or submission.
+	Service string `json:"service"`
+	State   string `json:"state"` // ServerFull, failing or unreachable
+	Error   string `json:"error"` // the last failure
+}
+
+// ServerFull is the state of a service that serves its sessions, but accepts no new ones.
+const ServerFull = "full"
 
 // A UserServer is the server of one user.
 type UserServer struct {

@@ -24,6 +24,17 @@ type Route struct {
 	Lost   <-chan struct{}
 	Failed func()
 	Done   func()
+
+	// These hooks show how the server behaves. They are not called if this node has ended the
+	// connection. Recipients with the same Address share one connection: only the route of the first
+	// gets Greeted, and only one Result reports that the connection broke.
+
+	// Greeted gets the result of connecting and of LHLO.
+	Greeted func(error)
+	// Began is called when the recipient has a connection to the server.
+	Began func()
+	// Result gets nil for a delivery, an *smtp.SMTPError for a refusal, or the connection's error.
+	Result func(error)
 }
 
 func (r *Route) dial(ctx context.Context) (nc net.Conn, host string, err error) {
@@ -73,11 +84,15 @@ func (h hops) add(ctx context.Context, s *Server, t trace, r recipient) error {
 			next.end(err)
 		}
 	}
+	if next.ctx.Err() == nil && r.route.Began != nil {
+		r.route.Began()
+	}
 	to := r.forwarded()
 	if next.ctx.Err() == nil && slices.Contains(next.to, to) {
 		return nil
 	}
 	if _, err := next.do(2, "RCPT TO:<"+to+">"); err != nil {
+		next.report(r.route, err)
 		return next.forSender(err)
 	}
 	next.to = append(next.to, to)
@@ -99,7 +114,10 @@ func (h hops) deliver(s *Server, m mail, recipients []recipient) map[string]erro
 				if to.route == nil || to.route.Address != address {
 					continue
 				}
-				if out[to.address] = errs[to.forwarded()]; out[to.address] == nil {
+				err := errs[to.forwarded()]
+				out[to.address] = err
+				next.report(to.route, err)
+				if err == nil {
 					s.o.Log.Info().Str("id", m.trace.id).Str("to", to.address).Str("server", address).Int64("size", m.spool.Size()).Str("from", m.trace.from).
 						Str("message_id", m.sentAs.messageID).Str("queue_id", m.sentAs.queueID).Msg("mail passed on")
 				}

@@ -31,6 +31,9 @@ type hop struct {
 	holding sync.WaitGroup // routes that are not done
 	to      []string       // recipients that the server has accepted, in the form in which it got them
 
+	// reportEnd is set from the greeting until a Route.Result has got the end of the connection.
+	reportEnd bool
+
 	conn  net.Conn
 	limit io.LimitedReader // of conn, for one reply
 	in    *textproto.Reader
@@ -43,7 +46,7 @@ const maxReply = 64 << 10
 const viaWord = " via="
 
 var (
-	errLost       = errors.New("the user must leave this server")
+	errLost       = errors.New("the node must not use this server any more")
 	errLoop error = reply(451, 4, 4, 6, "routing loop: the user's LMTP server passes the mail back to this node")
 )
 
@@ -60,7 +63,7 @@ func (h *hop) keep(r *Route) {
 	h.holding.Go(func() {
 		select {
 		case <-r.Lost:
-			h.end(errLost)
+			h.end(r.lostReason())
 		case <-h.ctx.Done():
 		}
 		if r.Done != nil {
@@ -69,8 +72,26 @@ func (h *hop) keep(r *Route) {
 	})
 }
 
+// lostReason returns errLost, with the reason if the route knows it.
+func (r *Route) lostReason() error {
+	if r.Held == nil {
+		return errLost
+	}
+	if err := r.Held(); err != nil {
+		return fmt.Errorf("%w: %w", errLost, err)
+	}
+	return errLost
+}
+
 // held returns an error unless the hop may write for all of its recipients.
 func (h *hop) held() error {
+	if err := h.routesHeld(); err != nil {
+		return err
+	}
+	return context.Cause(h.ctx)
+}
+
+func (h *hop) routesHeld() error {
 	for _, r := range h.routes {
 		if r.Held != nil {
 			if err := r.Held(); err != nil {
@@ -78,7 +99,7 @@ func (h *hop) held() error {
 			}
 		}
 	}
-	return context.Cause(h.ctx)
+	return nil
 }
 
 // begin connects to the server of r, and begins the transaction of t there.
@@ -87,13 +108,17 @@ func (h *hop) begin(s *Server, r *Route, t trace) error {
 		return errLoop
 	}
 	extensions, err := h.greet(s, r, t)
+	if r.Greeted != nil && !h.endedHere() {
+		r.Greeted(err)
+	}
 	if err != nil {
-		if r.Failed != nil && !errors.Is(err, errLost) && !errors.Is(err, context.Canceled) {
+		if r.Failed != nil && !h.endedHere() {
 			r.Failed()
 		}
 		// The server refuses this node, not the mail. So even 5xx must not reach the sender.
 		return errors.New(err.Error())
 	}
+	h.reportEnd = true
 	command := "MAIL FROM:<" + path(t.from) + ">"
 	if extensions["8BITMIME"] {
 		command += " BODY=8BITMIME"
@@ -104,6 +129,27 @@ func (h *hop) begin(s *Server, r *Route, t trace) error {
 	}
 	_, err = h.do(2, command)
 	return err
+}
+
+// endedHere reports whether the hop has ended because the sender is gone or a route is lost.
+func (h *hop) endedHere() bool {
+	cause := context.Cause(h.ctx)
+	return errors.Is(cause, errLost) || errors.Is(cause, context.Canceled) || h.routesHeld() != nil
+}
+
+// report passes the result for a recipient to its route.
+func (h *hop) report(r *Route, err error) {
+	if r.Result == nil {
+		return
+	}
+	_, refused := errors.AsType[*smtp.SMTPError](err)
+	if err != nil && (!refused || errors.Is(err, errLoop)) {
+		if !h.reportEnd || h.endedHere() {
+			return
+		}
+		h.reportEnd = false
+	}
+	r.Result(err)
 }
 
 // greet connects, begins TLS if r and the server have it, and returns the server's extensions.

@@ -177,4 +177,5 @@ type UpstreamStats struct {
 type UpstreamServer struct {
 	Upstream string
 	UpstreamStats
+	Full bool // the server serves its sessions, but accepts no new ones
 }

@@ -32,7 +32,8 @@ func collectUpstreams(e emitter, list []mailstore.UpstreamStats) {
 func collectServers(e emitter, list []mailstore.UpstreamServer) {
 	for _, s := range list {
 		of := []string{"upstream", s.Upstream, "server", s.Name}
-		e.is("server_up", "0 if the last attempt to connect to this server of an upstream has failed, otherwise 1.", !s.Down, of...)
+		e.is("server_up", "0 if the last attempt to connect to this server of an upstream has failed, or one of its services fails, otherwise 1.", !s.Down, of...)
+		e.is("server_full", "1 if the server serves its sessions, but accepts no new ones.", s.Full, of...)
 		e.gauge("server_users", "Users whom this node has connected to the server.", float64(s.Users), of...)
 		e.gauge("server_connections", "Open connections to the server.", float64(s.Working+s.Idle+s.Watching), of...)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -44,59 +45,114 @@ func (a *app) upstreamList() *cobra.Command {
 func orDash(list []string) string { return cmp.Or(strings.Join(list, " "), "-") }
 
 func showServers(out io.Writer, s admin.Servers) error {
-	return writeTable(out, s.Servers, "SERVER\tSTATE\tWEIGHT\tUSERS\tUNREACHABLE FROM", func(u admin.UpstreamServer) []any {
+	const header = "SERVER\tSTATE\tWEIGHT\tUSERS\tUNREACHABLE FROM\tPROBLEMS"
+	return writeTable(out, s.Servers, header, func(u admin.UpstreamServer) []any {
 		weight := "-"
 		if u.Pool {
 			weight = strconv.Itoa(u.Weight)
 		}
-		return []any{u.Upstream + "/" + u.Address, u.State, weight, u.Users, orDash(u.Failing)}
+		return []any{u.Upstream + "/" + u.Address, u.State, weight, u.Users, orDash(u.Failing), summarizeProblems(u)}
 	})
+}
+
+// summarizeProblems names each problem of a server once, however many nodes have it.
+func summarizeProblems(u admin.UpstreamServer) string {
+	var list []string
+	for _, p := range u.Problems {
+		list = append(list, p.Service+" "+p.State)
+	}
+	slices.Sort(list)
+	return cmp.Or(strings.Join(slices.Compact(list), ", "), "-")
 }
 
 func (a *app) upstreamStatus() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Tell whether users can reach their servers",
-		Long: `Tell whether users can reach their servers. The exit code is 1 if a server cannot be reached, an
-upstream has no server in use, too few voters answer, a voter has never been in the cluster, or
-settings for pools differ between nodes.`,
+		Long: `Tell whether users can reach their servers. The exit code is 1 if a server cannot be reached, one
+of its services fails, an upstream has no server in use or only full ones, too few voters answer, a
+voter has never been in the cluster, or settings for pools differ between nodes. A full server beside
+one with room is a warning.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			s, err := do(a, admin.ListServers{})
 			if err != nil {
 				return err
 			}
-			users, faults := 0, []string{}
-			inUse := map[string]bool{} // whether an upstream has a server in use
-			for _, u := range s.Servers {
-				users += u.Users
-				inUse[u.Upstream] = inUse[u.Upstream] || u.State == "up"
-				if len(u.Failing) > 0 && u.State != "down" {
-					faults = append(faults, fmt.Sprintf("%s/%s cannot be reached from %s", u.Upstream, u.Address, strings.Join(u.Failing, " ")))
-				}
-			}
-			for _, name := range slices.Sorted(maps.Keys(inUse)) {
-				if !inUse[name] {
-					faults = append(faults, name+" has no server in use: its users cannot log in")
-				}
-			}
-			fmt.Fprintf(a.stdout, "%s on %s\n", countOf(users, "user"), countOf(len(s.Servers), "server"))
-			if len(s.Voters) > 0 {
-				fmt.Fprintf(a.stdout, "voters: %s; no answer: %s\n", strings.Join(s.Voters, " "), orDash(s.Missing))
-				if len(s.Missing) > 0 && len(s.Voters)-len(s.Missing) == len(s.Voters)/2+1 {
-					fmt.Fprintln(a.stdout, "warning: if one more voter stops, users of a pool cannot log in")
-				}
-				faults = append(faults, voterFaults(s)...)
-			}
-			if len(s.Unanswered) > 0 {
-				fmt.Fprintf(a.stdout, "not counted, because they did not answer: %s\n", strings.Join(s.Unanswered, " "))
-			}
-			if len(faults) > 0 {
-				return fmt.Errorf("%s", strings.Join(faults, "; "))
-			}
-			return nil
+			return showUpstreamStatus(a.stdout, s)
 		},
 	}
+}
+
+// showUpstreamStatus prints the summary and the warnings, and returns the faults as an error.
+func showUpstreamStatus(out io.Writer, s admin.Servers) error {
+	users := 0
+	for _, u := range s.Servers {
+		users += u.Users
+	}
+	fmt.Fprintf(out, "%s on %s\n", countOf(users, "user"), countOf(len(s.Servers), "server"))
+	faults, warnings := serverFaults(s.Servers)
+	faults = append(faults, upstreamFaults(s.Servers)...)
+	if len(s.Voters) > 0 {
+		fmt.Fprintf(out, "voters: %s; no answer: %s\n", strings.Join(s.Voters, " "), orDash(s.Missing))
+		quorum := len(s.Voters)/2 + 1
+		if len(s.Missing) > 0 && len(s.Voters)-len(s.Missing) == quorum {
+			warnings = append(warnings, "if one more voter stops, users of a pool cannot log in")
+		}
+		faults = append(faults, voterFaults(s)...)
+	}
+	for _, warning := range warnings {
+		fmt.Fprintln(out, "warning:", warning)
+	}
+	if len(s.Unanswered) > 0 {
+		fmt.Fprintf(out, "not counted, because they did not answer: %s\n", strings.Join(s.Unanswered, " "))
+	}
+	if len(faults) > 0 {
+		return errors.New(strings.Join(faults, "; "))
+	}
+	return nil
+}
+
+// serverFaults describes the problems of the servers that are not marked as down.
+func serverFaults(servers []admin.UpstreamServer) (faults, warnings []string) {
+	for _, u := range servers {
+		if u.State == "down" {
+			continue
+		}
+		name := u.Upstream + "/" + u.Address
+		if len(u.Failing) > 0 {
+			faults = append(faults, name+" cannot be reached from "+strings.Join(u.Failing, " "))
+		}
+		for _, p := range u.Problems {
+			text := fmt.Sprintf("%s: %s is %s for %s (%s)", name, p.Service, p.State, p.Node, p.Error)
+			if p.State == admin.ServerFull {
+				warnings = append(warnings, text)
+			} else {
+				faults = append(faults, text)
+			}
+		}
+	}
+	return faults, warnings
+}
+
+// upstreamFaults names the upstreams that have no server for a new user.
+func upstreamFaults(servers []admin.UpstreamServer) (faults []string) {
+	inUse := map[string]bool{}   // by upstream
+	hasRoom := map[string]bool{} // by upstream
+	for _, u := range servers {
+		full := slices.ContainsFunc(u.Problems, func(p admin.ServerProblem) bool { return p.State == admin.ServerFull })
+		inUse[u.Upstream] = inUse[u.Upstream] || u.State == "up"
+		hasRoom[u.Upstream] = hasRoom[u.Upstream] || u.State == "up" && !full
+	}
+	for _, name := range slices.Sorted(maps.Keys(inUse)) {
+		switch {
+		case !inUse[name]:
+			faults = append(faults, name+" has no server in use: its users cannot log in")
+		case !hasRoom[name]:
+			faults = append(faults, name+" has only full servers: further users cannot log in")
+		}
+	}
+	return faults
 }
 
 // voterFaults returns the faults of the voters and of their settings.

@@ -36,17 +36,17 @@ type choice struct {
 }
 
 // best returns a user's server by weighted rendezvous hashing. A server gets its share of users by
-// weight, and if it is added or removed, only its own users move. Servers whose last probe has failed
-// come last. The list must not be empty.
-func best(user uint64, list []choice) *server {
+// weight, and if it is added or removed, only its own users move. Servers with a problem come last.
+// The list must not be empty.
+func best(u *user, list []choice) *server {
 	score := func(c choice) float64 {
-		x := user ^ c.hash // mixed as in splitmix64
+		x := u.key ^ c.hash // mixed as in splitmix64
 		x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 		x = (x ^ x>>27) * 0x94d049bb133111eb
 		x ^= x >> 31
 		return -math.Log((float64(x>>11)+0.5)/(1<<53)) / float64(c.weight)
 	}
 	return slices.MinFunc(list, func(a, b choice) int {
-		return cmp.Or(cmp.Compare(a.failures, b.failures), cmp.Compare(score(a), score(b)))
+		return cmp.Or(cmp.Compare(a.conditionFor(u), b.conditionFor(u)), cmp.Compare(score(a), score(b)))
 	}).server
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/ask"
+	"github.com/starling-mail/starling/internal/health"
 	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -38,6 +39,8 @@ type Options struct {
 	Settings
 	Peers     Peers // nil: this node has no cluster, and is the only voter
 	Decisions *Decisions
+	// Health gets the results of the traffic to the servers. Nil: only probes count.
+	Health *health.Monitor
 	// LeaseFile keeps the longest lease that this node's voter has promised. Empty: no file.
 	LeaseFile string
 	// Clock returns the time since any fixed moment. Nil: the system's clock that counts suspensions.
@@ -91,6 +94,9 @@ func New(o Options) (*Director, error) {
 	o.Settings = Settings{}
 	if o.Clock == nil {
 		o.Clock = systemClock
+	}
+	if o.Health == nil {
+		o.Health = new(health.Monitor)
 	}
 	d := &Director{o: o, moveDue: make(chan struct{}, 1), statusDue: make(chan struct{}, 1)}
 	// The connections of this node ended with its last process. Only other nodes may still count on the
@@ -161,7 +167,8 @@ func (d *Director) Configure(s Settings) {
 // updateVoters adopts the configured voters if that is possible now. d.mu is held.
 func (d *Director) updateVoters() {
 	before, used := d.voters.names, d.announced
-	if d.adoptVoters(); used && !slices.Equal(before, d.voters.names) {
+	d.adoptVoters()
+	if used && !slices.Equal(before, d.voters.names) {
 		d.o.Log.Info().Strs("voters", d.voters.names).Msg("the new list of voters is in use")
 		d.view.others = append(d.view.others, quorum{names: before})
 	}

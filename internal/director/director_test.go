@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/ask"
+	"github.com/starling-mail/starling/internal/health"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -68,14 +69,15 @@ func (d *Director) mustHold(t testing.TB, user string) *Hold {
 func TestShares(t *testing.T) {
 	const users = 50_000
 	var servers []choice
+	var monitor health.Monitor
 	for i := range 50 {
 		name := fmt.Sprint("server", i)
-		servers = append(servers, choice{&server{address: name, hash: hashOf(name)}, 100})
+		servers = append(servers, choice{&server{address: name, hash: hashOf(name), health: monitor.Pin("pool", name)}, 100})
 	}
 	servers[0].weight = 300
 	count := map[string]int{}
 	for i := range users {
-		key := hashOf("pool", fmt.Sprint("user", i))
+		key := &user{key: hashOf("pool", fmt.Sprint("user", i))}
 		first := best(key, servers).address
 		count[first]++
 		without := slices.DeleteFunc(slices.Clone(servers), func(c choice) bool { return c.address == "server7" })

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starling-mail/starling/internal/backoff"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -32,11 +33,12 @@ type user struct {
 	wanted   bool          // the node asks for consents, or has them
 	granted  bool          // callers may use the server; implies wanted and a majority in votes
 
-	holds   int            // number of Holds that are not released; at 0 the user is not in core.users
-	leaving bool           // no further Hold is given: leave or lost is closed
-	err     error          // why lost is closed; set once, before that
-	settled chan struct{}  // closed when the user is granted or gone; nil if nobody waits for it
-	members map[*user]bool // of a domain: the users whose field domain is this one
+	holds     int            // number of Holds that are not released; at 0 the user is not in core.users
+	connected bool           // a login or a delivery has reached the server; counted in server.sessions
+	leaving   bool           // no further Hold is given: leave or lost is closed
+	err       error          // why lost is closed; set once, before that
+	settled   chan struct{}  // closed when the user is granted or gone; nil if nobody waits for it
+	members   map[*user]bool // of a domain: the users whose field domain is this one
 }
 
 func (u *user) isDomain() bool { return strings.HasPrefix(u.name, "@") }
@@ -81,7 +83,9 @@ func (h *Hold) Lost() <-chan struct{} { return h.u.lost }
 // Held returns nil while the node may write to the server, and otherwise the reason. It reads the
 // clock, so after a suspension it fails before any timer has closed Lost.
 func (h *Hold) Held() error {
-	if d, now := h.d, h.d.now(); int64(now) >= d.expiry.Load() {
+	d := h.d
+	now := d.now()
+	if int64(now) >= d.expiry.Load() {
 		d.mu.Lock()
 		d.expiry.Store(int64(d.expire(now)))
 		d.mu.Unlock()
@@ -91,6 +95,19 @@ func (h *Hold) Held() error {
 		return h.u.err
 	default:
 		return nil
+	}
+}
+
+// Connected reports that the user has an established session. Such a user stays on a full server,
+// while one who still waits for the server gets another.
+func (h *Hold) Connected() {
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	for u := h.u; u != nil; u = u.domain {
+		if u.holds > 0 && !u.connected {
+			u.connected = true
+			u.server.sessions++
+		}
 	}
 }
 
@@ -104,8 +121,12 @@ func (h *Hold) Release() {
 }
 
 func (d *Director) release(u *user) {
-	if u.holds--; u.holds > 0 {
+	u.holds--
+	if u.holds > 0 {
 		return
+	}
+	if u.connected {
+		u.server.sessions--
 	}
 	delete(d.users, u.key)
 	d.withdraw(u)
@@ -122,6 +143,7 @@ var ErrNoServer = errors.New("no server of the pool is in use")
 var (
 	errNoMajority  = errors.New("too few voters answer this node")
 	errUnreachable = errors.New("the user's server cannot be reached")
+	errFull        = errors.New("the user's server accepts no further connections")
 	errMoved       = errors.New("this mailbox moves to another server")
 	errWaiting     = errors.New("the user's connections to another server have not ended yet")
 	errRegrouped   = errors.New("the user's domain moves to another server")
@@ -168,7 +190,8 @@ func (d *Director) hold(ctx context.Context, pool, name string) (*user, error) {
 	if u.isDomain() {
 		u.members = map[*user]bool{}
 	} else if d.byDomain(pool) {
-		if u.domain, err = d.hold(ctx, pool, DomainOf(name)); err == nil {
+		u.domain, err = d.hold(ctx, pool, DomainOf(name))
+		if err == nil {
 			u.domain.members[u] = true
 		}
 	}
@@ -190,7 +213,8 @@ func (d *Director) wait(ctx context.Context, limit time.Duration, wake <-chan st
 	sleep(ctx, limit, wake)
 	now := d.now()
 	d.mu.Lock()
-	switch d.expire(now); {
+	d.expire(now)
+	switch {
 	case ctx.Err() == nil:
 		return nil
 	case d.suffice(d.live):
@@ -204,8 +228,10 @@ const minWait, maxWait = 10 * time.Millisecond, 500 * time.Millisecond
 
 // acquire asks the voters until a majority consents. d.mu is held, except while acquire waits.
 func (d *Director) acquire(ctx context.Context, u *user) error {
-	for pause, used := minWait, uint64(0); ; {
-		if u.domain != nil && u.domain.leaving || !u.isDomain() && d.byDomain(u.pool) != (u.domain != nil) {
+	var used uint64 // the server that the user is on, according to the last round
+	failures := 0
+	for {
+		if d.regrouped(u) {
 			return errRegrouped
 		}
 		list := d.allowed(u)
@@ -213,17 +239,21 @@ func (d *Director) acquire(ctx context.Context, u *user) error {
 			return ErrNoServer
 		}
 		// If another node has connected the user, its server is the right one.
-		if u.server = find(list, used); u.server == nil {
-			u.server = best(u.key, list)
+		u.server = find(list, used)
+		if u.server == nil {
+			u.server = best(u, list)
 		}
-		err := d.wait(ctx, d.patience(), d.ask(u, askConsent))
-		if list = d.allowed(u); find(list, u.server.hash) != nil && d.grant(u) {
+		err := d.wait(ctx, d.rpcTimeout(), d.ask(u, askConsent))
+		list = d.allowed(u)
+		granted := find(list, u.server.hash) != nil && d.grant(u)
+		if granted {
 			u.settle()
 			return nil
 		}
 		d.withdraw(u)
 		join := u.inUse != used && find(list, u.inUse) != nil
-		switch used = u.inUse; {
+		used = u.inUse
+		switch {
 		case err != nil:
 			return err
 		case join:
@@ -233,11 +263,21 @@ func (d *Director) acquire(ctx context.Context, u *user) error {
 		case used != 0:
 			d.hurry(u)
 		}
-		if err := d.wait(ctx, pause/2+rand.N(pause), nil); err != nil {
+		failures++
+		delay := backoff.Delay(minWait, maxWait, failures)
+		if err := d.wait(ctx, delay/2+rand.N(delay), nil); err != nil {
 			return err
 		}
-		pause = min(2*pause, maxWait)
 	}
+}
+
+// regrouped reports whether u waits with a domain that is leaving, or was grouped by settings that have
+// changed since. d.mu is held.
+func (d *Director) regrouped(u *user) bool {
+	if u.domain != nil {
+		return u.domain.leaving || !d.byDomain(u.pool)
+	}
+	return !u.isDomain() && d.byDomain(u.pool)
 }
 
 // find returns the server with this hash, or nil.
@@ -251,39 +291,50 @@ func find(list []choice, hash uint64) *server {
 // moveUsers lets users leave servers that they may no longer use. Users of a draining server leave
 // one after another.
 func (d *Director) moveUsers(ctx context.Context) {
-	var draining []*user
-	for changed, due := d.o.Decisions.Changed(), true; ; {
-		var next <-chan time.Time
-		if due {
-			changed = d.o.Decisions.Changed()
-			d.mu.Lock()
-			draining = slices.Collect(maps.Values(d.users))
-			d.mu.Unlock()
-			draining = slices.DeleteFunc(draining, func(u *user) bool {
-				d.mu.Lock() // for each user, so that logins go on
-				defer d.mu.Unlock()
-				if d.misplaced(u) && !d.draining(u) {
-					d.evict(u)
-				}
-				return !d.misplaced(u)
-			})
-		}
-		d.mu.Lock()
-		for ; len(draining) > 0 && next == nil; draining = draining[1:] {
-			if u := draining[0]; d.misplaced(u) {
-				d.evict(u)
-				next = time.After(time.Second / time.Duration(d.rate))
-			}
+	for ctx.Err() == nil {
+		changed := d.o.Decisions.Changed()
+		d.drain(ctx, d.evictMisplaced(), changed)
+	}
+}
+
+// evictMisplaced evicts the users who must leave now, and returns those of draining servers.
+func (d *Director) evictMisplaced() (draining []*user) {
+	d.mu.Lock()
+	users := slices.Collect(maps.Values(d.users))
+	d.mu.Unlock()
+	for _, u := range users {
+		d.mu.Lock() // for each user, so that logins go on
+		switch {
+		case !d.misplaced(u):
+		case d.draining(u):
+			draining = append(draining, u)
+		default:
+			d.evict(u)
 		}
 		d.mu.Unlock()
-		due = true
+	}
+	return draining
+}
+
+// drain evicts users at the configured rate. It returns when the users must be looked at again.
+func (d *Director) drain(ctx context.Context, users []*user, changed <-chan struct{}) {
+	for {
+		var next <-chan time.Time // nil when no user is left
+		d.mu.Lock()
+		if i := slices.IndexFunc(users, d.misplaced); i >= 0 {
+			d.evict(users[i])
+			users = users[i+1:]
+			next = time.After(time.Second / time.Duration(d.rate))
+		}
+		d.mu.Unlock()
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
+			return
 		case <-d.moveDue:
+			return
 		case <-next:
-			due = false
 		}
 	}
 }
@@ -295,7 +346,7 @@ func (d *Director) misplaced(u *user) bool {
 
 // draining reports whether u can wait for its turn to leave. d.mu is held.
 func (d *Director) draining(u *user) bool {
-	return !u.server.dead() && d.o.Decisions.Get(State+u.server.id) == Draining
+	return u.server.condition < failing && d.o.Decisions.Get(State+u.server.id) == Draining
 }
 
 // leaveWithin is the time in which clients and deliveries must finish their command.
@@ -330,7 +381,7 @@ func (d *Director) ServerOf(ctx context.Context, pool, name string) (address str
 		name = DomainOf(name)
 	}
 	u := &user{key: hashOf(pool, name), pool: pool, name: name, server: &server{}}
-	if err := d.wait(ctx, d.patience(), d.ask(u, askServer)); err != nil {
+	if err := d.wait(ctx, d.rpcTimeout(), d.ask(u, askServer)); err != nil {
 		return "", false, &mailbox.Error{Kind: mailbox.Unavailable, Op: "find the user's server", Err: err}
 	}
 	if s := d.server(pool, func(s *server) bool { return s.hash == u.inUse }); s != nil {
@@ -340,7 +391,7 @@ func (d *Director) ServerOf(ctx context.Context, pool, name string) (address str
 	if len(list) == 0 {
 		return "", false, ErrNoServer
 	}
-	return best(u.key, list).address, false, nil
+	return best(u, list).address, false, nil
 }
 
 // Held returns the number of users whom this node has connected to each server (UPSTREAM/ADDRESS).

@@ -22,7 +22,7 @@ func (d *Director) runLink(ctx context.Context, l *link) {
 			d.mu.Unlock()
 			return
 		}
-		x, limit := d.request(now, l), d.patience()
+		x, limit := d.request(now, l), d.rpcTimeout()
 		if l.session != 0 {
 			limit = min(limit, time.Duration(l.until-now))
 		}
@@ -55,9 +55,9 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	}
 }
 
-// patience is how long a node waits for an answer. It can ask again several times within a lease.
+// rpcTimeout is how long a node waits for an answer. It can ask again several times within a lease.
 // d.mu is held.
-func (d *Director) patience() time.Duration { return d.lease / 8 }
+func (d *Director) rpcTimeout() time.Duration { return d.lease / 8 }
 
 // askVoter returns the reply of a node's voter, or nil.
 func (d *Director) askVoter(ctx context.Context, name string, q request, limit time.Duration) *reply {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/ask"
+	"github.com/starling-mail/starling/internal/health"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -76,14 +77,15 @@ func (n *network) node(name string) *Director {
 func (n *network) configure(name string, change func(*Settings)) {
 	s, ok := n.settings[name]
 	if !ok {
-		s = Settings{Lease: lease, Pause: movePause, Rate: 100, Pools: []Pool{{Name: "pool", Servers: testServers, Probe: func(ctx context.Context, address string) error {
+		s = Settings{Lease: lease, Pause: movePause, Rate: 100, Pools: []Pool{{Name: "pool", Servers: testServers, Probe: func(ctx context.Context, _ health.Service, address string) health.Result {
 			n.mu.Lock()
 			cut := n.cut[[2]string{name, address}]
 			n.mu.Unlock()
 			if cut {
 				<-ctx.Done()
+				return health.Result{Outcome: health.Timeout, Err: ctx.Err()}
 			}
-			return ctx.Err()
+			return resultOK
 		}}}}
 	}
 	s.Pools = slices.Clone(s.Pools)

@@ -2,12 +2,8 @@ package director
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/starling-mail/starling/internal/pause"
 )
 
 // A Pool is an upstream with several servers, of which each user has one at a time, or another upstream to
@@ -17,8 +13,7 @@ type Pool struct {
 	Servers []string // addresses; none for other upstreams
 	// ByDomain keeps all users of a domain on one server.
 	ByDomain bool
-	// Probe returns an error if a server does not answer before ctx ends. Nil: all servers answer.
-	Probe func(ctx context.Context, address string) error
+	Probe    Probe // nil: all servers answer
 }
 
 // A pool is a Pool with the state of its servers.
@@ -28,28 +23,6 @@ type pool struct {
 	inUse   []choice // the servers that are neither down nor draining
 	version uint64   // of the decisions from which inUse was made; 0: none
 }
-
-// A server is one server of a pool, as this node sees it. The fields after wake are guarded by
-// Director.mu.
-type server struct {
-	address string
-	id      string // UPSTREAM/ADDRESS
-	hash    uint64 // of id
-	stop    context.CancelFunc
-	wake    chan struct{} // gets a value when a probe is due
-
-	probe    func(context.Context, string) error
-	probed   chan struct{} // closed at the end of the next probe that begins; nil if nobody waits
-	failures int           // of probes in a row; a failed connection of a user before a probe counts too
-	since    instant       // the first of these failures
-	isolated bool          // dead for so long that other nodes would know it, but one of them reaches it
-}
-
-// dead reports whether users must leave the server. After only one failure, it just gets no new ones.
-func (s *server) dead() bool { return s.failures >= 2 }
-
-// probeTimeout is the time in which a server must greet.
-const probeTimeout = 3 * time.Second
 
 // setPools replaces the pools. Servers that stay keep their state. d.mu is held.
 func (d *Director) setPools(pools []Pool) {
@@ -64,16 +37,17 @@ func (d *Director) setPools(pools []Pool) {
 		for _, address := range p.Servers {
 			id := p.Name + "/" + address
 			s := old[id]
-			if delete(old, id); s == nil {
-				ctx, stop := context.WithCancel(d.ctx)
-				s = &server{address: address, id: id, hash: hashOf(id), stop: stop, wake: make(chan struct{}, 1)}
-				d.start(func(context.Context) { d.runProbes(ctx, s) })
+			delete(old, id)
+			if s == nil {
+				s = d.newServer(p.Name, address)
 			}
-			s.probe, p.servers = p.Probe, append(p.servers, s)
+			s.probe = p.Probe
+			p.servers = append(p.servers, s)
 		}
 	}
 	for _, s := range old {
 		s.stop()
+		d.o.Health.Unpin(s.health)
 	}
 }
 
@@ -96,87 +70,6 @@ func (d *Director) server(pool string, match func(*server) bool) *server {
 		}
 	}
 	return nil
-}
-
-// runProbes probes a server five times within a lease, and at least every two seconds.
-func (d *Director) runProbes(ctx context.Context, s *server) {
-	for {
-		d.mu.Lock()
-		probe, probed, reachedByOthers := s.probe, s.probed, false
-		s.probed = nil
-		for _, r := range d.view.reports {
-			reachedByOthers = reachedByOthers || slices.Contains(r.Reachable, s.hash)
-		}
-		d.mu.Unlock()
-		var err error
-		if probe != nil {
-			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-			err = probe(ctx, s.address)
-			cancel()
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		now := d.now()
-		d.mu.Lock()
-		d.recordProbe(now, s, err, probed != nil)
-		s.isolated = s.dead() && reachedByOthers && now > s.since.add(2*probeTimeout)
-		wait := min(d.lease/5, 2*time.Second)
-		if s.failures == 1 {
-			wait /= 8
-		}
-		d.mu.Unlock()
-		if probed != nil {
-			close(probed)
-		}
-		sleep(ctx, wait, s.wake)
-	}
-}
-
-// recordProbe records the result of a probe. d.mu is held.
-func (d *Director) recordProbe(now instant, s *server, err error, suspected bool) {
-	wasDead, wasFailing := s.dead(), s.failures > 0
-	switch {
-	case err == nil:
-		s.failures = 0
-	case wasFailing || suspected:
-		s.failures = 2
-	default:
-		s.failures = 1
-	}
-	if !wasFailing {
-		s.since = now
-	}
-	if wasFailing != (err != nil) {
-		pause.Wake(d.statusDue)
-	}
-	if wasDead == s.dead() {
-		return
-	}
-	pause.Wake(d.moveDue)
-	if err == nil {
-		d.o.Log.Info().Str("server", s.id).Msg("a server of a pool answers again")
-	} else {
-		d.o.Log.Warn().Err(err).Str("server", s.id).Msg("a server of a pool does not answer: its users get another one")
-	}
-}
-
-// Check probes a server to which a connection has failed. When it returns, Hold knows the result,
-// unless ctx has ended.
-func (d *Director) Check(ctx context.Context, pool, address string) {
-	d.mu.Lock()
-	s := d.server(pool, func(s *server) bool { return s.address == address })
-	if s == nil || s.dead() {
-		d.mu.Unlock()
-		return
-	}
-	if s.probed == nil {
-		s.probed = make(chan struct{})
-	}
-	probed := s.probed
-	d.mu.Unlock()
-	pause.Wake(s.wake)
-	sleep(ctx, 2*probeTimeout, probed)
 }
 
 // Usable reports whether a server of a pool is neither marked as down nor known to be dead.
@@ -219,15 +112,30 @@ func (d *Director) allowed(u *user) []choice {
 			}
 		}
 	}
-	// A moved user leaves a dead server for one that answers, unless other nodes reach it: they insist on it.
+	return p.usable(moved)
+}
+
+// usable returns the servers in use that can keep their users. If all fail, the users are better off
+// where they are. moved is the server that an administrator has chosen for the user, or empty.
+func (p *pool) usable(moved string) []choice {
+	tolerated := max(p.bestCondition(), degraded)
+	unusable := func(c choice) bool { return c.condition > tolerated }
+	// Other nodes insist on the chosen server as long as they reach it.
 	i := slices.IndexFunc(p.inUse, func(c choice) bool { return c.id == moved })
-	if i >= 0 && (!p.inUse[i].dead() || p.inUse[i].isolated || !slices.ContainsFunc(p.inUse, func(c choice) bool { return c.failures == 0 })) {
+	if i >= 0 && (!unusable(p.inUse[i]) || p.inUse[i].isolated) {
 		return p.inUse[i : i+1]
 	}
-	if slices.ContainsFunc(p.inUse, choice.dead) {
-		if alive := slices.DeleteFunc(slices.Clone(p.inUse), choice.dead); len(alive) > 0 {
-			return alive
-		}
+	if !slices.ContainsFunc(p.inUse, unusable) {
+		return p.inUse
 	}
-	return p.inUse
+	return slices.DeleteFunc(slices.Clone(p.inUse), unusable)
+}
+
+// bestCondition returns the condition of the best server in use.
+func (p *pool) bestCondition() condition {
+	least := dead
+	for _, c := range p.inUse {
+		least = min(least, c.condition)
+	}
+	return least
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/starling-mail/starling/internal/health"
 )
 
 func allHeld(t *testing.T, when string, holds []*Hold) {
@@ -151,8 +153,8 @@ func TestFirstPool(t *testing.T) {
 	})
 }
 
-// TestDeadServer: a server that no longer answers loses its users within ten seconds, also a user who
-// was moved there. This user returns with the server.
+// TestDeadServer: a server that no longer answers commands loses its users within 11 seconds, also a
+// user who was moved there. This user returns with the server.
 func TestDeadServer(t *testing.T) {
 	inBubble(t, 0, func(t *testing.T, n *network) {
 		nodes := n.startAll("n1", "n2", "n3")
@@ -162,9 +164,11 @@ func TestDeadServer(t *testing.T) {
 		releaseOnDemand(t, nodes[1].mustHold(t, "ada"))
 		n.separate("a", "n1", "n2", "n3")
 		begun := time.Now()
+		nodes[0].healthOf("a").Sent()
+		nodes[1].healthOf("a").Sent()
 		<-first.Lost()
 		h := nodes[0].mustHold(t, "ada")
-		if took := time.Since(begun); h.Address() == "a" || took > 10*time.Second || first.Held() != errUnreachable {
+		if took := time.Since(begun); h.Address() == "a" || took > 11*time.Second || first.Held() != errUnreachable {
 			t.Errorf("on %s after %v, because %v", h.Address(), took, first.Held())
 		}
 		time.Sleep(2 * lease)
@@ -174,6 +178,7 @@ func TestDeadServer(t *testing.T) {
 		n.heal()
 		<-h.Leave()
 		h.Release()
+		time.Sleep(2 * probeTimeout) // until the other nodes know it too
 		if h := nodes[2].mustHold(t, "ada"); h.Address() != "a" {
 			t.Errorf("on %s after the server's return", h.Address())
 		}
@@ -188,7 +193,8 @@ func TestCheck(t *testing.T) {
 			h := d.mustHold(t, "ada")
 			releaseOnDemand(t, h)
 			n.separate("n1", h.Address())
-			d.Check(t.Context(), "pool", h.Address())
+			d.healthOf(h.Address()).Connected(health.IMAP, resultFailed)
+			d.Check(t.Context(), h, health.IMAP)
 			next := d.mustHold(t, "ada")
 			if moved := next.Address() != h.Address(); moved != (left > 0) {
 				t.Errorf("with %d other servers: moved: %t", left, moved)
@@ -205,7 +211,7 @@ func TestIsolated(t *testing.T) {
 		nodes := n.startAll("n1", "n2", "n3")
 		server := nodes[1].mustHold(t, "ada").Address()
 		n.separate("n1", server)
-		time.Sleep(2 * lease)
+		time.Sleep(3 * lease)
 		if got := nodes[0].Health().Isolated; !slices.Equal(got, []string{"pool/" + server}) {
 			t.Errorf("isolated from %q", got)
 		}
@@ -216,7 +222,7 @@ func TestIsolated(t *testing.T) {
 		for i, d := range nodes {
 			n.separate(d.self, testServers[i])
 		}
-		time.Sleep(2 * lease)
+		time.Sleep(4 * lease)
 		for _, d := range nodes {
 			if got := d.Health().Isolated; got != nil {
 				t.Errorf("%s is isolated from %q", d.self, got)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/ask"
+	"github.com/starling-mail/starling/internal/health"
 	"github.com/starling-mail/starling/internal/pause"
 )
 
@@ -17,9 +18,14 @@ import (
 type report struct {
 	Settings  map[string]string `json:"settings,omitempty"`  // by key; none without a pool
 	Ready     bool              `json:"ready,omitempty"`     // the node can connect users
-	Reachable []uint64          `json:"reachable,omitempty"` // servers whose last probe has succeeded
+	Reachable []uint64          `json:"reachable,omitempty"` // servers whose last IMAP connection has succeeded
 	Waiting   []uint64          `json:"waiting,omitempty"`   // users who wait for their release by other nodes
 	Lease     time.Duration     `json:"lease"`
+	// Serving are the servers on which the node has established sessions. Degraded and Failing are
+	// those with this condition, by the node's own traffic.
+	Serving  []uint64 `json:"serving,omitempty"`
+	Degraded []uint64 `json:"degraded,omitempty"`
+	Failing  []uint64 `json:"failing,omitempty"`
 
 	until instant // when the receiver forgets the report
 }
@@ -85,15 +91,29 @@ func (d *Director) shareStatus(ctx context.Context) {
 		r := report{Settings: d.view.settings, Ready: serving && d.suffice(d.live), Lease: d.lease, Waiting: slices.Collect(maps.Keys(d.view.waiting))}
 		clear(d.view.waiting)
 		for s := range d.servers {
-			if s.failures == 0 {
-				r.Reachable = append(r.Reachable, s.hash)
-			}
+			r.describe(s)
 		}
-		patience := d.patience()
+		timeout := d.rpcTimeout()
 		d.mu.Unlock()
-		d.tellAll(ctx, patience, ask.Status, r)
-		sleep(ctx, patience/32, nil) // many waiting users share one report
+		d.tellAll(ctx, timeout, ask.Status, r)
+		sleep(ctx, timeout/32, nil) // many waiting users share one report
 		sleep(ctx, r.Lease/4, d.statusDue)
+	}
+}
+
+// describe adds this node's knowledge of a server to the report.
+func (r *report) describe(s *server) {
+	if s.reachable() {
+		r.Reachable = append(r.Reachable, s.hash)
+	}
+	if s.sessions > 0 && !s.dead() {
+		r.Serving = append(r.Serving, s.hash)
+	}
+	switch s.observed {
+	case degraded:
+		r.Degraded = append(r.Degraded, s.hash)
+	case failing:
+		r.Failing = append(r.Failing, s.hash)
 	}
 }
 
@@ -117,12 +137,16 @@ func (d *Director) receiveStatus(from string, r report) {
 	r.until = d.now().add(r.Lease)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.view.reports[from] = r
+	for s := range d.servers {
+		d.assess(s)
+	}
 	for _, key := range r.Waiting {
-		if u := d.users[key]; u != nil && d.misplaced(u) {
+		u := d.users[key]
+		if u != nil && (d.misplaced(u) || d.hasBetterServer(u, degraded)) {
 			d.evict(u)
 		}
 	}
-	d.view.reports[from] = r
 }
 
 // Health describes the director for operators.
@@ -136,9 +160,12 @@ type Health struct {
 	NoMajority []string
 	// Differences has a sentence for each setting that another node has with another value.
 	Differences []string
-	// Unreachable has the servers (UPSTREAM/ADDRESS) whose last probe has failed. Isolated has those
-	// that are a reason to send clients to another node: it reaches them, and all that this node does.
+	// Unreachable has the servers (UPSTREAM/ADDRESS) whose last IMAP connection has failed, unless
+	// they are full. Isolated has those that are a reason to send clients to another node: it reaches
+	// them, and all that this node does.
 	Unreachable, Isolated []string
+	// Services has the services that are not healthy according to this node's traffic, by server.
+	Services map[string][]health.Status
 }
 
 // Health returns the present state.
@@ -146,12 +173,15 @@ func (d *Director) Health() Health {
 	now := d.now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	for s := range d.servers {
+		d.assess(s)
+	}
 	return d.health(now)
 }
 
 func (d *Director) health(now instant) Health {
 	d.expire(now)
-	h := Health{Voters: map[string]bool{}}
+	h := Health{Voters: map[string]bool{}, Services: map[string][]health.Status{}}
 	for _, name := range d.configured.names {
 		h.Voters[name] = d.links[name].session != 0
 		if _, seen := d.view.seen[name]; !seen && name != d.self {
@@ -166,7 +196,10 @@ func (d *Director) health(now instant) Health {
 	var reachable []uint64
 	var isolated []*server
 	for s := range d.servers {
-		if s.failures == 0 {
+		if len(s.statuses) > 0 {
+			h.Services[s.id] = s.statuses
+		}
+		if s.reachable() {
 			reachable = append(reachable, s.hash)
 			continue
 		}
@@ -209,7 +242,8 @@ func (d *Director) logHealth(now instant) {
 	h, v := d.health(now), &d.view
 	switch {
 	case h.NoMajority == nil:
-		if v.heard = now; v.alone {
+		v.heard = now
+		if v.alone {
 			v.alone = false
 			d.o.Log.Info().Msg("enough voters answer again: users of equal servers can log in")
 		}

@@ -1,8 +1,6 @@
 package node
 
 import (
-	"context"
-	"errors"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -10,8 +8,6 @@ import (
 
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/director"
-	"github.com/starling-mail/starling/internal/proxy"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // openDirector opens the director, which decides on the servers of users if administrators or a pool of
@@ -22,9 +18,10 @@ func (n *Node) openDirector(c *config.Config, peers director.Peers) error {
 		return err
 	}
 	n.director, err = director.New(director.Options{
-		Settings:  directorSettings(c),
+		Settings:  n.directorSettings(c),
 		Peers:     peers,
 		Decisions: decisions,
+		Health: n.proxy.Health(),
 		LeaseFile: filepath.Join(c.Server.DataDir, "voter.lease"),
 		Log:       n.log,
 	})
@@ -32,14 +29,14 @@ func (n *Node) openDirector(c *config.Config, peers director.Peers) error {
 	return err
 }
 
-func directorSettings(c *config.Config) director.Settings {
+func (n *Node) directorSettings(c *config.Config) director.Settings {
 	s := director.Settings{Voters: c.Director.Voters, Lease: c.Director.Lease, Pause: c.Director.Pause, Rate: c.Director.Rate,
 		Shared: map[string]string{"auth.default_domain": c.Auth.DefaultDomain}}
 	for i := range c.Upstreams {
 		u := &c.Upstreams[i]
 		p := director.Pool{Name: u.Name, Servers: u.ServerAddresses(), ByDomain: u.KeepTogether == config.KeepDomain}
 		if len(p.Servers) > 0 {
-			p.Probe = prober(u)
+			p.Probe = n.proxy.Probe(u)
 			key := "upstream " + u.Name + ": "
 			s.Shared[key+"servers"] = strings.Join(slices.Sorted(slices.Values(p.Servers)), " ")
 			s.Shared[key+"keep_together"], s.Shared[key+"master_separator"] = u.KeepTogether, u.MasterSeparator
@@ -51,23 +48,6 @@ func directorSettings(c *config.Config) director.Settings {
 		s.Pools = append(s.Pools, p)
 	}
 	return s
-}
-
-// prober returns a function that connects to a server of a pool, and waits for its greeting.
-func prober(u *config.Upstream) func(context.Context, string) error {
-	dialer, invalid := proxy.Dialer(u)
-	return func(ctx context.Context, address string) error {
-		if invalid != nil {
-			return invalid
-		}
-		c, err := dialer.To(address, dialer.Security).Dial(ctx)
-		if err == nil {
-			c.Close()
-		} else if _, busy := errors.AsType[*conn.StatusError](err); busy {
-			return nil // it has answered, and its present users can stay
-		}
-		return err
-	}
 }
 
 // directorState returns the reason why load balancers should choose another node, or "".

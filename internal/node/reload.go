@@ -40,7 +40,7 @@ func (s *Server) reload() {
 	s.config.Store(&merged)
 	s.events.watches.reload()
 	if s.director != nil {
-		s.director.Configure(directorSettings(&merged))
+		s.director.Configure(s.directorSettings(&merged))
 	}
 	s.setLevel(merged.Server.LogLevel)
 	s.imap.SetSettings(settings(&merged))

@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/director"
+	"github.com/starling-mail/starling/internal/health"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -19,11 +21,24 @@ import (
 // servers implements admin.Director.
 type servers struct{ *Node }
 
-// serverMetrics returns the statistics of each server that a pool or a lookup names. For a pool, the
-// director knows more than the IMAP connections: it probes the servers, and holds users of all protocols.
+// serverMetrics is namedServers for monitoring, where a server is down if any of its services fails.
 func (n *Node) serverMetrics() []mailstore.UpstreamServer {
+	list, statuses := n.namedServers(), n.serviceStatuses()
+	for i := range list {
+		s := &list[i]
+		for _, status := range statuses[s.Upstream+"/"+s.Name] {
+			s.Down = s.Down || status.State >= health.Failing
+			s.Full = s.Full || status.State == health.Full
+		}
+	}
+	return list
+}
+
+// namedServers returns the statistics of each server that a pool or a lookup names. For a pool, the
+// director knows more than the IMAP connections: it probes the servers, and holds users of all protocols.
+func (n *Node) namedServers() []mailstore.UpstreamServer {
 	list := n.upstreams.ServerStats()
-	held, unreachable := n.director.Held(), n.director.Health().Unreachable
+	held, h := n.director.Held(), n.director.Health()
 	c := n.config.Load()
 	for i := range c.Upstreams {
 		u := &c.Upstreams[i]
@@ -33,7 +48,8 @@ func (n *Node) serverMetrics() []mailstore.UpstreamServer {
 				at, list = len(list), append(list, mailstore.UpstreamServer{Upstream: u.Name, UpstreamStats: mailstore.UpstreamStats{Name: address}})
 			}
 			id := u.Name + "/" + address
-			list[at].Users, list[at].Down = held[id], slices.Contains(unreachable, id)
+			list[at].Users = held[id]
+			list[at].Down = slices.Contains(h.Unreachable, id)
 		}
 	}
 	return list
@@ -59,8 +75,49 @@ func (n *Node) serverStats() map[string]admin.UpstreamServer {
 			add(s.Name+"/"+c.Upstreams[i].HostPort(), s)
 		}
 	}
-	for _, s := range n.serverMetrics() {
+	for _, s := range n.namedServers() {
 		add(s.Upstream+"/"+s.Name, s.UpstreamStats)
+	}
+	for name, statuses := range n.serviceStatuses() {
+		one := list[name]
+		one.Problems = serverProblems(statuses, len(one.Failing) > 0)
+		if len(one.Problems) > 0 {
+			list[name] = one
+		}
+	}
+	return list
+}
+
+// sessionEvidence is how long data from a server outside of a pool shows that it has sessions. It is
+// longer than the interval at which idle connections are renewed or polled by default.
+const sessionEvidence = 30 * time.Minute
+
+// serviceStatuses returns the services that are not healthy, by server (UPSTREAM/ADDRESS).
+func (n *Node) serviceStatuses() map[string][]health.Status {
+	statuses := n.director.Health().Services
+	upstreams := n.config.Load().Upstreams
+	for _, s := range n.proxy.Health().Unpinned() {
+		configured := slices.ContainsFunc(upstreams, func(u config.Upstream) bool { return u.Name == s.Upstream() })
+		if configured {
+			hasSessions := time.Since(s.LastHeard()) < sessionEvidence
+			statuses[s.Upstream()+"/"+s.Address()] = s.Statuses(hasSessions)
+		}
+	}
+	return statuses
+}
+
+// serverProblems converts statuses for administrators. If the server is reported as unreachable
+// already, its IMAP service is left out.
+func serverProblems(statuses []health.Status, unreachable bool) (list []admin.ServerProblem) {
+	for _, status := range statuses {
+		if status.State < health.Full || unreachable && status.Service == health.IMAP {
+			continue
+		}
+		list = append(list, admin.ServerProblem{
+			Service: string(status.Service),
+			State:   status.State.String(),
+			Error:   status.Err.Error(),
+		})
 	}
 	return list
 }
@@ -97,8 +154,13 @@ func (s servers) Servers(ctx context.Context) (out admin.Servers, err error) {
 				others[name] = one
 			}
 			one.Users += here.Users
+			node := cmp.Or(node, "this node")
 			if len(here.Failing) > 0 {
-				one.Failing = append(one.Failing, cmp.Or(node, "this node"))
+				one.Failing = append(one.Failing, node)
+			}
+			for _, problem := range here.Problems {
+				problem.Node = node
+				one.Problems = append(one.Problems, problem)
 			}
 		}
 	})

@@ -48,7 +48,7 @@ func (n *Node) openUpstreams(c *config.Config, peers watch.Peers) error {
 	}
 	n.upstreams = upstream.Open(o)
 	n.proxy.Attach(n.upstreams, n.director)
-	n.director.Configure(directorSettings(c))
+	n.director.Configure(n.directorSettings(c))
 	store := routed.New(n.local, n.upstreams)
 	store.SetRecorder(events)
 	n.store = store
@@ -129,7 +129,7 @@ func (n *Node) reloadUpstreams(c *config.Config) error {
 	old := n.config.Swap(c)
 	n.upstreams.SetServers(o.Servers)
 	n.endRelayed(func(s *relay.Session) bool { return proxy.Changed(old, c, s.User) })
-	n.director.Configure(directorSettings(c))
+	n.director.Configure(n.directorSettings(c))
 	n.logUpstreams(c)
 	return nil
 }

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -11,6 +10,7 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/auth/source"
@@ -46,14 +46,19 @@ var errNoService = errors.New("this service is not configured for the user (docs
 // serviceOf returns the service of an upstream for a protocol.
 func serviceOf(u *config.Upstream, protocol string) (s service, err error) {
 	s = service{upstream: u, lmtp: protocol == protocolLMTP}
-	address := u.LMTP
-	if name, relayed := configNames[protocol]; relayed {
+	var address string
+	name, relayed := configNames[protocol]
+	switch {
+	case relayed:
 		address = u.Service(name)
-	} else if !s.lmtp {
-		return s, nil
+	case s.lmtp:
+		address = u.LMTP
+	default:
+		return s, nil // IMAP
 	}
 	address, s.startTLS = strings.CutPrefix(address, config.StartTLSPrefix)
-	if s.host, s.port, err = net.SplitHostPort(address); err != nil {
+	s.host, s.port, err = net.SplitHostPort(address)
+	if err != nil {
 		return s, errNoService
 	}
 	return s, nil
@@ -72,30 +77,18 @@ func (s service) at(found source.Location) (Server, error) {
 	if s.host != "" {
 		found = source.Location{Place: auth.Place{Host: s.host}}
 	}
-	at := *u // for the default ports, which depend on tls
-	at.TLS, at.Servers = cmp.Or(found.TLS, u.TLS), nil
-	if found.Host != "" {
-		at.Address = strings.Trim(found.Host, "[]")
-	} else if u.Address == "" {
-		return Server{}, fmt.Errorf("source %s: it names no server for this user, and the upstream has no address", u.Lookup)
+	server, err := imapServer(u, found)
+	if err != nil {
+		return Server{}, err
 	}
-	server := Server{Address: at.HostPort(), Security: security(&at), AnyCertificate: found.AnyCertificate}
 	if s.host == "" {
 		server.CertificateName = u.ServerName
 	}
-	port := s.port
-	if found.Port != "" && (port == "" || found.PortForProtocol) {
-		port = found.Port
-	}
-	if port != "" {
+	if port := s.portAt(found); port != "" {
 		server.Address = withPort(server.Address, port)
 	}
-	if s.port != "" { // TLS from the first byte for IMAP says nothing about the other ports
-		if config.BeginsWithTLS(server.Address) && !s.startTLS || found.PortForProtocol && found.TLS == config.UpstreamImplicit {
-			server.Security = conn.TLS
-		} else if s.startTLS || server.Security == conn.TLS {
-			server.Security = conn.StartTLS
-		}
+	if s.port != "" {
+		server.Security = s.securityAt(server, found)
 	}
 	if server.Security == conn.Plain && !s.lmtp && !u.Plaintext && !loopback(server.Address) {
 		return server, fmt.Errorf("passwords would be sent to %s in clear text; this needs plaintext = true in the upstream", server.Address)
@@ -104,6 +97,45 @@ func (s service) at(found source.Location) (Server, error) {
 		return server, fmt.Errorf("host %q and port %q are no address", found.Host, found.Port)
 	}
 	return server, nil
+}
+
+// imapServer returns the IMAP service on the host that a lookup has found, at its default port.
+func imapServer(u *config.Upstream, found source.Location) (Server, error) {
+	if found.Host == "" && u.Address == "" {
+		return Server{}, fmt.Errorf("source %s: it names no server for this user, and the upstream has no address", u.Lookup)
+	}
+	single := *u // an upstream knows its default port, which depends on tls
+	single.Servers = nil
+	single.TLS = cmp.Or(found.TLS, u.TLS)
+	if found.Host != "" {
+		single.Address = strings.Trim(found.Host, "[]")
+	}
+	return Server{Address: single.HostPort(), Security: security(&single), AnyCertificate: found.AnyCertificate}, nil
+}
+
+// portAt returns the port of the service, or "" for the default port of IMAP. The port of a lookup is
+// that of IMAP, unless the lookup answers for each protocol.
+func (s service) portAt(found source.Location) string {
+	if found.Port != "" && (s.port == "" || found.PortForProtocol) {
+		return found.Port
+	}
+	return s.port
+}
+
+// securityAt returns the protection of a service other than IMAP. server has the address of the
+// service, and the protection of IMAP. TLS from the first byte there says nothing about other ports.
+func (s service) securityAt(server Server, found source.Location) conn.Security {
+	switch {
+	case found.PortForProtocol && found.TLS == config.UpstreamImplicit:
+		return conn.TLS
+	case s.startTLS:
+		return conn.StartTLS
+	case config.BeginsWithTLS(server.Address):
+		return conn.TLS
+	case server.Security == conn.Plain:
+		return conn.Plain
+	}
+	return conn.StartTLS
 }
 
 // localServer returns the service of a protocol for local users.
@@ -136,7 +168,8 @@ func withPort(addresses, port string) string {
 func loopback(addresses string) bool {
 	for a := range strings.FieldsSeq(addresses) {
 		host, _, _ := net.SplitHostPort(a)
-		if ip, err := netip.ParseAddr(host); host != "localhost" && (err != nil || !ip.IsLoopback()) {
+		ip, _ := netip.ParseAddr(host) // for a name it is the zero Addr, which is no loopback address
+		if host != "localhost" && !ip.IsLoopback() {
 			return false
 		}
 	}
@@ -159,25 +192,67 @@ func (p *Proxy) tlsConfig(s Server, caFile string) (*tls.Config, error) {
 	if s.Security == conn.Plain {
 		return nil, nil
 	}
-	roots, ok := p.roots.Load(caFile)
-	if !ok {
-		current, err := cafile.Watch(caFile)
-		if err != nil {
-			return nil, err
-		}
-		roots, _ = p.roots.LoadOrStore(caFile, current)
+	roots, err := p.shared.rootsOf(caFile)
+	if err != nil {
+		return nil, err
 	}
-	return &tls.Config{RootCAs: roots.(func() *x509.CertPool)(), ServerName: s.CertificateName, InsecureSkipVerify: s.AnyCertificate}, nil
+	return &tls.Config{RootCAs: roots(), ServerName: s.CertificateName, InsecureSkipVerify: s.AnyCertificate}, nil
 }
 
 // dial returns the function that connects to the first of the addresses that answers.
-func (p *Proxy) dial(addresses string, timeouts conn.Timeouts) func(context.Context) (net.Conn, string, error) {
+func (p *Proxy) dial(addresses string, timeouts conn.Timeouts) dialFunc {
 	d := &conn.Dialer{Addr: addresses, Timeouts: timeouts, Check: notOwn(p.o.Config())}
 	if strings.Contains(addresses, " ") { // only the configuration has such lists, so there are few
-		known, _ := p.dialers.LoadOrStore(fmt.Sprint(addresses, timeouts), d)
-		d = known.(*conn.Dialer)
+		d = p.shared.dialerLike(d)
 	}
 	return d.DialTCP
+}
+
+// dialState is shared by the connections to services other than IMAP. The zero value is empty.
+type dialState struct {
+	mu      sync.Mutex
+	roots   map[string]func() *x509.CertPool // by ca_file: the result of cafile.Watch
+	dialers map[dialerKey]*conn.Dialer       // they remember the dead addresses of their list
+}
+
+type dialerKey struct {
+	addresses string
+	timeouts  conn.Timeouts
+}
+
+// rootsOf returns a function for the current CAs in a file.
+func (s *dialState) rootsOf(caFile string) (func() *x509.CertPool, error) {
+	s.mu.Lock()
+	roots := s.roots[caFile]
+	s.mu.Unlock()
+	if roots != nil {
+		return roots, nil
+	}
+	roots, err := cafile.Watch(caFile)
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.roots == nil {
+		s.roots = map[string]func() *x509.CertPool{}
+	}
+	s.roots[caFile] = roots
+	return roots, nil
+}
+
+// dialerLike returns the first Dialer that had the addresses and the timeouts of d.
+func (s *dialState) dialerLike(d *conn.Dialer) *conn.Dialer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.dialers == nil {
+		s.dialers = map[dialerKey]*conn.Dialer{}
+	}
+	key := dialerKey{d.Addr, d.Timeouts}
+	if s.dialers[key] == nil {
+		s.dialers[key] = d
+	}
+	return s.dialers[key]
 }
 
 // notOwn returns a function that refuses connections to the node's own listeners. A lookup may name the
@@ -186,17 +261,34 @@ func notOwn(c *config.Config) func(net.Conn) error {
 	return func(nc net.Conn) error {
 		local, _ := nc.LocalAddr().(*net.TCPAddr)
 		remote, _ := nc.RemoteAddr().(*net.TCPAddr)
-		if local == nil || remote == nil || !local.IP.Equal(remote.IP) && !remote.IP.IsLoopback() {
+		if local == nil || remote == nil {
+			return nil
+		}
+		sameMachine := local.IP.Equal(remote.IP) || remote.IP.IsLoopback()
+		if !sameMachine {
 			return nil
 		}
 		for i := range c.Listen {
-			host, port, err := net.SplitHostPort(c.Listen[i].Address)
-			ip, notIP := netip.ParseAddr(host)
-			here := host == "" || host == "localhost" && local.IP.Equal(remote.IP) || notIP == nil && (ip.IsUnspecified() || remote.IP.Equal(ip.AsSlice()))
-			if err == nil && here && port == strconv.Itoa(remote.Port) {
+			if accepts(c.Listen[i].Address, local, remote) {
 				return fmt.Errorf("%s is this node itself", remote)
 			}
 		}
 		return nil
 	}
+}
+
+// accepts reports whether a listener with this address gets a connection within the machine.
+func accepts(listener string, from, to *net.TCPAddr) bool {
+	host, port, err := net.SplitHostPort(listener)
+	if err != nil || port != strconv.Itoa(to.Port) {
+		return false
+	}
+	switch host {
+	case "":
+		return true
+	case "localhost":
+		return from.IP.Equal(to.IP)
+	}
+	ip, err := netip.ParseAddr(host)
+	return err == nil && (ip.IsUnspecified() || to.IP.Equal(ip.AsSlice()))
 }

@@ -29,8 +29,8 @@ func (p *Proxy) Deliver(ctx context.Context, name string) (*lmtp.Route, error) {
 	}
 	if h := r.hold; h != nil {
 		route.Lost, route.Held = h.Lost(), h.Held
-		route.Failed = func() { p.director.Check(ctx, u.Name, h.Address()) }
 	}
+	p.observeDelivery(ctx, r, route)
 	if route.TLS, err = p.tlsConfig(r.Server, u.CAFile); err != nil {
 		r.Release()
 		return nil, unavailable(err)

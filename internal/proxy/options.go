@@ -56,6 +56,7 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 			continue
 		}
 		dialer.Check = notOwn(c)
+		dialer.Observe = p.observeIMAP(u)
 		o := upstream.ServerOptions{
 			ManyServers: manyServers(u),
 			Name:        u.Name,

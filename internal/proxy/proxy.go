@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/director"
+	"github.com/starling-mail/starling/internal/health"
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
@@ -23,7 +23,7 @@ type Options struct {
 // A Director chooses the servers of pools; see [director.Director].
 type Director interface {
 	Hold(ctx context.Context, pool, account string) (*director.Hold, error)
-	Check(ctx context.Context, pool, address string)
+	Check(ctx context.Context, h *director.Hold, service health.Service)
 	Usable(pool, address string) bool
 	MovedTo(account string) (upstream string)
 }
@@ -34,9 +34,9 @@ type Proxy struct {
 	store    *upstream.Store // nil until Attach
 	director Director        // nil until Attach
 
-	roots   sync.Map // by ca_file: the result of cafile.Watch
-	dialers sync.Map // by list of addresses: the *conn.Dialer that remembers the dead ones
-	named   namedServers
+	shared dialState
+	named  namedServers
+	health health.Monitor
 }
 
 // New returns a Proxy. Until Attach it only answers questions, and its routes into pools have no server.

@@ -64,12 +64,14 @@ func (p *Proxy) Route(ctx context.Context, l Login) (*Route, error) {
 		}
 		ctx, cancel := context.WithTimeoutCause(ctx, r.Upstream.LoginTimeout, errors.New("no answer in time"))
 		defer cancel()
-		if r.hold, err = p.director.Hold(ctx, r.Upstream.Name, r.PoolKey); err != nil {
+		r.hold, err = p.director.Hold(ctx, r.Upstream.Name, r.PoolKey)
+		if err != nil {
 			return nil, unavailable(err)
 		}
 		found = poolServer(r.hold.Address())
 	}
-	if r.Server, err = s.at(found); err != nil {
+	r.Server, err = s.at(found)
+	if err != nil {
 		r.Release()
 		return nil, unavailable(err)
 	}
@@ -84,12 +86,22 @@ func (r *Route) Release() {
 	}
 }
 
+// connected reports that the user has an established session on the route.
+func (r *Route) connected() {
+	if r.hold != nil {
+		r.hold.Connected()
+	}
+}
+
+// maxRoutes limits the routes of one login. A user rarely has to leave more than one server during it.
+const maxRoutes = 8
+
 // follow finds the route of a login, and calls connect with it. connect takes over the duty to release
 // the route. If the login fails and the user may have another server by now, follow tries that one.
 func (p *Proxy) follow(ctx context.Context, l Login, connect func(*Route) error) (*Route, error) {
-	var failed *Route
+	var failed *Route // nil until the login has failed
 	var failure error
-	for range 8 {
+	for range maxRoutes {
 		r, err := p.Route(ctx, l)
 		if isRefusal(err) {
 			p.reportRefusal(ctx, l)
@@ -97,29 +109,45 @@ func (p *Proxy) follow(ctx context.Context, l Login, connect func(*Route) error)
 		if err != nil {
 			return nil, err
 		}
-		if failed != nil && r.Server == failed.Server && r.LoginName == failed.LoginName && r.Verified == failed.Verified {
+		if failed != nil && r.sameLogin(failed) {
 			r.Release()
 			return nil, failure
 		}
 		err = connect(r)
-		unreachable := mailbox.KindOf(err) == mailbox.Unavailable
-		switch {
-		case err == nil:
+		if err == nil {
+			r.connected()
 			p.named.add(r, l.Protocol)
 			return r, nil
-		case errors.Is(err, upstream.ErrMoved): // the user's other clients had to leave a server first
+		}
+		if errors.Is(err, upstream.ErrMoved) { // the user's other clients had to leave a server first
 			continue
-		case failed != nil:
-			return nil, err
-		case unreachable && r.hold != nil:
-			p.director.Check(ctx, r.Upstream.Name, r.hold.Address())
-		case !r.found.Remembered || !unreachable && !errors.Is(err, auth.ErrCredentials):
+		}
+		if failed != nil || !r.mayBeOutdated(err) {
 			return nil, err
 		}
-		l.fresh, failed, failure = true, r, err
+		if r.hold != nil && isUnavailable(err) {
+			p.director.Check(ctx, r.hold, healthServices[l.Protocol])
+		}
+		failed, failure = r, err
+		l.fresh = true
 	}
 	return nil, unavailable(errors.New("the user gets another server again and again"))
 }
+
+// sameLogin reports whether a login would have the same result on both routes.
+func (r *Route) sameLogin(other *Route) bool {
+	return r.Server == other.Server && r.LoginName == other.LoginName && r.Verified == other.Verified
+}
+
+// mayBeOutdated reports whether the pool or the lookup may give another route after a login has failed.
+func (r *Route) mayBeOutdated(err error) bool {
+	if isUnavailable(err) {
+		return r.hold != nil || r.found.Remembered
+	}
+	return r.found.Remembered && errors.Is(err, auth.ErrCredentials)
+}
+
+func isUnavailable(err error) bool { return mailbox.KindOf(err) == mailbox.Unavailable }
 
 func unavailable(err error) error {
 	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "find the user's server", Err: err}

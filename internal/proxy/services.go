@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/auth/source"
@@ -27,37 +26,41 @@ func Protocol(s relay.Service) string {
 	return ""
 }
 
+// A relayConnect logs in to the server of a relayed service; see relay.Options.Login.
+type relayConnect = func(context.Context, *relay.Target) error
+
 // Relay does the work of relay.Options.Login for the protocol in c. The server of this protocol
 // verifies the password of an upstream's user, so the user needs no right to use IMAP.
-func (p *Proxy) Relay(ctx context.Context, a *auth.Authenticator, remote netip.Addr, c auth.Credentials, connect func(context.Context, *relay.Target) error) (*relay.Target, error) {
-	var t *relay.Target
-	u, err := a.LoginThrough(ctx, remote, c, func(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (mailbox.User, error) {
-		l := Login{Name: name, Remote: remote, Credentials: c}
-		_, err := p.follow(ctx, l, func(r *Route) (err error) {
-			if t, err = p.relayOn(ctx, r, l, connect); err != nil {
-				r.Release()
-			}
-			return err
-		})
+func (p *Proxy) Relay(ctx context.Context, a *auth.Authenticator, remote netip.Addr, c auth.Credentials, connect relayConnect) (*relay.Target, error) {
+	var target *relay.Target // stays nil for a local user
+	verify := func(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (_ mailbox.User, err error) {
+		target, err = p.relayUpstream(ctx, Login{Name: name, Remote: remote, Credentials: c}, connect)
 		if err != nil {
 			return mailbox.User{}, err
 		}
-		return t.User, nil
-	})
+		return target.User, nil
+	}
+	user, err := a.LoginThrough(ctx, remote, c, verify)
 	if err != nil {
 		return nil, err
-	} else if t != nil {
-		return t, nil
 	}
-	// The user is local, and package auth has verified the password.
-	if t, err = p.localTarget(c.Protocol); err != nil {
+	if target == nil {
+		return p.relayLocal(ctx, user, c, connect)
+	}
+	return target, nil
+}
+
+// relayLocal logs in for a local user, whose credentials package auth has verified.
+func (p *Proxy) relayLocal(ctx context.Context, user mailbox.User, c auth.Credentials, connect relayConnect) (*relay.Target, error) {
+	t, err := p.localTarget(c.Protocol)
+	if err != nil {
 		return nil, unavailable(err)
 	}
 	credentials := conn.SASLPlain(c.Identity, c.User, c.Password)
 	if c.Mechanism != "" {
 		credentials = token(c.User, c)
 	}
-	t.User = u
+	t.User = user
 	t.Mechanism, t.Initial, _ = credentials.SASL()
 	if err := connect(ctx, t); err != nil {
 		return nil, err
@@ -65,8 +68,24 @@ func (p *Proxy) Relay(ctx context.Context, a *auth.Authenticator, remote netip.A
 	return t, nil
 }
 
+// relayUpstream finds the server of an upstream's user, and logs in there.
+func (p *Proxy) relayUpstream(ctx context.Context, l Login, connect relayConnect) (t *relay.Target, err error) {
+	_, err = p.follow(ctx, l, func(r *Route) (err error) {
+		t, err = p.relayOn(ctx, r, l, connect)
+		if err != nil || !keepsHold(l.Protocol) {
+			r.Release()
+		}
+		return err
+	})
+	return t, err
+}
+
+// keepsHold reports whether a session keeps its user on a pool's server. Submission does not touch the
+// user's storage, and a move must not cut a message.
+func keepsHold(protocol string) bool { return protocol != auth.ProtocolSMTP }
+
 // relayOn logs in to the server of a route.
-func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect func(context.Context, *relay.Target) error) (*relay.Target, error) {
+func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect relayConnect) (*relay.Target, error) {
 	t, err := p.target(r.Upstream, l.Protocol, r.Server)
 	if err != nil {
 		return nil, unavailable(err)
@@ -75,35 +94,53 @@ func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect func(con
 	if r.found.User != "" { // a lookup may name bob*master for logins
 		t.Name, _ = cutMaster(r.Upstream, r.LoginName)
 	}
-	if l.Protocol == auth.ProtocolSMTP { // it does not touch the user's storage, and a move must not cut a message
-		defer r.Release()
-	} else if h := r.hold; h != nil {
-		t.Leave, t.Lost, t.Held, t.Done = h.Leave(), h.Lost(), h.Held, h.Release
+	if r.hold != nil && keepsHold(l.Protocol) {
+		t.Leave = r.hold.Leave()
+		t.Lost = r.hold.Lost()
+		t.Held = r.hold.Held
+		t.Done = r.hold.Release
 	}
-	// A service may lack tokens, and one on a host of its own may know only the master user.
-	verified := r.Verified
-	if s, _ := serviceOf(r.Upstream, l.Protocol); !verified && r.Master != nil && (l.Mechanism != "" || s.host != "") {
-		if err := p.verifyOnly(ctx, l); err != nil {
-			return nil, err
-		}
-		verified = true
+	asMaster, err := p.setRelayCredentials(ctx, t, r, l)
+	if err != nil {
+		return nil, err
 	}
-	credentials, asMaster := r.Own, verified && r.Master != nil
-	if asMaster {
-		credentials = *r.Master
-	} else if !verified {
-		t.Verify = func(ctx context.Context) error { return p.verifyOnly(ctx, l) }
-	}
-	var ok bool
-	if t.Mechanism, t.Initial, ok = credentials.SASL(); !ok {
-		return nil, auth.ErrCredentials // no user has a name or a password with such a character
-	}
+	loggedIn := p.observeRelay(r, l.Protocol, t)
 	err = connect(ctx, t)
+	loggedIn(err)
 	if asMaster && errors.Is(err, auth.ErrCredentials) {
 		// The client's password is right, so the client must not be told otherwise.
 		err = unavailable(fmt.Errorf("the server refuses the master user, or the password from the lookup: %v", err))
 	}
 	return t, err
+}
+
+// setRelayCredentials gives t the credentials for the server. Those of the master user are used only
+// after the client's own have been verified.
+func (p *Proxy) setRelayCredentials(ctx context.Context, t *relay.Target, r *Route, l Login) (asMaster bool, err error) {
+	// A service may lack tokens, and one on a host of its own may know only the master user.
+	service, _ := serviceOf(r.Upstream, l.Protocol)
+	prefersMaster := r.Master != nil && (l.Mechanism != "" || service.host != "")
+	verified := r.Verified
+	if prefersMaster && !verified {
+		if err := p.verifyOnly(ctx, l); err != nil {
+			return false, err
+		}
+		verified = true
+	}
+	if !verified {
+		t.Verify = func(ctx context.Context) error { return p.verifyOnly(ctx, l) }
+	}
+	credentials := r.Own
+	asMaster = verified && r.Master != nil
+	if asMaster {
+		credentials = *r.Master
+	}
+	var expressible bool
+	t.Mechanism, t.Initial, expressible = credentials.SASL()
+	if !expressible {
+		return false, auth.ErrCredentials // no user has a name or a password with such a character
+	}
+	return asMaster, nil
 }
 
 // Check is an auth.Verifier for mail servers that only ask whether a user may send mail.
@@ -120,10 +157,18 @@ func (p *Proxy) Check(ctx context.Context, remote netip.Addr, name string, c aut
 }
 
 // target returns a relayed service of an upstream, without a user.
-func (p *Proxy) target(u *config.Upstream, protocol string, s Server) (t *relay.Target, err error) {
-	t = &relay.Target{Address: s.Address, Dial: p.dial(s.Address, timeouts(u)), Implicit: s.Security == conn.TLS, SendProxy: slices.Contains(u.SendProxy, configNames[protocol])}
-	t.TLS, err = p.tlsConfig(s, u.CAFile)
-	return t, err
+func (p *Proxy) target(u *config.Upstream, protocol string, s Server) (*relay.Target, error) {
+	tlsConfig, err := p.tlsConfig(s, u.CAFile)
+	if err != nil {
+		return nil, err
+	}
+	return &relay.Target{
+		Address:   s.Address,
+		Dial:      p.dial(s.Address, timeouts(u)),
+		TLS:       tlsConfig,
+		Implicit:  s.Security == conn.TLS,
+		SendProxy: slices.Contains(u.SendProxy, configNames[protocol]),
+	}, nil
 }
 
 // localTarget returns a relayed service of the local users, without a user.
@@ -144,24 +189,9 @@ func (p *Proxy) Servers(service relay.Service) (list []*relay.Target) {
 		list = append(list, t)
 	}
 	for i := range c.Upstreams {
-		u := &c.Upstreams[i]
-		s, err := serviceOf(u, protocol)
-		if err != nil {
-			continue
-		}
-		places := append(p.named.list(u.Name, protocol), source.Location{}) // the latter is at the upstream's address
-		for _, address := range u.ServerAddresses() {
-			if p.director.Usable(u.Name, address) {
-				places = append(places, poolServer(address))
-			}
-		}
-		for _, found := range places {
-			server, err := s.at(found)
-			if err != nil || slices.ContainsFunc(list, func(t *relay.Target) bool { return t.Address == server.Address }) {
-				continue
-			}
-			if t, err := p.target(u, protocol, server); err == nil {
-				t.Failed = func() { p.named.remove(u.Name, protocol, found) }
+		for _, t := range p.targetsOf(&c.Upstreams[i], protocol) {
+			listed := slices.ContainsFunc(list, func(other *relay.Target) bool { return other.Address == t.Address })
+			if !listed {
 				list = append(list, t)
 			}
 		}
@@ -169,55 +199,34 @@ func (p *Proxy) Servers(service relay.Service) (list []*relay.Target) {
 	return list
 }
 
-// namedServers are the servers that lookups have named for successful logins. The zero value is empty.
-type namedServers struct {
-	mu  sync.Mutex
-	all map[namedServer]struct{}
-}
-
-type namedServer struct {
-	upstream string
-	protocol string // empty if the lookup names the same server for all protocols
-	place    auth.Place
-}
-
-// maxNamed limits namedServers. Further servers have no say in the features.
-const maxNamed = 1000
-
-func newNamedServer(upstream, protocol string, found source.Location) namedServer {
-	if !found.PortForProtocol {
-		protocol = ""
+// targetsOf returns the usable servers of an upstream for a protocol. An address may occur twice.
+func (p *Proxy) targetsOf(u *config.Upstream, protocol string) (list []*relay.Target) {
+	service, err := serviceOf(u, protocol)
+	if err != nil {
+		return nil
 	}
-	return namedServer{upstream, protocol, auth.Place{Host: found.Host, Port: found.Port, TLS: found.TLS, AnyCertificate: found.AnyCertificate}}
-}
-
-func (n *namedServers) add(r *Route, protocol string) {
-	if r.found.Host == "" || r.PoolKey != "" {
-		return
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.all == nil {
-		n.all = map[namedServer]struct{}{}
-	}
-	if len(n.all) < maxNamed {
-		n.all[newNamedServer(r.Upstream.Name, protocol, r.found)] = struct{}{}
-	}
-}
-
-func (n *namedServers) remove(upstream, protocol string, found source.Location) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	delete(n.all, newNamedServer(upstream, protocol, found))
-}
-
-func (n *namedServers) list(upstream, protocol string) (list []source.Location) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for s := range n.all {
-		if s.upstream == upstream && (s.protocol == "" || s.protocol == protocol) {
-			list = append(list, source.Location{Place: s.place, PortForProtocol: s.protocol != ""})
+	ownAddress := source.Location{}
+	locations := append(p.named.list(u.Name, protocol), ownAddress)
+	for _, address := range u.ServerAddresses() {
+		if p.director.Usable(u.Name, address) {
+			locations = append(locations, poolServer(address))
 		}
+	}
+	for _, found := range locations {
+		server, err := service.at(found)
+		if err != nil {
+			continue
+		}
+		t, err := p.target(u, protocol, server)
+		if err != nil {
+			continue
+		}
+		t.Greeted = func(err error) {
+			if err != nil {
+				p.named.remove(u.Name, protocol, found)
+			}
+		}
+		list = append(list, t)
 	}
 	return list
 }

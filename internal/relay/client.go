@@ -1,23 +1,19 @@
 package relay
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
 	"net"
 	"net/netip"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/imapserver/stream"
 	"github.com/starling-mail/starling/internal/door"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // A client is the connection of one client.
@@ -44,6 +40,7 @@ type client struct {
 	server   *server
 }
 
+// maxFaults limits the invalid commands and failed logins of a connection.
 const maxFaults = 10
 
 // lastWordsWithin is how long a client may take to read the last words of its connection.
@@ -73,7 +70,8 @@ func (c *client) State() door.State {
 // Leave lets a session finish its work if the reason is no fault of the user.
 func (c *client) Leave(why door.Reason) {
 	c.leave(why)
-	if !c.passing.Load() || why != door.Drained && why != door.Moved && why != door.Shutdown {
+	graceful := why == door.Drained || why == door.Moved || why == door.Shutdown
+	if !graceful || !c.passing.Load() {
 		c.stop(why)
 	}
 }
@@ -99,44 +97,61 @@ func (c *client) Serve() {
 	limit := time.AfterFunc(c.srv.o.LoginTimeout, func() { c.Leave(door.NoLogin) })
 	err := c.beforeLogin()
 	limit.Stop()
-	mayTell := err != errQuit
+	canRead := err != errQuit // the client expects a line
 	if c.server != nil {
-		mayTell = c.relay(err)
+		canRead = c.relay(err)
 	}
 	c.stop(err)
+	if canRead {
+		c.sayLastWords()
+	}
+}
+
+// sayLastWords tells the client why its connection ends, if the cause is a door.Reason.
+func (c *client) sayLastWords() {
 	why, ok := errors.AsType[door.Reason](context.Cause(c.ctx))
-	if _, secure := c.conn.TLS(); !ok || !mayTell || c.o.ImplicitTLS && !secure {
+	_, secure := c.conn.TLS()
+	if !ok || c.o.ImplicitTLS && !secure {
 		return
 	}
 	io.WriteString(c.conn, door.LastWords(string(c.o.Service), why))
+	if why == door.Yield {
+		return // its file is needed now
+	}
 	// If unread input were left, the client would get "connection reset" instead of the last words.
-	if why != door.Yield && c.conn.CloseWrite() == nil {
+	if err := c.conn.CloseWrite(); err == nil {
 		c.conn.SetReadDeadline(time.Time{})
 		io.Copy(io.Discard, c.conn)
 	}
 }
 
 // beforeLogin answers the commands of the client until it has logged in.
-func (c *client) beforeLogin() (err error) {
+func (c *client) beforeLogin() error {
 	if c.o.ImplicitTLS {
 		if err := c.conn.StartTLS(c.ctx, c.srv.o.TLS, 0); err != nil {
 			return err
 		}
 	}
 	p := protocols[c.o.Service]
-	for err = p.greet(c); err == nil && c.server == nil; {
+	if err := p.greet(c); err != nil {
+		return err
+	}
+	for c.server == nil {
 		if c.faults > maxFaults {
 			return tooManyFaults
 		}
-		var line string
-		if line, err = c.line(); err == nil {
-			err = context.Cause(c.ctx)
+		line, err := c.line()
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			err = p.command(c, line)
+		if c.ctx.Err() != nil { // the line may have been in the buffer
+			return context.Cause(c.ctx)
+		}
+		if err := p.command(c, line); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // startTLS answers a request for TLS, and begins it.
@@ -163,60 +178,6 @@ func (c *client) offersTLS() bool {
 func (c *client) mayLogin() bool {
 	_, on := c.conn.TLS()
 	return on || c.o.Plaintext(c.remote)
-}
-
-// logIn verifies credentials, and logs in to the user's server. Its response is for the client. After a
-// success c.server is set.
-func (c *client) logIn(mechanism string, credentials auth.Credentials) (r response, err error) {
-	c.attempts++
-	credentials.Attempt = c.attempts
-	if local, ok := c.conn.LocalAddr().(*net.TCPAddr); ok {
-		credentials.Port = uint16(local.Port)
-	}
-	c.srv.door.SetLoggingIn(c, true)
-	count := c.srv.stats[c.o.Service]
-	var s *server
-	failures := &count.refused
-	t, err := c.srv.o.Login(c.ctx, c.o.Service, c.remote, credentials, func(ctx context.Context, t *Target) (err error) {
-		s.close()
-		c.session.Store(c.newSession(&t.User))
-		if s, r, err = c.logInTo(ctx, t); err == nil || errors.Is(err, auth.ErrCredentials) || c.ctx.Err() != nil {
-			return err
-		}
-		failures = &count.failed
-		if due, more := c.srv.lines.Due(t.Address); due {
-			c.srv.o.Log.Warn().Err(err).Str("service", string(c.o.Service)).Str("server", t.Address).Str("user", credentials.User).Int("not_logged", more).
-				Msg("cannot log in to the user's server")
-		}
-		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "log in to " + t.Address, Err: err}
-	})
-	if err == nil && !c.srv.door.Login(c, t.User.Account) {
-		s.close()
-		t.done()
-		err = door.UserFull
-	}
-	if err != nil {
-		s.close()
-		c.session.Store(nil)
-		c.srv.door.SetLoggingIn(c, false)
-		failures.Add(1)
-		if errors.Is(err, auth.ErrLastAttempt) {
-			c.faults += maxFaults
-		}
-		return response{}, err
-	}
-	count.logins.Add(1)
-	session := c.newSession(&t.User)
-	session.ID = c.srv.name + "-" + strconv.FormatUint(c.srv.logins.Add(1), 10)
-	c.session.Store(session)
-	c.server, s.Target = s, t
-	c.passing.Store(true)
-	line := c.log().Str("tls", cmp.Or(session.TLS, "none")).Str("mechanism", mechanism).Str("server", t.Address)
-	if session.Agent != "" {
-		line = line.Str("authcid", session.Agent)
-	}
-	line.Msg("login")
-	return r, nil
 }
 
 // log begins a line about the session. docs/reference/logs.md describes it.

@@ -39,8 +39,11 @@ type Target struct {
 	Held func() error
 	// Leave is closed when the session must end at its next pause, and Lost when it must end at once.
 	Leave, Lost <-chan struct{}
-	// Failed is called if the server cannot be reached, and Done at the end of a session.
-	Failed, Done func()
+	// Greeted gets the result of connecting and of reading the server's features, unless this node has
+	// ended the attempt.
+	Greeted func(error)
+	// Done is called at the end of a session.
+	Done func()
 }
 
 func (t *Target) done() {
@@ -91,7 +94,7 @@ func (s *server) startTLS() error {
 
 // connect connects to t for a client at remote, learns the features, and calls then. After an error, no
 // connection is open.
-func (srv *Server) connect(ctx context.Context, service Service, t *Target, remote netip.Addr, then func(context.Context, *server) error) (_ *server, err error) {
+func (srv *Server) connect(ctx context.Context, service Service, t *Target, remote netip.Addr, then func(context.Context, *server) error) (*server, error) {
 	ctx, cancel := context.WithTimeout(ctx, srv.o.DialTimeout)
 	defer cancel()
 	go func() {
@@ -101,33 +104,22 @@ func (srv *Server) connect(ctx context.Context, service Service, t *Target, remo
 		case <-ctx.Done():
 		}
 	}()
-	greeted := false
-	defer func() {
-		if !greeted && t.Failed != nil && ctx.Err() != context.Canceled {
-			t.Failed()
-		}
-	}()
 	nc, host, err := t.dial(ctx)
 	if err != nil {
+		t.greeted(ctx, err)
 		return nil, err
 	}
 	nc = fence.Conn(nc, t.Held)
 	s := &server{text: newText(nc), Target: t, socket: nc, host: host, hostname: srv.o.Hostname}
-	stop := context.AfterFunc(ctx, s.close)
-	if t.SendProxy {
-		err = stream.WriteProxyHeader(nc, remote)
-	}
-	if err == nil && t.TLS != nil && t.Implicit {
-		err = s.startTLS()
-	}
+	stopClosing := context.AfterFunc(ctx, s.close)
+	err = s.open(service, remote)
+	t.greeted(ctx, cmp.Or(ctx.Err(), err))
 	if err == nil {
-		s.features, err = protocols[service].open(s)
-	}
-	if greeted = err == nil; greeted {
 		srv.features[service].learn(t.Address, s.features)
 		err = then(ctx, s)
 	}
-	if !stop() {
+	closed := !stopClosing()
+	if closed {
 		err = ctx.Err()
 	}
 	if err != nil {
@@ -137,11 +129,42 @@ func (srv *Server) connect(ctx context.Context, service Service, t *Target, remo
 	return s, nil
 }
 
+// greeted calls t.Greeted, unless the attempt was cancelled or the right to use the server is lost.
+func (t *Target) greeted(ctx context.Context, err error) {
+	if t.Greeted != nil && ctx.Err() != context.Canceled && t.held() == nil {
+		t.Greeted(err)
+	}
+}
+
+func (t *Target) held() error {
+	if t.Held == nil {
+		return nil
+	}
+	return t.Held()
+}
+
+// open prepares a new connection for the login of a client at remote, and sets s.features.
+func (s *server) open(service Service, remote netip.Addr) (err error) {
+	if s.SendProxy {
+		if err := stream.WriteProxyHeader(s.socket, remote); err != nil {
+			return err
+		}
+	}
+	if s.TLS != nil && s.Implicit {
+		if err := s.startTLS(); err != nil {
+			return err
+		}
+	}
+	s.features, err = protocols[service].open(s)
+	return err
+}
+
 // logInTo logs in to t, and returns the server's response.
 func (c *client) logInTo(ctx context.Context, t *Target) (s *server, r response, err error) {
 	s, err = c.srv.connect(ctx, c.o.Service, t, c.remote, func(ctx context.Context, s *server) (err error) {
-		if r, err = protocols[c.o.Service].login(ctx, s, c); err == nil && !r.ok {
-			err = refusedError{r}
+		r, err = protocols[c.o.Service].login(ctx, s, c)
+		if err == nil && !r.ok {
+			return refusedError{r}
 		}
 		return err
 	})
@@ -150,19 +173,29 @@ func (c *client) logInTo(ctx context.Context, t *Target) (s *server, r response,
 
 // credentials returns the content of t.Initial.
 func (t *Target) credentials() (c auth.Credentials) {
-	if s, ok := auth.NewSASLServer(t.Mechanism, func(got auth.Credentials) error { c = got; return nil }); ok {
-		s.Next(t.Initial)
+	parser, ok := auth.NewSASLServer(t.Mechanism, func(parsed auth.Credentials) error {
+		c = parsed
+		return nil
+	})
+	if ok {
+		parser.Next(t.Initial)
 	}
 	return c
+}
+
+// isOwnPassword reports whether a name and a password suffice to express the credentials.
+func isOwnPassword(c auth.Credentials) bool {
+	return c.Password != "" && (c.Identity == "" || c.Identity == c.User)
 }
 
 // saslFor returns a mechanism that a server offers for the credentials of t, and the client's messages
 // in base64. If there is none, it returns the mechanism of t, since not all servers name theirs.
 func (t *Target) saslFor(offered []string) (mechanism string, messages []string) {
 	b64 := func(s string) string { return encode([]byte(s)) }
-	switch c := t.credentials(); {
+	c := t.credentials()
+	switch {
 	case has(offered, t.Mechanism):
-	case has(offered, "LOGIN") && c.Password != "" && (c.Identity == "" || c.Identity == c.User):
+	case has(offered, "LOGIN") && isOwnPassword(c):
 		return "LOGIN", []string{b64(c.User), b64(c.Password)}
 	case has(offered, auth.XOAuth2) && c.Token != "":
 		return auth.XOAuth2, []string{b64("user=" + c.User + "\x01auth=Bearer " + c.Token + "\x01\x01")}

@@ -160,3 +160,61 @@ func TestCommandHasOneLimit(t *testing.T) {
 		}
 	}
 }
+
+// TestServerFailures: limits of one user do not count against a server.
+func TestServerFailures(t *testing.T) {
+	for _, test := range []struct {
+		read  func(*text) (response, error)
+		lines map[string]bool
+	}{
+		{readPOP3, map[string]bool{
+			"-ERR [SYS/TEMP] Temporary authentication failure.":          true,
+			"-ERR [SYS/TEMP] Maximum number of connections from user+IP": false,
+			"-ERR [IN-USE] Mailbox is locked":                            false,
+			"-ERR [AUTH] no":                                             false,
+		}},
+		{readSieve, map[string]bool{`NO (TRYLATER) "no"`: true, `NO "no"`: false}},
+		{readSMTP, map[string]bool{"454 4.7.0 no": true, "535 5.7.8 no": false, "504 no": false}},
+	} {
+		for line, want := range test.lines {
+			r, err := test.read(&text{r: bufio.NewReader(strings.NewReader(line + "\r\n"))})
+			if err != nil || IsServerFailure(refusedError{r}) != want {
+				t.Errorf("%s: %+v, %v", line, r, err)
+			}
+		}
+	}
+}
+
+// TestAddressOfAnotherFamily: if the server refuses the client's address, the client has none. It must
+// not keep that of the node, with or without AUTH.
+func TestAddressOfAnotherFamily(t *testing.T) {
+	for extension, want := range map[string]string{
+		"AUTH PLAIN": "XCLIENT ADDR=127.0.0.1\nXCLIENT ADDR=[UNAVAILABLE]\nEHLO mail.example.org\nAUTH PLAIN " + plain,
+		"8BITMIME":   "XCLIENT ADDR=127.0.0.1 LOGIN=ada\nXCLIENT ADDR=[UNAVAILABLE] LOGIN=ada\nEHLO mail.example.org",
+	} {
+		f := newFake(t, "220 x\n", map[string]string{
+			"EHLO":           "250-x\n250-" + extension + "\n250 XCLIENT ADDR LOGIN\n",
+			"XCLIENT ADDR=1": "501 5.5.4 Bad ADDR syntax\n",
+			"XCLIENT ADDR=[": "220 x\n",
+			"AUTH":           "235 in\n",
+		})
+		_, dial := start(t, Submission, f)
+		dial().logIn(Submission)
+		equal(t, extension, f.came(), "EHLO mail.example.org\n"+want)
+	}
+}
+
+// TestGreetingIsReported: the Target learns that its server turns connections away.
+func TestGreetingIsReported(t *testing.T) {
+	for greeting, want := range map[string]error{"421 busy\n": ErrTurnedAway, "220 x\n": nil} {
+		results := make(chan error, 1)
+		f := newFake(t, greeting, map[string]string{"EHLO": "250 x\n", "AUTH": "454 no\n"})
+		_, dial := start(t, Submission, f, withTarget(func(t *Target) { t.Greeted = func(err error) { results <- err } }))
+		c := dial().greeted(Submission)
+		c.say("AUTH PLAIN "+plain, "")
+		c.upTo("454")
+		if got := <-results; !errors.Is(got, want) {
+			t.Errorf("%q: %v", greeting, got)
+		}
+	}
+}

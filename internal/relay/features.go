@@ -44,28 +44,43 @@ func (f *features) learn(address string, lines []string) {
 }
 
 // featuresOf returns the features that all servers of a service have, as far as they answer.
-func (s *Server) featuresOf(ctx context.Context, service Service) (lines []string) {
-	f, targets := s.features[service], s.o.Servers(service)
-	inUse := map[string]bool{}
-	for _, t := range targets {
-		inUse[t.Address] = true
-	}
+func (s *Server) featuresOf(ctx context.Context, service Service) []string {
+	targets := s.o.Servers(service)
 	for _, answered := range s.askFeatures(service, targets) {
 		select {
 		case <-answered:
 		case <-ctx.Done():
 		}
 	}
+	f := s.features[service]
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.forgetUnused(targets)
+	return f.shared()
+}
+
+// forgetUnused removes the servers that are out of use, and those of lookups without a recent login.
+// f.mu is held.
+func (f *features) forgetUnused(targets []*Target) {
+	inUse := map[string]bool{}
+	for _, t := range targets {
+		inUse[t.Address] = true
+	}
+	maps.DeleteFunc(f.servers, func(address string, known *serverFeatures) bool {
+		return !inUse[address] && (known.listed || time.Since(known.at) > featuresLife)
+	})
+}
+
+// shared returns the features of all servers that have answered. f.mu is held.
+func (f *features) shared() (lines []string) {
 	for _, address := range slices.Sorted(maps.Keys(f.servers)) {
-		switch known := f.servers[address]; {
-		case !inUse[address] && (known.listed || time.Since(known.at) > featuresLife):
-			delete(f.servers, address)
+		own := f.servers[address].lines
+		switch {
+		case own == nil:
 		case lines == nil:
-			lines = known.lines
-		case known.lines != nil:
-			lines = common(lines, known.lines)
+			lines = own
+		default:
+			lines = common(lines, own)
 		}
 	}
 	return lines
@@ -78,30 +93,37 @@ func (s *Server) askFeatures(service Service, targets []*Target) (first []<-chan
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, t := range targets {
-		known, answered := f.servers[t.Address], context.CancelFunc(func() {})
-		if known == nil {
-			var wait context.Context
-			wait, answered = context.WithTimeout(s.running, featuresWait)
-			known = &serverFeatures{answered: wait.Done()}
+		known := f.servers[t.Address]
+		switch {
+		case known == nil:
+			waiting, endWait := context.WithTimeout(s.running, featuresWait)
+			known = &serverFeatures{at: time.Now(), answered: waiting.Done()}
 			f.servers[t.Address] = known
+			s.asking.Go(func() {
+				defer endWait()
+				s.fetchFeatures(service, t)
+			})
+		case time.Since(known.at) >= featuresEvery:
+			known.at = time.Now()
+			s.asking.Go(func() { s.fetchFeatures(service, t) })
 		}
-		if known.listed = true; known.answered != nil {
+		known.listed = true
+		if known.answered != nil {
 			first = append(first, known.answered)
 		}
-		if time.Since(known.at) < featuresEvery {
-			answered()
-			continue
-		}
-		known.at = time.Now()
-		s.asking.Go(func() {
-			defer answered()
-			conn, err := s.connect(s.running, service, t, netip.Addr{}, func(context.Context, *server) error { return nil })
-			if conn.close(); err != nil && s.running.Err() == nil {
-				s.o.Log.Warn().Err(err).Str("service", string(service)).Str("server", t.Address).Msg("cannot learn the features of a server")
-			}
-		})
 	}
 	return first
+}
+
+// fetchFeatures connects to a server without a login, which records its features.
+func (s *Server) fetchFeatures(service Service, t *Target) {
+	noLogin := func(context.Context, *server) error { return nil }
+	conn, err := s.connect(s.running, service, t, netip.Addr{}, noLogin)
+	conn.close()
+	if err != nil && s.running.Err() == nil {
+		s.o.Log.Warn().Err(err).Str("service", string(service)).Str("server", t.Address).
+			Msg("cannot learn the features of a server")
+	}
 }
 
 // common returns the features that are true for two servers. It is never nil.

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/auth"
@@ -17,7 +18,8 @@ func (pop3) greet(c *client) error { return c.say("+OK " + c.srv.o.Hostname + " 
 
 func (p pop3) command(c *client, line string) error {
 	name, arguments, _ := strings.Cut(line, " ")
-	switch name = strings.ToUpper(name); name {
+	name = strings.ToUpper(name)
+	switch name {
 	case "QUIT":
 		c.say("+OK Bye")
 		return errQuit
@@ -71,7 +73,7 @@ func (pop3) authenticate(c *client, name, arguments string) error {
 		r, err := c.logIn("USER", auth.Credentials{User: user, Password: arguments})
 		return c.answerLogin(r, err, pop3Refusals)
 	case name == "AUTH" && arguments == "": // an old way to ask for the mechanisms
-		return c.say(append(append([]string{"+OK"}, c.srv.o.Mechanisms()...), ".")...)
+		return c.say(slices.Concat([]string{"+OK"}, c.srv.o.Mechanisms(), []string{"."})...)
 	case name == "AUTH":
 		r, err := c.sasl(arguments, "+ ")
 		return c.answerLogin(r, err, pop3Refusals)
@@ -87,7 +89,8 @@ func (c *client) sasl(arguments, prompt string) (r response, err error) {
 	if initial == "=" {
 		first = []byte{}
 	} else if given {
-		if first, err = decode(initial); err != nil {
+		first, err = decode(initial)
+		if err != nil {
 			return r, auth.ErrSASL
 		}
 	}
@@ -105,23 +108,25 @@ func readPOP3(s *text) (response, error) {
 	r := response{ok: strings.HasPrefix(line, "+OK"), lines: []string{line}}
 	r.challenge = !r.ok && strings.HasPrefix(line, "+")
 	upper := strings.ToUpper(line)
-	r.wrong = strings.HasPrefix(upper, "-ERR [AUTH") || strings.HasPrefix(upper, "-ERR") && !strings.HasPrefix(upper, "-ERR [")
+	withoutCode := strings.HasPrefix(upper, "-ERR") && !strings.HasPrefix(upper, "-ERR [")
+	r.wrong = withoutCode || strings.HasPrefix(upper, "-ERR [AUTH")
 	return r, err
 }
 
 // readPOP3List reads a response that ends with a dot, if it is not a refusal.
 func readPOP3List(s *text) (response, error) {
 	r, err := readPOP3(s)
-	for r.ok && err == nil {
-		var line string
-		if line, err = s.line(); line == "." {
-			break
-		}
-		if r.lines = append(r.lines, line); len(r.lines) > maxResponse {
-			err = tooLong
-		}
+	if err != nil || !r.ok {
+		return r, err
 	}
-	return r, err
+	for len(r.lines) <= maxResponse {
+		line, err := s.line()
+		if err != nil || line == "." {
+			return r, err
+		}
+		r.lines = append(r.lines, line)
+	}
+	return r, tooLong
 }
 
 // trusts is the word in Dovecot's greeting to clients whose XCLIENT it accepts.
@@ -129,7 +134,7 @@ const trusts = "[XCLIENT]"
 
 func (pop3) open(s *server) ([]string, error) {
 	greeting, err := readPOP3(s.text)
-	if err := expect(greeting, err); err != nil {
+	if err := expectGreeting(greeting, err); err != nil {
 		return nil, err
 	}
 	if s.needsStartTLS() {
@@ -147,21 +152,23 @@ func (pop3) open(s *server) ([]string, error) {
 	return r.lines[min(1, len(r.lines)):], err
 }
 
-func (pop3) login(_ context.Context, s *server, c *client) (r response, err error) {
+func (pop3) login(_ context.Context, s *server, c *client) (response, error) {
 	if has(s.features, trusts) && c.remote.IsValid() {
-		if r, err = s.do("XCLIENT ADDR="+c.remote.String(), readPOP3); err != nil {
-			return r, err
+		if _, err := s.do("XCLIENT ADDR="+c.remote.String(), readPOP3); err != nil {
+			return response{}, err
 		}
 	}
 	offered, _ := fields(s.features, "SASL")
-	if mechanism, messages := s.saslFor(offered); has(offered, mechanism) {
+	mechanism, messages := s.saslFor(offered)
+	if has(offered, mechanism) {
 		return s.exchange("AUTH "+mechanism, messages, "", readPOP3) // not all servers take initial responses (RFC 5034 §4)
 	}
 	login := s.credentials()
-	if login.Password == "" || login.Identity != "" && login.Identity != login.User || strings.ContainsAny(login.User+login.Password, "\r\n") {
-		return r, fmt.Errorf("the server has no mechanism for these credentials: it lacks %s", s.Mechanism)
+	if !isOwnPassword(login) || strings.ContainsAny(login.User+login.Password, "\r\n") {
+		return response{}, fmt.Errorf("the server has no mechanism for these credentials: it lacks %s", s.Mechanism)
 	}
-	if r, err = s.do("USER "+login.User, readPOP3); err != nil || !r.ok {
+	r, err := s.do("USER "+login.User, readPOP3)
+	if err != nil || !r.ok {
 		return r, err
 	}
 	return s.do("PASS "+login.Password, readPOP3)

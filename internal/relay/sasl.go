@@ -28,7 +28,8 @@ func (c *client) authenticate(mechanism string, initial []byte, ask func(challen
 	if !ok {
 		return r, errMechanism
 	}
-	for message := initial; ; {
+	message := initial
+	for {
 		challenge, done, err := s.Next(message)
 		switch {
 		case failed != nil && (err != nil || done):
@@ -43,7 +44,8 @@ func (c *client) authenticate(mechanism string, initial []byte, ask func(challen
 		if answer == "*" {
 			return r, errCancelled
 		}
-		if message, err = decode(answer); err != nil {
+		message, err = decode(answer)
+		if err != nil {
 			return r, auth.ErrSASL
 		}
 	}
@@ -67,25 +69,31 @@ func (c *client) answerLogin(r response, err error, with refusals) error {
 	if own, ok := errors.AsType[refusedError](err); ok {
 		return c.say(own.lines...)
 	}
-	code, text := with.later, "The login is not possible now: try again later"
-	switch own, hasText := errors.AsType[*auth.RefusedError](err); {
-	case hasText:
-		code, text = with.wrong, strings.Join(strings.Fields(own.Text), " ")
-	case errors.Is(err, door.UserFull):
-		text = "Too many connections for this user"
-	case errors.Is(err, errMechanism):
-		code, text = with.mechanism, "This mechanism is not supported"
-	case errors.Is(err, auth.ErrSASL), errors.Is(err, errCancelled):
-		code, text = with.syntax, "The login was cancelled or malformed"
-	case errors.Is(err, auth.ErrExpired):
-		code, text = with.wrong, "The password has expired"
-	case errors.Is(err, auth.ErrDisabled):
-		code, text = with.wrong, "The account is disabled"
-	case errors.Is(err, auth.ErrCredentials), mailbox.KindOf(err) == mailbox.NoPerm:
-		code, text = with.wrong, "Wrong user name or password"
-	}
+	code, text := with.describe(err)
 	if with.text != nil {
 		text = with.text(text)
 	}
 	return c.say(code + " " + text)
+}
+
+// describe returns the beginning and the text of the response to a failed login.
+func (r refusals) describe(err error) (code, text string) {
+	own, hasText := errors.AsType[*auth.RefusedError](err)
+	switch {
+	case hasText:
+		return r.wrong, strings.Join(strings.Fields(own.Text), " ")
+	case errors.Is(err, door.UserFull):
+		return r.later, "Too many connections for this user"
+	case errors.Is(err, errMechanism):
+		return r.mechanism, "This mechanism is not supported"
+	case errors.Is(err, auth.ErrSASL), errors.Is(err, errCancelled):
+		return r.syntax, "The login was cancelled or malformed"
+	case errors.Is(err, auth.ErrExpired):
+		return r.wrong, "The password has expired"
+	case errors.Is(err, auth.ErrDisabled):
+		return r.wrong, "The account is disabled"
+	case errors.Is(err, auth.ErrCredentials), mailbox.KindOf(err) == mailbox.NoPerm:
+		return r.wrong, "Wrong user name or password"
+	}
+	return r.later, "The login is not possible now: try again later"
 }

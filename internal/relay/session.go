@@ -141,85 +141,130 @@ func (c *client) relay(welcome error) bool {
 	l := &link{Session: c.session.Load(), server: c.server}
 	open := &c.srv.stats[c.o.Service].open
 	open.Add(1)
-	reason, failure := "failure", welcome
+	end := passEnd{"failure", welcome}
 	if welcome == nil {
-		reason, failure = l.pass()
+		end = l.pass()
 	}
 	c.server.close()
 	open.Add(-1)
 	c.srv.door.Logout(l.Account)
 	c.server.done()
 	c.log().Int64("received", l.received).Int64("sent", l.sent).Int64("seconds", int64(time.Since(l.Since)/time.Second)).
-		Str("reason", reason).AnErr("error", failure).Msg("logout")
+		Str("reason", end.reason).AnErr("error", end.err).Msg("logout")
 	return l.answered.Load() != 0
 }
 
-// pass returns the reason for the end of the session, for the log.
-func (l *link) pass() (reason string, failure error) {
-	c := l.client
-	type end struct {
-		reason string
-		err    error
-	}
-	ended := make(chan end, 2)
-	var passing sync.WaitGroup
-	direction := func(to net.Conn, pass func() error, reason string) {
-		passing.Go(func() {
-			err := pass()
-			if err != nil && err != io.EOF {
-				ended <- end{"failure", err}
-				return
-			}
-			ended <- end{reason, nil}
-			if half, ok := to.(interface{ CloseWrite() error }); ok && c.ctx.Err() == nil {
-				half.CloseWrite() // the other side may still answer
-			}
-		})
-	}
-	up := func() error { _, err := io.Copy(writerFunc(l.toServer), c.r); return err }
-	down := func() error { _, err := io.Copy(writerFunc(l.toClient), l.server.r); return err }
-	if l.Service == Submission {
-		up, down = l.submit()
-	}
-	direction(l.server.Conn, up, "client disconnected")
-	direction(c.conn, down, "logout")
-	defer passing.Wait()
-	defer l.server.close()
-	defer c.stop(net.ErrClosed)
+// A passEnd is the end of one direction of a session.
+type passEnd struct {
+	reason string // for the log
+	err    error
+}
 
-	var leftAt time.Time
-	var tick, rest <-chan time.Time
-	for leave, leaving := l.server.Leave, c.leaving.Done(); ; {
+// pass passes data until the session ends. It returns the reason for the log.
+func (l *link) pass() passEnd {
+	commands := func() error {
+		_, err := io.Copy(writerFunc(l.toServer), l.client.r)
+		return err
+	}
+	replies := func() error {
+		_, err := io.Copy(writerFunc(l.toClient), l.server.r)
+		return err
+	}
+	if l.Service == Submission {
+		commands, replies = l.submit()
+	}
+	ended := make(chan passEnd, 2)
+	var passing sync.WaitGroup
+	passing.Go(func() { l.passDirection(commands, l.server.Conn, "client disconnected", ended) })
+	passing.Go(func() { l.passDirection(replies, l.client.conn, "logout", ended) })
+
+	end := l.supervise(ended)
+	l.client.stop(net.ErrClosed)
+	l.server.close()
+	passing.Wait()
+	return end
+}
+
+// passDirection runs pass, which writes to a connection. reason describes the end of its input.
+func (l *link) passDirection(pass func() error, to net.Conn, reason string, ended chan<- passEnd) {
+	err := pass()
+	if err != nil && err != io.EOF {
+		ended <- passEnd{"failure", err}
+		return
+	}
+	ended <- passEnd{reason, nil}
+	half, ok := to.(interface{ CloseWrite() error })
+	if ok && l.client.ctx.Err() == nil {
+		half.CloseWrite() // the other side may still answer
+	}
+}
+
+// supervise waits until both directions have ended, or the session must end.
+func (l *link) supervise(ended <-chan passEnd) passEnd {
+	c := l.client
+	var first passEnd           // of the direction that has ended first
+	var rest <-chan time.Time   // limits the wait for the other direction
+	var leavingSince time.Time  // when the client was asked to leave
+	var checks <-chan time.Time // from then on
+	move, leaving := l.server.Leave, c.leaving.Done()
+	for {
 		select {
-		case e := <-ended:
-			if reason != "" {
-				return reason, failure
+		case end := <-ended:
+			if first.reason != "" {
+				return first
 			}
-			if c.ctx.Err() == nil {
-				reason, failure, rest = e.reason, e.err, time.After(c.srv.o.WriteTimeout) // for the rest of the answer
+			if end.err != nil && l.server.held() != nil {
+				c.stop(l.server.lostReason())
 			}
-			if e.err != nil && l.server.Held != nil && l.server.Held() != nil {
-				c.stop(door.Moved)
-			} else if failure != nil {
-				return reason, failure
+			if c.ctx.Err() != nil {
+				continue // its cause is the reason
 			}
+			if end.err != nil {
+				return end
+			}
+			first = end
+			rest = time.After(c.srv.o.WriteTimeout)
 		case <-rest:
-			return reason, failure
+			return first
 		case <-c.ctx.Done():
-			return cmp.Or(reason, context.Cause(c.ctx).Error()), failure
+			return passEnd{reason: cmp.Or(first.reason, context.Cause(c.ctx).Error())}
 		case <-l.server.Lost:
-			c.stop(door.Moved)
-		case <-leave:
-			leave = nil
+			c.stop(l.server.lostReason())
+		case <-move:
+			move = nil
 			c.Leave(door.Moved)
 		case <-leaving:
-			leaving, leftAt, tick = nil, time.Now(), time.Tick(pause/10)
-		case now := <-tick:
-			waited := now.Sub(leftAt)
+			leaving = nil
+			leavingSince = time.Now()
+			checks = time.Tick(pause / 10)
+		case now := <-checks:
+			waited := now.Sub(leavingSince)
 			l.noCommands.Store(waited > busyGrace)
-			if since, ok := l.betweenCommands(); ok && now.Sub(since) > pause || waited > messageGrace || waited > commandGrace && !l.inMessage.Load() {
+			if l.mayEnd(now, waited) {
 				c.stop(context.Cause(c.leaving))
 			}
 		}
 	}
+}
+
+// mayEnd reports whether a session that was asked to leave some time ago has paused, or has used up
+// its grace period.
+func (l *link) mayEnd(now time.Time, waited time.Duration) bool {
+	answered, between := l.betweenCommands()
+	if between && now.Sub(answered) > pause {
+		return true
+	}
+	if l.inMessage.Load() {
+		return waited > messageGrace
+	}
+	return waited > commandGrace
+}
+
+// lostReason tells the client and the log why the node must not use the server any more.
+func (t *Target) lostReason() door.Reason {
+	err := t.held()
+	if err == nil {
+		return door.Moved
+	}
+	return door.Reason(err.Error() + ", log in again")
 }

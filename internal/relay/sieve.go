@@ -77,7 +77,8 @@ func (sieve) authenticate(c *client, mechanism string, initial []string) error {
 	var first []byte
 	if len(initial) > 0 {
 		var err error
-		if first, err = decode(initial[0]); err != nil {
+		first, err = decode(initial[0])
+		if err != nil {
 			c.faults++
 			return c.say(`NO "Invalid base64"`)
 		}
@@ -100,21 +101,42 @@ func (sieve) authenticate(c *client, mechanism string, initial []string) error {
 }
 
 // readSieve reads one line of a server. It turns literals into quoted strings.
-func readSieve(s *text) (r response, err error) {
+func readSieve(s *text) (response, error) {
 	line, err := s.line()
-	if i := strings.LastIndexByte(line, '{'); i >= 0 && strings.HasSuffix(line, "}") {
-		var words []string
-		words, err = s.readStrings(line[i:])
-		for j, w := range words {
-			if words[j] = quote(w); w == ")" { // of a response code
-				words[j] = w
-			}
-		}
-		line = line[:i] + strings.ReplaceAll(strings.Join(words, " "), `" )`, `")`)
+	if err != nil {
+		return response{}, err
 	}
-	word, rest, _ := strings.Cut(strings.ToUpper(line), " ")
-	return response{lines: []string{line}, ok: word == "OK", challenge: strings.HasPrefix(line, `"`),
-		wrong: word == "NO" && !strings.HasPrefix(rest, "(TRYLATER")}, err
+	header := strings.LastIndexByte(line, '{')
+	if header >= 0 && strings.HasSuffix(line, "}") {
+		words, err := s.readStrings(line[header:])
+		if err != nil {
+			return response{}, err
+		}
+		line = line[:header] + quoteAll(words)
+	}
+	status, rest, _ := strings.Cut(strings.ToUpper(line), " ")
+	return response{
+		lines:     []string{line},
+		ok:        status == "OK",
+		challenge: strings.HasPrefix(line, `"`),
+		wrong:     status == "NO" && !strings.HasPrefix(rest, "(TRYLATER"),
+	}, nil
+}
+
+// quoteAll joins words as quoted strings, except for the parenthesis that ends a response code.
+func quoteAll(words []string) string {
+	var b strings.Builder
+	for i, word := range words {
+		switch {
+		case word == ")":
+			b.WriteString(word)
+		case i > 0:
+			b.WriteString(" " + quote(word))
+		default:
+			b.WriteString(quote(word))
+		}
+	}
+	return b.String()
 }
 
 // readCapabilities reads the capabilities of a server. Like challenges, they begin with a string.
@@ -122,7 +144,7 @@ func readCapabilities(s *text) (lines []string, err error) {
 	for len(lines) < maxResponse {
 		r, err := readSieve(s)
 		if err != nil || !r.challenge {
-			return lines, expect(r, err)
+			return lines, expectGreeting(r, err)
 		}
 		lines = append(lines, r.lines[0])
 	}
@@ -143,10 +165,11 @@ func (sieve) open(s *server) ([]string, error) {
 	return readCapabilities(s.text)
 }
 
-func (sieve) login(_ context.Context, s *server, c *client) (r response, err error) {
-	if _, ok := fields(s.features, `"XCLIENT"`); ok && c.remote.IsValid() { // Dovecot, to clients that it trusts
-		if r, err = s.do("XCLIENT ADDR="+c.remote.String(), readSieve); err != nil {
-			return r, err
+func (sieve) login(_ context.Context, s *server, c *client) (response, error) {
+	_, trusted := fields(s.features, `"XCLIENT"`) // Dovecot offers it to clients that it trusts
+	if trusted && c.remote.IsValid() {
+		if _, err := s.do("XCLIENT ADDR="+c.remote.String(), readSieve); err != nil {
+			return response{}, err
 		}
 	}
 	offered, _ := fields(s.features, `"SASL"`)
@@ -156,7 +179,8 @@ func (sieve) login(_ context.Context, s *server, c *client) (r response, err err
 	}
 	command := "AUTHENTICATE " + quote(mechanism)
 	if len(messages) == 1 {
-		command, messages = command+" "+messages[0], nil
+		command += " " + messages[0]
+		messages = nil
 	}
 	return s.exchange(command, messages, `""`, readSieve)
 }

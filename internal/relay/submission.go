@@ -18,7 +18,8 @@ func (submission) greet(c *client) error { return c.say("220 " + c.srv.o.Hostnam
 
 func (p submission) command(c *client, line string) error {
 	name, arguments, _ := strings.Cut(line, " ")
-	switch name = strings.ToUpper(name); {
+	name = strings.ToUpper(name)
+	switch {
 	case name == "QUIT":
 		c.say("221 2.0.0 Bye")
 		return errQuit
@@ -97,7 +98,9 @@ func readSMTP(s *text) (r response, err error) {
 		}
 		r.lines = append(r.lines, line)
 		if len(line) < 4 || line[3] != '-' {
-			r.ok, r.challenge, r.wrong = strings.HasPrefix(line, "2"), strings.HasPrefix(line, "334"), strings.HasPrefix(line, "535")
+			r.ok = strings.HasPrefix(line, "2")
+			r.challenge = strings.HasPrefix(line, "334")
+			r.wrong = strings.HasPrefix(line, "535")
 			return r, nil
 		}
 	}
@@ -105,7 +108,7 @@ func readSMTP(s *text) (r response, err error) {
 }
 
 func (p submission) open(s *server) ([]string, error) {
-	if err := expect(readSMTP(s.text)); err != nil {
+	if err := expectGreeting(readSMTP(s.text)); err != nil {
 		return nil, err
 	}
 	if s.needsStartTLS() {
@@ -140,43 +143,29 @@ const maxAuthLine = 510
 // smtpMechanisms returns the mechanisms of a server, also from the old form "AUTH=LOGIN".
 func smtpMechanisms(features []string) (list []string) {
 	for _, line := range features {
-		if words := strings.Fields(strings.Replace(line, "=", " ", 1)); len(words) > 0 && strings.EqualFold(words[0], "AUTH") {
+		words := strings.Fields(strings.Replace(line, "=", " ", 1))
+		if len(words) > 0 && strings.EqualFold(words[0], "AUTH") {
 			list = append(list, words[1:]...)
 		}
 	}
 	return list
 }
 
-func (p submission) login(ctx context.Context, s *server, c *client) (r response, err error) {
+func (p submission) login(ctx context.Context, s *server, c *client) (response, error) {
 	attributes, _ := fields(s.features, "XCLIENT")
 	// A server that was behind nginx may leave the check of passwords to the proxy.
-	named := len(smtpMechanisms(s.features)) == 0 && has(attributes, "LOGIN")
-	if named && s.Verify != nil {
-		if err := s.Verify(ctx); err != nil {
-			return r, err
-		}
+	if len(smtpMechanisms(s.features)) == 0 && has(attributes, "LOGIN") {
+		return p.loginByXClient(ctx, s, c)
 	}
-	if command := xclient(attributes, c.remote, cmp.Or(s.Name, s.User.Name), named); command != "" {
-		if r, err = s.do(command, readSMTP); err != nil || named && !r.ok {
-			return r, expect(r, err)
-		}
-		if r.ok { // Postfix and Dovecot begin the dialogue again, and now take it for the client's
-			name := s.hostname
-			if heloName.MatchString(c.helo) {
-				name = c.helo
-			}
-			if s.features, err = p.hello(s, name); err != nil {
-				return r, err
-			}
-		}
-	}
-	if named {
-		return response{ok: true, lines: []string{"235 2.7.0 Welcome"}}, nil
+	// A server that does not trust this node refuses XCLIENT, and can still check the password.
+	if _, err := p.describeClient(s, c, ""); err != nil {
+		return response{}, err
 	}
 	mechanism, messages := s.saslFor(smtpMechanisms(s.features))
 	command := "AUTH " + mechanism
-	if long := command + " " + messages[0]; len(messages) == 1 && len(long) <= maxAuthLine {
-		command = long
+	withInitial := command + " " + messages[0]
+	if len(messages) == 1 && len(withInitial) <= maxAuthLine {
+		command = withInitial
 		if mechanism != "PLAIN" { // with PLAIN, a challenge means that the server has ignored the initial response
 			messages = nil
 		}
@@ -184,25 +173,73 @@ func (p submission) login(ctx context.Context, s *server, c *client) (r response
 	return s.exchange(command, messages, "", readSMTP)
 }
 
+// loginByXClient verifies the credentials itself, and tells the server the user's name.
+func (p submission) loginByXClient(ctx context.Context, s *server, c *client) (response, error) {
+	if s.Verify != nil {
+		if err := s.Verify(ctx); err != nil {
+			return response{}, fmt.Errorf("%w: %w", ErrVerification, err)
+		}
+	}
+	r, err := p.describeClient(s, c, cmp.Or(s.Name, s.User.Name))
+	if err := expect(r, err); err != nil {
+		return r, err
+	}
+	return response{ok: true, lines: []string{"235 2.7.0 Welcome"}}, nil
+}
+
+// describeClient sends XCLIENT, if the server has it, and returns the response. user is empty unless
+// the server must take the client as logged in.
+func (p submission) describeClient(s *server, c *client, user string) (response, error) {
+	attributes, _ := fields(s.features, "XCLIENT")
+	command := xclient(attributes, xclientAddress(c.remote), user)
+	if command == "" {
+		return response{}, nil
+	}
+	r, err := s.do(command, readSMTP)
+	// Postfix refuses addresses of a family that is not in its inet_protocols. The client must not
+	// keep this node's address instead, which the server trusts.
+	if err == nil && strings.HasPrefix(r.lines[0], "501") && c.remote.IsValid() {
+		r, err = s.do(xclient(attributes, xclientUnknown, user), readSMTP)
+	}
+	if err != nil || !r.ok {
+		return r, err
+	}
+	// Postfix and Dovecot begin the dialogue again, and now take it for the client's.
+	name := s.hostname
+	if heloName.MatchString(c.helo) {
+		name = c.helo
+	}
+	s.features, err = p.hello(s, name)
+	return r, err
+}
+
+// xclientUnknown is the value of an attribute that the proxy cannot name.
+const xclientUnknown = "[UNAVAILABLE]"
+
+// xclientAddress returns the attribute ADDR for a client, or "" for one without an IP address.
+func xclientAddress(remote netip.Addr) string {
+	switch {
+	case remote.Is6():
+		return "IPV6:" + remote.WithZone("").String()
+	case remote.IsValid():
+		return remote.String()
+	}
+	return ""
+}
+
 // xclient returns the command that describes a client to a server with these attributes, or "". The names
 // must be reset: otherwise the client keeps the node's host name, and the rights of this name.
-func xclient(attributes []string, remote netip.Addr, user string, withLogin bool) string {
+func xclient(attributes []string, address, user string) string {
 	var b strings.Builder
 	add := func(name, value string) {
-		if has(attributes, name) {
+		if value != "" && has(attributes, name) {
 			b.WriteString(" " + name + "=" + value)
 		}
 	}
-	add("NAME", "[UNAVAILABLE]")
-	add("REVERSE_NAME", "[UNAVAILABLE]")
-	if remote.Is6() {
-		add("ADDR", "IPV6:"+remote.WithZone("").String())
-	} else if remote.IsValid() {
-		add("ADDR", remote.String())
-	}
-	if withLogin {
-		add("LOGIN", xtext(user))
-	}
+	add("NAME", xclientUnknown)
+	add("REVERSE_NAME", xclientUnknown)
+	add("ADDR", address)
+	add("LOGIN", xtext(user))
 	if b.Len() == 0 {
 		return ""
 	}

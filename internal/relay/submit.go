@@ -39,7 +39,8 @@ func (l *link) submit() (commands, replies func() error) {
 			if err != nil {
 				return err
 			}
-			if l.inHello.Swap(false) && r.ok {
+			toHello := l.inHello.Swap(false)
+			if toHello && r.ok {
 				text := replyText(r)
 				r.lines = helloReply(usable(text[0], text[1:]))
 			}
@@ -76,7 +77,8 @@ func (l *link) submitCommand(answers <-chan response) error {
 		return err
 	}
 	chunk := chunkCommand.FindStringSubmatch(line)
-	if _, chunking := fields(l.server.features, "CHUNKING"); name == "BDAT" && (chunk == nil || !chunking) {
+	_, chunking := fields(l.server.features, "CHUNKING")
+	if name == "BDAT" && (chunk == nil || !chunking) {
 		return badChunk // the server would take the data for commands
 	}
 	server := writerFunc(l.toServer)
@@ -103,7 +105,8 @@ func (l *link) submitCommand(answers <-chan response) error {
 	if !ok {
 		return io.EOF
 	}
-	l.inMessage.Store(chunk != nil && chunk[2] == "" && r.ok)
+	moreChunks := chunk != nil && chunk[2] == "" && r.ok // chunk[2] is " LAST"
+	l.inMessage.Store(moreChunks)
 	return nil
 }
 
@@ -112,30 +115,37 @@ func (l *link) submitCommand(answers <-chan response) error {
 // CRLF; otherwise it is text, as a guard against SMTP smuggling.
 func copyMessage(to io.Writer, r *bufio.Reader) error {
 	w := bufio.NewWriterSize(to, 32<<10)
-	var last byte = '\n'
-	afterCRLF, usesCRLF := true, false
+	var last byte = '\n' // of the previous piece
+	afterCRLF := true    // the previous piece has ended with CRLF
+	usesCRLF := false    // some piece has
 	for {
-		piece, err := r.ReadSlice('\n')
+		piece, err := r.ReadSlice('\n') // a line, or a part of a long one
 		if err != nil && err != bufio.ErrBufferFull {
 			return err
 		}
-		if last == '\n' && string(bytes.TrimRight(piece, "\r\n")) == "." {
-			if afterCRLF && string(piece) == ".\r\n" || !usesCRLF && string(piece) == ".\n" {
+		loneDot := last == '\n' && string(bytes.TrimRight(piece, "\r\n")) == "."
+		if loneDot {
+			isEnd := afterCRLF && string(piece) == ".\r\n" || !usesCRLF && string(piece) == ".\n"
+			if isEnd {
 				w.WriteString(".\r\n")
 				return w.Flush()
 			}
-			w.WriteByte('.')
+			w.WriteByte('.') // RFC 5321 §4.5.2
 		}
 		afterCRLF = bytes.HasSuffix(piece, []byte("\r\n")) || last == '\r' && piece[0] == '\n'
-		usesCRLF, last = usesCRLF || afterCRLF, piece[len(piece)-1]
+		usesCRLF = usesCRLF || afterCRLF
+		last = piece[len(piece)-1]
 		if last == '\n' && !afterCRLF {
 			w.Write(piece[:len(piece)-1])
 			piece = []byte("\r\n")
 		}
-		if _, err = w.Write(piece); err == nil && r.Buffered() == 0 {
-			err = w.Flush()
+		if _, err := w.Write(piece); err != nil { // it also returns the errors of earlier writes
+			return err
 		}
-		if err != nil {
+		if r.Buffered() > 0 {
+			continue
+		}
+		if err := w.Flush(); err != nil {
 			return err
 		}
 	}

@@ -43,13 +43,16 @@ func (t *text) line() (string, error) { return t.lineUpTo(maxLine) }
 
 func (t *text) lineUpTo(limit int) (string, error) {
 	var parts [][]byte // a growing buffer would leave garbage of several times the size
-	for size := 0; ; {
+	size := 0
+	for {
 		part, err := t.r.ReadSlice('\n')
-		switch size += len(part); {
+		size += len(part)
+		switch {
 		case size > limit+len("\r\n"):
 			return "", tooLong
 		case err == nil:
-			return string(bytes.TrimRight(bytes.Join(append(parts, part), nil), "\r\n")), nil
+			line := bytes.Join(append(parts, part), nil)
+			return string(bytes.TrimRight(line, "\r\n")), nil
 		case !errors.Is(err, bufio.ErrBufferFull):
 			return "", err
 		}
@@ -88,6 +91,41 @@ func (e refusedError) Error() string {
 
 func (e refusedError) Is(target error) bool { return e.wrong && target == auth.ErrCredentials }
 
+// IsServerFailure reports whether a server has refused a login because of a problem of its own, and
+// not because of the credentials or of a limit for this user.
+func IsServerFailure(err error) bool {
+	refusal, ok := errors.AsType[refusedError](err)
+	if !ok || refusal.wrong {
+		return false
+	}
+	text := strings.ToUpper(strings.Join(refusal.lines, " "))
+	if strings.Contains(text, "CONNECTIONS") { // Dovecot's limit per user has the same codes
+		return false
+	}
+	// RFC 3206 §4, RFC 5804 §1.3 and RFC 4954 §6.
+	for _, start := range []string{"-ERR [SYS/", "NO (TRYLATER", "BYE (TRYLATER", "454", "451", "421"} {
+		if strings.HasPrefix(text, start) {
+			return true
+		}
+	}
+	return false
+}
+
+var (
+	// ErrTurnedAway is wrapped by the error for a server whose greeting refuses the connection.
+	ErrTurnedAway = errors.New("the server accepts no connection")
+	// ErrVerification is wrapped by the error of Target.Verify, which says nothing about the server.
+	ErrVerification = errors.New("cannot verify the credentials")
+)
+
+// expectGreeting returns an error unless the server has accepted the connection.
+func expectGreeting(r response, err error) error {
+	if err == nil && !r.ok {
+		return fmt.Errorf("%w: %q", ErrTurnedAway, strings.Join(r.lines, " "))
+	}
+	return err
+}
+
 // expect returns an error unless the server has agreed.
 func expect(r response, err error) error {
 	if err == nil && !r.ok {
@@ -98,46 +136,68 @@ func expect(r response, err error) error {
 
 // readStrings splits a line of ManageSieve into its strings and words (RFC 5804 §1.2). It reads the
 // literals to which the line refers.
-func (t *text) readStrings(line string) (list []string, err error) {
-	for size := len(line); ; {
-		line = strings.TrimLeft(line, " ")
-		switch {
-		case len(list) > maxStrings:
+func (t *text) readStrings(line string) ([]string, error) {
+	var list []string
+	room := maxLine - len(line) // for literals and the lines after them
+	for {
+		if len(list) > maxStrings {
 			return nil, tooLong
-		case line == "":
-			return list, nil
-		case line[0] == '"':
-			var b strings.Builder
-			i := 1
-			for ; i < len(line) && line[i] != '"'; i++ {
-				if line[i] == '\\' && i+1 < len(line) {
-					i++
-				}
-				b.WriteByte(line[i])
-			}
-			if i == len(line) {
-				return nil, openString
-			}
-			list, line = append(list, b.String()), line[i+1:]
-		case line[0] == '{':
-			n, err := strconv.ParseUint(strings.TrimSuffix(strings.TrimSuffix(line[1:], "}"), "+"), 10, 31)
-			if size += int(n); err != nil || size > maxLine || !strings.HasSuffix(line, "}") {
-				return nil, tooLong
-			}
-			literal := make([]byte, n)
-			if _, err := io.ReadFull(t.r, literal); err != nil {
-				return nil, err
-			}
-			if line, err = t.lineUpTo(maxLine - size); err != nil {
-				return nil, err
-			}
-			size += len(line)
-			list = append(list, string(literal))
-		default:
-			word, rest, _ := strings.Cut(line, " ")
-			list, line = append(list, word), rest
 		}
+		line = strings.TrimLeft(line, " ")
+		if line == "" {
+			return list, nil
+		}
+		var word string
+		var err error
+		switch line[0] {
+		case '"':
+			word, line, err = cutQuoted(line)
+		case '{':
+			word, line, err = t.readLiteral(line, room)
+			room -= len(word) + len(line)
+		default:
+			word, line, _ = strings.Cut(line, " ")
+		}
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, word)
 	}
+}
+
+// cutQuoted returns the content of the quoted string with which line begins, and the rest.
+func cutQuoted(line string) (content, rest string, err error) {
+	var b strings.Builder
+	for i := 1; i < len(line); i++ {
+		if line[i] == '"' {
+			return b.String(), line[i+1:], nil
+		}
+		if line[i] == '\\' && i+1 < len(line) {
+			i++
+		}
+		b.WriteByte(line[i])
+	}
+	return "", "", openString
+}
+
+// readLiteral reads the literal that a header such as {12+} announces, and the line after it. Both
+// together may have room bytes.
+func (t *text) readLiteral(header string, room int) (literal, next string, err error) {
+	digits, closed := strings.CutSuffix(header[1:], "}")
+	size, err := strconv.ParseUint(strings.TrimSuffix(digits, "+"), 10, 31)
+	if !closed || err != nil || int(size) > room {
+		return "", "", tooLong
+	}
+	// The buffer grows with the data, so that a header alone takes no memory.
+	data, err := io.ReadAll(io.LimitReader(t.r, int64(size)))
+	if err != nil {
+		return "", "", err
+	}
+	if len(data) < int(size) {
+		return "", "", io.ErrUnexpectedEOF
+	}
+	next, err = t.lineUpTo(room - len(data))
+	return string(data), next, err
 }
 
 // quote returns a string of ManageSieve.
@@ -159,5 +219,8 @@ func has(list []string, word string) bool {
 	return slices.ContainsFunc(list, func(w string) bool { return strings.EqualFold(w, word) })
 }
 
-// The messages of SASL are in base64. An empty one decodes to a slice that is not nil.
-var encode, decode = base64.StdEncoding.EncodeToString, base64.StdEncoding.DecodeString
+// encode returns a SASL message in base64.
+func encode(message []byte) string { return base64.StdEncoding.EncodeToString(message) }
+
+// decode is the reverse of encode. An empty message gives a slice that is not nil.
+func decode(text string) ([]byte, error) { return base64.StdEncoding.DecodeString(text) }

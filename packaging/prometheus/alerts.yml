@@ -82,7 +82,13 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'A node cannot connect to the server {{ $labels.server }} of the upstream {{ $labels.upstream }}.'
+          summary: 'The server {{ $labels.server }} of the upstream {{ $labels.upstream }} cannot be reached, or one of its services fails.'
+      - alert: StarlingServerFull
+        expr: 'max by (upstream, server) (starling_server_full) == 1'
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The server {{ $labels.server }} of the upstream {{ $labels.upstream }} accepts no further sessions.'
       - alert: StarlingVotersMissing
         expr: 'avg by (instance) (starling_voter_up) <= 0.5'
         for: 30s

@@ -74,7 +74,9 @@ func (c *Conn) Login(ctx context.Context, a Auth) error {
 	if err != nil {
 		return err
 	}
-	return finish(c.login(a))
+	err = finish(c.login(a))
+	c.observeLogin(a, err)
+	return err
 }
 
 // ErrLoginDisabled is returned by Login if the server forbids LOGIN, for example without TLS.

@@ -188,6 +188,7 @@ func (c *Conn) begin(ctx context.Context) (finish func(error) error, err error) 
 			// return no error.
 			_ = c.end(&NetworkError{Op: "wait", Err: context.Cause(ctx)})
 		}
+		c.observeCommands(err)
 		clear(c.pending)
 		c.pending = c.pending[:0]
 		c.w.release()

@@ -50,6 +50,8 @@ type Dialer struct {
 	Check func(net.Conn) error
 	// LookupSRV finds SRV records, as net.Resolver does. If it is nil, the system's resolver does.
 	LookupSRV func(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
+	// Observe, if set, is called with Addr before each connection. It returns the connection's Observer.
+	Observe func(addr string) Observer
 
 	buffers  buffers
 	failures failures
@@ -60,7 +62,7 @@ type Dialer struct {
 // To returns a Dialer with the same options for another server.
 func (d *Dialer) To(addr string, security Security) *Dialer {
 	return &Dialer{Addr: addr, Security: security, SendProxy: d.SendProxy, TLS: d.TLS, Limits: d.Limits, Timeouts: d.Timeouts, Deflate: d.Deflate, Connect: d.Connect, Check: d.Check,
-		LookupSRV: d.LookupSRV, Roots: d.Roots}
+		LookupSRV: d.LookupSRV, Roots: d.Roots, Observe: d.Observe}
 }
 
 // Dial connects, starts TLS, and reads the greeting. It asks for the capabilities if the server has
@@ -69,11 +71,20 @@ func (d *Dialer) Dial(ctx context.Context) (*Conn, error) { return d.DialFor(ctx
 
 // DialFor is like Dial, for a client with this address, which only a server with SendProxy gets.
 func (d *Dialer) DialFor(ctx context.Context, client netip.Addr) (*Conn, error) {
+	observer := d.observe()
+	c, err := d.dial(ctx, client, observer)
+	if observer != nil {
+		observer.Connected(err)
+	}
+	return c, err
+}
+
+func (d *Dialer) dial(ctx context.Context, client netip.Addr, observer Observer) (*Conn, error) {
 	nc, name, err := d.DialTCP(ctx)
 	if err != nil {
 		return nil, &NetworkError{Op: "dial", Err: err}
 	}
-	c := &Conn{dialer: d, serverName: name, socket: &socket{Conn: nc, write: d.Timeouts.Write, wait: d.Timeouts.Response}}
+	c := &Conn{dialer: d, serverName: name, socket: &socket{Conn: nc, write: d.Timeouts.Write, wait: d.Timeouts.Response, observer: observer}}
 	c.top = c.socket
 	c.r = reader{src: c.socket, pool: &d.buffers, limits: &d.Limits}
 	c.w.c = c

@@ -1,8 +1,10 @@
 package conn
 
 import (
+	"errors"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -14,6 +16,9 @@ type socket struct {
 	net.Conn
 	write time.Duration // for writeChunk octets; 0: no timeout
 	held  func() error  // see Conn.Fence
+
+	observer    Observer // may be nil
+	established bool     // the observer has seen a successful login
 
 	mu   sync.Mutex
 	wait time.Duration // read timeout; 0: none
@@ -45,7 +50,15 @@ func (s *socket) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	s.arm()
 	s.mu.Unlock()
-	return s.Conn.Read(p)
+	n, err := s.Conn.Read(p)
+	switch {
+	case !s.established:
+	case n > 0:
+		s.observer.Received()
+	case errors.Is(err, syscall.ETIMEDOUT): // the server has not answered TCP's keep-alive probes
+		s.observer.Sent()
+	}
+	return n, err
 }
 
 func (s *socket) Write(p []byte) (int, error) {
@@ -60,6 +73,9 @@ func (s *socket) Write(p []byte) (int, error) {
 			if err := s.SetWriteDeadline(time.Now().Add(s.write)); err != nil {
 				return written, err
 			}
+		}
+		if s.established {
+			s.observer.Sent()
 		}
 		n, err := s.Conn.Write(p[written:min(written+writeChunk, len(p))])
 		written += n

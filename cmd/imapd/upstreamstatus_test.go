@@ -1,0 +1,37 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/starling-mail/starling/admin"
+)
+
+func TestUpstreamStatusOfServices(t *testing.T) {
+	server := func(address, state string, problems ...string) admin.UpstreamServer {
+		s := admin.UpstreamServer{Upstream: "pool", Address: address, State: state}
+		for _, problem := range problems {
+			s.Problems = append(s.Problems, admin.ServerProblem{Node: "n1", Service: "lmtp", State: problem, Error: "why"})
+		}
+		return s
+	}
+	for _, test := range []struct {
+		a, b           admin.UpstreamServer
+		warning, fault string
+	}{
+		{server("a", "up"), server("b", "up"), "", "<nil>"},
+		{server("a", "up"), server("b", "up", "failing"), "", "pool/b: lmtp is failing for n1 (why)"},
+		{server("a", "up"), server("b", "down", "failing"), "", "<nil>"},
+		{server("a", "up"), server("b", "up", "full"), "warning: pool/b: lmtp is full for n1 (why)\n", "<nil>"},
+		{server("a", "draining"), server("b", "up", "full"), "warning: pool/b: lmtp is full for n1 (why)\n",
+			"pool has only full servers: further users cannot log in"},
+		{server("a", "down"), server("b", "down"), "", "pool has no server in use: its users cannot log in"},
+	} {
+		var out strings.Builder
+		err := showUpstreamStatus(&out, admin.Servers{Servers: []admin.UpstreamServer{test.a, test.b}})
+		if out.String() != "0 users on 2 servers\n"+test.warning || fmt.Sprint(err) != test.fault {
+			t.Errorf("%+v and %+v: %q, %v", test.a, test.b, &out, err)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package health
+
+import "time"
+
+const (
+	// avoidFor is how long an account prefers other servers after a failure. It covers the next
+	// attempt of the same login, and the retries of a client.
+	avoidFor = 20 * time.Second
+	// maxAccounts limits the accounts with a history. Clients can log in with any name.
+	maxAccounts = 10_000
+)
+
+type accountKey struct {
+	upstream string
+	service  Service
+	account  string
+}
+
+// An accountHistory records where a service has failed for one account. It tells a broken account,
+// which fails on every server, from a broken server.
+type accountHistory struct {
+	failedAt  map[*Server]time.Time
+	succeeded bool // on any server, after the last failure
+}
+
+// recordFailure notes that a service has failed for an account. m.mu is held.
+func (m *Monitor) recordFailure(key accountKey, s *Server, now time.Time) {
+	history := m.accounts.At(key, 1)
+	if history.failedAt == nil {
+		history.failedAt = map[*Server]time.Time{}
+	}
+	for other, at := range history.failedAt {
+		if now.Sub(at) > forgetAfter {
+			delete(history.failedAt, other)
+		}
+	}
+	history.failedAt[s] = now
+	history.succeeded = false
+	if m.accounts.Size() > maxAccounts {
+		m.accounts.RemoveOldest()
+	}
+}
+
+// recordSuccess notes that a service has worked for an account. m.mu is held.
+func (m *Monitor) recordSuccess(key accountKey, s *Server) {
+	history := m.accounts.Get(key)
+	if history == nil {
+		return
+	}
+	delete(history.failedAt, s)
+	history.succeeded = true
+	if len(history.failedAt) == 0 {
+		m.accounts.Remove(key)
+	}
+}
+
+// isBroken reports whether an account has failed on several servers, and not worked since. m.mu is
+// held.
+func (m *Monitor) isBroken(key accountKey) bool {
+	history := m.accounts.Get(key)
+	return history != nil && !history.succeeded && len(history.failedAt) > 1
+}
+
+// FailedFor reports whether a service of this server has just failed for an account.
+func (s *Server) FailedFor(account string) bool {
+	m := s.monitor
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.accounts.Size() == 0 {
+		return false
+	}
+	for _, service := range services {
+		history := m.accounts.Get(accountKey{s.key.upstream, service, account})
+		if history != nil && time.Since(history.failedAt[s]) < avoidFor {
+			return true
+		}
+	}
+	return false
+}

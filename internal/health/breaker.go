@@ -1,0 +1,96 @@
+package health
+
+import (
+	"time"
+
+	"github.com/starling-mail/starling/internal/backoff"
+)
+
+const (
+	// minAccounts is the number of accounts that must fail in a row before the server is blamed.
+	minAccounts = 3
+	// maxFailures limits the accounts that a breaker remembers. It leaves room for broken ones.
+	maxFailures = 100
+	// retryTime is how long a failure does not count yet. Meanwhile the login is repeated on another
+	// server, which shows whether the account itself is broken.
+	retryTime = 5 * time.Second
+	// A breaker stays open for firstOpen, and twice as long after each failed trial.
+	firstOpen = 15 * time.Second
+	maxOpen   = 2 * time.Minute
+	// forgetAfter is the age at which a failure says nothing about the present.
+	forgetAfter = 10 * time.Minute
+)
+
+// A breaker is the circuit breaker for the logins, commands or deliveries of one service.
+//
+// It is closed until minAccounts accounts have failed without a success between them. It is then
+// open until openUntil, and afterwards half-open: traffic returns, and one failure opens it again.
+// Any success closes it. The zero value is closed.
+type breaker struct {
+	failures  map[string]failure // by account, since the last success
+	last      failure
+	trips     int // how often it has opened since the last success
+	openUntil time.Time
+}
+
+type failure struct {
+	Result
+	at time.Time
+}
+
+// fail records a failure. broken says that the account fails on other servers too.
+func (b *breaker) fail(now time.Time, account string, r Result, broken bool) {
+	b.expire(now)
+	b.last = failure{r, now}
+	if b.trips > 0 {
+		if !broken && !b.isOpen(now) {
+			b.trip(now)
+		}
+		return
+	}
+	if b.failures == nil {
+		b.failures = map[string]failure{}
+	}
+	_, known := b.failures[account]
+	if !known && len(b.failures) < maxFailures {
+		b.failures[account] = b.last
+	}
+}
+
+// expire forgets old failures.
+func (b *breaker) expire(now time.Time) {
+	if now.Sub(b.last.at) > forgetAfter {
+		*b = breaker{}
+	}
+	for account, f := range b.failures {
+		if now.Sub(f.at) > forgetAfter {
+			delete(b.failures, account)
+		}
+	}
+}
+
+// update opens the breaker if enough accounts have failed that are not broken themselves.
+func (b *breaker) update(now time.Time, isBroken func(account string) bool) {
+	b.expire(now)
+	accounts := 0
+	for account, f := range b.failures {
+		if now.Sub(f.at) >= retryTime && !isBroken(account) {
+			accounts++
+		}
+	}
+	if accounts >= minAccounts {
+		b.trip(now)
+	}
+}
+
+func (b *breaker) trip(now time.Time) {
+	b.failures = nil
+	b.trips++
+	b.openUntil = now.Add(backoff.Delay(firstOpen, maxOpen, b.trips))
+}
+
+func (b *breaker) isOpen(now time.Time) bool { return now.Before(b.openUntil) }
+
+// hasProblem reports whether operators should know of the failures. This includes the case that all
+// servers fail for all accounts, which opens no breaker.
+func (b *breaker) hasProblem() bool { return b.trips > 0 || len(b.failures) >= minAccounts }

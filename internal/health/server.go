@@ -1,0 +1,271 @@
+package health
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// minAttempts is the number of connections that must fail in a row before users are moved.
+	minAttempts = 2
+	// slowAfter is how long a connection or a command may wait for an answer before a probe is due.
+	slowAfter = 2 * time.Second
+	// frozenAfter is how long a command may wait, while no session of the server gets any data,
+	// before a server that does not greet counts as frozen and not as full.
+	frozenAfter = 10 * time.Second
+	// retryEvery is the interval between the probes of a service whose connections fail.
+	retryEvery = 2 * time.Second
+	// QuietAfter is how long a server may show no sign of life before a probe is due.
+	QuietAfter = 10 * time.Second
+)
+
+// A Server has the evidence about one server.
+type Server struct {
+	monitor *Monitor
+	key     serverKey
+	created time.Time
+	changed chan struct{}
+
+	// These are written for each command, so they need no lock. They are times since created, and 0
+	// for none.
+	heard   atomic.Int64 // the last data in an established IMAP session
+	waiting atomic.Int64 // the first command that was sent after heard
+
+	services map[Service]*service // guarded by monitor.mu
+}
+
+// A service has the evidence about one service of a server.
+type service struct {
+	breaker breaker
+
+	connecting time.Time // since when a connection has been waiting for its greeting; may be zero
+	checked    time.Time // when the last connection or probe had its result
+	attempts   int       // connections that have failed in a row
+	since      time.Time // the first of these failures
+	last       Result    // the last of them
+	accepted   bool      // one of them was Busy, so the machine and its listener exist
+}
+
+func newServer(m *Monitor, key serverKey) *Server {
+	s := &Server{monitor: m, key: key, created: time.Now(), changed: make(chan struct{}, 1)}
+	s.services = map[Service]*service{}
+	for _, name := range services {
+		s.services[name] = new(service)
+	}
+	return s
+}
+
+// Upstream returns the name of the server's upstream.
+func (s *Server) Upstream() string { return s.key.upstream }
+
+// Address returns the address of the server.
+func (s *Server) Address() string { return s.key.address }
+
+// Changed gets a value after results that can change the conclusions at once. It is for one receiver.
+func (s *Server) Changed() <-chan struct{} { return s.changed }
+
+func (s *Server) notify() {
+	select {
+	case s.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (s *Server) stamp() int64 { return int64(max(time.Since(s.created), 1)) }
+
+// timeOf is the reverse of stamp. It returns the zero time for 0.
+func (s *Server) timeOf(stamp int64) time.Time {
+	if stamp == 0 {
+		return time.Time{}
+	}
+	return s.created.Add(time.Duration(stamp))
+}
+
+// Sent reports that an established IMAP session expects an answer.
+func (s *Server) Sent() { s.waiting.CompareAndSwap(0, s.stamp()) }
+
+// Heard reports data in an established IMAP session.
+func (s *Server) Heard() {
+	s.waiting.Store(0)
+	s.heard.Store(s.stamp())
+}
+
+// LastHeard returns the time of the last call of Heard, or the zero time.
+func (s *Server) LastHeard() time.Time { return s.timeOf(s.heard.Load()) }
+
+// Connecting reports that a connection to a service begins. Connected follows.
+func (s *Server) Connecting(name Service) {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	svc := s.services[name]
+	if svc.connecting.IsZero() {
+		svc.connecting = time.Now()
+	}
+}
+
+// Connected reports whether a connection or a probe has got the greeting of a service.
+func (s *Server) Connected(name Service, r Result) {
+	if r.Outcome == Neutral {
+		return // connecting stays, so a probe finds out what the client did not wait for
+	}
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	svc := s.services[name]
+	svc.connecting = time.Time{}
+	svc.checked = time.Now()
+	if r.Outcome == OK {
+		if svc.attempts > 0 {
+			s.notify()
+		}
+		svc.attempts = 0
+		if name == IMAP {
+			s.waiting.Store(0) // the server is not frozen: the command is slow, or was abandoned
+		}
+		return
+	}
+	if svc.attempts == 0 {
+		svc.since = svc.checked
+		svc.accepted = false
+	}
+	svc.attempts++
+	svc.last = r
+	svc.accepted = svc.accepted || r.Outcome == Busy
+	s.notify()
+}
+
+// Served reports the result of a login, a command or a delivery for an account. All names of one
+// mailbox must give the same account.
+func (s *Server) Served(name Service, account string, r Result) {
+	if r.Outcome == Neutral {
+		return
+	}
+	m := s.monitor
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	key := accountKey{s.key.upstream, name, account}
+	b := &s.services[name].breaker
+	if r.Outcome == OK {
+		m.recordSuccess(key, s)
+		if b.trips > 0 {
+			s.notify()
+		}
+		*b = breaker{}
+		return
+	}
+	now := time.Now()
+	m.recordFailure(key, s, now)
+	b.fail(now, account, r, m.isBroken(key))
+	if b.trips > 0 {
+		s.notify()
+	}
+}
+
+// Statuses returns the services that are not healthy. hasSessions says whether users have
+// established sessions on the server: without any, nothing shows that it is merely full.
+func (s *Server) Statuses(hasSessions bool) []Status {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	now := time.Now()
+	sessionsWork := hasSessions && !s.isWaiting(now, frozenAfter)
+	var list []Status
+	for _, name := range services {
+		status := s.connectionStatus(name, now, sessionsWork)
+		if status.State <= Full {
+			status = worse(status, s.breakerStatus(name, now, sessionsWork))
+		}
+		if status.State != Healthy {
+			list = append(list, status)
+		}
+	}
+	return list
+}
+
+// worse returns the status with more effect. An advisory status has none, so it hides no other.
+func worse(connections, breaker Status) Status {
+	if breaker.Advisory && connections.State != Healthy {
+		return connections
+	}
+	if breaker.State <= connections.State {
+		return connections
+	}
+	return breaker
+}
+
+// isWaiting reports whether a command has had no answer for some time, nor has any other session.
+func (s *Server) isWaiting(now time.Time, limit time.Duration) bool {
+	since := s.timeOf(s.waiting.Load())
+	return !since.IsZero() && now.Sub(since) >= limit
+}
+
+// connectionStatus judges a service by the last attempts to connect. monitor.mu is held.
+func (s *Server) connectionStatus(name Service, now time.Time, sessionsWork bool) Status {
+	svc := s.services[name]
+	status := Status{Service: name, Err: svc.last.Err}
+	// The listen queue of a full server overflows in the end, and then connections time out.
+	machineIsUp := svc.accepted || s.LastHeard().After(svc.since)
+	switch {
+	case svc.attempts == 0, now.Sub(svc.checked) > forgetAfter:
+		status.State = Healthy
+	case svc.attempts < minAttempts:
+		status.State = Suspect
+	case svc.last.Outcome != Failed && machineIsUp && sessionsWork:
+		status.State = Full
+	default:
+		status.State = Unreachable
+	}
+	return status
+}
+
+// breakerStatus judges a service by its results for accounts. monitor.mu is held.
+func (s *Server) breakerStatus(name Service, now time.Time, sessionsWork bool) Status {
+	b := &s.services[name].breaker
+	b.update(now, func(account string) bool {
+		return s.monitor.isBroken(accountKey{s.key.upstream, name, account})
+	})
+	status := Status{Service: name, Advisory: !b.isOpen(now), Err: b.last.Err}
+	switch {
+	case !b.hasProblem():
+		status.State = Healthy
+	case b.last.Outcome == Busy && sessionsWork:
+		status.State = Full
+	default:
+		status.State = Failing
+	}
+	return status
+}
+
+// ProbeDue reports whether traffic leaves a doubt about a service that a probe can resolve.
+func (s *Server) ProbeDue(name Service) bool {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	now := time.Now()
+	svc := s.services[name]
+	switch {
+	case svc.attempts >= minAttempts:
+		return now.Sub(svc.checked) >= retryEvery
+	case svc.attempts > 0:
+		return true
+	case !svc.connecting.IsZero() && now.Sub(svc.connecting) >= slowAfter:
+		return true
+	case name != IMAP:
+		return false // these services are judged when they are used
+	case s.isWaiting(now, slowAfter):
+		return true
+	}
+	return now.Sub(s.lastSignOfLife()) >= QuietAfter
+}
+
+// lastSignOfLife returns when a session has last got data, or a service has last greeted.
+// monitor.mu is held.
+func (s *Server) lastSignOfLife() time.Time {
+	last := s.LastHeard()
+	for _, svc := range s.services {
+		if svc.attempts == 0 && svc.checked.After(last) {
+			last = svc.checked
+		}
+	}
+	return last
+}
+
+// Probed lists the services that have a port of their own.
+func Probed() []Service { return []Service{IMAP, LMTP, POP3, ManageSieve, Submission} }

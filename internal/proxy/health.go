@@ -1,0 +1,145 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+
+	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/health"
+	"github.com/starling-mail/starling/internal/relay"
+	"github.com/starling-mail/starling/lmtp"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+// This file reports the results of real traffic to package health.
+
+// healthServices has the service of each protocol.
+var healthServices = map[string]health.Service{
+	auth.ProtocolIMAP:  health.IMAP,
+	protocolLMTP:       health.LMTP,
+	auth.ProtocolPOP3:  health.POP3,
+	auth.ProtocolSieve: health.ManageSieve,
+	auth.ProtocolSMTP:  health.Submission,
+}
+
+// Health returns the health of all servers that the Proxy uses.
+func (p *Proxy) Health() *health.Monitor { return &p.health }
+
+// healthOf returns the health of the server on a route. A member of a pool has the address of its
+// IMAP service, whichever service the route leads to.
+func (p *Proxy) healthOf(r *Route) *health.Server {
+	if r.hold != nil {
+		return p.health.Server(r.Upstream.Name, r.hold.Address())
+	}
+	return p.health.Server(r.Upstream.Name, r.Address)
+}
+
+// healthAccount returns one name for all spellings of a login name, like Account.PoolKey.
+func (p *Proxy) healthAccount(u *config.Upstream, loginName string) string {
+	owner, _ := cutMaster(u, loginName)
+	return p.normalize(owner)
+}
+
+// observeIMAP returns conn.Dialer.Observe for an upstream.
+func (p *Proxy) observeIMAP(u *config.Upstream) func(address string) conn.Observer {
+	return func(address string) conn.Observer {
+		server := p.health.Server(u.Name, address)
+		server.Connecting(health.IMAP)
+		return &imapObserver{proxy: p, upstream: u, server: server}
+	}
+}
+
+// An imapObserver reports the traffic of one IMAP connection.
+type imapObserver struct {
+	proxy    *Proxy
+	upstream *config.Upstream
+	server   *health.Server
+	account  string // set by the login
+}
+
+func (o *imapObserver) Connected(err error) { o.server.Connected(health.IMAP, connectionResult(err)) }
+func (o *imapObserver) Sent()               { o.server.Sent() }
+func (o *imapObserver) Received()           { o.server.Heard() }
+
+func (o *imapObserver) LoggedIn(loginName string, err error) {
+	o.account = o.proxy.healthAccount(o.upstream, loginName)
+	o.server.Served(health.IMAP, o.account, imapLoginResult(err))
+}
+
+func (o *imapObserver) Completed(command string, err error) {
+	if needsStorage(command) {
+		o.server.Served(health.Commands, o.account, commandResult(err))
+	}
+}
+
+// needsStorage reports whether a command shows that the user's mail can be reached. A server without
+// its storage still answers NOOP, and lists INBOX.
+func needsStorage(command string) bool {
+	switch strings.TrimPrefix(command, "UID ") {
+	case "SELECT", "EXAMINE", "STATUS", "APPEND", "FETCH", "STORE", "COPY", "MOVE", "SEARCH", "EXPUNGE":
+		return true
+	}
+	return false
+}
+
+// dialFunc is the type of the field Dial in lmtp.Route and relay.Target.
+type dialFunc = func(context.Context) (net.Conn, string, error)
+
+// observeDial reports the beginning of each connection, so that one that hangs leads to a probe.
+func observeDial(server *health.Server, service health.Service, dial dialFunc) dialFunc {
+	return func(ctx context.Context) (net.Conn, string, error) {
+		server.Connecting(service)
+		return dial(ctx)
+	}
+}
+
+// reportGreeting reports whether a service other than IMAP has greeted. A probe only waits for the
+// first byte, so it would contradict a failure after that, such as an invalid certificate. Such
+// failures count like failed logins.
+func reportGreeting(server *health.Server, service health.Service, account string, err error) {
+	result := connectionResult(err)
+	if err == nil || result.Outcome == health.Neutral || isNetworkFailure(err) {
+		server.Connected(service, result)
+		return
+	}
+	server.Connected(service, health.Result{Outcome: health.OK})
+	server.Served(service, account, result)
+}
+
+// observeDelivery makes a delivery on r report its results.
+func (p *Proxy) observeDelivery(ctx context.Context, r *Route, route *lmtp.Route) {
+	server := p.healthOf(r)
+	account := p.healthAccount(r.Upstream, r.LoginName)
+	route.Dial = observeDial(server, health.LMTP, route.Dial)
+	route.Greeted = func(err error) {
+		reportGreeting(server, health.LMTP, account, err)
+	}
+	route.Began = r.connected
+	route.Result = func(err error) {
+		server.Served(health.LMTP, account, deliveryResult(err))
+	}
+	if r.hold != nil {
+		route.Failed = func() { p.director.Check(ctx, r.hold, health.LMTP) }
+	}
+}
+
+// observeRelay makes the connection to t report its greeting. It returns the function that reports
+// the result of the login.
+func (p *Proxy) observeRelay(r *Route, protocol string, t *relay.Target) (loggedIn func(error)) {
+	server, service := p.healthOf(r), healthServices[protocol]
+	account := p.healthAccount(r.Upstream, r.LoginName)
+	greeted := false
+	t.Dial = observeDial(server, service, t.Dial)
+	t.Greeted = func(err error) {
+		greeted = err == nil
+		reportGreeting(server, service, account, err)
+	}
+	return func(err error) {
+		if greeted && !errors.Is(err, relay.ErrVerification) {
+			server.Served(service, account, relayLoginResult(err))
+		}
+	}
+}

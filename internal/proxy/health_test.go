@@ -1,0 +1,284 @@
+package proxy
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/textproto"
+	"os"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+	"github.com/emersion/go-smtp"
+
+	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/director"
+	"github.com/starling-mail/starling/internal/health"
+	"github.com/starling-mail/starling/internal/relay"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+func TestOutcomes(t *testing.T) {
+	no := func(command string, code imap.ResponseCode, text string) error {
+		return &conn.StatusError{Command: command, Type: imap.StatusResponseTypeNo, Code: code, Text: text}
+	}
+	dial := func(err error) error { return &conn.NetworkError{Op: "dial", Err: &net.OpError{Op: "dial", Err: err}} }
+	read := func(err error) error { return &conn.NetworkError{Op: "read", Err: err} }
+	lmtp := func(code int, enhanced smtp.EnhancedCode, text string) error {
+		return &smtp.SMTPError{Code: code, EnhancedCode: enhanced, Message: text}
+	}
+	const perUser = "Maximum number of connections from user+IP exceeded (mail_max_userip_connections=10)"
+	for i, test := range []struct {
+		judge func(error) health.Result
+		err   error
+		want  health.Outcome
+	}{
+		{connectionResult, nil, health.OK},
+		{connectionResult, dial(syscall.ECONNREFUSED), health.Failed},
+		{connectionResult, dial(os.ErrDeadlineExceeded), health.Timeout},
+		{connectionResult, dial(syscall.EMFILE), health.Neutral},
+		{connectionResult, read(context.Canceled), health.Neutral},
+		{connectionResult, read(context.DeadlineExceeded), health.Busy},
+		{connectionResult, read(io.ErrUnexpectedEOF), health.Busy},
+		{connectionResult, &conn.ByeError{Text: "Server shutting down"}, health.Busy},
+		{connectionResult, &conn.ByeError{Text: "Disconnected: Auth process broken"}, health.Failed},
+		{connectionResult, &textproto.Error{Code: 421}, health.Busy},
+		{connectionResult, &textproto.Error{Code: 554}, health.Failed},
+		{connectionResult, relay.ErrTurnedAway, health.Busy},
+		{connectionResult, &conn.NetworkError{Op: "TLS", Err: errors.New("bad certificate")}, health.Failed},
+
+		{imapLoginResult, nil, health.OK},
+		{imapLoginResult, no("LOGIN", "AUTHENTICATIONFAILED", "Authentication failed."), health.Neutral},
+		{imapLoginResult, no("LOGIN", "UNAVAILABLE", "Temporary authentication failure."), health.Failed},
+		{imapLoginResult, no("LOGIN", "", "Login failed: generic failure"), health.Failed},
+		{imapLoginResult, no("LOGIN", "UNAVAILABLE", perUser), health.Neutral},
+		{imapLoginResult, no("LOGIN", "CONTACTADMIN", "Account temporarily disabled"), health.Neutral},
+		{imapLoginResult, &conn.ByeError{Text: "Internal error occurred"}, health.Busy},
+		{imapLoginResult, read(os.ErrDeadlineExceeded), health.Busy},
+		{imapLoginResult, read(conn.ErrClosed), health.Neutral},
+
+		{commandResult, nil, health.OK},
+		{commandResult, no("SELECT", "SERVERBUG", "Internal error occurred."), health.Failed},
+		{commandResult, no("SELECT", "NONEXISTENT", "Mailbox doesn't exist: internal error"), health.Neutral},
+		{commandResult, no("APPEND", "OVERQUOTA", "Quota exceeded"), health.Neutral},
+		{commandResult, no("UID FETCH", "UNAVAILABLE", "Request is throttled"), health.Neutral},
+		{commandResult, read(os.ErrDeadlineExceeded), health.Failed},
+		{commandResult, read(context.DeadlineExceeded), health.Neutral},
+		{commandResult, &conn.ByeError{Text: "Kicked"}, health.Neutral},
+
+		{deliveryResult, nil, health.OK},
+		{deliveryResult, lmtp(451, smtp.EnhancedCode{4, 3, 0}, "Temporary internal error"), health.Failed},
+		{deliveryResult, lmtp(452, smtp.EnhancedCode{4, 3, 1}, "No space left"), health.Failed},
+		{deliveryResult, lmtp(451, smtp.EnhancedCode{4, 2, 2}, "Quota exceeded"), health.Neutral},
+		{deliveryResult, lmtp(451, smtp.EnhancedCode{4, 7, 1}, "Try later"), health.Neutral},
+		{deliveryResult, lmtp(451, smtp.EnhancedCode{4, 3, 0}, "Too many concurrent deliveries for user"), health.Neutral},
+		{deliveryResult, lmtp(550, smtp.EnhancedCode{5, 1, 1}, "User doesn't exist"), health.Neutral},
+		{deliveryResult, io.EOF, health.Failed},
+
+		{relayLoginResult, nil, health.OK},
+		{relayLoginResult, auth.ErrCredentials, health.Neutral},
+		{relayLoginResult, context.DeadlineExceeded, health.Busy},
+	} {
+		if got := test.judge(test.err).Outcome; got != test.want {
+			t.Errorf("row %d, %v: outcome %d, want %d", i, test.err, got, test.want)
+		}
+	}
+}
+
+// scriptedIMAP starts a server that answers commands with OK, unless refuse returns another answer.
+func scriptedIMAP(t *testing.T, refuse func(line string) string) (address string) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	var serving sync.WaitGroup
+	t.Cleanup(func() {
+		ln.Close()
+		serving.Wait()
+	})
+	talk := func(c net.Conn) {
+		defer c.Close()
+		defer context.AfterFunc(t.Context(), func() { c.Close() })()
+		io.WriteString(c, "* OK [CAPABILITY IMAP4rev1] ready\r\n")
+		lines := bufio.NewScanner(c)
+		for lines.Scan() {
+			tag, command, _ := strings.Cut(lines.Text(), " ")
+			answer := refuse(command)
+			if answer == "" {
+				answer = "OK [CAPABILITY IMAP4rev1] done"
+			}
+			fmt.Fprintf(c, "%s %s\r\n", tag, answer)
+		}
+	}
+	serving.Go(func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			serving.Go(func() { talk(c) })
+		}
+	})
+	return ln.Addr().String()
+}
+
+func refusing(prefix, answer string) func(string) string {
+	return func(command string) string {
+		if strings.HasPrefix(command, prefix) {
+			return answer
+		}
+		return ""
+	}
+}
+
+// startPool returns a testProxy whose director follows the health of the servers.
+func startPool(t *testing.T, keys string, servers ...string) *testProxy {
+	p := start(t, fmt.Sprintf("servers = ['%s']\ntls = 'none'\n%s", strings.Join(servers, "', '"), keys), nil)
+	u := &p.o.Config().Upstreams[0]
+	decisions, err := director.OpenDecisions("")
+	must(t, err)
+	pools := []director.Pool{{Name: u.Name, Servers: servers, Probe: p.Probe(u)}}
+	d, err := director.New(director.Options{Decisions: decisions, Health: p.Health(),
+		Settings: director.Settings{Lease: time.Minute, Rate: 100, Pools: pools}})
+	must(t, err)
+	t.Cleanup(d.Close)
+	p.director = d
+	return p
+}
+
+// states describes the problems of a server, such as "imap failing".
+func (p *testProxy) states(address string) string {
+	var list []string
+	for _, status := range p.Health().Server("mail", address).Statuses(true) {
+		list = append(list, fmt.Sprint(status.Service, " ", status.State))
+	}
+	return strings.Join(list, ", ")
+}
+
+// TestLoginsGoToTheWorkingServer: no client notices that a server fails every login.
+func TestLoginsGoToTheWorkingServer(t *testing.T) {
+	working := scriptedIMAP(t, refusing("X", ""))
+	broken := scriptedIMAP(t, refusing("LOGIN", "NO [UNAVAILABLE] Temporary authentication failure."))
+	p := startPool(t, "", working, broken)
+	for i := 0; p.states(broken) != "imap failing"; i++ {
+		if i == 100 {
+			t.Fatalf("the broken server is %q", p.states(broken))
+		}
+		_, err := p.logIn(client, fmt.Sprint("user", i), "secret")
+		must(t, err)
+	}
+	if got := p.states(working); got != "" {
+		t.Errorf("the working server is %q", got)
+	}
+}
+
+// TestNamesOfOneAccountCountOnce: a broken account takes no server out, however it is spelt.
+func TestNamesOfOneAccountCountOnce(t *testing.T) {
+	server := scriptedIMAP(t, refusing("LOGIN", "NO [UNAVAILABLE] Temporary authentication failure."))
+	p := startPool(t, "strip_domain = true", server)
+	for _, name := range []string{"ada", "ADA", "Ada@example.net", "ada*admin", "ada*root"} {
+		if _, err := p.logIn(client, name, "secret"); err == nil {
+			t.Fatal(name, "has logged in")
+		}
+	}
+	if got := p.states(server); got != "" {
+		t.Errorf("the server is %q", got)
+	}
+}
+
+// TestCommandsAreObserved: commands without storage do not hide that all others fail, also outside of
+// a pool.
+func TestCommandsAreObserved(t *testing.T) {
+	server := scriptedIMAP(t, refusing("STATUS", "NO [SERVERBUG] Internal error occurred."))
+	p := start(t, fmt.Sprintf("address = '%s'\ntls = 'none'", server), nil)
+	o, err := p.StoreOptions(p.o.Config())
+	must(t, err)
+	for _, a := range []conn.Auth{conn.Password("ada", "x"), conn.Password("bob", "x"), conn.Password("cat", "x")} {
+		c, err := o.Servers[0].Dialer.Dial(t.Context())
+		must(t, err)
+		must(t, c.Login(t.Context(), a))
+		c.Do(t.Context(), &conn.Status{Mailbox: "INBOX"}, &conn.Noop{})
+		c.Close()
+	}
+	if got := p.states(server); got != "imap commands failing" {
+		t.Errorf("the server is %q", got)
+	}
+	if p.Health().Server("mail", server).LastHeard().IsZero() {
+		t.Error("answers are no sign of life")
+	}
+}
+
+// TestDeliveriesAreObserved: a closed LMTP port is confirmed by a probe, and refusals count by account.
+func TestDeliveriesAreObserved(t *testing.T) {
+	server := scriptedIMAP(t, refusing("X", ""))
+	p := startPool(t, "lmtp = ':1'", server)
+	for _, name := range []string{"ada@example.org", "bob@example.org", "cat@example.org"} {
+		route, err := p.Deliver(t.Context(), name)
+		must(t, err)
+		route.Result(&smtp.SMTPError{Code: 451})
+		route.Done()
+	}
+	if got := p.states(server); got != "lmtp failing" {
+		t.Errorf("after refusals: %q", got)
+	}
+	route, err := p.Deliver(t.Context(), "ada@example.org")
+	must(t, err)
+	defer route.Done()
+	_, _, err = route.Dial(t.Context())
+	route.Greeted(err)
+	route.Failed()
+	if got := p.states(server); got != "lmtp unreachable" {
+		t.Errorf("with a closed port: %q", got)
+	}
+}
+
+// TestRelayedLoginsAreObserved: failures after the first byte count like failed logins, and those of
+// the verification by IMAP do not count.
+func TestRelayedLoginsAreObserved(t *testing.T) {
+	certificate := errors.New("invalid certificate")
+	for _, test := range []struct {
+		greeting, login error
+		want            string
+	}{
+		{certificate, certificate, "pop3 failing"},
+		{nil, io.EOF, "pop3 full"},
+		{nil, fmt.Errorf("%w: %w", relay.ErrVerification, io.EOF), ""},
+		{nil, auth.ErrCredentials, ""},
+	} {
+		server := scriptedIMAP(t, refusing("X", ""))
+		p := startPool(t, "pop3 = ':1'", server)
+		for _, name := range []string{"ada", "bob", "cat"} {
+			credentials := auth.Credentials{User: name, Password: "x", Protocol: auth.ProtocolPOP3}
+			p.Relay(t.Context(), p.auth, client, credentials, func(_ context.Context, to *relay.Target) error {
+				to.Greeted(test.greeting)
+				return unavailable(test.login)
+			})
+		}
+		if got := p.states(server); got != test.want {
+			t.Errorf("%v: %q, want %q", test.login, got, test.want)
+		}
+	}
+}
+
+func TestProbe(t *testing.T) {
+	server := scriptedIMAP(t, refusing("X", ""))
+	_, port, _ := net.SplitHostPort(server)
+	p := start(t, fmt.Sprintf("servers = ['%s']\ntls = 'none'\npop3 = ':%s'\nlmtp = ':1'\nsubmission = '127.0.0.1:1'", server, port), nil)
+	probe := p.Probe(&p.o.Config().Upstreams[0])
+	for service, want := range map[health.Service]health.Outcome{
+		health.IMAP:        health.OK,
+		health.POP3:        health.OK,
+		health.LMTP:        health.Failed,
+		health.Submission:  health.OK, // on a host of its own
+		health.ManageSieve: health.OK, // not configured
+	} {
+		if got := probe(t.Context(), service, server); got.Outcome != want {
+			t.Errorf("%s: %+v", service, got)
+		}
+	}
+}

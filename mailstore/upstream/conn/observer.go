@@ -1,0 +1,76 @@
+package conn
+
+import (
+	"errors"
+	"strings"
+)
+
+// An Observer learns how a server behaves on one connection. Its methods must not wait. Sent may be
+// called at the same time as the others.
+type Observer interface {
+	// Connected gets the result of Dial.
+	Connected(err error)
+	// LoggedIn gets the result of Login. account is the name of the user whose mail is opened.
+	LoggedIn(account string, err error)
+	// Sent and Received are called after the login: when the server owes an answer, and when it has
+	// sent data.
+	Sent()
+	Received()
+	// Completed gets the result of each command after the login, by a name such as "UID FETCH".
+	Completed(command string, err error)
+}
+
+// observe returns the Observer of a new connection, or nil.
+func (d *Dialer) observe() Observer {
+	if d.Observe == nil {
+		return nil
+	}
+	return d.Observe(d.Addr)
+}
+
+// observeLogin reports the result of a login. After a success the socket reports its traffic.
+func (c *Conn) observeLogin(a Auth, err error) {
+	observer := c.socket.observer
+	if observer == nil {
+		return
+	}
+	observer.LoggedIn(a.account(), err)
+	c.socket.established = err == nil
+}
+
+// observeCommands reports the commands of an operation that has ended with err.
+func (c *Conn) observeCommands(err error) {
+	if !c.socket.established {
+		return
+	}
+	_, refused := errors.AsType[*StatusError](err)
+	for _, p := range c.pending {
+		switch {
+		case p.done:
+			c.socket.observer.Completed(p.cmd.name(), p.cmd.reply().Err)
+		case err != nil && !refused:
+			c.socket.observer.Completed(p.cmd.name(), err)
+		}
+	}
+}
+
+// account returns the name of the user whose mail the credentials open.
+func (a Auth) account() string {
+	message := string(a.initial)
+	switch a.mechanism {
+	case "PLAIN":
+		identity, rest, _ := strings.Cut(message, "\x00")
+		if identity != "" {
+			return identity
+		}
+		user, _, _ := strings.Cut(rest, "\x00")
+		return user
+	case "XOAUTH2":
+		user, _, _ := strings.Cut(strings.TrimPrefix(message, "user="), "\x01")
+		return user
+	case "OAUTHBEARER":
+		user, _, _ := strings.Cut(strings.TrimPrefix(message, "n,a="), ",")
+		return strings.NewReplacer("=2C", ",", "=3D", "=").Replace(user)
+	}
+	return a.user
+}
