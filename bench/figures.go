@@ -34,6 +34,7 @@ func sections(imapd string, messages int) []section {
 	all := []section{
 		{"own-store", ownStore(imapd)},
 		{"proxy", proxies(imapd)},
+		{"folders", folders(imapd, folderUsers)},
 		{"large", large(imapd, messages)},
 		{"large-postgres", largePostgres(imapd, messages)},
 		{"large-proxy", largeProxy(imapd, messages)},

@@ -19,7 +19,7 @@ import (
 
 // helping measures the costs that the nodes of a cluster cause or spare each other.
 func helping(imapd string) []scene {
-	idle := peer{cluster, func(context.Context, int, string) (*server, error) {
+	idle := peer{cluster, func(context.Context, int, backend) (*server, error) {
 		return &server{log: func() string { return "" }}, nil // each measurement starts its own nodes
 	}}
 	on := func(name string, run func(context.Context, *trio) (map[string]float64, error), rows ...row) measurement {

@@ -22,6 +22,7 @@ const usage = `usage: bench COMMAND [flags]   (bench COMMAND -h lists the flags)
 
 compare  Starling and Dovecot
 proxies  Starling, nginx and Dovecot as proxies
+folders  Starling, nginx and direct connections for users who idle in many folders
 nodes    a node with the embedded store, and three nodes with PostgreSQL
 mix      thousands of clients with a mixture of commands
 storm    thousands of clients that need the server at the same moment
@@ -51,6 +52,7 @@ func run(ctx context.Context) (err error) {
 	messages := f.Int("messages", largeSize, "figures: size of the large mailbox; another size implies -n")
 	t := f.Duration("t", 500*time.Millisecond, "length of each measurement of throughput")
 	clients := f.Int("clients", 10_000, "mix, storm: number of clients")
+	users := f.Int("users", folderUsers, "folders: number of users")
 	rate := f.Int("rate", 7040, "mix: commands a second")
 	count := f.Int("nodes", 1, "mix: number of nodes; several use PostgreSQL")
 	if err := f.Parse(os.Args[2:]); err != nil {
@@ -62,6 +64,8 @@ func run(ctx context.Context) (err error) {
 		chosen = []section{{scenes: ownStore(*imapd)}}
 	case "proxies":
 		chosen = []section{{scenes: proxies(*imapd)}}
+	case "folders":
+		chosen = []section{{scenes: folders(*imapd, *users)}}
 	case "nodes":
 		chosen = []section{{scenes: nodes(*imapd)}, {scenes: deliveries(*imapd)}}
 	case "mix":

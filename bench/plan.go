@@ -143,6 +143,33 @@ func proxies(imapd string) []scene {
 	}
 }
 
+// The users of the section folders, and the mailboxes in which each of them idles.
+const folderUsers, foldersPerUser = 100, 20
+
+// folders compares proxies for users who idle in many folders. Each peer has a scene of its own, so that
+// it has a new Dovecot, and the machine to itself while latencies are measured.
+func folders(imapd string, users int) (scenes []scene) {
+	label := fmt.Sprintf("%d users idle in %d folders each: ", users, foldersPerUser)
+	m := measurement{
+		name: "folders",
+		args: fmt.Sprintf("folders -n %d -conc 16 -settle 8s -every 5ms", users*foldersPerUser),
+		rows: []row{
+			{"folders_connections", label + "connections to the server", "behind_connections", true},
+			{"folders_behind_mib", label + "memory of the server, MiB", "behind_memory_mib", true},
+			{"folders_p99_ms", label + "EXISTS after an APPEND at the server, p99, ms", "append_ms_p99", true},
+			{"delivery_p50_ms", "from a delivery by LMTP to EXISTS, median, ms", "delivery_ms_p50", true},
+			{"delivery_p99_ms", "from a delivery by LMTP to EXISTS, p99, ms", "delivery_ms_p99", true},
+		},
+	}
+	// Unused connections are closed after 5 s instead of a minute, so that the run need not wait.
+	front := starling("Starling", imapd, 1, node.Settings{"store": {"kind": "none"}, "upstream": {"max_idle": "5s"}})
+	for _, p := range []peer{front, nginxPeer(""), direct} {
+		scenes = append(scenes, scene{table: "proxy", users: users, behind: &idleDovecot, fresh: true,
+			peers: []peer{p}, list: []measurement{m}})
+	}
+	return scenes
+}
+
 const (
 	oneNode = "1 node, embedded store"
 	cluster = "3 nodes, PostgreSQL"

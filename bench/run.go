@@ -159,18 +159,20 @@ func (r *runner) take(ctx context.Context, s scene, m measurement, p peer, on, b
 func (r *runner) start(ctx context.Context, s scene, peers []peer) (behind *server, running []*server, closers []func() error, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	mail := "" // address of the server behind
+	var mail backend
 	if s.behind != nil {
-		if behind, err = dovecotPeer("", *s.behind).start(ctx, s.users, ""); err != nil {
+		if behind, err = dovecotPeer("", *s.behind).start(ctx, s.users, backend{}); err != nil {
 			return nil, nil, nil, fmt.Errorf("server behind the proxies: %w", err)
 		}
-		closers, mail = append(closers, behind.close), behind.imap[0]
+		closers = append(closers, behind.close)
+		mail = backend{imap: behind.imap[0], lmtp: behind.lmtp[0]}
 		if s.delay > 0 {
-			far, err := relay.Listen("127.0.0.1", mail, relay.Faults{Delay: s.delay / 2})
+			far, err := relay.Listen("127.0.0.1", mail.imap, relay.Faults{Delay: s.delay / 2})
 			if err != nil {
 				return nil, nil, closers, err
 			}
-			closers, mail = append(closers, far.Close), far.Addr()
+			closers = append(closers, far.Close)
+			mail.imap = far.Addr()
 		}
 	}
 	for _, p := range peers {
@@ -208,7 +210,7 @@ func (r *runner) measure(ctx context.Context, s scene, m measurement, on, behind
 			addrs = on.imaps
 		}
 		all := []string{args[0], "-addr", strings.Join(addrs, ","), "-user", userPattern, "-users", strconv.Itoa(s.users), "-pass", password, "-t", r.t.String()}
-		if slices.Contains(args, "deliver") {
+		if slices.Contains(args, "deliver") || args[0] == "folders" {
 			all = append(all, "-lmtp", strings.Join(on.lmtp, ","))
 		}
 		if len(pids) > 0 {

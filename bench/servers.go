@@ -26,9 +26,12 @@ const (
 // A peer is one column of a table: a server, or a number of nodes, that is measured.
 type peer struct {
 	name string
-	// start starts it for a number of users. A proxy gets the address of the server behind it.
-	start func(ctx context.Context, users int, behind string) (*server, error)
+	// start starts it for a number of users. A proxy gets the addresses of the server behind it.
+	start func(ctx context.Context, users int, behind backend) (*server, error)
 }
+
+// A backend has the addresses of the server behind a proxy. It is zero for other peers.
+type backend struct{ imap, lmtp string }
 
 // A server is a running peer.
 type server struct {
@@ -56,7 +59,7 @@ func (s *server) close() error {
 // PostgreSQL server, which is measured with them, if the setting store.kind is postgres. A proxy
 // has the kind none.
 func starling(name, imapd string, nodes int, settings node.Settings) peer {
-	return peer{name, func(ctx context.Context, users int, behind string) (_ *server, err error) {
+	return peer{name, func(ctx context.Context, users int, behind backend) (_ *server, err error) {
 		s := &server{}
 		defer func() {
 			if err != nil {
@@ -93,7 +96,7 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 			all["store"]["postgres"] = map[string]any{"dsn": db.URL("postgres"), "blobs": filepath.Join(dir, "blobs")}
 			s.disk = func(context.Context) (int64, error) { return databaseUse(db, dir) }
 		case "none":
-			keys := map[string]any{"address": behind, "tls": "none", "users": []string{"*"}, "login_burst": 1000, "login_interval": "0s"}
+			keys := map[string]any{"address": behind.imap, "lmtp": behind.lmtp, "tls": "none", "users": []string{"*"}, "login_burst": 1000, "login_interval": "0s"}
 			maps.Copy(keys, settings["upstream"])
 			all["upstream"] = map[string]any{"behind": keys}
 		}
@@ -119,7 +122,7 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 		if all["search"]["index"] == true {
 			s.index = func(ctx context.Context) (int64, error) { return awaitIndex(ctx, first) }
 		}
-		if behind != "" {
+		if behind.imap != "" {
 			return s, nil
 		}
 		if domain, ok := all["auth"]["default_domain"].(string); ok {
@@ -154,10 +157,10 @@ func addUsers(ctx context.Context, n *node.Node, count int) error {
 // dovecotPeer measures Dovecot with a configuration, to which it adds the users. With Proxy, "behind"
 // stands for the address of the server behind it.
 func dovecotPeer(name string, c dovecot.Config) peer {
-	return peer{name, func(ctx context.Context, users int, behind string) (*server, error) {
+	return peer{name, func(ctx context.Context, users int, behind backend) (*server, error) {
 		c := c
-		c.Password, c.Clients, c.Proxy = password, clientLimit, behind
-		if behind == "" {
+		c.Password, c.Clients, c.Proxy = password, clientLimit, behind.imap
+		if behind.imap == "" {
 			for i := range users {
 				c.Users = append(c.Users, fmt.Sprintf(userPattern, i+1))
 			}
@@ -189,17 +192,18 @@ var (
 )
 
 // nginxPeer measures nginx as a proxy. The default buffer takes less memory, but is many times slower.
+// nginx has no LMTP, so mail goes directly to the server.
 func nginxPeer(buffer string) peer {
-	return peer{"nginx", func(ctx context.Context, _ int, behind string) (*server, error) {
-		n, err := nginx.Start(ctx, nginx.Config{Upstream: behind, Clients: clientLimit, Buffer: buffer})
+	return peer{"nginx", func(ctx context.Context, _ int, behind backend) (*server, error) {
+		n, err := nginx.Start(ctx, nginx.Config{Upstream: behind.imap, Clients: clientLimit, Buffer: buffer})
 		if err != nil {
 			return nil, err
 		}
-		return &server{imap: []string{n.IMAP}, imaps: []string{n.IMAPS}, pids: []int{n.PID()}, log: n.Log, closers: []func() error{n.Close}}, nil
+		return &server{imap: []string{n.IMAP}, imaps: []string{n.IMAPS}, lmtp: []string{behind.lmtp}, pids: []int{n.PID()}, log: n.Log, closers: []func() error{n.Close}}, nil
 	}}
 }
 
 // direct connects clients without a proxy.
-var direct = peer{"direct", func(_ context.Context, _ int, behind string) (*server, error) {
-	return &server{imap: []string{behind}, log: func() string { return "" }}, nil
+var direct = peer{"direct", func(_ context.Context, _ int, behind backend) (*server, error) {
+	return &server{imap: []string{behind.imap}, lmtp: []string{behind.lmtp}, log: func() string { return "" }}, nil
 }}

@@ -23,7 +23,7 @@ const manyWatched = 100_000
 
 // watching measures accounts on Dovecot that one node watches without clients.
 func watching(imapd string) []scene {
-	self := peer{"Starling", func(context.Context, int, string) (*server, error) {
+	self := peer{"Starling", func(context.Context, int, backend) (*server, error) {
 		return &server{log: func() string { return "" }}, nil // the measurement starts its own servers
 	}}
 	figure := func(key, label string) row { return row{"watch_" + key, label, key, true} }

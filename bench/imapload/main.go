@@ -17,6 +17,7 @@ import (
 
 // runs maps each command to its function.
 var runs = map[string]func(*options) (report, error){
+	"folders": runFolders,
 	"idle":    runIdle,
 	"large":   runLarge,
 	"latency": runLatency,
@@ -45,7 +46,7 @@ type options struct {
 
 func main() {
 	if len(os.Args) < 2 || runs[os.Args[1]] == nil {
-		fatal(errors.New("usage: imapload idle|large|latency|mix|storm [flags]   (imapload COMMAND -h lists the flags)"))
+		fatal(errors.New("usage: imapload folders|idle|large|latency|mix|storm [flags]   (imapload COMMAND -h lists the flags)"))
 	}
 	o, err := parseOptions(os.Args[1], os.Args[2:])
 	if err != nil {
@@ -91,7 +92,7 @@ func parseOptions(cmd string, args []string) (*options, error) {
 		o.addrs = strings.Split(s, ",")
 		return nil
 	})
-	f.Func("lmtp", "mix -op deliver: LMTP `host:port`, or several with commas between them", func(s string) error {
+	f.Func("lmtp", "folders, mix -op deliver: LMTP `host:port`, or several with commas between them", func(s string) error {
 		o.lmtp = strings.Split(s, ",")
 		return nil
 	})
@@ -113,16 +114,16 @@ func parseOptions(cmd string, args []string) (*options, error) {
 		}
 	}
 	f.Func("pids", "server `PIDs`, with commas between them; their descendants count too", pids(&o.roots))
-	f.StringVar(&o.behind, "behind", "", "idle: `host:port` of the server behind the proxy at -addr")
-	f.Func("behind-pids", "idle: `PIDs` of that server, as in -pids", pids(&o.behindRoots))
+	f.StringVar(&o.behind, "behind", "", "folders, idle: `host:port` of the server behind the proxy at -addr")
+	f.Func("behind-pids", "folders, idle: `PIDs` of that server, as in -pids", pids(&o.behindRoots))
 	f.IntVar(&o.n, "n", 10, "number of connections")
 	f.IntVar(&o.conc, "conc", 64, "connections set up at the same time")
 	f.StringVar(&o.mailbox, "mailbox", "INBOX", "mailbox; created if missing")
 	f.StringVar(&o.op, "op", "noop", "mix, large: an operation in README.md; latency: append or store")
-	f.DurationVar(&o.every, "every", 100*time.Millisecond, "latency: time between operations")
+	f.DurationVar(&o.every, "every", 100*time.Millisecond, "folders, latency: time between operations")
 	f.Float64Var(&o.rate, "rate", 0, "mix: operations a second, all connections together (0: without pause)")
 	f.DurationVar(&o.dur, "t", 10*time.Second, "mix, latency: how long to measure")
-	f.DurationVar(&o.settle, "settle", 0, "wait after -fill (mix), or after the sessions are up (idle, latency)")
+	f.DurationVar(&o.settle, "settle", 0, "wait after -fill (mix), or after the sessions are up (folders, idle, latency)")
 	f.IntVar(&o.fill, "fill", 0, "messages to have in the mailbox before measuring")
 	f.IntVar(&o.size, "size", 1024, "size of a message in bytes")
 	if err := f.Parse(args); err != nil {
