@@ -21,7 +21,7 @@ func (n *Node) openDirector(c *config.Config, peers director.Peers) error {
 		Settings:  n.directorSettings(c),
 		Peers:     peers,
 		Decisions: decisions,
-		Health: n.proxy.Health(),
+		Health:    n.proxy.Health(),
 		LeaseFile: filepath.Join(c.Server.DataDir, "voter.lease"),
 		Log:       n.log,
 	})
