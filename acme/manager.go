@@ -22,6 +22,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/atomicfile"
+	"github.com/starling-mail/starling/internal/backoff"
 	"github.com/starling-mail/starling/internal/pause"
 )
 
@@ -198,7 +199,7 @@ const longestPause = 12 * time.Hour
 // pauseAfter returns the time after a number of failed attempts. Let's Encrypt allows five failures
 // an hour.
 func pauseAfter(failures int) time.Duration {
-	return min(15*time.Minute<<min(failures-1, 10), longestPause)
+	return backoff.Delay(15*time.Minute, longestPause, failures)
 }
 
 // adopt makes the stored account and certificate those of this node.

@@ -72,8 +72,11 @@ func (m *Manager) newAccount(s *state) error {
 		return nil
 	}
 	_, text, err := newKey()
-	s.Accounts[m.o.Directory] = string(text) // not stored after an error
-	return err
+	if err != nil {
+		return err
+	}
+	s.Accounts[m.o.Directory] = string(text)
+	return nil
 }
 
 // newKey returns a new private key, also in PEM.

@@ -9,7 +9,6 @@ package admin
 import (
 	"context"
 	"io"
-	"slices"
 	"sync"
 	"time"
 
@@ -103,18 +102,25 @@ func (s *Service) accounts(ctx context.Context, names []string) (list []mailbox.
 }
 
 // users finds the users with these names or aliases. Without any name, it returns all users.
-func (s *Service) users(ctx context.Context, names []string) (list []mailbox.User, err error) {
+func (s *Service) users(ctx context.Context, names []string) ([]mailbox.User, error) {
 	if len(names) == 0 {
 		return s.Store.UserList(ctx)
 	}
-	list = make([]mailbox.User, len(names))
-	for i := 0; i < len(names) && err == nil; i++ {
-		list[i], err = s.user(ctx, names[i])
+	list := make([]mailbox.User, 0, len(names))
+	for _, name := range names {
+		u, err := s.user(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, u)
 	}
-	return list, err
+	return list, nil
 }
 
 // optional returns a list with the name, or none if the name is empty.
 func optional(name string) []string {
-	return slices.DeleteFunc([]string{name}, func(name string) bool { return name == "" })
+	if name == "" {
+		return nil
+	}
+	return []string{name}
 }

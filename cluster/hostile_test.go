@@ -45,8 +45,8 @@ func TestKeyRotation(t *testing.T) {
 		w.await(t, mailbox.ModSeq(step+1))
 	}
 	await(t, "the end of all streams with the removed key", func() bool {
-		for key := range all[0].tcpNetwork().streams.Range {
-			if key.(*tlsStream).keys != [2]Key{next, next} {
+		for _, s := range all[0].tcpNetwork().streams.list() {
+			if s.keys != [2]Key{next, next} {
 				return false
 			}
 		}

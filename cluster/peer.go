@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/eventbus/codec"
+	"github.com/starling-mail/starling/internal/backoff"
 )
 
 const (
@@ -80,7 +81,8 @@ func (p *peer) run(ctx context.Context) {
 		p.node.interest.join(p.announceState)
 		defer p.node.interest.leave(p.announceState)
 	}
-	wait, jitter := shortestWait, mathrand.New(mathrand.NewPCG(p.node.instance, p.epoch))
+	failures := 0
+	jitter := mathrand.New(mathrand.NewPCG(p.node.instance, p.epoch))
 	for ctx.Err() == nil {
 		began := time.Now()
 		opened, err := p.runStream(ctx)
@@ -91,13 +93,15 @@ func (p *peer) run(ctx context.Context) {
 			// Return to the shortest pause only if the stream worked for some time. Otherwise two
 			// nodes with the same name would replace each other's streams without a pause.
 			if time.Since(began) > longestWait {
-				wait = shortestWait
+				failures = 0
 			}
 			p.log.Warn().Err(err).Msg("stream to a node broke")
 			p.node.members.signal() // if the node is no longer a member, this ends the peer
 		} else {
 			p.log.Debug().Err(err).Msg("cannot open a stream to a node")
 		}
+		failures++
+		wait := backoff.Delay(shortestWait, longestWait, failures)
 		// A random wait keeps nodes that lost each other from reconnecting at the same moment.
 		select {
 		case <-time.After(wait/2 + time.Duration(jitter.Int64N(int64(wait)))):
@@ -106,7 +110,6 @@ func (p *peer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		wait = min(2*wait, longestWait)
 	}
 }
 

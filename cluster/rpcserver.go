@@ -21,7 +21,8 @@ type rpcServer struct {
 	last    uint64              // highest request number so far
 	partial map[uint64]*request // incomplete requests by number
 
-	running sync.Map // the context.CancelFunc of each request being answered, by number
+	mu      sync.Mutex
+	running map[uint64]context.CancelFunc // of the requests being answered, by number
 }
 
 // A request is a request of another node, complete or not.
@@ -32,7 +33,14 @@ type request struct {
 }
 
 func newRPCServer(ctx context.Context, n *Node, from *inbound, instance uint64) *rpcServer {
-	return &rpcServer{node: n, inbound: from, instance: instance, ctx: ctx, partial: make(map[uint64]*request)}
+	return &rpcServer{
+		node:     n,
+		inbound:  from,
+		instance: instance,
+		ctx:      ctx,
+		partial:  make(map[uint64]*request),
+		running:  make(map[uint64]context.CancelFunc),
+	}
 }
 
 // close is called when the stream has ended.
@@ -95,11 +103,20 @@ func (s *rpcServer) cancelRequest(p *rpcFrame, r *request) {
 		s.drop(r)
 		return
 	}
-	if cancel, ok := s.running.Load(p.number); ok {
-		cancel.(context.CancelFunc)()
-	}
+	s.stop(p.number)
 	if to := s.node.peerOf(s.inbound.name, s.instance); to != nil {
 		to.rpc.dropReply(p.number, p.caller)
+	}
+}
+
+// stop cancels the context of a request, if it is being answered, and forgets the request.
+func (s *rpcServer) stop(number uint64) {
+	s.mu.Lock()
+	cancel := s.running[number]
+	delete(s.running, number)
+	s.mu.Unlock()
+	if cancel != nil {
+		cancel()
 	}
 }
 
@@ -110,11 +127,12 @@ func (s *rpcServer) start(r *request) {
 		timeout = min(timeout, r.timeout)
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
-	s.running.Store(r.number, cancel)
+	s.mu.Lock()
+	s.running[r.number] = cancel
+	s.mu.Unlock()
 	s.node.work.Go(func() {
-		defer cancel()
 		defer s.inbound.requests.Add(-1)
-		defer s.running.Delete(r.number)
+		defer s.stop(r.number)
 		reply, err := s.node.answer(ctx, s.inbound.name, r.data)
 		if err == nil && len(reply) > MaxReply {
 			err = &mailbox.Error{Kind: mailbox.Limit, Op: "answer", Text: "the reply is too large"}

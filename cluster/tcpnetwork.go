@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -28,7 +29,7 @@ type tcpNetwork struct {
 	log     zerolog.Logger
 	id      *identity
 	refused *refusals
-	streams sync.Map // its keys are the open tlsStreams in both directions
+	streams streamSet
 
 	// ctx ends with Close.
 	ctx    context.Context
@@ -128,8 +129,8 @@ func (t *tcpNetwork) SetKeys(keys []Key) (closed int, err error) {
 			}
 		}
 	}
-	for key := range t.streams.Range {
-		if s := key.(*tlsStream); !s.valid() {
+	for _, s := range t.streams.list() {
+		if !s.valid() {
 			s.Close()
 			closed++
 		}
@@ -166,8 +167,35 @@ func (s *tlsStream) valid() bool { return s.network.id.has(s.keys[0]) && s.netwo
 // written.
 func (s *tlsStream) Close() error {
 	s.NetConn().Close()
-	s.network.streams.Delete(s)
+	s.network.streams.remove(s)
 	return nil
+}
+
+// A streamSet has the open streams in both directions.
+type streamSet struct {
+	mu   sync.Mutex
+	open map[*tlsStream]bool
+}
+
+func (set *streamSet) add(s *tlsStream) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if set.open == nil {
+		set.open = make(map[*tlsStream]bool)
+	}
+	set.open[s] = true
+}
+
+func (set *streamSet) remove(s *tlsStream) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	delete(set.open, s)
+}
+
+func (set *streamSet) list() []*tlsStream {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	return slices.Collect(maps.Keys(set.open))
 }
 
 // errNode is returned if the other end of a stream is not the expected node.
@@ -208,7 +236,7 @@ func (t *tcpNetwork) authenticate(ctx context.Context, c *tls.Conn, shown Key, c
 		return nil, err
 	}
 	s := &tlsStream{c, t, [2]Key{shown, key}}
-	t.streams.Store(s, nil)
+	t.streams.add(s)
 	// This check must follow the registration. So if a key is removed at the same time, either this
 	// check or SetKeys closes the stream.
 	if !s.valid() {

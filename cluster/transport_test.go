@@ -96,8 +96,8 @@ func (m *member) of(name string) PeerStats {
 // conns returns the connections of m's streams. A loop that closed them during Range could also
 // meet, and close, their replacements.
 func (m *member) conns() (list []net.Conn) {
-	for key := range m.tcpNetwork().streams.Range {
-		list = append(list, key.(*tlsStream).NetConn())
+	for _, s := range m.tcpNetwork().streams.list() {
+		list = append(list, s.NetConn())
 	}
 	return list
 }

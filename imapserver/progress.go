@@ -37,7 +37,8 @@ func (x *scan) progress() (done, goal uint32) {
 	next := int(x.next.Load())
 	for i, chunk := range x.chunks {
 		n := uidset.Count(chunk)
-		if goal += n; i < next-1 {
+		goal += n
+		if i < next-1 {
 			done += n
 		}
 	}
@@ -53,7 +54,10 @@ func (c *conn) whileWorking(work func() error) error {
 	defer writer.Wait() // also after a panic, because only one goroutine may own the connection
 	defer end()
 	writer.Go(func() {
-		for pause.Sleep(ctx, progressInterval-time.Since(c.progressed)) == nil && c.writeProgress(0, 0) == nil {
+		for pause.Sleep(ctx, progressInterval-time.Since(c.progressed)) == nil {
+			if err := c.writeProgress(0, 0); err != nil {
+				return
+			}
 		}
 	})
 	return work()

@@ -84,7 +84,11 @@ const (
 
 // ended counts a command that has ended.
 func (n *counters) ended(name string, how outcome, took time.Duration) {
-	cmp.Or(n.commands[name], n.commands[OtherCommand])[how].Observe(took)
+	histograms, known := n.commands[name]
+	if !known {
+		histograms = n.commands[OtherCommand]
+	}
+	histograms[how].Observe(took)
 }
 
 // A gauge selects the field of Stats in which a connection is counted.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/starling-mail/starling/internal/backoff"
 	"github.com/starling-mail/starling/internal/pause"
 )
 
@@ -83,7 +84,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 // run runs rounds. The end of ctx is no error.
 func (p *prober) run(ctx context.Context) error {
 	delay := p.o.Interval
-	retry := time.Second
+	failures := 0 // in a row
 	for p.o.Count == 0 || p.rounds+p.failed < p.o.Count {
 		if p.rounds+p.failed > 0 {
 			if delay > p.o.Keep {
@@ -103,11 +104,12 @@ func (p *prober) run(ctx context.Context) error {
 			return err
 		case whole:
 			p.rounds++
-			delay, retry = p.o.Interval, time.Second
+			failures = 0
+			delay = p.o.Interval
 		default:
 			p.failed++
-			delay = max(p.o.Interval, min(retry, p.o.Retry))
-			retry = min(2*retry, p.o.Retry)
+			failures++
+			delay = max(p.o.Interval, backoff.Delay(time.Second, p.o.Retry, failures))
 		}
 		if p.o.Round != nil {
 			p.o.Round()

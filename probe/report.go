@@ -98,6 +98,7 @@ const keep = 10_000
 type series struct {
 	Figures
 	latest []time.Duration // a ring once it has keep elements
+	oldest int             // the index in latest that the next sample replaces
 }
 
 func (s *series) add(x Sample) {
@@ -110,7 +111,7 @@ func (s *series) add(x Sample) {
 	case Told:
 		s.Told++
 	}
-	if s.Told+s.Late == 1 || x.Latency < s.Min {
+	if len(s.latest) == 0 || x.Latency < s.Min {
 		s.Min = x.Latency
 	}
 	s.Max = max(s.Max, x.Latency)
@@ -118,7 +119,8 @@ func (s *series) add(x Sample) {
 		s.latest = append(s.latest, x.Latency)
 		return
 	}
-	s.latest[(s.Told+s.Late-1)%keep] = x.Latency
+	s.latest[s.oldest] = x.Latency
+	s.oldest = (s.oldest + 1) % keep
 }
 
 // figures returns the figures with their percentiles (nearest rank).

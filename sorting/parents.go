@@ -1,7 +1,5 @@
 package sorting
 
-import "math/bits"
-
 // maxSteps is the approximate number of steps between two calls of the function alive.
 const maxSteps = 1 << 20
 
@@ -17,8 +15,7 @@ type linker struct {
 // parents returns the parent of each node. The parent of a message is another message, a missing
 // message without a parent, or none.
 func parents(links []Links, alive func() error) ([]int32, error) {
-	slots := make([]idSlot, 2<<bits.Len(uint(max(len(links), 4)-1))) // at least twice the messages
-	l := &linker{nodes: idTable{slots: slots}, parent: filled(len(links)), isParent: make([]bool, len(links))}
+	l := &linker{nodes: newIDTable(len(links)), parent: filled(len(links)), isParent: make([]bool, len(links))}
 	for i, m := range links {
 		if m.ID != 0 {
 			l.nodes.find(m.ID, int32(i)) // of messages with the same id, the first one keeps it
@@ -110,6 +107,15 @@ func (l *linker) existing(node, n int32) int32 {
 type idTable struct {
 	slots []idSlot // a power of two, at least a third of them free
 	used  int
+}
+
+// newIDTable returns a table with room for n ids.
+func newIDTable(n int) idTable {
+	size := 8
+	for size < 2*n {
+		size *= 2
+	}
+	return idTable{slots: make([]idSlot, size)}
 }
 
 type idSlot struct {

@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/starling-mail/starling/internal/backoff"
 	"github.com/starling-mail/starling/internal/pause"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -96,11 +97,7 @@ func (t *tenure) backoff(o owner, failures int, err error) time.Duration {
 	if errors.As(err, &r) && r.RetryAfter() > 0 {
 		return min(r.RetryAfter(), longestRetryAfter)
 	}
-	delay := t.o.RetryBase
-	for i := 1; i < failures && delay < t.o.RetryMax; i++ {
-		delay *= 2
-	}
-	delay = min(delay, t.o.RetryMax)
+	delay := backoff.Delay(t.o.RetryBase, t.o.RetryMax, max(failures, 1))
 	jitter := rand.New(rand.NewPCG(t.seed+uint64(failures), binary.NativeEndian.Uint64(o.id[:])))
 	return delay*3/4 + time.Duration(jitter.Int64N(int64(delay)/2+1))
 }

@@ -128,10 +128,16 @@ func (e *Encoder) MailboxStatusID(o *imap.StatusOptions, s *imap.StatusData, id 
 	e.Raw("* STATUS ")
 	e.Mailbox(s.Mailbox)
 	e.Raw(" (")
-	e.inFetch = false // the items are separated as those of FETCH
+	separator := ""
+	begin := func(name string) {
+		e.Raw(separator)
+		e.Raw(name)
+		e.SP()
+		separator = " "
+	}
 	item := func(want bool, name string, n uint64) {
 		if want {
-			e.FetchItem(name)
+			begin(name)
 			e.Number(n)
 		}
 	}
@@ -145,13 +151,13 @@ func (e *Encoder) MailboxStatusID(o *imap.StatusOptions, s *imap.StatusData, id 
 	item(o.HighestModSeq, "HIGHESTMODSEQ", s.HighestModSeq)
 	item(o.DeletedStorage, "DELETED-STORAGE", uint64(value(s.DeletedStorage)))
 	if o.AppendLimit && s.AppendLimit == nil {
-		e.FetchItem("APPENDLIMIT")
+		begin("APPENDLIMIT")
 		e.NIL()
 	} else {
 		item(o.AppendLimit, "APPENDLIMIT", uint64(value(s.AppendLimit)))
 	}
 	if id != "" {
-		e.FetchItem("MAILBOXID")
+		begin("MAILBOXID")
 		e.Raw("(" + id + ")")
 	}
 	e.Raw(")")

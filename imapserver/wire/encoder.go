@@ -15,7 +15,7 @@ type Encoder struct {
 	// UTF8 is set after ENABLE UTF8=ACCEPT or IMAP4rev2, as in the Decoder.
 	UTF8 bool
 
-	inFetch bool // an item of the current FETCH or STATUS response was appended
+	inFetch bool // an item of the current FETCH response was appended
 }
 
 // maxQuoted is the length of the longest quoted string. Longer strings are sent as literals,
