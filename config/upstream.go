@@ -58,8 +58,8 @@ type Upstream struct {
 	// Courier: every user could then read the mail of all others.
 	Identities bool `toml:"identities"`
 	// pass: use the client's password or token for all connections. master: use them for one login
-	// to verify them, then connect as master_user. Then clients stay connected if the password
-	// changes.
+	// to verify them, then connect as master_user. Then clients outlive their tokens, but all
+	// passwords of a user get the master's rights in the account.
 	Login          string `toml:"login" default:"pass" oneof:"pass master"`
 	MasterUser     string `toml:"master_user"`
 	MasterPassword string `toml:"master_password" secret:"yes"`
@@ -86,8 +86,8 @@ type Upstream struct {
 	// slowly can occupy all connections for commands except one.
 	Connections int `toml:"connections" default:"5" min:"1" max:"1000"`
 	Watchers    int `toml:"watchers" default:"50" min:"1" max:"100000" decides:"yes"`
-	// How long an unused connection is kept. If it was unused for check_after, it is tested by a
-	// NOOP before its next use.
+	// How long an unused connection is kept; one stays for each password or token that has clients.
+	// If it was unused for check_after, it is tested by a NOOP before its next use.
 	MaxIdle      time.Duration `toml:"max_idle" default:"1m" min:"1s" max:"1d"`
 	CheckAfter   time.Duration `toml:"check_after" default:"30s" min:"0s" max:"1d"`
 	CheckTimeout time.Duration `toml:"check_timeout" default:"5s" min:"100ms" max:"10m"`
@@ -97,8 +97,8 @@ type Upstream struct {
 	LoginInterval time.Duration `toml:"login_interval" default:"5ms" min:"0s" max:"1m"`
 	LoginBurst    int           `toml:"login_burst" default:"100" min:"1" max:"100000"`
 	LoginWait     time.Duration `toml:"login_wait" default:"10s" min:"0s" max:"10m"`
-	// How long a verified password is accepted without asking the server, while the user is logged
-	// in with another client. "0s": every login asks the server.
+	// How long a verified password is accepted without asking the server, also after its last client
+	// has left. "0s": every login asks the server.
 	Trust time.Duration `toml:"trust" default:"1m" min:"0s" max:"1d" decides:"yes"`
 	// Wait before the next attempt to reach a server that is down: backoff_min, then doubled each
 	// time, up to backoff_max.

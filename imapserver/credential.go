@@ -22,6 +22,15 @@ func (c *conn) traits(account mailbox.AccountID) mailstore.Traits {
 	return traits
 }
 
+// cacheOwner returns the part of cache keys that keeps the content that one credential has read from
+// the clients of another. It is 0 for local users.
+func (c *conn) cacheOwner() uint64 {
+	if keyed, ok := c.credential.(interface{ Key() uint64 }); ok {
+		return keyed.Key()
+	}
+	return c.remoteOwner()
+}
+
 // Revoked implements mailbox.CredentialHolder.
 func (c *conn) Revoked(why *mailbox.Error) {
 	bye := &byeError{code: imap.ResponseCodeUnavailable, text: why.Text}

@@ -84,7 +84,7 @@ func (f *fetcher) eachRecent(uids imap.UIDSet, limit int64, do func(*mailstore.R
 
 // bodyKey returns the selected mailbox as a key of the bodyCache, without a UID.
 func (f *fetcher) bodyKey() bodyKey {
-	return bodyKey{box: f.session.box, uidValidity: f.session.view.UIDValidity()}
+	return bodyKey{box: f.session.box, uidValidity: f.session.view.UIDValidity(), owner: f.cacheOwner()}
 }
 
 // openBody returns the bytes of a message.
@@ -126,6 +126,7 @@ type bodyKey struct {
 	box         mailbox.ID
 	uidValidity uint32
 	uid         imap.UID
+	owner       uint64 // see conn.cacheOwner
 }
 
 // A cachedBody is a message without its flags.

@@ -63,7 +63,7 @@ func (c *conn) keepSortValues(batches []*sorting.Batch) {
 
 func (c *conn) sortedMailbox() sorting.Mailbox {
 	id := c.session.box
-	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(id[:])^c.remoteOwner()) // each owner has own values
+	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(id[:])^c.cacheOwner()) // each owner has own values
 	return sorting.Mailbox{ID: id, UIDValidity: c.session.view.UIDValidity()}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/loginroute"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -52,8 +53,7 @@ func (p *Proxy) logIn(ctx context.Context, l Login, connect func(upstream.Routed
 
 // storeLogin returns a login on this route for package upstream.
 func (r *Route) storeLogin(l Login) upstream.RoutedLogin {
-	login := upstream.RoutedLogin{Upstream: r.Upstream.Name, Name: l.Name, User: r.Name, Account: r.storeName,
-		Login: pool.Login{Auth: r.Own, Pool: r.Master, Verified: r.Verified && r.Master != nil, Acting: r.acting, Remote: l.Remote}}
+	login := upstream.RoutedLogin{Upstream: r.Upstream.Name, Name: l.Name, User: r.Name, Account: r.storeName, Login: r.poolLogin}
 	if !manyServers(r.Upstream) {
 		return login
 	}
@@ -113,11 +113,11 @@ func isRefusal(err error) bool {
 	return errors.Is(err, auth.ErrCredentials) || errors.Is(err, auth.ErrDisabled) || errors.Is(err, auth.ErrExpired)
 }
 
-// authError converts an error of package upstream to the error that package auth expects.
+// authError converts an error of package upstream or loginroute to the error that package auth expects.
 func authError(err error) error {
 	var reason error
 	switch {
-	case errors.Is(err, upstream.ErrCredentials):
+	case errors.Is(err, upstream.ErrCredentials), errors.Is(err, loginroute.ErrInvalid):
 		reason = auth.ErrCredentials
 	case errors.Is(err, upstream.ErrDisabled):
 		reason = auth.ErrDisabled

@@ -87,7 +87,7 @@ master_password = "p"
 		t.Errorf("%+v", store)
 	}
 	for f, v := range reflect.ValueOf(store).Fields() {
-		if v.IsZero() && !slices.Contains([]string{"Publish", "Here", "LogOut", "Peers", "Log"}, f.Name) {
+		if v.IsZero() && !slices.Contains([]string{"Publish", "Here", "Listen", "LogOut", "Peers", "Log"}, f.Name) {
 			t.Errorf("%s is not configured", f.Name)
 		}
 	}
@@ -114,7 +114,7 @@ master_password = "p"
 		t.Errorf("%+v\nwant %+v", got, want)
 	}
 	for f, v := range reflect.ValueOf(got).Fields() {
-		if !slices.Contains([]string{"Dialer", "Prepare", "Accepted", "Revoked", "Log"}, f.Name) && reflect.DeepEqual(v.Interface(), standard.FieldByIndex(f.Index).Interface()) {
+		if !slices.Contains([]string{"Dialer", "Prepare", "Accepted", "Revoked", "MakeRoom", "Log"}, f.Name) && reflect.DeepEqual(v.Interface(), standard.FieldByIndex(f.Index).Interface()) {
 			t.Errorf("%s is not configured", f.Name)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starling-mail/starling/internal/ask"
@@ -14,14 +15,15 @@ import (
 
 // Nodes share the watchers and events of an account by its ID, which is derived from its name. So
 // before a node uses new credentials for a name, it announces their fingerprint. Nodes that use other
-// credentials for this name verify them again, and end their clients after a refusal.
+// credentials for this name check that one of them is still valid, and otherwise end their clients.
 
 // Kinds of announcements, the second octet of an ask.Verify request. A list of account IDs with
-// fingerprints follows. The reply is 1 if the other node has begun a verification.
+// fingerprints follows. The reply is 1 if the other node has begun a verification, or made room.
 const (
 	credentialAccepted = iota
 	credentialRevoked
 	awaitVerification // the reply waits for the verification that an announcement has begun
+	needRoom          // the server refuses a further connection; older nodes do not know this kind
 )
 
 const (
@@ -32,6 +34,62 @@ const (
 	verifyWait = 20 * time.Second
 )
 
+// A peerState says whether another node has got all announcements.
+type peerState int
+
+const (
+	peerNew      peerState = iota // it has joined since the last call of informPeers
+	peerInformed                  // it has got all
+	peerBehind                    // it has missed one, so logins do not wait for it
+)
+
+// peerStates has the states of the other nodes, by name. The zero value is ready.
+type peerStates struct {
+	mu     sync.Mutex
+	states map[string]peerState
+}
+
+func (p *peerStates) get(node string) peerState {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.states[node]
+}
+
+func (p *peerStates) set(node string, state peerState) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.states == nil {
+		p.states = map[string]peerState{}
+	}
+	p.states[node] = state
+}
+
+// keepOnly forgets the nodes that have left.
+func (p *peerStates) keepOnly(nodes []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.states, func(node string, _ peerState) bool { return !slices.Contains(nodes, node) })
+}
+
+// roomMaker returns the pool.Options.MakeRoom of an upstream.
+func (s *Store) roomMaker(upstream string) func(context.Context, string) bool {
+	return func(ctx context.Context, account string) bool {
+		request := appendAnnounced([]byte{ask.Verify, needRoom}, AccountID(upstream, account), pool.Fingerprint{})
+		var madeRoom atomic.Bool
+		var asking sync.WaitGroup
+		for _, node := range s.o.Peers.Others() {
+			asking.Go(func() {
+				p, err := s.ask(ctx, node, request)
+				if err == nil && p.number(1) == 1 {
+					madeRoom.Store(true)
+				}
+			})
+		}
+		asking.Wait()
+		return madeRoom.Load()
+	}
+}
+
 // announcer returns the function that announces a credential of an upstream to all other nodes, and
 // waits for their verifications. A node that does not answer delays only one call.
 func (s *Store) announcer(upstream string, kind byte) func(context.Context, string, pool.Fingerprint) {
@@ -39,7 +97,7 @@ func (s *Store) announcer(upstream string, kind byte) func(context.Context, stri
 		entry := appendAnnounced(nil, AccountID(upstream, account), f)
 		var asking sync.WaitGroup
 		for _, node := range s.o.Peers.Others() {
-			if complete, _ := s.informed.Load(node); complete == false {
+			if s.informed.get(node) == peerBehind {
 				continue
 			}
 			asking.Go(func() {
@@ -48,7 +106,7 @@ func (s *Store) announcer(upstream string, kind byte) func(context.Context, stri
 					_, err = s.askWithin(ctx, verifyWait, node, append([]byte{ask.Verify, awaitVerification}, entry...))
 				}
 				if err != nil {
-					s.informed.Store(node, false)
+					s.informed.set(node, peerBehind)
 				}
 			})
 		}
@@ -64,23 +122,19 @@ func appendAnnounced(b []byte, id mailbox.AccountID, f pool.Fingerprint) []byte 
 // announcement.
 func (s *Store) informPeers(ctx context.Context) {
 	others := s.o.Peers.Others()
-	for node := range s.informed.Range {
-		if !slices.Contains(others, node.(string)) {
-			s.informed.Delete(node)
-		}
-	}
+	s.informed.keepOnly(others)
 	var asking sync.WaitGroup
 	for _, node := range others {
-		if complete, _ := s.informed.Load(node); complete == true {
+		if s.informed.get(node) == peerInformed {
 			continue
 		}
 		asking.Go(func() {
 			if _, err := s.ask(ctx, node, []byte{ask.Verify, credentialAccepted}); err != nil {
 				return // logins must not wait for this node yet
 			}
-			s.informed.Store(node, true) // first, so that no login in between is left out
+			s.informed.set(node, peerInformed) // first, so that no login in between is left out
 			if s.announceAll(ctx, node) != nil {
-				s.informed.Store(node, false)
+				s.informed.set(node, peerBehind)
 			}
 		})
 	}
@@ -108,22 +162,36 @@ func (s *Store) announceAll(ctx context.Context, node string) error {
 
 // answerVerify answers an announcement of another node.
 func (s *Store) answerVerify(ctx context.Context, p *parser) ([]byte, error) {
-	kind, verifying := p.number(awaitVerification), byte(0)
+	kind := p.number(needRoom)
+	acted := false
 	for n := 0; len(p.rest) > 0; n++ {
+		id := mailbox.AccountID(p.id())
 		var f pool.Fingerprint
-		acc := s.account(mailbox.AccountID(p.id()))
-		if copy(f[:], p.octets(uint64(len(f)))); p.err != nil || n == maxAnnounced {
+		copy(f[:], p.octets(uint64(len(f))))
+		if p.err != nil || n == maxAnnounced {
 			return nil, errEncoding
 		}
-		switch {
-		case acc == nil:
-		case kind == credentialRevoked:
-			acc.OnRevoked(f)
-		case kind == awaitVerification:
-			acc.Confirm(ctx)
-		case acc.OnAccepted(f):
-			verifying = 1
+		if acc := s.account(id); acc != nil && acc.handleAnnouncement(ctx, kind, f) {
+			acted = true
 		}
 	}
-	return []byte{verifying}, p.end()
+	if acted {
+		return []byte{1}, p.end()
+	}
+	return []byte{0}, p.end()
+}
+
+// handleAnnouncement reports whether it has begun a verification, or made room.
+func (acc *openAccount) handleAnnouncement(ctx context.Context, kind uint64, f pool.Fingerprint) bool {
+	switch kind {
+	case credentialAccepted:
+		return acc.OnAccepted(f)
+	case credentialRevoked:
+		acc.OnRevoked(f)
+	case awaitVerification:
+		acc.Confirm(ctx)
+	case needRoom:
+		return acc.MakeRoom()
+	}
+	return false
 }

@@ -29,8 +29,9 @@ type box struct {
 	// writes is set when a client has opened the mailbox by SELECT. Then commands that open it for the
 	// client use SELECT too, so that the client's next STORE need not.
 	writes    atomic.Bool
-	answer    atomic.Pointer[opened] // nil until a client has opened the mailbox by SELECT
-	lacksConn atomic.Bool            // the watcher got no connection of its own at its last attempt
+	lacksConn atomic.Bool // the watcher got no connection of its own at its last attempt
+	// suspicions counts the calls of confirmDeletion that await an answer; guarded by Store.mu.
+	suspicions int
 
 	mu      sync.Mutex
 	watcher *watcher // not nil while this node leads the mailbox
@@ -38,7 +39,7 @@ type box struct {
 	nextPoll, sentPoll *pollRound
 	// recentFrom is the first message that is recent and that no session has claimed; 0: unknown.
 	recentFrom imap.UID
-	openedAt   time.Time // when the server has last opened the mailbox for a client
+	access     map[*pool.Credential]access
 }
 
 // maxMessages returns the largest number of messages that a mailbox may have, so that a server
@@ -189,6 +190,15 @@ func (s *Store) drop(b *box) {
 // forget removes a mailbox that was deleted, or whose UIDs have become invalid, and publishes an
 // event of the given kind. It does nothing if b was removed or replaced before.
 func (s *Store) forget(b *box, kind mailbox.EventKind) {
+	if kind == mailbox.EventDeleted && b.account.Shared() {
+		s.confirmDeletion(b) // the caller's credential may only lack the right to see it
+		return
+	}
+	s.remove(b, kind)
+}
+
+// remove is forget without a confirmation.
+func (s *Store) remove(b *box, kind mailbox.EventKind) {
 	if s.dropKnown(b) {
 		s.publish([]mailbox.Event{b.event(kind)})
 	}
@@ -222,7 +232,7 @@ func (b *box) event(kind mailbox.EventKind) mailbox.Event {
 // want returns the request for a connection to this mailbox's server. The pool prefers a connection
 // that has the mailbox selected.
 func (b *box) want(readOnly bool) pool.Want {
-	return pool.Want{Mailbox: b.name, UIDValidity: b.uidValidity, ReadOnly: readOnly}
+	return pool.Want{Mailbox: b.name, UIDValidity: b.uidValidity, ReadOnly: readOnly, Credential: b.reader()}
 }
 
 // selectBox selects the mailbox on c, unless c has it selected already. If the mailbox was deleted
@@ -292,7 +302,9 @@ func (s *Store) findMissing(acc *openAccount) {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), findTime)
-		_, _ = s.List(ctx, acc.id) // if it fails, the sessions end
+		for _, cr := range acc.AllCredentials() { // each may see other names
+			_, _ = s.List(mailbox.WithCredential(ctx, cr), acc.id) // if it fails, the sessions end
+		}
 		cancel()
 		for _, b := range lost {
 			s.forget(b, mailbox.EventDeleted)

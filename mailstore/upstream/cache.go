@@ -36,7 +36,7 @@ type cache struct {
 type boxKey struct {
 	box         mailbox.ID
 	uidValidity uint32
-	owner       uint64 // see openAccount.owner
+	owner       uint64 // see cacheOwner
 }
 
 // A cacheKey names either a page of messages, or an order.

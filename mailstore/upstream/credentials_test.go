@@ -63,14 +63,18 @@ func TestOldPasswordStaysDead(t *testing.T) {
 	}
 }
 
-// TestKickWithoutConnections: the server cannot end the connections of a client that has none at the
-// moment. The client must not continue for that reason.
-func TestKickWithoutConnections(t *testing.T) {
+// TestKickOfQuietClient: a client that has sent nothing for a long time still has a connection, so a
+// kick reaches it.
+func TestKickOfQuietClient(t *testing.T) {
 	forEachLogin(t, func(s *site) {
 		c := s.client(0, "secret")
 		elapse(10 * time.Minute)
 		s.accept("new")
-		c.ends("SELECT INBOX")
+		s.kick()
+		elapse(2 * time.Second)
+		if got := c.received(); !strings.HasPrefix(got, "* BYE [EXPIRED]") {
+			s.Errorf("the client has received %q", got)
+		}
 	})
 }
 

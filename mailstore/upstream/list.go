@@ -67,7 +67,7 @@ func (s *Store) list(ctx context.Context, account mailbox.AccountID, counts bool
 	}
 	if l.skipped > 0 {
 		const text = "the server has mailboxes whose names cannot be shown"
-		acc.Alerts.Add(text)
+		acc.alert(ctx, text)
 		if due, _ := acc.server.lines.Due(text); due {
 			s.o.Log.Warn().Str("user", acc.Name()).Int("names", l.skipped).Msg(text)
 		}
@@ -192,7 +192,8 @@ func (s *Store) infos(l *listing) []mailstore.Info {
 	ids := map[mailbox.ID]bool{}
 	for _, name := range slices.Sorted(maps.Keys(l.attrs)) {
 		st, known := l.status[name], l.known[name]
-		if st == nil && known != nil {
+		// In a shared account the last counts may come from a credential with more rights.
+		if st == nil && known != nil && !l.u.Shared() {
 			st = known.status.Load()
 		}
 		if st == nil { // STATUS was not sent, or refused

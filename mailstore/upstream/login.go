@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/starling-mail/starling/internal/loginroute"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
@@ -25,13 +26,14 @@ type RoutedLogin struct {
 
 // ErrMoved means that the user has left a server during the login. The caller must find the user's
 // server again.
-var ErrMoved = errors.New("the user has left the server during the login")
+var ErrMoved = loginroute.ErrMoved
 
 // LogIn lets the user's server verify a login, and opens the account until EndLogin. The error is
 // ErrMoved, or one of Verify.
 func (s *Store) LogIn(ctx context.Context, l RoutedLogin) (u mailbox.User, err error) {
 	err = s.atServer(ctx, &l, func(ctx context.Context, sv *server, af *affinity) error {
-		if u, err = s.logInAt(ctx, sv, af, &l); err == nil && af != nil && af.leaving.Load() {
+		u, err = s.logInAt(ctx, sv, af, &l)
+		if err == nil && af != nil && af.leaving.Load() {
 			s.EndLogin(u.Account)
 			u, err = mailbox.User{}, ErrMoved
 		}
@@ -72,7 +74,8 @@ func (s *Store) atServer(ctx context.Context, l *RoutedLogin, f func(context.Con
 	if af.place.Held != nil {
 		l.Fence = af
 	}
-	if err = f(ctx, sv, af); err != nil && (af.allowed.Err() != nil || af.Held() != nil) {
+	err = f(ctx, sv, af)
+	if err != nil && (af.allowed.Err() != nil || af.Held() != nil) {
 		return ErrMoved
 	}
 	return err
@@ -95,19 +98,20 @@ func (s *Store) logInAt(ctx context.Context, sv *server, af *affinity, l *Routed
 		return mailbox.User{}, refusal(err)
 	}
 	if af != nil {
-		if af.hold(a); af.allowed.Err() != nil { // evict may not have seen the account
+		af.hold(a)
+		if af.allowed.Err() != nil { // evict may not have seen the account
 			a.Close()
 		}
 	}
-	u := mailbox.User{Name: l.User, Account: AccountID(sv.o.Name, l.Account), Credential: a.Credential(l.Auth)}
-	if u.Credential == nil {
+	cr, ok := a.Credential(l.Auth).(*pool.Credential)
+	if !ok {
 		a.Release()
 		return mailbox.User{}, unavailable(errAccountClosed)
 	}
-	if err := s.beginLogin(ctx, sv, af, l, a); err != nil {
+	if err := s.beginLogin(ctx, sv, af, l, a, cr); err != nil {
 		return mailbox.User{}, err
 	}
-	return u, nil
+	return mailbox.User{Name: l.User, Account: AccountID(sv.o.Name, l.Account), Credential: cr}, nil
 }
 
 // Refused reports that a lookup has refused a login. If clients have logged in with the same
@@ -116,53 +120,4 @@ func (s *Store) Refused(l RoutedLogin) {
 	if acc := s.account(AccountID(l.Upstream, l.Account)); acc != nil {
 		acc.OnRefused(l.Auth)
 	}
-}
-
-// locateAndLogIn logs in to the server that Locate names. route returns the login for a place.
-func (s *Store) locateAndLogIn(ctx context.Context, of *placedServers, q Question, route func(*Place) RoutedLogin) (mailbox.User, error) {
-	var failure error // at the place tried
-	var tried Place
-	for range 8 {
-		p, err := of.locate(ctx, q)
-		if isRefusal(err) {
-			s.Refused(route(nil))
-		}
-		if err != nil {
-			return mailbox.User{}, err
-		}
-		if failure != nil && p.sameServer(&tried) {
-			p.release()
-			return mailbox.User{}, failure
-		}
-		l := route(&p)
-		l.Verifier = &locateVerifier{of, q}
-		u, err := s.LogIn(ctx, l)
-		switch {
-		case errors.Is(err, ErrMoved):
-		case err != nil && !q.Fresh && (errors.Is(err, ErrCredentials) || !of.reachable(p.endpoint())): // the user may have another server
-			q.Fresh, failure, tried = true, err, p
-		default:
-			return u, err
-		}
-	}
-	return mailbox.User{}, unavailable(errors.New("the lookup names another server for this user again and again"))
-}
-
-// A locateVerifier asks Locate again for an earlier login. It implements pool.Verifier.
-type locateVerifier struct {
-	of       *placedServers
-	question Question
-}
-
-func (v *locateVerifier) Accepts(ctx context.Context) (bool, error) {
-	q := v.question
-	q.Fresh = true
-	p, err := v.of.locate(ctx, q)
-	if isRefusal(err) {
-		return false, nil
-	}
-	if err == nil {
-		p.release()
-	}
-	return true, err
 }

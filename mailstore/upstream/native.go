@@ -144,7 +144,7 @@ func (n *nativeSource) open(ctx context.Context, c *conn.Conn, since mailbox.Mod
 	again := isWritable(c, n.box.name)
 	s, err := n.examine(ctx, c, !n.box.writes.Load(), since, append(following, &recent)...)
 	if s != nil {
-		n.box.opened(&opening{s, recent, again})
+		n.box.opened(&opening{n.box.credentialFor(ctx), s, recent, again})
 	}
 	return s, err
 }
@@ -276,7 +276,7 @@ const near = 5 * time.Millisecond
 // servers. NOOP does not show whether the user may still open the mailbox.
 func (n *nativeSource) unchanged(ctx context.Context, c *conn.Conn, since mailbox.ModSeq) (bool, error) {
 	want := n.box.want(true)
-	if at := c.ModSeq(); !want.Suits(c.Selected()) || at == 0 || at > since || c.RoundTrip() > near || !n.box.rightsKnown() {
+	if at := c.ModSeq(); !want.Suits(c.Selected()) || at == 0 || at > since || c.RoundTrip() > near || !n.box.rightsKnown(ctx) {
 		return false, nil
 	}
 	err := c.Do(ctx, &conn.Noop{})

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/loginroute"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -89,7 +90,7 @@ func TestVerify(t *testing.T) {
 				if c.err != nil && err != c.err || c.kind != 0 && mailbox.KindOf(err) != c.kind || (err != nil) != (c.err != nil || c.kind != 0) {
 					t.Errorf("error %v", err)
 				}
-				if err == nil && u.Account != AccountID("mail", s.serverList()[0].userName(withCase(c.user, c.creds.User))) {
+				if err == nil && u.Account != AccountID("mail", s.serverList()[0].rules().ServerName(loginroute.WithCase(c.user, c.creds.User))) {
 					t.Error("another account")
 				}
 				came := st.came()

@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"hash/maphash"
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -34,8 +32,8 @@ type openAccount struct {
 	delimiter     string        // one octet, or empty if the server's names have no levels
 	spaces        *imap.NamespaceData
 	inboxNames    atomic.Pointer[map[string]string] // see noteSpellings
-	// owner is a part of the keys in this node's caches, which outlive the open account. IDs are not
-	// enough, because they stay the same when the name gets a new owner.
+	// owner is the Key of the first credential. It identifies the account in trackers, which outlive
+	// it. IDs are not enough, because they stay the same when the name gets a new owner.
 	owner uint64
 
 	logins    int             // guarded by Store.mu
@@ -74,7 +72,7 @@ var errAccountClosed = errors.New("the account was closed during the login")
 
 // beginLogin counts a login to an account, and opens the account unless it is open. EndLogin undoes
 // it. An open account holds a once; beginLogin releases the login's own hold otherwise.
-func (s *Store) beginLogin(ctx context.Context, sv *server, af *affinity, l *RoutedLogin, a *pool.Account) error {
+func (s *Store) beginLogin(ctx context.Context, sv *server, af *affinity, l *RoutedLogin, a *pool.Account, cr *pool.Credential) error {
 	id := AccountID(sv.o.Name, a.Name())
 	var newcomer *openAccount
 	err := s.awaitMove(ctx, id, sv)
@@ -93,9 +91,9 @@ func (s *Store) beginLogin(ctx context.Context, sv *server, af *affinity, l *Rou
 			return nil
 		}
 		if err == nil && newcomer == nil {
-			newcomer = &openAccount{Account: a, id: id, server: sv, affinity: af, user: l.User, loginName: l.Name, owner: s.ownerOf(&l.Login),
+			newcomer = &openAccount{Account: a, id: id, server: sv, affinity: af, user: l.User, loginName: l.Name, owner: cr.Key(),
 				dropped: make(chan struct{}), boxes: map[string]*box{}}
-			err = Fault("login", newcomer.learnServer(ctx), false)
+			err = Fault("login", newcomer.learnServer(mailbox.WithCredential(ctx, cr)), false)
 		}
 	}
 	a.Release()
@@ -137,15 +135,6 @@ func (acc *openAccount) stopTimer() {
 		acc.closing.Stop()
 		acc.closing = nil
 	}
-}
-
-// ownerOf returns the value of openAccount.owner for an account that l opens.
-func (s *Store) ownerOf(l *pool.Login) uint64 {
-	if l.Acting { // these credentials open the mail of any owner
-		return rand.Uint64()
-	}
-	_, secret, _ := l.Auth.SASL()
-	return maphash.Bytes(s.seed, secret)
 }
 
 // learnServer learns the server's capabilities, hierarchy delimiter and namespaces.
@@ -237,7 +226,7 @@ func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
 	}
 	return mailstore.Traits{Lacks: acc.lacks(), Late: true, DeletedUncounted: true, Namespaces: acc.spaces, AppendLimit: acc.appendLimit(), Delimiter: acc.ownDelimiter(),
 		Receiver: accountReceiver{s.spool, acc.id}, Relay: &relay{find: s.readTarget, cache: s.cache, caps: acc.caps, owner: acc.owner, receiver: s}, Searcher: &searcher{find: s.readTarget},
-		Remote: remote{s, acc}, Passer: s}
+		Remote: remote{store: s, account: acc}, Passer: s}
 }
 
 // idleRecord returns the record of the account's server.

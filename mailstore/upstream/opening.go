@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math"
-	"slices"
-	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -13,13 +11,15 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // An opening is a SELECT or EXAMINE on behalf of a client. The client gets some of the server's answers
 // as they are.
 type opening struct {
-	sel    *conn.Select
-	recent conn.Search // the first message with \Recent
+	credential *pool.Credential
+	sel        *conn.Select
+	recent     conn.Search // the first message with \Recent
 	// again means that the connection had opened the mailbox for changes before. Messages that have
 	// arrived since are not recent any more: the server has reported them to this connection.
 	again bool
@@ -31,42 +31,14 @@ func (o *opening) commands() []conn.Command {
 	return []conn.Command{o.sel, &o.recent}
 }
 
-// An opened is the result of the last opening of a mailbox.
-type opened struct {
-	permanent []imap.Flag // PERMANENTFLAGS; nil if the server has not sent them
-	readOnly  bool        // the user may change nothing
-}
-
-// sameRights reports whether both results allow the same changes. Keywords come and go with messages.
-func (o *opened) sameRights(other *opened) bool {
-	return o.readOnly == other.readOnly && mailbox.NewFlags(o.permanent...).System == mailbox.NewFlags(other.permanent...).System &&
-		slices.Contains(o.permanent, imap.FlagWildcard) == slices.Contains(other.permanent, imap.FlagWildcard)
-}
-
-// rightsLife limits the time in which a server without ACL is not asked for the same rights again.
-const rightsLife = time.Second
-
-// rightsKnown reports whether a client may open the mailbox without a new SELECT or EXAMINE.
-func (b *box) rightsKnown() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return !b.account.can(imap.CapACL) && time.Since(b.openedAt) < min(rightsLife, b.account.server.o.Trust)
-}
-
 // opened records the result of an opening.
 func (b *box) opened(o *opening) {
 	if o.sel.Err != nil {
 		return
 	}
-	if !o.sel.ReadOnly {
-		now := &opened{o.sel.Permanent, o.sel.ServerReadOnly}
-		if before := b.answer.Swap(now); before != nil && !before.sameRights(now) {
-			b.account.Renew() // other connections have selected the mailbox with the old rights
-		}
-	}
+	b.grant(o.credential, o.sel)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.openedAt = time.Now()
 	switch {
 	case o.recent.Err != nil, o.again && b.recentFrom > 0 && len(o.recent.UIDs) == 0:
 	case len(o.recent.UIDs) > 0:
@@ -99,27 +71,44 @@ func (b *box) recent(next imap.UID) imap.UID {
 	return cmp.Or(b.recentFrom, next)
 }
 
-// A remote implements mailstore.Remote for one account.
+// A remote implements mailstore.Remote for the clients of one credential.
 type remote struct {
 	store   *Store
 	account *openAccount
+	client  *pool.Credential // nil: the account's latest
 }
 
-// Known implements mailstore.Remote.
+// For implements mailstore.CredentialScoped.
+func (r remote) For(credential mailbox.Credential) mailstore.Remote {
+	r.client, _ = credential.(*pool.Credential)
+	return r
+}
+
+// credential returns the credential of r's clients. It is nil if the account is closed.
+func (r remote) credential() *pool.Credential {
+	if r.client != nil {
+		return r.client
+	}
+	return r.account.CredentialFor(context.Background(), nil)
+}
+
+// Known implements mailstore.Remote. In a shared account, a credential knows only the mailboxes that
+// it has just opened.
 func (r remote) Known(name string, writes bool) (mailstore.Info, bool) {
 	if mailbox.CheckName(name) != nil {
 		return mailstore.Info{}, false
 	}
 	r.store.mu.Lock()
-	defer r.store.mu.Unlock()
 	b := r.account.boxes[r.account.serverName(name)]
+	r.store.mu.Unlock()
 	if b == nil {
 		return mailstore.Info{}, false
 	}
-	if writes && !b.writes.Swap(true) {
-		b.mu.Lock()
-		b.openedAt = time.Time{} // EXAMINE has not shown the rights to change the mailbox
-		b.mu.Unlock()
+	if writes {
+		b.writes.Store(true)
+	}
+	if r.account.Shared() && !b.justOpened(r.credential(), writes) {
+		return mailstore.Info{}, false
 	}
 	return r.account.info(b, b.status.Load()), true
 }
@@ -131,11 +120,16 @@ func (r remote) Names(ctx context.Context) ([]mailstore.Info, error) {
 
 // Find implements mailstore.Remote.
 func (r remote) Find(ctx context.Context, name string, writes bool) (mailstore.Info, error) {
-	if r.account.qresync { // the tracker opens the mailbox
-		return r.store.lookup(ctx, r.account.id, name, nil)
+	// A tracker opens a mailbox itself if it asks the server for the changes. But in a shared account
+	// it may use an answer to another credential.
+	if r.account.qresync && !r.account.Shared() {
+		info, err := r.store.lookup(ctx, r.account.id, name, nil)
+		if err != nil || !info.NoModSeqs {
+			return info, err
+		}
 	}
 	sel := &conn.Select{ReadOnly: !writes}
-	info, err := r.store.lookup(ctx, r.account.id, name, &opening{sel: sel})
+	info, err := r.store.lookup(ctx, r.account.id, name, &opening{credential: r.account.CredentialFor(ctx, nil), sel: sel})
 	if err == nil && sel.Err != nil { // STATUS may be allowed where SELECT is not
 		return mailstore.Info{}, boxFault("select mailbox", sel.Mailbox, sel.Err)
 	}
@@ -147,12 +141,15 @@ func (r remote) Owner() uint64 { return r.account.owner }
 
 // Answer implements mailstore.Remote.
 func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
-	if b := r.store.knownBox(id); b != nil {
-		if a := b.answer.Load(); a != nil {
-			return a.permanent, a.readOnly
-		}
+	b := r.store.knownBox(id)
+	if b == nil {
+		return nil, false
 	}
-	return nil, false
+	selected := b.accessOf(r.credential()).selected
+	if selected == nil {
+		return nil, false
+	}
+	return selected.permanent, selected.readOnly
 }
 
 // Parallel implements mailstore.Remote.

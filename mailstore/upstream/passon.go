@@ -65,7 +65,11 @@ func (s *Store) PollInterval(account mailbox.AccountID) time.Duration {
 
 // Alerts implements mailstore.Alerter.
 func (r remote) Alerts(cursor uint32) (texts []string, next uint32) {
-	texts, next = r.account.Alerts.After(cursor)
+	cr := r.credential()
+	if cr == nil {
+		return nil, cursor
+	}
+	texts, next = cr.Alerts().After(cursor)
 	for i := range texts {
 		texts[i] = oneLine(texts[i])
 	}

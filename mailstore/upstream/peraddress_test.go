@@ -13,8 +13,8 @@ import (
 )
 
 // TestFewPerAddress logs in more users than the server allows connections from one address. All
-// must be able to watch and read. The server must not count as down, and the log must say why fewer
-// mailboxes are watched.
+// must be able to watch and read. The server must not count as down, and the log must say why more
+// mailboxes are polled.
 func TestFewPerAddress(t *testing.T) {
 	const allowed, users = 4, 7
 	synctest.Test(t, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestFewPerAddress(t *testing.T) {
 			t.Errorf("%d connections", open)
 		}
 		same(t, "down", s.Stats()[0].Down, false)
-		if log.count("upstream allows fewer connections from one address than are needed: fewer mailboxes are followed") == 0 || log.count("upstream cannot be reached") != 0 {
+		if log.count("upstream limits the connections from this node's address: users share them, and more mailboxes are polled") != 1 || log.count("upstream cannot be reached") != 0 {
 			t.Errorf("log: %v", log.times)
 		}
 	})

@@ -54,6 +54,7 @@ func TestMovedUser(t *testing.T) {
 		if took := time.Since(begun) - time.Minute; took > evictAfter {
 			t.Errorf("the move took %s", took)
 		}
+		pass(time.Second) // until the watcher has its connection
 		f.at("ada", "one")
 		f.Relocate("ada")
 		_, err = f.client("ada", "secret")

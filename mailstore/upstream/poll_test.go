@@ -67,7 +67,8 @@ func TestSelectShowsAllChanges(t *testing.T) {
 	})
 }
 
-// TestNoopsShareAQuestion: simultaneous NOOPs of many clients need few commands, and no connection.
+// TestNoopsShareAQuestion: simultaneous NOOPs of many clients need few commands, and no further
+// connection.
 func TestNoopsShareAQuestion(t *testing.T) {
 	forEachServer(t, nil, func(s *site) {
 		var clients []*siteClient
@@ -82,7 +83,7 @@ func TestNoopsShareAQuestion(t *testing.T) {
 		}
 		all.Wait()
 		s.set(func() {
-			if noops := strings.Count(fmt.Sprint(s.commands), "NOOP"); noops == 0 || noops > 3 || len(s.conns) != 1 {
+			if noops := strings.Count(fmt.Sprint(s.commands), "NOOP"); noops == 0 || noops > 3 || len(s.conns) != len(s.nodes) {
 				s.Errorf("commands %q on %d connections", s.commands, len(s.conns))
 			}
 		})

@@ -30,7 +30,7 @@ type relay struct {
 	find  func(box mailbox.ID) (readTarget, error)
 	cache *cache
 	caps  imap.CapSet // of the server
-	owner uint64      // see openAccount.owner
+	owner uint64      // see cacheOwner
 	// receiver stores large sections that arrive before the client can get them.
 	receiver mailstore.Receiver
 }
@@ -40,7 +40,7 @@ func (r *relay) Fetch(ctx context.Context, box mailbox.ID, uids imap.UIDSet, ite
 	a := &relayed{ctx: ctx, relay: r, request: newRequest(items)}
 	a.current = newHeldMessage(a.request)
 	a.target, a.err = r.find(box)
-	a.box = boxKey{box, a.target.want.UIDValidity, r.owner}
+	a.box = boxKey{box, a.target.want.UIDValidity, cacheOwner(ctx, r.owner)}
 	if a.request.cacheable() && len(uids) > 0 && uidset.Count(uids) <= maxLookups {
 		a.uids, a.next = uids, uids[0].Start
 	} else {

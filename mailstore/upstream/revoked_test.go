@@ -11,9 +11,6 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// refusalRetry is the pause of package pool after a refusal without a reason.
-const refusalRetry = 5 * time.Minute
-
 // another asks for an additional connection.
 func (s *testStore) another() error {
 	return s.account(s.accountID).Run(s.Context(), pool.Want{Fresh: true}, false, func(*conn.Conn) error { return nil })
@@ -37,62 +34,6 @@ func TestTooManyConnections(t *testing.T) {
 		st.set(func() { full = false })
 		s.must(s.another())
 		s.login()
-	})
-}
-
-// TestRefusedWithoutReason checks that a login refused without a reason is repeated, but rarely,
-// while connections are left. If none is left, the refusal is final.
-func TestRefusedWithoutReason(t *testing.T) {
-	answer := ""
-	oddServer(t, "", func(command string) string {
-		if strings.HasPrefix(command, "LOGIN") {
-			return answer
-		}
-		return ""
-	}, nil, func(s *testStore, st *scriptedServer) {
-		s.login()
-		acc := s.account(s.accountID)
-		work, err := acc.Get(s.Context(), pool.Want{})
-		s.must(err)
-		// tried returns the number of logins during d, with constant requests for connections.
-		tried := func(d time.Duration) (n int) {
-			t.Helper()
-			st.came()
-			for end := time.Now().Add(d); time.Now().Before(end); pass(10 * time.Second) {
-				if err := s.another(); !conn.LoginRefused(err) {
-					t.Fatalf("error %v", err)
-				}
-				if _, err := acc.Get(s.Context(), pool.Want{Watch: true}); err == nil {
-					t.Fatal("a watcher got a connection")
-				}
-			}
-			for _, command := range st.came() {
-				if strings.HasPrefix(command, "LOGIN") {
-					n++
-				}
-			}
-			return n
-		}
-		st.set(func() { answer = "$ NO LOGIN failed.\n" })
-		same(t, "tried in an hour", tried(time.Hour), 12)
-		st.set(func() { answer = "" })
-		pass(refusalRetry)
-		s.must(s.another())
-		s.must(work.Do(s.Context(), &conn.Noop{}))
-
-		st.set(func() {
-			answer = "$ NO LOGIN failed.\n"
-			for _, c := range st.conns {
-				c.HangUp()
-			}
-		})
-		_ = work.Do(s.Context(), &conn.Noop{})
-		work.Release()
-		pass(acc.server.o.MaxIdle)
-		same(t, "tried in an hour without connections", tried(time.Hour), 1)
-		st.set(func() { answer = "" })
-		s.login()
-		s.must(s.another())
 	})
 }
 
@@ -134,7 +75,7 @@ func TestWaitingWithAnOldPassword(t *testing.T) {
 						nc.HangUp()
 					}
 				})
-				pass(2 * refusalRetry)
+				pass(10 * time.Minute)
 				if len(told) != c.want || c.want > 0 && (told[0].Mailbox != box || told[0].Kind != mailbox.EventUIDValidityChanged) {
 					t.Errorf("events on this node: %+v", told)
 				}

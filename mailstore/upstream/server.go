@@ -3,7 +3,6 @@ package upstream
 import (
 	"cmp"
 	"context"
-	"strings"
 	"sync/atomic"
 
 	"github.com/emersion/go-imap/v2"
@@ -42,7 +41,7 @@ type ServerOptions struct {
 	Mechanisms []string
 	// Identities lets users act for others, named by the authorization identity (RFC 4616 §2), if
 	// the server accepts that. Do not set it for a server that ignores the identity: any user's own
-	// password would open any account, and share it with that account's user.
+	// password would open any account, and get the notifications of that account's user.
 	Identities bool
 	// Master, if not nil, is the master user for further connections.
 	Master *Master
@@ -107,14 +106,6 @@ func (sv *server) close() {
 	if sv.placed != nil {
 		sv.placed.close()
 	}
-}
-
-// userName returns the server's name for a user.
-func (sv *server) userName(name string) string {
-	if sv.o.StripDomain {
-		name, _, _ = strings.Cut(name, "@")
-	}
-	return name
 }
 
 // prepare enables extensions on a new connection. It does not enable UTF8=ACCEPT, because envelopes

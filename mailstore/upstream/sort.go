@@ -20,7 +20,7 @@ func (r *relay) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, crit
 	if err != nil || slices.ContainsFunc(criteria, r.cannotSortBy) {
 		return nil
 	}
-	key := cacheKey{boxKey: boxKey{box, p.want.UIDValidity, r.owner}, criteria: fmt.Sprint(criteria)}
+	key := cacheKey{boxKey: boxKey{box, p.want.UIDValidity, cacheOwner(ctx, r.owner)}, criteria: fmt.Sprint(criteria)}
 	if order = only(uids, r.cache.entry(key).order); order != nil {
 		return order
 	}

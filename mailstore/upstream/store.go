@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"hash/maphash"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -57,7 +56,6 @@ type Store struct {
 	cache   *cache
 	table   *watch.Table
 	spool   *spooler
-	seed    maphash.Seed
 
 	mu       sync.Mutex
 	accounts map[mailbox.AccountID]*openAccount
@@ -71,9 +69,7 @@ type Store struct {
 	hints    hintRouter
 	requests requestLimits // to other nodes
 	compared atomic.Value  // the latest progress that leaders have reported, by mailbox
-	// informed says for each node whether it has got all announcements. It lacks nodes that have joined
-	// since the last call of informPeers.
-	informed sync.Map
+	informed peerStates    // which nodes have got all announcements
 }
 
 // Open returns a Store. It does not connect yet. The caller must Close it.
@@ -81,7 +77,7 @@ func Open(o StoreOptions) *Store {
 	o.Peers = cmp.Or[watch.Peers](o.Peers, watch.Alone{})
 	o.Takeover = cmp.Or(max(o.Takeover, 0), time.Second)
 	o.CacheSize = cmp.Or(o.CacheSize, 64<<20)
-	s := &Store{o: o, cache: newCache(o.CacheSize), spool: newSpooler(o.Spool), seed: maphash.MakeSeed(),
+	s := &Store{o: o, cache: newCache(o.CacheSize), spool: newSpooler(o.Spool),
 		accounts: map[mailbox.AccountID]*openAccount{}, boxes: map[mailbox.ID]*box{}, leads: map[mailbox.ID]struct{}{},
 		accountWatchers: map[*openAccount]*accountWatcher{}}
 	s.SetServers(o.Servers)
@@ -109,6 +105,7 @@ func (s *Store) SetServers(list []ServerOptions) {
 		} else {
 			so.Options.Log = s.o.Log.With().Str("upstream", so.Name).Logger()
 			so.Accepted, so.Revoked = s.announcer(so.Name, credentialAccepted), s.announcer(so.Name, credentialRevoked)
+			so.MakeRoom = s.roomMaker(so.Name)
 			next[i] = newServer(so)
 		}
 	}

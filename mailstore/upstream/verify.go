@@ -5,13 +5,12 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/loginroute"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // Credentials are a client's credentials. The type has the same fields as the one in package auth,
@@ -86,80 +85,136 @@ func (s *Store) Verify(ctx context.Context, remote netip.Addr, name string, c Cr
 	if sv == nil {
 		return mailbox.User{}, ErrCredentials
 	}
-	// The server may distinguish Ada and ada. So it gets the letter case that the client has written,
-	// and the two have different accounts here. If they are one user of the server, they only need
-	// more connections.
-	self := withCase(name, c.User)
-	account, q := self, Question{User: name, Password: c.Password, Remote: remote}
-	acting := c.Identity != "" && c.Identity != c.User && c.Identity != name
-	if acting {
-		if !sv.o.Identities {
-			return mailbox.User{}, &mailbox.Error{Kind: mailbox.NoPerm, Op: "login", Text: "acting for another user is not allowed"}
-		}
-		account, q.User, q.Password = c.Identity, c.Identity, ""
+	client := loginroute.Client{
+		Name:      name,
+		Written:   c.User,
+		Identity:  c.Identity,
+		Password:  c.Password,
+		Token:     c.Token,
+		Mechanism: c.Mechanism,
+		Remote:    remote,
 	}
-	// An empty authorization identity means the user who logs in (RFC 4616 §2). So with a master
-	// user, a name that is empty without its domain would open the master's own mailboxes.
-	if sv.userName(self) == "" || sv.userName(account) == "" {
-		return mailbox.User{}, ErrCredentials
+	var user mailbox.User
+	router := loginroute.Router[locatedLogin]{
+		Find: func(fresh bool) (locatedLogin, error) {
+			l, err := sv.route(ctx, client, fresh)
+			if isRefusal(err) {
+				s.Refused(l.RoutedLogin)
+			}
+			return l, err
+		},
+		Connect: func(l locatedLogin) (err error) {
+			user, err = s.LogIn(ctx, l.RoutedLogin)
+			return err
+		},
+		MayHaveMoved: func(l locatedLogin, err error) bool {
+			return l.Place != nil && (errors.Is(err, ErrCredentials) || !sv.placed.reachable(l.Place.endpoint()))
+		},
 	}
-	if c.Mechanism != "" && (acting || c.Mechanism != "OAUTHBEARER" && c.Mechanism != "XOAUTH2") {
-		return mailbox.User{}, ErrCredentials
-	}
-	route := func(p *Place) RoutedLogin {
-		l := RoutedLogin{Upstream: sv.o.Name, Name: q.User, User: q.User, Account: sv.userName(account), Place: p,
-			Login: sv.credentials(c, self, account, pool.Login{Remote: remote, Acting: acting}, p)}
-		if sv.o.Locate != nil {
-			l.Account = account // without their domains, users of different servers could have the same name
-		}
-		return l
-	}
-	if sv.o.Locate == nil {
-		return s.LogIn(ctx, route(nil))
-	}
-	return s.locateAndLogIn(ctx, sv.placed, q, route)
+	_, err := router.Follow()
+	return user, err
 }
 
-// credentials adds to l what the client self sends to log in to an account. p is nil without
-// Locate.
-func (sv *server) credentials(c Credentials, self, account string, l pool.Login, p *Place) pool.Login {
-	there := sv.userName(account)
-	if p != nil && p.User != "" {
-		there = p.User
+// A locatedLogin is a login of Verify. It implements loginroute.Route.
+type locatedLogin struct{ RoutedLogin }
+
+func (l locatedLogin) SameAs(other locatedLogin) bool { return l.Place.sameServer(other.Place) }
+
+func (l locatedLogin) Release() {
+	if l.Place != nil {
+		l.Place.release()
 	}
-	switch {
-	case c.Mechanism == "OAUTHBEARER":
-		l.Auth = conn.OAuthBearer(there, "", 0, c.Token)
-	case c.Mechanism == "XOAUTH2":
-		l.Auth = conn.XOAuth2(there, c.Token)
-	case l.Acting:
-		l.Auth = conn.SASLPlain(there, sv.userName(self), c.Password)
-	default:
-		l.Auth = conn.Password(there, c.Password)
-	}
-	if p != nil && p.Auth != nil {
-		l.Pool, l.Verified = p.Auth, true
-	} else if m := sv.o.Master; m != nil {
-		master := m.Auth(there)
-		l.Pool = &master
-	}
-	return l
 }
 
-// withCase returns a normalised name with the letter case that the client has written before the @.
-// If the two names differ in more than that, it returns the normalised name.
-func withCase(name, written string) string {
-	end := strings.LastIndexByte(name, '@')
-	if end < 0 {
-		end = len(name)
+// rules returns the options that concern logins.
+func (sv *server) rules() loginroute.Rules {
+	r := loginroute.Rules{Identities: sv.o.Identities, StripDomain: sv.o.StripDomain, ManyServers: sv.o.Locate != nil}
+	if sv.o.Master != nil {
+		r.Master = sv.o.Master.Auth
 	}
-	if i := strings.LastIndexByte(written, '@'); i >= 0 {
-		written = written[:i]
+	return r
+}
+
+// route returns the login of a client. If Locate refuses it, the result still names the account and
+// has the client's credentials.
+func (sv *server) route(ctx context.Context, client loginroute.Client, fresh bool) (locatedLogin, error) {
+	a, err := sv.rules().Begin(client)
+	if errors.Is(err, loginroute.ErrInvalid) {
+		err = ErrCredentials
 	}
-	if strings.EqualFold(written, name[:end]) {
-		return written + name[end:]
+	if err != nil {
+		return locatedLogin{}, err
 	}
-	return name
+	var place *Place
+	if sv.o.Locate != nil {
+		place, err = sv.lookUp(ctx, a, client, fresh)
+	}
+	if a.Complete() != nil {
+		locatedLogin{RoutedLogin{Place: place}}.Release()
+		return locatedLogin{}, ErrCredentials
+	}
+	l := RoutedLogin{Upstream: sv.o.Name, Name: a.Name, User: a.Name, Account: a.StoreName, Login: a.Login(), Place: place}
+	if place != nil {
+		l.Verifier = &locateVerifier{sv, client}
+	}
+	return locatedLogin{l}, err
+}
+
+// lookUp asks Locate for the place of an account, and adds the answer to it.
+func (sv *server) lookUp(ctx context.Context, a *loginroute.Account, client loginroute.Client, fresh bool) (*Place, error) {
+	q := Question{User: a.Name, Remote: client.Remote, Fresh: fresh}
+	if !a.Acting {
+		q.Password = client.Password
+	}
+	place, err := sv.placed.locate(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if place.Auth != nil && a.Acting {
+		// Locate verifies the passwords of this server, which may accept any.
+		q.User, q.Password = client.Name, client.Password
+		if err := sv.verifyAgent(ctx, q); err != nil {
+			place.release()
+			return nil, err
+		}
+	}
+	a.ServerUser = place.User
+	if place.Auth != nil {
+		a.Verified = true
+		a.LookupAuth = func(string) conn.Auth { return *place.Auth }
+	}
+	return &place, nil
+}
+
+// verifyAgent returns nil if Locate verifies the password of a user who acts for another one.
+func (sv *server) verifyAgent(ctx context.Context, q Question) error {
+	if q.Password == "" {
+		return ErrCredentials
+	}
+	place, err := sv.placed.locate(ctx, q)
+	if err != nil {
+		return err
+	}
+	place.release()
+	if place.Auth == nil {
+		return ErrCredentials
+	}
+	return nil
+}
+
+// A locateVerifier asks Locate again for an earlier login. It implements pool.Verifier.
+type locateVerifier struct {
+	server *server
+	client loginroute.Client
+}
+
+func (v *locateVerifier) Accepts(ctx context.Context) (bool, error) {
+	l, err := v.server.route(ctx, v.client, true)
+	if isRefusal(err) {
+		return false, nil
+	}
+	l.Release()
+	return err == nil, err
 }
 
 // refusal returns the error for a failed login, with the server's answer if the client should get it.

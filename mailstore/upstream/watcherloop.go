@@ -110,7 +110,8 @@ var errNoSpareConn = errors.New("no connection to spare for watching")
 // connection is the watcher's own, and otherwise one for commands. Only without an error there is a
 // lease.
 func (w *watcher) begin(own bool) (*pool.Lease, error) {
-	want := pool.Want{Mailbox: w.box.name, UIDValidity: w.box.uidValidity, ReadOnly: true, Watch: own}
+	want := w.box.want(true)
+	want.Watch = own
 	for {
 		l, err := w.box.account.Get(w.stopping, want)
 		if own && connectionLimited(err) {

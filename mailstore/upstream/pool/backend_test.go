@@ -1,10 +1,12 @@
 package pool_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,19 +20,28 @@ import (
 
 // A backend is a fake server on which all users have the same password.
 type backend struct {
-	mu       sync.Mutex
-	password string
-	down     bool // refuse connections
-	silent   bool // do not answer commands
-	dials    []time.Time
-	logins   int
-	open     map[*imaptest.Conn]bool
-	noops    int
-	sick     bool // refuse NOOP
-	most     int  // limit of connections; 0: none
+	mu         sync.Mutex
+	password   string
+	others     []string                  // further valid passwords
+	refusal    string                    // the answer to a wrong password; empty: a NO with a code
+	checkable  bool                      // the pool can see that a connection is closed
+	users      map[*imaptest.Conn]string // the password of each connection
+	refused    int
+	failing    map[*imaptest.Conn]string // the answer of a connection to all commands
+	perAddress int                       // closes further connections without a greeting; 0: no limit
+	down       bool                      // refuse connections
+	silent     bool                      // do not answer commands
+	dials      []time.Time
+	logins     int
+	open       map[*imaptest.Conn]bool
+	noops      int
+	sick       bool // refuse NOOP
+	most       int  // limit of connections; 0: none
 }
 
-func newBackend() *backend { return &backend{password: "secret", open: map[*imaptest.Conn]bool{}} }
+func newBackend() *backend {
+	return &backend{password: "secret", open: map[*imaptest.Conn]bool{}, users: map[*imaptest.Conn]string{}, failing: map[*imaptest.Conn]string{}}
+}
 
 func (f *backend) options() pool.Options {
 	o := pool.DefaultOptions(&conn.Dialer{Addr: "mail.example.org:143", Security: conn.Plain,
@@ -47,6 +58,11 @@ func (f *backend) connect(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("connection refused")
 	}
 	nc := imaptest.NewConn()
+	nc.Checkable = f.checkable
+	if f.perAddress > 0 && len(f.open) >= f.perAddress {
+		nc.HangUp()
+		return nc, nil
+	}
 	nc.Tap = func(b []byte) { f.hear(nc, string(b)) }
 	nc.Ended = func() {
 		f.mu.Lock()
@@ -70,16 +86,30 @@ func (f *backend) hear(nc *imaptest.Conn, s string) {
 		}
 		if m := login.FindStringSubmatch(command); m != nil {
 			f.logins++
-			if m[1] != f.password {
-				nc.Send(tag + " NO [AUTHENTICATIONFAILED] no\r\n")
+			if m[1] != f.password && !slices.Contains(f.others, m[1]) {
+				f.refused++
+				answer := cmp.Or(f.refusal, "NO [AUTHENTICATIONFAILED] no")
+				if strings.HasPrefix(answer, "BYE") {
+					tag = "*"
+				}
+				nc.Send(tag + " " + answer + "\r\n")
 				continue
 			}
 			if f.most > 0 && len(f.open) > f.most {
 				nc.Send(tag + " NO [LIMIT] too many connections\r\n")
 				continue
 			}
+			f.users[nc] = m[1]
 			tag += " OK [CAPABILITY IMAP4rev1] in\r\n"
 			nc.Send(tag)
+			continue
+		}
+		if answer := f.failing[nc]; answer != "" && command != "NOOP" {
+			nc.Send(tag + " " + answer + "\r\n")
+			continue
+		}
+		if command == "CHECK" { // tells the test whose connection it has
+			nc.Send(tag + " NO [CANNOT] " + f.users[nc] + "\r\n")
 			continue
 		}
 		if command == "NOOP" {
@@ -97,11 +127,16 @@ func (f *backend) hear(nc *imaptest.Conn, s string) {
 }
 
 // cut closes all connections.
-func (f *backend) cut() {
+func (f *backend) cut() { f.kick("") }
+
+// kick closes the connections that have logged in with a password, or all if it is empty.
+func (f *backend) kick(password string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for nc := range f.open {
-		nc.HangUp()
+		if password == "" || f.users[nc] == password {
+			nc.HangUp()
+		}
 	}
 }
 

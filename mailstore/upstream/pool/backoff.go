@@ -29,11 +29,11 @@ var errThrottled = errors.New("server wants fewer requests from this user")
 type userBackoffs struct {
 	o     *Options
 	mu    sync.Mutex
-	users map[string]backoff
+	users map[string]userBackoff
 }
 
-// A backoff is a period in which no requests of a user are sent.
-type backoff struct {
+// A userBackoff is a period in which no requests of a user are sent.
+type userBackoff struct {
 	until    time.Time
 	duration time.Duration
 }
@@ -51,14 +51,14 @@ func (r *userBackoffs) refused(name string, e *conn.StatusError) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(r.users, func(_ string, b backoff) bool { return now.Sub(b.until) > r.o.BackoffMax })
+	maps.DeleteFunc(r.users, func(_ string, b userBackoff) bool { return now.Sub(b.until) > r.o.BackoffMax })
 	before := r.users[name]
 	if now.Before(before.until) {
 		return // e answers a request that was sent before the back-off began
 	}
 	d := min(max(2*before.duration, r.o.BackoffMin), most)
 	d = min(max(d, e.SuggestedBackoff()), maxUserBackoff)
-	r.users[name] = backoff{until: now.Add(d), duration: d}
+	r.users[name] = userBackoff{until: now.Add(d), duration: d}
 }
 
 // wait waits for the end of a user's back-off. If that takes longer than Options.LoginWait, it

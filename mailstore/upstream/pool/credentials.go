@@ -2,8 +2,12 @@ package pool
 
 import (
 	"context"
+	"errors"
+	"hash/maphash"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -19,7 +23,7 @@ type Login struct {
 	// Verified says that the caller has verified Auth itself. Then even the first connection uses Pool.
 	Verified bool
 	// Acting says that Auth belongs to another user with the right to act for the account's user.
-	// Auth is then used for further connections only until the user's own credentials are known.
+	// That user may have fewer rights than the master user, so Pool is used only with Verified.
 	Acting bool
 	// Remote is the client's address. It is sent to the server if Options.Forward is set or the
 	// server is Dovecot.
@@ -50,34 +54,57 @@ func (l *Login) pool() conn.Auth {
 	return l.Auth
 }
 
-// A credential is one password or token that the server has accepted for an account. It implements
-// mailbox.Credential. account.mu guards the other fields.
-type credential struct {
-	account  *Account
-	login    Login     // the latest one
-	verified time.Time // when it was accepted last
-	// doubts counts the reasons to verify it again. cleared is their number at the start of the last
-	// successful verification.
-	doubts, cleared int
-	refused         error     // the last refusal of a connection; nil if a later attempt succeeded
-	retryAt         time.Time // when to try again after refused; zero: after the next login
-	askAt           time.Time // when to ask the Verifier again after it has failed
-	holders         []mailbox.CredentialHolder
-	revoked         *mailbox.Error
+// own returns the credentials for a connection that verifies the login.
+func (l *Login) own() conn.Auth {
+	if l.Verified {
+		return l.pool()
+	}
+	return l.Auth
 }
 
-func (cr *credential) doubted() bool { return cr.cleared < cr.doubts }
+// A Credential is one password or token that the server has accepted for an account, with its
+// connections. It implements mailbox.Credential. Any number of goroutines may use it.
+//
+// A credential is logged in while it has an open connection of its present generation. Otherwise
+// the server could not end its clients, so it must log in again.
+type Credential struct {
+	account   *Account
+	number    int    // in the order of admission
+	key       uint64 // see Key
+	alerts    *conn.Alerts
+	loggingIn chan struct{} // has a value during a login again, so that the server sees one failure
+	seeking   atomic.Int32  // commands that have no connection yet
+
+	// account.mu guards the other fields.
+	login      Login     // the latest one
+	accepted   time.Time // the last login of a client; zero after requireLogin
+	generation int       // grows with requireLogin
+	renewed    time.Time // connections opened earlier are not leased again
+	holders    []mailbox.CredentialHolder
+
+	masterRefused bool      // further connections use login.Auth instead of login.Pool
+	lookupPending bool      // the Verifier has not answered at the last login again
+	maintaining   bool      // a goroutine of maintain works for the credential
+	failures      int       // consecutive temporary failures to log in again
+	lastFailure   error     // the last of them
+	retryAt       time.Time // only the commands of clients try earlier
+
+	revoked *mailbox.Error // for its clients; nil while it is valid
+	refusal error          // the server's answer, if that has revoked it
+}
 
 // Hold implements mailbox.Credential.
-func (cr *credential) Hold(h mailbox.CredentialHolder) {
+func (cr *Credential) Hold(h mailbox.CredentialHolder) {
 	a := cr.account
 	a.mu.Lock()
 	revoked := cr.revoked
 	if revoked == nil {
 		cr.holders = append(cr.holders, h)
-		if a.clients++; a.clients == 1 {
+		a.clients++
+		if a.clients == 1 {
 			a.vacated = make(chan struct{})
 		}
+		a.scheduleMaintenance()
 	}
 	a.mu.Unlock()
 	if revoked != nil {
@@ -86,17 +113,67 @@ func (cr *credential) Hold(h mailbox.CredentialHolder) {
 }
 
 // Release implements mailbox.Credential.
-func (cr *credential) Release(h mailbox.CredentialHolder) {
+func (cr *Credential) Release(h mailbox.CredentialHolder) {
 	a := cr.account
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if i := slices.Index(cr.holders, h); i >= 0 {
-		cr.holders = slices.Delete(cr.holders, i, i+1)
-		if a.clients--; a.clients == 0 {
-			close(a.vacated)
-			a.vacated = nil
-		}
+	i := slices.Index(cr.holders, h)
+	if i < 0 {
+		return
 	}
+	cr.holders = slices.Delete(cr.holders, i, i+1)
+	a.clients--
+	if a.clients == 0 {
+		close(a.vacated)
+		a.vacated = nil
+	}
+	a.scheduleMaintenance()
+}
+
+// Key identifies the credential in caches that outlive it. Later logins with the same password get
+// the same key, except for logins of somebody who acts for the user: those stay valid when the name
+// gets a new owner.
+func (cr *Credential) Key() uint64 { return cr.key }
+
+// Alerts returns the ALERTs that the server has sent on the credential's connections.
+func (cr *Credential) Alerts() *conn.Alerts { return cr.alerts }
+
+// Renew is Account.Renew for the connections of one credential.
+func (cr *Credential) Renew() {
+	cr.account.mu.Lock()
+	defer cr.account.mu.Unlock()
+	cr.renewBefore(time.Now())
+}
+
+// renewBefore replaces the connections that were opened before t. account.mu is held.
+func (cr *Credential) renewBefore(t time.Time) {
+	if t.After(cr.renewed) {
+		cr.renewed = t
+	}
+	cr.account.closeIdle(func(c *connection) bool { return !c.reusable() })
+	cr.account.scheduleMaintenance()
+}
+
+// err returns the reason why the credential gets no connections, or nil. account.mu is held.
+func (cr *Credential) err() error {
+	switch {
+	case cr.refusal != nil:
+		return cr.refusal
+	case cr.account.closed:
+		return cr.account.errClosed()
+	case cr.revoked != nil:
+		return unavailable(cr.revoked)
+	}
+	return nil
+}
+
+// ownsIdle reports whether c is an idle connection of cr. account.mu is held.
+func (cr *Credential) ownsIdle(c *connection) bool { return c.idle && c.credential == cr }
+
+// runsCommand reports whether a command has a connection of cr. account.mu is held.
+func (cr *Credential) runsCommand() bool {
+	running := func(c *connection) bool { return c.credential == cr && !c.idle && !c.watches() && c.Err() == nil }
+	return cr.account.findConnection(running) != nil
 }
 
 // AwaitClients waits until no client holds one of the account's credentials.
@@ -125,17 +202,95 @@ func (a *Account) Credential(auth conn.Auth) mailbox.Credential {
 	return nil
 }
 
-// find returns the credential with auth, or nil. mu is held.
-func (a *Account) find(auth conn.Auth) *credential {
-	if i := slices.IndexFunc(a.credentials, func(cr *credential) bool { return cr.login.Auth.Equal(auth) }); i >= 0 && !a.closed {
-		return a.credentials[i]
-	}
-	return nil
+// CredentialFor returns the credential whose connections Get leases: the client's, if ctx names one
+// (mailbox.WithCredential). Other work uses preferred, unless that is nil or no longer valid, and
+// else the latest of the user's own credentials. The result is nil if Get would fail.
+func (a *Account) CredentialFor(ctx context.Context, preferred *Credential) *Credential {
+	cr, _ := a.credentialFor(ctx, preferred)
+	return cr
 }
 
-// current returns the credential for further connections: the latest of the user's own, or else of
-// somebody who acts for the user. It is nil if the account is closed. mu is held.
-func (a *Account) current() *credential {
+var errOtherAccount = errors.New("the client's login does not belong to this account")
+
+func (a *Account) credentialFor(ctx context.Context, preferred *Credential) (*Credential, error) {
+	if named := mailbox.CredentialOf(ctx); named != nil {
+		cr, ok := named.(*Credential)
+		if !ok || cr.account != a {
+			return nil, unavailable(errOtherAccount)
+		}
+		return cr, nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if preferred != nil && preferred.account == a && preferred.err() == nil {
+		return preferred, nil
+	}
+	if cr := a.latest(); cr != nil {
+		return cr, nil
+	}
+	return nil, a.errClosed()
+}
+
+// Oldest returns the valid credential of candidates that the account has had for longest, or nil.
+// Credentials with clients come before those without.
+func (a *Account) Oldest(candidates []*Credential) *Credential {
+	if len(candidates) == 0 {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var best *Credential
+	for _, cr := range candidates {
+		if cr.err() == nil && (best == nil || cr.precedes(best)) {
+			best = cr
+		}
+	}
+	return best
+}
+
+// precedes is the order of Oldest. account.mu is held.
+func (cr *Credential) precedes(other *Credential) bool {
+	held, otherHeld := len(cr.holders) > 0, len(other.holders) > 0
+	if held != otherHeld {
+		return held
+	}
+	return cr.number < other.number
+}
+
+// Valid reports whether the credential still gets connections.
+func (cr *Credential) Valid() bool {
+	cr.account.mu.Lock()
+	defer cr.account.mu.Unlock()
+	return cr.err() == nil
+}
+
+// AllCredentials returns the account's valid credentials.
+func (a *Account) AllCredentials() []*Credential {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Clone(a.credentials)
+}
+
+// Shared reports whether the account has had more than one credential. Then the things that one of
+// them has seen say nothing about the rights of another.
+func (a *Account) Shared() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.admitted > 1
+}
+
+// find returns the credential with auth, or nil. mu is held.
+func (a *Account) find(auth conn.Auth) *Credential {
+	i := slices.IndexFunc(a.credentials, func(cr *Credential) bool { return cr.login.Auth.Equal(auth) })
+	if i < 0 || a.closed {
+		return nil
+	}
+	return a.credentials[i]
+}
+
+// latest returns the latest of the user's own credentials, or else of somebody who acts for the user.
+// It is nil if the account is closed. mu is held.
+func (a *Account) latest() *Credential {
 	if a.closed || len(a.credentials) == 0 {
 		return nil
 	}
@@ -147,11 +302,11 @@ func (a *Account) current() *credential {
 	return a.credentials[len(a.credentials)-1]
 }
 
-// Credentials returns the credentials with which the account makes further connections.
+// Credentials returns the credentials for further connections of the latest login.
 func (a *Account) Credentials() conn.Auth {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if cr := a.current(); cr != nil {
+	if cr := a.latest(); cr != nil {
 		return cr.login.pool()
 	}
 	return conn.Auth{}
@@ -161,8 +316,8 @@ func (a *Account) Credentials() conn.Auth {
 func (a *Account) Trusted() time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if cr := a.current(); cr != nil {
-		return max(time.Until(cr.verified.Add(a.server.o.Trust)), 0)
+	if cr := a.latest(); cr != nil {
+		return max(time.Until(cr.accepted.Add(a.server.o.Trust)), 0)
 	}
 	return 0
 }
@@ -174,7 +329,16 @@ func (a *Account) trusts(auth conn.Auth, remote *netip.Addr) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	cr := a.find(auth)
-	return cr != nil && !cr.doubted() && since(cr.verified, a.server.o.Trust) && (remote == nil || !a.forwards || *remote == cr.login.Remote)
+	if cr == nil {
+		return false
+	}
+	// Clients log in again to get rid of a failing connection.
+	a.closeIdle(func(c *connection) bool { return c.credential == cr && c.failures > 0 })
+	cr.checkLoggedIn() // a kick ends the trust
+	if remote != nil && a.forwards && *remote != cr.login.Remote {
+		return false
+	}
+	return recent(cr.accepted, a.server.o.Trust)
 }
 
 // adopt adds the login l and its connection to the account. It returns false if the account is
@@ -183,26 +347,55 @@ func (a *Account) adopt(c *conn.Conn, l Login) bool {
 	if a.closed {
 		return false
 	}
-	a.doubtAfterGap()
-	cr, now, o := a.find(l.Auth), time.Now(), &a.server.o
+	o := &a.server.o
+	cr := a.find(l.Auth)
 	if cr == nil {
-		cr = &credential{account: a}
+		cr = a.newCredential(l)
 	}
-	cr.login, cr.verified, cr.cleared, cr.refused, cr.retryAt = l, now, cr.doubts, nil, time.Time{}
-	a.credentials = append(slices.DeleteFunc(a.credentials, func(other *credential) bool { return other == cr }), cr)
+	cr.login = l
+	cr.masterRefused = false
+	cr.lookupPending = false
+	cr.accepted = time.Now()
+	cr.resetFailures()
+	a.removeCredential(cr)
+	a.credentials = append(a.credentials, cr)
 	a.forgetUnused()
 	a.forwards = o.Forward || o.Dialer.SendProxy || c.IsDovecot()
+
 	// Servers learn a user's groups and home at the login. The new client must not get older ones.
-	if limit := now.Add(-o.Trust); limit.After(a.renewed) {
-		a.renewed = limit
-		a.closeRetired()
-	}
-	from := origin{cr, now}
-	if l.Verified {
-		from.credential = nil
-	}
-	a.keep(c, from)
+	cr.renewBefore(time.Now().Add(-o.Trust))
+	a.putBack(cr.add(c, cr.generation))
 	return true
+}
+
+// newCredential returns the credential for a login. mu is held.
+func (a *Account) newCredential(l Login) *Credential {
+	a.admitted++
+	cr := &Credential{account: a, number: a.admitted, alerts: &a.Alerts, loggingIn: make(chan struct{}, 1)}
+	if cr.number > 1 {
+		cr.alerts = new(conn.Alerts)
+	}
+	if l.Acting {
+		cr.key = rand.Uint64()
+	} else {
+		_, secret, _ := l.Auth.SASL()
+		cr.key = maphash.Bytes(a.server.seed, secret)
+	}
+	return cr
+}
+
+// add puts a new connection into the pool. It is the caller's until putBack. account.mu is held.
+func (cr *Credential) add(c *conn.Conn, generation int) *connection {
+	c.ShareAlerts(cr.alerts)
+	now := time.Now()
+	added := &connection{Conn: c, credential: cr, generation: generation, opened: now, idleSince: now}
+	cr.account.connections = append(cr.account.connections, added)
+	return added
+}
+
+// removeCredential takes cr out of the list. mu is held.
+func (a *Account) removeCredential(cr *Credential) {
+	a.credentials = slices.DeleteFunc(a.credentials, func(other *Credential) bool { return other == cr })
 }
 
 const (
@@ -215,15 +408,16 @@ const (
 
 // forgetUnused removes old credentials that no client holds. mu is held.
 func (a *Account) forgetUnused() {
-	current, unused := a.current(), 0
-	for i := len(a.credentials) - 1; i >= 0; i-- {
-		cr := a.credentials[i]
-		if cr == current || len(cr.holders) > 0 {
+	latest := a.latest()
+	life := max(a.server.o.Trust, unusedLife)
+	unused := 0
+	for _, cr := range slices.Backward(slices.Clone(a.credentials)) {
+		if cr == latest || len(cr.holders) > 0 {
 			continue
 		}
-		if unused++; unused > maxUnused || !since(cr.verified, max(a.server.o.Trust, unusedLife)) {
-			cr.login, cr.revoked = Login{}, errUnconfirmed
-			a.credentials = slices.Delete(a.credentials, i, i+1)
+		unused++
+		if unused > maxUnused || !recent(cr.accepted, life) {
+			cr.end(errUnconfirmed)
 		}
 	}
 }

@@ -19,7 +19,8 @@ import (
 // Connect makes a connection outside of any account, within the limits of logins. The caller must
 // close it. The errors are those of Login.
 func (s *Server) Connect(ctx context.Context, name string, l Login) (*conn.Conn, error) {
-	return s.connect(ctx, name, l.pool(), &l)
+	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, l.pool(), &l) }
+	return s.dialWithRoom(ctx, name, roomPolicy{closeSpare: true}, dial)
 }
 
 // connect makes a connection and logs in to the account with this name, for the client of l.
@@ -35,6 +36,9 @@ func (s *Server) connect(ctx context.Context, name string, auth conn.Auth, l *Lo
 	c, greeted, err := s.dial(ctx, name, auth, l)
 	fenced := err != nil && l.Fence != nil && l.Fence.Held() != nil
 	s.endAttempt(err, !fenced && serverDown(ctx, greeted, err))
+	if greeted && refusesForGood(err) {
+		err = &permanentRefusal{err}
+	}
 	if conn.LoginRefused(err) {
 		s.refused.Add(1)
 		return nil, err
@@ -64,7 +68,7 @@ func (s *Server) endAttempt(err error, serversFault bool) {
 
 // dial makes a connection and logs in. greeted reports whether the server has sent its greeting.
 func (s *Server) dial(ctx context.Context, name string, auth conn.Auth, l *Login) (c *conn.Conn, greeted bool, err error) {
-	c, err = s.dialWithinLimit(ctx, l.Remote)
+	c, err = s.greet(ctx, l.Remote)
 	if err != nil {
 		return nil, false, err
 	}

@@ -154,6 +154,6 @@ func TestStatsOfConnections(t *testing.T) {
 		}
 		x.Release()
 		y.Release()
-		expect(mailstore.UpstreamStats{Idle: 1, Opened: 2, Broken: 1})
+		expect(mailstore.UpstreamStats{Opened: 2, Broken: 1}) // after a break, none is used again
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/backoff"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -21,19 +22,24 @@ type Options struct {
 	// in login_trusted_networks.
 	Forward bool
 
-	// Accepted, if set, is called when other nodes should verify their credentials for an account
-	// again: before new credentials get the account, and after the server has ended a connection.
+	// Accepted, if set, is called before new credentials get an account, so that other nodes can
+	// check whether the name has a new owner.
 	// Revoked, if set, is called in the background after credentials were refused.
 	Accepted, Revoked func(ctx context.Context, account string, f Fingerprint)
+	// MakeRoom, if set, is called at the server's limit of connections. It asks the other nodes to
+	// close one of the account's connections, and reports whether one of them did.
+	MakeRoom func(ctx context.Context, account string) bool
 
 	// Log gets a line when the server goes down or comes back, and when it refuses credentials that
 	// it accepted before. The zero value logs nothing.
 	Log zerolog.Logger
 
-	// MaxConnections bounds an account's connections for commands, idle ones included. MaxWatchers
-	// bounds its connections that wait for changes.
+	// MaxConnections bounds an account's connections for commands, idle ones included. Beyond that,
+	// each credential with clients may keep one. MaxWatchers bounds the account's connections that
+	// wait for changes.
 	MaxConnections, MaxWatchers int
-	// MaxIdle is the time after which an unused connection is closed.
+	// MaxIdle is the time after which an unused connection is closed, unless it is the last one of
+	// a credential with clients.
 	MaxIdle time.Duration
 	// CheckAfter is the time after which an unused connection is checked with NOOP before its next
 	// use. CheckTimeout bounds that check.
@@ -58,8 +64,8 @@ type Options struct {
 
 	// NoIdle polls the server even if it offers IDLE.
 	NoIdle bool
-	// IdleTime bounds one IDLE: servers end a connection after 30 minutes (RFC 2177 §3). If a
-	// server has refused further connections, the pool tries again after the same time.
+	// IdleTime bounds one IDLE: servers end a connection after 30 minutes (RFC 2177 §3). An unused
+	// connection that stays open gets a NOOP after the same time.
 	IdleTime time.Duration
 	// PollMin and PollMax limit the time between polls of a server without IDLE. This time grows
 	// while nothing happens.
@@ -87,7 +93,7 @@ func DefaultOptions(d *conn.Dialer) Options {
 // Backoff returns the pause after a failure. Half of the pause is random, so that nodes and
 // mailboxes do not all try again at the same time.
 func (o *Options) Backoff(earlierFailures int) time.Duration {
-	d := min(o.BackoffMin<<min(earlierFailures, 20), o.BackoffMax)
+	d := backoff.Delay(o.BackoffMin, o.BackoffMax, earlierFailures+1)
 	if d <= 0 {
 		d = o.BackoffMax
 	}

@@ -1,10 +1,9 @@
 package pool
 
 import (
-	"context"
 	"errors"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -12,14 +11,10 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// A server may refuse credentials that it accepted earlier, because the password was changed or a
-// token has expired. The pool then revokes them: their clients and connections end, and the server
-// gets no further attempts that could lock the user out. But many servers give no reason. Their
-// refusal may also mean too many connections or a temporary error.
-
-// refusalRetry is the pause after a refusal without a reason. It is long, since the server may
-// count failed logins.
-const refusalRetry = 5 * time.Minute
+// A server may refuse credentials that it accepted earlier: the password was changed, the token has
+// expired, or the user was disabled. Unless the refusal is known to be temporary, the pool revokes
+// them. Their clients and connections end, and the server gets no further attempts that could lock
+// the user out.
 
 // Reasons to revoke credentials.
 var (
@@ -27,151 +22,111 @@ var (
 	errUnconfirmed = &mailbox.Error{Kind: mailbox.Unavailable, Op: "verify login", Text: "this login cannot be verified now, log in again"}
 )
 
-// connect makes a connection with the current credential.
-func (a *Account) connect(ctx context.Context, watch bool) (*conn.Conn, origin, error) {
-	for {
-		a.mu.Lock()
-		a.doubtAfterGap()
-		cr := a.current()
-		if cr == nil {
-			defer a.mu.Unlock()
-			return nil, origin{}, a.errClosed()
-		}
-		a.mu.Unlock()
-		c, from, err := a.verify(ctx, cr, watch)
-		if c == nil && (err == nil || errors.Is(err, errVerifier)) {
-			c, from, err = a.dial(ctx, cr, false, watch)
-		}
-		a.mu.Lock()
-		revoked := cr.revoked != nil
-		a.mu.Unlock()
-		if !revoked {
-			return c, from, err
-		}
-		if c != nil {
-			c.Close()
-		}
-	}
+// A permanentRefusal marks a server's answer to a login for which refusesForGood is true.
+type permanentRefusal struct{ error }
+
+func (e *permanentRefusal) Unwrap() error { return e.error }
+
+func isPermanent(err error) bool {
+	_, ok := errors.AsType[*permanentRefusal](err)
+	return ok
 }
 
-// dial makes a connection for the clients of cr: with their own credentials, or else with the
-// credentials for further connections.
-func (a *Account) dial(ctx context.Context, cr *credential, own, watch bool) (*conn.Conn, origin, error) {
-	a.mu.Lock()
-	login, err := cr.login, cr.denied()
-	if a.closed || cr.revoked != nil {
-		err = a.errClosed()
-	}
-	a.mu.Unlock()
-	if err != nil {
-		return nil, origin{}, err
-	}
-	auth, from := login.Auth, origin{cr, time.Now()}
-	if !own && login.Pool != nil {
-		auth, from.credential = *login.Pool, nil
-	}
-	dial := func() (*conn.Conn, error) { return a.server.connect(ctx, a.name, auth, &login) }
-	c, err := dial()
-	if conn.ConnectionLimit(err) && (own && a.closeIdle() || a.noteLimit(err) && !watch) {
-		c, err = redial(ctx, dial)
-	}
-	if a.noteLogin(cr, from.credential == nil, err) {
-		a.revoke(cr, err)
-	}
-	if watch && conn.ConnectionLimit(err) {
-		err = unavailable(ErrWatchers)
-	}
-	return c, from, err
-}
-
-// loginDenied reports whether the server has refused the credentials or the account.
-func loginDenied(err error) bool { return conn.LoginRefused(err) || deniedByCode(err) }
-
-// deniedByCode is loginDenied, but believes only a response code (RFC 5530 §3).
-func deniedByCode(err error) bool {
-	switch conn.CodeOf(err) {
-	case imap.ResponseCodeAuthenticationFailed, imap.ResponseCodeAuthorizationFailed, imap.ResponseCodeExpired, imap.ResponseCodeContactAdmin:
-		return true
-	}
-	return false
-}
-
-// denied returns the last refusal if no new connections should be tried now, otherwise nil.
-// account.mu is held.
-func (cr *credential) denied() error {
-	if cr.refused != nil && (cr.retryAt.IsZero() || time.Now().Before(cr.retryAt)) {
-		return cr.refused
-	}
-	return nil
-}
-
-// retriesLater reports whether the pool makes no new connections now, but will try again later. mu
-// is held.
-func (a *Account) retriesLater() bool {
-	cr := a.current()
-	return cr != nil && cr.denied() != nil && !cr.retryAt.IsZero()
-}
-
-// noteLogin records the outcome of a connection attempt, and reports whether cr must be revoked. If
-// the server gives no reason while connections with the same credentials work, the pool tries again
-// later. After a refusal of the master user it waits for the user's next login.
-func (a *Account) noteLogin(cr *credential, master bool, err error) (revoke bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+// refusesForGood reports whether the error of a login is a NO, BAD or BYE that is not known to be
+// temporary.
+func refusesForGood(err error) bool {
+	answer := loginAnswer(err)
 	switch {
-	case err == nil:
-		cr.refused, cr.retryAt = nil, time.Time{}
-	case !loginDenied(err):
-	case !master && (deniedByCode(err) || cr.login.Pool != nil || !a.hasConn(cr)):
+	case answer == nil:
+		return false
+	case conn.LoginRefused(answer) && answer.Code != "" && answer.Code != imap.ResponseCodeAlert:
 		return true
-	case !deniedByCode(err) && cr.denied() != nil: // this attempt began before the last refusal
-	case !deniedByCode(err) && (cr.refused == nil || a.openConns() > 0):
-		cr.refused, cr.retryAt = err, time.Now().Add(refusalRetry)
-	default:
-		cr.refused, cr.retryAt, cr.verified = err, time.Time{}, time.Time{}
-		a.server.o.Log.Warn().Err(err).Str("user", a.name).Msg("upstream refuses the master user: no connections until the next login")
+	case temporaryCode(answer.Code):
+		return false
+	case answer.Code == imap.ResponseCodeContactAdmin:
+		return true
+	case containsAny(answer.Text, " locked", " blocked", " disabled", " suspended"):
+		return true // even if only "temporarily": further attempts can prolong a lockout
+	case containsAny(answer.Text, " shutting down", " shutdown", " restart", " in use"):
+		return false
+	}
+	switch conn.ReasonOf(answer) {
+	case conn.Temporary, conn.Throttled, conn.TooManyConnections:
+		return false
+	}
+	return true
+}
+
+// loginAnswer returns the NO or BAD in err. It returns a BYE as a NO, and otherwise nil.
+func loginAnswer(err error) *conn.StatusError {
+	if bye, ok := errors.AsType[*conn.ByeError](err); ok {
+		return &conn.StatusError{Command: "LOGIN", Type: imap.StatusResponseTypeNo, Code: bye.Code, Text: bye.Text}
+	}
+	answer, _ := errors.AsType[*conn.StatusError](err)
+	return answer
+}
+
+// temporaryCode reports whether a refusal with this code (RFC 5530 §3) is not about the credentials.
+func temporaryCode(code imap.ResponseCode) bool {
+	switch code {
+	case imap.ResponseCodeUnavailable, imap.ResponseCodeInUse, imap.ResponseCodeLimit, imap.ResponseCodeServerBug:
+		return true
 	}
 	return false
 }
 
-// hasConn reports whether a connection that has logged in with cr seems to work. mu is held.
-func (a *Account) hasConn(cr *credential) bool {
-	return slices.ContainsFunc(a.idle, func(p idleConn) bool { return p.origin.credential == cr && p.Quiet() }) ||
-		slices.ContainsFunc(a.leases, func(l *Lease) bool { return l.origin.credential == cr && l.Err() == nil })
+// containsAny reports whether text has one of the phrases, which are in lower case. A space at the
+// beginning of a phrase also matches the beginning of the text.
+func containsAny(text string, phrases ...string) bool {
+	text = " " + strings.ToLower(text)
+	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(text, phrase) })
 }
 
 // revoke ends the clients and connections of a refused credential. If it was the user's last one,
 // the name may have a new owner, so the whole account ends.
-func (a *Account) revoke(cr *credential, refusal error) {
+func (cr *Credential) revoke(refusal error) {
+	a := cr.account
 	a.mu.Lock()
-	if a.closed || cr.revoked != nil {
+	if cr.err() != nil {
 		a.mu.Unlock()
 		return
 	}
-	login, holders := cr.login, slices.Clone(cr.holders)
-	cr.login, cr.revoked = Login{}, errRefused
-	a.credentials = slices.DeleteFunc(a.credentials, func(other *credential) bool { return other == cr })
-	next := a.current()
-	last := next == nil || next.login.Acting && !login.Acting
-	for _, h := range holders {
-		h.Revoked(errRefused)
-	}
-	if last {
+	login, clients := cr.login, len(cr.holders)
+	cr.refusal = refusal
+	cr.end(errRefused)
+	next := a.latest()
+	if next == nil || next.login.Acting && !login.Acting {
 		a.refusal = refusal
 		a.revokeAll(errUnconfirmed)
 	}
-	a.closeRetired()
-	for _, l := range a.leases {
-		if l.watch && l.origin.credential == cr { // commands may belong to other clients
-			l.Close()
-		}
-	}
 	a.mu.Unlock()
+
 	s := a.server
-	s.o.Log.Warn().Err(refusal).Str("user", a.name).Int("clients", len(holders)).Msg("upstream refuses credentials that it accepted before: their clients must log in again")
+	s.o.Log.Warn().Err(refusal).Str("user", a.name).Int("clients", clients).
+		Msg("upstream refuses credentials that it accepted before: their clients must log in again")
 	if s.o.Revoked != nil {
 		s.background.Go(func() { s.o.Revoked(s.open, a.name, newFingerprint(login.Auth)) })
 	}
+}
+
+// end removes cr from its account, and tells its clients to end. Commands that have begun are
+// completed. account.mu is held.
+func (cr *Credential) end(why *mailbox.Error) {
+	a := cr.account
+	cr.login = Login{}
+	cr.revoked = why
+	a.removeCredential(cr)
+	for _, h := range cr.holders {
+		h.Revoked(why)
+	}
+	cr.requireLogin()
+	for _, c := range a.connections {
+		if c.credential == cr && c.watches() {
+			c.Close()
+			c.lease.preempt()
+		}
+	}
+	a.wakeWaiters()
 }
 
 // Revoke tells all clients that hold the account's credentials to end, and closes all connections
@@ -184,14 +139,10 @@ func (a *Account) Revoke(why *mailbox.Error) {
 
 // revokeAll is Revoke. mu is held.
 func (a *Account) revokeAll(why *mailbox.Error) {
-	for _, cr := range a.credentials {
-		cr.login, cr.revoked = Login{}, why
-		for _, h := range cr.holders {
-			h.Revoked(why)
-		}
-	}
-	a.credentials = nil
 	a.closeLocked(true)
+	for _, cr := range slices.Clone(a.credentials) {
+		cr.end(why)
+	}
 }
 
 // NeedsLogin reports whether the account has ended because its credentials were refused.

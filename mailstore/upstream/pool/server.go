@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"hash/maphash"
 	"maps"
 	"net/netip"
 	"slices"
@@ -21,8 +22,8 @@ type Server struct {
 	o          Options
 	limiter    dialLimiter
 	backoffs   userBackoffs
-	watchers   atomic.Int32 // connections of watchers, of all accounts
-	limit      foundLimit   // of connections from this node's address
+	seed       maphash.Seed // for Credential.Key
+	limit      limitState   // of connections from this node's address
 	limitLines seldom.Lines // log lines about users' limits of connections
 	oddLines   seldom.Lines // log lines about invalid responses
 
@@ -40,9 +41,9 @@ type Server struct {
 // New returns a Server. It does not connect yet.
 func New(o Options) *Server {
 	o.MaxConnections = max(o.MaxConnections, 1)
-	s := &Server{o: o, accounts: map[string]*Account{}}
+	s := &Server{o: o, seed: maphash.MakeSeed(), accounts: map[string]*Account{}}
 	s.open, s.end = context.WithCancel(context.Background())
-	s.limiter.o, s.backoffs.o, s.backoffs.users = &s.o, &s.o, map[string]backoff{}
+	s.limiter.o, s.backoffs.o, s.backoffs.users = &s.o, &s.o, map[string]userBackoff{}
 	return s
 }
 
@@ -65,23 +66,17 @@ func (s *Server) Login(ctx context.Context, name string, l Login) (*Account, err
 	if a := s.resume(name, l.Auth, &l.Remote); a != nil {
 		return a, nil
 	}
-	auth := l.Auth
-	if l.Verified {
-		auth = l.pool()
-	}
-	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, auth, &l) }
-	c, err := dial()
-	a := s.find(name)
-	if conn.ConnectionLimit(err) && a != nil && a.closeIdle() {
-		c, err = redial(ctx, dial)
-	}
+	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, l.own(), &l) }
+	c, err := s.dialWithRoom(ctx, name, roomForClient, dial)
+	existing := s.find(name)
 	if err != nil {
-		if a != nil && !l.Verified && loginDenied(err) {
-			a.OnRefused(l.Auth)
+		if existing != nil && !l.Verified && isPermanent(err) {
+			existing.OnRefused(l.Auth)
 		}
 		return nil, err
 	}
-	if known := a != nil && a.Credential(l.Auth) != nil; !known && s.o.Accepted != nil {
+	known := existing != nil && existing.Credential(l.Auth) != nil
+	if !known && s.o.Accepted != nil {
 		s.o.Accepted(ctx, name, newFingerprint(l.Auth))
 	}
 	for ctx.Err() == nil {
@@ -109,8 +104,7 @@ func (s *Server) holdOrAdd(name string) *Account {
 	}
 	a := s.accounts[name]
 	if a == nil || a.Closed() {
-		a = &Account{server: s, name: name, done: make(chan struct{}), verifying: make(chan struct{}, 1),
-			slots: make(chan struct{}, s.o.MaxConnections), streams: make(chan struct{}, max(s.o.MaxConnections-1, 1))}
+		a = newAccount(s, name)
 		s.accounts[name] = a
 	}
 	a.holders++
@@ -197,11 +191,11 @@ func (s *Server) Check() {
 		return
 	}
 	s.background.Go(func() {
-		c, err := s.dialWithinLimit(s.open, netip.Addr{})
+		c, err := s.greet(s.open, netip.Addr{})
 		if err == nil {
 			c.Close()
 		}
-		s.endAttempt(err, err != nil && s.open.Err() == nil)
+		s.endAttempt(err, err != nil && err != errPerAddress && s.open.Err() == nil)
 	})
 }
 
@@ -214,11 +208,13 @@ func (s *Server) Stats() mailstore.UpstreamStats {
 	for _, a := range s.inUse() {
 		st.Waiting += int(a.waiting.Load())
 		a.mu.Lock()
-		st.Idle += len(a.idle)
-		for _, l := range a.leases {
-			if l.watch {
+		for _, c := range a.connections {
+			switch {
+			case c.lease == nil:
+				st.Idle++
+			case c.lease.want.Watch:
 				st.Watching++
-			} else {
+			default:
 				st.Working++
 			}
 		}

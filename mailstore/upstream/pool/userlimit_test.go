@@ -1,7 +1,9 @@
 package pool_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,106 +11,233 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
-
-// TestFewConnections checks that watchers leave connections for commands and logins if the server
-// allows fewer than configured. The pool must log this once, and later try more connections again.
-func TestFewConnections(t *testing.T) {
-	var log lines
-	bubble(t, func(o *pool.Options) {
-		o.Log, o.MaxConnections, o.MaxWatchers = zerolog.New(&log).Level(zerolog.InfoLevel), 3, 50
-	}, func(t *testing.T, f *backend, s *pool.Server) {
-		f.set(func() { f.most = 10 })
-		a := mustLogin(t, s)
-		defer a.Release()
-		// Like a watcher, release ended connections and ask for new ones.
-		var watching []*pool.Lease
-		follow := func() (n int) {
-			var alive []*pool.Lease
-			for _, l := range watching {
-				if l.Err() == nil {
-					alive = append(alive, l)
-				} else {
-					l.Release()
-				}
-			}
-			watching = alive
-			for range 20 {
-				l, err := a.Get(t.Context(), pool.Want{Watch: true})
-				if errors.Is(err, pool.ErrWatchers) {
-					break
-				}
-				if err != nil {
-					t.Fatal(err)
-				}
-				watching = append(watching, l)
-			}
-			return len(watching)
-		}
-		follow()
-		for range 3 { // watchers do not get closed connections back
-			later(time.Minute)
-			if n := follow(); n != 6 {
-				t.Errorf("%d watchers, want 6: of 10 connections, 3 are for commands and one is for a login", n)
-			}
-		}
-		var work []*pool.Lease
-		for range 3 {
-			work = append(work, get(t, a, pool.Want{}))
-		}
-		mustLogin(t, s).Release() // Trust is over, so the server is asked
-		for _, l := range work {
-			l.Release()
-		}
-		later(2 * time.Minute)
-		mustLogin(t, s).Release()
-		if text := log.take(); strings.Count(text, "upstream allows fewer connections") != 1 || strings.Count(text, "\n") != 1 {
-			t.Errorf("the log has these lines, want one about the limit: %s", text)
-		}
-		f.set(func() { f.most = 0 })
-		later(time.Hour)
-		if n := follow(); n <= 20 {
-			t.Errorf("%d watchers when there is room", n)
-		}
-		for _, l := range watching {
-			l.Release()
-		}
-	})
-}
-
-// TestCommandsTakeWatcherConnections checks that the pool closes a watcher's connection for a
-// command, and an idle connection for a login, if the server allows no more.
-func TestCommandsTakeWatcherConnections(t *testing.T) {
-	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
-		a := mustLogin(t, s)
-		defer a.Release()
-		var watching []*pool.Lease
-		for range 4 {
-			watching = append(watching, get(t, a, pool.Want{Watch: true}))
-		}
-		f.set(func() { f.most = 4 })
-		work := get(t, a, pool.Want{})
-		alive := 0
-		for _, l := range watching {
-			if l.Err() == nil {
-				alive++
-			}
-			l.Release()
-		}
-		if alive != 2 {
-			t.Errorf("%d watchers are left of four connections", alive)
-		}
-		work.Release()
-		later(10 * time.Second)
-		f.set(func() { f.most = len(f.open) })
-		later(time.Minute)
-		mustLogin(t, s).Release()
-	})
-}
 
 // later lets time pass.
 func later(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
+}
+
+// watch leases a watcher's connection, and releases it when it is preempted or the test ends.
+func watch(t *testing.T, ctx context.Context, a *pool.Account, optional bool) (*pool.Lease, error) {
+	l, err := a.Get(ctx, pool.Want{Watch: true, Optional: optional})
+	if err != nil {
+		return nil, err
+	}
+	go func() {
+		select {
+		case <-l.Preempted():
+		case <-t.Context().Done():
+		}
+		l.Release()
+	}()
+	return l, nil
+}
+
+// watchAll takes one main watcher and as many optional ones as the pool grants.
+func watchAll(t *testing.T, ctx context.Context, a *pool.Account) (leases []*pool.Lease) {
+	t.Helper()
+	for {
+		l, err := watch(t, ctx, a, len(leases) > 0)
+		if errors.Is(err, pool.ErrWatchers) {
+			return leases
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		leases = append(leases, l)
+	}
+}
+
+func preempted(l *pool.Lease) bool {
+	select {
+	case <-l.Preempted():
+		return true
+	default:
+		return false
+	}
+}
+
+// TestCommandPreemptsWatcher: when watchers have all connections, a command gets one without a
+// login. The main watcher loses its connection last.
+func TestCommandPreemptsWatcher(t *testing.T) {
+	for _, limit := range []int{1, 2, 4, 10} {
+		bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+			f.set(func() { f.most = limit })
+			c := logIn(t, s, secret)
+			watchers := watchAll(t, c.ctx, c.account)
+			if len(watchers) != limit {
+				t.Fatalf("%d watchers at a limit of %d", len(watchers), limit)
+			}
+			_, logins := f.count()
+			began := time.Now()
+			c.mustRun()
+			if _, now := f.count(); now != logins || time.Since(began) > 0 {
+				t.Errorf("limit %d: the command has needed %d logins and %v", limit, now-logins, time.Since(began))
+			}
+			for i, l := range watchers {
+				if preempted(l) != (i == limit-1) {
+					t.Errorf("limit %d: watcher %d is preempted: %t", limit, i, preempted(l))
+				}
+			}
+			later(time.Minute / 2)
+			if _, err := watch(t, c.ctx, c.account, true); !errors.Is(err, pool.ErrWatchers) {
+				t.Errorf("limit %d: an optional watcher takes the connection for commands: %v", limit, err)
+			}
+			if _, err := watch(t, c.ctx, c.account, false); err != nil {
+				t.Errorf("limit %d: the main watcher does not get the idle connection: %v", limit, err)
+			}
+		})
+	}
+}
+
+// TestDeafWatcherIsClosed: a watcher that does not react to its preemption delays a command only
+// briefly.
+func TestDeafWatcherIsClosed(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.most = 1 })
+		c := logIn(t, s, secret)
+		deaf := get(t, c.account, pool.Want{Watch: true})
+		defer deaf.Release()
+		c.mustRun()
+		if deaf.Err() == nil {
+			t.Error("the watcher's connection is still open")
+		}
+	})
+}
+
+// TestCommandsShareAConnection: at the limit, short commands take turns and leave the watcher alone.
+func TestCommandsShareAConnection(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.most = 2 })
+		c := logIn(t, s, secret)
+		watcher := watchAll(t, c.ctx, c.account)[0]
+		first := get(t, c.account, pool.Want{})
+		time.AfterFunc(10*time.Millisecond, first.Release)
+		second := get(t, c.account, pool.Want{})
+		defer second.Release()
+		if second.Conn != first.Conn || preempted(watcher) {
+			t.Error("the second command has not waited for the first one")
+		}
+
+		third := get(t, c.account, pool.Want{}) // the second one takes long
+		defer third.Release()
+		if third.Conn != watcher.Conn {
+			t.Error("the third command has not got the watcher's connection")
+		}
+		if _, err := c.account.Get(c.ctx, pool.Want{}); mailbox.KindOf(err) != mailbox.Limit {
+			t.Errorf("a command that can never get a connection: %v", err)
+		}
+	})
+}
+
+// TestLoginAtLimitOfTwo: one client may occupy both connections, and a second client is admitted, with
+// the same password or another one. Both work, and neither is ended.
+func TestLoginAtLimitOfTwo(t *testing.T) {
+	for _, second := range []string{"secret", "phone"} {
+		bubble(t, func(o *pool.Options) { o.Trust = 0 }, func(t *testing.T, f *backend, s *pool.Server) {
+			f.set(func() { f.most, f.others = 2, []string{"phone"} })
+			first := logIn(t, s, secret)
+			watchAll(t, first.ctx, first.account)
+			other := logIn(t, s, password(second))
+			for range 3 {
+				first.expect("secret")
+				other.expect(second)
+				if _, err := watch(t, first.ctx, first.account, false); err != nil {
+					t.Errorf("%s: no watcher: %v", second, err)
+				}
+				later(time.Minute)
+			}
+			first.expectEnded(false)
+			other.expectEnded(false)
+		})
+	}
+}
+
+// TestLimitIsTestedAgain: a limit is logged once, and is forgotten within seconds.
+func TestLimitIsTestedAgain(t *testing.T) {
+	var log lines
+	bubble(t, func(o *pool.Options) { o.Log = zerolog.New(&log) }, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.most = 3 })
+		c := logIn(t, s, secret)
+		for range 3 {
+			later(time.Minute)
+			watchAll(t, c.ctx, c.account)
+		}
+		if text := log.take(); !strings.Contains(text, "upstream limits the connections of a user") || strings.Count(text, "\n") != 1 {
+			t.Errorf("the log has these lines, want one about the limit: %s", text)
+		}
+		f.set(func() { f.most = 0 })
+		if c.account.CanWatch() {
+			t.Error("the limit does not count")
+		}
+		later(5 * time.Second)
+		if n := len(watchAll(t, c.ctx, c.account)); n != pool.DefaultOptions(nil).MaxWatchers-3 {
+			t.Errorf("%d more watchers when there is room", n)
+		}
+	})
+}
+
+// TestRestartIsNoLimit: a dying server hangs up on a new connection while old ones are still open.
+func TestRestartIsNoLimit(t *testing.T) {
+	var log lines
+	bubble(t, func(o *pool.Options) { o.Log = zerolog.New(&log) }, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.checkable, f.perAddress = true, 1 })
+		c := logIn(t, s, secret)
+		if _, err := s.Connect(t.Context(), "bob", secret); mailbox.KindOf(err) != mailbox.Unavailable {
+			t.Fatal(err)
+		}
+		f.cut()
+		f.set(func() { f.perAddress = 0 })
+		if n := len(watchAll(t, c.ctx, c.account)); n != pool.DefaultOptions(nil).MaxWatchers {
+			t.Errorf("%d watchers after the restart", n)
+		}
+		if text := log.take(); text != "" {
+			t.Errorf("the log has: %s", text)
+		}
+	})
+}
+
+// TestMoreUsersThanConnections: at the limit of an address, users take turns. The connections that
+// are only kept do not push each other out.
+func TestMoreUsersThanConnections(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.perAddress = 2 })
+		var clients []*client
+		for i := range 4 {
+			clients = append(clients, logInAs(t, s, fmt.Sprint("user", i), secret))
+		}
+		for _, c := range clients {
+			c.mustRun()
+		}
+		_, logins := f.count()
+		later(time.Minute)
+		if _, now := f.count(); now != logins {
+			t.Errorf("%d logins without a command", now-logins)
+		}
+		for _, c := range clients {
+			c.expectEnded(false)
+		}
+	})
+}
+
+// TestRoomFromAnotherNode: a node gives up a spare connection for a login at another node, but not
+// the last one of a client.
+func TestRoomFromAnotherNode(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.most = 2 })
+		here := logIn(t, s, secret)
+		watchers := watchAll(t, here.ctx, here.account)
+		o := f.options()
+		o.MakeRoom = func(context.Context, string) bool { return here.account.MakeRoom() }
+		otherNode := pool.New(o)
+		defer otherNode.Close()
+		logIn(t, otherNode, secret).mustRun()
+		if preempted(watchers[0]) || here.account.MakeRoom() {
+			t.Error("the node has given up its last connection")
+		}
+	})
 }
