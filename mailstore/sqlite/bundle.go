@@ -11,97 +11,179 @@ import (
 	"github.com/starling-mail/starling/mailstore/rules"
 )
 
-// An entry is the small data of one message.
-type entry struct {
+// A bundleEntry is the small data of one message.
+type bundleEntry struct {
 	rules.Message
-	created              mailbox.ModSeq
-	received, zone, sent int64 // only bundles have sent: message.SortData.Date
+	created  mailbox.ModSeq
+	received int64 // INTERNALDATE, in Unix seconds
+	zone     int64 // of INTERNALDATE, in seconds east of UTC
+	sent     int64 // message.SortData.Date in Unix seconds; only bundles have it
 }
 
 // A bundle is a row of the table bundles: the entries of consecutive messages (ADR 0067).
 //
-// An entry in data begins with a mask of the values that differ from the previous entry. The
-// differences of these numbers follow, and then the keywords, if the mask has newKeywords.
+// In data, each entry is stored as its difference from the previous one:
+//
+//	mask      2 bytes, little-endian: a bit for each number that differs, and newKeywords
+//	numbers   for each of these bits, the difference as a signed varint
+//	keywords  only with newKeywords: their length as an unsigned varint, and their text
 type bundle struct {
-	last  imap.UID
-	least mailbox.ModSeq
-	data  []byte
+	last      imap.UID
+	minModSeq mailbox.ModSeq // lower ModSeqs in data count as this one (column least)
+	data      []byte
 
-	// Only add sets these.
-	modseq         mailbox.ModSeq
-	some, every    mailbox.SystemFlags
-	oldest, newest int64
-	numbers        entryNumbers // of the last entry
-	keywords       string
+	// Only add sets the remaining fields. Queries skip bundles by this summary of their entries:
+	maxModSeq      mailbox.ModSeq      // column modseq
+	anyFlags       mailbox.SystemFlags // that at least one entry has (column some)
+	allFlags       mailbox.SystemFlags // that each entry has (column every)
+	oldest, newest int64               // bundleEntry.received
+
+	// The last entry, from which the next one differs.
+	numbers  entryNumbers
+	keywords string
 }
 
-type entryNumbers [9]int64
+// The numbers of an entry, in the order in which they are stored. Each has this bit in the mask.
+const (
+	numberUID = iota
+	numberBody
+	numberSize
+	numberReceived
+	numberSent
+	numberModSeq
+	numberCreated
+	numberFlags
+	numberZone
+	numberCount
+)
 
-const newKeywords = 1 << len(entryNumbers{})
+type entryNumbers [numberCount]int64
+
+const (
+	maskSize    = 2
+	numberBits  = 1<<numberCount - 1
+	newKeywords = 1 << numberCount
+)
 
 var errBundle = &mailbox.Error{Kind: mailbox.Corrupt, Op: "read flags", Err: errors.New(`a bundle is damaged: run "imapd check-store --repair"`)}
 
-// add appends an entry with a higher UID.
-func (b *bundle) add(e *entry) {
-	if b.last == 0 {
-		b.every, b.oldest, b.newest = e.Flags.System, e.received, e.received
+// numbers returns the numbers of an entry.
+func (e *bundleEntry) numbers() entryNumbers {
+	return entryNumbers{
+		numberUID:      int64(e.UID),
+		numberBody:     e.Body,
+		numberSize:     e.Size,
+		numberReceived: e.received,
+		numberSent:     e.sent,
+		numberModSeq:   int64(e.ModSeq),
+		numberCreated:  int64(e.created),
+		numberFlags:    int64(e.Flags.System),
+		numberZone:     e.zone,
 	}
-	b.last, b.modseq = e.UID, max(b.modseq, e.ModSeq)
-	b.some, b.every = b.some|e.Flags.System, b.every&e.Flags.System
-	b.oldest, b.newest = min(b.oldest, e.received), max(b.newest, e.received)
+}
 
-	n := entryNumbers{int64(e.UID), e.Body, e.Size, e.received, e.sent, int64(e.ModSeq), int64(e.created), int64(e.Flags.System), e.zone}
-	mask, at := uint16(0), len(b.data)
-	data := append(b.data, 0, 0)
-	for i := range n {
-		if n[i] != b.numbers[i] {
+// setNumbers is the reverse of numbers.
+func (e *bundleEntry) setNumbers(n *entryNumbers) {
+	e.UID = imap.UID(n[numberUID])
+	e.Body = n[numberBody]
+	e.Size = n[numberSize]
+	e.received = n[numberReceived]
+	e.sent = n[numberSent]
+	e.ModSeq = mailbox.ModSeq(n[numberModSeq])
+	e.created = mailbox.ModSeq(n[numberCreated])
+	e.Flags.System = mailbox.SystemFlags(n[numberFlags])
+	e.zone = n[numberZone]
+}
+
+// add appends an entry with a higher UID.
+func (b *bundle) add(e *bundleEntry) {
+	b.summarize(e)
+
+	maskAt := len(b.data)
+	data := append(b.data, make([]byte, maskSize)...)
+	mask := uint16(0)
+	numbers := e.numbers()
+	for i := range numbers {
+		difference := numbers[i] - b.numbers[i]
+		if difference != 0 {
 			mask |= 1 << i
-			data = binary.AppendVarint(data, n[i]-b.numbers[i])
+			data = binary.AppendVarint(data, difference)
 		}
 	}
-	if e.Flags.Keywords != b.keywords {
+	keywords := e.Flags.Keywords
+	if keywords != b.keywords {
 		mask |= newKeywords
-		data = append(binary.AppendUvarint(data, uint64(len(e.Flags.Keywords))), e.Flags.Keywords...)
+		data = binary.AppendUvarint(data, uint64(len(keywords)))
+		data = append(data, keywords...)
 	}
-	binary.LittleEndian.PutUint16(data[at:], mask)
-	b.data, b.numbers, b.keywords = data, n, e.Flags.Keywords
+	binary.LittleEndian.PutUint16(data[maskAt:], mask)
+
+	b.data = data
+	b.numbers = numbers
+	b.keywords = keywords
+}
+
+// summarize includes a further entry in the summary.
+func (b *bundle) summarize(e *bundleEntry) {
+	if b.last == 0 { // the first entry
+		b.allFlags = e.Flags.System
+		b.oldest = e.received
+		b.newest = e.received
+	}
+	b.last = e.UID
+	b.maxModSeq = max(b.maxModSeq, e.ModSeq)
+	b.anyFlags |= e.Flags.System
+	b.allFlags &= e.Flags.System
+	b.oldest = min(b.oldest, e.received)
+	b.newest = max(b.newest, e.received)
 }
 
 // each calls visit with each entry until it fails. The function may change the entry.
-func (b *bundle) each(visit func(*entry) error) error {
-	var n entryNumbers
-	var e entry
-	keywords := ""
-	for data := b.data; len(data) >= 2; {
-		mask, before := binary.LittleEndian.Uint16(data), n[0]
-		data = data[2:]
-		for rest := mask % newKeywords; rest != 0; rest &= rest - 1 {
-			zigzag, size := binary.Uvarint(data) // Varint is not inlined
+func (b *bundle) each(visit func(*bundleEntry) error) error {
+	var numbers entryNumbers
+	var keywords string
+	var e bundleEntry
+	data := b.data
+	for len(data) >= maskSize {
+		mask := binary.LittleEndian.Uint16(data)
+		data = data[maskSize:]
+
+		previousUID := numbers[numberUID]
+		for unread := mask & numberBits; unread != 0; unread &= unread - 1 { // lowest bit first
+			zigzag, size := binary.Uvarint(data) // faster than Varint, which is not inlined
 			if size <= 0 {
 				return errBundle
 			}
-			n[bits.TrailingZeros16(rest)] += int64(zigzag>>1) ^ -int64(zigzag&1)
 			data = data[size:]
+			numbers[bits.TrailingZeros16(unread)] += unzigzag(zigzag)
 		}
+		uid := numbers[numberUID]
+		if uid <= previousUID || uid > int64(b.last) {
+			return errBundle
+		}
+
 		if mask&newKeywords != 0 {
 			length, size := binary.Uvarint(data)
 			if size <= 0 || length > uint64(len(data)-size) {
 				return errBundle
 			}
-			keywords, data = string(data[size:][:length]), data[size:][length:]
+			data = data[size:]
+			keywords = string(data[:length])
+			data = data[length:]
 		}
-		if n[0] <= before || n[0] > int64(b.last) {
-			return errBundle
-		}
-		e.UID, e.Body, e.Size, e.received, e.sent = imap.UID(n[0]), n[1], n[2], n[3], n[4]
-		e.ModSeq, e.created = max(mailbox.ModSeq(n[5]), b.least), mailbox.ModSeq(n[6])
-		e.Flags, e.zone = mailbox.Flags{System: mailbox.SystemFlags(n[7]), Keywords: keywords}, n[8]
+
+		e.setNumbers(&numbers)
+		e.ModSeq = max(e.ModSeq, b.minModSeq)
+		e.Flags.Keywords = keywords
 		if err := visit(&e); err != nil {
 			return err
 		}
 	}
-	if n[0] != int64(b.last) {
+	if numbers[numberUID] != int64(b.last) {
 		return errBundle
 	}
 	return nil
 }
+
+// unzigzag returns the signed number that binary.AppendVarint has stored as this unsigned one.
+func unzigzag(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }

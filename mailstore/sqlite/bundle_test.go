@@ -268,15 +268,15 @@ func FuzzBundle(f *testing.F) {
 	f.Add([]byte("\x01\x02\x0e\xff\xff\xff\xff\x0f"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var again bundle
-		var want, got []entry
-		if (&bundle{last: 7, data: data}).each(func(e *entry) error {
+		var want, got []bundleEntry
+		if (&bundle{last: 7, data: data}).each(func(e *bundleEntry) error {
 			want = append(want, *e)
 			again.add(e)
 			return nil
 		}) != nil {
 			return
 		}
-		if err := again.each(func(e *entry) error {
+		if err := again.each(func(e *bundleEntry) error {
 			got = append(got, *e)
 			return nil
 		}); err != nil || !slices.Equal(got, want) {

@@ -1,9 +1,7 @@
 package sqlite
 
 import (
-	"cmp"
 	"context"
-	"math"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -17,7 +15,7 @@ import (
 // takeCensus counts the messages of a mailbox and reads its expunge log.
 func takeCensus(db *sqlite3.Conn, b *box) (*rules.Census, error) {
 	n := new(rules.Census)
-	if err := b.each(db, allUIDs, mailstore.Filter{}, func(e *entry) error {
+	if err := b.each(db, allUIDs, mailstore.Filter{}, func(e *bundleEntry) error {
 		uidset.Add(&n.Live, e.UID)
 		n.Highest, n.ModSeq = e.UID, max(n.ModSeq, e.ModSeq)
 		rules.Count(&n.Counts, 1, e.Size, e.Flags.System)
@@ -70,16 +68,16 @@ func (c *checker) mailbox(id mailbox.ID) error {
 	return c.sizes(b.num)
 }
 
-// mend takes a hold, which prevents changes of the mailbox. Then it checks the mailbox again with
+// mend takes a lock, which prevents changes of the mailbox. Then it checks the mailbox again with
 // the function look, and repairs it with the function mend. The check takes a while, so it does not
 // run in the writer's goroutine.
 func (c *checker) mend(id mailbox.ID, look func(*sqlite3.Conn) error, mend func(*tx) error) error {
-	h := &hold{done: make(chan struct{})}
-	defer c.s.holds.end(h)
-	if err := c.s.writeFor(c.ctx, h, opCheck, func(t *tx) error {
+	lock := &boxLock{done: make(chan struct{})}
+	defer c.s.boxLocks.end(lock)
+	if err := c.s.writeFor(c.ctx, lock, opCheck, func(t *tx) error {
 		b, err := findBox(t.c, opCheck, id)
 		if err == nil {
-			t.hold(&b, &b)
+			t.lockBoxes(&b, &b)
 		}
 		return err
 	}); err != nil {
@@ -88,7 +86,7 @@ func (c *checker) mend(id mailbox.ID, look func(*sqlite3.Conn) error, mend func(
 	if err := c.s.read(c.ctx, opCheck, look); err != nil {
 		return err
 	}
-	return c.s.writeFor(context.WithoutCancel(c.ctx), h, opCheck, mend)
+	return c.s.writeFor(context.WithoutCancel(c.ctx), lock, opCheck, mend)
 }
 
 // mendBox corrects the figures of a mailbox and empties its expunge log. It emits a truncated
@@ -111,77 +109,4 @@ func (t *tx) mendBox(b *box, n *rules.Census) {
 	c.Prev = told
 	t.Exec(`DELETE FROM expunged WHERE box = ?`, b.num)
 	t.reload(b, c)
-}
-
-// bundles checks the bundles of all mailboxes, also of deleted ones whose messages are kept.
-func (c *checker) bundles() error {
-	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT box FROM bundles EXCEPT SELECT box FROM dead_boxes`, func(r *sqlite3.Stmt) int64 { return r.Int(0) })
-	for i := 0; i < len(boxes) && err == nil; i++ {
-		b := box{num: boxes[i], Info: mailstore.Info{Name: "(deleted)"}}
-		if err = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error {
-			_, err := row(db, boxQuery+`WHERE m.box = ?`, b.scan, b.num)
-			return cmp.Or(err, checkBundles(db, b.num))
-		}); err != errBundle {
-			continue
-		}
-		if err = nil; c.repair {
-			err = c.s.write(c.ctx, opCheck, func(t *tx) error { return t.unbundle(boxes[i]) })
-		}
-		c.found(c.repair && err == nil, false, "mailbox %q of %s: a bundle differs from its messages; a repair may set some flags back", b.Name, c.owner(b.Account))
-	}
-	return err
-}
-
-// checkBundles returns errBundle unless each bundle agrees with the rows of its messages, and its
-// columns with its entries.
-func checkBundles(db *sqlite3.Conn, box int64) error {
-	var want bundle
-	_, err := eachBundle(db, box, allUIDs, mailstore.Filter{}, func(b *bundle) error {
-		list, err := rowEntries(db, box, want.last, b.last, math.MaxInt32)
-		if err != nil {
-			return err
-		}
-		want = bundle{}
-		if err := b.each(func(e *entry) error {
-			if len(list) == 0 {
-				return errBundle
-			}
-			if list[0].Flags, list[0].ModSeq = e.Flags, e.ModSeq; list[0] != *e {
-				return errBundle
-			}
-			want.add(e)
-			list = list[1:]
-			return nil
-		}); err != nil {
-			return err
-		}
-		ok, err := row(db, `SELECT 1 FROM bundles WHERE (`+bundleColumns+`, box) = (?, ?, ?, ?, ?, ?, ?)`, func(*sqlite3.Stmt) {}, want.values(box)...)
-		if err == nil && !ok {
-			err = errBundle
-		}
-		return err
-	})
-	return err
-}
-
-// unbundle writes the flags of all readable entries into the rows of their messages, and lets
-// maintenance bundle them again. The other messages get back the flags that their rows have,
-// but not \Deleted: the user may have removed it since, and the next EXPUNGE would take the message.
-func (t *tx) unbundle(num int64) error {
-	t.Exec(`UPDATE messages SET flags = flags & ~?2 WHERE box = ?1 AND uid <= (SELECT max(last) FROM bundles WHERE box = ?1)`, num, int(mailbox.Deleted))
-	_, err := eachBundle(t.c, num, allUIDs, mailstore.Filter{}, func(old *bundle) error {
-		_ = old.each(func(e *entry) error {
-			t.Exec(`UPDATE messages SET flags = ?, keywords = ? WHERE box = ? AND uid = ?`, int(e.Flags.System), e.Flags.Keywords, num, uint32(e.UID))
-			return nil
-		})
-		return nil
-	})
-	t.Exec(`DELETE FROM bundles WHERE box = ?`, num)
-	t.Exec(`INSERT OR IGNORE INTO unbundled (box) VALUES (?)`, num)
-	if b := new(box); t.row(boxQuery+`WHERE m.box = ?`, b.scan, num) {
-		c := t.next(b)
-		t.setModSeqs(b, c.ModSeq)
-		t.reload(b, c)
-	}
-	return err
 }

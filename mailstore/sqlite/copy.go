@@ -25,16 +25,16 @@ func (s *Store) transfer(ctx context.Context, op string, from, to mailbox.ID, ui
 	var out mailstore.Copied
 	x := transfer{op: op, move: move}
 	large, limit := false, min(s.o.largeCopy-1, s.o.MaxCopy)
-	h := &hold{done: make(chan struct{})}
-	defer s.holds.end(h)
-	if err := s.writeFor(ctx, h, op, func(t *tx) error {
+	lock := &boxLock{done: make(chan struct{})}
+	defer s.boxLocks.end(lock)
+	if err := s.writeFor(ctx, lock, op, func(t *tx) error {
 		src, dst, err := findEnds(t.c, op, from, to)
 		if err != nil {
 			return err
 		}
 		x.list, err = messageRows(t.c, op, src, uids, 0, limit)
 		if large = mailbox.KindOf(err) == mailbox.Limit && s.o.MaxCopy > limit; large {
-			t.hold(src, dst)
+			t.lockBoxes(src, dst)
 			return nil
 		}
 		if err == nil {
@@ -49,7 +49,7 @@ func (s *Store) transfer(ctx context.Context, op string, from, to mailbox.ID, ui
 		return mailstore.Copied{}, err
 	}
 	if large {
-		return (&largeCopy{transfer: x, s: s, h: h, from: from, to: to}).run(ctx, uids)
+		return (&largeCopy{transfer: x, s: s, lock: lock, from: from, to: to}).run(ctx, uids)
 	}
 	return out, nil
 }

@@ -19,13 +19,13 @@ const sliceTime = 5 * time.Millisecond
 const copyStep = 200
 
 // A largeCopy is a Copy or Move of many messages. It writes the rows of the copies in several short
-// transactions (slices). Meanwhile these rows are hidden, and the hold h prevents other changes of
+// transactions (slices). Meanwhile these rows are hidden, and the lock prevents other changes of
 // both mailboxes. The last transaction is small: it reveals the copies and, for a Move, hides the
 // originals. Maintenance removes all rows that stay hidden, also after a crash.
 type largeCopy struct {
 	transfer
 	s        *Store
-	h        *hold
+	lock     *boxLock
 	from, to mailbox.ID
 }
 
@@ -33,7 +33,7 @@ type largeCopy struct {
 func (l *largeCopy) run(ctx context.Context, uids imap.UIDSet) (mailstore.Copied, error) {
 	var out mailstore.Copied
 	defer func() {
-		l.s.holds.end(l.h)
+		l.s.boxLocks.end(l.lock)
 		l.s.clearSoon()
 	}()
 	if !l.move && l.s.reserve.exhausted() { // a Move is allowed, so that mail can still go to the trash
@@ -47,7 +47,7 @@ func (l *largeCopy) run(ctx context.Context, uids imap.UIDSet) (mailstore.Copied
 	}
 	// Other requests may change the mailboxes only after the outcome is known. So the end of ctx
 	// does not interrupt this transaction.
-	err := l.s.writeFor(context.WithoutCancel(ctx), l.h, l.op, func(t *tx) (err error) {
+	err := l.s.writeFor(context.WithoutCancel(ctx), l.lock, l.op, func(t *tx) (err error) {
 		out, err = l.finish(t)
 		return err
 	})
@@ -95,7 +95,7 @@ func (l *largeCopy) write(ctx context.Context) error {
 	for done := 0; done < len(l.list); {
 		var n int
 		l.s.log.pace(len(l.list))
-		if err := l.s.writeFor(ctx, l.h, l.op, func(t *tx) error {
+		if err := l.s.writeFor(ctx, l.lock, l.op, func(t *tx) error {
 			src, dst, err := findEnds(t.c, l.op, l.from, l.to)
 			if err != nil {
 				return err

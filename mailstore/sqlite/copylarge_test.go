@@ -66,10 +66,10 @@ func leftovers(t testing.TB, s *Store) (n int64) {
 // written begins a large COPY or MOVE of the messages 1 to n and stops before its last transaction.
 func written(t *testing.T, s *Store, from, to mailbox.ID, move bool, n int) *largeCopy {
 	t.Helper()
-	l := &largeCopy{s: s, h: &hold{done: make(chan struct{})}, transfer: transfer{op: "test", move: move}, from: from, to: to}
-	if err := s.writeFor(t.Context(), l.h, l.op, func(t *tx) error {
+	l := &largeCopy{s: s, lock: &boxLock{done: make(chan struct{})}, transfer: transfer{op: "test", move: move}, from: from, to: to}
+	if err := s.writeFor(t.Context(), l.lock, l.op, func(t *tx) error {
 		src, dst, err := findEnds(t.c, l.op, from, to)
-		t.hold(src, dst)
+		t.lockBoxes(src, dst)
 		return err
 	}); err != nil {
 		t.Fatal(err)
@@ -104,13 +104,13 @@ func TestOthersWriteMeanwhile(t *testing.T) {
 	if _, err := s.Append(ctx, to, []mailstore.Incoming{{Draft: d}}); mailbox.KindOf(err) != mailbox.Unavailable {
 		t.Errorf("append to the destination: %v", err)
 	}
-	if err := s.writeFor(t.Context(), l.h, l.op, func(t *tx) error {
+	if err := s.writeFor(t.Context(), l.lock, l.op, func(t *tx) error {
 		_, err := l.finish(t)
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
-	s.holds.end(l.h)
+	s.boxLocks.end(l.lock)
 	if uid := add(t, s, to, mail(4, 500)); uid != 101 {
 		t.Errorf("the next message has UID %d", uid)
 	}

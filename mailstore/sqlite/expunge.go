@@ -44,7 +44,7 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 
 // remove deletes the rows of all messages in the ranges of gone.
 func (t *tx) remove(box int64, gone imap.UIDSet) {
-	t.rewrite(box, gone, func(e *entry) bool { return !gone.Contains(e.UID) })
+	t.rewrite(box, gone, func(e *bundleEntry) bool { return !gone.Contains(e.UID) })
 	for _, r := range gone {
 		t.Exec(`DELETE FROM messages WHERE box = ? AND uid BETWEEN ? AND ?`, box, uint32(r.Start), uint32(r.Stop))
 	}

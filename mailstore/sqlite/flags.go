@@ -48,7 +48,7 @@ func (t *tx) updateFlags(op string, id mailbox.ID, uids imap.UIDSet, u mailstore
 	if err := t.addKeywords(op, b, len(m.Keywords), keywords, false); err != nil {
 		return out, err
 	}
-	rest := t.rewrite(b.num, uids, func(e *entry) bool {
+	rest := t.rewrite(b.num, uids, func(e *bundleEntry) bool {
 		for i := range out.Change.Flags {
 			if f := &out.Change.Flags[i]; f.User.IsZero() && f.UIDs.Contains(e.UID) {
 				e.Flags, e.ModSeq = f.Flags, out.Change.ModSeq
@@ -76,7 +76,7 @@ func (t *tx) updateFlags(op string, id mailbox.ID, uids imap.UIDSet, u mailstore
 // error is of kind Limit.
 func messageRows(c *sqlite3.Conn, op string, b *box, uids imap.UIDSet, with mailbox.SystemFlags, limit int) (list []rules.Message, err error) {
 	list = make([]rules.Message, 0, min(uidset.Count(uids), b.Counts.Messages, mailstore.ChunkSize))
-	err = b.each(c, uids, mailstore.Filter{With: with}, func(e *entry) error {
+	err = b.each(c, uids, mailstore.Filter{With: with}, func(e *bundleEntry) error {
 		if len(list) == limit {
 			return refuse(mailbox.Limit, op, "too many messages at once")
 		}

@@ -64,7 +64,7 @@ func (t *tx) saveHidden(b *box, uids imap.UIDSet) {
 func (t *tx) clearHidden() (more bool, err error) {
 	b := box{}
 	if err := t.rows(`SELECT box, uids FROM hidden`, func(r *sqlite3.Stmt) error {
-		if b.num == 0 && t.s.holds.of(r.Int(0)) == nil {
+		if b.num == 0 && t.s.boxLocks.of(r.Int(0)) == nil {
 			b.num, b.hidden = r.Int(0), hiddenUIDs(r.Bytes(1))
 		}
 		return nil

@@ -19,13 +19,13 @@ func TestHiddenOriginals(t *testing.T) {
 	move := func(from mailbox.ID, n int) {
 		t.Helper()
 		l := written(t, s, from, to, true, n)
-		if err := s.writeFor(t.Context(), l.h, l.op, func(t *tx) error {
+		if err := s.writeFor(t.Context(), l.lock, l.op, func(t *tx) error {
 			_, err := l.finish(t)
 			return err
 		}); err != nil {
 			t.Fatal(err)
 		}
-		s.holds.end(l.h)
+		s.boxLocks.end(l.lock)
 	}
 	move(inbox, 50)
 	if err := s.Rename(t.Context(), a, mailbox.Inbox, "old"); err != nil {
@@ -96,13 +96,13 @@ func TestBackupDuringMove(t *testing.T) {
 	if err := s.Backup(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.writeFor(t.Context(), l.h, l.op, func(t *tx) error {
+	if err := s.writeFor(t.Context(), l.lock, l.op, func(t *tx) error {
 		_, err := l.finish(t)
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
-	s.holds.end(l.h)
+	s.boxLocks.end(l.lock)
 	copied := open(t, Options{Dir: dir})
 	waitFor(t, func() bool { return leftovers(t, copied) == 0 })
 	for _, c := range []struct {

@@ -99,7 +99,7 @@ func (s *Store) fillPage(c *sqlite3.Conn, b *box, uids imap.UIDSet, fields mails
 		inBundles |= mailstore.FieldStructure
 	}
 	if uids = b.visible(uids); fields&^inBundles == 0 {
-		uids, err = scanBundles(c, b.num, uids, p.Only, func(e *entry) error {
+		uids, err = scanBundles(c, b.num, uids, p.Only, func(e *bundleEntry) error {
 			if p.More = len(p.Rows) == limit; p.More {
 				return errPageFull
 			}
@@ -127,7 +127,7 @@ func (s *Store) fillPage(c *sqlite3.Conn, b *box, uids imap.UIDSet, fields mails
 	if err != nil && err != errPageFull {
 		return err
 	}
-	_, err = scanBundles(c, b.num, read, mailstore.Filter{}, func(e *entry) error {
+	_, err = scanBundles(c, b.num, read, mailstore.Filter{}, func(e *bundleEntry) error {
 		if i == len(p.Rows) || p.Rows[i].UID != e.UID {
 			return errBundle
 		}
@@ -139,7 +139,7 @@ func (s *Store) fillPage(c *sqlite3.Conn, b *box, uids imap.UIDSet, fields mails
 }
 
 // fill sets the fields of a row that an entry has.
-func (e *entry) fill(m *mailstore.Row, fields mailstore.Fields) {
+func (e *bundleEntry) fill(m *mailstore.Row, fields mailstore.Fields) {
 	m.UID, m.ModSeq = e.UID, e.ModSeq
 	if fields&mailstore.FieldFlags != 0 {
 		m.Flags = e.Flags

@@ -28,7 +28,7 @@ func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapsho
 			return err
 		}
 		n := 0
-		return b.each(c, allUIDs, mailstore.Filter{}, func(e *entry) error {
+		return b.each(c, allUIDs, mailstore.Filter{}, func(e *bundleEntry) error {
 			uidset.Add(&snap.UIDs, e.UID)
 			if snap.FirstUnseen == 0 && e.Flags.System&mailbox.Seen == 0 {
 				snap.FirstUnseen = e.UID
@@ -64,7 +64,7 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 			return nil
 		}
 		var flags rules.Flagging
-		if err := b.each(db, allUIDs, mailstore.Filter{ModSeq: since + 1}, func(e *entry) error {
+		if err := b.each(db, allUIDs, mailstore.Filter{ModSeq: since + 1}, func(e *bundleEntry) error {
 			if e.created > since {
 				uidset.Add(&c.Added, e.UID)
 			}

@@ -63,7 +63,7 @@ type folder struct {
 	lookups  *lookups
 
 	reserve   *reserve
-	holds     holds
+	boxLocks  boxLocks
 	leases    leases
 	soon      chan struct{}                      // holds a value if maintenance should run now
 	kept      atomic.Pointer[mailbox.QuotaUsage] // the kept messages of all accounts; nil: not counted yet

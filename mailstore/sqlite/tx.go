@@ -12,33 +12,33 @@ import (
 // A tx is the part of a transaction that belongs to one request: several requests can share a
 // transaction. The writer's goroutine uses the tx while the request runs.
 type tx struct {
-	w       *writer
-	c       *sqlite3.Conn
-	s       *Store
-	now     time.Time
-	events  []mailbox.Event
-	ownHold *hold // hold of the large change that the request belongs to, or nil
-	held    *hold // hold whose end the request must wait for, or nil
-	err     error // the first error of a statement
+	w         *writer
+	c         *sqlite3.Conn
+	s         *Store
+	now       time.Time
+	events    []mailbox.Event
+	ownLock   *boxLock // lock of the large change that the request belongs to, or nil
+	blockedBy *boxLock // lock whose end the request must wait for, or nil
+	err       error    // the first error of a statement
 
 	freed mailbox.QuotaUsage // of the message that the new one replaces, as a negative usage
 }
 
-// touch records that the request changes a mailbox. If another change holds the mailbox, the request
-// is rolled back, and runs again after the end of that hold.
+// touch records that the request changes a mailbox. If another change has locked the mailbox, the
+// request is rolled back, and runs again after the end of that lock.
 func (t *tx) touch(box int64) {
-	if h := t.s.holds.of(box); h != nil && h != t.ownHold {
-		t.held = h
+	if lock := t.s.boxLocks.of(box); lock != nil && lock != t.ownLock {
+		t.blockedBy = lock
 	}
 }
 
-// hold reserves two boxes for the large change of this request.
-func (t *tx) hold(src, dst *box) { t.held = t.s.holds.take(t.ownHold, src.num, dst.num) }
+// lockBoxes reserves two boxes for the large change of this request.
+func (t *tx) lockBoxes(src, dst *box) { t.blockedBy = t.s.boxLocks.take(t.ownLock, src.num, dst.num) }
 
 // ready returns the error with which the request has already failed, or nil.
 func (t *tx) ready() error {
-	if t.err == nil && t.held != nil {
-		t.err = heldError{t.held}
+	if t.err == nil && t.blockedBy != nil {
+		t.err = lockedError{t.blockedBy}
 	}
 	return t.err
 }

@@ -30,7 +30,7 @@ type request struct {
 	op    string
 	by    *Store // its Publish receives the events
 	run   func(*tx) error
-	hold  *hold // hold of the large change that it belongs to, or nil
+	lock  *boxLock // lock of the large change that it belongs to, or nil
 	state atomic.Int32
 	done  chan error // buffered for one value
 
@@ -135,12 +135,12 @@ func (s *Store) exec(ctx context.Context, op, sql string, args ...any) error {
 	})
 }
 
-// writeFor does the same as write, for a part of the large change to which the hold h belongs. It
-// may call run again: after waiting for another hold, or after the disk was full.
-func (s *Store) writeFor(ctx context.Context, h *hold, op string, run func(*tx) error) (err error) {
+// writeFor does the same as write, for a part of the large change to which the lock belongs. It
+// may call run again: after waiting for another lock, or after the disk was full.
+func (s *Store) writeFor(ctx context.Context, lock *boxLock, op string, run func(*tx) error) (err error) {
 	defer func() { s.tally.Wrote(err) }()
 	for again := false; ; {
-		err := s.request(ctx, &request{op: op, by: s, hold: h, run: run, done: make(chan error, 1)})
+		err := s.request(ctx, &request{op: op, by: s, lock: lock, run: run, done: make(chan error, 1)})
 		if noSpace(err) {
 			s.reserve.spend()
 			s.log.full.Store(true)
@@ -149,12 +149,12 @@ func (s *Store) writeFor(ctx context.Context, h *hold, op string, run func(*tx) 
 				continue
 			}
 		}
-		held, ok := errors.AsType[heldError](err)
+		locked, ok := errors.AsType[lockedError](err)
 		if !ok {
 			return err
 		}
 		select {
-		case <-held.by.done:
+		case <-locked.by.done:
 		case <-ctx.Done():
 			return unavailable(op, ctx.Err())
 		}
@@ -316,7 +316,7 @@ func (w *writer) gather(first *request) (members []*request, err error) {
 // run executes one request. If the request fails after it has changed something, clean is false:
 // the transaction then has to be rolled back. An error means that this has already happened.
 func (w *writer) run(r *request, now time.Time) (clean bool, err error) {
-	t := &tx{w: w, c: w.c, s: w.s, now: now, ownHold: r.hold}
+	t := &tx{w: w, c: w.c, s: w.s, now: now, ownLock: r.lock}
 	seq, changes := w.seq, w.c.TotalChanges()
 	err = r.run(t)
 	if err == nil || t.err != nil { // the error of a statement came before all others
