@@ -22,7 +22,7 @@ CONCURRENT = $(shell git grep -lE '^\s*go |\.Go\b|"sync(/atomic)?"$$' -- '*.go' 
 # check` runs vet.
 TESTFLAGS = -vet=off -p $$((2 * $$(getconf _NPROCESSORS_ONLN)))
 
-.PHONY: build run demo demo-postgres test test-all test-patroni test-pods packages race simulations vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api model check format tidy package
+.PHONY: build run demo demo-postgres test test-all test-patroni test-pods test-dovecot-2.4 packages race simulations vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api model check format tidy package
 
 build:
 	$(GO) build -trimpath -ldflags '-X github.com/starling-mail/starling/internal/node.Version=$(VERSION)' -o bin/ ./cmd/imapd
@@ -57,6 +57,14 @@ test-all: race simulations
 test-patroni:
 	scripts/install-test-packages patroni-packages.txt
 	STARLING_E2E=1 STARLING_PATRONI=1 $(GO) test -count 1 -timeout 70m -v -run TestPatroni ./e2e
+
+# The manual's snippets, the proxy, watches, imports and filters with Debian 13's Dovecot 2.4 in a
+# chroot; as root.
+DEBIAN_13 := /opt/starling-tests/debian-13
+test-dovecot-2.4: packages
+	scripts/install-debian-13 $(DEBIAN_13)
+	STARLING_E2E=1 STARLING_DOVECOT_ROOT=$(DEBIAN_13) $(GO) test -vet=off -count 1 -timeout 30m ./e2e \
+		-run '^Test(DovecotSnippets|Proxy|PassOn|Upstream|Relayed|Watch|ImportFrom(Dovecot|List)|Transfer|Sieve)'
 
 packages:
 	scripts/install-test-packages

@@ -109,8 +109,9 @@ vacation :days 7 "I am away.";
 func setupSieve(t *testing.T, dir string, n *node.Node) string {
 	t.Helper()
 	file := filepath.Join(dir, "dovecot.conf")
-	run(t, binary, "setup", "mail.example.org", "--sieve", "-c", filepath.Join(dir, "config.toml"), "--data", filepath.Join(dir, "data"),
+	line := dovecot.Command(binary, "setup", "mail.example.org", "--sieve", "-c", filepath.Join(dir, "config.toml"), "--data", filepath.Join(dir, "data"),
 		"--cert", n.CertFile, "--key", filepath.Join(filepath.Dir(n.CertFile), "key.pem"), "--dovecot", file, "--scripts", filepath.Join(dir, "scripts"))
+	run(t, line[0], line[1:]...)
 	conf, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -142,7 +143,7 @@ func startFilter(t *testing.T, dir, name, conf string, n *node.Node) (f filter) 
 		conf = strings.ReplaceAll(conf, old, value)
 	}
 	replace("port = 143", "port = "+port(n.IMAP))
-	replace("port=143", "port="+port(n.IMAP))
+	conf = strings.ReplaceAll(conf, "port=143", "port="+port(n.IMAP)) // only in Dovecot 2.3
 	replace("listen = *", "listen = 127.0.0.1")
 	var pop3s string
 	for old, addr := range map[string]*string{"port = 2424": &f.lmtp, "port = 4190": &f.sieve, "port = 110": &f.pop3, "port = 995": &pop3s} {
@@ -161,7 +162,8 @@ func startFilter(t *testing.T, dir, name, conf string, n *node.Node) (f filter) 
 	if err := os.WriteFile(file, []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	process, err := testhost.Start(t.Context(), listens, "/usr/sbin/dovecot", "-F", "-c", file)
+	line := dovecot.Command("/usr/sbin/dovecot", "-F", "-c", file)
+	process, err := testhost.Start(t.Context(), listens, line[0], line[1:]...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,9 +34,10 @@ type configuration struct {
 	Folder                string // of the mail
 	Log                   string // file with logins and logouts; "": none
 	Hints                 string // URL for the OX driver; "": none
+	Extra                 string // further settings
 }
 
-// conf is the configuration of a Dovecot that uses only its own folder. It is made for many
+// conf is the configuration of a Dovecot 2.3 that uses only its own folder. It is made for many
 // clients: each login process serves many connections. Without NoSync, every write is flushed to
 // the disk (mail_fsync).
 var conf = template.Must(template.New("dovecot.conf").Parse(`
@@ -242,6 +243,7 @@ protocol imap {
   imap_metadata = yes
 {{- end}}
 }
+{{.Extra}}
 `))
 
 // systemUsers returns the users for Dovecot's own processes, its login processes and its mail

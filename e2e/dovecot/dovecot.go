@@ -1,5 +1,7 @@
 // Package dovecot starts Debian's Dovecot on free loopback ports, with its own configuration, users
 // and mail in a temporary folder. It does not affect any other Dovecot on the machine.
+//
+// With STARLING_DOVECOT_ROOT=FOLDER it uses the Dovecot of the system in this folder, as root.
 package dovecot
 
 import (
@@ -68,6 +70,8 @@ type Config struct {
 	// Proxy is the host:port of an upstream. This Dovecot is then a proxy, without mail of its own,
 	// and leaves the check of passwords to the upstream.
 	Proxy string
+	// Extra is appended to the configuration. Its syntax depends on the Series.
+	Extra string
 }
 
 // PackagedPerUser is the default of mail_max_userip_connections.
@@ -105,28 +109,9 @@ var ErrMissing = errors.New("dovecot is not installed (Debian packages dovecot-i
 // about to end. When Dovecot stops, it then waits for one minute before it kills this process.
 const StopTime = 90 * time.Second
 
-// binary is the path in Debian's package; /usr/sbin is not in every user's PATH.
-const binary = "/usr/sbin/dovecot"
-
-// HasXapian reports whether the plugin for Config.Xapian is installed.
-func HasXapian() bool {
-	_, err := os.Stat("/usr/lib/dovecot/modules/lib21_fts_xapian_plugin.so")
-	return err == nil
-}
-
-// Version returns the version of the installed Dovecot, such as "2.3.19.1".
-func Version() (string, error) {
-	out, err := exec.Command(binary, "--version").Output()
-	if errors.Is(err, os.ErrNotExist) {
-		return "", ErrMissing
-	}
-	version, _, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
-	return version, err
-}
-
 // Start starts Dovecot and returns when it accepts connections. The caller must Close it.
 func Start(ctx context.Context, c Config) (*Server, error) {
-	if _, err := os.Stat(binary); err != nil {
+	if !installed(binary) {
 		return nil, ErrMissing
 	}
 	dir, err := os.MkdirTemp("", "dovecot")
@@ -146,7 +131,7 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 	processes, host := max(c.Clients, 1000), cmp.Or(c.Host, "127.0.0.1")
 	f := configuration{
 		Dir: dir, Host: host, IdleCheck: seconds(c.IdleCheck), Hibernate: seconds(c.Hibernate), Capability: c.Capability, Master: c.Master, Reuse: max(c.Reuse, 1), Deflate: c.Deflate, Xapian: c.Xapian, Quota: c.Quota, ACL: c.ACL || c.Shared, NoSync: c.NoSync, Metadata: c.Metadata, Trusts: c.Trusts || c.Master != "", HAProxy: c.HAProxy,
-		Folder: cmp.Or(c.Folder, filepath.Join(dir, "mail")), Log: c.Log, Hints: c.Hints, PerUser: c.PerUser,
+		Folder: cmp.Or(c.Folder, filepath.Join(dir, "mail")), Log: c.Log, Hints: c.Hints, PerUser: c.PerUser, Extra: c.Extra,
 		Clients: processes + 100, Processes: processes, // every process is also a client of the services auth and anvil
 	}
 	var err error
@@ -177,8 +162,16 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 	_, f.IMAP, _ = net.SplitHostPort(s.IMAP)
 	_, f.IMAPS, _ = net.SplitHostPort(s.IMAPS)
 	f.ProxyHost, f.ProxyPort, _ = net.SplitHostPort(c.Proxy)
+	series, err := Series()
+	if err != nil {
+		return nil, err
+	}
+	layout := conf
+	if series == "2.4" {
+		layout = conf24
+	}
 	var text bytes.Buffer
-	if err := conf.Execute(&text, f); err != nil {
+	if err := layout.Execute(&text, f); err != nil {
 		return nil, err
 	}
 	s.file = filepath.Join(dir, "dovecot.conf")
@@ -195,14 +188,16 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 
 // Restart starts a stopped or killed Dovecot again, on the same ports.
 func (s *Server) Restart(ctx context.Context) (err error) {
+	line := Command(binary, "-F", "-c", s.file)
 	s.Process, err = testhost.Start(ctx, []testhost.Endpoint{{Network: "tcp", Addr: s.IMAP}, {Network: "tcp", Addr: s.IMAPS}},
-		binary, "-F", "-c", s.file)
+		line[0], line[1:]...)
 	return err
 }
 
 // Doveadm runs doveadm with stdin as its input, and returns its output.
 func (s *Server) Doveadm(ctx context.Context, stdin string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "/usr/bin/doveadm", append([]string{"-c", s.file}, args...)...)
+	line := Command("/usr/bin/doveadm", append([]string{"-c", s.file}, args...)...)
+	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
 	cmd.Stdin = strings.NewReader(stdin)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

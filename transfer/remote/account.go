@@ -218,7 +218,7 @@ func (b *accountImport) importFolder(ctx context.Context, f *folder, at target, 
 	if err != nil && v.lasting(err) {
 		advice := ""
 		if f.name == mailbox.Inbox && (conn.ReasonOf(err) == conn.NonExistent || conn.CodeOf(err) == imap.ResponseCodeNoPerm) {
-			advice = ". The login lacks rights: for a master user of Dovecot with the plugin acl, set acl_user = %u there (docs/guides/migration.md)"
+			advice = ". The login lacks rights: for a master user of Dovecot with the plugin acl, set acl_user there (docs/guides/proxy-backends.md)"
 		}
 		v.doubt("not imported: %v%s", err, advice)
 		err = nil

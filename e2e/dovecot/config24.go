@@ -1,0 +1,253 @@
+package dovecot
+
+import (
+	"strings"
+	"text/template"
+)
+
+// Driver returns the format in the Location, such as "maildir".
+func (c configuration) Driver() string {
+	driver, _, _ := strings.Cut(c.Location, ":")
+	return driver
+}
+
+// HomeFolder returns the name of the folder in the Location, which is in the user's home.
+func (c configuration) HomeFolder() string {
+	_, folder, _ := strings.Cut(c.Location, ":~/")
+	return folder
+}
+
+// QuotaLimit returns the limit with this name in the Quota, or "unlimited".
+func (c configuration) QuotaLimit(name string) string {
+	for limit := range strings.SplitSeq(c.Quota, ":") {
+		if value, ok := strings.CutPrefix(limit, name+"="); ok {
+			return value
+		}
+	}
+	return "unlimited"
+}
+
+// conf24 is conf for Dovecot 2.4. That version always offers COMPRESS=DEFLATE, and has no plugin
+// for Config.Xapian.
+var conf24 = template.Must(template.New("dovecot.conf").Parse(`dovecot_config_version = 2.4.0
+dovecot_storage_version = 2.4.0
+base_dir = {{.Dir}}/run
+state_dir = {{.Dir}}/run
+instance_name = starling-test
+log_path = /dev/stderr
+info_log_path = {{or .Log "/dev/null"}}
+log_timestamp = "%Y-%m-%d %H:%M:%S.%{usecs} "
+listen = {{.Host}}
+protocols = imap{{if .POP3}} pop3 lmtp sieve{{end}}
+default_internal_user = {{.Internal}}
+default_login_user = {{.Login}}
+default_vsz_limit = unlimited
+default_client_limit = {{.Clients}}
+default_process_limit = {{.Processes}}
+first_valid_uid = 1
+mail_uid = {{.Mail}}
+mail_gid = {{.Mail}}
+mail_home = {{.Folder}}/%{user | username}
+mail_driver = {{.Driver}}
+mail_path = ~/{{.HomeFolder}}
+mail_fsync = {{if .NoSync}}never{{else}}always{{end}}
+mail_max_userip_connections = {{.PerUser}}
+auth_allow_cleartext = yes
+auth_mechanisms = plain login
+auth_failure_delay = 0
+ssl = yes
+ssl_server_cert_file = {{.Cert}}
+ssl_server_key_file = {{.Key}}
+{{- if .Quota}}
+mail_plugins {
+  quota = yes
+}
+quota "User quota" {
+  storage_size = {{.QuotaLimit "storage"}}
+  message_count = {{.QuotaLimit "messages"}}
+}
+{{- end}}
+{{- if .ACL}}
+mail_plugins {
+  acl = yes
+}
+acl_driver = vfile
+{{- end}}
+{{- if .Metadata}}
+mail_attribute {
+  dict file {
+    path = %{home}/attributes
+  }
+}
+{{- end}}
+namespace inbox {
+  inbox = yes
+{{- if .Shared}}
+  separator = /
+}
+namespace shared {
+  type = shared
+  separator = /
+  prefix = shared/$user/
+  mail_path = {{.Folder}}/%{owner_user | username}/{{.HomeFolder}}
+  subscriptions = no
+  list = children
+}
+acl_cache_ttl = 0
+acl_sharing_map {
+  dict file {
+    path = {{.Folder}}/shared-mailboxes
+  }
+{{- end}}
+}
+{{- if .ProxyHost}}
+passdb static {
+  fields {
+    proxy = y
+    nopassword = y
+    host = {{.ProxyHost}}
+    port = {{.ProxyPort}}
+  }
+}
+{{- else}}
+{{- if .Trusts}}
+login_trusted_networks = 127.0.0.0/8 198.18.0.0/15
+{{- end}}
+{{- if .HAProxy}}
+haproxy_trusted_networks = 127.0.0.0/8
+{{- end}}
+{{- if .Master}}
+auth_master_user_separator = *
+passdb masters {
+  driver = passwd-file
+  passwd_file_path = {{.Dir}}/masters
+  master = yes
+  result_success = continue
+}
+{{- end}}
+passdb passwd-file {
+  passwd_file_path = {{.Dir}}/users
+}
+passdb apps {
+  driver = passwd-file
+  passwd_file_path = {{.Dir}}/apps
+}
+{{- end}}
+userdb static {
+{{- if .Shared}}
+  static_allow_all_users = yes
+{{- end}}
+  fields {
+    uid = {{.Mail}}
+    gid = {{.Mail}}
+  }
+}
+service imap-login {
+  chroot =
+  restart_request_count = unlimited
+  process_min_avail = 2
+  process_limit = 2
+  inet_listener imap {
+    port = {{.IMAP}}
+{{- if .HAProxy}}
+    haproxy = yes
+{{- end}}
+  }
+  inet_listener imaps {
+    port = {{.IMAPS}}
+    ssl = yes
+  }
+}
+{{- if .POP3}}
+service pop3-login {
+  chroot =
+  inet_listener pop3 {
+    port = {{.POP3}}
+{{- if .HAProxy}}
+    haproxy = yes
+{{- end}}
+  }
+  inet_listener pop3s {
+    port = 0
+  }
+}
+service managesieve-login {
+  chroot =
+  inet_listener sieve {
+    port = {{.Sieve}}
+{{- if .HAProxy}}
+    haproxy = yes
+{{- end}}
+  }
+}
+service lmtp {
+  inet_listener lmtp {
+    port = {{.LMTP}}
+  }
+}
+sieve_script personal {
+  path = ~/sieve
+  active_path = ~/.dovecot.sieve
+}
+protocol lmtp {
+  postmaster_address = postmaster@example.org
+  mail_plugins {
+    sieve = yes
+{{- if .Hints}}
+    notify = yes
+    push_notification = yes
+  }
+}
+push_notification ox {
+  ox_url = {{.Hints}}
+  ox_user_from_metadata = yes
+{{- else}}
+  }
+{{- end}}
+}
+{{- end}}
+service anvil {
+  chroot =
+  # No delays for the address that all tests come from.
+  unix_listener anvil-auth-penalty {
+    mode = 0
+  }
+}
+service stats {
+  chroot =
+}
+service imap {
+  process_limit = {{.Processes}}
+  restart_request_count = {{.Reuse}}
+  extra_groups = {{.Internal}}
+  unix_listener imap-master {
+    user = {{.Internal}}
+  }
+}
+service imap-hibernate {
+  unix_listener imap-hibernate {
+    mode = 0666
+  }
+}
+{{- if ne .IdleCheck "0s"}}
+mailbox_idle_check_interval = {{.IdleCheck}}
+{{- end}}
+protocol imap {
+  imap_hibernate_timeout = {{.Hibernate}}
+{{- if .Capability}}
+  imap_capability = {{.Capability}}
+{{- end}}
+  mail_plugins {
+{{- if .Quota}}
+    imap_quota = yes
+{{- end}}
+{{- if .ACL}}
+    imap_acl = yes
+{{- end}}
+  }
+{{- if .Metadata}}
+  imap_metadata = yes
+{{- end}}
+}
+{{.Extra}}
+`))
