@@ -16,7 +16,7 @@ type Watch struct {
 	Source string `toml:"source"`
 	Query  string `toml:"query"`
 	// With "/" between the levels.
-	Mailboxes []string `toml:"mailboxes" default:"INBOX"`
+	Mailboxes []string `toml:"mailboxes" default:"INBOX" spaces:"yes"`
 	Password  string   `toml:"password" secret:"yes"`
 	// A file with an OAuth 2.0 token, or with the credentials to get tokens (docs/guides/migration.md).
 	TokenFile string `toml:"token_file" path:"yes"`
