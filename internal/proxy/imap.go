@@ -29,7 +29,7 @@ func (p *Proxy) Verify(ctx context.Context, remote netip.Addr, name string, c au
 // Unattended calls connect with a login for a user who has no client here. Without a password or a
 // token in c, it is the login of the master user.
 func (p *Proxy) Unattended(ctx context.Context, name string, c auth.Credentials, connect func(upstream.RoutedLogin) error) error {
-	return p.logIn(ctx, Login{Name: name, Credentials: c, nobody: c.Password == "" && c.Token == ""}, connect)
+	return p.logIn(ctx, Login{Name: name, Credentials: c, noCredentials: c.Password == "" && c.Token == ""}, connect)
 }
 
 // logIn calls connect with the login to the user's IMAP server, which takes over the route.
@@ -38,10 +38,10 @@ func (p *Proxy) logIn(ctx context.Context, l Login, connect func(upstream.Routed
 	_, err := p.follow(ctx, l, func(r *Route) error {
 		login := r.storeLogin(l)
 		switch {
-		case l.nobody && r.Master == nil:
+		case l.noCredentials && r.Master == nil:
 			r.Release()
 			return errors.New("there is neither a master user, nor a password or token for this user")
-		case l.nobody:
+		case l.noCredentials:
 			login.Login = pool.Login{Auth: *r.Master, Acting: true}
 		case r.Upstream.Lookup != "":
 			login.Verifier = &lookupVerifier{p, l, r.storeName}
@@ -97,7 +97,7 @@ func (v *lookupVerifier) Accepts(ctx context.Context) (bool, error) {
 // reportRefusal tells the store that the lookup has refused a login. Clients that have logged in with
 // the same credentials are then verified again.
 func (p *Proxy) reportRefusal(ctx context.Context, l Login) {
-	l.nobody = true // a lookup tells the account's name only without the wrong password
+	l.noCredentials = true // a lookup tells the account's name only without the wrong password
 	r, err := p.account(ctx, l)
 	if err != nil {
 		l.noLookup = true

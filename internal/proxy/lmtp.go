@@ -16,7 +16,7 @@ func (p *Proxy) Deliver(ctx context.Context, name string) (*lmtp.Route, error) {
 	if u := p.UpstreamOf(name); u == nil || u.LMTP == "" || p.store == nil {
 		return nil, nil
 	}
-	r, err := p.Route(ctx, Login{Name: name, Credentials: auth.Credentials{Protocol: protocolLMTP}, nobody: true})
+	r, err := p.Route(ctx, Login{Name: name, Credentials: auth.Credentials{Protocol: protocolLMTP}, noCredentials: true})
 	if err != nil {
 		return nil, noRecipient(err)
 	}

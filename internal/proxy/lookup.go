@@ -26,7 +26,7 @@ type lookup struct {
 // run finds the user's entry, decides whether the login may go on, and applies the entry.
 func (k *lookup) run(ctx context.Context) error {
 	l := k.login
-	if !l.nobody && l.Mechanism == "" && l.Password == "" { // for a source, no password means no login
+	if !l.noCredentials && l.Mechanism == "" && l.Password == "" { // for a source, no password means no login
 		return auth.ErrCredentials
 	}
 	entry, err := k.findEntry(ctx)
@@ -120,7 +120,7 @@ func (k *lookup) ask(ctx context.Context, name, password string) (source.Locatio
 		Protocol: l.Protocol,
 		Port:     l.Port,
 		Attempt:  l.Attempt,
-		Delivery: l.nobody,
+		Delivery: l.noCredentials,
 	}
 	return k.proxy.o.Sources.Source(k.upstream.Lookup).Locate(ctx, question, l.fresh)
 }

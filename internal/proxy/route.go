@@ -8,8 +8,8 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/internal/director"
+	"github.com/starling-mail/starling/internal/loginroute"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -22,9 +22,9 @@ type Login struct {
 	Remote netip.Addr // of the client
 	auth.Credentials
 
-	nobody   bool // nobody logs in, so the lookup ignores passwords and restrictions
-	fresh    bool // the lookup must not answer from its memory
-	noLookup bool // the lookup is not asked
+	noCredentials bool // nobody logs in, so the lookup ignores passwords and restrictions
+	fresh         bool // the lookup must not answer from its memory
+	noLookup      bool // the lookup is not asked
 }
 
 // A Route leads to a user's mail.
@@ -93,49 +93,37 @@ func (r *Route) connected() {
 	}
 }
 
-// maxRoutes limits the routes of one login. A user rarely has to leave more than one server during it.
-const maxRoutes = 8
-
 // follow finds the route of a login, and calls connect with it. connect takes over the duty to release
 // the route. If the login fails and the user may have another server by now, follow tries that one.
 func (p *Proxy) follow(ctx context.Context, l Login, connect func(*Route) error) (*Route, error) {
-	var failed *Route // nil until the login has failed
-	var failure error
-	for range maxRoutes {
-		r, err := p.Route(ctx, l)
-		if isRefusal(err) {
-			p.reportRefusal(ctx, l)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if failed != nil && r.sameLogin(failed) {
-			r.Release()
-			return nil, failure
-		}
-		err = connect(r)
-		if err == nil {
-			r.connected()
-			p.named.add(r, l.Protocol)
-			return r, nil
-		}
-		if errors.Is(err, upstream.ErrMoved) { // the user's other clients had to leave a server first
-			continue
-		}
-		if failed != nil || !r.mayBeOutdated(err) {
-			return nil, err
-		}
-		if r.hold != nil && isUnavailable(err) {
-			p.director.Check(ctx, r.hold, healthServices[l.Protocol])
-		}
-		failed, failure = r, err
-		l.fresh = true
+	router := loginroute.Router[*Route]{
+		Find: func(fresh bool) (*Route, error) {
+			l.fresh = fresh
+			r, err := p.Route(ctx, l)
+			if isRefusal(err) {
+				p.reportRefusal(ctx, l)
+			}
+			return r, err
+		},
+		Connect: connect,
+		MayHaveMoved: func(r *Route, err error) bool {
+			if r.hold != nil && isUnavailable(err) {
+				p.director.Check(ctx, r.hold, healthServices[l.Protocol])
+			}
+			return r.mayBeOutdated(err)
+		},
 	}
-	return nil, unavailable(errors.New("the user gets another server again and again"))
+	r, err := router.Follow()
+	if err != nil {
+		return nil, err
+	}
+	r.connected()
+	p.named.add(r, l.Protocol)
+	return r, nil
 }
 
-// sameLogin reports whether a login would have the same result on both routes.
-func (r *Route) sameLogin(other *Route) bool {
+// SameAs implements loginroute.Route.
+func (r *Route) SameAs(other *Route) bool {
 	return r.Server == other.Server && r.LoginName == other.LoginName && r.Verified == other.Verified
 }
 

@@ -139,3 +139,31 @@ func TestOneBackEndDown(t *testing.T) {
 		}
 	})
 }
+
+// TestLocateVerifiesAgent: if Locate verifies passwords in place of the server, it must verify the
+// password of somebody who acts for a user, too.
+func TestLocateVerifiesAgent(t *testing.T) {
+	locate := func(_ context.Context, q Question) (Place, error) {
+		switch {
+		case q.User == "stranger":
+			return Place{}, nil // the server would verify this one
+		case q.Password != "" && q.Password != "secret":
+			return Place{}, ErrCredentials
+		}
+		return Place{Auth: new(conn.Password(q.User, "toor"))}, nil
+	}
+	oddServer(t, "SASL-IR", nil, func(o *ServerOptions) { o.Identities, o.Locate = true, locate }, func(s *testStore, _ *scriptedServer) {
+		for _, c := range []struct {
+			agent, password string
+			want            error
+		}{
+			{"boss", "wrong", ErrCredentials},
+			{"boss", "", ErrCredentials},
+			{"stranger", "any", ErrCredentials},
+			{"boss", "secret", nil},
+		} {
+			_, err := s.Verify(s.Context(), netip.Addr{}, c.agent, Credentials{Identity: "ada", User: c.agent, Password: c.password})
+			same(t, c.agent+" with "+c.password, err, c.want)
+		}
+	})
+}

@@ -158,3 +158,39 @@ func TestCachesByCredential(t *testing.T) {
 		}
 	})
 }
+
+// TestRoomOnAnotherNode: one client occupies both connections that the server allows, and a second
+// client is admitted at another node.
+func TestRoomOnAnotherNode(t *testing.T) {
+	const limit = 2
+	var current *site
+	refuseBeyondLimit := func(o *upstream.ServerOptions) {
+		connect := o.Dialer.Connect
+		o.Dialer.Connect = func(ctx context.Context, network, address string) (net.Conn, error) {
+			full := false
+			current.set(func() { full = len(current.conns) >= limit })
+			if !full {
+				return connect(ctx, network, address)
+			}
+			c := imaptest.NewConn()
+			c.Tap = func([]byte) { c.Send("s1 NO [LIMIT] too many connections\r\n") }
+			c.Send("* OK [CAPABILITY IMAP4rev1] hello\r\n")
+			return c, nil
+		}
+	}
+	onSite(t, 2, refuseBeyondLimit, func(s *site) {
+		current = s
+		first := s.client(0, "secret", "SELECT INBOX")
+		elapse(time.Second)
+		first.ok(appendTo("INBOX", "one"))
+		s.set(func() {
+			if len(s.conns) != limit {
+				s.Errorf("the first client has %d connections", len(s.conns))
+			}
+		})
+		second := s.client(1, "secret", "SELECT INBOX")
+		second.ok(appendTo("INBOX", "two"))
+		first.ok("NOOP", "* 2 EXISTS")
+		first.ok("FETCH 2 (BODY.PEEK[])", "two")
+	})
+}

@@ -1,4 +1,4 @@
-// Package pool shares connections to IMAP servers among the clients of each user.
+// Package pool shares connections to IMAP servers among the clients of each credential.
 //
 // A [Server] is one upstream. [Server.Login] lets it verify a user's credentials and returns the
 // user's [Account], which must be released as often as it was returned. While an account is in use,
@@ -12,16 +12,16 @@
 //
 // # Credentials
 //
-// An account keeps the credentials of all its clients, and verifies them again when they may have
-// become invalid. Refused credentials are revoked: their clients ([Account.Credential]) and their
-// connections end. The account ends with the last of the user's own credentials.
+// Each connection belongs to one [Credential], and a lease names it in its context; see
+// [Account.CredentialFor]. A credential with clients keeps a connection open, and logs in again when
+// the server ends it. A refused credential is revoked: its clients and connections end. The account
+// ends with the last of the user's own credentials.
 //
 // # Limits
 //
-// [Options] limit the connections of a user and the rate of logins. Many servers allow less, which
-// the pool learns from their refusals. Then commands have priority over watchers: the pool closes
-// connections of watchers, and refuses new ones with [ErrWatchers] for a while. So a watcher must
-// expect that its connection ends at any time.
+// [Options] limit the connections of a user and the rate of logins. Many servers allow less. For a
+// few seconds after such a refusal, commands share the open connections. Commands and logins have
+// priority over watchers, which get [ErrWatchers] or are preempted ([Lease.Preempted]).
 //
 // While a server is down, the pool tries only an occasional login, to see whether the server is
 // back. All other logins fail immediately. If a server says that a user sends too many requests,
