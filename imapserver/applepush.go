@@ -45,7 +45,7 @@ func (c *conn) applePush() error {
 	}
 	var found []string // as the client has written them
 	for _, name := range names {
-		info, err := c.srv.opts.Store.Lookup(c.srv.commands, c.user.Account, mailbox.CanonicalName(name))
+		info, err := c.srv.opts.Store.Lookup(c.ctx(), c.user.Account, mailbox.CanonicalName(name))
 		switch kind := mailbox.KindOf(err); {
 		case err == nil && !slices.Contains(a.Mailboxes, info.Name):
 			found, a.Mailboxes = append(found, name), append(a.Mailboxes, info.Name)
@@ -53,7 +53,7 @@ func (c *conn) applePush() error {
 			return err
 		}
 	}
-	topic, err := c.srv.opts.ApplePush.Register(c.srv.commands, c.user.Name, c.pushSeal, a)
+	topic, err := c.srv.opts.ApplePush.Register(c.ctx(), c.user.Name, c.pushSeal, a)
 	if err != nil {
 		return err
 	}

@@ -62,10 +62,10 @@ func (c *conn) verify(mechanism string, shown auth.Credentials) (*login, error) 
 		shown.Port = uint16(local.Port)
 	}
 	var err error
-	if l.user, err = c.srv.opts.Auth.LoginAs(c.srv.commands, c.remote, shown); err != nil {
+	if l.user, err = c.srv.opts.Auth.LoginAs(c.ctx(), c.remote, shown); err != nil {
 		c.srv.door.SetLoggingIn((*doorClient)(c), false)
 		if push := c.srv.opts.ApplePush; push != nil && errors.Is(err, auth.ErrCredentials) {
-			push.Refused(c.srv.commands, shown)
+			push.Refused(c.ctx(), shown)
 		}
 		if errors.Is(err, auth.ErrLastAttempt) {
 			c.leaving.CompareAndSwap(nil, errLastAttempt) // after the answer
@@ -242,7 +242,7 @@ func (c *conn) clientUser() string {
 func (c *conn) exchange(verify func(auth.Credentials) error) auth.Exchange {
 	e := auth.Exchange{Login: verify, Certified: c.clientUser()}
 	if keys, ok := c.srv.opts.Auth.(auth.KeyStore); ok {
-		e.Keys = func(user string) (auth.Keys, error) { return keys.Keys(c.srv.commands, user) }
+		e.Keys = func(user string) (auth.Keys, error) { return keys.Keys(c.ctx(), user) }
 	}
 	if state, ok := c.stream.TLS(); ok {
 		e.TLS = &state
