@@ -119,7 +119,7 @@ if header :contains "subject" "invoice" { fileinto :create "Archive"; }
 	fmt.Fprintf(nc, "USER %s\r\nPASS %s\r\n", user, password)
 	within(t, soon, "Dovecot logs the client's address", func() bool {
 		text, err := os.ReadFile(config.Log)
-		return err == nil && regexp.MustCompile("pop3-login: Info: Login: .* rip="+elsewhere).Match(text)
+		return err == nil && regexp.MustCompile("pop3-login: Info: (Login|Logged in): .* rip="+elsewhere).Match(text)
 	})
 	if who, err := n.Run(t.Context(), "", "who"); err != nil || !strings.Contains(who, elsewhere) || !strings.Contains(who, " pop3 ") {
 		t.Errorf("who: %v\n%s", err, who)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,31 +100,6 @@ func (l *reading) extraField(u *auth.ListedUser, field string) error {
 		l.Ignored = append(l.Ignored, name)
 	}
 	return nil
-}
-
-var variable = regexp.MustCompile(`%(?:([LU]?)([und])|%|.?)`)
-
-// expand replaces Dovecot's variables for the name of the user: %u, its local part %n, and its domain %d.
-// After the percent sign, L stands for lower case, and U for upper case.
-func expand(value, user string) (string, error) {
-	local, domain, _ := strings.Cut(user, "@")
-	var err error
-	out := variable.ReplaceAllStringFunc(value, func(v string) string {
-		if v == "%%" {
-			return "%"
-		}
-		text, known := map[byte]string{'u': user, 'n': local, 'd': domain}[v[len(v)-1]]
-		switch {
-		case !known:
-			err = fmt.Errorf("the variable %s is not supported; allowed: %%u, %%n and %%d, and %%%% for a percent sign", v)
-		case v[1] == 'L':
-			text = strings.ToLower(text)
-		case v[1] == 'U':
-			text = strings.ToUpper(text)
-		}
-		return text
-	})
-	return out, err
 }
 
 // addRule adds the limits of a quota rule, such as storage=1G:messages=1000, to those of the user.
