@@ -101,6 +101,9 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 		if err == nil && st.Data.UIDValidity == 0 {
 			err = statusByExamine(ctx, c, &st)
 		}
+		if err == nil && open != nil && !acc.qresync {
+			err = fixValidity(ctx, c, &st, open.sel)
+		}
 		if unexplained(err) && !isInbox(name) {
 			if there, err := listed(ctx, c, st.Mailbox); err == nil && !there {
 				return errNoBox(op)
@@ -133,6 +136,25 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 		s.lookAfterWrite(ctx, b, nil)
 	}
 	return acc.info(b, &st.Data), nil
+}
+
+// fixValidity makes the UIDVALIDITY in st last, for a mailbox that a client has opened by sel. Until a
+// mailbox has had a message or a SELECT, Courier answers with the current time instead. SELECT
+// changes nothing else in an empty mailbox.
+func fixValidity(ctx context.Context, c *conn.Conn, st *conn.Status, sel *conn.Select) error {
+	if sel.Err != nil || st.Data.Messages > 0 || st.Data.UIDNext > 1 {
+		return nil
+	}
+	if sel.ReadOnly {
+		sel = &conn.Select{Mailbox: st.Mailbox}
+		if err := c.Do(ctx, sel); err != nil {
+			return conn.IgnoreRefusal(err)
+		}
+	}
+	if !sel.NoUIDValidity {
+		st.Data.UIDValidity = sel.UIDValidity
+	}
+	return nil
 }
 
 // unselect returns the commands to send before STATUS of these mailboxes. RFC 9051 §6.3.11 defines
