@@ -43,11 +43,17 @@ func (ListWatches) each(ctx context.Context, s *Service, report func(Watch)) err
 		if err != nil {
 			return err
 		}
-		maps.DeleteFunc(w.Mailboxes, func(_ string, p WatchPosition) bool { return !p.Unlisted.IsZero() })
+		var stored struct {
+			Patterns map[string]WatchPosition `json:"patterns"`
+		}
+		_ = json.Unmarshal(e.Value, &stored) // has just been read as a Watch
+		ended := func(_ string, p WatchPosition) bool { return !p.Unlisted.IsZero() }
+		maps.DeleteFunc(w.Mailboxes, ended)
+		maps.DeleteFunc(stored.Patterns, ended)
 		if w.Since.IsZero() {
 			w.Error = "no look has succeeded yet"
 		}
-		if len(w.Mailboxes) > 0 {
+		if len(w.Mailboxes) > 0 || len(stored.Patterns) > 0 {
 			report(w)
 		}
 	}

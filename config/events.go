@@ -36,11 +36,11 @@ type Events struct {
 	Attempts  int           `toml:"attempts" default:"8" min:"1" max:"1000"`
 	RetryBase time.Duration `toml:"retry_base" default:"1s" min:"10ms" max:"1h"`
 	RetryMax  time.Duration `toml:"retry_max" default:"1m" min:"10ms" max:"1d"`
-	// The time between two comparisons of an account of [[watch]], which find mail without a hint. At
-	// most 100 accounts are compared in a second.
+	// The time between two polls of an account of [[watch]], which find mail without a hint. At
+	// most 100 accounts are polled in a second.
 	WatchInterval time.Duration `toml:"watch_interval" default:"5m" min:"1s" max:"1d"`
-	// The connections with which such accounts wait in IDLE: each reserves two, and one for each
-	// mailbox. Further accounts rely on hints and comparisons.
+	// The connections with which such accounts wait for news: each reserves three, or without NOTIFY
+	// two and one for each mailbox. Further accounts rely on hints and polls.
 	WatchConnections int `toml:"watch_connections" default:"400" min:"0" max:"1000000" decides:"yes"`
 }
 

@@ -15,7 +15,8 @@ type Watch struct {
 	// LDAP server, query is a filter. Of an SQL database, it is a statement that returns the names.
 	Source string `toml:"source"`
 	Query  string `toml:"query"`
-	// With "/" between the levels.
+	// With "/" between the levels. In a pattern, "*" stands for any text and "%" for any text within a
+	// level. Patterns also match mailboxes that are created later.
 	Mailboxes []string `toml:"mailboxes" default:"INBOX" spaces:"yes"`
 	Password  string   `toml:"password" secret:"yes"`
 	// A file with an OAuth 2.0 token, or with the credentials to get tokens (docs/guides/migration.md).
@@ -34,8 +35,8 @@ func (d *decoder) checkWatches(c *Config) {
 			d.fault(key, "watches nothing; it needs users or a source, and mailboxes")
 		case w.Password != "" && w.TokenFile != "":
 			d.fault(key+".token_file", "cannot be used together with password")
-		case slices.ContainsFunc(slices.Concat(w.Users, w.Mailboxes), func(name string) bool { return strings.Contains(name, "*") }):
-			d.fault(key, `has a pattern with "*"; allowed: full names of users and mailboxes, or a source of users`)
+		case slices.ContainsFunc(w.Users, func(name string) bool { return strings.Contains(name, "*") }):
+			d.fault(key, `has a pattern with "*" in users; allowed: full names, or a source of users`)
 		}
 		switch s := c.AuthSource(w.Source); {
 		case w.Source == "" && w.Query == "":

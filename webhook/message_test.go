@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -129,5 +131,29 @@ func TestPrivateSeenOfNewMessage(t *testing.T) {
 	err = NewNames(s).NewMessages(t.Context(), e, false, func(out Event) error { got += fmt.Sprint(out.Flags); return nil })
 	if want := `[{1 [\Flagged]}]`; err != nil || got != want {
 		t.Errorf("%s, %v; want %s", got, err, want)
+	}
+}
+
+// TestQueuedForm: a watch's finding is queued as the payload itself, because nodes of earlier versions
+// send it as it is.
+func TestQueuedForm(t *testing.T) {
+	at := time.Date(2026, 12, 24, 17, 0, 0, 0, time.UTC)
+	origin := newmail.Origin{User: "ada", Account: ada, Mailbox: newmail.Mailbox{ID: inbox, Name: "Junk", UIDValidity: 3}}
+	mail := newmail.Mail{ID: "a1", Time: at, Origin: origin, Message: Message{UID: 7, Arrived: true, Received: at, Size: 9},
+		Flags: mailbox.NewFlags(imap.FlagSeen, "$Work"), Counts: &mailbox.Counts{Messages: 2, Unseen: 1, Size: 20, UIDNext: 8}}
+	mail.Mailbox.SpecialUse = []imap.MailboxAttr{imap.MailboxAttrJunk}
+	head := func(kind string) string {
+		return fmt.Sprintf(`{"version":1,"id":"a1","time":"2026-12-24T17:00:00Z","kind":%q,"user":"ada","account_id":"%s","mailbox":"Junk","mailbox_id":"%s","uidvalidity":3,`, kind, ada, inbox)
+	}
+	for want, report := range map[string]newmail.Report{
+		head("messages") + `"added":"7","flags":[{"uids":"7","flags":["\\Seen","$Work"]}],"counts":{"messages":2,"unseen":1,"size":20,"uidnext":8},` +
+			`"message":{"uid":7,"arrived":true,"received":"2026-12-24T17:00:00Z","size":9,"subject":"","preview":""},"special_use":["\\Junk"]}`: {Mail: &mail},
+		head(KindWatchFailed) + `"error":"no"}`: {Status: &newmail.Status{ID: "a1", Time: at, Kind: newmail.WatchFailed, Origin: origin, Error: "no"}},
+	} {
+		queued := report.Encode()
+		payload, err := json.Marshal(newEvent(queued))
+		if err != nil || queued.Report != want || string(payload) != want {
+			t.Errorf("%v\nqueued  %s\npayload %s\nwant    %s", err, queued.Report, payload, want)
+		}
 	}
 }

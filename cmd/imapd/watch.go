@@ -1,100 +1,207 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/mailwatch"
 	"github.com/starling-mail/starling/internal/tokenfile"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
+// exitTimeout is the exit code if --timeout ends before --count is reached. It is that of timeout(1).
+const exitTimeout = 124
+
+// watchFlags are the flags of imapd watch.
+type watchFlags struct {
+	server      importFrom
+	user        string
+	mailboxes   []string
+	state       string
+	interval    time.Duration
+	unseen      bool
+	onlyArrived bool
+	text        string
+	exec        string
+	count       int
+	timeout     time.Duration
+}
+
 func (a *app) watchCommand() *cobra.Command {
-	var f importFrom
-	o := mailwatch.Single{Out: a.stdout, Say: func(text string) { fmt.Fprintln(a.stderr, printable(text)) }}
+	var f watchFlags
 	cmd := &cobra.Command{
 		Use:   "watch --upstream SERVER --user NAME",
-		Short: "Print a line of JSON for each new mail on any IMAP server",
-		Long: `Print a line of JSON for each new mail of an account on any IMAP server, until interrupted.
+		Short: "Print a line of JSON, or run a command, for each new mail on any IMAP server",
+		Long: `Print a line of JSON, or run a command, for each new mail of an account on any IMAP server.
 This needs no configuration, and changes nothing on the server. After a failure it connects
-again, and prints the mail that has arrived meanwhile. See docs/guides/watch.md.`,
+again, and reports the mail that has arrived meanwhile. It ends at a signal, when the reader of
+its output has gone, or as --count and --timeout say. See docs/guides/watch.md.`,
 		Example: `  imapd watch --upstream imap.example.org --user alice | jq -r .message.subject
-  imapd watch --upstream imap.example.org --user alice --password-file pw --state alice.json`,
+  imapd watch --upstream imap.example.org --user alice --password-file pw --state alice.json \
+      --mailbox '*' --arrived --exec ./on-mail
+  imapd watch --upstream imap.example.org --user test --password-file pw --count 1 --timeout 2m --text 64KiB`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if f.url == "" || o.User == "" || f.tokenFile != "" && f.passwordFile != "" || o.Interval < time.Second {
-				return &exitError{exitUsage, errors.New("give --upstream and --user, at most one of --password-file and --token-file, and an --interval of 1s or more")}
-			}
-			if o.Dialer, err = f.tls.dialer("--upstream", f.url); err != nil {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			err := f.check(cmd.Flags().Changed)
+			if err != nil {
 				return &exitError{exitUsage, err}
 			}
-			if o.Login, err = a.watchLogin(&f, o.User); err != nil {
-				return err
-			}
-			ctx, stop := signalContext(cmd.Context())
-			defer stop()
-			if err := o.Run(ctx); err != nil {
-				return errors.New(printable(err.Error()) + importAdvice(err))
-			}
-			return nil
+			return a.watch(cmd.Context(), &f)
 		},
 	}
 	s := cmd.Flags()
-	s.StringVar(&f.url, "upstream", "", "the `server`: host or host:port for TLS, or imap://host for STARTTLS")
-	s.StringVar(&o.User, "user", "", "the login `name`")
-	s.StringArrayVar(&o.Mailboxes, "mailbox", []string{"INBOX"}, "`name` of a mailbox to watch, with / between levels (repeatable)")
-	s.StringVar(&o.State, "state", "", "`file` that keeps the position, so that the next run continues there")
-	s.DurationVar(&o.Interval, "interval", time.Minute, "time between comparisons, which find mail that the server has not reported")
-	s.StringVar(&f.passwordFile, "password-file", "", "`file` with the password in its first line (default: ask)")
-	s.StringVar(&f.tokenFile, "token-file", "", "`file` with an OAuth 2.0 token, or with the credentials to get tokens")
-	f.tls.flags(cmd, "")
+	s.StringVar(&f.server.url, "upstream", "", "the `server`: host or host:port for TLS, or imap://host for STARTTLS")
+	s.StringVar(&f.user, "user", "", "the login `name`")
+	s.StringArrayVar(&f.mailboxes, "mailbox", []string{"INBOX"}, "`name` of a mailbox to watch, with / between levels, or a pattern such as '*' or 'Lists/%' (repeatable)")
+	s.StringVar(&f.state, "state", "", "`file` that keeps the position, so that the next run continues there")
+	s.DurationVar(&f.interval, "interval", time.Minute, "time between polls, which find mail that the server has not reported")
+	s.BoolVar(&f.unseen, "unseen", false, "begin with the unread mail, unless --state has a position")
+	s.BoolVar(&f.onlyArrived, "arrived", false, "leave out mail that was moved, copied or written by the user")
+	s.StringVar(&f.text, "text", "", "add the text of each mail, up to this `size`, such as 64KiB")
+	s.StringVar(&f.exec, "exec", "", "run this shell `command` for each mail until it succeeds, with the JSON on its standard input")
+	s.IntVar(&f.count, "count", 0, "end after this `number` of mails")
+	s.DurationVar(&f.timeout, "timeout", 0, "end after this time; with exit code 124 if --count is not reached")
+	s.StringVar(&f.server.passwordFile, "password-file", "", "`file` with the password in its first line, read for each login (default: ask)")
+	s.StringVar(&f.server.tokenFile, "token-file", "", "`file` with an OAuth 2.0 token, or with the credentials to get tokens")
+	f.server.tls.flags(cmd, "")
 	return cmd
 }
 
-// watchLogin returns the function that gives the credentials for each login.
-func (a *app) watchLogin(f *importFrom, user string) (func(context.Context, imap.CapSet) (conn.Auth, error), error) {
-	if f.tokenFile != "" {
-		tokens, err := tokenfile.Open(f.tokenFile)
-		return tokens.Login(user), err
+// check returns the first fault of the flags. given reports whether the command line has a flag.
+func (f *watchFlags) check(given func(flag string) bool) error {
+	switch {
+	case f.server.url == "" || f.user == "":
+		return errors.New("give --upstream and --user")
+	case f.server.tokenFile != "" && f.server.passwordFile != "":
+		return errors.New("give at most one of --password-file and --token-file")
+	case f.interval < time.Second:
+		return errors.New("--interval must be 1s or more")
+	case given("count") && f.count < 1:
+		return errors.New("--count must be 1 or more")
+	case given("timeout") && f.timeout <= 0:
+		return errors.New("--timeout must be more than 0")
+	case given("exec") && strings.TrimSpace(f.exec) == "":
+		return errors.New("--exec needs a command")
 	}
-	password, err := a.importPassword(f)
-	return func(context.Context, imap.CapSet) (conn.Auth, error) { return conn.Password(user, password), nil }, err
+	for _, name := range f.mailboxes {
+		err := mailbox.CheckName(mailbox.CanonicalName(name))
+		if err != nil {
+			return fmt.Errorf("--mailbox %q: %w", name, err)
+		}
+	}
+	if given("text") && f.textLimit() == 0 {
+		return fmt.Errorf("--text %q: give a size from 1 byte to %s, such as 64KiB", f.text, config.Size(upstream.MaxPeeked))
+	}
+	return nil
 }
 
-func (a *app) eventsWatches() *cobra.Command {
-	var failing bool
-	cmd := &cobra.Command{
-		Use:     "watches",
-		Short:   "Show the accounts on upstreams that are watched without clients",
-		Example: "  imapd events watches --failing",
-		Args:    cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			list, err := all(a, admin.ListWatches{})
-			if err != nil {
-				return err
-			}
-			list = slices.DeleteFunc(list, func(w admin.Watch) bool { return failing && w.Error == "" })
-			slices.SortFunc(list, func(x, y admin.Watch) int { return strings.Compare(x.User, y.User) })
-			at := func(t time.Time) string {
-				if t.IsZero() {
-					return "-"
-				}
-				return t.Local().Format(time.DateTime)
-			}
-			return show(a, list, "USER\tMAILBOXES\tLAST MAIL\tLAST RESET\tSINCE\tSTATE", func(w admin.Watch) []any {
-				return []any{w.User, len(w.Mailboxes), at(w.LastMail), at(w.LastReset), at(w.Since), cmp.Or(printable(w.Error), "watching")}
-			})
-		},
+// textLimit returns the value of --text in bytes, or 0 if it is missing or invalid.
+func (f *watchFlags) textLimit() int {
+	size, err := config.ParseSize(f.text)
+	if err != nil || size < 0 || size > upstream.MaxPeeked {
+		return 0
 	}
-	cmd.Flags().BoolVar(&failing, "failing", false, "show only the watches that do not work")
-	return a.withJSON("a JSON list", cmd)
+	return int(size)
+}
+
+// The causes with which a watch ends, other than signals and failures.
+var (
+	errWatchTimeout = errors.New("--timeout has passed")
+	errReaderGone   = errors.New("the reader of the output has gone")
+)
+
+func (a *app) watch(ctx context.Context, f *watchFlags) error {
+	dialer, err := f.server.tls.dialer("--upstream", f.server.url)
+	if err != nil {
+		return &exitError{exitUsage, err}
+	}
+	login, err := a.watchLogin(f)
+	if err != nil {
+		return err
+	}
+
+	signalled, stop := signalContext(ctx)
+	defer stop()
+	ctx, stopWatchingReader := untilReaderLeaves(signalled, a.stdout)
+	defer stopWatchingReader()
+	if f.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, f.timeout, errWatchTimeout)
+		defer cancel()
+	}
+
+	out := &watchOutput{flags: f, stdout: a.stdout, stderr: a.stderr}
+	started := false
+	single := mailwatch.Single{Dialer: dialer, User: f.user, Login: login, Mailboxes: f.mailboxes, Interval: f.interval, State: f.state,
+		Unseen: f.unseen, TextLimit: f.textLimit(), Consume: out.consume,
+		Say: func(text string) { out.say(ctx, text) },
+		Started: func(mailboxes []string) {
+			started = true
+			out.say(ctx, watchingLine(mailboxes))
+		}}
+	err = single.Run(ctx)
+
+	incomplete := out.mails < f.count
+	switch timedOut := errors.Is(err, errWatchTimeout); {
+	case err == nil, errors.Is(err, errReaderGone):
+		return nil
+	case timedOut && incomplete:
+		return &exitError{exitTimeout, fmt.Errorf("%d of %s within %s", out.mails, countOf(f.count, "mail"), f.timeout)}
+	case timedOut && !started && out.mails == 0:
+		return fmt.Errorf("the watch has not begun within %s", f.timeout)
+	case signalled.Err() != nil && incomplete:
+		return fmt.Errorf("interrupted after %d of %s", out.mails, countOf(f.count, "mail"))
+	case timedOut, signalled.Err() != nil:
+		return nil
+	}
+	return errors.New(printable(err.Error()) + importAdvice(err))
+}
+
+// watchingLine returns the line that tells scripts and people that the watch has begun.
+func watchingLine(mailboxes []string) string {
+	const maxNamed = 20
+	switch more := len(mailboxes) - maxNamed; {
+	case len(mailboxes) == 0:
+		return "watching for mailboxes to be created: none matches yet"
+	case more > 0:
+		return fmt.Sprintf("watching %s and %d more", strings.Join(mailboxes[:maxNamed], ", "), more)
+	}
+	return "watching " + strings.Join(mailboxes, ", ")
+}
+
+// watchLogin returns the function that gives the credentials for each login.
+func (a *app) watchLogin(f *watchFlags) (func(context.Context, imap.CapSet) (conn.Auth, error), error) {
+	if f.server.tokenFile != "" {
+		tokens, err := tokenfile.Open(f.server.tokenFile)
+		if err != nil {
+			return nil, err
+		}
+		return tokens.Login(f.user), nil
+	}
+	password, err := a.importPassword(&f.server)
+	if err != nil {
+		return nil, err
+	}
+	info, err := os.Stat(f.server.passwordFile)
+	rereadable := err == nil && info.Mode().IsRegular() // not a pipe, as from <(pass show mail)
+	return func(context.Context, imap.CapSet) (conn.Auth, error) {
+		if rereadable {
+			// A file that is empty or missing is being replaced, so the last password stays.
+			changed, err := a.importPassword(&f.server)
+			if err == nil {
+				password = changed
+			}
+		}
+		return conn.Password(f.user, password), nil
+	}, nil
 }

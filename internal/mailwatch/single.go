@@ -2,121 +2,155 @@ package mailwatch
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"math"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/atomicfile"
-	"github.com/starling-mail/starling/internal/filelock"
+	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
-	"github.com/starling-mail/starling/webhook"
 )
 
 // A Single watches one account without a node and without a store.
 type Single struct {
 	Dialer    *conn.Dialer
 	User      string
-	Login     func(context.Context, imap.CapSet) (conn.Auth, error)
-	Mailboxes []string
+	Login     func(context.Context, imap.CapSet) (conn.Auth, error) // is called for each login
+	Mailboxes []string                                              // names and patterns
 	Interval  time.Duration
-	State     string       // a file; empty: none
-	Out       io.Writer    // gets a line of JSON for each new message
-	Say       func(string) // gets news about the watch itself
+	State     string // a file; empty: none
+	Unseen    bool   // a mailbox without a position begins with its unread messages
+	TextLimit int    // as in Options
 
-	value   []byte // of the only entry
-	started bool
-	fail    context.CancelCauseFunc
+	// Consume gets each new mail, one at a time. The position moves past the mail only if Consume
+	// succeeds. An error ends Run, and so does done, after the position was saved.
+	Consume func(context.Context, newmail.Mail) (done bool, err error)
+	// Started is called after the first poll, with the watched mailboxes.
+	Started func(mailboxes []string)
+	// Say gets later news about the watch itself.
+	Say func(string)
 }
 
-// Run watches until ctx ends. It fails if the first look does, or if it cannot write.
-func (s *Single) Run(parent context.Context) (err error) {
-	if s.State != "" { // each save replaces the file, so another one has the lock
-		lock, err := filelock.Open(s.State+".lock", fmt.Errorf("another imapd watch uses %s", s.State))
-		if err != nil {
-			return err
-		}
-		defer lock.Close()
-	}
-	if s.value, err = os.ReadFile(s.State); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	var old state
-	if account := upstream.AccountID(s.Dialer.Addr, s.User).String(); len(s.value) > 0 &&
-		(json.Unmarshal(s.value, &old) != nil || old.Positions == nil || old.Account != "" && old.Account != account) {
-		return fmt.Errorf("%s is damaged, or is not the state of %s at %s", s.State, s.User, s.Dialer.Addr)
-	}
-	ctx, fail := context.WithCancelCause(parent)
-	defer fail(nil)
-	begun := time.Now()
-	s.Dialer.Timeouts = conn.DefaultTimeouts()
-	c, err := s.Dialer.Dial(ctx)
+// Run watches until Consume is done, and then returns nil. It also ends if the first poll fails, if
+// the state cannot be saved, and with the cause of ctx.
+func (s *Single) Run(ctx context.Context) error {
+	file, err := openStateFile(s.State, s.User, s.Dialer.Addr)
 	if err != nil {
 		return err
 	}
-	caps := c.Caps()
-	c.Close()
-	var w *Watcher
-	publish := func(events []mailbox.Event) { w.OnEvents(events) }
-	server := upstream.ServerOptions{Name: s.Dialer.Addr, Options: pool.DefaultOptions(s.Dialer)}
-	store := upstream.Open(upstream.StoreOptions{Servers: []upstream.ServerOptions{server}, Publish: publish, Here: publish})
-	defer store.Close()
-	w = New(Options{Store: store, Entries: s, Interval: s.Interval, Connections: math.MaxInt,
-		Route: func(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) error {
-			auth, err := s.Login(ctx, caps)
-			if err != nil {
-				return err
-			}
-			return connect(upstream.RoutedLogin{Upstream: server.Name, Name: user, User: user, Account: user, Login: pool.Login{Auth: auth}})
-		}})
-	defer w.Close()
-	w.Set(map[string][]string{s.User: s.Mailboxes}, begun, true)
-	first := look{Watcher: w, account: w.accounts[s.User], names: w.Mailboxes(s.User), since: begun}
-	s.fail = fail
-	if _, err := first.run(ctx); err != nil {
+	defer file.close()
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	err = s.watch(ctx, &singleJournal{single: s, file: file, ctx: ctx, end: end})
+	switch cause := context.Cause(ctx); cause {
+	case nil:
+		return err
+	case errDone:
+		return nil
+	default:
+		return cause
+	}
+}
+
+func (s *Single) watch(ctx context.Context, journal *singleJournal) error {
+	begun := time.Now()
+	s.Dialer.Timeouts = conn.DefaultTimeouts()
+	caps, err := s.capabilities(ctx)
+	if err != nil {
 		return err
 	}
-	s.started = true
-	s.Say("watching " + strings.Join(first.names, ", "))
-	if w.Lead(ctx, 0); parent.Err() == nil {
-		return context.Cause(ctx)
+	server := upstream.ServerOptions{Name: s.Dialer.Addr, Options: pool.DefaultOptions(s.Dialer)}
+	discard := func([]mailbox.Event) {}
+	store := upstream.Open(upstream.StoreOptions{Servers: []upstream.ServerOptions{server}, Publish: discard, Here: discard})
+	defer store.Close()
+
+	o := Options{Store: store, Journal: journal, Interval: s.Interval, Connections: math.MaxInt, Start: StartAtFirstPoll, TextLimit: s.TextLimit, SaveEach: true}
+	if s.Unseen {
+		o.Start = StartWithUnseen
 	}
+	o.Route = func(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) error {
+		auth, err := s.Login(ctx, caps)
+		if err != nil {
+			return err
+		}
+		return connect(upstream.RoutedLogin{Upstream: server.Name, Name: user, User: user, Account: user, Login: pool.Login{Auth: auth}})
+	}
+	w := New(o)
+	defer w.Close()
+	w.Set(map[string][]string{s.User: s.Mailboxes}, begun, true)
+
+	first := w.newPoll(w.accounts[s.User], regular)
+	err = first.run(ctx)
+	if err != nil && !isFetchError(err) { // later polls deal with a message that cannot be read
+		return err
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	journal.started = true
+	s.Started(first.watched)
+	w.Lead(ctx, 0)
 	return nil
 }
 
-// EntriesOf implements Entries.
-func (s *Single) EntriesOf(context.Context, string, mailbox.AccountID) ([]mailstore.Entry, error) {
-	return []mailstore.Entry{{Value: s.value}}, nil
+// capabilities returns those that the server has before a login.
+func (s *Single) capabilities(ctx context.Context) (imap.CapSet, error) {
+	c, err := s.Dialer.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	return c.Caps(), nil
 }
 
-// ChangeEntry implements Entries. It prints before it saves, so a crash can only repeat lines.
-func (s *Single) ChangeEntry(_ context.Context, _ string, _ mailbox.AccountID, _ string, change mailstore.EntryChange) error {
-	value, events, err := change(s.value)
-	for _, e := range events {
-		var out webhook.Event
-		_ = json.Unmarshal([]byte(e.Report), &out)
-		if out.Message != nil && err == nil {
-			_, err = io.WriteString(s.Out, e.Report+"\n")
-		} else if s.started || out.Kind == webhook.KindWatchReset {
-			s.Say(strings.TrimSpace(out.Kind + " " + out.Mailbox + out.Error))
-		}
+// errDone is the cause with which a Single ends after its last mail.
+var errDone = errors.New("the consumer needs no further mail")
+
+// A singleJournal is the Journal of a Single. Only one poll at a time uses it.
+type singleJournal struct {
+	single  *Single
+	file    *stateFile
+	ctx     context.Context // of Run
+	end     context.CancelCauseFunc
+	started bool // Run returns the failure of the first poll, so it need not be said
+}
+
+// Load implements Journal.
+func (j *singleJournal) Load(context.Context, string) ([]byte, error) { return j.file.value, nil }
+
+// Save implements Journal. It passes a mail on before it saves, so a crash can only repeat mail.
+func (j *singleJournal) Save(_ context.Context, _ string, _, next []byte, reports []newmail.Report) error {
+	if j.ctx.Err() != nil {
+		return j.ctx.Err()
 	}
-	if err == nil && s.State != "" {
-		err = atomicfile.Write(s.State, value, 0o600)
+	done, err := j.passOn(reports)
+	if err == nil {
+		err = j.file.save(next)
 	}
-	if s.value = value; err != nil {
-		s.fail(err)
+	switch {
+	case err != nil:
+		j.end(err)
+	case done:
+		j.end(errDone)
 	}
 	return err
+}
+
+// passOn passes reports on. Because of Options.SaveEach, there is at most one.
+func (j *singleJournal) passOn(reports []newmail.Report) (done bool, err error) {
+	for _, r := range reports {
+		if r.Mail != nil {
+			return j.single.Consume(j.ctx, *r.Mail)
+		}
+		if j.started || r.Status.Kind == newmail.WatchReset {
+			j.single.Say(strings.TrimSpace(fmt.Sprint(r.Status.Kind, " ", r.Status.Mailbox.Name, r.Status.Error)))
+		}
+	}
+	return false, nil
 }

@@ -2,7 +2,6 @@ package mailwatch
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,12 +11,138 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/webhook"
 )
+
+// A state is the stored form of a watch, so the names of its fields are permanent. Nodes of earlier
+// versions drop the fields that they do not know. admin.Watch reads some fields.
+type state struct {
+	Account   string    `json:"account_id,omitempty"`
+	Started   bool      `json:"started,omitempty"` // the last reported poll has succeeded
+	Error     string    `json:"error,omitempty"`
+	Since     time.Time `json:"since,omitzero"` // the last change of Started or Error
+	LastMail  time.Time `json:"last_mail,omitzero"`
+	LastReset time.Time `json:"last_reset,omitzero"`
+
+	Positions map[string]*position `json:"mailboxes"`
+	Patterns  map[string]*pattern  `json:"patterns,omitempty"`
+
+	// Recent has the fingerprints of the last arrivals, the newest at the end. Originals tells where
+	// they have arrived, if several mailboxes are watched.
+	Recent    []fingerprint            `json:"recent,omitempty"`
+	Originals map[fingerprint]location `json:"originals,omitempty"`
+}
+
+// A position divides the reported messages of a mailbox from the new ones.
+type position struct {
+	IDs         mailboxIDs `json:"ids,omitempty"`
+	UIDValidity uint32     `json:"uidvalidity,omitempty"` // 0 until a poll has succeeded
+	Next        imap.UID   `json:"next_uid,omitempty"`
+	At          time.Time  `json:"at"` // all mail before this time is reported or old
+
+	// While one of these two is set, old and new messages are mixed from Next up to BacklogEnd. The
+	// new ones were received after At, or are unread.
+	ByDate     bool     `json:"by_date,omitempty"`
+	ByUnseen   bool     `json:"by_unseen,omitempty"`
+	BacklogEnd imap.UID `json:"backlog_end,omitempty"`
+	// Created means that the mailbox did not exist at an earlier poll. It ends with the backlog.
+	Created bool `json:"created,omitempty"`
+
+	LastUID  imap.UID `json:"last_uid,omitempty"`  // of the last reported message
+	LastDate int64    `json:"last_date,omitempty"` // its INTERNALDATE, which reveals a restore
+
+	Begun time.Time `json:"begun,omitzero"` // earlier mail is old
+	// Unlisted tells since when the leader's list lacks the mailbox, or the server's list lacks a
+	// mailbox that has matched a pattern.
+	Unlisted time.Time `json:"unlisted,omitzero"`
+}
+
+func (p *position) hasBacklog() bool { return p.ByDate || p.ByUnseen }
+
+// A pattern is the state of a pattern of mailboxes.
+type pattern struct {
+	Begun    time.Time `json:"begun"`             // earlier mail is old
+	Expanded time.Time `json:"expanded,omitzero"` // all matches at this time have a position
+	Unlisted time.Time `json:"unlisted,omitzero"` // since when the leader's list lacks the pattern
+}
+
+// mailboxIDs are the latest IDs of a mailbox, the newest first. A reset changes the ID, and events
+// with an earlier one may still be queued. The stored form is one text with spaces.
+type mailboxIDs []string
+
+const maxMailboxIDs = 9
+
+func (ids mailboxIDs) MarshalText() ([]byte, error) { return []byte(strings.Join(ids, " ")), nil }
+
+func (ids *mailboxIDs) UnmarshalText(text []byte) error {
+	*ids = strings.Fields(string(text))
+	return nil
+}
+
+func (ids mailboxIDs) has(id mailbox.ID) bool { return slices.Contains(ids, id.String()) }
+
+func (ids mailboxIDs) isCurrent(id mailbox.ID) bool { return len(ids) > 0 && ids[0] == id.String() }
+
+func (ids mailboxIDs) withCurrent(id mailbox.ID) mailboxIDs {
+	if ids.isCurrent(id) {
+		return ids
+	}
+	return append(mailboxIDs{id.String()}, ids[:min(len(ids), maxMailboxIDs-1)]...)
+}
+
+var errDamagedState = errors.New("the stored state of the watch is damaged")
+
+// decodeState reads a stored state, which is empty before the first poll.
+func decodeState(stored []byte) (*state, error) {
+	s := &state{}
+	if len(stored) > 0 {
+		err := json.Unmarshal(stored, s)
+		if err != nil || !s.complete() {
+			return nil, errors.Join(errDamagedState, err)
+		}
+	}
+	if s.Positions == nil {
+		s.Positions = map[string]*position{}
+	}
+	if s.Patterns == nil {
+		s.Patterns = map[string]*pattern{}
+	}
+	return s, nil
+}
+
+func (s *state) complete() bool {
+	for _, p := range s.Positions {
+		if p == nil {
+			return false
+		}
+	}
+	for _, p := range s.Patterns {
+		if p == nil {
+			return false
+		}
+	}
+	return s.Positions != nil
+}
+
+func (s *state) encode() []byte {
+	stored, _ := json.Marshal(s) // fails only for years that this machine's clock does not show
+	return stored
+}
+
+// A Journal keeps the states of watches, and passes their reports on.
+type Journal interface {
+	// Load returns the state of a user's watch. It is empty if there is none.
+	Load(ctx context.Context, user string) ([]byte, error)
+	// Save passes the reports on and replaces the state old by next. It never replaces the state
+	// without the reports. If the state is no longer old, it does nothing and returns ErrConflict.
+	Save(ctx context.Context, user string, old, next []byte, reports []newmail.Report) error
+}
+
+// ErrConflict means that another node has saved a poll of the account meanwhile.
+var ErrConflict = errors.New("the state of the watch has changed")
 
 // Kind is the kind of the entries with the states of watches. Their keys are the names of the users.
 const Kind = "watch"
@@ -25,163 +150,29 @@ const Kind = "watch"
 // entryOf returns the account of a user's entry. The real account is unknown before the first login.
 func entryOf(user string) mailbox.AccountID { return upstream.AccountID("", user) }
 
-// A state is the stored form of a watch. admin.Watch reads some of its fields.
-type state struct {
-	Account   string              `json:"account_id,omitempty"`
-	Started   bool                `json:"started,omitempty"` // the last reported look has succeeded
-	Error     string              `json:"error,omitempty"`
-	Since     time.Time           `json:"since,omitzero"` // the last change of Started or Error
-	LastMail  time.Time           `json:"last_mail,omitzero"`
-	LastReset time.Time           `json:"last_reset,omitzero"`
-	Positions map[string]position `json:"mailboxes"`
-	Recent    []uint32            `json:"recent,omitempty"` // see firstSight
+// A Feed is the Journal of a node. It keeps states as entries of the local store, and queues the
+// reports in that store's feed, in the same transaction.
+type Feed struct{ Entries mailstore.Entries }
+
+// Load implements Journal.
+func (f Feed) Load(ctx context.Context, user string) ([]byte, error) {
+	list, err := f.Entries.EntriesOf(ctx, Kind, entryOf(user))
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	return list[0].Value, nil
 }
 
-// A position divides the reported messages of a mailbox from the new ones.
-type position struct {
-	IDs         string    `json:"ids,omitempty"`         // the mailbox's latest ones: events may wait until after a reset
-	UIDValidity uint32    `json:"uidvalidity,omitempty"` // 0 until a look has succeeded
-	Next        imap.UID  `json:"next_uid,omitempty"`
-	At          time.Time `json:"at"`                  // all mail before this time is reported or old
-	ByDate      bool      `json:"by_date,omitempty"`   // old and new mail is mixed from Next on
-	LastUID     imap.UID  `json:"last_uid,omitempty"`  // of the last reported message
-	LastDate    int64     `json:"last_date,omitempty"` // its INTERNALDATE, which reveals a restore
-	Begun       time.Time `json:"begun,omitzero"`      // earlier mail is old
-	Unlisted    time.Time `json:"unlisted,omitzero"`   // since when the leader's list lacks the mailbox
-}
-
-// load returns the state of a user's watch, also in its stored form.
-func (w *Watcher) load(ctx context.Context, user string) (s state, stored []byte, err error) {
-	list, err := w.o.Entries.EntriesOf(ctx, Kind, entryOf(user))
-	if err != nil || len(list) == 0 || len(list[0].Value) == 0 {
-		return s, nil, err
+// Save implements Journal.
+func (f Feed) Save(ctx context.Context, user string, old, next []byte, reports []newmail.Report) error {
+	events := make([]mailbox.Event, len(reports))
+	for i, r := range reports {
+		events[i] = r.Encode()
 	}
-	return s, list[0].Value, json.Unmarshal(list[0].Value, &s)
-}
-
-// grace is how long a position outlasts its watch. Nodes do not get a new list at the same time.
-const grace = 15 * time.Minute
-
-// Prune marks the positions of mailboxes that are not watched, and removes them after the grace, so
-// that a later watch reports no old mail. It reports whether no marked position is left.
-func (w *Watcher) Prune(ctx context.Context, entries mailstore.Entries, now time.Time) (bool, error) {
-	done := true // no named result: the store may still call prune after ctx has ended
-	for e, err := range entries.EachEntry(ctx, Kind) {
-		names := w.Mailboxes(e.Key)
-		prune := func(value []byte) ([]byte, []mailbox.Event, error) {
-			var s state
-			if json.Unmarshal(value, &s) != nil {
-				return value, nil, nil // looks report it
-			}
-			for name, p := range s.Positions {
-				if slices.Contains(names, name) {
-					continue
-				}
-				p.Unlisted, done = cmp.Or(p.Unlisted, now.UTC()), false
-				if s.Positions[name] = p; now.Sub(p.Unlisted) > grace {
-					delete(s.Positions, name)
-				}
-			}
-			if len(s.Positions) == 0 {
-				return nil, nil, nil
-			}
-			value, err := json.Marshal(s)
-			return value, nil, err
+	return f.Entries.ChangeEntry(ctx, Kind, entryOf(user), user, func(stored []byte) ([]byte, []mailbox.Event, error) {
+		if !bytes.Equal(stored, old) {
+			return nil, nil, ErrConflict
 		}
-		if value, _, _ := prune(e.Value); !bytes.Equal(value, e.Value) {
-			err = entries.ChangeEntry(ctx, Kind, e.Account, e.Key, prune)
-		}
-		if err != nil {
-			return false, err
-		}
-	}
-	return done, nil
-}
-
-// Watched implements webhook.Upstreams. The caller has seen new messages, so this is a hint too.
-func (w *Watcher) Watched(ctx context.Context, user, name string, e mailbox.Event) (bool, error) {
-	names := w.Mailboxes(user)
-	if names == nil && time.Since(time.Unix(w.removed.Load(), 0)) > grace {
-		return false, nil
-	}
-	s, _, err := w.load(ctx, user)
-	for _, watched := range names {
-		if p := s.Positions[watched]; watched == name || name == "" && strings.Contains(p.IDs, e.Mailbox.String()) {
-			w.Hint(user)
-			return !e.At.Before(p.Begun), err // an event may have waited since before the watch
-		}
-	}
-	for _, p := range s.Positions { // a watch that has ended may have reported the messages
-		if strings.HasPrefix(p.IDs, e.Mailbox.String()) && !e.At.Before(p.Begun) {
-			return !e.Change.Truncated && len(uidset.Above(e.Change.Added, p.Next-1)) == 0, nil
-		}
-	}
-	return false, err
-}
-
-// Lookup returns a mailbox with its special uses. The user need not be watched.
-func (w *Watcher) Lookup(ctx context.Context, user, name string) (box mailstore.Info, err error) {
-	err = w.peek(ctx, user, func(p *upstream.Peeker) (err error) {
-		if box, err = p.Status(ctx, name); err == nil {
-			_, err = p.Open(ctx, &box, imap.UIDSetNum(1), time.Time{})
-		}
-		return err
+		return next, events, nil
 	})
-	return box, err
-}
-
-// Describe implements webhook.Upstreams.
-func (w *Watcher) Describe(ctx context.Context, e mailbox.Event, box mailstore.Info, uids imap.UIDSet) (map[imap.UID]webhook.Message, error) {
-	list := map[imap.UID]webhook.Message{}
-	if box.Name == "" {
-		return list, nil
-	}
-	err := w.o.Store.PeekOpen(ctx, e.Account, func(p *upstream.Peeker) error {
-		if _, err := p.Open(ctx, &box, uids, time.Time{}); err != nil {
-			return err
-		}
-		found, _ := p.Fetch(ctx, uids, true) // a damaged message must not hold up later events
-		for uid, m := range found {
-			list[uid] = describe(m, &box, e.At)
-		}
-		return nil
-	})
-	if errors.Is(err, upstream.ErrUIDValidity) {
-		err = nil
-	}
-	return list, err
-}
-
-const (
-	// skew is the difference between the clocks of a server and of this node that does no harm.
-	skew = 10 * time.Minute
-	// slowDelivery is the longest time from the INTERNALDATE of a delivered message to its SAVEDATE.
-	slowDelivery = 5 * time.Second
-)
-
-// describe returns the description of a message that was not in its mailbox at the time absent. IMAP
-// does not tell how it came there. But copies keep their INTERNALDATE, and clients mark the messages
-// that they append.
-func describe(m *upstream.Peeked, box *mailstore.Info, absent time.Time) webhook.Message {
-	out := webhook.Message{UID: uint32(m.UID), Missing: m.Summary == nil, Received: m.Received.UTC(), Size: m.Size}
-	if m.Summary != nil {
-		out.Summary = *m.Summary
-	}
-	age := absent.Sub(m.Received)
-	old := !m.Received.IsZero() && (age > skew || min(age, m.Saved.Sub(m.Received)) > slowDelivery)
-	own := m.Flags.System&mailbox.Draft != 0 || m.Flags.System&mailbox.Seen != 0 && box.Name != mailbox.Inbox ||
-		slices.Contains(box.SpecialUse, imap.MailboxAttrSent) || slices.Contains(box.SpecialUse, imap.MailboxAttrDrafts)
-	out.Arrived = !old && !own
-	return out
-}
-
-// firstSight reports whether m differs from the last 128 arrived messages of the account, and then
-// records it. So a message that is moved right after its arrival does not arrive twice.
-func (s *state) firstSight(m *upstream.Peeked) bool {
-	mark := m.Digest + uint32(m.Received.Unix())
-	if slices.Contains(s.Recent, mark) {
-		return false
-	}
-	s.Recent = append(slices.Clip(s.Recent[max(0, len(s.Recent)-127):]), mark)
-	return true
 }

@@ -66,9 +66,6 @@ func (n *Node) serveEvents(c *config.Config) error {
 		groups = append(groups, durable.Group{Name: webhookGroup + c.Webhooks[i].Name, Batch: 1, Handle: hook.Handle})
 	}
 	if n.admin.Push != nil {
-		if err := n.admin.Push.Start(); err != nil {
-			return atKey("push.apple_certificate", err)
-		}
 		groups = append(groups, n.pushGroup(names))
 	}
 	// A new group gets only the events after its first lease, so no watch or client may begin earlier.
@@ -84,6 +81,12 @@ func (n *Node) serveEvents(c *config.Config) error {
 			n.events.upstreams = openUpstreamNames(c, names, n.log)
 		}
 		names.Upstreams = n.startWatches(c) // before the groups: they would report waiting mail of a watched mailbox a second time
+	}
+	if n.admin.Push != nil { // after the watches: devices of users on upstreams need them
+		err := n.admin.Push.Start()
+		if err != nil {
+			return atKey("push.apple_certificate", err)
+		}
 	}
 	if listeners {
 		n.events.listening = n.subscribe("webhook names", eventbus.Async, names.OnEvents, names.Forget)

@@ -54,7 +54,7 @@ func (n *Node) startWatches(c *config.Config) *watches {
 	w := &watches{n: n, wake: make(chan struct{}, 1)}
 	w.entries, _ = n.local.(mailstore.Entries)
 	w.logins.Store(new(map[string]watchLogin))
-	w.Watcher = mailwatch.New(mailwatch.Options{Store: n.upstreams, Entries: w.entries, Route: w.route,
+	w.Watcher = mailwatch.New(mailwatch.Options{Store: n.upstreams, Journal: mailwatch.Feed{Entries: w.entries}, Route: w.route,
 		Interval: c.Events.WatchInterval, Connections: c.Events.WatchConnections, Log: n.log, Opened: n.events.upstreams.set})
 	n.events.watches = w
 	added := n.subscribe("new watches", eventbus.Async, func(events []mailbox.Event) {
@@ -104,24 +104,50 @@ func (w *watches) reload() {
 func (w *watches) read(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	c, begun, devices := w.n.config.Load(), time.Now(), w.n.admin.Push
-	if w.entries == nil || len(c.Watches) == 0 && devices == nil && !w.served {
+	c := w.n.config.Load()
+	unused := len(c.Watches) == 0 && w.n.admin.Push == nil && !w.served
+	if w.entries == nil || unused {
 		return
 	}
 	if c != w.config { // a reload may have repaired credentials
 		w.config, w.tokens = c, map[string]*tokenfile.File{}
 		defer w.Retry()
 	}
+	begun := time.Now()
+	list, logins, err := w.list(ctx, c)
+	complete := err == nil
+	if !complete { // the users who stay need their credentials
+		for user, login := range *w.logins.Load() {
+			logins[user] = cmp.Or(logins[user], login)
+		}
+	}
+	w.logins.Store(&logins)
+	removed := w.Set(list, begun, complete)
+	if removed {
+		w.pruned.Store(false)
+	}
+	err = errors.Join(err, w.serve())
+	if err == nil {
+		err = w.prune(ctx)
+	}
+	if err != nil && ctx.Err() != context.Canceled {
+		w.n.log.Error().Err(err).Msg("cannot read all watched users; the earlier ones stay watched")
+	}
+}
+
+// list returns the watched mailboxes of devices and of [[watch]], and the credentials, by user. After
+// an error, both are incomplete.
+func (w *watches) list(ctx context.Context, c *config.Config) (map[string][]string, map[string]watchLogin, error) {
 	list, logins := map[string][]string{}, map[string]watchLogin{}
 	var faults []error
-	if devices != nil {
+	if devices := w.n.admin.Push; devices != nil {
 		found, err := devices.Watches(ctx)
+		faults = append(faults, err)
 		for user, mailboxes := range found {
 			if w.n.proxy.Serves(user) {
 				list[user] = mailboxes
 			}
 		}
-		faults = append(faults, err)
 	}
 	for _, t := range c.Watches {
 		login, err := w.login(t)
@@ -134,28 +160,28 @@ func (w *watches) read(ctx context.Context, limit time.Duration) {
 			}
 		}
 	}
-	err := errors.Join(faults...)
-	if err != nil { // the users who stay need their credentials
-		for user, login := range *w.logins.Load() {
-			logins[user] = cmp.Or(logins[user], login)
-		}
+	return list, logins, errors.Join(faults...)
+}
+
+// serve makes this node a candidate for leading the watches, unless it is one. The durable group
+// handles no events: it exists for its lease.
+func (w *watches) serve() error {
+	if w.served {
+		return nil
 	}
-	w.logins.Store(&logins)
-	if w.Set(list, begun, err == nil) {
-		w.pruned.Store(false)
+	w.served = true
+	ignore := func(context.Context, durable.Delivery) error { return nil }
+	return w.n.events.runner.Serve(durable.Group{Name: "watch", Lead: w.lead, Handle: ignore})
+}
+
+// prune removes the positions of watches that have ended, if this node leads.
+func (w *watches) prune(ctx context.Context) error {
+	if !w.leading.Load() || w.pruned.Load() {
+		return nil
 	}
-	if !w.served {
-		w.served, err = true, errors.Join(err, w.n.events.runner.Serve(durable.Group{Name: "watch", Lead: w.lead,
-			Handle: func(context.Context, durable.Delivery) error { return nil }}))
-	}
-	if err == nil && w.leading.Load() && !w.pruned.Load() {
-		var done bool
-		done, err = w.Prune(ctx, w.entries, time.Now())
-		w.pruned.Store(done)
-	}
-	if err != nil && ctx.Err() != context.Canceled {
-		w.n.log.Error().Err(err).Msg("cannot read all watched users; the earlier ones stay watched")
-	}
+	done, err := w.Prune(ctx, w.entries, time.Now())
+	w.pruned.Store(done)
+	return err
 }
 
 // users returns the normalised names of the users on upstreams that a table names.
@@ -167,7 +193,9 @@ func (w *watches) users(ctx context.Context, c *config.Config, t config.Watch) (
 		names, err = slices.Concat(names, listed), atKey("source "+t.Source, err)
 	}
 	for i, name := range names {
-		if name, err := w.n.names.Normalize(name); err == nil && w.n.proxy.Serves(name) && (i < len(t.Users) || source.Wants(name)) {
+		name, invalid := w.n.names.Normalize(name)
+		fromSource := i >= len(t.Users)
+		if invalid == nil && w.n.proxy.Serves(name) && (!fromSource || source.Wants(name)) {
 			list = append(list, name)
 		}
 	}
@@ -176,10 +204,6 @@ func (w *watches) users(ctx context.Context, c *config.Config, t config.Watch) (
 
 // lead runs on one node of the cluster.
 func (w *watches) lead(ctx context.Context) {
-	defer w.n.bus.Listen(&eventbus.Listener{Name: "watches", Scope: eventbus.Cluster, Lost: w.OnLoss, Handle: func(events []mailbox.Event) error {
-		w.OnEvents(events)
-		return nil
-	}}).Close()
 	w.leading.Store(true)
 	defer w.leading.Store(false)
 	w.pruned.Store(false)
@@ -200,7 +224,8 @@ func (w *watches) route(ctx context.Context, user string, connect func(upstream.
 		if len(u.Tokens) > 0 {
 			c.Mechanism = strings.ToUpper(u.Tokens[0])
 		}
-		if c.Token, err = login.tokens.Token(ctx, user); err != nil {
+		c.Token, err = login.tokens.Token(ctx, user)
+		if err != nil {
 			return err
 		}
 	}
@@ -209,7 +234,14 @@ func (w *watches) route(ctx context.Context, user string, connect func(upstream.
 
 // hint says that a user of an upstream may have new mail.
 func (n *Node) hint(user string) {
-	if name, err := n.names.Normalize(user); err == nil && n.events != nil && n.events.watches != nil {
+	name, err := n.names.Normalize(user)
+	if err != nil {
+		return
+	}
+	if n.upstreams != nil {
+		n.upstreams.Hint(name)
+	}
+	if n.events != nil && n.events.watches != nil {
 		n.events.watches.Hint(name)
 	}
 }
@@ -217,11 +249,15 @@ func (n *Node) hint(user string) {
 // routeDelivery is Proxy.Deliver, and makes each delivery a hint.
 func (n *Node) routeDelivery(ctx context.Context, name string) (*lmtp.Route, error) {
 	r, err := n.proxy.Deliver(ctx, name)
-	if r != nil {
-		release := r.Done
-		r.Done = func() {
-			release()
-			n.hint(name)
+	if r == nil {
+		return nil, err
+	}
+	release := r.Done
+	r.Done = func() {
+		release()
+		n.hint(name)
+		if r.User != "" && r.User != name { // a lookup has resolved an alias
+			n.hint(r.User)
 		}
 	}
 	return r, err
@@ -280,7 +316,8 @@ func checkWatches(c *config.Config) error {
 // login returns the credentials of a table. It opens a file again only after a reload: the file
 // keeps the tokens that it has got.
 func (w *watches) login(t config.Watch) (l watchLogin, err error) {
-	if l.password, l.tokens = t.Password, w.tokens[t.TokenFile]; t.TokenFile != "" && l.tokens == nil {
+	l = watchLogin{password: t.Password, tokens: w.tokens[t.TokenFile]}
+	if t.TokenFile != "" && l.tokens == nil {
 		l.tokens, err = tokenfile.Open(t.TokenFile)
 		w.tokens[t.TokenFile] = l.tokens
 	}

@@ -1,8 +1,10 @@
 package upstream
 
 import (
+	"bytes"
+	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"hash/crc32"
 	"io"
 	"slices"
@@ -21,6 +23,9 @@ import (
 
 // A Peeker reads an account on one connection, and changes nothing there.
 type Peeker struct {
+	// TextLimit, if not 0, makes Fetch return the text of each message, up to this many bytes.
+	TextLimit int
+
 	c   *conn.Conn
 	acc *openAccount
 	id  func(name string, st *conn.StatusData) mailbox.ID
@@ -43,7 +48,7 @@ func (s *Store) Peek(ctx context.Context, l RoutedLogin, f func(*Peeker) error) 
 		if own := c.Namespaces().Personal; len(own) > 0 {
 			acc.delimiter = own[0].Delimiter
 		}
-		return f(&Peeker{c, acc, func(name string, st *conn.StatusData) mailbox.ID {
+		return f(&Peeker{c: c, acc: acc, id: func(name string, st *conn.StatusData) mailbox.ID {
 			return boxID(sv.o.Name, l.Account, st.MailboxID, name, st.UIDValidity)
 		}})
 	})
@@ -56,7 +61,7 @@ func (s *Store) PeekOpen(ctx context.Context, account mailbox.AccountID, f func(
 		return unavailable(pool.ErrClosed)
 	}
 	return Fault("read new mail", acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error {
-		return f(&Peeker{c, acc, func(name string, st *conn.StatusData) mailbox.ID {
+		return f(&Peeker{c: c, acc: acc, id: func(name string, st *conn.StatusData) mailbox.ID {
 			s.learn(acc, name, st) // for Watch
 			return acc.boxID(name, st)
 		}})
@@ -66,38 +71,161 @@ func (s *Store) PeekOpen(ctx context.Context, account mailbox.AccountID, f func(
 // Broken reports whether the connection has ended.
 func (p *Peeker) Broken() bool { return p.c.Err() != nil }
 
+// HasNotify reports whether one connection can watch all mailboxes of the account (RFC 5465).
+func (p *Peeker) HasNotify() bool { return p.acc.can(imap.CapNotify) }
+
+// List returns the names and special uses of all mailboxes that can be selected.
+func (p *Peeker) List(ctx context.Context) ([]mailstore.Info, error) {
+	const op = "list mailboxes"
+	var list conn.List
+	if p.acc.can(imap.CapListExtended) && p.acc.can(imap.CapSpecialUse) {
+		list.Return = []string{"SPECIAL-USE"}
+	}
+	err := p.c.ListAll(ctx, &list, nil)
+	if err != nil {
+		return nil, Fault(op, err, false)
+	}
+	if list.Truncated {
+		return nil, &mailbox.Error{Kind: mailbox.Limit, Op: op, Text: "there are too many mailboxes"}
+	}
+	for i := range list.Entries {
+		e := &list.Entries[i]
+		e.Name = conn.FillLevels(e.Name, cmp.Or(p.acc.delimiter, mailbox.Delimiter))
+	}
+	p.acc.noteSpellings(list.Entries)
+	var infos []mailstore.Info
+	for _, e := range list.Entries {
+		name, usable := p.acc.localName(e.Name)
+		if usable && e.Selectable() {
+			infos = append(infos, mailstore.Info{Account: p.acc.id, Name: name, SpecialUse: specialUses(e.Attrs)})
+		}
+	}
+	return infos, nil
+}
+
+// A PeekedStatus is the status of one mailbox, or the reason why there is none.
+type PeekedStatus struct {
+	mailstore.Info // after an error it has only the name
+	// NoUIDNext means that the server has not told UIDNEXT. Counts.UIDNext is then the UID after
+	// that of the last message, so it falls when this message is expunged.
+	NoUIDNext bool
+	Err       error
+}
+
 // Status returns the IDs, the UIDVALIDITY and the counts of a mailbox.
 func (p *Peeker) Status(ctx context.Context, name string) (mailstore.Info, error) {
-	st := conn.Status{Mailbox: p.acc.serverName(name), Items: p.acc.statusItems()}
+	status := p.Statuses(ctx, []string{name})[0]
+	return status.Info, status.Err
+}
+
+// Statuses is Status for several mailboxes, in few round trips. The result has the order of names.
+func (p *Peeker) Statuses(ctx context.Context, names []string) []PeekedStatus {
+	var all []PeekedStatus
+	for batch := range slices.Chunk(names, statusBatch) {
+		statuses := make([]conn.Status, len(batch))
+		var commands []conn.Command
+		for i, name := range batch {
+			statuses[i] = conn.Status{Mailbox: p.acc.serverName(name), Items: p.acc.statusItems()}
+			commands = append(commands, unselect(p.c, statuses[i].Mailbox)...)
+			commands = append(commands, &statuses[i])
+		}
+		broken := conn.IgnoreRefusal(p.c.Do(ctx, commands...))
+		for i, name := range batch {
+			status, err := PeekedStatus{}, cmp.Or(broken, statuses[i].Err)
+			if err == nil {
+				status, err = p.completeStatus(ctx, &statuses[i])
+			}
+			status.Name, status.Err = name, boxFault("find mailbox", name, err)
+			all = append(all, status)
+		}
+	}
+	return all
+}
+
+// completeStatus finds the values that the server has left out of its answer to STATUS.
+func (p *Peeker) completeStatus(ctx context.Context, st *conn.Status) (PeekedStatus, error) {
 	d := &st.Data
-	err := p.c.Do(ctx, append(unselect(p.c, st.Mailbox), &st)...)
-	if err == nil && (d.UIDValidity == 0 || d.UIDNext == 0) {
-		err = statusByExamine(ctx, p.c, &st)
+	if d.UIDValidity == 0 || d.UIDNext == 0 {
+		err := statusByExamine(ctx, p.c, st)
+		if err != nil {
+			return PeekedStatus{}, err
+		}
 	}
-	if err == nil && d.UIDNext == 0 {
-		err = errors.New("the server does not tell UIDNEXT")
+	status := PeekedStatus{NoUIDNext: d.UIDNext == 0}
+	status.Counts = mailbox.Counts{Messages: d.Messages, Unseen: d.Unseen, Size: d.Size, UIDNext: d.UIDNext}
+	if status.NoUIDNext {
+		last, err := p.lastUID(ctx)
+		if err != nil {
+			return PeekedStatus{}, err
+		}
+		status.Counts.UIDNext = last + 1
 	}
-	if err != nil {
-		return mailstore.Info{}, boxFault("find mailbox", name, err)
+	status.ID, status.Account, status.UIDValidity = p.id(st.Mailbox, d), p.acc.id, d.UIDValidity
+	return status, nil
+}
+
+// lastUID returns the highest UID in the selected mailbox, or 0 if it is empty.
+func (p *Peeker) lastUID(ctx context.Context) (imap.UID, error) {
+	const star = 0
+	var last imap.UID
+	m := p.c.Fetch(ctx, conn.Fetch{UIDs: imap.UIDSet{{Start: star, Stop: star}}, Items: "UID FLAGS"})
+	for m.Next() {
+		last = max(last, m.Row().UID)
 	}
-	return mailstore.Info{ID: p.id(st.Mailbox, d), Account: p.acc.id, Name: name, UIDValidity: d.UIDValidity,
-		Counts: mailbox.Counts{Messages: d.Messages, Unseen: d.Unseen, Size: d.Size, UIDNext: d.UIDNext}}, nil
+	err := m.Close()
+	if err == nil || p.Broken() {
+		return last, err
+	}
+	// Some servers refuse "*" in an empty mailbox.
+	all := conn.Search{Key: wire.SearchAnd{}}
+	err = p.c.Do(ctx, &all)
+	if len(all.UIDs) > 0 {
+		last = all.UIDs[len(all.UIDs)-1].Stop
+	}
+	return last, err
 }
 
 // Open selects a mailbox for Fetch, sets its special uses, and returns those of uids that exist. It
 // leaves out messages from days before since, with a margin: IMAP compares only days, in any zone.
 func (p *Peeker) Open(ctx context.Context, box *mailstore.Info, uids imap.UIDSet, since time.Time) (imap.UIDSet, error) {
-	sel, key := conn.Select{Mailbox: p.acc.serverName(box.Name), ReadOnly: true}, wire.SearchAnd{wire.SearchSet{Set: uids}}
-	if !since.IsZero() {
-		key = append(key, wire.SearchDate{Of: wire.DateInternal, When: wire.Since, Date: since.UTC().AddDate(0, 0, -1).Truncate(24 * time.Hour)})
+	if since.IsZero() {
+		return p.open(ctx, box, uids, conn.Search{})
 	}
-	search, list := conn.Search{Key: key}, conn.List{Patterns: []string{sel.Mailbox}}
+	day := since.UTC().AddDate(0, 0, -1).Truncate(24 * time.Hour)
+	return p.open(ctx, box, uids, conn.Search{Key: wire.SearchDate{Of: wire.DateInternal, When: wire.Since, Date: day}})
+}
+
+// OpenUnseen is like Open, and returns only messages without \Seen.
+func (p *Peeker) OpenUnseen(ctx context.Context, box *mailstore.Info, uids imap.UIDSet) (imap.UIDSet, error) {
+	return p.open(ctx, box, uids, conn.Search{Key: wire.SearchNot{Key: wire.SearchFlag(imap.FlagSeen)}})
+}
+
+// OpenFirst is like Open, and returns only the lowest UID, or 0 if none of uids exists.
+func (p *Peeker) OpenFirst(ctx context.Context, box *mailstore.Info, uids imap.UIDSet) (imap.UID, error) {
+	found, err := p.open(ctx, box, uids, conn.Search{Lowest: true})
+	if err != nil || len(found) == 0 {
+		return 0, err
+	}
+	return found[0].Start, nil
+}
+
+// open selects a mailbox and searches among uids. The search needs no key of its own.
+func (p *Peeker) open(ctx context.Context, box *mailstore.Info, uids imap.UIDSet, search conn.Search) (imap.UIDSet, error) {
+	sel := conn.Select{Mailbox: p.acc.serverName(box.Name), ReadOnly: true}
+	keys := wire.SearchAnd{wire.SearchSet{Set: uids}}
+	if search.Key != nil {
+		keys = append(keys, search.Key)
+	}
+	search.Key = keys
+	list := conn.List{Patterns: []string{sel.Mailbox}}
 	err := p.c.Do(ctx, &sel, &search, &list)
 	if err == nil && sel.UIDValidity != box.UIDValidity {
 		err = ErrUIDValidity
 	}
-	if i := slices.IndexFunc(list.Entries, func(e conn.Entry) bool { return e.Name == sel.Mailbox }); i >= 0 {
-		box.SpecialUse = specialUses(list.Entries[i].Attrs)
+	for _, e := range list.Entries {
+		if e.Name == sel.Mailbox {
+			box.SpecialUse = specialUses(e.Attrs)
+		}
 	}
 	return uidset.Intersect(search.UIDs, uids), boxFault("select mailbox", box.Name, err)
 }
@@ -110,35 +238,44 @@ type Peeked struct {
 	Size            int64
 	Summary         *message.Summary // nil if the content was not read
 	Digest          uint32           // of the content
+	Text            string           // empty unless Peeker.TextLimit is set
+	TextTruncated   bool
 }
 
-// Fetch returns messages of the open mailbox, by UID. With content, it also parses their first 32
-// MiB. Messages that are gone are left out. After an error, the result has the earlier messages.
+// MaxPeeked is the number of octets that a Peeker reads of a message.
+const MaxPeeked = 32 << 20
+
+// Fetch returns messages of the open mailbox, by UID. With content, it also parses their first
+// MaxPeeked octets. Messages that are gone are left out. After an error, the result has the earlier
+// messages.
 func (p *Peeker) Fetch(ctx context.Context, uids imap.UIDSet, content bool) (map[imap.UID]*Peeked, error) {
 	items := "UID FLAGS INTERNALDATE"
 	if content && p.acc.can(imap.CapSaveDate) {
 		items += " SAVEDATE"
 	}
 	if content {
-		items += " RFC822.SIZE BODY.PEEK[]<0.33554432>"
+		items += fmt.Sprintf(" RFC822.SIZE BODY.PEEK[]<0.%d>", MaxPeeked)
 	}
-	found, last, position := map[imap.UID]*Peeked{}, new(Peeked), uint64(0)
+	found := map[imap.UID]*Peeked{}
+	current, position := new(Peeked), uint64(0)
 	m := p.c.Fetch(ctx, conn.Fetch{UIDs: uids, Items: items})
 	for m.Next() {
 		if m.Position() != position { // a server may divide a message among several responses
-			last, position = new(Peeked), m.Position()
+			current, position = new(Peeked), m.Position()
 		}
 		for i := m.Item(); i != nil; i = m.Item() {
-			last.add(i)
+			current.add(i, p.TextLimit)
 		}
-		if last.UID != 0 && uids.Contains(last.UID) && (found[last.UID] == nil || !last.Received.IsZero()) {
-			found[last.UID] = last
+		requested := current.UID != 0 && uids.Contains(current.UID)
+		onlyFlags := current.Received.IsZero() // an update must not replace the answer
+		if requested && (found[current.UID] == nil || !onlyFlags) {
+			found[current.UID] = current
 		}
 	}
 	return found, Fault("read new mail", m.Close(), false)
 }
 
-func (m *Peeked) add(i *conn.Item) {
+func (m *Peeked) add(i *conn.Item, textLimit int) {
 	switch {
 	case i.Name == "UID":
 		m.UID = imap.UID(i.Number)
@@ -151,9 +288,25 @@ func (m *Peeked) add(i *conn.Item) {
 	case i.Name == "RFC822.SIZE":
 		m.Size = i.Number
 	case i.Body != nil:
-		parser, digest := message.NewParser(message.Limits{}), crc32.NewIEEE()
-		if _, err := io.Copy(io.MultiWriter(parser, digest), i.Body); err == nil { // Close reports the error
-			m.Summary, m.Digest = new(parser.Finish().Summary()), digest.Sum32()
-		}
+		m.parse(i.Body, textLimit)
+	}
+}
+
+// parse describes the content of a message. It keeps the content in memory only to find the text.
+func (m *Peeked) parse(body io.Reader, textLimit int) {
+	parser, digest := message.NewParser(message.Limits{}), crc32.NewIEEE()
+	var content bytes.Buffer
+	readers := io.MultiWriter(parser, digest)
+	if textLimit > 0 {
+		readers = io.MultiWriter(readers, &content)
+	}
+	_, err := io.Copy(readers, io.LimitReader(body, MaxPeeked))
+	if err != nil {
+		return // Messages.Close reports it
+	}
+	parsed := parser.Finish()
+	m.Summary, m.Digest = new(parsed.Summary()), digest.Sum32()
+	if textLimit > 0 {
+		m.Text, m.TextTruncated = parsed.PlainText(bytes.NewReader(content.Bytes()), textLimit)
 	}
 }

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starling-mail/starling/admin"
+)
+
+func (a *app) eventsWatches() *cobra.Command {
+	var failing bool
+	cmd := &cobra.Command{
+		Use:     "watches",
+		Short:   "Show the accounts on upstreams that are watched without clients",
+		Example: "  imapd events watches --failing",
+		Args:    cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			list, err := all(a, admin.ListWatches{})
+			if err != nil {
+				return err
+			}
+			list = slices.DeleteFunc(list, func(w admin.Watch) bool { return failing && w.Error == "" })
+			slices.SortFunc(list, func(x, y admin.Watch) int { return strings.Compare(x.User, y.User) })
+			at := func(t time.Time) string {
+				if t.IsZero() {
+					return "-"
+				}
+				return t.Local().Format(time.DateTime)
+			}
+			return show(a, list, "USER\tMAILBOXES\tLAST MAIL\tLAST RESET\tSINCE\tSTATE", func(w admin.Watch) []any {
+				return []any{w.User, len(w.Mailboxes), at(w.LastMail), at(w.LastReset), at(w.Since), cmp.Or(printable(w.Error), "watching")}
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&failing, "failing", false, "show only the watches that do not work")
+	return a.withJSON("a JSON list", cmd)
+}

@@ -1,0 +1,91 @@
+package mailwatch
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/starling-mail/starling/mailstore/upstream"
+)
+
+// expandPatterns sets p.watched, and gives each mailbox that matches a pattern a position.
+func (p *poll) expandPatterns(ctx context.Context, server *upstream.Peeker) error {
+	if !slices.ContainsFunc(p.names, isPattern) {
+		p.watched = p.names
+		return nil
+	}
+	now := time.Now().UTC()
+	listed, err := server.List(ctx)
+	if err != nil {
+		return err
+	}
+	var watched []string
+	for _, text := range p.names {
+		if !isPattern(text) {
+			watched = append(watched, text)
+			continue
+		}
+		for _, name := range expand(text, listed) {
+			p.addPosition(name, p.state.Patterns[text].initialPosition())
+			watched = append(watched, name)
+		}
+	}
+	p.watched, p.expandedAt = canonical(watched), now
+	p.retireVanished(now)
+	return nil
+}
+
+// initialPosition returns the position of a mailbox that matches for the first time.
+func (p *pattern) initialPosition() position {
+	if p.Expanded.IsZero() {
+		return position{At: p.Begun, Begun: p.Begun}
+	}
+	return position{At: p.Expanded, Begun: p.Begun, Created: true}
+}
+
+// retireVanished marks the positions of matches that the server no longer lists, and removes them
+// after the grace. Until then the mailbox may return, or appear under another name.
+func (p *poll) retireVanished(now time.Time) {
+	for name, pos := range p.state.Positions {
+		if slices.Contains(p.watched, name) || !selects(p.names, name) {
+			continue
+		}
+		pos.Unlisted = cmp.Or(pos.Unlisted, now)
+		if now.Sub(pos.Unlisted) > grace {
+			delete(p.state.Positions, name)
+			delete(p.account.suspects, name)
+		}
+	}
+}
+
+// followRename gives a new mailbox the position of a vanished one with the same UIDVALIDITY. Most
+// servers keep it in a rename, and then the old messages are not reported again.
+func (p *poll) followRename(box upstream.PeekedStatus) {
+	pos := p.state.Positions[box.Name]
+	if pos.UIDValidity != 0 || !pos.Created {
+		return
+	}
+	for name, old := range p.state.Positions {
+		vanished := !old.Unlisted.IsZero() && selects(p.names, name)
+		if vanished && old.UIDValidity == box.UIDValidity && old.Next <= box.Counts.UIDNext {
+			*pos = *old
+			pos.Unlisted = time.Time{}
+			delete(p.state.Positions, name)
+			return
+		}
+	}
+}
+
+// noteExpansion records when the patterns were expanded. It is called only for a state that is
+// saved anyway: this time alone is not worth a write.
+func (p *poll) noteExpansion() {
+	if p.expandedAt.IsZero() {
+		return
+	}
+	for _, text := range p.names {
+		if isPattern(text) {
+			p.state.Patterns[text].Expanded = p.expandedAt
+		}
+	}
+}
