@@ -76,14 +76,14 @@ type Upstream struct {
 	// The services whose servers expect a PROXY header with each client's address (Dovecot:
 	// haproxy = yes; Postfix: smtpd_upstream_proxy_protocol): imap, pop3, managesieve, submission.
 	SendProxy []string `toml:"send_proxy"`
-	// Wait for changes with IDLE if the server offers it. If false, mailboxes are polled (poll_min,
-	// poll_max).
+	// Wait for changes with NOTIFY or IDLE if the server offers them. If false, mailboxes are polled
+	// (poll_min, poll_max).
 	Idle bool `toml:"idle" default:"true"`
 	// Use COMPRESS=DEFLATE if the server has it. Useful for distant servers.
 	Compress bool `toml:"compress"`
-	// Maximum connections of this node for each user: for commands, and for watching mailboxes. A
-	// mailbox without a watching connection is checked every compare_interval. Clients that read
-	// slowly can occupy all connections for commands except one.
+	// Maximum connections of this node for each user: for commands, and for watching mailboxes. With
+	// NOTIFY one connection watches all; otherwise mailboxes beyond watchers are polled. Clients that
+	// read slowly can occupy all connections for commands except one.
 	Connections int `toml:"connections" default:"5" min:"1" max:"1000"`
 	Watchers    int `toml:"watchers" default:"50" min:"1" max:"100000" decides:"yes"`
 	// How long an unused connection is kept; one stays for each password or token that has clients.
@@ -231,9 +231,9 @@ type Proxy struct {
 	// How soon another node takes over if the node that watches a mailbox fails. Also how long a
 	// command that changes a mailbox waits for the node that watches it.
 	Takeover time.Duration `toml:"takeover" default:"1s" min:"10ms" max:"1m"`
-	// The time between polls of a mailbox on a server without IDLE. It is poll_min after a change,
-	// and grows up to poll_max while nothing changes. For a client that uses NOTIFY, the server's
-	// mailboxes are listed every poll_max.
+	// The time between polls of mailboxes without IDLE. It is poll_min after a change, and grows up
+	// to poll_max while nothing changes. Mailboxes that NOTIFY watches are polled too, in case the
+	// server leaves a change out.
 	PollMin time.Duration `toml:"poll_min" default:"2s" min:"100ms" max:"1h" reload:"yes"`
 	PollMax time.Duration `toml:"poll_max" default:"30s" min:"100ms" max:"1d" reload:"yes"`
 	// How often IDLE is renewed. Servers may end IDLE after 30 minutes.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // intervalPerMailbox raises the shortest time between the polls of an account with many mailboxes,
@@ -21,6 +22,7 @@ const intervalPerMailbox = 50 * time.Millisecond
 type polledMailbox struct {
 	status   conn.StatusData
 	reported time.Time
+	foreign  bool // see statusPoll.foreign
 }
 
 // A statusPoll asks the server for the STATUS of mailboxes.
@@ -31,6 +33,7 @@ type statusPoll struct {
 	fresh   []*subscriber   // they have not got their first reports
 
 	found    map[string]*conn.StatusData // a nil value: the mailbox exists, but its state is unknown
+	foreign  map[string]bool             // found only by pollForOthers
 	selected string                      // the connection reports this mailbox's changes itself
 }
 
@@ -63,8 +66,8 @@ func (a *accountWatcher) pollSoon() {
 	a.pollAt(soon)
 }
 
-// poll lets ask run the next poll, and reports the mailboxes that have changed.
-func (a *accountWatcher) poll(ctx context.Context, ask func(*statusPoll) error) error {
+// poll lets ask run the next poll with a credential, and reports the mailboxes that have changed.
+func (a *accountWatcher) poll(ctx context.Context, credential *pool.Credential, ask func(*statusPoll) error) error {
 	begun := time.Now()
 	a.releaseDropped()
 	p := a.beginPoll()
@@ -73,6 +76,7 @@ func (a *accountWatcher) poll(ctx context.Context, ask func(*statusPoll) error) 
 			a.repeatPoll()
 			return err
 		}
+		a.pollForOthers(ctx, p, credential)
 	}
 	a.deliver(a.finishPoll(p, begun)...)
 	for _, sub := range p.fresh {
@@ -82,6 +86,50 @@ func (a *accountWatcher) poll(ctx context.Context, ask func(*statusPoll) error) 
 	}
 	a.holdFound(ctx, p)
 	return nil
+}
+
+// pollForOthers adds the mailboxes that subscribers can see with other credentials than used.
+func (a *accountWatcher) pollForOthers(ctx context.Context, p *statusPoll, used *pool.Credential) {
+	p.foreign = map[string]bool{}
+	for credential, other := range a.pollsForOthers(p, used) {
+		if err := other.runWith(ctx, credential); err != nil {
+			// Its mailboxes count as vanished, so the subscribers check them themselves.
+			a.log.Debug().Err(err).Msg("cannot poll the mailboxes of another credential")
+			continue
+		}
+		for name, status := range other.found {
+			if _, seen := p.found[name]; !seen {
+				p.found[name] = status
+				p.foreign[name] = true
+			}
+		}
+	}
+}
+
+// pollsForOthers returns a poll for each credential that may see mailboxes which p has not found.
+func (a *accountWatcher) pollsForOthers(p *statusPoll, used *pool.Credential) map[*pool.Credential]*statusPoll {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	polls := map[*pool.Credential]*statusPoll{}
+	for _, sub := range a.subscribers {
+		if sub.credential == nil || sub.credential == used {
+			continue
+		}
+		other := polls[sub.credential]
+		if other == nil {
+			other = &statusPoll{account: a.account, names: map[string]bool{}}
+		}
+		other.all = other.all || sub.all
+		for name := range sub.names {
+			if _, seen := p.found[name]; p.names[name] && !seen {
+				other.names[name] = true
+			}
+		}
+		if other.all || len(other.names) > 0 {
+			polls[sub.credential] = other
+		}
+	}
+	return polls
 }
 
 // beginPoll chooses the mailboxes of a poll. Mailboxes in IDLE are left out, except after a hint.
@@ -131,7 +179,7 @@ func (a *accountWatcher) finishPoll(p *statusPoll, begun time.Time) []report {
 			m.remind(nil)
 		}
 		if p.names[m.name] {
-			m.hidden = !exists
+			m.hidden = !exists || p.foreign[m.name]
 		}
 	}
 
@@ -172,6 +220,7 @@ func (a *accountWatcher) compare(p *statusPoll) (reports []report, active bool) 
 			known = new(polledMailbox)
 			a.mailboxes[name] = known
 		}
+		known.foreign = p.foreign[name]
 		if status == nil || *status == known.status {
 			continue
 		}
@@ -218,6 +267,11 @@ func (a *accountWatcher) noteNotified(r report) {
 	if sent&conn.StatusHighestModSeq != 0 {
 		known.status.HighestModSeq = r.status.HighestModSeq
 	}
+}
+
+// runWith is run on a connection for commands.
+func (p *statusPoll) runWith(ctx context.Context, credential *pool.Credential) error {
+	return p.account.Run(ctx, pool.Want{Credential: credential}, true, func(c *conn.Conn) error { return p.run(ctx, c) })
 }
 
 // runBesideInbox is run for the connection with NOTIFY, on which INBOX stays selected. STATUS is not

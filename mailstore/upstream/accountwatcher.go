@@ -15,10 +15,6 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// maxResyncs limits the connections for commands that one account's watchers borrow at a time while
-// no client waits for them. With two, a locked mailbox does not delay the others.
-const maxResyncs = 2
-
 // An accountWatcher decides how this node watches the mailboxes of one account (ADR 0074):
 //
 //   - by NOTIFY on one connection, if the server has it and there is more than one mailbox;
@@ -34,29 +30,30 @@ type accountWatcher struct {
 	o       *pool.Options
 	log     zerolog.Logger
 	idles   bool          // IDLE is available
-	resyncs chan struct{} // one value for each connection counted by maxResyncs
+	turn    chan struct{} // has a value while it is somebody's turn; see awaitTurn
 	users   int           // watchers and subscribers; guarded by Store.mu
 
 	// Owned by the goroutine in run.
-	retryNotifyAt  time.Time // when to ask for a connection again, after a refusal
-	notifyFailures int       // see maxNotifyFailures
+	notifyFailures int // see maxNotifyFailures
 
-	mu          sync.Mutex
-	members     []*member // in the order of their start
-	yielding    *member   // gives up its connection for INBOX; nil if none does
-	subscribers []*subscriber
-	mailboxes   map[string]*polledMailbox
-	held        map[string]heldMailbox
-	notify      notifyState
-	refusedAt   time.Time // when NOTIFY has last turned out not to work
-	hinted      bool      // the next poll also covers the mailboxes in IDLE
-	nextPoll    time.Time
-	restUntil   time.Time          // no poll begins earlier
-	interval    time.Duration      // between polls; grows while nothing changes
-	stop        context.CancelFunc // ends run; nil unless it is running
-	closed      bool
-	woken       bool               // something has changed since run last waited
-	wake        context.CancelFunc // ends IDLE or a pause of run; may be nil
+	mu            sync.Mutex
+	members       []*member // in the order of their start
+	yielding      *member   // gives up its connection for INBOX; nil if none does
+	subscribers   []*subscriber
+	mailboxes     map[string]*polledMailbox
+	held          map[string]heldMailbox
+	notify        notifyState
+	retryNotifyAt time.Time // when to ask for a connection again, in the state notifyLimited
+	limitLogged   bool      // the state notifyLimited was logged
+	refusedAt     time.Time // when NOTIFY has last turned out not to work
+	hinted        bool      // the next poll also covers the mailboxes in IDLE
+	nextPoll      time.Time
+	restUntil     time.Time          // no poll begins earlier
+	interval      time.Duration      // between polls; grows while nothing changes
+	stop          context.CancelFunc // ends run; nil unless it is running
+	closed        bool
+	woken         bool               // something has changed since run last waited
+	wake          context.CancelFunc // ends IDLE or a pause of run; may be nil
 }
 
 // A member is the watcher of one mailbox in an accountWatcher, whose lock guards the fields.
@@ -89,14 +86,13 @@ const (
 
 func newAccountWatcher(s *Store, acc *openAccount) *accountWatcher {
 	o := &acc.server.o.Options
-	spare := max(o.MaxConnections-1, 1)
 	return &accountWatcher{
 		store:     s,
 		account:   acc,
 		o:         o,
 		log:       o.Log.With().Str("user", acc.Name()).Logger(),
 		idles:     acc.can(imap.CapIdle) && !o.NoIdle,
-		resyncs:   make(chan struct{}, min(spare, maxResyncs)),
+		turn:      make(chan struct{}, 1),
 		mailboxes: map[string]*polledMailbox{},
 		held:      map[string]heldMailbox{},
 		interval:  o.PollMin,
@@ -175,11 +171,11 @@ func (a *accountWatcher) share(w *watcher) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	m := a.member(w)
+	a.finishYielding(m)
 	if m.state != memberSharing {
 		m.state = memberSharing
 		a.pollSoon()
 	}
-	a.finishYielding(m)
 	if a.idles && a.yielding == nil && m == a.waitingInbox() {
 		a.yielding = a.lastConnected()
 	}
@@ -194,6 +190,15 @@ func (a *accountWatcher) limits(w *watcher) bool {
 	return a.idles && !a.notifyCovers(m.name, m.hidden)
 }
 
+// isFirst reports whether the connection of w is the account's most important one: that of INBOX, or
+// else of the oldest watcher, unless there is one for NOTIFY.
+func (a *accountWatcher) isFirst(w *watcher) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	inbox := slices.IndexFunc(a.members, func(m *member) bool { return m.name == mailbox.Inbox })
+	return a.notify == notifyOff && a.members[max(inbox, 0)].watcher == w
+}
+
 // lastConnected returns the newest watcher that has a connection, or nil. mu is held.
 func (a *accountWatcher) lastConnected() *member {
 	for _, m := range slices.Backward(a.members) {
@@ -206,9 +211,6 @@ func (a *accountWatcher) lastConnected() *member {
 
 // finishYielding passes on the connection that m may have given back. mu is held.
 func (a *accountWatcher) finishYielding(m *member) {
-	if a.notify == notifyLimited {
-		a.interrupt()
-	}
 	if m != a.yielding {
 		return
 	}
@@ -324,6 +326,25 @@ func (a *accountWatcher) deliver(reports ...report) {
 			sub.tell(r.name)
 		}
 	}
+}
+
+// maxTurn is the time after which a slow resync no longer delays the others. Its mailbox may be locked.
+const maxTurn = 2 * time.Second
+
+// awaitTurn lets the resyncs and polls for which no client waits run one at a time, so that they
+// leave the other connections to commands and logins. The result ok is false if ctx ends first.
+func (a *accountWatcher) awaitTurn(ctx context.Context) (done func(), ok bool) {
+	select {
+	case a.turn <- struct{}{}:
+	case <-ctx.Done():
+		return nil, false
+	}
+	pass := sync.OnceFunc(func() { <-a.turn })
+	overdue := time.AfterFunc(maxTurn, pass)
+	return func() {
+		overdue.Stop()
+		pass()
+	}, true
 }
 
 // logLimit logs that mailboxes are polled because of a limit of connections.

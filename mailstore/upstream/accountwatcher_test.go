@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
@@ -291,14 +292,27 @@ type subscription struct {
 	stop  func()
 }
 
-func (s *site) subscribe(node int, in mailstore.Interest) *subscription {
+// logIn opens ada's account at a node, without a client.
+func (s *site) logIn(node int) mailbox.User {
 	s.Helper()
-	store, sub := s.nodes[node].store, &subscription{site: s}
-	user, err := store.Verify(s.Context(), netip.Addr{}, "ada", upstream.Credentials{User: "ada", Password: "secret"})
+	user, err := s.nodes[node].store.Verify(s.Context(), netip.Addr{}, "ada", upstream.Credentials{User: "ada", Password: "secret"})
 	if err != nil {
 		s.Fatal(err)
 	}
-	sub.stop, err = store.WatchAccount(s.Context(), user.Account, in, func(name string) {
+	return user
+}
+
+func (s *site) subscribe(node int, in mailstore.Interest) *subscription {
+	s.Helper()
+	return s.subscribeAs(s.logIn(node), node, in)
+}
+
+func (s *site) subscribeAs(user mailbox.User, node int, in mailstore.Interest) *subscription {
+	s.Helper()
+	ctx := mailbox.WithCredential(s.Context(), user.Credential)
+	sub := &subscription{site: s}
+	var err error
+	sub.stop, err = s.nodes[node].store.WatchAccount(ctx, user.Account, in, func(name string) {
 		sub.mu.Lock()
 		defer sub.mu.Unlock()
 		sub.names = append(sub.names, name)
@@ -434,5 +448,57 @@ func TestWatchStates(t *testing.T) {
 		if !slices.Equal(got, want) {
 			s.Errorf("%+v", got)
 		}
+	})
+}
+
+// TestWatchingAtLimit: at the server's limit all clients are admitted, commands do not wait for
+// watchers, and all mailboxes stay watched. INBOX is never only polled.
+func TestWatchingAtLimit(t *testing.T) {
+	for hidden, within := range map[string]time.Duration{"": 3 * promptly, "NOTIFY": withinPoll} {
+		for _, limit := range []int{2, 4, 10} {
+			onSite(t, 1, nil, func(s *site) {
+				s.hidden, s.limit = hidden, limit
+				names := append(folders(12), "INBOX")
+				in := s.idleIn(names...)
+				for range 2 {
+					begun := time.Now()
+					var commands sync.WaitGroup
+					for _, c := range []*siteClient{s.client(0, "secret"), s.client(0, "secret"), s.client(0, "secret")} {
+						commands.Go(func() { c.ok("STATUS F5 (MESSAGES)") })
+					}
+					commands.Wait()
+					if took := time.Since(begun); took >= promptly {
+						s.Errorf("limit %d without %q: commands took %v", limit, hidden, took)
+					}
+					elapse(2 * promptly)
+					in.arrives(promptly, "INBOX")
+					in.arrives(within, names...)
+				}
+			})
+		}
+	}
+}
+
+// TestWatchingWithTwoPasswords: mailboxes that the latest password cannot see are watched too.
+func TestWatchingWithTwoPasswords(t *testing.T) {
+	onSite(t, 1, restrictReader, func(s *site) {
+		s.accept("secret", "reader")
+		direct := s.direct()
+		direct.ok("CREATE Private")
+		direct.ok("CREATE Private2")
+		owner := s.client(0, "secret", "SELECT Private")
+		owner.Send("i IDLE\r\n")
+		user := s.logIn(0)
+		s.client(0, "reader", "SELECT INBOX")
+		sub := s.subscribeAs(user, 0, mailstore.Interest{All: true})
+		sub.reports(settled, "INBOX", "Private", "Private2")
+		s.watches("1 notify, 1 idle, 1 poll, 0 limited, 2 connections")
+		direct.ok(appendTo("Private", "new"))
+		elapse(promptly)
+		if got := owner.received(); !strings.Contains(got, "* 1 EXISTS") {
+			s.Errorf("the owner has got %q", got)
+		}
+		direct.ok(appendTo("Private2", "new"))
+		sub.reports(withinPoll, "Private", "Private2")
 	})
 }

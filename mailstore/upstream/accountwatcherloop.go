@@ -68,7 +68,7 @@ func (a *accountWatcher) proceed() bool {
 
 // step uses NOTIFY until that ends. Without NOTIFY it runs the next poll, or waits for it.
 func (a *accountWatcher) step(ctx context.Context) error {
-	if a.needsNotifyConn() {
+	if retry, wanted := a.untilNotifyConn(); wanted && retry <= 0 {
 		l, err := a.account.Get(ctx, pool.Want{Mailbox: mailbox.Inbox, ReadOnly: true, Watch: true})
 		if err == nil {
 			return a.watchByNotify(ctx, l)
@@ -76,24 +76,24 @@ func (a *accountWatcher) step(ctx context.Context) error {
 		if !connectionLimited(err) {
 			return err
 		}
-		a.retryNotifyAt = time.Now().Add(a.o.BackoffMin)
-		if a.notifyState() != notifyLimited {
-			a.logLimit()
-		}
-		a.setNotify(notifyLimited)
+		a.limitNotify()
 	}
 	if wait := a.untilPoll(); wait > 0 {
-		if a.notifyState() == notifyLimited {
-			wait = min(wait, connectRetry(a.o))
+		if retry, wanted := a.untilNotifyConn(); wanted {
+			wait = min(wait, retry)
 		}
 		return a.pause(ctx, wait, func(until context.Context) error {
 			<-until.Done()
 			return nil
 		})
 	}
-	return a.poll(ctx, func(p *statusPoll) error {
-		return a.account.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error { return p.run(ctx, c) })
-	})
+	done, ok := a.awaitTurn(ctx)
+	if !ok {
+		return nil
+	}
+	defer done()
+	credential := a.account.CredentialFor(ctx, nil)
+	return a.poll(ctx, credential, func(p *statusPoll) error { return p.runWith(ctx, credential) })
 }
 
 // connectionLimited reports whether a watcher has got no connection because there are too many.
@@ -106,15 +106,30 @@ func connectRetry(o *pool.Options) time.Duration {
 	return o.BackoffMax/2 + rand.N(o.BackoffMax/2+1)
 }
 
-// needsNotifyConn reports whether it is time to ask for the connection for NOTIFY.
-func (a *accountWatcher) needsNotifyConn() bool {
-	switch a.notifyState() {
-	case notifyOff:
-		return false
-	case notifyLimited:
-		return !time.Now().Before(a.retryNotifyAt) && a.account.CanWatch()
+// untilNotifyConn returns the time until the connection for NOTIFY should be requested, if it is
+// wanted.
+func (a *accountWatcher) untilNotifyConn() (wait time.Duration, wanted bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.notify == notifyLimited {
+		return time.Until(a.retryNotifyAt), true
 	}
-	return true
+	return 0, a.notify != notifyOff
+}
+
+// limitNotify records that there is no connection for NOTIFY.
+func (a *accountWatcher) limitNotify() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delay := connectRetry(a.o)
+	if a.notify != notifyLimited { // watchers may be about to give their connections back
+		delay = a.o.BackoffMin
+	} else if !a.limitLogged {
+		a.limitLogged = true
+		a.logLimit()
+	}
+	a.notify = notifyLimited
+	a.retryNotifyAt = time.Now().Add(delay)
 }
 
 func (a *accountWatcher) notifyState() notifyState {
@@ -134,20 +149,27 @@ func (a *accountWatcher) setNotify(state notifyState) {
 
 // watchByNotify uses NOTIFY on l until it is no longer needed or fails, and releases l.
 func (a *accountWatcher) watchByNotify(ctx context.Context, l *pool.Lease) error {
-	// Operations end a little later than ctx, so that the server sees an orderly end.
-	operations, cancel := withGrace(ctx, a.o.CheckTimeout)
+	stopping, end := context.WithCancel(ctx)
+	defer end()
+	defer onPreemption(l, end)()
+	// Operations end a little later, so that the server sees an orderly end.
+	operations, cancel := withGrace(stopping, a.o.CheckTimeout)
 	defer cancel()
 	begun := time.Now()
-	err := a.receiveNotifications(operations, ctx, l.Conn)
+	err := a.receiveNotifications(operations, stopping, l)
 	if l.Err() == nil { // see conn.Notify for why nobody else can use the connection
 		_ = l.Logout(operations)
 	}
 	l.Release()
 	a.setNotify(notifyStarting)
 
+	if preempted(l) {
+		a.notifyFailures = 0
+		_ = pause.Sleep(ctx, roomPause)
+		return nil
+	}
 	_, refused := errors.AsType[*conn.StatusError](err)
-	takenAway := errors.Is(err, conn.ErrClosed)
-	if err == nil || takenAway || time.Since(begun) >= a.o.BackoffMax {
+	if err == nil || time.Since(begun) >= a.o.BackoffMax {
 		a.notifyFailures = 0
 	} else {
 		a.notifyFailures++
@@ -174,12 +196,13 @@ func (a *accountWatcher) abandonNotify(reason error) {
 	a.plan()
 }
 
-// receiveNotifications starts NOTIFY on c. It then waits in IDLE and polls, until stopping ends or
+// receiveNotifications starts NOTIFY on l. It then waits in IDLE and polls, until stopping ends or
 // NOTIFY is switched off.
 //
 // INBOX is selected, since servers watch the selected mailbox more closely. For example, Dovecot
 // notices files that other programs put into a Maildir only there.
-func (a *accountWatcher) receiveNotifications(ctx, stopping context.Context, c *conn.Conn) error {
+func (a *accountWatcher) receiveNotifications(ctx, stopping context.Context, l *pool.Lease) error {
+	c := l.Conn
 	overflow := false
 	inbox := conn.Select{Mailbox: mailbox.Inbox, ReadOnly: true}
 	if err := conn.IgnoreRefusal(c.Do(ctx, &inbox)); err != nil {
@@ -203,7 +226,7 @@ func (a *accountWatcher) receiveNotifications(ctx, stopping context.Context, c *
 		case wait > 0:
 			err = a.pause(stopping, wait, func(until context.Context) error { return a.idle(ctx, until, c) })
 		default:
-			err = a.poll(ctx, func(p *statusPoll) error { return p.runBesideInbox(ctx, c) })
+			err = a.poll(ctx, l.Credential(), func(p *statusPoll) error { return p.runBesideInbox(ctx, c) })
 		}
 		if err != nil {
 			return fmt.Errorf("watch by NOTIFY: %w", err)
@@ -216,6 +239,7 @@ func (a *accountWatcher) receiveNotifications(ctx, stopping context.Context, c *
 func (a *accountWatcher) notifyStarted(inbox *conn.Select) {
 	a.mu.Lock()
 	a.notify = notifyOn
+	a.limitLogged = false
 	a.pollAt(time.Now())
 	a.mu.Unlock()
 	a.deliver(report{mailbox.Inbox, &conn.StatusData{UIDValidity: inbox.UIDValidity, UIDNext: inbox.UIDNext, HighestModSeq: inbox.HighestModSeq}})

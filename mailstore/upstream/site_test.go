@@ -35,12 +35,13 @@ type site struct {
 	mu        sync.Mutex
 	server    *imaptest.Listener
 	passwords []string
-	conns     map[*imaptest.Conn]bool // of the nodes, while they are open
+	conns     map[*imaptest.Conn]bool // of the nodes, while they are open; true after a login
 	commands  []string                // that the nodes have sent, without tags
 	refused   int                     // logins
 	hidden    string                  // capabilities that the nodes do not see
 	silent    bool                    // IDLE reports nothing
 	parted    bool                    // the nodes cannot reach each other
+	limit     int                     // of the nodes' connections; 0: none
 	// intercept may answer a command in place of the server, with "$" for the tag.
 	intercept func(command string) string
 	clients   []*rawClient
@@ -131,6 +132,18 @@ func (s *site) heard(prefix string) (n int) {
 	return n
 }
 
+// admit counts the login of a connection, unless it exceeds the limit. mu is held.
+func (s *site) admit(c *imaptest.Conn) bool {
+	loggedIn := 0
+	for _, admitted := range s.conns {
+		if admitted {
+			loggedIn++
+		}
+	}
+	s.conns[c] = s.limit == 0 || loggedIn < s.limit
+	return s.conns[c]
+}
+
 // dial connects a node to the server.
 func (s *site) dial(context.Context, string, string) (net.Conn, error) {
 	near, far := imaptest.NewConn(), imaptest.NewConn()
@@ -153,6 +166,8 @@ func (s *site) dial(context.Context, string, string) (net.Conn, error) {
 			case idleTag != "" && tag == "DONE":
 				answer([]byte(idleTag + " OK done\r\n"))
 				idleTag = ""
+			case strings.HasPrefix(command, "LOGIN") && !s.admit(near):
+				answer([]byte(tag + " NO [UNAVAILABLE] Maximum number of connections from user+IP exceeded\r\n"))
 			case s.intercept != nil && s.intercept(command) != "":
 				answer([]byte(strings.ReplaceAll(s.intercept(command), "$", tag) + "\r\n"))
 			default:
@@ -169,7 +184,7 @@ func (s *site) dial(context.Context, string, string) (net.Conn, error) {
 	}
 	s.mu.Lock()
 	server, hidden := s.server, s.hidden
-	s.conns[near] = true
+	s.conns[near] = false
 	s.mu.Unlock()
 	if hidden != "" {
 		far.Tap = func(b []byte) {

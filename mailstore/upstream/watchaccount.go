@@ -10,14 +10,16 @@ import (
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // A subscriber is a caller of Store.WatchAccount.
 type subscriber struct {
-	names   map[string]bool
-	all     bool
-	changed func(name string)
-	fresh   bool // no poll has run for it yet; guarded by accountWatcher.mu
+	credential *pool.Credential // may be nil
+	names      map[string]bool
+	all        bool
+	changed    func(name string)
+	fresh      bool // no poll has run for it yet; guarded by accountWatcher.mu
 }
 
 func (sub *subscriber) wants(name string) bool { return sub.all || sub.names[name] }
@@ -38,7 +40,7 @@ type heldMailbox struct {
 
 // WatchAccount implements mailstore.AccountWatcher. If the server has no NOTIFY, the named mailboxes
 // get IDLE, and the others are polled. Interest.All names INBOX.
-func (s *Store) WatchAccount(_ context.Context, account mailbox.AccountID, in mailstore.Interest, changed func(name string)) (stop func(), err error) {
+func (s *Store) WatchAccount(ctx context.Context, account mailbox.AccountID, in mailstore.Interest, changed func(name string)) (stop func(), err error) {
 	s.mu.Lock()
 	acc := s.accounts[account]
 	if acc == nil {
@@ -48,7 +50,7 @@ func (s *Store) WatchAccount(_ context.Context, account mailbox.AccountID, in ma
 	a := s.useAccountWatcher(acc)
 	s.mu.Unlock()
 
-	sub := &subscriber{names: acc.possibleNames(in.Names), all: in.All, changed: changed, fresh: true}
+	sub := &subscriber{credential: acc.CredentialFor(ctx, nil), names: acc.possibleNames(in.Names), all: in.All, changed: changed, fresh: true}
 	if in.All {
 		sub.names[mailbox.Inbox] = true
 	}
@@ -104,14 +106,29 @@ func (a *accountWatcher) needsHolding(name string) bool {
 // stays in the polls, so the next one tries again.
 func (a *accountWatcher) holdFound(ctx context.Context, p *statusPoll) {
 	for _, name := range a.unheld(p) {
-		info, err := a.store.Lookup(ctx, a.account.id, name)
-		if err != nil {
-			continue
-		}
-		if b := a.store.knownBox(info.ID); b != nil && info.Name == name {
-			a.hold(name, b)
+		for _, credential := range a.credentialsNaming(name) {
+			info, err := a.store.Lookup(mailbox.WithCredential(ctx, credential), a.account.id, name)
+			b := a.store.knownBox(info.ID)
+			if err == nil && b != nil && info.Name == name {
+				b.grant(credential, nil) // the mailbox's watcher needs a credential that may read it
+				a.hold(name, b)
+				break
+			}
 		}
 	}
+}
+
+// credentialsNaming returns the credentials of the subscribers that have named a mailbox.
+func (a *accountWatcher) credentialsNaming(name string) []*pool.Credential {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var credentials []*pool.Credential
+	for _, sub := range a.subscribers {
+		if sub.names[name] && sub.credential != nil && !slices.Contains(credentials, sub.credential) {
+			credentials = append(credentials, sub.credential)
+		}
+	}
+	return credentials
 }
 
 // unheld returns the mailboxes that p has found and that must be held, INBOX first.

@@ -3,6 +3,7 @@ package upstream
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -79,7 +80,7 @@ func (w *watcher) watchConnected() error {
 	}
 	l, err := w.begin(true)
 	if err == errNoSpareConn {
-		w.connectLater()
+		w.connectLater(connectRetry(w.o))
 		return nil
 	}
 	if err != nil {
@@ -91,16 +92,57 @@ func (w *watcher) watchConnected() error {
 	w.group.connected(w)
 
 	begun := time.Now()
-	err = w.release(l, w.watch(l))
+	stop := onPreemption(l, func() { w.remind(nil) })
+	err = w.watch(l)
+	stop()
+	err = w.release(l, err)
 	w.stale = true
 	if time.Since(begun) >= w.o.BackoffMax { // it worked for a while
 		w.failures = 0
 	}
-	if errors.Is(err, conn.ErrClosed) { // the pool needs the connection for a login or a command
-		w.connectLater()
-		return nil
+	if !preempted(l) {
+		return err
 	}
-	return err
+	switch {
+	case !w.group.isFirst(w):
+		w.connectLater(connectRetry(w.o))
+	case l.Err() != nil:
+		w.connectLater(roomPause)
+	default: // the pool gives the connection back when the commands have ended
+	}
+	w.restUntil = time.Now().Add(roomPause)
+	return nil
+}
+
+// roomPause is the time in which a preempted watcher makes no new connection. It would take the room
+// that the pool has made for a login.
+const roomPause = time.Second
+
+// preempted reports whether the pool needs a watcher's connection for a login or a command.
+func preempted(l *pool.Lease) bool {
+	select {
+	case <-l.Preempted():
+		return true
+	default:
+		return false
+	}
+}
+
+// onPreemption calls f on another goroutine if l is preempted before stop is called.
+func onPreemption(l *pool.Lease, f func()) (stop func()) {
+	stopped := make(chan struct{})
+	var waiting sync.WaitGroup
+	waiting.Go(func() {
+		select {
+		case <-l.Preempted():
+			f()
+		case <-stopped:
+		}
+	})
+	return func() {
+		close(stopped)
+		waiting.Wait()
+	}
 }
 
 // errNoSpareConn means that a limit of connections leaves none for a watcher.
@@ -110,9 +152,12 @@ var errNoSpareConn = errors.New("no connection to spare for watching")
 // connection is the watcher's own, and otherwise one for commands. Only without an error there is a
 // lease.
 func (w *watcher) begin(own bool) (*pool.Lease, error) {
-	want := w.box.want(true)
-	want.Watch = own
+	fresh := false
 	for {
+		want := w.box.want(true)
+		want.Watch = own
+		want.Optional = own && !w.group.isFirst(w)
+		want.Fresh = fresh
 		l, err := w.box.account.Get(w.stopping, want)
 		if own && connectionLimited(err) {
 			return nil, errNoSpareConn
@@ -128,7 +173,7 @@ func (w *watcher) begin(own bool) (*pool.Lease, error) {
 		if err != nil && l.Stale(w.stopping) {
 			l.Release()
 			w.returnLooks(looks)
-			want.Fresh = true
+			fresh = true
 			continue
 		}
 		if err != nil {
@@ -198,7 +243,7 @@ func (w *watcher) watch(l *pool.Lease) error {
 	p.record.watchers.Add(1)
 	defer p.record.watchers.Add(-1)
 	var rested time.Time // when the next refresh for reported changes may begin
-	for w.stopping.Err() == nil && w.connAllowed() {
+	for w.stopping.Err() == nil && w.connAllowed() && !preempted(l) {
 		w.inIdle.Store(p.idles && !p.silent)
 		looks, written, news := w.takeLooks()
 		full := w.o.CompareInterval > 0 && time.Since(p.compared) >= w.o.CompareInterval
@@ -233,9 +278,6 @@ func (w *watcher) watch(l *pool.Lease) error {
 		case w.sendPoll():
 			err = c.Do(w.ctx, &conn.Noop{})
 		default:
-			if !p.idles {
-				l.Polls()
-			}
 			err = w.awaitChanges(c, p)
 		}
 		if err != nil {

@@ -24,7 +24,7 @@ func (w *watcher) watchShared() error {
 		if w.takeNews() || w.untilCompare() <= 0 {
 			w.stale = true
 		}
-		if w.timeToConnect() && !w.hasCallers() {
+		if w.connAllowed() && w.untilConnect() <= 0 && !w.hasCallers() {
 			return nil
 		}
 		w.noteLimit()
@@ -37,7 +37,7 @@ func (w *watcher) watchShared() error {
 		case w.stale:
 			err = w.resyncInTurn()
 		case w.connAllowed():
-			w.rest(min(w.untilCompare(), connectRetry(w.o)))
+			w.rest(min(w.untilCompare(), w.untilConnect()))
 		default:
 			w.rest(w.untilCompare())
 		}
@@ -74,16 +74,15 @@ func (w *watcher) untilCompare() time.Duration {
 	return time.Until(w.synced.Add(interval))
 }
 
-// resyncInTurn is resync within the limit maxResyncs. It returns early if a client waits.
+// resyncInTurn is resync after awaitTurn. It returns early if a client waits.
 func (w *watcher) resyncInTurn() error {
 	return w.pause(w.o.PollMax, func(until context.Context) error {
-		select {
-		case w.group.resyncs <- struct{}{}:
-			defer func() { <-w.group.resyncs }()
-			return w.resync()
-		case <-until.Done():
+		done, ok := w.group.awaitTurn(until)
+		if !ok {
 			return nil
 		}
+		defer done()
+		return w.resync()
 	})
 }
 
@@ -145,17 +144,17 @@ func (w *watcher) connectNow() {
 }
 
 // connectLater delays the next request for a connection.
-func (w *watcher) connectLater() {
+func (w *watcher) connectLater(delay time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.connectAt = time.Now().Add(w.o.BackoffMax / 2)
+	w.connectAt = time.Now().Add(delay)
 }
 
-// timeToConnect reports whether the watcher should ask for a connection of its own.
-func (w *watcher) timeToConnect() bool {
+// untilConnect returns the time until the watcher asks for a connection, if it may have one.
+func (w *watcher) untilConnect() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.mayConnect && !time.Now().Before(w.connectAt)
+	return time.Until(w.connectAt)
 }
 
 // takeNews reports whether there were reports or writes since the last call.

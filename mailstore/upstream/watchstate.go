@@ -69,7 +69,7 @@ func (a *accountWatcher) states() []WatchState {
 			continue
 		}
 		state := WatchState{Mailbox: name, Method: WatchPoll, Reported: known.reported}
-		if a.notifyCovers(name, false) {
+		if a.notifyCovers(name, known.foreign) {
 			state.Method, state.Limited = a.notifyMethod()
 		}
 		states = append(states, state)
