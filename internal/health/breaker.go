@@ -1,6 +1,7 @@
 package health
 
 import (
+	"maps"
 	"time"
 
 	"github.com/starling-mail/starling/internal/backoff"
@@ -28,53 +29,56 @@ const (
 // Any success closes it. The zero value is closed.
 type breaker struct {
 	failures  map[string]failure // by account, since the last success
-	last      failure
-	trips     int // how often it has opened since the last success
+	err       error              // of the last failure
+	trips     int                // how often it has opened since the last success
 	openUntil time.Time
 }
 
+// A failure sums up the failures of one account.
 type failure struct {
-	Result
-	at time.Time
+	first, last time.Time
+	outcome     Outcome // of the last one
 }
 
 // fail records a failure. broken says that the account fails on other servers too.
 func (b *breaker) fail(now time.Time, account string, r Result, broken bool) {
 	b.expire(now)
-	b.last = failure{r, now}
-	if b.trips > 0 {
-		if !broken && !b.isOpen(now) {
-			b.trip(now)
-		}
-		return
-	}
+	b.err = r.Err
 	if b.failures == nil {
 		b.failures = map[string]failure{}
 	}
-	_, known := b.failures[account]
-	if !known && len(b.failures) < maxFailures {
-		b.failures[account] = b.last
+	f, known := b.failures[account]
+	if !known {
+		f.first = now
+	}
+	f.last = now
+	f.outcome = r.Outcome
+	if known || len(b.failures) < maxFailures {
+		b.failures[account] = f
+	}
+	halfOpen := b.trips > 0 && !b.isOpen(now)
+	if halfOpen && !broken {
+		b.trip(now)
 	}
 }
 
-// expire forgets old failures.
+// expire forgets old failures. Without any, the breaker is closed.
 func (b *breaker) expire(now time.Time) {
-	if now.Sub(b.last.at) > forgetAfter {
+	maps.DeleteFunc(b.failures, func(_ string, f failure) bool { return now.Sub(f.last) > forgetAfter })
+	if len(b.failures) == 0 {
 		*b = breaker{}
 	}
-	for account, f := range b.failures {
-		if now.Sub(f.at) > forgetAfter {
-			delete(b.failures, account)
-		}
-	}
 }
 
-// update opens the breaker if enough accounts have failed that are not broken themselves.
+// update opens a closed breaker if enough accounts have failed that are not broken themselves.
 func (b *breaker) update(now time.Time, isBroken func(account string) bool) {
 	b.expire(now)
+	if b.trips > 0 {
+		return
+	}
 	accounts := 0
 	for account, f := range b.failures {
-		if now.Sub(f.at) >= retryTime && !isBroken(account) {
+		if now.Sub(f.first) >= retryTime && !isBroken(account) {
 			accounts++
 		}
 	}
@@ -84,7 +88,6 @@ func (b *breaker) update(now time.Time, isBroken func(account string) bool) {
 }
 
 func (b *breaker) trip(now time.Time) {
-	b.failures = nil
 	b.trips++
 	b.openUntil = now.Add(backoff.Delay(firstOpen, maxOpen, b.trips))
 }
@@ -94,3 +97,18 @@ func (b *breaker) isOpen(now time.Time) bool { return now.Before(b.openUntil) }
 // hasProblem reports whether operators should know of the failures. This includes the case that all
 // servers fail for all accounts, which opens no breaker.
 func (b *breaker) hasProblem() bool { return b.trips > 0 || len(b.failures) >= minAccounts }
+
+// onlyBusy reports whether a lack of room explains the failures. Errors of a few or of broken accounts
+// do not contradict this: they must not cost a full server its sessions.
+func (b *breaker) onlyBusy(isBroken func(account string) bool) bool {
+	busy, errors := 0, 0
+	for account, f := range b.failures {
+		switch {
+		case f.outcome == Busy:
+			busy++
+		case !isBroken(account):
+			errors++
+		}
+	}
+	return busy > 0 && errors < minAccounts
+}

@@ -158,6 +158,16 @@ func TestFullOrUnreachable(t *testing.T) {
 			serve(s, IMAP, busy, "ada", "bob", "cat")
 			time.Sleep(retryTime)
 		}, true, "imap full"},
+		"logins hang, and one account fails": {func(s *Server) {
+			serve(s, IMAP, busy, "ada", "bob", "cat")
+			time.Sleep(retryTime)
+			serve(s, IMAP, failed, "dan")
+		}, true, "imap full"},
+		"logins hang, then fail": {func(s *Server) {
+			serve(s, IMAP, busy, "ada", "bob", "cat")
+			time.Sleep(retryTime)
+			serve(s, IMAP, failed, "bob", "cat", "dan")
+		}, true, "imap failing"},
 		"logins hang, unused": {func(s *Server) {
 			serve(s, IMAP, busy, "ada", "bob", "cat")
 			time.Sleep(retryTime)

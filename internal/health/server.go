@@ -219,14 +219,15 @@ func (s *Server) connectionStatus(name Service, now time.Time, sessionsWork bool
 // breakerStatus judges a service by its results for accounts. monitor.mu is held.
 func (s *Server) breakerStatus(name Service, now time.Time, sessionsWork bool) Status {
 	b := &s.services[name].breaker
-	b.update(now, func(account string) bool {
+	isBroken := func(account string) bool {
 		return s.monitor.isBroken(accountKey{s.key.upstream, name, account})
-	})
-	status := Status{Service: name, Advisory: !b.isOpen(now), Err: b.last.Err}
+	}
+	b.update(now, isBroken)
+	status := Status{Service: name, Advisory: !b.isOpen(now), Err: b.err}
 	switch {
 	case !b.hasProblem():
 		status.State = Healthy
-	case b.last.Outcome == Busy && sessionsWork:
+	case sessionsWork && b.onlyBusy(isBroken):
 		status.State = Full
 	default:
 		status.State = Failing

@@ -57,6 +57,7 @@ func TestOutcomes(t *testing.T) {
 		{imapLoginResult, nil, health.OK},
 		{imapLoginResult, no("LOGIN", "AUTHENTICATIONFAILED", "Authentication failed."), health.Neutral},
 		{imapLoginResult, no("LOGIN", "UNAVAILABLE", "Temporary authentication failure."), health.Failed},
+		{imapLoginResult, no("LOGIN", "UNAVAILABLE", "Internal error occurred. Refer to server log"), health.Busy},
 		{imapLoginResult, no("LOGIN", "", "Login failed: generic failure"), health.Failed},
 		{imapLoginResult, no("LOGIN", "UNAVAILABLE", perUser), health.Neutral},
 		{imapLoginResult, no("LOGIN", "CONTACTADMIN", "Account temporarily disabled"), health.Neutral},

@@ -40,14 +40,15 @@ func connectionResult(err error) health.Result {
 	return health.Result{Outcome: outcome, Err: err}
 }
 
-// imapLoginResult judges a login by IMAP. When Dovecot has no process left for a session, it accepts
-// the password, and then keeps silent or closes the connection.
+// imapLoginResult judges a login by IMAP.
 func imapLoginResult(err error) health.Result {
 	outcome := health.Neutral
 	switch {
 	case err == nil:
 		outcome = health.OK
 	case isLocal(err), conn.LoginRefused(err):
+	case isServerError(err) && lacksSession(err):
+		outcome = health.Busy
 	case isServerError(err), isAuthOutage(err):
 		outcome = health.Failed
 	case isTimeout(err), isHangUp(err):
@@ -76,6 +77,8 @@ func relayLoginResult(err error) health.Result {
 	case err == nil:
 		outcome = health.OK
 	case isLocal(err):
+	case relay.IsServerFailure(err) && lacksSession(err):
+		outcome = health.Busy
 	case relay.IsServerFailure(err):
 		outcome = health.Failed
 	case isTimeout(err), isHangUp(err):
@@ -133,6 +136,10 @@ func isServerError(err error) bool {
 	}
 	return false
 }
+
+// lacksSession recognises Dovecot's refusal when it has accepted the password, but cannot start a
+// session. It does so at its process_limit, unless it closes the connection without a word.
+func lacksSession(err error) bool { return strings.Contains(err.Error(), "Internal error occurred") }
 
 // isAuthOutage recognises Dovecot's last words when its authentication process does not work.
 func isAuthOutage(err error) bool {
