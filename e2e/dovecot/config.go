@@ -23,6 +23,7 @@ type configuration struct {
 	HAProxy               bool   // expect PROXY headers
 	ProxyHost, ProxyPort  string // upstream of a proxy; "": this server has mail of its own
 	Clients, Processes    int    // limits of connections, and of processes per service
+	IMAPProcesses         int
 	Reuse, PerUser        int
 	Deflate               bool
 	Xapian                bool
@@ -210,7 +211,7 @@ service stats {
   chroot =
 }
 service imap {
-  process_limit = {{.Processes}}
+  process_limit = {{.IMAPProcesses}}
   service_count = {{.Reuse}}
   extra_groups = $default_internal_group
   unix_listener imap-master {

@@ -35,6 +35,8 @@ type Config struct {
 	// machine share a few instances; see RaiseInotify.
 	IdleCheck time.Duration
 	Clients   int // largest number of simultaneous connections; 0: 1,000
+	// ProcessLimit is the process_limit of the service imap; 0: enough for Clients.
+	ProcessLimit int
 	// PerUser limits the connections of a user from one address (mail_max_userip_connections); 0: no
 	// limit. Debian's package has PackagedPerUser.
 	PerUser int
@@ -133,6 +135,7 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 		Dir: dir, Host: host, IdleCheck: seconds(c.IdleCheck), Hibernate: seconds(c.Hibernate), Capability: c.Capability, Master: c.Master, Reuse: max(c.Reuse, 1), Deflate: c.Deflate, Xapian: c.Xapian, Quota: c.Quota, ACL: c.ACL || c.Shared, NoSync: c.NoSync, Metadata: c.Metadata, Trusts: c.Trusts || c.Master != "", HAProxy: c.HAProxy,
 		Folder: cmp.Or(c.Folder, filepath.Join(dir, "mail")), Log: c.Log, Hints: c.Hints, PerUser: c.PerUser, Extra: c.Extra,
 		Clients: processes + 100, Processes: processes, // every process is also a client of the services auth and anvil
+		IMAPProcesses: cmp.Or(c.ProcessLimit, processes),
 	}
 	var err error
 	for _, step := range []func() error{
