@@ -141,11 +141,15 @@ func TestManyRecipients(t *testing.T) {
 	}
 }
 
+// lastWithoutFrames is the last release that knows only format 1. Later ones convert its embedded
+// store.
+const lastWithoutFrames = "1b9258a0"
+
 // TestReleasedFormat follows docs/guides/upgrading.md to format 2 and back. A released version must read all
 // mail as long as it can use the database.
 func TestReleasedFormat(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{releases[0], releases[len(releases)-1]} {
+	for _, commit := range []string{releases[0], lastWithoutFrames} {
 		t.Run(commit, func(t *testing.T) {
 			program := buildRelease(t, commit)
 			store := map[string]any{"kind": "postgres", "postgres": map[string]any{"dsn": startPostgres(t).URL("postgres"), "blobs": t.TempDir()}}
@@ -202,7 +206,7 @@ func TestReleasedFormat(t *testing.T) {
 // and forward again with the mail that has arrived in between.
 func TestReleasedReturn(t *testing.T) {
 	t.Parallel()
-	old := buildRelease(t, releases[len(releases)-1])
+	old := buildRelease(t, lastWithoutFrames)
 	n, data := releasedNode(t, old, nil)
 	n.restart(t, old)
 	if err := n.AddUsers(t.Context(), releasedUsers, password); err != nil {
