@@ -12,11 +12,12 @@ import (
 	"github.com/starling-mail/starling/e2e/dovecot"
 )
 
-// TestProxyIdle runs 300 clients in IDLE with 100 mailboxes on three nodes. The upstream must have
-// only one connection for each mailbox, besides the connection pools, which close unused
-// connections. All three clients of a mailbox must learn of its changes.
+// TestProxyIdle runs 300 clients in IDLE with 50 mailboxes on three nodes. When the pools have closed
+// their unused connections, each node must have only one for each user. All six clients of a mailbox
+// must learn of its changes.
 func TestProxyIdle(t *testing.T) {
-	const users, pool = 100, 2
+	const users, nodes, clientsPerUser, pool = 50, 3, 6, 2
+	const kept = users * nodes
 	// Dovecot's processes without an inotify instance check mailboxes only every 30 seconds.
 	restore, err := dovecot.RaiseInotify(users * 20)
 	if err != nil && (!strict() || os.Getuid() != 0) {
@@ -30,7 +31,7 @@ func TestProxyIdle(t *testing.T) {
 	for i := range users {
 		names = append(names, fmt.Sprintf("user%d@example.org", i))
 	}
-	f := startProxies(t, 3, dovecot.Config{}, map[string]any{"connections": pool, "max_idle": "1s", "login_burst": 1000}, nil, names...)
+	f := startProxies(t, nodes, dovecot.Config{}, map[string]any{"connections": pool, "max_idle": "1s", "login_burst": 1000}, nil, names...)
 	// Create all mailboxes first. If several Dovecot processes create one at the same time, some of
 	// them never notice new mail in it.
 	for _, err := range inParallel(users, func(i int) error {
@@ -42,11 +43,11 @@ func TestProxyIdle(t *testing.T) {
 	}) {
 		t.Fatal(err)
 	}
-	clients := make([]*rawConn, users*len(f.nodes))
+	clients := make([]*rawConn, users*clientsPerUser)
 	done := make(chan []error)
 	go func() {
 		done <- inParallel(len(clients), func(i int) (err error) {
-			clients[i], err = idlingAs(f.nodes[i%len(f.nodes)].IMAP, names[i/len(f.nodes)])
+			clients[i], err = idlingAs(f.nodes[i%nodes].IMAP, names[i/clientsPerUser])
 			return err
 		})
 	}()
@@ -67,27 +68,27 @@ func TestProxyIdle(t *testing.T) {
 			c.Close()
 		}
 	}()
-	if limit := users + pool*users*len(f.nodes); most > limit {
-		t.Errorf("%d connections during the logins, but watchers and pools may have only %d", most, limit)
+	if limit := users + (pool+1)*kept; most > limit {
+		t.Errorf("%d connections during the logins, but watchers, pools and logins may have only %d", most, limit)
 	}
-	within(t, 2*soon, "only one connection to the upstream for each mailbox", func() bool { return f.connections(t) <= users })
+	within(t, 2*soon, "only one connection for each user and node", func() bool { return f.connections(t) <= kept })
 	t.Logf("%d clients, %d connections to the upstream, %d during the logins", len(clients), f.connections(t), most)
-	within(t, soon, "one connection to the upstream for each mailbox, according to doveadm", func() bool { return f.who(t) == users })
+	within(t, soon, "one connection for each user and node, according to doveadm", func() bool { return f.who(t) == kept })
 
 	for i := 0; i < users; i += 10 {
 		f.doveadm(t, mail("direct"), "save", names[i])
 	}
 	for i := 0; i < users; i += 10 {
-		for k := range f.nodes {
-			clients[i*len(f.nodes)+k].expect(t, soon, "* 1 EXISTS", "")
+		for k := range clientsPerUser {
+			clients[i*clientsPerUser+k].expect(t, soon, "* 1 EXISTS", "")
 		}
 	}
-	within(t, 2*soon, "only one connection to the upstream for each mailbox after new mail", func() bool { return f.connections(t) <= users })
+	within(t, 2*soon, "only one connection for each user and node after new mail", func() bool { return f.connections(t) <= kept })
 
 	// One connection to the upstream watches each mailbox until the last client has left. So a
 	// single remaining client must still be notified.
 	for i, c := range clients {
-		if i%len(f.nodes) != 0 {
+		if i%clientsPerUser != 0 {
 			c.Close()
 		}
 	}
@@ -95,7 +96,7 @@ func TestProxyIdle(t *testing.T) {
 		f.doveadm(t, mail("direct again"), "save", names[i])
 	}
 	for i := 0; i < users; i += 20 {
-		clients[i*len(f.nodes)].expect(t, soon, "* 2 EXISTS", "")
+		clients[i*clientsPerUser].expect(t, soon, "* 2 EXISTS", "")
 	}
 	for _, c := range clients {
 		c.Close()

@@ -155,7 +155,7 @@ func (a *Account) closeLocked(atOnce bool) {
 			c.Close()
 		}
 	}
-	a.closeIdle(func(*connection) bool { return true })
+	a.closeIdle(anyConnection)
 	if a.maintenance != nil {
 		a.maintenance.Stop()
 	}

@@ -101,7 +101,7 @@ func watcherError(w Want, err error) error {
 // plan decides the next step of r. If r must wait, freed is closed when a lease ends.
 func (a *Account) plan(r *request) (next step, freed <-chan struct{}) {
 	// At the limit of an address, the idle connections of all users are in the way.
-	if !r.Watch && a.server.limit.reached() && a.needsRoom(r) && a.server.closeOne(isSpareIdle) {
+	if !r.Watch && a.server.limit.reached() && a.needsRoom(r) && a.server.inUse().closeOne(isSpareIdle) {
 		return step{connect: true, room: roomPolicy{justClosed: true}}, nil
 	}
 	a.mu.Lock()

@@ -21,6 +21,9 @@ type connection struct {
 	idleSince time.Time // the end of the last lease
 	checked   time.Time // the server's last answer, as far as the pool knows
 	failures  int       // consecutive leases in which the server has failed a command
+	// evicted is set if a login waits for the room of this connection. It is closed when the
+	// connection leaves the pool.
+	evicted chan struct{}
 }
 
 // recent reports whether t is less than d ago.
@@ -33,7 +36,7 @@ func (c *connection) current() bool {
 
 // reusable reports whether c may be leased again. account.mu is held.
 func (c *connection) reusable() bool {
-	return c.current() && !c.opened.Before(c.credential.renewed)
+	return c.current() && c.evicted == nil && !c.opened.Before(c.credential.renewed)
 }
 
 // spare reports whether the clients of c's credential stay logged in without c. account.mu is held.
@@ -42,7 +45,7 @@ func (c *connection) spare() bool {
 		return true
 	}
 	return slices.ContainsFunc(c.credential.account.connections, func(other *connection) bool {
-		return other != c && other.credential == c.credential && other.current()
+		return other != c && other.credential == c.credential && other.current() && other.evicted == nil
 	})
 }
 
@@ -50,6 +53,9 @@ func (c *connection) spare() bool {
 func (c *connection) watches() bool {
 	return c.lease != nil && c.lease.want.Watch && c.Err() == nil
 }
+
+// runsCommand reports whether a command or the pool uses c, and c is open. account.mu is held.
+func (c *connection) runsCommand() bool { return !c.idle && !c.watches() && c.Err() == nil }
 
 // broken reports whether err has ended a connection against the will of this node.
 func broken(err error) bool {
@@ -76,6 +82,8 @@ func (a *Account) countConnections(matches func(*connection) bool) int {
 	}
 	return n
 }
+
+func anyConnection(*connection) bool { return true }
 
 func isIdle(c *connection) bool { return c.idle }
 
@@ -128,6 +136,10 @@ func (a *Account) putBack(c *connection) {
 // remove takes c out of the pool. mu is held.
 func (a *Account) remove(c *connection) {
 	c.idle = false
+	if c.evicted != nil {
+		close(c.evicted)
+		c.evicted = nil
+	}
 	a.connections = slices.DeleteFunc(a.connections, func(other *connection) bool { return other == c })
 }
 

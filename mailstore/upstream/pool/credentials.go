@@ -172,7 +172,7 @@ func (cr *Credential) ownsIdle(c *connection) bool { return c.idle && c.credenti
 
 // runsCommand reports whether a command has a connection of cr. account.mu is held.
 func (cr *Credential) runsCommand() bool {
-	running := func(c *connection) bool { return c.credential == cr && !c.idle && !c.watches() && c.Err() == nil }
+	running := func(c *connection) bool { return c.credential == cr && c.runsCommand() }
 	return cr.account.findConnection(running) != nil
 }
 

@@ -61,7 +61,9 @@ var ErrWatchers = errors.New("too many mailboxes are watched")
 // Get leases a connection of the credential that CredentialFor returns, and waits for one if
 // MaxConnections is reached. The error has the kind Unavailable or Limit, or is the server's refusal
 // of the login, or ctx's cause.
-func (a *Account) Get(ctx context.Context, w Want) (*Lease, error) {
+func (a *Account) Get(ctx context.Context, w Want) (*Lease, error) { return a.get(ctx, w, false) }
+
+func (a *Account) get(ctx context.Context, w Want, stream bool) (*Lease, error) {
 	if err := a.server.backoffs.wait(ctx, a.name); err != nil {
 		return nil, err
 	}
@@ -83,7 +85,7 @@ func (a *Account) Get(ctx context.Context, w Want) (*Lease, error) {
 		a.unreserve(w)
 		return nil, err
 	}
-	l := &Lease{Conn: c.Conn, Used: used, account: a, connection: c, want: w}
+	l := &Lease{Conn: c.Conn, Used: used, account: a, connection: c, want: w, stream: stream}
 	if w.Watch {
 		l.preempted = make(chan struct{})
 	}
@@ -102,13 +104,11 @@ func (a *Account) Stream(ctx context.Context, w Want) (*Lease, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	l, err := a.Get(ctx, w)
+	l, err := a.get(ctx, w, true)
 	if err != nil {
 		<-a.streams
-		return nil, err
 	}
-	l.stream = true
-	return l, nil
+	return l, err
 }
 
 // Run runs f with a leased connection. If the connection had ended before the lease, and repeat is

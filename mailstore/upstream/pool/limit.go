@@ -126,7 +126,7 @@ type roomPolicy struct {
 	justClosed bool // the caller has closed a connection, which the server may still count
 	closeSpare bool // close a connection without which its credential stays logged in
 	askPeers   bool // then ask other nodes to do so
-	closeAny   bool // then close any connection that runs no command
+	closeAny   bool // then close any connection, after its command if it runs one
 }
 
 // roomForClient is for a client that has no connection at all.
@@ -209,30 +209,78 @@ var (
 // makeRoom closes one connection that counts towards the limit of a refusal, and reports whether
 // there was one.
 func (s *Server) makeRoom(ctx context.Context, name string, refusal error, room roomPolicy) bool {
-	closeOne := s.closeOne
-	if !errors.Is(refusal, errPerAddress) {
-		a := s.find(name)
-		closeOne = func(matches func(*connection) bool) bool { return a != nil && a.closeOne(matches) }
+	var counted accounts
+	if errors.Is(refusal, errPerAddress) {
+		counted = s.inUse()
+	} else if a := s.find(name); a != nil {
+		counted = accounts{a}
 	}
-	if room.closeSpare && slices.ContainsFunc(spareConnections, closeOne) {
+	if room.closeSpare && slices.ContainsFunc(spareConnections, counted.closeOne) {
 		return true
 	}
 	if room.askPeers && s.o.MakeRoom != nil && s.o.MakeRoom(ctx, name) {
 		return true
 	}
-	return room.closeAny && slices.ContainsFunc(lastConnections, closeOne)
+	if !room.closeAny {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.o.LoginWait)
+	defer cancel()
+	return counted.closeAfterCommand(ctx, (*connection).spare) ||
+		slices.ContainsFunc(lastConnections, counted.closeOne) ||
+		counted.closeAfterCommand(ctx, anyConnection)
 }
 
 // MakeRoom closes a connection that the account's clients can do without, because another node has
-// met the server's limit. It reports whether there was one.
+// met the server's limit. If that connection runs a command, it is closed afterwards. MakeRoom
+// reports whether there is one.
 func (a *Account) MakeRoom() bool {
 	a.limit.note(a.server.retestInterval()) // or a watcher would take the room
-	return slices.ContainsFunc(spareConnections, a.closeOne)
+	return slices.ContainsFunc(spareConnections, a.closeOne) || a.evictAfterCommand((*connection).spare) != nil
+}
+
+// accounts are the accounts whose connections count towards one limit.
+type accounts []*Account
+
+// closeAfterCommand waits for the end of a command whose connection matches, and closes that
+// connection. It returns false if there is none, or if ctx ends first.
+func (list accounts) closeAfterCommand(ctx context.Context, matches func(*connection) bool) bool {
+	for _, a := range list {
+		closed := a.evictAfterCommand(matches)
+		if closed == nil {
+			continue
+		}
+		select {
+		case <-closed:
+			return true
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return false
+}
+
+// evictAfterCommand marks a connection that runs a command and matches, so that no other command gets
+// it. The result is closed with the connection; it is nil if there is none.
+func (a *Account) evictAfterCommand(matches func(*connection) bool) <-chan struct{} {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	candidate := func(c *connection) bool { return c.runsCommand() && c.evicted == nil && matches(c) }
+	// A stream lasts for as long as its client takes to read.
+	c := a.findConnection(func(c *connection) bool { return candidate(c) && (c.lease == nil || !c.lease.stream) })
+	if c == nil {
+		c = a.findConnection(candidate)
+	}
+	if c == nil {
+		return nil
+	}
+	c.evicted = make(chan struct{})
+	return c.evicted
 }
 
 // closeOne closes a connection of any account that matches, and reports whether there was one.
-func (s *Server) closeOne(matches func(*connection) bool) bool {
-	return slices.ContainsFunc(s.inUse(), func(a *Account) bool { return a.closeOne(matches) })
+func (list accounts) closeOne(matches func(*connection) bool) bool {
+	return slices.ContainsFunc(list, func(a *Account) bool { return a.closeOne(matches) })
 }
 
 // closeOne closes a connection that matches, and reports whether there was one.

@@ -160,16 +160,16 @@ func (s *Server) Close() {
 	defer s.background.Wait()
 	s.mu.Lock()
 	s.closed = true
-	accounts := s.accounts
+	open := s.accounts
 	s.accounts = map[string]*Account{}
 	s.mu.Unlock()
-	for _, a := range accounts {
+	for _, a := range open {
 		a.close(true)
 	}
 }
 
 // inUse returns the accounts that are in use.
-func (s *Server) inUse() []*Account {
+func (s *Server) inUse() accounts {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.accounts))

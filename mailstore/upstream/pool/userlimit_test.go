@@ -241,3 +241,36 @@ func TestRoomFromAnotherNode(t *testing.T) {
 		}
 	})
 }
+
+// TestLoginWaitsForACommand: if commands use all connections, a login gets the room of the first one
+// that is no download, here or at another node.
+func TestLoginWaitsForACommand(t *testing.T) {
+	for _, elsewhere := range []bool{false, true} {
+		bubble(t, func(o *pool.Options) { o.Trust = 0 }, func(t *testing.T, f *backend, s *pool.Server) {
+			f.set(func() { f.most = 2 })
+			busy := logIn(t, s, secret)
+			download, err := busy.account.Stream(busy.ctx, pool.Want{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer download.Release()
+			command := get(t, busy.account, pool.Want{})
+			time.AfterFunc(time.Second, func() {
+				if command.Err() != nil {
+					t.Error("a command was cut off")
+				}
+				command.Release()
+			})
+			if elsewhere {
+				o := f.options()
+				o.MakeRoom = func(context.Context, string) bool { return busy.account.MakeRoom() }
+				s = pool.New(o)
+				defer s.Close()
+			}
+			logIn(t, s, secret).mustRun()
+			if download.Err() != nil {
+				t.Error("the download was cut off")
+			}
+		})
+	}
+}
