@@ -24,6 +24,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/internal/tokenfile"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -78,7 +79,7 @@ a change was not reported within --wait, or the certificate ends within --cert-d
 	flags := cmd.Flags()
 	flags.StringVarP(&f.user, "user", "u", "", "login `name`, as typed into a mail client")
 	flags.StringVar(&f.passwordFile, "password-file", "", "`file` whose first line is the password")
-	flags.StringVar(&f.tokenFile, "token-file", "", "`file` whose first line is an OAuth 2.0 token")
+	flags.StringVar(&f.tokenFile, "token-file", "", "`file` with an OAuth 2.0 token, or with the credentials to get tokens")
 	flags.BoolVar(&f.stdin, "password-stdin", false, "read the password from the first line of standard input")
 	flags.StringVar(&f.mailbox, "mailbox", "INBOX", "`name` of the mailbox to test with, as on the upstream")
 	flags.BoolVar(&f.write, "write", false, "create a mailbox and measure how soon the server reports changes")
@@ -114,7 +115,11 @@ func (a *app) checkUpstream(ctx context.Context, f checkUpstreamFlags) error {
 		return &exitError{exitUsage, fmt.Errorf("upstream[%d].ca_file: %w", i, err)}
 	}
 	login := proxy.Login{Name: name}
-	if login.Credentials, err = a.upstreamLogin(u, f); err != nil {
+	login.Credentials, err = a.upstreamLogin(ctx, u, f, c.Server.DataDir, name)
+	if _, unreachable := errors.AsType[*conn.NetworkError](err); unreachable {
+		return err // the provider of tokens
+	}
+	if err != nil {
 		return &exitError{exitUsage, err}
 	}
 	var sources *source.Set
@@ -176,7 +181,7 @@ func mappings(c *config.Config) string {
 
 // upstreamLogin reads the credentials of the user from a file, standard input or the terminal. On
 // the command line they would not be safe, because all users of the machine can read them there.
-func (a *app) upstreamLogin(u *config.Upstream, f checkUpstreamFlags) (c auth.Credentials, err error) {
+func (a *app) upstreamLogin(ctx context.Context, u *config.Upstream, f checkUpstreamFlags, dataDir, user string) (c auth.Credentials, err error) {
 	switch {
 	case f.passwordFile != "":
 		c.Password, err = firstLine("--password-file", f.passwordFile)
@@ -188,9 +193,20 @@ func (a *app) upstreamLogin(u *config.Upstream, f checkUpstreamFlags) (c auth.Cr
 		err = fmt.Errorf("--token-file: \"tokens\" is empty for the upstream %s", u.Name)
 	default:
 		c.Mechanism = strings.ToUpper(u.Tokens[0])
-		c.Token, err = firstLine("--token-file", f.tokenFile)
+		c.Token, err = accessToken(ctx, f.tokenFile, dataDir, user)
 	}
 	return c, err
+}
+
+// accessToken returns the user's token from a token file. The server may use the same file, so a
+// renewed refresh token goes where the server would save it.
+func accessToken(ctx context.Context, file, dataDir, user string) (string, error) {
+	tokens, err := tokenfile.Open(file)
+	if err != nil {
+		return "", fmt.Errorf("--token-file: %w", err)
+	}
+	tokens.SaveIn(dataDir)
+	return tokens.Token(ctx, user)
 }
 
 // explain describes err for an administrator. If a setting may be the reason, it names the key in

@@ -8,6 +8,7 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/internal/push"
+	"github.com/starling-mail/starling/internal/tokenfile"
 )
 
 func (a *app) userDevice() *cobra.Command {
@@ -40,14 +41,18 @@ device with the same topic or token. Apple Mail adds its devices itself.`,
   imapd user device add alice@example.org gotify --token-file token.txt --shows sender`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) (err error) {
-			if d.Kind = args[1]; tokenFile != "" {
-				if d.Token, err = firstLine("--token-file", tokenFile); err != nil {
-					return err
+			d.Kind = args[1]
+			if tokenFile != "" {
+				d.Token, err = tokenfile.ReadToken(tokenFile)
+				if err != nil {
+					return fmt.Errorf("--token-file: %w", err)
 				}
 			}
-			if d, err = do(a, admin.AddDevice{User: args[0], Device: d}); err == nil {
-				_, err = fmt.Fprintln(a.stdout, d.ID)
+			added, err := do(a, admin.AddDevice{User: args[0], Device: d})
+			if err != nil {
+				return err
 			}
+			_, err = fmt.Fprintln(a.stdout, added.ID)
 			return err
 		},
 	}

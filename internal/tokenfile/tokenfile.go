@@ -1,10 +1,9 @@
-// Package tokenfile gets OAuth 2.0 tokens for logins to other IMAP servers.
+// Package tokenfile reads token files, and gets OAuth 2.0 tokens for logins to other IMAP servers.
 package tokenfile
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -22,65 +21,31 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// A File has OAuth 2.0 tokens, or the credentials to get them. Tokens
-// usually expire after an hour, so each login asks for the present one.
+// requestTimeout limits one request to the provider.
+const requestTimeout = 30 * time.Second
+
+// A File has an access token, or the credentials to get them. Tokens usually expire after an hour,
+// so each login asks for the current one. Any goroutine may call Token and Login.
 type File struct {
-	path string
-	keys tokenKeys // empty: the first line of the file is a token
+	path        string
+	credentials *credentials // nil: the file has an access token
+	stateDir    string       // see SaveIn
 
 	mu      sync.Mutex
 	sources map[string]oauth2.TokenSource // by user; "" if all users have the same tokens
 }
 
-// tokenKeys are credentials to get tokens. Files for Google have some of the fields too.
-type tokenKeys struct {
-	Type         string `json:"type"`
-	TokenURL     string `json:"token_url"`
-	TokenURI     string `json:"token_uri"` // Google's name of token_url
-	ClientID     string `json:"client_id"`
-	ClientSecret string `json:"client_secret"`
-	RefreshToken string `json:"refresh_token"`
-	Scope        string `json:"scope"`
-
-	// A service account of Google, which gets tokens for all users of a domain.
-	ClientEmail  string `json:"client_email"`
-	PrivateKey   string `json:"private_key"`
-	PrivateKeyID string `json:"private_key_id"`
-}
-
-const (
-	googleTokens = "https://oauth2.googleapis.com/token"
-	googleMail   = "https://mail.google.com/" // the scope for IMAP
-)
-
 // Open reads a file. Its errors name the path.
 func Open(path string) (*File, error) {
-	f := &File{path: path, sources: map[string]oauth2.TokenSource{}}
 	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
-	if !strings.HasPrefix(strings.TrimSpace(text), "{") {
-		_, err := f.line()
-		return f, err
-	}
-	k := &f.keys
-	err = json.Unmarshal([]byte(text), k)
-	k.TokenURL = cmp.Or(k.TokenURL, k.TokenURI)
-	if k.TokenURL == "" && k.Type != "" { // as in all files of Google with a type
-		k.TokenURL = googleTokens
-	}
-	switch {
-	case err != nil:
-	case k.TokenURL == "":
-		err = errors.New(`"token_url" is missing`)
-	case k.Type == "service_account" && (k.ClientEmail == "" || k.PrivateKey == ""):
-		err = errors.New(`"client_email" or "private_key" is missing`)
-	case k.Type == "service_account":
-	case k.ClientID == "":
-		err = errors.New(`"client_id" is missing`)
-	case k.ClientSecret == "" && k.RefreshToken == "":
-		err = errors.New(`"client_secret" or "refresh_token" is missing`)
+	f := &File{path: path, sources: map[string]oauth2.TokenSource{}}
+	if strings.HasPrefix(strings.TrimSpace(text), "{") {
+		f.credentials, err = parseCredentials(text)
+	} else {
+		_, err = parseToken(text)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -88,63 +53,98 @@ func Open(path string) (*File, error) {
 	return f, nil
 }
 
-// line returns the token in the first line of the file. Other text may be secret, and goes to no server.
-func (f *File) line() (string, error) {
-	text, err := textfile.Read(f.path)
-	token, _, _ := strings.Cut(text, "\n")
-	if token = strings.TrimSpace(token); err == nil && !tokenForm.MatchString(token) {
-		return "", fmt.Errorf("%s: the first line is empty, or neither a token nor the start of a JSON object", f.path)
+// SaveIn names the directory for renewed refresh tokens if the file is read-only. The default is
+// imapd in the user's state directory. Call it before Token.
+func (f *File) SaveIn(dir string) { f.stateDir = dir }
+
+// ReadToken returns the token in a file that has no credentials. Its errors name the path.
+func ReadToken(path string) (string, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return "", err
 	}
-	return token, err
+	token, err := parseToken(text)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return token, nil
 }
 
 var tokenForm = regexp.MustCompile("^[^[:^graph:]\"`{]+$")
 
-// Token returns a valid token for the user. A temporary failure is a *conn.NetworkError.
+// parseToken returns the first line that is not empty. Other text may be secret, and goes to no
+// server.
+func parseToken(text string) (string, error) {
+	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	token := strings.TrimSpace(line)
+	switch {
+	case token == "":
+		return "", errors.New("the file is empty")
+	case !tokenForm.MatchString(token):
+		return "", errors.New("the first line is not a token: write the token alone, without spaces or quotes")
+	}
+	return token, nil
+}
+
+// Token returns a valid access token for the user. A temporary failure is a *conn.NetworkError.
 func (f *File) Token(ctx context.Context, user string) (string, error) {
-	if f.keys.TokenURL == "" {
-		return f.line()
+	if f.credentials == nil {
+		return ReadToken(f.path)
 	}
 	t, err := f.source(ctx, user).Token()
 	if err == nil {
 		return t.AccessToken, nil
 	}
-	err = fmt.Errorf("no token from %s: %w", f.keys.TokenURL, err)
-	if e, ok := errors.AsType[*oauth2.RetrieveError](err); ok && e.Response.StatusCode < 500 && e.Response.StatusCode != http.StatusTooManyRequests {
+	err = fmt.Errorf("no token from %s: %w", f.credentials.TokenURL, err)
+	if permanent(err) {
 		return "", err
 	}
 	return "", &conn.NetworkError{Op: "token", Err: err} // the caller tries again
 }
 
+// permanent reports whether another attempt would fail too, until the operator acts.
+func permanent(err error) bool {
+	answer, ok := errors.AsType[*oauth2.RetrieveError](err)
+	if !ok {
+		return errors.Is(err, errNotSaved)
+	}
+	status := answer.Response.StatusCode
+	return status < http.StatusInternalServerError && status != http.StatusTooManyRequests
+}
+
 // source returns the source of the user's tokens, which keeps each token until it expires.
 func (f *File) source(ctx context.Context, user string) oauth2.TokenSource {
-	k := f.keys
-	if k.Type != "service_account" {
+	if f.credentials.Type != serviceAccount {
 		user = ""
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if s := f.sources[user]; s != nil {
-		return s
+	if f.sources[user] == nil {
+		f.sources[user] = f.newSource(ctx, user)
 	}
+	return f.sources[user]
+}
+
+func (f *File) newSource(ctx context.Context, user string) oauth2.TokenSource {
 	// The source outlives the login, so it must not end with its context.
-	ctx = context.WithValue(context.WithoutCancel(ctx), oauth2.HTTPClient, &http.Client{Timeout: 30 * time.Second})
-	scopes := strings.Fields(k.Scope)
-	var s oauth2.TokenSource
+	ctx = context.WithValue(context.WithoutCancel(ctx), oauth2.HTTPClient, &http.Client{Timeout: requestTimeout})
+	c := f.credentials
 	switch {
-	case k.Type == "service_account":
-		scopes = strings.Fields(cmp.Or(strings.TrimSpace(k.Scope), googleMail))
-		c := jwt.Config{Email: k.ClientEmail, PrivateKey: []byte(k.PrivateKey), PrivateKeyID: k.PrivateKeyID, Subject: user, Scopes: scopes, TokenURL: k.TokenURL}
-		s = c.TokenSource(ctx)
-	case k.RefreshToken != "":
-		c := oauth2.Config{ClientID: k.ClientID, ClientSecret: k.ClientSecret, Endpoint: oauth2.Endpoint{TokenURL: k.TokenURL}, Scopes: scopes}
-		s = c.TokenSource(ctx, &oauth2.Token{RefreshToken: k.RefreshToken})
-	default:
-		c := clientcredentials.Config{ClientID: k.ClientID, ClientSecret: k.ClientSecret, TokenURL: k.TokenURL, Scopes: scopes}
-		s = c.TokenSource(ctx)
+	case c.Type == serviceAccount:
+		config := jwt.Config{
+			Email:        c.ClientEmail,
+			PrivateKey:   []byte(c.PrivateKey),
+			PrivateKeyID: c.PrivateKeyID,
+			Subject:      user,
+			Scopes:       strings.Fields(cmp.Or(strings.TrimSpace(c.Scope), googleMailScope)),
+			TokenURL:     c.TokenURL,
+		}
+		return config.TokenSource(ctx)
+	case c.RefreshToken != "":
+		return oauth2.ReuseTokenSource(nil, &refresher{ctx: ctx, path: f.path, stateDir: f.stateDir})
 	}
-	f.sources[user] = s
-	return s
+	config := clientcredentials.Config{ClientID: c.ClientID, ClientSecret: c.ClientSecret, TokenURL: c.TokenURL, Scopes: strings.Fields(c.Scope)}
+	return config.TokenSource(ctx)
 }
 
 // Login returns the function with which remote.Account gets the user's credentials. Microsoft knows

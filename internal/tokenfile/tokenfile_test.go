@@ -122,7 +122,7 @@ func TestTokenFile(t *testing.T) {
 	}
 
 	for text, want := range map[string]string{
-		"\n":                    "the first line is empty",
+		"\n":                    "the file is empty",
 		`{"client_id": "a"}`:    `"token_url" is missing`,
 		`{"token_url": "$URL"}`: `"client_id" is missing`,
 		`{"token_url": "$URL", "client_id": "a"}`: `"client_secret" or "refresh_token" is missing`,

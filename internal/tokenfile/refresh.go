@@ -1,0 +1,216 @@
+package tokenfile
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
+
+	"github.com/starling-mail/starling/internal/atomicfile"
+	"github.com/starling-mail/starling/internal/textfile"
+)
+
+// A refresher gets access tokens by the refresh token of a file (RFC 6749 §6). Providers may answer
+// with a new refresh token and end the old one, so the new one is saved before the access token is
+// used. oauth2.ReuseTokenSource makes one call at a time.
+type refresher struct {
+	ctx      context.Context
+	path     string
+	stateDir string // empty: the user's state directory
+
+	// unsaved is a refresh token that could not be saved. It replaces unsavedFor in the file.
+	unsaved, unsavedFor string
+}
+
+var errNotSaved = errors.New("cannot save the new refresh token")
+
+// Token implements oauth2.TokenSource. It reads the file each time: another process may have renewed
+// the refresh token, or the operator may have replaced it.
+func (r *refresher) Token() (*oauth2.Token, error) {
+	file, err := lock(r.path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	text, err := textfile.Read(r.path)
+	if err != nil {
+		return nil, err
+	}
+	c, err := parseCredentials(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", r.path, err)
+	}
+	saved, err := r.load(c)
+	if err != nil {
+		return nil, err
+	}
+	current := saved
+	if r.unsaved != "" && r.unsavedFor == saved {
+		current = r.unsaved
+	}
+	token, err := refresh(r.ctx, c, current)
+	if err != nil {
+		return nil, err
+	}
+	renewed := cmp.Or(token.RefreshToken, current)
+	if renewed == saved {
+		return token, nil
+	}
+	err = r.save(text, c, renewed)
+	if err != nil {
+		r.unsaved, r.unsavedFor = renewed, saved
+		return nil, fmt.Errorf("%w: %w (make the file and its directory writable)", errNotSaved, err)
+	}
+	r.unsaved = ""
+	return token, nil
+}
+
+// refresh asks the provider. oauth2.Config would leave out the scope, which Microsoft needs.
+func refresh(ctx context.Context, c *credentials, refreshToken string) (*oauth2.Token, error) {
+	config := clientcredentials.Config{
+		ClientID:       c.ClientID,
+		ClientSecret:   c.ClientSecret,
+		TokenURL:       c.TokenURL,
+		Scopes:         strings.Fields(c.Scope),
+		EndpointParams: url.Values{"grant_type": {"refresh_token"}, "refresh_token": {refreshToken}},
+	}
+	if c.ClientSecret == "" { // a public client has no password for HTTP
+		config.AuthStyle = oauth2.AuthStyleInParams
+	}
+	return config.Token(ctx)
+}
+
+// lock waits until no other process refreshes with this file: providers may revoke a grant whose
+// refresh token is used twice. Closing the result ends the lock.
+func lock(path string) (*os.File, error) {
+	for {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		err = syscall.Flock(int(file.Fd()), syscall.LOCK_EX)
+		if err != nil {
+			return file, nil // some file systems have no locks
+		}
+		locked, lockedErr := file.Stat()
+		current, currentErr := os.Stat(path)
+		if lockedErr != nil || currentErr != nil || os.SameFile(locked, current) {
+			return file, nil
+		}
+		file.Close() // the previous holder has replaced the file
+	}
+}
+
+// statePath returns the file that has the successor of c.RefreshToken if the token file is
+// read-only. Its name depends on that token, so a new token from the operator takes precedence.
+func (r *refresher) statePath(c *credentials) (string, error) {
+	sum := sha256.Sum256([]byte(c.TokenURL + " " + c.RefreshToken))
+	name := fmt.Sprintf("refresh-token-%x", sum[:12])
+	if r.stateDir != "" {
+		return filepath.Join(r.stateDir, name), nil
+	}
+	stateHome := os.Getenv("XDG_STATE_HOME")
+	if stateHome != "" {
+		return filepath.Join(stateHome, "imapd", name), nil
+	}
+	home, err := os.UserHomeDir()
+	return filepath.Join(home, ".local", "state", "imapd", name), err
+}
+
+// load returns the newest saved refresh token.
+func (r *refresher) load(c *credentials) (string, error) {
+	path, err := r.statePath(c)
+	if err != nil {
+		return c.RefreshToken, nil // without a state directory nothing was saved there
+	}
+	token, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return c.RefreshToken, nil
+	}
+	return string(token), err
+}
+
+// save writes a new refresh token into the token file, or else into the state directory. text and c
+// are the content of the token file.
+func (r *refresher) save(text string, c *credentials, renewed string) error {
+	fileErr := rewrite(r.path, text, renewed)
+	if fileErr == nil {
+		return nil
+	}
+	path, err := r.statePath(c)
+	if err == nil {
+		err = writeState(path, renewed)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; %w", fileErr, err)
+	}
+	return nil
+}
+
+// rewrite replaces the refresh token in a token file. Its other members, mode and owner stay.
+func rewrite(path, text, renewed string) error {
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if info.Mode()&0o200 == 0 { // renaming would ignore the mode
+		return fmt.Errorf("%s is read-only", path)
+	}
+	var members map[string]json.RawMessage
+	err = json.Unmarshal([]byte(text), &members)
+	if err != nil {
+		return err
+	}
+	members["refresh_token"], err = json.Marshal(renewed)
+	if err != nil {
+		return err
+	}
+	content, err := json.MarshalIndent(members, "", "  ")
+	if err != nil {
+		return err
+	}
+	return atomicfile.Fill(path, func(f *os.File) error {
+		_, err := f.Write(append(content, '\n'))
+		return errors.Join(err, chownLike(f, info), f.Chmod(info.Mode().Perm()))
+	})
+}
+
+func writeState(path, token string) error {
+	dir := filepath.Dir(path)
+	err := os.MkdirAll(dir, 0o700)
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(dir)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Fill(path, func(f *os.File) error {
+		_, err := f.WriteString(token)
+		if os.Geteuid() == 0 { // the server must be able to read the file after a command of root
+			err = errors.Join(err, chownLike(f, info))
+		}
+		return err
+	})
+}
+
+// chownLike gives f the owner and group of another file.
+func chownLike(f *os.File, other fs.FileInfo) error {
+	owner := other.Sys().(*syscall.Stat_t)
+	return f.Chown(int(owner.Uid), int(owner.Gid))
+}

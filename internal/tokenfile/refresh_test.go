@@ -1,0 +1,170 @@
+package tokenfile
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// A provider accepts each refresh token once. Its access tokens expire at once.
+type provider struct {
+	*testing.T
+	file, stateDir string
+
+	mu    sync.Mutex
+	valid string
+}
+
+func newProvider(t *testing.T, form string, mode os.FileMode) *provider {
+	p := &provider{T: t, file: filepath.Join(t.TempDir(), "token.json"), stateDir: filepath.Join(t.TempDir(), "state"), valid: "r"}
+	server := httptest.NewServer(p)
+	t.Cleanup(server.Close)
+	p.must(os.WriteFile(p.file, fmt.Appendf(nil, form, server.URL), mode))
+	return p
+}
+
+func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	w.Header().Set("Content-Type", "application/json")
+	if r.FormValue("refresh_token") != p.valid || r.FormValue("scope") != "imap offline" {
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprint(w, `{"error": "invalid_grant"}`)
+		return
+	}
+	p.valid += "+"
+	fmt.Fprintf(w, `{"access_token": "access", "expires_in": 1, "refresh_token": %q}`, p.valid)
+}
+
+func (p *provider) must(err error) {
+	p.Helper()
+	if err != nil {
+		p.Fatal(err)
+	}
+}
+
+// run gets a token as a new process does.
+func (p *provider) run() error {
+	f, err := Open(p.file)
+	if err != nil {
+		return err
+	}
+	f.SaveIn(p.stateDir)
+	_, err = f.Token(p.Context(), "ada")
+	return err
+}
+
+func (p *provider) content() string {
+	text, err := os.ReadFile(p.file)
+	p.must(err)
+	return string(text)
+}
+
+const plainForm = `{"token_url": %q, "client_id": "app", "refresh_token": "r", "scope": "imap offline", "note": 12345678901234567890}`
+
+func TestRenewedTokenIsSaved(t *testing.T) {
+	p := newProvider(t, plainForm, 0o600)
+	p.must(os.Chmod(p.file, 0o640))
+	target := p.file
+	p.file += ".link"
+	p.must(os.Symlink(target, p.file))
+	for range 3 {
+		p.must(p.run())
+	}
+	p.file = target
+	for _, want := range []string{`"r+++"`, `"imap offline"`, "12345678901234567890"} {
+		if !strings.Contains(p.content(), want) {
+			t.Errorf("no %s in %s", want, p.content())
+		}
+	}
+	info, err := os.Stat(p.file)
+	if err != nil || info.Mode() != 0o640 {
+		t.Errorf("mode %v, %v", info.Mode(), err)
+	}
+}
+
+func TestGoogleClientFile(t *testing.T) {
+	for _, form := range []string{
+		`{"installed": {"token_uri": %q, "client_id": "app", "client_secret": "s"}, "refresh_token": "r", "scope": "imap offline"}`,
+		`{"web": {"token_uri": %q, "client_id": "app", "client_secret": "s", "refresh_token": "r", "scope": "imap offline"}}`,
+	} {
+		p := newProvider(t, form, 0o600)
+		p.must(p.run())
+		p.must(p.run())
+	}
+	p := newProvider(t, `{"installed": {"token_uri": %q, "client_id": "app", "client_secret": "s"}}`, 0o600)
+	if err := p.run(); err == nil || !strings.Contains(err.Error(), `add the user's "refresh_token"`) {
+		t.Error(err)
+	}
+}
+
+func TestReadOnlyFile(t *testing.T) {
+	p := newProvider(t, plainForm, 0o400)
+	before := p.content()
+	for range 3 {
+		p.must(p.run())
+	}
+	if p.content() != before {
+		t.Errorf("the file has changed: %s", p.content())
+	}
+
+	// The operator's new token takes precedence over the saved one.
+	p.valid = "new"
+	p.must(os.Remove(p.file))
+	p.must(os.WriteFile(p.file, []byte(strings.Replace(before, `"r"`, `"new"`, 1)), 0o400))
+	p.must(p.run())
+
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
+	p = newProvider(t, plainForm, 0o400)
+	p.stateDir = ""
+	p.must(p.run())
+	p.must(p.run())
+}
+
+// TestNowhereToSave: the login fails, but the grant survives until the operator has made room.
+func TestNowhereToSave(t *testing.T) {
+	p := newProvider(t, plainForm, 0o400)
+	f, err := Open(p.file)
+	p.must(err)
+	f.SaveIn(filepath.Join(p.file, "below a file"))
+	for range 2 {
+		if _, err := f.Token(t.Context(), "ada"); !errors.Is(err, errNotSaved) {
+			t.Fatal(err)
+		}
+	}
+	p.must(os.Chmod(p.file, 0o600))
+	_, err = f.Token(t.Context(), "ada")
+	p.must(err)
+	p.must(p.run())
+}
+
+func TestProcessesShareAFile(t *testing.T) {
+	p := newProvider(t, plainForm, 0o600)
+	var running sync.WaitGroup
+	for range 8 {
+		running.Go(func() {
+			if err := p.run(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	running.Wait()
+}
+
+func TestReadToken(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "token")
+	for text, want := range map[string]string{"\n \r\ntk_1 \nnote": "tk_1", "\n": "", "Bearer tk_1": "", `{"refresh_token":"r"}`: ""} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := ReadToken(path); got != want || (err == nil) != (want != "") {
+			t.Errorf("%q: %q, %v", text, got, err)
+		}
+	}
+}
