@@ -48,10 +48,14 @@ func (p *Part) charset() charset { return charsetNamed(p.Param("charset")) }
 
 // reader returns a reader that converts the text of r to UTF-8.
 func (c charset) reader(r io.Reader) io.Reader {
+	return transform.NewReader(r, c.decoder())
+}
+
+func (c charset) decoder() transform.Transformer {
 	if c.enc == nil {
-		return transform.NewReader(r, guess{})
+		return guess{}
 	}
-	return transform.NewReader(r, c.enc.NewDecoder())
+	return c.enc.NewDecoder()
 }
 
 // Text returns the part's body as UTF-8, with its transfer encoding and charset decoded. HTML may

@@ -53,7 +53,7 @@ func (h *htmlText) markup(c byte) bool {
 			return false
 		default:
 			h.state, h.quote = htmlInValue, 0
-			h.wanted = !h.closing && h.isSearched()
+			h.wanted = !h.closing && h.isWanted()
 			if c != '"' && c != '\'' {
 				return false
 			}
@@ -149,7 +149,7 @@ func (h *htmlText) attribute(src []byte) int {
 	}
 	h.name = appendLower(h.name[:0], src[:n])
 	n += 2
-	if !h.closing && h.isSearched() {
+	if !h.closing && h.isWanted() {
 		h.state, h.wanted, h.quote = htmlInValue, true, '"'
 		return n
 	}
@@ -160,8 +160,11 @@ func (h *htmlText) attribute(src []byte) int {
 	return n + end + 1
 }
 
-// isSearched reports whether the attribute with the current name is searched.
-func (h *htmlText) isSearched() bool {
+// isWanted reports whether the value of the attribute with the current name is needed.
+func (h *htmlText) isWanted() bool {
+	if h.layout != nil {
+		return h.layout.wants(h.name)
+	}
 	switch string(h.name) {
 	case "alt", "title", "href":
 		return true
@@ -172,6 +175,7 @@ func (h *htmlText) isSearched() bool {
 // tag handles the name of a tag: it may begin a script or style, or separate two words.
 func (h *htmlText) tag() {
 	h.raw = ""
+	block := false
 	switch string(h.name) {
 	case "script", "style":
 		if !h.closing {
@@ -182,6 +186,9 @@ func (h *htmlText) tag() {
 		"h5", "h6", "head", "header", "hgroup", "hr", "html", "iframe", "img", "input", "legend", "li", "listing", "main", "menu",
 		"nav", "object", "ol", "optgroup", "option", "p", "pre", "search", "section", "select", "summary", "table", "tbody", "td",
 		"textarea", "tfoot", "th", "thead", "title", "tr", "ul", "video", "xmp":
-		h.text.gap = true
+		h.text.gap, block = true, true
+	}
+	if h.layout != nil {
+		h.layout.tag(&h.text, h.name, h.closing, block)
 	}
 }

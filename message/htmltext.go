@@ -4,10 +4,12 @@ import (
 	"bytes"
 )
 
-// An htmlText extracts the text of HTML that arrives in pieces of any size. It reads broken HTML as
-// browsers do. Unlike the tokenizer of golang.org/x/net/html, it does not keep whole tokens in
-// memory, because they may be very long.
+// An htmlText extracts the text of HTML that arrives in pieces of any size, for SEARCH and for
+// previews. It reads broken HTML as browsers do. Unlike the tokenizer of golang.org/x/net/html, it does
+// not keep whole tokens in memory, because they may be very long (ADR 0080).
 type htmlText struct {
+	layout *htmlLayout // nil: the text is for SEARCH
+
 	text    textLine
 	values  textLine // of attributes, each with a line end
 	spilled bool     // the beginning of the current value is in text already
@@ -166,5 +168,8 @@ func (h *htmlText) finish() {
 	}
 	if len(h.values.b) > 0 {
 		h.spill()
+	}
+	if h.layout != nil {
+		h.layout.endParagraph(&h.text)
 	}
 }

@@ -47,6 +47,11 @@ func (h *htmlText) endValue() {
 	if !h.wanted {
 		return
 	}
+	if h.layout != nil {
+		h.layout.value(h.name, h.values.b)
+		h.values = textLine{b: h.values.b[:0]}
+		return
+	}
 	h.values = textLine{b: append(h.values.b, '\n')}
 	if h.spilled {
 		h.spill()

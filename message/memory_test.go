@@ -15,6 +15,9 @@ func TestMemory(t *testing.T) {
 	}{
 		{"body", "\r\n", "text\r\n", 1},
 		{"one line", "\r\n", "text", 1},
+		{"inline image", "Content-Type: text/html\r\n\r\n<img src='", "QUJD", 1},
+		{"HTML text", "Content-Type: text/html\r\n\r\n", "<p>text", 1},
+		{"HTML without text", "Content-Type: text/html\r\n\r\n", "<td>", 1},
 		{"one header field", "Subject:", " text", 4},
 		{"one folded header field", "To:", " a@b,\r\n", 8},
 		{"many header fields", "", "Subject: s\r\n", 4},

@@ -20,8 +20,9 @@ type Parser struct {
 	parts       int
 	header      header // the header of the innermost open part, while it is read
 
-	message     *Message
-	plain, html excerpt
+	message *Message
+	plain   plainExcerpt
+	html    htmlExcerpt
 }
 
 // lineStart is the number of octets that suffice to tell the kind of a line: boundary, blank line
@@ -61,8 +62,8 @@ func (p *Parser) Reset() {
 		stack:   p.stack[:0],
 		header:  header{buf: p.header.buf[:0], fields: p.header.fields[:0]},
 		message: new(Message),
-		plain:   excerpt{buf: p.plain.buf[:0]},
-		html:    excerpt{buf: p.html.buf[:0]},
+		plain:   plainExcerpt{buf: p.plain.buf[:0]},
+		html:    htmlExcerpt{block: p.html.block[:0]},
 	}
 	p.begin(&p.message.Root, 0, true)
 	p.atLineStart = true
@@ -210,8 +211,7 @@ func (p *Parser) take(b []byte) {
 	p.offset += int64(len(b))
 	p.lines += int64(bytes.Count(b, []byte{'\n'}))
 	if f := p.top(); f.state == inBody {
-		p.plain.add(f.part, b)
-		p.html.add(f.part, b)
+		p.addToExcerpt(f.part, b)
 	}
 }
 

@@ -39,9 +39,16 @@ const maxListed, maxName = 100, 320
 
 // Summary returns the Summary of m, which shares no memory with m.
 func (m *Message) Summary() Summary {
-	s := Summary{To: m.contacts(EnvelopeTo), Cc: m.contacts(EnvelopeCc), Subject: withoutControls(m.Subject), MessageID: shortName(m.MessageID), Preview: m.Preview,
-		Attachments: m.Root.appendAttachments(nil)}
-	if from := m.contacts(EnvelopeFrom); len(from) > 0 {
+	raw := m.Root.rawHeaderCharset()
+	s := Summary{
+		To:          m.contacts(EnvelopeTo, raw),
+		Cc:          m.contacts(EnvelopeCc, raw),
+		Subject:     withoutControls(m.subjectIn(raw)),
+		MessageID:   shortName(m.MessageID),
+		Preview:     m.Preview,
+		Attachments: m.Root.appendAttachments(nil, raw),
+	}
+	if from := m.contacts(EnvelopeFrom, raw); len(from) > 0 {
 		// In "Doe, John <j@x.org>" without quotes, the first member is no address.
 		s.From = from[max(0, slices.IndexFunc(from, func(c Contact) bool { return strings.Contains(c.Address, "@") }))]
 	}
@@ -61,26 +68,26 @@ func withoutControls(s string) string {
 }
 
 // contacts returns the addresses in a member of the ENVELOPE, without the names of groups.
-func (m *Message) contacts(member int) (list []Contact) {
+func (m *Message) contacts(member int, raw charset) (list []Contact) {
 	r := addressesOf(m.Envelope, member)
 	for a, ok := r.address(); ok && len(list) < maxListed; a, ok = r.address() {
 		if a.Host != nil {
 			address := strings.TrimSuffix(string(a.Mailbox)+"@"+string(a.Host), "@")
-			list = append(list, Contact{shortName(DecodeHeader(string(a.Name))), shortName(address)})
+			list = append(list, Contact{shortName(raw.decodeHeader(string(a.Name))), shortName(address)})
 		}
 	}
 	return list
 }
 
 // appendAttachments appends the attachments in p, but none within an attached mail.
-func (p *Part) appendAttachments(list []Attachment) []Attachment {
+func (p *Part) appendAttachments(list []Attachment, raw charset) []Attachment {
 	if p.IsMultipart() {
 		for _, child := range p.Children {
-			list = child.appendAttachments(list)
+			list = child.appendAttachments(list, raw)
 		}
 		return list
 	}
-	name := cmp.Or(paramText(p.DispositionParams, "filename"), paramText(p.Params, "name"))
+	name := cmp.Or(paramText(p.DispositionParams, "filename", raw), paramText(p.Params, "name", raw))
 	if name == "" && p.Disposition != "attachment" || len(list) == maxListed {
 		return list
 	}
@@ -88,7 +95,7 @@ func (p *Part) appendAttachments(list []Attachment) []Attachment {
 }
 
 // paramText returns the decoded value of a parameter. The forms of RFC 2231 come first.
-func paramText(params []Param, name string) string {
+func paramText(params []Param, name string, raw charset) string {
 	var sections []section
 	plain := ""
 	for _, p := range params {
@@ -99,5 +106,5 @@ func paramText(params []Param, name string) string {
 		}
 	}
 	slices.SortStableFunc(sections, func(a, b section) int { return cmp.Compare(a.number, b.number) })
-	return cmp.Or(strings.Join(strings.Fields(joinSections(sections)), " "), DecodeHeader(plain))
+	return cmp.Or(strings.Join(strings.Fields(joinSections(sections)), " "), raw.decodeHeader(plain))
 }

@@ -46,3 +46,27 @@ func FuzzSummary(f *testing.F) {
 		}
 	})
 }
+
+// TestRawHeaders: 8-bit text in the header has the charset of the mail's text, unless it is UTF-8.
+func TestRawHeaders(t *testing.T) {
+	const cp1251, text = "\xc4\xe8\xf1\xea", "Content-Type: text/plain; charset="
+	for _, tt := range []struct{ raw, rest, want string }{
+		{cp1251, text + "windows-1251\n\n", "Диск"},
+		{cp1251 + " =?utf-8?q?=C3=A4?=", text + "windows-1251\n\n", "Диск ä"},
+		{"Диск", text + "windows-1251\n\n", "Диск"},
+		{"\xe4\xc9\xd3\xcb", "Content-Type: multipart/mixed; boundary=b\n\n--b\n\n\n--b\n" + text + "koi8-r\n\n--b--\n", "Диск"},
+		{"\x93\xfa\x96\x7b", text + "shift_jis\n\n", "日本"},
+		{"\xe4b", text + "utf-8\n\n", "äb"},
+		{"\xe4b", text + "utf-16\n\n", "äb"},
+		{"\xe4b", text + "iso-2022-jp\n\n", "äb"},
+		{"\xe4b", text + "unknown\n\n", "äb"},
+	} {
+		s := summaryOf("From: " + tt.raw + " <a@b>\nSubject: " + tt.raw + "\nContent-Disposition: inline; filename=\"" + tt.raw + "\"\n" + tt.rest)
+		if s.Subject != tt.want || s.From.Name != tt.want || len(s.Attachments) > 0 && s.Attachments[0].Name != tt.want {
+			t.Errorf("%q, %q: %+v, want %q", tt.raw, tt.rest, s, tt.want)
+		}
+	}
+	if s := summaryOf("Subject: \x1b$BF|K\\\x1b(B\n" + text + "iso-2022-jp\n\n"); s.Subject != "日本" {
+		t.Errorf("%q", s.Subject)
+	}
+}
