@@ -57,3 +57,16 @@ func (o TestDevice) do(ctx context.Context, s *Service) (None, error) {
 	}
 	return None{}, s.Push.Test(ctx, u, o.ID)
 }
+
+// ResumeDevices ends the suspensions of a user's devices.
+type ResumeDevices struct {
+	User string `json:"-"`
+}
+
+func (o ResumeDevices) do(ctx context.Context, s *Service) (None, error) {
+	u, err := s.Push.User(ctx, o.User)
+	if err != nil {
+		return None{}, err
+	}
+	return None{}, s.Push.Resume(ctx, u)
+}

@@ -20,6 +20,7 @@ var operations = []handler{
 	answers[ListDevices]("GET /v1/users/{user}/devices", ""),
 	answers[AddDevice]("POST /v1/users/{user}/devices", "user device add"),
 	answers[TestDevice]("POST /v1/users/{user}/devices/{id}/test", "user device test"),
+	answers[ResumeDevices]("POST /v1/users/{user}/devices/resume", "user device resume"),
 	answers[RemoveDevice]("DELETE /v1/users/{user}/devices/{id}", "user device remove"),
 	answers[ImportUsers]("POST /v1/users/import", "user import"),
 	lists[ExportUsers]("POST /v1/users/export", "user export"),

@@ -92,6 +92,9 @@ type IMAP struct {
 	// The names under which submission servers log in, to read the messages that clients send by
 	// URL (URLAUTH): see docs/guides/postfix.md.
 	SubmissionUsers []string `toml:"submission_users"`
+	// The administrators under which mail filters log in for users (docs/guides/sieve.md). Messages
+	// that they append are deliveries. A name without a domain matches in any domain.
+	FilterAdmins []string `toml:"filter_admins" default:"sieve"`
 }
 
 // An IDField is one field of the answer to ID (RFC 2971).

@@ -32,25 +32,9 @@ type filter struct {
 // ManageSieve on one node, and it works on the other one. Spam goes to Junk, a sender gets one
 // vacation message from both nodes together, and POP3 shows the mail.
 func TestSieve(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("Dovecot must be started by root")
-	}
-	for _, file := range []string{"lmtp", "managesieve", "pop3", "modules/lib90_sieve_plugin.so"} {
-		if _, err := os.Stat("/usr/lib/dovecot/" + file); err != nil && !strict() {
-			t.Skip(err)
-		} else if err != nil {
-			t.Fatal(err)
-		}
-	}
+	dir := sieveFolder(t)
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "sieve") // other users cannot enter the parents of t.TempDir
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	if err := os.Chmod(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	var err error
 	settings := onPostgres(t)
 	settings["auth"] = map[string]any{"admin_login": true, "default_domain": "example.org"}
 	var nodes [2]*node.Node
@@ -61,13 +45,7 @@ func TestSieve(t *testing.T) {
 		serve(t, nodes[i])
 	}
 	conf := setupSieve(t, dir, nodes[0])
-	admin := regexp.MustCompile(`imapc_master_user = (.*)\nimapc_password = (.*)\n`).FindStringSubmatch(conf)
-	if admin == nil {
-		t.Fatalf("no administrator in\n%s", conf)
-	}
-	if out, err := nodes[0].Run(t.Context(), admin[2]+"\n", "user", "add", admin[1], "--admin", "--password-stdin"); err != nil {
-		t.Fatal(out, err)
-	}
+	addFilterAdmin(t, nodes[0], conf)
 	if err := nodes[0].AddUser(t.Context(), user, password); err != nil {
 		t.Fatal(err)
 	}
@@ -102,6 +80,42 @@ vacation :days 7 "I am away.";
 	}
 	if got := pop3(t, first.pop3, "STAT"); !strings.HasPrefix(got, "+OK 1 ") {
 		t.Errorf("POP3 STAT: %q, want one message", got)
+	}
+}
+
+// sieveFolder returns a folder for Dovecot. It skips the test if Dovecot cannot filter mail here.
+func sieveFolder(t *testing.T) string {
+	t.Helper()
+	if os.Getuid() != 0 {
+		t.Skip("Dovecot must be started by root")
+	}
+	for _, file := range []string{"lmtp", "managesieve", "pop3", "modules/lib90_sieve_plugin.so"} {
+		if _, err := os.Stat("/usr/lib/dovecot/" + file); err != nil && !strict() {
+			t.Skip(err)
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir, err := os.MkdirTemp("", "sieve") // other users cannot enter the parents of t.TempDir
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	if err := os.Chmod(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// addFilterAdmin adds the administrator that Dovecot's configuration names.
+func addFilterAdmin(t *testing.T, n *node.Node, conf string) {
+	t.Helper()
+	admin := regexp.MustCompile(`imapc_master_user = (.*)\nimapc_password = (.*)\n`).FindStringSubmatch(conf)
+	if admin == nil {
+		t.Fatalf("no administrator in\n%s", conf)
+	}
+	if out, err := n.Run(t.Context(), admin[2]+"\n", "user", "add", admin[1], "--admin", "--password-stdin"); err != nil {
+		t.Fatal(out, err)
 	}
 }
 

@@ -146,6 +146,9 @@ func (c *conn) mayAppend(args *wire.Append, to *mailstore.Info) error {
 	if c.backend.Remote != nil || m.NonSync && m.Size <= smallMessage || slices.Contains(to.SpecialUse, imap.MailboxAttrTrash) {
 		return nil
 	}
+	if c.isFilter() {
+		return nil // the store lets a delivery exceed the quota by its grace
+	}
 	q, err := c.srv.opts.Store.Quota(c.ctx(), to.Account)
 	if err != nil {
 		return err
@@ -178,7 +181,7 @@ func draftMemory(d mailstore.Draft) int64 {
 // that the user may not set in the mailbox are left out (RFC 4314 §4).
 func (c *conn) incoming(args *wire.Append, to *mailstore.Info, draft mailstore.Draft) mailstore.Incoming {
 	flags := c.rightsOn(to).Limit(mailbox.Flags{}, mailbox.NewFlags(args.Flags...))
-	return mailstore.Incoming{Draft: draft, Flags: flags, Received: args.Date}
+	return mailstore.Incoming{Draft: draft, Flags: flags, Received: args.Date, Delivery: c.isFilter()}
 }
 
 // replace is REPLACE and UID REPLACE (RFC 8508 §3): clients use it to save a draft again. It

@@ -11,8 +11,8 @@ import (
 const htmlBlock = 32 << 10
 
 // An htmlExcerpt collects the first visible text of an HTML part, however many styles and inline
-// images come before it. Blocks have a fixed size, so the result does not depend on the pieces in which
-// the mail arrives.
+// images come before it. Blocks have a fixed size, so the result does not depend on the pieces in
+// which the mail arrives.
 type htmlExcerpt struct {
 	part    *Part
 	block   []byte // not yet decoded

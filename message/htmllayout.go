@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// An htmlLayout makes an htmlText produce text for people instead of text to search. Each block is a
-// paragraph, paragraphs of a quotation begin with ">", and the head and attributes are left out.
+// An htmlLayout makes an htmlText produce text for people instead of text to search. Each block is
+// a paragraph, paragraphs of a quotation begin with ">", and the head and attributes are left out.
 type htmlLayout struct {
 	paragraph int            // start of the current paragraph in the text
 	hidden    map[string]int // the open elements that are not displayed, with their starts in the text

@@ -28,7 +28,7 @@ func (p *Part) appendBodies(list []*Part, subtype string) []*Part {
 		}
 		return list
 	}
-	if p.Type != "text" || p.Subtype != subtype || len(p.appendAttachments(nil)) > 0 {
+	if p.Type != "text" || p.Subtype != subtype || p.isAttachment() {
 		return list
 	}
 	return append(list, p)

@@ -53,8 +53,8 @@ func (p *Parser) addToExcerpt(part *Part, b []byte) {
 	}
 }
 
-// preview returns the start of the mail's text on one line, without quotations. It prefers the plain
-// text to the HTML, unless the plain text is empty.
+// preview returns the start of the mail's text on one line, without quotations. It prefers the
+// plain text to the HTML, unless the plain text is empty.
 func (p *Parser) preview() string {
 	plain := previewOf(p.plain.text())
 	if plain != "" {

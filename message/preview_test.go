@@ -61,7 +61,8 @@ func TestPlainTextBeforeLongHTML(t *testing.T) {
 	}
 }
 
-// TestPreviewLikeLibrary: a preview has the characters that golang.org/x/net/html finds in broken HTML.
+// TestPreviewLikeLibrary: a preview has the characters that golang.org/x/net/html finds in broken
+// HTML.
 func TestPreviewLikeLibrary(t *testing.T) {
 	pieces := []string{"a", "ä", " ", "<", "</", "<!", "<!--", "-->", "-", "=", `"`, "'", "/", "<p", "<p>", "</p>", "<b>", " alt=", "x>",
 		"<style>", "</style>", "&amp;", "&#228;", "&lt"}

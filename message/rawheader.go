@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// rawHeaderCharset returns the likely charset of header text that is neither encoded nor UTF-8. Devices
-// and old programs write it in the charset of the mail's text.
+// rawHeaderCharset returns the likely charset of header text that is neither encoded nor UTF-8.
+// Devices and old programs write it in the charset of the mail's text.
 func (p *Part) rawHeaderCharset() charset {
 	if p.IsMultipart() {
 		for _, child := range p.Children {

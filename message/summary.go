@@ -87,11 +87,18 @@ func (p *Part) appendAttachments(list []Attachment, raw charset) []Attachment {
 		}
 		return list
 	}
-	name := cmp.Or(paramText(p.DispositionParams, "filename", raw), paramText(p.Params, "name", raw))
-	if name == "" && p.Disposition != "attachment" || len(list) == maxListed {
+	if !p.isAttachment() || len(list) == maxListed {
 		return list
 	}
-	return append(list, Attachment{shortName(name), shortName(p.Type + "/" + p.Subtype), p.Body().Len()})
+	return append(list, Attachment{shortName(p.fileName(raw)), shortName(p.Type + "/" + p.Subtype), p.Body().Len()})
+}
+
+func (p *Part) isAttachment() bool {
+	return p.Disposition == "attachment" || p.fileName(charsetNamed("")) != ""
+}
+
+func (p *Part) fileName(raw charset) string {
+	return cmp.Or(paramText(p.DispositionParams, "filename", raw), paramText(p.Params, "name", raw))
 }
 
 // paramText returns the decoded value of a parameter. The forms of RFC 2231 come first.

@@ -21,6 +21,7 @@ type Entry struct {
 
 	fault           error    // why the entry is not usable for logins, although the user gets mail
 	ignored         []string // fields that have no effect
+	locked          bool     // the stored password is marked so that none is right
 	hasPassword     bool     // Find with a password verifies it
 	mayOnlyRoute    bool     // Find accepts a password, but has perhaps not verified it
 	sameName        bool     // Names has only another spelling of the login name

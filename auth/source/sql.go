@@ -109,6 +109,7 @@ func (s *SQL) Find(ctx context.Context, l Login) (Entry, error) {
 		return r.Entry, ErrRefused
 	}
 	r.hasPassword = r.password != nil && *r.password != "" || (r.password != nil || r.allowed != nil) && !r.AnyPassword
+	r.locked = r.password != nil && s.hashes.isLocked(*r.password)
 	r.portForProtocol = s.usesProtocol()
 	for _, f := range r.fields {
 		r.setField(l.User, f[0], f[1])

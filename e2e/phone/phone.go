@@ -38,8 +38,8 @@ const (
 	AccessToken = "tk_access"
 )
 
-// A Notice was accepted for a topic or token. For Apple, Text is the ID of the account, and Title the
-// serial number of the certificate.
+// A Notice was accepted for a topic or token. For Apple, Text has the ID of the account and the
+// hashes of the folders, and Title is the serial number of the certificate.
 type Notice struct{ Title, Text string }
 
 // A Server answers for ntfy at /ntfy, for Gotify at /gotify, and for Apple at /apple.
@@ -217,7 +217,10 @@ func apple(r *http.Request, body []byte) (to string, n Notice, refuse http.Handl
 	}
 	cert, topic := r.TLS.PeerCertificates[0], r.Header.Get("Apns-Topic")
 	var m struct {
-		APS map[string]string
+		APS struct {
+			Account string   `json:"account-id"`
+			Folders []string `json:"m"`
+		}
 	}
 	_, expiry := strconv.ParseUint(r.Header.Get("Apns-Expiration"), 10, 40)
 	to = strings.TrimPrefix(r.URL.Path, "/apple/3/device/")
@@ -240,8 +243,8 @@ func apple(r *http.Request, body []byte) (to string, n Notice, refuse http.Handl
 		refuse = Refuse(http.StatusBadRequest, "BadExpirationDate")
 	case len(body) > 4096:
 		refuse = Refuse(http.StatusRequestEntityTooLarge, "PayloadTooLarge")
-	case err != nil, m.APS["account-id"] == "":
+	case err != nil, m.APS.Account == "":
 		refuse = Refuse(http.StatusBadRequest, "PayloadEmpty")
 	}
-	return to, Notice{cert.SerialNumber.String(), m.APS["account-id"]}, refuse
+	return to, Notice{cert.SerialNumber.String(), strings.Join(append([]string{m.APS.Account}, m.APS.Folders...), " ")}, refuse
 }

@@ -29,6 +29,7 @@ func (n *Node) newIMAP(c *config.Config, certs *stream.Certificates) (*imapserve
 	n.logins = newLastLogins(n.local, n.log)
 	o := imapserver.Options{Store: n.store, Trackers: trackers, Auth: recordedAuth{n.auth, n.logins}, Settings: settings(c), Index: n.search.searcher(), Contact: c.IMAP.Contact, Log: n.log}
 	o.Names, o.Sharing, o.SubmissionUsers = n.names, n.share(c), c.IMAP.SubmissionUsers
+	o.Filters = c.IMAP.FilterAdmins
 	o.Doors = &n.doors
 	if n.admin.Push.Certificate() != nil {
 		o.ApplePush = n.admin.Push

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus/durable"
 	"github.com/starling-mail/starling/imapserver/stream"
@@ -24,8 +25,19 @@ func (n *Node) newPush(c *config.Config) *push.Service {
 	if !ok || !c.Push.Enabled() {
 		return nil
 	}
-	o := push.Options{AppleCertificate: c.Push.AppleCertificate, AppleURL: c.Push.AppleURL, CAFile: c.Push.CAFile,
-		Store: n.local, Entries: entries, User: n.findUser, CanWatch: n.canWatch, Watch: n.watchNow, Folder: n.upstreamFolder, Log: n.log}
+	o := push.Options{
+		AppleCertificate: c.Push.AppleCertificate,
+		AppleURL:         c.Push.AppleURL,
+		CAFile:           c.Push.CAFile,
+		Store:            n.local,
+		Entries:          entries,
+		User:             n.findUser,
+		Access:           n.sourceAccess,
+		CanWatch:         n.canWatch,
+		Watch:            n.watchNow,
+		Folder:           n.upstreamFolder,
+		Log:              n.log,
+	}
 	for _, url := range c.Push.Ntfy {
 		o.Servers = append(o.Servers, push.Server{Kind: push.Ntfy, URL: url})
 	}
@@ -35,36 +47,85 @@ func (n *Node) newPush(c *config.Config) *push.Service {
 	return push.New(o)
 }
 
-// findUser finds a local user, or one on an upstream. The account of the second kind follows from the
-// name alone, so the user's devices outlast a move to another upstream.
+// deviceAccount returns the account under which the devices of a user on an upstream are stored. It
+// follows from the name alone, so the devices outlast a move to another upstream.
+func deviceAccount(user string) mailbox.AccountID { return upstream.AccountID("", user) }
+
+// findUser finds a local user, or one on an upstream.
 func (n *Node) findUser(ctx context.Context, name string) (mailbox.User, error) {
 	normal, err := n.names.Normalize(name)
 	if err != nil || !n.proxy.Serves(normal) {
 		return auth.FindUser(ctx, n.local, n.names, name)
 	}
 	a, _, err := n.proxy.Find(ctx, normal)
-	return mailbox.User{Name: a.Name, Account: upstream.AccountID("", a.Name)}, err
+	return mailbox.User{Name: a.Name, Account: deviceAccount(a.Name)}, err
+}
+
+// sourceAccess implements push.Options.Access.
+func (n *Node) sourceAccess(ctx context.Context, user string) (err error) {
+	switch {
+	case n.sources == nil:
+		return nil
+	case n.proxy.Serves(user):
+		err = n.lookupAccess(ctx, user)
+	default:
+		err = n.localAccess(ctx, user)
+	}
+	if errors.Is(err, auth.ErrDisabled) || errors.Is(err, auth.ErrExpired) {
+		return &mailbox.Error{Kind: mailbox.NoPerm, Op: "check user", Err: err}
+	}
+	return err
+}
+
+// lookupAccess asks the lookup of a user's upstream.
+func (n *Node) lookupAccess(ctx context.Context, user string) error {
+	u := n.proxy.UpstreamOf(user)
+	if u == nil || u.Lookup == "" || !n.config.Load().AuthSource(u.Lookup).Wants(user) {
+		return nil
+	}
+	err := n.sources.Source(u.Lookup).Access(ctx, user)
+	switch {
+	case errors.Is(err, source.ErrNoLookup):
+		return nil
+	case errors.Is(err, source.ErrUnknown):
+		_, _, err = n.proxy.Find(ctx, user) // the upstream may accept users without an entry
+	}
+	return err
+}
+
+// localAccess asks the sources about a local user, unless the store has the user's password.
+func (n *Node) localAccess(ctx context.Context, user string) error {
+	u, err := n.local.User(ctx, user)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return nil // renamed or removed in the store; an event tells the devices
+	}
+	if err != nil || u.Password != "" {
+		return err
+	}
+	return n.sources.Access(ctx, u.Name)
 }
 
 // pushGroup returns the durable group that turns events into notices for devices.
 func (n *Node) pushGroup(names *webhook.Names) durable.Group {
 	return durable.Group{Name: "push", Handle: func(ctx context.Context, d durable.Delivery) error {
-		e := d.Events[0]
-		if e.Kind == mailbox.EventWatched || n.store.Traits(e.Account).Relay != nil {
-			named, err := names.Event(ctx, mailbox.Event{Kind: e.Kind, Account: e.Account, Report: e.Report})
+		mails, first := names.Reader(), d.Events[0]
+		account := first.Account
+		if mails.OnUpstream(first) {
+			origin, err := mails.Origin(ctx, first)
 			if err != nil {
 				return err
 			}
-			e.Account = upstream.AccountID("", named.User) // as in findUser
+			account = deviceAccount(origin.User)
 		}
-		return n.admin.Push.Handle(ctx, names, e.Account, d.Events)
+		return n.admin.Push.Handle(ctx, mails, account, d.Events)
 	}}
 }
 
 // renewPassword is auth.Options.Renew.
 func (n *Node) renewPassword(ctx context.Context, name, old, renewed string) error {
 	if n.admin.Push != nil {
-		if err := n.admin.Push.Reseal(ctx, name, old, renewed); err != nil {
+		err := n.admin.Push.RenewPassword(ctx, name, old, renewed)
+		if err != nil {
 			return err
 		}
 	}

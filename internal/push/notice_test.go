@@ -8,7 +8,6 @@ import (
 
 	"github.com/starling-mail/starling/e2e/phone"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/webhook"
 )
 
 func TestManyMailsMakeOneNotice(t *testing.T) {
@@ -126,7 +125,7 @@ func TestNameOfAnotherUser(t *testing.T) {
 		w.arrive("one")
 		w.after(time.Minute, "t")
 		c.Apply(&w.user)
-		w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), w.user.Account, c.Events("ada", &w.user)))
+		w.must(w.Handle(w.Context(), w.reader(), w.user.Account, c.Events("ada", &w.user)))
 		w.after(time.Minute, "t", "New mail")
 	})
 }

@@ -106,7 +106,7 @@ func TestErrorsShowNoSecret(t *testing.T) {
 			w.Errorf("ntfy: %v", err)
 		}
 		w.Certificate().client.Transport = unreachable{}
-		if err := w.send(w.Context(), &Device{Kind: Apple, Token: deviceToken}, "", "", ""); err == nil || strings.Contains(err.Error(), deviceToken) {
+		if err := w.send(w.Context(), &Device{Kind: Apple, Token: deviceToken}, payload{}); err == nil || strings.Contains(err.Error(), deviceToken) {
 			w.Errorf("Apple: %v", err)
 		}
 	})

@@ -8,8 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/starling-mail/starling/message"
-	"github.com/starling-mail/starling/webhook"
+	"github.com/starling-mail/starling/internal/newmail"
 )
 
 func TestHowMuchANoticeSays(t *testing.T) {
@@ -32,8 +31,9 @@ func TestLongText(t *testing.T) {
 	for _, letter := range []string{"<", `"`, "🐦", "\x01x", "\xffx"} {
 		inWorld(t, func(w *world) {
 			d, long := w.ntfy("t", "preview"), strings.Repeat(letter, 5000)
-			mail := webhook.Event{Message: &webhook.Message{Summary: message.Summary{From: message.Contact{Name: long}, Subject: long, Preview: long}}}
-			w.must(w.queue(w.Context(), noticeKey{w.user.Account, d.ID}, &d, slices.Repeat([]webhook.Event{mail}, 9)))
+			mail := w.mail("INBOX", long)
+			mail.Message.From.Name = long
+			w.must(w.queue(w.Context(), w.user.Account, &d, "INBOX", slices.Repeat([]newmail.Mail{mail}, 9)))
 			w.after(laterQuiet, "t", "9 new mails")
 		})
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/e2e/phone"
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -96,6 +97,7 @@ type world struct {
 	phones  *phone.Server
 	entries *entries
 	user    mailbox.User
+	outside outside
 }
 
 func inWorld(t *testing.T, test func(w *world)) {
@@ -104,10 +106,10 @@ func inWorld(t *testing.T, test func(w *world)) {
 		store := memory.New(memory.Options{}).Open(memory.Node{})
 		defer store.Close()
 		var err error
-		w.user, err = store.AddUser(t.Context(), mailbox.User{Name: "ada", Password: "hash"}, []mailstore.NewMailbox{{Name: "Junk", SpecialUse: []imap.MailboxAttr{junk}}})
+		w.user, err = store.AddUser(t.Context(), mailbox.User{Name: "ada", Password: "hash"}, []mailstore.NewMailbox{{Name: "Junk", SpecialUse: []imap.MailboxAttr{imap.MailboxAttrJunk}}})
 		w.must(err)
 		o := Options{Servers: []Server{{Ntfy, ntfyURL}, {Gotify, "https://127.0.0.1/gotify/"}}, AppleURL: "https://127.0.0.1/apple",
-			AppleCertificate: filepath.Join(t.TempDir(), "apple.pem"), Store: store, Entries: w.entries, User: store.User}
+			AppleCertificate: filepath.Join(t.TempDir(), "apple.pem"), Store: store, Entries: w.entries, User: store.User, Access: w.outside.access}
 		phone.WriteCertificate(t, o.AppleCertificate, phone.Topic, 1, time.Now().AddDate(1, 0, 0))
 		w.Service = w.node(o)
 		test(w)
@@ -138,24 +140,52 @@ func (w *world) ntfy(topic, shows string) Device {
 	return d
 }
 
-func (w *world) register(token string) {
+func (w *world) register(token string, more ...string) {
 	w.Helper()
 	_, err := w.Register(w.Context(), "ada", w.Seal(&w.user, auth.Credentials{}),
-		wire.ApplePush{AccountID: accountID, Token: token, Subtopic: "com.apple.mobilemail", Mailboxes: []string{"INBOX"}})
+		wire.ApplePush{AccountID: accountID, Token: token, Subtopic: "com.apple.mobilemail", Mailboxes: append(more, "INBOX")})
 	w.must(err)
 }
 
 // arrive tells all devices of mails with these subjects, or without any of another change.
 func (w *world) arrive(subjects ...string) {
-	var mails []webhook.Event
+	var mails []newmail.Mail
 	for _, s := range subjects {
-		mails = append(mails, webhook.Event{Message: &webhook.Message{Summary: message.Summary{From: message.Contact{Address: "g@example.org"}, Subject: s, Preview: s}}})
+		mails = append(mails, w.mail("INBOX", s))
 	}
 	list, err := w.devices(w.Context(), w.user.Account)
 	w.must(err)
 	for _, d := range list {
-		w.must(w.queue(w.Context(), noticeKey{w.user.Account, d.ID}, &d, mails))
+		w.must(w.queue(w.Context(), w.user.Account, &d, "INBOX", mails))
 	}
+}
+
+// mail returns a mail that has arrived in a folder.
+func (w *world) mail(folder, subject string) newmail.Mail {
+	summary := message.Summary{From: message.Contact{Address: "g@example.org"}, Subject: subject, Preview: subject}
+	return newmail.Mail{
+		Origin:  newmail.Origin{User: w.user.Name, Account: w.user.Account, Mailbox: newmail.Mailbox{Name: folder}},
+		Message: newmail.Message{UID: 1, Arrived: true, Summary: summary},
+	}
+}
+
+// report handles a mail that a watch has found.
+func (w *world) report(m newmail.Mail) {
+	w.Helper()
+	w.must(w.Handle(w.Context(), w.reader(), w.user.Account, []mailbox.Event{newmail.Report{Mail: &m}.Encode()}))
+}
+
+func (w *world) reader() *newmail.Reader { return webhook.NewNames(w.o.Store).Reader() }
+
+// follow adds a device for some folders.
+func (w *world) follow(topic string, folders ...string) Device {
+	w.Helper()
+	for _, name := range folders {
+		_, _ = w.o.Store.Create(w.Context(), w.user.Account, name, nil) // it may exist
+	}
+	d, err := w.Add(w.Context(), w.user, Device{Kind: Ntfy, Topic: topic, Folders: folders})
+	w.must(err)
+	return d
 }
 
 // pass waits for a duration of the world's fake time.
@@ -186,5 +216,5 @@ func (w *world) change(c mailbox.UserChange) {
 	was := w.user.Name
 	w.must(w.o.Store.UpdateUser(w.Context(), was, c))
 	c.Apply(&w.user)
-	w.must(w.Handle(w.Context(), webhook.NewNames(w.o.Store), w.user.Account, c.Events(was, &w.user)))
+	w.must(w.Handle(w.Context(), w.reader(), w.user.Account, c.Events(was, &w.user)))
 }

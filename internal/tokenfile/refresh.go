@@ -35,8 +35,8 @@ type refresher struct {
 
 var errNotSaved = errors.New("cannot save the new refresh token")
 
-// Token implements oauth2.TokenSource. It reads the file each time: another process may have renewed
-// the refresh token, or the operator may have replaced it.
+// Token implements oauth2.TokenSource. It reads the file each time: another process may have
+// renewed the refresh token, or the operator may have replaced it.
 func (r *refresher) Token() (*oauth2.Token, error) {
 	file, err := lock(r.path)
 	if err != nil {
