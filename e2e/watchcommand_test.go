@@ -4,13 +4,19 @@ package e2e
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
+	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+
+	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/e2e/dovecot"
 )
@@ -65,4 +71,177 @@ func TestWatchCommand(t *testing.T) {
 			t.Errorf("%v: %v: %s", c.args, err, out)
 		}
 	}
+}
+
+// A watchRun is a running imapd watch.
+type watchRun struct {
+	*exec.Cmd
+	t      *testing.T
+	stdout *os.File
+	stderr *bufio.Reader
+}
+
+// startWatch runs imapd watch in dir, which has the file "password". It is killed if it does not end soon.
+func startWatch(t *testing.T, d *dovecot.Server, dir string, args ...string) *watchRun {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), soon)
+	t.Cleanup(cancel)
+	args = append([]string{"watch", "--upstream", "imap://" + d.IMAP, "--plaintext", "--user", "ada", "--password-file", "password", "--interval", "1h"}, args...)
+	cmd := exec.CommandContext(ctx, binary, args...)
+	reader, writer, err := os.Pipe()
+	must(t, err)
+	defer writer.Close()
+	t.Cleanup(func() { reader.Close() })
+	cmd.Dir, cmd.Stdout = dir, writer
+	stderr, err := cmd.StderrPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	return &watchRun{cmd, t, reader, bufio.NewReader(stderr)}
+}
+
+// says waits for a line on standard error that contains text.
+func (r *watchRun) says(text string) *watchRun {
+	r.t.Helper()
+	for said := ""; !strings.Contains(said, text); {
+		line, err := r.stderr.ReadString('\n')
+		said += line
+		if err != nil {
+			r.t.Fatalf("%q is not among %q", text, said)
+		}
+	}
+	return r
+}
+
+// exits waits for the end, and compares the exit code.
+func (r *watchRun) exits(want int) {
+	r.t.Helper()
+	said, _ := io.ReadAll(r.stderr)
+	err := r.Wait()
+	if r.ProcessState.ExitCode() != want {
+		r.t.Fatalf("%v, want exit code %d: %s", err, want, said)
+	}
+}
+
+// prints reads the output to its end, and compares the subjects of its events.
+func (r *watchRun) prints(want ...string) (last notice) {
+	r.t.Helper()
+	var got []string
+	for lines := json.NewDecoder(r.stdout); lines.More(); {
+		last = notice{}
+		must(r.t, lines.Decode(&last))
+		got = append(got, last.subject())
+	}
+	if !slices.Equal(got, want) {
+		r.t.Errorf("%q, want %q", got, want)
+	}
+	return last
+}
+
+func watchLab(t *testing.T) (d *dovecot.Server, dir string) {
+	d, dir = startUpstream(t, dovecot.Config{Services: true, NoSync: true}, "ada"), t.TempDir()
+	write(t, dir, "password", password)
+	return d, dir
+}
+
+// TestWatchInScripts: --unseen, --count, --timeout and --text, with their exit codes.
+func TestWatchInScripts(t *testing.T) {
+	t.Parallel()
+	d, dir := watchLab(t)
+	for _, subject := range []string{"one", "two", "three"} {
+		deliverAt(t, d.LMTP, "ada", mail(subject))
+	}
+	r := startWatch(t, d, dir, "--state", "state", "--unseen", "--count", "2", "--text", "1KiB")
+	if last := r.prints("one", "two"); last.Message["text"] != "This is the text of two.\n" {
+		t.Errorf("%+v", last)
+	}
+	r.exits(0)
+	r = startWatch(t, d, dir, "--state", "state", "--unseen", "--count", "1")
+	if last := r.prints("three"); last.Message["text"] != nil {
+		t.Errorf("%+v", last)
+	}
+	r.exits(0)
+
+	startWatch(t, d, dir, "--count", "1", "--timeout", "500ms").says("0 of 1 mail within 500ms").exits(124)
+	r = startWatch(t, d, dir, "--count", "1").says("watching")
+	must(t, r.Process.Signal(syscall.SIGTERM))
+	r.exits(1)
+
+	client, err := imapLogin(d.IMAP, "ada", password)
+	must(t, err)
+	defer client.Close()
+	r = startWatch(t, d, dir, "--arrived", "--count", "1").says("watching")
+	draft := client.Append("INBOX", int64(len(mail("draft"))), &imap.AppendOptions{Flags: []imap.Flag{imap.FlagDraft}})
+	_, err = io.WriteString(draft, mail("draft"))
+	must(t, errors.Join(err, draft.Close()))
+	_, err = draft.Wait()
+	must(t, err)
+	deliverAt(t, d.LMTP, "ada", mail("four"))
+	r.prints("four")
+	r.exits(0)
+}
+
+// TestWatchExec: a command is repeated until it succeeds, also by the next run, and sees the mail only
+// on its standard input.
+func TestWatchExec(t *testing.T) {
+	t.Parallel()
+	d, dir := watchLab(t)
+	const subject = "$(touch hacked); `touch hacked`"
+	r := startWatch(t, d, dir, "--state", "state", "--exec", "exit 7").says("watching")
+	deliverAt(t, d.LMTP, "ada", mail(subject))
+	r.says("exit status 7; trying again")
+	must(t, r.Process.Signal(os.Interrupt))
+	r.exits(0)
+
+	// Standard error stays open until the shell and its child, which both ignore SIGTERM, have gone.
+	r = startWatch(t, d, dir, "--state", "state", "--exec", `trap "" TERM; sleep 600 & echo running >&2; wait`).says("running")
+	must(t, r.Process.Signal(syscall.SIGTERM))
+	r.exits(0)
+
+	deliverAt(t, d.LMTP, "ada", mail("second"))
+	r = startWatch(t, d, dir, "--state", "state", "--count", "2", "--exec", `test -e tried || { : > tried; exit 1; }; { env; echo "$@"; } > seen; cat`)
+	r.prints(subject, "second")
+	r.exits(0)
+	seen, err := os.ReadFile(filepath.Join(dir, "seen"))
+	must(t, err)
+	if _, err := os.Stat(filepath.Join(dir, "hacked")); err == nil || strings.Contains(string(seen), "grace@example.org") {
+		t.Errorf("the mail has reached the shell: %v", err)
+	}
+}
+
+// TestWatchEnds: the command ends without a further mail when its reader has gone, and at the first
+// signal even if its reader has stopped reading.
+func TestWatchEnds(t *testing.T) {
+	t.Parallel()
+	d, dir := watchLab(t)
+	r := startWatch(t, d, dir).says("watching")
+	r.stdout.Close()
+	r.exits(0)
+
+	r = startWatch(t, d, dir, "--state", "state", "--text", "4MiB").says("watching")
+	deliverAt(t, d.LMTP, "ada", mail("long")+strings.Repeat("more than a pipe holds\r\n", 60_000))
+	_, err := r.stdout.Read(make([]byte, 1))
+	must(t, err)
+	must(t, r.Process.Signal(syscall.SIGTERM))
+	r.exits(0)
+	r = startWatch(t, d, dir, "--state", "state", "--count", "1")
+	r.prints("long") // its line was not complete
+	r.exits(0)
+}
+
+// TestWatchNewPassword: the command goes on with the password that its file has now.
+func TestWatchNewPassword(t *testing.T) {
+	t.Parallel()
+	d, dir := watchLab(t)
+	r := startWatch(t, d, dir, "--count", "2", "--interval", "1s").says("watching")
+	deliverAt(t, d.LMTP, "ada", mail("before"))
+	_, err := bufio.NewReader(r.stdout).ReadString('\n') // so it has logged in
+	must(t, err)
+	must(t, d.SetPassword("ada", "changed"))
+	_, err = d.Doveadm(t.Context(), "", "kick", "ada")
+	must(t, err)
+	r.says("watch.failed")
+	write(t, dir, "password", "changed\n")
+	deliverAt(t, d.LMTP, "ada", mail("hello"))
+	r.prints("hello")
+	r.exits(0)
 }

@@ -32,7 +32,7 @@ func (l *lab) refuseContent(answer string, uids ...int) {
 }
 
 func (l *lab) pollOften(w *Watcher) {
-	for range 6 * maxStrikes {
+	for range 5 * maxStrikes {
 		l.poll(w)
 	}
 }

@@ -51,9 +51,10 @@ type lab struct {
 
 const hangUp = "hang up"
 
-func newLab(t *testing.T) *lab {
+func newLab(t *testing.T) *lab { return newLabAt(t, upstreamtest.Starling(t)) }
+
+func newLabAt(t *testing.T, server string) *lab {
 	l := &lab{T: t}
-	server := upstreamtest.Starling(t)
 	l.addr = l.startRelay(server)
 	var err error
 	l.client, err = imapclient.DialInsecure(server, nil)
