@@ -59,22 +59,44 @@ func (p *poll) retireVanished(now time.Time) {
 	}
 }
 
-// followRename gives a new mailbox the position of a vanished one with the same UIDVALIDITY. Most
-// servers keep it in a rename, and then the old messages are not reported again.
+// followRename gives a new mailbox the position that it had under an earlier name, so that its old
+// messages are not reported again.
 func (p *poll) followRename(box upstream.PeekedStatus) {
 	pos := p.state.Positions[box.Name]
 	if pos.UIDValidity != 0 || !pos.Created {
 		return
 	}
+	oldName := p.earlierName(box)
+	if oldName == "" {
+		return
+	}
+	*pos = *p.state.Positions[oldName]
+	pos.Unlisted = time.Time{}
+	delete(p.state.Positions, oldName)
+	if pos.LastUID != 0 {
+		// The scan compares the date at LastUID, and takes a difference as a reset.
+		pos.UIDValidity = box.UIDValidity
+	}
+}
+
+// earlierName returns the vanished mailbox that a new one probably was, or "". Most servers keep the
+// UIDVALIDITY in a rename. Courier keeps only the UIDs.
+func (p *poll) earlierName(box upstream.PeekedStatus) string {
+	guess := ""
 	for name, old := range p.state.Positions {
 		vanished := !old.Unlisted.IsZero() && selects(p.names, name)
-		if vanished && old.UIDValidity == box.UIDValidity && old.Next <= box.Counts.UIDNext {
-			*pos = *old
-			pos.Unlisted = time.Time{}
-			delete(p.state.Positions, name)
-			return
+		if !vanished || old.Next > box.Counts.UIDNext {
+			continue
+		}
+		if old.UIDValidity == box.UIDValidity {
+			return name
+		}
+		justVanished := old.Unlisted.Equal(p.expandedAt)
+		if justVanished && old.Next > 1 {
+			guess = name
 		}
 	}
+	return guess
 }
 
 // noteExpansion records when the patterns were expanded. It is called only for a state that is

@@ -146,3 +146,18 @@ func TestWatchedByPattern(t *testing.T) {
 		}
 	}
 }
+
+// TestRenameWithNewUIDValidity: the UIDs and the last date show a rename, as on Courier.
+func TestRenameWithNewUIDValidity(t *testing.T) {
+	l := newLab(t)
+	l.remove(` WITHIN\b`)
+	l.create("Old")
+	l.add("Old", 1, time.Minute)
+	w := l.node("*")
+	l.poll(w)
+	l.editPosition("Old", func(p *position) { p.UIDValidity++ })
+	l.must(l.client.Rename("Old", "New", nil).Wait())
+	l.add("New", 1, 0)
+	l.poll(w)
+	l.want("1", started, "2")
+}
