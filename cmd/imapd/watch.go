@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -185,6 +186,9 @@ func (a *app) watchLogin(f *watchFlags) (func(context.Context, imap.CapSet) (con
 		tokens, err := tokenfile.Open(f.server.tokenFile)
 		if err != nil {
 			return nil, err
+		}
+		if f.state != "" {
+			tokens.SaveIn(filepath.Dir(f.state))
 		}
 		return tokens.Login(f.user), nil
 	}

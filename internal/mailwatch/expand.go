@@ -3,6 +3,7 @@ package mailwatch
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -59,44 +60,40 @@ func (p *poll) retireVanished(now time.Time) {
 	}
 }
 
-// followRename gives a new mailbox the position that it had under an earlier name, so that its old
-// messages are not reported again.
-func (p *poll) followRename(box upstream.PeekedStatus) {
-	pos := p.state.Positions[box.Name]
-	if pos.UIDValidity != 0 || !pos.Created {
-		return
+// followRenames gives new mailboxes the positions that they had under earlier names, so that their
+// old messages are not reported again.
+func (p *poll) followRenames(boxes []upstream.PeekedStatus) {
+	// Most servers keep the UIDVALIDITY in a rename.
+	for _, box := range boxes {
+		p.inherit(box, func(old *position) bool { return old.UIDValidity == box.UIDValidity })
 	}
-	oldName := p.earlierName(box)
-	if oldName == "" {
-		return
-	}
-	*pos = *p.state.Positions[oldName]
-	pos.Unlisted = time.Time{}
-	delete(p.state.Positions, oldName)
-	if pos.LastUID != 0 {
-		// The scan compares the date at LastUID, and takes a difference as a reset.
-		pos.UIDValidity = box.UIDValidity
+	// Courier keeps only the UIDs, so any mailbox with mail that has just vanished is a candidate.
+	for _, box := range boxes {
+		p.inherit(box, func(old *position) bool { return old.Unlisted.Equal(p.expandedAt) && old.Next > 1 })
 	}
 }
 
-// earlierName returns the vanished mailbox that a new one probably was, or "". Most servers keep the
-// UIDVALIDITY in a rename. Courier keeps only the UIDs.
-func (p *poll) earlierName(box upstream.PeekedStatus) string {
-	guess := ""
-	for name, old := range p.state.Positions {
+// inherit gives a new mailbox the position of a vanished one that fits.
+func (p *poll) inherit(box upstream.PeekedStatus, fits func(old *position) bool) {
+	pos := p.state.Positions[box.Name]
+	if box.Err != nil || pos.UIDValidity != 0 || !pos.Created {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.state.Positions)) {
+		old := p.state.Positions[name]
 		vanished := !old.Unlisted.IsZero() && selects(p.names, name)
-		if !vanished || old.Next > box.Counts.UIDNext {
+		if !vanished || old.Next > box.Counts.UIDNext || !fits(old) {
 			continue
 		}
-		if old.UIDValidity == box.UIDValidity {
-			return name
+		*pos = *old
+		pos.Unlisted = time.Time{}
+		if pos.LastUID != 0 {
+			// The scan compares the date at LastUID, and takes a difference as a reset.
+			pos.UIDValidity = box.UIDValidity
 		}
-		justVanished := old.Unlisted.Equal(p.expandedAt)
-		if justVanished && old.Next > 1 {
-			guess = name
-		}
+		delete(p.state.Positions, name)
+		return
 	}
-	return guess
 }
 
 // noteExpansion records when the patterns were expanded. It is called only for a state that is

@@ -159,6 +159,7 @@ func (p *poll) compare(ctx context.Context, server *upstream.Peeker) error {
 		return err
 	}
 	boxes := server.Statuses(ctx, p.mailboxesInScope())
+	p.followRenames(boxes)
 	for _, box := range boxes {
 		err := p.compareMailbox(ctx, server, box, len(boxes))
 		if err == nil {
@@ -203,7 +204,6 @@ func (p *poll) compareMailbox(ctx context.Context, server *upstream.Peeker, box 
 	err := box.Err
 	if err == nil {
 		p.state.Account = box.Account.String()
-		p.followRename(box)
 		s := scan{poll: p, server: server, box: box, position: pos, begun: time.Now().UTC()}
 		err = s.run(ctx, p.cause == regular || total <= maxVerified)
 	}

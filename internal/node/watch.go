@@ -315,11 +315,16 @@ func checkWatches(c *config.Config) error {
 
 // login returns the credentials of a table. It opens a file again only after a reload: the file
 // keeps the tokens that it has got.
-func (w *watches) login(t config.Watch) (l watchLogin, err error) {
-	l = watchLogin{password: t.Password, tokens: w.tokens[t.TokenFile]}
-	if t.TokenFile != "" && l.tokens == nil {
-		l.tokens, err = tokenfile.Open(t.TokenFile)
-		w.tokens[t.TokenFile] = l.tokens
+func (w *watches) login(t config.Watch) (watchLogin, error) {
+	login := watchLogin{password: t.Password, tokens: w.tokens[t.TokenFile]}
+	if t.TokenFile == "" || login.tokens != nil {
+		return login, nil
 	}
-	return l, err
+	tokens, err := tokenfile.Open(t.TokenFile)
+	if err != nil {
+		return login, err
+	}
+	tokens.SaveIn(w.config.Server.DataDir)
+	w.tokens[t.TokenFile], login.tokens = tokens, tokens
+	return login, nil
 }
