@@ -53,12 +53,21 @@ func (r reply) find(pattern *regexp.Regexp) (list []string) {
 	return list
 }
 
-func (c *comparison) dial(name string, s side, address string) *client {
-	conn, err := net.DialTimeout("tcp", address, patience)
+// Servers limit a user's connections for each address. So the nodes, the direct devices and all other
+// clients have an address each.
+var (
+	deviceAddress  = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}
+	outsideAddress = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 3)}
+)
+
+// dial connects a client. If the server closes the connection at once, its first command shows that.
+func (c *comparison) dial(name string, s side, from *net.TCPAddr, address string) *client {
+	dialer := net.Dialer{LocalAddr: from, Timeout: responseTimeout}
+	conn, err := dialer.Dial("tcp", address)
 	c.must(err)
 	c.Cleanup(func() { conn.Close() })
 	cl := &client{test: c, name: name, side: s, conn: conn, r: bufio.NewReader(conn)}
-	if greeting, ok := cl.read(); !ok || !strings.HasPrefix(greeting, "* OK") {
+	if greeting, ok := cl.read(); ok && !strings.HasPrefix(greeting, "* OK") {
 		cl.fail("the greeting is %q", greeting)
 	}
 	return cl
@@ -72,14 +81,42 @@ func (c *client) fail(format string, args ...any) {
 
 // do runs a command. It ends an IDLE first. IDLE itself returns with OK as soon as it has begun.
 func (c *client) do(command string) reply {
+	c.send(command)
+	return c.receive(command)
+}
+
+// send begins a command, whose reply the caller must receive.
+func (c *client) send(command string) {
 	c.endIdle()
-	return c.exchange("t ", command)
+	if line, _, ok := strings.Cut(command, "+}\r\n"); ok && c.test.server.syncLiterals {
+		command = line + "}" // receive sends the rest
+	}
+	c.write("t " + command)
+}
+
+func (c *client) write(line string) {
+	c.conn.SetWriteDeadline(time.Now().Add(responseTimeout))
+	io.WriteString(c.conn, line+"\r\n") // if the connection has ended, read reports it
+}
+
+// awaitMessages reads responses in IDLE until the client knows n messages.
+func (c *client) awaitMessages(n int, deadline time.Time) {
+	for len(c.view) < n {
+		c.conn.SetReadDeadline(deadline)
+		if _, err := c.r.Peek(1); err != nil {
+			c.fail("IDLE has not reported message %d within %v: %v", n, notificationBound, err)
+		}
+		response, _ := c.read()
+		c.test.note("%-10s %-7v (in IDLE)  ->  %s", c.name, c.side, response)
+		c.apply(response)
+	}
 }
 
 func (c *client) endIdle() {
 	if c.idling {
 		c.idling = false
-		c.exchange("", "DONE")
+		c.write("DONE")
+		c.receive("DONE")
 	}
 }
 
@@ -92,14 +129,13 @@ func (c *client) must(command string) reply {
 	return r
 }
 
-func (c *client) exchange(tag, command string) (r reply) {
+// receive reads the responses to a command that was sent.
+func (c *client) receive(command string) (r reply) {
 	defer func() {
 		line, _, _ := strings.Cut(command, "\r")
 		responses := strings.ReplaceAll(strings.Join(append(slices.Clip(r.untagged), r.tagged), " | "), "\r\n", " ")
 		c.test.note("%-10s %-7v %s  ->  %.600s", c.name, c.side, line, responses)
 	}()
-	c.conn.SetWriteDeadline(time.Now().Add(patience))
-	io.WriteString(c.conn, tag+command+"\r\n") // if the connection has ended, read reports it
 	verb, _, _ := strings.Cut(command, " ")
 	opens := verb == "SELECT" || verb == "EXAMINE"
 	for {
@@ -110,6 +146,10 @@ func (c *client) exchange(tag, command string) (r reply) {
 		case strings.HasPrefix(response, "+") && verb == "IDLE":
 			c.idling, r.tagged = true, "OK "+response
 			return r
+		case strings.HasPrefix(response, "+") && c.test.server.syncLiterals:
+			_, mail, _ := strings.Cut(command, "+}\r\n")
+			c.write(mail)
+			continue
 		case strings.HasPrefix(response, "t "):
 			r.tagged = response[2:]
 			return r
@@ -140,12 +180,12 @@ var (
 
 // read returns one response with its literals, or false if the connection has ended.
 func (c *client) read() (response string, ok bool) {
-	c.conn.SetReadDeadline(time.Now().Add(patience))
+	c.conn.SetReadDeadline(time.Now().Add(responseTimeout))
 	var b strings.Builder
 	for {
 		line, err := c.r.ReadString('\n')
 		if e, ok := err.(net.Error); ok && e.Timeout() {
-			c.fail("no response within %v", patience)
+			c.fail("no response within %v", responseTimeout)
 		}
 		if err != nil {
 			return "", false
@@ -207,7 +247,8 @@ func (c *client) vanish(set string) {
 			i = len(c.view)
 		}
 		if i == len(c.view) || c.view[i].uid != uid {
-			if i--; i < 0 || c.view[i].uid != 0 {
+			i--
+			if i < 0 || c.view[i].uid != 0 {
 				c.fail("UID %d has vanished, but the client was not told of it", uid)
 			}
 		}
@@ -265,7 +306,8 @@ func (c *client) assume(uids []int, op, flags string) {
 func normalFlags(flags []string) string {
 	var list []string
 	for _, f := range flags {
-		if f = strings.ToLower(f); f != `\recent` {
+		f = strings.ToLower(f)
+		if f != `\recent` {
 			list = append(list, f)
 		}
 	}

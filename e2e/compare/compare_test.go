@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,14 +25,22 @@ import (
 var (
 	firstSeed = flag.Uint64("seed", 1, "first seed")
 	seeds     = flag.Uint64("seeds", 1, "number of seeds")
-	steps     = flag.Int("steps", 500, "steps for each seed, server and number of nodes")
+	steps     = flag.Int("steps", 300, "steps for each seed, server and number of nodes")
 	shown     = flag.Int("show", 60, "commands that a failure prints")
 	imapd     = flag.String("imapd", "", "path of the tested program; empty: build it")
 )
 
+// The time limits are wide enough for a busy machine. Faults make clients wait for minutes, or for ever.
 const (
-	patience = 2 * time.Minute // for one response, wide enough for a busy machine
-	devices  = 5
+	responseTimeout   = 2 * time.Minute
+	notificationBound = 90 * time.Second
+)
+
+const (
+	maxDevices = 5
+	shortSteps = 160 // with -short; enough for each episode
+	// parallelRuns is independent of the number of processors, because a run mostly waits.
+	parallelRuns = 6
 )
 
 // TestSameAsDirect lets several devices of a user send random commands, while mail arrives, and
@@ -39,8 +48,9 @@ const (
 // CHECK and SELECT both sides must know the same messages and flags. The same commands and logins
 // must be refused, except that Starling may accept an old password during the time trust.
 //
-// Only one command runs at a time, and each has been answered before the next one begins. So the
-// seed determines all commands and their right results.
+// Episodes between the commands add harder conditions: see comparison.episodes. Commands run one at
+// a time, or together if their order does not matter. So the seed determines all commands and their
+// right results.
 func TestSameAsDirect(t *testing.T) {
 	testhost.NeedReal(t)
 	binary := *imapd
@@ -50,26 +60,37 @@ func TestSameAsDirect(t *testing.T) {
 			t.Fatalf("build imapd: %v\n%s", err, out)
 		}
 	}
+	if testing.Short() {
+		*steps = min(*steps, shortSteps)
+	}
+	var runs sync.WaitGroup
+	defer runs.Wait()
+	slots := make(chan struct{}, parallelRuns)
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		for i, kind := range serverKinds {
 			for j, nodes := range []int{1, 3} {
-				t.Run(fmt.Sprintf("seed=%d/%s/nodes=%d", seed, kind.name, nodes), func(t *testing.T) {
-					t.Parallel()
-					c := &comparison{T: t, rand: rand.New(rand.NewPCG(seed, uint64(2*i+j))), server: kind.start(t)}
-					if (seed+uint64(i+j))%2 == 0 {
-						c.trust = time.Minute
-					}
-					c.startNodes(binary, nodes)
-					defer func() {
-						if t.Failed() {
-							t.Logf("seed %d, trust %v, step %d; repeat with -seed %[1]d -steps %[4]d -run '%[5]s'. The last commands:\n%[6]s",
-								seed, c.trust, c.step, *steps, t.Name(), strings.Join(c.history, "\n"))
+				slots <- struct{}{}
+				runs.Go(func() {
+					defer func() { <-slots }()
+					t.Run(fmt.Sprintf("seed=%d/%s/nodes=%d", seed, kind.name, nodes), func(t *testing.T) {
+						c := &comparison{T: t, rand: rand.New(rand.NewPCG(seed, uint64(2*i+j))), server: kind.start(t)}
+						if (seed+uint64(i+j))%2 == 0 {
+							c.trust = time.Minute
 						}
-					}()
-					c.run(*steps)
+						c.startNodes(binary, nodes)
+						defer c.logFailure(seed)
+						c.run(*steps)
+					})
 				})
 			}
 		}
+	}
+}
+
+func (c *comparison) logFailure(seed uint64) {
+	if c.Failed() {
+		c.Logf("seed %d, trust %v, step %d; repeat with -seed %[1]d -steps %[4]d -run '%[5]s$'. The last commands:\n%[6]s",
+			seed, c.trust, c.step, *steps, c.Name(), strings.Join(c.history, "\n"))
 	}
 }
 
@@ -106,6 +127,7 @@ type comparison struct {
 	outside, owner pair
 
 	passwords []*password // the last one is valid
+	app       *password   // a second valid password; nil: none
 	rights    string      // of the user on the mailbox team
 	mails     int
 }
@@ -115,6 +137,8 @@ type password struct {
 	text   string
 	person int  // counts the holders of the name
 	kicked bool // the server has ended all connections that logged in with it
+	// lastMail is the number of the last mail that arrived before the kick.
+	lastMail int
 }
 
 func (c *comparison) password() *password { return c.passwords[len(c.passwords)-1] }
@@ -128,16 +152,16 @@ func (c *comparison) must(err error) {
 
 // note adds an entry to the history.
 func (c *comparison) note(format string, args ...any) {
-	c.history = append(c.history, fmt.Sprintf("%4d ", c.step)+fmt.Sprintf(format, args...))
+	c.history = append(c.history, fmt.Sprintf("%4d %s ", c.step, time.Now().Format("04:05.000"))+fmt.Sprintf(format, args...))
 	c.history = c.history[max(0, len(c.history)-*shown):]
 }
 
 // await calls f until it returns true.
 func (c *comparison) await(event string, f func() bool) {
 	c.Helper()
-	for deadline := time.Now().Add(patience); !f(); <-time.After(20 * time.Millisecond) {
+	for deadline := time.Now().Add(responseTimeout); !f(); <-time.After(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			c.Fatalf("not within %v: %s", patience, event)
+			c.Fatalf("not within %v: %s", responseTimeout, event)
 		}
 	}
 }
@@ -149,13 +173,20 @@ func (c *comparison) startNodes(binary string, size int) {
 	c.relay, err = relay.Listen("127.0.0.1", c.server.address, relay.Faults{})
 	c.must(err)
 	c.Cleanup(func() { c.relay.Close() })
+	proxy := map[string]any{"poll_min": "200ms", "poll_max": "1s", "compare_interval": "1h"}
+	if c.server.pushes { // so that no poll can stand in for a lost notification
+		proxy["poll_min"], proxy["poll_max"] = "10m", "10m"
+	}
+	if size > 1 {
+		proxy["takeover"] = "30s"
+	}
 	c.nodes, err = node.StartCluster(c.Context(), binary, c.TempDir(), size, node.Settings{
 		"store":   {"kind": "none"},
 		"auth":    {"throttle": false},
 		"cluster": {"profile": "wan"},
-		"proxy":   {"takeover": "30s"},
+		"proxy":   proxy,
 		"upstream": {"server": map[string]any{"address": c.relay.Addr(), "tls": "none", "users": []string{"*"},
-			"trust": c.trust.String(), "dial_timeout": "1m", "check_timeout": "1m", "login_wait": "1m"}},
+			"trust": c.trust.String(), "dial_timeout": "1m", "check_timeout": "1m", "login_wait": "1m", "backoff_max": "1s"}},
 	})
 	c.must(err)
 	c.Cleanup(func() {

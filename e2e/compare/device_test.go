@@ -21,9 +21,10 @@ func (p pair) close() {
 // A device is a mail program of the user, connected once to each side.
 type device struct {
 	pair
-	name     string
-	password *password
-	qresync  bool
+	name      string
+	addresses [2]string // by side
+	password  *password
+	qresync   bool
 
 	box      string // the selected mailbox, or ""
 	readOnly bool
@@ -39,14 +40,22 @@ type device struct {
 
 const team = "Team" // the mailbox that the owner shares
 
-var (
-	folders = []string{"Work", "Sent", "Trash"}
-	flags   = []string{`\Seen`, `\Seen`, `\Deleted`, `\Deleted`, `\Flagged`, `\Answered \Seen`, `$Junk`, `\Draft Later`}
-)
-
 // anyBox returns a mailbox, which may not exist.
 func (c *comparison) anyBox() string {
-	return pick(c, append([]string{"INBOX", "INBOX", "INBOX", team, team}, folders...)...)
+	boxes := append([]string{"INBOX", "INBOX", "INBOX"}, c.server.folders()...)
+	if c.server.shared != "" {
+		boxes = append(boxes, team, team)
+	}
+	return pick(c, boxes...)
+}
+
+// anyFlags returns the flags for a command.
+func (c *comparison) anyFlags() string {
+	flags := []string{`\Seen`, `\Seen`, `\Deleted`, `\Deleted`, `\Flagged`, `\Answered \Seen`}
+	if !c.server.basic {
+		flags = append(flags, `$Junk`, `\Draft Later`)
+	}
+	return pick(c, flags...)
 }
 
 // path returns the name of a mailbox as the user of a side writes it.
@@ -70,15 +79,26 @@ func (c *comparison) same(subject string, value func(side) any) {
 // last, so that the next step follows it without a pause.
 func (c *comparison) both(p pair, command func(side) string) (replies [2]reply) {
 	c.Helper()
+	var sent string
 	for s, cl := range p {
-		if replies[s] = cl.do(command(side(s))); replies[s].tagged == "" {
+		sent = command(side(s))
+		replies[s] = cl.do(sent)
+	}
+	c.sameOutcome(p, sent, replies)
+	return replies
+}
+
+// sameOutcome fails the test unless both sides have accepted a command, or both have refused it.
+func (c *comparison) sameOutcome(p pair, command string, replies [2]reply) {
+	c.Helper()
+	for s, cl := range p {
+		if replies[s].tagged == "" {
 			cl.fail("the connection has ended")
 		}
 	}
 	if replies[direct].ok() != replies[proxied].ok() {
-		c.Fatalf("%s, %.40q:\ndirect:  %s\nproxied: %s", p[direct].name, command(direct), replies[direct].tagged, replies[proxied].tagged)
+		c.Fatalf("%s, %.40q:\ndirect:  %s\nproxied: %s", p[direct].name, command, replies[direct].tagged, replies[proxied].tagged)
 	}
-	return replies
 }
 
 // text returns a command that is the same on both sides.
@@ -86,26 +106,60 @@ func text(format string, args ...any) func(side) string {
 	return func(side) string { return fmt.Sprintf(format, args...) }
 }
 
-// connect returns a device on a random node, before its login.
-func (c *comparison) connect(pw *password) *device {
+// newDevice returns a device for a random node, without connections.
+func (c *comparison) newDevice(pw *password) *device {
 	n := c.rand.IntN(len(c.nodes))
-	d := &device{name: fmt.Sprintf("d%d@n%d", c.step, n+1), password: pw, qresync: c.oneIn(3) && c.server.qresync}
-	d.pair = pair{c.dial(d.name, direct, c.server.address), c.dial(d.name, proxied, c.nodes[n].IMAP)}
-	return d
+	return &device{name: fmt.Sprintf("d%d@n%d", c.step, n+1), password: pw, qresync: c.oneIn(3) && c.server.qresync,
+		addresses: [2]string{direct: c.server.address, proxied: c.nodes[n].IMAP}}
 }
 
-func (d *device) login(s side) {
-	d.pair[s].must("LOGIN " + s.user() + " " + d.password.text)
-	if d.qresync {
+// tryLogin gives a device a new connection on one side, and returns the reply to its login.
+func (c *comparison) tryLogin(d *device, s side) reply {
+	if old := d.pair[s]; old != nil {
+		old.close()
+	}
+	d.pair[s] = c.dial(d.name, s, deviceAddress, d.addresses[s])
+	r := d.pair[s].do("LOGIN " + s.user() + " " + d.password.text)
+	if r.ok() && d.qresync {
 		d.pair[s].must("ENABLE QRESYNC")
+	}
+	return r
+}
+
+// login connects one side of a device. The server may need a moment to notice that a direct
+// connection has ended. Starling gets no second chance: it must admit what the server admits.
+func (c *comparison) login(d *device, s side) {
+	if s == direct {
+		c.await("the server admits the device", func() bool { return c.tryLogin(d, s).ok() })
+		return
+	}
+	if r := c.tryLogin(d, s); !r.ok() {
+		d.pair[s].fail("the login is refused, although the server admits the device: %q", r.tagged)
 	}
 }
 
-func (c *comparison) addDevice() {
-	d := c.connect(c.password())
-	d.login(direct)
-	d.login(proxied)
+// hasRoom reports whether the server's limit allows another device.
+func (c *comparison) hasRoom() bool {
+	return c.server.limit == 0 || len(c.devices)+len(c.former) < c.server.limit
+}
+
+// makeRoom disconnects devices until another one may connect.
+func (c *comparison) makeRoom() {
+	for !c.hasRoom() && len(c.former) > 0 {
+		c.tryFormerDevice()
+	}
+	if !c.hasRoom() {
+		c.logOut(c.devices[0])
+	}
+}
+
+func (c *comparison) addDevice(pw *password) *device {
+	c.makeRoom()
+	d := c.newDevice(pw)
+	c.login(d, direct)
+	c.login(d, proxied)
 	c.devices = append(c.devices, d)
+	return d
 }
 
 func (c *comparison) logOut(d *device) {
@@ -118,14 +172,16 @@ func (c *comparison) logOut(d *device) {
 
 // open selects or examines a mailbox.
 func (c *comparison) open(d *device, box string) {
-	verb := pick(c, "SELECT", "SELECT", "SELECT", "EXAMINE")
+	c.openBy(d, pick(c, "SELECT", "SELECT", "SELECT", "EXAMINE"), box)
+}
+
+func (c *comparison) openBy(d *device, verb, box string) {
 	var r reply
 	c.same(fmt.Sprint(d.name, ", ", verb, " ", box), func(s side) any {
 		command := verb + " " + c.path(s, box)
-		if r = d.pair[s].do(command); r.tagged == "" && d.lost {
-			d.pair[s].close()
-			d.pair[s] = c.dial(d.name, s, d.pair[s].conn.RemoteAddr().String())
-			d.login(s)
+		r = d.pair[s].do(command)
+		if r.tagged == "" && d.lost {
+			c.login(d, s)
 			r = d.pair[s].do(command)
 		}
 		switch {
@@ -196,7 +252,7 @@ func (c *comparison) onMessages(d *device, verb string, uids []int, arguments fu
 }
 
 func (c *comparison) store(d *device, uids []int) {
-	op, list, silent := pick(c, "+", "+", "-", ""), pick(c, flags...), pick(c, "", ".SILENT")
+	op, list, silent := pick(c, "+", "+", "-", ""), c.anyFlags(), pick(c, "", ".SILENT")
 	if silent != "" {
 		for _, cl := range d.pair {
 			cl.endIdle()
@@ -236,7 +292,10 @@ func (c *comparison) sameUIDs(d *device, r [2]reply) {
 
 func (c *comparison) transfer(d *device, uids []int) {
 	verb, to := pick(c, "COPY", "MOVE"), c.anyBox()
-	if d.readOnly || to == d.box {
+	if c.refusesNewMail(d, to) {
+		return
+	}
+	if d.readOnly || to == d.box || c.server.basic {
 		verb = "COPY"
 	}
 	r := c.onMessages(d, verb, uids, func(s side) string { return c.path(s, to) })
@@ -274,12 +333,21 @@ func (c *comparison) expunge(d *device) {
 func (c *comparison) appendTo(path func(side) string) func(side) string {
 	c.mails++
 	mail := fmt.Sprintf("From: grace@example.org\r\nSubject: mail %d for person %d\r\n\r\nHello\r\n", c.mails, c.password().person)
-	list := pick(c, "", pick(c, flags...))
+	list := pick(c, "", c.anyFlags())
 	return func(s side) string { return fmt.Sprintf("APPEND %s (%s) {%d+}\r\n%s", path(s), list, len(mail), mail) }
+}
+
+// refusesNewMail reports whether only the direct side would refuse to add messages: Courier does so
+// for a mailbox that is open by EXAMINE.
+func (c *comparison) refusesNewMail(d *device, box string) bool {
+	return c.server.basic && d.readOnly && box == d.box
 }
 
 func (c *comparison) append(d *device) {
 	box := c.anyBox()
+	if c.refusesNewMail(d, box) {
+		return
+	}
 	c.sameUIDs(d, c.both(d.pair, c.appendTo(func(s side) string { return c.path(s, box) })))
 	c.changed(nil, box, nil)
 }
@@ -307,7 +375,7 @@ func (c *comparison) status(d *device) {
 	c.same(d.name+", STATUS "+box, func(s side) any { return slices.Sorted(slices.Values(r[s].find(statusItem))) })
 }
 
-var listedName = regexp.MustCompile(`^\* LIST \(.*\) "/" "?(INBOX|` + strings.Join(folders, "|") + `)"?$`)
+var listedName = regexp.MustCompile(`^\* LIST \(.*\) "[/.]" "?(?:INBOX[/.])?(INBOX|Work|Sent|Trash)"?$`)
 
 func (c *comparison) list(d *device) {
 	r := c.both(d.pair, text(`LIST "" *`))
@@ -316,14 +384,14 @@ func (c *comparison) list(d *device) {
 
 // changeFolder creates, deletes or renames a folder. The writer is a device's pair or outside.
 func (c *comparison) changeFolder(writer pair) {
-	name := pick(c, folders...)
+	name := pick(c, c.server.folders()...)
 	command := pick(c, "CREATE", "CREATE", "CREATE", "DELETE", "RENAME") + " " + name
 	if strings.HasPrefix(command, "CREATE") {
 		c.both(writer, text("%s", command))
 		return
 	}
 	if strings.HasPrefix(command, "RENAME") {
-		command += " " + pick(c, folders...)
+		command += " " + pick(c, c.server.folders()...)
 	}
 	for _, d := range c.devices {
 		if d.pair == writer && d.box == name { // otherwise servers may end the connection without an answer
@@ -342,6 +410,24 @@ func (c *comparison) lose(box string) {
 			d.lost, d.pair[direct].careless = true, true // Cyrus then reports wrong expunges
 		}
 	}
+}
+
+// unselect leaves the selected mailbox without expunging.
+func (c *comparison) unselect(p pair) {
+	if !c.server.basic {
+		c.both(p, text("UNSELECT"))
+		return
+	}
+	c.both(p, text("EXAMINE INBOX"))
+	c.both(p, text("CLOSE"))
+}
+
+// idle begins IDLE. Starling offers it for every server.
+func (c *comparison) idle(d *device) {
+	if !c.server.basic {
+		d.pair[direct].must("IDLE")
+	}
+	d.pair[proxied].must("IDLE")
 }
 
 // act lets a device send a random command.
@@ -365,10 +451,10 @@ func (c *comparison) act(d *device) {
 	case n < 37 || d.box == "":
 		c.open(d, c.anyBox())
 	case n < 39:
-		c.both(d.pair, text("UNSELECT"))
+		c.unselect(d.pair)
 		d.box = ""
 	case n < 43:
-		c.both(d.pair, text("IDLE"))
+		c.idle(d)
 	case n < 47:
 		c.search(d)
 	case n < 55:

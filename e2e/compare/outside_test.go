@@ -12,22 +12,28 @@ import (
 
 const allRights = "lrswite"
 
-// run runs the steps. Changes of the password and of the holder of the name take a second or more,
-// so they come at regular intervals, and each kind of them in turn.
+// run runs the steps. Changes of the password and the other episodes take a second or more, so they
+// come at regular intervals, and each kind of them in turn.
 func (c *comparison) run(steps int) {
+	const stepsPerPassword = 70
+	episodes := c.episodes()
+	stepsPerEpisode := max(1, min(steps, 500)/(len(episodes)+1))
 	c.passwords = []*password{{text: firstPassword}}
 	c.outside = c.loginOutside("outside", side.user, firstPassword)
 	c.owner = c.loginOutside("owner", side.owner, firstPassword)
 	c.both(c.owner, text("CREATE %s", team))
 	c.setRights(allRights)
-	turn := c.rand.IntN(4)
+	turn, episode := c.rand.IntN(4), 0
 	for c.step = 1; c.step <= steps; c.step++ {
 		switch n := c.rand.IntN(100); {
-		case c.step%110 == 0:
+		case c.step%stepsPerPassword == 0:
 			turn++
-			c.changePassword(turn%2 == 0, turn%4 < 2)
-		case len(c.devices) == 0 || len(c.devices) < devices && n < 30:
-			c.addDevice()
+			c.changePassword(turn%2 == 0 && c.server.reassign != nil, turn%4 < 2)
+		case c.step%stepsPerEpisode == 0:
+			episodes[episode%len(episodes)]()
+			episode++
+		case len(c.devices) == 0 || len(c.devices) < maxDevices && c.hasRoom() && n < 30:
+			c.addDevice(c.anyPassword())
 		case n < 75:
 			c.act(pick(c, c.devices...))
 		case n < 84:
@@ -52,7 +58,7 @@ func (c *comparison) run(steps int) {
 	for len(c.former) > 0 {
 		c.tryFormerDevice()
 	}
-	for _, box := range append([]string{"INBOX", team}, folders...) {
+	for _, box := range append([]string{"INBOX", team}, c.server.folders()...) {
 		c.compareAtServer(box)
 	}
 }
@@ -62,7 +68,7 @@ func (c *comparison) run(steps int) {
 func (c *comparison) loginOutside(name string, user func(side) string, password string) (p pair) {
 	for s := range p {
 		c.await("the server accepts the password", func() bool {
-			p[s] = c.dial(name, side(s), c.server.address)
+			p[s] = c.dial(name, side(s), outsideAddress, c.server.address)
 			if p[s].do("LOGIN " + user(side(s)) + " " + password).ok() {
 				return true
 			}
@@ -110,15 +116,18 @@ func (c *comparison) changeMessages() {
 			c.both(d.pair, text(`UID STORE %s +FLAGS (\Deleted)`, join(uids)))
 			c.both(d.pair, text("UID EXPUNGE %s", join(uids)))
 		} else {
-			c.both(d.pair, text("UID STORE %s %sFLAGS (%s)", join(uids), pick(c, "+", "-", ""), pick(c, flags...)))
+			c.both(d.pair, text("UID STORE %s %sFLAGS (%s)", join(uids), pick(c, "+", "-", ""), c.anyFlags()))
 		}
 		c.changed(nil, box, uids)
 	}
-	c.both(d.pair, text("UNSELECT"))
+	c.unselect(d.pair)
 }
 
 // setRights changes the user's rights on the mailbox team.
 func (c *comparison) setRights(rights string) {
+	if c.server.shared == "" {
+		return
+	}
 	for s, cl := range c.owner {
 		cl.must(fmt.Sprintf("SETACL %s %s %q", team, side(s).user(), rights))
 	}
@@ -130,6 +139,7 @@ func (c *comparison) setRights(rights string) {
 // the server then ends the user's connections. The devices become former ones.
 func (c *comparison) changePassword(reassign, kick bool) {
 	next := &password{text: fmt.Sprint("password", len(c.passwords)), person: c.password().person}
+	c.revokeAppPassword()
 	kick = kick || reassign && !c.server.keepsAccount
 	c.note("new password; new person: %v; kick: %v", reassign, kick)
 	if reassign {
@@ -147,9 +157,7 @@ func (c *comparison) changePassword(reassign, kick bool) {
 	c.outside = c.loginOutside("outside", side.user, next.text)
 	if kick {
 		c.relay.Cut()
-		for _, pw := range c.passwords {
-			pw.kicked = true
-		}
+		c.markKicked(c.passwords...)
 	}
 	c.passwords = append(c.passwords, next)
 	for _, d := range c.devices {
@@ -160,6 +168,15 @@ func (c *comparison) changePassword(reassign, kick bool) {
 		c.setRights(c.rights) // Cyrus has removed them with the account
 	}
 	c.both(c.outside, c.appendTo(text("INBOX")))
+}
+
+// markKicked records that the server has ended the connections of passwords that are no longer valid.
+func (c *comparison) markKicked(passwords ...*password) {
+	for _, pw := range passwords {
+		if !pw.kicked {
+			pw.kicked, pw.lastMail = true, c.mails
+		}
+	}
 }
 
 var uidValidity = regexp.MustCompile(`UIDVALIDITY (\d+)`)
@@ -181,28 +198,34 @@ func (c *comparison) tryOldPassword() {
 	if !old {
 		pw = &password{text: "wrong"}
 	}
-	d := c.connect(pw)
-	login := func(s side) string { return "LOGIN " + s.user() + " " + pw.text }
-	if !old || c.trust == 0 {
-		c.both(d.pair, login)
-	} else if d.pair[proxied].do(login(proxied)).ok() {
-		d.pair[direct].close()
-		c.former = append(c.former, d)
+	if !c.hasRoom() {
 		return
 	}
-	d.close()
+	d := c.newDevice(pw)
+	replies := [2]reply{c.tryLogin(d, direct), c.tryLogin(d, proxied)}
+	defer d.close()
+	if old && c.trust > 0 && replies[proxied].ok() {
+		c.checkFormer(d)
+		return
+	}
+	c.sameOutcome(d.pair, "LOGIN", replies)
 }
 
-// tryFormerDevice lets a device with an old password read and write through Starling, and then
-// disconnects it. Its direct connection would have ended with a kick. Without a kick it would still
-// work, but only on the account of its own person.
+// tryFormerDevice checks and disconnects the oldest device whose password has changed.
 func (c *comparison) tryFormerDevice() {
 	if len(c.former) == 0 {
 		return
 	}
-	// No random choice here: the list depends on the time, if Starling trusts old passwords.
 	d := c.former[0]
 	c.former = c.former[1:]
+	c.checkFormer(d)
+}
+
+// checkFormer lets a device with an old password read and write through Starling, and then
+// disconnects it. Its direct connection would have ended with a kick. Without a kick it would still
+// work, but only on the account of its own person. checkFormer makes no random choice: whether it
+// runs depends on the time, if Starling trusts old passwords.
+func (c *comparison) checkFormer(d *device) {
 	cl := d.pair[proxied]
 	defer cl.close()
 	commands := []string{"NOOP", "UID FETCH 1:* (BODY.PEEK[])", "EXAMINE INBOX", "UID FETCH 1:* (ENVELOPE)"}
@@ -217,6 +240,11 @@ func (c *comparison) tryFormerDevice() {
 		if d.password.kicked && r.ok() && (strings.HasPrefix(command, "EXAMINE") || strings.HasPrefix(command, "APPEND")) {
 			cl.fail("%.20q works with an old password, after the server has ended the user's connections", command)
 		}
+		for _, mail := range r.find(mailNumber) {
+			if d.password.kicked && number(mail) > d.password.lastMail {
+				cl.fail("an old password reads mail %s, which has arrived after the kick", mail)
+			}
+		}
 		for _, mail := range r.find(recipient) {
 			if number(mail) > d.password.person {
 				cl.fail("person %d reads mail of person %s", d.password.person, mail)
@@ -225,4 +253,7 @@ func (c *comparison) tryFormerDevice() {
 	}
 }
 
-var recipient = regexp.MustCompile(`for person (\d+)`)
+var (
+	mailNumber = regexp.MustCompile(`mail (\d+) for person`)
+	recipient  = regexp.MustCompile(`for person (\d+)`)
+)
