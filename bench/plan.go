@@ -161,10 +161,12 @@ func folders(imapd string, users int) (scenes []scene) {
 			{"delivery_p99_ms", "from a delivery by LMTP to EXISTS, p99, ms", "delivery_ms_p99", true},
 		},
 	}
-	// Unused connections are closed after 5 s instead of a minute, so that the run need not wait.
-	front := starling("Starling", imapd, 1, node.Settings{"store": {"kind": "none"}, "upstream": {"max_idle": "5s"}})
+	front := starling("Starling", imapd, 1, node.Settings{
+		"auth":     {"default_domain": "example.org"},
+		"upstream": {"strip_domain": true, "max_idle": "5s"}, // instead of a minute, so that the run need not wait
+	})
 	for _, p := range []peer{front, nginxPeer(""), direct} {
-		scenes = append(scenes, scene{table: "proxy", users: users, behind: &idleDovecot, fresh: true,
+		scenes = append(scenes, scene{table: "proxy", users: users, behind: &lmtpDovecot, fresh: true,
 			peers: []peer{p}, list: []measurement{m}})
 	}
 	return scenes

@@ -211,7 +211,7 @@ func (r *runner) measure(ctx context.Context, s scene, m measurement, on, behind
 		}
 		all := []string{args[0], "-addr", strings.Join(addrs, ","), "-user", userPattern, "-users", strconv.Itoa(s.users), "-pass", password, "-t", r.t.String()}
 		if slices.Contains(args, "deliver") || args[0] == "folders" {
-			all = append(all, "-lmtp", strings.Join(on.lmtp, ","))
+			all = append(all, "-lmtp", strings.Join(on.lmtp, ","), "-domain", on.domain)
 		}
 		if len(pids) > 0 {
 			all = append(all, "-pids", strings.Trim(strings.Join(strings.Fields(fmt.Sprint(pids)), ","), "[]"))

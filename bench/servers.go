@@ -57,7 +57,7 @@ func (s *server) close() error {
 
 // starling measures nodes with these settings: several, or one with the number 1. They share a
 // PostgreSQL server, which is measured with them, if the setting store.kind is postgres. A proxy
-// has the kind none.
+// has the kind none, unless it needs a listener for LMTP.
 func starling(name, imapd string, nodes int, settings node.Settings) peer {
 	return peer{name, func(ctx context.Context, users int, behind backend) (_ *server, err error) {
 		s := &server{}
@@ -86,8 +86,7 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 			maps.Copy(all[section], keys)
 		}
 		s.disk = func(context.Context) (int64, error) { return diskUse(dir) }
-		switch all["store"]["kind"] {
-		case "postgres":
+		if all["store"]["kind"] == "postgres" {
 			db, err := pgtest.Start("max_connections=1000")
 			if err != nil {
 				return nil, fmt.Errorf("PostgreSQL: %w", err)
@@ -95,7 +94,8 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 			s.closers, s.pids = append(s.closers, db.Close), append(s.pids, db.Pid())
 			all["store"]["postgres"] = map[string]any{"dsn": db.URL("postgres"), "blobs": filepath.Join(dir, "blobs")}
 			s.disk = func(context.Context) (int64, error) { return databaseUse(db, dir) }
-		case "none":
+		}
+		if behind.imap != "" {
 			keys := map[string]any{"address": behind.imap, "lmtp": behind.lmtp, "tls": "none", "users": []string{"*"}, "login_burst": 1000, "login_interval": "0s"}
 			maps.Copy(keys, settings["upstream"])
 			all["upstream"] = map[string]any{"behind": keys}
@@ -122,11 +122,11 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 		if all["search"]["index"] == true {
 			s.index = func(ctx context.Context) (int64, error) { return awaitIndex(ctx, first) }
 		}
-		if behind.imap != "" {
-			return s, nil
-		}
 		if domain, ok := all["auth"]["default_domain"].(string); ok {
 			s.domain = "@" + domain
+		}
+		if behind.imap != "" {
+			return s, nil
 		}
 		if s.empty, err = s.disk(ctx); err != nil {
 			return nil, err
@@ -188,6 +188,7 @@ func dovecotPeer(name string, c dovecot.Config) peer {
 var (
 	busyDovecot = dovecot.Config{Format: "sdbox", Reuse: 256}
 	idleDovecot = dovecot.Config{Format: "sdbox"}
+	lmtpDovecot = dovecot.Config{Format: "sdbox", Services: true}
 	hibernating = dovecot.Config{Format: "sdbox", Hibernate: 2 * time.Second}
 )
 

@@ -158,7 +158,7 @@ func measureDeliveries(o *options, inboxes []folderSession) ([]float64, error) {
 	acknowledged := make([]time.Time, len(inboxes))
 	for user := range inboxes {
 		time.Sleep(o.every)
-		to := strings.ReplaceAll(o.user, "%d", fmt.Sprint(user+1))
+		to := strings.ReplaceAll(o.user, "%d", fmt.Sprint(user+1)) + o.domain
 		if err := w.deliver(to, message(user, o.size)); err != nil {
 			return nil, err
 		}

@@ -34,6 +34,7 @@ type options struct {
 	n           int // connections
 	conc        int
 	lmtp        []string // host:port of each node, for op deliver
+	domain      string   // follows the names of recipients
 	mailbox     string
 	op          string
 	every       time.Duration
@@ -97,6 +98,7 @@ func parseOptions(cmd string, args []string) (*options, error) {
 		return nil
 	})
 	f.StringVar(&o.user, "user", "user%d", "login name; %d becomes 1 to -users")
+	f.StringVar(&o.domain, "domain", "", "folders: text after the login name in a recipient, such as @example.org")
 	f.IntVar(&o.users, "users", 1, "number of users")
 	f.StringVar(&o.pass, "pass", "pass", "password of all users")
 	f.BoolVar(&o.tls, "tls", false, "TLS from the start (certificate not checked)")
