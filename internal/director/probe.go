@@ -55,6 +55,7 @@ func (d *Director) Check(ctx context.Context, h *Hold, service health.Service) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := h.u.server
+	s.health.Avoid(h.u.name)
 	d.assess(s)
 	if s.status(service).State == health.Suspect {
 		probed := d.startProbe(s, service)

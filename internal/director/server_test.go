@@ -194,13 +194,12 @@ func TestDegradedServer(t *testing.T) {
 	}
 }
 
-// TestAccountTriesAnotherServer: one failure moves only the account concerned.
+// TestAccountTriesAnotherServer: a failed login moves only its account, whatever the reason.
 func TestAccountTriesAnotherServer(t *testing.T) {
 	withProbes(t, func(t *testing.T, nodes []*Director, _ *probeScript) {
 		d := nodes[0]
 		first := d.mustHold(t, "ada")
 		first.Release()
-		d.healthOf(first.Address()).Served(health.IMAP, "ada", resultFailed)
 		d.Check(t.Context(), first, health.IMAP)
 		if d.mustHold(t, "ada").Address() == first.Address() || newUsersOn(t, d, first.Address()) == 0 {
 			t.Error("ada gets the same server again, or other users avoid it")

@@ -1,6 +1,9 @@
 package health
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// avoidFor is how long an account prefers other servers after a failure. It covers the next
@@ -61,7 +64,18 @@ func (m *Monitor) isBroken(key accountKey) bool {
 	return history != nil && !history.succeeded && len(history.failedAt) > 1
 }
 
-// FailedFor reports whether a service of this server has just failed for an account.
+// anyService is the service in the key of an account whose failure was not judged.
+const anyService Service = ""
+
+// Avoid makes FailedFor true for a while, without counting against the server. It is for logins that
+// have failed before they reached the server, or for an unknown reason.
+func (s *Server) Avoid(account string) {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	s.monitor.recordFailure(accountKey{s.key.upstream, anyService, account}, s, time.Now())
+}
+
+// FailedFor reports whether this server has just failed for an account.
 func (s *Server) FailedFor(account string) bool {
 	m := s.monitor
 	m.mu.Lock()
@@ -69,11 +83,9 @@ func (s *Server) FailedFor(account string) bool {
 	if m.accounts.Size() == 0 {
 		return false
 	}
-	for _, service := range services {
+	failedLately := func(service Service) bool {
 		history := m.accounts.Get(accountKey{s.key.upstream, service, account})
-		if history != nil && time.Since(history.failedAt[s]) < avoidFor {
-			return true
-		}
+		return history != nil && time.Since(history.failedAt[s]) < avoidFor
 	}
-	return false
+	return failedLately(anyService) || slices.ContainsFunc(services[:], failedLately)
 }

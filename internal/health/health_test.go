@@ -124,7 +124,14 @@ func TestFailedFor(t *testing.T) {
 		if !a.FailedFor("ada") || b.FailedFor("ada") || a.FailedFor("bob") {
 			t.Error("only ada should avoid a")
 		}
+		for _, account := range []string{"cat", "dan", "eve"} {
+			b.Avoid(account)
+		}
+		if !b.FailedFor("cat") {
+			t.Error("cat should avoid b")
+		}
 		time.Sleep(avoidFor)
+		expect(t, b, true, "")
 		if a.FailedFor("ada") {
 			t.Error("ada avoids a for ever")
 		}
