@@ -111,7 +111,7 @@ func TestProxyManyFolders(t *testing.T) {
 				direct := session(t, address, "ada", "SELECT INBOX", "CLOSE")
 				var folders []string
 				for i := range 24 {
-					folder := fmt.Sprint(server.prefix, "F", i)
+					folder := fmt.Sprint(server.prefix, "&AOQ-", i) // Dovecot's NOTIFY does not encode "ä"
 					direct.succeed(t, "CREATE "+folder)
 					direct.succeed(t, "SELECT "+folder) // Courier assigns the UIDVALIDITY only now
 					direct.succeed(t, "CLOSE")
