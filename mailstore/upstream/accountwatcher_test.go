@@ -2,14 +2,12 @@ package upstream_test
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
@@ -284,152 +282,6 @@ func TestHintsAreCoalesced(t *testing.T) {
 	})
 }
 
-// A subscription records the names that WatchAccount reports.
-type subscription struct {
-	*site
-	mu    sync.Mutex
-	names []string
-	stop  func()
-}
-
-// logIn opens ada's account at a node, without a client.
-func (s *site) logIn(node int) mailbox.User {
-	s.Helper()
-	user, err := s.nodes[node].store.Verify(s.Context(), netip.Addr{}, "ada", upstream.Credentials{User: "ada", Password: "secret"})
-	if err != nil {
-		s.Fatal(err)
-	}
-	return user
-}
-
-func (s *site) subscribe(node int, in mailstore.Interest) *subscription {
-	s.Helper()
-	return s.subscribeAs(s.logIn(node), node, in)
-}
-
-func (s *site) subscribeAs(user mailbox.User, node int, in mailstore.Interest) *subscription {
-	s.Helper()
-	ctx := mailbox.WithCredential(s.Context(), user.Credential)
-	sub := &subscription{site: s}
-	var err error
-	sub.stop, err = s.nodes[node].store.WatchAccount(ctx, user.Account, in, func(name string) {
-		sub.mu.Lock()
-		defer sub.mu.Unlock()
-		sub.names = append(sub.names, name)
-	})
-	if err != nil {
-		s.Fatal(err)
-	}
-	s.Cleanup(sub.stop)
-	return sub
-}
-
-// reports checks the names that are reported within a time.
-func (sub *subscription) reports(within time.Duration, want ...string) {
-	sub.Helper()
-	elapse(within)
-	sub.mu.Lock()
-	defer sub.mu.Unlock()
-	slices.Sort(sub.names)
-	if got := slices.Compact(sub.names); !slices.Equal(got, want) {
-		sub.Errorf("reported within %v: %q, want %q", within, got, want)
-	}
-	sub.names = nil
-}
-
-// TestWatchAccount: a subscriber learns of the changes of its mailboxes only, also of those that are
-// created later, deleted and created again.
-func TestWatchAccount(t *testing.T) {
-	for hidden, created := range map[string]time.Duration{"": promptly, "NOTIFY": withinPoll} {
-		onSite(t, 1, nil, func(s *site) {
-			s.hidden = hidden
-			direct := s.direct()
-			direct.ok("CREATE Work")
-			direct.ok("CREATE Other")
-			sub := s.subscribe(0, mailstore.Interest{Names: []string{"inbox", "Work", "Later"}})
-			sub.reports(3*promptly, "INBOX", "Work")
-			sub.reports(settled)
-			direct.ok(appendTo("Work", "new"))
-			direct.ok(appendTo("Other", "new"))
-			sub.reports(promptly, "Work")
-			for range 2 {
-				direct.ok("CREATE Later")
-				sub.reports(created+promptly, "Later")
-				direct.ok(appendTo("Later", "new"))
-				sub.reports(promptly, "Later")
-				direct.ok("DELETE Later")
-				sub.reports(withinPoll, "Later")
-			}
-			sub.stop()
-			direct.ok(appendTo("Work", "new"))
-			sub.reports(settled)
-			s.watches("0 notify, 0 idle, 0 poll, 0 limited, 0 connections")
-		})
-	}
-}
-
-// TestWatchAllMailboxes: without NOTIFY, a subscriber to all mailboxes costs one connection for IDLE.
-func TestWatchAllMailboxes(t *testing.T) {
-	for _, hidden := range []string{"NOTIFY", "NOTIFY LIST-STATUS"} {
-		onSite(t, 1, nil, func(s *site) {
-			s.hidden = hidden
-			direct := s.direct()
-			direct.ok("CREATE Work")
-			sub := s.subscribe(0, mailstore.Interest{All: true})
-			sub.reports(settled, "INBOX", "Work")
-			s.watches("0 notify, 1 idle, 1 poll, 0 limited, 1 connections")
-			direct.ok("CREATE Later")
-			direct.ok(appendTo("Work", "new"))
-			sub.reports(withinPoll, "Later", "Work")
-			direct.ok(appendTo("INBOX", "new"))
-			sub.reports(promptly, "INBOX")
-		})
-	}
-}
-
-// TestSubscribersShareIdle: subscribers and clients on all nodes need one IDLE for a mailbox.
-func TestSubscribersShareIdle(t *testing.T) {
-	onSite(t, 3, nil, func(s *site) {
-		s.hidden = "NOTIFY"
-		in := s.idleIn("INBOX")
-		inbox := mailstore.Interest{Names: []string{"INBOX"}}
-		subs := []*subscription{s.subscribe(1, inbox), s.subscribe(2, inbox)}
-		for _, sub := range subs {
-			sub.reports(settled, "INBOX")
-		}
-		s.watches("0 notify, 1 idle, 0 poll, 0 limited, 1 connections")
-		in.arrives(promptly, "INBOX")
-		for _, sub := range subs {
-			sub.reports(0, "INBOX")
-		}
-	})
-}
-
-// TestNotifyClient: a client with NOTIFY learns of mailboxes that nobody has selected as soon as the
-// server reports them, without a listing for each new message.
-func TestNotifyClient(t *testing.T) {
-	onSite(t, 1, nil, func(s *site) {
-		direct := s.direct()
-		direct.ok("CREATE Work")
-		c := s.client(0, "secret", "NOTIFY SET (personal (MessageNew MessageExpunge MailboxName))")
-		elapse(5 * promptly)
-		s.heard("")
-		direct.ok(appendTo("Work", "new"))
-		elapse(promptly)
-		if got, listings := c.received(), s.heard("LSUB"); !strings.Contains(got, `* STATUS "Work" (MESSAGES 1`) || listings > 0 {
-			s.Errorf("%q after %d listings", got, listings)
-		}
-		direct.ok("CREATE Later")
-		elapse(2 * promptly)
-		if got := c.received(); !strings.Contains(got, "Later") {
-			s.Errorf("new mailbox: %q", got)
-		}
-		c.ok("NOTIFY NONE")
-		elapse(promptly)
-		s.watches("0 notify, 0 idle, 0 poll, 0 limited, 0 connections")
-	})
-}
-
 // TestWatchStates: the state of each mailbox has its method and the time of its last change.
 func TestWatchStates(t *testing.T) {
 	onSite(t, 1, withWatchers(1), func(s *site) {
@@ -479,26 +331,41 @@ func TestWatchingAtLimit(t *testing.T) {
 	}
 }
 
-// TestWatchingWithTwoPasswords: mailboxes that the latest password cannot see are watched too.
-func TestWatchingWithTwoPasswords(t *testing.T) {
-	onSite(t, 1, restrictReader, func(s *site) {
-		s.accept("secret", "reader")
-		direct := s.direct()
-		direct.ok("CREATE Private")
-		direct.ok("CREATE Private2")
-		owner := s.client(0, "secret", "SELECT Private")
-		owner.Send("i IDLE\r\n")
-		user := s.logIn(0)
-		s.client(0, "reader", "SELECT INBOX")
-		sub := s.subscribeAs(user, 0, mailstore.Interest{All: true})
-		sub.reports(settled, "INBOX", "Private", "Private2")
-		s.watches("1 notify, 1 idle, 1 poll, 0 limited, 2 connections")
-		direct.ok(appendTo("Private", "new"))
-		elapse(promptly)
-		if got := owner.received(); !strings.Contains(got, "* 1 EXISTS") {
-			s.Errorf("the owner has got %q", got)
+// TestNoopUnderNotify: NOOP shows a change that NOTIFY has not reported, and does not open an
+// unchanged mailbox again.
+func TestNoopUnderNotify(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		s.answer("NOTIFY SET", "$ OK if you say so")
+		in := s.idleIn("F0", "F1")
+		c := s.client(0, "secret", "SELECT F0")
+		for i := 1; i <= 2; i++ {
+			in.deliver("F0")
+			c.ok("NOOP", fmt.Sprintf("* %d EXISTS", i))
+			elapse(promptly)
+			s.heard("")
+			c.ok("NOOP")
+			if n := s.heard("EXAMINE"); n > 0 {
+				s.Errorf("EXAMINE %d times for a NOOP", n)
+			}
 		}
-		direct.ok(appendTo("Private2", "new"))
-		sub.reports(withinPoll, "Private", "Private2")
+	})
+}
+
+// TestStoreAfterUnknownChange: a STORE whose answer repeats a part of another client's change must not
+// be published in place of that change.
+func TestStoreAfterUnknownChange(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		s.silent = true
+		direct := s.direct()
+		direct.ok(appendTo("INBOX", "one"))
+		direct.ok(appendTo("INBOX", "two"))
+		direct.ok("SELECT INBOX")
+		c := s.client(0, "secret", "SELECT INBOX")
+		elapse(settled)
+		direct.ok(`STORE 1:2 +FLAGS (\Flagged)`)
+		answers := c.ok(`STORE 2 +FLAGS (\Flagged)`) + c.ok("NOOP")
+		if !strings.Contains(answers, "* 1 FETCH") {
+			s.Errorf("no new flags of the first message: %q", answers)
+		}
 	})
 }

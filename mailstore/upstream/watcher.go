@@ -127,6 +127,7 @@ func (w *watcher) look(ctx context.Context, written imap.UIDSet) (*mailbox.Chang
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.looks = slices.DeleteFunc(w.looks, func(c chan lookResult) bool { return c == me })
+		w.news = w.news || len(w.written) > 0 // the written messages must still be checked
 		return nil, progress{}, unavailable(context.Cause(ctx))
 	}
 }

@@ -162,13 +162,18 @@ func (w *watcher) begin(own bool) (*pool.Lease, error) {
 		if own && connectionLimited(err) {
 			return nil, errNoSpareConn
 		}
-		looks, _, _ := w.takeLooks() // the syncer's begin checks all messages
+		looks, _, news := w.takeLooks() // the syncer's begin checks all messages
 		w.sendPoll()
 		if err != nil {
 			answerLooks(looks, lookResult{err: err})
 			return nil, w.failPolls(err)
 		}
 		l.Updates = w.onUpdate
+		onlyPolled := !own && !w.stale && !news && len(looks) == 0
+		if onlyPolled && w.unchangedOn(l.Conn) {
+			w.report(nil, nil, nil)
+			return l, nil
+		}
 		change, err := w.syncer.begin(w.ctx, l.Conn)
 		if err != nil && l.Stale(w.stopping) {
 			l.Release()

@@ -104,6 +104,18 @@ func (w *watcher) resync() error {
 	return nil
 }
 
+// unchangedOn reports whether a NOOP on c proves that all changes are published. That costs the
+// server much less than EXAMINE, but is possible only if c has followed the mailbox's mod-sequences.
+func (w *watcher) unchangedOn(c *conn.Conn) bool {
+	_, native := w.syncer.(*nativeSyncer)
+	known := w.syncer.at().modseq
+	want := w.box.want(true)
+	if !native || !want.Suits(c.Selected()) || known == 0 || c.ModSeq() != known {
+		return false
+	}
+	return c.Do(w.ctx, &conn.Noop{}) == nil && c.ModSeq() == known
+}
+
 // knows reports whether the watcher has published all changes up to status, which may be nil.
 // Without mod-sequences it cannot know that. Any goroutine may call it.
 func (w *watcher) knows(status *conn.StatusData) bool {

@@ -86,7 +86,7 @@ func (l *List) data(c *Conn, kind string, r *reader) bool {
 		name, _ := decodeName(raw, c.utf8)
 		i, listed := l.byName[name]
 		if c.notifying && (!listed || l.Entries[i].Status != nil) {
-			c.notifyStatus(name, items)
+			c.notifyStatus(raw, items)
 		} else if listed && s.read(r, items, l.Status) && r.reserve(96) {
 			l.Entries[i].Status = &s
 		}
@@ -261,7 +261,7 @@ func (s *Status) data(c *Conn, kind string, r *reader) bool {
 		}
 	}
 	if c.notifying {
-		c.notifyStatus(name, items)
+		c.notifyStatus(raw, items)
 	} else if !s.named { // the server may spell the name in its own way
 		s.Data = StatusData{}
 		s.Data.read(r, items, s.Items)

@@ -1,5 +1,7 @@
 package conn
 
+import "slices"
+
 // Notify is NOTIFY SET (RFC 5465 §3.1). It asks for the changes of the selected mailbox and of all
 // mailboxes in the personal namespaces, which Conn.Updates then receives. It cannot be undone:
 // NOTIFY NONE would also switch off the usual updates of the selected mailbox.
@@ -24,9 +26,7 @@ func (c *Conn) notification(kind string) bool {
 	case !c.notifying:
 		return false
 	case kind == "STATUS":
-		raw, items := c.r.nameAndRest(statusItemsAt)
-		name, _ := decodeName(raw, c.utf8)
-		c.notifyStatus(name, items)
+		c.notifyStatus(c.r.nameAndRest(statusItemsAt))
 		c.r.line()
 	case kind == "LIST":
 		c.r.rest()
@@ -37,11 +37,19 @@ func (c *Conn) notification(kind string) bool {
 	return true
 }
 
-// notifyStatus passes an unrequested STATUS response on to Updates.
-func (c *Conn) notifyStatus(name string, items []byte) {
+// notifyStatus passes an unrequested STATUS response on to Updates. Dovecot 2.3 sends its name in
+// UTF-8, not in modified UTF-7. So a name with two readings is passed on in both.
+func (c *Conn) notifyStatus(rawName, items []byte) {
+	decoded, _ := decodeName(rawName, c.utf8)
+	literal, _ := decodeName(rawName, true)
 	status := new(StatusData)
-	if status.read(&c.r, items, 0) {
-		c.notify(Update{Kind: Counted, Mailbox: name, Status: status})
+	if !status.read(&c.r, items, 0) {
+		return
+	}
+	for _, name := range slices.Compact([]string{decoded, literal}) {
+		if name != "" {
+			c.notify(Update{Kind: Counted, Mailbox: name, Status: status})
+		}
 	}
 }
 

@@ -24,8 +24,9 @@ func FuzzResponses(f *testing.F) {
 		"* OK [CAPABILITY IMAP4rev1] hi\r\n* LIST (\\Sent) \"/\" &APw- (\"X\" (\"y\"))\r\n* STATUS &APw- (MESSAGES 3 X (y))\r\n* NAMESPACE ((\"\" \"/\")) NIL NIL\r\n* QUOTA \"\" (STORAGE 1 2)\r\n* ID (\"a\" NIL)\r\ns1 OK done\r\n",
 		"* OK [CAPABILITY IMAP4rev1] hi\r\n+ go\r\n* XYZ {3}\r\nabc\r\n* BYE x\r\ns1 NO [TRYCREATE] no\r\n",
 		"* OK [CAPABILITY IMAP4rev1] hi\r\ns1 OK [COPYUID 1 3,1:2 4:5,9] x\r\n",
+		"* OK [CAPABILITY IMAP4rev1] hi\r\ns1 OK\r\n* STATUS {2}\r\nä (UNSEEN 1)\r\ns2 OK\r\ns3 OK\r\n* STATUS y (UIDNEXT 2)\r\n* LIST () \"/\" z\r\ns4 OK\r\n",
 	} {
-		for kind := range byte(12) {
+		for kind := range byte(13) {
 			f.Add(kind, []byte(s))
 		}
 	}
@@ -45,7 +46,7 @@ func FuzzResponses(f *testing.F) {
 		c.Updates = func(u conn.Update) { ascending(t, u.UIDs) }
 		search, box := conn.Search{Key: wire.SearchAnd{}}, conn.Select{Mailbox: "x", Since: &conn.Since{UIDValidity: 1, ModSeq: 1}}
 		list, copied := conn.List{Status: conn.StatusMessages}, conn.Copy{UIDs: uids(1, 9), Mailbox: "ü"}
-		switch kind % 12 {
+		switch kind % 13 {
 		case 0:
 			err = c.Do(t.Context(), &search)
 		case 1:
@@ -66,8 +67,10 @@ func FuzzResponses(f *testing.F) {
 			err = c.Login(t.Context(), conn.SASLPlain("", "a", "ü"))
 		case 9:
 			err = c.Login(t.Context(), conn.PasswordLogin("a", "ü"))
+		case 12:
+			err = c.Do(t.Context(), &conn.Notify{}, &conn.Status{Mailbox: "x"}, &list, &conn.Noop{})
 		default:
-			err = fetchAll(c, kind%12 == 10)
+			err = fetchAll(c, kind%13 == 10)
 		}
 		if c.Err() == nil {
 			ascending(t, search.UIDs)

@@ -1,0 +1,59 @@
+package upstream
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/ask"
+)
+
+// TestHintRequests checks that a node refuses malformed and oversized requests.
+func TestHintRequests(t *testing.T) {
+	s := Open(StoreOptions{})
+	defer s.Close()
+	full := []byte{ask.Hint}
+	for range maxHints {
+		full = appendText(full, "ada")
+	}
+	if _, err := s.Answer(t.Context(), "other", full); err != nil {
+		t.Error(err)
+	}
+	for name, request := range map[string][]byte{"too many": appendText(full, "bob"), "cut off": {ask.Hint, 5, 'a'}} {
+		if _, err := s.Answer(t.Context(), "other", request); err == nil {
+			t.Errorf("%s: no error", name)
+		}
+	}
+}
+
+// TestHintsForSlowNode checks that a node has one sender at a time, and a bounded queue.
+func TestHintsForSlowNode(t *testing.T) {
+	var r hintRouter
+	for i := range 2 * maxHints {
+		same(t, "starts a sender", r.enqueue("slow", fmt.Sprint("user", i)), i == 0)
+	}
+	same(t, "first request", len(r.dequeue("slow")), maxHints)
+	same(t, "starts a sender during a request", r.enqueue("slow", "ada"), false)
+	same(t, "second request", r.dequeue("slow"), []string{"ada"})
+	same(t, "third request", r.dequeue("slow"), []string(nil))
+	same(t, "starts a sender afterwards", r.enqueue("slow", "ada"), true)
+}
+
+// TestPersonalNames checks which mailboxes are left to NOTIFY.
+func TestPersonalNames(t *testing.T) {
+	spaces := func(prefix string) []imap.NamespaceDescriptor { return []imap.NamespaceDescriptor{{Prefix: prefix}} }
+	dovecot := &openAccount{spaces: &imap.NamespaceData{Personal: spaces(""), Other: spaces("shared/"), Shared: spaces("Public/")}}
+	cyrus := &openAccount{spaces: &imap.NamespaceData{Personal: spaces("INBOX/"), Other: spaces("user/"), Shared: spaces("")}}
+	for _, c := range []struct {
+		account  *openAccount
+		name     string
+		personal bool
+	}{
+		{dovecot, "Work", true}, {dovecot, "shared/bob/Work", false}, {dovecot, "Public/News", false},
+		{cyrus, "INBOX", true}, {cyrus, "INBOX/Work", true}, {cyrus, "user/bob", false}, {cyrus, "News", false},
+		{new(openAccount), "Work", true},
+	} {
+		same(t, c.name, c.account.isPersonal(c.name), c.personal)
+	}
+}
