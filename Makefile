@@ -110,6 +110,11 @@ figures: build
 	$(GO) run ./bench figures $(ARGS)
 	$(GO) test ./internal/sizing -run TestPage -update # docs/guides/sizing.md calculates with them
 
+# The generated pages of docs/reference, and config.toml.example.
+reference:
+	$(GO) test ./config -run TestExample -update
+	STARLING_UPDATE=1 $(GO) test -count 1 -run TestReference ./cmd/imapd ./admin/monitor ./internal/conventions
+
 # The picture of Thunderbird in the README.
 screenshot: build packages
 	STARLING_E2E=1 STARLING_SCREENSHOT=$(CURDIR)/docs/thunderbird.png $(GO) test -count 1 -run 'TestThunderbird/screenshot' ./e2e

@@ -98,8 +98,9 @@ func (a *app) permissionHint(err error) string {
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "imapd",
-		Short: "Starling, an IMAP server",
-		Long: `Starling, an IMAP server.
+		Short: "Starling, an IMAP proxy and server",
+		Long: `Starling, an IMAP proxy and server. It runs in front of your IMAP servers, or keeps
+the mail itself.
 
 Commands for users and their mail work whether the server is running or not: they
 use its control socket, or else open the store themselves. Run them as root or as
@@ -108,6 +109,7 @@ the user that the server runs as.
 Exit codes: 0 success; 1 failure; 2 wrong usage; 3 a check found faults. deliver
 has the exit codes of sysexits.h; the help of probe and check-upstream lists theirs.`,
 		Example: `  imapd serve --quickstart
+  imapd serve --quickstart --upstream imap.example.org
   imapd serve --config /etc/imapd/config.toml
   imapd user add alice@example.org --random`,
 		SilenceUsage:  true,
@@ -115,14 +117,36 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 	}
 	file := cmp.Or(os.Getenv(configVariable), defaultConfigFile)
 	root.PersistentFlags().StringVarP(&a.configFile, "config", "c", file, "configuration `file`; its default can be set by "+configVariable)
-	root.AddCommand(a.serveCommand(), a.setupCommand(), a.checkConfigCommand(), a.copyCertificatesCommand(), a.checkUpstreamCommand(), a.upstreamCommand(), a.userCommand(), a.authCommand(), a.accountCommand(), a.quotaCommand(), a.aclCommand(), a.mailboxCommand(), a.eventsCommand(), a.importCommand(),
-		a.exportCommand(), a.mailCommand(), a.deliverCommand(), a.checkStoreCommand(), a.storeFormatCommand(), a.backupCommand(), a.indexCommand(), a.clusterCommand(), a.whoCommand(), a.kickCommand(),
-		a.probeCommand(), a.watchCommand(), a.planCommand(), a.demoCommand(), a.manCommand(), a.versionCommand())
+	addGroup(root, "server", "Run a node:",
+		a.serveCommand(), a.setupCommand(), a.checkConfigCommand(), a.copyCertificatesCommand(), a.demoCommand(), a.planCommand())
+	addGroup(root, "proxy", "In front of other servers:",
+		a.upstreamCommand(), a.checkUpstreamCommand(), a.watchCommand())
+	addGroup(root, "users", "Users and their clients:",
+		a.userCommand(), a.authCommand(), a.quotaCommand(), a.aclCommand(), a.mailboxCommand(), a.whoCommand(), a.kickCommand())
+	addGroup(root, "mail", "Mail:",
+		a.mailCommand(), a.deliverCommand(), a.importCommand(), a.exportCommand(), a.indexCommand(), a.eventsCommand())
+	addGroup(root, "store", "Store and backups:",
+		a.backupCommand(), a.checkStoreCommand(), a.storeFormatCommand(), a.accountCommand())
+	addGroup(root, "cluster", "Cluster:",
+		a.clusterCommand(), a.probeCommand())
+	addGroup(root, "about", "About imapd:",
+		a.manCommand(), a.versionCommand())
+	root.SetHelpCommandGroupID("about")
+	root.SetCompletionCommandGroupID("about")
 	a.noteBegin(root)
 	a.completeValues(root)
 	root.Version = versionText()
 	root.SetVersionTemplate("{{.Version}}\n")
 	return root
+}
+
+// addGroup adds commands that the help lists under one title.
+func addGroup(root *cobra.Command, id, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: id, Title: title})
+	for _, cmd := range commands {
+		cmd.GroupID = id
+		root.AddCommand(cmd)
+	}
 }
 
 // noteBegin makes each command set a.began when it starts. An error before that means wrong usage.

@@ -140,6 +140,7 @@ var layers = map[string][]string{
 
 	// Only tests.
 	"internal/conventions": {},
+	"internal/docstest":    {},
 
 	// Programs that use the server from outside.
 	"e2e":      {},
@@ -175,7 +176,7 @@ var foreign = map[string][]string{
 	"github.com/google/go-cmp":                  {"eventbus/eventbustest", "cluster/clustertest", "mailstore/storetest"},
 	"pgregory.net/rapid":                        {"eventbus/eventbustest", "cluster/clustertest", "mailstore/storetest"},
 	"go.uber.org/goleak":                        {"eventbus/eventbustest", "cluster/clustertest", "mailstore/storetest"},
-	"testing":                                   {"eventbus/eventbustest", "eventbus/durable/durabletest", "cluster/clustertest", "mailstore/storetest", "mailstore/upstream/upstreamtest"},
+	"testing":                                   {"internal/docstest", "eventbus/eventbustest", "eventbus/durable/durabletest", "cluster/clustertest", "mailstore/storetest", "mailstore/upstream/upstreamtest"},
 }
 
 // TestLayers checks the imports of every package. Tests may import more, for example a back end.
