@@ -45,7 +45,8 @@ var layers = map[string][]string{
 	"acme":              {"internal/filelock"}, // ADR 0049
 	"docs":              {},                    // measured figures
 	"internal/sizing":   {"docs"},
-	"internal/director": {"mailbox"},                                                         // ADR 0060
+	"internal/health":   {"internal/lru"},                                                    // ADR 0076
+	"internal/director": {"mailbox", "internal/health"},                                      // ADR 0060
 	"internal/relay":    {"mailbox", "auth", "imapserver/stream", "seldom", "internal/door"}, // ADR 0060
 
 	"tracker": {"mailbox", "msn", "eventbus", "mailstore", "internal/lru"},
@@ -55,12 +56,14 @@ var layers = map[string][]string{
 	// An index of messages, and its storage (ADR 0035).
 	"search": {"mailbox", "mailstore", "message", "imapserver/wire", "eventbus", "eventbus/durable", "seldom", "internal/lru"},
 	// Events for other systems, by HTTP (ADR 0036).
-	"webhook": {"mailbox", "mailstore", "message", "eventbus/durable"},
+	"webhook": {"mailbox", "mailstore", "message", "eventbus/durable", "internal/newmail"},
+	// The event for a new mail (ADR 0079).
+	"internal/newmail": {"mailbox", "mailstore", "message"},
 	// New mail on upstreams, without clients (ADR 0071).
-	"internal/mailwatch": {"mailbox", "mailstore", "mailstore/upstream", "webhook", "seldom", "internal/filelock"},
+	"internal/mailwatch": {"mailbox", "mailstore", "mailstore/upstream", "internal/newmail", "seldom", "internal/filelock"},
 	"internal/tokenfile": {"mailstore/upstream"},
 	// Notices on phones (ADR 0072).
-	"internal/push": {"mailbox", "mailstore", "auth", "webhook", "imapserver/wire", "seldom"},
+	"internal/push": {"mailbox", "mailstore", "auth", "internal/newmail", "imapserver/wire", "seldom"},
 
 	// Back ends.
 	"blob/fs":            {"mailbox", "blob"},
@@ -71,7 +74,10 @@ var layers = map[string][]string{
 	"mailstore/postgres": {"mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/records"},
 	"mailstore/upstream": {"mailbox", "mailstore", "message", "blob", "seldom", // limits repeated log lines (ADR 0013)
 		"internal/lru",                          // ADR 0070
+		"internal/loginroute",                   // ADR 0073
 		"imapserver/wire", "imapserver/stream"}, // mailbox names and search keys on the wire, and DEFLATE (ADR 0006)
+	// The account and the credentials of a login to an upstream (ADR 0073).
+	"internal/loginroute": {"mailbox", "mailstore/upstream"},
 	// Several PostgreSQL databases as one store (ADR 0007).
 	"mailstore/sharded": {"mailbox", "mailstore", "blob", "mailstore/incoming", "mailstore/postgres"},
 
@@ -122,20 +128,20 @@ var layers = map[string][]string{
 	"examples": {},
 
 	// The account and the server of a login, for all protocols (ADR 0064).
-	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/director", "internal/relay", "internal/lru"},
+	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/director", "internal/health", "internal/loginroute", "internal/relay", "internal/lru"},
 	// Accepting clients, for all protocols (ADR 0064).
 	"internal/door": {"mailbox", "imapserver/stream", "seldom"},
 	// Nodes that share their logins and their clients (ADR 0066).
-	"internal/logins":  {"mailbox"},
+	"internal/logins":  {"mailbox", "internal/lru", "seldom"},
 	"internal/balance": {"mailbox"},
 
-	// The running server: the only importer of back ends (ADR 0064).
+	// The running server: the only importer of the stores with mail of their own (ADR 0064).
 	"internal/node": {"internal/mailwatch", "internal/tokenfile", "mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
 		"cluster", "blob/fs", "blob/s3", "mailstore/sqlite", "mailstore/postgres", "mailstore/sharded", "mailstore/upstream", "mailstore/routed",
 		"imapserver", "imapserver/wire", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "autoconfig", "acme", "console", "seldom",
-		"internal/balance", "internal/director", "internal/door", "internal/filelock", "internal/logins", "internal/proxy", "internal/push", "internal/relay"},
+		"internal/balance", "internal/director", "internal/door", "internal/filelock", "internal/health", "internal/logins", "internal/newmail", "internal/proxy", "internal/push", "internal/relay"},
 	// Commands and their output. They reach the store through admin.
-	"cmd/imapd": {"mailbox", "internal/mailwatch", "internal/tokenfile", "config", "message", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "cluster", "webhook", "mailstore/upstream", "imapserver/wire", "lmtp",
+	"cmd/imapd": {"mailbox", "internal/mailwatch", "internal/newmail", "internal/tokenfile", "config", "message", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "cluster", "webhook", "mailstore/upstream", "imapserver/wire", "lmtp",
 		"admin", "transfer", "transfer/remote", "probe", "internal/director", "internal/node", "internal/proxy", "internal/push", "internal/sizing"},
 
 	// Only tests.
@@ -149,7 +155,7 @@ var layers = map[string][]string{
 }
 
 // basics are packages that all layers may import.
-var basics = []string{"internal/ask", "internal/atomicfile", "internal/backoff", "internal/cafile", "internal/fence", "internal/pause", "internal/spool", "internal/textfile"}
+var basics = []string{"internal/ask", "internal/atomicfile", "internal/backoff", "internal/cafile", "internal/fence", "internal/filewatch", "internal/pause", "internal/spool", "internal/textfile"}
 
 // foreign lists the layers that may import certain packages of other projects, with all packages
 // below these. All layers may import any other package.
@@ -159,7 +165,7 @@ var foreign = map[string][]string{
 	"github.com/emersion/go-imap/v2/imapserver": {},
 	"github.com/emersion/go-imap/client":        {"probe"},
 	"github.com/emersion/go-imap-idle":          {"probe"},
-	"github.com/emersion/go-smtp":               {"lmtp"},
+	"github.com/emersion/go-smtp":               {"lmtp", "internal/proxy"},
 	"github.com/BurntSushi/toml":                {"config"},
 	"github.com/spf13/cobra":                    {"cmd/imapd"},
 	"github.com/schollz/progressbar":            {"cmd/imapd"},
