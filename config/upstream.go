@@ -73,6 +73,10 @@ type Upstream struct {
 	// this node (Dovecot: login_trusted_networks). Servers with Dovecot's greeting always receive
 	// the address.
 	ForwardAddress bool `toml:"forward_address"`
+	// Let clients with the same password share connections, even if the upstream or the lookup learns
+	// their different addresses. That saves connections, but when the upstream ends them, the address
+	// of the last login decides for all clients. Do not set it if you restrict users by address.
+	ShareAddresses bool `toml:"share_addresses"`
 	// The services whose servers expect a PROXY header with each client's address (Dovecot:
 	// haproxy = yes; Postfix: smtpd_upstream_proxy_protocol): imap, pop3, managesieve, submission.
 	SendProxy []string `toml:"send_proxy"`

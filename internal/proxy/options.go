@@ -70,6 +70,7 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 			Compress: u.Compress,
 		}
 		o.Forward, o.NoIdle = u.ForwardAddress, !u.Idle
+		o.ShareAddresses = u.ShareAddresses
 		o.MaxConnections, o.MaxWatchers = u.Connections, u.Watchers
 		o.MaxIdle, o.CheckAfter, o.CheckTimeout = u.MaxIdle, u.CheckAfter, u.CheckTimeout
 		o.LoginInterval, o.LoginBurst, o.LoginWait = u.LoginInterval, u.LoginBurst, u.LoginWait

@@ -40,6 +40,7 @@ master_style = "separator"
 master_separator = "%"
 tokens = ["xoauth2", "oauthbearer"]
 forward_address = true
+share_addresses = true
 compress = true
 idle = false
 connections = 11
@@ -104,7 +105,7 @@ master_password = "p"
 		t.Errorf("%+v", d.Timeouts)
 	}
 	want := pool.Options{
-		Forward: true, NoIdle: true, MaxConnections: 11, MaxWatchers: 12, MaxIdle: 13 * s, CheckAfter: 14 * s, CheckTimeout: 15 * s,
+		Forward: true, ShareAddresses: true, NoIdle: true, MaxConnections: 11, MaxWatchers: 12, MaxIdle: 13 * s, CheckAfter: 14 * s, CheckTimeout: 15 * s,
 		LoginInterval: 16 * s, LoginBurst: 17, LoginWait: 18 * s, Trust: 19 * s, BackoffMin: 20 * s, BackoffMax: 21 * s,
 		IdleTime: 41 * s, PollMin: 42 * s, PollMax: 43 * s, CompareInterval: 44 * s,
 	}

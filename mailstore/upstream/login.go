@@ -103,8 +103,8 @@ func (s *Store) logInAt(ctx context.Context, sv *server, af *affinity, l *Routed
 			a.Close()
 		}
 	}
-	cr, ok := a.Credential(l.Auth).(*pool.Credential)
-	if !ok {
+	cr := a.CredentialOf(l.Login)
+	if cr == nil {
 		a.Release()
 		return mailbox.User{}, unavailable(errAccountClosed)
 	}

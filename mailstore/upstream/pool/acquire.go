@@ -12,6 +12,9 @@ const (
 	// commandPatience is how long a command at the server's limit waits for the connection of
 	// another command, before it takes a watcher's. Most commands are shorter.
 	commandPatience = 100 * time.Millisecond
+	// evictionPatience is how long a command waits without progress before the connections of other
+	// addresses and nodes are closed for it. They may not count towards its limit.
+	evictionPatience = time.Second
 	// watcherPatience is how long a watcher at the server's limit waits for the end of commands.
 	watcherPatience = time.Second
 )
@@ -147,7 +150,7 @@ func (a *Account) planCommand(r *request) step {
 	}
 
 	// The server allows no further connection. Try the cheapest ways first.
-	unneeded := a.findConnection(isSpareIdle)
+	unneeded := a.findConnection(func(c *connection) bool { return isSpareIdle(c) && c.credential.covers(cr.login.Remote) })
 	if unneeded == nil {
 		unneeded = idle
 	}
@@ -161,6 +164,9 @@ func (a *Account) planCommand(r *request) step {
 	if watcher := a.watcherToPreempt(cr); watcher != nil {
 		watcher.lease.preempt()
 		return step{wait: preemptGrace}
+	}
+	if left := evictionPatience - time.Since(r.lastFreed); left > 0 {
+		return step{wait: left}
 	}
 	if !r.askedPeers {
 		r.askedPeers = true

@@ -20,27 +20,32 @@ import (
 
 // A backend is a fake server on which all users have the same password.
 type backend struct {
-	mu         sync.Mutex
-	password   string
-	others     []string                  // further valid passwords
-	refusal    string                    // the answer to a wrong password; empty: a NO with a code
-	checkable  bool                      // the pool can see that a connection is closed
-	users      map[*imaptest.Conn]string // the password of each connection
-	refused    int
-	failing    map[*imaptest.Conn]string // the answer of a connection to all commands
-	perAddress int                       // closes further connections without a greeting; 0: no limit
-	down       bool                      // refuse connections
-	silent     bool                      // do not answer commands
-	dials      []time.Time
-	logins     int
-	open       map[*imaptest.Conn]bool
-	noops      int
-	sick       bool // refuse NOOP
-	most       int  // limit of connections; 0: none
+	mu             sync.Mutex
+	password       string
+	others         []string                  // further valid passwords
+	refusal        string                    // the answer to a wrong password; empty: a NO with a code
+	checkable      bool                      // the pool can see that a connection is closed
+	users          map[*imaptest.Conn]string // the password of each connection
+	mute           *imaptest.Conn            // gets no answers
+	addresses      map[*imaptest.Conn]string // that ID has forwarded
+	banned         string                    // an address
+	limitByAddress bool                      // most counts for each forwarded address
+	refused        int
+	failing        map[*imaptest.Conn]string // the answer of a connection to all commands
+	perAddress     int                       // closes further connections without a greeting; 0: no limit
+	down           bool                      // refuse connections
+	silent         bool                      // do not answer commands
+	dials          []time.Time
+	logins         int
+	open           map[*imaptest.Conn]bool
+	noops          int
+	sick           bool // refuse NOOP
+	most           int  // limit of connections; 0: none
 }
 
 func newBackend() *backend {
-	return &backend{password: "secret", open: map[*imaptest.Conn]bool{}, users: map[*imaptest.Conn]string{}, failing: map[*imaptest.Conn]string{}}
+	return &backend{password: "secret", open: map[*imaptest.Conn]bool{}, addresses: map[*imaptest.Conn]string{},
+		users: map[*imaptest.Conn]string{}, failing: map[*imaptest.Conn]string{}}
 }
 
 func (f *backend) options() pool.Options {
@@ -70,9 +75,11 @@ func (f *backend) connect(context.Context, string, string) (net.Conn, error) {
 		delete(f.open, nc)
 	}
 	f.open[nc] = true
-	nc.Send("* OK [CAPABILITY IMAP4rev1] hi\r\n")
+	nc.Send("* OK [CAPABILITY IMAP4rev1 ID] hi\r\n")
 	return nc, nil
 }
+
+var forwarded = regexp.MustCompile(`"x-originating-ip" "(.*)"`)
 
 var login = regexp.MustCompile(`LOGIN "\w+" "(\w*)"`)
 
@@ -81,12 +88,16 @@ func (f *backend) hear(nc *imaptest.Conn, s string) {
 	defer f.mu.Unlock()
 	for line := range strings.Lines(s) {
 		tag, command, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if f.silent {
+		if f.silent || nc == f.mute {
 			return
+		}
+		if m := forwarded.FindStringSubmatch(command); m != nil {
+			f.addresses[nc] = m[1]
 		}
 		if m := login.FindStringSubmatch(command); m != nil {
 			f.logins++
-			if m[1] != f.password && !slices.Contains(f.others, m[1]) {
+			known := m[1] == f.password || slices.Contains(f.others, m[1])
+			if !known || f.banned != "" && f.addresses[nc] == f.banned {
 				f.refused++
 				answer := cmp.Or(f.refusal, "NO [AUTHENTICATIONFAILED] no")
 				if strings.HasPrefix(answer, "BYE") {
@@ -95,7 +106,7 @@ func (f *backend) hear(nc *imaptest.Conn, s string) {
 				nc.Send(tag + " " + answer + "\r\n")
 				continue
 			}
-			if f.most > 0 && len(f.open) > f.most {
+			if f.most > 0 && f.counted(nc) > f.most {
 				nc.Send(tag + " NO [LIMIT] too many connections\r\n")
 				continue
 			}
@@ -126,15 +137,25 @@ func (f *backend) hear(nc *imaptest.Conn, s string) {
 	}
 }
 
+// counted returns the number of connections that count towards the limit of nc. mu is held.
+func (f *backend) counted(nc *imaptest.Conn) (n int) {
+	for other := range f.open {
+		if !f.limitByAddress || f.addresses[other] == f.addresses[nc] {
+			n++
+		}
+	}
+	return n
+}
+
 // cut closes all connections.
 func (f *backend) cut() { f.kick("") }
 
-// kick closes the connections that have logged in with a password, or all if it is empty.
-func (f *backend) kick(password string) {
+// kick closes the connections that have logged in with a password or for an address, or all if it is empty.
+func (f *backend) kick(which string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for nc := range f.open {
-		if password == "" || f.users[nc] == password {
+		if which == "" || f.users[nc] == which || f.addresses[nc] == which {
 			nc.HangUp()
 		}
 	}

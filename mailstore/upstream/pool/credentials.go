@@ -65,6 +65,9 @@ func (l *Login) own() conn.Auth {
 // A Credential is one password or token that the server has accepted for an account, with its
 // connections. It implements mailbox.Credential. Any number of goroutines may use it.
 //
+// If the server or a Verifier learns the clients' addresses, each address has a Credential of its own:
+// they may kick, refuse or restrict one address alone.
+//
 // A credential is logged in while it has an open connection of its present generation. Otherwise
 // the server could not end its clients, so it must log in again.
 type Credential struct {
@@ -192,14 +195,22 @@ func (a *Account) AwaitClients(ctx context.Context) error {
 	}
 }
 
-// Credential returns the credential of the logins with auth, or nil if the account does not have it.
+// Credential returns the credential of the latest login with auth, or nil if the account has none.
 func (a *Account) Credential(auth conn.Auth) mailbox.Credential {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if cr := a.find(auth); cr != nil {
+	if cr := a.find(auth, nil); cr != nil {
 		return cr
 	}
 	return nil
+}
+
+// CredentialOf returns the credential of a login that has returned the account, or nil if it has been
+// revoked since.
+func (a *Account) CredentialOf(l Login) *Credential {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.find(l.Auth, &l.Remote)
 }
 
 // CredentialFor returns the credential whose connections Get leases: the client's, if ctx names one
@@ -279,13 +290,24 @@ func (a *Account) Shared() bool {
 	return a.admitted > 1
 }
 
-// find returns the credential with auth, or nil. mu is held.
-func (a *Account) find(auth conn.Auth) *Credential {
-	i := slices.IndexFunc(a.credentials, func(cr *Credential) bool { return cr.login.Auth.Equal(auth) })
-	if i < 0 || a.closed {
+// find returns the latest credential with auth for a client at remote, or nil. If remote is nil, the
+// address does not count. mu is held.
+func (a *Account) find(auth conn.Auth, remote *netip.Addr) *Credential {
+	if a.closed {
 		return nil
 	}
-	return a.credentials[i]
+	for _, cr := range slices.Backward(a.credentials) {
+		if cr.login.Auth.Equal(auth) && (remote == nil || cr.covers(*remote)) {
+			return cr
+		}
+	}
+	return nil
+}
+
+// covers reports whether the verdicts on cr also hold for a client at remote. account.mu is held.
+func (cr *Credential) covers(remote netip.Addr) bool {
+	addressKnown := cr.account.forwards || cr.login.Verifier != nil
+	return !addressKnown || cr.login.Remote == remote || cr.account.server.o.ShareAddresses
 }
 
 // latest returns the latest of the user's own credentials, or else of somebody who acts for the user.
@@ -322,13 +344,11 @@ func (a *Account) Trusted() time.Duration {
 	return 0
 }
 
-// trusts reports whether the server accepted auth less than Options.Trust ago. A server that learns
-// the client's address may accept a password only from some networks, so remote must be the same
-// too, unless it is nil.
+// trusts reports whether the server accepted auth less than Options.Trust ago. remote is as in find.
 func (a *Account) trusts(auth conn.Auth, remote *netip.Addr) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	cr := a.find(auth)
+	cr := a.find(auth, remote)
 	if cr == nil {
 		return false
 	}
@@ -336,7 +356,7 @@ func (a *Account) trusts(auth conn.Auth, remote *netip.Addr) bool {
 	a.closeIdle(func(c *connection) bool { return c.credential == cr && c.failures > 0 })
 	cr.checkLoggedIn() // a kick ends the trust
 	if remote != nil && a.forwards && *remote != cr.login.Remote {
-		return false
+		return false // even with ShareAddresses, the server decides on each new address
 	}
 	return recent(cr.accepted, a.server.o.Trust)
 }
@@ -348,7 +368,8 @@ func (a *Account) adopt(c *conn.Conn, l Login) bool {
 		return false
 	}
 	o := &a.server.o
-	cr := a.find(l.Auth)
+	a.forwards = o.Forward || o.Dialer.SendProxy || c.IsDovecot()
+	cr := a.find(l.Auth, &l.Remote)
 	if cr == nil {
 		cr = a.newCredential(l)
 	}
@@ -360,7 +381,6 @@ func (a *Account) adopt(c *conn.Conn, l Login) bool {
 	a.removeCredential(cr)
 	a.credentials = append(a.credentials, cr)
 	a.forgetUnused()
-	a.forwards = o.Forward || o.Dialer.SendProxy || c.IsDovecot()
 
 	// Servers learn a user's groups and home at the login. The new client must not get older ones.
 	cr.renewBefore(time.Now().Add(-o.Trust))

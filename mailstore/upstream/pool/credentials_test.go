@@ -35,7 +35,7 @@ func logInAs(t *testing.T, s *pool.Server, name string, l pool.Login) *client {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &client{t: t, account: a, credential: a.Credential(l.Auth)}
+	c := &client{t: t, account: a, credential: a.CredentialOf(l)}
 	c.ctx = mailbox.WithCredential(t.Context(), c.credential)
 	c.credential.Hold(c)
 	t.Cleanup(a.Release)
@@ -328,7 +328,10 @@ func TestRefusedRequestsKeepTheConnection(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
 		c := logIn(t, s, secret)
 		for range 10 {
-			c.mustRun() // gets NO [CANNOT]
+			l := get(t, c.account, pool.Want{})
+			l.Refused(&conn.StatusError{Command: "EXAMINE", Type: "NO", Code: "NONEXISTENT"})
+			l.Refused(&conn.StatusError{Command: "UID SEARCH", Type: "BAD", Text: "select a mailbox first"})
+			l.Release()
 		}
 		if _, logins := f.count(); logins != 1 {
 			t.Errorf("%d logins", logins)

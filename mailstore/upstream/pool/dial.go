@@ -20,7 +20,7 @@ import (
 // close it. The errors are those of Login.
 func (s *Server) Connect(ctx context.Context, name string, l Login) (*conn.Conn, error) {
 	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, l.pool(), &l) }
-	return s.dialWithRoom(ctx, name, roomPolicy{closeSpare: true}, dial)
+	return s.dialWithRoom(ctx, name, l.Remote, roomPolicy{closeSpare: true}, dial)
 }
 
 // connect makes a connection and logs in to the account with this name, for the client of l.

@@ -136,16 +136,16 @@ var roomForClient = roomPolicy{closeSpare: true, askPeers: true, closeAny: true}
 // if somebody else takes the room, or the server counts each client address by itself.
 const maxEvictions = 3
 
-// dialWithRoom calls dial for the account with this name. At the server's limit it makes room as
-// the policy allows, and calls dial again.
-func (s *Server) dialWithRoom(ctx context.Context, name string, room roomPolicy, dial func() (*conn.Conn, error)) (*conn.Conn, error) {
+// dialWithRoom calls dial for a client at remote of the account with this name. At the server's limit it
+// makes room as the policy allows, and calls dial again.
+func (s *Server) dialWithRoom(ctx context.Context, name string, remote netip.Addr, room roomPolicy, dial func() (*conn.Conn, error)) (*conn.Conn, error) {
 	c, err := dial()
 	if room.justClosed && atLimit(err) {
 		c, err = redial(ctx, dial)
 	}
 	for evictions := 0; atLimit(err); evictions++ {
 		s.noteLimit(name, err)
-		if evictions == maxEvictions || !s.makeRoom(ctx, name, err, room) {
+		if evictions == maxEvictions || !s.makeRoom(ctx, name, remote, err, room) {
 			break
 		}
 		c, err = redial(ctx, dial)
@@ -208,12 +208,20 @@ var (
 
 // makeRoom closes one connection that counts towards the limit of a refusal, and reports whether
 // there was one.
-func (s *Server) makeRoom(ctx context.Context, name string, refusal error, room roomPolicy) bool {
+func (s *Server) makeRoom(ctx context.Context, name string, remote netip.Addr, refusal error, room roomPolicy) bool {
 	var counted accounts
 	if errors.Is(refusal, errPerAddress) {
 		counted = s.inUse()
 	} else if a := s.find(name); a != nil {
 		counted = accounts{a}
+	}
+	// Dovecot counts each client address by itself, if it trusts the node.
+	sameAddress := func(c *connection) bool { return c.credential.covers(remote) }
+	closeNearby := func(matches func(*connection) bool) bool {
+		return counted.closeOne(func(c *connection) bool { return sameAddress(c) && matches(c) })
+	}
+	if room.closeSpare && slices.ContainsFunc(spareConnections, closeNearby) {
+		return true
 	}
 	if room.closeSpare && slices.ContainsFunc(spareConnections, counted.closeOne) {
 		return true

@@ -21,6 +21,9 @@ type Options struct {
 	// Dovecot's greeting get the address even without Forward. Dovecot believes it only from nodes
 	// in login_trusted_networks.
 	Forward bool
+	// ShareAddresses lets the clients of one password share connections even if the server or a
+	// Verifier learns their addresses. Then the address of the last login decides for all.
+	ShareAddresses bool
 
 	// Accepted, if set, is called before new credentials get an account, so that other nodes can
 	// check whether the name has a new owner.

@@ -19,7 +19,7 @@ import (
 // ctx has ended.
 func (a *Account) admit(ctx context.Context, c *conn.Conn, l Login) bool {
 	a.mu.Lock()
-	known := a.find(l.Auth) != nil
+	known := a.find(l.Auth, nil) != nil
 	a.mu.Unlock()
 	if !known && !a.checkOwner(ctx) {
 		return false
@@ -33,7 +33,10 @@ func (a *Account) admit(ctx context.Context, c *conn.Conn, l Login) bool {
 // none. It reports whether the account stays.
 func (a *Account) checkOwner(ctx context.Context) bool {
 	a.mu.Lock()
-	own := slices.DeleteFunc(slices.Clone(a.credentials), func(cr *Credential) bool { return cr.login.Acting })
+	// One attempt for each password is enough, and the server may count more.
+	own := slices.DeleteFunc(slices.Clone(a.credentials), func(cr *Credential) bool {
+		return cr.login.Acting || a.find(cr.login.Auth, nil) != cr
+	})
 	a.mu.Unlock()
 	if len(own) == 0 {
 		return true

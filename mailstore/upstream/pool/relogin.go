@@ -180,7 +180,7 @@ func (cr *Credential) dial(ctx context.Context, auth func(*Login) conn.Auth, roo
 	if err != nil {
 		return nil, err
 	}
-	c, err := a.server.dialWithRoom(ctx, a.name, room, func() (*conn.Conn, error) {
+	c, err := a.server.dialWithRoom(ctx, a.name, login.Remote, room, func() (*conn.Conn, error) {
 		return a.server.connect(ctx, a.name, auth(&login), &login)
 	})
 	if err != nil {

@@ -67,7 +67,7 @@ func (s *Server) Login(ctx context.Context, name string, l Login) (*Account, err
 		return a, nil
 	}
 	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, l.own(), &l) }
-	c, err := s.dialWithRoom(ctx, name, roomForClient, dial)
+	c, err := s.dialWithRoom(ctx, name, l.Remote, roomForClient, dial)
 	existing := s.find(name)
 	if err != nil {
 		if existing != nil && !l.Verified && isPermanent(err) {

@@ -274,3 +274,70 @@ func TestLoginWaitsForACommand(t *testing.T) {
 		})
 	}
 }
+
+// TestOptionalWatcherYieldsFirst: the main watcher keeps its connection, even if it is the newer one.
+func TestOptionalWatcherYieldsFirst(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.most = 2 })
+		c := logIn(t, s, secret)
+		optional, _ := watch(t, c.ctx, c.account, true)
+		main, _ := watch(t, c.ctx, c.account, false)
+		c.mustRun()
+		if !preempted(optional) || preempted(main) {
+			t.Error("the command has preempted the main watcher")
+		}
+	})
+}
+
+// TestWatcherReturnsAfterTheCommand: a preempted watcher that asks again at once gets the connection
+// back, but only after the command.
+func TestWatcherReturnsAfterTheCommand(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.most = 1 })
+		c := logIn(t, s, secret)
+		first := get(t, c.account, pool.Want{Watch: true})
+		returned := make(chan *pool.Lease)
+		go func() {
+			<-first.Preempted()
+			first.Release()
+			again, err := c.account.Get(c.ctx, pool.Want{Watch: true})
+			if err != nil {
+				t.Error(err)
+			}
+			returned <- again
+		}()
+		command := get(t, c.account, pool.Want{})
+		later(50 * time.Millisecond)
+		command.Release()
+		if again := <-returned; again != nil {
+			defer again.Release()
+			if command.Conn != first.Conn || again.Conn != first.Conn {
+				t.Error("the connection was replaced")
+			}
+		}
+	})
+}
+
+// TestNewPasswordAtTheLimit: the check for a new owner closes no connection of the earlier client.
+func TestNewPasswordAtTheLimit(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.most, f.others = 2, []string{"phone"} })
+		laptop := logIn(t, s, secret)
+		watcher, _ := watch(t, laptop.ctx, laptop.account, false)
+		logIn(t, s, password("phone"))
+		if preempted(watcher) {
+			t.Error("the watcher has lost its connection")
+		}
+	})
+}
+
+// TestRoomStaysFree: watchers do not take back the room that was made for another node.
+func TestRoomStaysFree(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, _ *backend, s *pool.Server) {
+		c := logIn(t, s, secret)
+		c.expectOn(pool.Want{Fresh: true}, "secret")
+		if !c.account.MakeRoom() || c.account.CanWatch() {
+			t.Error("there is no room, or a watcher can take it")
+		}
+	})
+}

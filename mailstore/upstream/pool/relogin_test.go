@@ -1,0 +1,228 @@
+package pool_test
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/mailstore/upstream/pool"
+)
+
+// TestOneLoginAfterAKick: connections that have ended together cause one login, also if their
+// watchers notice it one after the other.
+func TestOneLoginAfterAKick(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		c := logIn(t, s, secret)
+		watchers := []*pool.Lease{get(t, c.account, pool.Want{Watch: true}), get(t, c.account, pool.Want{Watch: true})}
+		f.cut()
+		_, before := f.count()
+		for _, l := range watchers {
+			_ = l.Do(t.Context(), &conn.Noop{})
+			l.Release()
+			c.mustRun()
+		}
+		if _, now := f.count(); now != before+1 {
+			t.Errorf("%d logins", now-before)
+		}
+	})
+}
+
+// TestServerKickEndsTrust: after a kick the server decides on a new login, even if the pool has not used
+// the connection since.
+func TestServerKickEndsTrust(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.checkable = true })
+		defer mustLogin(t, s).Release()
+		f.set(func() { f.password = "other" })
+		f.cut()
+		if _, err := s.Login(t.Context(), "ada", secret); !conn.LoginRefused(err) {
+			t.Errorf("the old password: %v", err)
+		}
+	})
+}
+
+// TestByeWithoutClose: a kick is noticed even if the server leaves the connection open.
+func TestByeWithoutClose(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.checkable = true })
+		c := logIn(t, s, secret)
+		f.set(func() {
+			f.password = "other"
+			for nc := range f.open {
+				nc.Send("* BYE kicked\r\n")
+				f.mute = nc
+			}
+		})
+		later(time.Minute)
+		c.expectEnded(true)
+	})
+}
+
+// TestWatchersShareThePause: after a temporary refusal, the watchers of a credential do not each try
+// to log in.
+func TestWatchersShareThePause(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.checkable = true })
+		c := logIn(t, s, secret)
+		f.set(func() { f.password, f.refusal = "other", "NO [INUSE] wait" })
+		f.cut()
+		for range 20 {
+			if _, err := c.account.Get(c.ctx, pool.Want{Watch: true}); err == nil {
+				t.Fatal("a watcher has got a connection")
+			}
+		}
+		if f.refused != 1 {
+			t.Errorf("%d failed logins", f.refused)
+		}
+	})
+}
+
+// TestLastConnectionsExceedTheMaximum: credentials do not push out each other's last connections.
+func TestLastConnectionsExceedTheMaximum(t *testing.T) {
+	bubble(t, func(o *pool.Options) { o.MaxConnections = 1 }, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.others = []string{"phone"} })
+		laptop, phone := logIn(t, s, secret), logIn(t, s, password("phone"))
+		phone.mustRun()
+		_, before := f.count()
+		for range 3 {
+			laptop.mustRun()
+			phone.mustRun()
+		}
+		if open, now := f.count(); open != 2 || now != before {
+			t.Errorf("%d connections, %d logins", open, now-before)
+		}
+	})
+}
+
+// TestCredentialsKeptApart checks the alerts and cache keys of credentials, and their order.
+func TestCredentialsKeptApart(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.others = []string{"phone"} })
+		first := logIn(t, s, secret)
+		laptop := first.credential.(*pool.Credential)
+		phone := logIn(t, s, password("phone")).credential.(*pool.Credential)
+		laptop.Alerts().Add("your password expires")
+		if texts, _ := phone.Alerts().After(0); len(texts) > 0 || phone.Key() == laptop.Key() {
+			t.Errorf("alerts %q, keys %d and %d", texts, phone.Key(), laptop.Key())
+		}
+
+		both := []*pool.Credential{phone, laptop}
+		if first.account.Oldest(both) != laptop {
+			t.Error("the later credential comes first")
+		}
+		laptop.Release(first)
+		if first.account.Oldest(both) != phone {
+			t.Error("a credential without clients comes first")
+		}
+	})
+}
+
+// TestKeyOfLaterLogins: the user's own password finds its cache again. A delegate's does not, because
+// the name may have a new owner.
+func TestKeyOfLaterLogins(t *testing.T) {
+	for _, acting := range []bool{false, true} {
+		bubble(t, nil, func(t *testing.T, _ *backend, s *pool.Server) {
+			key := func() uint64 {
+				c := logIn(t, s, pool.Login{Auth: secret.Auth, Acting: acting})
+				defer c.account.Close()
+				return c.credential.(*pool.Credential).Key()
+			}
+			if before, after := key(), key(); (before == after) == acting {
+				t.Errorf("acting %t: keys %d and %d", acting, before, after)
+			}
+		})
+	}
+}
+
+// from returns a login with the password "secret" of a client at this address.
+func from(address string) pool.Login {
+	return pool.Login{Auth: secret.Auth, Remote: netip.MustParseAddr(address)}
+}
+
+func forwarding(o *pool.Options) { o.Forward = true }
+
+// TestBannedAddress: the server decides for each address of a password, whichever has logged in last,
+// after a kick of the user or of the address.
+func TestBannedAddress(t *testing.T) {
+	addresses := []string{"192.0.2.1", "192.0.2.2"}
+	for _, banned := range addresses {
+		for _, kicked := range []string{"secret", banned} {
+			bubble(t, forwarding, func(t *testing.T, f *backend, s *pool.Server) {
+				f.set(func() { f.checkable = true })
+				clients := map[string]*client{}
+				for _, address := range addresses {
+					clients[address] = logIn(t, s, from(address))
+				}
+				later(time.Hour)
+				f.set(func() { f.banned = banned })
+				f.kick(kicked)
+				later(time.Second)
+				for address, c := range clients {
+					c.expectEnded(address == banned)
+				}
+			})
+		}
+	}
+}
+
+// TestAddressesShareIfUnknown: addresses that nobody learns need no connections of their own.
+func TestAddressesShareIfUnknown(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, _ *backend, s *pool.Server) {
+		if logIn(t, s, from("192.0.2.1")).credential != logIn(t, s, from("192.0.2.2")).credential {
+			t.Error("two credentials without forwarding")
+		}
+		first, second := from("192.0.2.1"), from("192.0.2.2")
+		first.Verifier, second.Verifier = lookup{}, lookup{}
+		if logInAs(t, s, "bob", first).credential == logInAs(t, s, "bob", second).credential {
+			t.Error("one credential with a lookup")
+		}
+	})
+}
+
+// TestShareAddresses: with this option addresses share a credential, but the server still decides on
+// the login from a new one.
+func TestShareAddresses(t *testing.T) {
+	bubble(t, func(o *pool.Options) { o.Forward, o.ShareAddresses = true, true }, func(t *testing.T, f *backend, s *pool.Server) {
+		if logIn(t, s, from("192.0.2.1")).credential != logIn(t, s, from("192.0.2.2")).credential {
+			t.Error("two credentials")
+		}
+		f.set(func() { f.banned = "192.0.2.3" })
+		if _, err := s.Login(t.Context(), "ada", from("192.0.2.3")); !conn.LoginRefused(err) {
+			t.Errorf("a banned address: %v", err)
+		}
+	})
+}
+
+// TestOldPasswordIsTriedOnce: the check for a new owner does not repeat a password for each address.
+func TestOldPasswordIsTriedOnce(t *testing.T) {
+	bubble(t, forwarding, func(t *testing.T, f *backend, s *pool.Server) {
+		earlier := logIn(t, s, from("192.0.2.1"))
+		logIn(t, s, from("192.0.2.2"))
+		f.set(func() { f.password = "new" })
+		logIn(t, s, password("new"))
+		earlier.expectEnded(true)
+		if f.refused != 1 {
+			t.Errorf("%d failed logins", f.refused)
+		}
+	})
+}
+
+// TestLimitOfOneAddress: room is made where the limit counts.
+func TestLimitOfOneAddress(t *testing.T) {
+	bubble(t, forwarding, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.most, f.limitByAddress = 2, true })
+		other := logIn(t, s, from("192.0.2.1"))
+		other.expectOn(pool.Want{Fresh: true}, "secret")
+		full := logIn(t, s, from("192.0.2.2"))
+		watchAll(t, full.ctx, full.account)
+		full.mustRun()
+		f.set(func() { f.others = []string{"phone"} })
+		phone := password("phone")
+		phone.Remote = netip.MustParseAddr("192.0.2.2")
+		logIn(t, s, phone).expect("phone")
+		if open, _ := f.count(); open != 4 {
+			t.Errorf("%d connections, want two for each address", open)
+		}
+	})
+}
