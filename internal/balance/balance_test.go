@@ -173,7 +173,9 @@ func TestWaitsForDrain(t *testing.T) {
 func TestKeep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTier(balancers["round robin"], 100, 100, 0)
+		c.each = func(*tier) { t.Fatal("the nodes are polled although rebalancing is switched off") }
 		c.keep(t.Context(), time.Minute, func() int { return 0 })
+		c.each = nil
 		c.follows = true
 		c.keep(t.Context(), time.Minute, twenty)
 		if c.released > 0 {

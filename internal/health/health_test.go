@@ -253,3 +253,51 @@ func TestMemoryIsBounded(t *testing.T) {
 		t.Error("a removed member is remembered")
 	}
 }
+
+// TestChangesAreSignalled: the director need not wait for its next round.
+func TestChangesAreSignalled(t *testing.T) {
+	withPool(t, func(t *testing.T, s, _ *Server) {
+		signalled := func(after string, want bool) {
+			t.Helper()
+			got := len(s.Changed()) > 0
+			if got {
+				<-s.Changed()
+			}
+			if got != want {
+				t.Errorf("after %s: %t", after, got)
+			}
+		}
+		s.Connected(IMAP, ok)
+		serve(s, IMAP, ok, "ada")
+		signalled("usual traffic", false)
+		s.Connected(IMAP, failed)
+		signalled("a failed connection", true)
+		s.Connected(IMAP, ok)
+		signalled("the next connection", true)
+
+		serve(s, IMAP, failed, "ada", "bob", "cat")
+		time.Sleep(retryTime)
+		s.Statuses(true)
+		time.Sleep(firstOpen)
+		serve(s, IMAP, failed, "dan")
+		signalled("a failed trial", true)
+		serve(s, IMAP, ok, "dan")
+		signalled("a success", true)
+	})
+}
+
+// TestHistoryOfAccountsEnds: an old failure on another server does not make an account broken.
+func TestHistoryOfAccountsEnds(t *testing.T) {
+	withPool(t, func(t *testing.T, a, b *Server) {
+		accounts := []string{"ada", "bob", "cat"}
+		serve(b, IMAP, failed, accounts...)
+		time.Sleep(forgetAfter + time.Second)
+		serve(a, IMAP, failed, accounts...)
+		time.Sleep(retryTime)
+		expect(t, a, true, "imap failing")
+		serve(a, IMAP, ok, accounts...)
+		if n := a.monitor.accounts.Size(); n != 0 {
+			t.Errorf("%d accounts are remembered", n)
+		}
+	})
+}

@@ -185,10 +185,10 @@ func worse(connections, breaker Status) Status {
 	if breaker.Advisory && connections.State != Healthy {
 		return connections
 	}
-	if breaker.State <= connections.State {
-		return connections
+	if breaker.State > connections.State {
+		return breaker
 	}
-	return breaker
+	return connections
 }
 
 // isWaiting reports whether a command has had no answer for some time, nor has any other session.
