@@ -145,15 +145,14 @@ func (s *scan) stillThere(ctx context.Context, at location) (bool, error) {
 	}
 	box := mailstore.Info{Name: at.Mailbox, UIDValidity: pos.UIDValidity}
 	present, err := s.server.Open(ctx, &box, uidset.Of(at.UID), time.Time{})
-	if s.server.Broken() || transient(err) {
+	var found map[imap.UID]*upstream.Peeked
+	if err == nil && len(present) > 0 {
+		found, err = s.server.Fetch(ctx, present, false)
+	}
+	if err != nil && (s.server.Broken() || transient(err)) {
 		return false, err
 	}
-	if err != nil || len(present) == 0 {
-		return false, nil // the mailbox may have been deleted or replaced
-	}
-	found, err := s.server.Fetch(ctx, present, false)
-	if err != nil {
-		return false, err
-	}
-	return found[at.UID] != nil && found[at.UID].Flags.System&mailbox.Deleted == 0, nil
+	// After any other refusal the message counts as gone: its mailbox may have been deleted.
+	original := found[at.UID]
+	return original != nil && original.Flags.System&mailbox.Deleted == 0, nil
 }

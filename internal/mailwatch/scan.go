@@ -143,16 +143,17 @@ func (s *scan) reportNew(ctx context.Context, uids imap.UIDSet) error {
 func (s *scan) reportBatch(ctx context.Context, uids imap.UIDSet, absentAt time.Time) (all bool, err error) {
 	batch := firstUIDs(uids, s.poll.room())
 	messages, fetchErr := s.fetch(ctx, batch, uids)
-	if fetchErr == nil && len(batch) < int(uidset.Count(uids)) {
-		s.poll.unfinished = true
-	}
 	for _, m := range messages {
 		err := s.reportMessage(ctx, m, absentAt)
 		if err != nil {
 			return false, cmp.Or(fetchErr, err)
 		}
 	}
-	return len(messages) == int(uidset.Count(uids)), fetchErr
+	all = len(messages) == int(uidset.Count(uids))
+	if !all && fetchErr == nil { // after a failure, the backoff applies
+		s.poll.unfinished = true
+	}
+	return all, fetchErr
 }
 
 // room returns the number of further mails that the poll may report.
