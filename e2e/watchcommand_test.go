@@ -237,6 +237,13 @@ func TestWatchNewPassword(t *testing.T) {
 	_, err := bufio.NewReader(r.stdout).ReadString('\n') // so it has logged in
 	must(t, err)
 	must(t, d.SetPassword("ada", "changed"))
+	within(t, soon, "Dovecot has the new password", func() bool {
+		client, err := imapLogin(d.IMAP, "ada", "changed")
+		if err == nil {
+			client.Close()
+		}
+		return err == nil
+	})
 	_, err = d.Doveadm(t.Context(), "", "kick", "ada")
 	must(t, err)
 	r.says("watch.failed")

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/filewatch"
 	"github.com/starling-mail/starling/internal/textfile"
 )
 
@@ -20,6 +21,7 @@ type Certificate struct {
 
 	key    []byte // the private key, encoded
 	client *http.Client
+	file   filewatch.Fingerprint // of its file
 }
 
 // LoadCertificate reads a PEM file with a certificate of Apple's and its key. For the other forms
@@ -105,19 +107,21 @@ func (s *Service) Certificate() *Certificate {
 	return s.apple.Load()
 }
 
-// loadCertificate begins to use the certificate in the file, if it is a new one.
+// loadCertificate begins to use the certificate in the file, if the file has changed.
 func (s *Service) loadCertificate() error {
 	if s.o.AppleCertificate == "" {
+		return nil
+	}
+	content := filewatch.Sum(s.o.AppleCertificate)
+	old := s.apple.Load()
+	if old != nil && content == old.file {
 		return nil
 	}
 	c, err := LoadCertificate(s.o.AppleCertificate)
 	if err != nil {
 		return err
 	}
-	old := s.apple.Load()
-	if old != nil && old.Leaf.Equal(c.Leaf) {
-		return nil
-	}
+	c.file = content
 	c.client = s.newClient(c.Certificate)
 	s.apple.Store(c)
 	if old != nil {
