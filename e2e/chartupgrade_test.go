@@ -13,7 +13,6 @@ import (
 
 const (
 	statefulSetPath = "/apis/apps/v1/namespaces/mail/statefulsets/mail-starling"
-	autoscalerPath  = "/apis/autoscaling/v2/namespaces/mail/horizontalpodautoscalers/mail-starling"
 	configMapPath   = "/api/v1/namespaces/mail/configmaps/mail-starling"
 )
 
@@ -91,7 +90,9 @@ func TestChartUpgrades(t *testing.T) {
 	r.refuse("autoscaling.maxReplicas=9,data.storageClassName=fast", "data.storageClassName")
 	r.upgrade("autoscaling.maxReplicas=9,data.size=5120Mi", 7)
 	// The remedy. No garbage collector runs here, so a plain deletion stands for --cascade=orphan.
-	r.change(http.MethodPatch, autoscalerPath+"/status", `{"status": {"desiredReplicas": 7}}`)
+	for _, pod := range []string{"mail-starling-0", "mail-starling-6", "other-9"} {
+		r.must(t, "/api/v1/namespaces/mail/pods", "{metadata: {name: "+pod+"}, spec: {containers: [{name: c, image: i}]}}")
+	}
 	r.change(http.MethodDelete, statefulSetPath, "")
 	r.upgrade("autoscaling.maxReplicas=9,data.size=1.5Gi", 7)
 
@@ -100,6 +101,9 @@ func TestChartUpgrades(t *testing.T) {
 	r.upgrade("data.size=1.5Gi", 3)
 	r.scale(6)
 	r.refuse("data.size=1.5Gi", "Set replicas=6")
+	r.refuse("data.size=1.5Gi,replicas=4", "Set replicas=6")
+	r.change(http.MethodDelete, statefulSetPath, "")
+	r.refuse("data.size=2Gi", "from 7 pods to 3")
 }
 
 // TestChartWithoutCluster: a rendered manifest never leaves the number of replicas to the default

@@ -7,9 +7,14 @@ before anything is applied. `helm template` has no cluster, and finds no objects
 {{- define "starling.replicas" -}}
 {{- $name := include "starling.name" . -}}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $configMap := lookup "v1" "ConfigMap" .Release.Namespace $name -}}
 {{- $running := dig "spec" "replicas" 0 $set | int -}}
+{{- if and $configMap (not $set) -}}
+  {{- $running = include "starling.orphanedPods" . | int -}}
+{{- end -}}
 {{- $wanted := int .Values.replicas -}}
-{{- $previous := dig "metadata" "annotations" "starling/replicas" "" $set -}}
+{{- /* The chart of 0.4.0 did not record the value. */ -}}
+{{- $previous := dig "metadata" "annotations" "starling/replicas" $running $configMap | int -}}
 
 {{- /* Only a release that can have an autoscaler needs the right to read one. */ -}}
 {{- $autoscaler := dict -}}
@@ -18,17 +23,30 @@ before anything is applied. `helm template` has no cluster, and finds no objects
 {{- end -}}
 
 {{- if not .Values.autoscaling.maxReplicas -}}
-  {{- if and (gt $running $wanted) (or $autoscaler (eq $previous (toString $wanted))) -}}
+  {{- if and (gt $running $wanted) (or $autoscaler (ge $wanted $previous)) -}}
     {{- fail (printf "replicas: this upgrade would scale down from %d pods to %d. Set replicas=%d; to scale down, lower it in the next upgrade" $running $wanted $running) -}}
   {{- end -}}
   {{- $wanted -}}
 {{- else if and $autoscaler $running -}}
   {{- /* The autoscaler owns the number, and enforces its own bounds. */ -}}
   {{- $running -}}
-{{- else if or $set (not .Values.autoscaling.omitReplicas) -}}
-  {{- /* Without the field, Kubernetes would use 1. After a resize, only the autoscaler is left. */ -}}
-  {{- max $wanted $running (dig "status" "desiredReplicas" 0 $autoscaler) -}}
+{{- else if or $configMap (not .Values.autoscaling.omitReplicas) -}}
+  {{- /* Without the field, Kubernetes would use 1. */ -}}
+  {{- max $wanted $running -}}
 {{- end -}}
+{{- end }}
+
+{{/* The replicas that keep all pods of a StatefulSet that was deleted by --cascade=orphan. */}}
+{{- define "starling.orphanedPods" -}}
+{{- $prefix := print (include "starling.name" .) "-" -}}
+{{- $replicas := 0 -}}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items -}}
+  {{- $ordinal := trimPrefix $prefix .metadata.name -}}
+  {{- if and (hasPrefix $prefix .metadata.name) (regexMatch "^[0-9]+$" $ordinal) (not .metadata.deletionTimestamp) -}}
+    {{- $replicas = max $replicas (add1 $ordinal) -}}
+  {{- end -}}
+{{- end -}}
+{{- $replicas -}}
 {{- end }}
 
 {{/* Kubernetes refuses a changed volume claim template, but only after Helm has applied other objects. */}}

@@ -6,6 +6,9 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "starling.labels" . | nindent 4 }}
+  annotations:
+    # The next upgrade sees by this whether the value was lowered, also without the StatefulSet.
+    starling/replicas: {{ .Values.replicas | toString | quote }}
 data:
   config.toml: |
     {{- include "starling.config" . | nindent 4 }}

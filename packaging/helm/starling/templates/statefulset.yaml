@@ -7,9 +7,6 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "starling.labels" . | nindent 4 }}
-  annotations:
-    # The next upgrade sees by this whether the value has changed.
-    starling/replicas: {{ .Values.replicas | toString | quote }}
 spec:
   {{- with include "starling.replicas" . }}
   replicas: {{ . }}
