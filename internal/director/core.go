@@ -216,7 +216,10 @@ func (c *core) suffice(votes uint64) bool {
 func (c *core) ask(u *user, kind byte) <-chan struct{} {
 	done := make(chan struct{})
 	u.round++
-	u.wanted, u.votes, u.answered, u.inUse, u.done = kind == askConsent, 0, ^c.live, 0, done
+	u.wanted = kind == askConsent
+	u.votes, u.inUse = 0, 0
+	u.answered = ^c.live // voters without a session will not answer
+	u.done = done
 	c.send(task{question{kind, u.key, u.server.hash}, u, u.round})
 	c.endRound(u)
 	return done
@@ -225,7 +228,9 @@ func (c *core) ask(u *user, kind byte) <-chan struct{} {
 // withdraw ends a round or a hold, and releases the consents that this node may have.
 func (c *core) withdraw(u *user) {
 	u.round++
-	u.wanted, u.granted, u.votes, u.done = false, false, 0, nil
+	u.wanted, u.granted = false, false
+	u.votes = 0
+	u.done = nil
 	c.send(task{question: question{kind: askRelease, user: u.key}})
 }
 
@@ -365,7 +370,10 @@ func (c *core) expire(now instant) (next instant) {
 // lapse ceases to count on a voter's consents.
 func (c *core) lapse(l *link) {
 	queue := l.queue
-	l.id, l.session, l.until, l.lists, l.queue, l.complete = rand.Uint64(), 0, 0, nil, nil, false
+	l.id = rand.Uint64()
+	l.session, l.until = 0, 0
+	l.lists, l.queue = nil, nil
+	l.complete = false
 	l.lacking, l.nextRefill = true, 0
 	if c.live&l.bit == 0 {
 		return

@@ -46,7 +46,9 @@ func (u *user) isDomain() bool { return strings.HasPrefix(u.name, "@") }
 // lose ends the right to use the server at once.
 func (u *user) lose(reason error) {
 	if u.granted {
-		u.wanted, u.granted, u.leaving, u.err = false, false, true, reason
+		u.wanted, u.granted = false, false
+		u.leaving = true
+		u.err = reason
 		close(u.lost)
 	}
 	for member := range u.members {

@@ -13,8 +13,13 @@ import (
 // ctx ends. The outcome is never Neutral: the probe would be repeated at once.
 type Probe func(ctx context.Context, service health.Service, address string) health.Result
 
-// probeTimeout is the time in which a service must greet.
-const probeTimeout = 3 * time.Second
+const (
+	// probeTimeout is the time in which a service must greet.
+	probeTimeout = 3 * time.Second
+	// patientTimeout replaces it for a service that keeps connections waiting. Only after ten seconds
+	// does Dovecot say that it is not full, but waits for its authentication process.
+	patientTimeout = 15 * time.Second
+)
 
 // startProbe probes a service, unless a probe is in progress. It returns a channel that closes when
 // the server's condition reflects the result. d.mu is held.
@@ -24,10 +29,13 @@ func (d *Director) startProbe(s *server, service health.Service) <-chan struct{}
 	}
 	done := make(chan struct{})
 	s.probes[service] = done
-	probe := s.probe
+	probe, timeout := s.probe, probeTimeout
+	if s.health.KeepsWaiting(service) {
+		timeout = patientTimeout
+	}
 	d.start(func(ctx context.Context) {
 		defer close(done)
-		result := probe.run(ctx, service, s.address)
+		result := probe.run(ctx, timeout, service, s.address)
 		if ctx.Err() != nil {
 			return
 		}
@@ -40,11 +48,11 @@ func (d *Director) startProbe(s *server, service health.Service) <-chan struct{}
 	return done
 }
 
-func (p Probe) run(ctx context.Context, service health.Service, address string) health.Result {
+func (p Probe) run(ctx context.Context, timeout time.Duration, service health.Service, address string) health.Result {
 	if p == nil {
 		return health.Result{Outcome: health.OK}
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return p(ctx, service, address)
 }

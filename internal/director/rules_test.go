@@ -193,7 +193,7 @@ func TestCheck(t *testing.T) {
 			h := d.mustHold(t, "ada")
 			releaseOnDemand(t, h)
 			n.separate("n1", h.Address())
-			d.healthOf(h.Address()).Connected(health.IMAP, resultFailed)
+			d.healthOf(h.Address()).Connected(health.IMAP, resultRefused)
 			d.Check(t.Context(), h, health.IMAP)
 			next := d.mustHold(t, "ada")
 			if moved := next.Address() != h.Address(); moved != (left > 0) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,9 +14,10 @@ import (
 )
 
 var (
-	resultOK     = health.Result{Outcome: health.OK}
-	resultBusy   = health.Result{Outcome: health.Busy, Err: errors.New("no greeting")}
-	resultFailed = health.Result{Outcome: health.Failed, Err: errors.New("internal error")}
+	resultOK      = health.Result{Outcome: health.OK}
+	resultBusy    = health.Result{Outcome: health.Busy, Err: errors.New("no greeting")}
+	resultRefused = health.Result{Outcome: health.Refused, Err: errors.New("connection refused")}
+	resultFailed  = health.Result{Outcome: health.Failed, Err: errors.New("internal error")}
 )
 
 // A probeScript decides on the probes of all nodes, and counts them.
@@ -203,6 +205,32 @@ func TestAccountTriesAnotherServer(t *testing.T) {
 		d.Check(t.Context(), first, health.IMAP)
 		if d.mustHold(t, "ada").Address() == first.Address() || newUsersOn(t, d, first.Address()) == 0 {
 			t.Error("ada gets the same server again, or other users avoid it")
+		}
+	})
+}
+
+// TestLateGreeting: a server that seems full is given the time to say that it fails.
+func TestLateGreeting(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, n *network) {
+		var silent atomic.Pointer[string]
+		n.configure("n1", func(s *Settings) {
+			s.Pools[0].Probe = func(ctx context.Context, _ health.Service, address string) health.Result {
+				if p := silent.Load(); p == nil || *p != address {
+					return resultOK
+				}
+				sleep(ctx, 10*time.Second, nil)
+				if ctx.Err() != nil {
+					return resultBusy
+				}
+				return resultFailed
+			}
+		})
+		d := n.startAll("n1")[0]
+		ada := connect(t, d, "ada")
+		silent.Store(new(ada.Address()))
+		time.Sleep(40 * time.Second)
+		if !mustLeave(ada) || d.Health().Services["pool/"+ada.Address()][0].State != health.Failing {
+			t.Errorf("%+v", d.Health())
 		}
 	})
 }

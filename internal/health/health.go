@@ -43,7 +43,9 @@ const (
 	Busy
 	// Timeout means that the TCP connection was not established in time.
 	Timeout
-	// Failed means that the connection was refused, or that the server reported an error of its own.
+	// Refused means that the connection was refused or is unusable, for example because of TLS.
+	Refused
+	// Failed means that the server has reported an error of its own.
 	Failed
 )
 
@@ -61,7 +63,7 @@ const (
 	Healthy     State = iota
 	Suspect           // one connection has failed
 	Full              // established sessions work, but new ones are not accepted
-	Failing           // the service answers, but fails for several accounts
+	Failing           // the service answers, but with errors of its own
 	Unreachable       // the service accepts no connections
 )
 

@@ -13,6 +13,7 @@ var (
 	ok      = Result{Outcome: OK}
 	busy    = Result{Busy, errors.New("silent")}
 	timeout = Result{Timeout, errors.New("no route")}
+	refused = Result{Refused, errors.New("connection refused")}
 	failed  = Result{Failed, errors.New("internal error")}
 )
 
@@ -150,17 +151,18 @@ func TestFullOrUnreachable(t *testing.T) {
 		hasSessions bool
 		want        string
 	}{
-		"one failure":      {func(s *Server) { connect(s, failed, Result{}) }, true, "imap suspect"},
-		"recovered":        {func(s *Server) { connect(s, failed, failed, ok) }, true, ""},
-		"refused":          {func(s *Server) { connect(s, busy, failed) }, true, "imap unreachable"},
-		"cut off":          {func(s *Server) { connect(s, busy, ok, timeout, timeout) }, true, "imap unreachable"},
-		"silent":           {func(s *Server) { connect(s, busy, busy) }, true, "imap full"},
-		"silent, unused":   {func(s *Server) { connect(s, busy, busy) }, false, "imap unreachable"},
-		"queue overflows":  {func(s *Server) { connect(s, busy, timeout, timeout) }, true, "imap full"},
-		"sessions answer":  {func(s *Server) { connect(s, timeout); s.Heard(); connect(s, timeout) }, true, "imap full"},
-		"frozen":           {func(s *Server) { s.Sent(); time.Sleep(frozenAfter); connect(s, busy, busy) }, true, "imap unreachable"},
-		"one slow command": {func(s *Server) { s.Sent(); time.Sleep(frozenAfter); s.Heard(); connect(s, busy, busy) }, true, "imap full"},
-		"long ago":         {func(s *Server) { connect(s, failed, failed); time.Sleep(forgetAfter) }, true, ""},
+		"one failure":       {func(s *Server) { connect(s, failed, Result{}) }, true, "imap suspect"},
+		"recovered":         {func(s *Server) { connect(s, failed, failed, ok) }, true, ""},
+		"refused":           {func(s *Server) { connect(s, busy, refused) }, true, "imap unreachable"},
+		"no authentication": {func(s *Server) { connect(s, busy, failed) }, true, "imap failing"},
+		"cut off":           {func(s *Server) { connect(s, busy, ok, timeout, timeout) }, true, "imap unreachable"},
+		"silent":            {func(s *Server) { connect(s, busy, busy) }, true, "imap full"},
+		"silent, unused":    {func(s *Server) { connect(s, busy, busy) }, false, "imap unreachable"},
+		"queue overflows":   {func(s *Server) { connect(s, busy, timeout, timeout) }, true, "imap full"},
+		"sessions answer":   {func(s *Server) { connect(s, timeout); s.Heard(); connect(s, timeout) }, true, "imap full"},
+		"frozen":            {func(s *Server) { s.Sent(); time.Sleep(frozenAfter); connect(s, busy, busy) }, true, "imap unreachable"},
+		"one slow command":  {func(s *Server) { s.Sent(); time.Sleep(frozenAfter); s.Heard(); connect(s, busy, busy) }, true, "imap full"},
+		"long ago":          {func(s *Server) { connect(s, failed, failed); time.Sleep(forgetAfter) }, true, ""},
 		"logins hang": {func(s *Server) {
 			serve(s, IMAP, busy, "ada", "bob", "cat")
 			time.Sleep(retryTime)

@@ -43,7 +43,7 @@ type service struct {
 	attempts   int       // connections that have failed in a row
 	since      time.Time // the first of these failures
 	last       Result    // the last of them
-	accepted   bool      // one of them was Busy, so the machine and its listener exist
+	accepted   bool      // the server has accepted one of them, so the machine and its listener exist
 }
 
 func newServer(m *Monitor, key serverKey) *Server {
@@ -129,7 +129,7 @@ func (s *Server) Connected(name Service, r Result) {
 	}
 	svc.attempts++
 	svc.last = r
-	svc.accepted = svc.accepted || r.Outcome == Busy
+	svc.accepted = svc.accepted || r.Outcome == Busy || r.Outcome == Failed
 	s.notify()
 }
 
@@ -208,7 +208,9 @@ func (s *Server) connectionStatus(name Service, now time.Time, sessionsWork bool
 		status.State = Healthy
 	case svc.attempts < minAttempts:
 		status.State = Suspect
-	case svc.last.Outcome != Failed && machineIsUp && sessionsWork:
+	case svc.last.Outcome == Failed:
+		status.State = Failing
+	case svc.last.Outcome != Refused && machineIsUp && sessionsWork:
 		status.State = Full
 	default:
 		status.State = Unreachable
@@ -254,6 +256,14 @@ func (s *Server) ProbeDue(name Service) bool {
 		return true
 	}
 	return now.Sub(s.lastSignOfLife()) >= QuietAfter
+}
+
+// KeepsWaiting reports whether a service has repeatedly accepted connections without serving them.
+func (s *Server) KeepsWaiting(name Service) bool {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	svc := s.services[name]
+	return svc.attempts >= minAttempts && svc.accepted
 }
 
 // lastSignOfLife returns when a session has last got data, or a service has last greeted.

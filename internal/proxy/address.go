@@ -39,7 +39,11 @@ type service struct {
 }
 
 // configNames has the names of the relayed protocols in the configuration.
-var configNames = map[string]string{auth.ProtocolPOP3: config.ProtocolPOP3, auth.ProtocolSieve: config.ProtocolManageSieve, auth.ProtocolSMTP: config.ProtocolSubmission}
+var configNames = map[string]string{
+	auth.ProtocolPOP3:  config.ProtocolPOP3,
+	auth.ProtocolSieve: config.ProtocolManageSieve,
+	auth.ProtocolSMTP:  config.ProtocolSubmission,
+}
 
 var errNoService = errors.New("this service is not configured for the user (docs/guides/protocols.md)")
 

@@ -41,7 +41,7 @@ func TestOutcomes(t *testing.T) {
 		want  health.Outcome
 	}{
 		{connectionResult, nil, health.OK},
-		{connectionResult, dial(syscall.ECONNREFUSED), health.Failed},
+		{connectionResult, dial(syscall.ECONNREFUSED), health.Refused},
 		{connectionResult, dial(os.ErrDeadlineExceeded), health.Timeout},
 		{connectionResult, dial(syscall.EMFILE), health.Neutral},
 		{connectionResult, read(context.Canceled), health.Neutral},
@@ -50,9 +50,9 @@ func TestOutcomes(t *testing.T) {
 		{connectionResult, &conn.ByeError{Text: "Server shutting down"}, health.Busy},
 		{connectionResult, &conn.ByeError{Text: "Disconnected: Auth process broken"}, health.Failed},
 		{connectionResult, &textproto.Error{Code: 421}, health.Busy},
-		{connectionResult, &textproto.Error{Code: 554}, health.Failed},
+		{connectionResult, &textproto.Error{Code: 554}, health.Refused},
 		{connectionResult, relay.ErrTurnedAway, health.Busy},
-		{connectionResult, &conn.NetworkError{Op: "TLS", Err: errors.New("bad certificate")}, health.Failed},
+		{connectionResult, &conn.NetworkError{Op: "TLS", Err: errors.New("bad certificate")}, health.Refused},
 
 		{imapLoginResult, nil, health.OK},
 		{imapLoginResult, no("LOGIN", "AUTHENTICATIONFAILED", "Authentication failed."), health.Neutral},
@@ -266,6 +266,30 @@ func TestRelayedLoginsAreObserved(t *testing.T) {
 	}
 }
 
+// TestProbeWithoutAuthentication: Dovecot's preliminary greeting shows that it is not merely full.
+func TestProbeWithoutAuthentication(t *testing.T) {
+	for greeting, want := range map[string]health.Outcome{
+		"Waiting for authentication process to respond..": health.Failed,
+		"ready": health.Busy,
+	} {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		must(t, err)
+		defer ln.Close()
+		go func() {
+			if c, err := ln.Accept(); err == nil {
+				fmt.Fprintf(c, "* OK %s\r\n", greeting)
+				bufio.NewReader(c).ReadString('\n')
+				c.Close()
+			}
+		}()
+		p := start(t, fmt.Sprintf("servers = ['%s']\ntls = 'none'", ln.Addr()), nil)
+		got := p.Probe(&p.o.Config().Upstreams[0])(t.Context(), health.IMAP, ln.Addr().String())
+		if got.Outcome != want {
+			t.Errorf("%s: %+v", greeting, got)
+		}
+	}
+}
+
 func TestProbe(t *testing.T) {
 	server := scriptedIMAP(t, refusing("X", ""))
 	_, port, _ := net.SplitHostPort(server)
@@ -274,7 +298,7 @@ func TestProbe(t *testing.T) {
 	for service, want := range map[health.Service]health.Outcome{
 		health.IMAP:        health.OK,
 		health.POP3:        health.OK,
-		health.LMTP:        health.Failed,
+		health.LMTP:        health.Refused,
 		health.Submission:  health.OK, // on a host of its own
 		health.ManageSieve: health.OK, // not configured
 	} {

@@ -26,7 +26,8 @@ func newNamedServer(upstream, protocol string, found source.Location) namedServe
 	if !found.PortForProtocol {
 		protocol = ""
 	}
-	return namedServer{upstream, protocol, auth.Place{Host: found.Host, Port: found.Port, TLS: found.TLS, AnyCertificate: found.AnyCertificate}}
+	place := auth.Place{Host: found.Host, Port: found.Port, TLS: found.TLS, AnyCertificate: found.AnyCertificate}
+	return namedServer{upstream, protocol, place}
 }
 
 func (n *namedServers) add(r *Route, protocol string) {

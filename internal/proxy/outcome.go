@@ -25,15 +25,17 @@ const smtpClosing = 421
 
 // connectionResult judges an attempt to connect to a service and to read its greeting.
 func connectionResult(err error) health.Result {
-	outcome := health.Failed
+	outcome := health.Refused
 	switch {
 	case err == nil:
 		outcome = health.OK
 	case isLocal(err):
 		outcome = health.Neutral
+	case isAuthOutage(err):
+		outcome = health.Failed
 	case isDialError(err) && isTimeout(err):
 		outcome = health.Timeout
-	case isDialError(err), isAuthOutage(err):
+	case isDialError(err):
 	case isTimeout(err), isHangUp(err), isBusyGreeting(err):
 		outcome = health.Busy
 	}
@@ -141,8 +143,11 @@ func isServerError(err error) bool {
 // session. It does so at its process_limit, unless it closes the connection without a word.
 func lacksSession(err error) bool { return strings.Contains(err.Error(), "Internal error occurred") }
 
-// isAuthOutage recognises Dovecot's last words when its authentication process does not work.
+// isAuthOutage recognises Dovecot's words when its authentication process does not work.
 func isAuthOutage(err error) bool {
+	if errors.Is(err, conn.ErrAuthNotReady) {
+		return true
+	}
 	bye, ok := errors.AsType[*conn.ByeError](err)
 	return ok && strings.Contains(strings.ToLower(bye.Text), "auth process")
 }

@@ -36,7 +36,15 @@ type Session struct {
 }
 
 func (c *client) newSession(user *mailbox.User) *Session {
-	s := &Session{Service: c.o.Service, Account: user.Account, User: user.Name, Login: *user, Address: c.remote, Since: time.Now(), client: c}
+	s := &Session{
+		Service: c.o.Service,
+		Account: user.Account,
+		User:    user.Name,
+		Login:   *user,
+		Address: c.remote,
+		Since:   time.Now(),
+		client:  c,
+	}
 	if user.Agent != nil {
 		s.Agent = user.Agent.Name
 	}

@@ -6,8 +6,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -94,10 +96,17 @@ func (d *Dialer) dial(ctx context.Context, client netip.Addr, observer Observer)
 		return nil, err
 	}
 	if err := finish(c.open(ctx, client)); err != nil {
-		return nil, c.end(err)
+		err = c.end(err)
+		if strings.HasPrefix(c.greetingText, "Waiting for authentication process") {
+			err = fmt.Errorf("%w: %w", ErrAuthNotReady, err)
+		}
+		return nil, err
 	}
 	return c, nil
 }
+
+// ErrAuthNotReady is wrapped by the error of Dial if Dovecot has sent only its preliminary greeting.
+var ErrAuthNotReady = errors.New("the server waits for its authentication process")
 
 // keepaliveProbes is the number of unanswered probes after which a connection ends.
 const keepaliveProbes = 3
