@@ -78,8 +78,8 @@ func idleInFolders(t *testing.T, nodes []*node.Node, folders []string) (clients 
 	return clients
 }
 
-// TestProxyManyFolders: clients in more folders than the packaged servers allow connections all learn
-// of new mail. Dovecot does not need polls for that.
+// TestProxyManyFolders: clients in more folders than the packaged servers allow connections all
+// learn of new mail. Dovecot does not need polls for that.
 func TestProxyManyFolders(t *testing.T) {
 	t.Parallel()
 	polling := map[string]any{"poll_min": "200ms", "poll_max": "1s"}
@@ -133,8 +133,8 @@ func TestProxyManyFolders(t *testing.T) {
 	}
 }
 
-// TestProxyHints: without IDLE and polls, a delivery through one node and a request to /hint notify the
-// clients on all nodes.
+// TestProxyHints: without IDLE and polls, a delivery through one node and a request to /hint notify
+// the clients on all nodes.
 func TestProxyHints(t *testing.T) {
 	t.Parallel()
 	d := startUpstream(t, dovecot.Config{Services: true, NoSync: true}, "ada")
@@ -162,7 +162,8 @@ func TestProxyHints(t *testing.T) {
 	}
 }
 
-// TestProxyFoldersBesideRelease: a node of the last release and a new one watch folders for each other.
+// TestProxyFoldersBesideRelease: a node of the last release and a new one watch folders for each
+// other.
 func TestProxyFoldersBesideRelease(t *testing.T) {
 	t.Parallel()
 	d := startUpstream(t, dovecot.Config{Services: true, NoSync: true}, "ada")

@@ -16,9 +16,9 @@ import (
 )
 
 // A follower follows the mailboxes that a user can see, for one client that has requested events of
-// them by NOTIFY. It needs one listener for all mailboxes. It stores no events, but the present state
-// of each mailbox. So it cannot overflow, and lost events only delay a notification: the list of
-// mailboxes is then read again and compared.
+// them by NOTIFY. It needs one listener for all mailboxes. It stores no events, but the present
+// state of each mailbox. So it cannot overflow, and lost events only delay a notification: the list
+// of mailboxes is then read again and compared.
 type follower struct {
 	account      mailbox.AccountID
 	groups       []wire.EventGroup
@@ -29,8 +29,8 @@ type follower struct {
 	owners       []sharing.Owner // the other users to whose accounts f listens
 	foreign      []string        // prefixes of the names of other users' mailboxes
 	rights       *sharing.Table  // the rights on them that the connection knows
-	// poll reads the list of mailboxes again after pollInterval, if they are on an upstream, which does
-	// not report subscriptions and metadata. Otherwise it is nil.
+	// poll reads the list of mailboxes again after pollInterval, if they are on an upstream, which
+	// does not report subscriptions and metadata. Otherwise it is nil.
 	poll         *time.Timer
 	pollInterval time.Duration
 	stopWatching func() // see watchUpstream; may be nil
@@ -102,7 +102,7 @@ func (f *follower) load(names []listed, readable func(*mailstore.Info) bool) []f
 		n := &names[i]
 		f.learnNamespace(&n.Info)
 		events := f.requested(n.Name, n.Subscribed)
-		if !readable(&n.Info) {
+		if !readable(&n.Info) || f.refused(&n.Info) {
 			events = 0
 		}
 		if f.names() && (n.Subscribed || !n.ID.IsZero()) || events != 0 && !n.ID.IsZero() {
@@ -197,7 +197,7 @@ func (f *follower) begin() bool {
 // for all mailboxes of whose messages it has requested events.
 func (f *follower) start(list []followed, entries []entry, status bool) {
 	for i := range list {
-		if k := &list[i]; status && k.events&wire.MessageNew != 0 {
+		if k := &list[i]; status && k.events&wire.MessageNew != 0 && !k.id.IsZero() {
 			k.due = figuresDue
 		}
 	}
@@ -277,8 +277,8 @@ func (c *conn) listen(f *follower) {
 	})
 }
 
-// checkRights is called after the rights or the names of any users have changed. It makes the connection read the
-// list of mailboxes again, but only if the change may concern this user.
+// checkRights is called after the rights or the names of any users have changed. It makes the
+// connection read the list of mailboxes again, but only if the change may concern this user.
 func (c *conn) checkRights(f *follower) {
 	f.rights = c.shared()
 	f.mu.Lock()
@@ -307,11 +307,17 @@ func (c *conn) readable(info *mailstore.Info) bool {
 	return info.ID.IsZero() || c.rightsOn(info).Has(mailbox.RightRead)
 }
 
+// refused reports whether an upstream has refused the STATUS of a mailbox in a listing for f.
+func (f *follower) refused(info *mailstore.Info) bool {
+	return f.poll != nil && f.wanted&wire.MessageNew != 0 && !info.ID.IsZero() && info.UIDValidity == 0
+}
+
 // writeUnreadable writes a LIST response for each mailbox that the client wants to follow, but may
 // not read (RFC 5465 §3.1).
 func (c *conn) writeUnreadable(f *follower, names []listed) {
 	for i := range names {
-		if n := &names[i]; !c.readable(&n.Info) && f.requested(n.Name, n.Subscribed) != 0 {
+		n := &names[i]
+		if (!c.readable(&n.Info) || f.refused(&n.Info)) && f.requested(n.Name, n.Subscribed) != 0 {
 			c.enc.List(&imap.ListData{Mailbox: n.Name, Delim: '/', Attrs: []imap.MailboxAttr{wire.NoAccess}})
 		}
 	}

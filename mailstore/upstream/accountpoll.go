@@ -274,8 +274,8 @@ func (p *statusPoll) runWith(ctx context.Context, credential *pool.Credential) e
 	return p.account.Run(ctx, pool.Want{Credential: credential}, true, func(c *conn.Conn) error { return p.run(ctx, c) })
 }
 
-// runBesideInbox is run for the connection with NOTIFY, on which INBOX stays selected. STATUS is not
-// defined for the selected mailbox (RFC 9051 §6.3.11), so NOOP takes its place.
+// runBesideInbox is run for the connection with NOTIFY, on which INBOX stays selected. STATUS is
+// not defined for the selected mailbox (RFC 9051 §6.3.11), so NOOP takes its place.
 func (p *statusPoll) runBesideInbox(ctx context.Context, c *conn.Conn) error {
 	p.selected = c.Selected().Name
 	if err := conn.IgnoreRefusal(c.Do(ctx, &conn.Noop{})); err != nil {

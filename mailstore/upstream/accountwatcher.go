@@ -59,10 +59,11 @@ type accountWatcher struct {
 // A member is the watcher of one mailbox in an accountWatcher, whose lock guards the fields.
 type member struct {
 	*watcher
-	name  string
-	state memberState
-	// hidden is set if the last poll has not found the mailbox. It may be deleted, or be visible only
-	// with other credentials.
+	name   string
+	reader *pool.Credential // with which the watcher has started; may be nil
+	state  memberState
+	// hidden is set if the last poll has not found the mailbox. It may be deleted, or be visible
+	// only with other credentials.
 	hidden   bool
 	reported time.Time
 }
@@ -133,11 +134,12 @@ func (a *accountWatcher) close() {
 	}
 }
 
-// add adds a watcher that has not started yet.
+// add adds a watcher that is starting.
 func (a *accountWatcher) add(w *watcher) {
+	m := &member{watcher: w, name: swapDelimiters(w.box.name, a.account.delimiter), reader: w.box.reader()}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.members = append(a.members, &member{watcher: w, name: swapDelimiters(w.box.name, a.account.delimiter)})
+	a.members = append(a.members, m)
 	a.plan()
 }
 
@@ -190,13 +192,19 @@ func (a *accountWatcher) limits(w *watcher) bool {
 	return a.idles && !a.notifyCovers(m.name, m.hidden)
 }
 
-// isFirst reports whether the connection of w is the account's most important one: that of INBOX, or
-// else of the oldest watcher, unless there is one for NOTIFY.
+// isFirst reports whether the connection of w is the most important one of its credential: that of
+// INBOX, or else of the oldest watcher. The connection for NOTIFY comes before all of them.
 func (a *accountWatcher) isFirst(w *watcher) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	inbox := slices.IndexFunc(a.members, func(m *member) bool { return m.name == mailbox.Inbox })
-	return a.notify == notifyOff && a.members[max(inbox, 0)].watcher == w
+	reader := a.member(w).reader
+	var first *member
+	for _, m := range a.members {
+		if m.reader == reader && (first == nil || m.name == mailbox.Inbox) {
+			first = m
+		}
+	}
+	return a.notify == notifyOff && first.watcher == w
 }
 
 // lastConnected returns the newest watcher that has a connection, or nil. mu is held.
@@ -266,23 +274,28 @@ func (a *accountWatcher) hasWork() bool {
 	return sharing || a.hinted || a.notify != notifyOff || len(a.subscribers) > 0
 }
 
-// wantsNotify reports whether NOTIFY is available and saves connections. A single mailbox is better
-// off with IDLE: its watcher keeps it selected. mu is held.
+// wantsNotify reports whether NOTIFY is available and saves connections. Each credential keeps one
+// connection anyway, which can as well wait in IDLE for a single mailbox. mu is held.
 func (a *accountWatcher) wantsNotify() bool {
 	if !a.idles || !a.account.can(imap.CapNotify) || time.Since(a.refusedAt) < a.o.IdleTime {
 		return false
 	}
-	personal := 0
+	readers := map[*pool.Credential]bool{}
 	for _, m := range a.members {
-		if !m.hidden && a.account.isPersonal(m.name) {
-			personal++
+		if m.hidden || !a.account.isPersonal(m.name) {
+			continue
 		}
+		if readers[m.reader] {
+			return true
+		}
+		readers[m.reader] = true
 	}
-	return personal > 1 || slices.ContainsFunc(a.subscribers, func(sub *subscriber) bool { return sub.all || len(sub.names) > 1 })
+	return slices.ContainsFunc(a.subscribers, func(sub *subscriber) bool { return sub.all || len(sub.names) > 1 })
 }
 
-// notifyCovers reports whether a mailbox is left to NOTIFY. Mailboxes of other users are not: servers
-// accept NOTIFY for them, but may not report the changes that their owners make. mu is held.
+// notifyCovers reports whether a mailbox is left to NOTIFY. Mailboxes of other users are not:
+// servers accept NOTIFY for them, but may not report the changes that their owners make. mu is
+// held.
 func (a *accountWatcher) notifyCovers(name string, hidden bool) bool {
 	return a.notify != notifyOff && !hidden && a.account.isPersonal(name)
 }
@@ -328,7 +341,8 @@ func (a *accountWatcher) deliver(reports ...report) {
 	}
 }
 
-// maxTurn is the time after which a slow resync no longer delays the others. Its mailbox may be locked.
+// maxTurn is the time after which a slow resync no longer delays the others. Its mailbox may be
+// locked.
 const maxTurn = 2 * time.Second
 
 // awaitTurn lets the resyncs and polls for which no client waits run one at a time, so that they

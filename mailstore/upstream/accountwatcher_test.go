@@ -158,8 +158,8 @@ func TestNotifyEnds(t *testing.T) {
 	})
 }
 
-// TestNotifyFails: polls find the changes that NOTIFY does not report. If the server refuses or ends
-// NOTIFY, IDLE takes over.
+// TestNotifyFails: polls find the changes that NOTIFY does not report. If the server refuses or
+// ends NOTIFY, IDLE takes over.
 func TestNotifyFails(t *testing.T) {
 	const byIdle = "0 notify, 3 idle, 0 poll, 0 limited, 3 connections"
 	for name, c := range map[string]struct {
@@ -195,7 +195,7 @@ func TestNotifyAfterBreak(t *testing.T) {
 // TestIdleThenPolling: without NOTIFY, INBOX gets IDLE even if it is selected last. The mailboxes
 // beyond the limit are polled on one connection.
 func TestIdleThenPolling(t *testing.T) {
-	for _, hidden := range []string{"NOTIFY", "NOTIFY QRESYNC CONDSTORE LIST-STATUS"} {
+	for _, hidden := range []string{"NOTIFY", "NOTIFY QRESYNC CONDSTORE LIST-STATUS IMAP4rev2"} {
 		onSite(t, 1, withWatchers(2), func(s *site) {
 			s.hidden = hidden
 			names := append(folders(40), "INBOX")
@@ -259,7 +259,7 @@ func TestHint(t *testing.T) {
 			in := s.idleIn(names...)
 			for i, name := range names {
 				in.deliver(name)
-				s.nodes[(i+1)%3].store.Hint("Ada")
+				s.nodes[(i+1)%3].store.Hint([]string{"Ada", "ada@example.org"}[i%2])
 				in.expect(2*promptly, name)
 			}
 		})
@@ -313,9 +313,10 @@ func TestWatchingAtLimit(t *testing.T) {
 				names := append(folders(12), "INBOX")
 				in := s.idleIn(names...)
 				for range 2 {
+					clients := []*siteClient{s.client(0, "secret"), s.client(0, "secret"), s.client(0, "secret")}
 					begun := time.Now()
 					var commands sync.WaitGroup
-					for _, c := range []*siteClient{s.client(0, "secret"), s.client(0, "secret"), s.client(0, "secret")} {
+					for _, c := range clients {
 						commands.Go(func() { c.ok("STATUS F5 (MESSAGES)") })
 					}
 					commands.Wait()
@@ -351,8 +352,8 @@ func TestNoopUnderNotify(t *testing.T) {
 	})
 }
 
-// TestStoreAfterUnknownChange: a STORE whose answer repeats a part of another client's change must not
-// be published in place of that change.
+// TestStoreAfterUnknownChange: a STORE whose answer repeats a part of another client's change must
+// not be published in place of that change.
 func TestStoreAfterUnknownChange(t *testing.T) {
 	onSite(t, 1, nil, func(s *site) {
 		s.silent = true
@@ -367,5 +368,21 @@ func TestStoreAfterUnknownChange(t *testing.T) {
 		if !strings.Contains(answers, "* 1 FETCH") {
 			s.Errorf("no new flags of the first message: %q", answers)
 		}
+	})
+}
+
+// TestOneMailboxForEachPassword: two devices that the server would admit directly both get IDLE.
+// NOTIFY would need a third connection for resyncs.
+func TestOneMailboxForEachPassword(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		s.limit = 2
+		s.accept("secret", "phone")
+		in := s.idleIn("INBOX")
+		in.writer.ok("CREATE F0")
+		in.clients["F0"] = s.client(0, "phone", "SELECT F0")
+		in.clients["F0"].Send("i IDLE\r\n")
+		elapse(settled)
+		s.watches("0 notify, 2 idle, 0 poll, 0 limited, 2 connections")
+		in.arrives(promptly, "INBOX", "F0")
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// maxNotifyFailures is the number of connections in a row that may break soon after NOTIFY. Then the
-// server's NOTIFY counts as not working.
+// maxNotifyFailures is the number of connections in a row that may break soon after NOTIFY. Then
+// the server's NOTIFY counts as not working.
 const maxNotifyFailures = 3
 
 // errNotifyOverflow means that the server has ended its notifications (RFC 5465 §5.8).
@@ -45,7 +45,8 @@ func (a *accountWatcher) run(ctx context.Context) {
 		failures++
 		a.log.Debug().Err(err).Msg("cannot watch the mailboxes of an account")
 		if failures > 1 && time.Since(escalated) >= a.o.PollMax {
-			// The watchers try themselves. If they fail too, they log it and let other nodes take over.
+			// The watchers try themselves. If they fail too, they log it and let other nodes take
+			// over.
 			escalated = time.Now()
 			a.deliver(report{})
 		}

@@ -25,8 +25,8 @@ const (
 type hintRouter struct {
 	mu      sync.Mutex
 	watched map[string][]*accountWatcher // by each name of the user, in lower case
-	// unsent has the users for each node's next request. A node is in the map while a goroutine sends
-	// to it.
+	// unsent has the users for each node's next request. A node is in the map while a goroutine
+	// sends to it.
 	unsent map[string]map[string]bool
 }
 
@@ -51,8 +51,14 @@ func (s *Store) Hint(user string) {
 	}
 }
 
+// hintHere hints at the accounts on this node. A server with one domain may let the recipient of an
+// address log in without it.
 func (s *Store) hintHere(user string) {
-	for _, a := range s.hints.find(user) {
+	accounts := s.hints.find(user)
+	if localPart, _, hasDomain := strings.Cut(user, "@"); hasDomain {
+		accounts = append(accounts, s.hints.find(localPart)...)
+	}
+	for _, a := range accounts {
 		a.hint()
 	}
 }
@@ -80,8 +86,8 @@ func (s *Store) answerHints(p *parser) ([]byte, error) {
 	return nil, nil
 }
 
-// hint checks all watched mailboxes of the account. Most mail goes to INBOX, so its watcher does not
-// wait for the poll.
+// hint checks all watched mailboxes of the account. Most mail goes to INBOX, so its watcher does
+// not wait for the poll.
 func (a *accountWatcher) hint() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -38,8 +38,8 @@ type heldMailbox struct {
 	unwatch func()
 }
 
-// WatchAccount implements mailstore.AccountWatcher. If the server has no NOTIFY, the named mailboxes
-// get IDLE, and the others are polled. Interest.All names INBOX.
+// WatchAccount implements mailstore.AccountWatcher. If the server has no NOTIFY, the named
+// mailboxes get IDLE, and the others are polled. Interest.All names INBOX.
 func (s *Store) WatchAccount(ctx context.Context, account mailbox.AccountID, in mailstore.Interest, changed func(name string)) (stop func(), err error) {
 	s.mu.Lock()
 	acc := s.accounts[account]
@@ -66,8 +66,8 @@ func (s *Store) WatchAccount(ctx context.Context, account mailbox.AccountID, in 
 	}), nil
 }
 
-// possibleNames returns the valid names of the mailboxes that a client may mean. It may have written
-// the server's own delimiter between the levels; see shownName.
+// possibleNames returns the valid names of the mailboxes that a client may mean. It may have
+// written the server's own delimiter between the levels; see shownName.
 func (acc *openAccount) possibleNames(written []string) map[string]bool {
 	names := map[string]bool{}
 	for _, name := range written {

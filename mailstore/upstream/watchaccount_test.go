@@ -66,8 +66,8 @@ func (sub *subscription) reports(within time.Duration, want ...string) {
 	sub.names = nil
 }
 
-// TestWatchAccount: a subscriber learns of the changes of its mailboxes only, also of those that are
-// created later, deleted and created again.
+// TestWatchAccount: a subscriber learns of the changes of its mailboxes only, also of those that
+// are created later, deleted and created again.
 func TestWatchAccount(t *testing.T) {
 	for hidden, created := range map[string]time.Duration{"": promptly, "NOTIFY": withinPoll} {
 		onSite(t, 1, nil, func(s *site) {
@@ -97,9 +97,10 @@ func TestWatchAccount(t *testing.T) {
 	}
 }
 
-// TestWatchAllMailboxes: without NOTIFY, a subscriber to all mailboxes costs one connection for IDLE.
+// TestWatchAllMailboxes: without NOTIFY, a subscriber to all mailboxes costs one connection for
+// IDLE.
 func TestWatchAllMailboxes(t *testing.T) {
-	for _, hidden := range []string{"NOTIFY", "NOTIFY LIST-STATUS"} {
+	for _, hidden := range []string{"NOTIFY", "NOTIFY LIST-STATUS IMAP4rev2"} {
 		onSite(t, 1, nil, func(s *site) {
 			s.hidden = hidden
 			direct := s.direct()
@@ -134,8 +135,8 @@ func TestSubscribersShareIdle(t *testing.T) {
 	})
 }
 
-// TestNotifyClient: a client with NOTIFY learns of mailboxes that nobody has selected as soon as the
-// server reports them, without a listing for each new message.
+// TestNotifyClient: a client with NOTIFY learns of mailboxes that nobody has selected as soon as
+// the server reports them, without a listing for each new message.
 func TestNotifyClient(t *testing.T) {
 	onSite(t, 1, nil, func(s *site) {
 		direct := s.direct()
@@ -180,5 +181,26 @@ func TestWatchingWithTwoPasswords(t *testing.T) {
 		}
 		direct.ok(appendTo("Private2", "new"))
 		sub.reports(withinPoll, "Private", "Private2")
+	})
+}
+
+// TestNotifyClientWithoutRights: a client with NOTIFY gets no STATUS for a mailbox whose STATUS the
+// server refuses, or for a subscribed name without a mailbox.
+func TestNotifyClientWithoutRights(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		s.hidden = "LIST-STATUS IMAP4rev2"
+		s.answer(`STATUS "Listed"`, "$ NO [NOPERM] not for you")
+		direct := s.direct()
+		for _, command := range []string{"CREATE Listed", "CREATE Gone", "SUBSCRIBE Gone", "DELETE Gone"} {
+			direct.ok(command)
+		}
+		c := s.client(0, "secret")
+		got := c.ok("NOTIFY SET STATUS (personal (MessageNew MessageExpunge MailboxName))", `(\NoAccess) "/" "Listed"`)
+		direct.ok(appendTo("Listed", "new"))
+		elapse(settled)
+		got += c.received()
+		if strings.Count(got, "* STATUS") != 1 || !strings.Contains(got, `* STATUS "INBOX"`) {
+			s.Errorf("want only the STATUS of INBOX: %q", got)
+		}
 	})
 }

@@ -87,9 +87,9 @@ func newWatcher(h host, group *accountWatcher, b *box, f syncer, work *sync.Wait
 	w.stopping, w.end = context.WithCancel(context.Background())
 	ctx, cancel := withGrace(w.stopping, w.o.CheckTimeout)
 	w.ctx = ctx
-	group.add(w)
 	work.Go(func() {
 		defer close(w.done)
+		group.add(w)
 		defer group.remove(w)
 		defer cancel()
 		w.run()

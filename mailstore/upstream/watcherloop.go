@@ -49,8 +49,8 @@ func (w *watcher) run() {
 	}
 }
 
-// backOff lets other nodes take over after a failure, and pauses. The pause grows with each failure.
-// A call of look shortens it to BackoffMin.
+// backOff lets other nodes take over after a failure, and pauses. The pause grows with each
+// failure. A call of look shortens it to BackoffMin.
 func (w *watcher) backOff(err error) {
 	if w.failures == 0 {
 		w.logSeldom(zerolog.WarnLevel, err, "mailbox cannot be followed")
@@ -114,8 +114,8 @@ func (w *watcher) watchConnected() error {
 	return nil
 }
 
-// roomPause is the time in which a preempted watcher makes no new connection. It would take the room
-// that the pool has made for a login.
+// roomPause is the time in which a preempted watcher makes no new connection. It would take the
+// room that the pool has made for a login.
 const roomPause = time.Second
 
 // preempted reports whether the pool needs a watcher's connection for a login or a command.
@@ -148,9 +148,9 @@ func onPreemption(l *pool.Lease, f func()) (stop func()) {
 // errNoSpareConn means that a limit of connections leaves none for a watcher.
 var errNoSpareConn = errors.New("no connection to spare for watching")
 
-// begin gets a connection and lets the syncer find all changes since its last one. If own is set, the
-// connection is the watcher's own, and otherwise one for commands. Only without an error there is a
-// lease.
+// begin gets a connection and lets the syncer find all changes since its last one. If own is set,
+// the connection is the watcher's own, and otherwise one for commands. Only without an error there
+// is a lease.
 func (w *watcher) begin(own bool) (*pool.Lease, error) {
 	fresh := false
 	for {
@@ -206,8 +206,8 @@ func (w *watcher) failPolls(err error) error {
 	return err
 }
 
-// release releases l after its last operation has returned err. The result is err, as a goneError if
-// the mailbox was deleted or replaced.
+// release releases l after its last operation has returned err. The result is err, as a goneError
+// if the mailbox was deleted or replaced.
 func (w *watcher) release(l *pool.Lease, err error) error {
 	defer l.Release()
 	if err == nil || w.stopping.Err() != nil {

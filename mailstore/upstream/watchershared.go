@@ -12,8 +12,8 @@ import (
 // resyncs the mailbox on a connection for commands.
 
 // compareTimePerMessage sets the time between comparisons of a mailbox without mod-sequences, whose
-// flags STATUS does not show. With the default options, a mailbox of up to 1,000 messages is compared
-// every PollMax, and one of 10,000 or more every CompareInterval.
+// flags STATUS does not show. With the default options, a mailbox of up to 1,000 messages is
+// compared every PollMax, and one of 10,000 or more every CompareInterval.
 const compareTimePerMessage = 30 * time.Millisecond
 
 // watchShared watches the mailbox without a connection of its own. It returns after an error, after
@@ -48,8 +48,8 @@ func (w *watcher) watchShared() error {
 	return nil
 }
 
-// noteLimit logs that the mailbox is polled because of a limit. It lets other nodes take over, since
-// they may have a connection to spare: at first, and then once in each CompareInterval.
+// noteLimit logs that the mailbox is polled because of a limit. It lets other nodes take over,
+// since they may have a connection to spare: at first, and then once in each CompareInterval.
 func (w *watcher) noteLimit() {
 	limited := w.group.limits(w)
 	limitedBefore := w.box.lacksConn.Swap(limited)
@@ -105,7 +105,8 @@ func (w *watcher) resync() error {
 }
 
 // unchangedOn reports whether a NOOP on c proves that all changes are published. That costs the
-// server much less than EXAMINE, but is possible only if c has followed the mailbox's mod-sequences.
+// server much less than EXAMINE, but is possible only if c has followed the mailbox's
+// mod-sequences.
 func (w *watcher) unchangedOn(c *conn.Conn) bool {
 	_, native := w.syncer.(*nativeSyncer)
 	known := w.syncer.at().modseq
@@ -128,7 +129,8 @@ func (w *watcher) knows(status *conn.StatusData) bool {
 	return !replaced && status.HighestModSeq <= native.at().modseq && status.UIDNext <= uidNext
 }
 
-// allowConn says whether the watcher may have a connection of its own. Either change needs a resync.
+// allowConn says whether the watcher may have a connection of its own. Either change needs a
+// resync.
 func (w *watcher) allowConn(allowed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -185,5 +187,6 @@ func (w *watcher) hasCallers() bool {
 	return len(w.looks) > 0 || w.polled()
 }
 
-// leadsWithoutConn reports whether this node leads the mailbox, but only polls it because of a limit.
+// leadsWithoutConn reports whether this node leads the mailbox, but only polls it because of a
+// limit.
 func (b *box) leadsWithoutConn() bool { return b.lacksConn.Load() && b.currentWatcher() != nil }

@@ -19,8 +19,9 @@ func (n *recordingHost) ables() []bool {
 }
 
 // TestTooManyWatchers checks a mailbox without a connection to watch it. The watcher must resync on
-// request and when STATUS shows a change, but not otherwise. It must use IDLE as soon as a connection
-// is free. Other nodes must get a chance to lead the mailbox at first, and after each CompareInterval.
+// request and when STATUS shows a change, but not otherwise. It must use IDLE as soon as a
+// connection is free. Other nodes must get a chance to lead the mailbox at first, and after each
+// CompareInterval.
 func TestTooManyWatchers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &logLines{times: map[string]int{}}

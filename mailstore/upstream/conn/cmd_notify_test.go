@@ -26,8 +26,8 @@ func notifications(t *testing.T, c *conn.Conn) *[]string {
 	return &seen
 }
 
-// TestNotificationsDuringCommands: a notification is neither lost nor taken for the answer to STATUS
-// or LIST-STATUS.
+// TestNotificationsDuringCommands: a notification is neither lost nor taken for the answer to
+// STATUS or LIST-STATUS.
 func TestNotificationsDuringCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := dial(t, "NOTIFY", step{notifySet, "$ OK\n"},
