@@ -282,7 +282,8 @@ func (a *accountWatcher) wantsNotify() bool {
 	}
 	readers := map[*pool.Credential]bool{}
 	for _, m := range a.members {
-		if m.hidden || !a.account.isPersonal(m.name) {
+		ending := m.stopping.Err() != nil // its client may just have selected another mailbox
+		if ending || m.hidden || !a.account.isPersonal(m.name) {
 			continue
 		}
 		if readers[m.reader] {

@@ -386,3 +386,20 @@ func TestOneMailboxForEachPassword(t *testing.T) {
 		in.arrives(promptly, "INBOX", "F0")
 	})
 }
+
+// TestSwitchingMailboxes: a client that selects one mailbox after the other does not start NOTIFY,
+// which would cost a login each time.
+func TestSwitchingMailboxes(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		c := s.client(0, "secret", "CREATE Other")
+		for range 10 {
+			for _, name := range []string{"INBOX", "Other"} {
+				c.ok("SELECT " + name)
+				elapse(promptly)
+			}
+		}
+		if n := s.heard("NOTIFY"); n > 0 {
+			s.Errorf("NOTIFY %d times", n)
+		}
+	})
+}
