@@ -2,6 +2,7 @@ package health
 
 import (
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/internal/backoff"
@@ -76,15 +77,23 @@ func (b *breaker) update(now time.Time, isBroken func(account string) bool) {
 	if b.trips > 0 {
 		return
 	}
-	accounts := 0
-	for account, f := range b.failures {
-		if now.Sub(f.first) >= retryTime && !isBroken(account) {
-			accounts++
-		}
-	}
-	if accounts >= minAccounts {
+	counts := func(account string, f failure) bool { return now.Sub(f.first) >= retryTime && !isBroken(account) }
+	if b.mailboxes(counts) >= minAccounts {
 		b.trip(now)
 	}
+}
+
+// mailboxes counts the failures that match. Names that differ only in their domains count once, since
+// a server may ignore the domain.
+func (b *breaker) mailboxes(match func(account string, f failure) bool) int {
+	localParts := map[string]bool{}
+	for account, f := range b.failures {
+		if match(account, f) {
+			localPart, _, _ := strings.Cut(account, "@")
+			localParts[localPart] = true
+		}
+	}
+	return len(localParts)
 }
 
 func (b *breaker) trip(now time.Time) {
@@ -96,19 +105,14 @@ func (b *breaker) isOpen(now time.Time) bool { return now.Before(b.openUntil) }
 
 // hasProblem reports whether operators should know of the failures. This includes the case that all
 // servers fail for all accounts, which opens no breaker.
-func (b *breaker) hasProblem() bool { return b.trips > 0 || len(b.failures) >= minAccounts }
+func (b *breaker) hasProblem() bool {
+	return b.trips > 0 || b.mailboxes(func(string, failure) bool { return true }) >= minAccounts
+}
 
 // onlyBusy reports whether a lack of room explains the failures. Errors of a few or of broken accounts
 // do not contradict this: they must not cost a full server its sessions.
 func (b *breaker) onlyBusy(isBroken func(account string) bool) bool {
-	busy, errors := 0, 0
-	for account, f := range b.failures {
-		switch {
-		case f.outcome == Busy:
-			busy++
-		case !isBroken(account):
-			errors++
-		}
-	}
-	return busy > 0 && errors < minAccounts
+	busy := b.mailboxes(func(_ string, f failure) bool { return f.outcome == Busy })
+	failed := b.mailboxes(func(account string, f failure) bool { return f.outcome != Busy && !isBroken(account) })
+	return busy > 0 && failed < minAccounts
 }

@@ -75,6 +75,9 @@ func TestAccountsDoNotOpenTheBreaker(t *testing.T) {
 		"one account fails again and again": func(a, _ *Server) {
 			serve(a, IMAP, failed, "ada", "ada", "ada", "ada")
 		},
+		"one mailbox has several domains": func(a, _ *Server) {
+			serve(a, LMTP, failed, "ada@a.example", "ada@b.example", "ada@c.example")
+		},
 		"another account works in between": func(a, _ *Server) {
 			serve(a, IMAP, failed, "ada", "bob")
 			serve(a, IMAP, ok, "dan")
