@@ -81,8 +81,8 @@ type OAuth struct {
 	// Accepted are tokens with one of these audiences (claim aud) that were issued to one of these
 	// programs (claim azp or client_id). An empty list accepts all; only one of the lists may be
 	// empty.
-	Audience []string `toml:"audience"`
-	Clients  []string `toml:"clients"`
+	Audience []string `toml:"audience" empty:"all"`
+	Clients  []string `toml:"clients" empty:"all"`
 	// Scopes that a token must have.
 	Scopes []string `toml:"scopes"`
 	// The claim with the user's login name or alias.

@@ -17,7 +17,7 @@ type AuthSource struct {
 	Name string `toml:"name" example:"staff"`
 	Kind string `toml:"kind" example:"ldap" oneof:"ldap sql passwd-file http nginx"`
 	// The names that this source is asked for, such as ["*@example.org"]. Empty: all names.
-	Users []string `toml:"users"` // see Wants
+	Users []string `toml:"users" empty:"all"` // see Wants
 	// The time limit for an answer, and the number of questions at the same time.
 	Timeout     time.Duration `toml:"timeout" default:"5s" min:"10ms" max:"1m"`
 	Connections int           `toml:"connections" default:"10" min:"1" max:"10000"`

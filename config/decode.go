@@ -114,19 +114,19 @@ func fetchValue(x any, t reflect.Type, tag reflect.StructTag) (any, error) {
 	switch x := x.(type) {
 	case string:
 		if isList && isReference(x) {
-			return fetchList(x, hasSpaces)
+			return fetchList(x, tag)
 		}
 		return fetch(x)
 	case []any:
 		if isList && !hasSpaces { // otherwise each reference is one item
-			return fetchItems(x)
+			return fetchItems(x, tag)
 		}
 	}
 	return x, nil
 }
 
 // fetchItems replaces each reference among the items of a list by the items that it stands for.
-func fetchItems(list []any) ([]any, error) {
+func fetchItems(list []any, tag reflect.StructTag) ([]any, error) {
 	var all []any
 	for _, item := range list {
 		reference, _ := item.(string)
@@ -134,7 +134,7 @@ func fetchItems(list []any) ([]any, error) {
 			all = append(all, item)
 			continue
 		}
-		items, err := fetchList(reference, false)
+		items, err := fetchList(reference, tag)
 		if err != nil {
 			return nil, err
 		}
@@ -145,14 +145,18 @@ func fetchItems(list []any) ([]any, error) {
 	return all, nil
 }
 
-func fetchList(reference string, hasSpaces bool) ([]string, error) {
+func fetchList(reference string, tag reflect.StructTag) ([]string, error) {
 	text, err := fetch(reference)
 	if err != nil {
 		return nil, err
 	}
-	items, err := parseList(text, hasSpaces)
+	items, err := parseList(text, tag.Get("spaces") != "")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", reference, err)
+	}
+	// A secret that was not filled in must not lift a restriction.
+	if len(items) == 0 && tag.Get("empty") == "all" && !strings.HasPrefix(removeComments(text), "[") {
+		return nil, fmt.Errorf("%s is empty, which would mean all; if that is intended, write [] there", reference)
 	}
 	return items, nil
 }

@@ -61,9 +61,9 @@ type Webhook struct {
 	// Further headers, such as [{ name = "Authorization", value = "env:CRM_TOKEN" }].
 	Headers []WebhookHeader `toml:"headers"`
 	// The events to send: such as "messages.added", "messages" or "mailbox.created"; empty: all.
-	Kinds []string `toml:"kinds"` // see WebhookKinds
+	Kinds []string `toml:"kinds" empty:"all"` // see WebhookKinds
 	// The users whose events are sent, with patterns as in [[upstream]]; empty: all.
-	Users []string `toml:"users"` // see Wants
+	Users []string `toml:"users" empty:"all"` // see Wants
 	// Send an event for each new message, with its sender, recipients, subject, preview and more.
 	Describe bool `toml:"describe"`
 	// Time limit of one request.

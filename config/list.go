@@ -17,7 +17,15 @@ var (
 	// yamlList matches a text whose lines all begin with a dash, and yamlDash these dashes.
 	yamlList = regexp.MustCompile(`^(-[ \t]+\S.*(\n\s*|$))+$`)
 	yamlDash = regexp.MustCompile(`(?m)^[ \t]*-[ \t]+`)
+	// assignment matches the beginning of a line in a file for env or a shell, but not base64's padding.
+	assignment = regexp.MustCompile(`^((export\s+)?[A-Z_][A-Z0-9_]*=[^=\s,;]|\w+=[*\[])`)
+	// gluedComment matches a # in a domain. Before the @ it can be part of a name.
+	gluedComment = regexp.MustCompile(`@[^@]*#[^@]*$`)
+	// invisible removes the characters without width that come with text from web pages.
+	invisible = strings.NewReplacer("\u200b", "", "\u200e", "", "\u200f", "", "\u2060", "", "\ufeff", "", "\u00ad", "")
 )
+
+var errKeyName = errors.New("the value must have only the items, not the name of the key")
 
 const (
 	listSeparators = ",;\n"
@@ -33,7 +41,10 @@ const (
 // The parameter hasSpaces is for settings whose items may contain spaces. There, spaces separate
 // items only if nothing else does.
 func parseList(text string, hasSpaces bool) ([]string, error) {
-	text = removeComments(text)
+	text = removeComments(invisible.Replace(text))
+	if assignment.MatchString(text) {
+		return nil, fmt.Errorf("%w; %s", errKeyName, listForms)
+	}
 	isYAML := yamlList.MatchString(text)
 	if isYAML {
 		text = yamlDash.ReplaceAllString(text, "")
@@ -158,7 +169,9 @@ func checkUnquoted(item string) error {
 	case !balanced(item), strings.HasPrefix(item, "<"):
 		return fmt.Errorf("%q contains a stray bracket", item)
 	case item == "=":
-		return errors.New("the value must have only the items, not the name of the key")
+		return errKeyName
+	case gluedComment.MatchString(item):
+		return fmt.Errorf("%q needs a space before its comment", item)
 	}
 	return nil
 }

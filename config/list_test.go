@@ -13,7 +13,7 @@ import (
 var listsOfTwo = []string{
 	"ada o'bob", "ada,o'bob", "ada; o'bob;", "ada\no'bob\n", "ada\u00a0o'bob", "# staff\nada # Carl's wife\no'bob",
 	`["ada", "o'bob"]`, "# staff\n[\n  'ada', # first\n  \"o'bob\",\n]\n", `[ada, o'bob]`, `("ada" "o'bob")`, `{ada,o'bob}`,
-	`"ada";"o'bob"`, `"ada, o'bob"`, `"[\"ada\", \"o'bob\"]"`, "- ada\n- \"o'bob\"\n",
+	`"ada";"o'bob"`, `"ada, o'bob"`, `"[\"ada\", \"o'bob\"]"`, "- ada\n- \"o'bob\"\n", "\u200bada, o'bob\u200e",
 }
 
 func TestListForms(t *testing.T) {
@@ -28,6 +28,8 @@ func TestListForms(t *testing.T) {
 		want      []string
 	}{
 		{"[]", false, nil},
+		{"ada_example.net#EXT#@example.org", false, []string{"ada_example.net#EXT#@example.org"}},
+		{"AAAA= BBB==", false, []string{"AAAA=", "BBB=="}},
 		{"[::1]", false, []string{"[::1]"}},
 		{"[::1]:7946, [::2]", false, []string{"[::1]:7946", "[::2]"}},
 		{`["[::1]:7946"]`, false, []string{"[::1]:7946"}},
@@ -44,7 +46,8 @@ func TestListForms(t *testing.T) {
 		}
 	}
 	for _, text := range []string{`["ada", "bob"`, `[ada, bob`, `ada, bob]`, `"ada`, `'ada`, `ada"`, `ada'`, `"ada""bob"`, `“ada”, “bob”`,
-		`users = ada`, `USERS="ada"`, `Ada <ada@example.org>; Bob <bob@example.org>`, `{"users": ["ada"]}`} {
+		`users = ada`, `USERS=*@a.org,*@b.org`, `export USERS=ada`, `users=*@a.org`, `*@a.org#old`,
+		`USERS="ada"`, `Ada <ada@example.org>; Bob <bob@example.org>`, `{"users": ["ada"]}`} {
 		if got, err := parseList(text, false); err == nil {
 			t.Errorf("%q is read as %q", text, got)
 		}
@@ -64,6 +67,22 @@ func TestListsFromEnvironment(t *testing.T) {
 	for _, value := range []string{`"env:USERS"`, `["env:USERS"]`} {
 		if _, err := Parse("c", []byte(upstream+value)); err == nil || !strings.Contains(err.Error(), "c:4: upstream[0].users: env:USERS: ") {
 			t.Errorf("%s: %v", value, err)
+		}
+	}
+}
+
+// TestEmptyListLiftsNoRestriction: only an explicit empty list means all names.
+func TestEmptyListLiftsNoRestriction(t *testing.T) {
+	const source = "[[auth.source]]\nname = 's'\nkind = 'passwd-file'\nfile = '/users'\nusers = "
+	path := filepath.Join(t.TempDir(), "list")
+	for content, valid := range map[string]bool{"": false, "# none\n": false, `""`: false, "# all\n[]\n": true} {
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, value := range []string{"'file:" + path + "'", "['file:" + path + "']"} {
+			if _, err := Parse("c", []byte(source+value)); (err == nil) != valid {
+				t.Errorf("%s with %q: %v", value, content, err)
+			}
 		}
 	}
 }
