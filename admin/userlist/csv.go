@@ -83,7 +83,8 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 	if u.Admin, err = truth("admin", isAdmin); err != nil {
 		return u, err
 	}
-	if u.Disabled, err = truth("disabled", disabled); err != nil || u.Disabled != nil {
+	u.Disabled, err = isDisabled(disabled)
+	if err != nil || u.Disabled != nil {
 		return u, err
 	}
 	on, err := truth("enabled", enabled)
@@ -102,6 +103,8 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 func (l *reading) password(text, kind string) (auth.Secret, error) {
 	switch {
 	case l.o.Literal:
+	case l.o.Source && lockMark.MatchString(text):
+		return auth.Secret{}, errors.New("the password looks like a lock: use the column disabled")
 	case l.o.Scheme != "" || auth.LooksHashed(text):
 		return l.hash(text)
 	case kind != "": // as in lists for Google's upload
@@ -113,6 +116,9 @@ func (l *reading) password(text, kind string) (auth.Secret, error) {
 	}
 	return auth.Secret{Password: text}, nil
 }
+
+// lockMark matches the texts with which administrators lock a password in a passwd-file.
+var lockMark = regexp.MustCompile(`^(\*LK\*.*|[!*]+|x|DISABLED|LOCKED)$`)
 
 // prefixed matches an address with its kind. Microsoft's exports join such addresses by "+".
 var prefixed = regexp.MustCompile(`(?i)(?:^|\+)([a-z0-9]{2,5}):`)
@@ -155,23 +161,38 @@ func parseLimits(storage, unit, messages, mailboxes string) (*mailbox.QuotaLimit
 }
 
 var (
-	yes = strings.Fields(`1 true t yes y on x active enabled ja wahr aktiv oui vrai actif si sí verdadero activo
-		vero attivo waar actief tak prawda aktywny aktywne sim verdadeiro ativo`)
-	no = strings.Fields(`0 false f no n off - inactive disabled suspended blocked nein falsch inaktiv gesperrt deaktiviert
-		non faux inactif suspendu falso inactivo suspendido inattivo sospeso nee onwaar inactief nie fałsz nieaktywny nieaktywne não nao inativo suspenso`)
+	yes = strings.Fields(`1 true t yes y on x ja wahr oui vrai si sí verdadero vero waar tak prawda sim verdadeiro`)
+	no  = strings.Fields(`0 false f no n off - nein falsch non faux falso nee onwaar nie fałsz não nao`)
+	// These words name the state of an account, whatever the column asks.
+	active   = strings.Fields(`active enabled aktiv actif activo attivo actief aktywny aktywne ativo`)
+	inactive = strings.Fields(`inactive disabled suspended blocked locked inaktiv gesperrt deaktiviert inactif suspendu
+		inactivo suspendido inattivo sospeso inactief nieaktywny nieaktywne inativo suspenso`)
 )
 
 // truth reads a cell with yes or no. It returns nil if the cell is empty.
 func truth(column, text string) (*bool, error) {
-	switch text := strings.ToLower(text); {
+	text = strings.ToLower(text)
+	switch {
 	case text == "":
 		return nil, nil
-	case slices.Contains(yes, text):
+	case slices.Contains(yes, text), slices.Contains(active, text):
 		return new(true), nil
-	case slices.Contains(no, text):
+	case slices.Contains(no, text), slices.Contains(inactive, text):
 		return new(false), nil
 	}
 	return nil, fmt.Errorf("column %q: write yes or no", column)
+}
+
+// isDisabled reads a cell of the column "disabled", in which the word "disabled" means yes.
+func isDisabled(text string) (*bool, error) {
+	text = strings.ToLower(text)
+	switch {
+	case slices.Contains(inactive, text):
+		return new(true), nil
+	case slices.Contains(active, text):
+		return new(false), nil
+	}
+	return truth("disabled", text)
 }
 
 // WriteCSV writes users as CSV with a header. Read returns the same users.

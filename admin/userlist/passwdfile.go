@@ -49,6 +49,9 @@ func (l *reading) passwdLine(line string) (u auth.ListedUser, err error) {
 			return u, err
 		}
 	}
+	if len(fields) > 2 && len(fields) < 8 && hasRestriction(fields[len(fields)-1]) {
+		return u, errors.New("extra fields such as nologin count only after the seventh colon")
+	}
 	if len(fields) == 8 {
 		for _, f := range strings.Fields(fields[7]) {
 			if err := l.extraField(&u, f); err != nil {
@@ -60,6 +63,15 @@ func (l *reading) passwdLine(line string) (u auth.ListedUser, err error) {
 		u.Secret = u.Secret.Lock()
 	}
 	return u, nil
+}
+
+// hasRestriction reports whether a field has an extra field that limits the user's logins. The shell
+// /usr/sbin/nologin is none.
+func hasRestriction(field string) bool {
+	return slices.ContainsFunc(strings.Fields(field), func(word string) bool {
+		name, _, _ := strings.Cut(word, "=")
+		return name == "nologin" || name == "fail" || strings.HasPrefix(name, "allow_")
+	})
 }
 
 // extraField reads one of the extra fields, which Dovecot uses for settings of the user or the
