@@ -83,6 +83,7 @@ type Authenticator struct {
 	cache          *cache
 	queue          queue
 	throttle       *throttle
+	owners         owners
 	counters       counters
 	refused        refusals
 	slowestRefusal slowest // only with sources, see alignRefusal
@@ -94,8 +95,14 @@ func New(o Options) *Authenticator {
 		o.SaltKey = make([]byte, 32)
 		rand.Read(o.SaltKey)
 	}
-	return &Authenticator{o: o, cache: newCache(o.Cache, o.SaltKey), throttle: newThrottle(o.Throttle),
-		refused: refusals{table: newTable[refusalKey, Refusal](maxRefusals)}}
+	throttle := newThrottle(o.Throttle)
+	return &Authenticator{
+		o:        o,
+		cache:    newCache(o.Cache, o.SaltKey),
+		throttle: throttle,
+		owners:   owners{byName: newTable[string, string](throttle.o.Size)},
+		refused:  refusals{table: newTable[refusalKey, Refusal](maxRefusals)},
+	}
 }
 
 // Mechanisms returns the SASL mechanisms for AUTH= capabilities. Some of them may work only for
@@ -126,7 +133,7 @@ func (a *Authenticator) Login(ctx context.Context, remote netip.Addr, user, pass
 func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
 	name, _ := a.o.Names.Normalize(c.User) // empty if no user can have it: throttle by address alone
 	guess := a.cache.fingerprint(name, c.secret())
-	attempt, err := a.awaitTurn(ctx, remote, name, c, guess)
+	attempt, err := a.awaitTurn(ctx, remote, a.ownerOf(ctx, name), c, guess)
 	if err != nil {
 		return mailbox.User{}, err
 	}
@@ -136,7 +143,12 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 	name = cmp.Or(name, u.Name) // the client may have sent only a token
 	switch {
 	case err == nil:
-		a.throttle.succeeded(attempt, name)
+		owner := cmp.Or(attempt.user, name)
+		if c.Identity == "" && u.Name != "" { // otherwise u may be the user for whom the client acts
+			owner = u.Name
+			a.owners.set(name, owner) // a source or a lookup may know aliases that the store does not
+		}
+		a.throttle.succeeded(attempt, owner, name)
 		a.counters.ok.Add(1)
 		u.AppPasswords = nil // connections need only the password with which they logged in
 		return u, nil
@@ -306,6 +318,10 @@ func (a *Authenticator) ForgetAll() { a.cache.reset() }
 func (a *Authenticator) verify(ctx context.Context, remote netip.Addr, name string, c Credentials, guess fingerprint) (u mailbox.User, reason string, err error) {
 	password, bySource := c.Password, sourceKey(name, c)
 	u, generation, ok := a.cache.lookup(guess, remote, name, bySource)
+	if ok && u.Password == "" { // a source has verified the login
+		a.noticeSourceChanges()
+		u, generation, ok = a.cache.lookup(guess, remote, name, bySource)
+	}
 	if !ok && a.cache.life >= 0 {
 		waited, leave := a.queue.enter(ctx, guess)
 		defer leave()
@@ -324,6 +340,9 @@ func (a *Authenticator) verify(ctx context.Context, remote netip.Addr, name stri
 		defer a.alignRefusal(ctx, time.Now(), &err)
 	}
 	u, err = a.o.Users.User(ctx, name)
+	if err == nil {
+		a.owners.set(name, u.Name)
+	}
 	if a.o.Sources != nil && (mailbox.KindOf(err) == mailbox.NonExistent || err == nil && u.Password == "") {
 		u, reason, err = a.askSources(ctx, remote, cmp.Or(u.Name, name), c) // not by an alias, which only the store knows
 		if err == nil {

@@ -247,7 +247,7 @@ func TestCacheSavesStoreAndHash(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if n := s.store.count(); n != 1 {
+		if n := s.store.count(); n != 2 { // for the owner of the name, and for the first login
 			t.Errorf("the store was asked %d times", n)
 		}
 		if err := s.login(t, "other"); !errors.Is(err, ErrCredentials) {
@@ -315,7 +315,8 @@ func TestForgetAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.ForgetAll()
-	if err := s.login(t, "secret"); err != nil || s.store.count() != 2 {
+	before := s.store.count()
+	if err := s.login(t, "secret"); err != nil || s.store.count() != before+1 {
 		t.Errorf("%v, asked %d times", err, s.store.count())
 	}
 }

@@ -31,9 +31,10 @@ type cache struct {
 	key  [32]byte
 	life time.Duration
 
-	mu         sync.Mutex
-	generation uint64 // increases with each removal
-	verified   *table[string, verified]
+	mu            sync.Mutex
+	generation    uint64 // increases with each removal
+	verified      *table[string, verified]
+	sourceVersion uint64 // the highest one of versionedSources so far
 }
 
 type verified struct {
@@ -101,6 +102,21 @@ func (c *cache) remember(key string, s fingerprint, u mailbox.User, generation u
 func (c *cache) forget(match func(*mailbox.User) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.remove(match)
+}
+
+// setSourceVersion removes the logins that sources have verified, if the version is a new one.
+func (c *cache) setSourceVersion(version uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if version > c.sourceVersion {
+		c.sourceVersion = version
+		c.remove(func(u *mailbox.User) bool { return u.Password == "" })
+	}
+}
+
+// remove is forget for a caller who holds the lock.
+func (c *cache) remove(match func(*mailbox.User) bool) {
 	c.generation++
 	for name, v := range c.verified.All() {
 		if match(&v.user) {

@@ -37,6 +37,19 @@ type ProtocolSources interface {
 	For(c Credentials) Sources
 }
 
+// versionedSources are Sources that notice some of their own changes, such as those of a file.
+type versionedSources interface {
+	// Version returns a number that grows with each such change.
+	Version() uint64
+}
+
+// noticeSourceChanges drops the cached logins that a change of the sources may have made invalid.
+func (a *Authenticator) noticeSourceChanges() {
+	if sources, ok := a.o.Sources.(versionedSources); ok {
+		a.cache.setSourceVersion(sources.Version())
+	}
+}
+
 // sourcesFor returns the sources for a login. There must be some.
 func (a *Authenticator) sourcesFor(c Credentials) Sources {
 	if s, ok := a.o.Sources.(ProtocolSources); ok {

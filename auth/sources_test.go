@@ -205,3 +205,48 @@ func TestIdentityIsLoginName(t *testing.T) {
 		}
 	})
 }
+
+type changingSources struct {
+	*fakeSources
+	version uint64
+}
+
+func (s *changingSources) Version() uint64 { return s.version }
+
+// TestChangedSourceEndsCachedLogins: a lock in a file counts at once.
+func TestChangedSourceEndsCachedLogins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, fake := newSourceAuth(t, new(bytes.Buffer))
+		sources := &changingSources{fakeSources: fake}
+		a.o.Sources = sources
+		for i, want := range []error{nil, nil, ErrDisabled} {
+			if _, err := a.Login(t.Context(), testRemote, "alice", "secret"); !errors.Is(err, want) {
+				t.Errorf("login %d: %v", i, err)
+			}
+			fake.err = ErrDisabled
+			sources.version = uint64(i)
+		}
+	})
+}
+
+// TestAliasesShareTheThrottle: a guesser gains nothing by a user's further names, also if only a source
+// knows them.
+func TestAliasesShareTheThrottle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bob := mailbox.User{Name: "bob@example.org", Aliases: []string{"info@example.org"}}
+		a, sources := newSourceAuth(t, new(bytes.Buffer), bob)
+		sources.user.Name = "a.liddell@example.org"
+		if _, err := a.Login(t.Context(), testRemote, "alice", "secret"); err != nil {
+			t.Fatal(err)
+		}
+		guesser := netip.MustParseAddr("198.51.100.1")
+		for _, names := range [][2]string{{"bob", "info"}, {"a.liddell", "alice"}} {
+			a.Login(t.Context(), guesser, names[0], "first")
+			begun := time.Now()
+			a.Login(t.Context(), guesser, names[1], "second")
+			if took := time.Since(begun); took < a.throttle.o.Base {
+				t.Errorf("a guess for %s after one for %s takes %v", names[1], names[0], took)
+			}
+		}
+	})
+}

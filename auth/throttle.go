@@ -270,9 +270,10 @@ func (t *throttle) add(a *attempt, s scope, n int, now time.Time) {
 	f.oldest = (f.oldest + 1) % rememberedGuesses
 }
 
-// succeeded ends an attempt with the right password of the given user. It keeps the failures, which
-// may come from a guesser at the same address.
-func (t *throttle) succeeded(a *attempt, user string) {
+// succeeded ends an attempt with the right password of the given user. The address becomes known to
+// the user, and to further names for nodes that do not know yet whose they are. It keeps the failures,
+// which may come from a guesser at the same address.
+func (t *throttle) succeeded(a *attempt, user string, names ...string) {
 	if t.o.Disabled {
 		return
 	}
@@ -286,6 +287,11 @@ func (t *throttle) succeeded(a *attempt, user string) {
 			t.widen(a.subject(scopeAddress))
 		}
 		t.o.Logins.AddKnown(user, a.from)
+		for _, name := range names {
+			if name != user {
+				t.o.Logins.AddKnown(name, a.from)
+			}
+		}
 	}
 	t.withdraw(a)
 }

@@ -180,18 +180,31 @@ func (w *waiter) nextTurn(now time.Time) turn {
 // afterRunning postpones the time at as if the subject's attempts in progress had failed. The
 // parameter count is that of the subject's failures.
 func (w *waiter) afterRunning(s subject, count int, at time.Time) time.Time {
-	active := w.active[s]
-	if active == nil || len(active.running) == 0 {
+	if !w.checksOthers(s) {
 		return at
 	}
-	if active.running[w.attempt.guess] > 0 {
-		return at // the same password is no further guess
+	return later(at, w.active[s].lastStart.Add(w.delay(w.countWithRunning(s, count))))
+}
+
+// checksOthers reports whether the subject has attempts in progress, and none with this password. The
+// same password is no further guess.
+func (w *waiter) checksOthers(s subject) bool {
+	active := w.active[s]
+	return active != nil && len(active.running) > 0 && active.running[w.attempt.guess] == 0
+}
+
+// countWithRunning adds the other passwords that this node is checking to the count of a subject's
+// failures.
+func (w *waiter) countWithRunning(s subject, count int) int {
+	if !w.checksOthers(s) {
+		return count
 	}
+	active := w.active[s]
 	if count <= 0 {
 		// Nodes do not know each other's attempts in progress, so they divide the allowance.
 		count = count/w.nodes - active.extra
 	}
-	return later(at, active.lastStart.Add(w.delay(count+len(active.running))))
+	return count + len(active.running)
 }
 
 // awaitTurn waits until the turn, or until it may have moved. It refuses an attempt that has waited
@@ -229,21 +242,38 @@ func (w *waiter) awaitTurn(ctx context.Context, next turn, now time.Time) error 
 // attempt needs for its subjects with a delay.
 func (w *waiter) start(now time.Time) {
 	a := w.attempt
-	a.running = a.subjects(w.o.Logins.Known(a.user, a.from))
+	known := w.o.Logins.Known(a.user, a.from)
+	a.running = a.subjects(known)
 	var terms []logins.Term
 	for _, s := range a.running {
+		if term := w.leaseTerm(s, known, now); term > 0 {
+			terms = append(terms, logins.Term{Subject: s.String(), Duration: term})
+		}
 		active := w.activity(s)
 		if active.running[a.guess] == 0 {
 			active.lastStart = now
 		}
 		active.running[a.guess]++
-		if f := w.recent(s, now); f != nil && f.count > 0 {
-			terms = append(terms, logins.Term{Subject: s.String(), Duration: w.delay(f.count)})
-		}
 	}
 	if w.nodes > 1 && len(terms) > 0 {
 		a.lease = &logins.Lease{ID: rand.Uint64(), Terms: terms}
 	}
+}
+
+// leaseTerm returns for how long the attempt must exclude those of other nodes, or 0. An attempt
+// that was delayed by slow checks needs a lease too: each node has waited only for its own.
+func (w *waiter) leaseTerm(s subject, known bool, now time.Time) time.Duration {
+	count := -allowance(s.scope, known)
+	if f := w.recent(s, now); f != nil {
+		count = f.count
+	}
+	if count > 0 {
+		return w.delay(count)
+	}
+	if excess := w.countWithRunning(s, count); excess > 0 {
+		return w.delay(excess + w.nodes - 1) // as if each other node had one guess beyond its share
+	}
+	return 0
 }
 
 // finish ends the attempt's time in progress.

@@ -290,3 +290,25 @@ func TestStalledLogins(t *testing.T) {
 		}
 	})
 }
+
+// Slow checks do not multiply the guesses by the number of nodes.
+func TestGuessesDuringSlowChecks(t *testing.T) {
+	for _, a := range attacks {
+		for _, checkTime := range []time.Duration{2 * time.Second, 5 * time.Second, time.Minute} {
+			guesses := map[int]int64{}
+			for _, nodes := range []int{1, 5} {
+				synctest.Test(t, func(t *testing.T) {
+					c := a.prepare(t, nodes, checkTime)
+					together(80, func(i int) {
+						user, from := a.target(i)
+						c.logIn(t.Context(), i, user, from, false)
+					})
+					guesses[nodes] = c.guesses.Load()
+				})
+			}
+			if guesses[5] > guesses[1]+4 {
+				t.Errorf("%s, checks of %v: guesses by nodes: %v", a.name, checkTime, guesses)
+			}
+		}
+	}
+}

@@ -39,6 +39,7 @@ type PasswdFile struct {
 	file    filewatch.File
 	users   map[string]*auth.ListedUser // by normalised name and alias; nil before the file was read
 	partial bool                        // users may lack some users, since a line could not be read
+	changes uint64                      // how often users was replaced after the first time
 	fault   error                       // of the last attempt to read the file; nil if there was none
 }
 
@@ -110,6 +111,14 @@ func (f *PasswdFile) Check() error {
 	return f.refresh()
 }
 
+// version reads the file if it has changed, and returns the number of its changes.
+func (f *PasswdFile) version() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.refresh() // it logs its fault
+	return f.changes
+}
+
 // refresh reads the file if it has changed since the last time. The caller must hold the lock.
 func (f *PasswdFile) refresh() error {
 	changed, err := f.file.Changed()
@@ -126,6 +135,9 @@ func (f *PasswdFile) refresh() error {
 		return f.fault
 	}
 	users, userFaults := f.index(list)
+	if f.users != nil {
+		f.changes++
+	}
 	f.users = users
 	f.partial = err != nil
 	f.setFault(errors.Join(err, userFaults), false)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -157,5 +158,25 @@ func TestPasswdFileUnreadable(t *testing.T) {
 	fault = nil
 	if _, err := f.Verify(t.Context(), Login{User: "alice@example.org", Password: "secret"}); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestChangedFileIsNotRemembered: neither cached logins nor lookups outlive a change.
+func TestChangedFileIsNotRemembered(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "users")
+	file := NewPasswdFile(PasswdFileOptions{Path: path, Read: readUsers, Names: testNames(t)})
+	src := NewSource(SourceOptions{Backend: file, Timeout: time.Minute, Connections: 1, Remember: time.Hour, Size: 10})
+	set := NewSet(Options{Sources: []*Source{src}})
+	for i, line := range []string{"alice:{PLAIN}secret\n", "alice:{PLAIN}secret::::::nologin\n"} {
+		if err := os.WriteFile(path, []byte(line), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := set.Version(); got != uint64(i) {
+			t.Errorf("version %d after %d changes", got, i)
+		}
+		e, err := src.ask(t.Context(), Login{User: "alice@example.org"}, false)
+		if err != nil || e.NoLogin != (i == 1) {
+			t.Errorf("%q: nologin is %t, %v", line, e.NoLogin, err)
+		}
 	}
 }

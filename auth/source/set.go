@@ -82,6 +82,17 @@ func (s *Set) Forget(user string) {
 	}
 }
 
+// Version returns a number that grows whenever the file of a source has changed. Cached logins end
+// then.
+func (s *Set) Version() (sum uint64) {
+	for _, src := range s.o.Sources {
+		if file, ok := src.o.Backend.(*PasswdFile); ok {
+			sum += file.version()
+		}
+	}
+	return sum
+}
+
 // Stats returns the counts of each source.
 func (s *Set) Stats() []auth.SourceStats {
 	list := make([]auth.SourceStats, len(s.o.Sources))

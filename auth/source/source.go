@@ -126,7 +126,9 @@ func (s *Source) ask(ctx context.Context, l Login, fresh bool) (e Entry, err err
 	if b, ok := s.o.Backend.(interface{ usesProtocol() bool }); ok && b.usesProtocol() {
 		key.protocol = l.protocol()
 	}
-	if l.Password == "" && !fresh {
+	_, isFile := s.o.Backend.(*PasswdFile) // it is in memory, and its changes count at once
+	remember := l.Password == "" && !isFile
+	if remember && !fresh {
 		if known, ok := s.lookups.Get(key); ok {
 			known.entry.remembered = true
 			return known.entry, known.err
@@ -141,7 +143,7 @@ func (s *Source) ask(ctx context.Context, l Login, fresh bool) (e Entry, err err
 		return e, errors.Join(errors.New("all connections are busy"), context.Cause(ctx))
 	}
 	e, err = find(ctx, s.o.Backend, l)
-	if l.Password == "" && (err == nil || errors.Is(err, ErrUnknown)) {
+	if remember && (err == nil || errors.Is(err, ErrUnknown)) {
 		s.lookups.Put(key, lookup{entry: e, err: err})
 	}
 	for _, field := range e.ignored {
