@@ -74,7 +74,7 @@ type Traits struct {
 	AppendLimit int64
 	// Late means that trackers may learn the effect of a command only after the command has ended.
 	// The method of Messages for this command then returns a nil Change, or a Change with ModSeq 0
-	// that has only the expunged messages. So callers do not know which messages have \Deleted. They
+	// that has at most the expunged messages. So callers do not know which messages have \Deleted. They
 	// pass all UIDs to Messages.Expunge in one call, even if there are many: for EXPUNGE, 1:4294967295.
 	Late bool
 	// DeletedUncounted means that Info.Counts has no Deleted and DeletedSize. Callers compute both

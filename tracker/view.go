@@ -317,7 +317,8 @@ func (v *View) Sync(ctx context.Context) error {
 // longer, or not yet, the owner. The client then learns of c as of any other change.
 //
 // If the ModSeq of c is 0, the store does not know it yet. Then c has only expunged messages, which
-// the tracker removes immediately, and ReachChange waits for the changes up to its Prev.
+// the tracker removes immediately, and ReachChange waits for the changes up to its Prev. If such a
+// Change is Truncated, ReachChange reads all changes from the store.
 func (v *View) ReachChange(ctx context.Context, c *mailbox.Change) error {
 	v.t.mu.Lock()
 	if !c.Merged && len(c.Added)+len(c.Expunged) > 0 {
@@ -327,7 +328,10 @@ func (v *View) ReachChange(ctx context.Context, c *mailbox.Change) error {
 	if c.ModSeq == 0 {
 		v.t.expunge(c.Expunged)
 		v.t.unlockAndNotify(true)
-		if c.Prev == 0 {
+		switch {
+		case c.Truncated:
+			return v.Refresh(ctx)
+		case c.Prev == 0:
 			return nil
 		}
 		return v.Reach(ctx, c.Prev)

@@ -209,6 +209,54 @@ func TestExpungeCoversEarlierChanges(t *testing.T) {
 	})
 }
 
+// TestWritesDoNotWaitForLeader: with QRESYNC, commands on a mailbox that has just changed take a few
+// round trips, also while the mailbox's leader is still catching up. Time is fake.
+func TestWritesDoNotWaitForLeader(t *testing.T) {
+	const maxTrips = 4 // NOOP, the command, and two reads of its effects
+	const warmUp = 2   // rounds in which the nodes open connections
+	onSite(t, 2, nil, func(s *site) {
+		clients := []*siteClient{s.client(0, "secret", "SELECT INBOX"), s.client(1, "secret", "SELECT INBOX")}
+		for i := range warmUp + 2 {
+			elapse(time.Second)
+			c, other := clients[i%2], clients[1-i%2]
+			for _, step := range []struct {
+				client        *siteClient
+				command, want string
+			}{
+				{c, appendTo("INBOX", "draft"), "* 1 EXISTS"},
+				{c, fmt.Sprintf(`UID STORE %d +FLAGS (\Deleted)`, i+1), `\Deleted`},
+				{other, "EXPUNGE", ""},
+			} {
+				begun := time.Now()
+				step.client.ok(step.command, step.want)
+				if trips := time.Since(begun) / roundTrip; trips > maxTrips && i >= warmUp {
+					s.Errorf("%.20q takes %d round trips", step.command, trips)
+				}
+			}
+			c.ok("NOOP", "* 1 EXPUNGE")
+		}
+	})
+}
+
+// TestExpungeOnStaleConnection: servers go by the flags that a connection knows. If the answer to
+// EXPUNGE shows other changes, the command is repeated.
+func TestExpungeOnStaleConnection(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		s.silent = true
+		direct := s.direct()
+		direct.ok(appendTo("INBOX", "one"))
+		direct.ok("SELECT INBOX")
+		c := s.client(0, "secret", "SELECT INBOX", `STORE 1 +FLAGS (\Seen)`)
+		elapse(time.Second)
+		s.heard("")
+		direct.ok(`STORE 1 +FLAGS (\Flagged)`)
+		c.ok("EXPUNGE", `\Flagged`)
+		if n := s.heard("EXPUNGE"); n != 2 {
+			s.Errorf("EXPUNGE was sent %d times", n)
+		}
+	})
+}
+
 // TestAppendLimitOfProxy: the lower of the node's and the server's limit applies.
 func TestAppendLimitOfProxy(t *testing.T) {
 	const own = "APPENDLIMIT=67108864"

@@ -46,18 +46,29 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 		}
 		before := c.ModSeq()
 		gone, err = uidExpunge(ctx, c, uids, &done)
-		if isOnlyChange(before, c.ModSeq(), gone) {
+		switch {
+		case err != nil || before == 0:
+		case isOnlyChange(before, c.ModSeq(), gone):
 			known = before
+		default:
+			// The connection has learnt of other changes only now, and servers go by the flags that it
+			// knew. A failure does not undo the first EXPUNGE.
+			more, _ := uidExpunge(ctx, c, uids, &done)
+			gone = uidset.Merge(append(gone, more...))
 		}
 		return err
 	})
 	if err != nil && !done && !outcomeUnknown(err) {
 		return nil, err
 	}
-	if err == nil && b.Line != 0 && known != 0 {
-		if len(gone) == 0 {
-			return b.hint(progress{b.Line, known}), nil
-		}
+	switch {
+	case err != nil || b.Line == 0:
+	case known == 0:
+		s.lookSoon(b, nil)
+		return b.unknownChanges(gone), nil
+	case len(gone) == 0:
+		return b.hint(progress{b.Line, known}), nil
+	default:
 		s.lookSoon(b, nil)
 		change := b.expunged(gone)
 		change.Prev = known
@@ -86,6 +97,12 @@ func (b *box) expunged(uids imap.UIDSet) *mailbox.Change {
 		return nil
 	}
 	return &mailbox.Change{Mailbox: b.ID, Account: b.Account, Line: b.Line, Expunged: uids}
+}
+
+// unknownChanges returns a Change that makes the writer's tracker ask a server with QRESYNC itself.
+// That takes one round trip, where the mailbox's leader needs four or more. gone may be empty.
+func (b *box) unknownChanges(gone imap.UIDSet) *mailbox.Change {
+	return &mailbox.Change{Mailbox: b.ID, Account: b.Account, Line: b.Line, Expunged: gone, Truncated: true}
 }
 
 // uidExpunge removes the messages in uids that have \Deleted. It sets *done to true after the first

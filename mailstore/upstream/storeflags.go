@@ -33,7 +33,9 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 		upTo = 0 // the server compares current mod-sequences
 	}
 	w := flagWriter{update: u, uids: uids, native: b.Line != 0}
+	distant := false
 	err = s.change(ctx, b, op, upTo, func(c *conn.Conn) error {
+		distant = c.RoundTrip() > near
 		if n, ok := b.source.(*nativeSource); ok {
 			w.known, w.next = n.at()
 			// The next mod-sequence may be another client's, and STORE would show only a part of
@@ -60,7 +62,12 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 			out.Change = s.publishEffect(ctx, b, effect)
 		}
 	}
-	if out.Change == nil {
+	switch {
+	case out.Change != nil:
+	case err == nil && w.native && distant:
+		s.lookSoon(b, uids)
+		out.Change = b.unknownChanges(nil)
+	default:
 		out.Change = s.lookAfterWrite(ctx, b, uids)
 	}
 	return out, partlyDone(op, w.done, err)
