@@ -194,7 +194,8 @@ func TestWatchExec(t *testing.T) {
 
 	// Standard error stays open until the shell and its child, which both ignore SIGTERM, have gone.
 	r = startWatch(t, d, dir, "--state", "state", "--exec", `trap "" TERM; sleep 600 & echo running >&2; wait`).says("running")
-	must(t, r.Process.Signal(syscall.SIGTERM))
+	must(t, r.Process.Signal(syscall.SIGHUP))
+	_ = r.Process.Signal(syscall.SIGTERM) // it may have ended; otherwise this must not cut the ending short
 	r.exits(0)
 
 	deliverAt(t, d.LMTP, "ada", mail("second"))

@@ -12,11 +12,16 @@ type htmlLayout struct {
 	hidden    map[string]int // the open elements that are not displayed, with their starts in the text
 	quoted    int            // open blockquote elements, from the first one that is a quotation
 	undecided bool           // the current tag is a blockquote that may turn out to be a quotation
+
+	keepLinks bool // collect links
+	links     []string
+	inAnchor  bool // the current tag is an a
 }
 
 // tag handles the name of a tag. block means that it ends a paragraph.
 func (l *htmlLayout) tag(text *textLine, name []byte, closing, block bool) {
 	l.undecided = false
+	l.inAnchor = string(name) == "a"
 	if block {
 		l.endParagraph(text)
 	}
@@ -59,12 +64,20 @@ func (l *htmlLayout) wants(attribute []byte) bool {
 	switch string(attribute) {
 	case "cite", "type", "class", "id":
 		return l.undecided
+	case "href":
+		return l.keepLinks && l.inAnchor
 	}
 	return false
 }
 
 // value handles the value of a wanted attribute, as in type="cite" or class="gmail_quote".
 func (l *htmlLayout) value(attribute, value []byte) {
+	if string(attribute) == "href" {
+		if len(value) > 0 && value[0] != '#' {
+			l.links = append(l.links, string(value))
+		}
+		return
+	}
 	value = bytes.ToLower(value)
 	if string(attribute) == "cite" || bytes.Contains(value, []byte("cite")) || bytes.Contains(value, []byte("quote")) {
 		l.quoted, l.undecided = 1, false

@@ -1,6 +1,7 @@
 package message
 
 import (
+	"cmp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -15,6 +16,9 @@ const (
 type plainExcerpt struct {
 	part *Part
 	buf  []byte
+	// followsHTML means that the text comes after the HTML instead of being an alternative to it, like
+	// the footer of a mailing list.
+	followsHTML bool
 }
 
 func (e *plainExcerpt) text() string {
@@ -24,14 +28,28 @@ func (e *plainExcerpt) text() string {
 	return e.part.decodeText(e.buf[:min(int64(len(e.buf)), e.part.Body().Len())])
 }
 
-// excerptFrom starts an excerpt of part if it is the first plain or the first HTML text.
+// excerptFrom starts an excerpt of part if it is the first HTML text, or the first plain text that
+// is not blank. The cover of a forwarded mail may be.
 func (p *Parser) excerptFrom(part *Part) {
 	switch {
 	case part.isHTML() && p.html.part == nil:
 		p.html.part = part
-	case !part.isHTML() && p.plain.part == nil:
-		p.plain.part = part
+	case !part.isHTML() && onlySpace(p.plain.text()):
+		followsHTML := p.html.part != nil && !p.inAlternativeTo(p.html.part)
+		p.plain = plainExcerpt{part: part, buf: p.plain.buf[:0], followsHTML: followsHTML}
 	}
+}
+
+// inAlternativeTo reports whether the current part and an earlier one are in the same
+// multipart/alternative.
+func (p *Parser) inAlternativeTo(earlier *Part) bool {
+	for i := range p.stack {
+		open := p.stack[i].part
+		if open.IsMultipart() && open.Subtype == "alternative" && open.HeaderStart < earlier.HeaderStart {
+			return true
+		}
+	}
+	return false
 }
 
 // addToExcerpt keeps a piece of a part's body if the preview may need it.
@@ -54,13 +72,13 @@ func (p *Parser) addToExcerpt(part *Part, b []byte) {
 }
 
 // preview returns the start of the mail's text on one line, without quotations. It prefers the
-// plain text to the HTML, unless the plain text is empty.
+// plain text to the HTML, unless the plain text is empty or only follows the HTML.
 func (p *Parser) preview() string {
 	plain := previewOf(p.plain.text())
-	if plain != "" {
+	if plain != "" && !p.plain.followsHTML {
 		return plain
 	}
-	return previewOf(p.html.text())
+	return cmp.Or(previewOf(p.html.text()), plain)
 }
 
 func previewOf(text string) string { return oneLine(withoutQuotations(text)) }

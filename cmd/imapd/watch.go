@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -131,7 +133,7 @@ func (a *app) watch(ctx context.Context, f *watchFlags) error {
 		return err
 	}
 
-	signalled, stop := signalContext(ctx)
+	signalled, stop := signal.NotifyContext(ctx, watchSignals()...)
 	defer stop()
 	ctx, stopWatchingReader := untilReaderLeaves(signalled, a.stdout)
 	defer stopWatchingReader()
@@ -158,7 +160,7 @@ func (a *app) watch(ctx context.Context, f *watchFlags) error {
 		return nil
 	case timedOut && incomplete:
 		return &exitError{exitTimeout, fmt.Errorf("%d of %s within %s", out.mails, countOf(f.count, "mail"), f.timeout)}
-	case timedOut && !started && out.mails == 0:
+	case timedOut && !started:
 		return fmt.Errorf("the watch has not begun within %s", f.timeout)
 	case signalled.Err() != nil && incomplete:
 		return fmt.Errorf("interrupted after %d of %s", out.mails, countOf(f.count, "mail"))
@@ -168,12 +170,22 @@ func (a *app) watch(ctx context.Context, f *watchFlags) error {
 	return errors.New(printable(err.Error()) + importAdvice(err))
 }
 
+// watchSignals returns the signals that end a watch. Further ones have no effect while it ends the
+// command of --exec, which takes two seconds at most: timeout(1) sends each signal twice.
+func watchSignals() []os.Signal {
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // as by nohup
+		signals = append(signals, syscall.SIGHUP)
+	}
+	return signals
+}
+
 // watchingLine returns the line that tells scripts and people that the watch has begun.
 func watchingLine(mailboxes []string) string {
 	const maxNamed = 20
 	switch more := len(mailboxes) - maxNamed; {
 	case len(mailboxes) == 0:
-		return "watching for mailboxes to be created: none matches yet"
+		return "watching for mailboxes to be created"
 	case more > 0:
 		return fmt.Sprintf("watching %s and %d more", strings.Join(mailboxes[:maxNamed], ", "), more)
 	}

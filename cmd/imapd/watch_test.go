@@ -28,7 +28,7 @@ func TestWatchRefusesFlags(t *testing.T) {
 }
 
 func TestWatchingLine(t *testing.T) {
-	for count, want := range map[int]string{0: "none matches yet", 2: "watching a, a", 25: "a, a and 5 more"} {
+	for count, want := range map[int]string{0: "to be created", 2: "watching a, a", 25: "a, a and 5 more"} {
 		if got := watchingLine(strings.Fields(strings.Repeat("a ", count))); !strings.HasSuffix(got, want) {
 			t.Errorf("%d mailboxes: %s", count, got)
 		}

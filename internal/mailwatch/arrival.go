@@ -3,6 +3,7 @@ package mailwatch
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -46,8 +47,17 @@ func looksDelivered(m *upstream.Peeked, box *mailstore.Info, absentAt time.Time,
 func writtenByUser(m *upstream.Peeked, box *mailstore.Info) bool {
 	draft := m.Flags.System&mailbox.Draft != 0
 	filed := isSeen(m) && box.Name != mailbox.Inbox
-	outgoing := slices.Contains(box.SpecialUse, imap.MailboxAttrSent) || slices.Contains(box.SpecialUse, imap.MailboxAttrDrafts)
-	return draft || filed || outgoing
+	return draft || filed || isOutgoing(box)
+}
+
+// isOutgoing reports whether a mailbox is for sent mail or drafts. Cyrus and Courier mark none by
+// default, so the usual names count too.
+func isOutgoing(box *mailstore.Info) bool {
+	switch strings.TrimPrefix(box.Name, mailbox.Inbox+mailbox.Delimiter) {
+	case "Sent", "Sent Items", "Sent Messages", "Drafts":
+		return true
+	}
+	return slices.Contains(box.SpecialUse, imap.MailboxAttrSent) || slices.Contains(box.SpecialUse, imap.MailboxAttrDrafts)
 }
 
 func isSeen(m *upstream.Peeked) bool { return m.Flags.System&mailbox.Seen != 0 }

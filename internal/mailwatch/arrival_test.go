@@ -51,14 +51,15 @@ func TestLooksDelivered(t *testing.T) {
 
 		{name: "draft", received: second, flag: imap.FlagDraft},
 		{name: "saved by a client", received: second, flag: imap.FlagSeen, box: "Archive"},
-		{name: "sent", received: second, box: "Sent"},
+		{name: "sent", received: second, box: "Gesendet"},
+		{name: "sent, by its name", received: second, box: "INBOX/Sent"},
 	} {
 		m := &upstream.Peeked{Received: at(c.received), Saved: at(c.saved), Flags: mailbox.NewFlags(c.flag), Summary: &message.Summary{Date: at(c.sent)}}
 		box := &mailstore.Info{Name: mailbox.Inbox}
 		if c.box != "" {
 			box.Name = c.box
 		}
-		if c.box == "Sent" {
+		if c.box == "Gesendet" {
 			box.SpecialUse = []imap.MailboxAttr{imap.MailboxAttrSent}
 		}
 		if got := looksDelivered(m, box, absentAt, c.live); got != c.want {

@@ -20,6 +20,9 @@ const (
 	dateResolution = 3 * time.Second
 	// dateBatch is the number of dates that are fetched at a time.
 	dateBatch = 1000
+	// maxCreated is the number of messages up to which all of a new mailbox is reported, because the
+	// user may have moved them there. A larger one was probably renamed or shared.
+	maxCreated = 1000
 )
 
 // A serverClock is the result of upstream.Peeker.ClockOffset. One poll measures it at most once.
@@ -46,6 +49,10 @@ func (s *scan) findBacklog(ctx context.Context) (imap.UIDSet, error) {
 		return nil, err
 	}
 	after, until := newDates(s.position, s.poll.clock, time.Now())
+	if s.position.Created && s.box.Counts.Messages <= maxCreated {
+		s.arrivalsAfter = after
+		return s.server.Open(ctx, &s.box.Info, uids, time.Time{})
+	}
 	return s.receivedBetween(ctx, uids, after, until)
 }
 
@@ -68,7 +75,7 @@ func newDates(pos *position, clock serverClock, now time.Time) (after, until tim
 	after, until = pos.At.Add(clock.offset), now.Add(clock.offset+dateResolution)
 	switch {
 	case pos.Created && clock.known:
-		// The mailbox has no old mail unless it was renamed, so err on the side of reporting.
+		// No earlier poll has reported this mail, so a wide range repeats nothing.
 		after = after.Add(-dateResolution)
 	case pos.Created:
 		after, until = after.Add(-maxZoneError), until.Add(maxZoneError)

@@ -22,12 +22,17 @@ func (p *poll) expandPatterns(ctx context.Context, server *upstream.Peeker) erro
 		return err
 	}
 	var watched []string
+	p.unmatched = nil
 	for _, text := range p.names {
 		if !isPattern(text) {
 			watched = append(watched, text)
 			continue
 		}
-		for _, name := range expand(text, listed) {
+		names := expand(text, listed)
+		if len(names) == 0 {
+			p.unmatched = append(p.unmatched, unmatchedPattern{text, suggest(text, listed)})
+		}
+		for _, name := range names {
 			p.addPosition(name, p.state.Patterns[text].initialPosition())
 			watched = append(watched, name)
 		}

@@ -1,6 +1,7 @@
 package mailwatch
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -78,4 +79,27 @@ func expand(pattern string, listed []mailstore.Info) []string {
 // Gmail's "All Mail" does.
 func isVirtual(use imap.MailboxAttr) bool {
 	return use == imap.MailboxAttrAll || use == imap.MailboxAttrFlagged || use == imap.MailboxAttrImportant
+}
+
+// An unmatchedPattern matches no mailbox. suggestion is a similar one that does, or empty.
+type unmatchedPattern struct{ text, suggestion string }
+
+func (u unmatchedPattern) String() string {
+	if u.suggestion == "" {
+		return fmt.Sprintf("no mailbox matches %q yet", u.text)
+	}
+	return fmt.Sprintf("no mailbox matches %q yet; did you mean %q?", u.text, u.suggestion)
+}
+
+// suggest corrects the two usual mistakes in a pattern: the server's delimiter in place of "/", and
+// a missing "INBOX/" on servers that keep all mailboxes below it.
+func suggest(pattern string, listed []mailstore.Info) string {
+	const belowInbox = mailbox.Inbox + mailbox.Delimiter
+	slashes := strings.ReplaceAll(pattern, ".", mailbox.Delimiter)
+	for _, candidate := range []string{belowInbox + pattern, slashes, belowInbox + slashes} {
+		if len(expand(candidate, listed)) > 0 {
+			return candidate
+		}
+	}
+	return ""
 }

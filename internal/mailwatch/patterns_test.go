@@ -1,6 +1,7 @@
 package mailwatch
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -61,7 +62,7 @@ func TestPatterns(t *testing.T) {
 	l.must(l.client.Rename("Lists/new/deep", "Lists/renamed", nil).Wait())
 	l.must(l.client.Rename("Other", "Lists/other", nil).Wait())
 	l.poll(w)
-	l.want("5")
+	l.want("3", "5") // the mail of Other has come into the watched mailboxes
 
 	l.must(l.client.Delete("Lists/go").Wait())
 	l.poll(w)
@@ -160,4 +161,34 @@ func TestRenameWithNewUIDValidity(t *testing.T) {
 	l.add("New", 1, 0)
 	l.poll(w)
 	l.want("1", started, "2")
+}
+
+// TestMoveIntoNewMailbox: old mail that a new mailbox has at its first poll is reported, but has not
+// arrived. The old mail of a large mailbox is not.
+func TestMoveIntoNewMailbox(t *testing.T) {
+	l := newLab(t)
+	l.remove(` SAVEDATE\b`)
+	w := l.node("*")
+	l.poll(w)
+	l.create("New")
+	l.add("New", 1, 5*time.Minute)
+	l.add("New", 1, 0)
+	l.poll(w)
+	l.wantArrivals("New false", "New true")
+
+	l.replace(`MESSAGES 2\b`, func(string) string { return fmt.Sprint("MESSAGES ", maxCreated+1) })
+	l.create("Large")
+	l.add("Large", 1, 5*time.Minute)
+	l.add("Large", 1, 0)
+	l.poll(w)
+	l.want("4")
+}
+
+func TestSuggest(t *testing.T) {
+	listed := []mailstore.Info{{Name: "INBOX/Lists/go"}, {Name: "Work/new"}}
+	for pattern, want := range map[string]string{"Lists/*": "INBOX/Lists/*", "Lists.%": "INBOX/Lists/%", "Work.*": "Work/*", "Other/*": ""} {
+		if got := suggest(pattern, listed); got != want {
+			t.Errorf("%q: %q", pattern, got)
+		}
+	}
 }

@@ -28,6 +28,8 @@ type poll struct {
 	failures int       // of the earlier polls, in a row
 	// live means that the account had a working subscription, so its new messages are seconds old.
 	live bool
+	// positionsOnly leaves all mail to the next poll.
+	positionsOnly bool
 
 	stored      []byte
 	state       *state
@@ -36,6 +38,7 @@ type poll struct {
 	mails       int      // among the reports
 
 	watched     []string // the mailboxes that names stands for
+	unmatched   []unmatchedPattern
 	expandedAt  time.Time
 	clock       serverClock
 	mailboxErr  error // the first failure that concerns only one mailbox
@@ -159,6 +162,11 @@ func (p *poll) compare(ctx context.Context, server *upstream.Peeker) error {
 		return err
 	}
 	boxes := server.Statuses(ctx, p.mailboxesInScope())
+	for i, box := range boxes {
+		if box.UIDValidity != p.state.Positions[box.Name].UIDValidity {
+			boxes[i] = server.SettleValidity(ctx, box)
+		}
+	}
 	p.followRenames(boxes)
 	for _, box := range boxes {
 		err := p.compareMailbox(ctx, server, box, len(boxes))
@@ -192,7 +200,7 @@ func (p *poll) mailboxesInScope() []string {
 
 // errNoMailbox replaces the server's text. Dovecot's has timings, so each poll would report another
 // failure.
-var errNoMailbox = errors.New(`it does not exist (write "/" between levels, whatever the server uses)`)
+var errNoMailbox = errors.New(`it does not exist (write "/" between levels, whatever the server uses; some servers need "INBOX/" before each name)`)
 
 // maxVerified is the number of mailboxes up to which a hinted poll opens unchanged mailboxes, to
 // notice a restore. With more mailboxes that would delay new mail, so regular polls do it.

@@ -27,6 +27,8 @@ type scan struct {
 	box      upstream.PeekedStatus
 	position *position // in the poll's state
 	begun    time.Time
+	// arrivalsAfter is set for a backlog that is reported with its old messages. It is their last date.
+	arrivalsAfter time.Time
 }
 
 // run reports the next new messages of the mailbox. With verify, it looks for signs of a restore
@@ -102,7 +104,10 @@ func (s *scan) restart() {
 	pos := s.position
 	reset := pos.UIDValidity != 0
 	start := s.poll.w.o.Start
-	if reset || pos.Created {
+	switch {
+	case pos.ByUnseen: // the rest of the unread mail is still wanted, whatever its dates are
+		start = StartWithUnseen
+	case reset || pos.Created:
 		start = StartAtListing
 	}
 	pos.UIDValidity = s.box.UIDValidity
@@ -158,6 +163,9 @@ func (s *scan) reportBatch(ctx context.Context, uids imap.UIDSet, absentAt time.
 
 // room returns the number of further mails that the poll may report.
 func (p *poll) room() int {
+	if p.positionsOnly {
+		return 0
+	}
 	limit := maxBatch
 	if p.w.o.TextLimit > 0 {
 		limit = min(limit, max(1, maxBatchText/p.w.o.TextLimit))
@@ -179,7 +187,8 @@ func firstUIDs(uids imap.UIDSet, n int) []imap.UID {
 // reportMessage moves the position past a message, and reports it.
 func (s *scan) reportMessage(ctx context.Context, m *upstream.Peeked, absentAt time.Time) error {
 	p := s.poll
-	arrived := looksDelivered(m, &s.box.Info, absentAt, p.live)
+	old := m.Received.Before(s.arrivalsAfter) && !m.Received.IsZero()
+	arrived := !old && looksDelivered(m, &s.box.Info, absentAt, p.live)
 	if arrived && m.Summary != nil {
 		repeat, err := s.repeatsArrival(ctx, m)
 		if err != nil {

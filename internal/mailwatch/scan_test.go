@@ -174,3 +174,17 @@ func FuzzDecodeState(f *testing.F) {
 		}
 	})
 }
+
+// TestResetDuringUnseen: a reset does not drop the unread mail that is left.
+func TestResetDuringUnseen(t *testing.T) {
+	l := newLab(t)
+	l.add("INBOX", 2, 72*time.Hour)
+	w := l.node("INBOX")
+	w.o.Start = StartWithUnseen
+	first := w.newPoll(w.accounts["ada"], regular)
+	first.positionsOnly = true
+	l.must(first.run(t.Context()))
+	l.editPosition("INBOX", func(p *position) { p.UIDValidity++ })
+	l.poll(w)
+	l.want(started, reset, "1", "2")
+}

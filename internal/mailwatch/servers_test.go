@@ -1,6 +1,8 @@
 package mailwatch
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -49,4 +51,18 @@ func TestRealServers(t *testing.T) {
 			l.want("5")
 		})
 	}
+}
+
+// TestUntouchedMailboxOnCourier: the UIDVALIDITY of a mailbox that no client has selected lasts.
+func TestUntouchedMailboxOnCourier(t *testing.T) {
+	t.Parallel()
+	server := upstreamtest.Courier(t)
+	l := newLabAt(t, server.IMAP)
+	l.add("INBOX", 2, time.Minute)
+	uidFile := filepath.Join(server.Mail("ada"), "courierimapuiddb")
+	l.must(os.Remove(uidFile))
+	l.poll(l.node("INBOX"))
+	l.want("1", "2", started)
+	_, err := os.Stat(uidFile)
+	l.must(err)
 }

@@ -31,7 +31,7 @@ type Single struct {
 	// Consume gets each new mail, one at a time. The position moves past the mail only if Consume
 	// succeeds. An error ends Run, and so does done, after the position was saved.
 	Consume func(context.Context, newmail.Mail) (done bool, err error)
-	// Started is called after the first poll, with the watched mailboxes.
+	// Started is called after the first poll and before Consume, with the watched mailboxes.
 	Started func(mailboxes []string)
 	// Say gets later news about the watch itself.
 	Say func(string)
@@ -66,11 +66,13 @@ func (s *Single) watch(ctx context.Context, journal *singleJournal) error {
 		return err
 	}
 	server := upstream.ServerOptions{Name: s.Dialer.Addr, Options: pool.DefaultOptions(s.Dialer)}
+	server.MaxConnections = 1 // servers allow a user few, and the user's own clients need them
 	discard := func([]mailbox.Event) {}
 	store := upstream.Open(upstream.StoreOptions{Servers: []upstream.ServerOptions{server}, Publish: discard, Here: discard})
 	defer store.Close()
 
-	o := Options{Store: store, Journal: journal, Interval: s.Interval, Connections: math.MaxInt, Start: StartAtFirstPoll, TextLimit: s.TextLimit, SaveEach: true}
+	o := Options{Store: store, Journal: journal, Interval: s.Interval, Connections: math.MaxInt,
+		Start: StartAtFirstPoll, TextLimit: s.TextLimit, SaveEach: true}
 	if s.Unseen {
 		o.Start = StartWithUnseen
 	}
@@ -85,16 +87,18 @@ func (s *Single) watch(ctx context.Context, journal *singleJournal) error {
 	defer w.Close()
 	w.Set(map[string][]string{s.User: s.Mailboxes}, begun, true)
 
+	// The first poll shows whether the watch works. Waiting mail follows when Lead begins.
 	first := w.newPoll(w.accounts[s.User], regular)
+	first.positionsOnly = true
 	err = first.run(ctx)
-	if err != nil && !isFetchError(err) { // later polls deal with a message that cannot be read
+	if err != nil {
 		return err
-	}
-	if ctx.Err() != nil {
-		return nil
 	}
 	journal.started = true
 	s.Started(first.watched)
+	for _, pattern := range first.unmatched {
+		s.Say(pattern.String())
+	}
 	w.Lead(ctx, 0)
 	return nil
 }

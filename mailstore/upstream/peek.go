@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -140,6 +141,18 @@ func (p *Peeker) Statuses(ctx context.Context, names []string) []PeekedStatus {
 		}
 	}
 	return all
+}
+
+// SettleValidity returns a status whose UIDVALIDITY lasts. Until a mailbox was selected for writing,
+// Courier keeps no UIDs for it, and answers with the current time. So on this server SettleValidity
+// selects the mailbox, which takes \Recent from its messages. Call it only for an unknown UIDVALIDITY.
+func (p *Peeker) SettleValidity(ctx context.Context, status PeekedStatus) PeekedStatus {
+	if status.Err != nil || !strings.Contains(p.c.Greeting(), "Courier") {
+		return status
+	}
+	name := p.acc.serverName(status.Name)
+	_ = p.c.Do(ctx, &conn.Select{Mailbox: name}, &conn.Select{Mailbox: name, ReadOnly: true}) // STATUS reports lasting errors
+	return p.Statuses(ctx, []string{status.Name})[0]
 }
 
 // completeStatus finds the values that the server has left out of its answer to STATUS.
