@@ -78,6 +78,10 @@ func (s *Service) suspend(ctx context.Context, account mailbox.AccountID, reason
 
 // Resume ends the suspensions of a user's devices. They then belong to the user's current account.
 func (s *Service) Resume(ctx context.Context, u mailbox.User) error {
+	err := s.o.Access(ctx, u.Name)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return refuse(mailbox.Cannot, "the user is still missing from the source, so the devices stay suspended")
+	}
 	var inbox inboxID
 	if onUpstream(&u) {
 		info, err := s.checkFolder(ctx, &u, mailbox.Inbox)

@@ -126,6 +126,9 @@ func TestRemovedFromSource(t *testing.T) {
 			} else {
 				w.after(reviewEvery, "t")
 			}
+			if err := w.Resume(w.Context(), w.user); mailbox.KindOf(err) != mailbox.Cannot {
+				w.Errorf("resuming the devices of a missing user: %v", err)
+			}
 			w.sourceAllows()
 			w.must(w.Test(w.Context(), w.user, d.ID))
 			w.arrive("secret")
