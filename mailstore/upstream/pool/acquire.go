@@ -17,6 +17,9 @@ const (
 	evictionPatience = time.Second
 	// watcherPatience is how long a watcher at the server's limit waits for the end of commands.
 	watcherPatience = time.Second
+	// unusedAfter is the time without a command after which an optional watcher may take the last
+	// idle connection at the server's limit.
+	unusedAfter = 3 * time.Second
 )
 
 var errNoConnection = &mailbox.Error{
@@ -30,7 +33,6 @@ type request struct {
 	Want
 	credential *Credential
 	began      time.Time
-	lastFreed  time.Time // when a lease of the account has last ended
 	askedPeers bool
 }
 
@@ -46,7 +48,6 @@ type step struct {
 // acquire returns an idle or a new connection for w. The result used is false for a new one.
 func (a *Account) acquire(ctx context.Context, w Want) (c *connection, used bool, err error) {
 	r := request{Want: w, began: time.Now()}
-	r.lastFreed = r.began
 	r.credential, err = a.credentialFor(ctx, w.Credential)
 	if err != nil {
 		return nil, false, err
@@ -62,7 +63,8 @@ func (a *Account) acquire(ctx context.Context, w Want) (c *connection, used bool
 			return nil, false, next.err
 
 		case next.take != nil:
-			if recent(next.take.checked, a.server.o.CheckAfter) || a.probe(ctx, next.take) {
+			works := recent(next.take.checked, a.server.o.CheckAfter) && !next.take.suspect
+			if works || a.probe(ctx, next.take) {
 				return next.take, true, nil
 			}
 
@@ -73,7 +75,7 @@ func (a *Account) acquire(ctx context.Context, w Want) (c *connection, used bool
 			}
 
 		default:
-			a.awaitFreed(ctx, &r, freed, next.wait)
+			a.awaitFreed(ctx, freed, next.wait)
 		}
 	}
 	return nil, false, context.Cause(ctx)
@@ -82,15 +84,19 @@ func (a *Account) acquire(ctx context.Context, w Want) (c *connection, used bool
 // canShare reports whether a request that got err in place of a new connection can use another
 // connection of its credential.
 func (a *Account) canShare(r *request, err error) bool {
+	if err == nil {
+		return false
+	}
 	if errors.Is(err, errLoggedIn) {
 		return true
 	}
-	if !atLimit(err) {
-		return false
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return r.credential.checkLoggedIn()
+	if mayBeFull(err) && !r.Fresh && r.credential.checkLoggedIn() {
+		a.limit.note(a.server.retestInterval())
+		return true
+	}
+	return atLimit(err) && r.credential.checkLoggedIn()
 }
 
 // watcherError returns ErrWatchers if a watcher has met the server's limit, and otherwise err.
@@ -165,14 +171,15 @@ func (a *Account) planCommand(r *request) step {
 		watcher.lease.preempt()
 		return step{wait: preemptGrace}
 	}
-	if left := evictionPatience - time.Since(r.lastFreed); left > 0 {
+	stalled := min(time.Since(r.began), time.Since(cr.released))
+	if left := evictionPatience - stalled; left > 0 {
 		return step{wait: left}
 	}
 	if !r.askedPeers {
 		r.askedPeers = true
 		return step{connect: true, room: roomPolicy{closeSpare: true, askPeers: true}}
 	}
-	if !recent(r.lastFreed, a.server.o.LoginWait) {
+	if stalled >= a.server.o.LoginWait {
 		return step{err: errNoConnection}
 	}
 	return step{wait: a.server.retestInterval()}
@@ -198,18 +205,21 @@ func (a *Account) planWatcher(r *request) step {
 		return step{take: idle}
 	}
 
+	commandsWait := cr.seeking.Load() > 0
+	available := func(c *connection) bool { return cr.ownsIdle(c) && (!r.Optional || isUnused(c)) }
+	if idle := a.findConnection(available); idle != nil && !commandsWait {
+		return step{take: idle}
+	}
 	if r.Optional {
 		return refused
-	}
-	commandsWait := cr.seeking.Load() > 0
-	if idle := a.findConnection(cr.ownsIdle); idle != nil && !commandsWait {
-		return step{take: idle}
 	}
 	if left := watcherPatience - time.Since(r.began); left > 0 && (commandsWait || cr.runsCommand()) {
 		return step{wait: left}
 	}
 	return refused
 }
+
+func isUnused(c *connection) bool { return c.idle && !recent(c.idleSince, unusedAfter) }
 
 // trimIdle closes an idle connection if a new one for cr would exceed MaxConnections. The last
 // connections of other credentials stay. mu is held.
@@ -244,12 +254,11 @@ func (a *Account) watcherToPreempt(cr *Credential) *connection {
 }
 
 // awaitFreed waits until a lease ends, for at most d.
-func (a *Account) awaitFreed(ctx context.Context, r *request, freed <-chan struct{}, d time.Duration) {
+func (a *Account) awaitFreed(ctx context.Context, freed <-chan struct{}, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-freed:
-		r.lastFreed = time.Now()
 	case <-timer.C:
 	case <-a.done:
 	case <-ctx.Done():

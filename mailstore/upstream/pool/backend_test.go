@@ -20,27 +20,30 @@ import (
 
 // A backend is a fake server on which all users have the same password.
 type backend struct {
-	mu             sync.Mutex
-	password       string
-	others         []string                  // further valid passwords
-	refusal        string                    // the answer to a wrong password; empty: a NO with a code
-	checkable      bool                      // the pool can see that a connection is closed
-	users          map[*imaptest.Conn]string // the password of each connection
-	mute           *imaptest.Conn            // gets no answers
-	addresses      map[*imaptest.Conn]string // that ID has forwarded
-	banned         string                    // an address
-	limitByAddress bool                      // most counts for each forwarded address
-	refused        int
-	failing        map[*imaptest.Conn]string // the answer of a connection to all commands
-	perAddress     int                       // closes further connections without a greeting; 0: no limit
-	down           bool                      // refuse connections
-	silent         bool                      // do not answer commands
-	dials          []time.Time
-	logins         int
-	open           map[*imaptest.Conn]bool
-	noops          int
-	sick           bool // refuse NOOP
-	most           int  // limit of connections; 0: none
+	mu              sync.Mutex
+	password        string
+	others          []string                  // further valid passwords
+	refusal         string                    // the answer to a wrong password; empty: a NO with a code
+	checkable       bool                      // the pool can see that a connection is closed
+	users           map[*imaptest.Conn]string // the password of each connection
+	mute            *imaptest.Conn            // gets no answers
+	addresses       map[*imaptest.Conn]string // that ID has forwarded
+	banned          string                    // an address
+	limitByAddress  bool                      // most counts for each forwarded address
+	capacity        int                       // of the whole server; further clients wait for the greeting
+	refusesWhenFull bool                      // or get NO [UNAVAILABLE] for their login
+	queued          []*imaptest.Conn
+	refused         int
+	failing         map[*imaptest.Conn]string // the answer of a connection to all commands
+	perAddress      int                       // closes further connections without a greeting; 0: no limit
+	down            bool                      // refuse connections
+	silent          bool                      // do not answer commands
+	dials           []time.Time
+	logins          int
+	open            map[*imaptest.Conn]bool
+	noops           int
+	sick            bool // refuse NOOP
+	most            int  // limit of connections; 0: none
 }
 
 func newBackend() *backend {
@@ -73,10 +76,24 @@ func (f *backend) connect(context.Context, string, string) (net.Conn, error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		delete(f.open, nc)
+		f.queued = slices.DeleteFunc(f.queued, func(other *imaptest.Conn) bool { return other == nc })
+		if len(f.queued) > 0 && len(f.open) < f.capacity {
+			f.greet(f.queued[0])
+			f.queued = f.queued[1:]
+		}
 	}
+	if f.capacity > 0 && len(f.open) >= f.capacity && !f.refusesWhenFull {
+		f.queued = append(f.queued, nc)
+	} else {
+		f.greet(nc)
+	}
+	return nc, nil
+}
+
+// greet accepts a connection. mu is held.
+func (f *backend) greet(nc *imaptest.Conn) {
 	f.open[nc] = true
 	nc.Send("* OK [CAPABILITY IMAP4rev1 ID] hi\r\n")
-	return nc, nil
 }
 
 var forwarded = regexp.MustCompile(`"x-originating-ip" "(.*)"`)
@@ -104,6 +121,10 @@ func (f *backend) hear(nc *imaptest.Conn, s string) {
 					tag = "*"
 				}
 				nc.Send(tag + " " + answer + "\r\n")
+				continue
+			}
+			if f.capacity > 0 && len(f.open) > f.capacity {
+				nc.Send(tag + " NO [UNAVAILABLE] Internal error\r\n")
 				continue
 			}
 			if f.most > 0 && f.counted(nc) > f.most {

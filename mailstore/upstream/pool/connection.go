@@ -20,6 +20,7 @@ type connection struct {
 	lease     *Lease    // nil if it is idle, or the pool itself uses it
 	idleSince time.Time // the end of the last lease
 	checked   time.Time // the server's last answer, as far as the pool knows
+	suspect   bool      // it gets a NOOP before its next use
 	failures  int       // consecutive leases in which the server has failed a command
 	// evicted is set if a login waits for the room of this connection. It is closed when the
 	// connection leaves the pool.
@@ -131,6 +132,7 @@ func (a *Account) putBack(c *connection) {
 	a.connections = append(a.connections, c)
 	c.idle = true
 	c.checked = time.Now()
+	c.suspect = false
 }
 
 // remove takes c out of the pool. mu is held.
@@ -171,8 +173,7 @@ func (a *Account) logOut(c *connection) {
 		c.Close()
 		return
 	}
-	a.leaving++
-	a.server.background.Go(func() {
+	started := a.server.start(func() {
 		ctx, cancel := context.WithTimeout(a.server.open, a.server.o.CheckTimeout)
 		defer cancel()
 		c.Logout(ctx) // closes c in any case
@@ -181,6 +182,11 @@ func (a *Account) logOut(c *connection) {
 		a.mu.Unlock()
 		a.tellEnd()
 	})
+	if started {
+		a.leaving++
+	} else {
+		c.Close()
+	}
 }
 
 // Renew replaces the present connections by new ones, as soon as their leases have ended. A server
@@ -204,7 +210,7 @@ func (a *Account) probe(ctx context.Context, c *connection) bool {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if broken(c.Err()) {
+	if broken(c.Err()) || errors.Is(ctx.Err(), context.DeadlineExceeded) { // the others may hang too
 		a.noteBreak(c)
 	}
 	a.discard(c)

@@ -83,6 +83,7 @@ type Credential struct {
 	accepted   time.Time // the last login of a client; zero after requireLogin
 	generation int       // grows with requireLogin
 	renewed    time.Time // connections opened earlier are not leased again
+	released   time.Time // the end of its last lease
 	holders    []mailbox.CredentialHolder
 
 	masterRefused bool      // further connections use login.Auth instead of login.Pool
@@ -352,13 +353,28 @@ func (a *Account) trusts(auth conn.Auth, remote *netip.Addr) bool {
 	if cr == nil {
 		return false
 	}
-	// Clients log in again to get rid of a failing connection.
-	a.closeIdle(func(c *connection) bool { return c.credential == cr && c.failures > 0 })
+	cr.retestIdle()
 	cr.checkLoggedIn() // a kick ends the trust
 	if remote != nil && a.forwards && *remote != cr.login.Remote {
 		return false // even with ShareAddresses, the server decides on each new address
 	}
 	return recent(cr.accepted, a.server.o.Trust)
+}
+
+// justAnswered is the time after its last use in which a connection needs no test for a new client.
+const justAnswered = time.Second
+
+// retestIdle is called for a login that makes no connection. Users log in again to get rid of a
+// connection that fails or hangs, so the former are closed, and the others get a NOOP before their
+// next use. account.mu is held.
+func (cr *Credential) retestIdle() {
+	a := cr.account
+	a.closeIdle(func(c *connection) bool { return c.credential == cr && c.failures > 0 })
+	for _, c := range a.connections {
+		if cr.ownsIdle(c) && !recent(c.checked, justAnswered) {
+			c.suspect = true
+		}
+	}
 }
 
 // adopt adds the login l and its connection to the account. It returns false if the account is

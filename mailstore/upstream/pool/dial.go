@@ -19,12 +19,13 @@ import (
 // Connect makes a connection outside of any account, within the limits of logins. The caller must
 // close it. The errors are those of Login.
 func (s *Server) Connect(ctx context.Context, name string, l Login) (*conn.Conn, error) {
-	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, l.pool(), &l) }
+	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, l.pool(), &l, false) }
 	return s.dialWithRoom(ctx, name, l.Remote, roomPolicy{closeSpare: true}, dial)
 }
 
 // connect makes a connection and logs in to the account with this name, for the client of l.
-func (s *Server) connect(ctx context.Context, name string, auth conn.Auth, l *Login) (*conn.Conn, error) {
+// additional is as in roomPolicy.
+func (s *Server) connect(ctx context.Context, name string, auth conn.Auth, l *Login, additional bool) (*conn.Conn, error) {
 	err := s.backoffs.wait(ctx, name)
 	if err == nil {
 		err = s.limiter.acquire(ctx)
@@ -33,7 +34,7 @@ func (s *Server) connect(ctx context.Context, name string, auth conn.Auth, l *Lo
 		s.turnedAway.Add(1)
 		return nil, err
 	}
-	c, greeted, err := s.dial(ctx, name, auth, l)
+	c, greeted, err := s.dial(ctx, name, auth, l, additional)
 	fenced := err != nil && l.Fence != nil && l.Fence.Held() != nil
 	s.endAttempt(err, !fenced && serverDown(ctx, greeted, err))
 	if greeted && refusesForGood(err) {
@@ -67,8 +68,8 @@ func (s *Server) endAttempt(err error, serversFault bool) {
 }
 
 // dial makes a connection and logs in. greeted reports whether the server has sent its greeting.
-func (s *Server) dial(ctx context.Context, name string, auth conn.Auth, l *Login) (c *conn.Conn, greeted bool, err error) {
-	c, err = s.greet(ctx, l.Remote)
+func (s *Server) dial(ctx context.Context, name string, auth conn.Auth, l *Login, additional bool) (c *conn.Conn, greeted bool, err error) {
+	c, err = s.greet(ctx, l.Remote, additional)
 	if err != nil {
 		return nil, false, err
 	}
@@ -114,7 +115,7 @@ func (s *Server) forwardAddress(ctx context.Context, c *conn.Conn, remote netip.
 // this user's mail, while other users can log in. So after the greeting, only a broken connection
 // counts, and none that the server has closed: Dovecot does so for a user whom its userdb lacks.
 func serverDown(ctx context.Context, greeted bool, err error) bool {
-	if err == nil || err == errPerAddress || ctx.Err() != nil {
+	if err == nil || err == errPerAddress || err == errServerFull || ctx.Err() != nil {
 		return false // the client gave up, or the server limits connections
 	}
 	if end, ok := ctx.Deadline(); ok && !time.Now().Before(end) {

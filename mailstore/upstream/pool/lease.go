@@ -293,5 +293,6 @@ func (l *Lease) Release() {
 		l.Close()
 	}
 	c.idleSince = time.Now()
+	c.credential.released = c.idleSince
 	a.putBack(c)
 }

@@ -84,11 +84,12 @@ func (l *limitState) seen() bool {
 // limitReached reports whether the server would probably refuse another connection.
 func (a *Account) limitReached() bool { return a.limit.reached() || a.server.limit.reached() }
 
-// CanWatch reports whether one more watcher would get a connection of its own.
+// CanWatch reports whether one more watcher would get a connection of its own, or may get an unused
+// one.
 func (a *Account) CanWatch() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.watchers < a.server.o.MaxWatchers && !a.limitReached()
+	return a.watchers < a.server.o.MaxWatchers && (!a.limitReached() || a.findConnection(isUnused) != nil)
 }
 
 // errPerAddress means that the server closes new connections immediately, while older ones work.
@@ -96,7 +97,8 @@ var errPerAddress = errors.New("server closes new connections immediately: it al
 
 // atLimit reports whether err is the refusal of one connection too many.
 func atLimit(err error) bool {
-	return conn.ConnectionLimit(err) || errors.Is(err, errPerAddress) || errors.Is(err, errNoConnection)
+	return conn.ConnectionLimit(err) || errors.Is(err, errPerAddress) || errors.Is(err, errServerFull) ||
+		errors.Is(err, errNoConnection)
 }
 
 // hungUp reports whether the server closed the connection without a response.
@@ -106,9 +108,9 @@ func hungUp(err error) bool {
 }
 
 // greet connects and reads the greeting. The error is errPerAddress if the server hangs up although
-// it keeps other connections open.
-func (s *Server) greet(ctx context.Context, remote netip.Addr) (*conn.Conn, error) {
-	c, err := s.o.Dialer.DialFor(ctx, remote)
+// it keeps other connections open. additional is as in roomPolicy.
+func (s *Server) greet(ctx context.Context, remote netip.Addr, additional bool) (*conn.Conn, error) {
+	c, err := s.awaitGreeting(ctx, remote, additional)
 	if hungUp(err) && slices.ContainsFunc(s.inUse(), (*Account).hasOpenConnection) {
 		return nil, errPerAddress
 	}
@@ -123,6 +125,7 @@ func (a *Account) hasOpenConnection() bool {
 
 // A roomPolicy says how a new connection may get room at the server's limit.
 type roomPolicy struct {
+	additional bool // the caller can do with the connections that its credential has
 	justClosed bool // the caller has closed a connection, which the server may still count
 	closeSpare bool // close a connection without which its credential stays logged in
 	askPeers   bool // then ask other nodes to do so
@@ -140,6 +143,9 @@ const maxEvictions = 3
 // makes room as the policy allows, and calls dial again.
 func (s *Server) dialWithRoom(ctx context.Context, name string, remote netip.Addr, room roomPolicy, dial func() (*conn.Conn, error)) (*conn.Conn, error) {
 	c, err := dial()
+	if mayBeFull(err) && s.shedIdle() {
+		c, err = s.retryAfterShedding(ctx, dial)
+	}
 	if room.justClosed && atLimit(err) {
 		c, err = redial(ctx, dial)
 	}
@@ -174,6 +180,11 @@ func redial(ctx context.Context, dial func() (*conn.Conn, error)) (*conn.Conn, e
 
 // noteLimit records and logs a refusal for which atLimit is true.
 func (s *Server) noteLimit(name string, refusal error) {
+	if errors.Is(refusal, errServerFull) {
+		s.limit.note(s.retestInterval())
+		s.logFull()
+		return
+	}
 	if errors.Is(refusal, errPerAddress) {
 		// A server that is shutting down also hangs up. Only a limit outlasts the next test.
 		lasted := s.limit.note(s.retestInterval())
@@ -210,7 +221,7 @@ var (
 // there was one.
 func (s *Server) makeRoom(ctx context.Context, name string, remote netip.Addr, refusal error, room roomPolicy) bool {
 	var counted accounts
-	if errors.Is(refusal, errPerAddress) {
+	if errors.Is(refusal, errPerAddress) || errors.Is(refusal, errServerFull) {
 		counted = s.inUse()
 	} else if a := s.find(name); a != nil {
 		counted = accounts{a}

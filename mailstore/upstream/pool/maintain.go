@@ -79,8 +79,7 @@ func (cr *Credential) startMaintenance() {
 	if work == nil {
 		return
 	}
-	cr.maintaining = true
-	a.server.background.Go(func() {
+	cr.maintaining = a.server.start(func() {
 		work()
 		a.mu.Lock()
 		defer a.mu.Unlock()

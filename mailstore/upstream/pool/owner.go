@@ -94,12 +94,14 @@ func (a *Account) OnAccepted(f Fingerprint) bool {
 		return false
 	}
 	done := make(chan struct{})
-	a.ownerCheck = done
-	a.server.background.Go(func() {
+	started := a.server.start(func() {
 		defer close(done)
 		a.checkOwner(a.server.open)
 	})
-	return true
+	if started {
+		a.ownerCheck = done
+	}
+	return started
 }
 
 // Confirm waits for the check that OnAccepted has begun. Then the account is revoked, unless one of

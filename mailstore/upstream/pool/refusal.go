@@ -105,7 +105,7 @@ func (cr *Credential) revoke(refusal error) {
 	s.o.Log.Warn().Err(refusal).Str("user", a.name).Int("clients", clients).
 		Msg("upstream refuses credentials that it accepted before: their clients must log in again")
 	if s.o.Revoked != nil {
-		s.background.Go(func() { s.o.Revoked(s.open, a.name, newFingerprint(login.Auth)) })
+		s.start(func() { s.o.Revoked(s.open, a.name, newFingerprint(login.Auth)) })
 	}
 }
 

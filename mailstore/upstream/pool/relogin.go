@@ -74,6 +74,7 @@ func (cr *Credential) connect(ctx context.Context, room roomPolicy) (*connection
 	if !loggedIn {
 		return cr.logInAgain(ctx, room)
 	}
+	room.additional = true
 	if asMaster {
 		c, err := cr.dial(ctx, (*Login).pool, room)
 		if !isPermanent(err) {
@@ -181,7 +182,7 @@ func (cr *Credential) dial(ctx context.Context, auth func(*Login) conn.Auth, roo
 		return nil, err
 	}
 	c, err := a.server.dialWithRoom(ctx, a.name, login.Remote, room, func() (*conn.Conn, error) {
-		return a.server.connect(ctx, a.name, auth(&login), &login)
+		return a.server.connect(ctx, a.name, auth(&login), &login, room.additional)
 	})
 	if err != nil {
 		return nil, err

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/time/rate"
+
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -19,19 +21,22 @@ import (
 // A Server is an upstream IMAP server with its accounts in use. Any number of goroutines may use
 // it.
 type Server struct {
-	o          Options
-	limiter    dialLimiter
-	backoffs   userBackoffs
-	seed       maphash.Seed // for Credential.Key
-	limit      limitState   // of connections from this node's address
-	limitLines seldom.Lines // log lines about users' limits of connections
-	oddLines   seldom.Lines // log lines about invalid responses
+	o               Options
+	limiter         dialLimiter
+	backoffs        userBackoffs
+	seed            maphash.Seed  // for Credential.Key
+	limit           limitState    // of connections from this node's address
+	fastestGreeting atomic.Int64  // a time.Duration; 0 before the first greeting
+	shedding        *rate.Limiter // see shedRate
+	limitLines      seldom.Lines  // log lines about users' limits of connections
+	oddLines        seldom.Lines  // log lines about invalid responses
 
 	opened, trusted, refused, failed, turnedAway, broken atomic.Uint64 // see mailstore.UpstreamStats
 
 	open       context.Context // ends with Close
 	end        context.CancelFunc
 	background sync.WaitGroup
+	starting   sync.Mutex // orders the calls of background.Go and end
 
 	mu       sync.Mutex
 	accounts map[string]*Account
@@ -41,7 +46,7 @@ type Server struct {
 // New returns a Server. It does not connect yet.
 func New(o Options) *Server {
 	o.MaxConnections = max(o.MaxConnections, 1)
-	s := &Server{o: o, seed: maphash.MakeSeed(), accounts: map[string]*Account{}}
+	s := &Server{o: o, seed: maphash.MakeSeed(), shedding: rate.NewLimiter(shedRate, shedRate), accounts: map[string]*Account{}}
 	s.open, s.end = context.WithCancel(context.Background())
 	s.limiter.o, s.backoffs.o, s.backoffs.users = &s.o, &s.o, map[string]userBackoff{}
 	return s
@@ -66,7 +71,7 @@ func (s *Server) Login(ctx context.Context, name string, l Login) (*Account, err
 	if a := s.resume(name, l.Auth, &l.Remote); a != nil {
 		return a, nil
 	}
-	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, l.own(), &l) }
+	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, l.own(), &l, false) }
 	c, err := s.dialWithRoom(ctx, name, l.Remote, roomForClient, dial)
 	existing := s.find(name)
 	if err != nil {
@@ -156,7 +161,9 @@ func (s *Server) find(name string) *Account {
 
 // Close closes all connections, leased ones too.
 func (s *Server) Close() {
+	s.starting.Lock()
 	s.end()
+	s.starting.Unlock()
 	defer s.background.Wait()
 	s.mu.Lock()
 	s.closed = true
@@ -166,6 +173,17 @@ func (s *Server) Close() {
 	for _, a := range open {
 		a.close(true)
 	}
+}
+
+// start runs f in a goroutine for which Close waits. After Close it returns false instead.
+func (s *Server) start(f func()) bool {
+	s.starting.Lock()
+	defer s.starting.Unlock()
+	if s.open.Err() != nil {
+		return false
+	}
+	s.background.Go(f)
+	return true
 }
 
 // inUse returns the accounts that are in use.
@@ -190,8 +208,8 @@ func (s *Server) Check() {
 	if !s.limiter.attempt() {
 		return
 	}
-	s.background.Go(func() {
-		c, err := s.greet(s.open, netip.Addr{})
+	s.start(func() {
+		c, err := s.greet(s.open, netip.Addr{}, false)
 		if err == nil {
 			c.Close()
 		}

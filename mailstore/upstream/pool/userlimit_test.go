@@ -84,6 +84,7 @@ func TestCommandPreemptsWatcher(t *testing.T) {
 				}
 			}
 			later(time.Minute / 2)
+			c.mustRun()
 			if _, err := watch(t, c.ctx, c.account, true); !errors.Is(err, pool.ErrWatchers) {
 				t.Errorf("limit %d: an optional watcher takes the connection for commands: %v", limit, err)
 			}
@@ -338,6 +339,31 @@ func TestRoomStaysFree(t *testing.T) {
 		c.expectOn(pool.Want{Fresh: true}, "secret")
 		if !c.account.MakeRoom() || c.account.CanWatch() {
 			t.Error("there is no room, or a watcher can take it")
+		}
+	})
+}
+
+// TestWaitEndsDespiteOtherCredentials: only the credential's own connections count as progress.
+func TestWaitEndsDespiteOtherCredentials(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.most, f.others = 2, []string{"phone"} })
+		laptop, phone := logIn(t, s, secret), logIn(t, s, password("phone"))
+		download, err := laptop.account.Stream(laptop.ctx, pool.Want{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer download.Release()
+		result := make(chan error, 1)
+		go func() {
+			_, err := laptop.run(pool.Want{})
+			result <- err
+		}()
+		for range 20 {
+			phone.mustRun()
+			later(time.Second)
+		}
+		if len(result) == 0 || mailbox.KindOf(<-result) != mailbox.Limit {
+			t.Error("the command has not got NO [LIMIT]")
 		}
 	})
 }

@@ -1,0 +1,124 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/pause"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+// A server whose processes are all in use does not say so. Courier and Cyrus leave new connections
+// without a greeting, and Dovecot refuses their logins with UNAVAILABLE. A slow or failing server
+// looks the same, so the pool gives up only connections that its clients can do without.
+
+const (
+	// A greeting is late after minGreetingWait plus lateFactor times the server's fastest greeting.
+	minGreetingWait = 500 * time.Millisecond
+	lateFactor      = 4
+	// idleRounds is the number of such periods in which only idle connections are closed.
+	idleRounds = 4
+	// shedBatch is the number of idle connections that are closed at once, so that the next few
+	// logins need not wait.
+	shedBatch = 8
+	// shedRate limits the searches for spare connections in a second: each visits all accounts.
+	shedRate = 10
+	// shedPause lets the server's processes end before the next attempt.
+	shedPause = 200 * time.Millisecond
+)
+
+// errServerFull ends the wait for the greeting on an additional connection.
+var errServerFull = errors.New("server sends no greeting on a further connection")
+
+// mayBeFull reports whether err refuses a login for a reason that concerns the whole server.
+func mayBeFull(err error) bool {
+	answer := loginAnswer(err)
+	return answer != nil && answer.Code == imap.ResponseCodeUnavailable && !atLimit(err)
+}
+
+// awaitGreeting connects and reads the greeting, and makes room while that is late. additional is as
+// in roomPolicy.
+func (s *Server) awaitGreeting(ctx context.Context, remote netip.Addr, additional bool) (*conn.Conn, error) {
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
+	fastest := time.Duration(s.fastestGreeting.Load())
+	period := minGreetingWait + lateFactor*fastest
+	if fastest > 0 {
+		relief := time.AfterFunc(period, func() {
+			if s.relieve(waiting, period, additional) {
+				stop()
+			}
+		})
+		defer relief.Stop()
+	}
+
+	began := time.Now()
+	c, err := s.o.Dialer.DialFor(waiting, remote)
+	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+		return nil, errServerFull
+	}
+	took := max(time.Since(began), 1)
+	if err == nil && (fastest == 0 || took < fastest) {
+		s.fastestGreeting.Store(int64(took))
+	}
+	return c, err
+}
+
+// relieve closes spare connections once in each period, until waiting ends. Watchers lose theirs only
+// after idleRounds, and not for an additional connection: for that, relieve returns true instead.
+func (s *Server) relieve(waiting context.Context, period time.Duration, additional bool) (giveUp bool) {
+	for round := 1; waiting.Err() == nil; round++ {
+		switch {
+		case round <= idleRounds:
+			if s.shedIdle() {
+				s.logFull()
+			}
+		case additional:
+			return true
+		case s.shedding.Allow() && slices.ContainsFunc(spareConnections, s.inUse().closeOne):
+			s.logFull()
+		}
+		_ = pause.Sleep(waiting, period) // the loop ends with waiting
+	}
+	return false
+}
+
+// shedIdle closes some spare idle connections of any users, and reports whether there were any.
+func (s *Server) shedIdle() bool {
+	if !s.shedding.Allow() {
+		return false
+	}
+	unneeded := func(c *connection) bool {
+		clientExpected := len(c.credential.holders) == 0 && recent(c.opened, time.Second) // its login is not complete
+		return isSpareIdle(c) && !clientExpected
+	}
+	all := s.inUse()
+	closed := 0
+	for closed < shedBatch && all.closeOne(unneeded) {
+		closed++
+	}
+	return closed > 0
+}
+
+// retryAfterShedding dials once more after shedIdle.
+func (s *Server) retryAfterShedding(ctx context.Context, dial func() (*conn.Conn, error)) (*conn.Conn, error) {
+	if err := pause.Sleep(ctx, shedPause); err != nil {
+		return nil, err
+	}
+	c, err := dial()
+	if err == nil {
+		s.logFull()
+	}
+	return c, err
+}
+
+func (s *Server) logFull() {
+	if due, before := s.limitLines.Due("full"); due {
+		s.o.Log.Warn().Int("and_before", before).Msg("upstream seems to have no room for further connections: spare ones are closed")
+	}
+}
