@@ -20,35 +20,37 @@ import (
 
 // A backend is a fake server on which all users have the same password.
 type backend struct {
-	mu              sync.Mutex
-	password        string
-	others          []string                  // further valid passwords
-	refusal         string                    // the answer to a wrong password; empty: a NO with a code
-	checkable       bool                      // the pool can see that a connection is closed
-	users           map[*imaptest.Conn]string // the password of each connection
-	mute            *imaptest.Conn            // gets no answers
-	addresses       map[*imaptest.Conn]string // that ID has forwarded
-	banned          string                    // an address
-	limitByAddress  bool                      // most counts for each forwarded address
-	capacity        int                       // of the whole server; further clients wait for the greeting
-	refusesWhenFull bool                      // or get NO [UNAVAILABLE] for their login
-	queued          []*imaptest.Conn
-	refused         int
-	failing         map[*imaptest.Conn]string // the answer of a connection to all commands
-	perAddress      int                       // closes further connections without a greeting; 0: no limit
-	down            bool                      // refuse connections
-	silent          bool                      // do not answer commands
-	dials           []time.Time
-	logins          int
-	open            map[*imaptest.Conn]bool
-	noops           int
-	sick            bool // refuse NOOP
-	most            int  // limit of connections; 0: none
+	mu             sync.Mutex
+	password       string
+	others         []string                  // further valid passwords
+	refusal        string                    // the answer to a wrong password; empty: a NO with a code
+	checkable      bool                      // the pool can see that a connection is closed
+	users          map[*imaptest.Conn]string // the password of each connection
+	mute           *imaptest.Conn            // gets no answers
+	addresses      map[*imaptest.Conn]string // that ID has forwarded
+	banned         string                    // an address
+	limitByAddress bool                      // most counts for each forwarded address
+	capacity       int                       // of the whole server; further clients wait for the greeting
+	whenFull       string                    // "": delay the greeting; "refuse": the login; "delay": the login, for 10 seconds
+	delayed        map[*imaptest.Conn]string // the tags of these logins
+	queued         []*imaptest.Conn
+	refused        int
+	failing        map[*imaptest.Conn]string // the answer of a connection to all commands
+	perAddress     int                       // closes further connections without a greeting; 0: no limit
+	down           bool                      // refuse connections
+	silent         bool                      // do not answer commands
+	dials          []time.Time
+	logins         int
+	open           map[*imaptest.Conn]bool
+	noops          int
+	sick           bool // refuse NOOP
+	most           int  // limit of connections; 0: none
 }
 
 func newBackend() *backend {
-	return &backend{password: "secret", open: map[*imaptest.Conn]bool{}, addresses: map[*imaptest.Conn]string{},
-		users: map[*imaptest.Conn]string{}, failing: map[*imaptest.Conn]string{}}
+	return &backend{password: "secret", open: map[*imaptest.Conn]bool{}, delayed: map[*imaptest.Conn]string{},
+		addresses: map[*imaptest.Conn]string{},
+		users:     map[*imaptest.Conn]string{}, failing: map[*imaptest.Conn]string{}}
 }
 
 func (f *backend) options() pool.Options {
@@ -76,18 +78,33 @@ func (f *backend) connect(context.Context, string, string) (net.Conn, error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		delete(f.open, nc)
+		delete(f.delayed, nc)
+		for waiting, tag := range f.delayed {
+			waiting.Send(tag + " OK [CAPABILITY IMAP4rev1] in\r\n")
+			delete(f.delayed, waiting)
+			break
+		}
 		f.queued = slices.DeleteFunc(f.queued, func(other *imaptest.Conn) bool { return other == nc })
 		if len(f.queued) > 0 && len(f.open) < f.capacity {
 			f.greet(f.queued[0])
 			f.queued = f.queued[1:]
 		}
 	}
-	if f.capacity > 0 && len(f.open) >= f.capacity && !f.refusesWhenFull {
+	if f.capacity > 0 && len(f.open) >= f.capacity && f.whenFull == "" {
 		f.queued = append(f.queued, nc)
 	} else {
 		f.greet(nc)
 	}
 	return nc, nil
+}
+
+// giveUp hangs up if the login on nc is still delayed.
+func (f *backend) giveUp(nc *imaptest.Conn) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, delayed := f.delayed[nc]; delayed {
+		nc.HangUp()
+	}
 }
 
 // greet accepts a connection. mu is held.
@@ -121,6 +138,11 @@ func (f *backend) hear(nc *imaptest.Conn, s string) {
 					tag = "*"
 				}
 				nc.Send(tag + " " + answer + "\r\n")
+				continue
+			}
+			if f.capacity > 0 && len(f.open) > f.capacity && f.whenFull == "delay" {
+				f.users[nc], f.delayed[nc] = m[1], tag
+				time.AfterFunc(10*time.Second, func() { f.giveUp(nc) })
 				continue
 			}
 			if f.capacity > 0 && len(f.open) > f.capacity {

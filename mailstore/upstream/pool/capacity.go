@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -14,13 +15,18 @@ import (
 )
 
 // A server whose processes are all in use does not say so. Courier and Cyrus leave new connections
-// without a greeting, and Dovecot refuses their logins with UNAVAILABLE. A slow or failing server
-// looks the same, so the pool gives up only connections that its clients can do without.
+// without a greeting, and Dovecot delays their logins, then refuses them or hangs up. A slow or
+// failing server looks the same, so the pool gives up only connections that its clients can do
+// without.
 
 const (
 	// A greeting is late after minGreetingWait plus lateFactor times the server's fastest greeting.
 	minGreetingWait = 500 * time.Millisecond
 	lateFactor      = 4
+	// lateLogin is longer than the usual delay of a wrong password's refusal, 2 seconds.
+	lateLogin = 2500 * time.Millisecond
+	// fullMemory is how long late logins count like late greetings, after the server has delayed one.
+	fullMemory = time.Minute
 	// idleRounds is the number of such periods in which only idle connections are closed.
 	idleRounds = 4
 	// shedBatch is the number of idle connections that are closed at once, so that the next few
@@ -32,41 +38,82 @@ const (
 	shedPause = 200 * time.Millisecond
 )
 
-// errServerFull ends the wait for the greeting on an additional connection.
-var errServerFull = errors.New("server sends no greeting on a further connection")
+// errServerFull ends the wait for an additional connection.
+var errServerFull = errors.New("server does not serve a further connection in time")
 
 // mayBeFull reports whether err refuses a login for a reason that concerns the whole server.
 func mayBeFull(err error) bool {
-	answer := loginAnswer(err)
-	return answer != nil && answer.Code == imap.ResponseCodeUnavailable && !atLimit(err)
+	if answer := loginAnswer(err); answer != nil {
+		return answer.Code == imap.ResponseCodeUnavailable && !atLimit(err)
+	}
+	return errors.Is(err, errLateHangUp)
 }
+
+// errLateHangUp marks a login that the server has delayed, and then ended without an answer.
+var errLateHangUp = errors.New("no answer to the login")
 
 // awaitGreeting connects and reads the greeting, and makes room while that is late. additional is as
 // in roomPolicy.
-func (s *Server) awaitGreeting(ctx context.Context, remote netip.Addr, additional bool) (*conn.Conn, error) {
-	waiting, stop := context.WithCancel(ctx)
-	defer stop()
-	fastest := time.Duration(s.fastestGreeting.Load())
-	period := minGreetingWait + lateFactor*fastest
-	if fastest > 0 {
-		relief := time.AfterFunc(period, func() {
-			if s.relieve(waiting, period, additional) {
-				stop()
-			}
-		})
-		defer relief.Stop()
-	}
-
+func (s *Server) awaitGreeting(ctx context.Context, remote netip.Addr, additional bool) (c *conn.Conn, err error) {
 	began := time.Now()
-	c, err := s.o.Dialer.DialFor(waiting, remote)
-	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
-		return nil, errServerFull
-	}
-	took := max(time.Since(began), 1)
+	err = s.relieving(ctx, additional, func(ctx context.Context) error {
+		c, err = s.o.Dialer.DialFor(ctx, remote)
+		return err
+	})
+	took := int64(max(time.Since(began), 1))
+	fastest := s.fastestGreeting.Load()
 	if err == nil && (fastest == 0 || took < fastest) {
-		s.fastestGreeting.Store(int64(took))
+		s.fastestGreeting.Store(took)
 	}
 	return c, err
+}
+
+// awaitLogin logs in on c, and makes room if that is late. A wrong password is late too, so at first
+// it closes idle connections only once.
+func (s *Server) awaitLogin(ctx context.Context, c *conn.Conn, auth conn.Auth, additional bool) error {
+	began := time.Now()
+	var err error
+	if s.full.reached() {
+		err = s.relieving(ctx, additional, func(ctx context.Context) error { return c.Login(ctx, auth) })
+	} else {
+		relief := time.AfterFunc(lateLogin, func() { s.shedIdle() })
+		err = c.Login(ctx, auth)
+		relief.Stop()
+	}
+	if recent(began, lateLogin) {
+		return err
+	}
+	switch {
+	case err == nil:
+		s.full.note(fullMemory)
+	case hungUp(err):
+		s.full.note(fullMemory)
+		err = fmt.Errorf("%w: %w", errLateHangUp, err)
+	}
+	return err
+}
+
+// relieving calls await, and makes room while that is late. The error is errServerFull if it has given
+// up an additional connection.
+func (s *Server) relieving(ctx context.Context, additional bool, await func(context.Context) error) error {
+	fastest := time.Duration(s.fastestGreeting.Load())
+	if fastest == 0 { // no other connection exists yet
+		return await(ctx)
+	}
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
+	period := minGreetingWait + lateFactor*fastest
+	relief := time.AfterFunc(period, func() {
+		if s.relieve(waiting, period, additional) {
+			stop()
+		}
+	})
+	defer relief.Stop()
+	err := await(waiting)
+	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+		return errServerFull
+	}
+	return err
 }
 
 // relieve closes spare connections once in each period, until waiting ends. Watchers lose theirs only

@@ -10,18 +10,18 @@ import (
 )
 
 // TestFullServer: as many users as the server has processes log in, watch and run commands, whether
-// it queues or refuses further connections.
+// it queues, delays or refuses further connections.
 func TestFullServer(t *testing.T) {
 	const capacity = 6
-	for _, refuses := range []bool{false, true} {
+	for whenFull, patience := range map[string]time.Duration{"": time.Second, "refuse": time.Second, "delay": 3 * time.Second} {
 		bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
-			f.set(func() { f.capacity, f.refusesWhenFull = capacity, refuses })
+			f.set(func() { f.capacity, f.whenFull = capacity, whenFull })
 			var clients []*client
 			for i := range capacity {
 				began := time.Now()
 				c := logInAs(t, s, fmt.Sprint("user", i), secret)
-				if took := time.Since(began); took > time.Second {
-					t.Errorf("refuses %t: login %d takes %v", refuses, i, took)
+				if took := time.Since(began); took > patience {
+					t.Errorf("%q: login %d takes %v", whenFull, i, took)
 				}
 				if _, err := watch(t, c.ctx, c.account, false); err != nil {
 					t.Fatal(err)
@@ -86,5 +86,18 @@ func TestNewClientAvoidsHangingConnection(t *testing.T) {
 		if err := c.account.Run(c.ctx, pool.Want{}, false, func(c *conn.Conn) error { return c.Do(t.Context(), &conn.Unselect{}) }); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// TestServerFillsUnseen: if the server hangs up on a delayed further connection, the command uses the
+// one that it has.
+func TestServerFillsUnseen(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.capacity, f.whenFull = 1, "delay" })
+		c := logIn(t, s, secret)
+		if _, err := watch(t, c.ctx, c.account, false); err != nil {
+			t.Fatal(err)
+		}
+		c.mustRun()
 	})
 }

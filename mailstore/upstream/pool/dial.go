@@ -83,7 +83,7 @@ func (s *Server) dial(ctx context.Context, name string, auth conn.Auth, l *Login
 		}
 	}
 	if err = s.forwardAddress(ctx, c, l.Remote); err == nil {
-		err = c.Login(ctx, auth)
+		err = s.awaitLogin(ctx, c, auth, additional)
 	}
 	if err != nil {
 		if c.IsDovecot() && (errors.Is(err, io.ErrUnexpectedEOF) || conn.CodeOf(err) == imap.ResponseCodeUnavailable) {

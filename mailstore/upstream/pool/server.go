@@ -27,6 +27,7 @@ type Server struct {
 	seed            maphash.Seed  // for Credential.Key
 	limit           limitState    // of connections from this node's address
 	fastestGreeting atomic.Int64  // a time.Duration; 0 before the first greeting
+	full            limitState    // the server has delayed a login; see fullMemory
 	shedding        *rate.Limiter // see shedRate
 	limitLines      seldom.Lines  // log lines about users' limits of connections
 	oddLines        seldom.Lines  // log lines about invalid responses
