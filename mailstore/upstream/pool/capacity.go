@@ -140,10 +140,7 @@ func (s *Server) shedIdle() bool {
 	if !s.shedding.Allow() {
 		return false
 	}
-	unneeded := func(c *connection) bool {
-		clientExpected := len(c.credential.holders) == 0 && recent(c.opened, time.Second) // its login is not complete
-		return isSpareIdle(c) && !clientExpected
-	}
+	unneeded := func(c *connection) bool { return isSpareIdle(c) && !c.awaitsClient() }
 	all := s.inUse()
 	closed := 0
 	for closed < shedBatch && all.closeOne(unneeded) {

@@ -15,6 +15,7 @@ type connection struct {
 	credential *Credential
 	generation int // of the credential, when the login began
 	opened     time.Time
+	verified   bool // the login of a client has opened it
 
 	idle      bool
 	lease     *Lease    // nil if it is idle, or the pool itself uses it
@@ -48,6 +49,12 @@ func (c *connection) spare() bool {
 	return slices.ContainsFunc(c.credential.account.connections, func(other *connection) bool {
 		return other != c && other.credential == c.credential && other.current() && other.evicted == nil
 	})
+}
+
+// awaitsClient reports whether c has just verified the first login of its credential, whose client
+// will hold it in a moment. account.mu is held.
+func (c *connection) awaitsClient() bool {
+	return c.verified && !c.credential.hadClients && recent(c.opened, time.Second)
 }
 
 // watches reports whether a watcher has leased c, and c is open. account.mu is held.
@@ -123,8 +130,7 @@ func (a *Account) putBack(c *connection) {
 	defer a.scheduleMaintenance()
 	defer a.wakeWaiters()
 	c.lease = nil
-	full := a.countConnections(isIdle)+a.commands >= a.server.o.MaxConnections
-	if a.closed || !c.reusable() || full && c.spare() {
+	if a.closed || !c.reusable() || !a.makeRoomForIdle(c) {
 		a.logOut(c)
 		return
 	}
@@ -133,6 +139,21 @@ func (a *Account) putBack(c *connection) {
 	c.idle = true
 	c.checked = time.Now()
 	c.suspect = false
+}
+
+// makeRoomForIdle reports whether c may become idle. Beyond MaxConnections, a credential's only
+// connection takes the place of a spare one, or exceeds the number. mu is held.
+func (a *Account) makeRoomForIdle(c *connection) bool {
+	if a.countConnections(isIdle)+a.commands < a.server.o.MaxConnections {
+		return true
+	}
+	if c.spare() && !c.awaitsClient() {
+		return false
+	}
+	if other := a.findConnection(func(other *connection) bool { return isSpareIdle(other) && !other.awaitsClient() }); other != nil {
+		a.logOut(other)
+	}
+	return true
 }
 
 // remove takes c out of the pool. mu is held.

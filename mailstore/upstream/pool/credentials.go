@@ -75,7 +75,7 @@ type Credential struct {
 	number    int    // in the order of admission
 	key       uint64 // see Key
 	alerts    *conn.Alerts
-	loggingIn chan struct{} // has a value during a login again, so that the server sees one failure
+	loggingIn chan struct{} // has a value during a login again; shared by the addresses of a password
 	seeking   atomic.Int32  // commands that have no connection yet
 
 	// account.mu guards the other fields.
@@ -86,6 +86,7 @@ type Credential struct {
 	released   time.Time // the end of its last lease
 	holders    []mailbox.CredentialHolder
 
+	hadClients    bool
 	masterRefused bool      // further connections use login.Auth instead of login.Pool
 	lookupPending bool      // the Verifier has not answered at the last login again
 	maintaining   bool      // a goroutine of maintain works for the credential
@@ -104,6 +105,7 @@ func (cr *Credential) Hold(h mailbox.CredentialHolder) {
 	revoked := cr.revoked
 	if revoked == nil {
 		cr.holders = append(cr.holders, h)
+		cr.hadClients = true
 		a.clients++
 		if a.clients == 1 {
 			a.vacated = make(chan struct{})
@@ -400,7 +402,14 @@ func (a *Account) adopt(c *conn.Conn, l Login) bool {
 
 	// Servers learn a user's groups and home at the login. The new client must not get older ones.
 	cr.renewBefore(time.Now().Add(-o.Trust))
-	a.putBack(cr.add(c, cr.generation))
+	// A device that has moved will not come back to its earlier address.
+	a.closeIdle(func(other *connection) bool {
+		earlier := other.credential
+		return earlier != cr && len(earlier.holders) == 0 && earlier.login.Auth.Equal(l.Auth) && !other.awaitsClient()
+	})
+	added := cr.add(c, cr.generation)
+	added.verified = true
+	a.putBack(added)
 	return true
 }
 
@@ -408,6 +417,9 @@ func (a *Account) adopt(c *conn.Conn, l Login) bool {
 func (a *Account) newCredential(l Login) *Credential {
 	a.admitted++
 	cr := &Credential{account: a, number: a.admitted, alerts: &a.Alerts, loggingIn: make(chan struct{}, 1)}
+	if sibling := a.find(l.Auth, nil); sibling != nil {
+		cr.loggingIn = sibling.loggingIn
+	}
 	if cr.number > 1 {
 		cr.alerts = new(conn.Alerts)
 	}

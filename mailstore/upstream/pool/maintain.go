@@ -2,6 +2,8 @@ package pool
 
 import (
 	"time"
+
+	"github.com/starling-mail/starling/internal/backoff"
 )
 
 // keepInterval is the time between two checks of a credential's connection, while no watcher reads
@@ -92,6 +94,9 @@ func (cr *Credential) dueWork() func() {
 	a := cr.account
 	ctx := a.server.open
 	mayRetry := !time.Now().Before(cr.retryAt)
+	if atLimit(cr.lastFailure) { // no command waits, so a lasting limit is tested less and less often
+		mayRetry = time.Since(cr.retryAt) >= backoff.Delay(limitRetest, maxRefusalDelay, cr.failures-1)
+	}
 	loggedIn := cr.checkLoggedIn()
 	if !loggedIn && mayRetry {
 		return func() { cr.Check(ctx) }

@@ -94,6 +94,13 @@ func (cr *Credential) revoke(refusal error) {
 	login, clients := cr.login, len(cr.holders)
 	cr.refusal = refusal
 	cr.end(errRefused)
+	// The server has ended the connections of these addresses too. Their clients can log in themselves:
+	// one more attempt for each could lock the user out.
+	for _, sibling := range slices.Clone(a.credentials) {
+		if sibling.login.Auth.Equal(login.Auth) && !sibling.checkLoggedIn() {
+			sibling.end(errUnconfirmed)
+		}
+	}
 	next := a.latest()
 	if next == nil || next.login.Acting && !login.Acting {
 		a.refusal = refusal

@@ -1,6 +1,7 @@
 package pool_test
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 	"time"
@@ -142,8 +143,8 @@ func from(address string) pool.Login {
 
 func forwarding(o *pool.Options) { o.Forward = true }
 
-// TestBannedAddress: the server decides for each address of a password, whichever has logged in last,
-// after a kick of the user or of the address.
+// TestBannedAddress: a kick of the user or of one address ends the clients at a banned address,
+// whichever has logged in last.
 func TestBannedAddress(t *testing.T) {
 	addresses := []string{"192.0.2.1", "192.0.2.2"}
 	for _, banned := range addresses {
@@ -159,7 +160,9 @@ func TestBannedAddress(t *testing.T) {
 				f.kick(kicked)
 				later(time.Second)
 				for address, c := range clients {
-					c.expectEnded(address == banned)
+					if address == banned || kicked == banned { // a direct client would have ended too
+						c.expectEnded(address == banned)
+					}
 				}
 			})
 		}
@@ -224,5 +227,60 @@ func TestLimitOfOneAddress(t *testing.T) {
 		if open, _ := f.count(); open != 4 {
 			t.Errorf("%d connections, want two for each address", open)
 		}
+	})
+}
+
+// TestOneFailureForAllAddresses: a withdrawn password causes one failed login, however many addresses
+// have used it.
+func TestOneFailureForAllAddresses(t *testing.T) {
+	bubble(t, forwarding, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.checkable, f.others = true, []string{"laptop"} })
+		var team []*client
+		for i := range 10 {
+			team = append(team, logIn(t, s, from(fmt.Sprint("192.0.2.", i))))
+		}
+		laptop := logIn(t, s, password("laptop"))
+		f.set(func() { f.password = "other" })
+		f.kick("secret")
+		later(time.Minute)
+		for _, c := range team {
+			c.expectEnded(true)
+		}
+		laptop.expectEnded(false)
+		if f.refused != 1 {
+			t.Errorf("%d failed logins", f.refused)
+		}
+	})
+}
+
+// TestRoamingClient: each address of a phone costs one login, and leaves no connection behind.
+func TestRoamingClient(t *testing.T) {
+	bubble(t, func(o *pool.Options) { o.Forward, o.MaxConnections = true, 1 }, func(t *testing.T, f *backend, s *pool.Server) {
+		logIn(t, s, from("198.51.100.1"))
+		const moves = 15
+		for i := range moves {
+			phone := logIn(t, s, from(fmt.Sprint("192.0.2.", i)))
+			phone.mustRun()
+			phone.credential.Release(phone)
+		}
+		if open, logins := f.count(); open > 2 || logins != 1+moves {
+			t.Errorf("%d connections, %d logins", open, logins)
+		}
+	})
+}
+
+// TestLastingLimitIsTestedSeldom: a credential that has lost its room does not ask for it every few
+// seconds for ever.
+func TestLastingLimitIsTestedSeldom(t *testing.T) {
+	bubble(t, forwarding, func(t *testing.T, f *backend, s *pool.Server) {
+		f.set(func() { f.most = 1 })
+		first := logIn(t, s, from("192.0.2.1"))
+		logIn(t, s, from("192.0.2.2"))
+		_, before := f.count()
+		later(10 * time.Minute)
+		if _, now := f.count(); now-before > 15 {
+			t.Errorf("%d attempts in 10 minutes", now-before)
+		}
+		first.mustRun()
 	})
 }
