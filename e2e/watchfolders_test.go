@@ -11,6 +11,29 @@ import (
 	"github.com/starling-mail/starling/e2e/node"
 )
 
+// TestWatchOnlyMatches: a pattern reports nothing from an INBOX that it does not match.
+func TestWatchOnlyMatches(t *testing.T) {
+	t.Parallel()
+	d, log := startUpstream(t, dovecot.Config{Services: true, NoSync: true}, "ada"), newNoticeLog(t, "127.0.0.1")
+	_, err := d.Doveadm(t.Context(), "", "mailbox", "create", "-u", "ada", "Orders")
+	must(t, err)
+	serve(t, nodeBefore(t, d, node.Settings{
+		"events":  {"watch_interval": "1d"},
+		"webhook": {"all": log.table(true)},
+		"watch":   {"": map[string]any{"users": []string{user}, "password": password, "mailboxes": []string{"Order*"}}},
+	}, nil))
+	log.awaitKind(t, 1, "watch.started")
+	for _, subject := range []string{"first", "second", "third"} {
+		deliverAt(t, d.LMTP, "ada", mail("private"))
+		_, err := d.Doveadm(t.Context(), mail(subject), "save", "-u", "ada", "-m", "Orders")
+		must(t, err)
+		log.awaitMail(t, "Orders", subject)
+	}
+	if leaked := log.matching(func(n notice) bool { return n.Mailbox == "INBOX" }); len(leaked) > 0 {
+		t.Errorf("%+v", leaked)
+	}
+}
+
 // TestWatchManyFolders: a watch of 100 folders on Dovecot with its default limit reports mail in any
 // of them without regular polls, and leaves room for the user's own clients.
 func TestWatchManyFolders(t *testing.T) {

@@ -10,6 +10,9 @@ import (
 type Interest struct {
 	Names []string // as clients write them; the mailboxes need not exist yet
 	All   bool     // all mailboxes, including those that are created later
+	// With All, INBOX counts as named, so the store publishes its changes as if a client had it open.
+	// UnnamedInbox prevents this, for a subscriber that will ignore INBOX.
+	UnnamedInbox bool
 }
 
 // An AccountWatcher is a Passer that finds changes in mailboxes that no session has selected.

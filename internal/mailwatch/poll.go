@@ -9,9 +9,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/emersion/go-imap/v2"
+
 	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // A poll compares one account with its stored state.
@@ -216,7 +219,8 @@ func (p *poll) compareMailbox(ctx context.Context, server *upstream.Peeker, box 
 		err = s.run(ctx, p.cause == regular || total <= maxVerified)
 	}
 	kind := mailbox.KindOf(err)
-	absent := kind == mailbox.NonExistent || kind == mailbox.Cannot && box.Err != nil
+	invalidName := box.Err != nil && (kind == mailbox.Cannot || conn.CodeOf(err) == imap.ResponseCodeCannot)
+	absent := kind == mailbox.NonExistent || invalidName
 	if absent && pos.UIDValidity == 0 {
 		pos.Created = true
 	}

@@ -115,6 +115,14 @@ func TestSingleRefuses(t *testing.T) {
 	}
 	wantError(l.single(file, "Nope"), `mailbox "Nope": it does not exist (`)
 
+	l.setRefusal(func(command string) string {
+		if strings.Contains(command, "Lists.a") {
+			return "NO [CANNOT] Invalid mailbox name"
+		}
+		return ""
+	})
+	wantError(l.single(file, "Lists.a"), `write "/" between levels`)
+
 	s := l.single(file, "INBOX")
 	s.Started = func([]string) {
 		wantError(l.single(file, "INBOX"), "another imapd watch uses")

@@ -144,6 +144,8 @@ func (s *subscription) listen(ctx context.Context) (err error) {
 	interest := mailstore.Interest{
 		Names: slices.DeleteFunc(slices.Clone(s.names), isPattern),
 		All:   slices.ContainsFunc(s.names, isPattern),
+		// Otherwise webhooks would get the mail of an INBOX that is not watched.
+		UnnamedInbox: !selects(s.names, mailbox.Inbox),
 	}
 	s.stop, err = s.w.o.Store.WatchAccount(mailbox.WithCredential(ctx, s.user.Credential), s.user.Account, interest, s.changed)
 	return err

@@ -6,6 +6,7 @@ import (
 	"encoding/asn1"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"strings"
@@ -31,10 +32,11 @@ func LoadCertificate(file string) (*Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := []byte(textfile.Decode(content))
+	// cat joins two blocks in one line if the first file lacks its last line end.
+	text := []byte(strings.ReplaceAll(textfile.Decode(content), "----------BEGIN", "-----\n-----BEGIN"))
 	err = checkForm(content, text)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	pair, err := tls.X509KeyPair(text, text)
 	if err != nil {

@@ -73,4 +73,12 @@ func TestCertificateForms(t *testing.T) {
 			t.Errorf("%.30q: %v, want %s", tt.content, err, tt.want)
 		}
 	}
+
+	joinedInOneLine := strings.TrimSpace(certificate) + string(key)
+	if err := os.WriteFile(file, []byte(joinedInOneLine), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := LoadCertificate(file); err != nil {
+		t.Error(err)
+	}
 }

@@ -313,7 +313,7 @@ func (m *Peeked) parse(body io.Reader, textLimit int) {
 	if textLimit > 0 {
 		readers = io.MultiWriter(readers, &content)
 	}
-	_, err := io.Copy(readers, io.LimitReader(body, MaxPeeked))
+	size, err := io.Copy(readers, io.LimitReader(body, MaxPeeked))
 	if err != nil {
 		return // Messages.Close reports it
 	}
@@ -321,5 +321,14 @@ func (m *Peeked) parse(body io.Reader, textLimit int) {
 	m.Summary, m.Digest = new(parsed.Summary()), digest.Sum32()
 	if textLimit > 0 {
 		m.Text, m.TextTruncated = parsed.PlainText(bytes.NewReader(content.Bytes()), textLimit)
+		m.TextTruncated = m.TextTruncated || size == MaxPeeked && endsInText(&parsed.Root)
 	}
+}
+
+// endsInText reports whether the last part of a message is a text that is no attachment.
+func endsInText(part *message.Part) bool {
+	for len(part.Children) > 0 {
+		part = part.Children[len(part.Children)-1]
+	}
+	return part.Type == "text" && part.Disposition != "attachment"
 }

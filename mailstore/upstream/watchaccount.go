@@ -51,7 +51,7 @@ func (s *Store) WatchAccount(ctx context.Context, account mailbox.AccountID, in 
 	s.mu.Unlock()
 
 	sub := &subscriber{credential: acc.CredentialFor(ctx, nil), names: acc.possibleNames(in.Names), all: in.All, changed: changed, fresh: true}
-	if in.All {
+	if in.All && !in.UnnamedInbox {
 		sub.names[mailbox.Inbox] = true
 	}
 	stopListening := func() {}
