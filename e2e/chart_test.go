@@ -134,6 +134,8 @@ func TestChartConfiguration(t *testing.T) {
 		{withS3 + "[[listen]]\naddress = ':143'", "replicas=3", "the chart writes [[listen]]"},
 		{withPool, "replicas=2", "needs three nodes"},
 		{withS3, "replica=3", "replica"},
+		{withS3, "replicas=null", "replicas"},
+		{"server.shutdown_timeout = 'env:T'\n" + withS3, "replicas=3", "as a duration"},
 		{withS3, "tls.issuerRef.name=letsencrypt", "tls.dnsNames"},
 		{withS3, "autoscaling.maxReplicas=2", "autoscaling.maxReplicas"},
 		{withS3, "autoscaling.maxReplicas=2,replicas=0", "autoscaling needs at least 1"},

@@ -88,7 +88,9 @@ func TestChartUpgrades(t *testing.T) {
 	r.refuse("autoscaling.maxReplicas=9,data.size=10Gi", "--cascade=orphan")
 	r.refuse("autoscaling.maxReplicas=9,data.size=", "data.size")
 	r.refuse("autoscaling.maxReplicas=9,data.storageClassName=fast", "data.storageClassName")
-	r.upgrade("autoscaling.maxReplicas=9,data.size=5120Mi", 7)
+	r.refuse("autoscaling.maxReplicas=9,service.loadBalancerClass=example.org/other", "delete service")
+	r.refuse("autoscaling.maxReplicas=9,service.ipFamilies={IPv6}", "the first family")
+	r.upgrade("autoscaling.maxReplicas=9,data.size=5120Mi,service.ipFamilies={IPv4}", 7)
 	// The remedy. No garbage collector runs here, so a plain deletion stands for --cascade=orphan.
 	for _, pod := range []string{"mail-starling-0", "mail-starling-6", "other-9"} {
 		r.must(t, "/api/v1/namespaces/mail/pods", "{metadata: {name: "+pod+"}, spec: {containers: [{name: c, image: i}]}}")

@@ -68,6 +68,30 @@ before anything is applied. `helm template` has no cluster, and finds no objects
 {{- end -}}
 {{- end }}
 
+{{/*
+The same for the fields of a Service that cannot change. The arguments are the chart's context, the
+Service's name, and its values.
+*/}}
+{{- define "starling.checkService" -}}
+{{- $chart := index . 0 -}}
+{{- $name := index . 1 -}}
+{{- $service := index . 2 -}}
+{{- with lookup "v1" "Service" $chart.Release.Namespace $name -}}
+  {{- $remedy := printf "Keep the value, or run `kubectl -n %s delete service %s` and upgrade again; its clients are disconnected, and its address may change" $chart.Release.Namespace $name -}}
+  {{- $class := .spec.loadBalancerClass | default "" -}}
+  {{- $staysLoadBalancer := and (eq .spec.type "LoadBalancer") (eq $service.type "LoadBalancer") -}}
+  {{- /* Without a value, a controller may have set the class. */ -}}
+  {{- if and $staysLoadBalancer $service.loadBalancerClass (ne $class $service.loadBalancerClass) -}}
+    {{- fail (printf "loadBalancerClass: Kubernetes cannot change it from %q to %q. %s" $class $service.loadBalancerClass $remedy) -}}
+  {{- end -}}
+  {{- $family := first .spec.ipFamilies -}}
+  {{- $newFamily := $chart.Values.service.ipFamilies | default (list $family) | first -}}
+  {{- if ne $family $newFamily -}}
+    {{- fail (printf "service.ipFamilies: Kubernetes cannot change the first family from %s to %s. %s" $family $newFamily $remedy) -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
 {{/* A quantity in bytes. The API server rewrites quantities: 1.5Gi comes back as 1536Mi. */}}
 {{- define "starling.bytes" -}}
 {{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 -}}

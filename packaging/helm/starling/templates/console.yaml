@@ -9,6 +9,7 @@
   {{- fail "consoleService.nodePort: needs consoleService.type=NodePort or LoadBalancer" }}
 {{- end }}
 {{- if $target }}
+{{- include "starling.checkService" (list . (print (include "starling.name" .) "-console") $service) }}
 apiVersion: v1
 kind: Service
 metadata:

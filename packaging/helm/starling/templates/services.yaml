@@ -1,5 +1,6 @@
 {{- if include "starling.enabled" .Values }}
 {{- if include "starling.enabled" .Values.service }}
+{{- include "starling.checkService" (list . (include "starling.name" .) .Values.service) }}
 # For mail clients.
 apiVersion: v1
 kind: Service
@@ -50,6 +51,7 @@ spec:
   selector:
     {{- include "starling.selector" . | nindent 4 }}
 {{- if include "starling.internalPorts" . }}
+{{- include "starling.checkService" (list . (print (include "starling.name" .) "-internal") (dict "type" "ClusterIP")) }}
 ---
 # For mail servers inside of the cluster.
 apiVersion: v1

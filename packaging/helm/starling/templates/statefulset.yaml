@@ -63,6 +63,7 @@ automountServiceAccountToken: false
 enableServiceLinks: false
 {{- /* Templates can parse a duration only by adding it to a date. */}}
 {{- $shutdown := dig "server" "shutdown_timeout" "5s" (fromToml .Values.config) | toString }}
+{{- if regexMatch "^(env|file):" $shutdown }}{{ fail "config: write server.shutdown_timeout as a duration: the chart needs it for the grace period" }}{{ end }}
 {{- $seconds := toDate "2006-01-02Z07" "1970-01-01Z" | mustDateModify $shutdown | unixEpoch }}
 terminationGracePeriodSeconds: {{ add .Values.drainSeconds $seconds 25 }}
 securityContext:
