@@ -403,3 +403,13 @@ func TestSwitchingMailboxes(t *testing.T) {
 		}
 	})
 }
+
+// TestDistantIdle: after a distant server's report, new mail needs one round trip to end IDLE, and
+// one to read the change.
+func TestDistantIdle(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		in := s.idleIn("INBOX")
+		in.arrives(promptly, "INBOX") // now IDLE is known to work, and no NOOP interrupts it
+		in.arrives(3*roundTrip, "INBOX")
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -43,6 +44,10 @@ func (f *nativeSyncer) update(u conn.Update) bool {
 	return false
 }
 
+// distant is the round trip from which EXAMINE is faster than fetch, even in a large mailbox. It
+// needs one round trip, and fetch at least three.
+const distant = 20 * time.Millisecond
+
 func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, _ imap.UIDSet) (*mailbox.Change, error) {
 	f.mu.Lock()
 	known := f.known
@@ -50,7 +55,7 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, _ i
 	var s *conn.Select
 	var status *conn.Status
 	err := retryWhileBehind(ctx, func() (err error) {
-		if !full {
+		if !full && c.RoundTrip() < distant {
 			status = f.n.statusCommand()
 			if s, err = f.fetch(ctx, c, known.ModSeq, status); err != errChangedMeanwhile {
 				return err
@@ -107,8 +112,8 @@ func (f *nativeSyncer) fetch(ctx context.Context, c *conn.Conn, since mailbox.Mo
 	s := &conn.Select{UIDValidity: c.Selected().UIDValidity, HighestModSeq: status.Data.HighestModSeq, UIDNext: status.Data.UIDNext,
 		Exists: status.Data.Messages}
 	ahead := false
-	// "*" is the highest UID in use (RFC 9051 §9, seq-range), so 1:* would leave out the last message
-	// after its expunge.
+	// "*" is the highest UID in use (RFC 9051 §9, seq-range), so 1:* would leave out the last
+	// message after its expunge.
 	all := imap.UIDSet{{Start: 1, Stop: max(s.UIDNext, 2) - 1}}
 	m := c.Fetch(ctx, conn.Fetch{UIDs: all, Items: "UID FLAGS MODSEQ", ChangedSince: since, EarlierToo: true})
 	for m.Next() {
