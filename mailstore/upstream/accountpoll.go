@@ -56,14 +56,13 @@ func (a *accountWatcher) pollAt(t time.Time) {
 	}
 }
 
-// pollSoon returns to the shortest interval between polls. mu is held.
-func (a *accountWatcher) pollSoon() {
-	a.interval = a.o.PollMin
-	soon := time.Now().Add(a.interval)
+// pollAfterInterval makes sure that a poll follows within the current interval. mu is held.
+func (a *accountWatcher) pollAfterInterval() {
+	due := time.Now().Add(a.interval)
 	if a.stop == nil {
-		a.nextPoll = soon
+		a.nextPoll = due
 	}
-	a.pollAt(soon)
+	a.pollAt(due)
 }
 
 // poll lets ask run the next poll with a credential, and reports the mailboxes that have changed.

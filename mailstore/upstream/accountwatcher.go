@@ -174,9 +174,12 @@ func (a *accountWatcher) share(w *watcher) {
 	defer a.mu.Unlock()
 	m := a.member(w)
 	a.finishYielding(m)
+	if m.state == memberStarting {
+		a.interval = a.o.PollMin
+	}
 	if m.state != memberSharing {
 		m.state = memberSharing
-		a.pollSoon()
+		a.pollAfterInterval()
 	}
 	if a.idles && a.yielding == nil && m == a.waitingInbox() {
 		a.yielding = a.lastConnected()

@@ -51,6 +51,7 @@ type watcher struct {
 	sentPolls  []*pollRound       // their callers wait until the reported changes are published
 	news       bool               // the server has reported changes since the last refresh began
 	wake       context.CancelFunc // ends IDLE or a pause; nil if there is neither
+	woken      bool               // see wakeUp
 	ended      bool               // look fails from now on
 	mayConnect bool               // it may have a connection of its own
 	connectAt  time.Time          // it does not ask for one earlier
@@ -140,6 +141,14 @@ func (w *watcher) remind(written imap.UIDSet) {
 	w.interrupt()
 }
 
+// wakeUp ends the current or the next pause, without a reason for a refresh.
+func (w *watcher) wakeUp() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.woken = true
+	w.interrupt()
+}
+
 // interrupt ends IDLE or a pause. mu is held.
 func (w *watcher) interrupt() {
 	if w.wake != nil {
@@ -208,7 +217,8 @@ func (w *watcher) pause(d time.Duration, f func(until context.Context) error) er
 	until, cancel := context.WithTimeout(w.stopping, d)
 	defer cancel()
 	w.mu.Lock()
-	if d <= 0 || w.news || len(w.looks) > 0 || w.polled() {
+	if d <= 0 || w.news || w.woken || len(w.looks) > 0 || w.polled() {
+		w.woken = false
 		w.mu.Unlock()
 		return nil
 	}

@@ -92,12 +92,15 @@ func (w *watcher) watchConnected() error {
 	w.group.connected(w)
 
 	begun := time.Now()
-	stop := onPreemption(l, func() { w.remind(nil) })
+	stop := onPreemption(l, w.wakeUp)
 	err = w.watch(l)
 	stop()
 	err = w.release(l, err)
-	w.stale = true
-	if time.Since(begun) >= w.o.BackoffMax { // it worked for a while
+	// A preempted watcher leaves the gap to the next poll. A resync would need a connection at
+	// once, and could preempt the watcher of another user in turn.
+	w.stale = !preempted(l)
+	lasted := time.Since(begun) >= w.o.BackoffMax
+	if lasted {
 		w.failures = 0
 	}
 	if !preempted(l) {
@@ -106,9 +109,11 @@ func (w *watcher) watchConnected() error {
 	switch {
 	case !w.group.isFirst(w):
 		w.connectLater(connectRetry(w.o))
-	case l.Err() != nil:
+	case l.Err() == nil: // the pool gives the connection back when the commands have ended
+	case lasted:
 		w.connectLater(roomPause)
-	default: // the pool gives the connection back when the commands have ended
+	default: // more users than connections: they would take them from each other all the time
+		w.connectLater(max(w.o.PollMax/2, roomPause))
 	}
 	w.restUntil = time.Now().Add(roomPause)
 	return nil
