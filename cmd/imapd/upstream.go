@@ -113,10 +113,10 @@ func showUpstreamStatus(out io.Writer, s admin.Servers) error {
 	return nil
 }
 
-// serverFaults describes the problems of the servers that are not marked as down.
+// serverFaults describes the problems of the servers that are in use, or still have users.
 func serverFaults(servers []admin.UpstreamServer) (faults, warnings []string) {
 	for _, u := range servers {
-		if u.State == "down" {
+		if u.State == "down" || u.State == "draining" && u.Users == 0 {
 			continue
 		}
 		name := u.Upstream + "/" + u.Address
@@ -140,7 +140,8 @@ func upstreamFaults(servers []admin.UpstreamServer) (faults []string) {
 	inUse := map[string]bool{}   // by upstream
 	hasRoom := map[string]bool{} // by upstream
 	for _, u := range servers {
-		full := slices.ContainsFunc(u.Problems, func(p admin.ServerProblem) bool { return p.State == admin.ServerFull })
+		// Outside of a pool, nothing probes whether a server is still full.
+		full := u.Pool && slices.ContainsFunc(u.Problems, func(p admin.ServerProblem) bool { return p.State == admin.ServerFull })
 		inUse[u.Upstream] = inUse[u.Upstream] || u.State == "up"
 		hasRoom[u.Upstream] = hasRoom[u.Upstream] || u.State == "up" && !full
 	}

@@ -10,7 +10,7 @@ import (
 
 func TestUpstreamStatusOfServices(t *testing.T) {
 	server := func(address, state string, problems ...string) admin.UpstreamServer {
-		s := admin.UpstreamServer{Upstream: "pool", Address: address, State: state}
+		s := admin.UpstreamServer{Upstream: "pool", Address: address, Pool: true, State: state}
 		for _, problem := range problems {
 			s.Problems = append(s.Problems, admin.ServerProblem{Node: "n1", Service: "lmtp", State: problem, Error: "why"})
 		}
@@ -23,6 +23,7 @@ func TestUpstreamStatusOfServices(t *testing.T) {
 		{server("a", "up"), server("b", "up"), "", "<nil>"},
 		{server("a", "up"), server("b", "up", "failing"), "", "pool/b: lmtp is failing for n1 (why)"},
 		{server("a", "up"), server("b", "down", "failing"), "", "<nil>"},
+		{server("a", "up"), server("b", "draining", "failing"), "", "<nil>"},
 		{server("a", "up"), server("b", "up", "full"), "warning: pool/b: lmtp is full for n1 (why)\n", "<nil>"},
 		{server("a", "draining"), server("b", "up", "full"), "warning: pool/b: lmtp is full for n1 (why)\n",
 			"pool has only full servers: further users cannot log in"},

@@ -114,6 +114,7 @@ func (n *network) startAll(names ...string) (list []*Director) {
 		list = append(list, n.start(name))
 	}
 	time.Sleep(2 * lease)
+	synctest.Wait() // for the probes that are due at this moment
 	return list
 }
 

@@ -192,6 +192,7 @@ func TestCheck(t *testing.T) {
 		for left := len(testServers) - 1; left >= 0; left-- {
 			h := d.mustHold(t, "ada")
 			releaseOnDemand(t, h)
+			synctest.Wait()
 			n.separate("n1", h.Address())
 			d.healthOf(h.Address()).Connected(health.IMAP, resultRefused)
 			d.Check(t.Context(), h, health.IMAP)
