@@ -282,15 +282,13 @@ func (t *throttle) succeeded(a *attempt, user string, names ...string) {
 	if a.repeated {
 		t.forgetGuess(a) // the password has become right
 	}
-	if a.from.IsValid() {
-		if !t.o.Logins.Known(user, a.from) {
-			t.widen(a.subject(scopeAddress))
-		}
-		t.o.Logins.AddKnown(user, a.from)
-		for _, name := range names {
-			if name != user {
-				t.o.Logins.AddKnown(name, a.from)
-			}
+	if a.from.IsValid() && !t.o.Logins.Known(user, a.from) {
+		t.widen(a.subject(scopeAddress))
+	}
+	t.o.Logins.AddKnown(user, a.from) // all exempt addresses count as one
+	for _, name := range names {
+		if name != user {
+			t.o.Logins.AddKnown(name, a.from)
 		}
 	}
 	t.withdraw(a)

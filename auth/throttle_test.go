@@ -363,3 +363,17 @@ func TestThrottleIsBounded(t *testing.T) {
 		t.Errorf("%d entries", n)
 	}
 }
+
+// Guesses from elsewhere do not lock a user out of the webmail server.
+func TestExemptAddressBecomesKnown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := newThrottle(ThrottleOptions{Exempt: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
+		logIn(t, th, "alice", "127.0.0.1", right)
+		for i := range 10 {
+			logIn(t, th, "alice", fmt.Sprint("192.0.2.", i), i+1)
+		}
+		if got := logIn(t, th, "alice", "127.0.0.1", right); got != 0 {
+			t.Errorf("waited %v", got)
+		}
+	})
+}

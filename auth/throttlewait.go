@@ -19,6 +19,9 @@ const (
 	// leaseRetry is the pause after another node had the lease. That node releases it early if its
 	// password is right.
 	leaseRetry = 50 * time.Millisecond
+	// leaseGrace is how long after its deadline an attempt waits for the holder of the lease, which
+	// may be another connection of the same mail program. A failure there ends the wait earlier.
+	leaseGrace = 10 * time.Second
 	// maxJitter bounds a random addition to delays in a cluster. Without it, the node that has seen
 	// a failure first would always get the next turn, and users at other nodes none.
 	maxJitter = 250 * time.Millisecond
@@ -82,7 +85,7 @@ func (t *throttle) wait(ctx context.Context, user string, remote netip.Addr, pas
 		if err != nil {
 			return nil, err
 		}
-		if time.Now().After(w.deadline.Add(leaseRetry)) {
+		if time.Now().After(w.deadline.Add(leaseGrace)) {
 			return nil, ErrThrottled
 		}
 	}

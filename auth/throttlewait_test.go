@@ -312,3 +312,21 @@ func TestGuessesDuringSlowChecks(t *testing.T) {
 		}
 	}
 }
+
+// After typos up to the longest delay, all connections of a mail program get in, on any number of nodes.
+func TestOwnerAfterTypos(t *testing.T) {
+	for _, nodes := range []int{1, 5} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newThrottleCluster(t, nodes, time.Second)
+			for i := range 7 {
+				c.logIn(t.Context(), i, "alice", address(0), false)
+			}
+			time.Sleep(100 * time.Millisecond)
+			together(5, func(i int) {
+				if err := c.logIn(t.Context(), i, "alice", address(0), true); err != nil {
+					t.Errorf("%d nodes: %v", nodes, err)
+				}
+			})
+		})
+	}
+}

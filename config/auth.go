@@ -56,8 +56,8 @@ type Auth struct {
 	// If a user has logged in from an address within this time, wrong passwords at other addresses,
 	// and those of other users at this one, do not delay the user's logins from there.
 	ThrottleKnown time.Duration `toml:"throttle_known" default:"30d" min:"1s" max:"3650d"`
-	// Addresses without throttling, because many users share them, such as a webmail server's:
-	// ["10.0.0.7/32"].
+	// Addresses that many users share, such as a webmail server's: ["10.0.0.7/32"]. A wrong password
+	// there delays only the same user.
 	ThrottleExempt []netip.Prefix `toml:"throttle_exempt"`
 	// Failures are recorded for at most this number of users, and the same number of addresses.
 	ThrottleSize int `toml:"throttle_size" default:"20000" min:"1" max:"10000000"`

@@ -50,7 +50,8 @@ func parseList(text string, hasSpaces bool) ([]string, error) {
 		text = yamlDash.ReplaceAllString(text, "")
 	}
 	text, inBrackets := cutBrackets(text)
-	keepSpaces := hasSpaces && (isYAML || inBrackets || strings.ContainsAny(text, listSeparators))
+	unquoted := quoteOrComment.ReplaceAllString(text, "")
+	keepSpaces := hasSpaces && (isYAML || inBrackets || strings.ContainsAny(unquoted, listSeparators))
 	items, err := splitItems(text, keepSpaces)
 	if err != nil {
 		return nil, fmt.Errorf("%w; %s", err, listForms)

@@ -39,6 +39,7 @@ func TestListForms(t *testing.T) {
 		{`"Sent Items"`, true, []string{"Sent Items"}},
 		{`"INBOX, Sent Items"`, true, []string{"INBOX", "Sent Items"}},
 		{`["a, #b"]`, true, []string{"a, #b"}},
+		{"sh -c 'cat; true'", true, []string{"sh", "-c", "cat; true"}},
 		{"pdftotext - -", true, []string{"pdftotext", "-", "-"}},
 	} {
 		if got, err := parseList(c.text, c.hasSpaces); err != nil || !slices.Equal(got, c.want) {

@@ -21,12 +21,17 @@ func TestAccess(t *testing.T) {
 	}
 	file := NewPasswdFile(PasswdFileOptions{Path: path, Read: readUsers, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}})
 	source := NewSource(SourceOptions{Backend: file, Timeout: time.Minute, Connections: 1, Size: 10, Serves: func(string) bool { return true }})
-	set := NewSet(Options{Sources: []*Source{source}, Accounts: &fakeAccounts{}, Names: testNames(t)})
+	set := NewSet(Options{Sources: []*Source{source}, Accounts: &fakeAccounts{users: map[string]mailbox.User{}}, Names: testNames(t)})
 	for name, want := range map[string]error{"plain": nil, "nets": nil, "locked": auth.ErrDisabled, "barred": auth.ErrDisabled,
 		"marked": auth.ErrDisabled, "shadow": auth.ErrDisabled, "nologin": auth.ErrDisabled} {
 		one, all := source.Access(t.Context(), name+"@example.org"), set.Access(t.Context(), name+"@example.org")
 		if !errors.Is(one, want) || !errors.Is(all, want) {
 			t.Errorf("%s: %v and %v, want %v", name, one, all, want)
+		}
+		// App passwords and tokens ask in this way.
+		u, err := set.User(t.Context(), name+"@example.org")
+		if err != nil || u.Disabled != (want != nil) {
+			t.Errorf("%s: disabled is %t, %v", name, u.Disabled, err)
 		}
 	}
 	one, all := source.Access(t.Context(), "gone@example.org"), set.Access(t.Context(), "gone@example.org")

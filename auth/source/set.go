@@ -151,6 +151,7 @@ func (s setFor) User(ctx context.Context, name string) (mailbox.User, error) {
 	})
 	switch {
 	case err == nil:
+		e.NoLogin = e.NoLogin || e.locked // also for app passwords, tokens and certificates
 		return s.ownAccount(ctx, name, known, e)
 	case exists && errors.Is(err, auth.ErrDisabled):
 		u.Disabled = true

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 
 	"github.com/starling-mail/starling/internal/textfile"
 )
@@ -64,7 +65,7 @@ func (c *Certificates) loadClients() (*clientAuthorities, error) {
 	return a, readPEM(revoked, "X509 CRL", func(der []byte) error {
 		r, err := x509.ParseRevocationList(der)
 		if err != nil {
-			return err
+			return fmt.Errorf("%w (the list must have version 2; openssl ca writes it if crlnumber is set)", err)
 		}
 		if !slices.ContainsFunc(list, func(ca *x509.Certificate) bool { return r.CheckSignatureFrom(ca) == nil }) {
 			return fmt.Errorf("the revocation list of %s is not signed by an authority in %s", r.Issuer, authorities)
@@ -80,7 +81,7 @@ func readPEM(file, kind string, add func(der []byte) error) error {
 	if err != nil {
 		return err
 	}
-	found := false
+	found := 0
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != kind {
 			continue
@@ -88,10 +89,14 @@ func readPEM(file, kind string, add func(der []byte) error) error {
 		if err := add(block.Bytes); err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
-		found = true
+		found++
 	}
-	if !found {
+	if found == 0 {
 		return fmt.Errorf("%s has no PEM block %q", file, kind)
+	}
+	// Package pem skips damaged blocks without a word.
+	if found < strings.Count(text, "-----BEGIN "+kind+"-----") {
+		return fmt.Errorf("%s has an incomplete or damaged PEM block %q", file, kind)
 	}
 	return nil
 }
