@@ -232,8 +232,7 @@ type Proxy struct {
 	// Limit for the connections of clients with these protocols, of all users together. They also
 	// count for imap.max_per_user and imap.max_per_address, and each takes two open files.
 	MaxRelayed int `toml:"max_relayed" default:"5000" min:"1" max:"1000000"`
-	// How soon another node takes over if the node that watches a mailbox fails. Also how long a
-	// command that changes a mailbox waits for the node that watches it.
+	// How soon another node takes over if the node that watches a mailbox fails.
 	Takeover time.Duration `toml:"takeover" default:"1s" min:"10ms" max:"1m"`
 	// The time between polls of mailboxes without IDLE. It is poll_min after a change, and grows up
 	// to poll_max while nothing changes. Mailboxes that NOTIFY watches are polled too, in case the

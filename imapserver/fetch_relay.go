@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -21,10 +22,13 @@ import (
 // the view. If the upstream returns messages that the view does not have, they are ignored.
 func (f *fetcher) relayed(uids imap.UIDSet) error {
 	early := f.askEarly(uids)
+	seenModSeq, seen, marked := f.markSeen(uids)
+	if early != nil && !early.claim() {
+		early = nil
+	}
 	if early != nil {
 		defer early.Close()
 	}
-	seenModSeq, seen, marked := f.markSeen(uids)
 	err := f.relay(uids, seen, early)
 	if !marked && early != nil {
 		f.markSeen(uids) // the server may allow only one connection; now this one is free
@@ -37,42 +41,62 @@ func (f *fetcher) relayed(uids imap.UIDSet) error {
 	return err
 }
 
+// earlyLife is how long an earlyAnswer keeps its connection while \Seen is being set. At the
+// upstream's limit of connections, the STORE may be waiting for this very connection.
+const earlyLife = time.Second
+
 // An earlyAnswer is the answer to a request that was sent before \Seen is set.
 type earlyAnswer struct {
 	mailstore.Relayed
-	first chan imap.UID // the result of the first call of Next; nil when it was taken
-	end   func() error
+	end func() error
+
+	claimed chan struct{} // closed by claim
+	settled chan struct{} // closed when the following fields are set
+	first   imap.UID      // the result of the first call of Next
+	expired bool          // it was closed after earlyLife
+	begun   bool          // Next has returned first
 }
 
 // askEarly requests the messages if the FETCH also sets \Seen. So the client waits for one round trip
-// to the upstream, not for two. It returns nil if that does not help or is not possible.
+// to the upstream, not for two. It returns nil if that does not help or is not possible. Otherwise
+// the caller must call claim.
 func (f *fetcher) askEarly(uids imap.UIDSet) *earlyAnswer {
 	if r := f.backend.Remote; r == nil || !r.Parallel() || f.since > 0 || !f.marksSeen() || f.holdsBodies(uids) {
 		return nil
 	}
 	answer := f.backend.Relay.Fetch(f.ctx(), f.session.box, uids, f.items)
-	a := &earlyAnswer{answer, make(chan imap.UID, 1), sync.OnceValue(answer.Close)}
-	go func(first chan<- imap.UID) { first <- answer.Next() }(a.first)
+	a := &earlyAnswer{Relayed: answer, end: sync.OnceValue(answer.Close), claimed: make(chan struct{}), settled: make(chan struct{})}
+	go func() {
+		defer close(a.settled)
+		a.first = answer.Next()
+		select {
+		case <-a.claimed:
+		case <-time.After(earlyLife):
+			a.expired = true
+			_ = a.end() // the messages are requested again
+		}
+	}()
 	return a
+}
+
+// claim waits for the beginning of the answer, and reports whether it can still be read.
+func (a *earlyAnswer) claim() bool {
+	close(a.claimed)
+	<-a.settled
+	return !a.expired
 }
 
 // Next implements mailstore.Relayed.
 func (a *earlyAnswer) Next() imap.UID {
-	if a.first == nil {
+	if a.begun {
 		return a.Relayed.Next()
 	}
-	uid := <-a.first
-	a.first = nil
-	return uid
+	a.begun = true
+	return a.first
 }
 
 // Close implements mailstore.Relayed. Further calls do nothing.
-func (a *earlyAnswer) Close() error {
-	if a.first != nil {
-		a.Next()
-	}
-	return a.end()
-}
+func (a *earlyAnswer) Close() error { return a.end() }
 
 func (f *fetcher) relay(uids, seen imap.UIDSet, early *earlyAnswer) (err error) {
 	if err := f.readFlags(uids); err != nil {

@@ -120,7 +120,7 @@ func (c *conn) openMailbox(name string, readOnly bool) (*session, mailstore.Info
 		name = mailbox.CanonicalName(name)
 		_, known := c.known(name)
 		s, info, err := c.openRemote(name, readOnly, false)
-		if known && mailbox.KindOf(err) == mailbox.NonExistent { // another mailbox may have this name now
+		if (known || !info.ID.IsZero()) && mailbox.KindOf(err) == mailbox.NonExistent { // another mailbox may have this name now
 			return c.openRemote(name, readOnly, true)
 		}
 		return s, info, err
@@ -162,6 +162,11 @@ func (c *conn) openRemote(name string, readOnly, mustFind bool) (*session, mails
 	s := c.newSession(&info, readOnly)
 	var err error
 	s.view, err = c.srv.opts.Trackers.OpenRemote(c.ctx(), info.ID, s, tracker.Remote{Latest: numbered(&info), Owner: c.remoteOwner()})
+	if mustFind && mailbox.KindOf(err) == mailbox.NonExistent {
+		// STATUS has just found the mailbox, so the server's answers disagree about its UIDVALIDITY.
+		// After NONEXISTENT, a client might delete its copy.
+		return nil, info, no(imap.ResponseCodeUnavailable, "the mailbox is being replaced, try again")
+	}
 	if err != nil {
 		return nil, info, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -253,6 +254,27 @@ func TestExpungeOnStaleConnection(t *testing.T) {
 		c.ok("EXPUNGE", `\Flagged`)
 		if n := s.heard("EXPUNGE"); n != 2 {
 			s.Errorf("EXPUNGE was sent %d times", n)
+		}
+	})
+}
+
+// TestReadAtConnectionLimit: FETCH must not hold the only connection while it waits to set \Seen.
+func TestReadAtConnectionLimit(t *testing.T) {
+	l := new(link)
+	onSite(t, 1, l.install, func(s *site) {
+		s.direct().ok(appendTo("INBOX", "one"))
+		c := s.client(0, "secret")
+		l.set(func() {
+			loggedIn := regexp.MustCompile(`OK \[CAPABILITY [^\]]*\] Logged in`)
+			l.rewrite = func(responses string) string {
+				return loggedIn.ReplaceAllString(responses, "NO [LIMIT] Maximum number of connections from user+IP exceeded")
+			}
+		})
+		c.ok("SELECT INBOX")
+		begun := time.Now()
+		c.ok("FETCH 1 BODY[]", `\Seen`, "Subject: one")
+		if took := time.Since(begun); took > 5*time.Second { // time is fake
+			s.Errorf("FETCH takes %v", took)
 		}
 	})
 }

@@ -153,7 +153,7 @@ func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
 }
 
 // Parallel implements mailstore.Remote.
-func (r remote) Parallel() bool { return r.account.server.o.MaxConnections > 1 }
+func (r remote) Parallel() bool { return r.account.Parallel() }
 
 // Look implements mailstore.Remote.
 func (r remote) Look(ctx context.Context, id mailbox.ID) *mailbox.Change {
