@@ -2,6 +2,7 @@ package imapserver
 
 import (
 	"encoding/hex"
+	"fmt"
 	"slices"
 
 	"github.com/emersion/go-imap/v2"
@@ -104,8 +105,8 @@ func fieldsFor(items *wire.FetchItems) mailstore.Fields {
 	return f
 }
 
-// maxFailures is the number of unreadable messages after which a FETCH or SEARCH ends. Corrupt
-// messages do not end them.
+// maxFailures is the number of unreadable messages after which a FETCH ends. Corrupt messages do
+// not end it.
 const maxFailures = 16
 
 // A fetcher carries out one FETCH.
@@ -163,6 +164,7 @@ func (f *fetcher) cached(uids imap.UIDSet) error {
 func (f *fetcher) stored(uids imap.UIDSet) error {
 	seenModSeq, seen, _ := f.markSeen(uids)
 	left, untold := uidset.Count(uids), false
+	var unsent imap.UIDSet // unreadable messages
 	err := f.eachMessage(uids, func(r *mailstore.Row) error {
 		left--
 		n, told := f.session.view.Number(r.UID)
@@ -180,7 +182,8 @@ func (f *fetcher) stored(uids imap.UIDSet) error {
 			return err
 		default:
 			// If one message is unreadable, continue with the others.
-			f.failed = err
+			unsent.AddNum(r.UID)
+			f.failed = nameDamage(r.UID, err)
 			f.failures++
 			if f.failures <= maxFailures {
 				f.log(f.srv.opts.Log.Error()).Err(err).Str("mailbox", f.session.name).Uint32("uid", uint32(r.UID)).Msg("message cannot be fetched")
@@ -192,10 +195,37 @@ func (f *fetcher) stored(uids imap.UIDSet) error {
 		return nil
 	})
 	f.missed = f.missed || left > 0
+	f.unmarkSeen(uidset.Intersect(unsent, seen))
 	if err != nil || untold {
 		f.session.view.TellAgain(seenModSeq) // so that \Seen is reported for all messages
 	}
 	return err
+}
+
+// nameDamage gives the error for a damaged message a text that its user can act on.
+func nameDamage(uid imap.UID, err error) error {
+	if mailbox.KindOf(err) != mailbox.Corrupt {
+		return err
+	}
+	text := fmt.Sprintf("the message with UID %d is damaged: ask your administrator to restore it", uid)
+	return &mailbox.Error{Kind: mailbox.Corrupt, Op: "fetch", Text: text, Err: err}
+}
+
+// unmarkSeen undoes markSeen for messages that could not be sent, so that they are still unread
+// after a repair.
+func (f *fetcher) unmarkSeen(uids imap.UIDSet) {
+	if len(uids) == 0 {
+		return
+	}
+	done, err := f.srv.opts.Store.UpdateFlags(f.ctx(), f.session.box, uids,
+		mailstore.FlagUpdate{Op: imap.StoreFlagsDel, Flags: mailbox.Flags{System: mailbox.Seen}, Guest: f.visitor(f.guest())})
+	if err != nil {
+		f.logFailure(zerolog.WarnLevel, "FETCH", err, "cannot set \\Seen on fetched messages")
+		return
+	}
+	if done.Change != nil {
+		f.reachWritten(done.Change)
+	}
 }
 
 // markSeen sets \Seen on the messages whose content is about to be fetched without PEEK. It returns

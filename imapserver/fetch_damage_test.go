@@ -86,3 +86,38 @@ func TestFetchOfLateDamage(t *testing.T) {
 	}
 	c.ok("FETCH 1 BODY[]<0.1100000>")
 }
+
+// TestDamageStaysUnread: only the messages that were sent get \Seen, and NO names a damaged one.
+func TestDamageStaysUnread(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, imapserver.DefaultSettings())
+	h.deliver(2, 100_000)
+	c := selectDamaged(h, 1, 90_000)()
+	c.ok("SELECT INBOX")
+	if _, tagged := c.do("FETCH 1:2 BODY[]"); !strings.HasPrefix(tagged, "NO [CORRUPTION] the message with UID 1 ") {
+		t.Errorf("got %s", tagged)
+	}
+	if lines, _ := c.do("SEARCH UNSEEN"); len(lines) != 1 || strings.TrimSpace(lines[0]) != "* SEARCH 1" {
+		t.Errorf("unread: %q", lines)
+	}
+}
+
+// In an offlineStore, no body can be read at the moment.
+type offlineStore struct{ badByteStore }
+
+func (offlineStore) Body(context.Context, mailbox.ID, imap.UID) (mailstore.Body, error) {
+	return nil, &mailbox.Error{Kind: mailbox.Unavailable, Op: "read body"}
+}
+
+// TestSearchDuringOutage: OK would say that the message does not match.
+func TestSearchDuringOutage(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, imapserver.DefaultSettings())
+	h.deliver(1, 100_000)
+	h.restart(offlineStore{badByteStore{Store: h.store}})
+	c := h.login(h.listen(imapserver.ListenerOptions{}))
+	c.ok("EXAMINE INBOX")
+	if _, tagged := c.do("SEARCH BODY needle"); !strings.HasPrefix(tagged, "NO [UNAVAILABLE]") {
+		t.Errorf("got %s", tagged)
+	}
+}

@@ -60,7 +60,6 @@ type searchScope struct {
 	reach             func(context.Context, mailbox.ModSeq) error // brings the view up to date; nil: there is none
 	messageFailed     func(imap.UID, error)                       // called for a message that cannot be read
 	indexFailed       func(error)                                 // called if attachments cannot be searched
-	unavailable       atomic.Int32                                // messages that could not be read for the moment
 	unread            atomic.Bool                                 // some messages could not be read, so the result may lack them
 }
 
@@ -225,14 +224,12 @@ func (s *search) matchRow(keys matchers, row *mailstore.Row, result *found) erro
 	switch mailbox.KindOf(err) {
 	case mailbox.Expunged:
 		return nil
-	case mailbox.Corrupt, mailbox.Unavailable:
-		// An unreadable message does not match. But if the store is unavailable for maxFailures
-		// messages, the SEARCH fails, because its result would lack messages that match.
+	case mailbox.Corrupt:
+		// A lost message does not match. After other errors the SEARCH fails, because its result
+		// could lack an intact message.
 		s.unread.Store(true)
 		s.messageFailed(row.UID, err)
-		if mailbox.KindOf(err) == mailbox.Corrupt || s.unavailable.Add(1) < maxFailures {
-			return nil
-		}
+		return nil
 	}
 	if ok {
 		result.add(row.UID, row.ModSeq)

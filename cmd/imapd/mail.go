@@ -16,6 +16,7 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/message"
 )
 
@@ -305,13 +306,22 @@ func (a *app) fetchMail(w *admin.MailWork, o mailOutput) error {
 	if len(list) > 1 && o.folder == "" && len(o.headers) == 0 {
 		return fmt.Errorf("%d messages match: use --output to write them into a folder, or more KEYS to select one", len(list))
 	}
+	written := 0
 	for _, x := range list {
-		if err := a.writeMail(x, o); err != nil {
-			return fmt.Errorf("%s %s, UID %d: %w", x.user, x.mailbox, x.uid, err)
+		err := a.writeMail(x, o)
+		if err == nil {
+			written++
+			continue
 		}
+		err = fmt.Errorf("%s %s, UID %d: %w", x.user, x.mailbox, x.uid, err)
+		if kind := mailbox.KindOf(err); kind != mailbox.Corrupt && kind != mailbox.Expunged {
+			return err // the next message would fail too
+		}
+		fmt.Fprintln(a.stderr, printable(err.Error()))
+		t.failures++
 	}
 	if o.folder != "" || len(list) == 0 {
-		fmt.Fprintf(a.stderr, "%s written\n", countOf(len(list), "message"))
+		fmt.Fprintf(a.stderr, "%s written\n", countOf(written, "message"))
 	}
 	if t.failures > 0 {
 		return errMailFailures
@@ -355,7 +365,10 @@ func (a *app) writeMail(x foundMail, o mailOutput) (err error) {
 		return err
 	}
 	_, err = io.Copy(file, from)
-	return errors.Join(err, file.Close())
+	if err != nil {
+		return errors.Join(err, file.Close(), os.Remove(path)) // a part must not pass for the message
+	}
+	return file.Close()
 }
 
 // fileName turns the name of a user or mailbox into the name of one folder.

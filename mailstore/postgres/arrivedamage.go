@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 
@@ -46,6 +47,11 @@ func (a *Arrival) moveBody(ctx context.Context, l *Leaving, body int64, stored *
 		}
 		return blob.ID{}, nil
 	}
+	if fault != "" {
+		if err := l.s.blobsPresent(ctx); err != nil {
+			return blob.ID{}, err
+		}
+	}
 	id := a.s.newBlob()
 	_, err = blob.Copy(ctx, a.s.blobs, id, l.s.blobs, stored.Blob)
 	if _, ok := errors.AsType[*blob.SourceError](err); ok {
@@ -54,21 +60,45 @@ func (a *Arrival) moveBody(ctx context.Context, l *Leaving, body int64, stored *
 	if err != nil {
 		return blob.ID{}, err
 	}
+	copied := *stored
+	copied.Blob = id
+	copyFault, err := a.s.codec.Verify(ctx, a.s.blobs, &copied, true)
+	if err != nil {
+		return blob.ID{}, err
+	}
+	if (copyFault == "") != (fault == "") {
+		return blob.ID{}, &unreadableBody{body, errors.New("two reads of its blob gave different bytes")}
+	}
 	if fault != "" {
 		a.faults[body] = fmt.Sprintf("%s; blob %s, on the new shard %s", fault, stored.Blob, id)
 	}
 	return id, nil
 }
 
-// blobsPresent returns an error unless the blob store has its marker. Without the marker, a missing
-// blob is not lost: its disk is not mounted, for example.
+// blobsPresent returns an error unless the blob store has its marker, with the right content.
+// Otherwise a missing or wrong blob is not lost: its disk is not mounted, for example, or a gateway
+// answers with an error page.
 func (s *Store) blobsPresent(ctx context.Context) error {
-	b, err := s.blobs.Open(ctx, blob.ID(s.system))
-	if err != nil {
+	if err := s.readMarker(ctx); err != nil {
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: opMove, Err: err,
 			Text: "the folder or bucket with the large messages of the old shard is not available"}
 	}
-	return b.Close()
+	return nil
+}
+
+func (s *Store) readMarker(ctx context.Context) error {
+	id := blob.ID(s.system)
+	b, err := s.blobs.Open(ctx, id)
+	if err != nil {
+		return err
+	}
+	defer b.Close()
+	want := marker(id)
+	got, err := io.ReadAll(io.NewSectionReader(b, 0, min(b.Size(), int64(len(want)))))
+	if err == nil && string(got) != want {
+		return errors.New("its marker has another content")
+	}
+	return err
 }
 
 // nameUnreadable adds the message's place to an unreadableBody, and returns other errors unchanged.

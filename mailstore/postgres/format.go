@@ -107,7 +107,8 @@ func (s *Store) removeFrames(ctx context.Context) error {
 		return overtaken
 	case left > 0: // a message that cannot be read now may be intact, for example on a disk that is not mounted
 		return refuse(mailbox.Corrupt, opFormat, fmt.Sprintf(`the return to format 1 is not complete, because large messages are missing or damaged (%d): `+
-			`"imapd check-store --deep" lists them. Bring their files back, and repeat the command (docs/guides/upgrading.md)`, left))
+			`"imapd check-store --deep" lists them. Bring their files back, and repeat the command. If it lists none, they belong to `+
+			`deleted mailboxes or moved accounts: repeat the command when maintenance has removed these (docs/guides/upgrading.md)`, left))
 	}
 	return s.exec(ctx, opFormat, admitEarlier, framesSchema, sharedSince)
 }

@@ -25,6 +25,13 @@ func TestMoveOfDamage(t *testing.T) {
 		"truncated": {func(_, file string) error { return os.Truncate(file, 100) }, true, place + ": its bytes are not"},
 		"unreadable": {func(_, file string) error { return errors.Join(os.Remove(file), os.Symlink(file, file)) },
 			false, place + " cannot be read"},
+		"error page in place of each blob": {func(folder, _ string) error {
+			files, err := filepath.Glob(filepath.Join(folder, "??", "*"))
+			for _, file := range files {
+				err = errors.Join(err, os.WriteFile(file, []byte("<html>maintenance</html>"), 0o600))
+			}
+			return err
+		}, false, "is not available"},
 		"not mounted": {func(folder, _ string) error { return os.Rename(folder, folder+".away") }, false, "is not available"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -3,29 +3,62 @@ package sqlite
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/incoming"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
+	"github.com/starling-mail/starling/message"
 )
 
-// A blobRef is a blob that a database needs.
+// A blobRef is a blob that a database needs, with one of the messages that are stored in it.
 type blobRef struct {
-	id   blob.ID
-	hash []byte // see blobHash
+	id      blob.ID
+	hash    []byte          // see blobHash
+	message incoming.Stored // without its structure
+	size    int64           // of the message; 0: unknown
 }
 
 // eachBlobRef calls do for each blob that the database needs.
 func eachBlobRef(c *sqlite3.Conn, do func(blobRef) error) error {
-	const query = `SELECT b.blob, ` + blobHash + ` FROM bodies b LEFT JOIN contents c ON c.body = b.body
-		WHERE b.blob IS NOT NULL GROUP BY b.blob`
+	const query = `SELECT b.blob, ` + blobHash + `, b.encoding, b.data, c.email_id, c.structure
+		FROM bodies b LEFT JOIN contents c ON c.body = b.body WHERE b.blob IS NOT NULL GROUP BY b.blob`
 	return rows(c, query, func(r *sqlite3.Stmt) error {
-		return do(blobRef{id: firstID[blob.ID](r), hash: bytes.Clone(r.Bytes(1))})
+		ref := blobRef{id: firstID[blob.ID](r), hash: bytes.Clone(r.Bytes(1))}
+		ref.message = incoming.Stored{Blob: ref.id, Encoding: incoming.Encoding(r.Int(2)), Data: bytes.Clone(r.Bytes(3)), EmailID: bytes.Clone(r.Bytes(4))}
+		if m, err := message.Decode(r.Bytes(5)); err == nil {
+			ref.size = m.Size
+		}
+		return do(ref)
 	})
+}
+
+// sound reads the blob, and reports whether it has the message. The checksums of its frames alone
+// would also accept the blob of another message.
+func (ref *blobRef) sound(ctx context.Context, codec *incoming.Codec, blobs blob.Store) (bool, error) {
+	if ref.size == 0 {
+		b, err := blobs.Open(ctx, ref.id)
+		if err != nil {
+			return false, err
+		}
+		defer b.Close()
+		return soundBlob(codec, b, ref.hash)
+	}
+	hash := sha256.New()
+	body, err := codec.Open(ctx, blobs, &ref.message, ref.size)
+	if err == nil {
+		defer body.Close()
+		_, err = io.Copy(hash, io.NewSectionReader(body, 0, ref.size))
+	}
+	if mailbox.KindOf(err) == mailbox.Corrupt {
+		return false, nil
+	}
+	return err == nil && bytes.HasPrefix(hash.Sum(nil), ref.message.EmailID), err
 }
 
 // A blobCopier copies blobs into a backup or out of it.
@@ -48,12 +81,7 @@ func (c blobCopier) copy(ctx context.Context, ref blobRef) (written int64, fault
 	if err != nil {
 		return 0, "", err
 	}
-	copied, err := c.to.Open(ctx, ref.id)
-	if err != nil {
-		return 0, "", err
-	}
-	defer copied.Close()
-	sound, err := soundBlob(c.codec, copied, ref.hash)
+	sound, err := ref.sound(ctx, c.codec, c.to)
 	if err != nil {
 		return 0, "", err
 	}

@@ -32,6 +32,50 @@ var blobDamage = map[string]struct {
 	}, "is damaged"},
 }
 
+// TestBackupOfSwappedBlob: a blob with the content of another message has valid frames, but is damaged.
+func TestBackupOfSwappedBlob(t *testing.T) {
+	s := open(t, Options{Inline: 1000})
+	_, inbox := account(t, s, "ada")
+	add(t, s, inbox, mail(1, 20_000))
+	add(t, s, inbox, mail(2, 20_000))
+	var files []string
+	eachBlob(t, s, func(f string) error { files = append(files, f); return nil })
+	content, err := os.ReadFile(files[0])
+	if err = errors.Join(err, os.WriteFile(files[1], content, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if done, err := s.BackUp(t.Context(), dir, 5); err != nil || done.Missing != 1 {
+		t.Fatalf("backup: %+v, %v", done, err)
+	}
+	var faults []string
+	err = backups(t, dir).Verify(t.Context(), func(fault string) { faults = append(faults, fault) })
+	if err != nil || len(faults) != 1 || !strings.Contains(faults[0], "is damaged") {
+		t.Errorf("verify: %q, %v", faults, err)
+	}
+}
+
+// TestBlobsNotMounted: the store does not open with an empty folder in place of its large messages.
+func TestBlobsNotMounted(t *testing.T) {
+	dir := t.TempDir()
+	s := open(t, Options{Dir: dir, Inline: 1000})
+	_, inbox := account(t, s, "ada")
+	add(t, s, inbox, mail(1, 20_000))
+	blobs := filepath.Join(dir, blobsName)
+	if err := errors.Join(s.Close(), os.RemoveAll(blobs), os.Mkdir(blobs, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the first attempt must leave nothing that satisfies the second
+		if _, err := Open(t.Context(), Options{Dir: dir}); err == nil || !strings.Contains(err.Error(), "mount their disk") {
+			t.Fatalf("got %v", err)
+		}
+	}
+	if err := os.Mkdir(filepath.Join(blobs, "00"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	open(t, Options{Dir: dir})
+}
+
 // TestBackupOfDamage checks that a damaged message neither stops a backup nor its restore, that
 // each of them names it, and that the next backup after a repair has the intact message.
 func TestBackupOfDamage(t *testing.T) {

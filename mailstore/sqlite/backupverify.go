@@ -17,7 +17,6 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/incoming"
-	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
 // List returns the backups in the folder, the oldest first.
@@ -127,35 +126,28 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 		return err
 	}
 	defer codec.Close()
-	check := func(id blob.ID, want []byte) error {
+	check := func(ref blobRef) error {
 		fault := ""
-		switch b, err := blobs.Open(ctx, id); {
+		switch sound, err := ref.sound(ctx, codec, blobs); {
 		case mailbox.KindOf(err) == mailbox.NonExistent:
 			fault = "is missing"
 		case err != nil:
 			fault = err.Error()
-		default:
-			if sound, err := soundBlob(codec, b, want); err != nil {
-				fault = err.Error()
-			} else if !sound {
-				fault = `is damaged. If "imapd check-store" names this blob too, see docs/guides/backup.md. ` +
-					"Otherwise delete the file: the next backup copies it again, unless the message was deleted"
-			}
-			b.Close()
+		case !sound:
+			fault = `is damaged. If "imapd check-store" names this blob too, see docs/guides/backup.md. ` +
+				"Otherwise delete the file: the next backup copies it again, unless the message was deleted"
 		}
 		if fault != "" {
-			name := id.String()
+			name := ref.id.String()
 			report(filepath.Join(f.dir, blobsName, name[:2], name[2:]) + ", a message, " + fault)
 		}
 		return ctx.Err()
 	}
-	if err := rows(f.db, `SELECT DISTINCT b.blob, `+blobHash+` FROM bodies b JOIN contents c ON c.body = b.body WHERE b.blob IS NOT NULL`, func(r *sqlite3.Stmt) error {
-		return check(firstID[blob.ID](r), r.Bytes(1))
-	}); err != nil {
+	if err := eachBlobRef(f.db, check); err != nil {
 		return err
 	}
 	for _, e := range f.list[:len(f.list)-1] {
-		if err := f.changes(e, func(id blob.ID, hash [16]byte) error { return check(id, hash[:]) }, nil); err != nil {
+		if err := f.changes(e, func(id blob.ID, hash [16]byte) error { return check(blobRef{id: id, hash: hash[:]}) }, nil); err != nil {
 			if ctx.Err() != nil {
 				return err
 			}

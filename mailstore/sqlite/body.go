@@ -30,14 +30,14 @@ func (s *Store) body(ctx context.Context, boxOf string, id mailbox.ID, uid imap.
 	const op = "read body"
 	var st incoming.Stored
 	var size int64
-	found := false
+	found, stored := false, false
 	look := func(c *sqlite3.Conn) error {
 		found = false
-		_, err := row(c, `SELECT m.size, `+bodyColumns+`, b.blob, `+hiddenColumn+` FROM messages m JOIN contents c ON c.body = m.body`+bodyJoins+`
+		_, err := row(c, `SELECT m.size, `+bodyColumns+`, b.blob, `+hiddenColumn+` FROM messages m LEFT JOIN contents c ON c.body = m.body`+bodyJoins+`
 			WHERE m.box = `+boxOf+` AND m.uid = ?`, func(r *sqlite3.Stmt) {
 			size, st.Encoding, st.Data = r.Int(0), incoming.Encoding(r.Int(1)), bytes.Clone(r.Bytes(2))
 			copy(st.Blob[:], r.Bytes(3))
-			found = !r.Null(1) && !hiddenUIDs(r.Bytes(4)).Contains(uid)
+			found, stored = !hiddenUIDs(r.Bytes(4)).Contains(uid), !r.Null(1)
 		}, id[:], uint32(uid))
 		return err
 	}
@@ -46,6 +46,9 @@ func (s *Store) body(ctx context.Context, boxOf string, id mailbox.ID, uid imap.
 	}
 	if !found {
 		return nil, refuse(mailbox.Expunged, op, "")
+	}
+	if !stored {
+		return nil, refuse(mailbox.Corrupt, op, "its bytes are missing in the database")
 	}
 	body, err := s.codec.Open(ctx, s.blobs, &st, size) // an open file stays readable after its deletion
 	if mailbox.KindOf(err) != mailbox.NonExistent {

@@ -153,7 +153,10 @@ func (s *Store) open(ctx context.Context) (err error) {
 		return err
 	}
 	s.readers, err = newReaders(s)
-	return err
+	if err != nil {
+		return err
+	}
+	return s.checkBlobsMounted(ctx)
 }
 
 // vfsExclusive is SQLite's interface to the operating system for files that only one process uses.

@@ -1,0 +1,36 @@
+package sqlite
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
+)
+
+// checkBlobsMounted returns an error if the database has large messages, but their folder has never
+// had one. Its disk is then probably not mounted, and new mail would be hidden when it is.
+func (s *Store) checkBlobsMounted(ctx context.Context) error {
+	const op = "open blobs"
+	folder := filepath.Join(s.o.Dir, blobsName)
+	if s.o.Files != nil || hasBlobFolders(folder) {
+		return nil
+	}
+	return s.read(ctx, op, func(c *sqlite3.Conn) error {
+		needed, err := row(c, `SELECT 1 FROM bodies WHERE blob IS NOT NULL LIMIT 1`, func(*sqlite3.Stmt) {})
+		if err != nil || !needed {
+			return err
+		}
+		return refuse(mailbox.Cannot, op, fmt.Sprintf("the large messages of this mail store are not in %s: mount their disk, "+
+			"or restore them. If they are lost for good, create the folder %s", folder, filepath.Join(folder, "00")))
+	})
+}
+
+// hasBlobFolders reports whether folder has a subfolder for the first two digits of blob IDs.
+func hasBlobFolders(folder string) bool {
+	entries, _ := os.ReadDir(folder) // opening the blobs has reported any error
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return len(e.Name()) == 2 })
+}
