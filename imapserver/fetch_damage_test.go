@@ -101,23 +101,3 @@ func TestDamageStaysUnread(t *testing.T) {
 		t.Errorf("unread: %q", lines)
 	}
 }
-
-// In an offlineStore, no body can be read at the moment.
-type offlineStore struct{ badByteStore }
-
-func (offlineStore) Body(context.Context, mailbox.ID, imap.UID) (mailstore.Body, error) {
-	return nil, &mailbox.Error{Kind: mailbox.Unavailable, Op: "read body"}
-}
-
-// TestSearchDuringOutage: OK would say that the message does not match.
-func TestSearchDuringOutage(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, imapserver.DefaultSettings())
-	h.deliver(1, 100_000)
-	h.restart(offlineStore{badByteStore{Store: h.store}})
-	c := h.login(h.listen(imapserver.ListenerOptions{}))
-	c.ok("EXAMINE INBOX")
-	if _, tagged := c.do("SEARCH BODY needle"); !strings.HasPrefix(tagged, "NO [UNAVAILABLE]") {
-		t.Errorf("got %s", tagged)
-	}
-}

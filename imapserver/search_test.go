@@ -105,8 +105,8 @@ func TestSearchAgain(t *testing.T) {
 	}
 }
 
-// TestSearchWithoutBodies shows that a SEARCH fails while no message can be read: an empty result
-// would be wrong. A few unreadable messages do not make it fail.
+// TestSearchWithoutBodies shows that a SEARCH fails while a message cannot be read: a result without
+// it could be wrong.
 func TestSearchWithoutBodies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const mails = 30
@@ -134,7 +134,7 @@ func TestSearchWithoutBodies(t *testing.T) {
 			t.Errorf("no message can be read: after %d attempts, SEARCH is answered with %q", asked, got)
 		}
 		unreadable, asked = 1, 0
-		if got := do("SEARCH BODY needle"); !strings.HasPrefix(got, "* SEARCH 2 3 ") || !strings.Contains(got, " 30\r\n. OK") {
+		if got := do("SEARCH BODY needle"); !strings.HasPrefix(got, ". NO [UNAVAILABLE]") {
 			t.Errorf("one message cannot be read: SEARCH is answered with %q", got)
 		}
 	})

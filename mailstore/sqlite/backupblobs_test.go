@@ -76,6 +76,30 @@ func TestBlobsNotMounted(t *testing.T) {
 	open(t, Options{Dir: dir})
 }
 
+// TestDatabaseMissing: no new store begins beside the large messages of another one.
+func TestDatabaseMissing(t *testing.T) {
+	dir := t.TempDir()
+	s := open(t, Options{Dir: dir, Inline: 1000})
+	_, inbox := account(t, s, "ada")
+	add(t, s, inbox, mail(1, 20_000))
+	want := messages(t, s, inbox)
+	database := filepath.Join(dir, databaseName)
+	if err := errors.Join(s.Close(), os.Rename(database, database+".away")); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the first attempt must leave nothing that satisfies the second
+		if _, err := Open(t.Context(), Options{Dir: dir}); err == nil || !strings.Contains(err.Error(), "put the database back") {
+			t.Fatalf("got %v", err)
+		}
+	}
+	if err := os.Rename(database+".away", database); err != nil {
+		t.Fatal(err)
+	}
+	if got := messages(t, open(t, Options{Dir: dir}), inbox); !maps.Equal(got, want) {
+		t.Error("the message has changed")
+	}
+}
+
 // TestBackupOfDamage checks that a damaged message neither stops a backup nor its restore, that
 // each of them names it, and that the next backup after a repair has the intact message.
 func TestBackupOfDamage(t *testing.T) {

@@ -2,14 +2,34 @@ package sqlite
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
+
+// checkDatabaseExists returns an error if there are large messages, but no database. A new database
+// would know none of them, and its maintenance would delete them all.
+func (s *Store) checkDatabaseExists(ctx context.Context, blobs blob.Store) error {
+	info, err := os.Stat(s.path)
+	isNew := errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0
+	if !isNew || s.o.Files != nil {
+		return nil
+	}
+	for _, err := range blobs.List(ctx) {
+		if err != nil {
+			return err
+		}
+		return refuse(mailbox.Cannot, "open blobs", fmt.Sprintf("%s is missing or empty, but %s has large messages: "+
+			"put the database back, or move these messages away to begin a new store", s.path, filepath.Join(s.o.Dir, blobsName)))
+	}
+	return nil
+}
 
 // checkBlobsMounted returns an error if the database has large messages, but their folder has never
 // had one. Its disk is then probably not mounted, and new mail would be hidden when it is.

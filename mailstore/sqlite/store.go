@@ -127,6 +127,9 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := s.checkDatabaseExists(ctx, bodies); err != nil {
+		return err
+	}
 	s.reserve = newReserve(s.o.Dir, s.o.Reserve, s.o.Log)
 	s.blobs = blob.NewMeter(&frugal{bodies, s.reserve})
 	if s.codec, err = incoming.NewFastCodec(!s.o.Uncompress); err != nil {
