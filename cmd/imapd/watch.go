@@ -128,7 +128,7 @@ func (a *app) watch(ctx context.Context, f *watchFlags) error {
 	if err != nil {
 		return &exitError{exitUsage, err}
 	}
-	login, err := a.watchLogin(f)
+	login, renew, err := a.watchLogin(f)
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,8 @@ func (a *app) watch(ctx context.Context, f *watchFlags) error {
 
 	out := &watchOutput{flags: f, stdout: a.stdout, stderr: a.stderr}
 	started := false
-	single := mailwatch.Single{Dialer: dialer, User: f.user, Login: login, Mailboxes: f.mailboxes, Interval: f.interval, State: f.state,
+	single := mailwatch.Single{Dialer: dialer, User: f.user, Login: login, Renew: renew,
+		Mailboxes: f.mailboxes, Interval: f.interval, State: f.state,
 		Unseen: f.unseen, TextLimit: f.textLimit(), Consume: out.consume,
 		Say: func(text string) { out.say(ctx, text) },
 		Started: func(mailboxes []string) {
@@ -192,21 +193,22 @@ func watchingLine(mailboxes []string) string {
 	return "watching " + strings.Join(mailboxes, ", ")
 }
 
-// watchLogin returns the function that gives the credentials for each login.
-func (a *app) watchLogin(f *watchFlags) (func(context.Context, imap.CapSet) (conn.Auth, error), error) {
+// watchLogin returns the function that gives the credentials for each login, and the one for
+// mailwatch.Single.Renew.
+func (a *app) watchLogin(f *watchFlags) (login func(context.Context, imap.CapSet) (conn.Auth, error), renew func() bool, err error) {
 	if f.server.tokenFile != "" {
 		tokens, err := tokenfile.Open(f.server.tokenFile)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if f.state != "" {
 			tokens.SaveIn(filepath.Dir(f.state))
 		}
-		return tokens.Login(f.user), nil
+		return tokens.Login(f.user), func() bool { return tokens.Forget(f.user) }, nil
 	}
 	password, err := a.importPassword(&f.server)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	info, err := os.Stat(f.server.passwordFile)
 	rereadable := err == nil && info.Mode().IsRegular() // not a pipe, as from <(pass show mail)
@@ -219,5 +221,5 @@ func (a *app) watchLogin(f *watchFlags) (func(context.Context, imap.CapSet) (con
 			}
 		}
 		return conn.Password(f.user, password), nil
-	}, nil
+	}, nil, nil
 }

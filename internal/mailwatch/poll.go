@@ -45,6 +45,8 @@ type poll struct {
 	expandedAt  time.Time
 	clock       serverClock
 	mailboxErr  error // the first failure that concerns only one mailbox
+	namedFailed bool  // such a failure concerns a mailbox that is watched by its name
+	refused     bool  // the whole account has failed, and not temporarily: usually a wrong password
 	unfinished  bool  // another poll must follow
 	savedMails  uint64
 	savedResets uint64
@@ -68,6 +70,7 @@ func (p *poll) run(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err() // the node stops, which is no fault of the watch
 	}
+	p.refused = failure != nil && !temporary(failure)
 	failure = cmp.Or(failure, p.mailboxErr)
 	p.noteOutcome(failure)
 
@@ -180,6 +183,7 @@ func (p *poll) compare(ctx context.Context, server *upstream.Peeker) error {
 			return err
 		}
 		p.mailboxErr = cmp.Or(p.mailboxErr, fmt.Errorf("mailbox %q: %w", box.Name, err))
+		p.namedFailed = p.namedFailed || slices.Contains(p.names, box.Name)
 		if server.Broken() {
 			break // Dovecot ends the connection for a damaged message
 		}

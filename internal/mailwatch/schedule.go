@@ -27,6 +27,9 @@ const (
 	maxHintRetries = 6
 	// firstRetry and lastRetry bound the backoff after a temporary failure.
 	firstRetry, lastRetry = 500 * time.Millisecond, 16 * time.Second
+	// firstQuiet and lastQuiet bound the time after a refused login in which hints start no poll.
+	// Otherwise anybody who sends mail could make the server lock the account.
+	firstQuiet, lastQuiet = time.Minute, time.Hour
 )
 
 // A cause is the reason for a poll.
@@ -67,9 +70,14 @@ func (w *Watcher) hint(user string, changed scope) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	a := w.accounts[user]
-	if a != nil {
-		w.stats.Hints++
+	if a == nil {
+		return
+	}
+	w.stats.Hints++
+	if time.Now().After(a.quietUntil) {
 		w.start(a, changed, hinted)
+	} else if a.due.After(a.quietUntil) {
+		a.due = a.quietUntil
 	}
 }
 
@@ -79,7 +87,7 @@ func (w *Watcher) Retry() {
 	defer w.mu.Unlock()
 	for _, a := range w.accounts {
 		if a.failures > 0 || a.busy {
-			a.due = time.Time{}
+			a.due, a.quietUntil = time.Time{}, time.Time{}
 		}
 	}
 }
@@ -163,6 +171,11 @@ func (w *Watcher) finish(p *poll, why cause, err error) (again bool) {
 	}
 	if p.unfinished {
 		a.pending = a.pending.union(p.scope)
+	}
+	a.quietUntil = time.Time{}
+	if p.refused {
+		a.quietUntil = time.Now().Add(backoff.Delay(firstQuiet, lastQuiet, a.failures))
+		a.pending = scope{} // the hints during this poll
 	}
 	a.busy = !a.pending.empty() && w.ctx.Err() == nil
 	return a.busy

@@ -19,10 +19,14 @@ import (
 
 // A Single watches one account without a node and without a store.
 type Single struct {
-	Dialer    *conn.Dialer
-	User      string
-	Login     func(context.Context, imap.CapSet) (conn.Auth, error) // is called for each login
-	Mailboxes []string                                              // names and patterns
+	Dialer *conn.Dialer
+	User   string
+	Login  func(context.Context, imap.CapSet) (conn.Auth, error) // is called for each login
+	// Renew, if set, is called after a refused login. It reports whether Login may now give other
+	// credentials, which are then tried at once.
+	Renew func() bool
+
+	Mailboxes []string // names and patterns
 	Interval  time.Duration
 	State     string // a file; empty: none
 	Unseen    bool   // a mailbox without a position begins with its unread messages
@@ -77,11 +81,18 @@ func (s *Single) watch(ctx context.Context, journal *singleJournal) error {
 		o.Start = StartWithUnseen
 	}
 	o.Route = func(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) error {
-		auth, err := s.Login(ctx, caps)
-		if err != nil {
-			return err
+		logIn := func() error {
+			auth, err := s.Login(ctx, caps)
+			if err != nil {
+				return err
+			}
+			return connect(upstream.RoutedLogin{Upstream: server.Name, Name: user, User: user, Account: user, Login: pool.Login{Auth: auth}})
 		}
-		return connect(upstream.RoutedLogin{Upstream: server.Name, Name: user, User: user, Account: user, Login: pool.Login{Auth: auth}})
+		err := logIn()
+		if errors.Is(err, upstream.ErrCredentials) && s.Renew != nil && s.Renew() {
+			err = logIn()
+		}
+		return err
 	}
 	w := New(o)
 	defer w.Close()
@@ -91,11 +102,15 @@ func (s *Single) watch(ctx context.Context, journal *singleJournal) error {
 	first := w.newPoll(w.accounts[s.User], regular)
 	first.positionsOnly = true
 	err = first.run(ctx)
-	if err != nil {
+	onlyMatchFailed := err != nil && errors.Is(err, first.mailboxErr) && !first.namedFailed
+	if err != nil && !onlyMatchFailed {
 		return err
 	}
 	journal.started = true
 	s.Started(first.watched)
+	if onlyMatchFailed { // a pattern cannot leave the mailbox out, and the others work
+		s.Say(err.Error())
+	}
 	for _, pattern := range first.unmatched {
 		s.Say(pattern.String())
 	}

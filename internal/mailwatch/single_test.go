@@ -138,3 +138,38 @@ func TestSingleRefuses(t *testing.T) {
 		wantError(l.single(file, "INBOX"), "is damaged")
 	}
 }
+
+// TestSingleRenews: after a refused login, new credentials are tried at once.
+func TestSingleRenews(t *testing.T) {
+	l := newLab(t)
+	l.add("INBOX", 1, 0)
+	l.setRefusal(func(command string) string {
+		if strings.Contains(command, " AUTHENTICATE ") || strings.Contains(command, " LOGIN ") {
+			return "NO [AUTHENTICATIONFAILED] Invalid credentials"
+		}
+		return ""
+	})
+	s := l.single("", "INBOX")
+	s.Unseen = true
+	s.Renew = func() bool {
+		l.setRefusal(nil)
+		return true
+	}
+	l.runFor(s, "1")
+}
+
+// TestSingleWithBrokenMatch: a mailbox that only a pattern names does not keep the watch from starting.
+func TestSingleWithBrokenMatch(t *testing.T) {
+	l := newLab(t)
+	l.create("Broken")
+	l.add("INBOX", 1, 0)
+	l.setRefusal(func(command string) string {
+		if strings.Contains(command, "STATUS") && strings.Contains(command, "Broken") {
+			return "NO [SERVERBUG] It is damaged"
+		}
+		return ""
+	})
+	s := l.single("", "*")
+	s.Unseen = true
+	l.runFor(s, "1")
+}

@@ -71,12 +71,13 @@ type account struct {
 	user string
 
 	// Guarded by Watcher.mu.
-	mailboxes []string  // names and patterns; nil: the account is no longer watched
-	listed    time.Time // when mailboxes was set
-	due       time.Time // of the next regular poll
-	busy      bool      // a goroutine polls, or waits for a slot
-	pending   scope     // of the next poll of that goroutine
-	failures  int       // in a row
+	mailboxes  []string  // names and patterns; nil: the account is no longer watched
+	listed     time.Time // when mailboxes was set
+	due        time.Time // of the next regular poll
+	busy       bool      // a goroutine polls, or waits for a slot
+	pending    scope     // of the next poll of that goroutine
+	failures   int       // in a row
+	quietUntil time.Time // hints start no poll before this, because a login was refused
 
 	// Owned by the goroutine that polls.
 	polled       time.Time           // the start of the last successful poll of all mailboxes

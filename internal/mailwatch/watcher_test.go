@@ -277,3 +277,29 @@ func TestLowerUIDNext(t *testing.T) {
 	l.poll(l.node("INBOX"))
 	l.want(reset, "1")
 }
+
+// TestRefusedLogin: hints cause no further logins for a while, or until the credentials may be new.
+func TestRefusedLogin(t *testing.T) {
+	l := newLab(t)
+	w := l.node("INBOX")
+	logins := 0
+	w.o.Route = func(context.Context, string, func(upstream.RoutedLogin) error) error {
+		logins++
+		return upstream.ErrCredentials
+	}
+	hint := func(want int) {
+		t.Helper()
+		w.Hint("ada")
+		w.work.Wait()
+		if logins != want {
+			t.Errorf("%d logins, want %d", logins, want)
+		}
+	}
+	hint(1)
+	hint(1)
+	if wait := time.Until(w.accounts["ada"].due); wait > firstQuiet {
+		t.Errorf("the hint waits for %s", wait)
+	}
+	w.Retry()
+	hint(2)
+}

@@ -216,8 +216,17 @@ func (w *watches) lead(ctx context.Context) {
 }
 
 // route implements mailwatch.Options.Route.
-func (w *watches) route(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) (err error) {
+func (w *watches) route(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) error {
 	login := (*w.logins.Load())[user]
+	err := w.logIn(ctx, user, login, connect)
+	// A token may be revoked long before it expires.
+	if errors.Is(err, auth.ErrCredentials) && login.tokens != nil && login.tokens.Forget(user) {
+		err = w.logIn(ctx, user, login, connect)
+	}
+	return err
+}
+
+func (w *watches) logIn(ctx context.Context, user string, login watchLogin, connect func(upstream.RoutedLogin) error) (err error) {
 	c := auth.Credentials{Password: login.password}
 	if u := w.n.proxy.UpstreamOf(user); u != nil && login.tokens != nil {
 		c.Mechanism = auth.XOAuth2

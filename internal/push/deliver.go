@@ -11,10 +11,11 @@ import (
 )
 
 const (
-	// checkTimeout limits the questions to a source and an upstream before a notice is sent.
+	// checkTimeout limits the questions to a source and an upstream before a notice is sent, and
+	// the wait for other notices with the same token.
 	checkTimeout = 15 * time.Second
 	// leaseTime is how long other nodes leave a notice to the node that sends it.
-	leaseTime = checkTimeout + requestTimeout + 5*time.Second
+	leaseTime = 2*checkTimeout + requestTimeout + 5*time.Second
 	// noticeLife is how long a notice is tried again.
 	noticeLife = 24 * time.Hour
 	// The pause after a failure is half the age of the notice, within these limits. A server may
@@ -121,7 +122,8 @@ func (s *Service) deliver(key noticeKey, n *notice) (pause time.Duration, retry 
 		return 0, false
 	}
 	if err == nil {
-		err = s.send(s.ctx, &d, payload{id: n.ID, title: n.title(), text: n.text(), folders: slices.Sorted(maps.Keys(n.Folders))})
+		p := payload{id: n.ID, title: n.title(), text: n.text(), folders: slices.Sorted(maps.Keys(n.Folders))}
+		err = s.tokens.send(s.ctx, &d, func() error { return s.send(s.ctx, &d, p) })
 		s.noteAnswer(s.ctx, key.account, &d, err)
 	}
 	if err == nil {

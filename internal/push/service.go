@@ -53,6 +53,7 @@ type Service struct {
 	lines  seldom.Lines
 	// retests limits the tests of devices whose token was refused.
 	retests *rate.Limiter
+	tokens  tokenGates
 
 	ctx     context.Context // ends at Close
 	stop    context.CancelFunc

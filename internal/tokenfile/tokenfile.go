@@ -102,6 +102,26 @@ func (f *File) Token(ctx context.Context, user string) (string, error) {
 	return "", &conn.NetworkError{Op: "token", Err: err} // the caller tries again
 }
 
+// Forget drops the user's access token, which a server has refused before its expiry. It reports
+// whether the next call of Token asks the provider for another one.
+func (f *File) Forget(user string) bool {
+	if f.credentials == nil {
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.sources, f.sourceKey(user))
+	return true
+}
+
+// sourceKey returns the key of the user's tokens in File.sources.
+func (f *File) sourceKey(user string) string {
+	if f.credentials.Type != serviceAccount {
+		return ""
+	}
+	return user
+}
+
 // permanent reports whether another attempt would fail too, until the operator acts.
 func permanent(err error) bool {
 	answer, ok := errors.AsType[*oauth2.RetrieveError](err)
@@ -114,9 +134,7 @@ func permanent(err error) bool {
 
 // source returns the source of the user's tokens, which keeps each token until it expires.
 func (f *File) source(ctx context.Context, user string) oauth2.TokenSource {
-	if f.credentials.Type != serviceAccount {
-		user = ""
-	}
+	user = f.sourceKey(user)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.sources[user] == nil {
