@@ -1,8 +1,9 @@
-// Package loginroute decides which account on an upstream a login opens, and with which credentials.
+// Package loginroute decides which account on an upstream a login opens, and with which
+// credentials.
 //
 // A caller gets an [Account] from [Rules.Begin], adds the answer of its lookup, and calls
-// [Account.Complete]. [Router.Follow] then connects, and tries another server if the user has moved. Package
-// proxy and upstream.Store.Verify differ only in their lookups.
+// [Account.Complete]. [Router.Follow] then connects, and tries another server if the user has
+// moved. Package proxy and upstream.Store.Verify differ only in their lookups.
 package loginroute
 
 import (
@@ -171,8 +172,8 @@ func CutMaster(name, separator string) (owner, suffix string) {
 	return name, ""
 }
 
-// WithCase returns a normalised name with the letter case that it was written in before the @. If the
-// two names differ in more than that, it returns the normalised name.
+// WithCase returns a normalised name with the letter case that it was written in before the @. If
+// the two names differ in more than that, it returns the normalised name.
 func WithCase(name, written string) string {
 	end := strings.LastIndexByte(name, '@')
 	if end < 0 {

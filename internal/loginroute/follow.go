@@ -30,9 +30,9 @@ type Router[R Route[R]] struct {
 // maxRoutes limits the routes that one login tries.
 const maxRoutes = 8
 
-// Follow finds the user's route and logs in there. If the login fails, and the user has another route
-// by now, Follow tries that one. It tries the same route only once, because servers count failed
-// logins.
+// Follow finds the user's route and logs in there. If the login fails, and the user has another
+// route by now, Follow tries that one. It tries the same route only once, because servers count
+// failed logins.
 func (r Router[R]) Follow() (R, error) {
 	var none, failed R
 	var failure error

@@ -59,8 +59,8 @@ func TestInvalidLogins(t *testing.T) {
 	}
 }
 
-// TestVerifiedByLookup: the lookup's word replaces the server's only for the user's own password, and
-// only if there are other credentials for the server.
+// TestVerifiedByLookup: the lookup's word replaces the server's only for the user's own password,
+// and only if there are other credentials for the server.
 func TestVerifiedByLookup(t *testing.T) {
 	fromLookup := func(name string) conn.Auth { return conn.Password(name, "shared") }
 	for what, c := range map[string]struct {

@@ -73,9 +73,10 @@ func (k *lookup) findEntry(ctx context.Context) (source.Location, error) {
 	return k.actFor(ctx, user, agent)
 }
 
-// actFor returns the entry of a user for whom an agent logs in. The server decides whether the agent may
-// do so. But if the lookup verifies the user's password, the server may accept any password. Then the
-// lookup must verify the agent's, and the operator must have allowed such logins.
+// actFor returns the entry of a user for whom an agent logs in. The server decides whether the
+// agent may do so. But if the lookup verifies the user's password, the server may accept any
+// password. Then the lookup must verify the agent's, and the operator must have allowed such
+// logins.
 func (k *lookup) actFor(ctx context.Context, user, agent string) (source.Location, error) {
 	entry, err := k.askWithFallback(ctx, user, "")
 	if err != nil {
@@ -92,8 +93,8 @@ func (k *lookup) actFor(ctx context.Context, user, agent string) (source.Locatio
 	return entry, nil
 }
 
-// askWithFallback is ask, but also tries the name that the server would get. An unknown name goes to
-// the upstream's address, so without its domain it could open the mailbox of a known user there.
+// askWithFallback is ask, but also tries the name that the server would get. An unknown name goes
+// to the upstream's address, so without its domain it could open the mailbox of a known user there.
 func (k *lookup) askWithFallback(ctx context.Context, name, password string) (source.Location, error) {
 	entry, err := k.ask(ctx, name, password)
 	if !errors.Is(err, source.ErrUnknown) || k.upstream.Address == "" {

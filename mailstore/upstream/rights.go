@@ -43,8 +43,8 @@ func (b *box) accessOf(cr *pool.Credential) access {
 	return b.access[cr]
 }
 
-// grant records that the server has let cr read the mailbox. sel is the successful SELECT or EXAMINE
-// for a client, or nil.
+// grant records that the server has let cr read the mailbox. sel is the successful SELECT or
+// EXAMINE for a client, or nil.
 func (b *box) grant(cr *pool.Credential, sel *conn.Select) {
 	if cr == nil {
 		return

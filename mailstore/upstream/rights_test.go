@@ -12,8 +12,8 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
-// restrictReader makes the server restrict the password "reader": it opens mailboxes read-only, does
-// not know Private, and lists Listed without showing its content.
+// restrictReader makes the server restrict the password "reader": it opens mailboxes read-only,
+// does not know Private, and lists Listed without showing its content.
 func restrictReader(o *upstream.ServerOptions) {
 	restrictions := strings.NewReplacer(
 		` SELECT "Listed"`, ` EXAMINE "Nowhere"`,

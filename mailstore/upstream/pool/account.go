@@ -61,9 +61,9 @@ func newAccount(s *Server, name string) *Account {
 // Name returns the user name that the server knows.
 func (a *Account) Name() string { return a.name }
 
-// OnEnd makes the account call f once, after the last holder has released it and the last connection
-// has been closed. If another function was set before, OnEnd does nothing and returns false. The
-// caller must hold the account.
+// OnEnd makes the account call f once, after the last holder has released it and the last
+// connection has been closed. If another function was set before, OnEnd does nothing and returns
+// false. The caller must hold the account.
 func (a *Account) OnEnd(f func()) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -236,9 +236,9 @@ func (a *Account) trimIdle(cr *Credential) {
 	}
 }
 
-// watcherToPreempt returns the connection of the watcher of cr that is missed least, or nil. One that
-// is being preempted already comes first, so that several commands do not preempt all watchers. mu
-// is held.
+// watcherToPreempt returns the connection of the watcher of cr that is missed least, or nil. One
+// that is being preempted already comes first, so that several commands do not preempt all
+// watchers. mu is held.
 func (a *Account) watcherToPreempt(cr *Credential) *connection {
 	var choice *connection
 	for _, c := range a.connections {

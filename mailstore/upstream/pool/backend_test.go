@@ -193,7 +193,8 @@ func (f *backend) counted(nc *imaptest.Conn) (n int) {
 // cut closes all connections.
 func (f *backend) cut() { f.kick("") }
 
-// kick closes the connections that have logged in with a password or for an address, or all if it is empty.
+// kick closes the connections that have logged in with a password or for an address, or all if it
+// is empty.
 func (f *backend) kick(which string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

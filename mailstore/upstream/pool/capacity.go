@@ -52,8 +52,8 @@ func mayBeFull(err error) bool {
 // errLateHangUp marks a login that the server has delayed, and then ended without an answer.
 var errLateHangUp = errors.New("no answer to the login")
 
-// awaitGreeting connects and reads the greeting, and makes room while that is late. additional is as
-// in roomPolicy.
+// awaitGreeting connects and reads the greeting, and makes room while that is late. additional is
+// as in roomPolicy.
 func (s *Server) awaitGreeting(ctx context.Context, remote netip.Addr, additional bool) (c *conn.Conn, err error) {
 	began := time.Now()
 	err = s.relieving(ctx, additional, func(ctx context.Context) error {
@@ -68,8 +68,8 @@ func (s *Server) awaitGreeting(ctx context.Context, remote netip.Addr, additiona
 	return c, err
 }
 
-// awaitLogin logs in on c, and makes room if that is late. A wrong password is late too, so at first
-// it closes idle connections only once.
+// awaitLogin logs in on c, and makes room if that is late. A wrong password is late too, so at
+// first it closes idle connections only once.
 func (s *Server) awaitLogin(ctx context.Context, c *conn.Conn, auth conn.Auth, additional bool) error {
 	began := time.Now()
 	var err error
@@ -93,8 +93,8 @@ func (s *Server) awaitLogin(ctx context.Context, c *conn.Conn, auth conn.Auth, a
 	return err
 }
 
-// relieving calls await, and makes room while that is late. The error is errServerFull if it has given
-// up an additional connection.
+// relieving calls await, and makes room while that is late. The error is errServerFull if it has
+// given up an additional connection.
 func (s *Server) relieving(ctx context.Context, additional bool, await func(context.Context) error) error {
 	fastest := time.Duration(s.fastestGreeting.Load())
 	if fastest == 0 { // no other connection exists yet
@@ -116,8 +116,9 @@ func (s *Server) relieving(ctx context.Context, additional bool, await func(cont
 	return err
 }
 
-// relieve closes spare connections once in each period, until waiting ends. Watchers lose theirs only
-// after idleRounds, and not for an additional connection: for that, relieve returns true instead.
+// relieve closes spare connections once in each period, until waiting ends. Watchers lose theirs
+// only after idleRounds, and not for an additional connection: for that, relieve returns true
+// instead.
 func (s *Server) relieve(waiting context.Context, period time.Duration, additional bool) (giveUp bool) {
 	for round := 1; waiting.Err() == nil; round++ {
 		switch {

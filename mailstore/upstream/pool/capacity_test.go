@@ -89,8 +89,8 @@ func TestNewClientAvoidsHangingConnection(t *testing.T) {
 	})
 }
 
-// TestServerFillsUnseen: if the server hangs up on a delayed further connection, the command uses the
-// one that it has.
+// TestServerFillsUnseen: if the server hangs up on a delayed further connection, the command uses
+// the one that it has.
 func TestServerFillsUnseen(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
 		f.set(func() { f.capacity, f.whenFull = 1, "delay" })

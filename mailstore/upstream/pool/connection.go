@@ -99,8 +99,9 @@ func isSpareIdle(c *connection) bool { return c.idle && c.spare() }
 
 // bestIdle returns the idle connection of cr that suits w best, or nil. A connection that has the
 // mailbox selected is best, then one without a selected mailbox. Otherwise bestIdle chooses the
-// connection that was unused for longest, since even that is cheaper than a new login. Among equally
-// good connections it chooses the most recently used one, so that the others expire. mu is held.
+// connection that was unused for longest, since even that is cheaper than a new login. Among
+// equally good connections it chooses the most recently used one, so that the others expire. mu is
+// held.
 func (a *Account) bestIdle(cr *Credential, w Want) *connection {
 	var unselected, oldest *connection
 	for _, c := range slices.Backward(a.connections) {
@@ -220,8 +221,8 @@ func (a *Account) Renew() {
 	}
 }
 
-// probe sends NOOP on a connection that the caller has taken from the idle ones, and reports whether
-// it works. If not, probe discards it.
+// probe sends NOOP on a connection that the caller has taken from the idle ones, and reports
+// whether it works. If not, probe discards it.
 func (a *Account) probe(ctx context.Context, c *connection) bool {
 	ctx, cancel := context.WithTimeout(ctx, a.server.o.CheckTimeout)
 	defer cancel()

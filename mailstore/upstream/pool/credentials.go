@@ -65,8 +65,8 @@ func (l *Login) own() conn.Auth {
 // A Credential is one password or token that the server has accepted for an account, with its
 // connections. It implements mailbox.Credential. Any number of goroutines may use it.
 //
-// If the server or a Verifier learns the clients' addresses, each address has a Credential of its own:
-// they may kick, refuse or restrict one address alone.
+// If the server or a Verifier learns the clients' addresses, each address has a Credential of its
+// own: they may kick, refuse or restrict one address alone.
 //
 // A credential is logged in while it has an open connection of its present generation. Otherwise
 // the server could not end its clients, so it must log in again.
@@ -208,8 +208,8 @@ func (a *Account) Credential(auth conn.Auth) mailbox.Credential {
 	return nil
 }
 
-// CredentialOf returns the credential of a login that has returned the account, or nil if it has been
-// revoked since.
+// CredentialOf returns the credential of a login that has returned the account, or nil if it has
+// been revoked since.
 func (a *Account) CredentialOf(l Login) *Credential {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -293,8 +293,8 @@ func (a *Account) Shared() bool {
 	return a.admitted > 1
 }
 
-// find returns the latest credential with auth for a client at remote, or nil. If remote is nil, the
-// address does not count. mu is held.
+// find returns the latest credential with auth for a client at remote, or nil. If remote is nil,
+// the address does not count. mu is held.
 func (a *Account) find(auth conn.Auth, remote *netip.Addr) *Credential {
 	if a.closed {
 		return nil
@@ -313,8 +313,8 @@ func (cr *Credential) covers(remote netip.Addr) bool {
 	return !addressKnown || cr.login.Remote == remote || cr.account.server.o.ShareAddresses
 }
 
-// latest returns the latest of the user's own credentials, or else of somebody who acts for the user.
-// It is nil if the account is closed. mu is held.
+// latest returns the latest of the user's own credentials, or else of somebody who acts for the
+// user. It is nil if the account is closed. mu is held.
 func (a *Account) latest() *Credential {
 	if a.closed || len(a.credentials) == 0 {
 		return nil
@@ -337,7 +337,8 @@ func (a *Account) Credentials() conn.Auth {
 	return conn.Auth{}
 }
 
-// Trusted returns how long the account still accepts the latest credentials without asking the server.
+// Trusted returns how long the account still accepts the latest credentials without asking the
+// server.
 func (a *Account) Trusted() time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -347,7 +348,8 @@ func (a *Account) Trusted() time.Duration {
 	return 0
 }
 
-// trusts reports whether the server accepted auth less than Options.Trust ago. remote is as in find.
+// trusts reports whether the server accepted auth less than Options.Trust ago. remote is as in
+// find.
 func (a *Account) trusts(auth conn.Auth, remote *netip.Addr) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -138,8 +138,8 @@ func TestRefusedMaster(t *testing.T) {
 	})
 }
 
-// TestOneConnectionIsKept: each credential with clients keeps one connection, which gets a NOOP before
-// the server's autologout.
+// TestOneConnectionIsKept: each credential with clients keeps one connection, which gets a NOOP
+// before the server's autologout.
 func TestOneConnectionIsKept(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
 		f.set(func() { f.others, f.checkable = []string{"phone"}, true })

@@ -189,8 +189,8 @@ func (g *dialLimiter) down() bool {
 	return g.failures > 0
 }
 
-// attempt reports whether the caller may find out now if the server can be reached. The caller must then
-// report the outcome to done.
+// attempt reports whether the caller may find out now if the server can be reached. The caller must
+// then report the outcome to done.
 func (g *dialLimiter) attempt() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -13,9 +13,9 @@
 // # Credentials
 //
 // Each connection belongs to one [Credential], and a lease names it in its context; see
-// [Account.CredentialFor]. A credential with clients keeps a connection open, and logs in again when
-// the server ends it. A refused credential is revoked: its clients and connections end. The account
-// ends with the last of the user's own credentials.
+// [Account.CredentialFor]. A credential with clients keeps a connection open, and logs in again
+// when the server ends it. A refused credential is revoked: its clients and connections end. The
+// account ends with the last of the user's own credentials.
 //
 // # Limits
 //

@@ -59,8 +59,8 @@ type Lease struct {
 var ErrWatchers = errors.New("too many mailboxes are watched")
 
 // Get leases a connection of the credential that CredentialFor returns, and waits for one if
-// MaxConnections is reached. The error has the kind Unavailable or Limit, or is the server's refusal
-// of the login, or ctx's cause.
+// MaxConnections is reached. The error has the kind Unavailable or Limit, or is the server's
+// refusal of the login, or ctx's cause.
 func (a *Account) Get(ctx context.Context, w Want) (*Lease, error) { return a.get(ctx, w, false) }
 
 func (a *Account) get(ctx context.Context, w Want, stream bool) (*Lease, error) {
@@ -181,7 +181,8 @@ func (l *Lease) Stale(ctx context.Context) bool { return l.Used && l.Err() != ni
 // Deprecated: The pool itself notices the end of a connection that does not wait in IDLE.
 func (l *Lease) Polls() {}
 
-// preemptGrace is the time in which a preempted watcher can end its IDLE and release the connection.
+// preemptGrace is the time in which a preempted watcher can end its IDLE and release the
+// connection.
 const preemptGrace = time.Second
 
 // Preempted returns a channel that is closed when a watcher must release its connection: a login or

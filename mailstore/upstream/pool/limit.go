@@ -135,12 +135,12 @@ type roomPolicy struct {
 // roomForClient is for a client that has no connection at all.
 var roomForClient = roomPolicy{closeSpare: true, askPeers: true, closeAny: true}
 
-// maxEvictions limits the connections that are closed for one new connection. More than one is needed
-// if somebody else takes the room, or the server counts each client address by itself.
+// maxEvictions limits the connections that are closed for one new connection. More than one is
+// needed if somebody else takes the room, or the server counts each client address by itself.
 const maxEvictions = 3
 
-// dialWithRoom calls dial for a client at remote of the account with this name. At the server's limit it
-// makes room as the policy allows, and calls dial again.
+// dialWithRoom calls dial for a client at remote of the account with this name. At the server's
+// limit it makes room as the policy allows, and calls dial again.
 func (s *Server) dialWithRoom(ctx context.Context, name string, remote netip.Addr, room roomPolicy, dial func() (*conn.Conn, error)) (*conn.Conn, error) {
 	c, err := dial()
 	if mayBeFull(err) && s.shedIdle() {
@@ -159,7 +159,8 @@ func (s *Server) dialWithRoom(ctx context.Context, name string, remote netip.Add
 	return c, err
 }
 
-// A server needs a moment to notice a closed connection. redial doubles its pause between these two.
+// A server needs a moment to notice a closed connection. redial doubles its pause between these
+// two.
 const (
 	firstRedialPause = 20 * time.Millisecond
 	lastRedialPause  = 640 * time.Millisecond
@@ -279,8 +280,8 @@ func (list accounts) closeAfterCommand(ctx context.Context, matches func(*connec
 	return false
 }
 
-// evictAfterCommand marks a connection that runs a command and matches, so that no other command gets
-// it. The result is closed with the connection; it is nil if there is none.
+// evictAfterCommand marks a connection that runs a command and matches, so that no other command
+// gets it. The result is closed with the connection; it is nil if there is none.
 func (a *Account) evictAfterCommand(matches func(*connection) bool) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -89,7 +89,8 @@ func (cr *Credential) startMaintenance() {
 	})
 }
 
-// dueWork returns the function that keeps cr logged in, or nil if nothing is due. account.mu is held.
+// dueWork returns the function that keeps cr logged in, or nil if nothing is due. account.mu is
+// held.
 func (cr *Credential) dueWork() func() {
 	a := cr.account
 	ctx := a.server.open

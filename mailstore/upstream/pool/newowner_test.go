@@ -13,8 +13,9 @@ type lookup struct{ err error }
 
 func (l lookup) Accepts(context.Context) (bool, error) { return l.err == nil, l.err }
 
-// TestNameMayHaveNewOwner: a login with another password shares the account of an earlier login only if
-// that one is still valid. If this is unknown, the earlier client gets no further connections.
+// TestNameMayHaveNewOwner: a login with another password shares the account of an earlier login
+// only if that one is still valid. If this is unknown, the earlier client gets no further
+// connections.
 func TestNameMayHaveNewOwner(t *testing.T) {
 	for failure, shared := range map[error]bool{nil: true, errors.New("the lookup is down"): false} {
 		bubble(t, nil, func(t *testing.T, _ *backend, s *pool.Server) {

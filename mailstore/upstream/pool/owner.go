@@ -10,13 +10,13 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// The credentials of an account share notifications, so they must open the same mail. But a name may
-// get a new owner. New credentials belong to the same user if an earlier one is still valid after
-// their login. Somebody who acts for the user proves nothing, because such credentials stay valid for
-// a new owner.
+// The credentials of an account share notifications, so they must open the same mail. But a name
+// may get a new owner. New credentials belong to the same user if an earlier one is still valid
+// after their login. Somebody who acts for the user proves nothing, because such credentials stay
+// valid for a new owner.
 
-// admit adds a login and its connection to the account. It returns false if the account is closed or
-// ctx has ended.
+// admit adds a login and its connection to the account. It returns false if the account is closed
+// or ctx has ended.
 func (a *Account) admit(ctx context.Context, c *conn.Conn, l Login) bool {
 	a.mu.Lock()
 	known := a.find(l.Auth, nil) != nil
@@ -119,8 +119,8 @@ func (a *Account) Confirm(ctx context.Context) {
 	}
 }
 
-// A Fingerprint lets another node find out whether it has the same password or token. It consists of
-// a random salt and a hash.
+// A Fingerprint lets another node find out whether it has the same password or token. It consists
+// of a random salt and a hash.
 type Fingerprint [2 * saltSize]byte
 
 const saltSize = 16

@@ -66,7 +66,8 @@ func loginAnswer(err error) *conn.StatusError {
 	return answer
 }
 
-// temporaryCode reports whether a refusal with this code (RFC 5530 §3) is not about the credentials.
+// temporaryCode reports whether a refusal with this code (RFC 5530 §3) is not about the
+// credentials.
 func temporaryCode(code imap.ResponseCode) bool {
 	switch code {
 	case imap.ResponseCodeUnavailable, imap.ResponseCodeInUse, imap.ResponseCodeLimit, imap.ResponseCodeServerBug:

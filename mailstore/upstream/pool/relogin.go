@@ -23,8 +23,8 @@ func (cr *Credential) requireLogin() {
 	cr.account.scheduleMaintenance()
 }
 
-// checkLoggedIn reports whether cr is logged in. It notices a connection that the server has closed,
-// but does not ask the server. account.mu is held.
+// checkLoggedIn reports whether cr is logged in. It notices a connection that the server has
+// closed, but does not ask the server. account.mu is held.
 func (cr *Credential) checkLoggedIn() bool {
 	for _, c := range cr.account.connections {
 		if c.credential != cr || c.generation != cr.generation {
@@ -59,8 +59,8 @@ func (cr *Credential) Check(ctx context.Context) {
 	a.putBack(c)
 }
 
-// errLoggedIn means that another goroutine has just logged the credential in again. The caller may be
-// able to use that connection.
+// errLoggedIn means that another goroutine has just logged the credential in again. The caller may
+// be able to use that connection.
 var errLoggedIn = errors.New("the credential is logged in again")
 
 // connect makes a connection for cr. It is the caller's until putBack.
@@ -199,7 +199,8 @@ func (cr *Credential) dial(ctx context.Context, auth func(*Login) conn.Auth, roo
 // errVerifier means that a Verifier has given no answer.
 var errVerifier = errors.New("the login cannot be verified again")
 
-// askVerifier returns nil if the login has no Verifier, or if that accepts it. A refusal revokes cr.
+// askVerifier returns nil if the login has no Verifier, or if that accepts it. A refusal revokes
+// cr.
 func (cr *Credential) askVerifier(ctx context.Context) error {
 	a := cr.account
 	a.mu.Lock()

@@ -29,8 +29,8 @@ func TestOneLoginAfterAKick(t *testing.T) {
 	})
 }
 
-// TestServerKickEndsTrust: after a kick the server decides on a new login, even if the pool has not used
-// the connection since.
+// TestServerKickEndsTrust: after a kick the server decides on a new login, even if the pool has not
+// used the connection since.
 func TestServerKickEndsTrust(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
 		f.set(func() { f.checkable = true })
@@ -60,8 +60,8 @@ func TestByeWithoutClose(t *testing.T) {
 	})
 }
 
-// TestWatchersShareThePause: after a temporary refusal, the watchers of a credential do not each try
-// to log in.
+// TestWatchersShareThePause: after a temporary refusal, the watchers of a credential do not each
+// try to log in.
 func TestWatchersShareThePause(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
 		f.set(func() { f.checkable = true })
@@ -119,8 +119,8 @@ func TestCredentialsKeptApart(t *testing.T) {
 	})
 }
 
-// TestKeyOfLaterLogins: the user's own password finds its cache again. A delegate's does not, because
-// the name may have a new owner.
+// TestKeyOfLaterLogins: the user's own password finds its cache again. A delegate's does not,
+// because the name may have a new owner.
 func TestKeyOfLaterLogins(t *testing.T) {
 	for _, acting := range []bool{false, true} {
 		bubble(t, nil, func(t *testing.T, _ *backend, s *pool.Server) {
@@ -183,8 +183,8 @@ func TestAddressesShareIfUnknown(t *testing.T) {
 	})
 }
 
-// TestShareAddresses: with this option addresses share a credential, but the server still decides on
-// the login from a new one.
+// TestShareAddresses: with this option addresses share a credential, but the server still decides
+// on the login from a new one.
 func TestShareAddresses(t *testing.T) {
 	bubble(t, func(o *pool.Options) { o.Forward, o.ShareAddresses = true, true }, func(t *testing.T, f *backend, s *pool.Server) {
 		if logIn(t, s, from("192.0.2.1")).credential != logIn(t, s, from("192.0.2.2")).credential {
@@ -197,7 +197,8 @@ func TestShareAddresses(t *testing.T) {
 	})
 }
 
-// TestOldPasswordIsTriedOnce: the check for a new owner does not repeat a password for each address.
+// TestOldPasswordIsTriedOnce: the check for a new owner does not repeat a password for each
+// address.
 func TestOldPasswordIsTriedOnce(t *testing.T) {
 	bubble(t, forwarding, func(t *testing.T, f *backend, s *pool.Server) {
 		earlier := logIn(t, s, from("192.0.2.1"))
@@ -230,8 +231,8 @@ func TestLimitOfOneAddress(t *testing.T) {
 	})
 }
 
-// TestOneFailureForAllAddresses: a withdrawn password causes one failed login, however many addresses
-// have used it.
+// TestOneFailureForAllAddresses: a withdrawn password causes one failed login, however many
+// addresses have used it.
 func TestOneFailureForAllAddresses(t *testing.T) {
 	bubble(t, forwarding, func(t *testing.T, f *backend, s *pool.Server) {
 		f.set(func() { f.checkable, f.others = true, []string{"laptop"} })

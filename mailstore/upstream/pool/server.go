@@ -194,8 +194,8 @@ func (s *Server) inUse() accounts {
 	return slices.Collect(maps.Values(s.accounts))
 }
 
-// Reachable reports whether the last attempt to reach the server has succeeded. If not, it lets another
-// attempt begin as soon as one is due.
+// Reachable reports whether the last attempt to reach the server has succeeded. If not, it lets
+// another attempt begin as soon as one is due.
 func (s *Server) Reachable() bool {
 	if !s.limiter.down() {
 		return true

@@ -110,7 +110,8 @@ func TestDeafWatcherIsClosed(t *testing.T) {
 	})
 }
 
-// TestCommandsShareAConnection: at the limit, short commands take turns and leave the watcher alone.
+// TestCommandsShareAConnection: at the limit, short commands take turns and leave the watcher
+// alone.
 func TestCommandsShareAConnection(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
 		f.set(func() { f.most = 2 })
@@ -135,8 +136,8 @@ func TestCommandsShareAConnection(t *testing.T) {
 	})
 }
 
-// TestLoginAtLimitOfTwo: one client may occupy both connections, and a second client is admitted, with
-// the same password or another one. Both work, and neither is ended.
+// TestLoginAtLimitOfTwo: one client may occupy both connections, and a second client is admitted,
+// with the same password or another one. Both work, and neither is ended.
 func TestLoginAtLimitOfTwo(t *testing.T) {
 	for _, second := range []string{"secret", "phone"} {
 		bubble(t, func(o *pool.Options) { o.Trust = 0 }, func(t *testing.T, f *backend, s *pool.Server) {
@@ -243,8 +244,8 @@ func TestRoomFromAnotherNode(t *testing.T) {
 	})
 }
 
-// TestLoginWaitsForACommand: if commands use all connections, a login gets the room of the first one
-// that is no download, here or at another node.
+// TestLoginWaitsForACommand: if commands use all connections, a login gets the room of the first
+// one that is no download, here or at another node.
 func TestLoginWaitsForACommand(t *testing.T) {
 	for _, elsewhere := range []bool{false, true} {
 		bubble(t, func(o *pool.Options) { o.Trust = 0 }, func(t *testing.T, f *backend, s *pool.Server) {
@@ -276,7 +277,8 @@ func TestLoginWaitsForACommand(t *testing.T) {
 	}
 }
 
-// TestOptionalWatcherYieldsFirst: the main watcher keeps its connection, even if it is the newer one.
+// TestOptionalWatcherYieldsFirst: the main watcher keeps its connection, even if it is the newer
+// one.
 func TestOptionalWatcherYieldsFirst(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
 		f.set(func() { f.most = 2 })
@@ -290,8 +292,8 @@ func TestOptionalWatcherYieldsFirst(t *testing.T) {
 	})
 }
 
-// TestWatcherReturnsAfterTheCommand: a preempted watcher that asks again at once gets the connection
-// back, but only after the command.
+// TestWatcherReturnsAfterTheCommand: a preempted watcher that asks again at once gets the
+// connection back, but only after the command.
 func TestWatcherReturnsAfterTheCommand(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
 		f.set(func() { f.most = 1 })
