@@ -51,14 +51,18 @@ func (n *Node) newPush(c *config.Config) *push.Service {
 // follows from the name alone, so the devices outlast a move to another upstream.
 func deviceAccount(user string) mailbox.AccountID { return upstream.AccountID("", user) }
 
-// findUser finds a local user, or one on an upstream.
+// findUser finds a local user, or one on an upstream. For a user whom a lookup does not know, it
+// returns the error together with the account of the devices.
 func (n *Node) findUser(ctx context.Context, name string) (mailbox.User, error) {
 	normal, err := n.names.Normalize(name)
 	if err != nil || !n.proxy.Serves(normal) {
 		return auth.FindUser(ctx, n.local, n.names, name)
 	}
 	a, _, err := n.proxy.Find(ctx, normal)
-	return mailbox.User{Name: a.Name, Account: deviceAccount(a.Name)}, err
+	if err == nil {
+		normal = a.Name
+	}
+	return mailbox.User{Name: normal, Account: deviceAccount(normal)}, err
 }
 
 // sourceAccess implements push.Options.Access.

@@ -8,6 +8,7 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
@@ -87,7 +88,16 @@ func (s *Service) User(ctx context.Context, name string) (mailbox.User, error) {
 	if s == nil {
 		return mailbox.User{}, refuse(mailbox.Cannot, "the configuration has no server and no certificate in [push]")
 	}
-	return s.o.User(ctx, name)
+	u, err := s.o.User(ctx, name)
+	if mailbox.KindOf(err) != mailbox.NonExistent || u.Account.IsZero() {
+		return u, err
+	}
+	// The devices of a user who has left a lookup must be removable before the name is given away.
+	left, listErr := s.devices(ctx, u.Account)
+	if len(left) == 0 {
+		return u, cmp.Or(listErr, err)
+	}
+	return u, nil
 }
 
 // sweepEvery is the time between two checks of the certificate's file, and for notices that another
