@@ -416,8 +416,9 @@ func TestDocumented(t *testing.T) {
 		return string(b)
 	}
 	named := regexp.MustCompile(`starling_[a-z_]+[a-z]\b`).FindAllString(page("guides/monitoring.md"), -1)
-	// The last column of the symptoms has names without their prefix.
-	for _, row := range regexp.MustCompile(`(?m)^\|.*\| ([^|]+) \|$`).FindAllStringSubmatch(page("troubleshooting.md"), -1) {
+	// The last column of the cluster's symptoms has names without their prefix.
+	_, symptoms, _ := strings.Cut(page("troubleshooting.md"), "## Cluster and database")
+	for _, row := range regexp.MustCompile(`(?m)^\|.*\| ([^|]+) \|$`).FindAllStringSubmatch(symptoms, -1) {
 		for _, m := range regexp.MustCompile("`([a-z]+_[a-z_]+)`").FindAllStringSubmatch(row[1], -1) {
 			named = append(named, "starling_"+m[1])
 		}
