@@ -9,13 +9,35 @@ import (
 	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/mailstore"
 )
 
 // A Message describes a message that was added to a mailbox. docs/guides/events.md lists its fields.
-type Message = newmail.Message
+type Message newmail.Message
 
-// Upstreams describe the new messages on other servers.
-type Upstreams = newmail.Producer
+// Upstreams read mail on other servers.
+type Upstreams interface {
+	// Watched reports whether a watch reports the new messages of e. The mailbox's name may be unknown.
+	Watched(ctx context.Context, user, name string, e mailbox.Event) (bool, error)
+	// Describe returns the readable messages among uids, which e has added to an open account.
+	Describe(ctx context.Context, e mailbox.Event, box mailstore.Info, uids imap.UIDSet) (map[imap.UID]Message, error)
+}
+
+// upstreamProducer makes a newmail.Producer of Upstreams.
+type upstreamProducer struct{ Upstreams }
+
+func (p upstreamProducer) Describe(ctx context.Context, e mailbox.Event, box mailstore.Info, uids imap.UIDSet) (map[imap.UID]newmail.Message, error) {
+	found, err := p.Upstreams.Describe(ctx, e, box, uids)
+	converted := make(map[imap.UID]newmail.Message, len(found))
+	for uid, m := range found {
+		converted[uid] = newmail.Message(m)
+	}
+	return converted, err
+}
+
+// SetProducer names the producer for upstreams. It takes the place of the field Upstreams, and must
+// be called before the first event is read.
+func (n *Names) SetProducer(p newmail.Producer) { n.producer = p }
 
 // MailEvent returns the payload for a new mail.
 func MailEvent(m newmail.Mail) Event {
@@ -49,9 +71,9 @@ func originEvent(o newmail.Origin) Event {
 }
 
 // setMessage makes e an event about one new message.
-func (e *Event) setMessage(m Message, flags mailbox.Flags) {
+func (e *Event) setMessage(m newmail.Message, flags mailbox.Flags) {
 	added := mailbox.FlagChange{UIDs: uidset.Of(imap.UID(m.UID)), Flags: flags}
-	e.Kind, e.Message = KindMessages, new(m.ForJSON())
+	e.Kind, e.Message = KindMessages, new(Message(m.ForJSON()))
 	e.Added, e.Flags, e.Expunged = added.UIDs.String(), []Flags{flagsOf(added)}, ""
 }
 
@@ -59,7 +81,7 @@ func (e *Event) setMessage(m Message, flags mailbox.Flags) {
 // the UID.
 func MessageEvent(e Event, key string, m Message, flags mailbox.Flags) Event {
 	e.ID = newmail.ID(key, imap.UID(m.UID))
-	e.setMessage(m, flags)
+	e.setMessage(newmail.Message(m), flags)
 	return e
 }
 
@@ -76,7 +98,11 @@ func (e Event) Report(account mailbox.AccountID, box mailbox.ID) mailbox.Event {
 
 // Reader returns a reader of new mail that uses these names. Upstreams must be set before.
 func (n *Names) Reader() *newmail.Reader {
-	return &newmail.Reader{Store: n.store, Names: n, Upstreams: n.Upstreams}
+	producer := n.producer
+	if producer == nil && n.Upstreams != nil {
+		producer = upstreamProducer{n.Upstreams}
+	}
+	return &newmail.Reader{Store: n.store, Names: n, Upstreams: producer}
 }
 
 // NewMessages calls tell with an Event for each new message that e reports, or only for those that

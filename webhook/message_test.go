@@ -139,7 +139,7 @@ func TestPrivateSeenOfNewMessage(t *testing.T) {
 func TestQueuedForm(t *testing.T) {
 	at := time.Date(2026, 12, 24, 17, 0, 0, 0, time.UTC)
 	origin := newmail.Origin{User: "ada", Account: ada, Mailbox: newmail.Mailbox{ID: inbox, Name: "Junk", UIDValidity: 3}}
-	mail := newmail.Mail{ID: "a1", Time: at, Origin: origin, Message: Message{UID: 7, Arrived: true, Received: at, Size: 9},
+	mail := newmail.Mail{ID: "a1", Time: at, Origin: origin, Message: newmail.Message{UID: 7, Arrived: true, Received: at, Size: 9},
 		Flags: mailbox.NewFlags(imap.FlagSeen, "$Work"), Counts: &mailbox.Counts{Messages: 2, Unseen: 1, Size: 20, UIDNext: 8}}
 	mail.Mailbox.SpecialUse = []imap.MailboxAttr{imap.MailboxAttrJunk}
 	head := func(kind string) string {

@@ -20,6 +20,7 @@ type Names struct {
 	store mailstore.Store
 	// Upstreams must be set before the first use, if there are accounts on other servers.
 	Upstreams Upstreams
+	producer  newmail.Producer // see SetProducer
 
 	mu    sync.Mutex
 	users map[mailbox.AccountID]string   // "": there is no such user

@@ -80,7 +80,7 @@ func (n *Node) serveEvents(c *config.Config) error {
 		if listeners {
 			n.events.upstreams = openUpstreamNames(c, names, n.log)
 		}
-		names.Upstreams = n.startWatches(c) // before the groups: they would report waiting mail of a watched mailbox a second time
+		names.SetProducer(n.startWatches(c)) // before the groups: they would report waiting mail of a watched mailbox a second time
 	}
 	if n.admin.Push != nil { // after the watches: devices of users on upstreams need them
 		err := n.admin.Push.Start()
