@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"crypto/tls"
 	"net/http"
 	"regexp"
@@ -209,10 +210,19 @@ func TestAddPhone(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	phones := push.New(push.Options{Servers: []push.Server{{Kind: push.Ntfy, URL: "https://127.0.0.1"}}, Store: store, Entries: store, User: store.User})
+	var access error
+	phones := push.New(push.Options{
+		Servers: []push.Server{{Kind: push.Ntfy, URL: "https://127.0.0.1"}},
+		Store:   store,
+		Entries: store,
+		User:    store.User,
+		Access:  func(context.Context, string) error { return access },
+	})
 	defer phones.Close()
 	b := newBrowser(t, newSiteOn(t, store, func(o *Options) { o.Admin.Push = phones })).logIn(ada, adaPassword).get("/account")
 	choices := []string{"server", "ntfy https://127.0.0.1", "shows", "count", "folder", "INBOX"}
 	b.press("Add the phone", append(choices, "name", "Pocket")...).sees("needs a topic", "No device gets notices yet.")
 	b.press("Add the phone", append(choices, "topic", "k3x9")...).sees("The device is added.", "Pocket", "ntfy: https://127.0.0.1")
+	access = &mailbox.Error{Kind: mailbox.NoPerm}
+	b.get("/account").sees("Pocket", "suspended", "No notices are sent")
 }

@@ -61,6 +61,9 @@ func TestDescribe(t *testing.T) {
 			continue // a copy within seconds counts as arrived here
 		}
 		must(t, c.Noop().Wait())
+		// On an upstream, an unread copy within seconds looks like a filter's.
+		read := &imap.StoreFlags{Op: imap.StoreFlagsAdd, Silent: true, Flags: []imap.Flag{imap.FlagSeen}}
+		must(t, c.Store(imap.UIDSetNum(1), read, nil).Close())
 		_, err = c.Copy(imap.UIDSetNum(1), "Work/2026").Wait()
 		must(t, err)
 		copied := described.await(t, 1, "the copy of "+name, func(n notice) bool { return n.User == name && n.Mailbox == "Work/2026" })
