@@ -150,10 +150,11 @@ func (h *Hook) sendEach(ctx context.Context, e mailbox.Event, id string) error {
 
 // watched reports whether a watch reports the new messages of a Change.
 func (h *Hook) watched(ctx context.Context, e mailbox.Event, out Event) (bool, error) {
-	if h.o.Names.Upstreams == nil {
+	producer := h.o.Names.Reader().Upstreams
+	if producer == nil {
 		return false, nil
 	}
-	return h.o.Names.Upstreams.Watched(ctx, out.User, out.Mailbox, e)
+	return producer.Watched(ctx, out.User, out.Mailbox, e)
 }
 
 // only returns e with the added messages and the flags of the UIDs that keep returns.
