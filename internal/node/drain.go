@@ -35,6 +35,8 @@ type drainer struct {
 
 // begin starts to serve the listeners of mail clients that s has opened.
 func (d *drainer) begin(ctx context.Context, fail context.CancelCauseFunc, s *Server) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	d.server, d.ctx, d.fail = s, ctx, fail
 	d.serve(slices.DeleteFunc(slices.Clone(s.listeners), func(l listener) bool { return !l.forMailClients() }))
 }
@@ -54,7 +56,8 @@ func (d *drainer) end() {
 	}
 }
 
-// serve starts to serve listeners of mail clients. d.close stops serving and closes them.
+// serve starts to serve listeners of mail clients. d.close stops serving and closes them. The caller
+// holds mu.
 func (d *drainer) serve(list []listener) {
 	ctx, cancel := context.WithCancel(d.ctx)
 	var serving sync.WaitGroup
