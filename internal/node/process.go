@@ -1,38 +1,11 @@
 package node
 
 import (
-	"context"
 	"fmt"
-	"runtime/debug"
-	"runtime/metrics"
 	"syscall"
-	"time"
 
 	"github.com/rs/zerolog"
-
-	"github.com/starling-mail/starling/internal/pause"
 )
-
-// trimEvery is the interval between two checks in trim.
-const trimEvery = 10 * time.Second
-
-// trim returns memory to the operating system whenever the server becomes quiet, until ctx ends.
-// Many logins in a short time leave garbage. Thousands of idle clients allocate nothing, so the
-// next garbage collection may be minutes away. A busy server collects often enough by itself.
-func trim(ctx context.Context) {
-	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
-	var last, trimmed uint64
-	for pause.Sleep(ctx, trimEvery) == nil {
-		metrics.Read(samples)
-		allocated, live := samples[0].Value.Uint64(), samples[1].Value.Uint64()
-		quiet := allocated-last < live/16
-		last = allocated
-		if quiet && allocated-trimmed > live/8 {
-			debug.FreeOSMemory()
-			trimmed = allocated
-		}
-	}
-}
 
 // connectionRoom returns the number of client connections for which the process has enough file
 // descriptors, or 0 if the limit is unknown. It subtracts the reserved descriptors, which the
@@ -58,6 +31,7 @@ func warnOfRoom(log zerolog.Logger, room, connections int) {
 		return
 	}
 	log.Warn().Int("max_connections", connections).Int("possible", room).
-		Msg(fmt.Sprintf("the system allows too few open files for imap.max_connections: beyond %d connections, clients that are not logged in are disconnected "+
+		Msg(fmt.Sprintf("the system allows too few open files for imap.max_connections: "+
+			"beyond %d connections, clients that are not logged in are disconnected "+
 			"(raise LimitNOFILE= of the systemd unit, or ulimit -n)", room))
 }
