@@ -38,7 +38,9 @@ func prepareACME(c *config.Config, log zerolog.Logger) error {
 		return fmt.Errorf("acme: %w", err)
 	}
 	if created {
-		log.Warn().Strs("domains", c.ACME.Domains).Msg("clients get a self-signed certificate until the certificate authority has issued one")
+		log.Warn().
+			Strs("domains", c.ACME.Domains).
+			Msg("clients get a self-signed certificate until the certificate authority has issued one")
 	}
 	return nil
 }
@@ -80,21 +82,29 @@ func (s *Server) serveACME(ctx context.Context) {
 		return
 	}
 	c := s.config.Load().ACME
+	limits := httpLimits{protocol: "acme", connections: c.MaxConnections, timeout: c.Timeout}
+
+	// The port is open before the first order, so that the authority can reach it.
+	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", c.Listen)
 	var renewing sync.WaitGroup
 	defer renewing.Wait()
-	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", c.Listen)
 	renewing.Go(func() { s.acme.Run(ctx) })
-	for logged := ""; ; {
+
+	logged := "" // the last error in the log
+	for {
 		if err == nil {
 			s.log.Info().Str("protocol", "acme").Str("address", c.Listen).Msg("listening")
-			err = s.serveHTTP(ctx, ln, s.acme, httpLimits{"acme", c.MaxConnections, c.Timeout, 0})
+			err = s.serveHTTP(ctx, ln, s.acme, limits)
 		}
 		if ctx.Err() != nil {
 			return
 		}
 		if err.Error() != logged {
 			logged = err.Error()
-			s.log.Error().Err(err).Str("key", "acme.listen").Msg("the certificate authority cannot ask this server, so the certificate may not be renewed; trying again every minute")
+			s.log.Error().
+				Err(err).
+				Str("key", "acme.listen").
+				Msg("the certificate authority cannot ask this server, so the certificate may not be renewed; trying again every minute")
 		}
 		if pause.Sleep(ctx, time.Minute) != nil {
 			return
@@ -136,7 +146,7 @@ func presentCertificates(c *config.Config) (list []config.Certificate) {
 }
 
 // acmeStore returns the place of the certificate that all nodes share: the database, if they have
-// one, unless a folder is configured.
+// one, unless a directory is configured.
 func (n *Node) acmeStore(c *config.Config) acme.Store {
 	if files, ok := n.local.(sharedFiles); ok && c.ACME.Folder == "" {
 		return acmeRecord{files}

@@ -57,7 +57,13 @@ type sourceAccounts struct {
 }
 
 // authSources returns the configured sources. The error describes all faults.
-func authSources(c *config.Config, isLocal func(name string) bool, names *auth.Normalizer, hasher *auth.Hasher, log zerolog.Logger) (list []*source.Source, err error) {
+func authSources(
+	c *config.Config,
+	isLocal func(name string) bool,
+	names *auth.Normalizer,
+	hasher *auth.Hasher,
+	log zerolog.Logger,
+) (list []*source.Source, err error) {
 	var faults []error
 	for i := range c.Auth.Sources {
 		s := &c.Auth.Sources[i]
@@ -80,7 +86,13 @@ func authSources(c *config.Config, isLocal func(name string) bool, names *auth.N
 }
 
 // sourceBackend returns the Backend of one source. An error begins with the key that has the fault.
-func sourceBackend(c *config.Config, s *config.AuthSource, names *auth.Normalizer, hasher *auth.Hasher, log zerolog.Logger) (source.Backend, error) {
+func sourceBackend(
+	c *config.Config,
+	s *config.AuthSource,
+	names *auth.Normalizer,
+	hasher *auth.Hasher,
+	log zerolog.Logger,
+) (source.Backend, error) {
 	roots, err := cafile.Watch(s.CAFile)
 	if err != nil {
 		return nil, fmt.Errorf("ca_file: %w", err)
@@ -100,10 +112,21 @@ func sourceBackend(c *config.Config, s *config.AuthSource, names *auth.Normalize
 			Filter:        s.Filter,
 			NameAttribute: s.NameAttribute,
 			UserDN:        s.UserDN,
-			Place:         source.PlaceAttributes{Host: s.HostAttribute, Port: s.PortAttribute, TLS: s.TLSAttribute, User: s.UserAttribute},
+			Place: source.PlaceAttributes{
+				Host: s.HostAttribute,
+				Port: s.PortAttribute,
+				TLS:  s.TLSAttribute,
+				User: s.UserAttribute,
+			},
 		})
 	case config.SourceSQL:
-		return source.NewSQL(source.SQLOptions{DSN: s.DSN, Query: s.Query, Connections: s.Connections, Timeout: s.Timeout, Hashes: hashes})
+		return source.NewSQL(source.SQLOptions{
+			DSN:         s.DSN,
+			Query:       s.Query,
+			Connections: s.Connections,
+			Timeout:     s.Timeout,
+			Hashes:      hashes,
+		})
 	case config.SourcePasswdFile:
 		read := func(r io.Reader) ([]auth.ListedUser, error) {
 			list, err := userlist.Read(r, userlist.Options{Scheme: s.Scheme, Source: true})
@@ -112,18 +135,34 @@ func sourceBackend(c *config.Config, s *config.AuthSource, names *auth.Normalize
 			}
 			return mapped(list.Users, func(u userlist.Entry) auth.ListedUser { return u.ListedUser }), err
 		}
-		return source.NewPasswdFile(source.PasswdFileOptions{Path: s.File, Read: read, Names: names, Hashes: hashes,
-			Log: log.With().Str("source", s.Name).Logger()}), nil
+		return source.NewPasswdFile(source.PasswdFileOptions{
+			Path:   s.File,
+			Read:   read,
+			Names:  names,
+			Hashes: hashes,
+			Log:    log.With().Str("source", s.Name).Logger(),
+		}), nil
 	}
 	headers := make(http.Header)
 	for _, h := range s.Headers {
 		headers.Add(h.Name, h.Value)
 	}
 	if s.Kind == config.SourceNginx {
-		return source.NewNginx(source.NginxOptions{URL: s.URL, Headers: headers, RenewedRoots: roots, UserAgent: "Starling/" + Version,
-			UsesTLS: func(client netip.Addr) bool { return !mayOmitTLS(c, client) }}), nil
+		return source.NewNginx(source.NginxOptions{
+			URL:          s.URL,
+			Headers:      headers,
+			RenewedRoots: roots,
+			UserAgent:    "Starling/" + Version,
+			UsesTLS:      func(client netip.Addr) bool { return !mayOmitTLS(c, client) },
+		}), nil
 	}
-	return source.NewHTTP(source.HTTPOptions{URL: s.URL, LookupURL: s.LookupURL, Headers: headers, RenewedRoots: roots, UserAgent: "Starling/" + Version}), nil
+	return source.NewHTTP(source.HTTPOptions{
+		URL:          s.URL,
+		LookupURL:    s.LookupURL,
+		Headers:      headers,
+		RenewedRoots: roots,
+		UserAgent:    "Starling/" + Version,
+	}), nil
 }
 
 // checkSources returns warnings about the fields of sources that have no effect, and the faults that
@@ -144,7 +183,8 @@ func checkSources(c *config.Config) (warnings []string, err error) {
 			faults = append(faults, atKey(fmt.Sprintf("auth.source[%d].file", i), file.Check()))
 		}
 		if b, ok := backend.(interface{ Ignored() []string }); ok && len(b.Ignored()) > 0 {
-			warnings = append(warnings, fmt.Sprintf("auth.source[%d]: Starling ignores these fields: %s (docs/guides/login-sources.md)", i, strings.Join(b.Ignored(), ", ")))
+			const format = "auth.source[%d]: Starling ignores these fields: %s (docs/guides/login-sources.md)"
+			warnings = append(warnings, fmt.Sprintf(format, i, strings.Join(b.Ignored(), ", ")))
 		}
 		faults = append(faults, backend.Close())
 	}
@@ -157,14 +197,19 @@ func sourceWarnings(c *config.Config) (list []string) {
 	for i := range c.Upstreams {
 		u := &c.Upstreams[i]
 		if u.Lookup != "" && u.StripDomain && u.Address != "" {
-			list = append(list, fmt.Sprintf("upstream[%d]: names that the lookup does not know go to address without their domain; so its passwords and restrictions protect only the users of auth.default_domain there", i))
+			const format = "upstream[%d]: names that the lookup does not know go to address without their domain; " +
+				"so its passwords and restrictions protect only the users of auth.default_domain there"
+			list = append(list, fmt.Sprintf(format, i))
 		}
 		if s := c.AuthSource(u.Lookup); s == nil || s.Kind != config.SourceNginx {
 			continue
 		}
 		for _, name := range []string{config.ProtocolPOP3, config.ProtocolSubmission} {
-			if host, _, _ := net.SplitHostPort(strings.TrimPrefix(u.Service(name), config.StartTLSPrefix)); host != "" {
-				list = append(list, fmt.Sprintf("upstream[%d].%s names a host, so Auth-Server and Auth-Port are ignored for this protocol", i, name))
+			address := strings.TrimPrefix(u.Service(name), config.StartTLSPrefix)
+			host, _, _ := net.SplitHostPort(address)
+			if host != "" {
+				const format = "upstream[%d].%s names a host, so Auth-Server and Auth-Port are ignored for this protocol"
+				list = append(list, fmt.Sprintf(format, i, name))
 			}
 		}
 	}

@@ -18,7 +18,7 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 		Names:      n.names,
 		Hasher:     n.hasher,
 		Renew:      n.renewPassword,
-		Cache:      auth.CacheOptions{Life: cmp.Or(c.Auth.CacheLife, -1), Size: c.Auth.CacheSize},
+		Cache:      auth.CacheOptions{Life: cmp.Or(c.Auth.CacheLife, -1), Size: c.Auth.CacheSize}, // -1: no cache
 		Throttle:   n.throttleOptions(c),
 		Tokens:     tokens,
 		SaltKey:    n.saltKey,
@@ -37,7 +37,8 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 		n.log.Warn().Err(err).Msg("the known addresses of users cannot be read")
 	}
 	a := auth.New(o)
-	n.subscribe("auth", eventbus.Sync, a.OnEvents, a.ForgetAll) // Sync: the old password must be invalid once the change is acknowledged
+	// Sync: the old password must be invalid once the change is acknowledged.
+	n.subscribe("auth", eventbus.Sync, a.OnEvents, a.ForgetAll)
 	return a
 }
 
@@ -70,11 +71,13 @@ func newLoginMemory(c *config.Auth) *logins.Memory {
 	return logins.New(c.RememberPasswords, c.ThrottleKnown)
 }
 
+// Normalizer returns the configured rules for the names of users.
 func Normalizer(c *config.Config) (*auth.Normalizer, error) {
 	n, err := auth.NewNormalizer(auth.NameOptions{DefaultDomain: c.Auth.DefaultDomain, Separators: c.Auth.DetailSeparators})
 	return n, atKey("auth.default_domain", err)
 }
 
+// Hasher returns the configured way to hash passwords.
 func Hasher(c *config.Config) (*auth.Hasher, error) { return newHasher(c, nil) }
 
 func newHasher(c *config.Config, memory *logins.Memory) (*auth.Hasher, error) {

@@ -20,7 +20,9 @@ func (s *Server) serveAutoconfig(ctx context.Context, ln net.Listener) error {
 	if c.TLS {
 		ln = tls.NewListener(ln, s.certs.Config())
 	}
-	return s.serveHTTP(ctx, ln, autoconfig.NewHandler(s.clientSettings(c)), httpLimits{protocolAutoconfig, c.MaxConnections, c.Timeout, 0})
+	handler := autoconfig.NewHandler(s.clientSettings(c))
+	limits := httpLimits{protocol: protocolAutoconfig, connections: c.MaxConnections, timeout: c.Timeout}
+	return s.serveHTTP(ctx, ln, handler, limits)
 }
 
 // clientSettings returns the settings that mail clients receive.

@@ -13,7 +13,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/sqlite"
 )
 
-// A BackupFolder is a folder with backups of the embedded store.
+// A BackupFolder is a directory with backups of the embedded store.
 type BackupFolder interface {
 	List() []mailstore.BackupPoint
 	Verify(ctx context.Context, report func(fault string)) error
@@ -21,9 +21,9 @@ type BackupFolder interface {
 	Close() error
 }
 
-func OpenBackups(folder string) (BackupFolder, error) { return sqlite.OpenBackups(folder) }
+func OpenBackups(dir string) (BackupFolder, error) { return sqlite.OpenBackups(dir) }
 
-// openBackup implements admin.Service.OpenBackup. Instead of a folder, the path may name a
+// openBackup implements admin.Service.OpenBackup. Instead of a directory, the path may name a
 // configuration file, see openRestored.
 func openBackup(ctx context.Context, path string, at time.Time) (mailstore.Store, error) {
 	if filepath.Ext(path) == ".toml" {
@@ -40,11 +40,11 @@ func openBackup(ctx context.Context, path string, at time.Time) (mailstore.Store
 // configuration file names this database, and the copy of the large messages.
 func openRestored(ctx context.Context, file string) (mailstore.Store, error) {
 	c, err := config.Load(file)
-	if err == nil && c.Store.Kind != config.StorePostgres {
-		err = &mailbox.Error{Kind: mailbox.Cannot, Op: "open backup", Text: file + " names no PostgreSQL database"}
-	}
 	if err != nil {
 		return nil, err
+	}
+	if c.Store.Kind != config.StorePostgres {
+		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "open backup", Text: file + " names no PostgreSQL database"}
 	}
 	opener := storeOpener{base: newBase(c, zerolog.Nop()), restored: true}
 	return opener.openPostgres(ctx, c)

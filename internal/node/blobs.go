@@ -19,20 +19,20 @@ import (
 	"github.com/starling-mail/starling/internal/cafile"
 )
 
-// openBlobs opens the storage for large bodies: the object store, the folder that the cluster
-// shares, or a folder of this node. If the parameter below is not empty, openBlobs uses the
-// subfolder with this name. Blob names never begin with the name of a subfolder. The caller has the
-// lock of the data folder.
-func openBlobs(ctx context.Context, c *config.Config, below string) (blob.Store, error) {
+// openBlobs opens the storage for large bodies: the object store, the directory that the cluster
+// shares, or a directory of this node. If subdir is not empty, the blobs are below it.
+// Blob names never begin with the name of a subdirectory. The caller has the
+// lock of the data directory.
+func openBlobs(ctx context.Context, c *config.Config, subdir string) (blob.Store, error) {
 	if c.Store.S3.Endpoint != "" {
 		o := c.Store.S3
-		if below != "" {
-			o.Prefix += below + "/"
+		if subdir != "" {
+			o.Prefix += subdir + "/"
 		}
 		return openS3(ctx, &o)
 	}
-	folder := cmp.Or(c.Store.Postgres.Blobs, filepath.Join(c.Server.DataDir, "blobs"))
-	files, err := fs.OS(filepath.Join(folder, below))
+	dir := cmp.Or(c.Store.Postgres.Blobs, filepath.Join(c.Server.DataDir, "blobs"))
+	files, err := fs.OS(filepath.Join(dir, subdir))
 	if err != nil {
 		return nil, err
 	}
@@ -43,15 +43,15 @@ func openBlobs(ctx context.Context, c *config.Config, below string) (blob.Store,
 	return fs.OpenShared(files, writer)
 }
 
-// blobWriterFile is a file in the data folder with a random name, see blobWriter.
+// blobWriterFile is a file in the data directory with a random name, see blobWriter.
 const blobWriterFile = "blob-writer"
 
 // blobWriter returns the name under which this process writes incomplete blobs. When it opens the
 // blobs, it deletes all incomplete ones of this name, so no running process may have the same.
 //
 // The name of the node is not enough: nodes outside a cluster have none, and a command may run with
-// a copy of a node's configuration. But only one process has the lock of a data folder. The name
-// includes the host and the path, because data folders get copied with their machines.
+// a copy of a node's configuration. But only one process has the lock of a data directory. The name
+// includes the host and the path, because data directories get copied with their machines.
 func blobWriter(dataDir string) (string, error) {
 	path := filepath.Join(dataDir, blobWriterFile)
 	random, err := os.ReadFile(path)

@@ -41,10 +41,10 @@ type certificateProblem struct {
 	text string
 }
 
-// certificateProblems returns the problems of certificates in use. The parameter before is the time
-// before the end of a certificate at which the warnings begin.
-func certificateProblems(certs *stream.Certificates, before time.Duration, now time.Time) (list []certificateProblem) {
-	for _, v := range certs.Expiring(before, now) {
+// certificateProblems returns the problems of certificates in use. Those that expire within
+// expiryWarning have one.
+func certificateProblems(certs *stream.Certificates, expiryWarning time.Duration, now time.Time) (list []certificateProblem) {
+	for _, v := range certs.Expiring(expiryWarning, now) {
 		list = append(list, certificateProblem{v, expiryProblem(v, now)})
 	}
 	for _, v := range certs.Validity() {
@@ -76,7 +76,11 @@ func expiryProblem(v stream.Validity, now time.Time) string {
 // certificateMetrics returns the certificates in use, for the metrics and the console.
 func (s *Server) certificateMetrics() (list []monitor.Certificate) {
 	for _, v := range append(s.certs.Validity(), appleValidity(s.config.Load(), s.push.Certificate())...) {
-		list = append(list, monitor.Certificate{File: configuredPath(v.File), Until: v.Until, Warning: v.Warning(s.config.Load().TLS.ExpiryWarning)})
+		list = append(list, monitor.Certificate{
+			File:    configuredPath(v.File),
+			Until:   v.Until,
+			Warning: v.Warning(s.config.Load().TLS.ExpiryWarning),
+		})
 	}
 	return list
 }
@@ -121,14 +125,16 @@ func pairFault(p config.Certificate, err error) error {
 	}
 	for _, block := range pemBlocks(key) {
 		if block.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED") {
-			return fmt.Errorf("the key has a passphrase, which nobody can enter when the server starts; write a copy without it by: openssl pkey -in %s -out FILE", configuredPath(p.Key))
+			return fmt.Errorf("the key has a passphrase, which nobody can enter when the server starts; "+
+				"write a copy without it by: openssl pkey -in %s -out FILE", configuredPath(p.Key))
 		}
 	}
 	chain := certificatesIn(cert)
 	for i, c := range chain {
 		alone := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})
 		if _, err := tls.X509KeyPair(alone, key); err == nil && i > 0 {
-			return fmt.Errorf("the certificates are in the wrong order: the server's own is number %d of %d, and must be the first, followed by the one that has issued it", i+1, len(chain))
+			return fmt.Errorf("the certificates are in the wrong order: the server's own is number %d of %d, "+
+				"and must be the first, followed by the one that has issued it", i+1, len(chain))
 		}
 	}
 	return err
@@ -147,7 +153,8 @@ func formatFault(text []byte, convert string) string {
 	case bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff")):
 		return "is in UTF-16: save it as plain text (ANSI, or UTF-8 without BOM)"
 	case bytes.HasPrefix(text, []byte{0x30}) && !bytes.Contains(text, []byte("-----BEGIN")):
-		return "is not in PEM, but in a binary format: convert it by " + convert + ", or for a file in PKCS #12 (.pfx, .p12) by openssl pkcs12 -nodes"
+		return "is not in PEM, but in a binary format: convert it by " + convert +
+			", or for a file in PKCS #12 (.pfx, .p12) by openssl pkcs12 -nodes"
 	}
 	return ""
 }
@@ -180,8 +187,12 @@ func chainProblem(chain []*x509.Certificate) string {
 		if bytes.Equal(c.RawIssuer, chain[i+1].RawSubject) {
 			continue
 		}
-		if j := slices.IndexFunc(chain, func(other *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, other.RawSubject) }); j > i {
-			return fmt.Sprintf("the certificates are in the wrong order, so some clients refuse to connect: number %d must follow number %d, which it has issued", j+1, i+1)
+		issuer := slices.IndexFunc(chain, func(other *x509.Certificate) bool {
+			return bytes.Equal(c.RawIssuer, other.RawSubject)
+		})
+		if issuer > i {
+			return fmt.Sprintf("the certificates are in the wrong order, so some clients refuse to connect: "+
+				"number %d must follow number %d, which it has issued", issuer+1, i+1)
 		}
 	}
 	return ""

@@ -12,42 +12,44 @@ import (
 	"github.com/starling-mail/starling/internal/atomicfile"
 )
 
-// copiesVariable is the environment variable that names the folder with copies of certificates and
+// CopiesVariable is the environment variable that names the directory with copies of certificates and
 // keys for the service.
 //
 // Only root can read the keys in /etc/ssl/private and those of certbot. The setting LoadCredential=
 // of systemd would copy them too, but only when the service starts, not after a renewal.
 const CopiesVariable = "IMAPD_CERTIFICATES"
 
-// CopyCertificates copies the configured certificates and keys to a folder that only root and a
+// CopyCertificates copies the configured certificates and keys to a directory that only root and a
 // group can read, and removes all other files there.
-func CopyCertificates(c *config.Config, folder string, group int) error {
-	if err := os.Mkdir(folder, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+func CopyCertificates(c *config.Config, dir string, group int) error {
+	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if err := errors.Join(os.Chown(folder, -1, group), os.Chmod(folder, 0o750)); err != nil {
+	if err := errors.Join(os.Chown(dir, -1, group), os.Chmod(dir, 0o750)); err != nil {
 		return err
 	}
 	var faults []error
 	copied := make(map[string]bool)
 	copyFile := func(key, path string) {
-		if copied[copyName(path)] || path == acmeFile(c) { // the server can read its own file
+		name := copyName(path)
+		if copied[name] || path == acmeFile(c) { // the server can read its own file
 			return
 		}
-		copied[copyName(path)] = true
-		faults = append(faults, atKey(key, copyForGroup(path, filepath.Join(folder, copyName(path)), group)))
+		copied[name] = true
+		err := copyForGroup(path, filepath.Join(dir, name), group)
+		faults = append(faults, atKey(key, err))
 	}
 	for i, p := range c.TLS.Certificates {
 		copyFile(fmt.Sprintf("tls.certificates[%d].cert", i), p.Cert)
 		copyFile(fmt.Sprintf("tls.certificates[%d].key", i), p.Key)
 	}
-	old, err := os.ReadDir(folder)
+	old, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range old {
 		if !copied[e.Name()] {
-			faults = append(faults, os.Remove(filepath.Join(folder, e.Name())))
+			faults = append(faults, os.Remove(filepath.Join(dir, e.Name())))
 		}
 	}
 	return errors.Join(faults...)
@@ -72,11 +74,14 @@ func copyName(path string) string { return url.PathEscape(path) }
 // readablePair returns the copies of a certificate and its key if this process may not read the
 // files themselves.
 func readablePair(p config.Certificate) config.Certificate {
-	folder := os.Getenv(CopiesVariable)
-	if folder == "" || readable(p.Cert) && readable(p.Key) {
+	dir := os.Getenv(CopiesVariable)
+	if dir == "" {
 		return p
 	}
-	copied := config.Certificate{Cert: filepath.Join(folder, copyName(p.Cert)), Key: filepath.Join(folder, copyName(p.Key))}
+	if readable(p.Cert) && readable(p.Key) {
+		return p
+	}
+	copied := config.Certificate{Cert: filepath.Join(dir, copyName(p.Cert)), Key: filepath.Join(dir, copyName(p.Key))}
 	if !readable(copied.Cert) || !readable(copied.Key) {
 		return p
 	}
@@ -94,10 +99,13 @@ func readable(path string) bool {
 
 // configuredPath returns the path in the configuration for a path that readablePair has returned.
 func configuredPath(path string) string {
-	if folder := os.Getenv(CopiesVariable); folder != "" && filepath.Dir(path) == filepath.Clean(folder) {
-		if original, err := url.PathUnescape(filepath.Base(path)); err == nil {
-			return original
-		}
+	dir := os.Getenv(CopiesVariable)
+	if dir == "" || filepath.Dir(path) != filepath.Clean(dir) {
+		return path
 	}
-	return path
+	original, err := url.PathUnescape(filepath.Base(path))
+	if err != nil {
+		return path
+	}
+	return original
 }

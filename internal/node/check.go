@@ -19,21 +19,33 @@ import (
 
 // Check returns the faults that package config cannot find, such as an unreadable certificate.
 func Check(c *config.Config) error {
-	_, certs := certificates(c)
-	_, names := Normalizer(c)
-	_, hash := Hasher(c)
-	_, sources := checkSources(c)
-	_, oauth := tokenVerifier(c)
-	_, upstreams := proxy.New(proxy.Options{}).StoreOptions(c)
-	_, hooks := webhookOptions(c)
-	_, warning := quotaNotice(c)
-	authorities := func(key, file string) error {
-		_, err := cafile.Load(file)
-		return atKey(key, err)
-	}
-	return errors.Join(certs, names, hash, sources, authorities("store.s3.ca_file", c.Store.S3.CAFile),
-		authorities("search.opensearch.ca_file", c.Search.OpenSearch.CAFile), authorities("acme.ca_file", c.ACME.CAFile),
-		oauth, upstreams, hooks, grant.Check(c), checkWatches(c), warning, checkDatabases(c), checkFolders(c), checkPush(c), checkCluster(c))
+	return errors.Join(
+		errorOf(certificates(c)),
+		errorOf(Normalizer(c)),
+		errorOf(Hasher(c)),
+		errorOf(checkSources(c)),
+		checkCAFile("store.s3.ca_file", c.Store.S3.CAFile),
+		checkCAFile("search.opensearch.ca_file", c.Search.OpenSearch.CAFile),
+		checkCAFile("acme.ca_file", c.ACME.CAFile),
+		errorOf(tokenVerifier(c)),
+		errorOf(proxy.New(proxy.Options{}).StoreOptions(c)),
+		errorOf(webhookOptions(c)),
+		grant.Check(c),
+		checkWatches(c),
+		errorOf(quotaNotice(c)),
+		checkDatabases(c),
+		checkDirs(c),
+		checkPush(c),
+		checkCluster(c),
+	)
+}
+
+// errorOf drops the result of a constructor that was called only as a check.
+func errorOf[T any](_ T, err error) error { return err }
+
+func checkCAFile(key, file string) error {
+	_, err := cafile.Load(file)
+	return atKey(key, err)
 }
 
 // Warnings returns the problems of a configuration in which Check has found no fault. file is its
@@ -44,9 +56,11 @@ func Warnings(c *config.Config, file string) (list []string) {
 	for _, p := range append(certificateProblems(certs, c.TLS.ExpiryWarning, time.Now()), appleProblems(c, apple)...) {
 		list = append(list, p.File+": "+p.text)
 	}
-	old := filepath.Join(c.Server.DataDir, "mail.db")
-	if _, err := os.Stat(old); err == nil && c.Store.Kind == config.StorePostgres {
-		list = append(list, "the users and the mail in "+old+" are not in PostgreSQL (docs/guides/cluster.md); move this file away when you no longer need it")
+	embedded := filepath.Join(c.Server.DataDir, "mail.db")
+	_, err := os.Stat(embedded)
+	if err == nil && c.Store.Kind == config.StorePostgres {
+		list = append(list, "the users and the mail in "+embedded+" are not in PostgreSQL (docs/guides/move-to-postgresql.md); "+
+			"move this file away when you no longer need it")
 	}
 	list = append(list, sourceWarnings(c)...)
 	list = append(list, directorWarnings(c)...)
@@ -72,37 +86,38 @@ func checkDatabases(c *config.Config) error {
 	return errors.Join(faults...)
 }
 
-// checkFolders returns the faults of the folders in which the server creates files.
-func checkFolders(c *config.Config) error {
-	faults := []error{atKey("server.data_dir", checkFolder(c.Server.DataDir))}
+// checkDirs returns the faults of the directories in which the server creates files.
+func checkDirs(c *config.Config) error {
+	faults := []error{atKey("server.data_dir", checkDir(c.Server.DataDir))}
 	if c.Store.Postgres.Blobs != "" {
-		faults = append(faults, atKey("store.postgres.blobs", checkFolder(c.Store.Postgres.Blobs)))
+		faults = append(faults, atKey("store.postgres.blobs", checkDir(c.Store.Postgres.Blobs)))
 	}
 	if len(c.ACME.Domains) > 0 && c.ACME.Folder != "" {
-		faults = append(faults, atKey("acme.folder", checkFolder(c.ACME.Folder)))
+		faults = append(faults, atKey("acme.folder", checkDir(c.ACME.Folder)))
 	}
 	for i, l := range c.Listen {
 		network, address := l.Network()
-		folder := filepath.Dir(address)
-		if network != "unix" || folder == c.Server.DataDir {
+		dir := filepath.Dir(address)
+		if network != "unix" || dir == c.Server.DataDir {
 			continue
 		}
-		err := checkFolder(folder)
-		if _, missing := os.Stat(folder); errors.Is(missing, fs.ErrNotExist) {
-			err = fmt.Errorf("the directory %s does not exist", folder)
+		err := checkDir(dir)
+		_, statErr := os.Stat(dir)
+		if errors.Is(statErr, fs.ErrNotExist) {
+			err = fmt.Errorf("the directory %s does not exist", dir)
 		}
 		faults = append(faults, atKey(fmt.Sprintf("listen[%d].address", i), err))
 	}
 	return errors.Join(faults...)
 }
 
-// checkFolder returns an error if this process cannot create files in a folder, or cannot create
-// the folder.
-func checkFolder(path string) error {
+// checkDir returns an error if this process cannot create files in a directory, or cannot create
+// the directory.
+func checkDir(path string) error {
 	const write, enter = 2, 1
 	err := syscall.Access(path, write|enter)
 	if errors.Is(err, fs.ErrNotExist) && filepath.Dir(path) != path {
-		return checkFolder(filepath.Dir(path))
+		return checkDir(filepath.Dir(path))
 	}
 	if err != nil {
 		return &fs.PathError{Op: "write to", Path: path, Err: err}

@@ -40,7 +40,12 @@ type clusterStage struct {
 	upstreamLogin func(imap.CapSet) // see Options.UpstreamLogin
 }
 
-func newClusterStage(ctx context.Context, store *storeStage, c *config.Config, upstreamLogin func(imap.CapSet)) (*clusterStage, error) {
+func newClusterStage(
+	ctx context.Context,
+	store *storeStage,
+	c *config.Config,
+	upstreamLogin func(imap.CapSet),
+) (*clusterStage, error) {
 	n := &clusterStage{storeStage: store, store: store.local, upstreamLogin: upstreamLogin}
 	var err error
 	if c.Cluster.Enabled {
@@ -84,7 +89,8 @@ func (n *clusterStage) joinCluster(ctx context.Context, c *config.Config) error 
 	}
 	n.memory.SetKeys(keyFingerprints(keys))
 	var answer answerer // nil: without streams, the node cannot answer requests
-	if l := lanes(&c.Cluster); l == 0 || l&cluster.Streams != 0 {
+	used := lanes(&c.Cluster)
+	if used == 0 || used&cluster.Streams != 0 { // 0 stands for the default, which has streams
 		answer = n.answer
 	}
 	member, err := newMember(c, n.bus, feed{n}, answer, n.log)
@@ -130,48 +136,48 @@ type answerer func(ctx context.Context, from string, request []byte) ([]byte, er
 // newMember creates the cluster member that the configuration describes. It does not connect to
 // other nodes yet.
 func newMember(c *config.Config, r eventbus.Receiver, f cluster.Feed, a answerer, log zerolog.Logger) (*cluster.Node, error) {
-	l := &c.Cluster
+	settings := &c.Cluster
 	name, nameErr := nodeName(c)
 	keys, keysErr := clusterKeys(c)
-	encoding, codecErr := codec.Parse(l.Codec)
+	encoding, codecErr := codec.Parse(settings.Codec)
 	if err := errors.Join(nameErr, keysErr, codecErr); err != nil {
 		return nil, err
 	}
-	others := l.Join
-	if l.JoinFile != "" {
-		others = append(slices.Clip(others), "file:"+l.JoinFile)
+	others := settings.Join
+	if settings.JoinFile != "" {
+		others = append(slices.Clip(others), "file:"+settings.JoinFile)
 	}
 	return cluster.New(cluster.Options{
 		Name:            name,
-		Cluster:         l.ClusterName,
+		Cluster:         settings.ClusterName,
 		Keys:            keys,
 		Version:         Version,
-		Gossip:          l.Gossip,
-		Stream:          l.Stream,
-		AdvertiseGossip: l.AdvertiseGossip,
-		AdvertiseStream: l.AdvertiseStream,
+		Gossip:          settings.Gossip,
+		Stream:          settings.Stream,
+		AdvertiseGossip: settings.AdvertiseGossip,
+		AdvertiseStream: settings.AdvertiseStream,
 		Join:            others,
-		Profile:         cluster.Profile(l.Profile),
+		Profile:         cluster.Profile(settings.Profile),
 		Codec:           encoding,
-		Lanes:           lanes(l),
-		Interest:        l.Mode == config.ModeInterest,
+		Lanes:           lanes(settings),
+		Interest:        settings.Mode == config.ModeInterest,
 		Batch:           true,
-		InterestLinger:  l.InterestLinger,
-		AnnounceWait:    l.AnnounceWait,
-		QueueLimit:      l.QueueLimit,
+		InterestLinger:  settings.InterestLinger,
+		AnnounceWait:    settings.AnnounceWait,
+		QueueLimit:      settings.QueueLimit,
 		Receiver:        r,
 		Feed:            f,
 		Answer:          a,
-		RepairInterval:  l.RepairInterval,
+		RepairInterval:  settings.RepairInterval,
 		Log:             log,
 	})
 }
 
-func lanes(l *config.Cluster) (lanes cluster.Lanes) {
-	if slices.Contains(l.Lanes, config.LaneStreams) {
+func lanes(settings *config.Cluster) (lanes cluster.Lanes) {
+	if slices.Contains(settings.Lanes, config.LaneStreams) {
 		lanes |= cluster.Streams
 	}
-	if slices.Contains(l.Lanes, config.LaneBroadcast) {
+	if slices.Contains(settings.Lanes, config.LaneBroadcast) {
 		lanes |= cluster.Broadcasts
 	}
 	return lanes
@@ -234,24 +240,63 @@ func (n *clusterStage) describeCluster() admin.Cluster {
 		peers[p.Name] = p
 	}
 	out := admin.Cluster{
-		Joined: stats.Joined, Alone: stats.Alone, Losses: stats.Losses, Repairs: stats.Repairs, Repaired: stats.Repaired, Reloads: stats.Reloads, FeedAge: stats.FeedAge,
-		Refused: stats.Refused, Conflicts: stats.Conflicts, Unsent: stats.Unsent, BusQueued: n.bus.Stats().Queued,
-		Gossip: admin.Broadcasts{Received: stats.Gossiped, First: stats.GossipTold, Dropped: stats.GossipMissed, Queued: stats.GossipQueued, Refused: stats.GossipRefused},
+		Joined:    stats.Joined,
+		Alone:     stats.Alone,
+		Losses:    stats.Losses,
+		Repairs:   stats.Repairs,
+		Repaired:  stats.Repaired,
+		Reloads:   stats.Reloads,
+		FeedAge:   stats.FeedAge,
+		Refused:   stats.Refused,
+		Conflicts: stats.Conflicts,
+		Unsent:    stats.Unsent,
+		BusQueued: n.bus.Stats().Queued,
+		Gossip: admin.Broadcasts{
+			Received: stats.Gossiped,
+			First:    stats.GossipTold,
+			Dropped:  stats.GossipMissed,
+			Queued:   stats.GossipQueued,
+			Refused:  stats.GossipRefused,
+		},
 	}
 	out.DeadLetters = mapped(n.member.DeadLetters(), func(l cluster.DeadLetter) admin.DeadLetter { return admin.DeadLetter(l) })
 	for _, m := range n.member.Members() {
 		p := peers[m.Name]
 		out.Members = append(out.Members, admin.Member{
-			Name: m.Name, Self: m.Self, Instance: fmt.Sprintf("%016x", m.Instance), Gossip: m.Gossip.String(), Stream: m.Stream,
-			Version: m.Version, Draining: m.Draining, Keys: mapped(m.Keys, cluster.Fingerprint.String),
+			Name:     m.Name,
+			Self:     m.Self,
+			Instance: fmt.Sprintf("%016x", m.Instance),
+			Gossip:   m.Gossip.String(),
+			Stream:   m.Stream,
+			Version:  m.Version,
+			Draining: m.Draining,
+			Keys:     mapped(m.Keys, cluster.Fingerprint.String),
 
-			Sending: p.Connected, Connects: p.Connects, Codec: p.Codec, RoundTrip: p.RoundTrip, Queued: p.Queued,
-			Sent: p.Sent, NextSent: p.NextSent, Dropped: p.Dropped, Withheld: p.Withheld,
+			Sending:   p.Connected,
+			Connects:  p.Connects,
+			Codec:     p.Codec,
+			RoundTrip: p.RoundTrip,
+			Queued:    p.Queued,
+			Sent:      p.Sent,
+			NextSent:  p.NextSent,
+			Dropped:   p.Dropped,
+			Withheld:  p.Withheld,
 
-			Asked: p.Asked, Unanswered: p.Unanswered, Answered: p.Answered, Refused: p.Refused, Stray: p.Stray,
+			Asked:      p.Asked,
+			Unanswered: p.Unanswered,
+			Answered:   p.Answered,
+			Refused:    p.Refused,
+			Stray:      p.Stray,
 
-			Receiving: p.Receiving, Selective: p.Selective, Received: p.Received, NextReceived: p.Next, Losses: p.Losses,
-			Repeated: p.Repeated, Unknown: p.Unknown, Trailing: p.Trailing, Undecodable: p.Undecodable,
+			Receiving:    p.Receiving,
+			Selective:    p.Selective,
+			Received:     p.Received,
+			NextReceived: p.Next,
+			Losses:       p.Losses,
+			Repeated:     p.Repeated,
+			Unknown:      p.Unknown,
+			Trailing:     p.Trailing,
+			Undecodable:  p.Undecodable,
 		})
 	}
 	return out

@@ -30,9 +30,10 @@ type connections struct {
 const (
 	// connectionsPage is the largest number of connections in one reply. Such a reply has a few MB.
 	connectionsPage = 10_000
-	// LoggedOut ignores changes to a user that are older than changeAge. It waits at most
-	// changeWait for the event of a new change.
-	changeAge, changeWait = 5 * time.Second, time.Second
+	// changeAge is the age from which LoggedOut ignores a change to a user.
+	changeAge = 5 * time.Second
+	// changeWait is how long LoggedOut waits for the event of a new change.
+	changeWait = time.Second
 	// nodeWait is the time limit for one reply from another node.
 	nodeWait = 5 * time.Second
 )
@@ -77,42 +78,13 @@ func (s *connections) here(ctx context.Context, r connectionsRequest) (connectio
 		return connectionsReply{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "select connections", Err: err}
 	}
 	which := imapserver.Selection{User: r.Which.User, Address: network, LoginID: r.Which.LoginID}
-	relayed := func(c *relay.Session) bool {
-		return (which.User == "" || which.User == c.User || which.User == c.Agent) && (which.LoginID == "" || which.LoginID == c.ID) &&
-			(!network.IsValid() || network.Contains(c.Address))
-	}
 	switch r.Action {
 	case listConnections:
-		var out connectionsReply
-		found := s.imap.Connections(which, r.After, connectionsPage)
-		out.Connections = mapped(found, imapConnection)
-		if len(found) == connectionsPage {
-			out.Next = found[len(found)-1].Number
-			return out, nil
-		}
-		for _, c := range s.relay.Sessions(relayed) { // at most proxy.max_relayed
-			if c.ID == "" { // the server has not accepted the login yet
-				continue
-			}
-			out.Connections = append(out.Connections, relayedConnection(c))
-		}
-		return out, nil
+		return s.listHere(which, r.After), nil
 	case endConnections:
-		if which.User != "" {
-			s.forgetLogins(which.User) // first, since clients reconnect immediately
-		}
-		ended := s.imap.Disconnect(which) + s.relay.End(relayed)
-		if which.User != "" && s.upstreams != nil {
-			s.upstreams.Relocate(which.User)
-		}
-		return connectionsReply{Ended: ended}, nil
+		return connectionsReply{Ended: s.endHere(which)}, nil
 	case loggedOut:
-		ctx, cancel := context.WithTimeout(ctx, changeWait)
-		defer cancel()
-		ended, err := s.imap.LoggedOut(ctx, which.User, time.Now().Add(-changeAge))
-		if err != nil {
-			err = &mailbox.Error{Kind: mailbox.Unavailable, Op: "wait for the change", Err: err}
-		}
+		ended, err := s.awaitLogout(ctx, which.User)
 		return connectionsReply{Ended: ended}, err
 	case listLockouts:
 		return connectionsReply{Lockouts: s.auth.Lockouts(r.Which.User, network.Addr())}, nil
@@ -127,7 +99,63 @@ func (s *connections) here(ctx context.Context, r connectionsRequest) (connectio
 	case describeNode:
 		return connectionsReply{Node: new(s.describe())}, nil
 	}
-	return connectionsReply{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "ask for connections", Text: "this version has no such request"}
+	return connectionsReply{}, &mailbox.Error{
+		Kind: mailbox.Cannot,
+		Op:   "ask for connections",
+		Text: "this version has no such request",
+	}
+}
+
+// listHere returns a page of this node's connections. The relayed ones are on the last page.
+func (s *connections) listHere(which imapserver.Selection, after uint64) connectionsReply {
+	found := s.imap.Connections(which, after, connectionsPage)
+	out := connectionsReply{Connections: mapped(found, imapConnection)}
+	if len(found) == connectionsPage {
+		out.Next = found[len(found)-1].Number
+		return out
+	}
+	for _, c := range s.relay.Sessions(selectRelayed(which)) { // at most proxy.max_relayed
+		if c.ID == "" { // the server has not accepted the login yet
+			continue
+		}
+		out.Connections = append(out.Connections, relayedConnection(c))
+	}
+	return out
+}
+
+// endHere ends connections of this node, and returns their number.
+func (s *connections) endHere(which imapserver.Selection) int {
+	if which.User != "" {
+		s.forgetLogins(which.User) // first, since clients reconnect immediately
+	}
+	ended := s.imap.Disconnect(which)
+	ended += s.relay.End(selectRelayed(which))
+	if which.User != "" && s.upstreams != nil {
+		s.upstreams.Relocate(which.User)
+	}
+	return ended
+}
+
+// awaitLogout waits until this node has applied the latest change of a user, and returns the
+// number of connections that the change has ended.
+func (s *connections) awaitLogout(ctx context.Context, user string) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, changeWait)
+	defer cancel()
+	ended, err := s.imap.LoggedOut(ctx, user, time.Now().Add(-changeAge))
+	if err != nil {
+		return ended, &mailbox.Error{Kind: mailbox.Unavailable, Op: "wait for the change", Err: err}
+	}
+	return ended, nil
+}
+
+// selectRelayed applies a selection of IMAP connections to the sessions of the relay.
+func selectRelayed(which imapserver.Selection) func(*relay.Session) bool {
+	return func(c *relay.Session) bool {
+		userMatches := which.User == "" || which.User == c.User || which.User == c.Agent
+		idMatches := which.LoginID == "" || which.LoginID == c.ID
+		addressMatches := !which.Address.IsValid() || which.Address.Contains(c.Address)
+		return userMatches && idMatches && addressMatches
+	}
 }
 
 // answer answers the request of another node.
@@ -162,14 +190,19 @@ func (s *connections) ask(ctx context.Context, node string, r connectionsRequest
 	return out, err
 }
 
-// each sends a request to all nodes. It calls the function collect for each reply, one at a time, and
-// returns the names of the nodes that did not answer. It returns an error only if this node itself
-// fails or ctx ends.
-func (s *connections) each(ctx context.Context, r connectionsRequest, collect func(node string, reply connectionsReply)) (unanswered []string, err error) {
+// each sends a request to all nodes. It calls collect for each reply, one at a time, and returns
+// the names of the nodes that did not answer. It returns an error only if this node itself fails or
+// ctx ends.
+func (s *connections) each(
+	ctx context.Context,
+	r connectionsRequest,
+	collect func(node string, reply connectionsReply),
+) (unanswered []string, err error) {
 	var mu sync.Mutex
 	askPages := func(node string) error {
-		for r := r; ; {
-			reply, err := s.ask(ctx, node, r)
+		page := r
+		for {
+			reply, err := s.ask(ctx, node, page)
 			if err != nil {
 				return err
 			}
@@ -179,7 +212,7 @@ func (s *connections) each(ctx context.Context, r connectionsRequest, collect fu
 			if reply.Next == 0 {
 				return nil
 			}
-			r.After = reply.Next
+			page.After = reply.Next
 		}
 	}
 	if s.member == nil {
@@ -253,7 +286,9 @@ func (s *connections) LoggedOut(ctx context.Context, user string) (admin.Ended, 
 func (s *connections) end(ctx context.Context, r connectionsRequest) (out admin.Ended, err error) {
 	out.Unanswered, err = s.each(ctx, r, func(_ string, reply connectionsReply) {
 		out.Connections += reply.Ended
-		out.Nodes += min(reply.Ended, 1)
+		if reply.Ended > 0 {
+			out.Nodes++
+		}
 	})
 	return out, err
 }

@@ -49,20 +49,34 @@ func (s *Server) serveConsole(ctx context.Context, ln net.Listener) error {
 	if o.TLS {
 		ln = tls.NewListener(ln, s.browserTLS())
 	}
-	return s.serveHTTP(ctx, ln, pages, httpLimits{ProtocolConsole, o.MaxConnections, o.Timeout, c.Auth.ThrottleMax}) // a login may have to wait after wrong passwords
+	return s.serveHTTP(ctx, ln, pages, httpLimits{
+		protocol:    ProtocolConsole,
+		connections: o.MaxConnections,
+		timeout:     o.Timeout,
+		answerDelay: c.Auth.ThrottleMax, // a login may have to wait after wrong passwords
+	})
 }
 
 // addOperator lets the administrator from the configuration log in to the console.
 func (s *Server) addOperator(ctx context.Context, c *config.Config, o *console.Options) (err error) {
 	u := operator{Admin: true}
-	if u.Name, err = s.names.Normalize(c.Console.AdminUser); err != nil {
+	u.Name, err = s.names.Normalize(c.Console.AdminUser)
+	if err != nil {
 		return fmt.Errorf("console.admin_user: %w", err)
 	}
-	if u.Password, err = s.hasher.Hash(context.WithoutCancel(ctx), c.Console.AdminPassword); err != nil {
+	u.Password, err = s.hasher.Hash(context.WithoutCancel(ctx), c.Console.AdminPassword)
+	if err != nil {
 		return fmt.Errorf("console.admin_password: %w", err)
 	}
 	o.Operator = (*mailbox.User)(&u)
-	o.Login = auth.New(auth.Options{Users: u, Names: s.names, Hasher: s.hasher, Throttle: s.throttleOptions(c), SaltKey: s.saltKey, Log: s.log}).Login
+	o.Login = auth.New(auth.Options{
+		Users:    u,
+		Names:    s.names,
+		Hasher:   s.hasher,
+		Throttle: s.throttleOptions(c),
+		SaltKey:  s.saltKey,
+		Log:      s.log,
+	}).Login
 	return nil
 }
 

@@ -37,7 +37,12 @@ func (s *Server) describe() console.Node {
 	}
 	if s.member != nil {
 		for _, p := range s.member.Stats().Peers {
-			peer := console.Peer{Name: p.Name, Connected: p.Connected && p.Receiving, RoundTrip: p.RoundTrip, Queued: p.Queued}
+			peer := console.Peer{
+				Name:      p.Name,
+				Connected: p.Connected && p.Receiving,
+				RoundTrip: p.RoundTrip,
+				Queued:    p.Queued,
+			}
 			out.Peers = append(out.Peers, peer)
 		}
 	}
@@ -48,7 +53,13 @@ func (s *Server) describe() console.Node {
 		}
 	}
 	for _, c := range s.imap.SlowCommands() {
-		out.Slow = append(out.Slow, console.SlowCommand{Name: c.Name, User: c.User, Mailbox: c.Mailbox, Began: c.Began, Took: c.Took})
+		out.Slow = append(out.Slow, console.SlowCommand{
+			Name:    c.Name,
+			User:    c.User,
+			Mailbox: c.Mailbox,
+			Began:   c.Began,
+			Took:    c.Took,
+		})
 	}
 	return out
 }

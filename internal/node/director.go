@@ -29,8 +29,13 @@ func (n *clusterStage) openDirector(c *config.Config, peers director.Peers) erro
 }
 
 func (n *clusterStage) directorSettings(c *config.Config) director.Settings {
-	s := director.Settings{Voters: c.Director.Voters, Lease: c.Director.Lease, Pause: c.Director.Pause, Rate: c.Director.Rate,
-		Shared: map[string]string{"auth.default_domain": c.Auth.DefaultDomain}}
+	s := director.Settings{
+		Voters: c.Director.Voters,
+		Lease:  c.Director.Lease,
+		Pause:  c.Director.Pause,
+		Rate:   c.Director.Rate,
+		Shared: map[string]string{"auth.default_domain": c.Auth.DefaultDomain},
+	}
 	for i := range c.Upstreams {
 		u := &c.Upstreams[i]
 		p := director.Pool{Name: u.Name, Servers: u.ServerAddresses(), ByDomain: u.KeepTogether == config.KeepDomain}
@@ -38,8 +43,10 @@ func (n *clusterStage) directorSettings(c *config.Config) director.Settings {
 			p.Probe = n.proxy.Probe(u)
 			key := "upstream " + u.Name + ": "
 			s.Shared[key+"servers"] = strings.Join(slices.Sorted(slices.Values(p.Servers)), " ")
-			s.Shared[key+"keep_together"], s.Shared[key+"master_separator"] = u.KeepTogether, u.MasterSeparator
-			s.Shared[key+"strip_domain"], s.Shared[key+"lookup"] = strconv.FormatBool(u.StripDomain), u.Lookup
+			s.Shared[key+"keep_together"] = u.KeepTogether
+			s.Shared[key+"master_separator"] = u.MasterSeparator
+			s.Shared[key+"strip_domain"] = strconv.FormatBool(u.StripDomain)
+			s.Shared[key+"lookup"] = u.Lookup
 			for _, address := range p.Servers {
 				s.Shared["the name of the upstream with "+address] += u.Name
 			}
@@ -54,10 +61,12 @@ func (n *clusterStage) directorState() string {
 	if n.director == nil {
 		return ""
 	}
-	c, h := n.config.Load(), n.director.Health()
+	c := n.config.Load()
+	h := n.director.Health()
 	name, _ := nodeName(c) // without a cluster it does not matter
 	_, voter := h.Voters[name]
-	onlyPools := c.Store.Kind == config.StoreNone && !slices.ContainsFunc(c.Upstreams, func(u config.Upstream) bool { return len(u.Servers) == 0 })
+	hasNoPool := func(u config.Upstream) bool { return len(u.Servers) == 0 }
+	onlyPools := c.Store.Kind == config.StoreNone && !slices.ContainsFunc(c.Upstreams, hasNoPool)
 	switch {
 	case onlyPools && h.NoMajority != nil:
 		return "too few voters answer (imapd upstream status)"
@@ -72,7 +81,8 @@ func (n *clusterStage) directorState() string {
 // directorWarnings returns the problems of the settings for pools and their administration.
 func directorWarnings(c *config.Config) (list []string) {
 	if c.Cluster.Enabled && len(c.Director.Voters) == 2 {
-		list = append(list, "director.voters: with two voters, the stop of either one ends all sessions of a pool's users; add a witness as the third (docs/guides/server-pools.md)")
+		list = append(list, "director.voters: with two voters, the stop of either one ends all sessions of a pool's users; "+
+			"add a witness as the third (docs/guides/server-pools.md)")
 	}
 	if c.Store.Kind == config.StoreNone && c.Console.Listen != "" && c.Console.AdminUser == "" {
 		list = append(list, `console.admin_user: without it, nobody can log in to the console of a node with store.kind = "none"`)

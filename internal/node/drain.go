@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,7 +29,7 @@ type drainer struct {
 	close  func()             // closes the listeners of mail clients; nil: they are closed
 	cancel context.CancelFunc // ends the running Drain; nil: none is running
 	done   chan struct{}      // closed when the Drain has ended
-	ended  bool
+	ended  bool               // the server is stopping
 }
 
 // begin starts to serve the listeners of mail clients that the server has opened.
@@ -39,12 +38,22 @@ func (d *drainer) begin(ctx context.Context, fail context.CancelCauseFunc) {
 	defer d.mu.Unlock()
 	d.ctx = ctx
 	d.fail = fail
-	d.serve(slices.DeleteFunc(slices.Clone(d.server.listeners), func(l listener) bool { return !l.forMailClients() }))
+	var list []listener
+	for _, l := range d.server.listeners {
+		if l.forMailClients() {
+			list = append(list, l)
+		}
+	}
+	d.serve(list)
 }
 
 // forMailClients reports whether the protocol is IMAP, or one of the relay.
 func (l listener) forMailClients() bool {
-	return !slices.Contains([]string{config.ProtocolLMTP, config.ProtocolSASL, protocolAutoconfig, ProtocolConsole}, l.Protocol)
+	switch l.Protocol {
+	case config.ProtocolLMTP, config.ProtocolSASL, protocolAutoconfig, ProtocolConsole:
+		return false
+	}
+	return true
 }
 
 // end closes the listeners of mail clients for good, and waits until they are closed.
@@ -105,13 +114,17 @@ func (d *drainer) beforeStop() {
 		how.Delay = 0 // load balancers have had their time
 	}
 	d.mu.Unlock()
-	err := d.drain(ctx, how, func(admin.DrainStep) {}, func() admin.Drain {
+
+	groups := func() admin.Drain {
 		nodes := 1
-		if m := d.server.member; m != nil {
-			nodes += drainingPeers(m.Members())
+		if d.server.member != nil {
+			nodes += drainingPeers(d.server.member.Members())
 		}
-		return pace(how, nodes, d.server.doors.Open(), time.Until(end)*9/10)
-	})
+		left := time.Until(end) * 9 / 10 // the last clients need time to leave
+		return pace(how, nodes, d.server.doors.Open(), left)
+	}
+	noReport := func(admin.DrainStep) {}
+	err := d.drain(ctx, how, noReport, groups)
 	if err != nil {
 		d.server.log.Warn().Int("clients", d.server.doors.Open()).Msg("stopping before all clients have left (server.drain_on_stop)")
 	}
@@ -179,7 +192,8 @@ func (d *drainer) start(ctx context.Context) (_ context.Context, finish func(), 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
-	d.cancel, d.done = cancel, done
+	d.cancel = cancel
+	d.done = done
 	d.draining.Store(true)
 	return ctx, func() {
 		cancel()
@@ -191,7 +205,12 @@ func (d *drainer) start(ctx context.Context) (_ context.Context, finish func(), 
 }
 
 func interrupted(ctx context.Context) error {
-	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "drain", Text: "interrupted: the remaining clients stay, and /readyz answers 503 until \"imapd cluster drain --off\"", Err: context.Cause(ctx)}
+	return &mailbox.Error{
+		Kind: mailbox.Unavailable,
+		Op:   "drain",
+		Text: `interrupted: the remaining clients stay, and /readyz answers 503 until "imapd cluster drain --off"`,
+		Err:  context.Cause(ctx),
+	}
 }
 
 // refuse closes the listeners of mail clients, and makes the LMTP server refuse mail.
@@ -234,7 +253,12 @@ func (d *drainer) Admit(ctx context.Context) error {
 	if d.close == nil {
 		list, err := d.reopen(ctx)
 		if err != nil {
-			return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Text: "cannot listen on all addresses: " + err.Error(), Err: err}
+			return &mailbox.Error{
+				Kind: mailbox.Unavailable,
+				Op:   op,
+				Text: "cannot listen on all addresses: " + err.Error(),
+				Err:  err,
+			}
 		}
 		d.serve(list)
 	}

@@ -221,8 +221,20 @@ func webhookOptions(c *config.Config) (list []webhook.Options, err error) {
 		for _, h := range w.Headers {
 			headers.Add(h.Name, h.Value)
 		}
-		list = append(list, webhook.Options{URL: w.URL, Key: key, Headers: headers, Timeout: w.Timeout, Wait: w.WaitForReceiver, Connections: c.Events.Workers, Roots: roots,
-			RootsFile: w.CAFile, UserAgent: "Starling/" + Version, Kinds: w.Kinds, Users: w.Wants, Describe: w.Describe})
+		list = append(list, webhook.Options{
+			URL:         w.URL,
+			Key:         key,
+			Headers:     headers,
+			Timeout:     w.Timeout,
+			Wait:        w.WaitForReceiver,
+			Connections: c.Events.Workers,
+			Roots:       roots,
+			RootsFile:   w.CAFile,
+			UserAgent:   "Starling/" + Version,
+			Kinds:       w.Kinds,
+			Users:       w.Wants,
+			Describe:    w.Describe,
+		})
 	}
 	return list, errors.Join(faults...)
 }

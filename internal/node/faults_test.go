@@ -82,9 +82,9 @@ func TestDirectoryIsExplained(t *testing.T) {
 	s := newTestSite(t)
 	s.write("file", "")
 	impossible, cause := s.path("file/data"), errors.New("cannot open")
-	s.must(explainFolder(impossible, nil))
-	s.fails(explainFolder(impossible, cause), "write to "+impossible)
-	s.fails(explainFolder(s.path("missing"), cause), "cannot open")
+	s.must(explainDir(impossible, nil))
+	s.fails(explainDir(impossible, cause), "write to "+impossible)
+	s.fails(explainDir(s.path("missing"), cause), "cannot open")
 }
 
 // TestObjectStoreReplacesDirectory: with [store.s3], no large message goes to the local disk.

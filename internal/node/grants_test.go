@@ -326,7 +326,7 @@ func TestBridgeForTenant(t *testing.T) {
 	password := b.issue(bridgedUser, "phone")
 	client := b.idle(bridgedUser, password)
 	b.logIn("imap", "sales@example.org", password, "NO [AUTHENTICATIONFAILED]")
-	if _, err := b.upstreamFolder(t.Context(), bridgedUser, "INBOX"); err != nil || !b.canWatch(bridgedUser) {
+	if _, err := b.upstreamMailbox(t.Context(), bridgedUser, "INBOX"); err != nil || !b.canWatch(bridgedUser) {
 		t.Errorf("a phone gets no notices: %v", err)
 	}
 

@@ -59,30 +59,28 @@ func (k *keyring) Keys(context.Context) ([]admin.ClusterKey, error) {
 // describeKeys returns the keys of all members. The keys of this node come first, in the order of
 // its key file.
 func describeKeys(members []cluster.Member) []admin.ClusterKey {
-	var all []cluster.Fingerprint
-	for _, self := range []bool{true, false} {
-		for _, m := range members {
-			for _, f := range m.Keys {
-				if m.Self == self && !slices.Contains(all, f) {
-					all = append(all, f)
-				}
+	own := ownKeys(members)
+	all := slices.Clone(own)
+	for _, m := range members {
+		for _, f := range m.Keys {
+			if !slices.Contains(all, f) {
+				all = append(all, f)
 			}
 		}
 	}
 	return mapped(all, func(f cluster.Fingerprint) admin.ClusterKey {
-		key := admin.ClusterKey{Fingerprint: f.String()}
+		key := admin.ClusterKey{Fingerprint: f.String(), Here: slices.Contains(own, f)}
 		for _, m := range members {
-			switch has := slices.Contains(m.Keys, f); {
+			switch {
 			case len(m.Keys) == 0:
 				key.UnknownOn = append(key.UnknownOn, m.Name)
-			case !has:
+			case !slices.Contains(m.Keys, f):
 				key.MissingOn = append(key.MissingOn, m.Name)
 			case m.Keys[0] == f:
 				key.UsedBy = append(key.UsedBy, m.Name)
 			default:
 				key.HadBy = append(key.HadBy, m.Name)
 			}
-			key.Here = key.Here || m.Self && slices.Contains(m.Keys, f)
 		}
 		return key
 	})
@@ -100,35 +98,40 @@ func (k *keyring) AddKey(_ context.Context, text string) error {
 
 // UseKey implements admin.Keyring.
 func (k *keyring) UseKey(ctx context.Context, fingerprint string, how admin.KeyChange) error {
-	return k.changeKey(ctx, "use key", fingerprint, how, cluster.UseKey, func(m cluster.Member, f cluster.Fingerprint) string {
+	const op = "use key"
+	f, err := k.find(op, fingerprint)
+	if err != nil {
+		return err
+	}
+	err = k.await(ctx, op, how, func(m cluster.Member) string {
 		if m.Self || slices.Contains(m.Keys, f) {
 			return ""
 		}
 		return m.Name + " does not have the key"
 	})
+	if err != nil {
+		return err
+	}
+	return k.change(op, func(file []byte) ([]byte, error) { return cluster.UseKey(file, f) })
 }
 
 // RemoveKey implements admin.Keyring.
 func (k *keyring) RemoveKey(ctx context.Context, fingerprint string, how admin.KeyChange) error {
-	return k.changeKey(ctx, "remove key", fingerprint, how, cluster.RemoveKey, func(m cluster.Member, f cluster.Fingerprint) string {
+	const op = "remove key"
+	f, err := k.find(op, fingerprint)
+	if err != nil {
+		return err
+	}
+	err = k.await(ctx, op, how, func(m cluster.Member) string {
 		if !m.Self && len(m.Keys) > 0 && m.Keys[0] == f {
 			return m.Name + " uses the key"
 		}
 		return ""
 	})
-}
-
-// changeKey finds a key, awaits the members, and edits the key file.
-func (k *keyring) changeKey(ctx context.Context, op, fingerprint string, how admin.KeyChange,
-	edit func([]byte, cluster.Fingerprint) ([]byte, error), against func(cluster.Member, cluster.Fingerprint) string) error {
-	f, err := k.find(op, fingerprint)
 	if err != nil {
 		return err
 	}
-	if err := k.await(ctx, op, how, func(m cluster.Member) string { return against(m, f) }); err != nil {
-		return err
-	}
-	return k.change(op, func(file []byte) ([]byte, error) { return edit(file, f) })
+	return k.change(op, func(file []byte) ([]byte, error) { return cluster.RemoveKey(file, f) })
 }
 
 // find returns the fingerprint of a key of this node. The argument may be the beginning of the
@@ -145,16 +148,20 @@ func (k *keyring) find(op, fingerprint string) (cluster.Fingerprint, error) {
 		return fingerprint == "" || !strings.HasPrefix(f.String(), fingerprint)
 	})
 	if len(found) != 1 {
-		return cluster.Fingerprint{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op,
-			Text: fmt.Sprintf("%d keys of this node have a fingerprint that begins with %q; \"imapd cluster keys list\" shows all", len(found), fingerprint)}
+		return cluster.Fingerprint{}, &mailbox.Error{
+			Kind: mailbox.NonExistent,
+			Op:   op,
+			Text: fmt.Sprintf(`%d keys of this node have a fingerprint that begins with %q; "imapd cluster keys list" shows all`,
+				len(found), fingerprint),
+		}
 	}
 	return found[0], nil
 }
 
-// await waits until no member prevents the change. The function against returns the reason why a
-// member prevents the change, or "" if the member does not. A member that does not announce its
+// await waits until no member prevents the change. obstacle returns the reason why a member prevents
+// it, or "". A member that does not announce its
 // keys, because of its version, always prevents the change.
-func (k *keyring) await(ctx context.Context, op string, how admin.KeyChange, against func(cluster.Member) string) error {
+func (k *keyring) await(ctx context.Context, op string, how admin.KeyChange, obstacle func(cluster.Member) string) error {
 	if how.Force {
 		return nil
 	}
@@ -164,7 +171,7 @@ func (k *keyring) await(ctx context.Context, op string, how admin.KeyChange, aga
 	for range pause.Ticks(ctx, askMembersEvery) {
 		why = nil
 		for _, m := range k.server.member.Members() {
-			reason := against(m)
+			reason := obstacle(m)
 			if len(m.Keys) == 0 {
 				reason = m.Name + " does not announce its keys"
 			}
@@ -189,16 +196,16 @@ func (k *keyring) reload(c *config.Config) error {
 		return k.apply(keys)
 	}
 	text, _ := textfile.Read(c.Cluster.KeysFile) // err tells why it is unreadable
-	remaining := keysInText(k.present(), text)
+	remaining := keysInText(ownKeys(k.server.member.Members()), text)
 	if len(remaining) == 0 { // a member cannot be without a key
 		return err
 	}
 	return errors.Join(err, k.apply(remaining))
 }
 
-// present returns the fingerprints of the member's keys.
-func (k *keyring) present() []cluster.Fingerprint {
-	for _, m := range k.server.member.Members() {
+// ownKeys returns the fingerprints of this node's keys.
+func ownKeys(members []cluster.Member) []cluster.Fingerprint {
+	for _, m := range members {
 		if m.Self {
 			return m.Keys
 		}

@@ -45,11 +45,14 @@ func listenOn(ctx context.Context, l config.Listen) (net.Listener, error) {
 // removeStale removes a socket on which no process listens, for example after a server was killed.
 func removeStale(ctx context.Context, path string) error {
 	info, err := os.Lstat(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode()&fs.ModeSocket == 0 {
-		return nil // if another file is there, listening fails with a clear error
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
 	if err != nil {
 		return err
+	}
+	if info.Mode()&fs.ModeSocket == 0 {
+		return errors.New("a file that is no socket has this name")
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
 	if err == nil {
@@ -94,7 +97,7 @@ type httpLimits struct {
 	protocol    string // for the log
 	connections int
 	timeout     time.Duration
-	longer      time.Duration // how much longer an answer may take
+	answerDelay time.Duration // is added to the timeout of answers
 }
 
 // serveHTTP answers requests until ctx ends.
@@ -102,7 +105,7 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, l
 	srv := &http.Server{
 		Handler:        h,
 		ReadTimeout:    l.timeout,
-		WriteTimeout:   l.timeout + l.longer,
+		WriteTimeout:   l.timeout + l.answerDelay,
 		IdleTimeout:    l.timeout,
 		MaxHeaderBytes: 16 << 10,
 		ErrorLog:       stdlog.New(debugLines{n.log, l.protocol}, "", 0),
@@ -110,7 +113,12 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, l
 		BaseContext:    func(net.Listener) context.Context { return ctx },
 	}
 	defer context.AfterFunc(ctx, func() { srv.Close() })()
-	ln = door.HTTP(ln, l.protocol, door.Options{Public: true, Limits: door.Limits{Connections: l.connections}, Keys: l.protocol + ".max_connections", Log: n.log})
+	ln = door.HTTP(ln, l.protocol, door.Options{
+		Public: true,
+		Limits: door.Limits{Connections: l.connections},
+		Keys:   l.protocol + ".max_connections",
+		Log:    n.log,
+	})
 	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}

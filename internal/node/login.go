@@ -31,7 +31,7 @@ import (
 
 // saltKey returns the key for the salts of unknown users (auth.Options.SaltKey). The nodes of a
 // cluster derive it from the key that they share. A node without a cluster needs it only for SCRAM,
-// and stores it in its data folder.
+// and stores it in its data directory.
 func saltKey(c *config.Config) ([]byte, error) {
 	if c.Cluster.Enabled {
 		keys, err := clusterKeys(c)
@@ -45,7 +45,8 @@ func saltKey(c *config.Config) ([]byte, error) {
 	}
 	path := filepath.Join(c.Server.DataDir, "scram.key")
 	key, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(key) != sha256.Size { // a short file was not completely written
+	incomplete := err == nil && len(key) != sha256.Size // after a crash
+	if incomplete || errors.Is(err, fs.ErrNotExist) {
 		key = make([]byte, sha256.Size)
 		rand.Read(key)
 		err = os.WriteFile(path, key, 0o600)
@@ -188,7 +189,8 @@ func newLastLogins(store mailstore.Users, log zerolog.Logger) *lastLogins {
 // record notes a successful login. It leaves out users whom an upstream has verified, and
 // administrators who have logged in for the user.
 func (l *lastLogins) record(u *mailbox.User, remote netip.Addr, protocol string) {
-	if u.OnUpstream() && !u.Bridged() || u.Agent != nil {
+	verifiedByUpstream := u.OnUpstream() && !u.Bridged()
+	if verifiedByUpstream || u.Agent != nil {
 		return
 	}
 	l.mu.Lock()
@@ -196,7 +198,11 @@ func (l *lastLogins) record(u *mailbox.User, remote netip.Addr, protocol string)
 	if len(l.waiting) == 0 {
 		time.AfterFunc(recordLoginsEvery, l.write)
 	}
-	l.waiting[u.Name] = mailbox.LastLogin{At: time.Now().UTC().Truncate(time.Second), Protocol: protocol, Address: remote.Unmap()}
+	l.waiting[u.Name] = mailbox.LastLogin{
+		At:       time.Now().UTC().Truncate(time.Second),
+		Protocol: protocol,
+		Address:  remote.Unmap(),
+	}
 }
 
 // write records all waiting logins.
@@ -204,26 +210,32 @@ func (l *lastLogins) write() {
 	l.writing.Lock()
 	defer l.writing.Unlock()
 	for {
-		l.mu.Lock()
-		some := make(map[string]mailbox.LastLogin)
-		for name, login := range l.waiting {
-			if len(some) == loginsAtOnce {
-				break
-			}
-			some[name] = login
-			delete(l.waiting, name)
-		}
-		l.mu.Unlock()
-		if len(some) == 0 {
+		batch := l.takeBatch()
+		if len(batch) == 0 {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), useTimeout)
-		err := l.store.RecordLogins(ctx, some)
+		err := l.store.RecordLogins(ctx, batch)
 		cancel()
 		if err != nil {
-			l.log.Warn().Err(err).Int("users", len(some)).Msg("the last logins of some users cannot be recorded")
+			l.log.Warn().Err(err).Int("users", len(batch)).Msg("the last logins of some users cannot be recorded")
 		}
 	}
+}
+
+// takeBatch removes up to loginsAtOnce waiting logins, and returns them.
+func (l *lastLogins) takeBatch() map[string]mailbox.LastLogin {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	batch := make(map[string]mailbox.LastLogin)
+	for name, login := range l.waiting {
+		if len(batch) == loginsAtOnce {
+			break
+		}
+		batch[name] = login
+		delete(l.waiting, name)
+	}
+	return batch
 }
 
 // A recordedAuth is an Authenticator that records the logins by IMAP.

@@ -43,7 +43,8 @@ func (m *monitorListener) listen(ctx context.Context, c config.Admin) error {
 	m.serving.Go(func() { m.server.Serve(ln) }) // only closing ends it
 	line := log.Info()
 	if !c.Private() {
-		line = log.Warn().Str("warning", "not a loopback address: there is no password and no TLS, and all addresses in admin.trusted can read health checks and metrics")
+		line = log.Warn().Str("warning", "not a loopback address: there is no password and no TLS, "+
+			"and all addresses in admin.trusted can read health checks and metrics")
 	}
 	line.Stringer("address", ln.Addr()).Bool("pprof", c.Pprof).Msg("admin is listening")
 	return nil

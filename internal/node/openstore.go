@@ -42,7 +42,7 @@ func (s storeOpener) open(ctx context.Context, c *config.Config) (mailstore.Stor
 	case config.StorePostgres:
 		return s.openPostgres(ctx, c)
 	case config.StoreNone:
-		lock, err := takeFolder(c)
+		lock, err := lockDataDir(c)
 		return lockedNone{lock: lock}, err
 	}
 	return s.openSQLite(ctx, c)
@@ -77,14 +77,14 @@ func (s storeOpener) openSQLite(ctx context.Context, c *config.Config) (*sqlite.
 		AnnotationSize:   int(c.Store.AnnotationSize),
 	}
 	store, err := sqlite.Open(ctx, o)
-	return store, explainFolder(c.Server.DataDir, err)
+	return store, explainDir(c.Server.DataDir, err)
 }
 
-// openPostgres opens a store in PostgreSQL. It also locks the data folder, as with the embedded
-// store: the folder has the control socket, and no other process may write blobs under the name of
+// openPostgres opens a store in PostgreSQL. It also locks the data directory, as with the embedded
+// store: the directory has the control socket, and no other process may write blobs under the name of
 // this node.
 func (s storeOpener) openPostgres(ctx context.Context, c *config.Config) (_ mailstore.Store, err error) {
-	lock, err := takeFolder(c)
+	lock, err := lockDataDir(c)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (s storeOpener) openPostgres(ctx context.Context, c *config.Config) (_ mail
 	return lockedStore{store, lock}, nil
 }
 
-// A lockedStore is a store in one PostgreSQL database, with the lock of this node's data folder.
+// A lockedStore is a store in one PostgreSQL database, with the lock of this node's data directory.
 type lockedStore struct {
 	*postgres.Store
 	lock *filelock.File
@@ -120,7 +120,7 @@ type lockedStore struct {
 // Close implements mailstore.Store.
 func (s lockedStore) Close() error { return errors.Join(s.Store.Close(), s.lock.Close()) }
 
-// A lockedShards is a store in several databases, with the lock of this node's data folder.
+// A lockedShards is a store in several databases, with the lock of this node's data directory.
 type lockedShards struct {
 	*sharded.Store
 	lock *filelock.File
@@ -130,7 +130,7 @@ type lockedShards struct {
 func (s lockedShards) Close() error { return errors.Join(s.Store.Close(), s.lock.Close()) }
 
 // A lockedNone is the store of a node without local mail (store.kind = "none"), with the lock of
-// this node's data folder.
+// this node's data directory.
 type lockedNone struct {
 	routed.None
 	lock *filelock.File
@@ -174,8 +174,8 @@ func (s storeOpener) postgresOptions(c *config.Config, dsn string, blobs blob.St
 }
 
 // openShards opens several databases as one store. The first database has its large bodies in the
-// same folder as a single database would have. So an existing single database can become the first
-// shard. Each further database has its own subfolder.
+// same directory as a single database would have. So an existing single database can become the first
+// shard. Each further database has its own subdirectory.
 func (s storeOpener) openShards(ctx context.Context, c *config.Config) (*sharded.Store, error) {
 	temporary, err := makeTempDir(c)
 	if err != nil {
@@ -190,11 +190,11 @@ func (s storeOpener) openShards(ctx context.Context, c *config.Config) (*sharded
 		MovePause:   c.Store.Sharding.MovePause,
 	}
 	for i, sh := range c.Store.Shards {
-		below := ""
+		subdir := ""
 		if i > 0 {
-			below = "shard-" + sh.Name
+			subdir = "shard-" + sh.Name
 		}
-		blobs, err := openBlobs(ctx, c, below)
+		blobs, err := openBlobs(ctx, c, subdir)
 		if err != nil {
 			return nil, err
 		}
@@ -234,12 +234,13 @@ func makeTempDir(c *config.Config) (string, error) {
 	return dir, os.MkdirAll(dir, 0o700)
 }
 
-// takeFolder locks the data folder. It creates the folder if necessary.
-func takeFolder(c *config.Config) (*filelock.File, error) {
+// lockDataDir locks the data directory. It creates the directory if necessary.
+func lockDataDir(c *config.Config) (*filelock.File, error) {
 	if err := os.MkdirAll(c.Server.DataDir, 0o700); err != nil {
 		return nil, err
 	}
-	return filelock.Open(filepath.Join(c.Server.DataDir, "lock"), &mailbox.Error{Kind: mailbox.InUse, Op: "open store", Text: "another process has the data directory open"})
+	inUse := &mailbox.Error{Kind: mailbox.InUse, Op: "open store", Text: "another process has the data directory open"}
+	return filelock.Open(filepath.Join(c.Server.DataDir, "lock"), inUse)
 }
 
 func parserLimits(c *config.Config) message.Limits {
@@ -275,14 +276,15 @@ func (s userStore) mailboxes() (list []mailstore.NewMailbox) {
 	return list
 }
 
-// explainFolder returns err, the error of opening the store in a folder. If this process may not
-// write to the folder, the result says so: SQLite's own error does not name the folder.
-func explainFolder(folder string, err error) error {
+// explainDir returns err, the error of opening the store in a directory. If this process may not
+// write to the directory, the result says so: SQLite's own error does not name the directory.
+func explainDir(dir string, err error) error {
 	if err == nil || mailbox.KindOf(err) == mailbox.InUse {
 		return err
 	}
-	if fault := unix.Faccessat(unix.AT_FDCWD, folder, unix.W_OK, unix.AT_EACCESS); fault != nil && fault != unix.ENOENT {
-		return &fs.PathError{Op: "write to", Path: folder, Err: fault}
+	fault := unix.Faccessat(unix.AT_FDCWD, dir, unix.W_OK, unix.AT_EACCESS)
+	if fault != nil && fault != unix.ENOENT {
+		return &fs.PathError{Op: "write to", Path: dir, Err: fault}
 	}
 	return err
 }
@@ -307,13 +309,17 @@ func await[T any](ctx context.Context, log zerolog.Logger, limit time.Duration, 
 		}
 		wait := min(backoff.Delay(shortestAwait, longestAwait, failures), left)
 		log.Warn().Err(err).Dur("again_in", wait).Dur("for", left).Msg("the mail store cannot be reached: waiting for it")
+		oneLine := strings.Join(strings.Fields(err.Error()), " ")
 		// Without EXTEND_TIMEOUT_USEC, systemd would end a service that takes long to start.
-		notify("STATUS=Waiting for the mail store: " + strings.Join(strings.Fields(err.Error()), " ") + "\nEXTEND_TIMEOUT_USEC=60000000")
+		notify("STATUS=Waiting for the mail store: " + oneLine + "\nEXTEND_TIMEOUT_USEC=60000000")
 		_ = pause.Sleep(ctx, wait) // if ctx ends, the next attempt is the last
 	}
 }
 
 // isOutage reports whether err is an outage that may end without action by an administrator.
 func isOutage(err error) bool {
-	return mailbox.KindOf(err) == mailbox.Unavailable && !postgres.Refused(err) && !s3.Refused(err) && !errors.Is(err, context.Canceled)
+	if postgres.Refused(err) || s3.Refused(err) || errors.Is(err, context.Canceled) {
+		return false
+	}
+	return mailbox.KindOf(err) == mailbox.Unavailable
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus/durable"
 	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/cafile"
 	"github.com/starling-mail/starling/internal/push"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -35,7 +34,7 @@ func (n *storeStage) newPush(c *config.Config) *push.Service {
 		Access:           n.sourceAccess,
 		CanWatch:         n.canWatch,
 		Watch:            n.watchNow,
-		Folder:           n.upstreamFolder,
+		Folder:           n.upstreamMailbox,
 		Log:              n.log,
 	}
 	for _, url := range c.Push.Ntfy {
@@ -109,18 +108,22 @@ func (n *storeStage) localAccess(ctx context.Context, user string) error {
 
 // pushGroup returns the durable group that turns events into notices for devices.
 func (n *storeStage) pushGroup(names *webhook.Names) durable.Group {
-	return durable.Group{Name: "push", Handle: func(ctx context.Context, d durable.Delivery) error {
-		mails, first := names.Reader(), d.Events[0]
-		account := first.Account
-		if mails.OnUpstream(first) {
-			origin, err := mails.Origin(ctx, first)
-			if err != nil {
-				return err
+	return durable.Group{
+		Name: "push",
+		Handle: func(ctx context.Context, d durable.Delivery) error {
+			mails := names.Reader()
+			first := d.Events[0]
+			account := first.Account
+			if mails.OnUpstream(first) {
+				origin, err := mails.Origin(ctx, first)
+				if err != nil {
+					return err
+				}
+				account = upstream.NameID(origin.User)
 			}
-			account = upstream.NameID(origin.User)
-		}
-		return n.push.Handle(ctx, mails, account, d.Events)
-	}}
+			return n.push.Handle(ctx, mails, account, d.Events)
+		},
+	}
 }
 
 // renewPassword is auth.Options.Renew.
@@ -145,9 +148,12 @@ func appleValidity(c *config.Config, cert *push.Certificate) []stream.Validity {
 // appleProblems is certificateProblems for a certificate for pushes, which may be nil.
 func appleProblems(c *config.Config, cert *push.Certificate) (list []certificateProblem) {
 	for _, v := range appleValidity(c, cert) {
-		if left := time.Until(v.Until); left <= 0 {
-			list = append(list, certificateProblem{v, "the certificate expired on " + v.Until.UTC().Format(time.DateOnly) + ", so Apple refuses pushes"})
-		} else if left <= v.Warning(c.TLS.ExpiryWarning) {
+		left := time.Until(v.Until)
+		switch {
+		case left <= 0:
+			day := v.Until.UTC().Format(time.DateOnly)
+			list = append(list, certificateProblem{v, "the certificate expired on " + day + ", so Apple refuses pushes"})
+		case left <= v.Warning(c.TLS.ExpiryWarning):
 			list = append(list, certificateProblem{v, expiryProblem(v, time.Now())})
 		}
 	}
@@ -156,12 +162,11 @@ func appleProblems(c *config.Config, cert *push.Certificate) (list []certificate
 
 // checkPush returns the faults of the files in [push].
 func checkPush(c *config.Config) error {
-	_, roots := cafile.Load(c.Push.CAFile)
 	var apple error
 	if c.Push.AppleCertificate != "" {
 		_, apple = push.LoadCertificate(c.Push.AppleCertificate)
 	}
-	return errors.Join(atKey("push.ca_file", roots), atKey("push.apple_certificate", apple))
+	return errors.Join(checkCAFile("push.ca_file", c.Push.CAFile), atKey("push.apple_certificate", apple))
 }
 
 // DescribePush returns a line about the certificate for pushes, or "".

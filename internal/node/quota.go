@@ -25,16 +25,20 @@ func (n *Node) quotaGroups(c *config.Config) ([]durable.Group, error) {
 	if notice == nil || err != nil {
 		return nil, err
 	}
-	return []durable.Group{{Name: quotaGroup, Handle: func(ctx context.Context, d durable.Delivery) error {
-		for _, e := range d.Events {
-			if e.Kind == mailbox.EventQuotaWarning && e.Warning != nil {
+	return []durable.Group{{
+		Name: quotaGroup,
+		Handle: func(ctx context.Context, d durable.Delivery) error {
+			for _, e := range d.Events {
+				if e.Kind != mailbox.EventQuotaWarning || e.Warning == nil {
+					continue
+				}
 				if err := n.sendQuotaNotice(ctx, notice, e, d.Source); err != nil {
 					return err
 				}
 			}
-		}
-		return nil
-	}}}, nil
+			return nil
+		},
+	}}, nil
 }
 
 // quotaNotice reads the template of the message, or returns nil if none is configured.
@@ -90,12 +94,19 @@ func (n *storeStage) accountFull(ctx context.Context, account mailbox.AccountID)
 // defaultQuota returns the default limits in the current configuration.
 func (b *base) defaultQuota() mailbox.QuotaLimits {
 	q := b.config.Load().Quota
-	return mailbox.QuotaLimits{Storage: int64(q.DefaultStorage), Messages: int64(q.DefaultMessages), Mailboxes: int64(q.DefaultMailboxes)}
+	return mailbox.QuotaLimits{
+		Storage:   int64(q.DefaultStorage),
+		Messages:  int64(q.DefaultMessages),
+		Mailboxes: int64(q.DefaultMailboxes),
+	}
 }
 
 // quotaPolicy returns the rules for all quotas in the current configuration.
 func (b *base) quotaPolicy() mailbox.QuotaPolicy {
 	q := b.config.Load().Quota
-	return mailbox.QuotaPolicy{Warnings: q.Warnings, Grace: int64(q.DeliveryGrace),
-		Trash: mailbox.QuotaUsage{Storage: int64(q.TrashStorage), Messages: int64(q.TrashMessages)}}
+	return mailbox.QuotaPolicy{
+		Warnings: q.Warnings,
+		Grace:    int64(q.DeliveryGrace),
+		Trash:    mailbox.QuotaUsage{Storage: int64(q.TrashStorage), Messages: int64(q.TrashMessages)},
+	}
 }

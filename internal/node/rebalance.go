@@ -25,25 +25,37 @@ func (s *connections) release(n int) (out connectionsReply) {
 	c := s.config.Load()
 	stats := s.imap.Stats()
 	last := s.released.Load()
+	releasedThisRound := last != nil && time.Since(*last) < balance.Round
 	out.Load = nodeLoad{
-		Serves: !c.Cluster.Witness && slices.ContainsFunc(c.Listen, func(l config.Listen) bool {
-			return l.Protocol == config.ProtocolIMAP || l.Protocol == config.ProtocolIMAPS
-		}),
+		Serves:     !c.Cluster.Witness && slices.ContainsFunc(c.Listen, isIMAP),
 		Clients:    int(stats.Authenticated + stats.Selected + stats.Idle),
-		Busy:       s.doors.Drains.Load() > 0 || last != nil && time.Since(*last) < balance.Round,
+		Busy:       s.doors.Drains.Load() > 0 || releasedThisRound,
 		Continuous: c.Cluster.Rebalance && !c.Cluster.Witness,
 	}
-	if n > 0 && !out.Load.Busy && s.released.CompareAndSwap(last, new(time.Now())) {
+	if n <= 0 || out.Load.Busy {
+		return out
+	}
+	first := s.released.CompareAndSwap(last, new(time.Now())) // of requests that arrive together
+	if first {
 		out.Ended = s.imap.Release(n)
 	}
 	return out
 }
 
+func isIMAP(l config.Listen) bool {
+	return l.Protocol == config.ProtocolIMAP || l.Protocol == config.ProtocolIMAPS
+}
+
 // Loads implements balance.Cluster. Nodes that do not answer, such as older ones, do not count.
 func (s *connections) Loads(ctx context.Context) balance.Loads {
-	all, loads := balance.Loads{Clients: map[string]int{}}, map[string]nodeLoad{}
-	s.each(ctx, connectionsRequest{Action: releaseClients}, func(node string, r connectionsReply) { loads[node] = r.Load })
-	for _, m := range slices.Backward(s.member.Members()) { // the first name leads
+	loads := map[string]nodeLoad{}
+	s.each(ctx, connectionsRequest{Action: releaseClients}, func(node string, r connectionsReply) {
+		loads[node] = r.Load
+	})
+
+	// Backwards, so that the first of the continuous nodes by name sets Leads last.
+	all := balance.Loads{Clients: map[string]int{}}
+	for _, m := range slices.Backward(s.member.Members()) {
 		l := loads[m.Name]
 		all.Busy = all.Busy || l.Busy
 		if l.Serves && !m.Draining {
@@ -64,15 +76,17 @@ func (s *connections) Release(ctx context.Context, node string, n int) int {
 
 // Rebalance carries out admin.Rebalance.
 func (s *connections) Rebalance(ctx context.Context, rate int, report func(admin.RebalanceStep)) error {
-	return balance.Run(ctx, s, cmp.Or(rate, s.config.Load().Cluster.RebalanceRate), func(l balance.Loads, released int) {
+	rate = cmp.Or(rate, s.config.Load().Cluster.RebalanceRate)
+	return balance.Run(ctx, s, rate, func(l balance.Loads, released int) {
 		report(admin.RebalanceStep{Clients: l.Clients, Released: released})
 	})
 }
 
 // continuousRate returns the rate of continuous rebalancing, or 0 if it is off.
 func (n *Node) continuousRate() int {
-	if c := &n.config.Load().Cluster; c.Rebalance {
-		return c.RebalanceRate
+	c := n.config.Load()
+	if !c.Cluster.Rebalance {
+		return 0
 	}
-	return 0
+	return c.Cluster.RebalanceRate
 }

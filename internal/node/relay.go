@@ -52,19 +52,34 @@ func (n *Node) relayMechanisms() []string {
 
 // serveRelayed serves the clients of a listener.
 func (s *Server) serveRelayed(ctx context.Context, l listener) error {
-	o := relay.ListenerOptions{Service: relay.Service(strings.TrimSuffix(l.Protocol, "s")), ImplicitTLS: l.Protocol == config.ProtocolPOP3S || l.Protocol == config.ProtocolSubmissions,
-		ProxyFrom: l.ProxyFrom}
-	o.Plaintext = func(remote netip.Addr) bool { return mayOmitTLS(s.config.Load(), remote) }
+	o := relay.ListenerOptions{
+		Service:     relay.Service(strings.TrimSuffix(l.Protocol, "s")), // pop3s and submissions
+		ImplicitTLS: l.Protocol == config.ProtocolPOP3S || l.Protocol == config.ProtocolSubmissions,
+		ProxyFrom:   l.ProxyFrom,
+		Plaintext:   func(remote netip.Addr) bool { return mayOmitTLS(s.config.Load(), remote) },
+	}
 	return s.relay.Serve(ctx, l, o)
 }
 
 // mayOmitTLS reports whether clients with this address may log in without TLS.
 func mayOmitTLS(c *config.Config, remote netip.Addr) bool {
-	return c.IMAP.PlaintextAuth == config.PlaintextAlways || c.IMAP.PlaintextAuth == config.PlaintextLoopback && remote.IsLoopback()
+	switch c.IMAP.PlaintextAuth {
+	case config.PlaintextAlways:
+		return true
+	case config.PlaintextLoopback:
+		return remote.IsLoopback()
+	}
+	return false
 }
 
 // logIn verifies and records a login. It implements relay.Options.Login.
-func (r *relayer) logIn(ctx context.Context, service relay.Service, remote netip.Addr, c auth.Credentials, connect func(context.Context, *relay.Target) error) (*relay.Target, error) {
+func (r *relayer) logIn(
+	ctx context.Context,
+	service relay.Service,
+	remote netip.Addr,
+	c auth.Credentials,
+	connect func(context.Context, *relay.Target) error,
+) (*relay.Target, error) {
 	changes := r.changes.Load()
 	c.Protocol = proxy.Protocol(service)
 	t, err := r.proxy.Relay(ctx, r.auth, remote, c, connect)
@@ -89,14 +104,21 @@ func (r *relayer) logIn(ctx context.Context, service relay.Service, remote netip
 func (r *relayer) onEvents(events []mailbox.Event) {
 	for _, e := range events {
 		if e.EndsConnections() {
-			r.endOutdated(func(s *relay.Session) bool {
-				if s.Login.Bridged() { // the session has the account on the upstream
-					return s.User == e.Name || s.User == e.OldUserName()
-				}
-				return s.Account == e.Account || s.Login.Agent != nil && s.Login.Agent.Account == e.Account
-			})
+			r.endOutdated(func(s *relay.Session) bool { return concernsSession(e, s) })
 		}
 	}
+}
+
+// concernsSession reports whether an event is about the user of a session, or about the
+// administrator who has logged in for this user.
+func concernsSession(e mailbox.Event, s *relay.Session) bool {
+	if s.Login.Bridged() { // the session has the account on the upstream
+		return s.User == e.Name || s.User == e.OldUserName()
+	}
+	if s.Account == e.Account {
+		return true
+	}
+	return s.Login.Agent != nil && s.Login.Agent.Account == e.Account
 }
 
 // endOutdated ends the matching sessions whose clients could not log in again in the same way.
@@ -109,21 +131,39 @@ func (r *relayer) endOutdated(match func(*relay.Session) bool) {
 	}
 }
 
-// outdated compares a local user with the store, as imapserver does for its connections. login.Password is
-// the hash of the password that was used, perhaps an app password or that of the administrator.
+// outdated compares a local user with the store, as imapserver does for its connections.
+// login.Password is the hash of the password that was used, perhaps an app password or that of the
+// administrator.
 func (r *relayer) outdated(ctx context.Context, login *mailbox.User) bool {
 	if login.OnUpstream() && !login.Bridged() {
 		return false
 	}
 	u, err := r.local.User(ctx, login.Name)
-	sameAccount := u.Account == login.Account || login.Bridged()
-	if err != nil || !sameAccount || u.Name != login.Name || u.Disabled || u.Locked() {
+	if err != nil {
 		return true
 	}
-	if agent := login.Agent; agent != nil {
-		if u, err = r.local.User(ctx, agent.Name); err != nil || u.Account != agent.Account || u.Disabled || !u.Admin {
-			return true
-		}
+	sameAccount := u.Account == login.Account || login.Bridged()
+	if !sameAccount || u.Name != login.Name || u.Disabled || u.Locked() {
+		return true
 	}
-	return u.Password != login.Password && !slices.ContainsFunc(u.AppPasswords, func(p mailbox.AppPassword) bool { return p.Hash == login.Password })
+	if login.Agent == nil {
+		return !hasPassword(u, login.Password)
+	}
+
+	agent, err := r.local.User(ctx, login.Agent.Name)
+	if err != nil {
+		return true
+	}
+	if agent.Account != login.Agent.Account || agent.Disabled || !agent.Admin {
+		return true
+	}
+	return !hasPassword(agent, login.Password)
+}
+
+// hasPassword reports whether hash is that of the user's password, or of an app password.
+func hasPassword(u mailbox.User, hash string) bool {
+	if u.Password == hash {
+		return true
+	}
+	return slices.ContainsFunc(u.AppPasswords, func(p mailbox.AppPassword) bool { return p.Hash == hash })
 }

@@ -91,7 +91,7 @@ func TestReloadedKeys(t *testing.T) {
 		if (err == nil) != (fault == nil) || err != nil && err.Error() != fault.Error() {
 			t.Errorf("error %v, want %v", err, fault)
 		}
-		if got, want := n.keys.present(), mapped(step.want, cluster.Key.Fingerprint); !slices.Equal(got, want) {
+		if got, want := ownKeys(n.member.Members()), mapped(step.want, cluster.Key.Fingerprint); !slices.Equal(got, want) {
 			t.Errorf("keys %v, want %v", got, want)
 		}
 	}

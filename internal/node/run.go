@@ -87,7 +87,7 @@ func (s *Server) serveOtherListeners(ctx context.Context, running *tasks) {
 
 // serveClients serves the mail clients of a listener.
 func (s *Server) serveClients(ctx context.Context, l listener) error {
-	if l.Protocol != config.ProtocolIMAP && l.Protocol != config.ProtocolIMAPS {
+	if !isIMAP(l.Listen) {
 		return s.serveRelayed(ctx, l)
 	}
 	return s.imap.Serve(ctx, l, imapserver.ListenerOptions{

@@ -56,8 +56,14 @@ func remember(c *config.Config, s mailstore.Searcher) mailstore.Searcher {
 
 func extraction(c *config.Config) search.Extraction {
 	s := &c.Search
-	return search.Extraction{Command: s.Extractor, Types: s.ExtractorTypes, Timeout: s.ExtractorTimeout,
-		Input: int64(s.ExtractorInput), Output: int64(s.ExtractorOutput), AtOnce: s.ExtractorsAtOnce}
+	return search.Extraction{
+		Command: s.Extractor,
+		Types:   s.ExtractorTypes,
+		Timeout: s.ExtractorTimeout,
+		Input:   int64(s.ExtractorInput),
+		Output:  int64(s.ExtractorOutput),
+		AtOnce:  s.ExtractorsAtOnce,
+	}
 }
 
 // searcher returns the index for the command SEARCH. It returns nil if there is no index.

@@ -121,7 +121,7 @@ func (s servers) isLast(name string) bool {
 		return false
 	}
 	for _, address := range upstreams[i].ServerAddresses() {
-		other := pool + "/" + address
+		other := serverID(pool, address)
 		if other != name && inUse(other) && s.director.Usable(pool, address) {
 			return false
 		}
@@ -136,11 +136,11 @@ func (s servers) fullName(name string) (string, error) {
 	for i := range c.Upstreams {
 		u := &c.Upstreams[i]
 		for j, address := range u.ServerAddresses() {
-			full := u.Name + "/" + address
+			full := serverID(u.Name, address)
 			asConfigured := u.Servers[j] // perhaps without the port
 			host := address[:strings.LastIndexByte(address, ':')]
 			switch name {
-			case full, address, host, asConfigured, u.Name + "/" + asConfigured:
+			case full, address, host, asConfigured, serverID(u.Name, asConfigured):
 				found = append(found, full)
 			}
 		}
@@ -157,7 +157,8 @@ func (s servers) fullName(name string) (string, error) {
 // movedKey returns the key of the decision that gives an account of a pool its server. It concerns all
 // names of the mailbox, or its whole domain.
 func (s servers) movedKey(a proxy.Account) string {
-	switch u := s.proxy.UpstreamOf(a.PoolKey); {
+	u := s.proxy.UpstreamOf(a.PoolKey)
+	switch {
 	case a.Upstream.KeepTogether == config.KeepDomain:
 		return director.Moved + a.Upstream.Name + "/" + director.DomainOf(a.PoolKey)
 	case u == nil || u.Name != a.Upstream.Name: // as a login name, it is somebody else's

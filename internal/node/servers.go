@@ -23,7 +23,7 @@ func (s servers) Servers(ctx context.Context) (admin.Servers, error) {
 	configured := make(map[string]*admin.UpstreamServer)
 	for i := range out.Servers {
 		server := &out.Servers[i]
-		configured[server.Upstream+"/"+server.Address] = server
+		configured[serverID(server.Upstream, server.Address)] = server
 	}
 
 	fromLookups := make(map[string]*admin.UpstreamServer)
@@ -62,7 +62,7 @@ func (s servers) configuredServers() []admin.UpstreamServer {
 			addresses = []string{u.HostPort()}
 		}
 		for _, address := range addresses {
-			name := u.Name + "/" + address
+			name := serverID(u.Name, address)
 			server := admin.UpstreamServer{
 				Upstream: u.Name,
 				Address:  address,
@@ -117,7 +117,8 @@ func (s servers) ServerOf(ctx context.Context, user string) (out admin.UserServe
 		out.Address, out.Used, err = s.director.ServerOf(ctx, out.Upstream, account.PoolKey)
 		return out, err
 	}
-	_, err = s.connections.each(ctx, connectionsRequest{Action: listConnections, Which: admin.Selection{User: user}}, func(_ string, r connectionsReply) {
+	request := connectionsRequest{Action: listConnections, Which: admin.Selection{User: user}}
+	_, err = s.connections.each(ctx, request, func(_ string, r connectionsReply) {
 		out.Used = out.Used || len(r.Connections) > 0
 	})
 	return out, err

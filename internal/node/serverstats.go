@@ -10,13 +10,23 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
+// serverID returns the name by which a server is known in the whole cluster: UPSTREAM/ADDRESS.
+func serverID(upstream, address string) string {
+	return upstream + "/" + address
+}
+
+// hasOneServer reports whether all users of an upstream are on the server at its address.
+func hasOneServer(u *config.Upstream) bool {
+	return len(u.Servers) == 0 && u.Lookup == ""
+}
+
 // serverMetrics is namedServers for monitoring, where a server is down if any of its services fails.
 func (n *Node) serverMetrics() []mailstore.UpstreamServer {
 	list := n.namedServers()
 	statuses := n.serviceStatuses()
 	for i := range list {
 		s := &list[i]
-		for _, status := range statuses[s.Upstream+"/"+s.Name] {
+		for _, status := range statuses[serverID(s.Upstream, s.Name)] {
 			s.Down = s.Down || status.State >= health.Failing
 			s.Full = s.Full || status.State == health.Full
 		}
@@ -37,9 +47,12 @@ func (n *Node) namedServers() []mailstore.UpstreamServer {
 			at := slices.IndexFunc(list, func(s mailstore.UpstreamServer) bool { return s.Upstream == u.Name && s.Name == address })
 			if at < 0 {
 				at = len(list)
-				list = append(list, mailstore.UpstreamServer{Upstream: u.Name, UpstreamStats: mailstore.UpstreamStats{Name: address}})
+				list = append(list, mailstore.UpstreamServer{
+					Upstream:      u.Name,
+					UpstreamStats: mailstore.UpstreamStats{Name: address},
+				})
 			}
-			id := u.Name + "/" + address
+			id := serverID(u.Name, address)
 			list[at].Users = held[id]
 			list[at].Down = slices.Contains(unreachable, id)
 		}
@@ -64,12 +77,12 @@ func (n *Node) serverStats() map[string]admin.UpstreamServer {
 	c := n.config.Load()
 	for _, s := range n.upstreamStats() {
 		i := slices.IndexFunc(c.Upstreams, func(u config.Upstream) bool { return u.Name == s.Name })
-		if i >= 0 && len(c.Upstreams[i].Servers) == 0 && c.Upstreams[i].Lookup == "" { // ServerStats has the others
-			add(s.Name+"/"+c.Upstreams[i].HostPort(), s)
+		if i >= 0 && hasOneServer(&c.Upstreams[i]) { // ServerStats has the others
+			add(serverID(s.Name, c.Upstreams[i].HostPort()), s)
 		}
 	}
 	for _, s := range n.namedServers() {
-		add(s.Upstream+"/"+s.Name, s.UpstreamStats)
+		add(serverID(s.Upstream, s.Name), s.UpstreamStats)
 	}
 	for name, statuses := range n.serviceStatuses() {
 		one := list[name]
@@ -93,7 +106,7 @@ func (n *Node) serviceStatuses() map[string][]health.Status {
 		configured := slices.ContainsFunc(upstreams, func(u config.Upstream) bool { return u.Name == s.Upstream() })
 		if configured {
 			hasSessions := time.Since(s.LastHeard()) < sessionEvidence
-			statuses[s.Upstream()+"/"+s.Address()] = s.Statuses(hasSessions)
+			statuses[serverID(s.Upstream(), s.Address())] = s.Statuses(hasSessions)
 		}
 	}
 	return statuses
@@ -103,7 +116,8 @@ func (n *Node) serviceStatuses() map[string][]health.Status {
 // already, its IMAP service is left out.
 func serverProblems(statuses []health.Status, unreachable bool) (list []admin.ServerProblem) {
 	for _, status := range statuses {
-		if status.State < health.Full || unreachable && status.Service == health.IMAP {
+		reported := unreachable && status.Service == health.IMAP
+		if status.State < health.Full || reported {
 			continue
 		}
 		list = append(list, admin.ServerProblem{

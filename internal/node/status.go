@@ -132,7 +132,7 @@ func (s *Server) groupFacts(ctx context.Context, source mailstore.GroupSource) (
 			Error:   lastErrors[g.Name],
 		}
 		if !g.Since.IsZero() {
-			facts.Lag = max(time.Since(g.Since), 1)
+			facts.Lag = max(time.Since(g.Since), 1) // 0 would mean that no event waits
 		}
 		return facts
 	}), nil

@@ -94,7 +94,11 @@ func (s *Server) addCounters(f *status.Facts) {
 func (s *Server) addRefusals(f *status.Facts) {
 	for _, r := range s.doors.Refusals() {
 		if r.Err == door.ErrUnlistedProxy {
-			f.Faults = append(f.Faults, status.ClientFault{Kind: status.UnlistedProxy, Address: r.Remote.String(), Last: r.At})
+			f.Faults = append(f.Faults, status.ClientFault{
+				Kind:    status.UnlistedProxy,
+				Address: r.Remote.String(),
+				Last:    r.At,
+			})
 			continue
 		}
 		cause := fmt.Sprintf("%v: %v", r.Remote, r.Err)
@@ -142,7 +146,7 @@ func (s *Server) addClusterFacts(f *status.Facts) {
 func (s *Server) addBackendFacts(f *status.Facts) {
 	users := make(map[string][]string) // by UPSTREAM/ADDRESS
 	for _, u := range s.upstreams.Usages() {
-		name := u.Upstream + "/" + u.Address
+		name := serverID(u.Upstream, u.Address)
 		users[name] = append(users[name], u.User)
 		if u.Polled > 0 {
 			f.Polled = append(f.Polled, status.PolledMailboxes{Upstream: u.Upstream, User: u.User, Count: u.Polled})
@@ -152,7 +156,7 @@ func (s *Server) addBackendFacts(f *status.Facts) {
 	backends := s.proxy.Backends()
 	statuses := s.serviceStatuses()
 	for _, b := range backends {
-		name := b.Upstream() + "/" + b.Address()
+		name := serverID(b.Upstream(), b.Address())
 		f.Latencies.Backend = f.Latencies.Backend.Add(b.Responses())
 		f.Backends = append(f.Backends, status.BackendFacts{
 			Upstream:   b.Upstream(),
@@ -178,8 +182,8 @@ func (s *Server) turnedAway() map[string][]string {
 			continue
 		}
 		u := s.proxy.UpstreamOf(name)
-		if u != nil && len(u.Servers) == 0 && u.Lookup == "" {
-			server := u.Name + "/" + u.HostPort()
+		if u != nil && hasOneServer(u) {
+			server := serverID(u.Name, u.HostPort())
 			users[server] = append(users[server], name)
 		}
 	}
@@ -226,8 +230,8 @@ func (n *Node) upstreamStats() []mailstore.UpstreamStats {
 	}
 	for _, u := range n.config.Load().Upstreams {
 		i := slices.IndexFunc(list, func(s mailstore.UpstreamStats) bool { return s.Name == u.Name })
-		if i >= 0 && len(u.Servers) == 0 && u.Lookup == "" {
-			list[i].Down = slices.ContainsFunc(statuses[u.Name+"/"+u.HostPort()], unreachable)
+		if i >= 0 && hasOneServer(&u) {
+			list[i].Down = slices.ContainsFunc(statuses[serverID(u.Name, u.HostPort())], unreachable)
 		}
 	}
 	return list
@@ -247,12 +251,22 @@ func (s *Server) clientFaults() (list []status.ClientFault) {
 		}
 		detail = cmp.Or(s.lastBadAnswer(bad), detail)
 		list = append(list, status.ClientFault{
-			Kind: status.BadCommands, User: bad.User, Address: bad.Address.String(), Count: bad.Count, Detail: detail, Last: bad.Last,
+			Kind:    status.BadCommands,
+			User:    bad.User,
+			Address: bad.Address.String(),
+			Count:   bad.Count,
+			Detail:  detail,
+			Last:    bad.Last,
 		})
 	}
 	for _, c := range s.connections.troubled() {
 		if c.NotReading {
-			list = append(list, status.ClientFault{Kind: status.ClientStalled, User: c.User, Address: c.Address, Last: time.Now()})
+			list = append(list, status.ClientFault{
+				Kind:    status.ClientStalled,
+				User:    c.User,
+				Address: c.Address,
+				Last:    time.Now(),
+			})
 		}
 	}
 	for _, r := range s.auth.Refusals() {
@@ -290,7 +304,11 @@ func diskOf(directory string) status.Disk {
 	if err := syscall.Statfs(directory, &fs); err != nil {
 		return status.Disk{}
 	}
-	return status.Disk{Directory: directory, Free: int64(fs.Bavail) * int64(fs.Bsize), Size: int64(fs.Blocks) * int64(fs.Bsize)}
+	return status.Disk{
+		Directory: directory,
+		Free:      int64(fs.Bavail) * int64(fs.Bsize),
+		Size:      int64(fs.Blocks) * int64(fs.Bsize),
+	}
 }
 
 // openFiles returns the number of the process's open files and its limit, or zeros if the system does

@@ -107,7 +107,13 @@ func (n *clusterStage) logUpstreams(c *config.Config) {
 		if u.TLS == config.UpstreamNone {
 			log = n.log.Warn().Str("warning", "passwords and mail are sent there without encryption")
 		}
-		log.Str("upstream", u.Name).Str("address", u.HostPort()).Str("lookup", u.Lookup).Str("tls", u.TLS).Str("login", u.Login).Strs("users", u.Users).Msg("serving users of an upstream")
+		log.Str("upstream", u.Name).
+			Str("address", u.HostPort()).
+			Str("lookup", u.Lookup).
+			Str("tls", u.TLS).
+			Str("login", u.Login).
+			Strs("users", u.Users).
+			Msg("serving users of an upstream")
 	}
 }
 
@@ -118,8 +124,9 @@ func (n *clusterStage) upstreamOptions(c *config.Config) (upstream.StoreOptions,
 		return o, err
 	}
 	for i := range o.Servers {
-		if name := c.Upstreams[i].Lookup; name != "" && (n.sources == nil || n.sources.Source(name) == nil) {
-			return o, fmt.Errorf("upstream[%d].lookup: the source %q is used after a restart", i, name)
+		lookup := c.Upstreams[i].Lookup
+		if lookup != "" && (n.sources == nil || n.sources.Source(lookup) == nil) {
+			return o, fmt.Errorf("upstream[%d].lookup: the source %q is used after a restart", i, lookup)
 		}
 		o.Servers[i].Dialer.Trace = n.traces
 		o.Servers[i].Dialer.Upstream = o.Servers[i].Name

@@ -52,7 +52,7 @@ type userName struct {
 	Name    string `json:"name"`
 }
 
-// openUpstreamNames reads the file with the names of users, and adds them to the parameter names.
+// openUpstreamNames adds the users that its file lists to names.
 func openUpstreamNames(c *config.Config, names *webhook.Names, log zerolog.Logger) *upstreamNames {
 	u := &upstreamNames{names: names, log: log}
 	file, err := os.OpenFile(filepath.Join(c.Server.DataDir, "upstream-events", "users"), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)

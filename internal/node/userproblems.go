@@ -38,5 +38,5 @@ func concernsUser(p status.Problem, user string, backend admin.Backend) bool {
 	case status.UpstreamUnused:
 		return p.Subject == backend.Upstream
 	}
-	return p.Subject == backend.Upstream+"/"+backend.Address || slices.Contains(p.Users, user)
+	return p.Subject == serverID(backend.Upstream, backend.Address) || slices.Contains(p.Users, user)
 }

@@ -99,7 +99,15 @@ func (s *connections) failedLogins(ctx context.Context, names []string) (list []
 }
 
 func failedLogin(r auth.Refusal) admin.Refusal {
-	out := admin.Refusal{Last: r.Last, Count: r.Count, Node: r.Node, Protocol: r.Protocol, Command: "login", Reason: r.Reason, Text: r.Text}
+	out := admin.Refusal{
+		Last:     r.Last,
+		Count:    r.Count,
+		Node:     r.Node,
+		Protocol: r.Protocol,
+		Command:  "login",
+		Reason:   r.Reason,
+		Text:     r.Text,
+	}
 	if r.Address.IsValid() {
 		out.Address = r.Address.String()
 	}

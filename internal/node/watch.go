@@ -45,7 +45,7 @@ type watches struct {
 	// Owned by the goroutine that reads the list.
 	config *config.Config             // at the last reading
 	tokens map[string]*tokenfile.File // by path
-	served bool
+	served bool                       // serve has run
 }
 
 type watchLogin struct {
@@ -124,7 +124,8 @@ func (w *watches) read(ctx context.Context, limit time.Duration) {
 		return
 	}
 	if c != w.config { // a reload may have repaired credentials
-		w.config, w.tokens = c, map[string]*tokenfile.File{}
+		w.config = c
+		w.tokens = map[string]*tokenfile.File{}
 		defer w.Retry()
 	}
 	begun := time.Now()
@@ -152,7 +153,8 @@ func (w *watches) read(ctx context.Context, limit time.Duration) {
 // list returns the watched mailboxes of devices and of [[watch]], and the credentials, by user. After
 // an error, both are incomplete.
 func (w *watches) list(ctx context.Context, c *config.Config) (map[string][]string, map[string]watchLogin, error) {
-	list, logins := map[string][]string{}, map[string]watchLogin{}
+	list := map[string][]string{}
+	logins := map[string]watchLogin{}
 	var faults []error
 	if devices := w.n.push; devices != nil {
 		found, err := devices.Watches(ctx)
@@ -198,22 +200,33 @@ func (w *watches) prune(ctx context.Context) error {
 	return err
 }
 
-// users returns the normalised names of the users on upstreams that a table names.
-func (w *watches) users(ctx context.Context, c *config.Config, t config.Watch) (list []string, err error) {
-	names, source := t.Users, c.AuthSource(t.Source)
-	if source != nil {
-		var listed []string
-		listed, err = w.n.sources.Source(t.Source).Users(ctx, t.Query)
-		names, err = slices.Concat(names, listed), atKey("source "+t.Source, err)
+// users returns the normalized names of the users on upstreams that a table names. After an error,
+// the list is incomplete.
+func (w *watches) users(ctx context.Context, c *config.Config, t config.Watch) ([]string, error) {
+	list := w.onUpstreams(t.Users)
+	source := c.AuthSource(t.Source)
+	if source == nil {
+		return list, nil
 	}
-	for i, name := range names {
-		name, invalid := w.n.names.Normalize(name)
-		fromSource := i >= len(t.Users)
-		if invalid == nil && w.n.proxy.Serves(name) && (!fromSource || source.Wants(name)) {
+	listed, err := w.n.sources.Source(t.Source).Users(ctx, t.Query)
+	for _, name := range w.onUpstreams(listed) {
+		if source.Wants(name) {
 			list = append(list, name)
 		}
 	}
-	return list, err
+	return list, atKey("source "+t.Source, err)
+}
+
+// onUpstreams normalizes names, and leaves out invalid ones and those of local users.
+func (w *watches) onUpstreams(names []string) []string {
+	var list []string
+	for _, name := range names {
+		normal, err := w.n.names.Normalize(name)
+		if err == nil && w.n.proxy.Serves(normal) {
+			list = append(list, normal)
+		}
+	}
+	return list
 }
 
 // lead runs on one node of the cluster.
@@ -297,8 +310,8 @@ func (n *storeStage) canWatch(user string) bool {
 	return u.Login != config.LoginPass || hasLogin
 }
 
-// upstreamFolder implements push.Options.Folder. Without a running server it checks only the name.
-func (n *storeStage) upstreamFolder(ctx context.Context, user, name string) (mailstore.Info, error) {
+// upstreamMailbox implements push.Options.Folder. Without a running server it checks only the name.
+func (n *storeStage) upstreamMailbox(ctx context.Context, user, name string) (mailstore.Info, error) {
 	err := mailbox.CheckName(name)
 	s := n.server.Load()
 	if err != nil || s == nil {
@@ -331,15 +344,27 @@ func checkWatches(c *config.Config) error {
 			fault("mailboxes", mailbox.CheckName(name))
 		}
 		for _, user := range t.Users {
-			switch name, err := names.Normalize(user); {
-			case err != nil || c.Upstream(name) < 0:
-				fault("users", cmp.Or(err, fmt.Errorf("no upstream has %q; webhooks get the new mail of local users without a watch", user)))
-			case t.Password == "" && t.TokenFile == "" && c.Upstreams[c.Upstream(name)].Login == config.LoginPass:
-				fault("users", fmt.Errorf(`%q needs password or token_file, or an upstream with login = "master" or "oauth"`, user))
-			}
+			fault("users", checkWatchedUser(c, names, t, user))
 		}
 	}
 	return errors.Join(faults...)
+}
+
+// checkWatchedUser returns the reason why the table t cannot watch a user, or nil.
+func checkWatchedUser(c *config.Config, names *auth.Normalizer, t config.Watch, user string) error {
+	name, err := names.Normalize(user)
+	if err != nil {
+		return err
+	}
+	i := c.Upstream(name)
+	if i < 0 {
+		return fmt.Errorf("no upstream has %q; webhooks get the new mail of local users without a watch", user)
+	}
+	hasCredentials := t.Password != "" || t.TokenFile != ""
+	if !hasCredentials && c.Upstreams[i].Login == config.LoginPass {
+		return fmt.Errorf(`%q needs password or token_file, or an upstream with login = "master" or "oauth"`, user)
+	}
+	return nil
 }
 
 // login returns the credentials of a table. It opens a file again only after a reload: the file
@@ -354,6 +379,7 @@ func (w *watches) login(t config.Watch) (watchLogin, error) {
 		return login, err
 	}
 	tokens.SaveIn(w.config.Server.DataDir)
-	w.tokens[t.TokenFile], login.tokens = tokens, tokens
+	w.tokens[t.TokenFile] = tokens
+	login.tokens = tokens
 	return login, nil
 }

@@ -15,7 +15,7 @@ import (
 // TestDevicesWithoutServer: a subcommand cannot ask upstreams, so it checks only the names.
 func TestDevicesWithoutServer(t *testing.T) {
 	n := bareNode(config.Default(), zerolog.Nop())
-	if _, err := n.upstreamFolder(t.Context(), "ada", "INBOX"); err != nil || !n.canWatch("ada") {
+	if _, err := n.upstreamMailbox(t.Context(), "ada", "INBOX"); err != nil || !n.canWatch("ada") {
 		t.Error(err)
 	}
 }

@@ -1,0 +1,52 @@
+package node
+
+import (
+	"net"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/starling-mail/starling/config"
+)
+
+func TestListenOnTakenPath(t *testing.T) {
+	t.Chdir(t.TempDir()) // the path of a socket must be short
+	listen := func(path string) (net.Listener, error) {
+		l := config.Listen{Address: "unix:" + path, Protocol: config.ProtocolLMTP}
+		ln, err := listenOn(t.Context(), l)
+		if err != nil {
+			return nil, listenFault(l, err)
+		}
+		t.Cleanup(func() { ln.Close() })
+		return ln, nil
+	}
+
+	first, err := listen("socket")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = listen("socket")
+	if err == nil || !strings.Contains(err.Error(), "another program listens there") {
+		t.Errorf("on a socket in use: %v", err)
+	}
+
+	first.(*net.UnixListener).SetUnlinkOnClose(false)
+	first.Close()
+	_, err = listen("socket")
+	if err != nil {
+		t.Errorf("on a stale socket: %v", err)
+	}
+
+	err = os.WriteFile("file", []byte("text"), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = listen("file")
+	if err == nil || !strings.Contains(err.Error(), "no socket") {
+		t.Errorf("on a file: %v", err)
+	}
+	text, _ := os.ReadFile("file")
+	if string(text) != "text" {
+		t.Errorf("the file has %q", text)
+	}
+}
