@@ -7,6 +7,8 @@ import (
 	"go/token"
 	"io/fs"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -39,15 +41,48 @@ func TestNoSleep(t *testing.T) {
 	}
 }
 
-// sleeps returns the positions at which f sleeps, or none if f uses synctest.
+// sleeps returns the positions at which f may sleep in real time.
 func sleeps(f *ast.File) (at []token.Pos) {
-	for _, imp := range f.Imports {
-		if imp.Path.Value == `"testing/synctest"` {
-			return nil
+	usesSynctest := slices.ContainsFunc(f.Imports, func(imp *ast.ImportSpec) bool {
+		return imp.Path.Value == `"testing/synctest"`
+	})
+	if !usesSynctest {
+		return sleepsIn(f)
+	}
+
+	// A bubble runs a function. So the body of a test is outside, while its closures and helpers
+	// may be inside.
+	for _, decl := range f.Decls {
+		test, ok := decl.(*ast.FuncDecl)
+		if !ok || !entryPoint.MatchString(test.Name.Name) {
+			continue
+		}
+		for _, pos := range sleepsIn(test) {
+			if !inClosure(test, pos) {
+				at = append(at, pos)
+			}
 		}
 	}
+	return at
+}
+
+// entryPoint matches the names of the functions that go test calls.
+var entryPoint = regexp.MustCompile(`^(Test|Benchmark|Fuzz|Example)`)
+
+func inClosure(root ast.Node, pos token.Pos) bool {
+	for node := range ast.Preorder(root) {
+		closure, ok := node.(*ast.FuncLit)
+		if ok && closure.Pos() <= pos && pos < closure.End() {
+			return true
+		}
+	}
+	return false
+}
+
+// sleepsIn returns the positions of all sleeps below root.
+func sleepsIn(root ast.Node) (at []token.Pos) {
 	deadlines := make(map[ast.Node]bool)
-	for node := range ast.Preorder(f) {
+	for node := range ast.Preorder(root) {
 		switch node := node.(type) {
 		case *ast.CommClause:
 			// A select that does nothing when the time is over has only slept.
@@ -92,9 +127,11 @@ func TestSleeps(t *testing.T) {
 		{"time", "select { case <-done: <-time.After(1) }", 1},
 		{"time", "select { case <-done: case <-time.After(1): t.Fatal() }", 0},
 		{"time", "deadline := time.After(1)", 0},
-		{"testing/synctest", "time.Sleep(1); <-time.After(1)", 0},
+		{"testing/synctest", "time.Sleep(1); <-time.After(1)", 2},
+		{"testing/synctest", "synctest.Test(t, func(t *testing.T) { time.Sleep(1) })", 0},
+		{"testing/synctest", "} ; func helper() { time.Sleep(1)", 0},
 	} {
-		src := fmt.Sprintf("package p\nimport %q\nfunc f() { %s }", c.imports, c.body)
+		src := fmt.Sprintf("package p\nimport %q\nfunc TestF() { %s }", c.imports, c.body)
 		f, err := parser.ParseFile(token.NewFileSet(), "x_test.go", src, 0)
 		if err != nil {
 			t.Fatal(err)
