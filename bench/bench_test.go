@@ -110,7 +110,7 @@ func TestRepeats(t *testing.T) {
 		{[]float64{10, 30, 10, 30, 10, 30, 10}, 7},
 	} {
 		runs := 0
-		p := peer{"p", func(context.Context, int, backend) (*server, error) { return &server{}, nil }}
+		p := peer{name: "p", start: func(context.Context, int, backend) (*server, error) { return &server{}, nil }}
 		m := measurement{rows: []row{{name: "x", label: "x", key: "x"}}, run: func(context.Context, *server, *server) (map[string]float64, error) {
 			runs++
 			return map[string]float64{"x": c.values[(runs-1)%len(c.values)]}, nil

@@ -26,12 +26,18 @@ import (
 func disk(imapd string) []scene {
 	const users = 50
 	delivery := func(name, label string, mails, recipients int) measurement {
-		return measurement{name: name, rows: []row{{name + "_factor", label, "factor", true}},
+		return measurement{
+			name: name,
+			rows: []row{{name + "_factor", label, "factor", true}},
 			run: func(ctx context.Context, on, _ *server) (map[string]float64, error) {
 				return deliveredOnDisk(ctx, on, mails, recipients)
-			}}
+			},
+		}
 	}
-	return []scene{{table: "disk", users: users, once: true,
+	return []scene{{
+		table: "disk",
+		users: users,
+		once:  true,
 		peers: []peer{
 			starling("Starling", imapd, 1, receiving("sqlite", false)),
 			dovecotPeer("Dovecot", dovecot.Config{Format: "sdbox", Services: true}),
@@ -41,7 +47,8 @@ func disk(imapd string) []scene {
 		list: []measurement{
 			delivery("attachment", "a mail with an attachment of 1 MB, times its size", 20, 1),
 			delivery("recipients", "the same for 50 recipients, times its size", 10, users),
-		}}}
+		},
+	}}
 }
 
 // deliveredOnDisk delivers mails with a random attachment, and compares the growth of the store with
@@ -68,7 +75,8 @@ func mailWithAttachment(size int) string {
 	file := make([]byte, size)
 	rand.New(rand.NewSource(rand.Int63())).Read(file)
 	var b strings.Builder
-	b.WriteString("From: sender@example.com\r\nSubject: A picture\r\nMIME-Version: 1.0\r\nContent-Type: image/jpeg\r\nContent-Transfer-Encoding: base64\r\n\r\n")
+	b.WriteString("From: sender@example.com\r\nSubject: A picture\r\nMIME-Version: 1.0\r\n")
+	b.WriteString("Content-Type: image/jpeg\r\nContent-Transfer-Encoding: base64\r\n\r\n")
 	const bytesPerLine = 57 // 76 characters of base64
 	for line := range slices.Chunk(file, bytesPerLine) {
 		b.WriteString(base64.StdEncoding.EncodeToString(line) + "\r\n")

@@ -48,10 +48,15 @@ func sections(imapd string, messages int) []section {
 	}
 	for _, s := range all {
 		for i := range s.scenes {
-			s.scenes[i].peers = slices.DeleteFunc(s.scenes[i].peers, func(p peer) bool { return len(p.name) > len("Dovecot") && strings.HasPrefix(p.name, "Dovecot") })
+			s.scenes[i].peers = slices.DeleteFunc(s.scenes[i].peers, isDovecotVariant)
 		}
 	}
 	return all
+}
+
+// isDovecotVariant reports whether p is Dovecot in a special setup, such as "Dovecot, hibernating".
+func isDovecotVariant(p peer) bool {
+	return strings.HasPrefix(p.name, "Dovecot") && p.name != "Dovecot"
 }
 
 func scenesOf(list []section) (scenes []scene) {
@@ -86,10 +91,12 @@ func describe(ctx context.Context, imapd string) (m measured, err error) {
 	if err != nil {
 		return m, fmt.Errorf("%s version: %w", imapd, err)
 	}
-	if m.Dovecot, err = dovecot.Version(); err != nil {
+	m.Dovecot, err = dovecot.Version()
+	if err != nil {
 		return m, err
 	}
-	if m.Nginx, err = nginx.Version(); err != nil {
+	m.Nginx, err = nginx.Version()
+	if err != nil {
 		return m, err
 	}
 	cpu, _ := os.ReadFile("/proc/cpuinfo")
@@ -99,7 +106,8 @@ func describe(ctx context.Context, imapd string) (m measured, err error) {
 	if model != nil {
 		m.Machine = strings.TrimSpace(model[1]) + ", " + m.Machine
 	}
-	m.Starling, m.Date = strings.TrimSpace(string(version)), time.Now().Format(time.DateOnly)
+	m.Starling = strings.TrimSpace(string(version))
+	m.Date = time.Now().Format(time.DateOnly)
 	return m, nil
 }
 
@@ -117,7 +125,8 @@ func readRecord(root string) (*record, error) {
 		return nil, err
 	}
 	rec := &record{Sections: map[string]measured{}, Runs: results{}}
-	return rec, json.Unmarshal(text, rec)
+	err = json.Unmarshal(text, rec)
+	return rec, err
 }
 
 // origins returns the lines that say when and where each section was measured.

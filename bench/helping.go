@@ -19,24 +19,33 @@ import (
 
 // helping measures the costs that the nodes of a cluster cause or spare each other.
 func helping(imapd string) []scene {
-	idle := peer{cluster, func(context.Context, int, backend) (*server, error) {
+	idle := peer{name: cluster, start: func(context.Context, int, backend) (*server, error) {
 		return &server{log: func() string { return "" }}, nil // each measurement starts its own nodes
 	}}
 	on := func(name string, run func(context.Context, *trio) (map[string]float64, error), rows ...row) measurement {
-		return measurement{name: name, rows: rows, run: func(ctx context.Context, _, _ *server) (map[string]float64, error) {
-			return withTrio(ctx, imapd, run)
-		}}
+		return measurement{
+			name: name,
+			rows: rows,
+			run: func(ctx context.Context, _, _ *server) (map[string]float64, error) {
+				return withTrio(ctx, imapd, run)
+			},
+		}
 	}
 	cost := func(name, label string) row { return row{name + "_cpu_ms", label + ": CPU time, ms", name, true} }
-	return []scene{{table: "helping", once: true, peers: []peer{idle}, list: []measurement{
-		on("relogin", loginsAgain,
-			cost("hashed_login", "first login of a user, with TLS and SELECT"),
-			cost("lost_login", "the same on another node, after the first was killed"),
-			cost("rolled_login", "the same after all nodes were restarted in turn")),
-		on("bystander", bystander,
-			cost("bystander_100", "a change for a node without interest in it, at 100 a second"),
-			cost("bystander_500", "the same at 500 a second")),
-	}}}
+	return []scene{{
+		table: "helping",
+		once:  true,
+		peers: []peer{idle},
+		list: []measurement{
+			on("relogin", loginsAgain,
+				cost("hashed_login", "first login of a user, with TLS and SELECT"),
+				cost("lost_login", "the same on another node, after the first was killed"),
+				cost("rolled_login", "the same after all nodes were restarted in turn")),
+			on("bystander", bystander,
+				cost("bystander_100", "a change for a node without interest in it, at 100 a second"),
+				cost("bystander_500", "the same at 500 a second")),
+		},
+	}}
 }
 
 // A trio is three nodes with the default settings, and their database.
@@ -45,7 +54,11 @@ type trio struct {
 	db    *pgtest.Server
 }
 
-func withTrio(ctx context.Context, imapd string, run func(context.Context, *trio) (map[string]float64, error)) (_ map[string]float64, err error) {
+func withTrio(
+	ctx context.Context,
+	imapd string,
+	run func(context.Context, *trio) (map[string]float64, error),
+) (_ map[string]float64, err error) {
 	dir, err := os.MkdirTemp("", "starling")
 	if err != nil {
 		return nil, err
@@ -57,7 +70,10 @@ func withTrio(ctx context.Context, imapd string, run func(context.Context, *trio
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	nodes, err := node.StartCluster(ctx, imapd, dir, 3, node.Settings{
-		"store":  {"kind": "postgres", "postgres": map[string]any{"dsn": db.URL("postgres"), "blobs": filepath.Join(dir, "blobs")}},
+		"store": {
+			"kind":     "postgres",
+			"postgres": map[string]any{"dsn": db.URL("postgres"), "blobs": filepath.Join(dir, "blobs")},
+		},
 		"search": {"index": false}, // the node that indexes is interested in all changes
 	})
 	if err != nil {

@@ -17,8 +17,17 @@ var publishedFigures = map[string]struct {
 	cells map[string]string // by row.name
 }{
 	"large": {"Stalwart 1.0, published", map[string]string{ // github.com/stalwartlabs/benchmarks
-		"select_ms": "0.09", "flags_ms": "20.5", "sort_ms": "21.8", "search_ms": "7.67", "search_again_ms": "3.75",
-		"mark_ms": "622", "move_ms": "156", "expunge_ms": "104", "first_select_ms": "1.9", "first_flags_ms": "21.7", "first_sort_ms": "29.6",
+		"select_ms":       "0.09",
+		"flags_ms":        "20.5",
+		"sort_ms":         "21.8",
+		"search_ms":       "7.67",
+		"search_again_ms": "3.75",
+		"mark_ms":         "622",
+		"move_ms":         "156",
+		"expunge_ms":      "104",
+		"first_select_ms": "1.9",
+		"first_flags_ms":  "21.7",
+		"first_sort_ms":   "29.6",
 	}},
 }
 
@@ -46,20 +55,65 @@ func indexing(store string) node.Settings {
 func largeScene(messages int, behind *dovecot.Config, peers ...peer) []scene {
 	timed := func(name, label, key string) row { return row{name + "_ms", label + ", ms", key + "_ms", true} }
 	list := []measurement{
-		{name: "large_read", args: "large -op read", rows: []row{
-			timed("select", "SELECT", "select"), timed("flags", "FETCH of all flags", "flags"), timed("sort", "SORT by date", "sort")}},
-		{name: "large_first", args: "large -op first", restart: true, rows: []row{
-			timed("first_select", "after a restart: SELECT", "select"), timed("first_flags", "then FETCH of all flags", "flags"), timed("first_sort", "then SORT by date", "sort")}},
-		{name: "large_search", args: "large -op search", restart: true, indexed: true, rows: []row{
-			timed("search_page", "SEARCH BODY for a word in every fourth message: the newest 50", "page"), timed("search", "all of them", "search"), timed("search_again", "all of them again", "again")}},
-		{name: "large_change", args: "large -op change", rows: []row{
-			timed("mark", "mark all as read", "mark"), timed("copy", "COPY of a tenth", "copy"), timed("move", "MOVE of a tenth", "move"), timed("expunge", "EXPUNGE of a tenth", "expunge")}},
+		{
+			name: "large_read",
+			args: "large -op read",
+			rows: []row{
+				timed("select", "SELECT", "select"),
+				timed("flags", "FETCH of all flags", "flags"),
+				timed("sort", "SORT by date", "sort"),
+			},
+		},
+		{
+			name:    "large_first",
+			args:    "large -op first",
+			restart: true,
+			rows: []row{
+				timed("first_select", "after a restart: SELECT", "select"),
+				timed("first_flags", "then FETCH of all flags", "flags"),
+				timed("first_sort", "then SORT by date", "sort"),
+			},
+		},
+		{
+			name:    "large_search",
+			args:    "large -op search",
+			restart: true,
+			indexed: true,
+			rows: []row{
+				timed("search_page", "SEARCH BODY for a word in every fourth message: the newest 50", "page"),
+				timed("search", "all of them", "search"),
+				timed("search_again", "all of them again", "again"),
+			},
+		},
+		{
+			name: "large_change",
+			args: "large -op change",
+			rows: []row{
+				timed("mark", "mark all as read", "mark"),
+				timed("copy", "COPY of a tenth", "copy"),
+				timed("move", "MOVE of a tenth", "move"),
+				timed("expunge", "EXPUNGE of a tenth", "expunge"),
+			},
+		},
 	}
 	if behind == nil {
 		// First, because the other measurements disturb it, and the index must be complete for them.
-		list = append([]measurement{{name: "large_disk", run: largeOnDisk, once: true, rows: []row{
-			{"disk_mb", "on disk without the search index, MB", "mail_mb", true}, {"index_mb", "search index, MB", "index_mb", true}}}}, list...)
+		list = append([]measurement{{
+			name: "large_disk",
+			run:  largeOnDisk,
+			once: true,
+			rows: []row{
+				{"disk_mb", "on disk without the search index, MB", "mail_mb", true},
+				{"index_mb", "search index, MB", "index_mb", true},
+			},
+		}}, list...)
 	}
-	return []scene{{table: "large", users: 1, peers: peers, behind: behind, list: list,
-		prepare: &measurement{name: "fill", args: fmt.Sprint("large -op fill -fill ", messages)}}}
+	return []scene{{
+		table:   "large",
+		users:   1,
+		peers:   peers,
+		behind:  behind,
+		list:    list,
+		prepare: &measurement{name: "fill", args: fmt.Sprint("large -op fill -fill ", messages)},
+	}}
 }

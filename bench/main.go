@@ -45,6 +45,7 @@ func run(ctx context.Context) (err error) {
 	command := os.Args[1]
 	f := flag.NewFlagSet("bench "+command, flag.ExitOnError)
 	imapd := f.String("imapd", "bin/imapd", "`binary` of Starling")
+	baseline := f.String("baseline", "", "compare with this earlier `binary` of Starling instead of other servers; implies -n")
 	only := f.String("only", "", "take only measurements whose name matches this `regexp` (the names appear during a run); implies -n")
 	repeat := f.Int("repeat", 3, "least number of runs; the tables show medians")
 	most := f.Int("most", 7, "largest number of runs, if they do not agree")
@@ -58,28 +59,35 @@ func run(ctx context.Context) (err error) {
 	if err := f.Parse(os.Args[2:]); err != nil {
 		return err
 	}
-	var chosen []section
-	switch command {
-	case "compare":
-		chosen = []section{{scenes: ownStore(*imapd)}}
-	case "proxies":
-		chosen = []section{{scenes: proxies(*imapd)}}
-	case "folders":
-		chosen = []section{{scenes: folders(*imapd, *users)}}
-	case "nodes":
-		chosen = []section{{scenes: nodes(*imapd)}, {scenes: deliveries(*imapd)}}
-	case "mix":
-		chosen = []section{{scenes: mix(*imapd, "mix", *clients, *rate, *count, true)}}
-	case "storm":
-		chosen = []section{{scenes: storm(*imapd, *clients)}}
-	case "figures":
-		if chosen, err = choose(sections(*imapd, *messages), f.Args()); err != nil {
-			return err
+	plan := func(binary string) ([]section, error) {
+		switch command {
+		case "compare":
+			return []section{{scenes: ownStore(binary)}}, nil
+		case "proxies":
+			return []section{{scenes: proxies(binary)}}, nil
+		case "folders":
+			return []section{{scenes: folders(binary, *users)}}, nil
+		case "nodes":
+			return []section{{scenes: nodes(binary)}, {scenes: deliveries(binary)}}, nil
+		case "mix":
+			return []section{{scenes: mix(binary, "mix", *clients, *rate, *count, true)}}, nil
+		case "storm":
+			return []section{{scenes: storm(binary, *clients)}}, nil
+		case "figures":
+			return choose(sections(binary, *messages), f.Args())
 		}
-	default:
-		return errors.New(usage)
+		return nil, errors.New(usage)
 	}
-	write := command == "figures" && !*dry && *only == "" && *messages == largeSize
+	chosen, err := plan(*imapd)
+	if err != nil {
+		return err
+	}
+	if *baseline != "" {
+		earlier, _ := plan(*baseline) // errors do not depend on the binary
+		chosen = besideBaseline(chosen, earlier)
+	}
+	complete := *only == "" && *baseline == "" && *messages == largeSize
+	write := command == "figures" && complete && !*dry
 
 	dir, err := os.MkdirTemp("", "bench")
 	if err != nil {
@@ -95,8 +103,11 @@ func run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	r.repeat, r.most, r.t = *repeat, *most, *t
-	if r.only, err = regexp.Compile(*only); err != nil {
+	r.repeat = *repeat
+	r.most = *most
+	r.t = *t
+	r.only, err = regexp.Compile(*only)
+	if err != nil {
 		return err
 	}
 	about, err := describe(ctx, *imapd)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/e2e/dovecot"
@@ -37,16 +36,24 @@ func both(name, label, args string) measurement {
 
 // delay is a measurement of the median time of one client's operation.
 func delay(name, label, args string) measurement {
-	return measurement{name: name, args: "mix -n 1 -users 1 -op " + args, rows: []row{{name + "_ms", label + ", ms", "op_ms_p50", true}}}
+	return measurement{
+		name: name,
+		args: "mix -n 1 -users 1 -op " + args,
+		rows: []row{{name + "_ms", label + ", ms", "op_ms_p50", true}},
+	}
 }
 
 // notices measures how soon other clients are notified of a change. The median is usually near zero,
 // so it is not in the table.
 func notices(name, label, args string) measurement {
-	return measurement{name: name, args: "latency -users 1 -t 3s " + args, rows: []row{
-		{name + "_p50_ms", "", "from_ok_ms_p50", true},
-		{name + "_p99_ms", label + ", 99 % within, ms", "from_ok_ms_p99", true},
-	}}
+	return measurement{
+		name: name,
+		args: "latency -users 1 -t 3s " + args,
+		rows: []row{
+			{name + "_p50_ms", "", "from_ok_ms_p50", true},
+			{name + "_p99_ms", label + ", 99 % within, ms", "from_ok_ms_p99", true},
+		},
+	}
 }
 
 // ownStore compares Starling with Dovecot.
@@ -56,43 +63,71 @@ func ownStore(imapd string) []scene {
 		return []peer{starling("Starling", imapd, 1, settings), dovecotPeer("Dovecot", c)}
 	}
 	idle := func(name, how, args string) measurement {
-		return measurement{name: name, args: "idle -n 2000 -conc 32 -settle 25s " + args, rows: []row{
-			{name + "_base_mib", "", "memory_before_mib", true},
-			{name + "_kib", "memory for an idle client" + how + ", KiB", "memory_kib_per_session", true},
-		}}
+		return measurement{
+			name: name,
+			args: "idle -n 2000 -conc 32 -settle 25s " + args,
+			rows: []row{
+				{name + "_base_mib", "", "memory_before_mib", true},
+				{name + "_kib", "memory for an idle client" + how + ", KiB", "memory_kib_per_session", true},
+			},
+		}
 	}
 	const large = " -n 4 -users 1 -mailbox large -fill 5000"
 	search := rate("search", "SEARCH of 5,000 messages for a text in one of them", "search"+large+" -n 1")
 	scenes := []scene{
-		{table: table, users: users, fresh: true, peers: append(pair(nil, idleDovecot), dovecotPeer("Dovecot, hibernating", hibernating)), list: []measurement{
-			idle("idle", "", ""),
-			idle("idle_tls", ", TLS", "-tls"),
-		}},
+		{
+			table: table,
+			users: users,
+			fresh: true,
+			peers: append(pair(nil, idleDovecot), dovecotPeer("Dovecot, hibernating", hibernating)),
+			list: []measurement{
+				idle("idle", "", ""),
+				idle("idle_tls", ", TLS", "-tls"),
+			},
+		},
 		// Starling indexes new mail meanwhile, as by default.
-		{table: table, users: users, peers: pair(node.Settings{"search": {"index": true}}, busyDovecot), list: []measurement{
-			notices("notice", "EXISTS after an APPEND", "-op append -mailbox news -every 600ms -settle 1s"),
-			{name: "fanout", args: "latency -users 1 -op append -mailbox many -n 500 -every 1s -t 2s -settle 1s",
-				rows: []row{{"fanout_ms", "EXISTS at the last of 500 clients, ms", "last_ms_p50", true}}},
-			rate("login", "login", "login -n 8"),
-			rate("noop", "NOOP", "noop -n 4"),
-			rate("select", "SELECT", "select"+large),
-			rate("flags", "FETCH of 5,000 messages' flags", "fetchflags"+large),
-			rate("envelopes", "FETCH of 5,000 messages' envelopes", "fetchenv"+large),
-			rate("body", "FETCH of a 20 KB message, read lately", "fetchbody -n 4 -users 1 -mailbox bodies -fill 500 -size 20480"),
-			// The messages need more memory than Starling's cache has.
-			rate("first_body", "FETCH of a 20 KB message, first time", "fetchnext -n 4 -users 1 -mailbox unread -fill 2500 -size 20480"),
-			rate("store", "UID STORE, 4 clients", "store -n 4 -mailbox flags -fill 500"),
-			rate("store_32", "UID STORE, 32 clients", "store -n 32 -mailbox flags -fill 500"),
-			rate("append", "APPEND of 4 KB, 1 client", "append -n 1 -mailbox new -size 4096"),
-			rate("append_8", "APPEND of 4 KB, 8 clients", "append -n 8 -mailbox new -size 4096"),
-			rate("append_32", "APPEND of 4 KB, 32 clients", "append -n 32 -mailbox new -size 4096"),
-			rate("sort_date", "SORT of 5,000 messages by date", "sortdate"+large+" -n 1"),
-			rate("sort_subject", "SORT of 5,000 messages by subject", "sortsubject"+large+" -n 1"),
-			rate("thread", "THREAD of 5,000 messages", "thread"+large+" -n 1"),
-			search,
-			{name: "beside", args: "mix -op fetchone -n 1 -users 1 -rate 100 -mailbox flags -fill 500", beside: "mix -op append -n 8 -mailbox import -size 20480 -rate 200",
-				rows: []row{{"beside_p99_ms", "FETCH while 200 messages of 20 KB arrive each second, 99 % within, ms", "op_ms_p99", true}}},
-		}},
+		{
+			table: table,
+			users: users,
+			peers: pair(node.Settings{"search": {"index": true}}, busyDovecot),
+			list: []measurement{
+				notices("notice", "EXISTS after an APPEND", "-op append -mailbox news -every 600ms -settle 1s"),
+				{
+					name: "fanout",
+					args: "latency -users 1 -op append -mailbox many -n 500 -every 1s -t 2s -settle 1s",
+					rows: []row{{"fanout_ms", "EXISTS at the last of 500 clients, ms", "last_ms_p50", true}},
+				},
+				rate("login", "login", "login -n 8"),
+				rate("noop", "NOOP", "noop -n 4"),
+				rate("select", "SELECT", "select"+large),
+				rate("flags", "FETCH of 5,000 messages' flags", "fetchflags"+large),
+				rate("envelopes", "FETCH of 5,000 messages' envelopes", "fetchenv"+large),
+				rate("body", "FETCH of a 20 KB message, read lately", "fetchbody -n 4 -users 1 -mailbox bodies -fill 500 -size 20480"),
+				// The messages need more memory than Starling's cache has.
+				rate("first_body", "FETCH of a 20 KB message, first time",
+					"fetchnext -n 4 -users 1 -mailbox unread -fill 2500 -size 20480"),
+				rate("store", "UID STORE, 4 clients", "store -n 4 -mailbox flags -fill 500"),
+				rate("store_32", "UID STORE, 32 clients", "store -n 32 -mailbox flags -fill 500"),
+				rate("append", "APPEND of 4 KB, 1 client", "append -n 1 -mailbox new -size 4096"),
+				rate("append_8", "APPEND of 4 KB, 8 clients", "append -n 8 -mailbox new -size 4096"),
+				rate("append_32", "APPEND of 4 KB, 32 clients", "append -n 32 -mailbox new -size 4096"),
+				rate("sort_date", "SORT of 5,000 messages by date", "sortdate"+large+" -n 1"),
+				rate("sort_subject", "SORT of 5,000 messages by subject", "sortsubject"+large+" -n 1"),
+				rate("thread", "THREAD of 5,000 messages", "thread"+large+" -n 1"),
+				search,
+				{
+					name:   "beside",
+					args:   "mix -op fetchone -n 1 -users 1 -rate 100 -mailbox flags -fill 500",
+					beside: "mix -op append -n 8 -mailbox import -size 20480 -rate 200",
+					rows: []row{{
+						name:  "beside_p99_ms",
+						label: "FETCH while 200 messages of 20 KB arrive each second, 99 % within, ms",
+						key:   "op_ms_p99",
+						lower: true,
+					}},
+				},
+			},
+		},
 	}
 	if dovecot.HasXapian() {
 		indexed := dovecotPeer("Dovecot, Xapian", dovecot.Config{Format: "sdbox", Xapian: true})
@@ -104,8 +139,14 @@ func ownStore(imapd string) []scene {
 // proxies compares proxies in front of Dovecot. Dovecot as a proxy is only in the complete table.
 func proxies(imapd string) []scene {
 	const table, users = "proxy", 100
-	front := starling("Starling", imapd, 1, node.Settings{"store": {"kind": "none"}, "imap": {"body_cache": "10MiB"}}) // so that less mail exceeds the cache
-	idle := starling("Starling", imapd, 1, node.Settings{"store": {"kind": "none"}, "upstream": {"max_idle": "5s"}})   // instead of a minute
+	front := starling("Starling", imapd, 1, node.Settings{
+		"store": {"kind": "none"},
+		"imap":  {"body_cache": "10MiB"},
+	}) // so that less mail exceeds the cache
+	idle := starling("Starling", imapd, 1, node.Settings{
+		"store":    {"kind": "none"},
+		"upstream": {"max_idle": "5s"},
+	}) // instead of a minute
 	other := dovecotPeer("Dovecot as proxy", dovecot.Config{})
 	unread := func(name, label, args string) measurement {
 		m := rate(name, label, "fetchnext -users 1 "+args)
@@ -114,32 +155,56 @@ func proxies(imapd string) []scene {
 	}
 	const small, larger = " -mailbox unread2 -fill 5000 -size 2048", " -mailbox unread20 -fill 800 -size 20480"
 	return []scene{
-		{table: table, users: users, behind: &idleDovecot, fresh: true, peers: []peer{idle, nginxPeer(""), other}, list: []measurement{
-			{name: "idle", args: "idle -n 2000 -conc 32 -settle 25s", rows: []row{
-				{"idle_kib", "memory for an idle client, KiB", "memory_kib_per_session", true},
-				{"idle_connections", "2,000 idle clients of 100 users: connections to the server", "behind_connections", true},
-				{"idle_behind_mib", "2,000 idle clients of 100 users: memory of the server, MiB", "behind_memory_mib", true},
-			}},
-		}},
-		{table: table, users: users, behind: &busyDovecot, peers: []peer{front, nginxPeer("128k"), direct, other}, list: []measurement{
-			delay("noop", "NOOP", "noop"),
-			delay("flags", "FETCH of a message's flags", "fetchone -mailbox flags -fill 200"),
-			delay("select", "SELECT", "select -mailbox flags -fill 200"),
-			delay("store", "UID STORE", "store -mailbox flags -fill 200"),
-			delay("append", "APPEND of 4 KB", "append -mailbox new -size 4096"),
-			rate("login", "login, 8 clients", "login -n 8 -users 20 -t 2s"),
-			unread("read_2k", "reading 2 KB messages in order", "-n 4"+small),
-			unread("read_20k", "reading 20 KB messages in order", "-n 4"+larger),
-			// Each client skips 15 messages, so Starling requests none in advance.
-			unread("random_2k", "reading 2 KB messages in other order", "-n 16"+small),
-			unread("random_20k", "reading 20 KB messages in other order", "-n 16"+larger),
-		}},
-		{table: table, users: users, behind: &busyDovecot, delay: 40 * time.Millisecond, peers: []peer{front, nginxPeer("128k"), direct}, list: []measurement{
-			delay("far_select", "SELECT, server 40 ms away", "select -mailbox far -fill 200"),
-			delay("far_store", "UID STORE, server 40 ms away", "store -mailbox far -fill 200"),
-			delay("far_copy", "UID COPY, server 40 ms away", "copy -mailbox far -fill 200"),
-			delay("far_append", "APPEND of 4 KB, server 40 ms away", "append -mailbox new -size 4096"),
-		}},
+		{
+			table:  table,
+			users:  users,
+			behind: &idleDovecot,
+			fresh:  true,
+			peers:  []peer{idle, nginxPeer(""), other},
+			list: []measurement{
+				{
+					name: "idle",
+					args: "idle -n 2000 -conc 32 -settle 25s",
+					rows: []row{
+						{"idle_kib", "memory for an idle client, KiB", "memory_kib_per_session", true},
+						{"idle_connections", "2,000 idle clients of 100 users: connections to the server", "behind_connections", true},
+						{"idle_behind_mib", "2,000 idle clients of 100 users: memory of the server, MiB", "behind_memory_mib", true},
+					},
+				},
+			},
+		},
+		{
+			table:  table,
+			users:  users,
+			behind: &busyDovecot,
+			peers:  []peer{front, nginxPeer("128k"), direct, other},
+			list: []measurement{
+				delay("noop", "NOOP", "noop"),
+				delay("flags", "FETCH of a message's flags", "fetchone -mailbox flags -fill 200"),
+				delay("select", "SELECT", "select -mailbox flags -fill 200"),
+				delay("store", "UID STORE", "store -mailbox flags -fill 200"),
+				delay("append", "APPEND of 4 KB", "append -mailbox new -size 4096"),
+				rate("login", "login, 8 clients", "login -n 8 -users 20 -t 2s"),
+				unread("read_2k", "reading 2 KB messages in order", "-n 4"+small),
+				unread("read_20k", "reading 20 KB messages in order", "-n 4"+larger),
+				// Each client skips 15 messages, so Starling requests none in advance.
+				unread("random_2k", "reading 2 KB messages in other order", "-n 16"+small),
+				unread("random_20k", "reading 20 KB messages in other order", "-n 16"+larger),
+			},
+		},
+		{
+			table:  table,
+			users:  users,
+			behind: &busyDovecot,
+			delay:  40 * time.Millisecond,
+			peers:  []peer{front, nginxPeer("128k"), direct},
+			list: []measurement{
+				delay("far_select", "SELECT, server 40 ms away", "select -mailbox far -fill 200"),
+				delay("far_store", "UID STORE, server 40 ms away", "store -mailbox far -fill 200"),
+				delay("far_copy", "UID COPY, server 40 ms away", "copy -mailbox far -fill 200"),
+				delay("far_append", "APPEND of 4 KB, server 40 ms away", "append -mailbox new -size 4096"),
+			},
+		},
 	}
 }
 
@@ -166,8 +231,14 @@ func folders(imapd string, users int) (scenes []scene) {
 		"upstream": {"strip_domain": true, "max_idle": "5s"}, // instead of a minute, so that the run need not wait
 	})
 	for _, p := range []peer{front, nginxPeer(""), direct} {
-		scenes = append(scenes, scene{table: "proxy", users: users, behind: &lmtpDovecot, fresh: true,
-			peers: []peer{p}, list: []measurement{m}})
+		scenes = append(scenes, scene{
+			table:  "proxy",
+			users:  users,
+			behind: &lmtpDovecot,
+			fresh:  true,
+			peers:  []peer{p},
+			list:   []measurement{m},
+		})
 	}
 	return scenes
 }
@@ -181,28 +252,55 @@ const (
 // there are several.
 func nodes(imapd string) []scene {
 	const table, users, changes = "nodes", 24, "mix -op store -n 24 -mailbox other -fill 100 -rate 1000"
-	busy := notices("notice_busy", "FETCH after a STORE, beside 1,000 other changes a second", "-op store -mailbox told -fill 100 -every 20ms -settle 200ms")
+	busy := notices("notice_busy", "FETCH after a STORE, beside 1,000 other changes a second",
+		"-op store -mailbox told -fill 100 -every 20ms -settle 200ms")
 	busy.beside = changes
 	return []scene{
-		{table: table, users: users, peers: []peer{
-			starling(oneNode, imapd, 1, nil),
-			starling(cluster, imapd, 3, node.Settings{"store": {"kind": "postgres"}}),
-		}, list: []measurement{
-			cost("login", "login with a remembered password", "login -n 8"),
-			cost("login_tls", "the same with TLS", "login -n 8 -tls"),
-			cost("select", "SELECT", "select -n 4 -mailbox flags -fill 500"),
-			cost("body", "FETCH of a 20 KB message", "fetchnext -n 4 -users 1 -mailbox unread -fill 2500 -size 20480"),
-			both("store", "UID STORE, 32 clients", "store -n 32 -mailbox flags -fill 500"),
-			both("append", "APPEND of 4 KB, 32 clients", "append -n 32 -mailbox new -size 4096"),
-			{name: "fanout", args: "latency -users 1 -op append -mailbox many -n 500 -every 200ms -t 2s -settle 200ms",
-				rows: []row{{"notice_cpu_ms", "notification of one client: CPU time, ms", "server_cpu_ms_per_notice", true}}},
-			notices("notice", "FETCH after a STORE", "-op store -mailbox told -fill 100 -every 20ms -settle 200ms"),
-			busy,
-		}},
-		{table: table, users: users, peers: []peer{starling(oneNode, imapd, 1, node.Settings{"auth": {"argon2_memory": "19MiB", "argon2_time": 2, "cache_life": "0s"}})},
-			list: []measurement{cost("first_login", "first login of a user", "login -n 4")}},
-		{table: table, users: users, fresh: true, peers: []peer{starling(oneNode, imapd, 1, node.Settings{"imap": {"keepalive": "1s"}})}, list: []measurement{
-			{name: "keepalive", args: "idle -n 2000 -settle 6s -tls", rows: []row{{"keepalive_cpu_ms", "idle client, every 2 minutes: CPU time, ms", "cpu_ms_per_session_s", true}}}}},
+		{
+			table: table,
+			users: users,
+			peers: []peer{
+				starling(oneNode, imapd, 1, nil),
+				starling(cluster, imapd, 3, node.Settings{"store": {"kind": "postgres"}}),
+			},
+			list: []measurement{
+				cost("login", "login with a remembered password", "login -n 8"),
+				cost("login_tls", "the same with TLS", "login -n 8 -tls"),
+				cost("select", "SELECT", "select -n 4 -mailbox flags -fill 500"),
+				cost("body", "FETCH of a 20 KB message", "fetchnext -n 4 -users 1 -mailbox unread -fill 2500 -size 20480"),
+				both("store", "UID STORE, 32 clients", "store -n 32 -mailbox flags -fill 500"),
+				both("append", "APPEND of 4 KB, 32 clients", "append -n 32 -mailbox new -size 4096"),
+				{
+					name: "fanout",
+					args: "latency -users 1 -op append -mailbox many -n 500 -every 200ms -t 2s -settle 200ms",
+					rows: []row{{"notice_cpu_ms", "notification of one client: CPU time, ms", "server_cpu_ms_per_notice", true}},
+				},
+				notices("notice", "FETCH after a STORE", "-op store -mailbox told -fill 100 -every 20ms -settle 200ms"),
+				busy,
+			},
+		},
+		{
+			table: table,
+			users: users,
+			peers: []peer{starling(oneNode, imapd, 1, node.Settings{"auth": {
+				"argon2_memory": "19MiB",
+				"argon2_time":   2,
+				"cache_life":    "0s",
+			}})},
+			list: []measurement{cost("first_login", "first login of a user", "login -n 4")},
+		},
+		{
+			table: table,
+			users: users,
+			fresh: true,
+			peers: []peer{starling(oneNode, imapd, 1, node.Settings{"imap": {"keepalive": "1s"}})},
+			list: []measurement{
+				{
+					name: "keepalive",
+					args: "idle -n 2000 -settle 6s -tls",
+					rows: []row{{"keepalive_cpu_ms", "idle client, every 2 minutes: CPU time, ms", "cpu_ms_per_session_s", true}},
+				}},
+		},
 	}
 }
 
@@ -214,45 +312,89 @@ func receiving(store string, index bool) node.Settings {
 // deliveries measures LMTP over both stores.
 func deliveries(imapd string) []scene {
 	stores := func(index bool) []peer {
-		return []peer{starling(oneNode, imapd, 1, receiving("sqlite", index)), starling(cluster, imapd, 3, receiving("postgres", index))}
+		return []peer{
+			starling(oneNode, imapd, 1, receiving("sqlite", index)),
+			starling(cluster, imapd, 3, receiving("postgres", index)),
+		}
 	}
 	// The indexer can keep up with this rate, and each mailbox gets several of its batches.
 	const paced = "deliver -n 8 -users 8 -size 4096 -rate 200 -t 5s"
 	return []scene{
-		{table: "nodes", users: 1000, peers: stores(false), list: []measurement{
-			both("deliver_changing", "delivery of 4 KB by LMTP to 1,000 users in turn, 32 connections", "deliver -n 32 -size 4096 -t 2s"),
-			cost("deliver", "delivery of 4 KB by LMTP, 200 a second", paced),
-		}},
-		{table: "nodes", users: 8, peers: stores(true), list: []measurement{cost("deliver_indexed", "the same with indexing", paced)}},
+		{
+			table: "nodes",
+			users: 1000,
+			peers: stores(false),
+			list: []measurement{
+				both("deliver_changing", "delivery of 4 KB by LMTP to 1,000 users in turn, 32 connections",
+					"deliver -n 32 -size 4096 -t 2s"),
+				cost("deliver", "delivery of 4 KB by LMTP, 200 a second", paced),
+			},
+		},
+		{
+			table: "nodes",
+			users: 8,
+			peers: stores(true),
+			list:  []measurement{cost("deliver_indexed", "the same with indexing", paced)},
+		},
 	}
 }
 
-// mix measures the commands of Apache James' load test. With more than one node, or if the parameter
-// each is set, the table has the times of each command.
-func mix(imapd, name string, clients, rate, nodes int, each bool) []scene {
+// mixedCommands are the commands of Apache James' load test, as imapload reports them.
+var mixedCommands = []string{
+	"status", "idle", "fetch_headers", "fetch_body", "getquotaroot", "noop", "append", "select",
+	"store", "search_unseen", "search_deleted", "list", "check", "expunge", "unselect",
+}
+
+// mix measures the mixedCommands. With eachCommand, the table also has the latency of each one.
+func mix(imapd, name string, clients, rate, nodes int, eachCommand bool) []scene {
 	p := starling(oneNode, imapd, 1, nil)
 	if nodes > 1 {
 		p = starling(fmt.Sprintf("%d nodes, PostgreSQL", nodes), imapd, nodes, node.Settings{"store": {"kind": "postgres"}})
 	}
 	label := fmt.Sprintf("%s clients ask for %s mixed commands a second: ", number(float64(clients)), number(float64(rate)))
-	rows := []row{{name + "_per_s", label + "answered, /s", "ops_per_s", false}, cpu(name, label+"one command"),
-		{name + "_p50_ms", label + "median, ms", "op_ms_p50", true}, {name + "_p99_ms", label + "99 % within, ms", "op_ms_p99", true}}
-	for _, c := range strings.Fields("status idle fetch_headers fetch_body getquotaroot noop append select store search_unseen search_deleted list check expunge unselect") {
-		if each {
-			rows = append(rows, row{c + "_p50_ms", c + ", median, ms", c + "_ms_p50", true}, row{c + "_p99_ms", c + ", 99 % within, ms", c + "_ms_p99", true})
+	rows := []row{
+		{name + "_per_s", label + "answered, /s", "ops_per_s", false},
+		cpu(name, label+"one command"),
+		{name + "_p50_ms", label + "median, ms", "op_ms_p50", true},
+		{name + "_p99_ms", label + "99 % within, ms", "op_ms_p99", true},
+	}
+	if eachCommand {
+		for _, c := range mixedCommands {
+			rows = append(rows, row{c + "_p50_ms", c + ", median, ms", c + "_ms_p50", true})
+			rows = append(rows, row{c + "_p99_ms", c + ", 99 % within, ms", c + "_ms_p99", true})
 		}
 	}
-	return []scene{{table: "nodes", users: clients, peers: []peer{p}, fresh: true, list: []measurement{
-		{name: name, args: fmt.Sprintf("mix -op james -n %d -rate %d -t 15s -fill 10 -size 4096", clients, rate), rows: rows}}}}
+	return []scene{{
+		table: "nodes",
+		users: clients,
+		peers: []peer{p},
+		fresh: true,
+		list: []measurement{
+			{
+				name: name,
+				args: fmt.Sprintf("mix -op james -n %d -rate %d -t 15s -fill 10 -size 4096", clients, rate),
+				rows: rows,
+			}},
+	}}
 }
 
 // storm measures clients that need the server at the same moment.
 func storm(imapd string, clients int) []scene {
 	label := number(float64(clients)) + " clients with TLS "
-	return []scene{{table: "nodes", users: max(1, clients/3), peers: []peer{starling(oneNode, imapd, 1, nil)}, fresh: true, list: []measurement{
-		{name: "storm", args: fmt.Sprintf("storm -n %d -tls", clients), rows: []row{
-			{"storm_login_s", label + "log in at once: last one served after, s", "login_s", true},
-			{"storm_idle_s", label + "end IDLE at once: last one served after, s", "done_s", true},
-			{"storm_restart_s", label + "come back after a restart: last one served after, s", "back_s", true},
-		}}}}}
+	return []scene{{
+		table: "nodes",
+		users: max(1, clients/3),
+		peers: []peer{starling(oneNode, imapd, 1, nil)},
+		fresh: true,
+		list: []measurement{
+			{
+				name: "storm",
+				args: fmt.Sprintf("storm -n %d -tls", clients),
+				rows: []row{
+					{"storm_login_s", label + "log in at once: last one served after, s", "login_s", true},
+					{"storm_idle_s", label + "end IDLE at once: last one served after, s", "done_s", true},
+					{"storm_restart_s", label + "come back after a restart: last one served after, s", "back_s", true},
+				},
+			}},
+	}}
 }

@@ -122,7 +122,13 @@ func (r *runner) with(ctx context.Context, s scene, peers []peer, list []measure
 			}
 		}
 		list = slices.DeleteFunc(list, func(m measurement) bool {
-			return s.fresh || s.once || m.once || runs >= r.repeat && (runs >= r.most || r.results.agree(s.table, m.rows))
+			if s.fresh || s.once || m.once {
+				return true
+			}
+			if runs < r.repeat {
+				return false
+			}
+			return runs >= r.most || r.results.agree(s.table, m.rows)
 		})
 	}
 	return nil
@@ -147,16 +153,23 @@ func (r *runner) take(ctx context.Context, s scene, m measurement, p peer, on, b
 		}
 	}
 	cpuName := m.name + "_cpu_ms"
-	if cpu := figures["server_cpu_ms_per_op"]; cpu > 0 && behind == nil && !slices.ContainsFunc(m.rows, func(f row) bool { return f.name == cpuName }) {
+	cpu := figures["server_cpu_ms_per_op"]
+	hasRow := slices.ContainsFunc(m.rows, func(f row) bool { return f.name == cpuName })
+	if cpu > 0 && behind == nil && !hasRow {
 		r.results.add(s.table, p.name, cpuName, cpu)
 	}
-	fmt.Fprintf(os.Stderr, "%s  %s, %s:%s (others used %.2f cores)\n", time.Now().Format("15:04:05"), m.name, p.name, shown.String(), figures["others_cores"])
+	fmt.Fprintf(os.Stderr, "%s  %s, %s:%s (others used %.2f cores)\n",
+		time.Now().Format("15:04:05"), m.name, p.name, shown.String(), figures["others_cores"])
 	return nil
 }
 
 // start starts the peers, and the server behind them if they are proxies. After an error too, the
 // caller must call the closers, beginning with the last.
-func (r *runner) start(ctx context.Context, s scene, peers []peer) (behind *server, running []*server, closers []func() error, err error) {
+func (r *runner) start(
+	ctx context.Context,
+	s scene,
+	peers []peer,
+) (behind *server, running []*server, closers []func() error, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var mail backend
@@ -180,7 +193,8 @@ func (r *runner) start(ctx context.Context, s scene, peers []peer) (behind *serv
 		if err != nil {
 			return nil, nil, closers, fmt.Errorf("%s cannot start: %w", p.name, err)
 		}
-		running, closers = append(running, one), append(closers, one.close)
+		running = append(running, one)
+		closers = append(closers, one.close)
 	}
 	return behind, running, closers, nil
 }
@@ -209,7 +223,14 @@ func (r *runner) measure(ctx context.Context, s scene, m measurement, on, behind
 		if slices.Contains(args, "-tls") {
 			addrs = on.imaps
 		}
-		all := []string{args[0], "-addr", strings.Join(addrs, ","), "-user", userPattern, "-users", strconv.Itoa(s.users), "-pass", password, "-t", r.t.String()}
+		all := []string{
+			args[0],
+			"-addr", strings.Join(addrs, ","),
+			"-user", userPattern,
+			"-users", strconv.Itoa(s.users),
+			"-pass", password,
+			"-t", r.t.String(),
+		}
 		if slices.Contains(args, "deliver") || args[0] == "folders" {
 			all = append(all, "-lmtp", strings.Join(on.lmtp, ","), "-domain", on.domain)
 		}
@@ -265,7 +286,8 @@ func (r *runner) load(ctx context.Context, args []string, event func(string) err
 		return nil, errors.Join(failed, err, errors.New(strings.TrimSpace(stderr.String())))
 	}
 	figures := map[string]float64{}
-	return figures, json.Unmarshal([]byte(report.String()), &figures)
+	err = json.Unmarshal([]byte(report.String()), &figures)
+	return figures, err
 }
 
 func lastLines(log string, n int) string {

@@ -25,7 +25,8 @@ const (
 
 // A peer is one column of a table: a server, or a number of nodes, that is measured.
 type peer struct {
-	name string
+	name   string
+	binary string // of Starling; "" for other servers
 	// start starts it for a number of users. A proxy gets the addresses of the server behind it.
 	start func(ctx context.Context, users int, behind backend) (*server, error)
 }
@@ -59,7 +60,7 @@ func (s *server) close() error {
 // PostgreSQL server, which is measured with them, if the setting store.kind is postgres. A proxy
 // has the kind none, unless it needs a listener for LMTP.
 func starling(name, imapd string, nodes int, settings node.Settings) peer {
-	return peer{name, func(ctx context.Context, users int, behind backend) (_ *server, err error) {
+	return peer{name: name, binary: imapd, start: func(ctx context.Context, users int, behind backend) (_ *server, err error) {
 		s := &server{}
 		defer func() {
 			if err != nil {
@@ -91,12 +92,20 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 			if err != nil {
 				return nil, fmt.Errorf("PostgreSQL: %w", err)
 			}
-			s.closers, s.pids = append(s.closers, db.Close), append(s.pids, db.Pid())
+			s.closers = append(s.closers, db.Close)
+			s.pids = append(s.pids, db.Pid())
 			all["store"]["postgres"] = map[string]any{"dsn": db.URL("postgres"), "blobs": filepath.Join(dir, "blobs")}
 			s.disk = func(context.Context) (int64, error) { return databaseUse(db, dir) }
 		}
 		if behind.imap != "" {
-			keys := map[string]any{"address": behind.imap, "lmtp": behind.lmtp, "tls": "none", "users": []string{"*"}, "login_burst": 1000, "login_interval": "0s"}
+			keys := map[string]any{
+				"address":        behind.imap,
+				"lmtp":           behind.lmtp,
+				"tls":            "none",
+				"users":          []string{"*"},
+				"login_burst":    1000,
+				"login_interval": "0s",
+			}
 			maps.Copy(keys, settings["upstream"])
 			all["upstream"] = map[string]any{"behind": keys}
 		}
@@ -106,7 +115,9 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 		}
 		s.closers = append(s.closers, func() error { return node.Close(running) })
 		for _, n := range running {
-			s.imap, s.imaps, s.pids = append(s.imap, n.IMAP), append(s.imaps, n.IMAPS), append(s.pids, n.PID())
+			s.imap = append(s.imap, n.IMAP)
+			s.imaps = append(s.imaps, n.IMAPS)
+			s.pids = append(s.pids, n.PID())
 			s.lmtp = append(s.lmtp, n.LMTP)
 		}
 		first := running[0]
@@ -157,7 +168,7 @@ func addUsers(ctx context.Context, n *node.Node, count int) error {
 // dovecotPeer measures Dovecot with a configuration, to which it adds the users. With Proxy, "behind"
 // stands for the address of the server behind it.
 func dovecotPeer(name string, c dovecot.Config) peer {
-	return peer{name, func(ctx context.Context, users int, behind backend) (*server, error) {
+	return peer{name: name, start: func(ctx context.Context, users int, behind backend) (*server, error) {
 		c := c
 		c.Password, c.Clients, c.Proxy = password, clientLimit, behind.imap
 		if behind.imap == "" {
@@ -169,7 +180,13 @@ func dovecotPeer(name string, c dovecot.Config) peer {
 		if err != nil {
 			return nil, err
 		}
-		s := &server{imap: []string{d.IMAP}, imaps: []string{d.IMAPS}, lmtp: []string{d.LMTP}, pids: []int{d.PID()}, closers: []func() error{d.Close}}
+		s := &server{
+			imap:    []string{d.IMAP},
+			imaps:   []string{d.IMAPS},
+			lmtp:    []string{d.LMTP},
+			pids:    []int{d.PID()},
+			closers: []func() error{d.Close},
+		}
 		s.log = func() string { return d.Log() }
 		s.disk = func(context.Context) (int64, error) { return diskUse(d.Folder()) }
 		s.restart = func(ctx context.Context) error {
@@ -195,16 +212,23 @@ var (
 // nginxPeer measures nginx as a proxy. The default buffer takes less memory, but is many times slower.
 // nginx has no LMTP, so mail goes directly to the server.
 func nginxPeer(buffer string) peer {
-	return peer{"nginx", func(ctx context.Context, _ int, behind backend) (*server, error) {
+	return peer{name: "nginx", start: func(ctx context.Context, _ int, behind backend) (*server, error) {
 		n, err := nginx.Start(ctx, nginx.Config{Upstream: behind.imap, Clients: clientLimit, Buffer: buffer})
 		if err != nil {
 			return nil, err
 		}
-		return &server{imap: []string{n.IMAP}, imaps: []string{n.IMAPS}, lmtp: []string{behind.lmtp}, pids: []int{n.PID()}, log: n.Log, closers: []func() error{n.Close}}, nil
+		return &server{
+			imap:    []string{n.IMAP},
+			imaps:   []string{n.IMAPS},
+			lmtp:    []string{behind.lmtp},
+			pids:    []int{n.PID()},
+			log:     n.Log,
+			closers: []func() error{n.Close},
+		}, nil
 	}}
 }
 
 // direct connects clients without a proxy.
-var direct = peer{"direct", func(_ context.Context, _ int, behind backend) (*server, error) {
+var direct = peer{name: "direct", start: func(_ context.Context, _ int, behind backend) (*server, error) {
 	return &server{imap: []string{behind.imap}, lmtp: []string{behind.lmtp}, log: func() string { return "" }}, nil
 }}

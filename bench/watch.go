@@ -28,22 +28,29 @@ const (
 
 // watching measures accounts on Dovecot that one node watches without clients.
 func watching(imapd string) []scene {
-	self := peer{"Starling", func(context.Context, int, backend) (*server, error) {
+	self := peer{name: "Starling", start: func(context.Context, int, backend) (*server, error) {
 		return &server{log: func() string { return "" }}, nil // the measurement starts its own servers
 	}}
 	figure := func(key, label string) row { return row{"watch_" + key, label, key, true} }
-	return []scene{{table: "watching", once: true, peers: []peer{self}, list: []measurement{{name: "watch",
-		run: func(ctx context.Context, _, _ *server) (map[string]float64, error) { return measureWatches(ctx, imapd) },
-		rows: []row{
-			figure("lmtp_ms", "from a delivery through Starling's LMTP to the webhook, ms"),
-			figure("ox_ms", "from a delivery with a hint of Dovecot, ms"),
-			figure("idle_ms", "from a delivery that only IDLE shows, ms"),
-			figure("phone_ms", "from a delivery through LMTP to a phone's notice (ntfy), ms"),
-			figure("busy_ms", "through LMTP to the webhook, while 100,000 accounts are compared, ms"),
-			figure("connections", "100,000 accounts: most connections to the server"),
-			figure("kib", "100,000 accounts: memory for each, KiB"),
-			figure("cpu_ms", "first look at an account: the node's CPU time, ms"),
-		}}}}}
+	return []scene{{
+		table: "watching",
+		once:  true,
+		peers: []peer{self},
+		list: []measurement{{
+			name: "watch",
+			run:  func(ctx context.Context, _, _ *server) (map[string]float64, error) { return measureWatches(ctx, imapd) },
+			rows: []row{
+				figure("lmtp_ms", "from a delivery through Starling's LMTP to the webhook, ms"),
+				figure("ox_ms", "from a delivery with a hint of Dovecot, ms"),
+				figure("idle_ms", "from a delivery that only IDLE shows, ms"),
+				figure("phone_ms", "from a delivery through LMTP to a phone's notice (ntfy), ms"),
+				figure("busy_ms", "through LMTP to the webhook, while 100,000 accounts are compared, ms"),
+				figure("connections", "100,000 accounts: most connections to the server"),
+				figure("kib", "100,000 accounts: memory for each, KiB"),
+				figure("cpu_ms", "first look at an account: the node's CPU time, ms"),
+			},
+		}},
+	}}
 }
 
 // A watchLab is Dovecot, and a receiver of the events about its accounts.
@@ -60,20 +67,36 @@ type watchLab struct {
 }
 
 func measureWatches(ctx context.Context, imapd string) (_ map[string]float64, err error) {
-	l := &watchLab{imapd: imapd, started: make(chan struct{}, manyWatched), told: make(chan time.Time, 1), noticed: make(chan time.Time, 1)}
+	l := &watchLab{
+		imapd:   imapd,
+		started: make(chan struct{}, manyWatched),
+		told:    make(chan time.Time, 1),
+		noticed: make(chan time.Time, 1),
+	}
 	for i := range manyWatched {
 		l.users = append(l.users, fmt.Sprintf(userPattern+"@example.org", i+1))
 	}
 	if l.admin, err = testhost.FreeAddr(); err != nil {
 		return nil, err
 	}
-	l.dovecot, err = dovecot.Start(ctx, dovecot.Config{Users: l.users, Password: password, Master: "master", Services: true, Metadata: true,
-		Hints: "http://" + l.admin + "/hint", Reuse: 1000, NoSync: true})
+	l.dovecot, err = dovecot.Start(ctx, dovecot.Config{
+		Users:    l.users,
+		Password: password,
+		Master:   "master",
+		Services: true,
+		Metadata: true,
+		Hints:    "http://" + l.admin + "/hint",
+		Reuse:    1000,
+		NoSync:   true,
+	})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, l.dovecot.Close()) }()
-	if _, err := l.dovecot.Doveadm(ctx, "", "mailbox", "metadata", "set", "-u", l.users[1], "-s", "", "/private/vendor/vendor.dovecot/http-notify", "user="+l.users[1]); err != nil {
+	const notifyEntry = "/private/vendor/vendor.dovecot/http-notify"
+	hinted := l.users[1]
+	_, err = l.dovecot.Doveadm(ctx, "", "mailbox", "metadata", "set", "-u", hinted, "-s", "", notifyEntry, "user="+hinted)
+	if err != nil {
 		return nil, err
 	}
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -151,13 +174,27 @@ func (l *watchLab) with(ctx context.Context, accounts, connections int, f func(c
 	}
 	defer os.RemoveAll(dir)
 	nodes, err := node.StartCluster(ctx, l.imapd, dir, 1, node.Settings{
-		"server": {"log_level": "warn"}, "admin": {"listen": l.admin}, "search": {"index": false},
-		"events": {"watch_connections": connections}, "push": {"ntfy": []string{l.hook + "/ntfy"}},
-		"upstream": {"dovecot": map[string]any{"address": l.dovecot.IMAP, "tls": "none", "lmtp": l.dovecot.LMTP, "users": []string{"*"},
-			"login": "master", "master_user": "master", "master_password": password}},
+		"server": {"log_level": "warn"},
+		"admin":  {"listen": l.admin},
+		"search": {"index": false},
+		"events": {"watch_connections": connections},
+		"push":   {"ntfy": []string{l.hook + "/ntfy"}},
+		"upstream": {"dovecot": map[string]any{
+			"address":         l.dovecot.IMAP,
+			"tls":             "none",
+			"lmtp":            l.dovecot.LMTP,
+			"users":           []string{"*"},
+			"login":           "master",
+			"master_user":     "master",
+			"master_password": password,
+		}},
 		"watch": {"": map[string]any{"users": l.users[:accounts]}},
-		"webhook": {"bench": map[string]any{"url": l.hook, "secret": "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA", "describe": true,
-			"kinds": []string{"messages.added", "watch.started"}}},
+		"webhook": {"bench": map[string]any{
+			"url":      l.hook,
+			"secret":   "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA",
+			"describe": true,
+			"kinds":    []string{"messages.added", "watch.started"},
+		}},
 	})
 	if err != nil {
 		return err

@@ -17,7 +17,9 @@ var jamesCommands = []struct {
 	}},
 	{"idle", 99, idleForAWhile},
 	{"fetch_headers", 59, func(_ *options, w *worker) error {
-		return w.c.cmd(fmt.Sprintf("FETCH %d:* (UID FLAGS RFC822.SIZE BODY.PEEK[HEADER.FIELDS (DATE FROM SUBJECT)])", max(1, w.c.messages-9)), nil)
+		const items = "UID FLAGS RFC822.SIZE BODY.PEEK[HEADER.FIELDS (DATE FROM SUBJECT)]"
+		firstOfLastTen := max(1, w.c.messages-9)
+		return w.c.cmd(fmt.Sprintf("FETCH %d:* (%s)", firstOfLastTen, items), nil)
 	}},
 	{"fetch_body", 60, func(_ *options, w *worker) error {
 		return w.c.cmd(fmt.Sprintf("FETCH %d (BODY.PEEK[])", w.anyNumber()), nil)

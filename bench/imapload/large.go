@@ -111,7 +111,8 @@ func (c *conn) fillLarge(o *options) error {
 		for ; len(list) < 200 && have < o.fill; have++ {
 			var b strings.Builder
 			date := time.Unix(1_400_000_000+int64(have*1200+r.Intn(90_000)), 0).UTC().Format(time.RFC1123Z)
-			fmt.Fprintf(&b, "From: s%d@example.org\r\nTo: u@example.org\r\nDate: %s\r\nMessage-ID: <%d@example.org>\r\nSubject: ", have%500, date, have)
+			fmt.Fprintf(&b, "From: s%d@example.org\r\nTo: u@example.org\r\nDate: %s\r\n", have%500, date)
+			fmt.Fprintf(&b, "Message-ID: <%d@example.org>\r\nSubject: ", have)
 			line(&b, 4)
 			b.WriteString("\r\n")
 			for range 12 {

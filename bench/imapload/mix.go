@@ -146,9 +146,11 @@ func (w *worker) login(o *options, n int) error {
 // without pause until it is on time again.
 func (w *worker) work(o *options, begin time.Time, serial *atomic.Int64) {
 	w.did = map[string][]float64{}
-	pause, end := o.pause(), begin.Add(o.dur)
+	pause := o.pause()
+	end := begin.Add(o.dur)
 	// Workers start at random times before begin, not all together.
-	for next := begin.Add(-time.Duration(w.rnd.Int63n(int64(pause) + 1))); next.Before(end) && time.Now().Before(end); next = next.Add(pause) {
+	first := begin.Add(-time.Duration(w.rnd.Int63n(int64(pause) + 1)))
+	for next := first; next.Before(end) && time.Now().Before(end); next = next.Add(pause) {
 		time.Sleep(time.Until(next))
 		start := time.Now()
 		moved := int64(0)
