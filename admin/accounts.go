@@ -38,9 +38,11 @@ func (o ImportUsers) do(ctx context.Context, s *Service) ([]auth.Listing, error)
 		}
 		known, err := s.user(ctx, u.Name)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
-			later[u.Name], users[i].Quota = *u.Quota, nil
+			later[u.Name] = *u.Quota
+			users[i].Quota = nil
 			continue
-		} else if err != nil {
+		}
+		if err != nil {
 			continue // Import reports the invalid name
 		}
 		q, err := s.Store.Quota(ctx, known.Account)
@@ -76,7 +78,13 @@ func (ExportUsers) each(ctx context.Context, s *Service, report func(auth.Listed
 		return err
 	}
 	for _, u := range users {
-		out := auth.ListedUser{Name: u.Name, Secret: auth.StoredSecret(u), Aliases: u.Aliases, Admin: &u.Admin, Disabled: &u.Disabled}
+		out := auth.ListedUser{
+			Name:     u.Name,
+			Secret:   auth.StoredSecret(u),
+			Aliases:  u.Aliases,
+			Admin:    &u.Admin,
+			Disabled: &u.Disabled,
+		}
 		q, err := s.Store.Quota(ctx, u.Account)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
 			continue // removed meanwhile
@@ -143,14 +151,14 @@ func (o RenameDomain) do(ctx context.Context, s *Service) ([]auth.Renamed, error
 	if err := s.copyDomainQuota(ctx, o.User, o.To); err != nil {
 		return nil, err
 	}
-	if err := s.moveDomainRights(ctx, o.User, o.To, false); err != nil {
+	if err := s.copyDomainRights(ctx, o.User, o.To); err != nil {
 		return nil, err
 	}
 	renamed, err := s.Accounts.RenameDomain(ctx, o.User, o.To, o.Keep, false)
-	if err == nil {
-		err = s.moveDomainRights(ctx, o.User, o.To, true)
+	if err != nil {
+		return renamed, err
 	}
-	return renamed, err
+	return renamed, s.revokeDomainRights(ctx, o.User) // others may get its names later
 }
 
 // RemoveUser removes a user with all mail, and the user's OAuth grant. The name must be the user's
@@ -225,7 +233,14 @@ func (ListRemoved) do(ctx context.Context, s *Service) ([]RemovedUser, error) {
 	list, err := s.Store.RemovedUserList(ctx)
 	users := make([]RemovedUser, len(list))
 	for i, u := range list {
-		users[i] = RemovedUser{Name: u.User.Name, Aliases: u.User.Aliases, Removed: u.Removed, Until: u.Until, Storage: u.Usage.Storage, Messages: u.Usage.Messages}
+		users[i] = RemovedUser{
+			Name:     u.User.Name,
+			Aliases:  u.User.Aliases,
+			Removed:  u.Removed,
+			Until:    u.Until,
+			Storage:  u.Usage.Storage,
+			Messages: u.Usage.Messages,
+		}
 	}
 	return users, err
 }
@@ -267,7 +282,11 @@ func (o DeleteRemoved) do(ctx context.Context, s *Service) (None, error) {
 		return None{}, err
 	}
 	for _, u := range found {
-		if err := s.Store.DeleteRemoved(ctx, u.User.Account); err != nil && mailbox.KindOf(err) != mailbox.NonExistent { // maintenance was faster
+		err := s.Store.DeleteRemoved(ctx, u.User.Account)
+		if mailbox.KindOf(err) == mailbox.NonExistent {
+			continue // maintenance was faster
+		}
+		if err != nil {
 			return None{}, err
 		}
 	}

@@ -42,8 +42,9 @@ func (s *Service) addBridgedUser(ctx context.Context, name string) error {
 		u, err = s.Store.User(ctx, name)
 	}
 	if err == nil && u.Name != name {
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: "add user " + name,
-			Text: "this is an alias of " + u.Name + `, but on an upstream with login = "oauth" each name is a mailbox of its own: remove the alias`}
+		text := "this is an alias of " + u.Name +
+			`, but on an upstream with login = "oauth" each name is a mailbox of its own: remove the alias`
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "add user " + name, Text: text}
 	}
 	return err
 }

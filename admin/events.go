@@ -76,7 +76,15 @@ func (ListEventGroups) each(ctx context.Context, s *Service, report func(EventGr
 			failed = append(failed, inShard(source, err))
 		}
 		for _, g := range list {
-			out := EventGroup{Name: g.Name, Shard: source.Name, Paused: g.Paused, Rebuild: g.Rebuild, Node: g.Holder, Behind: g.Behind, Dead: g.Dead}
+			out := EventGroup{
+				Name:    g.Name,
+				Shard:   source.Name,
+				Paused:  g.Paused,
+				Rebuild: g.Rebuild,
+				Node:    g.Holder,
+				Behind:  g.Behind,
+				Dead:    g.Dead,
+			}
 			if !g.Since.IsZero() {
 				out.Lag = max(0, time.Since(g.Since).Seconds())
 			}
@@ -105,7 +113,8 @@ func (s *Service) eachSource(op string, f func(mailstore.GroupSource) error) err
 	var missing error
 	var failed []error
 	for _, source := range sources {
-		switch err := f(source); {
+		err := f(source)
+		switch {
 		case err == nil:
 			found = true
 		case mailbox.KindOf(err) == mailbox.NonExistent:
@@ -152,15 +161,17 @@ type RemoveEventGroup struct {
 func (o RemoveEventGroup) do(ctx context.Context, s *Service) (None, error) {
 	const op = "remove group"
 	node := ""
-	if err := (ListEventGroups{}).each(ctx, s, func(g EventGroup) {
+	err := ListEventGroups{}.each(ctx, s, func(g EventGroup) {
 		if g.Name == o.Group && g.Node != "" {
 			node = g.Node
 		}
-	}); err != nil {
+	})
+	if err != nil {
 		return None{}, err
 	}
 	if node != "" {
-		return None{}, &mailbox.Error{Kind: mailbox.InUse, Op: op, Text: "node " + node + " serves the group: remove the group from the configuration first"}
+		text := "node " + node + " serves the group: remove the group from the configuration first"
+		return None{}, &mailbox.Error{Kind: mailbox.InUse, Op: op, Text: text}
 	}
 	return None{}, s.eachSource(op, func(source mailstore.GroupSource) error { return source.RemoveGroup(ctx, o.Group) })
 }
@@ -213,13 +224,17 @@ func (s *Service) findDead(ctx context.Context, op, id string) (mailstore.GroupS
 	if err != nil {
 		return mailstore.GroupSource{}, mailstore.DeadLetter{}, err
 	}
+	missing := &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "there is no dead letter " + strconv.Quote(id)}
 	shard, number, ok := strings.Cut(id, ":")
 	if !ok {
 		shard, number = "", id
 	}
 	n, err := strconv.ParseInt(number, 10, 64)
+	if err != nil || n < 1 {
+		return mailstore.GroupSource{}, mailstore.DeadLetter{}, missing
+	}
 	for _, source := range sources {
-		if err != nil || n < 1 || source.Name != shard {
+		if source.Name != shard {
 			continue
 		}
 		page, err := source.DeadLetters(ctx, "", n-1, 1)
@@ -230,7 +245,7 @@ func (s *Service) findDead(ctx context.Context, op, id string) (mailstore.GroupS
 			return source, page[0], nil
 		}
 	}
-	return mailstore.GroupSource{}, mailstore.DeadLetter{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "there is no dead letter " + strconv.Quote(id)}
+	return mailstore.GroupSource{}, mailstore.DeadLetter{}, missing
 }
 
 // GetDead returns a dead letter.
@@ -261,9 +276,11 @@ func (o RemoveDead) do(ctx context.Context, s *Service) (int, error) {
 	return s.eachDead(ctx, "delete dead letters", o.DeadChoice, mailstore.GroupSource.RemoveDead)
 }
 
-// eachDead calls the function do for the chosen dead letters in each database, and returns the
-// total of the results.
-func (s *Service) eachDead(ctx context.Context, op string, d DeadChoice, do func(source mailstore.GroupSource, ctx context.Context, group string, id int64) (int, error)) (sum int, err error) {
+// A deadAction is a method of mailstore.GroupSource that changes dead letters and counts them.
+type deadAction func(source mailstore.GroupSource, ctx context.Context, group string, id int64) (int, error)
+
+// eachDead calls do for the chosen dead letters in each database, and returns their number.
+func (s *Service) eachDead(ctx context.Context, op string, d DeadChoice, do deadAction) (sum int, err error) {
 	if d.ID != "" {
 		source, l, err := s.findDead(ctx, op, d.ID)
 		if err != nil {

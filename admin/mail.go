@@ -174,7 +174,9 @@ func (m *mail) Remove(ctx context.Context, box mailbox.ID, uids imap.UIDSet) err
 }
 
 // rowsOf returns messages of a mailbox in ascending order of UID.
-func rowsOf(ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields) iter.Seq2[*mailstore.Row, error] {
+func rowsOf(
+	ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields,
+) iter.Seq2[*mailstore.Row, error] {
 	const atOnce = 500
 	return func(yield func(*mailstore.Row, error) bool) {
 		var page mailstore.Page

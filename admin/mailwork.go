@@ -30,17 +30,22 @@ const (
 // in one mailbox does not stop the work on the others. Errors in the MailWork itself are of kind
 // Cannot or NonExistent; then nothing was changed.
 type MailWork struct {
-	Do       string   `json:"do"`
-	User     string   `json:"user,omitempty" log:"user"` // empty: all users
-	Mailbox  string   `json:"mailbox,omitempty"`         // empty: all mailboxes
-	Keys     string   `json:"keys"`                      // as in the command SEARCH
-	DryRun   bool     `json:"dry_run,omitempty"`         // only find the messages
-	Brief    bool     `json:"brief,omitempty"`           // leave out MailReport.Messages
-	Add      []string `json:"add,omitempty"`             // flags, for MailFlag
-	Remove   []string `json:"remove,omitempty"`
-	To       string   `json:"to,omitempty"`       // the destination, for MailMove, MailCopy and MailRestore; empty: messages are restored to their former mailbox
-	Create   bool     `json:"create,omitempty"`   // create missing destinations; MailRestore always does
-	Parallel int      `json:"parallel,omitempty"` // the number of users to work on at the same time; 0: 16
+	Do      string   `json:"do"`
+	User    string   `json:"user,omitempty" log:"user"` // empty: all users
+	Mailbox string   `json:"mailbox,omitempty"`         // empty: all mailboxes
+	Keys    string   `json:"keys"`                      // as in the command SEARCH
+	DryRun  bool     `json:"dry_run,omitempty"`         // only find the messages
+	Brief   bool     `json:"brief,omitempty"`           // leave out MailReport.Messages
+	Add     []string `json:"add,omitempty"`             // flags, for MailFlag
+	Remove  []string `json:"remove,omitempty"`
+
+	// To is the destination for MailMove, MailCopy and MailRestore. If it is empty, messages are
+	// restored to their former mailbox.
+	To string `json:"to,omitempty"`
+	// Create creates missing destinations. MailRestore always does.
+	Create bool `json:"create,omitempty"`
+	// Parallel is the number of users to work on at the same time. Zero: 16.
+	Parallel int `json:"parallel,omitempty"`
 
 	// Withdraw makes MailExpunge delete messages that users should not get back, such as phishing.
 	// MailRestore restores them only if Withdrawn is set.
@@ -172,7 +177,11 @@ func (w MailWork) command() string {
 	const longest = 1000 // bytes
 	s := "mail " + w.Do
 	for _, flag := range []struct{ name, value string }{
-		{"--from", w.Backup}, {"--mailbox", w.Mailbox}, {"--to", w.To}, {"--add", strings.Join(w.Add, ",")}, {"--remove", strings.Join(w.Remove, ",")},
+		{"--from", w.Backup},
+		{"--mailbox", w.Mailbox},
+		{"--to", w.To},
+		{"--add", strings.Join(w.Add, ",")},
+		{"--remove", strings.Join(w.Remove, ",")},
 	} {
 		if flag.value != "" {
 			s += " " + flag.name + " " + flag.value
@@ -190,7 +199,8 @@ func (w MailWork) command() string {
 	if w.DryRun {
 		s += " --dry-run"
 	}
-	if s += " " + w.Keys; len(s) > longest {
+	s += " " + w.Keys
+	if len(s) > longest {
 		s = strings.ToValidUTF8(s[:longest], "") + "..."
 	}
 	return s

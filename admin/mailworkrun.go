@@ -59,8 +59,14 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 	}}
 	var workers errgroup.Group
 	workers.SetLimit(cmp.Or(w.Parallel, defaultParallel))
-	for i := 0; i < len(users) && ctx.Err() == nil; i++ {
-		workers.Go(func() error { r.user(ctx, users[i]); return nil })
+	for _, u := range users {
+		if ctx.Err() != nil {
+			break
+		}
+		workers.Go(func() error {
+			r.user(ctx, u)
+			return nil
+		})
 	}
 	workers.Wait()
 	switch {
@@ -137,7 +143,7 @@ func (r *mailRun) selects(box mailstore.Info) bool {
 func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, to *destination) error {
 	uids, unread := r.query(ctx, box)
 	if r.ofDeleted() {
-		selected, leftOut, err := r.selected(ctx, r.store, box.ID, uids)
+		selected, leftOut, err := r.selected(ctx, box.ID, uids)
 		if err != nil {
 			return errors.Join(unread, err)
 		}
@@ -192,7 +198,8 @@ func (r *mailRun) change(ctx context.Context, box mailbox.ID, uids imap.UIDSet, 
 	}
 	switch r.Do {
 	case MailRestore:
-		if copied, err = r.store.(keptMail).RestoreKept(ctx, box, to.id, uids); err == nil && r.Withdrawn {
+		copied, err = r.store.(keptMail).RestoreKept(ctx, box, to.id, uids)
+		if err == nil && r.Withdrawn {
 			err = m.ChangeFlags(ctx, to.id, copied.Dest, mailbox.Flags{}, mailbox.NewFlags(withdrawn))
 		}
 	case MailMove:
@@ -221,7 +228,9 @@ func (r *mailRun) describe(ctx context.Context, box mailbox.ID, uids imap.UIDSet
 		if err := message.DecodeSortData(row.Structure, &header); err != nil {
 			x.Subject = "(damaged)"
 		} else {
-			x.From, x.Subject, x.MessageID = sender(&header), string(header.Subject), string(header.MessageID)
+			x.From = sender(&header)
+			x.Subject = string(header.Subject)
+			x.MessageID = string(header.MessageID)
 		}
 		list = append(list, x)
 	}
@@ -315,15 +324,15 @@ func expunge(ctx context.Context, store mailstore.Store, box mailbox.ID, uids im
 	return store.Expunge(asActor(ctx, "mail expunge"), box, uids)
 }
 
-// selected returns those kept messages that the work concerns. The result leftOut is the number of
-// messages that are not restored because they were withdrawn.
-func (w *MailWork) selected(ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet) (list imap.UIDSet, leftOut int, err error) {
-	for row, err := range rowsOf(ctx, store, box, uids, mailstore.FieldSaved|mailstore.FieldFlags) {
+// selected returns the kept messages that the work concerns, and the number of those that are left
+// out because they were withdrawn.
+func (r *mailRun) selected(ctx context.Context, box mailbox.ID, uids imap.UIDSet) (list imap.UIDSet, leftOut int, err error) {
+	for row, err := range rowsOf(ctx, r.store, box, uids, mailstore.FieldSaved|mailstore.FieldFlags) {
 		switch {
 		case err != nil:
 			return nil, 0, err
-		case row.Saved.Before(w.Since.Truncate(time.Second)): // stores record whole seconds
-		case w.Do == MailRestore && !w.Withdrawn && row.Flags.Has(withdrawn):
+		case row.Saved.Before(r.Since.Truncate(time.Second)): // stores record whole seconds
+		case r.Do == MailRestore && !r.Withdrawn && row.Flags.Has(withdrawn):
 			leftOut++
 		default:
 			uidset.Add(&list, row.UID)

@@ -25,8 +25,7 @@ import (
 // messages has a multipart body with one part for each message. The header field partField of a
 // part has the message's appendPart.
 
-// Deliver delivers a message to an address. The parameter from is the sender of the envelope; it
-// may be empty.
+// Deliver delivers a message from an envelope sender, which may be empty, to an address.
 func (s *Service) Deliver(ctx context.Context, to, from string, r io.Reader) error {
 	if s.server == nil {
 		return s.Delivery.Deliver(ctx, to, from, r)
@@ -90,8 +89,8 @@ func (b *remoteBody) Read(p []byte) (int, error) {
 	return n, fmt.Errorf("%w: %w", errCutOff, err)
 }
 
-// serveBody sends a message. With the parameter verify, it first reads the whole message, so that
-// it can still answer with an error.
+// serveBody sends a message. If the URL ends in "?verify", it first reads the whole message, so
+// that it can still answer with an error.
 func serveBody(s *Service, _ *handler, w http.ResponseWriter, r *http.Request) {
 	box, err := mailbox.ParseID(r.PathValue("box"))
 	uid, err2 := strconv.ParseUint(r.PathValue("uid"), 10, 32)

@@ -111,7 +111,11 @@ func (o SetSharedQuota) do(ctx context.Context, s *Service) (None, error) {
 	if err != nil {
 		return None{}, err
 	}
-	change := mailbox.SharedQuotaChange{Limits: cmp.Or(o.Changes, o.Limits), Each: cmp.Or(o.EachChanges, o.Each), DefaultEach: o.DefaultEach}
+	change := mailbox.SharedQuotaChange{
+		Limits:      cmp.Or(o.Changes, o.Limits),
+		Each:        cmp.Or(o.EachChanges, o.Each),
+		DefaultEach: o.DefaultEach,
+	}
 	if change.Add, err = s.accounts(ctx, o.Add); err != nil {
 		return None{}, err
 	}

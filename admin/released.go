@@ -293,9 +293,9 @@ func (s *Service) WorkOnMail(ctx context.Context, w MailWork, report func(MailRe
 	return Each(ctx, s, w, report)
 }
 
-// Message opens a message. The parameter box is the BoxID of a MailReport.
-func (s *Service) Message(ctx context.Context, box string, uid imap.UID) (io.ReadCloser, error) {
-	id, err := mailbox.ParseID(box)
+// Message opens a message in the mailbox with the BoxID of a MailReport.
+func (s *Service) Message(ctx context.Context, boxID string, uid imap.UID) (io.ReadCloser, error) {
+	id, err := mailbox.ParseID(boxID)
 	if err != nil {
 		return nil, err
 	}
@@ -336,7 +336,7 @@ func (m *MailWorker) Message(ctx context.Context, box string, uid imap.UID) (io.
 	return m.Service.Message(ctx, box, uid)
 }
 
-// Handler returns a handler for the control socket. The parameter next is the result of NewHandler.
+// Handler returns a handler for the control socket that wraps next, the result of NewHandler.
 func (m *MailWorker) Handler(next http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", next)

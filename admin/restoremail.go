@@ -34,6 +34,7 @@ func (s *Service) restoreFromBackup(ctx context.Context, w MailWork, report func
 	r := restorer{work: w, from: backup, to: s.Store}
 	return find.each(ctx, finder, func(x MailReport) { // one call at a time
 		if len(x.Messages) > 0 {
+			var err error
 			x.Count, x.Messages, x.LeftOut, err = r.restore(ctx, x)
 			if err != nil {
 				x.Error = err.Error()
@@ -127,7 +128,14 @@ func (r *restorer) restore(ctx context.Context, x MailReport) (n int, found []Ma
 		rows[i] = mailstore.Row{UID: m.UID, Flags: mailbox.NewFlags(m.Flags...), Received: m.Received, Size: m.Size}
 		rows[i].Flags.System &^= mailbox.Deleted // otherwise the mail program may delete the message again
 	}
-	copier := mailboxCopier{from: mailIn(r.from), to: mailIn(r.to), source: box, dest: to.id, name: x.Mailbox, damage: new(mailstore.Damage)}
+	copier := mailboxCopier{
+		from:   mailIn(r.from),
+		to:     mailIn(r.to),
+		source: box,
+		dest:   to.id,
+		name:   x.Mailbox,
+		damage: new(mailstore.Damage),
+	}
 	n, err = copier.copy(ctx, rows)
 	if err == nil {
 		err = damagedInBackup("restore mail", copier.damage)

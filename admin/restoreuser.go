@@ -44,7 +44,8 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 	defer func() { err = errors.Join(err, backup.Close()) }()
 	old, err := backup.User(ctx, name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
-		return User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "the backup has no user " + name + ", but an earlier one may have"}
+		text := "the backup has no user " + name + ", but an earlier one may have"
+		return User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: text}
 	}
 	if err != nil {
 		return User{}, err
@@ -236,8 +237,11 @@ func (r *userRestorer) has(ctx context.Context, user string, account mailbox.Acc
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return false, nil
 	}
-	if err != nil || u.Account != account || box.IsZero() {
-		return err == nil && u.Account == account, err
+	if err != nil || u.Account != account {
+		return false, err
+	}
+	if box.IsZero() {
+		return true, nil
 	}
 	list, err := r.to.List(ctx, account)
 	return slices.ContainsFunc(list, func(b mailstore.Info) bool { return b.ID == box }), err

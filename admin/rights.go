@@ -133,28 +133,52 @@ func (s *Service) group(name string) (string, error) {
 	return s.sharedName(name)
 }
 
-// moveDomainRights gives the rights that all users of a domain have to the users of another domain.
-// If end is set, it takes them away from the first domain, whose names others may get later.
-func (s *Service) moveDomainRights(ctx context.Context, from, to string, end bool) error {
-	from, err := s.group(from)
+// domainGrants returns the rights that all users of a domain have.
+func (s *Service) domainGrants(ctx context.Context, domain string) ([]mailbox.Grant, error) {
+	group, err := s.group(domain)
 	if err != nil {
-		return err
-	}
-	if to, err = s.group(to); err != nil {
-		return err
+		return nil, err
 	}
 	acl, err := s.Store.ACL(ctx)
 	if err != nil {
+		return nil, err
+	}
+	var grants []mailbox.Grant
+	for _, g := range acl.Grants {
+		if g.To.Group == group {
+			grants = append(grants, g)
+		}
+	}
+	return grants, nil
+}
+
+// copyDomainRights gives the rights that all users of a domain have to the users of another domain.
+func (s *Service) copyDomainRights(ctx context.Context, from, to string) error {
+	grants, err := s.domainGrants(ctx, from)
+	if err != nil {
 		return err
 	}
-	for _, g := range acl.Grants {
-		if g.To.Group != from {
-			continue
+	group, err := s.group(to)
+	if err != nil {
+		return err
+	}
+	for _, g := range grants {
+		c := mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: mailbox.Grantee{Group: group}, Add: g.Rights}
+		if err := s.Store.ChangeRights(ctx, c); err != nil {
+			return err
 		}
-		c := mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: mailbox.Grantee{Group: to}, Add: g.Rights}
-		if end {
-			c.To.Group, c.Add, c.Remove = from, 0, mailbox.AllRights
-		}
+	}
+	return nil
+}
+
+// revokeDomainRights takes away the rights that all users of a domain have.
+func (s *Service) revokeDomainRights(ctx context.Context, domain string) error {
+	grants, err := s.domainGrants(ctx, domain)
+	if err != nil {
+		return err
+	}
+	for _, g := range grants {
+		c := mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: g.To, Remove: mailbox.AllRights}
 		if err := s.Store.ChangeRights(ctx, c); err != nil {
 			return err
 		}
@@ -195,7 +219,8 @@ func (o ChangeMembers) do(ctx context.Context, s *Service) (None, error) {
 		return None{}, err
 	}
 	if !strings.HasPrefix(o.Name, "$") {
-		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "change group", Text: `only groups with names like "$team" have chosen members`}
+		const text = `only groups with names like "$team" have chosen members`
+		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "change group", Text: text}
 	}
 	add, err := s.accounts(ctx, o.Add)
 	if err != nil {
@@ -261,7 +286,13 @@ type OfferAnswer struct {
 
 // sharer returns a user for questions about rights.
 func (s *Service) sharer(u mailbox.User) sharing.User {
-	return sharing.User{Account: u.Account, Name: u.Name, Aliases: u.Aliases, Admin: u.Admin, TrustsDomain: s.TrustDomain == nil || s.TrustDomain()}
+	return sharing.User{
+		Account:      u.Account,
+		Name:         u.Name,
+		Aliases:      u.Aliases,
+		Admin:        u.Admin,
+		TrustsDomain: s.TrustDomain == nil || s.TrustDomain(),
+	}
 }
 
 // ListOffers returns the users who share mailboxes with a user, sorted by name.

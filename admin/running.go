@@ -80,7 +80,8 @@ func (d Drain) each(ctx context.Context, s *Service, report func(DrainStep)) err
 		return err
 	}
 	if d.Delay < 0 || d.Group < 1 || d.Every <= 0 {
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the delay must not be negative; the size of a group and the time between groups must be positive"}
+		const text = "the delay must not be negative; the size of a group and the time between groups must be positive"
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: text}
 	}
 	return r.Drain(ctx, d, report)
 }
@@ -247,7 +248,9 @@ type Broadcasts struct {
 	First    uint64 `json:"first"`   // events that had not arrived by a stream when gossip brought them
 	Dropped  uint64 `json:"dropped"` // events dropped because the queue was full, or because they were unreadable
 	Queued   int    `json:"queued"`  // waiting to be sent
-	Refused  uint64 `json:"refused"` // packets and connections refused: not encrypted with a key of the cluster, from another cluster, or not gossip
+	// Refused counts packets and connections that are not encrypted with a key of the cluster, come
+	// from another cluster, or are not gossip.
+	Refused uint64 `json:"refused"`
 }
 
 // A DeadLetter is a frame from another node that this node could not read. It is kept for

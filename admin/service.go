@@ -58,10 +58,9 @@ type Service struct {
 	Running Runner
 	// Extraction says how the search index extracts the text of attachments.
 	Extraction search.Extraction
-	// SearchEngine returns the Maintenance of a search index outside of the store. The parameter
-	// rate is the largest number of messages that the Maintenance indexes in a second. The
-	// Maintenance calls report with the number of indexed messages. SearchEngine is nil if the
-	// store has the index.
+	// SearchEngine returns the Maintenance of a search index outside of the store. The Maintenance
+	// indexes at most rate messages in a second, and calls report with their number. SearchEngine
+	// is nil if the store has the index.
 	SearchEngine func(rate int, report func(messages int)) search.Maintenance
 	// OpenBackup opens the last backup in a folder that was made at the given time or before it; a
 	// zero time selects the newest one. It is nil if the store has no backups of its own.

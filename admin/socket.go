@@ -59,11 +59,12 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 		return nil, err
 	}
 	conn.Close()
-	s := &server{http: &http.Client{Transport: &http.Transport{
+	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return dialer.DialContext(ctx, "unix", path)
 		},
-	}}, handlers: make(map[reflect.Type]*handler)}
+	}
+	s := &server{http: &http.Client{Transport: transport}, handlers: make(map[reflect.Type]*handler)}
 	for i := range operations {
 		s.handlers[operations[i].request] = &operations[i]
 	}
@@ -102,7 +103,8 @@ func (s *server) do(ctx context.Context, method, path, contentType string, body 
 	if err != nil {
 		err = errors.Unwrap(err) // without the URL of the url.Error, which means nothing to users
 		if errors.Is(err, io.EOF) {
-			err = fmt.Errorf("%w: the server stopped before it answered. When it runs again, repeat the command unless its work is done", err)
+			err = fmt.Errorf("%w: the server stopped before it answered. "+
+				"When it runs again, repeat the command unless its work is done", err)
 		}
 		return nil, fmt.Errorf("control socket: %w", err)
 	}
@@ -121,5 +123,9 @@ func (s *server) do(ctx context.Context, method, path, contentType string, body 
 }
 
 // errOtherVersion is the error for a request that the running server does not know.
-var errOtherVersion = &mailbox.Error{Kind: mailbox.Cannot, Op: "control",
-	Text: "the running server has another version, which does not know this command: restart the server, or use the program of its version"}
+var errOtherVersion = &mailbox.Error{
+	Kind: mailbox.Cannot,
+	Op:   "control",
+	Text: "the running server has another version, which does not know this command: " +
+		"restart the server, or use the program of its version",
+}

@@ -12,9 +12,12 @@ type Certificate struct {
 
 func collectCertificates(e emitter, list []Certificate) {
 	for _, c := range list {
-		e.gauge("tls_certificate_expiry_timestamp_seconds", "When the certificate in the file expires, in seconds since 1970.",
+		e.gauge("tls_certificate_expiry_timestamp_seconds",
+			"When the certificate in the file expires, in seconds since 1970.",
 			float64(c.Until.Unix()), "file", c.File)
-		e.gauge("tls_certificate_warning_seconds", "How long before this moment the certificate should have been renewed: tls.expiry_warning, or a quarter of a shorter life.",
+		e.gauge("tls_certificate_warning_seconds",
+			"How long before this moment the certificate should have been renewed: "+
+				"tls.expiry_warning, or a quarter of a shorter life.",
 			c.Warning.Seconds(), "file", c.File)
 	}
 }

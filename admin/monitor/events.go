@@ -21,9 +21,13 @@ func collectGroups(e emitter, groups []Group) {
 		if !g.Since.IsZero() {
 			lag = max(0, time.Since(g.Since).Seconds())
 		}
-		e.gauge("events_behind", "Events that the group has not handled yet; the same on each node, except for the shard upstream.", float64(g.Behind), labels...)
+		e.gauge("events_behind",
+			"Events that the group has not handled yet; the same on each node, except for the shard upstream.",
+			float64(g.Behind), labels...)
 		e.gauge("events_lag_seconds", "Age of the oldest event that the group has not handled yet.", lag, labels...)
-		e.gauge("events_dead_letters", "Events that the group could not handle, and that wait for an operator.", float64(g.Dead), labels...)
+		e.gauge("events_dead_letters",
+			"Events that the group could not handle, and that wait for an operator.",
+			float64(g.Dead), labels...)
 		e.is("events_paused", "1 while the group is paused.", g.Paused, labels...)
 	}
 }
@@ -35,7 +39,9 @@ func collectDurable(e emitter, groups []durable.Stats) {
 		e.is("events_holding", "1 while this node handles the events of the group.", g.Holding, labels...)
 		e.gauge("events_queued", "Events that this node has read but not handled yet.", float64(g.Queued), labels...)
 		e.counter("events_handled_total", "Events handled by this node.", g.Handled, labels...)
-		e.counter("events_failures_total", "Failed attempts of this node to handle events. The node tries each event several times.", g.Failures, labels...)
+		e.counter("events_failures_total",
+			"Failed attempts of this node to handle events. The node tries each event several times.",
+			g.Failures, labels...)
 		e.counter("events_given_up_total", "Events that this node has turned into dead letters.", g.Dead, labels...)
 	}
 }

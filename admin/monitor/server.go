@@ -73,7 +73,8 @@ func NewStarting(o Options) *Server {
 }
 
 func (s *Server) answer(w http.ResponseWriter, r *http.Request) {
-	switch mux := s.mux.Load(); {
+	mux := s.mux.Load()
+	switch {
 	case mux != nil:
 		mux.ServeHTTP(w, r)
 	case r.URL.Path == "/healthz":
@@ -92,9 +93,16 @@ func (s *Server) Started(sources Sources) {
 	mux.HandleFunc("GET /healthz", alive)
 	mux.HandleFunc("GET /readyz", s.ready)
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(sources, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})) // panics only for duplicates
+	registry.MustRegister( // panics only for duplicates
+		sources,
+		collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+	)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{
-		ErrorLog: logger{s.o.Log}, ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 2, EnableOpenMetrics: true,
+		ErrorLog:            logger{s.o.Log},
+		ErrorHandling:       promhttp.ContinueOnError,
+		MaxRequestsInFlight: 2,
+		EnableOpenMetrics:   true,
 	}))
 	if sources.Hint != nil {
 		mux.HandleFunc("PUT /hint", s.hint)
@@ -120,12 +128,13 @@ func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 		return // the client has gone
 	}
 	// Load balancers send many requests, so only changes are logged.
-	if away := err != nil; s.away.Swap(away) != away {
-		if away {
-			s.o.Log.Warn().Err(err).Msg("the store is not ready")
-		} else {
-			s.o.Log.Info().Msg("the store is ready again")
-		}
+	away := err != nil
+	wasAway := s.away.Swap(away)
+	switch {
+	case away && !wasAway:
+		s.o.Log.Warn().Err(err).Msg("the store is not ready")
+	case wasAway && !away:
+		s.o.Log.Info().Msg("the store is ready again")
 	}
 	if err != nil {
 		say(w, http.StatusServiceUnavailable, "the store is not available") // only the log has the cause
@@ -150,8 +159,12 @@ func say(w http.ResponseWriter, status int, line string) {
 
 // Serve answers the clients of ln until Close is called or ln fails. It closes ln.
 func (s *Server) Serve(ln net.Listener) error {
-	ln = door.HTTP(ln, "admin", door.Options{Trusted: s.o.Trusted, Limits: door.Limits{Connections: s.o.MaxConnections},
-		Keys: "admin.trusted admin.max_connections", Log: s.o.Log})
+	ln = door.HTTP(ln, "admin", door.Options{
+		Trusted: s.o.Trusted,
+		Limits:  door.Limits{Connections: s.o.MaxConnections},
+		Keys:    "admin.trusted admin.max_connections",
+		Log:     s.o.Log,
+	})
 	if err := s.http.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}

@@ -23,7 +23,9 @@ func collectStatus(e emitter, report status.Report) {
 			continue
 		}
 		emitted[key] = true
-		e.gauge("problem", `1 for each problem that this node reports to "imapd status"; absent otherwise. The subject is the server, node, file or group concerned.`,
+		e.gauge("problem",
+			`1 for each problem that this node reports to "imapd status"; absent otherwise. `+
+				`The subject is the server, node, file or group concerned.`,
 			1, "kind", string(p.Kind), "subject", p.Subject)
 	}
 	e.gauge("problems", `Problems that this node reports to "imapd status".`, float64(problems))
@@ -38,7 +40,9 @@ type Responses struct {
 func collectResponses(e emitter, list []Responses) {
 	for _, r := range list {
 		if r.Times.Count() > 0 {
-			e.histogram("server_response_seconds", "Time from sending an IMAP command to a server of an upstream until the first byte of its answer; logins are left out.",
+			e.histogram("server_response_seconds",
+				"Time from sending an IMAP command to a server of an upstream until the first byte of its answer; "+
+					"logins are left out.",
 				r.Times, "upstream", r.Upstream, "server", r.Server)
 		}
 	}

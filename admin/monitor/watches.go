@@ -13,8 +13,12 @@ type Watches struct {
 }
 
 func collectWatches(e emitter, w Watches) {
-	e.gauge("watch_accounts", "Watched accounts on upstreams; 0 unless this node holds the group watch.", float64(w.Accounts))
-	e.gauge("watch_failing", "Watched accounts whose last look has failed; 0 unless this node holds the group watch.", float64(w.Failing))
+	e.gauge("watch_accounts",
+		"Watched accounts on upstreams; 0 unless this node holds the group watch.",
+		float64(w.Accounts))
+	e.gauge("watch_failing",
+		"Watched accounts whose last look has failed; 0 unless this node holds the group watch.",
+		float64(w.Failing))
 	e.gauge("watch_connections", "Connections reserved for watched accounts with IDLE.", float64(w.Connections))
 	e.counter("watch_hints_total", "Hints at new mail in watched accounts.", w.Hints)
 	e.counter("watch_looks_total", "Looks for new mail in watched accounts.", w.Looks)

@@ -20,17 +20,27 @@ import (
 var nameColumns = []table.Column{table.Login, table.Address, table.Here, table.Account}
 
 // totals are the words with which spreadsheets label a row of sums.
-var totals = strings.Split(`total,totals,grand total,subtotal,sum,summe,gesamt,gesamtsumme,ergebnis,gesamtergebnis,zwischensumme,somme,total général,`+
-	`total general,suma,soma,total geral,totale,totale complessivo,totaal,eindtotaal,razem,suma końcowa`, ",")
+var totals = []string{
+	"total", "totals", "grand total", "subtotal", "sum",
+	"summe", "gesamt", "gesamtsumme", "ergebnis", "gesamtergebnis", "zwischensumme",
+	"somme", "total général",
+	"total general", "suma", "soma", "total geral",
+	"totale", "totale complessivo",
+	"totaal", "eindtotaal",
+	"razem", "suma końcowa",
+}
 
 // readRows reads a list with headings.
 func (l *reading) readRows(list *table.List) {
 	name, _ := list.First(nameColumns...)
-	l.Ignored = list.Unused(name, table.Password, table.Hash, table.HashKind, table.Aliases, table.Quota, table.Messages, table.Mailboxes,
+	l.Ignored = list.Unused(name, table.Password, table.Hash, table.HashKind, table.Aliases,
+		table.Quota, table.Messages, table.Mailboxes,
 		table.Admin, table.Disabled, table.Enabled, table.Status)
 	for _, name := range l.Ignored {
 		if strings.HasPrefix(strings.ToLower(name), "allow_") {
-			l.add(list.HeaderLine(), auth.ListedUser{}, fmt.Errorf("the column %s would limit the users to networks, but is understood only in a passwd-file that serves as a source of users", name))
+			err := fmt.Errorf("the column %s would limit the users to networks, "+
+				"but is understood only in a passwd-file that serves as a source of users", name)
+			l.add(list.HeaderLine(), auth.ListedUser{}, err)
 			return
 		}
 	}
@@ -106,20 +116,23 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 	return u, err
 }
 
+// hashKindSchemes has the scheme for each kind of hash in lists for Google's upload.
+var hashKindSchemes = map[string]string{"md5": "{PLAIN-MD5}", "sha-1": "{SHA.HEX}", "sha1": "{SHA.HEX}"}
+
 // password reads a cell of the column "password". Its text is a hash if it looks like one, or if
-// Options.Scheme or the parameter kind is set. Otherwise, and always with Options.Literal, it is the
-// password itself.
-func (l *reading) password(text, kind string) (auth.Secret, error) {
+// Options.Scheme or hashKind is set. Otherwise, and always with Options.Literal, it is the password
+// itself.
+func (l *reading) password(text, hashKind string) (auth.Secret, error) {
 	switch {
 	case l.o.Literal:
 	case l.o.Source && lockMark.MatchString(text):
 		return auth.Secret{}, errors.New("the password looks like a lock: use the column disabled")
 	case l.o.Scheme != "" || auth.LooksHashed(text):
 		return l.hash(text)
-	case kind != "": // as in lists for Google's upload
-		scheme, ok := map[string]string{"md5": "{PLAIN-MD5}", "sha-1": "{SHA.HEX}", "sha1": "{SHA.HEX}"}[strings.ToLower(kind)]
+	case hashKind != "":
+		scheme, ok := hashKindSchemes[strings.ToLower(hashKind)]
 		if !ok {
-			return auth.Secret{}, fmt.Errorf("the column for the kind of hash has %q, but the password is no such hash", kind)
+			return auth.Secret{}, fmt.Errorf("the column for the kind of hash has %q, but the password is no such hash", hashKind)
 		}
 		return l.hash(scheme + text)
 	}
@@ -172,7 +185,7 @@ func parseLimits(storage, unit, messages, mailboxes string) (*mailbox.QuotaLimit
 var (
 	yes = strings.Fields(`1 true t yes y on x ja wahr oui vrai si sí verdadero vero waar tak prawda sim verdadeiro`)
 	no  = strings.Fields(`0 false f no n off - nein falsch non faux falso nee onwaar nie fałsz não nao`)
-	// These words name the state of an account, whatever the column asks.
+	// These words name the state of an account, and mean the same in each column.
 	active   = strings.Fields(`active enabled aktiv actif activo attivo actief aktywny aktywne ativo`)
 	inactive = strings.Fields(`inactive disabled suspended blocked locked inaktiv gesperrt deaktiviert inactif suspendu
 		inactivo suspendido inattivo sospeso inactief nieaktywny nieaktywne inativo suspenso`)
@@ -206,12 +219,14 @@ func isDisabled(text string) (*bool, error) {
 
 // WriteCSV writes users as CSV with a header. Read returns the same users.
 func WriteCSV(w io.Writer, users []auth.ListedUser) error {
-	out := csv.NewWriter(w)
+	out := csv.NewWriter(w) // Error returns the errors of Write
 	// Scripts read the columns by their position. So new columns must come last.
-	out.Write([]string{"name", "hash", "aliases", "quota", "quota messages", "admin", "disabled", "quota mailboxes"}) // out.Error returns the error at the end
+	out.Write([]string{"name", "hash", "aliases", "quota", "quota messages", "admin", "disabled", "quota mailboxes"})
 	for _, u := range users {
+		aliases := strings.Join(u.Aliases, " ")
 		storage, messages, mailboxes := FormatLimits(u.Quota)
-		out.Write([]string{u.Name, u.Secret.Hash, strings.Join(u.Aliases, " "), storage, messages, formatTruth(u.Admin), formatTruth(u.Disabled), mailboxes})
+		isAdmin, disabled := formatTruth(u.Admin), formatTruth(u.Disabled)
+		out.Write([]string{u.Name, u.Secret.Hash, aliases, storage, messages, isAdmin, disabled, mailboxes})
 	}
 	out.Flush()
 	return out.Error()

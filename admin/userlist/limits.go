@@ -16,7 +16,8 @@ import (
 var unlisted = mailbox.QuotaLimits{Storage: admin.KeepLimit, Messages: admin.KeepLimit, Mailboxes: admin.KeepLimit}
 
 // noLimit has words for a limit that does not exist.
-var noLimit = strings.Fields("none unlimited infinite keine unbegrenzt aucune illimité illimitée ilimitado ninguno illimitato nessuno onbeperkt geen brak ∞")
+var noLimit = strings.Fields(`none unlimited infinite keine unbegrenzt aucune illimité illimitée
+	ilimitado ninguno illimitato nessuno onbeperkt geen brak ∞`)
 
 // smallQuota is the limit below which a number without a unit is probably not in bytes.
 const smallQuota = 1 << 20
@@ -31,9 +32,9 @@ const (
 	noMessages = "0 messages"
 )
 
-// parseStorage reads a storage limit. The parameter unit is the unit in the heading of the column,
-// or "".
-func parseStorage(text, unit string) (int64, error) {
+// parseStorage reads a storage limit. A bare number has headingUnit, the unit in the heading of its
+// column, if there is one.
+func parseStorage(text, headingUnit string) (int64, error) {
 	if text == noBytes {
 		return 0, nil
 	}
@@ -44,7 +45,7 @@ func parseStorage(text, unit string) (int64, error) {
 	if m == nil {
 		return quota.ParseSize(text) // returns the error
 	}
-	number, err := plainNumber(m[1], false)
+	number, err := plainDecimal(m[1])
 	if err != nil {
 		return 0, fmt.Errorf("quota %q: %w", text, err)
 	}
@@ -52,11 +53,12 @@ func parseStorage(text, unit string) (int64, error) {
 		return -1, nil
 	}
 	bare := strings.TrimRight(text, "0123456789.,'’\u00a0\u202f ") == ""
+	unit := m[2]
+	if bare {
+		unit = headingUnit
+	}
 	if n, err := strconv.ParseFloat(number, 64); bare && unit == "" && (err != nil || n < smallQuota) {
 		return 0, fmt.Errorf(`quota %q: write the unit, such as 500M, or "none" for no limit`, text)
-	}
-	if !bare {
-		unit = m[2]
 	}
 	return quota.ParseSize(number + strings.TrimSuffix(unit, "B"))
 }
@@ -69,15 +71,11 @@ func parseCount(column, text string) (int64, error) {
 	if strings.Trim(text, "0") == "" || slices.Contains(noLimit, strings.ToLower(text)) {
 		return -1, nil
 	}
-	number, err := plainNumber(text, true)
-	if err == nil {
-		var n int64
-		n, err = strconv.ParseInt(number, 10, 64)
-		if err == nil && n >= 0 {
-			return n, nil
-		}
+	n, err := strconv.ParseInt(plainInteger(text), 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf(`column %q: %q is not a whole number: write a number without separators, or "none"`, column, text)
 	}
-	return 0, fmt.Errorf(`column %q: %q is not a whole number: write a number without separators, or "none"`, column, text)
+	return n, nil
 }
 
 // ambiguous matches a number with one separator, which may be for thousands or for decimals.
@@ -94,18 +92,30 @@ var numbers = []struct {
 	{regexp.MustCompile(`^(?:[0-9]+|[0-9]{1,3}(?:(?:[' ][0-9]{3})+|(?:\.[0-9]{3})+)),[0-9]+$`), ","},
 }
 
-// plainNumber removes the separators between groups of three digits, and writes the decimal
-// separator as a point. The parameter whole means that the number has no decimals.
-func plainNumber(text string, whole bool) (string, error) {
-	text = strings.NewReplacer("’", "'", "\u00a0", " ", "\u202f", " ").Replace(text)
+// plainSeparators replaces the typographic forms of the separators between groups of digits.
+var plainSeparators = strings.NewReplacer("’", "'", "\u00a0", " ", "\u202f", " ")
+
+// plainInteger returns the digits of a whole number, or "" if the text is not one.
+func plainInteger(text string) string {
 	if m := ambiguous.FindStringSubmatch(text); m != nil {
-		if !whole {
-			return "", fmt.Errorf("this may be %s%s or %s.%s: write it without a separator, or with one decimal", m[1], m[2], m[1], m[2])
-		}
-		return m[1] + m[2], nil
+		return m[1] + m[2]
+	}
+	number, err := plainDecimal(text)
+	if err != nil || strings.Contains(number, ".") {
+		return ""
+	}
+	return number
+}
+
+// plainDecimal removes the separators between groups of three digits, and writes the decimal
+// separator as a point.
+func plainDecimal(text string) (string, error) {
+	text = plainSeparators.Replace(text)
+	if m := ambiguous.FindStringSubmatch(text); m != nil {
+		return "", fmt.Errorf("this may be %s%s or %s.%s: write it without a separator, or with one decimal", m[1], m[2], m[1], m[2])
 	}
 	for _, n := range numbers {
-		if !n.form.MatchString(text) || whole && n.decimal != "" {
+		if !n.form.MatchString(text) {
 			continue
 		}
 		digits, decimals := text, ""
