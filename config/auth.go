@@ -126,7 +126,8 @@ func (d *decoder) checkOAuth(o *OAuth) {
 		return
 	}
 	if len(o.Audience) == 0 && len(o.Clients) == 0 {
-		d.fault("auth.oauth.audience", "audience or clients must be set: otherwise tokens for other services of the provider could read mail")
+		d.fault("auth.oauth.audience",
+			"audience or clients must be set: otherwise tokens for other services of the provider could read mail")
 	}
 	if o.UserClaim == "" {
 		d.fault("auth.oauth.user_claim", `must not be empty; allowed: the name of a claim, such as "email"`)

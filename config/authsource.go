@@ -104,8 +104,10 @@ func (d *decoder) checkAuthSources(c *Config) {
 	seen := make(map[string]bool)
 	for i := range c.Auth.Sources {
 		s, key := &c.Auth.Sources[i], fmt.Sprintf("auth.source[%d]", i)
-		if c.Store.Kind == StoreNone && !slices.ContainsFunc(c.Upstreams, func(u Upstream) bool { return u.Lookup == s.Name }) {
-			d.fault(key, `needs a store for the mail of its users, or an upstream with lookup = %q; allowed: another value of store.kind than %q`, s.Name, StoreNone)
+		isLookup := slices.ContainsFunc(c.Upstreams, func(u Upstream) bool { return u.Lookup == s.Name })
+		if c.Store.Kind == StoreNone && !isLookup {
+			d.fault(key, "needs a store for the mail of its users, or an upstream with lookup = %q; "+
+				"allowed: another value of store.kind than %q", s.Name, StoreNone)
 		}
 		if s.Name == "store" { // imapd auth test uses this name
 			d.fault(key+".name", "%q is the name of Starling's own store; allowed: another name", s.Name)
@@ -116,7 +118,9 @@ func (d *decoder) checkAuthSources(c *Config) {
 			continue // reported already
 		}
 		for name, f := range fieldsOf(reflect.TypeFor[AuthSource]()) {
-			if kinds := f.Tag.Get("kinds"); kinds != "" && d.lines[key+"."+name] != 0 && !slices.Contains(strings.Fields(kinds), s.Kind) {
+			kinds := f.Tag.Get("kinds")
+			given := d.lines[key+"."+name] != 0
+			if given && kinds != "" && !slices.Contains(strings.Fields(kinds), s.Kind) {
 				d.fault(key+"."+name, "is not a key of the kind %s, but of: %s", s.Kind, kinds)
 			}
 		}
@@ -128,7 +132,8 @@ func (d *decoder) checkAuthSources(c *Config) {
 			d.need(key+".query", s.Query)
 			d.checkDomain(key, "query", s.Query, s)
 			if strings.Contains(s.Query, "'{") {
-				d.fault(key+".query", "has quotes around a placeholder; allowed: a query such as SELECT password FROM users WHERE email = {user}")
+				d.fault(key+".query", "has quotes around a placeholder; "+
+					"allowed: a query such as SELECT password FROM users WHERE email = {user}")
 			}
 		case SourcePasswdFile:
 			d.need(key+".file", s.File)
@@ -165,7 +170,8 @@ func (d *decoder) checkLookup(c *Config, key string, u *Upstream) {
 	case s.Kind == SourceLDAP && s.HostAttribute == "" && len(u.Servers) == 0:
 		d.fault(key+".lookup", "the source %s needs host_attribute: the attribute with the user's server", s.Name)
 	case s.Kind == SourceNginx && (len(u.Tokens) > 0 || u.Identities || onUsersServer(u.LMTP)):
-		d.fault(key+".lookup", "the source %s of the kind nginx finds a server only with the user's password; so tokens, identities, and an lmtp without a host are not possible", s.Name)
+		d.fault(key+".lookup", "the source %s of the kind nginx finds a server only with the user's password; "+
+			"so tokens, identities, and an lmtp without a host are not possible", s.Name)
 	}
 }
 
@@ -181,12 +187,13 @@ func (d *decoder) checkLDAP(key string, s *AuthSource) {
 	for _, address := range strings.Fields(s.URL) {
 		u, err := url.Parse(address)
 		switch {
-		case err != nil || u.Hostname() == "" || u.Scheme != "ldap" && u.Scheme != "ldaps" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil:
+		case err != nil || !isLDAPServer(u):
 			d.fault(key+".url", "%q; allowed: ldaps://host, ldap://host, or several of them separated by spaces", redacted(address))
 		case s.StartTLS && u.Scheme == "ldaps":
 			d.fault(key+".starttls", "is only for ldap://, because connections to ldaps:// are encrypted already")
 		case u.Scheme == "ldap" && !s.StartTLS && !s.Insecure && !isLoopback(u.Hostname()):
-			d.fault(key+".url", "sends passwords without encryption; allowed: ldaps://, or starttls = true, or a server on this machine, or insecure = true")
+			d.fault(key+".url", "sends passwords without encryption; "+
+				"allowed: ldaps://, or starttls = true, or a server on this machine, or insecure = true")
 		}
 	}
 	d.together(key, "bind_dn", s.BindDN, "bind_password", s.BindPassword)
@@ -204,24 +211,36 @@ func (d *decoder) checkLDAP(key string, s *AuthSource) {
 	}
 }
 
+// isLDAPServer reports whether a URL names an LDAP server, and nothing else.
+func isLDAPServer(u *url.URL) bool {
+	isLDAP := u.Scheme == "ldap" || u.Scheme == "ldaps"
+	hasMore := strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil
+	return isLDAP && u.Hostname() != "" && !hasMore
+}
+
 // checkDomain reports a template that ignores the domain of the login name, unless the source has
 // the users of a single domain. Otherwise alice@example.org and alice@example.com would have the
 // same password, and one person would get two accounts.
 func (d *decoder) checkDomain(key, name, template string, s *AuthSource) {
-	if !strings.Contains(template, "{local}") || strings.Contains(template, "{user}") || strings.Contains(template, "{domain}") || s.NameAttribute != "" {
-		return
+	hasDomain := strings.Contains(template, "{user}") || strings.Contains(template, "{domain}")
+	ignoresDomain := strings.Contains(template, "{local}") && !hasDomain
+	if ignoresDomain && s.NameAttribute == "" && !inOneDomain(s.Users) {
+		d.fault(key+"."+name, "ignores the domain of the user's name; "+
+			`allowed: {user} or {domain}, or {local} together with a single domain, such as users = ["*@example.org"]`)
 	}
+}
+
+// inOneDomain reports whether all names that match the patterns have the same domain.
+func inOneDomain(patterns []string) bool {
 	domains := make(map[string]bool)
-	for _, p := range s.Users {
+	for _, p := range patterns {
 		_, domain, _ := strings.Cut(p, "@")
-		domains[strings.ToLower(domain)] = true
 		if domain == "" || strings.Contains(domain, "*") {
-			domains[""] = true
+			return false
 		}
+		domains[strings.ToLower(domain)] = true
 	}
-	if len(domains) != 1 || domains[""] {
-		d.fault(key+"."+name, `ignores the domain of the user's name; allowed: {user} or {domain}, or {local} together with a single domain, such as users = ["*@example.org"]`)
-	}
+	return len(domains) == 1
 }
 
 // checkSourceURL reports a URL to which passwords must not be sent. The fault does not contain the

@@ -99,13 +99,16 @@ func (d *decoder) checkCluster(c *Config) {
 		switch {
 		case c.Store.Kind == StoreNone: // there is nothing to share
 		case c.Store.Kind != StorePostgres:
-			d.fault("cluster.enabled", `needs store.kind = "postgres", or "none" for nodes that only proxy: several nodes must share one database, and only one process can use %s`, c.Store.Kind)
+			d.fault("cluster.enabled", `needs store.kind = "postgres", or "none" for nodes that only proxy: `+
+				`several nodes must share one database, and only one process can use %s`, c.Store.Kind)
 		case c.Store.Postgres.Blobs == "" && c.Store.S3.Endpoint == "":
-			d.fault("store.postgres.blobs", "must name a directory that all nodes of the cluster share, unless store.s3 names an object store")
+			d.fault("store.postgres.blobs",
+				"must name a directory that all nodes of the cluster share, unless store.s3 names an object store")
 		}
 		d.need("cluster.keys_file", l.KeysFile)
 	}
-	l.AdvertiseGossip, l.AdvertiseStream = withPortOf(l.Gossip, l.AdvertiseGossip), withPortOf(l.Stream, l.AdvertiseStream)
+	l.AdvertiseGossip = withPortOf(l.Gossip, l.AdvertiseGossip)
+	l.AdvertiseStream = withPortOf(l.Stream, l.AdvertiseStream)
 	for _, a := range []struct {
 		key, address string
 		advertised   bool
@@ -136,9 +139,11 @@ func (d *decoder) checkCluster(c *Config) {
 	}
 	streams := slices.Contains(l.Lanes, LaneStreams)
 	if l.Mode == ModeInterest && !streams {
-		d.fault("cluster.mode", "%q needs the lane %s, which announces interests: gossip always goes to all nodes", ModeInterest, LaneStreams)
+		d.fault("cluster.mode", "%q needs the lane %s, which announces interests: gossip always goes to all nodes",
+			ModeInterest, LaneStreams)
 	}
 	if l.Enabled && (len(c.Upstreams) > 0 || l.Witness) && !streams {
-		d.fault("cluster.lanes", "a cluster with an upstream needs the lane %s, over which its nodes send requests to each other", LaneStreams)
+		d.fault("cluster.lanes",
+			"a cluster with an upstream needs the lane %s, over which its nodes send requests to each other", LaneStreams)
 	}
 }

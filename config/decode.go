@@ -2,6 +2,7 @@ package config
 
 import (
 	"encoding"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -16,8 +17,7 @@ import (
 )
 
 // Parse reads a TOML document. Missing keys have their default values. Relative paths do not
-// change. The error is of type Faults and has all faults of the document. In these faults, the name
-// of the document is the parameter file.
+// change. The error is of type Faults and has all faults of the document. They name it as file.
 func Parse(file string, doc []byte) (*Config, error) { return parse(file, doc, "") }
 
 // parse does the work of Parse. If folder is not empty, it also makes relative paths absolute,
@@ -68,14 +68,19 @@ func (d *decoder) faulty(key string) bool {
 	return slices.ContainsFunc(d.faults, func(f Fault) bool { return f.Key == key })
 }
 
-// fault records a fault of a key. If the document does not contain the key, the fault has the line
-// of the table to which the key belongs.
+// fault records a fault of a key.
 func (d *decoder) fault(key, format string, args ...any) {
-	line, where := 0, key
-	for line = d.lines[where]; line == 0 && where != ""; line = d.lines[where] {
-		where = where[:max(0, strings.LastIndexAny(where, ".["))]
+	problem := fmt.Sprintf(format, args...)
+	d.faults = append(d.faults, Fault{File: d.file, Line: d.lineOf(key), Key: key, Problem: problem})
+}
+
+// lineOf returns the line of a key. If the document lacks the key, it is the line of the nearest
+// table to which the key belongs, or 0.
+func (d *decoder) lineOf(key string) int {
+	for d.lines[key] == 0 && key != "" {
+		key = key[:max(0, strings.LastIndexAny(key, ".["))]
 	}
-	d.faults = append(d.faults, Fault{File: d.file, Line: line, Key: key, Problem: fmt.Sprintf(format, args...)})
+	return d.lines[key]
 }
 
 // report records err as the fault of a key, unless it is nil or the key has a fault already.
@@ -85,8 +90,7 @@ func (d *decoder) report(key string, err error) {
 	}
 }
 
-// table sets the fields of the struct v to the values of a TOML table. The parameter path is the
-// key of the table.
+// table sets the fields of the struct v to the values of the TOML table with the key path.
 func (d *decoder) table(path string, tree map[string]any, v reflect.Value) {
 	fields := fieldsOf(v.Type())
 	for _, name := range slices.Sorted(maps.Keys(tree)) {
@@ -171,10 +175,12 @@ func (d *decoder) value(path string, x any, v reflect.Value, tag reflect.StructT
 		d.fault(path, "%v", err)
 		return
 	}
-	if err := setScalar(v, x); err == nil {
+	err = setScalar(v, x)
+	if err == nil {
 		d.bounds(path, v, tag)
 		return
-	} else if err != errNoScalar {
+	}
+	if err != errNoScalar {
 		d.fault(path, "%v; allowed: %s", err, allowed(v.Type(), tag))
 		return
 	}
@@ -236,7 +242,7 @@ func whole(x any) (n int64, ok bool) {
 	return n, ok
 }
 
-var errNoScalar = fmt.Errorf("a table or list")
+var errNoScalar = errors.New("a table or list")
 
 // setScalar sets v to the TOML value x, or returns errNoScalar if v is a struct or a list.
 func setScalar(v reflect.Value, x any) error {

@@ -92,7 +92,8 @@ func (w *Webhook) Key() ([]byte, error) {
 	text, ok := strings.CutPrefix(w.Secret, secretPrefix)
 	key, err := base64.StdEncoding.DecodeString(text)
 	if !ok || err != nil || len(key) < minSecret || len(key) > maxSecret {
-		return nil, fmt.Errorf("allowed: %s and %d to %d random bytes in base64, as this prints: echo %s$(openssl rand -base64 32)", secretPrefix, minSecret, maxSecret, secretPrefix)
+		return nil, fmt.Errorf("allowed: %s and %d to %d random bytes in base64, as this prints: echo %[1]s$(openssl rand -base64 32)",
+			secretPrefix, minSecret, maxSecret)
 	}
 	return key, nil
 }
@@ -104,8 +105,13 @@ func (w *Webhook) Wants(name string) bool { return len(w.Users) == 0 || serves(w
 // WebhookKinds lists the kinds of events that a webhook can choose. A webhook can also choose the
 // part before a dot, which means all kinds that begin with it.
 func WebhookKinds() []string {
-	return []string{"account.credentials", "account.quota", "account.quota_warning", "mailbox.created", "mailbox.deleted", "mailbox.metadata", "mailbox.renamed", "mailbox.rights",
-		"mailbox.subscribed", "mailbox.uidvalidity", "mailbox.unsubscribed", "messages.added", "messages.expunged", "messages.flags", "watch.failed", "watch.reset", "watch.started"}
+	return []string{
+		"account.credentials", "account.quota", "account.quota_warning",
+		"mailbox.created", "mailbox.deleted", "mailbox.metadata", "mailbox.renamed", "mailbox.rights",
+		"mailbox.subscribed", "mailbox.uidvalidity", "mailbox.unsubscribed",
+		"messages.added", "messages.expunged", "messages.flags",
+		"watch.failed", "watch.reset", "watch.started",
+	}
 }
 
 func (d *decoder) checkWebhooks(c *Config) {
@@ -121,8 +127,10 @@ func (d *decoder) checkWebhooks(c *Config) {
 		}
 		d.checkPatterns(c, key+".users", w.Users)
 		for j, kind := range w.Kinds {
-			if !slices.ContainsFunc(WebhookKinds(), func(k string) bool { return k == kind || strings.HasPrefix(k, kind+".") }) {
-				d.fault(fmt.Sprintf("%s.kinds[%d]", key, j), "%q; allowed: %s, or the part before a dot", kind, strings.Join(WebhookKinds(), ", "))
+			selects := func(known string) bool { return known == kind || strings.HasPrefix(known, kind+".") }
+			if !slices.ContainsFunc(WebhookKinds(), selects) {
+				allowed := strings.Join(WebhookKinds(), ", ")
+				d.fault(fmt.Sprintf("%s.kinds[%d]", key, j), "%q; allowed: %s, or the part before a dot", kind, allowed)
 			}
 		}
 	}
@@ -167,7 +175,8 @@ func (d *decoder) checkHeader(key string, h WebhookHeader) {
 
 // ownHeader reports whether Starling sets the header field with this name itself.
 func ownHeader(name string) bool {
-	switch name = strings.ToLower(name); name {
+	name = strings.ToLower(name)
+	switch name {
 	case "host", "connection", "content-type", "content-length", "transfer-encoding", "user-agent":
 		return true
 	}

@@ -40,7 +40,8 @@ func Exposed(path string) Faults {
 			file = name
 		}
 		if info, err := os.Stat(file); err == nil && info.Mode()&others != 0 {
-			found.fault(key, "every user of this machine can read this secret in %s (mode %04o): give it to the group of the server by chgrp, then run chmod o-r", file, info.Mode().Perm())
+			found.fault(key, "every user of this machine can read this secret in %s (mode %04o): "+
+				"give it to the group of the server by chgrp, then run chmod o-r", file, info.Mode().Perm())
 		}
 	}
 	slices.SortFunc(found.faults, func(a, b Fault) int { return a.Line - b.Line })

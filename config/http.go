@@ -178,7 +178,8 @@ func (d *decoder) checkACME(a *ACME) {
 		}
 	}
 	if u, err := url.Parse(a.Directory); err != nil || u.Scheme != "https" || u.Host == "" {
-		d.fault("acme.directory", "%q; allowed: the URL of a certificate authority, such as \"https://acme-v02.api.letsencrypt.org/directory\"", redacted(a.Directory))
+		const example = "https://acme-v02.api.letsencrypt.org/directory"
+		d.fault("acme.directory", "%q; allowed: the URL of a certificate authority, such as %q", redacted(a.Directory), example)
 	}
 	d.together("acme", "eab_kid", a.EABKeyID, "eab_hmac_key", a.EABHMACKey)
 	if _, err := a.EABKey(); err != nil {
@@ -227,6 +228,7 @@ func (d *decoder) checkConsole(c *Config) {
 	case o.TLS && len(c.TLS.Certificates) == 0:
 		d.fault("console.tls", "needs tls.certificates")
 	case !o.TLS && !isLoopback(host):
-		d.fault("console.tls", "false is allowed only if console.listen is a loopback address such as \"127.0.0.1:8080\", because passwords would cross the network without encryption")
+		d.fault("console.tls", `false is allowed only if console.listen is a loopback address such as "127.0.0.1:8080", `+
+			"because passwords would cross the network without encryption")
 	}
 }

@@ -10,9 +10,18 @@ import (
 // "tls.certificates[0].cert".
 type lines map[string]int
 
-// parts matches the parts of a TOML document: strings, comments, spaces, line ends, punctuation,
-// and other text. Up to two quotes may come before the closing quotes of a long string.
-var parts = regexp.MustCompile(`"""(?s:\\.|[^\\])*?"""+|'''(?s:.)*?'''+|"(?:\\.|[^\\"\n])*"|'[^'\n]*'|#[^\n]*|[ \t\r]+|[^ \t\r\n#=,.\[\]{}"']+|(?s:.)`)
+// parts matches the parts of a TOML document. Up to two quotes may come before the closing quotes
+// of a multi-line string.
+var parts = regexp.MustCompile(strings.Join([]string{
+	`"""(?s:\\.|[^\\])*?"""+`, // a multi-line string
+	`'''(?s:.)*?'''+`,         // a multi-line literal string
+	`"(?:\\.|[^\\"\n])*"`,     // a string
+	`'[^'\n]*'`,               // a literal string
+	`#[^\n]*`,                 // a comment
+	`[ \t\r]+`,                // spaces
+	`[^ \t\r\n#=,.\[\]{}"']+`, // other text
+	`(?s:.)`,                  // a line end or punctuation
+}, "|"))
 
 // A part of a document, except comments and spaces.
 type part struct {

@@ -38,8 +38,8 @@ const (
 // semicolons, line ends or spaces, and may be in quotes. The list may be in brackets, as in TOML
 // and JSON, or have a dash before each line, as in YAML.
 //
-// The parameter hasSpaces is for settings whose items may contain spaces. There, spaces separate
-// items only if nothing else does.
+// If hasSpaces is set, items may contain spaces. Then spaces separate items only if nothing else
+// does.
 func parseList(text string, hasSpaces bool) ([]string, error) {
 	text = removeComments(invisible.Replace(text))
 	if assignment.MatchString(text) {

@@ -166,14 +166,17 @@ func (d *decoder) checkListeners(c *Config) {
 			d.fault(key+".address", "%s is served on TCP only", l.Protocol)
 		}
 		if service(l.Protocol, "relayed", "relayed", "relayed") != "" && !c.relays(l.Protocol) {
-			d.fault(key+".protocol", "%s needs the key %s in an [[upstream]] or in [proxy]: the servers to which its clients are passed", l.Protocol, strings.TrimSuffix(l.Protocol, "s"))
+			d.fault(key+".protocol", "%s needs the key %s in an [[upstream]] or in [proxy]: "+
+				"the servers to which its clients are passed",
+				l.Protocol, strings.TrimSuffix(l.Protocol, "s"))
 		}
 		if _, err := l.Mode(); err != nil {
 			d.fault(key+".socket_mode", "%q; allowed: an octal number such as \"0660\"", l.SocketMode)
 		} else if l.SocketMode != "" && network != "unix" {
 			d.fault(key+".socket_mode", "is for Unix sockets only")
 		}
-		if (l.Protocol == ProtocolIMAPS || l.Protocol == ProtocolPOP3S || l.Protocol == ProtocolSubmissions) && len(c.TLS.Certificates) == 0 {
+		implicitTLS := l.Protocol == ProtocolIMAPS || l.Protocol == ProtocolPOP3S || l.Protocol == ProtocolSubmissions
+		if implicitTLS && len(c.TLS.Certificates) == 0 {
 			d.fault(key+".protocol", "%s needs tls.certificates", l.Protocol)
 		}
 	}

@@ -78,7 +78,8 @@ var indexName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,99}$`)
 func (d *decoder) checkSearch(s *Search) {
 	for i, pattern := range s.ExtractorTypes {
 		if _, err := path.Match(pattern, ""); err != nil || strings.Count(pattern, "/") != 1 {
-			d.fault(fmt.Sprintf("search.extractor_types[%d]", i), "%q; allowed: a content type such as application/pdf or application/*", pattern)
+			d.fault(fmt.Sprintf("search.extractor_types[%d]", i),
+				"%q; allowed: a content type such as application/pdf or application/*", pattern)
 		}
 	}
 	if s.Engine == EngineOpenSearch && len(s.Extractor) > 0 {
@@ -87,7 +88,8 @@ func (d *decoder) checkSearch(s *Search) {
 	o := &s.OpenSearch
 	d.report("search.opensearch.url", o.checkURL())
 	if !indexName.MatchString(o.Index) {
-		d.fault("search.opensearch.index", "%q; allowed: 1 to 100 lower-case letters, digits, underscores and hyphens, beginning with a letter", o.Index)
+		d.fault("search.opensearch.index",
+			"%q; allowed: 1 to 100 lower-case letters, digits, underscores and hyphens, beginning with a letter", o.Index)
 	}
 	if o.APIKey != "" && o.User != "" {
 		d.fault("search.opensearch.api_key", "is set together with user; allowed: one of them")

@@ -11,15 +11,19 @@ import (
 // checkClearText reports the faults of an upstream with tls = "none".
 func (d *decoder) checkClearText(key string, u *Upstream) {
 	if !u.loopback() && !u.Plaintext {
-		d.fault(key+".tls", "%q sends passwords in clear text to another machine; allowed: implicit, starttls, or none together with plaintext = true", u.TLS)
+		d.fault(key+".tls", "%q sends passwords in clear text to another machine; "+
+			"allowed: implicit, starttls, or none together with plaintext = true", u.TLS)
 	}
 	usesTLS := u.Lookup != "" || strings.HasPrefix(u.LMTP, StartTLSPrefix) // a lookup can name TLS for some users
 	for _, name := range []string{ProtocolPOP3, ProtocolManageSieve, ProtocolSubmission} {
 		address := u.Service(name)
-		if strings.HasPrefix(address, StartTLSPrefix) || BeginsWithTLS(address) {
+		host, _, _ := net.SplitHostPort(address)
+		switch {
+		case strings.HasPrefix(address, StartTLSPrefix) || BeginsWithTLS(address):
 			usesTLS = true
-		} else if host, _, _ := net.SplitHostPort(address); host != "" && !isLoopback(host) && !u.Plaintext {
-			d.fault(key+"."+name, `with tls = "none", passwords would be sent to %s in clear text; allowed: %q, or plaintext = true`, host, StartTLSPrefix+address)
+		case host != "" && !isLoopback(host) && !u.Plaintext:
+			d.fault(key+"."+name, `with tls = "none", passwords would be sent to %s in clear text; `+
+				"allowed: %q, or plaintext = true", host, StartTLSPrefix+address)
 		}
 	}
 	if u.CAFile != "" && !usesTLS {
@@ -30,34 +34,44 @@ func (d *decoder) checkClearText(key string, u *Upstream) {
 	}
 }
 
-// checkServices reports faults in the addresses of other services.
-func (d *decoder) checkServices(key string, hostNeeded bool, services [][2]string) {
-	for _, s := range services {
-		address := strings.TrimPrefix(s[1], StartTLSPrefix)
-		host, port, err := net.SplitHostPort(address)
-		if s[1] == "" || err == nil && port != "0" && port != "" && checkAddress("tcp", address) == nil && (host != "" || !hostNeeded) {
-			continue
-		}
-		allowed := `host:port, or a port of the user's server such as ":995"`
-		if hostNeeded {
-			allowed = "host:port"
-		}
-		d.fault(key+"."+s[0], "%q; allowed: %s", s[1], allowed)
+// checkUpstreamService reports a fault in the address of another service of an upstream. Without a
+// host, the service is on the user's server.
+func (d *decoder) checkUpstreamService(key, address string) {
+	_, valid := serviceHost(address)
+	if address != "" && !valid {
+		d.fault(key, `%q; allowed: host:port, or a port of the user's server such as ":995"`, address)
 	}
 }
 
+// checkProxyService reports a fault in the address of a service in [proxy], which needs a host.
+func (d *decoder) checkProxyService(key, address string) {
+	host, valid := serviceHost(address)
+	if address != "" && (!valid || host == "") {
+		d.fault(key, "%q; allowed: host:port", address)
+	}
+}
+
+// serviceHost returns the host in the address of a service, and whether the address is valid.
+func serviceHost(address string) (host string, valid bool) {
+	address = strings.TrimPrefix(address, StartTLSPrefix)
+	host, port, err := net.SplitHostPort(address)
+	return host, err == nil && port != "0" && checkAddress("tcp", address) == nil
+}
+
 func (d *decoder) checkUpstreams(c *Config) {
-	names, patterns, all := make(map[string]bool), make(map[string]int), -1
+	names := make(map[string]bool)
+	patterns := make(map[string]int) // the index of the first upstream with each pattern
 	d.checkPatterns(c, "proxy.local", c.Proxy.Local)
 	for i := range c.Upstreams {
 		u, key := &c.Upstreams[i], fmt.Sprintf("upstream[%d]", i)
 		d.checkName(key+".name", u.Name, longName, names)
+		catchAll, afterCatchAll := patterns["*"]
 		switch {
 		case d.faulty(key + ".users"): // already reported
 		case len(u.Users) == 0:
 			d.fault(key+".users", `must not be empty; allowed: a list of patterns such as "*@example.org", "bob" or "*"`)
-		case all >= 0:
-			d.fault(key+".users", `matches no user: upstream[%d] has "*", and the first match decides`, all)
+		case afterCatchAll:
+			d.fault(key+".users", `matches no user: upstream[%d] has "*", and the first match decides`, catchAll)
 		}
 		d.checkPatterns(c, key+".users", u.Users)
 		for j, p := range u.Users {
@@ -66,29 +80,38 @@ func (d *decoder) checkUpstreams(c *Config) {
 			} else {
 				patterns[p] = i
 			}
-			if p == "*" && all < 0 {
-				all = i
-			}
 		}
 		d.checkUpstream(key, u)
 		d.checkUpstreamOAuth(c, key, u)
 		if u.Lookup != "" && u.Login != LoginOAuth {
 			d.checkLookup(c, key, u)
 		}
-		d.checkServices(key, false, [][2]string{{"pop3", u.POP3}, {"managesieve", u.ManageSieve}, {"submission", u.Submission}, {"lmtp", u.LMTP}})
+		d.checkUpstreamService(key+".pop3", u.POP3)
+		d.checkUpstreamService(key+".managesieve", u.ManageSieve)
+		d.checkUpstreamService(key+".submission", u.Submission)
+		d.checkUpstreamService(key+".lmtp", u.LMTP)
 	}
-	d.checkServices("proxy", true, [][2]string{{"pop3", c.Proxy.POP3}, {"managesieve", c.Proxy.ManageSieve}, {"submission", c.Proxy.Submission}})
+	d.checkProxyService("proxy.pop3", c.Proxy.POP3)
+	d.checkProxyService("proxy.managesieve", c.Proxy.ManageSieve)
+	d.checkProxyService("proxy.submission", c.Proxy.Submission)
 	d.checkChoices("proxy.send_proxy", c.Proxy.SendProxy, ProtocolPOP3, ProtocolManageSieve, ProtocolSubmission)
 	d.checkDirector(c)
 	d.ascending("proxy.poll_min", c.Proxy.PollMin, "proxy.poll_max", c.Proxy.PollMax)
 	if c.Store.Kind == StoreNone {
-		if len(c.Upstreams) == 0 && !c.Cluster.Witness && !d.faulty("upstream") {
-			d.fault("store.kind", `%q needs at least one [[upstream]]: otherwise there is no mail`, StoreNone)
-		}
-		for i, l := range c.Listen {
-			if l.Protocol == ProtocolLMTP && !slices.ContainsFunc(c.Upstreams, func(u Upstream) bool { return u.LMTP != "" }) {
-				d.fault(fmt.Sprintf("listen[%d].protocol", i), `lmtp needs a store, or the key lmtp in an [[upstream]]: otherwise mail goes to the upstream itself`)
-			}
+		d.checkWithoutStore(c)
+	}
+}
+
+// checkWithoutStore reports the settings that upstreams must have if there is no local store.
+func (d *decoder) checkWithoutStore(c *Config) {
+	if len(c.Upstreams) == 0 && !c.Cluster.Witness && !d.faulty("upstream") {
+		d.fault("store.kind", `%q needs at least one [[upstream]]: otherwise there is no mail`, StoreNone)
+	}
+	forwardsMail := slices.ContainsFunc(c.Upstreams, func(u Upstream) bool { return u.LMTP != "" })
+	for i, l := range c.Listen {
+		if l.Protocol == ProtocolLMTP && !forwardsMail {
+			d.fault(fmt.Sprintf("listen[%d].protocol", i),
+				"lmtp needs a store, or the key lmtp in an [[upstream]]: otherwise mail goes to the upstream itself")
 		}
 	}
 }
@@ -101,12 +124,13 @@ func (d *decoder) checkPatterns(c *Config, key string, list []string) {
 		case p == "" || strings.Count(p, "*") > 1:
 			d.fault(key, `%q; allowed: a user's name, with at most one "*" for any part of it`, p)
 		case c.Auth.DefaultDomain != "" && !strings.ContainsAny(p, "*@"):
-			d.fault(key, `%q matches no user: auth.default_domain gives each name a domain; allowed: such as "%s@%s"`, p, p, c.Auth.DefaultDomain)
+			d.fault(key, `%q matches no user: auth.default_domain gives each name a domain; allowed: such as "%s@%s"`,
+				p, p, c.Auth.DefaultDomain)
 		}
 	}
 }
 
-// checkHost reports a fault of a server's address. The parameter hostPort is the address with its port.
+// checkHost reports a fault of a server's address. hostPort is the address with its default port.
 func (d *decoder) checkHost(key, address, hostPort string) {
 	host, port, err := net.SplitHostPort(hostPort)
 	if err == nil {
@@ -120,7 +144,8 @@ func (d *decoder) checkHost(key, address, hostPort string) {
 		return
 	}
 	if err != nil || host == "" || port == "0" {
-		d.fault(key, `%q; allowed: host or host:port such as "imap.example.org:993" (the key tls chooses the encryption)`, redacted(address))
+		d.fault(key, `%q; allowed: host or host:port such as "imap.example.org:993" (the key tls chooses the encryption)`,
+			redacted(address))
 	}
 }
 
@@ -137,7 +162,8 @@ func (d *decoder) checkAddresses(key string, u *Upstream) {
 	if len(list) == 0 {
 		d.checkHost(key+".address", u.Address, "")
 	} else if u.Host() == "" && slices.ContainsFunc([]string{u.POP3, u.ManageSieve, u.Submission, u.LMTP}, onUsersServer) {
-		d.fault(key+".address", "begins with SRV records, which name no host for other services; allowed: host:port in pop3, managesieve, submission and lmtp")
+		d.fault(key+".address", "begins with SRV records, which name no host for other services; "+
+			"allowed: host:port in pop3, managesieve, submission and lmtp")
 	}
 }
 
@@ -166,10 +192,12 @@ func (d *decoder) checkUpstream(key string, u *Upstream) {
 		d.fault(key+".plaintext", `is only for tls = "none"`)
 	}
 	if u.Login == LoginMaster {
-		for _, need := range [][2]string{{"master_user", u.MasterUser}, {"master_password", u.MasterPassword}} {
-			if need[1] == "" {
-				d.fault(key+"."+need[0], `must not be empty where login is "master"`)
-			}
+		const missing = `must not be empty where login is "master"`
+		if u.MasterUser == "" {
+			d.fault(key+".master_user", missing)
+		}
+		if u.MasterPassword == "" {
+			d.fault(key+".master_password", missing)
 		}
 		if u.MasterStyle == MasterSeparator && u.MasterSeparator == "" {
 			d.fault(key+".master_separator", `must not be empty where master_style is "separator"`)

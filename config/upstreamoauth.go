@@ -51,8 +51,8 @@ func (d *decoder) checkUpstreamOAuth(c *Config, key string, u *Upstream) {
 		return
 	}
 	if c.Store.Kind == StoreNone {
-		d.fault(key+".login", `"oauth" needs a store for app passwords and grants, which all nodes share; allowed: store.kind = %q for one node, or %q for a cluster`,
-			StoreSQLite, StorePostgres)
+		d.fault(key+".login", `"oauth" needs a store for app passwords and grants, which all nodes share; `+
+			"allowed: store.kind = %q for one node, or %q for a cluster", StoreSQLite, StorePostgres)
 	}
 	if u.Lookup != "" {
 		d.fault(key+".lookup", `cannot be combined with login = "oauth": only app passwords are accepted, each for one name`)

@@ -28,7 +28,8 @@ func (d *decoder) checkWatches(c *Config) {
 		w, key := &c.Watches[i], fmt.Sprintf("watch[%d]", i)
 		switch {
 		case c.Store.Kind == StoreNone:
-			d.fault(key, `needs a store for its positions, even if all mail is on upstreams; allowed: store.kind = %q for one node, or %q for a cluster`, StoreSQLite, StorePostgres)
+			d.fault(key, `needs a store for its positions, even if all mail is on upstreams; `+
+				`allowed: store.kind = %q for one node, or %q for a cluster`, StoreSQLite, StorePostgres)
 		case len(c.Upstreams) == 0:
 			d.fault(key, "needs an [[upstream]]; webhooks get the new mail of local users without a watch")
 		case len(w.Users) == 0 && w.Source == "", len(w.Mailboxes) == 0:
@@ -38,14 +39,24 @@ func (d *decoder) checkWatches(c *Config) {
 		case slices.ContainsFunc(w.Users, func(name string) bool { return strings.Contains(name, "*") }):
 			d.fault(key, `has a pattern with "*" in users; allowed: full names, or a source of users`)
 		}
-		switch s := c.AuthSource(w.Source); {
+		s := c.AuthSource(w.Source)
+		switch {
 		case w.Source == "" && w.Query == "":
 		case s == nil:
 			d.fault(key+".source", "%q; allowed: the name of an [[auth.source]]", w.Source)
-		case s.Kind != SourcePasswdFile && s.Kind != SourceSQL && (s.Kind != SourceLDAP || s.NameAttribute == "" || s.Base == ""):
-			d.fault(key+".source", "%q cannot list its users; allowed: a source of kind passwd-file or sql, or ldap with base and name_attribute", w.Source)
+		case !s.listsUsers():
+			d.fault(key+".source", "%q cannot list its users; "+
+				"allowed: a source of kind passwd-file or sql, or ldap with base and name_attribute", w.Source)
 		case (w.Query == "") != (s.Kind == SourcePasswdFile):
 			d.fault(key+".query", "is needed for a source of kind sql or ldap, and only for these")
 		}
 	}
+}
+
+// listsUsers reports whether a source can return the names of all its users.
+func (s *AuthSource) listsUsers() bool {
+	if s.Kind == SourceLDAP {
+		return s.Base != "" && s.NameAttribute != ""
+	}
+	return s.Kind == SourcePasswdFile || s.Kind == SourceSQL
 }
