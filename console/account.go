@@ -24,7 +24,13 @@ type accountPage struct {
 }
 
 func (v *visit) account() error {
-	page := accountPage{User: v.user, Programs: v.programs(), MinPassword: v.o.MinPassword, NoAdmin: v.whyNoAdmin(), Offers: v.o.Admin.CurrentOffers(v.user)}
+	page := accountPage{
+		User:        v.user,
+		Programs:    v.programs(),
+		MinPassword: v.o.MinPassword,
+		NoAdmin:     v.whyNoAdmin(),
+		Offers:      v.o.Admin.CurrentOffers(v.user),
+	}
 	var err error
 	if page.Quota, err = do(v, admin.GetQuota{User: v.user.Name}); err != nil {
 		return err
@@ -41,7 +47,7 @@ func (v *visit) account() error {
 // changePassword gives users a new password. Then their logins to the console end.
 func (v *visit) changePassword() error {
 	current, password := v.r.PostFormValue("current"), v.r.PostFormValue("new")
-	wrong := func(text string) error { return v.back("/account", notice{text, true}) }
+	wrong := func(text string) error { return v.backWithError("/account", text) }
 	switch {
 	case v.user.Password == "":
 		return wrong("Your password is not stored here, so it cannot be changed here.")
@@ -61,7 +67,8 @@ func (v *visit) changePassword() error {
 	if err != nil {
 		return wrong(v.textOf(err))
 	}
-	text := "Please log in with the new password. Your mail programs will ask for it too. App passwords still work, and mailboxes that you share stay shared."
+	text := "Please log in with the new password. Your mail programs will ask for it too. " +
+		"App passwords still work, and mailboxes that you share stay shared."
 	if p := v.o.Admin.Push; p != nil && len(p.Servers()) > 0 {
 		text += " If you have added phones for notices, add them again."
 	}
@@ -96,12 +103,13 @@ func (v *visit) addAppPassword() error {
 	query, _, hash := v.formPassword()
 	p.Hash = hash
 	if len(v.user.AppPasswords) >= v.o.MaxAppPasswords && !v.hasAppPassword(hash) {
-		return v.back("/account", notice{"You have " + plural(len(v.user.AppPasswords), "app password") + ". Please revoke one of them first.", true})
+		text := "You have " + plural(len(v.user.AppPasswords), "app password") + ". Please revoke one of them first."
+		return v.backWithError("/account", text)
 	}
 	_, err := v.o.Admin.Accounts.AddAppPassword(v.r.Context(), v.user.Name, p)
 	v.audit("user app-password add", v.user.Name, err)
 	if err != nil {
-		return v.back("/account", notice{v.textOf(err), true})
+		return v.backWithError("/account", v.textOf(err))
 	}
 	http.Redirect(v.w, v.r, "/app-password?"+query, http.StatusSeeOther)
 	return nil
@@ -117,6 +125,11 @@ func (v *visit) appPassword() error {
 	if !v.hasAppPassword(hash) {
 		return refuse(mailbox.NonExistent, "this app password can no longer be shown; you can revoke it and create a new one")
 	}
-	return v.show("secret", "Your new app password", secretPage{v.user.Name, password,
-		"Enter this password in the mail program of the device. It is shown only now.", "/account", v.programs()})
+	return v.show("secret", "Your new app password", secretPage{
+		User:     v.user.Name,
+		Password: password,
+		Text:     "Enter this password in the mail program of the device. It is shown only now.",
+		Back:     "/account",
+		Programs: v.programs(),
+	})
 }

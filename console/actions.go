@@ -32,46 +32,108 @@ type action struct {
 
 // actions maps the values of the form field "do" to actions.
 var actions = map[string]action{
-	"end": {admin: true, command: "kick", question: "End this connection of %s?", button: "End the connection",
-		note: "The mail program may connect again immediately.",
-		run:  func(v *visit) (string, error) { return v.end(v.field("user"), v.field("id")) }},
-	"end all": {admin: true, command: "kick", question: "End all connections of %s?", button: "End all connections",
-		note: "Mail programs may connect again immediately. To keep them away, disable the user.",
-		run:  func(v *visit) (string, error) { return v.end(v.field("user"), "") }},
-	"disable": {admin: true, command: "user disable", question: "Disable %s?", button: "Disable the user",
-		note:    "All connections end, and the user cannot log in. New mail waits at the mail server that delivers it, until you enable the user again.",
+	"end": {
+		admin:    true,
+		command:  "kick",
+		question: "End this connection of %s?",
+		button:   "End the connection",
+		note:     "The mail program may connect again immediately.",
+		run: func(v *visit) (string, error) {
+			return v.end(v.field("user"), v.field("id"))
+		},
+	},
+	"end all": {
+		admin:    true,
+		command:  "kick",
+		question: "End all connections of %s?",
+		button:   "End all connections",
+		note:     "Mail programs may connect again immediately. To keep them away, disable the user.",
+		run: func(v *visit) (string, error) {
+			return v.end(v.field("user"), "")
+		},
+	},
+	"disable": {
+		admin:    true,
+		command:  "user disable",
+		question: "Disable %s?",
+		button:   "Disable the user",
+		note: "All connections end, and the user cannot log in. " +
+			"New mail waits at the mail server that delivers it, until you enable the user again.",
 		subject: (*visit).somebodyElse,
 		run: func(v *visit) (string, error) {
 			return "The user is disabled.", change(v, admin.SetDisabled{User: v.field("user"), Disabled: true})
-		}},
-	"enable": {admin: true, command: "user enable", question: "Enable %s?", button: "Enable the user",
+		},
+	},
+	"enable": {
+		admin:    true,
+		command:  "user enable",
+		question: "Enable %s?",
+		button:   "Enable the user",
 		run: func(v *visit) (string, error) {
 			return "The user can log in again.", change(v, admin.SetDisabled{User: v.field("user"), Disabled: false})
-		}},
-	"add user": {admin: true, command: "user add", question: "Add %s?", button: "Add the user", subject: newUserSubject,
-		note: "The user gets a generated password, which the next page shows.", show: (*visit).addUser},
-	"remove user": {admin: true, command: "user remove", question: "Remove %s with all mail?", button: "Remove the user", subject: (*visit).somebodyElse, back: "/users",
-		note: "All connections end, and mail for the user is refused. The page “Users” can restore the user for the time in store.removed_retention, by default 7 days. Then the mail is deleted.",
+		},
+	},
+	"add user": {
+		admin:    true,
+		command:  "user add",
+		question: "Add %s?",
+		button:   "Add the user",
+		subject:  newUserSubject,
+		note:     "The user gets a generated password, which the next page shows.",
+		show:     (*visit).addUser,
+	},
+	"remove user": {
+		admin:    true,
+		command:  "user remove",
+		question: "Remove %s with all mail?",
+		button:   "Remove the user",
+		subject:  (*visit).somebodyElse,
+		back:     "/users",
+		note: "All connections end, and mail for the user is refused. " +
+			"The page “Users” can restore the user for the time in store.removed_retention, by default 7 days. " +
+			"Then the mail is deleted.",
 		run: func(v *visit) (string, error) {
 			return v.field("user") + " is removed.", change(v, admin.RemoveUser{User: v.field("user")})
-		}},
-	"restore user": {admin: true, command: "user restore", question: "Restore %s with all mail?", button: "Restore the user",
+		},
+	},
+	"restore user": {
+		admin:    true,
+		command:  "user restore",
+		question: "Restore %s with all mail?",
+		button:   "Restore the user",
 		run: func(v *visit) (string, error) {
 			u, err := do(v, admin.RestoreUser{User: v.field("user")})
 			return u.Name + " is restored.", err
-		}},
-	"add alias": {admin: true, command: "user aliases", question: "Add the alias %s?", button: "Add the alias", subject: aliasSubject,
+		},
+	},
+	"add alias": {
+		admin:    true,
+		command:  "user aliases",
+		question: "Add the alias %s?",
+		button:   "Add the alias",
+		subject:  aliasSubject,
 		run: func(v *visit) (string, error) {
 			return "The alias is added.", v.changeAliases(func(list []string) []string { return append(list, v.field("alias")) })
-		}},
-	"remove alias": {admin: true, command: "user aliases", question: "Remove the alias %s?", button: "Remove the alias", subject: aliasSubject,
-		note: "Mail for this address is then refused.",
+		},
+	},
+	"remove alias": {
+		admin:    true,
+		command:  "user aliases",
+		question: "Remove the alias %s?",
+		button:   "Remove the alias",
+		subject:  aliasSubject,
+		note:     "Mail for this address is then refused.",
 		run: func(v *visit) (string, error) {
 			return "The alias is removed.", v.changeAliases(func(list []string) []string {
 				return slices.DeleteFunc(list, func(a string) bool { return a == v.field("alias") })
 			})
-		}},
-	"set quota": {admin: true, command: "quota set", question: "Set the quota of %s?", button: "Set the quota",
+		},
+	},
+	"set quota": {
+		admin:    true,
+		command:  "quota set",
+		question: "Set the quota of %s?",
+		button:   "Set the quota",
 		subject: func(v *visit) (string, error) {
 			l, err := v.limits()
 			return v.field("user") + " to " + describe(l), err
@@ -82,79 +144,177 @@ var actions = map[string]action{
 				err = change(v, admin.SetQuota{User: v.field("user"), Limits: &l})
 			}
 			return "The quota is now " + describe(l) + ".", err
-		}},
-	"default quota": {admin: true, command: "quota set", question: "Give %s the default quota?", button: "Use the default quota",
+		},
+	},
+	"default quota": {
+		admin:    true,
+		command:  "quota set",
+		question: "Give %s the default quota?",
+		button:   "Use the default quota",
 		subject: func(v *visit) (string, error) {
 			_, err := v.quotaAsSeen()
 			return v.field("user"), err
 		},
 		run: func(v *visit) (string, error) {
 			return "The user has the default quota.", change(v, admin.SetQuota{User: v.field("user")})
-		}},
-	"drain server": {admin: true, command: "upstream drain", question: "Drain the server %s?", button: "Drain", subject: serverSubject,
-		note: "Its users are moved to the other servers, one after another. Their mail programs connect again by themselves. If it is the last server in use, they cannot log in.",
-		run:  func(v *visit) (string, error) { return v.setServer("draining", "The users leave the server.") }},
-	"server down": {admin: true, command: "upstream down", question: "Take the server %s out of use?", button: "Take it out of use", subject: serverSubject,
-		note: "All its users are moved to the other servers at the same time. If it is the last server in use, they cannot log in.",
-		run:  func(v *visit) (string, error) { return v.setServer("down", "The server is out of use.") }},
-	"server up": {admin: true, command: "upstream up", question: "Use the server %s again?", button: "Use it again", subject: serverSubject,
-		run: func(v *visit) (string, error) { return v.setServer("up", "The server is in use.") }},
-	"move to server": {admin: true, command: "upstream move", question: "Move %s to this server?", button: "Move the user",
-		note: "The mail programs of the user connect again by themselves.",
+		},
+	},
+	"drain server": {
+		admin:    true,
+		command:  "upstream drain",
+		question: "Drain the server %s?",
+		button:   "Drain",
+		subject:  serverSubject,
+		note: "Its users are moved to the other servers, one after another. " +
+			"Their mail programs connect again by themselves. " +
+			"If it is the last server in use, they cannot log in.",
+		run: func(v *visit) (string, error) {
+			return v.setServer("draining", "The users leave the server.")
+		},
+	},
+	"server down": {
+		admin:    true,
+		command:  "upstream down",
+		question: "Take the server %s out of use?",
+		button:   "Take it out of use",
+		subject:  serverSubject,
+		note: "All its users are moved to the other servers at the same time. " +
+			"If it is the last server in use, they cannot log in.",
+		run: func(v *visit) (string, error) {
+			return v.setServer("down", "The server is out of use.")
+		},
+	},
+	"server up": {
+		admin:    true,
+		command:  "upstream up",
+		question: "Use the server %s again?",
+		button:   "Use it again",
+		subject:  serverSubject,
+		run: func(v *visit) (string, error) {
+			return v.setServer("up", "The server is in use.")
+		},
+	},
+	"move to server": {
+		admin:    true,
+		command:  "upstream move",
+		question: "Move %s to this server?",
+		button:   "Move the user",
+		note:     "The mail programs of the user connect again by themselves.",
 		run: func(v *visit) (string, error) {
 			d, err := do(v, admin.MoveToServer{User: v.field("user"), To: v.field("server")})
 			return "The user is moved." + unreached(d), err
-		}},
-	"redeliver": {admin: true, command: "events dead redeliver", question: "Send %s again?", button: "Send again", subject: deadSubject,
+		},
+	},
+	"redeliver": {
+		admin:    true,
+		command:  "events dead redeliver",
+		question: "Send %s again?",
+		button:   "Send again",
+		subject:  deadSubject,
 		run: func(v *visit) (string, error) {
 			n, err := do(v, admin.RedeliverDead{DeadChoice: v.dead()})
 			return "The server sends " + plural(n, "event") + " again.", err
-		}},
-	"delete dead": {admin: true, command: "events dead delete", question: "Delete %s?", button: "Delete", subject: deadSubject,
-		note: "The receiver will never get the deleted events.",
+		},
+	},
+	"delete dead": {
+		admin:    true,
+		command:  "events dead delete",
+		question: "Delete %s?",
+		button:   "Delete",
+		subject:  deadSubject,
+		note:     "The receiver will never get the deleted events.",
 		run: func(v *visit) (string, error) {
 			n, err := do(v, admin.RemoveDead{DeadChoice: v.dead()})
 			return "Deleted: " + plural(n, "event") + ".", err
-		}},
+		},
+	},
 
-	"end mine": {command: "kick", question: "Disconnect this device of %s?", button: "Disconnect",
-		note: "Its mail program connects again if it still has a valid password. For a lost device, revoke its app password or change your password.",
-		run:  func(v *visit) (string, error) { return v.end(v.user.Name, v.field("id")) }},
-	"end all mine": {command: "kick", question: "Disconnect all devices of %s?", button: "Disconnect all",
-		note: "This also logs you out of this page in other browsers. Mail programs connect again if they still have a valid password.",
+	"end mine": {
+		command:  "kick",
+		question: "Disconnect this device of %s?",
+		button:   "Disconnect",
+		note: "Its mail program connects again if it still has a valid password. " +
+			"For a lost device, revoke its app password or change your password.",
+		run: func(v *visit) (string, error) {
+			return v.end(v.user.Name, v.field("id"))
+		},
+	},
+	"end all mine": {
+		command:  "kick",
+		question: "Disconnect all devices of %s?",
+		button:   "Disconnect all",
+		note: "This also logs you out of this page in other browsers. " +
+			"Mail programs connect again if they still have a valid password.",
 		run: func(v *visit) (string, error) {
 			text, err := v.end(v.user.Name, "")
 			return text, errors.Join(err, v.logins.endOthers(v.r.Context(), v.login))
-		}},
-	"revoke": {command: "user app-password revoke", question: "Revoke the app password %s?", button: "Revoke",
-		note:    "The device that uses it is disconnected and cannot log in any more.",
-		subject: func(v *visit) (string, error) { return "“" + v.field("name") + "”", nil },
+		},
+	},
+	"revoke": {
+		command:  "user app-password revoke",
+		question: "Revoke the app password %s?",
+		button:   "Revoke",
+		note:     "The device that uses it is disconnected and cannot log in any more.",
+		subject:  func(v *visit) (string, error) { return "“" + v.field("name") + "”", nil },
 		run: func(v *visit) (string, error) {
 			return "The app password is revoked.", change(v, admin.RevokeAppPassword{User: v.user.Name, Name: v.field("name")})
-		}},
-	"add device": {command: "user device add", question: "Send notices of your mail to %s?", button: "Send notices",
-		subject: func(v *visit) (string, error) { return v.newDevice().Server, nil },
+		},
+	},
+	"add device": {
+		command:  "user device add",
+		question: "Send notices of your mail to %s?",
+		button:   "Send notices",
+		subject:  func(v *visit) (string, error) { return v.newDevice().Server, nil },
 		run: func(v *visit) (string, error) {
 			_, err := do(v, admin.AddDevice{User: v.user.Name, Device: v.newDevice()})
 			return "The device is added. You can now send it a test.", err
-		}},
-	"test device": {command: "user device test", question: "Send a test to this device of %s?", button: "Send a test",
+		},
+	},
+	"test device": {
+		command:  "user device test",
+		question: "Send a test to this device of %s?",
+		button:   "Send a test",
 		run: func(v *visit) (string, error) {
 			return "The test is sent.", change(v, admin.TestDevice{User: v.user.Name, ID: v.field("id")})
-		}},
-	"remove device": {command: "user device remove", question: "End the notices on this device of %s?", button: "End the notices",
-		note: "Apple Mail adds itself again while its password is valid.",
+		},
+	},
+	"remove device": {
+		command:  "user device remove",
+		question: "End the notices on this device of %s?",
+		button:   "End the notices",
+		note:     "Apple Mail adds itself again while its password is valid.",
 		run: func(v *visit) (string, error) {
 			return "The device is removed.", change(v, admin.RemoveDevice{User: v.user.Name, ID: v.field("id")})
-		}},
-	"accept": {command: "acl accept", question: "Show the mailboxes that %s shares with you?", button: "Show them", subject: offerSubject,
-		note: "You see them in your mail programs below “Other Users”.",
-		run:  func(v *visit) (string, error) { return "You now see the mailboxes.", v.answerOffer(true) }},
-	"decline": {command: "acl decline", question: "Hide all mailboxes of %s?", button: "Hide them", subject: offerSubject,
-		note: "This also hides mailboxes that this user shares with you later. The user does not learn of it.",
-		run:  func(v *visit) (string, error) { return "The mailboxes are hidden.", v.answerOffer(false) }},
-	"new password": {admin: true, command: "user passwd", question: "Give %s a new password?", button: "Make a new password",
-		note: "The old password becomes invalid and all connections that use it end. The new one is shown once.", show: (*visit).newPassword},
+		},
+	},
+	"accept": {
+		command:  "acl accept",
+		question: "Show the mailboxes that %s shares with you?",
+		button:   "Show them",
+		subject:  offerSubject,
+		note:     "You see them in your mail programs below “Other Users”.",
+		run: func(v *visit) (string, error) {
+			return "You now see the mailboxes.", v.answerOffer(true)
+		},
+	},
+	"decline": {
+		command:  "acl decline",
+		question: "Hide all mailboxes of %s?",
+		button:   "Hide them",
+		subject:  offerSubject,
+		note:     "This also hides mailboxes that this user shares with you later. The user does not learn of it.",
+		run: func(v *visit) (string, error) {
+			return "The mailboxes are hidden.", v.answerOffer(false)
+		},
+	},
+	"new password": {
+		admin:    true,
+		command:  "user passwd",
+		question: "Give %s a new password?",
+		button:   "Make a new password",
+		note:     "The old password becomes invalid and all connections that use it end. The new one is shown once.",
+		show:     (*visit).newPassword,
+	},
 }
 
 // confirmPage asks the user to confirm an action.
@@ -180,16 +340,24 @@ func (v *visit) do() error {
 	if a.admin {
 		user = v.field("user")
 	}
-	subject, err := user, error(nil)
+	subject := user
 	if a.subject != nil {
+		var err error
 		subject, err = a.subject(v)
-	}
-	if err != nil {
-		return v.back(v.origin(), notice{v.textOf(err), true})
+		if err != nil {
+			return v.backWithError(v.origin(), v.textOf(err))
+		}
 	}
 	if v.field("sure") == "" {
 		question := strings.Replace(a.question, "%s", subject, 1)
-		return v.show("confirm", question, confirmPage{question, a.note, a.button, "/do", fieldsToKeep(v.r), v.origin()})
+		return v.show("confirm", question, confirmPage{
+			Question: question,
+			Note:     a.note,
+			Button:   a.button,
+			Path:     "/do",
+			Fields:   fieldsToKeep(v.r),
+			Back:     v.origin(),
+		})
 	}
 	if a.show != nil {
 		return a.show(v)
@@ -199,8 +367,9 @@ func (v *visit) do() error {
 	if err != nil && v.field("do") == "add device" { // no redirect: its URL must not have the topic
 		v.notice = notice{v.textOf(err), true}
 		return v.account()
-	} else if err != nil {
-		return v.back(v.origin(), notice{v.textOf(err), true})
+	}
+	if err != nil {
+		return v.backWithError(v.origin(), v.textOf(err))
 	}
 	return v.back(cmp.Or(a.back, v.origin()), notice{Text: done})
 }
@@ -268,7 +437,9 @@ func seenQuota(q mailbox.Quota) string { return fmt.Sprint(q.Limits, q.Own) }
 func (v *visit) quotaAsSeen() (mailbox.Quota, error) {
 	q, err := do(v, admin.GetQuota{User: v.field("user")})
 	if err == nil && v.field("seen") != seenQuota(q) {
-		err = refuse(mailbox.InUse, "somebody has changed the quota meanwhile: now it is "+describe(q.Limits)+"; please set it again if that is wrong")
+		text := "somebody has changed the quota meanwhile: now it is " + describe(q.Limits) +
+			"; please set it again if that is wrong"
+		err = refuse(mailbox.InUse, text)
 	}
 	return q, err
 }

@@ -37,10 +37,13 @@ func foldersOf(kept []mailstore.Info) (list []deletedFolder) {
 		}
 		i := slices.IndexFunc(list, func(f deletedFolder) bool { return strings.HasPrefix(k.Name, f.Name+"/") })
 		if i < 0 {
-			i, list = len(list), append(list, deletedFolder{Info: k})
+			i = len(list)
+			list = append(list, deletedFolder{Info: k})
 		}
 		f := &list[i]
-		f.IDs, f.Messages, f.Size = append(f.IDs, k.ID), f.Messages+int(k.Counts.Messages), f.Size+k.Counts.Size
+		f.IDs = append(f.IDs, k.ID)
+		f.Messages += int(k.Counts.Messages)
+		f.Size += k.Counts.Size
 	}
 	return list
 }
@@ -61,7 +64,8 @@ func (v *visit) deleted() error {
 		keys = searchKeys(page.Search)
 	}
 	var err error
-	if page.Messages, page.Total, err = v.find(admin.MailWork{Do: admin.MailRestore, DryRun: true, User: page.User, Keys: keys}); err != nil {
+	page.Messages, page.Total, err = v.find(admin.MailWork{Do: admin.MailRestore, DryRun: true, User: page.User, Keys: keys})
+	if err != nil {
 		return err
 	}
 	if page.Search == "" {
@@ -78,8 +82,8 @@ func (v *visit) deleted() error {
 	return v.show("deleted", "Deleted mail", page)
 }
 
-// restore restores the chosen messages or a folder. It needs no confirmation, because the user can delete them
-// again.
+// restore restores the chosen messages or a folder. It needs no confirmation, because the user can
+// delete them again.
 func (v *visit) restore() error {
 	user := v.owner()
 	keys := make(map[string]string) // by mailbox
@@ -100,7 +104,7 @@ func (v *visit) restore() error {
 	}
 	back := "/deleted?" + url.Values{"name": {user}}.Encode()
 	if len(keys) == 0 {
-		return v.back(back, notice{"Please choose at least one message.", true})
+		return v.backWithError(back, "Please choose at least one message.")
 	}
 	restored := 0
 	var into []string // names of mailboxes

@@ -31,7 +31,14 @@ func cookieName(name string, c client) string {
 
 // setCookie sets a cookie until the browser is closed, or removes it if the value is empty.
 func setCookie(w http.ResponseWriter, c client, name, value string) {
-	cookie := http.Cookie{Name: cookieName(name, c), Value: value, Path: "/", Secure: c.https, HttpOnly: true, SameSite: http.SameSiteStrictMode}
+	cookie := http.Cookie{
+		Name:     cookieName(name, c),
+		Value:    value,
+		Path:     "/",
+		Secure:   c.https,
+		HttpOnly: true,
+		SameSite: http.SameSiteStrictMode,
+	}
 	if value == "" {
 		cookie.MaxAge = -1
 	}
@@ -56,10 +63,14 @@ type loginForm struct {
 // loginFirst asks for a login, and keeps the request for later.
 func (s *Server) loginFirst(w http.ResponseWriter, r *http.Request) {
 	switch {
-	case r.Header.Get("X-Live") != "", r.URL.Path == "/logout": // the script recognises the login page by its address
+	case isLive(r), r.URL.Path == "/logout": // the script recognises the login page by its address
 		http.Redirect(w, r, "/login", http.StatusSeeOther)
 	case r.Method == http.MethodPost:
-		s.askLogin(w, r, http.StatusForbidden, loginForm{Wrong: "Your login has ended. Please log in to go on.", Path: r.URL.Path, Sent: fieldsToKeep(r).Encode()})
+		s.askLogin(w, r, http.StatusForbidden, loginForm{
+			Wrong: "Your login has ended. Please log in to go on.",
+			Path:  r.URL.Path,
+			Sent:  fieldsToKeep(r).Encode(),
+		})
 	default:
 		s.askLogin(w, r, http.StatusOK, loginForm{Path: r.URL.RequestURI()})
 	}

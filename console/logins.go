@@ -122,9 +122,9 @@ func (l *logins) expired(n mailbox.ConsoleLogin) bool {
 	return time.Since(n.Used) >= l.idle || time.Since(n.Began) >= l.longest
 }
 
-// find returns the login with this secret, or false if there is none or it has ended. The parameter use
-// prolongs the login. It is false for requests of the script that updates the page.
-func (l *logins) find(ctx context.Context, secret string, use bool) (n login, found bool, err error) {
+// find returns the login with this secret, or false if there is none or it has ended. If prolong is
+// set, the login's idle time begins again.
+func (l *logins) find(ctx context.Context, secret string, prolong bool) (n login, found bool, err error) {
 	encoded, _, _ := strings.Cut(secret, ".")
 	name, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err != nil || len(name) == 0 {
@@ -146,7 +146,7 @@ func (l *logins) find(ctx context.Context, secret string, use bool) (n login, fo
 	if i < 0 || u.Disabled || l.expired(list[i]) {
 		return login{}, false, nil
 	}
-	if use && time.Since(list[i].Used) >= l.idle/30 { // not at each request, because it is a write
+	if prolong && time.Since(list[i].Used) >= l.idle/30 { // not at each request, because it is a write
 		// After an error, the login ends too early, and the user can log in again.
 		_ = l.change(ctx, u, func(list []mailbox.ConsoleLogin) []mailbox.ConsoleLogin {
 			list = slices.Clone(list)

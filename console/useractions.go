@@ -36,7 +36,7 @@ func (v *visit) newPassword() error {
 	err := change(v, admin.SetPassword{User: user, Password: password})
 	v.audit("user passwd", user, err)
 	if err != nil {
-		return v.back(v.origin(), notice{v.textOf(err), true})
+		return v.backWithError(v.origin(), v.textOf(err))
 	}
 	return v.showPassword(user, password)
 }
@@ -76,7 +76,7 @@ func (v *visit) addUser() error {
 	}
 	v.audit("user add", cmp.Or(u.Name, n.Name), err)
 	if err != nil {
-		return v.back(v.origin(), notice{v.textOf(err), true})
+		return v.backWithError(v.origin(), v.textOf(err))
 	}
 	return v.showPassword(u.Name, n.Password)
 }

@@ -51,7 +51,12 @@ func (v *visit) users() error {
 	if err != nil {
 		return err
 	}
-	page := usersPage{Search: strings.TrimSpace(v.r.FormValue("search")), Sort: v.r.FormValue("sort"), User: v.r.FormValue("user"), Aliases: v.r.FormValue("aliases")}
+	page := usersPage{
+		Search:  strings.TrimSpace(v.r.FormValue("search")),
+		Sort:    v.r.FormValue("sort"),
+		User:    v.r.FormValue("user"),
+		Aliases: v.r.FormValue("aliases"),
+	}
 	text := strings.ToLower(page.Search)
 	has := func(name string) bool { return strings.Contains(strings.ToLower(name), text) }
 	page.Upstream, err = v.findUpstreamUsers(page.Search, has, all)
@@ -68,7 +73,8 @@ func (v *visit) users() error {
 	if err != nil {
 		return err
 	}
-	page.Found, page.Pages = len(found), max(1, (len(found)+usersPerPage-1)/usersPerPage)
+	page.Found = len(found)
+	page.Pages = max(1, (len(found)+usersPerPage-1)/usersPerPage)
 	number, _ := strconv.Atoi(v.r.FormValue("page"))
 	page.Page = min(max(number, 1), page.Pages)
 	page.Previous = page.Page - 1

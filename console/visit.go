@@ -24,15 +24,25 @@ type visit struct {
 }
 
 func (s *Server) visit(w http.ResponseWriter, r *http.Request, c client, n login) *visit {
-	return &visit{Server: s, login: n, w: w, r: r, client: c, live: r.Header.Get("X-Live") != "",
-		admin: n.user.Admin && c.known && contains(s.o.AdminsFrom, c.address)}
+	return &visit{
+		Server: s,
+		login:  n,
+		w:      w,
+		r:      r,
+		client: c,
+		admin:  n.user.Admin && c.known && contains(s.o.AdminsFrom, c.address),
+		live:   isLive(r),
+	}
 }
+
+// isLive reports whether a request comes from the script that updates a page.
+func isLive(r *http.Request) bool { return r.Header.Get("X-Live") != "" }
 
 // page returns the handler of a page that needs a login.
 func (s *Server) page(serve func(*visit) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := s.clientOf(r)
-		n, found, err := s.logins.find(r.Context(), cookieOf(r, c, loginCookie), r.Header.Get("X-Live") == "")
+		n, found, err := s.logins.find(r.Context(), cookieOf(r, c, loginCookie), !isLive(r))
 		v := s.visit(w, r, c, n)
 		switch {
 		case err != nil:
@@ -75,13 +85,22 @@ func fieldsToKeep(r *http.Request) url.Values {
 func (v *visit) offer(status int, path string, fields url.Values) error {
 	switch path {
 	case "/password":
-		return v.back("/account", notice{"The form came after the end of your login. If you still have your old password, please enter the passwords again.", true})
+		const text = "The form came after the end of your login. " +
+			"If you still have your old password, please enter the passwords again."
+		return v.backWithError("/account", text)
 	case "/do":
 		v.r.PostForm = fields // without the confirmation, so that do asks for it
 		return v.do()
 	}
 	const question = "Send the form again?"
-	return v.send(status, "confirm", question, confirmPage{question, "It came from an earlier login, so nothing was changed yet.", "Send again", path, fields, "/"})
+	return v.send(status, "confirm", question, confirmPage{
+		Question: question,
+		Note:     "It came from an earlier login, so nothing was changed yet.",
+		Button:   "Send again",
+		Path:     path,
+		Fields:   fields,
+		Back:     "/",
+	})
 }
 
 // adminOnly returns a page that only administrators can see. Other users see their own account.
@@ -144,7 +163,18 @@ func (v *visit) show(page, title string, data any) error {
 }
 
 func (v *visit) send(status int, page, title string, data any) error {
-	out := view{Title: title, Page: page, User: v.user.Name, Admin: v.admin, Servers: v.o.Admin.Director != nil, Local: v.o.Operator == nil, Token: v.token(), Form: rand.Text(), Notice: v.notice, Data: data}
+	out := view{
+		Title:   title,
+		Page:    page,
+		User:    v.user.Name,
+		Admin:   v.admin,
+		Servers: v.o.Admin.Director != nil,
+		Local:   v.o.Operator == nil,
+		Token:   v.token(),
+		Form:    rand.Text(),
+		Notice:  v.notice,
+		Data:    data,
+	}
 	if stored := cookieOf(v.r, v.client, noticeCookie); stored != "" && !v.live {
 		setCookie(v.w, v.client, noticeCookie, "")
 		out.Notice = parseNotice(stored)
@@ -158,6 +188,11 @@ func (v *visit) back(path string, text notice) error {
 	setCookie(v.w, v.client, noticeCookie, text.String())
 	http.Redirect(v.w, v.r, path, http.StatusSeeOther)
 	return nil
+}
+
+// backWithError shows why a change has failed, on the page with this path.
+func (v *visit) backWithError(path, text string) error {
+	return v.back(path, notice{Text: text, Wrong: true})
 }
 
 // explain sends a page with an error.
