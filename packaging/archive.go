@@ -50,7 +50,12 @@ func addTree(archive *tar.Writer, folder, name string, date time.Time) error {
 		if err != nil {
 			return err
 		}
-		h := &tar.Header{Name: path.Join(name, filepath.ToSlash(below)), Mode: int64(info.Mode().Perm()), ModTime: date, Format: tar.FormatPAX}
+		h := &tar.Header{
+			Name:    path.Join(name, filepath.ToSlash(below)),
+			Mode:    int64(info.Mode().Perm()),
+			ModTime: date,
+			Format:  tar.FormatPAX,
+		}
 		if d.IsDir() {
 			h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
 			return archive.WriteHeader(h)

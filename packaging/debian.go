@@ -18,7 +18,8 @@ func (r *release) writeDebian(tree, arch string) (_ string, err error) {
 	if arch == "arm" {
 		values["ARCH"] = "arm7" // nfpm's name for Debian's armhf
 	}
-	conf, err := nfpm.ParseFileWithEnvMapping(filepath.Join(r.source, "packaging/debian/nfpm.yaml"), func(name string) string { return values[name] })
+	template := filepath.Join(r.source, "packaging/debian/nfpm.yaml")
+	conf, err := nfpm.ParseFileWithEnvMapping(template, func(name string) string { return values[name] })
 	if err != nil {
 		return "", err
 	}

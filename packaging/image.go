@@ -68,7 +68,8 @@ func (r *release) image(tree, arch string) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil }, tarball.WithMediaType(types.OCILayer))
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil }
+	layer, err := tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,9 @@ func (r *release) image(tree, arch string) (v1.Image, error) {
 		return nil, err
 	}
 	file = file.DeepCopy()
-	file.Created, file.OS, file.Architecture = v1.Time{Time: r.date}, "linux", arch
+	file.Created = v1.Time{Time: r.date}
+	file.OS = "linux"
+	file.Architecture = arch
 	if arch == "arm" {
 		file.Variant = "v7"
 	}
@@ -103,7 +106,16 @@ func (r *release) imageFiles(tree string) ([]byte, error) {
 	var b bytes.Buffer
 	archive := tar.NewWriter(&b)
 	add := func(name string, mode, owner int, data []byte) error {
-		h := &tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: int64(mode), Uid: owner, Gid: owner, Size: int64(len(data)), ModTime: r.date, Format: tar.FormatPAX}
+		h := &tar.Header{
+			Name:     name,
+			Typeflag: tar.TypeReg,
+			Mode:     int64(mode),
+			Uid:      owner,
+			Gid:      owner,
+			Size:     int64(len(data)),
+			ModTime:  r.date,
+			Format:   tar.FormatPAX,
+		}
 		if data == nil {
 			h.Typeflag = tar.TypeDir
 		}

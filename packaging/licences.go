@@ -22,7 +22,8 @@ func (r *release) licences(arch string) ([]byte, error) {
 	}
 	fmt.Fprintf(&text, "Starling has this licence. The licences of the modules that it contains follow.\n%s", own)
 
-	cmd := exec.Command("go", "list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}", "./cmd/imapd")
+	const format = "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}"
+	cmd := exec.Command("go", "list", "-deps", "-f", format, "./cmd/imapd")
 	cmd.Dir = r.source
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+arch)
 	list, err := cmd.Output()

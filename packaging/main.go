@@ -87,7 +87,9 @@ func (r *release) compile(file, system, arch string) error {
 		}
 		return os.WriteFile(file, data, 0o755)
 	}
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "timetzdata", "-ldflags", "-s -w -X github.com/starling-mail/starling/internal/node.Version="+r.version, "-o", file, "./cmd/imapd")
+	ldflags := "-s -w -X github.com/starling-mail/starling/internal/node.Version=" + r.version
+	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "timetzdata",
+		"-ldflags", ldflags, "-o", file, "./cmd/imapd")
 	cmd.Dir = r.source
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+arch, "GOARM=7")
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -95,13 +95,25 @@ type figures struct {
 	} `json:"figures"`
 }
 
-func measured() (f figures, err error) {
-	err = json.Unmarshal(docs.Performance, &f)
-	one, several := f.Figures.Nodes[embedded], f.Figures.Nodes[postgres]
-	if err == nil && (min(one.Deliver, one.Indexed, one.FirstLogin, one.Storm, several.Deliver, several.Indexed, f.Figures.Own["Starling"].Idle) <= 0) {
-		err = errors.New("docs/performance.json lacks figures for sizing")
+func measured() (figures, error) {
+	var f figures
+	if err := json.Unmarshal(docs.Performance, &f); err != nil {
+		return figures{}, err
 	}
-	return f, err
+	one, several := f.Figures.Nodes[embedded], f.Figures.Nodes[postgres]
+	smallest := min(one.Deliver, one.Indexed, one.FirstLogin, one.Storm, several.Deliver, several.Indexed, f.idleBytes())
+	if smallest <= 0 {
+		return figures{}, errors.New("docs/performance.json lacks figures for sizing")
+	}
+	return f, nil
+}
+
+// idleBytes returns the memory for one idle client.
+func (f figures) idleBytes() float64 { return f.Figures.Own["Starling"].Idle * 1024 }
+
+// reconnectSeconds returns the CPU time for a client that connects again, without a password hash.
+func (f figures) reconnectSeconds() float64 {
+	return f.Figures.Nodes[embedded].Storm * stormCores / stormClients
 }
 
 // rates are actions a second in the busiest hour.
@@ -140,51 +152,109 @@ func (l Load) Plan() (Plan, error) {
 		return Plan{}, err
 	}
 	if l.Users < 1 || l.Clients < 0 || l.Mails < 0 || l.Stored < 0 || l.Logins < 0 {
-		return Plan{}, fmt.Errorf("the number of users must be positive, and no other number negative")
+		return Plan{}, errors.New("the number of users must be positive, and no other number negative")
 	}
-	r := l.rates()
-	p := Plan{Connected: int(math.Ceil(float64(l.Users) * l.Clients)), Writes: r.mails + r.changes, Disk: math.Ceil(float64(l.Users) * l.Stored * 1.1 / (1 << 30))}
-	idle := f.Figures.Own["Starling"].Idle * 1024
-	one := f.Figures.Nodes[embedded]
-	reconnect := one.Storm * stormCores / stormClients // CPU seconds for a client, without the hash
-	const logins = "logins after a failure"
-	u := r.usage(one)
-	// A single node forgets the passwords at a restart. Then the clients of one user share a hash.
-	byWork, byClients := u.all()*free, (float64(p.Connected)*reconnect+float64(min(l.Users, p.Connected))*one.FirstLogin/1000)/comeBack
-	if max(byWork, byClients) <= largest && p.Disk <= largeDisk>>30 {
-		p.Store, p.Clusters, p.Nodes, p.FullCores, p.SearchRate = "embedded", 1, 1, u.all(), ceil(r.mails)
-		p.Cores = max(2, ceil(max(byWork, byClients)))
-		p.Memory = gigabytes(baseMemory + 2*idle*float64(p.Connected) + 2*perUser*float64(l.Users))
-		p.Limit = first(map[string]float64{logins: byClients / largest, "processors": byWork / largest, "the disk": p.Disk / (largeDisk >> 30)})
+	if p, fits := l.planEmbedded(f); fits {
 		return p, nil
 	}
-	u = r.usage(f.Figures.Nodes[postgres])
-	p.Store, p.FullCores, p.Cores = "postgres", u.all(), nodeCores
+	return l.planPostgres(f), nil
+}
+
+// demand returns a Plan with the fields that do not depend on the store.
+func (l Load) demand() Plan {
+	const withIndex = 1.1
+	r := l.rates()
+	return Plan{
+		Connected: ceil(float64(l.Users) * l.Clients),
+		Writes:    r.mails + r.changes,
+		Disk:      gigabytes(float64(l.Users) * l.Stored * withIndex),
+	}
+}
+
+// reconnectLimit is the Plan.Limit if the clients' return after a failure needs most processors.
+const reconnectLimit = "logins after a failure"
+
+// planEmbedded returns the plan for one node with the embedded store, and whether the load fits on
+// one machine.
+func (l Load) planEmbedded(f figures) (p Plan, fits bool) {
+	p = l.demand()
+	r := l.rates()
+	c := f.Figures.Nodes[embedded]
+	u := r.usage(c)
+	clients := float64(p.Connected)
+
+	// A single node forgets the passwords at a restart. Then the clients of one user share a hash.
+	hashes := float64(min(l.Users, p.Connected))
+	coresForClients := (clients*f.reconnectSeconds() + hashes*c.FirstLogin/1000) / comeBack
+	coresForWork := u.all() * free
+	cores := max(coresForWork, coresForClients)
+	if cores > largest || p.Disk > largeDisk>>30 {
+		return Plan{}, false
+	}
+
+	p.Store = "embedded"
+	p.Clusters = 1
+	p.Nodes = 1
+	p.Cores = max(2, ceil(cores))
+	p.FullCores = u.all()
+	p.SearchRate = ceil(r.mails)
+	p.Memory = gigabytes(baseMemory + 2*f.idleBytes()*clients + 2*perUser*float64(l.Users))
+	p.Limit = highest(map[string]float64{
+		reconnectLimit: coresForClients / largest,
+		"processors":   coresForWork / largest,
+		"the disk":     p.Disk / (largeDisk >> 30),
+	})
+	return p, true
+}
+
+// planPostgres returns the plan for one or more clusters over PostgreSQL.
+func (l Load) planPostgres(f figures) Plan {
+	p := l.demand()
+	r := l.rates()
+	c := f.Figures.Nodes[postgres]
+	u := r.usage(c)
+	clients := float64(p.Connected)
+
 	// The databases do most of the work of a change, and the nodes at most a quarter. Indexing
 	// counts for both, because their shares were not measured.
-	byWork = (u.all() - u.writes*3/4) * free / nodeCores
+	nodesForWork := (u.all() - u.writes*3/4) * free / nodeCores
 	dbCores := (u.writes + u.index) * free
 	// If one of n+1 nodes fails, the free processors of the other n take its clients. So n(n+1),
 	// summed over all clusters, must be at least this.
-	product := float64(p.Connected) * (reconnect + f.Figures.Nodes[postgres].Select/1000) / (comeBack * nodeCores / free)
+	product := clients * (f.reconnectSeconds() + c.Select/1000) / (comeBack * nodeCores / free)
+
 	const working = maxNodes - 1
+	clustersForNodes := max(nodesForWork/working, product/(working*maxNodes))
 	// One node at a time indexes the mail of a database, and it may be the same for all of a cluster.
-	byIndex, byUsers := u.index*free/nodeCores, float64(l.Users)/clusterUsers
-	byNodes := max(byWork/working, product/(working*maxNodes))
-	p.Clusters = ceil(max(byNodes, byIndex, byUsers))
+	clustersForIndex := u.index * free / nodeCores
+	clustersForUsers := float64(l.Users) / clusterUsers
+	p.Clusters = ceil(max(clustersForNodes, clustersForIndex, clustersForUsers))
 	clusters := float64(p.Clusters)
-	byClients = (math.Sqrt(1+4*product/clusters) - 1) / 2 * clusters
-	needed := max(p.Clusters, ceil(max(byWork, byClients)))
+
+	nodesForClients := (math.Sqrt(1+4*product/clusters) - 1) / 2 * clusters // solves for n
+	needed := max(p.Clusters, ceil(max(nodesForWork, nodesForClients)))
+
+	p.Store = "postgres"
 	p.Nodes = needed + p.Clusters
+	p.Cores = nodeCores
+	p.FullCores = u.all()
 	p.Databases = max(p.Clusters, ceil(dbCores/largest))
-	p.SearchRate = ceil(r.mails / clusters)
 	p.DBCores = min(largest, max(4, ceil(dbCores/float64(p.Databases))))
-	p.Memory = gigabytes(baseMemory + 2*idle*float64(p.Connected)/float64(needed) + 2*perUser*float64(l.Users)/clusters)
-	p.Limit = first(map[string]float64{logins: byClients, "processors of the nodes": byWork, "processors of the databases": dbCores / largest})
+	p.SearchRate = ceil(r.mails / clusters)
+	p.Memory = gigabytes(baseMemory + 2*f.idleBytes()*clients/float64(needed) + 2*perUser*float64(l.Users)/clusters)
+	p.Limit = highest(map[string]float64{
+		reconnectLimit:                nodesForClients,
+		"processors of the nodes":     nodesForWork,
+		"processors of the databases": dbCores / largest,
+	})
 	if p.Clusters > 1 {
-		p.Limit = first(map[string]float64{"nodes of a cluster, needed for " + p.Limit: byNodes, "the node that indexes": byIndex, "users of a cluster": byUsers})
+		p.Limit = highest(map[string]float64{
+			"nodes of a cluster, needed for " + p.Limit: clustersForNodes,
+			"the node that indexes":                     clustersForIndex,
+			"users of a cluster":                        clustersForUsers,
+		})
 	}
-	return p, nil
+	return p
 }
 
 // Write writes a table of plans, one for each number of users.
@@ -196,7 +266,8 @@ func Write(out io.Writer, users []int, plans []Plan) error {
 		if p.Databases > 0 {
 			databases, cores = fmt.Sprint(p.Databases), fmt.Sprint(p.DBCores)
 		}
-		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\t%.0f GB\t%s\t%s\t%.0f TB\t%s\n", users[i], p.Store, p.Clusters, p.Nodes, p.Cores, p.Memory, databases, cores, math.Ceil(p.Disk/1000), p.Limit)
+		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\t%.0f GB\t%s\t%s\t%.0f TB\t%s\n",
+			users[i], p.Store, p.Clusters, p.Nodes, p.Cores, p.Memory, databases, cores, math.Ceil(p.Disk/1000), p.Limit)
 	}
 	for i, p := range plans {
 		if p.SearchRate > searchRate {
@@ -210,7 +281,7 @@ func ceil(x float64) int { return int(math.Ceil(x)) }
 
 func gigabytes(bytes float64) float64 { return math.Ceil(bytes / (1 << 30)) }
 
-// first returns the name with the highest value.
-func first(use map[string]float64) string {
+// highest returns the name with the highest value.
+func highest(use map[string]float64) string {
 	return slices.MaxFunc(slices.Sorted(maps.Keys(use)), func(a, b string) int { return cmp.Compare(use[a], use[b]) })
 }

@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -200,7 +199,8 @@ func (c *checker) checkCluster() {
 		c.add(newProblem(NodeAlone, "", "Node %s reaches no other node.", c.Node))
 	}
 	if conflict := cluster.Conflict; c.Time.Sub(conflict.At) < conflictWindow {
-		c.add(newProblem(NameConflict, conflict.Name, "Two nodes have the name %s.", conflict.Name).because("they are at " + conflict.Addresses))
+		p := newProblem(NameConflict, conflict.Name, "Two nodes have the name %s.", conflict.Name)
+		c.add(p.because("they are at " + conflict.Addresses))
 	}
 	for _, node := range cluster.Missing {
 		c.add(newProblem(NodeMissing, node, "Node %s is missing from the cluster.", node))
@@ -284,7 +284,7 @@ func (c *checker) checkEvents() {
 		g.Error = cmp.Or(g.Error, other.Error)
 		groups[g.Name] = g
 	}
-	for g := range maps.Values(groups) {
+	for _, g := range groups {
 		c.checkGroup(g)
 	}
 	c.addFailures(WatchFailing, "Watched accounts of the upstream %s cannot be read.", c.Watches)
@@ -313,7 +313,13 @@ func (c *checker) checkGroup(g Group) {
 func (c *checker) checkClients() {
 	faults := slices.Clone(c.Faults)
 	slices.SortFunc(faults, func(a, b ClientFault) int {
-		return cmp.Or(cmp.Compare(min(len(b.User), 1), min(len(a.User), 1)), b.Last.Compare(a.Last))
+		switch {
+		case a.User != "" && b.User == "":
+			return -1
+		case a.User == "" && b.User != "":
+			return 1
+		}
+		return b.Last.Compare(a.Last)
 	})
 	outage := slices.ContainsFunc(c.problems, func(p Problem) bool { return p.Severity == Critical })
 	notes := make(map[Kind]int)

@@ -267,7 +267,8 @@ var classes = []class{{
 }, {
 	kind: LoginsRefused, severity: Note, section: "a-user-cannot-log-in",
 	impact: "These logins have failed. Others are not affected.",
-	remedy: `Only a wrong password needs a change in the mail program; other causes are on the server. "imapd who USER" shows all refusals.`,
+	remedy: `Only a wrong password needs a change in the mail program; other causes are on the server. ` +
+		`"imapd who USER" shows all refusals.`,
 }}
 
 // rank returns the position of a kind in classes. Kinds of later versions come last.
