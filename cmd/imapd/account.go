@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -35,7 +34,7 @@ has missing or damaged messages (the command names them).`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if to == "" {
-				return &exitError{exitUsage, errors.New("--to is missing: name the shard to move the account to")}
+				return usageErrorf("--to is missing: name the shard to move the account to")
 			}
 			return a.moveAccount(args[0], to)
 		},

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -25,8 +23,10 @@ RIGHTS is one of the words read (lrs), write (lrswite), all and none, or letters
 
 func (a *app) aclCommand() *cobra.Command {
 	return group(&cobra.Command{Use: "acl", Short: "Show and change the rights of users on the mailboxes of others"},
-		a.aclList(), a.aclSet(), a.aclDelete(), a.aclOffers(), a.aclAnswer("accept", "Show a user all mailboxes that an owner shares with the user"),
-		a.aclAnswer("decline", "Hide all mailboxes that an owner shares with a user, now and later"), a.aclGroups(), a.aclGroup())
+		a.aclList(), a.aclSet(), a.aclDelete(), a.aclOffers(),
+		a.aclAnswer("accept", "Show a user all mailboxes that an owner shares with the user"),
+		a.aclAnswer("decline", "Hide all mailboxes that an owner shares with a user, now and later"),
+		a.aclGroups(), a.aclGroup())
 }
 
 func (a *app) aclList() *cobra.Command {
@@ -60,11 +60,11 @@ func parseRights(rights string) (string, error) {
 	// All letters of these words are rights: "raed" would let others administer the mailbox.
 	for word := range rightsWords {
 		if sorted(word) == sorted(rights) {
-			return "", &exitError{exitUsage, fmt.Errorf("%q is not a word for rights; did you mean %q?", rights, word)}
+			return "", usageErrorf("%q is not a word for rights; did you mean %q?", rights, word)
 		}
 	}
 	if _, err := mailbox.ParseRights(rights); err != nil || rights == "" {
-		return "", &exitError{exitUsage, fmt.Errorf("%q is neither a word nor letters for rights; see \"imapd acl set --help\"", rights)}
+		return "", usageErrorf("%q is neither a word nor letters for rights; see \"imapd acl set --help\"", rights)
 	}
 	return rights, nil
 }
@@ -75,7 +75,8 @@ func (a *app) setRights(user, box, who, rights string) error {
 	if err != nil {
 		return err
 	}
-	return change(a, admin.ChangeRights{User: user, RightsChange: admin.RightsChange{Mailbox: box, Who: who, Add: letters, Remove: mailbox.AllRights.String()}})
+	c := admin.RightsChange{Mailbox: box, Who: who, Add: letters, Remove: mailbox.AllRights.String()}
+	return change(a, admin.ChangeRights{User: user, RightsChange: c})
 }
 
 func (a *app) aclSet() *cobra.Command {
@@ -93,7 +94,7 @@ change takes effect immediately, on all nodes.
 		Args: cobra.RangeArgs(3, 4),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 4) == (add+remove != "") {
-				return &exitError{exitUsage, errors.New("give either RIGHTS, or --add and --remove")}
+				return usageErrorf("give either RIGHTS, or --add and --remove")
 			}
 			if len(args) == 4 {
 				return a.setRights(args[0], args[1], args[2], args[3])
@@ -103,7 +104,8 @@ change takes effect immediately, on all nodes.
 					return &exitError{exitUsage, err}
 				}
 			}
-			return change(a, admin.ChangeRights{User: args[0], RightsChange: admin.RightsChange{Mailbox: args[1], Who: args[2], Add: add, Remove: remove}})
+			c := admin.RightsChange{Mailbox: args[1], Who: args[2], Add: add, Remove: remove}
+			return change(a, admin.ChangeRights{User: args[0], RightsChange: c})
 		},
 	}
 	cmd.Flags().StringVar(&add, "add", "", "give the rights with these `letters` in addition")
@@ -133,7 +135,9 @@ func (a *app) aclOffers() *cobra.Command {
   declined  the user does not want to see them`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return showAll(a, admin.ListOffers{User: args[0]}, "OWNER\tSTATE", func(o admin.Offer) []any { return []any{o.Owner, o.State} })
+			return showAll(a, admin.ListOffers{User: args[0]}, "OWNER\tSTATE", func(o admin.Offer) []any {
+				return []any{o.Owner, o.State}
+			})
 		},
 	})
 }
@@ -146,7 +150,8 @@ func (a *app) aclAnswer(word, short string) *cobra.Command {
 		Example: "  imapd acl " + word + " bob@example.org alice@example.com",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return change(a, admin.AnswerOffer{User: args[0], OfferAnswer: admin.OfferAnswer{Owner: args[1], Accept: word == "accept"}})
+			answer := admin.OfferAnswer{Owner: args[1], Accept: word == "accept"}
+			return change(a, admin.AnswerOffer{User: args[0], OfferAnswer: answer})
 		},
 	}
 }
@@ -157,7 +162,9 @@ func (a *app) aclGroups() *cobra.Command {
 		Short: "Show the groups of users",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return showAll(a, admin.ListGroups{}, "GROUP\tMEMBERS", func(g admin.UserGroup) []any { return []any{g.Name, strings.Join(g.Members, ",")} })
+			return showAll(a, admin.ListGroups{}, "GROUP\tMEMBERS", func(g admin.UserGroup) []any {
+				return []any{g.Name, strings.Join(g.Members, ",")}
+			})
 		},
 	})
 }
@@ -171,7 +178,7 @@ func (a *app) aclGroup() *cobra.Command {
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(c.Add)+len(c.Remove) == 0 {
-				return &exitError{exitUsage, errors.New("give --add or --remove")}
+				return usageErrorf("give --add or --remove")
 			}
 			return change(a, admin.ChangeMembers{Name: args[0], MembersChange: c})
 		},
@@ -215,7 +222,11 @@ func (a *app) mailboxShare() *cobra.Command {
 		Long:  "Share a mailbox of a user with others, by default for reading.\n\n" + rightsHelp,
 		Args:  cobra.RangeArgs(3, 4),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.setRights(args[0], args[1], args[2], append(args, "read")[3])
+			rights := "read"
+			if len(args) == 4 {
+				rights = args[3]
+			}
+			return a.setRights(args[0], args[1], args[2], rights)
 		},
 	}
 }
@@ -238,7 +249,7 @@ load the flags of all messages again.`,
 			var set *bool
 			if len(args) == 3 {
 				if args[2] != "private" && args[2] != "shared" {
-					return &exitError{exitUsage, fmt.Errorf(`%q is neither "private" nor "shared"`, args[2])}
+					return usageErrorf(`%q is neither "private" nor "shared"`, args[2])
 				}
 				set = new(args[2] == "private")
 			}

@@ -57,7 +57,7 @@ Exit codes: 0 the user may log in, or without a password: the user exists; 1 oth
 			var remote netip.Addr
 			if address != "" {
 				if remote, err = netip.ParseAddr(address); err != nil {
-					return &exitError{exitUsage, fmt.Errorf("--address: %w", err)}
+					return usageErrorf("--address: %w", err)
 				}
 			}
 			r, err := a.testLogin(ctx, args[0], password, remote)
@@ -127,21 +127,25 @@ func (a *app) testLogin(ctx context.Context, user, password string, remote netip
 	if err != nil {
 		return nil, err
 	}
-	login := source.Login{User: r.User, Password: password, Remote: remote}
-	switch {
-	case known == nil:
-		r.add("store", time.Since(start), "no account")
-	case !known.HasPassword:
-		login.User = known.Name
-		r.add("store", time.Since(start), "the account has no password here, so the sources decide")
-	default:
-		r.OK, err = a.testStored(ctx, r, hashes, known, password, start)
+	if known != nil && known.HasPassword {
+		answer, ok, err := a.testStored(ctx, hashes, known, password)
+		if err != nil {
+			return nil, err
+		}
+		r.add("store", time.Since(start), answer)
 		r.Name = known.Name
-		r.OK = r.OK && len(r.Lockouts) == 0
-		return r, err
-	}
-	if err := r.askSources(ctx, c, names, accountsHere{app: a}, login); err != nil {
-		return nil, err
+		r.OK = ok
+	} else {
+		login := source.Login{User: r.User, Password: password, Remote: remote}
+		answer := "no account"
+		if known != nil {
+			login.User = known.Name
+			answer = "the account has no password here, so the sources decide"
+		}
+		r.add("store", time.Since(start), answer)
+		if err := r.askSources(ctx, c, names, accountsHere{app: a}, login); err != nil {
+			return nil, err
+		}
 	}
 	r.OK = r.OK && len(r.Lockouts) == 0
 	if known != nil && known.Disabled {
@@ -177,7 +181,8 @@ func describeLockout(l auth.Lockout) string {
 	if l.Node != "" {
 		where += ", on the node " + l.Node
 	}
-	return fmt.Sprintf("locked out now: after wrong passwords, the next login %s is checked in %s", where, max(l.Wait.Round(time.Second), time.Second))
+	wait := max(l.Wait.Round(time.Second), time.Second)
+	return fmt.Sprintf("locked out now: after wrong passwords, the next login %s is checked in %s", where, wait)
 }
 
 // accountsHere finds accounts in the store. It adds none.
@@ -215,37 +220,35 @@ func (a *app) storedUser(name string) (*admin.User, error) {
 	return nil, err
 }
 
-// testStored tests a user who has a password in the store.
-func (a *app) testStored(ctx context.Context, r *loginTest, hashes *auth.Hasher, u *admin.User, password string, start time.Time) (bool, error) {
-	answer, ok := "has a password here, so no source is asked", true
-	if password != "" {
-		users, err := all(a, admin.ExportUsers{})
-		hash := ""
-		for _, l := range users {
-			if l.Name == u.Name {
-				hash = l.Secret.Hash
-			}
-		}
-		if err == nil {
-			ok, err = hashes.Verify(ctx, hash, password)
-		}
-		if err != nil {
-			return false, err
-		}
-		answer = "the password is right; no source is asked"
-		if !ok {
-			answer = "wrong password; no source is asked, because the user has a password here"
+// testStored tests a user who has a password in the store, and returns the answer in words.
+func (a *app) testStored(ctx context.Context, hashes *auth.Hasher, u *admin.User, password string) (answer string, ok bool, err error) {
+	if password == "" {
+		return "has a password here, so no source is asked", true, nil
+	}
+	users, err := all(a, admin.ExportUsers{})
+	if err != nil {
+		return "", false, err
+	}
+	hash := ""
+	for _, listed := range users {
+		if listed.Name == u.Name {
+			hash = listed.Secret.Hash
 		}
 	}
-	r.add("store", time.Since(start), answer)
-	if u.Disabled {
-		r.add("store", 0, disabledHere)
+	ok, err = hashes.Verify(ctx, hash, password)
+	if err != nil {
+		return "", false, err
 	}
-	return ok && !u.Disabled, nil
+	if !ok {
+		return "wrong password; no source is asked, because the user has a password here", false, nil
+	}
+	return "the password is right; no source is asked", true, nil
 }
 
 // askSources asks the configured sources.
-func (r *loginTest) askSources(ctx context.Context, c *config.Config, names *auth.Normalizer, accounts source.Accounts, l source.Login) error {
+func (r *loginTest) askSources(
+	ctx context.Context, c *config.Config, names *auth.Normalizer, accounts source.Accounts, l source.Login,
+) error {
 	set, err := node.Sources(c, names, accounts)
 	if err != nil {
 		return err
@@ -277,13 +280,14 @@ func describeAnswer(a source.Answer, withPassword bool) string {
 }
 
 func (a *app) printLoginTest(r *loginTest) error {
-	if err := writeTable(a.stdout, r.Answers, "SOURCE\tTIME\tANSWER", func(answer authAnswer) []any {
+	err := writeTable(a.stdout, r.Answers, "SOURCE\tTIME\tANSWER", func(answer authAnswer) []any {
 		took := "-"
 		if answer.Milliseconds > 0 {
 			took = fmt.Sprintf("%.1f ms", answer.Milliseconds)
 		}
 		return []any{answer.Source, took, answer.Answer}
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	for _, l := range r.Lockouts {

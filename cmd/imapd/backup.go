@@ -43,7 +43,7 @@ missing or damaged in the store (the command names them), or earlier backups in 
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if keep < 1 {
-				return &exitError{exitUsage, errors.New("--keep must be at least 1")}
+				return usageErrorf("--keep must be at least 1")
 			}
 			folder, err := filepath.Abs(args[0])
 			if err != nil {
@@ -57,28 +57,37 @@ missing or damaged in the store (the command names them), or earlier backups in 
 			if err != nil {
 				return err
 			}
-			switch {
-			case !a.hasTerminal(): // scripts that run every day should print nothing
-			case done.Kept == 0:
-				fmt.Fprintf(a.stderr, "backup complete: the running server has an earlier version, and has copied the whole store to %s\n", folder)
-			default:
-				fmt.Fprintf(a.stderr, "backup complete: %s written, %s in %s\n", quota.FormatSize(done.Written), countOf(done.Kept, "backup"), folder)
-			}
-			if done.Lost != nil {
-				fmt.Fprintln(a.stderr, done.Lost)
-			}
-			if done.Missing > 0 {
-				return &exitError{exitFaults, fmt.Errorf(`the backup is complete, but the store has lost %s: run "imapd check-store"`, countOf(done.Missing, "message"))}
-			}
-			if done.Damaged {
-				return &exitError{exitFaults, fmt.Errorf("the new backup is complete, but earlier backups in %s are damaged: look for faults of the disk, and begin a new directory", folder)}
-			}
-			return nil
+			return a.reportBackup(folder, done)
 		},
 	}
 	cmd.Flags().IntVar(&keep, "keep", keep, "the `number` of backups to keep in DIR; older ones are deleted")
 	cmd.AddCommand(a.backupList(), a.backupVerify(), a.backupRestore())
 	return cmd
+}
+
+// reportBackup prints the result of a backup, and returns an error if it has found damage.
+func (a *app) reportBackup(folder string, done mailstore.Backup) error {
+	switch {
+	case !a.hasTerminal(): // scripts that run every day should print nothing
+	case done.Kept == 0:
+		fmt.Fprintf(a.stderr, "backup complete: the running server has an earlier version, "+
+			"and has copied the whole store to %s\n", folder)
+	default:
+		written := quota.FormatSize(done.Written)
+		fmt.Fprintf(a.stderr, "backup complete: %s written, %s in %s\n", written, countOf(done.Kept, "backup"), folder)
+	}
+	if done.Lost != nil {
+		fmt.Fprintln(a.stderr, done.Lost)
+	}
+	if done.Missing > 0 {
+		lost := countOf(done.Missing, "message")
+		return &exitError{exitFaults, fmt.Errorf(`the backup is complete, but the store has lost %s: run "imapd check-store"`, lost)}
+	}
+	if done.Damaged {
+		return &exitError{exitFaults, fmt.Errorf("the new backup is complete, but earlier backups in %s are damaged: "+
+			"look for faults of the disk, and begin a new directory", folder)}
+	}
+	return nil
 }
 
 // withBackups runs f with an open directory of backups. No server needs to run.
@@ -124,14 +133,15 @@ the newest backup is older than --max-age.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			age, err := config.ParseDuration(cmp.Or(maxAge, "0s"))
 			if err != nil {
-				return &exitError{exitUsage, fmt.Errorf("--max-age: %w", err)}
+				return usageErrorf("--max-age: %w", err)
 			}
 			err = a.withBackups(cmd, args[0], func(ctx context.Context, b node.BackupFolder) error {
 				faults := 0
-				if err := b.Verify(ctx, func(fault string) {
+				err := b.Verify(ctx, func(fault string) {
 					faults++
 					fmt.Fprintln(a.stdout, fault)
-				}); err != nil {
+				})
+				if err != nil {
 					return err
 				}
 				a.tellChecked(ctx, args[0], faults > 0)
@@ -139,7 +149,8 @@ the newest backup is older than --max-age.`,
 				newest := list[len(list)-1].Time
 				old := age > 0 && time.Since(newest) > age
 				if old {
-					fmt.Fprintf(a.stdout, "the newest backup is of %s, which is longer ago than %s\n", newest.Local().Format(time.DateTime), maxAge)
+					made := newest.Local().Format(time.DateTime)
+					fmt.Fprintf(a.stdout, "the newest backup is of %s, which is longer ago than %s\n", made, maxAge)
 				}
 				fmt.Fprintf(a.stdout, "%s, %s\n", countOf(len(list), "backup"), countOf(faults, "fault"))
 				if faults > 0 || old {
@@ -199,7 +210,7 @@ that are missing or damaged in the backup (the command names them).`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := parseSince(at, time.Now())
 			if err != nil {
-				return &exitError{exitUsage, fmt.Errorf("--at: %w", err)}
+				return usageErrorf("--at: %w", err)
 			}
 			return a.withBackups(cmd, args[0], func(ctx context.Context, b node.BackupFolder) error {
 				made, err := b.Restore(ctx, t, args[1])
@@ -216,6 +227,7 @@ that are missing or damaged in the backup (the command names them).`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&at, "at", "", "restore the last backup made at this `time` or before it, such as 2d (two days ago) or \"2026-06-01 14:30\"")
+	cmd.Flags().StringVar(&at, "at", "",
+		"restore the last backup made at this `time` or before it, such as 2d (two days ago) or \"2026-06-01 14:30\"")
 	return cmd
 }

@@ -94,10 +94,10 @@ a change was not reported within --wait, or the certificate ends within --cert-d
 
 func (a *app) checkUpstream(ctx context.Context, f checkUpstreamFlags) error {
 	if f.user == "" || f.wait <= 0 || f.certDays < 0 {
-		return &exitError{exitUsage, errors.New("give --user; --wait must be more than 0, and --cert-days must not be negative")}
+		return usageErrorf("give --user; --wait must be more than 0, and --cert-days must not be negative")
 	}
 	if f.connections < 1 {
-		return &exitError{exitUsage, errors.New("--connections must be at least 1")}
+		return usageErrorf("--connections must be at least 1")
 	}
 	c, names, err := a.names()
 	if err != nil {
@@ -113,12 +113,12 @@ func (a *app) checkUpstream(ctx context.Context, f checkUpstreamFlags) error {
 		i = c.Upstream(name)
 	}
 	if i < 0 {
-		return &exitError{exitUsage, fmt.Errorf("no upstream has the user %s: %s", name, mappings(c))}
+		return usageErrorf("no upstream has the user %s: %s", name, mappings(c))
 	}
 	u := &c.Upstreams[i]
 	d, err := proxy.Dialer(u)
 	if err != nil {
-		return &exitError{exitUsage, fmt.Errorf("upstream[%d].ca_file: %w", i, err)}
+		return usageErrorf("upstream[%d].ca_file: %w", i, err)
 	}
 	login := proxy.Login{Name: name}
 	if u.Login == config.LoginOAuth {
@@ -142,17 +142,25 @@ func (a *app) checkUpstream(ctx context.Context, f checkUpstreamFlags) error {
 		}
 		defer sources.Close()
 	}
-	c.Proxy.Local, c.Upstreams, u.Users = nil, c.Upstreams[i:i+1], []string{"*"} // the upstream is decided
+	u.Users = []string{"*"} // the upstream is decided
+	c.Upstreams = c.Upstreams[i : i+1]
+	c.Proxy.Local = nil
 	k := &upstreamCheck{w: a.stdout, f: f, upstream: u, dialer: d, name: name, pollMax: c.Proxy.PollMax}
 	k.findRoute = func(ctx context.Context) (*proxy.Route, error) {
-		r, err := proxy.New(proxy.Options{Config: func() *config.Config { return c }, Names: names, Sources: sources}).Route(ctx, login)
-		if err == nil && u.Login == config.LoginOAuth {
+		router := proxy.New(proxy.Options{Config: func() *config.Config { return c }, Names: names, Sources: sources})
+		r, err := router.Route(ctx, login)
+		if err != nil {
+			return nil, err
+		}
+		if u.Login == config.LoginOAuth {
 			r.Own = conn.Renewing(r.LoginName, nil).WithToken(conn.Token{Value: login.Token}) // by the server's mechanism
 		}
-		if err == nil && r.PoolKey != "" {
-			r.Address, r.Security, err = cmp.Or(used.Address, u.HostPort()), d.Security, usedErr
+		if r.PoolKey == "" {
+			return r, nil
 		}
-		return r, err
+		r.Address = cmp.Or(used.Address, u.HostPort())
+		r.Security = d.Security
+		return r, usedErr
 	}
 	err = k.run(ctx)
 	if e, ok := errors.AsType[*exitError](err); ok {
@@ -169,8 +177,8 @@ func (a *app) checkUpstream(ctx context.Context, f checkUpstreamFlags) error {
 	return nil
 }
 
-// usedServer asks the running server where the user is: administrators can move users, and a login on another
-// server of a pool could harm the mailbox. If no server is running, the result is empty.
+// usedServer asks the running server where the user is: administrators can move users, and a login
+// on another server of a pool could harm the mailbox. If no server is running, the result is empty.
 func usedServer(ctx context.Context, c *config.Config, user string) (admin.UserServer, error) {
 	client, err := admin.Dial(ctx, c.Server.ControlSocket)
 	if err != nil {
@@ -197,7 +205,9 @@ func mappings(c *config.Config) string {
 
 // upstreamLogin reads the credentials of the user from a file, standard input or the terminal. On
 // the command line they would not be safe, because all users of the machine can read them there.
-func (a *app) upstreamLogin(ctx context.Context, u *config.Upstream, f checkUpstreamFlags, dataDir, user string) (c auth.Credentials, err error) {
+func (a *app) upstreamLogin(
+	ctx context.Context, u *config.Upstream, f checkUpstreamFlags, dataDir, user string,
+) (c auth.Credentials, err error) {
 	switch {
 	case u.Login == config.LoginOAuth && (f.passwordFile != "" || f.stdin):
 		err = fmt.Errorf(`the upstream %s has login = "oauth", so the test needs no password: leave it out`, u.Name)

@@ -172,7 +172,8 @@ func (k *upstreamCheck) sayNotifications(limit connectionLimit) {
 	const label = "notifications"
 	late := "polled, so their changes arrive up to " + k.pollMax.String() + " late (proxy.poll_max)"
 	watchers, cause := k.upstream.Watchers, "watchers"
-	if left := limit.accepted - 1; limit.kind != limitNotFound && left < watchers { // one is for commands
+	left := limit.accepted - 1 // one is for commands
+	if limit.kind != limitNotFound && left < watchers {
 		watchers, cause = left, "the server's limit"
 	}
 	switch {

@@ -108,13 +108,21 @@ func (k *upstreamCheck) run(ctx context.Context) error {
 	return nil
 }
 
+// tlsSettings has the value of the key tls for each kind of encryption.
+var tlsSettings = map[conn.Security]string{
+	conn.TLS:      config.UpstreamImplicit,
+	conn.StartTLS: config.UpstreamStartTLS,
+	conn.Plain:    config.UpstreamNone,
+}
+
 // find asks for the server of the user, and uses it for all further checks.
 func (k *upstreamCheck) find(ctx context.Context) error {
 	begun := time.Now()
 	r, err := k.findRoute(ctx)
 	switch {
 	case errors.Is(err, auth.ErrCredentials), errors.Is(err, auth.ErrDisabled), errors.Is(err, auth.ErrExpired):
-		return &exitError{exitNoLogin, fmt.Errorf("%s: the source %s refuses the user: %s", k.upstream.Name, k.upstream.Lookup, printable(err.Error()))}
+		err = fmt.Errorf("%s: the source %s refuses the user: %s", k.upstream.Name, k.upstream.Lookup, printable(err.Error()))
+		return &exitError{exitNoLogin, err}
 	case err != nil:
 		return &exitError{exitNoUpstream, errors.New(printable(err.Error()))}
 	}
@@ -123,8 +131,9 @@ func (k *upstreamCheck) find(ctx context.Context) error {
 		return nil
 	}
 	at := *k.upstream
-	at.Address, at.Servers = r.Address, nil
-	at.TLS = map[conn.Security]string{conn.TLS: config.UpstreamImplicit, conn.StartTLS: config.UpstreamStartTLS, conn.Plain: config.UpstreamNone}[r.Security]
+	at.Address = r.Address
+	at.Servers = nil
+	at.TLS = tlsSettings[r.Security]
 	place := upstream.Place{Address: r.Address, Security: r.Security, AnyCertificate: r.AnyCertificate}
 	k.upstream, k.dialer = &at, place.Dialer(k.dialer)
 	k.say("lookup", "%s: %s, as %s, in %s", cmp.Or(at.Lookup, "director"), r.Address, r.LoginName, milliseconds(time.Since(begun)))

@@ -85,26 +85,26 @@ func (k *upstreamCheck) tryWrites(ctx context.Context, c *conn.Conn) (err error)
 	if err := c.Do(ctx, &conn.Select{Mailbox: name, ReadOnly: true}); err != nil {
 		return err
 	}
-	notice := k.noticeByNoop
+	measure := k.measureByNoop
 	if c.Caps().Has(imap.CapIdle) {
-		notice = k.noticeByIdle
+		measure = k.measureByIdle
 	}
 	for i := range 3 {
-		change := func() (time.Time, error) {
-			err := writer.Do(ctx, &conn.Append{Mailbox: name, Messages: []conn.Message{probeMessage(i)}})
-			return time.Now(), err
+		change := func() error {
+			return writer.Do(ctx, &conn.Append{Mailbox: name, Messages: []conn.Message{probeMessage(i)}})
 		}
-		done, told, err := notice(ctx, c, change)
+		times, err := measure(ctx, c, change)
 		switch {
 		case err != nil:
 			return err
-		case told.IsZero():
+		case times.reported.IsZero():
 			k.say("new message", "not reported within %v", k.f.wait)
 			k.fault("a change was not reported within %v", k.f.wait)
 			k.advise("let the server report changes (Cyrus: run idled); until then Starling polls, so mail is late")
 			return nil
 		}
-		k.say("new message", "reported %s after the server had stored it", milliseconds(max(told.Sub(done), 0)))
+		delay := max(times.reported.Sub(times.stored), 0)
+		k.say("new message", "reported %s after the server had stored it", milliseconds(delay))
 	}
 	return nil
 }
@@ -139,16 +139,22 @@ func probeMessage(i int) conn.Message {
 	return conn.Message{Flags: []imap.Flag{imap.FlagSeen}, Size: int64(len(body)), Body: strings.NewReader(body)}
 }
 
-// noticeByIdle makes a change while c is in IDLE. The result done is the time of the change, and
-// told is the time at which the server reported the change to c. If the server did not report the
-// change in time, told is zero.
-func (k *upstreamCheck) noticeByIdle(ctx context.Context, c *conn.Conn, change func() (time.Time, error)) (done, told time.Time, err error) {
+// changeTimes says when the server has confirmed a change, and when it has reported the change to
+// another connection.
+type changeTimes struct {
+	stored   time.Time
+	reported time.Time // zero: not within --wait
+}
+
+// measureByIdle makes a change while c is in IDLE.
+func (k *upstreamCheck) measureByIdle(ctx context.Context, c *conn.Conn, change func() error) (changeTimes, error) {
+	var times changeTimes
 	until, stop := context.WithTimeout(ctx, k.f.wait)
 	defer stop()
 	c.Updates = func(u conn.Update) {
 		idling := until.Err() == nil // the end of IDLE flushes changes that it has not reported
 		if u.Kind == conn.Exists && idling {
-			told = time.Now()
+			times.reported = time.Now()
 			stop()
 		}
 	}
@@ -156,37 +162,40 @@ func (k *upstreamCheck) noticeByIdle(ctx context.Context, c *conn.Conn, change f
 	changed := make(chan error, 1)
 	const head = 100 * time.Millisecond // enough time for IDLE to begin
 	start := time.AfterFunc(head, func() {
-		var err error
-		done, err = change()
+		err := change()
+		times.stored = time.Now()
 		if err != nil {
 			stop()
 		}
 		changed <- err
 	})
-	err = c.Idle(ctx, until)
+	err := c.Idle(ctx, until)
 	if !start.Stop() { // otherwise IDLE ended before the change was made
 		err = errors.Join(<-changed, err)
 	}
-	return done, told, err
+	return times, err
 }
 
-// noticeByNoop does the same as noticeByIdle for a server without IDLE: it sends NOOP until the
-// server reports the change.
-func (k *upstreamCheck) noticeByNoop(ctx context.Context, c *conn.Conn, change func() (time.Time, error)) (done, told time.Time, err error) {
+// measureByNoop makes a change, and sends NOOP on c until the server reports it.
+func (k *upstreamCheck) measureByNoop(ctx context.Context, c *conn.Conn, change func() error) (changeTimes, error) {
+	var times changeTimes
 	c.Updates = func(u conn.Update) {
 		if u.Kind == conn.Exists {
-			told = time.Now()
+			times.reported = time.Now()
 		}
 	}
 	defer func() { c.Updates = nil }()
-	done, err = change()
-	if err != nil {
-		return done, told, err
+	if err := change(); err != nil {
+		return times, err
 	}
+	times.stored = time.Now()
 	for range pause.Ticks(ctx, 50*time.Millisecond) {
-		if err := c.Do(ctx, &conn.Noop{}); err != nil || !told.IsZero() || time.Since(done) >= k.f.wait {
-			return done, told, err
+		if err := c.Do(ctx, &conn.Noop{}); err != nil {
+			return times, err
+		}
+		if !times.reported.IsZero() || time.Since(times.stored) >= k.f.wait {
+			return times, nil
 		}
 	}
-	return done, told, context.Cause(ctx)
+	return times, context.Cause(ctx)
 }

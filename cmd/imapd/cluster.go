@@ -74,13 +74,14 @@ func (a *app) showsCluster(cmd *cobra.Command, write func(io.Writer, admin.Clust
 
 func showMembers(out io.Writer, c admin.Cluster) error {
 	columns := "NAME\tGOSSIP\tSTREAM\tVERSION\tINSTANCE\tSTATE\tSTREAMS\tROUND TRIP\tSENT\tQUEUED\tDROPPED\tRECEIVED\tLOSSES"
-	if err := writeTable(out, c.Members, columns, func(m admin.Member) []any {
+	err := writeTable(out, c.Members, columns, func(m admin.Member) []any {
 		row := []any{m.Name, m.Gossip, m.Stream, m.Version, m.Instance, stateOf(c, m)}
 		if m.Self {
 			return append(row, "this node", "-", "-", "-", "-", "-", "-")
 		}
 		return append(row, streams(m), m.RoundTrip.Round(time.Microsecond), m.Sent, m.Queued, m.Dropped, m.Received, m.Losses)
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	joined := ""
@@ -89,7 +90,7 @@ func showMembers(out io.Writer, c admin.Cluster) error {
 	} else if c.Alone {
 		joined = "no other node can be reached (see the log); "
 	}
-	_, err := fmt.Fprintf(out, "%s%s of events; %s\n", joined, countOf(c.Losses, "loss"), feedLine(c))
+	_, err = fmt.Fprintf(out, "%s%s of events; %s\n", joined, countOf(c.Losses, "loss"), feedLine(c))
 	return err
 }
 
@@ -100,20 +101,25 @@ func showStatus(out io.Writer, c admin.Cluster) error {
 		}
 	}
 	fmt.Fprintf(out, "%s of events, %s refused, %s, %s too large to send, %s queued for listeners here\n",
-		countOf(c.Losses, "loss"), countOf(c.Refused, "stream"), countOf(c.Conflicts, "name conflict"), countOf(c.Unsent, "event"), countOf(c.BusQueued, "event"))
+		countOf(c.Losses, "loss"), countOf(c.Refused, "stream"), countOf(c.Conflicts, "name conflict"),
+		countOf(c.Unsent, "event"), countOf(c.BusQueued, "event"))
 	fmt.Fprintln(out, feedLine(c))
-	fmt.Fprintf(out, "gossip: %s received, %d with an event that no stream had brought; %d dropped, %d waiting to be sent; packets and connections refused: %d\n\n",
+	fmt.Fprintf(out, "gossip: %s received, %d with an event that no stream had brought; "+
+		"%d dropped, %d waiting to be sent; packets and connections refused: %d\n\n",
 		countOf(c.Gossip.Received, "broadcast"), c.Gossip.First, c.Gossip.Dropped, c.Gossip.Queued, c.Gossip.Refused)
 	others := slices.DeleteFunc(slices.Clone(c.Members), func(m admin.Member) bool { return m.Self })
-	err := writeTable(out, others, "TO\tSTATE\tSTREAM\tOPENED\tCODEC\tROUND TRIP\tSENT\tLAST\tQUEUED\tDROPPED\tWITHHELD", func(m admin.Member) []any {
+	const toColumns = "TO\tSTATE\tSTREAM\tOPENED\tCODEC\tROUND TRIP\tSENT\tLAST\tQUEUED\tDROPPED\tWITHHELD"
+	err := writeTable(out, others, toColumns, func(m admin.Member) []any {
 		return []any{m.Name, stateOf(c, m), openOr(m.Sending), m.Connects, cmp.Or(m.Codec, "-"),
 			m.RoundTrip.Round(time.Microsecond), m.Sent, before(m.NextSent), m.Queued, m.Dropped, m.Withheld}
 	})
 	if err != nil {
 		return err
 	}
-	return writeTable(out, others, "\nFROM\tSTATE\tSTREAM\tRECEIVED\tLAST\tLOSSES\tREPEATED\tNEW KINDS\tNEW FIELDS\tUNDECODABLE", func(m admin.Member) []any {
-		return []any{m.Name, stateOf(c, m), openOr(m.Receiving), m.Received, before(m.NextReceived), m.Losses, m.Repeated, m.Unknown, m.Trailing, m.Undecodable}
+	const fromColumns = "\nFROM\tSTATE\tSTREAM\tRECEIVED\tLAST\tLOSSES\tREPEATED\tNEW KINDS\tNEW FIELDS\tUNDECODABLE"
+	return writeTable(out, others, fromColumns, func(m admin.Member) []any {
+		return []any{m.Name, stateOf(c, m), openOr(m.Receiving), m.Received, before(m.NextReceived),
+			m.Losses, m.Repeated, m.Unknown, m.Trailing, m.Undecodable}
 	})
 }
 
@@ -270,7 +276,8 @@ func (a *app) drain(cmd *cobra.Command, given admin.Drain, leave bool) error {
 	return each(a, o, func(s admin.DrainStep) {
 		switch s.Phase {
 		case admin.DrainDelay:
-			fmt.Fprintf(a.stdout, "not ready any more; connections are refused in %v; still connected: %s\n", how.Delay.Round(time.Millisecond), countOf(s.Left, "client"))
+			fmt.Fprintf(a.stdout, "not ready any more; connections are refused in %v; still connected: %s\n",
+				how.Delay.Round(time.Millisecond), countOf(s.Left, "client"))
 		case admin.DrainBye:
 			fmt.Fprintf(a.stdout, "%s left\n", countOf(s.Left, "client"))
 		case admin.Drained:
@@ -332,7 +339,8 @@ func (a *app) clusterKeysList() *cobra.Command {
 		Short: "List the keys by fingerprint, and the members that have them",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return showAll(a, admin.ListKeys{}, "FINGERPRINT\tHERE\tUSED BY\tALSO ON\tMISSING ON\tUNKNOWN ON", func(k admin.ClusterKey) []any {
+			const columns = "FINGERPRINT\tHERE\tUSED BY\tALSO ON\tMISSING ON\tUNKNOWN ON"
+			return showAll(a, admin.ListKeys{}, columns, func(k admin.ClusterKey) []any {
 				here := "no"
 				if k.Here {
 					here = "yes"

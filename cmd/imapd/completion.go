@@ -25,7 +25,13 @@ var choices = map[string][]string{
 }
 
 // newNames are the commands whose argument NAME is not the name of a user.
-var newNames = []string{"imapd user add", "imapd user restore", "imapd mailbox create", "imapd acl group", "imapd user app-password revoke"}
+var newNames = []string{
+	"imapd user add",
+	"imapd user restore",
+	"imapd mailbox create",
+	"imapd acl group",
+	"imapd user app-password revoke",
+}
 
 // completeValues lets the shell complete the arguments and flags of cmd and its subcommands. The
 // words of the usage, such as USER and MAILBOX, tell which values an argument can have.
@@ -53,22 +59,22 @@ func (a *app) completeValues(cmd *cobra.Command) {
 			return
 		}
 		word, _ := pflag.UnquoteUsage(f)
-		_ = cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) { // fails only for an unknown flag
+		complete := func(cmd *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
 			if list := choices[f.Name]; list != nil {
 				return list, cobra.ShellCompDirectiveNoFileComp
 			}
 			user, _ := cmd.Flags().GetString("user")
 			return a.valuesOf(cmd.Context(), strings.ToUpper(word), user, begun)
-		})
+		}
+		_ = cmd.RegisterFlagCompletionFunc(f.Name, complete) // fails only for an unknown flag
 	})
 	for _, sub := range cmd.Commands() {
 		a.completeValues(sub)
 	}
 }
 
-// valuesOf returns the values that begin with the text begun, for a word of the usage. The
-// parameter user is the user whose mailboxes it may return. Names come from the running server:
-// without one, there are none.
+// valuesOf returns the values that begin with the text begun, for a word of the usage. Mailboxes
+// are those of user. Names come from the running server: without one, there are none.
 func (a *app) valuesOf(ctx context.Context, word, user, begun string) ([]string, cobra.ShellCompDirective) {
 	if strings.Contains(word, "|") {
 		return strings.Split(word, "|"), cobra.ShellCompDirectiveNoFileComp

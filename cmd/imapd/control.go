@@ -93,7 +93,8 @@ func openControl(ctx context.Context, c *config.Config, a *app) (*admin.Service,
 			return s, err
 		}
 		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("%s is in use by another process, which does not answer on its control socket (see the log of the server): %w",
+			return nil, fmt.Errorf("%s is in use by another process, "+
+				"which does not answer on its control socket (see the log of the server): %w",
 				c.Server.DataDir, dialErr)
 		}
 		if pause.Sleep(ctx, inUseRetry) != nil {

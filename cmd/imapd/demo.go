@@ -66,7 +66,7 @@ Exit codes: 0 ended by Ctrl-C; 1 a node did not start or has failed; 2 wrong usa
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := zerolog.ParseLevel(o.logLevel); err != nil || o.interval < 0 {
-				return &exitError{exitUsage, errors.New("--log-level must be debug, info, warn or error, and --interval not negative")}
+				return usageErrorf("--log-level must be debug, info, warn or error, and --interval not negative")
 			}
 			ctx, stop := signalContext(cmd.Context())
 			defer stop()
@@ -99,7 +99,8 @@ func (a *app) demo(ctx context.Context, o demoOptions) (err error) {
 	}
 	watched, cancel := d.run(ctx)
 	defer cancel()
-	if err = a.showDemo(watched, d, o); errors.Is(err, context.Canceled) {
+	err = a.showDemo(watched, d, o)
+	if errors.Is(err, context.Canceled) {
 		err = nil // Ctrl-C, or a failed node, whose error d.stop returns
 	}
 	return errors.Join(err, d.stop())
@@ -174,21 +175,31 @@ func (d *demo) makeUsers(ctx context.Context) (map[string]string, error) {
 // introduce prints the addresses of the nodes. For each node it writes a configuration file, with
 // which subcommands reach the node.
 func (d *demo) introduce(a *app, passwords map[string]string) error {
-	type entry struct{ Name, Host, IMAPS, IMAP, LMTP, Console string }
+	type nodeRow struct{ Name, Host, IMAPS, IMAP, LMTP, Console string }
 	about := struct {
-		Nodes                                  []entry
+		Nodes                                  []nodeRow
 		User, Password, Prober, ProberPassword string
 		Program, Folder                        string
-	}{nil, demoUser, passwords[demoUser], demoProber, passwords[demoProber], os.Args[0], d.folder}
+	}{
+		User:           demoUser,
+		Password:       passwords[demoUser],
+		Prober:         demoProber,
+		ProberPassword: passwords[demoProber],
+		Program:        os.Args[0],
+		Folder:         d.folder,
+	}
 	for _, s := range d.servers {
-		n := entry{Name: s.name}
-		ports := map[string]*string{config.ProtocolIMAP: &n.IMAP, config.ProtocolIMAPS: &n.IMAPS, config.ProtocolLMTP: &n.LMTP, node.ProtocolConsole: &n.Console}
-		for protocol, address := range s.Addresses() {
-			n.Host, *ports[protocol], _ = net.SplitHostPort(address)
-		}
-		about.Nodes = append(about.Nodes, n)
-		text := fmt.Sprintf("# For subcommands, which reach the node by its control socket.\n[server]\ndata_dir = %q\ncontrol_socket = %q\n",
-			d.folder, s.socket)
+		addresses := s.Addresses()
+		about.Nodes = append(about.Nodes, nodeRow{
+			Name:    s.name,
+			Host:    hostOf(addresses[config.ProtocolIMAP]),
+			IMAPS:   portOf(addresses[config.ProtocolIMAPS]),
+			IMAP:    portOf(addresses[config.ProtocolIMAP]),
+			LMTP:    portOf(addresses[config.ProtocolLMTP]),
+			Console: portOf(addresses[node.ProtocolConsole]),
+		})
+		text := "# For subcommands, which reach the node by its control socket.\n" +
+			fmt.Sprintf("[server]\ndata_dir = %q\ncontrol_socket = %q\n", d.folder, s.socket)
 		if err := os.WriteFile(filepath.Join(d.folder, s.name+".toml"), []byte(text), 0o600); err != nil {
 			return err
 		}

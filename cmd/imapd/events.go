@@ -24,9 +24,12 @@ func (a *app) eventsCommand() *cobra.Command {
 of a webhook sends the events to a receiver. An event that the group cannot handle becomes
 a dead letter after some attempts, and the group goes on.`,
 	}, a.eventsGroups(), a.eventsLag(), a.eventsDead(), a.eventsWatches(),
-		a.changesGroup("pause", "Stop a group until \"imapd events resume\"; its events wait", admin.ChangeEventGroup{Paused: new(true)}),
-		a.changesGroup("resume", "Let a paused group go on where it stopped", admin.ChangeEventGroup{Paused: new(false)}),
-		a.changesGroup("rebuild", "Let a group read the whole store again; this has no effect on webhooks", admin.ChangeEventGroup{Rebuild: new(true)}),
+		a.changesGroup("pause", `Stop a group until "imapd events resume"; its events wait`,
+			admin.ChangeEventGroup{Paused: new(true)}),
+		a.changesGroup("resume", "Let a paused group go on where it stopped",
+			admin.ChangeEventGroup{Paused: new(false)}),
+		a.changesGroup("rebuild", "Let a group read the whole store again; this has no effect on webhooks",
+			admin.ChangeEventGroup{Rebuild: new(true)}),
 		a.eventsRemove())
 }
 
@@ -35,17 +38,22 @@ a dead letter after some attempts, and the group goes on.`,
 func byGroup(states []admin.EventGroup, shards bool) []admin.EventGroup {
 	list := []admin.EventGroup{} // [] in JSON
 	for _, g := range states {
-		i := slices.IndexFunc(list, func(sum admin.EventGroup) bool { return !shards && sum.Name == g.Name })
+		if shards {
+			list = append(list, g)
+			continue
+		}
+		i := slices.IndexFunc(list, func(sum admin.EventGroup) bool { return sum.Name == g.Name })
 		if i < 0 {
-			if !shards {
-				g.Shard = ""
-			}
+			g.Shard = ""
 			list = append(list, g)
 			continue
 		}
 		sum := &list[i]
-		sum.Paused, sum.Rebuild = sum.Paused || g.Paused, sum.Rebuild || g.Rebuild
-		sum.Behind, sum.Lag, sum.Dead = sum.Behind+g.Behind, max(sum.Lag, g.Lag), sum.Dead+g.Dead
+		sum.Paused = sum.Paused || g.Paused
+		sum.Rebuild = sum.Rebuild || g.Rebuild
+		sum.Behind += g.Behind
+		sum.Lag = max(sum.Lag, g.Lag)
+		sum.Dead += g.Dead
 		if g.Node != "" && !slices.Contains(strings.Split(sum.Node, ","), g.Node) {
 			sum.Node = strings.TrimPrefix(sum.Node+","+g.Node, ",")
 		}
@@ -138,7 +146,7 @@ Exit codes: 0 success; 1 failure; 2 wrong usage; 3 with --over: a group is furth
 		RunE: func(cmd *cobra.Command, args []string) error {
 			over, err := config.ParseDuration(cmp.Or(limit, "0s"))
 			if err != nil {
-				return &exitError{exitUsage, fmt.Errorf("--over: %w", err)}
+				return usageErrorf("--over: %w", err)
 			}
 			states, err := all(a, admin.ListEventGroups{})
 			if err != nil {
@@ -153,7 +161,10 @@ Exit codes: 0 success; 1 failure; 2 wrong usage; 3 with --over: a group is furth
 			if len(args) > 0 {
 				list = slices.DeleteFunc(list, func(g admin.EventGroup) bool { return !slices.Contains(args, g.Name) })
 			}
-			if err := show(a, list, "GROUP\tBEHIND\tLAG", func(g admin.EventGroup) []any { return []any{g.Name, g.Behind, showLag(g)} }); err != nil {
+			err = show(a, list, "GROUP\tBEHIND\tLAG", func(g admin.EventGroup) []any {
+				return []any{g.Name, g.Behind, showLag(g)}
+			})
+			if err != nil {
 				return err
 			}
 			if limit != "" && slices.ContainsFunc(list, func(g admin.EventGroup) bool { return lagOf(g) > over }) {
@@ -195,12 +206,30 @@ of all nodes. Until then the store keeps the events that the group has not handl
 
 func (a *app) eventsDead() *cobra.Command {
 	return group(&cobra.Command{Use: "dead", Short: "Show, redeliver and delete dead letters: events that a group could not handle"},
-		a.deadList(), a.deadShow(),
-		a.handlesDead("redeliver", "Let groups handle dead letters again", `Let groups handle dead letters again, once their cause is gone. The groups' nodes begin
+		a.deadList(), a.deadShow(), a.deadRedeliver(), a.deadDelete())
+}
+
+func (a *app) deadRedeliver() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "redeliver",
+		Short: "Let groups handle dead letters again",
+		Long: `Let groups handle dead letters again, once their cause is gone. The groups' nodes begin
 within a third of events.lease. Letters that are handled disappear; the others stay.`,
-			"will be handled again", func(c admin.DeadChoice) (int, error) { return do(a, admin.RedeliverDead{DeadChoice: c}) }),
-		a.handlesDead("delete", "Delete dead letters for good", "Delete dead letters for good. Their groups never handle these events.",
-			"deleted", func(c admin.DeadChoice) (int, error) { return do(a, admin.RemoveDead{DeadChoice: c}) }))
+	}
+	return a.handlesDead(cmd, "will be handled again", func(c admin.DeadChoice) (int, error) {
+		return do(a, admin.RedeliverDead{DeadChoice: c})
+	})
+}
+
+func (a *app) deadDelete() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "delete",
+		Short: "Delete dead letters for good",
+		Long:  "Delete dead letters for good. Their groups never handle these events.",
+	}
+	return a.handlesDead(cmd, "deleted", func(c admin.DeadChoice) (int, error) {
+		return do(a, admin.RemoveDead{DeadChoice: c})
+	})
 }
 
 func (a *app) deadList() *cobra.Command {
@@ -213,7 +242,7 @@ func (a *app) deadList() *cobra.Command {
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
-				return &exitError{exitUsage, errors.New("--limit must be positive")}
+				return usageErrorf("--limit must be positive")
 			}
 			list, err := all(a, admin.ListDead{Group: strings.Join(args, ""), Limit: limit})
 			if err != nil && len(list) == 0 {
@@ -266,41 +295,40 @@ func (a *app) deadShow() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return showOne(a, admin.GetDead{ID: args[0]}, func(out io.Writer, d admin.DeadEvent) error {
-				fmt.Fprintf(out, "dead letter %s of %s\n%s, the last at %s: %s\n", d.ID, d.Group, countOf(d.Attempts, "attempt"), d.Last.Local().Format(time.DateTime), printable(d.Error))
+				fmt.Fprintf(out, "dead letter %s of %s\n", d.ID, d.Group)
+				last := d.Last.Local().Format(time.DateTime)
+				fmt.Fprintf(out, "%s, the last at %s: %s\n", countOf(d.Attempts, "attempt"), last, printable(d.Error))
 				return printJSON(out, d.Event)
 			})
 		},
 	})
 }
 
-// handlesDead returns a command that calls handle for the chosen dead letters.
-func (a *app) handlesDead(name, short, long, done string, handle func(admin.DeadChoice) (int, error)) *cobra.Command {
+// handlesDead completes a command that calls handle for the chosen dead letters. It prints their
+// number, followed by outcome.
+func (a *app) handlesDead(cmd *cobra.Command, outcome string, handle func(admin.DeadChoice) (int, error)) *cobra.Command {
 	var group string
 	var all bool
-	cmd := &cobra.Command{
-		Use:   name + " (ID... | --group GROUP | --all)",
-		Short: short,
-		Long:  long,
-		Example: "  imapd events dead " + name + ` 17 18
-  imapd events dead ` + name + " --group webhook:crm",
-		RunE: func(cmd *cobra.Command, ids []string) error {
-			choices := mapped(ids, func(id string) admin.DeadChoice { return admin.DeadChoice{ID: id} })
-			if group != "" || all {
-				choices = append(choices, admin.DeadChoice{Group: group})
+	cmd.Example = fmt.Sprintf("  imapd events dead %s 17 18\n  imapd events dead %[1]s --group webhook:crm", cmd.Name())
+	cmd.Use += " (ID... | --group GROUP | --all)"
+	cmd.RunE = func(_ *cobra.Command, ids []string) error {
+		byID, byFlag := len(ids) > 0, group != "" || all
+		if byID == byFlag {
+			return usageErrorf("give IDs, or --group, or --all")
+		}
+		choices := []admin.DeadChoice{{Group: group}}
+		if byID {
+			choices = mapped(ids, func(id string) admin.DeadChoice { return admin.DeadChoice{ID: id} })
+		}
+		sum := 0
+		for _, c := range choices {
+			n, err := handle(c)
+			sum += n
+			if err != nil {
+				return fmt.Errorf("%w (before that: %d %s)", err, sum, outcome)
 			}
-			if len(choices) == 0 || len(ids) > 0 && (group != "" || all) {
-				return &exitError{exitUsage, errors.New("give IDs, or --group, or --all")}
-			}
-			sum := 0
-			for _, c := range choices {
-				n, err := handle(c)
-				sum += n
-				if err != nil {
-					return fmt.Errorf("%w (before that: %d %s)", err, sum, done)
-				}
-			}
-			return a.printf("%s %s\n", countOf(sum, "dead letter"), done)
-		},
+		}
+		return a.printf("%s %s\n", countOf(sum, "dead letter"), outcome)
 	}
 	cmd.Flags().StringVar(&group, "group", "", "all dead letters of this `group`")
 	cmd.Flags().BoolVar(&all, "all", false, "the dead letters of all groups")

@@ -54,7 +54,8 @@ Exit codes: 0 all mail was imported; 1 failure, or some mail could not be read o
 			return a.importMail(cmd.Context(), args[0], args[1], o, again)
 		},
 	}
-	cmd.Flags().StringVar(&o.Into, "into", "", "`mailbox` for an mbox file or a Maildir (default INBOX), or the parent of all mailboxes in a directory")
+	cmd.Flags().StringVar(&o.Into, "into", "",
+		"`mailbox` for an mbox file or a Maildir (default INBOX), or the parent of all mailboxes in a directory")
 	cmd.Flags().BoolVar(&o.MboxO, "mboxo", false, `the mbox file quotes only "From ", not ">From "`)
 	cmd.Flags().BoolVar(&again, "again", false, "import all messages again, even those of earlier imports")
 	from.flags(cmd)

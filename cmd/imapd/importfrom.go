@@ -62,19 +62,33 @@ func (f *importFrom) flags(cmd *cobra.Command) {
 	cmd.Example += "\n" + importFromExample
 	s := cmd.Flags()
 	s.StringVar(&f.url, "from", "", "import from the IMAP server at this `URL`: imaps://host, or imap://host for STARTTLS")
-	s.StringVar(&f.userList, "user-list", "", "with --from: `file` with the users: CSV, .xlsx or JSON with headings, or lines with the user here, the user on the old server, and the password there")
+	s.StringVar(&f.userList, "user-list", "",
+		"with --from: `file` with the users: CSV, .xlsx or JSON with headings, "+
+			"or lines with the user here, the user on the old server, and the password there")
 	s.StringVar(&f.there, "user-there", "", "with --from: the user's `name` on the old server, if it differs")
-	s.StringVar(&f.passwordFile, "password-file", "", "with --from: `file` with the password for the old server in its first line (default: ask)")
-	s.StringVar(&f.tokenFile, "token-file", "", "with --from: `file` with an OAuth 2.0 token, or with the credentials to get tokens, in place of passwords")
-	s.StringVar(&f.master.User, "master-user", "", "with --from: `name` of a user who may log in as any other on the old server; the password to give is then the master user's")
-	s.StringVar(&f.master.Separator, "master-separator", "", `with --master-user: log in as "user*master", with this text for "*" (default: use an authorization identity)`)
-	s.BoolVar(&f.addUsers, "add-users", false, "with --user-list: add users missing here, with the password in the list, if the old server accepts it")
+	s.StringVar(&f.passwordFile, "password-file", "",
+		"with --from: `file` with the password for the old server in its first line (default: ask)")
+	s.StringVar(&f.tokenFile, "token-file", "",
+		"with --from: `file` with an OAuth 2.0 token, or with the credentials to get tokens, in place of passwords")
+	s.StringVar(&f.master.User, "master-user", "",
+		"with --from: `name` of a user who may log in as any other on the old server; "+
+			"the password to give is then the master user's")
+	s.StringVar(&f.master.Separator, "master-separator", "",
+		`with --master-user: log in as "user*master", with this text for "*" (default: use an authorization identity)`)
+	s.BoolVar(&f.addUsers, "add-users", false,
+		"with --user-list: add users missing here, with the password in the list, if the old server accepts it")
 	s.IntVar(&f.jobs, "jobs", 4, "with --user-list: number of users to import at the same time")
-	s.DurationVar(&f.patience, "patience", 30*time.Minute, "with --from: time to keep trying while the server is down or overloaded")
-	s.StringArrayVar(&f.exclude, "exclude", nil, "with --from: leave out mailboxes on the old server that match this `pattern`, such as \"Trash*\", and those below them (repeatable)")
-	s.BoolVar(&f.o.Expunge, "expunge", false, "with --from: delete imported messages that were deleted on the old server since")
-	s.BoolVar(&f.o.Overwrite, "overwrite-flags", false, "with --from: set all flags as on the old server, even if they were changed here")
-	s.BoolVar(&f.o.Quick, "quick", false, "with --from: on servers without CONDSTORE, check only mailboxes whose message counts have changed")
+	s.DurationVar(&f.patience, "patience", 30*time.Minute,
+		"with --from: time to keep trying while the server is down or overloaded")
+	s.StringArrayVar(&f.exclude, "exclude", nil,
+		"with --from: leave out mailboxes on the old server that match this `pattern`, "+
+			"such as \"Trash*\", and those below them (repeatable)")
+	s.BoolVar(&f.o.Expunge, "expunge", false,
+		"with --from: delete imported messages that were deleted on the old server since")
+	s.BoolVar(&f.o.Overwrite, "overwrite-flags", false,
+		"with --from: set all flags as on the old server, even if they were changed here")
+	s.BoolVar(&f.o.Quick, "quick", false,
+		"with --from: on servers without CONDSTORE, check only mailboxes whose message counts have changed")
 	s.BoolVar(&f.o.DryRun, "dry-run", false, "with --from: only report the messages to import")
 	f.tls.flags(cmd, "with --from: ")
 }
@@ -102,7 +116,8 @@ func (f *importFrom) args(cmd *cobra.Command, args []string) error {
 	case one && f.addUsers:
 		return errors.New("--add-users needs --user-list")
 	case !one && f.passwordFile != "" && f.master.User == "":
-		return errors.New("--password-file has one password, of a single user or of --master-user: write the passwords of several users into the last column of the list")
+		return errors.New("--password-file has one password, of a single user or of --master-user: " +
+			"write the passwords of several users into the last column of the list")
 	case f.tokenFile != "" && (f.passwordFile != "" || f.master.User != ""):
 		return errors.New("--token-file replaces --password-file and --master-user")
 	case f.master.Separator != "" && f.master.User == "":
@@ -229,7 +244,8 @@ type importTLS struct {
 // flags adds the flags, whose descriptions begin with prefix.
 func (t *importTLS) flags(cmd *cobra.Command, prefix string) {
 	s := cmd.Flags()
-	s.StringVar(&t.caFile, "ca-file", "", prefix+"PEM `file` with the authorities, or the server's certificate, to trust in place of the system's authorities")
+	s.StringVar(&t.caFile, "ca-file", "",
+		prefix+"PEM `file` with the authorities, or the server's certificate, to trust in place of the system's authorities")
 	s.StringVar(&t.name, "tls-name", "", prefix+"the `name` in the server's certificate, if it differs from the name in the URL")
 	s.BoolVar(&t.old, "old-tls", false, prefix+"also accept TLS 1.0 and unsafe ciphers, for very old servers")
 	s.BoolVar(&t.plaintext, "plaintext", false, prefix+"send passwords and mail to imap:// without TLS (always so for this machine)")

@@ -84,7 +84,8 @@ func (r *importRun) importAll(ctx context.Context, users []remote.User) error {
 	case r.incomplete.Load() > 0 && len(r.users) == 1:
 		return errors.New("some mail was not imported, see above: run the same command again to try the rest")
 	case r.incomplete.Load() > 0:
-		return fmt.Errorf("for %d of %d users, some mail was not imported, see above: run the same command again to try the rest", r.incomplete.Load(), len(r.users))
+		return fmt.Errorf("for %d of %d users, some mail was not imported, see above: "+
+			"run the same command again to try the rest", r.incomplete.Load(), len(r.users))
 	}
 	return nil
 }
@@ -183,8 +184,11 @@ func (r *importRun) sync(ctx context.Context, store remote.Store, u remote.User)
 	}
 	defer func() { err = errors.Join(err, state.Close()) }()
 	a := r.account(u)
-	a.Store, a.State, a.ChangeRights = store, state, r.changeRights(u)
-	if result, err = a.Sync(ctx); err != nil {
+	a.Store = store
+	a.State = state
+	a.ChangeRights = r.changeRights(u)
+	result, err = a.Sync(ctx)
+	if err != nil {
 		err = fmt.Errorf("the rest was not imported: %w", err)
 	}
 	return result, err
@@ -202,7 +206,9 @@ func summary(r *remote.Result, dry bool) string {
 			skipped += s.Messages
 		}
 	}
-	text := []string{fmt.Sprintf("%s, %s: %d imported, %d here already, %d skipped", countOf(len(r.Report), "folder"), countOf(t.Found, "message"), t.Imported, t.Known, skipped)}
+	counts := fmt.Sprintf("%s, %s: %d imported, %d here already, %d skipped",
+		countOf(len(r.Report), "folder"), countOf(t.Found, "message"), t.Imported, t.Known, skipped)
+	text := []string{counts}
 	if r.Flagged > 0 {
 		text = append(text, "flags of "+countOf(r.Flagged, "message")+" changed")
 	}
@@ -287,7 +293,8 @@ func (r *importRun) changeRights(u remote.User) func(ctx context.Context, box, w
 		if name == "" || strings.EqualFold(name, u.Here) {
 			return name != "", nil
 		}
-		_, err := admin.Do(ctx, r.control.Service, admin.ChangeRights{User: u.Here, RightsChange: admin.RightsChange{Mailbox: box, Who: name, Add: add, Remove: remove}})
+		c := admin.RightsChange{Mailbox: box, Who: name, Add: add, Remove: remove}
+		_, err := admin.Do(ctx, r.control.Service, admin.ChangeRights{User: u.Here, RightsChange: c})
 		if e, ok := errors.AsType[*mailbox.Error](err); ok && (e.Kind == mailbox.NonExistent || e.Kind == mailbox.Cannot) {
 			return false, nil
 		}

@@ -50,11 +50,11 @@ func (a *app) worksOnMail(w *admin.MailWork, cmd *cobra.Command, run func() erro
 	cmd.Args = cobra.MinimumNArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if cmd.Flags().Changed("user") && w.User == "" { // for example, an empty variable of a script
-			return &exitError{exitUsage, errors.New("--user is empty; --all selects all users")}
+			return usageErrorf("--user is empty; --all selects all users")
 		}
 		w.Keys = searchKeys(args)
 		if w.Since, err = parseSince(since, time.Now()); err != nil {
-			return &exitError{exitUsage, fmt.Errorf("--since: %w", err)}
+			return usageErrorf("--since: %w", err)
 		}
 		return run()
 	}
@@ -75,7 +75,8 @@ func (a *app) worksOnMail(w *admin.MailWork, cmd *cobra.Command, run func() erro
 		flags.BoolVar(&w.Create, "create", false, "create the destination for users who do not have it")
 		_ = cmd.MarkFlagRequired("to") // fails only without such a flag
 	case admin.MailRestore, admin.MailPurge:
-		flags.StringVar(&since, "since", "", `only messages deleted since this `+"`time`"+`, such as 2d (two days ago), 2026-06-01 or "2026-06-01 14:30"`)
+		flags.StringVar(&since, "since", "",
+			"only messages deleted since this `time`, such as 2d (two days ago), 2026-06-01 or \"2026-06-01 14:30\"")
 	}
 	flags.BoolVar(&w.DryRun, "dry-run", false, "change nothing, and list the messages")
 	return a.withJSON(mailJSON, cmd)
@@ -116,7 +117,9 @@ deleted.`,
   imapd mail search --user alice@example.org --deleted SUBJECT invoice`,
 	}, func() error {
 		if deleted {
-			w.Do, w.DryRun, w.Withdrawn = admin.MailRestore, true, true
+			w.Do = admin.MailRestore // a dry run lists the deleted messages
+			w.DryRun = true
+			w.Withdrawn = true
 		}
 		return a.workOnMail(w, "found")
 	})
@@ -178,6 +181,10 @@ terminal it needs --yes.`,
 	})
 }
 
+// fromBackupUsage describes the flag --from of the commands that restore mail or users.
+const fromBackupUsage = "restore from a backup in this `directory`, " +
+	"or from the database that a configuration file (FILE.toml) names; the server must be able to read it"
+
 func (a *app) mailRestore() *cobra.Command {
 	w := &admin.MailWork{Do: admin.MailRestore}
 	cmd := a.worksOnMail(w, &cobra.Command{
@@ -208,7 +215,7 @@ which a message was deleted.`,
 		}
 		return a.workOnMail(w, "restored")
 	})
-	cmd.Flags().StringVar(&w.Backup, "from", "", "restore from a backup in this `directory`, or from the database that a configuration file (FILE.toml) names; the server must be able to read it")
+	cmd.Flags().StringVar(&w.Backup, "from", "", fromBackupUsage)
 	cmd.Flags().BoolVar(&w.Withdrawn, "withdrawn", false, "also restore messages that \"imapd mail expunge --all\" has deleted")
 	cmd.Flags().StringVar(&w.To, "to", "", "restore all messages to this `mailbox` instead, and create it if necessary")
 	return cmd

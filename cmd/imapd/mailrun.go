@@ -48,9 +48,9 @@ func (a *app) eachReport(w admin.MailWork, show func(admin.MailReport)) (mailTal
 	return t, err
 }
 
-// workOnMail does the work of a subcommand and prints the result. The parameter done is the past
-// participle that says what has happened to the messages.
-func (a *app) workOnMail(w *admin.MailWork, done string) error {
+// workOnMail does the work of a subcommand and prints the result. outcome says what happens to the
+// messages, such as "moved".
+func (a *app) workOnMail(w *admin.MailWork, outcome string) error {
 	list := []admin.MailReport{}
 	out := &mailTable{Writer: tabwriter.NewWriter(a.stdout, 0, 0, 2, ' ', 0)}
 	t, err := a.eachReport(*w, func(r admin.MailReport) {
@@ -65,15 +65,17 @@ func (a *app) workOnMail(w *admin.MailWork, done string) error {
 	} else {
 		err = errors.Join(err, out.Flush())
 		if w.DryRun || w.Do == admin.MailSearch {
-			done = "found"
+			outcome = "found"
 		}
 		if err != nil && t.messages == 0 {
 			return err
 		}
-		fmt.Fprintf(a.stderr, "%s %s, in %s of %s\n", countOf(t.messages, "message"), done, countOf(t.mailboxes, "mailbox"), countOf(t.users, "user"))
+		fmt.Fprintf(a.stderr, "%s %s, in %s of %s\n",
+			countOf(t.messages, "message"), outcome, countOf(t.mailboxes, "mailbox"), countOf(t.users, "user"))
 	}
 	if t.leftOut > 0 {
-		fmt.Fprintf(a.stderr, "%s left out: an administrator has deleted such mail for all users. To restore it too, add --withdrawn\n", countOf(t.leftOut, "message"))
+		fmt.Fprintf(a.stderr, "%s left out: an administrator has deleted such mail for all users. "+
+			"To restore it too, add --withdrawn\n", countOf(t.leftOut, "message"))
 	}
 	if err == nil && t.failures > 0 {
 		err = errMailFailures
@@ -127,7 +129,8 @@ func (t *mailTable) add(r admin.MailReport, brief bool) {
 // false if nothing is to be deleted.
 func (a *app) confirmExpunge(w admin.MailWork) (bool, error) {
 	if !a.hasTerminal() {
-		return false, &exitError{exitUsage, errors.New("there is no terminal to ask for confirmation: use --yes to delete the messages, or --dry-run to list them")}
+		return false, usageErrorf("there is no terminal to ask for confirmation: " +
+			"use --yes to delete the messages, or --dry-run to list them")
 	}
 	w.DryRun, w.Brief = true, true
 	t, err := a.eachReport(w, func(admin.MailReport) {})

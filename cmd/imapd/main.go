@@ -72,6 +72,11 @@ func (e *exitError) Error() string {
 
 func (e *exitError) Unwrap() error { return e.err }
 
+// usageErrorf returns an error for wrong usage.
+func usageErrorf(format string, args ...any) error {
+	return &exitError{exitUsage, fmt.Errorf(format, args...)}
+}
+
 // An app is one run of imapd.
 type app struct {
 	stdin          io.Reader
@@ -89,7 +94,11 @@ const configVariable = "IMAPD_CONFIG"
 // permissionHint returns advice to print after err if this user has no access to the data directory.
 func (a *app) permissionHint(err error) string {
 	e, ok := errors.AsType[*fs.PathError](err)
-	if !ok || a.dataDir == "" || !errors.Is(e, fs.ErrPermission) || !strings.HasPrefix(e.Path, a.dataDir) && !strings.HasPrefix(a.dataDir, e.Path) {
+	if !ok || a.dataDir == "" || !errors.Is(e, fs.ErrPermission) {
+		return ""
+	}
+	inside, above := strings.HasPrefix(e.Path, a.dataDir), strings.HasPrefix(a.dataDir, e.Path)
+	if !inside && !above {
 		return ""
 	}
 	return "\nRun imapd as root, or as the server's user, who needs access to " + a.dataDir
@@ -118,11 +127,13 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 	file := cmp.Or(os.Getenv(configVariable), defaultConfigFile)
 	root.PersistentFlags().StringVarP(&a.configFile, "config", "c", file, "configuration `file`; its default can be set by "+configVariable)
 	addGroup(root, "server", "Run a node:",
-		a.serveCommand(), a.statusCommand(), a.setupCommand(), a.checkConfigCommand(), a.copyCertificatesCommand(), a.demoCommand(), a.planCommand())
+		a.serveCommand(), a.statusCommand(), a.setupCommand(), a.checkConfigCommand(),
+		a.copyCertificatesCommand(), a.demoCommand(), a.planCommand())
 	addGroup(root, "proxy", "In front of other servers:",
 		a.upstreamCommand(), a.checkUpstreamCommand(), a.oauthCommand(), a.watchCommand())
 	addGroup(root, "users", "Users and their clients:",
-		a.userCommand(), a.authCommand(), a.quotaCommand(), a.aclCommand(), a.mailboxCommand(), a.whoCommand(), a.traceCommand(), a.kickCommand())
+		a.userCommand(), a.authCommand(), a.quotaCommand(), a.aclCommand(), a.mailboxCommand(),
+		a.whoCommand(), a.traceCommand(), a.kickCommand())
 	addGroup(root, "mail", "Mail:",
 		a.mailCommand(), a.deliverCommand(), a.importCommand(), a.exportCommand(), a.indexCommand(), a.eventsCommand())
 	addGroup(root, "store", "Store and backups:",
@@ -174,7 +185,7 @@ func group(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 		if len(args) > 0 {
 			err = fmt.Errorf("unknown command %q for %q", args[0], cmd.CommandPath())
 		}
-		return &exitError{exitUsage, fmt.Errorf("%w; see \"%s --help\"", err, cmd.CommandPath())}
+		return usageErrorf("%w; see \"%s --help\"", err, cmd.CommandPath())
 	}
 	cmd.AddCommand(subcommands...)
 	return cmd
@@ -192,7 +203,8 @@ func (a *app) config() (*config.Config, error) {
 		if file := quickstartFile(); file != "" {
 			return nil, fmt.Errorf("no configuration: %w\nFor the quick start in this directory, add: -c %s", err, file)
 		}
-		return nil, fmt.Errorf("no configuration: %w\nName the file by --config or %s. To try Starling without one: imapd serve --quickstart", err, configVariable)
+		return nil, fmt.Errorf("no configuration: %w\n"+
+			"Name the file by --config or %s. To try Starling without one: imapd serve --quickstart", err, configVariable)
 	}
 	return nil, fmt.Errorf("the configuration has faults:\n%w", err)
 }

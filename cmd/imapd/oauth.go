@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -106,7 +105,7 @@ all grants of this account for the application, also those in other token files.
 			case file != "" && len(args) == 0:
 				return a.removeTokenFile(cmd.Context(), file)
 			}
-			return &exitError{exitUsage, errors.New("give either a user or --token-file")}
+			return usageErrorf("give either a user or --token-file")
 		},
 	}
 	cmd.Flags().StringVar(&file, "token-file", "", "revoke the grant in this `file`, and delete the file")
@@ -119,7 +118,8 @@ func (a *app) removeGrant(user string) error {
 		return err
 	}
 	if len(removed.Shared) > 0 {
-		fmt.Fprintf(a.stderr, "These shared mailboxes have used the grant, and need a delegate again: %s\n", strings.Join(removed.Shared, ", "))
+		fmt.Fprintf(a.stderr, "These shared mailboxes have used the grant, and need a delegate again: %s\n",
+			strings.Join(removed.Shared, ", "))
 	}
 	return a.tellRemoved("the grant of "+user, removed)
 }

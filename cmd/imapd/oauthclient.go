@@ -29,7 +29,8 @@ type clientFlags struct {
 
 func (f *clientFlags) add(cmd *cobra.Command, prefix string) {
 	s := cmd.Flags()
-	s.StringVar(&f.provider, "provider", "", prefix+"`name` of the provider: microsoft, google or openid (default: follows from the other flags)")
+	s.StringVar(&f.provider, "provider", "",
+		prefix+"`name` of the provider: microsoft, google or openid (default: follows from the other flags)")
 	s.StringVar(&f.tenant, "tenant", "", prefix+"`ID` or domain of the organization at Microsoft")
 	s.StringVar(&f.issuer, "issuer", "", prefix+"`URL` of an OpenID provider; for microsoft and google it replaces their host")
 	s.StringVar(&f.id, "client-id", "", prefix+"`ID` of the application that you have registered at the provider")
@@ -93,7 +94,8 @@ func (f *clientFlags) check(c config.UpstreamOAuth) error {
 	case c.Provider == "":
 		return errors.New("name the provider: --provider microsoft, --provider google, or --issuer with the URL of an OpenID provider")
 	case f.id == "" && f.file == "":
-		return errors.New("give --client-id, or Google's --client-file: register an application at the provider first (docs/guides/oauth.md)")
+		return errors.New("give --client-id, or Google's --client-file: " +
+			"register an application at the provider first (docs/guides/oauth.md)")
 	case f.file != "" && c.Provider != oauthprovider.Google:
 		return fmt.Errorf("--client-file is for the provider google, not %s: give --client-id", c.Provider)
 	}
@@ -109,7 +111,8 @@ func readClientSecret(path string) (string, error) {
 	}
 	words := strings.Fields(text)
 	if len(words) != 1 || strings.ContainsAny(words[0][:1], `{"'`) {
-		return "", fmt.Errorf("--client-secret-file: %s must contain the secret alone, without quotes; give Google's file with --client-file", path)
+		return "", fmt.Errorf("--client-secret-file: %s must contain the secret alone, without quotes; "+
+			"give Google's file with --client-file", path)
 	}
 	return words[0], nil
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -57,7 +56,7 @@ configuration: flags name the provider and your application there. See docs/guid
 			}
 			err := onlyWith(cmd, withTokenFile)
 			if err != nil {
-				return &exitError{exitUsage, fmt.Errorf("%w; the server's settings are in [[upstream]] and [upstream.oauth]", err)}
+				return usageErrorf("%w; the server's settings are in [[upstream]] and [upstream.oauth]", err)
 			}
 			return a.loginToServer(ctx, args[0], &f)
 		},
@@ -65,7 +64,8 @@ configuration: flags name the provider and your application there. See docs/guid
 	s := cmd.Flags()
 	s.StringVar(&f.delegate, "delegate", "", "USER is a shared mailbox, which this `user` may open")
 	s.StringVar(&f.tokenFile, "token-file", "", "write the grant to this `file` instead of giving it to the server")
-	s.StringVar(&f.server, "upstream", "", withTokenFile+"the IMAP `server`: host or host:port for TLS, or imap://host for STARTTLS (default: Microsoft's or Google's)")
+	s.StringVar(&f.server, "upstream", "",
+		withTokenFile+"the IMAP `server`: host or host:port for TLS, or imap://host for STARTTLS (default: Microsoft's or Google's)")
 	f.how.add(cmd, "")
 	f.client.add(cmd, withTokenFile)
 	f.tls.flags(cmd, withTokenFile)
@@ -75,7 +75,7 @@ configuration: flags name the provider and your application there. See docs/guid
 // loginToFile signs a user in, and writes a token file.
 func (a *app) loginToFile(ctx context.Context, user string, f *oauthLoginFlags) error {
 	if strings.TrimSpace(user) == "" {
-		return &exitError{exitUsage, errors.New("the user's name is empty")}
+		return usageErrorf("the user's name is empty")
 	}
 	client, err := f.client.client(hostOfServer(f.server), f.how)
 	if err != nil {
@@ -86,7 +86,7 @@ func (a *app) loginToFile(ctx context.Context, user string, f *oauthLoginFlags) 
 		server, _, _ = oauthprovider.Servers(client.Provider)
 	}
 	if server == "" {
-		return &exitError{exitUsage, errors.New("--upstream is missing: name the IMAP server that accepts the tokens of this issuer")}
+		return usageErrorf("--upstream is missing: name the IMAP server that accepts the tokens of this issuer")
 	}
 	dialer, err := f.tls.dialer("--upstream", server)
 	if err != nil {
@@ -123,7 +123,8 @@ func (a *app) loginToFile(ctx context.Context, user string, f *oauthLoginFlags) 
 	if err != nil {
 		return err
 	}
-	return a.printf("Signed in. %s opens the mail of %s: keep it secret. To use it:\n  imapd watch --upstream %s --user %s --token-file %s\n",
+	return a.printf("Signed in. %s opens the mail of %s: keep it secret. To use it:\n"+
+		"  imapd watch --upstream %s --user %s --token-file %s\n",
 		f.tokenFile, user, server, user, f.tokenFile)
 }
 

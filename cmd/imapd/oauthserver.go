@@ -35,7 +35,9 @@ func (a *app) loginToServer(ctx context.Context, name string, f *oauthLoginFlags
 	if len(passwords) > 0 {
 		return a.printf("Signed in. The app passwords of %s work with the new grant.\n", user)
 	}
-	return a.printf("Signed in. Give each client of %s a password of its own:\n  imapd user app-password add %s --name Scanner\n", user, user)
+	return a.printf("Signed in. Give each client of %s a password of its own:\n"+
+		"  imapd user app-password add %s --name Scanner\n",
+		user, user)
 }
 
 // bridgedUser returns the normalised name and the upstream of a user who can have a grant.

@@ -21,10 +21,9 @@ import (
 	"github.com/starling-mail/starling/internal/textfile"
 )
 
-// withJSON adds the flag --json to a command. The parameter kind completes the help of the flag:
-// "print".
-func (a *app) withJSON(kind string, cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().BoolVar(&a.json, "json", false, "print "+kind)
+// withJSON adds the flag --json to a command. output describes it in the help, as in "a JSON array".
+func (a *app) withJSON(output string, cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().BoolVar(&a.json, "json", false, "print "+output)
 	return cmd
 }
 
@@ -168,11 +167,11 @@ func (a *app) ask(question string) (string, error) {
 	return strings.TrimSpace(line), notEOF(err)
 }
 
-// askPassword asks for a password on the terminal. If there is none, the error names the flags that
-// the parameter instead lists.
-func (a *app) askPassword(prompt, instead string) (string, error) {
+// askPassword asks for a password on the terminal. If there is none, the error recommends
+// otherFlags.
+func (a *app) askPassword(prompt, otherFlags string) (string, error) {
 	if !a.hasTerminal() {
-		return "", &exitError{exitUsage, errors.New("no terminal to ask for a password: use " + instead)}
+		return "", usageErrorf("no terminal to ask for a password: use %s", otherFlags)
 	}
 	fmt.Fprint(a.stderr, prompt)
 	defer fmt.Fprintln(a.stderr)
@@ -180,12 +179,11 @@ func (a *app) askPassword(prompt, instead string) (string, error) {
 	return string(b), err
 }
 
-// firstLine reads a secret from the first line of a file. The parameter flag is the name of the
-// command-line flag, for errors.
-func firstLine(flag, file string) (string, error) {
+// firstLine reads a secret from the first line of a file. Its errors begin with flagName.
+func firstLine(flagName, file string) (string, error) {
 	text, err := textfile.Read(file)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", flag, err)
+		return "", fmt.Errorf("%s: %w", flagName, err)
 	}
 	line, _, _ := strings.Cut(text, "\n")
 	return line, nil

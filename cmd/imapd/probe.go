@@ -68,7 +68,8 @@ user delete it after an hour. They do not delete a mailbox that you named by --m
 Exit codes: 0 all changes were reported in time; 1 a change was not reported within --wait
 or --max-latency, or a round failed; 2 nothing was measured (wrong usage, login refused, no
 successful round), or the mailbox could not be deleted at the end.`,
-		Example: `  imapd probe --node imap1.example.org --node imap2.example.org --user canary@example.org --password-file /etc/imapd/canary
+		Example: `  imapd probe --node imap1.example.org --node imap2.example.org --user canary@example.org \
+      --password-file /etc/imapd/canary
   imapd probe --node plain://127.0.0.2:1143 --node plain://127.0.0.3:1143 --user alice --count 0 --verbose`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -119,10 +120,13 @@ func (a *app) probeOptions(o *probe.Options, f probeFlags) error {
 		return fmt.Errorf("--ca: %w", err)
 	}
 	o.TLS = &tls.Config{ServerName: f.serverName, RootCAs: roots}
-	var found bool
-	if f.passwordFile != "" {
+	password, inEnvironment := os.LookupEnv(probePassword)
+	switch {
+	case f.passwordFile != "":
 		o.Password, err = firstLine("--password-file", f.passwordFile)
-	} else if o.Password, found = os.LookupEnv(probePassword); !found {
+	case inEnvironment:
+		o.Password = password
+	default:
 		o.Password, err = a.askPassword("Password: ", "--password-file or "+probePassword)
 	}
 	return err
@@ -146,7 +150,7 @@ func (a *app) probe(ctx context.Context, o probe.Options, f probeFlags) error {
 	report, err := probe.Run(ctx, o)
 	var failed error
 	if a.json {
-		out := probeResult{report.InTime() && err == nil, "", report, failures}
+		out := probeResult{InTime: report.InTime() && err == nil, Report: report, Failures: failures}
 		if err != nil {
 			out.Error = err.Error()
 		}
@@ -179,7 +183,14 @@ type probeFailure struct {
 }
 
 func failureOf(s probe.Sample) probeFailure {
-	return probeFailure{s.At, s.From, s.To, s.Kind, s.Outcome == probe.Missing, float64(s.Latency.Microseconds()) / 1e3}
+	return probeFailure{
+		At:      s.At,
+		From:    s.From,
+		To:      s.To,
+		Kind:    s.Kind,
+		Missing: s.Outcome == probe.Missing,
+		Latency: float64(s.Latency.Microseconds()) / 1e3,
+	}
 }
 
 // A probeResult is the JSON object that --json prints.
@@ -271,7 +282,8 @@ func (p *roundPrinter) pair(s probe.Sample) string {
 func showReport(out io.Writer, r probe.Report) error {
 	var b strings.Builder
 	if len(r.Figures) > 0 {
-		_ = writeTable(&b, r.Figures, "FROM\tTO\tCHANGE\tIN TIME\tLATE\tMISSING\tMIN\tP50\tP99\tMAX", func(f probe.Figures) []any { // a Builder returns no errors
+		const columns = "FROM\tTO\tCHANGE\tIN TIME\tLATE\tMISSING\tMIN\tP50\tP99\tMAX"
+		_ = writeTable(&b, r.Figures, columns, func(f probe.Figures) []any { // a Builder returns no errors
 			return []any{f.From, f.To, f.Kind, f.Told, f.Late, f.Missing, short(f.Min), short(f.P50), short(f.P99), short(f.Max)}
 		})
 	}

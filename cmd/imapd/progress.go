@@ -28,7 +28,11 @@ func (a *app) newProgress(total int64, items string) *progress {
 	if !isTerminal(a.stderr) {
 		return p
 	}
-	options := []progressbar.Option{progressbar.OptionSetWriter(a.stderr), progressbar.OptionClearOnFinish(), progressbar.OptionThrottle(100 * time.Millisecond)}
+	options := []progressbar.Option{
+		progressbar.OptionSetWriter(a.stderr),
+		progressbar.OptionClearOnFinish(),
+		progressbar.OptionThrottle(100 * time.Millisecond),
+	}
 	if items == "" {
 		options = append(options, progressbar.OptionShowBytes(true))
 	} else {

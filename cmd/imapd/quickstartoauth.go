@@ -51,7 +51,8 @@ func (f *quickstartOAuthFlags) add(cmd *cobra.Command) {
 }
 
 // prepareOAuth is like prepare. It also signs the user in, unless an earlier start has done so.
-func (a *app) prepareOAuth(ctx context.Context, data string, server *quickstartServerFlags, f *quickstartOAuthFlags) (*introduction, error) {
+func (a *app) prepareOAuth(ctx context.Context, data string, flags *serveFlags) (*introduction, error) {
+	server, f := &flags.upstream, &flags.oauth
 	wanted, err := server.upstream()
 	if err != nil {
 		return nil, err

@@ -22,7 +22,8 @@ func (f *quickstartServerFlags) add(cmd *cobra.Command) {
 	s := cmd.Flags()
 	s.StringVar(&f.address, "upstream", "",
 		"`address` of an IMAP server, or imap://address for STARTTLS: with --quickstart, run as a proxy in front of it")
-	s.StringVar(&f.tls, "upstream-tls", "", "`kind` of TLS to the upstream: implicit, starttls, or none on this machine (default: by the port)")
+	s.StringVar(&f.tls, "upstream-tls", "",
+		"`kind` of TLS to the upstream: implicit, starttls, or none on this machine (default: by the port)")
 	s.StringVar(&f.caFile, "upstream-ca", "", "PEM `file` with the private CA of the upstream, or its self-signed certificate")
 	s.StringVar(&f.serverName, "upstream-name", "", "the `name` in the upstream's certificate (default: the host of --upstream)")
 }
@@ -46,7 +47,7 @@ func (f *quickstartServerFlags) upstream() (config.Upstream, error) {
 	scheme, address, isURL := strings.Cut(f.address, "://")
 	switch {
 	case isURL && scheme != "imap" && scheme != "imaps":
-		return u, &exitError{exitUsage, fmt.Errorf("--upstream: %s://; allowed: host, host:port, imaps://host or imap://host", scheme)}
+		return u, usageErrorf("--upstream: %s://; allowed: host, host:port, imaps://host or imap://host", scheme)
 	case isURL:
 		u.Address = strings.TrimSuffix(address, "/")
 	}

@@ -96,7 +96,8 @@ func (a *app) showQuotas(users []userQuota, shared []mailbox.SharedQuota) error 
 		return a.printQuotas(users, shared)
 	}
 	if users != nil {
-		err := writeTable(a.stdout, users, "NAME\tSTORAGE\tLIMIT\tMESSAGES\tLIMIT\tLIMITS\tMAILBOXES\tLIMIT\tDELETED", func(q userQuota) []any {
+		const columns = "NAME\tSTORAGE\tLIMIT\tMESSAGES\tLIMIT\tLIMITS\tMAILBOXES\tLIMIT\tDELETED"
+		err := writeTable(a.stdout, users, columns, func(q userQuota) []any {
 			storage, messages := quota.FormatLimits(q.Limits)
 			return []any{q.name, quota.FormatSize(q.Usage.Storage), storage, q.Usage.Messages, messages, whoseLimits(q.Quota),
 				q.Usage.Mailboxes, quota.FormatMailboxes(q.Limits.Mailboxes), quota.FormatSize(q.Kept.Storage)}
@@ -106,7 +107,8 @@ func (a *app) showQuotas(users []userQuota, shared []mailbox.SharedQuota) error 
 		}
 		fmt.Fprintln(a.stdout)
 	}
-	return writeTable(a.stdout, shared, "SHARED BY\tSTORAGE\tLIMIT\tMESSAGES\tLIMIT\tUSERS\tMAILBOXES\tLIMIT\tEACH USER\tADDED", func(q mailbox.SharedQuota) []any {
+	const columns = "SHARED BY\tSTORAGE\tLIMIT\tMESSAGES\tLIMIT\tUSERS\tMAILBOXES\tLIMIT\tEACH USER\tADDED"
+	return writeTable(a.stdout, shared, columns, func(q mailbox.SharedQuota) []any {
 		storage, messages := quota.FormatLimits(q.Limits)
 		return []any{q.Name, quota.FormatSize(q.Usage.Storage), storage, q.Usage.Messages, messages, q.Accounts,
 			q.Usage.Mailboxes, quota.FormatMailboxes(q.Limits.Mailboxes), showEach(q.Each), strings.Join(q.Added, ",")}
@@ -124,10 +126,22 @@ func whoseLimits(q mailbox.Quota) string {
 	return "default"
 }
 
+// quotaSetFlags are the flags of imapd quota set.
+type quotaSetFlags struct {
+	limits      limitFlags
+	each        limitFlags // for each user of a domain
+	add, remove []string
+	useDefault  bool
+	yes         bool
+}
+
+// changesShared reports whether a flag is given that only shared quotas have.
+func (f *quotaSetFlags) changesShared() bool {
+	return f.each.given() || len(f.add)+len(f.remove) > 0
+}
+
 func (a *app) quotaSet() *cobra.Command {
-	var given, each limitFlags
-	var standard, yes bool
-	var add, remove []string
+	var f quotaSetFlags
 	cmd := &cobra.Command{
 		Use:   "set NAME",
 		Short: "Set the limits of a user, or of several users together (@NAME)",
@@ -143,56 +157,60 @@ the configuration. --add adds users of other domains. A name that is not a domai
   imapd quota set @example.org --storage 1TiB --each-storage 10GiB
   imapd quota set @family --storage 50GiB --add alice@example.org --add bob@example.net`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			for _, f := range []limitFlags{given, each} {
-				l, err := f.parse()
-				if err != nil {
-					return &exitError{exitUsage, err}
-				}
-				if l.Storage == 0 || l.Messages == 0 {
-					if err := a.confirmZero(args[0], yes); err != nil {
-						return err
-					}
-				}
-			}
-			if isShared(args[0]) {
-				return a.setShared(args[0], given, each, standard, add, remove)
-			}
-			if each != (limitFlags{}) || len(add)+len(remove) > 0 {
-				return &exitError{exitUsage, errors.New("--each-storage, --each-messages, --each-mailboxes, --add and --remove need a name such as @example.org")}
-			}
-			if !standard && given == (limitFlags{}) {
-				return &exitError{exitUsage, errors.New("give --storage, --messages, --mailboxes or --default")}
-			}
-			if standard {
-				return change(a, admin.SetQuota{User: args[0]})
-			}
-			q, err := do(a, admin.GetQuota{User: args[0]})
-			if err != nil {
-				return err
-			}
-			l, _ := given.parse()
-			return change(a, admin.SetQuota{User: args[0], Changes: &l, Limits: new(l.Over(q.Limits))})
-		},
+		RunE: func(_ *cobra.Command, args []string) error { return a.setQuota(args[0], &f) },
 	}
-	cmd.Flags().StringVar(&given.storage, "storage", "", `limit in bytes, such as 500MiB or 10G, or "none"`)
-	cmd.Flags().StringVar(&given.messages, "messages", "", `limit on the number of messages, or "none"`)
-	cmd.Flags().StringVar(&given.mailboxes, "mailboxes", "", `limit on the number of mailboxes, or "none"`)
-	cmd.Flags().StringVar(&each.storage, "each-storage", "", "storage limit for each user of the domain, unless the user has limits of their own")
-	cmd.Flags().StringVar(&each.messages, "each-messages", "", "limit on the number of messages for each user of the domain, unless the user has limits of their own")
-	cmd.Flags().StringVar(&each.mailboxes, "each-mailboxes", "", "limit on the number of mailboxes for each user of the domain, unless the user has limits of their own")
-	cmd.Flags().StringArrayVar(&add, "add", nil, "add this `user` to those of @NAME; repeatable")
-	cmd.Flags().StringArrayVar(&remove, "remove", nil, "remove this added `user`; repeatable")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation of a limit of 0")
-	cmd.Flags().BoolVar(&standard, "default", false, "use the limits of the domain or the configuration")
+	const forEachUser = " for each user of the domain, unless the user has limits of their own"
+	s := cmd.Flags()
+	s.StringVar(&f.limits.storage, "storage", "", `limit in bytes, such as 500MiB or 10G, or "none"`)
+	s.StringVar(&f.limits.messages, "messages", "", `limit on the number of messages, or "none"`)
+	s.StringVar(&f.limits.mailboxes, "mailboxes", "", `limit on the number of mailboxes, or "none"`)
+	s.StringVar(&f.each.storage, "each-storage", "", "storage limit"+forEachUser)
+	s.StringVar(&f.each.messages, "each-messages", "", "limit on the number of messages"+forEachUser)
+	s.StringVar(&f.each.mailboxes, "each-mailboxes", "", "limit on the number of mailboxes"+forEachUser)
+	s.StringArrayVar(&f.add, "add", nil, "add this `user` to those of @NAME; repeatable")
+	s.StringArrayVar(&f.remove, "remove", nil, "remove this added `user`; repeatable")
+	s.BoolVar(&f.yes, "yes", false, "do not ask for confirmation of a limit of 0")
+	s.BoolVar(&f.useDefault, "default", false, "use the limits of the domain or the configuration")
 	for _, limit := range []string{"storage", "messages", "mailboxes", "each-storage", "each-messages", "each-mailboxes", "add", "remove"} {
 		cmd.MarkFlagsMutuallyExclusive("default", limit)
 	}
 	return cmd
 }
 
+func (a *app) setQuota(name string, f *quotaSetFlags) error {
+	for _, given := range []limitFlags{f.limits, f.each} {
+		l, err := given.parse()
+		if err != nil {
+			return &exitError{exitUsage, err}
+		}
+		if l.Storage == 0 || l.Messages == 0 {
+			if err := a.confirmZero(name, f.yes); err != nil {
+				return err
+			}
+		}
+	}
+	switch {
+	case isShared(name):
+		return a.setShared(name, f)
+	case f.changesShared():
+		return usageErrorf("--each-storage, --each-messages, --each-mailboxes, --add and --remove need a name such as @example.org")
+	case f.useDefault:
+		return change(a, admin.SetQuota{User: name})
+	case !f.limits.given():
+		return usageErrorf("give --storage, --messages, --mailboxes or --default")
+	}
+	q, err := do(a, admin.GetQuota{User: name})
+	if err != nil {
+		return err
+	}
+	l, _ := f.limits.parse() // checked above
+	return change(a, admin.SetQuota{User: name, Changes: &l, Limits: new(l.Over(q.Limits))})
+}
+
 // limitFlags are limits given on the command line. An empty field leaves its limit as it is.
 type limitFlags struct{ storage, messages, mailboxes string }
+
+func (f limitFlags) given() bool { return f != limitFlags{} }
 
 // parse returns the limits, with mailbox.KeepLimit for empty fields.
 func (f limitFlags) parse() (mailbox.QuotaLimits, error) {
@@ -240,7 +258,8 @@ this command; 3 with --check: some usage is wrong.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.stdout, "%s, %d with wrong usage, %d could not be counted\n", countOf(sum.Accounts, "account"), sum.Wrong, sum.Failed)
+			fmt.Fprintf(a.stdout, "%s, %d with wrong usage, %d could not be counted\n",
+				countOf(sum.Accounts, "account"), sum.Wrong, sum.Failed)
 			switch {
 			case sum.Failed > 0:
 				return errors.New("some accounts could not be counted; the reasons are above")
@@ -312,11 +331,22 @@ func limitAmounts(l mailbox.QuotaLimits) (a quotaAmounts) {
 func (a *app) printQuotas(users []userQuota, shared []mailbox.SharedQuota) error {
 	list := []quotaRecord{}
 	for _, q := range users {
-		list = append(list, quotaRecord{Name: q.name, Usage: usageAmounts(q.Usage), Limits: limitAmounts(q.Limits), From: whoseLimits(q.Quota),
-			Deleted: &quotaAmounts{Storage: &q.Kept.Storage, Messages: &q.Kept.Messages}})
+		list = append(list, quotaRecord{
+			Name:    q.name,
+			Usage:   usageAmounts(q.Usage),
+			Limits:  limitAmounts(q.Limits),
+			From:    whoseLimits(q.Quota),
+			Deleted: &quotaAmounts{Storage: &q.Kept.Storage, Messages: &q.Kept.Messages},
+		})
 	}
 	for _, q := range shared {
-		r := quotaRecord{Name: q.Name, Usage: usageAmounts(q.Usage), Limits: limitAmounts(q.Limits), Users: q.Accounts, Added: q.Added}
+		r := quotaRecord{
+			Name:   q.Name,
+			Usage:  usageAmounts(q.Usage),
+			Limits: limitAmounts(q.Limits),
+			Users:  q.Accounts,
+			Added:  q.Added,
+		}
 		if q.Each != nil {
 			r.Each = new(limitAmounts(*q.Each))
 		}
@@ -351,12 +381,12 @@ func showEach(l *mailbox.QuotaLimits) string {
 	return storage + "," + messages + "," + quota.FormatMailboxes(l.Mailboxes)
 }
 
-func (a *app) setShared(name string, given, each limitFlags, standard bool, add, remove []string) error {
-	if !standard && given == (limitFlags{}) && each == (limitFlags{}) && len(add)+len(remove) == 0 {
-		return &exitError{exitUsage, errors.New("give a limit, --add, --remove or --default")}
-	}
-	if standard {
+func (a *app) setShared(name string, f *quotaSetFlags) error {
+	if f.useDefault {
 		return change(a, admin.RemoveSharedQuota{Name: name})
+	}
+	if !f.limits.given() && !f.changesShared() {
+		return usageErrorf("give a limit, --add, --remove or --default")
 	}
 	now, err := a.findShared(name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
@@ -365,14 +395,16 @@ func (a *app) setShared(name string, given, each limitFlags, standard bool, add,
 	if err != nil {
 		return err
 	}
-	o := admin.SetSharedQuota{Name: name, SharedQuotaChange: admin.SharedQuotaChange{Add: add, Remove: remove}}
-	if given != (limitFlags{}) {
-		l, _ := given.parse() // the caller has checked the flags
-		o.Changes, o.Limits = &l, new(l.Over(now.Limits))
+	o := admin.SetSharedQuota{Name: name, SharedQuotaChange: admin.SharedQuotaChange{Add: f.add, Remove: f.remove}}
+	if f.limits.given() {
+		l, _ := f.limits.parse() // the caller has checked the flags
+		o.Changes = &l
+		o.Limits = new(l.Over(now.Limits))
 	}
-	if each != (limitFlags{}) {
-		l, _ := each.parse()
-		o.EachChanges, o.Each = &l, new(l.Over(*cmp.Or(now.Each, &mailbox.Unlimited)))
+	if f.each.given() {
+		l, _ := f.each.parse()
+		o.EachChanges = &l
+		o.Each = new(l.Over(*cmp.Or(now.Each, &mailbox.Unlimited)))
 	}
 	return change(a, o)
 }

@@ -77,7 +77,8 @@ Register an application at the provider first: see docs/guides/oauth.md.`,
 		},
 	}
 	cmd.Flags().BoolVar(&f.quick, "quickstart", false, "create missing files in the data directory, and serve only this machine")
-	cmd.Flags().StringVar(&f.data, "data", "data", "data `directory` for --quickstart; with --upstream the default is data-upstream, with --oauth data-oauth")
+	cmd.Flags().StringVar(&f.data, "data", "data",
+		"data `directory` for --quickstart; with --upstream the default is data-upstream, with --oauth data-oauth")
 	f.upstream.add(cmd)
 	f.oauth.add(cmd)
 	return cmd
@@ -115,7 +116,7 @@ func (a *app) prepareQuickstart(ctx context.Context, f *serveFlags, dataGiven bo
 		data += "-upstream"
 	}
 	if f.oauth.user != "" {
-		return a.prepareOAuth(ctx, data, &f.upstream, &f.oauth)
+		return a.prepareOAuth(ctx, data, f)
 	}
 	return a.prepare(ctx, data, &f.upstream)
 }

@@ -294,7 +294,9 @@ func (s *setup) done(file string) bool {
 		return false
 	}
 	cert := c.TLS.Certificates[0]
-	return c.Server.Hostname == s.Host && c.Auth.DefaultDomain == s.Domain && c.Server.DataDir == s.Data && cert.Cert == s.Cert && cert.Key == s.Key
+	sameNames := c.Server.Hostname == s.Host && c.Auth.DefaultDomain == s.Domain
+	samePaths := c.Server.DataDir == s.Data && cert.Cert == s.Cert && cert.Key == s.Key
+	return sameNames && samePaths
 }
 
 // writeConfig writes the configuration file. If there is another one already, the administrator

@@ -69,7 +69,8 @@ func (p *proxySetup) flags() *pflag.FlagSet {
 	f.StringVar(&p.Upstream.Address, "upstream", "", "configure a proxy in front of the IMAP server at this `host` or host:port")
 	f.StringVar(&p.Upstream.TLS, "upstream-tls", "",
 		"TLS `mode` of the upstream: implicit, starttls or none (default: starttls for port 143, otherwise implicit)")
-	f.BoolVar(&p.Upstream.Plaintext, "upstream-plaintext", false, "with --upstream-tls none: send passwords in clear text to another machine")
+	f.BoolVar(&p.Upstream.Plaintext, "upstream-plaintext", false,
+		"with --upstream-tls none: send passwords in clear text to another machine")
 	f.StringVar(&p.caFile, "upstream-ca", "", "PEM `file` with the private CA of the upstream, or its self-signed certificate")
 	f.StringVar(&p.fingerprint, "upstream-fingerprint", "", "trust the upstream's certificate if it has this SHA-256 `fingerprint`")
 	f.StringVar(&p.Upstream.ServerName, "upstream-name", "", "the `name` in the upstream's certificate (default: the host of --upstream)")
@@ -218,7 +219,11 @@ func (p *proxySetup) parse() (*config.Config, error) {
 		return c, err
 	}
 	lines := mapped(faults, func(f config.Fault) string { return cmp.Or(flagOfKey[f.Key], f.Key) + ": " + f.Problem })
-	asFlags := strings.NewReplacer("plaintext = true", "--upstream-plaintext", `tls = "none"`, "--upstream-tls none", "the key tls", "--upstream-tls")
+	asFlags := strings.NewReplacer(
+		"plaintext = true", "--upstream-plaintext",
+		`tls = "none"`, "--upstream-tls none",
+		"the key tls", "--upstream-tls",
+	)
 	return nil, errors.New(asFlags.Replace(strings.Join(lines, "\n")))
 }
 

@@ -27,8 +27,10 @@ SERVER is UPSTREAM/ADDRESS as in "imapd upstream list", or as much of it as name
 	}, a.upstreamList(), a.upstreamStatus(), a.upstreamMap(), a.upstreamMove(),
 		a.upstreamState("drain", "draining", "Move all users of a server to the others, one after another",
 			"Clients finish their command and get BYE. At their next login they are on another server."),
-		a.upstreamState("down", "down", "Take a server out of use immediately", "Its users are moved to the other servers, all at the same time."),
-		a.upstreamState("up", "up", "Use a server again", "Users who are logged in stay where they are. New logins use the server again."),
+		a.upstreamState("down", "down", "Take a server out of use immediately",
+			"Its users are moved to the other servers, all at the same time."),
+		a.upstreamState("up", "up", "Use a server again",
+			"Users who are logged in stay where they are. New logins use the server again."),
 		a.upstreamWeight())
 }
 
@@ -161,10 +163,13 @@ func voterFaults(s admin.Servers) (faults []string) {
 	if 2*len(s.Missing) >= len(s.Voters) {
 		faults = append(faults, "fewer than half of the voters answer, or only half: users of a pool cannot log in")
 	} else if len(s.NoMajority) > 0 {
-		faults = append(faults, "users of a pool cannot log in: nodes may still use the voters "+strings.Join(s.NoMajority, " ")+", and too few of these answer (docs/guides/server-pools.md)")
+		voters := strings.Join(s.NoMajority, " ")
+		faults = append(faults, "users of a pool cannot log in: nodes may still use the voters "+voters+
+			", and too few of these answer (docs/guides/server-pools.md)")
 	}
 	for _, name := range s.Unknown {
-		faults = append(faults, fmt.Sprintf("the voter %s has not been in the cluster since this node started: is its name in director.voters right?", name))
+		faults = append(faults, fmt.Sprintf("the voter %s has not been in the cluster since this node started: "+
+			"is its name in director.voters right?", name))
 	}
 	return append(faults, s.Differences...)
 }
@@ -205,7 +210,7 @@ copied: the servers of a pool share it, and other upstreams must have it already
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if back == (len(args) == 2) {
-				return fmt.Errorf("needs either SERVER or --back")
+				return errors.New("needs either SERVER or --back")
 			}
 			return a.decide(admin.MoveToServer{User: args[0], To: strings.Join(args[1:], "")})
 		},
@@ -264,7 +269,8 @@ with 100, which is the default. Users who are logged in stay where they are.`,
 func (a *app) decide(o admin.Operation[admin.Decided]) error {
 	d, err := do(a, o)
 	if err == nil && len(d.Unanswered) > 0 {
-		fmt.Fprintf(a.stderr, "these nodes did not answer, and learn of it when they are connected again: %s\n", strings.Join(d.Unanswered, " "))
+		fmt.Fprintf(a.stderr, "these nodes did not answer, and learn of it when they are connected again: %s\n",
+			strings.Join(d.Unanswered, " "))
 	}
 	return err
 }

@@ -140,7 +140,8 @@ The command asks for a password, unless --random or --password-stdin is given.
 	}
 	p.flags(cmd)
 	cmd.Flags().StringSliceVar(&aliases, "alias", nil, "another `name` for login and delivery; can be repeated")
-	cmd.Flags().BoolVar(&isAdmin, "admin", false, "make the user an administrator, who may set quotas and manage shared mailboxes over IMAP")
+	cmd.Flags().BoolVar(&isAdmin, "admin", false,
+		"make the user an administrator, who may set quotas and manage shared mailboxes over IMAP")
 	return cmd
 }
 

@@ -2,10 +2,10 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -40,12 +40,12 @@ A user of an upstream with login = "oauth" is added if necessary, and has only a
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if p.Name == "" {
-				return &exitError{exitUsage, errors.New("--name is missing: name the device or program")}
+				return usageErrorf("--name is missing: name the device or program")
 			}
 			for _, text := range from {
 				network, err := admin.Selection{Address: text}.Network()
 				if err != nil {
-					return &exitError{exitUsage, fmt.Errorf("--from: %q is not an IP address or network", text)}
+					return usageErrorf("--from: %q is not an IP address or network", text)
 				}
 				p.From = append(p.From, network)
 			}
@@ -83,12 +83,18 @@ func (a *app) appPasswordList() *cobra.Command {
   LAST ADDRESS  the client's address at this login`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return showAll(a, admin.ListAppPasswords{User: args[0]}, "NAME\tPROTOCOLS\tALLOWED FROM\tCREATED\tLAST USED\tLAST ADDRESS", func(p mailbox.AppPassword) []any {
-				return []any{p.Name, cmp.Or(strings.Join(p.Protocols, ","), "all"), cmp.Or(strings.Join(mapped(p.From, netip.Prefix.String), ","), "all"),
-					p.Created.Local().Format("2006-01-02"), cmp.Or(minuteOf(p.Used), "never"), addressOf(p.Address)}
-			})
+			const columns = "NAME\tPROTOCOLS\tALLOWED FROM\tCREATED\tLAST USED\tLAST ADDRESS"
+			return showAll(a, admin.ListAppPasswords{User: args[0]}, columns, appPasswordRow)
 		},
 	})
+}
+
+func appPasswordRow(p mailbox.AppPassword) []any {
+	protocols := cmp.Or(strings.Join(p.Protocols, ","), "all")
+	networks := cmp.Or(strings.Join(mapped(p.From, netip.Prefix.String), ","), "all")
+	created := p.Created.Local().Format(time.DateOnly)
+	used := cmp.Or(minuteOf(p.Used), "never")
+	return []any{p.Name, protocols, networks, created, used, addressOf(p.Address)}
 }
 
 func (a *app) appPasswordRevoke() *cobra.Command {

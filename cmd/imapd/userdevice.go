@@ -12,31 +12,63 @@ import (
 )
 
 func (a *app) userDevice() *cobra.Command {
-	list := a.withJSON("a JSON array", &cobra.Command{Use: "list USER", Short: "List the devices of a user", Args: cobra.ExactArgs(1),
+	return group(&cobra.Command{Use: "device", Short: "Add, list, test and remove phones that get notices of new mail"},
+		a.deviceAdd(), a.deviceList(), a.deviceTest(), a.deviceResume(), a.deviceRemove())
+}
+
+func (a *app) deviceList() *cobra.Command {
+	return a.withJSON("a JSON array", &cobra.Command{
+		Use:   "list USER",
+		Short: "List the devices of a user",
+		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return showAll(a, admin.ListDevices{User: args[0]}, "ID\tNAME\tKIND\tSERVER\tFOLDERS\tSHOWS\tEXPIRES\tSTATE", func(d push.Device) []any {
-				state := "active"
-				if d.Suspended != "" {
-					state = "suspended: " + d.Suspended.Text()
-				}
-				return []any{d.ID, d.Name, d.Kind, d.Server, strings.Join(d.Folders, ","), d.Shows, minuteOf(d.Expires), state}
-			})
-		}})
-	test := &cobra.Command{Use: "test USER ID", Short: "Send a notice to a device", Args: cobra.ExactArgs(2),
+			const columns = "ID\tNAME\tKIND\tSERVER\tFOLDERS\tSHOWS\tEXPIRES\tSTATE"
+			return showAll(a, admin.ListDevices{User: args[0]}, columns, deviceRow)
+		},
+	})
+}
+
+func deviceRow(d push.Device) []any {
+	state := "active"
+	if d.Suspended != "" {
+		state = "suspended: " + d.Suspended.Text()
+	}
+	return []any{d.ID, d.Name, d.Kind, d.Server, strings.Join(d.Folders, ","), d.Shows, minuteOf(d.Expires), state}
+}
+
+func (a *app) deviceTest() *cobra.Command {
+	return &cobra.Command{
+		Use:   "test USER ID",
+		Short: "Send a notice to a device",
+		Args:  cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return change(a, admin.TestDevice{User: args[0], ID: args[1]})
-		}}
-	resume := &cobra.Command{Use: "resume USER", Short: "Send notices to the suspended devices of a user again", Args: cobra.ExactArgs(1),
+		},
+	}
+}
+
+func (a *app) deviceResume() *cobra.Command {
+	return &cobra.Command{
+		Use:   "resume USER",
+		Short: "Send notices to the suspended devices of a user again",
 		Long: `Send notices to the suspended devices of a user again. If the name now belongs to another person,
 remove the devices instead: they would get this person's mail.`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return change(a, admin.ResumeDevices{User: args[0]})
-		}}
-	remove := &cobra.Command{Use: "remove USER ID", Short: "End the notices on a device", Args: cobra.ExactArgs(2),
+		},
+	}
+}
+
+func (a *app) deviceRemove() *cobra.Command {
+	return &cobra.Command{
+		Use:   "remove USER ID",
+		Short: "End the notices on a device",
+		Args:  cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return change(a, admin.RemoveDevice{User: args[0], ID: args[1]})
-		}}
-	return group(&cobra.Command{Use: "device", Short: "Add, list, test and remove phones that get notices of new mail"}, a.deviceAdd(), list, test, resume, remove)
+		},
+	}
 }
 
 func (a *app) deviceAdd() *cobra.Command {
@@ -67,7 +99,8 @@ device with the same topic or token. Apple Mail adds its devices itself.`,
 		},
 	}
 	cmd.Flags().StringVar(&d.Topic, "topic", "", "the `topic` at ntfy")
-	cmd.Flags().StringVar(&tokenFile, "token-file", "", "`file` with the token of an application at Gotify, or with an access token for ntfy")
+	cmd.Flags().StringVar(&tokenFile, "token-file", "",
+		"`file` with the token of an application at Gotify, or with an access token for ntfy")
 	cmd.Flags().StringVar(&d.Server, "server", "", "`URL` of the server, if [push] has several of this kind")
 	cmd.Flags().StringVar(&d.Name, "name", "", "`name` of the device, such as Phone")
 	cmd.Flags().StringArrayVar(&d.Folders, "folder", []string{"INBOX"}, "tell of new mail in this `mailbox`; repeatable")

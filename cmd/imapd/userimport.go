@@ -50,7 +50,7 @@ Exit codes: 0 all users were imported; 1 failure; 2 wrong usage.`,
 			switch auth.Existing(f.existing) {
 			case auth.FailExisting, auth.SkipExisting, auth.UpdateExisting:
 			default:
-				return &exitError{exitUsage, errors.New("--existing must be fail, skip or update")}
+				return usageErrorf("--existing must be fail, skip or update")
 			}
 			in, err := a.open(args[0])
 			if err != nil {
@@ -64,8 +64,10 @@ Exit codes: 0 all users were imported; 1 failure; 2 wrong usage.`,
 			return a.importUserList(list, f)
 		},
 	}
-	cmd.Flags().StringVar(&f.existing, "existing", string(auth.FailExisting), `users who exist already: "fail" changes nothing, "skip" leaves them, "update" changes them as listed`)
-	cmd.Flags().StringVar(&f.o.Scheme, "scheme", "", "`scheme` of hashes that do not name theirs, such as SHA256 (Dovecot's default_pass_scheme)")
+	cmd.Flags().StringVar(&f.existing, "existing", string(auth.FailExisting),
+		`users who exist already: "fail" changes nothing, "skip" leaves them, "update" changes them as listed`)
+	cmd.Flags().StringVar(&f.o.Scheme, "scheme", "",
+		"`scheme` of hashes that do not name theirs, such as SHA256 (Dovecot's default_pass_scheme)")
 	cmd.Flags().BoolVar(&f.o.Literal, "literal", false, `take the column "password" as plain text, even if it looks like a hash`)
 	cmd.Flags().BoolVar(&f.dry, "dry-run", false, "check the file and the users, and change nothing")
 	return cmd
@@ -73,7 +75,8 @@ Exit codes: 0 all users were imported; 1 failure; 2 wrong usage.`,
 
 func (a *app) importUserList(list *userlist.List, f userImport) error {
 	if len(list.Ignored) > 0 {
-		fmt.Fprintf(a.stderr, "imapd: ignored columns and fields, which Starling does not use: %s\n", printable(strings.Join(list.Ignored, ", ")))
+		ignored := printable(strings.Join(list.Ignored, ", "))
+		fmt.Fprintf(a.stderr, "imapd: ignored columns and fields, which Starling does not use: %s\n", ignored)
 	}
 	existing := auth.Existing(f.existing)
 	actions, err := a.checkUsers(list.Users, existing)
@@ -95,7 +98,8 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 			}
 		}
 		if err != nil {
-			return fmt.Errorf("%w\nImported so far: %s. To continue, run the command again with --existing skip", err, countOf(done, "user"))
+			return fmt.Errorf("%w\nImported so far: %s. "+
+				"To continue, run the command again with --existing skip", err, countOf(done, "user"))
 		}
 		done += len(batch)
 		show.add("users", int64(len(batch)))
@@ -113,14 +117,15 @@ func batches(list []userlist.Entry) iter.Seq[[]auth.ListedUser] {
 		size := 0
 		for _, u := range list {
 			bytes := len(u.Name) + len(u.Secret.Hash) + len(u.Secret.Password) + len(u.Secret.LockedPassword) +
-				len(strings.Join(u.Aliases, "123"))
+				len(strings.Join(u.Aliases, `","`)) // as in JSON
 			if len(batch) == userBatch || len(batch) > 0 && size+bytes > maxBytes {
 				if !yield(batch) {
 					return
 				}
 				batch, size = nil, 0
 			}
-			batch, size = append(batch, u.ListedUser), size+bytes
+			batch = append(batch, u.ListedUser)
+			size += bytes
 		}
 		if len(batch) > 0 {
 			yield(batch)
@@ -177,11 +182,18 @@ func (a *app) sumUp(list []userlist.Entry, actions map[auth.Action]int, suffix s
 			without++
 		}
 	}
-	text := fmt.Sprintf("%s: %d added, %d updated, %d skipped", countOf(len(list), "user"), actions[auth.Added], actions[auth.Updated], actions[auth.Skipped])
+	text := fmt.Sprintf("%s: %d added, %d updated, %d skipped",
+		countOf(len(list), "user"), actions[auth.Added], actions[auth.Updated], actions[auth.Skipped])
 	if without > 0 {
 		text += fmt.Sprintf(", %d listed without a password", without)
 	}
 	fmt.Fprintln(a.stdout, text+suffix)
+}
+
+// userFormats has the writer for each value of --format.
+var userFormats = map[string]func(io.Writer, []auth.ListedUser) error{
+	"csv":         userlist.WriteCSV,
+	"passwd-file": userlist.WritePasswdFile,
 }
 
 func (a *app) userExport() *cobra.Command {
@@ -197,9 +209,9 @@ The format passwd-file has no aliases and no administrators.`,
   (umask 077; imapd user export --format passwd-file > users)`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			write, ok := map[string]func(io.Writer, []auth.ListedUser) error{"csv": userlist.WriteCSV, "passwd-file": userlist.WritePasswdFile}[format]
+			write, ok := userFormats[format]
 			if !ok {
-				return &exitError{exitUsage, errors.New("--format must be csv or passwd-file")}
+				return usageErrorf("--format must be csv or passwd-file")
 			}
 			users, err := all(a, admin.ExportUsers{})
 			if err != nil {

@@ -96,7 +96,14 @@ func (a *app) listForPrograms(asCSV bool) error {
 		limits[u.Name] = u
 	}
 	return printJSON(a.stdout, mapped(users, func(u admin.User) userRecord {
-		r := userRecord{Name: u.Name, Aliases: append([]string{}, u.Aliases...), Admin: u.Admin, Disabled: u.Disabled, HasPassword: u.HasPassword, Created: u.Created}
+		r := userRecord{
+			Name:        u.Name,
+			Aliases:     append([]string{}, u.Aliases...),
+			Admin:       u.Admin,
+			Disabled:    u.Disabled,
+			HasPassword: u.HasPassword,
+			Created:     u.Created,
+		}
 		r.Quota, r.QuotaMessages, r.QuotaMailboxes = userlist.FormatLimits(limits[u.Name].Quota)
 		return r
 	}))

@@ -55,9 +55,8 @@ NAME must be the login name, not an alias.`,
 	return cmd
 }
 
-// deleteRemoved deletes all removed accounts with this name. The parameter removal is the result of
-// removing the user just before. It may be an error of kind NonExistent, if the user was removed
-// earlier.
+// deleteRemoved deletes all removed accounts with this name. removal is the result of removing the
+// user just before: an error of kind NonExistent if the user was removed earlier.
 func (a *app) deleteRemoved(name string, removal error) error {
 	if removal != nil && mailbox.KindOf(removal) != mailbox.NonExistent {
 		return removal
@@ -142,16 +141,20 @@ and gets new mail, when the command has finished.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if at != "" && from == "" {
-				return &exitError{exitUsage, errors.New("--at chooses a backup, so it needs --from")}
+				return usageErrorf("--at chooses a backup, so it needs --from")
 			}
 			t, err := parseSince(at, time.Now())
 			if err != nil {
-				return &exitError{exitUsage, fmt.Errorf("--at: %w", err)}
+				return usageErrorf("--at: %w", err)
 			}
 			var u admin.User
 			if from == "" {
 				u, err = do(a, admin.RestoreUser{User: args[0], As: as})
-			} else if from, err = filepath.Abs(from); err == nil {
+			} else {
+				from, err = filepath.Abs(from)
+				if err != nil {
+					return err
+				}
 				u, err = do(a, admin.RestoreUserFrom{Folder: from, At: t, User: args[0], As: as})
 			}
 			if mailbox.KindOf(err) == mailbox.AlreadyExists && as == "" {
@@ -168,8 +171,9 @@ and gets new mail, when the command has finished.`,
 		},
 	}
 	cmd.Flags().StringVar(&as, "as", "", "the new `name` of the user")
-	cmd.Flags().StringVar(&from, "from", "", "restore from a backup in this `directory`, or from the database that a configuration file (FILE.toml) names; the server must be able to read it")
-	cmd.Flags().StringVar(&at, "at", "", "with --from: use the last backup made at this `time` or before it, such as 2d (two days ago) or 2026-06-01")
+	cmd.Flags().StringVar(&from, "from", "", fromBackupUsage)
+	cmd.Flags().StringVar(&at, "at", "",
+		"with --from: use the last backup made at this `time` or before it, such as 2d (two days ago) or 2026-06-01")
 	return cmd
 }
 
@@ -192,13 +196,13 @@ old one. If the command is interrupted, run it again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			to.To = args[1]
 			if isShared(args[0]) != isShared(args[1]) {
-				return &exitError{exitUsage, errors.New("give two names, or two domains such as @example.org")}
+				return usageErrorf("give two names, or two domains such as @example.org")
 			}
 			if isShared(args[0]) {
 				return a.renameDomain(args[0], to)
 			}
 			if to.Dry {
-				return &exitError{exitUsage, errors.New("--dry-run works only for domains")}
+				return usageErrorf("--dry-run works only for domains")
 			}
 			r, err := do(a, admin.RenameUser{User: args[0], Renaming: to})
 			if err != nil {

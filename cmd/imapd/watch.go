@@ -65,7 +65,8 @@ its output has gone, or as --count and --timeout say. See docs/guides/watch.md.`
 	s := cmd.Flags()
 	s.StringVar(&f.server.url, "upstream", "", "the `server`: host or host:port for TLS, or imap://host for STARTTLS")
 	s.StringVar(&f.user, "user", "", "the login `name`")
-	s.StringArrayVar(&f.mailboxes, "mailbox", []string{"INBOX"}, "`name` of a mailbox to watch, with / between levels, or a pattern such as '*' or 'Lists/%' (repeatable)")
+	s.StringArrayVar(&f.mailboxes, "mailbox", []string{"INBOX"},
+		"`name` of a mailbox to watch, with / between levels, or a pattern such as '*' or 'Lists/%' (repeatable)")
 	s.StringVar(&f.state, "state", "", "`file` that keeps the position, so that the next run continues there")
 	s.DurationVar(&f.interval, "interval", time.Minute, "time between polls, which find mail that the server has not reported")
 	s.BoolVar(&f.unseen, "unseen", false, "begin with the unread mail, unless --state has a position")
@@ -74,7 +75,8 @@ its output has gone, or as --count and --timeout say. See docs/guides/watch.md.`
 	s.StringVar(&f.exec, "exec", "", "run this shell `command` for each mail until it succeeds, with the JSON on its standard input")
 	s.IntVar(&f.count, "count", 0, "end after this `number` of mails")
 	s.DurationVar(&f.timeout, "timeout", 0, "end after this time; with exit code 124 if --count is not reached")
-	s.StringVar(&f.server.passwordFile, "password-file", "", "`file` with the password in its first line, read for each login (default: ask)")
+	s.StringVar(&f.server.passwordFile, "password-file", "",
+		"`file` with the password in its first line, read for each login (default: ask)")
 	s.StringVar(&f.server.tokenFile, "token-file", "", "`file` with an OAuth 2.0 token, or with the credentials to get tokens")
 	f.server.tls.flags(cmd, "")
 	return cmd
@@ -145,18 +147,28 @@ func (a *app) watch(ctx context.Context, f *watchFlags) error {
 
 	out := &watchOutput{flags: f, stdout: a.stdout, stderr: a.stderr}
 	started := false
-	single := mailwatch.Single{Dialer: dialer, User: f.user, Login: login, Renew: renew,
-		Mailboxes: f.mailboxes, Interval: f.interval, State: f.state,
-		Unseen: f.unseen, TextLimit: f.textLimit(), Consume: out.consume,
-		Say: func(text string) { out.say(ctx, text) },
+	single := mailwatch.Single{
+		Dialer:    dialer,
+		User:      f.user,
+		Login:     login,
+		Renew:     renew,
+		Mailboxes: f.mailboxes,
+		Interval:  f.interval,
+		State:     f.state,
+		Unseen:    f.unseen,
+		TextLimit: f.textLimit(),
+		Consume:   out.consume,
+		Say:       func(text string) { out.say(ctx, text) },
 		Started: func(mailboxes []string) {
 			started = true
 			out.say(ctx, watchingLine(mailboxes))
-		}}
+		},
+	}
 	err = single.Run(ctx)
 
 	incomplete := out.mails < f.count
-	switch timedOut := errors.Is(err, errWatchTimeout); {
+	timedOut := errors.Is(err, errWatchTimeout)
+	switch {
 	case err == nil, errors.Is(err, errReaderGone):
 		return nil
 	case timedOut && incomplete:
@@ -189,7 +201,8 @@ func watchSignals() []os.Signal {
 // watchingLine returns the line that tells scripts and people that the watch has begun.
 func watchingLine(mailboxes []string) string {
 	const maxNamed = 20
-	switch more := len(mailboxes) - maxNamed; {
+	more := len(mailboxes) - maxNamed
+	switch {
 	case len(mailboxes) == 0:
 		return "watching for mailboxes to be created"
 	case more > 0:

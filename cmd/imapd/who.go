@@ -2,12 +2,10 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,7 +15,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// whoResult is the output of who --json.
+// whoResult is the output of "imapd who --json".
 type whoResult struct {
 	Connections []admin.Connection `json:"connections"`
 	Unanswered  []string           `json:"unanswered,omitempty"` // nodes that did not answer
@@ -61,12 +59,13 @@ command failed; 2 wrong usage.`,
 				return a.whoUser(user, check)
 			}
 			if check {
-				return &exitError{exitUsage, errors.New("--check needs a USER")}
+				return usageErrorf("--check needs a USER")
 			}
 			return a.whoClients("")
 		},
 	})
-	cmd.Flags().BoolVar(&check, "check", false, "first check the user's watched mailboxes on the server, and wait five seconds for its answers")
+	cmd.Flags().BoolVar(&check, "check", false,
+		"first check the user's watched mailboxes on the server, and wait five seconds for its answers")
 	return cmd
 }
 
@@ -106,25 +105,39 @@ func showWho(out io.Writer, found whoResult, now time.Time) error {
 
 // writeClients writes a table of connections, and their number.
 func writeClients(out io.Writer, list []admin.Connection, now time.Time) error {
-	users, nodes := map[string]bool{}, map[string]bool{}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	if len(list) > 0 {
-		fmt.Fprintln(w, "USER\tADDRESS\tCLIENT\tTLS\tMAILBOX\tSINCE\tIDLE\tSESSION\tNODE")
-	}
-	for _, c := range list {
-		users[c.User], nodes[c.Node] = true, true
-		if c.Agent != "" {
-			c.User += " (by " + c.Agent + ")"
+		const columns = "USER\tADDRESS\tCLIENT\tTLS\tMAILBOX\tSINCE\tIDLE\tSESSION\tNODE"
+		err := writeTable(out, list, columns, func(c admin.Connection) []any { return clientRow(c, now) })
+		if err != nil {
+			return err
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", printable(c.User), c.Address,
-			cmp.Or(printable(c.Client), c.Protocol, "-"), cmp.Or(strings.TrimPrefix(c.TLS, "TLS "), "none"),
-			cmp.Or(printable(c.Mailbox), "-"), c.Since.Local().Format("2006-01-02 15:04"), idleTime(now.Sub(c.Active)), c.LoginID, cmp.Or(c.Node, "-"))
 	}
-	if err := w.Flush(); err != nil {
-		return err
+	users, nodes := map[string]bool{}, map[string]bool{}
+	for _, c := range list {
+		users[c.User] = true
+		nodes[c.Node] = true
 	}
-	_, err := fmt.Fprintf(out, "%s of %s on %s\n", countOf(len(list), "connection"), countOf(len(users), "user"), countOf(len(nodes), "node"))
+	_, err := fmt.Fprintf(out, "%s of %s on %s\n",
+		countOf(len(list), "connection"), countOf(len(users), "user"), countOf(len(nodes), "node"))
 	return err
+}
+
+func clientRow(c admin.Connection, now time.Time) []any {
+	user := c.User
+	if c.Agent != "" {
+		user += " (by " + c.Agent + ")"
+	}
+	return []any{
+		printable(user),
+		c.Address,
+		cmp.Or(printable(c.Client), c.Protocol, "-"),
+		cmp.Or(strings.TrimPrefix(c.TLS, "TLS "), "none"),
+		cmp.Or(printable(c.Mailbox), "-"),
+		c.Since.Local().Format("2006-01-02 15:04"),
+		idleTime(now.Sub(c.Active)),
+		c.LoginID,
+		cmp.Or(c.Node, "-"),
+	}
 }
 
 // idleTime formats a duration in its largest unit. A negative duration counts as 0: the clocks of
@@ -180,7 +193,7 @@ there is no such user, or the command failed; 2 wrong usage.`,
 				}
 			}
 			if given != 1 || which == (admin.Selection{}) {
-				return &exitError{exitUsage, errors.New("name a user, an --address or a --session")}
+				return usageErrorf("name a user, an --address or a --session")
 			}
 			ended, err := do(a, admin.Disconnect{Selection: which})
 			if err == nil && ended.Connections == 0 {
@@ -202,8 +215,8 @@ there is no such user, or the command failed; 2 wrong usage.`,
 	return a.withJSON("a JSON object", cmd)
 }
 
-// checkUser returns an error if name is not empty and no user has it, or just had it. Each name may belong to a
-// user of an upstream that serves it.
+// checkUser returns an error if name is not empty and no user has it, or just had it. Each name
+// may belong to a user of an upstream that serves it.
 func (a *app) checkUser(name string) error {
 	c, names, err := a.names()
 	if name == "" || err != nil {
