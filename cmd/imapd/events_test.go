@@ -142,6 +142,7 @@ kinds = ["account.credentials"]
 			t.Error(err)
 		}
 	}
+	code(exitUsage, "dead", "delete", "") // must not select all
 	h.refuse("")
 	shows("1 dead letter will be handled again", "dead", "redeliver", dead[0].ID)
 	h.await(t, "bob")
