@@ -1,12 +1,13 @@
 package config
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/starling-mail/starling/internal/textfile"
 )
 
 var headerLine = regexp.MustCompile(`^\s*\[+\s*([\w.-]+)\s*\]`)
@@ -14,7 +15,7 @@ var headerLine = regexp.MustCompile(`^\s*\[+\s*([\w.-]+)\s*\]`)
 // ServerPaths returns server.data_dir and server.control_socket as Load would, even if the file has
 // faults elsewhere. So commands can reach a running server while its configuration is being edited.
 func ServerPaths(path string) (dataDir, controlSocket string, err error) {
-	doc, err := os.ReadFile(path)
+	doc, err := textfile.Read(path)
 	if err != nil {
 		return "", "", err
 	}
@@ -34,13 +35,21 @@ func ServerPaths(path string) (dataDir, controlSocket string, err error) {
 
 	// Each line is read by itself, so that a syntax error costs only its own line.
 	table := ""
-	for line := range strings.Lines(string(doc)) {
+	for line := range strings.Lines(doc) {
 		if header := headerLine.FindStringSubmatch(line); header != nil {
 			table = "[" + header[1] + "]\n"
 			continue
 		}
 		_, _ = toml.Decode(table+line, &found)
 	}
-	dataDir = below(directory, found.Server.DataDir)
-	return dataDir, below(dataDir, found.Server.ControlSocket), nil
+	dataDir, err = fetch(found.Server.DataDir)
+	if err != nil {
+		return "", "", err
+	}
+	controlSocket, err = fetch(found.Server.ControlSocket)
+	if err != nil {
+		return "", "", err
+	}
+	dataDir = below(directory, dataDir)
+	return dataDir, below(dataDir, controlSocket), nil
 }
