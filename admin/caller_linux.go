@@ -15,9 +15,11 @@ func readCaller(c *net.UnixConn) caller {
 		return caller{}
 	}
 	var cred *syscall.Ucred
-	if raw.Control(func(fd uintptr) {
-		cred, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
-	}) != nil || err != nil {
+	var credErr error
+	err = raw.Control(func(fd uintptr) {
+		cred, credErr = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
+	})
+	if err != nil || credErr != nil {
 		return caller{}
 	}
 	p := caller{known: true, uid: cred.Uid, login: noLogin}

@@ -88,20 +88,21 @@ type handler struct {
 
 // answers returns the handler of an operation.
 func answers[O Operation[Out], Out any](route, command string) handler {
-	return handler{route, command, reflect.TypeFor[O](), func(s *Service, h *handler, w http.ResponseWriter, r *http.Request) {
+	serve := func(s *Service, h *handler, w http.ResponseWriter, r *http.Request) {
 		var o O
-		err := h.read(w, r, &o)
-		var out Out
-		if err == nil {
-			out, err = o.do(r.Context(), s)
+		if err := h.read(w, r, &o); err != nil {
+			writeError(w, err)
+			return
 		}
+		out, err := o.do(r.Context(), s)
 		if err != nil {
 			writeError(w, err)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(out) // fails only if the client has gone
-	}}
+	}
+	return handler{route, command, reflect.TypeFor[O](), serve}
 }
 
 // reports returns the handler of an operation that sends each result immediately, for people who
@@ -115,29 +116,31 @@ func lists[O Report[Item], Item any](route, command string) handler {
 	return streams[O](route, command, false)
 }
 
-func streams[O Report[Item], Item any](route, command string, atOnce bool) handler {
-	return handler{route, command, reflect.TypeFor[O](), func(s *Service, h *handler, w http.ResponseWriter, r *http.Request) {
+func streams[O Report[Item], Item any](route, command string, flushEach bool) handler {
+	serve := func(s *Service, h *handler, w http.ResponseWriter, r *http.Request) {
 		var o O
 		if err := h.read(w, r, &o); err != nil {
 			writeError(w, err)
 			return
 		}
 		w.Header().Set("Content-Type", "application/jsonl")
-		out, flush := json.NewEncoder(w), http.NewResponseController(w)
+		out := json.NewEncoder(w)
+		response := http.NewResponseController(w)
 		ctx, stop := context.WithCancel(r.Context())
 		defer stop()
-		last := line[Item]{Done: true}
-		if err := o.each(ctx, s, func(item Item) {
-			if out.Encode(line[Item]{Item: &item}) != nil || atOnce && flush.Flush() != nil {
+		err := o.each(ctx, s, func(item Item) {
+			err := out.Encode(line[Item]{Item: &item})
+			if err == nil && flushEach {
+				err = response.Flush()
+			}
+			if err != nil {
 				stop() // the client has gone
 			}
-		}); err != nil {
-			last = line[Item]{Err: bodyOf(err)}
-		}
-		if out.Encode(last) == nil {
-			flush.Flush()
-		}
-	}}
+		})
+		out.Encode(line[Item]{Done: err == nil, Err: bodyOf(err)}) // fails only if the client has gone
+		response.Flush()
+	}
+	return handler{route, command, reflect.TypeFor[O](), serve}
 }
 
 // A line is one line of the answer to a Report. Each line has one field: first any number of lines

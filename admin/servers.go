@@ -101,13 +101,14 @@ type ServerOf struct {
 
 func (o ServerOf) do(ctx context.Context, s *Service) (UserServer, error) {
 	d, err := s.director()
-	if err == nil {
-		o.User, err = s.Names.Normalize(o.User)
-	}
 	if err != nil {
 		return UserServer{}, err
 	}
-	return d.ServerOf(ctx, o.User)
+	user, err := s.Names.Normalize(o.User)
+	if err != nil {
+		return UserServer{}, err
+	}
+	return d.ServerOf(ctx, user)
 }
 
 // MoveToServer moves a user to another upstream or server. If To is empty, the director decides again.
@@ -118,13 +119,14 @@ type MoveToServer struct {
 
 func (o MoveToServer) do(ctx context.Context, s *Service) (Decided, error) {
 	d, err := s.director()
-	if err == nil {
-		o.User, err = s.Names.Normalize(o.User)
-	}
 	if err != nil {
 		return Decided{}, err
 	}
-	return d.Move(ctx, o.User, o.To)
+	user, err := s.Names.Normalize(o.User)
+	if err != nil {
+		return Decided{}, err
+	}
+	return d.Move(ctx, user, o.To)
 }
 
 // ChangeServer changes a server of a pool. Nil fields stay.

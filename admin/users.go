@@ -22,8 +22,17 @@ type User struct {
 }
 
 func publicUser(u mailbox.User) User {
-	return User{Name: u.Name, Account: u.Account, Aliases: u.Aliases, Disabled: u.Disabled, Locked: u.Locked(), Admin: u.Admin,
-		HasPassword: u.Password != "", Created: u.Created, LastLogin: u.LastLogin}
+	return User{
+		Name:        u.Name,
+		Account:     u.Account,
+		Aliases:     u.Aliases,
+		Disabled:    u.Disabled,
+		Locked:      u.Locked(),
+		Admin:       u.Admin,
+		HasPassword: u.Password != "",
+		Created:     u.Created,
+		LastLogin:   u.LastLogin,
+	}
 }
 
 // ListUsers returns all users, sorted by name.

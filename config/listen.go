@@ -58,6 +58,15 @@ const (
 	ProtocolSubmissions = "submissions"
 )
 
+// isRelayed reports whether the clients of a protocol are passed to the users' servers.
+func isRelayed(protocol string) bool {
+	switch protocol {
+	case ProtocolPOP3, ProtocolPOP3S, ProtocolManageSieve, ProtocolSubmission, ProtocolSubmissions:
+		return true
+	}
+	return false
+}
+
 // A Listen is an address on which the server accepts connections.
 type Listen struct {
 	// host:port, :port for all addresses, or unix: and the path of a socket.
@@ -165,7 +174,7 @@ func (d *decoder) checkListeners(c *Config) {
 		if network == "unix" && forClients {
 			d.fault(key+".address", "%s is served on TCP only", l.Protocol)
 		}
-		if service(l.Protocol, "relayed", "relayed", "relayed") != "" && !c.relays(l.Protocol) {
+		if isRelayed(l.Protocol) && !c.relays(l.Protocol) {
 			d.fault(key+".protocol", "%s needs the key %s in an [[upstream]] or in [proxy]: "+
 				"the servers to which its clients are passed",
 				l.Protocol, strings.TrimSuffix(l.Protocol, "s"))

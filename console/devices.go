@@ -39,8 +39,13 @@ func (v *visit) devices() (*deviceList, error) {
 
 // newDevice returns the device that the form describes. It ends with the user's password.
 func (v *visit) newDevice() push.Device {
-	d := push.Device{Name: v.field("name"), Shows: v.field("shows"), Folders: v.r.PostForm["folder"],
-		Topic: strings.TrimSpace(v.field("topic")), Token: strings.TrimSpace(v.field("key"))}
+	d := push.Device{
+		Name:    v.field("name"),
+		Shows:   v.field("shows"),
+		Folders: v.r.PostForm["folder"],
+		Topic:   strings.TrimSpace(v.field("topic")),
+		Token:   strings.TrimSpace(v.field("key")),
+	}
 	d.Kind, d.Server, _ = strings.Cut(v.field("server"), " ")
 	d.EndWith(v.user.Password)
 	return d

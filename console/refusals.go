@@ -34,5 +34,3 @@ func (v *visit) lockouts(user string) (list []string, err error) {
 	}
 	return list, err
 }
-
-func reason(word string) string { return admin.ExplainLoginRefusal(word) }

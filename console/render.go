@@ -13,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/quota"
@@ -92,7 +93,7 @@ var functions = template.FuncMap{
 	"sentence": sentence,
 	"limits":   limitTexts,
 	"seen":     seenQuota,
-	"reason":   reason,
+	"reason":   admin.ExplainLoginRefusal,
 	"details":  problemPage,
 	"since":    func(t time.Time) string { return ago(time.Since(t)) },
 	"join":     func(list []string) string { return strings.Join(list, ", ") },

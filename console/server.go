@@ -72,8 +72,15 @@ func New(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{o: o, pages: pages, logins: &logins{users: o.Admin.Store, idle: o.IdleTimeout, longest: o.MaxLogin, perUser: o.MaxLogins,
-		log: o.Log, unsaved: make(map[mailbox.AccountID][]mailbox.ConsoleLogin)}}
+	s := &Server{o: o, pages: pages}
+	s.logins = &logins{
+		users:   o.Admin.Store,
+		idle:    o.IdleTimeout,
+		longest: o.MaxLogin,
+		perUser: o.MaxLogins,
+		log:     o.Log,
+		unsaved: make(map[mailbox.AccountID][]mailbox.ConsoleLogin),
+	}
 	if o.Operator != nil {
 		s.logins.users = &operator{user: *o.Operator}
 	}

@@ -26,8 +26,12 @@ func (v *visit) generated() string {
 }
 
 func (v *visit) showPassword(user, password string) error {
-	return v.show("secret", "The new password of "+user, secretPage{User: user, Password: password,
-		Text: "Tell the user this password. It is shown only now. The user can change it on the page “My account”.", Back: userPath(user)})
+	return v.show("secret", "The new password of "+user, secretPage{
+		User:     user,
+		Password: password,
+		Text:     "Tell the user this password. It is shown only now. The user can change it on the page “My account”.",
+		Back:     userPath(user),
+	})
 }
 
 // newPassword gives a user a generated password and shows it.

@@ -5,8 +5,8 @@ import (
 )
 
 func collectCluster(e emitter, s cluster.Stats) {
-	e.is("cluster_joined", "1 when this node has tried to reach all nodes that it should join.", s.Joined)
-	e.is("cluster_alone",
+	e.boolean("cluster_joined", "1 when this node has tried to reach all nodes that it should join.", s.Joined)
+	e.boolean("cluster_alone",
 		"1 while this node reaches none of the nodes that it should join (cluster.join); the log has the reason.",
 		s.Alone)
 	e.gauge("cluster_members", "Members of the cluster, including this node.", float64(s.Members))
@@ -40,8 +40,8 @@ func collectCluster(e emitter, s cluster.Stats) {
 	e.gauge("gossip_queued", "Broadcasts waiting to be sent.", float64(s.GossipQueued))
 
 	for _, p := range s.Peers {
-		e.is("lane_sending", "1 while the stream to the peer is open.", p.Connected, "peer", p.Name)
-		e.is("lane_receiving", "1 while the stream from the peer is open.", p.Receiving, "peer", p.Name)
+		e.boolean("lane_sending", "1 while the stream to the peer is open.", p.Connected, "peer", p.Name)
+		e.boolean("lane_receiving", "1 while the stream from the peer is open.", p.Receiving, "peer", p.Name)
 		e.counter("lane_connects_total", "Times that the stream to the peer was opened.", p.Connects, "peer", p.Name)
 		e.gauge("lane_round_trip_seconds",
 			"Round trip of the last heartbeat on the stream to the peer; 0 before the first one.",
@@ -62,7 +62,7 @@ func collectCluster(e emitter, s cluster.Stats) {
 		e.counter("lane_stray_total",
 			"Frames from the peer that belong to no request, mostly late replies.",
 			p.Stray, "peer", p.Name)
-		e.is("lane_selective",
+		e.boolean("lane_selective",
 			"1 if the peer has announced the mailboxes that its clients use, and is sent only their changes.",
 			p.Selective, "peer", p.Name)
 		e.counter("lane_losses_total",

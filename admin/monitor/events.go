@@ -28,7 +28,7 @@ func collectGroups(e emitter, groups []Group) {
 		e.gauge("events_dead_letters",
 			"Events that the group could not handle, and that wait for an operator.",
 			float64(g.Dead), labels...)
-		e.is("events_paused", "1 while the group is paused.", g.Paused, labels...)
+		e.boolean("events_paused", "1 while the group is paused.", g.Paused, labels...)
 	}
 }
 
@@ -36,7 +36,7 @@ func collectGroups(e emitter, groups []Group) {
 func collectDurable(e emitter, groups []durable.Stats) {
 	for _, g := range groups {
 		labels := []string{"group", g.Group, "shard", g.Source}
-		e.is("events_holding", "1 while this node handles the events of the group.", g.Holding, labels...)
+		e.boolean("events_holding", "1 while this node handles the events of the group.", g.Holding, labels...)
 		e.gauge("events_queued", "Events that this node has read but not handled yet.", float64(g.Queued), labels...)
 		e.counter("events_handled_total", "Events handled by this node.", g.Handled, labels...)
 		e.counter("events_failures_total",

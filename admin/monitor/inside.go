@@ -74,7 +74,7 @@ func collectStore(e emitter, s mailstore.Stats) {
 }
 
 func collectTrouble(e emitter, trouble string) {
-	e.is("store_trouble",
+	e.boolean("store_trouble",
 		"1 while a part of the store does not work, such as storing mail on a full disk; /readyz tells which.",
 		trouble != "")
 }

@@ -10,11 +10,11 @@ import (
 // errSilent is the result of a probe without an answer in time.
 var errSilent = errors.New("no answer in time")
 
-// A probe calls a function, its field question, on behalf of many callers. Only one call runs at a
-// time, and its answer is valid for the time in the field life. If the function never returns, it
-// occupies one goroutine, and each caller waits until the timeout.
+// A probe runs a check on behalf of many callers. Only one call runs at a time, and its answer is
+// reused for the duration life. If the check never returns, it occupies one goroutine, and each
+// caller waits until the timeout.
 type probe struct {
-	question      func(context.Context) error
+	check         func(context.Context) error
 	timeout, life time.Duration
 	ctx           context.Context // ends at close
 	cancel        context.CancelFunc
@@ -31,8 +31,8 @@ type answer struct {
 	err  error
 }
 
-func newProbe(question func(context.Context) error, timeout, life time.Duration) *probe {
-	p := &probe{question: question, timeout: timeout, life: life}
+func newProbe(check func(context.Context) error, timeout, life time.Duration) *probe {
+	p := &probe{check: check, timeout: timeout, life: life}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -84,11 +84,13 @@ func (p *probe) current() *answer {
 	go func() {
 		ctx, cancel := context.WithTimeout(p.ctx, p.timeout)
 		defer cancel()
-		err := p.question(ctx)
+		err := p.check(ctx)
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		a.at, a.err = time.Now(), err
-		p.running, p.last = nil, a
+		a.at = time.Now()
+		a.err = err
+		p.last = a
+		p.running = nil
 		close(a.done)
 	}()
 	return a

@@ -123,8 +123,8 @@ func (e emitter) gauge(name, help string, value float64, labels ...string) {
 	e.send(name, help, prometheus.GaugeValue, value, labels)
 }
 
-// The method named is emits a gauge: 1 for true, 0 for false.
-func (e emitter) is(name, help string, value bool, labels ...string) {
+// boolean emits a gauge: 1 for true, 0 for false.
+func (e emitter) boolean(name, help string, value bool, labels ...string) {
 	v := 0.0
 	if value {
 		v = 1
@@ -141,14 +141,16 @@ func (e emitter) histogram(name, help string, h latency.Snapshot, labels ...stri
 	names, values := split(labels)
 	buckets := make(map[float64]uint64)
 	h.Cumulative(func(bound time.Duration, n uint64) { buckets[bound.Seconds()] = n })
-	e <- prometheus.MustNewConstHistogram(prometheus.NewDesc(prefix+name, help, names, nil), h.Count(), h.Sum.Seconds(), buckets, values...)
+	desc := prometheus.NewDesc(prefix+name, help, names, nil)
+	e <- prometheus.MustNewConstHistogram(desc, h.Count(), h.Sum.Seconds(), buckets, values...)
 }
 
 // split separates the names of labels from their values. It removes invalid UTF-8 from the values,
 // since the registry would refuse it. Starling's own names are always valid.
 func split(labels []string) (names, values []string) {
 	for i := 0; i+1 < len(labels); i += 2 {
-		names, values = append(names, labels[i]), append(values, strings.ToValidUTF8(labels[i+1], ""))
+		names = append(names, labels[i])
+		values = append(values, strings.ToValidUTF8(labels[i+1], ""))
 	}
 	return names, values
 }

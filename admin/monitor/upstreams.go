@@ -9,7 +9,7 @@ import (
 func collectUpstreams(e emitter, list []mailstore.UpstreamStats) {
 	for _, s := range list {
 		of := []string{"upstream", s.Name}
-		e.is("upstream_up", "0 if the last attempt to connect to the server has failed, otherwise 1.", !s.Down, of...)
+		e.boolean("upstream_up", "0 if the last attempt to connect to the server has failed, otherwise 1.", !s.Down, of...)
 		e.gauge("upstream_users", "Users of the server who are logged in on this node.", float64(s.Users), of...)
 		e.gauge("upstream_mailboxes", "Known mailboxes of these users.", float64(s.Mailboxes), of...)
 		e.gauge("upstream_followed", "Mailboxes that this node watches for the whole cluster.", float64(s.Followed), of...)
@@ -45,11 +45,11 @@ func collectUpstreams(e emitter, list []mailstore.UpstreamStats) {
 func collectServers(e emitter, list []mailstore.UpstreamServer) {
 	for _, s := range list {
 		of := []string{"upstream", s.Upstream, "server", s.Name}
-		e.is("server_up",
+		e.boolean("server_up",
 			"0 if the last attempt to connect to this server of an upstream has failed, "+
 				"or one of its services fails, otherwise 1.",
 			!s.Down, of...)
-		e.is("server_full", "1 if the server serves its sessions, but accepts no new ones.", s.Full, of...)
+		e.boolean("server_full", "1 if the server serves its sessions, but accepts no new ones.", s.Full, of...)
 		e.gauge("server_users", "Users whom this node has connected to the server.", float64(s.Users), of...)
 		e.gauge("server_connections", "Open connections to the server.", float64(s.Working+s.Idle+s.Watching), of...)
 	}
@@ -57,7 +57,7 @@ func collectServers(e emitter, list []mailstore.UpstreamServer) {
 
 func collectVoters(e emitter, voters map[string]bool) {
 	for name, answers := range voters {
-		e.is("voter_up",
+		e.boolean("voter_up",
 			"0 if this voter of the director does not answer the node. "+
 				"Users of a pool can log in only while more than half of them answer.",
 			answers, "voter", name)

@@ -36,11 +36,11 @@ func (l *reading) passwdLine(line string) (u auth.ListedUser, err error) {
 	}
 	u.Name = strings.TrimSpace(fields[0])
 	hash := fields[1]
-	if strings.Trim(hash, "!*") == "" {
-		hash, u.Barred = "", hash != "" && l.o.Source // no login by password
-	} else if rest, locked := strings.CutPrefix(hash, "!"); locked { // passwd -l locks a password in this way
-		hash, u.Restrictions.NoLogin = rest, true
+	if strings.Trim(hash, "!*") == "" { // no login by password
+		u.Barred = hash != "" && l.o.Source
+		hash = ""
 	}
+	hash, u.Restrictions.NoLogin = strings.CutPrefix(hash, "!") // passwd -l locks a password in this way
 	if hash == "x" {
 		return u, errors.New("the password is not in this file, but in /etc/shadow")
 	}
@@ -124,7 +124,8 @@ func addRule(u *auth.ListedUser, rule string) error {
 	}
 	for part := range strings.SplitSeq(rule, ":") {
 		name, value, _ := strings.Cut(part, "=")
-		limit, err := &u.Quota.Storage, error(nil)
+		limit := &u.Quota.Storage
+		var err error
 		switch name {
 		case "messages":
 			limit = &u.Quota.Messages

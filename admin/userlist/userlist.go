@@ -89,7 +89,8 @@ func (l *reading) add(line int, u auth.ListedUser, err error) {
 		err = errors.New("the user's name is missing")
 	}
 	if err != nil && l.o.Source && u.Name != "" {
-		u.Fault, err = fmt.Errorf("line %d: %w", line, err), nil
+		u.Fault = fmt.Errorf("line %d: %w", line, err)
+		err = nil
 	}
 	if err == nil {
 		l.Users = append(l.Users, Entry{line, u})

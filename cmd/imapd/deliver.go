@@ -36,7 +36,9 @@ user; 73 over quota, if the configuration makes this a permanent failure;
 			if err != nil { // for example after an upgrade, before the server has converted the store
 				return &exitError{exTempFail, fmt.Errorf("deliver to %s: %w", args[0], err)}
 			}
-			if err = errors.Join(s.Deliver(s.ctx, args[0], from, a.stdin), a.endControl()); err == nil {
+			err = s.Deliver(s.ctx, args[0], from, a.stdin)
+			err = errors.Join(err, a.endControl())
+			if err == nil {
 				return nil
 			}
 			permanent := false

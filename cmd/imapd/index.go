@@ -152,10 +152,10 @@ func (a *app) showIndex(w admin.IndexWork, list []admin.IndexReport) error {
 	return nil
 }
 
-// writeIndex writes a table with the totals. If single is true, it has a row for each mailbox too.
-func writeIndex(out io.Writer, list []admin.IndexReport, single bool, sum *admin.IndexedText) error {
+// writeIndex writes a table with the totals, and with perMailbox a row for each mailbox too.
+func writeIndex(out io.Writer, list []admin.IndexReport, perMailbox bool, sum *admin.IndexedText) error {
 	mailboxes := len(list)
-	if !single {
+	if !perMailbox {
 		list = nil
 	}
 	rows := append(slices.Clone(list), admin.IndexReport{Mailbox: "(" + countOf(mailboxes, "mailbox") + ")", State: sum})

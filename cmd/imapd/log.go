@@ -36,16 +36,20 @@ func newLog(w io.Writer, c config.Server) (zerolog.Logger, *logLevel) {
 	tty := isTerminal(w)
 	w = escaper{w}
 	if c.LogFormat == "console" || c.LogFormat == "auto" && tty {
-		w = zerolog.ConsoleWriter{Out: w, TimeFormat: time.RFC3339, NoColor: !tty, FormatPrepare: func(line map[string]any) error {
-			if text, ok := line[zerolog.MessageFieldName].(string); ok { // the other fields are quoted
-				line[zerolog.MessageFieldName] = printable(text)
-			}
-			return nil
-		}}
+		w = zerolog.ConsoleWriter{Out: w, TimeFormat: time.RFC3339, NoColor: !tty, FormatPrepare: cleanMessage}
 	}
 	level := new(logLevel)
 	level.set(c.LogLevel)
 	return zerolog.New(w).Hook(level).With().Timestamp().Logger(), level
+}
+
+// cleanMessage replaces the control characters in the message of a line. The other fields are
+// quoted.
+func cleanMessage(line map[string]any) error {
+	if text, ok := line[zerolog.MessageFieldName].(string); ok {
+		line[zerolog.MessageFieldName] = printable(text)
+	}
+	return nil
 }
 
 // An escaper escapes the control characters from U+007F on, which zerolog and package json leave as

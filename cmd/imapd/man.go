@@ -6,13 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
-	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
-
-	"github.com/starling-mail/starling/internal/node"
 )
 
 func (a *app) manCommand() *cobra.Command {
@@ -55,7 +51,8 @@ func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandP
 func manPage(cmd *cobra.Command) []byte {
 	var b bytes.Buffer
 	section := func(title, text string) {
-		if text = strings.Trim(text, "\n"); text != "" {
+		text = strings.Trim(text, "\n")
+		if text != "" {
 			fmt.Fprintf(&b, ".SH %s\n.nf\n%s\n.fi\n", title, roff(text))
 		}
 	}
@@ -86,34 +83,4 @@ var requestStart = regexp.MustCompile(`(?m)^[.']`)
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "`", "\\`", "^", `\(ha`, "~", `\(ti`).Replace(text)
 	return requestStart.ReplaceAllString(text, `\&$0`)
-}
-
-func init() {
-	if info, ok := debug.ReadBuildInfo(); ok && node.Version == "unknown" {
-		node.Version = moduleVersion(info)
-	}
-}
-
-// moduleVersion returns the version that Go has recorded in the program. "go install" sets no other
-// one.
-func moduleVersion(info *debug.BuildInfo) string {
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
-	}
-	return "unknown"
-}
-
-func versionText() string {
-	return fmt.Sprintf("imapd %s %s %s/%s", node.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
-}
-
-func (a *app) versionCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			return a.printf("%s\n", versionText())
-		},
-	}
 }

@@ -47,7 +47,8 @@ func (a *app) becomeOwner() error {
 	if err := dropRoot(int(owner.Uid), int(owner.Gid)); err != nil {
 		return fmt.Errorf("become the owner of %s: %w", folder, err)
 	}
-	return fmt.Errorf("start %s as the owner of %s: %w", program, folder, syscall.Exec(program, os.Args, os.Environ()))
+	err = syscall.Exec(program, os.Args, os.Environ()) // returns only if it fails
+	return fmt.Errorf("start %s as the owner of %s: %w", program, folder, err)
 }
 
 // mayBecomeOther reports whether the process has the capabilities that it needs to become another

@@ -35,21 +35,24 @@ func (a *app) packaged() bool { return a.configFile == defaultConfigFile && inst
 // serviceUser returns the user that runs the service, or nil if this is root or unknown. It is the
 // user of Starling's packages, or the owner of the data directory.
 func (a *app) serviceUser(c *config.Config) *serviceUser {
-	var u *user.User
-	err := error(user.UnknownUserError(packagedUser))
 	if a.packaged() {
-		u, err = user.Lookup(packagedUser)
-	}
-	if err != nil {
-		owner := ownerOf(c.Server.DataDir)
-		if owner == nil {
-			return nil
-		}
-		s := &serviceUser{name: strconv.Itoa(int(owner.Uid)), uid: int(owner.Uid), gid: int(owner.Gid)}
-		if u, err = user.LookupId(s.name); err != nil {
-			return s // files can belong to a user without a name
+		if u, err := user.Lookup(packagedUser); err == nil {
+			return newServiceUser(u)
 		}
 	}
+	owner := ownerOf(c.Server.DataDir)
+	if owner == nil {
+		return nil
+	}
+	id := strconv.Itoa(int(owner.Uid))
+	u, err := user.LookupId(id)
+	if err != nil { // files can belong to a user without a name
+		return &serviceUser{name: id, uid: int(owner.Uid), gid: int(owner.Gid)}
+	}
+	return newServiceUser(u)
+}
+
+func newServiceUser(u *user.User) *serviceUser {
 	s := &serviceUser{name: u.Username}
 	s.uid, _ = strconv.Atoi(u.Uid)
 	s.gid, _ = strconv.Atoi(u.Gid)

@@ -60,7 +60,8 @@ func run(file string, args []string) error {
 // unpack writes the folders and files of an archive below root.
 func unpack(r io.ReadCloser, root string) (err error) {
 	defer func() { err = errors.Join(err, r.Close()) }()
-	for archive := tar.NewReader(r); ; {
+	archive := tar.NewReader(r)
+	for {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
