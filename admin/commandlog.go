@@ -11,6 +11,9 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
+// loggedFields are the names in routes, and the values of the tag log, that LogCommands writes.
+var loggedFields = []string{"user", "new_name", "address", "session", "name", "group", "fingerprint", "server", "delegate"}
+
 // LogCommands returns a handler that calls h, the result of NewHandler, and logs each command that
 // changes something or reads mail. docs/reference/logs.md describes the lines. The ConnContext of the
 // http.Server must be CallerContext.
@@ -26,7 +29,7 @@ func LogCommands(h http.Handler, log zerolog.Logger) http.Handler {
 			return
 		}
 		e := caller.log(log.Info()).Str("command", r.Pattern)
-		for _, field := range []string{"user", "new_name", "address", "session", "name", "group", "fingerprint", "server"} {
+		for _, field := range loggedFields {
 			if value := r.PathValue(field); value != "" {
 				e = e.Str(field, value)
 			}

@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -94,6 +96,21 @@ func TestLoggedNames(t *testing.T) {
 		}
 		if log.String() != want {
 			t.Errorf("%s %s: got %s\nwant %s", c.method, c.path, log.String(), want)
+		}
+	}
+}
+
+// TestLoggedFields: each field of an operation with the tag log appears in the log.
+func TestLoggedFields(t *testing.T) {
+	for _, h := range operations {
+		if h.request == nil {
+			continue
+		}
+		for _, f := range reflect.VisibleFields(h.request) {
+			name := f.Tag.Get("log")
+			if name != "" && !slices.Contains(loggedFields, name) {
+				t.Errorf("%s: the log lacks %s", h.route, name)
+			}
 		}
 	}
 }
