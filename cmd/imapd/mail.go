@@ -240,6 +240,9 @@ func (a *app) deletesMail(do string, cmd *cobra.Command) *cobra.Command {
 	w := &admin.MailWork{Do: do}
 	var yes bool
 	a.worksOnMail(w, cmd, func() error {
+		if err := refuseEmptyFlags(cmd, "mailbox", "since"); err != nil {
+			return err
+		}
 		w.Withdraw = do == admin.MailExpunge && w.User == ""
 		if !yes && !w.DryRun {
 			if ok, err := a.confirmExpunge(*w); !ok {

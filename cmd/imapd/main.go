@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
@@ -76,6 +77,25 @@ func (e *exitError) Unwrap() error { return e.err }
 // usageErrorf returns an error for wrong usage.
 func usageErrorf(format string, args ...any) error {
 	return &exitError{exitUsage, fmt.Errorf(format, args...)}
+}
+
+// refuseEmptyFlags returns an error if one of these flags is given with an empty value. An unset
+// variable of a script must not lift the restriction that such a flag stands for.
+func refuseEmptyFlags(cmd *cobra.Command, names ...string) error {
+	for _, name := range names {
+		if !cmd.Flags().Changed(name) {
+			continue
+		}
+		value := cmd.Flag(name).Value
+		empty := value.String() == ""
+		if list, ok := value.(pflag.SliceValue); ok {
+			empty = len(list.GetSlice()) == 0
+		}
+		if empty {
+			return usageErrorf("--%s is empty; leave it out if it should restrict nothing", name)
+		}
+	}
+	return nil
 }
 
 // An app is one run of imapd.

@@ -42,6 +42,9 @@ A user of an upstream with login = "oauth" is added if necessary, and has only a
 			if p.Name == "" {
 				return usageErrorf("--name is missing: name the device or program")
 			}
+			if err := refuseEmptyFlags(cmd, "from", "protocol"); err != nil {
+				return err
+			}
 			for _, text := range from {
 				network, err := admin.Selection{Address: text}.Network()
 				if err != nil {
