@@ -21,13 +21,14 @@ type Director interface {
 // Servers are the servers behind all nodes.
 type Servers struct {
 	Servers []UpstreamServer `json:"servers"`
-	// Voters are the nodes that decide which server of a pool a user is on. Missing ones do not answer the
-	// node that was asked.
+	// Voters are the nodes that decide which server of a pool a user is on. Missing ones do not
+	// answer the node that was asked.
 	Voters  []string `json:"voters,omitempty"`
 	Missing []string `json:"missing,omitempty"`
 	// Unknown are the voters that have never been in the cluster of the node that was asked.
 	Unknown []string `json:"unknown,omitempty"`
-	// NoMajority is a list of voters of which too few answer: Voters, or a list that other nodes may use.
+	// NoMajority is a list of voters of which too few answer: Voters, or a list that other nodes
+	// may use.
 	NoMajority []string `json:"no_majority,omitempty"`
 	// Differences has a sentence for each setting that another node has with another value.
 	Differences []string `json:"differences,omitempty"`
@@ -69,8 +70,8 @@ type UserServer struct {
 	Moved    string `json:"moved,omitempty"` // the decision of an administrator
 }
 
-// Decided is the outcome of a decision. The nodes in Unanswered learn of it as soon as they are connected
-// again.
+// Decided is the outcome of a decision. The nodes in Unanswered learn of it as soon as they are
+// connected again.
 type Decided struct {
 	Unanswered []string `json:"unanswered,omitempty"`
 }
@@ -82,8 +83,8 @@ func (s *Service) director() (Director, error) {
 	return s.Director, nil
 }
 
-// ListServers returns the servers of all upstreams. The errors of this operation and the next ones are of
-// kind Cannot if no server with upstreams is running.
+// ListServers returns the servers of all upstreams. The errors of this operation and the next ones
+// are of kind Cannot if no server with upstreams is running.
 type ListServers struct{}
 
 func (ListServers) do(ctx context.Context, s *Service) (Servers, error) {
@@ -134,7 +135,8 @@ type ChangeServer struct {
 	Server string  `json:"server" log:"server"` // UPSTREAM/ADDRESS, or as much of it as is unique
 	State  *string `json:"state,omitempty"`     // up, draining or down
 	Weight *int    `json:"weight,omitempty"`
-	// UnlessLast refuses to take the last working server of a pool out of use, with an error of kind InUse.
+	// UnlessLast refuses to take the last working server of a pool out of use, with an error of
+	// kind InUse.
 	UnlessLast bool `json:"unless_last,omitempty"`
 }
 

@@ -17,8 +17,8 @@ type Auth struct {
 	// alice+lists@example.org.
 	DetailSeparators string `toml:"detail_separators" default:"+"`
 	// How new passwords are stored: argon2id, or scram-sha-256. With scram-sha-256 the server
-	// offers the login mechanism SCRAM; see docs/guides/login-methods.md before you change this. A login
-	// with the password replaces a hash of the other kind.
+	// offers the login mechanism SCRAM; see docs/guides/login-methods.md before you change this. A
+	// login with the password replaces a hash of the other kind.
 	PasswordHash string `toml:"password_hash" default:"argon2id" oneof:"argon2id scram-sha-256"`
 	// With scram-sha-256: the number of iterations for computing a hash. More iterations slow down
 	// an attacker who has stolen the hashes and tries passwords, but also the client at each login

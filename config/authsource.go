@@ -44,9 +44,9 @@ type AuthSource struct {
 	NameAttribute string `toml:"name_attribute" kinds:"ldap"`
 	// Instead of a search: the DN of each user, such as "uid={local},ou=people,dc=example,dc=org".
 	UserDN string `toml:"user_dn" kinds:"ldap"`
-	// For [[upstream]] lookup: the attributes with the host of a user's server (or host:port), its port,
-	// its kind of encryption (as in [[upstream]] tls), and the user's name there. Empty: as for all users
-	// of the upstream.
+	// For [[upstream]] lookup: the attributes with the host of a user's server (or host:port), its
+	// port, its kind of encryption (as in [[upstream]] tls), and the user's name there. Empty: as
+	// for all users of the upstream.
 	HostAttribute string `toml:"host_attribute" kinds:"ldap"`
 	PortAttribute string `toml:"port_attribute" kinds:"ldap"`
 	TLSAttribute  string `toml:"tls_attribute" kinds:"ldap"`
@@ -82,8 +82,8 @@ type AuthSource struct {
 	//	kind = "nginx"
 	// A service for the directive auth_http of nginx's mail proxy.
 	//	url = "http://localhost:9000/auth"
-	// Further header fields, also for the kind http: [{ name = "Authorization", value = "Bearer ..." }].
-	// For the kind nginx, {port} in a value is the port to which the client has connected.
+	// Further header fields, also for the kind http: [{ name = "Authorization", value = "Bearer
+	// ..." }]. For the kind nginx, {port} in a value is the port to which the client has connected.
 	Headers []WebhookHeader `toml:"headers" kinds:"http nginx"`
 }
 

@@ -24,8 +24,8 @@ type Cluster struct {
 	// cluster: a node outside learns of the others' changes only from the database, every
 	// repair_interval.
 	Enabled bool `toml:"enabled"`
-	// A witness only votes in the director, as the third voter beside two nodes (docs/guides/server-pools.md). It
-	// needs no other table than [cluster].
+	// A witness only votes in the director, as the third voter beside two nodes
+	// (docs/guides/server-pools.md). It needs no other table than [cluster].
 	Witness bool `toml:"witness"`
 	// The unique name of this node: lower-case letters, digits, hyphens and dots. Empty: the
 	// machine's host name.

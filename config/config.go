@@ -40,14 +40,14 @@ type Config struct {
 	// Settings of listeners with the protocol sasl.
 	SASL  SASL  `toml:"sasl"`
 	Store Store `toml:"store"`
-	// An upstream: another IMAP server that stores the mail of some users (docs/guides/proxy.md). A file
-	// may have any number of these tables; by default there is none.
+	// An upstream: another IMAP server that stores the mail of some users (docs/guides/proxy.md). A
+	// file may have any number of these tables; by default there is none.
 	Upstreams []Upstream `toml:"upstream" reload:"yes"`
 	// Settings of all upstreams.
 	Proxy Proxy `toml:"proxy"`
 	// The director decides which server of a pool (servers in [[upstream]]) has a user. Its users get a
-	// server as long as more than half of the voters are connected. Otherwise they wait, so that no user
-	// is ever on two servers (docs/guides/server-pools.md).
+	// server as long as more than half of the voters are connected. Otherwise they wait, so that no
+	// user is ever on two servers (docs/guides/server-pools.md).
 	Director  Director  `toml:"director"`
 	Quota     Quota     `toml:"quota"`
 	Mailboxes Mailboxes `toml:"mailboxes"`
@@ -56,14 +56,16 @@ type Config struct {
 	// Users can share mailboxes with each other, by their mail program or "imapd acl"
 	// (docs/guides/sharing.md).
 	Sharing Sharing `toml:"sharing"`
-	// Durable groups are listeners that do not miss any event, such as webhooks (docs/guides/events.md).
+	// Durable groups are listeners that do not miss any event, such as webhooks
+	// (docs/guides/events.md).
 	Events Events `toml:"events"`
 	// An HTTP receiver of events (docs/guides/events.md). A file may have any number of these tables.
 	Webhooks []Webhook `toml:"webhook"`
-	// Accounts on upstreams whose new mail is reported without any client (docs/guides/watch-accounts.md). A file may
-	// have any number of these tables.
+	// Accounts on upstreams whose new mail is reported without any client
+	// (docs/guides/watch-accounts.md). A file may have any number of these tables.
 	Watches []Watch `toml:"watch" reload:"yes"`
-	// Notices of new mail on phones, by ntfy, Gotify and Apple Mail (docs/guides/push-notifications.md).
+	// Notices of new mail on phones, by ntfy, Gotify and Apple Mail
+	// (docs/guides/push-notifications.md).
 	Push    Push    `toml:"push"`
 	Tracker Tracker `toml:"tracker"`
 	Cluster Cluster `toml:"cluster"`

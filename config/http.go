@@ -14,8 +14,8 @@ import (
 // Admin configures the HTTP listener for health checks and metrics.
 type Admin struct {
 	// An HTTP listener for monitoring: /healthz, /readyz for load balancers, /metrics for
-	// Prometheus (docs/guides/monitoring.md). host:port, such as "127.0.0.1:8993"; empty: no listener. It
-	// has no password and no TLS, so do not use a public address.
+	// Prometheus (docs/guides/monitoring.md). host:port, such as "127.0.0.1:8993"; empty: no
+	// listener. It has no password and no TLS, so do not use a public address.
 	Listen string `toml:"listen"`
 	// Addresses that may connect.
 	Trusted []netip.Prefix `toml:"trusted" default:"127.0.0.0/8 ::1/128"`

@@ -17,7 +17,8 @@ var (
 	// yamlList matches a text whose lines all begin with a dash, and yamlDash these dashes.
 	yamlList = regexp.MustCompile(`^(-[ \t]+\S.*(\n\s*|$))+$`)
 	yamlDash = regexp.MustCompile(`(?m)^[ \t]*-[ \t]+`)
-	// assignment matches the beginning of a line in a file for env or a shell, but not base64's padding.
+	// assignment matches the beginning of a line in a file for env or a shell, but not base64's
+	// padding.
 	assignment = regexp.MustCompile(`^((export\s+)?[A-Z_][A-Z0-9_]*=[^=\s,;]|\w+=[*\[])`)
 	// gluedComment matches a # in a domain. Before the @ it can be part of a name.
 	gluedComment = regexp.MustCompile(`@[^@]*#[^@]*$`)

@@ -14,8 +14,8 @@ import (
 type Server struct {
 	// The name in Received headers and in LMTP's greeting. Empty: the machine's host name.
 	Hostname string `toml:"hostname"`
-	// The directory of the mail and all other data. A relative path starts at the directory of this file;
-	// every other relative path below starts at data_dir.
+	// The directory of the mail and all other data. A relative path starts at the directory of this
+	// file; every other relative path below starts at data_dir.
 	DataDir string `toml:"data_dir" default:"/var/lib/imapd"`
 	// The socket through which subcommands (imapd user, import ...) reach the running server. It
 	// gives full control of the server; its mode is 0600.
@@ -49,8 +49,8 @@ const (
 	ProtocolLMTP  = "lmtp"
 	ProtocolSASL  = "sasl" // verifies logins for mail servers (package saslsocket)
 
-	// Services of the users' servers, to which package relay passes the clients. The names that end in s
-	// have TLS from the first byte.
+	// Services of the users' servers, to which package relay passes the clients. The names that end
+	// in s have TLS from the first byte.
 	ProtocolPOP3        = "pop3"
 	ProtocolPOP3S       = "pop3s"
 	ProtocolManageSieve = "managesieve"
@@ -72,15 +72,16 @@ type Listen struct {
 	// host:port, :port for all addresses, or unix: and the path of a socket.
 	Address string `toml:"address"`
 	// imap (with STARTTLS), imaps (TLS from the first byte), lmtp, or sasl: a socket that Postfix
-	// and Exim use to verify passwords (docs/guides/postfix.md). pop3, pop3s, managesieve, submission and
-	// submissions pass their clients to the users' own servers (docs/guides/protocols.md).
+	// and Exim use to verify passwords (docs/guides/postfix.md). pop3, pop3s, managesieve,
+	// submission and submissions pass their clients to the users' own servers
+	// (docs/guides/protocols.md).
 	Protocol string `toml:"protocol" oneof:"imap imaps lmtp sasl pop3 pop3s managesieve submission submissions"`
 	// Proxies whose connections must begin with a PROXY protocol header (v1 or v2), such as
 	// ["10.0.0.1/32", "fd00::/8"]. Other clients must not send one.
 	ProxyFrom []netip.Prefix `toml:"proxy_from"`
 	// The mode of a Unix socket. An MTA that runs as another user needs write access: "0660" in a
-	// directory with that user's group and the setgid bit, or "0666" in a directory that only the MTA may
-	// enter.
+	// directory with that user's group and the setgid bit, or "0666" in a directory that only the
+	// MTA may enter.
 	SocketMode string `toml:"socket_mode"`
 }
 

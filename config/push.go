@@ -8,8 +8,8 @@ type Push struct {
 	// ["https://ntfy.example.org"].
 	Ntfy   []string `toml:"ntfy"`
 	Gotify []string `toml:"gotify"`
-	// A file with Apple's certificate for pushes to Apple Mail, and with its key (PEM). With it, clients
-	// are offered XAPPLEPUSHSERVICE. The server notices a new file by itself.
+	// A file with Apple's certificate for pushes to Apple Mail, and with its key (PEM). With it,
+	// clients are offered XAPPLEPUSHSERVICE. The server notices a new file by itself.
 	AppleCertificate string `toml:"apple_certificate" path:"yes"`
 	// The address of Apple's push service.
 	AppleURL string `toml:"apple_url" default:"https://api.push.apple.com"`

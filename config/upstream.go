@@ -235,9 +235,9 @@ type Proxy struct {
 	// Limit for the connections of clients with these protocols, of all users together. They also
 	// count for imap.max_per_user and imap.max_per_address, and each takes two open files.
 	MaxRelayed int `toml:"max_relayed" default:"5000" min:"1" max:"1000000"`
-	// The key that encrypts the tokens of upstreams with login = "oauth" in the store. With SQLite it is
-	// created at the first sign-in. With PostgreSQL give all nodes the same file. "imapd backup" does
-	// not copy it (docs/guides/oauth-cluster.md).
+	// The key that encrypts the tokens of upstreams with login = "oauth" in the store. With SQLite
+	// it is created at the first sign-in. With PostgreSQL give all nodes the same file. "imapd
+	// backup" does not copy it (docs/guides/oauth-cluster.md).
 	OAuthKeyFile string `toml:"oauth_key_file" default:"oauth.key" path:"yes" reload:"yes"`
 	// How soon another node takes over if the node that watches a mailbox fails.
 	Takeover time.Duration `toml:"takeover" default:"1s" min:"10ms" max:"1m"`

@@ -119,7 +119,8 @@ func adminOnly(serve func(*visit) error) func(*visit) error {
 	}
 }
 
-// ownAccount returns a page about the user's own mail or password, which Options.Operator does not have.
+// ownAccount returns a page about the user's own mail or password, which Options.Operator does not
+// have.
 func ownAccount(serve func(*visit) error) func(*visit) error {
 	return func(v *visit) error {
 		if v.o.Operator != nil {

@@ -38,8 +38,8 @@ type Sources struct {
 	Blobs     func() blob.Stats
 	Cluster   func() cluster.Stats
 	Upstreams func() []mailstore.UpstreamStats
-	// Servers are those of upstreams with several, Voters tells which voters of the director answer, and
-	// Relay has the counts of other protocols than IMAP.
+	// Servers are those of upstreams with several, Voters tells which voters of the director
+	// answer, and Relay has the counts of other protocols than IMAP.
 	Servers func() []mailstore.UpstreamServer
 	Voters  func() map[string]bool
 	Relay   func() []relay.Stats

@@ -20,8 +20,8 @@ const (
 	proofPause    = time.Second
 )
 
-// A tokenProof tests a new token by an IMAP login to INBOX. Providers issue tokens for whichever account the
-// browser has, and only the mail server knows whether it is the right one.
+// A tokenProof tests a new token by an IMAP login to INBOX. Providers issue tokens for whichever
+// account the browser has, and only the mail server knows whether it is the right one.
 type tokenProof struct {
 	dialer  *conn.Dialer
 	login   string             // the name at the server

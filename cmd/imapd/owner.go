@@ -18,10 +18,10 @@ import (
 // server can listen on ports below 1024.
 var ownerCapabilities = []int{unix.CAP_DAC_OVERRIDE, unix.CAP_DAC_READ_SEARCH, unix.CAP_NET_BIND_SERVICE}
 
-// becomeOwner restarts the program as the owner of the data directory, if root runs it and the directory
-// belongs to another user. Otherwise the server could not read the files that root creates there.
-// If no restart is necessary, becomeOwner returns nil. It must be the first step of a command,
-// since the program starts again from the beginning.
+// becomeOwner restarts the program as the owner of the data directory, if root runs it and the
+// directory belongs to another user. Otherwise the server could not read the files that root
+// creates there. If no restart is necessary, becomeOwner returns nil. It must be the first step of
+// a command, since the program starts again from the beginning.
 func (a *app) becomeOwner() error {
 	if os.Geteuid() != 0 {
 		return nil

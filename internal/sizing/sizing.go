@@ -38,12 +38,12 @@ const (
 	largeDisk  = 100 << 40 // of one machine
 	maxNodes   = 10        // larger clusters were not measured
 	baseMemory = 2 << 30
-	// Each node remembers a password and about three addresses for each user of its cluster, and has room
-	// for 8 million of each.
+	// Each node remembers a password and about three addresses for each user of its cluster, and
+	// has room for 8 million of each.
 	perUser, clusterUsers = 4 * 50, 2_500_000
 	searchRate            = 500 // the default of search.rate
-	// comeBack is the time in which all clients of a node can log in again after a failure, in seconds. The
-	// figure is for stormClients clients and stormCores processors.
+	// comeBack is the time in which all clients of a node can log in again after a failure, in
+	// seconds. The figure is for stormClients clients and stormCores processors.
 	comeBack, stormClients, stormCores = 60, 5000, 2
 )
 

@@ -14,8 +14,8 @@ import (
 // A Backend is the state of a server of an upstream.
 type Backend struct {
 	Name string `json:"name"` // UPSTREAM/ADDRESS
-	// State is "ok", the worst problem ("unreachable", "failing", "at limit", "slow"), or the decision of
-	// an administrator ("draining", "down").
+	// State is "ok", the worst problem ("unreachable", "failing", "at limit", "slow"), or the
+	// decision of an administrator ("draining", "down").
 	State string `json:"state"`
 	// Users counts the users who are logged in there. If a node has more than maxNames of them, those
 	// with clients on several nodes count more than once.

@@ -20,8 +20,8 @@ const (
 	commitWindow   = time.Minute
 	slowCommit     = 250 * time.Millisecond
 	minSlowCommits = 5
-	// minOutages is the number of requests in commitWindow that must find the store unavailable, although
-	// it answers the probe. Fewer may be clients that have broken off an upload.
+	// minOutages is the number of requests in commitWindow that must find the store unavailable,
+	// although it answers the probe. Fewer may be clients that have broken off an upload.
 	minOutages = 3
 	// A disk is nearly full with less than both of these free, and full with less than fullBytes.
 	lowDiskPercent = 5
@@ -339,7 +339,8 @@ func (c *checker) checkClients() {
 	}
 }
 
-// safeWord matches names that operators can paste into a shell. Strangers choose those of refused logins.
+// safeWord matches names that operators can paste into a shell. Strangers choose those of refused
+// logins.
 var safeWord = regexp.MustCompile(`^\w[\w.@+-]*$`)
 
 func clientNote(f ClientFault) Problem {
