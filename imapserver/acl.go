@@ -26,6 +26,10 @@ func letters(r mailbox.Rights) string {
 	return s
 }
 
+// revealingRights each show a user that a mailbox exists. Other rights do not (RFC 4314 §4).
+const revealingRights = mailbox.RightLookup | mailbox.RightRead | mailbox.RightInsert |
+	mailbox.RightCreate | mailbox.RightDeleteMailbox | mailbox.RightAdminister
+
 // myRights is MYRIGHTS (RFC 4314 §3.5).
 func (c *conn) myRights() error {
 	name, err := c.dec.OneMailbox()
@@ -37,8 +41,7 @@ func (c *conn) myRights() error {
 		return err
 	}
 	rights := c.rightsOn(&info)
-	// Other rights do not show that the mailbox exists (RFC 4314 §4).
-	if rights&(mailbox.RightLookup|mailbox.RightRead|mailbox.RightInsert|mailbox.RightCreate|mailbox.RightDeleteMailbox|mailbox.RightAdminister) == 0 {
+	if rights&revealingRights == 0 {
 		return missing
 	}
 	c.enc.MyRights(info.Name, letters(rights))

@@ -16,8 +16,8 @@ const (
 )
 
 // refusal returns the error for a command that needs the rights in need, or nil if the user has
-// them. Without the right l, the error must be the same as for a mailbox that does not exist: the
-// parameter missing (RFC 4314 §6).
+// them. Without the right l it returns missing, the error for a mailbox that does not exist (RFC
+// 4314 §6).
 func refusal(have, need mailbox.Rights, missing error) error {
 	switch {
 	case have.Has(need):
@@ -50,7 +50,13 @@ func (c *conn) shared() *sharing.Table {
 
 // sharer returns the user for questions about rights.
 func (c *conn) sharer() sharing.User {
-	return sharing.User{Account: c.user.Account, Name: c.user.Name, Aliases: c.user.Aliases, Admin: c.user.Admin, TrustsDomain: c.srv.settings.Load().TrustDomain}
+	return sharing.User{
+		Account:      c.user.Account,
+		Name:         c.user.Name,
+		Aliases:      c.user.Aliases,
+		Admin:        c.user.Admin,
+		TrustsDomain: c.srv.settings.Load().TrustDomain,
+	}
 }
 
 // foreign reports whether a mailbox belongs to another user.
@@ -105,7 +111,10 @@ func settable(r mailbox.Rights, flags []imap.Flag) []imap.Flag {
 	}
 	var list []imap.Flag
 	for _, f := range flags {
-		if set := mailbox.NewFlags(f); f == imap.FlagWildcard && r.Has(mailbox.RightWrite) || set != (mailbox.Flags{}) && r.Limit(mailbox.Flags{}, set) == set {
+		set := mailbox.NewFlags(f)
+		mayAddKeywords := f == imap.FlagWildcard && r.Has(mailbox.RightWrite)
+		maySet := set != (mailbox.Flags{}) && r.Limit(mailbox.Flags{}, set) == set
+		if mayAddKeywords || maySet {
 			list = append(list, f)
 		}
 	}

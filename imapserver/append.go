@@ -92,13 +92,13 @@ func (c *conn) appendLimit() int64 {
 	return limit
 }
 
-// checkLiteral returns an error if the client may not send this kind of literal. The parameter utf8
-// means that the literal was given as UTF8 (~{n} ...).
-func (c *conn) checkLiteral(l *wire.Literal, utf8 bool) error {
-	if utf8 && !c.dec.UTF8 {
+// checkLiteral returns an error if the client may not send this kind of literal. inUTF8Item means
+// that the literal was given as UTF8 (~{n} ...).
+func (c *conn) checkLiteral(l *wire.Literal, inUTF8Item bool) error {
+	if inUTF8Item && !c.dec.UTF8 {
 		return bad("enable UTF8=ACCEPT first") // RFC 6855 §4
 	}
-	return c.require(mailstore.Binary, l.Binary && !utf8)
+	return c.require(mailstore.Binary, l.Binary && !inUTF8Item)
 }
 
 // receiveMessage asks the client to send a message, and receives it.

@@ -8,6 +8,10 @@ import (
 	"github.com/starling-mail/starling/internal/lru"
 )
 
+// Commands that get BAD are counted in two ways. offenders counts them by user and address, also
+// before a login and after the client has gone, for "imapd status". badCommands counts them for
+// each connection with a login, so that a list of connections can show the faulty one.
+
 const (
 	// maxOffenders limits the clients whose bad commands are remembered. Those without a login have
 	// the same room for themselves, so that they cannot displace users.
@@ -68,4 +72,52 @@ func (s *Server) BadCommands() (list []BadCommands) {
 		}
 	}
 	return list
+}
+
+// A client keeps sending bad commands if it has got minBadCommands times BAD, without a pause of
+// badCommandsPause. A single BAD is usual for a client that tries an extension.
+const (
+	minBadCommands   = 3
+	badCommandsPause = 10 * time.Minute
+)
+
+// badCommands counts BAD for the clients with a login. Few clients get it, so conn has no field.
+type badCommands struct {
+	mu     sync.Mutex
+	series map[*conn]badSeries
+}
+
+type badSeries struct {
+	count int
+	last  time.Time
+}
+
+func (b *badCommands) add(c *conn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.series == nil {
+		b.series = make(map[*conn]badSeries)
+	}
+	series := b.series[c]
+	if time.Since(series.last) >= badCommandsPause {
+		series.count = 0
+	}
+	b.series[c] = badSeries{series.count + 1, time.Now()}
+}
+
+// of returns the number of bad commands of a client that keeps sending them, and otherwise 0.
+func (b *badCommands) of(c *conn) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	series := b.series[c]
+	if series.count < minBadCommands || time.Since(series.last) >= badCommandsPause {
+		return 0
+	}
+	return series.count
+}
+
+func (b *badCommands) remove(c *conn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.series, c)
 }

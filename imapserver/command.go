@@ -32,6 +32,24 @@ type command struct {
 	run func(c *conn) error
 }
 
+// These rows serve a command and its form with UID.
+var (
+	moveCommand = command{
+		in:         selected,
+		needs:      mailstore.Moving,
+		onNamed:    mailbox.RightInsert,
+		onSelected: reads | removes,
+		run:        (*conn).move,
+	}
+	replaceCommand = command{
+		in:         selected,
+		needs:      mailstore.Replacing,
+		onNamed:    mailbox.RightInsert,
+		onSelected: reads | removes,
+		run:        (*conn).replace,
+	}
+)
+
 // commands is the command table. DONE is missing because it is part of IDLE.
 var commands = map[string]command{
 	"CAPABILITY": {in: anyState, run: (*conn).capability},
@@ -97,10 +115,11 @@ var commands = map[string]command{
 	"UID STORE":   {in: selected, onSelected: reads, run: (*conn).store},
 	"COPY":        {in: selected, onNamed: mailbox.RightInsert, onSelected: reads, run: (*conn).copy},
 	"UID COPY":    {in: selected, onNamed: mailbox.RightInsert, onSelected: reads, run: (*conn).copy},
-	"MOVE":        {in: selected, needs: mailstore.Moving, onNamed: mailbox.RightInsert, onSelected: reads | removes, run: (*conn).move},
-	"UID MOVE":    {in: selected, needs: mailstore.Moving, onNamed: mailbox.RightInsert, onSelected: reads | removes, run: (*conn).move},
-	"REPLACE":     {in: selected, needs: mailstore.Replacing, onNamed: mailbox.RightInsert, onSelected: reads | removes, run: (*conn).replace},
-	"UID REPLACE": {in: selected, needs: mailstore.Replacing, onNamed: mailbox.RightInsert, onSelected: reads | removes, run: (*conn).replace},
+
+	"MOVE":        moveCommand,
+	"UID MOVE":    moveCommand,
+	"REPLACE":     replaceCommand,
+	"UID REPLACE": replaceCommand,
 }
 
 // next reads, runs and counts one command. The first bytes of the command have already arrived.

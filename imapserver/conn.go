@@ -199,8 +199,8 @@ func (c *conn) serve(why park.Reason) error {
 // and not only into the buffers of the layers above the socket.
 const idlePoll = time.Millisecond
 
-// await waits briefly for input and reports whether there is any. The parameter fresh means that
-// nothing was read since the connection was woken or since changes were last reported.
+// await waits briefly for input and reports whether there is any. The connection is fresh if
+// nothing was read since it was woken or since changes were last reported.
 //
 // If the client listens, await need not wait. It also need not wait if the client has paused before
 // its last command, because the client will probably pause again. But a read whose deadline has

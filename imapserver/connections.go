@@ -24,7 +24,7 @@ type presence struct {
 	tls      uint16 // version; 0: none
 	number   uint64 // of the login, on this Server
 	since    int64  // time of the login, in Unix nanoseconds
-	password uint64 // see passwordSeal; 0 for users of upstreams
+	password uint64 // see passwordFingerprint; 0 for users of upstreams
 
 	active          atomic.Int64           // time of the last command, in Unix nanoseconds
 	mailbox, client atomic.Pointer[string] // nil: none
@@ -72,12 +72,11 @@ type Selection struct {
 	LoginID string       // as in Connection
 }
 
-// Connections returns the connections that the Selection chooses, sorted by the number of their
-// login. It leaves out logins whose number is not greater than the parameter named after. The
-// parameter limit is the greatest length of the result.
-func (s *Server) Connections(which Selection, after uint64, limit int) []Connection {
+// Connections returns up to limit of the connections that the Selection chooses, sorted by the
+// number of their login. It begins with the first number above afterLogin.
+func (s *Server) Connections(which Selection, afterLogin uint64, limit int) []Connection {
 	found := s.chosen(which)
-	found = slices.DeleteFunc(found, func(c *conn) bool { return c.number <= after })
+	found = slices.DeleteFunc(found, func(c *conn) bool { return c.number <= afterLogin })
 	slices.SortFunc(found, func(a, b *conn) int { return cmp.Compare(a.number, b.number) })
 	list := make([]Connection, 0, min(len(found), limit))
 	for _, c := range found[:min(len(found), limit)] {
@@ -143,7 +142,10 @@ func (c *conn) agentName() string {
 // present returns the connections with a login that the given function accepts, except those about
 // to end.
 func (s *Server) present(has func(*conn) bool) (list []*conn) {
-	for _, c := range door.Clients(s.door, func(c *doorClient) bool { return c.loggedIn.Load() && c.leaving.Load() == nil && has((*conn)(c)) }) {
+	wanted := func(c *doorClient) bool {
+		return c.loggedIn.Load() && c.leaving.Load() == nil && has((*conn)(c))
+	}
+	for _, c := range door.Clients(s.door, wanted) {
 		list = append(list, (*conn)(c))
 	}
 	return list
@@ -216,7 +218,8 @@ func (c *conn) publish(loginBegan time.Time) {
 	if state, ok := c.stream.TLS(); ok {
 		c.tls = state.Version
 	}
-	c.number, c.since = c.srv.logins.Add(1), c.lastCommand.UnixNano()
+	c.number = c.srv.logins.Add(1)
+	c.since = c.lastCommand.UnixNano()
 	c.active.Store(c.since)
 	agent := c.user.Agent
 	if agent != nil {
@@ -224,7 +227,9 @@ func (c *conn) publish(loginBegan time.Time) {
 	}
 	c.loggedIn.Store(true)
 	// The event of a new password may have come before loggedIn was set.
-	if c.srv.userChanges.concern(c.user.Account, c.user.Name, loginBegan) || agent != nil && c.srv.userChanges.concern(agent.Account, agent.Name, loginBegan) {
+	userChanged := c.srv.userChanges.concern(c.user.Account, c.user.Name, loginBegan)
+	agentChanged := agent != nil && c.srv.userChanges.concern(agent.Account, agent.Name, loginBegan)
+	if userChanged || agentChanged {
 		c.leaveIfOutdated(c.srv.opts.Store.User(c.ctx(), c.user.Name))
 	}
 }

@@ -18,7 +18,8 @@ import (
 // These errors end the connections of a user whose account was changed, or whom an administrator
 // disconnects. RFC 5530 has the codes.
 var (
-	errNewPassword = &byeError{code: imap.ResponseCodeExpired, text: "the password was changed, log in again"} // also if the password was removed
+	// errNewPassword is also used if the password was removed.
+	errNewPassword = &byeError{code: imap.ResponseCodeExpired, text: "the password was changed, log in again"}
 	errRenamed     = &byeError{code: imap.ResponseCodeExpired, text: "this user has a new name, log in with it"}
 	errAgent       = &byeError{code: imap.ResponseCodeExpired, text: "the administrator's login is no longer valid"}
 	errDisabled    = &byeError{code: imap.ResponseCodeContactAdmin, text: "this account was disabled"}
@@ -154,8 +155,9 @@ func (c *conn) agentOutdated() *byeError {
 
 // loggedInWith reports whether u has the password with which the client has logged in.
 func (c *conn) loggedInWith(u *mailbox.User) bool {
-	return c.srv.passwordSeal(u.Password) == c.password ||
-		slices.ContainsFunc(u.AppPasswords, func(p mailbox.AppPassword) bool { return c.srv.passwordSeal(p.Hash) == c.password })
+	wasUsed := func(hash string) bool { return c.srv.passwordFingerprint(hash) == c.password }
+	return wasUsed(u.Password) ||
+		slices.ContainsFunc(u.AppPasswords, func(p mailbox.AppPassword) bool { return wasUsed(p.Hash) })
 }
 
 // mailboxGone returns the reason to end a connection whose selected mailbox was deleted. It asks
@@ -170,9 +172,9 @@ func (c *conn) mailboxGone() error {
 	return &byeError{text: "the selected mailbox is no longer available"}
 }
 
-// passwordSeal returns a number that differs for different password hashes, and is never 0. The
-// hash may be empty, as for users who log in only with tokens.
-func (s *Server) passwordSeal(hash string) uint64 { return maphash.String(s.seed, hash) | 1 }
+// passwordFingerprint returns a number that differs for different password hashes, and is never 0.
+// The hash may be empty, as for users who log in only with tokens.
+func (s *Server) passwordFingerprint(hash string) uint64 { return maphash.String(s.seed, hash) | 1 }
 
 // CompareUsers ends the same connections as OnEvents. Call it when events may have been lost: it
 // compares the users of all connections with the store. It returns when the store has answered, or

@@ -378,8 +378,8 @@ func (a *shapedAuth) LoginAs(ctx context.Context, remote netip.Addr, c auth.Cred
 	return u, err
 }
 
-// shaped starts the server again. The returned function logs alice in. Its parameter shape can
-// change the mailbox.User that the server gets from this login.
+// shaped starts the server again. The returned function logs alice in, and lets shape change the
+// mailbox.User that the server gets from this login.
 func (h *host) shaped() func(shape func(*mailbox.User)) *client {
 	h.t.Helper()
 	h.shutdown()

@@ -99,7 +99,7 @@ func (k *contextKeys) find(c *conn, uids imap.UIDSet) (imap.UIDSet, error) {
 }
 
 // remember notes which messages match the lasting keys, so that these messages need not be read
-// again when their flags change. The parameter found has the result of s, a search by all keys.
+// again when their flags change. found is the result of s, a search by all keys.
 func (k *contextKeys) remember(s *search, found []imap.UID) {
 	if len(k.changing) == 0 || len(k.lasting) == 0 {
 		return

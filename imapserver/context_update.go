@@ -41,16 +41,15 @@ func (c *conn) loseExpunged(u *tracker.Update) error {
 }
 
 // updateContexts repeats the searches of all searchContexts for the messages that are new to the
-// client and, if the parameter flags is true, for messages whose flags have changed. It tells the
-// client the changes of the results. u was just written. If the store fails, the next call does
-// the work.
-func (c *conn) updateContexts(u *tracker.Update, flags bool) error {
+// client and, if withFlags is set, for messages whose flags have changed. It tells the client the
+// changes of the results. u was just written. If the store fails, the next call does the work.
+func (c *conn) updateContexts(u *tracker.Update, withFlags bool) error {
 	all, n := c.session.contexts, c.notifier
 	if all == nil || n != nil && !n.messages && !n.catchUp { // by NOTIFY, the client can request silence
 		return nil
 	}
 	c.progressed = time.Now().Add(time.Hour) // the client expects no news of a command in progress
-	changes, err := c.changesForContexts(flags)
+	changes, err := c.changesForContexts(withFlags)
 	if err != nil {
 		return c.postponeContexts(err)
 	}
@@ -85,9 +84,9 @@ type contextChanges struct {
 	last           imap.UID
 }
 
-// changesForContexts returns the changes since the last call of updateContexts. If the parameter
-// flags is false, it leaves out changes of flags.
-func (c *conn) changesForContexts(flags bool) (changes contextChanges, err error) {
+// changesForContexts returns the changes since the last call of updateContexts. It includes changes
+// of flags only if withFlags is set.
+func (c *conn) changesForContexts(withFlags bool) (changes contextChanges, err error) {
 	all := c.session.contexts
 	_, changes.last = c.session.view.Told()
 	if changes.last > all.last {
@@ -97,15 +96,15 @@ func (c *conn) changesForContexts(flags bool) (changes contextChanges, err error
 		changes.ends = imap.UIDSetNum(max(all.last, 1), max(changes.last, 1)) // 0 would mean "*"
 	}
 	changes.until = all.flags
-	if flags {
+	if withFlags {
 		changes.flagged, changes.until, err = c.session.view.ChangedSince(c.ctx(), all.flags)
 	}
 	return changes, err
 }
 
-// updateContext repeats the search of x for changed messages. The parameter others has the new
-// messages that other sessions have added.
-func (c *conn) updateContext(x *searchContext, changes *contextChanges, others imap.UIDSet) error {
+// updateContext repeats the search of x for changed messages. It sends the FETCH responses that x
+// asks for only for the messages in addedByOthers.
+func (c *conn) updateContext(x *searchContext, changes *contextChanges, addedByOthers imap.UIDSet) error {
 	if !x.byUID && c.enabled&uidOnly != 0 {
 		return no("", "sequence numbers are no longer used")
 	}
@@ -139,7 +138,7 @@ func (c *conn) updateContext(x *searchContext, changes *contextChanges, others i
 		}
 	}
 	if x.fetch != nil {
-		if err := c.fetchFound(x.fetch, uidset.Intersect(added, others)); err != nil {
+		if err := c.fetchFound(x.fetch, uidset.Intersect(added, addedByOthers)); err != nil {
 			return err
 		}
 	}
@@ -182,10 +181,12 @@ func (c *conn) reorder(x *searchContext, removed, added *imap.UIDSet) ([]imap.UI
 		i, _ := slices.BinarySearch(f.uids, uid)
 		return uint32(i)
 	}
+	compare := func(other imap.UID, i uint32) int { return sorting.Compare(index(other), i, by) }
 	order := make([]imap.UID, 0, len(f.uids))
-	order = slices.DeleteFunc(append(order, x.order...), removed.Contains)
+	order = append(order, x.order...)
+	order = slices.DeleteFunc(order, removed.Contains)
 	for _, uid := range uidset.List(*added) {
-		position, _ := slices.BinarySearchFunc(order, index(uid), func(other imap.UID, i uint32) int { return sorting.Compare(index(other), i, by) })
+		position, _ := slices.BinarySearchFunc(order, index(uid), compare)
 		order = slices.Insert(order, position, uid)
 	}
 	return order, nil
@@ -203,9 +204,9 @@ func (c *conn) fetchFound(requested *wire.FetchItems, uids imap.UIDSet) error {
 	return nil
 }
 
-// writeResultChange changes the result of x and tells the client. If messages are added to a sorted result,
-// the parameter order has the new result. The function numbers returns the sequence numbers of
-// messages. If it is nil, the view has them.
+// writeResultChange changes the result of x and tells the client. If messages are added to a sorted
+// result, order must be the new result. numbers returns the sequence numbers of messages; if it is
+// nil, the view has them.
 func (c *conn) writeResultChange(x *searchContext, removed, added imap.UIDSet, order []imap.UID, numbers func([]imap.UID) []uint32) error {
 	if len(removed)+len(added) == 0 {
 		return nil

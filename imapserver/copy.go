@@ -11,17 +11,25 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-func (c *conn) copy() error { return c.copyMessages(false) }
-func (c *conn) move() error { return c.copyMessages(true) }
+// A copyMode says what happens to the originals of copied messages.
+type copyMode uint8
+
+const (
+	copying copyMode = iota // they stay
+	moving                  // they are expunged
+)
+
+func (c *conn) copy() error { return c.copyMessages(copying) }
+func (c *conn) move() error { return c.copyMessages(moving) }
 
 // copyMessages is COPY and MOVE (RFC 9051 §6.4.7, §6.4.8). It copies or moves all messages, or none
 // of them.
-func (c *conn) copyMessages(move bool) error {
+func (c *conn) copyMessages(mode copyMode) error {
 	args, err := c.dec.Copy(c.byUID)
 	if err != nil {
 		return err
 	}
-	if move {
+	if mode == moving {
 		if err := c.mayWrite(); err != nil {
 			return err
 		}
@@ -39,12 +47,12 @@ func (c *conn) copyMessages(move bool) error {
 	}
 	var done mailstore.Copied
 	err = c.whileWorking(func() (err error) {
-		done, err = c.transfer(&to, which.UIDs, move)
+		done, err = c.transfer(&to, which.UIDs, mode)
 		return err
 	})
 	copyUID := c.mayKnowUIDs(&to) && len(done.Dest) > 0
 	if err != nil {
-		if move && copyUID { // some messages were moved; their EXPUNGEs follow (RFC 9051 §6.4.8)
+		if mode == moving && copyUID { // some messages were moved; their EXPUNGEs follow (RFC 9051 §6.4.8)
 			c.enc.CopyUID("", done.UIDValidity, done.Source, done.Dest, "moved")
 		}
 		return err
@@ -55,7 +63,7 @@ func (c *conn) copyMessages(move bool) error {
 	if to.ID == c.session.box {
 		c.reachAdded(done.Change)
 	}
-	if !move {
+	if mode == copying {
 		if copyUID {
 			c.reply = func(tag string) { c.enc.CopyUID(tag, done.UIDValidity, done.Source, done.Dest, "copied") }
 		}
@@ -75,24 +83,30 @@ func (c *conn) copyMessages(move bool) error {
 
 // transfer copies or moves messages from the selected mailbox to another one. The store does it in
 // one transaction, but only within an account, and with the flags that the owner sees.
-func (c *conn) transfer(to *mailstore.Info, uids imap.UIDSet, move bool) (mailstore.Copied, error) {
-	rights := c.rightsOn(to)
+func (c *conn) transfer(to *mailstore.Info, uids imap.UIDSet, mode copyMode) (mailstore.Copied, error) {
 	privateSeen := c.session.view.HasPrivateSeen() || c.hasPrivateSeen(to)
+	rights := c.rightsOn(to)
 	keepsFlags := rights.Has(mailbox.RightSeen | mailbox.RightWrite | mailbox.RightDelete)
+	ctx, from := c.ctx(), c.session.box
 	switch {
 	case c.srv.opts.Sharing != nil && (to.Account != c.session.account || privateSeen || !keepsFlags):
-		return c.copyAcross(c.ctx(), c.session.box, to, uids, rights, move)
-	case move:
-		return c.srv.opts.Store.Move(c.ctx(), c.session.box, to.ID, uids)
+		done, err := c.copyAcross(ctx, to, uids, rights)
+		if err == nil && mode == moving {
+			// The copies are durable. If the server stops now, the messages are in both mailboxes.
+			done.Expunge, err = c.expungeOriginals(ctx, from, done.Source)
+		}
+		return done, err
+	case mode == moving:
+		return c.srv.opts.Store.Move(ctx, from, to.ID, uids)
 	}
-	return c.srv.opts.Store.Copy(c.ctx(), c.session.box, to.ID, uids)
+	return c.srv.opts.Store.Copy(ctx, from, to.ID, uids)
 }
 
-// copyAcross copies messages to any mailbox, all or none. The parameter rights has the user's rights
-// there: flags that the user may not set are not copied (RFC 4314 §4). To move the messages,
-// copyAcross expunges the originals after the copies are durable. If the server stops between these
-// steps, the messages are in both mailboxes.
-func (c *conn) copyAcross(ctx context.Context, from mailbox.ID, to *mailstore.Info, uids imap.UIDSet, rights mailbox.Rights, move bool) (done mailstore.Copied, err error) {
+// copyAcross copies messages from the selected mailbox to any other one, all or none. Flags that
+// the user's rights there do not allow are not copied (RFC 4314 §4).
+func (c *conn) copyAcross(ctx context.Context, to *mailstore.Info, uids imap.UIDSet, rights mailbox.Rights) (mailstore.Copied, error) {
+	var done mailstore.Copied
+	from := c.session.box
 	st := c.srv.settings.Load()
 	tooMany := no(imap.ResponseCodeLimit, "too many messages at once: use several commands")
 	if uidset.Count(uids) > uint32(st.AppendMessages) {
@@ -136,10 +150,7 @@ func (c *conn) copyAcross(ctx context.Context, from mailbox.ID, to *mailstore.In
 	}
 	c.markAdded(to, added.New(), seen)
 	done.UIDValidity, done.Dest, done.Change = added.UIDValidity, added.New(), added.Change
-	if move {
-		done.Expunge, err = c.expungeOriginals(ctx, from, done.Source)
-	}
-	return done, err
+	return done, nil
 }
 
 // receiveCopy reads a message so that it can be appended to another mailbox.
@@ -154,8 +165,9 @@ func (c *conn) receiveCopy(ctx context.Context, box mailbox.ID, uid imap.UID) (m
 
 // expungeOriginals expunges messages and returns the last Change.
 func (c *conn) expungeOriginals(ctx context.Context, box mailbox.ID, uids imap.UIDSet) (last *mailbox.Change, err error) {
+	markDeleted := mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.Flags{System: mailbox.Deleted}}
 	for chunk := range uidset.Chunks(uids, mailstore.ChunkSize) {
-		if _, err := c.srv.opts.Store.UpdateFlags(ctx, box, chunk, mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.Flags{System: mailbox.Deleted}}); err != nil {
+		if _, err := c.srv.opts.Store.UpdateFlags(ctx, box, chunk, markDeleted); err != nil {
 			return last, err
 		}
 		change, err := c.srv.opts.Store.Expunge(c.asActor(ctx), box, chunk)

@@ -134,7 +134,7 @@ func (f *fetcher) fetch(uids imap.UIDSet) error {
 	switch {
 	case f.immutableItems == 0:
 		return f.cached(uids)
-	case f.backend.Relay != nil:
+	case f.backend.OnUpstream():
 		return f.relayed(uids)
 	}
 	return f.stored(uids)
@@ -186,7 +186,8 @@ func (f *fetcher) stored(uids imap.UIDSet) error {
 			f.failed = nameDamage(r.UID, err)
 			f.failures++
 			if f.failures <= maxFailures {
-				f.log(f.srv.opts.Log.Error()).Err(err).Str("mailbox", f.session.name).Uint32("uid", uint32(r.UID)).Msg("message cannot be fetched")
+				f.log(f.srv.opts.Log.Error()).Err(err).Str("mailbox", f.session.name).Uint32("uid", uint32(r.UID)).
+					Msg("message cannot be fetched")
 			}
 			if f.failures >= maxFailures && mailbox.KindOf(err) != mailbox.Corrupt {
 				return err

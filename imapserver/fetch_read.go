@@ -140,8 +140,8 @@ func memoryOf(r *mailstore.Row) int64 {
 	return int64(400 + len(r.Body) + len(r.Envelope) + len(r.Structure))
 }
 
-// find appends the messages of uids to dst, in ascending order, and reports whether the cache has
-// all of them. The caller must not change the rows. The parameter key names the mailbox.
+// find appends the messages with these UIDs in the mailbox of key to dst, in ascending order, and
+// reports whether the cache has all of them. The caller must not change the rows.
 func (b *bodyCache) find(key bodyKey, uids imap.UIDSet, dst []*mailstore.Row) ([]*mailstore.Row, bool) {
 	n := uint64(uidset.Count(uids))
 	b.mu.Lock()
@@ -179,8 +179,7 @@ func (b *bodyCache) get(key bodyKey, uid imap.UID) *mailstore.Row {
 }
 
 // put adds a copy of the row r, which replaces an earlier entry of the same message. It ignores
-// large messages. The copy shares the memory of r.Body. The parameter limit is the allowed size of the
-// cache in bytes.
+// large messages, and keeps the cache within limit bytes. The copy shares the memory of r.Body.
 func (b *bodyCache) put(key bodyKey, r *mailstore.Row, limit int64) {
 	if memoryOf(r) > limit/16 {
 		return

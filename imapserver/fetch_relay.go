@@ -232,7 +232,9 @@ func (f *fetcher) relayCacheSize(n int) int64 {
 	if n > bodiesAtOnce || len(sections) != 1 || others > 0 {
 		return 0
 	}
-	if s := &sections[0]; s.Kind != wire.SectionBody && s.Kind != wire.SectionRFC822 || len(s.Part) > 0 || s.Specifier != imap.PartSpecifierNone {
+	s := &sections[0]
+	isBody := s.Kind == wire.SectionBody || s.Kind == wire.SectionRFC822
+	if !isBody || len(s.Part) > 0 || s.Specifier != imap.PartSpecifierNone {
 		return 0
 	}
 	return f.srv.settings.Load().BodyCache
@@ -247,11 +249,11 @@ func (f *fetcher) holdsBodies(uids imap.UIDSet) bool {
 	return f.srv.bodies.holds(f.bodyKey(), uids)
 }
 
-// relayCached answers the FETCH for rows from the cache. If the cache lacks a message, relayCached
-// writes nothing and returns false. The parameter wanted has the UIDs of rows.
-func (f *fetcher) relayCached(rows []tracker.FlagRow, wanted, seen imap.UIDSet) (bool, error) {
+// relayCached answers the FETCH for rows, which have the given uids, from the cache. If the cache
+// lacks a message, relayCached writes nothing and returns false.
+func (f *fetcher) relayCached(rows []tracker.FlagRow, uids, seen imap.UIDSet) (bool, error) {
 	var room [bodiesAtOnce]*mailstore.Row
-	found, ok := f.srv.bodies.find(f.bodyKey(), wanted, room[:0])
+	found, ok := f.srv.bodies.find(f.bodyKey(), uids, room[:0])
 	for _, r := range found {
 		ok = ok && (r.Size > 0 || !f.items.Size)
 	}

@@ -109,7 +109,9 @@ func (q *Query) find(ctx context.Context, box *mailstore.Info, deadline time.Tim
 		return found{}, err
 	}
 	var failures searchFailures
-	s.deadline, s.messageFailed, s.indexFailed = deadline, failures.add, func(err error) { failures.index = err }
+	s.deadline = deadline
+	s.messageFailed = failures.add
+	s.indexFailed = func(err error) { failures.index = err }
 	uids := s.within
 	if box.Counts.UIDNext > 1 {
 		uids = uidset.Intersect(uids, imap.UIDSet{{Start: 1, Stop: box.Counts.UIDNext - 1}}) // for a few messages, the index is not read
@@ -117,8 +119,10 @@ func (q *Query) find(ctx context.Context, box *mailstore.Info, deadline time.Tim
 	if s.index != nil && q.indexed != nil && len(uids) > 0 {
 		uids, _ = s.narrow(ctx, q.indexed, uids) // after an error, all messages are read
 	}
-	result, err = s.inStages(uids, func(texts bool, uids imap.UIDSet) (some found, err error) {
-		return some, s.evaluate(ctx, texts, uids, ctx.Err, &some)
+	result, err = s.inStages(uids, func(stage searchStage, uids imap.UIDSet) (found, error) {
+		var some found
+		err := s.evaluate(ctx, stage, uids, ctx.Err, &some)
+		return some, err
 	})
 	switch {
 	case ctx.Err() != nil:
@@ -148,11 +152,12 @@ func (f *searchFailures) err() error {
 	const op = "find messages"
 	var errs []error
 	if f.messages > 0 {
-		errs = append(errs, &mailbox.Error{Kind: mailbox.KindOf(f.cause), Op: op, Err: f.cause,
-			Text: fmt.Sprintf("number of messages that could not be read: %d; the first has the UID %d", f.messages, f.first)})
+		text := fmt.Sprintf("number of messages that could not be read: %d; the first has the UID %d", f.messages, f.first)
+		errs = append(errs, &mailbox.Error{Kind: mailbox.KindOf(f.cause), Op: op, Text: text, Err: f.cause})
 	}
 	if f.index != nil {
-		errs = append(errs, &mailbox.Error{Kind: mailbox.KindOf(f.index), Op: op, Text: "the text of attachments was not searched", Err: f.index})
+		const text = "the text of attachments was not searched"
+		errs = append(errs, &mailbox.Error{Kind: mailbox.KindOf(f.index), Op: op, Text: text, Err: f.index})
 	}
 	return errors.Join(errs...)
 }

@@ -130,8 +130,7 @@ func (h *host) serve(ln net.Listener, o imapserver.ListenerOptions) {
 	})
 }
 
-// deliver adds n messages to alice's INBOX, directly in the store. The parameter size is the
-// approximate length of each message in octets.
+// deliver adds n messages of about size octets to alice's INBOX, directly in the store.
 func (h *host) deliver(n, size int) {
 	h.t.Helper()
 	line := strings.Repeat("x", 70) + "\r\n"

@@ -69,17 +69,7 @@ func (c *conn) names(counts bool) ([]listed, error) {
 // list is LIST (RFC 9051 §6.3.9) with LIST-EXTENDED, LIST-STATUS, LIST-METADATA and
 // SPECIAL-USE.
 func (c *conn) list() error {
-	args, ok, err := understood(c, "LIST", (*wire.Decoder).List, func(l *wire.List) error {
-		if err := c.require(mailstore.Sharing, l.MyRights); err != nil {
-			return err
-		}
-		if st := l.Options.ReturnStatus; st != nil {
-			if err := c.knowsStatus(st, l.StatusMailboxID); err != nil {
-				return err
-			}
-		}
-		return c.require(mailstore.Metadata, l.Metadata != nil)
-	})
+	args, ok, err := understood(c, "LIST", (*wire.Decoder).List, c.knowsReturnOptions)
 	if !ok {
 		return err
 	}
@@ -116,23 +106,46 @@ func (c *conn) list() error {
 			continue
 		}
 		n.Name = shown
-		c.enc.List(&imap.ListData{Mailbox: shown, Delim: delim, Attrs: attrs(o, n, args.Extended || c.enabled&rev2 != 0), ChildInfo: child})
-		if args.MyRights && !n.ID.IsZero() {
-			c.enc.MyRights(n.Name, letters(c.rightsOn(&n.Info))) // RFC 8440 §3
-		}
-		if o.ReturnStatus != nil && !n.ID.IsZero() && c.rightsOn(&n.Info).Has(mailbox.RightRead) {
-			if err := c.writeStatus(o.ReturnStatus, args.StatusMailboxID, &n.Info); err != nil {
-				return err
-			}
-		}
-		if args.Metadata != nil && !n.ID.IsZero() {
-			if err := metadata.list(c, &n.Info); err != nil {
-				return err
-			}
+		extended := args.Extended || c.enabled&rev2 != 0
+		c.enc.List(&imap.ListData{Mailbox: shown, Delim: delim, Attrs: attrs(o, n, extended), ChildInfo: child})
+		if err := c.writeReturnOptions(&args, &n.Info, &metadata); err != nil {
+			return err
 		}
 		if err := c.flushFull(); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// knowsReturnOptions returns an error if the account's store lacks an ability that a LIST needs.
+func (c *conn) knowsReturnOptions(args *wire.List) error {
+	if err := c.require(mailstore.Sharing, args.MyRights); err != nil {
+		return err
+	}
+	if st := args.Options.ReturnStatus; st != nil {
+		if err := c.knowsStatus(st, args.StatusMailboxID); err != nil {
+			return err
+		}
+	}
+	return c.require(mailstore.Metadata, args.Metadata != nil)
+}
+
+// writeReturnOptions writes the MYRIGHTS, STATUS and METADATA responses that follow a LIST response.
+func (c *conn) writeReturnOptions(args *wire.List, info *mailstore.Info, metadata *metadataLister) error {
+	if info.ID.IsZero() {
+		return nil // only a name, without a mailbox
+	}
+	if args.MyRights {
+		c.enc.MyRights(info.Name, letters(c.rightsOn(info))) // RFC 8440 §3
+	}
+	if st := args.Options.ReturnStatus; st != nil && c.rightsOn(info).Has(mailbox.RightRead) {
+		if err := c.writeStatus(st, args.StatusMailboxID, info); err != nil {
+			return err
+		}
+	}
+	if args.Metadata != nil {
+		return metadata.list(c, info)
 	}
 	return nil
 }

@@ -97,8 +97,8 @@ func (c *conn) writeFollowed(f *follower) error {
 }
 
 // writeFigures writes the STATUS responses that are due. The selected mailbox gets its response when
-// it is no longer selected. The parameter first is set for the responses to NOTIFY itself.
-func (c *conn) writeFigures(f *follower, first bool) error {
+// it is no longer selected. answersNotify is set for the responses to NOTIFY itself.
+func (c *conn) writeFigures(f *follower, answersNotify bool) error {
 	for next := 0; next < len(f.boxes); {
 		f.mu.Lock()
 		for ; next < len(f.boxes) && len(c.enc.Buf) < writeBuffer; next++ {
@@ -108,15 +108,10 @@ func (c *conn) writeFigures(f *follower, first bool) error {
 			}
 			// Clients with CONDSTORE get the mod-sequence (§5.1). With FlagChange the first response
 			// has it in any case (§3.1).
-			modSeq := c.enabled&condStore != 0 || first && k.events&wire.FlagChange != 0 && !c.lacks(mailstore.ModSeqs)
-			highest := uint64(k.modSeq)
-			if k.noModSeqs {
-				highest = 0 // RFC 7162 §3.1.7
-			}
-			if k.due == figuresDue || modSeq && !k.noModSeqs {
-				c.enc.MailboxStatus(&imap.StatusOptions{NumMessages: true, UIDNext: true, UIDValidity: true, NumUnseen: true, HighestModSeq: modSeq},
-					&imap.StatusData{Mailbox: k.name, NumMessages: &k.messages, UIDNext: k.uidNext, UIDValidity: k.uidValidity,
-						NumUnseen: &k.unseen, HighestModSeq: highest})
+			withModSeq := c.enabled&condStore != 0 ||
+				answersNotify && k.events&wire.FlagChange != 0 && !c.lacks(mailstore.ModSeqs)
+			if k.due == figuresDue || withModSeq && !k.noModSeqs {
+				k.writeStatus(&c.enc, withModSeq)
 			}
 			k.due = 0
 		}

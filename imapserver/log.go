@@ -14,7 +14,7 @@ import (
 )
 
 // logFailure logs a failure of the server or store. It logs each cause at most once in 10 seconds
-// (package seldom). The parameter command is empty if the failure has nothing to do with a command.
+// (package seldom). command is empty if the failure has nothing to do with a command.
 func (c *conn) logFailure(level zerolog.Level, command string, err error, what string) {
 	cause := what
 	if e, ok := errors.AsType[*mailbox.Error](err); ok {
@@ -71,8 +71,7 @@ func (c *conn) logLogin(mechanism string, shown auth.Credentials) {
 	e.Msg("login")
 }
 
-// logLogout logs the end of a connection with a login. The parameter err is the error with which
-// the connection ended.
+// logLogout logs that a connection with a login has ended with err.
 func (c *conn) logLogout(err error) {
 	if !c.loggedIn.Load() {
 		return
@@ -85,8 +84,9 @@ func (c *conn) logLogout(err error) {
 		r.Text = "the client did not read within imap.write_timeout"
 		c.srv.refusals.Keep(r)
 	}
+	seconds := int64(time.Since(time.Unix(0, c.since)) / time.Second)
 	c.log(c.srv.opts.Log.Info()).Str("session", c.srv.loginID(c.number)).Uint32("commands", c.commands).
-		Uint64("received", c.received).Uint64("sent", c.sent).Int64("seconds", int64(time.Since(time.Unix(0, c.since))/time.Second)).
+		Uint64("received", c.received).Uint64("sent", c.sent).Int64("seconds", seconds).
 		Str("reason", reason).AnErr("error", failure).Msg("logout")
 }
 

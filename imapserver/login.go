@@ -93,7 +93,7 @@ func (c *conn) begin(l *login) error {
 	}
 	bridged := user.Bridged() && user.Credential != nil
 	if !user.OnUpstream() || bridged {
-		c.password = c.srv.passwordSeal(user.Password)
+		c.password = c.srv.passwordFingerprint(user.Password)
 	}
 	if push := c.srv.opts.ApplePush; push != nil {
 		c.pushSeal = push.Seal(&user, l.shown)
@@ -194,7 +194,7 @@ func (c *conn) authenticate() error {
 // verify.
 var errExchange = bad("malformed response")
 
-// converse runs a SASL exchange. The parameter response is the client's initial response, or nil.
+// converse runs a SASL exchange, beginning with the client's initial response, which may be nil.
 func (c *conn) converse(exchange sasl.Server, response []byte) error {
 	for {
 		challenge, done, err := exchange.Next(response)
@@ -209,7 +209,8 @@ func (c *conn) converse(exchange sasl.Server, response []byte) error {
 			return err
 		}
 		var cancelled bool
-		if response, cancelled, err = c.dec.AuthResponse(); err != nil {
+		response, cancelled, err = c.dec.AuthResponse()
+		if err != nil {
 			return err
 		}
 		if cancelled {
@@ -247,7 +248,7 @@ func (c *conn) clientUser() string {
 }
 
 // exchange returns the data and functions that a SASL mechanism needs to check this client. The
-// parameter verify checks passwords and tokens.
+// mechanism calls verify for passwords and tokens.
 func (c *conn) exchange(verify func(auth.Credentials) error) auth.Exchange {
 	e := auth.Exchange{Login: verify, Certified: c.clientUser()}
 	if keys, ok := c.srv.opts.Auth.(auth.KeyStore); ok {

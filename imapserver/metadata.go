@@ -84,7 +84,8 @@ func (c *conn) annotated(name string) (mailstore.Info, error) {
 // annotates reports whether a user with these rights on a mailbox may use its annotations (RFC 5464
 // §3.3).
 func annotates(r mailbox.Rights) bool {
-	return r.Has(mailbox.RightLookup) && r&(mailbox.RightRead|mailbox.RightSeen|mailbox.RightWrite|mailbox.RightInsert|mailbox.RightPost) != 0
+	const anyOf = mailbox.RightRead | mailbox.RightSeen | mailbox.RightWrite | mailbox.RightInsert | mailbox.RightPost
+	return r.Has(mailbox.RightLookup) && r&anyOf != 0
 }
 
 // annotations returns the annotations of an account that the user can see.

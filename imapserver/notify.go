@@ -139,7 +139,7 @@ func (c *conn) follow(groups []wire.EventGroup, status bool) (*follower, error) 
 	}
 	c.listen(f)
 	names, err := c.names(f.wanted&wire.MessageNew != 0)
-	var entries []entry
+	var entries []metadataEntry
 	if err == nil && f.wanted&metadataEvents != 0 {
 		entries, err = c.entries(names)
 	}

@@ -59,82 +59,161 @@ func (k *followed) update(n figures) {
 	k.figures = n
 }
 
+// writeStatus appends the STATUS response with the figures.
+func (k *followed) writeStatus(enc *wire.Encoder, withModSeq bool) {
+	items := imap.StatusOptions{
+		NumMessages:   true,
+		UIDNext:       true,
+		UIDValidity:   true,
+		NumUnseen:     true,
+		HighestModSeq: withModSeq,
+	}
+	data := imap.StatusData{
+		Mailbox:       k.name,
+		NumMessages:   &k.messages,
+		UIDNext:       k.uidNext,
+		UIDValidity:   k.uidValidity,
+		NumUnseen:     &k.unseen,
+		HighestModSeq: uint64(k.modSeq),
+	}
+	if k.noModSeqs {
+		data.HighestModSeq = 0 // RFC 7162 §3.1.7
+	}
+	enc.MailboxStatus(&items, &data)
+}
+
+// inherit takes over the figures of the mailbox's earlier state if they are newer, and sets due.
+func (k *followed) inherit(was *followed) {
+	latest := k.figures
+	k.figures, k.due = was.figures, was.due
+	k.update(latest)
+	if k.events == 0 {
+		k.due = 0 // the user may no longer read the mailbox
+	}
+}
+
 // compare completes the new state of an account's mailboxes: it takes over figures of the old state
 // that are newer, and sets the field due. It returns the LIST responses about changed names (RFC
-// 5465 §5.4, §5.5). The parameter names has the present names with all their attributes.
-func (f *follower) compare(old, now []followed, names []listed) []imap.ListData {
-	present := make(map[string]*listed, len(names))
-	for i := range names {
-		present[names[i].Name] = &names[i]
-	}
-	byID, byName := make(map[mailbox.ID]*followed, len(old)), make(map[string]*followed, len(old))
+// 5465 §5.4, §5.5), with the attributes in presentNames.
+func (f *follower) compare(old, now []followed, presentNames []listed) []imap.ListData {
+	changes := newNameChanges(f, old, presentNames)
+	unmatched := make(map[mailbox.ID]*followed, len(old))
 	for i := range old {
-		byName[old[i].name] = &old[i]
 		if !old[i].id.IsZero() {
-			byID[old[i].id] = &old[i]
+			unmatched[old[i].id] = &old[i]
 		}
 	}
-	wasSubscribed := func(name string) bool { return byName[name] != nil && byName[name].subscribed }
-	isSubscribed := func(name string) bool { return present[name] != nil && present[name].Subscribed }
-	wants := func(event wire.NotifyEvents, name string) bool {
-		return f.requested(name, wasSubscribed(name) || isSubscribed(name))&event != 0
-	}
-	affected := make(map[string]string) // the old name of each name to report; empty unless it was renamed
-	report := func(event wire.NotifyEvents, name string) {
-		if _, twice := affected[name]; !twice && name != "" && wants(event, name) {
-			affected[name] = ""
-		}
-	}
-	renamed := make(map[string]string) // from the old name to the new one
-	traceable := onlyRenamed(byID, now)
+	traceable := onlyRenamed(unmatched, now)
 	for i := range now {
 		k := &now[i]
-		was := byID[k.id]
-		if was != nil && was.name != k.name && !traceable {
-			was = nil // reported as deleted and created
-		} else {
-			delete(byID, k.id)
-		}
+		was := unmatched[k.id]
 		switch {
 		case k.id.IsZero():
-		case was == nil:
-			report(wire.MailboxName, k.name)
-			report(wire.MailboxName, parent(k.name))
-			if k.events&wire.MessageNew != 0 && (k.messages > 0 || byName[k.name] != nil) {
+		case was == nil, was.name != k.name && !traceable: // the latter is reported as deleted and created
+			changes.createdOrDeleted(k.name)
+			replacesAnother := changes.old[k.name] != nil
+			if k.events&wire.MessageNew != 0 && (k.messages > 0 || replacesAnother) {
 				k.due = figuresDue
 			}
 		default:
-			if k.name != was.name && !withParent(renamed, was.name, k.name) && (wants(wire.MailboxName, k.name) || wants(wire.MailboxName, was.name)) {
-				affected[k.name], renamed[was.name] = was.name, k.name
+			delete(unmatched, k.id)
+			if k.name != was.name {
+				changes.rename(was.name, k.name)
 			}
-			latest := k.figures
-			k.figures, k.due = was.figures, was.due
-			k.update(latest)
-			if k.events == 0 {
-				k.due = 0 // the user may no longer read the mailbox
-			}
+			k.inherit(was)
 		}
-		if k.subscribed && !wasSubscribed(k.name) {
-			report(wire.SubscriptionChange, k.name)
+		if k.subscribed && !changes.wasSubscribed(k.name) {
+			changes.add(wire.SubscriptionChange, k.name)
 		}
 	}
-	for _, gone := range byID {
-		report(wire.MailboxName, gone.name)
-		report(wire.MailboxName, parent(gone.name))
+	for _, gone := range unmatched {
+		changes.createdOrDeleted(gone.name)
 	}
 	for i := range old {
-		if old[i].subscribed && !isSubscribed(old[i].name) {
-			report(wire.SubscriptionChange, old[i].name)
+		if old[i].subscribed && !changes.isSubscribed(old[i].name) {
+			changes.add(wire.SubscriptionChange, old[i].name)
 		}
 	}
+	return changes.responses()
+}
+
+// nameChanges collects the changed names of which a follower's client wants to be told.
+type nameChanges struct {
+	follower *follower
+	old      map[string]*followed
+	present  map[string]*listed
+	affected map[string]string // the old name of each name to report; empty unless it was renamed
+	renamed  map[string]string // from the old name to the new one
+}
+
+func newNameChanges(f *follower, old []followed, present []listed) nameChanges {
+	n := nameChanges{
+		follower: f,
+		old:      make(map[string]*followed, len(old)),
+		present:  make(map[string]*listed, len(present)),
+		affected: make(map[string]string),
+		renamed:  make(map[string]string),
+	}
+	for i := range old {
+		n.old[old[i].name] = &old[i]
+	}
+	for i := range present {
+		n.present[present[i].Name] = &present[i]
+	}
+	return n
+}
+
+func (n *nameChanges) wasSubscribed(name string) bool {
+	return n.old[name] != nil && n.old[name].subscribed
+}
+
+func (n *nameChanges) isSubscribed(name string) bool {
+	return n.present[name] != nil && n.present[name].Subscribed
+}
+
+// wanted reports whether the client has requested an event for a name.
+func (n *nameChanges) wanted(event wire.NotifyEvents, name string) bool {
+	subscribed := n.wasSubscribed(name) || n.isSubscribed(name)
+	return n.follower.requested(name, subscribed)&event != 0
+}
+
+func (n *nameChanges) add(event wire.NotifyEvents, name string) {
+	_, already := n.affected[name]
+	if !already && name != "" && n.wanted(event, name) {
+		n.affected[name] = ""
+	}
+}
+
+// createdOrDeleted adds a name, and its parent, which may have gained or lost its only child.
+func (n *nameChanges) createdOrDeleted(name string) {
+	n.add(wire.MailboxName, name)
+	n.add(wire.MailboxName, parent(name))
+}
+
+func (n *nameChanges) rename(from, to string) {
+	if withParent(n.renamed, from, to) {
+		return
+	}
+	if n.wanted(wire.MailboxName, to) || n.wanted(wire.MailboxName, from) {
+		n.affected[to] = from
+		n.renamed[from] = to
+	}
+}
+
+// responses returns a LIST response for each affected name, sorted by name.
+func (n *nameChanges) responses() []imap.ListData {
 	var list []imap.ListData
-	for _, name := range slices.Sorted(maps.Keys(affected)) {
-		n := present[name]
-		if n == nil {
-			n = &listed{Info: mailstore.Info{Name: name}}
+	for _, name := range slices.Sorted(maps.Keys(n.affected)) {
+		now := n.present[name]
+		if now == nil {
+			now = &listed{Info: mailstore.Info{Name: name}}
 		}
-		list = append(list, imap.ListData{Mailbox: name, Delim: '/', OldName: affected[name],
-			Attrs: attrs(&imap.ListOptions{ReturnSubscribed: true}, n, true)})
+		list = append(list, imap.ListData{
+			Mailbox: name,
+			Delim:   '/',
+			OldName: n.affected[name],
+			Attrs:   attrs(&imap.ListOptions{ReturnSubscribed: true}, now, true),
+		})
 	}
 	return list
 }

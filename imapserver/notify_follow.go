@@ -36,11 +36,11 @@ type follower struct {
 	stopWatching func() // see watchUpstream; may be nil
 
 	mu      sync.Mutex
-	stale   bool       // the list of mailboxes must be read again
-	reading bool       // the list is being read
-	boxes   []followed // sorted by name; only the owner of the connection adds and removes elements
-	entries []entry    // empty unless events of METADATA are requested
-	unsure  bool       // any of the entries may have changed
+	stale   bool            // the list of mailboxes must be read again
+	reading bool            // the list is being read
+	boxes   []followed      // sorted by name; only the owner of the connection adds and removes elements
+	entries []metadataEntry // empty unless events of METADATA are requested
+	unsure  bool            // any of the entries may have changed
 	// reported has the mailboxes on an upstream whose counts must be read again.
 	reported map[string]bool
 	// newRights is set by the event of changed rights, which may come before the new rights.
@@ -106,7 +106,15 @@ func (f *follower) load(names []listed, readable func(*mailstore.Info) bool) []f
 			events = 0
 		}
 		if f.names() && (n.Subscribed || !n.ID.IsZero()) || events != 0 && !n.ID.IsZero() {
-			list = append(list, followed{id: n.ID, name: n.Name, subscribed: n.Subscribed, events: events, figures: figuresOf(&n.Info), privateSeen: n.PrivateSeen && n.Account != f.account, noModSeqs: hidesModSeqs(&n.Info)})
+			list = append(list, followed{
+				id:          n.ID,
+				name:        n.Name,
+				subscribed:  n.Subscribed,
+				events:      events,
+				figures:     figuresOf(&n.Info),
+				privateSeen: n.PrivateSeen && n.Account != f.account,
+				noModSeqs:   hidesModSeqs(&n.Info),
+			})
 		}
 	}
 	return slices.Clone(list) // frees the unused capacity
@@ -195,7 +203,7 @@ func (f *follower) begin() bool {
 
 // start sets the first state of the mailboxes. If status is set, the client gets STATUS responses
 // for all mailboxes of whose messages it has requested events.
-func (f *follower) start(list []followed, entries []entry, status bool) {
+func (f *follower) start(list []followed, entries []metadataEntry, status bool) {
 	for i := range list {
 		if k := &list[i]; status && k.events&wire.MessageNew != 0 && !k.id.IsZero() {
 			k.due = figuresDue
@@ -292,7 +300,9 @@ func (c *conn) checkRights(f *follower) {
 
 // learnNamespace notes the namespace of a mailbox if the mailbox belongs to another user.
 func (f *follower) learnNamespace(box *mailstore.Info) {
-	if space, _, below := strings.Cut(box.Name, mailbox.Delimiter); below && !box.ID.IsZero() && box.Account != f.account && f.personal(box.Name) {
+	space, _, below := strings.Cut(box.Name, mailbox.Delimiter)
+	ofOtherUser := !box.ID.IsZero() && box.Account != f.account
+	if below && ofOtherUser && f.personal(box.Name) {
 		f.foreign = append(f.foreign, space+mailbox.Delimiter)
 	}
 }

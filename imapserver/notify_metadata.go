@@ -9,16 +9,16 @@ import (
 
 const metadataEvents = wire.MailboxMetadataChange | wire.ServerMetadataChange
 
-// An entry is the name of a METADATA entry that the client may know. Values are not stored: the
-// client is told only which entries have changed (RFC 5465 §5.6, §5.7).
-type entry struct {
+// A metadataEntry is the name of a METADATA entry that the client may know. Values are not stored:
+// the client is told only which entries have changed (RFC 5465 §5.6, §5.7).
+type metadataEntry struct {
 	box  mailbox.ID // zero: an entry of the server
 	name string
 	due  bool // the client must be told that the entry has changed
 }
 
 // entries returns the METADATA entries of the server and of the given mailboxes.
-func (c *conn) entries(names []listed) ([]entry, error) {
+func (c *conn) entries(names []listed) ([]metadataEntry, error) {
 	accounts := []mailbox.AccountID{c.user.Account}
 	given := map[mailbox.ID]bool{{}: true} // the server has no mailbox ID
 	for i := range names {
@@ -29,7 +29,7 @@ func (c *conn) entries(names []listed) ([]entry, error) {
 			}
 		}
 	}
-	var list []entry
+	var list []metadataEntry
 	for _, account := range accounts {
 		all, err := c.annotations(account)
 		if err != nil {
@@ -37,13 +37,13 @@ func (c *conn) entries(names []listed) ([]entry, error) {
 		}
 		for _, a := range all {
 			if given[a.Mailbox] {
-				list = append(list, entry{box: a.Mailbox, name: a.Name})
+				list = append(list, metadataEntry{box: a.Mailbox, name: a.Name})
 			}
 		}
 	}
 	for i := range names {
 		if len(names[i].SpecialUse) > 0 {
-			list = append(list, entry{box: names[i].ID, name: mailbox.UseAnnotation})
+			list = append(list, metadataEntry{box: names[i].ID, name: mailbox.UseAnnotation})
 		}
 	}
 	return list, nil
@@ -55,13 +55,13 @@ func (f *follower) entriesChanged(e *mailbox.Event) bool {
 		return false
 	}
 	for _, name := range e.AnnotationNames() {
-		f.entryChanged(entry{box: e.Mailbox, name: name})
+		f.entryChanged(metadataEntry{box: e.Mailbox, name: name})
 	}
 	return true
 }
 
-func (f *follower) entryChanged(e entry) {
-	i := slices.IndexFunc(f.entries, func(known entry) bool { return known.box == e.box && known.name == e.name })
+func (f *follower) entryChanged(e metadataEntry) {
+	i := slices.IndexFunc(f.entries, func(known metadataEntry) bool { return known.box == e.box && known.name == e.name })
 	if i < 0 {
 		i = len(f.entries)
 		f.entries = append(f.entries, e)
@@ -116,5 +116,5 @@ func (c *conn) writeEntries(f *follower) {
 			c.enc.MetadataChanged(k.name, changed)
 		}
 	}
-	f.entries = slices.DeleteFunc(f.entries, func(e entry) bool { return !e.box.IsZero() && f.find(e.box) == nil })
+	f.entries = slices.DeleteFunc(f.entries, func(e metadataEntry) bool { return !e.box.IsZero() && f.find(e.box) == nil })
 }

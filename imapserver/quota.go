@@ -189,11 +189,12 @@ func (s *Server) WarnOfQuotas(events []mailbox.Event) {
 // warn stores a warning until it is sent to the client. The new warning replaces an earlier one
 // about the same limit.
 func (c *conn) warn(w *mailbox.QuotaWarning) {
+	sameLimit := func(old *mailbox.QuotaWarning) bool { return old.Root == w.Root && old.Resource == w.Resource }
 	for {
 		before := c.warnings.Load()
 		var list []*mailbox.QuotaWarning
 		if before != nil {
-			list = slices.DeleteFunc(slices.Clone(*before), func(old *mailbox.QuotaWarning) bool { return old.Root == w.Root && old.Resource == w.Resource })
+			list = slices.DeleteFunc(slices.Clone(*before), sameLimit)
 		}
 		list = append(list, w)
 		if c.warnings.CompareAndSwap(before, &list) {

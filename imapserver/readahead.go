@@ -193,9 +193,11 @@ func (a *aheadReader) read(sizes map[imap.UID]int64) {
 		left.AddNum(uid)
 	}
 	a.srv.bodies.ahead.remain(a.key, left)
-	answer := a.relay.Fetch(a.ctx, a.key.box, left, &wire.FetchItems{Sections: make([]wire.FetchSection, 1)}) // BODY.PEEK[]
-	room := 2 * a.size                                                                                        // RFC822.SIZE may be an estimate
-	var doubtful []*mailstore.Row                                                                             // their length differs from RFC822.SIZE
+	wholeMessage := &wire.FetchItems{Sections: make([]wire.FetchSection, 1)} // BODY.PEEK[]
+	answer := a.relay.Fetch(a.ctx, a.key.box, left, wholeMessage)
+
+	room := 2 * a.size            // RFC822.SIZE may be an estimate
+	var doubtful []*mailstore.Row // their length differs from RFC822.SIZE
 	defer func() {
 		if intact(answer.Close()) { // an error concerns no client: clients can still request the messages
 			for _, row := range doubtful {

@@ -7,8 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -157,7 +155,7 @@ func (s *Server) hashPassword(password string) (h passwordHashes) {
 // endsName reports whether r cannot be in the name of a command (RFC 9051 §9, ATOM-CHAR).
 func endsName(r rune) bool { return r > '~' || strings.ContainsRune(`(){%*"\]`, r) }
 
-// wordHash returns a hash of a word, whatever its case. It is too short to reveal a password, and
+// wordHash returns a case-insensitive hash of a word. It is too short to reveal a password, and
 // never 0.
 func (s *Server) wordHash(word string) uint16 {
 	return max(1, uint16(maphash.String(s.seed, strings.ToUpper(word))))
@@ -166,52 +164,4 @@ func (s *Server) wordHash(word string) uint16 {
 // isPassword reports whether word is probably the password of the login.
 func (c *conn) isPassword(word string) bool {
 	return word != "" && c.srv.wordHash(word) == c.secrets.whole
-}
-
-// A client keeps sending bad commands if it has got minBadCommands times BAD, without a pause of
-// badCommandsPause. A single BAD is usual for a client that tries an extension.
-const (
-	minBadCommands   = 3
-	badCommandsPause = 10 * time.Minute
-)
-
-// badCommands counts BAD for the clients with a login. Few clients get it, so conn has no field.
-type badCommands struct {
-	mu     sync.Mutex
-	series map[*conn]badSeries
-}
-
-type badSeries struct {
-	count int
-	last  time.Time
-}
-
-func (b *badCommands) add(c *conn) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.series == nil {
-		b.series = make(map[*conn]badSeries)
-	}
-	series := b.series[c]
-	if time.Since(series.last) >= badCommandsPause {
-		series.count = 0
-	}
-	b.series[c] = badSeries{series.count + 1, time.Now()}
-}
-
-// of returns the number of bad commands of a client that keeps sending them, and otherwise 0.
-func (b *badCommands) of(c *conn) int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	series := b.series[c]
-	if series.count < minBadCommands || time.Since(series.last) >= badCommandsPause {
-		return 0
-	}
-	return series.count
-}
-
-func (b *badCommands) remove(c *conn) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	delete(b.series, c)
 }

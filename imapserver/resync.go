@@ -58,10 +58,9 @@ func (c *conn) resync(m missed) error {
 }
 
 // changesSince returns the messages in known that have changed after a mod-sequence, and the
-// messages in known that have vanished after it. The parameter agreed is a result of the method
-// agreed: messages with a UID up to this one cannot have vanished. When changesSince returns, the
-// view is at least as new as the result.
-func (c *conn) changesSince(since mailbox.ModSeq, known imap.UIDSet, agreed imap.UID) (changed, vanished imap.UIDSet, err error) {
+// messages in known that have vanished after it. Messages up to lastAgreed cannot have vanished
+// (see agreed). When changesSince returns, the view is at least as new as the result.
+func (c *conn) changesSince(since mailbox.ModSeq, known imap.UIDSet, lastAgreed imap.UID) (changed, vanished imap.UIDSet, err error) {
 	s, store := c.session, c.srv.opts.Store
 	change, ok, err := store.ChangesSince(c.ctx(), s.box, since)
 	if err != nil {
@@ -80,8 +79,8 @@ func (c *conn) changesSince(since mailbox.ModSeq, known imap.UIDSet, agreed imap
 		if err != nil {
 			return nil, nil, err
 		}
-		if agreed+1 < is.Counts.UIDNext {
-			vanished = uidset.Subtract(imap.UIDSet{{Start: agreed + 1, Stop: is.Counts.UIDNext - 1}}, is.UIDs)
+		if lastAgreed+1 < is.Counts.UIDNext {
+			vanished = uidset.Subtract(imap.UIDSet{{Start: lastAgreed + 1, Stop: is.Counts.UIDNext - 1}}, is.UIDs)
 		}
 		reached, changed = is.ModSeq, allUIDs
 	}

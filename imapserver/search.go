@@ -60,8 +60,18 @@ func (c *conn) unsave(args *wire.Search, err error) error {
 // newSearch returns a search of the selected mailbox, without keys. If no mailbox is selected, it has
 // only a deadline.
 func (c *conn) newSearch() *search {
-	scope := &searchScope{store: c.srv.opts.Store, index: c.srv.opts.Index, upstream: c.backend.Searcher, commands: c.ctx(), closing: c.srv.closing,
-		began: c.began, hasView: true, resolve: c.resolveKey, messageFailed: c.messageFailed, indexFailed: c.indexFailed}
+	scope := &searchScope{
+		store:         c.srv.opts.Store,
+		index:         c.srv.opts.Index,
+		upstream:      c.backend.Searcher,
+		commands:      c.ctx(),
+		closing:       c.srv.closing,
+		began:         c.began,
+		hasView:       true,
+		resolve:       c.resolveKey,
+		messageFailed: c.messageFailed,
+		indexFailed:   c.indexFailed,
+	}
 	if s := c.session; s != nil {
 		scope.box = s.box
 		scope.guest = c.visitor(s.guest)
@@ -183,8 +193,9 @@ func (c *conn) findStored(s *search, keys wire.SearchAnd, uids imap.UIDSet) (fou
 	if m, ok := memory.(remembering); ok && learns && wire.EveryKey(keys, isNoModSeq) {
 		known = m.Matches(s.box, query)
 	}
+	scan := func(stage searchStage, uids imap.UIDSet) (found, error) { return c.scan(s, keys, stage, uids) }
 	result, rest, err := s.fromEnds(uids, func(uids imap.UIDSet) (found, error) {
-		f, err := s.inStages(uidset.Subtract(uids, known), func(texts bool, uids imap.UIDSet) (found, error) { return c.scan(s, keys, texts, uids) })
+		f, err := s.inStages(uidset.Subtract(uids, known), scan)
 		if len(known) > 0 {
 			f.uids = append(f.uids, uidset.List(uidset.Intersect(uids, known))...)
 			slices.Sort(f.uids)

@@ -70,18 +70,7 @@ func entryOf(key wire.SearchKey) keyEntry {
 			return onDay(m.row.Received, k.When, k.Date), nil
 		}}
 	case wire.SearchText:
-		return keyEntry{cost: textCost(k), fields: mailstore.FieldStructure, indexed: true, prepare: func(s *search, key wire.SearchKey) (match, error) {
-			k := key.(wire.SearchText)
-			if k.Fuzzy && k.Text != "" {
-				s.fuzzy = true
-				return newFuzzyText(k).match, nil
-			}
-			x := &hasText{SearchText: k, Matcher: message.NewMatcher(k.Text)}
-			if s.buffers == nil {
-				s.buffers = x.Matcher
-			}
-			return x.match, nil
-		}}
+		return keyEntry{cost: textCost(k), fields: mailstore.FieldStructure, indexed: true, prepare: prepareText}
 	case wire.SearchAge:
 		return keyEntry{needs: mailstore.Ages, cost: byRow, fields: mailstore.FieldReceived, match: func(m *candidate) (bool, error) {
 			// The resolution is one second, and a message of exactly this age matches both keys (RFC
@@ -106,6 +95,20 @@ func entryOf(key wire.SearchKey) keyEntry {
 		}}
 	}
 	return keyEntry{cost: byBody, prepare: func(*search, wire.SearchKey) (match, error) { return nil, bad("unknown search key") }}
+}
+
+// prepareText is keyEntry.prepare for a wire.SearchText.
+func prepareText(s *search, key wire.SearchKey) (match, error) {
+	k := key.(wire.SearchText)
+	if k.Fuzzy && k.Text != "" {
+		s.fuzzy = true
+		return newFuzzyText(k).match, nil
+	}
+	x := &hasText{SearchText: k, Matcher: message.NewMatcher(k.Text)}
+	if s.buffers == nil {
+		s.buffers = x.Matcher
+	}
+	return x.match, nil
 }
 
 // onDay compares a time with a date, "disregarding time and timezone" (RFC 9051 §6.4.4): it uses the

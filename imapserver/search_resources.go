@@ -126,11 +126,10 @@ func (c *conn) takeSortMemory(s *search, messages int) (end func(), err error) {
 // the client has disconnected.
 type worker func(ctx context.Context, alive func() error) error
 
-// share runs several workers at the same time, and returns the first error. One of them runs on the
-// connection's goroutine. Others help if takeSearchWorker allows it. The parameter most limits
-// their number, including the first one. The function prepare makes each worker, and is only called
-// on the connection's goroutine.
-func (c *conn) share(most int, prepare func() (worker, error)) error {
+// share runs up to maxWorkers workers at the same time, and returns the first error. One of them
+// runs on the connection's goroutine. Others help if takeSearchWorker allows it. prepare makes each
+// worker, and is only called on the connection's goroutine.
+func (c *conn) share(maxWorkers int, prepare func() (worker, error)) error {
 	ctx, stop := context.WithCancelCause(c.ctx())
 	var helpers sync.WaitGroup
 	defer helpers.Wait() // also after a panic, because only one goroutine may own the connection
@@ -139,7 +138,7 @@ func (c *conn) share(most int, prepare func() (worker, error)) error {
 	if err != nil {
 		return err
 	}
-	for range min(most, c.srv.settings.Load().SearchWorkers) - 1 {
+	for range min(maxWorkers, c.srv.settings.Load().SearchWorkers) - 1 {
 		if !c.srv.takeSearchWorker() {
 			break
 		}

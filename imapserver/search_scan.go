@@ -170,18 +170,26 @@ func (s *search) fromEnds(uids imap.UIDSet, find func(imap.UIDSet) (found, error
 	return front, uids, nil
 }
 
-// inStages evaluates the keys that need more than flags: first the ones that need only rows of the
-// store, then the ones that read the messages. For each stage it calls the function scan, whose
-// parameter texts is false at first.
-func (s *search) inStages(uids imap.UIDSet, scan func(texts bool, uids imap.UIDSet) (found, error)) (result found, err error) {
+// A searchStage is a group of the keys that need more than flags.
+type searchStage uint8
+
+const (
+	rowStage  searchStage = iota // keys that need only rows of the store
+	textStage                    // keys that read the messages
+)
+
+// inStages calls scan for each stage that has keys. Only the messages that pass the cheap rowStage
+// are read in the textStage.
+func (s *search) inStages(uids imap.UIDSet, scan func(searchStage, imap.UIDSet) (found, error)) (result found, err error) {
 	if len(s.byRows) > 0 || len(s.byTexts) == 0 {
-		if result, err = scan(false, uids); err != nil {
+		result, err = scan(rowStage, uids)
+		if err != nil {
 			return found{}, err
 		}
 		uids = uidset.Of(result.uids...)
 	}
 	if len(s.byTexts) > 0 && len(uids) > 0 {
-		result, err = scan(true, uids)
+		result, err = scan(textStage, uids)
 	}
 	return result, err
 }
@@ -189,9 +197,9 @@ func (s *search) inStages(uids imap.UIDSet, scan func(texts bool, uids imap.UIDS
 // evaluate evaluates the keys of one stage for the stored messages of uids, and adds those that match
 // to result. Before each message it calls the function alive, and ends if this function returns an
 // error.
-func (s *search) evaluate(ctx context.Context, texts bool, uids imap.UIDSet, alive func() error, result *found) error {
+func (s *search) evaluate(ctx context.Context, stage searchStage, uids imap.UIDSet, alive func() error, result *found) error {
 	keys, fields := s.byRows, s.fields|mailstore.FieldFlags
-	if texts {
+	if stage == textStage {
 		keys, fields = s.byTexts, fields|mailstore.FieldBody
 	}
 	s.page.Guest = s.guest
@@ -250,7 +258,7 @@ type scan struct {
 }
 
 // scan evaluates one stage of s with several goroutines.
-func (c *conn) scan(s *search, keys wire.SearchAnd, texts bool, uids imap.UIDSet) (result found, err error) {
+func (c *conn) scan(s *search, keys wire.SearchAnd, stage searchStage, uids imap.UIDSet) (result found, err error) {
 	x := scan{chunks: slices.Collect(uidset.Chunks(uids, pageSize))}
 	x.found = make([]found, len(x.chunks))
 	c.scanning = &x
@@ -270,7 +278,7 @@ func (c *conn) scan(s *search, keys wire.SearchAnd, texts bool, uids imap.UIDSet
 				if n >= len(x.chunks) {
 					return nil
 				}
-				if err := own.evaluate(ctx, texts, x.chunks[n], alive, &x.found[n]); err != nil {
+				if err := own.evaluate(ctx, stage, x.chunks[n], alive, &x.found[n]); err != nil {
 					return err
 				}
 			}

@@ -14,10 +14,10 @@ import (
 // If \Seen is private in a mailbox (mailstore.PrivateSeen), each guest has a \Seen that nobody else
 // sees. The store and the tracker show guests the right flags if they know the guest's account.
 
-// visitor returns the user's account if the parameter foreign is set, which means that a mailbox
-// belongs to another user. Otherwise it returns zero.
-func (c *conn) visitor(foreign bool) mailbox.AccountID {
-	if foreign {
+// visitor returns the account that the store needs as the guest of a mailbox: the user's if the
+// mailbox belongs to another user, and otherwise zero.
+func (c *conn) visitor(isGuest bool) mailbox.AccountID {
+	if isGuest {
 		return c.user.Account
 	}
 	return mailbox.AccountID{}
@@ -67,23 +67,23 @@ func (c *conn) withoutSeen(to *mailstore.Info, list []mailstore.Incoming) (had [
 	return had
 }
 
-// markAdded sets the private \Seen on messages that the user has just added to a mailbox. The
-// parameter added has the UIDs of all messages of the command, and had is the result of
-// withoutSeen. Errors are only logged, because the messages are already stored.
-func (c *conn) markAdded(to *mailstore.Info, added imap.UIDSet, had []int) {
-	if len(had) == 0 {
+// markAdded sets the private \Seen on messages that the user has just added to a mailbox.
+// seenIndexes, the result of withoutSeen, selects them from all added UIDs. Errors are only logged,
+// because the messages are already stored.
+func (c *conn) markAdded(to *mailstore.Info, added imap.UIDSet, seenIndexes []int) {
+	if len(seenIndexes) == 0 {
 		return
 	}
 	all := uidset.List(added)
 	var seen imap.UIDSet
-	for _, i := range had {
+	for _, i := range seenIndexes {
 		if i < len(all) {
 			uidset.Add(&seen, all[i])
 		}
 	}
+	markSeen := mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.Flags{System: mailbox.Seen}, Guest: c.user.Account}
 	for chunk := range uidset.Chunks(seen, mailstore.ChunkSize) {
-		if _, err := c.srv.opts.Store.UpdateFlags(c.ctx(), to.ID, chunk,
-			mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.Flags{System: mailbox.Seen}, Guest: c.user.Account}); err != nil {
+		if _, err := c.srv.opts.Store.UpdateFlags(c.ctx(), to.ID, chunk, markSeen); err != nil {
 			c.logFailure(zerolog.WarnLevel, "", err, "cannot set \\Seen on new messages")
 			return
 		}

@@ -186,8 +186,17 @@ func (c *conn) openRemote(name string, readOnly, mustFind bool) (*session, mails
 // newSession returns a session without a view.
 func (c *conn) newSession(info *mailstore.Info, readOnly bool) *session {
 	readOnly = readOnly || c.rightsOn(info)&changes == 0 // RFC 4314 §5.2
-	return &session{conn: c, box: info.ID, account: info.Account, guest: c.foreign(info), name: info.Name, use: info.SpecialUse, readOnly: readOnly, noModSeqs: hidesModSeqs(info),
-		noRecent: info.PrivateSeen}
+	return &session{
+		conn:      c,
+		box:       info.ID,
+		account:   info.Account,
+		guest:     c.foreign(info),
+		name:      info.Name,
+		use:       info.SpecialUse,
+		readOnly:  readOnly,
+		noModSeqs: hidesModSeqs(info),
+		noRecent:  info.PrivateSeen,
+	}
 }
 
 // known returns a mailbox on another server, if this node knows it, without asking the server.
@@ -199,8 +208,8 @@ func (c *conn) known(name string) (mailstore.Info, bool) {
 }
 
 // describe writes the responses to SELECT that describe the mailbox. Sessions on other nodes have
-// already claimed \Recent for messages with UIDs below the parameter unclaimed.
-func (c *conn) describe(is tracker.Selected, unclaimed imap.UID) {
+// already claimed \Recent for messages with UIDs below firstUnclaimed.
+func (c *conn) describe(is tracker.Selected, firstUnclaimed imap.UID) {
 	s := c.session
 	c.writeMailboxFlags(is.Keywords)
 	c.enc.MailboxNumber(is.Messages, "EXISTS")
@@ -208,7 +217,7 @@ func (c *conn) describe(is tracker.Selected, unclaimed imap.UID) {
 		switch {
 		case s.noRecent:
 		case s.readOnly: // EXAMINE shows \Recent, but does not claim it
-			s.recent = imap.UIDSet{{Start: max(is.Recent, unclaimed, 1), Stop: maxUID}} // includes messages to come
+			s.recent = imap.UIDSet{{Start: max(is.Recent, firstUnclaimed, 1), Stop: maxUID}} // includes messages to come
 		default:
 			s.claimRecent()
 		}

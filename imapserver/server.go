@@ -32,7 +32,7 @@ type Server struct {
 	refusals     *refused.History
 	badCommands  badCommands
 	userChanges  *userChanges
-	seed         maphash.Seed  // of passwordSeal
+	seed         maphash.Seed  // of passwordFingerprint
 	name         string        // random; all login IDs begin with it
 	logins       atomic.Uint64 // number of the last login
 	agents       atomic.Bool   // an administrator has logged in for a user

@@ -20,7 +20,7 @@ func (c *conn) sift(uids imap.UIDSet, only mailstore.Filter) (imap.UIDSet, error
 	if c.session.view.HasPrivateSeen() { // the filter is about the flags of the owner
 		only.With, only.Without, only.ModSeq = only.With&^mailbox.Seen, only.Without&^mailbox.Seen, 0
 	}
-	if only == (mailstore.Filter{}) || c.backend.Relay != nil || uidset.Count(uids) < siftFrom {
+	if only == (mailstore.Filter{}) || c.backend.OnUpstream() || uidset.Count(uids) < siftFrom {
 		return uids, nil
 	}
 	page, all := mailstore.Page{Only: only}, imap.UIDSet{{Start: uids[0].Start, Stop: uids[len(uids)-1].Stop}}

@@ -84,7 +84,7 @@ func (c *conn) readSortValues(s *search, lack *sorting.Lack) ([]*sorting.Batch, 
 	if slices.Contains(r.keys, sorting.Sent) && slices.Max(r.keys) <= sorting.Size { // no key needs a text
 		r.fields |= mailstore.FieldSent
 	}
-	if c.backend.Relay != nil {
+	if c.backend.OnUpstream() {
 		r.batches = []*sorting.Batch{sorting.NewBatch(r.keys)}
 		return r.batches, c.relaySortValues(lack.UIDs, r.fields, func(m sorting.Message) error {
 			if err := s.checkDeadline(); err != nil {

@@ -106,7 +106,7 @@ func (n *counters) ended(name string, how outcome, took time.Duration) {
 	histograms[how].Observe(took)
 }
 
-// All returns the durations of the command, whatever its result.
+// All returns the durations of the command for all results together.
 func (c CommandStats) All() latency.Snapshot { return c.OK.Add(c.NO).Add(c.BAD).Add(c.Cut) }
 
 // Errors returns how often the command got NO or BAD.
@@ -151,17 +151,33 @@ func (c *conn) count() {
 func (s *Server) Stats() Stats {
 	n, at := s.counters, s.door.Stats()
 	out := Stats{
-		NotAuthenticated: n.byGauge[inNotAuthenticated].Load(), Authenticated: n.byGauge[inAuthenticated].Load(),
-		Selected: n.byGauge[inSelected].Load(), Idle: n.byGauge[inIdle].Load(), Working: n.working.Load(),
-		Arriving: int64(at.Arriving), Accepted: at.Accepted, Refused: at.Refused, Yielded: at.Yielded,
-		Received: n.received.Load(), Sent: n.sent.Load(),
-		BodiesCached: s.bodies.hits.Load(), BodiesRead: s.bodies.misses.Load(), BodyCacheSize: s.bodies.size(),
-		SortMemory: s.sorted.Bytes(),
-		Writes:     n.writes.Snapshot(), Notifications: n.notifications.Snapshot(),
+		NotAuthenticated: n.byGauge[inNotAuthenticated].Load(),
+		Authenticated:    n.byGauge[inAuthenticated].Load(),
+		Selected:         n.byGauge[inSelected].Load(),
+		Idle:             n.byGauge[inIdle].Load(),
+		Working:          n.working.Load(),
+		Arriving:         int64(at.Arriving),
+		Accepted:         at.Accepted,
+		Refused:          at.Refused,
+		Yielded:          at.Yielded,
+		Received:         n.received.Load(),
+		Sent:             n.sent.Load(),
+		BodiesCached:     s.bodies.hits.Load(),
+		BodiesRead:       s.bodies.misses.Load(),
+		BodyCacheSize:    s.bodies.size(),
+		SortMemory:       s.sorted.Bytes(),
+		Writes:           n.writes.Snapshot(),
+		Notifications:    n.notifications.Snapshot(),
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.commands)) {
 		c := n.commands[name]
-		out.Commands = append(out.Commands, CommandStats{name, c[outcomeOK].Snapshot(), c[outcomeNO].Snapshot(), c[outcomeBAD].Snapshot(), c[outcomeCut].Snapshot()})
+		out.Commands = append(out.Commands, CommandStats{
+			Name: name,
+			OK:   c[outcomeOK].Snapshot(),
+			NO:   c[outcomeNO].Snapshot(),
+			BAD:  c[outcomeBAD].Snapshot(),
+			Cut:  c[outcomeCut].Snapshot(),
+		})
 	}
 	return out
 }

@@ -12,7 +12,9 @@ import (
 
 // status is STATUS (RFC 9051 §6.3.11).
 func (c *conn) status() error {
-	args, ok, err := understood(c, "STATUS", (*wire.Decoder).Status, func(s *wire.Status) error { return c.knowsStatus(&s.Items, s.MailboxID) })
+	args, ok, err := understood(c, "STATUS", (*wire.Decoder).Status, func(s *wire.Status) error {
+		return c.knowsStatus(&s.Items, s.MailboxID)
+	})
 	if !ok {
 		return err
 	}
@@ -50,8 +52,8 @@ func (c *conn) knowsStatus(items *imap.StatusOptions, mailboxID bool) error {
 		c.require(mailstore.Sizes, items.Size || items.NumDeleted || items.DeletedStorage))
 }
 
-// writeStatus writes the STATUS response for one mailbox. The parameter withID adds MAILBOXID.
-func (c *conn) writeStatus(items *imap.StatusOptions, withID bool, info *mailstore.Info) error {
+// writeStatus writes the STATUS response for one mailbox.
+func (c *conn) writeStatus(items *imap.StatusOptions, withMailboxID bool, info *mailstore.Info) error {
 	if c.backend.DeletedUncounted && (items.NumDeleted || items.DeletedStorage) {
 		if err := c.countDeleted(info); err != nil {
 			return err
@@ -63,7 +65,8 @@ func (c *conn) writeStatus(items *imap.StatusOptions, withID bool, info *mailsto
 	}
 	if n.UIDNext == 0 { // the upstream does not tell it
 		known := *items
-		known.UIDNext, items = false, &known
+		known.UIDNext = false
+		items = &known
 	}
 	data := imap.StatusData{
 		Mailbox: info.Name, NumMessages: &n.Messages, UIDNext: n.UIDNext, UIDValidity: info.UIDValidity,
@@ -84,7 +87,7 @@ func (c *conn) writeStatus(items *imap.StatusOptions, withID bool, info *mailsto
 		data.AppendLimit = new(uint32(min(c.appendLimit(), 1<<32-1)))
 	}
 	id := ""
-	if withID {
+	if withMailboxID {
 		id = mailboxID(info.ID)
 	}
 	c.enc.MailboxStatusID(items, &data, id)

@@ -67,10 +67,10 @@ func (last *urlMessage) close() {
 	}
 }
 
-// openURL opens the message or part to which a URL leads. The parameter box is its mailbox. The
-// error is a *urlError if there is no such message. The result is valid until last changes.
+// openURL opens the message or part in box to which a URL leads. The error is a *urlError if there
+// is no such message. The result is valid until last changes.
 func (c *conn) openURL(last *urlMessage, box *mailstore.Info, u *wire.URL) (*urlPart, error) {
-	if c.backend.Relay != nil {
+	if c.backend.OnUpstream() {
 		return c.relayURL(box, u)
 	}
 	m, err := c.structure(last, box, u.UID)
@@ -78,7 +78,8 @@ func (c *conn) openURL(last *urlMessage, box *mailstore.Info, u *wire.URL) (*url
 		return nil, err
 	}
 	if last.body == nil {
-		if last.body, err = c.srv.opts.Store.Body(c.ctx(), box.ID, u.UID); err != nil {
+		last.body, err = c.srv.opts.Store.Body(c.ctx(), box.ID, u.UID)
+		if err != nil {
 			return nil, expunged(err)
 		}
 	}
@@ -130,7 +131,8 @@ func (c *conn) relayURL(box *mailstore.Info, u *wire.URL) (*urlPart, error) {
 	answer := c.backend.Relay.Fetch(c.ctx(), box.ID, imap.UIDSetNum(u.UID), &wire.FetchItems{Sections: []wire.FetchSection{section}})
 	if answer.Next() == u.UID {
 		if item := answer.Item(); item != nil {
-			return &urlPart{piece{section: &u.Section, absent: item.Data == nil, data: item.Data, size: item.Size, binary: item.Binary}, answer.Close}, nil
+			p := piece{section: &u.Section, absent: item.Data == nil, data: item.Data, size: item.Size, binary: item.Binary}
+			return &urlPart{p, answer.Close}, nil
 		}
 	}
 	if err := answer.Close(); err != nil {
@@ -212,8 +214,8 @@ func (c *conn) fetchURL(last *urlMessage, f *wire.URLFetch) error {
 }
 
 // partStructure returns the structure of the part to which a URL leads, in the form of
-// BODYSTRUCTURE. If the response has the part without its transfer encoding, the structure describes
-// this data (RFC 5524 §3.2). The parameter data may be nil.
+// BODYSTRUCTURE. data is the part as the response has it, or nil. If it is without its transfer
+// encoding, the structure describes it in this form (RFC 5524 §3.2).
 func (c *conn) partStructure(last *urlMessage, box *mailstore.Info, u *wire.URL, data *urlPart) ([]byte, error) {
 	m, err := c.structure(last, box, u.UID)
 	if err != nil {

@@ -242,7 +242,8 @@ func (k urlKeys) reset(box mailbox.ID) (urlKeys, error) {
 		}
 	}
 	if len(renewed) >= urlKeySize+maxOwnKeys*ownKeySize {
-		return nil, no(imap.ResponseCodeLimit, "too many mailboxes have a new key: reset the keys of all mailboxes by RESETKEY without a name")
+		return nil, no(imap.ResponseCodeLimit,
+			"too many mailboxes have a new key: reset the keys of all mailboxes by RESETKEY without a name")
 	}
 	return append(append(renewed, box[:]...), randomKey()...), nil
 }
@@ -257,8 +258,8 @@ func sign(key, data []byte) []byte {
 // §2.4.1).
 const tokenVersion = "01"
 
-// token returns the token that authorizes a URL for a message in the given mailbox. The parameter
-// rump is the URL without a token.
+// token returns the token that authorizes a URL for a message in the given mailbox. The rump is the
+// URL without its token (RFC 4467).
 func (k urlKeys) token(box mailbox.ID, rump string) string {
 	return tokenVersion + hex.EncodeToString(sign(k.of(box), []byte(rump)))
 }
@@ -270,7 +271,7 @@ func (k urlKeys) authorizes(box mailbox.ID, rump, token string) bool {
 }
 
 // hasURLKeys reports whether the user can have keys for URLs. Users of an upstream have none.
-func (c *conn) hasURLKeys() bool { return c.backend.Relay == nil && c.backend.Passer == nil }
+func (c *conn) hasURLKeys() bool { return !c.backend.OnUpstream() && c.backend.Passer == nil }
 
 // urlKeys returns the keys of the user, or nil if the user has none yet.
 func (c *conn) urlKeys() (urlKeys, error) {

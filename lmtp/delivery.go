@@ -51,8 +51,8 @@ func (s *Server) resolve(ctx context.Context, address string) (recipient, error)
 	return recipient{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "recipient", Text: "no such user"}
 }
 
-// elsewhere finds the server of a recipient. It asks for the name without a detail, and first for the one
-// with the domain, because most users log in with it. If there is no server, the error is err.
+// elsewhere finds the server of a recipient. It asks for the name without a detail, and first for
+// the one with the domain, because most users log in with it. If there is no server, it returns err.
 func (s *Server) elsewhere(ctx context.Context, address string, candidates []auth.Recipient, err error) (recipient, error) {
 	bare, _, _ := strings.Cut(candidates[len(candidates)-1].Name, "@")
 	for _, c := range candidates {
@@ -61,7 +61,12 @@ func (s *Server) elsewhere(ctx context.Context, address string, candidates []aut
 		}
 		route, routeErr := s.o.Route(ctx, c.Name)
 		if route != nil {
-			return recipient{address: address, Recipient: mailstore.Recipient{User: mailbox.User{Name: candidates[0].Name}}, detail: c.Detail, route: route}, nil
+			return recipient{
+				address:   address,
+				Recipient: mailstore.Recipient{User: mailbox.User{Name: candidates[0].Name}},
+				detail:    c.Detail,
+				route:     route,
+			}, nil
 		}
 		err = cmp.Or(routeErr, err)
 		if routeErr != nil && mailbox.KindOf(routeErr) != mailbox.NonExistent {

@@ -120,7 +120,8 @@ func (h hops) deliver(s *Server, m mail, recipients []recipient) map[string]erro
 				out[to.address] = err
 				next.report(to.route, err)
 				if err == nil {
-					s.o.Log.Info().Str("id", m.trace.id).Str("to", to.address).Str("server", address).Int64("size", m.spool.Size()).Str("from", m.trace.from).
+					s.o.Log.Info().Str("id", m.trace.id).Str("to", to.address).Str("server", address).
+						Int64("size", m.spool.Size()).Str("from", m.trace.from).
 						Str("message_id", m.sentAs.messageID).Str("queue_id", m.sentAs.queueID).Msg("mail passed on")
 				}
 			}

@@ -224,6 +224,10 @@ func (h *hop) do(want int, command string) (string, error) {
 	return h.reply(want)
 }
 
+// connectionCodes are the replies about the connection or about this node, not about a mail:
+// closing, command unknown or out of order, and TLS or AUTH required (RFC 3207 §4).
+var connectionCodes = []int{421, 500, 502, 503, 521, 530}
+
 // reply reads a reply. A refusal is an *smtp.SMTPError. Any other error ends the hop.
 func (h *hop) reply(want int) (string, error) {
 	h.limit.N = maxReply
@@ -232,9 +236,9 @@ func (h *hop) reply(want int) (string, error) {
 	if err == nil {
 		return text, nil
 	}
-	// These codes are about the connection or about this node: closing, command unknown or out of order,
-	// and TLS or AUTH required (RFC 3207 §4).
-	if _, refused := errors.AsType[*textproto.Error](err); !refused || code < 400 || code > 599 || slices.Contains([]int{421, 500, 502, 503, 521, 530}, code) {
+	_, isReply := errors.AsType[*textproto.Error](err)
+	refused := isReply && 400 <= code && code <= 599
+	if !refused || slices.Contains(connectionCodes, code) {
 		h.tap().Closed(err.Error())
 		h.end(err)
 		return "", context.Cause(h.ctx)

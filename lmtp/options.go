@@ -75,8 +75,8 @@ type Options struct {
 	// before the sender gives up.
 	OverQuotaPermanent bool
 
-	// Route finds the LMTP server of a user for whom the Store has returned ErrElsewhere. Without a Route,
-	// such mail is refused. Nil: there are no routes.
+	// Route finds the LMTP server of a user after the Store has returned ErrElsewhere. If Route is
+	// nil or finds no server, the mail is refused.
 	Route func(ctx context.Context, name string) (*Route, error)
 
 	// TempDir is the folder in which messages over 128 KiB are stored while they are received.
@@ -114,6 +114,15 @@ func New(o Options) *Server {
 	if o.Trusted == nil {
 		o.Trusted = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
 	}
-	return &Server{o: o, refusals: refused.New(o.Log), id: rand.Text()[:10], door: door.New(o.Doors, door.Options{Trusted: o.Trusted, Keys: "lmtp.trusted lmtp.max_connections", Log: o.Log,
-		Limits: door.Limits{Connections: o.MaxConnections, WriteTimeout: o.Timeout}})}
+	return &Server{
+		o:        o,
+		refusals: refused.New(o.Log),
+		id:       rand.Text()[:10],
+		door: door.New(o.Doors, door.Options{
+			Trusted: o.Trusted,
+			Keys:    "lmtp.trusted lmtp.max_connections",
+			Log:     o.Log,
+			Limits:  door.Limits{Connections: o.MaxConnections, WriteTimeout: o.Timeout},
+		}),
+	}
 }

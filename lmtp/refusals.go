@@ -18,7 +18,13 @@ func (s *Server) RefusalsOf(user string) []refused.Entry { return s.refusals.Of(
 // Only the address is set in a recipient that was not found.
 func (s *session) keepRefusal(command string, to recipient, err error) {
 	answer, _ := errors.AsType[*smtp.SMTPError](s.srv.status(err))
-	r := refused.Refusal{Protocol: "lmtp", Address: s.conn.Remote(), Command: command, Status: strconv.Itoa(answer.Code), Text: answer.Message}
+	r := refused.Refusal{
+		Protocol: "lmtp",
+		Address:  s.conn.Remote(),
+		Command:  command,
+		Status:   strconv.Itoa(answer.Code),
+		Text:     answer.Message,
+	}
 	if code := answer.EnhancedCode; code[0] > 0 {
 		r.Text = fmt.Sprintf("%d.%d.%d %s", code[0], code[1], code[2], r.Text)
 	}

@@ -132,8 +132,8 @@ func (x *Index) segmentFor(i int, u uint32) int {
 }
 
 // shorten replaces list i if it has become too long: by a bitmap if its UIDs are dense, otherwise
-// by two lists. The parameter at is the index of the UID near which the list is then split.
-func (x *Index) shorten(i, at int) {
+// by two lists, which meet near the index splitAt.
+func (x *Index) shorten(i, splitAt int) {
 	s := &x.segs[i]
 	if s.n <= maxSparse {
 		return
@@ -148,11 +148,11 @@ func (x *Index) shorten(i, at int) {
 		s.bitmap = newDense(s.base(), blocks, uids)
 		return
 	}
-	b := uids[at] >> blockShift
+	b := uids[splitAt] >> blockShift
 	if b == first {
 		b++
 	}
-	at = sort.Search(len(uids), func(k int) bool { return uids[k]>>blockShift >= b })
+	at := sort.Search(len(uids), func(k int) bool { return uids[k]>>blockShift >= b })
 	right := segment{first: uids[at] >> blockShift}
 	right.set(uids[at:])
 	s.set(uids[:at])

@@ -80,18 +80,18 @@ func (w *indexes) step(t failer, next source) {
 	}
 }
 
-// run adds n UIDs. The first one is the parameter from, and the parameter by is the difference
-// between one UID and the next.
-func (w *indexes) run(t failer, from imap.UID, n, by int) {
+// run adds n UIDs: first, first+step, and so on.
+func (w *indexes) run(t failer, first imap.UID, n, step int) {
 	t.Helper()
+	uid := first
 	for range n {
-		w.add(t, from)
-		if from > math.MaxUint32-imap.UID(by) {
+		w.add(t, uid)
+		if uid > math.MaxUint32-imap.UID(step) {
 			return
 		}
-		from += imap.UID(by)
+		uid += imap.UID(step)
 	}
-	w.at = from
+	w.at = uid
 }
 
 // thin removes up to 1,000 consecutive UIDs. It leaves every keep-th of them, or none if keep is 1.

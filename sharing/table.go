@@ -35,6 +35,11 @@ type User struct {
 	TrustsDomain bool
 }
 
+// trustsDomainOf reports whether the user accepts an owner because they are in the same domain.
+func (u *User) trustsDomainOf(o Owner) bool {
+	return u.TrustsDomain && mailbox.DomainQuota(o.Name) == mailbox.DomainQuota(u.Name)
+}
+
 // An Owner is a user with mailboxes on which others have rights.
 type Owner struct {
 	Account mailbox.AccountID
@@ -84,7 +89,15 @@ func NewTable(acl mailbox.ACL) *Table {
 // replace returns a Table in which acl has the rights on all mailboxes of these accounts, and their
 // groups. The time depends on these rights, and hardly on the size of the Table.
 func (t *Table) replace(accounts []mailbox.AccountID, acl mailbox.ACL) *Table {
-	t = &Table{t.given.clone(), t.byMailbox.clone(), t.owners.clone(), t.answers.clone(), t.keepers.clone(), t.groups.clone(), t.givers.clone()}
+	t = &Table{
+		given:     t.given.clone(),
+		byMailbox: t.byMailbox.clone(),
+		owners:    t.owners.clone(),
+		answers:   t.answers.clone(),
+		keepers:   t.keepers.clone(),
+		groups:    t.groups.clone(),
+		givers:    t.givers.clone(),
+	}
 	given, groups := make(map[mailbox.AccountID][]mailbox.Grant), make(map[mailbox.AccountID][]string)
 	for _, g := range acl.Grants {
 		given[g.Owner] = append(given[g.Owner], g)
@@ -236,9 +249,10 @@ func (t *Table) Offers(u User) []Offer {
 				continue
 			}
 			answer := t.answers.get(answer{s.Account, u.Account})
-			trusted := !s.offered || answer.Has(mailbox.Accepted) || u.TrustsDomain && mailbox.DomainQuota(s.Name) == mailbox.DomainQuota(u.Name)
+			trusted := !s.offered || answer.Has(mailbox.Accepted) || u.trustsDomainOf(s.Owner)
 			declined := answer.Has(mailbox.Declined)
-			found[s.Owner] = Offer{s.Owner, (trusted || found[s.Owner].Shown) && !declined, declined}
+			shown := (trusted || found[s.Owner].Shown) && !declined
+			found[s.Owner] = Offer{Owner: s.Owner, Shown: shown, Declined: declined}
 		}
 	})
 	if k, ok := t.keeper(u); ok {
@@ -249,7 +263,13 @@ func (t *Table) Offers(u User) []Offer {
 
 // Answer returns the change by which a user accepts or declines the mailboxes of an owner.
 func Answer(u User, o Owner, accept bool) mailbox.RightsChange {
-	c := mailbox.RightsChange{Mailbox: mailbox.ID(o.Account), Owner: o.Account, To: mailbox.Grantee{User: u.Account}, Add: mailbox.Declined, Remove: mailbox.Accepted}
+	c := mailbox.RightsChange{
+		Mailbox: mailbox.ID(o.Account),
+		Owner:   o.Account,
+		To:      mailbox.Grantee{User: u.Account},
+		Add:     mailbox.Declined,
+		Remove:  mailbox.Accepted,
+	}
 	if accept {
 		c.Add, c.Remove = c.Remove, c.Add
 	}

@@ -51,7 +51,14 @@ type Watcher struct {
 // events of all accounts to OnEvents, and call Lost if events were lost.
 func Watch(source Source, log zerolog.Logger) *Watcher {
 	ctx, stop := context.WithCancel(context.Background())
-	w := &Watcher{source: source, log: log, wake: make(chan struct{}, 1), stop: stop, done: make(chan struct{}), outdated: make(map[mailbox.AccountID]bool)}
+	w := &Watcher{
+		source:   source,
+		log:      log,
+		wake:     make(chan struct{}, 1),
+		stop:     stop,
+		done:     make(chan struct{}),
+		outdated: make(map[mailbox.AccountID]bool),
+	}
 	w.table.Store(new(Table))
 	go w.run(ctx)
 	return w
@@ -121,7 +128,9 @@ func (w *Watcher) Update(ctx context.Context, accounts ...mailbox.AccountID) err
 	if !ok {
 		return w.Refresh(ctx)
 	}
-	accounts = slices.Compact(slices.SortedFunc(slices.Values(accounts), func(a, b mailbox.AccountID) int { return bytes.Compare(a[:], b[:]) }))
+	accounts = slices.Clone(accounts)
+	slices.SortFunc(accounts, func(a, b mailbox.AccountID) int { return bytes.Compare(a[:], b[:]) })
+	accounts = slices.Compact(accounts)
 	return w.read(func(t *Table) (*Table, error) {
 		acl, err := source.ACLOf(ctx, accounts)
 		if err != nil {

@@ -36,15 +36,17 @@ type flagEntry struct {
 // reset empties the log. It will then have all flag changes after m.
 func (l *flagLog) reset(m mailbox.ModSeq) { *l = flagLog{from: m} }
 
-// append adds the flag changes of c if there are Views. The parameter highest is the highest UID
-// before c. Flags of newer messages are not logged: clients fetch them when they learn of the
-// messages. Private flags are logged only for guests with a View.
-func (l *flagLog) append(c *mailbox.Change, exact bool, highest imap.UID, views []*View, guests map[*View]mailbox.AccountID) {
+// append adds the flag changes of c if there are Views. Flags of messages above highestBefore are
+// not logged: clients fetch them when they learn of the messages. Private flags are logged only for
+// guests with a View.
+func (l *flagLog) append(c *mailbox.Change, exact bool, highestBefore imap.UID, views []*View, guests map[*View]mailbox.AccountID) {
 	if len(views) == 0 {
 		l.reset(c.ModSeq)
 		return
 	}
-	news := slices.ContainsFunc(c.Flags, func(f mailbox.FlagChange) bool { return touches(f.UIDs, highest) && isSeen(f, guests) })
+	news := slices.ContainsFunc(c.Flags, func(f mailbox.FlagChange) bool {
+		return touches(f.UIDs, highestBefore) && isSeen(f, guests)
+	})
 	if !news {
 		return
 	}
@@ -96,7 +98,7 @@ func (l *flagLog) after(m mailbox.ModSeq) []flagEntry {
 	return l.entries[sort.Search(len(l.entries), func(i int) bool { return l.entries[i].modseq > m }):]
 }
 
-// touches reports whether uids has a UID that is not above the parameter highest.
-func touches(uids imap.UIDSet, highest imap.UID) bool {
-	return len(uids) > 0 && uids[0].Start <= highest
+// touches reports whether uids has a UID of at most maxUID.
+func touches(uids imap.UIDSet, maxUID imap.UID) bool {
+	return len(uids) > 0 && uids[0].Start <= maxUID
 }

@@ -162,14 +162,14 @@ func (t *tracker) outdated() error {
 	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "read flags", Text: "the store returns an outdated state"}
 }
 
-// cached appends the cached flags of uids to dst, without the UIDs below the parameter from. At the
-// first UID whose block is not cached, it stops and returns this UID and true.
-func (t *tracker) cached(uids imap.UIDSet, from imap.UID, dst []FlagRow) (_ []FlagRow, next imap.UID, missing bool) {
+// cached appends the cached flags of uids to dst, beginning at minUID. At the first UID whose block
+// is not cached, it stops and returns this UID and true.
+func (t *tracker) cached(uids imap.UIDSet, minUID imap.UID, dst []FlagRow) (_ []FlagRow, next imap.UID, missing bool) {
 	var rows []cachedFlags
 	i := 0 // probably the index in rows of the next UID, as most callers ask for ranges
 	block, ok := ^uint32(0), false
 	for _, r := range uids {
-		for uid := range t.index.Range(max(r.Start, from), r.Stop) {
+		for uid := range t.index.Range(max(r.Start, minUID), r.Stop) {
 			if b := uint32(uid) >> blockShift; b != block {
 				block = b
 				rows, ok = t.cache.block(b)
@@ -188,37 +188,37 @@ func (t *tracker) cached(uids imap.UIDSet, from imap.UID, dst []FlagRow) (_ []Fl
 			}
 		}
 	}
-	return dst, from, false
+	return dst, minUID, false
 }
 
 // maxLogged is the largest number of messages that are looked up in the log of changes.
 const maxLogged = 64
 
-// logged appends the flags of uids to dst, without the UIDs below the parameter from, if the latest
-// Changes have them all. After a STORE, for example, the store need not be asked for its effect.
-func (t *tracker) logged(uids imap.UIDSet, from imap.UID, dst []FlagRow) ([]FlagRow, bool) {
+// logged appends the flags of uids to dst, beginning at minUID, if the latest Changes have them
+// all. After a STORE, for example, the store need not be asked for its effect.
+func (t *tracker) logged(uids imap.UIDSet, minUID imap.UID, dst []FlagRow) ([]FlagRow, bool) {
 	if len(t.log.entries) == 0 || t.privateSeen || uidset.Count(uids) > maxLogged {
 		return dst, false
 	}
-	rows, unknown := t.log.values(uidset.Above(uids, from-1), 0, &t.index, dst)
+	rows, unknown := t.log.values(uidset.Above(uids, minUID-1), 0, &t.index, dst)
 	if len(unknown) > 0 {
 		return dst, false
 	}
 	return rows, true
 }
 
-// toLoad returns the UIDs to read from the store to get the flags of uids, without the UIDs below
-// the parameter from, and the number of messages to request. It skips cached blocks. It returns
-// whole blocks, so that messages added to them during the read are included.
-func (t *tracker) toLoad(uids imap.UIDSet, from imap.UID) (load imap.UIDSet, n int) {
+// toLoad returns the UIDs to read from the store to get the flags of uids, beginning at minUID, and
+// the number of messages to request. It skips cached blocks. It returns whole blocks, so that
+// messages added to them during the read are included.
+func (t *tracker) toLoad(uids imap.UIDSet, minUID imap.UID) (load imap.UIDSet, n int) {
 	for _, r := range uids {
 		if k := len(load); k > 0 {
 			if load[k-1].Stop == math.MaxUint32 {
 				break
 			}
-			from = load[k-1].Stop + 1
+			minUID = load[k-1].Stop + 1
 		}
-		for start := max(r.Start, from); n < loadRows; {
+		for start := max(r.Start, minUID); n < loadRows; {
 			// Skip blocks without live UIDs: a set may span millions of them.
 			uid, ok := t.index.UID(t.index.Rank(start-1) + 1)
 			if !ok || uid > r.Stop {

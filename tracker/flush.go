@@ -77,16 +77,16 @@ func (v *View) flushNumbers(expunges bool, u *Update) {
 	v.findOthers(u, told)
 }
 
-// findOthers sets u.Added and u.ByOthers. Messages with a UID above the parameter told are new.
-// findOthers also clears sessionUIDs, because the client is told of these messages now.
-func (v *View) findOthers(u *Update, told imap.UID) {
+// findOthers sets u.Added and u.ByOthers. Messages with a UID above toldBefore are new. findOthers
+// also clears sessionUIDs, because the client is told of these messages now.
+func (v *View) findOthers(u *Update, toldBefore imap.UID) {
 	var ours imap.UIDSet
 	if v.transient != nil {
 		ours, v.transient.sessionUIDs = v.transient.sessionUIDs, nil
 		v.freeTransient()
 	}
 	if u.ExistsChanged {
-		u.Added = uidset.Subtract(v.t.index.AppendRuns(nil, told+1, v.numbers.Told()), ours)
+		u.Added = uidset.Subtract(v.t.index.AppendRuns(nil, toldBefore+1, v.numbers.Told()), ours)
 	}
 	u.ByOthers = len(u.Added) > 0 || len(uidset.Subtract(u.Vanished, ours)) > 0
 }

@@ -225,11 +225,11 @@ func (t *tracker) applyMerged(c *mailbox.Change, heard mailbox.ModSeq) bool {
 	return true
 }
 
-// trustStore is called after the store was read. The parameter heard is the highest ModSeq that the
-// tracker had heard of before the read. If the store has not reached this ModSeq, no such change
-// exists, and the tracker stops waiting for it.
-func (t *tracker) trustStore(heard mailbox.ModSeq) {
-	if t.heard == heard && heard > t.modseq {
+// trustStore is called after the store was read, with the highest ModSeq that the tracker had heard
+// of before the read. If the store has not reached this ModSeq, no such change exists, and the
+// tracker stops waiting for it.
+func (t *tracker) trustStore(heardBefore mailbox.ModSeq) {
+	if t.heard == heardBefore && heardBefore > t.modseq {
 		t.heard, t.early = t.modseq, nil
 	}
 }
@@ -288,15 +288,15 @@ func (t *tracker) install(s *mailstore.Snapshot, have, heard mailbox.ModSeq, rev
 }
 
 // compare makes the Index equal to the Index of Snapshot s. If s has messages that were expunged,
-// compare does not add them: the next Snapshot decides whether they exist. The parameter revived
-// has expunged messages that seemed to exist again before s was requested. If s has one of them,
-// too, the store has reused a UID.
+// compare does not add them: the next Snapshot decides whether they exist. revived has the expunged
+// messages that seemed to exist again before s was requested. If s has one of them, too, the store
+// has reused a UID.
 //
-// The parameter highest is the highest UID that was known when s was requested. Since then, events
-// may have told of newer messages. If s belongs to another Line, it may be older than these events:
-// in a divided cluster, an upstream mailbox can have two leaders. So compare does not remove the
-// newer messages: the next Snapshot decides whether they exist.
-func (t *tracker) compare(s *mailstore.Snapshot, index *msn.Index, revived imap.UIDSet, highest imap.UID) {
+// Since s was requested, events may have told of messages above highestBefore. If s belongs to
+// another Line, it may be older than these events: in a divided cluster, an upstream mailbox can
+// have two leaders. So compare does not remove the newer messages: the next Snapshot decides
+// whether they exist.
+func (t *tracker) compare(s *mailstore.Snapshot, index *msn.Index, revived imap.UIDSet, highestBefore imap.UID) {
 	added := index.Minus(&t.index)
 	back := uidset.Intersect(added, upTo(t.index.Highest()))
 	if uidset.Overlap(back, revived) {
@@ -307,7 +307,8 @@ func (t *tracker) compare(s *mailstore.Snapshot, index *msn.Index, revived imap.
 	t.revived = uidset.Subtract(t.revived, revived)
 	t.checkRevived(back)
 	removed := t.index.Minus(index)
-	if newer := uidset.Subtract(removed, upTo(highest)); s.Line != t.line && len(newer) > 0 {
+	newer := uidset.Subtract(removed, upTo(highestBefore))
+	if s.Line != t.line && len(newer) > 0 {
 		removed = uidset.Subtract(removed, newer)
 		t.needSnapshot = true
 	}

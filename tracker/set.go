@@ -105,8 +105,8 @@ func (s *Set) Open(ctx context.Context, box mailbox.ID, w Watcher) (*View, error
 	return s.OpenAs(ctx, box, mailbox.AccountID{}, w)
 }
 
-// OpenAs is Open for a guest: a user who does not own the mailbox, but may have a private \Seen in it
-// (mailstore.PrivateSeen). The parameter guest is the account of this user, or zero for the owner.
+// OpenAs is Open for a guest: a user who does not own the mailbox, but may have a private \Seen in
+// it (mailstore.PrivateSeen). A zero guest means the owner.
 func (s *Set) OpenAs(ctx context.Context, box mailbox.ID, guest mailbox.AccountID, w Watcher) (*View, error) {
 	return s.open(ctx, box, guest, w, Remote{})
 }
@@ -233,18 +233,18 @@ func (s *Set) remove(t *tracker) {
 	}
 }
 
-// updateMemory marks t as used and records its memory in bytes. The parameter idle is the memory of
-// the whole tracker, which counts if t has no users. The parameter cache is the memory of the flag
-// cache, which counts otherwise. If the budget is exceeded, updateMemory drops other trackers and
-// caches.
-func (s *Set) updateMemory(t *tracker, idle, cache int64) {
+// updateMemory marks t as used and records the memory that could be freed: the whole tracker if it
+// has no users, and otherwise its flag cache. If the budget is exceeded, updateMemory drops other
+// trackers and caches.
+func (s *Set) updateMemory(t *tracker, trackerBytes, cacheBytes int64) {
 	s.mu.Lock()
 	if s.trackers[t.box] == t {
+		freeable := cacheBytes
 		if t.users == 0 {
-			cache = idle
+			freeable = trackerBytes
 		}
-		if cache > 0 {
-			s.used.At(t, cache)
+		if freeable > 0 {
+			s.used.At(t, freeable)
 		} else {
 			s.used.Remove(t)
 		}

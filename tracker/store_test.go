@@ -87,8 +87,7 @@ func (s *fakeStore) learn(f mailbox.Flags) {
 	}
 }
 
-// add appends n messages with the same flags. The parameter gap is the number of UIDs left out
-// before the first message.
+// add leaves out gap UIDs, and then appends n messages with the same flags.
 func (s *fakeStore) add(n int, gap imap.UID, flags ...imap.Flag) *mailbox.Change {
 	f := mailbox.NewFlags(flags...)
 	return s.change(func(c *mailbox.Change) {

@@ -218,9 +218,8 @@ func (t *tracker) catchUp() (changed bool) {
 	return changed
 }
 
-// apply brings the tracker to c.ModSeq. There must be no gap: Prev <= modseq < ModSeq. The
-// parameter exact means that c is a single transaction, so that c.ModSeq is also the ModSeq of each
-// of its messages.
+// apply brings the tracker to c.ModSeq. There must be no gap: Prev <= modseq < ModSeq. c is exact
+// if it is a single transaction, so that c.ModSeq is also the ModSeq of each of its messages.
 func (t *tracker) apply(c *mailbox.Change, exact bool) {
 	before, highest := t.modseq, t.index.Highest()
 	var revived imap.UIDSet
@@ -272,8 +271,8 @@ func (t *tracker) checkRevived(uids imap.UIDSet) {
 }
 
 // remove removes the UIDs of set from the Index and makes them pending in each View that was told
-// of them. The parameter before is the ModSeq before the expunges.
-func (t *tracker) remove(set imap.UIDSet, before mailbox.ModSeq) {
+// of them.
+func (t *tracker) remove(set imap.UIDSet, modSeqBefore mailbox.ModSeq) {
 	var removed []imap.UID
 	for _, r := range set {
 		removed = slices.AppendSeq(removed, t.index.Range(r.Start, r.Stop))
@@ -284,7 +283,7 @@ func (t *tracker) remove(set imap.UIDSet, before mailbox.ModSeq) {
 	}
 	for _, v := range t.views {
 		if len(removed) > 0 && removed[0] <= v.numbers.Told() && !v.numbers.HasPending() {
-			v.beforePending = before
+			v.beforePending = modSeqBefore
 		}
 		for _, uid := range removed {
 			v.numbers.Expunged(uid)

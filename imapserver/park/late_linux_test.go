@@ -54,8 +54,8 @@ func TestLateEvent(t *testing.T) {
 	p.expect(Readable)
 }
 
-// deliver passes an event to the poller, like the kernel. The parameters are the Spot's index and
-// the number of its Park.
+// deliver passes an event to the poller, like the kernel. It is for the Park with this number of
+// the Spot at the index slot.
 func deliver(l *Lot, slot, number uint32) {
 	l.poller.dispatch([]unix.EpollEvent{{Events: unix.EPOLLIN, Fd: int32(slot), Pad: int32(number)}})
 }

@@ -109,17 +109,22 @@ func (c *Certificates) Client(state tls.ConnectionState) (*x509.Certificate, err
 	if authorities == nil || len(state.PeerCertificates) == 0 {
 		return nil, nil
 	}
-	cert, others := state.PeerCertificates[0], x509.NewCertPool()
-	for _, other := range state.PeerCertificates[1:] {
-		others.AddCert(other)
+	cert := state.PeerCertificates[0]
+	options := x509.VerifyOptions{
+		Roots:         authorities.pool,
+		Intermediates: x509.NewCertPool(),
+		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
-	if _, err := cert.Verify(x509.VerifyOptions{Roots: authorities.pool, Intermediates: others, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
+	for _, other := range state.PeerCertificates[1:] {
+		options.Intermediates.AddCert(other)
+	}
+	if _, err := cert.Verify(options); err != nil {
 		return nil, err
 	}
+	namesCert := func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(cert.SerialNumber) == 0 }
 	for _, list := range authorities.revoked {
-		if string(list.RawIssuer) == string(cert.RawIssuer) && slices.ContainsFunc(list.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool {
-			return e.SerialNumber.Cmp(cert.SerialNumber) == 0
-		}) {
+		sameIssuer := string(list.RawIssuer) == string(cert.RawIssuer)
+		if sameIssuer && slices.ContainsFunc(list.RevokedCertificateEntries, namesCert) {
 			return nil, errors.New("the certificate was revoked")
 		}
 	}

@@ -72,9 +72,8 @@ func Accept(c net.Conn, o *Options) (*Conn, error) {
 	return &Conn{socket: c, remote: remote, options: o}, nil
 }
 
-// StartTLS performs a TLS handshake as the server. The parameter unread is the number of bytes that
-// the caller has received after the STARTTLS line: any such bytes are an error. After an error, the
-// connection can only be closed.
+// StartTLS performs a TLS handshake as the server. If the caller has unread bytes that came after
+// the STARTTLS line, it returns ErrPipelined. After an error, the connection can only be closed.
 func (c *Conn) StartTLS(ctx context.Context, config *tls.Config, unread int) error {
 	if unread > 0 {
 		return ErrPipelined
@@ -116,8 +115,8 @@ func (c *Conn) TLS() (tls.ConnectionState, bool) {
 	return tls.ConnectionState{}, false
 }
 
-// StartDeflate compresses all further data in both directions (RFC 4978). The parameter unread
-// means the same as for StartTLS. Afterwards, a caller cannot wait for input by polling the socket,
+// StartDeflate compresses all further data in both directions (RFC 4978). Like StartTLS, it fails
+// if there are unread bytes. Afterwards, a caller cannot wait for input by polling the socket,
 // because the decompressor may still have data: call Read and let it block.
 func (c *Conn) StartDeflate(d *Deflate, unread int) error {
 	if unread > 0 {

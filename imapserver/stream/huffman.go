@@ -59,17 +59,16 @@ func (h *huffman) init(lengths []uint8) bool {
 }
 
 // decode returns the symbol whose code is at the start of the bits in next, and the length of this
-// code. Only the number of bits in the parameter named have is available. The length is 0 if the
-// code needs more bits.
-func (h *huffman) decode(next uint64, have uint) (sym int, n uint) {
+// code. Only nbits bits of next are available. The length is 0 if the code needs more bits.
+func (h *huffman) decode(next uint64, nbits uint) (sym int, n uint) {
 	if e := h.fast[next&(1<<fastCode-1)]; e != 0 {
-		if n := uint(e & 15); n <= have {
+		if n := uint(e & 15); n <= nbits {
 			return int(e >> 4), n
 		}
 		return 0, 0
 	}
 	code, first, index := 0, 0, 0
-	for n := uint(1); n <= min(have, maxCode); n++ {
+	for n := uint(1); n <= min(nbits, maxCode); n++ {
 		code |= int(next & 1)
 		next >>= 1
 		count := int(h.count[n])

@@ -183,10 +183,22 @@ func (i *inflater) copyStored() error {
 // The first length or distance of each symbol, and the number of extra bits after the symbol (RFC
 // 1951 §3.2.5).
 var (
-	lengthBase = [29]uint16{3, 4, 5, 6, 7, 8, 9, 10, 11, 13, 15, 17, 19, 23, 27, 31, 35, 43, 51, 59, 67, 83, 99, 115, 131, 163, 195, 227, 258}
-	lengthMore = [29]uint8{0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 2, 2, 2, 2, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 5, 5, 0}
-	distBase   = [30]uint16{1, 2, 3, 4, 5, 7, 9, 13, 17, 25, 33, 49, 65, 97, 129, 193, 257, 385, 513, 769, 1025, 1537, 2049, 3073, 4097, 6145, 8193, 12289, 16385, 24577}
-	distMore   = [30]uint8{0, 0, 0, 0, 1, 1, 2, 2, 3, 3, 4, 4, 5, 5, 6, 6, 7, 7, 8, 8, 9, 9, 10, 10, 11, 11, 12, 12, 13, 13}
+	lengthBase = [29]uint16{
+		3, 4, 5, 6, 7, 8, 9, 10, 11, 13, 15, 17, 19, 23, 27,
+		31, 35, 43, 51, 59, 67, 83, 99, 115, 131, 163, 195, 227, 258,
+	}
+	lengthMore = [29]uint8{
+		0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 2, 2, 2,
+		2, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 5, 5, 0,
+	}
+	distBase = [30]uint16{
+		1, 2, 3, 4, 5, 7, 9, 13, 17, 25, 33, 49, 65, 97, 129,
+		193, 257, 385, 513, 769, 1025, 1537, 2049, 3073, 4097, 6145, 8193, 12289, 16385, 24577,
+	}
+	distMore = [30]uint8{
+		0, 0, 0, 0, 1, 1, 2, 2, 3, 3, 4, 4, 5, 5, 6,
+		6, 7, 7, 8, 8, 9, 9, 10, 10, 11, 11, 12, 12, 13, 13,
+	}
 )
 
 // symbol decodes one symbol of a compressed block: a byte, a match or the end of the block. It
@@ -233,16 +245,15 @@ func (i *inflater) symbol() error {
 	return nil
 }
 
-// peek decodes the next symbol without removing its bits. The parameter named used is the number of
-// bits that the caller has decoded before this symbol. The result named now also counts the bits of
-// this symbol.
-func (i *inflater) peek(h *huffman, used uint) (sym int, now uint, err error) {
+// peek decodes the symbol that begins at the bit offset, without removing its bits. It also returns
+// the offset of the symbol's end.
+func (i *inflater) peek(h *huffman, offset uint) (sym int, end uint, err error) {
 	for {
-		sym, n := h.decode(i.bits>>used, i.nbits-used)
+		sym, n := h.decode(i.bits>>offset, i.nbits-offset)
 		if n > 0 {
-			return sym, used + n, nil
+			return sym, offset + n, nil
 		}
-		if i.nbits-used >= maxCode {
+		if i.nbits-offset >= maxCode {
 			return 0, 0, errDeflate // no code begins with these bits
 		}
 		if err := i.need(i.nbits + 1); err != nil {
@@ -251,13 +262,12 @@ func (i *inflater) peek(h *huffman, used uint) (sym int, now uint, err error) {
 	}
 }
 
-// extra returns the sum of base and the value of the next n bits, without removing these bits. The
-// parameter named used is the number of bits that the caller has decoded before them. The result
-// named now also counts these n bits.
-func (i *inflater) extra(base uint16, n uint8, used uint) (v int, now uint, err error) {
-	now = used + uint(n)
-	if err := i.need(now); err != nil {
+// extra returns the sum of base and the value of the n bits at offset, without removing these bits.
+// It also returns the offset of their end.
+func (i *inflater) extra(base uint16, n uint8, offset uint) (v int, end uint, err error) {
+	end = offset + uint(n)
+	if err := i.need(end); err != nil {
 		return 0, 0, err
 	}
-	return int(base) + int(i.bits>>used&(1<<n-1)), now, nil
+	return int(base) + int(i.bits>>offset&(1<<n-1)), end, nil
 }

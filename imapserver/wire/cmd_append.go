@@ -106,9 +106,8 @@ type AppendPart struct {
 	URL  string   // as sent by the client, see ParseURL
 }
 
-// AppendPart reads up to the next part of a message, and returns false after the last one. The
-// parameter p must have the previous part, whose text was read to its end, or be zero before the
-// first part. AppendPart replaces it by the next part.
+// AppendPart reads up to the next part of a message into p, and returns false after the last one.
+// p must be zero at first, and later hold the previous part, whose text was read to its end.
 func (d *Decoder) AppendPart(p *AppendPart) (another bool, err error) {
 	if p.Text != nil {
 		if err := d.literalEnd(p.Text, p.UTF8); err != nil {

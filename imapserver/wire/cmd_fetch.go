@@ -107,9 +107,9 @@ func (d *Decoder) fetchModifier(f *Fetch, uid bool) {
 // isItemChar accepts ATOM-CHAR except "[", which begins a section.
 func isItemChar(c byte) bool { return isAtomChar(c) && c != '[' }
 
-// fetchItem reads one item. If the parameter alone is set, a macro such as ALL is valid too: it must
-// be the only item (RFC 9051 §6.4.5).
-func (d *Decoder) fetchItem(f *FetchItems, alone bool) {
+// fetchItem reads one item, or a macro such as ALL if allowMacro is set. A macro must be the only
+// item (RFC 9051 §6.4.5).
+func (d *Decoder) fetchItem(f *FetchItems, allowMacro bool) {
 	name := upper(d.take(isItemChar))
 	if d.peek() == '[' {
 		d.fetchSection(f, name)
@@ -153,7 +153,7 @@ func (d *Decoder) fetchItem(f *FetchItems, alone bool) {
 		}})
 	default:
 		switch {
-		case alone && f.macro(name):
+		case allowMacro && f.macro(name):
 		case !d.PassOn || name == "":
 			d.syntax("unknown FETCH item")
 		case len(f.Others) == maxFetchOthers:

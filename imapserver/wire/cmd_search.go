@@ -179,13 +179,13 @@ func (e *Encoder) placed(name string, items []Placed) {
 }
 
 // NoUpdate appends a whole response: the client is not told changes of the search with this tag
-// (RFC 5267 §4.3.1). The parameter why has the reason.
-func (e *Encoder) NoUpdate(tag, why string) {
+// (RFC 5267 §4.3.1).
+func (e *Encoder) NoUpdate(tag, reason string) {
 	e.Begin("", imap.StatusResponseTypeNo)
 	e.Raw("[NOUPDATE ")
 	e.quoted(tag)
 	e.Raw("] ")
-	e.Text(why)
+	e.Text(reason)
 }
 
 // A Partial selects some of the results of a command by their position (RFC 9394 §3.1). The results

@@ -22,11 +22,11 @@ type searchReader struct {
 	fuzzy   bool              // reading the argument of FUZZY
 }
 
-// searchKeys reads the search keys up to the end of the command. If the parameter charset is set,
-// spaces with a charset between them come first.
-func (d *Decoder) searchKeys(s *Search, charset bool) {
+// searchKeys reads the search keys up to the end of the command. If afterCharset is set, it first
+// reads a charset with the spaces around it.
+func (d *Decoder) searchKeys(s *Search, afterCharset bool) {
 	r := searchReader{Decoder: d, s: s}
-	if charset {
+	if afterCharset {
 		r.readCharset()
 	}
 	r.items(func() { s.Key = append(s.Key, r.key(0)) })

@@ -23,7 +23,7 @@ func (e *Encoder) MailboxFlags(flags []imap.Flag) {
 	e.CRLF()
 }
 
-// Vanished appends a whole VANISHED response. The parameter earlier adds (EARLIER), for messages
+// Vanished appends a whole VANISHED response. If earlier is set it adds (EARLIER), for messages
 // that the client does not count any more (RFC 7162 §3.2.10). The set must not be empty.
 func (e *Encoder) Vanished(earlier bool, set imap.UIDSet) {
 	e.Raw("* VANISHED ")

@@ -35,9 +35,12 @@ func (e *Encoder) ESearchRelevancy(tag string, uid bool, o *imap.SearchOptions, 
 	e.ESearchPartial(tag, uid, o, d, relevancy, nil, nil)
 }
 
-// ESearchPartial is ESearchRelevancy with the item PARTIAL (RFC 9394 §3.1), unless p is nil. The
-// parameter page has the results that p selects.
-func (e *Encoder) ESearchPartial(tag string, uid bool, o *imap.SearchOptions, d *imap.SearchData, relevancy []uint8, p *Partial, page imap.NumSet) {
+// ESearchPartial is ESearchRelevancy with the item PARTIAL (RFC 9394 §3.1), unless p is nil. page
+// has the results that p selects.
+func (e *Encoder) ESearchPartial(
+	tag string, uid bool, o *imap.SearchOptions, d *imap.SearchData, relevancy []uint8,
+	p *Partial, page imap.NumSet,
+) {
 	e.searchTag(tag, uid)
 	e.searchResults(o, d, relevancy, p, page)
 }

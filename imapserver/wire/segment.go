@@ -153,10 +153,10 @@ func (d *Decoder) skip(n int64, budget *int64) error {
 	return nil
 }
 
-// skipLine discards the rest of a line and returns the last octets of the line, as tailOf does. The
-// parameter named before is the part that was read already.
-func (d *Decoder) skipLine(before []byte, budget *int64) ([]byte, error) {
-	tail := append(make([]byte, 0, 2*maxHeader), tailOf(before)...)
+// skipLine discards the rest of a line whose start was read already. It returns the last octets of
+// the line, as tailOf does.
+func (d *Decoder) skipLine(start []byte, budget *int64) ([]byte, error) {
+	tail := append(make([]byte, 0, 2*maxHeader), tailOf(start)...)
 	for {
 		line, err := d.readSlice()
 		*budget -= int64(len(line))

@@ -182,7 +182,7 @@ func (d *Decoder) spMailbox() string {
 }
 
 // DecodeMailbox returns the name of the mailbox that a client calls s, in UTF-8. It returns s and
-// false if s has no valid encoding. The parameter inUTF8 is as in [Decoder].
+// false if s has no valid encoding. inUTF8 means the same as the field UTF8 of [Decoder].
 func DecodeMailbox(s string, inUTF8 bool) (string, bool) {
 	if strings.EqualFold(s, "INBOX") {
 		return "INBOX", true

@@ -20,8 +20,7 @@ type client struct {
 
 func (c *client) Read(p []byte) (int, error) { return c.out.Read(p) }
 
-// newDecoder returns a Decoder that reads the input through a buffer. The parameter size is the
-// length of the buffer in octets.
+// newDecoder returns a Decoder that reads the input through a buffer of size octets.
 func newDecoder(input string, size int) (*Decoder, *client) {
 	c := &client{out: strings.NewReader(input)}
 	d := &Decoder{Limits: DefaultLimits()}

@@ -52,7 +52,8 @@ func Collect(ctx context.Context, nodes Nodes, spec Spec, report func(Line)) {
 		held = merge(held, followers, report)
 	}
 	polling.Wait()
-	for _, l := range merge(held, followers, report) {
+	latest := merge(held, followers, report)
+	for _, l := range latest {
 		report(l)
 	}
 }

@@ -24,8 +24,8 @@ const (
 	lease = 15 * time.Second
 )
 
-// A Spec says what to trace, and who asks for it. A client must match both Names and Network, if
-// both are set.
+// A Spec describes a trace: its connections, its duration and its operator. A client must match
+// both Names and Network, if both are set.
 type Spec struct {
 	// Names has the user's normalised name, then the aliases.
 	Names    []string      `json:"names,omitempty"`
@@ -156,7 +156,8 @@ func (h *Hub) renew(from string, p poll) (t *trace, started bool, err error) {
 		return nil, false, &mailbox.Error{Kind: mailbox.NoPerm, Op: "trace", Text: "a trace needs a user or an address"}
 	}
 	if len(list) >= maxTraces {
-		return nil, false, &mailbox.Error{Kind: mailbox.Limit, Op: "trace", Text: fmt.Sprintf("%d traces are running already", maxTraces)}
+		text := fmt.Sprintf("%d traces are running already", maxTraces)
+		return nil, false, &mailbox.Error{Kind: mailbox.Limit, Op: "trace", Text: text}
 	}
 	t = &trace{Spec: p.Spec, id: p.ID, origin: from}
 	// The last poll comes after the end of the duration, and must still find the last lines.

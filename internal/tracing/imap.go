@@ -7,6 +7,7 @@ import (
 )
 
 // A secrecy is the class of an IMAP command. It decides about its arguments and its responses.
+// From harmless on, each class hides more than the one before.
 type secrecy uint8
 
 const (
@@ -19,6 +20,9 @@ const (
 	unspecified                // only the name is shown, because the arguments could be anything
 	unparsable                 // even the tag may be a part of a password
 )
+
+// hasSecrets reports whether the arguments of such a command are or may be secret.
+func (s secrecy) hasSecrets() bool { return s >= password }
 
 // imapCommands has the commands whose arguments are known. UID is left out of names.
 var imapCommands = classify(map[secrecy]string{
@@ -109,10 +113,14 @@ func (g *imapGrammar) firstLine(l line) string {
 		return l.text
 	}
 	parts := imapCommand.FindStringSubmatch(l.text)
-	if parts == nil || imapCommands[upper(parts[1])] >= password { // the tag is missing
+	if parts == nil {
 		return notCommand
 	}
-	start, name, arguments := parts[1]+" "+parts[2], upper(parts[3]), parts[4]
+	tag, written, name, arguments := parts[1], parts[2], upper(parts[3]), parts[4]
+	if imapCommands[upper(tag)].hasSecrets() { // the tag is missing, so written is an argument
+		return notCommand
+	}
+	start := tag + " " + written
 	class, known := imapCommands[name]
 	if !known {
 		if !l.loggedIn || g.refusedLogin || g.toServer {
@@ -208,7 +216,8 @@ func (g *imapGrammar) status(l line, tag, status, text string) string {
 	shown := l.text
 	refused := upper(status) == "NO" || upper(status) == "BAD"
 	// A server that cannot parse a login may quote it.
-	quotesLogin := g.toServer && upper(status) == "BAD" && (g.class == password || g.class == sasl || g.class == missed)
+	mayBeLogin := g.class == password || g.class == sasl || g.class == missed
+	quotesLogin := g.toServer && upper(status) == "BAD" && mayBeLogin
 	if refused && g.errorsMayEcho(l.loggedIn) || quotesLogin {
 		shown = tag + " " + status + " "
 		code := responseCode.FindString(text)

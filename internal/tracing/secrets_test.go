@@ -134,8 +134,8 @@ func (s session) check(t tracingtest.T, split func() int) {
 	}
 }
 
-// TestNoSecretInAnyTrace: whatever a secret consists of, however the bytes are split, and whenever
-// the trace starts, it shows no part of the secret.
+// TestNoSecretInAnyTrace: a trace shows no part of a secret, for any secret, any split of the bytes
+// and any start of the trace.
 func TestNoSecretInAnyTrace(t *testing.T) {
 	separators := rapid.SampledFrom([]string{"", " ", "\"", "\\", "\r\n", "\n", "\r", " NOOP\r\n", "{3}\r\n", "\r\n.\r\n", "\x1b", "\u202e", "\xff", strings.Repeat("y", 5000)})
 	for _, protocol := range protocols {

@@ -2,6 +2,7 @@ package tracing
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -49,10 +50,10 @@ func (l line) literal() (size int64, ok bool) {
 	return int64(n), err == nil
 }
 
-// A verdict says how to show a line, and what follows it.
+// A verdict says how to show a line, and announces the data after it.
 type verdict struct {
 	text   string
-	next   state // inLine, or the kind of data that follows
+	next   state // the kind of data that follows; zero: none
 	size   int64 // of a literal or chunk
 	secret bool  // neither the data nor its size may be shown
 	public bool  // the data is no content, and all traces show it
@@ -75,12 +76,11 @@ func withLiteral(l line, text string, secret bool) verdict {
 type state uint8
 
 const (
-	inLine    state = iota + 1 // also the meaning of 0 in a verdict
-	inLiteral                  // counted bytes, after which the line goes on
-	inChunk                    // counted bytes, after which a new line begins (BDAT)
-	inMessage                  // lines up to a single dot
-
-	unknown state = 0
+	unknown state = iota // the trace has missed the start of the command or response
+	inLine
+	inLiteral // counted bytes, after which the line goes on
+	inChunk   // counted bytes, after which a new line begins (BDAT)
+	inMessage // lines up to a single dot
 )
 
 // A stream splits one direction of a connection into lines and data. Its result does not depend on
@@ -188,7 +188,8 @@ func (s *stream) readLine(p []byte) []byte {
 	}
 	s.tap.emit(shown)
 	if s.kind == Command && !l.loggedIn && proxyHeader.MatchString(l.text) {
-		s.tap.emit(Line{Kind: Event, Text: "this is a PROXY header, but the listener's proxy_from does not have the address"})
+		const text = "this is a PROXY header, but the listener's proxy_from does not have the address"
+		s.tap.emit(Line{Kind: Event, Text: text})
 	}
 	s.beginData(v)
 	return rest
@@ -196,7 +197,7 @@ func (s *stream) readLine(p []byte) []byte {
 
 // beginData expects the data that a verdict announces, if any.
 func (s *stream) beginData(v verdict) {
-	s.state = max(v.next, inLine)
+	s.state = cmp.Or(v.next, inLine)
 	s.left, s.passed = v.size, 0
 	s.secret, s.public = v.secret, v.public
 	s.continued = false
@@ -266,12 +267,14 @@ func (s *stream) interrupt() {
 	switch {
 	case s.state == inLine && s.length > 0:
 		s.show("[an incomplete line, hidden]")
-	case s.state > inLine && s.passed > 0 && !s.secret:
+	case s.inData() && s.passed > 0 && !s.secret:
 		s.show(fmt.Sprintf("[%d bytes, incomplete]", s.passed))
 	}
 	s.dropLine()
 	s.state, s.noted = unknown, false
 }
+
+func (s *stream) inData() bool { return s.state != unknown && s.state != inLine }
 
 // restart expects the start of a command or response.
 func (s *stream) restart() {

@@ -106,8 +106,8 @@ func (t *Tap) responsesFrom(p []byte, memory bool) {
 	t.responses.write(p)
 }
 
-// BeginCommand says that the next byte from the client begins a command, whatever came before.
-// Only the parser knows this, because a literal may have been refused.
+// BeginCommand says that the next byte from the client begins a command, even in the middle of a
+// literal. Only the parser knows this, because the literal may have been refused.
 func (t *Tap) BeginCommand() {
 	if t == nil {
 		return
@@ -326,7 +326,14 @@ func (t *Tap) introduce(to *trace, s *subject, first Line) {
 	if len(t.backlog) > 0 {
 		first = t.backlog[0]
 	}
-	to.add(Line{Time: first.Time, Kind: Event, Connection: t.name, Session: first.Session, Protocol: s.Protocol, Text: s.describe()})
+	to.add(Line{
+		Time:       first.Time,
+		Kind:       Event,
+		Connection: t.name,
+		Session:    first.Session,
+		Protocol:   s.Protocol,
+		Text:       s.describe(),
+	})
 	for _, l := range t.backlog {
 		to.add(l)
 	}

@@ -58,7 +58,7 @@ type accountWatcher struct {
 
 // A member is the watcher of one mailbox in an accountWatcher, whose lock guards the fields.
 type member struct {
-	*watcher
+	*mailboxWatcher
 	name   string
 	reader *pool.Credential // with which the watcher has started; may be nil
 	state  memberState
@@ -135,8 +135,8 @@ func (a *accountWatcher) close() {
 }
 
 // add adds a watcher that is starting.
-func (a *accountWatcher) add(w *watcher) {
-	m := &member{watcher: w, name: swapDelimiters(w.box.name, a.account.delimiter), reader: w.box.reader()}
+func (a *accountWatcher) add(w *mailboxWatcher) {
+	m := &member{mailboxWatcher: w, name: swapDelimiters(w.box.name, a.account.delimiter), reader: w.box.reader()}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.members = append(a.members, m)
@@ -144,23 +144,23 @@ func (a *accountWatcher) add(w *watcher) {
 }
 
 // remove removes a watcher that has ended.
-func (a *accountWatcher) remove(w *watcher) {
+func (a *accountWatcher) remove(w *mailboxWatcher) {
 	a.mu.Lock()
 	a.finishYielding(a.member(w))
-	a.members = slices.DeleteFunc(a.members, func(m *member) bool { return m.watcher == w })
+	a.members = slices.DeleteFunc(a.members, func(m *member) bool { return m.mailboxWatcher == w })
 	a.plan()
 	a.mu.Unlock()
 	a.store.releaseAccountWatcher(a)
 }
 
 // member returns the entry of a watcher between add and remove. mu is held.
-func (a *accountWatcher) member(w *watcher) *member {
-	i := slices.IndexFunc(a.members, func(m *member) bool { return m.watcher == w })
+func (a *accountWatcher) member(w *mailboxWatcher) *member {
+	i := slices.IndexFunc(a.members, func(m *member) bool { return m.mailboxWatcher == w })
 	return a.members[i]
 }
 
 // connected records that w has a connection of its own.
-func (a *accountWatcher) connected(w *watcher) {
+func (a *accountWatcher) connected(w *mailboxWatcher) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.member(w).state = memberConnected
@@ -169,7 +169,7 @@ func (a *accountWatcher) connected(w *watcher) {
 
 // share records that w has no connection of its own. If w watches INBOX, it gets that of another
 // watcher.
-func (a *accountWatcher) share(w *watcher) {
+func (a *accountWatcher) share(w *mailboxWatcher) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	m := a.member(w)
@@ -188,7 +188,7 @@ func (a *accountWatcher) share(w *watcher) {
 }
 
 // limits reports whether w would use IDLE if more connections were allowed.
-func (a *accountWatcher) limits(w *watcher) bool {
+func (a *accountWatcher) limits(w *mailboxWatcher) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	m := a.member(w)
@@ -197,7 +197,7 @@ func (a *accountWatcher) limits(w *watcher) bool {
 
 // isFirst reports whether the connection of w is the most important one of its credential: that of
 // INBOX, or else of the oldest watcher. The connection for NOTIFY comes before all of them.
-func (a *accountWatcher) isFirst(w *watcher) bool {
+func (a *accountWatcher) isFirst(w *mailboxWatcher) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	reader := a.member(w).reader
@@ -207,7 +207,7 @@ func (a *accountWatcher) isFirst(w *watcher) bool {
 			first = m
 		}
 	}
-	return a.notify == notifyOff && first.watcher == w
+	return a.notify == notifyOff && first.mailboxWatcher == w
 }
 
 // lastConnected returns the newest watcher that has a connection, or nil. mu is held.

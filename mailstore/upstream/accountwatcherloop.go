@@ -246,7 +246,8 @@ func (a *accountWatcher) notifyStarted(inbox *conn.Select) {
 	a.limitLogged = false
 	a.pollAt(time.Now())
 	a.mu.Unlock()
-	a.deliver(report{mailbox.Inbox, &conn.StatusData{UIDValidity: inbox.UIDValidity, UIDNext: inbox.UIDNext, HighestModSeq: inbox.HighestModSeq}})
+	status := &conn.StatusData{UIDValidity: inbox.UIDValidity, UIDNext: inbox.UIDNext, HighestModSeq: inbox.HighestModSeq}
+	a.deliver(report{mailbox.Inbox, status})
 }
 
 // idle waits in IDLE until the context until ends.

@@ -78,8 +78,8 @@ func (af *affinity) Held() error {
 	return af.place.Held()
 }
 
-// hold keeps the affinity until the account has closed its last connection.
-func (af *affinity) hold(a *pool.Account) {
+// keepFor keeps the affinity until the account has closed its last connection.
+func (af *affinity) keepFor(a *pool.Account) {
 	first := a.OnEnd(func() {
 		af.of.mu.Lock()
 		af.accounts = slices.DeleteFunc(af.accounts, func(b *pool.Account) bool { return a == b })
@@ -120,7 +120,8 @@ func (s *placedServers) locate(ctx context.Context, q Question) (Place, error) {
 	p, err := s.o.Locate(ctx, q)
 	switch {
 	case err == nil:
-		return p, s.complete(&p)
+		err = s.complete(&p)
+		return p, err
 	case isRefusal(err):
 		return p, err
 	}

@@ -34,7 +34,7 @@ type box struct {
 	suspicions int
 
 	mu      sync.Mutex
-	watcher *watcher // not nil while this node leads the mailbox
+	watcher *mailboxWatcher // not nil while this node leads the mailbox
 	// nextPoll waits for the end of sentPoll, the latest request to another node. Either may be nil.
 	nextPoll, sentPoll *pollRound
 	// recentFrom is the first message that is recent and that no session has claimed; 0: unknown.

@@ -61,7 +61,14 @@ func (b Box) Delta(k Known, s *conn.Select, status *conn.StatusData) (*mailbox.C
 	case s.HighestModSeq < k.ModSeq:
 		return nil, ErrBackwards
 	}
-	c := &mailbox.Change{Mailbox: b.ID, Account: b.Account, Line: b.Line, Prev: k.ModSeq, ModSeq: s.HighestModSeq, Counts: counts(s, status)}
+	c := &mailbox.Change{
+		Mailbox: b.ID,
+		Account: b.Account,
+		Line:    b.Line,
+		Prev:    k.ModSeq,
+		ModSeq:  s.HighestModSeq,
+		Counts:  counts(s, status),
+	}
 	if c.ModSeq == c.Prev {
 		// The server may send rows although the mod-sequences are equal. They belong to a change
 		// that is still in progress, and the server sends them again later.

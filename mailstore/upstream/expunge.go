@@ -142,7 +142,9 @@ func searchDeleted(ctx context.Context, c *conn.Conn) (imap.UIDSet, error) {
 // their UIDs, and done reports whether EXPUNGE has succeeded. All other messages with \Deleted lose
 // the flag before EXPUNGE, and get it back afterwards. If the flag cannot be restored, these other
 // messages stay in the mailbox without it.
-func (s *Store) expungeWithoutUIDPlus(ctx context.Context, b *box, c *conn.Conn, uids imap.UIDSet) (done bool, marked imap.UIDSet, err error) {
+func (s *Store) expungeWithoutUIDPlus(
+	ctx context.Context, b *box, c *conn.Conn, uids imap.UIDSet,
+) (done bool, marked imap.UIDSet, err error) {
 	deleted, err := searchDeleted(ctx, c)
 	if err != nil {
 		return false, nil, err

@@ -17,9 +17,8 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// Fault returns a connection's error as a *mailbox.Error with a kind. op is the name of the
-// operation. The parameter writes says that the command changes data: if the connection ends before
-// the answer, the kind is Unknown.
+// Fault returns a connection's error in the operation op as a *mailbox.Error with a kind. If the
+// command writes data and the connection ends before the answer, the kind is Unknown.
 func Fault(op string, err error, writes bool) error {
 	if err == nil {
 		return nil
@@ -27,12 +26,14 @@ func Fault(op string, err error, writes bool) error {
 	if _, ok := errors.AsType[*mailbox.Error](err); ok {
 		return err
 	}
-	switch e, isStatus := errors.AsType[*conn.StatusError](err); {
+	e, isStatus := errors.AsType[*conn.StatusError](err)
+	switch {
 	case conn.LoginRefused(err): // the password was changed, or a token has expired
 	case isStatus:
 		return refused(op, statusKind(e), e, err)
 	case writes:
-		return &mailbox.Error{Kind: mailbox.Unknown, Op: op, Text: "the server's answer was lost: the command may have been done or not", Err: err}
+		const text = "the server's answer was lost: the command may have been done or not"
+		return &mailbox.Error{Kind: mailbox.Unknown, Op: op, Text: text, Err: err}
 	}
 	return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: err}
 }
@@ -85,7 +86,10 @@ func loginAnswer(err error) *conn.StatusError {
 	case e.Code != imap.ResponseCodeAlert && (onlyWrongPassword.MatchString(e.Text) || serverFailure(e)):
 		return nil
 	case e.Code != imap.ResponseCodeAlert && conn.Transient(e): // the error's kind gives the code
-	case ownCodes[e.Code], e.Code == imap.ResponseCodeAuthenticationFailed, e.Code == imap.ResponseCodeAuthorizationFailed, e.Code == imap.ResponseCodeNoPerm:
+	case ownCodes[e.Code],
+		e.Code == imap.ResponseCodeAuthenticationFailed,
+		e.Code == imap.ResponseCodeAuthorizationFailed,
+		e.Code == imap.ResponseCodeNoPerm:
 		answer.Code = e.Code
 	}
 	return answer
@@ -99,7 +103,9 @@ func serverFailure(e *conn.StatusError) bool {
 }
 
 // onlyWrongPassword matches texts that say no more than "wrong user name or password".
-var onlyWrongPassword = regexp.MustCompile(`(?i)^(\W|authenticat(e|ion)|log ?in|fail(ed|ure)?|error|invalid|incorrect|wrong|bad|unknown|credentials|user|name|password|or|and|is|no)*$`)
+var onlyWrongPassword = regexp.MustCompile(`(?i)^(\W|or|and|is|no` +
+	`|authenticat(e|ion)|log ?in|credentials|user|name|password` +
+	`|fail(ed|ure)?|error|invalid|incorrect|wrong|bad|unknown)*$`)
 
 // withAnswer adds the server's answer to the error for a refused login, if the client should get it.
 // meaning is ErrCredentials, ErrDisabled, ErrExpired or a *mailbox.Error, and cause is the pool's error.

@@ -40,36 +40,141 @@ type featureRow struct {
 	without   string            // consequence for clients where it is absent
 }
 
-// featureRows are all features that depend on the server. The table in docs/reference/proxy-features.md has the same
-// rows.
+// featureRows are all features that depend on the server. The table in
+// docs/reference/proxy-features.md has the same rows.
 var featureRows = []featureRow{
-	{name: "message numbers, and changes reported to all clients on all nodes", emulation: "by Starling"},
-	{name: "ENABLE, ESEARCH, ID, LIST-EXTENDED, LIST-STATUS, LITERAL+, SASL-IR, SEARCHRES, UNSELECT, UTF8=ACCEPT",
-		emulation: "by Starling, for every server"},
-	{name: "SORT", native: []imap.Cap{imap.CapSort}, emulation: "Starling reads the headers of a mailbox when it is first sorted"},
-	{name: "THREAD", emulation: "Starling reads the headers of a mailbox when it is first threaded"},
-	{name: "NAMESPACE", native: []imap.Cap{imap.CapNamespace}, emulation: "one personal namespace without a prefix"},
-	{name: "IDLE", native: []imap.Cap{imap.CapIdle}, emulation: "the server is polled with NOOP, more often while something happens"},
-	{name: "NOTIFY", native: []imap.Cap{imap.CapNotify}, emulation: "mailboxes without a connection in IDLE are polled"},
-	{name: "CONDSTORE, QRESYNC", ability: mailstore.ModSeqs, native: []imap.Cap{imap.CapQResync}, without: "clients compare all flags, as with old servers"},
-	{name: "UIDPLUS", ability: mailstore.UIDPlus, native: []imap.Cap{imap.CapUIDPlus}, without: "clients learn the UIDs of new messages only from FETCH"},
-	{name: "MOVE", ability: mailstore.Moving, native: []imap.Cap{imap.CapMove}, emulated: []imap.Cap{imap.CapUIDPlus},
-		emulation: "COPY, STORE and UID EXPUNGE", without: "clients copy and expunge"},
-	{name: "BINARY", ability: mailstore.Binary, native: []imap.Cap{imap.CapBinary}, without: "clients decode attachments themselves"},
-	{name: "STATUS=SIZE", native: []imap.Cap{imap.CapStatusSize}, without: "clients add up the sizes of messages"},
+	{
+		name:      "message numbers, and changes reported to all clients on all nodes",
+		emulation: "by Starling",
+	},
+	{
+		name:      "ENABLE, ESEARCH, ID, LIST-EXTENDED, LIST-STATUS, LITERAL+, SASL-IR, SEARCHRES, UNSELECT, UTF8=ACCEPT",
+		emulation: "by Starling, for every server",
+	},
+	{
+		name:      "SORT",
+		native:    []imap.Cap{imap.CapSort},
+		emulation: "Starling reads the headers of a mailbox when it is first sorted",
+	},
+	{
+		name:      "THREAD",
+		emulation: "Starling reads the headers of a mailbox when it is first threaded",
+	},
+	{
+		name:      "NAMESPACE",
+		native:    []imap.Cap{imap.CapNamespace},
+		emulation: "one personal namespace without a prefix",
+	},
+	{
+		name:      "IDLE",
+		native:    []imap.Cap{imap.CapIdle},
+		emulation: "the server is polled with NOOP, more often while something happens",
+	},
+	{
+		name:      "NOTIFY",
+		native:    []imap.Cap{imap.CapNotify},
+		emulation: "mailboxes without a connection in IDLE are polled",
+	},
+	{
+		name:    "CONDSTORE, QRESYNC",
+		ability: mailstore.ModSeqs,
+		native:  []imap.Cap{imap.CapQResync},
+		without: "clients compare all flags, as with old servers",
+	},
+	{
+		name:    "UIDPLUS",
+		ability: mailstore.UIDPlus,
+		native:  []imap.Cap{imap.CapUIDPlus},
+		without: "clients learn the UIDs of new messages only from FETCH",
+	},
+	{
+		name:      "MOVE",
+		ability:   mailstore.Moving,
+		native:    []imap.Cap{imap.CapMove},
+		emulated:  []imap.Cap{imap.CapUIDPlus},
+		emulation: "COPY, STORE and UID EXPUNGE",
+		without:   "clients copy and expunge",
+	},
+	{
+		name:    "BINARY",
+		ability: mailstore.Binary,
+		native:  []imap.Cap{imap.CapBinary},
+		without: "clients decode attachments themselves",
+	},
+	{
+		name:    "STATUS=SIZE",
+		native:  []imap.Cap{imap.CapStatusSize},
+		without: "clients add up the sizes of messages",
+	},
 	// Sizes includes the item DELETED. Without this ability, a STATUS with SIZE is passed on.
-	{name: "STATUS DELETED", ability: mailstore.Sizes, native: []imap.Cap{imap.CapIMAP4rev2}, without: "clients search for deleted messages"},
-	{name: "CREATE-SPECIAL-USE", ability: mailstore.SpecialUse, native: []imap.Cap{imap.CapCreateSpecialUse}, without: "only the server assigns special uses"},
-	{name: "QUOTA", native: []imap.Cap{imap.CapQuota}, without: "clients learn of a limit only when they reach it"},
-	{name: "OBJECTID", ability: mailstore.ObjectIDs, native: []imap.Cap{imap.CapObjectID}, without: "clients do not recognise moved messages and renamed mailboxes"},
-	{name: "SAVEDATE", ability: mailstore.SaveDates, native: []imap.Cap{imap.CapSaveDate}, without: "clients see only when a message was received"},
-	{name: "WITHIN", ability: mailstore.Ages, native: []imap.Cap{imap.CapWithin}, without: "clients search by date"},
-	{name: "MULTIAPPEND", ability: mailstore.MultiAppend, native: []imap.Cap{imap.CapMultiAppend}, without: "clients append messages one by one"},
-	{name: "REPLACE", ability: mailstore.Replacing, native: []imap.Cap{imap.CapReplace, imap.CapUIDPlus}, without: "clients append the new draft, then expunge the old one"},
-	{name: "METADATA", native: []imap.Cap{imap.CapMetadata}, without: "clients keep such data themselves"},
-	{name: "ACL", native: []imap.Cap{imap.CapACL}, without: "clients cannot share mailboxes"},
-	{name: "URLAUTH", native: []imap.Cap{imap.CapURLAuth}, without: "clients send attachments to the submission server themselves"},
-	{name: "PREVIEW", ability: mailstore.Previews, native: []imap.Cap{imap.CapPreview}, without: "clients make previews themselves"},
+	{
+		name:    "STATUS DELETED",
+		ability: mailstore.Sizes,
+		native:  []imap.Cap{imap.CapIMAP4rev2},
+		without: "clients search for deleted messages",
+	},
+	{
+		name:    "CREATE-SPECIAL-USE",
+		ability: mailstore.SpecialUse,
+		native:  []imap.Cap{imap.CapCreateSpecialUse},
+		without: "only the server assigns special uses",
+	},
+	{
+		name:    "QUOTA",
+		native:  []imap.Cap{imap.CapQuota},
+		without: "clients learn of a limit only when they reach it",
+	},
+	{
+		name:    "OBJECTID",
+		ability: mailstore.ObjectIDs,
+		native:  []imap.Cap{imap.CapObjectID},
+		without: "clients do not recognise moved messages and renamed mailboxes",
+	},
+	{
+		name:    "SAVEDATE",
+		ability: mailstore.SaveDates,
+		native:  []imap.Cap{imap.CapSaveDate},
+		without: "clients see only when a message was received",
+	},
+	{
+		name:    "WITHIN",
+		ability: mailstore.Ages,
+		native:  []imap.Cap{imap.CapWithin},
+		without: "clients search by date",
+	},
+	{
+		name:    "MULTIAPPEND",
+		ability: mailstore.MultiAppend,
+		native:  []imap.Cap{imap.CapMultiAppend},
+		without: "clients append messages one by one",
+	},
+	{
+		name:    "REPLACE",
+		ability: mailstore.Replacing,
+		native:  []imap.Cap{imap.CapReplace, imap.CapUIDPlus},
+		without: "clients append the new draft, then expunge the old one",
+	},
+	{
+		name:    "METADATA",
+		native:  []imap.Cap{imap.CapMetadata},
+		without: "clients keep such data themselves",
+	},
+	{
+		name:    "ACL",
+		native:  []imap.Cap{imap.CapACL},
+		without: "clients cannot share mailboxes",
+	},
+	{
+		name:    "URLAUTH",
+		native:  []imap.Cap{imap.CapURLAuth},
+		without: "clients send attachments to the submission server themselves",
+	},
+	{
+		name:    "PREVIEW",
+		ability: mailstore.Previews,
+		native:  []imap.Cap{imap.CapPreview},
+		without: "clients make previews themselves",
+	},
 }
 
 // support returns how clients get the feature from a server with these capabilities.

@@ -76,14 +76,13 @@ func (l *lateServer) answer(command string) string {
 	return ""
 }
 
-// rows returns FETCH responses for the messages that the connection sees, beginning with the UID in
-// the parameter from. It omits messages whose flags have not changed after the mod-sequence at the
-// start of text.
-func (l *lateServer) rows(c *imaptest.Conn, from int, text string) (rows string) {
+// rows returns FETCH responses for the messages that the connection sees, beginning at minUID. It
+// omits messages whose flags have not changed after the mod-sequence at the start of text.
+func (l *lateServer) rows(c *imaptest.Conn, minUID int, text string) (rows string) {
 	since := 0
 	_, _ = fmt.Sscan(strings.Trim(text, "()"), &since)
 	for i, m := range l.flags[:l.shown[c]] {
-		if m > since && i+1 >= from {
+		if m > since && i+1 >= minUID {
 			rows += fmt.Sprintf("* %d FETCH (UID %d MODSEQ (%d) FLAGS (f%d))\n", i+1, i+1, m, m)
 		}
 	}

@@ -197,8 +197,12 @@ func (s *Store) infos(l *listing) []mailstore.Info {
 			st = known.status.Load()
 		}
 		if st == nil { // STATUS was not sent, or refused
-			info := mailstore.Info{ID: boxID(l.u.server.o.Name, l.u.Name(), "", name, 0), Account: l.u.id, Name: swapDelimiters(name, l.u.delimiter),
-				SpecialUse: specialUses(l.attrs[name])}
+			info := mailstore.Info{
+				ID:         boxID(l.u.server.o.Name, l.u.Name(), "", name, 0),
+				Account:    l.u.id,
+				Name:       swapDelimiters(name, l.u.delimiter),
+				SpecialUse: specialUses(l.attrs[name]),
+			}
 			byName[info.Name] = info
 			continue
 		}

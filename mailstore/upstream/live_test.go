@@ -284,7 +284,7 @@ func another(t *testing.T, c *conn.Conn) (theirs, ours string) {
 }
 
 // disturb makes n random changes to the mailbox with the given name. Some of these changes copy or
-// move messages to a second mailbox, the parameter other.
+// move messages to the other mailbox.
 func disturb(t *testing.T, c *conn.Conn, name, other string, n int, rng *rand.Rand) {
 	words := []imap.Flag{imap.FlagSeen, imap.FlagFlagged, imap.FlagDeleted}
 	sel := conn.Select{Mailbox: name}

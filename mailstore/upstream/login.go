@@ -97,11 +97,12 @@ func (s *Store) logInAt(ctx context.Context, sv *server, af *affinity, l *Routed
 	a, err := sv.poolOf(af).Login(ctx, l.Account, l.Login)
 	if err != nil && l.Verified && conn.LoginRefused(err) {
 		return mailbox.User{}, unavailable(fmt.Errorf("the server refuses the credentials from the lookup: %v", err))
-	} else if err != nil {
+	}
+	if err != nil {
 		return mailbox.User{}, l.refusal(err)
 	}
 	if af != nil {
-		af.hold(a)
+		af.keepFor(a)
 		if af.allowed.Err() != nil { // evict may not have seen the account
 			a.Close()
 		}

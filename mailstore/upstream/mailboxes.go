@@ -40,9 +40,22 @@ func (acc *openAccount) statusItems() conn.StatusItems {
 // info returns the mailstore.Info of a mailbox with this status.
 func (acc *openAccount) info(b *box, st *conn.StatusData) mailstore.Info {
 	_, native := b.source.(*nativeSource)
-	return mailstore.Info{ID: b.ID, Account: acc.id, Name: swapDelimiters(b.name, acc.delimiter), UIDValidity: st.UIDValidity, ModSeq: max(st.HighestModSeq, 1),
-		RecentFrom: b.recent(st.UIDNext), NoModSeqs: acc.qresync && !native,
-		Counts: mailbox.Counts{Messages: st.Messages, Unseen: st.Unseen, Deleted: st.Deleted, Size: st.Size, UIDNext: st.UIDNext}}
+	return mailstore.Info{
+		ID:          b.ID,
+		Account:     acc.id,
+		Name:        swapDelimiters(b.name, acc.delimiter),
+		UIDValidity: st.UIDValidity,
+		ModSeq:      max(st.HighestModSeq, 1),
+		RecentFrom:  b.recent(st.UIDNext),
+		NoModSeqs:   acc.qresync && !native,
+		Counts: mailbox.Counts{
+			Messages: st.Messages,
+			Unseen:   st.Unseen,
+			Deleted:  st.Deleted,
+			Size:     st.Size,
+			UIDNext:  st.UIDNext,
+		},
+	}
 }
 
 // statusByExamine completes a STATUS that has no UIDVALIDITY, or 0, with the answer to EXAMINE.
@@ -105,22 +118,7 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 	before := s.knownBoxes(acc)[acc.serverName(name)]
 	var st conn.Status
 	err = acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) (err error) {
-		for attempt := 1; ; attempt++ {
-			st, err = acc.statusAndOpen(ctx, c, acc.serverName(name), open)
-			// Dovecot sends the UIDVALIDITY 0 while another connection creates the mailbox.
-			beingCreated := err == nil && before == nil && st.Data.UIDValidity == 0 && st.Data.Messages == 0
-			if !beingCreated || attempt == maxStatusAttempts {
-				break
-			}
-			// If ctx ends, the next command returns its error.
-			_ = pause.Sleep(ctx, backoff.Delay(firstStatusDelay, maxStatusDelay, attempt))
-		}
-		if err == nil && st.Data.UIDValidity == 0 {
-			err = statusByExamine(ctx, c, &st)
-		}
-		if err == nil && open != nil && !acc.qresync {
-			err = fixValidity(ctx, c, &st, open.sel)
-		}
+		st, err = acc.statusWithValidity(ctx, c, acc.serverName(name), before != nil, open)
 		if unexplained(err) && !isInbox(name) {
 			if there, err := listed(ctx, c, st.Mailbox); err == nil && !there {
 				return errNoBox(op)
@@ -128,14 +126,17 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 		}
 		return err
 	})
-	if err = boxFault(op, name, err); err != nil {
-		if mailbox.KindOf(err) == mailbox.NonExistent && isBelowInbox(name) && acc.inboxNames.Load() == nil {
+	err = boxFault(op, name, err)
+	if err != nil {
+		missing := mailbox.KindOf(err) == mailbox.NonExistent
+		if missing && isBelowInbox(name) && acc.inboxNames.Load() == nil {
 			// The list shows whether the server spells INBOX in another way.
-			if _, err := s.Names(ctx, account); err == nil && acc.serverName(name) != st.Mailbox {
+			_, err := s.Names(ctx, account)
+			if err == nil && acc.serverName(name) != st.Mailbox {
 				return s.lookup(ctx, account, name, open)
 			}
 		}
-		if before != nil && mailbox.KindOf(err) == mailbox.NonExistent {
+		if missing && before != nil {
 			s.gone(before, mailbox.EventDeleted)
 		}
 		return mailstore.Info{}, err
@@ -153,6 +154,30 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 		s.resyncAfterWrite(ctx, b, nil)
 	}
 	return acc.info(b, &st.Data), nil
+}
+
+// statusWithValidity is statusAndOpen, with further commands if the server's first answer has no
+// usable UIDVALIDITY. existed says that this node has seen the mailbox before.
+func (acc *openAccount) statusWithValidity(
+	ctx context.Context, c *conn.Conn, serverName string, existed bool, open *opening,
+) (st conn.Status, err error) {
+	for attempt := 1; ; attempt++ {
+		st, err = acc.statusAndOpen(ctx, c, serverName, open)
+		// Dovecot sends the UIDVALIDITY 0 while another connection creates the mailbox.
+		beingCreated := err == nil && !existed && st.Data.UIDValidity == 0 && st.Data.Messages == 0
+		if !beingCreated || attempt == maxStatusAttempts {
+			break
+		}
+		// If ctx ends, the next command returns its error.
+		_ = pause.Sleep(ctx, backoff.Delay(firstStatusDelay, maxStatusDelay, attempt))
+	}
+	if err == nil && st.Data.UIDValidity == 0 {
+		err = statusByExamine(ctx, c, &st)
+	}
+	if err == nil && open != nil && !acc.qresync {
+		err = fixValidity(ctx, c, &st, open.sel)
+	}
+	return st, err
 }
 
 // fixValidity makes the UIDVALIDITY in st last, for a mailbox that a client has opened by sel. Until a
@@ -234,15 +259,17 @@ func listed(ctx context.Context, c *conn.Conn, name string) (bool, error) {
 	}), nil
 }
 
-// changeNames runs commands that create, rename, delete or subscribe mailboxes. If the connection
-// ends before the answer, changeNames may send the commands once more, but only if the parameter
-// again is set. Otherwise the error has the kind Unknown.
-func (acc *openAccount) changeNames(ctx context.Context, op string, again bool, cmds func() []conn.Command) error {
-	used := func(l *pool.Lease) (bool, error) { return l.Used, nil }
-	return write(ctx, acc, pool.Want{}, op, again, used, func(c *conn.Conn) error {
-		list := cmds()
-		doUnselected(ctx, c, "", list...)
-		return conn.FirstError(list...)
+// changeNames runs commands that create, rename, delete or subscribe mailboxes.
+func (acc *openAccount) changeNames(ctx context.Context, op string, how repetition, cmds func() []conn.Command) error {
+	return acc.write(ctx, writeRequest{
+		op:         op,
+		repetition: how,
+		prepare:    func(l *pool.Lease) (bool, error) { return l.Used, nil },
+		run: func(c *conn.Conn) error {
+			list := cmds()
+			doUnselected(ctx, c, "", list...)
+			return conn.FirstError(list...)
+		},
 	})
 }
 
@@ -264,12 +291,15 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 	create := conn.Create{Mailbox: acc.serverName(name), Use: use}
 	st := conn.Status{Mailbox: create.Mailbox, Items: acc.statusItems()}
 	sent := false
-	err = acc.changeNames(ctx, op, false, func() []conn.Command {
+	err = acc.changeNames(ctx, op, atMostOnce, func() []conn.Command {
 		sent = true
 		return []conn.Command{&create, &st}
 	})
 	if err == nil && st.Data.UIDValidity == 0 {
-		err = Fault(op, acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error { return conn.IgnoreRefusal(statusByExamine(ctx, c, &st)) }), false)
+		err = acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error {
+			return conn.IgnoreRefusal(statusByExamine(ctx, c, &st))
+		})
+		err = Fault(op, err, false)
 	}
 	switch {
 	case err == nil && name == mailbox.Inbox: // Dovecot accepts it as long as INBOX has no folder
@@ -315,7 +345,9 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	// An empty folder with \Noselect has no status, so the server decides whether the name exists.
 	b := s.knownBoxes(acc)[acc.serverName(name)]
-	err := acc.changeNames(ctx, op, false, func() []conn.Command { return []conn.Command{&conn.Delete{Mailbox: acc.serverName(name)}} })
+	err := acc.changeNames(ctx, op, atMostOnce, func() []conn.Command {
+		return []conn.Command{&conn.Delete{Mailbox: acc.serverName(name)}}
+	})
 	if notFound != nil && unexplained(err) {
 		return notFound
 	}
@@ -349,7 +381,9 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 	}
 	before := s.knownBoxes(acc)
 	old := acc.serverName(from)
-	err := acc.changeNames(ctx, op, false, func() []conn.Command { return []conn.Command{&conn.Rename{From: old, To: acc.serverName(to)}} })
+	err := acc.changeNames(ctx, op, atMostOnce, func() []conn.Command {
+		return []conn.Command{&conn.Rename{From: old, To: acc.serverName(to)}}
+	})
 	if err != nil {
 		return err
 	}
@@ -391,7 +425,9 @@ func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name s
 	if err != nil {
 		return err
 	}
-	err = acc.changeNames(ctx, op, true, func() []conn.Command { return []conn.Command{&conn.Subscribe{Mailbox: acc.serverName(name), Off: !on}} })
+	err = acc.changeNames(ctx, op, repeatable, func() []conn.Command {
+		return []conn.Command{&conn.Subscribe{Mailbox: acc.serverName(name), Off: !on}}
+	})
 	if err != nil {
 		return err
 	}

@@ -34,8 +34,9 @@ func (s *Store) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, field
 
 // Body implements mailstore.Messages. It always fails, since clients read messages through the
 // account's mailstore.Relay.
-func (s *Store) Body(_ context.Context, id mailbox.ID, _ imap.UID) (mailstore.Body, error) {
-	return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "read message", Text: "messages can only be read from their server, through the relay"}
+func (s *Store) Body(context.Context, mailbox.ID, imap.UID) (mailstore.Body, error) {
+	const text = "messages can only be read from their server, through the relay"
+	return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "read message", Text: text}
 }
 
 // Append implements mailstore.Messages. It accepts several messages only if the server has
@@ -57,7 +58,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		flags = flags.Union(m.Flags)
 	}
 	cmd, before := appendCommand(b, messages, true), b.status.Load()
-	enter := func(l *pool.Lease) (bool, error) {
+	prepare := func(l *pool.Lease) (bool, error) {
 		// Courier refuses APPEND to a mailbox selected by EXAMINE. Dovecot accepts it, and so needs
 		// no SELECT.
 		if sel := l.Selected(); sel.ReadOnly && sel.Name == b.name && !l.IsDovecot() {
@@ -65,14 +66,15 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		}
 		return l.Used, nil
 	}
-	err = write(ctx, b.account, pool.Want{}, op, false, enter, func(c *conn.Conn) error {
+	run := func(c *conn.Conn) error {
 		doUnselected(ctx, c, b.name, cmd)
 		if refusesKeywords(cmd.Err, flags) {
 			cmd = appendCommand(b, messages, false)
 			doUnselected(ctx, c, b.name, cmd)
 		}
 		return cmd.Err
-	})
+	}
+	err = b.account.write(ctx, writeRequest{op: op, repetition: atMostOnce, prepare: prepare, run: run})
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		s.gone(b, mailbox.EventDeleted)
 	}
@@ -112,7 +114,10 @@ func (s *Store) hasValidity(ctx context.Context, b *box, uidValidity uint32) boo
 // status. A mailbox with another UIDVALIDITY has begun its UIDs anew.
 func areNew(uids imap.UIDSet, uidValidity uint32, before *conn.StatusData) bool {
 	merged := uidset.Merge(slices.Clone(uids))
-	return uidset.Count(merged) == uidset.Count(uids) && (len(uids) == 0 || uidValidity != before.UIDValidity || merged[0].Start >= before.UIDNext)
+	if uidset.Count(merged) != uidset.Count(uids) {
+		return false // a UID occurs twice
+	}
+	return len(uids) == 0 || uidValidity != before.UIDValidity || merged[0].Start >= before.UIDNext
 }
 
 // checkAppend returns an error if the message cannot be appended to the mailbox.
@@ -140,14 +145,22 @@ func appendCommand(b *box, messages []mailstore.Incoming, keywords bool) *conn.A
 		if !keywords {
 			flags.Keywords = ""
 		}
-		cmd.Messages = append(cmd.Messages, conn.Message{Flags: flags.List(), Received: m.Received, Size: d.Size(), Body: d.Reader(), Binary: d.nul})
+		cmd.Messages = append(cmd.Messages, conn.Message{
+			Flags:    flags.List(),
+			Received: m.Received,
+			Size:     d.Size(),
+			Body:     d.Reader(),
+			Binary:   d.nul,
+		})
 	}
 	return cmd
 }
 
 // Replace implements mailstore.Replacer, for servers with REPLACE. If the message uid does not
 // exist, the kind of the error depends on the server's response.
-func (s *Store) Replace(ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming) (mailstore.Replaced, error) {
+func (s *Store) Replace(
+	ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming,
+) (mailstore.Replaced, error) {
 	const op = "replace"
 	src, dst, err := s.ends(op, from, to)
 	if err != nil {

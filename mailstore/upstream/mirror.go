@@ -268,7 +268,12 @@ func (m *mirror) change(since mailbox.ModSeq) *mailbox.Change {
 
 // counts returns the mailbox's counts. Sizes are not known.
 func (m *mirror) counts() mailbox.Counts {
-	return mailbox.Counts{Messages: m.messages.n, Unseen: m.messages.n - m.messages.flags.count(mailbox.Seen), Deleted: m.messages.flags.count(mailbox.Deleted), UIDNext: m.messages.next}
+	return mailbox.Counts{
+		Messages: m.messages.n,
+		Unseen:   m.messages.n - m.messages.flags.count(mailbox.Seen),
+		Deleted:  m.messages.flags.count(mailbox.Deleted),
+		UIDNext:  m.messages.next,
+	}
 }
 
 // changesSince works like ChangesSince of mailstore.Mailboxes.

@@ -254,8 +254,7 @@ func TestMirrorProperty(t *testing.T) {
 	})
 }
 
-// filled returns a mirror of n messages. The parameter gap is the difference between the UIDs of
-// neighbouring messages.
+// filled returns a mirror of n messages whose UIDs are gap apart.
 func filled(n, gap int) *mirror {
 	m := newMirror(Box{}, 1, 1)
 	m.messages.exists = uint32(n)

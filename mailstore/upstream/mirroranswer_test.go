@@ -37,7 +37,7 @@ func leading(t testing.TB, m *mirror) (*Store, *box) {
 	b := &box{Box: Box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}}, name: "INBOX", uidValidity: 1, account: &openAccount{server: &server{}}}
 	f := &mirrorSyncer{box: b, m: m}
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &watcher{syncer: f, box: b, ctx: ctx, stopping: ctx, end: cancel}
+	w := &mailboxWatcher{syncer: f, box: b, ctx: ctx, stopping: ctx, end: cancel}
 	w.wake = func() { // every resync finds nothing new
 		go func() {
 			waiters, _, _ := w.takeWaiters()

@@ -184,7 +184,7 @@ func (b *box) mirrorFor(ctx context.Context, kind byte) (*mirror, error) {
 }
 
 // mirror returns the mailbox's watcher and mirror, or nil if this node does not lead the mailbox.
-func (b *box) mirror() (*watcher, *mirror) {
+func (b *box) mirror() (*mailboxWatcher, *mirror) {
 	if w := b.currentWatcher(); w != nil {
 		if f, ok := w.syncer.(*mirrorSyncer); ok {
 			return w, f.m
@@ -308,16 +308,18 @@ func appendPage(b []byte, epoch uint64, page *mailstore.Page) []byte {
 	return b
 }
 
-// page reads an encoded page, and appends its rows to the parameter page. A page with more rows
-// than limit is invalid. The result is the epoch of the page's ModSeq.
-func (p *parser) page(limit int, page *mailstore.Page) (epoch uint64) {
-	epoch, page.ModSeq, page.More = p.epoch(), p.modSeq(), p.Uvarint(1) == 1
+// page reads an encoded page into dst, and appends to its rows. A page with more rows than limit is
+// invalid. The result is the epoch of the page's ModSeq.
+func (p *parser) page(limit int, dst *mailstore.Page) (epoch uint64) {
+	epoch = p.epoch()
+	dst.ModSeq = p.modSeq()
+	dst.More = p.Uvarint(1) == 1
 	var list []mailbox.Flags
 	for range p.Count(2) {
 		list = append(list, p.flags())
 	}
 	n := p.Count(2)
-	if n > limit || page.More && n < limit {
+	if n > limit || dst.More && n < limit {
 		p.Fail()
 		return 0
 	}
@@ -329,7 +331,7 @@ func (p *parser) page(limit int, page *mailstore.Page) (epoch uint64) {
 			p.Fail()
 			return 0
 		}
-		page.Rows = append(page.Rows, mailstore.Row{UID: imap.UID(uid), ModSeq: page.ModSeq, Flags: list[set]})
+		dst.Rows = append(dst.Rows, mailstore.Row{UID: imap.UID(uid), ModSeq: dst.ModSeq, Flags: list[set]})
 		last = uid
 	}
 	return epoch

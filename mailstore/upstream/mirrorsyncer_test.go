@@ -177,15 +177,15 @@ func (s *oldServer) search(tag string) {
 	s.disturb()
 }
 
-// list sends the rows of the messages with at least the UID in the parameter from. If since is not
-// 0, it sends only messages that have changed after this mod-sequence.
-func (s *oldServer) list(from imap.UID, since mailbox.ModSeq) {
+// list sends the rows of the messages, beginning at minUID. If since is not 0, it sends only
+// messages that have changed after this mod-sequence.
+func (s *oldServer) list(minUID imap.UID, since mailbox.ModSeq) {
 	for i, uid := range slices.Clone(s.view) {
 		s.disturb()
 		num := slices.Index(s.view, uid) + 1
 		flags, there := s.f.flags[uid]
 		switch {
-		case num == 0 || uid < from && i+1 < len(s.view):
+		case num == 0 || uid < minUID && i+1 < len(s.view):
 		case since > 0 && s.f.modseqs[uid]+1 <= since:
 		case !there && (s.t == nil || rapid.Bool().Draw(s.t, "passed over")):
 			s.exclusions++

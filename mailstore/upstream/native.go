@@ -122,7 +122,9 @@ func (n *nativeSource) count(at mailbox.ModSeq, counts mailbox.Counts) {
 // examine sends EXAMINE, or SELECT if readOnly is false, and the following commands in one
 // write. It ignores refusals of the following commands: the caller must check their results.
 // If since is not 0, the answer has the changes after that mod-sequence.
-func (n *nativeSource) examine(ctx context.Context, c *conn.Conn, readOnly bool, since mailbox.ModSeq, following ...conn.Command) (*conn.Select, error) {
+func (n *nativeSource) examine(
+	ctx context.Context, c *conn.Conn, readOnly bool, since mailbox.ModSeq, following ...conn.Command,
+) (*conn.Select, error) {
 	least := n.minModSeq()
 	s := &conn.Select{Mailbox: n.box.name, ReadOnly: readOnly, CondStore: true}
 	if since > 0 {
@@ -170,9 +172,11 @@ func (n *nativeSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error
 		var status *conn.Status
 		var s *conn.Select
 		var uids imap.UIDSet
-		whole := false
-		for try, still := 0, false; try < snapshotTries && !(still && whole); try++ {
-			all, unseen = conn.Search{Key: wire.SearchAnd{}}, conn.Search{Key: wire.SearchNot{Key: wire.SearchFlag(imap.FlagSeen)}, Lowest: true}
+		unchanged := false // between EXAMINE and STATUS
+		whole := false     // uids lacks no existing message
+		for try := 0; try < snapshotTries && !(unchanged && whole); try++ {
+			all = conn.Search{Key: wire.SearchAnd{}}
+			unseen = conn.Search{Key: wire.SearchNot{Key: wire.SearchFlag(imap.FlagSeen)}, Lowest: true}
 			status = n.statusCommand()
 			status.Items |= conn.StatusHighestModSeq
 			var err error
@@ -180,12 +184,13 @@ func (n *nativeSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error
 			if err := cmp.Or(err, all.Err, unseen.Err); err != nil {
 				return err
 			}
-			still = status.Data.HighestModSeq == s.HighestModSeq
+			unchanged = status.Data.HighestModSeq == s.HighestModSeq
 			found := uidset.Count(all.UIDs)
 			uids = below(all.UIDs, s.UIDNext)
-			whole = uidset.Count(uids) == s.Exists || !still && status.Err == nil && found >= status.Data.Messages
-			if still && !whole && !all.Truncated && try == snapshotTries-1 { // the server counts wrongly
-				if uids, err = recount(ctx, c, s, all.UIDs); err != nil {
+			whole = uidset.Count(uids) == s.Exists || !unchanged && status.Err == nil && found >= status.Data.Messages
+			if unchanged && !whole && !all.Truncated && try == snapshotTries-1 { // the server counts wrongly
+				uids, err = recount(ctx, c, s, all.UIDs)
+				if err != nil {
 					return err
 				}
 				whole = true
@@ -200,9 +205,17 @@ func (n *nativeSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error
 			return errCount
 		}
 		snapshot = &mailstore.Snapshot{
-			Info: mailstore.Info{ID: n.box.ID, Account: n.box.Account, Name: swapDelimiters(n.box.name, n.box.account.delimiter),
-				UIDValidity: s.UIDValidity, ModSeq: s.HighestModSeq, Counts: counts(s, &status.Data)},
-			Line: n.box.Line, UIDs: uids, Keywords: keywords(s.Flags),
+			Info: mailstore.Info{
+				ID:          n.box.ID,
+				Account:     n.box.Account,
+				Name:        swapDelimiters(n.box.name, n.box.account.delimiter),
+				UIDValidity: s.UIDValidity,
+				ModSeq:      s.HighestModSeq,
+				Counts:      counts(s, &status.Data),
+			},
+			Line:     n.box.Line,
+			UIDs:     uids,
+			Keywords: keywords(s.Flags),
 			// The server can report changes since any mod-sequence. If it has forgotten the
 			// expunges since then, it lists more vanished UIDs than necessary (RFC 7162 §3.2.5.1).
 			Floor: 1,

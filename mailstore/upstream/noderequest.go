@@ -49,7 +49,7 @@ func (s *Store) Answer(ctx context.Context, from string, request []byte) ([]byte
 }
 
 // watcher returns the watcher of a mailbox that this node leads, or nil.
-func (s *Store) watcher(id mailbox.ID) *watcher {
+func (s *Store) watcher(id mailbox.ID) *mailboxWatcher {
 	if b := s.knownBox(id); b != nil {
 		return b.currentWatcher()
 	}
@@ -57,7 +57,7 @@ func (s *Store) watcher(id mailbox.ID) *watcher {
 }
 
 // currentWatcher returns the mailbox's watcher, or nil if this node does not lead the mailbox.
-func (b *box) currentWatcher() *watcher {
+func (b *box) currentWatcher() *mailboxWatcher {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.watcher

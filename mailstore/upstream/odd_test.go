@@ -209,7 +209,7 @@ func TestManyUIDs(t *testing.T) {
 	})
 }
 
-// TestListOfOddServers checks that List has each mailbox once, whatever its name is.
+// TestListOfOddServers checks that List has each mailbox once, also with an odd name.
 func TestListOfOddServers(t *testing.T) {
 	const list = "* LIST (\\HasChildren) \".\" INBOX\n* LIST (\\Noselect) \".\" INBOX.top\n* LIST (\\sent) \".\" INBOX.top.Sent\n" +
 		"* LIST () \".\" INBOX.a/b\n* LIST () \".\" INBOX.a/b\n* LIST () \".\" \"x..y\"\n* LIST () \".\" \"what..\"\n* LIST () \"/\" \"other/delimiter\"\n" +

@@ -224,9 +224,19 @@ func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
 	if acc == nil {
 		return mailstore.Traits{Lacks: ^mailstore.Ability(0)}
 	}
-	return mailstore.Traits{Lacks: acc.lacks(), Late: true, DeletedUncounted: true, Namespaces: acc.spaces, AppendLimit: acc.appendLimit(), Delimiter: acc.ownDelimiter(),
-		Receiver: accountReceiver{s.spool, acc.id}, Relay: &relay{find: s.readTarget, cache: s.cache, caps: acc.caps, owner: acc.owner, receiver: s}, Searcher: &searcher{find: s.readTarget},
-		Remote: remote{store: s, account: acc}, Passer: s}
+	return mailstore.Traits{
+		Lacks:            acc.lacks(),
+		Late:             true,
+		DeletedUncounted: true,
+		Namespaces:       acc.spaces,
+		AppendLimit:      acc.appendLimit(),
+		Delimiter:        acc.ownDelimiter(),
+		Receiver:         accountReceiver{s.spool, acc.id},
+		Relay:            &relay{find: s.readTarget, cache: s.cache, caps: acc.caps, owner: acc.owner, receiver: s},
+		Searcher:         &searcher{find: s.readTarget},
+		Remote:           remote{store: s, account: acc},
+		Passer:           s,
+	}
 }
 
 // idleRecord returns the record of the account's server.

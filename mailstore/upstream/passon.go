@@ -90,7 +90,9 @@ type passing struct {
 }
 
 // Pass implements mailstore.Passer.
-func (s *Store) Pass(ctx context.Context, account mailbox.AccountID, command mailstore.Passed, to io.Writer) (mailstore.PassedReply, error) {
+func (s *Store) Pass(
+	ctx context.Context, account mailbox.AccountID, command mailstore.Passed, to io.Writer,
+) (mailstore.PassedReply, error) {
 	const op = "pass a command on"
 	p := passing{Passed: command, store: s, account: s.account(account), to: to}
 	if p.account == nil {
@@ -99,11 +101,13 @@ func (s *Store) Pass(ctx context.Context, account mailbox.AccountID, command mai
 	p.names, p.shares = harmless[p.Name]
 	if (!p.shares || p.Name == "STATUS" || p.Name == "UID STORE") && !p.Selected.IsZero() {
 		var err error
-		if p.selected, err = s.box(p.Selected, op); err != nil {
+		p.selected, err = s.box(p.Selected, op)
+		if err != nil {
 			return mailstore.PassedReply{}, err
 		}
 	}
-	for want := (pool.Want{Fresh: !p.shares}); ; want.Fresh = true {
+	want := pool.Want{Fresh: !p.shares}
+	for {
 		l, err := p.account.Stream(ctx, want)
 		if err != nil {
 			return mailstore.PassedReply{}, Fault(op, err, false)
@@ -117,6 +121,7 @@ func (s *Store) Pass(ctx context.Context, account mailbox.AccountID, command mai
 		if !stale || x.Answered { // harmless commands may run twice
 			return p.reply(ctx, x, Fault(op, err, !p.shares))
 		}
+		want.Fresh = true
 	}
 }
 

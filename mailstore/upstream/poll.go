@@ -145,8 +145,12 @@ func (s *Store) askPoll(ctx context.Context, leader string, b *box) (progress, e
 // answerPoll answers a request that askPoll has sent from another node. The progress 0 stands for
 // errServerFailed.
 func (s *Store) answerPoll(ctx context.Context, p *parser) ([]byte, error) {
-	b, err := s.box(p.id(), "answer")
-	if err = cmp.Or(p.End(), err); err != nil {
+	id := p.id()
+	if err := p.End(); err != nil {
+		return nil, err
+	}
+	b, err := s.box(id, "answer")
+	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.answerTimeout(b))
@@ -159,7 +163,7 @@ func (s *Store) answerPoll(ctx context.Context, p *parser) ([]byte, error) {
 }
 
 // requestPoll returns a round whose NOOP is sent after the call.
-func (w *watcher) requestPoll() *pollRound {
+func (w *mailboxWatcher) requestPoll() *pollRound {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.ended {
@@ -175,7 +179,7 @@ func (w *watcher) requestPoll() *pollRound {
 }
 
 // sendPoll closes the next round, and reports whether there is one. The caller then asks the server.
-func (w *watcher) sendPoll() bool {
+func (w *mailboxWatcher) sendPoll() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.nextPoll == nil {
@@ -188,7 +192,7 @@ func (w *watcher) sendPoll() bool {
 
 // finishPolls answers the rounds that were sent, and reports whether there were any. A round whose
 // connection has broken is not answered at once: the next connection may succeed.
-func (w *watcher) finishPolls(at progress, err error) bool {
+func (w *mailboxWatcher) finishPolls(at progress, err error) bool {
 	w.mu.Lock()
 	sent := w.sentPolls
 	w.sentPolls = nil
@@ -200,4 +204,4 @@ func (w *watcher) finishPolls(at progress, err error) bool {
 }
 
 // polled reports whether callers wait for a poll. mu is held.
-func (w *watcher) polled() bool { return w.nextPoll != nil || len(w.sentPolls) > 0 }
+func (w *mailboxWatcher) polled() bool { return w.nextPoll != nil || len(w.sentPolls) > 0 }

@@ -26,7 +26,17 @@ const (
 	namedItems
 )
 
-var itemNames = [namedItems]string{"ENVELOPE", "BODY", "BODYSTRUCTURE", "RFC822.SIZE", "INTERNALDATE", "EMAILID", "THREADID", "SAVEDATE", "PREVIEW"}
+var itemNames = [namedItems]string{
+	itemEnvelope:      "ENVELOPE",
+	itemBody:          "BODY",
+	itemBodyStructure: "BODYSTRUCTURE",
+	itemSize:          "RFC822.SIZE",
+	itemInternalDate:  "INTERNALDATE",
+	itemEmailID:       "EMAILID",
+	itemThreadID:      "THREADID",
+	itemSaveDate:      "SAVEDATE",
+	itemPreview:       "PREVIEW",
+}
 
 // A request has the items that a client has requested. Each has a slot: first come the named items,
 // then the others, then the sections.
@@ -47,10 +57,23 @@ type request struct {
 const maxSpelled = 64
 
 func newRequest(items *wire.FetchItems) *request {
-	q := &request{sections: items.Sections, others: items.Others, keys: make([]string, len(items.Sections)), count: len(items.Sections) + len(items.Others),
-		named: [namedItems]bool{itemEnvelope: items.Envelope, itemBody: items.Body, itemBodyStructure: items.BodyStructure,
-			itemSize: items.Size, itemInternalDate: items.InternalDate, itemEmailID: items.EmailID, itemThreadID: items.ThreadID, itemSaveDate: items.SaveDate,
-			itemPreview: items.Preview}}
+	q := &request{
+		sections: items.Sections,
+		others:   items.Others,
+		keys:     make([]string, len(items.Sections)),
+		count:    len(items.Sections) + len(items.Others),
+		named: [namedItems]bool{
+			itemEnvelope:      items.Envelope,
+			itemBody:          items.Body,
+			itemBodyStructure: items.BodyStructure,
+			itemSize:          items.Size,
+			itemInternalDate:  items.InternalDate,
+			itemEmailID:       items.EmailID,
+			itemThreadID:      items.ThreadID,
+			itemSaveDate:      items.SaveDate,
+			itemPreview:       items.Preview,
+		},
+	}
 	// Request the UID first. Servers usually send the items in the order of the request, so the
 	// message is then known before the other items arrive.
 	e := wire.Encoder{Buf: append(make([]byte, 0, 128), "UID"...)}

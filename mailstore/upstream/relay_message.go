@@ -70,7 +70,7 @@ func (m *heldMessage) merge(earlier *heldMessage) {
 		if item := earlier.items[slot]; item.Section == nil {
 			m.setValue(slot, item.Name, func(e *wire.Encoder) { e.Buf = append(e.Buf, item.Value...) })
 		} else if data, inMemory := item.Data.(*bytes.Reader); inMemory {
-			item.Data, _ = m.hold(data, item.Size) // memory does not fail
+			item.Data, _ = m.buffer(data, item.Size) // memory does not fail
 			m.set(slot, item)
 		} else {
 			m.set(slot, item)
@@ -79,8 +79,8 @@ func (m *heldMessage) merge(earlier *heldMessage) {
 	m.blank, m.drafts = m.blank || earlier.blank, append(m.drafts, earlier.drafts...)
 }
 
-// hold reads a section into memory.
-func (m *heldMessage) hold(data io.Reader, size int64) (io.Reader, error) {
+// buffer reads a section into memory.
+func (m *heldMessage) buffer(data io.Reader, size int64) (io.Reader, error) {
 	start := len(m.buf)
 	m.buf = slices.Grow(m.buf, int(size))[:start+int(size)]
 	_, err := io.ReadFull(data, m.buf[start:])
@@ -170,7 +170,8 @@ func (a *relayed) readResponse() bool {
 			if slot < 0 {
 				continue
 			}
-			switch last = slot; {
+			last = slot
+			switch {
 			case i.TooBig || i.Invalid || last < cachedItems && bytes.EqualFold(i.Raw, []byte("NIL")):
 				invalid = true
 			case last < a.request.firstSection():
@@ -194,12 +195,20 @@ func (a *relayed) readResponse() bool {
 	if m.uid != 0 && m.count == a.request.count && !m.blank && !a.waitsForRepair(0) {
 		return true
 	}
-	a.incomplete.damaged = a.incomplete.damaged || invalid || m.blank || a.messages.Damaged()
+	a.setAside(position, invalid)
+	return false
+}
+
+// setAside keeps the incomplete current message for later responses, and begins a new one.
+func (a *relayed) setAside(position uint64, hasInvalidItem bool) {
+	m := a.current
+	if hasInvalidItem || m.blank || a.messages.Damaged() {
+		a.incomplete.damaged = true
+	}
 	if m.uid != 0 || m.count > 0 {
 		a.incomplete.add(m, position, a.repair.heldLimit())
 		a.current = newHeldMessage(a.request)
 	}
-	return false
 }
 
 // waitsForRepair reports whether the current message, with a further section of this size, is held
@@ -259,7 +268,7 @@ func (a *relayed) readSection(slot int, i *conn.Item) (streams bool) {
 	switch streams = m.uid != 0 && m.count+1 == a.request.count && !a.waitsForRepair(item.Size); {
 	case streams:
 	case item.Size <= int64(maxHeld-len(m.buf)):
-		item.Data, err = m.hold(item.Data, item.Size)
+		item.Data, err = m.buffer(item.Data, item.Size)
 	default:
 		var spooled mailstore.Draft
 		if spooled, err = a.relay.receiver.Receive(a.ctx, item.Data, item.Size); err == nil {

@@ -46,7 +46,9 @@ func (s *Store) resync(ctx context.Context, b *box, written imap.UIDSet) (*mailb
 		return nil, nil
 	}
 	if leader != s.o.Peers.Self() {
-		p, err := s.ask(ctx, leader, appendUIDs(appendID([]byte{ask.Look}, b.ID), bounded(written)))
+		request := appendID([]byte{ask.Look}, b.ID)
+		request = appendUIDs(request, bounded(written))
+		p, err := s.ask(ctx, leader, request)
 		if err != nil {
 			return nil, unavailable(err)
 		}
@@ -62,7 +64,7 @@ func (s *Store) resync(ctx context.Context, b *box, written imap.UIDSet) (*mailb
 
 // resyncHere lets a watcher of this node resync. If nothing has changed, it returns a Truncated
 // Change with the mailbox's current mod-sequence.
-func (s *Store) resyncHere(ctx context.Context, w *watcher, written imap.UIDSet) (*mailbox.Change, error) {
+func (s *Store) resyncHere(ctx context.Context, w *mailboxWatcher, written imap.UIDSet) (*mailbox.Change, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Takeover)
 	defer cancel()
 	c, at, err := w.requestResync(ctx, written)

@@ -191,7 +191,7 @@ func (acc *openAccount) alert(ctx context.Context, text string) {
 }
 
 // hasEnded reports whether the watcher's goroutine has returned.
-func (w *watcher) hasEnded() bool {
+func (w *mailboxWatcher) hasEnded() bool {
 	select {
 	case <-w.done:
 		return true

@@ -44,7 +44,13 @@ func (s *searcher) Search(ctx context.Context, box mailbox.ID, uids imap.UIDSet,
 	case err == nil:
 		return found, nil
 	case conn.CodeOf(err) == imap.ResponseCodeBadCharset:
-		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "search", Code: "BADCHARSET (US-ASCII)", Text: "only ASCII can be searched for in this account", Err: err}
+		return nil, &mailbox.Error{
+			Kind: mailbox.Cannot,
+			Op:   "search",
+			Code: "BADCHARSET (US-ASCII)",
+			Text: "only ASCII can be searched for in this account",
+			Err:  err,
+		}
 	case mailbox.KindOf(err) == mailbox.Other && conn.LoginRefused(err):
 		return nil, unavailable(err)
 	}

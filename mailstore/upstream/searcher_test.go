@@ -11,12 +11,12 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// searchOn searches on a server whose answer is the parameter told, with "$" for the tag.
-func searchOn(t *testing.T, uids imap.UIDSet, key wire.SearchKey, told string) (found string, asked []string, err error) {
+// searchOn searches on a server that sends answer, with "$" for the tag.
+func searchOn(t *testing.T, uids imap.UIDSet, key wire.SearchKey, answer string) (found string, asked []string, err error) {
 	t.Helper()
 	s := &fakeServer{answer: func(command string) string {
 		if strings.HasPrefix(command, "UID SEARCH") {
-			return told
+			return answer
 		}
 		return ""
 	}}

@@ -34,8 +34,10 @@ func (s *Store) Service(account mailbox.AccountID) (Service, error) {
 	}
 	credentials := acc.Credentials()
 	var ok bool
-	if out.Mechanism, out.Initial, ok = credentials.SASL(); !ok {
-		return out, &mailbox.Error{Kind: mailbox.Cannot, Op: "log in to another service", Err: errors.New("the name or the password has a character that is not allowed")}
+	out.Mechanism, out.Initial, ok = credentials.SASL()
+	if !ok {
+		cause := errors.New("the name or the password has a character that is not allowed")
+		return out, &mailbox.Error{Kind: mailbox.Cannot, Op: "log in to another service", Err: cause}
 	}
 	return out, nil
 }

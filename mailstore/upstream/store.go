@@ -253,7 +253,7 @@ func (s *Store) startWatching(b *box) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.watcher == nil {
-		b.watcher = newWatcher(s, s.useAccountWatcher(b.account), b, b.source.newSyncer(), &s.watchers)
+		b.watcher = newMailboxWatcher(s, s.useAccountWatcher(b.account), b, b.source.newSyncer(), &s.watchers)
 	}
 }
 

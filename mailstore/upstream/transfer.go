@@ -42,6 +42,11 @@ type transferred struct {
 	gone         imap.UIDSet // messages that the server has reported as expunged
 }
 
+// canUndo reports whether there are copies in dest, and removing them loses no message.
+func (t *transferred) canUndo(dest *box) bool {
+	return t.done && !t.moved && !t.keepCopies && t.uidValidity == dest.uidValidity
+}
+
 // A sendFunc sends the commands that copy or move messages from the selected mailbox to dest, and
 // records their results in out.
 type sendFunc func(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, out *transferred) error
@@ -55,7 +60,7 @@ func (s *Store) transfer(ctx context.Context, op string, from, to mailbox.ID, ui
 	t := transferred{before: dest.status.Load()}
 	err = s.change(ctx, b, op, 0, func(c *conn.Conn) error {
 		err := send(ctx, c, uids, dest, &t)
-		if err != nil && c.Err() == nil && t.done && !t.moved && !t.keepCopies && t.uidValidity == dest.uidValidity {
+		if err != nil && c.Err() == nil && t.canUndo(dest) {
 			t.undone = undo(ctx, c, dest, &t) == nil
 		}
 		return err
@@ -100,10 +105,12 @@ func (s *Store) transfer(ctx context.Context, op string, from, to mailbox.ID, ui
 
 // ends returns two mailboxes of one account.
 func (s *Store) ends(op string, from, to mailbox.ID) (src, dst *box, err error) {
-	if src, err = s.box(from, op); err != nil {
+	src, err = s.box(from, op)
+	if err != nil {
 		return nil, nil, err
 	}
-	if dst, err = s.box(to, op); err != nil {
+	dst, err = s.box(to, op)
+	if err != nil {
 		return nil, nil, err
 	}
 	if src.account != dst.account {
@@ -142,7 +149,8 @@ func moveByCopy(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, 
 	if err := sendCopy(ctx, c, there, dest, out); err != nil {
 		return err
 	}
-	if left := uidset.Subtract(there, uidset.Merge(slices.Clone(out.source))); len(left) > 0 && !out.keepCopies {
+	left := uidset.Subtract(there, uidset.Merge(slices.Clone(out.source)))
+	if len(left) > 0 && !out.keepCopies {
 		// Either they were expunged meanwhile, or the server has left them out. Then they must stay.
 		left, _, err = present(ctx, c, left)
 		if err != nil {
@@ -157,7 +165,8 @@ func moveByCopy(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, 
 		out.gone, err = uidExpunge(ctx, c, there, &out.moved)
 	}
 	if err != nil && !out.moved && c.Err() == nil {
-		out.keepCopies = !unmark(ctx, c, there, marked) || out.keepCopies
+		restored := unmark(ctx, c, there, marked)
+		out.keepCopies = out.keepCopies || !restored
 	}
 	return err
 }

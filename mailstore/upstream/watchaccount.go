@@ -40,7 +40,9 @@ type heldMailbox struct {
 
 // WatchAccount implements mailstore.AccountWatcher. If the server has no NOTIFY, the named
 // mailboxes get IDLE, and the others are polled. Interest.All names INBOX.
-func (s *Store) WatchAccount(ctx context.Context, account mailbox.AccountID, in mailstore.Interest, changed func(name string)) (stop func(), err error) {
+func (s *Store) WatchAccount(
+	ctx context.Context, account mailbox.AccountID, in mailstore.Interest, changed func(name string),
+) (stop func(), err error) {
 	s.mu.Lock()
 	acc := s.accounts[account]
 	if acc == nil {
@@ -50,7 +52,13 @@ func (s *Store) WatchAccount(ctx context.Context, account mailbox.AccountID, in 
 	a := s.useAccountWatcher(acc)
 	s.mu.Unlock()
 
-	sub := &subscriber{credential: acc.CredentialFor(ctx, nil), names: acc.possibleNames(in.Names), all: in.All, changed: changed, fresh: true}
+	sub := &subscriber{
+		credential: acc.CredentialFor(ctx, nil),
+		names:      acc.possibleNames(in.Names),
+		all:        in.All,
+		changed:    changed,
+		fresh:      true,
+	}
 	if in.All && !in.UnnamedInbox {
 		sub.names[mailbox.Inbox] = true
 	}

@@ -16,10 +16,10 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// A watcher watches one mailbox that this node leads, and publishes the changes that its syncer
-// finds. Its accountWatcher decides whether it waits in IDLE on a connection of its own, or for
-// reports from NOTIFY and polls.
-type watcher struct {
+// A mailboxWatcher watches one mailbox that this node leads, and publishes the changes that its
+// syncer finds. Its accountWatcher decides whether it waits in IDLE on a connection of its own, or
+// for reports from NOTIFY and polls.
+type mailboxWatcher struct {
 	host    host
 	group   *accountWatcher
 	box     *box
@@ -80,11 +80,20 @@ type resyncResult struct {
 // errStopped is the error of requestResync after the watcher has ended.
 var errStopped = errors.New("mailbox is not watched here any more")
 
-// newWatcher starts a watcher of b, which takes over one use of group. The WaitGroup work waits for
-// its goroutine. The caller must call stop, unless the watcher has reported that b is gone.
-func newWatcher(h host, group *accountWatcher, b *box, f syncer, work *sync.WaitGroup) *watcher {
-	w := &watcher{host: h, group: group, box: b, syncer: f, o: group.o, done: make(chan struct{}),
-		log: group.log.With().Str("mailbox", b.name).Logger(), stale: true, offered: time.Now()}
+// newMailboxWatcher starts a watcher of b, which takes over one use of group. The WaitGroup work
+// waits for its goroutine. The caller must call stop, unless the watcher has reported that b is gone.
+func newMailboxWatcher(h host, group *accountWatcher, b *box, f syncer, work *sync.WaitGroup) *mailboxWatcher {
+	w := &mailboxWatcher{
+		host:    h,
+		group:   group,
+		box:     b,
+		syncer:  f,
+		o:       group.o,
+		done:    make(chan struct{}),
+		log:     group.log.With().Str("mailbox", b.name).Logger(),
+		stale:   true,
+		offered: time.Now(),
+	}
 	w.stopping, w.end = context.WithCancel(context.Background())
 	ctx, cancel := withGrace(w.stopping, w.o.CheckTimeout)
 	w.ctx = ctx
@@ -100,7 +109,7 @@ func newWatcher(h host, group *accountWatcher, b *box, f syncer, work *sync.Wait
 
 // stop tells the watcher to end, but does not wait. The channel done is closed when the watcher has
 // ended. An unresponsive server can delay this for Options.CheckTimeout.
-func (w *watcher) stop() {
+func (w *mailboxWatcher) stop() {
 	w.end()
 	w.refuseResyncs()
 }
@@ -111,7 +120,7 @@ func (w *watcher) stop() {
 // It returns the resulting Change, which is already published, or nil if nothing has changed. It
 // also returns the progress up to which all changes are published. If ctx ends first, the error has
 // the kind Unavailable.
-func (w *watcher) requestResync(ctx context.Context, written imap.UIDSet) (*mailbox.Change, progress, error) {
+func (w *mailboxWatcher) requestResync(ctx context.Context, written imap.UIDSet) (*mailbox.Change, progress, error) {
 	me := make(chan resyncResult, 1)
 	w.mu.Lock()
 	if w.ended {
@@ -136,7 +145,7 @@ func (w *watcher) requestResync(ctx context.Context, written imap.UIDSet) (*mail
 }
 
 // remind makes the watcher check messages that clients have written, but does not wait for that.
-func (w *watcher) remind(written imap.UIDSet) {
+func (w *mailboxWatcher) remind(written imap.UIDSet) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.written = bounded(append(w.written, written...))
@@ -145,7 +154,7 @@ func (w *watcher) remind(written imap.UIDSet) {
 }
 
 // wakeUp ends the current or the next pause, without a reason for a resync.
-func (w *watcher) wakeUp() {
+func (w *mailboxWatcher) wakeUp() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.woken = true
@@ -153,17 +162,17 @@ func (w *watcher) wakeUp() {
 }
 
 // interrupt ends IDLE or a pause. mu is held.
-func (w *watcher) interrupt() {
+func (w *mailboxWatcher) interrupt() {
 	if w.wake != nil {
 		w.wake()
 	}
 }
 
 // onUpdate receives the unsolicited responses on the watcher's connection.
-func (w *watcher) onUpdate(u conn.Update) { w.noteUpdate(u) }
+func (w *mailboxWatcher) onUpdate(u conn.Update) { w.noteUpdate(u) }
 
 // noteUpdate is onUpdate, and reports whether u shows a change.
-func (w *watcher) noteUpdate(u conn.Update) bool {
+func (w *mailboxWatcher) noteUpdate(u conn.Update) bool {
 	if !w.syncer.update(u) {
 		return false
 	}
@@ -175,7 +184,7 @@ func (w *watcher) noteUpdate(u conn.Update) bool {
 }
 
 // hasNews reports whether a resync is due because of a report or a write.
-func (w *watcher) hasNews() bool {
+func (w *mailboxWatcher) hasNews() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.news || len(w.waiters) > 0
@@ -183,7 +192,7 @@ func (w *watcher) hasNews() bool {
 
 // takeWaiters returns the callers of requestResync that the next resync will answer, the messages
 // that they have written, and whether the server has reported changes. It resets all three.
-func (w *watcher) takeWaiters() (waiters []chan resyncResult, written imap.UIDSet, news bool) {
+func (w *mailboxWatcher) takeWaiters() (waiters []chan resyncResult, written imap.UIDSet, news bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	waiters, written, news = w.waiters, w.written, w.news
@@ -192,7 +201,7 @@ func (w *watcher) takeWaiters() (waiters []chan resyncResult, written imap.UIDSe
 }
 
 // returnWaiters undoes takeWaiters, so that the next resync answers these callers.
-func (w *watcher) returnWaiters(waiters []chan resyncResult) {
+func (w *mailboxWatcher) returnWaiters(waiters []chan resyncResult) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.waiters = append(waiters, w.waiters...)
@@ -200,7 +209,7 @@ func (w *watcher) returnWaiters(waiters []chan resyncResult) {
 
 // refuseResyncs makes all further calls of requestResync fail, and answers waiting callers with
 // errStopped.
-func (w *watcher) refuseResyncs() {
+func (w *mailboxWatcher) refuseResyncs() {
 	w.mu.Lock()
 	w.ended = true
 	w.mu.Unlock()
@@ -217,7 +226,7 @@ func answerWaiters(waiters []chan resyncResult, result resyncResult) {
 }
 
 // pause runs f with a context that ends after d, or earlier if there is something to do.
-func (w *watcher) pause(d time.Duration, f func(until context.Context) error) error {
+func (w *mailboxWatcher) pause(d time.Duration, f func(until context.Context) error) error {
 	until, cancel := context.WithTimeout(w.stopping, d)
 	defer cancel()
 	w.mu.Lock()
@@ -238,7 +247,7 @@ func (w *watcher) pause(d time.Duration, f func(until context.Context) error) er
 
 // logSeldom logs text. If the same text was logged a moment ago for another mailbox of the server,
 // it uses DebugLevel: when a server goes down, the watchers of all its mailboxes log the same text.
-func (w *watcher) logSeldom(level zerolog.Level, err error, text string) {
+func (w *mailboxWatcher) logSeldom(level zerolog.Level, err error, text string) {
 	if due, _ := w.box.account.server.lines.Due(text); !due {
 		level = zerolog.DebugLevel
 	}
@@ -246,7 +255,7 @@ func (w *watcher) logSeldom(level zerolog.Level, err error, text string) {
 }
 
 // rest waits for d, or until there is something to do.
-func (w *watcher) rest(d time.Duration) {
+func (w *mailboxWatcher) rest(d time.Duration) {
 	_ = w.pause(d, func(until context.Context) error {
 		<-until.Done()
 		return nil

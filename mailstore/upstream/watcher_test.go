@@ -278,10 +278,12 @@ func (s *scriptedServer) heard(command string) (n int) {
 }
 
 // watch starts a watcher of INBOX with the syncer f.
-func (s *scriptedServer) watch(f syncer) (*watcher, *recordingHost) { return s.watchNamed("INBOX", f) }
+func (s *scriptedServer) watch(f syncer) (*mailboxWatcher, *recordingHost) {
+	return s.watchNamed("INBOX", f)
+}
 
 // startWatcher starts a watcher of b. All watchers of s belong to the account of the first one.
-func (s *scriptedServer) startWatcher(h host, b *box, f syncer) *watcher {
+func (s *scriptedServer) startWatcher(h host, b *box, f syncer) *mailboxWatcher {
 	if s.account == nil {
 		s.store = &Store{accountWatchers: map[*openAccount]*accountWatcher{}}
 		s.account = b.account
@@ -292,11 +294,11 @@ func (s *scriptedServer) startWatcher(h host, b *box, f syncer) *watcher {
 	}
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
-	return newWatcher(h, s.store.useAccountWatcher(s.account), b, f, new(sync.WaitGroup))
+	return newMailboxWatcher(h, s.store.useAccountWatcher(s.account), b, f, new(sync.WaitGroup))
 }
 
 // watchNamed starts a watcher of a mailbox with the syncer f.
-func (s *scriptedServer) watchNamed(name string, f syncer) (*watcher, *recordingHost) {
+func (s *scriptedServer) watchNamed(name string, f syncer) (*mailboxWatcher, *recordingHost) {
 	n := &recordingHost{}
 	b := &box{Box: Box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}}, account: &openAccount{Account: s.user, server: s.server}, name: name, uidValidity: 7}
 	w := s.startWatcher(n, b, f)

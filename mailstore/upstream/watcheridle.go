@@ -46,7 +46,7 @@ type pacer struct {
 }
 
 // noteMissed records that IDLE has not reported a change.
-func (w *watcher) noteMissed(p *pacer) {
+func (w *mailboxWatcher) noteMissed(p *pacer) {
 	p.silent = true
 	if p.record.missed.Add(1) == silentAfter && !p.record.works.Load() {
 		w.log.Warn().Msg("upstream accepts IDLE but has reported no change in it: mailboxes are polled")
@@ -67,7 +67,7 @@ func (p *pacer) untilNoop() (time.Duration, bool) {
 }
 
 // awaitChanges waits until there is something to do, or has sent a regular NOOP.
-func (w *watcher) awaitChanges(c *conn.Conn, p *pacer) error {
+func (w *mailboxWatcher) awaitChanges(c *conn.Conn, p *pacer) error {
 	d, regular := p.untilNoop()
 	if p.idles && (!regular || d > w.o.IdleTime) {
 		d = w.o.IdleTime
@@ -94,7 +94,7 @@ func (w *watcher) awaitChanges(c *conn.Conn, p *pacer) error {
 
 // idle waits in IDLE (RFC 9051 §6.3.13) until the context until ends. A NOOP follows if a poll waits
 // or noopDue returns true.
-func (w *watcher) idle(c *conn.Conn, p *pacer, until context.Context, noopDue func() bool) error {
+func (w *mailboxWatcher) idle(c *conn.Conn, p *pacer, until context.Context, noopDue func() bool) error {
 	var asked atomic.Bool // by a NOOP, and not after a write that IDLE had no time to report
 	begun, first := time.Now(), true
 	c.Updates = func(u conn.Update) {

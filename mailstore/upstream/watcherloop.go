@@ -23,7 +23,7 @@ type goneError struct {
 
 // run watches the mailbox until stop is called, until the mailbox is deleted or replaced, or until
 // the server refuses the user's credentials for good.
-func (w *watcher) run() {
+func (w *mailboxWatcher) run() {
 	defer w.refuseResyncs()
 	for {
 		err := w.watchConnected()
@@ -51,7 +51,7 @@ func (w *watcher) run() {
 
 // backOff lets other nodes take over after a failure, and pauses. The pause grows with each
 // failure. A call of requestResync shortens it to BackoffMin.
-func (w *watcher) backOff(err error) {
+func (w *mailboxWatcher) backOff(err error) {
 	if w.failures == 0 {
 		w.logSeldom(zerolog.WarnLevel, err, "mailbox cannot be followed")
 	}
@@ -66,7 +66,7 @@ func (w *watcher) backOff(err error) {
 }
 
 // recovered logs the first success after a failure.
-func (w *watcher) recovered() {
+func (w *mailboxWatcher) recovered() {
 	if w.failing.Swap(false) {
 		w.logSeldom(zerolog.InfoLevel, nil, "mailbox is followed again")
 	}
@@ -74,7 +74,7 @@ func (w *watcher) recovered() {
 
 // watchConnected watches the mailbox on a connection of its own. It returns nil after stop, and if
 // the watcher gets no connection or must give it up.
-func (w *watcher) watchConnected() error {
+func (w *mailboxWatcher) watchConnected() error {
 	if !w.connAllowed() {
 		return nil
 	}
@@ -163,7 +163,7 @@ var errNoSpareConn = errors.New("no connection to spare for watching")
 // begin gets a connection and lets the syncer find all changes since its last one. If own is set,
 // the connection is the watcher's own, and otherwise one for commands. Only without an error there
 // is a lease.
-func (w *watcher) begin(own bool) (*pool.Lease, error) {
+func (w *mailboxWatcher) begin(own bool) (*pool.Lease, error) {
 	fresh := false
 	for {
 		want := w.box.want(true)
@@ -210,7 +210,7 @@ func (w *watcher) begin(own bool) (*pool.Lease, error) {
 }
 
 // failPolls answers the polls that were sent, unless the watcher is about to end, and returns err.
-func (w *watcher) failPolls(err error) error {
+func (w *mailboxWatcher) failPolls(err error) error {
 	_, gone := errors.AsType[*goneError](err)
 	if !gone && w.stopping.Err() == nil {
 		w.finishPolls(progress{}, unavailable(fmt.Errorf("%w: %w", errServerFailed, err)))
@@ -220,7 +220,7 @@ func (w *watcher) failPolls(err error) error {
 
 // release releases l after its last operation has returned err. The result is err, as a goneError
 // if the mailbox was deleted or replaced.
-func (w *watcher) release(l *pool.Lease, err error) error {
+func (w *mailboxWatcher) release(l *pool.Lease, err error) error {
 	defer l.Release()
 	if err == nil || w.stopping.Err() != nil {
 		return err
@@ -232,7 +232,7 @@ func (w *watcher) release(l *pool.Lease, err error) error {
 }
 
 // report publishes the result of a resync, and answers the waiting callers.
-func (w *watcher) report(waiters []chan resyncResult, c *mailbox.Change, err error) {
+func (w *mailboxWatcher) report(waiters []chan resyncResult, c *mailbox.Change, err error) {
 	if err == nil && c != nil {
 		w.publish(c)
 		w.group.noteChange(w)
@@ -245,7 +245,7 @@ func (w *watcher) report(waiters []chan resyncResult, c *mailbox.Change, err err
 	answerWaiters(waiters, s)
 }
 
-func (w *watcher) publish(c *mailbox.Change) {
+func (w *mailboxWatcher) publish(c *mailbox.Change) {
 	w.host.publish([]mailbox.Event{mailbox.ChangeEvent(c)})
 }
 
@@ -254,7 +254,7 @@ func (w *watcher) publish(c *mailbox.Change) {
 const pollLinger = 5 * time.Millisecond
 
 // watch watches the mailbox on l until an error, until stop is called, or until it must give l up.
-func (w *watcher) watch(l *pool.Lease) error {
+func (w *mailboxWatcher) watch(l *pool.Lease) error {
 	c := l.Conn
 	p := &pacer{
 		record:   w.box.account.idleRecord(),
@@ -311,7 +311,7 @@ func (w *watcher) watch(l *pool.Lease) error {
 
 // verdict returns the kind of event that must be published because of err, or 0 if the error may be
 // temporary.
-func (w *watcher) verdict(c *conn.Conn, err error) mailbox.EventKind {
+func (w *mailboxWatcher) verdict(c *conn.Conn, err error) mailbox.EventKind {
 	if errors.Is(err, ErrUIDValidity) || errors.Is(err, ErrBackwards) || errors.Is(err, ErrNoModSeq) {
 		return mailbox.EventUIDValidityChanged
 	}

@@ -18,7 +18,7 @@ const compareTimePerMessage = 30 * time.Millisecond
 
 // watchShared watches the mailbox without a connection of its own. It returns after an error, after
 // stop, or when it is time to ask for a connection.
-func (w *watcher) watchShared() error {
+func (w *mailboxWatcher) watchShared() error {
 	w.group.share(w)
 	for w.stopping.Err() == nil {
 		if w.takeNews() || w.untilCompare() <= 0 {
@@ -50,7 +50,7 @@ func (w *watcher) watchShared() error {
 
 // noteLimit logs that the mailbox is polled because of a limit. It lets other nodes take over,
 // since they may have a connection to spare: at first, and then once in each CompareInterval.
-func (w *watcher) noteLimit() {
+func (w *mailboxWatcher) noteLimit() {
 	limited := w.group.limits(w)
 	limitedBefore := w.box.lacksConn.Swap(limited)
 	if !limited || limitedBefore && time.Since(w.offered) < w.compareInterval() {
@@ -63,10 +63,12 @@ func (w *watcher) noteLimit() {
 	w.host.able(w.box.ID, false)
 }
 
-func (w *watcher) compareInterval() time.Duration { return cmp.Or(w.o.CompareInterval, w.o.PollMax) }
+func (w *mailboxWatcher) compareInterval() time.Duration {
+	return cmp.Or(w.o.CompareInterval, w.o.PollMax)
+}
 
 // untilCompare returns the time until the mailbox must be compared, even without a report.
-func (w *watcher) untilCompare() time.Duration {
+func (w *mailboxWatcher) untilCompare() time.Duration {
 	interval := w.compareInterval()
 	if status := w.box.status.Load(); status != nil && status.HighestModSeq == 0 {
 		interval = min(interval, max(w.o.PollMax, time.Duration(status.Messages)*compareTimePerMessage))
@@ -75,7 +77,7 @@ func (w *watcher) untilCompare() time.Duration {
 }
 
 // resyncInTurn is resync after awaitTurn. It returns early if a client waits.
-func (w *watcher) resyncInTurn() error {
+func (w *mailboxWatcher) resyncInTurn() error {
 	return w.pause(w.o.PollMax, func(until context.Context) error {
 		done, ok := w.group.awaitTurn(until)
 		if !ok {
@@ -87,7 +89,7 @@ func (w *watcher) resyncInTurn() error {
 }
 
 // resync finds and publishes all changes, on a connection for commands.
-func (w *watcher) resync() error {
+func (w *mailboxWatcher) resync() error {
 	begun := time.Now()
 	l, err := w.begin(false)
 	if err != nil {
@@ -107,7 +109,7 @@ func (w *watcher) resync() error {
 // unchangedOn reports whether a NOOP on c proves that all changes are published. That costs the
 // server much less than EXAMINE, but is possible only if c has followed the mailbox's
 // mod-sequences.
-func (w *watcher) unchangedOn(c *conn.Conn) bool {
+func (w *mailboxWatcher) unchangedOn(c *conn.Conn) bool {
 	_, native := w.syncer.(*nativeSyncer)
 	known := w.syncer.at().modseq
 	want := w.box.want(true)
@@ -119,7 +121,7 @@ func (w *watcher) unchangedOn(c *conn.Conn) bool {
 
 // knows reports whether the watcher has published all changes up to status, which may be nil.
 // Without mod-sequences it cannot know that. Any goroutine may call it.
-func (w *watcher) knows(status *conn.StatusData) bool {
+func (w *mailboxWatcher) knows(status *conn.StatusData) bool {
 	native, ok := w.syncer.(*nativeSyncer)
 	if !ok || status == nil || status.HighestModSeq == 0 {
 		return false
@@ -131,7 +133,7 @@ func (w *watcher) knows(status *conn.StatusData) bool {
 
 // allowConn says whether the watcher may have a connection of its own. Either change needs a
 // resync.
-func (w *watcher) allowConn(allowed bool) {
+func (w *mailboxWatcher) allowConn(allowed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.mayConnect != allowed {
@@ -142,14 +144,14 @@ func (w *watcher) allowConn(allowed bool) {
 	}
 }
 
-func (w *watcher) connAllowed() bool {
+func (w *mailboxWatcher) connAllowed() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mayConnect
 }
 
 // connectNow makes the watcher ask for a connection without further delay.
-func (w *watcher) connectNow() {
+func (w *mailboxWatcher) connectNow() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.connectAt = time.Time{}
@@ -158,21 +160,21 @@ func (w *watcher) connectNow() {
 }
 
 // connectLater delays the next request for a connection.
-func (w *watcher) connectLater(delay time.Duration) {
+func (w *mailboxWatcher) connectLater(delay time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.connectAt = time.Now().Add(delay)
 }
 
 // untilConnect returns the time until the watcher asks for a connection, if it may have one.
-func (w *watcher) untilConnect() time.Duration {
+func (w *mailboxWatcher) untilConnect() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return time.Until(w.connectAt)
 }
 
 // takeNews reports whether there were reports or writes since the last call.
-func (w *watcher) takeNews() bool {
+func (w *mailboxWatcher) takeNews() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	news := w.news
@@ -181,7 +183,7 @@ func (w *watcher) takeNews() bool {
 }
 
 // hasCallers reports whether callers of requestResync or of requestPoll are waiting.
-func (w *watcher) hasCallers() bool {
+func (w *mailboxWatcher) hasCallers() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.waiters) > 0 || w.polled()

@@ -86,7 +86,7 @@ func (a *accountWatcher) notifyMethod() (method WatchMethod, limited bool) {
 }
 
 // noteChange records that w has found a change.
-func (a *accountWatcher) noteChange(w *watcher) {
+func (a *accountWatcher) noteChange(w *mailboxWatcher) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.member(w).reported = time.Now()

@@ -11,36 +11,56 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// write runs f on a connection of the account, after enter has prepared the connection. If the
-// connection turns out to be dead, write uses a new one, but calls f a second time only if it is
-// repeatable. If enter returns true, the connection may be dead: unless it is quiet or f is
-// repeatable, write then checks it with NOOP before f.
-//
-// If the connection ends while f runs, and f is not called again, the error has the kind Unknown.
-func write(ctx context.Context, acc *openAccount, w pool.Want, op string, repeatable bool, enter func(l *pool.Lease) (before bool, err error),
-	f func(c *conn.Conn) error) error {
-	for ; ; w.Fresh = true {
-		l, err := acc.Get(ctx, w)
+// A repetition says whether commands may be sent again after their answer was lost.
+type repetition uint8
+
+const (
+	atMostOnce repetition = iota
+	repeatable
+)
+
+// A writeRequest describes commands that change data on the server.
+type writeRequest struct {
+	op         string // for errors
+	want       pool.Want
+	repetition repetition
+	// prepare runs first, for example to select a mailbox. It reports whether the connection may be
+	// dead, because it has got no answer on it.
+	prepare func(*pool.Lease) (mayBeDead bool, err error)
+	run     func(*conn.Conn) error
+}
+
+// write runs a request on a connection of the account. If the connection turns out to be dead, it
+// uses a new one, unless r.run has begun and is not repeatable. Then the error has the kind Unknown.
+func (acc *openAccount) write(ctx context.Context, r writeRequest) error {
+	for {
+		l, err := acc.Get(ctx, r.want)
 		if err != nil {
-			return Fault(op, err, false)
+			return Fault(r.op, err, false)
 		}
-		begun := false
-		err = func() error {
-			defer l.Release()
-			before, err := enter(l)
-			if err == nil && before && !repeatable && !l.Quiet() {
-				err = l.Do(ctx, &conn.Noop{})
-			}
-			if err != nil {
-				return err
-			}
-			begun = true
-			return f(l.Conn)
-		}()
-		if err == nil || begun && !repeatable || !l.Stale(ctx) {
-			return Fault(op, err, begun)
+		begun, err := r.attempt(ctx, l)
+		mayRetry := !begun || r.repetition == repeatable
+		if err == nil || !mayRetry || !l.Stale(ctx) {
+			return Fault(r.op, err, begun)
+		}
+		r.want.Fresh = true
+	}
+}
+
+// attempt runs the request on l, and releases l. It reports whether it has called r.run.
+func (r *writeRequest) attempt(ctx context.Context, l *pool.Lease) (begun bool, err error) {
+	defer l.Release()
+	mayBeDead, err := r.prepare(l)
+	if err != nil {
+		return false, err
+	}
+	// There is only one attempt, so first make sure that the connection is alive.
+	if mayBeDead && r.repetition == atMostOnce && !l.Quiet() {
+		if err := l.Do(ctx, &conn.Noop{}); err != nil {
+			return false, err
 		}
 	}
+	return true, r.run(l.Conn)
 }
 
 // doUnselected runs commands that change something, and need no selected mailbox. The mailbox that
@@ -66,9 +86,13 @@ func doUnselected(ctx context.Context, c *conn.Conn, target string, cmds ...conn
 // that could undo another client's changes. upTo is the highest UID that f uses, or 0
 // if f needs the current state of the whole mailbox.
 func (s *Store) change(ctx context.Context, b *box, op string, upTo imap.UID, f func(c *conn.Conn) error) error {
-	enter := func(l *pool.Lease) (bool, error) {
-		before, err := s.selectBox(ctx, b, l.Conn, false)
-		if before && err == nil && (upTo == 0 || upTo >= l.UIDNext() || !l.Quiet()) && !s.isCurrentOn(b, l.Conn) {
+	prepare := func(l *pool.Lease) (bool, error) {
+		wasSelected, err := s.selectBox(ctx, b, l.Conn, false)
+		if err != nil || !wasSelected {
+			return false, err
+		}
+		mayLackMessages := upTo == 0 || upTo >= l.UIDNext() || !l.Quiet()
+		if mayLackMessages && !s.isCurrentOn(b, l.Conn) {
 			// Some servers, such as Dovecot, skip messages that arrived after their last response
 			// on the connection, so send a NOOP. Send it alone: if another command followed in the
 			// same write, Dovecot would look for new messages only after that command.
@@ -80,7 +104,7 @@ func (s *Store) change(ctx context.Context, b *box, op string, upTo imap.UID, f 
 		}
 		return false, err
 	}
-	return write(ctx, b.account, b.want(false), op, false, enter, f)
+	return b.account.write(ctx, writeRequest{op: op, want: b.want(false), repetition: atMostOnce, prepare: prepare, run: f})
 }
 
 // isCurrentOn reports whether the server has reported on c all changes that clients may know. Only the
@@ -118,7 +142,8 @@ func (s *Store) resyncAfterWrite(ctx context.Context, b *box, written imap.UIDSe
 		c = b.hint(at)
 	}
 	if err != nil {
-		s.o.Log.Debug().Err(err).Str("user", b.account.Name()).Str("mailbox", b.name).Msg("the mailbox's leader has not confirmed a write in time")
+		s.o.Log.Debug().Err(err).Str("user", b.account.Name()).Str("mailbox", b.name).
+			Msg("the mailbox's leader has not confirmed a write in time")
 		return nil
 	}
 	return c

@@ -17,8 +17,8 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// A recordingSource is both a changeSource and its syncer. It records the UIDs that its method
-// refresh gets in the parameter written.
+// A recordingSource is both a changeSource and its syncer. It records the written UIDs that its
+// method refresh gets.
 type recordingSource struct {
 	mirrorSource
 	countingSyncer

@@ -188,7 +188,10 @@ func (r *reader) objectID() string {
 	r.expect('(')
 	id := strings.TrimSpace(string(r.take(nil, func(c byte) bool { return c != ')' && c != '\r' && c != '\n' })))
 	r.expect(')')
-	if len(id) > 255 || strings.ContainsFunc(id, func(c rune) bool { return c >= 0x80 || !isLetter(byte(c)) && !isDigit(byte(c)) && c != '-' && c != '_' }) {
+	invalid := func(c rune) bool {
+		return c >= 0x80 || !isLetter(byte(c)) && !isDigit(byte(c)) && c != '-' && c != '_'
+	}
+	if len(id) > 255 || strings.ContainsFunc(id, invalid) {
 		return ""
 	}
 	return id

@@ -212,8 +212,10 @@ func (c *Conn) begin(ctx context.Context) (finish func(error) error, err error) 
 //
 // The server also runs the commands after a failed one. So after a Select, send only commands that
 // are harmless without a selected mailbox. A server may process only some messages of a command
-// (RFC 9738). Do then repeats this command for the others, after the replies to all commands. Do reads nothing while it writes, except to wait for
-// permission to send a literal. So send a few commands at a time, not thousands.
+// (RFC 9738). Do then repeats this command for the others, after the replies to all commands.
+//
+// Do reads nothing while it writes, except to wait for permission to send a literal. So send a few
+// commands at a time, not thousands.
 func (c *Conn) Do(ctx context.Context, cmds ...Command) error {
 	finish, err := c.begin(ctx)
 	if err != nil {
@@ -286,8 +288,14 @@ func (c *Conn) send(cmds []Command) error {
 // ambiguous reports whether cmd must wait for the commands in progress (RFC 9051 §5.5). A SEARCH
 // response does not name its command, and a search may have any number of them.
 func (c *Conn) ambiguous(cmd Command) bool {
-	isSearch := func(cmd Command) bool { _, ok := cmd.(*Search); return ok }
-	return isSearch(cmd) && !c.caps.Has(imap.CapESearch) && slices.ContainsFunc(c.pending, func(p *pending) bool { return !p.done && isSearch(p.cmd) })
+	isSearch := func(cmd Command) bool {
+		_, ok := cmd.(*Search)
+		return ok
+	}
+	if !isSearch(cmd) || c.caps.Has(imap.CapESearch) {
+		return false
+	}
+	return slices.ContainsFunc(c.pending, func(p *pending) bool { return !p.done && isSearch(p.cmd) })
 }
 
 // wait reads responses until all commands have ended.

@@ -68,8 +68,22 @@ type Dialer struct {
 
 // To returns a Dialer with the same options for another server.
 func (d *Dialer) To(addr string, security Security) *Dialer {
-	return &Dialer{Addr: addr, Security: security, SendProxy: d.SendProxy, TLS: d.TLS, Limits: d.Limits, Timeouts: d.Timeouts, Deflate: d.Deflate, Connect: d.Connect, Check: d.Check,
-		LookupSRV: d.LookupSRV, Roots: d.Roots, Observe: d.Observe, Trace: d.Trace, Upstream: d.Upstream}
+	return &Dialer{
+		Addr:      addr,
+		Security:  security,
+		SendProxy: d.SendProxy,
+		TLS:       d.TLS,
+		Limits:    d.Limits,
+		Timeouts:  d.Timeouts,
+		Deflate:   d.Deflate,
+		Connect:   d.Connect,
+		Check:     d.Check,
+		LookupSRV: d.LookupSRV,
+		Roots:     d.Roots,
+		Observe:   d.Observe,
+		Trace:     d.Trace,
+		Upstream:  d.Upstream,
+	}
 }
 
 // Dial connects, starts TLS, and reads the greeting. It asks for the capabilities if the server has

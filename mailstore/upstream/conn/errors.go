@@ -196,10 +196,11 @@ func LoginRefused(err error) bool {
 		return false
 	}
 	switch e.Code {
-	case imap.ResponseCodeAuthenticationFailed, imap.ResponseCodeAuthorizationFailed, imap.ResponseCodeExpired, imap.ResponseCodePrivacyRequired,
-		imap.ResponseCodeNoPerm:
+	case imap.ResponseCodeAuthenticationFailed, imap.ResponseCodeAuthorizationFailed,
+		imap.ResponseCodeExpired, imap.ResponseCodePrivacyRequired, imap.ResponseCodeNoPerm:
 		return true
-	case imap.ResponseCodeUnavailable, imap.ResponseCodeInUse, imap.ResponseCodeServerBug, imap.ResponseCodeContactAdmin, imap.ResponseCodeLimit:
+	case imap.ResponseCodeUnavailable, imap.ResponseCodeInUse, imap.ResponseCodeServerBug,
+		imap.ResponseCodeContactAdmin, imap.ResponseCodeLimit:
 		return false
 	}
 	return ReasonOf(e) == WrongCredentials

@@ -53,9 +53,8 @@ type Messages struct {
 	remaining
 }
 
-// Fetch sends a UID FETCH. The parameter before has commands to send first, in the same write. An
-// Append is not allowed among them, since a literal may need the server's permission.
-// Messages.Close returns the errors.
+// Fetch sends the commands in before, and then a UID FETCH, in one write. An Append is not allowed
+// among them, since a literal may need the server's permission. Messages.Close returns the errors.
 func (c *Conn) Fetch(ctx context.Context, f Fetch, before ...Command) *Messages {
 	if f.EarlierToo {
 		// For Cyrus, "*" is the highest existing UID, and it would not report expunges above it.

@@ -96,13 +96,14 @@ func (r *reader) number64() int64 {
 }
 
 // figure reads a number that is not essential. It returns 0 if the number is invalid or larger than
-// the parameter most: servers send -1 for an unknown number, or 64 bits without a sign.
-func (r *reader) figure(most int64) int64 {
+// limit: servers send -1 for an unknown number, or 64 bits without a sign.
+func (r *reader) figure(limit int64) int64 {
 	if !isDigit(r.peek()) {
 		r.atom()
 		return 0
 	}
-	if n, fits := r.digits(); fits && n <= most {
+	n, fits := r.digits()
+	if fits && n <= limit {
 		return n
 	}
 	return 0

@@ -47,10 +47,10 @@ type remaining struct {
 	later []imap.UIDSet // to be sent after it
 }
 
-// write writes the UIDs for the next command. The first command gets the parameter all.
-func (m *remaining) write(w *writer, all imap.UIDSet) {
+// write writes the UIDs for the next command: at first all requested ones, later the remaining ones.
+func (m *remaining) write(w *writer, requested imap.UIDSet) {
 	if m.now == nil {
-		m.now = all
+		m.now = requested
 	}
 	w.uids(m.now)
 }
@@ -93,18 +93,18 @@ func highest(set imap.UIDSet, n uint32) imap.UID {
 	return 0
 }
 
-// cut divides a set into the UIDs from the parameter at, and those below it. A range may end with
+// cut divides a set into the UIDs from boundary upwards, and those below it. A range may end with
 // "*".
-func cut(set imap.UIDSet, at imap.UID) (above, below imap.UIDSet) {
+func cut(set imap.UIDSet, boundary imap.UID) (above, below imap.UIDSet) {
 	for _, r := range set {
 		switch {
-		case r.Start == 0 || r.Start >= at:
+		case r.Start == 0 || r.Start >= boundary:
 			above = append(above, r)
-		case r.Stop != 0 && r.Stop < at:
+		case r.Stop != 0 && r.Stop < boundary:
 			below = append(below, r)
 		default:
-			above = append(above, imap.UIDRange{Start: at, Stop: r.Stop})
-			below = append(below, imap.UIDRange{Start: r.Start, Stop: at - 1})
+			above = append(above, imap.UIDRange{Start: boundary, Stop: r.Stop})
+			below = append(below, imap.UIDRange{Start: r.Start, Stop: boundary - 1})
 		}
 	}
 	return above, below
@@ -140,11 +140,11 @@ func (c *Conn) setMessageLimit() {
 
 // divide replaces a FETCH for more messages than the server processes by several, in the order of
 // the UIDs: the server itself would begin with the highest UIDs. It must know the existing UIDs for
-// this, and asks for them in one write with the commands in the parameter before.
-func (m *Messages) divide(before []Command) error {
+// this, and asks for them in one write with the preceding commands.
+func (m *Messages) divide(preceding []Command) error {
 	c, all := m.c, m.fetch.UIDs
 	found := &Search{Key: wire.SearchSet{Set: all}}
-	err := c.run(append(before[:len(before):len(before)], found))
+	err := c.run(append(slices.Clip(preceding), found))
 	if c.Err() != nil {
 		return err
 	}

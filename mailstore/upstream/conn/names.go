@@ -44,13 +44,13 @@ func FillLevels(name, delimiter string) string {
 func ReadableName(name string) string { return strings.ReplaceAll(name, string(verbatim), "") }
 
 // decodeName converts a server's mailbox name to UTF-8. It returns false if the name could not be
-// displayed or sent back. The parameter isUTF8 says that the server sends names in UTF-8.
-func decodeName(raw []byte, isUTF8 bool) (string, bool) {
+// displayed or sent back.
+func decodeName(raw []byte, serverSendsUTF8 bool) (string, bool) {
 	s := string(raw)
 	if strings.EqualFold(s, "INBOX") {
 		return "INBOX", true
 	}
-	if isUTF8 {
+	if serverSendsUTF8 {
 		return s, validName(s)
 	}
 	if name, ok := wire.DecodeUTF7(s); ok && validName(name) && !strings.ContainsRune(name, verbatim) {

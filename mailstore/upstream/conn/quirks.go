@@ -75,7 +75,8 @@ func (c *Conn) ListAll(ctx context.Context, all, subscribed *List) error {
 // Selectable reports whether the entry is a mailbox, and not only a level of the hierarchy.
 func (e Entry) Selectable() bool {
 	return !slices.ContainsFunc(e.Attrs, func(a imap.MailboxAttr) bool {
-		return strings.EqualFold(string(a), string(imap.MailboxAttrNoSelect)) || strings.EqualFold(string(a), string(imap.MailboxAttrNonExistent))
+		return strings.EqualFold(string(a), string(imap.MailboxAttrNoSelect)) ||
+			strings.EqualFold(string(a), string(imap.MailboxAttrNonExistent))
 	})
 }
 
@@ -129,8 +130,11 @@ func (c *Conn) retriesBasic(p *pending, e *StatusError) (retries bool) {
 // although it offers it. Servers lock users out after some wrong passwords. So LOGIN does not follow
 // a refusal of the password, and the Dialer remembers which command works.
 func (c *Conn) passwordLogin(a Auth) error {
-	d, allowed := c.dialer, !c.caps.Has(imap.CapLoginDisabled)
-	if ascii := utf8.RuneCountInString(a.user+a.password) == len(a.user+a.password); ascii && allowed && d.plainFails.Load() && !d.plainWorks.Load() {
+	d := c.dialer
+	hasLogin := !c.caps.Has(imap.CapLoginDisabled)
+	ascii := utf8.RuneCountInString(a.user+a.password) == len(a.user+a.password)
+	onlyLoginWorks := d.plainFails.Load() && !d.plainWorks.Load()
+	if ascii && hasLogin && onlyLoginWorks {
 		return c.authenticate(a)
 	}
 	err := c.authenticate(SASLPlain("", a.user, a.password))
@@ -138,7 +142,7 @@ func (c *Conn) passwordLogin(a Auth) error {
 		d.plainWorks.Store(true)
 	}
 	e, refused := errors.AsType[*StatusError](err)
-	if !refused || !allowed || c.bye != nil {
+	if !refused || !hasLogin || c.bye != nil {
 		return err
 	}
 	// Exchange has the same words for a wrong password and for a mechanism that is switched off.

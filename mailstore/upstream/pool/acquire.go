@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// commandPatience is how long a command at the server's limit waits for the connection of
+	// commandWait is how long a command at the server's limit waits for the connection of
 	// another command, before it takes a watcher's. Most commands are shorter.
-	commandPatience = 100 * time.Millisecond
-	// evictionPatience is how long a command waits without progress before the connections of other
+	commandWait = 100 * time.Millisecond
+	// evictionDelay is how long a command waits without progress before the connections of other
 	// addresses and nodes are closed for it. They may not count towards its limit.
-	evictionPatience = time.Second
-	// watcherPatience is how long a watcher at the server's limit waits for the end of commands.
-	watcherPatience = time.Second
+	evictionDelay = time.Second
+	// watcherWait is how long a watcher at the server's limit waits for the end of commands.
+	watcherWait = time.Second
 	// unusedAfter is the time without a command after which an optional watcher may take the last
 	// idle connection at the server's limit.
 	unusedAfter = 3 * time.Second
@@ -169,7 +169,7 @@ func (a *Account) planCommand(r *request) step {
 		a.discard(unneeded)
 		return step{connect: true, room: roomPolicy{justClosed: true}}
 	}
-	if left := commandPatience - time.Since(r.began); left > 0 && cr.runsCommand() {
+	if left := commandWait - time.Since(r.began); left > 0 && cr.runsCommand() {
 		return step{wait: left}
 	}
 	if watcher := a.watcherToPreempt(cr); watcher != nil {
@@ -177,7 +177,7 @@ func (a *Account) planCommand(r *request) step {
 		return step{wait: preemptGrace}
 	}
 	stalled := min(time.Since(r.began), time.Since(cr.released))
-	if left := evictionPatience - stalled; left > 0 {
+	if left := evictionDelay - stalled; left > 0 {
 		return step{wait: left}
 	}
 	if !r.askedPeers {
@@ -218,7 +218,7 @@ func (a *Account) planWatcher(r *request) step {
 	if r.Optional {
 		return refused
 	}
-	if left := watcherPatience - time.Since(r.began); left > 0 && (commandsWait || cr.runsCommand()) {
+	if left := watcherWait - time.Since(r.began); left > 0 && (commandsWait || cr.runsCommand()) {
 		return step{wait: left}
 	}
 	return refused

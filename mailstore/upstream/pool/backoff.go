@@ -72,7 +72,8 @@ func (r *userBackoffs) wait(ctx context.Context, name string) error {
 	case left <= 0:
 		return nil
 	case left > r.o.LoginWait:
-		return &mailbox.Error{Kind: mailbox.Limit, Op: "ask upstream", Text: "the mail server wants fewer requests, try again later", Err: errThrottled}
+		const text = "the mail server wants fewer requests, try again later"
+		return &mailbox.Error{Kind: mailbox.Limit, Op: "ask upstream", Text: text, Err: errThrottled}
 	}
 	return pause.Sleep(ctx, left+rand.N(left/4+1)) // spread the requests
 }

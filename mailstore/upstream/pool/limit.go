@@ -144,7 +144,9 @@ const maxEvictions = 3
 
 // dialWithRoom calls dial for a client at remote of the account with this name. At the server's
 // limit it makes room as the policy allows, and calls dial again.
-func (s *Server) dialWithRoom(ctx context.Context, name string, remote netip.Addr, room roomPolicy, dial func() (*conn.Conn, error)) (*conn.Conn, error) {
+func (s *Server) dialWithRoom(
+	ctx context.Context, name string, remote netip.Addr, room roomPolicy, dial func() (*conn.Conn, error),
+) (*conn.Conn, error) {
 	c, err := dial()
 	if mayBeFull(err) && s.shedIdle() {
 		c, err = s.retryAfterShedding(ctx, dial)

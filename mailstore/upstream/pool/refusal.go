@@ -18,8 +18,16 @@ import (
 
 // Reasons to revoke credentials.
 var (
-	errRefused     = &mailbox.Error{Kind: mailbox.NoPerm, Op: "verify login", Text: "the password or token is no longer valid, log in again"}
-	errUnconfirmed = &mailbox.Error{Kind: mailbox.Unavailable, Op: "verify login", Text: "this login cannot be verified now, log in again"}
+	errRefused = &mailbox.Error{
+		Kind: mailbox.NoPerm,
+		Op:   "verify login",
+		Text: "the password or token is no longer valid, log in again",
+	}
+	errUnconfirmed = &mailbox.Error{
+		Kind: mailbox.Unavailable,
+		Op:   "verify login",
+		Text: "this login cannot be verified now, log in again",
+	}
 )
 
 // A permanentRefusal marks a server's answer to a login for which refusesForGood is true.

@@ -81,7 +81,8 @@ func (cr *Credential) connect(ctx context.Context, room roomPolicy) (*connection
 			return c, err
 		}
 		// The user may be disabled, or the master's password wrong. The client's own login decides.
-		a.server.o.Log.Warn().Err(err).Str("user", a.name).Msg("upstream refuses the master user: connections use the client's own credentials")
+		a.server.o.Log.Warn().Err(err).Str("user", a.name).
+			Msg("upstream refuses the master user: connections use the client's own credentials")
 		a.mu.Lock()
 		cr.masterRefused = true
 		a.mu.Unlock()

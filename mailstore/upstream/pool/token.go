@@ -51,7 +51,10 @@ func (cr *Credential) nextRenewal() (due time.Time, ok bool) {
 		return due, false
 	}
 	for _, c := range cr.account.connections {
-		if c.credential == cr && c.reusable() && !c.TokenRenewAt.IsZero() && (!ok || c.TokenRenewAt.Before(due)) {
+		if c.credential != cr || !c.reusable() || c.TokenRenewAt.IsZero() {
+			continue
+		}
+		if !ok || c.TokenRenewAt.Before(due) {
 			due, ok = c.TokenRenewAt, true
 		}
 	}

@@ -35,7 +35,12 @@ type FoundLimit struct {
 // Usage returns the present use of the account's connections.
 func (a *Account) Usage() Usage {
 	o := &a.server.o
-	u := Usage{Waiting: int(a.waiting.Load()), MaxCommands: o.MaxConnections, MaxWatching: o.MaxWatchers, Limit: a.limit.lastFound()}
+	u := Usage{
+		Waiting:     int(a.waiting.Load()),
+		MaxCommands: o.MaxConnections,
+		MaxWatching: o.MaxWatchers,
+		Limit:       a.limit.lastFound(),
+	}
 	shared := a.server.limit.lastFound()
 	restarted := shared.inferred && !accounts(a.server.inUse()).openSince(shared.At)
 	if shared.At.After(u.Limit.At) && !restarted {
@@ -61,10 +66,11 @@ func (list accounts) openConnections() (n int) {
 
 // openSince reports whether a connection from before t is still open.
 func (list accounts) openSince(t time.Time) bool {
+	openSince := func(c *connection) bool { return !c.opened.After(t) && c.Err() == nil && !c.HungUp() }
 	return slices.ContainsFunc(list, func(a *Account) bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		return a.findConnection(func(c *connection) bool { return !c.opened.After(t) && c.Err() == nil && !c.HungUp() }) != nil
+		return a.findConnection(openSince) != nil
 	})
 }
 

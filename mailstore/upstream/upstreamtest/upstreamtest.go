@@ -62,7 +62,11 @@ func StarlingFor(t testing.TB, users ...string) (addr string) {
 		t.Fatal(err)
 	}
 	server, err := imapserver.New(imapserver.Options{
-		Store: store, Trackers: trackers, Auth: everybody{store}, Log: zerolog.Nop(), TLS: &tls.Config{Certificates: []tls.Certificate{cert}},
+		Store:    store,
+		Trackers: trackers,
+		Auth:     everybody{store},
+		Log:      zerolog.Nop(),
+		TLS:      &tls.Config{Certificates: []tls.Certificate{cert}},
 		Settings: imapserver.DefaultSettings(),
 	})
 	if err != nil {

@@ -7,9 +7,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Answer handles a request that another node has sent with Peers.Ask, and returns the reply. The
-// parameter from is the name of that node. The first byte of such requests is below 0x10. The error
-// reports an invalid request.
+// Answer handles a request that the node named from has sent with Peers.Ask, and returns the reply.
+// The first byte of such requests is below 0x10. The error reports an invalid request.
 func (t *Table) Answer(from string, request []byte) ([]byte, error) {
 	m, err := decode(request)
 	if err != nil {

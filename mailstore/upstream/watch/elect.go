@@ -70,7 +70,12 @@ func (t *Table) wins(box mailbox.ID) bool {
 		node, _ := t.elect(box, p)
 		return node == t.self
 	}
-	return winsFor(nil) || slices.ContainsFunc(t.diverging, func(p *peer) bool { return p.state(box) != absent && p.sees(t.self) && winsFor(p) })
+	if winsFor(nil) {
+		return true
+	}
+	return slices.ContainsFunc(t.diverging, func(p *peer) bool {
+		return p.state(box) != absent && p.sees(t.self) && winsFor(p)
+	})
 }
 
 // updateSeen finds out which other nodes take part in elections now: the nodes that have sent their
