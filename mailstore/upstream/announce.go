@@ -161,25 +161,40 @@ func (s *Store) announceAll(ctx context.Context, node string) error {
 	return nil
 }
 
+// An announced is one element of an announcement.
+type announced struct {
+	account     mailbox.AccountID
+	fingerprint pool.Fingerprint
+}
+
 // answerVerify answers an announcement of another node.
 func (s *Store) answerVerify(ctx context.Context, p *parser) ([]byte, error) {
 	kind := p.Uvarint(needRoom)
-	acted := false
-	for n := 0; p.Len() > 0; n++ {
-		id := mailbox.AccountID(p.id())
-		var f pool.Fingerprint
-		p.Fill(f[:])
-		if p.Err() != nil || n == maxAnnounced {
+	var list []announced
+	for p.Len() > 0 {
+		a := announced{account: mailbox.AccountID(p.id())}
+		p.Fill(a.fingerprint[:])
+		if p.Err() != nil || len(list) == maxAnnounced {
 			return nil, nodemsg.ErrMalformed
 		}
-		if acc := s.account(id); acc != nil && acc.handleAnnouncement(ctx, kind, f) {
-			acted = true
+		list = append(list, a)
+	}
+	if err := p.End(); err != nil {
+		return nil, err
+	}
+
+	reply := []byte{0}
+	for _, a := range list {
+		acc := s.account(a.account)
+		if acc == nil {
+			continue
+		}
+		acted := acc.handleAnnouncement(ctx, kind, a.fingerprint)
+		if acted {
+			reply[0] = 1
 		}
 	}
-	if acted {
-		return []byte{1}, p.End()
-	}
-	return []byte{0}, p.End()
+	return reply, nil
 }
 
 // handleAnnouncement reports whether it has begun a verification, or made room.

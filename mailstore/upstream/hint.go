@@ -77,11 +77,15 @@ func (s *Store) sendHints(node string) {
 
 // answerHints handles a request that sendHints has sent from another node.
 func (s *Store) answerHints(p *parser) ([]byte, error) {
-	for n := 0; p.Len() > 0; n++ {
+	var users []string
+	for p.Len() > 0 {
 		user := p.Text()
-		if p.Err() != nil || n == maxHints {
+		if p.Err() != nil || len(users) == maxHints {
 			return nil, nodemsg.ErrMalformed
 		}
+		users = append(users, user)
+	}
+	for _, user := range users {
 		s.hintHere(user)
 	}
 	return nil, nil
