@@ -80,7 +80,8 @@ func (r *catenation) next() error {
 	}
 	text := r.part.Text
 	if text == nil {
-		if r.url, err = r.openPart(r.part.URL); err == nil {
+		r.url, err = r.openPart(r.part.URL)
+		if err == nil {
 			r.data = r.url.data
 		}
 		return err

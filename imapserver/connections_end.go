@@ -184,7 +184,8 @@ func (s *Server) CompareUsers() {
 	var users []mailbox.User
 	for {
 		var err error
-		if users, err = s.opts.Store.UserList(s.commands); err == nil {
+		users, err = s.opts.Store.UserList(s.commands)
+		if err == nil {
 			break
 		}
 		if ok, _ := s.logLimiter.Due("compare users"); ok {

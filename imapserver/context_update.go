@@ -133,7 +133,8 @@ func (c *conn) updateContext(x *searchContext, changes *contextChanges, addedByO
 	removed, added := uidset.Subtract(before, matches), uidset.Subtract(matches, before)
 	var order []imap.UID
 	if x.criteria != nil && len(added) > 0 {
-		if order, err = c.reorder(x, &removed, &added); err != nil {
+		order, err = c.reorder(x, &removed, &added)
+		if err != nil {
 			return err
 		}
 	}

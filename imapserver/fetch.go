@@ -42,7 +42,8 @@ func (c *conn) fetch() error {
 	}
 	uids, since := which.UIDs, mailbox.ModSeq(args.ChangedSince)
 	if since > 0 {
-		if uids, err = c.changedAmong(&args, uids); err != nil {
+		uids, err = c.changedAmong(&args, uids)
+		if err != nil {
 			return err
 		}
 	}
@@ -265,7 +266,8 @@ func (f *fetcher) message(n uint32, r *mailstore.Row, nowSeen bool) error {
 	var m *message.Message
 	if f.fields&mailstore.FieldStructure != 0 {
 		var err error
-		if m, err = message.Decode(r.Structure); err != nil {
+		m, err = message.Decode(r.Structure)
+		if err != nil {
 			return &mailbox.Error{Kind: mailbox.Corrupt, Op: "fetch", Err: err}
 		}
 	}
@@ -276,7 +278,8 @@ func (f *fetcher) message(n uint32, r *mailstore.Row, nowSeen bool) error {
 	sections.key.uid = r.UID
 	if len(items.Sections) > 0 {
 		var err error
-		if sections.body, err = openBody(f.ctx(), f.srv.opts.Store, f.session.box, r); err != nil {
+		sections.body, err = openBody(f.ctx(), f.srv.opts.Store, f.session.box, r)
+		if err != nil {
 			return err
 		}
 		defer sections.body.Close()

@@ -33,7 +33,8 @@ func (c *conn) names(counts bool) ([]listed, error) {
 	if err != nil {
 		return nil, err
 	}
-	if infos, err = c.addShared(infos); err != nil {
+	infos, err = c.addShared(infos)
+	if err != nil {
 		return nil, err
 	}
 	if counts {
@@ -151,8 +152,8 @@ func (c *conn) writeReturnOptions(args *wire.List, info *mailstore.Info, metadat
 }
 
 // aboveSubscribed returns the parents of the subscribed names that match none of the patterns, if the
-// client wants to know them. For a subscribed name that is listed itself, CHILDINFO of its parents would
-// be redundant (RFC 9051 §6.3.9.2).
+// client wants to know them. For a subscribed name that is listed itself, CHILDINFO of its parents
+// would be redundant (RFC 9051 §6.3.9.2).
 func aboveSubscribed(o *imap.ListOptions, names []listed, wanted *wanted) map[string]bool {
 	if !o.SelectRecursiveMatch || !o.SelectSubscribed || o.SelectSpecialUse {
 		return nil
@@ -178,8 +179,9 @@ func selects(o *imap.ListOptions, n *listed) bool {
 	return !n.ID.IsZero() || n.NoSelect || n.children || o.SelectSubscribed
 }
 
-// attrs returns the attributes of a name. A name without a mailbox is \Noselect, and for clients that use
-// LIST-EXTENDED also \NonExistent. This implies \Noselect (RFC 9051 §7.3.1), but iOS does not know that.
+// attrs returns the attributes of a name. A name without a mailbox is \Noselect, and for clients
+// that use LIST-EXTENDED also \NonExistent. This implies \Noselect (RFC 9051 §7.3.1), but iOS does
+// not know that.
 func attrs(o *imap.ListOptions, n *listed, extended bool) []imap.MailboxAttr {
 	var list []imap.MailboxAttr
 	if n.ID.IsZero() {
@@ -247,12 +249,14 @@ type wanted struct {
 }
 
 func (c *conn) newWanted(reference string, list []string) (w wanted, err error) {
-	if w.patterns, err = newPatterns(reference, list); err != nil {
+	w.patterns, err = newPatterns(reference, list)
+	if err != nil {
 		return w, err
 	}
 	d := c.backend.Delimiter
 	for _, p := range list {
-		if p = reference + p; d != "" && strings.Contains(p, d) {
+		p = reference + p
+		if d != "" && strings.Contains(p, d) {
 			w.delimiter = d
 			one, err := newPatterns("", []string{strings.ReplaceAll(p, d, mailbox.Delimiter)})
 			if err != nil {
@@ -341,7 +345,8 @@ func newPatterns(reference string, list []string) (patterns, error) {
 			p = mailbox.Inbox + p[len(first):]
 		}
 		ps[i] = newPattern(p)
-		if room -= len(p); room < 0 {
+		room -= len(p)
+		if room < 0 {
 			return nil, bad("the patterns are too long")
 		}
 	}

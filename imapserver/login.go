@@ -64,7 +64,8 @@ func (c *conn) verify(mechanism string, shown auth.Credentials) (*login, error) 
 		shown.Port = uint16(local.Port)
 	}
 	var err error
-	if l.user, err = c.srv.opts.Auth.LoginAs(c.ctx(), c.remote, shown); err != nil {
+	l.user, err = c.srv.opts.Auth.LoginAs(c.ctx(), c.remote, shown)
+	if err != nil {
 		c.srv.door.SetLoggingIn((*doorClient)(c), false)
 		c.tap().LoginFailed(shown.User, shown.Identity)
 		if push := c.srv.opts.ApplePush; push != nil && errors.Is(err, auth.ErrCredentials) {
@@ -178,7 +179,8 @@ func (c *conn) authenticate() error {
 	case !c.mayLogin(): // before the client sends a secret
 		return no(imap.ResponseCodePrivacyRequired, "use TLS to log in")
 	}
-	if err = c.converse(exchange, args.Initial); err == nil {
+	err = c.converse(exchange, args.Initial)
+	if err == nil {
 		return loginFailure(c.begin(l))
 	}
 	if l != nil {

@@ -132,7 +132,8 @@ func (l *metadataLister) list(c *conn, info *mailstore.Info) error {
 	all, ok := l.accounts[info.Account]
 	if !ok {
 		var err error
-		if all, err = c.annotations(info.Account); err != nil {
+		all, err = c.annotations(info.Account)
+		if err != nil {
 			return err
 		}
 		l.accounts[info.Account] = all

@@ -63,7 +63,8 @@ func (c *conn) notify() error {
 	}
 	var f *follower
 	if len(others) > 0 {
-		if f, err = c.follow(others, args.Status); err != nil {
+		f, err = c.follow(others, args.Status)
+		if err != nil {
 			return err
 		}
 	}

@@ -60,8 +60,8 @@ type Options struct {
 	Filters []string
 	// ApplePush keeps the devices of XAPPLEPUSHSERVICE; nil: the command is not offered.
 	ApplePush ApplePush
-	// Doors lets the servers of one node share open files, MaxPerAddress, MaxPerUser and Drain. Nil: the
-	// Server is alone.
+	// Doors lets the servers of one node share open files, MaxPerAddress, MaxPerUser and Drain.
+	// Nil: the Server is alone.
 	Doors *door.Set
 	// Trace has the running protocol traces; nil: connections cannot be traced.
 	Trace *tracing.Hub

@@ -33,7 +33,8 @@ func (c *conn) passOn(name string) error {
 // and Starling does not know some of the arguments, it passes the command on and returns false.
 func understood[T any](c *conn, name string, read func(*wire.Decoder) (T, error), knows func(*T) error) (args T, ok bool, err error) {
 	if c.backend.Passer == nil {
-		if args, err = read(&c.dec); err == nil {
+		args, err = read(&c.dec)
+		if err == nil {
 			err = knows(&args)
 		}
 		return args, err == nil, err
@@ -44,7 +45,8 @@ func understood[T any](c *conn, name string, read func(*wire.Decoder) (T, error)
 	}
 	d, err := wire.Reread(list, c.dec.Limits, c.dec.UTF8)
 	if err == nil {
-		if args, err = read(d); err == nil {
+		args, err = read(d)
+		if err == nil {
 			err = knows(&args)
 		}
 	}

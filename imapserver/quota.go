@@ -221,7 +221,8 @@ func (c *conn) foreignQuotaRoot(info *mailstore.Info) error {
 	var r quota.Report
 	if c.user.Admin || owner == sharing.Keeper(c.user.Name) {
 		var err error
-		if r, err = c.ownQuota(owner, info.Account); err != nil {
+		r, err = c.ownQuota(owner, info.Account)
+		if err != nil {
 			return err
 		}
 	}

@@ -179,7 +179,8 @@ func (a *aheadReader) sizes() map[imap.UID]int64 {
 		if n > a.cache/16 {
 			n = 0
 		}
-		if left -= n; n == 0 || left < 0 {
+		left -= n
+		if n == 0 || left < 0 {
 			delete(sizes, uid)
 		}
 	}

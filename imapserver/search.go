@@ -25,10 +25,11 @@ func (c *conn) search() error {
 	if err != nil {
 		return err
 	}
-	if err = c.writeFound(&args, found); err == nil {
-		c.startContext(context, s, found.uids)
+	if err := c.writeFound(&args, found); err != nil {
+		return err
 	}
-	return err
+	c.startContext(context, s, found.uids)
+	return nil
 }
 
 // findFor evaluates the search keys of a command whose arguments were read with the error err. If
@@ -148,7 +149,8 @@ func (c *conn) findByFlags(s *search, keys matchers, uids imap.UIDSet) (result f
 		if err := s.checkDeadline(); err != nil {
 			return found{}, err
 		}
-		if c.rows, err = c.session.view.Flags(c.ctx(), chunk, c.rows[:0]); err != nil {
+		c.rows, err = c.session.view.Flags(c.ctx(), chunk, c.rows[:0])
+		if err != nil {
 			return found{}, err
 		}
 		for i := range c.rows {

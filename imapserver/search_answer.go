@@ -42,8 +42,13 @@ func (f *found) append(more *found) {
 
 // remove removes messages from the result.
 func (f *found) remove(gone imap.UIDSet) {
-	i := 0
-	f.relevancy = slices.DeleteFunc(f.relevancy, func(uint8) bool { i++; return gone.Contains(f.uids[i-1]) })
+	kept := f.relevancy[:0]
+	for i, relevancy := range f.relevancy {
+		if !gone.Contains(f.uids[i]) {
+			kept = append(kept, relevancy)
+		}
+	}
+	f.relevancy = kept
 	f.uids = slices.DeleteFunc(f.uids, gone.Contains)
 }
 
@@ -225,7 +230,8 @@ func numSet(nums []uint32, byUID bool) imap.NumSet {
 // are none.
 func (c *conn) highestAmong(uids imap.UIDSet) (highest mailbox.ModSeq, err error) {
 	for chunk := range uidset.Chunks(uids, pageSize) {
-		if c.rows, err = c.session.view.Flags(c.ctx(), chunk, c.rows[:0]); err != nil {
+		c.rows, err = c.session.view.Flags(c.ctx(), chunk, c.rows[:0])
+		if err != nil {
 			return 0, err
 		}
 		for i := range c.rows {

@@ -21,8 +21,8 @@ type keyEntry struct {
 	fields  mailstore.Fields // of a row that match reads
 	indexed bool             // an index can leave out messages that do not match
 	match   match
-	// prepare makes match for one search, if match is nil. It is the same function for all keys of a type,
-	// because one command may have thousands of sets or texts.
+	// prepare makes match for one search, if match is nil. It is the same function for all keys of
+	// a type, because one command may have thousands of sets or texts.
 	prepare func(*search, wire.SearchKey) (match, error)
 }
 
@@ -315,7 +315,8 @@ func (s *search) matcher(key wire.SearchKey) (matcher, error) {
 	s.fields |= e.fields
 	if e.match == nil {
 		var err error
-		if e.match, err = e.prepare(s, key); err != nil {
+		e.match, err = e.prepare(s, key)
+		if err != nil {
 			return matcher{}, err
 		}
 	}
@@ -326,7 +327,8 @@ func (s *search) matchers(keys []wire.SearchKey) (matchers, error) {
 	list := make(matchers, len(keys))
 	for i, k := range keys {
 		var err error
-		if list[i], err = s.matcher(k); err != nil {
+		list[i], err = s.matcher(k)
+		if err != nil {
 			return nil, err
 		}
 	}

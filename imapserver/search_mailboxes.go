@@ -47,7 +47,8 @@ func (c *conn) searchMailboxes() error {
 		}
 		var result found
 		if c.session != nil && c.session.box == box.ID { // only the session knows which messages the client has been told of
-			if result, err = c.findFor(s, &args.Search, nil); err == nil && args.Return.ReturnSave {
+			result, err = c.findFor(s, &args.Search, nil)
+			if err == nil && args.Return.ReturnSave {
 				c.session.saved = result.toSave(&args.Return)
 			}
 		} else {

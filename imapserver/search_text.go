@@ -38,7 +38,8 @@ type candidate struct {
 func (m *candidate) structure() (*message.Message, error) {
 	var err error
 	if m.message == nil {
-		if m.message, err = message.Decode(m.row.Structure); err != nil {
+		m.message, err = message.Decode(m.row.Structure)
+		if err != nil {
 			return nil, &mailbox.Error{Kind: mailbox.Corrupt, Op: "search", Err: err}
 		}
 	}
@@ -150,7 +151,8 @@ func (x *hasText) inAttachments(m *candidate) bool {
 	if !x.askedAttached {
 		x.askedAttached = true
 		var err error
-		if x.attached, err = index.Attachments(m.commands, m.box, allUIDs, x.SearchText.Text); err != nil {
+		x.attached, err = index.Attachments(m.commands, m.box, allUIDs, x.SearchText.Text)
+		if err != nil {
 			m.indexFailed(err)
 		}
 	}
@@ -199,7 +201,8 @@ func (x *fuzzyText) match(m *candidate) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if score, err = x.Match(parsed, body, x.areas, x.weight); err != nil {
+		score, err = x.Match(parsed, body, x.areas, x.weight)
+		if err != nil {
 			return false, unreadable(err)
 		}
 	}

@@ -89,7 +89,8 @@ func (c *conn) writeSelected(info *mailstore.Info, q *wire.QResync) (err error) 
 	if q != nil {
 		// Find the missed changes before the first response: a client might use a HIGHESTMODSEQ
 		// even if SELECT fails.
-		if m, err = c.missed(q, is.UIDValidity); err != nil {
+		m, err = c.missed(q, is.UIDValidity)
+		if err != nil {
 			return err
 		}
 	}

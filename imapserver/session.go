@@ -104,8 +104,8 @@ func (c *conn) remoteOwner() uint64 {
 }
 
 // tell writes the changes in the selected mailbox that the client has not got yet (promise P1 of
-// docs/internals/architecture.md). Expunged messages are reported only if expunges is true. tell returns an
-// error only if the connection has to end.
+// docs/internals/architecture.md). Expunged messages are reported only if expunges is true. tell
+// returns an error only if the connection has to end.
 func (c *conn) tell(expunges bool) error { return c.tellChanges(expunges, true) }
 
 // tellChanges is tell. If answering is false, the client listens without a command in progress. Then

@@ -28,7 +28,8 @@ func (c *conn) sort() error {
 		c.enc.SortBegin()
 		return c.writeNumbers(c.numbersOf(sorted.uids, c.byUID), args.ModSeq, sorted.highest)
 	}
-	if err = c.writeFound(&args.Search, sorted); err == nil && context != nil {
+	err = c.writeFound(&args.Search, sorted)
+	if err == nil && context != nil {
 		context.criteria, context.order = args.Criteria, sorted.uids
 		c.startContext(context, s, found.uids)
 	}
@@ -126,9 +127,11 @@ func (c *conn) sortCriteria(s *search, f *found, criteria []wire.SortCriterion) 
 
 // endModSeqs sets the mod-sequences of the first and the last message.
 func (c *conn) endModSeqs(f *found) (err error) {
-	if f.first, err = c.highestAmong(uidset.Of(f.uids[0])); err == nil {
-		f.last, err = c.highestAmong(uidset.Of(f.uids[len(f.uids)-1]))
+	f.first, err = c.highestAmong(uidset.Of(f.uids[0]))
+	if err != nil {
+		return err
 	}
+	f.last, err = c.highestAmong(uidset.Of(f.uids[len(f.uids)-1]))
 	return err
 }
 

@@ -34,7 +34,8 @@ func (c *conn) sortValues(s *search, f *found, keys []sorting.Key) (sorting.Sele
 		return sorting.Selection{}, err
 	}
 	table = table.With(batches)
-	if values, lack = table.Select(keys, f.uids); lack != nil {
+	values, lack = table.Select(keys, f.uids)
+	if lack != nil {
 		f.remove(lack.UIDs)
 		values, _ = table.Select(keys, f.uids)
 	}

@@ -168,6 +168,7 @@ func (s *Server) Stats() Stats {
 		SortMemory:       s.sorted.Bytes(),
 		Writes:           n.writes.Snapshot(),
 		Notifications:    n.notifications.Snapshot(),
+		Commands:         make([]CommandStats, 0, len(n.commands)),
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.commands)) {
 		c := n.commands[name]

@@ -51,7 +51,8 @@ func (c *conn) store() error {
 		return err
 	}
 	update := mailstore.FlagUpdate{Op: args.Flags.Op, Flags: mailbox.NewFlags(args.Flags.Flags...), Guest: c.visitor(c.guest())}
-	if update.By, err = c.mayStore(args.Flags.Flags); err != nil {
+	update.By, err = c.mayStore(args.Flags.Flags)
+	if err != nil {
 		return err
 	}
 	if args.Conditional {

@@ -181,7 +181,8 @@ func (c *conn) fetchURL(last *urlMessage, f *wire.URLFetch) error {
 	var part *urlPart // nil: no data, or data that cannot be decoded
 	owner, box, u, err := c.authorized(f.URL)
 	if err == nil && before != "" {
-		if part, err = owner.openAuthorized(last, &box, &u, f.Binary); part != nil {
+		part, err = owner.openAuthorized(last, &box, &u, f.Binary)
+		if part != nil {
 			defer part.close()
 		}
 	}

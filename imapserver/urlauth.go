@@ -37,7 +37,8 @@ func (c *conn) genURLAuth() error {
 		if a.Mechanism != urlMechanism {
 			return errMechanism
 		}
-		if boxes[i], err = c.mayAuthorize(a.URL); err != nil {
+		boxes[i], err = c.mayAuthorize(a.URL)
+		if err != nil {
 			return err
 		}
 	}
@@ -146,7 +147,8 @@ func (c *conn) authorized(s string) (owner *conn, box mailstore.Info, u wire.URL
 	if err != nil || u.User == "" || u.Mechanism == "" {
 		return nil, box, u, errNotAuthorized
 	}
-	if owner, err = c.actAs(u.User); err != nil {
+	owner, err = c.actAs(u.User)
+	if err != nil {
 		return nil, box, u, err
 	}
 	keys, err := owner.urlKeys()

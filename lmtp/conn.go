@@ -52,8 +52,8 @@ type conn struct {
 	line int // bytes of the command so far, while idle
 }
 
-// open returns the conn for a client. Deliveries continue after the end of ctx, because the sender still
-// waits for the reply.
+// open returns the conn for a client. Deliveries continue after the end of ctx, because the sender
+// still waits for the reply.
 func (s *Server) open(ctx context.Context, nc net.Conn) *conn {
 	c := &conn{Conn: nc, srv: s, idle: true}
 	c.ctx, c.abort = context.WithCancel(context.WithoutCancel(ctx))
@@ -110,8 +110,8 @@ func (c *conn) busy() {
 	c.idle = false
 }
 
-// message returns the reader for a message that go-smtp offers as r. The caller must call skipRest after
-// its last read.
+// message returns the reader for a message that go-smtp offers as r. The caller must call skipRest
+// after its last read.
 func (c *conn) message(r io.Reader) (_ io.Reader, skipRest func()) {
 	c.busy()
 	if _, chunks := r.(*io.PipeReader); chunks {
@@ -170,9 +170,9 @@ func (c *conn) noteCommand(part []byte) error {
 }
 
 // readSocket waits for data from the client, at most for the timeout, and not at all if the client must
-// leave and is idle. After a failure it closes the connection, and returns net.ErrClosed. Within a chunk
-// (BDAT), go-smtp would take io.EOF for the end of the message and deliver a part of it, and would answer
-// other errors with 554, so that the mail is returned.
+// leave and is idle. After a failure it closes the connection, and returns net.ErrClosed. Within a
+// chunk (BDAT), go-smtp would take io.EOF for the end of the message and deliver a part of it, and
+// would answer other errors with 554, so that the mail is returned.
 func (c *conn) readSocket(p []byte) (int, error) {
 	c.arm()
 	n, err := c.Conn.Read(p)

@@ -7,8 +7,8 @@ import (
 )
 
 // dataReader reads the message after DATA, up to the line with a single dot, and removes the dot at the
-// beginning of other lines (RFC 5321 §4.5.2). Only CRLF ends a line: a dot after a bare LF would allow SMTP
-// smuggling. The reader of go-smtp v0.25.1 overlooks the CRLF in CR CR LF.
+// beginning of other lines (RFC 5321 §4.5.2). Only CRLF ends a line: a dot after a bare LF would
+// allow SMTP smuggling. The reader of go-smtp v0.25.1 overlooks the CRLF in CR CR LF.
 func dataReader(in sliceReader) io.Reader {
 	var inLine, cr bool // the last piece did not end a line; it ended with CR
 	return &pieceReader{next: func() ([]byte, error) {

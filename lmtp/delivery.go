@@ -122,7 +122,8 @@ func (s *Server) deliver(ctx context.Context, m *mail, to recipient) error {
 	appended, err := s.o.Store.Append(ctx, box.ID, []mailstore.Incoming{{Draft: draft, Delivery: true}})
 	if mailbox.KindOf(err) == mailbox.NonExistent && box.Name != mailbox.Inbox {
 		// The mailbox was deleted after target had found it: use INBOX instead.
-		if box, err = s.inbox(ctx, to); err == nil {
+		box, err = s.inbox(ctx, to)
+		if err == nil {
 			appended, err = s.o.Store.Append(ctx, box.ID, []mailstore.Incoming{{Draft: draft, Delivery: true}})
 		}
 	}
@@ -193,7 +194,8 @@ func (s *Server) Deliver(ctx context.Context, to, from string, r io.Reader) (err
 		return err
 	}
 	m := mail{trace: s.newTrace(from, "", nil)}
-	if m.spool, err = receive(r, s.o.MaxMessage, s.o.TempDir); err != nil {
+	m.spool, err = receive(r, s.o.MaxMessage, s.o.TempDir)
+	if err != nil {
 		return err
 	}
 	defer m.spool.Close()

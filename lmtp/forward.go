@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// A Route leads to the LMTP server of a user whose mail another server keeps. All fields but Address may
-// be zero.
+// A Route leads to the LMTP server of a user whose mail another server keeps. All fields but
+// Address may be zero.
 type Route struct {
 	Address string      // host:port; with Dial, any name of the server
 	User    string      // the user's name there, if it is another one

@@ -46,7 +46,8 @@ type hop struct {
 // maxReply limits a reply of the server, in bytes.
 const maxReply = 64 << 10
 
-// viaWord begins the second argument of LHLO between nodes: the IDs of the Servers that the mail has passed.
+// viaWord begins the second argument of LHLO between nodes: the IDs of the Servers that the mail
+// has passed.
 const viaWord = " via="
 
 var (
@@ -60,8 +61,8 @@ func newHop(ctx context.Context, address string, timeout time.Duration) *hop {
 	return h
 }
 
-// keep ends the hop when r is lost, and releases r as soon as the hop has ended. It does not wait for the
-// sender, which may be silent for minutes.
+// keep ends the hop when r is lost, and releases r as soon as the hop has ended. It does not wait
+// for the sender, which may be silent for minutes.
 func (h *hop) keep(r *Route) {
 	h.routes = append(h.routes, r)
 	h.holding.Go(func() {
@@ -267,7 +268,8 @@ func (h *hop) send(m mail) map[string]error {
 	errs := make(map[string]error)
 	for _, to := range h.to {
 		// After the end of the hop, a late reply could be taken for that of the next recipient.
-		if err = context.Cause(h.ctx); err == nil {
+		err = context.Cause(h.ctx)
+		if err == nil {
 			_, err = h.reply(2)
 		}
 		if err != nil {

@@ -82,7 +82,8 @@ type Options struct {
 	// TempDir is the folder in which messages over 128 KiB are stored while they are received.
 	// Default: the system's folder for temporary files.
 	TempDir string
-	// Doors are the other servers of the node, whose drain waits for deliveries. Nil: the Server is alone.
+	// Doors are the other servers of the node, whose drain waits for deliveries. Nil: the Server is
+	// alone.
 	Doors *door.Set
 	Trace *tracing.Hub // may be nil
 	Log   zerolog.Logger

@@ -50,10 +50,12 @@ func (c *conn) Serve() {
 // A oneConn is a listener with a single connection, because go-smtp serves only listeners.
 type oneConn struct{ next net.Conn }
 
-func (l *oneConn) Accept() (c net.Conn, err error) {
-	if c, l.next = l.next, nil; c == nil {
+func (l *oneConn) Accept() (net.Conn, error) {
+	c := l.next
+	if c == nil {
 		return nil, net.ErrClosed
 	}
+	l.next = nil
 	return c, nil
 }
 

@@ -34,7 +34,8 @@ func (v *View) Reach(x *Index, set imap.SeqSet) (uids imap.UIDSet, beyond bool) 
 	for _, r := range set {
 		lo, hi := ends(r.Start, r.Stop, count)
 		beyond = beyond || hi > count || lo == 0
-		if lo, hi = max(lo, 1), min(hi, count); lo <= hi {
+		lo, hi = max(lo, 1), min(hi, count)
+		if lo <= hi {
 			uids = append(uids, imap.UIDRange{Start: imap.UID(lo), Stop: imap.UID(hi)})
 		}
 	}

@@ -53,9 +53,11 @@ func (s sparse) rank(base, uid uint32) (n uint32, has bool) {
 	for len(s) > 0 {
 		var d uint32
 		d, s = s.next()
-		if base += d; base == uid {
+		base += d
+		if base == uid {
 			return n + 1, true
-		} else if base > uid {
+		}
+		if base > uid {
 			break
 		}
 		n++

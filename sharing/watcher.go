@@ -187,12 +187,12 @@ func (w *Watcher) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for failed := false; ; failed = true {
+		for attempt := 1; ; attempt++ {
 			err := w.catchUp(ctx)
 			if err == nil || ctx.Err() != nil {
 				break
 			}
-			if !failed {
+			if attempt == 1 {
 				w.log.Error().Err(err).Msg("cannot read the rights on shared mailboxes; trying again")
 			}
 			if pause.Sleep(ctx, retryAfter) != nil {

@@ -94,7 +94,8 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 		}
 		before := from
 		var missing bool
-		if dst, from, missing = t.cached(uids, from, dst); !missing {
+		dst, from, missing = t.cached(uids, from, dst)
+		if !missing {
 			t.mu.Unlock()
 			return dst, nil
 		}
@@ -115,7 +116,8 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 		outdated := page.ModSeq < have
 		if !outdated {
 			err := t.reach(ctx, line, page.ModSeq)
-			if outdated = err == errNotYet; err != nil && !outdated {
+			outdated = err == errNotYet
+			if err != nil && !outdated {
 				return dst, err
 			}
 		}
@@ -146,7 +148,8 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 				last = r.UID
 			}
 		}
-		if from = last + 1; from == 0 {
+		from = last + 1
+		if from == 0 { // last was the highest possible UID
 			return dst, nil
 		}
 	}

@@ -174,7 +174,8 @@ func (v *View) gatherFlags(ctx context.Context, limit int, u *Update) error {
 		since, told := v.flagsTold, v.numbers.Told()
 		t.mu.Unlock()
 		var err error
-		if dirty, until, err = v.dirtyInStore(ctx, since, told); err != nil {
+		dirty, until, err = v.dirtyInStore(ctx, since, told)
+		if err != nil {
 			return err
 		}
 		t.mu.Lock()
@@ -188,7 +189,8 @@ func (v *View) gatherFlags(ctx context.Context, limit int, u *Update) error {
 
 	if len(unknown) > 0 {
 		var err error
-		if u.Flags, err = v.rows(ctx, unknown, u.Flags); err != nil {
+		u.Flags, err = v.rows(ctx, unknown, u.Flags)
+		if err != nil {
 			return err
 		}
 		slices.SortFunc(u.Flags, byUID)

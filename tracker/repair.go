@@ -17,8 +17,8 @@ import (
 
 // Pauses between attempts to read a failing store. Each pause is extended by a random time of up to
 // its own length. If few mailboxes wait, pauses are short, so that a recovered store is noticed
-// soon (promise P4 in docs/internals/architecture.md). If thousands wait, each waits longer, so that they do
-// not overload the store.
+// soon (promise P4 in docs/internals/architecture.md). If thousands wait, each waits longer, so
+// that they do not overload the store.
 const (
 	minPause   = 100 * time.Millisecond
 	soonPause  = 500 * time.Millisecond // the longest pause while few mailboxes wait

@@ -98,9 +98,9 @@ func (s *Set) Close() {
 }
 
 // Open returns a View of a mailbox for w. The caller must close the View. The View misses no change
-// committed from now on (promise P3 in docs/internals/architecture.md): the tracker listens before it loads
-// the mailbox, and reads the changes once more when all nodes know that it listens. Errors come
-// from the store: kind NonExistent if there is no such mailbox.
+// committed from now on (promise P3 in docs/internals/architecture.md): the tracker listens before
+// it loads the mailbox, and reads the changes once more when all nodes know that it listens. Errors
+// come from the store: kind NonExistent if there is no such mailbox.
 func (s *Set) Open(ctx context.Context, box mailbox.ID, w Watcher) (*View, error) {
 	return s.OpenAs(ctx, box, mailbox.AccountID{}, w)
 }

@@ -16,7 +16,8 @@ type Conn struct {
 	// Tap, if set, gets the server's output, which Received then does not return. Set Tap before
 	// the server gets the Conn. Each Write waits until Tap returns. Tap must not keep the bytes.
 	Tap func(b []byte)
-	// Checkable lets Quiet see the input, as it can on a socket. Set it before the server gets the Conn.
+	// Checkable lets Quiet see the input, as it can on a socket. Set it before the server gets the
+	// Conn.
 	Checkable bool
 	// Ended, if set, is called when the server closes the connection.
 	Ended func()

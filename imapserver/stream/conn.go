@@ -135,7 +135,8 @@ func (c *Conn) StartDeflate(d *Deflate, unread int) error {
 // end of a TLS handshake, and for connections that cannot be closed in one direction.
 func (c *Conn) CloseWrite() error {
 	if c.deflate != nil {
-		// A last block without data (RFC 1951 §3.2.3): some clients report an incomplete stream otherwise.
+		// A last block without data (RFC 1951 §3.2.3): some clients report an incomplete stream
+		// otherwise.
 		if _, err := c.write([]byte{3, 0}); err != nil {
 			return err
 		}

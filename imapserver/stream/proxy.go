@@ -57,7 +57,9 @@ func WriteProxyHeader(c net.Conn, client netip.Addr) error {
 	var from, to net.Addr
 	if server, ok := c.RemoteAddr().(*net.TCPAddr); ok && client.IsValid() {
 		at := server.AddrPort()
-		switch client = client.Unmap(); { // the header has room for addresses of one family
+		client = client.Unmap()
+		// The header has room for addresses of one family.
+		switch {
 		case client.Is4() && !at.Addr().Unmap().Is4():
 			at = netip.AddrPortFrom(netip.IPv4Unspecified(), at.Port())
 		case client.Is6() && at.Addr().Unmap().Is4():

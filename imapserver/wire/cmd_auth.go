@@ -32,7 +32,8 @@ func (d *Decoder) Authenticate() (Authenticate, error) {
 			a.Initial = []byte{}
 		default:
 			var err error
-			if a.Initial, err = decodeBase64(b); err != nil {
+			a.Initial, err = decodeBase64(b)
+			if err != nil {
 				d.fail(err)
 			}
 		}

@@ -192,7 +192,8 @@ func (r *searchReader) argument() (list []Value) {
 		case Value{Punctuation, ")"}:
 			depth--
 		}
-		if list = append(list, v); depth <= 0 || len(list) == maxValues {
+		list = append(list, v)
+		if depth <= 0 || len(list) == maxValues {
 			return list
 		}
 	}
@@ -243,7 +244,8 @@ func (r *searchReader) readCharset() {
 	default:
 		// Package encoding returns Replacement for charsets that are unsafe to decode.
 		var err error
-		if r.charset, err = htmlindex.Get(name); err != nil || r.charset == encoding.Replacement {
+		r.charset, err = htmlindex.Get(name)
+		if err != nil || r.charset == encoding.Replacement {
 			r.fail(&BadCharsetError{})
 		}
 	}

@@ -60,7 +60,8 @@ func (d *Decoder) sortCriterion(s *Sort) {
 		d.sp()
 		name = d.sortKey()
 	}
-	switch c.Key = SortKey(name); c.Key {
+	c.Key = SortKey(name)
+	switch c.Key {
 	case SortArrival, SortCc, SortDate, SortDisplayFrom, SortDisplayTo, SortFrom, SortRelevancy, SortSize, SortSubject, SortTo:
 	default:
 		d.syntax("unknown SORT criterion")

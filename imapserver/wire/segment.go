@@ -105,7 +105,8 @@ func (d *Decoder) Discard() error {
 	tail := tailOf(d.seg)
 	if d.cut {
 		var err error
-		if tail, err = d.skipLine(d.seg, &budget); err != nil {
+		tail, err = d.skipLine(d.seg, &budget)
+		if err != nil {
 			return err
 		}
 	}
@@ -126,7 +127,8 @@ func (d *Decoder) Discard() error {
 			return err
 		}
 		var err error
-		if tail, err = d.skipLine(nil, &budget); err != nil {
+		tail, err = d.skipLine(nil, &budget)
+		if err != nil {
 			return err
 		}
 	}

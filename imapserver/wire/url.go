@@ -141,7 +141,8 @@ func (u *URL) parseServer(s string) (err error) {
 // parseMailbox parses the path up to the UID: a mailbox, and perhaps its UIDVALIDITY.
 func (u *URL) parseMailbox(rest *string) (err error) {
 	name := cutParameter(rest)
-	if name = strings.TrimPrefix(name, "/"); name == "" {
+	name = strings.TrimPrefix(name, "/")
+	if name == "" {
 		return syntax("the URL has no mailbox")
 	}
 	for level := range strings.SplitSeq(name, "/") {
@@ -149,7 +150,8 @@ func (u *URL) parseMailbox(rest *string) (err error) {
 			return syntax("the URL has an invalid mailbox name")
 		}
 	}
-	if u.Mailbox, err = decodeName(name); err != nil {
+	u.Mailbox, err = decodeName(name)
+	if err != nil {
 		return err
 	}
 	if validity, ok := parameter(rest, ";UIDVALIDITY="); ok {

@@ -26,7 +26,8 @@ func DecodeUTF7(s string) (string, bool) {
 	for ; found; plain, rest, found = strings.Cut(rest, "&") {
 		name = append(name, plain...)
 		var shifted string
-		if shifted, rest, _ = strings.Cut(rest, "-"); shifted == "" {
+		shifted, rest, _ = strings.Cut(rest, "-")
+		if shifted == "" {
 			name = append(name, '&')
 		}
 		octets, _ := utf7Base64.DecodeString(shifted) // the comparison below finds all faults

@@ -116,7 +116,8 @@ func (g *imapGrammar) firstLine(l line) string {
 	if parts == nil {
 		return notCommand
 	}
-	tag, written, name, arguments := parts[1], parts[2], upper(parts[3]), parts[4]
+	tag, written := parts[1], parts[2]
+	name, arguments := upper(parts[3]), parts[4]
 	if imapCommands[upper(tag)].hasSecrets() { // the tag is missing, so written is an argument
 		return notCommand
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// An affinity is the use of one server for one user on this node. A user has at most one affinity in an upstream,
-// so this node never has connections to two servers for the same user.
+// An affinity is the use of one server for one user on this node. A user has at most one affinity
+// in an upstream, so this node never has connections to two servers for the same user.
 //
 // An affinity begins before the first connection. It ends when nothing uses it any more: no login in
 // progress, and no account of the pool that is held or has a connection.
@@ -36,8 +36,8 @@ const (
 	// evictAfter is the time in which clients complete their commands and get BYE, before the
 	// connections to the server are closed.
 	evictAfter = time.Second
-	// maxUses limits the simultaneous logins and accounts of one user. A lookup may name an address that
-	// leads back to this upstream by a detour. Then each login causes another one.
+	// maxUses limits the simultaneous logins and accounts of one user. A lookup may name an address
+	// that leads back to this upstream by a detour. Then each login causes another one.
 	maxUses = 100
 )
 
@@ -148,8 +148,9 @@ func (s *placedServers) complete(p *Place) (err error) {
 	return nil
 }
 
-// attach begins an affinity of the user at p, or joins the present one, with one more use. If the user is at
-// another server, attach makes the clients leave it, and returns ErrMoved when they have left.
+// attach begins an affinity of the user at p, or joins the present one, with one more use. If the
+// user is at another server, attach makes the clients leave it, and returns ErrMoved when they have
+// left.
 func (s *Store) attach(ctx context.Context, of *placedServers, user string, p Place) (*affinity, error) {
 	of.mu.Lock()
 	af := of.affinities[user]
@@ -160,7 +161,8 @@ func (s *Store) attach(ctx context.Context, of *placedServers, user string, p Pl
 	case af == nil:
 		af = &affinity{of: of, user: user, place: p, uses: 1, ended: make(chan struct{})}
 		af.allowed, af.forbid = context.WithCancel(context.Background())
-		if af.server, err = of.server(&p); err == nil {
+		af.server, err = of.server(&p)
+		if err == nil {
 			of.affinities[user] = af
 			s.watchPlace(af) // before Close can wait for the goroutine
 			of.mu.Unlock()

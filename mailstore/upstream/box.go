@@ -58,9 +58,9 @@ type changeSource interface {
 	changesSince(ctx context.Context, since mailbox.ModSeq) (*mailbox.Change, bool, error)
 	// page works like Page of mailstore.Messages, but reads only flags.
 	page(ctx context.Context, uids imap.UIDSet, limit int, p *mailstore.Page) error
-	// applyEffect turns the effect of a client's command into a Change for everybody. It returns nil if that
-	// is impossible without asking the server. The result news is false if the Change was published
-	// before.
+	// applyEffect turns the effect of a client's command into a Change for everybody. It returns
+	// nil if that is impossible without asking the server. The result news is false if the Change
+	// was published before.
 	applyEffect(e *effect) (c *mailbox.Change, news bool)
 	// newSyncer returns a new syncer for the watcher that this node starts when it becomes the
 	// mailbox's leader.
@@ -244,7 +244,8 @@ func (s *Store) selectBox(ctx context.Context, b *box, c *conn.Conn, readOnly bo
 		return true, nil
 	}
 	sel := conn.Select{Mailbox: b.name, ReadOnly: readOnly}
-	if err = c.Do(ctx, &sel); err == nil && sel.UIDValidity != b.uidValidity {
+	err = c.Do(ctx, &sel)
+	if err == nil && sel.UIDValidity != b.uidValidity {
 		err = ErrUIDValidity
 	}
 	return false, b.fault(s, "select mailbox", err)

@@ -17,9 +17,9 @@ type effect struct {
 	seen, unseen   int32 // messages that have become seen or unseen
 }
 
-// publishEffect gives the effect of a command to the mailbox's leader, which may be this node. If the leader
-// knows all changes before it, the leader publishes it. So nobody has to ask the server. Otherwise
-// publishEffect returns nil.
+// publishEffect gives the effect of a command to the mailbox's leader, which may be this node. If
+// the leader knows all changes before it, the leader publishes it. So nobody has to ask the server.
+// Otherwise publishEffect returns nil.
 func (s *Store) publishEffect(ctx context.Context, b *box, e *effect) *mailbox.Change {
 	leader, ok := s.table.Leader(b.ID)
 	switch {
@@ -86,9 +86,9 @@ func (n *nativeSource) at() (mailbox.ModSeq, imap.UID) {
 	return n.counted, n.counts.UIDNext
 }
 
-// applyEffect implements changeSource. Another client may have changed the same flags since, and the server
-// may have reported this already. So the watcher checks the messages again, but the client need not
-// wait for that.
+// applyEffect implements changeSource. Another client may have changed the same flags since, and
+// the server may have reported this already. So the watcher checks the messages again, but the
+// client need not wait for that.
 func (o *mirrorSource) applyEffect(e *effect) (c *mailbox.Change, news bool) {
 	w, m := o.box.mirror()
 	if w == nil {
@@ -101,8 +101,8 @@ func (o *mirrorSource) applyEffect(e *effect) (c *mailbox.Change, news bool) {
 	return c, c != nil
 }
 
-// commitFlags sets flags that the server has reported to a client, and commits them. It returns nil if the
-// mailbox was not listed yet, or nothing has changed.
+// commitFlags sets flags that the server has reported to a client, and commits them. It returns nil
+// if the mailbox was not listed yet, or nothing has changed.
 func (m *mirror) commitFlags(flags []mailbox.FlagChange) *mailbox.Change {
 	if m.at().modseq == 0 {
 		return nil

@@ -108,7 +108,8 @@ var onlyWrongPassword = regexp.MustCompile(`(?i)^(\W|or|and|is|no` +
 	`|fail(ed|ure)?|error|invalid|incorrect|wrong|bad|unknown)*$`)
 
 // withAnswer adds the server's answer to the error for a refused login, if the client should get it.
-// meaning is ErrCredentials, ErrDisabled, ErrExpired or a *mailbox.Error, and cause is the pool's error.
+// meaning is ErrCredentials, ErrDisabled, ErrExpired or a *mailbox.Error, and cause is the pool's
+// error.
 func withAnswer(meaning, cause error) error {
 	answer := loginAnswer(cause)
 	if answer == nil {

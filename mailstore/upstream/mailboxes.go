@@ -370,7 +370,8 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 	}
 	for _, name := range []*string{&from, &to} {
 		var err error
-		if *name, err = acc.shownName(ctx, *name); err != nil {
+		*name, err = acc.shownName(ctx, *name)
+		if err != nil {
 			return err
 		}
 	}

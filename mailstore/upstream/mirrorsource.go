@@ -67,7 +67,8 @@ func (o *mirrorSource) changesSince(ctx context.Context, since mailbox.ModSeq) (
 	err = o.ask(ctx, "read changes", appendModSeq(appendID([]byte{ask.Changes}, o.box.ID), since),
 		func(m *mirror) { c, ok = m.changesSince(since) },
 		func(p *parser) {
-			if ok = p.Uvarint(1) == 1; ok {
+			ok = p.Uvarint(1) == 1
+			if ok {
 				c = p.change(o.box.Box)
 			}
 		})
@@ -84,7 +85,7 @@ func (o *mirrorSource) page(ctx context.Context, uids imap.UIDSet, limit int, p 
 	})
 }
 
-// An askFunc works like mirrorSource.ask, but has no parameter op.
+// An askFunc is mirrorSource.ask for one operation.
 type askFunc func(ctx context.Context, request []byte, here func(m *mirror), there func(p *parser)) error
 
 // pageWith reads a page with the given askFunc. It requests a large page in parts. The page has the
@@ -95,11 +96,21 @@ func (o *mirrorSource) pageWith(ctx context.Context, uids imap.UIDSet, limit int
 	for begun := false; !p.More && (len(uids) > 0 || !begun); begun = true {
 		some := uids[:min(len(uids), maxPageRanges)]
 		before, n := p.Rows, min(limit-len(p.Rows), maxPageRows)
-		part, epoch := mailstore.Page{}, uint64(0)
-		request := appendUIDs(appendNumber(appendID([]byte{ask.Page}, o.box.ID), n), some)
-		err := send(ctx, request,
-			func(m *mirror) { part.Rows, epoch = before, m.epoch; m.page(some, n, &part) },
-			func(in *parser) { part.Rows = before; epoch = in.page(n, &part) })
+		var part mailstore.Page
+		var epoch uint64
+		here := func(m *mirror) {
+			part.Rows = before
+			epoch = m.epoch
+			m.page(some, n, &part)
+		}
+		there := func(in *parser) {
+			part.Rows = before
+			epoch = in.page(n, &part)
+		}
+		request := appendID([]byte{ask.Page}, o.box.ID)
+		request = appendNumber(request, n)
+		request = appendUIDs(request, some)
+		err := send(ctx, request, here, there)
 		switch {
 		case err != nil:
 			return err

@@ -137,7 +137,8 @@ func (f *mirrorSyncer) list(ctx context.Context, c *conn.Conn, trusted bool) err
 			err = f.catchUp(ctx, c, f.building)
 		}
 		if err == nil {
-			if err = f.m.replace(f.building); err == nil {
+			err = f.m.replace(f.building)
+			if err == nil {
 				f.listedModSeq = s.HighestModSeq
 			}
 			return err
@@ -245,7 +246,8 @@ func (f *mirrorSyncer) catchUp(ctx context.Context, c *conn.Conn, to rowTarget, 
 			return errContradiction
 		}
 		preceding = nil
-		if n, exists, _ = to.known(); n < exists && try > 1 {
+		n, exists, _ = to.known()
+		if n < exists && try > 1 {
 			// The listing has omitted an expunged message. NOOP allows the server to report the
 			// expunge (RFC 9051 §7.5.1).
 			preceding = []conn.Command{&conn.Noop{}}

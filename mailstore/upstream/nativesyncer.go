@@ -57,7 +57,8 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, _ i
 	err := retryWhileBehind(ctx, func() (err error) {
 		if !full && c.RoundTrip() < distant {
 			status = f.n.statusCommand()
-			if s, err = f.fetch(ctx, c, known.ModSeq, status); err != errChangedMeanwhile {
+			s, err = f.fetch(ctx, c, known.ModSeq, status)
+			if err != errChangedMeanwhile {
 				return err
 			}
 		}
@@ -70,7 +71,8 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, _ i
 	}
 	var change *mailbox.Change
 	if known.ModSeq > 0 {
-		if change, err = f.n.box.Delta(known, s, &status.Data); err != nil {
+		change, err = f.n.box.Delta(known, s, &status.Data)
+		if err != nil {
 			return nil, err
 		}
 		if change.ModSeq == change.Prev {

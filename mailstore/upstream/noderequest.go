@@ -123,7 +123,10 @@ func (t *requestLimits) acquire(ctx context.Context, name string) (leave func(),
 	}
 	select {
 	case q.slots <- struct{}{}:
-		return func() { <-q.slots; done() }, nil
+		return func() {
+			<-q.slots
+			done()
+		}, nil
 	case <-ctx.Done():
 		done()
 		return nil, context.Cause(ctx)

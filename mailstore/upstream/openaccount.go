@@ -81,13 +81,15 @@ func (s *Store) beginLogin(ctx context.Context, sv *server, af *affinity, l *Rou
 		if previous != nil && previous.Account != a && !a.Closed() {
 			// The name may have a new owner. Commands of the earlier clients find their account by
 			// its ID, so they must have ended.
-			if err = previous.AwaitClients(ctx); err != nil {
+			err = previous.AwaitClients(ctx)
+			if err != nil {
 				err = unavailable(err)
 				break
 			}
 		}
 		var done bool
-		if done, err = s.addLogin(id, a, previous, newcomer); done {
+		done, err = s.addLogin(id, a, previous, newcomer)
+		if done {
 			return nil
 		}
 		if err == nil && newcomer == nil {

@@ -42,20 +42,20 @@ type Place struct {
 	// AnyCertificate means that the server's certificate is not verified.
 	AnyCertificate bool
 	User           string // the user's name there; empty: as without Locate
-	// Auth has the credentials for all logins there, after Locate has verified the client's password. If
-	// it is nil, the server verifies the client's credentials.
+	// Auth has the credentials for all logins there, after Locate has verified the client's
+	// password. If it is nil, the server verifies the client's credentials.
 	Auth *conn.Auth
 
 	// Leave is closed when the user must leave the server: the clients complete their commands and get
-	// BYE, and then all connections are closed. Lost is closed when the node must not use the server any
-	// more: all connections are closed at once. Nil channels have no effect.
+	// BYE, and then all connections are closed. Lost is closed when the node must not use the
+	// server any more: all connections are closed at once. Nil channels have no effect.
 	Leave, Lost <-chan struct{}
 	// Held, if not nil, is asked before each write to the server. It returns nil while the node may
 	// use the server, otherwise the reason for clients and the log.
 	Held func() error
-	// Release, if not nil, is called once, when this node has closed its last connection for the user. If
-	// the user is at the same server already, it is called at once, and the earlier Place counts. It may
-	// run on any goroutine, and must not wait.
+	// Release, if not nil, is called once, when this node has closed its last connection for the
+	// user. If the user is at the same server already, it is called at once, and the earlier Place
+	// counts. It may run on any goroutine, and must not wait.
 	Release func()
 }
 

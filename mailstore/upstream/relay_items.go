@@ -194,7 +194,8 @@ func fields(list []string) []string {
 	if !slices.ContainsFunc(list, odd) {
 		return list
 	}
-	if list = slices.DeleteFunc(slices.Clone(list), odd); len(list) == 0 {
+	list = slices.DeleteFunc(slices.Clone(list), odd)
+	if len(list) == 0 {
 		list = []string{noField}
 	}
 	return list

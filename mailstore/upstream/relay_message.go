@@ -265,13 +265,15 @@ func (a *relayed) readSection(slot int, i *conn.Item) (streams bool) {
 		item.Data, item.Size = io.LimitReader(i.Body, p.Size), p.Size
 	}
 	var err error
-	switch streams = m.uid != 0 && m.count+1 == a.request.count && !a.waitsForRepair(item.Size); {
+	streams = m.uid != 0 && m.count+1 == a.request.count && !a.waitsForRepair(item.Size)
+	switch {
 	case streams:
 	case item.Size <= int64(maxHeld-len(m.buf)):
 		item.Data, err = m.buffer(item.Data, item.Size)
 	default:
 		var spooled mailstore.Draft
-		if spooled, err = a.relay.receiver.Receive(a.ctx, item.Data, item.Size); err == nil {
+		spooled, err = a.relay.receiver.Receive(a.ctx, item.Data, item.Size)
+		if err == nil {
 			m.drafts, item.Data = append(m.drafts, spooled), spooled.(*draft).Reader()
 		}
 	}

@@ -21,9 +21,9 @@ type ServerOptions struct {
 	Name string
 	pool.Options
 	// Locate finds the server of a user who logs in. If it is nil, all users are on the server of
-	// Options.Dialer. The IDs of mailboxes do not depend on the server, so users keep their mailboxes if
-	// they move with their mail. The errors ErrCredentials, ErrDisabled and ErrExpired refuse the login.
-	// After any other error the user cannot log in for now.
+	// Options.Dialer. The IDs of mailboxes do not depend on the server, so users keep their
+	// mailboxes if they move with their mail. The errors ErrCredentials, ErrDisabled and ErrExpired
+	// refuse the login. After any other error the user cannot log in for now.
 	Locate func(context.Context, Question) (Place, error)
 	// ManyServers lets the callers of LogIn name the users' servers. Locate implies it.
 	ManyServers bool

@@ -21,7 +21,8 @@ func (r *relay) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, crit
 		return nil
 	}
 	key := cacheKey{boxKey: boxKey{box, p.want.UIDValidity, cacheOwner(ctx, r.owner)}, criteria: fmt.Sprint(criteria)}
-	if order = only(uids, r.cache.entry(key).order); order != nil {
+	order = only(uids, r.cache.entry(key).order)
+	if order != nil {
 		return order
 	}
 

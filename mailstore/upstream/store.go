@@ -94,8 +94,8 @@ func (s *Store) serverList() []*server {
 	return nil
 }
 
-// SetServers replaces the servers. A server with the same Name and Revision keeps its connections. Users
-// of the other ones, and users whom another server serves now, must log in again.
+// SetServers replaces the servers. A server with the same Name and Revision keeps its connections.
+// Users of the other ones, and users whom another server serves now, must log in again.
 func (s *Store) SetServers(list []ServerOptions) {
 	old := s.serverList()
 	next := make([]*server, len(list))

@@ -98,7 +98,8 @@ func (d *Dialer) connectTo(ctx context.Context, addr string, left int) (nc net.C
 		nc, err = d.Timeouts.dialer().DialContext(ctx, "tcp", addr)
 	}
 	if err == nil && d.Check != nil {
-		if err = d.Check(nc); err != nil {
+		err = d.Check(nc)
+		if err != nil {
 			nc.Close()
 		}
 	}

@@ -112,7 +112,8 @@ func (i *ID) data(_ *Conn, kind string, r *reader) bool {
 	name, odd := "", false
 	r.list(func() {
 		b, _ := r.nstring()
-		if odd = !odd; odd {
+		odd = !odd
+		if odd {
 			name = string(b)
 			return
 		}
@@ -256,7 +257,8 @@ func (i *idle) write(w *writer) {
 		// Set the timeout first, because the answer may arrive before Write returns.
 		c.socket.setReadTimeout(c.dialer.Timeouts.Response)
 		text := "DONE\r\n"
-		if sent = i.wantsNoop != nil && i.wantsNoop(); sent {
+		sent = i.wantsNoop != nil && i.wantsNoop()
+		if sent {
 			text += noop.tag + " NOOP\r\n"
 		}
 		c.tap().BeginCommand() // the trace may have begun during IDLE

@@ -101,7 +101,8 @@ func (l *List) data(c *Conn, kind string, r *reader) bool {
 		// One response may have millions of attributes. Its list may lack the closing parenthesis.
 		for r.spaces(); r.err == nil && !r.accept(')') && r.peek() != '"'; r.spaces() {
 			a := r.atom()
-			if fits = fits && r.reserve(16+len(a)); fits {
+			fits = fits && r.reserve(16+len(a))
+			if fits {
 				e.Attrs = append(e.Attrs, imap.MailboxAttr(r.interned.string(a)))
 			}
 		}

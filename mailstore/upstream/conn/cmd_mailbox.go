@@ -178,7 +178,8 @@ func (q *Quota) data(_ *Conn, kind string, r *reader) bool {
 		f.Usage = r.figure(math.MaxInt64)
 		r.spaces()
 		f.Limit = r.figure(math.MaxInt64)
-		if fits = fits && r.reserve(48+len(f.Name)); fits {
+		fits = fits && r.reserve(48+len(f.Name))
+		if fits {
 			root.Resources = append(root.Resources, f)
 		}
 	})

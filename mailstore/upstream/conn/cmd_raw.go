@@ -125,8 +125,10 @@ func (x *Raw) data(c *Conn, kind string, r *reader) bool {
 func (x *Raw) listed(c *Conn, e *wire.Encoder, r *reader) {
 	r.spaces()
 	e.SP()
-	start, fits := len(e.Buf), false
-	if e.Buf, fits = r.raw(e.Buf); !fits {
+	start := len(e.Buf)
+	var fits bool
+	e.Buf, fits = r.raw(e.Buf)
+	if !fits {
 		e.Buf = append(e.Buf[:start], "()"...)
 	}
 	r.spaces()

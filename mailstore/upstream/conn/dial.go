@@ -33,8 +33,9 @@ const (
 // A Dialer opens connections to one server. Any number of goroutines may use it. Do not copy or
 // change it after its first use.
 type Dialer struct {
-	// Addr is host:port. If the server has several addresses, separated by spaces, the first one is used
-	// that accepts a connection. srv:DOMAIN stands for the addresses in the SRV records of a domain.
+	// Addr is host:port. If the server has several addresses, separated by spaces, the first one is
+	// used that accepts a connection. srv:DOMAIN stands for the addresses in the SRV records of a
+	// domain.
 	Addr     string
 	Security Security
 	// SendProxy means that the server expects a PROXY header with the client's address.
@@ -54,7 +55,8 @@ type Dialer struct {
 	Check func(net.Conn) error
 	// LookupSRV finds SRV records, as net.Resolver does. If it is nil, the system's resolver does.
 	LookupSRV func(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
-	// Observe, if set, is called with Addr before each connection. It returns the connection's Observer.
+	// Observe, if set, is called with Addr before each connection. It returns the connection's
+	// Observer.
 	Observe func(addr string) Observer
 	// Trace, if set, has the traces that may show the connections. Upstream names the server for them.
 	Trace    *tracing.Hub

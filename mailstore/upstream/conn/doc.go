@@ -4,8 +4,8 @@
 // Package conn implements RFC 9051 and RFC 3501, and the parts of these extensions that
 // mailstore/upstream uses: CONDSTORE and QRESYNC, UIDPLUS, MOVE, LIST-EXTENDED with LIST-STATUS and
 // SPECIAL-USE, ESEARCH, IDLE, QUOTA, NAMESPACE, ID, ENABLE, UTF8=ACCEPT, LITERAL+ and LITERAL-,
-// MULTIAPPEND, MESSAGELIMIT and COMPRESS=DEFLATE. Check with [Conn.Caps] whether the server has an extension.
-// This package emulates none.
+// MULTIAPPEND, MESSAGELIMIT and COMPRESS=DEFLATE. Check with [Conn.Caps] whether the server has an
+// extension. This package emulates none.
 //
 // # Commands
 //
@@ -26,9 +26,9 @@
 // returns the reason.
 //
 // Many servers send invalid responses, or refuse extensions that they offer. This package knows
-// these faults for all its callers (docs/reference/quirks.md). A response that it cannot read nevertheless is
-// skipped and reported to [Conn.Odd] and in the command's result. It ends the connection only if
-// message numbers or results would be wrong without it.
+// these faults for all its callers (docs/reference/quirks.md). A response that it cannot read
+// nevertheless is skipped and reported to [Conn.Odd] and in the command's result. It ends the
+// connection only if message numbers or results would be wrong without it.
 //
 // # Trust
 //

@@ -74,7 +74,8 @@ func (r *reader) digits() (int64, bool) {
 	n, fits := int64(0), true
 	for isDigit(r.peek()) {
 		d := int64(r.next() - '0')
-		if fits = fits && n <= (math.MaxInt64-d)/10; fits {
+		fits = fits && n <= (math.MaxInt64-d)/10
+		if fits {
 			n = n*10 + d
 		}
 	}

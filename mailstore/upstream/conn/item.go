@@ -247,7 +247,8 @@ func (r *reader) flags() mailbox.Flags {
 	r.scratch = keywords
 	if r.err == nil && len(keywords) > 0 {
 		isNew := false
-		if f.Keywords, isNew = r.keywords.canonical(keywords); isNew {
+		f.Keywords, isNew = r.keywords.canonical(keywords)
+		if isNew {
 			r.newKeywords = len(f.Keywords)
 		}
 	}

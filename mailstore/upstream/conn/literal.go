@@ -40,9 +40,8 @@ func (l *Literal) Read(p []byte) (int, error) {
 	p = p[:min(int64(len(p)), l.left)]
 	n := 0
 	if r.pos == r.end && r.err == nil && len(p) >= bufferSize {
-		if n = r.read(p); n > 0 { // bypass the buffer
-			r.base += int64(n)
-		}
+		n = r.read(p) // bypass the buffer
+		r.base += int64(n)
 	} else {
 		n = copy(p, r.unread())
 		r.pos += n

@@ -80,7 +80,8 @@ func decodeOddName(raw []byte) string {
 		case r == utf8.RuneError && n == 1, r == verbatim, !validName(string(r)):
 			name.WriteRune(verbatim)
 			name.WriteRune(verbatim)
-			if r, n = rune(raw[0]), 1; !validName(string(r)) {
+			r, n = rune(raw[0]), 1
+			if !validName(string(r)) {
 				r += controlSymbols
 			}
 		case r >= utf8.RuneSelf:
@@ -103,7 +104,8 @@ func encodeName(dst []byte, name string) []byte {
 		r, n := utf8.DecodeRuneInString(odd)
 		if r == verbatim {
 			odd = odd[n:]
-			if r, n = utf8.DecodeRuneInString(odd); n > 0 && (r <= 0xff || r&^0xff == controlSymbols) {
+			r, n = utf8.DecodeRuneInString(odd)
+			if n > 0 && (r <= 0xff || r&^0xff == controlSymbols) {
 				dst, odd = append(dst, byte(r)), odd[n:]
 			}
 			name = odd
@@ -135,7 +137,8 @@ func (r *reader) nameAndRest(restAt func(line []byte) int) (name, rest []byte) {
 	if line[0] == '"' {
 		quoted := r.text(line)
 		name = quoted.appendString(nil)
-		if rest = bytes.TrimSpace(line[quoted.pos:]); quoted.err == nil && (len(rest) == 0 || rest[0] == '(' && rest[len(rest)-1] != '"') {
+		rest = bytes.TrimSpace(line[quoted.pos:])
+		if quoted.err == nil && (len(rest) == 0 || rest[0] == '(' && rest[len(rest)-1] != '"') {
 			return name, rest
 		}
 	}
@@ -162,7 +165,11 @@ func extendedDataAt(line []byte) int {
 
 // skipExtended skips the literals in extended data, of which the first line was read.
 func (r *reader) skipExtended(line []byte) {
-	for size, ok := trailingLiteral(line, len(line)); ok && r.err == nil; size, ok = trailingLiteral(line, len(line)) {
+	for r.err == nil {
+		size, ok := trailingLiteral(line, len(line))
+		if !ok {
+			return
+		}
 		r.line()
 		r.discard(size)
 		line = r.take(nil, func(c byte) bool { return !isLineEnd(c) })

@@ -102,24 +102,29 @@ func (c *Conn) retriesBasic(p *pending, e *StatusError) (retries bool) {
 	if !refusesSyntax(e) {
 		return false
 	}
-	// Later commands run before the second attempt, so they must not depend on this one or change its result.
+	// Later commands run before the second attempt, so they must not depend on this one or change
+	// its result.
 	last := p == c.pending[len(c.pending)-1]
 	switch cmd := p.cmd.(type) {
 	case *List:
-		if retries = len(cmd.Return) > 0 || cmd.Status != 0; retries {
+		retries = len(cmd.Return) > 0 || cmd.Status != 0
+		if retries {
 			cmd.Return, cmd.Status, cmd.Entries = nil, 0, nil
 		}
 	case *Status:
 		const basic = StatusMessages | StatusUIDNext | StatusUIDValidity | StatusUnseen | StatusRecent
-		if retries = cmd.Items&^basic != 0 && cmd.Items&basic != 0; retries {
+		retries = cmd.Items&^basic != 0 && cmd.Items&basic != 0
+		if retries {
 			cmd.Items &= basic
 		}
 	case *Select:
-		if retries = last && cmd.CondStore && cmd.Since == nil; retries {
+		retries = last && cmd.CondStore && cmd.Since == nil
+		if retries {
 			cmd.CondStore = false
 		}
 	case *Search:
-		if retries = last && !cmd.basic && c.selected.Name != ""; retries {
+		retries = last && !cmd.basic && c.selected.Name != ""
+		if retries {
 			cmd.basic = true
 		}
 	}

@@ -169,7 +169,8 @@ func (r *reader) fill() bool {
 	if r.from == nil {
 		n := 0
 		if r.waiting {
-			if n = r.read(r.idleBuffer[:]); n == 0 {
+			n = r.read(r.idleBuffer[:])
+			if n == 0 {
 				return false
 			}
 		}

@@ -292,11 +292,12 @@ func (c *Conn) esearch() {
 	}
 	took := c.offer(func(p *pending) bool {
 		s, ok := p.cmd.(*Search)
-		if ok = ok && (tag == "" || tag == p.tag); ok {
-			s.esearch(r)
-			r.line()
+		if !ok || tag != "" && tag != p.tag {
+			return false
 		}
-		return ok
+		s.esearch(r)
+		r.line()
+		return true
 	})
 	if !took {
 		c.skipUnknown()
@@ -361,12 +362,14 @@ func (c *Conn) handleCode(s *status, p *pending) bool {
 		c.setCaps(arg)
 		took = true
 	case "MESSAGELIMIT":
-		if _, took = p.cmd.(limited); took {
+		_, took = p.cmd.(limited)
+		if took {
 			p.limit = arg.messageLimit()
 			c.messageLimit = p.limit.most
 		}
 	case "HIGHESTMODSEQ":
-		if _, took = p.cmd.(*Select); took {
+		_, took = p.cmd.(*Select)
+		if took {
 			p.cmd.code(c, s.code, arg)
 		} else {
 			c.highest(arg.modSeq())

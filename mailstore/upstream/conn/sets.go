@@ -25,7 +25,8 @@ func (r *reader) ranges() (set imap.UIDSet, whole bool) {
 				u.Start, u.Stop = u.Stop, u.Start
 			}
 		}
-		if whole = whole && r.reserve(rangeSize); whole {
+		whole = whole && r.reserve(rangeSize)
+		if whole {
 			set = append(set, u)
 		}
 		if !r.accept(',') {

@@ -25,7 +25,8 @@ func (r *reader) status(kind string) status {
 		s.code = imap.ResponseCode(r.interned.upper(r.take(r.scratch[:0], func(c byte) bool { return isAtom(c) && c != ']' })))
 		r.spaces()
 		var ended bool
-		if s.arg, ended = r.codeArgument(); !ended {
+		s.arg, ended = r.codeArgument()
+		if !ended {
 			// The code has an odd quote or parenthesis, or is not meant as one.
 			arg, text, isCode := bytes.Cut(s.arg, []byte("]"))
 			if !isCode {

@@ -44,7 +44,8 @@ func (s *Server) connectOnce(ctx context.Context, name string, auth conn.Auth, l
 		return nil, err
 	}
 	if err == nil && s.o.Prepare != nil {
-		if err = s.o.Prepare(ctx, c); err != nil {
+		err = s.o.Prepare(ctx, c)
+		if err != nil {
 			c.Close()
 		}
 	}
@@ -81,7 +82,8 @@ func (s *Server) dial(ctx context.Context, name string, auth conn.Auth, l *Login
 			s.o.Log.Warn().Str("user", name).Str("response", response).Msg("upstream has sent an invalid response, which is ignored")
 		}
 	}
-	if err = s.forwardAddress(ctx, c, l.Remote); err == nil {
+	err = s.forwardAddress(ctx, c, l.Remote)
+	if err == nil {
 		err = s.awaitLogin(ctx, c, auth, additional)
 	}
 	if err != nil {
@@ -148,7 +150,8 @@ func (g *dialLimiter) acquire(ctx context.Context) error {
 	if err != nil || d <= 0 {
 		return err
 	}
-	if err = pause.Sleep(ctx, d); err != nil {
+	err = pause.Sleep(ctx, d)
+	if err != nil {
 		g.mu.Lock()
 		g.next = g.next.Add(-g.o.LoginInterval) // the turn is free for the next caller
 		g.mu.Unlock()
@@ -169,7 +172,8 @@ func (g *dialLimiter) reserve(now time.Time) (time.Duration, error) {
 		if g.next.Before(now) {
 			g.next = now
 		}
-		if d = g.next.Sub(now) - time.Duration(max(g.o.LoginBurst, 1)-1)*interval; d > 0 {
+		d = g.next.Sub(now) - time.Duration(max(g.o.LoginBurst, 1)-1)*interval
+		if d > 0 {
 			d += rand.N(interval) // a random delay, since other nodes may connect at the same time
 		}
 		if d > g.o.LoginWait {
