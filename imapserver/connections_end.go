@@ -85,7 +85,7 @@ func (s *Server) OnEvents(events []mailbox.Event) {
 		if e := &events[i]; e.EndsConnections() {
 			if oldName := e.OldUserName(); oldName != "" {
 				s.userChanges.begin(oldName, e.Account) // for logins in progress with this name
-				s.endBridged(e.OldUserName())
+				s.endBridged(oldName)
 			}
 			s.endOutdated(e.Name, e.Account)
 		}
@@ -163,7 +163,7 @@ func (c *conn) loggedInWith(u *mailbox.User) bool {
 // mailboxGone returns the reason to end a connection whose selected mailbox was deleted. It asks
 // the store whether the user was removed too, because the event of the user may come later.
 func (c *conn) mailboxGone() error {
-	if c.password != 0 && !c.bridged() { // the user belongs to this store
+	if c.localUser() {
 		if _, err := c.srv.opts.Store.User(c.ctx(), c.user.Name); mailbox.KindOf(err) == mailbox.NonExistent {
 			c.srv.userChanges.add(c, errRemoved)
 			return c.leaving.Load()
@@ -199,7 +199,7 @@ func (s *Server) CompareUsers() {
 	for i := range users {
 		byAccount[users[i].Account] = &users[i]
 	}
-	for _, c := range s.present(func(c *conn) bool { return c.password != 0 }) {
+	for _, c := range s.present((*conn).passwordInStore) {
 		name := c.user.Name
 		if u := byAccount[c.user.Account]; u != nil {
 			if c.outdated(*u, nil) == nil {

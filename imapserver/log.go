@@ -56,9 +56,8 @@ func (c *conn) logRefusal(command string, st *statusError, err error) {
 
 // docs/reference/logs.md describes the log lines of logins and logouts.
 
-// logLogin logs a successful login, and keeps its password out of later lines.
+// logLogin logs a successful login.
 func (c *conn) logLogin(mechanism string, shown auth.Credentials) {
-	c.secrets = c.srv.hashPassword(shown.Password)
 	e := c.log(c.srv.opts.Log.Info()).Str("session", c.srv.loginID(c.number)).
 		Str("tls", cmp.Or(tlsName(c.tls), "none")).Str("mechanism", mechanism)
 	authcid := c.agentName()

@@ -122,6 +122,7 @@ func (c *conn) begin(l *login) error {
 	c.configure()
 	c.publish(l.start)
 	c.recheckBridged(l.start)
+	c.secrets = c.srv.hashPassword(l.shown.Password) // to keep it out of the log
 	c.logLogin(l.mechanism, l.shown)
 	c.reply = func(tag string) {
 		c.enc.Begin(tag, imap.StatusResponseTypeOK)

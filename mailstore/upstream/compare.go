@@ -20,6 +20,8 @@ type progress struct {
 	modseq mailbox.ModSeq
 }
 
+type progressByMailbox = map[mailbox.ID]progress
+
 // Compare asks the leaders of the mailboxes watched here for their progress. For each mailbox with
 // new progress it returns a hint: a Truncated Change, which makes trackers ask for the changes that
 // they lack.
@@ -29,7 +31,10 @@ type progress struct {
 // node has read the mailbox again. If a leader does not answer within StoreOptions.Takeover, the
 // next call of Compare asks it again.
 func (s *Store) Compare(ctx context.Context) []mailbox.Event {
-	last, _ := s.compared.Load().(map[mailbox.ID]progress)
+	var last progressByMailbox
+	if p := s.compared.Load(); p != nil {
+		last = *p
+	}
 	var events []mailbox.Event
 	now := map[mailbox.ID]progress{}
 	var mu sync.Mutex // guards events and now
@@ -58,7 +63,7 @@ func (s *Store) Compare(ctx context.Context) []mailbox.Event {
 			events = append(events, s.hint(id, at, false)...)
 		}
 	}
-	s.compared.Store(now)
+	s.compared.Store(&now)
 	return events
 }
 

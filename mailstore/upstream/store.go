@@ -68,9 +68,9 @@ type Store struct {
 
 	watchers sync.WaitGroup // running watchers, including those that must stop, and requests of resyncSoon
 	hints    hintRouter
-	requests requestLimits // to other nodes
-	compared atomic.Value  // the latest progress that leaders have reported, by mailbox
-	informed peerStates    // which nodes have got all announcements
+	requests requestLimits                     // to other nodes
+	compared atomic.Pointer[progressByMailbox] // as leaders have last reported it; nil at first
+	informed peerStates                        // which nodes have got all announcements
 }
 
 // Open returns a Store. It does not connect yet. The caller must Close it.

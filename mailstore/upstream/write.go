@@ -150,7 +150,7 @@ func (s *Store) resyncAfterWrite(ctx context.Context, b *box, written imap.UIDSe
 }
 
 // resyncSoon makes the mailbox's leader resync after a write, but does not wait for that: the
-// client that has written knows them already.
+// client that has written knows its changes already.
 func (s *Store) resyncSoon(b *box, written imap.UIDSet) {
 	leader, ok := s.table.Leader(b.ID)
 	switch {

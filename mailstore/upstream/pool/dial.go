@@ -129,6 +129,9 @@ func serverDown(ctx context.Context, greeted bool, err error) bool {
 
 // A dialLimiter limits the rate of new connections to a server. While the server is down, it allows
 // only an occasional connection, which shows whether the server is back.
+//
+// It does not use rate.Limiter, which gives a cancelled turn back only if no later one is reserved.
+// In a reconnect storm, clients that give up would then keep delaying the others.
 type dialLimiter struct {
 	o        *Options
 	mu       sync.Mutex
