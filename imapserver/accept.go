@@ -17,8 +17,15 @@ type doorClient conn
 
 // open returns the connection for a client that the door has admitted.
 func (s *Server) open(st *stream.Conn, l *ListenerOptions) *doorClient {
-	c := &conn{srv: s, listener: l, stream: st, remote: door.AddressOf(st), state: notAuthenticated, lastCommand: time.Now(),
-		backend: mailstore.Traits{Lacks: s.opts.Lacks}}
+	c := &conn{
+		srv:         s,
+		listener:    l,
+		stream:      st,
+		remote:      door.AddressOf(st),
+		state:       notAuthenticated,
+		lastCommand: time.Now(),
+		backend:     mailstore.Traits{Lacks: s.opts.Lacks},
+	}
 	c.spot = s.lot.Spot(st, c.wake)
 	c.count()
 	return (*doorClient)(c)

@@ -259,8 +259,9 @@ func (c *conn) claimRights() {
 	}
 	var changes []mailbox.RightsChange
 	for _, g := range t.Reserved(c.user.Name) {
+		byAccount := mailbox.Grantee{User: c.user.Account}
 		changes = append(changes,
-			mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: mailbox.Grantee{User: c.user.Account}, Add: g.Rights},
+			mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: byAccount, Add: g.Rights},
 			mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: g.To, Remove: ^mailbox.Rights(0)})
 	}
 	if len(changes) == 0 {

@@ -208,7 +208,12 @@ func (c *conn) fetchFound(requested *wire.FetchItems, uids imap.UIDSet) error {
 // writeResultChange changes the result of x and tells the client. If messages are added to a sorted
 // result, order must be the new result. numbers returns the sequence numbers of messages; if it is
 // nil, the view has them.
-func (c *conn) writeResultChange(x *searchContext, removed, added imap.UIDSet, order []imap.UID, numbers func([]imap.UID) []uint32) error {
+func (c *conn) writeResultChange(
+	x *searchContext,
+	removed, added imap.UIDSet,
+	order []imap.UID,
+	numbers func([]imap.UID) []uint32,
+) error {
 	if len(removed)+len(added) == 0 {
 		return nil
 	}

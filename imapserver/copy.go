@@ -136,7 +136,11 @@ func (c *conn) copyAcross(ctx context.Context, to *mailstore.Info, uids imap.UID
 			if inUse > st.AppendMemory && len(list) > 0 {
 				return done, tooMany
 			}
-			list = append(list, mailstore.Incoming{Draft: draft, Flags: rights.Limit(mailbox.Flags{}, r.Flags), Received: r.Received})
+			list = append(list, mailstore.Incoming{
+				Draft:    draft,
+				Flags:    rights.Limit(mailbox.Flags{}, r.Flags),
+				Received: r.Received,
+			})
 			uidset.Add(&done.Source, r.UID)
 		}
 	}

@@ -219,8 +219,7 @@ func (f *fetcher) unmarkSeen(uids imap.UIDSet) {
 	if len(uids) == 0 {
 		return
 	}
-	done, err := f.srv.opts.Store.UpdateFlags(f.ctx(), f.session.box, uids,
-		mailstore.FlagUpdate{Op: imap.StoreFlagsDel, Flags: mailbox.Flags{System: mailbox.Seen}, Guest: f.visitor(f.guest())})
+	done, err := f.srv.opts.Store.UpdateFlags(f.ctx(), f.session.box, uids, f.seenUpdate(imap.StoreFlagsDel))
 	if err != nil {
 		f.logFailure(zerolog.WarnLevel, "FETCH", err, "cannot set \\Seen on fetched messages")
 		return
@@ -230,6 +229,11 @@ func (f *fetcher) unmarkSeen(uids imap.UIDSet) {
 	}
 }
 
+// seenUpdate returns the update that adds or removes the user's \Seen.
+func (f *fetcher) seenUpdate(op imap.StoreFlagsOp) mailstore.FlagUpdate {
+	return mailstore.FlagUpdate{Op: op, Flags: mailbox.Flags{System: mailbox.Seen}, Guest: f.visitor(f.guest())}
+}
+
 // markSeen sets \Seen on the messages whose content is about to be fetched without PEEK. It returns
 // the ModSeq of this change and the messages that it changed. Errors are only logged: a full disk
 // must not prevent reading. Then the result ok is false.
@@ -237,8 +241,7 @@ func (f *fetcher) markSeen(uids imap.UIDSet) (seenModSeq mailbox.ModSeq, seen im
 	if !f.marksSeen() {
 		return 0, nil, true
 	}
-	done, err := f.srv.opts.Store.UpdateFlags(f.ctx(), f.session.box, uids,
-		mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.Flags{System: mailbox.Seen}, Guest: f.visitor(f.guest())})
+	done, err := f.srv.opts.Store.UpdateFlags(f.ctx(), f.session.box, uids, f.seenUpdate(imap.StoreFlagsAdd))
 	if err != nil {
 		f.logFailure(zerolog.WarnLevel, "FETCH", err, "cannot set \\Seen on fetched messages")
 		return 0, nil, false

@@ -65,7 +65,12 @@ func (f *fetcher) askEarly(uids imap.UIDSet) *earlyAnswer {
 		return nil
 	}
 	answer := f.backend.Relay.Fetch(f.ctx(), f.session.box, uids, f.items)
-	a := &earlyAnswer{Relayed: answer, end: sync.OnceValue(answer.Close), claimed: make(chan struct{}), settled: make(chan struct{})}
+	a := &earlyAnswer{
+		Relayed: answer,
+		end:     sync.OnceValue(answer.Close),
+		claimed: make(chan struct{}),
+		settled: make(chan struct{}),
+	}
 	go func() {
 		defer close(a.settled)
 		a.first = answer.Next()

@@ -80,15 +80,23 @@ func (f Finder) query(keys wire.SearchAnd) (*Query, error) {
 
 // newSearch returns a search of a mailbox that no client has selected.
 func (q *Query) newSearch(ctx context.Context, box *mailstore.Info) (*search, error) {
-	s := &search{searchScope: &searchScope{store: q.finder.Store, index: q.finder.Index, commands: ctx, closing: ctx, began: q.began,
-		box: box.ID, guest: q.finder.Guest, recent: imap.UIDSet{{Start: max(box.RecentFrom, 1), Stop: maxUID}},
+	s := &search{searchScope: &searchScope{
+		store:    q.finder.Store,
+		index:    q.finder.Index,
+		commands: ctx,
+		closing:  ctx,
+		began:    q.began,
+		box:      box.ID,
+		guest:    q.finder.Guest,
+		recent:   imap.UIDSet{{Start: max(box.RecentFrom, 1), Stop: maxUID}},
 		resolve: func(set imap.NumSet) (imap.UIDSet, error) {
 			uids, ok := set.(imap.UIDSet)
 			if !ok || imap.IsSearchRes(uids) {
 				return nil, bad("messages have numbers only for a client; use UID with a set of UIDs, or ALL")
 			}
 			return uidset.Static(uids), nil
-		}}}
+		},
+	}}
 	return s, s.compile(q.keys)
 }
 

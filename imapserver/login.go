@@ -310,8 +310,16 @@ func (c *conn) startOver() {
 		c.end(why)
 		return
 	}
-	next := &conn{srv: c.srv, listener: c.listener, stream: c.stream, spot: c.spot, remote: c.remote, state: notAuthenticated,
-		lastCommand: time.Now(), backend: mailstore.Traits{Lacks: c.srv.opts.Lacks}}
+	next := &conn{
+		srv:         c.srv,
+		listener:    c.listener,
+		stream:      c.stream,
+		spot:        c.spot,
+		remote:      c.remote,
+		state:       notAuthenticated,
+		lastCommand: time.Now(),
+		backend:     mailstore.Traits{Lacks: c.srv.opts.Lacks},
+	}
 	c.spot.SetWake(next.wake)
 	if !c.srv.door.Replace((*doorClient)(c), (*doorClient)(next), c.stream) {
 		c.end(errClosing)

@@ -53,7 +53,13 @@ func newFollower(account mailbox.AccountID, groups []wire.EventGroup, wake func(
 	for i := range groups {
 		f.wanted |= groups[i].Events
 	}
-	f.listener = eventbus.Listener{Name: "notify", Scope: eventbus.Account, Delivery: eventbus.Sync, Handle: f.handle, Lost: f.lost}
+	f.listener = eventbus.Listener{
+		Name:     "notify",
+		Scope:    eventbus.Account,
+		Delivery: eventbus.Sync,
+		Handle:   f.handle,
+		Lost:     f.lost,
+	}
 	return f
 }
 

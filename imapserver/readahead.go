@@ -114,7 +114,15 @@ func (f *fetcher) readAhead() {
 		return
 	}
 	ctx := mailbox.WithCredential(f.srv.closing, f.credential)
-	a := aheadReader{ctx: ctx, srv: f.srv, relay: f.backend.Relay, key: key, uids: missing, size: size - cached, cache: f.relayCache}
+	a := aheadReader{
+		ctx:   ctx,
+		srv:   f.srv,
+		relay: f.backend.Relay,
+		key:   key,
+		uids:  missing,
+		size:  size - cached,
+		cache: f.relayCache,
+	}
 	f.srv.serving.Go(a.run)
 }
 

@@ -56,32 +56,57 @@ func entryOf(key wire.SearchKey) keyEntry {
 	case wire.SearchModSeq:
 		return keyEntry{match: func(m *candidate) (bool, error) { return m.ModSeq >= mailbox.ModSeq(k.ModSeq), nil }}
 	case wire.SearchSize:
-		return keyEntry{cost: byRow, fields: mailstore.FieldSize, indexed: true, match: func(m *candidate) (bool, error) {
-			return k.Larger && m.row.Size > k.Size || !k.Larger && m.row.Size < k.Size, nil
-		}}
+		return keyEntry{
+			cost:    byRow,
+			fields:  mailstore.FieldSize,
+			indexed: true,
+			match: func(m *candidate) (bool, error) {
+				return k.Larger && m.row.Size > k.Size || !k.Larger && m.row.Size < k.Size, nil
+			},
+		}
 	case wire.SearchDate:
 		if k.Of == wire.DateSent {
-			return keyEntry{cost: byRow, fields: mailstore.FieldStructure, indexed: true, match: func(m *candidate) (bool, error) {
-				parsed, err := m.structure()
-				return err == nil && !parsed.Date.IsZero() && onDay(parsed.Date, k.When, k.Date), err
-			}}
+			return keyEntry{
+				cost:    byRow,
+				fields:  mailstore.FieldStructure,
+				indexed: true,
+				match: func(m *candidate) (bool, error) {
+					parsed, err := m.structure()
+					return err == nil && !parsed.Date.IsZero() && onDay(parsed.Date, k.When, k.Date), err
+				},
+			}
 		}
-		return keyEntry{cost: byRow, fields: mailstore.FieldReceived, indexed: true, match: func(m *candidate) (bool, error) {
-			return onDay(m.row.Received, k.When, k.Date), nil
-		}}
+		return keyEntry{
+			cost:    byRow,
+			fields:  mailstore.FieldReceived,
+			indexed: true,
+			match: func(m *candidate) (bool, error) {
+				return onDay(m.row.Received, k.When, k.Date), nil
+			},
+		}
 	case wire.SearchText:
 		return keyEntry{cost: textCost(k), fields: mailstore.FieldStructure, indexed: true, prepare: prepareText}
 	case wire.SearchAge:
-		return keyEntry{needs: mailstore.Ages, cost: byRow, fields: mailstore.FieldReceived, match: func(m *candidate) (bool, error) {
-			// The resolution is one second, and a message of exactly this age matches both keys (RFC
-			// 5032 §2).
-			then := m.began.Truncate(time.Second).Add(-time.Duration(k.Seconds) * time.Second)
-			return k.Older && !m.row.Received.After(then) || !k.Older && !m.row.Received.Before(then), nil
-		}}
+		return keyEntry{
+			needs:  mailstore.Ages,
+			cost:   byRow,
+			fields: mailstore.FieldReceived,
+			match: func(m *candidate) (bool, error) {
+				// The resolution is one second, and a message of exactly this age matches both keys (RFC
+				// 5032 §2).
+				then := m.began.Truncate(time.Second).Add(-time.Duration(k.Seconds) * time.Second)
+				return k.Older && !m.row.Received.After(then) || !k.Older && !m.row.Received.Before(then), nil
+			},
+		}
 	case wire.SearchSaved:
-		return keyEntry{needs: mailstore.SaveDates, cost: byRow, fields: mailstore.FieldSaved, match: func(m *candidate) (bool, error) {
-			return onDay(m.row.Saved, k.When, k.Date), nil
-		}}
+		return keyEntry{
+			needs:  mailstore.SaveDates,
+			cost:   byRow,
+			fields: mailstore.FieldSaved,
+			match: func(m *candidate) (bool, error) {
+				return onDay(m.row.Saved, k.When, k.Date), nil
+			},
+		}
 	case wire.SearchSaveDates: // the store has the save date of every message
 		return keyEntry{needs: mailstore.SaveDates, cost: byRow, match: func(*candidate) (bool, error) { return true, nil }}
 	case wire.SearchObjectID:
@@ -90,11 +115,19 @@ func entryOf(key wire.SearchKey) keyEntry {
 			prefix = threadPrefix
 		}
 		id, ok := parseObjectID(prefix, k.ID) // no message has an identifier of another form
-		return keyEntry{needs: mailstore.ObjectIDs, cost: byRow, fields: mailstore.FieldIDs, match: func(m *candidate) (bool, error) {
-			return ok && (k.Thread && id == m.row.ThreadID || !k.Thread && id == m.row.EmailID), nil
-		}}
+		return keyEntry{
+			needs:  mailstore.ObjectIDs,
+			cost:   byRow,
+			fields: mailstore.FieldIDs,
+			match: func(m *candidate) (bool, error) {
+				return ok && (k.Thread && id == m.row.ThreadID || !k.Thread && id == m.row.EmailID), nil
+			},
+		}
 	}
-	return keyEntry{cost: byBody, prepare: func(*search, wire.SearchKey) (match, error) { return nil, bad("unknown search key") }}
+	return keyEntry{
+		cost:    byBody,
+		prepare: func(*search, wire.SearchKey) (match, error) { return nil, bad("unknown search key") },
+	}
 }
 
 // prepareText is keyEntry.prepare for a wire.SearchText.

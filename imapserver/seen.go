@@ -81,7 +81,11 @@ func (c *conn) markAdded(to *mailstore.Info, added imap.UIDSet, seenIndexes []in
 			uidset.Add(&seen, all[i])
 		}
 	}
-	markSeen := mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.Flags{System: mailbox.Seen}, Guest: c.user.Account}
+	markSeen := mailstore.FlagUpdate{
+		Op:    imap.StoreFlagsAdd,
+		Flags: mailbox.Flags{System: mailbox.Seen},
+		Guest: c.user.Account,
+	}
 	for chunk := range uidset.Chunks(seen, mailstore.ChunkSize) {
 		if _, err := c.srv.opts.Store.UpdateFlags(c.ctx(), to.ID, chunk, markSeen); err != nil {
 			c.logFailure(zerolog.WarnLevel, "", err, "cannot set \\Seen on new messages")

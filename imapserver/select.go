@@ -162,7 +162,10 @@ func (c *conn) openRemote(name string, readOnly, mustFind bool) (*session, mails
 	}
 	s := c.newSession(&info, readOnly)
 	var err error
-	s.view, err = c.srv.opts.Trackers.OpenRemote(c.ctx(), info.ID, s, tracker.Remote{Latest: numbered(&info), Owner: c.remoteOwner()})
+	s.view, err = c.srv.opts.Trackers.OpenRemote(c.ctx(), info.ID, s, tracker.Remote{
+		Latest: numbered(&info),
+		Owner:  c.remoteOwner(),
+	})
 	if mustFind && mailbox.KindOf(err) == mailbox.NonExistent {
 		// STATUS has just found the mailbox, so the server's answers disagree about its UIDVALIDITY.
 		// After NONEXISTENT, a client might delete its copy.

@@ -68,10 +68,22 @@ func New(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{opts: o, lot: park.NewLot(0), counters: newCounters(), deflate: deflate,
-		userChanges: newUserChanges(), seed: maphash.MakeSeed(), name: strings.ToLower(rand.Text()[:6])}
+	s := &Server{
+		opts:        o,
+		lot:         park.NewLot(0),
+		counters:    newCounters(),
+		deflate:     deflate,
+		userChanges: newUserChanges(),
+		seed:        maphash.MakeSeed(),
+		name:        strings.ToLower(rand.Text()[:6]),
+	}
 	s.refusals = refused.New(o.Log)
-	s.door = door.New(o.Doors, door.Options{Public: true, Files: 1, Keys: "imap.max_connections imap.max_per_address", Log: o.Log})
+	s.door = door.New(o.Doors, door.Options{
+		Public: true,
+		Files:  1,
+		Keys:   "imap.max_connections imap.max_per_address",
+		Log:    o.Log,
+	})
 	s.commands, s.endCommands = context.WithCancel(context.Background())
 	s.closing, s.beginClose = context.WithCancel(s.commands)
 	s.SetSettings(o.Settings)
@@ -87,7 +99,11 @@ func New(o Options) (*Server, error) {
 // SetSettings replaces the limits and times for later connections and commands.
 func (s *Server) SetSettings(new Settings) {
 	s.settings.Store(&new)
-	s.door.SetLimits(door.Limits{Connections: new.MaxConnections, LoginTimeout: new.LoginTimeout, WriteTimeout: new.WriteTimeout})
+	s.door.SetLimits(door.Limits{
+		Connections:  new.MaxConnections,
+		LoginTimeout: new.LoginTimeout,
+		WriteTimeout: new.WriteTimeout,
+	})
 	s.door.Set().SetLimits(new.MaxPerAddress, new.MaxPerUser)
 }
 
@@ -102,8 +118,12 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, lo ListenerOptions)
 	if lo.ImplicitTLS && s.opts.TLS == nil {
 		return errors.New("imapserver: a listener with implicit TLS needs a certificate")
 	}
-	return s.door.Serve(ctx, ln, door.Listener{Protocol: "imap", ImplicitTLS: lo.ImplicitTLS, ProxyFrom: lo.ProxyFrom,
-		Open: func(st *stream.Conn) door.Client { return s.open(st, &lo) }})
+	return s.door.Serve(ctx, ln, door.Listener{
+		Protocol:    "imap",
+		ImplicitTLS: lo.ImplicitTLS,
+		ProxyFrom:   lo.ProxyFrom,
+		Open:        func(st *stream.Conn) door.Client { return s.open(st, &lo) },
+	})
 }
 
 // Shutdown stops accepting, sends BYE to every client and returns nil when all connections have

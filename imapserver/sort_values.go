@@ -144,7 +144,8 @@ func (r *sortReader) work(ctx context.Context, alive func() error) error {
 							Msg("damaged message: it is sorted like a message without a header")
 					}
 				}
-				if err := r.add(batch, sorting.Message{UID: row.UID, Received: row.Received, Size: row.Size, Header: &header}); err != nil {
+				m := sorting.Message{UID: row.UID, Received: row.Received, Size: row.Size, Header: &header}
+				if err := r.add(batch, m); err != nil {
 					return err
 				}
 			}
@@ -167,8 +168,11 @@ func (r *sortReader) add(batch *sorting.Batch, m sorting.Message) error {
 var errSortMemory = no(imap.ResponseCodeLimit, "too many messages to be sorted at a time: add search keys")
 
 // sortedHeader requests the header fields by which messages are sorted and threaded.
-var sortedHeader = wire.FetchSection{FetchItemBodySection: imap.FetchItemBodySection{Peek: true, Specifier: imap.PartSpecifierHeader,
-	HeaderFields: []string{"DATE", "SUBJECT", "FROM", "TO", "CC", "MESSAGE-ID", "IN-REPLY-TO", "REFERENCES"}}}
+var sortedHeader = wire.FetchSection{FetchItemBodySection: imap.FetchItemBodySection{
+	Peek:         true,
+	Specifier:    imap.PartSpecifierHeader,
+	HeaderFields: []string{"DATE", "SUBJECT", "FROM", "TO", "CC", "MESSAGE-ID", "IN-REPLY-TO", "REFERENCES"},
+}}
 
 // relaySortValues reads the given fields of messages from an upstream, and calls the function add
 // for each message. So the messages of every upstream can be sorted, and in the same order as those

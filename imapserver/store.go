@@ -50,7 +50,11 @@ func (c *conn) store() error {
 	if err := checkFlags(args.Flags.Flags); err != nil {
 		return err
 	}
-	update := mailstore.FlagUpdate{Op: args.Flags.Op, Flags: mailbox.NewFlags(args.Flags.Flags...), Guest: c.visitor(c.guest())}
+	update := mailstore.FlagUpdate{
+		Op:    args.Flags.Op,
+		Flags: mailbox.NewFlags(args.Flags.Flags...),
+		Guest: c.visitor(c.guest()),
+	}
 	update.By, err = c.mayStore(args.Flags.Flags)
 	if err != nil {
 		return err

@@ -184,8 +184,11 @@ func (c *conn) actAs(name string) (*conn, error) {
 	if err != nil || u.Disabled {
 		u = mailbox.User{Account: mailbox.NewAccountID()}
 	}
-	return &conn{srv: c.srv, user: connUser{Name: u.Name, Account: u.Account, Aliases: u.Aliases, Admin: u.Admin},
-		backend: c.srv.opts.Store.Traits(u.Account)}, nil
+	return &conn{
+		srv:     c.srv,
+		user:    connUser{Name: u.Name, Account: u.Account, Aliases: u.Aliases, Admin: u.Admin},
+		backend: c.srv.opts.Store.Traits(u.Account),
+	}, nil
 }
 
 // mayFetch reports whether a URL is for this client, and has not expired (RFC 4467 §3).

@@ -16,7 +16,10 @@ import (
 // the reply 421. Messages that are being received may finish within Options.Grace. Serve returns
 // nil when all connections have ended. If ln fails earlier, it returns an error.
 func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
-	return s.door.Run(ctx, ln, door.Listener{Protocol: "lmtp", Open: func(nc *door.Conn) door.Client { return s.open(ctx, nc) }}, s.o.Grace)
+	return s.door.Run(ctx, ln, door.Listener{
+		Protocol: "lmtp",
+		Open:     func(nc *door.Conn) door.Client { return s.open(ctx, nc) },
+	}, s.o.Grace)
 }
 
 // Drain(true) makes the Server refuse new connections, and end existing ones as soon as they are

@@ -105,7 +105,11 @@ func (t *tracker) repair(wait time.Duration) {
 }
 
 // errNotYet is the error of reach if the store has no change with the requested ModSeq.
-var errNotYet = &mailbox.Error{Kind: mailbox.Unavailable, Op: "follow mailbox", Text: "the store does not know the change yet"}
+var errNotYet = &mailbox.Error{
+	Kind: mailbox.Unavailable,
+	Op:   "follow mailbox",
+	Text: "the store does not know the change yet",
+}
 
 // reach brings the tracker up to ModSeq m of a Line. It also reads all changes that are known to be
 // missing when it is called. If the tracker has another Line by now, m has no meaning and is

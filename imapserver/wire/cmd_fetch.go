@@ -144,13 +144,19 @@ func (d *Decoder) fetchItem(f *FetchItems, allowMacro bool) {
 	case "RFC822":
 		d.addSection(f, FetchSection{Kind: SectionRFC822})
 	case "RFC822.HEADER":
-		d.addSection(f, FetchSection{Kind: SectionRFC822Header, FetchItemBodySection: imap.FetchItemBodySection{
-			Specifier: imap.PartSpecifierHeader, Peek: true,
-		}})
+		d.addSection(f, FetchSection{
+			Kind: SectionRFC822Header,
+			FetchItemBodySection: imap.FetchItemBodySection{
+				Specifier: imap.PartSpecifierHeader, Peek: true,
+			},
+		})
 	case "RFC822.TEXT":
-		d.addSection(f, FetchSection{Kind: SectionRFC822Text, FetchItemBodySection: imap.FetchItemBodySection{
-			Specifier: imap.PartSpecifierText,
-		}})
+		d.addSection(f, FetchSection{
+			Kind: SectionRFC822Text,
+			FetchItemBodySection: imap.FetchItemBodySection{
+				Specifier: imap.PartSpecifierText,
+			},
+		})
 	default:
 		switch {
 		case allowMacro && f.macro(name):

@@ -44,8 +44,15 @@ const (
 	NotifyMailboxes
 )
 
-var notifyFilters = map[string]NotifyFilter{"SELECTED": NotifySelected, "SELECTED-DELAYED": NotifySelectedDelayed, "INBOXES": NotifyInboxes,
-	"PERSONAL": NotifyPersonal, "SUBSCRIBED": NotifySubscribed, "SUBTREE": NotifySubtree, "MAILBOXES": NotifyMailboxes}
+var notifyFilters = map[string]NotifyFilter{
+	"SELECTED":         NotifySelected,
+	"SELECTED-DELAYED": NotifySelectedDelayed,
+	"INBOXES":          NotifyInboxes,
+	"PERSONAL":         NotifyPersonal,
+	"SUBSCRIBED":       NotifySubscribed,
+	"SUBTREE":          NotifySubtree,
+	"MAILBOXES":        NotifyMailboxes,
+}
 
 // OfSelected reports whether f chooses the selected mailbox.
 func (f NotifyFilter) OfSelected() bool { return f == NotifySelected || f == NotifySelectedDelayed }

@@ -64,8 +64,15 @@ func refused(op string, kind mailbox.Kind, e *conn.StatusError, err error) error
 
 // ownCodes are response codes that tell clients more than the code for the error's kind.
 var ownCodes = map[imap.ResponseCode]bool{
-	"HASCHILDREN": true, "USEATTR": true, "NOTSAVED": true, imap.ResponseCodeContactAdmin: true, imap.ResponseCodeAlert: true,
-	imap.ResponseCodeCannot: true, imap.ResponseCodePrivacyRequired: true, imap.ResponseCodeExpired: true, imap.ResponseCodeParse: true,
+	"HASCHILDREN":                    true,
+	"USEATTR":                        true,
+	"NOTSAVED":                       true,
+	imap.ResponseCodeContactAdmin:    true,
+	imap.ResponseCodeAlert:           true,
+	imap.ResponseCodeCannot:          true,
+	imap.ResponseCodePrivacyRequired: true,
+	imap.ResponseCodeExpired:         true,
+	imap.ResponseCodeParse:           true,
 }
 
 // loginAnswer returns the server's answer to a refused login as its client should get it. It returns
@@ -176,8 +183,13 @@ func unavailable(err error) error {
 // reasonKinds has the error kinds for reasons in the text of a refusal. These kinds apply only if
 // no response code is more specific.
 var reasonKinds = map[conn.Reason]mailbox.Kind{
-	conn.Temporary: mailbox.Unavailable, conn.Throttled: mailbox.Limit, conn.TooManyConnections: mailbox.Limit, conn.Locked: mailbox.InUse,
-	conn.NonExistent: mailbox.NonExistent, conn.WrongCredentials: mailbox.Unavailable, conn.Denied: mailbox.NoPerm,
+	conn.Temporary:          mailbox.Unavailable,
+	conn.Throttled:          mailbox.Limit,
+	conn.TooManyConnections: mailbox.Limit,
+	conn.Locked:             mailbox.InUse,
+	conn.NonExistent:        mailbox.NonExistent,
+	conn.WrongCredentials:   mailbox.Unavailable,
+	conn.Denied:             mailbox.NoPerm,
 }
 
 // statusKind returns the error kind of a NO or BAD (RFC 5530 §3).

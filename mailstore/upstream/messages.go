@@ -20,14 +20,25 @@ const maxSet = 8000
 
 // Page implements mailstore.Messages, but returns only flags. Clients get all other items through
 // the account's mailstore.Relay.
-func (s *Store) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
+func (s *Store) Page(
+	ctx context.Context,
+	id mailbox.ID,
+	uids imap.UIDSet,
+	fields mailstore.Fields,
+	limit int,
+	p *mailstore.Page,
+) error {
 	const op = "read messages"
 	b, err := s.box(id, op)
 	if err != nil {
 		return err
 	}
 	if fields&^mailstore.FieldFlags != 0 {
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "messages can only be read from their server, through the relay"}
+		return &mailbox.Error{
+			Kind: mailbox.Cannot,
+			Op:   op,
+			Text: "messages can only be read from their server, through the relay",
+		}
 	}
 	return b.source.page(ctx, uids, limit, p)
 }
@@ -48,7 +59,11 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		return mailstore.Appended{}, err
 	}
 	if len(messages) == 0 || len(messages) > 1 && !b.account.can(imap.CapMultiAppend) {
-		return mailstore.Appended{}, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the server accepts only one message at a time"}
+		return mailstore.Appended{}, &mailbox.Error{
+			Kind: mailbox.Cannot,
+			Op:   op,
+			Text: "the server accepts only one message at a time",
+		}
 	}
 	flags := mailbox.Flags{}
 	for _, m := range messages {

@@ -263,7 +263,14 @@ func (e *logEntry) size() int { return len(e.touched) + len(e.gone) + 8 }
 // change returns a Change that begins at the mod-sequence since and ends at the last commit. The
 // caller must add the changed messages.
 func (m *mirror) change(since mailbox.ModSeq) *mailbox.Change {
-	return &mailbox.Change{Mailbox: m.box.ID, Account: m.box.Account, Line: m.epoch, Prev: since, ModSeq: m.modseq, Counts: m.counts()}
+	return &mailbox.Change{
+		Mailbox: m.box.ID,
+		Account: m.box.Account,
+		Line:    m.epoch,
+		Prev:    since,
+		ModSeq:  m.modseq,
+		Counts:  m.counts(),
+	}
 }
 
 // counts returns the mailbox's counts. Sizes are not known.
@@ -314,8 +321,16 @@ func (m *mirror) snapshot() *mailstore.Snapshot {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := &mailstore.Snapshot{
-		Info: mailstore.Info{ID: m.box.ID, Account: m.box.Account, UIDValidity: m.uidValidity, ModSeq: m.modseq, Counts: m.counts()},
-		Line: m.epoch, Keywords: m.messages.flags.keywords(), Floor: m.modseq - mailbox.ModSeq(len(m.log)),
+		Info: mailstore.Info{
+			ID:          m.box.ID,
+			Account:     m.box.Account,
+			UIDValidity: m.uidValidity,
+			ModSeq:      m.modseq,
+			Counts:      m.counts(),
+		},
+		Line:     m.epoch,
+		Keywords: m.messages.flags.keywords(),
+		Floor:    m.modseq - mailbox.ModSeq(len(m.log)),
 	}
 	for e := range m.messages.all(0) {
 		uidset.Add(&s.UIDs, e.uid)
@@ -339,7 +354,11 @@ func (m *mirror) page(uids imap.UIDSet, limit int, p *mailstore.Page) {
 			p.More = true
 			return
 		}
-		p.Rows = append(p.Rows, mailstore.Row{UID: e.uid, ModSeq: m.modseq, Flags: m.messages.flags.list[e.flagSet&^changed]})
+		p.Rows = append(p.Rows, mailstore.Row{
+			UID:    e.uid,
+			ModSeq: m.modseq,
+			Flags:  m.messages.flags.list[e.flagSet&^changed],
+		})
 	}
 }
 

@@ -82,7 +82,11 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, _ i
 	f.n.count(s.HighestModSeq, counts(s, &status.Data))
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.known = Known{UIDValidity: s.UIDValidity, ModSeq: max(s.HighestModSeq, f.known.ModSeq), UIDNext: max(known.UIDNext, s.UIDNext)}
+	f.known = Known{
+		UIDValidity: s.UIDValidity,
+		ModSeq:      max(s.HighestModSeq, f.known.ModSeq),
+		UIDNext:     max(known.UIDNext, s.UIDNext),
+	}
 	return change, nil
 }
 
@@ -111,8 +115,12 @@ func (f *nativeSyncer) fetch(ctx context.Context, c *conn.Conn, since mailbox.Mo
 	if err != nil {
 		return nil, err
 	}
-	s := &conn.Select{UIDValidity: c.Selected().UIDValidity, HighestModSeq: status.Data.HighestModSeq, UIDNext: status.Data.UIDNext,
-		Exists: status.Data.Messages}
+	s := &conn.Select{
+		UIDValidity:   c.Selected().UIDValidity,
+		HighestModSeq: status.Data.HighestModSeq,
+		UIDNext:       status.Data.UIDNext,
+		Exists:        status.Data.Messages,
+	}
 	ahead := false
 	// "*" is the highest UID in use (RFC 9051 §9, seq-range), so 1:* would leave out the last
 	// message after its expunge.

@@ -228,7 +228,12 @@ func appendChange(b []byte, c *mailbox.Change) []byte {
 // change reads a Change of a mailbox.
 func (p *parser) change(box Box) *mailbox.Change {
 	kind := p.Uvarint(changeTruncated | changeMerged)
-	c := &mailbox.Change{Mailbox: box.ID, Account: box.Account, Truncated: kind&changeTruncated != 0, Merged: kind&changeMerged != 0}
+	c := &mailbox.Change{
+		Mailbox:   box.ID,
+		Account:   box.Account,
+		Truncated: kind&changeTruncated != 0,
+		Merged:    kind&changeMerged != 0,
+	}
 	c.Line, c.Prev, c.ModSeq = p.epoch(), p.modSeq(), p.modSeq()
 	c.Counts = p.counts()
 	c.Added, c.Expunged = p.uids(), p.uids()

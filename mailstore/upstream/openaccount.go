@@ -93,8 +93,17 @@ func (s *Store) beginLogin(ctx context.Context, sv *server, af *affinity, l *Rou
 			return nil
 		}
 		if err == nil && newcomer == nil {
-			newcomer = &openAccount{Account: a, id: id, server: sv, affinity: af, user: l.User, loginName: l.Name, owner: cr.Key(),
-				dropped: make(chan struct{}), boxes: map[string]*box{}}
+			newcomer = &openAccount{
+				Account:   a,
+				id:        id,
+				server:    sv,
+				affinity:  af,
+				user:      l.User,
+				loginName: l.Name,
+				owner:     cr.Key(),
+				dropped:   make(chan struct{}),
+				boxes:     map[string]*box{},
+			}
 			err = Fault("login", newcomer.learnServer(mailbox.WithCredential(ctx, cr)), false)
 		}
 	}

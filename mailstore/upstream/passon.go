@@ -127,8 +127,13 @@ func (s *Store) Pass(
 
 // run runs the command on a connection.
 func (p *passing) run(ctx context.Context, l *pool.Lease) (*conn.Raw, error) {
-	x := &conn.Raw{Command: p.Name, Arguments: p.account.serverArguments(p.names, p.Arguments, p.UTF8), To: p.to, UTF8: p.UTF8,
-		Local: func(name string) string { return swapDelimiters(name, p.account.delimiter) }}
+	x := &conn.Raw{
+		Command:   p.Name,
+		Arguments: p.account.serverArguments(p.names, p.Arguments, p.UTF8),
+		To:        p.to,
+		UTF8:      p.UTF8,
+		Local:     func(name string) string { return swapDelimiters(name, p.account.delimiter) },
+	}
 	if p.byUID() {
 		if _, err := p.store.selectBox(ctx, p.selected, l.Conn, p.ReadOnly); err != nil {
 			return x, err

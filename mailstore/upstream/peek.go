@@ -45,13 +45,22 @@ func (s *Store) Peek(ctx context.Context, l RoutedLogin, f func(*Peeker) error) 
 		if err != nil {
 			return Fault("login", err, false)
 		}
-		acc := &openAccount{id: AccountID(sv.o.Name, l.Account), caps: c.Caps(), namesOnly: !lasting, delimiter: c.Delimiter()}
+		acc := &openAccount{
+			id:        AccountID(sv.o.Name, l.Account),
+			caps:      c.Caps(),
+			namesOnly: !lasting,
+			delimiter: c.Delimiter(),
+		}
 		if own := c.Namespaces().Personal; len(own) > 0 {
 			acc.delimiter = own[0].Delimiter
 		}
-		return f(&Peeker{c: c, acc: acc, id: func(name string, st *conn.StatusData) mailbox.ID {
-			return boxID(sv.o.Name, l.Account, st.MailboxID, name, st.UIDValidity)
-		}})
+		return f(&Peeker{
+			c:   c,
+			acc: acc,
+			id: func(name string, st *conn.StatusData) mailbox.ID {
+				return boxID(sv.o.Name, l.Account, st.MailboxID, name, st.UIDValidity)
+			},
+		})
 	})
 }
 
@@ -62,10 +71,14 @@ func (s *Store) PeekOpen(ctx context.Context, account mailbox.AccountID, f func(
 		return unavailable(pool.ErrClosed)
 	}
 	return Fault("read new mail", acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error {
-		return f(&Peeker{c: c, acc: acc, id: func(name string, st *conn.StatusData) mailbox.ID {
-			s.learn(acc, name, st) // for Watch
-			return acc.boxID(name, st)
-		}})
+		return f(&Peeker{
+			c:   c,
+			acc: acc,
+			id: func(name string, st *conn.StatusData) mailbox.ID {
+				s.learn(acc, name, st) // for Watch
+				return acc.boxID(name, st)
+			},
+		})
 	}), false)
 }
 

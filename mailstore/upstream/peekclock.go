@@ -90,7 +90,10 @@ func (p *Peeker) age(ctx context.Context, uid imap.UID) (time.Duration, error) {
 
 // younger reports whether a message is at most this old by the server's clock.
 func (p *Peeker) younger(ctx context.Context, uid imap.UID, age time.Duration) (bool, error) {
-	search := conn.Search{Key: wire.SearchAnd{wire.SearchSet{Set: uidset.Of(uid)}, wire.SearchAge{Seconds: uint32(age / time.Second)}}}
+	search := conn.Search{Key: wire.SearchAnd{
+		wire.SearchSet{Set: uidset.Of(uid)},
+		wire.SearchAge{Seconds: uint32(age / time.Second)},
+	}}
 	err := p.c.Do(ctx, &search)
 	return search.UIDs.Contains(uid), err
 }

@@ -42,7 +42,12 @@ func (s *Store) QuotaRootsOf(ctx context.Context, account mailbox.AccountID, box
 }
 
 // quotaRoots asks the server for the roots of a mailbox. A server without quota has none.
-func (s *Store) quotaRoots(ctx context.Context, op string, account mailbox.AccountID, box string) (list []mailbox.SharedQuota, err error) {
+func (s *Store) quotaRoots(
+	ctx context.Context,
+	op string,
+	account mailbox.AccountID,
+	box string,
+) (list []mailbox.SharedQuota, err error) {
 	acc := s.account(account)
 	if acc == nil {
 		return nil, s.noUser(op)

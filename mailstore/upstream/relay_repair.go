@@ -93,7 +93,11 @@ func (a *relayed) beginRepair(refusal error) {
 	}
 }
 
-var errUnreadable error = &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch", Text: "the server has not sent all data of some messages"}
+var errUnreadable error = &mailbox.Error{
+	Kind: mailbox.Unavailable,
+	Op:   "fetch",
+	Text: "the server has not sent all data of some messages",
+}
 
 // askAgain does the next step of the repair: it sends a FETCH, or ends a group.
 func (a *relayed) askAgain() {

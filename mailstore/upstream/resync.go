@@ -90,7 +90,13 @@ func (s *Store) answerResync(ctx context.Context, p *parser) ([]byte, error) {
 	}
 	reply := appendChange(nil, c)
 	if len(reply) > maxChange {
-		reply = appendChange(nil, &mailbox.Change{Line: c.Line, Prev: c.Prev, ModSeq: c.ModSeq, Counts: c.Counts, Truncated: true})
+		reply = appendChange(nil, &mailbox.Change{
+			Line:      c.Line,
+			Prev:      c.Prev,
+			ModSeq:    c.ModSeq,
+			Counts:    c.Counts,
+			Truncated: true,
+		})
 	}
 	return reply, nil
 }

@@ -53,7 +53,11 @@ func (p *spooler) reserve(d *draft, n int64) error {
 	case p.used+n > p.o.Total:
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "receive", Err: errSpoolFull}
 	case !d.account.IsZero() && own > d.reserved && own+n > p.o.Total/2:
-		return &mailbox.Error{Kind: mailbox.Limit, Op: "receive", Text: "too many large messages at once: append them one by one"}
+		return &mailbox.Error{
+			Kind: mailbox.Limit,
+			Op:   "receive",
+			Text: "too many large messages at once: append them one by one",
+		}
 	}
 	p.used += n
 	p.byAccount[d.account] += n

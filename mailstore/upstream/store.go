@@ -78,9 +78,15 @@ func Open(o StoreOptions) *Store {
 	o.Peers = cmp.Or[watch.Peers](o.Peers, watch.Alone{})
 	o.Takeover = cmp.Or(max(o.Takeover, 0), defaults.ProxyTakeover)
 	o.CacheSize = cmp.Or(o.CacheSize, defaults.ProxyCacheSize)
-	s := &Store{o: o, cache: newCache(o.CacheSize), spool: newSpooler(o.Spool),
-		accounts: map[mailbox.AccountID]*openAccount{}, boxes: map[mailbox.ID]*box{}, leads: map[mailbox.ID]struct{}{},
-		accountWatchers: map[*openAccount]*accountWatcher{}}
+	s := &Store{
+		o:               o,
+		cache:           newCache(o.CacheSize),
+		spool:           newSpooler(o.Spool),
+		accounts:        map[mailbox.AccountID]*openAccount{},
+		boxes:           map[mailbox.ID]*box{},
+		leads:           map[mailbox.ID]struct{}{},
+		accountWatchers: map[*openAccount]*accountWatcher{},
+	}
 	s.SetServers(o.Servers)
 	s.table = watch.New(watch.Options{Peers: o.Peers, Takeover: o.Takeover, Changed: s.setLeader, Log: o.Log})
 	return s

@@ -23,7 +23,11 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 		return mailstore.Flagged{}, err
 	}
 	if u.UnchangedSince != nil && b.Line == 0 {
-		return mailstore.Flagged{}, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the server has no mod-sequences for this mailbox"}
+		return mailstore.Flagged{}, &mailbox.Error{
+			Kind: mailbox.Cannot,
+			Op:   op,
+			Text: "the server has no mod-sequences for this mailbox",
+		}
 	}
 	if len(uids) == 0 {
 		return mailstore.Flagged{}, nil
@@ -103,7 +107,10 @@ func (w *flagWriter) send(ctx context.Context, c *conn.Conn, set imap.UIDSet, fl
 	st := &conn.Store{UIDs: set, Op: w.update.Op, Flags: flags.List(), UnchangedSince: w.update.UnchangedSince}
 	var err error
 	if w.native && w.mixesSeen() {
-		before := &conn.Search{Key: wire.SearchAnd{wire.SearchSet{Set: set}, wire.SearchNot{Key: wire.SearchFlag(imap.FlagSeen)}}}
+		before := &conn.Search{Key: wire.SearchAnd{
+			wire.SearchSet{Set: set},
+			wire.SearchNot{Key: wire.SearchFlag(imap.FlagSeen)},
+		}}
 		_ = c.Do(ctx, before, st) // each has its own result
 		err = st.Err
 		w.unseen.AddSet(before.UIDs)

@@ -52,7 +52,13 @@ func (t *transferred) canUndo(dest *box) bool {
 type sendFunc func(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, out *transferred) error
 
 // transfer copies or moves messages, and undoes a part if the rest fails. op is for errors.
-func (s *Store) transfer(ctx context.Context, op string, from, to mailbox.ID, uids imap.UIDSet, send sendFunc) (mailstore.Copied, error) {
+func (s *Store) transfer(
+	ctx context.Context,
+	op string,
+	from, to mailbox.ID,
+	uids imap.UIDSet,
+	send sendFunc,
+) (mailstore.Copied, error) {
 	b, dest, err := s.ends(op, from, to)
 	if err != nil || len(uids) == 0 {
 		return mailstore.Copied{}, err

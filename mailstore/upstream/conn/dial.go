@@ -148,9 +148,15 @@ func (t Timeouts) dialer() *net.Dialer {
 		return new(net.Dialer)
 	}
 	interval := max(t.Keepalive/(2*keepaliveProbes), time.Second).Truncate(time.Second)
-	return &net.Dialer{Control: t.control, KeepAliveConfig: net.KeepAliveConfig{
-		Enable: true, Idle: max(t.Keepalive-keepaliveProbes*interval, time.Second), Interval: interval, Count: keepaliveProbes,
-	}}
+	return &net.Dialer{
+		Control: t.control,
+		KeepAliveConfig: net.KeepAliveConfig{
+			Enable:   true,
+			Idle:     max(t.Keepalive-keepaliveProbes*interval, time.Second),
+			Interval: interval,
+			Count:    keepaliveProbes,
+		},
+	}
 }
 
 // open prepares a new connection for commands.

@@ -29,8 +29,14 @@ type tracedConn Conn
 
 // Identity implements tracing.Conn.
 func (v *tracedConn) Identity() tracing.Identity {
-	return tracing.Identity{Protocol: tracing.IMAP, ToServer: true, LoggedIn: v.trace.loggedIn.Load(),
-		Upstream: v.dialer.Upstream, User: v.trace.account, For: v.trace.client.Load()}
+	return tracing.Identity{
+		Protocol: tracing.IMAP,
+		ToServer: true,
+		LoggedIn: v.trace.loggedIn.Load(),
+		Upstream: v.dialer.Upstream,
+		User:     v.trace.account,
+		For:      v.trace.client.Load(),
+	}
 }
 
 // Label implements tracing.Conn.

@@ -68,7 +68,13 @@ func (s *Server) endAttempt(err error, serversFault bool) {
 }
 
 // dial makes a connection and logs in. greeted reports whether the server has sent its greeting.
-func (s *Server) dial(ctx context.Context, name string, auth conn.Auth, l *Login, additional bool) (c *conn.Conn, greeted bool, err error) {
+func (s *Server) dial(
+	ctx context.Context,
+	name string,
+	auth conn.Auth,
+	l *Login,
+	additional bool,
+) (c *conn.Conn, greeted bool, err error) {
 	c, err = s.greet(conn.ForAccount(ctx, name), l.Remote, additional)
 	if err != nil {
 		return nil, false, err

@@ -47,7 +47,12 @@ type Server struct {
 // New returns a Server. It does not connect yet.
 func New(o Options) *Server {
 	o.MaxConnections = max(o.MaxConnections, 1)
-	s := &Server{o: o, seed: maphash.MakeSeed(), shedding: rate.NewLimiter(shedRate, shedRate), accounts: map[string]*Account{}}
+	s := &Server{
+		o:        o,
+		seed:     maphash.MakeSeed(),
+		shedding: rate.NewLimiter(shedRate, shedRate),
+		accounts: map[string]*Account{},
+	}
 	s.open, s.end = context.WithCancel(context.Background())
 	s.limiter.o, s.backoffs.o, s.backoffs.users = &s.o, &s.o, map[string]userBackoff{}
 	return s
@@ -221,8 +226,13 @@ func (s *Server) Check() {
 // Stats returns the statistics of connections and logins.
 func (s *Server) Stats() mailstore.UpstreamStats {
 	st := mailstore.UpstreamStats{
-		Down: s.limiter.down(), Opened: s.opened.Load(), Trusted: s.trusted.Load(), Refused: s.refused.Load(), Failed: s.failed.Load(),
-		Turned: s.turnedAway.Load(), Broken: s.broken.Load(),
+		Down:    s.limiter.down(),
+		Opened:  s.opened.Load(),
+		Trusted: s.trusted.Load(),
+		Refused: s.refused.Load(),
+		Failed:  s.failed.Load(),
+		Turned:  s.turnedAway.Load(),
+		Broken:  s.broken.Load(),
 	}
 	for _, a := range s.inUse() {
 		st.Waiting += int(a.waiting.Load())

@@ -115,8 +115,15 @@ func New(o Options) *Table {
 	o.MaxBoxes = cmp.Or(o.MaxBoxes, 1<<20)
 	o.MaxEntries = cmp.Or(o.MaxEntries, 4096)
 	o.MaxLog = cmp.Or(o.MaxLog, 16<<10)
-	t := &Table{o: o, instance: rand.Uint64(), self: o.Peers.Self(), local: map[mailbox.ID]localBox{}, failed: map[mailbox.ID]time.Time{},
-		rearm: make(chan struct{}, 1), deliver: make(chan struct{}, 1)}
+	t := &Table{
+		o:        o,
+		instance: rand.Uint64(),
+		self:     o.Peers.Self(),
+		local:    map[mailbox.ID]localBox{},
+		failed:   map[mailbox.ID]time.Time{},
+		rearm:    make(chan struct{}, 1),
+		deliver:  make(chan struct{}, 1),
+	}
 	t.hash = hash(t.self)
 	t.running, t.stop = context.WithCancel(context.Background())
 	t.work.Go(t.run)
