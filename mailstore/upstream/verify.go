@@ -80,6 +80,9 @@ func (s *Store) Mechanisms() []string {
 // The error is ErrCredentials, ErrDisabled or ErrExpired if the server refuses the login. It has
 // the kind NoPerm if the user may not act for the identity, and Unavailable, Limit or InUse if the
 // credentials were not checked.
+//
+// Verify is for programs that use a Store directly. imapd finds the server in internal/proxy, which
+// also has lookups and pools. Both apply the rules of internal/loginroute, and then call LogIn.
 func (s *Store) Verify(ctx context.Context, remote netip.Addr, name string, c Credentials) (mailbox.User, error) {
 	sv := s.serverOf(name)
 	if sv == nil {
