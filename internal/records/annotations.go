@@ -14,7 +14,8 @@ import (
 // readAccount reads columns of an account into dest. The account is called a in the columns.
 func (s *Store) readAccount(ctx context.Context, op string, account mailbox.AccountID, columns string, dest ...any) error {
 	there := false
-	err := s.db.Read(ctx, op, Statement{`SELECT ` + columns + `, true FROM accounts a WHERE a.id = $1`, []any{account[:]}, Into(append(dest, &there)...)})
+	query := `SELECT ` + columns + `, true FROM accounts a WHERE a.id = $1`
+	err := s.rows(ctx, op, query, Into(append(dest, &there)...), account[:])
 	if err == nil && !there {
 		err = refuse(mailbox.NonExistent, op, "no such account")
 	}
@@ -69,7 +70,8 @@ func (s *Store) Annotate(ctx context.Context, account mailbox.AccountID, changes
 // annotate changes the annotations of a locked account. The function changes gets the current ones.
 func (s *Store) annotate(t Tx, op string, a Account, changes func([]mailbox.Annotation) []mailbox.Annotation) error {
 	text := ""
-	if err := t.Rows(`SELECT `+s.annotations()+` FROM accounts a WHERE a.account = $1`, Into(&text), a.Number); err != nil {
+	query := `SELECT ` + s.annotations() + ` FROM accounts a WHERE a.account = $1`
+	if err := t.Rows(query, Into(&text), a.Number); err != nil {
 		return err
 	}
 	have, err := rules.ParseAnnotations(text)
@@ -106,8 +108,9 @@ func (s *Store) SetSpecialUse(ctx context.Context, id mailbox.ID, use []imap.Mai
 		if err != nil {
 			return err
 		}
+		const otherUses = `SELECT use FROM mailboxes WHERE account = $1 AND id <> $2`
 		var uses []string
-		if err := t.Rows(`SELECT use FROM mailboxes WHERE account = $1 AND id <> $2`, Column(&uses), a.Number, id[:]); err != nil {
+		if err := t.Rows(otherUses, Column(&uses), a.Number, id[:]); err != nil {
 			return err
 		}
 		now, err := rules.CheckUse(op, use, rules.ParseUse(strings.Join(uses, " ")))

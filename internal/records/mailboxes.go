@@ -16,7 +16,9 @@ import (
 const maxNumber = 1<<31 - 1
 
 // Create implements mailstore.Mailboxes.
-func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error) {
+func (s *Store) Create(
+	ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr,
+) (mailstore.Info, error) {
 	const op = "create mailbox"
 	var created mailstore.Info
 	if err := s.writeAccount(ctx, op, account, func(t Tx, a Account) (err error) {
@@ -73,18 +75,35 @@ func (s *Store) newMailbox(t Tx, op string, a Account, name string, use []imap.M
 	}
 	// UIDVALIDITY exceeds all earlier values of the account. It is at least the current time, so
 	// that this remains true even if the last value is lost.
+	const nextValidity = `UPDATE accounts
+		SET uidvalidity = CASE WHEN uidvalidity < $2 THEN $2 ELSE uidvalidity + 1 END
+		WHERE account = $1
+		RETURNING uidvalidity`
 	var validity, number int64
-	if err := t.Rows(`UPDATE accounts SET uidvalidity = CASE WHEN uidvalidity < $2 THEN $2 ELSE uidvalidity + 1 END WHERE account = $1 RETURNING uidvalidity`,
-		Into(&validity), a.Number, t.Now().Unix()); err != nil {
+	if err := t.Rows(nextValidity, Into(&validity), a.Number, t.Now().Unix()); err != nil {
 		return b, err
 	}
 	if err := rules.CheckUIDValidity(op, validity); err != nil {
 		return b, err
 	}
-	b = mailstore.Info{ID: mailbox.NewID(), Account: a.ID, Name: name, SpecialUse: use, UIDValidity: uint32(validity),
-		ModSeq: 1, Counts: mailbox.Counts{UIDNext: 1}, RecentFrom: 1}
-	if err := t.Rows(`INSERT INTO mailboxes (account, id, name, use, uidvalidity, uidnext, modseq, floor, recent_from, messages, unseen, deleted, size, deleted_size)
-		VALUES ($1, $2, $3, $4, $5, 1, 1, 0, 1, 0, 0, 0, 0, 0) RETURNING box`, Into(&number), a.Number, b.ID[:], name, rules.FormatUse(use), validity); err != nil {
+	b = mailstore.Info{
+		ID:          mailbox.NewID(),
+		Account:     a.ID,
+		Name:        name,
+		SpecialUse:  use,
+		UIDValidity: uint32(validity),
+		ModSeq:      1,
+		Counts:      mailbox.Counts{UIDNext: 1},
+		RecentFrom:  1,
+	}
+	const insert = `INSERT INTO mailboxes (account, id, name, use, uidvalidity,
+			uidnext, modseq, floor, recent_from,
+			messages, unseen, deleted, size, deleted_size)
+		VALUES ($1, $2, $3, $4, $5,
+			1, 1, 0, 1,
+			0, 0, 0, 0, 0)
+		RETURNING box`
+	if err := t.Rows(insert, Into(&number), a.Number, b.ID[:], name, rules.FormatUse(use), validity); err != nil {
 		return b, err
 	}
 	if number > maxNumber {
@@ -96,9 +115,11 @@ func (s *Store) newMailbox(t Tx, op string, a Account, name string, use []imap.M
 
 // lockMailbox locks a mailbox and its account, and reads name, UIDVALIDITY and UIDNEXT.
 func lockMailbox(t Tx, op string, id mailbox.ID) (a Account, b mailstore.Info, err error) {
+	const lock = `SELECT a.id, m.name, m.uidvalidity, m.uidnext
+		FROM mailboxes m JOIN accounts a ON a.account = m.account
+		WHERE m.id = $1 FOR UPDATE OF m`
 	var validity, next int64
-	if err := t.Rows(`SELECT a.id, m.name, m.uidvalidity, m.uidnext FROM mailboxes m JOIN accounts a ON a.account = m.account WHERE m.id = $1 FOR UPDATE OF m`,
-		Into(ID(b.Account[:]), &b.Name, &validity, &next), id[:]); err != nil {
+	if err := t.Rows(lock, Into(ID(b.Account[:]), &b.Name, &validity, &next), id[:]); err != nil {
 		return a, b, err
 	}
 	if b.Account.IsZero() {
@@ -129,7 +150,8 @@ func (s *Store) AdoptUIDs(ctx context.Context, id mailbox.ID, validity uint32, n
 		}
 		t.Exec(`UPDATE mailboxes SET uidvalidity = $2 WHERE id = $1`, id[:], int64(validity))
 		// No other mailbox of the account may get this UIDVALIDITY.
-		t.Exec(`UPDATE accounts SET uidvalidity = $2 WHERE account = $1 AND uidvalidity < $2`, a.Number, int64(validity))
+		t.Exec(`UPDATE accounts SET uidvalidity = $2 WHERE account = $1 AND uidvalidity < $2`,
+			a.Number, int64(validity))
 		t.Emit(mailbox.Event{Kind: mailbox.EventUIDValidityChanged, Account: a.ID, Mailbox: id, Name: b.Name})
 		return nil
 	})
@@ -149,17 +171,21 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 		// created between these two locks is locked out of order. This may cause a deadlock, after
 		// which the transaction is repeated. The names of all mailboxes below from are between
 		// "from/" and "from0", because 0 follows the slash in ASCII.
-		t.Exec(`SELECT 1 FROM mailboxes WHERE account = (SELECT account FROM accounts WHERE id = $1) AND (name = $2 OR name > $2 || '/' AND name < $2 || '0')
+		t.Exec(`SELECT 1 FROM mailboxes
+			WHERE account = (SELECT account FROM accounts WHERE id = $1)
+				AND (name = $2 OR name > $2 || '/' AND name < $2 || '0')
 			ORDER BY id FOR UPDATE`, account[:], from)
 		a, err := t.Account(op, account)
 		if err != nil {
 			return err
 		}
 		var all []mailstore.Info
-		if err := t.Rows(`SELECT id, name FROM mailboxes WHERE account = $1 ORDER BY name`, Collect(&all, func(b *mailstore.Info) []any {
+		columns := func(b *mailstore.Info) []any {
 			b.Account = account
 			return []any{ID(b.ID[:]), &b.Name}
-		}), a.Number); err != nil {
+		}
+		err = t.Rows(`SELECT id, name FROM mailboxes WHERE account = $1 ORDER BY name`, Collect(&all, columns), a.Number)
+		if err != nil {
 			return err
 		}
 		renamed, err := rules.Rename(op, all, from, to)
@@ -186,8 +212,9 @@ func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name s
 
 // subscriptions counts the subscriptions of an account, and reports whether a name is one of them.
 func subscriptions(t Tx, a Account, name string) (count int, have bool, err error) {
-	err = t.Rows(`SELECT count(*), coalesce(max(CASE WHEN name = $2 THEN 1 ELSE 0 END), 0) = 1 FROM subscriptions WHERE account = $1`,
-		Into(&count, &have), a.Number, name)
+	const query = `SELECT count(*), coalesce(max(CASE WHEN name = $2 THEN 1 ELSE 0 END), 0) = 1
+		FROM subscriptions WHERE account = $1`
+	err = t.Rows(query, Into(&count, &have), a.Number, name)
 	return count, have, err
 }
 
@@ -228,20 +255,27 @@ func AddSubscriptions(list []mailstore.Info, account mailbox.AccountID, names []
 // KeptMailboxes implements mailstore.Keeper.
 func (s *Store) KeptMailboxes(ctx context.Context, account mailbox.AccountID) (list []mailstore.Info, err error) {
 	const op = "list deleted messages"
+	const query = `SELECT k.id, coalesce(m.name, k.name, '') AS name, k.messages, k.size, k.deleted
+		FROM kept k LEFT JOIN mailboxes m ON m.account = k.account AND m.box = abs(k.box)
+		WHERE k.account = (SELECT account FROM accounts WHERE id = $1) AND k.messages > 0
+		ORDER BY name, k.box`
+	scan := func(r Row) error {
+		i := mailstore.Info{Account: account}
+		var messages, deleted int64
+		err := r.Scan(ID(i.ID[:]), &i.Name, &messages, &i.Counts.Size, &deleted)
+		i.Counts.Messages = uint32(messages)
+		if deleted != 0 {
+			i.Deleted = rules.Time(deleted, 0)
+		}
+		list = append(list, i)
+		return err
+	}
 	there := false
-	err = s.db.Read(ctx, op, Statement{`SELECT true FROM accounts WHERE id = $1`, []any{account[:]}, Into(&there)},
-		Statement{`SELECT k.id, coalesce(m.name, k.name, '') AS name, k.messages, k.size, k.deleted FROM kept k LEFT JOIN mailboxes m ON m.account = k.account AND m.box = abs(k.box)
-			WHERE k.account = (SELECT account FROM accounts WHERE id = $1) AND k.messages > 0 ORDER BY name, k.box`, []any{account[:]}, func(r Row) error {
-			i := mailstore.Info{Account: account}
-			var messages, deleted int64
-			err := r.Scan(ID(i.ID[:]), &i.Name, &messages, &i.Counts.Size, &deleted)
-			i.Counts.Messages = uint32(messages)
-			if deleted != 0 {
-				i.Deleted = rules.Time(deleted, 0)
-			}
-			list = append(list, i)
-			return err
-		}})
+	args := []any{account[:]}
+	err = s.db.Read(ctx, op,
+		Statement{SQL: `SELECT true FROM accounts WHERE id = $1`, Args: args, Scan: Into(&there)},
+		Statement{SQL: query, Args: args, Scan: scan},
+	)
 	if err == nil && !there {
 		err = refuse(mailbox.NonExistent, op, "no such account")
 	}

@@ -9,14 +9,21 @@ import (
 // SetSharedLimits changes the limits of a shared quota that exists.
 func SetSharedLimits(t Tx, name string, c mailbox.SharedQuotaChange) {
 	if c.Limits != nil {
-		t.Exec(`UPDATE shared_quotas SET storage_limit = coalesce($2, storage_limit), messages_limit = coalesce($3, messages_limit),
-			mailboxes_limit = coalesce($4, mailboxes_limit) WHERE name = $1`, limitArgs(name, *c.Limits)...)
+		t.Exec(`UPDATE shared_quotas
+			SET storage_limit = coalesce($2, storage_limit),
+				messages_limit = coalesce($3, messages_limit),
+				mailboxes_limit = coalesce($4, mailboxes_limit)
+			WHERE name = $1`, limitArgs(name, *c.Limits)...)
 	}
 	if c.Each != nil {
-		t.Exec(`UPDATE shared_quotas SET each_storage = coalesce($2, each_storage, -1), each_messages = coalesce($3, each_messages, -1),
-			each_mailboxes = coalesce($4, each_mailboxes, 0) WHERE name = $1`, limitArgs(name, *c.Each)...)
+		t.Exec(`UPDATE shared_quotas
+			SET each_storage = coalesce($2, each_storage, -1),
+				each_messages = coalesce($3, each_messages, -1),
+				each_mailboxes = coalesce($4, each_mailboxes, 0)
+			WHERE name = $1`, limitArgs(name, *c.Each)...)
 	} else if c.DefaultEach {
-		t.Exec(`UPDATE shared_quotas SET each_storage = NULL, each_messages = NULL, each_mailboxes = NULL WHERE name = $1`, name)
+		t.Exec(`UPDATE shared_quotas SET each_storage = NULL, each_messages = NULL, each_mailboxes = NULL
+			WHERE name = $1`, name)
 	}
 }
 

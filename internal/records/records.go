@@ -3,8 +3,8 @@
 // mailstore/sqlite, mailstore/postgres), because there the databases differ.
 //
 // All statements are PostgreSQL's, in a form that SQLite understands too, except for row locks: the
-// embedded store leaves out FOR UPDATE, because it has only one writer. Times are time.Time, and
-// an ID is a []byte argument.
+// embedded store leaves out " FOR UPDATE", because it has only one writer. So these words must not
+// begin a line. Times are time.Time, and an ID is a []byte argument.
 package records
 
 import (
@@ -52,9 +52,9 @@ type Tx interface {
 
 	// Account locks an account, or returns an error of kind NonExistent.
 	Account(op string, id mailbox.AccountID) (Account, error)
-	// AddMailbox checks that the quotas of a locked account allow another mailbox. The parameter
-	// have is the number of its mailboxes.
-	AddMailbox(op string, a Account, have int) error
+	// AddMailbox checks that the quotas of a locked account allow one more than its present number
+	// of mailboxes.
+	AddMailbox(op string, a Account, mailboxes int) error
 	// SetQuota sets the account's own limits, see mailstore.Quotas.
 	SetQuota(op string, account mailbox.AccountID, l *mailbox.QuotaLimits) error
 	// ChangeDomain replaces the shared quota of a user's old domain by that of the new one. An empty
@@ -128,6 +128,11 @@ func Collect[T any](list *[]T, columns func(*T) []any) func(Row) error {
 		*list = append(*list, v)
 		return err
 	}
+}
+
+// rows runs one read-only statement, and passes each row to scan.
+func (s *Store) rows(ctx context.Context, op, sql string, scan func(Row) error, args ...any) error {
+	return s.db.Read(ctx, op, Statement{SQL: sql, Args: args, Scan: scan})
 }
 
 // writeAccount is Database.Write for a function that needs a locked account.

@@ -31,7 +31,9 @@ func (s *Store) RemoveAccount(ctx context.Context, account mailbox.AccountID) er
 	})
 }
 
-const mailboxesOf = `SELECT m.id, m.name FROM mailboxes m WHERE m.account = (SELECT account FROM accounts WHERE id = $1) ORDER BY m.id FOR UPDATE`
+const mailboxesOf = `SELECT m.id, m.name FROM mailboxes m
+	WHERE m.account = (SELECT account FROM accounts WHERE id = $1)
+	ORDER BY m.id FOR UPDATE`
 
 // lockMailboxes locks the mailboxes of an account, and returns an event of the given kind for each.
 func lockMailboxes(t Tx, kind mailbox.EventKind, account mailbox.AccountID, id []byte) (list []mailbox.Event, err error) {
@@ -54,7 +56,8 @@ func (s *Store) remove(ctx context.Context, find func(Tx) (mailbox.User, error))
 		if err != nil {
 			return err
 		}
-		boxes, err := lockMailboxes(t, mailbox.EventDeleted, a.ID, a.ID[:]) // while the account is locked, no further mailbox can be created
+		// Read them again: now that the account is locked, no further mailbox can be created.
+		boxes, err := lockMailboxes(t, mailbox.EventDeleted, a.ID, a.ID[:])
 		if err != nil {
 			return err
 		}
@@ -112,8 +115,10 @@ func deleteRemoved(t Tx, number int64) {
 // ClearRemoved deletes one removed account whose retention is over, and reports whether there was
 // one.
 func ClearRemoved(s *Store, t Tx) (more bool, err error) {
+	const lockExpired = `SELECT account FROM removed_accounts WHERE at <= $1 LIMIT 1 FOR UPDATE`
 	var number int64
-	if err := t.Rows(`SELECT account FROM removed_accounts WHERE at <= $1 LIMIT 1 FOR UPDATE`, Into(&number), t.Now().Add(-s.o.RemovedRetention)); err != nil || number == 0 {
+	err = t.Rows(lockExpired, Into(&number), t.Now().Add(-s.o.RemovedRetention))
+	if err != nil || number == 0 {
 		return false, err
 	}
 	deleteRemoved(t, number)
@@ -122,27 +127,31 @@ func ClearRemoved(s *Store, t Tx) (more bool, err error) {
 
 // RemovedUserList implements mailstore.RemovedUsers.
 func (s *Store) RemovedUserList(ctx context.Context) (list []mailbox.RemovedUser, err error) {
-	err = s.db.Read(ctx, "list removed users", Statement{SQL: `SELECT r.at, r.owner, a.storage, a.messages
-		FROM removed_accounts r JOIN accounts a ON a.account = r.account ORDER BY r.at, r.account`, Scan: func(r Row) error {
+	const query = `SELECT r.at, r.owner, a.storage, a.messages
+		FROM removed_accounts r JOIN accounts a ON a.account = r.account
+		ORDER BY r.at, r.account`
+	err = s.rows(ctx, "list removed users", query, func(r Row) error {
 		var u mailbox.RemovedUser
 		var text string
 		if err := r.Scan(&u.Removed, &text, &u.Usage.Storage, &u.Usage.Messages); err != nil {
 			return err
 		}
 		owner, err := rules.ParseOwner(text)
-		u.User, u.Removed = owner.User, u.Removed.UTC().Truncate(time.Second)
+		u.User = owner.User
+		u.Removed = u.Removed.UTC().Truncate(time.Second)
 		u.Until = u.Removed.Add(s.o.RemovedRetention)
 		list = append(list, u)
 		return err
-	}})
+	})
 	return list, err
 }
 
 // lockRemoved finds and locks a removed account.
 func lockRemoved(t Tx, op string, id mailbox.AccountID) (a Account, owner string, err error) {
+	const lock = `SELECT r.account, r.owner FROM removed_accounts r
+		WHERE r.account = (SELECT account FROM accounts WHERE id = $1) FOR UPDATE`
 	a.ID = id
-	err = t.Rows(`SELECT r.account, r.owner FROM removed_accounts r WHERE r.account = (SELECT account FROM accounts WHERE id = $1) FOR UPDATE`,
-		Into(&a.Number, &owner), RemovedID(id))
+	err = t.Rows(lock, Into(&a.Number, &owner), RemovedID(id))
 	if err == nil && a.Number == 0 {
 		err = refuse(mailbox.NonExistent, op, "no such removed account")
 	}

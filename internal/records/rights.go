@@ -18,16 +18,22 @@ func (s *Store) ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbo
 	var acl mailbox.ACL
 	var list []Statement
 	for _, id := range accounts {
-		list = append(list, s.grants(&acl, ` WHERE g.owner = $1`, id[:]), s.members(&acl, ` WHERE g.member = $1`, id[:]))
+		list = append(list,
+			s.grants(&acl, ` WHERE g.owner = $1`, id[:]),
+			s.members(&acl, ` WHERE g.member = $1`, id[:]),
+		)
 	}
 	err := s.db.Read(ctx, "read rights", list...)
 	return acl, err
 }
 
 // grants returns the statement that adds the rights which the WHERE clause selects to acl.
-func (s *Store) grants(acl *mailbox.ACL, which string, args ...any) Statement {
-	return Statement{`SELECT g.mailbox, g.owner, ` + s.o.UserName("g.owner") + `, g.member, g.user_group,
-		CASE WHEN g.user_group = '' THEN ` + s.o.UserName("g.member") + ` ELSE g.user_group END, g.rights FROM grants g` + which, args, func(r Row) error {
+func (s *Store) grants(acl *mailbox.ACL, where string, args ...any) Statement {
+	query := `SELECT g.mailbox, g.owner, ` + s.o.UserName("g.owner") + `, g.member, g.user_group,
+			CASE WHEN g.user_group = '' THEN ` + s.o.UserName("g.member") + ` ELSE g.user_group END,
+			g.rights
+		FROM grants g` + where
+	return Statement{SQL: query, Args: args, Scan: func(r Row) error {
 		var g mailbox.Grant
 		var rights int64
 		err := r.Scan(ID(g.Mailbox[:]), ID(g.Owner[:]), &g.OwnerName, ID(g.To.User[:]), &g.To.Group, &g.ToName, &rights)
@@ -38,16 +44,21 @@ func (s *Store) grants(acl *mailbox.ACL, which string, args ...any) Statement {
 }
 
 // members returns the statement that adds members of groups to acl.
-func (s *Store) members(acl *mailbox.ACL, which string, args ...any) Statement {
-	return Statement{`SELECT name, member, username FROM (SELECT g.name, g.member, ` + s.o.UserName("g.member") + ` AS username FROM user_groups g` + which + `) AS m
-		WHERE username <> ''`, args, Collect(&acl.Members, func(m *mailbox.Member) []any { return []any{&m.Group, ID(m.User[:]), &m.Name} })}
+func (s *Store) members(acl *mailbox.ACL, where string, args ...any) Statement {
+	query := `SELECT name, member, username
+		FROM (SELECT g.name, g.member, ` + s.o.UserName("g.member") + ` AS username FROM user_groups g` + where + `) AS m
+		WHERE username <> ''`
+	columns := func(m *mailbox.Member) []any { return []any{&m.Group, ID(m.User[:]), &m.Name} }
+	return Statement{SQL: query, Args: args, Scan: Collect(&acl.Members, columns)}
 }
 
 // ChangeRights implements mailstore.ACLs.
 func (s *Store) ChangeRights(ctx context.Context, c mailbox.RightsChange) error {
 	return s.db.Write(ctx, "change rights", mailbox.AccountID{}, func(t Tx) error {
-		t.Exec(`INSERT INTO grants (mailbox, owner, member, user_group, rights) VALUES ($1, $2, $3, $4, CAST($5 AS integer))
-			ON CONFLICT (mailbox, member, user_group) DO UPDATE SET rights = (grants.rights & ~CAST($6 AS integer)) | CAST($5 AS integer)`,
+		t.Exec(`INSERT INTO grants (mailbox, owner, member, user_group, rights)
+			VALUES ($1, $2, $3, $4, CAST($5 AS integer))
+			ON CONFLICT (mailbox, member, user_group) DO UPDATE
+			SET rights = (grants.rights & ~CAST($6 AS integer)) | CAST($5 AS integer)`,
 			c.Mailbox[:], c.Owner[:], c.To.User[:], c.To.Group, int64(c.Add), int64(c.Remove))
 		t.Exec(`DELETE FROM grants WHERE mailbox = $1 AND rights = 0`, c.Mailbox[:])
 		t.Emit(mailbox.Event{Kind: mailbox.EventACLChanged, Account: c.Owner, Mailbox: c.Mailbox, User: c.To.User})

@@ -17,8 +17,10 @@ const (
 	userValues  = `$2, $3, $4, $5, $6, $7, $8, $9`
 
 	// userQuery has a row for each name of a user. A WHERE clause may follow, and userOrder must.
-	userQuery = `SELECT u.name, u.password, u.disabled, u.admin, u.created, coalesce(u.app_passwords, ''), coalesce(u.last_login, ''), coalesce(u.console_logins, ''),
-		a.id, coalesce(n.name, u.name) FROM users u JOIN accounts a ON a.account = u.account LEFT JOIN names n ON n.username = u.name `
+	userQuery = `SELECT u.name, u.password, u.disabled, u.admin, u.created,
+			coalesce(u.app_passwords, ''), coalesce(u.last_login, ''), coalesce(u.console_logins, ''),
+			a.id, coalesce(n.name, u.name)
+		FROM users u JOIN accounts a ON a.account = u.account LEFT JOIN names n ON n.username = u.name `
 	userOrder = ` ORDER BY u.name, n.name`
 )
 
@@ -29,7 +31,11 @@ func (l *users) scan(r Row) (err error) {
 	var u mailbox.User
 	var created int64
 	var apps, login, browsers, name string
-	if err := r.Scan(&u.Name, &u.Password, &u.Disabled, &u.Admin, &created, &apps, &login, &browsers, ID(u.Account[:]), &name); err != nil {
+	err = r.Scan(
+		&u.Name, &u.Password, &u.Disabled, &u.Admin, &created,
+		&apps, &login, &browsers,
+		ID(u.Account[:]), &name)
+	if err != nil {
 		return err
 	}
 	if n := len(*l); n == 0 || (*l)[n-1].Name != u.Name {
@@ -62,7 +68,10 @@ func values(u *mailbox.User) ([]any, error) {
 		return nil, err
 	}
 	browsers, err := rules.FormatConsoleLogins(u.ConsoleLogins)
-	return []any{u.Account[:], u.Name, u.Password, u.Disabled, u.Admin, u.Created.Unix(), apps, rules.FormatLastLogin(u.LastLogin), browsers}, err
+	return []any{
+		u.Account[:], u.Name, u.Password, u.Disabled, u.Admin, u.Created.Unix(),
+		apps, rules.FormatLastLogin(u.LastLogin), browsers,
+	}, err
 }
 
 // User implements mailstore.Users.
@@ -70,7 +79,8 @@ func (s *Store) User(ctx context.Context, name string) (mailbox.User, error) {
 	const op = "find user"
 	var found users
 	if Text(name) {
-		if err := s.db.Read(ctx, op, Statement{userQuery + `WHERE u.name = (SELECT username FROM names WHERE name = $1)` + userOrder, []any{name}, found.scan}); err != nil {
+		const query = userQuery + `WHERE u.name = (SELECT username FROM names WHERE name = $1)` + userOrder
+		if err := s.rows(ctx, op, query, found.scan, name); err != nil {
 			return mailbox.User{}, err
 		}
 	}
@@ -80,7 +90,7 @@ func (s *Store) User(ctx context.Context, name string) (mailbox.User, error) {
 // UserList implements mailstore.Users.
 func (s *Store) UserList(ctx context.Context) ([]mailbox.User, error) {
 	var list users
-	if err := s.db.Read(ctx, "list users", Statement{SQL: userQuery + userOrder, Scan: list.scan}); err != nil {
+	if err := s.rows(ctx, "list users", userQuery+userOrder, list.scan); err != nil {
 		return nil, err
 	}
 	return list, nil
@@ -93,9 +103,10 @@ func nameUser(t Tx, op string, u *mailbox.User) error {
 		if name == "" || !Text(name) {
 			return refuse(mailbox.Cannot, op, "a name must be non-empty, valid text")
 		}
-		var free []string
 		// This statement waits for a transaction that is adding the same name.
-		if err := t.Rows(`INSERT INTO names (name, username) VALUES ($1, $2) ON CONFLICT DO NOTHING RETURNING name`, Column(&free), name, u.Name); err != nil {
+		const reserve = `INSERT INTO names (name, username) VALUES ($1, $2) ON CONFLICT DO NOTHING RETURNING name`
+		var free []string
+		if err := t.Rows(reserve, Column(&free), name, u.Name); err != nil {
 			return err
 		}
 		if len(free) == 0 {
@@ -160,7 +171,8 @@ func (s *Store) addUser(t Tx, op string, u *mailbox.User, boxes []mailstore.NewM
 // domain.
 func insertUser(t Tx, u *mailbox.User) error {
 	args, err := values(u)
-	t.Exec(`INSERT INTO users (account, `+UserColumns+`) VALUES ((SELECT account FROM accounts WHERE id = $1), `+userValues+`)`, args...)
+	t.Exec(`INSERT INTO users (account, `+UserColumns+`)
+		VALUES ((SELECT account FROM accounts WHERE id = $1), `+userValues+`)`, args...)
 	return err
 }
 
@@ -208,7 +220,8 @@ func changeUser(t Tx, op, name string, c mailbox.UserChange) (mailbox.User, erro
 	if err != nil {
 		return u, err
 	}
-	t.Exec(`UPDATE users SET (`+UserColumns+`) = (`+userValues+`) WHERE account = (SELECT account FROM accounts WHERE id = $1)`, args...)
+	t.Exec(`UPDATE users SET (`+UserColumns+`) = (`+userValues+`)
+		WHERE account = (SELECT account FROM accounts WHERE id = $1)`, args...)
 	if c.LogsOut() {
 		t.Exec(`UPDATE accounts SET url_keys = NULL WHERE id = $1 AND url_keys IS NOT NULL`, u.Account[:])
 	}

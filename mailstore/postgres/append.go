@@ -30,12 +30,12 @@ func (s *Store) Receive(ctx context.Context, r io.Reader, limit int64) (mailstor
 	d, err := s.receiver.Receive(ctx, r, limit)
 	if err != nil {
 		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-			s.record(&s.full.blobs, true, err)
+			s.noteFull(&s.full.blobs, err)
 		}
 		return nil, err
 	}
 	if !d.Blob.IsZero() {
-		s.record(&s.full.blobs, false, nil)
+		s.noteSpace(&s.full.blobs)
 	}
 	return d, nil
 }
@@ -75,7 +75,7 @@ func (t *tx) append(op string, b *box, list []incoming.Message) (*mailbox.Change
 	if err != nil {
 		return nil, err
 	}
-	if err := t.learn(op, b, a.Keywords, false); err != nil {
+	if err := t.learn(op, b, a.Keywords, enforceQuota); err != nil {
 		return nil, err
 	}
 	bodies := make(map[*incoming.Draft]int64) // the number of each draft's body
@@ -108,11 +108,17 @@ func (t *tx) insertMessage(b *box, added rules.Message, m incoming.Message) {
 	var header message.SortData
 	_ = message.DecodeSortData(d.Structure, &header) // the receiver has just encoded it
 	keys := threadKeys(d)
-	t.execRow(`INSERT INTO messages (account, box, uid, modseq, created, saved, size, received, zone, flags, keywords, body, sent, thread)
-		SELECT account, box, uid, modseq, modseq, saved, size, received, zone, flags, keywords, body, sent, starling_thread(account, keys, thread)
-		FROM @rows AS u(account, box, uid, modseq, saved, size, received, zone, flags, keywords, body, sent, keys, thread)`,
-		b.acct, b.num, int64(added.UID), int64(added.ModSeq), m.SaveDate(t.now).Unix(), d.Bytes, received.Unix(), int32(zone),
-		int16(added.Flags.System), added.Flags.Keywords, added.Body, header.Date.Unix(), keys, d.Thread[:])
+	const insert = `INSERT INTO messages
+			(account, box, uid, modseq, created, saved, size, received, zone, flags, keywords, body, sent, thread)
+		SELECT account, box, uid, modseq, modseq, saved, size, received, zone, flags, keywords, body, sent,
+			starling_thread(account, keys, thread)
+		FROM @rows
+			AS u(account, box, uid, modseq, saved, size, received, zone, flags, keywords, body, sent, keys, thread)`
+	t.execRow(insert,
+		b.acct, b.num, int64(added.UID), int64(added.ModSeq),
+		m.SaveDate(t.now).Unix(), d.Bytes, received.Unix(), int32(zone),
+		int16(added.Flags.System), added.Flags.Keywords,
+		added.Body, header.Date.Unix(), keys, d.Thread[:])
 }
 
 // threadKeys returns the keys by which a message finds its thread, joined. It belongs to the thread
@@ -138,42 +144,49 @@ func (t *tx) insertBody(b *box, body int64, d *incoming.Draft) {
 		blob = d.Blob[:]
 		// The blob may be marked for deletion, because the last message that used it is gone. It
 		// can still be used unless its deletion has begun.
-		t.Exec(`WITH again AS (DELETE FROM dead_blobs WHERE blob = $1 RETURNING state) SELECT starling_must(NOT EXISTS (SELECT FROM again WHERE state > 0))`, blob)
+		const revive = `WITH again AS (DELETE FROM dead_blobs WHERE blob = $1 RETURNING state)
+			SELECT starling_must(NOT EXISTS (SELECT FROM again WHERE state > 0))`
+		t.Exec(revive, blob)
 	}
-	t.execRow(`INSERT INTO bodies (account, body, encoding, email_id, preview, blob, structure, data) SELECT * FROM @rows AS u`,
-		b.acct, body, int16(d.Encoding), d.EmailID[:], []byte(d.Preview), blob, d.Structure, d.Data)
+	const insert = `INSERT INTO bodies (account, body, encoding, email_id, preview, blob, structure, data)
+		SELECT * FROM @rows AS u`
+	t.execRow(insert, b.acct, body, int16(d.Encoding), d.EmailID[:], []byte(d.Preview), blob, d.Structure, d.Data)
 }
 
 // Replace implements mailstore.Replacer.
-func (s *Store) Replace(ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming) (mailstore.Replaced, error) {
+func (s *Store) Replace(
+	ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming,
+) (mailstore.Replaced, error) {
 	const op = "replace"
 	list, err := s.receiver.Begin(op, []mailstore.Incoming{m})
 	if err != nil {
 		return mailstore.Replaced{}, err
 	}
-	r, err := result(ctx, s, &request{op: op, boxes: []mailbox.ID{from, to}, charges: true, reads: true}, func(t *tx) (r mailstore.Replaced, err error) {
+	r := &request{op: op, boxes: []mailbox.ID{from, to}, charges: true, reads: true}
+	replaced, err := result(ctx, s, r, func(t *tx) (out mailstore.Replaced, err error) {
 		old, err := t.messageRows(from, imap.UIDSetNum(uid), 0, 1)
 		if err != nil {
-			return r, err
+			return out, err
 		}
 		src, dst, err := t.ends(op, from, to)
 		if err != nil {
-			return r, err
+			return out, err
 		}
 		if len(old) == 0 {
-			return r, refuse(mailbox.Expunged, op, "no such message")
+			return out, refuse(mailbox.Expunged, op, "no such message")
 		}
 		t.freed = rules.Charge(-1, old)
-		r.UIDValidity = dst.UIDValidity
-		if r.Change, err = t.append(op, dst, list); err != nil {
-			return r, err
+		out.UIDValidity = dst.UIDValidity
+		out.Change, err = t.append(op, dst, list)
+		if err != nil {
+			return out, err
 		}
-		r.Expunge = t.rules(op, src).Expunge(old)
+		out.Expunge = t.rules(op, src).Expunge(old)
 		t.remove(src.acct, src.num, old)
 		t.release(src.acct, bodiesOf(old))
-		t.conclude(src, r.Expunge)
-		return r, nil
+		t.conclude(src, out.Expunge)
+		return out, nil
 	})
 	incoming.End(list, err == nil || mailbox.KindOf(err) == mailbox.Unknown)
-	return r, err
+	return replaced, err
 }

@@ -2,14 +2,12 @@ package postgres
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"math"
 	"reflect"
 	"slices"
 
 	"github.com/starling-mail/starling/internal/records"
-	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/feedcodec"
 	"github.com/starling-mail/starling/mailstore/incoming"
 )
@@ -65,7 +63,8 @@ func (a *Arrival) dropBoxes(ctx context.Context, l *Leaving) error {
 			t.Exec(`DELETE FROM expunged WHERE account = $1 AND box = $2`, a.acct, b.box)
 			t.Exec(`DELETE FROM seen WHERE box = $1`, b.box)
 			t.Exec(`DELETE FROM mailboxes WHERE account = $1 AND box = $2`, a.acct, b.box)
-			t.Exec(`UPDATE arriving_boxes SET id = NULL, name = NULL WHERE account = $1 AND source = $2`, a.acct, source)
+			t.Exec(`UPDATE arriving_boxes SET id = NULL, name = NULL
+				WHERE account = $1 AND source = $2`, a.acct, source)
 			return nil
 		}); err != nil {
 			return err
@@ -84,9 +83,11 @@ func (a *Arrival) number(ctx context.Context, source int64) (*arrivingBox, error
 		return b, nil
 	}
 	b := new(arrivingBox)
+	const insert = `INSERT INTO arriving_boxes (account, source, box)
+		VALUES ($1, $2, nextval(pg_get_serial_sequence('mailboxes', 'box')))
+		RETURNING box`
 	if err := a.write(ctx, func(t *tx) error {
-		return t.Rows(`INSERT INTO arriving_boxes (account, source, box) VALUES ($1, $2, nextval(pg_get_serial_sequence('mailboxes', 'box'))) RETURNING box`,
-			records.Into(&b.box), a.acct, source)
+		return t.Rows(insert, records.Into(&b.box), a.acct, source)
 	}); err != nil {
 		return nil, err
 	}
@@ -103,7 +104,9 @@ func (a *Arrival) copyBox(ctx context.Context, l *Leaving, from *leavingBox, rep
 	switch {
 	case to.id == nil:
 		// Messages that change after this moment are found by their ModSeq.
-		if err := a.exec(ctx, `UPDATE arriving_boxes SET id = $3, modseq = $4, uid = 0, logged = 0 WHERE account = $1 AND source = $2`, a.acct, from.num, from.id, from.modseq); err != nil {
+		const restart = `UPDATE arriving_boxes SET id = $3, modseq = $4, uid = 0, logged = 0
+			WHERE account = $1 AND source = $2`
+		if err := a.exec(ctx, restart, a.acct, from.num, from.id, from.modseq); err != nil {
 			return err
 		}
 		to.id = from.id
@@ -134,20 +137,25 @@ func (a *Arrival) copyBox(ctx context.Context, l *Leaving, from *leavingBox, rep
 	if err := a.copySeen(ctx, l, from, to, seenAfter); err != nil {
 		return err
 	}
-	err = a.exec(ctx, `UPDATE arriving_boxes SET modseq = $3, uid = $4 WHERE account = $1 AND source = $2`, a.acct, from.num, from.modseq, int64(allUIDs))
+	const complete = `UPDATE arriving_boxes SET modseq = $3, uid = $4 WHERE account = $1 AND source = $2`
+	err = a.exec(ctx, complete, a.acct, from.num, from.modseq, int64(allUIDs))
 	to.modseq, to.uid = from.modseq, allUIDs
 	return err
 }
 
 // changed returns the UIDs of the messages to copy, in ascending order.
 func (l *Leaving) changed(from *leavingBox, to *arrivingBox) (uids []int64, err error) {
+	const (
+		changed  = `SELECT uid FROM messages WHERE account = $1 AND -box = $2 AND modseq > $3 AND uid <= $4`
+		uncopied = `SELECT uid FROM messages WHERE account = $1 AND box = $2 AND uid > $3 ORDER BY uid`
+	)
 	scan := records.Column(&uids)
-	if err := l.rows(`SELECT uid FROM messages WHERE account = $1 AND -box = $2 AND modseq > $3 AND uid <= $4`, scan, l.acct, -from.num, to.modseq, to.uid); err != nil {
+	if err := l.rows(changed, scan, l.acct, -from.num, to.modseq, to.uid); err != nil {
 		return nil, err
 	}
 	slices.Sort(uids)
 	if to.uid < allUIDs {
-		err = l.rows(`SELECT uid FROM messages WHERE account = $1 AND box = $2 AND uid > $3 ORDER BY uid`, scan, l.acct, from.num, to.uid)
+		err = l.rows(uncopied, scan, l.acct, from.num, to.uid)
 	}
 	return uids, err
 }
@@ -166,18 +174,38 @@ func columns(lists ...any) func(records.Row) error {
 	}
 }
 
+// The statements of copyMessages. Both have the same columns.
+const (
+	readMovedMessages = `SELECT m.uid, m.modseq, m.created, m.body, m.size, m.received, m.saved, m.zone,
+			m.flags, m.keywords, m.thread, m.deleted_by, m.sent
+		FROM unnest($3::bigint[]) AS u(uid),
+			LATERAL (SELECT * FROM messages WHERE account = $1 AND box = $2 AND uid = u.uid OFFSET 0) AS m
+		ORDER BY m.uid`
+	writeMovedMessages = `INSERT INTO messages (account, box,
+			uid, modseq, created, body, size, received, saved, zone,
+			flags, keywords, thread, deleted_by, sent)
+		SELECT $1, $2, * FROM unnest(
+			$3::bigint[], $4::bigint[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bigint[],
+			$10::integer[], $11::smallint[], $12::text[], $13::bytea[], $14::text[], $15::bigint[])
+		ON CONFLICT (account, box, uid) DO UPDATE
+		SET modseq = excluded.modseq, flags = excluded.flags, keywords = excluded.keywords`
+)
+
 // copyMessages copies some messages with their bodies.
-func (a *Arrival) copyMessages(ctx context.Context, l *Leaving, from *leavingBox, to *arrivingBox, uids []int64) (bytes int64, err error) {
+func (a *Arrival) copyMessages(
+	ctx context.Context, l *Leaving, from *leavingBox, to *arrivingBox, uids []int64,
+) (bytes int64, err error) {
 	var m struct {
 		uids, modseqs, created, bodies, sizes, received, saved, zones, flags []int64
 		keywords, deletedBy                                                  []*string
 		threads                                                              [][]byte
 		sent                                                                 []*int64
 	}
-	if err := l.rows(`SELECT m.uid, m.modseq, m.created, m.body, m.size, m.received, m.saved, m.zone, m.flags, m.keywords, m.thread, m.deleted_by, m.sent FROM unnest($3::bigint[]) AS u(uid),
-		LATERAL (SELECT * FROM messages WHERE account = $1 AND box = $2 AND uid = u.uid OFFSET 0) AS m ORDER BY m.uid`,
-		columns(&m.uids, &m.modseqs, &m.created, &m.bodies, &m.sizes, &m.received, &m.saved, &m.zones, &m.flags, &m.keywords, &m.threads, &m.deletedBy, &m.sent),
-		l.acct, from.num, uids); err != nil || len(m.uids) == 0 {
+	scan := columns(
+		&m.uids, &m.modseqs, &m.created, &m.bodies, &m.sizes, &m.received, &m.saved, &m.zones,
+		&m.flags, &m.keywords, &m.threads, &m.deletedBy, &m.sent)
+	err = l.rows(readMovedMessages, scan, l.acct, from.num, uids)
+	if err != nil || len(m.uids) == 0 {
 		return 0, err
 	}
 	if err := a.copyBodies(ctx, l, m.bodies); err != nil {
@@ -186,25 +214,29 @@ func (a *Arrival) copyMessages(ctx context.Context, l *Leaving, from *leavingBox
 	a.noteDamage(from, m.uids, m.bodies)
 	for i, body := range m.bodies {
 		bytes += m.sizes[i]
-		if m.bodies[i], err = a.body(ctx, body); err != nil {
+		m.bodies[i], err = a.body(ctx, body)
+		if err != nil {
 			return 0, err
 		}
 	}
 	upTo := max(to.uid, m.uids[len(m.uids)-1])
 	err = a.write(ctx, func(t *tx) error {
-		t.Exec(`INSERT INTO messages (account, box, uid, modseq, created, body, size, received, saved, zone, flags, keywords, thread, deleted_by, sent)
-			SELECT $1, $2, * FROM unnest($3::bigint[], $4::bigint[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bigint[], $10::integer[],
-				$11::smallint[], $12::text[], $13::bytea[], $14::text[], $15::bigint[])
-			ON CONFLICT (account, box, uid) DO UPDATE SET modseq = excluded.modseq, flags = excluded.flags, keywords = excluded.keywords`,
-			a.acct, to.box, m.uids, m.modseqs, m.created, m.bodies, m.sizes, m.received, m.saved, m.zones, m.flags, m.keywords, m.threads, m.deletedBy, m.sent)
+		t.Exec(writeMovedMessages, a.acct, to.box,
+			m.uids, m.modseqs, m.created, m.bodies, m.sizes, m.received, m.saved, m.zones,
+			m.flags, m.keywords, m.threads, m.deletedBy, m.sent)
 		t.Exec(`UPDATE arriving_boxes SET uid = $3 WHERE account = $1 AND source = $2`, a.acct, from.num, upTo)
 		return nil
 	})
-	for _, body := range m.bodies {
-		a.touched[body] = true
-	}
+	a.touch(m.bodies)
 	to.uid = upTo
 	return bytes, err
+}
+
+// touch records that the messages of these bodies must be counted again.
+func (a *Arrival) touch(bodies []int64) {
+	for _, body := range bodies {
+		a.touched[body] = true
+	}
 }
 
 // body returns the number that a body of the other shard has in this database.
@@ -219,7 +251,8 @@ func (a *Arrival) body(ctx context.Context, body int64) (int64, error) {
 
 // theseBodies selects bodies of an account by their numbers. It forces a lookup by key for each
 // body, even if the planner prefers to read all rows.
-const theseBodies = `unnest($2::bigint[]) AS u(body), LATERAL (SELECT * FROM bodies WHERE account = $1 AND body = u.body OFFSET 0) AS b`
+const theseBodies = `unnest($2::bigint[]) AS u(body),
+	LATERAL (SELECT * FROM bodies WHERE account = $1 AND body = u.body OFFSET 0) AS b`
 
 // copyBodies copies those of the bodies that this database does not have yet.
 func (a *Arrival) copyBodies(ctx context.Context, l *Leaving, bodies []int64) error {
@@ -231,12 +264,9 @@ func (a *Arrival) copyBodies(ctx context.Context, l *Leaving, bodies []int64) er
 		}
 		missing[here] = body
 	}
+	wanted := slices.Collect(maps.Keys(missing))
 	var present []int64
-	err := a.s.read(ctx, opMove, []stmt{{
-		SQL:  `SELECT b.body FROM ` + theseBodies,
-		Args: []any{a.acct, slices.Collect(maps.Keys(missing))},
-		Scan: records.Column(&present),
-	}})
+	err := a.s.rows(ctx, opMove, `SELECT b.body FROM `+theseBodies, records.Column(&present), a.acct, wanted)
 	if err != nil {
 		return err
 	}
@@ -246,25 +276,11 @@ func (a *Arrival) copyBodies(ctx context.Context, l *Leaving, bodies []int64) er
 	if len(missing) == 0 {
 		return nil
 	}
-	// Copy them in batches of limited size, to limit the memory.
-	var batch []int64
-	var batches [][]int64
-	size := 0
-	if err := l.rows(`SELECT b.body, octet_length(b.structure) + coalesce(octet_length(b.data), 0) FROM `+theseBodies+` ORDER BY b.body`, func(r records.Row) error {
-		var body int64
-		var n int
-		err := r.Scan(&body, &n)
-		batch = append(batch, body)
-		size += n
-		if size >= moveBytes {
-			batches = append(batches, batch)
-			batch, size = nil, 0
-		}
-		return err
-	}, l.acct, slices.Collect(maps.Values(missing))); err != nil {
+	batches, err := l.batches(slices.Collect(maps.Values(missing)))
+	if err != nil {
 		return err
 	}
-	for _, batch := range append(batches, batch) {
+	for _, batch := range batches {
 		if err := a.copyBatch(ctx, l, batch); err != nil {
 			return err
 		}
@@ -272,17 +288,46 @@ func (a *Arrival) copyBodies(ctx context.Context, l *Leaving, bodies []int64) er
 	return nil
 }
 
+// batches divides bodies into batches of about moveBytes, to limit the memory for copying them.
+func (l *Leaving) batches(bodies []int64) ([][]int64, error) {
+	const sizes = `SELECT b.body, octet_length(b.structure) + coalesce(octet_length(b.data), 0)
+		FROM ` + theseBodies + `
+		ORDER BY b.body`
+	var full [][]int64
+	var batch []int64
+	batchSize := 0
+	err := l.rows(sizes, func(r records.Row) error {
+		var body int64
+		var size int
+		err := r.Scan(&body, &size)
+		batch = append(batch, body)
+		batchSize += size
+		if batchSize >= moveBytes {
+			full = append(full, batch)
+			batch, batchSize = nil, 0
+		}
+		return err
+	}, l.acct, bodies)
+	return append(full, batch), err
+}
+
 // copyBatch copies some bodies that this database does not have yet.
 func (a *Arrival) copyBatch(ctx context.Context, l *Leaving, bodies []int64) error {
 	var numbers []int64
 	var encodings []int16
 	var emailIDs, previews, blobs, structures, datas [][]byte
-	if err := l.rows(`SELECT b.body, b.encoding, b.email_id, b.preview, b.blob, b.structure, b.data FROM `+theseBodies,
-		columns(&numbers, &encodings, &emailIDs, &previews, &blobs, &structures, &datas), l.acct, bodies); err != nil {
+	const read = `SELECT b.body, b.encoding, b.email_id, b.preview, b.blob, b.structure, b.data FROM ` + theseBodies
+	scan := columns(&numbers, &encodings, &emailIDs, &previews, &blobs, &structures, &datas)
+	if err := l.rows(read, scan, l.acct, bodies); err != nil {
 		return err
 	}
 	for i, body := range numbers {
-		stored := incoming.Stored{EmailID: emailIDs[i], Structure: structures[i], Data: datas[i], Encoding: incoming.Encoding(encodings[i])}
+		stored := incoming.Stored{
+			EmailID:   emailIDs[i],
+			Structure: structures[i],
+			Data:      datas[i],
+			Encoding:  incoming.Encoding(encodings[i]),
+		}
 		copy(stored.Blob[:], blobs[i])
 		id, err := a.moveBody(ctx, l, body, &stored)
 		if err != nil {
@@ -295,19 +340,32 @@ func (a *Arrival) copyBatch(ctx context.Context, l *Leaving, bodies []int64) err
 			return err
 		}
 	}
-	return a.exec(ctx, `INSERT INTO bodies (account, body, encoding, email_id, preview, blob, structure, data)
-			SELECT $1, * FROM unnest($2::bigint[], $3::smallint[], $4::bytea[], $5::bytea[], $6::bytea[], $7::bytea[], $8::bytea[]) ON CONFLICT DO NOTHING`,
-		a.acct, numbers, encodings, emailIDs, previews, blobs, structures, datas)
+	const write = `INSERT INTO bodies (account, body, encoding, email_id, preview, blob, structure, data)
+		SELECT $1, * FROM unnest(
+			$2::bigint[], $3::smallint[], $4::bytea[], $5::bytea[], $6::bytea[], $7::bytea[], $8::bytea[])
+		ON CONFLICT DO NOTHING`
+	return a.exec(ctx, write, a.acct, numbers, encodings, emailIDs, previews, blobs, structures, datas)
 }
 
 // copyExpunged copies new entries of the expunge log, and removes the messages that they list from
 // the copy.
 func (a *Arrival) copyExpunged(ctx context.Context, l *Leaving, from *leavingBox, to *arrivingBox) error {
+	const (
+		readLog = `SELECT modseq, (extract(epoch FROM at) * 1000000)::bigint, uids FROM expunged
+			WHERE account = $1 AND box = $2 AND modseq > $3
+			ORDER BY modseq LIMIT $4`
+		writeLog = `INSERT INTO expunged (account, box, modseq, at, uids)
+			SELECT $1, $2, e.modseq, to_timestamp(e.at / 1000000.0), e.uids
+			FROM unnest($3::bigint[], $4::bigint[], $5::bytea[]) AS e(modseq, at, uids)
+			ON CONFLICT DO NOTHING`
+		removeMessages = `DELETE FROM messages WHERE account = $1 AND box = $2 AND uid = ANY($3) RETURNING body`
+		recordProgress = `UPDATE arriving_boxes SET logged = $3 WHERE account = $1 AND source = $2`
+	)
 	for more := true; more; {
 		var modseqs, at, gone []int64
 		var sets [][]byte
-		if err := l.rows(`SELECT modseq, (extract(epoch FROM at) * 1000000)::bigint, uids FROM expunged WHERE account = $1 AND box = $2 AND modseq > $3 ORDER BY modseq LIMIT $4`,
-			columns(&modseqs, &at, &sets), l.acct, from.num, to.logged, moveRows); err != nil || len(modseqs) == 0 {
+		err := l.rows(readLog, columns(&modseqs, &at, &sets), l.acct, from.num, to.logged, moveRows)
+		if err != nil || len(modseqs) == 0 {
 			return err
 		}
 		for _, set := range sets {
@@ -319,22 +377,20 @@ func (a *Arrival) copyExpunged(ctx context.Context, l *Leaving, from *leavingBox
 		}
 		last := modseqs[len(modseqs)-1]
 		var bodies []int64
-		if err := a.write(ctx, func(t *tx) error {
+		err = a.write(ctx, func(t *tx) error {
 			bodies = nil
-			if err := t.Rows(`DELETE FROM messages WHERE account = $1 AND box = $2 AND uid = ANY($3) RETURNING body`, records.Column(&bodies), a.acct, to.box, gone); err != nil {
+			if err := t.Rows(removeMessages, records.Column(&bodies), a.acct, to.box, gone); err != nil {
 				return err
 			}
 			t.Exec(`DELETE FROM seen WHERE box = $1 AND uid = ANY($2)`, to.box, gone)
-			t.Exec(`INSERT INTO expunged (account, box, modseq, at, uids) SELECT $1, $2, e.modseq, to_timestamp(e.at / 1000000.0), e.uids
-				FROM unnest($3::bigint[], $4::bigint[], $5::bytea[]) AS e(modseq, at, uids) ON CONFLICT DO NOTHING`, a.acct, to.box, modseqs, at, sets)
-			t.Exec(`UPDATE arriving_boxes SET logged = $3 WHERE account = $1 AND source = $2`, a.acct, from.num, last)
+			t.Exec(writeLog, a.acct, to.box, modseqs, at, sets)
+			t.Exec(recordProgress, a.acct, from.num, last)
 			return nil
-		}); err != nil {
+		})
+		if err != nil {
 			return err
 		}
-		for _, body := range bodies {
-			a.touched[body] = true
-		}
+		a.touch(bodies)
 		to.logged = last
 		more = len(modseqs) == moveRows
 	}
@@ -343,82 +399,39 @@ func (a *Arrival) copyExpunged(ctx context.Context, l *Leaving, from *leavingBox
 
 // copyThreads copies new threads. Threads never change, and are removed only with their account.
 func (a *Arrival) copyThreads(ctx context.Context, l *Leaving) error {
+	const (
+		readAll = `SELECT key, thread FROM threads WHERE account = $1 AND key > $2 ORDER BY key LIMIT $3`
+		// Transaction numbers wrap around. So the threads of some very old transactions look new,
+		// and are copied again.
+		readNew = `SELECT key, thread FROM threads
+			WHERE account = $1 AND key > $2 AND (xmin::text::bigint - $4 + 4294967296) % 4294967296 < 2147483648
+			ORDER BY key LIMIT $3`
+		write = `INSERT INTO threads (account, key, thread)
+			SELECT $1, * FROM unnest($2::bytea[], $3::bytea[])
+			ON CONFLICT (account, key) DO UPDATE SET thread = excluded.thread
+			WHERE threads.thread <> excluded.thread`
+	)
 	last := []byte{}
 	for more := true; more; {
 		var keys, threads [][]byte
-		// Transaction numbers wrap around. So the threads of some very old transactions look new,
-		// and are copied again.
-		sql, args := `SELECT key, thread FROM threads WHERE account = $1 AND key > $2 ORDER BY key LIMIT $3`, []any{l.acct, last, moveKeys}
-		if a.since != nil {
-			sql = `SELECT key, thread FROM threads WHERE account = $1 AND key > $2 AND (xmin::text::bigint - $4 + 4294967296) % 4294967296 < 2147483648 ORDER BY key LIMIT $3`
-			args = append(args, int64(*a.since))
+		var err error
+		if a.since == nil {
+			err = l.rows(readAll, columns(&keys, &threads), l.acct, last, moveKeys)
+		} else {
+			err = l.rows(readNew, columns(&keys, &threads), l.acct, last, moveKeys, int64(*a.since))
 		}
-		if err := l.rows(sql, columns(&keys, &threads), args...); err != nil {
+		if err != nil {
 			return err
 		}
-		if len(keys) > 0 {
-			if err := a.exec(ctx, `INSERT INTO threads (account, key, thread) SELECT $1, * FROM unnest($2::bytea[], $3::bytea[])
-				ON CONFLICT (account, key) DO UPDATE SET thread = excluded.thread WHERE threads.thread <> excluded.thread`, a.acct, keys, threads); err != nil {
-				return err
-			}
-			last = keys[len(keys)-1]
+		if len(keys) == 0 {
+			break
 		}
+		if err := a.exec(ctx, write, a.acct, keys, threads); err != nil {
+			return err
+		}
+		last = keys[len(keys)-1]
 		more = len(keys) == moveKeys
 	}
 	a.since = new(l.since)
 	return nil
-}
-
-// Seal copies the rows of the account, its mailboxes, its subscriptions and its user. This
-// completes the copy, which stays hidden until Activate.
-func (a *Arrival) Seal(ctx context.Context, l *Leaving) error {
-	if err := a.sealKept(ctx, l); err != nil {
-		return err
-	}
-	var rows, names, masks []string
-	var sources, boxes []int64
-	var ids [][]byte
-	for _, b := range l.boxes {
-		rows = append(rows, b.row)
-		names = append(names, b.name)
-		ids = append(ids, slices.Concat(b.id, []byte(maskID)))
-		masks = append(masks, fmt.Sprintf("%s%x", maskName, b.id))
-		sources = append(sources, b.num)
-		boxes = append(boxes, a.boxes[b.num].box)
-	}
-	var subscriptions []string
-	if err := l.rows(`SELECT name FROM subscriptions WHERE account = $1`, records.Column(&subscriptions), l.acct); err != nil {
-		return err
-	}
-	err := a.write(ctx, func(t *tx) error {
-		taken := ""
-		if err := t.Rows(`SELECT name FROM names WHERE name IN (SELECT jsonb_array_elements_text($1::text::jsonb -> 'names')) LIMIT 1`, records.Into(&taken), l.owner); err != nil {
-			return err
-		}
-		if taken != "" {
-			return refuse(mailbox.AlreadyExists, opMove, "the name "+taken+" is taken on the new shard")
-		}
-		t.Exec(`DELETE FROM accounts WHERE account = $1`, a.acct)
-		t.Exec(`INSERT INTO accounts OVERRIDING SYSTEM VALUE SELECT (jsonb_populate_record(NULL::accounts, $2::text::jsonb || jsonb_build_object('account', $1::bigint, 'id', $3::bytea))).*`,
-			a.acct, l.row, append(a.id[:], maskID...))
-		t.Exec(`DELETE FROM mailboxes WHERE account = $1`, a.acct)
-		t.Exec(`INSERT INTO mailboxes OVERRIDING SYSTEM VALUE SELECT (jsonb_populate_record(NULL::mailboxes, b.r::jsonb || jsonb_build_object('account', $1::bigint, 'box', b.box, 'name', b.mask, 'id', b.id))).*
-			FROM unnest($2::text[], $3::bigint[], $4::text[], $5::bytea[]) AS b(r, box, mask, id)`, a.acct, rows, boxes, masks, ids)
-		t.Exec(`UPDATE arriving_boxes b SET name = n.name FROM unnest($2::bigint[], $3::text[]) AS n(source, name) WHERE b.account = $1 AND b.source = n.source`, a.acct, sources, names)
-		t.Exec(`DELETE FROM subscriptions WHERE account = $1`, a.acct)
-		t.Exec(`INSERT INTO subscriptions (account, name) SELECT $1, name FROM unnest($2::text[]) AS name`, a.acct, subscriptions)
-		switch {
-		case a.recount:
-			t.countOwners(a.acct)
-		case len(a.touched) > 0:
-			t.countOwnersWhere(`account = $1 AND body = ANY($2)`, a.acct, slices.Collect(maps.Keys(a.touched)))
-		}
-		t.Exec(`UPDATE arrivals SET owner = $2::text::jsonb WHERE account = $1`, a.acct, l.owner)
-		return nil
-	})
-	if err == nil {
-		a.recount = false
-		clear(a.touched)
-	}
-	return err
 }

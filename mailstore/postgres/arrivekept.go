@@ -41,7 +41,9 @@ func (a *Arrival) copyKept(ctx context.Context, l *Leaving, report func(Copied))
 	if err := a.deleteMessages(ctx, `box < 0 AND box <> ALL($2)`, here); err != nil {
 		return err
 	}
-	if err := a.deleteMessages(ctx, `box = ANY(ARRAY(SELECT box FROM arriving_boxes WHERE account = $1 AND id IS NULL AND box <> ALL($2)))`, here); err != nil {
+	const inDeletedBoxes = `box = ANY(ARRAY(
+		SELECT box FROM arriving_boxes WHERE account = $1 AND id IS NULL AND box <> ALL($2)))`
+	if err := a.deleteMessages(ctx, inDeletedBoxes, here); err != nil {
 		return err
 	}
 	for i, k := range l.kept {
@@ -49,7 +51,7 @@ func (a *Arrival) copyKept(ctx context.Context, l *Leaving, report func(Copied))
 		if err := l.rows(keptUIDs, records.Column(&want), l.acct, k.num); err != nil {
 			return err
 		}
-		if err := a.s.read(ctx, opMove, []stmt{{SQL: keptUIDs, Args: []any{a.acct, here[i]}, Scan: records.Column(&have)}}); err != nil {
+		if err := a.s.rows(ctx, opMove, keptUIDs, records.Column(&have), a.acct, here[i]); err != nil {
 			return err
 		}
 		if gone := without(have, want); len(gone) > 0 {
@@ -78,17 +80,17 @@ func without(a, b []int64) []int64 {
 	})
 }
 
-// deleteMessages deletes messages of the copy. The parameter where is an SQL condition. Its arguments
-// begin with $2.
-func (a *Arrival) deleteMessages(ctx context.Context, where string, args ...any) error {
+// deleteMessages deletes the messages of the copy that meet an SQL condition, whose arguments begin
+// with $2.
+func (a *Arrival) deleteMessages(ctx context.Context, condition string, args ...any) error {
+	sql := `DELETE FROM messages WHERE account = $1 AND ` + condition + ` RETURNING body`
+	args = append([]any{a.acct}, args...)
 	var bodies []int64
 	err := a.write(ctx, func(t *tx) error {
 		bodies = nil
-		return t.Rows(`DELETE FROM messages WHERE account = $1 AND `+where+` RETURNING body`, records.Column(&bodies), append([]any{a.acct}, args...)...)
+		return t.Rows(sql, records.Column(&bodies), args...)
 	})
-	for _, body := range bodies {
-		a.touched[body] = true
-	}
+	a.touch(bodies)
 	return err
 }
 
@@ -101,7 +103,8 @@ func (a *Arrival) sealKept(ctx context.Context, l *Leaving) error {
 	return a.write(ctx, func(t *tx) error {
 		t.Exec(`DELETE FROM kept WHERE account = $1`, a.acct)
 		for i, k := range l.kept {
-			t.Exec(`INSERT INTO kept (account, box, id, name, deleted, since, messages, size, deleted_by) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
+			t.Exec(`INSERT INTO kept (account, box, id, name, deleted, since, messages, size, deleted_by)
+				VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
 				a.acct, here[i], k.id, k.name, k.deleted, k.since, k.messages, k.size, k.by)
 		}
 		return nil

@@ -74,7 +74,8 @@ func (s *Store) shareBlobs(ctx context.Context) error {
 		case err == nil:
 			b.Close()
 		case marked && mailbox.KindOf(err) == mailbox.NonExistent:
-			return refuse(mailbox.Cannot, op, "the large messages of this mail store are not here: all nodes need the same directory or bucket, and this one has another")
+			return refuse(mailbox.Cannot, op, "the large messages of this mail store are not here: "+
+				"all nodes need the same directory or bucket, and this one has another")
 		case mailbox.KindOf(err) != mailbox.NonExistent:
 			return err
 		default:
@@ -99,8 +100,9 @@ func (s *Store) unused(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: "open blobs", Err: fmt.Errorf("found blob %s", info.ID),
-			Text: "the directory or bucket for large messages belongs to another mail store: choose another directory, bucket or prefix"}
+		const text = "the directory or bucket for large messages belongs to another mail store: " +
+			"choose another directory, bucket or prefix"
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "open blobs", Text: text, Err: fmt.Errorf("found blob %s", info.ID)}
 	}
 	return nil
 }
@@ -108,9 +110,12 @@ func (s *Store) unused(ctx context.Context) error {
 // doomBlobs selects the blobs to delete: those that have had no message for Options.BodyGrace. This
 // delay gives readers time to finish.
 func (t *tx) doomBlobs() (more bool, err error) {
+	const due = `SELECT blob FROM dead_blobs
+		WHERE state = $1 AND at <= clock_timestamp() - $2 * interval '1 microsecond'
+		ORDER BY at LIMIT $3 FOR UPDATE`
 	var ids, doomed [][]byte
-	if err := t.Rows(`SELECT blob FROM dead_blobs WHERE state = $1 AND at <= clock_timestamp() - $2 * interval '1 microsecond' ORDER BY at LIMIT $3 FOR UPDATE`,
-		records.Column(&ids), blobUnowned, ago(t.s.o.BodyGrace), maintenanceStep); err != nil || len(ids) == 0 {
+	err = t.Rows(due, records.Column(&ids), blobUnowned, ago(t.s.o.BodyGrace), maintenanceStep)
+	if err != nil || len(ids) == 0 {
 		return false, err
 	}
 	for _, id := range ids {
@@ -120,8 +125,11 @@ func (t *tx) doomBlobs() (more bool, err error) {
 	}
 	// Blobs that have a message again stay. Blobs that a draft may still need are checked again
 	// after another BodyGrace.
-	t.Exec(`DELETE FROM dead_blobs d WHERE d.blob = ANY($1) AND EXISTS (SELECT FROM bodies b WHERE b.blob = d.blob)`, ids)
-	t.Exec(`UPDATE dead_blobs SET at = clock_timestamp(), state = CASE WHEN blob = ANY($2) THEN $3::smallint ELSE state END WHERE blob = ANY($1)`, ids, doomed, blobDoomed)
+	t.Exec(`DELETE FROM dead_blobs d
+		WHERE d.blob = ANY($1) AND EXISTS (SELECT FROM bodies b WHERE b.blob = d.blob)`, ids)
+	t.Exec(`UPDATE dead_blobs
+		SET at = clock_timestamp(), state = CASE WHEN blob = ANY($2) THEN $3::smallint ELSE state END
+		WHERE blob = ANY($1)`, ids, doomed, blobDoomed)
 	return len(ids) == maintenanceStep, nil
 }
 
@@ -129,8 +137,10 @@ func (t *tx) doomBlobs() (more bool, err error) {
 // next run deletes them again.
 func (t *tx) clearBlobs() (more bool, err error) {
 	t.extendIdleTimeout()
+	const oldest = `SELECT blob FROM dead_blobs WHERE state = $1 ORDER BY at LIMIT $2`
 	var ids [][]byte
-	if err := t.Rows(`SELECT blob FROM dead_blobs WHERE state = $1 ORDER BY at LIMIT $2`, records.Column(&ids), blobDoomed, blobStep); err != nil || len(ids) == 0 {
+	err = t.Rows(oldest, records.Column(&ids), blobDoomed, blobStep)
+	if err != nil || len(ids) == 0 {
 		return false, err
 	}
 	if owner, err := t.s.ownsBlobs(t.ctx); err != nil || !owner {
@@ -147,18 +157,23 @@ func (t *tx) clearBlobs() (more bool, err error) {
 
 // forgetBlobs removes the names of blobs that were deleted long ago.
 func (t *tx) forgetBlobs() (more bool, err error) {
-	t.Exec(`DELETE FROM dead_blobs WHERE state = $1 AND at < clock_timestamp() - $2 * interval '1 microsecond'`, blobDeleted, ago(t.s.o.OrphanAge))
+	const forget = `DELETE FROM dead_blobs
+		WHERE state = $1 AND at < clock_timestamp() - $2 * interval '1 microsecond'`
+	t.Exec(forget, blobDeleted, ago(t.s.o.OrphanAge))
 	return false, nil
 }
 
 // findOrphans looks for blobs that never had a message, because their node died between storing the
 // blob and the message. It marks these blobs for deletion. It runs only once in orphansEvery.
 func (s *Store) findOrphans(ctx context.Context) error {
-	if due, err := s.step(ctx, func(t *tx) (due bool, err error) {
-		err = t.Rows(`UPDATE store SET orphans_at = clock_timestamp() WHERE orphans_at < clock_timestamp() - $1 * interval '1 microsecond' RETURNING true`,
-			records.Into(&due), ago(orphansEvery))
+	const claimIfDue = `UPDATE store SET orphans_at = clock_timestamp()
+		WHERE orphans_at < clock_timestamp() - $1 * interval '1 microsecond'
+		RETURNING true`
+	due, err := s.step(ctx, func(t *tx) (due bool, err error) {
+		err = t.Rows(claimIfDue, records.Into(&due), ago(orphansEvery))
 		return due, err
-	}); err != nil || !due {
+	})
+	if err != nil || !due {
 		return err
 	}
 	return s.collectOrphans(ctx)
@@ -174,7 +189,8 @@ func (s *Store) collectOrphans(ctx context.Context) error {
 		return err
 	}
 	if !owner {
-		s.o.Log.Warn().Msg("large messages are not deleted for three days after the database was restored, moved or has failed over, or as long as a copy of it uses the same folder or bucket")
+		s.o.Log.Warn().
+			Msg("large messages are not deleted for three days after the database was restored, moved or has failed over, or as long as a copy of it uses the same folder or bucket")
 		return nil
 	}
 	signature := s.signature()
@@ -240,12 +256,14 @@ func (s *Store) ownsBlobs(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	age := time.Since(time.Unix(at, 0))
-	switch mine := line == s.line.Load(); {
+	mine := line == s.line.Load()
+	switch {
 	case mine && age < ownerRenewal:
 		return true, nil
 	case !mine && age < ownerMaxAge:
 		return false, nil
 	}
-	_, err = s.blobs.Put(ctx, s.ownerID(), strings.NewReader(fmt.Sprintf(ownerFormat, s.line.Load(), time.Now().Unix())))
+	record := fmt.Sprintf(ownerFormat, s.line.Load(), time.Now().Unix())
+	_, err = s.blobs.Put(ctx, s.ownerID(), strings.NewReader(record))
 	return err == nil, err
 }

@@ -30,7 +30,11 @@ func (s *Store) body(ctx context.Context, sql string, id mailbox.ID, uid imap.UI
 	var size int64
 	var stored incoming.Stored
 	found := false
-	query := stmt{SQL: sql, Args: []any{id[:], int64(uid)}, Scan: records.Into(&found, &size, &stored.Encoding, &stored.Data, records.ID(stored.Blob[:]))}
+	query := stmt{
+		SQL:  sql,
+		Args: []any{id[:], int64(uid)},
+		Scan: records.Into(&found, &size, &stored.Encoding, &stored.Data, records.ID(stored.Blob[:])),
+	}
 	if err := s.read(ctx, op, []stmt{query}); err != nil {
 		return nil, err
 	}

@@ -33,19 +33,27 @@ type figures struct {
 // boxQuery reads boxes, and subscribedQuery also their subscriptions. A WHERE clause must follow.
 const (
 	boxQuery        = boxColumns + boxTables
-	subscribedQuery = boxColumns + `, EXISTS (SELECT FROM subscriptions s WHERE s.account = m.account AND s.name = m.name)` + boxTables
+	subscribedQuery = boxColumns + `, ` + isSubscribed + boxTables
 
-	boxColumns = `SELECT m.box, m.account, m.id, a.id, m.name, m.use, m.uidvalidity, m.uidnext, m.modseq, m.floor, m.recent_from,
-	m.messages, m.unseen, m.deleted, m.size, m.deleted_size, m.keywords, m.private_seen`
-	boxTables = ` FROM mailboxes m JOIN accounts a ON a.account = m.account `
+	boxColumns = `SELECT m.box, m.account, m.id, a.id, m.name, m.use,
+		m.uidvalidity, m.uidnext, m.modseq, m.floor, m.recent_from,
+		m.messages, m.unseen, m.deleted, m.size, m.deleted_size,
+		m.keywords, m.private_seen`
+	isSubscribed = `EXISTS (SELECT FROM subscriptions s WHERE s.account = m.account AND s.name = m.name)`
+	boxTables    = ` FROM mailboxes m JOIN accounts a ON a.account = m.account `
 )
 
 // scan reads a row of boxQuery into b, and any further columns into more.
 func (b *box) scan(r records.Row, more ...any) error {
 	var use string
 	var uidValidity, uidNext, modSeq, floor, recentFrom, messages, unseen, deleted int64
-	if err := r.Scan(append([]any{&b.num, &b.acct, records.ID(b.ID[:]), records.ID(b.Account[:]), &b.Name, &use, &uidValidity, &uidNext, &modSeq, &floor, &recentFrom,
-		&messages, &unseen, &deleted, &b.Counts.Size, &b.Counts.DeletedSize, &b.keywords, &b.PrivateSeen}, more...)...); err != nil {
+	dest := []any{
+		&b.num, &b.acct, records.ID(b.ID[:]), records.ID(b.Account[:]), &b.Name, &use,
+		&uidValidity, &uidNext, &modSeq, &floor, &recentFrom,
+		&messages, &unseen, &deleted, &b.Counts.Size, &b.Counts.DeletedSize,
+		&b.keywords, &b.PrivateSeen,
+	}
+	if err := r.Scan(append(dest, more...)...); err != nil {
 		return err
 	}
 	b.SpecialUse = rules.ParseUse(use)
@@ -82,13 +90,21 @@ func (o *Options) keywords() rules.Keywords {
 // it: in a guess (see tx), another node may have changed the row, or removed the account, which
 // changes the ID. The condition with ANY keeps all plans from reading other mailboxes.
 func (t *tx) save(b *box) stmt {
+	const update = `WITH saved AS (
+			UPDATE mailboxes m
+			SET uidnext = u.uidnext, modseq = u.modseq, uidvalidity = u.uidvalidity,
+				messages = u.messages, unseen = u.unseen, deleted = u.deleted,
+				size = u.size, deleted_size = u.deleted_size
+			FROM @rows AS u(id, uidnext, modseq, uidvalidity, messages, unseen, deleted, size, deleted_size,
+				old_uidnext, old_modseq, old_uidvalidity)
+			WHERE m.id = u.id AND m.id = ANY(@keys)
+				AND (m.uidnext, m.modseq, m.uidvalidity) = (u.old_uidnext, u.old_modseq, u.old_uidvalidity)
+			RETURNING 1)
+		SELECT pg_current_xact_id()::text, starling_must(count(*) = cardinality(@keys)) FROM saved`
 	c := b.Counts
-	st := rowStmt(`WITH saved AS (UPDATE mailboxes m SET uidnext = u.uidnext, modseq = u.modseq, uidvalidity = u.uidvalidity,
-			messages = u.messages, unseen = u.unseen, deleted = u.deleted, size = u.size, deleted_size = u.deleted_size
-		FROM @rows AS u(id, uidnext, modseq, uidvalidity, messages, unseen, deleted, size, deleted_size, old_uidnext, old_modseq, old_uidvalidity)
-		WHERE m.id = u.id AND m.id = ANY(@keys) AND (m.uidnext, m.modseq, m.uidvalidity) = (u.old_uidnext, u.old_modseq, u.old_uidvalidity) RETURNING 1)
-		SELECT pg_current_xact_id()::text, starling_must(count(*) = cardinality(@keys)) FROM saved`,
-		b.ID[:], int64(c.UIDNext), int64(b.ModSeq), int64(b.UIDValidity), int64(c.Messages), int64(c.Unseen), int64(c.Deleted), c.Size, c.DeletedSize,
+	st := rowStmt(update,
+		b.ID[:], int64(c.UIDNext), int64(b.ModSeq), int64(b.UIDValidity),
+		int64(c.Messages), int64(c.Unseen), int64(c.Deleted), c.Size, c.DeletedSize,
 		int64(b.was.counts.UIDNext), int64(b.was.modseq), int64(b.was.uidValidity))
 	st.Scan = records.Into(&t.xid, nil)
 	return st
@@ -101,13 +117,13 @@ func (t *tx) rules(op string, b *box) rules.Mailbox {
 
 // learn sets the box's list of keywords after a change, and adds the size of new keywords to the
 // account's quota usage.
-func (t *tx) learn(op string, b *box, keywords []string, move bool) error {
+func (t *tx) learn(op string, b *box, keywords []string, check quotaCheck) error {
 	known := b.keywords
 	b.keywords = keywords
 	if len(keywords) != len(known) {
 		t.Exec(`UPDATE mailboxes SET keywords = $2 WHERE id = $1`, b.ID[:], keywords)
 	}
-	return t.chargeKeywords(op, b, known, move)
+	return t.chargeKeywords(op, b, known, check)
 }
 
 // next returns an empty Change with the next ModSeq of the box.
@@ -117,7 +133,8 @@ func (t *tx) next(b *box) *mailbox.Change { return t.rules("", b).Next() }
 func (t *tx) conclude(b *box, c *mailbox.Change) {
 	b.ModSeq, b.Counts = c.ModSeq, c.Counts
 	if len(c.Expunged) > 0 {
-		t.Exec(`INSERT INTO expunged (account, box, modseq, uids) VALUES ($1, $2, $3, $4)`, b.acct, b.num, int64(c.ModSeq), uidset.AppendEncoded(nil, c.Expunged))
+		t.Exec(`INSERT INTO expunged (account, box, modseq, uids) VALUES ($1, $2, $3, $4)`,
+			b.acct, b.num, int64(c.ModSeq), uidset.AppendEncoded(nil, c.Expunged))
 		if b.PrivateSeen {
 			t.Exec(`DELETE FROM seen WHERE box = $1 AND uid = ANY($2)`, b.num, numbers(c.Expunged))
 		}

@@ -39,8 +39,17 @@ type checker struct {
 // It repairs the counts of mailboxes, the usage of quotas, and the recorded number of messages that
 // share a body. It removes bodies without a message. It only reports all other faults.
 func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func(mailstore.Finding)) error {
-	c := &checker{s: s, ctx: ctx, repair: o.Repair, deep: o.Deep, report: report, fed: make(map[mailbox.ID]mailbox.ModSeq), lines: make(map[mailbox.ID]uint64)}
-	for _, step := range []func() error{c.feed, c.names, c.mailboxes, c.leftovers, c.kept, c.accounts, c.shared, c.contents} {
+	c := &checker{
+		s:      s,
+		ctx:    ctx,
+		repair: o.Repair,
+		deep:   o.Deep,
+		report: report,
+		fed:    make(map[mailbox.ID]mailbox.ModSeq),
+		lines:  make(map[mailbox.ID]uint64),
+	}
+	steps := []func() error{c.feed, c.names, c.mailboxes, c.leftovers, c.kept, c.accounts, c.shared, c.contents}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
 		}
@@ -48,8 +57,14 @@ func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func
 	return nil
 }
 
-func (c *checker) found(lost bool, format string, args ...any) {
-	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...), Lost: lost})
+// found reports a fault that a repair does not correct.
+func (c *checker) found(format string, args ...any) {
+	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...)})
+}
+
+// lost reports a message that cannot be read any more.
+func (c *checker) lost(format string, args ...any) {
+	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...), Lost: true})
 }
 
 // wrong reports a fault that a repair corrects.
@@ -77,7 +92,7 @@ func (c *checker) feed() error {
 		events, next, err := c.s.ReadFeed(c.ctx, cursor, checkStep)
 		switch kind := mailbox.KindOf(err); {
 		case kind == mailbox.Corrupt:
-			c.found(false, "the feed cannot be read: %v", err)
+			c.found("the feed cannot be read: %v", err)
 			return nil
 		case kind == mailbox.NonExistent: // the feed was trimmed meanwhile
 			return nil
@@ -101,36 +116,53 @@ func (c *checker) feed() error {
 // between.
 func (c *checker) follows(ch *mailbox.Change) {
 	last := c.fed[ch.Mailbox]
-	jumps := ch.Prev > last && (c.s.o.Shard != "" || ch.Line != c.lines[ch.Mailbox]) // the mailbox was on another shard meanwhile, or a restore has lost the Changes in between
-	if last != 0 && ch.Prev != last && !jumps || ch.ModSeq <= ch.Prev {
-		c.found(false, "the feed: after modseq %d of mailbox %s comes a change from %d to %d", last, ch.Mailbox, ch.Prev, ch.ModSeq)
+	elsewhere := c.s.o.Shard != "" || ch.Line != c.lines[ch.Mailbox] // or a restore has lost them
+	allowedGap := ch.Prev > last && elsewhere
+	follows := last == 0 || ch.Prev == last || allowedGap
+	if !follows || ch.ModSeq <= ch.Prev {
+		c.found("the feed: after modseq %d of mailbox %s comes a change from %d to %d",
+			last, ch.Mailbox, ch.Prev, ch.ModSeq)
 	}
 	c.fed[ch.Mailbox], c.lines[ch.Mailbox] = ch.ModSeq, ch.Line
 }
 
 // mailboxes compares the row of each mailbox with its messages and its expunge log.
 func (c *checker) mailboxes() error {
-	return eachRow(c, `SELECT account, box, id FROM mailboxes WHERE (account, box) > ($1, $2) ORDER BY account, box LIMIT $3`, 2, checkStep,
-		func(b *box) []any { return []any{&b.acct, &b.num, records.ID(b.ID[:])} },
-		func(b *box) error { return c.mailbox(b.ID) })
+	all := pagedQuery[box]{
+		sql:     `SELECT account, box, id FROM mailboxes WHERE (account, box) > ($1, $2) ORDER BY account, box LIMIT $3`,
+		keys:    2,
+		step:    checkStep,
+		columns: func(b *box) []any { return []any{&b.acct, &b.num, records.ID(b.ID[:])} },
+	}
+	return all.each(c, func(b *box) error { return c.mailbox(b.ID) })
 }
 
-// eachRow reads all rows of a query, step rows at a time, and calls f with each. The function
-// columns returns the destinations for a row. The first keys columns order the rows: their values
-// in the last row, and then step, are the arguments of the next query.
-func eachRow[T any](c *checker, sql string, keys, step int, columns func(*T) []any, f func(*T) error) error {
+// A pagedQuery reads a table a few rows at a time. The arguments of sql are the key of the previous
+// row, and then step.
+type pagedQuery[T any] struct {
+	sql     string
+	keys    int            // number of columns at the beginning that are the key and order the rows
+	step    int            // number of rows that are read at once
+	columns func(*T) []any // returns the destinations for a row
+}
+
+// each calls f with each row.
+func (q pagedQuery[T]) each(c *checker, f func(*T) error) error {
 	var last T
-	for n := step; n == step; {
+	for {
 		var list []T
-		if err := c.read(stmt{SQL: sql, Args: append(columns(&last)[:keys], step), Scan: records.Collect(&list, columns)}); err != nil {
+		args := append(q.columns(&last)[:q.keys], q.step)
+		if err := c.read(stmt{SQL: q.sql, Args: args, Scan: records.Collect(&list, q.columns)}); err != nil {
 			return err
 		}
-		for _, last = range list {
-			if err := f(&last); err != nil {
+		for i := range list {
+			if err := f(&list[i]); err != nil {
 				return err
 			}
 		}
-		n = len(list)
+		if len(list) < q.step {
+			return nil
+		}
+		last = list[len(list)-1]
 	}
-	return nil
 }

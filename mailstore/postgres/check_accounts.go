@@ -8,19 +8,44 @@ import (
 )
 
 // isSettled excludes accounts that are arriving from another shard, and removed ones.
-const isSettled = ` AND NOT EXISTS (SELECT FROM arrivals r WHERE r.account = a.account) AND NOT EXISTS (SELECT FROM removed_accounts r WHERE r.account = a.account)`
+const isSettled = `
+	AND NOT EXISTS (SELECT FROM arrivals r WHERE r.account = a.account)
+	AND NOT EXISTS (SELECT FROM removed_accounts r WHERE r.account = a.account)`
 
 // nameFaults are queries for faults in the tables of users, accounts and mailboxes. Each result row
 // has the name or ID of one faulty entry.
-var nameFaults = []struct{ what, sql string }{
-	{"user %s has no account", `SELECT name FROM users u WHERE NOT EXISTS (SELECT FROM accounts a WHERE a.account = u.account)`},
-	{"account %s belongs to no user", `SELECT encode(id, 'hex') FROM accounts a WHERE NOT EXISTS (SELECT FROM users u WHERE u.account = a.account)` + isSettled},
-	{"%s has no INBOX", `SELECT coalesce((SELECT 'user ' || name FROM users u WHERE u.account = a.account), 'account ' || encode(id, 'hex')) FROM accounts a WHERE NOT EXISTS (SELECT FROM mailboxes m WHERE m.account = a.account AND m.name = 'INBOX')` + isSettled},
-	{"mailbox %s has no account", `SELECT encode(id, 'hex') FROM mailboxes m WHERE NOT EXISTS (SELECT FROM accounts a WHERE a.account = m.account)`},
-	{"mailbox %s has a higher UIDVALIDITY than its account has assigned", `SELECT encode(m.id, 'hex') FROM mailboxes m JOIN accounts a ON a.account = m.account WHERE m.uidvalidity > a.uidvalidity`},
-	{"the name %s belongs to no user", `SELECT name FROM names n WHERE NOT EXISTS (SELECT FROM users u WHERE u.name = n.username)`},
-	{"user %s cannot be found by name", `SELECT name FROM users u WHERE NOT EXISTS (SELECT FROM names n WHERE n.name = u.name AND n.username = u.name)`},
-}
+var nameFaults = []struct{ what, sql string }{{
+	what: "user %s has no account",
+	sql: `SELECT name FROM users u
+		WHERE NOT EXISTS (SELECT FROM accounts a WHERE a.account = u.account)`,
+}, {
+	what: "account %s belongs to no user",
+	sql: `SELECT encode(id, 'hex') FROM accounts a
+		WHERE NOT EXISTS (SELECT FROM users u WHERE u.account = a.account)` + isSettled,
+}, {
+	what: "%s has no INBOX",
+	sql: `SELECT coalesce(
+			(SELECT 'user ' || name FROM users u WHERE u.account = a.account),
+			'account ' || encode(id, 'hex'))
+		FROM accounts a
+		WHERE NOT EXISTS (SELECT FROM mailboxes m WHERE m.account = a.account AND m.name = 'INBOX')` + isSettled,
+}, {
+	what: "mailbox %s has no account",
+	sql: `SELECT encode(id, 'hex') FROM mailboxes m
+		WHERE NOT EXISTS (SELECT FROM accounts a WHERE a.account = m.account)`,
+}, {
+	what: "mailbox %s has a higher UIDVALIDITY than its account has assigned",
+	sql: `SELECT encode(m.id, 'hex') FROM mailboxes m JOIN accounts a ON a.account = m.account
+		WHERE m.uidvalidity > a.uidvalidity`,
+}, {
+	what: "the name %s belongs to no user",
+	sql: `SELECT name FROM names n
+		WHERE NOT EXISTS (SELECT FROM users u WHERE u.name = n.username)`,
+}, {
+	what: "user %s cannot be found by name",
+	sql: `SELECT name FROM users u
+		WHERE NOT EXISTS (SELECT FROM names n WHERE n.name = u.name AND n.username = u.name)`,
+}}
 
 // names runs the queries of nameFaults.
 func (c *checker) names() error {
@@ -30,7 +55,7 @@ func (c *checker) names() error {
 			return err
 		}
 		for _, name := range names {
-			c.found(false, q.what, name)
+			c.found(q.what, name)
 		}
 	}
 	return nil
@@ -38,14 +63,26 @@ func (c *checker) names() error {
 
 // ownersQuery finds bodies of an account for which the recorded number of messages is wrong.
 const ownersQuery = `WITH owned AS (SELECT body, count(*) AS n FROM messages WHERE account = $1 GROUP BY body),
-	every AS (SELECT body FROM owned UNION SELECT body FROM bodies WHERE account = $1 UNION SELECT body FROM shared WHERE account = $1)
-	SELECT e.body, coalesce(o.n, 0), coalesce(s.owners, 1) FROM every e LEFT JOIN owned o ON o.body = e.body
-	LEFT JOIN shared s ON s.account = $1 AND s.body = e.body WHERE coalesce(o.n, 0) <> coalesce(s.owners, 1) ORDER BY e.body`
+	every AS (
+		SELECT body FROM owned
+		UNION SELECT body FROM bodies WHERE account = $1
+		UNION SELECT body FROM shared WHERE account = $1)
+	SELECT e.body, coalesce(o.n, 0), coalesce(s.owners, 1)
+	FROM every e
+		LEFT JOIN owned o ON o.body = e.body
+		LEFT JOIN shared s ON s.account = $1 AND s.body = e.body
+	WHERE coalesce(o.n, 0) <> coalesce(s.owners, 1)
+	ORDER BY e.body`
 
 // accounts checks the usage of each account, and how many messages share each of its bodies.
 func (c *checker) accounts() error {
-	columns := func(a *account) []any { return []any{&a.num, records.ID(a.id[:])} }
-	return eachRow(c, `SELECT account, id FROM accounts WHERE account > $1 ORDER BY account LIMIT $2`, 1, checkStep, columns, func(a *account) error {
+	all := pagedQuery[account]{
+		sql:     `SELECT account, id FROM accounts WHERE account > $1 ORDER BY account LIMIT $2`,
+		keys:    1,
+		step:    checkStep,
+		columns: func(a *account) []any { return []any{&a.num, records.ID(a.id[:])} },
+	}
+	return all.each(c, func(a *account) error {
 		recorded, counted, err := c.s.recount(c.ctx, a.id, c.repair)
 		switch {
 		case mailbox.KindOf(err) == mailbox.NonExistent: // removed meanwhile
@@ -53,7 +90,8 @@ func (c *checker) accounts() error {
 		case err != nil:
 			return err
 		case !counted.Explains(recorded):
-			c.wrong("%s: the usage is %+v, its messages and keywords make %+v", c.owner(a.id), recorded, counted.Total())
+			c.wrong("%s: the usage is %+v, its messages and keywords make %+v",
+				c.owner(a.id), recorded, counted.Total())
 		}
 		return c.owners(a.num, a.id)
 	})
@@ -61,15 +99,16 @@ func (c *checker) accounts() error {
 
 // shared compares the usage of each shared quota with its accounts.
 func (c *checker) shared() error {
-	found := false
-	if err := c.read(stmt{SQL: `SELECT name FROM quota_faults ORDER BY name`, Scan: func(r records.Row) error {
-		var name string
-		err := r.Scan(&name)
+	var names []string
+	err := c.read(stmt{SQL: `SELECT name FROM quota_faults ORDER BY name`, Scan: records.Column(&names)})
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
 		c.wrong("quota %s: the recorded usage differs from the sum of its accounts", name)
-		found = true
-		return err
-	}}); err != nil || !found || !c.repair {
-		return err
+	}
+	if len(names) == 0 || !c.repair {
+		return nil
 	}
 	return c.s.write(c.ctx, &request{op: opCheck, run: func(t *tx) error {
 		t.Exec(lockSums)
@@ -84,7 +123,8 @@ func (c *checker) owners(num int64, id mailbox.AccountID) error {
 	type ownership struct{ body, messages, written int64 }
 	var wrong []ownership
 	columns := func(o *ownership) []any { return []any{&o.body, &o.messages, &o.written} }
-	if err := c.read(stmt{SQL: ownersQuery, Args: []any{num}, Scan: records.Collect(&wrong, columns)}); err != nil || len(wrong) == 0 {
+	err := c.read(stmt{SQL: ownersQuery, Args: []any{num}, Scan: records.Collect(&wrong, columns)})
+	if err != nil || len(wrong) == 0 {
 		return err
 	}
 	owner := c.owner(id)
@@ -98,7 +138,7 @@ func (c *checker) owners(num int64, id mailbox.AccountID) error {
 	if !c.repair {
 		return nil
 	}
-	err := c.s.write(c.ctx, &request{op: opCheck, account: id, run: func(t *tx) error {
+	err = c.s.write(c.ctx, &request{op: opCheck, account: id, run: func(t *tx) error {
 		_, err := t.account(opCheck, id)
 		if err == nil {
 			t.countOwners(num)
@@ -115,7 +155,8 @@ func (c *checker) owners(num int64, id mailbox.AccountID) error {
 func (c *checker) owner(id mailbox.AccountID) string {
 	const query = `SELECT 'user ' || u.name FROM accounts a JOIN users u ON u.account = a.account WHERE a.id = $1`
 	owner := "account " + id.String()
-	_ = c.read(stmt{SQL: query, Args: []any{id[:]}, Scan: records.Into(&owner)}) // the fault is reported also without the name
+	// The fault is reported also without the name.
+	_ = c.read(stmt{SQL: query, Args: []any{id[:]}, Scan: records.Into(&owner)})
 	return owner
 }
 
@@ -128,18 +169,26 @@ func bodyName(body int64) string {
 // leftovers finds rows that belong to a missing mailbox or account, and that maintenance will not
 // remove.
 func (c *checker) leftovers() error {
-	const of = ` k WHERE k.account = s.account`
-	const mailboxes = `SELECT FROM mailboxes` + of + ` AND k.box = s.box UNION ALL SELECT FROM dead_boxes` + of + ` AND k.box = s.box
-		UNION ALL SELECT FROM arriving_boxes` + of + ` AND k.box = s.box UNION ALL SELECT FROM kept` + of + ` AND k.box = s.box`
-	const accounts = `SELECT FROM accounts` + of
-	const withMessages = accounts + ` UNION ALL SELECT FROM messages` + of // these rows are removed with the last message of the account
+	const (
+		ofAccount = ` k WHERE k.account = s.account`
+		ofMailbox = ofAccount + ` AND k.box = s.box`
+
+		mailboxes = `SELECT FROM mailboxes` + ofMailbox + `
+			UNION ALL SELECT FROM dead_boxes` + ofMailbox + `
+			UNION ALL SELECT FROM arriving_boxes` + ofMailbox + `
+			UNION ALL SELECT FROM kept` + ofMailbox
+		accounts = `SELECT FROM accounts` + ofAccount
+		// Bodies are removed with the last message of the account.
+		withMessages = accounts + ` UNION ALL SELECT FROM messages` + ofAccount
+		withDead     = accounts + ` UNION ALL SELECT FROM dead_accounts` + ofAccount
+	)
 	for _, l := range []leftover{
-		{"messages", true, mailboxes},
-		{"expunged", true, mailboxes},
-		{"bodies", false, withMessages},
-		{"shared", false, withMessages},
-		{"subscriptions", false, accounts},
-		{"threads", false, accounts + ` UNION ALL SELECT FROM dead_accounts` + of},
+		{table: "messages", mailbox: true, known: mailboxes},
+		{table: "expunged", mailbox: true, known: mailboxes},
+		{table: "bodies", known: withMessages},
+		{table: "shared", known: withMessages},
+		{table: "subscriptions", known: accounts},
+		{table: "threads", known: withDead},
 	} {
 		if err := c.leftover(l); err != nil {
 			return err
@@ -152,7 +201,7 @@ func (c *checker) leftovers() error {
 // exists.
 type leftover struct {
 	table   string
-	mailbox bool
+	mailbox bool   // the rows belong to mailboxes, not only to accounts
 	known   string // a query that has rows if the mailbox or account in s exists or is being removed
 }
 
@@ -167,9 +216,12 @@ func (l leftover) query() string {
 		start, previous = `$1, $2`, `s.account, s.box`
 	}
 	firstAfter := func(position string) string {
-		return `(SELECT account, ` + box + ` AS box FROM ` + l.table + ` WHERE (` + key + `) > (` + position + `) ORDER BY ` + key + ` LIMIT 1)`
+		return `(SELECT account, ` + box + ` AS box FROM ` + l.table + `
+			WHERE (` + key + `) > (` + position + `)
+			ORDER BY ` + key + ` LIMIT 1)`
 	}
-	return `WITH RECURSIVE s AS (` + firstAfter(start) + ` UNION ALL SELECT n.account, n.box FROM s, LATERAL ` + firstAfter(previous) + ` AS n)
+	return `WITH RECURSIVE s AS (` + firstAfter(start) + `
+			UNION ALL SELECT n.account, n.box FROM s, LATERAL ` + firstAfter(previous) + ` AS n)
 		SELECT s.account, s.box, EXISTS (` + l.known + `) FROM (SELECT * FROM s LIMIT $3) AS s`
 }
 
@@ -178,9 +230,16 @@ func (c *checker) leftover(l leftover) error {
 		acct, num int64
 		exists    bool
 	}
-	return eachRow(c, l.query(), 2, checkStep, func(o *owner) []any { return []any{&o.acct, &o.num, &o.exists} }, func(o *owner) error {
+	all := pagedQuery[owner]{
+		sql:     l.query(),
+		keys:    2,
+		step:    checkStep,
+		columns: func(o *owner) []any { return []any{&o.acct, &o.num, &o.exists} },
+	}
+	return all.each(c, func(o *owner) error {
 		if !o.exists {
-			c.found(false, "the table %s has rows of account number %d, mailbox number %d, which is gone", l.table, o.acct, o.num)
+			c.found("the table %s has rows of account number %d, mailbox number %d, which is gone",
+				l.table, o.acct, o.num)
 		}
 		return nil
 	})
@@ -188,8 +247,10 @@ func (c *checker) leftover(l leftover) error {
 
 // kept checks the recorded number and size of kept messages.
 func (c *checker) kept() error {
-	const query = `SELECT k.account, k.box, k.messages, k.size, m.messages, m.size FROM kept k,
-		LATERAL (SELECT count(*) AS messages, coalesce(sum(size), 0)::bigint AS size FROM messages m WHERE m.account = k.account AND m.box = k.box) AS m
+	const query = `SELECT k.account, k.box, k.messages, k.size, m.messages, m.size
+		FROM kept k, LATERAL (
+			SELECT count(*) AS messages, coalesce(sum(size), 0)::bigint AS size
+			FROM messages m WHERE m.account = k.account AND m.box = k.box) AS m
 		WHERE k.messages <> m.messages OR k.size <> m.size`
 	type fault struct{ acct, box, messages, size, countedMessages, countedSize int64 }
 	var faults []fault
@@ -207,7 +268,9 @@ func (c *checker) kept() error {
 		}
 		if err := c.s.write(c.ctx, &request{op: opCheck, run: func(t *tx) error {
 			t.Exec(`SELECT 1 FROM accounts WHERE account = $1 FOR UPDATE`, f.acct)
-			t.Exec(`UPDATE kept k SET (messages, size) = (SELECT count(*), coalesce(sum(size), 0) FROM messages m WHERE m.account = k.account AND m.box = k.box)
+			t.Exec(`UPDATE kept k SET (messages, size) = (
+					SELECT count(*), coalesce(sum(size), 0)
+					FROM messages m WHERE m.account = k.account AND m.box = k.box)
 				WHERE account = $1 AND box = $2`, f.acct, f.box)
 			return nil
 		}}); err != nil {

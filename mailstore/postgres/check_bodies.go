@@ -60,28 +60,33 @@ func (c *checker) contents() error {
 // messages reports the messages whose body is missing or damaged, or has another size.
 func (c *checker) messages(damaged map[bodyKey]damage) error {
 	const sql = `SELECT m.account, m.box, m.uid, m.size, m.body, b.body IS NULL, b.structure, b.blob,
-		EXISTS (SELECT FROM dead_boxes d WHERE d.account = m.account AND d.box = m.box) FROM
-		(SELECT * FROM messages WHERE (account, box, uid) > ($1, $2, $3) ORDER BY account, box, uid LIMIT $4) AS m
-		LEFT JOIN bodies b ON b.account = m.account AND b.body = m.body ORDER BY m.account, m.box, m.uid`
+			EXISTS (SELECT FROM dead_boxes d WHERE d.account = m.account AND d.box = m.box)
+		FROM (SELECT * FROM messages WHERE (account, box, uid) > ($1, $2, $3) ORDER BY account, box, uid LIMIT $4) AS m
+			LEFT JOIN bodies b ON b.account = m.account AND b.body = m.body
+		ORDER BY m.account, m.box, m.uid`
 	type row struct {
 		bodyRow
 		box, uid, size int64
 		missing        bool
 		dead           bool // its mailbox was deleted or moved to another shard, and maintenance will remove it
 	}
-	return eachRow(c, sql, 3, checkStep, func(r *row) []any {
-		return []any{&r.acct, &r.box, &r.uid, &r.size, &r.num, &r.missing, &r.Structure, records.ID(r.Blob[:]), &r.dead}
-	}, func(r *row) error {
+	columns := func(r *row) []any {
+		return []any{
+			&r.acct, &r.box, &r.uid, &r.size, &r.num, &r.missing, &r.Structure, records.ID(r.Blob[:]), &r.dead,
+		}
+	}
+	all := pagedQuery[row]{sql: sql, keys: 3, step: checkStep, columns: columns}
+	return all.each(c, func(r *row) error {
 		m, err := message.Decode(r.Structure)
 		d, isDamaged := damaged[r.bodyKey]
 		switch {
 		case r.dead:
 		case r.missing:
-			c.found(true, "%s, UID %d: its body is missing", c.place(r.acct, r.box), r.uid)
+			c.lost("%s, UID %d: its body is missing", c.place(r.acct, r.box), r.uid)
 		case isDamaged && d.blob == r.Blob: // otherwise a change of the format has replaced the blob
-			c.found(true, "%s, UID %d: %s", c.place(r.acct, r.box), r.uid, d.fault)
+			c.lost("%s, UID %d: %s", c.place(r.acct, r.box), r.uid, d.fault)
 		case err == nil && m.Size != r.size:
-			c.found(false, "%s, UID %d: its size is %d, its structure says %d", c.place(r.acct, r.box), r.uid, r.size, m.Size)
+			c.found("%s, UID %d: its size is %d, its structure says %d", c.place(r.acct, r.box), r.uid, r.size, m.Size)
 		}
 		return nil
 	})
@@ -92,10 +97,17 @@ func (c *checker) place(acct, box int64) string {
 	user := fmt.Sprint("account number ", acct)
 	name := fmt.Sprint("number ", box)
 	deleted := false
+	const (
+		userQuery    = `SELECT 'user ' || name FROM users WHERE account = $1`
+		mailboxQuery = `SELECT to_json(name)::text, box <> $2 FROM mailboxes
+			WHERE account = $1 AND box = abs($2::bigint)
+			UNION ALL SELECT to_json(name)::text, true FROM kept
+			WHERE account = $1 AND box = $2 AND name IS NOT NULL`
+	)
 	_ = c.read( // the fault is reported also without names
-		stmt{SQL: `SELECT 'user ' || name FROM users WHERE account = $1`, Args: []any{acct}, Scan: records.Into(&user)},
-		stmt{SQL: `SELECT to_json(name)::text, box <> $2 FROM mailboxes WHERE account = $1 AND box = abs($2::bigint)
-			UNION ALL SELECT to_json(name)::text, true FROM kept WHERE account = $1 AND box = $2 AND name IS NOT NULL`, Args: []any{acct, box}, Scan: records.Into(&name, &deleted)})
+		stmt{SQL: userQuery, Args: []any{acct}, Scan: records.Into(&user)},
+		stmt{SQL: mailboxQuery, Args: []any{acct, box}, Scan: records.Into(&name, &deleted)},
+	)
 	if deleted {
 		return user + ", deleted mail of mailbox " + name
 	}
@@ -111,9 +123,14 @@ func (c *checker) bodies(f func(*bodyRow) error) error {
 	sql := `SELECT account, body, encoding, email_id, structure, blob, data IS NULL AND blob IS NULL,
 		coalesce((SELECT state > 0 FROM dead_blobs d WHERE d.blob = b.blob), false), ` + data + `
 		FROM bodies b WHERE (account, body) > ($1, $2) ORDER BY account, body LIMIT $3`
-	return eachRow(c, sql, 2, step, func(d *bodyRow) []any {
-		return []any{&d.acct, &d.num, &d.Encoding, &d.EmailID, &d.Structure, records.ID(d.Blob[:]), &d.empty, &d.doomed, &d.Data}
-	}, f)
+	columns := func(d *bodyRow) []any {
+		return []any{
+			&d.acct, &d.num, &d.Encoding, &d.EmailID, &d.Structure, records.ID(d.Blob[:]),
+			&d.empty, &d.doomed, &d.Data,
+		}
+	}
+	all := pagedQuery[bodyRow]{sql: sql, keys: 2, step: step, columns: columns}
+	return all.each(c, f)
 }
 
 // fault returns the fault of a body, or "". listed is the result of listBlobs. The bytes,
@@ -176,11 +193,14 @@ func (c *checker) orphans(page []blob.Info) error {
 	for i := range page {
 		ids[i] = page[i].ID[:]
 	}
+	const unknown = `SELECT n - 1 FROM unnest($1::bytea[]) WITH ORDINALITY AS u(blob, n)
+		WHERE NOT EXISTS (SELECT FROM dead_blobs d WHERE d.blob = u.blob)
+			AND NOT EXISTS (SELECT FROM bodies b WHERE b.blob = u.blob OFFSET 0)
+		ORDER BY n`
 	var numbers []int
-	err := c.read(stmt{SQL: `SELECT n - 1 FROM unnest($1::bytea[]) WITH ORDINALITY AS u(blob, n) WHERE NOT EXISTS (SELECT FROM dead_blobs d WHERE d.blob = u.blob)
-		AND NOT EXISTS (SELECT FROM bodies b WHERE b.blob = u.blob OFFSET 0) ORDER BY n`, Args: []any{ids}, Scan: records.Column(&numbers)})
+	err := c.read(stmt{SQL: unknown, Args: []any{ids}, Scan: records.Column(&numbers)})
 	for _, n := range numbers {
-		c.found(false, "blob %s of %d bytes has no message", page[n].ID, page[n].Size)
+		c.found("blob %s of %d bytes has no message", page[n].ID, page[n].Size)
 	}
 	return err
 }

@@ -103,7 +103,11 @@ func (s *Store) guessFor(group []*request) (list []*box) {
 			continue
 		}
 		b := s.known.guess(r.boxes[0])
-		if b == nil || slices.ContainsFunc(list, func(other *box) bool { return other.acct == b.acct }) { // see chargeGuessed
+		if b == nil {
+			return nil
+		}
+		sameAccount := func(other *box) bool { return other.acct == b.acct }
+		if slices.ContainsFunc(list, sameAccount) { // see chargeGuessed
 			return nil
 		}
 		list = append(list, b)
@@ -221,8 +225,9 @@ func (s *Store) outcome(ctx context.Context, t *tx) (done, committed bool, err e
 	var status *string
 	var line int64
 	inFeed := len(t.events) == 0
+	readLine := stmt{SQL: `SELECT line FROM store`, Scan: records.Into(&line)}
 	ask := []stmt{
-		{SQL: `SELECT line FROM store`, Scan: records.Into(&line)},
+		readLine,
 		{SQL: `SELECT pg_xact_status($1::text::xid8)`, Args: []any{t.xid}, Scan: records.Into(&status)},
 		// If a client stops waiting for COMMIT, the server stops waiting for the synchronous
 		// standby, but still commits the transaction. This UPDATE is a later write, so it is
@@ -233,11 +238,14 @@ func (s *Store) outcome(ctx context.Context, t *tx) (done, committed bool, err e
 		// After a crash, the server may give the number of a lost transaction to a later one. So
 		// the transaction counts as committed only if the feed has its first event under this
 		// number.
-		ask = append(ask, stmt{SQL: `SELECT true FROM feed WHERE xid = $1::text::xid8 AND event = $2`, Args: []any{t.xid, feedcodec.Encode(t.events[0])},
-			Scan: records.Into(&inFeed)})
+		ask = append(ask, stmt{
+			SQL:  `SELECT true FROM feed WHERE xid = $1::text::xid8 AND event = $2`,
+			Args: []any{t.xid, feedcodec.Encode(t.events[0])},
+			Scan: records.Into(&inFeed),
+		})
 	}
-	ask = append(ask, ask[0]) // read the Line again: another node may have begun a new one meanwhile, and emptied the feed
-	err = s.onConn(ctx, func(c *pgx.Conn) error { return send(ctx, c, ask, false) })
+	ask = append(ask, readLine) // again: another node may have begun a new Line meanwhile, and emptied the feed
+	err = s.onConn(ctx, func(c *pgx.Conn) error { return send(ctx, c, ask) })
 	switch {
 	case line != 0 && uint64(line) != t.line:
 		// The database was restored or has failed over. The same transaction numbers now belong to

@@ -62,7 +62,7 @@ func (p *commitProof) invalidate() {
 func (p *commitProof) commit(t *tx) error {
 	p.committing.RLock()
 	defer p.committing.RUnlock()
-	err := send(t.ctx, t.c, t.last(), t.guess)
+	err := sendPipeline(t.ctx, t.c, t.last(), t.guess)
 	maybeCommitted := err == nil || unanswered(err) && stateOf(err) != stateShutdown
 	if len(t.events) == 0 || !maybeCommitted {
 		return err
@@ -93,7 +93,7 @@ func (p *commitProof) join(ctx context.Context, c *pgx.Conn) error {
 	p.mu.Unlock()
 	const addRow = `INSERT INTO witnesses (id, beat) SELECT $1, $2
 		WHERE NOT EXISTS (SELECT FROM witnesses WHERE id = $1) ON CONFLICT DO NOTHING`
-	err := send(ctx, c, []stmt{{SQL: localCommit}, {SQL: addRow, Args: []any{p.id, beat}}}, false)
+	err := send(ctx, c, []stmt{{SQL: localCommit}, {SQL: addRow, Args: []any{p.id, beat}}})
 	if state := stateOf(err); state == stateReadOnly || state == stateDiskFull {
 		return nil // mail can still be read, and a later heartbeat adds the row
 	}
@@ -110,9 +110,12 @@ const (
 	// otherClientsQuery reports whether the server has a standby, and whether a node without the
 	// advisory lock, which is of an earlier version, is connected.
 	otherClientsQuery = `SELECT EXISTS (SELECT FROM pg_stat_replication),
-		EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database()
-			AND application_name = current_setting('application_name') AND backend_start < now() - interval '1 s'
-			AND pid NOT IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND classid::bigint = $1 AND pid IS NOT NULL))`
+		EXISTS (SELECT FROM pg_stat_activity
+			WHERE datname = current_database()
+				AND application_name = current_setting('application_name')
+				AND backend_start < now() - interval '1 s'
+				AND pid NOT IN (
+					SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND classid::bigint = $1 AND pid IS NOT NULL))`
 )
 
 // heartbeat records that this process is alive, and removes the rows of processes that have lost
@@ -146,7 +149,8 @@ func (s *Store) heartbeat(ctx context.Context) (err error) {
 		{SQL: removeDeadProcesses, Args: []any{processLock, p.id}},
 		{SQL: otherClientsQuery, Args: []any{processLock}, Scan: records.Into(&replicated, &unlisted)},
 		state.readLine(),
-	}, false)
+	})
+
 	if err != nil {
 		return err
 	}
@@ -180,7 +184,7 @@ func (s *Store) leave() {
 	removed := false
 	for _, c := range s.pool.AcquireAllIdle(ctx) {
 		if !removed && ctx.Err() == nil {
-			err := send(ctx, c.Conn(), removeRow, false)
+			err := send(ctx, c.Conn(), removeRow)
 			removed = err == nil
 		}
 		c.Release()
@@ -220,7 +224,8 @@ func (p *commitProof) confirm(ctx context.Context, c *pgx.Conn, incarnation stri
 	err = send(ctx, c, []stmt{
 		{SQL: localCommit},
 		{SQL: confirmIfComplete, Args: []any{p.id, incarnation, beat, xids, times}, Scan: records.Into(&complete)},
-	}, false)
+	})
+
 	if !complete {
 		jumpReason = "the new primary lacks commits of this node"
 	}
@@ -238,7 +243,8 @@ func (s *Store) awaitProofs(ctx context.Context, c *pgx.Conn, incarnation, recor
 	for time.Now().Before(deadline) {
 		var decided bool
 		var confirmed *bool // nil: the table has no rows
-		if err := c.QueryRow(ctx, query, incarnation, recorded, jumpingSuffix).Scan(&decided, &confirmed); err != nil {
+		err := c.QueryRow(ctx, query, incarnation, recorded, jumpingSuffix).Scan(&decided, &confirmed)
+		if err != nil {
 			return "", err
 		}
 		switch {

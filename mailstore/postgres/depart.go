@@ -31,12 +31,14 @@ func (s *Store) BeginDeparture(ctx context.Context, account mailbox.AccountID, t
 		if err := t.Rows(lockDeparture, records.Into(&gone), account[:]); err != nil || gone {
 			return gone, err
 		}
-		if err := t.require(refuse(mailbox.NonExistent, opMove, "no such account"), hasAccount, account[:]); err != nil {
+		noAccount := refuse(mailbox.NonExistent, opMove, "no such account")
+		if err := t.require(noAccount, hasAccount, account[:]); err != nil {
 			return false, err
 		}
 		err = t.Rows(schemaQuery, s.knows)
 		t.Exec(`INSERT INTO departures (account, token, shard) VALUES ($1, $2, $3)
-			ON CONFLICT (account) DO UPDATE SET token = excluded.token, shard = excluded.shard`, account[:], token[:], to)
+			ON CONFLICT (account) DO UPDATE SET token = excluded.token, shard = excluded.shard`,
+			account[:], token[:], to)
 		return false, err
 	})
 }
@@ -48,20 +50,23 @@ func (s *Store) knows(r records.Row) error {
 	if err := r.Scan(&have, &since); err != nil || have == s.schema {
 		return err
 	}
-	return refuse(mailbox.Cannot, opMove, "a later version has changed the database: move accounts when this node is of that version too")
+	return refuse(mailbox.Cannot, opMove,
+		"a later version has changed the database: move accounts when this node is of that version too")
 }
 
 // Departed returns the shard to which an account has left, or "" if it has not left. This record is
 // kept until the account comes back, so that an outdated directory can be corrected.
 func (s *Store) Departed(ctx context.Context, account mailbox.AccountID) (to string, err error) {
-	err = s.read(ctx, opMove, []stmt{{SQL: `SELECT shard FROM departures WHERE account = $1 AND gone`, Args: []any{account[:]}, Scan: records.Into(&to)}})
+	const query = `SELECT shard FROM departures WHERE account = $1 AND gone`
+	err = s.rows(ctx, opMove, query, records.Into(&to), account[:])
 	return to, err
 }
 
 // CancelDeparture undoes the BeginDeparture with this token, unless the account has left or another
 // move has begun.
 func (s *Store) CancelDeparture(ctx context.Context, account mailbox.AccountID, token MoveToken) error {
-	return s.exec(ctx, opMove, `DELETE FROM departures WHERE account = $1 AND token = $2 AND NOT gone`, account[:], token[:])
+	const cancel = `DELETE FROM departures WHERE account = $1 AND token = $2 AND NOT gone`
+	return s.exec(ctx, opMove, cancel, account[:], token[:])
 }
 
 // A Leaving is a snapshot of an account that is to be copied. Survey and Depart pass it to their
@@ -89,6 +94,10 @@ type leavingBox struct {
 	privateSeen        bool
 }
 
+func (b *leavingBox) columns() []any {
+	return []any{&b.num, &b.modseq, &b.floor, &b.id, &b.name, &b.size, &b.row, &b.privateSeen}
+}
+
 // Total returns the size of all messages in bytes.
 func (l *Leaving) Total() (bytes int64) {
 	for _, b := range l.boxes {
@@ -98,23 +107,32 @@ func (l *Leaving) Total() (bytes int64) {
 }
 
 func (l *Leaving) rows(sql string, scan func(records.Row) error, args ...any) error {
-	return send(l.ctx, l.c, []stmt{{SQL: sql, Args: args, Scan: scan}}, false)
+	return send(l.ctx, l.c, []stmt{{SQL: sql, Args: args, Scan: scan}})
 }
 
 // load reads the account, its user and its mailboxes.
 func (l *Leaving) load() error {
+	const (
+		sinceQuery = `SELECT (pg_snapshot_xmin(pg_current_snapshot())::text::numeric % 4294967296)::bigint`
+		ownerJSON  = `SELECT to_jsonb(u) ||
+				jsonb_build_object('names', ARRAY(SELECT n.name FROM names n WHERE n.username = u.name))
+			FROM users u WHERE u.account = a.account`
+		rowsQuery = `SELECT a.account, to_jsonb(a)::text, coalesce((` + ownerJSON + `), '{}')::text
+			FROM accounts a WHERE a.id = $1`
+		boxesQuery = `SELECT m.box, m.modseq, m.floor, m.id, m.name, m.size, to_jsonb(m)::text, m.private_seen
+			FROM mailboxes m WHERE m.account = (SELECT account FROM accounts WHERE id = $1)
+			ORDER BY m.box`
+		keptQuery = `SELECT box, id, name, deleted, since, messages, size, deleted_by
+			FROM kept WHERE account = (SELECT account FROM accounts WHERE id = $1)
+			ORDER BY box`
+	)
+	args := []any{l.id[:]}
 	if err := send(l.ctx, l.c, []stmt{
-		{SQL: `SELECT (pg_snapshot_xmin(pg_current_snapshot())::text::numeric % 4294967296)::bigint`, Scan: records.Into(&l.since)},
-		{SQL: `SELECT a.account, to_jsonb(a)::text, coalesce((SELECT to_jsonb(u) || jsonb_build_object('names',
-			ARRAY(SELECT n.name FROM names n WHERE n.username = u.name)) FROM users u WHERE u.account = a.account), '{}')::text FROM accounts a WHERE a.id = $1`,
-			Args: []any{l.id[:]}, Scan: records.Into(&l.acct, &l.row, &l.owner)},
-		{SQL: `SELECT m.box, m.modseq, m.floor, m.id, m.name, m.size, to_jsonb(m)::text, m.private_seen FROM mailboxes m WHERE m.account = (SELECT account FROM accounts WHERE id = $1) ORDER BY m.box`,
-			Args: []any{l.id[:]}, Scan: records.Collect(&l.boxes, func(b *leavingBox) []any {
-				return []any{&b.num, &b.modseq, &b.floor, &b.id, &b.name, &b.size, &b.row, &b.privateSeen}
-			})},
-		{SQL: `SELECT box, id, name, deleted, since, messages, size, deleted_by FROM kept WHERE account = (SELECT account FROM accounts WHERE id = $1) ORDER BY box`,
-			Args: []any{l.id[:]}, Scan: records.Collect(&l.kept, (*leavingKept).columns)},
-	}, false); err != nil {
+		{SQL: sinceQuery, Scan: records.Into(&l.since)},
+		{SQL: rowsQuery, Args: args, Scan: records.Into(&l.acct, &l.row, &l.owner)},
+		{SQL: boxesQuery, Args: args, Scan: records.Collect(&l.boxes, (*leavingBox).columns)},
+		{SQL: keptQuery, Args: args, Scan: records.Collect(&l.kept, (*leavingKept).columns)},
+	}); err != nil {
 		return err
 	}
 	if l.acct == 0 {
@@ -132,8 +150,9 @@ func (s *Store) Survey(ctx context.Context, account mailbox.AccountID, f func(*L
 		l := &Leaving{s: s, ctx: ctx, c: c, id: account}
 		if err := send(ctx, c, []stmt{
 			{SQL: `begin isolation level repeatable read read only`},
-			{SQL: `SET LOCAL statement_timeout = 0`}, {SQL: `SET LOCAL idle_in_transaction_session_timeout = 0`},
-		}, false); err != nil {
+			{SQL: `SET LOCAL statement_timeout = 0`},
+			{SQL: `SET LOCAL idle_in_transaction_session_timeout = 0`},
+		}); err != nil {
 			return err
 		}
 		if err := l.load(); err != nil {
@@ -142,16 +161,18 @@ func (s *Store) Survey(ctx context.Context, account mailbox.AccountID, f func(*L
 		if err := f(l); err != nil {
 			return err // the connection is closed, which ends the transaction
 		}
-		return send(ctx, c, []stmt{{SQL: `commit`}}, false)
+		return send(ctx, c, []stmt{{SQL: `commit`}})
 	})
 	return failure(opMove, err)
 }
 
 // Depart locks an account, so that writers wait, and calls f. If f returns nil, the account leaves
-// this shard, and its remaining rows are removed later. If all this takes longer than the time
-// limit pause, the account stays. The error is of kind Unknown if the outcome is unknown.
-func (s *Store) Depart(ctx context.Context, account mailbox.AccountID, token MoveToken, pause time.Duration, f func(*Leaving) error) error {
-	ctx, cancel := context.WithTimeout(ctx, pause)
+// this shard, and its remaining rows are removed later. If all this takes longer than maxPause, the
+// account stays. The error is of kind Unknown if the outcome is unknown.
+func (s *Store) Depart(
+	ctx context.Context, account mailbox.AccountID, token MoveToken, maxPause time.Duration, f func(*Leaving) error,
+) error {
+	ctx, cancel := context.WithTimeout(ctx, maxPause)
 	defer cancel()
 	committing := false
 	err := s.onConn(ctx, func(c *pgx.Conn) error {
@@ -159,10 +180,10 @@ func (s *Store) Depart(ctx context.Context, account mailbox.AccountID, token Mov
 			return err
 		}
 		l := &Leaving{s: s, ctx: ctx, c: c, id: account}
-		err := l.lock(token, pause)
+		err := l.lock(token, maxPause)
 		for stateOf(err) == stateLocked || transient(err) { // until ctx ends
 			rollback(ctx, c)
-			err = l.lock(token, pause)
+			err = l.lock(token, maxPause)
 		}
 		if err != nil {
 			return err
@@ -171,7 +192,7 @@ func (s *Store) Depart(ctx context.Context, account mailbox.AccountID, token Mov
 			return err
 		}
 		committing = true
-		return send(ctx, c, l.leave(), false)
+		return send(ctx, c, l.leave())
 	})
 	if committing && severed(err) {
 		return s.departed(account, err)
@@ -180,27 +201,37 @@ func (s *Store) Depart(ctx context.Context, account mailbox.AccountID, token Mov
 }
 
 // lock locks all rows that writers of the account lock, in the same order, and loads them. If this
-// process hangs, the server ends the transaction after the time limit pause, so writers wait no longer.
-func (l *Leaving) lock(token MoveToken, pause time.Duration) error {
-	ms := fmt.Sprint(max(1, pause.Milliseconds()))
+// process hangs, the server ends the transaction after maxPause, so writers wait no longer.
+func (l *Leaving) lock(token MoveToken, maxPause time.Duration) error {
+	const (
+		setTimeouts = `SELECT set_config('statement_timeout', $1, true),
+			set_config('lock_timeout', $1, true),
+			set_config('idle_in_transaction_session_timeout', $1, true)`
+		lockOwnDeparture = `SELECT true FROM departures WHERE account = $1 AND token = $2 AND NOT gone FOR UPDATE`
+		lockUser         = `SELECT 1 FROM users WHERE account = (SELECT account FROM accounts WHERE id = $1) FOR UPDATE`
+		lockBoxes        = `SELECT 1 FROM mailboxes WHERE account = (SELECT account FROM accounts WHERE id = $1)
+			ORDER BY id FOR UPDATE`
+		lockAccount = `SELECT 1 FROM accounts WHERE id = $1 FOR UPDATE`
+	)
+	ms := fmt.Sprint(max(1, maxPause.Milliseconds()))
+	args := []any{l.id[:]}
 	ours := false
-	const boxes = `SELECT 1 FROM mailboxes WHERE account = (SELECT account FROM accounts WHERE id = $1) ORDER BY id FOR UPDATE`
 	if err := send(l.ctx, l.c, []stmt{
 		{SQL: `begin`},
-		{SQL: `SELECT set_config('statement_timeout', $1, true), set_config('lock_timeout', $1, true), set_config('idle_in_transaction_session_timeout', $1, true)`, Args: []any{ms}},
-		{SQL: `SELECT true FROM departures WHERE account = $1 AND token = $2 AND NOT gone FOR UPDATE`, Args: []any{l.id[:], token[:]}, Scan: records.Into(&ours)},
-		{SQL: `SELECT 1 FROM users WHERE account = (SELECT account FROM accounts WHERE id = $1) FOR UPDATE`, Args: []any{l.id[:]}},
-		{SQL: boxes, Args: []any{l.id[:]}},
-		{SQL: `SELECT 1 FROM accounts WHERE id = $1 FOR UPDATE`, Args: []any{l.id[:]}},
+		{SQL: setTimeouts, Args: []any{ms}},
+		{SQL: lockOwnDeparture, Args: []any{l.id[:], token[:]}, Scan: records.Into(&ours)},
+		{SQL: lockUser, Args: args},
+		{SQL: lockBoxes, Args: args},
+		{SQL: lockAccount, Args: args},
 		// The account's lock prevents further mailboxes. Waiting for a mailbox that was just created
 		// could be a deadlock, because its writer may need the account.
-		{SQL: boxes + ` NOWAIT`, Args: []any{l.id[:]}},
+		{SQL: lockBoxes + ` NOWAIT`, Args: args},
 		{SQL: schemaQuery, Scan: l.s.knows},
-	}, false); err != nil {
+	}); err != nil {
 		return err
 	}
 	if !ours {
-		return refuse(mailbox.InUse, opMove, "another process is moving the account")
+		return takenOver()
 	}
 	return l.load()
 }
@@ -223,7 +254,10 @@ func (l *Leaving) leave() []stmt {
 	} {
 		list = append(list, stmt{SQL: sql, Args: []any{l.acct}})
 	}
-	return append(list, stmt{SQL: `UPDATE departures SET gone = true WHERE account = $1`, Args: []any{l.id[:]}}, stmt{SQL: `commit`})
+	return append(list,
+		stmt{SQL: `UPDATE departures SET gone = true WHERE account = $1`, Args: []any{l.id[:]}},
+		stmt{SQL: `commit`},
+	)
 }
 
 // departed finds out whether an account has left, after a COMMIT without an answer. It returns nil

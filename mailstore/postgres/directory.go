@@ -57,7 +57,7 @@ func (d Directory) FindName(ctx context.Context, name string) (Place, error) {
 
 func (d Directory) find(ctx context.Context, query string, arg any) (p Place, err error) {
 	const op = "find account"
-	if err := d.s.read(ctx, op, []stmt{{SQL: query, Args: []any{arg}, Scan: records.Into(p.columns()...)}}); err != nil {
+	if err := d.s.rows(ctx, op, query, records.Into(p.columns()...), arg); err != nil {
 		return p, err
 	}
 	if p.Account.IsZero() {
@@ -68,15 +68,17 @@ func (d Directory) find(ctx context.Context, query string, arg any) (p Place, er
 
 // Moves returns the entries of all accounts that are being moved.
 func (d Directory) Moves(ctx context.Context) (list []Place, err error) {
-	err = d.s.read(ctx, "find moves", []stmt{{SQL: placeQuery + `WHERE d.moving IS NOT NULL`, Scan: records.Collect(&list, (*Place).columns)}})
+	const query = placeQuery + `WHERE d.moving IS NOT NULL`
+	err = d.s.rows(ctx, "find moves", query, records.Collect(&list, (*Place).columns))
 	return list, err
 }
 
 // change locks the entry of an account and calls f to change it.
 func (d Directory) change(ctx context.Context, op string, account mailbox.AccountID, f func(*tx, Place) error) error {
 	return d.s.write(ctx, &request{op: op, run: func(t *tx) error {
+		const lock = placeQuery + `WHERE d.account = $1 FOR UPDATE`
 		var p Place
-		if err := t.Rows(placeQuery+`WHERE d.account = $1 FOR UPDATE`, records.Into(p.columns()...), account[:]); err != nil {
+		if err := t.Rows(lock, records.Into(p.columns()...), account[:]); err != nil {
 			return err
 		}
 		if p.Account.IsZero() {
@@ -95,8 +97,9 @@ func (t *tx) claim(op string, account mailbox.AccountID, names []string) error {
 		}
 		// This statement waits for a transaction that is adding the same name.
 		t.Exec(`INSERT INTO directory_names (name, account) VALUES ($1, $2) ON CONFLICT DO NOTHING`, name, account[:])
-		if err := t.require(refuse(mailbox.AlreadyExists, op, "the name "+name+" is taken"),
-			`SELECT account = $2 FROM directory_names WHERE name = $1`, name, account[:]); err != nil {
+		const isOurs = `SELECT account = $2 FROM directory_names WHERE name = $1`
+		taken := refuse(mailbox.AlreadyExists, op, "the name "+name+" is taken")
+		if err := t.require(taken, isOurs, name, account[:]); err != nil {
 			return err
 		}
 	}
@@ -109,13 +112,15 @@ func (t *tx) claim(op string, account mailbox.AccountID, names []string) error {
 func (d Directory) Add(ctx context.Context, p Place, aliases []string) (Place, error) {
 	const op = "add user"
 	return result(ctx, d.s, &request{op: op}, func(t *tx) (Place, error) {
+		const lock = placeQuery + `WHERE d.account = (SELECT account FROM directory_names WHERE name = $1) FOR UPDATE`
 		var old Place
-		if err := t.Rows(placeQuery+`WHERE d.account = (SELECT account FROM directory_names WHERE name = $1) FOR UPDATE`, records.Into(old.columns()...), p.UserName); err != nil {
+		if err := t.Rows(lock, records.Into(old.columns()...), p.UserName); err != nil {
 			return old, err
 		}
 		switch {
 		case old.Account.IsZero():
-			t.Exec(`INSERT INTO directory (account, username, shard, state) VALUES ($1, $2, $3, $4)`, p.Account[:], p.UserName, p.Shard, int16(Adding))
+			t.Exec(`INSERT INTO directory (account, username, shard, state) VALUES ($1, $2, $3, $4)`,
+				p.Account[:], p.UserName, p.Shard, int16(Adding))
 			old = p
 		case old.UserName != p.UserName || old.State != Adding:
 			return old, refuse(mailbox.AlreadyExists, op, "the name "+p.UserName+" is taken")
@@ -173,7 +178,7 @@ func (d Directory) BeginMove(ctx context.Context, account mailbox.AccountID, fro
 	return d.change(ctx, opMove, account, func(t *tx, p Place) error {
 		switch {
 		case p.Shard != from || p.Moving != "" && p.Moving != to:
-			return refuse(mailbox.InUse, opMove, "another process is moving the account")
+			return takenOver()
 		case p.State != Settled:
 			return refuse(mailbox.InUse, opMove, "the account is being added or removed")
 		}
@@ -184,24 +189,29 @@ func (d Directory) BeginMove(ctx context.Context, account mailbox.AccountID, fro
 
 // EndMove records that an account has left p.Shard and is on p.Moving now. It may be called twice.
 func (d Directory) EndMove(ctx context.Context, p Place) error {
-	return d.s.exec(ctx, opMove, `UPDATE directory SET shard = $3, moving = NULL WHERE account = $1 AND shard = $2`, p.Account[:], p.Shard, p.Moving)
+	const end = `UPDATE directory SET shard = $3, moving = NULL WHERE account = $1 AND shard = $2`
+	return d.s.exec(ctx, opMove, end, p.Account[:], p.Shard, p.Moving)
 }
 
 // CancelMove records that an account stays on its shard.
 func (d Directory) CancelMove(ctx context.Context, p Place) error {
-	return d.s.exec(ctx, opMove, `UPDATE directory SET moving = NULL WHERE account = $1 AND shard = $2 AND moving = $3`, p.Account[:], p.Shard, p.Moving)
+	const cancel = `UPDATE directory SET moving = NULL WHERE account = $1 AND shard = $2 AND moving = $3`
+	return d.s.exec(ctx, opMove, cancel, p.Account[:], p.Shard, p.Moving)
 }
 
 // Abandon removes the entry of a user who could not be added, unless another process has added the
 // user meanwhile.
 func (d Directory) Abandon(ctx context.Context, account mailbox.AccountID) error {
-	return d.s.exec(ctx, "add user", `WITH gone AS (DELETE FROM directory WHERE account = $1 AND state = $2 RETURNING account)
-		DELETE FROM directory_names WHERE account IN (SELECT account FROM gone)`, account[:], int16(Adding))
+	const remove = `WITH gone AS (DELETE FROM directory WHERE account = $1 AND state = $2 RETURNING account)
+		DELETE FROM directory_names WHERE account IN (SELECT account FROM gone)`
+	return d.s.exec(ctx, "add user", remove, account[:], int16(Adding))
 }
 
 // Forget removes the entry of an account that no longer exists.
 func (d Directory) Forget(ctx context.Context, account mailbox.AccountID) error {
-	return d.s.exec(ctx, "remove user", `WITH names AS (DELETE FROM directory_names WHERE account = $1) DELETE FROM directory WHERE account = $1`, account[:])
+	const remove = `WITH names AS (DELETE FROM directory_names WHERE account = $1)
+		DELETE FROM directory WHERE account = $1`
+	return d.s.exec(ctx, "remove user", remove, account[:])
 }
 
 // An Entry is a Place with all names of its user, sorted.
@@ -212,8 +222,10 @@ type Entry struct {
 
 // Entries returns all entries.
 func (d Directory) Entries(ctx context.Context) (list []Entry, err error) {
-	err = d.s.read(ctx, "read directory", []stmt{{SQL: `SELECT d.account, d.username, d.shard, d.state, coalesce(d.moving, ''),
-		ARRAY(SELECT n.name FROM directory_names n WHERE n.account = d.account ORDER BY n.name) FROM directory d ORDER BY d.username`,
-		Scan: records.Collect(&list, func(e *Entry) []any { return append(e.columns(), &e.Names) })}})
+	const query = `SELECT d.account, d.username, d.shard, d.state, coalesce(d.moving, ''),
+			ARRAY(SELECT n.name FROM directory_names n WHERE n.account = d.account ORDER BY n.name)
+		FROM directory d ORDER BY d.username`
+	columns := func(e *Entry) []any { return append(e.columns(), &e.Names) }
+	err = d.s.rows(ctx, "read directory", query, records.Collect(&list, columns))
 	return list, err
 }

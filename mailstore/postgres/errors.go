@@ -71,7 +71,8 @@ func (e *connError) Unwrap() error { return e.err }
 // not count.
 func severed(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return !has[*mailbox.Error](err) && (has[*connError](err) || ok && (pg.Severity == "FATAL" || pg.Severity == "PANIC"))
+	fatal := ok && (pg.Severity == "FATAL" || pg.Severity == "PANIC")
+	return !has[*mailbox.Error](err) && (has[*connError](err) || fatal)
 }
 
 // unanswered reports whether the connection was lost after the statements were sent.

@@ -13,7 +13,8 @@ import (
 // Expunge implements mailstore.Messages.
 func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
 	const op = "expunge"
-	return result(ctx, s, &request{op: op, boxes: []mailbox.ID{id}, charges: true, reads: true}, func(t *tx) (*mailbox.Change, error) {
+	r := &request{op: op, boxes: []mailbox.ID{id}, charges: true, reads: true}
+	return result(ctx, s, r, func(t *tx) (*mailbox.Change, error) {
 		list, err := t.messageRows(id, uids, mailbox.Deleted, maxUID)
 		if err != nil {
 			return nil, err
@@ -61,13 +62,30 @@ func bodiesOf(list []rules.Message) (bodies []int64) {
 // The list bodies names the body of each removed message, so a shared body can be in it several
 // times. The account is locked, so no other transaction changes the number of messages that share a
 // body.
-func (t *tx) release(acct int64, bodies []int64) {
-	const find = `ctid = ANY(ARRAY(SELECT r.ctid FROM owned o, LATERAL (SELECT ctid FROM `
-	const of = ` WHERE account = $1 AND body = o.body OFFSET 0) AS r WHERE `
-	t.Exec(`WITH gone AS (SELECT body, count(*) AS n FROM unnest($2::bigint[]) AS body GROUP BY body),
-		owned AS (SELECT g.body, coalesce((SELECT owners FROM shared s WHERE s.account = $1 AND s.body = g.body), 1) - g.n AS remain FROM gone g),
-		fewer AS (UPDATE shared s SET owners = (SELECT remain FROM owned o WHERE o.body = s.body) WHERE `+find+`shared`+of+`remain > 1))),
-		alone AS (DELETE FROM shared WHERE `+find+`shared`+of+`remain <= 1))),
-		dead AS (DELETE FROM bodies WHERE `+find+`bodies`+of+`remain <= 0)) RETURNING blob)
-		INSERT INTO dead_blobs (blob) SELECT DISTINCT blob FROM dead WHERE blob IS NOT NULL ORDER BY blob ON CONFLICT (blob) DO UPDATE SET at = excluded.at, state = 0`, acct, bodies)
-}
+func (t *tx) release(acct int64, bodies []int64) { t.Exec(releaseBodies, acct, bodies) }
+
+// releaseBodies is the statement of release. The column remain is the number of messages that are
+// left for a body. Rows are looked up one by one, as in theseMessages.
+const releaseBodies = `WITH gone AS (SELECT body, count(*) AS n FROM unnest($2::bigint[]) AS body GROUP BY body),
+	owned AS (
+		SELECT g.body,
+			coalesce((SELECT owners FROM shared s WHERE s.account = $1 AND s.body = g.body), 1) - g.n AS remain
+		FROM gone g),
+	fewer AS (
+		UPDATE shared s SET owners = (SELECT remain FROM owned o WHERE o.body = s.body)
+		WHERE ctid = ANY(ARRAY(SELECT r.ctid FROM owned o, ` + sharedOfOwned + ` WHERE remain > 1))),
+	alone AS (
+		DELETE FROM shared
+		WHERE ctid = ANY(ARRAY(SELECT r.ctid FROM owned o, ` + sharedOfOwned + ` WHERE remain <= 1))),
+	dead AS (
+		DELETE FROM bodies
+		WHERE ctid = ANY(ARRAY(SELECT r.ctid FROM owned o, ` + bodyOfOwned + ` WHERE remain <= 0))
+		RETURNING blob)
+	INSERT INTO dead_blobs (blob)
+	SELECT DISTINCT blob FROM dead WHERE blob IS NOT NULL ORDER BY blob
+	ON CONFLICT (blob) DO UPDATE SET at = excluded.at, state = 0`
+
+const (
+	sharedOfOwned = `LATERAL (SELECT ctid FROM shared WHERE account = $1 AND body = o.body OFFSET 0) AS r`
+	bodyOfOwned   = `LATERAL (SELECT ctid FROM bodies WHERE account = $1 AND body = o.body OFFSET 0) AS r`
+)

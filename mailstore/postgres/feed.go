@@ -24,7 +24,8 @@ type feedState struct {
 }
 
 // feedQuery reads a feedState.
-const feedQuery = `SELECT pg_current_snapshot()::text, line, feed_floor::text, coalesce(last.xid, '0'::xid8)::text, coalesce(last.at, 'epoch')
+const feedQuery = `SELECT pg_current_snapshot()::text, line, feed_floor::text,
+		coalesce(last.xid, '0'::xid8)::text, coalesce(last.at, 'epoch')
 	FROM store LEFT JOIN LATERAL (SELECT xid, at FROM feed ORDER BY xid DESC LIMIT 1) AS last ON true`
 
 func (f *feedState) scan(r records.Row) error {
@@ -32,7 +33,8 @@ func (f *feedState) scan(r records.Row) error {
 	if err := r.Scan(&snapshot, &f.line, &floor, &last, &f.at); err != nil {
 		return err
 	}
-	xmax, _, _ := strings.Cut(snapshot[strings.IndexByte(snapshot, ':')+1:], ":")
+	_, afterXmin, _ := strings.Cut(snapshot, ":") // xmin:xmax:xip,xip...
+	xmax, _, _ := strings.Cut(afterXmin, ":")
 	_, err := fmt.Sscanf(floor+" "+last+" "+xmax, "%d %d %d", &f.floor, &f.last, &f.next)
 	if err != nil {
 		return err
@@ -95,26 +97,28 @@ func (s *Store) ReadFeed(ctx context.Context, after mailstore.Cursor, limit int)
 	last := p.seq
 	seenMax, seenRunning := p.seen.args()
 	untilMax, untilRunning := until.args()
+	scanEvent := func(r records.Row) error {
+		more = len(events) == limit
+		if more {
+			return nil
+		}
+		var encoded []byte
+		var at time.Time
+		if err := r.Scan(&last, &at, &encoded); err != nil {
+			return err
+		}
+		e, err := feedcodec.Decode(encoded)
+		if err != nil {
+			return corrupt(op, err)
+		}
+		e.Seq, e.At = last, at.UTC()
+		events = append(events, e)
+		return nil
+	}
+	args := []any{seenMax, seenRunning, untilMax, untilRunning, p.seq, int64(limit) + 1}
 	if err := s.readAll(ctx, op, []stmt{
 		{SQL: feedQuery, Scan: f.scan},
-		{SQL: feedRows, Args: []any{seenMax, seenRunning, untilMax, untilRunning, p.seq, int64(limit) + 1}, Scan: func(r records.Row) error {
-			more = len(events) == limit
-			if more {
-				return nil
-			}
-			var b []byte
-			var at time.Time
-			if err := r.Scan(&last, &at, &b); err != nil {
-				return err
-			}
-			e, err := feedcodec.Decode(b)
-			if err != nil {
-				return corrupt(op, err)
-			}
-			e.Seq, e.At = last, at.UTC()
-			events = append(events, e)
-			return nil
-		}},
+		{SQL: feedRows, Args: args, Scan: scanEvent},
 	}); err != nil {
 		return nil, "", err
 	}

@@ -28,9 +28,11 @@ const (
 
 // realParts lists the partitions that exist, as rows of feed_parts. The first one may begin at
 // MINVALUE.
-const realParts = `SELECT c.relname::text AS name, coalesce(substring(b from 'FROM \(''([^'']+)')::timestamptz, '-infinity') AS since,
-	substring(b from 'TO \(''([^'']+)')::timestamptz AS until
-	FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid, pg_get_expr(c.relpartbound, c.oid) AS b WHERE i.inhparent = 'feed'::regclass AND b LIKE '%TO (''%'`
+const realParts = `SELECT c.relname::text AS name,
+		coalesce(substring(b from 'FROM \(''([^'']+)')::timestamptz, '-infinity') AS since,
+		substring(b from 'TO \(''([^'']+)')::timestamptz AS until
+	FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid, pg_get_expr(c.relpartbound, c.oid) AS b
+	WHERE i.inhparent = 'feed'::regclass AND b LIKE '%TO (''%'`
 
 // listParts corrects the table feed_parts. After a move by logical replication it has partitions that
 // exist only on the old server.
@@ -43,12 +45,20 @@ func (t *tx) listParts() {
 // because attaching an empty table does not lock them out.
 func (t *tx) extendFeed() (more bool, err error) {
 	t.listParts()
-	var now time.Time
-	var covered bool
-	var before, after, last *time.Time // end of the partition before now, start of the next one, end of the last one
-	if err := t.Rows(`SELECT n.now, EXISTS (SELECT FROM feed_parts WHERE since <= n.now AND until > n.now), (SELECT max(until) FROM feed_parts WHERE until <= n.now),
-		(SELECT min(since) FROM feed_parts WHERE since > n.now), (SELECT max(until) FROM feed_parts) FROM (SELECT clock_timestamp() AS now) AS n`,
-		records.Into(&now, &covered, &before, &after, &last)); err != nil {
+	const query = `SELECT n.now,
+			EXISTS (SELECT FROM feed_parts WHERE since <= n.now AND until > n.now),
+			(SELECT max(until) FROM feed_parts WHERE until <= n.now),
+			(SELECT min(since) FROM feed_parts WHERE since > n.now),
+			(SELECT max(until) FROM feed_parts)
+		FROM (SELECT clock_timestamp() AS now) AS n`
+	var (
+		now     time.Time
+		covered bool       // a partition covers now
+		before  *time.Time // end of the partition before now
+		after   *time.Time // start of the partition after now
+		last    *time.Time // end of the last partition
+	)
+	if err := t.Rows(query, records.Into(&now, &covered, &before, &after, &last)); err != nil {
 		return false, err
 	}
 	part := max(t.s.o.FeedRetention/feedParts, minFeedPart).Truncate(time.Microsecond)
@@ -79,7 +89,8 @@ func (t *tx) makePart(from, until time.Time) {
 	name := from.Format("feed_20060102t150405.000000")
 	name = strings.Replace(name, ".", "_", 1)
 	t.Exec(`CREATE TABLE ` + name + ` (LIKE feed INCLUDING ALL)`)
-	t.Exec(`ALTER TABLE feed ATTACH PARTITION ` + name + ` FOR VALUES FROM ('` + from.Format(form) + `') TO ('` + until.Format(form) + `')`)
+	t.Exec(`ALTER TABLE feed ATTACH PARTITION ` + name + `
+		FOR VALUES FROM ('` + from.Format(form) + `') TO ('` + until.Format(form) + `')`)
 	t.Exec(`INSERT INTO feed_parts (name, since, until) VALUES ($1, $2, $3)`, name, from, until)
 }
 
@@ -87,24 +98,28 @@ func (t *tx) makePart(from, until time.Time) {
 // either handled by all durable groups or older than Options.GroupRetention. If a long query, such
 // as a dump, uses the feed, the next maintenance tries again.
 func (t *tx) trimFeed() (more bool, err error) {
+	const oldest = `SELECT name, until <= clock_timestamp() - $2 * interval '1 microsecond' FROM feed_parts
+		WHERE until <= clock_timestamp() - $1 * interval '1 microsecond'
+		ORDER BY until LIMIT 1`
 	var name string
-	var always bool
-	if err := t.Rows(`SELECT name, until <= clock_timestamp() - $2 * interval '1 microsecond' FROM feed_parts
-		WHERE until <= clock_timestamp() - $1 * interval '1 microsecond' ORDER BY until LIMIT 1`,
-		records.Into(&name, &always), ago(t.s.o.FeedRetention), ago(t.s.o.GroupRetention)); err != nil || name == "" {
+	var tooOldForGroups bool
+	err = t.Rows(oldest, records.Into(&name, &tooOldForGroups), ago(t.s.o.FeedRetention), ago(t.s.o.GroupRetention))
+	if err != nil || name == "" {
 		return false, err
 	}
-	if !always {
+	lastXID := `(SELECT xid FROM ` + name + ` ORDER BY xid DESC LIMIT 1)`
+	if !tooOldForGroups {
 		needed := false
-		if err := t.Rows(`SELECT true FROM feed_groups g JOIN store s ON g.line = s.line AND g.first > s.feed_floor
-			WHERE g.first <= (SELECT xid FROM `+name+` ORDER BY xid DESC LIMIT 1) LIMIT 1`, records.Into(&needed)); err != nil || needed {
+		err := t.Rows(`SELECT true FROM feed_groups g JOIN store s ON g.line = s.line AND g.first > s.feed_floor
+			WHERE g.first <= `+lastXID+` LIMIT 1`, records.Into(&needed))
+		if err != nil || needed {
 			return false, err
 		}
 	}
 	t.Exec(`SELECT FROM store FOR UPDATE`) // before the feed, in the usual order of locks
 	t.Exec(fmt.Sprintf(`SET LOCAL lock_timeout = %d`, feedLockTimeout.Milliseconds()))
 	t.Exec(`LOCK TABLE feed IN ACCESS EXCLUSIVE MODE`)
-	t.Exec(`UPDATE store SET feed_floor = lost.xid FROM (SELECT xid FROM ` + name + ` ORDER BY xid DESC LIMIT 1) AS lost WHERE feed_floor < lost.xid`)
+	t.Exec(`UPDATE store SET feed_floor = lost.xid FROM ` + lastXID + ` AS lost WHERE feed_floor < lost.xid`)
 	t.Exec(`DROP TABLE ` + name)
 	t.Exec(`DELETE FROM feed_parts WHERE name = $1`, name)
 	return true, nil

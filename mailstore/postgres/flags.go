@@ -45,13 +45,22 @@ func (t *tx) readMessages(wanted map[mailbox.ID]imap.UIDSet, with mailbox.System
 	var keywords pgtype.DriverBytes
 	words := rules.Words{}
 	dest := []any{records.ID(id[:]), &uid, &modseq, &size, &body, &flags, &keywords}
-	t.read(`SELECT s.id, m.uid, greatest(m.modseq, b.base), m.size, m.body, m.flags, m.keywords FROM unnest($1::bytea[], $2::bigint[], $3::bigint[]) WITH ORDINALITY AS s(id, first, last, n),
-		LATERAL (SELECT account, box, base FROM mailboxes WHERE id = s.id OFFSET 0) AS b,
-		LATERAL (SELECT * FROM messages WHERE account = b.account AND box = b.box AND uid BETWEEN s.first AND s.last AND flags & $5 = $5 ORDER BY uid LIMIT $4) AS m
-		ORDER BY s.n LIMIT $4`, func(r records.Row) error {
+	const query = `SELECT s.id, m.uid, greatest(m.modseq, b.base), m.size, m.body, m.flags, m.keywords
+		FROM unnest($1::bytea[], $2::bigint[], $3::bigint[]) WITH ORDINALITY AS s(id, first, last, n),
+			LATERAL (SELECT account, box, base FROM mailboxes WHERE id = s.id OFFSET 0) AS b,
+			LATERAL (SELECT * FROM messages
+				WHERE account = b.account AND box = b.box AND uid BETWEEN s.first AND s.last AND flags & $5 = $5
+				ORDER BY uid LIMIT $4) AS m
+		ORDER BY s.n LIMIT $4`
+	t.read(query, func(r records.Row) error {
 		err := r.Scan(dest...)
-		t.found[id] = append(t.found[id], rules.Message{UID: imap.UID(uid), ModSeq: mailbox.ModSeq(modseq), Size: size, Body: body,
-			Flags: mailbox.Flags{System: mailbox.SystemFlags(flags), Keywords: words.Text(keywords)}})
+		t.found[id] = append(t.found[id], rules.Message{
+			UID:    imap.UID(uid),
+			ModSeq: mailbox.ModSeq(modseq),
+			Size:   size,
+			Body:   body,
+			Flags:  mailbox.Flags{System: mailbox.SystemFlags(flags), Keywords: words.Text(keywords)},
+		})
 		return err
 	}, ids, from, to, limit, int16(with))
 }
@@ -59,7 +68,8 @@ func (t *tx) readMessages(wanted map[mailbox.ID]imap.UIDSet, with mailbox.System
 // UpdateFlags implements mailstore.Messages.
 func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
 	const op = "store flags"
-	r := &request{op: op, boxes: []mailbox.ID{id}, reads: true, small: uidset.Count(uids) <= batchUIDs && u.Guest.IsZero(), uids: uids}
+	small := uidset.Count(uids) <= batchUIDs && u.Guest.IsZero()
+	r := &request{op: op, boxes: []mailbox.ID{id}, reads: true, small: small, uids: uids}
 	return result(ctx, s, r, func(t *tx) (mailstore.Flagged, error) { return t.updateFlags(op, id, uids, u) })
 }
 
@@ -86,7 +96,7 @@ func (t *tx) updateFlags(op string, id mailbox.ID, uids imap.UIDSet, u mailstore
 	if err != nil || out.Change == nil {
 		return out, err
 	}
-	if err := t.learn(op, b, keywords, false); err != nil {
+	if err := t.learn(op, b, keywords, enforceQuota); err != nil {
 		return out, err
 	}
 	for _, f := range out.Change.Flags {
@@ -95,12 +105,18 @@ func (t *tx) updateFlags(op string, id mailbox.ID, uids imap.UIDSet, u mailstore
 			continue
 		}
 		for _, r := range f.UIDs {
-			t.execRow(`UPDATE messages m SET flags = u.flags, keywords = u.keywords, modseq = u.modseq
-				FROM @rows AS u(account, box, first, last, flags, keywords, modseq),
-				LATERAL (SELECT ctid FROM messages WHERE account = u.account AND box = u.box AND uid BETWEEN u.first AND u.last OFFSET 0) AS found WHERE m.ctid = found.ctid`,
-				b.acct, b.num, int64(r.Start), int64(r.Stop), int16(f.Flags.System), f.Flags.Keywords, int64(out.Change.ModSeq))
+			t.execRow(setFlags,
+				b.acct, b.num, int64(r.Start), int64(r.Stop),
+				int16(f.Flags.System), f.Flags.Keywords, int64(out.Change.ModSeq))
 		}
 	}
 	t.conclude(b, out.Change)
 	return out, nil
 }
+
+// setFlags gives ranges of messages new flags and a new ModSeq.
+const setFlags = `UPDATE messages m SET flags = u.flags, keywords = u.keywords, modseq = u.modseq
+	FROM @rows AS u(account, box, first, last, flags, keywords, modseq),
+		LATERAL (SELECT ctid FROM messages
+			WHERE account = u.account AND box = u.box AND uid BETWEEN u.first AND u.last OFFSET 0) AS found
+	WHERE m.ctid = found.ctid`

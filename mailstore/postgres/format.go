@@ -19,19 +19,24 @@ const (
 	framesLock = 0x53746166
 	// admitEarlier lets programs without frames use the database, unless a later schema forbids it.
 	// Its arguments are framesSchema and sharedSince.
-	admitEarlier = `UPDATE compatibility SET since = coalesce((SELECT $2::bigint FROM shared_quotas LIMIT 1), 7) WHERE since = $1 AND NOT frames`
+	admitEarlier = `UPDATE compatibility SET since = coalesce((SELECT $2::bigint FROM shared_quotas LIMIT 1), 7)
+		WHERE since = $1 AND NOT frames`
 	// earlierNodes lists the addresses of such programs. The first releases hold no locks at all.
-	earlierNodes = `WITH locks AS (SELECT pid, classid::bigint FROM pg_locks WHERE locktype = 'advisory' AND pid IS NOT NULL)
-		SELECT coalesce(string_agg(DISTINCT coalesce(host(client_addr), 'the database''s machine'), ', '), '') FROM pg_stat_activity
-		WHERE datname = current_database() AND pid NOT IN (SELECT pid FROM locks WHERE classid = $1) AND (pid IN (SELECT pid FROM locks WHERE classid = $2)
-			OR application_name = current_setting('application_name') AND backend_start < now() - interval '1 s')`
+	earlierNodes = `WITH locks AS (
+			SELECT pid, classid::bigint FROM pg_locks WHERE locktype = 'advisory' AND pid IS NOT NULL)
+		SELECT coalesce(string_agg(DISTINCT coalesce(host(client_addr), 'the database''s machine'), ', '), '')
+		FROM pg_stat_activity
+		WHERE datname = current_database()
+			AND pid NOT IN (SELECT pid FROM locks WHERE classid = $1)
+			AND (pid IN (SELECT pid FROM locks WHERE classid = $2)
+				OR application_name = current_setting('application_name') AND backend_start < now() - interval '1 s')`
 )
 
 // usesFrames reports whether new large bodies may have frames. Without frames they are always
 // right, so it can ignore errors.
 func (s *Store) usesFrames(ctx context.Context) bool {
 	frames := false
-	err := s.read(ctx, "receive", []stmt{{SQL: `SELECT frames FROM compatibility`, Scan: records.Into(&frames)}})
+	err := s.rows(ctx, "receive", `SELECT frames FROM compatibility`, records.Into(&frames))
 	return err == nil && frames
 }
 
@@ -53,15 +58,16 @@ func (s *Store) Format(ctx context.Context, to int) (format int, err error) {
 	}
 	var since int64
 	frames := false
-	err = s.read(ctx, opFormat, []stmt{{SQL: `SELECT since, frames FROM compatibility`, Scan: records.Into(&since, &frames)}})
+	err = s.rows(ctx, opFormat, `SELECT since, frames FROM compatibility`, records.Into(&since, &frames))
 	switch {
 	case err != nil:
 		return 0, err
 	case frames:
 		return 2, nil
 	case since == framesSchema:
-		return 0, refuse(mailbox.Cannot, "show format", `the return to format 1 is not complete, so earlier versions still refuse the database. `+
-			`Unless it is still running, run "imapd store-format 1" again, or "imapd store-format 2"`)
+		const text = `the return to format 1 is not complete, so earlier versions still refuse the database. ` +
+			`Unless it is still running, run "imapd store-format 1" again, or "imapd store-format 2"`
+		return 0, refuse(mailbox.Cannot, "show format", text)
 	}
 	return 1, nil
 }
@@ -73,7 +79,8 @@ func enableFrames(t *tx) error {
 		return err
 	}
 	if nodes != "" {
-		return refuse(mailbox.InUse, opFormat, "upgrade or stop the nodes of an earlier version first. They are connected from "+nodes)
+		return refuse(mailbox.InUse, opFormat,
+			"upgrade or stop the nodes of an earlier version first. They are connected from "+nodes)
 	}
 	t.Exec(`UPDATE compatibility SET frames = true, since = greatest(since, $1)`, framesSchema)
 	return nil
@@ -85,7 +92,8 @@ func (s *Store) removeFrames(ctx context.Context) error {
 	if err := s.exec(ctx, opFormat, `UPDATE compatibility SET frames = false`); err != nil {
 		return err
 	}
-	overtaken := refuse(mailbox.InUse, opFormat, `"imapd store-format 2" was run meanwhile: repeat the command if you still want format 1`)
+	overtaken := refuse(mailbox.InUse, opFormat,
+		`"imapd store-format 2" was run meanwhile: repeat the command if you still want format 1`)
 	c := &checker{s: s, ctx: ctx}
 	var failed, left int64
 	if err := c.bodies(func(d *bodyRow) error {
@@ -97,7 +105,8 @@ func (s *Store) removeFrames(ctx context.Context) error {
 		}
 		err := s.rewrite(ctx, d)
 		if kind := mailbox.KindOf(err); kind == mailbox.NonExistent || kind == mailbox.Corrupt {
-			s.o.Log.Warn().Err(err).Stringer("body", d).Msg("a large message keeps format 2: it was deleted just now, or is damaged")
+			s.o.Log.Warn().Err(err).Stringer("body", d).
+				Msg("a large message keeps format 2: it was deleted just now, or is damaged")
 			failed++
 			return nil // it is counted below, unless it was deleted
 		}
@@ -117,9 +126,11 @@ func (s *Store) removeFrames(ctx context.Context) error {
 	case frames || left > failed:
 		return overtaken
 	case left > 0: // a message that cannot be read now may be intact, for example on a disk that is not mounted
-		return refuse(mailbox.Corrupt, opFormat, fmt.Sprintf(`the return to format 1 is not complete, because large messages are missing or damaged (%d): `+
-			`"imapd check-store --deep" lists them. Bring their files back, and repeat the command. If it lists none, they belong to `+
-			`deleted mailboxes or moved accounts: repeat the command when maintenance has removed these (docs/guides/upgrading.md)`, left))
+		const text = `the return to format 1 is not complete, because large messages are missing or damaged (%d): ` +
+			`"imapd check-store --deep" lists them. Bring their files back, and repeat the command. ` +
+			`If it lists none, they belong to deleted mailboxes or moved accounts: ` +
+			`repeat the command when maintenance has removed these (docs/guides/upgrading.md)`
+		return refuse(mailbox.Corrupt, opFormat, fmt.Sprintf(text, left))
 	}
 	return s.exec(ctx, opFormat, admitEarlier, framesSchema, sharedSince)
 }
@@ -142,8 +153,10 @@ func (s *Store) rewrite(ctx context.Context, d *bodyRow) error {
 	}
 	return s.write(ctx, &request{op: opFormat, run: func(t *tx) error {
 		t.Exec(`SELECT 1 FROM accounts WHERE account = $1 FOR UPDATE`, d.acct) // see release
-		t.Exec(`UPDATE bodies SET encoding = 0, data = NULL, blob = $4 WHERE account = $1 AND body = $2 AND blob = $3`, d.acct, d.num, d.Blob[:], id[:])
-		t.Exec(`INSERT INTO dead_blobs (blob) VALUES ($1), ($2) ON CONFLICT (blob) DO UPDATE SET at = excluded.at`, d.Blob[:], id[:])
+		t.Exec(`UPDATE bodies SET encoding = 0, data = NULL, blob = $4
+			WHERE account = $1 AND body = $2 AND blob = $3`, d.acct, d.num, d.Blob[:], id[:])
+		t.Exec(`INSERT INTO dead_blobs (blob) VALUES ($1), ($2)
+			ON CONFLICT (blob) DO UPDATE SET at = excluded.at`, d.Blob[:], id[:])
 		return nil
 	}})
 }

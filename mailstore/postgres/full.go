@@ -22,12 +22,18 @@ func (s *Store) Trouble() string {
 	return ""
 }
 
-// record notes and logs whether a disk is full.
-func (s *Store) record(disk *atomic.Bool, full bool, err error) {
-	switch was := disk.Swap(full); {
-	case full && !was:
-		s.o.Log.Error().Err(err).Msg(s.Trouble())
-	case was && !full:
+// noteFull records that a disk is full, and logs this once.
+func (s *Store) noteFull(disk *atomic.Bool, cause error) {
+	wasFull := disk.Swap(true)
+	if !wasFull {
+		s.o.Log.Error().Err(cause).Msg(s.Trouble())
+	}
+}
+
+// noteSpace records that a disk has space, and logs this if it was full.
+func (s *Store) noteSpace(disk *atomic.Bool) {
+	wasFull := disk.Swap(false)
+	if wasFull {
 		s.o.Log.Info().Msg("the disk has space again")
 	}
 }
@@ -38,11 +44,13 @@ func (s *Store) seekSpace(ctx context.Context) {
 	if !s.full.database.Load() {
 		return
 	}
-	if _, err := s.step(ctx, func(t *tx) (bool, error) {
-		t.Exec(`CREATE UNLOGGED TABLE space AS SELECT repeat('x', 1000) AS filler FROM generate_series(1, 16000)`) // 16 MB
+	_, err := s.step(ctx, func(t *tx) (bool, error) {
+		t.Exec(`CREATE UNLOGGED TABLE space AS
+			SELECT repeat('x', 1000) AS filler FROM generate_series(1, 16000)`) // 16 MB
 		t.Exec(`DROP TABLE space`)
 		return false, nil
-	}); err == nil {
-		s.record(&s.full.database, false, nil)
+	})
+	if err == nil {
+		s.noteSpace(&s.full.database)
 	}
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -12,8 +13,11 @@ import (
 )
 
 // leaseQuery takes or renews a lease. See rules.Fence for the fencing number.
-const leaseQuery = `UPDATE feed_groups SET holder = $2, until = clock_timestamp() + $3 * interval '1 microsecond',
-		fence = CASE WHEN holder = $2 THEN fence ELSE greatest(fence + 1, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint) END
+const leaseQuery = `UPDATE feed_groups
+	SET holder = $2,
+		until = clock_timestamp() + $3 * interval '1 microsecond',
+		fence = CASE WHEN holder = $2 THEN fence
+			ELSE greatest(fence + 1, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint) END
 	WHERE name = $1 AND NOT paused AND (holder = '' OR holder = $2 OR until <= clock_timestamp())
 	RETURNING fence, cursor, rebuild, EXISTS (SELECT FROM dead_letters WHERE feed_group = $1 AND due)`
 
@@ -42,7 +46,8 @@ func (s *Store) LeaseGroup(ctx context.Context, name, holder string, ttl time.Du
 		}
 		if !exists {
 			end := feedPosition{system: s.system, line: f.line, seen: f.now}
-			t.Exec(`INSERT INTO feed_groups (name, cursor, line, first) VALUES ($1, $2, $3, $4::text::xid8) ON CONFLICT DO NOTHING`,
+			t.Exec(`INSERT INTO feed_groups (name, cursor, line, first) VALUES ($1, $2, $3, $4::text::xid8)
+				ON CONFLICT DO NOTHING`,
 				name, string(end.cursor()), end.line, end.first())
 			lease()
 			err = t.flush()
@@ -64,17 +69,32 @@ func (s *Store) reaches(f *feedState, c mailstore.Cursor) bool {
 // for statements.
 func (p *feedPosition) first() string { return strconv.FormatUint(p.seen.first(), 10) }
 
-// lockGroup locks a group and reads its cursor, and whether it must be rebuilt. condition is
-// further SQL for the WHERE clause, and args are its arguments from $2 on. If no group has this
-// name and fulfils the condition, the error has the given kind and text.
-func (t *tx) lockGroup(kind mailbox.Kind, op, text, name, condition string, args ...any) (f feedState, cursor mailstore.Cursor, rebuild bool, err error) {
+// A lockedGroup is a row of the table feed_groups, with the state of the feed after it was locked.
+type lockedGroup struct {
+	cursor  mailstore.Cursor
+	rebuild bool // also if the feed no longer reaches the cursor
+	feed    feedState
+}
+
+// lockGroup locks the group that an SQL condition selects. It returns the refusal if there is none.
+func (t *tx) lockGroup(refusal error, condition string, args ...any) (*lockedGroup, error) {
+	g := new(lockedGroup)
 	found := false
-	t.read(`SELECT true, cursor, rebuild FROM feed_groups WHERE name = $1`+condition+` FOR UPDATE`, records.Into(&found, &cursor, &rebuild), append([]any{name}, args...)...)
-	err = t.Rows(feedQuery, f.scan)
-	if err == nil && !found {
-		err = refuse(kind, op, text)
+	lock := `SELECT true, cursor, rebuild FROM feed_groups WHERE ` + condition + ` FOR UPDATE`
+	t.read(lock, records.Into(&found, &g.cursor, &g.rebuild), args...)
+	if err := t.Rows(feedQuery, g.feed.scan); err != nil {
+		return nil, err
 	}
-	return f, cursor, rebuild || !t.s.reaches(&f, cursor), err
+	if !found {
+		return nil, refusal
+	}
+	g.rebuild = g.rebuild || !t.s.reaches(&g.feed, g.cursor)
+	return g, nil
+}
+
+// lockNamedGroup is lockGroup for the group with this name.
+func (t *tx) lockNamedGroup(op, name string) (*lockedGroup, error) {
+	return t.lockGroup(refuse(mailbox.NonExistent, op, "no such group"), `name = $1`, name)
 }
 
 // moveGroup records a group's cursor.
@@ -87,14 +107,12 @@ func (t *tx) moveGroup(name string, to *feedPosition, rebuild bool) {
 func (s *Store) AdvanceGroup(ctx context.Context, l *mailstore.Lease, p mailstore.Progress) error {
 	const op = "record progress of group"
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {
-		_, cursor, rebuild, err := t.lockGroup(mailbox.InUse, op, "the lease has ended", l.Group, ` AND fence = $2 AND holder = $3`, l.Fence, l.Holder)
+		ended := refuse(mailbox.InUse, op, "the lease has ended")
+		g, err := t.lockGroup(ended, `name = $1 AND fence = $2 AND holder = $3`, l.Group, l.Fence, l.Holder)
 		if err != nil {
 			return err
 		}
-		if p.Cursor != "" {
-			cursor = p.Cursor
-		}
-		at, ok := parsePosition(cursor)
+		at, ok := parsePosition(cmp.Or(p.Cursor, g.cursor))
 		if !ok || at.system != s.system {
 			return refuse(mailbox.NonExistent, op, "the cursor is of another feed")
 		}
@@ -102,7 +120,7 @@ func (s *Store) AdvanceGroup(ctx context.Context, l *mailstore.Lease, p mailstor
 			return err
 		}
 		if p.Cursor != "" || p.Rebuilt {
-			t.moveGroup(l.Group, &at, rebuild && !p.Rebuilt)
+			t.moveGroup(l.Group, &at, g.rebuild && !p.Rebuilt)
 		}
 		return nil
 	}})
@@ -110,14 +128,15 @@ func (s *Store) AdvanceGroup(ctx context.Context, l *mailstore.Lease, p mailstor
 
 // ReleaseGroup implements mailstore.Groups.
 func (s *Store) ReleaseGroup(ctx context.Context, l *mailstore.Lease) error {
-	return s.exec(ctx, "release group", `UPDATE feed_groups SET holder = '' WHERE name = $1 AND fence = $2`, l.Group, l.Fence)
+	const release = `UPDATE feed_groups SET holder = '' WHERE name = $1 AND fence = $2`
+	return s.exec(ctx, "release group", release, l.Group, l.Fence)
 }
 
 // ChangeGroup implements mailstore.Groups.
 func (s *Store) ChangeGroup(ctx context.Context, name string, c mailstore.GroupChange) error {
 	const op = "change group"
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {
-		f, cursor, _, err := t.lockGroup(mailbox.NonExistent, op, "no such group", name, "")
+		g, err := t.lockNamedGroup(op, name)
 		if err != nil {
 			return err
 		}
@@ -126,8 +145,9 @@ func (s *Store) ChangeGroup(ctx context.Context, name string, c mailstore.GroupC
 		}
 		if c.Rebuild != nil {
 			t.Exec(`UPDATE feed_groups SET rebuild = $2 WHERE name = $1`, name, *c.Rebuild)
-			if !*c.Rebuild && !s.reaches(&f, cursor) {
-				t.moveGroup(name, &feedPosition{system: s.system, line: f.line, seen: txSnapshot{xmax: f.floor + 1}}, false)
+			if !*c.Rebuild && !s.reaches(&g.feed, g.cursor) {
+				start := feedPosition{system: s.system, line: g.feed.line, seen: txSnapshot{xmax: g.feed.floor + 1}}
+				t.moveGroup(name, &start, false)
 			}
 		}
 		return nil
@@ -138,7 +158,7 @@ func (s *Store) ChangeGroup(ctx context.Context, name string, c mailstore.GroupC
 func (s *Store) RemoveGroup(ctx context.Context, name string) error {
 	const op = "remove group"
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {
-		if _, _, _, err := t.lockGroup(mailbox.NonExistent, op, "no such group", name, ""); err != nil {
+		if _, err := t.lockNamedGroup(op, name); err != nil {
 			return err
 		}
 		t.Exec(`DELETE FROM feed_groups WHERE name = $1`, name)

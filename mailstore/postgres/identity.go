@@ -19,7 +19,7 @@ const identityQuery = `SELECT current_database() || ' on the server started at '
 func (s *Store) Identity(ctx context.Context) (string, error) {
 	var identity string
 	err := s.onConn(ctx, func(c *pgx.Conn) error {
-		return send(ctx, c, []stmt{{SQL: identityQuery, Scan: records.Into(&identity)}}, false)
+		return send(ctx, c, []stmt{{SQL: identityQuery, Scan: records.Into(&identity)}})
 	})
 	if err != nil {
 		return "", unavailable("identify database", err)

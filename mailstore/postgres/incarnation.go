@@ -45,7 +45,8 @@ func (s *Store) incarnationOf(ctx context.Context, c *pgx.Conn) (incarnation str
 			return incarnation, err
 		}
 		if s.incarnationForm.CompareAndSwap(form, form+1) {
-			s.o.Log.Info().Err(err).Msg("PostgreSQL forbids a function that identifies the database, so this node may not notice that a backup of the database was restored")
+			s.o.Log.Info().Err(err).
+				Msg("PostgreSQL forbids a function that identifies the database, so this node may not notice that a backup of the database was restored")
 		}
 	}
 }
@@ -73,14 +74,16 @@ func (s *Store) greet(ctx context.Context, c *pgx.Conn) error {
 	if err := firstStatement(ctx, c, s.settings.apply); err != nil {
 		return err
 	}
+	// Without synchronous_commit, PostgreSQL acknowledges transactions that a crash may lose.
+	const lockAndSync = `SELECT pg_advisory_lock_shared($1, $2), set_config('synchronous_commit',
+		CASE current_setting('synchronous_commit') WHEN 'off' THEN 'on' ELSE current_setting('synchronous_commit') END,
+		false)`
 	var have, since int64
 	if err := send(ctx, c, []stmt{
 		{SQL: `SELECT pg_advisory_lock_shared($1, 0)`, Args: []any{framesLock}},
-		// Without synchronous_commit, PostgreSQL acknowledges transactions that a crash may lose.
-		{SQL: `SELECT pg_advisory_lock_shared($1, $2), set_config('synchronous_commit', CASE current_setting('synchronous_commit')
-			WHEN 'off' THEN 'on' ELSE current_setting('synchronous_commit') END, false)`, Args: []any{processLock, s.proof.id}},
+		{SQL: lockAndSync, Args: []any{processLock, s.proof.id}},
 		{SQL: schemaQuery, Scan: records.Into(&have, &since)},
-	}, false); err != nil {
+	}); err != nil {
 		return err
 	}
 	incarnation, err := s.admit(ctx, c)
@@ -136,11 +139,13 @@ type continuity struct {
 	changed  bool   // incarnationQuery shows a restore or fail-over
 	promoted bool   // only the timeline has changed
 	behind   bool   // the database lacks a commit that this node knows of
-	record   bool   // the result of incarnationQuery must be recorded: the recorded one is missing, differs, or has fewer parts
+	record   bool   // store.life must be written: it is missing, differs, or has fewer parts
 }
 
 // lineColumns are the first four fields of a continuity, for the only row of the table store.
-const lineColumns = `encode(system, 'hex'), line, (SELECT coalesce(max(steps), 0) FROM jumps), EXISTS (SELECT FROM jumps j WHERE j.line = store.line AND NOT done)`
+const lineColumns = `encode(system, 'hex'), line,
+	(SELECT coalesce(max(steps), 0) FROM jumps),
+	EXISTS (SELECT FROM jumps j WHERE j.line = store.line AND NOT done)`
 
 // readLine returns a statement that reads lineColumns into c.
 func (c *continuity) readLine() stmt {
@@ -157,8 +162,9 @@ func (c continuity) same() bool { return !c.record && !c.behind }
 func (s *Store) continuity(ctx context.Context, c *pgx.Conn, incarnation string) (state continuity, err error) {
 	t := s.trace.latest()
 	var recorded *string
-	err = c.QueryRow(ctx, `SELECT `+lineColumns+`, life, `+behindQuery+` FROM store`, t.System, t.Line, t.xid(), t.At).
-		Scan(&state.system, &state.line, &state.steps, &state.jumping, &recorded, &state.behind)
+	const query = `SELECT ` + lineColumns + `, life, ` + behindQuery + ` FROM store`
+	row := c.QueryRow(ctx, query, t.System, t.Line, t.xid(), t.At)
+	err = row.Scan(&state.system, &state.line, &state.steps, &state.jumping, &recorded, &state.behind)
 	if recorded != nil {
 		state.recorded = strings.TrimSuffix(*recorded, jumpingSuffix)
 		state.changed = !sameIncarnation(state.recorded, incarnation)
@@ -193,7 +199,7 @@ func (s *Store) recordIncarnation(ctx context.Context, c *pgx.Conn, incarnation 
 		{SQL: `SET LOCAL statement_timeout = ` + timeout},
 		{SQL: `SET LOCAL lock_timeout = ` + timeout},
 		{SQL: `SELECT FROM store FOR UPDATE`},
-	}, false); err != nil {
+	}); err != nil {
 		return err
 	}
 	// Another node may have done all this while this one waited.
@@ -220,12 +226,13 @@ func (s *Store) recordIncarnation(ctx context.Context, c *pgx.Conn, incarnation 
 	if err := send(ctx, c, []stmt{
 		state.readLine(),
 		{SQL: `commit`},
-	}, false); err != nil {
+	}); err != nil {
 		return err
 	}
 	s.continueFrom(state)
 	if jump {
-		s.o.Log.Error().Str("reason", reason).Msg("the database was restored from a backup or has failed over: UIDs and ModSeqs of all mailboxes jump ahead")
+		s.o.Log.Error().Str("reason", reason).
+			Msg("the database was restored from a backup or has failed over: UIDs and ModSeqs of all mailboxes jump ahead")
 	} else if state.promoted {
 		s.o.Log.Info().Msg("the database has switched over, and all nodes confirm that nothing was lost")
 	}

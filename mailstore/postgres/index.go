@@ -39,10 +39,13 @@ func (s *Store) Index(ctx context.Context, id mailbox.ID) (mailstore.Index, erro
 	const op = "read index"
 	var x indexRow
 	var blocks []mailstore.IndexBlock
+	const blocksQuery = `SELECT b.block, b.head, b.size
+		FROM mailboxes m JOIN index_blocks b ON b.account = m.account AND b.box = m.box
+		WHERE m.id = $1 ORDER BY b.block`
+	columns := func(b *mailstore.IndexBlock) []any { return []any{&b.ID, &b.Head, &b.Size} }
 	if err := s.readAll(ctx, op, []stmt{
 		{SQL: indexQuery, Args: []any{id[:]}, Scan: x.scan},
-		{SQL: `SELECT b.block, b.head, b.size FROM mailboxes m JOIN index_blocks b ON b.account = m.account AND b.box = m.box WHERE m.id = $1 ORDER BY b.block`,
-			Args: []any{id[:]}, Scan: records.Collect(&blocks, func(b *mailstore.IndexBlock) []any { return []any{&b.ID, &b.Head, &b.Size} })},
+		{SQL: blocksQuery, Args: []any{id[:]}, Scan: records.Collect(&blocks, columns)},
 	}); err != nil {
 		return mailstore.Index{}, err
 	}
@@ -53,7 +56,9 @@ func (s *Store) Index(ctx context.Context, id mailbox.ID) (mailstore.Index, erro
 }
 
 // IndexParts implements mailstore.Indexes, in one round trip.
-func (s *Store) IndexParts(ctx context.Context, _ mailbox.ID, parts []mailstore.IndexPart, f func(p mailstore.IndexPart, data []byte)) error {
+func (s *Store) IndexParts(
+	ctx context.Context, _ mailbox.ID, parts []mailstore.IndexPart, f func(p mailstore.IndexPart, data []byte),
+) error {
 	blocks, numbers := make([]int64, len(parts)), make([]int64, len(parts))
 	for i, p := range parts {
 		blocks[i], numbers[i] = p.Block, int64(p.Part)
@@ -80,11 +85,12 @@ func (s *Store) IndexParts(ctx context.Context, _ mailbox.ID, parts []mailstore.
 func (s *Store) ChangeIndex(ctx context.Context, id mailbox.ID, change mailstore.IndexChange) error {
 	const op = "change index"
 	var x indexRow
-	if err := s.read(ctx, op, []stmt{{SQL: indexQuery, Args: []any{id[:]}, Scan: x.scan}}); err != nil {
+	if err := s.rows(ctx, op, indexQuery, x.scan, id[:]); err != nil {
 		return err
 	}
+	conflict := refuse(mailbox.InUse, op, "another process has changed the index")
 	if x.box != 0 && x.version != change.Version {
-		return refuse(mailbox.InUse, op, "another process has changed the index")
+		return conflict
 	}
 	added := make([]int64, len(change.Add))
 	for i := range change.Add {
@@ -103,14 +109,15 @@ func (s *Store) ChangeIndex(ctx context.Context, id mailbox.ID, change mailstore
 		if now.box == 0 {
 			return refuse(mailbox.NonExistent, op, "no such mailbox")
 		}
-		if err := t.require(refuse(mailbox.InUse, op, "another process has changed the index"),
-			`INSERT INTO indexes AS i (account, box, version, done) VALUES ($1, $2, 1, $4) ON CONFLICT (account, box)
-			DO UPDATE SET version = i.version + 1, done = $4 WHERE i.version = $3 RETURNING i.version = $3 + 1`,
-			now.acct, now.box, change.Version, int64(change.Done)); err != nil {
+		const nextVersion = `INSERT INTO indexes AS i (account, box, version, done) VALUES ($1, $2, 1, $4)
+			ON CONFLICT (account, box) DO UPDATE SET version = i.version + 1, done = $4 WHERE i.version = $3
+			RETURNING i.version = $3 + 1`
+		if err := t.require(conflict, nextVersion, now.acct, now.box, change.Version, int64(change.Done)); err != nil {
 			return err
 		}
 		t.Exec(`UPDATE index_blocks SET account = $1, box = $2 WHERE block = ANY($3)`, now.acct, now.box, added)
-		t.Exec(`UPDATE index_blocks SET box = NULL, at = 'epoch' WHERE account = $1 AND box = $2 AND block = ANY($3)`, now.acct, now.box, change.Remove)
+		t.Exec(`UPDATE index_blocks SET box = NULL, at = 'epoch'
+			WHERE account = $1 AND box = $2 AND block = ANY($3)`, now.acct, now.box, change.Remove)
 		return nil
 	}})
 }
@@ -122,8 +129,10 @@ func (s *Store) writeIndexBlock(ctx context.Context, op string, acct int64, b *m
 		var numbers []int64
 		var parts [][]byte
 		for n := from; n < min(from+indexStep, b.Parts); n++ {
-			numbers, parts = append(numbers, int64(n)), append(parts, append([]byte(nil), b.Part(n)...))
-			size += int64(len(parts[len(parts)-1]))
+			part := append([]byte(nil), b.Part(n)...)
+			numbers = append(numbers, int64(n))
+			parts = append(parts, part)
+			size += int64(len(part))
 		}
 		id, err := result(ctx, s, &request{op: op}, func(t *tx) (id int64, err error) {
 			id = block
@@ -133,7 +142,8 @@ func (s *Store) writeIndexBlock(ctx context.Context, op string, acct int64, b *m
 					return 0, err
 				}
 			}
-			t.Exec(`INSERT INTO index_parts (block, part, data) SELECT $1, n, d FROM unnest($2::bigint[], $3::bytea[]) AS p(n, d)`, id, numbers, parts)
+			t.Exec(`INSERT INTO index_parts (block, part, data)
+				SELECT $1, n, d FROM unnest($2::bigint[], $3::bytea[]) AS p(n, d)`, id, numbers, parts)
 			t.Exec(`UPDATE index_blocks SET size = $2 WHERE block = $1`, id, size)
 			return id, nil
 		})
@@ -146,25 +156,35 @@ func (s *Store) writeIndexBlock(ctx context.Context, op string, acct int64, b *m
 }
 
 // Unindexed implements mailstore.Indexes.
-func (s *Store) Unindexed(ctx context.Context, _ string, after mailbox.ID, waiting, limit int) (list []mailbox.ID, err error) {
-	err = s.read(ctx, "find unindexed mailboxes", []stmt{{
-		SQL: `SELECT m.id FROM mailboxes m LEFT JOIN indexes i ON i.account = m.account AND i.box = m.box
-			WHERE m.id > $1 AND length(m.id) = 16 AND m.uidnext - 1 - coalesce(i.done, 0) >= $2 ORDER BY m.id LIMIT $3`, // longer IDs belong to arriving or removed accounts
-		Args: []any{after[:], int64(waiting), int64(limit)},
-		Scan: records.Collect(&list, func(id *mailbox.ID) []any { return []any{records.ID(id[:])} }),
-	}})
+func (s *Store) Unindexed(
+	ctx context.Context, _ string, after mailbox.ID, waiting, limit int,
+) (list []mailbox.ID, err error) {
+	// Longer IDs belong to arriving or removed accounts.
+	const query = `SELECT m.id FROM mailboxes m LEFT JOIN indexes i ON i.account = m.account AND i.box = m.box
+		WHERE m.id > $1 AND length(m.id) = 16 AND m.uidnext - 1 - coalesce(i.done, 0) >= $2
+		ORDER BY m.id LIMIT $3`
+	scan := records.Collect(&list, func(id *mailbox.ID) []any { return []any{records.ID(id[:])} })
+	err = s.rows(ctx, "find unindexed mailboxes", query, scan, after[:], int64(waiting), int64(limit))
 	return list, err
 }
 
 // clearIndex removes some parts of a block that is no longer needed.
 func (t *tx) clearIndex() (more bool, err error) {
+	const (
+		unusedBlock = `SELECT block FROM index_blocks
+			WHERE box IS NULL AND at < clock_timestamp() - $1 * interval '1 microsecond' LIMIT 1`
+		deleteParts = `WITH gone AS (
+				DELETE FROM index_parts
+				WHERE block = $1 AND part IN (SELECT part FROM index_parts WHERE block = $1 LIMIT $2)
+				RETURNING 1)
+			SELECT count(*) FROM gone`
+	)
 	var block, cleared int64
-	if err := t.Rows(`SELECT block FROM index_blocks WHERE box IS NULL AND at < clock_timestamp() - $1 * interval '1 microsecond' LIMIT 1`,
-		records.Into(&block), ago(indexGrace)); err != nil || block == 0 {
+	err = t.Rows(unusedBlock, records.Into(&block), ago(indexGrace))
+	if err != nil || block == 0 {
 		return false, err
 	}
-	if err := t.Rows(`WITH gone AS (DELETE FROM index_parts WHERE block = $1 AND part IN (SELECT part FROM index_parts WHERE block = $1 LIMIT $2) RETURNING 1)
-		SELECT count(*) FROM gone`, records.Into(&cleared), block, indexStep); err != nil {
+	if err := t.Rows(deleteParts, records.Into(&cleared), block, indexStep); err != nil {
 		return false, err
 	}
 	if cleared == 0 {

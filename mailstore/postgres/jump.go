@@ -26,7 +26,8 @@ const jumpingSuffix = "-jumping"
 
 // foreignQuery reports whether the feed has transaction numbers that this server has not reached
 // yet.
-const foreignQuery = `SELECT greatest(feed_floor, (SELECT xid FROM feed ORDER BY xid DESC LIMIT 1)) >= pg_current_xact_id() FROM store`
+const foreignQuery = `SELECT greatest(feed_floor, (SELECT xid FROM feed ORDER BY xid DESC LIMIT 1))
+	>= pg_current_xact_id() FROM store`
 
 // beginJump begins a new Line in the open transaction of c, which has locked the table store.
 // Changes that were acknowledged since the backup, or by the failed server, may be lost, but
@@ -44,17 +45,26 @@ func (s *Store) beginJump(ctx context.Context, c *pgx.Conn, incarnation string, 
 	if err := c.QueryRow(ctx, foreignQuery).Scan(&foreign); err != nil {
 		return err
 	}
-	list := []stmt{{SQL: `UPDATE feed_groups SET line = $1, cursor = regexp_replace(cursor, '[.][^.]*', '.' || to_hex($1::bigint)) WHERE line = $2`, Args: []any{line, ended}}}
+	const (
+		// The second part of a cursor is its Line, see feedPosition.cursor.
+		moveCursors = `UPDATE feed_groups
+			SET line = $1, cursor = regexp_replace(cursor, '[.][^.]*', '.' || to_hex($1::bigint))
+			WHERE line = $2`
+		addJump = `INSERT INTO jumps (line, ended_line, known_line, steps, last_box)
+			VALUES ($1, $2, $3,
+				greatest($4, (SELECT max(steps) FROM jumps)) + 1,
+				nextval(pg_get_serial_sequence('mailboxes', 'box')))`
+	)
+	list := []stmt{{SQL: moveCursors, Args: []any{line, ended}}}
 	if foreign {
 		list = []stmt{{SQL: `UPDATE store SET feed_floor = pg_current_xact_id()`}, {SQL: `TRUNCATE feed`}}
 	}
-	if err := send(ctx, c, append(list,
+	list = append(list,
 		stmt{SQL: `UPDATE feed_groups SET rebuild = true, holder = ''`},
 		stmt{SQL: `UPDATE store SET line = $1, life = $2`, Args: []any{line, incarnation + jumpingSuffix}},
-		stmt{SQL: `INSERT INTO jumps (line, ended_line, known_line, steps, last_box)
-			VALUES ($1, $2, $3, greatest($4, (SELECT max(steps) FROM jumps)) + 1, nextval(pg_get_serial_sequence('mailboxes', 'box')))`,
-			Args: []any{line, ended, known.Line, known.Steps}},
-	), false); err != nil {
+		stmt{SQL: addJump, Args: []any{line, ended, known.Line, known.Steps}},
+	)
+	if err := send(ctx, c, list); err != nil {
 		return err
 	}
 	_, err := jumpNext(&tx{s: s, ctx: ctx, c: c}) // a small store is done with this
@@ -70,12 +80,23 @@ func (s *Store) beginJump(ctx context.Context, c *pgx.Conn, incarnation string, 
 //
 // The statement has no join, and its order fits no index, so that no plan reads all mailboxes.
 func jumpWhere(condition string) string {
-	const current = `FROM jumps j WHERE j.line = (SELECT line FROM store) AND NOT j.done`
-	return fmt.Sprintf(`UPDATE mailboxes m SET (jump, ended_line, ended, uidnext, modseq, floor, base) =
-			(SELECT due.line, due.ended_line, m.modseq, least(m.uidnext + n * %[3]d, %[4]d), m.modseq + n * %[5]d, m.modseq + n * %[5]d, m.modseq + n * %[5]d
-			FROM (SELECT j.line, j.ended_line, j.steps - (SELECT coalesce(max(steps), 0) FROM jumps WHERE done OR line = m.jump) AS n %[2]s) AS due)
-		WHERE m.id = ANY(ARRAY(SELECT m.id FROM mailboxes m WHERE %[1]s AND m.box + 0 <= (SELECT last_box %[2]s)
-			AND m.jump IS DISTINCT FROM (SELECT line FROM store) ORDER BY m.id || '' FOR UPDATE))`, condition, current, uidJump, int64(maxUID), int64(modseqJump))
+	const (
+		current = `FROM jumps j WHERE j.line = (SELECT line FROM store) AND NOT j.done`
+		// due.n is the number of steps that the mailbox has not made yet.
+		due = `SELECT j.line, j.ended_line,
+			j.steps - (SELECT coalesce(max(steps), 0) FROM jumps WHERE done OR line = m.jump) AS n ` + current
+	)
+	uidNext := fmt.Sprintf(`least(m.uidnext + n * %d, %d)`, uidJump, int64(maxUID))
+	modseq := fmt.Sprintf(`m.modseq + n * %d`, int64(modseqJump))
+	return `UPDATE mailboxes m SET (jump, ended_line, ended, uidnext, modseq, floor, base) = (
+			SELECT due.line, due.ended_line, m.modseq, ` + uidNext + `, ` + modseq + `, ` + modseq + `, ` + modseq + `
+			FROM (` + due + `) AS due)
+		WHERE m.id = ANY(ARRAY(
+			SELECT m.id FROM mailboxes m
+			WHERE ` + condition + `
+				AND m.box + 0 <= (SELECT last_box ` + current + `)
+				AND m.jump IS DISTINCT FROM (SELECT line FROM store)
+			ORDER BY m.id || '' FOR UPDATE))`
 }
 
 var (
@@ -96,7 +117,7 @@ func (s *Store) jumpFirst(ctx context.Context, c *pgx.Conn, jump *stmt) error {
 	if jump == nil || !s.jumping() {
 		return nil
 	}
-	return send(ctx, c, []stmt{*jump}, false)
+	return send(ctx, c, []stmt{*jump})
 }
 
 // keepJumping makes the remaining mailboxes of each jump follow, until ctx ends. One node at a time
@@ -115,17 +136,23 @@ func (s *Store) keepJumping(ctx context.Context) {
 
 // jumpNext makes the next maintenanceStep mailboxes jump. After the last one it ends the jump.
 func jumpNext(t *tx) (more bool, err error) {
-	var line, account, box int64
 	// The row of store is locked first, as for beginJump.
-	if err := t.Rows(`SELECT j.line, j.at_account, j.at_box FROM (SELECT line FROM store FOR UPDATE SKIP LOCKED) AS s JOIN jumps j USING (line) WHERE NOT j.done FOR UPDATE OF j`,
-		records.Into(&line, &account, &box)); err != nil || line == 0 {
+	const lockJump = `SELECT j.line, j.at_account, j.at_box
+		FROM (SELECT line FROM store FOR UPDATE SKIP LOCKED) AS s JOIN jumps j USING (line)
+		WHERE NOT j.done FOR UPDATE OF j`
+	var line, account, box int64
+	err = t.Rows(lockJump, records.Into(&line, &account, &box))
+	if err != nil || line == 0 {
 		return false, err
 	}
 	// The lock keeps the IDs from changing. A deadlock with a request for two mailboxes is rare, and
 	// its loser tries again.
+	const lockNext = `SELECT account, box, id FROM mailboxes WHERE (account, box) > ($1, $2)
+		ORDER BY account, box LIMIT $3 FOR UPDATE`
 	var ids [][]byte
-	if err := t.Rows(`SELECT account, box, id FROM mailboxes WHERE (account, box) > ($1, $2) ORDER BY account, box LIMIT $3 FOR UPDATE`,
-		records.Collect(&ids, func(id *[]byte) []any { return []any{&account, &box, id} }), account, box, maintenanceStep); err != nil {
+	// Each row overwrites account and box, so they end as the position of the next step.
+	scan := records.Collect(&ids, func(id *[]byte) []any { return []any{&account, &box, id} })
+	if err := t.Rows(lockNext, scan, account, box, maintenanceStep); err != nil {
 		return false, err
 	}
 	more = len(ids) == maintenanceStep

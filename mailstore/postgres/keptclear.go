@@ -11,17 +11,29 @@ import (
 // limitKept makes maintenance delete the oldest kept messages of an account if they exceed its limit
 // on storage. Without this limit, a user could fill the disk by adding and deleting mail.
 func (t *tx) limitKept(a *account) {
-	if limit := t.s.limits(a).Storage; limit >= 0 {
-		t.Exec(`UPDATE kept SET since = 0 WHERE account = $1 AND box = (SELECT box FROM kept WHERE account = $1 AND messages > 0 ORDER BY since LIMIT 1)
-			AND (SELECT sum(size) FROM kept WHERE account = $1) > $2`, a.num, limit)
+	limit := t.s.limits(a).Storage
+	if limit < 0 {
+		return
 	}
+	t.Exec(`UPDATE kept SET since = 0
+		WHERE account = $1
+			AND box = (SELECT box FROM kept WHERE account = $1 AND messages > 0 ORDER BY since LIMIT 1)
+			AND (SELECT sum(size) FROM kept WHERE account = $1) > $2`, a.num, limit)
 }
 
 // clearKept deletes some kept messages for good, from the mailbox with the oldest ones: messages
 // whose retention is over, and others as long as the account has more than its limit allows.
 func (t *tx) clearKept() (more bool, err error) {
+	const (
+		oldestBox = `SELECT account, box, deleted, since FROM kept ORDER BY since LIMIT 1`
+		overLimit = `SELECT coalesce(sum(size), 0)::bigint - $2 FROM kept WHERE account = $1`
+		// Messages have the ModSeq of their expunge, so the oldest ones come first.
+		oldestMessages = `SELECT uid, size, body, coalesce(nullif($4::bigint, 0), saved) FROM messages
+			WHERE account = $1 AND -box = $2
+			ORDER BY modseq LIMIT $3`
+	)
 	var acct, num, deleted, since int64
-	if err := t.Rows(`SELECT account, box, deleted, since FROM kept ORDER BY since LIMIT 1`, records.Into(&acct, &num, &deleted, &since)); err != nil {
+	if err := t.Rows(oldestBox, records.Into(&acct, &num, &deleted, &since)); err != nil {
 		return false, err
 	}
 	before := t.now.Add(-t.s.o.DeletedRetention).Unix()
@@ -32,19 +44,20 @@ func (t *tx) clearKept() (more bool, err error) {
 	if err := t.Rows(accountQuery+`WHERE account = $1 FOR UPDATE`, a.scan, acct); err != nil {
 		return false, err
 	}
-	need := int64(0)
-	if limit := t.s.limits(&a).Storage; since == 0 && a.found && limit >= 0 {
-		if err := t.Rows(`SELECT coalesce(sum(size), 0)::bigint - $2 FROM kept WHERE account = $1`, records.Into(&need), acct, limit); err != nil {
+	excess := int64(0) // bytes
+	limit := t.s.limits(&a).Storage
+	if since == 0 && a.found && limit >= 0 { // see limitKept
+		if err := t.Rows(overLimit, records.Into(&excess), acct, limit); err != nil {
 			return false, err
 		}
 	}
 	var list []rules.KeptMessage
-	// Messages have the ModSeq of their expunge, so the oldest ones come first.
-	if err := t.Rows(`SELECT uid, size, body, coalesce(nullif($4::bigint, 0), saved) FROM messages WHERE account = $1 AND -box = $2 ORDER BY modseq LIMIT $3`,
-		records.Collect(&list, func(m *rules.KeptMessage) []any { return []any{&m.UID, &m.Size, &m.Body, &m.Deleted} }), acct, -num, maintenanceStep+1, deleted); err != nil {
+	columns := func(m *rules.KeptMessage) []any { return []any{&m.UID, &m.Size, &m.Body, &m.Deleted} }
+	err = t.Rows(oldestMessages, records.Collect(&list, columns), acct, -num, maintenanceStep+1, deleted)
+	if err != nil {
 		return false, err
 	}
-	gone, _, next := rules.Expire(list, before, need, maintenanceStep)
+	gone, _, next := rules.Expire(list, before, excess, maintenanceStep)
 	t.dropKept(acct, num, gone)
 	if next > 0 {
 		t.Exec(`UPDATE kept SET since = $3 WHERE account = $1 AND box = $2`, acct, num, next)
@@ -62,10 +75,10 @@ func (t *tx) clearKept() (more bool, err error) {
 
 // countKept counts the kept messages of all accounts for Stats.
 func (s *Store) countKept(ctx context.Context) error {
-	return s.read(ctx, "count deleted messages", []stmt{{SQL: keptUsage, Scan: func(r records.Row) error {
-		var u mailbox.QuotaUsage
-		err := r.Scan(&u.Storage, &u.Messages)
-		s.kept.Store(&u)
+	var u mailbox.QuotaUsage
+	if err := s.rows(ctx, "count deleted messages", keptUsage, records.Into(&u.Storage, &u.Messages)); err != nil {
 		return err
-	}}})
+	}
+	s.kept.Store(&u)
+	return nil
 }

@@ -31,9 +31,21 @@ func (s *Store) maintain(ctx context.Context) {
 // retention is over, and the messages of deleted mailboxes that are not kept. It trims the feed and
 // the expunge log, and deletes blobs without messages. Only one node at a time runs a step.
 func (s *Store) Maintain(ctx context.Context) error {
-	for _, task := range []func(*tx) (more bool, err error){
-		func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t) }, (*tx).clearKept, (*tx).clearBox, (*tx).clearAccount, (*tx).clearIndex, (*tx).addUpSums, (*tx).extendFeed, (*tx).trimFeed, (*tx).trimExpunged, (*tx).doomBlobs, (*tx).clearBlobs, (*tx).forgetBlobs,
-	} {
+	tasks := []func(*tx) (more bool, err error){
+		(*tx).clearRemoved,
+		(*tx).clearKept,
+		(*tx).clearBox,
+		(*tx).clearAccount,
+		(*tx).clearIndex,
+		(*tx).addUpSums,
+		(*tx).extendFeed,
+		(*tx).trimFeed,
+		(*tx).trimExpunged,
+		(*tx).doomBlobs,
+		(*tx).clearBlobs,
+		(*tx).forgetBlobs,
+	}
+	for _, task := range tasks {
 		for more := true; more; {
 			var err error
 			// If a long transaction uses the table, the next maintenance tries again.
@@ -68,16 +80,21 @@ func (t *tx) extendIdleTimeout() {
 // because the clocks of the nodes may differ.
 func ago(d time.Duration) int64 { return d.Microseconds() }
 
+// clearRemoved deletes one removed account whose retention is over.
+func (t *tx) clearRemoved() (more bool, err error) { return records.ClearRemoved(t.s.shared, t) }
+
 // clearBox removes some messages of one deleted mailbox. When no messages are left, it removes the
 // last records of the mailbox.
 func (t *tx) clearBox() (more bool, err error) {
 	var acct, box int64
-	if err := t.Rows(`SELECT account, box FROM dead_boxes LIMIT 1`, records.Into(&acct, &box)); err != nil || box == 0 {
+	err = t.Rows(`SELECT account, box FROM dead_boxes LIMIT 1`, records.Into(&acct, &box))
+	if err != nil || box == 0 {
 		return false, err
 	}
 	var uids, bodies []int64
 	t.Exec(`SELECT 1 FROM accounts WHERE account = $1 FOR UPDATE`, acct) // the account may be gone too
-	if err := t.Rows(`SELECT uid, body FROM messages WHERE account = $1 AND box = $2 ORDER BY uid LIMIT $3`, columns(&uids, &bodies), acct, box, maintenanceStep); err != nil {
+	const first = `SELECT uid, body FROM messages WHERE account = $1 AND box = $2 ORDER BY uid LIMIT $3`
+	if err := t.Rows(first, columns(&uids, &bodies), acct, box, maintenanceStep); err != nil {
 		return false, err
 	}
 	if len(uids) > 0 {
@@ -98,8 +115,12 @@ func (t *tx) clearAccount() (more bool, err error) {
 	if err := t.Rows(`SELECT account FROM dead_accounts LIMIT 1`, records.Into(&acct)); err != nil || acct == 0 {
 		return false, err
 	}
-	if err := t.Rows(`WITH gone AS (DELETE FROM threads WHERE account = $1 AND key IN (SELECT key FROM threads WHERE account = $1 LIMIT $2) RETURNING 1)
-		SELECT count(*) FROM gone`, records.Into(&cleared), acct, maintenanceStep); err != nil {
+	const deleteThreads = `WITH gone AS (
+			DELETE FROM threads
+			WHERE account = $1 AND key IN (SELECT key FROM threads WHERE account = $1 LIMIT $2)
+			RETURNING 1)
+		SELECT count(*) FROM gone`
+	if err := t.Rows(deleteThreads, records.Into(&cleared), acct, maintenanceStep); err != nil {
 		return false, err
 	}
 	if cleared == 0 {
@@ -112,11 +133,15 @@ func (t *tx) clearAccount() (more bool, err error) {
 // It raises the column floor of their mailboxes: the log is complete only after this ModSeq. It
 // skips accounts that are arriving from another shard, because that shard trims their log.
 func (t *tx) trimExpunged() (more bool, err error) {
+	const expired = `SELECT account, box, max(modseq), count(*)
+		FROM (SELECT * FROM expunged e
+			WHERE at < clock_timestamp() - $1 * interval '1 microsecond'
+				AND NOT EXISTS (SELECT FROM arrivals a WHERE a.account = e.account)
+			ORDER BY at LIMIT $2) AS old
+		GROUP BY account, box`
 	var accts, boxes, modseqs []int64
 	n := 0
-	if err := t.Rows(`SELECT account, box, max(modseq), count(*) FROM
-		(SELECT * FROM expunged e WHERE at < clock_timestamp() - $1 * interval '1 microsecond' AND NOT EXISTS (SELECT FROM arrivals a WHERE a.account = e.account)
-			ORDER BY at LIMIT $2) AS old GROUP BY account, box`, func(r records.Row) error {
+	err = t.Rows(expired, func(r records.Row) error {
 		var acct, box, modseq int64
 		var count int
 		err := r.Scan(&acct, &box, &modseq, &count)
@@ -125,12 +150,16 @@ func (t *tx) trimExpunged() (more bool, err error) {
 		modseqs = append(modseqs, modseq)
 		n += count
 		return err
-	}, ago(t.s.o.ExpungeRetention), maintenanceStep); err != nil || n == 0 {
+	}, ago(t.s.o.ExpungeRetention), maintenanceStep)
+	if err != nil || n == 0 {
 		return false, err
 	}
 	const old = `unnest($1::bigint[], $2::bigint[], $3::bigint[]) AS o(account, box, modseq)`
-	t.Exec(`SELECT 1 FROM `+old+` JOIN mailboxes m ON m.account = o.account AND m.box = o.box ORDER BY m.id FOR UPDATE OF m`, accts, boxes, modseqs)
-	t.Exec(`UPDATE mailboxes m SET floor = greatest(floor, o.modseq) FROM `+old+` WHERE m.account = o.account AND m.box = o.box`, accts, boxes, modseqs)
-	t.Exec(`DELETE FROM expunged e USING `+old+` WHERE e.account = o.account AND e.box = o.box AND e.modseq <= o.modseq`, accts, boxes, modseqs)
+	t.Exec(`SELECT 1 FROM `+old+` JOIN mailboxes m ON m.account = o.account AND m.box = o.box
+		ORDER BY m.id FOR UPDATE OF m`, accts, boxes, modseqs)
+	t.Exec(`UPDATE mailboxes m SET floor = greatest(floor, o.modseq) FROM `+old+`
+		WHERE m.account = o.account AND m.box = o.box`, accts, boxes, modseqs)
+	t.Exec(`DELETE FROM expunged e USING `+old+`
+		WHERE e.account = o.account AND e.box = o.box AND e.modseq <= o.modseq`, accts, boxes, modseqs)
 	return n == maintenanceStep, nil
 }

@@ -48,7 +48,8 @@ func migrate(ctx context.Context, config *pgx.ConnConfig, files fs.FS, noUpgrade
 		if s := stateOf(err); s != stateLocked && s != stateDeadlock {
 			return known, err
 		}
-		log.Warn().Err(err).Msg("the database's tables are in use, perhaps by the move of an account: trying again to change the schema")
+		log.Warn().Err(err).
+			Msg("the database's tables are in use, perhaps by the move of an account: trying again to change the schema")
 		if pause.Sleep(ctx, migrateEvery) != nil {
 			return known, err
 		}
@@ -66,8 +67,9 @@ func migrateOnce(ctx context.Context, config *pgx.ConnConfig, files fs.FS, noUpg
 		return known, err
 	}
 	if noUpgrade && 0 < have && have < known {
-		return known, &mailbox.Error{Kind: mailbox.Cannot, Op: "open store", Text: fmt.Sprintf("the database has the schema %d of an earlier version, this program uses %d. "+
-			"Start a server of this version, which updates the database, or use the earlier program", have, known)}
+		text := fmt.Sprintf("the database has the schema %d of an earlier version, this program uses %d. "+
+			"Start a server of this version, which updates the database, or use the earlier program", have, known)
+		return known, refuse(mailbox.Cannot, "open store", text)
 	}
 	if have < known {
 		begun := time.Now()
@@ -85,7 +87,8 @@ func migrateOnce(ctx context.Context, config *pgx.ConnConfig, files fs.FS, noUpg
 		return known, &mailbox.Error{Kind: mailbox.Cannot, Op: "open store", Text: err.Error(), Err: err}
 	}
 	if have > known {
-		log.Warn().Int64("schema", have).Int64("known", known).Msg("a later version has changed the database's schema; this program can still work on it")
+		log.Warn().Int64("schema", have).Int64("known", known).
+			Msg("a later version has changed the database's schema; this program can still work on it")
 	}
 	return known, nil
 }
@@ -100,9 +103,11 @@ const schemaQuery = `SELECT max(version_id), (SELECT since FROM compatibility) F
 func fits(known, have, since int64) error {
 	switch {
 	case since > known:
-		return fmt.Errorf("the database has schema %d, for programs that know schema %d or later; this one knows %d: use the newer program", have, since, known)
+		return fmt.Errorf("the database has schema %d, for programs that know schema %d or later; "+
+			"this one knows %d: use the newer program", have, since, known)
 	case have < known:
-		return fmt.Errorf("the database has schema %d, and had %d when this program opened it: restart the program", have, known)
+		return fmt.Errorf("the database has schema %d, and had %d when this program opened it: restart the program",
+			have, known)
 	}
 	return nil
 }
@@ -119,7 +124,8 @@ func schema(config *pgx.ConnConfig, files fs.FS) (*sql.DB, *goose.Provider, erro
 		return nil, nil, err
 	}
 	db := stdlib.OpenDB(*config, stdlib.OptionAfterConnect(own.apply))
-	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithDisableGlobalRegistry(true), goose.WithSessionLocker(locker))
+	p, err := goose.NewProvider(goose.DialectPostgres, db, files,
+		goose.WithDisableGlobalRegistry(true), goose.WithSessionLocker(locker))
 	if err != nil {
 		return nil, nil, errors.Join(err, db.Close())
 	}

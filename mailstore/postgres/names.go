@@ -16,15 +16,18 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) (list []mai
 	const op = "list mailboxes"
 	there := false
 	var names []string
+	scanBox := func(r records.Row) error {
+		var b box
+		err := b.scan(r)
+		list = append(list, b.Info)
+		return err
+	}
+	const subscriptions = `SELECT name FROM subscriptions WHERE account = (SELECT account FROM accounts WHERE id = $1)`
+	args := []any{account[:]}
 	if err := s.readJumped(ctx, op, jumpAccount(account), inSnapshot([]stmt{
-		{SQL: hasAccount, Args: []any{account[:]}, Scan: records.Into(&there)},
-		{SQL: boxQuery + `WHERE a.id = $1 ORDER BY m.name`, Args: []any{account[:]}, Scan: func(r records.Row) error {
-			var b box
-			err := b.scan(r)
-			list = append(list, b.Info)
-			return err
-		}},
-		{SQL: `SELECT name FROM subscriptions WHERE account = (SELECT account FROM accounts WHERE id = $1)`, Args: []any{account[:]}, Scan: records.Column(&names)},
+		{SQL: hasAccount, Args: args, Scan: records.Into(&there)},
+		{SQL: boxQuery + `WHERE a.id = $1 ORDER BY m.name`, Args: args, Scan: scanBox},
+		{SQL: subscriptions, Args: args, Scan: records.Column(&names)},
 	})); err != nil {
 		return nil, err
 	}
@@ -39,8 +42,12 @@ func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name stri
 	const op = "find mailbox"
 	var b box
 	if records.Text(name) {
-		if err := s.readJumped(ctx, op, jumpAccount(account), []stmt{{SQL: subscribedQuery + `WHERE a.id = $1 AND m.name = $2`, Args: []any{account[:], name},
-			Scan: func(r records.Row) error { return b.scan(r, &b.Subscribed) }}}); err != nil {
+		query := stmt{
+			SQL:  subscribedQuery + `WHERE a.id = $1 AND m.name = $2`,
+			Args: []any{account[:], name},
+			Scan: func(r records.Row) error { return b.scan(r, &b.Subscribed) },
+		}
+		if err := s.readJumped(ctx, op, jumpAccount(account), []stmt{query}); err != nil {
 			return mailstore.Info{}, err
 		}
 	}
@@ -58,7 +65,11 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	var deleted mailbox.ID
 	err := s.writeNamed(ctx, op, account, name, func(t *tx, b *box) error {
-		if err := t.charge(op, b, mailbox.QuotaUsage{Storage: -b.Counts.Size - rules.KeywordStorage(b.keywords), Messages: -int64(b.Counts.Messages)}); err != nil {
+		freed := mailbox.QuotaUsage{
+			Storage:  -b.Counts.Size - rules.KeywordStorage(b.keywords),
+			Messages: -int64(b.Counts.Messages),
+		}
+		if err := t.charge(op, b, freed); err != nil {
 			return err
 		}
 		t.bury(b, mailstore.Actor(ctx))
@@ -80,7 +91,8 @@ func (s *Store) writeNamed(ctx context.Context, op string, account mailbox.Accou
 			return err
 		}
 		moved := false
-		err = s.write(ctx, &request{op: op, boxes: []mailbox.ID{found.ID}, account: account, charges: true, reads: true, run: func(t *tx) error {
+		r := &request{op: op, boxes: []mailbox.ID{found.ID}, account: account, charges: true, reads: true}
+		r.run = func(t *tx) error {
 			b, err := t.box(op, found.ID)
 			moved = mailbox.KindOf(err) == mailbox.NonExistent || err == nil && b.Name != name
 			if moved {
@@ -90,7 +102,8 @@ func (s *Store) writeNamed(ctx context.Context, op string, account mailbox.Accou
 				return err
 			}
 			return run(t, b)
-		}})
+		}
+		err = s.write(ctx, r)
 		if !moved { // otherwise another mailbox may have the name now
 			return err
 		}
@@ -99,9 +112,9 @@ func (s *Store) writeNamed(ctx context.Context, op string, account mailbox.Accou
 
 // bury removes a locked mailbox and emits EventDeleted. Its messages are kept for a while, or
 // maintenance removes them.
-func (t *tx) bury(b *box, by string) {
+func (t *tx) bury(b *box, actor string) {
 	t.Exec(`DELETE FROM mailboxes WHERE account = $1 AND box = $2`, b.acct, b.num)
-	t.discardBox(b, by)
+	t.discardBox(b, actor)
 	t.Exec(`DELETE FROM grants WHERE mailbox = $1`, b.ID[:])
 	t.Emit(mailbox.Event{Kind: mailbox.EventDeleted, Account: b.Account, Mailbox: b.ID, Name: b.Name})
 }
@@ -141,7 +154,8 @@ func (t *tx) renameInbox(op string, inbox *box, to string) error {
 		return err
 	}
 	b := new(box)
-	if err := t.Rows(boxQuery+`WHERE m.id = $1`, func(r records.Row) error { return b.scan(r) }, created[:]); err != nil {
+	scan := func(r records.Row) error { return b.scan(r) }
+	if err := t.Rows(boxQuery+`WHERE m.id = $1`, scan, created[:]); err != nil {
 		return err
 	}
 	t.boxes = append(t.boxes, b)
@@ -149,11 +163,12 @@ func (t *tx) renameInbox(op string, inbox *box, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := t.learn(op, b, inbox.keywords, false); err != nil { // INBOX keeps its keywords too
+	if err := t.learn(op, b, inbox.keywords, enforceQuota); err != nil { // INBOX keeps its keywords too
 		return err
 	}
 	added, gone := t.rules(op, inbox).RenameInbox(t.rules(op, b), list)
-	t.Exec(`UPDATE messages SET box = $3, modseq = $4, created = $4 WHERE account = $1 AND box = $2`, inbox.acct, inbox.num, b.num, int64(added.ModSeq))
+	t.Exec(`UPDATE messages SET box = $3, modseq = $4, created = $4 WHERE account = $1 AND box = $2`,
+		inbox.acct, inbox.num, b.num, int64(added.ModSeq))
 	t.conclude(b, added)
 	t.conclude(inbox, gone)
 	return nil
@@ -168,12 +183,15 @@ const asyncCommit = `SELECT set_config('synchronous_commit', 'off', true)`
 // nothing if there is nothing to claim.
 func (s *Store) ClaimRecent(ctx context.Context, id mailbox.ID, upTo imap.UID) (imap.UID, error) {
 	const op = "claim recent messages"
+	const claim = `WITH old AS (
+			SELECT account, box, recent_from FROM mailboxes WHERE id = $1 AND recent_from < $2 FOR UPDATE),
+		claim AS (
+			UPDATE mailboxes m SET recent_from = $2 FROM old WHERE m.account = old.account AND m.box = old.box)
+		SELECT recent_from FROM old`
 	var claimed, now int64
 	if err := s.read(ctx, op, []stmt{
 		{SQL: asyncCommit},
-		{SQL: `WITH old AS (SELECT account, box, recent_from FROM mailboxes WHERE id = $1 AND recent_from < $2 FOR UPDATE),
-			claim AS (UPDATE mailboxes m SET recent_from = $2 FROM old WHERE m.account = old.account AND m.box = old.box)
-			SELECT recent_from FROM old`, Args: []any{id[:], int64(upTo)}, Scan: records.Into(&claimed)},
+		{SQL: claim, Args: []any{id[:], int64(upTo)}, Scan: records.Into(&claimed)},
 		// If another session was faster, this later statement sees its claim.
 		{SQL: `SELECT recent_from FROM mailboxes WHERE id = $1`, Args: []any{id[:]}, Scan: records.Into(&now)},
 	}); err != nil {

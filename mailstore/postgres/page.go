@@ -18,7 +18,8 @@ import (
 )
 
 // contentFields are the fields in the table bodies.
-const contentFields = mailstore.FieldEnvelope | mailstore.FieldStructure | mailstore.FieldPreview | mailstore.FieldIDs | mailstore.FieldBody
+const contentFields = mailstore.FieldEnvelope | mailstore.FieldStructure | mailstore.FieldPreview |
+	mailstore.FieldIDs | mailstore.FieldBody
 
 // These are the conditions of the indexes messages_unseen and messages_marked (\Flagged or
 // \Deleted).
@@ -34,17 +35,22 @@ func onlySent(fields mailstore.Fields) bool {
 
 // pageQuery returns the statement that reads the fields. Each row also has the ModSeq of the
 // mailbox. If the mailbox has none of the messages, there is one row, with NULL as UID. A filter
-// has the parameters $5 to $9.
+// has the arguments $5 to $9: With, Without, ModSeq, Since and Before.
 //
 // All joins are lateral, so they keep the order of the ranges and of the index. Nothing is sorted,
 // and no row is read beyond the limit.
 func pageQuery(fields mailstore.Fields, only mailstore.Filter) string {
 	structure, filter := `, c.structure, NULL::bigint`, ``
 	if onlySent(fields) {
-		structure = `, CASE WHEN m.sent IS NULL THEN (SELECT structure FROM bodies WHERE account = m.account AND body = m.body) END, m.sent`
+		structure = `, CASE WHEN m.sent IS NULL
+			THEN (SELECT structure FROM bodies WHERE account = m.account AND body = m.body) END, m.sent`
 	}
 	if only != (mailstore.Filter{}) {
-		filter = ` AND flags & $5 = $5 AND flags & $6 = 0 AND greatest(m.modseq, b.base) >= $7 AND ($8::bigint = 0 OR received >= $8) AND ($9::bigint = 0 OR received < $9)`
+		filter = `
+			AND flags & $5 = $5 AND flags & $6 = 0
+			AND greatest(m.modseq, b.base) >= $7
+			AND ($8::bigint = 0 OR received >= $8)
+			AND ($9::bigint = 0 OR received < $9)`
 	}
 	switch {
 	case only.With&(mailbox.Flagged|mailbox.Deleted) != 0:
@@ -74,22 +80,29 @@ func pageQuery(fields mailstore.Fields, only mailstore.Filter) string {
 			q.WriteString(f.columns)
 		}
 	}
-	q.WriteString(` FROM unnest($2::bigint[], $3::bigint[]) WITH ORDINALITY AS s(first, last, n), LATERAL
-		(SELECT * FROM messages m WHERE m.account = b.account AND m.box = b.box AND m.uid BETWEEN s.first AND s.last` + filter + ` ORDER BY m.uid LIMIT $4) AS m`)
-	if fields&contentFields != 0 && !onlySent(fields) {
-		q.WriteString(`, LATERAL (SELECT * FROM bodies WHERE account = m.account AND body = m.body OFFSET 0) AS c`) // see bodyQuery
+	q.WriteString(` FROM unnest($2::bigint[], $3::bigint[]) WITH ORDINALITY AS s(first, last, n),
+		LATERAL (SELECT * FROM messages m
+			WHERE m.account = b.account AND m.box = b.box AND m.uid BETWEEN s.first AND s.last` + filter + `
+			ORDER BY m.uid LIMIT $4) AS m`)
+	if fields&contentFields != 0 && !onlySent(fields) { // for OFFSET 0, see bodyQuery
+		q.WriteString(`, LATERAL (SELECT * FROM bodies WHERE account = m.account AND body = m.body OFFSET 0) AS c`)
 	}
 	q.WriteString(` ORDER BY s.n LIMIT $4) AS m ON true WHERE b.id = $1`)
 	return q.String()
 }
 
 // Page implements mailstore.Messages. It usually takes one round trip.
-func (s *Store) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
+func (s *Store) Page(
+	ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page,
+) error {
 	return s.page(ctx, pageQuery(fields, p.Only), id, uids, fields, limit, p)
 }
 
 // page implements Page and KeptPage, which differ in their queries.
-func (s *Store) page(ctx context.Context, query string, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
+func (s *Store) page(
+	ctx context.Context, query string,
+	id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page,
+) error {
 	const op = "read messages"
 	var seen guestSeen
 	var err error
@@ -100,10 +113,11 @@ func (s *Store) page(ctx context.Context, query string, id mailbox.ID, uids imap
 		p.More = false
 		seen = guestSeen{}
 		from, to := spans(uids[:min(n, len(uids))])
-		list := []stmt{{SQL: query, Args: []any{id[:], from, to, limit + 1}, Scan: s.rowScanner(fields, limit, p)}}
+		args := []any{id[:], from, to, limit + 1}
 		if f := p.Only; f != (mailstore.Filter{}) {
-			list[0].Args = append(list[0].Args, int16(f.With), int16(f.Without), int64(min(f.ModSeq, math.MaxInt64)), f.Since, f.Before)
+			args = append(args, int16(f.With), int16(f.Without), int64(min(f.ModSeq, math.MaxInt64)), f.Since, f.Before)
 		}
+		list := []stmt{{SQL: query, Args: args, Scan: s.rowScanner(fields, limit, p)}}
 		if !p.Guest.IsZero() {
 			list = inSnapshot(append(list, seen.read(id, p.Guest, from, to, int64(limit+1))))
 		}

@@ -21,11 +21,14 @@ type stmt = records.Statement
 // the server skips the rest. Without BEGIN in the list, all statements are one transaction,
 // committed if there is no error.
 //
-// If early is set, the server answers the first statement with a Scan before it has received all
-// others.
-//
 // An error of the connection is a *connError, and closes the connection.
-func send(ctx context.Context, c *pgx.Conn, list []stmt, early bool) error {
+func send(ctx context.Context, c *pgx.Conn, list []stmt) error {
+	return sendPipeline(ctx, c, list, false)
+}
+
+// sendPipeline is send. With answerEarly, the server answers the first statement with a Scan before
+// it has received all others.
+func sendPipeline(ctx context.Context, c *pgx.Conn, list []stmt, answerEarly bool) error {
 	type bound struct {
 		*pgconn.StatementDescription
 		pgx.ExtendedQueryBuilder
@@ -44,9 +47,9 @@ func send(ctx context.Context, c *pgx.Conn, list []stmt, early bool) error {
 	p := c.PgConn().StartPipeline(ctx)
 	for i, b := range ready {
 		p.SendQueryStatement(b.StatementDescription, b.ParamValues, b.ParamFormats, b.ResultFormats)
-		if early && list[i].Scan != nil {
+		if answerEarly && list[i].Scan != nil {
 			p.SendFlushRequest()
-			early = false
+			answerEarly = false
 		}
 	}
 	if err := p.Sync(); err != nil {
@@ -124,6 +127,11 @@ func (s *Store) read(ctx context.Context, op string, list []stmt) error {
 	return s.readJumped(ctx, op, nil, list)
 }
 
+// rows is like read for one statement. It passes each row to scan.
+func (s *Store) rows(ctx context.Context, op, sql string, scan func(records.Row) error, args ...any) error {
+	return s.read(ctx, op, []stmt{{SQL: sql, Args: args, Scan: scan}})
+}
+
 // readJumped is like read, for statements that show the UIDNEXT or ModSeqs of mailboxes. These
 // mailboxes jump first, if they have to (see jumpFirst).
 func (s *Store) readJumped(ctx context.Context, op string, jump *stmt, list []stmt) (err error) {
@@ -151,7 +159,7 @@ func (s *Store) readJumped(ctx context.Context, op string, jump *stmt, list []st
 		if err := s.jumpFirst(ctx, c, jump); err != nil {
 			return err
 		}
-		err := send(ctx, c, once, false)
+		err := send(ctx, c, once)
 		if err != nil {
 			rollback(ctx, c)
 		}
@@ -160,7 +168,10 @@ func (s *Store) readJumped(ctx context.Context, op string, jump *stmt, list []st
 	err = s.onConn(ctx, run)
 	// The server of this connection may have gone, and another one may have taken its place. A
 	// server that shuts down ends its connections one after the other.
-	for n := 0; severed(err) && !seen && ctx.Err() == nil && (n == 0 || n < retries && stateOf(err) == stateShutdown); n++ {
+	for n := 0; n < retries && severed(err) && !seen && ctx.Err() == nil; n++ {
+		if n > 0 && stateOf(err) != stateShutdown {
+			break
+		}
 		err = s.onConn(ctx, run)
 	}
 	return failure(op, err)
@@ -173,5 +184,6 @@ func (s *Store) readAll(ctx context.Context, op string, list []stmt) error {
 
 // inSnapshot puts read-only statements into a transaction with one snapshot.
 func inSnapshot(list []stmt) []stmt {
-	return slices.Concat([]stmt{{SQL: `begin isolation level repeatable read read only`}}, list, []stmt{{SQL: `commit`}})
+	begin := stmt{SQL: `begin isolation level repeatable read read only`}
+	return slices.Concat([]stmt{begin}, list, []stmt{{SQL: `commit`}})
 }

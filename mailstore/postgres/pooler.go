@@ -12,7 +12,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-const poolTooSmall = "PgBouncer has too few connections for this node: set default_pool_size to at least the number of nodes times store.postgres.connections"
+const poolTooSmall = "PgBouncer has too few connections for this node: " +
+	"set default_pool_size to at least the number of nodes times store.postgres.connections"
 
 // checkPooler finds out whether PgBouncer or a similar program is in front of the server, and can
 // serve this node. Such a program reports process IDs of its own.
@@ -29,14 +30,17 @@ func (s *Store) checkPooler(ctx context.Context, config *pgxpool.Config) error {
 		case err != nil && len(used) == 1:
 			return unavailable("open store", fmt.Errorf("%s: %w", poolTooSmall, err))
 		case err != nil:
-			s.o.Log.Warn().Err(err).Int("available", len(used)).Int("connections", s.o.Connections).Msg(poolTooSmall + "; until then clients may have to wait")
+			s.o.Log.Warn().Err(err).Int("available", len(used)).Int("connections", s.o.Connections).
+				Msg(poolTooSmall + "; until then clients may have to wait")
 			return nil
 		case pid == c.PgConn().PID():
 			return nil
 		case used[pid]:
-			return &mailbox.Error{Kind: mailbox.Cannot, Op: "open store", Text: "PgBouncer gives one connection of the database to several clients: set pool_mode = session"}
+			return refuse(mailbox.Cannot, "open store",
+				"PgBouncer gives one connection of the database to several clients: set pool_mode = session")
 		}
-		used[pid], s.primary.pooled = true, true
+		used[pid] = true
+		s.primary.pooled = true
 	}
 	// The node keeps its connections, so that the next node finds out whether there are enough.
 	config.MinConns = config.MaxConns
@@ -51,7 +55,8 @@ func connectPooled(ctx context.Context, config *pgx.ConnConfig) (c *pgx.Conn, pi
 	if c, err = pgx.ConnectConfig(ctx, config); err != nil {
 		return nil, 0, err
 	}
-	err = c.QueryRow(ctx, `SELECT pg_backend_pid(), set_config('starling.pooler', 'yes', false)`, pgx.QueryExecModeSimpleProtocol).Scan(&pid, nil)
+	const query = `SELECT pg_backend_pid(), set_config('starling.pooler', 'yes', false)`
+	err = c.QueryRow(ctx, query, pgx.QueryExecModeSimpleProtocol).Scan(&pid, nil)
 	return c, pid, err
 }
 

@@ -24,7 +24,8 @@ type host []*pgconn.FallbackConfig
 func (h host) String() string { return net.JoinHostPort(h[0].Host, strconv.Itoa(int(h[0].Port))) }
 
 func hostsOf(c *pgconn.Config) (hosts []host) {
-	for _, f := range append([]*pgconn.FallbackConfig{{Host: c.Host, Port: c.Port, TLSConfig: c.TLSConfig}}, c.Fallbacks...) {
+	first := &pgconn.FallbackConfig{Host: c.Host, Port: c.Port, TLSConfig: c.TLSConfig}
+	for _, f := range append([]*pgconn.FallbackConfig{first}, c.Fallbacks...) {
 		if last := len(hosts) - 1; last >= 0 && hosts[last].String() == (host{f}).String() {
 			hosts[last] = append(hosts[last], f)
 		} else {
@@ -99,7 +100,8 @@ func (s *Store) accept(server candidate) {
 	if other || server.started.After(p.started) {
 		if !p.started.IsZero() {
 			s.disconnect()
-			s.o.Log.Warn().Uint64("timeline", server.Timeline).Time("started", server.started).Msg("the database has a new primary, or was restarted: all connections move to it")
+			s.o.Log.Warn().Uint64("timeline", server.Timeline).Time("started", server.started).
+				Msg("the database has a new primary, or was restarted: all connections move to it")
 		}
 		p.started = server.started
 	}
@@ -242,7 +244,9 @@ func (s *Store) probe(ctx context.Context, index int) (server candidate, err err
 // markDeposed records in the database of c that its server has a successor. After a failure, the
 // next probe tries again.
 func (s *Store) markDeposed(ctx context.Context, c *pgx.Conn, h host, server candidate) {
-	const mark = localCommit + `; SET LOCAL lock_timeout = 1000; UPDATE store SET deposed = $1 WHERE declared = $2 AND deposed <> $1`
+	const mark = localCommit + `;
+		SET LOCAL lock_timeout = 1000;
+		UPDATE store SET deposed = $1 WHERE declared = $2 AND deposed <> $1`
 	tag, err := c.Exec(ctx, mark, server.incarnation, server.Declared)
 	if err == nil && tag.RowsAffected() > 0 {
 		s.o.Log.Error().Stringer("host", h).Uint64("timeline", server.Timeline).

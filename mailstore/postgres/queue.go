@@ -50,6 +50,20 @@ type request struct {
 	events  []mailbox.Event
 }
 
+// repeat returns a new request for the same work.
+func (r *request) repeat() *request {
+	return &request{
+		op:      r.op,
+		boxes:   r.boxes,
+		account: r.account,
+		charges: r.charges,
+		reads:   r.reads,
+		small:   r.small,
+		uids:    r.uids,
+		run:     r.run,
+	}
+}
+
 // keys returns the queues that a request goes through, in the order in which it enters them.
 func (r *request) keys() []queueKey {
 	keys := make([]queueKey, 0, 3)
@@ -182,7 +196,8 @@ func (s *Store) work(key queueKey) {
 func (s *Store) serve(group []*request) {
 	// This is the goroutine of the first queue. The other queues are visited in order, so that no
 	// two requests wait for each other.
-	for _, key := range group[0].keys()[min(1, len(group[0].keys())):] {
+	keys := group[0].keys()
+	for _, key := range keys[min(1, len(keys)):] {
 		v := &visit{arrived: make(chan struct{}), leave: make(chan struct{})}
 		s.put(key, &item{visit: v})
 		<-v.arrived
@@ -212,7 +227,7 @@ func (s *Store) write(ctx context.Context, r *request) (err error) {
 	defer func() {
 		s.tally.Wrote(mailstore.Blame(ctx, err))
 		if stateOf(err) == stateDiskFull {
-			s.record(&s.full.database, true, err)
+			s.noteFull(&s.full.database, err)
 		}
 	}()
 	for range partAttempts {
@@ -228,7 +243,7 @@ func (s *Store) write(ctx context.Context, r *request) (err error) {
 		if err != nil {
 			return err
 		}
-		r = &request{op: r.op, boxes: r.boxes, account: r.account, charges: r.charges, reads: r.reads, small: r.small, uids: r.uids, run: r.run}
+		r = r.repeat()
 	}
 	return unavailable(r.op, errors.New("too many requests need the same shared quota at the same time"))
 }

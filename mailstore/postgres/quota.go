@@ -18,7 +18,9 @@ type account struct {
 	own   *mailbox.QuotaLimits // nil: the default limits apply
 	boxes *int64               // own limit on mailboxes; nil: the default applies
 	each  *mailbox.QuotaLimits // limits for each user of the domain, in place of the default limits; nil: none
-	part  *mailbox.QuotaLimits // the usage that the account may reach under shared limits (see needsPart); Mailboxes is not used; nil: no shared limits apply
+	// part is the usage that the account may reach under shared limits (see needsPart), or nil if
+	// none apply. Its Mailboxes is not used.
+	part *mailbox.QuotaLimits
 
 	quotas []string           // names of the shared quotas that apply; the quota of the user's domain need not exist
 	add    mailbox.QuotaUsage // usage added by this transaction
@@ -122,7 +124,8 @@ func (t *tx) calm(a *account) (sql string, args []any) {
 			calm.Messages = min(calm.Messages, now.Messages)
 		}
 	}
-	return `, calm_storage = $4, calm_messages = $5, calm_terms = $6 WHERE account = $1`, []any{calm.Storage, calm.Messages, q.stamp()}
+	sql = `, calm_storage = $4, calm_messages = $5, calm_terms = $6 WHERE account = $1`
+	return sql, []any{calm.Storage, calm.Messages, q.stamp()}
 }
 
 // raise adds to the usage of a locked account, and emits warnings.
@@ -187,15 +190,21 @@ func (t *tx) AddMailbox(op string, _ records.Account, mailboxes int) error {
 	return t.addSharedMailbox(op, a)
 }
 
-// chargeKeywords increases the usage of b's account by the new keywords of b, which are not in the
-// list known. A move may exceed the limit, so that a user over quota can still move mail to the
-// trash.
-func (t *tx) chargeKeywords(op string, b *box, known []string, move bool) error {
+// A quotaCheck says whether a change is refused if it exceeds a limit.
+type quotaCheck bool
+
+const (
+	enforceQuota quotaCheck = true
+	ignoreQuota  quotaCheck = false
+)
+
+// chargeKeywords increases the usage of b's account by the keywords that b has in addition to known.
+func (t *tx) chargeKeywords(op string, b *box, known []string, check quotaCheck) error {
 	add := mailbox.QuotaUsage{Storage: rules.KeywordStorage(b.keywords[len(known):])}
 	switch {
 	case add.Storage == 0:
 		return nil
-	case !move:
+	case check == enforceQuota:
 		return t.charge(op, b, add)
 	}
 	a, err := t.account(op, b.Account)
@@ -208,26 +217,35 @@ func (t *tx) chargeKeywords(op string, b *box, known []string, move bool) error 
 // staysCalm is the condition that the usage c can be added to the account a without reaching a
 // limit or a warning threshold. Either the account has a record of this (see tx.calm), or only the
 // default limits apply. The last three columns of c are those of terms.calm.
-const staysCalm = `(a.calm_terms = c.terms AND a.storage + c.storage <= a.calm_storage AND a.messages + c.messages <= a.calm_messages
-	OR coalesce(a.storage_limit, a.each_storage, a.part_storage) IS NULL AND a.storage + c.storage <= c.calm_storage AND a.messages + c.messages <= c.calm_messages)`
+const staysCalm = `(a.calm_terms = c.terms
+		AND a.storage + c.storage <= a.calm_storage AND a.messages + c.messages <= a.calm_messages
+	OR coalesce(a.storage_limit, a.each_storage, a.part_storage) IS NULL
+		AND a.storage + c.storage <= c.calm_storage AND a.messages + c.messages <= c.calm_messages)`
 
 // chargeGuessed returns the statement that adds b.add to the usage of an account that is not
 // locked. The statement fails unless the account stays calm. Then the requests run again, in a
 // transaction that first locks the account. A batch has each account only once.
 func (t *tx) chargeGuessed(b *box) stmt {
-	return rowStmt(`WITH charged AS (UPDATE accounts a SET storage = a.storage + c.storage, messages = a.messages + c.messages
-		FROM @rows AS c(account, storage, messages, terms, calm_storage, calm_messages)
-		WHERE a.account = c.account AND a.account = ANY(@keys) AND `+staysCalm+` RETURNING 1)
-		SELECT starling_must(count(*) = cardinality(@keys)) FROM charged`, append([]any{b.acct, b.add.Storage, b.add.Messages}, t.s.terms().calm()...)...)
+	const charge = `WITH charged AS (
+			UPDATE accounts a SET storage = a.storage + c.storage, messages = a.messages + c.messages
+			FROM @rows AS c(account, storage, messages, terms, calm_storage, calm_messages)
+			WHERE a.account = c.account AND a.account = ANY(@keys) AND ` + staysCalm + `
+			RETURNING 1)
+		SELECT starling_must(count(*) = cardinality(@keys)) FROM charged`
+	values := append([]any{b.acct, b.add.Storage, b.add.Messages}, t.s.terms().calm()...)
+	return rowStmt(charge, values...)
 }
 
 // saveUsage returns the statement that writes the changed usage of the locked account.
 func (t *tx) saveUsage() stmt {
-	calm, args := t.calm(t.acct)
-	return stmt{SQL: `UPDATE accounts SET storage = greatest(storage + $2, 0), messages = messages + $3,
-		part_storage = CASE WHEN $2 < 0 AND part_storage > storage + $2 THEN greatest(storage + $2, 0) ELSE part_storage END,
-		part_messages = CASE WHEN $3 < 0 AND part_messages > messages + $3 THEN messages + $3 ELSE part_messages END` + calm,
-		Args: append([]any{t.acct.num, t.acct.add.Storage, t.acct.add.Messages}, args...)}
+	const update = `UPDATE accounts SET storage = greatest(storage + $2, 0), messages = messages + $3,
+		part_storage = CASE WHEN $2 < 0 AND part_storage > storage + $2
+			THEN greatest(storage + $2, 0) ELSE part_storage END,
+		part_messages = CASE WHEN $3 < 0 AND part_messages > messages + $3
+			THEN messages + $3 ELSE part_messages END`
+	calm, calmArgs := t.calm(t.acct)
+	args := append([]any{t.acct.num, t.acct.add.Storage, t.acct.add.Messages}, calmArgs...)
+	return stmt{SQL: update + calm, Args: args}
 }
 
 // mailboxCount counts the mailboxes of an account.
@@ -251,7 +269,13 @@ func (s *Store) quotaAnd(ctx context.Context, id mailbox.AccountID, further []st
 	if !a.found {
 		return mailbox.Quota{}, refuse(mailbox.NonExistent, op, "no such account")
 	}
-	return mailbox.Quota{Account: id, Limits: s.limits(&a), Own: a.own != nil, Domain: a.own == nil && a.each != nil, Usage: a.used}, nil
+	return mailbox.Quota{
+		Account: id,
+		Limits:  s.limits(&a),
+		Own:     a.own != nil,
+		Domain:  a.own == nil && a.each != nil,
+		Usage:   a.used,
+	}, nil
 }
 
 // SetQuota implements records.Tx.
@@ -265,7 +289,8 @@ func (t *tx) SetQuota(op string, id mailbox.AccountID, l *mailbox.QuotaLimits) e
 		l = new(l.Over(t.s.limits(a)).Normal())
 		storage, messages, mailboxes = &l.Storage, &l.Messages, &l.Mailboxes
 	}
-	t.Exec(`UPDATE accounts SET storage_limit = $2, messages_limit = $3, mailboxes_limit = $4 WHERE account = $1`, a.num, storage, messages, mailboxes)
+	t.Exec(`UPDATE accounts SET storage_limit = $2, messages_limit = $3, mailboxes_limit = $4
+		WHERE account = $1`, a.num, storage, messages, mailboxes)
 	t.Emit(mailbox.Event{Kind: mailbox.EventQuotaChanged, Account: id})
 	was := mailbox.Quota{Limits: t.s.limits(a), Usage: a.used}
 	a.own, a.boxes = l, mailboxes
@@ -281,7 +306,7 @@ func (s *Store) RecountQuota(ctx context.Context, id mailbox.AccountID, mend boo
 	}
 	is = counted.Total()
 	// The number of mailboxes is not stored, so it cannot be wrong.
-	err = s.read(ctx, "recount quota", []stmt{{SQL: mailboxCount, Args: []any{id[:]}, Scan: records.Into(&is.Mailboxes)}})
+	err = s.rows(ctx, "recount quota", mailboxCount, records.Into(&is.Mailboxes), id[:])
 	was.Mailboxes = is.Mailboxes
 	return was, is, err
 }
@@ -330,7 +355,9 @@ func (s *Store) recount(ctx context.Context, id mailbox.AccountID, mend bool) (m
 		if err := t.Rows(keywords, scanKeywords, id[:]); err != nil || was == is.Total() {
 			return err
 		}
-		t.Exec(`UPDATE accounts SET storage = $2, messages = $3, calm_terms = NULL WHERE account = $1`, a.num, is.Total().Storage, is.Total().Messages)
+		total := is.Total()
+		t.Exec(`UPDATE accounts SET storage = $2, messages = $3, calm_terms = NULL
+			WHERE account = $1`, a.num, total.Storage, total.Messages)
 		return nil
 	}})
 	if err != nil {

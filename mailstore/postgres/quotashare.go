@@ -51,12 +51,14 @@ func (s *Store) TakeShare(ctx context.Context, name string, turn int64, reclaim 
 	const op = "share quota"
 	return result(ctx, s, &request{op: op}, func(t *tx) (q QuotaShare, err error) {
 		if reclaim {
-			t.Exec(`SELECT 1 FROM accounts WHERE quotas @> ARRAY[$1] AND (part_storage > storage OR part_messages > messages) ORDER BY account FOR UPDATE`, name)
+			const withUnusedParts = `quotas @> ARRAY[$1] AND (part_storage > storage OR part_messages > messages)`
+			t.Exec(`SELECT 1 FROM accounts WHERE `+withUnusedParts+` ORDER BY account FOR UPDATE`, name)
 			t.Exec(`UPDATE accounts SET part_storage = storage, part_messages = messages, calm_terms = NULL
-				WHERE quotas @> ARRAY[$1] AND (part_storage > storage OR part_messages > messages)`, name)
+				WHERE `+withUnusedParts, name)
 		}
-		if err := t.require(refuse(mailbox.InUse, op, "another process is distributing the shared quota, or has removed it"),
-			`UPDATE shared_quotas SET turn = $2 WHERE name = $1 AND turn <= $2 RETURNING true`, name, turn); err != nil {
+		const takeTurn = `UPDATE shared_quotas SET turn = $2 WHERE name = $1 AND turn <= $2 RETURNING true`
+		overtaken := refuse(mailbox.InUse, op, "another process is distributing the shared quota, or has removed it")
+		if err := t.require(overtaken, takeTurn, name, turn); err != nil {
 			return q, err
 		}
 		// An account that is arriving from another shard already counts. See the SQL function
@@ -64,10 +66,20 @@ func (s *Store) TakeShare(ctx context.Context, name string, turn int64, reclaim 
 		if reclaim {
 			t.Exec(setShare, name)
 		}
-		err = t.Rows(`SELECT storage_limit, messages_limit, mailboxes_limit, greatest(share_storage, u.part_storage), greatest(share_messages, u.part_messages),
-			greatest(share_mailboxes, u.mailboxes), u.storage, u.messages, u.mailboxes, warned_storage, warned_messages FROM shared_quotas q, `+sums+`WHERE name = $1`,
-			records.Into(&q.Limits.Storage, &q.Limits.Messages, &q.Limits.Mailboxes, &q.Share.Storage, &q.Share.Messages, &q.Share.Mailboxes,
-				&q.Usage.Storage, &q.Usage.Messages, &q.Usage.Mailboxes, &q.Warned.Storage, &q.Warned.Messages), name)
+		const query = `SELECT storage_limit, messages_limit, mailboxes_limit,
+				greatest(share_storage, u.part_storage),
+				greatest(share_messages, u.part_messages),
+				greatest(share_mailboxes, u.mailboxes),
+				u.storage, u.messages, u.mailboxes,
+				warned_storage, warned_messages
+			FROM shared_quotas q, ` + sums + `
+			WHERE name = $1`
+		scan := records.Into(
+			&q.Limits.Storage, &q.Limits.Messages, &q.Limits.Mailboxes,
+			&q.Share.Storage, &q.Share.Messages, &q.Share.Mailboxes,
+			&q.Usage.Storage, &q.Usage.Messages, &q.Usage.Mailboxes,
+			&q.Warned.Storage, &q.Warned.Messages)
+		err = t.Rows(query, scan, name)
 		return q, err
 	})
 }
@@ -76,8 +88,9 @@ func (s *Store) TakeShare(ctx context.Context, name string, turn int64, reclaim 
 // was the only one.
 func (s *Store) ShareQuotas(ctx context.Context) error {
 	return s.writeOnce(ctx, &request{op: "share quota", run: func(t *tx) error {
+		const withoutShare = `SELECT name FROM shared_quotas WHERE share_storage IS NULL ORDER BY name FOR UPDATE`
 		var names []string
-		if err := t.Rows(`SELECT name FROM shared_quotas WHERE share_storage IS NULL ORDER BY name FOR UPDATE`, records.Column(&names)); err != nil {
+		if err := t.Rows(withoutShare, records.Column(&names)); err != nil {
 			return err
 		}
 		for _, name := range names {
@@ -89,18 +102,30 @@ func (s *Store) ShareQuotas(ctx context.Context) error {
 
 // setShare sets this database's share of a quota to the sum of the parts of its accounts, including
 // accounts that are arriving from another shard.
-const setShare = `UPDATE shared_quotas SET share_storage = u.part_storage, share_messages = u.part_messages, share_mailboxes = u.mailboxes
+const setShare = `UPDATE shared_quotas
+	SET share_storage = u.part_storage, share_messages = u.part_messages, share_mailboxes = u.mailboxes
 	FROM (SELECT $1::text AS name) AS q, ` + sums + `WHERE shared_quotas.name = $1`
 
 // GiveShare raises this database's share of a quota, and emits the warnings. The error is of kind
 // InUse if a process with a higher number than turn has begun to distribute the quota, or if its
-// limits are no longer l.
-func (s *Store) GiveShare(ctx context.Context, n *NeedsShare, turn int64, l mailbox.QuotaLimits, share mailbox.QuotaUsage, warnings []*mailbox.QuotaWarning) error {
+// limits have changed.
+func (s *Store) GiveShare(
+	ctx context.Context, n *NeedsShare, turn int64,
+	limits mailbox.QuotaLimits, share mailbox.QuotaUsage, warnings []*mailbox.QuotaWarning,
+) error {
 	const op = "share quota"
+	const raise = `UPDATE shared_quotas
+		SET share_storage = greatest(share_storage, $3),
+			share_messages = greatest(share_messages, $4),
+			share_mailboxes = greatest(share_mailboxes, $5)
+		WHERE name = $1 AND turn = $2 AND storage_limit = $6 AND messages_limit = $7 AND mailboxes_limit = $8
+		RETURNING true`
 	return s.writeOnce(ctx, &request{op: op, run: func(t *tx) error {
-		if err := t.require(refuse(mailbox.InUse, op, "another process is distributing the shared quota, or has changed it"),
-			`UPDATE shared_quotas SET share_storage = greatest(share_storage, $3), share_messages = greatest(share_messages, $4), share_mailboxes = greatest(share_mailboxes, $5)
-			WHERE name = $1 AND turn = $2 AND storage_limit = $6 AND messages_limit = $7 AND mailboxes_limit = $8 RETURNING true`, n.Name, turn, share.Storage, share.Messages, share.Mailboxes, l.Storage, l.Messages, l.Mailboxes); err != nil {
+		overtaken := refuse(mailbox.InUse, op, "another process is distributing the shared quota, or has changed it")
+		err := t.require(overtaken, raise, n.Name, turn,
+			share.Storage, share.Messages, share.Mailboxes,
+			limits.Storage, limits.Messages, limits.Mailboxes)
+		if err != nil {
 			return err
 		}
 		for _, w := range warnings {
@@ -113,5 +138,6 @@ func (s *Store) GiveShare(ctx context.Context, n *NeedsShare, turn int64, l mail
 // SetWarned records the thresholds that users have been warned of. These are kept only in the first
 // database.
 func (s *Store) SetWarned(ctx context.Context, name string, warned mailbox.QuotaUsage) error {
-	return s.exec(ctx, "share quota", `UPDATE shared_quotas SET warned_storage = $2, warned_messages = $3 WHERE name = $1`, name, warned.Storage, warned.Messages)
+	const update = `UPDATE shared_quotas SET warned_storage = $2, warned_messages = $3 WHERE name = $1`
+	return s.exec(ctx, "share quota", update, name, warned.Storage, warned.Messages)
 }

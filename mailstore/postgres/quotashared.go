@@ -9,10 +9,15 @@ import (
 
 // sums adds up the accounts of the shared quota q. The sum of the parts includes the usage that
 // exceeds a part.
-const sums = `LATERAL (SELECT coalesce(sum(accounts), 0)::bigint AS accounts, coalesce(sum(mailboxes), 0)::bigint AS mailboxes,
-	coalesce(sum(storage), 0)::bigint AS storage, coalesce(sum(messages), 0)::bigint AS messages,
-	least(coalesce(sum(part_storage), 0), 9223372036854775807)::bigint AS part_storage,
-	least(coalesce(sum(part_messages), 0), 9223372036854775807)::bigint AS part_messages, count(*) AS rows FROM quota_sums WHERE name = q.name) AS u `
+const sums = `LATERAL (
+	SELECT coalesce(sum(accounts), 0)::bigint AS accounts,
+		coalesce(sum(mailboxes), 0)::bigint AS mailboxes,
+		coalesce(sum(storage), 0)::bigint AS storage,
+		coalesce(sum(messages), 0)::bigint AS messages,
+		least(coalesce(sum(part_storage), 0), 9223372036854775807)::bigint AS part_storage,
+		least(coalesce(sum(part_messages), 0), 9223372036854775807)::bigint AS part_messages,
+		count(*) AS rows
+	FROM quota_sums WHERE name = q.name) AS u `
 
 // correctSums makes the sums of all shared quotas equal to the sums of their accounts. Only one
 // transaction at a time may run it: lockSums ensures this.
@@ -31,7 +36,8 @@ const (
 	addUp = `WITH old AS (SELECT name, id FROM quota_sums WHERE name = ANY($1) FOR UPDATE SKIP LOCKED),
 		gone AS (DELETE FROM quota_sums s USING old WHERE s.name = old.name AND s.id = old.id RETURNING s.*)
 		INSERT INTO quota_sums (name, accounts, mailboxes, storage, messages, part_storage, part_messages)
-		SELECT name, sum(accounts), sum(mailboxes), sum(storage), sum(messages), sum(part_storage), sum(part_messages) FROM gone GROUP BY name`
+		SELECT name, sum(accounts), sum(mailboxes), sum(storage), sum(messages), sum(part_storage), sum(part_messages)
+		FROM gone GROUP BY name`
 )
 
 // addUpSums shortens the table quota_sums.
@@ -45,15 +51,19 @@ func (t *tx) addUpSums() (more bool, err error) {
 }
 
 // sharedQuery reads shared quotas. A WHERE clause must follow.
-const sharedQuery = `SELECT q.name, q.storage_limit, q.messages_limit, q.mailboxes_limit, q.each_storage, q.each_messages, q.each_mailboxes,
-	u.storage, u.messages, u.mailboxes, u.accounts FROM shared_quotas q, ` + sums
+const sharedQuery = `SELECT q.name, q.storage_limit, q.messages_limit, q.mailboxes_limit,
+		q.each_storage, q.each_messages, q.each_mailboxes,
+		u.storage, u.messages, u.mailboxes, u.accounts
+	FROM shared_quotas q, ` + sums
 
 // scanShared returns a function that appends the rows of sharedQuery to a list.
 func scanShared(list *[]mailbox.SharedQuota) func(records.Row) error {
 	return func(r records.Row) error {
 		var q mailbox.SharedQuota
 		var each [3]*int64
-		err := r.Scan(&q.Name, &q.Limits.Storage, &q.Limits.Messages, &q.Limits.Mailboxes, &each[0], &each[1], &each[2],
+		err := r.Scan(
+			&q.Name, &q.Limits.Storage, &q.Limits.Messages, &q.Limits.Mailboxes,
+			&each[0], &each[1], &each[2],
 			&q.Usage.Storage, &q.Usage.Messages, &q.Usage.Mailboxes, &q.Accounts)
 		q.Each = limitsOf(each)
 		*list = append(*list, q)
@@ -71,19 +81,24 @@ func limitsOf(c [3]*int64) *mailbox.QuotaLimits {
 
 // SharedQuotaList implements mailstore.SharedQuotas.
 func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota, err error) {
+	// These users have the quota although it is not that of their domain.
+	const addedUsers = `SELECT q.name, n.name
+		FROM shared_quotas q JOIN accounts a ON a.quotas @> ARRAY[q.name] JOIN users n ON n.account = a.account
+		WHERE right(n.name, length(q.name)) <> q.name
+		ORDER BY n.name`
+	scanAdded := func(r records.Row) error {
+		var name, user string
+		err := r.Scan(&name, &user)
+		for i := range list {
+			if list[i].Name == name {
+				list[i].Added = append(list[i].Added, user)
+			}
+		}
+		return err
+	}
 	err = s.readAll(ctx, "list shared quotas", []stmt{
 		{SQL: sharedQuery + `ORDER BY q.name`, Scan: scanShared(&list)},
-		{SQL: `SELECT q.name, n.name FROM shared_quotas q JOIN accounts a ON a.quotas @> ARRAY[q.name] JOIN users n ON n.account = a.account
-			WHERE right(n.name, length(q.name)) <> q.name ORDER BY n.name`, Scan: func(r records.Row) error {
-			var name, user string
-			err := r.Scan(&name, &user)
-			for i := range list {
-				if list[i].Name == name {
-					list[i].Added = append(list[i].Added, user)
-				}
-			}
-			return err
-		}},
+		{SQL: addedUsers, Scan: scanAdded},
 	})
 	return list, err
 }
@@ -95,16 +110,18 @@ func (s *Store) SharedQuotasOf(ctx context.Context, account mailbox.AccountID) (
 }
 
 // AllQuotas implements mailstore.QuotaReader.
-func (s *Store) AllQuotas(ctx context.Context, account mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
-	own, err = s.quotaAnd(ctx, account, []stmt{
-		{SQL: sharedQuery + `WHERE q.name = ANY(SELECT unnest(quotas) FROM accounts WHERE id = $1) ORDER BY q.name`, Args: []any{account[:]}, Scan: scanShared(&shared)},
-	})
+func (s *Store) AllQuotas(
+	ctx context.Context, account mailbox.AccountID,
+) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
+	const query = sharedQuery + `WHERE q.name = ANY(SELECT unnest(quotas) FROM accounts WHERE id = $1) ORDER BY q.name`
+	own, err = s.quotaAnd(ctx, account, []stmt{{SQL: query, Args: []any{account[:]}, Scan: scanShared(&shared)}})
 	return own, shared, err
 }
 
 // SharedQuotasNamed returns the shared quotas with these names, sorted by name.
 func (s *Store) SharedQuotasNamed(ctx context.Context, names []string) (list []mailbox.SharedQuota, err error) {
-	err = s.read(ctx, "read quota", []stmt{{SQL: sharedQuery + `WHERE q.name = ANY($1) ORDER BY q.name`, Args: []any{names}, Scan: scanShared(&list)}})
+	const query = sharedQuery + `WHERE q.name = ANY($1) ORDER BY q.name`
+	err = s.rows(ctx, "read quota", query, scanShared(&list), names)
 	return list, err
 }
 
@@ -124,23 +141,15 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 		records.SetSharedLimits(t, name, c)
 		// Users who were added before the trigger join_domain existed have not joined the quota of
 		// their domain yet.
-		t.Exec(`UPDATE accounts a SET quotas = array_append(quotas, $1) FROM users u WHERE u.account = a.account AND right(u.name, length($1)) = $1
-			AND NOT coalesce(a.quotas @> ARRAY[$1], false)`, name)
-		for _, step := range []struct {
-			sql  string
-			list []mailbox.AccountID
-		}{
-			{`UPDATE accounts SET quotas = CASE WHEN quotas @> ARRAY[$2] THEN quotas ELSE array_append(quotas, $2) END WHERE id = $1 RETURNING true`, c.Add},
-			{`UPDATE accounts a SET quotas = CASE WHEN right(u.name, length($2)) = $2 THEN quotas ELSE array_remove(quotas, $2) END
-				FROM users u WHERE a.id = $1 AND u.account = a.account RETURNING true`, c.Remove},
-		} {
-			for _, id := range step.list {
-				if err := t.require(refuse(mailbox.NonExistent, op, "no such account"),
-					step.sql, id[:], name); err != nil {
-					return err
-				}
-				t.Exec(freeParts+`WHERE id = $1`, id[:])
-			}
+		t.Exec(`UPDATE accounts a SET quotas = array_append(quotas, $1)
+			FROM users u
+			WHERE u.account = a.account AND right(u.name, length($1)) = $1
+				AND NOT coalesce(a.quotas @> ARRAY[$1], false)`, name)
+		if err := t.changeMembers(op, joinShared, name, c.Add); err != nil {
+			return err
+		}
+		if err := t.changeMembers(op, leaveShared, name, c.Remove); err != nil {
+			return err
 		}
 		t.Exec(freeParts+`WHERE quotas @> ARRAY[$1]`, name)
 		t.Exec(copyEach, name)
@@ -152,10 +161,37 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 	}})
 }
 
+// These statements add the account $1 to the shared quota $2, or remove it. No user leaves the quota
+// of the user's own domain.
+const (
+	joinShared = `UPDATE accounts
+		SET quotas = CASE WHEN quotas @> ARRAY[$2] THEN quotas ELSE array_append(quotas, $2) END
+		WHERE id = $1 RETURNING true`
+	leaveShared = `UPDATE accounts a
+		SET quotas = CASE WHEN right(u.name, length($2)) = $2 THEN quotas ELSE array_remove(quotas, $2) END
+		FROM users u
+		WHERE a.id = $1 AND u.account = a.account RETURNING true`
+)
+
+// changeMembers runs joinShared or leaveShared for accounts, and takes back their unused parts.
+func (t *tx) changeMembers(op, sql, quota string, accounts []mailbox.AccountID) error {
+	noAccount := refuse(mailbox.NonExistent, op, "no such account")
+	for _, id := range accounts {
+		if err := t.require(noAccount, sql, id[:], quota); err != nil {
+			return err
+		}
+		t.Exec(freeParts+`WHERE id = $1`, id[:])
+	}
+	return nil
+}
+
 // copyEach copies the limits for each user of a domain to the accounts of these users.
-const copyEach = `UPDATE accounts a SET (each_storage, each_messages, each_mailboxes) =
-	(q.each_storage, q.each_messages, q.each_mailboxes) FROM users u LEFT JOIN shared_quotas q ON q.name = $1 WHERE u.account = a.account AND right(u.name, length($1)) = $1
-	AND (a.each_storage, a.each_messages, a.each_mailboxes) IS DISTINCT FROM (q.each_storage, q.each_messages, q.each_mailboxes)`
+const copyEach = `UPDATE accounts a
+	SET (each_storage, each_messages, each_mailboxes) = (q.each_storage, q.each_messages, q.each_mailboxes)
+	FROM users u LEFT JOIN shared_quotas q ON q.name = $1
+	WHERE u.account = a.account AND right(u.name, length($1)) = $1
+		AND (a.each_storage, a.each_messages, a.each_mailboxes)
+			IS DISTINCT FROM (q.each_storage, q.each_messages, q.each_mailboxes)`
 
 // sharedSince is the schema that a program must know to work on a database with shared quotas.
 const sharedSince = 10
@@ -171,7 +207,8 @@ func (t *tx) lockShared(name string) {
 	t.Exec(lockSums)
 	t.Exec(`SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, name)
 	t.Exec(`SELECT set_config('starling.sums', 'later', true)`) // the caller runs correctSums
-	t.Exec(`SELECT 1 FROM accounts a WHERE a.quotas @> ARRAY[$1] OR a.account IN (SELECT account FROM users WHERE right(name, length($1)) = $1)
+	t.Exec(`SELECT 1 FROM accounts a
+		WHERE a.quotas @> ARRAY[$1] OR a.account IN (SELECT account FROM users WHERE right(name, length($1)) = $1)
 		ORDER BY a.account FOR UPDATE OF a`, name)
 }
 

@@ -65,8 +65,9 @@ func (s *Store) inspect(ctx context.Context, c *pgx.Conn) (server candidate, err
 		Life, Deposed     string
 		Declared, Adopted int64
 	}
-	if err := c.QueryRow(ctx, `SELECT pg_is_in_recovery(), pg_postmaster_start_time(), coalesce((SELECT to_jsonb(store) FROM store), '{}')`).
-		Scan(&standby, &server.started, &row); err != nil {
+	const query = `SELECT pg_is_in_recovery(), pg_postmaster_start_time(),
+		coalesce((SELECT to_jsonb(store) FROM store), '{}')`
+	if err := c.QueryRow(ctx, query).Scan(&standby, &server.started, &row); err != nil {
 		return server, err
 	}
 	if standby {

@@ -15,7 +15,9 @@ type shared = records.Store
 
 func newShared(s *Store) *shared {
 	return records.New(access{s}, records.Options{
-		MaxMailboxes: s.o.MaxMailboxes, AnnotationSize: s.o.AnnotationSize, RemovedRetention: s.o.RemovedRetention,
+		MaxMailboxes:     s.o.MaxMailboxes,
+		AnnotationSize:   s.o.AnnotationSize,
+		RemovedRetention: s.o.RemovedRetention,
 		// The column moves with its account to another database.
 		Annotations:     `a.annotations`,
 		SaveAnnotations: `UPDATE accounts SET annotations = $2 WHERE account = $1`,
@@ -26,8 +28,11 @@ func newShared(s *Store) *shared {
 // userName returns an expression for the login name of the account whose ID is in a column. With
 // several databases, the directory in the first one has the names.
 func userName(id string) string {
-	return `coalesce((SELECT d.username FROM directory d WHERE d.account = ` + id + ` AND d.state <> 2),
-		(SELECT u.name FROM users u JOIN accounts a ON a.account = u.account WHERE a.id = ` + id + ` AND NOT EXISTS (SELECT FROM directory d WHERE d.account = ` + id + `)), '')`
+	return `coalesce(
+		(SELECT d.username FROM directory d WHERE d.account = ` + id + ` AND d.state <> 2),
+		(SELECT u.name FROM users u JOIN accounts a ON a.account = u.account
+			WHERE a.id = ` + id + ` AND NOT EXISTS (SELECT FROM directory d WHERE d.account = ` + id + `)),
+		'')`
 }
 
 // An access lets package records use a Store.
@@ -61,8 +66,10 @@ func (t *tx) Account(op string, id mailbox.AccountID) (records.Account, error) {
 // ChangeDomain implements records.Tx.
 func (t *tx) ChangeDomain(account mailbox.AccountID, was, now string) {
 	t.Exec(`SELECT pg_advisory_xact_lock_shared(hashtextextended($1, 0))`, now) // SetSharedQuota waits
-	t.Exec(`UPDATE accounts SET quotas = array_remove(array_remove(quotas, $2), $3) || CASE WHEN $3 <> '' THEN ARRAY[$3] END,
-		(each_storage, each_messages, each_mailboxes) = (SELECT each_storage, each_messages, each_mailboxes FROM shared_quotas WHERE name = $3)
+	t.Exec(`UPDATE accounts
+		SET quotas = array_remove(array_remove(quotas, $2), $3) || CASE WHEN $3 <> '' THEN ARRAY[$3] END,
+			(each_storage, each_messages, each_mailboxes) =
+				(SELECT each_storage, each_messages, each_mailboxes FROM shared_quotas WHERE name = $3)
 		WHERE id = $1`, account[:], was, now)
 	t.Exec(freeParts+`WHERE id = $1`, account[:])
 	t.acct = nil
@@ -72,15 +79,18 @@ func (t *tx) ChangeDomain(account mailbox.AccountID, was, now string) {
 // changes. Otherwise the trigger part_arrives would count this part as new on this shard. As
 // calm_terms becomes NULL, other nodes must lock the account before they add messages.
 func (t *tx) LeaveQuotas(a records.Account, domain string) ([]string, error) {
-	t.Exec(`UPDATE accounts SET quotas = NULL, part_storage = NULL, part_messages = NULL, each_storage = NULL, each_messages = NULL, each_mailboxes = NULL,
-		calm_terms = NULL WHERE account = $1`, a.Number)
+	t.Exec(`UPDATE accounts
+		SET quotas = NULL, part_storage = NULL, part_messages = NULL,
+			each_storage = NULL, each_messages = NULL, each_mailboxes = NULL, calm_terms = NULL
+		WHERE account = $1`, a.Number)
 	return slices.DeleteFunc(slices.Clone(t.acct.quotas), func(q string) bool { return q == domain }), nil
 }
 
 // JoinQuotas implements records.Tx.
 func (t *tx) JoinQuotas(a records.Account, names []string) {
 	t.Exec(lockSums) // SetSharedQuota and RemoveSharedQuota wait
-	t.Exec(`UPDATE accounts SET quotas = ARRAY(SELECT name FROM shared_quotas WHERE name = ANY($2)) WHERE account = $1`, a.Number, names)
+	t.Exec(`UPDATE accounts SET quotas = ARRAY(SELECT name FROM shared_quotas WHERE name = ANY($2))
+		WHERE account = $1`, a.Number, names)
 	t.Exec(freeParts+`WHERE account = $1`, a.Number)
 }
 
@@ -89,9 +99,12 @@ func (t *tx) JoinQuotas(a records.Account, names []string) {
 func (s *Store) RecordLogins(ctx context.Context, logins map[string]mailbox.LastLogin) error {
 	names, texts := make([]string, 0, len(logins)), make([]string, 0, len(logins))
 	for name, l := range logins {
-		names, texts = append(names, name), append(texts, rules.FormatLastLogin(l))
+		names = append(names, name)
+		texts = append(texts, rules.FormatLastLogin(l))
 	}
-	return s.exec(ctx, "record logins", `WITH free AS (SELECT u.name FROM users u WHERE u.name = ANY($1) FOR UPDATE SKIP LOCKED)
-		UPDATE users u SET last_login = l.login FROM free f JOIN unnest($1::text[], $2::text[]) AS l(name, login) ON l.name = f.name
-		WHERE u.name = f.name AND (u.last_login IS NULL OR u.last_login < l.login)`, names, texts)
+	const update = `WITH free AS (SELECT u.name FROM users u WHERE u.name = ANY($1) FOR UPDATE SKIP LOCKED)
+		UPDATE users u SET last_login = l.login
+		FROM free f JOIN unnest($1::text[], $2::text[]) AS l(name, login) ON l.name = f.name
+		WHERE u.name = f.name AND (u.last_login IS NULL OR u.last_login < l.login)`
+	return s.exec(ctx, "record logins", update, names, texts)
 }

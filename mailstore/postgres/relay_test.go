@@ -171,8 +171,8 @@ func (r *relay) hold() (release func()) {
 	}
 }
 
-// losing sets the function that decides which of the server's data are lost. The parameter inserted
-// of lose reports whether the current transaction has added rows.
+// losing sets the function that decides which of the server's data are lost. It is told whether the
+// current transaction has inserted rows.
 func (r *relay) losing(lose func(piece []byte, inserted bool) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

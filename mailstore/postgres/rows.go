@@ -28,22 +28,26 @@ func rowsOf(st stmt) (r *rows) {
 // joinRows makes one statement of the results of rowStmt that have the same text. A row may so move
 // before rows with another text, but never before another kind of statement.
 func joinRows(list []stmt) (out []stmt) {
-	open, bytes := make(map[string]*rows), 0
+	open := make(map[string]*rows) // the statements in out that can take further rows, by their text
+	bytes := 0                     // in these statements
 	for _, st := range list {
 		r := rowsOf(st)
 		if r == nil || bytes > joinedBytes {
 			clear(open)
 			bytes = 0
 		}
-		if first := open[st.SQL]; first != nil && len(*first) < joinedRows {
-			*first = append(*first, *r...)
-		} else {
-			out, open[st.SQL] = append(out, st), r
+		if r == nil {
+			out = append(out, st)
+			continue
 		}
-		for i := 0; r != nil && i < len((*r)[0]); i++ {
-			b, _ := (*r)[0][i].([]byte)
-			bytes += len(b)
+		bytes += r.bytes()
+		joined := open[st.SQL]
+		if joined != nil && len(*joined) < joinedRows {
+			*joined = append(*joined, *r...)
+			continue
 		}
+		out = append(out, st)
+		open[st.SQL] = r
 	}
 	for i, st := range out {
 		if r := rowsOf(st); r != nil {
@@ -51,6 +55,17 @@ func joinRows(list []stmt) (out []stmt) {
 		}
 	}
 	return out
+}
+
+// bytes returns the size of all values of the type []byte. Other values are small.
+func (r rows) bytes() (n int) {
+	for _, row := range r {
+		for _, value := range row {
+			b, _ := value.([]byte)
+			n += len(b)
+		}
+	}
+	return n
 }
 
 // bind returns the text and the arguments of a statement for the rows: an array for each column. A

@@ -59,11 +59,15 @@ func (s *Store) configure(c *pgxpool.Config) {
 		"jit":              "off",
 	} {
 		if _, ok := given[name]; !ok { // the URL may set other values
-			s.settings.names, s.settings.values = append(s.settings.names, name), append(s.settings.values, value)
+			s.settings.names = append(s.settings.names, name)
+			s.settings.values = append(s.settings.values, value)
 		}
 	}
-	s.primary.config, s.primary.hosts, s.primary.sockets = c.ConnConfig.Copy(), hostsOf(&c.ConnConfig.Config), newSockets()
-	c.BeforeConnect, c.AfterConnect = s.primary.beforeConnect, s.greet
+	s.primary.config = c.ConnConfig.Copy()
+	s.primary.hosts = hostsOf(&c.ConnConfig.Config)
+	s.primary.sockets = newSockets()
+	c.BeforeConnect = s.primary.beforeConnect
+	c.AfterConnect = s.greet
 }
 
 // settings are the parameters of each connection. A statement sets them, because PgBouncer refuses
@@ -71,6 +75,7 @@ func (s *Store) configure(c *pgxpool.Config) {
 type settings struct{ names, values []string }
 
 func (s settings) apply(ctx context.Context, c *pgx.Conn) error {
-	_, err := c.Exec(ctx, `SELECT set_config(name, value, false) FROM unnest($1::text[], $2::text[]) AS s(name, value)`, s.names, s.values)
+	const set = `SELECT set_config(name, value, false) FROM unnest($1::text[], $2::text[]) AS s(name, value)`
+	_, err := c.Exec(ctx, set, s.names, s.values)
 	return err
 }

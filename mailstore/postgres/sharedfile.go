@@ -15,18 +15,22 @@ import (
 const sharedFileHold = 10 * time.Minute
 
 const (
-	holdFileQuery = `INSERT INTO shared_files AS f (name, content, holder, until) VALUES ($1, '', $2, clock_timestamp() + $3 * interval '1 second')
-		ON CONFLICT (name) DO UPDATE SET holder = excluded.holder, until = excluded.until WHERE f.until <= clock_timestamp() OR f.holder = excluded.holder
+	holdFileQuery = `INSERT INTO shared_files AS f (name, content, holder, until)
+		VALUES ($1, '', $2, clock_timestamp() + $3 * interval '1 second')
+		ON CONFLICT (name) DO UPDATE SET holder = excluded.holder, until = excluded.until
+		WHERE f.until <= clock_timestamp() OR f.holder = excluded.holder
 		RETURNING content`
-	writeFileQuery   = `UPDATE shared_files SET content = $3, until = clock_timestamp() WHERE name = $1 AND holder = $2 RETURNING true`
+	writeFileQuery = `UPDATE shared_files SET content = $3, until = clock_timestamp()
+		WHERE name = $1 AND holder = $2
+		RETURNING true`
 	releaseFileQuery = `UPDATE shared_files SET until = clock_timestamp() WHERE name = $1 AND holder = $2`
 )
 
 // SharedFile returns the content of a small file that all nodes share. It is empty if nobody has
 // written the file yet.
 func (s *Store) SharedFile(ctx context.Context, name string) (content []byte, err error) {
-	err = s.read(ctx, "read shared file", []stmt{{SQL: `SELECT content FROM shared_files WHERE name = $1`, Args: []any{name},
-		Scan: records.Into(&content)}})
+	const query = `SELECT content FROM shared_files WHERE name = $1`
+	err = s.rows(ctx, "read shared file", query, records.Into(&content), name)
 	return content, err
 }
 
@@ -54,7 +58,7 @@ func (s *Store) ChangeSharedFile(ctx context.Context, name string, change func(o
 		return errors.Join(err, s.exec(ctx, op, releaseFileQuery, name, holder))
 	}
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {
-		return t.require(refuse(mailbox.InUse, op, "the change took too long, and another node has changed the file"),
-			writeFileQuery, name, holder, content)
+		tooLate := refuse(mailbox.InUse, op, "the change took too long, and another node has changed the file")
+		return t.require(tooLate, writeFileQuery, name, holder, content)
 	}})
 }

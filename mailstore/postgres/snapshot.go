@@ -18,7 +18,8 @@ import (
 )
 
 // inBox is a condition that selects the messages of the mailbox with ID $1.
-const inBox = `account = (SELECT account FROM mailboxes WHERE id = $1) AND box = (SELECT box FROM mailboxes WHERE id = $1)`
+const inBox = `account = (SELECT account FROM mailboxes WHERE id = $1)
+	AND box = (SELECT box FROM mailboxes WHERE id = $1)`
 
 const (
 	// uidSet has the stored UIDs of the mailbox with ID $1, if the expunge log reaches back to them.
@@ -27,8 +28,11 @@ const (
 	uidSetAfter = 1000
 	// extendDates adds rows to uid_dates for the messages after its last row.
 	extendDates = `WITH last AS (SELECT uid, latest FROM uid_dates WHERE mailbox = $1 ORDER BY uid DESC LIMIT 1)
-		INSERT INTO uid_dates (mailbox, uid, latest) SELECT $1, max(uid), greatest((SELECT latest FROM last), max(max(received)) OVER (ORDER BY uid / 1024))
-		FROM messages WHERE ` + inBox + ` AND uid > coalesce((SELECT uid FROM last), 0) GROUP BY uid / 1024 ON CONFLICT DO NOTHING`
+		INSERT INTO uid_dates (mailbox, uid, latest)
+		SELECT $1, max(uid), greatest((SELECT latest FROM last), max(max(received)) OVER (ORDER BY uid / 1024))
+		FROM messages WHERE ` + inBox + ` AND uid > coalesce((SELECT uid FROM last), 0)
+		GROUP BY uid / 1024
+		ON CONFLICT DO NOTHING`
 )
 
 // The queries of Snapshot for the mailbox with ID $1. Without stored UIDs, all messages count as
@@ -133,6 +137,15 @@ func addUIDs(op string, set *imap.UIDSet) func(records.Row) error {
 	}
 }
 
+// The queries of ChangesSince for the mailbox with ID $1 and the ModSeq $2.
+const (
+	changedSinceQuery = `SELECT m.uid, m.created, m.flags, m.keywords FROM mailboxes b, messages m
+		WHERE b.id = $1 AND b.floor <= $2 AND -m.box = -b.box AND m.modseq > $2`
+	expungedSinceQuery = `SELECT e.uids FROM mailboxes b, expunged e
+		WHERE b.id = $1 AND b.floor <= $2 AND e.account = b.account AND e.box = b.box AND e.modseq > $2
+		ORDER BY e.modseq`
+)
+
 // ChangesSince implements mailstore.Mailboxes. Its cost depends on the number of changes, not on
 // the size of the mailbox.
 func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.ModSeq) (*mailbox.Change, bool, error) {
@@ -149,24 +162,25 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 	words := rules.Words{}
 	// No ModSeq is higher than this, and PostgreSQL has only signed integers.
 	after := int64(min(since, math.MaxInt64))
+	scanBox := func(r records.Row) error { return b.scan(r) }
+	scanChanged := func(r records.Row) error {
+		var uid, created int64
+		var flags int16
+		var keywords []byte
+		err := r.Scan(&uid, &created, &flags, &keywords)
+		list = append(list, live{
+			uid:   imap.UID(uid),
+			added: created > after,
+			flags: mailbox.Flags{System: mailbox.SystemFlags(flags), Keywords: words.Text(keywords)},
+		})
+		return err
+	}
+	args := []any{id[:], after}
 	if err := s.readJumped(ctx, op, jumpMailbox(id), inSnapshot([]stmt{
-		{SQL: boxQuery + `WHERE m.id = $1`, Args: []any{id[:]}, Scan: func(r records.Row) error { return b.scan(r) }},
+		{SQL: boxQuery + `WHERE m.id = $1`, Args: []any{id[:]}, Scan: scanBox},
 		{SQL: `SELECT line FROM store`, Scan: records.Into(&line)},
-		{SQL: `SELECT m.uid, m.created, m.flags, m.keywords FROM mailboxes b, messages m
-			WHERE b.id = $1 AND b.floor <= $2 AND -m.box = -b.box AND m.modseq > $2`, Args: []any{id[:], after}, Scan: func(r records.Row) error {
-			var uid, created int64
-			var flags int16
-			var keywords []byte
-			err := r.Scan(&uid, &created, &flags, &keywords)
-			list = append(list, live{
-				uid:   imap.UID(uid),
-				added: created > after,
-				flags: mailbox.Flags{System: mailbox.SystemFlags(flags), Keywords: words.Text(keywords)},
-			})
-			return err
-		}},
-		{SQL: `SELECT e.uids FROM mailboxes b, expunged e WHERE b.id = $1 AND b.floor <= $2 AND e.account = b.account AND e.box = b.box AND e.modseq > $2
-			ORDER BY e.modseq`, Args: []any{id[:], after}, Scan: addUIDs(op, &gone)},
+		{SQL: changedSinceQuery, Args: args, Scan: scanChanged},
+		{SQL: expungedSinceQuery, Args: args, Scan: addUIDs(op, &gone)},
 	})); err != nil {
 		return nil, false, err
 	}
@@ -176,7 +190,15 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 	if since < b.floor || since > b.ModSeq {
 		return nil, false, nil
 	}
-	c := &mailbox.Change{Mailbox: b.ID, Account: b.Account, Line: uint64(line), Prev: since, ModSeq: b.ModSeq, Counts: b.Counts, Expunged: gone}
+	c := &mailbox.Change{
+		Mailbox:  b.ID,
+		Account:  b.Account,
+		Line:     uint64(line),
+		Prev:     since,
+		ModSeq:   b.ModSeq,
+		Counts:   b.Counts,
+		Expunged: gone,
+	}
 	slices.SortFunc(list, func(x, y live) int { return cmp.Compare(x.uid, y.uid) })
 	var flags rules.Flagging
 	for _, m := range list {

@@ -155,6 +155,12 @@ func (s *Store) open(ctx context.Context) (err error) {
 
 // identify reads the ID of the store, or assigns one.
 func (s *Store) identify(ctx context.Context) error {
+	const (
+		assign = `INSERT INTO store (one, system, line, life)
+			SELECT 1, $1, $2, $3 WHERE NOT EXISTS (SELECT FROM store)
+			ON CONFLICT DO NOTHING`
+		read = `SELECT system, line, shard, directory, current_setting('fsync') FROM store`
+	)
 	id := mailbox.NewID()
 	var system []byte
 	var number int64
@@ -166,10 +172,9 @@ func (s *Store) identify(ctx context.Context) error {
 			return err
 		}
 		if err := send(ctx, c, []stmt{
-			{SQL: `INSERT INTO store (one, system, line, life) SELECT 1, $1, $2, $3 WHERE NOT EXISTS (SELECT FROM store) ON CONFLICT DO NOTHING`,
-				Args: []any{id[:], newLine(), incarnation}},
-			{SQL: `SELECT system, line, shard, directory, current_setting('fsync') FROM store`, Scan: records.Into(&system, &number, &is.shard, &is.directory, &fsync)},
-		}, false); err != nil {
+			{SQL: assign, Args: []any{id[:], newLine(), incarnation}},
+			{SQL: read, Scan: records.Into(&system, &number, &is.shard, &is.directory, &fsync)},
+		}); err != nil {
 			return err
 		}
 		_, err = s.admit(ctx, c) // a new database has a rank only now
@@ -248,7 +253,8 @@ func (s *Store) Ready(ctx context.Context) error {
 	defer cancel()
 	var readOnly string
 	err := s.onConn(ctx, func(c *pgx.Conn) error {
-		return send(ctx, c, []stmt{{SQL: `SELECT current_setting('transaction_read_only')`, Scan: records.Into(&readOnly)}}, false)
+		const query = `SELECT current_setting('transaction_read_only')`
+		return send(ctx, c, []stmt{{SQL: query, Scan: records.Into(&readOnly)}})
 	})
 	switch {
 	case err != nil:
@@ -264,8 +270,14 @@ func (s *Store) Stats() mailstore.Stats {
 	out := s.tally.Stats()
 	p := s.pool.Stat()
 	out.Waiting = s.writeQueues.waiting()
-	out.Pool = mailstore.Pool{Open: int(p.TotalConns()), Used: int(p.AcquiredConns()), Max: int(p.MaxConns()),
-		Opened: uint64(p.NewConnsCount()), Waits: uint64(p.EmptyAcquireCount()), Waited: p.EmptyAcquireWaitTime()}
+	out.Pool = mailstore.Pool{
+		Open:   int(p.TotalConns()),
+		Used:   int(p.AcquiredConns()),
+		Max:    int(p.MaxConns()),
+		Opened: uint64(p.NewConnsCount()),
+		Waits:  uint64(p.EmptyAcquireCount()),
+		Waited: p.EmptyAcquireWaitTime(),
+	}
 	if kept := s.kept.Load(); kept != nil {
 		out.Kept = *kept
 	}

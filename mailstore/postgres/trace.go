@@ -112,7 +112,8 @@ func (t *trace) load(file string, log zerolog.Logger) {
 		return
 	}
 	if err != nil {
-		log.Warn().Err(err).Str("file", file).Msg("cannot read the last known state of the database: if an old backup was restored, the node may not notice this")
+		log.Warn().Err(err).Str("file", file).
+			Msg("cannot read the last known state of the database: if an old backup was restored, the node may not notice this")
 		return
 	}
 	t.last, t.saved = r, r
@@ -142,7 +143,8 @@ func (s *Store) keepTrace(ctx context.Context) {
 	for pause.Sleep(ctx, traceEvery) == nil {
 		err := s.trace.save(s.o.TraceFile)
 		if err != nil && !failed {
-			s.o.Log.Warn().Err(err).Msg("cannot save the last known state of the database: if an old backup is restored while this node is stopped, the node may not notice this")
+			s.o.Log.Warn().Err(err).
+				Msg("cannot save the last known state of the database: if an old backup is restored while this node is stopped, the node may not notice this")
 		}
 		failed = err != nil
 	}

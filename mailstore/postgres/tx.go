@@ -58,7 +58,8 @@ func (t *tx) begin(group []*request) {
 	wanted := make(map[mailbox.ID]imap.UIDSet)
 	for _, r := range group {
 		for _, id := range r.boxes {
-			ids, wanted[id] = append(ids, id[:]), r.uids
+			ids = append(ids, id[:])
+			wanted[id] = r.uids
 		}
 	}
 	if t.batch {
@@ -75,7 +76,8 @@ func (t *tx) begin(group []*request) {
 			return b.scan(r)
 		}, ids)
 		if charges {
-			t.read(accountQuery+`WHERE account = (SELECT account FROM mailboxes WHERE id = $1) FOR UPDATE`, t.scanAccount, ids[0])
+			const lockAccount = accountQuery + `WHERE account = (SELECT account FROM mailboxes WHERE id = $1) FOR UPDATE`
+			t.read(lockAccount, t.scanAccount, ids[0])
 		}
 	}
 	t.read(`SELECT pg_current_xact_id()::text`, records.Into(&t.xid))
@@ -110,7 +112,7 @@ func (t *tx) flush() error {
 	t.sent += len(t.queue)
 	list := t.queue
 	t.queue = nil
-	return send(t.ctx, t.c, joinRows(list), false)
+	return send(t.ctx, t.c, joinRows(list))
 }
 
 // Rows sends the queued statements and then the statement sql. It passes each row of sql to scan.

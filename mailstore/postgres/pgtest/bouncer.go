@@ -48,11 +48,28 @@ func (s *Server) Bounce(settings ...string) (_ *Bouncer, err error) {
 			err = errors.Join(err, b.Close())
 		}
 	}()
-	users, config, log := filepath.Join(b.dir, "users"), filepath.Join(b.dir, "pgbouncer.ini"), filepath.Join(b.dir, "log")
+	users := filepath.Join(b.dir, "users")
+	config := filepath.Join(b.dir, "pgbouncer.ini")
+	log := filepath.Join(b.dir, "log")
 	host, port, _ := net.SplitHostPort(b.addr)
-	lines := append([]string{"[databases]", "* = host=127.0.0.1 port=" + s.port(), "[pgbouncer]", "listen_addr = " + host, "listen_port = " + port,
-		"unix_socket_dir =", "auth_type = scram-sha-256", "auth_file = " + users, "logfile = " + log}, settings...)
-	for path, text := range map[string]string{users: fmt.Sprintf("%q %q\n", "starling", s.password), config: strings.Join(lines, "\n") + "\n", log: ""} {
+	lines := []string{
+		"[databases]",
+		"* = host=127.0.0.1 port=" + s.port(),
+		"[pgbouncer]",
+		"listen_addr = " + host,
+		"listen_port = " + port,
+		"unix_socket_dir =",
+		"auth_type = scram-sha-256",
+		"auth_file = " + users,
+		"logfile = " + log,
+	}
+	lines = append(lines, settings...)
+	files := map[string]string{
+		users:  fmt.Sprintf("%q %q\n", "starling", s.password),
+		config: strings.Join(lines, "\n") + "\n",
+		log:    "",
+	}
+	for path, text := range files {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			return nil, err
 		}

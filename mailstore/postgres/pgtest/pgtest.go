@@ -208,7 +208,14 @@ func (s *Server) port() string { return s.addr[strings.LastIndexByte(s.addr, ':'
 // URL returns the address of a database on this server, for the server's superuser. The database
 // "postgres" always exists.
 func (s *Server) URL(database string) string {
-	return (&url.URL{Scheme: "postgres", User: url.UserPassword("starling", s.password), Host: s.Addr(), Path: database, RawQuery: "sslmode=disable"}).String()
+	u := url.URL{
+		Scheme:   "postgres",
+		User:     url.UserPassword("starling", s.password),
+		Host:     s.Addr(),
+		Path:     database,
+		RawQuery: "sslmode=disable",
+	}
+	return u.String()
 }
 
 // Run starts the server again after Stop or Kill, and waits until it answers.
@@ -236,12 +243,24 @@ func (s *Server) Run() error {
 	return s.ready()
 }
 
-// ready waits until the eighth line of the server's pid file has the status "ready" or "standby".
+// accepts reports whether the pid file is that of the running server, and says that it accepts
+// connections.
+func (s *Server) accepts() bool {
+	const pidLine, statusLine = 0, 7
+	b, _ := os.ReadFile(filepath.Join(s.data(), "postmaster.pid"))
+	lines := strings.Split(string(b), "\n")
+	if len(lines) <= statusLine || lines[pidLine] != strconv.Itoa(s.Pid()) {
+		return false
+	}
+	status := strings.TrimSpace(lines[statusLine])
+	return status == "ready" || status == "standby"
+}
+
+// ready waits until the server accepts connections.
 func (s *Server) ready() error {
 	deadline := time.After(startTime)
 	for {
-		b, _ := os.ReadFile(filepath.Join(s.data(), "postmaster.pid"))
-		if lines := strings.Split(string(b), "\n"); len(lines) >= 8 && slices.Contains([]string{"ready", "standby"}, strings.TrimSpace(lines[7])) && lines[0] == strconv.Itoa(s.cmd.Process.Pid) {
+		if s.accepts() {
 			return nil
 		}
 		select {
