@@ -19,7 +19,8 @@ func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func
 			f.What = "shard " + sh.Name + ": " + f.What
 			report(f)
 		}
-		if err := sh.do("check store", func(store *postgres.Store) error { return store.Check(ctx, o, prefixed) }); err != nil {
+		err := sh.do("check store", func(store *postgres.Store) error { return store.Check(ctx, o, prefixed) })
+		if err != nil {
 			return err
 		}
 	}
@@ -68,7 +69,8 @@ func (s *Store) checkDirectory(ctx context.Context, found func(format string, ar
 		default:
 			names := slices.Sorted(slices.Values(append(slices.Clone(u.Aliases), u.Name)))
 			if !slices.Equal(e.Names, names) || e.UserName != u.Name {
-				found("the user %s has the names %s, but on shard %s the names %s", e.UserName, strings.Join(e.Names, " "), e.Shard, strings.Join(names, " "))
+				found("the user %s has the names %s, but on shard %s the names %s",
+					e.UserName, strings.Join(e.Names, " "), e.Shard, strings.Join(names, " "))
 			}
 		}
 	}

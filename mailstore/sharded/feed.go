@@ -54,7 +54,8 @@ func (s *Store) parse(text mailstore.Cursor) (cursor, bool) {
 func (s *Store) FeedEnd(ctx context.Context) (mailstore.Cursor, error) {
 	s.routes.accounts.forgetAll()
 	c := make(cursor, len(s.shards))
-	errs := s.ask(ctx, func(int) bool { return true }, func(ctx context.Context, i int, feed mailstore.Feed) (err error) {
+	all := func(int) bool { return true }
+	errs := s.ask(ctx, all, func(ctx context.Context, i int, feed mailstore.Feed) (err error) {
 		c[i], err = feed.FeedEnd(ctx)
 		return err
 	})
@@ -84,7 +85,9 @@ func feedError(errs []error) error {
 
 // ask calls f concurrently for all shards for which want returns true. Each call may take
 // FeedTimeout. ask skips shards that were unavailable within the last RetryAfter.
-func (s *Store) ask(ctx context.Context, want func(i int) bool, f func(ctx context.Context, i int, feed mailstore.Feed) error) []error {
+func (s *Store) ask(
+	ctx context.Context, want func(i int) bool, f func(ctx context.Context, i int, feed mailstore.Feed) error,
+) []error {
 	const op = "read feed"
 	errs := make([]error, len(s.shards))
 	var asking sync.WaitGroup
@@ -93,7 +96,7 @@ func (s *Store) ask(ctx context.Context, want func(i int) bool, f func(ctx conte
 			continue
 		}
 		if pause := sh.feedPause.Load(); pause != nil && time.Now().Before(*pause) {
-			errs[i] = &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: errors.New("shard " + sh.Name + " could not be reached a moment ago")}
+			errs[i] = unavailable(op, "shard "+sh.Name+" could not be reached a moment ago")
 			continue
 		}
 		asking.Go(func() {
@@ -114,7 +117,7 @@ func (s *Store) ask(ctx context.Context, want func(i int) bool, f func(ctx conte
 // ReadFeed implements mailstore.Feed. If a shard is unavailable, its part of the cursor stays
 // unchanged, so that a later call returns the events of this shard.
 func (s *Store) ReadFeed(ctx context.Context, after mailstore.Cursor, limit int) ([]mailbox.Event, mailstore.Cursor, error) {
-	lost := &mailbox.Error{Kind: mailbox.NonExistent, Op: "read feed", Text: "the feed no longer has all events after the cursor"}
+	lost := refuse(mailbox.NonExistent, "read feed", "the feed no longer has all events after the cursor")
 	c, ok := s.parse(after)
 	if !ok {
 		return nil, "", lost

@@ -46,7 +46,9 @@ func (g groups) ReadFeed(ctx context.Context, after mailstore.Cursor, limit int)
 }
 
 func (g groups) LeaseGroup(ctx context.Context, name, holder string, ttl time.Duration) (*mailstore.Lease, error) {
-	return ask(g.sh, "lease group", func(s *postgres.Store) (*mailstore.Lease, error) { return s.LeaseGroup(ctx, name, holder, ttl) })
+	return ask(g.sh, "lease group", func(s *postgres.Store) (*mailstore.Lease, error) {
+		return s.LeaseGroup(ctx, name, holder, ttl)
+	})
 }
 
 func (g groups) AdvanceGroup(ctx context.Context, l *mailstore.Lease, p mailstore.Progress) error {

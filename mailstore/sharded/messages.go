@@ -81,7 +81,7 @@ func (s *Store) Append(ctx context.Context, box mailbox.ID, messages []mailstore
 func (s *Store) adopt(ctx context.Context, op string, store *postgres.Store, m mailstore.Incoming) (mailstore.Incoming, error) {
 	d, ok := m.Draft.(*draft)
 	if !ok || !d.From(s.receiver) {
-		return m, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the message was not received by this store"}
+		return m, refuse(mailbox.Cannot, op, "the message was not received by this store")
 	}
 	own, err := d.of(ctx, store, s.drafts)
 	m.Draft = own
@@ -89,7 +89,9 @@ func (s *Store) adopt(ctx context.Context, op string, store *postgres.Store, m m
 }
 
 // Replace implements mailstore.Replacer.
-func (s *Store) Replace(ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming) (mailstore.Replaced, error) {
+func (s *Store) Replace(
+	ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming,
+) (mailstore.Replaced, error) {
 	const op = "replace"
 	return fromBoth(ctx, s, op, from, to, func(store *postgres.Store) (mailstore.Replaced, error) {
 		own, err := s.adopt(ctx, op, store, m)

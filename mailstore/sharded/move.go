@@ -39,7 +39,9 @@ func (s *Store) ShardOf(ctx context.Context, account mailbox.AccountID) (string,
 // completes it: the process reveals the account and updates the directory.
 //
 // A move that was interrupted at any step continues from there when it is started again.
-func (s *Store) MoveAccount(ctx context.Context, account mailbox.AccountID, to string, report func(mailstore.MoveReport)) (err error) {
+func (s *Store) MoveAccount(
+	ctx context.Context, account mailbox.AccountID, to string, report func(mailstore.MoveReport),
+) (err error) {
 	if _, err := s.named(opMove, to); err != nil {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: opMove, Text: "there is no shard with this name", Err: err}
 	}
@@ -50,17 +52,24 @@ func (s *Store) MoveAccount(ctx context.Context, account mailbox.AccountID, to s
 			report(mailstore.MoveReport{Done: true, Paused: paused})
 			return nil
 		}
-		switch mailbox.KindOf(err) {
-		case mailbox.Unavailable, mailbox.Expunged, mailbox.Corrupt: // busy, or another process was faster; a message was expunged during the copy; a mailbox must be copied again
-		default:
+		if !worthRetrying(err) || ctx.Err() != nil {
 			return err
 		}
-		if ctx.Err() != nil {
-			return err
-		}
-		s.o.Log.Warn().Err(err).Stringer("account", account).Str("shard", to).Msg("cannot move the account yet; trying again")
+		s.o.Log.Warn().Err(err).Stringer("account", account).Str("shard", to).
+			Msg("cannot move the account yet; trying again")
 	}
 	return err
+}
+
+// worthRetrying reports whether another attempt to move an account may succeed after err.
+func worthRetrying(err error) bool {
+	switch mailbox.KindOf(err) {
+	case mailbox.Unavailable, // a database is busy, or another process was faster
+		mailbox.Expunged, // a message was expunged during the copy
+		mailbox.Corrupt:  // a mailbox must be copied again
+		return true
+	}
+	return false
 }
 
 // step marks a step of a move at which tests can interrupt it.
@@ -71,8 +80,19 @@ func (s *Store) step(name string) error {
 	return s.interrupt(name)
 }
 
+// A moveAttempt is an account that is being copied from its shard to another one.
+type moveAttempt struct {
+	account mailbox.AccountID
+	token   postgres.MoveToken
+	from    *postgres.Store
+	arrival *postgres.Arrival
+	report  func(mailstore.MoveReport)
+}
+
 // move makes one attempt of MoveAccount.
-func (s *Store) move(ctx context.Context, account mailbox.AccountID, to string, report func(mailstore.MoveReport)) (paused time.Duration, err error) {
+func (s *Store) move(
+	ctx context.Context, account mailbox.AccountID, to string, report func(mailstore.MoveReport),
+) (paused time.Duration, err error) {
 	p, err := s.endMove(ctx, account, to)
 	if err != nil || p.Shard == to {
 		return 0, err
@@ -98,7 +118,7 @@ func (s *Store) move(ctx context.Context, account mailbox.AccountID, to string, 
 		return 0, err
 	}
 	if gone {
-		return 0, &mailbox.Error{Kind: mailbox.Unavailable, Op: opMove, Text: "another process has just moved the account"}
+		return 0, refuse(mailbox.Unavailable, opMove, "another process has just moved the account")
 	}
 	a, err := dest.BeginArrival(ctx, account, p.Shard, token)
 	if err != nil {
@@ -109,13 +129,15 @@ func (s *Store) move(ctx context.Context, account mailbox.AccountID, to string, 
 			report(mailstore.MoveReport{Damaged: line})
 		}
 	}()
-	if err := s.copyOver(ctx, from, account, a, report); err != nil {
+	m := &moveAttempt{account: account, token: token, from: from, arrival: a, report: report}
+	if err := s.copyOver(ctx, m); err != nil {
 		return 0, err
 	}
 	if err := s.step("copied"); err != nil {
 		return 0, err
 	}
-	if paused, err = s.switchOver(ctx, from, account, token, a); err != nil {
+	paused, err = s.switchOver(ctx, m)
+	if err != nil {
 		return 0, err
 	}
 	if err := s.step("gone"); err != nil {
@@ -197,55 +219,63 @@ func (s *Store) openStore(op, name string) (*postgres.Store, error) {
 
 // copyOver copies an account while it is in use. The first round copies everything and verifies it.
 // Each later round copies the changes made since the previous round, until there are few.
-func (s *Store) copyOver(ctx context.Context, from *postgres.Store, account mailbox.AccountID, a *postgres.Arrival, report func(mailstore.MoveReport)) error {
+func (s *Store) copyOver(ctx context.Context, m *moveAttempt) error {
 	for round := range rounds {
+		first := round == 0
 		changed := 0
-		if err := from.Survey(ctx, account, func(l *postgres.Leaving) error {
-			if round == 0 {
-				report(mailstore.MoveReport{Total: l.Total()})
+		err := m.from.Survey(ctx, m.account, func(l *postgres.Leaving) (err error) {
+			if first {
+				m.report(mailstore.MoveReport{Total: l.Total()})
 			}
-			var stop error
-			if err := a.Copy(ctx, l, func(c postgres.Copied) {
-				changed += c.Messages
-				report(mailstore.MoveReport{Mailbox: c.Box, Bytes: c.Bytes})
-				stop = errors.Join(stop, s.step("copying"))
-			}); err != nil || stop != nil {
-				return errors.Join(err, stop)
-			}
-			if round > 0 {
-				return nil
-			}
-			if err := a.Seal(ctx, l); err != nil {
+			changed, err = s.copyChanges(ctx, m, l)
+			if err != nil || !first {
 				return err
 			}
-			return a.Verify(ctx, l)
-		}); err != nil {
+			return m.sealAndVerify(ctx, l)
+		})
+		if err != nil {
 			return err
 		}
 		if err := s.step("round"); err != nil {
 			return err
 		}
-		if round > 0 && changed <= fewMessages {
+		if !first && changed <= fewMessages {
 			return nil
 		}
 	}
 	return nil
 }
 
+// copyChanges is one round of copyOver. It returns the number of new and changed messages.
+func (s *Store) copyChanges(ctx context.Context, m *moveAttempt, l *postgres.Leaving) (messages int, err error) {
+	var interrupted error
+	err = m.arrival.Copy(ctx, l, func(c postgres.Copied) {
+		messages += c.Messages
+		m.report(mailstore.MoveReport{Mailbox: c.Box, Bytes: c.Bytes})
+		interrupted = errors.Join(interrupted, s.step("copying"))
+	})
+	return messages, errors.Join(err, interrupted)
+}
+
+// sealAndVerify completes the copy, and compares it with the original.
+func (m *moveAttempt) sealAndVerify(ctx context.Context, l *postgres.Leaving) error {
+	if err := m.arrival.Seal(ctx, l); err != nil {
+		return err
+	}
+	return m.arrival.Verify(ctx, l)
+}
+
 // switchOver makes writers wait, copies and verifies the remaining changes, and makes the account
 // leave the old shard.
-func (s *Store) switchOver(ctx context.Context, from *postgres.Store, account mailbox.AccountID, token postgres.MoveToken, a *postgres.Arrival) (time.Duration, error) {
+func (s *Store) switchOver(ctx context.Context, m *moveAttempt) (paused time.Duration, err error) {
 	began := time.Now()
-	err := from.Depart(ctx, account, token, s.o.MovePause, func(l *postgres.Leaving) error {
+	err = m.from.Depart(ctx, m.account, m.token, s.o.MovePause, func(l *postgres.Leaving) error {
 		ctx, cancel := context.WithDeadline(ctx, began.Add(s.o.MovePause))
 		defer cancel()
-		if err := a.Copy(ctx, l, func(postgres.Copied) {}); err != nil {
+		if err := m.arrival.Copy(ctx, l, func(postgres.Copied) {}); err != nil {
 			return err
 		}
-		if err := a.Seal(ctx, l); err != nil {
-			return err
-		}
-		if err := a.Verify(ctx, l); err != nil {
+		if err := m.sealAndVerify(ctx, l); err != nil {
 			return err
 		}
 		return s.step("sealed")

@@ -45,7 +45,9 @@ func (s *Store) SharedQuotasOf(ctx context.Context, account mailbox.AccountID) (
 }
 
 // AllQuotas implements mailstore.QuotaReader.
-func (s *Store) AllQuotas(ctx context.Context, account mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
+func (s *Store) AllQuotas(
+	ctx context.Context, account mailbox.AccountID,
+) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
 	own, err = s.Quota(ctx, account)
 	if err == nil {
 		shared, err = s.SharedQuotasOf(ctx, account)
@@ -55,8 +57,9 @@ func (s *Store) AllQuotas(ctx context.Context, account mailbox.AccountID) (own m
 
 // addShared adds the usage on one shard to a list sorted by name.
 func addShared(list, part []mailbox.SharedQuota) []mailbox.SharedQuota {
+	byName := func(a, b mailbox.SharedQuota) int { return strings.Compare(a.Name, b.Name) }
 	for _, q := range part {
-		i, known := slices.BinarySearchFunc(list, q, func(a, b mailbox.SharedQuota) int { return strings.Compare(a.Name, b.Name) })
+		i, known := slices.BinarySearchFunc(list, q, byName)
 		if !known {
 			list = slices.Insert(list, i, q)
 			continue
@@ -72,17 +75,23 @@ func addShared(list, part []mailbox.SharedQuota) []mailbox.SharedQuota {
 // SetSharedQuota implements mailstore.SharedQuotas. It needs all shards, and can be repeated after
 // an error.
 func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.SharedQuotaChange) error {
-	all := c
-	all.Add, all.Remove = nil, nil
-	if err := s.each(opShare, func(store *postgres.Store) error { return store.SetSharedQuota(ctx, name, all) }); err != nil {
+	apply := func(c mailbox.SharedQuotaChange) func(*postgres.Store) error {
+		return func(store *postgres.Store) error { return store.SetSharedQuota(ctx, name, c) }
+	}
+	limits := c
+	limits.Add, limits.Remove = nil, nil
+	if err := s.each(opShare, apply(limits)); err != nil {
 		return err
 	}
-	for i, id := range slices.Concat(c.Add, c.Remove) {
-		one := mailbox.SharedQuotaChange{Add: []mailbox.AccountID{id}}
-		if i >= len(c.Add) {
-			one.Add, one.Remove = nil, one.Add
+	for _, id := range c.Add {
+		add := mailbox.SharedQuotaChange{Add: []mailbox.AccountID{id}}
+		if err := s.on(ctx, opShare, id, apply(add)); err != nil {
+			return err
 		}
-		if err := s.on(ctx, opShare, id, func(store *postgres.Store) error { return store.SetSharedQuota(ctx, name, one) }); err != nil {
+	}
+	for _, id := range c.Remove {
+		remove := mailbox.SharedQuotaChange{Remove: []mailbox.AccountID{id}}
+		if err := s.on(ctx, opShare, id, apply(remove)); err != nil {
 			return err
 		}
 	}
@@ -102,10 +111,13 @@ func (s *Store) RemoveSharedQuota(ctx context.Context, name string) error {
 		return err
 	})
 	if err == nil && !found {
-		err = &mailbox.Error{Kind: mailbox.NonExistent, Op: opShare, Text: "no such shared quota"}
+		err = refuse(mailbox.NonExistent, opShare, "no such shared quota")
 	}
 	return err
 }
+
+// distributeAttempts limits how often raiseShare begins again because of other processes.
+const distributeAttempts = 40
 
 // raiseShare gives a shard a larger share of a shared quota. If too little is free, all shards
 // first give back their unused shares. While a shard is unavailable, its share is unknown. Then no
@@ -117,8 +129,9 @@ func (s *Store) raiseShare(ctx context.Context, sh *shard, n *postgres.NeedsShar
 	if s.distributions.Load() != before { // the new shares may be enough for this change too
 		return nil
 	}
-	for try := range attempts * 10 {
-		done, err := s.distribute(ctx, sh, n, try%2 == 1)
+	for attempt := range distributeAttempts {
+		reclaim := attempt%2 == 1
+		done, err := s.distribute(ctx, sh, n, reclaim)
 		if done {
 			s.distributions.Add(1)
 		}
@@ -126,7 +139,7 @@ func (s *Store) raiseShare(ctx context.Context, sh *shard, n *postgres.NeedsShar
 			return err
 		}
 	}
-	return &mailbox.Error{Kind: mailbox.Unavailable, Op: opShare, Err: errors.New("other processes are changing the shares of quota " + n.Name)}
+	return unavailable(opShare, "other processes are changing the shares of quota "+n.Name)
 }
 
 // distribute is one attempt of raiseShare. It gets a new turn number, which all shards record. Then
@@ -138,69 +151,116 @@ func (s *Store) distribute(ctx context.Context, sh *shard, n *postgres.NeedsShar
 	if err != nil {
 		return false, err
 	}
-	// If an account moves between two of these reads, its usage may be missing on both shards. So
-	// all shards are read twice, and the higher values count.
+	states, err := s.takeShares(ctx, n.Name, turn, reclaim)
+	if err != nil {
+		return false, err
+	}
+	own := states[slices.Index(s.shards, sh)]
+	d := distribution{need: n, all: states, share: own.Share, warned: states[0].Warned}
+	switch d.raise(own, s.thresholds(sh)) {
+	case rules.Refused:
+		return false, rules.OverShared("write", n.Name)
+	case rules.Reclaim:
+		return false, nil
+	}
+	err = sh.do(opShare, func(store *postgres.Store) error {
+		return store.GiveShare(ctx, n, turn, own.Limits, d.share, d.warnings)
+	})
+	if err != nil {
+		return false, err
+	}
+	return true, first.SetWarned(ctx, n.Name, d.warned)
+}
+
+// takeShares calls TakeShare on all shards. If an account moves between two of these calls, its usage
+// may be missing on both shards. So all shards are read twice, and the higher values count.
+func (s *Store) takeShares(ctx context.Context, name string, turn int64, reclaim bool) ([]postgres.QuotaShare, error) {
 	states := make([]postgres.QuotaShare, len(s.shards))
-	for range 2 {
-		for i, other := range s.shards {
-			q, err := ask(other, opShare, func(store *postgres.Store) (postgres.QuotaShare, error) {
-				return store.TakeShare(ctx, n.Name, turn, reclaim)
+	for pass := range 2 {
+		for i, sh := range s.shards {
+			q, err := ask(sh, opShare, func(store *postgres.Store) (postgres.QuotaShare, error) {
+				return store.TakeShare(ctx, name, turn, reclaim && pass == 0)
 			})
 			if err != nil {
-				return false, err
+				return nil, err
 			}
 			q.Share.Storage = max(q.Share.Storage, states[i].Share.Storage)
 			q.Share.Messages = max(q.Share.Messages, states[i].Share.Messages)
 			q.Share.Mailboxes = max(q.Share.Mailboxes, states[i].Share.Mailboxes)
 			states[i] = q
 		}
-		reclaim = false
 	}
-	own := states[slices.Index(s.shards, sh)]
-	l, share, warned := own.Limits, own.Share, states[0].Warned
-	thresholds := s.thresholds(sh)
-	if l.Mailboxes <= 0 {
-		l.Mailboxes = -1 // no limit, as for the other resources
+	return states, nil
+}
+
+// A distribution computes the new share of the shard that needs a larger one.
+type distribution struct {
+	need *postgres.NeedsShare
+	all  []postgres.QuotaShare // of all shards
+
+	share    mailbox.QuotaUsage
+	warned   mailbox.QuotaUsage
+	warnings []*mailbox.QuotaWarning
+}
+
+// A resource is one of the three things that a quota limits.
+type resource struct {
+	name       string // as in RFC 9208
+	limit      int64  // negative: none
+	thresholds []int
+	of         func(*mailbox.QuotaUsage) *int64
+}
+
+func storageOf(u *mailbox.QuotaUsage) *int64   { return &u.Storage }
+func messagesOf(u *mailbox.QuotaUsage) *int64  { return &u.Messages }
+func mailboxesOf(u *mailbox.QuotaUsage) *int64 { return &u.Mailboxes }
+
+// raise raises the share of the shard with the state own, for all resources.
+func (d *distribution) raise(own postgres.QuotaShare, thresholds []int) rules.Answer {
+	resources := []resource{
+		{name: "STORAGE", limit: own.Limits.Storage, thresholds: thresholds, of: storageOf},
+		{name: "MESSAGE", limit: own.Limits.Messages, thresholds: thresholds, of: messagesOf},
 	}
-	var warnings []*mailbox.QuotaWarning
-	for _, r := range []struct {
-		name   string
-		limit  int64
-		of     func(*mailbox.QuotaUsage) *int64
-		warned *int64
-	}{
-		{"STORAGE", l.Storage, func(u *mailbox.QuotaUsage) *int64 { return &u.Storage }, &warned.Storage},
-		{"MESSAGE", l.Messages, func(u *mailbox.QuotaUsage) *int64 { return &u.Messages }, &warned.Messages},
-		{"MAILBOX", l.Mailboxes, func(u *mailbox.QuotaUsage) *int64 { return &u.Mailboxes }, new(int64)},
-	} {
-		if r.name == "MAILBOX" {
-			thresholds = nil // no thresholds are recorded for mailboxes
-		}
-		used, want := *r.of(&own.Usage), *r.of(&n.Want)
-		if r.limit < 0 || want <= *r.of(&own.Share) {
-			continue
-		}
-		p := rules.Pool{Limit: r.limit, Holders: int64(len(states)), Warned: int(*r.warned)}
-		for i := range states {
-			p.Parts += *r.of(&states[i].Share)
-			p.Usage += *r.of(&states[i].Usage)
-		}
-		granted, warn, answer := p.Raise(used, *r.of(&own.Share), max(want, used), thresholds)
-		switch answer {
-		case rules.Refused:
-			return false, rules.OverShared("write", n.Name)
-		case rules.Reclaim:
-			return false, nil
-		}
-		*r.of(&share), *r.warned = granted, int64(p.Warned)
-		if warn > 0 {
-			warnings = append(warnings, &mailbox.QuotaWarning{Root: n.Name, Resource: r.name, Percent: warn, Usage: p.Usage - used + want, Limit: r.limit})
+	if own.Limits.Mailboxes > 0 { // no thresholds are recorded for mailboxes
+		resources = append(resources, resource{name: "MAILBOX", limit: own.Limits.Mailboxes, of: mailboxesOf})
+	}
+	for _, r := range resources {
+		answer := d.raiseOne(r, *r.of(&own.Usage))
+		if answer != rules.Raised {
+			return answer
 		}
 	}
-	if err := sh.do(opShare, func(store *postgres.Store) error { return store.GiveShare(ctx, n, turn, own.Limits, share, warnings) }); err != nil {
-		return false, err
+	return rules.Raised
+}
+
+// raiseOne raises the share for one resource, of which the shard has used some.
+func (d *distribution) raiseOne(r resource, used int64) rules.Answer {
+	want := *r.of(&d.need.Want)
+	share, warned := r.of(&d.share), r.of(&d.warned)
+	if r.limit < 0 || want <= *share {
+		return rules.Raised
 	}
-	return true, first.SetWarned(ctx, n.Name, warned)
+	pool := rules.Pool{Limit: r.limit, Holders: int64(len(d.all)), Warned: int(*warned)}
+	for i := range d.all {
+		pool.Parts += *r.of(&d.all[i].Share)
+		pool.Usage += *r.of(&d.all[i].Usage)
+	}
+	granted, percent, answer := pool.Raise(used, *share, max(want, used), r.thresholds)
+	if answer != rules.Raised {
+		return answer
+	}
+	*share = granted
+	*warned = int64(pool.Warned)
+	if percent > 0 {
+		d.warnings = append(d.warnings, &mailbox.QuotaWarning{
+			Root:     d.need.Name,
+			Resource: r.name,
+			Percent:  percent,
+			Usage:    pool.Usage - used + want,
+			Limit:    r.limit,
+		})
+	}
+	return rules.Raised
 }
 
 func (s *Store) thresholds(sh *shard) []int {
@@ -226,7 +286,8 @@ func (s *Store) shareQuotas(ctx context.Context, sh *shard, store *postgres.Stor
 	}
 	for _, q := range want {
 		if !slices.ContainsFunc(have, func(h mailbox.SharedQuota) bool { return h.Name == q.Name }) {
-			err = errors.Join(err, store.SetSharedQuota(ctx, q.Name, mailbox.SharedQuotaChange{Limits: &q.Limits, Each: q.Each}))
+			missing := mailbox.SharedQuotaChange{Limits: &q.Limits, Each: q.Each}
+			err = errors.Join(err, store.SetSharedQuota(ctx, q.Name, missing))
 		}
 	}
 	return err

@@ -34,7 +34,7 @@ func (s *Store) withRemoved(ctx context.Context, op string, account mailbox.Acco
 		return found, nil
 	}
 	if err == nil {
-		err = &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such removed account"}
+		err = refuse(mailbox.NonExistent, op, "no such removed account")
 	}
 	return nil, err
 }
@@ -56,7 +56,7 @@ func (s *Store) RestoreUser(ctx context.Context, account mailbox.AccountID, name
 		return u, err
 	}
 	if p.Account != account {
-		return u, &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op, Text: "another user is being added with the name " + name}
+		return u, refuse(mailbox.AlreadyExists, op, "another user is being added with the name "+name)
 	}
 	if u, err = store.RestoreUser(ctx, account, name); err != nil {
 		if kind := mailbox.KindOf(err); kind != mailbox.Unknown && kind != mailbox.Unavailable {

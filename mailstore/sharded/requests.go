@@ -14,7 +14,9 @@ import (
 
 // from returns the result of f for the shard that has the account. The rules for f are the same as
 // for the method on.
-func from[T any](ctx context.Context, s *Store, op string, account mailbox.AccountID, f func(*postgres.Store) (T, error)) (v T, err error) {
+func from[T any](
+	ctx context.Context, s *Store, op string, account mailbox.AccountID, f func(*postgres.Store) (T, error),
+) (v T, err error) {
 	err = s.on(ctx, op, account, func(p *postgres.Store) (err error) {
 		v, err = f(p)
 		return err
@@ -23,7 +25,9 @@ func from[T any](ctx context.Context, s *Store, op string, account mailbox.Accou
 }
 
 // fromBox does the same as from, for the account of a mailbox.
-func fromBox[T any](ctx context.Context, s *Store, op string, box mailbox.ID, f func(*postgres.Store) (T, error)) (v T, err error) {
+func fromBox[T any](
+	ctx context.Context, s *Store, op string, box mailbox.ID, f func(*postgres.Store) (T, error),
+) (v T, err error) {
 	account, err := s.owner(ctx, op, box)
 	if err != nil {
 		return v, err
@@ -33,14 +37,16 @@ func fromBox[T any](ctx context.Context, s *Store, op string, box mailbox.ID, f 
 
 // fromBoth does the same as fromBox, for two mailboxes of one account. It refuses mailboxes of
 // different accounts: they may be on different shards, which cannot commit together.
-func fromBoth[T any](ctx context.Context, s *Store, op string, one, other mailbox.ID, f func(*postgres.Store) (T, error)) (v T, err error) {
+func fromBoth[T any](
+	ctx context.Context, s *Store, op string, one, other mailbox.ID, f func(*postgres.Store) (T, error),
+) (v T, err error) {
 	account, err := s.owner(ctx, op, one)
 	if err != nil {
 		return v, err
 	}
 	also, err := s.owner(ctx, op, other)
 	if err == nil && also != account {
-		err = &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the mailboxes belong to different accounts"}
+		err = refuse(mailbox.Cannot, op, "the mailboxes belong to different accounts")
 	}
 	if err != nil {
 		return v, err
@@ -51,40 +57,58 @@ func fromBoth[T any](ctx context.Context, s *Store, op string, one, other mailbo
 // Mailboxes
 
 func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
-	list, err := from(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) { return p.List(ctx, account) })
+	list, err := from(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+		return p.List(ctx, account)
+	})
 	s.routes.addBoxes(list...)
 	return list, err
 }
 
 func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name string) (mailstore.Info, error) {
-	info, err := from(ctx, s, "find mailbox", account, func(p *postgres.Store) (mailstore.Info, error) { return p.Lookup(ctx, account, name) })
+	info, err := from(ctx, s, "find mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
+		return p.Lookup(ctx, account, name)
+	})
 	s.routes.addBoxes(info)
 	return info, err
 }
 
-func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error) {
-	info, err := from(ctx, s, "create mailbox", account, func(p *postgres.Store) (mailstore.Info, error) { return p.Create(ctx, account, name, use) })
+func (s *Store) Create(
+	ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr,
+) (mailstore.Info, error) {
+	info, err := from(ctx, s, "create mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
+		return p.Create(ctx, account, name, use)
+	})
 	s.routes.addBoxes(info)
 	return info, err
 }
 
 func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name string) error {
-	return s.on(ctx, "delete mailbox", account, func(p *postgres.Store) error { return p.Delete(ctx, account, name) })
+	return s.on(ctx, "delete mailbox", account, func(p *postgres.Store) error {
+		return p.Delete(ctx, account, name)
+	})
 }
 
 func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to string) error {
-	return s.on(ctx, "rename mailbox", account, func(p *postgres.Store) error { return p.Rename(ctx, account, from, to) })
+	return s.on(ctx, "rename mailbox", account, func(p *postgres.Store) error {
+		return p.Rename(ctx, account, from, to)
+	})
 }
 
 func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name string, on bool) error {
-	return s.on(ctx, "subscribe", account, func(p *postgres.Store) error { return p.Subscribe(ctx, account, name, on) })
+	return s.on(ctx, "subscribe", account, func(p *postgres.Store) error {
+		return p.Subscribe(ctx, account, name, on)
+	})
 }
 
 func (s *Store) Snapshot(ctx context.Context, box mailbox.ID) (*mailstore.Snapshot, error) {
-	return fromBox(ctx, s, "open mailbox", box, func(p *postgres.Store) (*mailstore.Snapshot, error) { return p.Snapshot(ctx, box) })
+	return fromBox(ctx, s, "open mailbox", box, func(p *postgres.Store) (*mailstore.Snapshot, error) {
+		return p.Snapshot(ctx, box)
+	})
 }
 
-func (s *Store) ChangesSince(ctx context.Context, box mailbox.ID, since mailbox.ModSeq) (c *mailbox.Change, ok bool, err error) {
+func (s *Store) ChangesSince(
+	ctx context.Context, box mailbox.ID, since mailbox.ModSeq,
+) (c *mailbox.Change, ok bool, err error) {
 	err = s.onBox(ctx, "read changes", box, func(p *postgres.Store) (err error) {
 		c, ok, err = p.ChangesSince(ctx, box, since)
 		return err
@@ -93,116 +117,176 @@ func (s *Store) ChangesSince(ctx context.Context, box mailbox.ID, since mailbox.
 }
 
 func (s *Store) ClaimRecent(ctx context.Context, box mailbox.ID, upTo imap.UID) (imap.UID, error) {
-	return fromBox(ctx, s, "claim recent messages", box, func(p *postgres.Store) (imap.UID, error) { return p.ClaimRecent(ctx, box, upTo) })
+	return fromBox(ctx, s, "claim recent messages", box, func(p *postgres.Store) (imap.UID, error) {
+		return p.ClaimRecent(ctx, box, upTo)
+	})
 }
 
 func (s *Store) AdoptUIDs(ctx context.Context, box mailbox.ID, validity uint32, next imap.UID) error {
-	return s.onBox(ctx, "adopt UIDs", box, func(p *postgres.Store) error { return p.AdoptUIDs(ctx, box, validity, next) })
+	return s.onBox(ctx, "adopt UIDs", box, func(p *postgres.Store) error {
+		return p.AdoptUIDs(ctx, box, validity, next)
+	})
 }
 
 func (s *Store) SetPrivateSeen(ctx context.Context, box mailbox.ID, private bool) error {
-	return s.onBox(ctx, "change private flags", box, func(p *postgres.Store) error { return p.SetPrivateSeen(ctx, box, private) })
+	return s.onBox(ctx, "change private flags", box, func(p *postgres.Store) error {
+		return p.SetPrivateSeen(ctx, box, private)
+	})
 }
 
 func (s *Store) Unseen(ctx context.Context, box mailbox.ID, guest mailbox.AccountID) (uint32, error) {
-	return fromBox(ctx, s, "count unseen messages", box, func(p *postgres.Store) (uint32, error) { return p.Unseen(ctx, box, guest) })
+	return fromBox(ctx, s, "count unseen messages", box, func(p *postgres.Store) (uint32, error) {
+		return p.Unseen(ctx, box, guest)
+	})
 }
 
 func (s *Store) Annotations(ctx context.Context, account mailbox.AccountID) ([]mailbox.Annotation, error) {
-	return from(ctx, s, "read annotations", account, func(p *postgres.Store) ([]mailbox.Annotation, error) { return p.Annotations(ctx, account) })
+	return from(ctx, s, "read annotations", account, func(p *postgres.Store) ([]mailbox.Annotation, error) {
+		return p.Annotations(ctx, account)
+	})
 }
 
 func (s *Store) Annotate(ctx context.Context, account mailbox.AccountID, changes []mailbox.Annotation) error {
-	return s.on(ctx, "annotate", account, func(p *postgres.Store) error { return p.Annotate(ctx, account, changes) })
+	return s.on(ctx, "annotate", account, func(p *postgres.Store) error {
+		return p.Annotate(ctx, account, changes)
+	})
 }
 
 func (s *Store) SetSpecialUse(ctx context.Context, box mailbox.ID, use []imap.MailboxAttr) error {
-	return s.onBox(ctx, "set special use", box, func(p *postgres.Store) error { return p.SetSpecialUse(ctx, box, use) })
+	return s.onBox(ctx, "set special use", box, func(p *postgres.Store) error {
+		return p.SetSpecialUse(ctx, box, use)
+	})
 }
 
 // Messages
 
-func (s *Store) UpdateFlags(ctx context.Context, box mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
-	return fromBox(ctx, s, "store flags", box, func(p *postgres.Store) (mailstore.Flagged, error) { return p.UpdateFlags(ctx, box, uids, u) })
+func (s *Store) UpdateFlags(
+	ctx context.Context, box mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate,
+) (mailstore.Flagged, error) {
+	return fromBox(ctx, s, "store flags", box, func(p *postgres.Store) (mailstore.Flagged, error) {
+		return p.UpdateFlags(ctx, box, uids, u)
+	})
 }
 
 func (s *Store) Expunge(ctx context.Context, box mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
-	return fromBox(ctx, s, "expunge", box, func(p *postgres.Store) (*mailbox.Change, error) { return p.Expunge(ctx, box, uids) })
+	return fromBox(ctx, s, "expunge", box, func(p *postgres.Store) (*mailbox.Change, error) {
+		return p.Expunge(ctx, box, uids)
+	})
 }
 
 func (s *Store) Copy(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return fromBoth(ctx, s, "copy", from, to, func(p *postgres.Store) (mailstore.Copied, error) { return p.Copy(ctx, from, to, uids) })
+	return fromBoth(ctx, s, "copy", from, to, func(p *postgres.Store) (mailstore.Copied, error) {
+		return p.Copy(ctx, from, to, uids)
+	})
 }
 
 func (s *Store) Move(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return fromBoth(ctx, s, "move", from, to, func(p *postgres.Store) (mailstore.Copied, error) { return p.Move(ctx, from, to, uids) })
+	return fromBoth(ctx, s, "move", from, to, func(p *postgres.Store) (mailstore.Copied, error) {
+		return p.Move(ctx, from, to, uids)
+	})
 }
 
-func (s *Store) Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, page *mailstore.Page) error {
-	return s.onBox(ctx, "read messages", box, func(p *postgres.Store) error { return p.Page(ctx, box, uids, fields, limit, page) })
+func (s *Store) Page(
+	ctx context.Context, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, page *mailstore.Page,
+) error {
+	return s.onBox(ctx, "read messages", box, func(p *postgres.Store) error {
+		return p.Page(ctx, box, uids, fields, limit, page)
+	})
 }
 
 func (s *Store) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
-	return fromBox(ctx, s, "read body", box, func(p *postgres.Store) (mailstore.Body, error) { return p.Body(ctx, box, uid) })
+	return fromBox(ctx, s, "read body", box, func(p *postgres.Store) (mailstore.Body, error) {
+		return p.Body(ctx, box, uid)
+	})
 }
 
 // Kept messages
 
 func (s *Store) KeptMailboxes(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
-	return from(ctx, s, "list deleted messages", account, func(p *postgres.Store) ([]mailstore.Info, error) { return p.KeptMailboxes(ctx, account) })
+	return from(ctx, s, "list deleted messages", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+		return p.KeptMailboxes(ctx, account)
+	})
 }
 
-func (s *Store) KeptPage(ctx context.Context, kept mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, page *mailstore.Page) error {
-	return s.onBox(ctx, "read messages", kept, func(p *postgres.Store) error { return p.KeptPage(ctx, kept, uids, fields, limit, page) })
+func (s *Store) KeptPage(
+	ctx context.Context, kept mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, page *mailstore.Page,
+) error {
+	return s.onBox(ctx, "read messages", kept, func(p *postgres.Store) error {
+		return p.KeptPage(ctx, kept, uids, fields, limit, page)
+	})
 }
 
 func (s *Store) KeptBody(ctx context.Context, kept mailbox.ID, uid imap.UID) (mailstore.Body, error) {
-	return fromBox(ctx, s, "read body", kept, func(p *postgres.Store) (mailstore.Body, error) { return p.KeptBody(ctx, kept, uid) })
+	return fromBox(ctx, s, "read body", kept, func(p *postgres.Store) (mailstore.Body, error) {
+		return p.KeptBody(ctx, kept, uid)
+	})
 }
 
 func (s *Store) RestoreKept(ctx context.Context, kept, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return fromBoth(ctx, s, "restore messages", kept, to, func(p *postgres.Store) (mailstore.Copied, error) { return p.RestoreKept(ctx, kept, to, uids) })
+	return fromBoth(ctx, s, "restore messages", kept, to, func(p *postgres.Store) (mailstore.Copied, error) {
+		return p.RestoreKept(ctx, kept, to, uids)
+	})
 }
 
 func (s *Store) DeleteKept(ctx context.Context, kept mailbox.ID, uids imap.UIDSet) (int, error) {
-	return fromBox(ctx, s, "delete messages for good", kept, func(p *postgres.Store) (int, error) { return p.DeleteKept(ctx, kept, uids) })
+	return fromBox(ctx, s, "delete messages for good", kept, func(p *postgres.Store) (int, error) {
+		return p.DeleteKept(ctx, kept, uids)
+	})
 }
 
 // Search indexes. A move does not copy them: the new shard builds them again.
 
 func (s *Store) Index(ctx context.Context, box mailbox.ID) (mailstore.Index, error) {
-	return fromBox(ctx, s, "read index", box, func(p *postgres.Store) (mailstore.Index, error) { return p.Index(ctx, box) })
+	return fromBox(ctx, s, "read index", box, func(p *postgres.Store) (mailstore.Index, error) {
+		return p.Index(ctx, box)
+	})
 }
 
-func (s *Store) IndexParts(ctx context.Context, box mailbox.ID, parts []mailstore.IndexPart, f func(p mailstore.IndexPart, data []byte)) error {
-	return s.onBox(ctx, "read index", box, func(p *postgres.Store) error { return p.IndexParts(ctx, box, parts, f) })
+func (s *Store) IndexParts(
+	ctx context.Context, box mailbox.ID, parts []mailstore.IndexPart, f func(p mailstore.IndexPart, data []byte),
+) error {
+	return s.onBox(ctx, "read index", box, func(p *postgres.Store) error {
+		return p.IndexParts(ctx, box, parts, f)
+	})
 }
 
 func (s *Store) ChangeIndex(ctx context.Context, box mailbox.ID, c mailstore.IndexChange) error {
-	return s.onBox(ctx, "change index", box, func(p *postgres.Store) error { return p.ChangeIndex(ctx, box, c) })
+	return s.onBox(ctx, "change index", box, func(p *postgres.Store) error {
+		return p.ChangeIndex(ctx, box, c)
+	})
 }
 
-// Unindexed implements mailstore.Indexes. The parameter source is the name of a shard.
-func (s *Store) Unindexed(ctx context.Context, source string, after mailbox.ID, waiting, limit int) ([]mailbox.ID, error) {
+// Unindexed implements mailstore.Indexes. Each shard is a source, as in GroupSources.
+func (s *Store) Unindexed(
+	ctx context.Context, source string, after mailbox.ID, waiting, limit int,
+) ([]mailbox.ID, error) {
 	const op = "find unindexed mailboxes"
 	sh, err := s.named(op, source)
 	if err != nil {
 		return nil, err
 	}
-	return ask(sh, op, func(p *postgres.Store) ([]mailbox.ID, error) { return p.Unindexed(ctx, source, after, waiting, limit) })
+	return ask(sh, op, func(p *postgres.Store) ([]mailbox.ID, error) {
+		return p.Unindexed(ctx, source, after, waiting, limit)
+	})
 }
 
 // Users
 
 func (s *Store) Quota(ctx context.Context, account mailbox.AccountID) (mailbox.Quota, error) {
-	return from(ctx, s, "read quota", account, func(p *postgres.Store) (mailbox.Quota, error) { return p.Quota(ctx, account) })
+	return from(ctx, s, "read quota", account, func(p *postgres.Store) (mailbox.Quota, error) {
+		return p.Quota(ctx, account)
+	})
 }
 
 func (s *Store) SetQuota(ctx context.Context, account mailbox.AccountID, l *mailbox.QuotaLimits) error {
-	return s.on(ctx, "set quota", account, func(p *postgres.Store) error { return p.SetQuota(ctx, account, l) })
+	return s.on(ctx, "set quota", account, func(p *postgres.Store) error {
+		return p.SetQuota(ctx, account, l)
+	})
 }
 
-func (s *Store) RecountQuota(ctx context.Context, account mailbox.AccountID, mend bool) (was, is mailbox.QuotaUsage, err error) {
+func (s *Store) RecountQuota(
+	ctx context.Context, account mailbox.AccountID, mend bool,
+) (was, is mailbox.QuotaUsage, err error) {
 	err = s.on(ctx, "recount quota", account, func(p *postgres.Store) (err error) {
 		was, is, err = p.RecountQuota(ctx, account, mend)
 		return err
@@ -211,9 +295,13 @@ func (s *Store) RecountQuota(ctx context.Context, account mailbox.AccountID, men
 }
 
 func (s *Store) URLKeys(ctx context.Context, account mailbox.AccountID) ([]byte, error) {
-	return from(ctx, s, "read URL keys", account, func(p *postgres.Store) ([]byte, error) { return p.URLKeys(ctx, account) })
+	return from(ctx, s, "read URL keys", account, func(p *postgres.Store) ([]byte, error) {
+		return p.URLKeys(ctx, account)
+	})
 }
 
 func (s *Store) ReplaceURLKeys(ctx context.Context, account mailbox.AccountID, old, renewed []byte) ([]byte, error) {
-	return from(ctx, s, "replace URL keys", account, func(p *postgres.Store) ([]byte, error) { return p.ReplaceURLKeys(ctx, account, old, renewed) })
+	return from(ctx, s, "replace URL keys", account, func(p *postgres.Store) ([]byte, error) {
+		return p.ReplaceURLKeys(ctx, account, old, renewed)
+	})
 }

@@ -42,25 +42,34 @@ func (s *Store) on(ctx context.Context, op string, account mailbox.AccountID, f 
 		// Perhaps f has failed because the account is not on this shard. But if the shard has the
 		// account now, it also had the account during f. Then the error has another cause, and is
 		// returned.
-		if here, e := store.Holds(ctx, account); e != nil {
-			return e
-		} else if here {
+		here, holdsErr := store.Holds(ctx, account)
+		if holdsErr != nil {
+			return holdsErr
+		}
+		if here {
 			return err
 		}
-		s.routes.accounts.forget(account)
-		now, e := s.locate(ctx, op, account)
-		if e == nil && now == sh { // the directory may be outdated, during a move or after a restore
-			now, e = s.followMove(ctx, op, postgres.Place{Account: account, Shard: sh.Name})
-		}
-		if mailbox.KindOf(e) == mailbox.NonExistent || e == nil && now == sh {
+		next, findErr := s.relocate(ctx, op, account, sh)
+		if mailbox.KindOf(findErr) == mailbox.NonExistent || next == sh {
 			return err // no shard has the account
 		}
-		if e != nil {
-			return e
+		if findErr != nil {
+			return findErr
 		}
-		sh, remembered = now, true
+		sh, remembered = next, true
 	}
-	return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Text: "the account is being moved"}
+	return refuse(mailbox.Unavailable, op, "the account is being moved")
+}
+
+// relocate is like locate, for an account that is not on the shard old.
+func (s *Store) relocate(ctx context.Context, op string, account mailbox.AccountID, old *shard) (*shard, error) {
+	s.routes.accounts.forget(account)
+	sh, err := s.locate(ctx, op, account)
+	if err != nil || sh != old {
+		return sh, err
+	}
+	// The directory may be outdated, during a move or after a restore.
+	return s.followMove(ctx, op, postgres.Place{Account: account, Shard: old.Name})
 }
 
 // locate asks the directory for the shard of an account, and caches it.
@@ -76,7 +85,7 @@ func (s *Store) locate(ctx context.Context, op string, account mailbox.AccountID
 // has passed its point of no return, shardAt completes it first.
 func (s *Store) shardAt(ctx context.Context, op string, p postgres.Place) (*shard, error) {
 	if p.State == postgres.Removing {
-		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such account"}
+		return nil, refuse(mailbox.NonExistent, op, "no such account")
 	}
 	if p.Moving != "" {
 		return s.followMove(ctx, op, p)
@@ -154,5 +163,5 @@ func (s *Store) askAll(ctx context.Context, op string, box mailbox.ID) (mailbox.
 			return mailbox.AccountID{}, err // this shard may have the mailbox
 		}
 	}
-	return mailbox.AccountID{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such mailbox"}
+	return mailbox.AccountID{}, refuse(mailbox.NonExistent, op, "no such mailbox")
 }

@@ -29,9 +29,12 @@ func (s *Store) Stats() (sum mailstore.Stats) {
 		for i, n := range one.Errors {
 			sum.Errors[i] += n
 		}
-		p, q := &sum.Pool, one.Pool
-		*p = mailstore.Pool{Open: p.Open + q.Open, Used: p.Used + q.Used, Max: p.Max + q.Max,
-			Opened: p.Opened + q.Opened, Waits: p.Waits + q.Waits, Waited: p.Waited + q.Waited}
+		sum.Pool.Open += one.Pool.Open
+		sum.Pool.Used += one.Pool.Used
+		sum.Pool.Max += one.Pool.Max
+		sum.Pool.Opened += one.Pool.Opened
+		sum.Pool.Waits += one.Pool.Waits
+		sum.Pool.Waited += one.Pool.Waited
 	}
 	return sum
 }
@@ -44,7 +47,8 @@ func (s *Store) Blobs() (sum blob.Stats) {
 		sum.Opens += b.Opens
 		sum.Deletes += b.Deletes
 		sum.Errors += b.Errors
-		sum.WrittenBytes, sum.ReadBytes = sum.WrittenBytes+b.WrittenBytes, sum.ReadBytes+b.ReadBytes
+		sum.WrittenBytes += b.WrittenBytes
+		sum.ReadBytes += b.ReadBytes
 	}
 	return sum
 }

@@ -31,9 +31,11 @@ import (
 
 // A Shard is one of the databases.
 type Shard struct {
-	Name     string           // unique and permanent, because the directory stores it
-	Postgres postgres.Options // Open sets Shard and Directory; Blobs must belong to this shard alone, limits must be the same for all shards
-	Closed   bool             // it gets no new accounts
+	Name string // unique and permanent, because the directory stores it
+	// Postgres configures the database. Open sets Shard and Directory. Blobs must belong to this
+	// shard alone, and the limits must be the same for all shards.
+	Postgres postgres.Options
+	Closed   bool // it gets no new accounts
 }
 
 // Options configure a Store. Zero values mean the defaults.
@@ -101,7 +103,17 @@ func (sh *shard) get(op string) (*postgres.Store, error) {
 	if s := sh.store.Load(); s != nil {
 		return s, nil
 	}
-	return nil, &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: errors.New("shard " + sh.Name + " has not been reached yet")}
+	return nil, unavailable(op, "shard "+sh.Name+" has not been reached yet")
+}
+
+// unavailable returns an error whose cause is for the log, not for clients.
+func unavailable(op, cause string) error {
+	return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: errors.New(cause)}
+}
+
+// refuse returns an error with a text for clients.
+func refuse(kind mailbox.Kind, op, text string) error {
+	return &mailbox.Error{Kind: kind, Op: op, Text: text}
 }
 
 // ask returns the result of f for a shard, or an error of kind Unavailable.
@@ -216,13 +228,14 @@ func (s *Store) named(op, name string) (*shard, error) {
 			return sh, nil
 		}
 	}
-	return nil, &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: errors.New("shard " + name + " is not in this node's configuration")}
+	return nil, unavailable(op, "shard "+name+" is not in this node's configuration")
 }
 
 // Ready implements mailstore.Store. One available shard is enough, because its accounts can be
 // served.
 func (s *Store) Ready(ctx context.Context) error {
-	return errors.Join(s.first(ctx, "ready", func(ctx context.Context, store *postgres.Store) error { return store.Ready(ctx) })...)
+	errs := s.first(ctx, "ready", func(ctx context.Context, store *postgres.Store) error { return store.Ready(ctx) })
+	return errors.Join(errs...)
 }
 
 // first calls f for all shards concurrently. As soon as one call succeeds, it cancels the others
@@ -273,8 +286,9 @@ func (s *Store) Format(ctx context.Context, to int) (format int, err error) {
 		return nil
 	})
 	if err == nil && len(names) > 1 {
-		return 0, &mailbox.Error{Kind: mailbox.Cannot, Op: "show format", Text: fmt.Sprintf(
-			`the shards %v have format 1, and %v format 2: run "imapd store-format 1" or "imapd store-format 2"`, names[1], names[2])}
+		text := fmt.Sprintf(`the shards %v have format 1, and %v format 2: `+
+			`run "imapd store-format 1" or "imapd store-format 2"`, names[1], names[2])
+		return 0, refuse(mailbox.Cannot, "show format", text)
 	}
 	return format, err
 }

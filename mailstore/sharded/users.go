@@ -72,7 +72,7 @@ func (s *Store) onUser(ctx context.Context, name string, f func(*postgres.Store)
 }
 
 func noUser(op string) error {
-	return &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no such user"}
+	return refuse(mailbox.NonExistent, op, "no such user")
 }
 
 // UserList implements mailstore.Users. It needs all shards.
@@ -100,7 +100,7 @@ func (s *Store) UserList(ctx context.Context) ([]mailbox.User, error) {
 func (s *Store) choose(account mailbox.AccountID) (*shard, error) {
 	open := slices.DeleteFunc(slices.Clone(s.shards), func(sh *shard) bool { return sh.Closed })
 	if len(open) == 0 {
-		return nil, &mailbox.Error{Kind: mailbox.Limit, Op: "add user", Text: "no shard takes new accounts"}
+		return nil, refuse(mailbox.Limit, "add user", "no shard takes new accounts")
 	}
 	return slices.MaxFunc(open, func(a, b *shard) int { return cmp.Compare(a.score(account), b.score(account)) }), nil
 }
@@ -168,7 +168,8 @@ func (s *Store) AddUser(ctx context.Context, u mailbox.User, boxes []mailstore.N
 	}
 	if err := d.Settle(ctx, p.Account, added.Aliases); err != nil {
 		if mailbox.KindOf(err) == mailbox.NonExistent { // another process has removed the unconfirmed user
-			err = errors.Join(err, store.RemoveAccount(ctx, p.Account)) // by account, because the name may belong to another user now
+			// By account, because the name may belong to another user now.
+			err = errors.Join(err, store.RemoveAccount(ctx, p.Account))
 		}
 		return mailbox.User{}, &mailbox.Error{Kind: mailbox.Unknown, Op: op, Err: err}
 	}
