@@ -76,9 +76,9 @@ func (s *Service) keysForPut(ctx context.Context) (keyring, error) {
 	path := c.Proxy.OAuthKeyFile
 	for _, r := range all {
 		if r.Delegate == "" {
-			return nil, refuse(mailbox.Cannot, "proxy.oauth_key_file: %s does not exist, but the store has grants that need it: "+
-				"restore the file; if it is lost, create another one with %s, and sign in again for each user",
-				path, newKeyCommand(path))
+			const text = "proxy.oauth_key_file: %s does not exist, but the store has grants that need it: " +
+				"restore the file; if it is lost, create another one with %s, and sign in again for each user"
+			return nil, refuse(mailbox.Cannot, text, path, newKeyCommand(path))
 		}
 	}
 	err = createKeyFile(path)
@@ -106,7 +106,8 @@ func checkSharedKey(keys keyring, all map[string]*record) error {
 	if foreign == 0 {
 		return nil
 	}
-	return refuse(mailbox.Cannot, "this node's proxy.oauth_key_file opens none of the grants in the store: copy the file from a node where they work; "+
+	return refuse(mailbox.Cannot, "this node's proxy.oauth_key_file opens none of the grants in the store: "+
+		"copy the file from a node where they work; "+
 		`if it is lost on all nodes, first remove the old grants with "imapd oauth remove"`)
 }
 
@@ -215,13 +216,14 @@ func (s *Service) Remove(ctx context.Context, user string) (Removed, error) {
 		return Removed{}, none
 	}
 	var r *record
-	err := s.o.Entries.ChangeEntry(ctx, entryKind, accountOf(user), "", func(old []byte) (_ []byte, _ []mailbox.Event, err error) {
+	remove := func(old []byte) (value []byte, events []mailbox.Event, err error) {
 		r, err = decode(old)
 		if r == nil {
 			return nil, nil, none
 		}
 		return nil, changed(user), err
-	})
+	}
+	err := s.o.Entries.ChangeEntry(ctx, entryKind, accountOf(user), "", remove)
 	if err != nil || r.Delegate != "" {
 		return Removed{}, err
 	}

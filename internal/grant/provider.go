@@ -2,7 +2,6 @@ package grant
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -74,7 +73,8 @@ func (p *provider) resolve(ctx context.Context) (*oauthprovider.Provider, error)
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	o := &p.settings
-	found, err := oauthprovider.Settings{Name: o.Provider, Tenant: o.Tenant, Issuer: o.Issuer, Scopes: o.Scopes}.Resolve(ctx, p.client)
+	settings := oauthprovider.Settings{Name: o.Provider, Tenant: o.Tenant, Issuer: o.Issuer, Scopes: o.Scopes}
+	found, err := settings.Resolve(ctx, p.client)
 	if err != nil && known != nil {
 		return known, nil
 	}
@@ -170,19 +170,8 @@ func failureOf(err error, secrets ...string) *Failure {
 
 // refusalIn returns the provider's answer in err, or nil if there is none.
 func refusalIn(err error) *oauthprovider.Error {
-	answer, ok := errors.AsType[*oauth2.RetrieveError](err)
-	if !ok {
-		refusal, _ := errors.AsType[*oauthprovider.Error](err)
-		return refusal
-	}
-	body := struct {
-		Code        string `json:"error"`
-		Description string `json:"error_description"`
-	}{answer.ErrorCode, answer.ErrorDescription}
-	if body.Code == "" { // package jwt does not parse the answer
-		_ = json.Unmarshal(answer.Body, &body) // otherwise the status must do
-	}
-	return &oauthprovider.Error{Status: answer.Response.StatusCode, Code: body.Code, Description: body.Description}
+	refusal, _ := errors.AsType[*oauthprovider.Error](oauthprovider.Explain(err))
+	return refusal
 }
 
 // redact removes secrets from the words of a provider or a server.

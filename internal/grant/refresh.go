@@ -46,7 +46,8 @@ func (s *Service) refreshGrant(u *config.Upstream, seen *record, keys keyring, r
 	if err != nil {
 		return err
 	}
-	defer s.keepLease(seen, holder)()
+	stopBeating := s.keepLease(seen, holder)
+	defer stopBeating()
 
 	ctx, cancel := context.WithTimeout(s.finishing, answerTimeout)
 	defer cancel()
@@ -61,7 +62,10 @@ func (s *Service) refreshGrant(u *config.Upstream, seen *record, keys keyring, r
 	}
 
 	s.logChange(u, seen.User, seen.Failure, nil)
-	box := keys.seal(seen.User, secrets{RefreshToken: cmp.Or(answer.RefreshToken, refreshToken), AccessToken: answer.AccessToken})
+	box := keys.seal(seen.User, secrets{
+		RefreshToken: cmp.Or(answer.RefreshToken, refreshToken), // some providers keep the old one
+		AccessToken:  answer.AccessToken,
+	})
 	return s.save(seen, nil, func(r *record) bool {
 		// The lease does not count here: even after a takeover, this may be the only valid token.
 		if !r.Refreshed.Equal(seen.Refreshed) {

@@ -157,7 +157,8 @@ func Warnings(c *config.Config) (list []string) {
 	for _, file := range files {
 		info, err := os.Stat(file)
 		if err == nil && info.Mode()&readableByAll != 0 {
-			list = append(list, fmt.Sprintf("%s: every user of this machine may read this key (mode %04o): run chmod o-r", file, info.Mode().Perm()))
+			const text = "%s: every user of this machine may read this key (mode %04o): run chmod o-r"
+			list = append(list, fmt.Sprintf(text, file, info.Mode().Perm()))
 		}
 	}
 	return list

@@ -125,7 +125,9 @@ func (s *Service) withLocal(stored map[string]Status) []Status {
 	for user, f := range s.refusalsByUser() {
 		note(user, f)
 	}
-	slices.SortFunc(list, func(a, b Status) int { return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Upstream, b.Upstream)) })
+	slices.SortFunc(list, func(a, b Status) int {
+		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Upstream, b.Upstream))
+	})
 	return list
 }
 
@@ -274,7 +276,13 @@ func (s *Service) Problems() (list []Problem) {
 		i := slices.IndexFunc(list, func(p Problem) bool { return p.Upstream == st.Upstream && p.State == st.State })
 		if i < 0 {
 			i = len(list)
-			list = append(list, Problem{Upstream: st.Upstream, State: st.State, Detail: st.Detail, Remedy: st.Remedy, Since: st.Since})
+			list = append(list, Problem{
+				Upstream: st.Upstream,
+				State:    st.State,
+				Detail:   st.Detail,
+				Remedy:   st.Remedy,
+				Since:    st.Since,
+			})
 		}
 		if st.User != "" {
 			list[i].Users = append(list[i].Users, st.User)

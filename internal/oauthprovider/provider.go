@@ -104,11 +104,16 @@ func microsoft(base, tenant string) *Provider {
 	const resource = "https://outlook.office.com/"
 	endpoints := cmp.Or(base, "https://login.microsoftonline.com") + "/" + cmp.Or(tenant, "common") + "/oauth2/v2.0/"
 	return &Provider{
-		Name:       Microsoft,
-		AuthURL:    endpoints + "authorize",
-		TokenURL:   endpoints + "token",
-		DeviceURL:  endpoints + "devicecode",
-		Scopes:     []string{resource + "IMAP.AccessAsUser.All", resource + "POP.AccessAsUser.All", resource + "SMTP.Send", offlineAccess},
+		Name:      Microsoft,
+		AuthURL:   endpoints + "authorize",
+		TokenURL:  endpoints + "token",
+		DeviceURL: endpoints + "devicecode",
+		Scopes: []string{
+			resource + "IMAP.AccessAsUser.All",
+			resource + "POP.AccessAsUser.All",
+			resource + "SMTP.Send",
+			offlineAccess,
+		},
 		IMAPScopes: []string{resource + "IMAP.AccessAsUser.All", offlineAccess},
 		AppScopes:  []string{"https://outlook.office365.com/.default"},
 		// Microsoft's portal accepts http://localhost, with any port, but not http://127.0.0.1.

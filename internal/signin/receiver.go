@@ -70,7 +70,8 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	response := request.URL.Query()
 	err := checkResponse(response, r.state)
 	if err != nil {
-		show(w, http.StatusBadRequest, page{Title: "Not signed in", Problem: err.Error(), Advice: "Open the address that the terminal shows."})
+		const advice = "Open the address that the terminal shows."
+		show(w, http.StatusBadRequest, page{Title: "Not signed in", Problem: err.Error(), Advice: advice})
 		return
 	}
 	select {

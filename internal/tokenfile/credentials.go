@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/oauthprovider"
 )
 
 // credentials are the members of a token file in JSON. Google's files use the same names.
@@ -64,6 +66,12 @@ func parseCredentials(text string) (*credentials, error) {
 		c.TokenURL = cmp.Or(c.TokenURL, googleTokenURL)
 	}
 	return c, c.check()
+}
+
+// provider returns the settings of the provider at which the user has signed in. Their Name is empty
+// if the file names none.
+func (c *credentials) provider() oauthprovider.Settings {
+	return oauthprovider.Settings{Name: c.Provider, Tenant: c.Tenant, Issuer: c.Issuer}
 }
 
 func (c *credentials) check() error {

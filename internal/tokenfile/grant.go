@@ -31,7 +31,7 @@ type Grant struct {
 
 // CheckWritable reports why Write would fail, or would replace a file that has no user's grant.
 func CheckWritable(path string) error {
-	_, _, err := readGrant(path)
+	_, err := readGrant(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w; it is not replaced", err)
 	}
@@ -78,7 +78,7 @@ func Remove(ctx context.Context, path string) (revoked bool, err error) {
 		return false, err
 	}
 	defer file.Close()
-	c, settings, err := readGrant(path)
+	c, err := readGrant(path)
 	if err != nil {
 		return false, err
 	}
@@ -86,20 +86,20 @@ func Remove(ctx context.Context, path string) (revoked bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	err = revoke(ctx, settings, c, refreshToken)
+	err = revoke(ctx, c, refreshToken)
 	if err != nil && !errors.Is(err, oauthprovider.ErrNoRevocation) {
 		return false, fmt.Errorf("%s stays, because its grant was not revoked: %w", path, err)
 	}
 	return err == nil, os.Remove(target(path))
 }
 
-func revoke(ctx context.Context, settings oauthprovider.Settings, c *credentials, refreshToken string) error {
-	if settings.Name == "" {
+func revoke(ctx context.Context, c *credentials, refreshToken string) error {
+	if c.Provider == "" {
 		return oauthprovider.ErrNoRevocation
 	}
 	client := newHTTPClient()
 	defer client.CloseIdleConnections()
-	provider, err := settings.Resolve(ctx, client)
+	provider, err := c.provider().Resolve(ctx, client)
 	if err != nil {
 		return err
 	}
@@ -107,19 +107,19 @@ func revoke(ctx context.Context, settings oauthprovider.Settings, c *credentials
 }
 
 // readGrant reads a token file that has a refresh token.
-func readGrant(path string) (*credentials, oauthprovider.Settings, error) {
+func readGrant(path string) (*credentials, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, oauthprovider.Settings{}, err
+		return nil, err
 	}
 	c, err := parseCredentials(text)
 	if err == nil && c.RefreshToken == "" {
 		err = errors.New(`"refresh_token" is missing`)
 	}
 	if err != nil {
-		return nil, oauthprovider.Settings{}, fmt.Errorf("%s is not a token file with a user's grant (%w)", path, err)
+		return nil, fmt.Errorf("%s is not a token file with a user's grant (%w)", path, err)
 	}
-	return c, oauthprovider.Settings{Name: c.Provider, Tenant: c.Tenant, Issuer: c.Issuer}, nil
+	return c, nil
 }
 
 // target returns the file to which a symbolic link leads, or else the path itself.
@@ -151,5 +151,9 @@ func ReadClient(path string) (Client, error) {
 	case client == nil || strings.TrimSpace(client.ClientID) == "":
 		return Client{}, fmt.Errorf(`%s is not Google's client file: it has no "client_id" below "installed"`, path)
 	}
-	return Client{ID: strings.TrimSpace(client.ClientID), Secret: strings.TrimSpace(client.ClientSecret), Web: file.Installed == nil}, nil
+	return Client{
+		ID:     strings.TrimSpace(client.ClientID),
+		Secret: strings.TrimSpace(client.ClientSecret),
+		Web:    file.Installed == nil,
+	}, nil
 }

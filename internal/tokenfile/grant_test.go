@@ -46,7 +46,7 @@ func TestWriteKeepsLinkAndMode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, _, err := readGrant(path)
+	c, err := readGrant(path)
 	if err != nil || c.RefreshToken != "new" {
 		t.Fatalf("%+v, %v", c, err)
 	}

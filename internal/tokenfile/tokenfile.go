@@ -131,7 +131,8 @@ func (f *File) Token(ctx context.Context, user string) (string, error) {
 	remedy := oauthprovider.Remedy(err)
 	refusal, refused := errors.AsType[*oauthprovider.Error](err)
 	if refused && refusal.Code == "invalid_grant" && f.credentials.User != "" {
-		remedy += fmt.Sprintf(` Run "imapd oauth login %s --token-file %s" with the flags of the first sign-in.`, f.credentials.User, f.path)
+		const signIn = ` Run "imapd oauth login %s --token-file %s" with the flags of the first sign-in.`
+		remedy += fmt.Sprintf(signIn, f.credentials.User, f.path)
 	}
 	if remedy != "" {
 		return "", fmt.Errorf("%w (%s)", err, remedy)
@@ -195,9 +196,15 @@ func (f *File) newSource(ctx context.Context, user string) oauth2.TokenSource {
 		}
 		return config.TokenSource(ctx)
 	case c.RefreshToken != "":
-		return oauth2.ReuseTokenSource(nil, &refresher{ctx: ctx, path: f.path, stateDir: f.stateDir, elsewhere: f.elsewhere})
+		r := &refresher{ctx: ctx, path: f.path, stateDir: f.stateDir, elsewhere: f.elsewhere}
+		return oauth2.ReuseTokenSource(nil, r)
 	}
-	config := clientcredentials.Config{ClientID: c.ClientID, ClientSecret: c.ClientSecret, TokenURL: c.TokenURL, Scopes: strings.Fields(c.Scope)}
+	config := clientcredentials.Config{
+		ClientID:     c.ClientID,
+		ClientSecret: c.ClientSecret,
+		TokenURL:     c.TokenURL,
+		Scopes:       strings.Fields(c.Scope),
+	}
 	return config.TokenSource(ctx)
 }
 
