@@ -82,7 +82,8 @@ func Remove(ctx context.Context, path string) (revoked bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	refreshToken, err := (&refresher{path: path}).load(c)
+	r := &refresher{path: path}
+	refreshToken, err := r.load(c)
 	if err != nil {
 		return false, err
 	}
@@ -90,7 +91,14 @@ func Remove(ctx context.Context, path string) (revoked bool, err error) {
 	if err != nil && !errors.Is(err, oauthprovider.ErrNoRevocation) {
 		return false, fmt.Errorf("%s stays, because its grant was not revoked: %w", path, err)
 	}
-	return err == nil, os.Remove(target(path))
+	revoked = err == nil
+	if refreshToken != c.RefreshToken {
+		err = r.removeState(c)
+		if err != nil {
+			return revoked, err
+		}
+	}
+	return revoked, os.Remove(target(path))
 }
 
 func revoke(ctx context.Context, c *credentials, refreshToken string) error {

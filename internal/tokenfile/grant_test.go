@@ -103,3 +103,23 @@ func TestRemoveWithoutProvider(t *testing.T) {
 		t.Errorf("revoked %v, %v; the file: %v", revoked, err, statErr)
 	}
 }
+
+// Without revocation, the successor of a read-only file's refresh token would stay valid on the disk.
+func TestRemoveDeletesSavedToken(t *testing.T) {
+	stateHome := t.TempDir()
+	t.Setenv("XDG_STATE_HOME", stateHome)
+	saved := func() []os.DirEntry {
+		entries, _ := os.ReadDir(filepath.Join(stateHome, "imapd"))
+		return entries
+	}
+	p := newProvider(t, plainForm, 0o400)
+	p.stateDir = ""
+	p.must(p.run())
+	if len(saved()) != 1 {
+		t.Fatalf("saved tokens after a refresh: %v", saved())
+	}
+	_, err := Remove(t.Context(), p.file)
+	if err != nil || len(saved()) != 0 {
+		t.Errorf("%v; saved tokens: %v", err, saved())
+	}
+}

@@ -184,6 +184,15 @@ func (r *refresher) load(c *credentials) (string, error) {
 	return string(token), err
 }
 
+// removeState deletes the successor of c.RefreshToken in the state directory.
+func (r *refresher) removeState(c *credentials) error {
+	path, err := r.statePath(c)
+	if err != nil {
+		return err
+	}
+	return os.Remove(path)
+}
+
 // save writes a new refresh token into the token file, or else into the state directory. text and c
 // are the content of the token file.
 func (r *refresher) save(text string, c *credentials, renewed string) error {
