@@ -150,6 +150,9 @@ func (s *Service) save(seen *record, failure *Failure, change func(*record) bool
 				return false
 			}
 			r.Failure, r.Lease = failure, lease{}
+			if stateOf(failure).NeedsSignIn() {
+				r.Expiry = time.Time{} // a later failure of another kind must not bring the access token back
+			}
 			r.Attempts++
 			return true
 		})

@@ -386,3 +386,27 @@ func TestEachRequestHasItsConnection(t *testing.T) {
 		t.Errorf("%+v, %v", token, err)
 	}
 }
+
+// The access token of a revoked grant may still work at the mail server. An outage of the provider
+// must not bring it back.
+func TestRevokedGrantStaysClosedInOutage(t *testing.T) {
+	for name, outage := range map[string]func(*world){
+		"down":    func(w *world) { w.down = true },
+		"stalled": func(w *world) { w.delay = time.Minute },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *world) {
+				s := w.node()
+				w.signIn(s)
+				w.expect(s, ada, "access-1")
+				w.set(func() { w.current = 0 })
+				time.Sleep(time.Hour - maxRenewAhead)
+				w.expect(s, ada, Revoked)
+
+				w.set(func() { outage(w) })
+				time.Sleep(grantPause)
+				w.expect(s, ada, Unreachable)
+			})
+		})
+	}
+}
