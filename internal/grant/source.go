@@ -108,6 +108,15 @@ func (t *tokenState) usable(rejected string) bool {
 	return t.value != "" && t.value != rejected && time.Now().Before(t.expiry) && !stateOf(t.failure).NeedsSignIn()
 }
 
+// whyUnusable returns the failure of a token that is not usable. There may have been no failure: a
+// token can expire at any moment.
+func (t *tokenState) whyUnusable() *Failure {
+	if t.failure != nil {
+		return t.failure
+	}
+	return &Failure{State: Unreachable, Detail: "the provider has issued an expired or refused token"}
+}
+
 // due reports whether the provider should be asked now.
 func (t *tokenState) due(rejected string) bool {
 	if t.failure != nil {
@@ -129,7 +138,7 @@ func (s *Service) token(ctx context.Context, user, rejected string) (conn.Token,
 		return s.lastToken(user, rejected, err)
 	}
 	if !t.usable(rejected) {
-		return conn.Token{}, t.failure.forClient()
+		return conn.Token{}, t.whyUnusable().forClient()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -209,7 +218,7 @@ func unfit(r *record, u *config.Upstream, user string) *Failure {
 	return nil
 }
 
-// renew waits for a refresh, and returns a state that is usable or has a failure.
+// renew waits for a refresh, and returns the state after it.
 func (s *Service) renew(ctx context.Context, user string, old tokenState, rejected string) (tokenState, error) {
 	f := s.join(old)
 	limit := refreshWait
@@ -229,11 +238,7 @@ func (s *Service) renew(ctx context.Context, user string, old tokenState, reject
 	if f.err != nil {
 		return old, f.err
 	}
-	t, err := s.load(ctx, user)
-	if err == nil && t.failure == nil && !t.usable(rejected) {
-		t.failure = &Failure{State: Unreachable, Detail: "the provider has issued an expired or refused token"}
-	}
-	return t, err
+	return s.load(ctx, user)
 }
 
 // A flight is a refresh in progress. It does not end with the login that has begun it: the provider
