@@ -80,7 +80,9 @@ func (s *Store) FeedEnd(ctx context.Context) (mailstore.Cursor, error) {
 // Instead, a cursor has the snapshot up to which everything was read. Rows that have become visible
 // since then are read in the order of their numbers. Numbers are assigned while the mailbox is
 // locked, so each mailbox's events are in order.
-func (s *Store) ReadFeed(ctx context.Context, after mailstore.Cursor, limit int) ([]mailbox.Event, mailstore.Cursor, error) {
+func (s *Store) ReadFeed(
+	ctx context.Context, after mailstore.Cursor, limit int,
+) ([]mailbox.Event, mailstore.Cursor, error) {
 	const op = "read feed"
 	lost := refuse(mailbox.NonExistent, op, "the feed no longer has all events after the cursor")
 	p, ok := parsePosition(after)

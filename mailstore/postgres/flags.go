@@ -16,7 +16,9 @@ import (
 // messageRows reads the messages with these UIDs that have all flags of with: at most
 // limit messages, in ascending order of UID. It needs the mailbox's ID but not its row, so the
 // statements that lock the row can be sent in the same round trip.
-func (t *tx) messageRows(id mailbox.ID, uids imap.UIDSet, with mailbox.SystemFlags, limit int64) (list []rules.Message, err error) {
+func (t *tx) messageRows(
+	id mailbox.ID, uids imap.UIDSet, with mailbox.SystemFlags, limit int64,
+) (list []rules.Message, err error) {
 	if !t.batch { // for a batch, begin has queued this statement
 		t.readMessages(map[mailbox.ID]imap.UIDSet{id: uids}, with, limit)
 	}
@@ -66,14 +68,18 @@ func (t *tx) readMessages(wanted map[mailbox.ID]imap.UIDSet, with mailbox.System
 }
 
 // UpdateFlags implements mailstore.Messages.
-func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
+func (s *Store) UpdateFlags(
+	ctx context.Context, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate,
+) (mailstore.Flagged, error) {
 	const op = "store flags"
 	small := uidset.Count(uids) <= batchUIDs && u.Guest.IsZero()
 	r := &request{op: op, boxes: []mailbox.ID{id}, reads: true, small: small, uids: uids}
 	return result(ctx, s, r, func(t *tx) (mailstore.Flagged, error) { return t.updateFlags(op, id, uids, u) })
 }
 
-func (t *tx) updateFlags(op string, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (out mailstore.Flagged, err error) {
+func (t *tx) updateFlags(
+	op string, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate,
+) (out mailstore.Flagged, err error) {
 	list, err := t.messageRows(id, uids, 0, maxUID)
 	if err != nil {
 		return out, err

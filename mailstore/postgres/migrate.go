@@ -40,7 +40,9 @@ const (
 // on it. It returns the schema that this program knows. It refuses a database that needs a newer
 // program, and with noUpgrade also one with the schema of an earlier program. If a table is in use
 // for long, it tries again until ctx ends.
-func migrate(ctx context.Context, config *pgx.ConnConfig, files fs.FS, noUpgrade bool, log zerolog.Logger) (known int64, err error) {
+func migrate(
+	ctx context.Context, config *pgx.ConnConfig, files fs.FS, noUpgrade bool, log zerolog.Logger,
+) (known int64, err error) {
 	for {
 		known, err = migrateOnce(ctx, config, files, noUpgrade, log)
 		// Try again only if the tables were in use, or if other transactions had locked them in
@@ -56,7 +58,9 @@ func migrate(ctx context.Context, config *pgx.ConnConfig, files fs.FS, noUpgrade
 	}
 }
 
-func migrateOnce(ctx context.Context, config *pgx.ConnConfig, files fs.FS, noUpgrade bool, log zerolog.Logger) (known int64, err error) {
+func migrateOnce(
+	ctx context.Context, config *pgx.ConnConfig, files fs.FS, noUpgrade bool, log zerolog.Logger,
+) (known int64, err error) {
 	db, p, err := schema(config, files)
 	if err != nil {
 		return 0, err

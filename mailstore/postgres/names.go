@@ -84,7 +84,9 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 
 // writeNamed is like write, but it finds the mailbox by its name, and locks the mailbox and its
 // account.
-func (s *Store) writeNamed(ctx context.Context, op string, account mailbox.AccountID, name string, run func(*tx, *box) error) error {
+func (s *Store) writeNamed(
+	ctx context.Context, op string, account mailbox.AccountID, name string, run func(*tx, *box) error,
+) error {
 	for {
 		found, err := s.Lookup(ctx, account, name)
 		if err != nil {

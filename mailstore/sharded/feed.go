@@ -116,7 +116,9 @@ func (s *Store) ask(
 
 // ReadFeed implements mailstore.Feed. If a shard is unavailable, its part of the cursor stays
 // unchanged, so that a later call returns the events of this shard.
-func (s *Store) ReadFeed(ctx context.Context, after mailstore.Cursor, limit int) ([]mailbox.Event, mailstore.Cursor, error) {
+func (s *Store) ReadFeed(
+	ctx context.Context, after mailstore.Cursor, limit int,
+) ([]mailbox.Event, mailstore.Cursor, error) {
 	lost := refuse(mailbox.NonExistent, "read feed", "the feed no longer has all events after the cursor")
 	c, ok := s.parse(after)
 	if !ok {

@@ -37,7 +37,9 @@ func (g groups) FeedEnd(ctx context.Context) (mailstore.Cursor, error) {
 	return ask(g.sh, "read feed", func(s *postgres.Store) (mailstore.Cursor, error) { return s.FeedEnd(ctx) })
 }
 
-func (g groups) ReadFeed(ctx context.Context, after mailstore.Cursor, limit int) ([]mailbox.Event, mailstore.Cursor, error) {
+func (g groups) ReadFeed(
+	ctx context.Context, after mailstore.Cursor, limit int,
+) ([]mailbox.Event, mailstore.Cursor, error) {
 	store, err := g.sh.get("read feed")
 	if err != nil {
 		return nil, "", err
@@ -78,7 +80,9 @@ func (g groups) DeadLetters(ctx context.Context, group string, after int64, limi
 }
 
 func (g groups) RedeliverDead(ctx context.Context, group string, id int64) (int, error) {
-	return ask(g.sh, "redeliver dead letters", func(s *postgres.Store) (int, error) { return s.RedeliverDead(ctx, group, id) })
+	return ask(g.sh, "redeliver dead letters", func(s *postgres.Store) (int, error) {
+		return s.RedeliverDead(ctx, group, id)
+	})
 }
 
 func (g groups) RemoveDead(ctx context.Context, group string, id int64) (int, error) {

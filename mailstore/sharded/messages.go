@@ -78,7 +78,9 @@ func (s *Store) Append(ctx context.Context, box mailbox.ID, messages []mailstore
 }
 
 // adopt returns a message with the draft for one shard.
-func (s *Store) adopt(ctx context.Context, op string, store *postgres.Store, m mailstore.Incoming) (mailstore.Incoming, error) {
+func (s *Store) adopt(
+	ctx context.Context, op string, store *postgres.Store, m mailstore.Incoming,
+) (mailstore.Incoming, error) {
 	d, ok := m.Draft.(*draft)
 	if !ok || !d.From(s.receiver) {
 		return m, refuse(mailbox.Cannot, op, "the message was not received by this store")

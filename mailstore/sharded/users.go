@@ -82,7 +82,9 @@ func (s *Store) UserList(ctx context.Context) ([]mailbox.User, error) {
 	var asking sync.WaitGroup
 	for i, sh := range s.shards {
 		asking.Go(func() {
-			lists[i], errs[i] = ask(sh, op, func(store *postgres.Store) ([]mailbox.User, error) { return store.UserList(ctx) })
+			lists[i], errs[i] = ask(sh, op, func(store *postgres.Store) ([]mailbox.User, error) {
+				return store.UserList(ctx)
+			})
 		})
 	}
 	asking.Wait()
@@ -225,7 +227,9 @@ func (s *Store) RenewPassword(ctx context.Context, name, old, renewed string) er
 	if err != nil {
 		return err
 	}
-	return s.on(ctx, op, p.Account, func(store *postgres.Store) error { return store.RenewPassword(ctx, name, old, renewed) })
+	return s.on(ctx, op, p.Account, func(store *postgres.Store) error {
+		return store.RenewPassword(ctx, name, old, renewed)
+	})
 }
 
 // placeOf returns the directory's entry of the user with this name, which must not be an alias.

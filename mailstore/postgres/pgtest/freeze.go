@@ -22,7 +22,12 @@ func Freeze(pid int) (thaw func(), err error) {
 	for _, file := range files {
 		status, _ := os.ReadFile(file) // the process may have ended
 		child, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-		if strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", pid)) && syscall.Kill(child, syscall.SIGSTOP) == nil {
+		isChild := strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", pid))
+		if !isChild {
+			continue
+		}
+		err := syscall.Kill(child, syscall.SIGSTOP)
+		if err == nil {
 			pids = append(pids, child)
 		}
 	}
