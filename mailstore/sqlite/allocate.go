@@ -22,18 +22,29 @@ func extend(path string, size int64) error {
 	if err != nil {
 		return err
 	}
+	return errors.Join(extendFile(f, size), f.Close())
+}
+
+func extendFile(f *os.File, size int64) error {
 	info, err := f.Stat()
-	if err == nil && info.Size() < size {
-		zeros := make([]byte, 64<<10)
-		for at := info.Size(); at < size && err == nil; at += int64(len(zeros)) {
-			_, err = f.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at)
-		}
-		if err == nil {
-			err = f.Sync()
-		}
-		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-			err = f.Truncate(info.Size())
+	if err != nil || info.Size() >= size {
+		return err
+	}
+	err = writeZeros(f, info.Size(), size)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return f.Truncate(info.Size())
+	}
+	return err
+}
+
+// writeZeros durably fills f from the offset start up to end.
+func writeZeros(f *os.File, start, end int64) error {
+	const step = 64 << 10
+	zeros := make([]byte, step)
+	for offset := start; offset < end; offset += step {
+		if _, err := f.WriteAt(zeros[:min(step, end-offset)], offset); err != nil {
+			return err
 		}
 	}
-	return errors.Join(err, f.Close())
+	return f.Sync()
 }

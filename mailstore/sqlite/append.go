@@ -16,6 +16,13 @@ import (
 // maxUID is the highest UID (RFC 9051 §2.3.1.1).
 const maxUID = 1<<32 - 1
 
+// bodyNumber returns the number of a new body. It consists of the box and the UID of the first
+// message that has the body.
+func bodyNumber(box int64, uid imap.UID) int64 { return box<<32 | int64(uid) }
+
+// bodyOrigin is the reverse of bodyNumber.
+func bodyOrigin(body int64) (box int64, uid imap.UID) { return body >> 32, imap.UID(body & maxUID) }
+
 // Receive implements mailstore.Messages.
 func (s *Store) Receive(ctx context.Context, r io.Reader, limit int64) (mailstore.Draft, error) {
 	d, err := s.receiver.Receive(ctx, r, limit)
@@ -32,7 +39,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 	if err != nil {
 		return mailstore.Appended{}, err
 	}
-	s.log.pace(len(list))
+	s.wal.pace(len(list))
 	a, err := writeOne(ctx, s, op, func(t *tx) (a mailstore.Appended, err error) {
 		b, err := findBox(t.c, op, id)
 		if err != nil {
@@ -64,7 +71,7 @@ func (t *tx) append(op string, b *box, list []incoming.Message) (*mailbox.Change
 	if err != nil {
 		return nil, err
 	}
-	if err := t.addKeywords(op, b, len(m.Keywords), a.Keywords, false); err != nil {
+	if err := t.addKeywords(op, b, len(m.Keywords), a.Keywords); err != nil {
 		return nil, err
 	}
 	for i, added := range a.Messages {
@@ -76,46 +83,50 @@ func (t *tx) append(op string, b *box, list []incoming.Message) (*mailbox.Change
 
 // insert writes one message's rows.
 func (t *tx) insert(b *box, modseq mailbox.ModSeq, added rules.Message, m incoming.Message) {
+	const insert = `INSERT INTO messages (
+			box, uid, modseq, created, flags, keywords,
+			size, received, zone, saved, body, thread)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 	d := m.Draft
-	body := t.store(b.num<<32|int64(added.UID), d)
+	body := t.store(bodyNumber(b.num, added.UID), d)
 	thread := t.thread(b.acct, d)
 	received := m.Received
 	if received.IsZero() {
 		received = t.now
 	}
 	_, zone := received.Zone()
-	t.Exec(`INSERT INTO messages (box, uid, modseq, created, flags, keywords, size, received, zone, saved, body, thread)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		b.num, uint32(added.UID), int64(modseq), int64(modseq), int(added.Flags.System), added.Flags.Keywords, d.Bytes, received.Unix(), zone, m.SaveDate(t.now).Unix(), body, thread[:])
+	saved := m.SaveDate(t.now)
+	t.Exec(insert,
+		b.num, uint32(added.UID), int64(modseq), int64(modseq), int(added.Flags.System), added.Flags.Keywords,
+		d.Bytes, received.Unix(), zone, saved.Unix(), body, thread[:])
 }
 
-// store writes the body of d under the number in the parameter body, and returns this number. If an
-// earlier append of d has already written the body, the new message shares it, and store returns its
-// number.
-func (t *tx) store(body int64, d *incoming.Draft) int64 {
-	if d.Body != 0 {
-		// If the earlier append was rolled back, another body may have this number now. So the
-		// query also compares the hash: bodies with the same hash have the same bytes.
-		same := t.row(`SELECT 1 FROM contents WHERE body = ? AND email_id = ?`, func(*sqlite3.Stmt) {}, d.Body, d.EmailID[:])
-		if same {
-			t.share(d.Body)
-			return d.Body
-		}
+// store writes the body of d under a new number, and returns that number. If an earlier append of d
+// has already written the body, the new message shares it, and store returns the existing number.
+func (t *tx) store(newNumber int64, d *incoming.Draft) int64 {
+	// If the earlier append was rolled back, another body may have its number now. So the query
+	// also compares the hash: bodies with the same hash have the same bytes.
+	const sameBody = `SELECT 1 FROM contents WHERE body = ? AND email_id = ?`
+	if d.Body != 0 && t.hasRow(sameBody, d.Body, d.EmailID[:]) {
+		t.share(d.Body)
+		return d.Body
 	}
 	if d.Blob.IsZero() {
-		t.storePacked(body, d)
+		t.storePacked(newNumber, d)
 	} else {
-		t.storeBlob(body, d)
+		t.storeBlob(newNumber, d)
 	}
-	d.Body = body
-	return body
+	d.Body = newNumber
+	return newNumber
 }
 
 // storePacked writes a body that is kept in the database. The column preview stays empty: see
 // scanRow and addPreviews.
 func (t *tx) storePacked(body int64, d *incoming.Draft) {
 	t.Exec(`INSERT INTO packed (encoding, data) VALUES (?, ?)`, int(d.Encoding), d.Data)
-	t.Exec(`INSERT INTO contents (body, email_id, structure, preview, packed) VALUES (?, ?, ?, '', last_insert_rowid())`, body, d.EmailID[:], d.Structure)
+	t.Exec(`INSERT INTO contents (body, email_id, structure, preview, packed)
+		VALUES (?, ?, ?, '', last_insert_rowid())`,
+		body, d.EmailID[:], d.Structure)
 }
 
 // storeBlob does the same as storePacked, for a body that is in a blob. Other recipients' bodies
@@ -142,11 +153,13 @@ func (t *tx) thread(acct int64, d *incoming.Draft) (thread [16]byte) {
 		if d.HasID { // the IDs of the messages that this one answers take precedence over its own ID
 			i = (n + 1) % len(d.Keys)
 		}
-		if !t.row(`SELECT thread FROM threads WHERE account = ? AND key = ?`, func(r *sqlite3.Stmt) {
-			if len(unknown) == n { // the first known ID
+		allUnknown := len(unknown) == n
+		known := t.row(`SELECT thread FROM threads WHERE account = ? AND key = ?`, func(r *sqlite3.Stmt) {
+			if allUnknown { // the first known ID decides
 				copy(thread[:], r.Bytes(0))
 			}
-		}, acct, d.Keys[i][:]) {
+		}, acct, d.Keys[i][:])
+		if !known {
 			unknown = append(unknown, i)
 		}
 	}
@@ -157,7 +170,9 @@ func (t *tx) thread(acct int64, d *incoming.Draft) (thread [16]byte) {
 }
 
 // Replace implements mailstore.Replacer.
-func (s *Store) Replace(ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming) (mailstore.Replaced, error) {
+func (s *Store) Replace(
+	ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming,
+) (mailstore.Replaced, error) {
 	const op = "replace"
 	list, err := s.receiver.Begin(op, []mailstore.Incoming{m})
 	if err != nil {

@@ -27,18 +27,22 @@ func (s *Store) Backup(ctx context.Context, dir string) error {
 
 // BackUp implements mailstore.Backuper. The backup includes all commits from before the call.
 func (s *Store) BackUp(ctx context.Context, dir string, keep int) (mailstore.Backup, error) {
-	f, err := openBackups(dir, true)
+	f, err := createBackups(dir)
 	if err != nil {
 		return mailstore.Backup{}, failure(opBackup, err)
 	}
 	done, err := s.addBackup(ctx, f, max(keep, 1))
 	err = errors.Join(err, f.Close())
-	if !done.Time.IsZero() {
-		if err = errors.Join(err, s.backedUp(dir, done)); err != nil {
-			err = &mailbox.Error{Kind: mailbox.KindOf(err), Op: opBackup, Text: "the new backup is complete, but the old ones could not be tidied up", Err: err}
-		}
+	committed := !done.Time.IsZero()
+	if !committed {
+		return done, failure(opBackup, err)
 	}
-	return done, failure(opBackup, err)
+	err = errors.Join(err, s.backedUp(dir, done))
+	if err != nil {
+		const text = "the new backup is complete, but the old ones could not be tidied up"
+		return done, &mailbox.Error{Kind: mailbox.KindOf(err), Op: opBackup, Text: text, Err: err}
+	}
+	return done, nil
 }
 
 // A backupRun is one run of BackUp.
@@ -79,7 +83,9 @@ func (s *Store) addBackup(ctx context.Context, f *Backups, keep int) (mailstore.
 	if err := f.commit(b.new, changes); err != nil {
 		return b.done, err
 	}
-	b.done.Time, b.done.Size, b.done.Kept = b.new.Time, b.new.Size, min(len(f.list), keep)
+	b.done.Time = b.new.Time
+	b.done.Size = b.new.Size
+	b.done.Kept = min(len(f.list), keep)
 	return b.done, b.prune(ctx, keep)
 }
 
@@ -89,8 +95,8 @@ func (s *Store) addBackup(ctx context.Context, f *Backups, keep int) (mailstore.
 func (b *backupRun) copyDatabase(ctx context.Context) (_ *changesFile, err error) {
 	// SQLite cannot use its log from the beginning while the backup reads old pages, so the log
 	// grows. Afterwards release moves these pages into the database, not the writer.
-	release := b.s.log.pin()
-	defer func() { b.s.log.report(release()) }()
+	release := b.s.wal.pin()
+	defer func() { b.s.wal.report(release()) }()
 	c, err := b.s.connect(b.s.o.ReaderCache)
 	if err != nil {
 		return nil, err
@@ -101,34 +107,52 @@ func (b *backupRun) copyDatabase(ctx context.Context) (_ *changesFile, err error
 		return nil, err
 	}
 	b.new.Time = time.Now().UTC().Truncate(time.Second)
-	faulty := make(map[string]bool)
-	for _, id := range b.newest().FaultyBlobs {
-		faulty[id] = true
-	}
-	if err := eachNeededBlob(c, func(ref neededBlob) error {
-		_, copied := b.spare[ref.id]
-		delete(b.spare, ref.id)
-		if !copied || faulty[ref.id.String()] {
-			b.lack = append(b.lack, ref)
-		}
-		return nil
-	}); err != nil {
+	if err := b.compareBlobs(c); err != nil {
 		return nil, err
 	}
 	changes, err := b.begin(b.spare)
 	if err != nil {
 		return nil, err
 	}
-	p := pageCopier{from: c, to: b.db, old: b.file, changes: changes, number: b.newest().Number + 1, oldSize: b.newest().Size, cache: b.cache}
+	previous := b.newest()
+	p := pageCopier{
+		from:    c,
+		to:      b.db,
+		old:     b.file,
+		oldSize: previous.Size,
+		number:  previous.Number + 1,
+		changes: changes,
+		cache:   b.cache,
+	}
 	if err := p.run(); err != nil {
 		return changes, err
 	}
-	b.new.Number, b.new.Size, b.new.Hash = p.number, p.size, p.hash.sum()
+	b.new.Number = p.number
+	b.new.Size = p.size
+	b.new.Hash = p.hash.sum()
 	b.done.Written = p.written
-	if changes != nil && p.oldHash.sum() != b.newest().Hash {
-		changes.damaged, b.done.Damaged = true, true
+	if changes != nil && p.oldHash.sum() != previous.Hash {
+		changes.damaged = true
+		b.done.Damaged = true
 	}
 	return changes, nil
+}
+
+// compareBlobs compares the blobs that a snapshot of the store needs with those in the folder. It
+// sets b.lack, and removes the needed blobs from b.spare.
+func (b *backupRun) compareBlobs(snapshot *sqlite3.Conn) error {
+	faulty := make(map[string]bool)
+	for _, id := range b.newest().FaultyBlobs {
+		faulty[id] = true
+	}
+	return eachNeededBlob(snapshot, func(ref neededBlob) error {
+		_, copied := b.spare[ref.id]
+		delete(b.spare, ref.id)
+		if !copied || faulty[ref.id.String()] {
+			b.lack = append(b.lack, ref)
+		}
+		return nil
+	})
 }
 
 // copyBodies copies the bodies of which the folder has no intact copy yet. A fault of one body does
@@ -163,11 +187,12 @@ func (b *backupRun) prune(ctx context.Context, keep int) error {
 	if err := b.forget(keep); err != nil {
 		return err
 	}
-	for _, e := range b.list[:len(b.list)-1] {
-		if err := b.changes(e, func(id blob.ID, _ [16]byte) error {
-			delete(b.spare, id)
-			return nil
-		}, nil); err != nil {
+	stillNeeded := func(id blob.ID, _ [16]byte) error {
+		delete(b.spare, id)
+		return nil
+	}
+	for _, e := range b.earlier() {
+		if err := b.changes(e, stillNeeded, nil); err != nil {
 			return err
 		}
 	}
@@ -194,9 +219,12 @@ func (s *Store) BackupState() (state mailstore.BackupState) {
 
 // backedUp records a complete backup.
 func (s *Store) backedUp(folder string, done mailstore.Backup) error {
+	state := mailstore.BackupState{Folder: filepath.Clean(folder), Time: done.Time, Damaged: done.Damaged}
 	was := s.BackupState()
-	return writeJSON(filepath.Join(s.o.Dir, stateName), mailstore.BackupState{Folder: filepath.Clean(folder), Time: done.Time,
-		Damaged: done.Damaged || was.Damaged && was.Folder == filepath.Clean(folder)}) // a new backup does not repair the old files
+	if was.Damaged && was.Folder == state.Folder {
+		state.Damaged = true // a new backup does not repair the old files
+	}
+	return writeJSON(filepath.Join(s.o.Dir, stateName), state)
 }
 
 // BackupChecked implements mailstore.Backuper.

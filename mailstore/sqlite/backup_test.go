@@ -281,12 +281,12 @@ func TestLogAfterLongRead(t *testing.T) {
 		return n
 	}
 	if err := s.write(t.Context(), "shorten log", func(t *tx) error {
-		t.s.log.step, t.s.log.next = 1<<20, 1<<20
+		t.s.wal.step, t.s.wal.next = 1<<20, 1<<20
 		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
-	release := s.log.pin()
+	release := s.wal.pin()
 	if err := s.read(t.Context(), "read", func(c *sqlite3.Conn) error {
 		if _, err := row(c, `SELECT 1 FROM store`, func(*sqlite3.Stmt) {}); err != nil {
 			return err

@@ -20,7 +20,8 @@ const (
 // time. It refuses a folder with several backups: the earlier ones would be lost, because they
 // consist of changes to this database.
 func adoptBackup(c *sqlite3.Conn, dir string) error {
-	if earlier, err := filepath.Glob(filepath.Join(dir, earlierName, "*.zst")); err != nil || len(earlier) > 0 {
+	earlier, err := filepath.Glob(filepath.Join(dir, earlierName, "*.zst"))
+	if err != nil || len(earlier) > 0 {
 		return refuse(mailbox.Cannot, "open store", dir+` has several backups: restore one of them with "imapd backup restore"`)
 	}
 	if err := c.Exec(`BEGIN IMMEDIATE`); err != nil {
@@ -34,7 +35,10 @@ func adoptBackup(c *sqlite3.Conn, dir string) error {
 		return err
 	}
 	// Until now, user_version was the number of the backup.
-	return execAll(c, fmt.Sprintf(`PRAGMA application_id = %d`, applicationID), fmt.Sprintf(`PRAGMA user_version = %d`, version), `COMMIT`)
+	return execAll(c,
+		fmt.Sprintf(`PRAGMA application_id = %d`, applicationID),
+		fmt.Sprintf(`PRAGMA user_version = %d`, version),
+		`COMMIT`)
 }
 
 // jump raises UIDNEXT and HIGHESTMODSEQ of each mailbox, and begins another Line. So no number that
@@ -45,16 +49,22 @@ func jump(c *sqlite3.Conn) error {
 	if err := c.Exec(`UPDATE store SET line = ?`, newLine()); err != nil {
 		return err
 	}
-	if err := c.Exec(`UPDATE mailboxes SET uidnext = min(uidnext + ?1, ?2), modseq = modseq + ?3, floor = modseq + ?3`,
-		uidJump, int64(maxUID), int64(modseqJump)); err != nil {
+	const raiseMailboxes = `UPDATE mailboxes
+		SET uidnext = min(uidnext + ?1, ?2), modseq = modseq + ?3, floor = modseq + ?3`
+	if err := c.Exec(raiseMailboxes, uidJump, int64(maxUID), int64(modseqJump)); err != nil {
 		return err
 	}
 	// Clients may have seen newer flags of any message, so all count as changed.
-	if err := c.Exec(`UPDATE messages SET modseq = (SELECT b.modseq FROM mailboxes b WHERE b.box = messages.box) WHERE box IN (SELECT box FROM mailboxes)`); err != nil {
+	const raiseMessages = `UPDATE messages
+		SET modseq = (SELECT b.modseq FROM mailboxes b WHERE b.box = messages.box)
+		WHERE box IN (SELECT box FROM mailboxes)`
+	if err := c.Exec(raiseMessages); err != nil {
 		return err
 	}
-	if ok, err := row(c, `SELECT 1 FROM sqlite_schema WHERE name = 'bundles'`, func(*sqlite3.Stmt) {}); !ok { // the backup may have an earlier schema
+	hasBundles, err := hasRow(c, `SELECT 1 FROM sqlite_schema WHERE name = 'bundles'`)
+	if err != nil || !hasBundles { // the backup may have an earlier schema
 		return err
 	}
-	return c.Exec(`UPDATE bundles SET modseq = b.modseq, least = b.modseq FROM mailboxes b WHERE b.box = bundles.box`)
+	return c.Exec(`UPDATE bundles SET modseq = b.modseq, least = b.modseq
+		FROM mailboxes b WHERE b.box = bundles.box`)
 }

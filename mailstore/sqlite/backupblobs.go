@@ -27,10 +27,17 @@ type neededBlob struct {
 // eachNeededBlob calls do for each blob that the database needs.
 func eachNeededBlob(c *sqlite3.Conn, do func(neededBlob) error) error {
 	const query = `SELECT b.blob, ` + blobHash + `, b.encoding, b.data, c.email_id, c.structure
-		FROM bodies b LEFT JOIN contents c ON c.body = b.body WHERE b.blob IS NOT NULL GROUP BY b.blob`
+		FROM bodies b LEFT JOIN contents c ON c.body = b.body
+		WHERE b.blob IS NOT NULL
+		GROUP BY b.blob`
 	return rows(c, query, func(r *sqlite3.Stmt) error {
 		ref := neededBlob{id: firstID[blob.ID](r), hash: bytes.Clone(r.Bytes(1))}
-		ref.message = incoming.Stored{Blob: ref.id, Encoding: incoming.Encoding(r.Int(2)), Data: bytes.Clone(r.Bytes(3)), EmailID: bytes.Clone(r.Bytes(4))}
+		ref.message = incoming.Stored{
+			Blob:     ref.id,
+			Encoding: incoming.Encoding(r.Int(2)),
+			Data:     bytes.Clone(r.Bytes(3)),
+			EmailID:  bytes.Clone(r.Bytes(4)),
+		}
 		if m, err := message.Decode(r.Bytes(5)); err == nil {
 			ref.size = m.Size
 		}

@@ -24,6 +24,17 @@ import (
 // c. It is zero for a blob with frames, which have checksums of their own.
 const blobHash = `iif(b.encoding = 0, c.email_id, zeroblob(16))`
 
+// Sizes in a changesFile, in bytes.
+const (
+	blobIDSize     = len(blob.ID{})
+	blobRecordSize = blobIDSize + 16 // a blob.ID and its blobHash
+	pageNumberSize = 4
+
+	// The size of SQLite's pages is a power of two in this range.
+	minPageSize = 512
+	maxPageSize = 65536
+)
+
 // A changesFile has the difference between a backup and the next one. It is compressed with zstd,
 // and its numbers are big-endian:
 //
@@ -41,9 +52,9 @@ type changesFile struct {
 	damaged bool // the pages are from a damaged database
 }
 
-// begin begins the file with the changes after the newest backup. The parameter spare has the
-// bodies that the next backup does not need. If there is no backup yet, begin returns nil.
-func (f *Backups) begin(spare map[blob.ID]struct{}) (_ *changesFile, err error) {
+// begin begins the file with the changes after the newest backup. unneeded has the bodies that the
+// next backup does not need. If there is no backup yet, begin returns nil.
+func (f *Backups) begin(unneeded map[blob.ID]struct{}) (_ *changesFile, err error) {
 	if len(f.list) == 0 {
 		return nil, nil
 	}
@@ -51,13 +62,17 @@ func (f *Backups) begin(spare map[blob.ID]struct{}) (_ *changesFile, err error) 
 	if err := os.MkdirAll(filepath.Dir(c.path), 0o700); err != nil {
 		return nil, err
 	}
-	if c.file, err = os.OpenFile(c.path+".partial", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
+	c.file, err = os.OpenFile(c.path+".partial", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
 		return nil, err
 	}
-	c.zip, err = zstd.NewWriter(io.MultiWriter(c.file, c.sum), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20))
+	c.zip, err = zstd.NewWriter(io.MultiWriter(c.file, c.sum),
+		zstd.WithEncoderLevel(zstd.SpeedFastest),
+		zstd.WithEncoderConcurrency(1),
+		zstd.WithWindowSize(1<<20))
 	if err == nil {
 		c.buf = bufio.NewWriter(c.zip)
-		err = c.head(f.db, spare)
+		err = c.head(f.db, unneeded)
 	}
 	if err != nil {
 		c.abort()
@@ -67,13 +82,18 @@ func (f *Backups) begin(spare map[blob.ID]struct{}) (_ *changesFile, err error) 
 }
 
 // head writes the part before the pages. db is the database of the newest backup.
-func (c *changesFile) head(db *sqlite3.Conn, spare map[blob.ID]struct{}) error {
-	var bodies []byte
-	for id := range spare {
-		if _, err := row(db, `SELECT `+blobHash+` FROM bodies b JOIN contents c ON c.body = b.body WHERE b.blob = ?`, func(r *sqlite3.Stmt) {
+func (c *changesFile) head(db *sqlite3.Conn, unneeded map[blob.ID]struct{}) error {
+	const query = `SELECT ` + blobHash + `
+		FROM bodies b JOIN contents c ON c.body = b.body
+		WHERE b.blob = ?`
+	var records []byte
+	for id := range unneeded {
+		_, err := row(db, query, func(r *sqlite3.Stmt) {
 			hash := firstID[[16]byte](r)
-			bodies = append(append(bodies, id[:]...), hash[:]...)
-		}, id[:]); err != nil {
+			records = append(records, id[:]...)
+			records = append(records, hash[:]...)
+		}, id[:])
+		if err != nil {
 			return err
 		}
 	}
@@ -81,8 +101,9 @@ func (c *changesFile) head(db *sqlite3.Conn, spare map[blob.ID]struct{}) error {
 	if err != nil {
 		return err
 	}
-	c.buf.Write(binary.BigEndian.AppendUint64(nil, uint64(len(bodies)/32))) // Flush returns the errors of all writes
-	c.buf.Write(bodies)
+	// Flush returns the errors of all writes.
+	c.buf.Write(binary.BigEndian.AppendUint64(nil, uint64(len(records)/blobRecordSize)))
+	c.buf.Write(records)
 	c.buf.Write(binary.BigEndian.AppendUint32(nil, uint32(size)))
 	return nil
 }
@@ -117,10 +138,15 @@ func (c *changesFile) abort() {
 	os.Remove(c.path + ".partial")
 }
 
-// changes reads the changes between the backup e and the next one. It calls body for each body that
-// the next backup does not need, and page for each page of e that the next backup has replaced. If
-// page is nil, changes reads no pages.
-func (f *Backups) changes(e backupEntry, body func(id blob.ID, hash [16]byte) error, page func(n int64, was []byte) error) error {
+// A blobVisitor receives a body that the next backup does not need, with its blobHash.
+type blobVisitor func(id blob.ID, hash [16]byte) error
+
+// A pageVisitor receives the old content of a page that the next backup has replaced.
+type pageVisitor func(number int64, content []byte) error
+
+// changes reads the changes between the backup e and the next one. If visitPage is nil, it reads no
+// pages.
+func (f *Backups) changes(e backupEntry, visitBlob blobVisitor, visitPage pageVisitor) error {
 	file, err := os.Open(f.changesPath(e.Number))
 	if err != nil {
 		return err
@@ -131,50 +157,59 @@ func (f *Backups) changes(e backupEntry, body func(id blob.ID, hash [16]byte) er
 		return err
 	}
 	defer r.Close()
-	if err := readChanges(bufio.NewReader(r), body, page); err != nil {
+	if err := readChanges(bufio.NewReader(r), visitBlob, visitPage); err != nil {
 		return &mailbox.Error{Kind: mailbox.Corrupt, Op: "read " + file.Name(), Err: err}
 	}
 	return nil
 }
 
-func readChanges(r io.Reader, body func(id blob.ID, hash [16]byte) error, page func(n int64, was []byte) error) error {
-	var head [8]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
+// readChanges reads the uncompressed content of a changesFile.
+func readChanges(r io.Reader, visitBlob blobVisitor, visitPage pageVisitor) error {
+	var blobs uint64
+	if err := binary.Read(r, binary.BigEndian, &blobs); err != nil {
 		return err
 	}
-	for range binary.BigEndian.Uint64(head[:]) {
-		var b [32]byte
-		if _, err := io.ReadFull(r, b[:]); err != nil {
+	for range blobs {
+		var record [blobRecordSize]byte
+		if _, err := io.ReadFull(r, record[:]); err != nil {
 			return err
 		}
-		if err := body(blob.ID(b[:16]), [16]byte(b[16:])); err != nil {
+		id := blob.ID(record[:blobIDSize])
+		hash := [16]byte(record[blobIDSize:])
+		if err := visitBlob(id, hash); err != nil {
 			return err
 		}
 	}
-	if page == nil {
+	if visitPage == nil {
 		return nil
 	}
-	if _, err := io.ReadFull(r, head[:4]); err != nil {
+	return readPages(r, visitPage)
+}
+
+// readPages reads the part of a changesFile after the bodies.
+func readPages(r io.Reader, visit pageVisitor) error {
+	var size uint32
+	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
 		return err
 	}
-	size := binary.BigEndian.Uint32(head[:4])
-	if size < 512 || size > 65536 || size&(size-1) != 0 {
+	powerOfTwo := size&(size-1) == 0
+	if size < minPageSize || size > maxPageSize || !powerOfTwo {
 		return fmt.Errorf("a page cannot have %d bytes", size)
 	}
-	b := make([]byte, 4+size)
+	record := make([]byte, pageNumberSize+size)
 	for {
-		switch _, err := io.ReadFull(r, b); err {
-		case nil:
-		case io.EOF:
+		_, err := io.ReadFull(r, record)
+		if err == io.EOF {
 			return nil
-		default:
+		}
+		if err != nil {
 			return err
 		}
-		n := int64(binary.BigEndian.Uint32(b))
-		if n == 0 {
+		number := int64(binary.BigEndian.Uint32(record))
+		if number == 0 {
 			return errors.New("there is no page 0")
 		}
-		if err := page(n, b[4:]); err != nil {
+		if err := visit(number, record[pageNumberSize:]); err != nil {
 			return err
 		}
 	}

@@ -43,7 +43,7 @@ func TestInterruptedBackup(t *testing.T) {
 			}
 			images = append(images, to)
 		}
-		f, err := openBackups(dir, true)
+		f, err := createBackups(dir)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -63,81 +63,124 @@ type backupEntry struct {
 	FaultyBlobs []string `json:"faulty_blobs,omitempty"`
 }
 
+const opOpenBackups = "open backups"
+
 // OpenBackups opens a folder with backups that BackUp has made. The error is of kind NonExistent if
 // there are none, and InUse while another process uses the folder.
 func OpenBackups(dir string) (*Backups, error) {
-	f, err := openBackups(dir, false)
-	return f, failure("open backups", err)
-}
-
-func openBackups(dir string, create bool) (_ *Backups, err error) {
-	const op = "open backups"
 	f := &Backups{dir: dir, cache: syncEvery}
-	defer func() {
-		if err != nil {
-			err = errors.Join(explainAccess(dir, err), f.Close())
-		}
-	}()
-	path := filepath.Join(dir, databaseName)
-	if create {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return nil, err
-		}
-	} else if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
-		return nil, refuse(mailbox.NonExistent, op, dir+" has no backup")
-	}
-	f.lock, err = lock(dir)
-	switch {
-	case mailbox.KindOf(err) == mailbox.InUse:
-		return nil, refuse(mailbox.InUse, op, "another process uses "+dir)
-	case err != nil && (create || !errors.Is(err, syscall.EROFS)):
-		return nil, err
-	}
-	if create {
-		if err := makePrivate(path); err != nil {
-			return nil, err
-		}
-	}
-	if f.file, err = os.Open(path); err != nil {
-		return nil, err
-	}
-	switch id := applicationOf(f.file); {
-	case id == backupID || id == 0:
-	case exists(filepath.Join(dir, indexName)):
-		return nil, f.damaged(databaseName, nil)
-	case create:
-		return nil, refuse(mailbox.AlreadyExists, op, dir+" has a whole store, or another database, to which no backup can be added: choose another directory")
-	case id == applicationID:
-		return f, f.listWhole()
-	default:
-		return nil, refuse(mailbox.NonExistent, op, dir+" has no backup, but the database of another program")
-	}
-	if f.db, err = sqlite3.Open(path, "unix-none"); err != nil { // the lock above protects the file
-		return nil, err
-	}
-	var number int64
-	// This statement also undoes the changes of an interrupted backup.
-	if _, err := row(f.db, `PRAGMA user_version`, func(r *sqlite3.Stmt) { number = r.Int(0) }); mailbox.KindOf(failure(op, err)) == mailbox.Corrupt {
-		return nil, f.damaged(databaseName, err)
-	} else if err != nil {
-		return nil, err
-	}
-	f.list, err = readIndex(filepath.Join(dir, indexName), number)
-	if errors.Is(err, os.ErrPermission) {
-		return nil, err
-	} else if err != nil {
-		return nil, f.damaged(indexName, err)
-	}
-	if number == 0 && !create {
-		return nil, refuse(mailbox.NonExistent, op, dir+" has no complete backup")
+	if err := f.openForReading(); err != nil {
+		return nil, failure(opOpenBackups, errors.Join(explainAccess(dir, err), f.Close()))
 	}
 	return f, nil
 }
 
+// createBackups opens a folder in order to add a backup, and creates it if needed.
+func createBackups(dir string) (*Backups, error) {
+	f := &Backups{dir: dir, cache: syncEvery}
+	if err := f.openForWriting(); err != nil {
+		return nil, errors.Join(explainAccess(dir, err), f.Close())
+	}
+	return f, nil
+}
+
+func (f *Backups) openForReading() error {
+	if _, err := os.Stat(f.databasePath()); errors.Is(err, os.ErrNotExist) {
+		return refuse(mailbox.NonExistent, opOpenBackups, f.dir+" has no backup")
+	}
+	// A disk that cannot be written needs no lock.
+	if err := f.lockFolder(); err != nil && !errors.Is(err, syscall.EROFS) {
+		return err
+	}
+	application, err := f.openFile()
+	if err != nil {
+		return err
+	}
+	if application == applicationID {
+		return f.listWhole()
+	}
+	if application != backupID {
+		return refuse(mailbox.NonExistent, opOpenBackups, f.dir+" has no backup, but the database of another program")
+	}
+	if err := f.openDatabase(); err != nil {
+		return err
+	}
+	if len(f.list) == 0 {
+		return refuse(mailbox.NonExistent, opOpenBackups, f.dir+" has no complete backup")
+	}
+	return nil
+}
+
+func (f *Backups) openForWriting() error {
+	if err := os.MkdirAll(f.dir, 0o700); err != nil {
+		return err
+	}
+	if err := f.lockFolder(); err != nil {
+		return err
+	}
+	if err := makePrivate(f.databasePath()); err != nil {
+		return err
+	}
+	application, err := f.openFile()
+	if err != nil {
+		return err
+	}
+	if application != backupID {
+		return refuse(mailbox.AlreadyExists, opOpenBackups,
+			f.dir+" has a whole store, or another database, to which no backup can be added: choose another directory")
+	}
+	return f.openDatabase()
+}
+
+func (f *Backups) databasePath() string { return filepath.Join(f.dir, databaseName) }
+
+func (f *Backups) lockFolder() (err error) {
+	f.lock, err = lock(f.dir)
+	if mailbox.KindOf(err) == mailbox.InUse {
+		return refuse(mailbox.InUse, opOpenBackups, "another process uses "+f.dir)
+	}
+	return err
+}
+
+// openFile opens the file of the database, and returns its application ID.
+func (f *Backups) openFile() (application int64, err error) {
+	f.file, err = os.Open(f.databasePath())
+	if err != nil {
+		return 0, err
+	}
+	application = applicationOf(f.file)
+	if application != backupID && exists(filepath.Join(f.dir, indexName)) {
+		return 0, f.damaged(databaseName, nil) // only a folder with backups has an index
+	}
+	return application, nil
+}
+
+// openDatabase connects to the database of a folder with backups, and lists them.
+func (f *Backups) openDatabase() (err error) {
+	f.db, err = sqlite3.Open(f.databasePath(), vfsUnlocked) // f.lock protects the file
+	if err != nil {
+		return err
+	}
+	// This statement also undoes the changes of an interrupted backup.
+	newest, err := integer(f.db, `PRAGMA user_version`)
+	if mailbox.KindOf(failure(opOpenBackups, err)) == mailbox.Corrupt {
+		return f.damaged(databaseName, err)
+	}
+	if err != nil {
+		return err
+	}
+	f.list, err = readIndex(filepath.Join(f.dir, indexName), newest)
+	if err != nil && !errors.Is(err, os.ErrPermission) {
+		return f.damaged(indexName, err)
+	}
+	return err
+}
+
 // damaged returns the error for a folder in which a file cannot be read that all backups need.
 func (f *Backups) damaged(name string, cause error) error {
-	return &mailbox.Error{Kind: mailbox.Corrupt, Op: "open backups", Err: cause,
-		Text: filepath.Join(f.dir, name) + " is damaged or missing, so no backup in this directory can be restored; look for faults of the disk, and begin a new directory"}
+	text := filepath.Join(f.dir, name) + " is damaged or missing, so no backup in this directory can be restored; " +
+		"look for faults of the disk, and begin a new directory"
+	return &mailbox.Error{Kind: mailbox.Corrupt, Op: opOpenBackups, Text: text, Err: cause}
 }
 
 // explainAccess names the user without access to the folder, if this is the cause of err. Often root
@@ -150,25 +193,23 @@ func explainAccess(dir string, err error) error {
 	if u, err := user.LookupId(name); err == nil {
 		name = u.Username
 	}
-	return &mailbox.Error{Kind: mailbox.NoPerm, Op: "open backups", Err: err,
-		Text: fmt.Sprintf("the user %s has no access to %s; make this user the owner of the directory and its files", name, dir)}
+	text := fmt.Sprintf("the user %s has no access to %s; make this user the owner of the directory and its files", name, dir)
+	return &mailbox.Error{Kind: mailbox.NoPerm, Op: opOpenBackups, Text: text, Err: err}
 }
 
-// applicationOf returns the application ID of a database file. It is 0 if the first page is empty, as
-// after an interrupted first backup, and -1 if the file is no database.
+// applicationOf returns the application ID of a database file, or 0 if the file has none or is no
+// database. A file whose first page is empty counts as a backup: the first backup writes that page
+// last.
 func applicationOf(file io.ReaderAt) int64 {
 	head := make([]byte, applicationField+4)
 	_, err := file.ReadAt(head, 0)
-	switch {
-	case head[0] == 0 && (err == nil || err == io.EOF):
+	if head[0] == 0 && (err == nil || err == io.EOF) {
+		return backupID
+	}
+	if err != nil || !bytes.HasPrefix(head, []byte("SQLite format 3\x00")) {
 		return 0
-	case err != nil || !bytes.HasPrefix(head, []byte("SQLite format 3\x00")):
-		return -1
 	}
-	if id := int64(binary.BigEndian.Uint32(head[applicationField:])); id != 0 {
-		return id
-	}
-	return -1
+	return int64(binary.BigEndian.Uint32(head[applicationField:]))
 }
 
 func exists(path string) bool {
@@ -233,6 +274,9 @@ func (f *Backups) newest() backupEntry {
 	return f.list[len(f.list)-1]
 }
 
+// earlier returns all backups except the newest one. Each of them has a changesFile.
+func (f *Backups) earlier() []backupEntry { return f.list[:len(f.list)-1] }
+
 // bodies opens the store of the bodies in the folder.
 func (f *Backups) bodies() (blob.Store, error) {
 	files, err := fs.OS(filepath.Join(f.dir, blobsName))
@@ -279,7 +323,9 @@ func (f *Backups) commit(e backupEntry, changes *changesFile) error {
 		if err != nil {
 			return err
 		}
-		list[len(list)-1].Changes, list[len(list)-1].Damaged = sum, changes.damaged
+		previous := &list[len(list)-1]
+		previous.Changes = sum
+		previous.Damaged = changes.damaged
 	}
 	list = append(list, e)
 	if err := f.writeIndex(list); err != nil {

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"hash"
 	"io"
@@ -112,10 +111,18 @@ func (p *pageCopier) prepare() (err error) {
 	if err != nil {
 		return err
 	}
-	if size, err := integer(p.to, `PRAGMA page_size`); err != nil || size != p.pageSize {
-		return errors.Join(err, refuse(mailbox.AlreadyExists, opBackup, "the directory has backups of a store with another page size: choose another directory"))
+	size, err := integer(p.to, `PRAGMA page_size`)
+	if err != nil {
+		return err
 	}
-	return execAll(p.to, `PRAGMA synchronous = EXTRA`, fmt.Sprintf(`PRAGMA cache_size = -%d`, p.cache>>10), `BEGIN IMMEDIATE`)
+	if size != p.pageSize {
+		return refuse(mailbox.AlreadyExists, opBackup,
+			"the directory has backups of a store with another page size: choose another directory")
+	}
+	return execAll(p.to,
+		`PRAGMA synchronous = EXTRA`,
+		fmt.Sprintf(`PRAGMA cache_size = -%d`, p.cache>>10), // negative: in KiB
+		`BEGIN IMMEDIATE`)
 }
 
 func (p *pageCopier) write(n int64, page []byte) error {

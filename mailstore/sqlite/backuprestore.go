@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -63,12 +64,14 @@ func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.T
 
 // at returns the last backup that was made at the given time or before it.
 func (f *Backups) at(t time.Time) (backupEntry, error) {
-	for i := len(f.list) - 1; i >= 0; i-- {
-		if t.IsZero() || !f.list[i].Time.After(t) {
-			return f.list[i], nil
+	for _, e := range slices.Backward(f.list) {
+		if t.IsZero() || !e.Time.After(t) {
+			return e, nil
 		}
 	}
-	return backupEntry{}, refuse(mailbox.NonExistent, opRestore, fmt.Sprintf("the first backup in %s is of %s", f.dir, f.list[0].Time.Local().Format("2006-01-02 15:04:05")))
+	first := f.list[0].Time.Local().Format(time.DateTime)
+	text := fmt.Sprintf("the first backup in %s is of %s", f.dir, first)
+	return backupEntry{}, refuse(mailbox.NonExistent, opRestore, text)
 }
 
 // writeDatabase writes the database of a backup: the newest one, with all later changes undone.
@@ -76,14 +79,20 @@ func (f *Backups) writeDatabase(ctx context.Context, e backupEntry, file *os.Fil
 	if f.db == nil {
 		return copyStore(ctx, file, f.file, e.Size)
 	}
-	if _, err := io.Copy(file, &interrupted{ctx, io.NewSectionReader(f.file, 0, f.newest().Size)}); err != nil {
+	newest := io.NewSectionReader(f.file, 0, f.newest().Size)
+	if _, err := io.Copy(file, &contextReader{ctx, newest}); err != nil {
 		return err
 	}
-	for i := len(f.list) - 2; i >= 0 && f.list[i].Number >= e.Number; i-- {
-		if err := f.changes(f.list[i], func(blob.ID, [16]byte) error { return nil }, func(n int64, was []byte) error {
-			_, err := file.WriteAt(was, (n-1)*int64(len(was)))
-			return errors.Join(err, ctx.Err())
-		}); err != nil {
+	ignoreBlob := func(blob.ID, [16]byte) error { return nil }
+	restorePage := func(number int64, content []byte) error {
+		_, err := file.WriteAt(content, (number-1)*int64(len(content)))
+		return errors.Join(err, ctx.Err())
+	}
+	for _, undone := range slices.Backward(f.earlier()) {
+		if undone.Number < e.Number {
+			break
+		}
+		if err := f.changes(undone, ignoreBlob, restorePage); err != nil {
 			return err
 		}
 	}
@@ -92,7 +101,7 @@ func (f *Backups) writeDatabase(ctx context.Context, e backupEntry, file *os.Fil
 	}
 	sum, err := hashDatabase(ctx, file, e.Size)
 	if err == nil && sum != e.Hash {
-		err = &mailbox.Error{Kind: mailbox.Corrupt, Op: opRestore, Text: `the backup is damaged: "imapd backup verify" names the files`}
+		return refuse(mailbox.Corrupt, opRestore, `the backup is damaged: "imapd backup verify" names the files`)
 	}
 	return err
 }
@@ -111,7 +120,7 @@ func (f *Backups) restoreBodies(ctx context.Context, database string, files blob
 		return nil, err
 	}
 	defer copier.codec.Close()
-	c, err := sqlite3.Open(database, "unix-none")
+	c, err := sqlite3.Open(database, vfsUnlocked)
 	if err != nil {
 		return nil, err
 	}
@@ -184,18 +193,19 @@ func (s *BackupStore) open(ctx context.Context, at time.Time) error {
 		return err
 	}
 	// The copy will not become the store of a server, so it needs no jump.
-	c, err := sqlite3.Open(path, "unix-none")
+	c, err := sqlite3.Open(path, vfsUnlocked)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(c.Exec(fmt.Sprintf(`PRAGMA application_id = %d`, applicationID)), c.Close()); err != nil {
+	err = c.Exec(fmt.Sprintf(`PRAGMA application_id = %d`, applicationID))
+	if err := errors.Join(err, c.Close()); err != nil {
 		return err
 	}
 	files, err := f.readOnly()
 	if err != nil {
 		return err
 	}
-	const never = math.MaxInt64 // maintenance must not delete what the backup still has
+	const never = math.MaxInt64 // maintenance must not delete anything from the backup
 	s.Store, err = Open(ctx, Options{Dir: s.temp, Files: files, Reserve: -1, RemovedRetention: never, DeletedRetention: never})
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/starling-mail/starling/blob"
@@ -43,9 +44,11 @@ func (f *Backups) Verify(ctx context.Context, report func(fault string)) error {
 		report(filepath.Join(f.dir, databaseName) + " is damaged: no backup in this directory can be restored")
 		return nil
 	}
-	for i := len(f.list) - 2; i >= 0; i-- {
-		if fault := f.verifyChanges(ctx, f.list[i]); fault != "" {
-			report(fmt.Sprintf("%s %s: the backup of %s and all earlier ones cannot be restored", f.changesPath(f.list[i].Number), fault, f.list[i].Time.Local().Format(time.DateTime)))
+	for _, e := range slices.Backward(f.earlier()) {
+		fault := f.verifyChanges(ctx, e)
+		if fault != "" {
+			report(fmt.Sprintf("%s %s: the backup of %s and all earlier ones cannot be restored",
+				f.changesPath(e.Number), fault, e.Time.Local().Format(time.DateTime)))
 			break
 		}
 	}
@@ -76,17 +79,18 @@ func (f *Backups) verifyWhole(ctx context.Context, report func(fault string)) er
 // size, the hash is of another content, and so differs.
 func hashDatabase(ctx context.Context, file *os.File, size int64) (string, error) {
 	h := newPageHash()
-	_, err := io.CopyBuffer(struct{ io.Writer }{h}, &interrupted{ctx, io.NewSectionReader(file, 0, size)}, make([]byte, 1<<20))
+	content := &contextReader{ctx, io.NewSectionReader(file, 0, size)}
+	_, err := io.CopyBuffer(h, content, make([]byte, 1<<20)) // h needs the first page in one piece
 	return h.sum(), err
 }
 
-// interrupted is a reader that fails when its context ends.
-type interrupted struct {
+// contextReader is a reader that fails when its context ends.
+type contextReader struct {
 	ctx context.Context
 	io.Reader
 }
 
-func (r *interrupted) Read(b []byte) (int, error) {
+func (r *contextReader) Read(b []byte) (int, error) {
 	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -107,7 +111,7 @@ func (f *Backups) verifyChanges(ctx context.Context, e backupEntry) string {
 	}
 	defer file.Close()
 	h := sha256.New()
-	if _, err := io.Copy(h, &interrupted{ctx, file}); err != nil {
+	if _, err := io.Copy(h, &contextReader{ctx, file}); err != nil {
 		return err.Error()
 	}
 	if hex.EncodeToString(h.Sum(nil)) != e.Changes {
@@ -129,7 +133,8 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 	defer codec.Close()
 	check := func(ref neededBlob) error {
 		fault := ""
-		switch sound, err := ref.sound(ctx, codec, blobs); {
+		sound, err := ref.sound(ctx, codec, blobs)
+		switch {
 		case mailbox.KindOf(err) == mailbox.NonExistent:
 			fault = "is missing"
 		case err != nil:
@@ -147,12 +152,11 @@ func (f *Backups) verifyBodies(ctx context.Context, report func(string)) error {
 	if err := eachNeededBlob(f.db, check); err != nil {
 		return err
 	}
-	for _, e := range f.list[:len(f.list)-1] {
-		if err := f.changes(e, func(id blob.ID, hash [16]byte) error { return check(neededBlob{id: id, hash: hash[:]}) }, nil); err != nil {
-			if ctx.Err() != nil {
-				return err
-			}
-			continue // verifyChanges has reported it
+	checkEarlier := func(id blob.ID, hash [16]byte) error { return check(neededBlob{id: id, hash: hash[:]}) }
+	for _, e := range f.earlier() {
+		err := f.changes(e, checkEarlier, nil)
+		if err != nil && ctx.Err() != nil { // verifyChanges has reported other errors
+			return err
 		}
 	}
 	return nil

@@ -25,8 +25,9 @@ func (s *Store) checkDatabaseExists(ctx context.Context, blobs blob.Store) error
 		if err != nil {
 			return err
 		}
-		return refuse(mailbox.Cannot, "open blobs", fmt.Sprintf("%s is missing or empty, but %s has large messages: "+
-			"put the database back, or move these messages away to begin a new store", s.path, filepath.Join(s.o.Dir, blobsName)))
+		const text = "%s is missing or empty, but %s has large messages: " +
+			"put the database back, or move these messages away to begin a new store"
+		return refuse(mailbox.Cannot, "open blobs", fmt.Sprintf(text, s.path, filepath.Join(s.o.Dir, blobsName)))
 	}
 	return nil
 }
@@ -40,7 +41,7 @@ func (s *Store) checkBlobsMounted(ctx context.Context) error {
 		return nil
 	}
 	return s.read(ctx, op, func(c *sqlite3.Conn) error {
-		needed, err := row(c, `SELECT 1 FROM bodies WHERE blob IS NOT NULL LIMIT 1`, func(*sqlite3.Stmt) {})
+		needed, err := hasRow(c, `SELECT 1 FROM bodies WHERE blob IS NOT NULL LIMIT 1`)
 		if err != nil || !needed {
 			return err
 		}

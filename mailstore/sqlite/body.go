@@ -19,29 +19,38 @@ const (
 	bodyJoins   = ` LEFT JOIN packed p ON p.number = c.packed LEFT JOIN bodies b ON b.body = c.body`
 )
 
+// Queries for the body of a message in a mailbox, and of a kept message. Both take an ID and a UID.
+const (
+	bodyQuery = `SELECT m.size, ` + bodyColumns + `, b.blob, ` + hiddenColumn + `
+		FROM messages m LEFT JOIN contents c ON c.body = m.body` + bodyJoins
+	liveBodyQuery = bodyQuery + ` WHERE m.box = (SELECT box FROM mailboxes WHERE id = ?) AND m.uid = ?`
+	keptBodyQuery = bodyQuery + ` WHERE m.box = (SELECT box FROM kept WHERE id = ?) AND m.uid = ?`
+)
+
 // Body implements mailstore.Messages.
 func (s *Store) Body(ctx context.Context, id mailbox.ID, uid imap.UID) (mailstore.Body, error) {
-	return s.body(ctx, `(SELECT box FROM mailboxes WHERE id = ?)`, id, uid)
+	return s.body(ctx, liveBodyQuery, id, uid)
 }
 
-// body opens a message. The parameter boxOf is SQL that turns the ID into the number that the
-// message has in the column messages.box.
-func (s *Store) body(ctx context.Context, boxOf string, id mailbox.ID, uid imap.UID) (mailstore.Body, error) {
+// body opens the message that liveBodyQuery or keptBodyQuery finds.
+func (s *Store) body(ctx context.Context, query string, id mailbox.ID, uid imap.UID) (mailstore.Body, error) {
 	const op = "read body"
 	var st incoming.Stored
 	var size int64
-	found, stored := false, false
-	look := func(c *sqlite3.Conn) error {
+	var found, stored bool
+	readRow := func(c *sqlite3.Conn) error {
 		found = false
-		_, err := row(c, `SELECT m.size, `+bodyColumns+`, b.blob, `+hiddenColumn+` FROM messages m LEFT JOIN contents c ON c.body = m.body`+bodyJoins+`
-			WHERE m.box = `+boxOf+` AND m.uid = ?`, func(r *sqlite3.Stmt) {
-			size, st.Encoding, st.Data = r.Int(0), incoming.Encoding(r.Int(1)), bytes.Clone(r.Bytes(2))
+		_, err := row(c, query, func(r *sqlite3.Stmt) {
+			size = r.Int(0)
+			stored = !r.Null(1)
+			st.Encoding = incoming.Encoding(r.Int(1))
+			st.Data = bytes.Clone(r.Bytes(2))
 			copy(st.Blob[:], r.Bytes(3))
-			found, stored = !hiddenUIDs(r.Bytes(4)).Contains(uid), !r.Null(1)
+			found = !hiddenUIDs(r.Bytes(4)).Contains(uid)
 		}, id[:], uint32(uid))
 		return err
 	}
-	if err := s.read(ctx, op, look); err != nil {
+	if err := s.read(ctx, op, readRow); err != nil {
 		return nil, err
 	}
 	if !found {
@@ -56,7 +65,7 @@ func (s *Store) body(ctx context.Context, boxOf string, id mailbox.ID, uid imap.
 	}
 	// Either the message was expunged meanwhile, or the store is damaged. Reading the row again shows
 	// which.
-	if err := s.read(ctx, op, look); err != nil {
+	if err := s.read(ctx, op, readRow); err != nil {
 		return nil, err
 	}
 	if found {
@@ -67,15 +76,26 @@ func (s *Store) body(ctx context.Context, boxOf string, id mailbox.ID, uid imap.
 
 // addPreviews computes the previews that the structures of small messages lack. The preview of a
 // damaged message stays empty.
-func (s *Store) addPreviews(c *sqlite3.Conn, box int64, p *mailstore.Page) (err error) {
-	for i := 0; i < len(p.Rows) && err == nil; i++ {
-		if m := &p.Rows[i]; m.Preview == "" {
-			_, err = row(c, `SELECT m.size, p.encoding, p.data FROM messages m JOIN contents c ON c.body = m.body JOIN packed p ON p.number = c.packed
-				WHERE m.box = ? AND m.uid = ? AND m.size <= ?`, func(r *sqlite3.Stmt) {
-				body, _ := s.codec.Unpack(r.Bytes(2), incoming.Encoding(r.Int(1)), r.Int(0))
-				m.Preview = s.receiver.Preview(body)
-			}, box, uint32(m.UID), incoming.Small)
+func (s *Store) addPreviews(c *sqlite3.Conn, box int64, p *mailstore.Page) error {
+	const query = `SELECT m.size, p.encoding, p.data
+		FROM messages m
+		JOIN contents c ON c.body = m.body
+		JOIN packed p ON p.number = c.packed
+		WHERE m.box = ? AND m.uid = ? AND m.size <= ?`
+	for i := range p.Rows {
+		m := &p.Rows[i]
+		if m.Preview != "" {
+			continue
+		}
+		_, err := row(c, query, func(r *sqlite3.Stmt) {
+			size := r.Int(0)
+			encoding := incoming.Encoding(r.Int(1))
+			body, _ := s.codec.Unpack(r.Bytes(2), encoding, size)
+			m.Preview = s.receiver.Preview(body)
+		}, box, uint32(m.UID), incoming.Small)
+		if err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }

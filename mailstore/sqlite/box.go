@@ -17,30 +17,38 @@ type box struct {
 	num  int64 // mailboxes.box
 	acct int64 // accounts.account
 	mailstore.Info
-	floor  mailbox.ModSeq
-	hidden imap.UIDSet // messages that have rows, but are not visible
+	floor  mailbox.ModSeq // the expunge log is complete after this ModSeq
+	hidden imap.UIDSet    // messages that have rows, but are not visible
 }
 
 // boxQuery reads boxes. The caller appends a WHERE clause.
-const boxQuery = `SELECT m.box, m.account, m.id, a.id, m.name, m.use, m.uidvalidity, m.uidnext, m.modseq, m.floor, m.recent_from,
-	m.messages, m.unseen, m.deleted, m.size, m.deleted_size, m.private_seen, ` + hiddenColumn + `
+const boxQuery = `SELECT m.box, m.account, m.id, a.id, m.name, m.use,
+		m.uidvalidity, m.uidnext, m.modseq, m.floor, m.recent_from,
+		m.messages, m.unseen, m.deleted, m.size, m.deleted_size,
+		m.private_seen, ` + hiddenColumn + `
 	FROM mailboxes m JOIN accounts a ON a.account = m.account `
 
 // scan reads a row of boxQuery.
 func (b *box) scan(r *sqlite3.Stmt) {
-	b.num, b.acct = r.Int(0), r.Int(1)
+	b.num = r.Int(0)
+	b.acct = r.Int(1)
 	copy(b.ID[:], r.Bytes(2))
 	copy(b.Account[:], r.Bytes(3))
 	b.Name = r.Text(4)
 	b.SpecialUse = rules.ParseUse(r.Text(5))
+
 	b.UIDValidity = uint32(r.Int(6))
+	b.Counts.UIDNext = imap.UID(r.Int(7))
 	b.ModSeq = mailbox.ModSeq(r.Int(8))
 	b.floor = mailbox.ModSeq(r.Int(9))
 	b.RecentFrom = imap.UID(r.Int(10))
-	b.Counts = mailbox.Counts{
-		Messages: uint32(r.Int(11)), Unseen: uint32(r.Int(12)), Deleted: uint32(r.Int(13)),
-		Size: r.Int(14), DeletedSize: r.Int(15), UIDNext: imap.UID(r.Int(7)),
-	}
+
+	b.Counts.Messages = uint32(r.Int(11))
+	b.Counts.Unseen = uint32(r.Int(12))
+	b.Counts.Deleted = uint32(r.Int(13))
+	b.Counts.Size = r.Int(14)
+	b.Counts.DeletedSize = r.Int(15)
+
 	b.PrivateSeen = r.Int(16) != 0
 	b.hidden = hiddenUIDs(r.Bytes(17))
 }
@@ -82,9 +90,13 @@ func (t *tx) next(b *box) *mailbox.Change { return t.s.rules("", b).Next() }
 func (t *tx) conclude(b *box, c *mailbox.Change) {
 	t.touch(b.num)
 	t.s.lookups.begin(b.Account)
-	b.ModSeq, b.Counts = c.ModSeq, c.Counts
-	t.Exec(`UPDATE mailboxes SET uidnext = ?, modseq = ?, messages = ?, unseen = ?, deleted = ?, size = ?, deleted_size = ? WHERE box = ?`,
-		int64(b.Counts.UIDNext), int64(b.ModSeq), b.Counts.Messages, b.Counts.Unseen, b.Counts.Deleted, b.Counts.Size, b.Counts.DeletedSize, b.num)
+	b.ModSeq = c.ModSeq
+	b.Counts = c.Counts
+	n := &b.Counts
+	t.Exec(`UPDATE mailboxes
+		SET uidnext = ?, modseq = ?, messages = ?, unseen = ?, deleted = ?, size = ?, deleted_size = ?
+		WHERE box = ?`,
+		int64(n.UIDNext), int64(b.ModSeq), n.Messages, n.Unseen, n.Deleted, n.Size, n.DeletedSize, b.num)
 	if len(c.Expunged) > 0 {
 		t.Exec(`INSERT INTO expunged (box, modseq, at, uids) VALUES (?, ?, ?, ?)`,
 			b.num, int64(c.ModSeq), t.now.Unix(), uidset.AppendEncoded(nil, c.Expunged))
@@ -92,9 +104,11 @@ func (t *tx) conclude(b *box, c *mailbox.Change) {
 			t.forgetSeen(b, c.Expunged)
 		}
 	}
-	if size := imap.UID(t.s.o.bundleSize); len(c.Added) > 0 && (c.Added[0].Start-1)/size != (b.Counts.UIDNext-1)/size &&
-		b.Counts.Messages >= uint32(size) && t.bundle(b.num) {
-		t.s.clearSoon()
+	if mayFillBundle(c, t.s.o.bundleSize) {
+		more := t.addBundles(b.num)
+		if more {
+			t.s.clearSoon()
+		}
 	}
 	t.Emit(mailbox.ChangeEvent(c))
 }
@@ -117,21 +131,36 @@ func keywordList(c *sqlite3.Conn, box int64) ([]string, error) {
 	return collect(c, `SELECT name FROM keywords WHERE box = ? ORDER BY n`, firstText, box)
 }
 
-// addKeywords writes new keywords of a mailbox, and adds them to the usage of its account. names
-// has all keywords of the mailbox, of which the first n are already stored. If move is true, the
-// usage may exceed the quota: a user without room must still be able to move mail to the trash.
-func (t *tx) addKeywords(op string, b *box, n int, names []string, move bool) (err error) {
-	add := mailbox.QuotaUsage{Storage: rules.KeywordStorage(names[n:])}
+// addKeywords writes the new keywords of a mailbox, and charges its account for them. names has all
+// keywords of the mailbox, and begins with those that are already stored.
+func (t *tx) addKeywords(op string, b *box, stored int, names []string) error {
+	add := mailbox.QuotaUsage{Storage: rules.KeywordStorage(names[stored:])}
 	if add.Storage == 0 {
 		return nil
 	}
-	if move {
-		err = t.addUsage(b, add)
-	} else {
-		err = t.charge(op, b, add)
+	if err := t.charge(op, b, add); err != nil {
+		return err
 	}
-	for ; n < len(names) && err == nil; n++ {
+	t.insertKeywords(b, stored, names)
+	return nil
+}
+
+// addKeywordsOverQuota is addKeywords for a move. The usage may exceed the quota, because a user
+// without room must still be able to move mail to the trash.
+func (t *tx) addKeywordsOverQuota(b *box, stored int, names []string) error {
+	add := mailbox.QuotaUsage{Storage: rules.KeywordStorage(names[stored:])}
+	if add.Storage == 0 {
+		return nil
+	}
+	if err := t.addUsage(b, add); err != nil {
+		return err
+	}
+	t.insertKeywords(b, stored, names)
+	return nil
+}
+
+func (t *tx) insertKeywords(b *box, stored int, names []string) {
+	for n := stored; n < len(names); n++ {
 		t.Exec(`INSERT INTO keywords (box, n, name) VALUES (?, ?, ?)`, b.num, n, names[n])
 	}
-	return err
 }

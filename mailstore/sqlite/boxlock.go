@@ -13,6 +13,8 @@ type boxLock struct {
 	ended bool          // guarded by boxLocks.mu
 }
 
+func newBoxLock() *boxLock { return &boxLock{done: make(chan struct{})} }
+
 // boxLocks has the current lock of each mailbox.
 type boxLocks struct {
 	mu sync.Mutex

@@ -28,9 +28,11 @@ type bundleEntry struct {
 //	numbers   for each of these bits, the difference as a signed varint
 //	keywords  only with newKeywords: their length as an unsigned varint, and their text
 type bundle struct {
-	last      imap.UID
-	minModSeq mailbox.ModSeq // lower ModSeqs in data count as this one (column least)
-	data      []byte
+	last imap.UID // of the last entry
+	data []byte
+	// Lower ModSeqs in data count as minModSeq (column least). So all messages of a mailbox can get
+	// a new ModSeq without a change of data.
+	minModSeq mailbox.ModSeq
 
 	// Only add sets the remaining fields. Queries skip bundles by this summary of their entries:
 	maxModSeq      mailbox.ModSeq      // column modseq
@@ -59,13 +61,18 @@ const (
 
 type entryNumbers [numberCount]int64
 
+// The mask of an entry.
 const (
-	maskSize    = 2
-	numberBits  = 1<<numberCount - 1
-	newKeywords = 1 << numberCount
+	maskSize    = 2                  // bytes
+	numberBits  = 1<<numberCount - 1 // the bits of all numbers
+	newKeywords = 1 << numberCount   // the keywords differ from those of the previous entry
 )
 
-var errBundle = &mailbox.Error{Kind: mailbox.Corrupt, Op: "read flags", Err: errors.New(`a bundle is damaged: run "imapd check-store --repair"`)}
+var errBundle = &mailbox.Error{
+	Kind: mailbox.Corrupt,
+	Op:   "read flags",
+	Err:  errors.New(`a bundle is damaged: run "imapd check-store --repair"`),
+}
 
 // numbers returns the numbers of an entry.
 func (e *bundleEntry) numbers() entryNumbers {
@@ -138,7 +145,8 @@ func (b *bundle) summarize(e *bundleEntry) {
 	b.newest = max(b.newest, e.received)
 }
 
-// each calls visit with each entry until it fails. The function may change the entry.
+// each calls visit with each entry, up to the first error. visit may change the entry, but must not
+// keep it. If data is damaged, each returns errBundle after the entries that it could read.
 func (b *bundle) each(visit func(*bundleEntry) error) error {
 	var numbers entryNumbers
 	var keywords string

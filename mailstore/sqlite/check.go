@@ -28,7 +28,19 @@ const opCheck = "check store"
 // body are reported as lost, and stay unchanged.
 func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func(mailstore.Finding)) error {
 	c := &checker{s: s, ctx: ctx, repair: o.Repair, report: report}
-	for _, step := range []func() error{c.database, c.bundles, c.mailboxes, c.kept, c.owners, c.strays, c.contents, c.blobs, c.accounts, c.shared} {
+	steps := []func() error{
+		c.database,
+		c.bundles, // before the mailboxes, whose counts a repair of bundles may change
+		c.mailboxes,
+		c.kept,
+		c.owners,
+		c.strays,
+		c.contents,
+		c.blobs,
+		c.accounts,
+		c.shared,
+	}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
 		}
@@ -39,34 +51,49 @@ func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func
 	return nil
 }
 
-func (c *checker) found(mended, lost bool, format string, args ...any) {
-	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...), Mended: mended, Lost: lost})
+// foundFault reports a fault that a repair corrects.
+func (c *checker) foundFault(format string, args ...any) {
+	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...), Mended: c.repair})
+}
+
+// foundLoss reports lost or damaged mail, which no repair brings back.
+func (c *checker) foundLoss(format string, args ...any) {
+	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...), Lost: true})
+}
+
+// rows runs a query in a snapshot of its own.
+func (c *checker) rows(sql string, scan func(*sqlite3.Stmt) error, args ...any) error {
+	return c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error { return rows(db, sql, scan, args...) })
+}
+
+// lookUpNames passes the first row of a query to scan. It ignores errors, because a fault is also
+// worth reporting without names.
+func (c *checker) lookUpNames(sql string, scan func(*sqlite3.Stmt), args ...any) {
+	_ = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error {
+		_, err := row(db, sql, scan, args...)
+		return err
+	})
 }
 
 // owner names the user of an account. It names the account by its ID if there is no such user.
 func (c *checker) owner(id mailbox.AccountID) string {
 	const query = `SELECT u.name FROM accounts a JOIN users u ON u.account = a.account WHERE a.id = ?`
 	owner := "account " + id.String()
-	_ = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error { // the fault is reported also without the name
-		_, err := row(db, query, func(r *sqlite3.Stmt) { owner = "user " + r.Text(0) }, id[:])
-		return err
-	})
+	c.lookUpNames(query, func(r *sqlite3.Stmt) { owner = "user " + r.Text(0) }, id[:])
 	return owner
 }
 
-// place names a mailbox and its user, as far as they are known. The parameter box is a value of the
-// column messages.box.
+// place names the mailbox and the user of a value of messages.box, as far as they are known.
 func (c *checker) place(box int64) string {
 	const query = `SELECT u.name, x.name FROM (
 		SELECT account, name FROM mailboxes WHERE box = ?1
 		UNION ALL SELECT account, name FROM kept WHERE box = ?1 AND name IS NOT NULL
 		) x JOIN users u ON u.account = x.account`
-	number := max(box, -box)
+	number := max(box, -box) // expunged messages are kept under the negative number
 	place := fmt.Sprintf("mailbox number %d", number)
-	_ = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) error { // the fault is reported also without the names
-		_, err := row(db, query, func(r *sqlite3.Stmt) { place = fmt.Sprintf("mailbox %q of user %s", r.Text(1), r.Text(0)) }, number)
-		return err
-	})
+	c.lookUpNames(query, func(r *sqlite3.Stmt) {
+		place = fmt.Sprintf("mailbox %q of user %s", r.Text(1), r.Text(0))
+	}, number)
 	return place
 }
 
@@ -75,7 +102,7 @@ func (c *checker) database() error {
 	list, err := readAll(c.ctx, c.s, opCheck, `PRAGMA integrity_check(100)`, firstText)
 	for _, msg := range list {
 		if msg != "ok" {
-			c.found(false, true, "database: %s", msg)
+			c.foundLoss("database: %s", msg)
 		}
 	}
 	return err
@@ -84,13 +111,17 @@ func (c *checker) database() error {
 // mailboxes compares the recorded state of each mailbox with its messages and its expunge log.
 func (c *checker) mailboxes() error {
 	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT id FROM mailboxes ORDER BY account, name`, firstID[mailbox.ID])
+	if err != nil {
+		return err
+	}
 	for _, id := range boxes {
+		err := c.mailbox(id)
 		// A mailbox may be deleted meanwhile, and damaged bundles are already reported.
-		if err := c.mailbox(id); err != nil && err != errBundle && mailbox.KindOf(err) != mailbox.NonExistent {
+		if err != nil && err != errBundle && mailbox.KindOf(err) != mailbox.NonExistent {
 			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // accounts compares each account's usage with its messages and keywords.
@@ -108,7 +139,7 @@ func (c *checker) accounts() error {
 			return err
 		}
 		if was != is {
-			c.found(c.repair, false, "%s: the usage is %+v, but the messages and keywords add up to %+v", c.owner(id), was, is)
+			c.foundFault("%s: the usage is %+v, but the messages and keywords add up to %+v", c.owner(id), was, is)
 		}
 	}
 	return nil
@@ -116,11 +147,19 @@ func (c *checker) accounts() error {
 
 // wrongSums finds the shared quotas whose recorded usage differs from the sum of the usages of
 // their accounts.
-const wrongSums = `SELECT q.name, s.storage, s.messages, s.mailboxes, s.accounts FROM shared_quotas q, (
-	SELECT n.name, coalesce(sum(a.storage), 0) AS storage, coalesce(sum(a.messages), 0) AS messages,
-		coalesce(sum((SELECT count(*) FROM mailboxes b WHERE b.account = a.account)), 0) AS mailboxes, count(a.account) AS accounts
-	FROM shared_quotas n LEFT JOIN quota_members m ON m.name = n.name LEFT JOIN accounts a ON a.account = m.account GROUP BY n.name) AS s
-	WHERE s.name = q.name AND (q.storage, q.messages, q.mailboxes, q.accounts) <> (s.storage, s.messages, s.mailboxes, s.accounts)`
+const wrongSums = `SELECT q.name, s.storage, s.messages, s.mailboxes, s.accounts
+	FROM shared_quotas q, (
+		SELECT n.name,
+			coalesce(sum(a.storage), 0) AS storage,
+			coalesce(sum(a.messages), 0) AS messages,
+			coalesce(sum((SELECT count(*) FROM mailboxes b WHERE b.account = a.account)), 0) AS mailboxes,
+			count(a.account) AS accounts
+		FROM shared_quotas n
+		LEFT JOIN quota_members m ON m.name = n.name
+		LEFT JOIN accounts a ON a.account = m.account
+		GROUP BY n.name) AS s
+	WHERE s.name = q.name
+		AND (q.storage, q.messages, q.mailboxes, q.accounts) <> (s.storage, s.messages, s.mailboxes, s.accounts)`
 
 // shared compares the usage of each shared quota with its accounts. Triggers of the database update
 // this usage, so it is wrong only after a fault of the database.
@@ -130,13 +169,16 @@ func (c *checker) shared() error {
 		return err
 	}
 	if c.repair {
-		if err := c.s.exec(c.ctx, opCheck, `UPDATE shared_quotas SET storage = s.storage, messages = s.messages, mailboxes = s.mailboxes, accounts = s.accounts
-			FROM (`+wrongSums+`) AS s WHERE s.name = shared_quotas.name`); err != nil {
+		const correct = `UPDATE shared_quotas
+			SET storage = s.storage, messages = s.messages, mailboxes = s.mailboxes, accounts = s.accounts
+			FROM (` + wrongSums + `) AS s
+			WHERE s.name = shared_quotas.name`
+		if err := c.s.exec(c.ctx, opCheck, correct); err != nil {
 			return err
 		}
 	}
 	for _, name := range wrong {
-		c.found(c.repair, false, "quota %s: the recorded usage differs from the sum of its accounts", name)
+		c.foundFault("quota %s: the recorded usage differs from the sum of its accounts", name)
 	}
 	return nil
 }
@@ -144,24 +186,39 @@ func (c *checker) shared() error {
 // wrongKept finds rows of the table kept with a wrong number or size of messages. It leaves out
 // mailboxes with hidden messages, which maintenance still has to remove.
 const wrongKept = `SELECT k.box, k.messages, k.size, count(m.uid) AS is_messages, coalesce(sum(m.size), 0) AS is_size
-	FROM kept k LEFT JOIN messages m ON m.box = k.box WHERE k.box NOT IN (SELECT box FROM hidden)
-	GROUP BY k.box HAVING k.messages <> is_messages OR k.size <> is_size`
+	FROM kept k LEFT JOIN messages m ON m.box = k.box
+	WHERE k.box NOT IN (SELECT box FROM hidden)
+	GROUP BY k.box
+	HAVING k.messages <> is_messages OR k.size <> is_size`
 
 // kept checks the recorded number and size of kept messages.
 func (c *checker) kept() error {
-	type fault struct{ box, messages, size, isMessages, isSize int64 }
-	list, err := readAll(c.ctx, c.s, opCheck, wrongKept, func(r *sqlite3.Stmt) fault { return fault{r.Int(0), r.Int(1), r.Int(2), r.Int(3), r.Int(4)} })
+	type fault struct {
+		box               int64
+		recorded, counted mailbox.QuotaUsage
+	}
+	list, err := readAll(c.ctx, c.s, opCheck, wrongKept, func(r *sqlite3.Stmt) fault {
+		return fault{
+			box:      r.Int(0),
+			recorded: mailbox.QuotaUsage{Messages: r.Int(1), Storage: r.Int(2)},
+			counted:  mailbox.QuotaUsage{Messages: r.Int(3), Storage: r.Int(4)},
+		}
+	})
 	if err != nil {
 		return err
 	}
 	for _, f := range list {
-		if c.repair { // messages may have been added and removed since, but the difference is the same
-			if err := c.s.exec(c.ctx, opCheck, `UPDATE kept SET messages = messages + ?, size = size + ? WHERE box = ?`, f.isMessages-f.messages, f.isSize-f.size, f.box); err != nil {
+		if c.repair {
+			// Messages may have been added and removed since, but the difference is the same.
+			const correct = `UPDATE kept SET messages = messages + ?, size = size + ? WHERE box = ?`
+			messages := f.counted.Messages - f.recorded.Messages
+			size := f.counted.Storage - f.recorded.Storage
+			if err := c.s.exec(c.ctx, opCheck, correct, messages, size, f.box); err != nil {
 				return err
 			}
 		}
-		c.found(c.repair, false, "deleted messages of %s: %d with %d bytes are kept, but %d with %d bytes are written down",
-			c.place(f.box), f.isMessages, f.isSize, f.messages, f.size)
+		c.foundFault("deleted messages of %s: %d with %d bytes are kept, but %d with %d bytes are written down",
+			c.place(f.box), f.counted.Messages, f.counted.Storage, f.recorded.Messages, f.recorded.Storage)
 	}
 	return nil
 }

@@ -15,79 +15,91 @@ import (
 // takeCensus counts the messages of a mailbox and reads its expunge log.
 func takeCensus(db *sqlite3.Conn, b *box) (*rules.Census, error) {
 	n := new(rules.Census)
-	if err := b.each(db, allUIDs, mailstore.Filter{}, func(e *bundleEntry) error {
+	err := b.eachMessage(db, allUIDs, mailstore.Filter{}, func(e *bundleEntry) error {
 		uidset.Add(&n.Live, e.UID)
-		n.Highest, n.ModSeq = e.UID, max(n.ModSeq, e.ModSeq)
+		n.Highest = e.UID
+		n.ModSeq = max(n.ModSeq, e.ModSeq)
 		rules.Count(&n.Counts, 1, e.Size, e.Flags.System)
 		return nil
-	}); err != nil {
+	})
+	if err != nil {
 		return nil, err
 	}
 	// A body's number contains the UID of the message with which it was stored. Copies of that
 	// message may still have the body. So its UID counts as used: a new message with the same UID
 	// could not be stored.
-	if _, err := row(db, `SELECT coalesce(max(body), 0) FROM contents WHERE body BETWEEN ?1 << 32 AND ?1 << 32 | ?2`,
-		func(r *sqlite3.Stmt) { n.Highest = max(n.Highest, imap.UID(r.Int(0)&maxUID)) }, b.num, int64(maxUID)); err != nil {
+	const lastBodyQuery = `SELECT coalesce(max(body), 0) FROM contents WHERE body BETWEEN ? AND ?`
+	lastBody, err := integer(db, lastBodyQuery, bodyNumber(b.num, 0), bodyNumber(b.num, maxUID))
+	if err != nil {
 		return nil, err
 	}
-	return n, rows(db, `SELECT modseq, uids FROM expunged WHERE box = ? ORDER BY modseq`, func(r *sqlite3.Stmt) error {
+	_, uid := bodyOrigin(lastBody)
+	n.Highest = max(n.Highest, uid)
+
+	err = rows(db, `SELECT modseq, uids FROM expunged WHERE box = ? ORDER BY modseq`, func(r *sqlite3.Stmt) error {
 		n.Expunged(mailbox.ModSeq(r.Int(0)), r.Bytes(1), b.ModSeq)
 		return nil
 	}, b.num)
+	return n, err
 }
 
-// mailbox checks one mailbox in one snapshot. If the Check includes repairs, it also repairs the
-// mailbox.
-func (c *checker) mailbox(id mailbox.ID) error {
-	var b box
-	var n *rules.Census
-	look := func(db *sqlite3.Conn) (err error) {
+// census reads the recorded state of a mailbox and takes its census, in one snapshot.
+func (c *checker) census(id mailbox.ID) (b box, n *rules.Census, err error) {
+	err = c.s.read(c.ctx, opCheck, func(db *sqlite3.Conn) (err error) {
 		b, err = findBox(db, opCheck, id)
-		if err == nil {
-			n, err = takeCensus(db, &b)
+		if err != nil {
+			return err
 		}
+		n, err = takeCensus(db, &b)
 		return err
-	}
-	if err := c.s.read(c.ctx, opCheck, look); err != nil {
+	})
+	return b, n, err
+}
+
+// mailbox checks one mailbox. If the Check includes repairs, it also repairs the mailbox.
+func (c *checker) mailbox(id mailbox.ID) error {
+	b, n, err := c.census(id)
+	if err != nil {
 		return err
 	}
 	faults := n.Faults(b.Counts, b.ModSeq, b.floor)
 	if len(faults) > 0 && c.repair {
-		if err := c.mend(id, look, func(t *tx) error {
-			b, err := findBox(t.c, opCheck, id) // again, as AdoptUIDs may have raised UIDNEXT
-			if err == nil && len(n.Faults(b.Counts, b.ModSeq, b.floor)) > 0 {
-				t.mendBox(&b, n)
-			}
-			return err
-		}); err != nil {
+		if err := c.mend(id); err != nil {
 			return err
 		}
 	}
 	for _, f := range faults {
-		c.found(c.repair, false, "mailbox %q of %s: %s", b.Name, c.owner(b.Account), f)
+		c.foundFault("mailbox %q of %s: %s", b.Name, c.owner(b.Account), f)
 	}
 	return c.sizes(b.num)
 }
 
-// mend takes a lock, which prevents changes of the mailbox. Then it checks the mailbox again with
-// the function look, and repairs it with the function mend. The check takes a while, so it does not
-// run in the writer's goroutine.
-func (c *checker) mend(id mailbox.ID, look func(*sqlite3.Conn) error, mend func(*tx) error) error {
-	lock := &boxLock{done: make(chan struct{})}
+// mend locks a mailbox against changes, takes its census again and repairs it. The census takes a
+// while, so it does not run in the writer's goroutine.
+func (c *checker) mend(id mailbox.ID) error {
+	lock := newBoxLock()
 	defer c.s.boxLocks.end(lock)
-	if err := c.s.writeFor(c.ctx, lock, opCheck, func(t *tx) error {
+	err := c.s.writeFor(c.ctx, lock, opCheck, func(t *tx) error {
 		b, err := findBox(t.c, opCheck, id)
 		if err == nil {
 			t.lockBoxes(&b, &b)
 		}
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
-	if err := c.s.read(c.ctx, opCheck, look); err != nil {
+	_, n, err := c.census(id)
+	if err != nil {
 		return err
 	}
-	return c.s.writeFor(context.WithoutCancel(c.ctx), lock, opCheck, mend)
+	return c.s.writeFor(context.WithoutCancel(c.ctx), lock, opCheck, func(t *tx) error {
+		b, err := findBox(t.c, opCheck, id) // again, as AdoptUIDs may have raised UIDNEXT
+		if err == nil && len(n.Faults(b.Counts, b.ModSeq, b.floor)) > 0 {
+			t.mendBox(&b, n)
+		}
+		return err
+	})
 }
 
 // mendBox corrects the figures of a mailbox and empties its expunge log. It emits a truncated

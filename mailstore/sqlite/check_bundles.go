@@ -18,7 +18,7 @@ import (
 // bundles checks the bundles of all boxes. A deleted mailbox keeps its box while its messages can be
 // restored; only then does the box move to dead_boxes, which are not checked.
 func (c *checker) bundles() error {
-	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT box FROM bundles EXCEPT SELECT box FROM dead_boxes`, func(r *sqlite3.Stmt) int64 { return r.Int(0) })
+	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT box FROM bundles EXCEPT SELECT box FROM dead_boxes`, firstInt)
 	if err != nil {
 		return err
 	}
@@ -86,8 +86,8 @@ func checkBundle(db *sqlite3.Conn, box int64, after imap.UID, b *bundle) error {
 	if len(rows) > 0 {
 		return errBundle
 	}
-	const sameSummary = `SELECT 1 FROM bundles WHERE (` + bundleColumns + `, box) = (?, ?, ?, ?, ?, ?, ?)`
-	found, err := row(db, sameSummary, func(*sqlite3.Stmt) {}, rebuilt.values(box)...)
+	const sameSummary = `SELECT 1 FROM bundles WHERE (` + summaryColumns + `, box) = (?, ?, ?, ?, ?, ?, ?)`
+	found, err := hasRow(db, sameSummary, append(rebuilt.summary(), box)...)
 	if err == nil && !found {
 		return errBundle
 	}
@@ -99,11 +99,14 @@ func checkBundle(db *sqlite3.Conn, box int64, after imap.UID, b *bundle) error {
 // but not \Deleted: the user may have removed it since, and the next EXPUNGE would take the message.
 // The errors of t.Exec stay in t, and fail the transaction.
 func (t *tx) unbundle(num int64) error {
-	t.Exec(`UPDATE messages SET flags = flags & ~?2 WHERE box = ?1 AND uid <= (SELECT max(last) FROM bundles WHERE box = ?1)`, num, int(mailbox.Deleted))
+	t.Exec(`UPDATE messages SET flags = flags & ~?2
+		WHERE box = ?1 AND uid <= (SELECT max(last) FROM bundles WHERE box = ?1)`,
+		num, int(mailbox.Deleted))
 	_, err := eachBundle(t.c, num, allUIDs, mailstore.Filter{}, func(old *bundle) error {
 		// A damaged bundle is read as far as possible.
 		_ = old.each(func(e *bundleEntry) error {
-			t.Exec(`UPDATE messages SET flags = ?, keywords = ? WHERE box = ? AND uid = ?`, int(e.Flags.System), e.Flags.Keywords, num, uint32(e.UID))
+			t.Exec(`UPDATE messages SET flags = ?, keywords = ? WHERE box = ? AND uid = ?`,
+				int(e.Flags.System), e.Flags.Keywords, num, uint32(e.UID))
 			return nil
 		})
 		return nil

@@ -16,6 +16,7 @@ const (
 	checkpointSize = 16 << 20 // size of SQLite's log at which a checkpoint begins, in bytes; see BenchmarkAppend
 	fewPages       = 250      // pages that the writer can move without a noticeable delay
 	manyMessages   = 50       // messages in a transaction that has to wait for a checkpoint
+	maxPasses      = 5        // of one checkpoint, after which the writer moves the remaining pages
 )
 
 // A checkpointer moves pages from SQLite's log into the database file while the writer continues.
@@ -87,10 +88,11 @@ func (p *checkpointer) checkpoint() error {
 	// During each pass the writer adds pages. The next pass moves them, so the passes become
 	// shorter.
 	pages := int64(0)
-	for range 5 {
+	for range maxPasses {
 		before := pages
 		var err error
-		if pages, err = p.move(p.c); err != nil {
+		pages, err = p.move(p.c)
+		if err != nil {
 			return err
 		}
 		// SQLite leaves this sync to the writer if there are new pages. A sync of many pages takes
@@ -121,24 +123,33 @@ func (p *checkpointer) pace(n int) {
 func (p *checkpointer) committed(c *sqlite3.Conn) error {
 	size := c.LogSize()
 	if size < p.size { // SQLite has begun to use the log from its beginning again
-		p.next, p.unmoved = p.step, false
+		p.next = p.step
+		p.unmoved = false
 	}
 	p.size = size
 	pinned := p.pins.Load() > 0
-	switch {
-	case !pinned && p.tail.Load() && p.mu.TryLock():
+	if !pinned && p.tail.Load() && p.mu.TryLock() { // a checkpoint has ended
 		defer p.mu.Unlock()
-	case size < p.next:
-		return nil
-	case !pinned && p.unmoved:
-		p.mu.Lock()
-		defer p.mu.Unlock()
-	default:
-		p.next, p.unmoved = size+p.step, true
-		pause.Wake(p.wake)
+		return p.moveTail(c)
+	}
+	if size < p.next {
 		return nil
 	}
-	p.next, p.unmoved = size+p.step, false // if a reader still needs old pages, the log continues to grow
+	if !pinned && p.unmoved { // the log grows faster than the checkpoint moves it: wait
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.moveTail(c)
+	}
+	p.next = size + p.step
+	p.unmoved = true
+	pause.Wake(p.wake)
+	return nil
+}
+
+// moveTail lets the writer move the pages that a checkpoint has left. The caller holds mu.
+func (p *checkpointer) moveTail(c *sqlite3.Conn) error {
+	p.next = p.size + p.step // if a reader still needs old pages, the log continues to grow
+	p.unmoved = false
 	p.tail.Store(false)
 	_, err := p.move(c)
 	return err
@@ -184,9 +195,11 @@ func (p *checkpointer) move(c *sqlite3.Conn) (pages int64, err error) {
 // began. After an error, the next call moves all pages of the log again.
 func movePages(c *sqlite3.Conn) (pages int64, err error) {
 	busy := false
-	if _, err := row(c, "PRAGMA wal_checkpoint(PASSIVE)", func(r *sqlite3.Stmt) {
-		busy, pages = r.Int(0) != 0, r.Int(1)
-	}); err != nil {
+	_, err = row(c, "PRAGMA wal_checkpoint(PASSIVE)", func(r *sqlite3.Stmt) {
+		busy = r.Int(0) != 0
+		pages = r.Int(1)
+	})
+	if err != nil {
 		return 0, errors.Join(err, c.CopyAgain())
 	}
 	if busy {

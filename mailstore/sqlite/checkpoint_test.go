@@ -39,7 +39,7 @@ func TestLogSize(t *testing.T) {
 		return info.Size()
 	}
 	fillLog(t, s, 80)
-	if n := size(); n < s.log.step || n > 3*s.log.step {
+	if n := size(); n < s.wal.step || n > 3*s.wal.step {
 		t.Errorf("the log has %d bytes", n)
 	}
 	if err := s.read(t.Context(), "read", func(c *sqlite3.Conn) error {
@@ -89,7 +89,7 @@ func TestFailedCheckpoint(t *testing.T) {
 	_, inbox := account(t, s, "ada")
 	s.stop()
 	s.tasks.Wait()
-	if _, err := movePages(s.log.c); err != nil {
+	if _, err := movePages(s.wal.c); err != nil {
 		t.Fatal(err)
 	}
 	add(t, s, inbox, mail(1, 20_000))
@@ -97,11 +97,11 @@ func TestFailedCheckpoint(t *testing.T) {
 	clear(copied)
 	during = func() { add(t, s, inbox, mail(2, 300)) }
 	mu.Unlock()
-	if _, err := movePages(s.log.c); err != nil {
+	if _, err := movePages(s.wal.c); err != nil {
 		t.Fatal(err)
 	}
 	failing.Store(true)
-	if _, err := movePages(s.log.c); err == nil {
+	if _, err := movePages(s.wal.c); err == nil {
 		t.Fatal("the checkpoint succeeded")
 	}
 	failing.Store(false)
@@ -109,7 +109,7 @@ func TestFailedCheckpoint(t *testing.T) {
 	lost := copied
 	copied = make(map[int64]bool)
 	mu.Unlock()
-	if _, err := movePages(s.log.c); err != nil {
+	if _, err := movePages(s.wal.c); err != nil {
 		t.Fatal(err)
 	}
 	for at := range lost {
@@ -145,7 +145,7 @@ func TestBusyWriter(t *testing.T) {
 	add(t, s, inbox, mail(1, 20_000))
 	before := logSize()
 	during = func() { add(t, s, inbox, mail(2, 300)) }
-	if err := s.log.checkpoint(); err != nil {
+	if err := s.wal.checkpoint(); err != nil {
 		t.Fatal(err)
 	}
 	add(t, s, inbox, mail(3, 300)) // after this commit the writer moves the last pages
@@ -170,7 +170,7 @@ func TestPace(t *testing.T) {
 			return err
 		},
 	} {
-		s.log.mu.Lock() // as during a checkpoint
+		s.wal.mu.Lock() // as during a checkpoint
 		done := make(chan error, 1)
 		go func() { done <- change() }()
 		for range 20 {
@@ -179,11 +179,11 @@ func TestPace(t *testing.T) {
 		select {
 		case err := <-done:
 			t.Errorf("%s did not wait: %v", name, err)
-			s.log.mu.Unlock()
+			s.wal.mu.Unlock()
 			continue
 		default:
 		}
-		s.log.mu.Unlock()
+		s.wal.mu.Unlock()
 		if err := <-done; err != nil {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -17,8 +17,9 @@ func (w *writer) begin() error {
 			return unavailable("write", err)
 		}
 	}
-	w.s.log.report(w.s.log.reuse(w.c))
-	w.start, w.changes = w.seq, w.c.TotalChanges()
+	w.s.wal.report(w.s.wal.reuse(w.c))
+	w.start = w.seq
+	w.changes = w.c.TotalChanges()
 	if err := w.c.Exec("BEGIN IMMEDIATE"); err != nil {
 		return w.abandon(err)
 	}
@@ -29,12 +30,12 @@ func (w *writer) begin() error {
 func (w *writer) abandon(cause error) error {
 	if w.c.InTransaction() {
 		if err := w.c.Exec("ROLLBACK"); err != nil {
-			w.give(errors.Join(cause, err))
+			w.disconnect(errors.Join(cause, err))
 			return unavailable("write", cause)
 		}
 	}
 	if err := w.position(); err != nil {
-		w.give(errors.Join(cause, err))
+		w.disconnect(errors.Join(cause, err))
 	}
 	return failure("write", cause)
 }
@@ -44,7 +45,9 @@ func (w *writer) abandon(cause error) error {
 func (w *writer) commit() error {
 	// These numbers show later whether this transaction was committed: the number of the feed's
 	// last row or, if there is no event, a counter.
-	seq, commits, changed := w.seq, w.commits, w.c.TotalChanges() != w.changes
+	seq := w.seq
+	commits := w.commits
+	changed := w.c.TotalChanges() != w.changes
 	if changed && seq == w.start {
 		commits++
 		if err := w.c.Exec(`UPDATE store SET commits = ?`, commits); err != nil {
@@ -65,7 +68,7 @@ func (w *writer) commit() error {
 	// in the log although SQLite reported a failure, and the system may have marked pages as
 	// written that are not. A full checkpoint writes all valid pages again and drops the rest. Then
 	// the database shows the outcome.
-	w.give(err)
+	w.disconnect(err)
 	if e := w.reopen(); e != nil {
 		return unknown("commit", errors.Join(err, e))
 	}
@@ -75,8 +78,8 @@ func (w *writer) commit() error {
 	return unavailable("commit", err)
 }
 
-// give closes the connection, because it can no longer be trusted.
-func (w *writer) give(cause error) {
+// disconnect closes the connection, because it can no longer be trusted.
+func (w *writer) disconnect(cause error) {
 	w.s.o.Log.Error().Err(cause).Msg("mail database failed")
 	cause = errors.Join(cause, w.c.Close())
 	w.c = nil
@@ -107,10 +110,11 @@ func (w *writer) reopen() (err error) {
 // checkpoint moves the whole write-ahead log into the database file, syncs this file, and empties
 // the log.
 func (w *writer) checkpoint() error {
-	w.s.log.mu.Lock()
-	defer w.s.log.mu.Unlock()
+	w.s.wal.mu.Lock()
+	defer w.s.wal.mu.Unlock()
 	emptied := false
-	if _, err := row(w.c, "PRAGMA wal_checkpoint(TRUNCATE)", func(r *sqlite3.Stmt) { emptied = r.Int(0) == 0 }); err != nil {
+	_, err := row(w.c, "PRAGMA wal_checkpoint(TRUNCATE)", func(r *sqlite3.Stmt) { emptied = r.Int(0) == 0 })
+	if err != nil {
 		return errors.Join(err, w.c.CopyAgain())
 	}
 	if !emptied {

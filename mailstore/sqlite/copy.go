@@ -13,44 +13,51 @@ import (
 
 // Copy implements mailstore.Messages.
 func (s *Store) Copy(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return s.transfer(ctx, "copy", from, to, uids, false)
+	return s.transfer(ctx, transfer{op: "copy"}, from, to, uids)
 }
 
 // Move implements mailstore.Messages. A move within one mailbox gives the messages new UIDs.
 func (s *Store) Move(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return s.transfer(ctx, "move", from, to, uids, true)
+	return s.transfer(ctx, transfer{op: "move", move: true}, from, to, uids)
 }
 
-func (s *Store) transfer(ctx context.Context, op string, from, to mailbox.ID, uids imap.UIDSet, move bool) (mailstore.Copied, error) {
+// transfer does a Copy or Move: in one transaction, or as a largeCopy if there are many messages.
+func (s *Store) transfer(ctx context.Context, x transfer, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
 	var out mailstore.Copied
-	x := transfer{op: op, move: move}
-	large, limit := false, min(s.o.largeCopy-1, s.o.MaxCopy)
-	lock := &boxLock{done: make(chan struct{})}
+	var large bool
+	smallLimit := min(s.o.largeCopy-1, s.o.MaxCopy)
+	lock := newBoxLock()
 	defer s.boxLocks.end(lock)
-	if err := s.writeFor(ctx, lock, op, func(t *tx) error {
-		src, dst, err := findEnds(t.c, op, from, to)
+	err := s.writeFor(ctx, lock, x.op, func(t *tx) error {
+		src, dst, err := findEnds(t.c, x.op, from, to)
 		if err != nil {
 			return err
 		}
-		x.list, err = messageRows(t.c, op, src, uids, 0, limit)
-		large = mailbox.KindOf(err) == mailbox.Limit && s.o.MaxCopy > limit
+		x.list, err = messageRows(t.c, x.op, src, uids, 0, smallLimit)
+		large = mailbox.KindOf(err) == mailbox.Limit && s.o.MaxCopy > smallLimit
 		if large {
 			t.lockBoxes(src, dst)
 			return nil
 		}
-		if err == nil {
-			out, err = x.run(t, src.num, dst)
+		if err != nil {
+			return err
 		}
-		if err == nil && move && len(x.list) > 0 {
+		out, err = x.run(t, src.num, dst)
+		if err != nil {
+			return err
+		}
+		if x.move && len(x.list) > 0 {
 			t.remove(src.num, out.Source)
 			out.Expunge = x.expunge(t, src)
 		}
-		return err
-	}); err != nil {
+		return nil
+	})
+	if err != nil {
 		return mailstore.Copied{}, err
 	}
 	if large {
-		return (&largeCopy{transfer: x, s: s, lock: lock, from: from, to: to}).run(ctx, uids)
+		l := largeCopy{transfer: x, s: s, lock: lock, from: from, to: to}
+		return l.run(ctx, uids)
 	}
 	return out, nil
 }
@@ -93,18 +100,24 @@ func (x *transfer) plan(s *Store, c *sqlite3.Conn, dst *box) error {
 
 // charge adds the copies and their new keywords to the usage of the account.
 func (x *transfer) charge(t *tx, dst *box) error {
-	if !x.move {
-		if err := t.charge(x.op, dst, rules.Charge(1, x.list)); err != nil {
-			return err
-		}
+	if x.move {
+		return t.addKeywordsOverQuota(dst, x.known, x.copy.Keywords)
 	}
-	return t.addKeywords(x.op, dst, x.known, x.copy.Keywords, x.move)
+	if err := t.charge(x.op, dst, rules.Charge(1, x.list)); err != nil {
+		return err
+	}
+	return t.addKeywords(x.op, dst, x.known, x.copy.Keywords)
 }
 
 // conclude concludes the Change of the destination.
 func (x *transfer) conclude(t *tx, dst *box) mailstore.Copied {
 	t.conclude(dst, x.copy.Change)
-	return mailstore.Copied{UIDValidity: dst.UIDValidity, Source: rules.UIDs(x.list), Dest: x.copy.Change.Added, Change: x.copy.Change}
+	return mailstore.Copied{
+		UIDValidity: dst.UIDValidity,
+		Source:      rules.UIDs(x.list),
+		Dest:        x.copy.Change.Added,
+		Change:      x.copy.Change,
+	}
 }
 
 // expunge concludes the Change of the source of a move. Within one mailbox, src must be the pointer
@@ -115,21 +128,40 @@ func (x *transfer) expunge(t *tx, src *box) *mailbox.Change {
 	return c
 }
 
-// writeRows writes the rows of the copies from index i up to end, with one statement for consecutive
-// originals that have the same flags. If share is true, it counts the copies as further owners of
-// their bodies.
-func (x *transfer) writeRows(t *tx, src, dst int64, i, end int, share bool) {
-	for i < end {
-		first, last, m := x.list[i].UID, x.list[i].UID, x.copy.Messages[i]
-		for i++; i < end && x.list[i].UID == last+1 && x.copy.Messages[i].Flags == m.Flags; i++ {
-			last++
-		}
-		t.Exec(`INSERT INTO messages (box, uid, modseq, created, flags, keywords, size, received, zone, saved, body, thread)
-			SELECT ?1, uid - ?7 + ?2, ?3, ?3, ?9, ?4, size, received, zone, ?5, body, thread FROM messages WHERE box = ?6 AND uid BETWEEN ?7 AND ?8`,
-			dst, uint32(m.UID), int64(x.copy.Change.ModSeq), m.Flags.Keywords, t.now.Unix(), src, uint32(first), uint32(last), int(m.Flags.System))
+// writeRows writes the rows of the copies from index start up to end, with one statement for
+// consecutive originals that have the same flags. If share is true, it counts the copies as further
+// owners of their bodies.
+func (x *transfer) writeRows(t *tx, src, dst int64, start, end int, share bool) {
+	const copyRows = `INSERT INTO messages (box, uid, modseq, created, flags, keywords, saved, size, received, zone, body, thread)
+		SELECT ?4, uid - ?2 + ?5, ?6, ?6, ?7, ?8, ?9, size, received, zone, body, thread
+		FROM messages WHERE box = ?1 AND uid BETWEEN ?2 AND ?3`
+	const shareBodies = `INSERT INTO shared (body, owners)
+		SELECT body, 2 FROM messages WHERE box = ? AND uid BETWEEN ? AND ?
+		ON CONFLICT (body) DO UPDATE SET owners = owners + 1`
+	modseq := int64(x.copy.Change.ModSeq)
+	for start < end {
+		next := x.endOfRun(start, end)
+		first := uint32(x.list[start].UID)
+		last := uint32(x.list[next-1].UID)
+		m := &x.copy.Messages[start]
+		t.Exec(copyRows,
+			src, first, last,
+			dst, uint32(m.UID), modseq, int(m.Flags.System), m.Flags.Keywords, t.now.Unix())
 		if share {
-			t.Exec(`INSERT INTO shared (body, owners) SELECT body, 2 FROM messages WHERE box = ? AND uid BETWEEN ? AND ?
-				ON CONFLICT (body) DO UPDATE SET owners = owners + 1`, src, uint32(first), uint32(last))
+			t.Exec(shareBodies, src, first, last)
+		}
+		start = next
+	}
+}
+
+// endOfRun returns the first index after start at which the originals' UIDs have a gap or the
+// copies' flags change, at most end.
+func (x *transfer) endOfRun(start, end int) int {
+	flags := x.copy.Messages[start].Flags
+	for i := start + 1; i < end; i++ {
+		if x.list[i].UID != x.list[i-1].UID+1 || x.copy.Messages[i].Flags != flags {
+			return i
 		}
 	}
+	return end
 }

@@ -77,7 +77,8 @@ func (l *largeCopy) prepare(ctx context.Context, uids imap.UIDSet) error {
 		if err != nil {
 			return err
 		}
-		if l.list, err = messageRows(c, l.op, src, uids, 0, l.s.o.MaxCopy); err != nil {
+		l.list, err = messageRows(c, l.op, src, uids, 0, l.s.o.MaxCopy)
+		if err != nil {
 			return err
 		}
 		if err := l.plan(l.s, c, dst); err != nil || l.move {
@@ -93,29 +94,36 @@ func (l *largeCopy) prepare(ctx context.Context, uids imap.UIDSet) error {
 // write writes the hidden rows of the copies, in several short transactions (slices).
 func (l *largeCopy) write(ctx context.Context) error {
 	for done := 0; done < len(l.list); {
-		var n int
-		l.s.log.pace(len(l.list))
-		if err := l.s.writeFor(ctx, l.lock, l.op, func(t *tx) error {
-			src, dst, err := findEnds(t.c, l.op, l.from, l.to)
-			if err != nil {
-				return err
-			}
-			n = done // a transaction that was rolled back may run again
-			if done == 0 {
-				t.hide(dst, l.copy.Change.Added)
-			}
-			for start := time.Now(); n < len(l.list) && time.Since(start) < sliceTime; {
-				end := min(n+copyStep, len(l.list))
-				l.writeRows(t, src.num, dst.num, n, end, true)
-				n = end
-			}
-			return nil
-		}); err != nil {
+		l.s.wal.pace(len(l.list))
+		var next int // separate from done, because a transaction that was rolled back may run again
+		err := l.s.writeFor(ctx, l.lock, l.op, func(t *tx) (err error) {
+			next, err = l.writeSlice(t, done)
+			return err
+		})
+		if err != nil {
 			return err
 		}
-		done = n
+		done = next
 	}
 	return nil
+}
+
+// writeSlice writes copies for a short time, beginning at an index. It returns the next index.
+func (l *largeCopy) writeSlice(t *tx, index int) (int, error) {
+	src, dst, err := findEnds(t.c, l.op, l.from, l.to)
+	if err != nil {
+		return 0, err
+	}
+	if index == 0 {
+		t.hide(dst, l.copy.Change.Added)
+	}
+	began := time.Now()
+	for index < len(l.list) && time.Since(began) < sliceTime {
+		end := min(index+copyStep, len(l.list))
+		l.writeRows(t, src.num, dst.num, index, end, true)
+		index = end
+	}
+	return index, nil
 }
 
 // finish makes the copies visible. For a Move, it also hides the originals.

@@ -10,13 +10,12 @@ import (
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/rules"
-	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
 // Expunge implements mailstore.Messages.
 func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
 	const op = "expunge"
-	s.log.pace(int(min(uidset.Count(uids), manyMessages)))
+	s.wal.pace(int(min(uidset.Count(uids), manyMessages)))
 	c, err := writeOne(ctx, s, op, func(t *tx) (*mailbox.Change, error) {
 		b, err := findBox(t.c, op, id)
 		if err != nil || b.Counts.Deleted == 0 {
@@ -44,17 +43,25 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 
 // remove deletes the rows of all messages in the ranges of gone.
 func (t *tx) remove(box int64, gone imap.UIDSet) {
-	t.rewrite(box, gone, func(e *bundleEntry) bool { return !gone.Contains(e.UID) })
+	t.editBundles(box, gone, func(e *bundleEntry) bool { return !gone.Contains(e.UID) })
 	for _, r := range gone {
 		t.Exec(`DELETE FROM messages WHERE box = ? AND uid BETWEEN ? AND ?`, box, uint32(r.Start), uint32(r.Stop))
 	}
 }
 
+// owners returns the recorded number of messages that have a body.
+func (t *tx) owners(body int64) int64 {
+	owners, isShared := t.integer(`SELECT owners FROM shared WHERE body = ?`, body)
+	if !isShared {
+		return 1
+	}
+	return owners
+}
+
 // release must be called when a message with this body is removed. It deletes the body if no other
 // message has it.
 func (t *tx) release(body int64) {
-	owners := int64(1)
-	t.row(`SELECT owners FROM shared WHERE body = ?`, func(r *sqlite3.Stmt) { owners = r.Int(0) }, body)
+	owners := t.owners(body)
 	switch {
 	case owners > 2:
 		t.Exec(`UPDATE shared SET owners = owners - 1 WHERE body = ?`, body)

@@ -37,9 +37,11 @@ func parsePosition(c mailstore.Cursor) (p feedPosition, ok bool) {
 // feedEnd returns the position of the feed's last row. If the feed is empty, it returns the
 // position of the row that was removed last.
 func (s *Store) feedEnd(c *sqlite3.Conn) (feedPosition, error) {
+	const query = `SELECT seq, at FROM (SELECT seq, at FROM feed ORDER BY seq DESC LIMIT 1)
+		UNION ALL SELECT feed_floor, feed_floor_at FROM store
+		LIMIT 1`
 	p := feedPosition{system: s.system}
-	_, err := row(c, `SELECT seq, at FROM (SELECT seq, at FROM feed ORDER BY seq DESC LIMIT 1) UNION ALL SELECT feed_floor, feed_floor_at FROM store LIMIT 1`,
-		func(r *sqlite3.Stmt) { p.seq, p.at = r.Int(0), r.Int(1) })
+	_, err := row(c, query, func(r *sqlite3.Stmt) { p.seq, p.at = r.Int(0), r.Int(1) })
 	return p, err
 }
 
@@ -51,15 +53,17 @@ func (s *Store) FeedEnd(ctx context.Context) (mailstore.Cursor, error) {
 
 // ReadFeed implements mailstore.Feed. Changes too large for the feed are Truncated.
 func (s *Store) ReadFeed(ctx context.Context, after mailstore.Cursor, limit int) ([]mailbox.Event, mailstore.Cursor, error) {
-	const op, lost = "read feed", "the feed no longer has all events after the cursor"
+	const op = "read feed"
+	const lost = "the feed no longer has all events after the cursor"
+	const findPosition = `SELECT 1 FROM feed WHERE seq = ?1 AND at = ?2
+		UNION ALL SELECT 1 FROM store WHERE feed_floor = ?1 AND feed_floor_at = ?2`
 	p, ok := parsePosition(after)
 	if !ok || p.system != s.system {
 		return nil, "", refuse(mailbox.NonExistent, op, lost)
 	}
 	var events []mailbox.Event
 	err := s.read(ctx, op, func(c *sqlite3.Conn) error {
-		if err := needRow(c, op, lost, `SELECT 1 FROM feed WHERE seq = ?1 AND at = ?2 UNION ALL SELECT 1 FROM store WHERE feed_floor = ?1 AND feed_floor_at = ?2`,
-			func(*sqlite3.Stmt) {}, p.seq, p.at); err != nil {
+		if err := needRow(c, op, lost, findPosition, func(*sqlite3.Stmt) {}, p.seq, p.at); err != nil {
 			return err
 		}
 		return rows(c, `SELECT seq, at, event FROM feed WHERE seq > ? ORDER BY seq LIMIT ?`, func(r *sqlite3.Stmt) error {
@@ -84,7 +88,7 @@ func (s *Store) ReadFeed(ctx context.Context, after mailstore.Cursor, limit int)
 func (s *Store) RecordEvents(ctx context.Context, events []mailbox.Event) error {
 	const op = "record events"
 	return s.write(ctx, op, func(t *tx) error {
-		if !t.row(`SELECT 1 FROM feed_groups LIMIT 1`, func(*sqlite3.Stmt) {}) {
+		if !t.hasRow(`SELECT 1 FROM feed_groups LIMIT 1`) {
 			return nil
 		}
 		if err := t.roomFor(op, 0); err != nil {

@@ -16,7 +16,7 @@ import (
 // UpdateFlags implements mailstore.Messages.
 func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
 	const op = "store flags"
-	s.log.pace(int(min(uidset.Count(uids), manyMessages)))
+	s.wal.pace(int(min(uidset.Count(uids), manyMessages)))
 	return writeOne(ctx, s, op, func(t *tx) (mailstore.Flagged, error) { return t.updateFlags(op, id, uids, u) })
 }
 
@@ -45,38 +45,47 @@ func (t *tx) updateFlags(op string, id mailbox.ID, uids imap.UIDSet, u mailstore
 	if err != nil || out.Change == nil {
 		return out, err
 	}
-	if err := t.addKeywords(op, b, len(m.Keywords), keywords, false); err != nil {
+	if err := t.addKeywords(op, b, len(m.Keywords), keywords); err != nil {
 		return out, err
 	}
-	rest := t.rewrite(b.num, uids, func(e *bundleEntry) bool {
-		for i := range out.Change.Flags {
-			if f := &out.Change.Flags[i]; f.User.IsZero() && f.UIDs.Contains(e.UID) {
-				e.Flags, e.ModSeq = f.Flags, out.Change.ModSeq
+	t.writeFlags(b, uids, out.Change)
+	t.conclude(b, out.Change)
+	return out, nil
+}
+
+// writeFlags writes the flags of a Change that concerns only messages of uids. Common flags go into
+// the bundle of a message, or into its row if it has none.
+func (t *tx) writeFlags(b *box, uids imap.UIDSet, c *mailbox.Change) {
+	const update = `UPDATE messages SET flags = ?, keywords = ?, modseq = ? WHERE box = ? AND uid BETWEEN ? AND ?`
+	unbundled := t.editBundles(b.num, uids, func(e *bundleEntry) (keep bool) {
+		for i := range c.Flags {
+			f := &c.Flags[i]
+			if f.User.IsZero() && f.UIDs.Contains(e.UID) {
+				e.Flags = f.Flags
+				e.ModSeq = c.ModSeq
 				break
 			}
 		}
 		return true
 	})
-	for _, f := range out.Change.Flags {
+	for _, f := range c.Flags {
 		if !f.User.IsZero() {
-			t.setSeen(b, f, out.Change.ModSeq)
+			t.setSeen(b, f, c.ModSeq)
 			continue
 		}
-		for _, r := range uidset.Intersect(f.UIDs, rest) {
-			t.Exec(`UPDATE messages SET flags = ?, keywords = ?, modseq = ? WHERE box = ? AND uid BETWEEN ? AND ?`,
-				int(f.Flags.System), f.Flags.Keywords, int64(out.Change.ModSeq), b.num, uint32(r.Start), uint32(r.Stop))
+		for _, r := range uidset.Intersect(f.UIDs, unbundled) {
+			t.Exec(update, int(f.Flags.System), f.Flags.Keywords, int64(c.ModSeq), b.num, uint32(r.Start), uint32(r.Stop))
 		}
 	}
-	t.conclude(b, out.Change)
-	return out, nil
 }
 
-// messageRows reads the messages with these UIDs that have all flags in the parameter with, in
-// ascending order of UID. It leaves out hidden messages. If there are more than limit messages, the
-// error is of kind Limit.
-func messageRows(c *sqlite3.Conn, op string, b *box, uids imap.UIDSet, with mailbox.SystemFlags, limit int) (list []rules.Message, err error) {
-	list = make([]rules.Message, 0, min(uidset.Count(uids), b.Counts.Messages, mailstore.ChunkSize))
-	err = b.each(c, uids, mailstore.Filter{With: with}, func(e *bundleEntry) error {
+// messageRows reads the messages of uids that have all required flags, in ascending order of UID.
+// It leaves out hidden messages. If there are more than limit messages, the error is of kind Limit.
+func messageRows(
+	c *sqlite3.Conn, op string, b *box, uids imap.UIDSet, required mailbox.SystemFlags, limit int,
+) ([]rules.Message, error) {
+	list := make([]rules.Message, 0, min(uidset.Count(uids), b.Counts.Messages, mailstore.ChunkSize))
+	err := b.eachMessage(c, uids, mailstore.Filter{With: required}, func(e *bundleEntry) error {
 		if len(list) == limit {
 			return refuse(mailbox.Limit, op, "too many messages at once")
 		}

@@ -126,7 +126,7 @@ func TestExpungeOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	s.log.mu.Lock() // no checkpoint may use the free space meanwhile
+	s.wal.mu.Lock() // no checkpoint may use the free space meanwhile
 	free, _, err := diskSpace(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -137,7 +137,7 @@ func TestExpungeOnFullDisk(t *testing.T) {
 	if err := syscall.Fallocate(int(other.Fd()), 0, 0, max(free-3<<20, 1)); err != nil {
 		t.Fatal(err)
 	}
-	s.log.mu.Unlock()
+	s.wal.mu.Unlock()
 	remove := func(from, to int) {
 		t.Helper()
 		for uid := from; uid < to; uid += 10 {

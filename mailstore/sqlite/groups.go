@@ -24,16 +24,29 @@ type group struct {
 // groupQuery reads groups. Its third column says whether a group must be rebuilt: because the
 // column rebuild says so, because the feed no longer has all events after the group's cursor, or
 // because a backup was restored.
-const groupQuery = `SELECT name, paused, rebuild OR line <> (SELECT line FROM store)
-		OR NOT EXISTS (SELECT 1 FROM feed f WHERE f.seq = g.seq AND f.at = g.at UNION ALL SELECT 1 FROM store WHERE feed_floor = g.seq AND feed_floor_at = g.at),
-	fence, seq, at, EXISTS (SELECT 1 FROM dead_letters d WHERE d.feed_group = g.name AND d.due) FROM feed_groups g`
+const groupQuery = `SELECT name, paused,
+		rebuild OR line <> (SELECT line FROM store) OR NOT EXISTS (
+			SELECT 1 FROM feed f WHERE f.seq = g.seq AND f.at = g.at
+			UNION ALL SELECT 1 FROM store WHERE feed_floor = g.seq AND feed_floor_at = g.at),
+		fence, seq, at,
+		EXISTS (SELECT 1 FROM dead_letters d WHERE d.feed_group = g.name AND d.due)
+	FROM feed_groups g`
 
 func (s *Store) scanGroup(r *sqlite3.Stmt) group {
-	return group{name: r.Text(0), paused: r.Int(1) != 0, rebuild: r.Int(2) != 0, fence: r.Int(3),
-		cursor: feedPosition{s.system, r.Int(4), r.Int(5)}, redeliver: r.Int(6) != 0}
+	return group{
+		name:      r.Text(0),
+		paused:    r.Int(1) != 0,
+		rebuild:   r.Int(2) != 0,
+		fence:     r.Int(3),
+		cursor:    feedPosition{system: s.system, seq: r.Int(4), at: r.Int(5)},
+		redeliver: r.Int(6) != 0,
+	}
 }
 
-// findGroup reads a group. If the group does not exist, the result has an empty name.
+// exists reports whether findGroup has found g.
+func (g group) exists() bool { return g.name != "" }
+
+// findGroup reads a group. A missing group is no error: see group.exists.
 func (s *Store) findGroup(c *sqlite3.Conn, name string) (g group, err error) {
 	_, err = row(c, groupQuery+` WHERE name = ?`, func(r *sqlite3.Stmt) { g = s.scanGroup(r) }, name)
 	return g, err
@@ -56,7 +69,7 @@ func (s *Store) LeaseGroup(ctx context.Context, name, holder string, ttl time.Du
 		return nil, nil
 	}
 	var fence int64
-	if g.name != "" {
+	if g.exists() {
 		fence = s.leases.renew(name, holder, ttl)
 	}
 	if fence == 0 {
@@ -71,7 +84,14 @@ func (s *Store) LeaseGroup(ctx context.Context, name, holder string, ttl time.Du
 			return nil, nil // another holder was faster
 		}
 	}
-	return &mailstore.Lease{Group: name, Holder: holder, Fence: fence, Cursor: g.cursor.cursor(), Rebuild: g.rebuild, Redeliver: g.redeliver}, nil
+	return &mailstore.Lease{
+		Group:     name,
+		Holder:    holder,
+		Fence:     fence,
+		Cursor:    g.cursor.cursor(),
+		Rebuild:   g.rebuild,
+		Redeliver: g.redeliver,
+	}, nil
 }
 
 // beginLease gives a group's lease to a new holder, and creates the group if necessary. The fence
@@ -81,7 +101,7 @@ func (t *tx) beginLease(name, holder string, ttl time.Duration) (g group, fence 
 	if err != nil || g.paused || !t.s.leases.free(name, holder) {
 		return g, 0, err
 	}
-	if g.name == "" {
+	if !g.exists() {
 		g = group{name: name, rebuild: true}
 		if g.cursor, err = t.s.feedEnd(t.c); err != nil {
 			return g, 0, err
@@ -102,7 +122,7 @@ func (s *Store) AdvanceGroup(ctx context.Context, l *mailstore.Lease, p mailstor
 		if err != nil {
 			return err
 		}
-		if g.name == "" || !s.leases.valid(l) {
+		if !g.exists() || !s.leases.valid(l) {
 			return refuse(mailbox.InUse, op, "the lease has ended")
 		}
 		if p.Cursor != "" {
@@ -141,16 +161,8 @@ func (s *Store) GroupList(ctx context.Context) (list []mailstore.Group, err erro
 			return err
 		}
 		for _, g := range groups {
-			out := mailstore.Group{Name: g.name, Paused: g.paused, Rebuild: g.rebuild}
-			out.Holder, out.Until = s.leases.holder(g.name)
-			// The numbers of the feed's rows have no gaps, so their difference is the number of
-			// events.
-			if _, err := row(c, `SELECT seq, at, (SELECT max(seq) FROM feed) FROM feed WHERE seq > ? ORDER BY seq LIMIT 1`, func(r *sqlite3.Stmt) {
-				out.Behind, out.Since = r.Int(2)-r.Int(0)+1, time.UnixMicro(r.Int(1))
-			}, g.cursor.seq); err != nil {
-				return err
-			}
-			if _, err := row(c, `SELECT count(*) FROM dead_letters WHERE feed_group = ?`, func(r *sqlite3.Stmt) { out.Dead = r.Int(0) }, g.name); err != nil {
+			out, err := s.describeGroup(c, g)
+			if err != nil {
 				return err
 			}
 			list = append(list, out)
@@ -158,6 +170,23 @@ func (s *Store) GroupList(ctx context.Context) (list []mailstore.Group, err erro
 		return nil
 	})
 	return list, err
+}
+
+// describeGroup adds the lease, the backlog and the number of dead letters to a group.
+func (s *Store) describeGroup(c *sqlite3.Conn, g group) (mailstore.Group, error) {
+	const backlog = `SELECT seq, at, (SELECT max(seq) FROM feed) FROM feed WHERE seq > ? ORDER BY seq LIMIT 1`
+	out := mailstore.Group{Name: g.name, Paused: g.paused, Rebuild: g.rebuild}
+	out.Holder, out.Until = s.leases.holder(g.name)
+	_, err := row(c, backlog, func(r *sqlite3.Stmt) {
+		first, last := r.Int(0), r.Int(2)
+		out.Behind = last - first + 1 // the numbers of the feed's rows have no gaps
+		out.Since = time.UnixMicro(r.Int(1))
+	}, g.cursor.seq)
+	if err != nil {
+		return out, err
+	}
+	out.Dead, err = integer(c, `SELECT count(*) FROM dead_letters WHERE feed_group = ?`, g.name)
+	return out, err
 }
 
 // ChangeGroup implements mailstore.Groups.
@@ -168,7 +197,7 @@ func (s *Store) ChangeGroup(ctx context.Context, name string, change mailstore.G
 		if err != nil {
 			return err
 		}
-		if g.name == "" {
+		if !g.exists() {
 			return refuse(mailbox.NonExistent, op, "no such group")
 		}
 		if change.Paused != nil {

@@ -125,7 +125,7 @@ func TestGroupFeedSize(t *testing.T) {
 
 	handled(t, s, l)
 	s.reserve.mu.Lock()
-	s.reserve.full, s.reserve.looked = true, time.Now().Add(time.Hour)
+	s.reserve.full, s.reserve.polled = true, time.Now().Add(time.Hour)
 	s.reserve.mu.Unlock()
 	write(2 * limit)
 	sized("on a full disk", limit/2, limit)

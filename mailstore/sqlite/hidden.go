@@ -56,34 +56,41 @@ func (t *tx) saveHidden(b *box, uids imap.UIDSet) {
 		t.Exec(`DELETE FROM hidden WHERE box = ?`, b.num)
 		return
 	}
-	t.Exec(`INSERT INTO hidden (box, uids) VALUES (?1, ?2) ON CONFLICT (box) DO UPDATE SET uids = ?2`, b.num, uidset.AppendEncoded(nil, uids))
+	t.Exec(`INSERT INTO hidden (box, uids) VALUES (?1, ?2)
+		ON CONFLICT (box) DO UPDATE SET uids = ?2`,
+		b.num, uidset.AppendEncoded(nil, uids))
 }
 
 // clearHidden deletes the rows of some hidden messages. It leaves out mailboxes that a large change
 // is using.
 func (t *tx) clearHidden() (more bool, err error) {
-	b := box{}
-	if err := t.rows(`SELECT box, uids FROM hidden`, func(r *sqlite3.Stmt) error {
+	const nextMessages = `SELECT uid, body FROM messages WHERE box = ? AND uid BETWEEN ? AND ? ORDER BY uid LIMIT ?`
+	var b box // the first one without a lock
+	err = t.rows(`SELECT box, uids FROM hidden`, func(r *sqlite3.Stmt) error {
 		if b.num == 0 && t.s.boxLocks.of(r.Int(0)) == nil {
-			b.num, b.hidden = r.Int(0), hiddenUIDs(r.Bytes(1))
+			b.num = r.Int(0)
+			b.hidden = hiddenUIDs(r.Bytes(1))
 		}
 		return nil
-	}); err != nil || b.num == 0 {
+	})
+	if err != nil || b.num == 0 {
 		return false, err
 	}
 	var gone imap.UIDSet
 	var bodies []int64
 	for _, r := range b.hidden {
-		if len(bodies) == maintenanceStep || len(gone) == maintenanceStep {
+		room := maintenanceStep - len(bodies)
+		if room == 0 || len(gone) == maintenanceStep {
 			break
 		}
-		if err := t.rows(`SELECT uid, body FROM messages WHERE box = ? AND uid BETWEEN ? AND ? ORDER BY uid LIMIT ?`, func(m *sqlite3.Stmt) error {
+		err := t.rows(nextMessages, func(m *sqlite3.Stmt) error {
 			bodies = append(bodies, m.Int(1))
-			if len(bodies) == maintenanceStep {
+			if len(bodies) == maintenanceStep { // the next step continues in this range
 				r.Stop = imap.UID(m.Int(0))
 			}
 			return nil
-		}, b.num, uint32(r.Start), uint32(r.Stop), maintenanceStep-len(bodies)); err != nil {
+		}, b.num, uint32(r.Start), uint32(r.Stop), room)
+		if err != nil {
 			return false, err
 		}
 		gone = append(gone, r)

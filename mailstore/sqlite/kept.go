@@ -19,11 +19,13 @@ import (
 type keptBox struct {
 	box
 	deleted int64  // Unix seconds: when the mailbox was deleted; 0: it exists, or messages were expunged from it before
-	by      string // who has deleted the mailbox
+	by      string // the user who has deleted the mailbox
 }
 
 func findKept(c *sqlite3.Conn, op string, id mailbox.ID) (k keptBox, err error) {
-	err = needRow(c, op, "these deleted messages are gone", `SELECT m.box, m.account, m.deleted, m.deleted_by, `+hiddenColumn+` FROM kept m WHERE m.id = ?`, func(r *sqlite3.Stmt) {
+	const query = `SELECT m.box, m.account, m.deleted, m.deleted_by, ` + hiddenColumn + `
+		FROM kept m WHERE m.id = ?`
+	err = needRow(c, op, "these deleted messages are gone", query, func(r *sqlite3.Stmt) {
 		k.num = r.Int(0)
 		k.acct = r.Int(1)
 		k.deleted = r.Int(2)
@@ -34,15 +36,18 @@ func findKept(c *sqlite3.Conn, op string, id mailbox.ID) (k keptBox, err error) 
 }
 
 // KeptPage implements mailstore.Keeper.
-func (s *Store) KeptPage(ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
+func (s *Store) KeptPage(
+	ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page,
+) error {
 	var k keptBox
-	err := s.page(ctx, uids, fields, limit, p, func(c *sqlite3.Conn, op string) (b box, err error) {
+	err := s.page(ctx, pageRequest{uids, fields, limit}, p, func(c *sqlite3.Conn, op string) (b box, err error) {
 		k, err = findKept(c, op, id)
 		return k.box, err
 	})
 	if k.deleted != 0 {
 		for i := range p.Rows {
-			p.Rows[i].Saved, p.Rows[i].DeletedBy = rules.Time(k.deleted, 0), k.by
+			p.Rows[i].Saved = rules.Time(k.deleted, 0)
+			p.Rows[i].DeletedBy = k.by
 		}
 	}
 	return err
@@ -50,7 +55,7 @@ func (s *Store) KeptPage(ctx context.Context, id mailbox.ID, uids imap.UIDSet, f
 
 // KeptBody implements mailstore.Keeper.
 func (s *Store) KeptBody(ctx context.Context, id mailbox.ID, uid imap.UID) (mailstore.Body, error) {
-	return s.body(ctx, `(SELECT box FROM kept WHERE id = ?)`, id, uid)
+	return s.body(ctx, keptBodyQuery, id, uid)
 }
 
 // RestoreKept implements mailstore.Keeper.
@@ -128,35 +133,49 @@ func (t *tx) dropKept(num int64, list []rules.Message) {
 // keeps reports whether deleted messages are kept now.
 func (s *Store) keeps() bool { return s.o.DeletedRetention > 0 && !s.reserve.exhausted() }
 
-// discard takes expunged messages out of their mailbox. The parameter at is the ModSeq of the
-// expunge.
-func (t *tx) discard(b *box, list []rules.Message, at mailbox.ModSeq, by string) error {
-	var kept []rules.Message
+// discard takes the messages that a user has expunged with this ModSeq out of their mailbox. It
+// keeps them if they may be restored, and else deletes them for good.
+func (t *tx) discard(b *box, list []rules.Message, modseq mailbox.ModSeq, user string) error {
 	gone := rules.UIDs(list)
+	var kept []rules.Message
+	dropped := list
 	if t.s.keeps() {
-		kept, list = rules.Keep(b.SpecialUse, list)
-	}
-	var groups rules.Flagging // the rows get the flags, because kept messages have no bundles
-	for _, m := range kept {
-		groups.Add(m.UID, m.Flags)
-	}
-	for _, g := range groups.Changes() {
-		for _, r := range g.UIDs {
-			t.Exec(`INSERT INTO messages (modseq, saved, flags, keywords, deleted_by, box, uid, created, size, received, zone, body, thread)
-				SELECT ?, ?, ?, ?, nullif(?, ''), -box, uid, created, size, received, zone, body, thread FROM messages WHERE box = ? AND uid BETWEEN ? AND ?`,
-				int64(at), t.now.Unix(), int(g.Flags.System&^mailbox.Deleted), g.Flags.Keywords, by, b.num, uint32(r.Start), uint32(r.Stop))
-		}
+		kept, dropped = rules.Keep(b.SpecialUse, list)
 	}
 	if len(kept) > 0 {
-		if err := t.addKept(b, -b.num, 0, "", rules.Charge(1, kept)); err != nil {
+		if err := t.keep(b, kept, modseq, user); err != nil {
 			return err
 		}
 	}
 	t.remove(b.num, gone)
-	for _, m := range list {
+	for _, m := range dropped {
 		t.release(m.Body)
 	}
 	return nil
+}
+
+// keep copies the rows of expunged messages to the negative number of their box. The new rows get
+// the current flags, because they will have no bundles.
+func (t *tx) keep(b *box, list []rules.Message, modseq mailbox.ModSeq, user string) error {
+	const copyRows = `INSERT INTO messages (
+			modseq, saved, flags, keywords, deleted_by,
+			box, uid, created, size, received, zone, body, thread)
+		SELECT ?, ?, ?, ?, nullif(?, ''),
+			-box, uid, created, size, received, zone, body, thread
+		FROM messages WHERE box = ? AND uid BETWEEN ? AND ?`
+	var groups rules.Flagging
+	for _, m := range list {
+		groups.Add(m.UID, m.Flags)
+	}
+	for _, g := range groups.Changes() {
+		flags := g.Flags.System &^ mailbox.Deleted
+		for _, r := range g.UIDs {
+			t.Exec(copyRows,
+				int64(modseq), t.now.Unix(), int(flags), g.Flags.Keywords, user,
+				b.num, uint32(r.Start), uint32(r.Stop))
+		}
+	}
+	return t.addKept(keptBox{box: box{num: -b.num, acct: b.acct}}, rules.Charge(1, list))
 }
 
 // discardBox keeps the messages of a mailbox that is being deleted. If there are none to keep,
@@ -167,14 +186,17 @@ func (t *tx) discardBox(b *box, by string) error {
 		t.Exec(`INSERT INTO dead_boxes (box) VALUES (?)`, b.num)
 		return nil
 	}
-	return t.addKept(b, b.num, t.now.Unix(), by, mailbox.QuotaUsage{Storage: b.Counts.Size, Messages: int64(b.Counts.Messages)})
+	usage := mailbox.QuotaUsage{Storage: b.Counts.Size, Messages: int64(b.Counts.Messages)}
+	return t.addKept(keptBox{box: *b, deleted: t.now.Unix(), by: by}, usage)
 }
 
-// addKept records that messages of b are kept under the number num. The parameter deleted is the
-// Unix time at which b was deleted, or 0 if it still exists, and by says who has deleted it.
-func (t *tx) addKept(b *box, num, deleted int64, by string, u mailbox.QuotaUsage) error {
+// addKept adds the usage of newly kept messages to the row of k, and creates this row if needed.
+// Only a deleted mailbox has its name there.
+func (t *tx) addKept(k keptBox, add mailbox.QuotaUsage) error {
+	const upsert = `INSERT INTO kept (box, id, account, name, deleted, since, messages, size, deleted_by)
+		VALUES (?1, ?2, ?3, nullif(?4, ''), ?5, ?6, ?7, ?8, nullif(?9, ''))
+		ON CONFLICT (box) DO UPDATE SET messages = messages + ?7, size = size + ?8`
 	id := mailbox.NewID()
-	t.Exec(`INSERT INTO kept (box, id, account, name, deleted, since, messages, size, deleted_by) VALUES (?1, ?2, ?3, CASE WHEN ?4 > 0 THEN ?5 END, ?4, ?6, ?7, ?8, nullif(?9, ''))
-		ON CONFLICT (box) DO UPDATE SET messages = messages + ?7, size = size + ?8`, num, id[:], b.acct, deleted, b.Name, t.now.Unix(), u.Messages, u.Storage, by)
-	return t.limitKept(b.acct)
+	t.Exec(upsert, k.num, id[:], k.acct, k.Name, k.deleted, t.now.Unix(), add.Messages, add.Storage, k.by)
+	return t.limitKept(k.acct)
 }

@@ -14,13 +14,15 @@ import (
 // keptExcess returns by how many bytes the kept messages of an account exceed its limit on storage.
 // Without this limit, a user could fill the disk by adding and deleting mail.
 func (t *tx) keptExcess(acct int64) (excess int64, err error) {
+	const query = `SELECT id, (SELECT coalesce(sum(size), 0) FROM kept WHERE account = ?1)
+		FROM accounts WHERE account = ?1 AND length(id) = 16`
 	var id mailbox.AccountID
 	var size int64
-	found := t.row(`SELECT id, (SELECT coalesce(sum(size), 0) FROM kept WHERE account = ?1) FROM accounts WHERE account = ?1 AND length(id) = 16`,
-		func(r *sqlite3.Stmt) {
-			id, size = firstID[mailbox.AccountID](r), r.Int(1)
-		}, acct)
-	if !found { // a removed account keeps its messages
+	found := t.row(query, func(r *sqlite3.Stmt) {
+		id = firstID[mailbox.AccountID](r)
+		size = r.Int(1)
+	}, acct)
+	if !found { // a removed account, which has a longer ID, keeps its messages
 		return 0, nil
 	}
 	q, err := t.s.accountQuota(t.c, "limit deleted messages", id)
@@ -30,13 +32,15 @@ func (t *tx) keptExcess(acct int64) (excess int64, err error) {
 	return size - q.Limits.Storage, nil
 }
 
-// limitKept makes maintenance delete the oldest kept messages of an account that has too many.
+// limitKept makes maintenance delete the oldest kept messages of an account that has too many. It
+// marks their row by setting the column since to 0.
 func (t *tx) limitKept(acct int64) error {
 	excess, err := t.keptExcess(acct)
 	if err != nil || excess <= 0 {
 		return err
 	}
-	t.Exec(`UPDATE kept SET since = 0 WHERE box = (SELECT box FROM kept WHERE account = ? AND messages > 0 ORDER BY since LIMIT 1)`, acct)
+	t.Exec(`UPDATE kept SET since = 0
+		WHERE box = (SELECT box FROM kept WHERE account = ? AND messages > 0 ORDER BY since LIMIT 1)`, acct)
 	return nil
 }
 
@@ -50,7 +54,7 @@ func (s *Store) clearKept(ctx context.Context) error {
 	}
 	freed := int64(0)
 	for more := true; more; {
-		s.log.pace(maintenanceStep)
+		s.wal.pace(maintenanceStep)
 		var n int64
 		if err := s.write(ctx, op, func(t *tx) (err error) {
 			more, n, err = t.clearKept(op, need-freed)
@@ -69,7 +73,7 @@ func (s *Store) clearKept(ctx context.Context) error {
 }
 
 // clearKept does one step for the mailbox with the oldest kept messages. It deletes messages whose
-// retention is over, and others until they have freed the number of bytes in the parameter need.
+// retention is over, and further ones until need bytes are freed.
 func (t *tx) clearKept(op string, need int64) (more bool, freed int64, err error) {
 	var num, acct, deleted, since int64
 	found := t.row(`SELECT box, account, deleted, since FROM kept ORDER BY since LIMIT 1`, func(r *sqlite3.Stmt) {
@@ -89,13 +93,7 @@ func (t *tx) clearKept(op string, need int64) (more bool, freed int64, err error
 		}
 		need = max(need, excess)
 	}
-	query := `SELECT uid, size, body, saved FROM messages WHERE box = ? ORDER BY uid LIMIT ?`
-	if num < 0 { // messages have the ModSeq of their expunge, so the oldest ones come first
-		query = `SELECT uid, size, body, saved FROM messages INDEXED BY messages_by_expunge WHERE box = ? AND box < 0 ORDER BY modseq LIMIT ?`
-	}
-	list, err := collect(t.c, query, func(r *sqlite3.Stmt) rules.KeptMessage {
-		return rules.KeptMessage{Message: rules.Message{UID: imap.UID(r.Int(0)), Size: r.Int(1), Body: r.Int(2)}, Deleted: cmp.Or(deleted, r.Int(3))}
-	}, num, maintenanceStep+1)
+	list, err := oldestKept(t.c, num, deleted, maintenanceStep+1)
 	if err != nil {
 		return false, 0, err
 	}
@@ -110,4 +108,21 @@ func (t *tx) clearKept(op string, need int64) (more bool, freed int64, err error
 		t.Exec(`INSERT INTO dead_boxes (box) VALUES (?)`, num)
 	}
 	return true, freed, nil
+}
+
+// oldestKept reads the first messages of a keptBox, in the order of their deletion. boxDeleted is
+// keptBox.deleted.
+func oldestKept(c *sqlite3.Conn, box, boxDeleted int64, limit int) ([]rules.KeptMessage, error) {
+	query := `SELECT uid, size, body, saved FROM messages WHERE box = ? ORDER BY uid LIMIT ?`
+	if box < 0 { // these messages have the ModSeq of their expunge
+		query = `SELECT uid, size, body, saved FROM messages INDEXED BY messages_by_expunge
+			WHERE box = ? AND box < 0
+			ORDER BY modseq LIMIT ?`
+	}
+	return collect(c, query, func(r *sqlite3.Stmt) rules.KeptMessage {
+		return rules.KeptMessage{
+			Message: rules.Message{UID: imap.UID(r.Int(0)), Size: r.Int(1), Body: r.Int(2)},
+			Deleted: cmp.Or(boxDeleted, r.Int(3)),
+		}
+	}, box, limit)
 }

@@ -90,10 +90,10 @@ func (l *lookups) of(account mailbox.AccountID) []mailstore.Info {
 	return list
 }
 
-// set replaces the kept mailboxes of an account in the young generation. The parameter more is how
-// many of them are new there. The caller holds mu.
-func (l *lookups) set(account mailbox.AccountID, list []mailstore.Info, more int) {
-	l.size += more
+// set replaces the kept mailboxes of an account in the young generation. added is how many of
+// them are new there. The caller holds mu.
+func (l *lookups) set(account mailbox.AccountID, list []mailstore.Info, added int) {
+	l.size += added
 	if l.size > l.limit {
 		l.old, l.young, l.size = l.young, nil, len(list)
 		delete(l.old, account)
@@ -138,9 +138,8 @@ func (l *lookups) started() uint64 {
 	return l.begun
 }
 
-// end is called after a commit, when its events are published. The parameter started is the number
-// of changes that had begun before the commit. Changes of a failed transaction end with the next
-// commit.
+// end is called after a commit, when its events are published. started is the number of changes
+// that had begun before the commit. Changes of a failed transaction end with the next commit.
 func (l *lookups) end(started uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

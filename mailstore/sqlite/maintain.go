@@ -59,13 +59,21 @@ func (s *Store) Maintain(ctx context.Context) error {
 	if err := s.clearKept(ctx); err != nil {
 		return err
 	}
-	for _, task := range []func(*tx) (more bool, err error){
-		(*tx).clearHidden, func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t) }, (*tx).clearBox, (*tx).clearAccount, (*tx).clearIndex, (*tx).trimFeed, (*tx).bundleMore,
-	} {
+	tasks := []func(*tx) (more bool, err error){
+		(*tx).clearHidden,
+		func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t) },
+		(*tx).clearBox,
+		(*tx).clearAccount,
+		(*tx).clearIndex,
+		(*tx).trimFeed,
+		(*tx).addMissingBundles,
+	}
+	for _, task := range tasks {
 		for more := true; more; {
-			s.log.pace(maintenanceStep)
+			s.wal.pace(maintenanceStep)
 			var err error
-			if more, err = writeOne(ctx, s, "maintain", task); err != nil {
+			more, err = writeOne(ctx, s, "maintain", task)
+			if err != nil {
 				return err
 			}
 		}
@@ -78,8 +86,8 @@ func (s *Store) Maintain(ctx context.Context) error {
 
 // clearBox removes some messages of one deleted mailbox, and in the end its other rows.
 func (t *tx) clearBox() (more bool, err error) {
-	var num int64
-	if !t.row(`SELECT box FROM dead_boxes LIMIT 1`, func(r *sqlite3.Stmt) { num = r.Int(0) }) {
+	num, found := t.integer(`SELECT box FROM dead_boxes LIMIT 1`)
+	if !found {
 		return false, nil
 	}
 	var last int64
@@ -108,11 +116,13 @@ func (t *tx) clearBox() (more bool, err error) {
 
 // clearAccount removes some remaining rows of one removed account.
 func (t *tx) clearAccount() (more bool, err error) {
-	var acct int64
-	if !t.row(`SELECT account FROM dead_accounts LIMIT 1`, func(r *sqlite3.Stmt) { acct = r.Int(0) }) {
+	acct, found := t.integer(`SELECT account FROM dead_accounts LIMIT 1`)
+	if !found {
 		return false, nil
 	}
-	t.Exec(`DELETE FROM threads WHERE account = ?1 AND key IN (SELECT key FROM threads WHERE account = ?1 LIMIT ?2)`, acct, maintenanceStep)
+	t.Exec(`DELETE FROM threads
+		WHERE account = ?1 AND key IN (SELECT key FROM threads WHERE account = ?1 LIMIT ?2)`,
+		acct, maintenanceStep)
 	if t.c.Changes() == 0 {
 		t.Exec(`DELETE FROM dead_accounts WHERE account = ?`, acct)
 	}
@@ -142,34 +152,50 @@ const groupFeedSize = 4
 // trimFeed removes some rows of the feed that are too old, or that exceed its size limit. Rows that
 // a durable group needs have higher limits, except on a full disk.
 func (t *tx) trimFeed() (more bool, err error) {
-	before, always := t.now.Add(-t.s.o.FeedRetention).UnixMicro(), t.now.Add(-t.s.o.GroupRetention).UnixMicro()
-	needed := int64(math.MaxInt64) // the first row that a durable group needs
-	if !t.s.reserve.exhausted() {
-		t.row(`SELECT coalesce(min(seq) + 1, ?) FROM feed_groups WHERE seq >= (SELECT feed_floor FROM store)`,
-			func(r *sqlite3.Stmt) { needed = r.Int(0) }, needed)
-	}
-	var seq, at int64
-	n, stays, size := 0, false, t.w.feedSize
+	o := &t.s.o
+	oldest := t.now.Add(-o.FeedRetention).UnixMicro()
+	oldestForGroups := t.now.Add(-o.GroupRetention).UnixMicro()
+	firstForGroups := t.firstRowForGroups()
+
+	size := t.w.feedSize  // after the removal
+	var last feedPosition // of the rows to remove
+	count := 0
+	stopped := false
 	// The clock may have been set back, so later rows may have earlier times. Rows are removed in
 	// the order of their numbers, up to the first row that must stay.
-	if err := t.rows(`SELECT seq, at, length(event) FROM feed ORDER BY seq LIMIT ?`, func(r *sqlite3.Stmt) error {
-		stays = stays || r.Int(1) >= before && size <= t.s.o.FeedSize ||
-			r.Int(0) >= needed && r.Int(1) >= always && size <= groupFeedSize*t.s.o.FeedSize
-		if !stays {
-			seq, at = r.Int(0), r.Int(1)
+	err = t.rows(`SELECT seq, at, length(event) FROM feed ORDER BY seq LIMIT ?`, func(r *sqlite3.Stmt) error {
+		p := feedPosition{seq: r.Int(0), at: r.Int(1)}
+		stays := p.at >= oldest && size <= o.FeedSize
+		staysForGroups := p.seq >= firstForGroups && p.at >= oldestForGroups && size <= groupFeedSize*o.FeedSize
+		stopped = stopped || stays || staysForGroups
+		if !stopped {
+			last = p
 			size -= r.Int(2)
-			n++
+			count++
 		}
 		return nil
-	}, maintenanceStep); err != nil || n == 0 {
+	}, maintenanceStep)
+	if err != nil || count == 0 {
 		return false, err
 	}
-	t.Exec(`DELETE FROM feed WHERE seq <= ?`, seq)
-	t.Exec(`UPDATE store SET feed_floor = ?, feed_floor_at = ?`, seq, at)
+	t.Exec(`DELETE FROM feed WHERE seq <= ?`, last.seq)
+	t.Exec(`UPDATE store SET feed_floor = ?, feed_floor_at = ?`, last.seq, last.at)
 	if t.err == nil {
 		t.w.feedSize = size
 	}
-	return n == maintenanceStep, nil
+	return count == maintenanceStep, nil
+}
+
+// firstRowForGroups returns the number of the first row of the feed that is kept for a durable
+// group, or math.MaxInt64 if none is.
+func (t *tx) firstRowForGroups() int64 {
+	const none = int64(math.MaxInt64)
+	const query = `SELECT coalesce(min(seq) + 1, ?) FROM feed_groups WHERE seq >= (SELECT feed_floor FROM store)`
+	if t.s.reserve.exhausted() {
+		return none
+	}
+	first, _ := t.integer(query, none)
+	return first
 }
 
 // trimExpunged removes expired rows of the expunge log. For each mailbox it also records the ModSeq

@@ -72,7 +72,8 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 			if !exists(copied) {
 				continue
 			}
-			s.o.Log.Info().Str("folder", copied).Msg("this folder still has a copy of the mail from before the last upgrade; delete it when you do not need it any more")
+			s.o.Log.Info().Str("folder", copied).
+				Msg("this folder still has a copy of the mail from before the last upgrade; delete it when you do not need it any more")
 		}
 		return convert()
 	}
@@ -80,7 +81,8 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 	if err := db.QueryRowContext(ctx, "PRAGMA user_version").Scan(&complete); err != nil {
 		return err
 	}
-	return s.upgrade(ctx, have, newest, complete == have, convert)
+	resumed := complete != have
+	return s.upgrade(ctx, have, newest, resumed, convert)
 }
 
 // makePrivate creates the file of a new database, because SQLite would make it readable for all
@@ -104,11 +106,12 @@ func claim(path string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	var id, tables int64
-	if _, err := row(c, "PRAGMA application_id", func(r *sqlite3.Stmt) { id = r.Int(0) }); err != nil {
+	id, err := integer(c, "PRAGMA application_id")
+	if err != nil {
 		return err
 	}
-	if _, err := row(c, "SELECT count(*) FROM sqlite_schema", func(r *sqlite3.Stmt) { tables = r.Int(0) }); err != nil {
+	tables, err := integer(c, "SELECT count(*) FROM sqlite_schema")
+	if err != nil {
 		return err
 	}
 	switch {

@@ -21,11 +21,12 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) (list []mai
 		if err != nil {
 			return err
 		}
-		if list, err = collect(c, boxQuery+`WHERE a.id = ? ORDER BY m.name`, func(r *sqlite3.Stmt) mailstore.Info {
+		list, err = collect(c, boxQuery+`WHERE a.id = ? ORDER BY m.name`, func(r *sqlite3.Stmt) mailstore.Info {
 			var b box
 			b.scan(r)
 			return b.Info
-		}, account[:]); err != nil {
+		}, account[:])
+		if err != nil {
 			return err
 		}
 		names, err = collect(c, `SELECT name FROM subscriptions WHERE account = ?`, firstText, acct)
@@ -60,12 +61,13 @@ func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name stri
 }
 
 func subscribed(c *sqlite3.Conn, acct int64, name string) (bool, error) {
-	return row(c, `SELECT 1 FROM subscriptions WHERE account = ? AND name = ?`, func(*sqlite3.Stmt) {}, acct, name)
+	return hasRow(c, `SELECT 1 FROM subscriptions WHERE account = ? AND name = ?`, acct, name)
 }
 
 // accountNumber returns the number that an account has in the database.
 func accountNumber(c *sqlite3.Conn, op string, id mailbox.AccountID) (acct int64, err error) {
-	err = needRow(c, op, "no such account", `SELECT account FROM accounts WHERE id = ?`, func(r *sqlite3.Stmt) { acct = r.Int(0) }, id[:])
+	const query = `SELECT account FROM accounts WHERE id = ?`
+	err = needRow(c, op, "no such account", query, func(r *sqlite3.Stmt) { acct = r.Int(0) }, id[:])
 	return acct, err
 }
 
@@ -84,17 +86,20 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 		if err != nil {
 			return err
 		}
-		gone := mailbox.QuotaUsage{Storage: -b.Counts.Size - rules.KeywordStorage(keywords), Messages: -int64(b.Counts.Messages)}
+		gone := mailbox.QuotaUsage{
+			Storage:  -b.Counts.Size - rules.KeywordStorage(keywords),
+			Messages: -int64(b.Counts.Messages),
+		}
 		if err := t.charge(op, &b, gone); err != nil {
 			return err
 		}
-		return t.bury(&b, mailstore.Actor(ctx))
+		return t.deleteBox(&b, mailstore.Actor(ctx))
 	})
 }
 
-// bury removes a mailbox and emits EventDeleted. Its messages are kept for a while, or maintenance
+// deleteBox removes a mailbox and emits EventDeleted. Its messages are kept for a while, or maintenance
 // removes them.
-func (t *tx) bury(b *box, by string) error {
+func (t *tx) deleteBox(b *box, by string) error {
 	t.Exec(`DELETE FROM mailboxes WHERE box = ?`, b.num)
 	if err := t.discardBox(b, by); err != nil {
 		return err

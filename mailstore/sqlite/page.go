@@ -17,7 +17,17 @@ import (
 )
 
 // contentFields are the fields for which a page also needs the table contents.
-const contentFields = mailstore.FieldEnvelope | mailstore.FieldStructure | mailstore.FieldPreview | mailstore.FieldIDs | mailstore.FieldBody
+const contentFields = structureFields | mailstore.FieldIDs | mailstore.FieldBody
+
+// structureFields are the fields that come from the column contents.structure.
+const structureFields = mailstore.FieldEnvelope | mailstore.FieldStructure | mailstore.FieldPreview
+
+// A pageRequest selects the messages and the fields of a page.
+type pageRequest struct {
+	uids   imap.UIDSet
+	fields mailstore.Fields
+	limit  int // of rows
+}
 
 // pageQuery returns the statement that reads the fields. Connections cache each statement by its
 // text, and there are few different texts.
@@ -33,7 +43,7 @@ func pageQuery(fields mailstore.Fields) string {
 		{mailstore.FieldSize, `, m.size`},
 		{mailstore.FieldSaved, `, m.saved`},
 		{mailstore.FieldIDs, `, m.thread, c.email_id`},
-		{mailstore.FieldEnvelope | mailstore.FieldStructure | mailstore.FieldPreview, `, c.structure`},
+		{structureFields, `, c.structure`},
 		{mailstore.FieldBody, `, m.size, ` + bodyColumns},
 		{mailstore.FieldDeletedBy, `, m.deleted_by`},
 	} {
@@ -56,29 +66,35 @@ func pageQuery(fields mailstore.Fields) string {
 
 // Page implements mailstore.Messages.
 func (s *Store) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
-	return s.page(ctx, uids, fields, limit, p, func(c *sqlite3.Conn, op string) (b box, err error) {
-		err = needRow(c, op, "no such mailbox", `SELECT m.box, m.modseq, m.private_seen, `+hiddenColumn+` FROM mailboxes m WHERE m.id = ?`, func(r *sqlite3.Stmt) {
-			b.num, b.PrivateSeen, b.hidden = r.Int(0), r.Int(2) != 0, hiddenUIDs(r.Bytes(3))
+	const query = `SELECT m.box, m.modseq, m.private_seen, ` + hiddenColumn + `
+		FROM mailboxes m WHERE m.id = ?`
+	return s.page(ctx, pageRequest{uids, fields, limit}, p, func(c *sqlite3.Conn, op string) (b box, err error) {
+		err = needRow(c, op, "no such mailbox", query, func(r *sqlite3.Stmt) {
+			b.num = r.Int(0)
 			b.ModSeq = mailbox.ModSeq(r.Int(1))
+			b.PrivateSeen = r.Int(2) != 0
+			b.hidden = hiddenUIDs(r.Bytes(3))
 		}, id[:])
 		return b, err
 	})
 }
 
-// page fills p with messages of the mailbox that the function find returns.
-func (s *Store) page(ctx context.Context, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page, find func(c *sqlite3.Conn, op string) (box, error)) error {
+// page fills p with messages of the box that find returns.
+func (s *Store) page(ctx context.Context, req pageRequest, p *mailstore.Page, find func(c *sqlite3.Conn, op string) (box, error)) error {
 	const op = "read messages"
-	p.Rows, p.ModSeq, p.More = p.Rows[:0], 0, false
+	p.Rows = p.Rows[:0]
+	p.ModSeq = 0
+	p.More = false
 	return s.read(ctx, op, func(c *sqlite3.Conn) error {
 		b, err := find(c, op)
 		if err != nil {
 			return err
 		}
 		p.ModSeq = b.ModSeq
-		if err := s.fillPage(c, &b, uids, fields, limit, p); err != nil && err != errPageFull {
+		if err := s.fillPage(c, &b, req, p); err != nil && err != errPageFull {
 			return err
 		}
-		if fields&mailstore.FieldPreview != 0 {
+		if req.fields&mailstore.FieldPreview != 0 {
 			if err := s.addPreviews(c, b.num, p); err != nil {
 				return err
 			}
@@ -90,52 +106,58 @@ func (s *Store) page(ctx context.Context, uids imap.UIDSet, fields mailstore.Fie
 	})
 }
 
+// errPageFull ends the reading of rows.
 var errPageFull = errors.New("the page is full")
 
-// fillPage adds the rows of a page. It reads only the bundles if they have all requested fields.
-func (s *Store) fillPage(c *sqlite3.Conn, b *box, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) (err error) {
+// bundlesSuffice reports whether bundles have all of these fields.
+func bundlesSuffice(fields mailstore.Fields) bool {
 	inBundles := mailstore.FieldFlags | mailstore.FieldReceived | mailstore.FieldSize | mailstore.FieldSent
-	if fields&mailstore.FieldSent != 0 {
+	if fields&mailstore.FieldSent != 0 { // the structure is then only a substitute for the date
 		inBundles |= mailstore.FieldStructure
 	}
-	uids = b.visible(uids)
-	if fields&^inBundles == 0 {
-		uids, err = scanBundles(c, b.num, uids, p.Only, func(e *bundleEntry) error {
-			if len(p.Rows) == limit {
+	return fields&^inBundles == 0
+}
+
+// fillPage adds the rows of a page. It reads only the bundles if they have all requested fields.
+func (s *Store) fillPage(c *sqlite3.Conn, b *box, req pageRequest, p *mailstore.Page) (err error) {
+	req.uids = b.visible(req.uids)
+	if bundlesSuffice(req.fields) {
+		req.uids, err = eachBundled(c, b.num, req.uids, p.Only, func(e *bundleEntry) error {
+			if len(p.Rows) == req.limit {
 				p.More = true
 				return errPageFull
 			}
-			e.fill(p.Add(), fields)
+			e.fill(p.Add(), req.fields)
 			return nil
 		})
 	}
-	if err != nil || len(uids) == 0 {
+	if err != nil || len(req.uids) == 0 {
 		return err
 	}
 	first := len(p.Rows)
-	if err := s.addMessageRows(c, b, uids, fields, limit, p); err != nil && err != errPageFull {
+	if err := s.addMessageRows(c, b, req, p); err != nil && err != errPageFull {
 		return err
 	}
-	return flagsFromBundles(c, b, fields, p.Rows[first:])
+	return flagsFromBundles(c, b, req.fields, p.Rows[first:])
 }
 
 // addMessageRows adds rows from the table messages to a page. Their flags may be outdated.
-func (s *Store) addMessageRows(c *sqlite3.Conn, b *box, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
-	query := pageQuery(fields)
+func (s *Store) addMessageRows(c *sqlite3.Conn, b *box, req pageRequest, p *mailstore.Page) error {
+	query := pageQuery(req.fields)
 	words := rules.Words{}
 	size := 0
 	addRow := func(r *sqlite3.Stmt) error {
-		if len(p.Rows) == limit || size >= mailstore.PageSize {
+		if len(p.Rows) == req.limit || size >= mailstore.PageSize {
 			p.More = true
 			return errPageFull
 		}
 		row := p.Add()
-		s.scanRow(r, fields, words, row)
+		s.scanRow(r, req.fields, words, row)
 		size += len(row.Envelope) + len(row.Structure) + len(row.Body)
 		return nil
 	}
-	for _, span := range uids {
-		wanted := limit - len(p.Rows) + 1 // a further row shows that the page is full
+	for _, span := range req.uids {
+		wanted := req.limit - len(p.Rows) + 1 // a further row shows that the page is full
 		if err := rows(c, query, addRow, b.num, uint32(span.Start), uint32(span.Stop), wanted); err != nil {
 			return err
 		}
@@ -150,7 +172,7 @@ func flagsFromBundles(c *sqlite3.Conn, b *box, fields mailstore.Fields, list []m
 		uidset.Add(&uids, list[i].UID)
 	}
 	next := 0
-	_, err := scanBundles(c, b.num, uids, mailstore.Filter{}, func(e *bundleEntry) error {
+	_, err := eachBundled(c, b.num, uids, mailstore.Filter{}, func(e *bundleEntry) error {
 		if next == len(list) || list[next].UID != e.UID {
 			return errBundle
 		}
@@ -203,7 +225,7 @@ func (s *Store) scanRow(r *sqlite3.Stmt, fields mailstore.Fields, words rules.Wo
 		copy(m.EmailID[:], r.Bytes(i+1))
 		i += 2
 	}
-	if fields&(mailstore.FieldEnvelope|mailstore.FieldStructure|mailstore.FieldPreview) != 0 {
+	if fields&structureFields != 0 {
 		stored := r.Bytes(i)
 		i++
 		if fields&mailstore.FieldStructure != 0 {

@@ -31,7 +31,11 @@ func (s *Store) accountQuota(c *sqlite3.Conn, op string, account mailbox.Account
 		q.Usage = mailbox.QuotaUsage{Storage: r.Int(usedStorage), Messages: r.Int(usedMessages)}
 		if !r.Null(domainStorage) {
 			q.Domain = true
-			q.Limits = mailbox.QuotaLimits{Storage: r.Int(domainStorage), Messages: r.Int(domainMessages), Mailboxes: r.Int(domainMailboxes)}
+			q.Limits = mailbox.QuotaLimits{
+				Storage:   r.Int(domainStorage),
+				Messages:  r.Int(domainMessages),
+				Mailboxes: r.Int(domainMailboxes),
+			}
 		}
 		if !r.Null(ownStorage) {
 			q.Domain = false
@@ -49,18 +53,23 @@ func (s *Store) accountQuota(c *sqlite3.Conn, op string, account mailbox.Account
 // countMailboxes adds the number of mailboxes to the usage in q. Only requests that change or
 // report this number need to call it.
 func countMailboxes(c *sqlite3.Conn, q *mailbox.Quota) (err error) {
-	q.Usage.Mailboxes, err = integer(c, `SELECT count(*) FROM mailboxes WHERE account = (SELECT account FROM accounts WHERE id = ?)`, q.Account[:])
+	const query = `SELECT count(*) FROM mailboxes WHERE account = (SELECT account FROM accounts WHERE id = ?)`
+	q.Usage.Mailboxes, err = integer(c, query, q.Account[:])
 	return err
 }
 
 // fits returns the quotas of the account of b, or an error of kind OverQuota if it has no room for the
 // additional usage. If delivery is true, new messages may exceed the storage limit once, by up to
 // QuotaPolicy.Grace.
-func (s *Store) fits(c *sqlite3.Conn, op string, b *box, add mailbox.QuotaUsage, delivery bool) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
-	if own, err = s.accountQuota(c, op, b.Account); err != nil {
+func (s *Store) fits(
+	c *sqlite3.Conn, op string, b *box, add mailbox.QuotaUsage, delivery bool,
+) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
+	own, err = s.accountQuota(c, op, b.Account)
+	if err != nil {
 		return own, nil, err
 	}
-	if !rules.Room(s.o.QuotaPolicy(), own.Limits, own.Usage, b.SpecialUse, delivery).Fits(own.Usage, add) {
+	limits := rules.Room(s.o.QuotaPolicy(), own.Limits, own.Usage, b.SpecialUse, delivery)
+	if !limits.Fits(own.Usage, add) {
 		return own, nil, refuse(mailbox.OverQuota, op, "")
 	}
 	shared, err = fitsShared(c, op, b.acct, add)
@@ -72,8 +81,7 @@ func (t *tx) charge(op string, b *box, add mailbox.QuotaUsage) error {
 	return t.chargeMail(op, b, add, false)
 }
 
-// chargeMail does the same as charge, for new messages. The parameter delivery means the same as in
-// fits.
+// chargeMail does the same as charge, for new messages. For delivery, see fits.
 func (t *tx) chargeMail(op string, b *box, add mailbox.QuotaUsage, delivery bool) error {
 	t.touch(b.num)
 	growth := add.Add(t.freed)
@@ -120,8 +128,10 @@ func (t *tx) warn(own mailbox.Quota, shared []mailbox.SharedQuota, add mailbox.Q
 	now.Usage = own.Usage.Add(add)
 	t.emitWarnings("", own, now)
 	for _, s := range shared {
-		t.emitWarnings(s.Name, mailbox.Quota{Account: own.Account, Limits: s.Limits, Usage: s.Usage},
-			mailbox.Quota{Account: own.Account, Limits: s.Limits, Usage: s.Usage.Add(add)})
+		before := mailbox.Quota{Account: own.Account, Limits: s.Limits, Usage: s.Usage}
+		after := before
+		after.Usage = s.Usage.Add(add)
+		t.emitWarnings(s.Name, before, after)
 	}
 }
 
@@ -164,12 +174,15 @@ func (t *tx) SetQuota(op string, account mailbox.AccountID, l *mailbox.QuotaLimi
 	if err != nil {
 		return err
 	}
-	var own [3]any // NULL
+	var storage, messages, mailboxes any // NULL if the account has no limits of its own
 	if l != nil {
-		l := l.Over(was.Limits).Normal()
-		own = [3]any{l.Storage, l.Messages, l.Mailboxes}
+		own := l.Over(was.Limits).Normal()
+		storage = own.Storage
+		messages = own.Messages
+		mailboxes = own.Mailboxes
 	}
-	t.Exec(`UPDATE accounts SET storage_limit = ?2, messages_limit = ?3, mailboxes_limit = ?4 WHERE id = ?1`, account[:], own[0], own[1], own[2])
+	t.Exec(`UPDATE accounts SET storage_limit = ?2, messages_limit = ?3, mailboxes_limit = ?4 WHERE id = ?1`,
+		account[:], storage, messages, mailboxes)
 	t.Emit(mailbox.Event{Kind: mailbox.EventQuotaChanged, Account: account})
 	now, err := t.s.accountQuota(t.c, op, account)
 	if err == nil {
@@ -186,51 +199,70 @@ func (s *Store) RecountQuota(ctx context.Context, account mailbox.AccountID, men
 		s.recount.Lock()
 		defer s.recount.Unlock()
 	}
-	if err := s.read(ctx, op, func(c *sqlite3.Conn) error {
+	err = s.read(ctx, op, func(c *sqlite3.Conn) error {
 		q, err := s.accountQuota(c, op, account)
 		if err != nil {
-			return err
-		}
-		if is, err = countUsage(c, account); err != nil {
 			return err
 		}
 		if err := countMailboxes(c, &q); err != nil {
 			return err
 		}
-		was, is.Mailboxes = q.Usage, q.Usage.Mailboxes
-		return nil
-	}); err != nil || !mend || was == is {
+		was = q.Usage
+		is, err = countUsage(c, account)
+		is.Mailboxes = was.Mailboxes // this number is always counted, never recorded
+		return err
+	})
+	if err != nil || !mend || was == is {
 		return was, is, err
 	}
-	storage, messages := is.Storage-was.Storage, is.Messages-was.Messages
-	if err := s.exec(context.WithoutCancel(ctx), op, `UPDATE accounts SET storage = storage + ?, messages = messages + ? WHERE id = ?`, storage, messages, account[:]); err != nil {
+	const correct = `UPDATE accounts SET storage = storage + ?, messages = messages + ? WHERE id = ?`
+	storage := is.Storage - was.Storage
+	messages := is.Messages - was.Messages
+	if err := s.exec(context.WithoutCancel(ctx), op, correct, storage, messages, account[:]); err != nil {
 		return mailbox.QuotaUsage{}, mailbox.QuotaUsage{}, err
 	}
 	return was, is, nil
 }
 
-// countUsage adds up the messages and keywords of an account.
+// countUsage adds up the visible messages and the keywords of an account.
 func countUsage(c *sqlite3.Conn, account mailbox.AccountID) (u mailbox.QuotaUsage, err error) {
-	if _, err := row(c, `SELECT coalesce(sum(size), 0), count(*) FROM messages WHERE box IN
-		(SELECT box FROM mailboxes WHERE account = (SELECT account FROM accounts WHERE id = ?))`, func(r *sqlite3.Stmt) {
-		u = mailbox.QuotaUsage{Storage: r.Int(0), Messages: r.Int(1)}
-	}, account[:]); err != nil {
-		return u, err
-	}
-	keywords, err := collect(c, `SELECT k.name FROM mailboxes m JOIN keywords k ON k.box = m.box WHERE m.account = (SELECT account FROM accounts WHERE id = ?)`, firstText, account[:])
+	const messagesQuery = `SELECT coalesce(sum(size), 0), count(*) FROM messages
+		WHERE box IN (SELECT box FROM mailboxes WHERE account = (SELECT account FROM accounts WHERE id = ?))`
+	const keywordsQuery = `SELECT k.name FROM mailboxes m JOIN keywords k ON k.box = m.box
+		WHERE m.account = (SELECT account FROM accounts WHERE id = ?)`
+	_, err = row(c, messagesQuery, func(r *sqlite3.Stmt) { u = scanUsage(r) }, account[:])
 	if err != nil {
 		return u, err
 	}
-	u.Storage += rules.KeywordStorage(keywords)
-	return u, rows(c, `SELECT m.box, h.uids FROM mailboxes m JOIN hidden h ON h.box = m.box WHERE m.account = (SELECT account FROM accounts WHERE id = ?)`, func(h *sqlite3.Stmt) error {
-		for _, uids := range hiddenUIDs(h.Bytes(1)) {
-			if _, err := row(c, `SELECT coalesce(sum(size), 0), count(*) FROM messages WHERE box = ? AND uid BETWEEN ? AND ?`, func(r *sqlite3.Stmt) {
-				u.Storage -= r.Int(0)
-				u.Messages -= r.Int(1)
-			}, h.Int(0), uint32(uids.Start), uint32(uids.Stop)); err != nil {
+	keywords, err := collect(c, keywordsQuery, firstText, account[:])
+	if err != nil {
+		return u, err
+	}
+	hidden, err := countHidden(c, account)
+	u.Storage += rules.KeywordStorage(keywords) - hidden.Storage
+	u.Messages -= hidden.Messages
+	return u, err
+}
+
+// countHidden adds up the hidden messages of an account.
+func countHidden(c *sqlite3.Conn, account mailbox.AccountID) (u mailbox.QuotaUsage, err error) {
+	const hiddenQuery = `SELECT m.box, h.uids FROM mailboxes m JOIN hidden h ON h.box = m.box
+		WHERE m.account = (SELECT account FROM accounts WHERE id = ?)`
+	const rangeQuery = `SELECT coalesce(sum(size), 0), count(*) FROM messages WHERE box = ? AND uid BETWEEN ? AND ?`
+	add := func(r *sqlite3.Stmt) { u = u.Add(scanUsage(r)) }
+	err = rows(c, hiddenQuery, func(r *sqlite3.Stmt) error {
+		box := r.Int(0)
+		for _, span := range hiddenUIDs(r.Bytes(1)) {
+			if _, err := row(c, rangeQuery, add, box, uint32(span.Start), uint32(span.Stop)); err != nil {
 				return err
 			}
 		}
 		return nil
 	}, account[:])
+	return u, err
+}
+
+// scanUsage reads a row with a size and a number of messages.
+func scanUsage(r *sqlite3.Stmt) mailbox.QuotaUsage {
+	return mailbox.QuotaUsage{Storage: r.Int(0), Messages: r.Int(1)}
 }

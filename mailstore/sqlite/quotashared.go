@@ -11,12 +11,19 @@ import (
 
 // sharedQuery reads shared quotas. Triggers of the database keep their usage right. The caller
 // appends a WHERE clause.
-const sharedQuery = `SELECT q.name, q.storage_limit, q.messages_limit, q.mailboxes_limit, q.each_storage, q.each_messages, q.each_mailboxes,
-	q.storage, q.messages, q.mailboxes, q.accounts FROM shared_quotas q `
+const sharedQuery = `SELECT q.name,
+		q.storage_limit, q.messages_limit, q.mailboxes_limit,
+		q.each_storage, q.each_messages, q.each_mailboxes,
+		q.storage, q.messages, q.mailboxes, q.accounts
+	FROM shared_quotas q `
 
 func scanShared(r *sqlite3.Stmt) mailbox.SharedQuota {
-	q := mailbox.SharedQuota{Name: r.Text(0), Limits: mailbox.QuotaLimits{Storage: r.Int(1), Messages: r.Int(2), Mailboxes: r.Int(3)},
-		Usage: mailbox.QuotaUsage{Storage: r.Int(7), Messages: r.Int(8), Mailboxes: r.Int(9)}, Accounts: r.Int(10)}
+	q := mailbox.SharedQuota{
+		Name:     r.Text(0),
+		Limits:   mailbox.QuotaLimits{Storage: r.Int(1), Messages: r.Int(2), Mailboxes: r.Int(3)},
+		Usage:    mailbox.QuotaUsage{Storage: r.Int(7), Messages: r.Int(8), Mailboxes: r.Int(9)},
+		Accounts: r.Int(10),
+	}
 	if !r.Null(4) {
 		q.Each = &mailbox.QuotaLimits{Storage: r.Int(4), Messages: r.Int(5), Mailboxes: r.Int(6)}
 	}
@@ -25,7 +32,8 @@ func scanShared(r *sqlite3.Stmt) mailbox.SharedQuota {
 
 // sharedOf returns the shared quotas of an account.
 func sharedOf(c *sqlite3.Conn, acct int64) ([]mailbox.SharedQuota, error) {
-	return collect(c, sharedQuery+`JOIN quota_members m ON m.name = q.name WHERE m.account = ? ORDER BY q.name`, scanShared, acct)
+	const query = sharedQuery + `JOIN quota_members m ON m.name = q.name WHERE m.account = ? ORDER BY q.name`
+	return collect(c, query, scanShared, acct)
 }
 
 // fitsShared returns the shared quotas of an account, or an error of kind OverQuota if the additional
@@ -45,13 +53,21 @@ func fitsShared(c *sqlite3.Conn, op string, acct int64, add mailbox.QuotaUsage) 
 
 // SharedQuotaList implements mailstore.SharedQuotas.
 func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota, err error) {
+	const addedUsers = `SELECT u.name FROM quota_members m JOIN users u ON u.account = m.account
+		WHERE m.name = ? AND NOT m.domain
+		ORDER BY u.name`
 	err = s.read(ctx, "list shared quotas", func(c *sqlite3.Conn) (err error) {
 		list, err = collect(c, sharedQuery+`ORDER BY q.name`, scanShared)
-		for i := 0; i < len(list) && err == nil; i++ {
-			list[i].Added, err = collect(c, `SELECT u.name FROM quota_members m JOIN users u ON u.account = m.account WHERE m.name = ? AND NOT m.domain ORDER BY u.name`,
-				firstText, list[i].Name)
+		if err != nil {
+			return err
 		}
-		return err
+		for i := range list {
+			list[i].Added, err = collect(c, addedUsers, firstText, list[i].Name)
+			if err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 	return list, err
 }
@@ -89,9 +105,11 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 		return err
 	}
 	return s.write(ctx, op, func(t *tx) error {
-		if !t.row(`SELECT 1 FROM shared_quotas WHERE name = ?`, func(*sqlite3.Stmt) {}, name) {
+		if !t.hasRow(`SELECT 1 FROM shared_quotas WHERE name = ?`, name) {
 			t.Exec(`INSERT INTO shared_quotas (name, storage_limit, messages_limit, mailboxes_limit) VALUES (?, -1, -1, 0)`, name)
-			t.Exec(`INSERT INTO quota_members (account, name, domain) SELECT account, ?1, 1 FROM users WHERE substr(name, -length(?1)) = ?1`, name)
+			// The quota of a domain is named "@domain", and includes all its users.
+			t.Exec(`INSERT INTO quota_members (account, name, domain)
+				SELECT account, ?1, 1 FROM users WHERE substr(name, -length(?1)) = ?1`, name)
 		}
 		records.SetSharedLimits(t, name, c)
 		return t.changeMembers(op, name, c)
@@ -121,7 +139,7 @@ func (t *tx) changeMembers(op, name string, c mailbox.SharedQuotaChange) error {
 func (s *Store) RemoveSharedQuota(ctx context.Context, name string) error {
 	const op = "remove quota"
 	return s.write(ctx, op, func(t *tx) error {
-		if !t.row(`SELECT 1 FROM shared_quotas WHERE name = ?`, func(*sqlite3.Stmt) {}, name) {
+		if !t.hasRow(`SELECT 1 FROM shared_quotas WHERE name = ?`, name) {
 			return refuse(mailbox.NonExistent, op, "no such shared quota")
 		}
 		t.Exec(`DELETE FROM quota_members WHERE name = ?`, name)

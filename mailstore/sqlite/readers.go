@@ -14,7 +14,7 @@ import (
 
 // readers are the connections for reading. Each connection serves one caller at a time.
 type readers struct {
-	n int
+	n int // connections
 
 	mu      sync.Mutex
 	free    []*reader // without an open transaction
@@ -46,14 +46,14 @@ func newReaders(s *Store) (*readers, error) {
 	p.given = sync.NewCond(&p.mu)
 	for range s.o.Readers {
 		c, err := s.connect(s.o.ReaderCache)
-		if err == nil {
-			err = c.Exec("PRAGMA query_only = ON")
-		}
 		if err != nil {
 			return nil, errors.Join(err, p.close())
 		}
 		p.n++
 		p.free = append(p.free, &reader{Conn: c})
+		if err := c.Exec("PRAGMA query_only = ON"); err != nil {
+			return nil, errors.Join(err, p.close())
+		}
 	}
 	return p, nil
 }
@@ -127,7 +127,8 @@ func (p *readers) give(r *reader) {
 		p.mu.Lock()
 	}
 	if first := p.waiting.Front(); first != nil {
-		p.waiting.Remove(first).(chan *reader) <- r
+		turn := p.waiting.Remove(first).(chan *reader)
+		turn <- r
 		return
 	}
 	p.free = append(p.free, r)
@@ -152,12 +153,18 @@ func (r *reader) end() {
 	}
 }
 
-// figures returns the state of the connections.
-func (p *readers) figures() mailstore.Pool {
+// stats returns the state of the connections.
+func (p *readers) stats() mailstore.Pool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return mailstore.Pool{Open: p.n, Used: p.n - len(p.free), Max: p.n, Opened: uint64(p.n),
-		Waits: p.waits.Load(), Waited: time.Duration(p.waited.Load())}
+	return mailstore.Pool{
+		Open:   p.n,
+		Used:   p.n - len(p.free),
+		Max:    p.n,
+		Opened: uint64(p.n),
+		Waits:  p.waits.Load(),
+		Waited: time.Duration(p.waited.Load()),
+	}
 }
 
 // read runs f on one snapshot of the database.

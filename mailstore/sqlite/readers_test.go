@@ -42,7 +42,7 @@ func TestReadOwnWrites(t *testing.T) {
 	callers.Wait()
 	s.stop()
 	s.tasks.Wait()
-	if used := s.readers.figures().Used; used != 0 {
+	if used := s.readers.stats().Used; used != 0 {
 		t.Errorf("%d connections were not given back", used)
 	}
 	r, err := s.readers.take(t.Context())

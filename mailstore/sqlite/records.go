@@ -15,10 +15,13 @@ type shared = records.Store
 
 func newShared(s *Store) *shared {
 	return records.New(access{s}, records.Options{
-		MaxMailboxes: s.o.MaxMailboxes, AnnotationSize: s.o.AnnotationSize, RemovedRetention: s.o.RemovedRetention,
+		MaxMailboxes:     s.o.MaxMailboxes,
+		AnnotationSize:   s.o.AnnotationSize,
+		RemovedRetention: s.o.RemovedRetention,
 		// Each new message writes the row of its account, so long texts are in another table.
-		Annotations:     `(SELECT list FROM annotations n WHERE n.account = a.account)`,
-		SaveAnnotations: `INSERT INTO annotations (account, list) VALUES ($1, $2) ON CONFLICT (account) DO UPDATE SET list = excluded.list`,
+		Annotations: `(SELECT list FROM annotations n WHERE n.account = a.account)`,
+		SaveAnnotations: `INSERT INTO annotations (account, list) VALUES ($1, $2)
+			ON CONFLICT (account) DO UPDATE SET list = excluded.list`,
 		UserName: func(id string) string {
 			return `coalesce((SELECT u.name FROM users u JOIN accounts a ON a.account = u.account WHERE a.id = ` + id + `), '')`
 		},
@@ -60,10 +63,14 @@ func (t *tx) Account(op string, id mailbox.AccountID) (records.Account, error) {
 }
 
 // ChangeDomain implements records.Tx.
-func (t *tx) ChangeDomain(account mailbox.AccountID, _, now string) {
-	t.Exec(`DELETE FROM quota_members WHERE account = (SELECT account FROM accounts WHERE id = ?1) AND domain AND name <> ?2`, account[:], now)
-	t.Exec(`INSERT INTO quota_members (account, name, domain) SELECT a.account, q.name, 1 FROM accounts a, shared_quotas q WHERE a.id = ?1 AND q.name = ?2
-		ON CONFLICT (account, name) DO UPDATE SET domain = 1`, account[:], now)
+func (t *tx) ChangeDomain(account mailbox.AccountID, _, newDomain string) {
+	t.Exec(`DELETE FROM quota_members
+		WHERE account = (SELECT account FROM accounts WHERE id = ?1) AND domain AND name <> ?2`,
+		account[:], newDomain)
+	t.Exec(`INSERT INTO quota_members (account, name, domain)
+		SELECT a.account, q.name, 1 FROM accounts a, shared_quotas q WHERE a.id = ?1 AND q.name = ?2
+		ON CONFLICT (account, name) DO UPDATE SET domain = 1`,
+		account[:], newDomain)
 }
 
 // LeaveQuotas implements records.Tx. The account is about to be removed, so it waits for the end of
@@ -83,7 +90,8 @@ func (t *tx) LeaveQuotas(a records.Account, _ string) (added []string, err error
 // JoinQuotas implements records.Tx.
 func (t *tx) JoinQuotas(a records.Account, names []string) {
 	for _, name := range names {
-		t.Exec(`INSERT INTO quota_members (account, name, domain) SELECT ?, name, 0 FROM shared_quotas WHERE name = ?`, a.Number, name)
+		t.Exec(`INSERT INTO quota_members (account, name, domain)
+			SELECT ?, name, 0 FROM shared_quotas WHERE name = ?`, a.Number, name)
 	}
 }
 

@@ -24,15 +24,16 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 	})
 }
 
-// tellMoved is the largest number of messages for which the Changes of renaming INBOX list the
+// maxListedMoves is the largest number of messages for which the Changes of renaming INBOX list the
 // UIDs. With more messages, these Changes are truncated.
-const tellMoved = 10_000
+const maxListedMoves = 10_000
 
 // moveInbox moves all messages of INBOX, with their UIDs, into a new mailbox. The two mailboxes
 // exchange their numbers (mailboxes.box), so that no message has to be written. The expunge log
 // stays with the messages, and INBOX begins a new one.
 func (t *tx) moveInbox(op string, inbox *box, to string) error {
-	created, err := records.NewForInbox(t.s.shared, t, op, records.Account{Number: inbox.acct, ID: inbox.Account}, inbox.ID, to)
+	account := records.Account{Number: inbox.acct, ID: inbox.Account}
+	created, err := records.NewForInbox(t.s.shared, t, op, account, inbox.ID, to)
 	if err != nil || inbox.Counts.Messages == 0 {
 		return err
 	}
@@ -41,7 +42,7 @@ func (t *tx) moveInbox(op string, inbox *box, to string) error {
 		return err
 	}
 	var list []rules.Message
-	truncated := inbox.Counts.Messages > tellMoved
+	truncated := inbox.Counts.Messages > maxListedMoves
 	if !truncated {
 		if list, err = messageRows(t.c, op, inbox, allUIDs, 0, math.MaxInt); err != nil {
 			return err
@@ -50,9 +51,11 @@ func (t *tx) moveInbox(op string, inbox *box, to string) error {
 	added, gone := t.s.rules(op, inbox).RenameInbox(t.s.rules(op, &b), list)
 	added.Truncated, gone.Truncated = truncated, truncated
 	added.ModSeq = gone.ModSeq // higher than the ModSeqs of the moved messages
-	for _, move := range [][2]int64{{inbox.num, 0}, {b.num, inbox.num}, {0, b.num}} {
-		t.Exec(`UPDATE mailboxes SET box = ?2 WHERE box = ?1`, move[0], move[1])
-	}
+	const renumber = `UPDATE mailboxes SET box = ?2 WHERE box = ?1`
+	const unused = 0 // numbers are unique at any time
+	t.Exec(renumber, inbox.num, unused)
+	t.Exec(renumber, b.num, inbox.num)
+	t.Exec(renumber, unused, b.num)
 	if inbox.PrivateSeen { // the new mailbox is not shared
 		t.Exec(`DELETE FROM seen WHERE box = ?`, inbox.num)
 	}
@@ -62,7 +65,8 @@ func (t *tx) moveInbox(op string, inbox *box, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := t.addKeywords(op, inbox, 0, keywords, false); err != nil { // INBOX keeps its keywords too, so they count twice
+	// INBOX keeps its keywords too, so they count twice.
+	if err := t.addKeywords(op, inbox, 0, keywords); err != nil {
 		return err
 	}
 	t.conclude(&b, added)

@@ -14,13 +14,12 @@ import (
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
 const (
 	reserveName = "reserve"
-	// lookEvery is the interval for checking whether a full disk has space again.
-	lookEvery = time.Second
+	// pollEvery is the interval for checking whether a full disk has space again.
+	pollEvery = time.Second
 )
 
 // A reserve is a file that only occupies space. On a full disk it is deleted, because removing
@@ -33,7 +32,7 @@ type reserve struct {
 
 	mu     sync.Mutex
 	full   bool
-	looked time.Time
+	polled time.Time // when the free space was last checked
 }
 
 // newReserve creates the reserve of a data folder, at most a sixteenth of the disk.
@@ -42,7 +41,7 @@ func newReserve(dir string, size int64, log zerolog.Logger) *reserve {
 	if _, whole, err := diskSpace(dir); err == nil {
 		r.size = min(r.size, whole/16)
 	}
-	r.look()
+	r.poll()
 	if free, _, err := diskSpace(dir); err == nil && free < r.size/8 { // SQLite needs space to open the database
 		r.spend()
 	}
@@ -66,7 +65,7 @@ func (r *reserve) spend() {
 	if !r.full {
 		r.log.Error().Str("folder", filepath.Dir(r.path)).Msg("no space left on the disk: new mail is refused, stored mail can be deleted")
 	}
-	r.full, r.looked = true, time.Now()
+	r.full, r.polled = true, time.Now()
 	_ = os.Remove(r.path) // it may not exist
 }
 
@@ -79,27 +78,29 @@ func (r *reserve) short() bool {
 // exhausted reports whether the disk is full. From time to time it checks the disk again.
 func (r *reserve) exhausted() bool {
 	r.mu.Lock()
-	again := r.full && time.Since(r.looked) >= lookEvery
+	again := r.full && time.Since(r.polled) >= pollEvery
 	full := r.full
 	r.mu.Unlock()
 	if again {
-		return r.look()
+		return r.poll()
 	}
 	return full
 }
 
-// look creates the reserve if it is missing, and reports whether the disk is too full for it.
-func (r *reserve) look() (full bool) {
+// poll creates the reserve if it is missing, and reports whether the disk is too full for it.
+func (r *reserve) poll() (full bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.looked = time.Now()
+	r.polled = time.Now()
 	was := r.full
 	if fi, err := os.Stat(r.path); err != nil || fi.Size() != r.size {
 		_ = os.Remove(r.path) // a reserve of another size may exist
 		r.full = r.short()
-		if !r.full && r.size > 0 && allocate(r.path, r.size) != nil {
-			r.full = true
-			_ = os.Remove(r.path)
+		if !r.full && r.size > 0 {
+			if err := allocate(r.path, r.size); err != nil {
+				r.full = true
+				_ = os.Remove(r.path)
+			}
 		}
 	}
 	switch {
@@ -120,8 +121,7 @@ func (t *tx) roomFor(op string, bytes int64) error {
 		}
 		t.s.reserve.spend()
 	}
-	var free int64
-	t.row(`SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size`, func(r *sqlite3.Stmt) { free = r.Int(0) })
+	free, _ := t.integer(`SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size`)
 	if free < 2*bytes+t.s.reserve.size/8 {
 		return mailbox.NoSpace(op, nil)
 	}
@@ -134,28 +134,30 @@ func (t *tx) roomFor(op string, bytes int64) error {
 func (t *tx) canGrow(bytes int64) bool {
 	reserved := t.s.reserve.size * 3 / 4
 	bytes = min(bytes, t.s.reserve.size/2) // large amounts are mostly blobs and copies, which need few pages
-	if reserved == 0 || t.s.log.size+2*bytes <= reserved {
+	if reserved == 0 || t.s.wal.size+2*bytes <= reserved {
 		return true
 	}
 	free, _, err := diskSpace(filepath.Dir(t.s.path))
-	file, err2 := os.Stat(t.s.path)
-	if err != nil || err2 != nil {
-		return true // the write shows it
+	if err != nil {
+		return true // the write will show it
 	}
-	var whole int64
-	t.row(`SELECT page_count * page_size FROM pragma_page_count, pragma_page_size`, func(r *sqlite3.Stmt) { whole = r.Int(0) })
-	return whole-file.Size()+2*bytes <= free+reserved
+	file, err := os.Stat(t.s.path)
+	if err != nil {
+		return true
+	}
+	size, _ := t.integer(`SELECT page_count * page_size FROM pragma_page_count, pragma_page_size`)
+	onlyInLog := size - file.Size()
+	return onlyInLog+2*bytes <= free+reserved
 }
 
-// A frugal blob store accepts no blobs on a full disk, so that they do not use up the space of the
-// reserve.
-type frugal struct {
+// guardedBlobs accepts no blobs on a full disk, so that they do not use up the space of the reserve.
+type guardedBlobs struct {
 	blob.Store
 	reserve *reserve
 }
 
 // Put implements blob.Store.
-func (f *frugal) Put(ctx context.Context, id blob.ID, r io.Reader) (int64, error) {
+func (f *guardedBlobs) Put(ctx context.Context, id blob.ID, r io.Reader) (int64, error) {
 	if f.reserve.exhausted() {
 		return 0, mailbox.NoSpace("store blob", nil)
 	}

@@ -47,11 +47,19 @@ func (s *Store) Unseen(ctx context.Context, id mailbox.ID, guest mailbox.Account
 
 // guestSeen reads the private \Seen flags of a guest for some messages, in ascending order of UID.
 func guestSeen(c *sqlite3.Conn, box int64, guest mailbox.AccountID, uids imap.UIDSet) (list []rules.PrivateSeen, err error) {
-	for _, r := range uids {
-		if err := rows(c, `SELECT uid, seen, modseq FROM seen WHERE guest = ? AND box = ? AND uid BETWEEN ? AND ? ORDER BY uid`, func(r *sqlite3.Stmt) error {
-			list = append(list, rules.PrivateSeen{UID: imap.UID(r.Int(0)), Seen: r.Int(1) != 0, ModSeq: mailbox.ModSeq(r.Int(2))})
-			return nil
-		}, guest[:], box, uint32(r.Start), uint32(r.Stop)); err != nil {
+	const query = `SELECT uid, seen, modseq FROM seen
+		WHERE guest = ? AND box = ? AND uid BETWEEN ? AND ?
+		ORDER BY uid`
+	add := func(r *sqlite3.Stmt) error {
+		list = append(list, rules.PrivateSeen{
+			UID:    imap.UID(r.Int(0)),
+			Seen:   r.Int(1) != 0,
+			ModSeq: mailbox.ModSeq(r.Int(2)),
+		})
+		return nil
+	}
+	for _, span := range uids {
+		if err := rows(c, query, add, guest[:], box, uint32(span.Start), uint32(span.Stop)); err != nil {
 			return nil, err
 		}
 	}
@@ -72,10 +80,11 @@ func showGuest(c *sqlite3.Conn, box int64, p *mailstore.Page) error {
 // setSeen stores private \Seen flags of a guest.
 func (t *tx) setSeen(b *box, f mailbox.FlagChange, m mailbox.ModSeq) {
 	if f.User == b.Account {
-		return // this flag is in the table messages
+		return // the owner's flag is stored with the message
 	}
 	for _, r := range f.UIDs {
-		t.Exec(`INSERT INTO seen (guest, box, uid, seen, modseq) SELECT ?1, box, uid, ?2, ?3 FROM messages WHERE box = ?4 AND uid BETWEEN ?5 AND ?6
+		t.Exec(`INSERT INTO seen (guest, box, uid, seen, modseq)
+			SELECT ?1, box, uid, ?2, ?3 FROM messages WHERE box = ?4 AND uid BETWEEN ?5 AND ?6
 			ON CONFLICT DO UPDATE SET seen = excluded.seen, modseq = excluded.modseq`,
 			f.User[:], f.Flags.System&mailbox.Seen != 0, int64(m), b.num, uint32(r.Start), uint32(r.Stop))
 	}
@@ -94,8 +103,11 @@ func seenSince(db *sqlite3.Conn, b *box, c *mailbox.Change) (bool, error) {
 	if !b.PrivateSeen {
 		return true, nil
 	}
+	const query = `SELECT guest, uid, seen
+		FROM (SELECT * FROM seen INDEXED BY seen_by_modseq WHERE box = ? AND modseq > ? LIMIT ?)
+		ORDER BY guest, seen, uid`
 	n := 0
-	err := rows(db, `SELECT guest, uid, seen FROM (SELECT * FROM seen INDEXED BY seen_by_modseq WHERE box = ? AND modseq > ? LIMIT ?) ORDER BY guest, seen, uid`, func(r *sqlite3.Stmt) error {
+	err := rows(db, query, func(r *sqlite3.Stmt) error {
 		c.Flags = rules.AddPrivateSeen(c.Flags, mailbox.AccountID(r.Bytes(0)), imap.UID(r.Int(1)), r.Int(2) != 0)
 		n++
 		return nil

@@ -28,7 +28,7 @@ func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapsho
 			return err
 		}
 		n := 0
-		return b.each(c, allUIDs, mailstore.Filter{}, func(e *bundleEntry) error {
+		return b.eachMessage(c, allUIDs, mailstore.Filter{}, func(e *bundleEntry) error {
 			uidset.Add(&snap.UIDs, e.UID)
 			if snap.FirstUnseen == 0 && e.Flags.System&mailbox.Seen == 0 {
 				snap.FirstUnseen = e.UID
@@ -65,13 +65,14 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 			return nil
 		}
 		var flags rules.Flagging
-		if err := b.each(db, allUIDs, mailstore.Filter{ModSeq: since + 1}, func(e *bundleEntry) error {
+		err = b.eachMessage(db, allUIDs, mailstore.Filter{ModSeq: since + 1}, func(e *bundleEntry) error {
 			if e.created > since {
 				uidset.Add(&c.Added, e.UID)
 			}
 			flags.Add(e.UID, e.Flags)
 			return nil
-		}); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 		c.Flags = flags.Changes()

@@ -41,9 +41,9 @@ type Store struct {
 	mailstore.Defaults
 	*folder
 	*shared
-	publish mailstore.Publish
-	once    sync.Once
-	cerr    error // of Close
+	publish  mailstore.Publish
+	once     sync.Once
+	closeErr error // of Close
 }
 
 // A folder is an open data folder, with all parts that its Stores share.
@@ -58,7 +58,7 @@ type folder struct {
 	codec    *incoming.Codec
 	receiver *incoming.Receiver
 	writer   *writer
-	log      *checkpointer
+	wal      *checkpointer
 	readers  *readers
 	lookups  *lookups
 
@@ -71,9 +71,9 @@ type folder struct {
 	surveyed  atomic.Int64                       // Unix time at which maintenance last read the whole store
 	keepBlobs sync.RWMutex                       // held for reading while blobs must not be deleted
 
-	stop  context.CancelFunc // ends maintenance
-	tasks sync.WaitGroup
-	ways  atomic.Int32 // Stores not closed yet
+	stop   context.CancelFunc // ends maintenance
+	tasks  sync.WaitGroup
+	stores atomic.Int32 // Stores not closed yet
 }
 
 var _ mailstore.Store = (*Store)(nil)
@@ -81,9 +81,14 @@ var _ mailstore.Store = (*Store)(nil)
 // Open opens the store in a data folder, creates it if needed, and updates its schema. The error is
 // of kind InUse if another process has the folder open.
 func Open(ctx context.Context, o Options) (*Store, error) {
-	f := &folder{o: o.withDefaults(), path: filepath.Join(o.Dir, databaseName), stop: func() {}, soon: make(chan struct{}, 1)}
+	f := &folder{
+		o:    o.withDefaults(),
+		path: filepath.Join(o.Dir, databaseName),
+		stop: func() {},
+		soon: make(chan struct{}, 1),
+	}
 	f.lookups = newLookups(f.o.ReaderCache << 10)
-	s := f.way(f.o.Publish)
+	s := f.newStore(f.o.Publish)
 	if err := s.open(ctx); err != nil {
 		s.Close()
 		return nil, failure("open store", err)
@@ -91,17 +96,18 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	maintain, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.stop = stop
 	s.tasks.Go(func() { s.maintain(maintain) })
-	s.tasks.Go(func() { s.log.run(maintain) })
+	s.tasks.Go(func() { s.wal.run(maintain) })
 	return s, nil
 }
 
 // Share returns another Store of the same data folder, for another node in this process. The
 // function publish receives only the changes made through the new Store, in the order of the
 // commits. The folder stays open until all its Stores are closed.
-func (s *Store) Share(publish mailstore.Publish) *Store { return s.way(publish) }
+func (s *Store) Share(publish mailstore.Publish) *Store { return s.newStore(publish) }
 
-func (f *folder) way(publish mailstore.Publish) *Store {
-	f.ways.Add(1)
+// newStore returns a further Store of the folder.
+func (f *folder) newStore(publish mailstore.Publish) *Store {
+	f.stores.Add(1)
 	s := &Store{folder: f, publish: func(events []mailbox.Event) {
 		f.lookups.published(events)
 		publish(events)
@@ -131,7 +137,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 		return err
 	}
 	s.reserve = newReserve(s.o.Dir, s.o.Reserve, s.o.Log)
-	s.blobs = blob.NewMeter(&frugal{bodies, s.reserve})
+	s.blobs = blob.NewMeter(&guardedBlobs{bodies, s.reserve})
 	if s.codec, err = incoming.NewFastCodec(!s.o.Uncompress); err != nil {
 		return err
 	}
@@ -146,7 +152,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if err := s.migrate(ctx); err != nil {
 		return err
 	}
-	if s.log, err = newCheckpointer(s); err != nil {
+	if s.wal, err = newCheckpointer(s); err != nil {
 		return err
 	}
 	if s.writer, err = newWriter(s); err != nil {
@@ -162,9 +168,13 @@ func (s *Store) open(ctx context.Context) (err error) {
 	return s.checkBlobsMounted(ctx)
 }
 
-// vfsExclusive is SQLite's interface to the operating system for files that only one process uses.
-// It needs no system calls to lock them.
-const vfsExclusive = "unix-excl"
+// SQLite's interfaces to the operating system.
+const (
+	// vfsExclusive is for files that only one process uses. It needs no system calls to lock them.
+	vfsExclusive = "unix-excl"
+	// vfsUnlocked is for files that only one connection uses. It does not lock them at all.
+	vfsUnlocked = "unix-none"
+)
 
 // connect opens a connection. cache is the size of its page cache in KiB.
 func (s *Store) connect(cache int) (*sqlite3.Conn, error) {
@@ -218,7 +228,7 @@ func (s *Store) Ready(context.Context) error {
 // Stats implements mailstore.Meter. The Pool describes the connections for reading.
 func (s *Store) Stats() mailstore.Stats {
 	out := s.tally.Stats()
-	out.Waiting, out.Pool = len(s.writer.queue), s.readers.figures()
+	out.Waiting, out.Pool = len(s.writer.queue), s.readers.stats()
 	if kept := s.kept.Load(); kept != nil {
 		out.Kept = *kept
 	}
@@ -231,10 +241,10 @@ func (s *Store) Blobs() blob.Stats { return s.blobs.Stats() }
 // Close implements mailstore.Store. It may be called twice.
 func (s *Store) Close() error {
 	s.once.Do(func() {
-		if s.ways.Add(-1) > 0 {
+		if s.stores.Add(-1) > 0 {
 			// Changes may still be in progress although their callers no longer wait. This empty
 			// write waits until they are published.
-			s.cerr = s.write(context.Background(), "close store", func(*tx) error { return nil })
+			s.closeErr = s.write(context.Background(), "close store", func(*tx) error { return nil })
 			return
 		}
 		s.stop()
@@ -243,8 +253,8 @@ func (s *Store) Close() error {
 		if s.readers != nil {
 			errs = append(errs, s.readers.close())
 		}
-		if s.log != nil && s.log.c != nil {
-			errs = append(errs, s.log.c.Close())
+		if s.wal != nil && s.wal.c != nil {
+			errs = append(errs, s.wal.c.Close())
 		}
 		if s.writer != nil { // its connection is the last one: closing it empties the log
 			errs = append(errs, s.writer.close())
@@ -255,12 +265,13 @@ func (s *Store) Close() error {
 		if s.lock != nil {
 			errs = append(errs, s.lock.Close()) // this unlocks the folder
 		}
-		s.cerr = errors.Join(errs...)
+		s.closeErr = errors.Join(errs...)
 	})
-	return s.cerr
+	return s.closeErr
 }
 
 // lock locks a folder for this process until the returned file is closed.
 func lock(dir string) (*filelock.File, error) {
-	return filelock.Open(filepath.Join(dir, lockName), &mailbox.Error{Kind: mailbox.InUse, Op: "open store", Text: "another process has the data directory open"})
+	inUse := &mailbox.Error{Kind: mailbox.InUse, Op: "open store", Text: "another process has the data directory open"}
+	return filelock.Open(filepath.Join(dir, lockName), inUse)
 }

@@ -1,7 +1,6 @@
 package sqlite
 
 import (
-	"context"
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -59,110 +58,23 @@ func (t *tx) row(sql string, scan func(*sqlite3.Stmt), args ...any) (ok bool) {
 	return ok
 }
 
+// hasRow reports whether a query has a result. After an error it has none.
+func (t *tx) hasRow(sql string, args ...any) bool {
+	return t.row(sql, func(*sqlite3.Stmt) {}, args...)
+}
+
+// integer returns the first column of the first row, and reports whether there was a row.
+func (t *tx) integer(sql string, args ...any) (n int64, found bool) {
+	found = t.row(sql, func(r *sqlite3.Stmt) { n = r.Int(0) }, args...)
+	return n, found
+}
+
 // rows passes each row to scan, which must not run the same SQL.
 func (t *tx) rows(sql string, scan func(*sqlite3.Stmt) error, args ...any) error {
 	if t.ready() == nil {
 		t.err = rows(t.c, sql, scan, args...)
 	}
 	return t.err
-}
-
-func row(c *sqlite3.Conn, sql string, scan func(*sqlite3.Stmt), args ...any) (bool, error) {
-	st, err := c.Prepare(sql)
-	if err != nil {
-		return false, err
-	}
-	st.Start(args...)
-	defer st.Reset()
-	ok, err := st.Step()
-	if ok {
-		scan(st)
-	}
-	return ok, err
-}
-
-// needRow is row for a row that must exist: otherwise the error is of kind NonExistent, with this text.
-func needRow(c *sqlite3.Conn, op, text, sql string, scan func(*sqlite3.Stmt), args ...any) error {
-	ok, err := row(c, sql, scan, args...)
-	if err == nil && !ok {
-		return refuse(mailbox.NonExistent, op, text)
-	}
-	return err
-}
-
-// integer returns the first column of the first row, or 0.
-func integer(c *sqlite3.Conn, sql string, args ...any) (n int64, err error) {
-	_, err = row(c, sql, func(r *sqlite3.Stmt) { n = r.Int(0) }, args...)
-	return n, err
-}
-
-// execAll runs statements up to the first error.
-func execAll(c *sqlite3.Conn, list ...string) error {
-	for _, sql := range list {
-		if err := c.Exec(sql); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// readOne is Store.read for a function with a result.
-func readOne[T any](ctx context.Context, s *Store, op string, f func(*sqlite3.Conn) (T, error)) (out T, err error) {
-	err = s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
-		out, err = f(c)
-		return err
-	})
-	return out, err
-}
-
-// collect returns the results of scan for all rows.
-func collect[T any](c *sqlite3.Conn, sql string, scan func(*sqlite3.Stmt) T, args ...any) (list []T, err error) {
-	err = rows(c, sql, func(r *sqlite3.Stmt) error {
-		list = append(list, scan(r))
-		return nil
-	}, args...)
-	return list, err
-}
-
-// readAll is collect in a snapshot of its own.
-func readAll[T any](ctx context.Context, s *Store, op, sql string, scan func(*sqlite3.Stmt) T, args ...any) ([]T, error) {
-	return readOne(ctx, s, op, func(c *sqlite3.Conn) ([]T, error) { return collect(c, sql, scan, args...) })
-}
-
-// writeOne is Store.write for a function with a result. After an error the result is zero.
-func writeOne[T any](ctx context.Context, s *Store, op string, run func(*tx) (T, error)) (zero T, _ error) {
-	var out T // the writer may still set it after an error
-	if err := s.write(ctx, op, func(t *tx) (err error) {
-		out, err = run(t)
-		return err
-	}); err != nil {
-		return zero, err
-	}
-	return out, nil
-}
-
-// firstText and firstID read the first column, for collect.
-func firstText(r *sqlite3.Stmt) string { return r.Text(0) }
-func firstID[ID ~[16]byte](r *sqlite3.Stmt) (id ID) {
-	copy(id[:], r.Bytes(0))
-	return id
-}
-
-func rows(c *sqlite3.Conn, sql string, scan func(*sqlite3.Stmt) error, args ...any) error {
-	st, err := c.Prepare(sql)
-	if err != nil {
-		return err
-	}
-	st.Start(args...)
-	defer st.Reset()
-	for {
-		if ok, err := st.Step(); err != nil || !ok {
-			return err
-		}
-		if err := scan(st); err != nil {
-			return err
-		}
-	}
 }
 
 // Emit adds events to the feed, and to the events published after the commit.

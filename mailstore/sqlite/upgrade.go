@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/rs/zerolog"
+
 	"github.com/starling-mail/starling/internal/atomicfile"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
@@ -20,34 +22,17 @@ import (
 const earlierStoreName = "before-upgrade"
 
 // upgrade converts the store from the schema have to the schema newest. It first copies the store,
-// unless it is too large. whole is false after an interrupted conversion: then the
-// copy exists already.
-func (s *Store) upgrade(ctx context.Context, have, newest int64, whole bool, convert func() error) error {
+// unless it resumes an interrupted conversion: then the copy exists already.
+func (s *Store) upgrade(ctx context.Context, have, newest int64, resumed bool, convert func() error) error {
 	if s.o.NoUpgrade {
-		return refuse(mailbox.Cannot, "open store", fmt.Sprintf("the mail in %s has the format of an earlier version (schema %d, this program uses %d). "+
-			"Start the server, which converts it, or use the earlier program", s.o.Dir, have, newest))
+		const text = "the mail in %s has the format of an earlier version (schema %d, this program uses %d). " +
+			"Start the server, which converts it, or use the earlier program"
+		return refuse(mailbox.Cannot, "open store", fmt.Sprintf(text, s.o.Dir, have, newest))
 	}
 	log := s.o.Log.With().Str("store", s.o.Dir).Int64("from", have).Int64("to", newest).Logger()
-	if whole {
-		// The copy from an earlier upgrade must not pass for the copy from this one.
-		removed, err := s.removeEarlier()
-		if err != nil {
-			return fmt.Errorf("the outdated copy from an earlier upgrade cannot be deleted: %w", err)
-		}
-		if removed {
-			log.Info().Str("folder", filepath.Join(s.o.Dir, earlierStoreName)).Msg("deleted the outdated copy from an earlier upgrade")
-		}
-	}
-	if whole && s.o.UpgradeCopy > 0 {
-		size, err := s.keepEarlier(ctx)
-		if ctx.Err() != nil {
+	if !resumed {
+		if err := s.replaceEarlier(ctx, log); err != nil {
 			return err
-		}
-		if err != nil {
-			log.Warn().Err(err).Msg("the mail store is converted without a copy: to return to the earlier version, restore a backup that it has made")
-		} else {
-			log.Info().Str("folder", filepath.Join(s.o.Dir, earlierStoreName)).Int64("bytes", size).
-				Msg("copied the mail store, so that you can return to the earlier version")
 		}
 	}
 	log.Info().Msg("converting the mail store")
@@ -55,6 +40,34 @@ func (s *Store) upgrade(ctx context.Context, have, newest int64, whole bool, con
 		return err
 	}
 	log.Warn().Msg("converted the mail store: earlier versions cannot open it")
+	return nil
+}
+
+// replaceEarlier deletes the copy from the last upgrade, which must not pass for the copy from this
+// one, and makes a new copy. If the store is too large for that, it only warns.
+func (s *Store) replaceEarlier(ctx context.Context, log zerolog.Logger) error {
+	folder := filepath.Join(s.o.Dir, earlierStoreName)
+	removed, err := s.removeEarlier()
+	if err != nil {
+		return fmt.Errorf("the outdated copy from an earlier upgrade cannot be deleted: %w", err)
+	}
+	if removed {
+		log.Info().Str("folder", folder).Msg("deleted the outdated copy from an earlier upgrade")
+	}
+	if s.o.UpgradeCopy <= 0 {
+		return nil
+	}
+	size, err := s.keepEarlier(ctx)
+	if ctx.Err() != nil {
+		return errors.Join(err, ctx.Err())
+	}
+	if err != nil {
+		log.Warn().Err(err).
+			Msg("the mail store is converted without a copy: to return to the earlier version, restore a backup that it has made")
+		return nil
+	}
+	log.Info().Str("folder", folder).Int64("bytes", size).
+		Msg("copied the mail store, so that you can return to the earlier version")
 	return nil
 }
 
@@ -114,7 +127,10 @@ func (s *Store) keepEarlier(ctx context.Context) (size int64, err error) {
 	if err := keepBlobs(ctx, filepath.Join(s.o.Dir, blobsName), filepath.Join(partial, blobsName)); err != nil {
 		return 0, err
 	}
-	if err := atomicfile.Fill(filepath.Join(partial, databaseName), func(to *os.File) error { return copyStore(ctx, to, from, size) }); err != nil {
+	err = atomicfile.Fill(filepath.Join(partial, databaseName), func(to *os.File) error {
+		return copyStore(ctx, to, from, size)
+	})
+	if err != nil {
 		return 0, err
 	}
 	if err := os.Rename(partial, dir); err != nil {
@@ -196,16 +212,17 @@ func linkFiles(ctx context.Context, from, to string) error {
 func copyStore(ctx context.Context, to *os.File, from *os.File, size int64) (err error) {
 	// A process that was killed leaves the latest changes in the log.
 	if log, err := os.Stat(from.Name() + "-wal"); err == nil && log.Size() > 0 {
-		return refuse(mailbox.Cannot, "copy store", from.Name()+" has a write-ahead log: start and stop the server that uses this directory, and try again")
+		return refuse(mailbox.Cannot, "copy store",
+			from.Name()+" has a write-ahead log: start and stop the server that uses this directory, and try again")
 	}
-	if _, err := io.Copy(to, &interrupted{ctx, io.NewSectionReader(from, 0, size)}); err != nil {
+	if _, err := io.Copy(to, &contextReader{ctx, io.NewSectionReader(from, 0, size)}); err != nil {
 		return err
 	}
 	// The copy needs no log until a Store opens it.
 	if _, err := to.WriteAt([]byte{1, 1}, journalField); err != nil {
 		return err
 	}
-	c, err := sqlite3.Open(to.Name(), "unix-none")
+	c, err := sqlite3.Open(to.Name(), vfsUnlocked)
 	if err != nil {
 		return err
 	}

@@ -57,14 +57,20 @@ type writer struct {
 	// feedSize is the approximate size of all events in the feed. It includes rolled back events
 	// until the next measurement.
 	feedSize int64
-	tried    time.Time
+	tried    time.Time     // last attempt to reopen the database
 	answered chan struct{} // closed when all groups are published and answered
 }
 
 var errClosed = errors.New("the store is closed")
 
 func newWriter(s *Store) (*writer, error) {
-	w := &writer{s: s, queue: make(chan *request, queueLen), stop: make(chan struct{}), exited: make(chan struct{}), answered: make(chan struct{})}
+	w := &writer{
+		s:        s,
+		queue:    make(chan *request, queueLen),
+		stop:     make(chan struct{}),
+		exited:   make(chan struct{}),
+		answered: make(chan struct{}),
+	}
 	close(w.answered)
 	if err := w.open(); err != nil {
 		return nil, err
@@ -93,9 +99,12 @@ func (w *writer) open() error {
 
 // position reads seq and commits from the database, as the last commit left them.
 func (w *writer) position() error {
-	_, err := row(w.c, `SELECT max(coalesce((SELECT max(seq) FROM feed), 0), coalesce((SELECT feed_floor FROM store), 0)),
-		coalesce((SELECT commits FROM store), 0)`, func(r *sqlite3.Stmt) {
-		w.seq, w.commits = r.Int(0), r.Int(1)
+	const query = `SELECT
+		max(coalesce((SELECT max(seq) FROM feed), 0), coalesce((SELECT feed_floor FROM store), 0)),
+		coalesce((SELECT commits FROM store), 0)`
+	_, err := row(w.c, query, func(r *sqlite3.Stmt) {
+		w.seq = r.Int(0)
+		w.commits = r.Int(1)
 	})
 	return err
 }
@@ -140,13 +149,15 @@ func (s *Store) exec(ctx context.Context, op, sql string, args ...any) error {
 // may call run again: after waiting for another lock, or after the disk was full.
 func (s *Store) writeFor(ctx context.Context, lock *boxLock, op string, run func(*tx) error) (err error) {
 	defer func() { s.tally.Wrote(mailstore.Blame(ctx, err)) }()
-	for again := false; ; {
+	retried := false
+	for {
 		err := s.request(ctx, &request{op: op, by: s, lock: lock, run: run, done: make(chan error, 1)})
 		if noSpace(err) {
 			s.reserve.spend()
-			s.log.full.Store(true)
-			if !again && mailbox.KindOf(err) != mailbox.Unknown { // deleting the reserve has made space for small changes
-				again = true
+			s.wal.full.Store(true)
+			// Deleting the reserve has made space for small changes.
+			if !retried && mailbox.KindOf(err) != mailbox.Unknown {
+				retried = true
 				continue
 			}
 		}
@@ -230,7 +241,7 @@ func (w *writer) group(first *request) {
 	w.s.tally.Committed(start)
 	w.answer(members, err)
 	if w.c != nil {
-		w.s.log.report(w.s.log.committed(w.c))
+		w.s.wal.report(w.s.wal.committed(w.c))
 	}
 }
 
@@ -275,7 +286,8 @@ func publish(members []*request) {
 			to.publish(events)
 			events = nil
 		}
-		to, events = r.by, append(events, r.events...)
+		to = r.by
+		events = append(events, r.events...)
 	}
 	if len(events) > 0 {
 		to.publish(events)
@@ -292,26 +304,34 @@ func (w *writer) gather(first *request) (members []*request, err error) {
 		return members, err
 	}
 	start := time.Now()
-	for r := first; r != nil; {
-		if r.state.CompareAndSwap(waiting, begun) {
-			members = append(members, r)
-			clean, err := w.run(r, start)
-			if err == nil && !clean {
-				err = w.repeat(members, start)
-			}
-			if err != nil || !clean {
-				return members, err
-			}
+	for r := first; r != nil; r = w.nextMember(len(members), start) {
+		callerWaits := r.state.CompareAndSwap(waiting, begun)
+		if !callerWaits {
+			continue
 		}
-		r = nil
-		if len(members) < groupLen && time.Since(start) < groupTime {
-			select {
-			case r = <-w.queue:
-			default:
-			}
+		members = append(members, r)
+		clean, err := w.run(r, start)
+		if err != nil {
+			return members, err
+		}
+		if !clean {
+			return members, w.repeat(members, start)
 		}
 	}
 	return members, nil
+}
+
+// nextMember returns the next request for a group, or nil if none waits or the group is complete.
+func (w *writer) nextMember(members int, start time.Time) *request {
+	if members >= groupLen || time.Since(start) >= groupTime {
+		return nil
+	}
+	select {
+	case r := <-w.queue:
+		return r
+	default:
+		return nil
+	}
 }
 
 // run executes one request. If the request fails after it has changed something, clean is false:

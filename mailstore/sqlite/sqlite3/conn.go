@@ -75,7 +75,9 @@ func (c *Conn) keepPlans() error {
 		return &Error{Code: lib.SQLITE_NOMEM, Text: "out of memory"}
 	}
 	defer libc.Xfree(c.tls, args)
-	if rc := lib.Xsqlite3_db_config(c.tls, c.db, lib.SQLITE_DBCONFIG_ENABLE_QPSG, libc.VaList(args, int32(1), uintptr(0))); rc != lib.SQLITE_OK {
+	enable := libc.VaList(args, int32(1), uintptr(0)) // on, and no pointer for the resulting setting
+	rc := lib.Xsqlite3_db_config(c.tls, c.db, lib.SQLITE_DBCONFIG_ENABLE_QPSG, enable)
+	if rc != lib.SQLITE_OK {
 		return c.fail(rc)
 	}
 	return nil

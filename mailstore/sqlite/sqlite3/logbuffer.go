@@ -61,7 +61,8 @@ func (c *Conn) BufferLog() error {
 // keepsNeighbours reports whether the file system changes only the written bytes, even if the power
 // fails. Otherwise SQLite also writes to the log after the sync, so nothing may be buffered.
 func (b *logBuffer) keepsNeighbours() bool {
-	return goFunc[func(*libc.TLS, uintptr) int32](b.methods().FxDeviceCharacteristics)(b.tls, b.file)&lib.SQLITE_IOCAP_POWERSAFE_OVERWRITE != 0
+	characteristics := goFunc[func(*libc.TLS, uintptr) int32](b.methods().FxDeviceCharacteristics)
+	return characteristics(b.tls, b.file)&lib.SQLITE_IOCAP_POWERSAFE_OVERWRITE != 0
 }
 
 // LogSize returns the size of the used part of the write-ahead log in bytes, after the last write
