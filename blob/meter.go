@@ -10,7 +10,9 @@ import (
 type Stats struct {
 	Puts, Opens, Deletes    uint64 // successful calls
 	WrittenBytes, ReadBytes uint64
-	Errors                  uint64 // failed calls of Put, Open, Delete and ReadAt; also if a blob is missing, or if the reader given to Put fails
+	// Errors are failed calls of Put, Open, Delete and ReadAt, also because a blob is missing or
+	// the reader given to Put fails.
+	Errors uint64
 }
 
 // A Meter passes all calls to another Store, and counts them.

@@ -52,13 +52,20 @@ const maxGroupName = 255
 
 // CheckGroup returns an Error of kind Cannot if name is not the name of a group.
 func CheckGroup(name string) error {
-	if name == Anyone {
+	if name == Anyone || isNamedGroup(name) {
 		return nil
 	}
-	if len(name) < 2 || len(name) > maxGroupName || name[0] != '@' && name[0] != '$' || strings.ContainsAny(name[1:], "@$ ") || CheckName(name) != nil {
-		return &Error{Kind: Cannot, Op: "read group", Text: `the name of a group is "anyone", "@" and a domain, or "$" and a name without spaces`}
+	const text = `the name of a group is "anyone", "@" and a domain, or "$" and a name without spaces`
+	return &Error{Kind: Cannot, Op: "read group", Text: text}
+}
+
+// isNamedGroup reports whether name is "@" or "$", followed by a valid word.
+func isNamedGroup(name string) bool {
+	if len(name) < 2 || len(name) > maxGroupName {
+		return false
 	}
-	return nil
+	sign, word := name[0], name[1:]
+	return (sign == '@' || sign == '$') && !strings.ContainsAny(word, "@$ ") && CheckName(name) == nil
 }
 
 // IsGroup reports whether name belongs to a group and not to a user. Users whose name begins with

@@ -28,11 +28,15 @@ type AppPasswordUse struct {
 }
 
 func (c UserChange) applyAppPasswords(u *User) {
-	if c.RemoveAppPassword != nil {
-		u.AppPasswords = slices.DeleteFunc(slices.Clone(u.AppPasswords), func(p AppPassword) bool { return p.Name == *c.RemoveAppPassword })
+	if name := c.RemoveAppPassword; name != nil {
+		named := func(p AppPassword) bool { return p.Name == *name }
+		u.AppPasswords = slices.DeleteFunc(slices.Clone(u.AppPasswords), named)
 	}
-	if c.AddAppPassword != nil && !slices.ContainsFunc(u.AppPasswords, func(p AppPassword) bool { return p.Hash == c.AddAppPassword.Hash }) {
-		u.AppPasswords = append(slices.Clip(u.AppPasswords), *c.AddAppPassword)
+	if added := c.AddAppPassword; added != nil {
+		sameHash := func(p AppPassword) bool { return p.Hash == added.Hash }
+		if !slices.ContainsFunc(u.AppPasswords, sameHash) {
+			u.AppPasswords = append(slices.Clip(u.AppPasswords), *added)
+		}
 	}
 	if use := c.UseAppPassword; use != nil {
 		u.AppPasswords = slices.Clone(u.AppPasswords)

@@ -3,7 +3,9 @@ package mailbox
 // LogsOut reports whether c makes a login invalid that was valid before, or changes the name of the
 // user, so that open connections of the user must end.
 func (c UserChange) LogsOut() bool {
-	return c.Password != nil || c.Name != nil || c.RemoveAppPassword != nil || c.Disabled != nil && *c.Disabled || c.Admin != nil && !*c.Admin
+	disables := c.Disabled != nil && *c.Disabled
+	demotes := c.Admin != nil && !*c.Admin
+	return c.Password != nil || c.Name != nil || c.RemoveAppPassword != nil || disables || demotes
 }
 
 // Events returns the event to publish after the change of a user. It returns none if c only records

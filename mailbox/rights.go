@@ -62,7 +62,8 @@ func ParseRights(letters string) (r Rights, err error) {
 		case c == 'd':
 			r |= RightDelete | RightExpunge
 		default:
-			return 0, &Error{Kind: Cannot, Op: "read rights", Text: "there is no right with the letter " + string(c) + "; the letters are " + rightLetters}
+			text := "there is no right with the letter " + string(c) + "; the letters are " + rightLetters
+			return 0, &Error{Kind: Cannot, Op: "read rights", Text: text}
 		}
 	}
 	return r, nil

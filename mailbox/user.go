@@ -10,9 +10,11 @@ import (
 
 // A User is a person with a login name and an account.
 type User struct {
-	Name     string // normalised login name, unique
-	Account  AccountID
-	Password string   // "$argon2id$..." (PHC string format), or "{SCHEME}data": keys for SCRAM, or a hash from another server; empty: no login by password; after a "!" it is locked, see Locked
+	Name    string // normalised login name, unique
+	Account AccountID
+	// Password is "$argon2id$..." (PHC string format), or "{SCHEME}data" with keys for SCRAM or a
+	// hash from another server. Empty: no login by password. After a "!" it is locked, see Locked.
+	Password string
 	Aliases  []string // other names for login and delivery, normalised
 	Disabled bool     // logins are refused, and mail temporarily (4xx)
 	Admin    bool     // may set quotas, and log in for others if the configuration allows this
@@ -110,8 +112,9 @@ func (u *User) OnUpstream() bool {
 	return u.Created.IsZero()
 }
 
-// Bridged reports whether u is the result of a login to an upstream with an app password, whose hash
-// is in Password. The store has a user of the same name with another account, who holds that password.
+// Bridged reports whether u is the result of a login to an upstream with an app password, whose
+// hash is in Password. That password belongs to a stored user of the same name, with another
+// account.
 func (u *User) Bridged() bool {
 	return u.OnUpstream() && u.Password != ""
 }

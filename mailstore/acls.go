@@ -31,7 +31,8 @@ type ACLs interface {
 func Parent(ctx context.Context, s Mailboxes, account mailbox.AccountID, name string) (info Info, err error) {
 	err = &mailbox.Error{Kind: mailbox.NonExistent, Op: "find parent"}
 	for _, above := range slices.Backward(mailbox.Parents(name)) {
-		if info, err = s.Lookup(ctx, account, above); mailbox.KindOf(err) != mailbox.NonExistent {
+		info, err = s.Lookup(ctx, account, above)
+		if mailbox.KindOf(err) != mailbox.NonExistent {
 			break
 		}
 	}
@@ -56,7 +57,8 @@ func InheritRights(ctx context.Context, s Mailboxes, acls ACLs, created *Info, g
 	}
 	list := grants(parent.ID)
 	for _, g := range list {
-		if err := acls.ChangeRights(ctx, mailbox.RightsChange{Mailbox: created.ID, Owner: created.Account, To: g.To, Add: g.Rights}); err != nil {
+		change := mailbox.RightsChange{Mailbox: created.ID, Owner: created.Account, To: g.To, Add: g.Rights}
+		if err := acls.ChangeRights(ctx, change); err != nil {
 			return true, err
 		}
 	}

@@ -64,15 +64,14 @@ type Groups interface {
 	// If a node still serves the group, the node creates it again.
 	RemoveGroup(ctx context.Context, name string) error
 
-	// DeadLetters returns up to limit dead letters, in ascending order of ID. It begins with the
-	// first ID above the parameter after. If the parameter group is "", it returns dead letters of
-	// all groups.
-	DeadLetters(ctx context.Context, group string, after int64, limit int) ([]DeadLetter, error)
+	// DeadLetters returns up to limit dead letters with IDs above afterID, in ascending order of
+	// ID. An empty group stands for all groups.
+	DeadLetters(ctx context.Context, group string, afterID int64, limit int) ([]DeadLetter, error)
 
 	// RedeliverDead asks the holder of a group to handle the dead letter with this ID again.
 	// RemoveDead removes the dead letter. If id is 0, both methods apply to all dead letters of the
-	// group. If the parameter group is "", they apply to all groups. They return the number of dead
-	// letters concerned, which may be 0.
+	// group. An empty group stands for all groups. They return the number of dead letters
+	// concerned, which may be 0.
 	RedeliverDead(ctx context.Context, group string, id int64) (int, error)
 	RemoveDead(ctx context.Context, group string, id int64) (int, error)
 }

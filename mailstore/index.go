@@ -26,9 +26,9 @@ type Indexes interface {
 	ChangeIndex(ctx context.Context, box mailbox.ID, c IndexChange) error
 
 	// Unindexed returns up to limit mailboxes of a source (GroupSource.Name), in ascending order of
-	// ID. It leaves out mailboxes with fewer UIDs above Index.Done than the parameter waiting. It
-	// begins with the first ID above the parameter after.
-	Unindexed(ctx context.Context, source string, after mailbox.ID, waiting, limit int) ([]mailbox.ID, error)
+	// ID. It returns only mailboxes with an ID above afterID, and with at least minWaiting UIDs
+	// above Index.Done.
+	Unindexed(ctx context.Context, source string, afterID mailbox.ID, minWaiting, limit int) ([]mailbox.ID, error)
 }
 
 // An AttachmentSearcher is a Searcher that also knows the text of attachments. Only the search

@@ -6,7 +6,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A Recipient is a user for whom mail arrives.
+// A Recipient is the user to which a mail is delivered.
 type Recipient struct {
 	User  mailbox.User // has at least Name, Account, Password and Disabled
 	Inbox mailbox.ID   // zero: not known

@@ -33,8 +33,8 @@ type Checker interface {
 // A Backuper backs up a store while it is in use.
 type Backuper interface {
 	// BackUp adds a backup to a folder, which is created if necessary. It writes only data that the
-	// folder does not have yet. Then it deletes the oldest backups of the folder until the number
-	// in the parameter keep is left. An interrupted BackUp leaves the earlier backups intact.
+	// folder does not have yet. Then it deletes the oldest backups of the folder until at most keep
+	// are left. An interrupted BackUp leaves the earlier backups intact.
 	//
 	// The error is of kind AlreadyExists if the folder has something else than backups, and InUse
 	// if another process uses the folder. If the result is not zero, the backup is complete in

@@ -34,8 +34,8 @@ type Watched interface {
 type Remote interface {
 	// Known returns a mailbox as this node knows it, without asking the server. Meanwhile the
 	// mailbox may have been deleted or replaced; then the command that uses it fails with kind
-	// NonExistent. The result is false if this node does not know the mailbox. The parameter writes
-	// says that a client opens the mailbox and may change messages in it.
+	// NonExistent. The result is false if this node does not know the mailbox. writes says
+	// that a client opens the mailbox and may change messages in it.
 	Known(name string, writes bool) (Info, bool)
 	// Names is like Mailboxes.List, but callers may use only some data of each Info: Name, Subscribed,
 	// SpecialUse, and whether ID is zero (a subscribed name without a mailbox).
@@ -60,13 +60,13 @@ type Passer interface {
 	// PollInterval is the time between two calls of List by which clients learn of changes in
 	// mailboxes that nobody has selected (NOTIFY).
 	PollInterval(account mailbox.AccountID) time.Duration
-	// Pass runs a command on the account's server, and writes the untagged responses to the
-	// parameter to, as octets for the client. Responses about messages of the selected mailbox are
-	// left out: trackers learn the effects of the command in the usual way.
+	// Pass runs a command on the account's server, and writes the untagged responses to w, as
+	// octets for the client. Responses about messages of the selected mailbox are left out:
+	// trackers learn the effects of the command in the usual way.
 	//
-	// A NO or BAD of the server is a PassedReply, not an error. An error of the parameter to is
-	// returned unchanged.
-	Pass(ctx context.Context, account mailbox.AccountID, command Passed, to io.Writer) (PassedReply, error)
+	// A NO or BAD of the server is a PassedReply, not an error. An error of w is returned
+	// unchanged.
+	Pass(ctx context.Context, account mailbox.AccountID, command Passed, w io.Writer) (PassedReply, error)
 }
 
 // A Passed is a command for a Passer.

@@ -24,9 +24,9 @@ type Users interface {
 	// UserList returns all users, sorted by name.
 	UserList(ctx context.Context) ([]mailbox.User, error)
 
-	// AddUser adds the user u with a new account, which has INBOX and the mailboxes in the
-	// parameter boxes. It returns u with Account and Created set. The error is of kind
-	// AlreadyExists if the name or an alias is taken.
+	// AddUser adds the user u with a new account, which has INBOX and the given mailboxes. It
+	// returns u with Account and Created set. The error is of kind AlreadyExists if the name or an
+	// alias is taken.
 	AddUser(ctx context.Context, u mailbox.User, boxes []NewMailbox) (mailbox.User, error)
 
 	// UpdateUser changes the user with this name, which must not be an alias. It publishes
@@ -39,11 +39,11 @@ type Users interface {
 	// AlreadyExists if the new name or an alias is taken.
 	UpdateUser(ctx context.Context, name string, c mailbox.UserChange) error
 
-	// RenewPassword replaces a user's password hash, the parameter old, by the parameter renewed,
-	// which is another hash of the same password. name must not be an alias. If the user now has
-	// another hash than old, RenewPassword does nothing. It publishes no event, because the
-	// password stays the same. The error is of kind NonExistent if there is no such user.
-	RenewPassword(ctx context.Context, name, old, renewed string) error
+	// RenewPassword replaces a user's oldHash by newHash, another hash of the same password. name
+	// must not be an alias. If the user no longer has oldHash, RenewPassword does nothing. It
+	// publishes no event, because the password stays the same. The error is of kind NonExistent if
+	// there is no such user.
+	RenewPassword(ctx context.Context, name, oldHash, newHash string) error
 
 	// RemoveUser removes a user and all their mail. It publishes EventCredentialsChanged, with
 	// Event.User set, and an EventDeleted for each mailbox. The store may keep the account for a
@@ -58,8 +58,8 @@ type Users interface {
 // A UserBatcher writes many users together.
 type UserBatcher interface {
 	// WriteUsers carries out all writes in their order, or none. A store of several databases uses
-	// WriteEach instead. New accounts get INBOX and the mailboxes in the parameter boxes. The errors
-	// and events are the same as for AddUser, UpdateUser and SetQuota.
+	// WriteEach instead. New accounts get INBOX and the given mailboxes. The errors and events
+	// are the same as for AddUser, UpdateUser and SetQuota.
 	WriteUsers(ctx context.Context, list []mailbox.UserWrite, boxes []NewMailbox) error
 }
 
@@ -74,15 +74,21 @@ func WriteEach(ctx context.Context, s Store, list []mailbox.UserWrite, boxes []N
 }
 
 func writeUser(ctx context.Context, s Store, w mailbox.UserWrite, boxes []NewMailbox) error {
-	u := mailbox.User{Name: w.Name}
-	var err error
 	if w.New {
+		u := mailbox.User{Name: w.Name}
 		w.Change.Apply(&u)
-		u, err = s.AddUser(ctx, u, boxes)
-	} else if err = s.UpdateUser(ctx, w.Name, w.Change); err == nil && w.Quota != nil {
-		u, err = s.User(ctx, w.Name)
+		added, err := s.AddUser(ctx, u, boxes)
+		if err != nil || w.Quota == nil {
+			return err
+		}
+		return s.SetQuota(ctx, added.Account, w.Quota)
 	}
+	err := s.UpdateUser(ctx, w.Name, w.Change)
 	if err != nil || w.Quota == nil {
+		return err
+	}
+	u, err := s.User(ctx, w.Name)
+	if err != nil {
 		return err
 	}
 	return s.SetQuota(ctx, u.Account, w.Quota)
@@ -106,8 +112,9 @@ type RemovedUsers interface {
 	DeleteRemoved(ctx context.Context, account mailbox.AccountID) error
 }
 
-// A URLKeeper keeps the keys with which users authorize URLs (RFC 4467 §2.2). For the store, the keys of a user are one value without a meaning. UpdateUser removes them if the
-// user's connections must end: otherwise a stolen device could still read mail by its URLs.
+// A URLKeeper keeps the keys with which users authorize URLs (RFC 4467 §2.2). For the store, the
+// keys of a user are one opaque value. UpdateUser removes them if the user's connections must end:
+// otherwise a stolen device could still read mail by its URLs.
 type URLKeeper interface {
 	// URLKeys returns the keys of an account's user, or nil if there are none.
 	URLKeys(ctx context.Context, account mailbox.AccountID) ([]byte, error)

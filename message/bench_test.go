@@ -8,8 +8,8 @@ import (
 )
 
 // benchMail returns a mail with a realistic header, a text both as plain text and as HTML, and an
-// attachment. The parameter text is the approximate size of the two forms of the text together, and
-// attachment is the size of the attachment, both in octets. If attachment is 0, the mail has none.
+// attachment. text is the approximate size of the two forms of the text together, and attachment is
+// the size of the attachment, both in octets. If attachment is 0, the mail has none.
 func benchMail(text, attachment int) string {
 	var b strings.Builder
 	b.WriteString("Return-Path: <ann@example.org>\nReceived: from mail.example.org (mail.example.org [192.0.2.1])\n\tby mx.example.net (Postfix) with ESMTPS id 12345\n" +

@@ -172,8 +172,8 @@ func checkEnvelope(n node) error {
 }
 
 // checkStructure checks that n, a BODYSTRUCTURE or BODY, follows the rule "body" of the IMAP
-// grammar (RFC 9051 §9). It also checks that n agrees with p and with the sections of p. The
-// parameter path is the part number of p in m.
+// grammar (RFC 9051 §9). It also checks that n agrees with p and with the sections of p. path is
+// the part number of p in m.
 func checkStructure(n node, m *Message, p *Part, path []int, isMail, extended bool) error {
 	if !n.isList || len(n.list) == 0 {
 		return errors.New("body: no list")

@@ -146,4 +146,10 @@ func monthNamed(s string) time.Month {
 }
 
 // zoneHours has the offsets of the zones named in RFC 5322 §4.3.
-var zoneHours = map[string]int{"UT": 0, "GMT": 0, "UTC": 0, "Z": 0, "EDT": -4, "EST": -5, "CDT": -5, "CST": -6, "MDT": -6, "MST": -7, "PDT": -7, "PST": -8}
+var zoneHours = map[string]int{
+	"UT": 0, "GMT": 0, "UTC": 0, "Z": 0,
+	"EDT": -4, "EST": -5,
+	"CDT": -5, "CST": -6,
+	"MDT": -6, "MST": -7,
+	"PDT": -7, "PST": -8,
+}

@@ -54,14 +54,14 @@ func (h *header) reset(fieldLimit, headerLimit int) {
 	*h = header{buf: h.buf[:0], fields: h.fields[:0], limit: fieldLimit, headerLeft: max(headerLimit, 0)}
 }
 
-// begin starts the field with this name. The parameter mail is true for the header of a mail. Of a
-// part's header, only the Content-* fields are kept. If a field occurs again, only the first one
+// begin starts the field with this name. ofMail distinguishes the header of a mail from that of a
+// part, of which only the Content-* fields are kept. If a field occurs again, only the first one
 // counts, except that all To, Cc and Bcc fields are kept.
-func (h *header) begin(name []byte, mail bool) {
+func (h *header) begin(name []byte, ofMail bool) {
 	h.end()
 	f := fieldNamed(name)
 	switch {
-	case f == fieldOther || !mail && f < fieldContentType || len(h.fields) == maxFields:
+	case f == fieldOther || !ofMail && f < fieldContentType || len(h.fields) == maxFields:
 		return
 	case h.has(f) && f != fieldTo && f != fieldCc && f != fieldBcc:
 		return

@@ -85,8 +85,8 @@ func (h *htmlText) addEntity(c byte) int {
 	return n
 }
 
-// endEntity adds the character of a reference to the text or value. The parameter next is the octet
-// after the reference, or the semicolon that ended it.
+// endEntity adds the character of a reference to the text or value. next is the octet after the
+// reference, or the semicolon that ended it.
 func (h *htmlText) endEntity(next byte) {
 	line, text := &h.text, ""
 	switch string(h.entity) {

@@ -40,5 +40,6 @@ func withoutQuotations(text string) string {
 func introducesQuotation(paragraph string) bool {
 	const longest = 300 // bytes
 	paragraph = strings.TrimSpace(paragraph)
-	return len(paragraph) <= longest && (strings.HasSuffix(paragraph, ":") || strings.HasSuffix(paragraph, "：")) && strings.ContainsAny(paragraph, "0123456789@")
+	endsInColon := strings.HasSuffix(paragraph, ":") || strings.HasSuffix(paragraph, "：")
+	return len(paragraph) <= longest && endsInColon && strings.ContainsAny(paragraph, "0123456789@")
 }

@@ -76,13 +76,13 @@ func (m *Message) Section(path []int, spec Specifier) (Range, bool) {
 	return Range{}, false
 }
 
-// FilterHeader returns the fields of header that are listed in fields (HEADER.FIELDS). If the
-// parameter not is true, it returns all other fields instead (HEADER.FIELDS.NOT). The returned
-// fields are unchanged, and a blank line follows them. The case of names does not matter.
-func FilterHeader(header []byte, fields []string, not bool) []byte {
+// FilterHeader returns the fields of header that are listed in fields (HEADER.FIELDS). If exclude
+// is true, it returns all other fields instead (HEADER.FIELDS.NOT). The returned fields are
+// unchanged, and a blank line follows them. The case of names does not matter.
+func FilterHeader(header []byte, fields []string, exclude bool) []byte {
 	out := make([]byte, 0, min(len(header), 1024))
 	for name, field := range headerFields(header) {
-		if slices.ContainsFunc(fields, func(f string) bool { return isName(name, f) }) != not {
+		if slices.ContainsFunc(fields, func(f string) bool { return isName(name, f) }) != exclude {
 			out = append(out, field...)
 		}
 	}

@@ -57,8 +57,8 @@ func (m *Message) AppendBinary(dst []byte) []byte {
 }
 
 // appendBinary appends the part. It stores each offset of the part as the distance from the offset
-// before it. The first distance counts from the parameter from.
-func (p *Part) appendBinary(dst []byte, from int64) []byte {
+// before it. The first distance counts from base.
+func (p *Part) appendBinary(dst []byte, base int64) []byte {
 	var flags byte
 	set := func(bit byte, present bool) {
 		if present {
@@ -78,7 +78,7 @@ func (p *Part) appendBinary(dst []byte, from int64) []byte {
 	dst = appendText(dst, p.Type)
 	dst = appendText(dst, p.Subtype)
 	dst = appendText(dst, p.Encoding)
-	dst = binary.AppendUvarint(dst, uint64(p.HeaderStart-from))
+	dst = binary.AppendUvarint(dst, uint64(p.HeaderStart-base))
 	dst = binary.AppendUvarint(dst, uint64(p.BodyStart-p.HeaderStart))
 	dst = binary.AppendUvarint(dst, uint64(p.End-p.BodyStart))
 	dst = binary.AppendUvarint(dst, uint64(p.Lines))
@@ -326,12 +326,11 @@ func (d *decoder) preamble() (flags byte, envelope []byte) {
 // minPart is the smallest size of a stored Part in octets: flags, three texts and four numbers.
 const minPart = 8
 
-// part reads a part. The part must not begin before the offset in the parameter from, or end after
-// the offset in the parameter limit.
-func (d *decoder) part(p *Part, from, limit int64, depth int) {
+// part reads a part, which must lie between the offsets base and limit.
+func (d *decoder) part(p *Part, base, limit int64, depth int) {
 	flags := d.octet()
 	p.Type, p.Subtype, p.Encoding = d.text(), d.text(), d.text()
-	p.HeaderStart = from + d.length()
+	p.HeaderStart = base + d.length()
 	p.BodyStart = p.HeaderStart + d.length()
 	p.End = p.BodyStart + d.length()
 	p.Lines = d.length()

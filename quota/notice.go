@@ -65,10 +65,16 @@ func (n *Notice) Message(user string, w mailbox.QuotaWarning, now time.Time, id 
 		f.Resource = "mailboxes"
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "Date: %s\nMessage-ID: <%s@quota>\nTo: <%s>\nAuto-Submitted: auto-generated\nMIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\nContent-Transfer-Encoding: 8bit\n",
-		now.Format(time.RFC1123Z), id, user)
+	fmt.Fprintf(&b, "Date: %s\n", now.Format(time.RFC1123Z))
+	fmt.Fprintf(&b, "Message-ID: <%s@quota>\n", id)
+	fmt.Fprintf(&b, "To: <%s>\n", user)
+	b.WriteString("Auto-Submitted: auto-generated\n")
+	b.WriteString("MIME-Version: 1.0\n")
+	b.WriteString("Content-Type: text/plain; charset=utf-8\n")
+	b.WriteString("Content-Transfer-Encoding: 8bit\n")
 	if err := n.text.Execute(&b, f); err != nil {
 		return nil, err
 	}
-	return []byte(strings.ReplaceAll(strings.ReplaceAll(b.String(), "\r\n", "\n"), "\n", "\r\n")), nil
+	text := strings.ReplaceAll(b.String(), "\r\n", "\n") // the template may have both kinds of line ends
+	return []byte(strings.ReplaceAll(text, "\n", "\r\n")), nil
 }

@@ -57,7 +57,10 @@ func parseCount(s string) (int64, error) {
 }
 
 func badSize(s string) error {
-	return &mailbox.Error{Kind: mailbox.Cannot, Op: "quota", Text: fmt.Sprintf("%q is not a size; expected a number of bytes such as 10000, 500M or 2G", s[:min(len(s), 40)])}
+	const maxQuoted = 40 // bytes
+	quoted := s[:min(len(s), maxQuoted)]
+	text := fmt.Sprintf("%q is not a size; expected a number of bytes such as 10000, 500M or 2G", quoted)
+	return &mailbox.Error{Kind: mailbox.Cannot, Op: "quota", Text: text}
 }
 
 // FormatSize formats a number of bytes for people: as a whole number below 1 KiB, otherwise in the

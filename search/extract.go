@@ -63,8 +63,9 @@ func (e *extractor) addTo(ctx context.Context, w *block.Writer, p *message.Part,
 	if !wanted && !isDocument(p) {
 		return nil
 	}
+	maxEncoded := e.Input/3*4 + e.Input/20 // base64 with line ends
 	content, err := p.Decoded(mail)
-	if !wanted || size > e.Input/3*4+e.Input/20 || errors.Is(err, message.ErrUnknownEncoding) { // base64 with line ends
+	if !wanted || size > maxEncoded || errors.Is(err, message.ErrUnknownEncoding) {
 		w.Add(block.Attached, []byte(mailstore.LeftOut), false)
 		return nil
 	}

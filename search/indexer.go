@@ -26,6 +26,9 @@ const GroupName = "search"
 // Until a batch is complete, each search reads its messages.
 const batch = 64
 
+// maxRepairs limits the waiting repairs. Further requests are dropped.
+const maxRepairs = 100
+
 // A Store has the messages and their index.
 type Store interface{ mailstore.Store }
 
@@ -55,7 +58,14 @@ type Indexer struct {
 // close it.
 func NewIndexer(o Options) *Indexer {
 	ctx, stop := context.WithCancel(context.Background())
-	ix := &Indexer{o: o, pace: NewPace(o.Rate), extract: newExtractor(o.Extraction), batch: batch, repairs: make(chan repair, 100), stop: stop}
+	ix := &Indexer{
+		o:       o,
+		pace:    NewPace(o.Rate),
+		extract: newExtractor(o.Extraction),
+		batch:   batch,
+		repairs: make(chan repair, maxRepairs),
+		stop:    stop,
+	}
 	if ix.extract != nil {
 		ix.batch = 1 // only the index has the text of attachments
 	}
@@ -130,7 +140,10 @@ func gone(err error) error {
 }
 
 func (ix *Indexer) update(box mailbox.ID) *update {
-	return &update{reader: reader{store: ix.o.Store, box: box, pace: ix.pace, extractor: ix.extract}, report: func(n int) { ix.indexed.Add(uint64(n)) }}
+	return &update{
+		reader: reader{store: ix.o.Store, box: box, pace: ix.pace, extractor: ix.extract},
+		report: func(n int) { ix.indexed.Add(uint64(n)) },
+	}
 }
 
 // run runs an update. If a message cannot be read, the index records that every search must return
@@ -160,19 +173,23 @@ func (ix *Indexer) catchUp(ctx context.Context, source string) error {
 	if !ix.keeps(source) {
 		return nil
 	}
-	for after := (mailbox.ID{}); ; {
+	var after mailbox.ID
+	for {
 		list, err := ix.o.Store.Unindexed(ctx, source, after, int(ix.batch), 1000)
 		if err != nil || len(list) == 0 {
 			return err
 		}
 		for _, box := range list {
-			switch err := gone(ix.run(ctx, ix.update(box))); {
-			case err == nil:
-			case ctx.Err() == nil && (mailbox.KindOf(err) == mailbox.Corrupt || mailbox.KindOf(err) == mailbox.Other): // go on with the other mailboxes
-				ix.o.Log.Warn().Err(err).Stringer("mailbox", box).Msg("some messages cannot be indexed")
-			default:
+			err := gone(ix.run(ctx, ix.update(box)))
+			if err == nil {
+				continue
+			}
+			kind := mailbox.KindOf(err)
+			onlyThisMailbox := kind == mailbox.Corrupt || kind == mailbox.Other
+			if !onlyThisMailbox || ctx.Err() != nil {
 				return err
 			}
+			ix.o.Log.Warn().Err(err).Stringer("mailbox", box).Msg("some messages cannot be indexed")
 		}
 		after = list[len(list)-1]
 	}
@@ -207,7 +224,8 @@ func (ix *Indexer) repair(ctx context.Context) {
 				err = ix.run(ctx, ix.update(r.box))
 			}
 			if gone(err) != nil && ctx.Err() == nil {
-				ix.o.Log.Warn().Err(err).Stringer("mailbox", r.box).Bool("damaged", r.damaged).Msg("the search index of a mailbox could not be completed")
+				ix.o.Log.Warn().Err(err).Stringer("mailbox", r.box).Bool("damaged", r.damaged).
+					Msg("the search index of a mailbox could not be completed")
 			}
 			if r.damaged {
 				ix.repaired.Add(1)

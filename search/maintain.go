@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -119,7 +118,7 @@ func (m *Maintainer) Verify(ctx context.Context, box mailbox.ID) (faults []strin
 		if errors.Is(err, block.ErrCorrupt) {
 			var now mailstore.Index
 			now, err = m.store.Index(ctx, box)
-			if slices.ContainsFunc(now.Blocks, func(n mailstore.IndexBlock) bool { return n.ID == b.ID }) { // it was not replaced meanwhile
+			if hasBlock(&now, b.ID) { // it was not replaced meanwhile
 				fault = fmt.Sprintf("block %d is damaged", b.ID)
 			}
 		}
@@ -169,7 +168,8 @@ func (m *Maintainer) verifyBlock(ctx context.Context, box mailbox.ID, b mailstor
 	if len(missing) == 0 {
 		return "", nil
 	}
-	return fmt.Sprintf("block %d of the index lacks text of %d messages, for example of the message with UID %d", b.ID, uidset.Count(missing), missing[0].Start), nil
+	return fmt.Sprintf("block %d of the index lacks text of %d messages, for example of the message with UID %d",
+		b.ID, uidset.Count(missing), missing[0].Start), nil
 }
 
 // Maintenance inspects and builds the indexes of mailboxes for an operator. The indexes may be in

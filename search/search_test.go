@@ -274,8 +274,7 @@ func TestLaterVersion(t *testing.T) {
 	}
 }
 
-// headOfVersion returns the stored head of a block of another version. The parameter head is a
-// valid head or nil.
+// headOfVersion returns the stored head of a block of another version. head is a valid head or nil.
 func headOfVersion(version byte, head []byte) []byte {
 	b := []byte{version, 1, 1}
 	if len(head) > 4 {

@@ -95,7 +95,8 @@ func (s *Searcher) Attachments(ctx context.Context, box mailbox.ID, uids imap.UI
 // report logs that an index is damaged, and requests its repair.
 func (s *Searcher) report(box mailbox.ID) {
 	if ok, _ := s.lines.Due(box.String()); ok {
-		s.log.Error().Stringer("mailbox", box).Msg("the search index is damaged, or an earlier version has written it: it will be rebuilt, and until then each search reads the messages")
+		s.log.Error().Stringer("mailbox", box).
+			Msg("the search index is damaged, or an earlier version has written it: it will be rebuilt, and until then each search reads the messages")
 	}
 	if s.repair != nil {
 		s.repair(box, true)
@@ -121,14 +122,17 @@ func (s *Searcher) lookUp(ctx context.Context, box mailbox.ID, x *mailstore.Inde
 	if err != nil {
 		return nil, err
 	}
-	gone := func(b mailstore.IndexBlock) bool {
-		return !slices.ContainsFunc(now.Blocks, func(n mailstore.IndexBlock) bool { return n.ID == b.ID })
-	}
-	if slices.ContainsFunc(x.Blocks, gone) { // it was replaced meanwhile, so its parts may be missing
+	replaced := func(b mailstore.IndexBlock) bool { return !hasBlock(&now, b.ID) }
+	if slices.ContainsFunc(x.Blocks, replaced) { // the parts of such a block may be missing
 		return s.lookUp(ctx, box, &now, uids, c)
 	}
 	s.report(box)
 	return l, nil
+}
+
+// hasBlock reports whether an index has the block with this ID.
+func hasBlock(x *mailstore.Index, id int64) bool {
+	return slices.ContainsFunc(x.Blocks, func(b mailstore.IndexBlock) bool { return b.ID == id })
 }
 
 // A lookup reads parts of several blocks together.
@@ -171,7 +175,8 @@ func (l *lookup) read(ctx context.Context, store mailstore.Indexes, box mailbox.
 		byID[b.id] = b.parts
 	}
 	if len(l.parts) > 0 {
-		if err := store.IndexParts(ctx, box, l.parts, func(p mailstore.IndexPart, data []byte) { byID[p.Block][p.Part] = slices.Clone(data) }); err != nil {
+		keep := func(p mailstore.IndexPart, data []byte) { byID[p.Block][p.Part] = slices.Clone(data) }
+		if err := store.IndexParts(ctx, box, l.parts, keep); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -31,14 +32,19 @@ func (u *update) run(ctx context.Context) error { return u.repeat(ctx, u.step) }
 
 // repeat calls step until it has no more work. After a conflict it calls step again.
 func (u *update) repeat(ctx context.Context, step func(context.Context) (more bool, err error)) error {
-	for failed, done := 0, imap.UID(0); ; {
+	failed := 0 // conflicts since the last progress
+	var done imap.UID
+	for {
 		unreadable := len(u.failed)
 		more, err := step(ctx)
 		if u.done != done { // some process has made progress
-			failed, done = 0, u.done
+			failed = 0
+			done = u.done
 		}
-		switch kind := mailbox.KindOf(err); {
-		case (kind == mailbox.InUse || kind == mailbox.Unknown) && failed < conflicts:
+		kind := mailbox.KindOf(err)
+		conflict := kind == mailbox.InUse || kind == mailbox.Unknown
+		switch {
+		case conflict && failed < conflicts:
 			u.failed = u.failed[:unreadable]
 			failed++
 		case err != nil || !more:
@@ -56,7 +62,8 @@ func (u *update) step(ctx context.Context) (more bool, err error) {
 	u.done = x.Done
 	fresh := new(block.Block)
 	change := mailstore.IndexChange{Version: x.Version}
-	if change.Done, err = u.read(ctx, fresh, x.Done+1, x.UIDNext-1); err != nil {
+	change.Done, err = u.read(ctx, fresh, x.Done+1, x.UIDNext-1)
+	if err != nil {
 		return false, err
 	}
 	n := fresh.Messages()
@@ -130,7 +137,7 @@ func heads(x *mailstore.Index) (list []stored) {
 			list = append(list, stored{b.ID, h})
 		}
 	}
-	slices.SortFunc(list, func(a, b stored) int { return int(int64(a.First()) - int64(b.First())) })
+	slices.SortFunc(list, func(a, b stored) int { return cmp.Compare(a.First(), b.First()) })
 	return list
 }
 
@@ -167,10 +174,14 @@ func addBlock(change *mailstore.IndexChange, b *block.Block) {
 		return
 	}
 	var part []byte
-	change.Add = append(change.Add, mailstore.NewIndexBlock{Head: b.AppendBinary(nil), Parts: b.Parts(), Part: func(n int) []byte {
-		part = b.AppendPart(part[:0], n)
-		return part
-	}})
+	change.Add = append(change.Add, mailstore.NewIndexBlock{
+		Head:  b.AppendBinary(nil),
+		Parts: b.Parts(),
+		Part: func(n int) []byte {
+			part = b.AppendPart(part[:0], n)
+			return part
+		},
+	})
 }
 
 // keepLive moves the messages that still exist from the blocks in list to another block.
@@ -232,13 +243,15 @@ func (u *update) thin(ctx context.Context, list []stored, change *mailstore.Inde
 	return nil
 }
 
+// load reads a whole block.
 func load(ctx context.Context, indexes mailstore.Indexes, box mailbox.ID, s stored) (*block.Block, error) {
 	list := make([]mailstore.IndexPart, s.Parts())
 	for n := range list {
 		list[n] = mailstore.IndexPart{Block: s.id, Part: n}
 	}
 	parts := make([][]byte, len(list))
-	if err := indexes.IndexParts(ctx, box, list, func(p mailstore.IndexPart, data []byte) { parts[p.Part] = slices.Clone(data) }); err != nil {
+	keep := func(p mailstore.IndexPart, data []byte) { parts[p.Part] = slices.Clone(data) }
+	if err := indexes.IndexParts(ctx, box, list, keep); err != nil {
 		return nil, err
 	}
 	return s.Load(func(n int) ([]byte, error) { return parts[n], nil })

@@ -19,9 +19,9 @@ type Forest struct {
 // none stands for a missing parent, child or sibling.
 const none = -1
 
-// newForest makes threads from the parent of each node. Missing messages must have no parent. The
-// parameter order lists all messages by their sent dates. Siblings and threads get this order. If
-// the root of a thread is a missing message, its first child determines the place of the thread.
+// newForest makes threads from the parent of each node. Missing messages must have no parent. order
+// lists all messages by their sent dates; siblings and threads are sorted like it. If the root of a
+// thread is a missing message, its first child determines the place of the thread.
 func newForest(order []uint32, parent []int32) *Forest {
 	f := &Forest{messages: int32(len(order)), child: filled(len(parent)), next: filled(len(parent))}
 	last := filled(len(parent)) // the last child of each node so far

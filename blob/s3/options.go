@@ -26,10 +26,12 @@ type Options struct {
 	RootsFile string            // if set, the file of RootCAs, which is read again when it changes
 	Transport http.RoundTripper // default: a new one with RootCAs and Connections
 
-	PartSize int           // size of the parts of an upload, which are sent from memory; default 8 MiB, at least 5 MiB
-	Chunk    int           // number of bytes that one request reads; default 1 MiB
-	Timeout  time.Duration // time limit of a request without progress; for reading and deleting, of all attempts together; default 30 seconds
-	Retries  int           // attempts for each request; default 3
+	PartSize int // size of the parts of an upload, which are sent from memory; default 8 MiB, at least 5 MiB
+	Chunk    int // number of bytes that one request reads; default 1 MiB
+	// Timeout limits a request without progress. For reading and deleting it limits all attempts
+	// together. Default 30 seconds.
+	Timeout time.Duration
+	Retries int // attempts for each request; default 3
 
 	Connections int // simultaneous connections; default 64
 }

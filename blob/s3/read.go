@@ -70,13 +70,12 @@ func (s *Store) empty(ctx context.Context, id blob.ID) error {
 	return err
 }
 
-// get reads a part of a blob into b with one request, and returns the number of bytes. The
-// parameter at is the offset of this part.
-func (s *Store) get(ctx context.Context, id blob.ID, b []byte, at int64) (int, http.Header, error) {
+// get reads a blob from an offset into b with one request, and returns the number of bytes.
+func (s *Store) get(ctx context.Context, id blob.ID, b []byte, offset int64) (int, http.Header, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
 	var opts minio.GetObjectOptions
-	if err := opts.SetRange(at, at+int64(len(b))-1); err != nil {
+	if err := opts.SetRange(offset, offset+int64(len(b))-1); err != nil {
 		return 0, nil, err
 	}
 	body, _, header, err := s.core.GetObject(ctx, s.o.Bucket, s.name(id), opts)

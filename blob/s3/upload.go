@@ -23,9 +23,9 @@ func (s *Store) putWhole(ctx context.Context, id blob.ID, body []byte) error {
 	return err
 }
 
-// putParts stores a blob by several requests. The first part of the blob is in the parameter part,
-// and src reads the rest. putParts reads each part into memory before it sends the request, so a
-// slow client delays no request. If src fails, putParts returns the error of src.
+// putParts stores a blob by several requests. part has the first part of the blob, and is then
+// the buffer for the others, which come from src. Each part is in memory before its request is
+// sent, so a slow client delays no request. If src fails, putParts returns the error of src.
 func (s *Store) putParts(ctx context.Context, id blob.ID, part []byte, src *source) (err error) {
 	name := s.name(id)
 	upload, err := s.core.NewMultipartUpload(ctx, s.o.Bucket, name, minio.PutObjectOptions{})

@@ -33,6 +33,12 @@ const (
 	eventArrival // with a Change: it is Delivered; without one: there is a Report
 )
 
+// These bytes show whether the user of a FlagChange follows.
+const (
+	commonFlags  = 0
+	privateFlags = 1
+)
+
 // truncated returns a copy of e whose Change is marked as Truncated and lacks Added, Flags and
 // Expunged.
 func truncated(e mailbox.Event) mailbox.Event {
@@ -86,38 +92,47 @@ func appendEvent(dst []byte, e mailbox.Event) []byte {
 	if flags&eventUser != 0 {
 		dst = append(dst, e.User[:]...)
 	}
-	if c := e.Change; c != nil {
-		dst = binary.AppendUvarint(dst, c.Line)
-		dst = binary.AppendUvarint(dst, uint64(c.Prev))
-		dst = binary.AppendUvarint(dst, uint64(c.ModSeq-c.Prev))
-		dst = uidset.AppendEncoded(dst, c.Added)
-		dst = uidset.AppendEncoded(dst, c.Expunged)
-		dst = binary.AppendUvarint(dst, uint64(len(c.Flags)))
-		for _, f := range c.Flags {
-			dst = append(dst, byte(f.Flags.System))
-			dst = appendText(dst, f.Flags.Keywords)
-			if f.User.IsZero() {
-				dst = append(dst, 0)
-			} else {
-				dst = append(append(dst, 1), f.User[:]...)
-			}
-			dst = uidset.AppendEncoded(dst, f.UIDs)
-		}
-		n := c.Counts
-		for _, v := range []uint64{uint64(n.Messages), uint64(n.Unseen), uint64(n.Deleted), uint64(n.Size), uint64(n.DeletedSize), uint64(n.UIDNext)} {
-			dst = binary.AppendUvarint(dst, v)
-		}
+	if e.Change != nil {
+		dst = appendChange(dst, e.Change)
 	}
 	if w := e.Warning; w != nil {
-		dst = appendText(appendText(dst, w.Resource), w.Root)
-		for _, v := range []uint64{uint64(w.Percent), uint64(w.Usage), uint64(w.Limit)} {
-			dst = binary.AppendUvarint(dst, v)
-		}
+		dst = appendText(dst, w.Resource)
+		dst = appendText(dst, w.Root)
+		dst = binary.AppendUvarint(dst, uint64(w.Percent))
+		dst = binary.AppendUvarint(dst, uint64(w.Usage))
+		dst = binary.AppendUvarint(dst, uint64(w.Limit))
 	}
 	if flags&(eventArrival|eventChange) == eventArrival {
 		dst = appendText(dst, e.Report)
 	}
 	return dst
+}
+
+// appendChange appends the encoding that decoder.change reads.
+func appendChange(dst []byte, c *mailbox.Change) []byte {
+	dst = binary.AppendUvarint(dst, c.Line)
+	dst = binary.AppendUvarint(dst, uint64(c.Prev))
+	dst = binary.AppendUvarint(dst, uint64(c.ModSeq-c.Prev))
+	dst = uidset.AppendEncoded(dst, c.Added)
+	dst = uidset.AppendEncoded(dst, c.Expunged)
+	dst = binary.AppendUvarint(dst, uint64(len(c.Flags)))
+	for _, f := range c.Flags {
+		dst = append(dst, byte(f.Flags.System))
+		dst = appendText(dst, f.Flags.Keywords)
+		if f.User.IsZero() {
+			dst = append(dst, commonFlags)
+		} else {
+			dst = append(dst, privateFlags)
+			dst = append(dst, f.User[:]...)
+		}
+		dst = uidset.AppendEncoded(dst, f.UIDs)
+	}
+	dst = binary.AppendUvarint(dst, uint64(c.Counts.Messages))
+	dst = binary.AppendUvarint(dst, uint64(c.Counts.Unseen))
+	dst = binary.AppendUvarint(dst, uint64(c.Counts.Deleted))
+	dst = binary.AppendUvarint(dst, uint64(c.Counts.Size))
+	dst = binary.AppendUvarint(dst, uint64(c.Counts.DeletedSize))
+	return binary.AppendUvarint(dst, uint64(c.Counts.UIDNext))
 }
 
 func appendText(dst []byte, s string) []byte {
@@ -148,10 +163,18 @@ func Decode(b []byte) (e mailbox.Event, err error) {
 	}
 	if flags&eventChange != 0 {
 		e.Change = d.change()
-		e.Change.Mailbox, e.Change.Account, e.Change.Truncated = e.Mailbox, e.Account, flags&eventTruncated != 0
+		e.Change.Mailbox = e.Mailbox
+		e.Change.Account = e.Account
+		e.Change.Truncated = flags&eventTruncated != 0
 	}
 	if flags&eventWarning != 0 {
-		e.Warning = &mailbox.QuotaWarning{Resource: d.text(), Root: d.text(), Percent: int(int32(d.uvarint())), Usage: int64(d.uvarint()), Limit: int64(d.uvarint())}
+		e.Warning = &mailbox.QuotaWarning{
+			Resource: d.text(),
+			Root:     d.text(),
+			Percent:  int(int32(d.uvarint())),
+			Usage:    int64(d.uvarint()),
+			Limit:    int64(d.uvarint()),
+		}
 	}
 	if flags&eventArrival != 0 && e.Change != nil {
 		e.Change.Delivered = true
@@ -183,15 +206,19 @@ func (d *decoder) change() *mailbox.Change {
 	}
 	for range n {
 		f := mailbox.FlagChange{Flags: mailbox.Flags{System: mailbox.SystemFlags(d.octet()), Keywords: d.text()}}
-		if d.octet() == 1 {
+		if d.octet() == privateFlags {
 			d.fill(f.User[:])
 		}
 		f.UIDs = d.uids()
 		c.Flags = append(c.Flags, f)
 	}
 	c.Counts = mailbox.Counts{
-		Messages: uint32(d.uvarint()), Unseen: uint32(d.uvarint()), Deleted: uint32(d.uvarint()),
-		Size: int64(d.uvarint()), DeletedSize: int64(d.uvarint()), UIDNext: imap.UID(d.uvarint()),
+		Messages:    uint32(d.uvarint()),
+		Unseen:      uint32(d.uvarint()),
+		Deleted:     uint32(d.uvarint()),
+		Size:        int64(d.uvarint()),
+		DeletedSize: int64(d.uvarint()),
+		UIDNext:     imap.UID(d.uvarint()),
 	}
 	return c
 }

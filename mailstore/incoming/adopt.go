@@ -7,12 +7,22 @@ import (
 	"github.com/starling-mail/starling/blob"
 )
 
-// Adopt copies the draft d of another Receiver into rc; the two drafts are independent. If the
-// message is in a blob, Adopt reads it from the blob store in the parameter from. Drafts that have
-// the same blob get the same copy of it, if rc uses frames.
-func (rc *Receiver) Adopt(ctx context.Context, d *Draft, from blob.Store) (*Draft, error) {
-	adopted := &Draft{rc: rc, Bytes: d.Bytes, Data: d.Data, Encoding: d.Encoding, EmailID: d.EmailID, Structure: d.Structure, Preview: d.Preview,
-		Thread: d.Thread, Keys: d.Keys, HasID: d.HasID}
+// Adopt copies the draft d of another Receiver into rc; the two drafts are independent. source is
+// the blob store of that Receiver. Drafts that have the same blob get the same copy of it, if rc
+// uses frames.
+func (rc *Receiver) Adopt(ctx context.Context, d *Draft, source blob.Store) (*Draft, error) {
+	adopted := &Draft{
+		rc:        rc,
+		Bytes:     d.Bytes,
+		Data:      d.Data,
+		Encoding:  d.Encoding,
+		EmailID:   d.EmailID,
+		Structure: d.Structure,
+		Preview:   d.Preview,
+		Thread:    d.Thread,
+		Keys:      d.Keys,
+		HasID:     d.HasID,
+	}
 	if d.Blob.IsZero() {
 		return adopted, nil
 	}
@@ -22,10 +32,10 @@ func (rc *Receiver) Adopt(ctx context.Context, d *Draft, from blob.Store) (*Draf
 	defer d.blobRef.release(false)
 	var err error
 	if d.Encoding == Frames && rc.usesFrames(ctx) {
-		adopted.blobRef, err = d.blobRef.copyTo(ctx, rc, from)
+		adopted.blobRef, err = d.blobRef.copyTo(ctx, rc, source)
 	} else {
 		adopted.Data, adopted.Encoding = nil, Plain
-		adopted.blobRef, err = rc.putPlain(ctx, from, &Stored{Data: d.Data, Encoding: d.Encoding, Blob: d.Blob}, d.Bytes)
+		adopted.blobRef, err = rc.putPlain(ctx, source, &Stored{Data: d.Data, Encoding: d.Encoding, Blob: d.Blob}, d.Bytes)
 	}
 	if err != nil {
 		return nil, err
@@ -34,9 +44,9 @@ func (rc *Receiver) Adopt(ctx context.Context, d *Draft, from blob.Store) (*Draf
 	return adopted, nil
 }
 
-// putPlain stores a whole message of the blob store from as a new blob without frames.
-func (rc *Receiver) putPlain(ctx context.Context, from blob.Store, b *Stored, size int64) (*blobRef, error) {
-	body, err := rc.codec.Open(ctx, from, b, size)
+// putPlain stores a whole message of another blob store as a new blob without frames.
+func (rc *Receiver) putPlain(ctx context.Context, source blob.Store, b *Stored, size int64) (*blobRef, error) {
+	body, err := rc.codec.Open(ctx, source, b, size)
 	if err != nil {
 		return nil, err
 	}
@@ -45,11 +55,11 @@ func (rc *Receiver) putPlain(ctx context.Context, from blob.Store, b *Stored, si
 }
 
 // copyTo makes the caller a user of the copy that rc has of the blob. The first call copies it.
-func (ref *blobRef) copyTo(ctx context.Context, rc *Receiver, from blob.Store) (*blobRef, error) {
+func (ref *blobRef) copyTo(ctx context.Context, rc *Receiver, source blob.Store) (*blobRef, error) {
 	ref.mu.Lock()
 	defer ref.mu.Unlock()
 	if ref.copies[rc] == nil {
-		c, err := rc.putPlain(ctx, from, &Stored{Blob: ref.id}, ref.size) // the frames stay as they are
+		c, err := rc.putPlain(ctx, source, &Stored{Blob: ref.id}, ref.size) // the frames stay as they are
 		if err != nil {
 			return nil, err
 		}

@@ -47,14 +47,21 @@ type Codec struct {
 // NewCodec returns a Codec for bodies of up to MaxInline bytes. If compress is false, the Codec
 // packs nothing, but still unpacks all encodings.
 func NewCodec(compress bool) (*Codec, error) {
-	c := &Codec{}
-	var err error
-	if c.dec, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(runtime.GOMAXPROCS(0)), zstd.WithDecoderMaxMemory(MaxInline)); err != nil {
+	concurrency := runtime.GOMAXPROCS(0)
+	dec, err := zstd.NewReader(nil,
+		zstd.WithDecoderConcurrency(concurrency),
+		zstd.WithDecoderMaxMemory(MaxInline))
+	if err != nil {
 		return nil, err
 	}
+	c := &Codec{dec: dec}
 	if compress {
-		c.enc, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(runtime.GOMAXPROCS(0)),
-			zstd.WithWindowSize(frameSize), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false),
+		c.enc, err = zstd.NewWriter(nil,
+			zstd.WithEncoderLevel(zstd.SpeedFastest),
+			zstd.WithEncoderConcurrency(concurrency),
+			zstd.WithWindowSize(frameSize),
+			zstd.WithLowerEncoderMem(true),
+			zstd.WithEncoderCRC(false),
 			zstd.WithAllLitEntropyCompression(true)) // base64 has no repetitions, but only 64 different bytes
 	}
 	return c, err
@@ -93,9 +100,8 @@ func (c *Codec) Pack(body []byte) ([]byte, Encoding) {
 	return append(make([]byte, 0, len(body)), body...), Plain
 }
 
-// Unpack reverses Pack. The parameter size is the size of the original body. The result does not
-// share memory with data. The error is of kind Corrupt if data does not contain a body of this
-// size.
+// Unpack reverses Pack for a body whose original had this size. The result does not share memory
+// with data. The error is of kind Corrupt if data does not contain a body of this size.
 func (c *Codec) Unpack(data []byte, e Encoding, size int64) ([]byte, error) {
 	if size < 0 || size > MaxInline {
 		return nil, damaged(fmt.Errorf("the recorded size of the body is %d bytes, which is impossible", size))

@@ -69,7 +69,8 @@ func (s *Store) ChangeRights(ctx context.Context, c mailbox.RightsChange) error 
 				kept = append(kept, g)
 			}
 		}
-		if now = now&^c.Remove | c.Add; now != 0 {
+		now = now&^c.Remove | c.Add
+		if now != 0 {
 			kept = append(kept, mailbox.Grant{Mailbox: c.Mailbox, Owner: c.Owner, To: c.To, Rights: now})
 		}
 		t.w.acls.grants = kept

@@ -116,17 +116,17 @@ func (t *tx) rules(b *box) rules.Mailbox {
 	return rules.Mailbox{Info: b.Info, Op: t.op, Line: t.w.line, Keywords: b.keywords, Limits: t.w.o.keywords()}
 }
 
-// learn sets the keywords of b after a change. It increases the account's usage by the size of new
-// keywords, and by the usage in the parameter add. If the parameter move is true, the usage may
-// exceed the limits: a user who has reached the quota must still be able to move mail to the trash.
-func (t *tx) learn(b *box, keywords []string, add mailbox.QuotaUsage, move bool) error {
-	add.Storage += rules.KeywordStorage(keywords[len(b.keywords):])
-	if !move {
-		if err := b.fits(t, add); err != nil {
+// learn sets the keywords of b after a change. It charges the account for new keywords and for the
+// added messages. A move may exceed the limits: a user who has reached the quota must still be able
+// to move mail to the trash.
+func (t *tx) learn(b *box, keywords []string, added mailbox.QuotaUsage, isMove bool) error {
+	added.Storage += rules.KeywordStorage(keywords[len(b.keywords):])
+	if !isMove {
+		if err := b.fits(t, added); err != nil {
 			return err
 		}
 	}
-	b.owner.charge(add)
+	b.owner.charge(added)
 	b.keywords = keywords
 	return nil
 }

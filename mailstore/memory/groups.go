@@ -73,8 +73,14 @@ func (s *Store) LeaseGroup(ctx context.Context, name, holder string, ttl time.Du
 			g.holder, g.fence = holder, t.w.fence
 		}
 		g.until = t.now.Add(ttl)
-		l = &mailstore.Lease{Group: name, Holder: holder, Fence: g.fence, Cursor: t.w.cursor(g.handled), Rebuild: g.rebuild || t.w.lost(g),
-			Redeliver: slices.ContainsFunc(t.w.dead, func(d *dead) bool { return d.Group == name && d.Due })}
+		l = &mailstore.Lease{
+			Group:     name,
+			Holder:    holder,
+			Fence:     g.fence,
+			Cursor:    t.w.cursor(g.handled),
+			Rebuild:   g.rebuild || t.w.lost(g),
+			Redeliver: slices.ContainsFunc(t.w.dead, func(d *dead) bool { return d.Group == name && d.Due }),
+		}
 		return nil
 	})
 	return result(l, err)
@@ -89,7 +95,8 @@ func (s *Store) AdvanceGroup(ctx context.Context, l *mailstore.Lease, p mailstor
 		}
 		g, handled := t.w.groups[i], t.w.groups[i].handled
 		if p.Cursor != "" {
-			if handled, ok = t.w.parseCursor(p.Cursor); !ok {
+			handled, ok = t.w.parseCursor(p.Cursor)
+			if !ok {
 				return refuse(mailbox.NonExistent, t.op, "the cursor is of another feed")
 			}
 		}
@@ -102,7 +109,8 @@ func (s *Store) AdvanceGroup(ctx context.Context, l *mailstore.Lease, p mailstor
 		if err := rules.CheckDead(t.op, have, p.Dead); err != nil {
 			return err
 		}
-		g.handled, g.rebuild = handled, (g.rebuild || t.w.lost(g)) && !p.Rebuilt
+		g.rebuild = (g.rebuild || t.w.lost(g)) && !p.Rebuilt
+		g.handled = handled
 		t.w.removeDead(func(d *dead) bool { return d.Group == l.Group && slices.Contains(p.Resolved, d.ID) })
 		for _, d := range p.Dead {
 			t.w.keepDead(l.Group, d)

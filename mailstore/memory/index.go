@@ -54,7 +54,9 @@ func (s *Store) Index(ctx context.Context, id mailbox.ID) (out mailstore.Index, 
 }
 
 // IndexParts implements mailstore.Indexes. The parts of a removed block are deleted immediately.
-func (s *Store) IndexParts(ctx context.Context, id mailbox.ID, parts []mailstore.IndexPart, f func(p mailstore.IndexPart, data []byte)) error {
+func (s *Store) IndexParts(
+	ctx context.Context, id mailbox.ID, parts []mailstore.IndexPart, f func(p mailstore.IndexPart, data []byte),
+) error {
 	const op = "IndexParts"
 	var found [][]byte
 	if err := s.read(ctx, op, func(w *World) error {

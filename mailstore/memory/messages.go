@@ -76,8 +76,17 @@ func (t *tx) append(b *box, list []incoming.Message) (*mailbox.Change, error) {
 		if received.IsZero() {
 			received = t.now
 		}
-		b.messages = append(b.messages, &mail{uid: added.UID, modseq: a.Change.ModSeq, created: a.Change.ModSeq, flags: added.Flags,
-			received: seconds(received), saved: seconds(m.SaveDate(t.now).UTC()), draft: m.Draft, data: data, thread: b.owner.thread(m.Draft)})
+		b.messages = append(b.messages, &mail{
+			uid:      added.UID,
+			modseq:   a.Change.ModSeq,
+			created:  a.Change.ModSeq,
+			flags:    added.Flags,
+			received: seconds(received),
+			saved:    seconds(m.SaveDate(t.now).UTC()),
+			draft:    m.Draft,
+			data:     data,
+			thread:   b.owner.thread(m.Draft),
+		})
 	}
 	t.conclude(b, a.Change)
 	return a.Change, nil
@@ -96,7 +105,8 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 		var keywords []string
 		m := t.rules(b)
 		m.GuestSeen = b.guestSeen[u.Guest]
-		if out, keywords, err = m.UpdateFlags(b.rows(uids, 0), u); err != nil || out.Change == nil {
+		out, keywords, err = m.UpdateFlags(b.rows(uids, 0), u)
+		if err != nil || out.Change == nil {
 			return err
 		}
 		if err := t.learn(b, keywords, mailbox.QuotaUsage{}, false); err != nil {
@@ -215,7 +225,9 @@ func (t *tx) transfer(src, dst *box, uids imap.UIDSet, move bool) (out mailstore
 }
 
 // Replace implements mailstore.Replacer.
-func (s *Store) Replace(ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming) (mailstore.Replaced, error) {
+func (s *Store) Replace(
+	ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming,
+) (mailstore.Replaced, error) {
 	const op = "Replace"
 	list, err := s.w.receiver.Begin(op, []mailstore.Incoming{m})
 	if err != nil {

@@ -35,7 +35,9 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 	err := s.read(ctx, op, func(w *World) error {
 		b, err := w.box(op, id)
 		if err == nil && b.floor <= since && since <= b.ModSeq {
-			if c = w.changes(b, since); !b.seenSince(c) {
+			c = w.changes(b, since)
+			complete := b.seenSince(c)
+			if !complete {
 				c = nil
 			}
 		}

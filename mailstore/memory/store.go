@@ -50,13 +50,13 @@ func (s *Store) read(ctx context.Context, op string, run func(w *World) error) e
 	if err := s.before(ctx, op); err != nil {
 		return err
 	}
-	if err := s.look(op, run); err != nil {
+	if err := s.readLocked(op, run); err != nil {
 		return err
 	}
 	return s.node.Hook(ctx, After, op)
 }
 
-func (s *Store) look(op string, run func(w *World) error) error {
+func (s *Store) readLocked(op string, run func(w *World) error) error {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	if s.closed {

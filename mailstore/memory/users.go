@@ -96,14 +96,14 @@ func (s *Store) UserList(ctx context.Context) (list []mailbox.User, err error) {
 }
 
 // names returns the name and the aliases of a user. It returns an error if one of them already
-// belongs to an account, unless this is the account in the parameter held.
-func (t *tx) names(u mailbox.User, held *account) ([]string, error) {
+// belongs to another account than own, which is nil for a new user.
+func (t *tx) names(u mailbox.User, own *account) ([]string, error) {
 	names := append([]string{u.Name}, u.Aliases...)
 	for i, name := range names {
 		if name == "" {
 			return nil, refuse(mailbox.Cannot, t.op, "a name must not be empty")
 		}
-		if other := t.w.names[name]; other != nil && other != held || slices.Contains(names[:i], name) {
+		if other := t.w.names[name]; other != nil && other != own || slices.Contains(names[:i], name) {
 			return nil, refuse(mailbox.AlreadyExists, t.op, "the name "+name+" is taken")
 		}
 	}
@@ -269,7 +269,12 @@ func (t *tx) clearRemoved() {
 func (s *Store) RemovedUserList(ctx context.Context) (list []mailbox.RemovedUser, err error) {
 	err = s.read(ctx, "RemovedUserList", func(w *World) error {
 		for _, r := range w.removed {
-			list = append(list, mailbox.RemovedUser{User: r.copyUser(), Removed: r.at, Until: r.at.Add(w.o.RemovedRetention), Usage: r.usage})
+			list = append(list, mailbox.RemovedUser{
+				User:    r.copyUser(),
+				Removed: r.at,
+				Until:   r.at.Add(w.o.RemovedRetention),
+				Usage:   r.usage,
+			})
 		}
 		return nil
 	})

@@ -85,10 +85,18 @@ type Recorder struct {
 	wake  chan struct{} // holds a value if there is work
 }
 
-// NewRecorder returns a Recorder that records events in the parameter to, and passes them on to the
-// parameter next. The caller must either close the Recorder or pass it to SetRecorder.
-func NewRecorder(to EventStore, next mailstore.Publish, log zerolog.Logger) *Recorder {
-	r := &Recorder{to: to, next: next, log: log, stop: make(chan struct{}), done: make(chan struct{}), busy: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+// NewRecorder returns a Recorder that records events in store, and passes them on to next. The
+// caller must either close the Recorder or pass it to SetRecorder.
+func NewRecorder(store EventStore, next mailstore.Publish, log zerolog.Logger) *Recorder {
+	r := &Recorder{
+		to:   store,
+		next: next,
+		log:  log,
+		stop: make(chan struct{}),
+		done: make(chan struct{}),
+		busy: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1),
+	}
 	go r.run()
 	return r
 }
@@ -116,9 +124,12 @@ func (r *Recorder) run() {
 		if err != nil && !failed {
 			r.log.Error().Err(err).Msg("cannot record changes of upstream mailboxes for durable groups; trying again")
 		}
-		wake, again := r.wake, (<-chan time.Time)(nil)
-		if failed = err != nil; failed {
-			wake, again = nil, time.After(recordAgain)
+		failed = err != nil
+		wake := r.wake
+		var again <-chan time.Time
+		if failed { // new events must not shorten the pause
+			wake = nil
+			again = time.After(recordAgain)
 		}
 		select {
 		case <-wake:
@@ -178,10 +189,12 @@ func (r *Recorder) rebuild(ctx context.Context) error {
 		return err
 	}
 	if len(groups) > 0 {
-		r.log.Error().Msg("too many changes of upstream mailboxes waited to be recorded: durable groups have missed some and must be rebuilt")
+		r.log.Error().
+			Msg("too many changes of upstream mailboxes waited to be recorded: durable groups have missed some and must be rebuilt")
 	}
 	for _, g := range groups {
-		if err := r.to.ChangeGroup(ctx, g.Name, mailstore.GroupChange{Rebuild: new(true)}); err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
+		err := r.to.ChangeGroup(ctx, g.Name, mailstore.GroupChange{Rebuild: new(true)})
+		if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
 			return err
 		}
 	}

@@ -64,7 +64,9 @@ func (s *Store) Append(ctx context.Context, box mailbox.ID, messages []mailstore
 	return s.at(box).Append(ctx, box, messages)
 }
 
-func (s *Store) Replace(ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming) (mailstore.Replaced, error) {
+func (s *Store) Replace(
+	ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming,
+) (mailstore.Replaced, error) {
 	return s.at(from).Replace(ctx, from, uid, to, m)
 }
 

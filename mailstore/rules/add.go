@@ -52,7 +52,8 @@ func (m Mailbox) add(list []Message, check func(op string, f mailbox.Flags) erro
 				return Addition{}, err
 			}
 			var f mailbox.Flags
-			if f, m.Keywords, err = m.Limits.Spell(m.Op, m.Keywords, n.Flags, true); err != nil {
+			f, m.Keywords, err = m.Limits.Spell(m.Op, m.Keywords, n.Flags, true)
+			if err != nil {
 				return Addition{}, err
 			}
 			keywords = f.Keywords

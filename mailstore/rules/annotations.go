@@ -84,7 +84,9 @@ func annotationSize(list []mailbox.Annotation, owner mailbox.AccountID) (size, o
 // here: a deletion leaves them behind. A change that reduces the size is allowed above the limit
 // too. Private annotations of other users may take a quarter of the limit, so that they leave room
 // for those of the owner.
-func Annotate(op string, account mailbox.AccountID, have, changes []mailbox.Annotation, boxes map[mailbox.ID]string, limit int) (now []mailbox.Annotation, events []mailbox.Event, err error) {
+func Annotate(
+	op string, account mailbox.AccountID, have, changes []mailbox.Annotation, boxes map[mailbox.ID]string, limit int,
+) (now []mailbox.Annotation, events []mailbox.Event, err error) {
 	if limit <= 0 {
 		limit = DefaultAnnotationSize
 	}
@@ -110,9 +112,17 @@ func Annotate(op string, account mailbox.AccountID, have, changes []mailbox.Anno
 		}
 	}
 	after, others := annotationSize(now, account)
-	if after > before && after > limit || others > othersBefore && others > limit/4 {
+	allTooLarge := after > before && after > limit
+	othersTooLarge := others > othersBefore && others > limit/4
+	if allTooLarge || othersTooLarge {
 		return nil, nil, &mailbox.Error{Kind: mailbox.Limit, Op: op, Text: "the annotations of this account take too much space"}
 	}
+	return now, annotationEvents(account, changed, boxes), nil
+}
+
+// annotationEvents returns one event for the changed annotations of each mailbox and user. It
+// reuses the memory of changed.
+func annotationEvents(account mailbox.AccountID, changed []mailbox.Annotation, boxes map[mailbox.ID]string) (events []mailbox.Event) {
 	for len(changed) > 0 {
 		first := changed[0]
 		other := func(a mailbox.Annotation) bool { return a.Mailbox != first.Mailbox || a.User != first.User }
@@ -120,7 +130,7 @@ func Annotate(op string, account mailbox.AccountID, have, changes []mailbox.Anno
 		changed = slices.DeleteFunc(changed, func(a mailbox.Annotation) bool { return !other(a) })
 		events = append(events, mailbox.AnnotationsChanged(account, boxes[first.Mailbox], group))
 	}
-	return now, events, nil
+	return events
 }
 
 // CopyAnnotations returns the changes that copy the annotations of the mailbox from to the mailbox

@@ -21,27 +21,27 @@ type Census struct {
 	log     []string       // faults of the expunge log
 }
 
-// Expunged adds an entry of the expunge log. The parameter at is its ModSeq, uids is its set of
-// UIDs as encoded in the log, and highest is the mailbox's HIGHESTMODSEQ. Entries must be added in
-// the order of the log, after Live is complete.
-func (n *Census) Expunged(at mailbox.ModSeq, uids []byte, highest mailbox.ModSeq) {
-	n.Logged = at
-	gone, err := feedcodec.DecodeUIDs(uids)
+// Expunged adds an entry of the expunge log to the census of a mailbox with this HIGHESTMODSEQ.
+// Entries must be added in the order of the log, after Live is complete.
+func (n *Census) Expunged(modseq mailbox.ModSeq, encodedUIDs []byte, highest mailbox.ModSeq) {
+	n.Logged = modseq
+	gone, err := feedcodec.DecodeUIDs(encodedUIDs)
 	if len(gone) > 0 {
 		n.Highest = max(n.Highest, gone[len(gone)-1].Stop)
 	}
+	fault := func(format string, args ...any) { n.log = append(n.log, fmt.Sprintf(format, args...)) }
 	switch {
 	case err != nil:
-		n.log = append(n.log, fmt.Sprintf("the expunge log at modseq %d cannot be read", at))
-	case at > highest:
-		n.log = append(n.log, fmt.Sprintf("the expunge log has modseq %d, but the mailbox's HIGHESTMODSEQ is %d", at, highest))
+		fault("the expunge log at modseq %d cannot be read", modseq)
+	case modseq > highest:
+		fault("the expunge log has modseq %d, but the mailbox's HIGHESTMODSEQ is %d", modseq, highest)
 	case uidset.Overlap(n.Live, gone):
-		n.log = append(n.log, fmt.Sprintf("the expunge log at modseq %d names messages that are there and not expunged", at))
+		fault("the expunge log at modseq %d names messages that are there and not expunged", modseq)
 	}
 }
 
-// Faults compares n with the recorded values, and returns the differences. The parameter highest is
-// the recorded HIGHESTMODSEQ, and floor is the ModSeq after which the expunge log begins.
+// Faults compares n with the recorded counts, HIGHESTMODSEQ and floor of the mailbox, and returns
+// the differences. The floor is the ModSeq after which the expunge log begins.
 func (n *Census) Faults(counts mailbox.Counts, highest, floor mailbox.ModSeq) (faults []string) {
 	faults = append(faults, n.log...)
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Sprintf(format, args...)) }

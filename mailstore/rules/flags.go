@@ -27,7 +27,8 @@ func (m Mailbox) UpdateFlags(list []Message, u mailstore.FlagUpdate) (out mailst
 	}
 	c := m.Next()
 	var told Flagging
-	private, guestSeen := m.PrivateSeen && !u.Guest.IsZero(), m.GuestSeen
+	private := m.PrivateSeen && !u.Guest.IsZero()
+	guestSeen := m.GuestSeen
 	var own []mailbox.FlagChange // private \Seen flags of the user
 	for _, old := range list {
 		shown := old // the message as the user sees it
@@ -57,7 +58,8 @@ func (m Mailbox) UpdateFlags(list []Message, u mailstore.FlagUpdate) (out mailst
 		Count(&c.Counts, -1, old.Size, old.Flags.System)
 		Count(&c.Counts, 1, old.Size, now.System)
 		told.Add(old.UID, now)
-		if seen := (mailbox.Flags{System: mailbox.Seen}); m.PrivateSeen && u.Guest.IsZero() && now.Union(seen) == old.Flags.Union(seen) {
+		// If the owner changes only a private \Seen, guests need not hear of the message.
+		if m.PrivateSeen && u.Guest.IsZero() && sameExceptSeen(now, old.Flags) {
 			own = AddPrivateSeen(own, m.Account, old.UID, now.System&mailbox.Seen != 0)
 		}
 	}
@@ -69,17 +71,21 @@ func (m Mailbox) UpdateFlags(list []Message, u mailstore.FlagUpdate) (out mailst
 	return out, keywords, nil
 }
 
-// Apply returns the flags of a message after a STORE (RFC 9051 §6.4.6). The parameter from has the
-// flags of the message before the STORE, and the parameter flags has the arguments of the STORE.
-func Apply(from mailbox.Flags, op imap.StoreFlagsOp, flags mailbox.Flags) mailbox.Flags {
+// Apply returns the flags of a message after a STORE (RFC 9051 §6.4.6) with the given flags.
+func Apply(before mailbox.Flags, op imap.StoreFlagsOp, given mailbox.Flags) mailbox.Flags {
 	switch op {
 	case imap.StoreFlagsAdd:
-		return from.Union(flags)
+		return before.Union(given)
 	case imap.StoreFlagsDel:
-		return from.Without(flags)
+		return before.Without(given)
 	default:
-		return flags
+		return given
 	}
+}
+
+// sameExceptSeen reports whether two sets of flags differ at most in \Seen.
+func sameExceptSeen(a, b mailbox.Flags) bool {
+	return (a.System^b.System)&^mailbox.Seen == 0 && a.Keywords == b.Keywords
 }
 
 // Count adds (n = 1) or removes (n = -1) a message with this size and these flags.

@@ -18,28 +18,28 @@ const (
 
 // CheckGroup returns an error of kind Cannot if no durable group can have this name.
 func CheckGroup(op, name string) error {
-	if name == "" || len(name) > maxGroupName || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r < ' ' }) {
+	isControl := func(r rune) bool { return r < ' ' }
+	if name == "" || len(name) > maxGroupName || !utf8.ValidString(name) || strings.ContainsFunc(name, isControl) {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the name of a group must have 1 to 100 bytes of text"}
 	}
 	return nil
 }
 
-// Fence returns the fencing number of the next lease. The parameter last is the number of the
-// previous lease of any group. The result is at least the current time in microseconds. So it also
-// rises after the restore of a backup with lower numbers.
-func Fence(last int64, now time.Time) int64 { return max(last+1, now.UnixMicro()) }
+// Fence returns the fencing number of the next lease, given that of the previous lease of any
+// group. The result is at least the current time in microseconds. So it also rises after the
+// restore of a backup with lower numbers.
+func Fence(previous int64, now time.Time) int64 { return max(previous+1, now.UnixMicro()) }
 
-// CheckDead returns an error of kind Limit if a group cannot have more dead letters. The parameter
-// have is the current number of dead letters. In the list more, only dead letters without an ID are
-// new.
-func CheckDead(op string, have int64, more []mailstore.DeadLetter) error {
+// CheckDead returns an error of kind Limit if a group with count dead letters has no room for the
+// new ones in list, which are those without an ID.
+func CheckDead(op string, count int64, list []mailstore.DeadLetter) error {
 	added := int64(0)
-	for _, d := range more {
+	for _, d := range list {
 		if d.ID == 0 {
 			added++
 		}
 	}
-	if added > 0 && have+added > MaxDead {
+	if added > 0 && count+added > MaxDead {
 		return &mailbox.Error{Kind: mailbox.Limit, Op: op, Text: "the group has too many dead letters: redeliver or delete them"}
 	}
 	return nil

@@ -8,9 +8,9 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Keep divides expunged messages into those that are kept for a while (see mailstore.Keeper), and
-// drafts. The parameter use has the special uses of their mailbox. Mail programs delete the
-// previous version of a draft each time they save it, so old drafts would fill the disk.
+// Keep divides the expunged messages of a mailbox with these special uses into those that are kept
+// for a while (see mailstore.Keeper), and drafts. Mail programs delete the previous version of a
+// draft each time they save it, so old drafts would fill the disk.
 func Keep(use []imap.MailboxAttr, list []Message) (kept, drafts []Message) {
 	isDraft := func(m Message) bool { return m.Flags.System&mailbox.Draft != 0 }
 	switch {
@@ -42,15 +42,14 @@ type KeptMessage struct {
 	Deleted int64
 }
 
-// Expire selects kept messages that are to be deleted for good. The list begins with the oldest
-// messages. The parameter before is a Unix time: messages that were deleted then or earlier have
-// expired. Expire also selects later ones, until the selected messages have the number of bytes in
-// the parameter need. It selects at most the number of messages in the parameter most. It also
-// returns the bytes of the selected messages, and the Unix time at which the first remaining message
-// was deleted, or 0 if none remains.
-func Expire(list []KeptMessage, before, need int64, most int) (gone []Message, freed, next int64) {
+// Expire selects up to limit messages to be deleted for good, from a list that begins with the
+// oldest ones. It selects those that were deleted at the Unix time cutoff or earlier, and further
+// ones until they have neededBytes together. It also returns their bytes, and the Unix time at which
+// the first remaining message was deleted, or 0 if none remains.
+func Expire(list []KeptMessage, cutoff, neededBytes int64, limit int) (gone []Message, freed, next int64) {
 	for _, m := range list {
-		if len(gone) == most || m.Deleted > before && freed >= need {
+		expired := m.Deleted <= cutoff
+		if len(gone) == limit || !expired && freed >= neededBytes {
 			return gone, freed, m.Deleted
 		}
 		gone = append(gone, m.Message)

@@ -79,7 +79,8 @@ func Spell(known []string, f mailbox.Flags, add bool) (mailbox.Flags, []string) 
 		if i := slices.IndexFunc(known, func(n string) bool { return strings.EqualFold(n, k) }); i >= 0 {
 			flags = append(flags, imap.Flag(known[i]))
 		} else if add {
-			flags, known = append(flags, imap.Flag(k)), append(slices.Clip(known), k)
+			flags = append(flags, imap.Flag(k))
+			known = append(slices.Clip(known), k)
 		}
 	}
 	return mailbox.Flags{System: f.System, Keywords: mailbox.NewFlags(flags...).Keywords}, known

@@ -48,8 +48,7 @@ func spell(f mailbox.Flags, known *[]string) mailbox.Flags {
 }
 
 // become gives the mailbox its state after a change: these messages, and the keywords in known. It
-// fails the test unless c and the parameter keywords, which the rules returned, describe the same
-// state.
+// fails the test unless c and keywords, which the rules returned, describe the same state.
 func (s *slowMailbox) become(t *rapid.T, messages []Message, known []string, c *mailbox.Change, keywords []string) {
 	want := mailbox.Change{Mailbox: s.ID, Account: s.Account, Line: s.Line, Prev: s.ModSeq, ModSeq: s.ModSeq + 1}
 	old := make(map[imap.UID]mailbox.Flags)

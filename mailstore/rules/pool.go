@@ -24,11 +24,10 @@ const (
 	Refused               // the usage would exceed the limit
 )
 
-// Raise decides whether the part of one account can be raised to cover the usage in the parameter
-// want. The parameters used and part are the account's current usage and current part. While much
-// of the limit is free, the new part is larger than necessary. If the total usage reaches a
-// threshold, Raise returns the threshold in the result warn, and updates Warned. Otherwise warn is
-// 0.
+// Raise decides whether an account, with its current usage and part, can get a part that covers
+// the usage it wants. While much of the limit is free, the new part is larger than necessary. If
+// the total usage reaches a threshold, Raise returns it as warn and updates Warned. Otherwise warn
+// is 0.
 //
 // When the usage of an account falls, the caller must lower its part too. Otherwise the total usage
 // could reach a threshold again without a call of Raise.
@@ -37,7 +36,8 @@ func (p *Pool) Raise(used, part, want int64, thresholds []int) (granted int64, w
 		return math.MaxInt64, 0, Raised
 	}
 	part = max(part, used)
-	usage, parts := p.Usage-used+want, p.Parts-part+max(part, want)
+	usage := p.Usage - used + want
+	parts := p.Parts - part + max(part, want)
 	if usage > p.Limit {
 		return part, 0, Refused
 	}
@@ -63,5 +63,7 @@ func (p *Pool) Raise(used, part, want int64, thresholds []int) (granted int64, w
 	if parts > most {
 		return part, 0, Reclaim
 	}
-	return part + (most-parts)/(2*max(p.Holders, 1)), warn, Raised
+	// Each account may take an equal share of half of the room, so that some is left for later.
+	extra := (most - parts) / (2 * max(p.Holders, 1))
+	return part + extra, warn, Raised
 }

@@ -8,18 +8,23 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// Rename returns the events of a RENAME (RFC 9051 §6.3.6). The parameter all lists all mailboxes of
-// the account, sorted by name. The events rename the mailbox with the old name, and all mailboxes
-// below this name. Mailboxes at higher levels come first, so each mailbox gives up its old name
-// before another one gets this name. The old name need not belong to a mailbox, because LIST also
-// shows names that only have mailboxes below them.
+// Rename returns the events of a RENAME (RFC 9051 §6.3.6), given all mailboxes of the account
+// sorted by name. The events rename the mailbox with the old name, and all mailboxes below this
+// name. Mailboxes at higher levels come first, so each mailbox gives up its old name before another
+// one gets this name. The old name need not belong to a mailbox, because LIST also shows names that
+// only have mailboxes below them.
 func Rename(op string, all []mailstore.Info, from, to string) (events []mailbox.Event, err error) {
 	taken := make(map[string]bool, len(all))
 	for _, b := range all {
 		taken[b.Name] = true
 		if b.Name == from || strings.HasPrefix(b.Name, from+mailbox.Delimiter) {
-			events = append(events, mailbox.Event{Kind: mailbox.EventRenamed, Account: b.Account, Mailbox: b.ID,
-				Name: to + strings.TrimPrefix(b.Name, from), OldName: b.Name})
+			events = append(events, mailbox.Event{
+				Kind:    mailbox.EventRenamed,
+				Account: b.Account,
+				Mailbox: b.ID,
+				Name:    to + strings.TrimPrefix(b.Name, from),
+				OldName: b.Name,
+			})
 		}
 	}
 	exists := &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op, Text: "a mailbox of that name exists"}

@@ -10,14 +10,14 @@ import (
 // valid UID too.
 const maxUID = 1<<32 - 1
 
-// TakeUID returns the UID of a new message and raises c.UIDNext. The parameter asked is the
-// requested UID, or 0 for the next UID. The error is of kind Cannot if the requested UID may have
-// been used before, and of kind Limit if no UIDs are left.
-func TakeUID(op string, c *mailbox.Counts, asked imap.UID) (imap.UID, error) {
-	if asked != 0 && asked < c.UIDNext {
+// TakeUID returns the UID of a new message and raises c.UIDNext. That is the requested UID or, if
+// it is 0, the next one. The error is of kind Cannot if the requested UID may have been used
+// before, and of kind Limit if no UIDs are left.
+func TakeUID(op string, c *mailbox.Counts, requested imap.UID) (imap.UID, error) {
+	if requested != 0 && requested < c.UIDNext {
 		return 0, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the UID is taken"}
 	}
-	uid := max(asked, c.UIDNext)
+	uid := max(requested, c.UIDNext)
 	if uid == maxUID {
 		return 0, noUIDs(op)
 	}

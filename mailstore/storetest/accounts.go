@@ -13,8 +13,11 @@ import (
 
 func testUsers(f *fixture) {
 	before := time.Now().Add(-time.Second)
-	u, err := f.store.AddUser(f.ctx, mailbox.User{Name: "ada@example.org", Password: "hash", Aliases: []string{"b@example.org", "a@example.org"}, Admin: true},
-		[]mailstore.NewMailbox{{Name: "Sent", SpecialUse: []imap.MailboxAttr{imap.MailboxAttrSent}}, {Name: "Drafts"}})
+	ada := mailbox.User{Name: "ada@example.org", Password: "hash", Aliases: []string{"b@example.org", "a@example.org"}, Admin: true}
+	u, err := f.store.AddUser(f.ctx, ada, []mailstore.NewMailbox{
+		{Name: "Sent", SpecialUse: []imap.MailboxAttr{imap.MailboxAttrSent}},
+		{Name: "Drafts"},
+	})
 	f.must(err)
 	if u.Account.IsZero() || u.Created.Before(before) || u.Created.After(time.Now()) {
 		f.Errorf("added: %+v", u)
@@ -35,7 +38,13 @@ func testUsers(f *fixture) {
 
 	_, err = f.store.User(f.ctx, "nobody")
 	f.kind(err, mailbox.NonExistent)
-	for _, u := range []mailbox.User{{Name: "ada@example.org"}, {Name: "a@example.org"}, {Name: "bob", Aliases: []string{"b@example.org"}}, {Name: "bob", Aliases: []string{"bob"}}} {
+	taken := []mailbox.User{
+		{Name: "ada@example.org"},
+		{Name: "a@example.org"},
+		{Name: "bob", Aliases: []string{"b@example.org"}},
+		{Name: "bob", Aliases: []string{"bob"}},
+	}
+	for _, u := range taken {
 		_, err = f.store.AddUser(f.ctx, u, nil)
 		f.kind(err, mailbox.AlreadyExists)
 	}
@@ -43,8 +52,12 @@ func testUsers(f *fixture) {
 	f.must(err)
 
 	n := f.told.count()
-	u.Aliases, u.Password, u.Admin, u.Disabled = []string{"c@example.org"}, "other", false, true
-	f.must(f.store.UpdateUser(f.ctx, u.Name, mailbox.UserChange{Password: &u.Password, Aliases: &u.Aliases, Disabled: &u.Disabled, Admin: &u.Admin}))
+	u.Aliases = []string{"c@example.org"}
+	u.Password = "other"
+	u.Admin = false
+	u.Disabled = true
+	change := mailbox.UserChange{Password: &u.Password, Aliases: &u.Aliases, Disabled: &u.Disabled, Admin: &u.Admin}
+	f.must(f.store.UpdateUser(f.ctx, u.Name, change))
 	f.equal("events", f.told.kinds(n), []string{"credentials ada@example.org"})
 	got, err := f.store.User(f.ctx, "c@example.org")
 	f.must(err)
@@ -65,7 +78,10 @@ func testUpdateUser(f *fixture) {
 	u, err := f.store.AddUser(f.ctx, mailbox.User{Name: "ada", Password: "old", Aliases: []string{"alias"}}, nil)
 	f.must(err)
 	for _, password := range []string{"one", "two", "three", "four"} {
-		u.Password, u.Aliases, u.Disabled, u.Admin = password, []string{"alias of " + password}, !u.Disabled, !u.Admin
+		u.Password = password
+		u.Aliases = []string{"alias of " + password}
+		u.Disabled = !u.Disabled
+		u.Admin = !u.Admin
 		var wg sync.WaitGroup
 		for _, c := range []mailbox.UserChange{{Password: &u.Password}, {Aliases: &u.Aliases}, {Disabled: &u.Disabled}, {Admin: &u.Admin}} {
 			wg.Go(func() {
@@ -153,7 +169,12 @@ func testQuota(f *fixture) {
 	f.must(try(5000))
 	f.kind(try(1), mailbox.OverQuota)
 	q = f.quota(a)
-	f.equal("quota", q, mailbox.Quota{Account: a, Limits: mailbox.QuotaLimits{Storage: -1, Messages: 3}, Own: true, Usage: mailbox.QuotaUsage{Storage: 6000, Messages: 3}})
+	f.equal("quota", q, mailbox.Quota{
+		Account: a,
+		Limits:  mailbox.QuotaLimits{Storage: -1, Messages: 3},
+		Own:     true,
+		Usage:   mailbox.QuotaUsage{Storage: 6000, Messages: 3},
+	})
 	// Now the limits are below the usage. No message can be added, but messages can still be
 	// changed, moved and removed.
 	f.must(f.store.SetQuota(f.ctx, a, &mailbox.QuotaLimits{Storage: 0, Messages: 0}))

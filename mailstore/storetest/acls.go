@@ -81,7 +81,9 @@ func testACL(f *fixture) {
 	acl, err := f.store.ACL(f.ctx)
 	f.must(err)
 	for _, g := range acl.Grants {
-		if g.Owner != alice || g.Mailbox != work && g.Mailbox != inbox || (g.To.User == bob) != (g.ToName == "bob") || (g.To.Group == "$team") != (g.ToName == "$team") {
+		rightMailbox := g.Owner == alice && (g.Mailbox == work || g.Mailbox == inbox)
+		rightName := (g.To.User == bob) == (g.ToName == "bob") && (g.To.Group == "$team") == (g.ToName == "$team")
+		if !rightMailbox || !rightName {
 			f.Errorf("rights %+v", g)
 		}
 	}

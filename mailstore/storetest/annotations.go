@@ -39,8 +39,10 @@ func testAnnotations(f *fixture) {
 	gone.Value = nil
 	f.must(f.store.Annotate(f.ctx, a, []mailbox.Annotation{gone}))
 	f.equal("annotations after a removal", annotations(), all[:2])
-	f.kind(f.store.Annotate(f.ctx, a, []mailbox.Annotation{all[0], note(mailbox.NewID(), user, "/private/comment", "x")}), mailbox.NonExistent)
-	f.kind(f.store.Annotate(f.ctx, a, []mailbox.Annotation{note(box.ID, user, "/private/comment", strings.Repeat("x", 2<<20))}), mailbox.Limit)
+	ofMissingMailbox := note(mailbox.NewID(), user, "/private/comment", "x")
+	f.kind(f.store.Annotate(f.ctx, a, []mailbox.Annotation{all[0], ofMissingMailbox}), mailbox.NonExistent)
+	tooLarge := note(box.ID, user, "/private/comment", strings.Repeat("x", 2<<20))
+	f.kind(f.store.Annotate(f.ctx, a, []mailbox.Annotation{tooLarge}), mailbox.Limit)
 	f.equal("annotations after refused changes", annotations(), all[:2])
 	f.kind(f.store.Annotate(f.ctx, mailbox.NewAccountID(), all[:1]), mailbox.NonExistent)
 	_, err := f.store.Annotations(f.ctx, mailbox.NewAccountID())
@@ -57,7 +59,8 @@ func testAnnotations(f *fixture) {
 	}
 
 	// The copies count too, so that an account cannot exceed its limit by repeated renames.
-	f.must(f.store.Annotate(f.ctx, a, []mailbox.Annotation{note(f.lookup(a, mailbox.Inbox).ID, user, "/private/large", strings.Repeat("x", 600<<10))}))
+	large := note(f.lookup(a, mailbox.Inbox).ID, user, "/private/large", strings.Repeat("x", 600<<10))
+	f.must(f.store.Annotate(f.ctx, a, []mailbox.Annotation{large}))
 	before := len(annotations())
 	f.kind(f.store.Rename(f.ctx, a, mailbox.Inbox, "Large"), mailbox.Limit)
 	f.equal("number of annotations after a refused rename", len(annotations()), before)

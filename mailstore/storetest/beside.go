@@ -46,7 +46,7 @@ func Beside(b *testing.B, n int, open func(b *testing.B) mailstore.Store) {
 		m.measure("rename-inbox", func(ctx context.Context) error { return s.Rename(ctx, busy, mailbox.Inbox, "old") })
 		m.measure("store", func(ctx context.Context) error {
 			return m.chunks(func(uids imap.UIDSet) error {
-				_, err := s.UpdateFlags(ctx, moved, uids, mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags(imap.FlagDeleted)})
+				_, err := s.UpdateFlags(ctx, moved, uids, adding(imap.FlagDeleted))
 				return err
 			})
 		})
@@ -105,7 +105,8 @@ func (m *beside) box(a mailbox.AccountID, name string) mailbox.ID {
 }
 
 func (m *beside) receive(n int) mailstore.Draft {
-	d, err := m.s.Receive(m.Context(), bytes.NewReader(fmt.Appendf(nil, "Subject: %d\r\nMessage-ID: <%d@example.org>\r\n\r\nHello.\r\n", n, n)), 1000)
+	mail := fmt.Appendf(nil, "Subject: %d\r\nMessage-ID: <%d@example.org>\r\n\r\nHello.\r\n", n, n)
+	d, err := m.s.Receive(m.Context(), bytes.NewReader(mail), 1000)
 	m.must(err)
 	return d
 }
@@ -159,7 +160,8 @@ func (m *beside) measure(name string, do func(context.Context) error) {
 			}
 			slices.Sort(took)
 			p99 := took[len(took)*99/100]
-			m.Logf("%-12s %6d ms; APPENDs meanwhile: %4d, median %5.1f ms, p99 %5.1f ms, slowest %6.1f ms", name, whole.Milliseconds(), len(took), ms(took[len(took)/2]), ms(p99), ms(took[len(took)-1]))
+			m.Logf("%-12s %6d ms; APPENDs meanwhile: %4d, median %5.1f ms, p99 %5.1f ms, slowest %6.1f ms",
+				name, whole.Milliseconds(), len(took), ms(took[len(took)/2]), ms(p99), ms(took[len(took)-1]))
 			m.ReportMetric(ms(took[len(took)-1]), name+"-ms")
 			return
 		case <-tick.C:

@@ -35,7 +35,7 @@ func testWriters(f *fixture) {
 						d.Discard()
 					}
 				case 3:
-					_, err = f.store.UpdateFlags(f.ctx, box, uids, mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags(imap.FlagSeen)})
+					_, err = f.store.UpdateFlags(f.ctx, box, uids, adding(imap.FlagSeen))
 				case 4:
 					_, err = f.store.Expunge(f.ctx, box, uids)
 				case 5:

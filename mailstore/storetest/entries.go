@@ -22,7 +22,8 @@ func RunEntries(t *testing.T, open func(t *testing.T, o Options) mailstore.Store
 	var writers sync.WaitGroup
 	for range 20 { // the entry does not exist at first
 		writers.Go(func() {
-			if err := s.ChangeEntry(f.ctx, "count", a, "", func(old []byte) ([]byte, []mailbox.Event, error) { return append(old, 'x'), nil, nil }); err != nil {
+			addOne := func(old []byte) ([]byte, []mailbox.Event, error) { return append(old, 'x'), nil, nil }
+			if err := s.ChangeEntry(f.ctx, "count", a, "", addOne); err != nil {
 				t.Error(err)
 			}
 		})

@@ -80,8 +80,12 @@ func testFeed(f *fixture) {
 			first = got
 		}
 		for i, e := range got {
-			if e.Seq != first[i].Seq || i > 0 && e.Seq <= got[i-1].Seq || !e.At.Equal(first[i].At) || time.Since(e.At).Abs() > 30*time.Minute {
-				f.Errorf("event %d has Seq %d and time %v: Seq must ascend, the time must be current, and both must be the same in every reading", i, e.Seq, e.At)
+			same := e.Seq == first[i].Seq && e.At.Equal(first[i].At)
+			ascending := i == 0 || e.Seq > got[i-1].Seq
+			current := time.Since(e.At).Abs() <= 30*time.Minute
+			if !same || !ascending || !current {
+				f.Errorf("event %d has Seq %d and time %v: Seq must ascend, the time must be current, "+
+					"and both must be the same in every reading", i, e.Seq, e.At)
 			}
 			e.Seq, e.At = 0, time.Time{}
 			if !reflect.DeepEqual(e, want[i]) {

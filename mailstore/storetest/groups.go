@@ -341,7 +341,8 @@ func testDeadLetters(f *fixture) {
 	again.At, again.Attempts, again.Error = again.At.Add(time.Hour), 16, "fails \x00 \xff again"
 	g.advance(a, mailstore.Progress{Dead: []mailstore.DeadLetter{again}})
 	due(false, false, false)
-	if d := g.dead("a", list[0].ID, 1)[0]; !d.At.Equal(again.At) || d.Attempts != 16 || d.Error != "fails ? ? again" || !reflect.DeepEqual(d.Event, again.Event) {
+	d := g.dead("a", list[0].ID, 1)[0]
+	if !d.At.Equal(again.At) || d.Attempts != 16 || d.Error != "fails ? ? again" || !reflect.DeepEqual(d.Event, again.Event) {
 		g.Errorf("%+v, want %+v", d, again)
 	}
 	n, err = g.RedeliverDead(g.ctx, "a", 0)

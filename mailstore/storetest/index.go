@@ -16,7 +16,11 @@ import (
 // Run.
 func RunIndex(t *testing.T, open func(t *testing.T, o Options) mailstore.Store) {
 	for name, test := range map[string]func(indexed){
-		"change": testIndexChange, "large": testIndexLarge, "writers": testIndexWriters, "removed": testIndexRemoved, "unindexed": testUnindexed,
+		"change":    testIndexChange,
+		"large":     testIndexLarge,
+		"writers":   testIndexWriters,
+		"removed":   testIndexRemoved,
+		"unindexed": testUnindexed,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &fixture{T: t, ctx: t.Context()}
@@ -88,15 +92,20 @@ func testIndexChange(f indexed) {
 	f.checkParts(x.Blocks[1], 0)
 	f.kind(f.ChangeIndex(f.ctx, f.inbox, first), mailbox.InUse)
 
-	f.must(f.ChangeIndex(f.ctx, f.inbox, mailstore.IndexChange{Version: x.Version, Done: 3, Add: []mailstore.NewIndexBlock{newBlock("c", 2)},
-		Remove: []int64{x.Blocks[0].ID, x.Blocks[2].ID}}))
+	f.must(f.ChangeIndex(f.ctx, f.inbox, mailstore.IndexChange{
+		Version: x.Version,
+		Done:    3,
+		Add:     []mailstore.NewIndexBlock{newBlock("c", 2)},
+		Remove:  []int64{x.Blocks[0].ID, x.Blocks[2].ID},
+	}))
 	f.kind(f.ChangeIndex(f.ctx, f.inbox, mailstore.IndexChange{Version: x.Version}), mailbox.InUse)
 	y := f.index(f.inbox)
 	if y.Version == x.Version || y.Done != 3 || len(y.Blocks) != 2 || y.Blocks[0].ID != x.Blocks[1].ID || string(y.Blocks[1].Head) != "c" {
 		f.Errorf("after the second change: %+v", y)
 	}
 	f.checkParts(y.Blocks[1], 1, 0)
-	f.must(f.IndexParts(f.ctx, f.inbox, []mailstore.IndexPart{{Block: y.Blocks[1].ID, Part: 7}, {Block: 1 << 40}}, func(p mailstore.IndexPart, _ []byte) {
+	missing := []mailstore.IndexPart{{Block: y.Blocks[1].ID, Part: 7}, {Block: 1 << 40}}
+	f.must(f.IndexParts(f.ctx, f.inbox, missing, func(p mailstore.IndexPart, _ []byte) {
 		f.Errorf("%+v exists", p)
 	}))
 }
@@ -104,7 +113,8 @@ func testIndexChange(f indexed) {
 // testIndexLarge: a block may have thousands of parts.
 func testIndexLarge(f indexed) {
 	const parts = 8192
-	f.must(f.ChangeIndex(f.ctx, f.inbox, mailstore.IndexChange{Done: 9, Add: []mailstore.NewIndexBlock{newBlock("large", parts), newBlock("small", 2)}}))
+	blocks := []mailstore.NewIndexBlock{newBlock("large", parts), newBlock("small", 2)}
+	f.must(f.ChangeIndex(f.ctx, f.inbox, mailstore.IndexChange{Done: 9, Add: blocks}))
 	x := f.index(f.inbox)
 	f.checkParts(x.Blocks[0], 0, 4711, parts-1)
 	f.checkParts(x.Blocks[1], 0, 1)
@@ -120,7 +130,8 @@ func testIndexWriters(f indexed) {
 	errs := make(chan error, writers)
 	for i := range writers {
 		go func() {
-			errs <- f.ChangeIndex(f.ctx, f.inbox, mailstore.IndexChange{Done: imap.UID(i), Add: []mailstore.NewIndexBlock{newBlock(fmt.Sprint(i), 1000)}})
+			blocks := []mailstore.NewIndexBlock{newBlock(fmt.Sprint(i), 1000)}
+			errs <- f.ChangeIndex(f.ctx, f.inbox, mailstore.IndexChange{Done: imap.UID(i), Add: blocks})
 		}()
 	}
 	done := 0

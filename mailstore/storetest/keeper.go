@@ -31,7 +31,9 @@ func (f *fixture) keptUsage(a mailbox.AccountID) mailbox.QuotaUsage {
 // check fails if the store finds faults in itself.
 func (f *fixture) check() {
 	f.Helper()
-	f.must(f.store.Check(f.ctx, mailstore.CheckOptions{Deep: true}, func(found mailstore.Finding) { f.Errorf("the check finds a fault: %s", found.What) }))
+	f.must(f.store.Check(f.ctx, mailstore.CheckOptions{Deep: true}, func(found mailstore.Finding) {
+		f.Errorf("the check finds a fault: %s", found.What)
+	}))
 }
 
 // keptRows reads all kept messages of a mailbox.
@@ -50,7 +52,9 @@ func testKeep(f *fixture) {
 	text := f.mail(100)
 	d := f.receive(text)
 	defer d.Discard()
-	_, err := f.store.Append(f.ctx, inbox, []mailstore.Incoming{{Draft: d, Flags: mailbox.NewFlags(imap.FlagFlagged, "Work"), Received: received}})
+	_, err := f.store.Append(f.ctx, inbox, []mailstore.Incoming{
+		{Draft: d, Flags: mailbox.NewFlags(imap.FlagFlagged, "Work"), Received: received},
+	})
 	f.must(err)
 	f.addMail(inbox, f.mail(200_000)) // in a blob
 	f.add(inbox)
@@ -72,7 +76,8 @@ func testKeep(f *fixture) {
 			f.Errorf("message %d was deleted %v ago", r.UID, age)
 		}
 		f.equal("kept message", []any{r.DeletedBy, r.UID, r.Flags, r.Received, r.Size, r.EmailID, r.ThreadID, r.Envelope},
-			[]any{"ada from 192.0.2.7", before[i].UID, before[i].Flags, before[i].Received, before[i].Size, before[i].EmailID, before[i].ThreadID, before[i].Envelope})
+			[]any{"ada from 192.0.2.7", before[i].UID, before[i].Flags, before[i].Received, before[i].Size,
+				before[i].EmailID, before[i].ThreadID, before[i].Envelope})
 	}
 	body, err := f.store.KeptBody(f.ctx, kept, 2)
 	f.must(err)
@@ -151,7 +156,8 @@ func testKeepMailbox(f *fixture) {
 		restored += len(f.numbers(c.Dest))
 	}
 	f.equal("deleted by", deletedBy, map[string]int{"": 1, "bob": 3})
-	f.equal("restored", []any{len(list), restored, f.snapshot(box).Counts}, []any{2, 4, mailbox.Counts{Messages: 4, Unseen: 4, Size: 400, UIDNext: 5}})
+	f.equal("restored", []any{len(list), restored}, []any{2, 4})
+	f.equal("counts", f.snapshot(box).Counts, mailbox.Counts{Messages: 4, Unseen: 4, Size: 400, UIDNext: 5})
 	f.equal("none left", len(f.keptNames(a)), 0)
 
 	f.expunge(box, span(1, 1))

@@ -14,7 +14,7 @@ func testKeepLimit(f *fixture) {
 		change, want := &step[0], step[1]
 		f.must(f.store.SetQuota(f.ctx, alice, change))
 		f.equal("own limits", f.quota(alice).Limits, want)
-		f.must(f.store.SetSharedQuota(f.ctx, "@family", mailbox.SharedQuotaChange{Limits: change, Each: change}))
+		f.setShared("@family", mailbox.SharedQuotaChange{Limits: change, Each: change})
 		list, err := f.store.SharedQuotaList(f.ctx)
 		f.must(err)
 		f.equal("shared limits", []mailbox.QuotaLimits{list[0].Limits, *list[0].Each}, []mailbox.QuotaLimits{want, want})

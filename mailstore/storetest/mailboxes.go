@@ -31,7 +31,10 @@ func testCreate(f *fixture) {
 
 func testNames(f *fixture) {
 	a := f.account()
-	for _, name := range []string{"zebra", "Äpfel & Birnen", "日本語/受信", "a b", "work", "Work", "%", "100% *new*", `back\slash`, "INBOX/sub", "Work.dot", "_", "o'clock"} {
+	for _, name := range []string{
+		"zebra", "Äpfel & Birnen", "日本語/受信", "a b", "work", "Work", "%", "100% *new*",
+		`back\slash`, "INBOX/sub", "Work.dot", "_", "o'clock",
+	} {
 		_, err := f.store.Create(f.ctx, a, name, nil)
 		f.must(err)
 		f.equal("name", f.lookup(a, name).Name, name)
@@ -51,7 +54,8 @@ func testSpecialUse(f *fixture) {
 		f.Helper()
 		list, err := f.store.List(f.ctx, a)
 		f.must(err)
-		f.equal("uses "+when, []any{list[0].Name, slices.Sorted(slices.Values(list[0].SpecialUse))}, []any{name, slices.Sorted(slices.Values(want))})
+		f.equal("name "+when, list[0].Name, name)
+		f.equal("uses "+when, slices.Sorted(slices.Values(list[0].SpecialUse)), slices.Sorted(slices.Values(want)))
 		if f.traits.Remote == nil { // another server tells them only in LIST
 			f.equal("uses "+when, f.lookup(a, name).SpecialUse, want)
 			f.equal("uses of the new mailbox", i.SpecialUse, want)
@@ -121,7 +125,9 @@ func testUIDValidity(f *fixture) {
 	first := f.create(a, "x")
 	f.must(f.store.Rename(f.ctx, a, "x", "y"))
 	second := f.create(a, "x")
-	if y := f.lookup(a, "y"); y.UIDValidity != first.UIDValidity || f.can(mailstore.ObjectIDs) && y.ID != first.ID || second.UIDValidity == first.UIDValidity {
+	y := f.lookup(a, "y")
+	keepsID := y.ID == first.ID || !f.can(mailstore.ObjectIDs)
+	if y.UIDValidity != first.UIDValidity || !keepsID || second.UIDValidity == first.UIDValidity {
 		f.Errorf("x %+v, renamed %+v, new x %+v", first, y, second)
 	}
 }

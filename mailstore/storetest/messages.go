@@ -23,7 +23,9 @@ func testAppend(f *fixture) {
 	f.equal("size", d.Size(), len(mail))
 	zone := time.FixedZone("", -5*3600-1800)
 	received := time.Date(2020, 2, 29, 23, 59, 58, 0, zone)
-	out, err := f.store.Append(f.ctx, inbox, []mailstore.Incoming{{Draft: d, Flags: mailbox.NewFlags(imap.FlagFlagged, "b", "a"), Received: received}})
+	out, err := f.store.Append(f.ctx, inbox, []mailstore.Incoming{
+		{Draft: d, Flags: mailbox.NewFlags(imap.FlagFlagged, "b", "a"), Received: received},
+	})
 	f.must(err)
 	d.Discard()
 	f.equal("UIDVALIDITY", out.UIDValidity, f.lookup(a, mailbox.Inbox).UIDValidity)
@@ -42,7 +44,8 @@ func testAppend(f *fixture) {
 	if f.can(mailstore.SaveDates) && (r.Saved.Before(start.Add(-time.Second)) || r.Saved.After(time.Now())) {
 		f.Errorf("saved %v, want after %v", r.Saved, start)
 	}
-	if !strings.HasPrefix(string(r.Envelope), `(NIL "Hello" `) || f.can(mailstore.Previews) && !strings.Contains(r.Preview, "The text.") || r.Size != int64(len(mail)) {
+	wrongPreview := f.can(mailstore.Previews) && !strings.Contains(r.Preview, "The text.")
+	if !strings.HasPrefix(string(r.Envelope), `(NIL "Hello" `) || wrongPreview || r.Size != int64(len(mail)) {
 		f.Errorf("row: %+v", r)
 	}
 	if f.gives(OwnMessages) {

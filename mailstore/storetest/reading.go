@@ -103,7 +103,8 @@ func testPageSnapshot(f *fixture) {
 		defer stop()
 		op := imap.StoreFlagsAdd
 		for range 100 { // all messages always have equal flags
-			if _, err := f.store.UpdateFlags(f.ctx, inbox, span(1, 50), mailstore.FlagUpdate{Op: op, Flags: mailbox.NewFlags(imap.FlagSeen)}); err != nil {
+			update := mailstore.FlagUpdate{Op: op, Flags: mailbox.NewFlags(imap.FlagSeen)}
+			if _, err := f.store.UpdateFlags(f.ctx, inbox, span(1, 50), update); err != nil {
 				f.Error(err)
 				return
 			}
@@ -118,7 +119,8 @@ func testPageSnapshot(f *fixture) {
 		}
 		for _, r := range p.Rows {
 			if r.Flags != p.Rows[0].Flags || r.ModSeq > p.ModSeq || r.ModSeq != p.Rows[0].ModSeq && p.ModSeq > 51 {
-				f.Errorf("page at ModSeq %d: message %d has the flags %v since ModSeq %d, the first message has %v since ModSeq %d", p.ModSeq, r.UID, r.Flags, r.ModSeq, p.Rows[0].Flags, p.Rows[0].ModSeq)
+				f.Errorf("page at ModSeq %d: message %d has the flags %v since ModSeq %d, the first message has %v since ModSeq %d",
+					p.ModSeq, r.UID, r.Flags, r.ModSeq, p.Rows[0].Flags, p.Rows[0].ModSeq)
 				stop()
 			}
 		}
@@ -254,7 +256,8 @@ func testChangesRandom(f *fixture) {
 			case "add":
 				f.add(box)
 			case "flag":
-				f.flag(box, uids, rapid.SampledFrom([]imap.StoreFlagsOp{imap.StoreFlagsAdd, imap.StoreFlagsDel}).Draw(t, "how"), imap.FlagSeen)
+				op := rapid.SampledFrom([]imap.StoreFlagsOp{imap.StoreFlagsAdd, imap.StoreFlagsDel}).Draw(t, "how")
+				f.flag(box, uids, op, imap.FlagSeen)
 			case "expunge":
 				f.expunge(box, uids)
 			case "move":

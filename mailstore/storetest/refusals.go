@@ -30,7 +30,8 @@ func testRefusedWriters(f *fixture) {
 				if r.IntN(60) == 0 && f.gives(OwnMailboxes) {
 					err = f.store.Rename(f.ctx, a, mailbox.Inbox, fmt.Sprint(w, "-", i))
 				}
-				if err != nil && !f.overtaken(err) && !slices.Contains([]mailbox.Kind{mailbox.Cannot, mailbox.Limit, mailbox.OverQuota}, mailbox.KindOf(err)) {
+				refusals := []mailbox.Kind{mailbox.Cannot, mailbox.Limit, mailbox.OverQuota}
+				if err != nil && !f.overtaken(err) && !slices.Contains(refusals, mailbox.KindOf(err)) {
 					f.Error(err)
 				}
 			}

@@ -147,7 +147,8 @@ func (f *fixture) effect(box mailbox.ID, c *mailbox.Change) *mailbox.Change {
 	}
 	if c != nil { // the writer is told of this Change at once, so it must be true
 		told := model{flags: maps.Clone(w.flags)}
-		if told.apply(&mailbox.Change{Flags: c.Flags, Expunged: c.Expunged}); !maps.Equal(told.flags, w.flags) {
+		told.apply(&mailbox.Change{Flags: c.Flags, Expunged: c.Expunged})
+		if !maps.Equal(told.flags, w.flags) {
 			f.Errorf("the write has returned %+v, but the mailbox has %v", c, w.flags)
 		}
 	}

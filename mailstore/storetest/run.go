@@ -32,11 +32,11 @@ type Options struct {
 	DeletedRetention time.Duration
 }
 
-// Run runs the suite. open opens a new, empty store and registers its closing with t.Cleanup. The
-// parameter without has the names of tests to skip, because the store lacks the feature.
-func Run(t *testing.T, open func(t *testing.T, o Options) mailstore.Store, without ...string) {
+// Run runs the suite. open opens a new, empty store and registers its closing with t.Cleanup. skip
+// names the tests of features that the store lacks.
+func Run(t *testing.T, open func(t *testing.T, o Options) mailstore.Store, skip ...string) {
 	reasons := make(map[string]string)
-	for _, name := range without {
+	for _, name := range skip {
 		reasons[name] = "the store lacks this feature"
 	}
 	run(t, reasons, true, open)
@@ -48,16 +48,19 @@ func Simple() []string {
 		"retention of deleted messages", "limit of deleted messages", "meter"}
 }
 
-// RunWithout runs the suite for a store that does not fulfil the whole contract. The parameter
-// without has the name of each test to skip, and the reason. It may also have guarantees such as
-// OwnQuotas: then tests leave out only the checks of these guarantees.
+// RunWithout runs the suite for a store that does not fulfil the whole contract. skip maps the
+// names of tests to the reasons for skipping them. It may also have guarantees such as OwnQuotas:
+// then tests leave out only the checks of these guarantees.
 //
 // If accounts have a mailstore.Remote, the tests follow their Traits. They watch each mailbox, read
 // messages through the Relay, and take the effect of a write from the published Changes, which may
 // come late and combine several writes. For other stores, published events are not replayed.
-func RunWithout(t *testing.T, without map[string]string, open func(t *testing.T, o Options) mailstore.Store) {
-	run(t, without, false, open)
+func RunWithout(t *testing.T, skip map[string]string, open func(t *testing.T, o Options) mailstore.Store) {
+	run(t, skip, false, open)
 }
+
+// always returns a function for an option that never changes.
+func always[T any](value T) func() T { return func() T { return value } }
 
 func run(t *testing.T, without map[string]string, events bool, open func(t *testing.T, o Options) mailstore.Store) {
 	for _, c := range []struct {
@@ -97,8 +100,8 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 		{name: "move within a mailbox", test: testMoveWithin},
 		{name: "replace", test: testReplace},
 		{name: "replace without a warning", opts: Options{
-			DefaultQuota: func() mailbox.QuotaLimits { return mailbox.QuotaLimits{Storage: 1000, Messages: 20} },
-			QuotaPolicy:  func() mailbox.QuotaPolicy { return mailbox.QuotaPolicy{Warnings: []int{80}} },
+			DefaultQuota: always(mailbox.QuotaLimits{Storage: 1000, Messages: 20}),
+			QuotaPolicy:  always(mailbox.QuotaPolicy{Warnings: []int{80}}),
 		}, test: testReplaceWarnings},
 
 		{name: "page", test: testPage},
@@ -119,7 +122,10 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 		{name: "group paused and removed", test: testGroupPause},
 		{name: "dead letters", test: testDeadLetters},
 		{name: "feed kept for a group", opts: Options{FeedRetention: time.Nanosecond}, test: testGroupKeepsEvents},
-		{name: "group too far behind", opts: Options{FeedRetention: time.Nanosecond, GroupRetention: time.Nanosecond}, test: testGroupTooFarBehind},
+		{name: "group too far behind", opts: Options{
+			FeedRetention:  time.Nanosecond,
+			GroupRetention: time.Nanosecond,
+		}, test: testGroupTooFarBehind},
 
 		{name: "users", test: testUsers},
 		{name: "update user", test: testUpdateUser},
@@ -134,28 +140,32 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 		{name: "rename user", test: testRenameUser},
 		{name: "restore user", opts: Options{RemovedRetention: time.Hour}, test: testRestoreUser},
 		{name: "retention of removed users", opts: Options{RemovedRetention: time.Nanosecond}, test: testRemovedRetention},
-		{name: "quota", opts: Options{DefaultQuota: func() mailbox.QuotaLimits { return mailbox.QuotaLimits{Storage: 1000, Messages: 5} }}, test: testQuota},
-		{name: "mailbox quota", opts: Options{DefaultQuota: func() mailbox.QuotaLimits { return mailbox.QuotaLimits{Storage: -1, Messages: -1, Mailboxes: 3} }}, test: testMailboxQuota},
-		{name: "domain limits", opts: Options{DefaultQuota: func() mailbox.QuotaLimits { return mailbox.QuotaLimits{Storage: 1000, Messages: 5, Mailboxes: 3} }}, test: testDomainLimits},
+		{name: "quota", opts: Options{
+			DefaultQuota: always(mailbox.QuotaLimits{Storage: 1000, Messages: 5}),
+		}, test: testQuota},
+		{name: "mailbox quota", opts: Options{
+			DefaultQuota: always(mailbox.QuotaLimits{Storage: -1, Messages: -1, Mailboxes: 3}),
+		}, test: testMailboxQuota},
+		{name: "domain limits", opts: Options{
+			DefaultQuota: always(mailbox.QuotaLimits{Storage: 1000, Messages: 5, Mailboxes: 3}),
+		}, test: testDomainLimits},
 		{name: "keep limit", test: testKeepLimit},
 		{name: "shared quota", test: testSharedQuota},
 		{name: "shared quota with writers", test: testSharedWriters},
 		{name: "shared quota warnings", opts: Options{
-			QuotaPolicy: func() mailbox.QuotaPolicy { return mailbox.QuotaPolicy{Warnings: []int{80, 95}} },
+			QuotaPolicy: always(mailbox.QuotaPolicy{Warnings: []int{80, 95}}),
 		}, test: testSharedWarnings},
 		{name: "room in the trash", opts: Options{
-			DefaultQuota: func() mailbox.QuotaLimits { return mailbox.QuotaLimits{Storage: 1000, Messages: 5} },
-			QuotaPolicy: func() mailbox.QuotaPolicy {
-				return mailbox.QuotaPolicy{Trash: mailbox.QuotaUsage{Storage: 500, Messages: 2}}
-			},
+			DefaultQuota: always(mailbox.QuotaLimits{Storage: 1000, Messages: 5}),
+			QuotaPolicy:  always(mailbox.QuotaPolicy{Trash: mailbox.QuotaUsage{Storage: 500, Messages: 2}}),
 		}, test: testTrashRoom},
 		{name: "grace for deliveries", opts: Options{
-			DefaultQuota: func() mailbox.QuotaLimits { return mailbox.QuotaLimits{Storage: 1000, Messages: 5} },
-			QuotaPolicy:  func() mailbox.QuotaPolicy { return mailbox.QuotaPolicy{Grace: 100} },
+			DefaultQuota: always(mailbox.QuotaLimits{Storage: 1000, Messages: 5}),
+			QuotaPolicy:  always(mailbox.QuotaPolicy{Grace: 100}),
 		}, test: testGrace},
 		{name: "quota warnings", opts: Options{
-			DefaultQuota: func() mailbox.QuotaLimits { return mailbox.QuotaLimits{Storage: 1000, Messages: 20, Mailboxes: 5} },
-			QuotaPolicy:  func() mailbox.QuotaPolicy { return mailbox.QuotaPolicy{Warnings: []int{80, 95}} },
+			DefaultQuota: always(mailbox.QuotaLimits{Storage: 1000, Messages: 20, Mailboxes: 5}),
+			QuotaPolicy:  always(mailbox.QuotaPolicy{Warnings: []int{80, 95}}),
 		}, test: testQuotaWarnings},
 		{name: "quota", test: testKeywordQuota}, // of keywords
 		{name: "quota with writers", test: testQuotaWriters},
@@ -166,7 +176,8 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 		{name: "keep no drafts", opts: Options{DeletedRetention: time.Hour}, test: testKeepDrafts},
 		{name: "retention of deleted messages", opts: Options{DeletedRetention: time.Nanosecond}, test: testDeletedRetention},
 		{name: "limit of deleted messages", opts: Options{
-			DeletedRetention: time.Hour, DefaultQuota: func() mailbox.QuotaLimits { return mailbox.QuotaLimits{Storage: 1000, Messages: 20} },
+			DeletedRetention: time.Hour,
+			DefaultQuota:     always(mailbox.QuotaLimits{Storage: 1000, Messages: 20}),
 		}, test: testKeptLimit},
 
 		{name: "rights", opts: Options{RemovedRetention: time.Hour}, test: testACL},
@@ -195,6 +206,11 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 			f.verifyQuotas()
 		})
 	}
+}
+
+// adding returns the FlagUpdate that adds one flag.
+func adding(flag imap.Flag) mailstore.FlagUpdate {
+	return mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags(flag)}
 }
 
 // A fixture is the store of one test, with the events that it published.

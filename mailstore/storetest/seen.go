@@ -51,7 +51,8 @@ func (r *reader) sync(f *fixture, box mailbox.ID) {
 			known[row.UID] = row.Flags
 		}
 		if known[row.UID] != row.Flags {
-			f.Errorf("message %d has ModSeq %d and the flags %v, but a client that knew all changes up to %d has %v", row.UID, row.ModSeq, row.Flags, r.modseq, known[row.UID])
+			f.Errorf("message %d has ModSeq %d and the flags %v, but a client that knew all changes up to %d has %v",
+				row.UID, row.ModSeq, row.Flags, r.modseq, known[row.UID])
 		}
 		if complete && changed[row.UID] != (row.ModSeq > r.modseq) {
 			f.Errorf("message %d has ModSeq %d: among the changes since %d: %v", row.UID, row.ModSeq, r.modseq, changed[row.UID])
@@ -109,7 +110,8 @@ func testPrivateSeen(f *fixture) {
 			f.expunge(box, some)
 		default:
 			op := []imap.StoreFlagsOp{imap.StoreFlagsAdd, imap.StoreFlagsDel, imap.StoreFlagsSet}[rnd.IntN(3)]
-			u := mailstore.FlagUpdate{Op: op, Guest: user, Flags: mailbox.NewFlags([]imap.Flag{imap.FlagSeen, imap.FlagFlagged}[rnd.IntN(2)])}
+			flag := []imap.Flag{imap.FlagSeen, imap.FlagFlagged}[rnd.IntN(2)]
+			u := mailstore.FlagUpdate{Op: op, Guest: user, Flags: mailbox.NewFlags(flag)}
 			what = fmt.Sprintf("%x: STORE %v %+v", user, some, u)
 			seen := u.Flags.System&mailbox.Seen != 0
 			done, err := f.store.UpdateFlags(f.ctx, box, some, u)
@@ -128,7 +130,8 @@ func testPrivateSeen(f *fixture) {
 			if done.Change != nil {
 				if user.IsZero() {
 					user = owner // others are not told that the owner reads
-					if private && op != imap.StoreFlagsSet && seen != slices.ContainsFunc(done.Change.Flags, func(fc mailbox.FlagChange) bool { return fc.User == owner }) {
+					ofOwner := func(fc mailbox.FlagChange) bool { return fc.User == owner }
+					if private && op != imap.StoreFlagsSet && seen != slices.ContainsFunc(done.Change.Flags, ofOwner) {
 						f.Errorf("%s: flags %+v", what, done.Change.Flags)
 					}
 				}
@@ -162,7 +165,10 @@ func testPrivateSeen(f *fixture) {
 	before := f.lookup(owner, "Work").ModSeq
 	update := func(guest mailbox.AccountID, since mailbox.ModSeq) mailstore.Flagged {
 		f.Helper()
-		done, err := f.store.UpdateFlags(f.ctx, box, span(uid, uid), mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags(imap.FlagSeen), Guest: guest, UnchangedSince: &since})
+		update := adding(imap.FlagSeen)
+		update.Guest = guest
+		update.UnchangedSince = &since
+		done, err := f.store.UpdateFlags(f.ctx, box, span(uid, uid), update)
 		f.must(err)
 		return done
 	}

@@ -22,7 +22,9 @@ func PrivateSeenRemoved(t *testing.T, s mailstore.Store, rows func() int) {
 		f.Helper()
 		f.must(s.SetPrivateSeen(f.ctx, box, true))
 		for _, guest := range guests {
-			_, err := s.UpdateFlags(f.ctx, box, span(1, maxUID-1), mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags(imap.FlagSeen), Guest: guest})
+			update := adding(imap.FlagSeen)
+			update.Guest = guest
+			_, err := s.UpdateFlags(f.ctx, box, span(1, maxUID-1), update)
 			f.must(err)
 		}
 	}

@@ -32,7 +32,7 @@ func (f *fixture) try(box mailbox.ID, size int) error {
 // default limits, but not to users with limits of their own.
 func testDomainLimits(f *fixture) {
 	before, _ := f.user("before@example.org")
-	f.must(f.store.SetSharedQuota(f.ctx, "@example.org", mailbox.SharedQuotaChange{Each: &mailbox.QuotaLimits{Storage: 300, Messages: -1, Mailboxes: 1}}))
+	f.setShared("@example.org", mailbox.SharedQuotaChange{Each: &mailbox.QuotaLimits{Storage: 300, Messages: -1, Mailboxes: 1}})
 	alice, inbox := f.user("alice@example.org")
 	other, _ := f.user("alice@sub.example.org")
 	none, _ := f.user("alice")
@@ -56,7 +56,7 @@ func testDomainLimits(f *fixture) {
 	f.equal("own limits", []any{q.Limits, q.Own, q.Domain}, []any{mailbox.QuotaLimits{Storage: 400, Messages: -1}, true, false})
 	f.must(f.try(inbox, 101))
 	f.must(f.store.SetQuota(f.ctx, alice, nil))
-	f.must(f.store.SetSharedQuota(f.ctx, "@example.org", mailbox.SharedQuotaChange{DefaultEach: true}))
+	f.setShared("@example.org", mailbox.SharedQuotaChange{DefaultEach: true})
 	f.equal("limits", f.quota(alice).Limits, mailbox.QuotaLimits{Storage: 1000, Messages: 5, Mailboxes: 3})
 	f.must(f.try(inbox, 500))
 	f.kind(f.try(inbox, 500), mailbox.OverQuota)
@@ -65,7 +65,7 @@ func testDomainLimits(f *fixture) {
 func testSharedQuota(f *fixture) {
 	alice, inbox := f.user("alice@example.org")
 	f.must(f.try(inbox, 400))
-	f.must(f.store.SetSharedQuota(f.ctx, "@example.org", mailbox.SharedQuotaChange{Limits: &mailbox.QuotaLimits{Storage: 1000, Messages: 6, Mailboxes: 5}}))
+	f.setShared("@example.org", mailbox.SharedQuotaChange{Limits: &mailbox.QuotaLimits{Storage: 1000, Messages: 6, Mailboxes: 5}})
 	bob, second := f.user("bob@example.org")
 	guest, third := f.user("guest")
 	usage := func(name string, want string) {
@@ -94,10 +94,10 @@ func testSharedQuota(f *fixture) {
 
 	// When a user is added to a shared quota, the user's existing mail counts.
 	f.expunge(second, span(1, maxUID))
-	f.must(f.store.SetSharedQuota(f.ctx, "@example.org", mailbox.SharedQuotaChange{Add: []mailbox.AccountID{guest, bob}}))
+	f.setShared("@example.org", mailbox.SharedQuotaChange{Add: []mailbox.AccountID{guest, bob}})
 	usage("@example.org", "{5000 1 3} of {1000 6 5} by 3 [guest]")
 	f.kind(f.try(inbox, 1), mailbox.OverQuota)
-	f.must(f.store.SetSharedQuota(f.ctx, "@example.org", mailbox.SharedQuotaChange{Remove: []mailbox.AccountID{guest, bob}}))
+	f.setShared("@example.org", mailbox.SharedQuotaChange{Remove: []mailbox.AccountID{guest, bob}})
 	usage("@example.org", "{0 0 2} of {1000 6 5} by 2 []")
 
 	// The numbers of messages and mailboxes are limited too.
@@ -115,8 +115,11 @@ func testSharedQuota(f *fixture) {
 	f.kind(err, mailbox.OverQuota)
 
 	// Several shared quotas apply to one account at the same time.
-	f.must(f.store.SetSharedQuota(f.ctx, "@example.org", mailbox.SharedQuotaChange{Limits: &mailbox.QuotaLimits{Storage: 1000, Messages: -1}}))
-	f.must(f.store.SetSharedQuota(f.ctx, "@family", mailbox.SharedQuotaChange{Limits: &mailbox.QuotaLimits{Storage: 5100, Messages: -1}, Add: []mailbox.AccountID{alice, guest}}))
+	f.setShared("@example.org", mailbox.SharedQuotaChange{Limits: &mailbox.QuotaLimits{Storage: 1000, Messages: -1}})
+	f.setShared("@family", mailbox.SharedQuotaChange{
+		Limits: &mailbox.QuotaLimits{Storage: 5100, Messages: -1},
+		Add:    []mailbox.AccountID{alice, guest},
+	})
 	list, err := f.store.SharedQuotasOf(f.ctx, alice)
 	f.must(err)
 	names := ""
@@ -147,14 +150,15 @@ func testSharedQuota(f *fixture) {
 	f.must(f.try(inbox, 900))
 	f.kind(f.store.RemoveSharedQuota(f.ctx, "@example.org"), mailbox.NonExistent)
 	f.kind(f.store.SetSharedQuota(f.ctx, "example.org", mailbox.SharedQuotaChange{}), mailbox.Cannot)
-	f.kind(f.store.SetSharedQuota(f.ctx, "@x", mailbox.SharedQuotaChange{Add: []mailbox.AccountID{mailbox.NewAccountID()}}), mailbox.NonExistent)
+	addUnknown := mailbox.SharedQuotaChange{Add: []mailbox.AccountID{mailbox.NewAccountID()}}
+	f.kind(f.store.SetSharedQuota(f.ctx, "@x", addUnknown), mailbox.NonExistent)
 }
 
 // testSharedWriters lets 64 writers fill the shared quota of 16 users while these users delete mail.
 // The usage must never exceed the limit, and must reach it to the last byte.
 func testSharedWriters(f *fixture) {
 	const limit = 60_000
-	f.must(f.store.SetSharedQuota(f.ctx, "@example.org", mailbox.SharedQuotaChange{Limits: &mailbox.QuotaLimits{Storage: limit, Messages: -1}}))
+	f.setShared("@example.org", mailbox.SharedQuotaChange{Limits: &mailbox.QuotaLimits{Storage: limit, Messages: -1}})
 	var accounts []mailbox.AccountID
 	var boxes []mailbox.ID
 	for i := range 16 {
@@ -183,7 +187,7 @@ func testSharedWriters(f *fixture) {
 					return
 				}
 				if i == 3 && w%8 == 0 {
-					if _, err := f.store.UpdateFlags(f.ctx, box, span(1, 2), mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags(imap.FlagDeleted)}); err != nil {
+					if _, err := f.store.UpdateFlags(f.ctx, box, span(1, 2), adding(imap.FlagDeleted)); err != nil {
 						f.Error(err)
 					}
 					if _, err := f.store.Expunge(f.ctx, box, span(1, 2)); err != nil {
@@ -221,7 +225,7 @@ func testSharedWriters(f *fixture) {
 }
 
 func testSharedWarnings(f *fixture) {
-	f.must(f.store.SetSharedQuota(f.ctx, "@example.org", mailbox.SharedQuotaChange{Limits: &mailbox.QuotaLimits{Storage: 1000, Messages: -1}}))
+	f.setShared("@example.org", mailbox.SharedQuotaChange{Limits: &mailbox.QuotaLimits{Storage: 1000, Messages: -1}})
 	alice, inbox := f.user("alice@example.org")
 	bob, second := f.user("bob@example.org")
 	n := f.told.count()
@@ -291,4 +295,10 @@ func testGrace(f *fixture) {
 		f.must(deliver(1))
 	}
 	f.kind(deliver(1), mailbox.OverQuota) // there is no grace for the number of messages
+}
+
+// setShared changes a shared quota, which must succeed.
+func (f *fixture) setShared(name string, c mailbox.SharedQuotaChange) {
+	f.Helper()
+	f.must(f.store.SetSharedQuota(f.ctx, name, c))
 }

@@ -113,7 +113,8 @@ func (f *fixture) verify() {
 		}
 		switch e.Kind {
 		case mailbox.EventCreated:
-			if boxes[e.Mailbox] = deleted[e.Mailbox]; boxes[e.Mailbox] == nil { // otherwise the mailbox was restored with its messages
+			boxes[e.Mailbox] = deleted[e.Mailbox] // it may be restored with its messages
+			if boxes[e.Mailbox] == nil {
 				boxes[e.Mailbox] = &model{name: e.Name, modseq: 1, flags: make(map[imap.UID]mailbox.Flags)}
 			}
 		case mailbox.EventRenamed:
@@ -129,7 +130,8 @@ func (f *fixture) verify() {
 			if line == 0 {
 				line = c.Line
 			}
-			if c.Prev != m.modseq || c.ModSeq <= c.Prev || c.Line != line || c.Line == 0 || c.Mailbox != e.Mailbox || c.Account != e.Account || c.Truncated {
+			follows := c.Prev == m.modseq && c.ModSeq > c.Prev && c.Line == line && c.Line != 0
+			if !follows || c.Mailbox != e.Mailbox || c.Account != e.Account || c.Truncated {
 				f.Fatalf("event %d does not follow modseq %d of line %d: %+v", i, m.modseq, line, c)
 			}
 			if !slices.Equal(c.Added, sorted(c.Added)) || !slices.Equal(c.Expunged, sorted(c.Expunged)) {
@@ -168,7 +170,8 @@ func (f *fixture) compare(m *model, snap *mailstore.Snapshot, rows []mailstore.R
 			f.Errorf("%s: message %d has the flags %v, but by the events it has %v", what, r.UID, r.Flags, want)
 		}
 		if r.ModSeq > snap.ModSeq || r.ModSeq < 1 || r.UID >= is.UIDNext {
-			f.Errorf("%s: message %d has ModSeq %d; the mailbox has ModSeq %d and UIDNEXT %d", what, r.UID, r.ModSeq, snap.ModSeq, is.UIDNext)
+			f.Errorf("%s: message %d has ModSeq %d; the mailbox has ModSeq %d and UIDNEXT %d",
+				what, r.UID, r.ModSeq, snap.ModSeq, is.UIDNext)
 		}
 		is.Messages++
 		is.Size += r.Size

@@ -11,7 +11,12 @@ func testWriteUsers(f *fixture) {
 	f.must(err)
 	own := mailbox.QuotaLimits{Storage: 7, Messages: -1}
 	list := []mailbox.UserWrite{
-		{Name: "bob", New: true, Change: mailbox.UserChange{Password: new("hash"), Aliases: &[]string{"b2", "b1"}, Admin: new(true)}, Quota: &own},
+		{
+			Name:   "bob",
+			New:    true,
+			Change: mailbox.UserChange{Password: new("hash"), Aliases: &[]string{"b2", "b1"}, Admin: new(true)},
+			Quota:  &own,
+		},
 		{Name: "ada", Change: mailbox.UserChange{Password: new("new"), Disabled: new(true)}, Quota: &own},
 		{Name: "eve", New: true},
 	}
@@ -23,7 +28,14 @@ func testWriteUsers(f *fixture) {
 	f.equal("changed", got, ada)
 	bob, err := f.store.User(f.ctx, "b1")
 	f.must(err)
-	f.equal("added", bob, mailbox.User{Name: "bob", Account: bob.Account, Password: "hash", Aliases: []string{"b1", "b2"}, Admin: true, Created: bob.Created})
+	f.equal("added", bob, mailbox.User{
+		Name:     "bob",
+		Account:  bob.Account,
+		Password: "hash",
+		Aliases:  []string{"b1", "b2"},
+		Admin:    true,
+		Created:  bob.Created,
+	})
 	f.equal("mailboxes", f.names(bob.Account), []string{"INBOX", "Sent"})
 	eve, err := f.store.User(f.ctx, "eve")
 	f.must(err)

@@ -18,7 +18,13 @@ func testAppPasswords(f *fixture) {
 	u, err := f.store.AddUser(f.ctx, mailbox.User{Name: "ada", Password: "hash"}, nil)
 	f.must(err)
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	phone := mailbox.AppPassword{Name: "Phone", Hash: "1", Protocols: []string{"imap"}, From: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}, Created: at}
+	phone := mailbox.AppPassword{
+		Name:      "Phone",
+		Hash:      "1",
+		Protocols: []string{"imap"},
+		From:      []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")},
+		Created:   at,
+	}
 	var adding sync.WaitGroup
 	for _, p := range []mailbox.AppPassword{phone, phone, {Name: "Printer", Hash: "2", Created: at}} {
 		adding.Go(func() {
@@ -30,7 +36,8 @@ func testAppPasswords(f *fixture) {
 	adding.Wait()
 	n := f.told.count()
 	address := netip.MustParseAddr("192.0.2.7")
-	f.must(f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{UseAppPassword: &mailbox.AppPasswordUse{Hash: "1", At: at.Add(time.Hour), Address: address}}))
+	use := mailbox.AppPasswordUse{Hash: "1", At: at.Add(time.Hour), Address: address}
+	f.must(f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{UseAppPassword: &use}))
 	f.equal("events after a use", f.told.count(), n)
 	f.must(f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{RemoveAppPassword: new("Printer")}))
 	f.equal("the event after a removal", f.told.all()[n:], []mailbox.Event{mailbox.UserChanged(&u, true)})
@@ -95,7 +102,8 @@ func testLastLogins(f *fixture) {
 	f.equal("events", f.told.count(), n+1)
 	users, err := f.store.UserList(f.ctx)
 	f.must(err)
-	f.equal("last logins", []mailbox.LastLogin{users[0].LastLogin, users[1].LastLogin, users[2].LastLogin}, []mailbox.LastLogin{ada, bob, {}})
+	recorded := []mailbox.LastLogin{users[0].LastLogin, users[1].LastLogin, users[2].LastLogin}
+	f.equal("last logins", recorded, []mailbox.LastLogin{ada, bob, {}})
 	f.must(f.store.RemoveUser(f.ctx, "ada"))
 	back, err := f.store.RestoreUser(f.ctx, users[0].Account, "ada")
 	f.must(err)
@@ -110,9 +118,9 @@ func testRenameUser(f *fixture) {
 	_, err = f.store.AddUser(f.ctx, mailbox.User{Name: "bob@new.example"}, nil)
 	f.must(err)
 	f.fill(f.lookup(u.Account, mailbox.Inbox).ID, 2)
-	f.must(f.store.SetSharedQuota(f.ctx, "@old.example", mailbox.SharedQuotaChange{Each: &mailbox.QuotaLimits{Storage: 1 << 20, Messages: -1}}))
-	f.must(f.store.SetSharedQuota(f.ctx, "@new.example", mailbox.SharedQuotaChange{Each: &mailbox.QuotaLimits{Storage: 2 << 20, Messages: -1}}))
-	f.must(f.store.SetSharedQuota(f.ctx, "@family", mailbox.SharedQuotaChange{Add: []mailbox.AccountID{u.Account}}))
+	f.setShared("@old.example", mailbox.SharedQuotaChange{Each: &mailbox.QuotaLimits{Storage: 1 << 20, Messages: -1}})
+	f.setShared("@new.example", mailbox.SharedQuotaChange{Each: &mailbox.QuotaLimits{Storage: 2 << 20, Messages: -1}})
+	f.setShared("@family", mailbox.SharedQuotaChange{Add: []mailbox.AccountID{u.Account}})
 	for _, taken := range []string{"bob@new.example", ""} {
 		if err := f.store.UpdateUser(f.ctx, u.Name, mailbox.UserChange{Name: &taken}); err == nil {
 			f.Errorf("the user got the name %q", taken)
@@ -121,7 +129,13 @@ func testRenameUser(f *fixture) {
 	f.kind(f.store.UpdateUser(f.ctx, "alias", mailbox.UserChange{Name: new("other")}), mailbox.NonExistent)
 	n := f.told.count()
 	f.must(f.store.UpdateUser(f.ctx, u.Name, mailbox.UserChange{Name: new("ada@new.example")}))
-	f.equal("events", f.told.all()[n:], []mailbox.Event{{Kind: mailbox.EventCredentialsChanged, Account: u.Account, Name: "ada@new.example", OldName: "ada@old.example", User: u.Account}})
+	f.equal("events", f.told.all()[n:], []mailbox.Event{{
+		Kind:    mailbox.EventCredentialsChanged,
+		Account: u.Account,
+		Name:    "ada@new.example",
+		OldName: "ada@old.example",
+		User:    u.Account,
+	}})
 	u.Name, u.Aliases = "ada@new.example", []string{"alias"}
 	for _, name := range []string{"ada@new.example", "alias"} {
 		got, err := f.store.User(f.ctx, name)
@@ -155,13 +169,14 @@ func sharedUsers(f *fixture) map[string]int64 {
 
 // testRestoreUser: a removed account is invisible, and comes back unchanged.
 func testRestoreUser(f *fixture) {
-	u, err := f.store.AddUser(f.ctx, mailbox.User{Name: "ada@example.org", Password: "hash", Aliases: []string{"a", "b"}, Admin: true}, []mailstore.NewMailbox{{Name: "Sent"}})
+	ada := mailbox.User{Name: "ada@example.org", Password: "hash", Aliases: []string{"a", "b"}, Admin: true}
+	u, err := f.store.AddUser(f.ctx, ada, []mailstore.NewMailbox{{Name: "Sent"}})
 	f.must(err)
 	inbox := f.lookup(u.Account, mailbox.Inbox).ID
 	f.fill(inbox, 3)
 	f.expunge(inbox, span(2, 2))
-	f.must(f.store.SetSharedQuota(f.ctx, "@example.org", mailbox.SharedQuotaChange{}))
-	f.must(f.store.SetSharedQuota(f.ctx, "@family", mailbox.SharedQuotaChange{Add: []mailbox.AccountID{u.Account}}))
+	f.setShared("@example.org", mailbox.SharedQuotaChange{})
+	f.setShared("@family", mailbox.SharedQuotaChange{Add: []mailbox.AccountID{u.Account}})
 	before, list, usage := f.snapshot(inbox), f.names(u.Account), f.quota(u.Account)
 
 	f.must(f.store.RemoveUser(f.ctx, u.Name))
@@ -174,7 +189,7 @@ func testRestoreUser(f *fixture) {
 	defer d.Discard()
 	_, err = f.store.Append(f.ctx, inbox, []mailstore.Incoming{{Draft: d}})
 	f.kind(err, mailbox.NonExistent)
-	_, err = f.store.UpdateFlags(f.ctx, inbox, span(1, 1), mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags(imap.FlagSeen)})
+	_, err = f.store.UpdateFlags(f.ctx, inbox, span(1, 1), adding(imap.FlagSeen))
 	f.kind(err, mailbox.NonExistent)
 	f.equal("shared quotas", sharedUsers(f), map[string]int64{"@family": 0, "@example.org": 0})
 	other, err := f.store.AddUser(f.ctx, mailbox.User{Name: u.Name, Aliases: []string{"b"}}, nil) // both names are free
@@ -184,7 +199,11 @@ func testRestoreUser(f *fixture) {
 	f.check()
 	removed, err := f.store.RemovedUserList(f.ctx)
 	f.must(err)
-	if len(removed) != 1 || removed[0].Until.Sub(removed[0].Removed) != time.Hour || time.Since(removed[0].Removed) > time.Minute || removed[0].Usage.Messages != 2 {
+	if len(removed) != 1 {
+		f.Fatalf("removed users: %+v", removed)
+	}
+	r := removed[0]
+	if r.Until.Sub(r.Removed) != time.Hour || time.Since(r.Removed) > time.Minute || r.Usage.Messages != 2 {
 		f.Fatalf("removed users: %+v", removed)
 	}
 	f.equal("removed user", removed[0].User, u)

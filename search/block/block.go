@@ -55,8 +55,7 @@ func (b *Block) Append(other *Block, uids imap.UIDSet) {
 	b.Any = append(b.Any, uidset.Intersect(other.Any, uids)...)
 }
 
-// copyColumns copies n columns of another block. The parameter first is the number of the first
-// copied column.
+// copyColumns copies n columns of another block, beginning with the column first.
 func (b *Block) copyColumns(from *Block, first, n int) {
 	for n > 0 {
 		take := min(n, 64-first%64, 64-b.columns%64)

@@ -35,12 +35,11 @@ const (
 	ofFour  = 0xd6e8feb86659fd93
 )
 
-// three returns the two rows for a sequence of three bytes. The sequence is in the lower three
-// bytes of the parameter last.
-func three(last uint32) (uint16, uint16) { return rowsOf(uint64(last&0xffffff) * ofThree) }
+// three returns the two rows for the sequence in the lower three bytes of window.
+func three(window uint32) (uint16, uint16) { return rowsOf(uint64(window&0xffffff) * ofThree) }
 
-// four returns the two rows for a sequence of four bytes, which is in the parameter last.
-func four(last uint32) (uint16, uint16) { return rowsOf((uint64(last) | 1<<32) * ofFour) }
+// four returns the two rows for the sequence of four bytes in window.
+func four(window uint32) (uint16, uint16) { return rowsOf((uint64(window) | 1<<32) * ofFour) }
 
 func rowsOf(product uint64) (uint16, uint16) {
 	return uint16(product >> 51), uint16(product >> 38 % Rows)

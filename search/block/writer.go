@@ -98,15 +98,14 @@ func (t *text) begin() *column {
 	return &t.columns[n]
 }
 
-// add adds text to columns. The parameters full and packed are limits like the constants with these
-// names.
-func (t *text) add(s []byte, continued bool, full, packed int) {
+// add adds text to columns. For the limits, see the constants full and packed.
+func (t *text) add(s []byte, continued bool, fullAt, packedAt int) {
 	if continued && len(t.tail) > 0 {
 		t.joined = append(append(t.joined[:0], t.tail...), s...)
 		s = t.joined
 	}
 	var c *column
-	if n := len(t.columns); n > 0 && t.columns[n-1].set < packed {
+	if n := len(t.columns); n > 0 && t.columns[n-1].set < packedAt {
 		c = &t.columns[n-1]
 	} else {
 		c = t.begin()
@@ -129,7 +128,7 @@ func (t *text) add(s []byte, continued bool, full, packed int) {
 			c.add(x)
 			c.add(y)
 		}
-		if c.set >= full && len(s)-i > spare {
+		if c.set >= fullAt && len(s)-i > spare {
 			c = t.begin()
 			i = max(i-maxTerm, -1)
 			length = 0

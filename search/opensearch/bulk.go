@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 
@@ -105,7 +104,7 @@ func (b *bulk) send(ctx context.Context) error {
 	b.lines.Reset()
 	b.uids = nil
 	if answer.Errors == nil || len(answer.Items) != len(uids) {
-		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "change search index", Err: errors.New("the answer of the search engine is incomplete")}
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "change search index", Err: errIncomplete}
 	}
 	again := &bulk{Index: b.Index, box: b.box, build: b.build, withoutText: true}
 	for i, item := range answer.Items {

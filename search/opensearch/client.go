@@ -24,6 +24,8 @@ const maxAnswer = 8 << 20
 // maxIdleConns is the number of unused connections that are kept for further requests.
 const maxIdleConns = 16
 
+var errIncomplete = errors.New("the answer of the search engine is incomplete")
+
 // A client sends requests to the engine.
 type client struct {
 	url    string // without a slash at its end

@@ -28,7 +28,9 @@ type object = map[string]any
 // template returns the settings of the index. The engine has them as an index template: it also
 // applies them if the index was deleted, and a new document creates the index again.
 func (x *Index) template() object {
-	keyword, number, text := object{"type": "keyword"}, object{"type": "long"}, object{"type": "text", "analyzer": "trigrams", "norms": false}
+	keyword := object{"type": "keyword"}
+	number := object{"type": "long"}
+	text := object{"type": "text", "analyzer": "trigrams", "norms": false}
 	return object{
 		"index_patterns": []string{x.name},
 		"priority":       10_000,
@@ -46,7 +48,13 @@ func (x *Index) template() object {
 				"dynamic": "strict",
 				"_source": object{"excludes": []string{"header", "body"}}, // the mail store has the text
 				"properties": object{
-					"mailbox": keyword, "build": keyword, "uid": number, "done": number, "any": object{"type": "boolean"}, "header": text, "body": text,
+					"mailbox": keyword,
+					"build":   keyword,
+					"uid":     number,
+					"done":    number,
+					"any":     object{"type": "boolean"},
+					"header":  text,
+					"body":    text,
 				},
 			},
 		},

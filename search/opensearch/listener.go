@@ -142,7 +142,8 @@ func (x *Index) catchUp(ctx context.Context, source string) error {
 			return err
 		}
 	}
-	for after := (mailbox.ID{}); ; {
+	var after mailbox.ID
+	for {
 		list, err := x.o.Store.Unindexed(ctx, source, after, 0, 1000) // all mailboxes
 		if err != nil || len(list) == 0 {
 			return err
@@ -176,31 +177,52 @@ func (x *Index) sweep(ctx context.Context) error {
 	if err := x.refresh(ctx); err != nil {
 		return err
 	}
-	for after := ""; ; {
-		body := object{"query": object{"exists": object{"field": "done"}}, "size": 1000, "sort": []string{"mailbox"}, "search_after": []string{after}, "_source": false}
-		var out struct {
-			Hits struct{ Hits []struct{ Sort []string } }
-		}
-		if err := x.client.do(ctx, writeTimeout, http.MethodPost, "/"+x.name+"/_search?filter_path=hits.hits.sort", body, &out); err != nil {
+	after := ""
+	for {
+		boxes, err := x.indexedMailboxes(ctx, after)
+		if err != nil || len(boxes) == 0 {
 			return err
 		}
-		if len(out.Hits.Hits) == 0 {
-			return nil
-		}
-		for _, h := range out.Hits.Hits {
-			after = ""
-			if len(h.Sort) == 1 {
-				after = h.Sort[0]
+		for _, box := range boxes {
+			_, err := x.o.Store.Index(ctx, box)
+			if mailbox.KindOf(err) != mailbox.NonExistent {
+				continue
 			}
-			box, err := mailbox.ParseID(after)
-			if err != nil {
+			if err := x.remove(ctx, box); err != nil {
 				return err
 			}
-			if _, err := x.o.Store.Index(ctx, box); mailbox.KindOf(err) == mailbox.NonExistent {
-				if err := x.remove(ctx, box); err != nil {
-					return err
-				}
-			}
 		}
+		after = boxes[len(boxes)-1].String()
 	}
+}
+
+// indexedMailboxes returns the next mailboxes that have a state in the engine, in the order of the
+// texts of their IDs.
+func (x *Index) indexedMailboxes(ctx context.Context, after string) ([]mailbox.ID, error) {
+	body := object{
+		"query":        object{"exists": object{"field": "done"}},
+		"size":         1000,
+		"sort":         []string{"mailbox"},
+		"search_after": []string{after},
+		"_source":      false,
+	}
+	var out struct {
+		Hits struct{ Hits []struct{ Sort []string } }
+	}
+	path := "/" + x.name + "/_search?filter_path=hits.hits.sort"
+	if err := x.client.do(ctx, writeTimeout, http.MethodPost, path, body, &out); err != nil {
+		return nil, err
+	}
+	var boxes []mailbox.ID
+	for _, h := range out.Hits.Hits {
+		if len(h.Sort) != 1 {
+			return nil, errIncomplete
+		}
+		box, err := mailbox.ParseID(h.Sort[0])
+		if err != nil {
+			return nil, err
+		}
+		boxes = append(boxes, box)
+	}
+	return boxes, nil
 }

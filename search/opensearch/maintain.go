@@ -42,10 +42,12 @@ func (m *Maintainer) Status(ctx context.Context, box mailbox.ID) (status search.
 		return status, err
 	}
 	build := object{"term": object{"build": s.Build}}
-	if status.Indexed, err = m.count(ctx, box, all(ofMailbox(box), build, object{"exists": object{"field": "uid"}})); err != nil {
+	status.Indexed, err = m.count(ctx, box, all(ofMailbox(box), build, object{"exists": object{"field": "uid"}}))
+	if err != nil {
 		return status, err
 	}
-	if status.Any, err = m.count(ctx, box, all(ofMailbox(box), build, object{"term": object{"any": true}})); err != nil {
+	status.Any, err = m.count(ctx, box, all(ofMailbox(box), build, object{"term": object{"any": true}}))
+	if err != nil {
 		return status, err
 	}
 	if m.size == 0 {
@@ -130,7 +132,8 @@ func (m *Maintainer) Verify(ctx context.Context, box mailbox.ID) (faults []strin
 	}
 	missing, _, err := m.compare(ctx, box)
 	if len(missing) > 0 {
-		faults = append(faults, fmt.Sprintf("the index lacks %d messages, for example the message with UID %d", uidset.Count(missing), missing[0].Start))
+		const text = "the index lacks %d messages, for example the message with UID %d"
+		faults = append(faults, fmt.Sprintf(text, uidset.Count(missing), missing[0].Start))
 	}
 	return faults, err
 }

@@ -2,7 +2,6 @@ package opensearch
 
 import (
 	"context"
-	"errors"
 	"math"
 	"net/http"
 	"time"
@@ -62,16 +61,19 @@ func (x *Index) find(ctx context.Context, box mailbox.ID, uids imap.UIDSet, quer
 		return nil, nil, err
 	}
 	if a.total <= len(a.hits) {
-		return uidset.Intersect(uids, a.messages()), uidset.Intersect(uids, imap.UIDSet{{Start: a.done + 1, Stop: math.MaxUint32}}), nil
+		unindexed := imap.UIDSet{{Start: a.done + 1, Stop: math.MaxUint32}}
+		return uidset.Intersect(uids, a.messages()), uidset.Intersect(uids, unindexed), nil
 	}
 	// Too many messages match for one answer, so the UIDs are divided. The state may change between
 	// the answers. So each answer decides for its own UIDs which of them are indexed.
-	for part := range uidset.Chunks(uids, uint32(max(1, uint64(uidset.Count(uids))*uint64(x.hits)/2/uint64(a.total)))) {
+	size := uint64(uidset.Count(uids)) * uint64(x.hits) / 2 / uint64(a.total) // about half an answer each
+	for part := range uidset.Chunks(uids, uint32(max(1, size))) {
 		more, left, err := x.find(ctx, box, part, query)
 		if err != nil {
 			return nil, nil, err
 		}
-		found, rest = append(found, more...), append(rest, left...)
+		found = append(found, more...)
+		rest = append(rest, left...)
 	}
 	return found, rest, nil
 }
@@ -114,13 +116,14 @@ func (x *Index) ask(ctx context.Context, box mailbox.ID, uids imap.UIDSet, query
 			Hits  []hit
 		}
 	}
-	path := x.path("_search", box) + "&allow_partial_search_results=false&filter_path=timed_out,_shards.failed,hits.total.value,hits.hits.fields"
+	path := x.path("_search", box) + "&allow_partial_search_results=false" +
+		"&filter_path=timed_out,_shards.failed,hits.total.value,hits.hits.fields"
 	err := x.client.do(ctx, x.o.Timeout, http.MethodPost, path, body, &out)
 	if refused(err, http.StatusNotFound) {
 		return new(answer), nil // there is no index yet
 	}
 	if err == nil && (out.TimedOut == nil || *out.TimedOut || out.Shards.Failed == nil || *out.Shards.Failed > 0) {
-		err = &mailbox.Error{Kind: mailbox.Unavailable, Op: "search", Err: errors.New("the answer of the search engine is incomplete")}
+		err = &mailbox.Error{Kind: mailbox.Unavailable, Op: "search", Err: errIncomplete}
 	}
 	if err != nil {
 		return nil, err

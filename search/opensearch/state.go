@@ -72,9 +72,12 @@ func (x *Index) begin(ctx context.Context, box mailbox.ID, s *state) error {
 	if err := x.prepare(ctx); err != nil {
 		return err
 	}
-	old, random := s.Build, make([]byte, 8)
+	old := s.Build
+	random := make([]byte, 8)
 	rand.Read(random)
-	s.Mailbox, s.Build, s.Done = box.String(), hex.EncodeToString(random), 0
+	s.Mailbox = box.String()
+	s.Build = hex.EncodeToString(random)
+	s.Done = 0
 	if err := x.setState(ctx, box, s); err != nil || old == "" {
 		return err
 	}
@@ -90,7 +93,8 @@ func (x *Index) remove(ctx context.Context, box mailbox.ID) error {
 func (x *Index) deleteWhere(ctx context.Context, box mailbox.ID, query object) error {
 	err := x.refresh(ctx) // otherwise it would miss the newest documents
 	if err == nil {
-		err = x.client.do(ctx, writeTimeout, http.MethodPost, x.path("_delete_by_query", box)+"&conflicts=proceed&refresh=true", object{"query": query}, nil)
+		path := x.path("_delete_by_query", box) + "&conflicts=proceed&refresh=true"
+		err = x.client.do(ctx, writeTimeout, http.MethodPost, path, object{"query": query}, nil)
 	}
 	if refused(err, http.StatusNotFound) {
 		return nil // there is no index

@@ -40,10 +40,13 @@ func (x *Index) update(box mailbox.ID) *update {
 // run indexes all messages above state.Done. Several processes may do this at the same time: when
 // one has indexed some messages, the others continue with the messages after them.
 func (u *update) run(ctx context.Context) error {
-	for failed, done := 0, imap.UID(0); ; {
+	failed := 0 // conflicts since the last progress
+	var done imap.UID
+	for {
 		more, err := u.step(ctx)
 		if u.done != done { // some process has made progress
-			failed, done = 0, u.done
+			failed = 0
+			done = u.done
 		}
 		switch {
 		case mailbox.KindOf(err) == mailbox.InUse && failed < conflicts:
@@ -73,7 +76,8 @@ func (u *update) step(ctx context.Context) (more bool, err error) {
 	if s.Done == last {
 		return false, nil
 	}
-	if err := u.o.Store.Page(ctx, u.box, imap.UIDSet{{Start: s.Done + 1, Stop: last}}, mailstore.FieldStructure, pageLen, &u.page); err != nil {
+	unindexed := imap.UIDSet{{Start: s.Done + 1, Stop: last}}
+	if err := u.o.Store.Page(ctx, u.box, unindexed, mailstore.FieldStructure, pageLen, &u.page); err != nil {
 		return false, err
 	}
 	b := &bulk{Index: u.Index, box: u.box, build: s.Build}
@@ -137,7 +141,8 @@ func (u *update) add(ctx context.Context, b *bulk, row *mailstore.Row) error {
 // warn logs that a message cannot be indexed, so that each search reads it.
 func (x *Index) warn(box mailbox.ID, uid imap.UID, err error) {
 	if ok, more := x.lines.Due("unreadable"); ok {
-		x.o.Log.Warn().Err(err).Stringer("mailbox", box).Uint32("uid", uint32(uid)).Int("more", more).Msg("a message cannot be indexed: each search reads it")
+		x.o.Log.Warn().Err(err).Stringer("mailbox", box).Uint32("uid", uint32(uid)).Int("more", more).
+			Msg("a message cannot be indexed: each search reads it")
 	}
 }
 
@@ -169,7 +174,8 @@ func (u *update) read(ctx context.Context, row *mailstore.Row, d *document) (who
 		}
 		*to = append(*to, p.Text...)
 	})
-	d.Header, d.Body = string(append(header, gap...)), string(append(text, gap...))
+	d.Header = string(append(header, gap...))
+	d.Body = string(append(text, gap...))
 	return whole && fits, err
 }
 

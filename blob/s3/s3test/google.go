@@ -25,8 +25,14 @@ func (g google) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasPrefix(r.Header.Get("X-Amz-Content-Sha256"), "STREAMING-") {
 		r.Body.Close()
 		const text = `<Error><Code>InvalidArgument</Code><Message>Invalid argument.</Message></Error>`
-		return &http.Response{StatusCode: http.StatusBadRequest, Request: r, Header: make(http.Header), Body: io.NopCloser(strings.NewReader(text)),
-			ProtoMajor: 1, ProtoMinor: 1}, nil
+		return &http.Response{
+			StatusCode: http.StatusBadRequest,
+			ProtoMajor: 1,
+			ProtoMinor: 1,
+			Header:     make(http.Header),
+			Body:       io.NopCloser(strings.NewReader(text)),
+			Request:    r,
+		}, nil
 	}
 	to := r.Clone(r.Context())
 	if to.Host == "" {
@@ -39,7 +45,9 @@ func (g google) RoundTrip(r *http.Request) (*http.Response, error) {
 		if err != nil {
 			return nil, err
 		}
-		to.Body, to.ContentLength, to.TransferEncoding = io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
+		to.Body = io.NopCloser(bytes.NewReader(body))
+		to.ContentLength = int64(len(body))
+		to.TransferEncoding = nil
 	}
 	return g.RoundTripper.RoundTrip(to)
 }

@@ -73,8 +73,14 @@ func Start() (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
-	args := []string{"-Xms512m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.io.tmpdir=" + s.dir,
-		"-Dopensearch.path.home=" + s.dir, "-Dopensearch.path.conf=" + s.dir + "/config", "-Dopensearch.distribution.type=tar", "-Dopensearch.bundled_jdk=false"}
+	args := []string{
+		"-Xms512m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		"-Djava.io.tmpdir=" + s.dir,
+		"-Dopensearch.path.home=" + s.dir,
+		"-Dopensearch.path.conf=" + s.dir + "/config",
+		"-Dopensearch.distribution.type=tar",
+		"-Dopensearch.bundled_jdk=false",
+	}
 	if _, err := os.Stat(s.dir + "/agent/opensearch-agent.jar"); err == nil {
 		args = append(args, "-javaagent:agent/opensearch-agent.jar")
 	} else { // before version 3
@@ -84,6 +90,21 @@ func Start() (_ *Server, err error) {
 	s.cmd.Dir, s.cmd.SysProcAttr = s.dir, attr
 	return s, s.run()
 }
+
+const serverConfig = `network.host: 127.0.0.1
+http.port: 0
+transport.port: 0
+discovery.type: single-node
+cluster.routing.allocation.disk.threshold_enabled: false
+`
+
+const logConfig = `appender.console.type = Console
+appender.console.name = console
+appender.console.layout.type = PatternLayout
+appender.console.layout.pattern = %c %m%n
+rootLogger.level = info
+rootLogger.appenderRef.console.ref = console
+`
 
 // fill makes a home folder for the server with the files of the program.
 func (s *Server) fill(program string) error {
@@ -97,11 +118,7 @@ func (s *Server) fill(program string) error {
 			return err
 		}
 	}
-	for name, text := range map[string]string{
-		"opensearch.yml": "network.host: 127.0.0.1\nhttp.port: 0\ntransport.port: 0\ndiscovery.type: single-node\ncluster.routing.allocation.disk.threshold_enabled: false\n",
-		"log4j2.properties": "appender.console.type = Console\nappender.console.name = console\nappender.console.layout.type = PatternLayout\nappender.console.layout.pattern = %c %m%n\n" +
-			"rootLogger.level = info\nrootLogger.appenderRef.console.ref = console\n",
-	} {
+	for name, text := range map[string]string{"opensearch.yml": serverConfig, "log4j2.properties": logConfig} {
 		if err := os.WriteFile(filepath.Join(s.dir, "config", name), []byte(text), 0o644); err != nil {
 			return err
 		}
