@@ -97,8 +97,8 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	})
 }
 
-// deleteBox removes a mailbox and emits EventDeleted. Its messages are kept for a while, or maintenance
-// removes them.
+// deleteBox removes a mailbox and emits EventDeleted. Its messages are kept for a while, or
+// maintenance removes them.
 func (t *tx) deleteBox(b *box, by string) error {
 	t.Exec(`DELETE FROM mailboxes WHERE box = ?`, b.num)
 	if err := t.discardBox(b, by); err != nil {
