@@ -11,7 +11,7 @@ import (
 
 // HTTP puts a Door of its own before the listener of an http.Server.
 func HTTP(ln net.Listener, protocol string, o Options) net.Listener {
-	return &httpListener{ln, New(nil, o), protocol}
+	return &httpListener{Listener: ln, door: New(nil, o), protocol: protocol}
 }
 
 // TrackHTTP is the ConnState of an http.Server behind a public Door. It lets idle connections yield first.

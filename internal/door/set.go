@@ -19,13 +19,15 @@ type Set struct {
 	Drains     atomic.Int32 // running calls of Drain
 	refusals   refusals
 
-	mu                         sync.Mutex
-	doors                      []*Door
-	files, perAddress, perUser int // 0: no limit
-	byAddress                  map[netip.Addr]int
-	byUser                     map[mailbox.AccountID]int
-	borrowers                  list.List // of *stranger that use the input budget, the oldest first
-	borrowed                   int       // bytes of the input budget
+	mu         sync.Mutex
+	doors      []*Door
+	files      int // the limit of open files; 0: none
+	perAddress int // the limit of connections; 0: none
+	perUser    int // the same
+	byAddress  map[netip.Addr]int
+	byUser     map[mailbox.AccountID]int
+	borrowers  list.List // of *stranger that use the input budget, the oldest first
+	borrowed   int       // bytes of the input budget
 }
 
 func (s *Set) add(d *Door) {

@@ -60,13 +60,18 @@ type service struct {
 }
 
 func newServer(m *Monitor, key serverKey) *Server {
-	s := &Server{monitor: m, key: key, created: time.Now(), changed: make(chan struct{}, 1)}
-	s.sessions = map[*Session]struct{}{}
-	s.abandoned = refusals{}
-	s.errors = map[operation]refusal{}
-	s.limited = refusals{}
-	s.masterRefused = refusals{}
-	s.services = map[Service]*service{}
+	s := &Server{
+		monitor:       m,
+		key:           key,
+		created:       time.Now(),
+		changed:       make(chan struct{}, 1),
+		services:      map[Service]*service{},
+		sessions:      map[*Session]struct{}{},
+		abandoned:     refusals{},
+		errors:        map[operation]refusal{},
+		limited:       refusals{},
+		masterRefused: refusals{},
+	}
 	for _, name := range services {
 		s.services[name] = new(service)
 	}

@@ -59,7 +59,8 @@ func (c *Session) Close() {
 	delete(s.sessions, c)
 	waited := c.waited(time.Now())
 	if waited >= StuckAfter {
-		s.abandoned.add(c.account, fmt.Errorf("a command was given up after %v without an answer", waited.Round(time.Second)), responseLife)
+		err := fmt.Errorf("a command was given up after %v without an answer", waited.Round(time.Second))
+		s.abandoned.add(c.account, err, responseLife)
 	}
 }
 

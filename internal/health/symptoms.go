@@ -25,10 +25,10 @@ const (
 	failureLife = 2 * time.Minute
 	// limitLife is the same for a limit. The pool tries again within seconds while it lacks room.
 	limitLife = time.Minute
+	// masterLife is the same for a refusal of the master user. Only the next login tries it again.
+	masterLife = time.Hour
 	// certificateWarning is shorter than the 30 days at which ACME clients renew.
 	certificateWarning = 14 * 24 * time.Hour
-	// masterLife is the same for the master user, who is not tried again before the next login.
-	masterLife = time.Hour
 )
 
 // Symptoms are observations that are too weak or too specific for a Status.
@@ -120,10 +120,11 @@ func (r *responseTimes) judge(now time.Time) (median, slow time.Duration) {
 	if len(times) > 0 {
 		median = times[(len(times)-1)/2]
 	}
-	switch {
-	case len(times) >= minResponses && median >= slowResponse:
+	if len(times) >= minResponses && median >= slowResponse {
 		return median, median
-	case sinceGreeting < minResponses && now.Sub(r.greeting.at) < responseLife && r.greeting.took >= slowGreeting:
+	}
+	greetingCounts := sinceGreeting < minResponses && now.Sub(r.greeting.at) < responseLife
+	if greetingCounts && r.greeting.took >= slowGreeting {
 		return median, r.greeting.took
 	}
 	return median, 0
@@ -251,24 +252,52 @@ func (s *Server) Symptoms() Symptoms {
 	out.Limited = s.limited.recent(now, limitLife)
 	out.MasterRefused = s.masterRefused.recent(now, masterLife)
 	out.Sessions = len(s.sessions)
-	if s.validUntil.Sub(now) < min(certificateWarning, s.validUntil.Sub(s.validFrom)/4) {
+	if s.certificateEndsSoon(now) {
 		out.CertificateEnds = s.validUntil
 	}
+	out.Checks = s.failedChecks(now)
+	out.Busy = s.busyServices(now)
+	return out
+}
+
+// certificateEndsSoon waits for the last quarter of a short-lived certificate, which is renewed
+// later than certificateWarning. monitor.mu is held.
+func (s *Server) certificateEndsSoon(now time.Time) bool {
+	lifetime := s.validUntil.Sub(s.validFrom)
+	return s.validUntil.Sub(now) < min(certificateWarning, lifetime/4)
+}
+
+// failedChecks returns Symptoms.Checks. monitor.mu is held.
+func (s *Server) failedChecks(now time.Time) (list []Status) {
 	for _, name := range services {
 		svc := s.services[name]
-		if svc.check.Err != nil && svc.checkAt.After(svc.checked) && now.Sub(svc.checkAt) < 2*QuietAfter {
-			status := Status{Service: name, State: Suspect, Advisory: true, Outcome: svc.check.Outcome, Err: svc.check.Err}
-			status.SessionsAnswer = now.Sub(s.LastHeard()) < QuietAfter
-			out.Checks = append(out.Checks, status)
+		current := svc.checkAt.After(svc.checked) && now.Sub(svc.checkAt) < 2*QuietAfter
+		if svc.check.Err == nil || !current {
+			continue
 		}
-		b := &svc.breaker
+		list = append(list, Status{
+			Service:        name,
+			State:          Suspect,
+			Advisory:       true,
+			Outcome:        svc.check.Outcome,
+			SessionsAnswer: now.Sub(s.LastHeard()) < QuietAfter,
+			Err:            svc.check.Err,
+		})
+	}
+	return list
+}
+
+// busyServices returns Symptoms.Busy. monitor.mu is held.
+func (s *Server) busyServices(now time.Time) (list []Status) {
+	for _, name := range services {
+		b := &s.services[name].breaker
 		accounts := b.accounts(now.Add(-failureLife))
 		onlyBusy := b.mailboxes(func(_ string, f failure) bool { return f.outcome != Busy }) == 0
 		if len(accounts) > 0 && onlyBusy {
-			out.Busy = append(out.Busy, Status{Service: name, State: Full, Advisory: true, Accounts: accounts, Err: b.err})
+			list = append(list, Status{Service: name, State: Full, Advisory: true, Accounts: accounts, Err: b.err})
 		}
 	}
-	return out
+	return list
 }
 
 // FailsToConnect reports whether the last connection to a service has failed, and that lately.

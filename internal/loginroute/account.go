@@ -87,7 +87,8 @@ func (r Rules) Begin(c Client) (*Account, error) {
 	a := &Account{rules: r, client: c, Name: c.Name, StoreName: WithCase(c.Name, c.Written)}
 	a.Acting = c.Identity != "" && c.Identity != c.Written && c.Identity != c.Name
 	if a.Acting && !r.Identities {
-		return nil, &mailbox.Error{Kind: mailbox.NoPerm, Op: "login", Text: "acting for another user is not allowed"}
+		const text = "acting for another user is not allowed"
+		return nil, &mailbox.Error{Kind: mailbox.NoPerm, Op: "login", Text: text}
 	}
 	if a.Acting {
 		a.Name, a.StoreName = c.Identity, c.Identity

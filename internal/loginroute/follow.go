@@ -9,6 +9,8 @@ import (
 // ErrMoved means that the user has left a server during the login.
 var ErrMoved = errors.New("the user has left the server during the login")
 
+var errKeepsMoving = errors.New("the user gets another server again and again")
+
 // A Route leads to an account on one server. R is its own type.
 type Route[R any] interface {
 	// SameAs reports whether a login on both routes would have the same result.
@@ -57,5 +59,5 @@ func (r Router[R]) Follow() (R, error) {
 		}
 		failed, failure = route, err
 	}
-	return none, &mailbox.Error{Kind: mailbox.Unavailable, Op: "find the user's server", Err: errors.New("the user gets another server again and again")}
+	return none, &mailbox.Error{Kind: mailbox.Unavailable, Op: "find the user's server", Err: errKeepsMoving}
 }

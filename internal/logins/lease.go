@@ -101,7 +101,8 @@ func (t *leaseTable) acquire(l Lease) bool {
 		}
 	}
 	for _, term := range l.Terms {
-		*t.holders.At(term.key(), 1) = holder{id: l.ID, until: now.Add(min(term.Duration, maxLeaseTerm))}
+		duration := min(term.Duration, maxLeaseTerm)
+		*t.holders.At(term.key(), 1) = holder{id: l.ID, until: now.Add(duration)}
 		if t.holders.Size() > maxLeased {
 			t.holders.RemoveOldest()
 		}

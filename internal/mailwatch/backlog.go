@@ -72,13 +72,15 @@ func (s *scan) measureClock(ctx context.Context, uids imap.UIDSet) error {
 
 // newDates returns the range of the INTERNALDATEs of the new messages in a backlog.
 func newDates(pos *position, clock serverClock, now time.Time) (after, until time.Time) {
-	after, until = pos.At.Add(clock.offset), now.Add(clock.offset+dateResolution)
+	after = pos.At.Add(clock.offset)
+	until = now.Add(clock.offset + dateResolution)
 	switch {
 	case pos.Created && clock.known:
 		// No earlier poll has reported this mail, so a wide range repeats nothing.
 		after = after.Add(-dateResolution)
 	case pos.Created:
-		after, until = after.Add(-maxZoneError), until.Add(maxZoneError)
+		after = after.Add(-maxZoneError)
+		until = until.Add(maxZoneError)
 	case !clock.known:
 		// The clock may be fast, or old mail may have a wrong date. The longer the watch has been
 		// blind, the likelier it is that a date in the future belongs to new mail.
@@ -137,5 +139,8 @@ func (s *scan) endBacklog() {
 	if pos.LastUID != 0 && pos.Next >= s.box.Counts.UIDNext {
 		pos.At = s.begun
 	}
-	pos.ByDate, pos.ByUnseen, pos.Created, pos.BacklogEnd = false, false, false, 0
+	pos.ByDate = false
+	pos.ByUnseen = false
+	pos.Created = false
+	pos.BacklogEnd = 0
 }

@@ -37,7 +37,8 @@ func (p *poll) expandPatterns(ctx context.Context, server *upstream.Peeker) erro
 			watched = append(watched, name)
 		}
 	}
-	p.watched, p.expandedAt = canonical(watched), now
+	p.watched = canonical(watched)
+	p.expandedAt = now
 	p.retireVanished(now)
 	return nil
 }

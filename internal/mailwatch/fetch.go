@@ -136,7 +136,9 @@ func (s *scan) othersWork(ctx context.Context, suspect *suspect, unreported imap
 	if len(others) == 0 {
 		return false
 	}
-	misses := suspect.attempts - 2 - suspect.strikes // a message that has worked is used again
+	// The candidates are tried from the last one on. One that has worked is used again.
+	comparisons := suspect.attempts - 2 // the first two attempts made none
+	misses := comparisons - suspect.strikes
 	other := others[len(others)-1-misses%len(others)]
 	messages, err := s.fetchTogether(ctx, other)
 	return err == nil && messages[0].Summary != nil
@@ -154,6 +156,7 @@ func (s *scan) noteFailure(uid imap.UID, err error) error {
 		a.suspects[s.box.Name] = failed
 	}
 	failed.attempts++
-	failed.lastFailure, failed.transient = time.Now(), transient(err)
+	failed.lastFailure = time.Now()
+	failed.transient = transient(err)
 	return fetchError{&mailbox.Error{Kind: mailbox.Unavailable, Op: "UID " + uidset.Of(uid).String(), Err: err}}
 }

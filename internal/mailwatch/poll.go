@@ -201,13 +201,16 @@ func (p *poll) mailboxesInScope() []string {
 			names = append(names, name)
 		}
 	}
-	slices.SortStableFunc(names, func(a, b string) int { return p.account.lastFailure(a).Compare(p.account.lastFailure(b)) })
+	slices.SortStableFunc(names, func(a, b string) int {
+		return p.account.lastFailure(a).Compare(p.account.lastFailure(b))
+	})
 	return names
 }
 
 // errNoMailbox replaces the server's text. Dovecot's has timings, so each poll would report another
 // failure.
-var errNoMailbox = errors.New(`it does not exist (write "/" between levels, whatever the server uses; some servers need "INBOX/" before each name)`)
+var errNoMailbox = errors.New(`it does not exist (write "/" between levels, whatever the server uses; ` +
+	`some servers need "INBOX/" before each name)`)
 
 // maxVerified is the number of mailboxes up to which a hinted poll opens unchanged mailboxes, to
 // notice a restore. With more mailboxes that would delay new mail, so regular polls do it.
@@ -220,7 +223,8 @@ func (p *poll) compareMailbox(ctx context.Context, server *upstream.Peeker, box 
 	if err == nil {
 		p.state.Account = box.Account.String()
 		s := scan{poll: p, server: server, box: box, position: pos, begun: time.Now().UTC()}
-		err = s.run(ctx, p.cause == regular || total <= maxVerified)
+		verify := p.cause == regular || total <= maxVerified
+		err = s.run(ctx, verify)
 	}
 	kind := mailbox.KindOf(err)
 	invalidName := box.Err != nil && (kind == mailbox.Cannot || conn.CodeOf(err) == imap.ResponseCodeCannot)
@@ -228,7 +232,8 @@ func (p *poll) compareMailbox(ctx context.Context, server *upstream.Peeker, box 
 	if absent && pos.UIDValidity == 0 {
 		pos.Created = true
 	}
-	switch named := slices.Contains(p.names, box.Name); {
+	named := slices.Contains(p.names, box.Name)
+	switch {
 	case !named && (absent || kind == mailbox.NoPerm):
 		return nil // a pattern stands only for the mailboxes that can be read
 	case absent:
@@ -243,7 +248,7 @@ func (p *poll) noteOutcome(failure error) {
 	s := p.state
 	if failure == nil {
 		if !s.Started {
-			s.Started, s.Error, s.Since = true, "", time.Now().UTC()
+			s.setOutcome("")
 			p.reportStatus(newmail.Status{Kind: newmail.WatchStarted})
 		}
 		return
@@ -254,8 +259,15 @@ func (p *poll) noteOutcome(failure error) {
 	if mayPass || reported {
 		return
 	}
-	s.Started, s.Error, s.Since = false, text, time.Now().UTC()
+	s.setOutcome(text)
 	p.reportStatus(newmail.Status{Kind: newmail.WatchFailed, Error: text})
+}
+
+// setOutcome records that the watch has begun to fail, or to work if failure is empty.
+func (s *state) setOutcome(failure string) {
+	s.Started = failure == ""
+	s.Error = failure
+	s.Since = time.Now().UTC()
 }
 
 // origin returns the origin of a report about a mailbox, or about the account if box is zero.
@@ -268,7 +280,9 @@ func (p *poll) origin(box newmail.Mailbox) newmail.Origin {
 }
 
 func (p *poll) reportStatus(s newmail.Status) {
-	s.ID, s.Time, s.Origin = mailbox.NewID().String(), time.Now().UTC(), p.origin(s.Mailbox)
+	s.ID = mailbox.NewID().String()
+	s.Time = time.Now().UTC()
+	s.Origin = p.origin(s.Mailbox)
 	p.report(newmail.Report{Status: &s})
 }
 

@@ -3,6 +3,7 @@ package mailwatch
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -93,26 +94,38 @@ func (s *state) hasReported(e mailbox.Event) bool {
 const describeRetries = time.Minute
 
 // Describe implements newmail.Producer.
-func (w *Watcher) Describe(ctx context.Context, e mailbox.Event, box mailstore.Info, uids imap.UIDSet) (map[imap.UID]newmail.Message, error) {
-	described := map[imap.UID]newmail.Message{}
+func (w *Watcher) Describe(
+	ctx context.Context,
+	e mailbox.Event,
+	box mailstore.Info,
+	uids imap.UIDSet,
+) (newmail.Messages, error) {
 	if box.Name == "" {
-		return described, nil
+		return newmail.Messages{}, nil
 	}
-	err := w.describeInto(ctx, described, e, box, uids)
+	described, err := w.describeTogether(ctx, e, box, uids)
 	if !isFetchError(err) || transient(err) || time.Since(e.At) < describeRetries {
 		return described, err
 	}
 	// A damaged message must hold up neither the other messages nor later events.
+	described = newmail.Messages{}
 	for _, uid := range uidset.List(uids) {
-		err := w.describeInto(ctx, described, e, box, uidset.Of(uid))
+		one, err := w.describeTogether(ctx, e, box, uidset.Of(uid))
 		if err != nil && (!isFetchError(err) || transient(err)) {
 			return nil, err
 		}
+		maps.Copy(described, one)
 	}
 	return described, nil
 }
 
-func (w *Watcher) describeInto(ctx context.Context, described map[imap.UID]newmail.Message, e mailbox.Event, box mailstore.Info, uids imap.UIDSet) error {
+// describeTogether reads the messages with one FETCH.
+func (w *Watcher) describeTogether(
+	ctx context.Context,
+	e mailbox.Event,
+	box mailstore.Info,
+	uids imap.UIDSet,
+) (newmail.Messages, error) {
 	var found map[imap.UID]*upstream.Peeked
 	var fetchErr error
 	err := w.o.Store.PeekOpen(ctx, e.Account, func(server *upstream.Peeker) error {
@@ -124,17 +137,18 @@ func (w *Watcher) describeInto(ctx context.Context, described map[imap.UID]newma
 	})
 	switch {
 	case errors.Is(err, upstream.ErrUIDValidity):
-		return nil // the messages are gone
+		return nil, nil // the messages are gone
 	case err != nil:
-		return err
+		return nil, err
 	case fetchErr != nil:
-		return fetchError{&mailbox.Error{Kind: mailbox.Unavailable, Op: "UID " + uids.String(), Err: fetchErr}}
+		return nil, fetchError{&mailbox.Error{Kind: mailbox.Unavailable, Op: "UID " + uids.String(), Err: fetchErr}}
 	}
 	live := time.Since(e.At) < slowDelivery
+	described := newmail.Messages{}
 	for uid, m := range found {
 		described[uid] = describe(m, looksDelivered(m, &box, e.At, live))
 	}
-	return nil
+	return described, nil
 }
 
 // Lookup returns a mailbox with its special uses. The user need not be watched.

@@ -111,9 +111,12 @@ func (s *scan) restart() {
 		start = StartAtListing
 	}
 	pos.UIDValidity = s.box.UIDValidity
-	pos.Next, pos.BacklogEnd = 1, s.box.Counts.UIDNext
-	pos.LastUID, pos.LastDate = 0, 0
-	pos.ByDate, pos.ByUnseen = start == StartAtListing, start == StartWithUnseen
+	pos.Next = 1
+	pos.BacklogEnd = s.box.Counts.UIDNext
+	pos.LastUID = 0
+	pos.LastDate = 0
+	pos.ByDate = start == StartAtListing
+	pos.ByUnseen = start == StartWithUnseen
 	if start == StartAtFirstPoll {
 		s.endBacklog()
 	}
@@ -200,14 +203,16 @@ func (s *scan) reportMessage(ctx context.Context, m *upstream.Peeked, absentAt t
 	p.state.LastMail = now
 	s.position.Next = m.UID + 1
 	if !m.Received.IsZero() {
-		s.position.LastUID, s.position.LastDate = m.UID, m.Received.Unix()
+		s.position.LastUID = m.UID
+		s.position.LastDate = m.Received.Unix()
 	}
 	counts := s.box.Counts
+	box := newmail.Mailbox{ID: s.box.ID, Name: s.box.Name, UIDValidity: s.box.UIDValidity, SpecialUse: s.box.SpecialUse}
 	p.report(newmail.Report{Mail: &newmail.Mail{
 		// The date is part of the ID because a restored mailbox may give the UID to another message.
 		ID:      newmail.ID(fmt.Sprint(s.box.ID, s.box.UIDValidity, m.Received.Unix()), m.UID),
 		Time:    now,
-		Origin:  p.origin(newmail.Mailbox{ID: s.box.ID, Name: s.box.Name, UIDValidity: s.box.UIDValidity, SpecialUse: s.box.SpecialUse}),
+		Origin:  p.origin(box),
 		Message: describe(m, arrived),
 		Flags:   m.Flags,
 		Counts:  &counts,
@@ -216,8 +221,15 @@ func (s *scan) reportMessage(ctx context.Context, m *upstream.Peeked, absentAt t
 }
 
 func describe(m *upstream.Peeked, arrived bool) newmail.Message {
-	out := newmail.Message{UID: uint32(m.UID), Arrived: arrived, Missing: m.Summary == nil, Received: m.Received.UTC(), Size: m.Size,
-		Text: m.Text, TextTruncated: m.TextTruncated}
+	out := newmail.Message{
+		UID:           uint32(m.UID),
+		Arrived:       arrived,
+		Missing:       m.Summary == nil,
+		Received:      m.Received.UTC(),
+		Size:          m.Size,
+		Text:          m.Text,
+		TextTruncated: m.TextTruncated,
+	}
 	if m.Summary != nil {
 		out.Summary = *m.Summary
 	}

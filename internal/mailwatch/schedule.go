@@ -131,7 +131,15 @@ func (w *Watcher) pollOnce(a *account, why cause) (again bool) {
 func (w *Watcher) newPoll(a *account, why cause) *poll {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p := &poll{w: w, account: a, cause: why, scope: a.pending, names: a.mailboxes, listed: a.listed, failures: a.failures}
+	p := &poll{
+		w:        w,
+		account:  a,
+		cause:    why,
+		scope:    a.pending,
+		names:    a.mailboxes,
+		listed:   a.listed,
+		failures: a.failures,
+	}
 	a.pending = scope{}
 	if time.Now().After(a.due) { // a stream of hints must not displace the regular poll
 		p.cause, p.scope = regular, everything
@@ -145,7 +153,8 @@ func (w *Watcher) newPoll(a *account, why cause) *poll {
 func (w *Watcher) logFailure(user string, err error) {
 	due, others := w.lines.Due("failed")
 	if due {
-		w.o.Log.Warn().Err(err).Str("user", user).Int("and_before", others).Msg("cannot look for new mail of a watched account")
+		w.o.Log.Warn().Err(err).Str("user", user).Int("and_before", others).
+			Msg("cannot look for new mail of a watched account")
 	}
 }
 

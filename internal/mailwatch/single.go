@@ -69,30 +69,23 @@ func (s *Single) watch(ctx context.Context, journal *singleJournal) error {
 	if err != nil {
 		return err
 	}
-	server := upstream.ServerOptions{Name: s.Dialer.Addr, Options: pool.DefaultOptions(s.Dialer)}
-	server.MaxConnections = 1 // servers allow a user few, and the user's own clients need them
-	discard := func([]mailbox.Event) {}
-	store := upstream.Open(upstream.StoreOptions{Servers: []upstream.ServerOptions{server}, Publish: discard, Here: discard})
+	store := s.openStore()
 	defer store.Close()
 
-	o := Options{Store: store, Journal: journal, Interval: s.Interval, Connections: math.MaxInt,
-		Start: StartAtFirstPoll, TextLimit: s.TextLimit, SaveEach: true}
+	o := Options{
+		Store:   store,
+		Journal: journal,
+		Route: func(ctx context.Context, _ string, connect func(upstream.RoutedLogin) error) error {
+			return s.route(ctx, caps, connect)
+		},
+		Interval:    s.Interval,
+		Connections: math.MaxInt,
+		Start:       StartAtFirstPoll,
+		TextLimit:   s.TextLimit,
+		SaveEach:    true,
+	}
 	if s.Unseen {
 		o.Start = StartWithUnseen
-	}
-	o.Route = func(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) error {
-		logIn := func() error {
-			auth, err := s.Login(ctx, caps)
-			if err != nil {
-				return err
-			}
-			return connect(upstream.RoutedLogin{Upstream: server.Name, Name: user, User: user, Account: user, Login: pool.Login{Auth: auth}})
-		}
-		err := logIn()
-		if errors.Is(err, upstream.ErrCredentials) && s.Renew != nil && s.Renew() {
-			err = logIn()
-		}
-		return err
 	}
 	w := New(o)
 	defer w.Close()
@@ -116,6 +109,40 @@ func (s *Single) watch(ctx context.Context, journal *singleJournal) error {
 	}
 	w.Lead(ctx, 0)
 	return nil
+}
+
+// openStore returns a store with one upstream, whose name is the server's address.
+func (s *Single) openStore() *upstream.Store {
+	server := upstream.ServerOptions{Name: s.Dialer.Addr, Options: pool.DefaultOptions(s.Dialer)}
+	server.MaxConnections = 1 // servers allow a user few, and the user's own clients need them
+	discard := func([]mailbox.Event) {}
+	return upstream.Open(upstream.StoreOptions{Servers: []upstream.ServerOptions{server}, Publish: discard, Here: discard})
+}
+
+// route implements Options.Route. It tries once more if Renew has new credentials.
+func (s *Single) route(ctx context.Context, caps imap.CapSet, connect func(upstream.RoutedLogin) error) error {
+	logIn := func() error {
+		auth, err := s.Login(ctx, caps)
+		if err != nil {
+			return err
+		}
+		return connect(upstream.RoutedLogin{
+			Upstream: s.Dialer.Addr,
+			Name:     s.User,
+			User:     s.User,
+			Account:  s.User,
+			Login:    pool.Login{Auth: auth},
+		})
+	}
+	err := logIn()
+	if !errors.Is(err, upstream.ErrCredentials) || s.Renew == nil {
+		return err
+	}
+	renewed := s.Renew()
+	if !renewed {
+		return err
+	}
+	return logIn()
 }
 
 // capabilities returns those that the server has before a login.

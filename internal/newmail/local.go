@@ -19,9 +19,9 @@ func (local) Watched(context.Context, string, string, mailbox.Event) (bool, erro
 }
 
 // Describe implements Producer.
-func (l local) Describe(ctx context.Context, e mailbox.Event, _ mailstore.Info, uids imap.UIDSet) (map[imap.UID]Message, error) {
+func (l local) Describe(ctx context.Context, e mailbox.Event, _ mailstore.Info, uids imap.UIDSet) (Messages, error) {
 	const fields = mailstore.FieldReceived | mailstore.FieldSize | mailstore.FieldStructure | mailstore.FieldPreview
-	found := map[imap.UID]Message{}
+	found := Messages{}
 	var page mailstore.Page
 	for err := range mailstore.Pages(ctx, l.store, e.Change.Mailbox, uids, fields, describeBatch, &page) {
 		if err != nil {
@@ -33,7 +33,13 @@ func (l local) Describe(ctx context.Context, e mailbox.Event, _ mailstore.Info, 
 				continue // a damaged message must not hold up later ones
 			}
 			m.Preview = row.Preview
-			found[row.UID] = Message{UID: uint32(row.UID), Arrived: e.Change.Delivered, Received: row.Received.UTC(), Size: row.Size, Summary: m.Summary()}
+			found[row.UID] = Message{
+				UID:      uint32(row.UID),
+				Arrived:  e.Change.Delivered,
+				Received: row.Received.UTC(),
+				Size:     row.Size,
+				Summary:  m.Summary(),
+			}
 		}
 	}
 	return found, nil

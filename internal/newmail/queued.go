@@ -66,18 +66,33 @@ func (r Report) Encode() mailbox.Event {
 	rec.User = origin.User
 	rec.AccountID = origin.Account.String()
 	box := origin.Mailbox
-	rec.Mailbox, rec.UIDValidity, rec.SpecialUse = box.Name, box.UIDValidity, box.SpecialUse
+	rec.Mailbox = box.Name
+	rec.UIDValidity = box.UIDValidity
+	rec.SpecialUse = box.SpecialUse
 	if !box.ID.IsZero() {
 		rec.MailboxID = box.ID.String()
 	}
 	text, _ := json.Marshal(rec) // fails only for dates that ForJSON has removed
-	return mailbox.Event{Kind: mailbox.EventWatched, Account: origin.Account, Mailbox: box.ID, Name: box.Name, Report: string(text)}
+	return mailbox.Event{
+		Kind:    mailbox.EventWatched,
+		Account: origin.Account,
+		Mailbox: box.ID,
+		Name:    box.Name,
+		Report:  string(text),
+	}
 }
 
 func mailRecord(m *Mail) record {
 	uid := strconv.FormatUint(uint64(m.Message.UID), 10)
 	flags := append([]imap.Flag{}, m.Flags.List()...) // [] rather than null
-	rec := record{ID: m.ID, Time: m.Time, Kind: mailKind, Added: uid, Flags: []recordFlags{{uid, flags}}, Message: new(m.Message.ForJSON())}
+	rec := record{
+		ID:      m.ID,
+		Time:    m.Time,
+		Kind:    mailKind,
+		Added:   uid,
+		Flags:   []recordFlags{{UIDs: uid, Flags: flags}},
+		Message: new(m.Message.ForJSON()),
+	}
 	if c := m.Counts; c != nil {
 		rec.Counts = &recordCounts{Messages: c.Messages, Unseen: c.Unseen, Size: c.Size, UIDNext: c.UIDNext}
 	}
@@ -101,7 +116,8 @@ func Decode(e mailbox.Event) (r Report, ok bool) {
 	box := Mailbox{ID: e.Mailbox, Name: rec.Mailbox, UIDValidity: rec.UIDValidity, SpecialUse: rec.SpecialUse}
 	origin := Origin{User: rec.User, Account: e.Account, Mailbox: box}
 	if rec.Message == nil {
-		return Report{Status: &Status{ID: rec.ID, Time: rec.Time, Kind: StatusKind(rec.Kind), Origin: origin, Error: rec.Error}}, true
+		status := &Status{ID: rec.ID, Time: rec.Time, Kind: StatusKind(rec.Kind), Origin: origin, Error: rec.Error}
+		return Report{Status: status}, true
 	}
 	mail := &Mail{ID: rec.ID, Time: rec.Time, Origin: origin, Message: *rec.Message}
 	if len(rec.Flags) > 0 {

@@ -21,8 +21,11 @@ type Producer interface {
 	Watched(ctx context.Context, user, name string, e mailbox.Event) (bool, error)
 	// Describe returns the messages among uids, which e has added. It leaves out those that are
 	// gone or damaged. After an error the caller tries again later.
-	Describe(ctx context.Context, e mailbox.Event, box mailstore.Info, uids imap.UIDSet) (map[imap.UID]Message, error)
+	Describe(ctx context.Context, e mailbox.Event, box mailstore.Info, uids imap.UIDSet) (Messages, error)
 }
+
+// Messages has the descriptions of messages of one mailbox.
+type Messages = map[imap.UID]Message
 
 // Names finds the current names for the IDs in events. An unknown ID is no error: its name is empty.
 type Names interface {
@@ -138,7 +141,15 @@ func (r *Reader) Each(ctx context.Context, e mailbox.Event, consume func(Mail) e
 // mailOfChange returns the Mail for one of the messages that e has added.
 func mailOfChange(e mailbox.Event, origin Origin, m Message) Mail {
 	c, uid := e.Change, imap.UID(m.UID)
-	mail := Mail{ID: ID(ChangeID(e), uid), Time: e.At.UTC(), Origin: origin, Message: m, Counts: &c.Counts, Since: c.Prev, ModSeq: c.ModSeq}
+	mail := Mail{
+		ID:      ID(ChangeID(e), uid),
+		Time:    e.At.UTC(),
+		Origin:  origin,
+		Message: m,
+		Counts:  &c.Counts,
+		Since:   c.Prev,
+		ModSeq:  c.ModSeq,
+	}
 	for _, f := range c.Flags {
 		if f.User.IsZero() && f.UIDs.Contains(uid) { // otherwise a private \Seen
 			mail.Flags = f.Flags

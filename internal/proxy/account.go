@@ -38,7 +38,7 @@ func (p *Proxy) Find(ctx context.Context, name string) (a Account, address strin
 	if !p.Serves(name) {
 		return Account{Name: name}, "", nil
 	}
-	r, err := p.account(ctx, Login{Name: name, Credentials: auth.Credentials{Protocol: auth.ProtocolIMAP}, noCredentials: true})
+	r, err := p.account(ctx, withoutClient(name, auth.ProtocolIMAP))
 	if err != nil {
 		return a, "", noRecipient(err)
 	}

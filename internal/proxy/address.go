@@ -95,7 +95,8 @@ func (s service) at(found source.Location) (Server, error) {
 		server.Security = s.securityAt(server, found)
 	}
 	if server.Security == conn.Plain && !s.lmtp && !u.Plaintext && !loopback(server.Address) {
-		return server, fmt.Errorf("passwords would be sent to %s in clear text; this needs plaintext = true in the upstream", server.Address)
+		const format = "passwords would be sent to %s in clear text; this needs plaintext = true in the upstream"
+		return server, fmt.Errorf(format, server.Address)
 	}
 	if server.Address == "" || strings.ContainsAny(found.Host+found.Port, " \t") {
 		return server, fmt.Errorf("host %q and port %q are no address", found.Host, found.Port)

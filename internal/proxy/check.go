@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,6 +26,9 @@ const (
 
 // A probeFunc checks one service of one server.
 type probeFunc func(context.Context) health.Result
+
+// A reportFunc records the result of a probe.
+type reportFunc func(health.Service, health.Result)
 
 // A Backend is a server of an upstream. Outside of pools, a service with a port of its own counts as
 // a further server.
@@ -73,8 +77,12 @@ func (p *Proxy) configuredBackends(u *config.Upstream) []Backend {
 		i := slices.IndexFunc(list, func(b Backend) bool { return b.Server == server })
 		if i < 0 {
 			i = len(list)
-			probes := make(map[health.Service]probeFunc)
-			list = append(list, Backend{Server: server, Pool: slices.Contains(u.ServerAddresses(), address), upstream: u, probes: probes})
+			list = append(list, Backend{
+				Server:   server,
+				Pool:     slices.Contains(u.ServerAddresses(), address),
+				upstream: u,
+				probes:   make(map[health.Service]probeFunc),
+			})
 		}
 		list[i].probes[service] = probe
 	}
@@ -112,7 +120,8 @@ func (p *Proxy) probeOf(u *config.Upstream, name health.Service, address string)
 
 // masterFingerprint identifies the credentials of an upstream's master user.
 func masterFingerprint(u *config.Upstream) string {
-	sum := sha256.Sum256([]byte(u.Login + "\x00" + u.MasterUser + "\x00" + u.MasterPassword + "\x00" + u.MasterStyle))
+	credentials := []string{u.Login, u.MasterUser, u.MasterPassword, u.MasterStyle}
+	sum := sha256.Sum256([]byte(strings.Join(credentials, "\x00")))
 	return string(sum[:])
 }
 
@@ -168,7 +177,7 @@ func onlySuccess(probe probeFunc) probeFunc {
 }
 
 // checkService probes a service, or waits for the probe that is running.
-func (p *Proxy) checkService(server *health.Server, name health.Service, probe probeFunc, report func(health.Service, health.Result)) {
+func (p *Proxy) checkService(server *health.Server, name health.Service, probe probeFunc, report reportFunc) {
 	key := server.Upstream() + "/" + server.Address() + " " + string(name)
 	p.checks.Do(key, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)

@@ -24,22 +24,27 @@ func (p *Proxy) Explain(ctx context.Context, name string) (steps []string, accou
 		steps = append(steps, "an administrator has moved the user to the upstream "+u.Name)
 	}
 
-	r, err := p.account(ctx, Login{Name: name, Credentials: auth.Credentials{Protocol: auth.ProtocolIMAP}, noCredentials: true})
+	r, err := p.account(ctx, withoutClient(name, auth.ProtocolIMAP))
 	if err != nil {
 		return steps, name, noRecipient(err)
 	}
-	if r.Upstream.Name != u.Name {
-		steps = append(steps, fmt.Sprintf("an administrator has moved the account %s to the upstream %s", r.Name, r.Upstream.Name))
+	if to := r.Upstream.Name; to != u.Name {
+		steps = append(steps, fmt.Sprintf("an administrator has moved the account %s to the upstream %s", r.Name, to))
 	}
-	if lookup := r.Upstream.Lookup; lookup != "" && r.found.Host != "" {
-		steps = append(steps, fmt.Sprintf("the lookup %s names the host %s", lookup, r.found.Host))
-	} else if lookup != "" {
-		steps = append(steps, fmt.Sprintf("the lookup %s names no host, so the upstream's own setting applies", lookup))
+	if r.Upstream.Lookup != "" {
+		steps = append(steps, explainLookup(r.Upstream.Lookup, r.found.Host))
 	}
 	if r.LoginName != name {
 		steps = append(steps, "the name on the server is "+r.LoginName)
 	}
 	return append(steps, p.grants.Explain(r.Name)...), r.Name, nil
+}
+
+func explainLookup(lookup, host string) string {
+	if host == "" {
+		return fmt.Sprintf("the lookup %s names no host, so the upstream's own setting applies", lookup)
+	}
+	return fmt.Sprintf("the lookup %s names the host %s", lookup, host)
 }
 
 func explainLocal(c *config.Config, name string) []string {

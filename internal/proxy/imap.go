@@ -20,7 +20,8 @@ var _ auth.Upstreams = (*Proxy)(nil)
 // Verify implements auth.Upstreams: it logs in to the user's IMAP server, and opens the account until
 // EndLogin of the store.
 func (p *Proxy) Verify(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (u mailbox.User, err error) {
-	err = p.logIn(ctx, Login{Name: name, Remote: remote, Credentials: c}, func(l upstream.RoutedLogin) (err error) {
+	login := Login{Name: name, Remote: remote, Credentials: c}
+	err = p.logIn(ctx, login, func(l upstream.RoutedLogin) (err error) {
 		u, err = p.store.LogIn(ctx, l)
 		return err
 	})
@@ -33,13 +34,15 @@ func (p *Proxy) Unattended(ctx context.Context, name string, c auth.Credentials,
 	if p.grants.Serves(name) {
 		c = auth.Credentials{}
 	}
-	err := p.logIn(ctx, Login{Name: name, Credentials: c, noCredentials: c.Password == "" && c.Token == ""}, connect)
+	login := Login{Name: name, Credentials: c, noCredentials: c.Password == "" && c.Token == ""}
+	err := p.logIn(ctx, login, connect)
 	return grant.ForAdministrator(err)
 }
 
 // logIn calls connect with the login to the user's IMAP server, which takes over the route.
 func (p *Proxy) logIn(ctx context.Context, l Login, connect func(upstream.RoutedLogin) error) error {
-	l.Protocol, l.Until = auth.ProtocolIMAP, nil
+	l.Protocol = auth.ProtocolIMAP
+	l.Until = nil
 	_, err := p.follow(ctx, l, func(r *Route) error {
 		if err := r.checkGrant(ctx); err != nil {
 			r.Release()
@@ -54,7 +57,7 @@ func (p *Proxy) logIn(ctx context.Context, l Login, connect func(upstream.Routed
 		case l.noCredentials:
 			login.Login = pool.Login{Auth: *r.Master, Acting: true}
 		case r.Upstream.Lookup != "":
-			login.Verifier = &lookupVerifier{p, l, r.storeName}
+			login.Verifier = &lookupVerifier{proxy: p, login: l, storeName: r.storeName}
 		}
 		return authError(connect(login))
 	})
@@ -63,7 +66,13 @@ func (p *Proxy) logIn(ctx context.Context, l Login, connect func(upstream.Routed
 
 // storeLogin returns a login on this route for package upstream.
 func (r *Route) storeLogin(l Login) upstream.RoutedLogin {
-	login := upstream.RoutedLogin{Upstream: r.Upstream.Name, Name: l.Name, User: r.Name, Account: r.storeName, Login: r.poolLogin}
+	login := upstream.RoutedLogin{
+		Upstream: r.Upstream.Name,
+		Name:     l.Name,
+		User:     r.Name,
+		Account:  r.storeName,
+		Login:    r.poolLogin,
+	}
 	login.KeepAnswer = true
 	if !manyServers(r.Upstream) {
 		return login
@@ -145,7 +154,8 @@ func authError(err error) error {
 	default:
 		return err
 	}
-	if answer, ok := errors.AsType[*conn.StatusError](err); ok && answer.Text != "" { // such as "app password required"
+	answer, ok := errors.AsType[*conn.StatusError](err)
+	if ok && answer.Text != "" { // such as "app password required"
 		return &auth.RefusedError{Err: reason, Code: string(answer.Code), Text: answer.Text}
 	}
 	return withServerText(reason, err)

@@ -16,7 +16,7 @@ func (p *Proxy) Deliver(ctx context.Context, name string) (*lmtp.Route, error) {
 	if u := p.UpstreamOf(name); u == nil || u.LMTP == "" || p.store == nil {
 		return nil, nil
 	}
-	r, err := p.Route(ctx, Login{Name: name, Credentials: auth.Credentials{Protocol: protocolLMTP}, noCredentials: true})
+	r, err := p.Route(ctx, withoutClient(name, protocolLMTP))
 	if err != nil {
 		return nil, noRecipient(err)
 	}
@@ -28,10 +28,12 @@ func (p *Proxy) Deliver(ctx context.Context, name string) (*lmtp.Route, error) {
 		route.User = r.LoginName
 	}
 	if h := r.hold; h != nil {
-		route.Lost, route.Held = h.Lost(), h.Held
+		route.Lost = h.Lost()
+		route.Held = h.Held
 	}
 	p.observeDelivery(ctx, r, route)
-	if route.TLS, err = p.tlsConfig(r.Server, u.CAFile); err != nil {
+	route.TLS, err = p.tlsConfig(r.Server, u.CAFile)
+	if err != nil {
 		r.Release()
 		return nil, unavailable(err)
 	}
@@ -60,8 +62,8 @@ func (p *Proxy) RefuseElsewhere(name string, u mailbox.User, err error) error {
 		return err
 	}
 	if up := p.UpstreamOf(name); up != nil {
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: "recipient",
-			Text: fmt.Sprintf("the mail of this user is on the upstream %q: deliver it there", up.Name), Err: lmtp.ErrElsewhere}
+		text := fmt.Sprintf("the mail of this user is on the upstream %q: deliver it there", up.Name)
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "recipient", Text: text, Err: lmtp.ErrElsewhere}
 	}
 	if auth.OnlyBridged(u) { // nobody could read the mail
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "recipient", Text: "the upstream of this user is not configured"}

@@ -58,6 +58,10 @@ func (r *Route) checkGrant(ctx context.Context) error {
 	return err
 }
 
+// smtpRemedy tells an administrator how to allow SMTP for a user.
+const smtpRemedy = "Allow SMTP in Exchange Online: Set-CASMailbox %s -SmtpClientAuthenticationDisabled $false. " +
+	"Security defaults forbid it too."
+
 // relayWithGrant calls connect, which logs in to t, with the tokens of a route.
 func (p *Proxy) relayWithGrant(ctx context.Context, r *Route, protocol string, t *relay.Target, connect func() error) error {
 	source := p.grants.Source(r.Name, protocol)
@@ -66,8 +70,7 @@ func (p *Proxy) relayWithGrant(ctx context.Context, r *Route, protocol string, t
 		return relay.JudgeTokenLogin(connect())
 	})
 	if words := relay.SwitchedOff(err); words != "" { // a scanner shows only that its login has failed
-		source.Refused(words, fmt.Sprintf(
-			"Allow SMTP in Exchange Online: Set-CASMailbox %s -SmtpClientAuthenticationDisabled $false. Security defaults forbid it too.", r.Name))
+		source.Refused(words, fmt.Sprintf(smtpRemedy, r.Name))
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver/stream"
@@ -19,7 +20,7 @@ import (
 // revision changes with all settings of an upstream for which its connections must be made again. The users,
 // the servers of a pool and the addresses of other services than IMAP are looked up when they are needed.
 func revision(u config.Upstream, p config.Proxy) string {
-	pool := len(u.Servers) > 0
+	isPool := len(u.Servers) > 0
 	u.Users = nil
 	u.Servers = nil
 	u.KeepTogether = ""
@@ -28,7 +29,9 @@ func revision(u config.Upstream, p config.Proxy) string {
 	u.Submission = ""
 	u.LMTP = ""
 	u.OAuth = config.UpstreamOAuth{} // each request to the provider has the present settings
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%#v %t %v %v %v %v", u, pool, p.IdleRenew, p.PollMin, p.PollMax, p.CompareInterval)))
+	intervals := []time.Duration{p.IdleRenew, p.PollMin, p.PollMax, p.CompareInterval}
+	settings := fmt.Appendf(nil, "%#v %t %v", u, isPool, intervals)
+	return fmt.Sprintf("%x", sha256.Sum256(settings))
 }
 
 // Changed reports whether a reload from old to next has given the user with this normalised name
@@ -48,7 +51,9 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 		Takeover:  c.Proxy.Takeover,
 		CacheSize: int(c.Proxy.CacheSize),
 		Spool: upstream.SpoolOptions{
-			Dir: filepath.Join(c.Server.DataDir, "tmp"), Memory: int64(c.Proxy.SpoolMemory), Total: int64(c.Proxy.SpoolSize),
+			Dir:    filepath.Join(c.Server.DataDir, "tmp"),
+			Memory: int64(c.Proxy.SpoolMemory),
+			Total:  int64(c.Proxy.SpoolSize),
 		},
 	}
 	if out.CacheSize == 0 {
@@ -64,60 +69,93 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 		}
 		dialer.Check = notOwn(c)
 		dialer.Observe = p.observeIMAP(u)
-		o := upstream.ServerOptions{
-			ManyServers: manyServers(u),
-			Name:        u.Name,
-			Revision:    revision(*u, c.Proxy),
-			MaxServers:  u.MaxServers,
-			Options:     pool.DefaultOptions(dialer),
-			Serves: func(name string) bool {
-				own := p.UpstreamOf(name)
-				return own != nil && own.Name == u.Name
-			},
-			Compress: u.Compress,
-		}
-		o.Forward, o.NoIdle = u.ForwardAddress, !u.Idle
-		o.ShareAddresses = u.ShareAddresses
-		o.MaxConnections, o.MaxWatchers = u.Connections, u.Watchers
-		o.MaxIdle, o.CheckAfter, o.CheckTimeout = u.MaxIdle, u.CheckAfter, u.CheckTimeout
-		o.LoginInterval, o.LoginBurst, o.LoginWait = u.LoginInterval, u.LoginBurst, u.LoginWait
-		o.Trust, o.BackoffMin, o.BackoffMax = u.Trust, u.BackoffMin, u.BackoffMax
-		o.IdleTime, o.PollMin, o.PollMax = c.Proxy.IdleRenew, c.Proxy.PollMin, c.Proxy.PollMax
-		o.CompareInterval = c.Proxy.CompareInterval
-		out.Servers = append(out.Servers, o)
+		out.Servers = append(out.Servers, p.serverOptions(u, &c.Proxy, dialer))
 	}
 	return out, errors.Join(faults...)
 }
 
-// Dialer returns the Dialer for an upstream. It fails if the file with certificate authorities
-// cannot be read.
-func Dialer(u *config.Upstream) (*conn.Dialer, error) {
-	d := &conn.Dialer{
-		Addr: u.HostPort(),
-		Limits: conn.Limits{
-			Response: int64(u.MaxResponse), Value: int(u.MaxValue), Memory: int(u.MaxMemory), Skip: int64(u.MaxSkip),
-			Depth: u.MaxDepth, Items: u.MaxItems,
+// serverOptions returns the options of package upstream for one upstream.
+func (p *Proxy) serverOptions(u *config.Upstream, common *config.Proxy, dialer *conn.Dialer) upstream.ServerOptions {
+	o := upstream.ServerOptions{
+		ManyServers: manyServers(u),
+		Name:        u.Name,
+		Revision:    revision(*u, *common),
+		MaxServers:  u.MaxServers,
+		Options:     pool.DefaultOptions(dialer),
+		Serves: func(name string) bool {
+			own := p.UpstreamOf(name)
+			return own != nil && own.Name == u.Name
 		},
-		Timeouts: timeouts(u),
+		Compress: u.Compress,
 	}
-	d.Security, d.SendProxy = security(u), slices.Contains(u.SendProxy, config.ProtocolIMAP)
+	o.Forward = u.ForwardAddress
+	o.ShareAddresses = u.ShareAddresses
+	o.MaxConnections = u.Connections
+	o.MaxIdle = u.MaxIdle
+	o.CheckAfter = u.CheckAfter
+	o.CheckTimeout = u.CheckTimeout
+
+	o.LoginInterval = u.LoginInterval
+	o.LoginBurst = u.LoginBurst
+	o.LoginWait = u.LoginWait
+	o.Trust = u.Trust
+	o.BackoffMin = u.BackoffMin
+	o.BackoffMax = u.BackoffMax
+
+	o.NoIdle = !u.Idle
+	o.MaxWatchers = u.Watchers
+	o.IdleTime = common.IdleRenew
+	o.PollMin = common.PollMin
+	o.PollMax = common.PollMax
+	o.CompareInterval = common.CompareInterval
+	return o
+}
+
+// deflateLevel is the level of compression that clients get too.
+const deflateLevel = 5
+
+// Dialer returns the Dialer for an upstream. It fails if the file with the CAs cannot be read.
+func Dialer(u *config.Upstream) (*conn.Dialer, error) {
 	roots, err := cafile.Watch(u.CAFile)
 	if err != nil {
 		return nil, err
 	}
-	d.TLS, d.Roots = &tls.Config{ServerName: u.ServerName}, roots
+	d := &conn.Dialer{
+		Addr:      u.HostPort(),
+		Security:  security(u),
+		TLS:       &tls.Config{ServerName: u.ServerName},
+		Roots:     roots,
+		SendProxy: slices.Contains(u.SendProxy, config.ProtocolIMAP),
+		Limits:    limits(u),
+		Timeouts:  timeouts(u),
+	}
 	if u.Compress {
-		const level = 5 // the same level as for clients
-		if d.Deflate, err = stream.NewDeflate(level); err != nil {
+		d.Deflate, err = stream.NewDeflate(deflateLevel)
+		if err != nil {
 			return nil, err
 		}
 	}
 	return d, nil
 }
 
+func limits(u *config.Upstream) conn.Limits {
+	return conn.Limits{
+		Response: int64(u.MaxResponse),
+		Value:    int(u.MaxValue),
+		Memory:   int(u.MaxMemory),
+		Skip:     int64(u.MaxSkip),
+		Depth:    u.MaxDepth,
+		Items:    u.MaxItems,
+	}
+}
+
 func timeouts(u *config.Upstream) conn.Timeouts {
 	return conn.Timeouts{
-		Dial: u.DialTimeout, TLS: u.TLSTimeout, Login: u.LoginTimeout, Response: u.ResponseTimeout, Write: u.WriteTimeout,
+		Dial:      u.DialTimeout,
+		TLS:       u.TLSTimeout,
+		Login:     u.LoginTimeout,
+		Response:  u.ResponseTimeout,
+		Write:     u.WriteTimeout,
 		Keepalive: u.KeepaliveTimeout,
 	}
 }

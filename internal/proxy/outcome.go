@@ -20,8 +20,11 @@ import (
 // This file decides what an error shows about a server. In doubt it shows nothing: clients can
 // provoke many errors, and must not be able to take a server out of use.
 
-// smtpClosing is the reply of an SMTP or LMTP server that has no room for a connection.
-const smtpClosing = 421
+// Replies of SMTP and LMTP servers (RFC 5321 §4.2.2).
+const (
+	smtpClosing    = 421 // there is no room for the connection
+	smtpLocalError = 451
+)
 
 // connectionResult judges an attempt to connect to a service and to read its greeting.
 func connectionResult(err error) health.Result {
@@ -36,6 +39,7 @@ func connectionResult(err error) health.Result {
 	case isDialError(err) && isTimeout(err):
 		outcome = health.Timeout
 	case isDialError(err):
+		outcome = health.Refused
 	case isTimeout(err), isHangUp(err), isBusyGreeting(err):
 		outcome = health.Busy
 	}
@@ -49,6 +53,7 @@ func imapLoginResult(err error) health.Result {
 	case err == nil:
 		outcome = health.OK
 	case isLocal(err), conn.LoginRefused(err):
+		outcome = health.Neutral
 	case isServerError(err) && lacksSession(err):
 		outcome = health.Busy
 	case isServerError(err), isAuthOutage(err):
@@ -66,6 +71,7 @@ func commandResult(err error) health.Result {
 	case err == nil:
 		outcome = health.OK
 	case isLocal(err):
+		outcome = health.Neutral
 	case isServerError(err), isTimeout(err) && !errors.Is(err, context.DeadlineExceeded):
 		outcome = health.Failed
 	}
@@ -79,6 +85,7 @@ func relayLoginResult(err error) health.Result {
 	case err == nil:
 		outcome = health.OK
 	case isLocal(err):
+		outcome = health.Neutral
 	case relay.IsServerFailure(err) && lacksSession(err):
 		outcome = health.Busy
 	case relay.IsServerFailure(err):
@@ -116,7 +123,7 @@ func isLMTPServerError(refusal *smtp.SMTPError) bool {
 	case strings.Contains(strings.ToLower(refusal.Message), "too many"): // Dovecot's limit per user
 		return false
 	}
-	return refusal.Code == 451
+	return refusal.Code == smtpLocalError
 }
 
 // isServerError reports whether an IMAP server blames itself for a refusal (RFC 5530 §3). Dovecot

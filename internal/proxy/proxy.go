@@ -52,13 +52,22 @@ type Proxy struct {
 // New returns a Proxy. Until Attach it only answers questions, and its routes into pools have no server.
 func New(o Options) *Proxy {
 	p := &Proxy{o: o}
-	p.grants = grant.New(grant.Options{Entries: o.Entries, Config: o.Config, UpstreamOf: p.UpstreamOf, TryToken: p.tryToken, Log: o.Log})
+	p.grants = grant.New(grant.Options{
+		Entries:    o.Entries,
+		Config:     o.Config,
+		UpstreamOf: p.UpstreamOf,
+		TryToken:   p.tryToken,
+		Log:        o.Log,
+	})
 	return p
 }
 
 // Attach gives the Proxy the store for the upstreams' mail, and the director. It must be called before
 // other goroutines use the Proxy.
-func (p *Proxy) Attach(store *upstream.Store, d Director) { p.store, p.director = store, d }
+func (p *Proxy) Attach(store *upstream.Store, d Director) {
+	p.store = store
+	p.director = d
+}
 
 // UpstreamOf returns the upstream of the user with this normalised name, or nil for a local user.
 func (p *Proxy) UpstreamOf(name string) *config.Upstream {
@@ -93,9 +102,10 @@ func (p *Proxy) Serves(name string) bool { return p.UpstreamOf(name) != nil }
 func (p *Proxy) Mechanisms() (list []string) {
 	c := p.o.Config()
 	for i := range c.Upstreams {
-		for _, m := range c.Upstreams[i].Tokens {
-			if m = strings.ToUpper(m); !slices.Contains(list, m) {
-				list = append(list, m)
+		for _, name := range c.Upstreams[i].Tokens {
+			mechanism := strings.ToUpper(name)
+			if !slices.Contains(list, mechanism) {
+				list = append(list, mechanism)
 			}
 		}
 	}

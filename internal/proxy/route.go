@@ -27,6 +27,11 @@ type Login struct {
 	noLookup      bool // the lookup is not asked
 }
 
+// withoutClient returns the Login for a delivery, or for a question about a user.
+func withoutClient(name, protocol string) Login {
+	return Login{Name: name, Credentials: auth.Credentials{Protocol: protocol}, noCredentials: true}
+}
+
 // A Route leads to a user's mail.
 type Route struct {
 	Account

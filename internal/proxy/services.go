@@ -26,12 +26,15 @@ func Protocol(s relay.Service) string {
 	return ""
 }
 
-// A relayConnect logs in to the server of a relayed service; see relay.Options.Login.
-type relayConnect = func(context.Context, *relay.Target) error
-
 // Relay does the work of relay.Options.Login for the protocol in c. The server of this protocol
 // verifies the password of an upstream's user, so the user needs no right to use IMAP.
-func (p *Proxy) Relay(ctx context.Context, a *auth.Authenticator, remote netip.Addr, c auth.Credentials, connect relayConnect) (*relay.Target, error) {
+func (p *Proxy) Relay(
+	ctx context.Context,
+	a *auth.Authenticator,
+	remote netip.Addr,
+	c auth.Credentials,
+	connect relay.ConnectFunc,
+) (*relay.Target, error) {
 	var target *relay.Target // stays nil for a local user
 	verify := func(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (_ mailbox.User, err error) {
 		target, err = p.relayUpstream(ctx, Login{Name: name, Remote: remote, Credentials: c}, connect)
@@ -52,7 +55,7 @@ func (p *Proxy) Relay(ctx context.Context, a *auth.Authenticator, remote netip.A
 }
 
 // relayLocal logs in for a local user, whose credentials package auth has verified.
-func (p *Proxy) relayLocal(ctx context.Context, user mailbox.User, c auth.Credentials, connect relayConnect) (*relay.Target, error) {
+func (p *Proxy) relayLocal(ctx context.Context, user mailbox.User, c auth.Credentials, connect relay.ConnectFunc) (*relay.Target, error) {
 	t, err := p.localTarget(c.Protocol)
 	if err != nil {
 		return nil, unavailable(err)
@@ -70,7 +73,7 @@ func (p *Proxy) relayLocal(ctx context.Context, user mailbox.User, c auth.Creden
 }
 
 // relayUpstream finds the server of an upstream's user, and logs in there.
-func (p *Proxy) relayUpstream(ctx context.Context, l Login, connect relayConnect) (t *relay.Target, err error) {
+func (p *Proxy) relayUpstream(ctx context.Context, l Login, connect relay.ConnectFunc) (t *relay.Target, err error) {
 	_, err = p.follow(ctx, l, func(r *Route) (err error) {
 		t, err = p.relayOn(ctx, r, l, connect)
 		if err != nil || !keepsHold(l.Protocol) {
@@ -86,12 +89,12 @@ func (p *Proxy) relayUpstream(ctx context.Context, l Login, connect relayConnect
 func keepsHold(protocol string) bool { return protocol != auth.ProtocolSMTP }
 
 // relayOn logs in to the server of a route.
-func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect relayConnect) (*relay.Target, error) {
+func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect relay.ConnectFunc) (*relay.Target, error) {
 	t, err := p.target(r.Upstream, l.Protocol, r.Server)
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	t.User = mailbox.User{Name: r.Name, Account: upstream.AccountID(r.Upstream.Name, r.storeName)}
+	t.User = r.user()
 	if r.found.User != "" { // a lookup may name bob*master for logins
 		t.Name, _ = cutMaster(r.Upstream, r.LoginName)
 	}
@@ -161,7 +164,12 @@ func (p *Proxy) Check(ctx context.Context, remote netip.Addr, name string, c aut
 	if err != nil {
 		return mailbox.User{}, err
 	}
-	return mailbox.User{Name: r.Name, Account: upstream.AccountID(r.Upstream.Name, r.storeName)}, nil
+	return r.user(), nil
+}
+
+// user returns the account's user for other packages than upstream.
+func (a *Account) user() mailbox.User {
+	return mailbox.User{Name: a.Name, Account: upstream.AccountID(a.Upstream.Name, a.storeName)}
 }
 
 // target returns a relayed service of an upstream, without a user.

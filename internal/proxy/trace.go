@@ -25,5 +25,9 @@ func (p *Proxy) AddAccount(ctx context.Context, spec *tracing.Spec) {
 	if !slices.Contains(spec.Names, a.Name) {
 		spec.Names = append(spec.Names, a.Name)
 	}
-	spec.Account = tracing.Account{Upstream: a.Upstream.Name, Name: a.storeName, MasterSeparator: a.Upstream.MasterSeparator}
+	spec.Account = tracing.Account{
+		Upstream:        a.Upstream.Name,
+		Name:            a.storeName,
+		MasterSeparator: a.Upstream.MasterSeparator,
+	}
 }

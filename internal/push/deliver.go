@@ -137,20 +137,27 @@ func (s *Service) deliver(key noticeKey, n *notice) (pause time.Duration, retry 
 	}
 	result, pause := classify(err, &d, time.Since(n.Since))
 	if result == resultGone {
-		refused, _ := errors.AsType[*refusal](err)
-		err := s.removeDevices(s.ctx, key.account, func(o Device) bool { return o.ID == d.ID && refused.unregisters(&o) })
-		s.logFailure(err, "cannot remove a device")
-		s.failures.record(key, &d, nil)
+		s.removeGone(key, &d, err)
 	} else {
 		s.failures.record(key, &d, err)
 	}
 	s.count(&d, result)
 	due, skipped := s.lines.Due(d.Server + " " + result)
 	if due {
-		s.o.Log.Warn().Err(err).Str("user", d.User).Str("device", key.device).Str("kind", d.Kind).Str("server", d.Server).
-			Str("result", result).Int("and_before", skipped).Msg("a notice was not sent")
+		s.o.Log.Warn().Err(err).
+			Str("user", d.User).Str("device", key.device).Str("kind", d.Kind).Str("server", d.Server).
+			Str("result", result).Int("and_before", skipped).
+			Msg("a notice was not sent")
 	}
 	return pause, result == resultDelayed
+}
+
+// removeGone removes a device that Apple no longer knows, unless it has registered again meanwhile.
+func (s *Service) removeGone(key noticeKey, gone *Device, answer error) {
+	refused, _ := errors.AsType[*refusal](answer)
+	err := s.removeDevices(s.ctx, key.account, func(d Device) bool { return d.ID == gone.ID && refused.unregisters(&d) })
+	s.logFailure(err, "cannot remove a device")
+	s.failures.record(key, gone, nil)
 }
 
 // recipient returns the device of a notice, and whether it may have the notice. After an error that

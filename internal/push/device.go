@@ -99,7 +99,10 @@ func (d Device) sameTarget(o Device) bool {
 
 // public returns the device without its secrets.
 func (d Device) public() Device {
-	d.Topic, d.Token, d.AppleAccount = "", "", ""
-	d.Passwords, d.Inbox = nil, inboxID{}
+	d.Topic = ""
+	d.Token = ""
+	d.AppleAccount = ""
+	d.Passwords = nil
+	d.Inbox = inboxID{}
 	return d
 }

@@ -25,7 +25,14 @@ func decode[T any](text []byte) (value T, err error) {
 
 // update changes an entry in one transaction. The function change may run more than once. If it
 // returns false, the entry is removed.
-func update[T any](ctx context.Context, s *Service, kind string, account mailbox.AccountID, key string, change func(*T) (keep bool)) error {
+func update[T any](
+	ctx context.Context,
+	s *Service,
+	kind string,
+	account mailbox.AccountID,
+	key string,
+	change func(*T) (keep bool),
+) error {
 	return s.o.Entries.ChangeEntry(ctx, kind, account, key, func(text []byte) ([]byte, []mailbox.Event, error) {
 		value, err := decode[T](text)
 		if err != nil {

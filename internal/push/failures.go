@@ -58,7 +58,9 @@ func (s *Service) Failures(ctx context.Context) []Failure {
 	defer f.mu.Unlock()
 	maps.DeleteFunc(f.attempts, func(_ noticeKey, one Failure) bool { return time.Since(one.at) > failureLife })
 	list := slices.AppendSeq(slices.Clone(f.suspended), maps.Values(f.attempts))
-	slices.SortFunc(list, func(a, b Failure) int { return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Reason, b.Reason)) })
+	slices.SortFunc(list, func(a, b Failure) int {
+		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Reason, b.Reason))
+	})
 	return list
 }
 
@@ -81,7 +83,8 @@ func (s *Service) scanSuspensions(ctx context.Context) {
 	for _, devices := range all {
 		for _, d := range devices {
 			if !d.active() && !d.expired() && s.offers(&d) {
-				f.suspended = append(f.suspended, Failure{User: d.User, Kind: d.Kind, Reason: "suspended: " + d.Suspended.Text()})
+				reason := "suspended: " + d.Suspended.Text()
+				f.suspended = append(f.suspended, Failure{User: d.User, Kind: d.Kind, Reason: reason})
 			}
 		}
 	}

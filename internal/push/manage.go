@@ -69,7 +69,8 @@ func (s *Service) Add(ctx context.Context, u mailbox.User, d Device) (Device, er
 	}
 	d.Name = cmp.Or(clip(d.Name, maxName), d.Kind)
 	d.Shows = cmp.Or(d.Shows, showSubject)
-	d.Suspended, d.SuspendedAt, d.Inbox = "", time.Time{}, inboxID{}
+	d.resume()
+	d.Inbox = inboxID{}
 	err := validate(&d, servers)
 	if err != nil {
 		return Device{}, err

@@ -99,7 +99,9 @@ func (m filedMail) isCopyOf(o filedMail) bool {
 
 // remove takes away the news of sent, an earlier state of n.
 func (n *notice) remove(sent *notice, now time.Time) {
-	n.ID, n.Since, n.Held = rand.Text(), now, time.Time{}
+	n.ID = rand.Text()
+	n.Since = now
+	n.Held = time.Time{}
 	n.Changes -= sent.Changes
 	n.Mails -= sent.Mails
 	n.Latest = n.Latest[:min(len(n.Latest), n.Mails)]

@@ -163,7 +163,11 @@ func (r *refusal) Error() string {
 
 // temporary reports whether the same request may succeed later.
 func (r *refusal) temporary() bool {
-	return r.status == http.StatusRequestTimeout || r.status == http.StatusTooManyRequests || r.status >= http.StatusInternalServerError
+	switch r.status {
+	case http.StatusRequestTimeout, http.StatusTooManyRequests:
+		return true
+	}
+	return r.status >= http.StatusInternalServerError
 }
 
 // deniesAccess reports whether the server refuses the device's own credentials. From Apple, these

@@ -55,6 +55,12 @@ func (d Device) active() bool {
 	return d.Suspended == "" || d.Suspended == TokenRefused && time.Since(d.SuspendedAt) > refusalPause
 }
 
+// resume ends a stored suspension.
+func (d *Device) resume() {
+	d.Suspended = ""
+	d.SuspendedAt = time.Time{}
+}
+
 // suspend suspends the selected devices of an account. A doubt about the user outranks a refused
 // token, which ends by itself.
 func (s *Service) suspend(ctx context.Context, account mailbox.AccountID, reason Suspension, selected func(*Device) bool) error {
@@ -91,7 +97,8 @@ func (s *Service) Resume(ctx context.Context, u mailbox.User) error {
 		inbox = inboxOf(info)
 	}
 	return s.editDevices(ctx, u.Account, func(d *Device) {
-		d.Suspended, d.SuspendedAt, d.Inbox = "", time.Time{}, inbox
+		d.resume()
+		d.Inbox = inbox
 	})
 }
 
@@ -108,7 +115,7 @@ func (s *Service) noteAnswer(ctx context.Context, account mailbox.AccountID, sen
 	case answer == nil && sent.Suspended == TokenRefused:
 		err := s.editDevices(ctx, account, func(d *Device) {
 			if unchanged(d) && d.Suspended == TokenRefused {
-				d.Suspended, d.SuspendedAt = "", time.Time{}
+				d.resume()
 			}
 		})
 		s.logFailure(err, "cannot resume a device")

@@ -67,7 +67,9 @@ func (t *tokenGates) enter(key serverToken) *tokenGate {
 	if t.gates == nil {
 		t.gates = map[serverToken]*tokenGate{}
 	}
-	maps.DeleteFunc(t.gates, func(_ serverToken, g *tokenGate) bool { return g.users == 0 && time.Since(g.refusedAt) > refusalMemory })
+	maps.DeleteFunc(t.gates, func(_ serverToken, g *tokenGate) bool {
+		return g.users == 0 && time.Since(g.refusedAt) > refusalMemory
+	})
 	if t.gates[key] == nil {
 		t.gates[key] = &tokenGate{slots: make(chan struct{}, maxPerToken)}
 	}

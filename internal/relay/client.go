@@ -191,5 +191,9 @@ func (c *client) mayLogin() bool {
 // log begins a line about the session. docs/reference/logs.md describes it.
 func (c *client) log() *zerolog.Event {
 	s := c.session.Load()
-	return c.srv.o.Log.Info().Str("protocol", string(c.o.Service)).Stringer("remote", c.remote).Str("user", s.User).Str("session", s.ID)
+	return c.srv.o.Log.Info().
+		Str("protocol", string(c.o.Service)).
+		Stringer("remote", c.remote).
+		Str("user", s.User).
+		Str("session", s.ID)
 }

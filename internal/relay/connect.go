@@ -96,9 +96,12 @@ func (s *server) startTLS() error {
 	return tc.Handshake()
 }
 
-// connect connects to t for a client, which may be nil, learns the features, and calls then. After an
-// error, no connection is open.
-func (srv *Server) connect(ctx context.Context, service Service, t *Target, c *client, then func(context.Context, *server) error) (*server, error) {
+// A loginFunc logs in on a connection whose features are known.
+type loginFunc func(context.Context, *server) error
+
+// connect connects to t for a client, which may be nil, learns the features, and calls logIn. After
+// an error, no connection is open.
+func (srv *Server) connect(ctx context.Context, service Service, t *Target, c *client, logIn loginFunc) (*server, error) {
 	ctx, cancel := context.WithTimeout(ctx, srv.o.DialTimeout)
 	defer cancel()
 	go func() {
@@ -126,7 +129,7 @@ func (srv *Server) connect(ctx context.Context, service Service, t *Target, c *c
 	t.greeted(ctx, cmp.Or(ctx.Err(), err))
 	if err == nil {
 		srv.features[service].learn(t.Address, s.features)
-		err = then(ctx, s)
+		err = logIn(ctx, s)
 	}
 	closed := !stopClosing()
 	if closed {

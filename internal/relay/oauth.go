@@ -17,7 +17,7 @@ const (
 // SwitchedOff returns the words of a server that refuses all logins of the user by SMTP, or "".
 func SwitchedOff(err error) string {
 	refusal, _ := errors.AsType[refusedError](err)
-	words := strings.Join(refusal.lines, " ")
+	words := refusal.joined()
 	if !strings.Contains(words, statusSwitchedOff) {
 		return ""
 	}
@@ -32,7 +32,7 @@ func JudgeTokenLogin(err error) (refused bool, result error) {
 	if !ok {
 		return false, err
 	}
-	words := strings.ToLower(strings.Join(refusal.lines, " "))
+	words := strings.ToLower(refusal.joined())
 	switch {
 	case !refusal.wrong && !strings.Contains(words, statusExpiresSoon):
 		return false, err
@@ -42,7 +42,7 @@ func JudgeTokenLogin(err error) (refused bool, result error) {
 	case strings.Contains(words, "but not connected"):
 		return false, &mailbox.Error{Kind: mailbox.Unavailable, Op: "log in", Err: errors.New(refusal.Error())}
 	}
-	return true, errors.New(strings.Join(refusal.lines, " "))
+	return true, errors.New(refusal.joined())
 }
 
 // needsOAuth follows the words with which a server that wants tokens has refused a password.

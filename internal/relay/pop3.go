@@ -12,7 +12,8 @@ import (
 // pop3 is POP3 (RFC 1939, RFC 2449, RFC 5034).
 type pop3 struct{}
 
-var pop3Refusals = refusals{wrong: "-ERR [AUTH]", later: "-ERR [SYS/TEMP]", mechanism: "-ERR", syntax: "-ERR"} // RFC 3206
+// The response codes are those of RFC 3206.
+var pop3Refusals = refusals{wrong: "-ERR [AUTH]", later: "-ERR [SYS/TEMP]", mechanism: "-ERR", syntax: "-ERR"}
 
 func (pop3) greet(c *client) error { return c.say("+OK " + c.srv.o.Hostname + " ready") }
 
@@ -56,7 +57,8 @@ func (pop3) capabilities(c *client) []string {
 		lines = append(lines, "USER", "SASL "+strings.Join(c.srv.o.Mechanisms(), " "))
 	}
 	for _, l := range c.srv.featuresOf(c.ctx, POP3) {
-		switch name, _, _ := strings.Cut(strings.ToUpper(l), " "); name {
+		name, _, _ := strings.Cut(strings.ToUpper(l), " ")
+		switch name {
 		case "TOP", "UIDL", "PIPELINING", "EXPIRE", "LOGIN-DELAY":
 			lines = append(lines, l)
 		}
@@ -164,7 +166,8 @@ func (pop3) login(_ context.Context, s *server, c *client) (response, error) {
 	offered, _ := fields(s.features, "SASL")
 	mechanism, messages := s.saslFor(offered)
 	if has(offered, mechanism) {
-		return s.exchange("AUTH "+mechanism, messages, "", readPOP3) // not all servers take initial responses (RFC 5034 §4)
+		// Not all servers take initial responses (RFC 5034 §4).
+		return s.exchange("AUTH "+mechanism, messages, "", readPOP3)
 	}
 	login := s.credentials()
 	if !isOwnPassword(login) || strings.ContainsAny(login.User+login.Password, "\r\n") {

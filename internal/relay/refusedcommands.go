@@ -20,7 +20,7 @@ func (s *Server) RefusalsOf(user string) []refused.Entry {
 func (s *Session) NotReading() bool { return s.client.conn.Stalled() }
 
 // ServerText returns the server's answer to a refused login, for package auth.
-func (e refusedError) ServerText() string { return strings.Join(e.lines, " ") }
+func (e refusedError) ServerText() string { return e.joined() }
 
 // loggableCommands are the commands, besides submitCommands, whose names may be logged. Any other
 // first word of a line may be a password.
@@ -88,6 +88,11 @@ func (c *client) runCommand(p protocol, line string) error {
 // noteLoginLimit records a login that is right, but exceeds the user's limit of connections.
 func (c *client) noteLoginLimit(user string, why error) {
 	c.srv.refusals.Add(refused.Refusal{
-		Protocol: string(c.o.Service), User: user, Address: c.remote, Command: "login", Status: "refused", Text: why.Error(),
+		Protocol: string(c.o.Service),
+		User:     user,
+		Address:  c.remote,
+		Command:  "login",
+		Status:   "refused",
+		Text:     why.Error(),
 	})
 }

@@ -82,11 +82,11 @@ func (r refusals) describe(err error) (code, text string) {
 	cause, _ := errors.AsType[*mailbox.Error](err)
 	switch {
 	case hasText:
-		return r.wrong, strings.Join(strings.Fields(own.Text), " ")
+		return r.wrong, oneLine(own.Text)
 	case cause != nil && cause.Kind == mailbox.NoPerm && cause.Code == "ALERT":
-		return r.wrong, strings.Join(strings.Fields(cause.Text), " ")
+		return r.wrong, oneLine(cause.Text)
 	case cause != nil && cause.Kind == mailbox.Unavailable && cause.Text != "":
-		return r.later, strings.Join(strings.Fields(cause.Text), " ")
+		return r.later, oneLine(cause.Text)
 	case errors.Is(err, door.UserFull):
 		return r.later, "Too many connections for this user"
 	case errors.Is(err, errMechanism):
@@ -102,3 +102,6 @@ func (r refusals) describe(err error) (code, text string) {
 	}
 	return r.later, "The login is not possible now: try again later"
 }
+
+// oneLine replaces line breaks, which would end a response early.
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }

@@ -31,7 +31,7 @@ type Options struct {
 	// Login finds the user's server, and calls connect, which logs in there. It may do so again with another
 	// server. The error of connect wraps auth.ErrCredentials if the server refuses them. Login delays and
 	// logs failed logins. After a success, the Server calls Target.Done at the end of the session.
-	Login func(ctx context.Context, service Service, remote netip.Addr, c auth.Credentials, connect func(context.Context, *Target) error) (*Target, error)
+	Login func(ctx context.Context, service Service, remote netip.Addr, c auth.Credentials, connect ConnectFunc) (*Target, error)
 	// Servers returns the servers that are in use. Before the login, clients see their common features.
 	Servers func(Service) []*Target
 
@@ -43,6 +43,9 @@ type Options struct {
 	WriteTimeout   time.Duration // for a peer that does not read
 	Log            zerolog.Logger
 }
+
+// A ConnectFunc logs in to the server of a user, in place of an earlier one.
+type ConnectFunc = func(context.Context, *Target) error
 
 // A Service is one of the protocols.
 type Service string
@@ -88,19 +91,36 @@ type counters struct{ open, logins, refused, failed atomic.Int64 }
 
 // Stats are the counts of one service.
 type Stats struct {
-	Service                       Service
-	Open, Logins, Refused, Failed int64 // connections after login; logins that worked, were refused, or could not be completed
+	Service Service
+	Open    int64 // connections after the login
+	Logins  int64 // that have worked
+	Refused int64 // logins
+	Failed  int64 // logins that could not be completed
 }
+
+// nameLength is the number of random characters that tell the sessions of nodes apart.
+const nameLength = 6
 
 // New returns a Server.
 func New(o Options) *Server {
-	s := &Server{o: o, features: map[Service]*features{}, stats: map[Service]*counters{}, name: strings.ToLower(rand.Text()[:6])}
-	s.refusals = refused.New(o.Log)
+	s := &Server{
+		o:        o,
+		refusals: refused.New(o.Log),
+		features: map[Service]*features{},
+		stats:    map[Service]*counters{},
+		name:     strings.ToLower(rand.Text()[:nameLength]),
+	}
 	s.running, s.stop = context.WithCancel(context.Background())
-	s.door = door.New(o.Doors, door.Options{Public: true, Files: 2, Keys: "proxy.max_relayed imap.max_per_address", Log: o.Log,
-		Limits: door.Limits{Connections: o.MaxConnections, LoginTimeout: o.LoginTimeout, WriteTimeout: o.WriteTimeout}})
+	s.door = door.New(o.Doors, door.Options{
+		Public: true,
+		Files:  2, // the connections to the client and to its server
+		Keys:   "proxy.max_relayed imap.max_per_address",
+		Limits: door.Limits{Connections: o.MaxConnections, LoginTimeout: o.LoginTimeout, WriteTimeout: o.WriteTimeout},
+		Log:    o.Log,
+	})
 	for service := range protocols {
-		s.features[service], s.stats[service] = &features{servers: map[string]*serverFeatures{}}, new(counters)
+		s.features[service] = &features{servers: map[string]*serverFeatures{}}
+		s.stats[service] = new(counters)
 	}
 	return s
 }
@@ -109,7 +129,13 @@ func New(o Options) *Server {
 func (s *Server) Stats() (list []Stats) {
 	for _, service := range []Service{POP3, ManageSieve, Submission} {
 		c := s.stats[service]
-		list = append(list, Stats{service, c.open.Load(), c.logins.Load(), c.refused.Load(), c.failed.Load()})
+		list = append(list, Stats{
+			Service: service,
+			Open:    c.open.Load(),
+			Logins:  c.logins.Load(),
+			Refused: c.refused.Load(),
+			Failed:  c.failed.Load(),
+		})
 	}
 	return list
 }
@@ -126,8 +152,12 @@ type ListenerOptions struct {
 // Serve accepts clients from ln until ctx ends or Shutdown is called. The connections continue until
 // Shutdown. Serve returns an error if ln fails earlier.
 func (s *Server) Serve(ctx context.Context, ln net.Listener, o ListenerOptions) error {
-	return s.door.Serve(ctx, ln, door.Listener{Protocol: string(o.Service), ImplicitTLS: o.ImplicitTLS, ProxyFrom: o.ProxyFrom,
-		Open: func(conn *stream.Conn) door.Client { return s.open(conn, &o) }})
+	return s.door.Serve(ctx, ln, door.Listener{
+		Protocol:    string(o.Service),
+		ImplicitTLS: o.ImplicitTLS,
+		ProxyFrom:   o.ProxyFrom,
+		Open:        func(conn *stream.Conn) door.Client { return s.open(conn, &o) },
+	})
 }
 
 // Shutdown ends all connections, each at its next pause. If ctx ends first, it closes them.

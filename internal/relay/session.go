@@ -69,8 +69,9 @@ func (s *Server) Sessions(match func(*Session) bool) (list []*Session) {
 		return nil
 	}
 	door.Clients(s.door, func(c *client) bool {
-		if one := c.session.Load(); one != nil && c.ctx.Err() == nil && match(one) {
-			list = append(list, one)
+		session := c.session.Load()
+		if session != nil && c.ctx.Err() == nil && match(session) {
+			list = append(list, session)
 		}
 		return false
 	})
@@ -162,8 +163,13 @@ func (c *client) relay(welcomeErr error) (reason string, canRead bool) {
 	open.Add(-1)
 	c.srv.door.Logout(l.Account)
 	c.server.done()
-	c.log().Int64("received", l.received).Int64("sent", l.sent).Int64("seconds", int64(time.Since(l.Since)/time.Second)).
-		Str("reason", end.reason).AnErr("error", end.err).Msg("logout")
+	c.log().
+		Int64("received", l.received).
+		Int64("sent", l.sent).
+		Int64("seconds", int64(time.Since(l.Since)/time.Second)).
+		Str("reason", end.reason).
+		AnErr("error", end.err).
+		Msg("logout")
 	return end.reason, l.atLineEnd()
 }
 

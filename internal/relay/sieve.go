@@ -12,6 +12,10 @@ type sieve struct{}
 
 var sieveRefusals = refusals{wrong: "NO", later: "NO (TRYLATER)", mechanism: "NO", syntax: "NO", text: quote}
 
+// sieveLoginCapabilities concern the connection and the login, which the relay handles itself. So
+// clients do not get those of the servers.
+var sieveLoginCapabilities = []string{"IMPLEMENTATION", "SASL", "STARTTLS", "XCLIENT", "OWNER", "UNAUTHENTICATE"}
+
 func (p sieve) greet(c *client) error { return c.say(p.capabilities(c)...) }
 
 // capabilities returns the greeting, which is also the answer to CAPABILITY. Clients learn from it which
@@ -19,9 +23,8 @@ func (p sieve) greet(c *client) error { return c.say(p.capabilities(c)...) }
 func (sieve) capabilities(c *client) []string {
 	lines := []string{`"IMPLEMENTATION" "Starling"`}
 	for _, l := range c.srv.featuresOf(c.ctx, ManageSieve) {
-		switch name, _, _ := strings.Cut(strings.ToUpper(l), " "); strings.Trim(name, `"`) {
-		case "IMPLEMENTATION", "SASL", "STARTTLS", "XCLIENT", "OWNER", "UNAUTHENTICATE":
-		default:
+		name, _, _ := strings.Cut(l, " ")
+		if !has(sieveLoginCapabilities, strings.Trim(name, `"`)) {
 			lines = append(lines, l)
 		}
 	}

@@ -18,13 +18,30 @@ import (
 var submitCommands = strings.Fields("MAIL RCPT DATA BDAT BURL RSET NOOP QUIT EHLO HELO VRFY EXPN HELP ETRN")
 
 // submitFeatures are the extensions that need no other commands.
-var submitFeatures = strings.Fields(`8BITMIME BINARYMIME BURL CHUNKING DELIVERBY DSN ENHANCEDSTATUSCODES ETRN EXPN FUTURERELEASE HELP
-	LIMITS MT-PRIORITY PIPELINING REQUIRETLS RRVS SIZE SMTPUTF8 VRFY`)
+var submitFeatures = strings.Fields(`8BITMIME BINARYMIME BURL CHUNKING DELIVERBY DSN ENHANCEDSTATUSCODES ETRN
+	EXPN FUTURERELEASE HELP LIMITS MT-PRIORITY PIPELINING REQUIRETLS RRVS SIZE SMTPUTF8 VRFY`)
 
 // maxCommand limits a command, so that no server takes it for two. Postfix reads 2048 bytes.
 const maxCommand = 2000
 
+// chunkCommand matches BDAT (RFC 3030 §2).
 var chunkCommand = regexp.MustCompile(`^(?i)BDAT ([0-9]{1,10})( LAST)?$`)
+
+// A chunk is the data that BDAT announces.
+type chunk struct {
+	size int64
+	last bool
+}
+
+// parseChunk returns false unless line is a valid BDAT command.
+func parseChunk(line string) (chunk, bool) {
+	match := chunkCommand.FindStringSubmatch(line)
+	if match == nil {
+		return chunk{}, false
+	}
+	size, _ := strconv.ParseInt(match[1], 10, 64) // ten digits always fit
+	return chunk{size: size, last: match[2] != ""}, true
+}
 
 const badChunk door.Reason = "BDAT is malformed, or the server does not have it"
 
@@ -78,9 +95,9 @@ func (l *link) submitCommand(answers <-chan response) error {
 		_, err := l.toClient([]byte(reply + "\r\n"))
 		return err
 	}
-	chunk := chunkCommand.FindStringSubmatch(line)
+	data, isChunk := parseChunk(line)
 	_, chunking := fields(l.server.features, "CHUNKING")
-	if name == "BDAT" && (chunk == nil || !chunking) {
+	if name == "BDAT" && (!isChunk || !chunking) {
 		return badChunk // the server would take the data for commands
 	}
 	server := writerFunc(l.toServer)
@@ -91,9 +108,8 @@ func (l *link) submitCommand(answers <-chan response) error {
 	if _, err := io.WriteString(server, line+"\r\n"); err != nil {
 		return err
 	}
-	if chunk != nil {
-		size, _ := strconv.ParseInt(chunk[1], 10, 64)
-		if _, err := io.CopyN(server, l.client.r, size); err != nil {
+	if isChunk {
+		if _, err := io.CopyN(server, l.client.r, data.size); err != nil {
 			return err
 		}
 	}
@@ -108,7 +124,7 @@ func (l *link) submitCommand(answers <-chan response) error {
 		return io.EOF
 	}
 	l.client.noteRefusal(line, r.lines)
-	moreChunks := chunk != nil && chunk[2] == "" && r.ok // chunk[2] is " LAST"
+	moreChunks := isChunk && !data.last && r.ok
 	l.inMessage.Store(moreChunks)
 	return nil
 }

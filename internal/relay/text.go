@@ -87,11 +87,14 @@ type response struct {
 	lines     []string // as the server has sent them
 }
 
+// joined returns the lines of the response as one text.
+func (r response) joined() string { return strings.Join(r.lines, " ") }
+
 // refusedError is the response of the user's server if it refuses a login. The client gets it.
 type refusedError struct{ response }
 
 func (e refusedError) Error() string {
-	return fmt.Sprintf("the server refuses the login: %q", strings.Join(e.lines, " "))
+	return fmt.Sprintf("the server refuses the login: %q", e.joined())
 }
 
 func (e refusedError) Is(target error) bool { return e.wrong && target == auth.ErrCredentials }
@@ -103,7 +106,7 @@ func IsServerFailure(err error) bool {
 	if !ok || refusal.wrong {
 		return false
 	}
-	text := strings.ToUpper(strings.Join(refusal.lines, " "))
+	text := strings.ToUpper(refusal.joined())
 	if strings.Contains(text, "CONNECTIONS") { // Dovecot's limit per user has the same codes
 		return false
 	}
@@ -126,7 +129,7 @@ var (
 // expectGreeting returns an error unless the server has accepted the connection.
 func expectGreeting(r response, err error) error {
 	if err == nil && !r.ok {
-		return fmt.Errorf("%w: %q", ErrTurnedAway, strings.Join(r.lines, " "))
+		return fmt.Errorf("%w: %q", ErrTurnedAway, r.joined())
 	}
 	return err
 }
@@ -134,7 +137,7 @@ func expectGreeting(r response, err error) error {
 // expect returns an error unless the server has agreed.
 func expect(r response, err error) error {
 	if err == nil && !r.ok {
-		err = fmt.Errorf("the server answers %q", strings.Join(r.lines, " "))
+		err = fmt.Errorf("the server answers %q", r.joined())
 	}
 	return err
 }

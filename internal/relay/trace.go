@@ -35,7 +35,8 @@ func (c *client) Identity() tracing.Identity {
 	id := tracing.Identity{Protocol: tracing.Protocol(c.o.Service), Address: c.remote, LoggedIn: c.passing.Load()}
 	if id.LoggedIn {
 		s := c.session.Load()
-		id.User, id.Agent = s.User, s.Agent
+		id.User = s.User
+		id.Agent = s.Agent
 	}
 	return id
 }
@@ -85,7 +86,12 @@ func (c *client) traceEnd(reason string) {
 // Identity implements tracing.Conn.
 func (s *server) Identity() tracing.Identity {
 	c := s.client
-	return tracing.Identity{Protocol: tracing.Protocol(c.o.Service), ToServer: true, LoggedIn: c.passing.Load(), For: c.tap()}
+	return tracing.Identity{
+		Protocol: tracing.Protocol(c.o.Service),
+		ToServer: true,
+		LoggedIn: c.passing.Load(),
+		For:      c.tap(),
+	}
 }
 
 // Label implements tracing.Conn.
