@@ -14,10 +14,12 @@ func (a *Authenticator) splitAgent(c Credentials) Credentials {
 	if !ok || user == "" || agent == "" || !a.o.AdminLogin || c.Identity != "" {
 		return c
 	}
-	if name, err := a.o.Names.Normalize(c.User); err == nil && a.isUpstream(name) {
+	name, err := a.o.Names.Normalize(c.User)
+	if err == nil && a.isUpstream(name) {
 		return c // the upstream may know this form too
 	}
-	c.Identity, c.User = user, agent
+	c.Identity = user
+	c.User = agent
 	return c
 }
 
@@ -41,7 +43,8 @@ func (a *Authenticator) actFor(ctx context.Context, u mailbox.User, identity str
 	}
 	// The server ends a connection when the hash in Password is no longer valid. This must depend
 	// on the administrator's password, not on the user's.
-	user.Password, user.AppPasswords = u.Password, nil
+	user.Password = u.Password
+	user.AppPasswords = nil
 	user.Agent = &mailbox.User{Name: u.Name, Account: u.Account}
 	return user, nil
 }

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"context"
 	"net/netip"
 	"slices"
 	"time"
@@ -18,20 +17,21 @@ const useEvery = time.Hour
 //
 // The cache does not store these logins, so a revoked app password is refused immediately.
 // Computing the hash takes less than a microsecond.
-func (a *Authenticator) verifyAppPassword(ctx context.Context, remote netip.Addr, name string, c Credentials) (u mailbox.User, reason string, known bool, err error) {
-	hash, ok := hashAppPassword(c.Password)
-	if !ok || name == "" {
+func (a *Authenticator) verifyAppPassword(ctx context.Context, r request) (u mailbox.User, reason string, known bool, err error) {
+	hash, ok := hashAppPassword(r.Password)
+	if !ok || r.name == "" {
 		return u, "", false, nil
 	}
-	u, err = a.usersFor(c).User(ctx, name)
-	if _, bridged := findAppPassword(u, bridgedMark+hash); bridged && !a.isBridged(u.Name) {
+	u, err = a.usersFor(r.Credentials).User(ctx, r.name)
+	_, bridged := findAppPassword(u, bridgedMark+hash)
+	if bridged && !a.isBridged(u.Name) {
 		return mailbox.User{}, "", true, errNoBridge
 	}
 	p, issued := findAppPassword(u, hash)
 	if err != nil || !issued {
 		return mailbox.User{}, "", false, nil // the caller looks for the user again, and reports the error
 	}
-	u, reason, err = a.useAppPassword(ctx, remote, u, p, c)
+	u, reason, err = a.useAppPassword(ctx, r, u, p)
 	return u, reason, true, err
 }
 
@@ -45,26 +45,29 @@ func findAppPassword(u mailbox.User, hash string) (mailbox.AppPassword, bool) {
 }
 
 // useAppPassword checks the limits of an app password that a client has sent, and records its use.
-func (a *Authenticator) useAppPassword(ctx context.Context, remote netip.Addr, u mailbox.User, p mailbox.AppPassword, c Credentials) (_ mailbox.User, reason string, err error) {
+func (a *Authenticator) useAppPassword(
+	ctx context.Context,
+	r request,
+	u mailbox.User,
+	p mailbox.AppPassword,
+) (_ mailbox.User, reason string, err error) {
 	protocol := ProtocolIMAP
-	if c.Protocol == ProtocolSMTP {
+	if r.Protocol == ProtocolSMTP {
 		protocol = ProtocolSMTP
 	}
 	switch {
 	case len(p.Protocols) > 0 && !slices.Contains(p.Protocols, protocol):
-		reason = "app-password-protocol"
-	case !permits(p.From, remote):
-		reason = "app-password-address"
-	case !permits(u.From, remote):
-		reason = "address"
+		return a.refuse(ctx, r.Password, "app-password-protocol")
+	case !permits(p.From, r.remote):
+		return a.refuse(ctx, r.Password, "app-password-address")
+	case !permits(u.From, r.remote):
+		return a.refuse(ctx, r.Password, "address")
 	case u.Disabled, u.Locked():
 		return u, "", ErrDisabled
 	}
-	if reason != "" {
-		return a.refuse(ctx, c.Password, reason)
-	}
 	if a.o.Used != nil && time.Since(p.Used) >= useEvery {
-		a.o.Used(u.Name, mailbox.AppPasswordUse{Hash: p.Hash, At: time.Now().UTC().Truncate(time.Second), Address: remote.Unmap()})
+		now := time.Now().UTC().Truncate(time.Second)
+		a.o.Used(u.Name, mailbox.AppPasswordUse{Hash: p.Hash, At: now, Address: r.remote.Unmap()})
 	}
 	// The server ends a connection when the hash in Password is no longer valid: here, when the app
 	// password is revoked.

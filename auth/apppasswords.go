@@ -69,17 +69,9 @@ func hashAppPassword(password string) (hash string, ok bool) {
 // nothing.
 func (s *Service) AddAppPassword(ctx context.Context, user string, p mailbox.AppPassword) (password string, err error) {
 	const op = "add app password"
-	bad := func(text string) (string, error) {
-		return "", &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: text}
-	}
 	p.Name = strings.TrimSpace(p.Name)
-	if p.Name == "" || len(p.Name) > 100 || strings.ContainsFunc(p.Name, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return bad("the name of an app password must have 1 to 100 bytes of printable text")
-	}
-	for _, protocol := range p.Protocols {
-		if protocol != ProtocolIMAP && protocol != ProtocolSMTP {
-			return bad("an app password can be limited to the protocols imap (which includes POP3 and ManageSieve) and smtp, not to " + protocol)
-		}
+	if fault := appPasswordFault(p); fault != "" {
+		return "", &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: fault}
 	}
 	p.From = slices.Clone(p.From)
 	for i := range p.From {
@@ -89,17 +81,37 @@ func (s *Service) AddAppPassword(ctx context.Context, user string, p mailbox.App
 	if err != nil {
 		return "", err
 	}
-	if i := slices.IndexFunc(u.AppPasswords, func(other mailbox.AppPassword) bool { return other.Name == p.Name }); i >= 0 {
-		if p.Hash == u.AppPasswords[i].Hash {
+	same := slices.IndexFunc(u.AppPasswords, func(other mailbox.AppPassword) bool { return other.Name == p.Name })
+	if same >= 0 {
+		if p.Hash == u.AppPasswords[same].Hash {
 			return "", nil
 		}
-		return "", &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op, Text: "an app password of " + u.Name + " has this name already"}
+		text := "an app password of " + u.Name + " has this name already"
+		return "", &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op, Text: text}
 	}
 	if p.Hash == "" {
 		password, p.Hash = AppPasswordFrom(rand.Text())
 	}
-	p.Created, p.Used, p.Address = time.Now().UTC().Truncate(time.Second), time.Time{}, netip.Addr{}
+	p.Created = time.Now().UTC().Truncate(time.Second)
+	p.Used = time.Time{}
+	p.Address = netip.Addr{}
 	return password, s.store.UpdateUser(ctx, u.Name, mailbox.UserChange{AddAppPassword: &p})
+}
+
+// appPasswordFault returns why a new app password is invalid, or "".
+func appPasswordFault(p mailbox.AppPassword) string {
+	const maxName = 100
+	unprintable := strings.ContainsFunc(p.Name, func(r rune) bool { return !unicode.IsPrint(r) })
+	if p.Name == "" || len(p.Name) > maxName || unprintable {
+		return "the name of an app password must have 1 to 100 bytes of printable text"
+	}
+	for _, protocol := range p.Protocols {
+		if protocol != ProtocolIMAP && protocol != ProtocolSMTP {
+			return "an app password can be limited to the protocols imap (which includes POP3 and ManageSieve) " +
+				"and smtp, not to " + protocol
+		}
+	}
+	return ""
 }
 
 // AppPasswords returns a user's app passwords without their hashes.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/rs/zerolog"
 
@@ -133,26 +132,34 @@ func (a *Authenticator) Login(ctx context.Context, remote netip.Addr, user, pass
 	return a.LoginAs(ctx, remote, Credentials{User: user, Password: password})
 }
 
+// A request is a login whose credentials are being checked.
+type request struct {
+	Credentials
+	remote netip.Addr
+	name   string      // User, normalised; empty if no user can have it
+	guess  fingerprint // of the name and the password
+}
+
 // login does the work of LoginAs, but does not check c.Identity for users of the local store.
 func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
-	name, _ := a.o.Names.Normalize(c.User) // empty if no user can have it: throttle by address alone
-	guess := a.cache.fingerprint(name, c.secret())
-	attempt, err := a.awaitTurn(ctx, remote, a.ownerOf(ctx, name), c, guess)
+	name, _ := a.o.Names.Normalize(c.User) // an invalid name is throttled by its address alone
+	r := request{Credentials: c, remote: remote, name: name, guess: a.cache.fingerprint(name, c.secret())}
+	attempt, err := a.awaitTurn(ctx, r)
 	if err != nil {
 		return mailbox.User{}, err
 	}
 	defer a.throttle.cancelled(attempt) // in case of a panic
 
-	u, reason, err := a.check(ctx, remote, name, c, guess, verify)
-	name = cmp.Or(name, u.Name) // the client may have sent only a token
+	u, reason, err := a.check(ctx, r, verify)
+	r.name = cmp.Or(r.name, u.Name) // the client may have sent only a token
 	switch {
 	case err == nil:
-		owner := cmp.Or(attempt.user, name)
+		owner := cmp.Or(attempt.user, r.name)
 		if c.Identity == "" && u.Name != "" { // otherwise u may be the user for whom the client acts
 			owner = u.Name
-			a.owners.set(name, owner) // a source or a lookup may know aliases that the store does not
+			a.owners.set(r.name, owner) // a source or a lookup may know aliases that the store does not
 		}
-		a.throttle.succeeded(attempt, owner, name)
+		a.throttle.succeeded(attempt, owner, r.name)
 		a.counters.ok.Add(1)
 		u.AppPasswords = nil // connections need only the password with which they logged in
 		return u, nil
@@ -163,7 +170,7 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 	default:
 		a.throttle.cancelled(attempt)
 	}
-	a.reportRefusal(remote, name, c, reason, err)
+	a.reportRefusal(r, reason, err)
 	if refusal, ok := errors.AsType[*RefusedError](err); ok {
 		pause.Sleep(ctx, refusal.Wait) // if ctx ends, the login is refused all the same
 	}
@@ -171,15 +178,16 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 }
 
 // awaitTurn waits until the throttle lets a login run. It counts and logs a login that may not.
-func (a *Authenticator) awaitTurn(ctx context.Context, remote netip.Addr, name string, c Credentials, guess fingerprint) (*attempt, error) {
+func (a *Authenticator) awaitTurn(ctx context.Context, r request) (*attempt, error) {
+	owner := a.ownerOf(ctx, r.name)
 	a.counters.delayed.Add(1)
-	attempt, err := a.throttle.wait(ctx, name, remote, guess)
+	attempt, err := a.throttle.wait(ctx, owner, r.remote, r.guess)
 	a.counters.delayed.Add(-1)
 	switch {
 	case errors.Is(err, ErrThrottled):
 		a.counters.throttled.Add(1)
-		a.refused.add(c, remote, "throttled", err)
-		a.o.Log.Info().Str("remote", remote.String()).Str("user", shorten(c.User)).Msg("authentication throttled")
+		a.refused.add(r.Credentials, r.remote, "throttled", err)
+		a.o.Log.Info().Str("remote", r.remote.String()).Str("user", shorten(r.User)).Msg("authentication throttled")
 		return nil, err
 	case err != nil:
 		a.counters.errors.Add(1)
@@ -190,45 +198,46 @@ func (a *Authenticator) awaitTurn(ctx context.Context, remote netip.Addr, name s
 
 // check verifies credentials of any kind. With ErrCredentials, it also returns the reason, in one
 // word.
-func (a *Authenticator) check(ctx context.Context, remote netip.Addr, name string, c Credentials, guess fingerprint, verify Verifier) (u mailbox.User, reason string, err error) {
-	if c.Proof == nil && a.isUpstream(name) {
-		return a.checkUpstream(ctx, remote, name, c, verify)
+func (a *Authenticator) check(ctx context.Context, r request, verify Verifier) (u mailbox.User, reason string, err error) {
+	if r.Proof == nil && a.isUpstream(r.name) {
+		return a.checkUpstream(ctx, r, verify)
 	}
-	u, reason, err = a.checkLocal(ctx, remote, name, c, guess)
+	u, reason, err = a.checkLocal(ctx, r)
 	if err == nil && a.isBridged(u.Name) { // reached by an alias or a token, but the mail is not here
-		return a.refuse(ctx, c.Password, "no-app-password")
+		return a.refuse(ctx, r.Password, "no-app-password")
 	}
 	return u, reason, err
 }
 
 // checkUpstream is check for a user of an upstream.
-func (a *Authenticator) checkUpstream(ctx context.Context, remote netip.Addr, name string, c Credentials, verify Verifier) (mailbox.User, string, error) {
-	if identity, err := a.o.Names.Normalize(c.Identity); err == nil {
-		c.Identity = identity // normalised, as Verify expects
+func (a *Authenticator) checkUpstream(ctx context.Context, r request, verify Verifier) (mailbox.User, string, error) {
+	identity, err := a.o.Names.Normalize(r.Identity)
+	if err == nil {
+		r.Identity = identity // normalised, as Verify expects
 	}
 	if verify == nil {
 		verify = a.o.Upstreams.Verify
 	}
-	if c.Mechanism == "" && a.isBridged(name) {
-		return a.verifyBridged(ctx, remote, name, c, verify)
+	if r.Mechanism == "" && a.isBridged(r.name) {
+		return a.verifyBridged(ctx, r, verify)
 	}
-	u, err := verify(ctx, remote, name, c)
+	u, err := verify(ctx, r.remote, r.name, r.Credentials)
 	return u, "upstream", err
 }
 
 // checkLocal is check for a user of the store.
-func (a *Authenticator) checkLocal(ctx context.Context, remote netip.Addr, name string, c Credentials, guess fingerprint) (mailbox.User, string, error) {
+func (a *Authenticator) checkLocal(ctx context.Context, r request) (mailbox.User, string, error) {
 	switch {
-	case c.Proof != nil:
-		return a.verifyProof(ctx, remote, c)
-	case c.Mechanism != "": // never compare a token with a password
-		return a.verifyToken(ctx, remote, c)
+	case r.Proof != nil:
+		return a.verifyProof(ctx, r)
+	case r.Mechanism != "": // never compare a token with a password
+		return a.verifyToken(ctx, r)
 	}
-	u, reason, isAppPassword, err := a.verifyAppPassword(ctx, remote, name, c)
+	u, reason, isAppPassword, err := a.verifyAppPassword(ctx, r)
 	if isAppPassword {
 		return u, reason, err
 	}
-	return a.verify(ctx, remote, name, c, guess)
+	return a.verifyPassword(ctx, r)
 }
 
 // isWrong reports whether the error of a login may be a sign of guessing.
@@ -240,35 +249,35 @@ func isWrong(err error) bool {
 }
 
 // reportRefusal counts and logs a login whose check has returned the error err.
-func (a *Authenticator) reportRefusal(remote netip.Addr, name string, c Credentials, reason string, err error) {
+func (a *Authenticator) reportRefusal(r request, reason string, err error) {
 	token, isToken := errors.AsType[*TokenError](err)
 	notAllowed := func(reason, user, message string) {
 		a.counters.disabled.Add(1)
-		a.refused.add(c, remote, reason, err)
-		a.o.Log.Info().Str("remote", remote.String()).Str("user", user).Msg(message)
+		a.refused.add(r.Credentials, r.remote, reason, err)
+		a.o.Log.Info().Str("remote", r.remote.String()).Str("user", user).Msg(message)
 	}
 	switch {
 	case isWrong(err):
 		a.counters.failed.Add(1)
-		a.refused.add(c, remote, reason, err)
+		a.refused.add(r.Credentials, r.remote, reason, err)
 		// The filter for fail2ban in the manual relies on the order of the fields: the address must
 		// come before any text from the client.
-		line := a.o.Log.Warn().Str("remote", remote.String()).Str("reason", reason).Str("user", shorten(c.User))
+		line := a.o.Log.Warn().Str("remote", r.remote.String()).Str("reason", reason).Str("user", shorten(r.User))
 		if isToken && token.Found != "" {
 			line = line.Str("found", token.Found)
 		}
 		line.Msg("authentication failed")
 	case isToken:
-		notAllowed("expired", shorten(c.User), "login with an expired token")
+		notAllowed("expired", shorten(r.User), "login with an expired token")
 	case errors.Is(err, ErrExpired):
-		notAllowed("expired", name, "login with an expired password")
+		notAllowed("expired", r.name, "login with an expired password")
 	case errors.Is(err, ErrDisabled):
-		notAllowed("disabled", name, "login of a disabled user")
-	case a.lacksToken(name, err):
-		notAllowed("oauth", name, "login of a user without a working OAuth grant")
+		notAllowed("disabled", r.name, "login of a disabled user")
+	case a.lacksToken(r.name, err):
+		notAllowed("oauth", r.name, "login of a user without a working OAuth grant")
 	default:
 		a.counters.errors.Add(1)
-		a.refused.add(c, remote, ReasonUnavailable, err)
+		a.refused.add(r.Credentials, r.remote, ReasonUnavailable, err)
 	}
 }
 
@@ -293,12 +302,14 @@ func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c C
 	if err != nil || c.Identity == "" || c.Identity == c.User || a.isNameOf(u, c.Identity) {
 		return u, err
 	}
-	if name, err := a.o.Names.Normalize(c.User); err == nil && a.isUpstream(name) {
+	name, err := a.o.Names.Normalize(c.User)
+	if err == nil && a.isUpstream(name) {
 		return u, nil // the upstream has checked c.Identity
 	}
 	user, err := a.actFor(ctx, u, c.Identity)
 	if mailbox.KindOf(err) == mailbox.NoPerm {
-		a.o.Log.Info().Str("remote", remote.String()).Str("user", u.Name).Str("authzid", shorten(c.Identity)).Msg("login refused: the user may not act for somebody else")
+		a.o.Log.Info().Str("remote", remote.String()).Str("user", u.Name).Str("authzid", shorten(c.Identity)).
+			Msg("login refused: the user may not act for somebody else")
 	}
 	return user, err
 }
@@ -337,113 +348,6 @@ func (a *Authenticator) ForgetUser(name string) {
 
 // ForgetAll empties the cache. Call it when events may have been lost.
 func (a *Authenticator) ForgetAll() { a.cache.reset() }
-
-// verify finds the user and checks the password. With ErrCredentials, verify also returns the
-// reason, in one word. verify takes equally long for all reasons.
-func (a *Authenticator) verify(ctx context.Context, remote netip.Addr, name string, c Credentials, guess fingerprint) (u mailbox.User, reason string, err error) {
-	password, bySource := c.Password, sourceKey(name, c)
-	u, generation, ok := a.cache.lookup(guess, remote, name, bySource)
-	if ok && u.Password == "" { // a source has verified the login
-		a.noticeSourceChanges()
-		u, generation, ok = a.cache.lookup(guess, remote, name, bySource)
-	}
-	if !ok && a.cache.life >= 0 {
-		waited, leave := a.queue.enter(ctx, guess)
-		defer leave()
-		if waited {
-			u, generation, ok = a.cache.lookup(guess, remote, name, bySource)
-		}
-	}
-	if ok {
-		a.counters.cached.Add(1)
-		return u, "", nil
-	}
-	if name == "" {
-		return a.refuse(ctx, password, "bad-name")
-	}
-	if a.o.Sources != nil {
-		defer a.alignRefusal(ctx, time.Now(), &err)
-	}
-	u, err = a.o.Users.User(ctx, name)
-	if err == nil {
-		a.owners.set(name, u.Name)
-	}
-	if a.o.Sources != nil && (mailbox.KindOf(err) == mailbox.NonExistent || err == nil && u.Password == "") {
-		u, reason, err = a.askSources(ctx, remote, cmp.Or(u.Name, name), c) // not by an alias, which only the store knows
-		if err == nil {
-			a.cache.remember(bySource, guess, u, generation)
-		}
-		return u, reason, err
-	}
-	switch {
-	case mailbox.KindOf(err) == mailbox.NonExistent:
-		return a.refuse(ctx, password, "unknown-user")
-	case err != nil:
-		return mailbox.User{}, "", err
-	case u.Password == "" || password == "" || len(password) > MaxPasswordLen:
-		return a.refuse(ctx, password, "no-password")
-	case u.Locked():
-		return a.refuse(ctx, password, "locked")
-	}
-	renew := a.o.Renew != nil && a.o.Hasher.Outdated(u.Password)
-	rememberFor := u.Name
-	if renew {
-		rememberFor = "" // a digest from another node must not decide which password is stored
-	}
-	right, odd, err := a.o.Hasher.checkUser(ctx, rememberFor, u.Password, password)
-	switch {
-	case err != nil:
-		return mailbox.User{}, "", err
-	case !right:
-		if err := a.o.Hasher.disguise(ctx, password, odd); err != nil {
-			return mailbox.User{}, "", err
-		}
-		return mailbox.User{}, "wrong-password", ErrCredentials
-	case u.Disabled:
-		return u, "", ErrDisabled
-	}
-	if renew {
-		u.Password = a.renewHash(ctx, u, password)
-	}
-	a.cache.remember(name, guess, u, generation)
-	return u, "", nil
-}
-
-// renewHash is called after a password was verified. It replaces the stored hash of the password by
-// one with the current cost, and returns the hash that is now stored. If the replacement fails, the
-// login still succeeds, and the next login tries again.
-func (a *Authenticator) renewHash(ctx context.Context, u mailbox.User, password string) string {
-	hash, err := a.o.Hasher.Hash(ctx, password)
-	if err == nil {
-		err = a.o.Renew(ctx, u.Name, u.Password, hash)
-	}
-	if err != nil {
-		a.o.Log.Warn().Err(err).Str("user", u.Name).Msg("password hash cannot be renewed")
-		return u.Password
-	}
-	a.counters.renewed.Add(1)
-	a.o.Hasher.logins.AddVerified(u.Name, hash, password)
-	// Another login of the user may have renewed the hash first. Then its hash is stored.
-	if now, err := a.o.Users.User(ctx, u.Name); err == nil && now.Password != hash {
-		if same, err := a.o.Hasher.Verify(ctx, now.Password, password); err == nil && same {
-			return now.Password
-		}
-	}
-	return hash
-}
-
-// refuse returns ErrCredentials after the time that the check of a wrong password takes.
-func (a *Authenticator) refuse(ctx context.Context, password, reason string) (mailbox.User, string, error) {
-	password = password[:min(len(password), MaxPasswordLen)]
-	err := a.o.Hasher.spend(ctx, password)
-	if err == nil {
-		err = a.o.Hasher.disguise(ctx, password, 0)
-	}
-	if err != nil {
-		return mailbox.User{}, "", err
-	}
-	return mailbox.User{}, reason, ErrCredentials
-}
 
 // shorten limits the length of the client's text in the log.
 func shorten(s string) string { return s[:min(len(s), 128)] }

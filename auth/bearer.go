@@ -26,7 +26,9 @@ func refusedToken(err error) []byte {
 		Configuration string `json:"openid-configuration,omitempty"`
 	}{Status: "invalid_token"}
 	if e, ok := errors.AsType[*TokenError](err); ok {
-		answer.Status, answer.Scope, answer.Configuration = e.Status, e.Scope, e.Configuration
+		answer.Status = e.Status
+		answer.Scope = e.Scope
+		answer.Configuration = e.Configuration
 	}
 	b, _ := json.Marshal(answer) // never fails for texts
 	return b
@@ -80,8 +82,9 @@ func parseOAuthBearer(s string) (c Credentials, ok bool) {
 		return c, false
 	}
 	if name != "" {
-		name, named := strings.CutPrefix(name, "a=")
-		if c.User, ok = readSASLName(name); !ok || !named {
+		encoded, named := strings.CutPrefix(name, "a=")
+		c.User, ok = readSASLName(encoded)
+		if !ok || !named {
 			return c, false
 		}
 	}

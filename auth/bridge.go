@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -19,7 +18,8 @@ import (
 const (
 	wrongAppPassword = "wrong user name or app password: this server uses OAuth, " +
 		"and accepts only the app passwords that its administrator has issued"
-	noAppPassword = "this server uses OAuth, and does not accept the account's own password: ask its administrator for an app password"
+	noAppPassword = "this server uses OAuth, and does not accept the account's own password: " +
+		"ask its administrator for an app password"
 )
 
 // bridgedMark begins the hashes of bridged users' app passwords. So these never open the user's empty
@@ -54,18 +54,19 @@ func (a *Authenticator) isBridged(name string) bool {
 
 // verifyBridged checks the app password of a bridged user, and only then calls verify. The result
 // has the hash of the app password.
-func (a *Authenticator) verifyBridged(ctx context.Context, remote netip.Addr, name string, c Credentials, verify Verifier) (mailbox.User, string, error) {
-	hash, wellFormed := hashAppPassword(c.Password)
-	if !wellFormed && !resemblesAppPassword(c.Password) {
-		_, reason, err := a.refuse(ctx, c.Password, "no-app-password")
+func (a *Authenticator) verifyBridged(ctx context.Context, r request, verify Verifier) (mailbox.User, string, error) {
+	hash, wellFormed := hashAppPassword(r.Password)
+	if !wellFormed && !resemblesAppPassword(r.Password) {
+		_, reason, err := a.refuse(ctx, r.Password, "no-app-password")
 		return mailbox.User{}, reason, explain(err, "ALERT", noAppPassword)
 	}
-	reason, err := a.checkIssued(ctx, remote, name, hash, c)
+	reason, err := a.checkIssued(ctx, r, hash)
 	if err != nil {
 		return mailbox.User{}, reason, explain(err, "AUTHENTICATIONFAILED", wrongAppPassword)
 	}
-	c.Password, c.appPasswordVerified = "", true
-	u, err := verify(ctx, remote, name, c)
+	r.Password = ""
+	r.appPasswordVerified = true
+	u, err := verify(ctx, r.remote, r.name, r.Credentials)
 	if err != nil {
 		return mailbox.User{}, "upstream", err
 	}
@@ -91,19 +92,19 @@ func resemblesAppPassword(password string) bool {
 
 // checkIssued returns nil if the store has an app password with this hash, and it allows the login.
 // The hash of a malformed password is empty.
-func (a *Authenticator) checkIssued(ctx context.Context, remote netip.Addr, name, hash string, c Credentials) (reason string, err error) {
-	u, err := a.o.Users.User(ctx, name)
+func (a *Authenticator) checkIssued(ctx context.Context, r request, hash string) (reason string, err error) {
+	u, err := a.o.Users.User(ctx, r.name)
 	if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
 		return "", err
 	}
 	p, issued := findAppPassword(u, bridgedMark+hash)
 	switch {
-	case err != nil, u.Name != name: // an alias would open another mailbox than its user's
-		_, reason, err = a.refuse(ctx, c.Password, "unknown-user")
+	case err != nil, u.Name != r.name: // an alias would open another mailbox than its user's
+		_, reason, err = a.refuse(ctx, r.Password, "unknown-user")
 	case !issued:
-		_, reason, err = a.refuse(ctx, c.Password, "wrong-password")
+		_, reason, err = a.refuse(ctx, r.Password, "wrong-password")
 	default:
-		_, reason, err = a.useAppPassword(ctx, remote, u, p, c)
+		_, reason, err = a.useAppPassword(ctx, r, u, p)
 	}
 	return reason, err
 }

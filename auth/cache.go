@@ -55,7 +55,11 @@ func sourceKey(name string, c Credentials) string {
 func newCache(o CacheOptions, secret []byte) *cache {
 	o.Life = cmp.Or(o.Life, defaults.AuthCacheLife)
 	o.Size = cmp.Or(o.Size, defaults.AuthCacheSize)
-	return &cache{key: sha256.Sum256(append([]byte("seals"), secret...)), life: o.Life, verified: newTable[string, verified](o.Size)}
+	return &cache{
+		key:      sha256.Sum256(append([]byte("seals"), secret...)), // the label is the same in all versions
+		life:     o.Life,
+		verified: newTable[string, verified](o.Size),
+	}
 }
 
 // fingerprint returns the fingerprint of a user name and a password. The name is normalised, so it
@@ -78,7 +82,10 @@ func (c *cache) lookup(s fingerprint, remote netip.Addr, keys ...string) (u mail
 	defer c.mu.Unlock()
 	for _, key := range keys {
 		v := c.verified.Get(key)
-		if v != nil && hmac.Equal(v.fingerprint[:], s[:]) && !time.Now().After(v.expires) && permits(v.user.From, remote) {
+		if v == nil || time.Now().After(v.expires) {
+			continue
+		}
+		if hmac.Equal(v.fingerprint[:], s[:]) && permits(v.user.From, remote) {
 			return v.user, c.generation, true
 		}
 	}

@@ -27,7 +27,8 @@ const (
 	maxIterations  = 2_000_000 // of PBKDF2, also in SCRAM
 )
 
-var errTooDear = errors.New("the hash is too expensive to verify: its rounds or its memory exceed the limits of docs/guides/import-users.md")
+var errTooDear = errors.New("the hash is too expensive to verify: " +
+	"its rounds or its memory exceed the limits of docs/guides/import-users.md")
 
 func equal(a, b []byte) bool { return subtle.ConstantTimeCompare(a, b) == 1 }
 
@@ -63,18 +64,17 @@ func parseCrypt(s string) (foreign, error) {
 	return foreign{}, errors.New("unknown kind of hash: known are $1$, $2a$, $2b$, $2y$, $5$, $6$, $y$, $argon2i$ and $argon2id$")
 }
 
-// isCryptText reports whether s has only characters from the alphabet of crypt(3), and a length
-// between the parameters least and most.
-func isCryptText(s string, least, most int) bool {
-	return least <= len(s) && len(s) <= most && !strings.ContainsFunc(s, func(r rune) bool {
+// isCryptText reports whether s has minLen to maxLen characters from the alphabet of crypt(3).
+func isCryptText(s string, minLen, maxLen int) bool {
+	return minLen <= len(s) && len(s) <= maxLen && !strings.ContainsFunc(s, func(r rune) bool {
 		return !('.' <= r && r <= '9' || 'A' <= r && r <= 'Z' || 'a' <= r && r <= 'z')
 	})
 }
 
 // isSalt reports whether s can be the salt of MD5-crypt or SHA-crypt. By crypt(5), salts may have more
 // characters than keys.
-func isSalt(s string, most int) bool {
-	return 1 <= len(s) && len(s) <= most && !strings.ContainsFunc(s, func(r rune) bool {
+func isSalt(s string, maxLen int) bool {
+	return 1 <= len(s) && len(s) <= maxLen && !strings.ContainsFunc(s, func(r rune) bool {
 		return r <= ' ' || r >= 0x7f || strings.ContainsRune(`$:;*!\`, r)
 	})
 }
@@ -94,7 +94,8 @@ func parseSHACrypt(name string, digest func() hash.Hash, s, rest string) (foreig
 	if given, ok := strings.CutPrefix(rest, "rounds="); ok {
 		var err error
 		given, rest, _ = strings.Cut(given, "$")
-		if rounds, err = strconv.Atoi(given); err != nil || rounds < minCryptRounds {
+		rounds, err = strconv.Atoi(given)
+		if err != nil || rounds < minCryptRounds {
 			return foreign{}, errBadHash
 		}
 		if rounds > maxCryptRounds {

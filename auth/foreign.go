@@ -25,10 +25,12 @@ func (h *Hasher) checkForeign(ctx context.Context, scheme, data, password string
 		// unchanged first. The device that the user has now may encode accents differently, so the
 		// normalised password is tried too.
 		right = f.match([]byte(password))
-		if prepared := prepare(password); !right && prepared != password {
+		prepared := prepare(password)
+		if !right && prepared != password {
 			right = f.match([]byte(prepared))
 		}
-		if keys, ok := scramCredentials(f.String()); !ok || keys.Iters != h.scram {
+		keys, isSCRAM := scramCredentials(f.String())
+		if !isSCRAM || keys.Iters != h.scram {
 			odd = max(time.Since(start), 1)
 		}
 	})
@@ -48,7 +50,8 @@ func (h *Hasher) disguise(ctx context.Context, password string, odd time.Duratio
 			return err
 		}
 	}
-	if err := pause.Sleep(ctx, min(h.slowest.note(odd)-odd, maxDisguise)); err != nil {
+	before := h.slowest.note(odd)
+	if err := pause.Sleep(ctx, min(before-odd, maxDisguise)); err != nil {
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "login", Err: err}
 	}
 	return nil

@@ -66,7 +66,13 @@ func NewHasher(o HashOptions) (*Hasher, error) {
 		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "password hash", Text: errTooDear.Error()}
 	}
 	budget := int64(o.Memory) * int64(o.Concurrent)
-	return &Hasher{params: p, scram: o.SCRAM, budget: budget, logins: cmp.Or(o.Logins, logins.New(0, 0)), memory: semaphore.NewWeighted(budget)}, nil
+	return &Hasher{
+		params: p,
+		scram:  o.SCRAM,
+		budget: budget,
+		logins: cmp.Or(o.Logins, logins.New(0, 0)),
+		memory: semaphore.NewWeighted(budget),
+	}, nil
 }
 
 // Hash returns the hash of password with a new random salt. It may have to wait for other

@@ -77,8 +77,10 @@ func (s *Service) Import(ctx context.Context, users []ListedUser, existing Exist
 	var secrets []Secret // of writes
 	for i, u := range users {
 		l, w, err := s.plan(ctx, u, existing)
-		if e, ok := errors.AsType[*mailbox.Error](err); ok && (e.Kind == mailbox.Cannot || e.Kind == mailbox.AlreadyExists) {
-			l.Fault, dry = e.Text, true
+		e, ok := errors.AsType[*mailbox.Error](err)
+		if ok && (e.Kind == mailbox.Cannot || e.Kind == mailbox.AlreadyExists) {
+			dry = true
+			l.Fault = e.Text
 			if e.Err != nil {
 				l.Fault += ": " + e.Err.Error()
 			}
@@ -94,23 +96,29 @@ func (s *Service) Import(ctx context.Context, users []ListedUser, existing Exist
 	if dry || len(writes) == 0 {
 		return listings, nil
 	}
-	hashing, hashCtx := errgroup.WithContext(ctx)
-	for i, secret := range secrets {
-		if secret.plainText() != "" {
-			hashing.Go(func() error {
-				hash, err := s.hash(hashCtx, secret.plainText())
-				if secret.LockedPassword != "" {
-					hash = mailbox.LockMark + hash
-				}
-				writes[i].Change.Password = &hash
-				return err
-			})
-		}
-	}
-	if err := hashing.Wait(); err != nil {
+	if err := s.hashSecrets(ctx, writes, secrets); err != nil {
 		return nil, err
 	}
 	return listings, store.WriteUsers(ctx, writes)
+}
+
+// hashSecrets gives each write the hash of its secret, if that is in plain text.
+func (s *Service) hashSecrets(ctx context.Context, writes []mailbox.UserWrite, secrets []Secret) error {
+	hashing, ctx := errgroup.WithContext(ctx)
+	for i, secret := range secrets {
+		if secret.plainText() == "" {
+			continue
+		}
+		hashing.Go(func() error {
+			hash, err := s.hash(ctx, secret.plainText())
+			if secret.LockedPassword != "" {
+				hash = mailbox.LockMark + hash
+			}
+			writes[i].Change.Password = &hash
+			return err
+		})
+	}
+	return hashing.Wait()
 }
 
 // plan checks a listed user and returns the change to write. The change lacks the hash of a
@@ -152,7 +160,12 @@ func (s *Service) plan(ctx context.Context, in ListedUser, existing Existing) (l
 	if err := s.distinct(ctx, name, added); err != nil {
 		return l, w, err
 	}
-	w = mailbox.UserWrite{Name: name, New: l.Action == Added, Quota: in.Quota, Change: mailbox.UserChange{Admin: in.Admin, Disabled: in.Disabled}}
+	w = mailbox.UserWrite{
+		Name:   name,
+		New:    l.Action == Added,
+		Quota:  in.Quota,
+		Change: mailbox.UserChange{Admin: in.Admin, Disabled: in.Disabled},
+	}
 	if len(aliases) > 0 {
 		w.Change.Aliases = &aliases
 	}

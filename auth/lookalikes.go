@@ -20,8 +20,10 @@ func (s *Service) distinct(ctx context.Context, user string, names []string) err
 		if i := strings.LastIndexByte(name, '@'); i >= 0 {
 			local, domain = name[:i], name[i+1:]
 		}
-		if strings.Contains(name, "*") && (local != "*" || domain == "" || strings.Contains(domain, "*")) {
-			return badName(fmt.Sprintf("%s is not possible: a * can only stand for all unknown addresses of one domain, as in *@example.org", name))
+		isCatchAll := local == "*" && domain != "" && !strings.Contains(domain, "*")
+		if strings.Contains(name, "*") && !isCatchAll {
+			return badName(name + " is not possible: a * can only stand for all unknown addresses of one domain, " +
+				"as in *@example.org")
 		}
 		if mixesScripts(local) || slices.ContainsFunc(strings.Split(domain, "."), mixesScripts) {
 			return badName(fmt.Sprintf("%s mixes letters of several scripts, so it may look like another name", name))
@@ -118,8 +120,7 @@ func isASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf })
 }
 
-// replace replaces characters of s. The parameter from has the old characters, and the parameter to
-// has the new ones in the same order.
+// replace replaces each character of from by the character at the same position of to.
 func replace(s, from, to string) string {
 	letters := []rune(to)
 	return strings.Map(func(r rune) rune {

@@ -60,7 +60,8 @@ func (n *Normalizer) Normalize(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if local, err = fold(local); err != nil {
+	local, err = fold(local)
+	if err != nil {
 		return "", err
 	}
 	return join(local, domain), nil

@@ -48,7 +48,8 @@ func (p *Place) Set(field, value string) (bool, error) {
 		}
 		p.AnyCertificate = p.AnyCertificate || value == "any-cert"
 	case "starttls":
-		p.TLS, p.AnyCertificate = "starttls", p.AnyCertificate || value == "any-cert"
+		p.TLS = "starttls"
+		p.AnyCertificate = p.AnyCertificate || value == "any-cert"
 	case "destuser":
 		p.User = value
 	case "master":
@@ -73,7 +74,8 @@ func (p *Place) SetHost(value string) {
 
 // SetTLS sets the kind of encryption.
 func (p *Place) SetTLS(value string) error {
-	switch value = strings.ToLower(value); value {
+	value = strings.ToLower(value)
+	switch value {
 	case "", "implicit", "starttls", "none":
 		p.TLS = value
 		return nil

@@ -58,9 +58,15 @@ func (r *refusals) add(c Credentials, address netip.Addr, reason string, err err
 	defer r.mu.Unlock()
 	user := shorten(c.User)
 	v := r.table.at(refusalKey{user, address, reason})
-	*v = Refusal{User: user, Address: address, Reason: reason, Count: v.Count + 1, Last: time.Now()}
-	v.Protocol = cmp.Or(c.Protocol, ProtocolIMAP)
-	v.Text = text
+	*v = Refusal{
+		User:     user,
+		Address:  address,
+		Reason:   reason,
+		Count:    v.Count + 1,
+		Last:     time.Now(),
+		Protocol: cmp.Or(c.Protocol, ProtocolIMAP),
+		Text:     text,
+	}
 }
 
 // A serverAnswer is an error with the answer of the server that has refused a login.

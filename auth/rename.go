@@ -20,15 +20,17 @@ type Renamed struct {
 }
 
 // Rename gives a user another login name. The user keeps the account and all other names. If keep
-// is true, the old name stays as an alias. The parameter name must not be an alias.
+// is true, the old name stays as an alias. name must not be an alias.
 func (s *Service) Rename(ctx context.Context, name, to string, keep bool) (Renamed, error) {
 	const op = "rename user"
 	var r Renamed
 	var err error
-	if r.From, err = s.names.Normalize(name); err != nil {
+	r.From, err = s.names.Normalize(name)
+	if err != nil {
 		return r, err
 	}
-	if r.To, err = s.names.Normalize(to); err != nil {
+	r.To, err = s.names.Normalize(to)
+	if err != nil {
 		return r, err
 	}
 	u, err := s.find(ctx, r.From)
@@ -62,10 +64,12 @@ func (s *Service) RenameDomain(ctx context.Context, from, to string, keep, dry b
 	if !ok {
 		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: op}
 	}
-	if from, err = s.domain(from); err != nil {
+	from, err = s.domain(from)
+	if err != nil {
 		return nil, err
 	}
-	if to, err = s.domain(to); err != nil {
+	to, err = s.domain(to)
+	if err != nil {
 		return nil, err
 	}
 	if from == to {
@@ -100,9 +104,11 @@ func (s *Service) RenameDomain(ctx context.Context, from, to string, keep, dry b
 	}
 	switch {
 	case len(faults) > 0:
-		return nil, &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op, Text: "nothing was changed", Err: errors.Join(faults...)}
+		cause := errors.Join(faults...)
+		return nil, &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op, Text: "nothing was changed", Err: cause}
 	case len(writes) == 0:
-		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no user has a name in " + from[1:] + " that is still to be renamed"}
+		text := "no user has a name in " + strings.TrimPrefix(from, "@") + " that is still to be renamed"
+		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: text}
 	case dry:
 		return renamed, nil
 	}
@@ -131,7 +137,9 @@ func renameIn(u mailbox.User, from, to string, keep bool) (c mailbox.UserChange,
 	var aliases []string
 	for _, name := range names {
 		now := name
-		if local, ok := strings.CutSuffix(name, from); ok && (name == u.Name || !keep || !slices.Contains(names, local+to)) {
+		local, inDomain := strings.CutSuffix(name, from)
+		keptEarlier := keep && name != u.Name && slices.Contains(names, local+to)
+		if inDomain && !keptEarlier {
 			now = local + to
 			renamed = append(renamed, Renamed{name, now})
 			if keep {

@@ -85,15 +85,8 @@ func (r *Restrictions) Set(field, value string) (bool, error) {
 // clients without an address.
 func parseNetworks(value string) (list []netip.Prefix, err error) {
 	for _, text := range strings.FieldsFunc(value, func(r rune) bool { return r == ',' || r == ' ' }) {
-		network, err := netip.ParsePrefix(text)
-		if a, e := netip.ParseAddr(text); e == nil {
-			a = a.Unmap()
-			network, err = netip.PrefixFrom(a, a.BitLen()), nil
-		}
-		if a := network.Addr(); a.Is4In6() && network.Bits() >= 96 {
-			network = netip.PrefixFrom(a.Unmap(), network.Bits()-96)
-		}
-		if err != nil && text != "local" {
+		network, ok := parseNetwork(text)
+		if !ok {
 			return nil, fmt.Errorf("allow_nets: %q is neither an IP address nor a network such as 192.0.2.0/24", text)
 		}
 		list = append(list, network)
@@ -102,4 +95,26 @@ func parseNetworks(value string) (list []netip.Prefix, err error) {
 		return nil, errors.New("allow_nets is empty, so the user may log in from nowhere")
 	}
 	return list, nil
+}
+
+// parseNetwork reads one element of allow_nets. IPv4 in the notation of IPv6 becomes IPv4, and the
+// word local becomes the zero Prefix.
+func parseNetwork(text string) (network netip.Prefix, ok bool) {
+	if text == "local" {
+		return netip.Prefix{}, true
+	}
+	address, err := netip.ParseAddr(text)
+	if err == nil {
+		address = address.Unmap()
+		return netip.PrefixFrom(address, address.BitLen()), true
+	}
+	network, err = netip.ParsePrefix(text)
+	if err != nil {
+		return netip.Prefix{}, false
+	}
+	const mappedBits = 96 // of ::ffff:0:0/96
+	if network.Addr().Is4In6() && network.Bits() >= mappedBits {
+		network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-mappedBits)
+	}
+	return network, true
 }

@@ -52,7 +52,8 @@ func (e Exchange) Server(mechanism string) (sasl.Server, bool) {
 	switch strings.ToUpper(mechanism) {
 	case sasl.External:
 		return sasl.NewExternalServer(func(identity string) error {
-			return login(Credentials{Identity: identity, User: e.Certified, Mechanism: sasl.External, Proof: &Proof{certified: true, nonce: rand.Text()}})
+			proof := &Proof{certified: true, nonce: rand.Text()}
+			return login(Credentials{Identity: identity, User: e.Certified, Mechanism: sasl.External, Proof: proof})
 		}), e.Certified != ""
 	case SCRAM:
 		return &scramServer{exchange: &e}, e.Keys != nil

@@ -57,7 +57,8 @@ var (
 	bracedForm = regexp.MustCompile(`^\{[A-Za-z0-9][A-Za-z0-9._-]*\}`)
 	// A hash of crypt(3) has an identifier, and then a salt and a key of at least 22 characters. The
 	// salts of MD5-crypt and SHA-crypt may have other characters too.
-	cryptForm = regexp.MustCompile(`^\$[0-9a-z][0-9a-z-]*[$,][./0-9A-Za-z$,=+-]{22,}$|^\$[156]\$(rounds=[0-9]+\$)?[!-~]{1,16}\$[./0-9A-Za-z]{22,86}$`)
+	cryptForm = regexp.MustCompile(`^\$[0-9a-z][0-9a-z-]*[$,][./0-9A-Za-z$,=+-]{22,}$` +
+		`|^\$[156]\$(rounds=[0-9]+\$)?[!-~]{1,16}\$[./0-9A-Za-z]{22,86}$`)
 )
 
 // LooksHashed reports whether a text begins with a {SCHEME}, or has the form of a hash of crypt(3),
@@ -150,7 +151,10 @@ var plainMD5 = scheme{digest: md5.New, hex: true}
 // impossible lists schemes of Dovecot that cannot be supported: the hash does not depend on the
 // password alone, or is far too weak. Errors may name these schemes. Errors must not repeat other
 // text in braces, since this text may be part of a password.
-var impossible = []string{"CRAM-MD5", "DES-CRYPT", "DIGEST-MD5", "HMAC-MD5", "LANMAN", "NTLM", "OTP", "PLAIN-MD4", "PLAIN-TRUNC", "RPA", "SKEY"}
+var impossible = []string{
+	"CRAM-MD5", "DES-CRYPT", "DIGEST-MD5", "HMAC-MD5", "LANMAN", "NTLM",
+	"OTP", "PLAIN-MD4", "PLAIN-TRUNC", "RPA", "SKEY",
+}
 
 var errBadHash = errors.New("the hash is damaged: its text does not have the form of its scheme")
 

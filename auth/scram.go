@@ -8,7 +8,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net/netip"
 	"strings"
 
 	"github.com/emersion/go-sasl"
@@ -106,7 +105,8 @@ func (s *scramServer) begin(message string) ([]byte, bool, error) {
 		if s.plus {
 			c = server.NewConversationWithChannelBindingRequired(binding)
 		}
-		if answer, err = c.Step(message); err != nil {
+		answer, err = c.Step(message)
+		if err != nil {
 			return nil, false, s.refuse(c, answer)
 		}
 		s.conversations = append(s.conversations, c)
@@ -173,7 +173,11 @@ func (s *scramServer) bindings(message string) []scram.ChannelBinding {
 }
 
 // channelBindings returns the possible values of a channel binding (RFC 5929, RFC 9266).
-func channelBindings(kind scram.ChannelBindingType, state *tls.ConnectionState, certificates []*x509.Certificate) (list []scram.ChannelBinding) {
+func channelBindings(
+	kind scram.ChannelBindingType,
+	state *tls.ConnectionState,
+	certificates []*x509.Certificate,
+) (list []scram.ChannelBinding) {
 	add := func(b scram.ChannelBinding, err error) {
 		if err == nil && b.IsSupported() {
 			list = append(list, b)
@@ -212,25 +216,26 @@ func (a *Authenticator) Keys(ctx context.Context, user string) (Keys, error) {
 	rand.Read(keys)
 	return Keys{stored: scram.StoredCredentials{
 		KeyFactors: scram.KeyFactors{Salt: string(salt.Sum(nil)[:saltLen]), Iters: a.o.Hasher.scram},
-		StoredKey:  keys[:sha256.Size], ServerKey: keys[sha256.Size:],
+		StoredKey:  keys[:sha256.Size],
+		ServerKey:  keys[sha256.Size:],
 	}}, nil
 }
 
 // verifyProof finishes a login by SCRAM or with a certificate. With ErrCredentials, it also returns
 // the reason.
-func (a *Authenticator) verifyProof(ctx context.Context, remote netip.Addr, c Credentials) (u mailbox.User, reason string, err error) {
-	if c.Proof.err != nil {
-		return mailbox.User{}, "", c.Proof.err
+func (a *Authenticator) verifyProof(ctx context.Context, r request) (u mailbox.User, reason string, err error) {
+	if r.Proof.err != nil {
+		return mailbox.User{}, "", r.Proof.err
 	}
-	u, reason, err = a.trusted(ctx, remote, c.User, c)
+	u, reason, err = a.trusted(ctx, r, r.User)
 	switch {
 	case err != nil && !errors.Is(err, ErrDisabled):
 		return mailbox.User{}, reason, err
-	case c.Proof.certified:
+	case r.Proof.certified:
 		return u, "", err
-	case c.Proof.fault != "":
-		return mailbox.User{}, c.Proof.fault, ErrCredentials
-	case u.Password != c.Proof.hash: // the password was changed during the exchange
+	case r.Proof.fault != "":
+		return mailbox.User{}, r.Proof.fault, ErrCredentials
+	case u.Password != r.Proof.hash: // the password was changed during the exchange
 		return mailbox.User{}, "wrong-password", ErrCredentials
 	}
 	return u, "", err

@@ -32,7 +32,8 @@ func readSCRAM(digest func() hash.Hash, s string) (k scram.StoredCredentials, er
 	if len(parts) != 4 {
 		return k, errBadHash
 	}
-	if k.Iters, err = iterations(parts[0]); err != nil {
+	k.Iters, err = iterations(parts[0])
+	if err != nil {
 		return k, err
 	}
 	var salt []byte

@@ -9,8 +9,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A UserStore stores users. It has the methods of mailstore.Users, but its AddUser has no parameter
-// for mailboxes: the program that creates the Service adds the first mailboxes of a new account.
+// A UserStore stores users. It has the methods of mailstore.Users, but its AddUser takes no
+// mailboxes: the program that creates the Service adds the first mailboxes of a new account.
 type UserStore interface {
 	Directory
 	// UserList returns all users, sorted by name.
@@ -49,17 +49,20 @@ type NewUser struct {
 func (s *Service) Add(ctx context.Context, n NewUser) (mailbox.User, error) {
 	u := mailbox.User{Admin: n.Admin}
 	var err error
-	if u.Name, err = s.names.Normalize(n.Name); err != nil {
+	u.Name, err = s.names.Normalize(n.Name)
+	if err != nil {
 		return mailbox.User{}, err
 	}
-	if u.Aliases, err = s.aliases(u.Name, n.Aliases); err != nil {
+	u.Aliases, err = s.aliases(u.Name, n.Aliases)
+	if err != nil {
 		return mailbox.User{}, err
 	}
 	if err := s.distinct(ctx, u.Name, append([]string{u.Name}, u.Aliases...)); err != nil {
 		return mailbox.User{}, err
 	}
 	if n.Password != "" {
-		if u.Password, err = s.hash(ctx, n.Password); err != nil {
+		u.Password, err = s.hash(ctx, n.Password)
+		if err != nil {
 			return mailbox.User{}, err
 		}
 	}

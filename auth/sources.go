@@ -78,14 +78,15 @@ type SourceStats struct {
 
 // askSources verifies a password with the sources. With ErrCredentials, it also returns the reason,
 // in one word.
-func (a *Authenticator) askSources(ctx context.Context, remote netip.Addr, name string, c Credentials) (mailbox.User, string, error) {
-	password := c.Password
+func (a *Authenticator) askSources(ctx context.Context, r request, name string) (mailbox.User, string, error) {
+	password := r.Password
 	if password == "" || len(password) > MaxPasswordLen {
 		return a.refuse(ctx, password, "no-password")
 	}
-	u, err := a.sourcesFor(c).Verify(ctx, remote, name, password)
-	switch refused, ok := errors.AsType[*RefusedError](err); {
-	case ok:
+	u, err := a.sourcesFor(r.Credentials).Verify(ctx, r.remote, name, password)
+	refused, hasText := errors.AsType[*RefusedError](err)
+	switch {
+	case hasText:
 		return mailbox.User{}, "wrong-password", refused
 	case mailbox.KindOf(err) == mailbox.NonExistent:
 		return a.refuse(ctx, password, "unknown-user")
@@ -107,7 +108,8 @@ func (a *Authenticator) alignRefusal(ctx context.Context, start time.Time, err *
 		return
 	}
 	took := time.Since(start)
-	if e := pause.Sleep(ctx, min(a.slowestRefusal.note(took), maxDisguise)-took); e != nil {
+	slowest := a.slowestRefusal.note(took)
+	if e := pause.Sleep(ctx, min(slowest, maxDisguise)-took); e != nil {
 		*err = &mailbox.Error{Kind: mailbox.Unavailable, Op: "login", Err: e}
 	}
 }

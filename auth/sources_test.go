@@ -117,7 +117,7 @@ func TestNetworks(t *testing.T) {
 				return err
 			},
 			"token": func(remote netip.Addr) error {
-				_, _, err := a.trusted(t.Context(), remote, "alice", Credentials{})
+				_, _, err := a.trusted(t.Context(), request{remote: remote}, "alice")
 				return err
 			},
 		}

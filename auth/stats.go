@@ -32,8 +32,17 @@ type hashCounters struct {
 func (a *Authenticator) Stats() Stats {
 	n, h := &a.counters, &a.o.Hasher.counters
 	return Stats{
-		OK: n.ok.Load(), Cached: n.cached.Load(), Renewed: n.renewed.Load(), Failed: n.failed.Load(), Disabled: n.disabled.Load(),
-		Throttled: n.throttled.Load(), Errors: n.errors.Load(), Delayed: n.delayed.Load(),
-		Hashes: h.done.Load(), HashesRunning: h.running.Load(), HashesWaiting: h.waiting.Load(),
+		OK:        n.ok.Load(),
+		Cached:    n.cached.Load(),
+		Renewed:   n.renewed.Load(),
+		Failed:    n.failed.Load(),
+		Disabled:  n.disabled.Load(),
+		Throttled: n.throttled.Load(),
+		Errors:    n.errors.Load(),
+		Delayed:   n.delayed.Load(),
+
+		Hashes:        h.done.Load(),
+		HashesRunning: h.running.Load(),
+		HashesWaiting: h.waiting.Load(),
 	}
 }

@@ -160,13 +160,12 @@ func (t *throttle) recent(s subject, now time.Time) *failures {
 	return f
 }
 
-// allowance returns the number of a subject's first failures that cause no delay. The parameter
-// known tells whether the user has logged in from the address before.
-func allowance(s scope, known bool) int {
+// allowance returns the number of a subject's first failures that cause no delay.
+func allowance(s scope, knownAddress bool) int {
 	switch {
 	case s == scopeUser:
 		return userAllowance
-	case s == scopeAddress, known:
+	case s == scopeAddress, knownAddress:
 		return addressAllowance
 	}
 	return 0

@@ -180,13 +180,13 @@ func (w *waiter) nextTurn(now time.Time) turn {
 	return latest
 }
 
-// afterRunning postpones the time at as if the subject's attempts in progress had failed. The
-// parameter count is that of the subject's failures.
-func (w *waiter) afterRunning(s subject, count int, at time.Time) time.Time {
+// afterRunning postpones the time at as if the subject's attempts in progress had failed too.
+func (w *waiter) afterRunning(s subject, failures int, at time.Time) time.Time {
 	if !w.checksOthers(s) {
 		return at
 	}
-	return later(at, w.active[s].lastStart.Add(w.delay(w.countWithRunning(s, count))))
+	delay := w.delay(w.countWithRunning(s, failures))
+	return later(at, w.active[s].lastStart.Add(delay))
 }
 
 // checksOthers reports whether the subject has attempts in progress, and none with this password. The

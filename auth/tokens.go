@@ -3,7 +3,6 @@ package auth
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -46,33 +45,38 @@ func (e *TokenError) Unwrap() error { return ErrCredentials }
 
 // verifyToken checks the token of a user in the local store. With ErrCredentials, it also returns
 // the reason.
-func (a *Authenticator) verifyToken(ctx context.Context, remote netip.Addr, c Credentials) (u mailbox.User, reason string, err error) {
+func (a *Authenticator) verifyToken(ctx context.Context, r request) (u mailbox.User, reason string, err error) {
 	if a.o.Tokens == nil {
 		return a.refuse(ctx, "", "no-tokens")
 	}
-	token, err := a.o.Tokens.Verify(ctx, c.Token)
+	token, err := a.o.Tokens.Verify(ctx, r.Token)
 	if refused, ok := errors.AsType[*TokenError](err); ok {
 		return mailbox.User{}, refused.Reason, err
-	} else if err != nil {
+	}
+	if err != nil {
 		return mailbox.User{}, "", err
 	}
-	u, reason, err = a.trusted(ctx, remote, token.User, c)
-	if err == nil && c.User != "" && !a.isNameOf(u, c.User) {
+	u, reason, err = a.trusted(ctx, r, token.User)
+	if err != nil {
+		return u, reason, err
+	}
+	if r.User != "" && !a.isNameOf(u, r.User) {
 		return mailbox.User{}, "token-of-other-user", ErrCredentials
 	}
-	if err == nil && c.Until != nil {
-		*c.Until = token.Expires
+	if r.Until != nil {
+		*r.Until = token.Expires
 	}
-	return u, reason, err
+	return u, "", nil
 }
 
 // trusted returns the user with this name, if the user may log in. The caller has verified the
 // client without a password. With ErrCredentials, trusted also returns the reason.
-func (a *Authenticator) trusted(ctx context.Context, remote netip.Addr, name string, c Credentials) (u mailbox.User, reason string, err error) {
-	if name, err = a.o.Names.Normalize(name); err != nil {
+func (a *Authenticator) trusted(ctx context.Context, r request, name string) (u mailbox.User, reason string, err error) {
+	name, err = a.o.Names.Normalize(name)
+	if err != nil {
 		return mailbox.User{}, "bad-name", ErrCredentials
 	}
-	u, err = a.usersFor(c).User(ctx, name)
+	u, err = a.usersFor(r.Credentials).User(ctx, name)
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent:
 		return mailbox.User{}, "unknown-user", ErrCredentials
@@ -80,7 +84,7 @@ func (a *Authenticator) trusted(ctx context.Context, remote netip.Addr, name str
 		return mailbox.User{}, "", err
 	case u.Disabled, u.Locked():
 		return u, "", ErrDisabled
-	case !permits(u.From, remote):
+	case !permits(u.From, r.remote):
 		return u, "address", ErrAddress
 	}
 	return u, "", nil

@@ -24,25 +24,33 @@ const (
 	reasonExpired = "token-expired" // the token was valid earlier
 )
 
+// maxClockSkew is how far the provider's clock may be ahead.
+const maxClockSkew = time.Minute
+
 // check decides whether a token with these claims is accepted.
 func (c claims) check(o *Options, now time.Time) (why refusal, ok bool) {
-	if issuer := c.text("iss"); o.Issuer != "" && issuer != o.Issuer && (issuer != "" || o.Introspection == "") {
-		return refusal{"token-issuer", issuer}, false // the answer to an introspection need not have an issuer
+	introspected := o.Introspection != "" // such an answer need not have an issuer or an expiry
+	issuer := c.text("iss")
+	needsIssuer := o.Issuer != "" && (issuer != "" || !introspected)
+	if needsIssuer && issuer != o.Issuer {
+		return refusal{"token-issuer", issuer}, false
 	}
 	expires := c.time("exp")
-	if expires.IsZero() && o.Introspection == "" {
+	if expires.IsZero() && !introspected {
 		return refusal{"token-without-expiry", ""}, false
 	}
-	// Clocks may differ by a minute.
-	if begins := c.time("nbf"); now.Add(time.Minute).Before(begins) {
+	begins := c.time("nbf")
+	if now.Add(maxClockSkew).Before(begins) {
 		return refusal{"token-not-valid-yet", begins.UTC().Format(time.RFC3339)}, false
 	}
-	if audience := c.list("aud"); len(o.Audience) > 0 && !common(audience, o.Audience) {
+	audience := c.list("aud")
+	if len(o.Audience) > 0 && !common(audience, o.Audience) {
 		return refusal{"token-audience", strings.Join(audience, ",")}, false
 	}
 	// The program that has requested the token is in the claim azp of ID tokens, and in client_id
 	// of access tokens (RFC 9068). Okta calls it cid, and Microsoft appid.
-	if client := cmp.Or(c.text("azp"), c.text("client_id"), c.text("cid"), c.text("appid")); len(o.Clients) > 0 && !slices.Contains(o.Clients, client) {
+	client := cmp.Or(c.text("azp"), c.text("client_id"), c.text("cid"), c.text("appid"))
+	if len(o.Clients) > 0 && !slices.Contains(o.Clients, client) {
 		return refusal{"token-client", client}, false
 	}
 	scopes := append(c.list("scope"), c.list("scp")...) // Microsoft and Okta call it scp

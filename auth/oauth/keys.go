@@ -22,7 +22,12 @@ const (
 )
 
 // algorithms lists the accepted kinds of signatures. All of them use public keys.
-var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
+var algorithms = []jose.SignatureAlgorithm{
+	jose.RS256, jose.RS384, jose.RS512,
+	jose.PS256, jose.PS384, jose.PS512,
+	jose.ES256, jose.ES384, jose.ES512,
+	jose.EdDSA,
+}
 
 // errNoKeys means that the provider has answered, and has withdrawn all keys.
 var errNoKeys = errors.New("has no key that can verify tokens")
@@ -60,7 +65,8 @@ func (k *keys) verify(ctx context.Context, token string) ([]byte, error) {
 	if payload := f.verify(signed); payload != nil {
 		return payload, nil
 	}
-	if f = k.fetch(ctx, keysPause); f.err != nil {
+	f = k.fetch(ctx, keysPause)
+	if f.err != nil {
 		return nil, f.err
 	}
 	return f.verify(signed), nil

@@ -96,7 +96,13 @@ func (v *Verifier) Verify(ctx context.Context, token string) (auth.Token, error)
 // refuse returns the error for a refused token. The error tells the client where to get another
 // token.
 func (v *Verifier) refuse(why refusal) error {
-	e := &auth.TokenError{Expired: why.reason == reasonExpired, Reason: why.reason, Found: harmless(why.found), Status: "invalid_token", Scope: strings.Join(v.o.Scopes, " ")}
+	e := &auth.TokenError{
+		Expired: why.reason == reasonExpired,
+		Reason:  why.reason,
+		Found:   harmless(why.found),
+		Status:  "invalid_token",
+		Scope:   strings.Join(v.o.Scopes, " "),
+	}
 	if why.reason == reasonScope {
 		e.Status = "insufficient_scope"
 	}

@@ -25,19 +25,30 @@ func (s *Source) Access(ctx context.Context, user string) error {
 // error is of kind NonExistent if the user has left the sources. It is nil if no source can tell.
 func (s *Set) Access(ctx context.Context, user string) error {
 	s.Forget(user)
-	served, unsure := false, false
-	_, e, err := s.find(ctx, Login{User: user}, func(a Answer) {
-		served = served || !errors.Is(a.Err, ErrNotServed)
-		unsure = unsure || errors.Is(a.Err, ErrNoLookup)
-	})
+	var answers answerTally
+	_, e, err := s.find(ctx, Login{User: user}, answers.add)
 	switch {
 	case err == nil:
 		return e.access()
-	case mailbox.KindOf(err) == mailbox.NonExistent && (unsure || !served):
+	case mailbox.KindOf(err) == mailbox.NonExistent && answers.inconclusive():
 		return nil
 	}
 	return err
 }
+
+// An answerTally sums up the answers to a lookup without a password.
+type answerTally struct {
+	served bool // a source is responsible for the name
+	unsure bool // a source finds users only with their password
+}
+
+func (t *answerTally) add(a Answer) {
+	t.served = t.served || !errors.Is(a.Err, ErrNotServed)
+	t.unsure = t.unsure || errors.Is(a.Err, ErrNoLookup)
+}
+
+// inconclusive reports whether a user may exist although no source has found the name.
+func (t *answerTally) inconclusive() bool { return t.unsure || !t.served }
 
 func (e Entry) access() error {
 	if e.Disabled || e.NoLogin || e.locked {
@@ -53,9 +64,6 @@ func (h Hashes) isLocked(stored string) bool {
 	if stored == "" {
 		return false
 	}
-	if h.Scheme != "" && !auth.LooksHashed(stored) {
-		stored = "{" + h.Scheme + "}" + stored
-	}
-	secret, err := auth.ParseSecret(stored)
+	secret, err := auth.ParseSecret(h.withScheme(stored))
 	return err != nil || strings.HasPrefix(secret.Hash, mailbox.LockMark)
 }

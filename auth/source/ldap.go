@@ -97,27 +97,43 @@ func (d *LDAP) Find(ctx context.Context, l Login) (e Entry, err error) {
 		return e, ErrNoLookup
 	}
 	err = d.use(ctx, func(c *ldapConn) (err error) {
-		if dn := fill(d.o.UserDN, l, ldap.EscapeDN); dn != "" {
-			if err = d.bind(c, dn, l.Password); err == nil && d.o.Place != (PlaceAttributes{}) {
-				e, _, err = d.find(c, ldap.SearchRequest{BaseDN: dn, Scope: ldap.ScopeBaseObject, Filter: "(objectClass=*)"})
-			}
-			if err == ErrUnknown {
-				err = fmt.Errorf("%w: %q may not read its own attributes", errEntry, dn)
-			}
-			return err
+		if d.o.UserDN != "" {
+			e, err = d.findByDN(c, l)
+		} else {
+			e, err = d.findBySearch(c, l)
 		}
-		if err = d.bindForSearch(c); err != nil {
-			return err
-		}
-		var dn string
-		e, dn, err = d.find(c, ldap.SearchRequest{BaseDN: d.o.Base, Scope: ldap.ScopeWholeSubtree, Filter: fill(d.o.Filter, Login{User: l.User, Protocol: l.Protocol, Delivery: l.Delivery}, ldap.EscapeFilter)})
-		if err != nil || l.Password == "" {
-			return err
-		}
-		return d.bind(c, dn, l.Password)
+		return err
 	})
 	e.hasPassword = !d.o.NoPassword
 	return e, err
+}
+
+// findByDN binds with the DN from the template, and reads the user's server with the user's rights.
+func (d *LDAP) findByDN(c *ldapConn, l Login) (Entry, error) {
+	dn := fill(d.o.UserDN, l, ldap.EscapeDN)
+	err := d.bind(c, dn, l.Password)
+	if err != nil || d.o.Place == (PlaceAttributes{}) {
+		return Entry{}, err
+	}
+	e, _, err := d.find(c, ldap.SearchRequest{BaseDN: dn, Scope: ldap.ScopeBaseObject, Filter: "(objectClass=*)"})
+	if err == ErrUnknown {
+		return e, fmt.Errorf("%w: %q may not read its own attributes", errEntry, dn)
+	}
+	return e, err
+}
+
+// findBySearch searches the user's entry, and binds with its DN if the login has a password.
+func (d *LDAP) findBySearch(c *ldapConn, l Login) (Entry, error) {
+	if err := d.bindForSearch(c); err != nil {
+		return Entry{}, err
+	}
+	withoutPassword := Login{User: l.User, Protocol: l.Protocol, Delivery: l.Delivery}
+	filter := fill(d.o.Filter, withoutPassword, ldap.EscapeFilter)
+	e, dn, err := d.find(c, ldap.SearchRequest{BaseDN: d.o.Base, Scope: ldap.ScopeWholeSubtree, Filter: filter})
+	if err != nil || l.Password == "" {
+		return e, err
+	}
+	return e, d.bind(c, dn, l.Password)
 }
 
 func (d *LDAP) usesProtocol() bool { return strings.Contains(d.o.Filter, "{protocol}") }
@@ -138,7 +154,11 @@ func (d *LDAP) bindForSearch(c *ldapConn) error {
 	if c.searches {
 		return nil
 	}
-	_, err := c.SimpleBind(&ldap.SimpleBindRequest{Username: d.o.BindDN, Password: d.o.BindPassword, AllowEmptyPassword: d.o.BindDN == ""})
+	_, err := c.SimpleBind(&ldap.SimpleBindRequest{
+		Username:           d.o.BindDN,
+		Password:           d.o.BindPassword,
+		AllowEmptyPassword: d.o.BindDN == "",
+	})
 	if err != nil {
 		return fmt.Errorf("bind as %q for searches: %w", d.o.BindDN, err)
 	}
@@ -182,7 +202,8 @@ func (a PlaceAttributes) read(entry *ldap.Entry, p *auth.Place) error {
 	var host, tls string
 	fields := []*string{&p.Port, &host, &tls, &p.User}
 	for i, name := range []string{a.Port, a.Host, a.TLS, a.User} {
-		switch values := entry.GetEqualFoldAttributeValues(name); {
+		values := entry.GetEqualFoldAttributeValues(name)
+		switch {
 		case name == "" || len(values) == 0:
 		case len(values) > 1: // LDAP does not keep their order
 			return fmt.Errorf("%w: %q has several values of %s", errEntry, entry.DN, name)

@@ -12,8 +12,11 @@ import (
 // bind checks a password by a bind with the DN of the user. Errors include the text of the server.
 func (d *LDAP) bind(c *ldapConn, dn, password string) error {
 	c.searches = false
-	r, err := c.SimpleBind(&ldap.SimpleBindRequest{Username: dn, Password: password,
-		Controls: []ldap.Control{ldap.NewControlBeheraPasswordPolicy()}}) // asks for the reason of a refusal
+	r, err := c.SimpleBind(&ldap.SimpleBindRequest{
+		Username: dn,
+		Password: password,
+		Controls: []ldap.Control{ldap.NewControlBeheraPasswordPolicy()}, // asks for the reason of a refusal
+	})
 	var controls []ldap.Control
 	if r != nil {
 		controls = r.Controls
@@ -29,18 +32,31 @@ func (d *LDAP) bindError(controls []ldap.Control, err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case ldap.IsErrorAnyOf(err, ldap.LDAPResultInvalidCredentials, ldap.LDAPResultInappropriateAuthentication, ldap.LDAPResultNoSuchObject):
-		reason := auth.ErrCredentials
-		if m := activeDirectoryReason.FindStringSubmatch(err.Error()); m != nil && activeDirectoryErrors[m[1]] != nil {
-			reason = activeDirectoryErrors[m[1]]
-		} else if d.o.UserDN != "" {
-			reason = ErrRefused
-		}
-		return fmt.Errorf("%w: %w", reason, err)
+	case ldap.IsErrorAnyOf(err, wrongCredentialCodes...):
+		return fmt.Errorf("%w: %w", d.refusalReason(err), err)
 	case ldap.IsErrorAnyOf(err, ldap.LDAPResultUnwillingToPerform, ldap.LDAPResultConstraintViolation):
 		return fmt.Errorf("%w: %w", auth.ErrDisabled, err) // locked, by 389 Directory Server
 	}
 	return fmt.Errorf("bind as the user: %w", err)
+}
+
+// wrongCredentialCodes are the results with which servers refuse a wrong DN or password.
+var wrongCredentialCodes = []uint16{
+	ldap.LDAPResultInvalidCredentials,
+	ldap.LDAPResultInappropriateAuthentication,
+	ldap.LDAPResultNoSuchObject,
+}
+
+// refusalReason returns the meaning of an error with one of wrongCredentialCodes.
+func (d *LDAP) refusalReason(err error) error {
+	match := activeDirectoryReason.FindStringSubmatch(err.Error())
+	if match != nil && activeDirectoryErrors[match[1]] != nil {
+		return activeDirectoryErrors[match[1]]
+	}
+	if d.o.UserDN != "" {
+		return ErrRefused // no search has shown that the user exists
+	}
+	return auth.ErrCredentials
 }
 
 // policyError returns the reason for which a server with password policies refuses the right

@@ -74,15 +74,15 @@ func (d *LDAP) use(ctx context.Context, ask func(*ldapConn) error) error {
 	return errors.Join(faults...)
 }
 
-// share returns a context for the work with one server. The parameter servers is the number of
-// servers that can still be tried, including this one. They share the remaining time of ctx
-// equally, so a server that does not answer leaves time for the others.
-func share(ctx context.Context, servers int) (context.Context, context.CancelFunc) {
+// share returns a context for the work with one server. The untried servers, including this one,
+// share the remaining time of ctx equally, so a server that does not answer leaves time for the
+// others.
+func share(ctx context.Context, untried int) (context.Context, context.CancelFunc) {
 	deadline, ok := ctx.Deadline()
-	if !ok || servers < 2 {
+	if !ok || untried < 2 {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, time.Until(deadline)/time.Duration(servers))
+	return context.WithTimeout(ctx, time.Until(deadline)/time.Duration(untried))
 }
 
 // kept returns an idle connection, or nil if there is none.
@@ -109,7 +109,8 @@ func (d *LDAP) try(ctx context.Context, c *ldapConn, ask func(*ldapConn) error) 
 			err = fmt.Errorf("the server's answer is malformed: %v", p)
 			c.socket.Close()
 		}
-		if !stop() || isBroken(err) {
+		inTime := stop()
+		if !inTime || isBroken(err) {
 			c.Close()
 			return
 		}
@@ -128,7 +129,8 @@ func isBroken(err error) bool {
 		return e.ResultCode >= ldap.ErrorNetwork || // the codes from there on are those of package ldap
 			e.ResultCode == ldap.LDAPResultBusy || e.ResultCode == ldap.LDAPResultUnavailable
 	}
-	answered := errors.Is(err, ErrUnknown) || errors.Is(err, errEntry) || errors.Is(err, auth.ErrDisabled) || errors.Is(err, auth.ErrExpired)
+	answered := errors.Is(err, ErrUnknown) || errors.Is(err, errEntry) ||
+		errors.Is(err, auth.ErrDisabled) || errors.Is(err, auth.ErrExpired)
 	return err != nil && !answered
 }
 
@@ -138,7 +140,8 @@ func (d *LDAP) dial(ctx context.Context, address string) (*ldapConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	port := cmp.Or(u.Port(), map[string]string{"ldap": ldap.DefaultLdapPort, "ldaps": ldap.DefaultLdapsPort}[u.Scheme])
+	defaultPorts := map[string]string{"ldap": ldap.DefaultLdapPort, "ldaps": ldap.DefaultLdapsPort}
+	port := cmp.Or(u.Port(), defaultPorts[u.Scheme])
 	nc, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), port))
 	if err != nil {
 		return nil, err

@@ -24,7 +24,8 @@ func (s *Source) Users(ctx context.Context, query string) ([]string, error) {
 func (f *PasswdFile) list() (names []string, _ error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.refresh(); f.users == nil || f.partial {
+	err := f.refresh()
+	if f.users == nil || f.partial {
 		return nil, err
 	}
 	for _, u := range f.users { // an alias repeats the name
@@ -49,16 +50,25 @@ func (s *SQL) list(ctx context.Context, query string) (names []string, _ error) 
 	return names, rows.Err()
 }
 
+// ldapPage is the number of entries in one answer of a listing.
+const ldapPage = 250
+
 func (d *LDAP) list(ctx context.Context, filter string) (names []string, err error) {
 	err = d.use(ctx, func(c *ldapConn) error {
 		if err := d.bindForSearch(c); err != nil {
 			return err
 		}
 		names = nil // of another server
-		for page := ldap.NewControlPaging(250); ; {
+		page := ldap.NewControlPaging(ldapPage)
+		for {
 			c.socket.left.Store(ldapAnswer) // the limit is for each page
-			result, err := c.Search(&ldap.SearchRequest{BaseDN: d.o.Base, Scope: ldap.ScopeWholeSubtree, Filter: filter,
-				Attributes: []string{d.o.NameAttribute}, Controls: []ldap.Control{page}})
+			result, err := c.Search(&ldap.SearchRequest{
+				BaseDN:     d.o.Base,
+				Scope:      ldap.ScopeWholeSubtree,
+				Filter:     filter,
+				Attributes: []string{d.o.NameAttribute},
+				Controls:   []ldap.Control{page},
+			})
 			if err != nil {
 				return err
 			}

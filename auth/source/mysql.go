@@ -34,7 +34,8 @@ func openMySQL(dsn string) (*sql.DB, error) {
 func mysqlConfig(dsn string) (*mysql.Config, error) {
 	u, err := url.Parse(dsn)
 	if err != nil || u.Opaque != "" {
-		return nil, errors.New("not a URL such as mysql://user:password@host/database (in the password, write % for special characters as %25, and so on)")
+		return nil, errors.New("not a URL such as mysql://user:password@host/database " +
+			"(in the password, write % for special characters as %25, and so on)")
 	}
 	c := mysql.NewConfig()
 	c.User = u.User.Username()
@@ -47,7 +48,8 @@ func mysqlConfig(dsn string) (*mysql.Config, error) {
 	c.Logger = silent{} // errors are returned too
 	mode, authority := "", ""
 	for name, values := range u.Query() {
-		switch value := values[len(values)-1]; name {
+		value := values[len(values)-1]
+		switch name {
 		case "socket":
 			c.Net, c.Addr = "unix", value
 		case "ssl-mode":
@@ -59,7 +61,8 @@ func mysqlConfig(dsn string) (*mysql.Config, error) {
 		}
 	}
 	if c.Net == "tcp" && u.Hostname() == "" {
-		return nil, errors.New("the host is missing; allowed: mysql://user:password@host/database, or mysql://user@/database?socket=/run/mysqld/mysqld.sock")
+		return nil, errors.New("the host is missing; allowed: mysql://user:password@host/database, " +
+			"or mysql://user@/database?socket=/run/mysqld/mysqld.sock")
 	}
 	switch {
 	case c.Net == "unix":

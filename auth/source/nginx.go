@@ -64,18 +64,10 @@ func (n *Nginx) Find(ctx context.Context, l Login) (e Entry, err error) {
 			return e, err
 		}
 		h := answer.Header
-		switch status := h.Get("Auth-Status"); {
+		status := h.Get("Auth-Status")
+		switch {
 		case status == "OK":
-			e.From = only(l.Remote)
-			e.Place = auth.Place{Host: h.Get("Auth-Server"), Port: h.Get("Auth-Port"), User: h.Get("Auth-User")}
-			if p := h.Get("Auth-Pass"); p != l.Password {
-				e.Place.Password = p
-			}
-			if name, _, _ := strings.Cut(e.Place.User, "*"); name != "" && name != l.User { // without a master user
-				e.Names = []string{name}
-			}
-			e.mayOnlyRoute, e.portForProtocol = true, l.Protocol != auth.ProtocolSieve
-			return e, nil
+			return nginxEntry(h, l), nil
 		case status == "WAIT":
 			if pause.Sleep(ctx, max(authWait(h), time.Second)) != nil {
 				return e, errors.New("the service demands a longer pause than the source's timeout allows")
@@ -90,6 +82,22 @@ func (n *Nginx) Find(ctx context.Context, l Login) (e Entry, err error) {
 	}
 }
 
+// nginxEntry returns the entry in an answer that accepts a login.
+func nginxEntry(h http.Header, l Login) (e Entry) {
+	e.From = only(l.Remote)
+	e.Place = auth.Place{Host: h.Get("Auth-Server"), Port: h.Get("Auth-Port"), User: h.Get("Auth-User")}
+	if password := h.Get("Auth-Pass"); password != l.Password {
+		e.Place.Password = password
+	}
+	name, _, _ := strings.Cut(e.Place.User, "*") // without a master user
+	if name != "" && name != l.User {
+		e.Names = []string{name}
+	}
+	e.mayOnlyRoute = true
+	e.portForProtocol = l.Protocol != auth.ProtocolSieve
+	return e
+}
+
 // authWait returns the time in Auth-Wait, but at most a minute.
 func authWait(h http.Header) time.Duration {
 	seconds, _ := strconv.ParseUint(h.Get("Auth-Wait"), 10, 16)
@@ -99,7 +107,13 @@ func authWait(h http.Header) time.Duration {
 // nginxRefusal returns a refusal as nginx passes it on: with the service's text, and either after the
 // seconds in Auth-Wait or with the end of the connection.
 func nginxRefusal(status string, wait time.Duration) *auth.RefusedError {
-	refusal := &auth.RefusedError{Err: auth.ErrCredentials, Code: "AUTHENTICATIONFAILED", Text: status[:min(len(status), 200)], Wait: wait}
+	const maxText = 200
+	refusal := &auth.RefusedError{
+		Err:  auth.ErrCredentials,
+		Code: "AUTHENTICATIONFAILED",
+		Text: status[:min(len(status), maxText)],
+		Wait: wait,
+	}
 	if wait == 0 {
 		refusal.Err = fmt.Errorf("%w: %w", auth.ErrCredentials, auth.ErrLastAttempt)
 	}

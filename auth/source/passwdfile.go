@@ -144,14 +144,14 @@ func (f *PasswdFile) refresh() error {
 	return f.fault
 }
 
-// setFault records the result of an attempt to read the file, and logs a fault once. The parameter
-// previous tells whether the previous version stays in use.
-func (f *PasswdFile) setFault(fault error, previous bool) {
+// setFault records the result of an attempt to read the file, and logs a fault once.
+func (f *PasswdFile) setFault(fault error, previousInUse bool) {
 	switch {
 	case fault == nil:
 		f.o.Log.Info().Str("file", f.o.Path).Int("names", len(f.users)).Msg("the file with users was read")
 	case f.fault == nil || fault.Error() != f.fault.Error():
-		f.o.Log.Error().Err(fault).Str("file", f.o.Path).Bool("previous_version_in_use", previous).Msg("the file with users has a fault")
+		f.o.Log.Error().Err(fault).Str("file", f.o.Path).Bool("previous_version_in_use", previousInUse).
+			Msg("the file with users has a fault")
 	}
 	f.fault = fault
 }

@@ -34,11 +34,12 @@ type Location struct {
 func (s *Source) Locate(ctx context.Context, l Login, fresh bool) (Location, error) {
 	start := time.Now()
 	e, err := s.ask(ctx, Login{User: l.User, Remote: l.Remote, Protocol: l.Protocol, Delivery: l.Delivery}, fresh)
-	verify := !l.Delivery && (errors.Is(err, ErrNoLookup) || err == nil && (e.Place.Password != "" || e.hasPassword && l.Password != ""))
+	verify := needsVerification(l, e, err)
 	if verify {
 		e, err = s.verified(ctx, l)
 	} else {
-		e.Place.Password, e.Place.Master = "", ""
+		e.Place.Password = ""
+		e.Place.Master = ""
 	}
 	if err == nil {
 		err = e.checkPlace(l)
@@ -50,8 +51,28 @@ func (s *Source) Locate(ctx context.Context, l Login, fresh bool) (Location, err
 	if e.sameName {
 		e.Names = nil
 	}
-	return Location{Place: e.Place, Names: e.Names, HasPassword: e.hasPassword, Verified: verify && e.hasPassword || e.Place.Password != "",
-		PortForProtocol: e.portForProtocol, Remembered: e.remembered}, nil
+	return Location{
+		Place:           e.Place,
+		Names:           e.Names,
+		HasPassword:     e.hasPassword,
+		Verified:        verify && e.hasPassword || e.Place.Password != "",
+		PortForProtocol: e.portForProtocol,
+		Remembered:      e.remembered,
+	}, nil
+}
+
+// needsVerification reports whether the source must check the password of a login, after a lookup
+// without the password has returned e and err.
+func needsVerification(l Login, e Entry, err error) bool {
+	switch {
+	case l.Delivery:
+		return false
+	case err != nil:
+		return errors.Is(err, ErrNoLookup)
+	case e.Place.Password != "": // the server will never see the client's password
+		return true
+	}
+	return e.hasPassword && l.Password != ""
 }
 
 // Place is like Locate, but returns only the server.
@@ -71,7 +92,8 @@ func (s *Source) refusal(l Login, err error) error {
 	}
 	if refused, ok := errors.AsType[*auth.RefusedError](err); ok {
 		return refused
-	} else if errors.Is(err, auth.ErrAddress) {
+	}
+	if errors.Is(err, auth.ErrAddress) {
 		return auth.ErrAddress
 	}
 	return auth.ErrCredentials

@@ -73,10 +73,13 @@ func (s *Set) Source(name string) *Source {
 	return nil
 }
 
+// lookupProtocols has all values of lookupKey.protocol.
+var lookupProtocols = []string{"", auth.ProtocolIMAP, auth.ProtocolPOP3, auth.ProtocolSieve, auth.ProtocolSMTP, protocolLMTP}
+
 // Forget forgets the remembered answers about a user.
 func (s *Set) Forget(user string) {
 	for _, src := range s.o.Sources {
-		for _, protocol := range []string{"", auth.ProtocolIMAP, auth.ProtocolPOP3, auth.ProtocolSieve, auth.ProtocolSMTP, protocolLMTP} {
+		for _, protocol := range lookupProtocols {
 			src.lookups.Remove(lookupKey{user, protocol})
 		}
 	}
@@ -125,8 +128,11 @@ type setFor struct {
 
 func (s setFor) Verify(ctx context.Context, remote netip.Addr, name, password string) (mailbox.User, error) {
 	l := s.login
-	l.User, l.Password, l.Remote = name, password, remote
-	u, err, _ := s.logins.Do(fmt.Sprintf("%v %s %d %d %s %s", remote, l.Protocol, l.Port, l.Attempt, name, password), func() (any, error) {
+	l.User = name
+	l.Password = password
+	l.Remote = remote
+	key := fmt.Sprintf("%v %s %d %d %s %s", remote, l.Protocol, l.Port, l.Attempt, name, password)
+	u, err, _ := s.logins.Do(key, func() (any, error) {
 		// Other clients may wait for this answer too, so it does not depend on this client.
 		ctx := context.WithoutCancel(ctx)
 		known, e, err := s.find(ctx, l, nil)
@@ -144,11 +150,8 @@ func (s setFor) User(ctx context.Context, name string) (mailbox.User, error) {
 	if exists && (err != nil || u.Password != "") {
 		return u, err
 	}
-	served, unsure := false, false
-	known, e, err := s.find(ctx, Login{User: cmp.Or(u.Name, name), Protocol: s.login.Protocol}, func(a Answer) {
-		served = served || !errors.Is(a.Err, ErrNotServed)
-		unsure = unsure || errors.Is(a.Err, ErrNoLookup)
-	})
+	var answers answerTally
+	known, e, err := s.find(ctx, Login{User: cmp.Or(u.Name, name), Protocol: s.login.Protocol}, answers.add)
 	switch {
 	case err == nil:
 		e.NoLogin = e.NoLogin || e.locked // also for app passwords, tokens and certificates
@@ -156,7 +159,7 @@ func (s setFor) User(ctx context.Context, name string) (mailbox.User, error) {
 	case exists && errors.Is(err, auth.ErrDisabled):
 		u.Disabled = true
 		return u, nil
-	case exists && mailbox.KindOf(err) == mailbox.NonExistent && (unsure || !served):
+	case exists && mailbox.KindOf(err) == mailbox.NonExistent && answers.inconclusive():
 		return u, nil // no source can tell whether the user still exists
 	}
 	return mailbox.User{}, err
@@ -176,7 +179,8 @@ func (s *Set) ownAccount(ctx context.Context, login, account string, e Entry) (m
 	case u.Password != "":
 		reason = "the source names an account whose user has a password in the store"
 	default:
-		u.Disabled, u.From = u.Disabled || e.NoLogin, e.From
+		u.Disabled = u.Disabled || e.NoLogin
+		u.From = e.From
 		return u, nil
 	}
 	s.o.Log.Warn().Str("user", login).Str("account", u.Name).Msg("login refused: " + reason)
@@ -198,13 +202,15 @@ func (s *Set) Recipient(ctx context.Context, name string) (mailbox.User, error) 
 	if mailbox.KindOf(err) != mailbox.NonExistent || strings.HasPrefix(name, "*@") {
 		return u, err
 	}
-	if has, storeErr := s.hasWithoutDetail(ctx, name); has || storeErr != nil {
+	has, storeErr := s.hasWithoutDetail(ctx, name)
+	if has || storeErr != nil {
 		return u, cmp.Or(storeErr, err)
 	}
 	known, _, err := s.find(ctx, Login{User: name, Delivery: true}, nil)
 	if errors.Is(err, auth.ErrDisabled) {
 		return mailbox.User{}, disabled
-	} else if err != nil {
+	}
+	if err != nil {
 		return mailbox.User{}, err
 	}
 	return s.account(ctx, known)
@@ -309,7 +315,12 @@ func (s *Set) find(ctx context.Context, l Login, report func(Answer)) (string, E
 		}
 		if refused, ok := errors.AsType[*auth.RefusedError](err); ok {
 			// The source's own text would tell strangers which names the store has.
-			unknown.Err = &auth.RefusedError{Err: refused.Err, Code: refused.Code, Text: "wrong user name or password", Wait: refused.Wait}
+			unknown.Err = &auth.RefusedError{
+				Err:  refused.Err,
+				Code: refused.Code,
+				Text: "wrong user name or password",
+				Wait: refused.Wait,
+			}
 		}
 		took := time.Since(start)
 		src.record(l.User, err, took)
@@ -334,11 +345,13 @@ func (s *Set) find(ctx context.Context, l Login, report func(Answer)) (string, E
 // too. A service for nginx may only name a server, and leave the password to it. Services count wrong
 // passwords, so the question is asked only once after the start, and before each new account.
 func (s *Set) checkVerifies(ctx context.Context, src *Source, l Login, account string) error {
-	if _, err := s.o.Accounts.User(ctx, account); err == nil && src.verifies.Load() {
+	_, err := s.o.Accounts.User(ctx, account)
+	if err == nil && src.verifies.Load() {
 		return nil
 	}
 	l.Password = rand.Text()
-	switch _, err := src.ask(ctx, l, true); {
+	_, err = src.ask(ctx, l, true)
+	switch {
 	case errors.Is(err, ErrRefused):
 		src.verifies.Store(true)
 		return nil
@@ -347,15 +360,15 @@ func (s *Set) checkVerifies(ctx context.Context, src *Source, l Login, account s
 	}
 	src.verifies.Store(false)
 	if due, more := src.faults.Due("routes"); due {
-		src.log.Warn().Str("user", l.User).Int("not_logged", more).Msg("a source of users accepts any password, so it admits no local user")
+		src.log.Warn().Str("user", l.User).Int("not_logged", more).
+			Msg("a source of users accepts any password, so it admits no local user")
 	}
 	return fmt.Errorf("%w: the service accepts any password for this name, and no upstream has the user", ErrRefused)
 }
 
-// accountName returns the name of a user's account. If the source gives no own names,
-// the account has the login name. Of several names, the account has
-// one under which it exists already. So the account stays the same if the source lists its names in
-// another order, or adds one.
+// accountName returns the name of a user's account. If the source gives no own names, the account
+// has the login name. Of several names, the account has one under which it exists already. So the
+// account stays the same if the source lists its names in another order, or adds one.
 func (s *Set) accountName(ctx context.Context, src *Source, login string, own []string) (string, error) {
 	var names []string
 	var fault error
@@ -386,7 +399,8 @@ func (s *Set) accountName(ctx context.Context, src *Source, login string, own []
 		u, err := s.o.Accounts.User(ctx, name)
 		if err == nil && u.Name == name && u.Password == "" {
 			return name, nil
-		} else if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
+		}
+		if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
 			return "", err
 		}
 	}

@@ -137,7 +137,12 @@ type lookup struct {
 
 // NewSource returns a Source.
 func NewSource(o SourceOptions) *Source {
-	return &Source{o: o, slots: make(chan struct{}, o.Connections), lookups: lru.Expiring[lookupKey, lookup]{Life: o.Remember, Max: o.Size}, log: zerolog.Nop()}
+	return &Source{
+		o:       o,
+		slots:   make(chan struct{}, o.Connections),
+		lookups: lru.Expiring[lookupKey, lookup]{Life: o.Remember, Max: o.Size},
+		log:     zerolog.Nop(),
+	}
 }
 
 // ask asks the Backend. Unless fresh is set, it may answer from the remembered lookups.
@@ -167,7 +172,8 @@ func (s *Source) ask(ctx context.Context, l Login, fresh bool) (e Entry, err err
 		s.lookups.Put(key, lookup{entry: e, err: err})
 	}
 	for _, field := range e.ignored {
-		if s.ignored.add(field) {
+		isNew := s.ignored.add(field)
+		if isNew {
 			s.log.Warn().Str("field", field).Str("user", l.User).Msg("a source of users has a field that Starling ignores")
 		}
 	}
@@ -185,22 +191,31 @@ func (s *Source) record(user string, err error, took time.Duration) {
 		s.ok.Add(1)
 	case errors.Is(err, ErrUnknown), errors.Is(err, ErrNoLookup):
 		s.unknown.Add(1)
-	case errors.Is(err, ErrRefused), errors.Is(err, auth.ErrCredentials), errors.Is(err, auth.ErrDisabled), errors.Is(err, auth.ErrExpired):
+	case errors.Is(err, ErrRefused), errors.Is(err, auth.ErrCredentials),
+		errors.Is(err, auth.ErrDisabled), errors.Is(err, auth.ErrExpired):
 		s.refused.Add(1)
 	case errors.Is(err, errEntry):
 		s.errors.Add(1)
 		if due, more := s.faults.Due("entry"); due {
-			s.log.Error().Err(err).Str("user", user).Int("not_logged", more).Msg("a source of users has a faulty entry: this user cannot log in")
+			s.log.Error().Err(err).Str("user", user).Int("not_logged", more).
+				Msg("a source of users has a faulty entry: this user cannot log in")
 		}
 	default:
 		s.errors.Add(1)
 		if due, more := s.faults.Due(""); due {
-			s.log.Error().Err(err).Dur("after", took).Int("not_logged", more).Msg("a source of users does not work: its users cannot log in for now")
+			s.log.Error().Err(err).Dur("after", took).Int("not_logged", more).
+				Msg("a source of users does not work: its users cannot log in for now")
 		}
 	}
 }
 
 func (s *Source) stats() auth.SourceStats {
-	return auth.SourceStats{Name: s.o.Name, OK: s.ok.Load(), Refused: s.refused.Load(), Unknown: s.unknown.Load(), Errors: s.errors.Load(),
-		Spent: time.Duration(s.spent.Load())}
+	return auth.SourceStats{
+		Name:    s.o.Name,
+		OK:      s.ok.Load(),
+		Refused: s.refused.Load(),
+		Unknown: s.unknown.Load(),
+		Errors:  s.errors.Load(),
+		Spent:   time.Duration(s.spent.Load()),
+	}
 }

@@ -43,15 +43,17 @@ var _ Finder = (*SQL)(nil)
 // NewSQL returns an SQL. It does not connect yet.
 func NewSQL(o SQLOptions) (s *SQL, err error) {
 	s = &SQL{hashes: o.Hashes}
-	parameter := func(i int) string { return fmt.Sprint("$", i+1) }
-	if path, ok := strings.CutPrefix(o.DSN, "sqlite:"); ok {
-		parameter = func(i int) string { return fmt.Sprint("?", i+1) }
-		s.file = &sqliteFile{path, o.Timeout}
+	marker := "$"
+	path, isSQLite := strings.CutPrefix(o.DSN, "sqlite:")
+	switch {
+	case isSQLite:
+		marker = "?"
+		s.file = &sqliteFile{path: path, timeout: o.Timeout}
 		s.db, err = s.file.open(false)
-	} else if strings.HasPrefix(o.DSN, "mysql:") || strings.HasPrefix(o.DSN, "mariadb:") {
-		parameter = nil // a ? for each placeholder, without a number
+	case strings.HasPrefix(o.DSN, "mysql:"), strings.HasPrefix(o.DSN, "mariadb:"):
+		marker = unnumbered
 		s.db, err = openMySQL(o.DSN)
-	} else {
+	default:
 		s.db, err = openPostgres(o.DSN)
 	}
 	if err != nil {
@@ -60,21 +62,31 @@ func NewSQL(o SQLOptions) (s *SQL, err error) {
 	s.db.SetMaxOpenConns(o.Connections)
 	s.db.SetMaxIdleConns(o.Connections)
 	s.db.SetConnMaxIdleTime(maxIdle)
-	s.query = placeholder.ReplaceAllStringFunc(o.Query, func(place string) string {
-		i := slices.Index(s.parts, place)
-		if i < 0 || parameter == nil {
-			i = len(s.parts)
-			s.parts = append(s.parts, place)
-		}
-		if parameter == nil {
-			return "?"
-		}
-		return parameter(i)
-	})
+	s.query, s.parts = parameterize(o.Query, marker)
 	if !slices.Contains(s.parts, "{user}") && !slices.Contains(s.parts, "{local}") {
-		return nil, errors.Join(errors.New("query: contains neither {user} nor {local}, so it is the same for all users"), s.db.Close())
+		err := errors.New("query: contains neither {user} nor {local}, so it is the same for all users")
+		return nil, errors.Join(err, s.db.Close())
 	}
 	return s, nil
+}
+
+// unnumbered is the marker for MySQL, where each parameter is a ? without a number.
+const unnumbered = ""
+
+// parameterize replaces the placeholders of a template by parameters, each a marker and a number.
+// parts has the placeholder of each parameter.
+func parameterize(template, marker string) (query string, parts []string) {
+	query = placeholder.ReplaceAllStringFunc(template, func(place string) string {
+		if marker == unnumbered {
+			parts = append(parts, place)
+			return "?"
+		}
+		if !slices.Contains(parts, place) {
+			parts = append(parts, place)
+		}
+		return fmt.Sprint(marker, slices.Index(parts, place)+1)
+	})
+	return query, parts
 }
 
 func openPostgres(dsn string) (*sql.DB, error) {
@@ -108,7 +120,9 @@ func (s *SQL) Find(ctx context.Context, l Login) (Entry, error) {
 	if errors.Is(err, ErrUnknown) && s.checksPassword() {
 		return r.Entry, ErrRefused
 	}
-	r.hasPassword = r.password != nil && *r.password != "" || (r.password != nil || r.allowed != nil) && !r.AnyPassword
+	hasHash := r.password != nil && *r.password != ""
+	decides := r.password != nil || r.allowed != nil // the query has a column that can refuse a password
+	r.hasPassword = hasHash || decides && !r.AnyPassword
 	r.locked = r.password != nil && s.hashes.isLocked(*r.password)
 	r.portForProtocol = s.usesProtocol()
 	for _, f := range r.fields {

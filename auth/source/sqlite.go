@@ -63,12 +63,20 @@ func (f *sqliteFile) queryUnwritten(ctx context.Context, query string, args []an
 			return r, fmt.Errorf("%w: another program has not closed this database in WAL mode; "+
 				"open it with that program, or let Starling write to the folder of %s", err, f.path)
 		}
-		after, statErr := os.Stat(f.path)
-		if opened || statErr == nil && !f.hasLog() && after.ModTime().Equal(before.ModTime()) && after.Size() == before.Size() {
+		if opened || f.isUntouchedSince(before) {
 			return r, err
 		}
 	}
 	return r, fmt.Errorf("%s changed during each of %d attempts to read it", f.path, attempts)
+}
+
+// isUntouchedSince reports whether no program has opened or changed the file since an earlier Stat.
+func (f *sqliteFile) isUntouchedSince(before fs.FileInfo) bool {
+	after, err := os.Stat(f.path)
+	if err != nil || f.hasLog() {
+		return false
+	}
+	return after.ModTime().Equal(before.ModTime()) && after.Size() == before.Size()
 }
 
 // hasLog reports whether the database may have changes that are only in its log.

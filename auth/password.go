@@ -1,0 +1,144 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// verifyPassword checks the user's own password. With ErrCredentials, it also returns the reason,
+// in one word. It takes equally long for all reasons.
+func (a *Authenticator) verifyPassword(ctx context.Context, r request) (u mailbox.User, reason string, err error) {
+	u, generation, cached := a.cachedLogin(r)
+	if !cached && a.cache.life >= 0 {
+		waited, leave := a.queue.enter(ctx, r.guess)
+		defer leave()
+		if waited {
+			u, generation, cached = a.cachedLogin(r)
+		}
+	}
+	if cached {
+		a.counters.cached.Add(1)
+		return u, "", nil
+	}
+	return a.verifyUncached(ctx, r, generation)
+}
+
+// cachedLogin is cache.lookup for a login that the store or a source may have verified.
+func (a *Authenticator) cachedLogin(r request) (u mailbox.User, generation uint64, ok bool) {
+	bySource := sourceKey(r.name, r.Credentials)
+	u, generation, ok = a.cache.lookup(r.guess, r.remote, r.name, bySource)
+	if !ok || u.Password != "" {
+		return u, generation, ok
+	}
+	// A source has verified the login, and its file may have changed since.
+	a.noticeSourceChanges()
+	return a.cache.lookup(r.guess, r.remote, r.name, bySource)
+}
+
+// verifyUncached lets the store check the password or, if it has none for the user, the sources.
+// A right password enters the cache, unless that has a later generation by then.
+func (a *Authenticator) verifyUncached(ctx context.Context, r request, generation uint64) (u mailbox.User, reason string, err error) {
+	if r.name == "" {
+		return a.refuse(ctx, r.Password, "bad-name")
+	}
+	if a.o.Sources != nil {
+		defer a.alignRefusal(ctx, time.Now(), &err)
+	}
+	u, err = a.o.Users.User(ctx, r.name)
+	unknown := mailbox.KindOf(err) == mailbox.NonExistent
+	if err != nil && !unknown {
+		return mailbox.User{}, "", err
+	}
+	if !unknown {
+		a.owners.set(r.name, u.Name)
+	}
+
+	cacheKey := r.name
+	switch {
+	case a.o.Sources != nil && (unknown || u.Password == ""):
+		cacheKey = sourceKey(r.name, r.Credentials)
+		u, reason, err = a.askSources(ctx, r, cmp.Or(u.Name, r.name)) // only the store knows aliases
+	case unknown:
+		return a.refuse(ctx, r.Password, "unknown-user")
+	default:
+		u, reason, err = a.verifyStored(ctx, u, r.Password)
+	}
+	if err == nil {
+		a.cache.remember(cacheKey, r.guess, u, generation)
+	}
+	return u, reason, err
+}
+
+// verifyStored compares a password with the user's hash in the store, and renews an outdated hash.
+func (a *Authenticator) verifyStored(ctx context.Context, u mailbox.User, password string) (mailbox.User, string, error) {
+	switch {
+	case u.Password == "" || password == "" || len(password) > MaxPasswordLen:
+		return a.refuse(ctx, password, "no-password")
+	case u.Locked():
+		return a.refuse(ctx, password, "locked")
+	}
+	renew := a.o.Renew != nil && a.o.Hasher.Outdated(u.Password)
+	rememberFor := u.Name
+	if renew {
+		rememberFor = "" // a digest from another node must not decide which password is stored
+	}
+	right, odd, err := a.o.Hasher.checkUser(ctx, rememberFor, u.Password, password)
+	switch {
+	case err != nil:
+		return mailbox.User{}, "", err
+	case !right:
+		if err := a.o.Hasher.disguise(ctx, password, odd); err != nil {
+			return mailbox.User{}, "", err
+		}
+		return mailbox.User{}, "wrong-password", ErrCredentials
+	case u.Disabled:
+		return u, "", ErrDisabled
+	}
+	if renew {
+		u.Password = a.renewHash(ctx, u, password)
+	}
+	return u, "", nil
+}
+
+// renewHash is called after a password was verified. It replaces the stored hash of the password by
+// one with the current cost, and returns the hash that is now stored. If the replacement fails, the
+// login still succeeds, and the next login tries again.
+func (a *Authenticator) renewHash(ctx context.Context, u mailbox.User, password string) string {
+	hash, err := a.o.Hasher.Hash(ctx, password)
+	if err == nil {
+		err = a.o.Renew(ctx, u.Name, u.Password, hash)
+	}
+	if err != nil {
+		a.o.Log.Warn().Err(err).Str("user", u.Name).Msg("password hash cannot be renewed")
+		return u.Password
+	}
+	a.counters.renewed.Add(1)
+	a.o.Hasher.logins.AddVerified(u.Name, hash, password)
+
+	// Another login of the user may have renewed the hash first. Then its hash is stored.
+	stored, err := a.o.Users.User(ctx, u.Name)
+	if err != nil || stored.Password == hash {
+		return hash
+	}
+	same, err := a.o.Hasher.Verify(ctx, stored.Password, password)
+	if err != nil || !same {
+		return hash
+	}
+	return stored.Password
+}
+
+// refuse returns ErrCredentials after the time that the check of a wrong password takes.
+func (a *Authenticator) refuse(ctx context.Context, password, reason string) (mailbox.User, string, error) {
+	password = password[:min(len(password), MaxPasswordLen)]
+	err := a.o.Hasher.spend(ctx, password)
+	if err == nil {
+		err = a.o.Hasher.disguise(ctx, password, 0)
+	}
+	if err != nil {
+		return mailbox.User{}, "", err
+	}
+	return mailbox.User{}, reason, ErrCredentials
+}
