@@ -49,7 +49,7 @@ func awaitOthers(t testing.TB, m *member, names ...string) {
 // answerAll starts nodes that answer requests.
 func answerAll(t testing.TB, count int, answer func(ctx context.Context, from string, request []byte) ([]byte, error)) []*member {
 	t.Helper()
-	all := startAll(t, count, 64, func(_ int, o *Options) { o.Answer, o.AnswerTimeout = answer, patience })
+	all := startAll(t, count, 64, func(_ int, o *Options) { o.Answer, o.AnswerTimeout = answer, testTimeout })
 	for _, m := range all {
 		var others []string
 		for _, other := range all {

@@ -21,16 +21,16 @@ import (
 // and exchanges of states in progress, but these end by their own timeouts.
 func TestMain(m *testing.M) { goroutines.RunTests(m) }
 
-// patience is the longest time that tests wait for an event. It is long, because the machine may be
+// testTimeout is the longest time that tests wait for an event. It is long, because the machine may be
 // busy.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // await waits until the function happened returns true.
 func await(t testing.TB, what string, happened func() bool) {
 	t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	end := time.After(patience)
+	end := time.After(testTimeout)
 	for !happened() {
 		select {
 		case <-tick.C:
@@ -92,7 +92,7 @@ func startWith(t testing.TB, o Options, queue int, prepare func(*Node)) *member 
 	}
 	o.Profile, o.Receiver, o.Log, o.Version = Local, bus, testLog(), "test"
 	if o.AnnounceWait == 0 {
-		o.AnnounceWait = patience
+		o.AnnounceWait = testTimeout
 	}
 	if o.RejoinInterval == 0 {
 		o.RejoinInterval = 50 * time.Millisecond
@@ -101,7 +101,7 @@ func startWith(t testing.TB, o Options, queue int, prepare func(*Node)) *member 
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.times.timeout = patience // streams must not break because the machine is busy
+	n.times.timeout = testTimeout // streams must not break because the machine is busy
 	prepare(n)
 	if err := n.Start(t.Context()); err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func startWith(t testing.TB, o Options, queue int, prepare func(*Node)) *member 
 		}
 	}
 	m.stop = func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		end(ctx)
 	}

@@ -89,14 +89,14 @@ func TestWrongClusterName(t *testing.T) {
 // dialAs opens a stream to one node in the name of another node, and sends a hello.
 func dialAs(t *testing.T, as, to *Node, greeting []byte) (*tls.Conn, error) {
 	config, _ := as.tcpNetwork().id.config(to.o.Name)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	c, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", to.tcpNetwork().listener.Addr().String())
 	if err != nil {
 		return nil, err
 	}
 	conn := c.(*tls.Conn)
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := conn.Write(greeting); err != nil {
@@ -317,7 +317,7 @@ func TestStrangersDoNotKeepANodeUp(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Error("the node does not end")
 		}
 		close(closed)
@@ -342,7 +342,7 @@ func TestTooMuchGossip(t *testing.T) {
 	if _, err := io.WriteString(c, "\xf4"+string(rune(len(label)))+label+encrypted+size); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	sent := 0

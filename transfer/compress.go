@@ -39,17 +39,22 @@ var compressions = [...]compression{
 	{"gzip", "\x1f\x8b", func(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) }},
 	{"zstd", "\x28\xb5\x2f\xfd", openZstd},
 	{"bzip2", "BZh", func(r io.Reader) (io.Reader, error) { return bzip2.NewReader(r), nil }},
-	{"xz", "\xfd7zXZ\x00", func(r io.Reader) (io.Reader, error) { return xz.ReaderConfig{DictCap: maxWindow}.NewReader(r) }},
+	{"xz", "\xfd7zXZ\x00", openXZ},
 	{"lz4", dovecotLZ4, openDovecotLZ4},
 	{"lz4", "\x04\x22\x4d\x18", func(r io.Reader) (io.Reader, error) { return lz4.NewReader(r), nil }},
-	{mailCrypt, "CRYPTED\x03\x07", func(io.Reader) (io.Reader, error) {
-		return nil, errors.New("encrypted by Dovecot's mail_crypt plugin: decrypt it with Dovecot, or import from the server with --from")
-	}},
+	{mailCrypt, "CRYPTED\x03\x07", func(io.Reader) (io.Reader, error) { return nil, errMailCrypt }},
 }
+
+var errMailCrypt = errors.New("encrypted by Dovecot's mail_crypt plugin: " +
+	"decrypt it with Dovecot, or import from the server with --from")
 
 // A bzip2 file begins with "BZh", a digit and one of the bzip2Blocks. So text that happens to begin
 // with "BZh" is not mistaken for a bzip2 file.
 var bzip2Blocks = [...]string{"\x31\x41\x59\x26\x53\x59", "\x17\x72\x45\x38\x50\x90"}
+
+func hasBzip2Block(head []byte) bool {
+	return len(head) >= 10 && slices.Contains(bzip2Blocks[:], string(head[4:10]))
+}
 
 // compressionOf recognises a compressed file by its first bytes. It returns nil for other files.
 func compressionOf(head []byte) *compression {
@@ -57,13 +62,15 @@ func compressionOf(head []byte) *compression {
 		if !bytes.HasPrefix(head, []byte(c.magic)) {
 			continue
 		}
-		if c.name == "bzip2" && (len(head) < 10 || string(head[4:10]) != bzip2Blocks[0] && string(head[4:10]) != bzip2Blocks[1]) {
+		if c.name == "bzip2" && !hasBzip2Block(head) {
 			continue
 		}
 		return &compressions[i]
 	}
 	return nil
 }
+
+func openXZ(r io.Reader) (io.Reader, error) { return xz.ReaderConfig{DictCap: maxWindow}.NewReader(r) }
 
 // magicSize is the number of bytes that compressionOf needs.
 const magicSize = 16

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -40,25 +41,36 @@ func readCourierKeywords(maildir string) (map[string][]imap.Flag, error) {
 	}
 	newest := make(map[string]uint64)
 	for _, e := range entries {
-		name, number := e.Name(), uint64(1<<63)
-		if after, ok := strings.CutPrefix(name, "."); ok {
-			digits, rest, _ := strings.Cut(after, ".")
-			if number, err = strconv.ParseUint(digits, 10, 63); err != nil {
-				continue // Courier is still writing the file
-			}
-			name = rest
-		}
-		if base, _ := cutInfo(name); base == "" || number < newest[base] {
+		base, version, ok := parseCourierUpdate(e.Name())
+		if !ok || version < newest[base] {
 			continue
-		} else if err := readIndex(folder, e.Name(), func(r io.Reader) error {
-			words, err := readWords(bufio.NewScanner(r))
-			keywords[base], newest[base] = words, number
+		}
+		err := readIndex(folder, e.Name(), func(r io.Reader) (err error) {
+			newest[base] = version
+			keywords[base], err = readWords(bufio.NewScanner(r))
 			return err
-		}); err != nil {
+		})
+		if err != nil {
 			return nil, err
 		}
 	}
 	return keywords, nil
+}
+
+// parseCourierUpdate returns the message whose keywords a file has. Newer files have higher
+// versions. ok is false for the index, and for a file that Courier is still writing.
+func parseCourierUpdate(name string) (base string, version uint64, ok bool) {
+	version = math.MaxUint64
+	if numbered, isOlder := strings.CutPrefix(name, "."); isOlder {
+		digits, rest, _ := strings.Cut(numbered, ".")
+		number, err := strconv.ParseUint(digits, 10, 63)
+		if err != nil {
+			return "", 0, false
+		}
+		name, version = rest, number
+	}
+	base, _ = cutInfo(name)
+	return base, version, base != ""
 }
 
 func readCourierList(r io.Reader, keywords map[string][]imap.Flag) error {

@@ -20,8 +20,17 @@ type Grant struct {
 
 // dovecotRights maps Dovecot's names of rights to their letters.
 var dovecotRights = map[string]string{
-	"lookup": "l", "read": "r", "write": "w", "write-seen": "s", "write-deleted": "t", "insert": "i", "post": "p", "expunge": "e",
-	"create": "k", "delete": "x", "admin": "a",
+	"lookup":        "l",
+	"read":          "r",
+	"write":         "w",
+	"write-seen":    "s",
+	"write-deleted": "t",
+	"insert":        "i",
+	"post":          "p",
+	"expunge":       "e",
+	"create":        "k",
+	"delete":        "x",
+	"admin":         "a",
 }
 
 // readACL reads lines such as "user=bob lrs" or "anyone lr". The result lost has the lines without an

@@ -70,6 +70,81 @@ const (
 	dovecotExtension = 16  // header of an extension, without its name
 )
 
+// sizeAt reads a size or a position of 32 bits. It caps the value, so that sums fit into an int.
+func sizeAt(b []byte, at int) int {
+	return int(min(binary.LittleEndian.Uint32(b[at:]), maxDovecotIndex))
+}
+
+// shortAt reads a number of 16 bits.
+func shortAt(b []byte, at int) int { return int(binary.LittleEndian.Uint16(b[at:])) }
+
+// aligned rounds a position up to a multiple of 8.
+func aligned(n int) int { return (n + 7) &^ 7 }
+
+// An indexHeader has the fields of the header of dovecot.index that the import needs.
+type indexHeader struct {
+	extensionsAt int
+	recordsAt    int
+	recordSize   int
+	records      int
+	validity     uint32
+	log          uint32 // the number of the log whose changes the index contains
+	logEnd       uint32 // the position in that log after the last of them
+}
+
+// parseIndexHeader reads the header of a whole index, and checks that its records fit.
+func parseIndexHeader(b []byte) (indexHeader, error) {
+	if len(b) < dovecotHead {
+		return indexHeader{}, errFormat
+	}
+	majorVersion, littleEndian := b[0], b[12]&1 != 0
+	if majorVersion != 7 || !littleEndian {
+		return indexHeader{}, errFormat
+	}
+	h := indexHeader{
+		extensionsAt: aligned(shortAt(b, 2)),
+		recordsAt:    sizeAt(b, 4),
+		recordSize:   sizeAt(b, 8),
+		validity:     binary.LittleEndian.Uint32(b[24:]),
+		records:      sizeAt(b, 32),
+		log:          binary.LittleEndian.Uint32(b[60:]),
+		logEnd:       binary.LittleEndian.Uint32(b[68:]),
+	}
+	const uidSize = 4 // each record begins with its UID
+	if h.recordsAt > len(b) || h.recordSize < uidSize || h.records > (len(b)-h.recordsAt)/h.recordSize {
+		return indexHeader{}, errFormat
+	}
+	return h, nil
+}
+
+// An indexExtension has data of its own, and some bytes in each record.
+type indexExtension struct {
+	data                 []byte
+	recordFrom, recordTo int
+}
+
+// findExtension returns the extension with this name, or an empty one if the index has none.
+func (h indexHeader) findExtension(b []byte, name string) (indexExtension, error) {
+	at := h.extensionsAt
+	for at+dovecotExtension <= h.recordsAt {
+		dataSize := sizeAt(b, at)
+		recordFrom := shortAt(b, at+8)
+		recordTo := recordFrom + shortAt(b, at+10)
+		nameAt := at + dovecotExtension
+		nameEnd := nameAt + shortAt(b, at+14)
+		dataAt := aligned(nameEnd)
+		end := dataAt + dataSize
+		if end > h.recordsAt {
+			return indexExtension{}, errFormat
+		}
+		if string(b[nameAt:nameEnd]) == name {
+			return indexExtension{data: b[dataAt:end], recordFrom: recordFrom, recordTo: recordTo}, nil
+		}
+		at = aligned(end)
+	}
+	return indexExtension{}, nil
+}
+
 // readState reads dovecot.index: a header, extensions with names, and a record for each message.
 // The extension "keywords" has the names of the keywords, and says which bytes of a record are the
 // bits of its keywords.
@@ -78,42 +153,31 @@ func (x *dovecotIndex) readState(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if len(b) < dovecotHead || b[0] != 7 || b[12]&1 == 0 {
+	h, err := parseIndexHeader(b)
+	if err != nil {
+		return err
+	}
+	x.validity = h.validity
+	x.log = h.log
+	x.next = h.logEnd
+
+	keywords, err := h.findExtension(b, "keywords")
+	if err != nil {
+		return err
+	}
+	words, err := dovecotWords(keywords.data)
+	if err != nil || keywords.recordTo > h.recordSize {
 		return errFormat
 	}
-	number := func(at int) int { return int(min(binary.LittleEndian.Uint32(b[at:]), maxDovecotIndex)) }
-	short := func(at int) int { return int(binary.LittleEndian.Uint16(b[at:])) }
-	aligned := func(n int) int { return (n + 7) &^ 7 }
-	records, size, count := number(4), number(8), number(32)
-	if records > len(b) || size < 4 || count > (len(b)-records)/size {
-		return errFormat
-	}
-	x.validity, x.log, x.next = binary.LittleEndian.Uint32(b[24:]), binary.LittleEndian.Uint32(b[60:]), binary.LittleEndian.Uint32(b[68:])
-	for at := aligned(short(2)); at+dovecotExtension <= records; {
-		name := at + dovecotExtension
-		data := aligned(name + short(at+14))
-		end := data + number(at)
-		if end > records {
-			return errFormat
-		}
-		if string(b[name:name+short(at+14)]) != "keywords" {
-			at = aligned(end)
-			continue
-		}
-		words, err := dovecotWords(b[data:end])
-		from, to := short(at+8), short(at+8)+short(at+10)
-		if err != nil || to > size {
-			return errFormat
-		}
-		for record := range slices.Chunk(b[records:records+count*size], size) {
-			uid := imap.UID(binary.LittleEndian.Uint32(record))
-			for i, word := range words {
-				if at := from + i/8; at < to && record[at]>>(i%8)&1 != 0 {
-					x.add(word, uid, uid)
-				}
+	records := b[h.recordsAt:][:h.records*h.recordSize]
+	for record := range slices.Chunk(records, h.recordSize) {
+		uid := imap.UID(binary.LittleEndian.Uint32(record))
+		bits := record[keywords.recordFrom:keywords.recordTo]
+		for i, word := range words {
+			if i/8 < len(bits) && bits[i/8]>>(i%8)&1 != 0 {
+				x.add(word, uid, uid)
 			}
 		}
-		return nil
 	}
 	return nil
 }
@@ -124,13 +188,13 @@ func dovecotWords(b []byte) ([]imap.Flag, error) {
 	if len(b) < 4 {
 		return nil, nil // no keyword yet
 	}
-	count := int(min(binary.LittleEndian.Uint32(b), maxDovecotIndex))
+	count := sizeAt(b, 0)
 	if count > (len(b)-4)/8 {
 		return nil, errFormat
 	}
 	words, names := make([]imap.Flag, count), b[4+8*count:]
 	for i := range words {
-		at := int(min(binary.LittleEndian.Uint32(b[8+8*i:]), maxDovecotIndex))
+		at := sizeAt(b, 8+8*i)
 		if at > len(names) {
 			return nil, errFormat
 		}

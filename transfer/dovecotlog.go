@@ -15,6 +15,34 @@ const (
 	dovecotKeywordReset  = 0x800
 )
 
+// A logHeader has the fields of the header of dovecot.index.log that the import needs.
+type logHeader struct {
+	size        int
+	number      uint32
+	previous    uint32 // the number of the log before this one
+	previousEnd uint32 // the length of that log
+}
+
+func parseLogHeader(b []byte) (logHeader, error) {
+	const minSize = 36
+	if len(b) < minSize {
+		return logHeader{}, errFormat
+	}
+	majorVersion, littleEndian := b[0], b[32]&1 != 0
+	if majorVersion != 1 || !littleEndian {
+		return logHeader{}, errFormat
+	}
+	return logHeader{
+		size:        shortAt(b, 2),
+		number:      binary.LittleEndian.Uint32(b[8:]),
+		previous:    binary.LittleEndian.Uint32(b[12:]),
+		previousEnd: binary.LittleEndian.Uint32(b[16:]),
+	}, nil
+}
+
+// changeHead is the size of the header of a change: its size and its type.
+const changeHead = 8
+
 // readLog reads dovecot.index.log: a header, and then changes, each with its size and type. It
 // applies the changes that are not yet in x, and ignores logs that are older than dovecot.index.
 func (x *dovecotIndex) readLog(r io.Reader) error {
@@ -22,29 +50,31 @@ func (x *dovecotIndex) readLog(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if len(b) < 36 || b[0] != 1 || b[32]&1 == 0 {
-		return errFormat
+	h, err := parseLogHeader(b)
+	if err != nil {
+		return err
 	}
-	head := func(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
-	number, previous, previousEnd := head(8), head(12), head(16)
-	at := int(binary.LittleEndian.Uint16(b[2:]))
+	at := h.size
 	switch {
-	case number == x.log:
+	case h.number == x.log:
 		at = int(min(x.next, maxDovecotIndex))
-	case number < x.log:
+	case h.number < x.log:
 		return nil
-	case previous != x.log || previousEnd > x.next:
+	case h.previous != x.log || h.previousEnd > x.next:
 		return errors.New("an earlier part of the log is missing")
 	}
-	for at+8 <= len(b) {
+	for at+changeHead <= len(b) {
 		size := dovecotSize(b[at:])
-		if size < 8 || size > len(b)-at {
+		if size < changeHead || size > len(b)-at {
 			break // Dovecot was still writing this change
 		}
-		x.apply(binary.LittleEndian.Uint32(b[at+4:])&dovecotTypes, b[at+8:at+size])
+		kind := binary.LittleEndian.Uint32(b[at+4:]) & dovecotTypes
+		x.apply(kind, b[at+changeHead:at+size])
 		at += size
 	}
-	x.log, x.next, x.current = number, uint32(at), true
+	x.log = h.number
+	x.next = uint32(at)
+	x.current = true
 	return nil
 }
 
@@ -71,7 +101,7 @@ func (x *dovecotIndex) apply(kind uint32, b []byte) {
 		if b[0] == 0 {
 			change = x.add
 		}
-		length := int(binary.LittleEndian.Uint16(b[2:]))
+		length := shortAt(b, 2)
 		ranges := (4 + length + 3) &^ 3
 		if length == 0 || ranges > len(b) {
 			return

@@ -29,9 +29,11 @@ import (
 // Result.Failed. If all its bytes can still be read, it is written nevertheless.
 func Export(ctx context.Context, store Store, folder string, total func(bytes int64), w Watcher) (Result, error) {
 	var result Result
-	if entries, err := os.ReadDir(folder); err == nil && len(entries) > 0 {
+	entries, err := os.ReadDir(folder)
+	if err == nil && len(entries) > 0 {
 		return result, &fs.PathError{Op: "export", Path: folder, Err: errors.New("the folder is not empty")}
-	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return result, err
 	}
 	infos, err := store.List(ctx)
@@ -123,7 +125,8 @@ func (ex *exporter) folder(ctx context.Context, info mailstore.Info, path string
 		fmt.Fprintf(uids, "%d :%s\n", row.UID, base)
 	}
 	if len(keywords.lost) > 0 {
-		ex.watch.warn("%s: a Maildir can hold only %d keywords; these are lost: %s", info.Name, maildirKeywords, strings.Join(keywords.lost, " "))
+		lost := strings.Join(keywords.lost, " ")
+		ex.watch.warn("%s: a Maildir can hold only %d keywords; these are lost: %s", info.Name, maildirKeywords, lost)
 	}
 	if err := uids.Flush(); err != nil || len(keywords.words) == 0 {
 		return err

@@ -96,7 +96,7 @@ func nameToFolder(name string) string {
 			switch {
 			case c == '.':
 				b.WriteString(`\2e`)
-			case c == '\\' && escapes.Replace(text[i:min(i+3, len(text))]) != text[i:min(i+3, len(text))]:
+			case c == '\\' && beginsWithEscape(text[i:]):
 				b.WriteString(`\5c`)
 			default:
 				b.WriteByte(c)
@@ -106,9 +106,14 @@ func nameToFolder(name string) string {
 	return b.String()
 }
 
-// below returns the new name of a mailbox that is moved below another mailbox. The parameter into
-// is the name of this other mailbox. The mailbox INBOX gets that name itself. If into is empty or
-// INBOX, the name does not change.
+// beginsWithEscape reports whether folderToName would decode the beginning of text.
+func beginsWithEscape(text string) bool {
+	code := text[:min(len(text), len(`\2e`))]
+	return escapes.Replace(code) != code
+}
+
+// below returns the new name of a mailbox that is moved below the mailbox into. INBOX gets that
+// name itself. If into is empty or INBOX, the name does not change.
 func below(into, name string) string {
 	switch {
 	case into == "" || into == mailbox.Inbox:

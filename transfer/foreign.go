@@ -18,13 +18,24 @@ type foreignError struct {
 
 func (e *foreignError) Error() string { return e.cause }
 
+// mailIn returns the error for a format that may contain mail.
+func mailIn(cause string) *foreignError { return &foreignError{cause: cause, mail: true} }
+
+// noMailIn returns the error for a format without mail.
+func noMailIn(cause string) *foreignError { return &foreignError{cause: cause} }
+
 var (
-	errProcmailLog = &foreignError{cause: "a log of procmail, not an mbox file"}
-	errDbox        = &foreignError{"Dovecot's dbox format, which only Dovecot can read: import the account from the running server with --from", true}
+	errProcmailLog = noMailIn("a log of procmail, not an mbox file")
+	errDbox        = mailIn("Dovecot's dbox format, which only Dovecot can read: " +
+		"import the account from the running server with --from")
 )
 
-// outlookMagic begins the .pst files of Outlook.
-const outlookMagic = "!BDN"
+// The beginnings of files.
+const (
+	outlookMagic = "!BDN" // .pst
+	zipMagic     = "PK\x03\x04"
+	officeMagic  = "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
+)
 
 const utf16Cause = "UTF-16 text, as PowerShell writes it: convert it with iconv -f UTF-16 -t UTF-8"
 
@@ -33,38 +44,45 @@ const utf16Cause = "UTF-16 text, as PowerShell writes it: convert it with iconv 
 var foreignFormats = []struct {
 	magic     string // beginning of the file
 	extension string // of the file's name; empty: any
-	foreignError
+	err       *foreignError
 }{
-	{"PK\x03\x04", ".olm", foreignError{"archive of Outlook for Mac: export its folders as .mbox files by dragging them from Outlook to the Finder, or import from the server with --from", true}},
-	{"PK\x03\x04", "", foreignError{"ZIP archive: unpack it first", true}},
-	{outlookMagic, "", foreignError{"Outlook data file: convert it to mbox files with readpst first", true}},
-	{"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", ".msg", foreignError{"message of Outlook (.msg): convert it to an .eml file with msgconvert first", true}},
-	{"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "", foreignError{cause: "a document of Microsoft Office"}},
-	{"\xcf\xad\x12\xfe", "", foreignError{"folder of Outlook Express (.dbx): convert it to .eml files with undbx first", true}},
-	{"*mbx*\r\n", "", foreignError{"the mbx format of UW imapd: convert it to an mbox file with its program mailutil first", true}},
-	{"\xfe\xff", "", foreignError{utf16Cause, true}},
-	{"\xff\xfe", "", foreignError{utf16Cause, true}},
-	{"F\x00r\x00o\x00m", "", foreignError{"UTF-16 text: convert it with iconv -f UTF-16LE -t UTF-8", true}},
-	{"\x00F\x00r\x00o\x00m", "", foreignError{"UTF-16 text: convert it with iconv -f UTF-16BE -t UTF-8", true}},
-	{"%PDF-", "", foreignError{cause: "a PDF document"}},
-	{"BEGIN:VCARD", "", foreignError{cause: "contacts, not mail"}},
-	{"BEGIN:VCALENDAR", "", foreignError{cause: "a calendar, not mail"}},
+	{zipMagic, ".olm", mailIn("archive of Outlook for Mac: export its folders as .mbox files " +
+		"by dragging them from Outlook to the Finder, or import from the server with --from")},
+	{zipMagic, "", mailIn("ZIP archive: unpack it first")},
+	{outlookMagic, "", mailIn("Outlook data file: convert it to mbox files with readpst first")},
+	{officeMagic, ".msg", mailIn("message of Outlook (.msg): convert it to an .eml file with msgconvert first")},
+	{officeMagic, "", noMailIn("a document of Microsoft Office")},
+	{"\xcf\xad\x12\xfe", "", mailIn("folder of Outlook Express (.dbx): convert it to .eml files with undbx first")},
+	{"*mbx*\r\n", "", mailIn("the mbx format of UW imapd: convert it to an mbox file with its program mailutil first")},
+	{"\xfe\xff", "", mailIn(utf16Cause)},
+	{"\xff\xfe", "", mailIn(utf16Cause)},
+	{"F\x00r\x00o\x00m", "", mailIn("UTF-16 text: convert it with iconv -f UTF-16LE -t UTF-8")},
+	{"\x00F\x00r\x00o\x00m", "", mailIn("UTF-16 text: convert it with iconv -f UTF-16BE -t UTF-8")},
+	{"%PDF-", "", noMailIn("a PDF document")},
+	{"BEGIN:VCARD", "", noMailIn("contacts, not mail")},
+	{"BEGIN:VCALENDAR", "", noMailIn("a calendar, not mail")},
 }
+
+// mediaTypes are the top-level MIME types of files that cannot contain mail.
+var mediaTypes = []string{"image", "audio", "video", "font"}
 
 // foreignFormat recognises a foreign format by the name and the beginning of a file. It returns nil
 // for other files.
 func foreignFormat(name string, head []byte) *foreignError {
 	text := bytes.TrimLeft(bytes.TrimPrefix(head, []byte("\xef\xbb\xbf")), "\r\n ")
-	for i, f := range foreignFormats {
-		if (bytes.HasPrefix(head, []byte(f.magic)) || hasPrefixFold(text, f.magic)) && hasSuffixFold(name, f.extension) {
-			return &foreignFormats[i].foreignError
+	for _, f := range foreignFormats {
+		hasMagic := bytes.HasPrefix(head, []byte(f.magic)) || hasPrefixFold(text, f.magic)
+		if hasMagic && hasSuffixFold(name, f.extension) {
+			return f.err
 		}
 	}
 	if isDboxFile(head) {
 		return errDbox
 	}
-	if kind, _, _ := strings.Cut(http.DetectContentType(head), "/"); bytes.IndexByte(head, 0) >= 0 && slices.Contains([]string{"image", "audio", "video", "font"}, kind) {
-		return &foreignError{cause: kind + ", not mail"}
+	kind, _, _ := strings.Cut(http.DetectContentType(head), "/")
+	binary := bytes.IndexByte(head, 0) >= 0
+	if binary && slices.Contains(mediaTypes, kind) {
+		return noMailIn(kind + ", not mail")
 	}
 	return nil
 }

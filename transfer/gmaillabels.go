@@ -17,21 +17,23 @@ var gmailLabels = []struct {
 	labels []string
 }{
 	{"", []string{
-		"unread", "ungelesen", "non lus", "non lu", "no leídos", "no leído", "sin leer", "da leggere", "non letti", "não lidos", "não lidas",
-		"não lida", "ongelezen", "nieprzeczytane", "olästa", "oläst", "ulæste", "ulæst", "uleste", "ulest", "lukemattomat", "lukematon",
-		"no llegits", "nepřečtené", "olvasatlan", "necitite", "okunmamış", "непрочитанные", "непрочитані", "未読", "未读", "未讀",
-		"읽지않음", "읽지 않음", "μη αναγνωσμένα",
+		"unread", "ungelesen", "non lus", "non lu", "no leídos", "no leído", "sin leer", "da leggere",
+		"non letti", "não lidos", "não lidas", "não lida", "ongelezen", "nieprzeczytane", "olästa",
+		"oläst", "ulæste", "ulæst", "uleste", "ulest", "lukemattomat", "lukematon", "no llegits",
+		"nepřečtené", "olvasatlan", "necitite", "okunmamış", "непрочитанные", "непрочитані",
+		"未読", "未读", "未讀", "읽지않음", "읽지 않음", "μη αναγνωσμένα",
 	}},
 	{imap.FlagFlagged, []string{
-		"starred", "markiert", "suivis", "messages suivis", "destacados", "speciali", "com estrela", "marcados com estrela", "met ster",
-		"oznaczone gwiazdką", "stjärnmärkta", "stjärnmärkt", "stjernemarkerede", "stjernemarkeret", "stjernemerket", "tähdellä merkityt",
-		"destacats", "s hvězdičkou", "csillagozott", "cu stea", "yıldızlı", "помеченные", "із зірочкою", "スター付き", "已加星标", "已加星號",
-		"별표편지함", "με αστέρι",
+		"starred", "markiert", "suivis", "messages suivis", "destacados", "speciali", "com estrela",
+		"marcados com estrela", "met ster", "oznaczone gwiazdką", "stjärnmärkta", "stjärnmärkt",
+		"stjernemarkerede", "stjernemarkeret", "stjernemerket", "tähdellä merkityt", "destacats",
+		"s hvězdičkou", "csillagozott", "cu stea", "yıldızlı", "помеченные", "із зірочкою",
+		"スター付き", "已加星标", "已加星號", "별표편지함", "με αστέρι",
 	}},
 	{imap.FlagDraft, []string{
-		"drafts", "draft", "entwürfe", "brouillons", "borradores", "bozze", "rascunhos", "concepten", "wersje robocze", "utkast", "kladder",
-		"luonnokset", "esborranys", "koncepty", "piszkozatok", "mesaje nefinalizate", "taslaklar", "черновики", "чернетки", "下書き", "草稿",
-		"임시보관함", "πρόχειρα",
+		"drafts", "draft", "entwürfe", "brouillons", "borradores", "bozze", "rascunhos", "concepten",
+		"wersje robocze", "utkast", "kladder", "luonnokset", "esborranys", "koncepty", "piszkozatok",
+		"mesaje nefinalizate", "taslaklar", "черновики", "чернетки", "下書き", "草稿", "임시보관함", "πρόχειρα",
 	}},
 }
 

@@ -231,50 +231,77 @@ func (im *importer) recordMatched() error {
 	return errors.Join(im.journal.intend(in), im.journal.finish(im.box, in, true))
 }
 
-// open finds or creates the mailbox for the folder. If an earlier import was interrupted, open also
-// finds out whether its last batch was appended.
+// open prepares the import into the folder's mailbox. If an earlier import was interrupted, open
+// also finds out whether its last batch was appended.
 func (im *importer) open(ctx context.Context, f Folder, boxes []mailstore.Info) error {
-	var info mailstore.Info
-	var err error
-	i := slices.IndexFunc(boxes, func(b mailstore.Info) bool { return b.Name == f.Name && !b.ID.IsZero() })
-	if i < 0 { // a mailbox of an earlier import may have a name that is not normalised
-		i = slices.IndexFunc(boxes, func(b mailstore.Info) bool { return norm.NFC.String(b.Name) == f.Name && !b.ID.IsZero() })
-	}
-	if i >= 0 {
-		info = boxes[i]
-	} else if info, err = im.store.Create(ctx, f.Name); err != nil {
+	info, err := im.findOrCreate(ctx, f.Name, boxes)
+	if err != nil {
 		return err
 	}
-	im.box, im.next = info.ID, max(info.Counts.UIDNext, 1)
-	if im.subscribe && !im.journal.knows(im.box) { // after the first import the user decides
+	im.box = info.ID
+	im.next = max(info.Counts.UIDNext, 1)
+	firstImport := !im.journal.knows(im.box) // afterwards the user decides
+	if firstImport && im.subscribe {
 		if err := im.store.Subscribe(ctx, f.Name); err != nil {
 			return fmt.Errorf("subscribe: %w", err)
 		}
 	}
-	if !im.journal.knows(im.box) {
+	if firstImport {
 		im.share(f)
 	}
-	if in, ok := im.journal.open[im.box]; ok {
-		found, err := im.find(ctx, in)
+	if err := im.settlePending(ctx); err != nil {
+		return err
+	}
+	if err := im.countPresent(ctx, info); err != nil {
+		return err
+	}
+	return im.adoptUIDs(ctx, f, info)
+}
+
+func (im *importer) findOrCreate(ctx context.Context, name string, boxes []mailstore.Info) (mailstore.Info, error) {
+	i := slices.IndexFunc(boxes, func(b mailstore.Info) bool { return b.Name == name && !b.ID.IsZero() })
+	if i < 0 { // a mailbox of an earlier import may have a name that is not normalised
+		i = slices.IndexFunc(boxes, func(b mailstore.Info) bool { return norm.NFC.String(b.Name) == name && !b.ID.IsZero() })
+	}
+	if i < 0 {
+		return im.store.Create(ctx, name)
+	}
+	return boxes[i], nil
+}
+
+// settlePending records whether the last batch of an interrupted import was appended.
+func (im *importer) settlePending(ctx context.Context) error {
+	in, pending := im.journal.open[im.box]
+	if !pending {
+		return nil
+	}
+	found, err := im.find(ctx, in)
+	if err != nil {
+		return err
+	}
+	return im.journal.finish(im.box, in, found)
+}
+
+// countPresent sets im.here.
+func (im *importer) countPresent(ctx context.Context, info mailstore.Info) error {
+	im.here = nil
+	if info.Counts.Messages == 0 || im.journal.again {
+		return nil
+	}
+	im.here = make(map[string]int)
+	for row, err := range im.store.Rows(ctx, im.box, 1) {
 		if err != nil {
 			return err
 		}
-		if err := im.journal.finish(im.box, in, found); err != nil {
-			return err
+		if row.Sum != "" {
+			im.here[row.Sum]++
 		}
 	}
-	im.here = nil
-	if info.Counts.Messages > 0 && !im.journal.again {
-		im.here = make(map[string]int)
-		for row, err := range im.store.Rows(ctx, im.box, 1) {
-			if err != nil {
-				return err
-			}
-			if row.Sum != "" {
-				im.here[row.Sum]++
-			}
-		}
-	}
+	return nil
+}
+
+// adoptUIDs gives the mailbox the folder's UIDVALIDITY if that is possible, and sets im.keepUIDs.
+func (im *importer) adoptUIDs(ctx context.Context, f Folder, info mailstore.Info) error {
 	im.keepUIDs = f.UIDValidity != 0 && f.UIDValidity == info.UIDValidity
 	if f.UIDValidity == 0 || im.keepUIDs {
 		return nil

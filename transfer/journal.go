@@ -78,13 +78,17 @@ type journalLine struct {
 // again. The caller must close the journal.
 func OpenJournal(folder string, account mailbox.AccountID, source string, again bool) (_ *Journal, err error) {
 	sum := sha256.Sum256([]byte(account.String() + "\x00" + source))
+	path := filepath.Join(folder, hex.EncodeToString(sum[:16])+".journal")
+	head := journalHead{Version: journalVersion, Source: source, Account: account.String()}
 	j := &Journal{again: again, done: make(map[mailbox.ID]map[string]intentEntry), open: make(map[mailbox.ID]intent)}
-	var last *intent
-	j.file, err = jsonlog.Open(filepath.Join(folder, hex.EncodeToString(sum[:16])+".journal"), journalHead{journalVersion, source, account.String()},
-		again, ErrBusy, "remove this file to import everything again", func(l journalLine) error {
-			defer func() { last = l.Intent }()
-			return j.replay(l, last)
-		})
+	var previous *intent
+	replay := func(l journalLine) error {
+		err := j.replay(l, previous)
+		previous = l.Intent
+		return err
+	}
+	const remedy = "remove this file to import everything again"
+	j.file, err = jsonlog.Open(path, head, again, ErrBusy, remedy, replay)
 	if err != nil {
 		return nil, err
 	}
@@ -94,11 +98,11 @@ func OpenJournal(folder string, account mailbox.AccountID, source string, again 
 // Close closes the journal.
 func (j *Journal) Close() error { return j.file.Close() }
 
-// replay applies a line of the file. The parameter last is the intent of the line before it, or nil.
-func (j *Journal) replay(l journalLine, last *intent) error {
+// replay applies a line of the file. previous is the intent of the line before it, or nil.
+func (j *Journal) replay(l journalLine, previous *intent) error {
 	in := l.Intent
 	if l.OK != nil {
-		in = last
+		in = previous
 	}
 	if in == nil {
 		return errors.New("a line is neither a batch nor the result of one")

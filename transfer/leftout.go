@@ -93,7 +93,8 @@ func (t *tree) examine(path string) {
 	mail, err := findMail(t.ctx, path)
 	switch {
 	case mail != "":
-		t.doubt(path, fmt.Errorf("mail programs do not show it, but %s looks like mail. To import it, run imapd import with this path", filepath.Base(mail)))
+		const format = "mail programs do not show it, but %s looks like mail. To import it, run imapd import with this path"
+		t.doubt(path, fmt.Errorf(format, filepath.Base(mail)))
 	case err != nil:
 		t.doubt(path, err)
 	default:
@@ -101,9 +102,8 @@ func (t *tree) examine(path string) {
 	}
 }
 
-// findMail returns the path of the first file with mail, or "" if there is none. The parameter path
-// is a file or a folder. If findMail finds no mail, but could not read all files, it returns the
-// first error.
+// findMail returns the path of the first file with mail at or below path, or "" if there is none.
+// If it finds no mail, but could not read all files, it returns the first error.
 func findMail(ctx context.Context, path string) (mail string, err error) {
 	path, err = filepath.EvalSymlinks(path) // WalkDir does not follow links
 	if err != nil {
@@ -167,7 +167,9 @@ func isMailHead(head []byte) bool {
 		return true
 	}
 	// Without zero bytes, UTF-16 text looks like ASCII.
-	head = bytes.TrimLeft(bytes.ReplaceAll(head, []byte{0}, nil), "\xef\xbb\xbf\xfe\xff\r\n0123456789 ") // .emlx files begin with a number
+	head = bytes.ReplaceAll(head, []byte{0}, nil)
+	// Byte order marks and empty lines may come first, and in .emlx files a number.
+	head = bytes.TrimLeft(head, "\xef\xbb\xbf\xfe\xff\r\n0123456789 ")
 	lines := bytes.FieldsFunc(head, func(r rune) bool { return r == '\r' || r == '\n' })
 	fields, mail := 0, false
 	for i, line := range lines {

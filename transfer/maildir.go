@@ -130,12 +130,19 @@ func maildirItem(f maildirFile, keywords maildirKeywordList) (Item, error) {
 		return item, err
 	}
 	base, flags := parseMaildirName(f.name, keywords)
-	item := Item{File: fileKey(base), UID: f.uid, Flags: flags, Weight: f.size, Open: func() (io.ReadCloser, error) { return openMail(f.path) }}
+	item := Item{
+		File:   fileKey(base),
+		UID:    f.uid,
+		Flags:  flags,
+		Weight: f.size,
+		Open:   func() (io.ReadCloser, error) { return openMail(f.path) },
+	}
 	info, err := os.Stat(f.path)
 	if err != nil {
 		return item, err
 	}
-	if item.Received, err = maildirDate(base, info.ModTime(), item.Open); err != nil {
+	item.Received, err = maildirDate(base, info.ModTime(), item.Open)
+	if err != nil {
 		return item, err
 	}
 	r, err := item.Open()

@@ -54,8 +54,11 @@ func readMaildirIndex(path string) (x maildirIndex, err error) {
 		x.keywords.letters, err = readKeywords(r)
 		return err
 	}
-	// Courier's list of UIDs has the same format as Dovecot's.
-	errs := []error{readIndex(path, uidListFile, uids), readIndex(path, courierUIDs, uids), readIndex(path, keywordsFile, letters)}
+	errs := []error{
+		readIndex(path, uidListFile, uids),
+		readIndex(path, courierUIDs, uids), // it has the same format
+		readIndex(path, keywordsFile, letters),
+	}
 	x.keywords.files, err = readCourierKeywords(path)
 	for _, err := range append(errs, err, x.readFurtherKeywords(path)) {
 		if doubt, ok := errors.AsType[*Doubt](err); ok {
@@ -95,8 +98,9 @@ func (x *maildirIndex) readFurtherKeywords(path string) error {
 		x.addKeywords(index)
 		return nil
 	}
-	return &Doubt{fmt.Sprintf("only %d keywords are imported. Dovecot keeps all others in its index, which could not be read: %v. "+
-		"To keep them, import from the running server with --from", maildirKeywords, err)}
+	const format = "only %d keywords are imported. Dovecot keeps all others in its index, which could not be read: %v. " +
+		"To keep them, import from the running server with --from"
+	return &Doubt{fmt.Sprintf(format, maildirKeywords, err)}
 }
 
 // addKeywords adds the keywords that have no letter.

@@ -31,8 +31,12 @@ func openMbox(path string, info fs.FileInfo, o Options) (*Source, error) {
 }
 
 func mboxFolder(path, name string, info fs.FileInfo, o Options) Folder {
-	box := mboxFile{date: info.ModTime(), mboxo: o.MboxO, open: func() (readerAtCloser, error) { return openText(path) },
-		index: func() (*mozillaIndex, error) { return readMozillaIndex(path+mozillaIndexName, info.Size()) }}
+	box := mboxFile{
+		open:  func() (readerAtCloser, error) { return openText(path) },
+		date:  info.ModTime(),
+		mboxo: o.MboxO,
+		index: func() (*mozillaIndex, error) { return readMozillaIndex(path+mozillaIndexName, info.Size()) },
+	}
 	return Folder{Name: name, Size: info.Size(), Items: box.items()}
 }
 
@@ -83,7 +87,9 @@ func (m mboxFile) items() iter.Seq2[Item, error] {
 			}
 		}
 		if n := index.missing(); n > 0 {
-			yield(Item{}, &Doubt{fmt.Sprintf("%d messages of Thunderbird's index are not in the file: repair the folder in Thunderbird, then import it again", n)})
+			const format = "%d messages of Thunderbird's index are not in the file: " +
+				"repair the folder in Thunderbird, then import it again"
+			yield(Item{}, &Doubt{fmt.Sprintf(format, n)})
 		}
 	}
 }
@@ -106,11 +112,12 @@ func (m mboxFile) item(file io.ReaderAt, e mboxEntry, index *mozillaIndex) (Item
 	case err != nil:
 		return item, err
 	case r.meta.internal:
-		return item, &Skipped{"not a message: a mail server stores numbers in it", true}
+		return item, &Skipped{Reason: "not a message: a mail server stores numbers in it", Meant: true}
 	case r.meta.removed, e.mozilla && index.removed(e.from):
-		return item, &Skipped{"deleted in Thunderbird, but still in the file", true}
+		return item, &Skipped{Reason: "deleted in Thunderbird, but still in the file", Meant: true}
 	case index.removed(e.from):
-		return item, &Skipped{"not in Thunderbird's index: deleted, or text of the message before it; compact the folder in Thunderbird first", false}
+		return item, &Skipped{Reason: "not in Thunderbird's index: deleted, or text of the message before it; " +
+			"compact the folder in Thunderbird first"}
 	}
 	if flags, ok := index.flags(e.from); ok {
 		r.meta.flags = flags

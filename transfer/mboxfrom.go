@@ -101,14 +101,15 @@ type ahead struct {
 	empty  bool // an empty line or the end comes first, without any field
 }
 
-// lookAhead examines the text after a From line. The parameter whole means that text reaches the
-// end of the file. Otherwise the last line may be incomplete, and counts as a header field.
-func lookAhead(text []byte, whole bool) (a ahead) {
+// lookAhead examines the text after a From line. Unless atEOF is set, the last line may be
+// incomplete, and counts as a header field.
+func lookAhead(text []byte, atEOF bool) (a ahead) {
 	for a.fields < 2 {
 		line, rest, ended := bytes.Cut(text, []byte("\n"))
 		line = bytes.TrimRight(line, "\r")
+		cutOff := !ended && !atEOF
 		switch {
-		case len(line) == 0 && !ended && !whole:
+		case len(line) == 0 && cutOff:
 			a.fields = 2
 			return a
 		case len(line) == 0:
@@ -116,7 +117,7 @@ func lookAhead(text []byte, whole bool) (a ahead) {
 			return a
 		case line[0] == ' ' || line[0] == '\t': // the continuation of a field, or a stray line before the first field
 		case bytes.HasPrefix(line, []byte(">"+fromPrefix)): // in messages received by UUCP
-		case isField(line) || !ended && !whole:
+		case isField(line) || cutOff:
 			a.fields++
 		default:
 			return a

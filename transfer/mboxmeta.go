@@ -60,7 +60,8 @@ func mozillaTop(name string) bool {
 // message.
 func (p fieldPosition) byProgram(name string) bool {
 	switch name {
-	case "status", "x-status", "x-keywords", "x-mozilla-keys", "x-mozilla-status", "x-mozilla-status2", "x-imapbase", "x-uid", "content-length":
+	case "status", "x-status", "x-keywords", "x-imapbase", "x-uid", "content-length",
+		"x-mozilla-keys", "x-mozilla-status", "x-mozilla-status2":
 		return true
 	case "x-imap":
 		return p.first

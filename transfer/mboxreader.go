@@ -88,9 +88,11 @@ func (m *mboxReader) line(line []byte) {
 	}
 	m.endField()
 	name, value, _ := bytes.Cut(line, []byte(":"))
-	m.name, m.value = strings.ToLower(string(bytes.TrimSpace(name))), append(m.value[:0], value...)
+	m.name = strings.ToLower(string(bytes.TrimSpace(name)))
+	m.value = append(m.value[:0], value...)
 	m.position.first = m.first
-	m.skipping = m.position.byProgram(m.name) && !(m.former && (m.name == "content-length" || m.name == "lines"))
+	formerlyKept := m.former && (m.name == "content-length" || m.name == "lines")
+	m.skipping = m.position.byProgram(m.name) && !formerlyKept
 }
 
 // endField evaluates the header field that has just ended.
@@ -125,7 +127,8 @@ func (m *mboxReader) Read(p []byte) (int, error) {
 		line, err := m.r.ReadSlice('\n')
 		m.rest = m.unquote(line, !m.midLine)
 		m.midLine = err == bufio.ErrBufferFull
-		if len(line) == 0 && err != nil || err != nil && err != io.EOF && err != bufio.ErrBufferFull {
+		failed := err != nil && err != io.EOF && err != bufio.ErrBufferFull
+		if failed || len(line) == 0 && err != nil {
 			return 0, err
 		}
 	}

@@ -51,7 +51,8 @@ type mboxSplitter struct {
 // unclear whether the line separates two messages.
 func mboxEntries(file io.ReaderAt) iter.Seq2[mboxEntry, error] {
 	return func(yield func(mboxEntry, error) bool) {
-		s := mboxSplitter{file: file, r: bufio.NewReaderSize(io.NewSectionReader(file, 0, 1<<62), 64<<10), empty: true, length: -1}
+		whole := io.NewSectionReader(file, 0, 1<<62)
+		s := mboxSplitter{file: file, r: bufio.NewReaderSize(whole, 64<<10), empty: true, length: -1}
 		for {
 			line, n, err := mboxLine(s.r)
 			if err != nil && err != io.EOF {
@@ -95,8 +96,11 @@ func (s *mboxSplitter) take(line []byte, n int64, yield func(mboxEntry, error) b
 			return true
 		}
 		s.empty = false
-		return verdict != isDoubtful || yield(mboxEntry{}, &Doubt{fmt.Sprintf(
-			`line %d begins with "From ", but no message follows: it was imported as text of the previous message`, s.line)})
+		if verdict != isDoubtful {
+			return true
+		}
+		const format = `line %d begins with "From ", but no message follows: it was imported as text of the previous message`
+		return yield(mboxEntry{}, &Doubt{fmt.Sprintf(format, s.line)})
 	}
 	s.empty = len(bytes.TrimRight(line, "\r\n")) == 0
 	if s.empty {

@@ -55,9 +55,11 @@ func messageItems(files []messageFile) iter.Seq2[Item, error] {
 		}
 		copies := make(copies)
 		for _, f := range files {
-			if hasSuffixFold(f.name, partialEmlx) && !yield(Item{}, &Doubt{fmt.Sprintf(
-				"%q is imported without attachments: Apple Mail keeps them in other files, or only on the server", f.name)}) {
-				return
+			if hasSuffixFold(f.name, partialEmlx) {
+				const format = "%q is imported without attachments: Apple Mail keeps them in other files, or only on the server"
+				if !yield(Item{}, &Doubt{fmt.Sprintf(format, f.name)}) {
+					return
+				}
 			}
 			item, err := f.item(sequences.of(f.name))
 			if err != nil {
@@ -90,7 +92,8 @@ func (f messageFile) item(flags []imap.Flag) (Item, error) {
 		return item, err
 	}
 	defer m.Close()
-	if item.Sum, item.Size, err = hashOf(newCRLFReader(m)); err != nil {
+	item.Sum, item.Size, err = hashOf(newCRLFReader(m))
+	if err != nil {
 		return item, err
 	}
 	if item.Size == 0 {

@@ -22,7 +22,13 @@ type morkReader struct {
 
 // readMork returns the rows of one scope, by their IDs. It ignores unknown syntax.
 func readMork(text []byte, scope string) map[string]morkRow {
-	m := morkReader{text: text, columns: make(map[string]string), atoms: make(map[string]string), want: scope, rows: make(map[string]morkRow)}
+	m := morkReader{
+		text:    text,
+		columns: make(map[string]string),
+		atoms:   make(map[string]string),
+		want:    scope,
+		rows:    make(map[string]morkRow),
+	}
 	for len(m.text) > 0 {
 		switch c := m.next(); c {
 		case '/':
@@ -51,10 +57,9 @@ func (m *morkReader) next() byte {
 	return c
 }
 
-// until returns the text up to the next character that is in the parameter ends, without
-// surrounding spaces.
-func (m *morkReader) until(ends string) string {
-	i := bytes.IndexAny(m.text, ends)
+// until returns the text up to the next of the delimiters, without surrounding spaces.
+func (m *morkReader) until(delimiters string) string {
+	i := bytes.IndexAny(m.text, delimiters)
 	if i < 0 {
 		i = len(m.text)
 	}

@@ -69,13 +69,13 @@ func readMozillaIndex(path string, size int64) (*mozillaIndex, error) {
 	return index, nil
 }
 
-// removed reports whether the message was deleted, although it is still in the file. The parameter
-// from is the position of the message's From line.
-func (x *mozillaIndex) removed(from int64) bool {
+// removed reports whether the message with this From line was deleted, although it is still in the
+// file.
+func (x *mozillaIndex) removed(fromLineAt int64) bool {
 	if x == nil || !x.deleted {
 		return false
 	}
-	_, ok := x.messages[from]
+	_, ok := x.messages[fromLineAt]
 	return !ok
 }
 
@@ -105,9 +105,14 @@ func (t *tree) indexAlone(path string) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.doubt(path, err)
-	} else if n := len(readMork(text, mozillaMessages)); n > 0 {
-		t.doubt(path, fmt.Errorf("there is only an index of the %d messages that Thunderbird shows in this folder: import them from their server with --from", n))
-	} else {
-		t.leaveOut(path, noMail)
+		return
 	}
+	n := len(readMork(text, mozillaMessages))
+	if n == 0 {
+		t.leaveOut(path, noMail)
+		return
+	}
+	const format = "there is only an index of the %d messages that Thunderbird shows in this folder: " +
+		"import them from their server with --from"
+	t.doubt(path, fmt.Errorf(format, n))
 }

@@ -31,8 +31,7 @@ type Store interface {
 	// returns this error.
 	Append(ctx context.Context, box mailbox.ID, messages iter.Seq2[Message, error]) ([]imap.UID, error)
 
-	// Rows returns the messages in ascending order of UID. It begins at the UID in the parameter
-	// from.
+	// Rows returns the messages whose UID is at least from, in ascending order of UID.
 	Rows(ctx context.Context, box mailbox.ID, from imap.UID) iter.Seq2[Row, error]
 
 	// Body opens the body of a message. The error is of kind Expunged if the message does not

@@ -35,7 +35,7 @@ func openTree(ctx context.Context, path string, o Options) (*Source, error) {
 	} else if isPackage(path) {
 		err = t.packaged(path, nil)
 	} else {
-		err = t.folder(path, nil, false)
+		err = t.folder(path, nil, outsideMaildir)
 	}
 	if err != nil {
 		return nil, err
@@ -84,14 +84,22 @@ func (t *tree) add(kind string, f Folder) {
 	t.folders = append(t.folders, f)
 }
 
-// name returns the mailbox name for a folder. The parameter levels has the names of the folders
-// that contain it, and its own name at the end.
+// name returns the mailbox name for a folder. levels has the names of the folders that contain it,
+// and then its own.
 func (t *tree) name(levels []string) string { return below(t.options.Into, levelsToName(levels)) }
 
-// folder adds the mail in a folder and in all folders below it. The parameter within means that the
-// folder is below a Maildir. Other files are common there, such as filter scripts, so folder
-// reports them as possible mail only if they look like mail.
-func (t *tree) folder(path string, levels []string, within bool) error {
+// A nesting tells how the entries of a folder relate to a Maildir. Other files than mail are common
+// in and below one, such as filter scripts, so they count as possible mail only if they look like it.
+type nesting int
+
+const (
+	outsideMaildir nesting = iota
+	inMaildir              // the folder itself is a Maildir
+	belowMaildir           // only a folder further up is one
+)
+
+// folder adds the mail in a folder and in all folders below it. outer describes the folder's parent.
+func (t *tree) folder(path string, levels []string, outer nesting) error {
 	if err := t.ctx.Err(); err != nil {
 		return err
 	}
@@ -110,12 +118,15 @@ func (t *tree) folder(path string, levels []string, within bool) error {
 		t.doubt(path, err) // import the other folders
 		return nil
 	}
-	maildir := isMaildir(path)
-	if maildir {
+	own := outsideMaildir
+	switch {
+	case isMaildir(path):
+		own = inMaildir
 		t.maildir("Maildir", path, t.name(levels))
 		t.nested = t.nested || len(levels) > 0
+	case outer != outsideMaildir:
+		own = belowMaildir
 	}
-	within = within || maildir
 	var messages []messageFile
 	for _, e := range entries { // sorted by name, so that parents come first
 		full := filepath.Join(path, e.Name())
@@ -126,7 +137,7 @@ func (t *tree) folder(path string, levels []string, within bool) error {
 		case info.IsDir() && e.Type()&fs.ModeSymlink != 0 && t.contains(full):
 			t.leaveOut(full, linked) // following the link could cause an endless loop
 		case info.IsDir():
-			if err := t.subfolder(full, e.Name(), levels, maildir, within); err != nil {
+			if err := t.subfolder(full, e.Name(), levels, own); err != nil {
 				return err
 			}
 		case !info.Mode().IsRegular():
@@ -134,7 +145,7 @@ func (t *tree) folder(path string, levels []string, within bool) error {
 		case mhDeleted.MatchString(e.Name()):
 			t.leaveOut(full, "deleted in MH, but still in the folder")
 		case e.Name() == cyrusIndex:
-			t.doubt(full, errors.New("it has the flags and dates of these messages: to keep them, import from the running Cyrus with --from"))
+			t.doubt(full, errCyrusIndex)
 		case holdsMbox(full, e.Name()):
 			if err := t.file(full, info, levels); err != nil {
 				t.doubt(full, err)
@@ -142,26 +153,34 @@ func (t *tree) folder(path string, levels []string, within bool) error {
 		case isUsed(full, e.Name()):
 		case strings.HasSuffix(full, mozillaIndexName):
 			t.indexAlone(full)
-		case notMail(e.Name(), info.Size()) || within && info.Size() == 0:
+		case notMail(e.Name(), info.Size()) || own != outsideMaildir && info.Size() == 0:
 			t.examine(full)
-		case isMessageName(e.Name()) && !maildir:
+		case isMessageName(e.Name()) && own != inMaildir:
 			messages = append(messages, messageFile{full, e.Name(), info.Size()})
 		default:
-			err := t.file(full, info, levels)
-			foreign, known := errors.AsType[*foreignError](err)
-			switch {
-			case err == nil:
-			case known && !foreign.mail:
-				t.leaveOut(full, noMail)
-			case within:
-				t.examine(full)
-			default:
-				t.doubt(full, err)
-			}
+			t.otherFile(full, info, levels, own)
 		}
 	}
 	t.messages(levels, messages)
 	return nil
+}
+
+var errCyrusIndex = errors.New("it has the flags and dates of these messages: " +
+	"to keep them, import from the running Cyrus with --from")
+
+// otherFile adds a file whose name does not tell its format, or records why it is left out.
+func (t *tree) otherFile(path string, info fs.FileInfo, levels []string, where nesting) {
+	err := t.file(path, info, levels)
+	foreign, known := errors.AsType[*foreignError](err)
+	switch {
+	case err == nil:
+	case known && !foreign.mail:
+		t.leaveOut(path, noMail)
+	case where != outsideMaildir:
+		t.examine(path)
+	default:
+		t.doubt(path, err)
+	}
 }
 
 // contains reports whether a symbolic link leads to a folder in the tree, or to one that contains
@@ -231,12 +250,11 @@ func (t *tree) maildirPart(path, name string) bool {
 	return false
 }
 
-// subfolder adds the mail of a folder within another folder. The parameter maildir means that the
-// outer folder is a Maildir.
-func (t *tree) subfolder(path, name string, levels []string, maildir, within bool) error {
+// subfolder adds the mail of a folder within another one, which outer describes.
+func (t *tree) subfolder(path, name string, levels []string, outer nesting) error {
 	inner := func(name string) []string { return append(slices.Clip(levels), name) }
 	switch {
-	case maildir && t.maildirPart(path, name):
+	case outer == inMaildir && t.maildirPart(path, name):
 		return nil
 	case strings.HasPrefix(name, "."):
 		if len(name) == 1 || !isMaildir(path) {
@@ -253,11 +271,11 @@ func (t *tree) subfolder(path, name string, levels []string, maildir, within boo
 		t.leaveOut(path, searchable)
 		return nil
 	case strings.HasSuffix(name, ".sbd"): // subfolders of Thunderbird's folder with the same name
-		return t.folder(path, inner(t.shownName(strings.TrimSuffix(path, ".sbd"))), within)
+		return t.folder(path, inner(t.shownName(strings.TrimSuffix(path, ".sbd"))), outer)
 	case isPackage(path):
 		return t.packaged(path, inner(strings.TrimSuffix(name, filepath.Ext(name))))
 	}
-	return t.folder(path, inner(name), within)
+	return t.folder(path, inner(name), outer)
 }
 
 // messages adds a mailbox that consists of files with one message each.

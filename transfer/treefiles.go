@@ -13,7 +13,13 @@ import (
 var copyNames = []string{".*", "*.msf", "nstmp*"}
 
 // usedNames lists the index files that the import reads.
-var usedNames = []string{uidListFile, aclFile, keywordsFile, subscriptionsFile, courierFile, courierUIDs, mhSequencesFile, evolutionFile, "folderCache.json"}
+var usedNames = []string{
+	uidListFile, aclFile, keywordsFile, subscriptionsFile, // Dovecot
+	courierFile, courierUIDs,
+	mhSequencesFile,
+	evolutionFile,
+	"folderCache.json", // Thunderbird
+}
 
 // isUsed reports whether a file is an index that the import reads.
 func isUsed(path, name string) bool {
@@ -40,7 +46,8 @@ const cyrusIndex = "cyrus.index"
 // folder, but only if it has no extension or the extension .mbox.
 func notMail(name string, size int64) bool {
 	ext := strings.ToLower(filepath.Ext(name))
-	return size == 0 && ext != "" && ext != ".mbox" && !isMessageName(name) || matches(name, copyNames) || matches(name, indexNames)
+	emptyNonFolder := size == 0 && ext != "" && ext != ".mbox" && !isMessageName(name)
+	return emptyNonFolder || matches(name, copyNames) || matches(name, indexNames)
 }
 
 func matches(name string, patterns []string) bool {
@@ -166,10 +173,12 @@ func (t *tree) mozilla(accounts []string) error {
 	var full []string
 	for _, path := range accounts {
 		probe := tree{ctx: t.ctx, root: t.root}
-		if err := probe.folder(path, nil, false); err != nil {
+		if err := probe.folder(path, nil, outsideMaildir); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(probe.leftOut, func(l LeftOut) bool { return l.Mail }) || slices.ContainsFunc(probe.folders, func(f Folder) bool { return f.Size > 0 }) {
+		hasMail := slices.ContainsFunc(probe.folders, func(f Folder) bool { return f.Size > 0 })
+		mayHaveMail := slices.ContainsFunc(probe.leftOut, func(l LeftOut) bool { return l.Mail })
+		if hasMail || mayHaveMail {
 			full = append(full, path)
 		}
 	}
@@ -178,7 +187,7 @@ func (t *tree) mozilla(accounts []string) error {
 		if len(full) > 1 {
 			levels = []string{filepath.Base(path)}
 		}
-		if err := t.folder(path, levels, false); err != nil {
+		if err := t.folder(path, levels, outsideMaildir); err != nil {
 			return err
 		}
 	}

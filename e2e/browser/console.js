@@ -9,7 +9,7 @@ const { createInterface } = require('node:readline');
 const { chromium } = require('playwright-core');
 
 const [executablePath, url, imap, administrator, user, password] = process.argv.slice(2);
-const patience = 120_000; // ms
+const timeout = 120_000; // ms
 
 // logIn logs the user in by IMAP. The result has a promise that ends with the connection.
 async function logIn(password) {
@@ -29,7 +29,7 @@ async function logIn(password) {
 
 async function open(browser, name, options) {
   const context = await browser.newContext({ ignoreHTTPSErrors: true, ...options });
-  context.setDefaultTimeout(patience);
+  context.setDefaultTimeout(timeout);
   const page = await context.newPage();
   // Chromium reports faults of scripts here, and everything that the page's policy forbids.
   page.on('console', (message) => assert.notEqual(message.type(), 'error', message.text()));
@@ -118,7 +118,7 @@ async function getNotices(browser) {
 
 (async () => {
   // Chromium cannot run its sandbox as root.
-  const browser = await chromium.launch({ executablePath, timeout: patience, chromiumSandbox: process.getuid() !== 0,
+  const browser = await chromium.launch({ executablePath, timeout: timeout, chromiumSandbox: process.getuid() !== 0,
     args: ['--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync', '--no-first-run'] });
   try {
     await administer(browser);

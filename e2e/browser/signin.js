@@ -5,14 +5,14 @@
 const { chromium } = require('playwright-core');
 
 const [executablePath, url, user, screenshot] = process.argv.slice(2);
-const patience = 120_000; // ms
+const timeout = 120_000; // ms
 
 async function main() {
   const args = ['--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']; // no other machine
   const browser = await chromium.launch({ executablePath, args });
   try {
     const page = await browser.newPage({ viewport: { width: 900, height: 500 } });
-    page.setDefaultTimeout(patience);
+    page.setDefaultTimeout(timeout);
     await page.goto(url);
     await page.locator('[name=login]').fill(user);
     await page.locator('[name=password]').fill('any');

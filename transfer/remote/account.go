@@ -39,13 +39,12 @@ type Options struct {
 type Account struct {
 	Server *Server
 	Auth   conn.Auth
-	// Login, if set, returns the credentials in place of Auth. It is called before each login, since
-	// OAuth 2.0 tokens expire during a long import. The parameter caps has the server's capabilities.
+	// Login, if set, returns the credentials in place of Auth, for a server with these capabilities.
+	// It is called before each login, since OAuth 2.0 tokens expire during a long import.
 	Login func(ctx context.Context, caps imap.CapSet) (conn.Auth, error)
-	// ChangeRights, if set, changes the rights of others on a local mailbox. The parameter who is an
-	// identifier of the remote server (RFC 4314 §2). ChangeRights returns false if it stands for no
-	// local user.
-	ChangeRights func(ctx context.Context, mailbox, who, add, remove string) (bool, error)
+	// ChangeRights, if set, changes the rights on a local mailbox for an identifier of the remote
+	// server (RFC 4314 §2). It returns false if the identifier stands for no local user.
+	ChangeRights func(ctx context.Context, mailbox, identifier, add, remove string) (bool, error)
 	Store        Store
 	State        *State
 	Options      Options
@@ -84,7 +83,7 @@ func (a *Account) Sync(ctx context.Context) (Result, error) {
 	b.connection = a.connect(b.warn)
 	defer b.connection.close(ctx)
 	var l *listing
-	err := b.connection.run(ctx, untilDoubtful, func(c *conn.Conn) (err error) {
+	err := b.connection.run(ctx, untilTimeout, func(c *conn.Conn) (err error) {
 		l, err = list(ctx, c)
 		return err
 	})
@@ -92,7 +91,8 @@ func (a *Account) Sync(ctx context.Context) (Result, error) {
 		return b.result, err
 	}
 	l.askStatus(ctx, b.connection.c)
-	if b.boxes, err = a.Store.List(ctx); err != nil {
+	b.boxes, err = a.Store.List(ctx)
+	if err != nil {
 		return b.result, err
 	}
 	if l.unread > 0 {
@@ -118,7 +118,7 @@ func (a *Account) Sync(ctx context.Context) (Result, error) {
 func (a *Account) CheckLogin(ctx context.Context) error {
 	c := a.connect((&accountImport{Account: a}).warn)
 	defer c.close(ctx)
-	return c.run(ctx, untilDoubtful, func(*conn.Conn) error { return nil })
+	return c.run(ctx, untilTimeout, func(*conn.Conn) error { return nil })
 }
 
 func (a *Account) connect(warn func(format string, args ...any)) *connection {
@@ -168,7 +168,7 @@ func (b *accountImport) selectFolders(folders []folder) []folder {
 func (b *accountImport) importFolders(ctx context.Context) error {
 	folders := b.folders
 	at := b.targets(folders)
-	b.guard(folders)
+	b.protectFromEmptyAccount(folders)
 	// Some mail programs ignore subscriptions. So if the user has none on the remote server,
 	// subscribe to all folders here.
 	everything := !slices.ContainsFunc(folders, func(f folder) bool { return f.subscribed && f.name != mailbox.Inbox })
@@ -179,7 +179,7 @@ func (b *accountImport) importFolders(ctx context.Context) error {
 		if errors.Is(err, errAside) {
 			aside = append(aside, i)
 			if b.connection.doubts > fewAttempts { // several refusals in a row: the server may be busy
-				err = b.connection.wait(ctx, untilDoubtful, err)
+				err = b.connection.wait(ctx, untilTimeout, err)
 			} else {
 				err = nil
 			}
@@ -193,7 +193,7 @@ func (b *accountImport) importFolders(ctx context.Context) error {
 		// must be broken.
 		err := b.importFolder(ctx, &folders[i], at[i], b.connection.doubts == 0)
 		for errors.Is(err, errAside) {
-			last := b.connection.wait(ctx, untilDoubtful, err) != nil
+			last := b.connection.wait(ctx, untilTimeout, err) != nil
 			err = b.importFolder(ctx, &folders[i], at[i], last)
 		}
 		if err != nil {
@@ -206,44 +206,52 @@ func (b *accountImport) importFolders(ctx context.Context) error {
 // errAside means that the import should try the folder again after all others.
 var errAside = errors.New("refused without a reason")
 
-// importFolder imports one folder. The parameter last means that this is the last attempt: if the
-// server refuses, the folder is not imported.
-func (b *accountImport) importFolder(ctx context.Context, f *folder, at target, last bool) error {
+// lacksRights is added to the error for an INBOX that the login cannot see.
+const lacksRights = ". The login lacks rights: for a master user of Dovecot with the plugin acl, " +
+	"set acl_user there (docs/guides/proxy-backends.md)"
+
+// importFolder imports one folder. If the server refuses it without a reason, the error is errAside,
+// unless this is the last attempt.
+func (b *accountImport) importFolder(ctx context.Context, f *folder, at target, lastAttempt bool) error {
 	v := &folderImport{accountImport: b, folder: f, target: at, count: transfer.Count{Folder: at.name}}
 	err := v.run(ctx)
-	if err != nil && !last && v.lasting(err) && v.count.Imported == 0 && b.Server.retry(err) == retryFew {
+	if err == nil {
+		b.inbox = b.inbox || f.name == mailbox.Inbox
+		b.result.Report = append(b.result.Report, v.count)
+		return nil
+	}
+	mayPass := isFolderError(err) && v.count.Imported == 0 && b.Server.retry(err) == retryFew
+	if mayPass && !lastAttempt {
 		return fmt.Errorf("%s: %w: %w", f.name, errAside, err)
 	}
-	if err != nil {
-		v.rest()
-	}
-	if err != nil && v.lasting(err) {
-		advice := ""
-		if f.name == mailbox.Inbox && (conn.ReasonOf(err) == conn.NonExistent || conn.CodeOf(err) == imap.ResponseCodeNoPerm) {
-			advice = ". The login lacks rights: for a master user of Dovecot with the plugin acl, set acl_user there (docs/guides/proxy-backends.md)"
-		}
-		v.doubt("not imported: %v%s", err, advice)
-		err = nil
-	} else if err == nil && f.name == mailbox.Inbox {
-		b.inbox = true
-	}
-	b.result.Report = append(b.result.Report, v.count)
-	if err != nil {
+	v.skipRest()
+	if !isFolderError(err) {
+		b.result.Report = append(b.result.Report, v.count)
 		return fmt.Errorf("%s: %w", f.name, err)
 	}
+	advice := ""
+	hidden := conn.ReasonOf(err) == conn.NonExistent || conn.CodeOf(err) == imap.ResponseCodeNoPerm
+	if hidden && f.name == mailbox.Inbox {
+		advice = lacksRights
+	}
+	v.doubt("not imported: %v%s", err, advice)
+	b.result.Report = append(b.result.Report, v.count)
 	return nil
 }
 
-// lasting reports whether err concerns only this folder, and not the connection or the account.
+// isFolderError reports whether err concerns only one folder, and not the connection or the account.
 // After such an error, the import continues with the other folders.
-func (v *folderImport) lasting(err error) bool {
+func isFolderError(err error) bool {
+	if errors.Is(err, errDropped) || errors.Is(err, errRenumbered) || errors.Is(err, errTooMany) {
+		return true
+	}
 	_, refused := errors.AsType[*conn.StatusError](err)
-	_, nonsense := errors.AsType[*conn.ProtocolError](err)
-	return !LoginRefused(err) && (refused || nonsense) || errors.Is(err, errDropped) || errors.Is(err, errRenumbered) || errors.Is(err, errTooMany)
+	_, malformed := errors.AsType[*conn.ProtocolError](err)
+	return (refused || malformed) && !LoginRefused(err)
 }
 
-// rest counts the remaining messages of the folder as skipped, after an error.
-func (v *folderImport) rest() {
+// skipRest counts the remaining messages of the folder as skipped, after an error.
+func (v *folderImport) skipRest() {
 	if v.count.Found == 0 && v.folder.status != nil {
 		v.count.Found = int(v.folder.status.Messages)
 	}
@@ -256,10 +264,11 @@ func (v *folderImport) rest() {
 	}
 }
 
-// guard turns off Expunge if the remote account is empty. People may empty the old account after
-// the move, and their local mail must not be deleted because of that.
-func (b *accountImport) guard(folders []folder) {
-	if !b.Options.Expunge || slices.ContainsFunc(folders, func(f folder) bool { return f.status == nil || f.status.Messages > 0 }) {
+// protectFromEmptyAccount turns off Expunge if the remote account is empty. People may empty the old
+// account after the move, and their local mail must not be deleted because of that.
+func (b *accountImport) protectFromEmptyAccount(folders []folder) {
+	mayHaveMail := func(f folder) bool { return f.status == nil || f.status.Messages > 0 }
+	if !b.Options.Expunge || slices.ContainsFunc(folders, mayHaveMail) {
 		return
 	}
 	if slices.ContainsFunc(b.State.records, func(r *record) bool { return len(r.messages) > 0 }) {

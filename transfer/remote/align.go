@@ -37,10 +37,11 @@ func (v *folderImport) align(ctx context.Context, fresh []imap.UID) ([]imap.UID,
 	}
 	for some := range conn.Pieces(ask, maxSet) {
 		var found []pair
-		if err := v.withFolder(ctx, func(c *conn.Conn) (err error) {
+		err := v.withFolder(ctx, func(c *conn.Conn) (err error) {
 			found, err = same(ctx, c, some, here)
 			return err
-		}); err != nil {
+		})
+		if err != nil {
 			return nil, err
 		}
 		if err := v.join(ctx, found, here); err != nil {

@@ -23,7 +23,7 @@ func (v *folderImport) flush(ctx context.Context, s *batch) error {
 			fresh = append(fresh, l)
 			continue
 		}
-		old = append(old, pair{l.uid, m.here, l.flags, l.print})
+		old = append(old, pair{there: l.uid, here: m.here, flags: l.flags, print: l.print})
 		need.need(m.here, m.change(l.flags))
 		v.progress(l.size)
 	}
@@ -48,13 +48,15 @@ func (v *folderImport) append(ctx context.Context, s *batch, spooled []spooledMe
 	}
 	uids, err := v.Store.Append(ctx, v.record.box, v.messages(s, spooled))
 	if refusal(err) {
-		if again, err := v.outrun(ctx); err != nil {
-			return err
-		} else if again {
+		again, listErr := v.outrun(ctx)
+		if listErr != nil {
+			return listErr
+		}
+		if again {
 			return v.append(ctx, s, spooled)
 		}
 		if len(spooled) == 1 {
-			return v.insist(ctx, s, spooled[0], err)
+			return v.appendWithoutKeywords(ctx, s, spooled[0], err)
 		}
 		half := len(spooled) / 2
 		if err := v.append(ctx, s, spooled[:half]); err != nil {
@@ -106,9 +108,9 @@ func (v *folderImport) outrun(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// insist appends a refused message again, without its keywords. The store may have refused it
-// because its keywords are too long or too many.
-func (v *folderImport) insist(ctx context.Context, s *batch, l spooledMessage, refused error) error {
+// appendWithoutKeywords appends a refused message again. The store may have refused it because its
+// keywords are too long or too many.
+func (v *folderImport) appendWithoutKeywords(ctx context.Context, s *batch, l spooledMessage, refused error) error {
 	if l.flags.Keywords == "" {
 		v.skip(l.uid, "refused by the store, see the warnings", refused)
 		return nil
@@ -124,7 +126,7 @@ func (v *folderImport) insist(ctx context.Context, s *batch, l spooledMessage, r
 	}
 	v.doubt("message with UID %d was imported without its keywords %.200s: %v", l.uid, there.Keywords, refused)
 	// Record the remote flags, so that the next run does not try again.
-	return v.State.saveMessages(v.record, []pair{{p.there, p.here, there, p.print}})
+	return v.State.saveMessages(v.record, []pair{p.withFlags(there)})
 }
 
 func (v *folderImport) progress(size int64) {

@@ -37,7 +37,8 @@ func (v *folderImport) apply(ctx context.Context, d deltas) error {
 		for some := range uidset.Chunks(uids, mailstore.ChunkSize) {
 			err := v.Store.ChangeFlags(ctx, v.record.box, some, change.add, change.remove)
 			if refusal(err) {
-				v.doubt("the flags of %d messages could not be changed (flags to add: %s): %v", uidset.Count(some), change.add.Append(nil), err)
+				const format = "the flags of %d messages could not be changed (flags to add: %s): %v"
+				v.doubt(format, uidset.Count(some), change.add.Append(nil), err)
 				continue
 			}
 			if err != nil {
@@ -57,7 +58,7 @@ func (v *folderImport) merge(ctx context.Context, changed []conn.Row) error {
 	for _, row := range changed {
 		p, _ := v.record.find(row.UID)
 		need.need(p.here, deltaOf(p.flags, row.Flags))
-		pairs = append(pairs, pair{p.there, p.here, row.Flags, p.print})
+		pairs = append(pairs, p.withFlags(row.Flags))
 	}
 	if err := v.apply(ctx, need); err != nil {
 		return err
@@ -93,10 +94,11 @@ func (v *folderImport) expunge(ctx context.Context) error {
 	}
 	visible := conn.Search{}
 	if v.selected.Exists > 0 {
-		if err := v.withFolder(ctx, func(c *conn.Conn) error {
+		err := v.withFolder(ctx, func(c *conn.Conn) error {
 			visible = conn.Search{Key: wire.SearchAnd{}}
 			return c.Do(ctx, &visible)
-		}); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -104,13 +106,17 @@ func (v *folderImport) expunge(ctx context.Context) error {
 		v.doubt("the folder has too many messages to find out which ones were deleted on the old server")
 		return nil
 	}
-	if s := v.folder.status; len(visible.UIDs) == 0 && (v.selected.Exists > 0 || s != nil && s.Messages > 0) {
+	status := v.folder.status
+	countsMessages := v.selected.Exists > 0 || status != nil && status.Messages > 0
+	if countsMessages && len(visible.UIDs) == 0 {
 		v.doubt("the server's message counts contradict each other: no messages are deleted here")
 		return nil
 	}
 	deleted, doubtful := deletedOf(v.record, visible.UIDs, v.before)
 	if n := uidset.Count(doubtful); n > 0 {
-		v.warn("%s: the old server no longer shows %d of the imported messages. They stay here, because some servers show only the newest messages of a folder", v.folder.name, n)
+		const format = "%s: the old server no longer shows %d of the imported messages. " +
+			"They stay here, because some servers show only the newest messages of a folder"
+		v.warn(format, v.folder.name, n)
 	}
 	return v.remove(ctx, v.record, deleted)
 }
@@ -160,7 +166,8 @@ func (b *accountImport) forget(ctx context.Context) error {
 		var s conn.Status
 		err := b.connection.run(ctx, fewAttempts, func(c *conn.Conn) error {
 			s = conn.Status{Mailbox: r.name, Items: conn.StatusMessages}
-			if err := c.Do(ctx, &s); c.Err() != nil {
+			err := c.Do(ctx, &s)
+			if c.Err() != nil { // a refusal is in s.Err
 				return err
 			}
 			return nil

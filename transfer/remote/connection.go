@@ -16,15 +16,15 @@ import (
 
 // How often a request is sent if the server refuses it without a reason.
 const (
-	untilDoubtful = 0 // unlimited until the time doubtful is over: the server may be busy
+	untilTimeout  = 0 // no limit but unexplainedTimeout: the server may be busy
 	fewAttempts   = 3 // for one folder or message, before the import continues with the others
 	manyAttempts  = 8 // this takes about 8 minutes, as the pauses grow
 	loginAttempts = 2 // a plain NO can mean a wrong password, and further attempts may lock out the user
 )
 
-// doubtful is the longest time for which a request is repeated if the server refuses it without a
-// reason, unless Server.Patience is shorter. The server may be busy.
-const doubtful = 20 * time.Minute
+// unexplainedTimeout is the longest time for which a request is repeated if the server refuses it
+// without a reason, unless Server.Patience is shorter. The server may be busy.
+const unexplainedTimeout = 20 * time.Minute
 
 // A connection is the connection to the server for one account. It reconnects when necessary.
 type connection struct {
@@ -39,14 +39,14 @@ type connection struct {
 }
 
 // run calls f with a connection that is logged in. It repeats the call as long as the server
-// reports a temporary problem. If the server gives no reason, the number of calls is limited by the
-// parameter most, which is one of the constants above.
-func (s *connection) run(ctx context.Context, most int, f func(*conn.Conn) error) error {
+// reports a temporary problem. If the server gives no reason, maxAttempts applies, which is one of
+// the constants above.
+func (s *connection) run(ctx context.Context, maxAttempts int, f func(*conn.Conn) error) error {
 	for {
 		err := s.login(ctx)
 		if err == nil {
 			err = f(s.c)
-			if most != untilDoubtful && ctx.Err() == nil && dropped(err) {
+			if maxAttempts != untilTimeout && ctx.Err() == nil && dropped(err) {
 				err = fmt.Errorf("%w: %w", errDropped, err)
 			}
 		}
@@ -54,7 +54,7 @@ func (s *connection) run(ctx context.Context, most int, f func(*conn.Conn) error
 			s.succeeded()
 			return nil
 		}
-		if err := s.wait(ctx, most, err); err != nil {
+		if err := s.wait(ctx, maxAttempts, err); err != nil {
 			return err
 		}
 	}
@@ -112,24 +112,29 @@ func LoginRefused(err error) bool {
 }
 
 // succeeded resets all counts of failures after a successful request.
-func (s *connection) succeeded() { s.failing, s.pause, s.doubts = time.Time{}, 0, 0 }
+func (s *connection) succeeded() {
+	s.failing = time.Time{}
+	s.pause = 0
+	s.doubts = 0
+}
 
 // wait pauses after the error err, before the next attempt. It returns an error if no further
 // attempt should follow.
-func (s *connection) wait(ctx context.Context, most int, err error) error {
+func (s *connection) wait(ctx context.Context, maxAttempts int, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	s.failing = cmp.Or(s.failing, time.Now())
 	if LoginRefused(err) {
-		most = loginAttempts
+		maxAttempts = loginAttempts
 	}
 	switch s.server.retry(err) {
 	case retryNever:
 		return err
 	case retryFew:
 		s.doubts++
-		if most != untilDoubtful && s.doubts >= most || s.impatient(doubtful) {
+		exhausted := maxAttempts != untilTimeout && s.doubts >= maxAttempts
+		if exhausted || s.refusedTooLong() {
 			return err
 		}
 	case retryLong:
@@ -145,9 +150,10 @@ func (s *connection) nextPause() time.Duration {
 	return backoff.Next(s.server.Pause, maxPause, s.pause)
 }
 
-// impatient reports whether requests have failed for longer than the given time or Server.Patience.
-func (s *connection) impatient(most time.Duration) bool {
-	return !s.failing.IsZero() && time.Since(s.failing) > min(most, s.server.Patience)
+// refusedTooLong reports whether the time for repeating requests after refusals without a reason is
+// over.
+func (s *connection) refusedTooLong() bool {
+	return !s.failing.IsZero() && time.Since(s.failing) > min(unexplainedTimeout, s.server.Patience)
 }
 
 // rest waits for the next pause, which is longer than the previous one.

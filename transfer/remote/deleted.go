@@ -25,16 +25,16 @@ func atLimit(visible uint32) bool {
 }
 
 // deletedOf divides the recorded messages that the server does not show. The first set has the
-// messages that were certainly deleted. The messages in the second set may only be hidden. The
-// parameter before is the number of visible messages in an earlier run, or 0.
-func deletedOf(r *record, visible imap.UIDSet, before uint32) (deleted, doubtful imap.UIDSet) {
+// messages that were certainly deleted. The messages in the second set may only be hidden.
+// visibleBefore is the number of visible messages in an earlier run, or 0.
+func deletedOf(r *record, visible imap.UIDSet, visibleBefore uint32) (deleted, doubtful imap.UIDSet) {
 	count := uidset.Count(visible)
 	for _, p := range r.messages {
 		switch {
 		case visible.Contains(p.there):
 		case atLimit(count):
 			doubtful.AddNum(p.there)
-		case count < showStep, count < before, p.there > visible[0].Start:
+		case count < showStep, count < visibleBefore, p.there > visible[0].Start:
 			deleted.AddNum(p.there)
 		default: // older than all visible messages, in a folder that has grown
 			doubtful.AddNum(p.there)

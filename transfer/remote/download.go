@@ -27,14 +27,16 @@ type download struct {
 	now   []imap.UID // UIDs to fetch next, taken from todo
 	size  int        // number of messages requested at a time
 	fails int        // failed requests for now[0] alone
-	vain  int        // messages put aside since the last success
+	// failedInRow is the number of messages that were put aside since the last success.
+	failedInRow int
+
 	aside []imap.UID // failed messages, to try once more at the end
 	last  bool       // the messages put aside are being tried again
 	fault error      // error of the local store or the spool, not of the server
-	// endured is set when the first message that was put aside has failed again, usually after
+	// retriedInVain is set when the first message that was put aside has failed again, usually after
 	// manyAttempts. The server is then probably not busy, so the other messages get only
 	// fewAttempts.
-	endured bool
+	retriedInVain bool
 }
 
 // importNew imports the new messages of the folder.
@@ -51,7 +53,9 @@ func (v *folderImport) importNew(ctx context.Context, fresh []imap.UID) error {
 	d := download{folderImport: v, spool: s, todo: fresh, size: window}
 	for len(d.now)+len(d.todo)+len(d.aside) > 0 {
 		if len(d.now)+len(d.todo) == 0 {
-			d.todo, d.aside, d.last = d.aside, nil, true
+			d.todo = d.aside
+			d.aside = nil
+			d.last = true
 		}
 		if err := d.step(ctx); err != nil {
 			// Store the messages that have already arrived, unless the store itself has failed.
@@ -70,7 +74,8 @@ func (d *download) step(ctx context.Context) error {
 		n := min(window, len(d.todo))
 		d.now, d.todo = slices.Clone(d.todo[:n]), d.todo[n:]
 	}
-	asked, before := slices.Clone(d.now[:min(d.size, len(d.now))]), len(d.now)
+	asked := slices.Clone(d.now[:min(d.size, len(d.now))])
+	before := len(d.now)
 	if c := d.connection.c; c.Err() != nil || c.Selected().Name != d.folder.name {
 		if err := d.withFolder(ctx, func(*conn.Conn) error { return nil }); err != nil {
 			return err
@@ -85,9 +90,9 @@ func (d *download) step(ctx context.Context) error {
 	case failed == nil:
 		return d.settle(ctx, asked)
 	case d.busy(failed):
-		return d.connection.wait(ctx, untilDoubtful, failed)
+		return d.connection.wait(ctx, untilTimeout, failed)
 	case len(d.now) == before && len(asked) == 1:
-		return d.despair(ctx, failed)
+		return d.retrySingle(ctx, failed)
 	}
 	d.size = 1 // find the message that causes the failure
 	return nil
@@ -105,30 +110,33 @@ func lost(err error) bool {
 	return !refused
 }
 
-// despair is called after a request for a single message has failed. After several attempts it puts
-// the message aside, to try it again at the end. If the message fails at the end too, despair skips
-// it. If several messages fail one after the other, the server may be busy without saying so, and
-// despair waits.
-func (d *download) despair(ctx context.Context, failed error) error {
-	most := fewAttempts
-	if code := conn.CodeOf(failed); d.last && !d.endured && !lost(failed) && (code == "" || code == imap.ResponseCodeAlert) {
-		most = manyAttempts // with few messages left, a busy server looks like a broken message
+// retrySingle is called after a request for a single message has failed. After several attempts it
+// puts the message aside, to try it again at the end. If the message fails at the end too, it is
+// skipped. If several messages fail one after the other, the server may be busy without saying so,
+// and retrySingle waits.
+func (d *download) retrySingle(ctx context.Context, failed error) error {
+	code := conn.CodeOf(failed)
+	unexplained := !lost(failed) && (code == "" || code == imap.ResponseCodeAlert)
+	maxAttempts := fewAttempts
+	if unexplained && d.last && !d.retriedInVain {
+		maxAttempts = manyAttempts // with few messages left, a busy server looks like a broken message
 	}
 	d.fails++
-	if d.fails < most && d.Server.retry(failed) != retryNever && !d.connection.impatient(doubtful) {
+	if d.fails < maxAttempts && d.Server.retry(failed) != retryNever && !d.connection.refusedTooLong() {
 		return d.connection.rest(ctx)
 	}
-	d.endured = d.last
+	d.retriedInVain = d.last
 	uid := d.now[0]
-	d.now, d.fails = d.now[1:], 0
+	d.now = d.now[1:]
+	d.fails = 0
 	if d.last {
 		d.skip(uid, "not delivered by the server, see the warnings", failed)
 		return nil
 	}
 	d.aside = append(d.aside, uid)
-	d.vain++
-	if d.vain > 1 {
-		return d.connection.wait(ctx, untilDoubtful, failed)
+	d.failedInRow++
+	if d.failedInRow > 1 {
+		return d.connection.wait(ctx, untilTimeout, failed)
 	}
 	return nil
 }
@@ -156,7 +164,8 @@ type arrival struct {
 
 // read adds one response to the arriving message, or keeps this message and begins the next one.
 func (d *download) read(ctx context.Context, m *conn.Messages, l *arrival) {
-	if m.Position() != l.position || l.whole && l.uid != 0 && l.hasFlags && !l.received.IsZero() {
+	complete := l.whole && l.uid != 0 && l.hasFlags && !l.received.IsZero()
+	if complete || m.Position() != l.position {
 		d.keep(ctx, l)
 	}
 	l.position = m.Position()
@@ -179,7 +188,8 @@ func (d *download) read(ctx context.Context, m *conn.Messages, l *arrival) {
 				d.fault = err
 				return
 			}
-			l.size, l.whole = size, err == nil && size == i.Body.Size() && size > 0
+			l.size = size
+			l.whole = err == nil && size == i.Body.Size() && size > 0
 		}
 	}
 	l.whole = l.whole && !m.Damaged() // the length of the literal may have been wrong
@@ -189,7 +199,10 @@ func (d *download) read(ctx context.Context, m *conn.Messages, l *arrival) {
 func (d *download) keep(ctx context.Context, arrived *arrival) {
 	l := *arrived
 	*arrived = arrival{position: l.position}
-	if row, listed := slices.BinarySearchFunc(d.rows, l.uid, func(r conn.Row, uid imap.UID) int { return cmp.Compare(r.UID, uid) }); listed && !l.hasFlags {
+	row, listed := slices.BinarySearchFunc(d.rows, l.uid, func(r conn.Row, uid imap.UID) int {
+		return cmp.Compare(r.UID, uid)
+	})
+	if listed && !l.hasFlags {
 		l.flags = d.rows[row].Flags
 	}
 	i, wanted := slices.BinarySearch(d.now, l.uid)
@@ -207,7 +220,8 @@ func (d *download) keep(ctx context.Context, arrived *arrival) {
 		}
 	}
 	d.now = slices.Delete(d.now, i, i+1)
-	d.fails, d.vain = 0, 0
+	d.fails = 0
+	d.failedInRow = 0
 	d.connection.succeeded()
 	if d.spool.full() {
 		d.fault = d.flush(ctx, d.spool)
@@ -227,10 +241,11 @@ func (d *download) settle(ctx context.Context, asked []imap.UID) error {
 	alone := d.size == 1
 	d.size = 1
 	var there conn.Search
-	if err := d.withFolder(ctx, func(c *conn.Conn) error {
+	err := d.withFolder(ctx, func(c *conn.Conn) error {
 		there = conn.Search{Key: wire.SearchSet{Set: imap.UIDSetNum(left...)}}
 		return c.Do(ctx, &there)
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	for _, uid := range left {
@@ -247,10 +262,10 @@ func (d *download) settle(ctx context.Context, asked []imap.UID) error {
 	return nil
 }
 
-// skip counts a message as skipped, and gives a warning with its UID. The warning contains the
-// error in the parameter why or, if that is nil, the parameter reason.
-func (v *folderImport) skip(uid imap.UID, reason string, why error) {
+// skip counts a message as skipped, and gives a warning with its UID and the cause. If cause is nil,
+// the warning has the reason.
+func (v *folderImport) skip(uid imap.UID, reason string, cause error) {
 	v.missing = true
 	v.count.Skip(reason, false)
-	v.warn("%s: message with UID %d is not imported: %v", v.folder.name, uid, cmp.Or(why, errors.New(reason)))
+	v.warn("%s: message with UID %d is not imported: %v", v.folder.name, uid, cmp.Or(cause, errors.New(reason)))
 }

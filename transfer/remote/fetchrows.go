@@ -50,10 +50,13 @@ func (v *folderImport) fetchRows(ctx context.Context, c *conn.Conn, since mailbo
 			rows = append(rows, row)
 		}
 	}
+	err := m.Close()
 	// One damaged message must not cost the others.
-	if err := m.Close(); err != nil && (since > 0 || len(rows) == 0 || err != m.Err || conn.Transient(err) || lost(err)) {
+	partial := err != nil && since == 0 && len(rows) > 0 && err == m.Err && !conn.Transient(err) && !lost(err)
+	if err != nil && !partial {
 		return nil, err
-	} else if err != nil || m.Unreadable > 0 {
+	}
+	if partial || m.Unreadable > 0 {
 		v.doubt("the server's list of messages is incomplete: %v", cmp.Or(err, errors.New("some responses are invalid")))
 	}
 	if tooMany {
@@ -70,7 +73,10 @@ func (v *folderImport) sort(rows []conn.Row) (fresh []imap.UID, changed []conn.R
 	for _, row := range rows {
 		if v.record == nil {
 			fresh = append(fresh, row.UID)
-		} else if p, ok := v.record.find(row.UID); !ok {
+			continue
+		}
+		p, recorded := v.record.find(row.UID)
+		if !recorded {
 			fresh = append(fresh, row.UID)
 		} else if p.flags != row.Flags {
 			changed = append(changed, row)

@@ -157,7 +157,10 @@ func (v *folderImport) unchanged() bool {
 		return false
 	}
 	r := v.State.record(v.folder.name, s.UIDValidity)
-	if r == nil || r.server != v.Server.Dialer.Addr || r.mark == nil || *r.mark != v.markOf(s) || s.HighestModSeq == 0 && !v.Options.Quick {
+	if r == nil || r.server != v.Server.Dialer.Addr || r.mark == nil || *r.mark != v.markOf(s) {
+		return false
+	}
+	if s.HighestModSeq == 0 && !v.Options.Quick { // such a STATUS does not show changed flags
 		return false
 	}
 	if v.Options.Expunge && len(r.messages) > int(s.Messages) {
@@ -237,7 +240,8 @@ func (v *folderImport) open(ctx context.Context) error {
 
 // mailbox finds or creates the local mailbox.
 func (v *folderImport) mailbox(ctx context.Context) (info mailstore.Info, err error) {
-	if i := slices.IndexFunc(v.boxes, func(b mailstore.Info) bool { return b.Name == v.target.name && !b.ID.IsZero() }); i >= 0 {
+	i := slices.IndexFunc(v.boxes, func(b mailstore.Info) bool { return b.Name == v.target.name && !b.ID.IsZero() })
+	if i >= 0 {
 		return v.boxes[i], nil
 	}
 	if len(v.target.use) > 0 {

@@ -23,7 +23,7 @@ func (v *folderImport) unlabelled(ctx context.Context, uids []imap.UID) ([]imap.
 	var left []imap.UID
 	for some := range slices.Chunk(uids, window) {
 		var archived []imap.UID
-		if err := v.withFolder(ctx, func(c *conn.Conn) error {
+		err := v.withFolder(ctx, func(c *conn.Conn) error {
 			archived = nil
 			m := c.Fetch(ctx, conn.Fetch{UIDs: imap.UIDSetNum(some...), Items: "UID X-GM-LABELS"})
 			for m.Next() {
@@ -42,7 +42,8 @@ func (v *folderImport) unlabelled(ctx context.Context, uids []imap.UID) ([]imap.
 				}
 			}
 			return m.Close()
-		}); err != nil {
+		})
+		if err != nil {
 			return nil, err
 		}
 		left = append(left, archived...)

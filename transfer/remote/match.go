@@ -78,16 +78,16 @@ func (v *folderImport) recognise(ctx context.Context) error {
 	return nil
 }
 
-// remember adds the messages of an earlier record, former, that the current record, now, does not
-// contain. The parameter taken has the local UIDs of the messages in now.
-func (m matches) remember(former, now *record, taken imap.UIDSet) {
+// remember adds the messages of an earlier record that the current one does not contain. recorded
+// has the local UIDs of the current record's messages.
+func (m matches) remember(former, now *record, recorded imap.UIDSet) {
 	for _, p := range former.messages {
 		here := p.here
 		if former.box != now.box {
 			here = 0
 		}
-		if here == 0 || !taken.Contains(here) {
-			m[p.print] = append(m[p.print], match{here, p.flags, true})
+		if here == 0 || !recorded.Contains(here) {
+			m[p.print] = append(m[p.print], match{here: here, flags: p.flags, known: true})
 		}
 	}
 	for _, p := range now.messages {

@@ -82,8 +82,8 @@ type target struct {
 }
 
 // targetsOf selects a local mailbox for each folder. If a folder has a special use, this is the
-// local mailbox with the same use. Each folder gets a different mailbox. The parameter taken has
-// the names of mailboxes that belong to folders of earlier runs.
+// local mailbox with the same use. Each folder gets a different mailbox, and none that is taken by a
+// folder of an earlier run.
 func targetsOf(folders []folder, boxes []mailstore.Info, taken map[string]bool) []target {
 	list := make([]target, len(folders))
 	uses := usesOf(folders)
@@ -91,8 +91,9 @@ func targetsOf(folders []folder, boxes []mailstore.Info, taken map[string]bool) 
 		if use == "" {
 			continue
 		}
-		p := target{localName(folders[i].levels), []imap.MailboxAttr{use}}
-		if j := slices.IndexFunc(boxes, func(b mailstore.Info) bool { return !b.ID.IsZero() && slices.Contains(b.SpecialUse, use) }); j >= 0 {
+		p := target{name: localName(folders[i].levels), use: []imap.MailboxAttr{use}}
+		hasUse := func(b mailstore.Info) bool { return !b.ID.IsZero() && slices.Contains(b.SpecialUse, use) }
+		if j := slices.IndexFunc(boxes, hasUse); j >= 0 {
 			p = target{name: boxes[j].Name}
 		}
 		if !taken[p.name] {

@@ -263,7 +263,7 @@ type localAccount struct {
 	store     remote.Store
 	addr      string // address of the server in the import's configuration
 	folder    string // folder of the State
-	patience  time.Duration
+	retryFor  time.Duration
 	rights    func(ctx context.Context, box, who, add, remove string) (bool, error) // Account.ChangeRights
 	o         remote.Options
 	warned    []string
@@ -286,7 +286,7 @@ func bring(t *testing.T, there *oldServer, f func(n *localAccount)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f(&localAccount{T: t, oldServer: there, store: mail.(remote.Store), addr: "old.example.org:143", folder: dir, patience: time.Hour})
+		f(&localAccount{T: t, oldServer: there, store: mail.(remote.Store), addr: "old.example.org:143", folder: dir, retryFor: time.Hour})
 		store.Close()
 	})
 }
@@ -307,7 +307,7 @@ func (n *localAccount) sync() (remote.Result, error) {
 	a := remote.Account{
 		Server: &remote.Server{
 			Dialer:   &conn.Dialer{Addr: n.addr, Security: conn.Plain, Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts(), Connect: n.oldServer.connect},
-			Patience: n.patience, Pause: time.Second,
+			Patience: n.retryFor, Pause: time.Second,
 		},
 		Auth: conn.PasswordLogin("ada", "secret"), Store: n.store, State: state, Options: n.o, ChangeRights: n.rights,
 		Watch: transfer.Watcher{Warn: func(text string) { n.warned = append(n.warned, text) }},

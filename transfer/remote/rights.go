@@ -23,7 +23,7 @@ func (b *accountImport) importRights(ctx context.Context) error {
 	unknown := map[string]bool{}
 	for some := range slices.Chunk(b.folders, atOnce) {
 		var asked []*conn.GetACL
-		if err := b.connection.run(ctx, fewAttempts, func(c *conn.Conn) error {
+		err := b.connection.run(ctx, fewAttempts, func(c *conn.Conn) error {
 			asked = nil
 			cmds := make([]conn.Command, len(some))
 			for i, f := range some {
@@ -31,7 +31,8 @@ func (b *accountImport) importRights(ctx context.Context) error {
 				cmds[i] = asked[i]
 			}
 			return conn.IgnoreRefusal(c.Do(ctx, cmds...)) // users may lack the right to see the rights
-		}); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 		for _, a := range asked {
@@ -43,13 +44,14 @@ func (b *accountImport) importRights(ctx context.Context) error {
 		}
 	}
 	if len(unknown) > 0 {
-		b.warn("rights on mailboxes that could not be given here, because there is no such user: %s", strings.Join(slices.Sorted(maps.Keys(unknown)), ", "))
+		list := strings.Join(slices.Sorted(maps.Keys(unknown)), ", ")
+		b.warn("rights on mailboxes that could not be given here, because there is no such user: %s", list)
 	}
 	return nil
 }
 
-// mergeRights applies the changes of the rights on one folder since the last run. It adds rights that
-// no local user can get to the parameter unknown.
+// mergeRights applies the changes of the rights on one folder since the last run. Rights that no
+// local user can get are added to unknown.
 func (b *accountImport) mergeRights(ctx context.Context, a *conn.GetACL, unknown map[string]bool) error {
 	r := b.State.latest(a.Mailbox, nil)
 	if r == nil {
@@ -72,7 +74,9 @@ func (b *accountImport) mergeRights(ctx context.Context, a *conn.GetACL, unknown
 		known := true
 		if before := r.rights[who]; rights != before {
 			var err error
-			if known, err = b.ChangeRights(ctx, b.boxes[i].Name, who, without(rights, before), without(before, rights)); err != nil {
+			added, removed := without(rights, before), without(before, rights)
+			known, err = b.ChangeRights(ctx, b.boxes[i].Name, who, added, removed)
+			if err != nil {
 				return fmt.Errorf("%s: rights of %s: %w", a.Mailbox, who, err)
 			}
 		}

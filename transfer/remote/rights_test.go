@@ -14,7 +14,7 @@ import (
 func TestPatience(t *testing.T) {
 	server := &oldServer{boxes: []*oldMailbox{newBox("INBOX", "", "a"), newBox("Work", "", "b")}}
 	bring(t, server, func(n *localAccount) {
-		n.patience = 10 * time.Second
+		n.retryFor = 10 * time.Second
 		for verb, answer := range map[string]string{"EXAMINE": "$ NO sorry\r\n", "UID FETCH": "$ NO sorry\r\n"} {
 			server.override = func(command string) string {
 				if strings.HasPrefix(command, verb) {

@@ -54,7 +54,8 @@ func (s *batch) add(l spooledMessage) (err error) {
 			l.received, _ = m.Header.Date()
 		}
 	}
-	if l.print, err = fingerprintOf(s.text(l)); err != nil {
+	l.print, err = fingerprintOf(s.text(l))
+	if err != nil {
 		return err
 	}
 	s.spooled = append(s.spooled, l)

@@ -37,6 +37,12 @@ type pair struct {
 	print       fingerprint
 }
 
+// withFlags returns the pair with other remote flags.
+func (p pair) withFlags(flags mailbox.Flags) pair {
+	p.flags = flags
+	return p
+}
+
 // A mark is the STATUS of a folder at its last complete import. If STATUS is still the same, the
 // next run skips the folder.
 type mark struct {

@@ -73,15 +73,16 @@ type flagRun struct {
 	F mailbox.Flags `json:"f"`
 }
 
-// OpenState opens the State for a local account and a remote account. The parameter user is the
-// login name of the remote account. OpenState creates the folder and the file if they do not exist.
+// OpenState opens the State for a local account and the remote account with the login name user.
+// It creates the folder and the file if they do not exist.
 // If again is true, it removes all records, so that the next run starts from the beginning. The
 // caller must close the State. The error is transfer.ErrBusy if another run uses the State.
 func OpenState(folder string, account mailbox.AccountID, user string, again bool) (_ *State, err error) {
 	head := stateHead{stateVersion, account.String(), user}
 	sum := sha256.Sum256([]byte(head.Account + "\x00imap\x00" + user))
 	s := &State{path: filepath.Join(folder, hex.EncodeToString(sum[:16])+".imap"), head: head}
-	s.file, err = jsonlog.Open(s.path, head, again, transfer.ErrBusy, "remove the file, and the next import recognises messages by their content", s.replay)
+	const remedy = "remove the file, and the next import recognises messages by their content"
+	s.file, err = jsonlog.Open(s.path, head, again, transfer.ErrBusy, remedy, s.replay)
 	if err != nil {
 		return nil, err
 	}
@@ -98,10 +99,10 @@ func (s *State) record(name string, validity uint32) *record {
 }
 
 // latest returns the newest record of a folder with any UIDVALIDITY, or nil if there is none. It
-// leaves out the record that is the second parameter.
-func (s *State) latest(name string, but *record) *record {
+// ignores except, which may be nil.
+func (s *State) latest(name string, except *record) *record {
 	for _, r := range slices.Backward(s.records) {
-		if r.name == name && r != but {
+		if r.name == name && r != except {
 			return r
 		}
 	}
@@ -127,8 +128,10 @@ func (s *State) replay(l stateLine) error {
 	}
 	r.drop(l.Drop)
 	r.add(pairs)
-	r.server, r.next = cmp.Or(l.Server, r.server), max(r.next, l.Next)
-	r.subscribed, r.settled = r.subscribed || l.Subscribed, r.settled || l.Settled
+	r.server = cmp.Or(l.Server, r.server)
+	r.next = max(r.next, l.Next)
+	r.subscribed = r.subscribed || l.Subscribed
+	r.settled = r.settled || l.Settled
 	if l.Mark != nil || len(pairs) > 0 {
 		r.mark = l.Mark
 	}

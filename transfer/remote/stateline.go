@@ -46,7 +46,8 @@ func (l *stateLine) pairs() ([]pair, error) {
 		}
 		for range f.N {
 			i := len(pairs)
-			pairs = append(pairs, pair{there[i], here[i], f.F, fingerprint(l.Prints[i*len(fingerprint{}):])})
+			print := fingerprint(l.Prints[i*len(fingerprint{}):])
+			pairs = append(pairs, pair{there: there[i], here: here[i], flags: f.F, print: print})
 		}
 	}
 	if len(pairs) != n {

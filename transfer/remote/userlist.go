@@ -136,8 +136,10 @@ func (l *userList) readLines(lines []string) {
 		if err == nil {
 			err = table.CheckText(line)
 		}
-		if err == nil && !l.master && columns == 2 && strings.HasSuffix(strings.TrimSpace(line), string(delimiter)) {
-			err = errors.New(`password missing in the last column: if the passwords are in another column, write headings such as "user;password" into the first line`)
+		emptyLast := strings.HasSuffix(strings.TrimSpace(line), string(delimiter))
+		if err == nil && !l.master && columns == 2 && emptyLast {
+			err = errors.New("password missing in the last column: if the passwords are in another column, " +
+				`write headings such as "user;password" into the first line`)
 		}
 		if err == nil {
 			err = u.fill(fields, columns, l.master)
@@ -176,11 +178,12 @@ func (u *User) fill(fields []table.Field, columns int, master bool) error {
 	if len(fields) == 0 {
 		return errors.New("user missing")
 	}
+	const advice = "if a password contains a delimiter, put the password in quotes"
 	if len(fields) > columns && columns == 1 { // no line has 2 or 3 columns
-		return fmt.Errorf("%d columns, but at most 3 are possible: if a password contains a delimiter, put the password in quotes", len(fields))
+		return fmt.Errorf("%d columns, but at most 3 are possible: %s", len(fields), advice)
 	}
 	if len(fields) > columns {
-		return fmt.Errorf("%d columns, but other lines have %d: if a password contains a delimiter, put the password in quotes", len(fields), columns)
+		return fmt.Errorf("%d columns, but other lines have %d: %s", len(fields), columns, advice)
 	}
 	u.Here = strings.TrimSpace(fields[0].Text)
 	if !master {
@@ -188,7 +191,8 @@ func (u *User) fill(fields []table.Field, columns int, master bool) error {
 			return errors.New("password missing")
 		}
 		var err error
-		if u.Password, err = fields[len(fields)-1].Password(); err != nil {
+		u.Password, err = fields[len(fields)-1].Password()
+		if err != nil {
 			return err
 		}
 		fields = fields[:len(fields)-1]

@@ -54,7 +54,8 @@ var headings = [columns][]string{
 		emailadres mailadres adres
 		adresemail adrespocztyelektronicznej
 		enderecodeemail correioeletronico correioeletronico enderecodecorreioeletronico endereco`),
-	Account: strings.Fields(`account mailbox postfach konto compte boiteauxlettres cuenta buzon casella postvak skrzynka conta caixadecorreio uid name`),
+	Account: strings.Fields(`account mailbox postfach konto compte boiteauxlettres cuenta buzon casella postvak
+		skrzynka conta caixadecorreio uid name`),
 	Password: strings.Fields(`password pass pw passwd passphrase
 		kennwort passwort
 		motdepasse mdp
@@ -64,11 +65,19 @@ var headings = [columns][]string{
 		haslo
 		senha palavrapasse`),
 	Hash: strings.Fields(`hash passwordhash hashedpassword passwordcrypt cryptpassword
-		kennworthash passworthash hachage hashdumotdepasse hashdecontrasena hashdelacontrasena hashpassword hashdellapassword wachtwoordhash hashhasla hashdasenha`),
+		kennworthash passworthash
+		hachage hashdumotdepasse
+		hashdecontrasena hashdelacontrasena
+		hashpassword hashdellapassword
+		wachtwoordhash
+		hashhasla
+		hashdasenha`),
 	HashKind: {"passwordhashfunction"},
-	Aliases: strings.Fields(`aliases emailaliases proxyaddresses emailaddresses otheraddresses alternativeaddresses aliase aliasadressen alternativeadressen
+	Aliases: strings.Fields(`aliases emailaliases proxyaddresses emailaddresses otheraddresses alternativeaddresses
+		aliase aliasadressen alternativeadressen
 		aliassen aliasy pseudonimy alias`),
-	Quota: strings.Fields(`quota storagequota quotastorage mailboxquota diskquota quotalimit storagelimit prohibitsendreceivequota storage limit
+	Quota: strings.Fields(`quota storagequota quotastorage mailboxquota diskquota quotalimit storagelimit
+		prohibitsendreceivequota storage limit
 		speicher speicherplatz speicherlimit kontingent
 		espace espacedisque stockage
 		cuota almacenamiento

@@ -216,7 +216,8 @@ func (l *List) Rows() iter.Seq[Row] {
 				}
 			}
 			if r.Err == nil && len(r.fields) > len(l.header) {
-				r.Err = fmt.Errorf("%d columns, but the header has %d: put a text that contains a delimiter in quotes", len(r.fields), len(l.header))
+				const format = "%d columns, but the header has %d: put a text that contains a delimiter in quotes"
+				r.Err = fmt.Errorf(format, len(r.fields), len(l.header))
 			}
 			if !yield(r) {
 				return
@@ -227,7 +228,8 @@ func (l *List) Rows() iter.Seq[Row] {
 
 // spaced reports whether a space follows each delimiter of the header. Then it belongs to no password.
 func (l *List) spaced() bool {
-	return len(l.header) > 1 && !slices.ContainsFunc(l.header[1:], func(f Field) bool { return !f.Quoted && !strings.HasPrefix(f.Text, " ") })
+	unspaced := func(f Field) bool { return !f.Quoted && !strings.HasPrefix(f.Text, " ") }
+	return len(l.header) > 1 && !slices.ContainsFunc(l.header[1:], unspaced)
 }
 
 // maxRowLines is the largest number of lines of one row.

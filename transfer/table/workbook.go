@@ -21,8 +21,10 @@ func isWorkbook(b []byte) bool {
 }
 
 var (
-	errOldWorkbook   = errors.New(`this is a workbook of Excel 97, or one with a password: save it as "CSV UTF-8" or as .xlsx without a password`)
-	errOpenDocument  = errors.New(`this is a spreadsheet of LibreOffice: save it as "Text CSV" with the character set UTF-8, or as .xlsx`)
+	errOldWorkbook = errors.New("this is a workbook of Excel 97, or one with a password: " +
+		`save it as "CSV UTF-8" or as .xlsx without a password`)
+	errOpenDocument = errors.New("this is a spreadsheet of LibreOffice: " +
+		`save it as "Text CSV" with the character set UTF-8, or as .xlsx`)
 	errOtherWorkbook = errors.New(`this is an archive, but not an Excel workbook: save the list as "CSV UTF-8"`)
 )
 
@@ -34,7 +36,8 @@ func (l *List) readWorkbook(b []byte) error {
 	if bytes.Contains(b[:min(len(b), 200)], []byte("application/vnd.oasis.opendocument")) {
 		return errOpenDocument
 	}
-	f, err := excelize.OpenReader(bytes.NewReader(b), excelize.Options{UnzipSizeLimit: maxUnpacked, UnzipXMLSizeLimit: maxSize, RawCellValue: true})
+	options := excelize.Options{UnzipSizeLimit: maxUnpacked, UnzipXMLSizeLimit: maxSize, RawCellValue: true}
+	f, err := excelize.OpenReader(bytes.NewReader(b), options)
 	if err != nil {
 		return fmt.Errorf("%w (%w)", errOtherWorkbook, err)
 	}
