@@ -22,7 +22,12 @@ type hostAddress struct {
 // containerInterface matches the names of the interfaces by which this machine reaches its own
 // containers and virtual machines. An address of such an interface cannot be advertised, because
 // other machines use the same address for their own containers.
-var containerInterface = regexp.MustCompile(`^(docker|podman|nerdctl|cni|veth|virbr|vnet|lxcbr|lxdbr|flannel|cali|cilium|weave|kube|br-[0-9a-f]{12}$)`)
+var containerInterface = regexp.MustCompile(`^(docker|podman|nerdctl|cni|veth|virbr|vnet|lxcbr|lxdbr` +
+	`|flannel|cali|cilium|weave|kube|br-[0-9a-f]{12}$)`)
+
+// A sourceFunc returns the source address of packets to an address, or an invalid address if there
+// is no route.
+type sourceFunc func(to netip.Addr) netip.Addr
 
 // advertised returns the gossip address to advertise. This is the bound address, unless it is
 // unspecified. In that case, advertised returns the first of these addresses that exists:
@@ -32,17 +37,15 @@ var containerInterface = regexp.MustCompile(`^(docker|podman|nerdctl|cni|veth|vi
 //   - a private address of this machine
 //   - a public address of this machine
 //
-// The parameter others is the join list. The function from returns the source address of packets to
-// an address, or an invalid address if there is no route. The parameter here lists the addresses of
-// this machine, beginning with the default interface.
-func advertised(bound netip.Addr, others []netip.Addr, from func(netip.Addr) netip.Addr, here []hostAddress) (netip.Addr, error) {
+// here lists the addresses of this machine, beginning with the default interface.
+func advertised(bound netip.Addr, joinList []netip.Addr, sourceFor sourceFunc, here []hostAddress) (netip.Addr, error) {
 	if !bound.IsUnspecified() {
 		return bound, nil
 	}
 	usable := func(a netip.Addr) bool { return a.IsValid() && (a.Is4() || bound.Is6()) && !a.IsLinkLocalUnicast() }
 	var routed, loopback netip.Addr
-	for _, to := range others {
-		a := from(to)
+	for _, to := range joinList {
+		a := sourceFor(to)
 		switch {
 		case !usable(a):
 		case a.IsLoopback():
@@ -74,7 +77,8 @@ func advertised(bound netip.Addr, others []netip.Addr, from func(netip.Addr) net
 	if list := append(private, public...); len(list) > 0 {
 		return list[0], nil
 	}
-	return netip.Addr{}, fmt.Errorf("cannot choose the address to advertise: set cluster.advertise_gossip; addresses of this machine: %s", cmp.Or(strings.Join(all, ", "), "none"))
+	const format = "cannot choose the address to advertise: set cluster.advertise_gossip; addresses of this machine: %s"
+	return netip.Addr{}, fmt.Errorf(format, cmp.Or(strings.Join(all, ", "), "none"))
 }
 
 // advertise chooses the gossip address that this node advertises if bound is unspecified. The choice
@@ -86,7 +90,8 @@ func (t *tcpNetwork) advertise(ctx context.Context, bound netip.Addr) (netip.Add
 	for _, item := range t.o.Join {
 		list, err := addresses(ctx, t.o.Resolver, item)
 		if err != nil {
-			t.log.Debug().Err(err).Str("join", item).Msg("cannot look up a node to join; choosing the address to advertise without it")
+			t.log.Debug().Err(err).Str("join", item).
+				Msg("cannot look up a node to join; choosing the address to advertise without it")
 		}
 		for _, a := range list {
 			others = append(others, a.Addr())

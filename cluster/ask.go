@@ -87,5 +87,8 @@ func (n *Node) askablePeer(name string) *peer {
 
 // askable reports whether the node accepts requests, and the streams to and from the node are open.
 func (p *peer) askable() bool {
-	return p.member.Requests && p.connected.Load() && p.inbound != nil && p.inbound.liveInstance.Load() == p.member.Instance
+	if !p.member.Requests || !p.connected.Load() || p.inbound == nil {
+		return false
+	}
+	return p.inbound.liveInstance.Load() == p.member.Instance
 }

@@ -65,7 +65,9 @@ func (bc *broadcaster) gossiped(b []byte) {
 // send queues events of this node for gossip.
 func (bc *broadcaster) send(events []mailbox.Event) {
 	for i := range events {
-		if b, replace := newBroadcast(bc.node.instance, bc.number.Add(1), &events[i], bc.queue.crowded()); b != nil {
+		number := bc.number.Add(1)
+		b, replace := newBroadcast(bc.node.instance, number, &events[i], bc.queue.crowded())
+		if b != nil {
 			bc.queue.put(b, replace)
 		}
 	}
@@ -99,17 +101,23 @@ func (bc *broadcaster) take(b []byte) {
 		return
 	}
 	bc.received.Add(1)
-	if f.Origin == bc.node.instance || !bc.seen.add([2]uint64{f.Origin, f.First}) || len(f.Events) != 1 {
+	if f.Origin == bc.node.instance {
+		return
+	}
+	isNew := bc.seen.add([2]uint64{f.Origin, f.First})
+	if !isNew || len(f.Events) != 1 {
 		return
 	}
 	e := &f.Events[0]
 	// Every receiver passes the broadcast on. Otherwise the broadcast would not reach all members.
-	bc.queue.put(asBroadcast(e, b), e.Change != nil && e.Change.Truncated)
-	if !bc.node.hasStreamFrom(f.Origin) {
+	isHint := e.Change != nil && e.Change.Truncated
+	bc.queue.put(asBroadcast(e, b), isHint)
+	switch {
+	case !bc.node.hasStreamFrom(f.Origin):
 		bc.deliver(f.Events)
-	} else if len(bc.waiting) < broadcasterQueue {
-		bc.waiting = append(bc.waiting, heldEvent{time.Now().Add(streamGrace), *e})
-	} else {
+	case len(bc.waiting) < broadcasterQueue:
+		bc.waiting = append(bc.waiting, heldEvent{until: time.Now().Add(streamGrace), event: *e})
+	default:
 		bc.missed.Add(1)
 	}
 }

@@ -32,7 +32,8 @@ const (
 // copies returns how many times a node sends each broadcast in a cluster of this size: at most
 // twice to each other member.
 func copies(members int) int {
-	return min(2*(members-1), max(leastSent, retransmit*int(math.Ceil(math.Log10(float64(members+1))))))
+	magnitude := int(math.Ceil(math.Log10(float64(members + 1))))
+	return min(2*(members-1), max(leastSent, retransmit*magnitude))
 }
 
 // A broadcast is a frame with one event, sent by gossip.
@@ -61,10 +62,12 @@ func (q *broadcastQueue) put(b *broadcast, replace bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if replace && !b.about.IsZero() {
-		if slices.ContainsFunc(q.waiting, func(w *broadcast) bool { return w.about == b.about && w.line == b.line && w.modseq > b.modseq }) {
+		sameMailbox := func(w *broadcast) bool { return w.about == b.about && w.line == b.line }
+		newer := func(w *broadcast) bool { return sameMailbox(w) && w.modseq > b.modseq }
+		if slices.ContainsFunc(q.waiting, newer) {
 			return
 		}
-		q.waiting = slices.DeleteFunc(q.waiting, func(w *broadcast) bool { return w.about == b.about && w.line == b.line })
+		q.waiting = slices.DeleteFunc(q.waiting, sameMailbox)
 	}
 	if len(q.waiting) >= maxBroadcasts { // drop the one that was sent most often: most members have it
 		q.waiting = q.waiting[:len(q.waiting)-1]
@@ -121,7 +124,13 @@ func newBroadcast(origin, number uint64, e *mailbox.Event, hint bool) (b *broadc
 		short = short && e.Change != nil
 		told := *e
 		if short {
-			told.Change = &mailbox.Change{Mailbox: e.Mailbox, Account: e.Account, Line: e.Change.Line, ModSeq: e.Change.ModSeq, Truncated: true}
+			told.Change = &mailbox.Change{
+				Mailbox:   e.Mailbox,
+				Account:   e.Account,
+				Line:      e.Change.Line,
+				ModSeq:    e.Change.ModSeq,
+				Truncated: true,
+			}
 		}
 		written, err := codec.MessagePack.AppendEvent(nil, &told)
 		if err != nil {

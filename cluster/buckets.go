@@ -55,16 +55,15 @@ func (s *bucketSet) any(events []mailbox.Event) bool {
 	return slices.ContainsFunc(events, func(e mailbox.Event) bool { return s.wants(&e) })
 }
 
-// choose returns the encoded events that s wants. The parameter list has the encoded form of each
-// event, in the same order.
-func (s *bucketSet) choose(events []mailbox.Event, list [][]byte) [][]byte {
+// choose returns the encoded events that s wants. encoded[i] is the encoded form of events[i].
+func (s *bucketSet) choose(events []mailbox.Event, encoded [][]byte) [][]byte {
 	if s == nil {
-		return list
+		return encoded
 	}
-	chosen := make([][]byte, 0, len(list))
+	chosen := make([][]byte, 0, len(encoded))
 	for i := range events {
 		if s.wants(&events[i]) {
-			chosen = append(chosen, list[i])
+			chosen = append(chosen, encoded[i])
 		}
 	}
 	return chosen

@@ -32,12 +32,23 @@ type deadLetters struct {
 // seconds (seldom.Every).
 func (n *Node) keepDeadLetter(from string, err error, frame []byte) {
 	if ok, since := n.deadLetterLog.Due(from); ok {
-		n.log.Warn().Err(err).Str("from", from).Int("size", len(frame)).Int("and_before", since).Msg("a frame of another node cannot be read")
+		n.log.Warn().Err(err).Str("from", from).Int("size", len(frame)).Int("and_before", since).
+			Msg("a frame of another node cannot be read")
+	}
+	letter := DeadLetter{
+		At:    time.Now(),
+		From:  from,
+		Error: err.Error(),
+		Size:  len(frame),
+		Bytes: bytes.Clone(frame[:min(len(frame), maxDeadLetterSize)]),
 	}
 	l := &n.deadLetters
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.list = append(l.list[max(len(l.list)+1-maxDeadLetters, 0):], DeadLetter{time.Now(), from, err.Error(), len(frame), bytes.Clone(frame[:min(len(frame), maxDeadLetterSize)])})
+	l.list = append(l.list, letter)
+	if len(l.list) > maxDeadLetters {
+		l.list = l.list[1:]
+	}
 }
 
 // DeadLetters returns the latest unreadable frames, the oldest first.

@@ -25,7 +25,13 @@ var _ eventbus.Transport = (*Follower)(nil)
 
 // Follow starts a Follower at the current end of the feed, so call it before opening the first
 // mailbox. ctx bounds the start only. repairInterval means the same as in Options.
-func Follow(ctx context.Context, feed Feed, receiver eventbus.Receiver, repairInterval time.Duration, log zerolog.Logger) (*Follower, error) {
+func Follow(
+	ctx context.Context,
+	feed Feed,
+	receiver eventbus.Receiver,
+	repairInterval time.Duration,
+	log zerolog.Logger,
+) (*Follower, error) {
 	f := &Follower{recent: newRecent(recentLife * repairInterval)}
 	r := newRepair(feed, receiver, f.recent, repairInterval/2, log)
 	if err := r.begin(ctx); err != nil {

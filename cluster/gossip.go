@@ -11,8 +11,14 @@ import (
 )
 
 // gossipConfig returns memberlist's configuration without the delegates. The node advertises
-// o.AdvertiseGossip or, if this is empty, the address in the parameter advertise.
-func gossipConfig(o *Options, advertise netip.Addr, keyring *memberlist.Keyring, t *gossipTransport, logger *log.Logger) *memberlist.Config {
+// o.AdvertiseGossip or, if this is empty, the detected address.
+func gossipConfig(
+	o *Options,
+	detected netip.Addr,
+	keyring *memberlist.Keyring,
+	t *gossipTransport,
+	logger *log.Logger,
+) *memberlist.Config {
 	var c *memberlist.Config
 	switch o.Profile {
 	case WAN:
@@ -21,7 +27,8 @@ func gossipConfig(o *Options, advertise netip.Addr, keyring *memberlist.Keyring,
 		c = memberlist.DefaultLocalConfig()
 		// There is no slow network between processes of one machine, so a dead node can be detected
 		// within a few seconds.
-		c.ProbeInterval, c.SuspicionMaxTimeoutMult = 500*time.Millisecond, 2
+		c.ProbeInterval = 500 * time.Millisecond
+		c.SuspicionMaxTimeoutMult = 2
 	default:
 		c = memberlist.DefaultLANConfig()
 	}
@@ -45,7 +52,7 @@ func gossipConfig(o *Options, advertise netip.Addr, keyring *memberlist.Keyring,
 	c.DeadNodeReclaimTime = time.Nanosecond   // 0 would mean never
 	bound, _ := netip.ParseAddrPort(o.Gossip) // Options.complete has checked both addresses
 	c.BindAddr, c.BindPort = bound.Addr().String(), t.GetAutoBindPort()
-	c.AdvertiseAddr, c.AdvertisePort = advertise.String(), c.BindPort
+	c.AdvertiseAddr, c.AdvertisePort = detected.String(), c.BindPort
 	if a, err := netip.ParseAddrPort(o.AdvertiseGossip); err == nil {
 		c.AdvertiseAddr, c.AdvertisePort = a.Addr().String(), int(a.Port())
 	}
@@ -65,14 +72,18 @@ type gossipTransport struct {
 }
 
 func newGossipTransport(ctx context.Context, bound netip.AddrPort, logger *log.Logger) (*gossipTransport, error) {
-	config := &memberlist.NetTransportConfig{BindAddrs: []string{bound.Addr().String()}, BindPort: int(bound.Port()), Logger: logger}
+	config := &memberlist.NetTransportConfig{
+		BindAddrs: []string{bound.Addr().String()},
+		BindPort:  int(bound.Port()),
+		Logger:    logger,
+	}
 	t, err := memberlist.NewNetTransport(config)
 	// A port that is free for TCP may be in use for UDP. So try some further ports.
 	for try := 0; err != nil && bound.Port() == 0 && try < 10; try++ {
 		t, err = memberlist.NewNetTransport(config)
 	}
 	down, end := context.WithCancel(context.Background())
-	return &gossipTransport{t, ctx, make(chan net.Conn), down, end}, err
+	return &gossipTransport{NetTransport: t, ctx: ctx, conns: make(chan net.Conn), down: down, end: end}, err
 }
 
 // DialTimeout implements memberlist.Transport.

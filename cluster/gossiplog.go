@@ -42,25 +42,39 @@ var gossipRefusals = []string{
 	"discarding stream with unacceptable label",
 }
 
+// gossipLevels has the beginnings of memberlist's lines.
+var gossipLevels = map[string]zerolog.Level{
+	"[DEBUG]": zerolog.DebugLevel,
+	"[INFO]":  zerolog.InfoLevel,
+	"[WARN]":  zerolog.WarnLevel,
+	"[ERR]":   zerolog.ErrorLevel,
+	"[ERROR]": zerolog.ErrorLevel,
+}
+
+// cutLevel splits a line of memberlist into its level and the rest.
+func cutLevel(line string) (zerolog.Level, string) {
+	for prefix, level := range gossipLevels {
+		if rest, ok := strings.CutPrefix(line, prefix); ok {
+			return level, strings.TrimSpace(rest)
+		}
+	}
+	return zerolog.InfoLevel, line
+}
+
 // Write logs one line, unless a line with the same cause was logged a short time ago. This limit is
 // needed because outsiders can cause any number of lines.
 func (g *gossipLog) Write(p []byte) (int, error) {
 	const limit = 1 << 10 // a line may contain data from the network
-	line := string(bytes.TrimSpace(p[:min(len(p), limit)]))
-	level := zerolog.InfoLevel
-	for prefix, l := range map[string]zerolog.Level{"[DEBUG]": zerolog.DebugLevel, "[INFO]": zerolog.InfoLevel, "[WARN]": zerolog.WarnLevel, "[ERR]": zerolog.ErrorLevel, "[ERROR]": zerolog.ErrorLevel} {
-		if rest, ok := strings.CutPrefix(line, prefix); ok {
-			level, line = l, strings.TrimSpace(rest)
-			break
-		}
-	}
+	level, line := cutLevel(string(bytes.TrimSpace(p[:min(len(p), limit)])))
 	line = strings.TrimPrefix(line, "memberlist: ")
 	var cause string
-	if i := slices.IndexFunc(gossipRefusals, func(begin string) bool { return strings.HasPrefix(line, begin) }); i >= 0 {
+	i := slices.IndexFunc(gossipRefusals, func(begin string) bool { return strings.HasPrefix(line, begin) })
+	if i >= 0 {
 		g.refused.Add(1)
 		// An outsider has caused this line, so it is logged as a warning at most. The outsider also
 		// chose the rest of the text, so only the first words count as the cause.
-		level, cause = min(level, zerolog.WarnLevel), gossipRefusals[i]
+		level = min(level, zerolog.WarnLevel)
+		cause = gossipRefusals[i]
 	} else {
 		cause = withoutNumbers(line)
 	}

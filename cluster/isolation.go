@@ -26,15 +26,15 @@ func (s *isolation) alone() bool {
 	return !s.since.IsZero()
 }
 
-// checkIsolation records the outcome of an attempt to join the other nodes. The parameter failure
-// is the last error, or nil if there was none.
+// checkIsolation records the outcome of an attempt to join the other nodes: its last failure, or nil.
 func (n *Node) checkIsolation(failure error) {
 	s := &n.isolation
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if failure == nil || len(n.members.all()) > 1 {
 		if !s.since.IsZero() {
-			n.log.Info().Stringer("after", time.Since(s.since).Round(time.Second)).Msg("another node of the cluster can be reached again")
+			n.log.Info().Stringer("after", time.Since(s.since).Round(time.Second)).
+				Msg("another node of the cluster can be reached again")
 		}
 		s.since, s.logged = time.Time{}, time.Time{}
 		return

@@ -58,8 +58,14 @@ type members struct {
 const conflictMemory = time.Minute
 
 func newMembers(self string, log zerolog.Logger) *members {
-	return &members{self: self, log: log, changed: make(chan struct{}, 1), heirs: make(chan netip.AddrPort, maxJoin),
-		byName: make(map[string]Member), claims: make(map[string]netip.AddrPort)}
+	return &members{
+		self:    self,
+		log:     log,
+		changed: make(chan struct{}, 1),
+		heirs:   make(chan netip.AddrPort, maxJoin),
+		byName:  make(map[string]Member),
+		claims:  make(map[string]netip.AddrPort),
+	}
 }
 
 // gone removes a node that has left or failed. If the node has already returned at another address,
@@ -143,8 +149,15 @@ func parseMember(name string, gossip netip.AddrPort, meta []byte) (Member, error
 		return Member{}, errMeta
 	}
 	member := Member{
-		Name: name, Instance: about.instance, Gossip: gossip, Version: about.version, Draining: about.draining, Interest: about.interest,
-		Requests: about.requests, Keys: about.keys, meta: about,
+		Name:     name,
+		Instance: about.instance,
+		Gossip:   gossip,
+		Version:  about.version,
+		Draining: about.draining,
+		Interest: about.interest,
+		Requests: about.requests,
+		Keys:     about.keys,
+		meta:     about,
 	}
 	if about.stream != "" {
 		host, port, err := net.SplitHostPort(about.stream)

@@ -65,8 +65,15 @@ func New(o Options) (*Node, error) {
 	}
 	log := o.Log.With().Str("node", o.Name).Logger()
 	n := &Node{
-		o: o, times: timesOf[o.Profile], log: log, instance: randomNumber(), born: time.Now(),
-		members: newMembers(o.Name, log), recent: newRecent(recentLife * o.RepairInterval), network: o.Network, inbounds: make(map[string]*inbound),
+		o:        o,
+		times:    timesOf[o.Profile],
+		log:      log,
+		instance: randomNumber(),
+		born:     time.Now(),
+		members:  newMembers(o.Name, log),
+		network:  o.Network,
+		recent:   newRecent(recentLife * o.RepairInterval),
+		inbounds: make(map[string]*inbound),
 		peerList: peerList{changed: make(chan struct{})},
 	}
 	if n.network == nil {
@@ -107,9 +114,18 @@ func (n *Node) Start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	about := &meta{instance: n.instance, codecs: []codec.Codec{codec.MessagePack, codec.JSON}, version: n.o.Version, interest: n.o.Interest, batch: n.o.Batch, requests: n.o.Answer != nil, keys: fingerprints(n.o.Keys)}
+	about := &meta{
+		instance: n.instance,
+		interest: n.o.Interest,
+		batch:    n.o.Batch,
+		requests: n.o.Answer != nil,
+		codecs:   []codec.Codec{codec.MessagePack, codec.JSON},
+		version:  n.o.Version,
+		keys:     fingerprints(n.o.Keys),
+	}
 	if n.o.Lanes.has(Streams) {
-		if about.stream, err = n.network.Listen(ctx); err != nil {
+		about.stream, err = n.network.Listen(ctx)
+		if err != nil {
 			return err
 		}
 	}

@@ -106,7 +106,7 @@ type Options struct {
 	// Answer handles requests of other nodes (see Node.Ask). If it is nil, this node accepts no
 	// requests. Answer needs the Streams lane.
 	//
-	// The parameter from is the name of the requesting node. Each call runs on its own goroutine,
+	// from is the name of the requesting node. Each call of Answer runs on its own goroutine,
 	// with at most 128 calls for each other node. ctx ends when the other node no longer waits,
 	// after AnswerTimeout, or when Close is called. Answer should then return soon, because Close
 	// waits for it. If the error is a *mailbox.Error, the other node receives its kind and text,
@@ -158,12 +158,25 @@ var nameForm = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
 // CheckName checks the name of a node or a cluster.
 func CheckName(s string) error {
 	if !nameForm.MatchString(s) {
-		return fmt.Errorf("name %q: want at most %d lower-case letters, digits, hyphens and dots, a letter or digit first and last", s, maxName)
+		const format = "name %q: want at most %d lower-case letters, digits, hyphens and dots, a letter or digit first and last"
+		return fmt.Errorf(format, s, maxName)
 	}
 	if _, err := netip.ParseAddr(s); err == nil {
 		return fmt.Errorf("name %q: is an IP address", s)
 	}
 	return nil
+}
+
+// checkAdvertised checks an address that other nodes will use. It may be empty.
+func checkAdvertised(address string) error {
+	if address == "" {
+		return nil
+	}
+	a, err := netip.ParseAddrPort(address)
+	if err == nil && (a.Addr().IsUnspecified() || a.Port() == 0) {
+		return errors.New("other nodes cannot reach it: want a specific address and port")
+	}
+	return err
 }
 
 // complete checks o and fills in the defaults.
@@ -184,16 +197,8 @@ func (o *Options) complete() error {
 		_, err := netip.ParseAddrPort(o.Stream)
 		check("stream address", err)
 	}
-	for what, address := range map[string]string{"advertised gossip address": o.AdvertiseGossip, "advertised stream address": o.AdvertiseStream} {
-		if address == "" {
-			continue
-		}
-		a, err := netip.ParseAddrPort(address)
-		if err == nil && (a.Addr().IsUnspecified() || a.Port() == 0) {
-			err = errors.New("other nodes cannot reach it: want a specific address and port")
-		}
-		check(what, err)
-	}
+	check("advertised gossip address", checkAdvertised(o.AdvertiseGossip))
+	check("advertised stream address", checkAdvertised(o.AdvertiseStream))
 	o.Version = o.Version[:min(len(o.Version), maxVersion)]
 	if o.Receiver == nil {
 		faults = append(faults, errors.New("no receiver"))

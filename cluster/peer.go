@@ -57,9 +57,14 @@ type peer struct {
 
 func newPeer(n *Node, m Member) *peer {
 	p := &peer{
-		node: n, member: m, codec: m.meta.codecFor(n.o.Codec), epoch: randomNumber(), queue: newQueue(n.o.QueueLimit, queueBytes),
+		node:   n,
+		member: m,
 		log:    n.log.With().Str("peer", m.Name).Logger(),
-		finish: make(chan struct{}), done: make(chan struct{}),
+		codec:  m.meta.codecFor(n.o.Codec),
+		epoch:  randomNumber(),
+		queue:  newQueue(n.o.QueueLimit, queueBytes),
+		finish: make(chan struct{}),
+		done:   make(chan struct{}),
 	}
 	p.rpc = newRPC(n.instance, &n.requests, p.queue.wake)
 	if n.o.Interest && m.Interest || n.o.Batch && m.meta.batch {
@@ -191,7 +196,8 @@ func (p *peer) readAnswers(conn net.Conn, r *bufio.Reader) error {
 		if _, err := io.ReadFull(r, answer[:]); err != nil {
 			return err
 		}
-		if number := binary.BigEndian.Uint64(answer[:]); number&interestAnswer != 0 {
+		number := binary.BigEndian.Uint64(answer[:])
+		if number&interestAnswer != 0 {
 			if p.announceState != nil {
 				p.node.interest.answered(p.announceState, number&^interestAnswer)
 			}
@@ -199,7 +205,7 @@ func (p *peer) readAnswers(conn net.Conn, r *bufio.Reader) error {
 		}
 		// A lower number does not answer the heartbeat: the other end is still handling earlier
 		// frames.
-		if at := p.pinged.Load(); at != 0 && binary.BigEndian.Uint64(answer[:]) >= p.pingedAt.Load() {
+		if at := p.pinged.Load(); at != 0 && number >= p.pingedAt.Load() {
 			p.roundTrip.Store(p.node.now() - at)
 			p.pinged.Store(0)
 		}

@@ -67,7 +67,8 @@ func (c *client) compare(when string) {
 			c.complain(when, fmt.Sprintf("message %d of %s has UID %d", i+1, p.box.name, uid))
 			return
 		case p.UIDs[i] != 0 && ok && told != flags[uid]:
-			c.complain(when, fmt.Sprintf("message %d of %s, UID %d, has the flags (%s), not (%s)", i+1, p.box.name, uid, flags[uid], told))
+			const format = "message %d of %s, UID %d, has the flags (%s), not (%s)"
+			c.complain(when, fmt.Sprintf(format, i+1, p.box.name, uid, flags[uid], told))
 			return
 		}
 	}

@@ -188,7 +188,8 @@ func response(b []byte) (line string, n int) {
 		if err != nil {
 			return string(b[:n-2]), n
 		}
-		if n += size; n > len(b) {
+		n += size
+		if n > len(b) {
 			return "", 0
 		}
 	}
@@ -388,7 +389,8 @@ func (c *client) open(b *box) {
 			return // the client only listens, and sends no command that would bring the node up to date
 		}
 		if resync {
-			c.script = append([]func(){func() { c.send("FETCH 1:* (UID)", func(bool, string) { c.resynced() }) }, c.learn}, c.script...)
+			fetchUIDs := func() { c.send("FETCH 1:* (UID)", func(bool, string) { c.resynced() }) }
+			c.script = append([]func(){fetchUIDs, c.learn}, c.script...)
 		} else {
 			c.script = append([]func(){c.learn}, c.script...)
 		}

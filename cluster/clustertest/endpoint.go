@@ -48,7 +48,7 @@ type Endpoint struct {
 
 var _ cluster.Network = (*Endpoint)(nil)
 
-// An entry is an Endpoint's knowledge of one node.
+// A memberState is an Endpoint's knowledge of one node.
 type memberState struct {
 	generation, beat uint64
 	address          netip.AddrPort
@@ -71,8 +71,12 @@ func (n *Network) Endpoint(name string, number int) *Endpoint {
 	defer n.mu.Unlock()
 	n.generation++
 	return &Endpoint{
-		net: n, name: name, address: addressOf(number), generation: n.generation, table: make(map[string]*memberState),
-		rnd: n.random("endpoint " + name),
+		net:        n,
+		name:       name,
+		address:    addressOf(number),
+		rnd:        n.random("endpoint " + name),
+		generation: n.generation,
+		table:      make(map[string]*memberState),
 	}
 }
 

@@ -34,8 +34,16 @@ func newLedger(s *sim) *ledger {
 func (l *ledger) serve(i *instance, number int) *durable.Runner {
 	p := l.sim.plan
 	o := durable.Options{
-		Sources: i.store.GroupSources(), Node: fmt.Sprintf("%s#%d", i.node.name, number), Lease: p.lease, Workers: 2, Batch: 5, Queue: 16,
-		RetryBase: 20 * time.Millisecond, RetryMax: 200 * time.Millisecond, Record: p.record, Log: l.sim.zerolog(i.node.name),
+		Sources:   i.store.GroupSources(),
+		Node:      fmt.Sprintf("%s#%d", i.node.name, number),
+		Lease:     p.lease,
+		Workers:   2,
+		Batch:     5,
+		Queue:     16,
+		RetryBase: 20 * time.Millisecond,
+		RetryMax:  200 * time.Millisecond,
+		Record:    p.record,
+		Log:       l.sim.zerolog(i.node.name),
 	}
 	if p.hurried {
 		o.Bus = i.bus
@@ -76,7 +84,9 @@ func (l *ledger) handle(i *instance, d durable.Delivery) error {
 		l.sim.log.sum("group "+e.Mailbox.String(), []byte(fmt.Sprint(i.node.name, c.ModSeq)))
 		switch {
 		case c.Prev > known:
-			l.sim.fail(i.node.name, "the durable group knows the changes up to ModSeq %d of mailbox %s, but gets the one from %d to %d: it has missed some", known, e.Mailbox, c.Prev, c.ModSeq)
+			const format = "the durable group knows the changes up to ModSeq %d of mailbox %s, " +
+				"but gets the one from %d to %d: it has missed some"
+			l.sim.fail(i.node.name, format, known, e.Mailbox, c.Prev, c.ModSeq)
 		case c.ModSeq > known:
 			l.known[e.Mailbox] = c.ModSeq
 		case l.sim.plan.calm && c.ModSeq > l.rebuilt[e.Mailbox]:
@@ -126,7 +136,9 @@ func (l *ledger) missing() string {
 	for _, u := range l.sim.users {
 		for _, b := range u.boxes {
 			if _, _, last := b.truth.now(); l.known[b.id] != last {
-				return fmt.Sprintf("the durable group knows the changes up to ModSeq %d of mailbox %s (%s), but the last one has ModSeq %d", l.known[b.id], b.name, b.id, last)
+				const format = "the durable group knows the changes up to ModSeq %d of mailbox %s (%s), " +
+					"but the last one has ModSeq %d"
+				return fmt.Sprintf(format, l.known[b.id], b.name, b.id, last)
 			}
 		}
 	}

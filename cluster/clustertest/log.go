@@ -36,9 +36,9 @@ func (l *Log) add(who, format string, args ...any) {
 	l.lines = append(l.lines, fmt.Sprintf("%12.6f %-4s %s", float64(time.Since(l.start))/float64(time.Millisecond), who, text))
 }
 
-// sum adds bytes that were sent, and the current time, to the checksum. The parameter way names the
-// path of the bytes. The order of the bytes on one path matters, but not the order between paths.
-func (l *Log) sum(way string, b []byte) {
+// sum adds bytes that were sent on a path, and the current time, to the checksum. The order of the
+// bytes on one path matters, but not the order between paths.
+func (l *Log) sum(path string, b []byte) {
 	at := time.Since(l.start)
 	h := fnv.New64a()
 	h.Write(b)
@@ -47,7 +47,8 @@ func (l *Log) sum(way string, b []byte) {
 	if l.over {
 		return
 	}
-	l.sums[way] = (l.sums[way]*0x100000001b3 ^ h.Sum64()) + uint64(at)
+	const fnvPrime = 0x100000001b3
+	l.sums[path] = (l.sums[path]*fnvPrime ^ h.Sum64()) + uint64(at)
 }
 
 // end excludes all later events from the checksum.

@@ -46,8 +46,15 @@ func NewNetwork(seed uint64, q Quality, gossipEvery, givenUp time.Duration, log 
 		log = newLog(false)
 	}
 	return &Network{
-		seed: seed, log: log, quality: q, gossipEvery: gossipEvery, givenUp: givenUp,
-		ends: make(map[string]*Endpoint), cut: make(map[[2]string]bool), links: make(map[string]*rand.Rand), serial: make(map[[2]string]int),
+		seed:        seed,
+		log:         log,
+		quality:     q,
+		gossipEvery: gossipEvery,
+		givenUp:     givenUp,
+		ends:        make(map[string]*Endpoint),
+		cut:         make(map[[2]string]bool),
+		links:       make(map[string]*rand.Rand),
+		serial:      make(map[[2]string]int),
 	}
 }
 

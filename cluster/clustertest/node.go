@@ -73,29 +73,27 @@ func newNode(s *sim, number int) *node {
 // start starts an instance.
 func (n *node) start() {
 	s := n.sim
-	i := &instance{node: n, dead: make(chan struct{}), listener: imaptest.NewListener(), served: make(chan error, 1), workers: make(map[string]bool)}
+	i := &instance{
+		node:     n,
+		dead:     make(chan struct{}),
+		listener: imaptest.NewListener(),
+		served:   make(chan error, 1),
+		workers:  make(map[string]bool),
+	}
 	log := s.zerolog(n.name)
 	i.bus = eventbus.New(eventbus.Options{QueueLimit: s.plan.busQueue, Log: log})
 	i.store = s.world.Open(memory.Node{Publish: i.publish, Hook: i.hook})
 	i.endpoint = s.network.Endpoint(n.name, n.number)
-	o := cluster.Options{
-		Name: n.name, Cluster: "sim", Keys: []cluster.Key{{1}}, Version: "sim",
-		Gossip: addressOf(n.number).String(), Stream: addressOf(n.number).String(),
-		RejoinInterval: s.plan.rejoin, Lanes: s.plan.lanes, Interest: s.plan.interest, Batch: true, InterestLinger: s.plan.linger, Codec: s.plan.codecs[(n.number-1)%len(s.plan.codecs)], QueueLimit: s.plan.queue,
-		Receiver: i.bus, Feed: feed{i}, RepairInterval: s.plan.repairInterval, Network: i.endpoint, Log: log,
-	}
-	for other := 1; other <= s.plan.nodes; other++ {
-		o.Join = append(o.Join, addressOf(other).String())
-	}
 	var err error
-	if i.member, err = cluster.New(o); err != nil {
+	i.member, err = cluster.New(i.clusterOptions(log))
+	if err != nil {
 		s.fail(n.name, "cluster.New: %v", err)
 		return
 	}
 	i.unlink = i.bus.Connect(i.member)
 	// Start fails while the store is unavailable. Then try again after a pause, as a service
 	// manager would restart a real imapd.
-	if err = i.member.Start(context.Background()); err != nil {
+	if err := i.member.Start(context.Background()); err != nil {
 		s.log.add(n.name, "cannot start: %v", err)
 		i.unlink()
 		s.endBus(i.bus)
@@ -108,19 +106,53 @@ func (n *node) start() {
 	i.trackers = tracker.New(tracker.Options{Store: i.store, Bus: i.bus, Budget: s.plan.budget, Log: log})
 	n.starts++
 	i.groups = s.ledger.serve(i, n.starts)
-	settings := imapserver.DefaultSettings()
-	i.server, err = imapserver.New(imapserver.Options{Store: i.store, Trackers: i.trackers, Auth: anyPassword{i.store}, Settings: settings, Log: log})
+	i.server, err = imapserver.New(imapserver.Options{
+		Store:    i.store,
+		Trackers: i.trackers,
+		Auth:     anyPassword{i.store},
+		Settings: imapserver.DefaultSettings(),
+		Log:      log,
+	})
 	if err != nil {
 		s.fail(n.name, "imapserver.New: %v", err)
 		return
 	}
 	go func() {
-		i.served <- i.server.Serve(context.Background(), i.listener, imapserver.ListenerOptions{PlaintextAuth: imapserver.PlaintextAlways})
+		o := imapserver.ListenerOptions{PlaintextAuth: imapserver.PlaintextAlways}
+		i.served <- i.server.Serve(context.Background(), i.listener, o)
 	}()
 	s.log.add(n.name, "starts")
 	n.mu.Lock()
 	n.up = i
 	n.mu.Unlock()
+}
+
+func (i *instance) clusterOptions(log zerolog.Logger) cluster.Options {
+	n, p := i.node, i.node.sim.plan
+	o := cluster.Options{
+		Name:           n.name,
+		Cluster:        "sim",
+		Keys:           []cluster.Key{{1}},
+		Version:        "sim",
+		Gossip:         addressOf(n.number).String(),
+		Stream:         addressOf(n.number).String(),
+		RejoinInterval: p.rejoin,
+		Lanes:          p.lanes,
+		Codec:          p.codecs[(n.number-1)%len(p.codecs)],
+		QueueLimit:     p.queue,
+		Interest:       p.interest,
+		Batch:          true,
+		InterestLinger: p.linger,
+		Receiver:       i.bus,
+		Feed:           feed{i},
+		RepairInterval: p.repairInterval,
+		Network:        i.endpoint,
+		Log:            log,
+	}
+	for other := 1; other <= p.nodes; other++ {
+		o.Join = append(o.Join, addressOf(other).String())
+	}
+	return o
 }
 
 // singleWorker reports whether at most one worker, a client that sends random commands, was ever

@@ -35,14 +35,22 @@ type plan struct {
 	hurried          bool          // the bus notifies the group of new events immediately
 }
 
+const bothLanes = cluster.Streams | cluster.Broadcasts
+
+var laneNames = map[cluster.Lanes]string{cluster.Streams: "streams", cluster.Broadcasts: "broadcasts", bothLanes: "both lanes"}
+
+// codecMixes are the possible values of plan.codecs.
+var codecMixes = [][]codec.Codec{{codec.MessagePack}, {codec.JSON}, {codec.MessagePack, codec.JSON}}
+
+// newPlan draws the values in a fixed order. Another order would change the meaning of all seeds.
 func newPlan(seed uint64) *plan {
 	r := newRandom(seed, "plan")
 	p := &plan{
 		seed:           seed,
 		calm:           r.IntN(6) == 0,
 		nodes:          pick(r, 3, 3, 3, 5, 5, 9),
-		lanes:          pick(r, cluster.Streams, cluster.Broadcasts, cluster.Streams|cluster.Broadcasts, cluster.Streams|cluster.Broadcasts),
-		codecs:         pick(r, []codec.Codec{codec.MessagePack}, []codec.Codec{codec.JSON}, []codec.Codec{codec.MessagePack, codec.JSON}),
+		lanes:          pick(r, cluster.Streams, cluster.Broadcasts, bothLanes, bothLanes),
+		codecs:         pick(r, codecMixes...),
 		gossipEvery:    between(r, 20*time.Millisecond, 80*time.Millisecond),
 		givenUp:        between(r, time.Second, 3*time.Second),
 		rejoin:         between(r, 500*time.Millisecond, 2*time.Second),
@@ -56,14 +64,24 @@ func newPlan(seed uint64) *plan {
 		users:          pick(r, 1, 2),
 		mailboxes:      pick(r, 1, 2, 2, 8),
 	}
-	p.quality = Quality{MinDelay: 50 * time.Microsecond, MaxDelay: pick(r, time.Millisecond, 20*time.Millisecond), LateDelay: 500 * time.Millisecond}
-	p.interest, p.linger = p.lanes != cluster.Broadcasts && r.IntN(2) == 0, between(r, 50*time.Millisecond, 2*time.Second)
-	p.workers, p.idlers = 2+r.IntN(3), 2+r.IntN(4)
+	p.quality = Quality{
+		MinDelay:  50 * time.Microsecond,
+		MaxDelay:  pick(r, time.Millisecond, 20*time.Millisecond),
+		LateDelay: 500 * time.Millisecond,
+	}
+	p.interest = p.lanes != cluster.Broadcasts && r.IntN(2) == 0
+	p.linger = between(r, 50*time.Millisecond, 2*time.Second)
+	p.workers = 2 + r.IntN(3)
+	p.idlers = 2 + r.IntN(4)
 	if !p.calm {
 		p.faults = r.IntN(8)
-		p.quality.Drop, p.quality.Repeat, p.quality.Late = pick(r, 0, 0.1, 0.5), pick(r, 0, 0.3), pick(r, 0, 0.3)
+		p.quality.Drop = pick(r, 0, 0.1, 0.5)
+		p.quality.Repeat = pick(r, 0, 0.3)
+		p.quality.Late = pick(r, 0, 0.3)
 	}
-	p.lease, p.record, p.hurried = between(r, time.Second, 3*time.Second), between(r, 10*time.Millisecond, 500*time.Millisecond), r.IntN(2) == 0
+	p.lease = between(r, time.Second, 3*time.Second)
+	p.record = between(r, 10*time.Millisecond, 500*time.Millisecond)
+	p.hurried = r.IntN(2) == 0
 	return p
 }
 
@@ -71,9 +89,14 @@ func pick[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
 
 // String describes the plan.
 func (p *plan) String() string {
-	lanes := map[cluster.Lanes]string{cluster.Streams: "streams", cluster.Broadcasts: "broadcasts", cluster.Streams | cluster.Broadcasts: "both lanes"}[p.lanes]
-	return fmt.Sprintf("seed %d: without faults: %v, %d nodes, %d workers and %d other clients on %d mailboxes of %d users, %s, interest mode: %v, codecs %v, %d faults in %v; links %+v; store calls take up to %v, workers pause up to %v, gossip every %v, silent nodes removed after %v, queue limits: %d events of a stream, %d of the bus",
-		p.seed, p.calm, p.nodes, p.workers, p.idlers, p.mailboxes, p.users, lanes, p.interest, p.codecs, p.faults, p.chaos, p.quality, p.latency, p.think, p.gossipEvery, p.givenUp, p.queue, p.busQueue)
+	return fmt.Sprintf("seed %d: without faults: %v, %d nodes, ", p.seed, p.calm, p.nodes) +
+		fmt.Sprintf("%d workers and %d other clients ", p.workers, p.idlers) +
+		fmt.Sprintf("on %d mailboxes of %d users, ", p.mailboxes, p.users) +
+		fmt.Sprintf("%s, interest mode: %v, codecs %v, ", laneNames[p.lanes], p.interest, p.codecs) +
+		fmt.Sprintf("%d faults in %v; links %+v; ", p.faults, p.chaos, p.quality) +
+		fmt.Sprintf("store calls take up to %v, workers pause up to %v, ", p.latency, p.think) +
+		fmt.Sprintf("gossip every %v, silent nodes removed after %v, ", p.gossipEvery, p.givenUp) +
+		fmt.Sprintf("queue limits: %d events of a stream, %d of the bus", p.queue, p.busQueue)
 }
 
 // settling returns the time within which all clients must learn of a change if the network works.

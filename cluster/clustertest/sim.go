@@ -136,7 +136,8 @@ func (s *sim) createMailboxes() (err error) {
 	s.world = memory.New(memory.Options{Seed: p.seed})
 	s.ledger = newLedger(s)
 	ctx, store := context.Background(), s.world.Open(memory.Node{})
-	if s.truth, err = newTruth(store); err != nil {
+	s.truth, err = newTruth(store)
+	if err != nil {
 		return err
 	}
 	for i := range p.users {
@@ -201,7 +202,11 @@ func (s *sim) race(r *rand.Rand, b *box) {
 func (s *sim) populate(r *rand.Rand) {
 	for i := range s.plan.workers + s.plan.idlers {
 		c := &client{
-			sim: s, user: s.users[i%len(s.users)], worker: i < s.plan.workers, qresync: r.IntN(3) == 0, pictures: make(map[string]*picture),
+			sim:      s,
+			user:     s.users[i%len(s.users)],
+			worker:   i < s.plan.workers,
+			qresync:  r.IntN(3) == 0,
+			pictures: make(map[string]*picture),
 		}
 		c.name = fmt.Sprintf("i%d", i+1)
 		if c.worker {
@@ -297,8 +302,9 @@ func (s *sim) settle() {
 }
 
 // rest waits until all clients have had enough time to learn of all changes, also of changes made
-// during the wait. The parameter since is the time when the network was restored.
-func (s *sim) rest(since time.Time) {
+// during the wait.
+func (s *sim) rest(networkRestored time.Time) {
+	since := networkRestored
 	for {
 		if last := s.truth.changed(); last.After(since) {
 			since = last

@@ -53,7 +53,14 @@ func newTruth(store *memory.Store) (*truth, error) {
 
 // follow begins to record the history of a mailbox, which must still be empty.
 func (t *truth) follow(i mailstore.Info) *boxTruth {
-	b := &boxTruth{truth: t, id: i.ID, validity: i.UIDValidity, messages: make(map[imap.UID]*message), modseq: i.ModSeq, by: make(map[mailbox.ModSeq]string)}
+	b := &boxTruth{
+		truth:    t,
+		id:       i.ID,
+		validity: i.UIDValidity,
+		messages: make(map[imap.UID]*message),
+		modseq:   i.ModSeq,
+		by:       make(map[mailbox.ModSeq]string),
+	}
 	t.boxes[i.ID] = b
 	return b
 }

@@ -105,16 +105,15 @@ func (c *client) append(to *box) {
 	}
 }
 
-// code returns the UIDs in the response code with this name. The parameter number is the index of
-// the UID set among the arguments of the code, counted from 0.
-func code(answer, name string, number int) (uids []imap.UID) {
+// code returns the UIDs in an argument of the response code with this name. Arguments count from 0.
+func code(answer, name string, argument int) (uids []imap.UID) {
 	_, after, ok := strings.Cut(answer, "["+name+" ")
 	if !ok {
 		return nil
 	}
 	after, _, _ = strings.Cut(after, "]")
-	if words := strings.Fields(after); number < len(words) {
-		for uid := range imaptest.UIDs(words[number]) {
+	if words := strings.Fields(after); argument < len(words) {
+		for uid := range imaptest.UIDs(words[argument]) {
 			uids = append(uids, uid)
 		}
 	}
@@ -162,7 +161,8 @@ func (c *client) store(deleted bool) {
 			switch {
 			case m.expunged > 0: // perhaps before this command
 			case !m.had(op, flag):
-				c.complain(answer, fmt.Sprintf("after %q, UID %d must have had the new flags, but has had only %v", sent.text, uid, m.versions))
+				const format = "after %q, UID %d must have had the new flags, but has had only %v"
+				c.complain(answer, fmt.Sprintf(format, sent.text, uid, m.versions))
 			case c.in.storeFailed(sent.began):
 				// A stored change gets OK even if it cannot be read back (ADR 0075). The client's
 				// flags must still be right at the end of the run.
