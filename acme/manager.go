@@ -114,14 +114,16 @@ func (m *Manager) round(ctx context.Context, now bool) error {
 	}
 	if s.Accounts[m.o.Directory] == "" {
 		// The account is stored before the authority knows it. So all nodes can answer its questions.
-		if s, err = m.update(ctx, m.newAccount); err != nil {
+		s, err = m.update(ctx, m.newAccount)
+		if err != nil {
 			return err
 		}
 	}
 	if err := m.adopt(s); err != nil {
 		return err
 	}
-	if s, err = m.askAuthority(ctx, s, now); err != nil {
+	s, err = m.askAuthority(ctx, s, now)
+	if err != nil {
 		return err
 	}
 	due := func(s *state) bool {
@@ -185,7 +187,8 @@ func (m *Manager) renew(ctx context.Context, s *state) error {
 		} else {
 			c.Failures++
 			c.Next = time.Now().Add(pauseAfter(c.Failures)).UTC().Truncate(time.Second)
-			m.o.Log.Error().Err(err).Strs("domains", m.o.Domains).Time("next", c.Next).Msg("there is no new certificate; the next attempt follows later, or after a reload")
+			m.o.Log.Error().Err(err).Strs("domains", m.o.Domains).Time("next", c.Next).
+				Msg("there is no new certificate; the next attempt follows later, or after a reload")
 		}
 		m.unsaved = &c
 	}
@@ -239,7 +242,8 @@ func (m *Manager) load(ctx context.Context) (*state, error) {
 // update changes the stored state, and returns the new one.
 func (m *Manager) update(ctx context.Context, change func(*state) error) (s *state, err error) {
 	err = m.o.Store.Update(ctx, func(old []byte) ([]byte, error) {
-		if s, err = decode(old); err != nil {
+		s, err = decode(old)
+		if err != nil {
 			return nil, err
 		}
 		if err := change(s); err != nil {

@@ -68,7 +68,8 @@ func (m *Manager) ask(ctx context.Context, c certificate) certificate {
 	c.Ask = c.Ask.UTC().Truncate(time.Second)
 	c.Renew = info.SelectedTime
 	if info.ExplanationURL != "" { // §4.2: the operator should see it
-		m.o.Log.Warn().Str("url", info.ExplanationURL).Time("renewal", c.Renew).Msg("the certificate authority explains when it wants the certificate to be renewed")
+		m.o.Log.Warn().Str("url", info.ExplanationURL).Time("renewal", c.Renew).
+			Msg("the certificate authority explains when it wants the certificate to be renewed")
 	}
 	return c
 }

@@ -1,7 +1,7 @@
 package auth
 
 import (
-	"net/netip"
+	"context"
 	"slices"
 	"time"
 

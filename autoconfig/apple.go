@@ -22,11 +22,12 @@ func (s *Settings) apple(w http.ResponseWriter, r *http.Request) {
 	}
 	profile := s.profile(address)
 	if c := s.Certificate(); c != nil {
-		var err error
-		if profile, err = sign(profile, c); err != nil {
+		signed, err := sign(profile, c)
+		if err != nil {
 			s.fail(w, fmt.Errorf("sign a configuration profile: %w", err))
 			return
 		}
+		profile = signed
 	}
 	w.Header().Set("Content-Type", "application/x-apple-aspen-config")
 	w.Header().Set("Content-Disposition", `attachment; filename="mail.mobileconfig"`)
@@ -68,8 +69,9 @@ func (s *Settings) profile(address string) []byte {
 	}
 	account = append(account, about("com.apple.mail.managed")...)
 	var b bytes.Buffer
-	b.WriteString(xml.Header + `<!DOCTYPE plist PUBLIC "-//Apple//DTD PLIST 1.0//EN" "http://www.apple.com/DTDs/PropertyList-1.0.dtd">` +
-		"\n<plist version=\"1.0\">")
+	b.WriteString(xml.Header)
+	b.WriteString(`<!DOCTYPE plist PUBLIC "-//Apple//DTD PLIST 1.0//EN" "http://www.apple.com/DTDs/PropertyList-1.0.dtd">`)
+	b.WriteString("\n<plist version=\"1.0\">")
 	append(about("Configuration"), dictItem{"PayloadContent", []dict{account}}).write(&b)
 	b.WriteString("</plist>\n")
 	return b.Bytes()

@@ -21,8 +21,8 @@ import (
 // and exchanges of states in progress, but these end by their own timeouts.
 func TestMain(m *testing.M) { goroutines.RunTests(m) }
 
-// testTimeout is the longest time that tests wait for an event. It is long, because the machine may be
-// busy.
+// testTimeout is the longest time that tests wait for an event. It is long, because the machine may
+// be busy.
 const testTimeout = 2 * time.Minute
 
 // await waits until the function happened returns true.

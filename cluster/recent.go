@@ -105,8 +105,14 @@ func (r *recent) lacks(events []mailbox.Event) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range events {
-		n, _ := r.arrivals(r.key(&events[i]))
-		if hint(&events[i]) || events[i].Change != nil && n.delivered() == 0 || events[i].Change == nil && n[byFeed] >= n.delivered() {
+		e := &events[i]
+		n, _ := r.arrivals(r.key(e))
+		switch {
+		case hint(e):
+			return true
+		case e.Change != nil && n.delivered() == 0:
+			return true
+		case e.Change == nil && n[byFeed] >= n.delivered():
 			return true
 		}
 	}

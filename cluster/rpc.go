@@ -71,7 +71,14 @@ type outgoing struct {
 }
 
 func newRPC(instance uint64, numbers *atomic.Uint64, wake func()) *rpc {
-	return &rpc{instance: instance, numbers: numbers, wake: wake, slots: make(chan struct{}, maxCalls), calls: make(map[uint64]*call), room: make(chan struct{})}
+	return &rpc{
+		instance: instance,
+		numbers:  numbers,
+		wake:     wake,
+		slots:    make(chan struct{}, maxCalls),
+		calls:    make(map[uint64]*call),
+		room:     make(chan struct{}),
+	}
 }
 
 // call queues a request. The rpc uses the request's bytes until the call has ended.
@@ -80,7 +87,8 @@ func (r *rpc) call(request []byte, timeout time.Duration) *call {
 	r.mu.Lock()
 	number := r.numbers.Add(1) // under mu, so that numbers ascend in the order of sending
 	c := &call{number: number, done: make(chan struct{})}
-	c.request = &outgoing{rpcFrame: rpcFrame{kind: requestFrame, caller: r.instance, number: number, timeout: timeout}, whole: request}
+	frame := rpcFrame{kind: requestFrame, caller: r.instance, number: number, timeout: timeout}
+	c.request = &outgoing{rpcFrame: frame, whole: request}
 	r.calls[number] = c
 	r.outgoing = append(r.outgoing, c.request)
 	r.mu.Unlock()
@@ -120,7 +128,11 @@ func (r *rpc) end(c *call, err error) {
 	close(c.done)
 	r.remove(func(o *outgoing) bool { return o == c.request })
 	if c.request.begun {
-		r.outgoing = append(r.outgoing, &outgoing{rpcFrame: rpcFrame{kind: cancelFrame, caller: r.instance, number: c.number}})
+		r.outgoing = append(r.outgoing, &outgoing{rpcFrame: rpcFrame{
+			kind:   cancelFrame,
+			caller: r.instance,
+			number: c.number,
+		}})
 		r.wake()
 	}
 }
@@ -156,14 +168,13 @@ func (r *rpc) take(p *rpcFrame) bool {
 	return true
 }
 
-// reply queues a reply. The parameter breaks is the result of breakCount at the time when the
-// request arrived. If this count has changed since then, the other node no longer waits, and the
-// reply is dropped. If the queue is full, reply returns a channel that closes when there is more
-// room.
-func (r *rpc) reply(o *outgoing, breaks uint64) (full <-chan struct{}) {
+// reply queues a reply. It drops the reply if breakCount has changed since the request arrived,
+// because the other node then no longer waits. If the queue is full, reply returns a channel that
+// closes when there is more room.
+func (r *rpc) reply(o *outgoing, breaksAtRequest uint64) (full <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.breaks != breaks {
+	if r.breaks != breaksAtRequest {
 		return nil
 	}
 	if len(r.outgoing) >= maxOutgoing || r.replyBytesOut+len(o.whole) > maxReplies {

@@ -169,8 +169,8 @@ func (s *rpcServer) reply(ctx context.Context, r *request, reply []byte) error {
 // the other node is flooding this one with requests.
 func (s *rpcServer) refuse(r *request, err error) {
 	s.inbound.refused.Add(1)
-	o := &outgoing{rpcFrame: rpcFrame{kind: replyFrame, failed: true, caller: r.caller, number: r.number}, whole: appendFailure(nil, err)}
-	r.to.rpc.reply(o, r.breaks)
+	frame := rpcFrame{kind: replyFrame, failed: true, caller: r.caller, number: r.number}
+	r.to.rpc.reply(&outgoing{rpcFrame: frame, whole: appendFailure(nil, err)}, r.breaks)
 }
 
 var (
@@ -186,7 +186,8 @@ func (n *Node) answer(ctx context.Context, from string, request []byte) (reply [
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			n.log.Error().Interface("panic", p).Bytes("stack", debug.Stack()).Str("peer", from).Msg("panic while answering a request of another node")
+			n.log.Error().Interface("panic", p).Bytes("stack", debug.Stack()).Str("peer", from).
+				Msg("panic while answering a request of another node")
 			reply, err = nil, fmt.Errorf("%w: %v", errPanic, p)
 		}
 	}()

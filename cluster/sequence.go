@@ -12,11 +12,10 @@ type sequence struct {
 	next     uint64
 }
 
-// open begins a stream. The parameter next is the number of its first event. The result is true if
-// events are missing or possibly missing.
-func (n *sequence) open(instance, line, next uint64) (lost bool) {
-	lost = !n.known || n.instance != instance || n.epoch != line || n.next != next
-	*n = sequence{known: true, instance: instance, epoch: line, next: next}
+// open begins a stream. It reports whether events before the first one are, or may be, missing.
+func (n *sequence) open(instance, epoch, first uint64) (lost bool) {
+	lost = !n.known || n.instance != instance || n.epoch != epoch || n.next != first
+	*n = sequence{known: true, instance: instance, epoch: epoch, next: first}
 	return lost
 }
 

@@ -91,7 +91,9 @@ func (n *Node) Stats() Stats {
 	}
 	if l := n.broadcaster; l != nil {
 		s.GossipQueued, s.GossipMissed = l.queue.figures()
-		s.Gossiped, s.GossipTold, s.GossipMissed = l.received.Load(), l.delivered.Load(), s.GossipMissed+l.missed.Load()+l.undecodable.Load()
+		s.GossipMissed += l.missed.Load() + l.undecodable.Load()
+		s.Gossiped = l.received.Load()
+		s.GossipTold = l.delivered.Load()
 	}
 	byName := make(map[string]*PeerStats)
 	of := func(name string) *PeerStats {

@@ -54,7 +54,8 @@ func newTCPNetwork(o *Options, log zerolog.Logger, refused *refusals) (*tcpNetwo
 
 // Listen implements Network.
 func (t *tcpNetwork) Listen(ctx context.Context) (address string, err error) {
-	if t.listener, err = new(net.ListenConfig).Listen(ctx, "tcp", t.o.Stream); err != nil {
+	t.listener, err = new(net.ListenConfig).Listen(ctx, "tcp", t.o.Stream)
+	if err != nil {
 		return "", err
 	}
 	return cmp.Or(t.o.AdvertiseStream, t.listener.Addr().String()), nil
@@ -65,7 +66,8 @@ func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) (err error) {
 	bound, _ := netip.ParseAddrPort(t.o.Gossip) // Options.complete has checked it
 	at := bound.Addr()
 	if t.o.AdvertiseGossip == "" && at.IsUnspecified() {
-		if at, err = t.advertise(ctx, at); err != nil {
+		at, err = t.advertise(ctx, at)
+		if err != nil {
 			return err
 		}
 	}
@@ -73,7 +75,8 @@ func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) (err error) {
 	for _, k := range t.o.Keys {
 		keys = append(keys, k[:])
 	}
-	if t.keyring, err = memberlist.NewKeyring(keys, keys[0]); err != nil {
+	t.keyring, err = memberlist.NewKeyring(keys, keys[0])
+	if err != nil {
 		return err
 	}
 	logger := newGossipLogger(t.ctx, t.log, &t.refused.gossip)
@@ -85,7 +88,8 @@ func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) (err error) {
 	config := gossipConfig(t.o, at, t.keyring, gossip, logger)
 	about := gossipDelegate{d}
 	config.Delegate, config.Events, config.Conflict = about, about, about
-	if t.list, err = memberlist.Create(config); err != nil {
+	t.list, err = memberlist.Create(config)
+	if err != nil {
 		t.cancel() // no goroutine accepts connections any more
 		return errors.Join(err, gossip.Shutdown())
 	}

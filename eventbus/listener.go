@@ -13,11 +13,18 @@ type Scope uint8
 
 // The scopes.
 const (
-	Mailbox     Scope = iota + 1 // events of the mailboxes on whose MailboxKey the listener is registered
-	Account                      // events of the accounts on whose AccountKey the listener is registered, and changes of their rights on mailboxes of others
-	Local                        // events published on this node: in a cluster, exactly one node handles each
-	Cluster                      // all events of all nodes, each once on this node
-	AllAccounts                  // all events except Changes, of all nodes: these events concern accounts, or mailboxes as a whole
+	// Mailbox has the events of the mailboxes on whose MailboxKey the listener is registered.
+	Mailbox Scope = iota + 1
+	// Account has the events of the accounts on whose AccountKey the listener is registered, and
+	// the changes of their rights on mailboxes of others.
+	Account
+	// Local has the events published on this node. In a cluster, exactly one node handles each.
+	Local
+	// Cluster has all events of all nodes, each once on this node.
+	Cluster
+	// AllAccounts has all events of all nodes except Changes. These events concern accounts, or
+	// mailboxes as a whole.
+	AllAccounts
 )
 
 // A Key is a mailbox or an account on which listeners register.

@@ -150,7 +150,9 @@ func (b *Bus) affected(keys []Key) []*subscription {
 	if len(keys) == 0 {
 		// Listeners ask the store in the order in which they are notified. A fixed order makes
 		// simulations repeatable.
-		keys = slices.SortedFunc(maps.Keys(b.keyed), func(a, b Key) int { return cmp.Or(cmp.Compare(a.scope, b.scope), bytes.Compare(a.id[:], b.id[:])) })
+		keys = slices.SortedFunc(maps.Keys(b.keyed), func(a, b Key) int {
+			return cmp.Or(cmp.Compare(a.scope, b.scope), bytes.Compare(a.id[:], b.id[:]))
+		})
 	} else {
 		keys = append(slices.Clone(keys), scopeKey(Cluster), scopeKey(AllAccounts))
 	}

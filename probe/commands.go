@@ -137,7 +137,8 @@ func (c *conn) search(m probeMail, uid bool) (uint32, error) {
 func (c *conn) addFlag(uid uint32, flag string) error {
 	set := new(imap.SeqSet)
 	set.AddNum(uid)
-	return c.do(&commands.Uid{Cmd: &commands.Store{SeqSet: set, Item: imap.FormatFlagsOp(imap.AddFlags, true), Value: []any{imap.RawString(flag)}}}, nil)
+	store := &commands.Store{SeqSet: set, Item: imap.FormatFlagsOp(imap.AddFlags, true), Value: []any{imap.RawString(flag)}}
+	return c.do(&commands.Uid{Cmd: store}, nil)
 }
 
 // uid returns the UID of the message. c must be the connection that has appended the message.

@@ -175,8 +175,12 @@ func (c *conn) login(user, password string) error {
 	case !ascii(user) || !ascii(password):
 		return &mismatch{errors.New("the server has no AUTHENTICATE PLAIN, and LOGIN takes ASCII only")}
 	default:
-		if disabled, err := c.client.Support("LOGINDISABLED"); err != nil || disabled {
-			return cmp.Or(err, error(&mismatch{errors.New("the server does not accept passwords on this connection (LOGINDISABLED)")}))
+		disabled, supportErr := c.client.Support("LOGINDISABLED")
+		if supportErr != nil {
+			return supportErr
+		}
+		if disabled {
+			return &mismatch{errors.New("the server does not accept passwords on this connection (LOGINDISABLED)")}
 		}
 		err = c.run(&commands.Login{Username: user, Password: password}, nil)
 	}

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -27,7 +28,8 @@ func (x *exchange) run(ctx context.Context) error {
 		return err
 	}
 	if told {
-		if told, err = x.change(ctx, Flag, func() error { return x.from.addFlag(uid, imap.FlaggedFlag) }); err != nil {
+		told, err = x.change(ctx, Flag, func() error { return x.from.addFlag(uid, imap.FlaggedFlag) })
+		if err != nil {
 			return err
 		}
 	}
@@ -35,10 +37,11 @@ func (x *exchange) run(ctx context.Context) error {
 		return err
 	}
 	if told {
-		if told, err = x.change(ctx, Expunge, x.from.expunge); told || err != nil {
-			return err
-		}
-	} else if err := x.from.expunge(); err != nil {
+		told, err = x.change(ctx, Expunge, x.from.expunge)
+	} else {
+		err = x.from.expunge()
+	}
+	if told || err != nil {
 		return err
 	}
 	return x.to.selectBox(x.p.box.name)
@@ -47,21 +50,24 @@ func (x *exchange) run(ctx context.Context) error {
 // appended appends the message and waits for an EXISTS after which the message can be found.
 func (x *exchange) appended(ctx context.Context) (bool, error) {
 	text := x.mail.text(x.from.node.Name, x.to.node.Name)
-	sent, at, err := x.await(ctx, Append, time.Time{}, func() error { return x.from.append(x.p.box.name, text) })
-	for err == nil && !at.IsZero() {
+	sent, at, err := x.doAndAwait(ctx, Append, func() error { return x.from.append(x.p.box.name, text) })
+	if err != nil {
+		return false, err
+	}
+	for !at.IsZero() {
 		x.to.view.forget(Append) // an EXISTS may arrive during the search: search again
-		var number uint32
-		if number, err = x.to.search(x.mail, false); err != nil {
-			break
+		number, err := x.to.search(x.mail, false)
+		if err != nil {
+			return false, err
 		}
 		if number > 0 {
 			x.to.view.follow(number)
 			break
 		}
-		_, at, err = x.await(ctx, Append, sent, nil)
-	}
-	if err != nil {
-		return false, err
+		at, err = x.awaitNext(ctx, Append, sent)
+		if err != nil {
+			return false, err
+		}
 	}
 	return x.note(Append, sent, at), nil
 }
@@ -69,38 +75,42 @@ func (x *exchange) appended(ctx context.Context) (bool, error) {
 // change makes a change of kind k by calling do. It returns false if the other node does not report
 // the change.
 func (x *exchange) change(ctx context.Context, k Kind, do func() error) (bool, error) {
-	sent, at, err := x.await(ctx, k, time.Time{}, do)
+	sent, at, err := x.doAndAwait(ctx, k, do)
 	if err != nil {
 		return false, err
 	}
 	return x.note(k, sent, at), nil
 }
 
-// await waits until the other node reports a change of kind k. The function do makes the change. If
-// do is nil, the change was made earlier, at the time in the parameter sent. The results are the
+// doAndAwait calls do, and waits until the other node reports a change of kind k. It returns the
 // time of the change and the time of the report, which is zero if there was none.
-func (x *exchange) await(ctx context.Context, k Kind, sent time.Time, do func() error) (_, at time.Time, err error) {
-	if do != nil {
-		if err := x.to.noop(); err != nil { // earlier changes are reported first
-			return sent, at, err
-		}
+func (x *exchange) doAndAwait(ctx context.Context, k Kind, do func() error) (sent, at time.Time, err error) {
+	if err := x.to.noop(); err != nil { // earlier changes are reported first
+		return sent, at, err
 	}
 	w, err := x.to.wait()
 	if err != nil {
 		return sent, at, err
 	}
-	if do != nil {
-		x.to.view.forget(k)
-		sent = time.Now()
-		err = do()
+	x.to.view.forget(k)
+	sent = time.Now()
+	if err := do(); err != nil {
+		_ = w.end() // the first error is the cause
+		return sent, at, err
 	}
-	if err == nil {
-		at, err = w.until(ctx, k, sent.Add(x.p.o.Wait))
+	at, err = w.until(ctx, k, sent.Add(x.p.o.Wait))
+	return sent, at, cmp.Or(err, w.end())
+}
+
+// awaitNext waits for a further report of kind k, for a change that was sent earlier. It returns the
+// time of the report, which is zero if there was none.
+func (x *exchange) awaitNext(ctx context.Context, k Kind, sent time.Time) (time.Time, error) {
+	w, err := x.to.wait()
+	if err != nil {
+		return time.Time{}, err
 	}
-	if ended := w.end(); err == nil {
-		err = ended
-	}
-	return sent, at, err
+	at, err := w.until(ctx, k, sent.Add(x.p.o.Wait))
+	return at, cmp.Or(err, w.end())
 }
 
 // note adds a Sample for a change. It returns false if the other node did not report the change.

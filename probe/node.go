@@ -55,7 +55,8 @@ func ParseNode(s string) (Node, error) {
 	if err != nil {
 		host, port = strings.Trim(hostport, "[]"), how.port
 	}
-	if name == "" || host == "" || port == "" || strings.ContainsAny(host, "/ ") || strings.Contains(host, ":") && net.ParseIP(host) == nil {
+	badHost := host == "" || strings.ContainsAny(host, "/ ") || (strings.Contains(host, ":") && net.ParseIP(host) == nil)
+	if name == "" || badHost || port == "" {
 		return Node{}, fmt.Errorf("%q: want a host; name= and scheme:// before it and a port after it are optional", s)
 	}
 	return Node{Name: name, Addr: net.JoinHostPort(host, port), Security: how.security}, nil

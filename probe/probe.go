@@ -67,7 +67,12 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if len(o.Nodes) < 2 {
 		return Report{}, errors.New("a probe needs two nodes")
 	}
-	p := &prober{o: o, conns: make([]*conn, len(o.Nodes)), met: make([]bool, len(o.Nodes)), faults: faults{[]Fault{}}} // not null in JSON
+	p := &prober{
+		o:      o,
+		conns:  make([]*conn, len(o.Nodes)),
+		met:    make([]bool, len(o.Nodes)),
+		faults: faults{[]Fault{}}, // not null in JSON
+	}
 	err := p.run(ctx)
 	if err == nil && len(p.samples.list) == 0 {
 		if ctx.Err() != nil {

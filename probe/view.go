@@ -71,7 +71,10 @@ func flagged(fields []any) bool {
 	}
 	items, ok := fields[1].([]any)
 	var m imap.Message
-	return ok && m.Parse(items) == nil && slices.ContainsFunc(m.Flags, func(f string) bool { return strings.EqualFold(f, imap.FlaggedFlag) })
+	if !ok || m.Parse(items) != nil {
+		return false
+	}
+	return slices.ContainsFunc(m.Flags, func(f string) bool { return strings.EqualFold(f, imap.FlaggedFlag) })
 }
 
 // at returns the time at which the server reported a change of kind k, or zero.

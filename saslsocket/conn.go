@@ -35,7 +35,13 @@ type conn struct {
 const hangUp = ""
 
 func (s *Server) open(ctx context.Context, nc net.Conn) *conn {
-	c := &conn{Conn: nc, srv: s, ctx: ctx, logins: logins{limit: s.o.MaxLogins, all: make(map[uint32]*login)}, answers: make(chan string)}
+	c := &conn{
+		Conn:    nc,
+		srv:     s,
+		ctx:     ctx,
+		logins:  logins{limit: s.o.MaxLogins, all: make(map[uint32]*login)},
+		answers: make(chan string),
+	}
 	c.checks.SetLimit(2 * s.o.MaxLogins)
 	return c
 }
@@ -132,17 +138,21 @@ func (c *conn) run(cmd command) error {
 			c.answers <- l.fail(refusal{reason: "unknown mechanism"})
 			return nil
 		}
-		if ok, err := c.logins.add(l); err != nil {
+		ok, err := c.logins.add(l)
+		if err != nil {
 			return err
-		} else if !ok {
+		}
+		if !ok {
 			c.answers <- l.fail(refusal{"too many logins at the same time", temporary})
 			return nil
 		}
 	case "CONT":
 		var err error
-		if l, err = c.logins.resume(cmd.id); err != nil {
+		l, err = c.logins.resume(cmd.id)
+		if err != nil {
 			return err
-		} else if l == nil {
+		}
+		if l == nil {
 			c.answers <- (&login{command: cmd}).fail(refusal{"this login has taken too long", temporary})
 			return nil
 		}

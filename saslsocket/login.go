@@ -69,7 +69,10 @@ func (c *conn) exchange(l *login) auth.Exchange {
 
 // log logs a successful login.
 func (c *conn) log(l *login) {
-	line := c.srv.o.Log.Info().Stringer("remote", l.remote).Str("user", l.user.Name).Str("service", l.service[:min(len(l.service), 64)]).
+	line := c.srv.o.Log.Info().
+		Stringer("remote", l.remote).
+		Str("user", l.user.Name).
+		Str("service", l.service[:min(len(l.service), 64)]).
 		Str("mechanism", l.mechanism)
 	if l.authcid != "" {
 		line = line.Str("authcid", l.authcid)

@@ -57,7 +57,8 @@ func New(o Options) *Server {
 // at that time get a temporary failure. Serve returns when all connections have ended, with an
 // error if ln has failed before ctx ended.
 func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
-	return s.door.Run(ctx, ln, door.Listener{Protocol: "sasl", Open: func(nc *door.Conn) door.Client { return s.open(ctx, nc) }}, s.o.Timeout)
+	open := func(nc *door.Conn) door.Client { return s.open(ctx, nc) }
+	return s.door.Run(ctx, ln, door.Listener{Protocol: "sasl", Open: open}, s.o.Timeout)
 }
 
 // complain logs an error, but only one of many similar ones.

@@ -37,13 +37,14 @@ func (l *Lines) Due(cause string) (ok bool, since int) {
 		if len(l.known) >= maxCauses {
 			cause = "" // otherwise strangers could fill the log by finding new causes
 		}
-		if known = l.known[cause]; known == nil {
-			if l.known == nil {
-				l.known = make(map[string]*line)
-			}
-			known = new(line)
-			l.known[cause] = known
+		known = l.known[cause]
+	}
+	if known == nil {
+		if l.known == nil {
+			l.known = make(map[string]*line)
 		}
+		known = new(line)
+		l.known[cause] = known
 	}
 	if time.Since(known.logged) < Every {
 		known.since++

@@ -102,7 +102,14 @@ func newEvent(e mailbox.Event) Event {
 	if queued {
 		return reportEvent(report)
 	}
-	out := Event{Version: Version, ID: idOf(e), Time: e.At.UTC(), Kind: kinds[e.Kind], AccountID: e.Account.String(), Mailbox: e.Name}
+	out := Event{
+		Version:   Version,
+		ID:        idOf(e),
+		Time:      e.At.UTC(),
+		Kind:      kinds[e.Kind],
+		AccountID: e.Account.String(),
+		Mailbox:   e.Name,
+	}
 	if !e.Mailbox.IsZero() {
 		out.MailboxID = e.Mailbox.String()
 	}

@@ -181,9 +181,17 @@ func only(e mailbox.Event, keep func(imap.UIDSet) imap.UIDSet) mailbox.Event {
 // chooses reports whether an event with these effects is to be sent. A configured kind chooses
 // an effect if both are equal, or if the kind is the part of the effect before a dot.
 func (h *Hook) chooses(effects ...string) bool {
-	return slices.ContainsFunc(effects, func(effect string) bool {
-		return len(h.o.Kinds) == 0 || slices.ContainsFunc(h.o.Kinds, func(kind string) bool { return kind == effect || strings.HasPrefix(effect, kind+".") })
-	})
+	for _, effect := range effects {
+		if len(h.o.Kinds) == 0 {
+			return true
+		}
+		for _, kind := range h.o.Kinds {
+			if kind == effect || strings.HasPrefix(effect, kind+".") {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // send sends one event. Its errors show only the host of the URL, because many receivers have a

@@ -26,7 +26,12 @@ type Upstreams interface {
 // upstreamProducer makes a newmail.Producer of Upstreams.
 type upstreamProducer struct{ Upstreams }
 
-func (p upstreamProducer) Describe(ctx context.Context, e mailbox.Event, box mailstore.Info, uids imap.UIDSet) (map[imap.UID]newmail.Message, error) {
+func (p upstreamProducer) Describe(
+	ctx context.Context,
+	e mailbox.Event,
+	box mailstore.Info,
+	uids imap.UIDSet,
+) (map[imap.UID]newmail.Message, error) {
 	found, err := p.Upstreams.Describe(ctx, e, box, uids)
 	converted := make(map[imap.UID]newmail.Message, len(found))
 	for uid, m := range found {
@@ -66,7 +71,14 @@ func reportEvent(r newmail.Report) Event {
 
 func originEvent(o newmail.Origin) Event {
 	box := o.Mailbox
-	out := Event{Version: Version, User: o.User, AccountID: o.Account.String(), Mailbox: box.Name, UIDValidity: box.UIDValidity, SpecialUse: box.SpecialUse}
+	out := Event{
+		Version:     Version,
+		User:        o.User,
+		AccountID:   o.Account.String(),
+		Mailbox:     box.Name,
+		UIDValidity: box.UIDValidity,
+		SpecialUse:  box.SpecialUse,
+	}
 	if !box.ID.IsZero() {
 		out.MailboxID = box.ID.String()
 	}
@@ -80,8 +92,7 @@ func (e *Event) setMessage(m newmail.Message, flags mailbox.Flags) {
 	e.Added, e.Flags, e.Expunged = added.UIDs.String(), []Flags{flagsOf(added)}, ""
 }
 
-// MessageEvent returns the event about one new message. Its ID follows from the parameter key and
-// the UID.
+// MessageEvent returns the event about one new message. Its ID is derived from key and the UID.
 func MessageEvent(e Event, key string, m Message, flags mailbox.Flags) Event {
 	e.ID = newmail.ID(key, imap.UID(m.UID))
 	e.setMessage(newmail.Message(m), flags)

@@ -118,7 +118,7 @@ async function getNotices(browser) {
 
 (async () => {
   // Chromium cannot run its sandbox as root.
-  const browser = await chromium.launch({ executablePath, timeout: timeout, chromiumSandbox: process.getuid() !== 0,
+  const browser = await chromium.launch({ executablePath, timeout, chromiumSandbox: process.getuid() !== 0,
     args: ['--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync', '--no-first-run'] });
   try {
     await administer(browser);

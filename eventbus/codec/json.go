@@ -80,15 +80,33 @@ func appendJSONFrame(dst []byte, origin, first uint64, events [][]byte) []byte {
 }
 
 func appendJSONEvent(dst []byte, e *mailbox.Event) []byte {
-	j := jsonEvent[[]jsonFlags]{Kind: uint64(e.Kind), Account: e.Account.String(), Mailbox: textID(e.Mailbox), Name: e.Name, OldName: e.OldName, User: textID(e.User)}
+	j := jsonEvent[[]jsonFlags]{
+		Kind:    uint64(e.Kind),
+		Account: e.Account.String(),
+		Mailbox: textID(e.Mailbox),
+		Name:    e.Name,
+		OldName: e.OldName,
+		User:    textID(e.User),
+	}
 	if c := e.Change; c != nil {
 		n := c.Counts
 		j.Change = &jsonChange[[]jsonFlags]{
-			Line: c.Line, Prev: uint64(c.Prev), ModSeq: uint64(c.ModSeq), Added: bounds(c.Added), Expunged: bounds(c.Expunged), Truncated: c.Truncated, Merged: c.Merged,
-			Counts: jsonCounts{n.Messages, n.Unseen, n.Deleted, n.Size, n.DeletedSize, uint32(n.UIDNext)},
+			Line:      c.Line,
+			Prev:      uint64(c.Prev),
+			ModSeq:    uint64(c.ModSeq),
+			Added:     bounds(c.Added),
+			Expunged:  bounds(c.Expunged),
+			Truncated: c.Truncated,
+			Merged:    c.Merged,
+			Counts:    jsonCounts{n.Messages, n.Unseen, n.Deleted, n.Size, n.DeletedSize, uint32(n.UIDNext)},
 		}
 		for _, f := range c.Flags {
-			j.Change.Flags = append(j.Change.Flags, jsonFlags{System: uint8(f.Flags.System), Keywords: f.Flags.Keywords, User: textID(f.User), UIDs: bounds(f.UIDs)})
+			j.Change.Flags = append(j.Change.Flags, jsonFlags{
+				System:   uint8(f.Flags.System),
+				Keywords: f.Flags.Keywords,
+				User:     textID(f.User),
+				UIDs:     bounds(f.UIDs),
+			})
 		}
 	}
 	if w := e.Warning; w != nil {

@@ -120,7 +120,15 @@ func (p packer) change(c *mailbox.Change) {
 	}
 	n := &c.Counts
 	p.list(countsFields)
-	for _, v := range [countsFields]uint64{uint64(n.Messages), uint64(n.Unseen), uint64(n.Deleted), uint64(n.Size), uint64(n.DeletedSize), uint64(n.UIDNext)} {
+	counts := [countsFields]uint64{
+		uint64(n.Messages),
+		uint64(n.Unseen),
+		uint64(n.Deleted),
+		uint64(n.Size),
+		uint64(n.DeletedSize),
+		uint64(n.UIDNext),
+	}
+	for _, v := range counts {
 		p.uint(v)
 	}
 	p.bool(c.Truncated)

@@ -65,9 +65,17 @@ func decodeJSONEvent(b []byte) (e mailbox.Event, isKnown, trailing bool) {
 func (j *jsonEvent[F]) event() (e mailbox.Event, ok bool) {
 	e = mailbox.Event{Kind: mailbox.EventKind(j.Kind), Name: j.Name, OldName: j.OldName}
 	if w := j.Warning; w != nil && e.Kind == mailbox.EventQuotaWarning {
-		e.Warning = &mailbox.QuotaWarning{Resource: w.Resource, Percent: int(w.Percent), Usage: w.Usage, Limit: w.Limit, Root: w.Root}
+		e.Warning = &mailbox.QuotaWarning{
+			Resource: w.Resource,
+			Percent:  int(w.Percent),
+			Usage:    w.Usage,
+			Limit:    w.Limit,
+			Root:     w.Root,
+		}
 	}
-	ok = id(j.Account, (*[16]byte)(&e.Account)) && id(j.Mailbox, (*[16]byte)(&e.Mailbox)) && id(j.User, (*[16]byte)(&e.User))
+	ok = id(j.Account, (*[16]byte)(&e.Account)) &&
+		id(j.Mailbox, (*[16]byte)(&e.Mailbox)) &&
+		id(j.User, (*[16]byte)(&e.User))
 	return e, ok
 }
 
@@ -88,9 +96,18 @@ func piece[T any](b []byte) (v *T, trailing, ok bool) {
 func (j *jsonChange[F]) change() (c *mailbox.Change, ok bool) {
 	n := j.Counts
 	c = &mailbox.Change{
-		Line: j.Line, Prev: mailbox.ModSeq(j.Prev), ModSeq: mailbox.ModSeq(j.ModSeq), Truncated: j.Truncated, Merged: j.Merged,
+		Line:      j.Line,
+		Prev:      mailbox.ModSeq(j.Prev),
+		ModSeq:    mailbox.ModSeq(j.ModSeq),
+		Truncated: j.Truncated,
+		Merged:    j.Merged,
 		Counts: mailbox.Counts{
-			Messages: n.Messages, Unseen: n.Unseen, Deleted: n.Deleted, Size: n.Size, DeletedSize: n.DeletedSize, UIDNext: imap.UID(n.UIDNext),
+			Messages:    n.Messages,
+			Unseen:      n.Unseen,
+			Deleted:     n.Deleted,
+			Size:        n.Size,
+			DeletedSize: n.DeletedSize,
+			UIDNext:     imap.UID(n.UIDNext),
 		},
 	}
 	c.Added, ok = ranges(j.Added)

@@ -99,7 +99,13 @@ func (u *unpacker) event() (e mailbox.Event, ok bool) {
 
 func (u *unpacker) warning() *mailbox.QuotaWarning {
 	extra := u.list(warningFields)
-	w := &mailbox.QuotaWarning{Resource: u.text(), Percent: int(u.uint(math.MaxInt32)), Usage: int64(u.uint(math.MaxInt64)), Limit: int64(u.uint(math.MaxInt64)), Root: u.text()}
+	w := &mailbox.QuotaWarning{
+		Resource: u.text(),
+		Percent:  int(u.uint(math.MaxInt32)),
+		Usage:    int64(u.uint(math.MaxInt64)),
+		Limit:    int64(u.uint(math.MaxInt64)),
+		Root:     u.text(),
+	}
 	u.rest(extra)
 	return w
 }
@@ -117,7 +123,11 @@ func (u *unpacker) change() *mailbox.Change {
 	u.check(n <= MaxList)
 	for range n {
 		extra := u.list(flagsFields)
-		f := mailbox.FlagChange{Flags: mailbox.Flags{System: mailbox.SystemFlags(u.uint(math.MaxUint8)), Keywords: u.text()}, User: u.id(), UIDs: u.uids()}
+		f := mailbox.FlagChange{
+			Flags: mailbox.Flags{System: mailbox.SystemFlags(u.uint(math.MaxUint8)), Keywords: u.text()},
+			User:  u.id(),
+			UIDs:  u.uids(),
+		}
 		u.rest(extra)
 		if u.failed {
 			return c
@@ -126,8 +136,12 @@ func (u *unpacker) change() *mailbox.Change {
 	}
 	more := u.list(countsFields)
 	c.Counts = mailbox.Counts{
-		Messages: uint32(u.uint(math.MaxUint32)), Unseen: uint32(u.uint(math.MaxUint32)), Deleted: uint32(u.uint(math.MaxUint32)),
-		Size: int64(u.uint(math.MaxInt64)), DeletedSize: int64(u.uint(math.MaxInt64)), UIDNext: imap.UID(u.uint(math.MaxUint32)),
+		Messages:    uint32(u.uint(math.MaxUint32)),
+		Unseen:      uint32(u.uint(math.MaxUint32)),
+		Deleted:     uint32(u.uint(math.MaxUint32)),
+		Size:        int64(u.uint(math.MaxInt64)),
+		DeletedSize: int64(u.uint(math.MaxInt64)),
+		UIDNext:     imap.UID(u.uint(math.MaxUint32)),
 	}
 	u.rest(more)
 	c.Truncated = u.bool()

@@ -103,10 +103,10 @@ func (t *leaseTerm) backoff(o owner, failures int, err error) time.Duration {
 	return delay*3/4 + time.Duration(jitter.Int64N(int64(delay)/2+1))
 }
 
-// pause pauses the group in all sources, because the listener returned ErrPause. The parameter why
-// is the listener's error. The result is false if the group could not be paused in this term's
-// own source; the caller then tries the event again later. If another source fails, pause only logs
-// this: the listener can pause the group there when it gets the next event of that source.
+// pause pauses the group in all sources, because the listener has returned an ErrPause. The result
+// is false if the group could not be paused in this term's own source; the caller then tries the
+// event again later. If another source fails, pause only logs this: the listener can pause the
+// group there when it gets the next event of that source.
 func (t *leaseTerm) pause(why error) bool {
 	paused := mailstore.GroupChange{Paused: new(true)}
 	if err := t.source.ChangeGroup(t.ctx, t.group.Name, paused); err != nil {

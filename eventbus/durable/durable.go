@@ -152,7 +152,8 @@ var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9.:_-]{0,63}$`)
 // digits, or one of ".:_-". The first character is a letter or a digit.
 func CheckName(name string) error {
 	if !nameForm.MatchString(name) {
-		return fmt.Errorf("group %q: want at most 64 characters: lower-case letters, digits and \".:_-\"; the first one must be a letter or a digit", name)
+		return fmt.Errorf("group %q: want at most 64 characters: lower-case letters, digits and \".:_-\"; "+
+			"the first one must be a letter or a digit", name)
 	}
 	return nil
 }

@@ -254,7 +254,8 @@ func (t *leaseTerm) resume() (mailstore.Cursor, error) {
 		return "", errLost
 	}
 	if l.Cursor != t.lease.Cursor {
-		t.log.Error().Msg("a durable group was behind for too long and has missed events for good; it continues with the oldest event in the feed")
+		t.log.Error().
+			Msg("a durable group was behind for too long and has missed events for good; it continues with the oldest event in the feed")
 	}
 	return l.Cursor, nil
 }

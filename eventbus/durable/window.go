@@ -67,7 +67,14 @@ type page struct {
 }
 
 func newWindow(group string, cursor mailstore.Cursor, batch, attempts int) window {
-	return window{group: group, batch: batch, attempts: attempts, cursor: cursor, recordedCursor: cursor, queues: make(map[owner]*queue)}
+	return window{
+		group:          group,
+		batch:          batch,
+		attempts:       attempts,
+		cursor:         cursor,
+		recordedCursor: cursor,
+		queues:         make(map[owner]*queue),
+	}
 }
 
 // add adds the events of one reading and the cursor after them. It returns the new queues.

@@ -106,14 +106,23 @@ func manyNodes(t *testing.T, b Buses) {
 	}
 }
 
+func ignoreEvents([]mailbox.Event) error { return nil }
+
 // losses registers a listener. It returns the number of calls of the listener's Lost, and a channel
 // that gets an item for each of these calls.
-func losses(t *testing.T, bus *eventbus.Bus, scope eventbus.Scope, d eventbus.Delivery, keys ...eventbus.Key) (*atomic.Int64, chan struct{}) {
+func losses(
+	t *testing.T,
+	bus *eventbus.Bus,
+	scope eventbus.Scope,
+	d eventbus.Delivery,
+	keys ...eventbus.Key,
+) (*atomic.Int64, chan struct{}) {
 	n, told := new(atomic.Int64), make(chan struct{}, 100)
-	reg := bus.Listen(&eventbus.Listener{Name: "lost", Scope: scope, Delivery: d, Handle: func([]mailbox.Event) error { return nil }, Lost: func() {
+	lost := func() {
 		n.Add(1)
 		told <- struct{}{}
-	}}, keys...)
+	}
+	reg := bus.Listen(&eventbus.Listener{Name: "lost", Scope: scope, Delivery: d, Handle: ignoreEvents, Lost: lost}, keys...)
 	t.Cleanup(reg.Close)
 	return n, told
 }
@@ -135,11 +144,20 @@ func lostAll(t *testing.T, b Buses) {
 		counts = append(counts, n, account, cluster)
 	}
 	for _, d := range []eventbus.Delivery{eventbus.Sync, eventbus.Async} {
-		reg := node.Listen(&eventbus.Listener{Name: "panics", Scope: eventbus.Mailbox, Delivery: d, Handle: func([]mailbox.Event) error { return nil },
-			Lost: func() { panic("no") }}, x.key())
+		panics := &eventbus.Listener{
+			Name:     "panics",
+			Scope:    eventbus.Mailbox,
+			Delivery: d,
+			Handle:   ignoreEvents,
+			Lost:     func() { panic("no") },
+		}
+		reg := node.Listen(panics, x.key())
 		defer reg.Close()
 	}
-	silent := node.Listen(&eventbus.Listener{Scope: eventbus.Mailbox, Handle: func([]mailbox.Event) error { return nil }}, x.key())
+	silent := node.Listen(&eventbus.Listener{
+		Scope:  eventbus.Mailbox,
+		Handle: func([]mailbox.Event) error { return nil },
+	}, x.key())
 	defer silent.Close()
 	node.Lost()
 	if local.Load() != 0 {
@@ -203,6 +221,7 @@ func lostKeys(t *testing.T, b Buses) {
 		t.Errorf("after the loss, the listener received %+v", got)
 	}
 	if other.Load() != 0 || cluster.Load() != 1 {
-		t.Errorf("the listener of another mailbox was notified %d times, want 0; the listener of scope Cluster %d times, want 1", other.Load(), cluster.Load())
+		t.Errorf("the listener of another mailbox was notified %d times, want 0; the listener of scope Cluster %d times, want 1",
+			other.Load(), cluster.Load())
 	}
 }

@@ -47,7 +47,8 @@ func fetch(ctx context.Context, e event) (messages [][]byte, err error) {
 		return nil, err
 	}
 	defer os.RemoveAll(folder)
-	cmd := exec.CommandContext(ctx, "imapd", "mail", "fetch", "--user", e.User, "--mailbox", e.Mailbox, "--output", folder, "UID", e.Added)
+	cmd := exec.CommandContext(ctx, "imapd", "mail", "fetch",
+		"--user", e.User, "--mailbox", e.Mailbox, "--output", folder, "UID", e.Added)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("imapd mail fetch: %w: %s", err, out)
 	}
@@ -144,7 +145,8 @@ func (l *learner) teach(ctx context.Context, lesson string, message []byte) erro
 		return fmt.Errorf("rspamd/stat: %w", err)
 	}
 	if len(has.Statfiles) == 0 {
-		return fmt.Errorf("rspamd%s: %s: Rspamd has no statistics: name the Redis server in /etc/rspamd/local.d/redis.conf", lesson, reply.Status)
+		return fmt.Errorf("rspamd%s: %s: Rspamd has no statistics: name the Redis server in /etc/rspamd/local.d/redis.conf",
+			lesson, reply.Status)
 	}
 	log.Printf("rspamd%s has skipped a message: %s", lesson, reply.Status)
 	return nil

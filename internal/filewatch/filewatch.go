@@ -56,7 +56,10 @@ func (f *File) Changed() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	sameVersion := f.info != nil && os.SameFile(info, f.info) && info.ModTime().Equal(f.info.ModTime()) && info.Size() == f.info.Size()
+	sameVersion := f.info != nil &&
+		os.SameFile(info, f.info) &&
+		info.ModTime().Equal(f.info.ModTime()) &&
+		info.Size() == f.info.Size()
 	if sameVersion && time.Since(f.checked) < recheckAfter {
 		return false, nil
 	}

@@ -16,7 +16,14 @@ import (
 // Open opens and locks a file whose first line is head, and passes each further line to replay. It
 // creates a missing file and its folder. With empty, it first removes all lines. The error is busy if
 // another process has the file open. If the content is wrong, the error ends with the advice.
-func Open[Head comparable, Line any](path string, head Head, empty bool, busy error, advice string, replay func(Line) error) (_ *filelock.File, err error) {
+func Open[Head comparable, Line any](
+	path string,
+	head Head,
+	empty bool,
+	busy error,
+	advice string,
+	replay func(Line) error,
+) (_ *filelock.File, err error) {
 	f, err := lock(path, busy)
 	if err != nil {
 		return nil, err
@@ -35,27 +42,44 @@ func Open[Head comparable, Line any](path string, head Head, empty bool, busy er
 		if err != nil {
 			return nil, err
 		}
-		var found Head
-		var line Line
-		if whole > 0 {
-			if err = json.Unmarshal(text, &line); err == nil {
-				err = replay(line)
-			}
-		} else if json.Unmarshal(text, &found) != nil || found != head {
-			err = errors.New("the file belongs to another source or account")
+		if whole == 0 {
+			err = checkHead(text, head)
+		} else {
+			err = replayLine(text, replay)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w: %s", path, err, advice)
 		}
 		whole += int64(len(text))
 	}
-	if err = f.Truncate(whole); err == nil {
-		_, err = f.Seek(whole, io.SeekStart)
+	if err := f.Truncate(whole); err != nil {
+		return nil, err
 	}
-	if err == nil && whole == 0 {
-		err = Append(f, head)
+	if _, err := f.Seek(whole, io.SeekStart); err != nil {
+		return nil, err
 	}
-	return f, err
+	if whole == 0 {
+		if err := Append(f, head); err != nil {
+			return nil, err
+		}
+	}
+	return f, nil
+}
+
+func checkHead[Head comparable](text []byte, want Head) error {
+	var found Head
+	if json.Unmarshal(text, &found) != nil || found != want {
+		return errors.New("the file belongs to another source or account")
+	}
+	return nil
+}
+
+func replayLine[Line any](text []byte, replay func(Line) error) error {
+	var line Line
+	if err := json.Unmarshal(text, &line); err != nil {
+		return err
+	}
+	return replay(line)
 }
 
 // lock opens and locks the file. If another process has replaced it meanwhile, it opens the new one.

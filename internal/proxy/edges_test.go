@@ -97,7 +97,7 @@ func (s *scriptedSource) Find(_ context.Context, l source.Login) (source.Entry, 
 	return source.Entry{}, cmp.Or(s.faults[l.User], source.ErrUnknown)
 }
 
-// TestQuestionsToLookup: which names a login makes the proxy ask for, and what follows.
+// TestQuestionsToLookup: which names a login makes the proxy ask for, and the result.
 func TestQuestionsToLookup(t *testing.T) {
 	const home = "address = 'home'\n"
 	known := source.Entry{Place: auth.Place{Host: "one"}}

@@ -55,7 +55,12 @@ func (p *Proxy) Relay(
 }
 
 // relayLocal logs in for a local user, whose credentials package auth has verified.
-func (p *Proxy) relayLocal(ctx context.Context, user mailbox.User, c auth.Credentials, connect relay.ConnectFunc) (*relay.Target, error) {
+func (p *Proxy) relayLocal(
+	ctx context.Context,
+	user mailbox.User,
+	c auth.Credentials,
+	connect relay.ConnectFunc,
+) (*relay.Target, error) {
 	t, err := p.localTarget(c.Protocol)
 	if err != nil {
 		return nil, unavailable(err)

@@ -34,7 +34,8 @@ func (s *Spool) Write(b []byte) (n int, err error) {
 		return n, nil
 	}
 	if s.file == nil {
-		if s.file, err = os.CreateTemp(s.Dir, "message-"); err == nil {
+		s.file, err = os.CreateTemp(s.Dir, "message-")
+		if err == nil {
 			err = os.Remove(s.file.Name())
 		}
 	}

@@ -14,7 +14,9 @@ import (
 
 // has reports whether the delivery has the Change of the mailbox box with the ModSeq m.
 func has(d durable.Delivery, box mailbox.ID, m mailbox.ModSeq) bool {
-	return slices.ContainsFunc(d.Events, func(e mailbox.Event) bool { return e.Mailbox == box && e.Change != nil && e.Change.ModSeq == m })
+	return slices.ContainsFunc(d.Events, func(e mailbox.Event) bool {
+		return e.Mailbox == box && e.Change != nil && e.Change.ModSeq == m
+	})
 }
 
 // retried: an event that fails fewer than Options.Attempts times is handled in the end, in order,
@@ -50,8 +52,11 @@ func deadLetter(f *fixture) {
 	f.add(1, 0)
 	l.wait("the event after the dead letter", func(list []handled) bool { return len(list) == 1 })
 	d := f.dead("a", 1)[0]
-	if n := f.nodes.Options.Attempts; int(calls.Load()) != n || d.Attempts != n || d.Error != "bad event" || d.Event.Change.ModSeq != bad || d.Event.Mailbox != f.boxes[0] {
-		f.Errorf("after %d calls: %+v", calls.Load(), d)
+	if want := f.nodes.Options.Attempts; int(calls.Load()) != want || d.Attempts != want {
+		f.Errorf("%d calls and %d recorded attempts, want %d", calls.Load(), d.Attempts, want)
+	}
+	if d.Error != "bad event" || d.Event.Change.ModSeq != bad || d.Event.Mailbox != f.boxes[0] {
+		f.Errorf("wrong dead letter: %+v", d)
 	}
 	f.stored("a", "no backlog", func(g mailstore.Group) bool { return g.Behind == 0 })
 }

@@ -28,7 +28,8 @@ func newFixture(t *testing.T, n Nodes) *fixture {
 	n.Options.Lease = cmp.Or(n.Options.Lease, durable.DefaultLease)
 	n.Options.Attempts = cmp.Or(n.Options.Attempts, durable.DefaultAttempts)
 	f := &fixture{T: t, nodes: n}
-	u, err := n.Stores[0].AddUser(t.Context(), mailbox.User{Name: mailbox.NewID().String()}, []mailstore.NewMailbox{{Name: "one"}, {Name: "two"}})
+	boxes := []mailstore.NewMailbox{{Name: "one"}, {Name: "two"}}
+	u, err := n.Stores[0].AddUser(t.Context(), mailbox.User{Name: mailbox.NewID().String()}, boxes)
 	f.must(err)
 	f.account = u.Account
 	list, err := n.Stores[0].List(t.Context(), u.Account)

@@ -97,7 +97,13 @@ func sameNameRefused(f *fixture) {
 	if err := f.runners[0].Serve(l.group(0)); err == nil || !strings.Contains(err.Error(), "served already") {
 		f.Errorf("second listener: %v", err)
 	}
-	for _, g := range []durable.Group{{}, {Name: "b"}, {Name: "Ä", Handle: l.group(0).Handle}, {Name: strings.Repeat("x", 65), Handle: l.group(0).Handle}} {
+	invalid := []durable.Group{
+		{},
+		{Name: "b"},
+		{Name: "Ä", Handle: l.group(0).Handle},
+		{Name: strings.Repeat("x", 65), Handle: l.group(0).Handle},
+	}
+	for _, g := range invalid {
 		if err := f.runners[0].Serve(g); err == nil {
 			f.Errorf("group %q was accepted", g.Name)
 		}
@@ -236,11 +242,13 @@ func redelivery(f *fixture) {
 		return errors.New("no")
 	}
 	a, b, other := f.listen("a", handle, all...), f.listen("b", handle, all...), f.listen("other", nil, all...)
+	count := func(events []mailbox.Event) error {
+		published.Add(int32(len(events)))
+		return nil
+	}
 	for _, bus := range f.nodes.Buses {
-		defer bus.Listen(&eventbus.Listener{Name: "keys", Scope: eventbus.Mailbox, Delivery: eventbus.Sync, Handle: func(events []mailbox.Event) error {
-			published.Add(int32(len(events)))
-			return nil
-		}}, eventbus.MailboxKey(f.boxes[0])).Close()
+		l := &eventbus.Listener{Name: "keys", Scope: eventbus.Mailbox, Delivery: eventbus.Sync, Handle: count}
+		defer bus.Listen(l, eventbus.MailboxKey(f.boxes[0])).Close()
 	}
 	var changes []*mailbox.Change
 	for range 3 {
@@ -281,7 +289,10 @@ func redelivery(f *fixture) {
 	}
 	redeliver("", 0, 3)
 	f.dead("b", 0)
-	if x, y, z := len(a.all()), len(b.all()), len(other.all()); x != 3 || y != 3 || z != 3 || published.Load() != before {
-		f.Errorf("groups a, b and other have handled %d, %d and %d events, want 3 each; the bus has delivered %d events again, want 0", x, y, z, published.Load()-before)
+	if x, y, z := len(a.all()), len(b.all()), len(other.all()); x != 3 || y != 3 || z != 3 {
+		f.Errorf("groups a, b and other have handled %d, %d and %d events, want 3 each", x, y, z)
+	}
+	if again := published.Load() - before; again != 0 {
+		f.Errorf("the bus has delivered %d events again, want 0", again)
 	}
 }

@@ -34,7 +34,14 @@ type handled struct {
 // group.
 func (f *fixture) listen(name string, handle func(ctx context.Context, d durable.Delivery) error, nodes ...int) *listener {
 	f.Helper()
-	l := &listener{f: f, name: name, since: make(map[mailbox.ID]mailbox.ModSeq), handle: handle, begun: make(chan struct{}, 100), news: make(chan struct{}, 1)}
+	l := &listener{
+		f:      f,
+		name:   name,
+		since:  make(map[mailbox.ID]mailbox.ModSeq),
+		handle: handle,
+		begun:  make(chan struct{}, 100),
+		news:   make(chan struct{}, 1),
+	}
 	for _, box := range f.boxes {
 		l.since[box] = f.modseq(box)
 	}
@@ -117,14 +124,14 @@ func (l *listener) wait(what string, is func([]handled) bool) []handled {
 	}
 }
 
-// complete waits until the group has handled all changes so far, except changes of the mailboxes in
-// the parameter without. It fails the test if a change was skipped or came too early. If repeats is
-// false, it also fails the test if a change was handled twice.
-func (l *listener) complete(repeats bool, without ...mailbox.ID) []handled {
+// complete waits until the group has handled all changes so far, except those of the ignored
+// mailboxes. It fails the test if a change was skipped or came too early. If repeats is false, it
+// also fails the test if a change was handled twice.
+func (l *listener) complete(repeats bool, ignored ...mailbox.ID) []handled {
 	l.f.Helper()
 	want := make(map[mailbox.ID]mailbox.ModSeq)
 	for box := range l.since {
-		if !slices.Contains(without, box) {
+		if !slices.Contains(ignored, box) {
 			want[box] = l.f.modseq(box)
 		}
 	}
@@ -152,7 +159,8 @@ func (l *listener) complete(repeats bool, without ...mailbox.ID) []handled {
 		case h.Change.Prev == last:
 			at[h.Mailbox] = h.Change.ModSeq
 		case h.Change.Prev > last:
-			l.f.Errorf("the change with ModSeq %d was handled directly after ModSeq %d, so a change between them was skipped", h.Change.ModSeq, last)
+			l.f.Errorf("the change with ModSeq %d was handled directly after ModSeq %d, so a change between them was skipped",
+				h.Change.ModSeq, last)
 		case !repeats:
 			l.f.Errorf("the change with ModSeq %d was handled twice", h.Change.ModSeq)
 		}
