@@ -204,7 +204,13 @@ func (s *Server) imapd(ctx context.Context, user string, in io.Reader, out io.Wr
 	cmd.Dir = filepath.Join(s.dir, user)
 	cmd.Env = []string{
 		"LD_LIBRARY_PATH=" + Folder + "/usr/lib:" + Folder + "/usr/lib/x86_64-linux-gnu:" + Folder + "/usr/lib/aarch64-linux-gnu",
-		"IMAP_CAPABILITY=" + capability, "IMAP_CHECK_ALL_FOLDERS=0", "IMAP_USELOCKS=0", "IMAP_ENHANCEDIDLE=0", "IMAP_IDLE_TIMEOUT=1", "IMAP_EMPTYTRASH=", "HOME=" + cmd.Dir,
+		"IMAP_CAPABILITY=" + capability,
+		"IMAP_CHECK_ALL_FOLDERS=0",
+		"IMAP_USELOCKS=0",
+		"IMAP_ENHANCEDIDLE=0",
+		"IMAP_IDLE_TIMEOUT=1",
+		"IMAP_EMPTYTRASH=",
+		"HOME=" + cmd.Dir,
 	}
 	cmd.Stdout = out
 	stdin, err := cmd.StdinPipe()

@@ -135,7 +135,10 @@ func (s *Server) start(ctx context.Context, c Config) (err error) {
 	}{s.dir, owner.Username, s.IMAP, Folder + "/usr/lib/cyrus/bin", c.AppleTopic, cmp.Or(c.MaxChild, 500)}
 	for _, file := range []*template.Template{imapdConf, cyrusConf} {
 		var text bytes.Buffer
-		if err := errors.Join(file.Execute(&text, values), os.WriteFile(filepath.Join(s.dir, file.Name()), text.Bytes(), 0o644)); err != nil {
+		if err := file.Execute(&text, values); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(s.dir, file.Name()), text.Bytes(), 0o644); err != nil {
 			return err
 		}
 	}
@@ -147,9 +150,17 @@ func (s *Server) start(ctx context.Context, c Config) (err error) {
 	if err := s.giveTo(owner); err != nil {
 		return err
 	}
-	s.Process, err = testhost.Start(ctx, []testhost.Endpoint{{Network: "tcp", Addr: s.IMAP}}, "/usr/bin/env", libraries, values.Programs+"/master",
-		"-C", filepath.Join(s.dir, "imapd.conf"), "-M", filepath.Join(s.dir, "cyrus.conf"), "-p", filepath.Join(s.dir, "pid"))
+	s.Process, err = s.startMaster(ctx)
 	return err
+}
+
+// startMaster starts Cyrus's main process, and waits until it listens.
+func (s *Server) startMaster(ctx context.Context) (*testhost.Process, error) {
+	return testhost.Start(ctx, []testhost.Endpoint{{Network: "tcp", Addr: s.IMAP}},
+		"/usr/bin/env", libraries, Folder+"/usr/lib/cyrus/bin/master",
+		"-C", filepath.Join(s.dir, "imapd.conf"),
+		"-M", filepath.Join(s.dir, "cyrus.conf"),
+		"-p", filepath.Join(s.dir, "pid"))
 }
 
 // SetPassword sets the password of a user for later logins. Connections of the user continue.

@@ -132,23 +132,53 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 	s := &Server{dir: dir}
 	processes, host := max(c.Clients, 1000), cmp.Or(c.Host, "127.0.0.1")
 	f := configuration{
-		Dir: dir, Host: host, IdleCheck: seconds(c.IdleCheck), Hibernate: seconds(c.Hibernate), Capability: c.Capability, Master: c.Master, Reuse: max(c.Reuse, 1), Deflate: c.Deflate, Xapian: c.Xapian, Quota: c.Quota, ACL: c.ACL || c.Shared, NoSync: c.NoSync, Metadata: c.Metadata, Trusts: c.Trusts || c.Master != "", HAProxy: c.HAProxy,
-		Folder: cmp.Or(c.Folder, filepath.Join(dir, "mail")), Log: c.Log, Hints: c.Hints, PerUser: c.PerUser, Extra: c.Extra,
-		Clients: processes + 100, Processes: processes, // every process is also a client of the services auth and anvil
+		Dir:           dir,
+		Host:          host,
+		IdleCheck:     seconds(c.IdleCheck),
+		Hibernate:     seconds(c.Hibernate),
+		Capability:    c.Capability,
+		Master:        c.Master,
+		Reuse:         max(c.Reuse, 1),
+		Deflate:       c.Deflate,
+		Xapian:        c.Xapian,
+		Quota:         c.Quota,
+		ACL:           c.ACL || c.Shared,
+		NoSync:        c.NoSync,
+		Metadata:      c.Metadata,
+		Trusts:        c.Trusts || c.Master != "",
+		HAProxy:       c.HAProxy,
+		Folder:        cmp.Or(c.Folder, filepath.Join(dir, "mail")),
+		Log:           c.Log,
+		Hints:         c.Hints,
+		PerUser:       c.PerUser,
+		Extra:         c.Extra,
+		Clients:       processes + 100, // every process is also a client of the services auth and anvil
+		Processes:     processes,
 		IMAPProcesses: cmp.Or(c.ProcessLimit, processes),
 	}
 	var err error
-	for _, step := range []func() error{
-		func() (err error) { s.IMAP, err = testhost.FreeAddrOf(host); return },
-		func() (err error) { s.IMAPS, err = testhost.FreeAddrOf(host); return },
-		func() (err error) { f.Cert, f.Key, err = testhost.SelfSigned(dir); return },
-		func() (err error) { f.Internal, f.Login, f.Mail, err = systemUsers(); return },
-		func() (err error) { f.Location, err = location(c.Format); return },
-		func() error { return folders(dir, f.Folder, f.Mail) },
-	} {
-		if err = step(); err != nil {
-			return nil, err
-		}
+	s.IMAP, err = testhost.FreeAddrOf(host)
+	if err != nil {
+		return nil, err
+	}
+	s.IMAPS, err = testhost.FreeAddrOf(host)
+	if err != nil {
+		return nil, err
+	}
+	f.Cert, f.Key, err = testhost.SelfSigned(dir)
+	if err != nil {
+		return nil, err
+	}
+	f.Internal, f.Login, f.Mail, err = systemUsers()
+	if err != nil {
+		return nil, err
+	}
+	f.Location, err = location(c.Format)
+	if err != nil {
+		return nil, err
+	}
+	if err := folders(dir, f.Folder, f.Mail); err != nil {
+		return nil, err
 	}
 	if c.Shared {
 		f.Shared = strings.Replace(f.Location, "~", f.Folder+"/%%n", 1)

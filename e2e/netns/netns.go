@@ -95,7 +95,8 @@ func (n *Network) uplink() (prefix string, err error) {
 		k := rand.IntN(512)
 		name := fmt.Sprint("starling", k)
 		prefix = fmt.Sprintf("198.%d.%d.", 18+k/256, k%256)
-		if err = run("ip", "link", "add", name, "type", "veth", "peer", "name", "host", "netns", strconv.Itoa(n.hub.pid())); err != nil {
+		err = run("ip", "link", "add", name, "type", "veth", "peer", "name", "host", "netns", strconv.Itoa(n.hub.pid()))
+		if err != nil {
 			continue
 		}
 		return prefix, errors.Join(

@@ -94,8 +94,14 @@ func Start(ctx context.Context, synchronous bool) (c *Cluster, err error) {
 		}
 	}
 	etcd, peer := addrs[0], "http://"+addrs[1]
-	if _, err := c.run(ctx, etcd, "", "etcd", "--data-dir", filepath.Join(c.dir, "etcd"), "--listen-client-urls", "http://"+etcd, "--advertise-client-urls", "http://"+etcd,
-		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer); err != nil {
+	_, err = c.run(ctx, etcd, "", "etcd",
+		"--data-dir", filepath.Join(c.dir, "etcd"),
+		"--listen-client-urls", "http://"+etcd,
+		"--advertise-client-urls", "http://"+etcd,
+		"--listen-peer-urls", peer,
+		"--initial-advertise-peer-urls", peer,
+		"--initial-cluster", "default="+peer)
+	if err != nil {
 		return c, err
 	}
 	c.HAProxy = addrs[2]
@@ -104,7 +110,9 @@ func Start(ctx context.Context, synchronous bool) (c *Cluster, err error) {
 		m, api := &Member{name: fmt.Sprint("p", i+1), Addr: addrs[3+i]}, addrs[6+i]
 		m.data = filepath.Join(c.dir, m.name)
 		c.Members = append(c.Members, m)
-		if m.Patroni, err = c.run(ctx, api, fmt.Sprintf(memberConfig, m.name, api, etcd, synchronous, m.Addr, m.data, bins[len(bins)-1], c.dir), "patroni"); err != nil {
+		config := fmt.Sprintf(memberConfig, m.name, api, etcd, synchronous, m.Addr, m.data, bins[len(bins)-1], c.dir)
+		m.Patroni, err = c.run(ctx, api, config, "patroni")
+		if err != nil {
 			return c, err
 		}
 		haproxy += fmt.Sprintf("    server %s %s check port %s\n", m.name, m.Addr, api[strings.LastIndexByte(api, ':')+1:])

@@ -57,7 +57,8 @@ func StartForCustomers(ctx context.Context, dir string) (*Server, error) {
 func start(ctx context.Context, dir string, customers bool) (_ *Server, err error) {
 	program := filepath.Join(dir, "pebble")
 	// go.mod names the version.
-	if out, err := exec.CommandContext(ctx, "go", "build", "-o", program, "github.com/letsencrypt/pebble/v2/cmd/pebble").CombinedOutput(); err != nil {
+	build := exec.CommandContext(ctx, "go", "build", "-o", program, "github.com/letsencrypt/pebble/v2/cmd/pebble")
+	if out, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build pebble: %w\n%s", err, out)
 	}
 	cert, key, err := testhost.SelfSigned(dir)
@@ -82,10 +83,19 @@ func start(ctx context.Context, dir string, customers bool) (_ *Server, err erro
 	}
 	const day = 24 * 60 * 60 // seconds
 	text, err := json.Marshal(map[string]any{"pebble": map[string]any{
-		"externalAccountBindingRequired": customers, "externalAccountMACKeys": map[string]string{KeyID: Key},
-		"profiles":      map[string]any{"default": map[string]any{"validityPeriod": 90 * day}, "shortlived": map[string]any{"validityPeriod": 6 * day}},
-		"listenAddress": address, "managementListenAddress": s.management, "certificate": cert, "privateKey": key, "httpPort": port, "keyAlgorithm": "ecdsa",
-		"retryAfter": map[string]int{"authz": 1, "order": 1},
+		"externalAccountBindingRequired": customers,
+		"externalAccountMACKeys":         map[string]string{KeyID: Key},
+		"profiles": map[string]any{
+			"default":    map[string]any{"validityPeriod": 90 * day},
+			"shortlived": map[string]any{"validityPeriod": 6 * day},
+		},
+		"listenAddress":           address,
+		"managementListenAddress": s.management,
+		"certificate":             cert,
+		"privateKey":              key,
+		"httpPort":                port,
+		"keyAlgorithm":            "ecdsa",
+		"retryAfter":              map[string]int{"authz": 1, "order": 1},
 	}})
 	if err != nil {
 		return nil, err
@@ -130,7 +140,8 @@ func answer(w dns.ResponseWriter, request *dns.Msg) {
 		case !strings.HasSuffix(strings.ToLower(q.Name), ".example.org."):
 			reply.Rcode = dns.RcodeNameError
 		case q.Qtype == dns.TypeA:
-			reply.Answer = append(reply.Answer, &dns.A{Hdr: dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.IPv4(127, 0, 0, 1)})
+			header := dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}
+			reply.Answer = append(reply.Answer, &dns.A{Hdr: header, A: net.IPv4(127, 0, 0, 1)})
 		}
 	}
 	w.WriteMsg(reply)
@@ -144,7 +155,10 @@ func (s *Server) closeNames() error {
 
 // AskForRenewal sets the period in which the authority wants a certificate to be renewed (RFC 9773).
 func (s *Server) AskForRenewal(ctx context.Context, cert *x509.Certificate, from, until time.Time) error {
-	period := map[string]any{"suggestedWindow": map[string]time.Time{"start": from.UTC(), "end": until.UTC()}, "explanationURL": "https://ca.example.org/incident"}
+	period := map[string]any{
+		"suggestedWindow": map[string]time.Time{"start": from.UTC(), "end": until.UTC()},
+		"explanationURL":  "https://ca.example.org/incident",
+	}
 	info, err := json.Marshal(period)
 	if err != nil {
 		return err

@@ -79,8 +79,15 @@ func WriteCertificate(t testing.TB, file, topic string, serial int64, until time
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &x509.Certificate{SerialNumber: big.NewInt(serial), NotBefore: until.AddDate(-1, 0, 0), NotAfter: until,
-		Subject: pkix.Name{CommonName: "Apple Push Services: " + topic, ExtraNames: []pkix.AttributeTypeAndValue{{Type: uid, Value: topic}}}}
+	c := &x509.Certificate{
+		SerialNumber: big.NewInt(serial),
+		NotBefore:    until.AddDate(-1, 0, 0),
+		NotAfter:     until,
+		Subject: pkix.Name{
+			CommonName: "Apple Push Services: " + topic,
+			ExtraNames: []pkix.AttributeTypeAndValue{{Type: uid, Value: topic}},
+		},
+	}
 	cert, err := x509.CreateCertificate(rand.Reader, c, c, &key.PublicKey, key)
 	if err != nil {
 		t.Fatal(err)
@@ -89,7 +96,8 @@ func WriteCertificate(t testing.TB, file, topic string, serial int64, until time
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})...)
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
+	text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})...)
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +156,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if refuse == nil {
 		s.mu.Lock()
 		s.asked[to]++
-		if refuse = s.answers[to]; refuse == nil {
+		refuse = s.answers[to]
+		if refuse == nil {
 			s.notices[to] = append(s.notices[to], n)
 		}
 		s.mu.Unlock()

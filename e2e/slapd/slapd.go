@@ -70,7 +70,8 @@ type Server struct {
 func New(dir string) (*Server, error) {
 	program, err := exec.LookPath("slapd")
 	if err != nil {
-		if program = "/usr/sbin/slapd"; !exists(program) { // the PATH of users may lack this folder
+		program = "/usr/sbin/slapd" // the PATH of users may lack this folder
+		if !exists(program) {
 			return nil, ErrMissing
 		}
 	}
@@ -123,8 +124,14 @@ func (s *Server) Close() error {
 
 // AddUser adds the entry uid=UID below People, with a mail address and a password.
 func (s *Server) AddUser(uid, mail, password string) error {
-	return s.Add("uid="+ldap.EscapeDN(uid)+","+People, map[string][]string{"objectClass": {"inetOrgPerson"}, "uid": {uid}, "cn": {uid}, "sn": {uid},
-		"mail": {mail}, "userPassword": {password}})
+	return s.Add("uid="+ldap.EscapeDN(uid)+","+People, map[string][]string{
+		"objectClass":  {"inetOrgPerson"},
+		"uid":          {uid},
+		"cn":           {uid},
+		"sn":           {uid},
+		"mail":         {mail},
+		"userPassword": {password},
+	})
 }
 
 // Add adds an entry.
