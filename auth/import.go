@@ -150,7 +150,10 @@ func (s *Service) plan(ctx context.Context, in ListedUser, existing Existing) (l
 		l.Action = Updated
 	}
 	added := slices.DeleteFunc(slices.Clone(l.Names), func(n string) bool { return n == now.Name || slices.Contains(now.Aliases, n) })
-	for _, alias := range added[min(1, len(added)):] {
+	for _, alias := range added {
+		if alias == name {
+			continue
+		}
 		if holder, err := s.store.User(ctx, alias); err == nil {
 			return l, w, taken("the alias %s belongs to %s", alias, holder.Name)
 		} else if mailbox.KindOf(err) != mailbox.NonExistent {

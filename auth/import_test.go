@@ -75,6 +75,7 @@ func TestImport(t *testing.T) {
 		"al@example.org is an alias of alice@example.org":          {Name: "al"},
 		"the alias al@example.org belongs to alice@example.org":    {Name: "dora", Aliases: []string{"al"}},
 		"the alias alice@example.org belongs to alice@example.org": {Name: "dora", Aliases: []string{"alice"}},
+		"the alias b1@example.org belongs to bob@example.org":      {Name: "carol", Aliases: []string{"b1"}},
 		"user name is empty": {Name: ""},
 		"mixes letters":      {Name: "аlice"}, // Cyrillic а
 		"too expensive":      {Name: "dora", Secret: Secret{Hash: "$2y$31$aqbxscDz1wpTKZibNWrnVertHgUTNXnuXTHw.I5f4b/AV5WxlgyGK"}},
