@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 
@@ -38,7 +39,7 @@ var errRenumbered = errors.New("the old server gave all messages in the folder n
 func (v *folderImport) doubt(format string, args ...any) {
 	v.count.Doubts++
 	v.missing = true
-	v.warn(v.folder.name+": "+format, args...)
+	v.warn("%s: %s", v.folder.name, fmt.Sprintf(format, args...))
 }
 
 // run imports the folder: it lists the messages on the server, and then applies the differences.

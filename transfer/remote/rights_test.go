@@ -55,6 +55,23 @@ func TestNoRights(t *testing.T) {
 	})
 }
 
+// TestWarningWithPercentSign: the name of a folder is no format.
+func TestWarningWithPercentSign(t *testing.T) {
+	server := &oldServer{boxes: []*oldMailbox{newBox("INBOX", "", "a"), newBox("100% done", "", "b")}}
+	server.override = func(command string) string {
+		if strings.HasPrefix(command, `EXAMINE "100% done"`) {
+			return "$ NO [NOPERM] sorry\r\n"
+		}
+		return ""
+	}
+	bring(t, server, func(n *localAccount) {
+		_, err := n.sync()
+		if err != nil || len(n.warned) != 1 || !strings.Contains(n.warned[0], "100% done: not imported: ") {
+			t.Errorf("error %v, warnings %q", err, n.warned)
+		}
+	})
+}
+
 // TestRights: rights of others come along once. Later runs bring only the changes on the old server.
 func TestRights(t *testing.T) {
 	server := &oldServer{caps: "ACL RIGHTS=kxte", boxes: []*oldMailbox{newBox("INBOX", "", "a"), newBox("Team", "", "b")}}
