@@ -30,7 +30,9 @@ func sumFile(path string) (Fingerprint, error) {
 	}
 	defer file.Close()
 	h := sha256.New()
-	if _, err := io.Copy(h, file); err != nil {
+	// Idle nodes poll too, so the buffer is small. The file's WriteTo would ignore it.
+	onlyReader := struct{ io.Reader }{file}
+	if _, err := io.CopyBuffer(h, onlyReader, make([]byte, 2<<10)); err != nil {
 		return Fingerprint{}, err
 	}
 	return Fingerprint(h.Sum(nil)), nil
