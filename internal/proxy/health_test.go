@@ -95,6 +95,11 @@ func TestOutcomes(t *testing.T) {
 
 // scriptedIMAP starts a server that answers commands with OK, unless refuse returns another answer.
 func scriptedIMAP(t *testing.T, refuse func(line string) string) (address string) {
+	return scriptedIMAPWith(t, "IMAP4rev1", refuse)
+}
+
+// scriptedIMAPWith is scriptedIMAP with these capabilities before the login.
+func scriptedIMAPWith(t *testing.T, capabilities string, refuse func(line string) string) (address string) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	var serving sync.WaitGroup
@@ -105,7 +110,7 @@ func scriptedIMAP(t *testing.T, refuse func(line string) string) (address string
 	talk := func(c net.Conn) {
 		defer c.Close()
 		defer context.AfterFunc(t.Context(), func() { c.Close() })()
-		io.WriteString(c, "* OK [CAPABILITY IMAP4rev1] ready\r\n")
+		io.WriteString(c, "* OK [CAPABILITY "+capabilities+"] ready\r\n")
 		lines := bufio.NewScanner(c)
 		for lines.Scan() {
 			tag, command, _ := strings.Cut(lines.Text(), " ")

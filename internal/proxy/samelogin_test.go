@@ -1,0 +1,204 @@
+package proxy
+
+import (
+	"encoding/base64"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream"
+)
+
+// A loginRecorder is an IMAP server that records logins. It refuses the password "wrong".
+type loginRecorder struct {
+	address string
+
+	mu     sync.Mutex
+	logins []string // mechanism and message, with | for the separators
+}
+
+func newLoginRecorder(t *testing.T) *loginRecorder {
+	r := new(loginRecorder)
+	r.address = scriptedIMAPWith(t, "IMAP4rev1 SASL-IR AUTH=PLAIN AUTH=OAUTHBEARER AUTH=XOAUTH2", r.answer)
+	return r
+}
+
+func (r *loginRecorder) answer(command string) string {
+	rest, ok := strings.CutPrefix(command, "AUTHENTICATE ")
+	if !ok {
+		return ""
+	}
+	mechanism, encoded, _ := strings.Cut(rest, " ")
+	message, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil {
+		return "BAD not base64"
+	}
+	login := mechanism + " " + strings.NewReplacer("\x00", "|", "\x01", "|").Replace(string(message))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.logins = append(r.logins, login)
+	if strings.HasSuffix(login, "|wrong") {
+		return "NO [AUTHENTICATIONFAILED] no"
+	}
+	return ""
+}
+
+// take returns the logins since the previous call.
+func (r *loginRecorder) take() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	logins := strings.Join(r.logins, ", ")
+	r.logins = nil
+	return logins
+}
+
+// refusalOf returns the meaning of an error of either Verify.
+func refusalOf(err error) string {
+	switch {
+	case err == nil:
+		return ""
+	case errors.Is(err, auth.ErrCredentials), errors.Is(err, upstream.ErrCredentials):
+		return "credentials"
+	case mailbox.KindOf(err) == mailbox.NoPerm:
+		return "no permission"
+	}
+	return err.Error()
+}
+
+// TestSameLoginAsStore: with the same settings, Proxy.Verify and upstream.Store.Verify send the same
+// logins to the server, and open the same account.
+func TestSameLoginAsStore(t *testing.T) {
+	const ada = "ada@example.org"
+	for what, c := range map[string]struct {
+		keys        string
+		name        string
+		credentials auth.Credentials
+		logins      string // that the server gets
+		storeLogins string // if Store.Verify differs on purpose
+		refusal     string
+	}{
+		"password": {
+			name:        ada,
+			credentials: auth.Credentials{User: "ada", Password: "secret"},
+			logins:      "PLAIN |ada@example.org|secret",
+		},
+		"letter case": {
+			name:        ada,
+			credentials: auth.Credentials{User: "Ada@Example.org", Password: "secret"},
+			logins:      "PLAIN |Ada@example.org|secret",
+		},
+		"wrong password": {
+			name:        ada,
+			credentials: auth.Credentials{User: ada, Password: "wrong"},
+			logins:      "PLAIN |ada@example.org|wrong",
+			refusal:     "credentials",
+		},
+		"strip_domain": {
+			keys:        "strip_domain = true",
+			name:        ada,
+			credentials: auth.Credentials{User: ada, Password: "secret"},
+			logins:      "PLAIN |ada|secret",
+		},
+		"master user": {
+			keys:        withMaster,
+			name:        ada,
+			credentials: auth.Credentials{User: ada, Password: "secret"},
+			logins:      "PLAIN |ada@example.org|secret", // the server verifies the user all the same
+		},
+		"identity": {
+			keys:        "identities = true\nstrip_domain = true",
+			name:        ada,
+			credentials: auth.Credentials{User: ada, Password: "secret", Identity: "bob@example.org"},
+			logins:      "PLAIN bob|ada|secret",
+		},
+		"identity without permission": {
+			name:        ada,
+			credentials: auth.Credentials{User: ada, Password: "secret", Identity: "bob@example.org"},
+			refusal:     "no permission",
+		},
+		"name with a master separator": {
+			name:        "ada@example.org*admin",
+			credentials: auth.Credentials{User: "ada@example.org*admin", Password: "secret"},
+			logins:      "PLAIN |ada@example.org*admin|secret",
+		},
+		// ServerOptions has no separator for the names of clients, so the store cuts at the first @.
+		"strip_domain and a master separator": {
+			keys:        "strip_domain = true",
+			name:        "ada@example.org*admin",
+			credentials: auth.Credentials{User: "ada@example.org*admin", Password: "secret"},
+			logins:      "PLAIN |ada*admin|secret",
+			storeLogins: "PLAIN |ada|secret",
+		},
+		"OAUTHBEARER": {
+			name:        ada,
+			credentials: auth.Credentials{User: ada, Token: "token", Mechanism: "OAUTHBEARER"},
+			logins:      "OAUTHBEARER n,a=ada@example.org,|auth=Bearer token||",
+		},
+		"XOAUTH2": {
+			name:        ada,
+			credentials: auth.Credentials{User: ada, Token: "token", Mechanism: "XOAUTH2"},
+			logins:      "XOAUTH2 user=ada@example.org|auth=Bearer token||",
+		},
+		"unknown mechanism": {
+			name:        ada,
+			credentials: auth.Credentials{User: ada, Token: "token", Mechanism: "X"},
+			refusal:     "credentials",
+		},
+		"no name without the domain": {
+			keys:        "strip_domain = true",
+			name:        "@example.org",
+			credentials: auth.Credentials{User: "@example.org", Password: "secret"},
+			refusal:     "credentials",
+		},
+	} {
+		t.Run(what, func(t *testing.T) {
+			server := newLoginRecorder(t)
+			p := start(t, "tls = 'none'\naddress = '"+server.address+"'\n"+c.keys, nil)
+			check := func(who string, err error, want string) {
+				t.Helper()
+				if got := server.take(); got != want || refusalOf(err) != c.refusal {
+					t.Errorf("%s: the server got %q, want %q; error %v, want %q", who, got, want, err, c.refusal)
+				}
+			}
+
+			proxyUser, err := p.Verify(t.Context(), client, c.name, c.credentials)
+			check("proxy", err, c.logins)
+
+			store := p.routingStore()
+			storeUser, err := store.Verify(t.Context(), client, c.name, upstream.Credentials{
+				Identity:  c.credentials.Identity,
+				User:      c.credentials.User,
+				Password:  c.credentials.Password,
+				Token:     c.credentials.Token,
+				Mechanism: c.credentials.Mechanism,
+			})
+			if c.storeLogins != "" {
+				check("store", err, c.storeLogins)
+				return
+			}
+			check("store", err, c.logins)
+			if proxyUser.Name != storeUser.Name || proxyUser.Account != storeUser.Account {
+				t.Errorf("the proxy opens %+v, the store %+v", proxyUser, storeUser)
+			}
+		})
+	}
+}
+
+// routingStore returns another store, which has the upstream's settings for names and master users.
+func (p *testProxy) routingStore() *upstream.Store {
+	c := p.o.Config()
+	o, err := p.StoreOptions(c)
+	must(p.t, err)
+	u, server := &c.Upstreams[0], &o.Servers[0]
+	server.StripDomain = u.StripDomain
+	server.Identities = u.Identities
+	if u.MasterUser != "" {
+		server.Master = &upstream.Master{User: u.MasterUser, Password: u.MasterPassword}
+	}
+	store := upstream.Open(o)
+	p.t.Cleanup(func() { store.Close() })
+	return store
+}
