@@ -27,15 +27,17 @@ func (a *Authenticator) splitAgent(c Credentials) Credentials {
 // administrators may act for others, and not for other administrators. Otherwise the error is of
 // kind NoPerm.
 func (a *Authenticator) actFor(ctx context.Context, u mailbox.User, identity string) (mailbox.User, error) {
-	refused := &mailbox.Error{Kind: mailbox.NoPerm, Op: "login", Text: "not allowed to act for this user"}
-	name, err := a.o.Names.Normalize(identity)
-	if err != nil || !a.o.AdminLogin || !u.Admin {
-		return mailbox.User{}, refused
+	if !a.o.AdminLogin || !u.Admin {
+		return mailbox.User{}, errMayNotAct
+	}
+	name, err := a.identityName(ctx, identity)
+	if err != nil {
+		return mailbox.User{}, err
 	}
 	user, err := a.o.Users.User(ctx, name) // also a user who has left a source of users
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent, err == nil && (user.Admin || a.isBridged(user.Name)):
-		return mailbox.User{}, refused
+		return mailbox.User{}, errMayNotAct
 	case err != nil:
 		return mailbox.User{}, err
 	case user.Disabled:

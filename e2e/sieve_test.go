@@ -195,23 +195,28 @@ func startFilter(t *testing.T, dir, name, conf string, n *node.Node) (f filter) 
 // deliver delivers a message to the user of the tests, as Postfix does.
 func (f filter) deliver(t *testing.T, subject, header string) {
 	t.Helper()
+	if err := f.tryDeliver(subject, header); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// tryDeliver is like deliver, but returns Dovecot's refusal.
+func (f filter) tryDeliver(subject, header string) error {
 	nc, err := net.Dial("tcp", f.lmtp)
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
 	c := smtp.NewClientLMTP(nc)
 	defer c.Close()
 	if err := errors.Join(c.Mail("grace@example.net", nil), c.Rcpt(cmp.Or(f.to, user), nil)); err != nil {
-		t.Fatal(err)
+		return err
 	}
 	w, err := c.Data()
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
 	_, err = fmt.Fprintf(w, "From: grace@example.net\r\nTo: %s\r\nMessage-ID: <%x@example.net>\r\n%sSubject: %s\r\n\r\nText\r\n", user, subject, header, subject)
-	if err := errors.Join(err, w.Close()); err != nil {
-		t.Fatal(err)
-	}
+	return errors.Join(err, w.Close())
 }
 
 // putScript installs and activates a filter by ManageSieve (RFC 5804).

@@ -314,7 +314,10 @@ func (c *conn) destination(name string) (mailstore.Info, error) {
 		return info, nil
 	}
 	info, err := c.lookup(name)
-	return info, tryCreate(name, err)
+	if err != nil {
+		return info, tryCreate(name, err)
+	}
+	return info, c.checkPost(&info)
 }
 
 // tryCreate returns the error for a command that cannot add messages to a mailbox.

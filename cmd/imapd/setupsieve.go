@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/config"
 )
 
 // setupDovecot and setupDovecot24 are the templates of the configuration with which Dovecot filters
@@ -32,6 +33,11 @@ var setupDovecot24 string
 //go:embed setupspam.sieve
 var setupSpam []byte
 
+// setupDetail is the filter that runs after those of the users, for plus addressing.
+//
+//go:embed setupdetail.sieve
+var setupDetail []byte
+
 const (
 	// dovecotMark begins the configurations that addFilters has written.
 	dovecotMark = `# Created by "imapd setup --sieve"`
@@ -43,6 +49,12 @@ const (
 
 // filterUser is the local part of the administrator's account that Dovecot uses.
 const filterUser = "sieve"
+
+// dovecotValues are the values for the templates of Dovecot's configuration.
+type dovecotValues struct {
+	*setup
+	LMTP config.LMTP // Dovecot delivers by the same rules
+}
 
 // dovecotTemplate returns the template for the installed Dovecot.
 func dovecotTemplate() (string, error) {
@@ -105,8 +117,12 @@ func (a *app) addFilters(s *setup, yes bool) error {
 	if err != nil {
 		return err
 	}
+	c, err := a.config()
+	if err != nil {
+		return err
+	}
 	var conf bytes.Buffer
-	if err := fill(&conf, text, s); err != nil {
+	if err := fill(&conf, text, dovecotValues{setup: s, LMTP: c.LMTP}); err != nil {
 		return err
 	}
 	if err := os.Remove(s.Dovecot); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -118,7 +134,7 @@ func (a *app) addFilters(s *setup, yes bool) error {
 	return a.printf("Dovecot's configuration is %s\n", s.Dovecot)
 }
 
-// makeFilterFolder creates the directory of the filters, with the filter for spam.
+// makeFilterFolder creates the directory of the filters, with those that apply to all users.
 func (s *setup) makeFilterFolder() error {
 	u, err := user.Lookup(mailUser)
 	if err != nil {
@@ -129,11 +145,20 @@ func (s *setup) makeFilterFolder() error {
 	if err := errors.Join(os.MkdirAll(s.Scripts, 0o700), os.Chown(s.Scripts, uid, gid)); err != nil {
 		return err
 	}
-	spam := filepath.Join(s.Scripts, "spam.sieve")
-	if err := writeNew(spam, setupSpam); errors.Is(err, fs.ErrExist) {
-		return nil // the administrator may have changed it
-	} else if err != nil {
+	return errors.Join(
+		addScript(filepath.Join(s.Scripts, "spam.sieve"), setupSpam, uid, gid),
+		addScript(filepath.Join(s.Scripts, "detail.sieve"), setupDetail, uid, gid),
+	)
+}
+
+// addScript writes a filter, unless its file exists: the administrator may have changed it.
+func addScript(file string, script []byte, uid, gid int) error {
+	err := writeNew(file, script)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
-	return os.Chown(spam, uid, gid)
+	return os.Chown(file, uid, gid)
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"path/filepath"
 
 	"github.com/starling-mail/starling/auth"
@@ -23,6 +24,7 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 		Tokens:     tokens,
 		SaltKey:    n.saltKey,
 		AdminLogin: c.Auth.AdminLogin,
+		Recipient:  n.recipientName,
 		Used:       n.uses.record,
 		Log:        n.log,
 	}
@@ -40,6 +42,12 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 	// Sync: the old password must be invalid once the change is acknowledged.
 	n.subscribe("auth", eventbus.Sync, a.OnEvents, a.ForgetAll)
 	return a
+}
+
+// recipientName implements auth.Options.Recipient. The LMTP server is created after the
+// authenticator.
+func (n *Node) recipientName(ctx context.Context, address string) (string, error) {
+	return n.lmtp.UserName(ctx, address)
 }
 
 func (n *storeStage) throttleOptions(c *config.Config) auth.ThrottleOptions {

@@ -32,11 +32,10 @@ func (n *storeStage) watchRights(c *config.Config) *sharing.Watcher {
 
 // mayPost reports whether a mailbox accepts mail sent to its own address, such as
 // shared+Sales@example.org. For mailboxes under "Shared/", everybody needs the right p (RFC 4314
-// §2.1). All other mailboxes accept such mail. A user with the name "shared" and a password is a
-// person, whose mailboxes are ordinary ones.
+// §2.1). All other mailboxes accept such mail.
 func (n *Node) mayPost(owner mailbox.User, box mailbox.ID) bool {
-	if n.sharing == nil || owner.Name != sharing.Keeper(owner.Name) || owner.Password != "" {
+	if n.sharing == nil || !sharing.IsKeeper(owner) {
 		return true
 	}
-	return n.sharing.Table().Rights(sharing.User{}, owner.Account, box).Has(mailbox.RightPost)
+	return n.sharing.Table().AnyoneMayPost(owner.Account, box)
 }

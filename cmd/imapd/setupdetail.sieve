@@ -1,0 +1,9 @@
+# Mail for alice+lists that the user's filter has kept goes to the mailbox "lists", if it exists.
+require ["envelope", "fileinto", "mailbox", "subaddress", "variables"];
+# A sender must not use the user's rights on mailboxes of others. "~" is Dovecot's escape character.
+if envelope :detail :matches "to" ["Shared/*", "Other Users/*", "*~*"] {
+  stop;
+}
+if allof (envelope :detail :matches "to" "?*", mailboxexists "${0}") {
+  fileinto "${0}";
+}
