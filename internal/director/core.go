@@ -86,7 +86,8 @@ type task struct {
 
 // configure changes the settings.
 func (c *core) configure(voters []string, lease, pause time.Duration) {
-	c.lease, c.pause, c.configured.names = lease, pause, slices.Sorted(slices.Values(voters))
+	c.lease, c.pause = lease, pause
+	c.configured.names = slices.Sorted(slices.Values(voters))
 	c.arrangeLinks()
 	c.review()
 }
@@ -115,8 +116,9 @@ func (c *core) arrangeLinks() {
 		for _, name := range q.names {
 			l := linkTo(name)
 			if l.bit == 0 { // beyond 64 voters it stays 0, and the voter never counts
-				l.bit, l.lacking, l.nextRefill = ^taken&(taken+1), true, 0
+				l.bit = lowestFreeBit(taken)
 				taken |= l.bit
+				l.lacking, l.nextRefill = true, 0
 			}
 			q.mask |= l.bit
 		}
@@ -128,7 +130,7 @@ func (c *core) arrangeLinks() {
 		}
 	}
 	for name, l := range c.links {
-		if l.bit&^needed != 0 {
+		if l.bit&^needed != 0 { // the voter is in no list any more
 			c.lapse(l)
 			l.bit = 0
 		}
@@ -143,9 +145,11 @@ func (c *core) arrangeLinks() {
 	}
 }
 
+// lowestFreeBit returns the lowest bit that is not set in taken, or 0 if all are.
+func lowestFreeBit(taken uint64) uint64 { return ^taken & (taken + 1) }
+
 // review announces this node's list, and brings others up to date with the last replies.
 func (c *core) review() {
-	changed := false
 	if !c.announced && c.voters.metBy(c.live) {
 		c.announced = true
 		for _, l := range c.links {
@@ -153,19 +157,17 @@ func (c *core) review() {
 			pause.Wake(l.wake)
 		}
 	}
+	before := len(c.others)
 	for _, l := range c.links {
 		for _, list := range l.lists {
 			if !slices.Equal(list, c.voters.names) && !c.isOther(list) {
-				c.others, changed = append(c.others, quorum{names: list}), true
+				c.others = append(c.others, quorum{names: list})
 			}
 		}
 	}
-	c.others = slices.DeleteFunc(c.others, func(q quorum) bool {
-		unused := c.unused(q)
-		changed = changed || unused
-		return unused
-	})
-	if changed {
+	added := len(c.others) > before
+	if added || slices.ContainsFunc(c.others, c.unused) {
+		c.others = slices.DeleteFunc(c.others, c.unused)
 		c.arrangeLinks()
 	}
 }
@@ -187,7 +189,10 @@ func (c *core) unused(q quorum) bool {
 // adoptVoters lets the configured list replace voters, if this ends no user's hold.
 func (c *core) adoptVoters() {
 	next := c.configured
-	if slices.Equal(next.names, c.voters.names) || c.announced && len(next.names) > 0 && !next.metBy(c.live) {
+	if slices.Equal(next.names, c.voters.names) {
+		return
+	}
+	if c.announced && len(next.names) > 0 && !next.metBy(c.live) { // no user could log in
 		return
 	}
 	for _, u := range c.users {
@@ -209,7 +214,8 @@ func (c *core) suffice(votes uint64) bool {
 	if c.configured.metBy(c.live) && !c.configured.metBy(votes) { // otherwise it could never be adopted
 		return false
 	}
-	return c.voters.metBy(votes) && !slices.ContainsFunc(c.others, func(q quorum) bool { return !q.metBy(votes) })
+	unmet := func(q quorum) bool { return !q.metBy(votes) }
+	return c.voters.metBy(votes) && !slices.ContainsFunc(c.others, unmet)
 }
 
 // ask begins a round of questions about u, and returns a channel that closes at its end.
@@ -302,18 +308,9 @@ func (c *core) receive(now instant, l *link, x *exchange, r *reply) {
 	if r != nil && x.node == l.id && l.session != 0 && r.session != l.session {
 		c.lapse(l) // the voter has restarted
 	}
-	// The rest of the lease is for clocks that do not run equally fast, and for ending connections.
-	until := x.sent.add(x.terms.Lease * 3 / 4)
+	until := x.sent.add(x.terms.reliedOn())
 	if r == nil || r.session == 0 || x.node != l.id || until <= now || l.removed {
-		var releases []task
-		for _, t := range x.tasks {
-			if t.u != nil {
-				c.count(l, t, vote{kind: later})
-			} else if x.node == l.id {
-				releases = append(releases, t)
-			}
-		}
-		l.queue = append(releases, l.queue...)
+		c.fail(l, x)
 		return
 	}
 	if !l.complete {
@@ -330,6 +327,21 @@ func (c *core) receive(now instant, l *link, x *exchange, r *reply) {
 	}
 }
 
+// fail handles an exchange without a usable reply: its questions get no consent, and its releases
+// are sent again.
+func (c *core) fail(l *link, x *exchange) {
+	var releases []task
+	for _, t := range x.tasks {
+		if t.u != nil {
+			c.count(l, t, vote{kind: later})
+		} else if x.node == l.id {
+			releases = append(releases, t)
+		}
+	}
+	l.queue = append(releases, l.queue...)
+}
+
+// count adds a vote to the round that has asked for it.
 func (c *core) count(l *link, t task, v vote) {
 	u := t.u
 	if u.round != t.round {

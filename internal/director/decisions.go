@@ -16,8 +16,8 @@ import (
 	"github.com/starling-mail/starling/internal/atomicfile"
 )
 
-// A Decision is the latest word of an administrator about a server or a user. All nodes have the same
-// decisions: the later one of two with the same key counts.
+// A Decision is an administrator's change to a server or a user. All nodes have the same decisions:
+// the later one of two with the same key counts.
 type Decision struct {
 	Key   string    `json:"key"`   // see the constants Weight, State and Moved
 	Value string    `json:"value"` // empty: the decision was withdrawn
@@ -43,9 +43,9 @@ const (
 const (
 	// maxDecisions limits the decisions, and with them the messages between nodes.
 	maxDecisions = 50_000
-	// withdrawn is the time after which a withdrawn decision is forgotten. A node that was away for longer
-	// may bring the decision back.
-	withdrawn = 90 * 24 * time.Hour
+	// keepWithdrawn is the time after which a withdrawn decision is forgotten. A node that was away
+	// for longer may bring the decision back.
+	keepWithdrawn = 90 * 24 * time.Hour
 )
 
 // Decisions are the present decisions of all administrators. They outlive a restart.
@@ -75,7 +75,8 @@ func OpenDecisions(file string) (*Decisions, error) {
 	}
 	var list []Decision
 	if err := json.Unmarshal(b, &list); err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; to begin without the administrators' decisions about servers and users, delete it on this node: the other nodes send theirs", file, err)
+		return nil, fmt.Errorf("%s is damaged: %w; to begin without the administrators' decisions about "+
+			"servers and users, delete it on this node: the other nodes send theirs", file, err)
 	}
 	ds.merge(list)
 	return ds, nil
@@ -109,7 +110,12 @@ func (ds *Decisions) all() []Decision {
 	return slices.SortedFunc(maps.Values(ds.m), func(a, b Decision) int { return cmp.Compare(a.Key, b.Key) })
 }
 
-func (d Decision) forgotten() bool { return d.Value == "" && time.Since(d.At) > withdrawn }
+func (d Decision) forgotten() bool { return d.Value == "" && time.Since(d.At) > keepWithdrawn }
+
+// replaces reports whether d is later than other. All nodes break ties in the same way.
+func (d Decision) replaces(other Decision) bool {
+	return cmp.Or(d.At.Compare(other.At), cmp.Compare(d.By, other.By), cmp.Compare(d.Value, other.Value)) > 0
+}
 
 // decide makes a new decision, which is later than the known one with the same key.
 func (ds *Decisions) decide(key, value, node string) (Decision, error) {
@@ -134,9 +140,9 @@ func (ds *Decisions) merge(list []Decision) {
 	defer ds.mu.Unlock()
 	before := ds.count
 	for _, decision := range list {
-		have, ok := ds.m[decision.Key]
-		newer := cmp.Or(decision.At.Compare(have.At), cmp.Compare(decision.By, have.By), cmp.Compare(decision.Value, have.Value)) > 0
-		if newer && !decision.forgotten() && (ok || len(ds.m) < maxDecisions) {
+		present, known := ds.m[decision.Key]
+		fits := known || len(ds.m) < maxDecisions
+		if fits && decision.replaces(present) && !decision.forgotten() {
 			ds.m[decision.Key] = decision
 			ds.count++
 		}
@@ -157,19 +163,22 @@ func (ds *Decisions) digest() [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// save writes the decisions to the file. Callers that wait for each other share one writing.
-func (ds *Decisions) save() error {
+// changes returns the number of changes so far.
+func (ds *Decisions) changes() uint64 {
 	ds.mu.Lock()
-	count := ds.count
-	ds.mu.Unlock()
+	defer ds.mu.Unlock()
+	return ds.count
+}
+
+// save writes the decisions to the file. Callers that wait for each other share one write.
+func (ds *Decisions) save() error {
+	needed := ds.changes()
 	ds.saving.Lock()
 	defer ds.saving.Unlock()
-	if ds.file == "" || ds.saved >= count {
+	if ds.file == "" || ds.saved >= needed {
 		return nil
 	}
-	ds.mu.Lock()
-	count = ds.count
-	ds.mu.Unlock()
+	count := ds.changes() // before all, so that the file has at least these changes
 	b, err := json.MarshalIndent(ds.all(), "", "\t")
 	if err != nil {
 		return err

@@ -155,7 +155,7 @@ func TestDecisions(t *testing.T) {
 		{Key: "a", Value: "3", At: now.Add(-1), By: "n3"},
 		{Key: "b", Value: "1", At: now.Add(-1), By: "n1"},
 		{Key: "b", At: now, By: "n1"},
-		{Key: "c", At: now.Add(-2 * withdrawn), By: "n1"},
+		{Key: "c", At: now.Add(-2 * keepWithdrawn), By: "n1"},
 	}
 	forwards, backwards := newDecisions(t, ""), newDecisions(t, "")
 	for i := range list {

@@ -7,7 +7,7 @@
 // on them earlier.
 //
 // The rule is in core.go (the node that asks) and voter.go (the node that answers). Neither has a
-// clock, a lock or a network; [Director] adds them. The choice of a server (pool.go, choose.go), its
-// health (server.go, probe.go), the reports between nodes (status.go) and the [Decisions] of
-// administrators cannot break the rule.
+// clock, a lock or a network; [Director] adds them (link.go, hold.go). The choice of a server
+// (pool.go, choose.go, move.go), its health (server.go, probe.go), the reports between nodes
+// (status.go) and the [Decisions] of administrators (decisions.go, peers.go) cannot break the rule.
 package director

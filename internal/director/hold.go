@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -171,8 +170,9 @@ func (d *Director) hold(ctx context.Context, pool, name string) (*user, error) {
 	key := hashOf(pool, name)
 	for u := d.users[key]; u != nil; u = d.users[key] {
 		// moveUsers may not have seen the last decision yet.
-		if first := cmp.Or(u.domain, u); d.misplaced(first) && !d.draining(first) {
-			d.evict(first)
+		group := cmp.Or(u.domain, u)
+		if d.misplaced(group) && !d.draining(group) {
+			d.evict(group)
 		}
 		if u.granted && !u.leaving {
 			u.holds++
@@ -253,14 +253,15 @@ func (d *Director) acquire(ctx context.Context, u *user) error {
 			return nil
 		}
 		d.withdraw(u)
-		join := u.inUse != used && find(list, u.inUse) != nil
+		join := u.inUse != used && find(list, u.inUse) != nil // ask for that server at once
 		used = u.inUse
+		isolated := func(s *server) bool { return s.hash == used && s.isolated }
 		switch {
 		case err != nil:
 			return err
 		case join:
 			continue
-		case d.server(u.pool, func(s *server) bool { return s.hash == used && s.isolated }) != nil:
+		case d.server(u.pool, isolated) != nil:
 			return errUnreachable // the client may have more luck on another node
 		case used != 0:
 			d.hurry(u)
@@ -288,90 +289,6 @@ func find(list []choice, hash uint64) *server {
 		return list[i].server
 	}
 	return nil
-}
-
-// moveUsers lets users leave servers that they may no longer use. Users of a draining server leave
-// one after another.
-func (d *Director) moveUsers(ctx context.Context) {
-	for ctx.Err() == nil {
-		changed := d.o.Decisions.Changed()
-		d.drain(ctx, d.evictMisplaced(), changed)
-	}
-}
-
-// evictMisplaced evicts the users who must leave now, and returns those of draining servers.
-func (d *Director) evictMisplaced() (draining []*user) {
-	d.mu.Lock()
-	users := slices.Collect(maps.Values(d.users))
-	d.mu.Unlock()
-	for _, u := range users {
-		d.mu.Lock() // for each user, so that logins go on
-		switch {
-		case !d.misplaced(u):
-		case d.draining(u):
-			draining = append(draining, u)
-		default:
-			d.evict(u)
-		}
-		d.mu.Unlock()
-	}
-	return draining
-}
-
-// drain evicts users at the configured rate. It returns when the users must be looked at again.
-func (d *Director) drain(ctx context.Context, users []*user, changed <-chan struct{}) {
-	for {
-		var next <-chan time.Time // nil when no user is left
-		d.mu.Lock()
-		if i := slices.IndexFunc(users, d.misplaced); i >= 0 {
-			d.evict(users[i])
-			users = users[i+1:]
-			next = time.After(time.Second / time.Duration(d.rate))
-		}
-		d.mu.Unlock()
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-			return
-		case <-d.moveDue:
-			return
-		case <-next:
-		}
-	}
-}
-
-// misplaced reports whether u must be told to leave its server. d.mu is held.
-func (d *Director) misplaced(u *user) bool {
-	return u.granted && !u.leaving && find(d.allowed(u), u.server.hash) == nil
-}
-
-// draining reports whether u can wait for its turn to leave. d.mu is held.
-func (d *Director) draining(u *user) bool {
-	return u.server.condition < failing && d.o.Decisions.Get(State+u.server.id) == Draining
-}
-
-// leaveWithin is the time in which clients and deliveries must finish their command.
-const leaveWithin = 5 * time.Second
-
-// evict makes a granted user leave the server. d.mu is held.
-func (d *Director) evict(u *user) {
-	if u.server.dead() {
-		u.lose(errUnreachable)
-		return
-	}
-	u.leaving = true
-	close(u.leave)
-	time.AfterFunc(leaveWithin, func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		u.lose(errMoved)
-	})
-	for member := range u.members {
-		if d.misplaced(member) {
-			d.evict(member)
-		}
-	}
 }
 
 // ServerOf returns the address of the server that the account is on, or would get now. If used is

@@ -13,7 +13,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// runLink sends the questions of a link, and renews its consents four times within a lease.
+// runLink sends the questions of a link, and renews its consents.
 func (d *Director) runLink(ctx context.Context, l *link) {
 	for ctx.Err() == nil {
 		now := d.now()
@@ -22,22 +22,25 @@ func (d *Director) runLink(ctx context.Context, l *link) {
 			d.mu.Unlock()
 			return
 		}
-		x, limit := d.request(now, l), d.rpcTimeout()
+		x := d.request(now, l)
+		timeout := d.rpcTimeout()
 		if l.session != 0 {
-			limit = min(limit, time.Duration(l.until-now))
+			timeout = min(timeout, time.Duration(l.until-now))
 		}
 		d.mu.Unlock()
-		r := d.askVoter(ctx, l.name, x.request, limit)
+
+		r := d.askVoter(ctx, l.name, x.request, timeout)
+
 		now = d.now()
 		d.mu.Lock()
 		d.receive(now, l, x, r)
 		d.expiry.Store(int64(d.expire(now)))
-		wait, wake := d.lease/4, l.wake
+		wait, wake := d.renewInterval(), l.wake
 		switch {
 		case r == nil && l.bit != 0: // questions do not make the node try again immediately
-			wait, wake = d.lease/32, nil
-		case r != nil && l.session == 0:
-			wait = d.lease / 32
+			wait, wake = d.retryInterval(), nil
+		case r != nil && l.session == 0: // the voter gives no consents yet
+			wait = d.retryInterval()
 		case len(l.queue) > 0:
 			wait = 0
 		}
@@ -55,32 +58,39 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	}
 }
 
-// rpcTimeout is how long a node waits for an answer. It can ask again several times within a lease.
-// d.mu is held.
-func (d *Director) rpcTimeout() time.Duration { return d.lease / 8 }
+// The times of a link are fractions of the lease, so that several renewals in a row can fail before
+// the consents expire. d.mu is held.
+func (d *Director) renewInterval() time.Duration { return d.lease / 4 }
+func (d *Director) rpcTimeout() time.Duration    { return d.lease / 8 }
+func (d *Director) retryInterval() time.Duration { return d.lease / 32 }
 
 // askVoter returns the reply of a node's voter, or nil.
-func (d *Director) askVoter(ctx context.Context, name string, q request, limit time.Duration) *reply {
+func (d *Director) askVoter(ctx context.Context, name string, q request, timeout time.Duration) *reply {
 	var r reply
 	var err error
 	if name == d.self {
 		r, err = d.vote(&q)
 	} else {
-		ctx, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		var b []byte
-		if b, err = d.o.Peers.Ask(ctx, name, q.bytes()); err != nil && ctx.Err() == nil && mailbox.KindOf(err) != mailbox.Unavailable {
-			q.terms = nil // the node has an earlier version
-			b, err = d.o.Peers.Ask(ctx, name, q.bytes())
-		}
-		if err == nil {
-			r, err = parseReply(b, &q)
-		}
+		r, err = d.askRemoteVoter(ctx, name, q, timeout)
 	}
 	if err != nil {
 		return nil
 	}
 	return &r
+}
+
+func (d *Director) askRemoteVoter(ctx context.Context, name string, q request, timeout time.Duration) (reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	b, err := d.o.Peers.Ask(ctx, name, q.bytes())
+	if err != nil && ctx.Err() == nil && mailbox.KindOf(err) != mailbox.Unavailable {
+		q.terms = nil // version 0.3.0 knows no terms
+		b, err = d.o.Peers.Ask(ctx, name, q.bytes())
+	}
+	if err != nil {
+		return reply{}, err
+	}
+	return parseReply(b, &q)
 }
 
 // vote lets this node's voter answer a request.
@@ -97,7 +107,8 @@ func (d *Director) vote(q *request) (reply, error) {
 		if promised > max(d.saved, d.voter.own.Lease+d.voter.own.Pause) {
 			return reply{}, err // after a restart, the voter would vote too early
 		}
-		d.o.Log.Error().Err(err).Msg("cannot save the voter's lease: do not shorten director.lease with the next restart")
+		d.o.Log.Error().Err(err).
+			Msg("cannot save the voter's lease: do not shorten director.lease with the next restart")
 	}
 	d.saved = promised
 	return r, nil
@@ -113,7 +124,8 @@ func readLease(file string) (time.Duration, error) {
 	}
 	promised, err := time.ParseDuration(strings.TrimSpace(string(b)))
 	if err != nil {
-		return 0, fmt.Errorf("%s is damaged: %w; delete it when this node has been stopped for longer than director.lease", file, err)
+		return 0, fmt.Errorf("%s is damaged: %w; delete it when this node has been stopped for longer than "+
+			"director.lease", file, err)
 	}
 	return promised, nil
 }

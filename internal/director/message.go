@@ -61,9 +61,13 @@ func (t *terms) valid() bool {
 	return validLease && validPause && len(t.Voters) <= MaxVoters
 }
 
+// reliedOn returns how long a node counts on a consent. The rest of the lease is for clocks that do
+// not run equally fast, and for ending connections.
+func (t *terms) reliedOn() time.Duration { return t.Lease * 3 / 4 }
+
 // A request carries questions of one node. Each request renews the node's consents.
 type request struct {
-	terms     *terms // nil from and to nodes of 1b9258a0
+	terms     *terms // nil from and to nodes of version 0.3.0
 	node      uint64 // link.id
 	number    uint64 // of the request, ascending
 	questions []question

@@ -96,11 +96,15 @@ func (d *Director) allowed(u *user) []choice {
 	moved, version := d.o.Decisions.get(Moved + u.pool + "/" + u.name)
 	moved = cmp.Or(moved, d.o.Decisions.Get(Moved+u.name))
 	p := d.pools[u.pool]
-	if to, _, _ := strings.Cut(moved, "/"); p == nil || to != u.pool && d.pools[to] != nil {
+	movedTo, _, _ := strings.Cut(moved, "/")
+	if p == nil || movedTo != u.pool && d.pools[movedTo] != nil {
 		return nil // the user belongs to another upstream
 	}
+	groupedByDomain := u.domain != nil || u.isDomain()
 	switch {
-	case p.ByDomain != (u.domain != nil || u.isDomain()), u.domain != nil && u.domain.leaving:
+	case groupedByDomain != p.ByDomain: // a reload has changed the setting
+		return nil
+	case u.domain != nil && u.domain.leaving:
 		return nil
 	case u.domain != nil:
 		return []choice{{server: u.domain.server}}

@@ -62,9 +62,12 @@ func sharedSettings(s Settings) map[string]string {
 // watchMembers tells the core about the members, adopts new voters, and logs changes of the health.
 func (d *Director) watchMembers(ctx context.Context) {
 	for ctx.Err() == nil {
-		changed, others, now := d.o.Peers.Changed(), d.o.Peers.Others(), d.now()
+		changed := d.o.Peers.Changed()
+		others := d.o.Peers.Others()
+		members := append(others, d.self)
+		now := d.now()
 		d.mu.Lock()
-		if members := append(others, d.self); !slices.Equal(members, d.members) {
+		if !slices.Equal(members, d.members) {
 			d.members = members
 			d.arrangeLinks()
 			pause.Wake(d.statusDue)
@@ -72,7 +75,9 @@ func (d *Director) watchMembers(ctx context.Context) {
 		for _, name := range others {
 			d.view.seen[name] = now
 		}
-		maps.DeleteFunc(d.view.seen, func(name string, at instant) bool { return now > at.add(rememberNodes) && d.links[name] == nil })
+		maps.DeleteFunc(d.view.seen, func(name string, at instant) bool {
+			return now > at.add(rememberNodes) && d.links[name] == nil
+		})
 		maps.DeleteFunc(d.view.reports, func(name string, r report) bool { return now > r.until })
 		d.updateVoters()
 		d.logHealth(now)
@@ -88,7 +93,12 @@ func (d *Director) shareStatus(ctx context.Context) {
 		starting := d.Starting()
 		d.mu.Lock()
 		serving := !starting && (d.view.draining == nil || !d.view.draining())
-		r := report{Settings: d.view.settings, Ready: serving && d.suffice(d.live), Lease: d.lease, Waiting: slices.Collect(maps.Keys(d.view.waiting))}
+		r := report{
+			Settings: d.view.settings,
+			Ready:    serving && d.suffice(d.live),
+			Lease:    d.lease,
+			Waiting:  slices.Collect(maps.Keys(d.view.waiting)),
+		}
 		clear(d.view.waiting)
 		for s := range d.servers {
 			r.describe(s)
@@ -179,53 +189,89 @@ func (d *Director) Health() Health {
 	return d.health(now)
 }
 
+// health is Health with d.mu held.
 func (d *Director) health(now instant) Health {
 	d.expire(now)
-	h := Health{Voters: map[string]bool{}, Services: map[string][]health.Status{}}
+	h := Health{
+		Voters:      map[string]bool{},
+		NoMajority:  d.listWithoutMajority(),
+		Differences: d.differences(),
+		Isolated:    d.isolatedServers(),
+		Services:    map[string][]health.Status{},
+	}
 	for _, name := range d.configured.names {
 		h.Voters[name] = d.links[name].session != 0
 		if _, seen := d.view.seen[name]; !seen && name != d.self {
 			h.Unknown = append(h.Unknown, name)
 		}
 	}
-	for _, q := range append([]quorum{d.voters}, d.others...) {
-		if h.NoMajority == nil && len(d.configured.names) > 0 && !q.metBy(d.live) {
-			h.NoMajority = q.names
-		}
-	}
-	var reachable []uint64
-	var isolated []*server
 	for s := range d.servers {
 		if len(s.statuses) > 0 {
 			h.Services[s.id] = s.statuses
 		}
-		if s.reachable() {
-			reachable = append(reachable, s.hash)
-			continue
-		}
-		h.Unreachable = append(h.Unreachable, s.id)
-		if s.isolated && d.o.Decisions.Get(State+s.id) != Down {
-			isolated = append(isolated, s)
+		if !s.reachable() {
+			h.Unreachable = append(h.Unreachable, s.id)
 		}
 	}
+	slices.Sort(h.Unreachable)
+	return h
+}
+
+// listWithoutMajority returns Health.NoMajority. d.mu is held.
+func (d *Director) listWithoutMajority() []string {
+	if len(d.configured.names) == 0 {
+		return nil
+	}
+	for _, q := range append([]quorum{d.voters}, d.others...) {
+		if len(q.names) > 0 && !q.metBy(d.live) {
+			return q.names
+		}
+	}
+	return nil
+}
+
+// differences returns Health.Differences. d.mu is held.
+func (d *Director) differences() (sentences []string) {
 	for name, r := range d.view.reports {
 		for key, theirs := range r.Settings {
-			if ours, ok := d.view.settings[key]; ok && ours != theirs {
-				h.Differences = append(h.Differences, fmt.Sprintf("%s is %q on %s, but %q on %s", key, ours, d.self, theirs, name))
-			}
-		}
-		// Of nodes that each miss another server, none is better, so some node always stays ready.
-		better := len(isolated) > 0 && r.Ready && !slices.ContainsFunc(reachable, func(s uint64) bool { return !slices.Contains(r.Reachable, s) })
-		for _, s := range isolated {
-			if better && slices.Contains(r.Reachable, s.hash) && !slices.Contains(h.Isolated, s.id) {
-				h.Isolated = append(h.Isolated, s.id)
+			ours, ok := d.view.settings[key]
+			if ok && ours != theirs {
+				sentence := fmt.Sprintf("%s is %q on %s, but %q on %s", key, ours, d.self, theirs, name)
+				sentences = append(sentences, sentence)
 			}
 		}
 	}
-	slices.Sort(h.Differences)
-	slices.Sort(h.Unreachable)
-	slices.Sort(h.Isolated)
-	return h
+	slices.Sort(sentences)
+	return sentences
+}
+
+// isolatedServers returns Health.Isolated. d.mu is held.
+func (d *Director) isolatedServers() (ids []string) {
+	for s := range d.servers {
+		if s.reachable() || !s.isolated || d.o.Decisions.Get(State+s.id) == Down {
+			continue
+		}
+		for _, r := range d.view.reports {
+			if slices.Contains(r.Reachable, s.hash) && d.canReplace(r) {
+				ids = append(ids, s.id)
+				break
+			}
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// canReplace reports whether the sender of a report is ready, and reaches all servers that this
+// node does. Of nodes that each miss another server, none can replace the other, so some node always
+// stays ready. d.mu is held.
+func (d *Director) canReplace(r report) bool {
+	for s := range d.servers {
+		if s.reachable() && !slices.Contains(r.Reachable, s.hash) {
+			return false
+		}
+	}
+	return r.Ready
 }
 
 // Starting reports whether this node's voter cannot replace another voter yet, because it has just
@@ -240,6 +286,8 @@ func (d *Director) Starting() bool {
 // logHealth logs when the node loses or regains the majority, and when settings differ. d.mu is held.
 func (d *Director) logHealth(now instant) {
 	h, v := d.health(now), &d.view
+	// At first, all voters may be silent because they have just started.
+	votersDue := d.announced || now > v.heard.add(2*d.lease+d.pause)
 	switch {
 	case h.NoMajority == nil:
 		v.heard = now
@@ -247,10 +295,12 @@ func (d *Director) logHealth(now instant) {
 			v.alone = false
 			d.o.Log.Info().Msg("enough voters answer again: users of equal servers can log in")
 		}
-	case !v.alone && (d.announced || now > v.heard.add(2*d.lease+d.pause)): // at first, all voters may be silent
+	case !v.alone && votersDue:
 		v.alone = true
-		silent := slices.DeleteFunc(slices.Clone(h.NoMajority), func(name string) bool { return d.links[name].session != 0 })
-		d.o.Log.Warn().Strs("voters", h.NoMajority).Strs("silent", silent).Msg("too few voters answer: users of equal servers cannot log in on this node")
+		answers := func(name string) bool { return d.links[name].session != 0 }
+		silent := slices.DeleteFunc(slices.Clone(h.NoMajority), answers)
+		d.o.Log.Warn().Strs("voters", h.NoMajority).Strs("silent", silent).
+			Msg("too few voters answer: users of equal servers cannot log in on this node")
 	}
 	for _, difference := range h.Differences {
 		if !slices.Contains(v.differences, difference) {
@@ -262,5 +312,6 @@ func (d *Director) logHealth(now instant) {
 			d.o.Log.Info().Strs("voters", q.names).Msg("no node uses this list of voters any more")
 		}
 	}
-	v.differences, v.others = h.Differences, slices.Clone(d.others)
+	v.differences = h.Differences
+	v.others = slices.Clone(d.others)
 }

@@ -46,7 +46,13 @@ type departure struct {
 }
 
 func newVoter(now instant, silence time.Duration) *voter {
-	return &voter{silentUntil: now.add(silence), silence: silence, settled: silence == 0, sessions: map[uint64]*session{}, left: map[uint64]departure{}}
+	return &voter{
+		silentUntil: now.add(silence),
+		silence:     silence,
+		settled:     silence == 0,
+		sessions:    map[uint64]*session{},
+		left:        map[uint64]departure{},
+	}
 }
 
 var errOutdated = errors.New("a later request has been answered already")
@@ -100,13 +106,14 @@ func (v *voter) vote(now instant, s *session, q question) vote {
 		v.consents--
 		v.depart(now, departure{q.user, server, now.add(s.terms.Pause)})
 	case askConsent:
-		left, ok := v.left[q.user]
+		left, hasLeft := v.left[q.user]
+		pausing := hasLeft && left.server != q.server && now < left.until
 		switch {
 		case server != 0 && server != q.server:
 			return vote{inUse, server}
 		case s.users[q.user] == q.server:
 			return vote{kind: yes}
-		case now < v.silentUntil, ok && left.server != q.server && now < left.until, v.consents >= maxConsents:
+		case now < v.silentUntil, pausing, v.consents >= maxConsents:
 			return vote{kind: later}
 		}
 		s.users[q.user] = q.server
@@ -149,9 +156,11 @@ func (v *voter) forget(now instant) {
 			}
 		}
 	}
-	for ; len(v.leaving) > 0 && now > v.leaving[0].until; v.leaving = v.leaving[1:] {
-		if d := v.leaving[0]; v.left[d.user] == d {
-			delete(v.left, d.user)
+	for len(v.leaving) > 0 && now > v.leaving[0].until {
+		oldest := v.leaving[0]
+		v.leaving = v.leaving[1:]
+		if v.left[oldest.user] == oldest { // otherwise the user has left again since
+			delete(v.left, oldest.user)
 		}
 	}
 }
@@ -175,7 +184,7 @@ func (v *voter) isSettled(now instant) bool {
 		return v.settled
 	}
 	for _, s := range v.sessions {
-		if !s.terms.Complete && now < min(s.until, v.silentUntil.add(s.terms.Lease*3/4)) {
+		if !s.terms.Complete && now < min(s.until, v.silentUntil.add(s.terms.reliedOn())) {
 			return false
 		}
 	}

@@ -1,0 +1,93 @@
+package director
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+)
+
+// moveUsers lets users leave servers that they may no longer use. Users of a draining server leave
+// one after another.
+func (d *Director) moveUsers(ctx context.Context) {
+	for ctx.Err() == nil {
+		changed := d.o.Decisions.Changed()
+		d.drain(ctx, d.evictMisplaced(), changed)
+	}
+}
+
+// evictMisplaced evicts the users who must leave now, and returns those of draining servers.
+func (d *Director) evictMisplaced() (draining []*user) {
+	d.mu.Lock()
+	users := slices.Collect(maps.Values(d.users))
+	d.mu.Unlock()
+	for _, u := range users {
+		d.mu.Lock() // for each user, so that logins go on
+		switch {
+		case !d.misplaced(u):
+		case d.draining(u):
+			draining = append(draining, u)
+		default:
+			d.evict(u)
+		}
+		d.mu.Unlock()
+	}
+	return draining
+}
+
+// drain evicts users at the configured rate. It returns when a decision or the condition of a
+// server has changed.
+func (d *Director) drain(ctx context.Context, users []*user, changed <-chan struct{}) {
+	for {
+		var next <-chan time.Time // nil when no user is left
+		d.mu.Lock()
+		if i := slices.IndexFunc(users, d.misplaced); i >= 0 {
+			d.evict(users[i])
+			users = users[i+1:]
+			next = time.After(time.Second / time.Duration(d.rate))
+		}
+		d.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+			return
+		case <-d.moveDue:
+			return
+		case <-next:
+		}
+	}
+}
+
+// misplaced reports whether u must be told to leave its server. d.mu is held.
+func (d *Director) misplaced(u *user) bool {
+	return u.granted && !u.leaving && find(d.allowed(u), u.server.hash) == nil
+}
+
+// draining reports whether u can wait for its turn to leave. d.mu is held.
+func (d *Director) draining(u *user) bool {
+	return u.server.condition < failing && d.o.Decisions.Get(State+u.server.id) == Draining
+}
+
+// leaveWithin is the time in which clients and deliveries must finish their command.
+const leaveWithin = 5 * time.Second
+
+// evict makes a granted user leave the server. d.mu is held.
+func (d *Director) evict(u *user) {
+	if u.server.dead() {
+		u.lose(errUnreachable)
+		return
+	}
+	u.leaving = true
+	close(u.leave)
+	time.AfterFunc(leaveWithin, func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		u.lose(errMoved)
+	})
+	for member := range u.members {
+		if d.misplaced(member) {
+			d.evict(member)
+		}
+	}
+}
