@@ -40,6 +40,8 @@ func directorFailures(t *testing.T) {
 			t.Error("a node without a majority connects a user")
 		}
 	}
+	// Only timeouts reveal a server that is cut off. If a busy server misses one, the client tries again.
+	l.setTimeouts(map[string]string{"dial_timeout": "2s", "login_timeout": "10s", "check_timeout": "5s"})
 	l.nodes = l.plan.start(t)
 	l.work(secondNames...)
 	for round, begun := 0, time.Now(); round == 0 || time.Since(begun) < soak(); round++ {
@@ -123,7 +125,7 @@ func directorChanges(t *testing.T) {
 		for _, c := range sessions {
 			c.Create("late", nil) // waits in the socket
 		}
-		l.suspensions = append(l.suspensions, outage{begin: suspended, end: time.Now()})
+		l.suspensions = append(l.suspensions, outage{0, suspended, time.Now()})
 		return errors.Join(err, l.nodes[2].Signal(syscall.SIGCONT))
 	})
 	for _, c := range l.sessions(0) {

@@ -7,13 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -55,18 +53,18 @@ type poolLab struct {
 	longest time.Duration        // of all waits since the last step
 }
 
-// newPoolLab starts the servers on a host, and prepares the plan for the nodes. With STARLING_SOAK it has
-// the default times.
+// newPoolLab starts the servers on a host, and prepares the plan for the nodes. They wait for a slow
+// server as long as the test does. With STARLING_SOAK they have the default times.
 func newPoolLab(t *testing.T, host string, servers int, spots []spot) *poolLab {
 	if os.Getuid() != 0 {
 		t.Skip("Dovecot must be started by root")
 	}
-	l := &poolLab{t: t, lease: 5 * time.Second, worked: map[string]time.Time{}} // on a busy machine, ending connections needs a part of the lease
-	const users = 12
-	keys := map[string]any{"dial_timeout": "2s", "login_timeout": "10s", "backoff_max": "1s"}
+	l := &poolLab{t: t, worked: map[string]time.Time{}}
+	l.lease = 5 * time.Second // on a busy machine, ending connections needs a part of the lease
 	if soak() > 0 {
-		l.lease, keys = 10*time.Second, map[string]any{}
+		l.lease = 10 * time.Second
 	}
+	const users = 12
 	for i := range users {
 		l.users = append(l.users, fmt.Sprint("user", i))
 	}
@@ -79,11 +77,28 @@ func newPoolLab(t *testing.T, host string, servers int, spots []spot) *poolLab {
 		t.Fatal(err)
 	}
 	for i := range servers {
-		log := filepath.Join(shared, fmt.Sprintf("log%d", i))
-		d := startUpstream(t, dovecot.Config{Master: "master", NoSync: true, Host: host, Folder: filepath.Join(shared, "mail"), Log: log}, l.users...)
-		l.servers, l.addresses, l.logs = append(l.servers, d), append(l.addresses, d.IMAP), append(l.logs, log)
+		log := write(t, shared, fmt.Sprintf("log%d", i), "")
+		must(t, os.Chmod(log, 0o666)) // see logDirectly
+		d := startUpstream(t, dovecot.Config{
+			Master: "master",
+			NoSync: true,
+			Host:   host,
+			Folder: filepath.Join(shared, "mail"),
+			Log:    log,
+			Extra:  logDirectly,
+		}, l.users...)
+		l.servers = append(l.servers, d)
+		l.addresses = append(l.addresses, d.IMAP)
+		l.logs = append(l.logs, log)
 	}
-	maps.Copy(keys, map[string]any{"servers": l.addresses, "tls": "none", "plaintext": true, "users": []string{"*"}, "strip_domain": true, "trust": "1s"})
+	pool := map[string]any{
+		"servers":      l.addresses,
+		"tls":          "none",
+		"plaintext":    true,
+		"users":        []string{"*"},
+		"strip_domain": true,
+		"trust":        "1s",
+	}
 	for i := range spots {
 		address := freeOn(t, 1)
 		if spots[i].host != nil {
@@ -95,10 +110,28 @@ func newPoolLab(t *testing.T, host string, servers int, spots []spot) *poolLab {
 		"store":    {"kind": "none"},
 		"auth":     {"default_domain": "example.org"},
 		"imap":     {"plaintext_auth": "always", "max_per_user": 1000, "max_per_address": 10000},
-		"upstream": {"pool": keys},
+		"upstream": {"pool": pool},
 		"director": {"voters": []string{"n1", "n2", "n3"}, "lease": l.lease.String(), "pause": "1s"},
 	}}
+	l.setTimeouts(map[string]string{
+		"dial_timeout":  soon.String(),
+		"login_timeout": soon.String(),
+		"check_timeout": soon.String(),
+		"login_wait":    soon.String(),
+		"backoff_max":   "1s",
+	})
 	return l
+}
+
+// setTimeouts changes settings of the pool in the plan, unless this is a soak test.
+func (l *poolLab) setTimeouts(timeouts map[string]string) {
+	if soak() > 0 {
+		return
+	}
+	pool := l.plan.settings["upstream"]["pool"].(map[string]any)
+	for key, value := range timeouts {
+		pool[key] = value
+	}
 }
 
 // isReady asks a node as a load balancer does.
@@ -336,133 +369,4 @@ func useMail(ctx context.Context, address, name string, working func()) error {
 	c.Store(imap.SeqSetNum(1), &imap.StoreFlags{Op: imap.StoreFlagsAdd, Flags: []imap.Flag{imap.FlagSeen}}, nil).Close()
 	c.Logout().Wait()
 	return nil
-}
-
-// An observer reads the logs of the servers.
-type observer struct {
-	logs    []string
-	outages []outage
-	// suspensions are times in which a node did nothing. Its sessions stay open, but have no commands.
-	suspensions []outage
-	separations []outage // one node could not reach the server
-}
-
-// An outage is a time in which no client reaches a server. At its end the server is killed.
-type outage struct {
-	server     int
-	begin, end time.Time
-}
-
-// A visit is the time of one mail process for a user on a server.
-type visit struct {
-	server     int
-	begin, end time.Time
-	log        string // of the server
-}
-
-// The login process and the mail process log the same session, in any order. If a node ends a connection
-// before the answer to its login, a busy server may begin and end a session long after that. Such a
-// session has no commands and opens no mailbox, so it is no visit. Sometimes Dovecot forgets to name the
-// session that has ended.
-var (
-	loggedIn  = regexp.MustCompile(`(?m)^(\S+ \S+) imap-login: Info: Login: user=<(\w+)>.* session=<(.*?)>.*$`)
-	loggedOut = regexp.MustCompile(`(?m)^(\S+ \S+) imap(?:\(\w+\)<\d+><(.*?)>)?: Info: (?:Logged out|Disconnected|Server shutting down)(?:: Connection closed (\(No commands sent\)))?.*$`)
-)
-
-// cut ends a visit at the first outage. The visit may then end before it begins, if the server has completed
-// a login that nobody waited for.
-func (o *observer) cut(v *visit) {
-	for _, s := range o.suspensions {
-		if v.begin.Before(s.begin.Add(time.Second)) && v.end.After(s.end) {
-			v.end = s.begin
-		}
-	}
-	for _, out := range o.outages {
-		if out.server == v.server && v.begin.Before(out.end) && v.end.After(out.begin) {
-			v.end = out.begin
-		}
-	}
-}
-
-var lastCommand = regexp.MustCompile(`finished ([0-9.]+) secs ago`)
-
-// cutAbandoned ends a visit at its last command, if a node may have closed the connection while it
-// could not reach the server. The server learns of this late, or never. end is the match of loggedOut.
-func (o *observer) cutAbandoned(v *visit, end []string) {
-	for _, s := range o.separations {
-		if s.server != v.server || v.begin.After(s.end) || v.end.Before(s.begin) || end != nil && strings.Contains(end[0], "Logged out") {
-			continue
-		}
-		if m := lastCommand.FindStringSubmatch(v.log); m != nil {
-			ago, _ := time.ParseDuration(m[1] + "s")
-			v.end = v.end.Add(-ago)
-		} else {
-			v.end = s.begin
-		}
-		return
-	}
-}
-
-// check fails the test if a user was on two servers at the same time. It returns the number of logins.
-func (o *observer) check(t *testing.T) (logins int) {
-	t.Helper()
-	at := func(text string) time.Time {
-		t.Helper()
-		at, err := time.ParseInLocation("2006-01-02 15:04:05.000000", text, time.Local)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return at
-	}
-	visits := map[string][]visit{}
-	for i, file := range o.logs {
-		b, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ends, nameless := map[string][]string{}, [][]string(nil) // by session, and without one
-		for _, m := range loggedOut.FindAllStringSubmatch(string(b), -1) {
-			if ends[m[2]] = m; m[2] == "" {
-				nameless = append(nameless, m)
-			}
-		}
-		for _, m := range loggedIn.FindAllStringSubmatch(string(b), -1) {
-			logins++
-			v := visit{i, at(m[1]), time.Now(), m[0]}
-			o.cut(&v)
-			end := ends[m[3]]
-			if end == nil {
-				j := slices.IndexFunc(nameless, func(m []string) bool { return at(m[1]).After(v.begin.Add(-time.Second)) })
-				if j >= 0 && at(nameless[j][1]).Before(v.end) {
-					end = nameless[j]
-					nameless = slices.Delete(nameless, j, j+1)
-				}
-			}
-			if end != nil {
-				v.log += "\n" + end[0]
-				if ended := at(end[1]); ended.Before(v.end) {
-					v.end = ended
-				}
-			}
-			o.cutAbandoned(&v, end)
-			if v.end.After(v.begin) && (end == nil || end[3] == "") {
-				visits[m[2]] = append(visits[m[2]], v)
-			}
-		}
-	}
-	for user, list := range visits {
-		slices.SortFunc(list, func(a, b visit) int { return a.begin.Compare(b.begin) })
-		last := map[int]visit{} // by server: the one that ends last
-		for _, v := range list {
-			for _, other := range last {
-				if other.server != v.server && other.end.After(v.begin) {
-					t.Errorf("%s was on server %d and on server %d at the same time:\n%s\n%s", user, other.server, v.server, other.log, v.log)
-				}
-			}
-			if v.end.After(last[v.server].end) {
-				last[v.server] = v
-			}
-		}
-	}
-	return logins
 }
