@@ -142,10 +142,17 @@ var roomForClient = roomPolicy{closeSpare: true, askPeers: true, closeAny: true}
 // needed if somebody else takes the room, or the server counts each client address by itself.
 const maxEvictions = 3
 
+// A dialFunc makes one attempt to connect and log in.
+type dialFunc func() (*conn.Conn, error)
+
 // dialWithRoom calls dial for a client at remote of the account with this name. At the server's
 // limit it makes room as the policy allows, and calls dial again.
 func (s *Server) dialWithRoom(
-	ctx context.Context, name string, remote netip.Addr, room roomPolicy, dial func() (*conn.Conn, error),
+	ctx context.Context,
+	name string,
+	remote netip.Addr,
+	room roomPolicy,
+	dial dialFunc,
 ) (*conn.Conn, error) {
 	c, err := dial()
 	if mayBeFull(err) && s.shedIdle() {
@@ -154,12 +161,35 @@ func (s *Server) dialWithRoom(
 	if room.justClosed && atLimit(err) {
 		c, err = redial(ctx, dial)
 	}
-	for evictions := 0; atLimit(err); evictions++ {
-		s.noteLimit(name, err)
-		if evictions == maxEvictions || !s.makeRoom(ctx, name, remote, err, room) {
-			break
+	if !atLimit(err) {
+		return c, err
+	}
+	s.noteLimit(name, err)
+
+	// Each further refusal is noted too, or commands and watchers would soon take the room.
+	dialAgain := func() (*conn.Conn, error) {
+		c, err := dial()
+		if atLimit(err) {
+			s.noteLimit(name, err)
 		}
-		c, err = redial(ctx, dial)
+		return c, err
+	}
+	deadline := time.Now().Add(s.o.LoginWait)
+	evictions := 0
+	for atLimit(err) && evictions < maxEvictions && s.makeRoom(ctx, name, remote, err, room) {
+		evictions++
+		c, err = redial(ctx, dialAgain)
+	}
+	if evictions == 0 || !room.closeAny {
+		return c, err
+	}
+
+	// A busy server counts closed connections for seconds, and this client has no other one.
+	for atLimit(err) && time.Now().Before(deadline) {
+		if err := pause.Sleep(ctx, lastRedialPause); err != nil {
+			return nil, err
+		}
+		c, err = dialAgain()
 	}
 	return c, err
 }
@@ -172,7 +202,7 @@ const (
 )
 
 // redial dials again after a connection was closed to make room.
-func redial(ctx context.Context, dial func() (*conn.Conn, error)) (*conn.Conn, error) {
+func redial(ctx context.Context, dial dialFunc) (*conn.Conn, error) {
 	for attempt := 1; ; attempt++ {
 		delay := backoff.Delay(firstRedialPause, lastRedialPause, attempt)
 		if err := pause.Sleep(ctx, delay); err != nil {
