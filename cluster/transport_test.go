@@ -422,6 +422,8 @@ func TestFlappingNetwork(t *testing.T) {
 	}
 	var publishers sync.WaitGroup
 	var stop atomic.Bool
+	defer publishers.Wait()
+	defer stop.Store(true) // after a failure too
 	published := make([]int, len(ids))
 	for i, m := range all {
 		publishers.Go(func() {
@@ -435,16 +437,15 @@ func TestFlappingNetwork(t *testing.T) {
 		})
 	}
 	for i := range 12 {
+		// PeerStats.Connects cannot show the new stream: it begins again at 0 if gossip has declared
+		// a slow node dead.
 		m := all[i%len(all)]
-		connects := func() (n uint64) {
-			for _, p := range m.Stats().Peers {
-				n += p.Connects
-			}
-			return n
-		}
-		before := connects()
+		before := m.conns()
 		m.cut()
-		await(t, "a stream after the cut", func() bool { return connects() > before })
+		isNew := func(c net.Conn) bool { return !slices.Contains(before, c) }
+		await(t, "a stream after the cut", func() bool {
+			return slices.ContainsFunc(m.conns(), isNew) && open(m.Stats()) > 0
+		})
 	}
 	stop.Store(true)
 	publishers.Wait()

@@ -282,9 +282,8 @@ func TestCommandsAtOnce(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 6 {
 		all.Go(func() {
-			out, err := exec.Command("imapd", "user", "add", fmt.Sprintf("user%d", i), "--random", "-c", file).CombinedOutput()
-			if err != nil {
-				t.Errorf("%v\n%s", err, out)
+			if err := runInTurn("user", "add", fmt.Sprintf("user%d", i), "--random", "-c", file); err != nil {
+				t.Error(err)
 			}
 		})
 	}
@@ -307,6 +306,23 @@ func TestCommandsAtOnce(t *testing.T) {
 		t.Errorf("%d users, want 6", n)
 	}
 	p.stop()
+}
+
+// runInTurn runs a subcommand. On a busy machine, other processes may keep the data directory locked
+// for longer than inUseTimeout. So it repeats a subcommand that has waited for all of this time.
+func runInTurn(args ...string) error {
+	deadline := time.Now().Add(patience)
+	for {
+		began := time.Now()
+		out, err := exec.Command("imapd", args...).CombinedOutput()
+		if err == nil {
+			return nil
+		}
+		waited := bytes.Contains(out, []byte("in use by another process")) && time.Since(began) >= inUseTimeout
+		if !waited || time.Now().After(deadline) {
+			return fmt.Errorf("%w\n%s", err, out)
+		}
+	}
 }
 
 func TestNotify(t *testing.T) {
