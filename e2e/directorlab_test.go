@@ -255,18 +255,18 @@ func (l *poolLab) unnoticed(what string, stays int, event func() error) {
 }
 
 // sessions logs all users in on a node.
-func (l *poolLab) sessions(i int) (list []*imapclient.Client) {
+func (l *poolLab) sessions(i int) []*imapclient.Client {
 	l.t.Helper()
-	for _, name := range l.users {
+	list := make([]*imapclient.Client, len(l.users))
+	logins := make([]*imapclient.Command, len(l.users))
+	for j, name := range l.users {
 		c, err := imapclient.DialInsecure(l.nodes[i].IMAP, nil)
-		if err == nil {
-			l.t.Cleanup(func() { c.Close() })
-			err = c.Login(name, password).Wait()
-		}
-		if err != nil {
-			l.t.Fatal(err)
-		}
-		list = append(list, c)
+		must(l.t, err)
+		l.t.Cleanup(func() { c.Close() })
+		list[j], logins[j] = c, c.Login(name, password)
+	}
+	for _, login := range logins {
+		must(l.t, login.Wait())
 	}
 	return list
 }
