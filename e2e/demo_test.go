@@ -49,7 +49,7 @@ func demonstrate(t *testing.T, name string, args ...string) *demonstration {
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
-	watchdog := time.AfterFunc(patience, func() { d.Process.Signal(syscall.SIGQUIT) })
+	watchdog := time.AfterFunc(testTimeout, func() { d.Process.Signal(syscall.SIGQUIT) })
 	t.Cleanup(func() {
 		watchdog.Stop()
 		d.Process.Kill() // only if the test failed

@@ -25,10 +25,10 @@ var binary string
 var watchMails, _ = strconv.Atoi(os.Getenv("STARLING_WATCH_MAILS"))
 
 const (
-	user     = "ada@example.org"
-	password = "correct horse"
-	patience = 10 * time.Minute // longest time for a test or one response
-	soon     = 2 * time.Minute  // longest time until a notification, wide enough for a busy machine
+	user        = "ada@example.org"
+	password    = "correct horse"
+	testTimeout = 10 * time.Minute // longest time for a test or one response
+	soon        = 2 * time.Minute  // longest time until a notification, wide enough for a busy machine
 )
 
 func TestMain(m *testing.M) {
@@ -70,7 +70,7 @@ func serve(t *testing.T, n *node.Node) {
 		t.Fatal(err)
 	}
 	// If the test hangs, make the node print its goroutines and end.
-	watchdog := time.AfterFunc(patience+soak()+time.Duration(watchMails)*time.Second, func() { n.Signal(syscall.SIGQUIT) })
+	watchdog := time.AfterFunc(testTimeout+soak()+time.Duration(watchMails)*time.Second, func() { n.Signal(syscall.SIGQUIT) })
 	t.Cleanup(func() {
 		watchdog.Stop()
 		if err := n.Close(); err != nil {

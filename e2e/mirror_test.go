@@ -266,7 +266,7 @@ func (m *mirror) hear(line string) error {
 
 func (m *mirror) write(line string) error {
 	m.keep(line)
-	m.nc.SetWriteDeadline(time.Now().Add(patience))
+	m.nc.SetWriteDeadline(time.Now().Add(testTimeout))
 	_, err := m.nc.Write([]byte(line + "\r\n"))
 	return err
 }
@@ -276,7 +276,7 @@ func (m *mirror) write(line string) error {
 func (m *mirror) line(busy bool) (string, error) {
 	limit := time.Time{}
 	if busy {
-		limit = time.Now().Add(patience)
+		limit = time.Now().Add(testTimeout)
 	}
 	m.nc.SetReadDeadline(limit)
 	m.mu.Unlock()

@@ -272,7 +272,7 @@ func (a *audience) step(name string, change func()) {
 	change()
 	changed := time.Since(began)
 	var load []int
-	slowly(a.t, patience, func() (err error) {
+	slowly(a.t, testTimeout, func() (err error) {
 		load, err = a.load()
 		return err
 	})

@@ -151,7 +151,7 @@ func TestProbeCluster(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	watchdog := time.AfterFunc(patience, func() { cmd.Process.Signal(syscall.SIGQUIT) })
+	watchdog := time.AfterFunc(testTimeout, func() { cmd.Process.Signal(syscall.SIGQUIT) })
 	defer watchdog.Stop()
 	in := bufio.NewScanner(stdout)
 	next := func(pattern string) {

@@ -93,7 +93,7 @@ func TestTransfer(t *testing.T) {
 			want[strings.ReplaceAll(name, ".", "/")] = b
 		}
 	}()
-	if err := old.Stop(patience); err != nil {
+	if err := old.Stop(testTimeout); err != nil {
 		t.Fatal(err)
 	}
 

@@ -183,7 +183,7 @@ func TestConnections(t *testing.T) {
 	}
 	got := all[0]
 	if got.User != "alice" || got.Address != netip.MustParseAddr("127.0.0.1") || got.Client != "Probe 1.2" || got.TLS != "TLS 1.3" || got.Mailbox != "INBOX" ||
-		time.Since(got.Since) > patience || got.Active.Before(got.Since) || all[1].User != "bob" || all[1].TLS != "" {
+		time.Since(got.Since) > testTimeout || got.Active.Before(got.Since) || all[1].User != "bob" || all[1].TLS != "" {
 		t.Errorf("%+v", all)
 	}
 	if rest := h.server.Connections(imapserver.Selection{}, got.Number, 10); len(rest) != 1 || rest[0] != all[1] {
@@ -244,7 +244,7 @@ func TestLogOfLogins(t *testing.T) {
 			t.Errorf("logout: %s is %v, want %v", field, got[1][field], want)
 		}
 	}
-	if seconds, ok := got[1]["seconds"].(float64); !ok || seconds < 0 || seconds > patience.Seconds() {
+	if seconds, ok := got[1]["seconds"].(float64); !ok || seconds < 0 || seconds > testTimeout.Seconds() {
 		t.Errorf("logout: seconds is %v", got[1]["seconds"])
 	}
 	if in := got[1]["received"]; in != float64(len("t1 LOGIN alice secret\r\nt2 NOOP\r\nt3 LOGOUT\r\n")) {

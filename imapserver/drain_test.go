@@ -113,7 +113,7 @@ func TestDrainEnds(t *testing.T) {
 // await waits until the function f returns true.
 func (h *host) await(what string, f func() bool) {
 	h.t.Helper()
-	end := time.After(patience)
+	end := time.After(testTimeout)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for !f() {

@@ -169,7 +169,7 @@ func FuzzConnection(f *testing.F) {
 		ln.Offer(c)
 		select {
 		case <-c.end:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatalf("the server does not end the connection; it has sent %q", c.output())
 		}
 		if err := checkResponses(c.output(), func(tag string) bool { return strings.Contains(sent, tag+" ") }); err != nil {

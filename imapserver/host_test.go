@@ -30,9 +30,9 @@ import (
 	"github.com/starling-mail/starling/tracker"
 )
 
-// patience is how long a test waits for an expected event. It is long, because the machine may be
+// testTimeout is how long a test waits for an expected event. It is long, because the machine may be
 // busy.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // A host is a server on real loopback sockets. Its user is alice, whose password is "secret".
 type host struct {
@@ -93,7 +93,7 @@ func (h *host) shutdown() {
 		return
 	}
 	h.closed = true
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := h.server.Shutdown(ctx); err != nil {
 		h.t.Error("shutdown:", err)
@@ -223,7 +223,7 @@ func (h *host) login(addr string) *client {
 
 func (c *client) send(s string) {
 	c.t.Helper()
-	c.SetWriteDeadline(time.Now().Add(patience))
+	c.SetWriteDeadline(time.Now().Add(testTimeout))
 	if _, err := c.Write([]byte(s)); err != nil {
 		c.t.Fatalf("send: %v", err)
 	}
@@ -231,7 +231,7 @@ func (c *client) send(s string) {
 
 // read returns the next line without CRLF, or the error that ended the connection.
 func (c *client) read() (string, error) {
-	c.SetReadDeadline(time.Now().Add(patience))
+	c.SetReadDeadline(time.Now().Add(testTimeout))
 	s, err := c.r.ReadString('\n')
 	if err == nil && !strings.HasSuffix(s, "\r\n") {
 		err = errors.New("line without CRLF")

@@ -71,7 +71,7 @@ func (h *host) retry(ok func() bool) {
 	h.t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !ok(); <-tick.C {
+	for deadline := time.Now().Add(testTimeout); !ok(); <-tick.C {
 		if time.Now().After(deadline) {
 			h.t.Fatal("timed out waiting for a condition")
 		}
@@ -89,7 +89,7 @@ func (c *client) drip(s string) {
 		if _, err := c.Write([]byte{s[i%len(s)]}); err != nil {
 			return
 		}
-		if time.Since(began) > patience {
+		if time.Since(began) > testTimeout {
 			c.t.Fatal("the connection is still open")
 		}
 	}
@@ -142,7 +142,7 @@ func heap() uint64 {
 // timeout, and delays no other client.
 func TestStuckReaders(t *testing.T) {
 	settings := imapserver.DefaultSettings()
-	settings.WriteTimeout = 2 * patience // a client that waits for the stuck ones fails earlier
+	settings.WriteTimeout = 2 * testTimeout // a client that waits for the stuck ones fails earlier
 	h := newHost(t, settings)
 	h.deliver(100, 500_000)
 	addr := h.listen(imapserver.ListenerOptions{})

@@ -64,7 +64,7 @@ func TestDoneAmongNews(t *testing.T) {
 	c := h.login(ln.Addr().String())
 	c.idle()
 	c.send("DONE\r\n")
-	for end := time.Now().Add(patience); time.Now().Before(end); {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end); {
 		if strings.HasPrefix(c.line(), "i OK") {
 			return
 		}

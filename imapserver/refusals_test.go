@@ -98,7 +98,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 		c.send(strings.Repeat("x FETCH 1 BODY.PEEK[]\r\n", 100))
 		return h
 	}
-	h := stopReading(patience)
+	h := stopReading(testTimeout)
 	testwait.Until(t, "the client is listed", func() bool {
 		list := h.server.TroubledConnections()
 		return len(list) == 1 && list[0].NotReading

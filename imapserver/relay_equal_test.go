@@ -225,7 +225,7 @@ func (c *client) raw(command string) (before, tagged string) {
 	tag, _, _ := strings.Cut(command, " ")
 	var b strings.Builder
 	for {
-		c.SetReadDeadline(time.Now().Add(patience))
+		c.SetReadDeadline(time.Now().Add(testTimeout))
 		line, err := c.r.ReadString('\n')
 		if err != nil {
 			c.t.Fatalf("read %q: %v", line, err)

@@ -96,7 +96,7 @@ func TestSearchAgain(t *testing.T) {
 		plain.ok(fmt.Sprintf("UID STORE %d +FLAGS (\\Deleted)", 2+5*round))
 		plain.ok("EXPUNGE")
 		for _, c := range []*client{plain, learning} {
-			for deadline := time.Now().Add(patience); len(strings.Fields(found(c, "ALL")[0])) != 2+20+9*(round+1); {
+			for deadline := time.Now().Add(testTimeout); len(strings.Fields(found(c, "ALL")[0])) != 2+20+9*(round+1); {
 				if time.Now().After(deadline) {
 					t.Fatalf("round %d: a client does not see the changes", round)
 				}

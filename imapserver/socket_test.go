@@ -271,7 +271,7 @@ func TestByeToBusyClient(t *testing.T) {
 		if line, err := c.read(); err != io.EOF {
 			t.Errorf("%s: after LOGOUT: %q, %v, want io.EOF", name, line, err)
 		}
-		c.SetWriteDeadline(time.Now().Add(patience))
+		c.SetWriteDeadline(time.Now().Add(testTimeout))
 		var err error
 		for err == nil {
 			_, err = c.Write(make([]byte, 1<<20))

@@ -41,9 +41,9 @@ import (
 
 func TestMain(m *testing.M) { goroutines.RunTests(m) }
 
-// patience is how long a test waits for an expected event. It is long, because the machine may be
+// testTimeout is how long a test waits for an expected event. It is long, because the machine may be
 // busy.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // noop is the metric that counts successful NOOP commands.
 const noop = `starling_imap_command_seconds_count{command="noop",result="ok"}`
@@ -164,7 +164,7 @@ func serve(t *testing.T, o Options) string {
 	if o.Trusted == nil {
 		o.Trusted = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 	}
-	o.ProbeTimeout, o.Timeout, o.MaxConnections = patience, patience, max(o.MaxConnections, 10)
+	o.ProbeTimeout, o.Timeout, o.MaxConnections = testTimeout, testTimeout, max(o.MaxConnections, 10)
 	s := New(o)
 	ln := listenLocal(t)
 	var serving sync.WaitGroup
@@ -263,7 +263,7 @@ func (h *testNode) metrics(t *testing.T) (values map[string]string, text string)
 // client has received its answer.
 func (h *testNode) await(t *testing.T, want map[string]string) (values map[string]string, text string) {
 	t.Helper()
-	end := time.After(patience)
+	end := time.After(testTimeout)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for {

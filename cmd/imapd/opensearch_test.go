@@ -70,7 +70,7 @@ func TestOpenSearch(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		c.SetDeadline(time.Now().Add(patience))
+		c.SetDeadline(time.Now().Add(testTimeout))
 		fmt.Fprint(c, "a LOGIN ada secret\r\nb SELECT INBOX\r\nc SEARCH BODY \"text number 100\"\r\nd LOGOUT\r\n")
 		if out, err := io.ReadAll(c); err != nil || !strings.Contains(string(out), "* SEARCH 101\r\n") {
 			t.Errorf("%v: %s", err, out)

@@ -137,13 +137,13 @@ func awaitNobody(path string) error {
 	})
 }
 
-// patience is how long a test waits for an expected event. It is long, because the machine may be
+// testTimeout is how long a test waits for an expected event. It is long, because the machine may be
 // busy.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // eventually calls f until it succeeds, or fails after a time limit.
 func eventually(f func() error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

@@ -63,7 +63,7 @@ func start(t *testing.T, args ...string) *process {
 // await returns the next line of the log with this message.
 func (p *process) await(message string) map[string]any {
 	p.t.Helper()
-	timeout := time.After(patience)
+	timeout := time.After(testTimeout)
 	for {
 		select {
 		case line, ok := <-p.log:
@@ -168,7 +168,7 @@ func dialIMAP(t *testing.T, addr string) *imapClient {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(testTimeout))
 	c := &imapClient{conn, t, bufio.NewReader(conn)}
 	c.next("* OK")
 	return c
@@ -311,7 +311,7 @@ func TestCommandsAtOnce(t *testing.T) {
 // runInTurn runs a subcommand. On a busy machine, other processes may keep the data directory locked
 // for longer than inUseTimeout. So it repeats a subcommand that has waited for all of this time.
 func runInTurn(args ...string) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for {
 		began := time.Now()
 		out, err := exec.Command("imapd", args...).CombinedOutput()
@@ -337,7 +337,7 @@ func TestNotify(t *testing.T) {
 	p := start(t, "serve", "-c", file)
 	read := func() string {
 		b := make([]byte, 100)
-		conn.SetReadDeadline(time.Now().Add(patience))
+		conn.SetReadDeadline(time.Now().Add(testTimeout))
 		n, err := conn.Read(b)
 		if err != nil {
 			t.Fatal(err)

@@ -55,7 +55,7 @@ PREFS = {
 SOCKET_TYPES = {"plain": 0, "starttls": 2, "tls": 3}
 
 # Seconds for each stage of the start. Only a failing test waits for so long; a busy machine needs minutes.
-PATIENCE = 300
+START_TIMEOUT = 300
 
 
 def until(what, seconds, cond, pause=0.05):
@@ -134,15 +134,15 @@ class Thunderbird:
             args.append("--headless")
         self.errors = open(os.path.join(self.dir, "stderr"), "wb")
         self.process = subprocess.Popen(args, env=env, stdout=self.errors, stderr=self.errors)
-        self.socket = until("Thunderbird to start", PATIENCE, lambda: self.dial(drive), 0.2)
+        self.socket = until("Thunderbird to start", START_TIMEOUT, lambda: self.dial(drive), 0.2)
         self.lines = self.socket.makefile("rb")
-        until("Thunderbird's window", PATIENCE, lambda: self.js("return !!Services.wm.getMostRecentWindow('mail:3pane')"), 0.2)
+        until("Thunderbird's window", START_TIMEOUT, lambda: self.js("return !!Services.wm.getMostRecentWindow('mail:3pane')"), 0.2)
 
     def dial(self, port):
         if self.process.poll() is not None:
             raise RuntimeError("Thunderbird ended with code %d" % self.process.returncode)
         try:
-            return socket.create_connection(("127.0.0.1", port), PATIENCE)
+            return socket.create_connection(("127.0.0.1", port), START_TIMEOUT)
         except OSError:
             return None
 

@@ -35,7 +35,7 @@ func TestDeadLetters(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer gossip.Shutdown()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

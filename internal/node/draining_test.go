@@ -19,7 +19,7 @@ func (s *testSite) greeted() {
 	c, err := net.Dial("tcp", s.Addresses()[config.ProtocolIMAP])
 	s.must(err)
 	s.t.Cleanup(func() { c.Close() })
-	s.must(c.SetDeadline(time.Now().Add(patience)))
+	s.must(c.SetDeadline(time.Now().Add(testTimeout)))
 	_, err = bufio.NewReader(c).ReadString('\n')
 	s.must(err)
 }

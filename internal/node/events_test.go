@@ -68,7 +68,7 @@ users = ["ada"]
 			if user != "ada" {
 				t.Errorf("an event of the user %q", user)
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("no event")
 		}
 		return u.Account

@@ -102,7 +102,7 @@ func (b *bridge) dial(address string) dialogue {
 		b.t.Fatal(err)
 	}
 	b.t.Cleanup(func() { nc.Close() })
-	nc.SetDeadline(time.Now().Add(patience))
+	nc.SetDeadline(time.Now().Add(testTimeout))
 	d := dialogue{nc, bufio.NewReader(nc)}
 	d.hear()
 	return d

@@ -31,8 +31,8 @@ address = "unix:lmtp.sock"
 protocol = "lmtp"
 `
 
-// patience is how long a test waits for an expected event. The machine may be busy.
-const patience = 2 * time.Minute
+// testTimeout is how long a test waits for an expected event. The machine may be busy.
+const testTimeout = 2 * time.Minute
 
 // load returns the configuration that consists of testConfig and more, with a new data folder.
 func load(t *testing.T, more string) *config.Config {

@@ -150,7 +150,7 @@ func TestNotify(t *testing.T) {
 	s.must(err)
 	defer systemd.Close()
 	notify("READY=1")
-	s.must(systemd.SetDeadline(time.Now().Add(patience)))
+	s.must(systemd.SetDeadline(time.Now().Add(testTimeout)))
 	state := make([]byte, 100)
 	n, _, err := systemd.ReadFrom(state)
 	if string(state[:n]) != "READY=1" {

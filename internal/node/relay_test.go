@@ -66,7 +66,7 @@ pop3 = %q
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		c.SetDeadline(time.Now().Add(patience))
+		c.SetDeadline(time.Now().Add(testTimeout))
 		r := bufio.NewReader(c)
 		ask := func(command string) string {
 			if command != "" {

@@ -54,11 +54,11 @@ func TestKeyRotation(t *testing.T) {
 	n1.fails(n1.keys.UseKey(ctx, newPrint, admin.KeyChange{}), "n2 does not have the key")
 
 	n2.must(n2.keys.AddKey(ctx, newKey.String()))
-	n1.must(n1.keys.UseKey(ctx, newPrint, admin.KeyChange{Wait: patience}))
+	n1.must(n1.keys.UseKey(ctx, newPrint, admin.KeyChange{Wait: testTimeout}))
 	n1.fails(n1.keys.RemoveKey(ctx, oldPrint, admin.KeyChange{}), "n2 uses the key")
 
-	n2.must(n2.keys.UseKey(ctx, newPrint, admin.KeyChange{Wait: patience}))
-	n1.must(n1.keys.RemoveKey(ctx, oldPrint, admin.KeyChange{Wait: patience}))
+	n2.must(n2.keys.UseKey(ctx, newPrint, admin.KeyChange{Wait: testTimeout}))
+	n1.must(n1.keys.RemoveKey(ctx, oldPrint, admin.KeyChange{Wait: testTimeout}))
 
 	lonely := cluster.NewKey()
 	n1.must(n1.keys.AddKey(ctx, lonely.String()))

@@ -28,8 +28,8 @@ import (
 	"github.com/starling-mail/starling/tracker"
 )
 
-// patience is the time for which tests wait for an expected state.
-const patience = time.Minute
+// testTimeout is the time for which tests wait for an expected state.
+const testTimeout = time.Minute
 
 // starling starts Starling as the upstream server of user ada.
 func starling(t *testing.T) string { return upstreamtest.Starling(t) }
@@ -241,7 +241,7 @@ func truth(t *testing.T, c *conn.Conn, name string) flagsByUID {
 // mailbox may be unavailable, because it gets another leader.
 func (c *session) becomes(t *testing.T, want flagsByUID) {
 	t.Helper()
-	late := time.After(patience)
+	late := time.After(testTimeout)
 	for {
 		got, err := c.look(t.Context())
 		if err == nil && maps.Equal(got, want) {

@@ -115,7 +115,7 @@ func until(t *testing.T, what string, f func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for late := time.After(patience); !f(); {
+	for late := time.After(testTimeout); !f(); {
 		select {
 		case <-tick.C:
 		case <-late:

@@ -22,8 +22,8 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
 )
 
-// patience is the time limit of tests that wait for a server.
-const patience = time.Minute
+// testTimeout is the time limit of tests that wait for a server.
+const testTimeout = time.Minute
 
 // starling starts Starling with user ada, on a loopback port with STARTTLS.
 func starling(t testing.TB) *conn.Dialer {
@@ -395,7 +395,7 @@ func TestIdleTells(t *testing.T) {
 		}
 		watcher, other := login(t, d), login(t, d)
 		do(t, watcher, &conn.Select{Mailbox: "INBOX", ReadOnly: true})
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		until, done := context.WithCancel(ctx)
 		var seen []conn.Update

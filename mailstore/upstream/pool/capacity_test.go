@@ -13,14 +13,14 @@ import (
 // it queues, delays or refuses further connections.
 func TestFullServer(t *testing.T) {
 	const capacity = 6
-	for whenFull, patience := range map[string]time.Duration{"": time.Second, "refuse": time.Second, "delay": 3 * time.Second} {
+	for whenFull, maxWait := range map[string]time.Duration{"": time.Second, "refuse": time.Second, "delay": 3 * time.Second} {
 		bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
 			f.set(func() { f.capacity, f.whenFull = capacity, whenFull })
 			var clients []*client
 			for i := range capacity {
 				began := time.Now()
 				c := logInAs(t, s, fmt.Sprint("user", i), secret)
-				if took := time.Since(began); took > patience {
+				if took := time.Since(began); took > maxWait {
 					t.Errorf("%q: login %d takes %v", whenFull, i, took)
 				}
 				if _, err := watch(t, c.ctx, c.account, false); err != nil {
