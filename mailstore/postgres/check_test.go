@@ -203,7 +203,7 @@ func TestCheckFinds(t *testing.T) {
 // accounts and mailboxes. The repair must not wait for these locks.
 func TestRepairLocksNothing(t *testing.T) {
 	o := checkable()
-	o.Timeout = patience
+	o.Timeout = shortTimeout
 	s := open(t, o)
 	populate(t, s)
 	c, err := pgx.Connect(t.Context(), s.o.URL)

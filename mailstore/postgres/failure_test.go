@@ -169,7 +169,7 @@ func TestStandbyAway(t *testing.T) {
 	s := open(t, Options{URL: through, MaintainEvery: time.Hour})
 	_, inbox := addAccount(t, s, "ada")
 	l := newLedger()
-	waits := open(t, Options{URL: u.String(), Blobs: s.blobs.Store, Timeout: patience, ResolveTimeout: patience, MaintainEvery: time.Hour})
+	waits := open(t, Options{URL: u.String(), Blobs: s.blobs.Store, Timeout: shortTimeout, ResolveTimeout: shortTimeout, MaintainEvery: time.Hour})
 	if err := l.append(waits, inbox); mailbox.KindOf(err) != mailbox.Unknown {
 		t.Errorf("append without the standby: %v, want kind Unknown", err)
 	}
@@ -219,9 +219,9 @@ func eventually(t *testing.T, ok func() bool) {
 	testwait.Until(t, "the expected state", ok)
 }
 
-// patience is a timeout for tests that wait for it to expire. It is long enough for successful
+// shortTimeout is a timeout for tests that wait for it to expire. It is long enough for successful
 // operations on a busy machine. These tests run in parallel, because most of their time is waiting.
-const patience = 4 * time.Second
+const shortTimeout = 4 * time.Second
 
 // TestDeadlock locks an account before its mailbox, against the store's order. The server ends the
 // store's transaction, and the store must repeat it.

@@ -48,7 +48,7 @@ func TestConnectionsLost(t *testing.T) {
 func TestSlowDatabase(t *testing.T) {
 	t.Parallel()
 	url := database(t)
-	s := open(t, Options{URL: url, Timeout: patience})
+	s := open(t, Options{URL: url, Timeout: shortTimeout})
 	_, inbox := addAccount(t, s, "ada")
 	l := newLedger()
 	if err := l.append(s, inbox); err != nil {
@@ -81,7 +81,7 @@ func TestSlowDatabase(t *testing.T) {
 func TestStuckNetwork(t *testing.T) {
 	t.Parallel()
 	r, url := between(t, database(t))
-	s := open(t, Options{URL: url, Timeout: patience, ResolveTimeout: patience, MaintainEvery: time.Hour})
+	s := open(t, Options{URL: url, Timeout: shortTimeout, ResolveTimeout: shortTimeout, MaintainEvery: time.Hour})
 	_, inbox := addAccount(t, s, "ada")
 	l := newLedger()
 	for range 2 {
