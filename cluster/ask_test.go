@@ -23,7 +23,7 @@ func echo(_ context.Context, from string, request []byte) ([]byte, error) {
 	return slices.Concat([]byte(from), request, make([]byte, binary.BigEndian.Uint64(request))), nil
 }
 
-// ofSize returns a request for echo. The parameter request is the length of the request, and more
+// ofSize returns a request for echo. request is the length of the request, and more
 // is the number of further bytes in the reply.
 func ofSize(request, more int) []byte {
 	b := make([]byte, request)

@@ -49,7 +49,7 @@ type stopwatch struct {
 	took []time.Duration
 }
 
-// newRig starts nodes. The parameter boxes is the number of mailboxes, and the function where
+// newRig starts nodes. boxes is the number of mailboxes, and the function where
 // reports whether a node listens to a mailbox.
 func newRig(b testing.TB, nodes, boxes int, o Options, where func(box, node int) bool, wrap ...func(Network) Network) *rig {
 	r := &rig{b: b, feed: new(memoryFeed), sent: make([]atomic.Int64, benchMemory), began: time.Now()}
@@ -141,7 +141,7 @@ func (r *rig) missing() (n int) {
 	return n
 }
 
-// pace waits until a change is due. The parameter number is the number of this change, and rate is
+// pace waits until a change is due. number is the number of this change, and rate is
 // the number of changes in a second. If the benchmark is late, pace does not wait.
 func (r *rig) pace(began time.Time, number, rate int) {
 	if ahead := time.Until(began.Add(time.Duration(number) * time.Second / time.Duration(rate))); ahead > 0 {

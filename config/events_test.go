@@ -7,7 +7,7 @@ import (
 
 const goodSecret = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
 
-// hookTable returns a valid [[webhook]] table. The parameter more has further keys, which may
+// hookTable returns a valid [[webhook]] table. more has further keys, which may
 // replace the default ones.
 func hookTable(name, more string) string {
 	return "[[webhook]]\nname = \"" + name + "\"\nurl = \"https://hooks.example.org/sesame\"\nsecret = \"" + goodSecret + "\"\n" + more

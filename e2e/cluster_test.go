@@ -37,7 +37,7 @@ func onPostgres(t *testing.T) node.Settings {
 	}}}
 }
 
-// startNodes is like startCluster, but with the store that the parameter settings describes.
+// startNodes is like startCluster, but with the store that settings describes.
 func startNodes(t *testing.T, size int, repair string, settings node.Settings) []*node.Node {
 	t.Helper()
 	p := plan{repair: repair, spots: loopback(t, size), settings: settings}

@@ -236,7 +236,7 @@ func (c *talker) takeHeard() []string {
 	return list
 }
 
-// listen reads up to the tagged response. If the parameter request is set, it also ends at a
+// listen reads up to the tagged response. If request is set, it also ends at a
 // continuation request, and returns true.
 func (c *talker) listen(tag string, request bool) (more bool, err error) {
 	for {

@@ -94,7 +94,7 @@ func parts(of ...int) func(from, to int) int {
 // alone waits until a node has noticed that it cannot reach the other two.
 func alone(t *testing.T, n *node.Node) { broken(t, n, 2) }
 
-// broken waits until a node has lost its streams to other nodes. The parameter links is the number
+// broken waits until a node has lost its streams to other nodes. links is the number
 // of these nodes: 1 or 2.
 func broken(t *testing.T, n *node.Node, links int) {
 	t.Helper()

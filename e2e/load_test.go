@@ -97,7 +97,7 @@ func (w *load) client(ctx context.Context, addr string, f func(context.Context, 
 	})
 }
 
-// changeLetters performs random operations and records them in the ledger. The parameter atOnce
+// changeLetters performs random operations and records them in the ledger. atOnce
 // tells whether the server handles pipelined commands correctly.
 func (w *load) changeLetters(ctx context.Context, c *imapclient.Client, atOnce bool) error {
 	for ctx.Err() == nil {

@@ -225,7 +225,7 @@ func (m *mirror) command(format string, args ...any) error {
 	return m.answer(tag)
 }
 
-// send sends a command. The parameter removing tells whether the server may send expunges during
+// send sends a command. removing tells whether the server may send expunges during
 // the command.
 func (m *mirror) send(command string, removing bool) (string, error) {
 	m.tags++

@@ -189,7 +189,7 @@ func (n *releaseNode) fill(t *testing.T) string {
 }
 
 // same compares the contents of the store with those in want. Text that matches the regular
-// expression in the parameter except may differ.
+// expression in except may differ.
 func (n *releaseNode) same(t *testing.T, want string, except *regexp.Regexp) {
 	t.Helper()
 	plain := func(s string) []string {

@@ -33,7 +33,7 @@ func TestSearchMeanwhile(t *testing.T) {
 }
 
 // searchMeanwhile compares searches with and without the index on the first node. The mailbox has
-// the parameter before as its number of messages at the start. Meanwhile a client of each node adds
+// before as its number of messages at the start. Meanwhile a client of each node adds
 // and expunges messages, and the function work runs once, unless it is nil. The searches end after
 // the given number of rounds and the end of work.
 func searchMeanwhile(t *testing.T, nodes []*node.Node, before, rounds int, work func()) {

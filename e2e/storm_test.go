@@ -119,7 +119,7 @@ func (s *storm) endLoad(t *testing.T) {
 }
 
 // settle waits until every watcher shows the contents of the store, and compares them with the
-// ledger. The parameter whole is the time at which the network began to work again. The load must
+// ledger. whole is the time at which the network began to work again. The load must
 // have ended.
 func (s *storm) settle(t *testing.T, whole time.Time) {
 	t.Helper()

@@ -317,7 +317,8 @@ func (c *conn) destination(name string) (mailstore.Info, error) {
 	if err != nil {
 		return info, tryCreate(name, err)
 	}
-	return info, c.checkPost(&info)
+	err = c.checkPost(&info)
+	return info, err
 }
 
 // tryCreate returns the error for a command that cannot add messages to a mailbox.

@@ -59,7 +59,7 @@ func (s *askCluster) start(number int) *askNode {
 	return a
 }
 
-// stop closes a node. The parameter killed means that the network has killed it already.
+// stop closes a node. killed means that the network has killed it already.
 func (s *askCluster) stop(a *askNode, killed bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

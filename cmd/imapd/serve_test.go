@@ -114,7 +114,7 @@ func imapd(t *testing.T, args ...string) string {
 }
 
 // folder returns a new folder with a configuration file. The file contains testConfig, followed by
-// the text in the parameter more.
+// the text in more.
 func folder(t *testing.T, more string) (dir, file string) {
 	t.Helper()
 	// The path of t.TempDir would be too long for a socket.

@@ -6,7 +6,7 @@ package ask
 // Requests about the mailboxes of upstreams, for package mailstore/upstream.
 const (
 	Watched  = 0x01 // here are the mailboxes that I watch or lead (package watch)
-	Look     = 0x10 // look for changes of a mailbox that you lead
+	Resync   = 0x10 // resync a mailbox that you lead
 	Compare  = 0x11 // report your progress in mailboxes that you lead
 	Publish  = 0x12 // publish the effect of my client's command, in a mailbox that you lead
 	Verify   = 0x13 // verify your credentials for accounts that I use

@@ -99,7 +99,7 @@ func flagSetsOf(c *mailbox.Change) (sets []imap.UIDSet) {
 
 // FuzzAnswer checks that no request of another node causes a panic.
 func FuzzAnswer(f *testing.F) {
-	f.Add(appendID([]byte{ask.Look}, mailbox.ID{1}))
+	f.Add(appendID([]byte{ask.Resync}, mailbox.ID{1}))
 	f.Add(appendID(appendID([]byte{ask.Compare}, mailbox.ID{1}), mailbox.ID{2}))
 	for _, kind := range []byte{ask.Snapshot, ask.Changes, ask.Page} {
 		f.Add(append(appendID([]byte{kind}, mailbox.ID{1}), 1, 2, 3, 4))

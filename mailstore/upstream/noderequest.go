@@ -30,7 +30,7 @@ func (s *Store) Answer(ctx context.Context, from string, request []byte) ([]byte
 	switch kind {
 	case ask.Watched:
 		return s.table.Answer(from, request)
-	case ask.Look:
+	case ask.Resync:
 		return s.answerResync(ctx, p)
 	case ask.Compare:
 		return s.answerCompare(p)

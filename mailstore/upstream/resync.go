@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// maxChange limits the size of a Change in the answer to an ask.Look request, in octets. A
+	// maxChange limits the size of a Change in the answer to an ask.Resync request, in octets. A
 	// larger Change is sent as Truncated, and the other node then asks for the changes.
 	maxChange = 1 << 20
-	// maxWritten limits the ranges of UIDs in an ask.Look request.
+	// maxWritten limits the ranges of UIDs in an ask.Resync request.
 	maxWritten = 4096
 )
 
@@ -46,7 +46,7 @@ func (s *Store) resync(ctx context.Context, b *box, written imap.UIDSet) (*mailb
 		return nil, nil
 	}
 	if leader != s.o.Peers.Self() {
-		request := appendID([]byte{ask.Look}, b.ID)
+		request := appendID([]byte{ask.Resync}, b.ID)
 		request = appendUIDs(request, bounded(written))
 		p, err := s.ask(ctx, leader, request)
 		if err != nil {

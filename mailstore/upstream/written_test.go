@@ -82,7 +82,7 @@ func TestLeaderIsToldOfWrites(t *testing.T) {
 		_, err = s.Expunge(s.Context(), inbox, uidRange(5, 8))
 		s.must(err)
 		s.must(s.Rename(s.Context(), s.accountID, "INBOX", "Old"))
-		_, err = s.Answer(s.Context(), "other node", appendUIDs(appendID([]byte{ask.Look}, inbox), imap.UIDSet{{Start: 8, Stop: 8}, {Start: 12, Stop: 13}}))
+		_, err = s.Answer(s.Context(), "other node", appendUIDs(appendID([]byte{ask.Resync}, inbox), imap.UIDSet{{Start: 8, Stop: 8}, {Start: 12, Stop: 13}}))
 		s.must(err)
 		same(t, "written in INBOX", in.written, []string{"2:4", "5", "7:8", fmt.Sprint("1:", uint32(math.MaxUint32)), "8,12:13"})
 		same(t, "written in Other", other.written, []string{"30", "31:32", "33", "31:32"})
