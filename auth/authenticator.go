@@ -90,7 +90,7 @@ type Authenticator struct {
 	cache          *cache
 	queue          queue
 	throttle       *throttle
-	owners         owners
+	owners         owners // the user for whom each login name or alias counts in the throttle
 	counters       counters
 	refused        refusals
 	slowestRefusal slowest // only with sources, see alignRefusal
@@ -136,6 +136,39 @@ func (a *Authenticator) Login(ctx context.Context, remote netip.Addr, user, pass
 	return a.LoginAs(ctx, remote, Credentials{User: user, Password: password})
 }
 
+// LoginAs verifies credentials as Login does, and checks whether the user may act for c.Identity.
+// For a user of an upstream, the upstream decides. Of the other users, only administrators may act
+// for somebody else, and only if Options.AdminLogin is set. For everybody else, c.Identity must be
+// empty or one of the user's own names. Otherwise the error is of kind NoPerm
+// ([AUTHORIZATIONFAILED]).
+//
+// The result is the user named by c.Identity, if that is set. Its Password is the hash of the
+// password that the client has sent.
+func (a *Authenticator) LoginAs(ctx context.Context, remote netip.Addr, c Credentials) (mailbox.User, error) {
+	return a.LoginThrough(ctx, remote, c, nil)
+}
+
+// LoginThrough is like LoginAs, but for a user of an upstream it calls verify instead of
+// Upstreams.Verify, unless verify is nil. So wrong passwords are delayed and logged in the same way,
+// whichever service of the upstream checks them.
+func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
+	c = a.splitAgent(c)
+	u, err := a.login(ctx, remote, c, verify)
+	if err != nil || c.Identity == "" || c.Identity == c.User || a.isNameOf(u, c.Identity) {
+		return u, err
+	}
+	name, err := a.o.Names.Normalize(c.User)
+	if err == nil && a.isUpstream(name) {
+		return u, nil // the upstream has checked c.Identity
+	}
+	user, err := a.actFor(ctx, u, c.Identity)
+	if mailbox.KindOf(err) == mailbox.NoPerm {
+		a.o.Log.Info().Str("remote", remote.String()).Str("user", u.Name).Str("authzid", shorten(c.Identity)).
+			Msg("login refused: the user may not act for somebody else")
+	}
+	return user, err
+}
+
 // A request is a login whose credentials are being checked.
 type request struct {
 	Credentials
@@ -144,7 +177,7 @@ type request struct {
 	guess  fingerprint // of the name and the password
 }
 
-// login does the work of LoginAs, but does not check c.Identity for users of the local store.
+// login does the work of LoginThrough, but does not check c.Identity for users of the local store.
 func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
 	name, _ := a.o.Names.Normalize(c.User) // an invalid name is throttled by its address alone
 	r := request{Credentials: c, remote: remote, name: name, guess: a.cache.fingerprint(name, c.secret())}
@@ -152,7 +185,7 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 	if err != nil {
 		return mailbox.User{}, err
 	}
-	defer a.throttle.cancelled(attempt) // in case of a panic
+	defer a.throttle.undecided(attempt) // in case of a panic; does nothing after another result
 
 	u, reason, err := a.check(ctx, r, verify)
 	r.name = cmp.Or(r.name, u.Name) // the client may have sent only a token
@@ -172,7 +205,7 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 	case ctx.Err() == context.Canceled:
 		a.throttle.abandoned(attempt)
 	default:
-		a.throttle.cancelled(attempt)
+		a.throttle.undecided(attempt)
 	}
 	a.reportRefusal(r, reason, err)
 	if refusal, ok := errors.AsType[*RefusedError](err); ok {
@@ -231,10 +264,11 @@ func (a *Authenticator) checkUpstream(ctx context.Context, r request, verify Ver
 
 // checkLocal is check for a user of the store.
 func (a *Authenticator) checkLocal(ctx context.Context, r request) (mailbox.User, string, error) {
+	hasToken := r.Mechanism != ""
 	switch {
-	case r.Proof != nil:
+	case r.Proof != nil: // SCRAM or a certificate
 		return a.verifyProof(ctx, r)
-	case r.Mechanism != "": // never compare a token with a password
+	case hasToken: // never compare a token with a password
 		return a.verifyToken(ctx, r)
 	}
 	u, reason, isAppPassword, err := a.verifyAppPassword(ctx, r)
@@ -271,7 +305,7 @@ func (a *Authenticator) reportRefusal(r request, reason string, err error) {
 			line = line.Str("found", token.Found)
 		}
 		line.Msg("authentication failed")
-	case isToken:
+	case isToken: // only expired tokens are not wrong
 		notAllowed("expired", shorten(r.User), "login with an expired token")
 	case errors.Is(err, ErrExpired):
 		notAllowed("expired", r.name, "login with an expired password")
@@ -283,39 +317,6 @@ func (a *Authenticator) reportRefusal(r request, reason string, err error) {
 		a.counters.errors.Add(1)
 		a.refused.add(r.Credentials, r.remote, ReasonUnavailable, err)
 	}
-}
-
-// LoginAs verifies credentials as Login does, and checks whether the user may act for c.Identity.
-// For a user of an upstream, the upstream decides. Of the other users, only administrators may act
-// for somebody else, and only if Options.AdminLogin is set. For everybody else, c.Identity must be
-// empty or one of the user's own names. Otherwise the error is of kind NoPerm
-// ([AUTHORIZATIONFAILED]).
-//
-// The result is the user named by c.Identity, if that is set. Its Password is the hash of the
-// password that the client has sent.
-func (a *Authenticator) LoginAs(ctx context.Context, remote netip.Addr, c Credentials) (mailbox.User, error) {
-	return a.LoginThrough(ctx, remote, c, nil)
-}
-
-// LoginThrough is like LoginAs, but for a user of an upstream it calls verify instead of
-// Upstreams.Verify, unless verify is nil. So wrong passwords are delayed and logged in the same way,
-// whichever service of the upstream checks them.
-func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
-	c = a.splitAgent(c)
-	u, err := a.login(ctx, remote, c, verify)
-	if err != nil || c.Identity == "" || c.Identity == c.User || a.isNameOf(u, c.Identity) {
-		return u, err
-	}
-	name, err := a.o.Names.Normalize(c.User)
-	if err == nil && a.isUpstream(name) {
-		return u, nil // the upstream has checked c.Identity
-	}
-	user, err := a.actFor(ctx, u, c.Identity)
-	if mailbox.KindOf(err) == mailbox.NoPerm {
-		a.o.Log.Info().Str("remote", remote.String()).Str("user", u.Name).Str("authzid", shorten(c.Identity)).
-			Msg("login refused: the user may not act for somebody else")
-	}
-	return user, err
 }
 
 // isUpstream reports whether an upstream verifies the logins of the user with this name. The cache

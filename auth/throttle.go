@@ -305,9 +305,9 @@ func (t *throttle) forgetGuess(a *attempt) {
 	}
 }
 
-// cancelled ends an attempt that was no wrong password. If the attempt has ended already, it does
+// undecided ends an attempt that was no wrong password. If the attempt has ended already, it does
 // nothing.
-func (t *throttle) cancelled(a *attempt) {
+func (t *throttle) undecided(a *attempt) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.withdraw(a)

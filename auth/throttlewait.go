@@ -81,7 +81,7 @@ func (t *throttle) wait(ctx context.Context, user string, remote netip.Addr, pas
 		// ask the coordinator too.
 		a.lease = nil
 		err := pause.Sleep(ctx, leaseRetry)
-		t.cancelled(a)
+		t.undecided(a)
 		if err != nil {
 			return nil, err
 		}

@@ -37,7 +37,8 @@ type LDAPOptions struct {
 	UserDN string // such as uid={local},ou=people,dc=example,dc=org
 
 	Place PlaceAttributes
-	// NoPassword means that Source.Locate leaves the passwords to the users' servers.
+	// NoPassword is for a lookup in front of upstreams: the directory only names the user's server,
+	// which then checks the password.
 	NoPassword bool
 }
 
@@ -91,7 +92,8 @@ func (d *LDAP) Lookup(ctx context.Context, user string) (string, error) {
 	return nameOf(ctx, d, Login{User: user})
 }
 
-// Find implements Finder.
+// Find implements Finder. A Login without a password is only a lookup: package auth refuses a
+// client's empty password before it asks a source.
 func (d *LDAP) Find(ctx context.Context, l Login) (e Entry, err error) {
 	if l.Password == "" && d.o.UserDN != "" {
 		return e, ErrNoLookup
@@ -151,7 +153,7 @@ func (d *LDAP) Close() error {
 
 // bindForSearch binds with the credentials for searches, unless c is bound with them already.
 func (d *LDAP) bindForSearch(c *ldapConn) error {
-	if c.searches {
+	if c.boundForSearch {
 		return nil
 	}
 	_, err := c.SimpleBind(&ldap.SimpleBindRequest{
@@ -162,7 +164,7 @@ func (d *LDAP) bindForSearch(c *ldapConn) error {
 	if err != nil {
 		return fmt.Errorf("bind as %q for searches: %w", d.o.BindDN, err)
 	}
-	c.searches = true
+	c.boundForSearch = true
 	return nil
 }
 
@@ -199,20 +201,28 @@ func (d *LDAP) find(c *ldapConn, r ldap.SearchRequest) (e Entry, dn string, err 
 
 // read sets the fields of p.
 func (a PlaceAttributes) read(entry *ldap.Entry, p *auth.Place) error {
-	var host, tls string
-	fields := []*string{&p.Port, &host, &tls, &p.User}
-	for i, name := range []string{a.Port, a.Host, a.TLS, a.User} {
-		values := entry.GetEqualFoldAttributeValues(name)
+	var host, encryption string
+	fields := []struct {
+		attribute string
+		value     *string
+	}{
+		{a.Host, &host},
+		{a.Port, &p.Port},
+		{a.TLS, &encryption},
+		{a.User, &p.User},
+	}
+	for _, f := range fields {
+		values := entry.GetEqualFoldAttributeValues(f.attribute)
 		switch {
-		case name == "" || len(values) == 0:
+		case f.attribute == "" || len(values) == 0:
+			continue
 		case len(values) > 1: // LDAP does not keep their order
-			return fmt.Errorf("%w: %q has several values of %s", errEntry, entry.DN, name)
-		default:
-			*fields[i] = values[0]
+			return fmt.Errorf("%w: %q has several values of %s", errEntry, entry.DN, f.attribute)
 		}
+		*f.value = values[0]
 	}
 	p.SetHost(host) // after the port, which it may contain too
-	if err := p.SetTLS(tls); err != nil {
+	if err := p.SetTLS(encryption); err != nil {
 		return fmt.Errorf("%w: %s: %w", errEntry, a.TLS, err)
 	}
 	return nil

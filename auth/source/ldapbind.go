@@ -11,7 +11,7 @@ import (
 
 // bind checks a password by a bind with the DN of the user. Errors include the text of the server.
 func (d *LDAP) bind(c *ldapConn, dn, password string) error {
-	c.searches = false
+	c.boundForSearch = false
 	r, err := c.SimpleBind(&ldap.SimpleBindRequest{
 		Username: dn,
 		Password: password,

@@ -22,9 +22,9 @@ const ldapAnswer = 1 << 20
 // An ldapConn is a connection to an LDAP server. At most one goroutine uses it at a time.
 type ldapConn struct {
 	*ldap.Conn
-	socket   *socket
-	searches bool // the connection is bound with the credentials for searches
-	used     time.Time
+	socket         *socket
+	boundForSearch bool // the connection is bound with the credentials for searches
+	used           time.Time
 }
 
 // A socket limits the size of answers, since package ldap reads any length.
@@ -155,7 +155,7 @@ func (d *LDAP) dial(ctx context.Context, address string) (*ldapConn, error) {
 	if d.o.RenewedRoots != nil {
 		config.RootCAs = d.o.RenewedRoots()
 	}
-	c := &ldapConn{socket: s, searches: d.o.BindDN == ""} // a new connection is anonymous
+	c := &ldapConn{socket: s, boundForSearch: d.o.BindDN == ""} // a new connection is anonymous
 	var stream net.Conn = s
 	if u.Scheme == "ldaps" {
 		secure := tls.Client(s, config)

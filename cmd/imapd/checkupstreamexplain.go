@@ -23,7 +23,7 @@ import (
 // settingNames are the names by which an administrator changes the settings of an upstream.
 type settingNames struct {
 	address, serverName, ca, tls string
-	startTLS, implicitTLS        string // tls with these values
+	startTLS, implicitTLS        string // the setting tls as it is typed, with its value
 }
 
 var (

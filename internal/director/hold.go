@@ -33,7 +33,7 @@ type user struct {
 	granted  bool          // callers may use the server; implies wanted and a majority in votes
 
 	holds     int            // number of Holds that are not released; at 0 the user is not in core.users
-	connected bool           // a login or a delivery has reached the server; counted in server.sessions
+	connected bool           // a login or a delivery has reached the server; counted in server.connected
 	leaving   bool           // no further Hold is given: leave or lost is closed
 	err       error          // why lost is closed; set once, before that
 	settled   chan struct{}  // closed when the user is granted or gone; nil if nobody waits for it
@@ -107,7 +107,7 @@ func (h *Hold) Connected() {
 	for u := h.u; u != nil; u = u.domain {
 		if u.holds > 0 && !u.connected {
 			u.connected = true
-			u.server.sessions++
+			u.server.connected++
 		}
 	}
 }
@@ -127,7 +127,7 @@ func (d *Director) release(u *user) {
 		return
 	}
 	if u.connected {
-		u.server.sessions--
+		u.server.connected--
 	}
 	delete(d.users, u.key)
 	d.withdraw(u)

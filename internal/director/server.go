@@ -15,8 +15,8 @@ type condition uint8
 const (
 	healthy  condition = iota
 	suspect            // a connection has just failed: new users prefer other servers
-	full               // the same, and users who still wait for the server get another one
-	degraded           // the same, and users leave when they need POP3, ManageSieve or submission
+	full               // at its limit: also, users who still wait for the server get another one
+	degraded           // POP3, ManageSieve or submission fails: also, users leave when they need it
 	failing            // logins, commands or deliveries fail: all users leave after their command
 	dead               // IMAP cannot be reached: all users leave at once
 )
@@ -49,12 +49,12 @@ type server struct {
 
 	probe     Probe
 	probes    map[health.Service]chan struct{} // those in progress; each is closed at its end
-	sessions  int                              // users and domains that are connected
+	connected int                              // users and domains that are connected
 	statuses  []health.Status                  // at the last assessment; never changed in place
 	observed  condition                        // according to statuses
 	condition condition                        // observed, or a worse one that another node reports
 	deadSince time.Time
-	isolated  bool // dead for so long that other nodes would know it, but one of them reaches it
+	isolated  bool // the fault is this node's: after isolatedAfter, another node still reaches the server
 }
 
 // newServer returns a server, and watches its health until server.stop. d.mu is held.
@@ -92,7 +92,7 @@ func (s *server) reachable() bool {
 }
 
 // conditionFor returns the condition for a user who needs a server. A server on which the account
-// has just failed comes after those that are merely suspect, so that the login tries another one.
+// has just failed ranks as full, behind suspect ones, so that the login tries another one.
 func (s *server) conditionFor(u *user) condition {
 	if s.health.FailedFor(u.name) {
 		return max(s.condition, full)
@@ -122,7 +122,7 @@ func (d *Director) watchServer(ctx context.Context, s *server) {
 // and acts on a change. d.mu is held.
 func (d *Director) assess(s *server) {
 	peers := d.reportsOn(s)
-	statuses := s.health.Statuses(s.sessions > 0 || peers.serving)
+	statuses := s.health.Statuses(s.connected > 0 || peers.serving)
 	d.logStatuses(s, statuses)
 	observed := healthy
 	for _, status := range statuses {
@@ -177,15 +177,18 @@ func (d *Director) reportsOn(s *server) (peers peerOpinion) {
 // redirectWaitingUsers ends the logins that still wait for a server, so that they try a better one.
 // d.mu is held.
 func (d *Director) redirectWaitingUsers(s *server) {
+	if s.dead() {
+		return // all its users are moved
+	}
 	for _, u := range d.users {
-		if u.server == s && !u.connected && !s.dead() && d.hasBetterServer(u, full) {
+		if u.server == s && !u.connected && d.hasBetterServer(u, full) {
 			u.lose(errFull)
 		}
 	}
 }
 
-// hasBetterServer reports whether u is on a server with this condition or a worse one, and may use
-// one that is better than that. d.mu is held.
+// hasBetterServer reports whether the condition of u's server is limit or worse, while u may use a
+// server whose condition is better than limit. d.mu is held.
 func (d *Director) hasBetterServer(u *user, limit condition) bool {
 	if !u.granted || u.leaving || u.server.condition < limit {
 		return false

@@ -116,7 +116,7 @@ func (r *report) describe(s *server) {
 	if s.reachable() {
 		r.Reachable = append(r.Reachable, s.hash)
 	}
-	if s.sessions > 0 && !s.dead() {
+	if s.connected > 0 && !s.dead() {
 		r.Serving = append(r.Serving, s.hash)
 	}
 	switch s.observed {

@@ -58,9 +58,9 @@ func (n *storeStage) newStoreAdmin(c *config.Config) *admin.Service {
 		Push:        n.push,
 		Grants:      n.grants,
 	}
-	if n.engine != nil {
+	if n.openSearch != nil {
 		service.SearchEngine = func(rate int, report func(int)) search.Maintenance {
-			return n.engine.Maintainer(rate, report)
+			return n.openSearch.Maintainer(rate, report)
 		}
 	}
 	return service

@@ -35,7 +35,7 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 	if n.sources != nil && c.Store.Kind != config.StoreNone { // otherwise they only know the servers of upstreams' users
 		o.Sources = n.sources
 	}
-	if err := n.memory.Load(addressFile(c)); err != nil {
+	if err := n.loginMemory.Load(addressFile(c)); err != nil {
 		n.log.Warn().Err(err).Msg("the known addresses of users cannot be read")
 	}
 	a := auth.New(o)
@@ -56,7 +56,7 @@ func (n *storeStage) throttleOptions(c *config.Config) auth.ThrottleOptions {
 		Base:     c.Auth.ThrottleBase,
 		Max:      c.Auth.ThrottleMax,
 		Window:   c.Auth.ThrottleWindow,
-		Logins:   n.memory,
+		Logins:   n.loginMemory,
 		Exempt:   c.Auth.ThrottleExempt,
 		Size:     c.Auth.ThrottleSize,
 	}

@@ -56,7 +56,7 @@ func TestRenewedAuthorities(t *testing.T) {
 	}
 	for name, request := range map[string]func(){
 		"s3":         func() { objects.Delete(t.Context(), blob.ID{1}) },
-		"opensearch": func() { n.engine.Maintainer(0, nil).Status(t.Context(), inbox.ID) },
+		"opensearch": func() { n.openSearch.Maintainer(0, nil).Status(t.Context(), inbox.ID) },
 	} {
 		for i, content := range [][]byte{other, right} {
 			write(t, file, string(content))

@@ -42,11 +42,11 @@ type clusterStage struct {
 
 func newClusterStage(
 	ctx context.Context,
-	store *storeStage,
+	previous *storeStage,
 	c *config.Config,
 	upstreamLogin func(imap.CapSet),
 ) (*clusterStage, error) {
-	n := &clusterStage{storeStage: store, store: store.local, upstreamLogin: upstreamLogin}
+	n := &clusterStage{storeStage: previous, store: previous.local, upstreamLogin: upstreamLogin}
 	var err error
 	if c.Cluster.Enabled {
 		err = n.joinCluster(ctx, c)
@@ -87,10 +87,9 @@ func (n *clusterStage) joinCluster(ctx context.Context, c *config.Config) error 
 	if err != nil {
 		return err
 	}
-	n.memory.SetKeys(keyFingerprints(keys))
+	n.loginMemory.SetKeys(keyFingerprints(keys))
 	var answer answerer // nil: without streams, the node cannot answer requests
-	used := lanes(&c.Cluster)
-	if used == 0 || used&cluster.Streams != 0 { // 0 stands for the default, which has streams
+	if hasStreams(&c.Cluster) {
 		answer = n.answer
 	}
 	member, err := newMember(c, n.bus, feed{n}, answer, n.log)
@@ -181,6 +180,11 @@ func lanes(settings *config.Cluster) (lanes cluster.Lanes) {
 		lanes |= cluster.Broadcasts
 	}
 	return lanes
+}
+
+func hasStreams(settings *config.Cluster) bool {
+	used := lanes(settings)
+	return used == 0 || used&cluster.Streams != 0 // 0 stands for the default, which has streams
 }
 
 // checkCluster returns the faults in the configuration of the cluster.

@@ -115,7 +115,7 @@ func (s *Server) consoleLogin(ctx context.Context, remote netip.Addr, user, pass
 	}
 	u, err := s.auth.Login(ctx, remote, user, password)
 	if err == nil {
-		s.logins.record(&u, remote, "console")
+		s.lastLogins.record(&u, remote, "console")
 	}
 	return u, err
 }

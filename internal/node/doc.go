@@ -1,8 +1,8 @@
 // Package node is the running server, from its configuration to its shutdown. It connects all other
 // packages, and is the only one that opens the stores.
 //
-// Start (start.go) builds the server in stages. Each stage embeds the one before it, and is
-// complete when its constructor returns:
+// Start (start.go) builds the server in stages. Each stage embeds the one before it, and has all
+// its parts when its constructor returns:
 //
 //	base          base.go     configuration, log and event bus
 //	storeStage    store.go    the local store, its users, and the routing of logins
@@ -11,8 +11,9 @@
 //	Node          node.go     authentication, and the servers of the mail protocols
 //	Server        server.go   listeners, and the operations of administrators
 //
-// So a Server has the fields of all stages. Each stage has its own method close, which closes only
-// its own parts.
+// So a Server has the fields of all stages. When all are built, Start starts the durable groups
+// (Node.startGroups), and lets the Server open its listeners (Server.listen). After each step it
+// records a function that closes only the parts of this step.
 //
 // Server.Run (run.go) serves until it is stopped, and then ends the clients and the durable groups.
 // Server.Close closes all that is left, in reverse order. Each further file connects one part, and

@@ -32,8 +32,8 @@ type drainer struct {
 	ended  bool               // the server is stopping
 }
 
-// begin starts to serve the listeners of mail clients that the server has opened.
-func (d *drainer) begin(ctx context.Context, fail context.CancelCauseFunc) {
+// serveListeners starts to serve the listeners of mail clients that the server has opened.
+func (d *drainer) serveListeners(ctx context.Context, fail context.CancelCauseFunc) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.ctx = ctx
@@ -56,8 +56,8 @@ func (l listener) forMailClients() bool {
 	return true
 }
 
-// end closes the listeners of mail clients for good, and waits until they are closed.
-func (d *drainer) end() {
+// closeListeners closes the listeners of mail clients for good, and waits until they are closed.
+func (d *drainer) closeListeners() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.ended = true

@@ -23,7 +23,7 @@ func (n *Node) newIMAP(c *config.Config) (*imapserver.Server, error) {
 	o := imapserver.Options{
 		Store:           n.store,
 		Trackers:        n.trackers,
-		Auth:            recordedAuth{n.auth, n.logins},
+		Auth:            recordedAuth{n.auth, n.lastLogins},
 		Names:           n.names,
 		Sharing:         n.sharing,
 		Index:           n.search.searcher(),

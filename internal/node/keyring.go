@@ -235,7 +235,7 @@ func (k *keyring) apply(keys []cluster.Key) error {
 	if err := s.member.SetKeys(keys); err != nil {
 		return err
 	}
-	dropped := s.memory.SetKeys(keyFingerprints(keys))
+	dropped := s.loginMemory.SetKeys(keyFingerprints(keys))
 	if dropped {
 		s.auth.ForgetAll()
 		s.log.Info().Msg("remembered passwords are dropped, because a key of the cluster was removed")

@@ -276,7 +276,7 @@ func (v verifyOnly) LoginAs(ctx context.Context, remote netip.Addr, c auth.Crede
 	c.Protocol = auth.ProtocolSMTP
 	u, err := v.LoginThrough(ctx, remote, c, v.node.proxy.Check)
 	if err == nil {
-		v.node.logins.record(&u, remote, c.Protocol)
+		v.node.lastLogins.record(&u, remote, c.Protocol)
 	}
 	return u, err
 }

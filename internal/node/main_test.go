@@ -81,6 +81,6 @@ func startQuiet(t *testing.T, c *config.Config) (*Server, func()) {
 // bareNode returns a Node that has only its base, and an empty store.
 func bareNode(c *config.Config, log zerolog.Logger) *Node {
 	local := memory.New(memory.Options{}).Open(memory.Node{})
-	store := &storeStage{base: newBase(c, log), local: local, logins: newLastLogins(local, log)}
+	store := &storeStage{base: newBase(c, log), local: local, lastLogins: newLastLogins(local, log)}
 	return &Node{eventStage: &eventStage{clusterStage: &clusterStage{storeStage: store}}}
 }

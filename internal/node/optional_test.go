@@ -26,7 +26,7 @@ func TestUnconfiguredParts(t *testing.T) {
 		"ACME":                 s.acme != nil || acmeErr == nil,
 		"sources":              s.sources != nil,
 		"upstreams":            s.upstreams != nil || len(s.serverStats()) > 0 || s.directorState() != "",
-		"search index":         s.search != nil || s.engine != nil,
+		"search index":         s.search != nil || s.openSearch != nil,
 		"sharing":              s.sharing != nil,
 		"HTTP listeners":       len(s.listeners) > 1,
 		"signing certificate":  s.signer() != nil,
@@ -87,8 +87,8 @@ func TestSearchEngine(t *testing.T) {
 	t.Parallel()
 	s := newTestSite(t)
 	n, _ := startQuiet(t, s.configure("search.engine = 'opensearch'\nsearch.opensearch.url = 'http://127.0.0.1:1'"))
-	if n.engine == nil || n.search.indexer != nil {
-		t.Errorf("engine %v, indexer %v", n.engine, n.search.indexer)
+	if n.openSearch == nil || n.search.indexer != nil {
+		t.Errorf("engine %v, indexer %v", n.openSearch, n.search.indexer)
 	}
 }
 

@@ -89,7 +89,7 @@ func (r *relayer) logIn(
 	if service != relay.Submission {
 		c.Protocol = string(service) // as the user's last login shows it
 	}
-	r.logins.record(&t.User, remote, c.Protocol)
+	r.lastLogins.record(&t.User, remote, c.Protocol)
 	// The event of a change may have come before the session existed.
 	if changes != r.changes.Load() && r.outdated(ctx, &t.User) {
 		if t.Done != nil {

@@ -28,7 +28,7 @@ func (n *clusterStage) answer(ctx context.Context, from string, request []byte) 
 		if n.config.Load().Cluster.Witness {
 			return []byte("{}"), nil
 		}
-		return n.memory.Answer(request[1:])
+		return n.loginMemory.Answer(request[1:])
 	case ask.Watched, ask.Resync, ask.Compare, ask.Publish, ask.Snapshot, ask.Changes, ask.Page, ask.Verify, ask.Poll, ask.Hint:
 		if n.upstreams != nil {
 			return n.upstreams.Answer(ctx, from, request)

@@ -18,12 +18,12 @@ import (
 // from hangup reloads the configuration; hangup may be nil.
 func (s *Server) Run(stop context.Context, hangup <-chan os.Signal) error {
 	// The clients are drained after stop has ended, so they need a context of their own.
-	ctx, end := context.WithCancelCause(context.WithoutCancel(stop))
-	defer end(nil)
-	running := &tasks{fail: end}
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(stop))
+	defer cancel(nil)
+	running := &tasks{fail: cancel}
 
 	s.serveOtherListeners(ctx, running)
-	s.drainer.begin(ctx, end) // serves the listeners of mail clients
+	s.drainer.serveListeners(ctx, cancel)
 	control := s.serveControl(ctx, running)
 	s.startBackgroundTasks(ctx, running)
 	s.monitor.started(s.metricSources())
@@ -36,7 +36,7 @@ func (s *Server) Run(stop context.Context, hangup <-chan os.Signal) error {
 			s.reload()
 		case <-stop.Done():
 			s.drainer.beforeStop()
-			end(context.Cause(stop))
+			cancel(context.Cause(stop))
 		case <-ctx.Done():
 		}
 	}
@@ -116,7 +116,7 @@ func (s *Server) serveControl(ctx context.Context, running *tasks) *http.Server 
 
 // startBackgroundTasks starts the periodic work, which ends with ctx.
 func (s *Server) startBackgroundTasks(ctx context.Context, running *tasks) {
-	running.Go(func() { trim(ctx) })
+	running.Go(func() { trimMemory(ctx) })
 	running.Go(func() { s.followStatus(ctx) })
 	running.Go(func() { s.expungeOld(ctx) })
 	running.Go(func() { s.serveACME(ctx) })
@@ -124,9 +124,9 @@ func (s *Server) startBackgroundTasks(ctx context.Context, running *tasks) {
 	running.Go(func() { watchRenewals(ctx, s.renewals) })
 
 	c := s.config.Load()
-	running.Go(func() { s.memory.Keep(ctx, addressFile(c), s.log) })
+	running.Go(func() { s.loginMemory.Keep(ctx, addressFile(c), s.log) })
 	if s.member != nil && !c.Cluster.Witness {
-		running.Go(func() { s.memory.Share(ctx, s.member.Peers(), s.log) })
+		running.Go(func() { s.loginMemory.Share(ctx, s.member.Peers(), s.log) })
 		running.Go(func() { balance.Keep(ctx, s.connections, s.continuousRate, s.log) })
 	}
 }
@@ -150,7 +150,7 @@ func (s *Server) shutDown(control *http.Server, running *tasks) {
 			s.log.Warn().Err(err).Msg("some events were not handled in time, and will be repeated")
 		}
 	})
-	s.drainer.end()
+	s.drainer.closeListeners()
 	running.Go(func() {
 		if err := s.relay.Shutdown(grace); err != nil {
 			s.log.Warn().Err(err).Msg("some relayed clients did not finish in time")

@@ -26,8 +26,8 @@ func hasIndex(c *config.Config) bool {
 
 // newSearchIndex returns nil if there is no index.
 func (n *storeStage) newSearchIndex(c *config.Config) *searchIndex {
-	if n.engine != nil {
-		return &searchIndex{Searcher: remember(c, n.engine), group: n.engine.Group(), stats: n.engine.Stats}
+	if n.openSearch != nil {
+		return &searchIndex{Searcher: remember(c, n.openSearch), group: n.openSearch.Group(), stats: n.openSearch.Stats}
 	}
 	if !hasIndex(c) {
 		return nil

@@ -57,8 +57,8 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 	}
 
 	// Health checks are answered from here on: waiting for the store, or migrating its schema, must
-	// not look like a hanging process. If the port is taken, Server.listen tries again and reports
-	// it, because a store that another server has open is the better message.
+	// not look like a hanging process. A taken port is ignored here: if another server runs, "the
+	// store is in use" is the clearer error. Server.listen tries the port again.
 	monitor := &monitorListener{base: b}
 	_ = monitor.listen(ctx, c.Admin)
 	opened.add(monitor.close)
@@ -91,7 +91,7 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 
 	// All stages are built: other nodes get answers, and the background work begins.
 	b.server.Store(s)
-	opened.add(withEvents.stopGroups) // before node.close, since a group delivers quota warnings by it
+	opened.add(withEvents.stopGroups) // runs before node.close: quota warnings need its LMTP server
 	err = node.startGroups(c)
 	if err != nil {
 		return nil, err

@@ -20,19 +20,19 @@ import (
 // that a subcommand needs while no server runs.
 type storeStage struct {
 	*base
-	local    mailstore.Store // the local users and their mail
-	names    *auth.Normalizer
-	hasher   *auth.Hasher
-	memory   *logins.Memory    // of the logins on all nodes
-	accounts *auth.Service     // adds and changes local users
-	uses     *appPasswordUses  // records the last use of app passwords
-	logins   *lastLogins       // records the last login of users
-	sources  *source.Set       // users outside of the store; nil if none are configured
-	proxy    *proxy.Proxy      // finds the servers of users
-	grants   *grant.Service    // the tokens for upstreams with login = "oauth"
-	push     *push.Service     // nil unless it is configured
-	engine   *opensearch.Index // nil unless it is configured
-	traces   *tracing.Hub
+	local       mailstore.Store // the local users and their mail
+	names       *auth.Normalizer
+	hasher      *auth.Hasher
+	loginMemory *logins.Memory    // of the logins on all nodes
+	accounts    *auth.Service     // adds and changes local users
+	uses        *appPasswordUses  // records the last use of app passwords
+	lastLogins  *lastLogins       // records the last login of users
+	sources     *source.Set       // users outside of the store; nil if none are configured
+	proxy       *proxy.Proxy      // finds the servers of users
+	grants      *grant.Service    // the tokens for upstreams with login = "oauth"
+	push        *push.Service     // nil unless it is configured
+	openSearch  *opensearch.Index // nil unless it is configured
+	traces      *tracing.Hub
 }
 
 // newStoreStage opens the local store with open. The error is of kind mailbox.InUse if another
@@ -53,15 +53,15 @@ func newStoreStage(b *base, c *config.Config, open func() (mailstore.Store, erro
 	}
 
 	n := &storeStage{
-		base:     b,
-		local:    local,
-		names:    names,
-		hasher:   hasher,
-		memory:   memory,
-		uses:     newAppPasswordUses(local, b.log),
-		logins:   newLastLogins(local, b.log),
-		traces:   tracing.NewHub(b.log, names.Normalize),
-		accounts: auth.NewService(userStore{local, c}, names, hasher),
+		base:        b,
+		local:       local,
+		names:       names,
+		hasher:      hasher,
+		loginMemory: memory,
+		uses:        newAppPasswordUses(local, b.log),
+		lastLogins:  newLastLogins(local, b.log),
+		traces:      tracing.NewHub(b.log, names.Normalize),
+		accounts:    auth.NewService(userStore{local, c}, names, hasher),
 	}
 	n.sources, err = n.newSources(c)
 	if err != nil {
@@ -71,7 +71,7 @@ func newStoreStage(b *base, c *config.Config, open func() (mailstore.Store, erro
 	n.proxy = proxy.New(proxy.Options{Config: b.config.Load, Names: names, Sources: n.sources, Entries: entries, Log: b.log})
 	n.grants = n.proxy.Grants()
 	n.push = n.newPush(c)
-	n.engine, err = n.newSearchEngine(c)
+	n.openSearch, err = n.newSearchEngine(c)
 	if err != nil {
 		return nil, errors.Join(err, n.close(context.Background()))
 	}
@@ -80,8 +80,8 @@ func newStoreStage(b *base, c *config.Config, open func() (mailstore.Store, erro
 
 func (n *storeStage) close(context.Context) error {
 	n.traces.Close()
-	if n.engine != nil {
-		n.engine.Close()
+	if n.openSearch != nil {
+		n.openSearch.Close()
 	}
 	if n.push != nil {
 		n.push.Close() // a server has done so already, in eventStage.close
@@ -92,6 +92,6 @@ func (n *storeStage) close(context.Context) error {
 		err = n.sources.Close()
 	}
 	n.uses.wait()
-	n.logins.write()
+	n.lastLogins.write()
 	return errors.Join(err, n.local.Close())
 }

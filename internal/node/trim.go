@@ -9,13 +9,13 @@ import (
 	"github.com/starling-mail/starling/internal/pause"
 )
 
-// trimEvery is the interval between two checks in trim.
+// trimEvery is the interval between two checks in trimMemory.
 const trimEvery = 10 * time.Second
 
-// trim returns memory to the operating system whenever the server becomes quiet, until ctx ends.
+// trimMemory returns memory to the operating system whenever the server becomes quiet, until ctx ends.
 // Many logins in a short time leave garbage. Thousands of idle clients allocate nothing, so the
 // next garbage collection may be minutes away. A busy server collects often enough by itself.
-func trim(ctx context.Context) {
+func trimMemory(ctx context.Context) {
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	var heap heapHistory
 	for pause.Sleep(ctx, trimEvery) == nil {

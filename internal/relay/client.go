@@ -19,7 +19,7 @@ import (
 
 // A client is the connection of one client.
 type client struct {
-	*text
+	*lineConn
 	srv    *Server
 	o      *ListenerOptions
 	conn   *stream.Conn
@@ -31,7 +31,7 @@ type client struct {
 	leave, cancel context.CancelCauseFunc
 	stopOnce      sync.Once
 	session       atomic.Pointer[Session] // set from the login at the user's server on
-	passing       atomic.Bool             // the login is complete
+	loggedIn      atomic.Bool             // the login is complete
 	trace         tracing.Slot
 	inLine        bool // the last input has not ended a line; only for the goroutine that reads
 
@@ -56,7 +56,7 @@ var errQuit = errors.New("the client has logged out")
 const tooManyFaults door.Reason = "too many invalid commands or logins"
 
 func (s *Server) open(conn *stream.Conn, o *ListenerOptions) *client {
-	c := &client{text: newText(conn), srv: s, o: o, conn: conn, remote: door.AddressOf(conn)}
+	c := &client{lineConn: newLineConn(conn), srv: s, o: o, conn: conn, remote: door.AddressOf(conn)}
 	c.observer = c
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.leaving, c.leave = context.WithCancelCause(c.ctx)
@@ -76,7 +76,7 @@ func (c *client) State() door.State {
 func (c *client) Leave(why door.Reason) {
 	c.leave(why)
 	graceful := why == door.Drained || why == door.Moved || why == door.Shutdown
-	if !graceful || !c.passing.Load() {
+	if !graceful || !c.loggedIn.Load() {
 		c.stop(why)
 	}
 }
@@ -122,7 +122,7 @@ func (c *client) sayLastWords() {
 	if !ok || c.o.ImplicitTLS && !secure {
 		return
 	}
-	io.WriteString(c.text, door.LastWords(string(c.o.Service), why))
+	io.WriteString(c.lineConn, door.LastWords(string(c.o.Service), why))
 	if why == door.Yield {
 		return // its file is needed now
 	}
@@ -171,7 +171,7 @@ func (c *client) startTLS(answer string) error {
 	if err := c.conn.StartTLS(c.ctx, c.srv.o.TLS, unread); err != nil {
 		return err
 	}
-	c.r.Reset(c.text)
+	c.r.Reset(c.lineConn)
 	c.user, c.helo = "", "" // RFC 2595 §4, RFC 3207 §4.2
 	return nil
 }

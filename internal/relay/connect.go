@@ -64,7 +64,7 @@ func (t *Target) dial(ctx context.Context) (nc net.Conn, host string, err error)
 
 // A server is a connection to a Target.
 type server struct {
-	*text
+	*lineConn
 	*Target
 	socket   net.Conn // below TLS
 	host     string   // in the certificate
@@ -91,7 +91,7 @@ func (s *server) startTLS() error {
 	config := s.TLS.Clone()
 	config.ServerName = cmp.Or(config.ServerName, s.host)
 	tc := tls.Client(s.socket, config)
-	s.text = newText(tc)
+	s.lineConn = newLineConn(tc)
 	s.observer = s
 	return tc.Handshake()
 }
@@ -117,7 +117,7 @@ func (srv *Server) connect(ctx context.Context, service Service, t *Target, c *c
 		return nil, err
 	}
 	nc = fence.Conn(nc, t.Held)
-	s := &server{text: newText(nc), Target: t, socket: nc, host: host, hostname: srv.o.Hostname, client: c}
+	s := &server{lineConn: newLineConn(nc), Target: t, socket: nc, host: host, hostname: srv.o.Hostname, client: c}
 	s.observer = s
 	s.tap().Connected()
 	var remote netip.Addr
@@ -225,7 +225,7 @@ func (t *Target) saslFor(offered []string) (mechanism string, messages []string)
 
 // exchange sends a command that logs in, and answers the server's challenges with the messages. A server
 // that refuses a token sends one more challenge, whose answer has no content (RFC 7628 §3.2.3).
-func (s *server) exchange(command string, messages []string, empty string, read func(*text) (response, error)) (response, error) {
+func (s *server) exchange(command string, messages []string, empty string, read func(*lineConn) (response, error)) (response, error) {
 	r, err := s.do(command, read)
 	for _, m := range append(messages, empty) {
 		if err == nil && r.challenge {

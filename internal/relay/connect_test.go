@@ -64,7 +64,7 @@ func TestMechanismOfTheServer(t *testing.T) {
 // TestWrongPasswordAtTheServer: only refusals of the credentials count as failed logins.
 func TestWrongPasswordAtTheServer(t *testing.T) {
 	for _, test := range []struct {
-		read  func(*text) (response, error)
+		read  func(*lineConn) (response, error)
 		lines map[string]bool
 	}{
 		{readPOP3, map[string]bool{"-ERR no": true, "-ERR [AUTH] no": true, "-ERR [IN-USE] no": false, "-ERR [SYS/TEMP] no": false}},
@@ -72,7 +72,7 @@ func TestWrongPasswordAtTheServer(t *testing.T) {
 		{readSMTP, map[string]bool{"535 5.7.8 no": true, "454 4.7.0 no": false, "504 no": false}},
 	} {
 		for line, want := range test.lines {
-			r, err := test.read(&text{r: bufio.NewReader(strings.NewReader(line + "\r\n"))})
+			r, err := test.read(&lineConn{r: bufio.NewReader(strings.NewReader(line + "\r\n"))})
 			if err != nil || errors.Is(refusedError{r}, auth.ErrCredentials) != want {
 				t.Errorf("%s: %+v, %v", line, r, err)
 			}
@@ -153,7 +153,7 @@ func TestCommandHasOneLimit(t *testing.T) {
 		strings.Repeat(word+" {0+}\r\n", 4) + "\r\n":                            tooLong,
 		word + word + " {" + strconv.Itoa(2*len(word)) + "+}\r\n" + word + word: tooLong,
 	} {
-		in := &text{r: bufio.NewReader(strings.NewReader(input))}
+		in := &lineConn{r: bufio.NewReader(strings.NewReader(input))}
 		line, _ := in.line()
 		if _, err := in.readStrings(line); err != want {
 			t.Errorf("%d bytes: %v", len(input), err)
@@ -164,7 +164,7 @@ func TestCommandHasOneLimit(t *testing.T) {
 // TestServerFailures: limits of one user do not count against a server.
 func TestServerFailures(t *testing.T) {
 	for _, test := range []struct {
-		read  func(*text) (response, error)
+		read  func(*lineConn) (response, error)
 		lines map[string]bool
 	}{
 		{readPOP3, map[string]bool{
@@ -177,7 +177,7 @@ func TestServerFailures(t *testing.T) {
 		{readSMTP, map[string]bool{"454 4.7.0 no": true, "535 5.7.8 no": false, "504 no": false}},
 	} {
 		for line, want := range test.lines {
-			r, err := test.read(&text{r: bufio.NewReader(strings.NewReader(line + "\r\n"))})
+			r, err := test.read(&lineConn{r: bufio.NewReader(strings.NewReader(line + "\r\n"))})
 			if err != nil || IsServerFailure(refusedError{r}) != want {
 				t.Errorf("%s: %+v, %v", line, r, err)
 			}

@@ -92,7 +92,7 @@ func (l *login) succeed(t *Target, mechanism string) {
 	c.session.Store(session)
 	c.server = l.server
 	c.server.Target = t
-	c.passing.Store(true)
+	c.loggedIn.Store(true)
 
 	line := c.log().Str("tls", cmp.Or(session.TLS, "none")).Str("mechanism", mechanism).Str("server", t.Address)
 	if session.Agent != "" {

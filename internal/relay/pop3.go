@@ -108,7 +108,7 @@ func (c *client) sasl(arguments, prompt string) (r response, err error) {
 }
 
 // readPOP3 reads a response of one line.
-func readPOP3(s *text) (response, error) {
+func readPOP3(s *lineConn) (response, error) {
 	line, err := s.line()
 	r := response{ok: strings.HasPrefix(line, "+OK"), lines: []string{line}}
 	r.challenge = !r.ok && strings.HasPrefix(line, "+")
@@ -119,7 +119,7 @@ func readPOP3(s *text) (response, error) {
 }
 
 // readPOP3List reads a response that ends with a dot, if it is not a refusal.
-func readPOP3List(s *text) (response, error) {
+func readPOP3List(s *lineConn) (response, error) {
 	r, err := readPOP3(s)
 	if err != nil || !r.ok {
 		return r, err
@@ -138,7 +138,7 @@ func readPOP3List(s *text) (response, error) {
 const trusts = "[XCLIENT]"
 
 func (pop3) open(s *server) ([]string, error) {
-	greeting, err := readPOP3(s.text)
+	greeting, err := readPOP3(s.lineConn)
 	if err := expectGreeting(greeting, err); err != nil {
 		return nil, err
 	}

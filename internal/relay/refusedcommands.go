@@ -70,7 +70,7 @@ func parseRefusal(reply []string) (status, text string, negative bool) {
 // say writes a reply to a client that has not logged in, and keeps it for runCommand.
 func (c *client) say(lines ...string) error {
 	c.reply = lines
-	return c.text.say(lines...)
+	return c.lineConn.say(lines...)
 }
 
 // runCommand handles a command before the login, and records its refusal. Options.Login records

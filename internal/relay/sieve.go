@@ -104,7 +104,7 @@ func (sieve) authenticate(c *client, mechanism string, initial []string) error {
 }
 
 // readSieve reads one line of a server. It turns literals into quoted strings.
-func readSieve(s *text) (response, error) {
+func readSieve(s *lineConn) (response, error) {
 	line, err := s.line()
 	if err != nil {
 		return response{}, err
@@ -143,7 +143,7 @@ func quoteAll(words []string) string {
 }
 
 // readCapabilities reads the capabilities of a server. Like challenges, they begin with a string.
-func readCapabilities(s *text) (lines []string, err error) {
+func readCapabilities(s *lineConn) (lines []string, err error) {
 	for len(lines) < maxResponse {
 		r, err := readSieve(s)
 		if err != nil || !r.challenge {
@@ -155,7 +155,7 @@ func readCapabilities(s *text) (lines []string, err error) {
 }
 
 func (sieve) open(s *server) ([]string, error) {
-	lines, err := readCapabilities(s.text)
+	lines, err := readCapabilities(s.lineConn)
 	if err != nil || !s.needsStartTLS() {
 		return lines, err
 	}
@@ -165,7 +165,7 @@ func (sieve) open(s *server) ([]string, error) {
 	if err := s.startTLS(); err != nil {
 		return nil, err
 	}
-	return readCapabilities(s.text)
+	return readCapabilities(s.lineConn)
 }
 
 func (sieve) login(_ context.Context, s *server, c *client) (response, error) {

@@ -93,7 +93,7 @@ func helloReply(greeting string, extensions []string) []string {
 }
 
 // readSMTP reads a response of one or more lines.
-func readSMTP(s *text) (r response, err error) {
+func readSMTP(s *lineConn) (r response, err error) {
 	for len(r.lines) < maxResponse {
 		line, err := s.line()
 		if err != nil {
@@ -111,7 +111,7 @@ func readSMTP(s *text) (r response, err error) {
 }
 
 func (p submission) open(s *server) ([]string, error) {
-	if err := expectGreeting(readSMTP(s.text)); err != nil {
+	if err := expectGreeting(readSMTP(s.lineConn)); err != nil {
 		return nil, err
 	}
 	if s.needsStartTLS() {

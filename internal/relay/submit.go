@@ -52,7 +52,7 @@ func (l *link) submit() (commands, replies func() error) {
 	replies = func() error {
 		defer close(answers)
 		for {
-			r, err := readSMTP(l.server.text)
+			r, err := readSMTP(l.server.lineConn)
 			if err != nil {
 				return err
 			}

@@ -8,14 +8,14 @@ import (
 	"github.com/starling-mail/starling/internal/tracing"
 )
 
-// An observer sees the bytes of a text.
+// An observer sees the bytes of a lineConn.
 type observer interface {
 	received(p []byte)
 	sending(p []byte)
 }
 
-// Read implements io.Reader for t.r.
-func (t *text) Read(p []byte) (int, error) {
+// Read is called by the buffered reader t.r.
+func (t *lineConn) Read(p []byte) (int, error) {
 	n, err := t.Conn.Read(p)
 	if n > 0 && t.observer != nil {
 		t.observer.received(p[:n])
@@ -23,7 +23,7 @@ func (t *text) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (t *text) Write(p []byte) (int, error) {
+func (t *lineConn) Write(p []byte) (int, error) {
 	if t.observer != nil {
 		t.observer.sending(p)
 	}
@@ -32,7 +32,7 @@ func (t *text) Write(p []byte) (int, error) {
 
 // Identity implements tracing.Conn.
 func (c *client) Identity() tracing.Identity {
-	id := tracing.Identity{Protocol: tracing.Protocol(c.o.Service), Address: c.remote, LoggedIn: c.passing.Load()}
+	id := tracing.Identity{Protocol: tracing.Protocol(c.o.Service), Address: c.remote, LoggedIn: c.loggedIn.Load()}
 	if id.LoggedIn {
 		s := c.session.Load()
 		id.User = s.User
@@ -43,12 +43,13 @@ func (c *client) Identity() tracing.Identity {
 
 // Label implements tracing.Conn.
 func (c *client) Label() (session, peer string) {
-	if c.passing.Load() {
+	if c.loggedIn.Load() {
 		session = c.session.Load().ID
 	}
 	return session, c.remote.String()
 }
 
+// tap returns nil unless the client is traced. A nil Tap ignores the bytes that it is given.
 func (c *client) tap() *tracing.Tap { return c.trace.Tap(c.srv.o.Trace, c) }
 
 func (c *client) received(p []byte) {
@@ -63,9 +64,9 @@ func (c *client) received(p []byte) {
 func (c *client) sending(p []byte) { c.tap().Responses(p) }
 
 // resumeTrace lets a trace that began during the connection show it from here on, unless a command
-// is in progress.
+// is in progress. It has no effect on a trace that shows the connection already.
 func (c *client) resumeTrace(tap *tracing.Tap) {
-	if c.passing.Load() {
+	if c.loggedIn.Load() {
 		_, between := c.session.Load().betweenCommands()
 		if !between {
 			return
@@ -89,7 +90,7 @@ func (s *server) Identity() tracing.Identity {
 	return tracing.Identity{
 		Protocol: tracing.Protocol(c.o.Service),
 		ToServer: true,
-		LoggedIn: c.passing.Load(),
+		LoggedIn: c.loggedIn.Load(),
 		For:      c.tap(),
 	}
 }

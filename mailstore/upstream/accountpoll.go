@@ -14,6 +14,9 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
+// This file has the polls of an accountWatcher, whose members and subscribers are explained in
+// accountwatcher.go.
+
 // intervalPerMailbox raises the shortest time between the polls of an account with many mailboxes,
 // because providers throttle users who send too many commands. Options.PollMax still applies.
 const intervalPerMailbox = 50 * time.Millisecond
@@ -32,9 +35,9 @@ type statusPoll struct {
 	names   map[string]bool // the mailboxes to ask for
 	fresh   []*subscriber   // they have not got their first reports
 
-	found    map[string]*conn.StatusData // a nil value: the mailbox exists, but its state is unknown
-	foreign  map[string]bool             // found only by pollForOthers
-	selected string                      // the connection reports this mailbox's changes itself
+	found        map[string]*conn.StatusData // a nil value: the mailbox exists, but its state is unknown
+	foreign      map[string]bool             // found only by pollForOthers
+	keepSelected string                      // it stays selected, and the connection reports its changes
 }
 
 // untilPoll returns the time until the next poll.
@@ -59,19 +62,21 @@ func (a *accountWatcher) pollAt(t time.Time) {
 // pollAfterInterval makes sure that a poll follows within the current interval. mu is held.
 func (a *accountWatcher) pollAfterInterval() {
 	due := time.Now().Add(a.interval)
-	if a.stop == nil {
+	running := a.stop != nil
+	if !running { // nextPoll is left from an earlier run
 		a.nextPoll = due
 	}
 	a.pollAt(due)
 }
 
-// poll lets ask run the next poll with a credential, and reports the mailboxes that have changed.
-func (a *accountWatcher) poll(ctx context.Context, credential *pool.Credential, ask func(*statusPoll) error) error {
+// poll runs the next poll, and reports the mailboxes that have changed. query asks the server, on a
+// connection of credential.
+func (a *accountWatcher) poll(ctx context.Context, credential *pool.Credential, query func(*statusPoll) error) error {
 	begun := time.Now()
 	a.releaseDropped()
 	p := a.beginPoll()
 	if p.all || len(p.names) > 0 {
-		if err := ask(p); err != nil {
+		if err := query(p); err != nil {
 			a.repeatPoll()
 			return err
 		}
@@ -172,13 +177,15 @@ func (a *accountWatcher) finishPoll(p *statusPoll, begun time.Time) []report {
 		sub.fresh = false
 	}
 	for _, m := range a.members {
-		status, exists := p.found[m.name]
-		if p.names[m.name] && m.name != p.selected && status == nil {
-			// Only the watcher can find out whether the mailbox has changed or is gone.
-			m.remind(nil)
+		if !p.names[m.name] {
+			continue
 		}
-		if p.names[m.name] {
-			m.hidden = !exists || p.foreign[m.name]
+		status, exists := p.found[m.name]
+		m.hidden = !exists || p.foreign[m.name]
+		stateUnknown := status == nil && m.name != p.keepSelected
+		if stateUnknown {
+			// Only a resync can find out whether the mailbox has changed or is gone.
+			m.remind(nil)
 		}
 	}
 
@@ -193,7 +200,7 @@ func (a *accountWatcher) finishPoll(p *statusPoll, begun time.Time) []report {
 	// Constant hints keep the server busy for at most half of the time.
 	a.restUntil = time.Now().Add(time.Since(begun))
 
-	// NOTIFY ends here and not with the last but one watcher, since clients often switch mailboxes.
+	// NOTIFY ends only at a poll, and not as soon as a member leaves: clients often switch mailboxes.
 	if !a.wantsNotify() {
 		a.notify = notifyOff
 	}
@@ -223,9 +230,8 @@ func (a *accountWatcher) compare(p *statusPoll) (reports []report, active bool) 
 		if status == nil || *status == known.status {
 			continue
 		}
-		// Courier invents a UIDVALIDITY for each STATUS until the mailbox is first selected.
-		known.status.UIDValidity = status.UIDValidity
-		if known.status.Has != 0 && *status != known.status {
+		polledBefore := known.status.Has != 0
+		if polledBefore && messagesDiffer(known.status, *status) {
 			active = true
 			known.reported = time.Now()
 		}
@@ -235,7 +241,14 @@ func (a *accountWatcher) compare(p *statusPoll) (reports []report, active bool) 
 	return reports, active
 }
 
-// interested reports whether a watcher or a subscriber wants reports of a mailbox. mu is held.
+// messagesDiffer compares two states of a mailbox without UIDVALIDITY, which Courier invents for
+// each STATUS until the mailbox is first selected.
+func messagesDiffer(before, after conn.StatusData) bool {
+	before.UIDValidity = after.UIDValidity
+	return before != after
+}
+
+// interested reports whether a member or a subscriber wants reports of a mailbox. mu is held.
 func (a *accountWatcher) interested(name string) bool {
 	return slices.ContainsFunc(a.subscribers, func(sub *subscriber) bool { return sub.wants(name) }) ||
 		slices.ContainsFunc(a.members, func(m *member) bool { return m.name == name })
@@ -268,15 +281,18 @@ func (a *accountWatcher) noteNotified(r report) {
 	}
 }
 
-// runWith is run on a connection for commands.
+// runWith calls run on a connection for commands.
 func (p *statusPoll) runWith(ctx context.Context, credential *pool.Credential) error {
-	return p.account.Run(ctx, pool.Want{Credential: credential}, true, func(c *conn.Conn) error { return p.run(ctx, c) })
+	const repeatable = true // a poll changes nothing
+	return p.account.Run(ctx, pool.Want{Credential: credential}, repeatable, func(c *conn.Conn) error {
+		return p.run(ctx, c)
+	})
 }
 
-// runBesideInbox is run for the connection with NOTIFY, on which INBOX stays selected. STATUS is
+// runBesideInbox calls run on the connection with NOTIFY, on which INBOX stays selected. STATUS is
 // not defined for the selected mailbox (RFC 9051 §6.3.11), so NOOP takes its place.
 func (p *statusPoll) runBesideInbox(ctx context.Context, c *conn.Conn) error {
-	p.selected = c.Selected().Name
+	p.keepSelected = c.Selected().Name
 	if err := conn.IgnoreRefusal(c.Do(ctx, &conn.Noop{})); err != nil {
 		return err
 	}
@@ -288,17 +304,18 @@ func (p *statusPoll) runBesideInbox(ctx context.Context, c *conn.Conn) error {
 func (p *statusPoll) run(ctx context.Context, c *conn.Conn) error {
 	p.found = map[string]*conn.StatusData{}
 	wanted := maps.Clone(p.names)
-	if p.all || len(wanted) > statusBatch && p.account.can(imap.CapListStatus) {
+	listIsShorter := len(wanted) > statusBatch && p.account.can(imap.CapListStatus)
+	if p.all || listIsShorter {
 		if err := p.list(ctx, c, wanted); err != nil {
 			return err
 		}
 	}
-	if wanted[p.selected] {
-		p.found[p.selected] = nil
+	if wanted[p.keepSelected] {
+		p.found[p.keepSelected] = nil
 	}
 	var missing []string
 	for name := range wanted {
-		if p.found[name] == nil && name != p.selected {
+		if p.found[name] == nil && name != p.keepSelected {
 			missing = append(missing, name)
 		}
 	}
@@ -327,7 +344,7 @@ func (p *statusPoll) list(ctx context.Context, c *conn.Conn, wanted map[string]b
 	var cmds []conn.Command
 	if p.account.can(imap.CapListStatus) {
 		list.Status = p.items()
-		if p.selected == "" {
+		if p.keepSelected == "" {
 			cmds = unselect(c, c.Selected().Name)
 		}
 	}

@@ -30,23 +30,23 @@ const (
 	openString door.Reason = "a string has no end"
 )
 
-// A text is a connection on which commands and responses are lines.
-type text struct {
+// A lineConn is a connection on which commands and responses are lines.
+type lineConn struct {
 	net.Conn
 	r        *bufio.Reader
 	observer observer // may be nil
 }
 
-func newText(c net.Conn) *text {
-	t := &text{Conn: c}
+func newLineConn(c net.Conn) *lineConn {
+	t := &lineConn{Conn: c}
 	t.r = bufio.NewReader(t)
 	return t
 }
 
 // line reads a line without its end.
-func (t *text) line() (string, error) { return t.lineUpTo(maxLine) }
+func (t *lineConn) line() (string, error) { return t.lineUpTo(maxLine) }
 
-func (t *text) lineUpTo(limit int) (string, error) {
+func (t *lineConn) lineUpTo(limit int) (string, error) {
 	var parts [][]byte // a growing buffer would leave garbage of several times the size
 	size := 0
 	for {
@@ -66,13 +66,13 @@ func (t *text) lineUpTo(limit int) (string, error) {
 }
 
 // say writes lines, each without its end.
-func (t *text) say(lines ...string) error {
+func (t *lineConn) say(lines ...string) error {
 	_, err := io.WriteString(t, strings.Join(lines, "\r\n")+"\r\n")
 	return err
 }
 
 // do sends a command and reads the response with read.
-func (t *text) do(command string, read func(*text) (response, error)) (response, error) {
+func (t *lineConn) do(command string, read func(*lineConn) (response, error)) (response, error) {
 	if err := t.say(command); err != nil {
 		return response{}, err
 	}
@@ -144,7 +144,7 @@ func expect(r response, err error) error {
 
 // readStrings splits a line of ManageSieve into its strings and words (RFC 5804 §1.2). It reads the
 // literals to which the line refers.
-func (t *text) readStrings(line string) ([]string, error) {
+func (t *lineConn) readStrings(line string) ([]string, error) {
 	var list []string
 	room := maxLine - len(line) // for literals and the lines after them
 	for {
@@ -190,7 +190,7 @@ func cutQuoted(line string) (content, rest string, err error) {
 
 // readLiteral reads the literal that a header such as {12+} announces, and the line after it. Both
 // together may have room bytes.
-func (t *text) readLiteral(header string, room int) (literal, next string, err error) {
+func (t *lineConn) readLiteral(header string, room int) (literal, next string, err error) {
 	digits, closed := strings.CutSuffix(header[1:], "}")
 	size, err := strconv.ParseUint(strings.TrimSuffix(digits, "+"), 10, 31)
 	if !closed || err != nil || int(size) > room {
