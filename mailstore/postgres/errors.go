@@ -23,6 +23,7 @@ const (
 	stateDiskFull      = "53100"
 	stateBadEncoding   = "22021"
 	stateShutdown      = "57P01" // the server has ended the connection: it shuts down, or an administrator has asked for it
+	stateNotAccepting  = "55000" // if it ends the connection: the database has ALLOW_CONNECTIONS false
 	stateFuture        = "22023" // of pg_xact_status: no such transaction yet
 )
 
@@ -80,11 +81,14 @@ func unanswered(err error) bool { return severed(err) && !has[unsent](err) }
 
 // failure wraps an error in a mailbox.Error of the right kind.
 func failure(op string, err error) error {
-	switch state := stateOf(err); {
+	state := stateOf(err)
+	switch {
 	case err == nil || has[*mailbox.Error](err):
 		return err
 	case state == stateDiskFull:
 		return mailbox.NoSpace(op, err)
+	case state == stateNotAccepting && severed(err):
+		return unavailable(op, err)
 	case has[*pgconn.PgError](err):
 		return &mailbox.Error{Kind: kindOf(state), Op: op, Err: err}
 	case severed(err) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded):
