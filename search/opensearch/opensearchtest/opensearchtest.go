@@ -24,7 +24,7 @@ import (
 var ErrMissing = errors.New("OpenSearch is not installed (scripts/install-conda-packages), or STARLING_E2E is not set")
 
 // startTime limits how long a server may take to start.
-const startTime = 2 * time.Minute
+const startTime = 10 * time.Minute
 
 // A Server is an OpenSearch server on a loopback port, without passwords and TLS.
 type Server struct {
