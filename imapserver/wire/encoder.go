@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,8 +19,8 @@ type Encoder struct {
 	inFetch bool // an item of the current FETCH response was appended
 }
 
-// maxQuoted is the length of the longest quoted string. Longer strings are sent as literals,
-// because some clients cannot read long lines.
+// maxQuoted is the length of the longest string that String quotes. Longer strings are sent as
+// literals, because some clients cannot read long lines.
 const maxQuoted = 1000
 
 // Raw appends s unchanged. It must be ASCII and follow the grammar.
@@ -30,6 +31,12 @@ func (e *Encoder) SP() { e.Buf = append(e.Buf, ' ') }
 
 // CRLF ends a response.
 func (e *Encoder) CRLF() { e.Buf = append(e.Buf, '\r', '\n') }
+
+// NIL appends NIL.
+func (e *Encoder) NIL() { e.Buf = append(e.Buf, "NIL"...) }
+
+// Number appends n in decimal.
+func (e *Encoder) Number(n uint64) { e.Buf = strconv.AppendUint(e.Buf, n, 10) }
 
 // writeList appends a list in parentheses. For each value it calls the function item, which appends
 // the value.
@@ -44,34 +51,25 @@ func writeList[T any](e *Encoder, list []T, item func(T)) {
 	e.Buf = append(e.Buf, ')')
 }
 
-// NIL appends NIL.
-func (e *Encoder) NIL() { e.Buf = append(e.Buf, "NIL"...) }
-
-// Number appends n in decimal.
-func (e *Encoder) Number(n uint64) { e.Buf = strconv.AppendUint(e.Buf, n, 10) }
-
 // String appends s as a quoted string, or as a literal if a quoted string cannot contain it.
 // Neither form may contain NUL (RFC 9051 §9, CHAR8), so NUL becomes "?".
 func (e *Encoder) String(s string) {
-	nul, ok := false, len(s) <= maxQuoted
-	high := false
+	var hasNUL, hasLineEnd, has8Bit bool
 	for i := range len(s) {
 		switch c := s[i]; {
 		case c == 0:
-			nul = true
+			hasNUL = true
 		case c == '\r' || c == '\n':
-			ok = false
+			hasLineEnd = true
 		case c >= utf8.RuneSelf:
-			high = true
+			has8Bit = true
 		}
 	}
-	if nul {
+	if hasNUL {
 		s = strings.ReplaceAll(s, "\x00", "?")
 	}
-	if high && (!e.UTF8 || !utf8.ValidString(s)) {
-		ok = false
-	}
-	if ok {
+	charsetAllowed := !has8Bit || (e.UTF8 && utf8.ValidString(s))
+	if charsetAllowed && !hasLineEnd && len(s) <= maxQuoted {
 		e.quoted(s)
 		return
 	}
@@ -127,17 +125,15 @@ func (e *Encoder) Mailbox(name string) {
 	// Modified UTF-7 is printable ASCII. Only quotes and backslashes need an escape.
 	for i := start; i < len(e.Buf); i++ {
 		if e.Buf[i] == '"' || e.Buf[i] == '\\' {
-			e.Buf = append(e.Buf, 0)
-			copy(e.Buf[i+1:], e.Buf[i:])
-			e.Buf[i] = '\\'
-			i++
+			e.Buf = slices.Insert(e.Buf, i, '\\')
+			i++ // past the escaped character
 		}
 	}
 	e.Buf = append(e.Buf, '"')
 }
 
-// LiteralHeader appends the header of a literal of n octets, or of a literal8, which may contain
-// NUL. The caller appends or writes the octets next.
+// LiteralHeader appends the header of a literal of n octets. If binary is set, it is a literal8,
+// which may contain NUL. The caller appends or writes the octets next.
 func (e *Encoder) LiteralHeader(n int64, binary bool) {
 	if binary {
 		e.Buf = append(e.Buf, '~')
