@@ -21,26 +21,31 @@ import (
 // A Server is an upstream IMAP server with its accounts in use. Any number of goroutines may use
 // it.
 type Server struct {
-	o               Options
-	limiter         dialLimiter
-	backoffs        userBackoffs
-	seed            maphash.Seed  // for Credential.Key
-	limit           limitState    // of connections from this node's address
+	o    Options
+	seed maphash.Seed // for Credential.Key
+
+	limiter  dialLimiter  // paces new connections, and knows whether the server is down
+	backoffs userBackoffs // of users for whom the server wants fewer requests
+	limit    limitState   // the server refuses further connections from this node's address
+
+	// A server at its capacity may delay connections instead of refusing them; see capacity.go.
 	fastestGreeting atomic.Int64  // a time.Duration; 0 before the first greeting
 	full            limitState    // the server has delayed a login; see fullMemory
 	shedding        *rate.Limiter // see shedRate
-	limitLines      seldom.Lines  // log lines about users' limits of connections
-	oddLines        seldom.Lines  // log lines about invalid responses
+
+	limitLines seldom.Lines // log lines about limits of connections
+	oddLines   seldom.Lines // log lines about invalid responses
 
 	opened, trusted, refused, failed, turnedAway, broken atomic.Uint64 // see mailstore.UpstreamStats
 
-	open       context.Context // ends with Close
-	end        context.CancelFunc
+	// For the goroutines of start.
+	open       context.Context    // lasts while the Server is open
+	end        context.CancelFunc // ends open
 	background sync.WaitGroup
 	starting   sync.Mutex // orders the calls of background.Go and end
 
 	mu       sync.Mutex
-	accounts map[string]*Account
+	accounts map[string]*Account // those in use, by name
 	closed   bool
 }
 
@@ -54,7 +59,8 @@ func New(o Options) *Server {
 		accounts: map[string]*Account{},
 	}
 	s.open, s.end = context.WithCancel(context.Background())
-	s.limiter.o, s.backoffs.o, s.backoffs.users = &s.o, &s.o, map[string]userBackoff{}
+	s.limiter = dialLimiter{o: &s.o}
+	s.backoffs = userBackoffs{o: &s.o, users: map[string]userBackoff{}}
 	return s
 }
 
@@ -77,11 +83,15 @@ func (s *Server) Login(ctx context.Context, name string, l Login) (*Account, err
 	if a := s.resume(name, l.Auth, &l.Remote); a != nil {
 		return a, nil
 	}
-	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, l.own(), &l, false) }
+
+	const additional = false // the client has no other connection to fall back on
+	dial := func() (*conn.Conn, error) { return s.connect(ctx, name, l.own(), &l, additional) }
 	c, err := s.dialWithRoom(ctx, name, l.Remote, roomForClient, dial)
 	existing := s.find(name)
 	if err != nil {
-		if existing != nil && !l.Verified && isPermanent(err) {
+		// With l.Verified, the server was not asked to verify l.Auth; see Login.own.
+		authRefused := isPermanent(err) && !l.Verified
+		if authRefused && existing != nil {
 			existing.OnRefused(l.Auth)
 		}
 		return nil, err
@@ -90,6 +100,13 @@ func (s *Server) Login(ctx context.Context, name string, l Login) (*Account, err
 	if !known && s.o.Accepted != nil {
 		s.o.Accepted(ctx, name, newFingerprint(l.Auth))
 	}
+	return s.admit(ctx, name, c, l)
+}
+
+// admit gives the login l and its connection to the account with this name, and returns the account
+// with one more holder. After an error, c is closed.
+func (s *Server) admit(ctx context.Context, name string, c *conn.Conn, l Login) (*Account, error) {
+	// An account can close meanwhile, for example if l revokes it. The next round adds a new one.
 	for ctx.Err() == nil {
 		a := s.holdOrAdd(name)
 		if a == nil {
@@ -129,7 +146,7 @@ func (s *Server) Resume(name string, auth conn.Auth) (*Account, bool) {
 	return a, a != nil
 }
 
-// resume is Resume for a client at remote; nil: at any address.
+// resume is Resume for a client at the address remote. If remote is nil, any address will do.
 func (s *Server) resume(name string, auth conn.Auth, remote *netip.Addr) *Account {
 	a := s.hold(name, func(a *Account) bool { return a.trusts(auth, remote) })
 	if a != nil {
@@ -173,11 +190,12 @@ func (s *Server) Close() {
 	defer s.background.Wait()
 	s.mu.Lock()
 	s.closed = true
-	open := s.accounts
+	inUse := s.accounts
 	s.accounts = map[string]*Account{}
 	s.mu.Unlock()
-	for _, a := range open {
-		a.close(true)
+	const leasedToo = true
+	for _, a := range inUse {
+		a.close(leasedToo)
 	}
 }
 
@@ -209,7 +227,8 @@ func (s *Server) Reachable() bool {
 	return false
 }
 
-// Check finds out in the background whether the server can be reached.
+// Check finds out in the background whether the server can be reached. It does nothing while
+// another attempt finds this out, or during the back-off after a failure.
 func (s *Server) Check() {
 	if !s.limiter.attempt() {
 		return
@@ -219,7 +238,9 @@ func (s *Server) Check() {
 		if err == nil {
 			c.Close()
 		}
-		s.endAttempt(err, err != nil && err != errPerAddress && s.open.Err() == nil)
+		closing := s.open.Err() != nil
+		serversFault := err != nil && err != errPerAddress && !closing
+		s.endAttempt(err, serversFault)
 	})
 }
 
