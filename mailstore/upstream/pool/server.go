@@ -31,6 +31,7 @@ type Server struct {
 	// A server at its capacity may delay connections instead of refusing them; see capacity.go.
 	fastestGreeting atomic.Int64  // a time.Duration; 0 before the first greeting
 	full            limitState    // the server has delayed a login; see fullMemory
+	penalty         limitState    // the server has refused a password; see penaltyMemory
 	shedding        *rate.Limiter // see shedRate
 
 	limitLines seldom.Lines // log lines about limits of connections
