@@ -64,7 +64,6 @@ func (t *tx) saveHidden(b *box, uids imap.UIDSet) {
 // clearHidden deletes the rows of some hidden messages. It leaves out mailboxes that a large change
 // is using.
 func (t *tx) clearHidden() (more bool, err error) {
-	const nextMessages = `SELECT uid, body FROM messages WHERE box = ? AND uid BETWEEN ? AND ? ORDER BY uid LIMIT ?`
 	var b box // the first one without a lock
 	err = t.rows(`SELECT box, uids FROM hidden`, func(r *sqlite3.Stmt) error {
 		if b.num == 0 && t.s.boxLocks.of(r.Int(0)) == nil {
@@ -76,6 +75,12 @@ func (t *tx) clearHidden() (more bool, err error) {
 	if err != nil || b.num == 0 {
 		return false, err
 	}
+	return true, t.dropHidden(&b)
+}
+
+// dropHidden deletes the rows of some hidden messages of a box.
+func (t *tx) dropHidden(b *box) error {
+	const nextMessages = `SELECT uid, body FROM messages WHERE box = ? AND uid BETWEEN ? AND ? ORDER BY uid LIMIT ?`
 	var gone imap.UIDSet
 	var bodies []int64
 	for _, r := range b.hidden {
@@ -91,7 +96,7 @@ func (t *tx) clearHidden() (more bool, err error) {
 			return nil
 		}, b.num, uint32(r.Start), uint32(r.Stop), room)
 		if err != nil {
-			return false, err
+			return err
 		}
 		gone = append(gone, r)
 	}
@@ -99,6 +104,6 @@ func (t *tx) clearHidden() (more bool, err error) {
 	for _, body := range bodies {
 		t.release(body)
 	}
-	t.reveal(&b, gone)
-	return true, nil
+	t.reveal(b, gone)
+	return nil
 }

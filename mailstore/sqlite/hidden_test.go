@@ -2,11 +2,13 @@ package sqlite
 
 import (
 	"testing"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/mailstore"
 )
 
 // TestHiddenOriginals renames INBOX and deletes a mailbox before maintenance has removed the hidden
@@ -121,5 +123,49 @@ func TestBackupDuringMove(t *testing.T) {
 	}
 	if len(body(t, copied, from, 100)) < 400 || len(body(t, s, to, 100)) < 400 {
 		t.Error("a body is missing")
+	}
+}
+
+// TestHiddenOriginalsAreNotKept: a deleted mailbox still has the hidden originals of a large MOVE when
+// it must shrink. They were never counted as kept messages.
+func TestHiddenOriginalsAreNotKept(t *testing.T) {
+	s, a, inbox, box := crowd(t, Options{DeletedRetention: time.Hour}, 100)
+	s.stop() // otherwise the maintenance at the start may remove the originals too soon
+	s.tasks.Wait()
+	move := func(from, to mailbox.ID, n int) {
+		t.Helper()
+		l := written(t, s, from, to, true, n)
+		if err := s.writeFor(t.Context(), l.lock, l.op, func(t *tx) error {
+			_, err := l.finish(t)
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+		s.boxLocks.end(l.lock)
+	}
+	move(inbox, box, 100)
+	move(box, inbox, 60)
+	if err := s.Delete(t.Context(), a, "to"); err != nil {
+		t.Fatal(err)
+	}
+
+	for more, need := true, int64(1); more; { // as on a full disk: one message must go
+		var freed int64
+		if err := s.write(t.Context(), "test", func(t *tx) (err error) {
+			more, freed, err = t.clearKept("test", need)
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+		need -= freed
+	}
+	if err := s.Maintain(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if list := check(t, s, false); len(list) > 0 {
+		t.Errorf("check: %+v", list)
+	}
+	if kept, err := mailstore.KeptUsage(t.Context(), s, a); err != nil || kept.Messages != 39 {
+		t.Errorf("kept: %+v, %v", kept, err)
 	}
 }

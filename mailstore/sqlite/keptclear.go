@@ -75,16 +75,22 @@ func (s *Store) clearKept(ctx context.Context) error {
 // clearKept does one step for the mailbox with the oldest kept messages. It deletes messages whose
 // retention is over, and further ones until need bytes are freed.
 func (t *tx) clearKept(op string, need int64) (more bool, freed int64, err error) {
+	const oldestBox = `SELECT box, account, deleted, since, ` + hiddenColumn + ` FROM kept m ORDER BY since LIMIT 1`
 	var num, acct, deleted, since int64
-	found := t.row(`SELECT box, account, deleted, since FROM kept ORDER BY since LIMIT 1`, func(r *sqlite3.Stmt) {
+	var hidden imap.UIDSet
+	found := t.row(oldestBox, func(r *sqlite3.Stmt) {
 		num = r.Int(0)
 		acct = r.Int(1)
 		deleted = r.Int(2)
 		since = r.Int(3)
+		hidden = hiddenUIDs(r.Bytes(4))
 	})
 	before := t.now.Add(-t.s.o.DeletedRetention).Unix()
 	if !found || since > before && need <= 0 {
 		return false, 0, nil
+	}
+	if len(hidden) > 0 { // these rows of a deleted mailbox are not counted as kept
+		return true, 0, t.dropHidden(&box{num: num, hidden: hidden})
 	}
 	if since == 0 {
 		excess, err := t.keptExcess(acct)
