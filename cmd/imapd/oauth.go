@@ -3,14 +3,17 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/tokenfile"
 )
 
@@ -125,7 +128,11 @@ func (a *app) removeGrant(user string) error {
 }
 
 func (a *app) removeTokenFile(ctx context.Context, file string) error {
-	revoked, err := tokenfile.Remove(ctx, file)
+	dirs, err := a.serverTokenDirs()
+	if err != nil {
+		return fmt.Errorf("%s stays, because the server may have saved its current refresh token: %w", file, err)
+	}
+	revoked, err := tokenfile.Remove(ctx, file, dirs...)
 	if err != nil {
 		return withRemedy(err)
 	}
@@ -134,6 +141,29 @@ func (a *app) removeTokenFile(ctx context.Context, file string) error {
 		removed.Reason = "the file names no provider with a revocation endpoint"
 	}
 	return a.tellRemoved(file, removed)
+}
+
+// serverTokenDirs returns the directory in which the server saves the renewed tokens of read-only
+// files, if there is one. Without --config, a user needs neither a server nor the right to its files.
+func (a *app) serverTokenDirs() ([]string, error) {
+	optional := a.configFile == defaultConfigFile
+	dataDir, _, err := config.ServerPaths(a.configFile)
+	if err == nil {
+		_, err = os.Stat(dataDir + "/.") // needs the right to enter the directory
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, nil
+		}
+	}
+	switch {
+	case err == nil:
+		return []string{dataDir}, nil
+	case optional && errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case optional && errors.Is(err, fs.ErrPermission):
+		fmt.Fprintf(a.stderr, "warning: if the server has saved a renewed token of this file, it stays: %v\n", err)
+		return nil, nil
+	}
+	return nil, err
 }
 
 func (a *app) tellRemoved(name string, removed admin.RemovedGrant) error {

@@ -16,13 +16,10 @@ import (
 
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/cafile"
-	"github.com/starling-mail/starling/internal/httpclient"
 	"github.com/starling-mail/starling/internal/oauthprovider"
 )
 
 const (
-	// connectTimeout limits connecting to a provider. Nothing is lost if that fails.
-	connectTimeout = 5 * time.Second
 	// requestTimeout limits the requests that can safely be repeated.
 	requestTimeout = 10 * time.Second
 	// discoveryLife is how long the endpoints of a provider are remembered.
@@ -46,19 +43,7 @@ func newProvider(settings config.UpstreamOAuth) (*provider, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ca_file: %w", err)
 	}
-	client := httpclient.New(httpclient.Options{ConnectTimeout: connectTimeout, RenewedRoots: roots})
-	client.Transport = singleUse{client.Transport}
-	return &provider{settings: settings, client: client}, nil
-}
-
-// singleUse makes a connection for each request. A handshake shows that the provider is alive before
-// it gets a refresh token, whereas a request on a dead connection has an unknown outcome.
-type singleUse struct{ transport http.RoundTripper }
-
-func (t singleUse) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Close = true
-	return t.transport.RoundTrip(r)
+	return &provider{settings: settings, client: oauthprovider.NewClient(roots)}, nil
 }
 
 // resolve returns the endpoints. While discovery fails, the previous ones stay in use.

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/internal/atomicfile"
@@ -72,7 +73,10 @@ func Write(path string, g Grant) error {
 
 // Remove revokes the grant in a token file, and deletes the file. It reports false if the provider
 // has no revocation endpoint, or the file names no provider. After an error the file stays.
-func Remove(ctx context.Context, path string) (revoked bool, err error) {
+//
+// It also revokes and deletes the file's renewed tokens in the user's state directory and in
+// stateDirs (see File.SaveIn).
+func Remove(ctx context.Context, path string, stateDirs ...string) (revoked bool, err error) {
 	file, err := lock(path)
 	if err != nil {
 		return false, err
@@ -82,36 +86,66 @@ func Remove(ctx context.Context, path string) (revoked bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	r := &refresher{path: path}
-	refreshToken, err := r.load(c)
+	tokens, files, err := savedTokens(c, stateDirs)
 	if err != nil {
 		return false, err
 	}
-	err = revoke(ctx, c, refreshToken)
+	if len(tokens) == 0 {
+		tokens = []string{c.RefreshToken}
+	}
+	err = revoke(ctx, c, tokens)
 	if err != nil && !errors.Is(err, oauthprovider.ErrNoRevocation) {
 		return false, fmt.Errorf("%s stays, because its grant was not revoked: %w", path, err)
 	}
 	revoked = err == nil
-	if refreshToken != c.RefreshToken {
-		err = r.removeState(c)
-		if err != nil {
+	for _, saved := range files {
+		err = os.Remove(saved)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // two directories may be the same
 			return revoked, err
 		}
 	}
 	return revoked, os.Remove(target(path))
 }
 
-func revoke(ctx context.Context, c *credentials, refreshToken string) error {
+// savedTokens returns the successors of c.RefreshToken, and their files. There may be several, and
+// it is unknown which one is current.
+func savedTokens(c *credentials, stateDirs []string) (tokens, files []string, err error) {
+	const usersDirectory = ""
+	for _, dir := range slices.Concat([]string{usersDirectory}, stateDirs) {
+		r := &refresher{stateDir: dir}
+		token, err := r.load(c)
+		if err != nil {
+			return nil, nil, err
+		}
+		if token == c.RefreshToken {
+			continue
+		}
+		path, err := r.statePath(c)
+		if err != nil {
+			return nil, nil, err
+		}
+		tokens = append(tokens, token)
+		files = append(files, path)
+	}
+	return tokens, files, nil
+}
+
+func revoke(ctx context.Context, c *credentials, refreshTokens []string) error {
 	if c.Provider == "" {
 		return oauthprovider.ErrNoRevocation
 	}
 	client := newHTTPClient()
-	defer client.CloseIdleConnections()
 	provider, err := c.provider().Resolve(ctx, client)
 	if err != nil {
 		return err
 	}
-	return provider.Revoke(ctx, client, c.ClientID, c.ClientSecret, refreshToken)
+	for _, token := range refreshTokens {
+		err = provider.Revoke(ctx, client, c.ClientID, c.ClientSecret, token)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readGrant reads a token file that has a refresh token.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -27,6 +28,7 @@ import (
 // used. oauth2.ReuseTokenSource makes one call at a time.
 type refresher struct {
 	ctx      context.Context
+	client   *http.Client // also in ctx, for package oauth2
 	path     string
 	stateDir string // empty: the user's state directory
 	// elsewhere, if not nil, gets the path of a new refresh token that is not in the file.
@@ -66,7 +68,7 @@ func (r *refresher) Token() (*oauth2.Token, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w (make the file and its directory writable; the grant is unharmed)", errNotSaved, err)
 	}
-	token, err := refresh(r.ctx, c, current)
+	token, err := r.refresh(c, current)
 	if err != nil {
 		return nil, err
 	}
@@ -120,18 +122,57 @@ func checkReplaceable(path string) error {
 }
 
 // refresh asks the provider. oauth2.Config would leave out the scope, which Microsoft needs.
-func refresh(ctx context.Context, c *credentials, refreshToken string) (*oauth2.Token, error) {
+func (r *refresher) refresh(c *credentials, refreshToken string) (*oauth2.Token, error) {
 	config := clientcredentials.Config{
 		ClientID:       c.ClientID,
 		ClientSecret:   c.ClientSecret,
 		TokenURL:       c.TokenURL,
 		Scopes:         strings.Fields(c.Scope),
 		EndpointParams: url.Values{"grant_type": {"refresh_token"}, "refresh_token": {refreshToken}},
+		AuthStyle:      r.authStyle(c),
 	}
+	if config.AuthStyle != oauth2.AuthStyleAutoDetect {
+		return config.Token(r.ctx)
+	}
+
+	// Package oauth2 would try the second style after any error, even if the token is spent.
+	config.AuthStyle = oauth2.AuthStyleInHeader
+	token, err := config.Token(r.ctx)
+	if !refusesClient(err) {
+		return token, err
+	}
+	config.AuthStyle = oauth2.AuthStyleInParams
+	return config.Token(r.ctx)
+}
+
+// authStyle returns the client's style of authentication, or AuthStyleAutoDetect if it is unknown.
+func (r *refresher) authStyle(c *credentials) oauth2.AuthStyle {
 	if c.ClientSecret == "" { // a public client has no password for HTTP
-		config.AuthStyle = oauth2.AuthStyleInParams
+		return oauth2.AuthStyleInParams
 	}
-	return config.Token(ctx)
+	provider, err := c.provider().Resolve(r.ctx, r.client)
+	if err != nil { // the file names no provider, or discovery fails
+		return oauth2.AuthStyleAutoDetect
+	}
+	return provider.Endpoint(c.ClientSecret).AuthStyle
+}
+
+// refusesClient reports whether the provider has refused a request without using its refresh token,
+// perhaps for the style of authentication. Providers differ in their codes for that.
+func refusesClient(err error) bool {
+	refusal, refused := errors.AsType[*oauthprovider.Error](oauthprovider.Explain(err))
+	if !refused {
+		return false
+	}
+	switch refusal.Code {
+	case "invalid_grant", "server_error", "temporarily_unavailable":
+		return false
+	}
+	switch refusal.Status {
+	case http.StatusOK, http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden:
+		return true
+	}
+	return false
 }
 
 // lock waits until no other process refreshes with this file: providers may revoke a grant whose
@@ -198,6 +239,7 @@ func (r *refresher) removeState(c *credentials) error {
 func (r *refresher) save(text string, c *credentials, renewed string) error {
 	fileErr := rewrite(r.path, text, renewed)
 	if fileErr == nil {
+		_ = r.removeState(c) // there is one only if the file was read-only before
 		return nil
 	}
 	path, err := r.statePath(c)

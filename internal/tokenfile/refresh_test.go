@@ -210,3 +210,16 @@ func TestReadToken(t *testing.T) {
 		}
 	}
 }
+
+// A token in the state directory could no longer be found, and some providers keep old ones valid.
+func TestFileBecomesWritable(t *testing.T) {
+	p := newProvider(t, plainForm, 0o400)
+	p.must(p.run())
+	p.must(os.Chmod(p.file, 0o600))
+	p.must(p.run())
+	saved, err := os.ReadDir(p.stateDir)
+	if err != nil || len(saved) != 0 {
+		t.Errorf("saved tokens: %v, %v", saved, err)
+	}
+	p.must(p.run())
+}

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/oauth2/jwt"
 
-	"github.com/starling-mail/starling/internal/httpclient"
 	"github.com/starling-mail/starling/internal/oauthprovider"
 	"github.com/starling-mail/starling/internal/textfile"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -58,7 +57,9 @@ func Open(path string) (*File, error) {
 }
 
 func newHTTPClient() *http.Client {
-	return httpclient.New(httpclient.Options{Timeout: requestTimeout, FollowRedirects: true})
+	client := oauthprovider.NewClient(nil)
+	client.Timeout = requestTimeout
+	return client
 }
 
 // SaveIn names the directory for renewed refresh tokens if the file is read-only. The default is
@@ -134,6 +135,9 @@ func (f *File) Token(ctx context.Context, user string) (string, error) {
 		const signIn = ` Run "imapd oauth login %s --token-file %s" with the flags of the first sign-in.`
 		remedy += fmt.Sprintf(signIn, f.credentials.User, f.path)
 	}
+	if refused && refusal.Status >= http.StatusMultipleChoices && refusal.Status < http.StatusBadRequest {
+		remedy = `Secrets follow no redirect: give the provider's final URL as "token_url".`
+	}
 	if remedy != "" {
 		return "", fmt.Errorf("%w (%s)", err, remedy)
 	}
@@ -196,7 +200,7 @@ func (f *File) newSource(ctx context.Context, user string) oauth2.TokenSource {
 		}
 		return config.TokenSource(ctx)
 	case c.RefreshToken != "":
-		r := &refresher{ctx: ctx, path: f.path, stateDir: f.stateDir, elsewhere: f.elsewhere}
+		r := &refresher{ctx: ctx, client: f.client, path: f.path, stateDir: f.stateDir, elsewhere: f.elsewhere}
 		return oauth2.ReuseTokenSource(nil, r)
 	}
 	config := clientcredentials.Config{
