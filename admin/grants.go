@@ -95,6 +95,9 @@ type RemoveGrant struct {
 }
 
 func (o RemoveGrant) do(ctx context.Context, s *Service) (RemovedGrant, error) {
+	if grant.IsPlaceholder(o.User) {
+		return s.Grants.Remove(ctx, o.User)
+	}
 	name, err := s.grantUser(o.User)
 	if err != nil {
 		return RemovedGrant{}, err

@@ -232,6 +232,8 @@ client_id = "id"
 	oauth(0, "ada@example.org  m365      own    ok", "list")
 	oauth(0, `"revoked": false`, "remove ada --json")
 	oauth(exitFailure, "there is no OAuth grant", "remove ada")
+	placeholder := "damaged-" + strings.Repeat("1", 32) // it must not get the default domain
+	oauth(exitFailure, placeholder+": there is no OAuth grant", "remove "+placeholder)
 }
 
 func TestQuickstartServerFlags(t *testing.T) {

@@ -119,7 +119,7 @@ func (keys keyring) open(user string, box sealed) (s secrets, err error) {
 		}
 		plain, err := k.aead.Open(nil, nil, box.Data, []byte(user))
 		if err != nil || json.Unmarshal(plain, &s) != nil {
-			return s, errors.New("the stored grant is damaged")
+			return s, errors.New(damagedDetail)
 		}
 		return s, nil
 	}

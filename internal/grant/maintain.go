@@ -189,7 +189,7 @@ func (s *Service) refreshUnused() {
 	}
 	down := make(map[string]bool) // by upstream
 	for _, r := range all {
-		if r.Delegate != "" {
+		if !r.hasSecrets() {
 			continue
 		}
 		s.reseal(r, keys)

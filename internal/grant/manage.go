@@ -75,7 +75,7 @@ func (s *Service) keysForPut(ctx context.Context) (keyring, error) {
 	}
 	path := c.Proxy.OAuthKeyFile
 	for _, r := range all {
-		if r.Delegate == "" {
+		if r.hasSecrets() {
 			const text = "proxy.oauth_key_file: %s does not exist, but the store has grants that need it: " +
 				"restore the file; if it is lost, create another one with %s, and sign in again for each user"
 			return nil, refuse(mailbox.Cannot, text, path, newKeyCommand(path))
@@ -94,7 +94,7 @@ func (s *Service) keysForPut(ctx context.Context) (keyring, error) {
 func checkSharedKey(keys keyring, all map[string]*record) error {
 	foreign := 0
 	for _, r := range all {
-		if r.Delegate != "" {
+		if !r.hasSecrets() {
 			continue
 		}
 		_, err := keys.open(r.User, r.Secrets)
@@ -158,7 +158,7 @@ func (s *Service) Delegate(ctx context.Context, user, delegate string) error {
 	if err != nil {
 		return err
 	}
-	if own != nil && own.Delegate == "" { // it would stay valid at the provider, and others may use it
+	if own != nil && own.hasSecrets() { // it would stay valid at the provider, and others may use it
 		return refuse(mailbox.AlreadyExists, `%s has a grant of its own: run "imapd oauth remove %[1]s" first`, user)
 	}
 	token, err := s.token(ctx, delegate, "")
@@ -209,21 +209,26 @@ type Removed struct {
 }
 
 // Remove deletes a user's grant, and then asks the provider to revoke it. All nodes end the clients
-// that depend on it. The error is of kind NonExistent if there is no grant.
+// that depend on it. The error is of kind NonExistent if there is no grant. user may be the
+// placeholder of a damaged grant.
 func (s *Service) Remove(ctx context.Context, user string) (Removed, error) {
 	none := &mailbox.Error{Kind: mailbox.NonExistent, Op: user, Text: Missing.describe()}
 	if s == nil || s.o.Entries == nil {
 		return Removed{}, none
 	}
+	account, byPlaceholder := parsePlaceholder(user)
+	if !byPlaceholder {
+		account = accountOf(user)
+	}
 	var r *record
-	remove := func(old []byte) (value []byte, events []mailbox.Event, err error) {
-		r, err = decode(old)
-		if r == nil {
+	remove := func(old []byte) ([]byte, []mailbox.Event, error) {
+		r = decode(account, old)
+		if r == nil || byPlaceholder && !r.damaged { // its user may have signed in again
 			return nil, nil, none
 		}
-		return nil, changed(user), err
+		return nil, changed(user), nil
 	}
-	err := s.o.Entries.ChangeEntry(ctx, entryKind, accountOf(user), "", remove)
+	err := s.o.Entries.ChangeEntry(ctx, entryKind, account, "", remove)
 	if err != nil || r.Delegate != "" {
 		return Removed{}, err
 	}
@@ -241,6 +246,9 @@ func (s *Service) Remove(ctx context.Context, user string) (Removed, error) {
 
 // revoke returns Removed.Reason.
 func (s *Service) revoke(ctx context.Context, r *record) (reason string) {
+	if r.damaged {
+		return damagedDetail
+	}
 	u := s.upstreamOf(r.User)
 	if u == nil || unfit(r, u, r.User) != nil {
 		return "the configuration no longer has its provider"

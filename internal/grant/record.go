@@ -32,7 +32,13 @@ type record struct {
 
 	Attempts int   `json:"attempts,omitempty"` // completed refreshes, failed ones too
 	Lease    lease `json:"lease,omitzero"`
+
+	// damaged means that the entry cannot be decoded. Then only User is set, and may be a placeholder.
+	damaged bool
 }
+
+// hasSecrets reports whether the record is a user's own grant, which needs a key.
+func (r *record) hasSecrets() bool { return r.Delegate == "" && !r.damaged }
 
 // clientOf identifies the provider and the application, to which alone a grant's tokens may be sent.
 func clientOf(o *config.UpstreamOAuth) string {
@@ -47,13 +53,17 @@ func accountOf(user string) (id mailbox.AccountID) {
 	return id
 }
 
-// decode returns nil if there is no entry.
-func decode(value []byte) (*record, error) {
+// decode returns the record in the entry of an account, or nil if there is no entry.
+func decode(account mailbox.AccountID, value []byte) *record {
 	if len(value) == 0 {
-		return nil, nil
+		return nil
 	}
 	r := new(record)
-	return r, json.Unmarshal(value, r)
+	err := json.Unmarshal(value, r)
+	if err != nil || accountOf(r.User) != account {
+		return damagedRecord(account, value)
+	}
+	return r
 }
 
 // read returns a user's record, or nil.
@@ -62,10 +72,10 @@ func (s *Service) read(ctx context.Context, user string) (*record, error) {
 	if err != nil || len(entries) == 0 {
 		return nil, err
 	}
-	return decode(entries[0].Value)
+	return decode(accountOf(user), entries[0].Value), nil
 }
 
-// readAll returns all records by their users.
+// readAll returns all records by their users, the damaged ones too.
 func (s *Service) readAll(ctx context.Context) (map[string]*record, error) {
 	all := make(map[string]*record)
 	if s.o.Entries == nil {
@@ -75,10 +85,7 @@ func (s *Service) readAll(ctx context.Context) (map[string]*record, error) {
 		if err != nil {
 			return nil, err
 		}
-		r, err := decode(e.Value)
-		if err != nil {
-			return nil, err
-		}
+		r := decode(e.Account, e.Value)
 		all[r.User] = r
 	}
 	return all, nil
@@ -91,11 +98,8 @@ var errConflict = errors.New("the grant has changed meanwhile")
 // once, and returns false to end with errConflict.
 func (s *Service) update(ctx context.Context, seen *record, change func(*record) bool) error {
 	return s.o.Entries.ChangeEntry(ctx, entryKind, accountOf(seen.User), "", func(old []byte) ([]byte, []mailbox.Event, error) {
-		r, err := decode(old)
-		if err != nil {
-			return nil, nil, err
-		}
-		if r == nil || r.ID != seen.ID {
+		r := decode(accountOf(seen.User), old)
+		if r == nil || r.damaged || r.ID != seen.ID {
 			return nil, nil, errConflict
 		}
 		hadEnded := stateOf(r.Failure).NeedsSignIn()

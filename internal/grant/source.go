@@ -212,6 +212,8 @@ func unfit(r *record, u *config.Upstream, user string) *Failure {
 	switch {
 	case r == nil || r.Delegate != "":
 		return &Failure{State: Missing, User: user}
+	case r.damaged:
+		return &Failure{State: Missing, User: user, Detail: damagedDetail}
 	case r.Client != clientOf(&u.OAuth):
 		return &Failure{State: Missing, User: user, Detail: "the stored grant is for another provider, issuer or client_id"}
 	}

@@ -15,7 +15,7 @@ import (
 // A Status describes a grant, or an application's credentials. It has no secrets.
 type Status struct {
 	User        string    `json:"user,omitempty"`     // empty for an application as a whole
-	Upstream    string    `json:"upstream,omitempty"` // empty if the grant is unused
+	Upstream    string    `json:"upstream,omitempty"` // empty if the grant is unused, or its user is unknown
 	Delegate    string    `json:"delegate,omitempty"`
 	Application bool      `json:"application,omitempty"`
 	State       State     `json:"state"`
@@ -55,6 +55,10 @@ func (s *Service) describe(all map[string]*record) map[string]Status {
 	found := make(map[string]Status, len(all))
 	keys, keyErr := s.keys()
 	for _, r := range all {
+		if IsPlaceholder(r.User) {
+			found[r.User] = placeholderStatus(r.User)
+			continue
+		}
 		st := Status{User: r.User, Delegate: r.Delegate, State: Unused, Created: r.Created, id: r.ID}
 		u := s.upstreamOf(r.User)
 		if u == nil || u.OAuth.Application {
@@ -273,11 +277,12 @@ func (s *Service) Problems() (list []Problem) {
 		if st.State == OK || st.State == Unused {
 			continue
 		}
-		i := slices.IndexFunc(list, func(p Problem) bool { return p.Upstream == st.Upstream && p.State == st.State })
+		upstream := cmp.Or(st.Upstream, "(unknown)")
+		i := slices.IndexFunc(list, func(p Problem) bool { return p.Upstream == upstream && p.State == st.State })
 		if i < 0 {
 			i = len(list)
 			list = append(list, Problem{
-				Upstream: st.Upstream,
+				Upstream: upstream,
 				State:    st.State,
 				Detail:   st.Detail,
 				Remedy:   st.Remedy,

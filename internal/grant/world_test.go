@@ -12,7 +12,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -213,20 +212,20 @@ func (w *world) EntriesOf(_ context.Context, _ string, account mailbox.AccountID
 	case w.entries[account] == nil:
 		return nil, nil
 	}
-	return []mailstore.Entry{{Value: w.entries[account]}}, nil
+	return []mailstore.Entry{{Account: account, Value: w.entries[account]}}, nil
 }
 
 func (w *world) EachEntry(context.Context, string) iter.Seq2[mailstore.Entry, error] {
 	return func(yield func(mailstore.Entry, error) bool) {
 		w.mu.Lock()
-		values, down := slices.Collect(maps.Values(w.entries)), w.storeDown
+		values, down := maps.Clone(w.entries), w.storeDown
 		w.mu.Unlock()
 		if down {
 			yield(mailstore.Entry{}, errStore)
 			return
 		}
-		for _, value := range values {
-			if !yield(mailstore.Entry{Value: value}, nil) {
+		for account, value := range values {
+			if !yield(mailstore.Entry{Account: account, Value: value}, nil) {
 				return
 			}
 		}
