@@ -198,15 +198,21 @@ func TestBridgeServesPhones(t *testing.T) {
 	b := startBridge(t, "")
 	b.signIn()
 	operate(b, admin.AddDevice{User: bridgedUser, Device: push.Device{Kind: push.Ntfy, Topic: "adas-phone", Folders: []string{mailbox.Inbox}}})
-	testwait.Until(t, "a mail makes a notice", func() bool { // the first ones may come before the watch
-		b.deliver(bridgedUser)
-		select {
-		case notice := <-b.cloud.phones:
-			return strings.Contains(notice, "adas-phone")
-		case <-time.After(time.Second):
-			return false
-		}
+	testwait.Until(t, "the watch has begun", func() bool {
+		stats := b.watches.Stats()
+		return stats.Accounts == 1 && stats.Looks > 0 && stats.Failing == 0
 	})
+
+	// Only one mail: each further one would postpone the notice.
+	b.deliver(bridgedUser)
+	select {
+	case notice := <-b.cloud.phones:
+		if !strings.Contains(notice, "adas-phone") {
+			t.Errorf("the notice has another topic: %q", notice)
+		}
+	case <-time.After(testTimeout):
+		t.Errorf("no notice; the watches: %+v, %v", b.watches.Stats(), b.watches.Failures())
+	}
 }
 
 func TestBridgeReplacesConnections(t *testing.T) {
