@@ -113,9 +113,10 @@ func (w *waiter) awaitLocalTurn(ctx context.Context) error {
 		if f := w.repeated(w.attempt, now); f != nil {
 			return w.awaitRepetition(ctx, f, now)
 		}
-		next := w.nextTurn(now)
+		known := w.o.Logins.Known(w.attempt.user, w.attempt.from)
+		next := w.nextTurn(known, now)
 		if !next.at.After(now) {
-			w.start(now)
+			w.start(known, now)
 			return nil
 		}
 		if next.subject != awaited {
@@ -142,7 +143,8 @@ func (w *waiter) awaitRepetition(ctx context.Context, f *failures, now time.Time
 	return pause.Sleep(ctx, at.Sub(now))
 }
 
-// subjects returns the subjects that can delay an attempt.
+// subjects returns the subjects that can delay an attempt. known means that the user has logged in
+// from the attempt's address before.
 func (a *attempt) subjects(known bool) []subject {
 	var list []subject
 	if a.user != "" {
@@ -158,8 +160,7 @@ func (a *attempt) subjects(known bool) []subject {
 }
 
 // nextTurn returns the latest of the turns that the attempt's subjects allow.
-func (w *waiter) nextTurn(now time.Time) turn {
-	known := w.o.Logins.Known(w.attempt.user, w.attempt.from)
+func (w *waiter) nextTurn(known bool, now time.Time) turn {
 	var latest turn
 	for _, s := range w.attempt.subjects(known) {
 		next := turn{subject: s}
@@ -243,9 +244,8 @@ func (w *waiter) awaitTurn(ctx context.Context, next turn, now time.Time) error 
 
 // start counts the attempt as in progress. In a cluster, it also prepares the lease that the
 // attempt needs for its subjects with a delay.
-func (w *waiter) start(now time.Time) {
+func (w *waiter) start(known bool, now time.Time) {
 	a := w.attempt
-	known := w.o.Logins.Known(a.user, a.from)
 	a.running = a.subjects(known)
 	var terms []logins.Term
 	for _, s := range a.running {

@@ -67,9 +67,10 @@ func (c *conn) greet(why park.Reason) error {
 			return err
 		}
 	}
+	growStack() // not earlier: thousands of clients may wait for their handshake
 	c.enc.Begin("", imap.StatusResponseTypeOK)
 	c.enc.Raw("[")
-	c.enc.Capability(c.capabilities())
+	c.writeCapabilities()
 	c.enc.Raw("] ")
 	c.enc.Text("Starling ready")
 	return c.serve(why)

@@ -57,12 +57,21 @@ var offered = []struct {
 	{mailstore.QuotaRoots, []imap.Cap{"QUOTA", "QUOTA=RES-STORAGE", "QUOTA=RES-MESSAGE", "QUOTA=RES-MAILBOX"}},
 }
 
-// capabilities returns the capabilities offered in the current state (RFC 9051 §6.1.1).
-func (c *conn) capabilities() []imap.Cap {
-	caps := []imap.Cap{"IMAP4rev1", "IMAP4rev2", "ID", "SASL-IR", "LITERAL+", "ENABLE", "LANGUAGE"}
-	if c.lacks(mailstore.Rev2) {
-		caps = slices.Delete(caps, 1, 2)
+// usualCapabilities is the length up to which a list of capabilities needs no allocation.
+const usualCapabilities = 96
+
+// writeCapabilities writes the capabilities offered in the current state (RFC 9051 §6.1.1).
+func (c *conn) writeCapabilities() {
+	caps := make([]imap.Cap, 0, usualCapabilities)
+	c.enc.Capability(c.appendCapabilities(caps))
+}
+
+func (c *conn) appendCapabilities(caps []imap.Cap) []imap.Cap {
+	caps = append(caps, "IMAP4rev1")
+	if !c.lacks(mailstore.Rev2) {
+		caps = append(caps, "IMAP4rev2")
 	}
+	caps = append(caps, "ID", "SASL-IR", "LITERAL+", "ENABLE", "LANGUAGE")
 	if c.state == notAuthenticated {
 		if c.mayStartTLS() {
 			caps = append(caps, "STARTTLS")
@@ -108,7 +117,7 @@ func (c *conn) capability() error {
 		return err
 	}
 	c.enc.Raw("* ")
-	c.enc.Capability(c.capabilities())
+	c.writeCapabilities()
 	c.enc.CRLF()
 	return nil
 }

@@ -127,7 +127,7 @@ func (c *conn) begin(l *login) error {
 	c.reply = func(tag string) {
 		c.enc.Begin(tag, imap.StatusResponseTypeOK)
 		c.enc.Raw("[")
-		c.enc.Capability(c.capabilities())
+		c.writeCapabilities()
 		c.enc.Raw("] ")
 		c.enc.Text("Logged in")
 	}
