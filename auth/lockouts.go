@@ -57,12 +57,19 @@ func (t *throttle) lockouts(user string, address netip.Addr) []Lockout {
 // triedFrom returns the addresses at which logins of the user have failed or waited lately.
 func (t *throttle) triedFrom(user string, now time.Time) []netip.Prefix {
 	var list []netip.Prefix
-	for s, f := range t.userAddresses.All() {
-		if s.user == user && s.address.IsValid() && now.Sub(later(f.last, f.delayed)) < t.o.Window {
+	add := func(s subject, last time.Time) {
+		if s.user == user && s.address.IsValid() && now.Sub(last) < t.o.Window {
 			list = append(list, s.address)
 		}
 	}
-	return list
+	for s, f := range t.userAddresses.All() {
+		add(s, f.last)
+	}
+	for s, last := range t.lastDelayed.All() {
+		add(s, *last)
+	}
+	slices.SortFunc(list, netip.Prefix.Compare)
+	return slices.Compact(list)
 }
 
 // lockout returns the delay of a new attempt of the user at an address.

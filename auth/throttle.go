@@ -66,6 +66,10 @@ type throttle struct {
 	addresses     *table[subject, failures]
 	users         *table[subject, failures] // counts each address once, however many passwords were wrong
 	active        map[subject]*activity     // only subjects with attempts that run or wait
+
+	// lastDelayed has the time when a user at an address last had to wait, for Lockouts. It is a table
+	// of its own: a refused attempt costs nothing, so it must not push out failures.
+	lastDelayed *table[subject, time.Time]
 }
 
 // A scope is a kind of subject.
@@ -89,10 +93,9 @@ func (s subject) String() string { return string(s.scope) + " " + s.address.Stri
 
 // failures are the recent wrong passwords of a subject.
 type failures struct {
-	count   int // number of different wrong passwords beyond the allowance; 0 or less: no delay
-	last    time.Time
-	next    time.Time // the earliest time of the next attempt
-	delayed time.Time // when an attempt had to wait last; only of a user at an address
+	count int // number of different wrong passwords beyond the allowance; 0 or less: no delay
+	last  time.Time
+	next  time.Time // the earliest time of the next attempt
 
 	guesses [rememberedGuesses]uint64 // the latest wrong passwords, see attempt.guess
 	oldest  uint8                     // index in guesses
@@ -134,6 +137,7 @@ func newThrottle(o ThrottleOptions) *throttle {
 		addresses:     newTable[subject, failures](o.Size),
 		users:         newTable[subject, failures](o.Size),
 		active:        make(map[subject]*activity),
+		lastDelayed:   newTable[subject, time.Time](o.Size),
 	}
 	if !o.Disabled {
 		o.Logins.OnFailure(t.failedElsewhere)

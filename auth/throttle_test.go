@@ -377,3 +377,27 @@ func TestExemptAddressBecomesKnown(t *testing.T) {
 		}
 	})
 }
+
+// TestRefusedLoginsKeepFailures: logins that check no password do not make the throttle forget
+// wrong ones.
+func TestRefusedLoginsKeepFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const office = "192.0.2.1"
+		th := newThrottle(ThrottleOptions{Size: 50})
+		logIn(t, th, "alice", office, right) // from now on, only her own failures there delay her
+		guess(t, th, "alice", office, 20)
+
+		ctx, cancel := context.WithCancel(t.Context())
+		var logins sync.WaitGroup
+		for i := range maxWaiting + th.o.Size {
+			logins.Go(func() { th.wait(ctx, fmt.Sprint("name", i), netip.MustParseAddr(office), fingerprint{2}) })
+		}
+		synctest.Wait()
+		cancel()
+		logins.Wait()
+
+		if got := logIn(t, th, "alice", office, 21); got != th.o.Max {
+			t.Errorf("the next guess waited %v, want %v", got, th.o.Max)
+		}
+	})
+}

@@ -218,7 +218,7 @@ func (w *waiter) awaitTurn(ctx context.Context, next turn, now time.Time) error 
 	defer w.dropIfIdle(next.subject)
 	deadline := w.deadline
 	if next.delayed {
-		w.userAddresses.at(w.attempt.subject(scopeUserAddress)).delayed = now
+		*w.lastDelayed.at(w.attempt.subject(scopeUserAddress)) = now
 		if !now.Before(deadline) || active.delayed >= maxWaiting {
 			return ErrThrottled
 		}
