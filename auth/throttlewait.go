@@ -12,6 +12,15 @@ import (
 	"github.com/starling-mail/starling/internal/pause"
 )
 
+// This file decides when the password of an attempt may be checked; throttle.go has the terms.
+//
+//  1. Each subject of the attempt (its user, its address, and both together) allows a turn. The turn
+//     follows from the subject's excess: its wrong passwords minus its allowance. A negative excess is
+//     the allowance that is left. Other passwords that are being checked count as wrong.
+//  2. The attempt waits for the latest of these turns, or is refused at its deadline.
+//  3. In a cluster, an attempt with a positive excess also needs a lease from one node, the
+//     coordinator. Otherwise each node would allow a guess of its own.
+
 const (
 	// maxWaiting is the largest number of attempts that the failures of one subject delay. Further
 	// ones are refused immediately.
@@ -39,9 +48,9 @@ type activity struct {
 	delayed int           // those among them that wait because of failures
 	wake    chan struct{} // lets one waiting attempt check again
 
-	// Each new user who logs in from an address while others wait adds one to the extra attempts
-	// that may run there. So their number doubles with each round, as in TCP's slow start, and a
-	// webmail server gets as many as it needs.
+	// extra is the number of attempts that may run at an address beyond its allowance. It grows by one
+	// when a user logs in there for the first time while others wait. So it doubles with each round,
+	// as in TCP's slow start, and a webmail server gets as many attempts as it needs.
 	extra     int
 	lastExtra time.Time
 }
@@ -50,14 +59,15 @@ type activity struct {
 type turn struct {
 	at      time.Time
 	subject subject // the one that causes the wait
-	delayed bool    // because the subject has failures; otherwise only attempts in progress
+	penalty bool    // the cause is wrong passwords, not only attempts in progress
 }
 
 // wait waits until the attempt may run. If that takes too long, it returns ErrThrottled or
 // errStalled. If ctx ends, it returns the error of ctx. If user is empty, only the wrong passwords
 // at the address count.
 func (t *throttle) wait(ctx context.Context, user string, remote netip.Addr, password fingerprint) (*attempt, error) {
-	a := &attempt{user: user, from: t.prefix(remote), guess: binary.LittleEndian.Uint64(password[:]) | 1<<63}
+	guess := binary.LittleEndian.Uint64(password[:]) | 1<<63 // 0 is an empty slot of failures.guesses
+	a := &attempt{user: user, from: t.prefix(remote), guess: guess}
 	if t.o.Disabled {
 		return a, nil
 	}
@@ -77,9 +87,10 @@ func (t *throttle) wait(ctx context.Context, user string, remote netip.Addr, pas
 		if granted {
 			return a, nil
 		}
+		a.lease = nil // not granted, so undecided must not release it
+
 		// The attempt counts as in progress during the pause, so this node's other attempts do not
 		// ask the coordinator too.
-		a.lease = nil
 		err := pause.Sleep(ctx, leaseRetry)
 		t.undecided(a)
 		if err != nil {
@@ -101,7 +112,8 @@ type waiter struct {
 }
 
 // awaitLocalTurn waits until this node has no objection, and then counts the attempt as in
-// progress.
+// progress. It sets attempt.lease if other nodes must agree too. An attempt that repeats a wrong
+// password is no guess: it neither counts nor needs a lease.
 func (w *waiter) awaitLocalTurn(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -164,14 +176,13 @@ func (w *waiter) nextTurn(known bool, now time.Time) turn {
 	var latest turn
 	for _, s := range w.attempt.subjects(known) {
 		next := turn{subject: s}
-		count := -allowance(s.scope, known)
 		if f := w.recent(s, now); f != nil {
-			count = f.count
 			next.at = f.next
 		}
-		next.at = w.afterRunning(s, count, next.at)
-		next.delayed = count > 0
-		if next.delayed {
+		excess := w.excess(s, known, now)
+		next.at = w.afterRunning(s, excess, next.at)
+		next.penalty = excess > 0
+		if next.penalty {
 			next.at = next.at.Add(w.jitter)
 		}
 		if next.at.After(latest.at) {
@@ -181,34 +192,43 @@ func (w *waiter) nextTurn(known bool, now time.Time) turn {
 	return latest
 }
 
+// excess returns the number of a subject's recent wrong passwords minus its allowance.
+func (w *waiter) excess(s subject, known bool, now time.Time) int {
+	f := w.recent(s, now)
+	if f == nil {
+		return -allowance(s.scope, known)
+	}
+	return f.count
+}
+
 // afterRunning postpones the time at as if the subject's attempts in progress had failed too.
-func (w *waiter) afterRunning(s subject, failures int, at time.Time) time.Time {
-	if !w.checksOthers(s) {
+func (w *waiter) afterRunning(s subject, excess int, at time.Time) time.Time {
+	if !w.onlyOtherGuessesRun(s) {
 		return at
 	}
-	delay := w.delay(w.countWithRunning(s, failures))
+	delay := w.delay(w.excessWithRunning(s, excess))
 	return later(at, w.active[s].lastStart.Add(delay))
 }
 
-// checksOthers reports whether the subject has attempts in progress, and none with this password. The
-// same password is no further guess.
-func (w *waiter) checksOthers(s subject) bool {
+// onlyOtherGuessesRun reports whether the subject has attempts in progress, and none with this
+// password. The same password is no further guess.
+func (w *waiter) onlyOtherGuessesRun(s subject) bool {
 	active := w.active[s]
 	return active != nil && len(active.running) > 0 && active.running[w.attempt.guess] == 0
 }
 
-// countWithRunning adds the other passwords that this node is checking to the count of a subject's
-// failures.
-func (w *waiter) countWithRunning(s subject, count int) int {
-	if !w.checksOthers(s) {
-		return count
+// excessWithRunning adds the other passwords that this node is checking to a subject's excess.
+func (w *waiter) excessWithRunning(s subject, excess int) int {
+	if !w.onlyOtherGuessesRun(s) {
+		return excess
 	}
 	active := w.active[s]
-	if count <= 0 {
-		// Nodes do not know each other's attempts in progress, so they divide the allowance.
-		count = count/w.nodes - active.extra
+	if excess > 0 {
+		return excess + len(active.running)
 	}
-	return count + len(active.running)
+	// Nodes do not know each other's attempts in progress, so they divide the allowance that is left.
+	share := -excess / w.nodes
+	return len(active.running) - share - active.extra
 }
 
 // awaitTurn waits until the turn, or until it may have moved. It refuses an attempt that has waited
@@ -217,7 +237,7 @@ func (w *waiter) awaitTurn(ctx context.Context, next turn, now time.Time) error 
 	active := w.activity(next.subject)
 	defer w.dropIfIdle(next.subject)
 	deadline := w.deadline
-	if next.delayed {
+	if next.penalty {
 		*w.lastDelayed.at(w.attempt.subject(scopeUserAddress)) = now
 		if !now.Before(deadline) || active.delayed >= maxWaiting {
 			return ErrThrottled
@@ -225,7 +245,8 @@ func (w *waiter) awaitTurn(ctx context.Context, next turn, now time.Time) error 
 		active.delayed++
 		defer func() { active.delayed-- }()
 	} else {
-		deadline = later(deadline, active.lastExtra.Add(w.o.Max)) // the queue moves
+		// While new users log in at the address, nothing is stalled, so the deadline is extended.
+		deadline = later(deadline, active.lastExtra.Add(w.o.Max))
 		if !now.Before(deadline) {
 			return errStalled
 		}
@@ -266,14 +287,12 @@ func (w *waiter) start(known bool, now time.Time) {
 // leaseTerm returns for how long the attempt must exclude those of other nodes, or 0. An attempt
 // that was delayed by slow checks needs a lease too: each node has waited only for its own.
 func (w *waiter) leaseTerm(s subject, known bool, now time.Time) time.Duration {
-	count := -allowance(s.scope, known)
-	if f := w.recent(s, now); f != nil {
-		count = f.count
+	excess := w.excess(s, known, now)
+	if excess > 0 {
+		return w.delay(excess)
 	}
-	if count > 0 {
-		return w.delay(count)
-	}
-	if excess := w.countWithRunning(s, count); excess > 0 {
+	excess = w.excessWithRunning(s, excess)
+	if excess > 0 {
 		return w.delay(excess + w.nodes - 1) // as if each other node had one guess beyond its share
 	}
 	return 0
