@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"hash/fnv"
@@ -17,10 +18,12 @@ import (
 
 // Parameters of the simulated gossip. The sizes of packets are those of memberlist.
 const (
-	packetRoom     = 1350
-	packetOverhead = 3
-	packetFanout   = 3 // number of members that receive each round of gossip
-	beatEvery      = 8 // rounds of gossip between two heartbeats
+	packetRoom    = 1350 // bytes for frames in one packet
+	frameOverhead = 3    // bytes that each frame takes beyond its length
+	packetFanout  = 3    // number of members that receive each round of gossip
+	beatEvery     = 8    // rounds of gossip between two heartbeats
+	beatFanout    = 2    // number of members that receive each heartbeat
+	probeOneIn    = 3    // one in so many heartbeats also goes to a removed node
 )
 
 // An Endpoint connects one node to a Network; it implements cluster.Network. Membership follows
@@ -39,9 +42,9 @@ type Endpoint struct {
 	dead       bool // killed
 	closed     bool
 	frozen     bool
-	held       []func() // packets that arrived while it was frozen
-	table      map[string]*memberState
-	round      int
+	held       []func()                // packets that arrived while it was frozen
+	table      map[string]*memberState // all nodes that it has heard of, and itself
+	round      int                     // of gossip
 
 	calls sync.WaitGroup // calls of the delegate in progress
 }
@@ -50,22 +53,28 @@ var _ cluster.Network = (*Endpoint)(nil)
 
 // A memberState is an Endpoint's knowledge of one node.
 type memberState struct {
-	generation, beat uint64
-	address          netip.AddrPort
-	meta             []byte
-	left             bool
+	// Gossip passes these fields on.
+	generation uint64 // of the node's Endpoint
+	beat       uint64 // the node raises it with each heartbeat, and with each change of this state
+	address    netip.AddrPort
+	meta       []byte
+	left       bool // the node has called Leave
 
+	// Each Endpoint sets these for itself.
 	heard   time.Time // when beat last increased
 	present bool      // the delegate knows this node as a member
 }
 
-// newer reports whether e is more recent than o.
-func (e *memberState) newer(o *memberState) bool {
-	return e.generation > o.generation || e.generation == o.generation && e.beat > o.beat
+// newer reports whether m is more recent than other.
+func (m *memberState) newer(other *memberState) bool {
+	if m.generation != other.generation {
+		return m.generation > other.generation
+	}
+	return m.beat > other.beat
 }
 
-// Endpoint returns a new endpoint for a node. It replaces an earlier endpoint with the same name,
-// which must have been closed or killed.
+// Endpoint returns a new endpoint for a node, at the address 10.0.0.number. It replaces an earlier
+// endpoint with the same name, which must have been closed or killed.
 func (n *Network) Endpoint(name string, number int) *Endpoint {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -80,7 +89,7 @@ func (n *Network) Endpoint(name string, number int) *Endpoint {
 	}
 }
 
-// Listen implements cluster.Network.
+// Listen implements cluster.Network. Streams have the port after that of gossip.
 func (e *Endpoint) Listen(context.Context) (string, error) {
 	e.net.mu.Lock()
 	defer e.net.mu.Unlock()
@@ -114,6 +123,8 @@ func (e *Endpoint) after(d time.Duration, f func()) {
 	})
 }
 
+// enter counts a call of the delegate, for which Close waits. The caller must end it with
+// e.calls.Done. After Close, enter returns false instead.
 func (e *Endpoint) enter() bool {
 	e.net.mu.Lock()
 	defer e.net.mu.Unlock()
@@ -139,37 +150,47 @@ func (e *Endpoint) gossip() {
 		return
 	}
 	e.round++
-	members := e.names(true)
-	targets := e.some(members, packetFanout)
-	beat := e.round%beatEvery == 0
-	var beats []string
-	if beat {
+	targets := e.some(e.members(), packetFanout)
+	beatDue := e.round%beatEvery == 0
+	var beatTargets []string
+	if beatDue {
 		e.table[e.name].beat++
-		// Sometimes also send the heartbeat to a node that was removed. It may be reachable again.
-		beats = e.some(members, 2)
-		if e.rnd.IntN(3) == 0 {
-			beats = append(beats, e.some(e.names(false), 1)...)
-		}
+		beatTargets = e.chooseBeatTargets()
 	}
 	n.mu.Unlock()
-	if beat {
+
+	if beatDue {
 		e.removeSilent()
 	}
 	for _, to := range targets {
-		frames := e.delegate.Broadcasts(packetOverhead, packetRoom)
+		frames := e.delegate.Broadcasts(frameOverhead, packetRoom)
 		if len(frames) == 0 {
 			break
 		}
-		e.packet(to, frames, false)
+		e.send(to, packet{frames: frames})
 	}
-	for _, to := range beats {
-		e.packet(to, nil, true)
+	for _, to := range beatTargets {
+		e.sendTable(to)
 	}
 	e.after(wait, e.gossip)
 }
 
-// names returns the sorted names of other nodes: the members if present is true, otherwise the
-// nodes that were removed. The caller holds mu.
+// chooseBeatTargets returns the receivers of a heartbeat. Sometimes they include a removed node,
+// which may be reachable again. The caller holds mu.
+func (e *Endpoint) chooseBeatTargets() []string {
+	targets := e.some(e.members(), beatFanout)
+	if e.rnd.IntN(probeOneIn) == 0 {
+		targets = append(targets, e.some(e.removed(), 1)...)
+	}
+	return targets
+}
+
+// members returns the sorted names of the other members. The caller holds mu.
+func (e *Endpoint) members() []string { return e.names(true) }
+
+// removed returns the sorted names of the nodes that are members no more. The caller holds mu.
+func (e *Endpoint) removed() []string { return e.names(false) }
+
 func (e *Endpoint) names(present bool) []string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(e.table)) {
@@ -192,7 +213,7 @@ func (e *Endpoint) removeSilent() {
 	n := e.net
 	n.mu.Lock()
 	var gone []string
-	for _, name := range e.names(true) {
+	for _, name := range e.members() {
 		if m := e.table[name]; time.Since(m.heard) > n.givenUp {
 			m.present = false
 			gone = append(gone, name)
@@ -205,18 +226,31 @@ func (e *Endpoint) removeSilent() {
 	}
 }
 
-// packet sends one packet with the given frames and, if table is true, with the table of members.
-func (e *Endpoint) packet(to string, frames [][]byte, table bool) {
+// A packet is one datagram of gossip. It has either frames or a table.
+type packet struct {
+	frames [][]byte               // broadcasts, for the delegate
+	table  map[string]memberState // a copy of the sender's table
+}
+
+// sendTable sends the table of members to a node. This is how heartbeats spread.
+func (e *Endpoint) sendTable(to string) {
+	e.net.mu.Lock()
+	table := e.copyTable()
+	e.net.mu.Unlock()
+	e.send(to, packet{table: table})
+}
+
+// send sends a packet, which the network may delay, repeat or lose.
+func (e *Endpoint) send(to string, p packet) {
 	n := e.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	about := e.table[to]
+	address := e.table[to].address
 	r := n.random("gossip " + e.name + " " + to)
 	copies := 1
 	if r.Float64() < n.quality.Repeat {
 		copies = 2
 	}
-	known := e.known(table)
 	for range copies {
 		delay := between(r, n.quality.MinDelay, n.quality.MaxDelay)
 		if r.Float64() < n.quality.Late {
@@ -225,24 +259,21 @@ func (e *Endpoint) packet(to string, frames [][]byte, table bool) {
 		if r.Float64() < n.quality.Drop {
 			continue
 		}
-		time.AfterFunc(delay, func() { n.arrive(e, about.address, frames, known) })
+		time.AfterFunc(delay, func() { n.arrive(e, address, p) })
 	}
 }
 
-// known returns a copy of the table of members if wanted is true, else nil. The caller holds mu.
-func (e *Endpoint) known(wanted bool) map[string]memberState {
-	if !wanted {
-		return nil
-	}
-	known := make(map[string]memberState, len(e.table))
+// copyTable returns a copy of the table of members. The caller holds mu.
+func (e *Endpoint) copyTable() map[string]memberState {
+	table := make(map[string]memberState, len(e.table))
 	for name, m := range e.table {
-		known[name] = *m
+		table[name] = *m
 	}
-	return known
+	return table
 }
 
 // arrive delivers a packet to the endpoint at an address.
-func (n *Network) arrive(from *Endpoint, address netip.AddrPort, frames [][]byte, known map[string]memberState) {
+func (n *Network) arrive(from *Endpoint, address netip.AddrPort, p packet) {
 	n.mu.Lock()
 	to := n.at(address)
 	if to == nil || to.closed || from.dead || n.cut[[2]string{from.name, to.name}] {
@@ -252,7 +283,7 @@ func (n *Network) arrive(from *Endpoint, address netip.AddrPort, frames [][]byte
 	if to.frozen {
 		const room = 64 // packets that fit in the socket's buffer
 		if len(to.held) < room {
-			to.held = append(to.held, func() { n.arrive(from, address, frames, known) })
+			to.held = append(to.held, func() { n.arrive(from, address, p) })
 		}
 		n.mu.Unlock()
 		return
@@ -260,7 +291,7 @@ func (n *Network) arrive(from *Endpoint, address netip.AddrPort, frames [][]byte
 	to.calls.Add(1)
 	n.mu.Unlock()
 	defer to.calls.Done()
-	for _, f := range frames {
+	for _, f := range p.frames {
 		n.log.sum("gossip "+from.name+" "+to.name, f)
 		if n.log.verbose {
 			h := fnv.New64a()
@@ -269,7 +300,7 @@ func (n *Network) arrive(from *Endpoint, address netip.AddrPort, frames [][]byte
 		}
 		to.delegate.Gossiped(f)
 	}
-	to.merge(known)
+	to.merge(p.table)
 }
 
 // merge updates the table of members with the newer entries of another node.
@@ -285,19 +316,18 @@ func (e *Endpoint) merge(known map[string]memberState) {
 			e.net.mu.Unlock()
 			continue
 		}
-		was, changed := false, true
-		if mine != nil {
-			was, changed = mine.present, mine.generation != theirs.generation || string(mine.meta) != string(theirs.meta)
-		}
-		is := !theirs.left
-		theirs.heard, theirs.present = time.Now(), is
+		wasMember := mine != nil && mine.present
+		isMember := !theirs.left
+		changed := mine == nil || mine.generation != theirs.generation || !bytes.Equal(mine.meta, theirs.meta)
+		theirs.heard = time.Now()
+		theirs.present = isMember
 		e.table[name] = &theirs
 		e.net.mu.Unlock()
 		switch {
-		case is && (!was || changed):
+		case isMember && (!wasMember || changed):
 			e.net.log.add(e.name, "has member %s", name)
 			e.delegate.Present(name, theirs.address, theirs.meta)
-		case was && !is:
+		case wasMember && !isMember:
 			e.net.log.add(e.name, "learns that %s leaves", name)
 			e.delegate.Gone(name)
 		}
@@ -307,8 +337,8 @@ func (e *Endpoint) merge(known map[string]memberState) {
 var errUnreachable = errors.New("clustertest: node is unreachable")
 
 // roundTrip waits for the duration of some round trips to an address, and returns the endpoint at
-// that address. If the endpoint cannot be reached, roundTrip waits for timeout,
-// and then fails.
+// that address. If the endpoint cannot be reached, roundTrip waits for timeout, and then fails. If
+// there is none, the connection is refused.
 func (e *Endpoint) roundTrip(ctx context.Context, at netip.AddrPort, trips int, timeout time.Duration) (*Endpoint, error) {
 	n := e.net
 	n.mu.Lock()
@@ -342,7 +372,8 @@ func (e *Endpoint) roundTrip(ctx context.Context, at netip.AddrPort, trips int, 
 // Join implements cluster.Network.
 func (e *Endpoint) Join(at netip.AddrPort) error {
 	n := e.net
-	to, err := e.roundTrip(context.Background(), at, 1, time.Second)
+	const trips, timeout = 1, time.Second
+	to, err := e.roundTrip(context.Background(), at, trips, timeout)
 	if err != nil {
 		return err
 	}
@@ -353,7 +384,7 @@ func (e *Endpoint) Join(at netip.AddrPort) error {
 	n.mu.Lock()
 	e.table[e.name].beat++
 	to.table[to.name].beat++
-	mine, theirs := e.known(true), to.known(true)
+	mine, theirs := e.copyTable(), to.copyTable()
 	n.mu.Unlock()
 	to.merge(mine)
 	time.Sleep(time.Microsecond) // the two merges must not happen at the same moment
@@ -379,10 +410,10 @@ func (e *Endpoint) Leave(time.Duration) error {
 	own := e.table[e.name]
 	own.beat++
 	own.left = true
-	members := e.names(true)
+	members := e.members()
 	e.net.mu.Unlock()
 	for _, to := range members {
-		e.packet(to, nil, true)
+		e.sendTable(to)
 	}
 	return nil
 }
@@ -405,7 +436,11 @@ func (e *Endpoint) Close() error {
 // Dial implements cluster.Network.
 func (e *Endpoint) Dial(ctx context.Context, m cluster.Member) (cluster.Stream, error) {
 	n := e.net
-	to, err := e.roundTrip(ctx, m.Gossip, 2, time.Hour)
+	const (
+		trips   = 2         // the handshakes of TCP and TLS
+		timeout = time.Hour // in effect, only ctx ends the wait
+	)
+	to, err := e.roundTrip(ctx, m.Gossip, trips, timeout)
 	if err != nil {
 		return nil, err
 	}

@@ -156,8 +156,8 @@ func (n *Network) passable(from, to *Endpoint) bool {
 	return !from.dead && !to.dead && !to.frozen && !n.cut[[2]string{from.name, to.name}]
 }
 
-// at returns the endpoint at an address, even if it is dead, or nil if there is none. The caller
-// holds mu.
+// at returns the endpoint at an address, or nil if there is none, as after Kill or Close. It ignores
+// the port. The caller holds mu.
 func (n *Network) at(a netip.AddrPort) *Endpoint {
 	for _, e := range n.ends {
 		if e.address.Addr() == a.Addr() {
