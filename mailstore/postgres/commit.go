@@ -33,7 +33,7 @@ func (s *Store) commitGroup(group []*request) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.o.Timeout)
 	defer cancel()
 	err := s.tryBatched(ctx, group)
-	if noPart(err) && s.partFeed(ctx) == nil {
+	if noPart(err) && s.addFeedPartitions(ctx) == nil {
 		err = s.try(ctx, group)
 	}
 	for n := range retries {

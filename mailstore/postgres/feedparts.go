@@ -132,8 +132,8 @@ func noPart(err error) bool {
 	return ok && pg.Code == stateCheck && pg.TableName == "feed"
 }
 
-// partFeed creates missing partitions now.
-func (s *Store) partFeed(ctx context.Context) error {
+// addFeedPartitions creates the missing partitions of the feed now.
+func (s *Store) addFeedPartitions(ctx context.Context) error {
 	_, err := s.step(ctx, (*tx).extendFeed)
 	return err
 }

@@ -11,6 +11,10 @@
 // Acknowledged changes are as durable as PostgreSQL's configuration makes them. With fsync on,
 // which is the default, they survive a crash of the server. To survive the loss of the server, a
 // synchronous standby is needed.
+//
+// A restore or a fail-over begins a new incarnation of the database (incarnation.go). If it may have
+// lost changes, all UIDs and ModSeqs jump ahead, so that none is used twice (jump.go). The Line
+// identifies the period between two jumps. docs/reference/glossary.md has the other terms.
 package postgres
 
 import (
@@ -48,35 +52,44 @@ var errClosed = errors.New("the store is closed")
 type Store struct {
 	*shared
 	mailstore.Defaults
-	o                    Options
-	pool                 *pgxpool.Pool
-	schema               int64 // the newest schema that this program knows
-	system               [16]byte
-	settings             settings
+	o      Options
+	schema int64    // the newest schema that this program knows
+	system [16]byte // ID of the store, from the column store.system
+
+	// Connections.
+	pool     *pgxpool.Pool
+	settings settings // of each connection
+	primary  primary  // the server to which they go
+
+	// Restores and fail-overs.
 	line                 atomic.Uint64 // Line of the store, as this node has last seen it
 	jumped               atomic.Uint64 // a Line in which no mailbox has to jump any more
 	incarnationForm      atomic.Int32  // index of the first of incarnationQueries that the server allows
-	trace                trace
-	primary              primary
-	proof                commitProof
-	recordingIncarnation sync.Mutex
-	blobs                *blob.Meter
-	tally                mailstore.Tally
-	full                 fullDisks
-	kept                 atomic.Pointer[mailbox.QuotaUsage] // the kept messages of all accounts; nil: not counted yet
-	codec                *incoming.Codec
-	receiver             *incoming.Receiver
-	writeQueues          writeQueues
-	known                known
+	recordingIncarnation sync.Mutex    // held by recordIncarnation
+	trace                trace         // the last state seen, which shows if the database has gone back
+	proof                commitProof   // shows if a promoted standby has all commits
 
+	// Bodies of messages.
+	blobs    *blob.Meter
+	codec    *incoming.Codec
+	receiver *incoming.Receiver
+
+	// Writing.
+	writeQueues               writeQueues
+	known                     known // rows of mailboxes, with which a write saves a round trip
 	guessBatches, flagBatches batcher
 
-	ctx  context.Context // for transactions; it ends after Close has waited for them
-	end  context.CancelFunc
-	stop context.CancelFunc // ends the tasks
+	// For statistics and health checks.
+	tally mailstore.Tally
+	full  fullDisks
+	kept  atomic.Pointer[mailbox.QuotaUsage] // the kept messages of all accounts; nil: not counted yet
 
-	tasks sync.WaitGroup
-	once  sync.Once
+	// Close stops the tasks first, and ends ctx only after the last transaction.
+	tasks     sync.WaitGroup
+	stop      context.CancelFunc // ends the tasks
+	ctx       context.Context    // for transactions
+	end       context.CancelFunc // ends ctx
+	closeOnce sync.Once
 }
 
 var _ mailstore.Store = (*Store)(nil)
@@ -85,22 +98,24 @@ var _ mailstore.Store = (*Store)(nil)
 // wait for each other.
 func Open(ctx context.Context, o Options) (*Store, error) {
 	const op = "open store"
-	s := &Store{o: o.withDefaults(), stop: func() {}, guessBatches: newBatcher(), flagBatches: newBatcher()}
+	s := &Store{o: o.withDefaults(), guessBatches: newBatcher(), flagBatches: newBatcher()}
 	s.shared = newShared(s)
 	s.proof.id = rand.Int32()
 	s.ctx, s.end = context.WithCancel(context.WithoutCancel(ctx))
+	running, stop := context.WithCancel(s.ctx)
+	s.stop = stop
 	if err := s.open(ctx); err != nil {
 		s.Close()
 		return nil, failure(op, err)
 	}
-	running, stop := context.WithCancel(s.ctx)
-	s.stop = stop
+
 	if !s.o.NoMaintenance {
 		s.tasks.Go(func() { s.maintain(running) })
 	}
-	for _, task := range []func(context.Context){s.keepTrace, s.watchHosts, s.keepBeating, s.keepJumping} {
-		s.tasks.Go(func() { task(running) })
-	}
+	s.tasks.Go(func() { s.keepTrace(running) })
+	s.tasks.Go(func() { s.watchHosts(running) })
+	s.tasks.Go(func() { s.keepBeating(running) })
+	s.tasks.Go(func() { s.keepJumping(running) })
 	return s, nil
 }
 
@@ -111,16 +126,42 @@ func CheckURL(url string) error {
 	return err // does not contain the password
 }
 
-func (s *Store) open(ctx context.Context) (err error) {
+// open does the steps of Open that can fail. After an error, the caller must call Close.
+func (s *Store) open(ctx context.Context) error {
+	if err := s.prepareBodies(); err != nil {
+		return err
+	}
+	if err := s.openPool(ctx); err != nil {
+		return err
+	}
+	if err := s.identify(ctx); err != nil {
+		return err
+	}
+	_ = s.heartbeat(ctx) // it fails in a read-only database, which can still be opened
+	if err := s.addFeedPartitions(ctx); err != nil {
+		return err
+	}
+	return s.shareBlobs(ctx) // fails unless all nodes have the same blob store
+}
+
+// prepareBodies creates the parts that receive, compress and store the bodies of messages.
+func (s *Store) prepareBodies() (err error) {
 	if s.o.Blobs == nil {
 		return errors.New("a blob store for large bodies is missing")
 	}
 	s.blobs = blob.NewMeter(s.o.Blobs)
-	if s.codec, err = incoming.NewCodec(!s.o.Uncompress); err != nil {
+	s.codec, err = incoming.NewCodec(!s.o.Uncompress)
+	if err != nil {
 		return err
 	}
 	s.receiver = incoming.NewReceiver(s.o.Inline, s.o.Message, s.blobs, s.codec)
-	s.receiver.NewBlob, s.receiver.UseFrames = s.newBlob, s.usesFrames
+	s.receiver.NewBlob = s.newBlob
+	s.receiver.UseFrames = s.usesFrames
+	return nil
+}
+
+// openPool finds the primary, migrates its schema, and creates the pool of connections.
+func (s *Store) openPool(ctx context.Context) error {
 	config, err := pgxpool.ParseConfig(s.o.URL)
 	if err != nil {
 		return err // this error does not contain the password
@@ -128,32 +169,28 @@ func (s *Store) open(ctx context.Context) (err error) {
 	s.trace.load(s.o.TraceFile, s.o.Log)
 	s.configure(config)
 	if s.o.migrations == nil {
-		if s.o.migrations, err = schemaFiles(); err != nil {
+		s.o.migrations, err = schemaFiles()
+		if err != nil {
 			return err
 		}
 	}
+
 	s.findPrimary(ctx)
-	s.primary.direct(config.ConnConfig)
+	s.primary.direct(config.ConnConfig) // of several hosts, connections try the primary first
 	if err := s.checkPooler(ctx, config); err != nil {
 		return err
 	}
-	if s.schema, err = migrate(ctx, config.ConnConfig, s.o.migrations, s.o.NoUpgrade, s.o.Log); err != nil {
+
+	s.schema, err = migrate(ctx, config.ConnConfig, s.o.migrations, s.o.NoUpgrade, s.o.Log)
+	if err != nil {
 		return wireError(err)
 	}
-	if s.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
-		return err
-	}
-	if err := s.identify(ctx); err != nil {
-		return err
-	}
-	_ = s.heartbeat(ctx) // it fails in a read-only database, which can still be opened
-	if err := s.partFeed(ctx); err != nil {
-		return err
-	}
-	return s.shareBlobs(ctx)
+	s.pool, err = pgxpool.NewWithConfig(ctx, config)
+	return err
 }
 
-// identify reads the ID of the store, or assigns one.
+// identify reads the ID and the Line of the store, or assigns them in a new database. It also checks
+// that the database is the configured shard.
 func (s *Store) identify(ctx context.Context) error {
 	const (
 		assign = `INSERT INTO store (one, system, line, life)
@@ -163,34 +200,36 @@ func (s *Store) identify(ctx context.Context) error {
 	)
 	id := mailbox.NewID()
 	var system []byte
-	var number int64
+	var line int64
 	var fsync string
-	var is membership
-	if err := s.onConn(ctx, func(c *pgx.Conn) error {
+	var place membership
+	err := s.onConn(ctx, func(c *pgx.Conn) error {
 		incarnation, err := s.incarnationOf(ctx, c)
 		if err != nil {
 			return err
 		}
-		if err := send(ctx, c, []stmt{
+		err = send(ctx, c, []stmt{
 			{SQL: assign, Args: []any{id[:], newLine(), incarnation}},
-			{SQL: read, Scan: records.Into(&system, &number, &is.shard, &is.directory, &fsync)},
-		}); err != nil {
+			{SQL: read, Scan: records.Into(&system, &line, &place.shard, &place.directory, &fsync)},
+		})
+		if err != nil {
 			return err
 		}
 		_, err = s.admit(ctx, c) // a new database has a rank only now
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	copy(s.system[:], system)
-	s.follow(hex.EncodeToString(system), number)
+	s.follow(hex.EncodeToString(system), line)
 	if fsync != "on" {
 		s.o.Log.Warn().Msg("PostgreSQL runs with fsync off: a crash may lose acknowledged mail")
 	}
-	return s.belong(ctx, is)
+	return s.belong(ctx, place)
 }
 
-// newLine returns a random, positive number for a Line.
+// newLine returns a random, positive number for a Line. The lowest bit is set, so that it is not 0.
 func newLine() int64 { return rand.Int64() | 1 }
 
 // acquire returns a connection to the primary. During a switch-over it waits for the new one, so
@@ -198,8 +237,12 @@ func newLine() int64 { return rand.Int64() | 1 }
 func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	for {
 		c, err := s.acquireOnce(ctx)
-		if err == nil || ctx.Err() != nil || Refused(err) || !s.expectsPrimary() || s.writeQueues.closed() {
-			return c, err
+		if err == nil {
+			return c, nil
+		}
+		switchingOver := !Refused(err) && s.expectsPrimary()
+		if !switchingOver || ctx.Err() != nil || s.writeQueues.closed() {
+			return nil, err
 		}
 		if pause.Sleep(ctx, reconnectEvery) != nil {
 			return nil, err
@@ -211,10 +254,11 @@ func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 // trip.
 func (s *Store) acquireOnce(ctx context.Context) (*pgxpool.Conn, error) {
 	for {
-		set := s.primary.currentSockets()
+		sockets := s.primary.currentSockets()
 		c, err := s.pool.Acquire(ctx)
-		if err != nil && set.ctx.Err() != nil && ctx.Err() == nil {
-			continue // there is a new primary
+		newPrimary := sockets.ctx.Err() != nil // the sockets to the old one have been closed
+		if err != nil && newPrimary && ctx.Err() == nil {
+			continue
 		}
 		if err != nil {
 			return nil, wireError(err)
@@ -289,21 +333,29 @@ func (s *Store) Blobs() blob.Stats { return s.blobs.Stats() }
 
 // Close implements mailstore.Store. It may be called twice.
 func (s *Store) Close() (err error) {
-	s.once.Do(func() {
+	s.closeOnce.Do(func() {
 		s.stop()
 		s.writeQueues.close()
 		s.tasks.Wait()
 		err = s.trace.save(s.o.TraceFile)
-		if s.codec != nil {
-			defer s.codec.Close()
-		}
-		if s.pool != nil {
-			s.leave()
-			frozen := time.AfterFunc(closeTimeout, func() { s.primary.currentSockets().closeAll() })
-			defer frozen.Stop()
-			defer s.pool.Close()
+		if s.pool != nil { // nil if Open has failed early, like codec
+			s.leave() // needs s.ctx
 		}
 		s.end()
+		if s.pool != nil {
+			s.closePool()
+		}
+		if s.codec != nil {
+			s.codec.Close()
+		}
 	})
 	return err
+}
+
+// closePool closes all connections. A frozen server would delay this, so the sockets are closed by
+// force after closeTimeout.
+func (s *Store) closePool() {
+	force := time.AfterFunc(closeTimeout, func() { s.primary.currentSockets().closeAll() })
+	defer force.Stop()
+	s.pool.Close()
 }
