@@ -27,7 +27,7 @@ const exitTimeout = 124
 
 // watchFlags are the flags of imapd watch.
 type watchFlags struct {
-	server      importFrom
+	server      importFrom // address, TLS and credentials, with the flags of imapd import --from
 	user        string
 	mailboxes   []string
 	state       string
@@ -36,7 +36,7 @@ type watchFlags struct {
 	onlyArrived bool
 	text        string
 	exec        string
-	count       int
+	count       int // 0: no limit
 	timeout     time.Duration
 }
 
@@ -130,7 +130,7 @@ func (a *app) watch(ctx context.Context, f *watchFlags) error {
 	if err != nil {
 		return &exitError{exitUsage, err}
 	}
-	login, renew, err := a.watchLogin(f)
+	login, err := a.watchLogin(f)
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,6 @@ func (a *app) watch(ctx context.Context, f *watchFlags) error {
 		Dialer:    dialer,
 		User:      f.user,
 		Login:     login,
-		Renew:     renew,
 		Mailboxes: f.mailboxes,
 		Interval:  f.interval,
 		State:     f.state,
@@ -164,20 +163,37 @@ func (a *app) watch(ctx context.Context, f *watchFlags) error {
 			out.say(ctx, watchingLine(mailboxes))
 		},
 	}
+	if f.server.tokens != nil {
+		single.Renew = func() bool { return f.server.tokens.Forget(f.user) }
+	}
 	err = single.Run(ctx)
+	return f.outcome(watchEnd{err: err, mails: out.mails, started: started, signalled: signalled.Err() != nil})
+}
 
-	incomplete := out.mails < f.count
+// A watchEnd describes how a watch has ended.
+type watchEnd struct {
+	err       error // of mailwatch.Single.Run; nil if --count is reached
+	mails     int   // number of reported mails
+	started   bool  // the first poll has succeeded
+	signalled bool
+}
+
+// outcome returns the error of the command. A signal and --timeout are normal ends of a watch,
+// unless --count asks for more mails, or the time was too short to begin.
+func (f *watchFlags) outcome(end watchEnd) error {
+	err := end.err
+	incomplete := f.count > 0 && end.mails < f.count
 	timedOut := errors.Is(err, errWatchTimeout)
 	switch {
 	case err == nil, errors.Is(err, errReaderGone):
 		return nil
 	case timedOut && incomplete:
-		return &exitError{exitTimeout, fmt.Errorf("%d of %s within %s", out.mails, countOf(f.count, "mail"), f.timeout)}
-	case timedOut && !started:
+		return &exitError{exitTimeout, fmt.Errorf("%d of %s within %s", end.mails, countOf(f.count, "mail"), f.timeout)}
+	case timedOut && !end.started:
 		return fmt.Errorf("the watch has not begun within %s", f.timeout)
-	case signalled.Err() != nil && incomplete:
-		return fmt.Errorf("interrupted after %d of %s", out.mails, countOf(f.count, "mail"))
-	case timedOut, signalled.Err() != nil:
+	case end.signalled && incomplete:
+		return fmt.Errorf("interrupted after %d of %s", end.mails, countOf(f.count, "mail"))
+	case timedOut, end.signalled:
 		return nil
 	}
 	if f.server.tokens != nil && errors.Is(err, upstream.ErrCredentials) {
@@ -186,10 +202,9 @@ func (a *app) watch(ctx context.Context, f *watchFlags) error {
 	return errors.New(printable(err.Error()) + importAdvice(err))
 }
 
-func (a *app) warnOfTokenFile(warning string) { fmt.Fprintln(a.stderr, warning) }
-
-// watchSignals returns the signals that end a watch. Further ones have no effect while it ends the
-// command of --exec, which takes two seconds at most: timeout(1) sends each signal twice.
+// watchSignals returns the signals that end a watch. A second signal does not end the process at
+// once, because timeout(1) sends each signal twice. The watch first ends the command of --exec,
+// which takes two seconds at most.
 func watchSignals() []os.Signal {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // as by nohup
@@ -211,28 +226,38 @@ func watchingLine(mailboxes []string) string {
 	return "watching " + strings.Join(mailboxes, ", ")
 }
 
-// watchLogin returns the function that gives the credentials for each login, and the one for
-// mailwatch.Single.Renew.
-func (a *app) watchLogin(f *watchFlags) (login func(context.Context, imap.CapSet) (conn.Auth, error), renew func() bool, err error) {
-	if f.server.tokenFile != "" {
-		tokens, err := tokenfile.Open(f.server.tokenFile)
-		if err != nil {
-			return nil, nil, err
-		}
-		if f.state != "" {
-			tokens.SaveIn(filepath.Dir(f.state))
-		}
-		tokens.OnSavedElsewhere(a.warnOfTokenFile)
-		f.server.tokens = tokens
-		return tokens.Login(f.user), func() bool { return tokens.Forget(f.user) }, nil
+// A loginFunc returns the credentials for one login; see mailwatch.Single.Login.
+type loginFunc func(context.Context, imap.CapSet) (conn.Auth, error)
+
+// watchLogin returns the source of the credentials. With --token-file, it sets f.server.tokens.
+func (a *app) watchLogin(f *watchFlags) (loginFunc, error) {
+	if f.server.tokenFile == "" {
+		return a.watchPasswordLogin(f)
 	}
+	tokens, err := tokenfile.Open(f.server.tokenFile)
+	if err != nil {
+		return nil, err
+	}
+	if f.state != "" {
+		tokens.SaveIn(filepath.Dir(f.state))
+	}
+	tokens.OnSavedElsewhere(a.warnOfTokenFile)
+	f.server.tokens = tokens
+	return tokens.Login(f.user), nil
+}
+
+func (a *app) warnOfTokenFile(warning string) { fmt.Fprintln(a.stderr, warning) }
+
+// watchPasswordLogin reads the password, or asks for it. A regular file is read again for each
+// login, so that the password can change during a watch.
+func (a *app) watchPasswordLogin(f *watchFlags) (loginFunc, error) {
 	password, err := a.importPassword(&f.server)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	info, err := os.Stat(f.server.passwordFile)
 	rereadable := err == nil && info.Mode().IsRegular() // not a pipe, as from <(pass show mail)
-	return func(context.Context, imap.CapSet) (conn.Auth, error) {
+	login := func(context.Context, imap.CapSet) (conn.Auth, error) {
 		if rereadable {
 			// A file that is empty or missing is being replaced, so the last password stays.
 			changed, err := a.importPassword(&f.server)
@@ -241,5 +266,6 @@ func (a *app) watchLogin(f *watchFlags) (login func(context.Context, imap.CapSet
 			}
 		}
 		return conn.Password(f.user, password), nil
-	}, nil, nil
+	}
+	return login, nil
 }
