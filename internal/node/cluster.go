@@ -96,7 +96,7 @@ func (n *clusterStage) joinCluster(ctx context.Context, c *config.Config) error 
 	if err != nil {
 		return err
 	}
-	if c.Cluster.Witness {
+	if c.Cluster.Witness { // it serves no users, and only votes in the director
 		err = n.openDirector(c, member.Peers())
 	} else {
 		err = n.openUpstreams(c, member.Peers())
@@ -134,7 +134,13 @@ type answerer func(ctx context.Context, from string, request []byte) ([]byte, er
 
 // newMember creates the cluster member that the configuration describes. It does not connect to
 // other nodes yet.
-func newMember(c *config.Config, r eventbus.Receiver, f cluster.Feed, a answerer, log zerolog.Logger) (*cluster.Node, error) {
+func newMember(
+	c *config.Config,
+	receiver eventbus.Receiver,
+	changes cluster.Feed,
+	answer answerer,
+	log zerolog.Logger,
+) (*cluster.Node, error) {
 	settings := &c.Cluster
 	name, nameErr := nodeName(c)
 	keys, keysErr := clusterKeys(c)
@@ -164,9 +170,9 @@ func newMember(c *config.Config, r eventbus.Receiver, f cluster.Feed, a answerer
 		InterestLinger:  settings.InterestLinger,
 		AnnounceWait:    settings.AnnounceWait,
 		QueueLimit:      settings.QueueLimit,
-		Receiver:        r,
-		Feed:            f,
-		Answer:          a,
+		Receiver:        receiver,
+		Feed:            changes,
+		Answer:          answer,
 		RepairInterval:  settings.RepairInterval,
 		Log:             log,
 	})

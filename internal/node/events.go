@@ -22,7 +22,7 @@ import (
 	"github.com/starling-mail/starling/webhook"
 )
 
-// webhookGroup begins the names of the durable groups for webhooks.
+// webhookGroup is the prefix of the names of the durable groups for webhooks.
 const webhookGroup = "webhook:"
 
 // An eventStage has the consumers of stored events. They are idle until Node.startGroups.
@@ -35,12 +35,11 @@ type eventStage struct {
 	hookNames *webhook.Names  // the names of users and mailboxes, for webhooks and devices
 	search    *searchIndex    // nil without an index
 
-	// Nil without upstreams.
-	watches *watches
+	watches *watches // report new mail on upstreams without a client; nil without upstreams
 
-	// Nil without webhooks and devices; upstreamNames also without upstreams.
-	renames       *eventbus.Registration
-	upstreamNames *upstreamNames
+	// These supply hookNames. Both are nil if neither webhooks nor push notifications are configured.
+	renames       *eventbus.Registration // passes events to hookNames
+	upstreamNames *upstreamNames         // the names of users on upstreams; nil without upstreams
 
 	groupsStop sync.Once
 }

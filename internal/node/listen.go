@@ -57,7 +57,7 @@ func removeStale(ctx context.Context, path string) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
 	if err == nil {
 		conn.Close()
-		return nil
+		return nil // a process listens there, so the caller's Listen fails with EADDRINUSE
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return os.Remove(path)

@@ -30,7 +30,7 @@ type Node struct {
 	imap     *imapserver.Server
 	lmtp     *lmtp.Server
 	relay    *relay.Server // POP3, ManageSieve and submission
-	relayer  *relayer
+	relayer  *relayer      // ends the sessions of relay whose login is no longer valid
 
 	imapShutdown sync.Once
 }

@@ -14,20 +14,24 @@ import (
 	"github.com/starling-mail/starling/internal/balance"
 )
 
-// Run serves clients until stop ends or a listener fails. Then it shuts down cleanly. Each signal
-// from hangup reloads the configuration; hangup may be nil.
+// Run serves clients until stop ends or a listener fails. Then it shuts down cleanly, and returns
+// the cause, or nil if stop was cancelled. Each signal from hangup reloads the configuration; hangup
+// may be nil.
 func (s *Server) Run(stop context.Context, hangup <-chan os.Signal) error {
-	// The clients are drained after stop has ended, so they need a context of their own.
+	// stop only asks for the shutdown. Clients and tasks run in ctx, which ends later, after the drain.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(stop))
 	defer cancel(nil)
 	running := &tasks{fail: cancel}
 
-	s.serveOtherListeners(ctx, running)
+	s.serveServiceListeners(ctx, running)
+	// The drainer owns the listeners of mail clients, because a drain closes them, and they may be
+	// opened again. It calls serveClients for each one.
 	s.drainer.serveListeners(ctx, cancel)
 	control := s.serveControl(ctx, running)
 	s.startBackgroundTasks(ctx, running)
-	s.monitor.started(s.metricSources())
-	notify("READY=1")
+
+	s.monitor.started(s.metricSources()) // for health checks and metrics
+	notify("READY=1")                    // for systemd
 	s.log.Info().Str("version", Version).Msg("serving")
 
 	for ctx.Err() == nil {
@@ -64,9 +68,9 @@ func (t *tasks) serve(f func() error) {
 	})
 }
 
-// serveOtherListeners serves the listeners that are not for mail clients. They stay open during a
+// serveServiceListeners serves the listeners that are not for mail clients. They stay open during a
 // drain.
-func (s *Server) serveOtherListeners(ctx context.Context, running *tasks) {
+func (s *Server) serveServiceListeners(ctx context.Context, running *tasks) {
 	sasl := s.newSASL(s.config.Load())
 	for _, l := range s.listeners {
 		switch l.Protocol {

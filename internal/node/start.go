@@ -42,11 +42,15 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 	b := newBase(c, o.Log)
 	opened.add(b.bus.Close)
 
-	err = prepareACME(c, o.Log)
+	// These files are needed only by later stages, but a fault should show before the wait for the
+	// store.
+	err = prepareACME(c, o.Log) // a self-signed certificate, until ACME has provided one
 	if err != nil {
 		return nil, err
 	}
-	renewals := b.newRenewals(c) // before the files are read, so that no change is missed
+	// Renewals reload certificates and cluster keys when their files change. They are created before
+	// the files are read, so that no change is missed.
+	renewals := b.newRenewals(c)
 	certs, err := certificates(c)
 	if err != nil {
 		return nil, config.Locate(o.File, err)
@@ -89,8 +93,9 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 
 	s := newServer(node, c, o, monitor, renewals)
 
-	// All stages are built: other nodes get answers, and the background work begins.
+	// All stages are built, so callbacks of the earlier ones can reach the Server from now on.
 	b.server.Store(s)
+
 	opened.add(withEvents.stopGroups) // runs before node.close: quota warnings need its LMTP server
 	err = node.startGroups(c)
 	if err != nil {

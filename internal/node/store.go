@@ -67,7 +67,7 @@ func newStoreStage(b *base, c *config.Config, open func() (mailstore.Store, erro
 	if err != nil {
 		return nil, errors.Join(err, local.Close())
 	}
-	entries, _ := local.(mailstore.Entries)
+	entries, _ := local.(mailstore.Entries) // nil if the store has no database
 	n.proxy = proxy.New(proxy.Options{Config: b.config.Load, Names: names, Sources: n.sources, Entries: entries, Log: b.log})
 	n.grants = n.proxy.Grants()
 	n.push = n.newPush(c)
