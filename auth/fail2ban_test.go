@@ -115,8 +115,10 @@ func TestFail2banFilterMatchesLog(t *testing.T) {
 // the log.
 func TestFail2banItself(t *testing.T) {
 	testhost.NeedReal(t)
-	if _, err := exec.LookPath("fail2ban-regex"); err != nil {
-		t.Skip("fail2ban-regex is not installed (Debian package fail2ban)")
+	const root = "/opt/starling-tests/fail2ban"
+	const program = root + "/usr/bin/fail2ban-regex"
+	if _, err := os.Stat(program); err != nil {
+		t.Fatalf("%v: run scripts/install-test-packages", err)
 	}
 	dir := t.TempDir()
 	filter, _ := documentedFilter(t)
@@ -129,7 +131,9 @@ func TestFail2banItself(t *testing.T) {
 		if err := os.WriteFile(file, []byte(log), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		out, err := exec.CommandContext(t.Context(), "fail2ban-regex", file, conf).CombinedOutput()
+		cmd := exec.CommandContext(t.Context(), program, "--config", root+"/etc/fail2ban", file, conf)
+		cmd.Env = append(os.Environ(), "PYTHONPATH="+root+"/usr/lib/python3/dist-packages")
+		out, err := cmd.CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "Lines: 3 lines, 0 ignored, 3 matched, 0 missed") {
 			t.Errorf("%s: %v\n%s", format, err, out)
 		}
