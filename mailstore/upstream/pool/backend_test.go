@@ -35,6 +35,7 @@ type backend struct {
 	delayed        map[*imaptest.Conn]string // the tags of these logins
 	queued         []*imaptest.Conn
 	refused        int
+	penalty        time.Duration             // delays the acceptance of a login
 	failing        map[*imaptest.Conn]string // the answer of a connection to all commands
 	perAddress     int                       // closes further connections without a greeting; 0: no limit
 	down           bool                      // refuse connections
@@ -155,6 +156,10 @@ func (f *backend) hear(nc *imaptest.Conn, s string) {
 			}
 			f.users[nc] = m[1]
 			tag += " OK [CAPABILITY IMAP4rev1] in\r\n"
+			if f.penalty > 0 {
+				time.AfterFunc(f.penalty, func() { nc.Send(tag) })
+				continue
+			}
 			nc.Send(tag)
 			continue
 		}

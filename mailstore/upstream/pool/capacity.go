@@ -27,6 +27,10 @@ const (
 	lateLogin = 2500 * time.Millisecond
 	// fullMemory is how long late logins count like late greetings, after the server has delayed one.
 	fullMemory = time.Minute
+	// minPenalty is Dovecot's shortest delay of logins from an address after a wrong password.
+	minPenalty = 4 * time.Second
+	// penaltyMemory is how long after a wrong password a login may end with such a delay.
+	penaltyMemory = time.Minute
 	// idleRounds is the number of such periods in which only idle connections are closed.
 	idleRounds = 4
 	// shedBatch is the number of idle connections that are closed at once, so that the next few
@@ -80,10 +84,16 @@ func (s *Server) awaitLogin(ctx context.Context, c *conn.Conn, auth conn.Auth, a
 		err = c.Login(ctx, auth)
 		relief.Stop()
 	}
+	if conn.LoginRefused(err) {
+		s.penalty.note(penaltyMemory)
+	}
 	if recent(began, lateLogin) {
 		return err
 	}
+	// A full server answers earlier, as soon as it has the room of the idle connections.
+	penalized := s.penalty.reached() && !recent(began, minPenalty)
 	switch {
+	case err == nil && penalized:
 	case err == nil:
 		s.full.note(fullMemory)
 	case hungUp(err):

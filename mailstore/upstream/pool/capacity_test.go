@@ -2,8 +2,11 @@ package pool_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
@@ -100,4 +103,63 @@ func TestServerFillsUnseen(t *testing.T) {
 		}
 		c.mustRun()
 	})
+}
+
+// TestPenaltyIsNoFullServer: logins that are slow after a wrong password do not show a full server.
+// Without the wrong password they do.
+func TestPenaltyIsNoFullServer(t *testing.T) {
+	for _, wrongPassword := range []bool{true, false} {
+		var log lines
+		bubble(t, func(o *pool.Options) { o.Log = zerolog.New(&log) }, func(t *testing.T, f *backend, s *pool.Server) {
+			if wrongPassword {
+				failLogin(t, s)
+			}
+			f.set(func() { f.penalty = 4 * time.Second })
+			logInAs(t, s, "bob", secret)
+			f.set(func() { f.penalty = 0 })
+			openSpare(t, logIn(t, s, secret))
+
+			f.set(func() { f.penalty = 4 * time.Second })
+			logInAs(t, s, "carol", secret)
+			if text := log.take(); strings.Contains(text, "no room") == wrongPassword {
+				t.Errorf("wrong password: %v, log: %q", wrongPassword, text)
+			}
+		})
+	}
+}
+
+// TestFullServerAfterWrongPassword: wrong passwords, which a public server gets all the time, do not
+// hide that it is full.
+func TestFullServerAfterWrongPassword(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
+		failLogin(t, s)
+		first := logIn(t, s, secret)
+		openSpare(t, first)
+		f.set(func() { f.capacity, f.whenFull = 2, "delay" })
+		logInAs(t, s, "bob", secret)
+
+		f.set(func() { f.capacity = 3 })
+		openSpare(t, first)
+		began := time.Now()
+		logInAs(t, s, "carol", secret)
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the second login at the full server takes %v", took)
+		}
+	})
+}
+
+func failLogin(t *testing.T, s *pool.Server) {
+	t.Helper()
+	if _, err := s.Login(t.Context(), "bob", password("wrong")); !conn.LoginRefused(err) {
+		t.Fatalf("wrong password: %v", err)
+	}
+}
+
+// openSpare leaves the account of c with two idle connections.
+func openSpare(t *testing.T, c *client) {
+	t.Helper()
+	first := get(t, c.account, pool.Want{})
+	second := get(t, c.account, pool.Want{})
+	first.Release()
+	second.Release()
 }
