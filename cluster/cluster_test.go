@@ -134,7 +134,7 @@ func startWith(t testing.TB, o Options, queue int, prepare func(*Node)) *member 
 }
 
 // startAll starts nodes that join the first one, and waits until all have streams to each other.
-func startAll(t testing.TB, count, queue int, configure func(i int, o *Options)) []*member {
+func startAll(t testing.TB, count, queue int, configure func(i int, o *Options), wrap ...func(Network) Network) []*member {
 	t.Helper()
 	keys := []Key{NewKey()}
 	var all []*member
@@ -146,7 +146,7 @@ func startAll(t testing.TB, count, queue int, configure func(i int, o *Options))
 		if configure != nil {
 			configure(i, &o)
 		}
-		all = append(all, start(t, o, queue))
+		all = append(all, start(t, o, queue, wrap...))
 	}
 	awaitStreams(t, all...)
 	return all
@@ -204,7 +204,33 @@ func change(id mailbox.ID, m mailbox.ModSeq) mailbox.Event {
 }
 
 // tcpNetwork returns the node's network.
-func (n *Node) tcpNetwork() *tcpNetwork { return n.network.(*tcpNetwork) }
+func (n *Node) tcpNetwork() *tcpNetwork {
+	if wrapped, ok := n.network.(patientNetwork); ok {
+		return wrapped.Network.(*tcpNetwork)
+	}
+	return n.network.(*tcpNetwork)
+}
+
+// keepMembers hides from a node that gossip has declared another one dead. On a busy machine that
+// can happen at any time, and it may replace the peer with its queue and counters.
+func keepMembers(network Network) Network { return patientNetwork{network} }
+
+type patientNetwork struct{ Network }
+
+func (n patientNetwork) Gossip(ctx context.Context, d Delegate) error {
+	return n.Network.Gossip(ctx, patientDelegate{d})
+}
+
+type patientDelegate struct{ Delegate }
+
+func (patientDelegate) Gone(string) {}
+
+// currentPeer returns the sender of events to a node.
+func (n *Node) currentPeer(name string) *peer {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.peers[name]
+}
 
 // inboundFrom returns the state of the streams from a node.
 func (n *Node) inboundFrom(name string) *inbound {

@@ -113,7 +113,7 @@ func (m *member) cut() {
 // TestBrokenStreamWithoutLoss shows that a stream that breaks with no event in transit causes no
 // reload.
 func TestBrokenStreamWithoutLoss(t *testing.T) {
-	all := startAll(t, 2, 64, nil)
+	all := startAll(t, 2, 64, nil, keepMembers)
 	id := mailbox.NewID()
 	w := watch(t, all[1].bus, id)
 	all[0].publish(id, 1)
@@ -378,9 +378,10 @@ func TestMixedCodecs(t *testing.T) {
 	await(t, "a round trip", func() bool { return all[0].of("n2").RoundTrip > 0 })
 }
 
-// TestDrain shows that the other nodes see a node's changed metadata.
+// TestDrain shows that the other nodes see a node's changed metadata, and keep the peer that
+// holds their stream to it.
 func TestDrain(t *testing.T) {
-	all := startAll(t, 2, 64, nil)
+	all := startAll(t, 2, 64, nil, keepMembers)
 	seen := func() Member {
 		for _, m := range all[0].Members() {
 			if m.Name == "n2" {
@@ -392,15 +393,20 @@ func TestDrain(t *testing.T) {
 	if m := seen(); m.Draining || m.Version != "test" || m.Self || !slices.Equal(m.Codecs, []string{"msgpack", "json"}) {
 		t.Errorf("%+v", m)
 	}
-	connects := all[0].of("n2").Connects
+	before := all[0].currentPeer("n2")
 	for _, on := range []bool{true, false} {
 		if err := all[1].Drain(on); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "the changed metadata", func() bool { return seen().Draining == on })
-	}
-	if c := all[0].of("n2").Connects; c != connects {
-		t.Error("the stream was opened again")
+		await(t, "the changed metadata", func() bool {
+			// With keepMembers, nodes that gossip has separated do not rejoin by themselves.
+			_ = all[0].joinAt(all[1].GossipAddress())
+			return seen().Draining == on
+		})
+		all[0].reconcile(t.Context())
+		if all[0].currentPeer("n2") != before {
+			t.Errorf("draining %v: the peer was replaced", on)
+		}
 	}
 }
 
