@@ -67,6 +67,12 @@ func (g *gossipLog) Write(p []byte) (int, error) {
 	const limit = 1 << 10 // a line may contain data from the network
 	level, line := cutLevel(string(bytes.TrimSpace(p[:min(len(p), limit)])))
 	line = strings.TrimPrefix(line, "memberlist: ")
+	// Other nodes remember a restarted node's earlier metadata. memberlist corrects them, and prints
+	// both versions as bytes. Two nodes with one name are reported by Delegate.Conflict.
+	if strings.HasPrefix(line, "Refuting an alive message") {
+		level = zerolog.InfoLevel
+		line, _, _ = strings.Cut(line, " meta:")
+	}
 	var cause string
 	i := slices.IndexFunc(gossipRefusals, func(begin string) bool { return strings.HasPrefix(line, begin) })
 	if i >= 0 {

@@ -73,6 +73,17 @@ func TestGossipLog(t *testing.T) {
 	}
 }
 
+// TestGossipLogAfterRestart shows that the correction of outdated metadata is no warning.
+func TestGossipLogAfterRestart(t *testing.T) {
+	var out logBuffer
+	l := newGossipLogger(t.Context(), zerolog.New(&out), new(atomic.Uint64))
+	l.Printf("[WARN] memberlist: Refuting an alive message for 'n1' (10.0.0.1:7946) meta:([1 152] VS [1 207]), vsn:([1 5] VS [1 5])")
+	want := `{"level":"info","from":"memberlist","message":"Refuting an alive message for 'n1' (10.0.0.1:7946)"}`
+	if lines := out.with(want); len(lines) != 1 {
+		t.Errorf("%q", out.with(""))
+	}
+}
+
 // TestGossipOfStrangers shows that packets and connections from outside the cluster are counted,
 // and fill neither the log nor the memory.
 func TestGossipOfStrangers(t *testing.T) {
