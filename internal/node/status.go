@@ -15,6 +15,8 @@ import (
 	"github.com/starling-mail/starling/internal/push"
 	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/search"
+	"github.com/starling-mail/starling/search/opensearch"
 )
 
 // maxStoreWait limits admin.probe_timeout for the status, which other nodes await for nodeWait.
@@ -127,6 +129,7 @@ func (s *Server) groupFacts(ctx context.Context, source mailstore.GroupSource) (
 		facts := status.Group{
 			Name:    g.Name,
 			Webhook: strings.HasPrefix(g.Name, webhookGroup),
+			Index:   g.Name == search.GroupName || g.Name == opensearch.GroupName,
 			Paused:  g.Paused,
 			Dead:    g.Dead,
 			Error:   lastErrors[g.Name],

@@ -299,13 +299,27 @@ func (c *checker) checkGroup(g Group) {
 	switch {
 	case g.Lag == 0:
 	case g.Paused:
-		c.add(newProblem(EventsLate, g.Name, "The receiver %s is paused, and events wait for it.", g.Name))
+		c.add(g.problem(EventsLate, "is paused, and events wait for it"))
 	case g.Error != "" || g.Lag > maxLag:
-		c.add(newProblem(EventsLate, g.Name, "The receiver %s fails or is too slow, and events wait for it.", g.Name).because(g.Error))
+		c.add(g.problem(EventsLate, "fails or is too slow, and events wait for it").because(g.Error))
 	}
 	if g.Dead > 0 {
-		c.add(newProblem(DeadLetters, g.Name, "The receiver %s has %s.", g.Name, count(g.Dead, "dead letter")))
+		c.add(g.problem(DeadLetters, "has "+count(g.Dead, "dead letter")))
 	}
+}
+
+// problem returns a problem of g. state completes a sentence that begins with the group's name.
+func (g Group) problem(kind Kind, state string) Problem {
+	if !g.Index {
+		return newProblem(kind, g.Name, "The receiver %s %s.", g.Name, state)
+	}
+	p := newProblem(kind, g.Name, "The search index (group %s) %s.", g.Name, state)
+	p.Impact = "Searches can be slower, since they read the messages that the index lacks."
+	if kind == EventsLate {
+		p.Remedy = `Run "imapd index status" for the progress. If the group is paused, run "imapd events resume GROUP".`
+		p.Docs = manual + "#search-is-slow"
+	}
+	return p
 }
 
 // checkClients adds notes for the latest faults of clients. Those with a login come first, since

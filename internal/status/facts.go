@@ -108,6 +108,7 @@ type PolledMailboxes struct {
 type Group struct {
 	Name    string
 	Webhook bool
+	Index   bool // it updates the search index
 	Paused  bool
 	Lag     time.Duration // age of the oldest event that waits
 	Dead    int64

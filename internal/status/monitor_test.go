@@ -184,6 +184,10 @@ func TestStates(t *testing.T) {
 		{Facts{Groups: []Group{{Name: "g", Lag: time.Second, Error: "the cause"}, {Name: "g"}}}, "events_late", "the cause"},
 		{Facts{Groups: []Group{{Name: "g", Lag: time.Second, Paused: true}, {Name: "g"}}}, "events_late", "paused"},
 		{Facts{Groups: []Group{{Name: "g", Dead: 1}, {Name: "g", Dead: 2}}}, "dead_letters", "3 dead letters"},
+		{Facts{Groups: []Group{{Name: "g", Webhook: true, Lag: time.Hour}}}, "events_late", "The receiver g fails"},
+		{Facts{Groups: []Group{{Name: "g", Index: true, Lag: time.Hour}}}, "events_late", "The search index (group g) fails"},
+		{Facts{Groups: []Group{{Name: "g", Index: true, Lag: time.Hour}}}, "events_late", "#search-is-slow"},
+		{Facts{Groups: []Group{{Name: "g", Index: true, Dead: 1}}}, "dead_letters", "The search index (group g) has 1"},
 		{Facts{Watches: failure}, "watch_failing", "2 [ada bob]"},
 		{Facts{Devices: []Failure{{"ntfy", "", "x"}}}, "device_failing", " 0 []"},
 	} {
