@@ -8,6 +8,20 @@ import (
 	"testing"
 )
 
+// TestSetupSieveTransports: mail for both administrators bypasses Dovecot, which cannot log in for
+// them.
+func TestSetupSieveTransports(t *testing.T) {
+	var steps strings.Builder
+	if err := fill(&steps, setupText, &setup{Domain: "example.org", Sieve: true}); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"postmaster", filterUser} {
+		if want := name + "@example.org=lmtp:inet:127.0.0.1:24"; !strings.Contains(steps.String(), want) {
+			t.Errorf("the steps lack %s:\n%s", want, &steps)
+		}
+	}
+}
+
 // TestSetup: the first run writes a valid configuration and adds an administrator. Further runs
 // change nothing without permission.
 func TestSetup(t *testing.T) {
