@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -54,15 +55,16 @@ func (a *app) workOnMail(w *admin.MailWork, outcome string) error {
 	list := []admin.MailReport{}
 	out := &mailTable{Writer: tabwriter.NewWriter(a.stdout, 0, 0, 2, ' ', 0)}
 	t, err := a.eachReport(*w, func(r admin.MailReport) {
-		if a.json {
+		if a.json || w.Brief {
 			list = append(list, r)
 		} else {
-			out.add(r, w.Brief)
+			out.add(r)
 		}
 	})
 	if a.json {
 		err = errors.Join(err, printJSON(a.stdout, list))
 	} else {
+		out.addCounts(list)
 		err = errors.Join(err, out.Flush())
 		if w.DryRun || w.Do == admin.MailSearch {
 			outcome = "found"
@@ -89,18 +91,28 @@ type mailTable struct {
 	rows int
 }
 
-// add prints the messages of a report, or only their number if brief is true. A report about
-// changes has no messages and prints nothing.
-func (t *mailTable) add(r admin.MailReport, brief bool) {
-	const together = 1000 // rows with the same column widths; the Writer keeps so many in memory
-	if brief {
-		t.rows++
-		if t.rows == 1 {
-			fmt.Fprintln(t, "USER\tMAILBOX\tMESSAGES")
-		}
-		fmt.Fprintf(t, "%s\t%s\t%d\n", r.User, r.Mailbox, r.Count)
+// addCounts prints the number of messages in each mailbox, by user. A large mailbox has several
+// reports, and the reports of different users are mixed.
+func (t *mailTable) addCounts(reports []admin.MailReport) {
+	if len(reports) == 0 {
 		return
 	}
+	slices.SortStableFunc(reports, func(a, b admin.MailReport) int { return cmp.Compare(a.User, b.User) })
+	fmt.Fprintln(t, "USER\tMAILBOX\tMESSAGES")
+	sum := 0
+	for i, r := range reports {
+		sum += r.Count
+		if i+1 < len(reports) && reports[i+1].BoxID == r.BoxID {
+			continue
+		}
+		fmt.Fprintf(t, "%s\t%s\t%d\n", r.User, r.Mailbox, sum)
+		sum = 0
+	}
+}
+
+// add prints the messages of a report. A report about changes has no messages and prints nothing.
+func (t *mailTable) add(r admin.MailReport) {
+	const together = 1000 // rows with the same column widths; the Writer keeps so many in memory
 	for _, m := range r.Messages {
 		deleted := !m.Deleted.IsZero()
 		if t.rows == 0 && deleted {
