@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -84,7 +85,7 @@ func (ex *exporter) folder(ctx context.Context, info mailstore.Info, path string
 	// UIDNEXT.
 	uids := bufio.NewWriter(list)
 	fmt.Fprintf(uids, "3 V%d N%d\n", info.UIDValidity, info.Counts.UIDNext) // see readUIDList
-	var keywords keywordTable
+	keywords := keywordTable{words: ex.mostUsedKeywords(ctx, info.ID)}
 	listed := 0
 	for row, err := range ex.store.Rows(ctx, info.ID, 1) {
 		if mailbox.KindOf(err) == mailbox.Corrupt {
@@ -132,6 +133,34 @@ func (ex *exporter) folder(ctx context.Context, info mailstore.Info, path string
 		return err
 	}
 	return os.WriteFile(filepath.Join(path, keywordsFile), keywords.file(), 0o600)
+}
+
+// mostUsedKeywords returns the keywords of a mailbox that get a letter.
+func (ex *exporter) mostUsedKeywords(ctx context.Context, box mailbox.ID) []string {
+	var words []string
+	uses := make(map[string]int) // by keyword in lower case
+	for row, err := range ex.store.Rows(ctx, box, 1) {
+		if err != nil {
+			break // the export reads the rows again, and handles errors
+		}
+		for _, word := range row.Flags.KeywordList() {
+			if hasFixedLetter(word) {
+				continue
+			}
+			key := strings.ToLower(word)
+			if uses[key] == 0 {
+				words = append(words, word)
+			}
+			uses[key]++
+		}
+	}
+	if len(words) <= maildirKeywords {
+		return words
+	}
+	slices.SortStableFunc(words, func(a, b string) int {
+		return cmp.Compare(uses[strings.ToLower(b)], uses[strings.ToLower(a)])
+	})
+	return words[:maildirKeywords]
 }
 
 // concernsOneMessage reports whether the store has failed to supply a message, but can probably

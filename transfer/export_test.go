@@ -108,6 +108,25 @@ func TestTooManyKeywords(t *testing.T) {
 	}
 }
 
+// TestMostUsedKeywordsAreKept checks that one message with many keywords does not take all letters.
+func TestMostUsedKeywordsAreKept(t *testing.T) {
+	s := newMemStore(t)
+	var rare []imap.Flag
+	for i := range maildirKeywords {
+		rare = append(rare, imap.Flag(fmt.Sprintf("k%02d", i)))
+	}
+	s.named("INBOX").add(0, "\r\n", someDay, rare...)
+	s.named("INBOX").add(0, "\r\n", someDay, "work", imap.FlagForwarded)
+	s.named("INBOX").add(0, "\r\n", someDay, "Work", imap.FlagForwarded)
+	var warnings []string
+	if _, err := Export(t.Context(), s, t.TempDir(), nil, Watcher{Warn: func(s string) { warnings = append(warnings, s) }}); err != nil {
+		t.Fatal(err)
+	}
+	if len(warnings) != 1 || !strings.HasSuffix(warnings[0], "these are lost: k25") {
+		t.Errorf("%q", warnings)
+	}
+}
+
 // TestMessageExpungedMeanwhile checks that an export leaves out a message that is expunged at the
 // same time, and that no file remains.
 func TestMessageExpungedMeanwhile(t *testing.T) {

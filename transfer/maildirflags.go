@@ -108,7 +108,7 @@ func (t *keywordTable) info(flags mailbox.Flags) string {
 		}
 	}
 	for _, word := range flags.KeywordList() {
-		if strings.EqualFold(word, string(imap.FlagForwarded)) {
+		if hasFixedLetter(word) {
 			continue
 		}
 		if c, ok := t.letter(word); ok {
@@ -118,6 +118,9 @@ func (t *keywordTable) info(flags mailbox.Flags) string {
 	slices.Sort(letters)
 	return "2," + string(letters)
 }
+
+// hasFixedLetter reports whether a keyword is among maildirFlags.
+func hasFixedLetter(word string) bool { return strings.EqualFold(word, string(imap.FlagForwarded)) }
 
 func (t *keywordTable) letter(word string) (byte, bool) {
 	same := func(w string) bool { return strings.EqualFold(w, word) }
