@@ -113,7 +113,7 @@ func (w *MailWork) ofDeleted() bool { return w.Do == MailRestore || w.Do == Mail
 // check returns an error if w is contradictory or incomplete.
 func (w *MailWork) check() error {
 	refuse := func(text string) error {
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: "work on mail", Text: text}
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "check arguments", Text: text}
 	}
 	switch w.Do {
 	case MailSearch, MailFetch, MailExpunge, MailPurge:

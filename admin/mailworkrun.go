@@ -37,7 +37,7 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 		store = keptMail{store}
 	}
 	if s.ParseKeys == nil {
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: "work on mail", Text: "there is no search here"}
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "find mail", Text: "there is no search here"}
 	}
 	query, err := s.ParseKeys(w.Keys, store)
 	if err != nil {
@@ -73,7 +73,7 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case w.Mailbox != "" && !r.found.Load():
-		return &mailbox.Error{Kind: mailbox.NonExistent, Op: "work on mail", Text: "no such mailbox: " + w.Mailbox}
+		return &mailbox.Error{Kind: mailbox.NonExistent, Op: "find mail", Text: "no such mailbox: " + w.Mailbox}
 	}
 	return nil
 }

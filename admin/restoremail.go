@@ -17,7 +17,7 @@ import (
 // the user no longer has.
 func (s *Service) restoreFromBackup(ctx context.Context, w MailWork, report func(MailReport)) (err error) {
 	if w.Do != MailRestore {
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: "work on mail", Text: "messages of a backup can only be restored"}
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "check arguments", Text: "messages of a backup can only be restored"}
 	}
 	backup, err := s.openBackup(ctx, w.Backup, w.Since)
 	if err != nil {

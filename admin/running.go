@@ -60,6 +60,15 @@ func (s *Service) running(op string) (Runner, error) {
 	return s.Running, nil
 }
 
+// runningForKeys is like running, but its error says how a stopped node gets other keys.
+func (s *Service) runningForKeys(op string) (Runner, error) {
+	if s.Running == nil {
+		const text = "no server is running here; to update a stopped node, copy the key file (cluster.keys_file) from a running one"
+		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: text}
+	}
+	return s.Running, nil
+}
+
 // DrainDefaults returns a Drain with the values of the configuration. The errors of this operation
 // and the next ones are of kind Cannot if no server is running.
 type DrainDefaults struct{}
@@ -185,7 +194,7 @@ type AddKey struct {
 }
 
 func (o AddKey) do(ctx context.Context, s *Service) (None, error) {
-	r, err := s.running("add key")
+	r, err := s.runningForKeys("add key")
 	if err != nil {
 		return None{}, err
 	}
@@ -199,7 +208,7 @@ type UseKey struct {
 }
 
 func (o UseKey) do(ctx context.Context, s *Service) (None, error) {
-	r, err := s.running("use key")
+	r, err := s.runningForKeys("use key")
 	if err != nil {
 		return None{}, err
 	}
@@ -213,7 +222,7 @@ type RemoveKey struct {
 }
 
 func (o RemoveKey) do(ctx context.Context, s *Service) (None, error) {
-	r, err := s.running("remove key")
+	r, err := s.runningForKeys("remove key")
 	if err != nil {
 		return None{}, err
 	}

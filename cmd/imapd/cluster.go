@@ -300,9 +300,9 @@ commands refuse to skip a step:
   imapd cluster keys use 1f6b         # on each node: the new key's fingerprint
   imapd cluster keys remove 93c0      # on each node: the old key's fingerprint
 
-Except for "new", the commands work on the node on this machine: on its file
-cluster.keys_file, and immediately on the running server. Fingerprints name the keys without
-revealing them.`,
+Except for "new", the commands need the running node on this machine. Changes apply
+immediately, and are written to its file cluster.keys_file. For a stopped node, copy this file
+from a running one. Fingerprints name the keys without revealing them.`,
 	}, a.clusterKeysNew(), a.clusterKeysList(), a.clusterKeysAdd(),
 		a.clusterKeysChange("use", "Use another key for sending from now on",
 			`Make this node use another of its keys for sending from now on.

@@ -79,7 +79,7 @@ func isBareChar(c byte) bool { return isAStringChar(c) || c == '%' || c == '*' |
 func (d *Decoder) date() time.Time {
 	t, err := time.Parse("2-Jan-2006", strings.TrimSpace(d.astring()))
 	if err != nil {
-		d.syntax("malformed date")
+		d.syntax("malformed date: expected the form 1-Feb-2024")
 	}
 	return t
 }

@@ -43,7 +43,7 @@ func (s *Store) MoveAccount(
 	ctx context.Context, account mailbox.AccountID, to string, report func(mailstore.MoveReport),
 ) (err error) {
 	if _, err := s.named(opMove, to); err != nil {
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: opMove, Text: "there is no shard with this name", Err: err}
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: opMove, Text: "this node's configuration has no shard " + to}
 	}
 	for range moveAttempts {
 		var paused time.Duration

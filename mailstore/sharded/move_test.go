@@ -89,7 +89,11 @@ func TestMoveRefused(t *testing.T) {
 	move := func(account mailbox.AccountID, to string) error {
 		return s.MoveAccount(t.Context(), account, to, func(mailstore.MoveReport) {})
 	}
-	wantKind(t, "no such shard", move(account, "c"), mailbox.Cannot)
+	unknown := move(account, "c")
+	wantKind(t, "no such shard", unknown, mailbox.Cannot)
+	if want := "move account: this node's configuration has no shard c"; unknown.Error() != want {
+		t.Errorf("%q, want %q", unknown, want)
+	}
 	wantKind(t, "no such account", move(mailbox.NewAccountID(), "b"), mailbox.NonExistent)
 
 	// Another connection holds a lock for longer than writers may wait.
