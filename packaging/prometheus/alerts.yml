@@ -200,7 +200,7 @@ groups:
         for: 10m
         labels: { severity: warning, kind: events_late }
         annotations:
-          summary: 'Events wait for {{ $labels.subject }}: the receiver is down or too slow, or the group is paused.'
+          summary: 'Events wait for {{ $labels.subject }}: the receiver or search index is down or too slow, or the group is paused.'
           runbook: docs/troubleshooting.md#a-webhook-gets-no-events
       - alert: StarlingWebhookRefused
         expr: 'sum by (subject) (starling_problem{kind="dead_letters"})'

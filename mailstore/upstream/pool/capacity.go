@@ -90,10 +90,10 @@ func (s *Server) awaitLogin(ctx context.Context, c *conn.Conn, auth conn.Auth, a
 	if recent(began, lateLogin) {
 		return err
 	}
-	// A full server answers earlier, as soon as it has the room of the idle connections.
 	penalized := s.penalty.reached() && !recent(began, minPenalty)
 	switch {
 	case err == nil && penalized:
+		// A full server would have answered earlier, as soon as it had the room of the idle connections.
 	case err == nil:
 		s.full.note(fullMemory)
 	case hungUp(err):
