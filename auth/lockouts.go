@@ -78,12 +78,12 @@ func (t *throttle) lockout(user string, from netip.Prefix, now time.Time) Lockou
 	a := &attempt{user: user, from: from}
 	for _, s := range a.subjects(t.o.Logins.Known(user, from)) {
 		f := t.recent(s, now)
-		if f == nil || f.count <= 0 {
+		if f == nil || f.excess <= 0 {
 			continue
 		}
 		wait := f.next.Sub(now)
 		if active := t.active[s]; active != nil {
-			wait += time.Duration(active.delayed) * t.delay(f.count)
+			wait += time.Duration(active.delayed) * t.delay(f.excess)
 		}
 		l.Wait = max(l.Wait, wait)
 	}

@@ -93,9 +93,9 @@ func (s subject) String() string { return string(s.scope) + " " + s.address.Stri
 
 // failures are the recent wrong passwords of a subject.
 type failures struct {
-	count int // number of different wrong passwords beyond the allowance; 0 or less: no delay
-	last  time.Time
-	next  time.Time // the earliest time of the next attempt
+	excess int // number of different wrong passwords minus the allowance; 0 or less: no delay
+	last   time.Time
+	next   time.Time // the earliest time of the next attempt
 
 	guesses [rememberedGuesses]uint64 // the latest wrong passwords, see attempt.guess
 	oldest  uint8                     // index in guesses
@@ -103,7 +103,7 @@ type failures struct {
 }
 
 // An attempt is one login. After throttle.wait has returned it, the caller must end it with
-// succeeded, failed, abandoned or cancelled.
+// succeeded, failed, abandoned or undecided.
 type attempt struct {
 	user     string
 	from     netip.Prefix
@@ -169,19 +169,22 @@ func allowance(s scope, knownAddress bool) int {
 	switch {
 	case s == scopeUser:
 		return userAllowance
-	case s == scopeAddress, knownAddress:
+	case s == scopeAddress:
+		return addressAllowance
+	case knownAddress: // of a user at an address
 		return addressAllowance
 	}
 	return 0
 }
 
-// delay returns the delay after count failures beyond the allowance.
-func (t *throttle) delay(count int) time.Duration {
-	return backoff.Delay(t.o.Base, t.o.Max, count)
+// delay returns the delay after excess failures beyond the allowance.
+func (t *throttle) delay(excess int) time.Duration {
+	return backoff.Delay(t.o.Base, t.o.Max, excess)
 }
 
-// repeated returns the failures that have the attempt's password, or nil if it was not wrong lately.
-func (t *throttle) repeated(a *attempt, now time.Time) *failures {
+// failuresWithGuess returns the failures that have the attempt's password, or nil if it was not
+// wrong lately.
+func (t *throttle) failuresWithGuess(a *attempt, now time.Time) *failures {
 	for _, s := range []scope{scopeUserAddress, scopeUser} {
 		f := t.recent(a.subject(s), now)
 		if f != nil && slices.Contains(f.guesses[:], a.guess) {
@@ -194,8 +197,9 @@ func (t *throttle) repeated(a *attempt, now time.Time) *failures {
 // failed ends an attempt with a wrong password.
 func (t *throttle) failed(a *attempt) { t.failedWith(a, a.guess) }
 
-// abandoned ends an attempt whose client has hung up. It counts as a wrong password: a remembered one
-// is confirmed at once, so a guesser need not wait for the refusal.
+// abandoned ends an attempt whose client has hung up. It counts as a wrong password. A right
+// password in the cache is accepted at once, so a guesser could otherwise hang up after a moment,
+// and never be counted.
 func (t *throttle) abandoned(a *attempt) {
 	t.failedWith(a, rand.Uint64()) // the password may be right, and must not reach other nodes
 }
@@ -241,7 +245,7 @@ func (t *throttle) failedElsewhere(f logins.Failure) {
 func (t *throttle) countFailure(a *attempt) {
 	now := time.Now()
 	here := t.recent(a.subject(scopeUserAddress), now)
-	if a.repeated || t.repeated(a, now) != nil { // also by an attempt that ran at the same time
+	if a.repeated || t.failuresWithGuess(a, now) != nil { // also by an attempt that ran at the same time
 		if here != nil {
 			here.last = now // remember the password as long as a device repeats it
 		}
@@ -260,24 +264,24 @@ func (t *throttle) countFailure(a *attempt) {
 	}
 }
 
-// add adds n to the count of one of the attempt's subjects, and remembers the password. If the last
+// add adds n to the excess of one of the attempt's subjects, and remembers the password. If the last
 // failure is older than ThrottleOptions.Window, the count starts again.
 func (t *throttle) add(a *attempt, s scope, n int, now time.Time) {
 	f := t.table(s).at(a.subject(s))
 	if now.Sub(f.last) >= t.o.Window { // also for the first failure
-		*f = failures{count: -allowance(s, t.o.Logins.Known(a.user, a.from))}
+		*f = failures{excess: -allowance(s, t.o.Logins.Known(a.user, a.from))}
 	}
-	f.count += n
+	f.excess += n
 	f.last = now
-	f.next = later(f.next, now.Add(t.delay(f.count)))
+	f.next = later(f.next, now.Add(t.delay(f.excess)))
 	f.guesses[f.oldest] = a.guess
 	f.oldest = (f.oldest + 1) % rememberedGuesses
 }
 
 // succeeded ends an attempt with the right password of the given user. The address becomes known to
-// the user, and to further names for nodes that do not know yet whose they are. It keeps the failures,
-// which may come from a guesser at the same address.
-func (t *throttle) succeeded(a *attempt, user string, names ...string) {
+// the user. It also becomes known to the aliases, since other nodes may not know yet to which user
+// they belong. The failures stay, as they may come from a guesser at the same address.
+func (t *throttle) succeeded(a *attempt, user string, aliases ...string) {
 	if t.o.Disabled {
 		return
 	}
@@ -290,9 +294,9 @@ func (t *throttle) succeeded(a *attempt, user string, names ...string) {
 		t.widen(a.subject(scopeAddress))
 	}
 	t.o.Logins.AddKnown(user, a.from) // all exempt addresses count as one
-	for _, name := range names {
-		if name != user {
-			t.o.Logins.AddKnown(name, a.from)
+	for _, alias := range aliases {
+		if alias != user {
+			t.o.Logins.AddKnown(alias, a.from)
 		}
 	}
 	t.withdraw(a)
@@ -301,7 +305,7 @@ func (t *throttle) succeeded(a *attempt, user string, names ...string) {
 // forgetGuess removes the attempt's password from the remembered wrong ones.
 func (t *throttle) forgetGuess(a *attempt) {
 	for {
-		f := t.repeated(a, time.Now())
+		f := t.failuresWithGuess(a, time.Now())
 		if f == nil {
 			return
 		}

@@ -49,8 +49,8 @@ type activity struct {
 	wake    chan struct{} // lets one waiting attempt check again
 
 	// extra is the number of attempts that may run at an address beyond its allowance. It grows by one
-	// when a user logs in there for the first time while others wait. So it doubles with each round,
-	// as in TCP's slow start, and a webmail server gets as many attempts as it needs.
+	// when a user logs in there for the first time while others wait. So each such login makes room
+	// for two attempts, as in TCP's slow start, and a webmail server gets as many as it needs.
 	extra     int
 	lastExtra time.Time
 }
@@ -122,7 +122,7 @@ func (w *waiter) awaitLocalTurn(ctx context.Context) error {
 	defer func() { w.wakeNext(awaited) }()
 	for {
 		now := time.Now()
-		if f := w.repeated(w.attempt, now); f != nil {
+		if f := w.failuresWithGuess(w.attempt, now); f != nil {
 			return w.awaitRepetition(ctx, f, now)
 		}
 		known := w.o.Logins.Known(w.attempt.user, w.attempt.from)
@@ -198,7 +198,7 @@ func (w *waiter) excess(s subject, known bool, now time.Time) int {
 	if f == nil {
 		return -allowance(s.scope, known)
 	}
-	return f.count
+	return f.excess
 }
 
 // afterRunning postpones the time at as if the subject's attempts in progress had failed too.
