@@ -39,10 +39,11 @@ func (p *Proxy) Unattended(ctx context.Context, name string, c auth.Credentials,
 	return grant.ForAdministrator(err)
 }
 
-// logIn calls connect with the login to the user's IMAP server, which takes over the route.
+// logIn calls connect with the login to the user's IMAP server. connect must release the route,
+// through Place.Release of the login.
 func (p *Proxy) logIn(ctx context.Context, l Login, connect func(upstream.RoutedLogin) error) error {
 	l.Protocol = auth.ProtocolIMAP
-	l.Until = nil
+	l.Until = nil // it points into the client's state, and a lookupVerifier may keep l for longer
 	_, err := p.follow(ctx, l, func(r *Route) error {
 		if err := r.checkGrant(ctx); err != nil {
 			r.Release()
@@ -78,7 +79,8 @@ func (r *Route) storeLogin(l Login) upstream.RoutedLogin {
 		return login
 	}
 	login.Place = &upstream.Place{User: r.pinnedName}
-	if r.Address != r.Upstream.HostPort() || r.Security != security(r.Upstream) || r.AnyCertificate {
+	asConfigured := r.Address == r.Upstream.HostPort() && r.Security == security(r.Upstream) && !r.AnyCertificate
+	if !asConfigured {
 		first, _, _ := strings.Cut(r.Address, " ") // only the upstream's own address can be a list
 		login.Place.Address = first
 		login.Place.Security = r.Security
@@ -122,12 +124,14 @@ func (v *lookupVerifier) Accepts(ctx context.Context) (bool, error) {
 // reportRefusal tells the store that the lookup has refused a login. Clients that have logged in with
 // the same credentials are then verified again.
 func (p *Proxy) reportRefusal(ctx context.Context, l Login) {
-	l.noCredentials = true // a lookup tells the account's name only without the wrong password
+	// The store needs the account's name, which a refusal lacks. So ask again without the password.
+	l.noCredentials = true
 	r, err := p.account(ctx, l)
 	if err == nil && r.Own.Source() != nil {
 		return // a client's refusal says nothing about the grant
 	}
 	if err != nil {
+		// The lookup may no longer know the user. The configuration alone gives the likeliest name.
 		l.noLookup = true
 		r, err = p.account(ctx, l)
 	}

@@ -70,7 +70,7 @@ func (p *Proxy) relayLocal(
 		credentials = token(c.User, c)
 	}
 	t.User = user
-	t.Mechanism, t.Initial, _ = credentials.SASL()
+	t.Mechanism, t.Initial, _ = credentials.SASL() // cannot fail: they are in SASL form already
 	if err := connect(ctx, t); err != nil {
 		return nil, err
 	}
@@ -89,8 +89,8 @@ func (p *Proxy) relayUpstream(ctx context.Context, l Login, connect relay.Connec
 	return t, err
 }
 
-// keepsHold reports whether a session keeps its user on a pool's server. Submission does not touch the
-// user's storage, and a move must not cut a message.
+// keepsHold reports whether a session keeps its user on a pool's server (see director.Hold).
+// Submission does not touch the user's storage, and a move must not cut a message.
 func keepsHold(protocol string) bool { return protocol != auth.ProtocolSMTP }
 
 // relayOn logs in to the server of a route.
@@ -100,7 +100,9 @@ func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect relay.Co
 		return nil, unavailable(err)
 	}
 	t.User = r.user()
-	if r.found.User != "" { // a lookup may name bob*master for logins
+	renamedByLookup := r.found.User != ""
+	if renamedByLookup {
+		// The lookup may return a master login such as bob*admin. The user's name is then bob.
 		t.Name, _ = cutMaster(r.Upstream, r.LoginName)
 	}
 	if r.hold != nil && keepsHold(l.Protocol) {
@@ -109,10 +111,10 @@ func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect relay.Co
 		t.Held = r.hold.Held
 		t.Done = r.hold.Release
 	}
-	loggedIn := p.observeRelay(r, l.Protocol, t)
+	recordLogin := p.observeRelay(r, l.Protocol, t)
 	logIn := func() error {
 		err := connect(ctx, t)
-		loggedIn(err)
+		recordLogin(err)
 		return err
 	}
 	if r.Own.Source() != nil {
@@ -133,9 +135,10 @@ func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect relay.Co
 // setRelayCredentials gives t the credentials for the server. Those of the master user are used only
 // after the client's own have been verified.
 func (p *Proxy) setRelayCredentials(ctx context.Context, t *relay.Target, r *Route, l Login) (asMaster bool, err error) {
-	// A service may lack tokens, and one on a host of its own may know only the master user.
-	service, _ := serviceOf(r.Upstream, l.Protocol)
-	prefersMaster := r.Master != nil && (l.Mechanism != "" || service.host != "")
+	service, _ := serviceOf(r.Upstream, l.Protocol) // Route has reported any error
+	hasToken := l.Mechanism != ""                   // the service may not accept tokens
+	separateHost := service.host != ""              // such a host may know only the master user
+	prefersMaster := r.Master != nil && (hasToken || separateHost)
 	verified := r.Verified
 	if prefersMaster && !verified {
 		if err := p.verifyOnly(ctx, l); err != nil {
@@ -144,6 +147,8 @@ func (p *Proxy) setRelayCredentials(ctx context.Context, t *relay.Target, r *Rou
 		verified = true
 	}
 	if !verified {
+		// Usually the server verifies the credentials. A submission server without AUTH gets only
+		// the user's name, by XCLIENT, so the relay then calls Verify first.
 		t.Verify = func(ctx context.Context) error { return p.verifyOnly(ctx, l) }
 	}
 	credentials := r.Own
@@ -203,7 +208,7 @@ func (p *Proxy) localTarget(protocol string) (*relay.Target, error) {
 }
 
 // Servers implements relay.Options.Servers. It leaves out the servers that are marked as down or known to
-// be dead. The servers of a lookup count from their first login on.
+// be dead. A server that a lookup has named is listed after the first successful login there.
 func (p *Proxy) Servers(service relay.Service) (list []*relay.Target) {
 	protocol, c := Protocol(service), p.o.Config()
 	if t, err := p.localTarget(protocol); err == nil {
@@ -226,8 +231,8 @@ func (p *Proxy) targetsOf(u *config.Upstream, protocol string) (list []*relay.Ta
 	if err != nil {
 		return nil
 	}
-	ownAddress := source.Location{}
-	locations := append(p.named.list(u.Name, protocol), ownAddress)
+	configured := source.Location{} // an empty location means the address in the configuration
+	locations := append(p.named.list(u.Name, protocol), configured)
 	for _, address := range u.ServerAddresses() {
 		if p.director.Usable(u.Name, address) {
 			locations = append(locations, poolServer(address))
@@ -243,7 +248,7 @@ func (p *Proxy) targetsOf(u *config.Upstream, protocol string) (list []*relay.Ta
 			continue
 		}
 		t.Greeted = func(err error) {
-			if err != nil {
+			if err != nil { // a lookup's server is listed again after the next login there
 				p.named.remove(u.Name, protocol, found)
 			}
 		}
