@@ -48,8 +48,8 @@ type Loads struct {
 
 // A tolerance says how far a node may be from the mean number of clients.
 type tolerance struct {
-	divisor float64 // the mean divided by it
-	clients float64 // or this many clients, if that is more
+	divisor float64 // a node may differ by mean/divisor
+	clients float64 // or by this many clients, if that is more
 }
 
 // Rebalancing begins beyond startTolerance, and goes on to stopTolerance. The latter is a little
@@ -71,9 +71,10 @@ func (t tolerance) covers(clients map[string]int) bool {
 	return true
 }
 
-// Run releases up to rate clients in each Round, until all nodes are within stopTolerance, unless
-// they are within startTolerance at the beginning. It waits for the end of a drain, however long that
-// takes. In each Round it reports the loads, and the number of clients released so far.
+// Run releases up to rate clients in each Round, until all nodes are within stopTolerance. It
+// releases none if they are within startTolerance at the beginning. It waits for the end of a drain,
+// however long that takes. In each Round it reports the loads, and the number of clients released
+// so far.
 func Run(ctx context.Context, c Cluster, rate int, report func(l Loads, released int)) error {
 	var current attempt
 	released := 0
@@ -101,7 +102,7 @@ func Run(ctx context.Context, c Cluster, rate int, report func(l Loads, released
 type attempt struct {
 	nodes         []string // sorted
 	total         int      // clients at the beginning
-	deficit       float64  // the share of all clients that the emptier nodes lacked at the beginning
+	lackingShare  float64  // the share of all clients that the emptier nodes lacked at the beginning
 	gained        int      // the most clients that they have gained since then
 	released      int
 	stalledRounds int // since gained has grown
@@ -111,12 +112,12 @@ type attempt struct {
 func (a *attempt) round(ctx context.Context, c Cluster, clients map[string]int, rate int) (released int) {
 	total := a.expectedTotal(clients, rate)
 	mean := float64(total) / float64(len(clients))
-	deficit := shortfall(clients, mean) / float64(total)
+	lackingShare := lackingClients(clients, mean) / float64(total)
 	nodes := names(clients)
 	if !slices.Equal(nodes, a.nodes) {
-		*a = attempt{nodes: nodes, total: total, deficit: deficit}
+		*a = attempt{nodes: nodes, total: total, lackingShare: lackingShare}
 	}
-	a.noteProgress(deficit)
+	a.noteProgress(lackingShare)
 
 	budget := len(nodes)*(initialBudget+budgetPerGain*a.gained) - a.released
 	for node, n := range takeFromFullest(clients, mean, min(rate, budget)) {
@@ -136,8 +137,8 @@ func (a *attempt) expectedTotal(clients map[string]int, rate int) int {
 }
 
 // noteProgress counts a round in which the emptier nodes lack this share of all clients.
-func (a *attempt) noteProgress(deficit float64) {
-	gained := int(math.Round((a.deficit - deficit) * float64(a.total)))
+func (a *attempt) noteProgress(lackingShare float64) {
+	gained := int(math.Round((a.lackingShare - lackingShare) * float64(a.total)))
 	if gained > a.gained {
 		a.gained = gained
 		a.stalledRounds = 0
@@ -146,8 +147,8 @@ func (a *attempt) noteProgress(deficit float64) {
 	}
 }
 
-// shortfall returns the number of clients that the nodes below the mean lack.
-func shortfall(clients map[string]int, mean float64) (lacking float64) {
+// lackingClients returns the number of clients that the nodes below the mean lack.
+func lackingClients(clients map[string]int, mean float64) (lacking float64) {
 	for _, n := range clients {
 		lacking += max(mean-float64(n), 0)
 	}

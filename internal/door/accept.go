@@ -31,7 +31,8 @@ type Listener struct {
 // Serve accepts clients from ln until ctx ends or Shutdown is called. Then it closes ln and returns nil;
 // the clients stay. If ln fails earlier, Serve returns an error. Each Client must call Exit.
 func (d *Door) Serve(ctx context.Context, ln net.Listener, l Listener) error {
-	return d.accept(ctx, ln, &l, new(sync.WaitGroup), Client.Serve)
+	var serving sync.WaitGroup // unused: Shutdown waits for the clients
+	return d.accept(ctx, ln, &l, &serving, Client.Serve)
 }
 
 // Run is like Serve, for clients whose connections end when Client.Serve returns. At its end, Run sends
@@ -139,8 +140,8 @@ func (d *Door) addArrival() bool {
 	return true
 }
 
-// The pauses after failures of Accept. The first is short, since a client that yields frees a file
-// at once.
+// The pauses after failures of Accept. The first is short, since closing a client without a login
+// frees a file at once.
 const (
 	firstAcceptDelay = 5 * time.Millisecond
 	maxAcceptDelay   = time.Second
@@ -174,7 +175,7 @@ func (d *Door) arrive(nc net.Conn, l *Listener, o *stream.Options) Client {
 		return nil
 	}
 	c, yielded, err := d.admit(conn, l)
-	sendAway(yielded, tooManyConnections)
+	sendAway(yielded, tooManyConnections) // clients without a login that have lost their place
 	if err != nil {
 		d.refuse(conn, l, err)
 		return nil

@@ -70,9 +70,9 @@ func records(b []byte) iter.Seq[record] {
 	}
 }
 
-// A set has digests with the time of their last login, and forgets them after the time life.
+// A set has digests with the time of their last login, and forgets them when they expire.
 type set struct {
-	life    time.Duration
+	life    time.Duration // of a digest, from its last login
 	wake    chan struct{} // gets a value when there is news
 	changed atomic.Bool   // since the set was saved
 
@@ -96,7 +96,8 @@ func (s *set) has(d digest) bool {
 	return found
 }
 
-// add notes a login on this node. If the login is news, the other nodes will get it.
+// add notes a login on this node. If the login is news (see put), it is queued for the other nodes,
+// unless the queue is full.
 func (s *set) add(d digest) {
 	r := record{digest: d, at: unixNow()}
 	isNews := s.put(r)
@@ -120,12 +121,14 @@ func (s *set) merge(b []byte) {
 
 // put stores a record if it is news: the first of its digest, or the first in a new refresh period.
 func (s *set) put(r record) (isNews bool) {
+	if !s.fresh(r.at) {
+		return false
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := r.digest.shard()
-	period := unixTime(s.life/time.Second/refreshes + 1)
-	before := s.shards[i][r.digest]
-	if !s.fresh(r.at) || r.at/period <= before/period {
+	before := s.shards[i][r.digest] // 0 for a new digest
+	if s.refreshPeriod(r.at) <= s.refreshPeriod(before) {
 		return false
 	}
 	if s.shards[i] == nil {
@@ -137,8 +140,15 @@ func (s *set) put(r record) (isNews bool) {
 	return true
 }
 
-// evict removes the expired ones among a few random digests. From a full shard, it removes one in
-// any case.
+// refreshPeriod returns the number of the period that contains at. Periods count from 1970, so all
+// nodes have the same ones.
+func (s *set) refreshPeriod(at unixTime) unixTime {
+	seconds := unixTime(s.life/time.Second/refreshes + 1) // never 0
+	return at / seconds
+}
+
+// evict removes the expired ones among a few digests, which the random order of the map chooses.
+// From a full shard, it removes one in any case.
 func (s *set) evict(shard map[digest]unixTime) {
 	checked := 0
 	for d, at := range shard {

@@ -39,7 +39,7 @@ func (s *Server) Run(stop context.Context, hangup <-chan os.Signal) error {
 		case <-hangup:
 			s.reload()
 		case <-stop.Done():
-			s.drainer.beforeStop()
+			s.drainer.beforeStop() // waits for the drain, at most server.drain_on_stop
 			cancel(context.Cause(stop))
 		case <-ctx.Done():
 		}
@@ -165,7 +165,7 @@ func (s *Server) shutDown(control *http.Server, running *tasks) {
 	}
 	running.Wait() // LMTP has its own grace period for mail being delivered
 
-	// Last, because it reports that the node is stopping.
+	// The monitor closes last, so that health checks report the shutdown until its end.
 	if err := s.monitor.close(grace); err != nil {
 		s.log.Warn().Err(err).Msg("the admin listener did not stop in time")
 	}

@@ -42,8 +42,8 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 	b := newBase(c, o.Log)
 	opened.add(b.bus.Close)
 
-	// These files are needed only by later stages, but a fault should show before the wait for the
-	// store.
+	// Only later stages need the certificates and the token verifier, but a fault in their files
+	// should show before the wait for the store.
 	err = prepareACME(c, o.Log) // a self-signed certificate, until ACME has provided one
 	if err != nil {
 		return nil, err

@@ -50,7 +50,7 @@ var errClosed = errors.New("the store is closed")
 
 // A Store is a node's access to the database.
 type Store struct {
-	*shared
+	*shared // the methods that all SQL stores have in common
 	mailstore.Defaults
 	o      Options
 	schema int64    // the newest schema that this program knows
@@ -76,8 +76,8 @@ type Store struct {
 
 	// Writing.
 	writeQueues               writeQueues
-	known                     known // rows of mailboxes, with which a write saves a round trip
-	guessBatches, flagBatches batcher
+	known                     known   // rows of mailboxes, with which a write saves a round trip
+	guessBatches, flagBatches batcher // join small writes to different mailboxes; see batch.go
 
 	// For statistics and health checks.
 	tally mailstore.Tally
@@ -193,6 +193,7 @@ func (s *Store) openPool(ctx context.Context) error {
 // that the database is the configured shard.
 func (s *Store) identify(ctx context.Context) error {
 	const (
+		// The column life has the incarnation.
 		assign = `INSERT INTO store (one, system, line, life)
 			SELECT 1, $1, $2, $3 WHERE NOT EXISTS (SELECT FROM store)
 			ON CONFLICT DO NOTHING`
@@ -215,7 +216,9 @@ func (s *Store) identify(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		_, err = s.admit(ctx, c) // a new database has a rank only now
+		// Check again that this server is the primary: a new database has a rank (rank.go) only
+		// after its row in store is assigned.
+		_, err = s.admit(ctx, c)
 		return err
 	})
 	if err != nil {
@@ -226,7 +229,7 @@ func (s *Store) identify(ctx context.Context) error {
 	if fsync != "on" {
 		s.o.Log.Warn().Msg("PostgreSQL runs with fsync off: a crash may lose acknowledged mail")
 	}
-	return s.belong(ctx, place)
+	return s.belong(ctx, place) // fails if the database is another shard
 }
 
 // newLine returns a random, positive number for a Line. The lowest bit is set, so that it is not 0.
@@ -339,7 +342,7 @@ func (s *Store) Close() (err error) {
 		s.tasks.Wait()
 		err = s.trace.save(s.o.TraceFile)
 		if s.pool != nil { // nil if Open has failed early, like codec
-			s.leave() // needs s.ctx
+			s.leave() // so that other nodes do not wait for this one; needs s.ctx
 		}
 		s.end()
 		if s.pool != nil {

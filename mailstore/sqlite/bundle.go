@@ -14,19 +14,19 @@ import (
 // A bundleEntry is the small data of one message.
 type bundleEntry struct {
 	rules.Message
-	created  mailbox.ModSeq
-	received int64 // INTERNALDATE, in Unix seconds
-	zone     int64 // of INTERNALDATE, in seconds east of UTC
-	sent     int64 // message.SortData.Date in Unix seconds; only bundles have it
+	created  mailbox.ModSeq // at which the message was added to the mailbox
+	received int64          // INTERNALDATE, in Unix seconds
+	zone     int64          // of INTERNALDATE, in seconds east of UTC
+	sent     int64          // message.SortData.Date in Unix seconds; only bundles have it
 }
 
 // A bundle is a row of the table bundles: the entries of consecutive messages (ADR 0067).
 //
 // In data, each entry is stored as its difference from the previous one:
 //
-//	mask      2 bytes, little-endian: a bit for each number that differs, and newKeywords
+//	mask      2 bytes, little-endian: a bit for each number that differs, and keywordsBit
 //	numbers   for each of these bits, the difference as a signed varint
-//	keywords  only with newKeywords: their length as an unsigned varint, and their text
+//	keywords  only with keywordsBit: their length as an unsigned varint, and their text
 type bundle struct {
 	last imap.UID // of the last entry
 	data []byte
@@ -65,7 +65,7 @@ type entryNumbers [numberCount]int64
 const (
 	maskSize    = 2                  // bytes
 	numberBits  = 1<<numberCount - 1 // the bits of all numbers
-	newKeywords = 1 << numberCount   // the keywords differ from those of the previous entry
+	keywordsBit = 1 << numberCount   // the keywords differ from those of the previous entry
 )
 
 var errBundle = &mailbox.Error{
@@ -102,7 +102,8 @@ func (e *bundleEntry) setNumbers(n *entryNumbers) {
 	e.zone = n[numberZone]
 }
 
-// add appends an entry with a higher UID.
+// add appends an entry with a higher UID. It cannot extend a bundle from the database, which lacks
+// the summary and the last entry: copy its entries to an empty bundle instead.
 func (b *bundle) add(e *bundleEntry) {
 	b.summarize(e)
 
@@ -119,7 +120,7 @@ func (b *bundle) add(e *bundleEntry) {
 	}
 	keywords := e.Flags.Keywords
 	if keywords != b.keywords {
-		mask |= newKeywords
+		mask |= keywordsBit
 		data = binary.AppendUvarint(data, uint64(len(keywords)))
 		data = append(data, keywords...)
 	}
@@ -170,7 +171,7 @@ func (b *bundle) each(visit func(*bundleEntry) error) error {
 			return errBundle
 		}
 
-		if mask&newKeywords != 0 {
+		if mask&keywordsBit != 0 {
 			length, size := binary.Uvarint(data)
 			if size <= 0 || length > uint64(len(data)-size) {
 				return errBundle

@@ -163,8 +163,8 @@ func (s *Server) Account(name string) (*Account, bool) {
 	return a, a != nil
 }
 
-// hold returns the account with this name if it is in use and suits, and counts one more holder.
-// Otherwise it returns nil.
+// hold returns the account with this name, and counts one more holder. It returns nil if the
+// account is not in use, or if suits returns false.
 func (s *Server) hold(name string, suits func(*Account) bool) *Account {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -231,11 +231,13 @@ func (s *Server) Reachable() bool {
 // Check finds out in the background whether the server can be reached. It does nothing while
 // another attempt finds this out, or during the back-off after a failure.
 func (s *Server) Check() {
-	if !s.limiter.attempt() {
+	mayProbe := s.limiter.attempt()
+	if !mayProbe {
 		return
 	}
 	s.start(func() {
-		c, err := s.greet(s.open, netip.Addr{}, false)
+		const additional = false // see roomPolicy
+		c, err := s.greet(s.open, netip.Addr{}, additional)
 		if err == nil {
 			c.Close()
 		}
