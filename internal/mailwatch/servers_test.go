@@ -58,11 +58,12 @@ func TestUntouchedMailboxOnCourier(t *testing.T) {
 	t.Parallel()
 	server := upstreamtest.Courier(t)
 	l := newLabAt(t, server.IMAP)
-	l.add("INBOX", 2, time.Minute)
+	// Only one message: without its UID file, Courier may number two in either order.
+	l.add("INBOX", 1, time.Minute)
 	uidFile := filepath.Join(server.Mail("ada"), "courierimapuiddb")
 	l.must(os.Remove(uidFile))
 	l.poll(l.node("INBOX"))
-	l.want("1", "2", started)
+	l.want("1", started)
 	_, err := os.Stat(uidFile)
 	l.must(err)
 }
