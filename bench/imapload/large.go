@@ -11,10 +11,10 @@ import (
 // largeJobs are the operations of the command large. They begin without a selected mailbox.
 var largeJobs = map[string]func(*stopwatch, *options){
 	"fill":  func(*stopwatch, *options) {},
-	"first": func(s *stopwatch, o *options) { s.look(o, 1) },
+	"first": func(s *stopwatch, o *options) { s.showMailbox(o, 1) },
 	"read": func(s *stopwatch, o *options) {
-		s.look(o, 1)
-		s.look(o, 3)
+		s.showMailbox(o, 1)
+		s.showMailbox(o, 3)
 	},
 	"search": func(s *stopwatch, o *options) {
 		s.do("SELECT " + quote(o.mailbox))
@@ -64,8 +64,8 @@ func (s *stopwatch) time(name string, n int, command string) {
 	s.r[name] = quantile(times, 0.5)
 }
 
-// look sends the commands with which a client shows a mailbox, n times each.
-func (s *stopwatch) look(o *options, n int) {
+// showMailbox sends the commands with which a client shows a mailbox, n times each.
+func (s *stopwatch) showMailbox(o *options, n int) {
 	s.time("select_ms", n*n*n, "SELECT "+quote(o.mailbox)) // more often, because it takes only microseconds
 	s.time("flags_ms", n, "UID FETCH 1:* (FLAGS)")
 	s.time("sort_ms", n, "UID SORT (DATE) UTF-8 ALL")
