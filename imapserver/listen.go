@@ -110,7 +110,7 @@ func (c *conn) writeFigures(f *follower, answersNotify bool) error {
 			// has it in any case (§3.1).
 			withModSeq := c.enabled&condStore != 0 ||
 				answersNotify && k.events&wire.FlagChange != 0 && !c.lacks(mailstore.ModSeqs)
-			if k.due == figuresDue || withModSeq && !k.noModSeqs {
+			if k.due == statusDue || withModSeq && !k.noModSeqs {
 				k.writeStatus(&c.enc, withModSeq)
 			}
 			k.due = 0

@@ -42,7 +42,7 @@ func (c *conn) create() error {
 		return nil // an upstream has said OK, but has no status for the name
 	}
 	c.inherit(&created)
-	c.hasCreated(name, &created)
+	c.recordCreated(name, &created)
 	if !c.lacks(mailstore.ObjectIDs) {
 		c.reply = func(tag string) { c.enc.MailboxID(tag, mailboxID(created.ID), "CREATE completed") } // RFC 8474 §4.1
 	}
@@ -71,7 +71,7 @@ func (c *conn) delete() error {
 	if err := c.srv.opts.Store.Delete(c.asActor(c.ctx()), at.account, at.name); err != nil {
 		return err
 	}
-	c.hasDeleted(info.Name)
+	c.recordDeleted(info.Name)
 	if c.session != nil && c.session.box == info.ID {
 		// The deleting client gets CLOSED; other sessions in the mailbox end with BYE.
 		c.unselect()
@@ -106,7 +106,7 @@ func (c *conn) rename() error {
 	if err := c.srv.opts.Store.Rename(c.ctx(), old.account, old.name, renamed.name); err != nil {
 		return err
 	}
-	c.hasRenamed(from, to)
+	c.recordRenamed(from, to)
 	if c.session != nil && c.session.name == from && from != mailbox.Inbox {
 		c.session.name = to
 	}
@@ -129,7 +129,7 @@ func (c *conn) setSubscribed(on bool) error {
 	if err := c.srv.opts.Store.Subscribe(c.ctx(), c.user.Account, name, on); err != nil {
 		return err
 	}
-	c.hasSubscribed(name, on)
+	c.recordSubscribed(name, on)
 	_, err = c.answerOffer(name, on)
 	return err
 }

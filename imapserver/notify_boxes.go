@@ -16,7 +16,7 @@ import (
 type followed struct {
 	id   mailbox.ID // zero: only a subscribed name
 	name string
-	figures
+	statusItems
 	events     wire.NotifyEvents // requested for this name
 	subscribed bool
 	// privateSeen means that the user is a guest with a private \Seen.
@@ -25,41 +25,47 @@ type followed struct {
 	due         due
 }
 
-// figures are the data in STATUS responses.
-type figures struct {
+// statusItems are the data in STATUS responses.
+type statusItems struct {
 	uidValidity, messages, unseen uint32
 	uidNext                       imap.UID
 	modSeq                        mailbox.ModSeq
 }
 
-func figuresOf(info *mailstore.Info) figures {
-	return figures{info.UIDValidity, info.Counts.Messages, info.Counts.Unseen, info.Counts.UIDNext, info.ModSeq}
+func statusItemsOf(info *mailstore.Info) statusItems {
+	return statusItems{info.UIDValidity, info.Counts.Messages, info.Counts.Unseen, info.Counts.UIDNext, info.ModSeq}
 }
 
 // due says whether the client must get a STATUS response for a mailbox.
 type due uint8
 
 const (
-	modSeqDue  due = iota + 1 // only HIGHESTMODSEQ has changed: for clients that use mod-sequences
-	figuresDue                // other figures have changed
+	modSeqDue due = iota + 1 // only HIGHESTMODSEQ has changed: for clients that use mod-sequences
+	statusDue                // other items have changed
 )
 
-// update replaces the figures, unless the new ones are older. On some upstreams all figures have the
+// update replaces the items, unless the new ones are older. On some upstreams all items have the
 // same mod-sequence.
-func (k *followed) update(n figures) {
-	numbers := n.uidValidity != k.uidValidity || n.messages != k.messages || n.uidNext != k.uidNext
-	switch {
-	case n == k.figures, n.uidValidity == k.uidValidity && n.modSeq < k.modSeq:
+func (k *followed) update(next statusItems) {
+	older := next.uidValidity == k.uidValidity && next.modSeq < k.modSeq
+	if older || next == k.statusItems {
 		return
-	case numbers && k.events&wire.MessageNew != 0, n.unseen != k.unseen && k.events&wire.FlagChange != 0:
-		k.due = figuresDue
-	case !numbers && k.events&wire.FlagChange != 0:
+	}
+	messagesChanged := next.uidValidity != k.uidValidity || next.messages != k.messages || next.uidNext != k.uidNext
+	wantsMessages := k.events&wire.MessageNew != 0
+	wantsFlags := k.events&wire.FlagChange != 0
+	switch {
+	case wantsMessages && messagesChanged:
+		k.due = statusDue
+	case wantsFlags && next.unseen != k.unseen:
+		k.due = statusDue
+	case wantsFlags && !messagesChanged:
 		k.due = max(k.due, modSeqDue)
 	}
-	k.figures = n
+	k.statusItems = next
 }
 
-// writeStatus appends the STATUS response with the figures.
+// writeStatus appends the STATUS response with the items.
 func (k *followed) writeStatus(enc *wire.Encoder, withModSeq bool) {
 	items := imap.StatusOptions{
 		NumMessages:   true,
@@ -82,17 +88,19 @@ func (k *followed) writeStatus(enc *wire.Encoder, withModSeq bool) {
 	enc.MailboxStatus(&items, &data)
 }
 
-// inherit takes over the figures of the mailbox's earlier state if they are newer, and sets due.
+// inherit takes over the items of the mailbox's earlier state if they are newer, and sets due.
 func (k *followed) inherit(was *followed) {
-	latest := k.figures
-	k.figures, k.due = was.figures, was.due
-	k.update(latest)
+	// Events may have updated was while the list was read, so the list counts as one more update.
+	fromList := k.statusItems
+	k.statusItems = was.statusItems
+	k.due = was.due
+	k.update(fromList)
 	if k.events == 0 {
 		k.due = 0 // the user may no longer read the mailbox
 	}
 }
 
-// compare completes the new state of an account's mailboxes: it takes over figures of the old state
+// compare completes the new state of an account's mailboxes: it takes over items of the old state
 // that are newer, and sets the field due. It returns the LIST responses about changed names (RFC
 // 5465 §5.4, §5.5), with the attributes in presentNames.
 func (f *follower) compare(old, now []followed, presentNames []listed) []imap.ListData {
@@ -103,17 +111,19 @@ func (f *follower) compare(old, now []followed, presentNames []listed) []imap.Li
 			unmatched[old[i].id] = &old[i]
 		}
 	}
-	traceable := onlyRenamed(unmatched, now)
+	useOldName := onlyRenamed(unmatched, now)
 	for i := range now {
 		k := &now[i]
 		was := unmatched[k.id]
 		switch {
 		case k.id.IsZero():
-		case was == nil, was.name != k.name && !traceable: // the latter is reported as deleted and created
+			// Without a mailbox, only the subscription can have changed.
+		case was == nil, was.name != k.name && !useOldName:
+			// A renamed mailbox stays in unmatched, so its old name is reported as deleted.
 			changes.createdOrDeleted(k.name)
 			replacesAnother := changes.old[k.name] != nil
 			if k.events&wire.MessageNew != 0 && (k.messages > 0 || replacesAnother) {
-				k.due = figuresDue
+				k.due = statusDue
 			}
 		default:
 			delete(unmatched, k.id)
@@ -191,7 +201,7 @@ func (n *nameChanges) createdOrDeleted(name string) {
 }
 
 func (n *nameChanges) rename(from, to string) {
-	if withParent(n.renamed, from, to) {
+	if renamedWithParent(n.renamed, from, to) {
 		return
 	}
 	if n.wanted(wire.MailboxName, to) || n.wanted(wire.MailboxName, from) {
@@ -220,9 +230,11 @@ func (n *nameChanges) responses() []imap.ListData {
 
 // onlyRenamed reports whether the only difference is that one mailbox has got a new name, together with
 // the mailboxes below it. With other changes at the same time, OLDNAME could be misunderstood: for
-// example if two mailboxes have exchanged their names.
+// example if two mailboxes have exchanged their names. now must be sorted by name, so that a parent
+// comes before its children.
 func onlyRenamed(old map[mailbox.ID]*followed, now []followed) bool {
-	from, to, kept := "", "", 0
+	var from, to string // the names of the topmost renamed mailbox
+	matched := 0
 	for i := range now {
 		k := &now[i]
 		if k.id.IsZero() {
@@ -230,17 +242,20 @@ func onlyRenamed(old map[mailbox.ID]*followed, now []followed) bool {
 		}
 		was := old[k.id]
 		switch {
-		case was == nil:
+		case was == nil: // created
 			return false
-		case was.name == k.name:
+		case was.name == k.name: // unchanged
 		case to == "":
 			from, to = was.name, k.name
-		case !strings.HasPrefix(k.name, to+mailbox.Delimiter) || was.name != from+k.name[len(to):]:
-			return false
+		default:
+			child, isBelow := strings.CutPrefix(k.name, to+mailbox.Delimiter)
+			if !isBelow || was.name != from+mailbox.Delimiter+child {
+				return false
+			}
 		}
-		kept++
+		matched++
 	}
-	return kept == len(old)
+	return matched == len(old) // otherwise a mailbox was deleted
 }
 
 // parent returns the name one level above a mailbox name, or "".
@@ -248,9 +263,9 @@ func parent(name string) string {
 	return name[:max(strings.LastIndex(name, mailbox.Delimiter), 0)]
 }
 
-// withParent reports whether a mailbox has its new name because a mailbox above it was renamed.
+// renamedWithParent reports whether a mailbox has its new name from a renamed mailbox above it.
 // Then it needs no response of its own (RFC 5465 §5.4).
-func withParent(renamed map[string]string, from, to string) bool {
+func renamedWithParent(renamed map[string]string, from, to string) bool {
 	return slices.ContainsFunc(mailbox.Parents(from), func(above string) bool {
 		moved, ok := renamed[above]
 		return ok && to == moved+from[len(above):]
@@ -258,7 +273,7 @@ func withParent(renamed map[string]string, from, to string) bool {
 }
 
 // The server need not notify a client of changes that the client itself has made (RFC 5465 §5). So
-// the methods in this file record the changes that its commands make to mailbox names.
+// the methods below apply its commands to the follower's state, and compare finds no difference.
 
 // edit changes the entry of a name, which may be new.
 func (c *conn) edit(name string, change func(*followed)) {
@@ -267,17 +282,17 @@ func (c *conn) edit(name string, change func(*followed)) {
 	}
 }
 
-func (c *conn) hasCreated(name string, info *mailstore.Info) {
-	c.edit(name, func(k *followed) { k.id, k.figures = info.ID, figuresOf(info) })
+func (c *conn) recordCreated(name string, info *mailstore.Info) {
+	c.edit(name, func(k *followed) { k.id, k.statusItems = info.ID, statusItemsOf(info) })
 }
 
-func (c *conn) hasDeleted(name string) { c.edit(name, func(k *followed) { k.id = mailbox.ID{} }) }
+func (c *conn) recordDeleted(name string) { c.edit(name, func(k *followed) { k.id = mailbox.ID{} }) }
 
-func (c *conn) hasSubscribed(name string, on bool) {
+func (c *conn) recordSubscribed(name string, on bool) {
 	c.edit(name, func(k *followed) { k.subscribed = on })
 }
 
-func (c *conn) hasRenamed(from, to string) {
+func (c *conn) recordRenamed(from, to string) {
 	if c.notifier == nil || c.notifier.others == nil || from == mailbox.Inbox {
 		return // INBOX stays: RENAME makes a new mailbox for its messages
 	}
@@ -286,11 +301,16 @@ func (c *conn) hasRenamed(from, to string) {
 	before := slices.Clone(f.boxes)
 	f.mu.Unlock()
 	for _, moved := range before {
-		below, ok := strings.CutPrefix(moved.name, from)
-		if !ok || below != "" && below[0] != mailbox.Delimiter[0] || moved.id.IsZero() {
+		inSubtree := moved.name == from || strings.HasPrefix(moved.name, from+mailbox.Delimiter)
+		if !inSubtree || moved.id.IsZero() {
 			continue
 		}
-		c.hasDeleted(moved.name)
-		c.edit(to+below, func(k *followed) { k.id, k.figures, k.due = moved.id, moved.figures, moved.due })
+		newName := to + strings.TrimPrefix(moved.name, from)
+		c.recordDeleted(moved.name)
+		c.edit(newName, func(k *followed) {
+			k.id = moved.id
+			k.statusItems = moved.statusItems
+			k.due = moved.due
+		})
 	}
 }

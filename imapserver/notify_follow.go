@@ -117,7 +117,7 @@ func (f *follower) load(names []listed, readable func(*mailstore.Info) bool) []f
 				name:        n.Name,
 				subscribed:  n.Subscribed,
 				events:      events,
-				figures:     figuresOf(&n.Info),
+				statusItems: statusItemsOf(&n.Info),
 				privateSeen: n.PrivateSeen && n.Account != f.account,
 				noModSeqs:   hidesModSeqs(&n.Info),
 			})
@@ -160,7 +160,7 @@ func (f *follower) changed(c *mailbox.Change) bool {
 		return false
 	}
 	if c.Counts.UIDNext == 0 || k.privateSeen || c.Truncated && c.Account != f.account {
-		// The figures are missing or are those of the owner, or \Seen may now be private.
+		// The counts are missing or are those of the owner, or \Seen may now be private.
 		f.stale = f.stale || c.ModSeq > k.modSeq
 		return f.stale
 	}
@@ -168,7 +168,7 @@ func (f *follower) changed(c *mailbox.Change) bool {
 	if f.poll != nil && k.modSeq <= 1 {
 		modSeq = k.modSeq // the list of mailboxes has no mod-sequence with which this one could be compared
 	}
-	k.update(figures{k.uidValidity, c.Counts.Messages, c.Counts.Unseen, c.Counts.UIDNext, modSeq})
+	k.update(statusItems{k.uidValidity, c.Counts.Messages, c.Counts.Unseen, c.Counts.UIDNext, modSeq})
 	return k.due != 0
 }
 
@@ -212,7 +212,7 @@ func (f *follower) begin() bool {
 func (f *follower) start(list []followed, entries []metadataEntry, status bool) {
 	for i := range list {
 		if k := &list[i]; status && k.events&wire.MessageNew != 0 && !k.id.IsZero() {
-			k.due = figuresDue
+			k.due = statusDue
 		}
 	}
 	f.mu.Lock()

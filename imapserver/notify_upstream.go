@@ -84,6 +84,6 @@ func (f *follower) updateCounts(i int, info *mailstore.Info) bool {
 	if k.id != info.ID {
 		return false
 	}
-	k.update(figuresOf(info))
+	k.update(statusItemsOf(info))
 	return true
 }

@@ -16,6 +16,13 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// The values of admin.UpstreamServer.State.
+const (
+	stateUp       = "up"
+	stateDraining = "draining"
+	stateDown     = "down"
+)
+
 func (a *app) upstreamCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "upstream",
@@ -25,11 +32,11 @@ concern all nodes, and stay after a restart.
 
 SERVER is UPSTREAM/ADDRESS as in "imapd upstream list", or as much of it as names one server.`,
 	}, a.upstreamList(), a.upstreamStatus(), a.upstreamMap(), a.upstreamMove(),
-		a.upstreamState("drain", "draining", "Move all users of a server to the others, one after another",
+		a.upstreamState("drain", stateDraining, "Move all users of a server to the others, one after another",
 			"Clients finish their command and get BYE. At their next login they are on another server."),
-		a.upstreamState("down", "down", "Take a server out of use immediately",
+		a.upstreamState("down", stateDown, "Take a server out of use immediately",
 			"Its users are moved to the other servers, all at the same time."),
-		a.upstreamState("up", "up", "Use a server again",
+		a.upstreamState("up", stateUp, "Use a server again",
 			"Users who are logged in stay where they are. New logins use the server again."),
 		a.upstreamWeight())
 }
@@ -97,8 +104,7 @@ func showUpstreamStatus(out io.Writer, s admin.Servers) error {
 	faults = append(faults, upstreamFaults(s.Servers)...)
 	if len(s.Voters) > 0 {
 		fmt.Fprintf(out, "voters: %s; no answer: %s\n", strings.Join(s.Voters, " "), orDash(s.Missing))
-		quorum := len(s.Voters)/2 + 1
-		if len(s.Missing) > 0 && len(s.Voters)-len(s.Missing) == quorum {
+		if len(s.Missing) > 0 && spareVoters(s) == 0 {
 			warnings = append(warnings, "if one more voter stops, users of a pool cannot log in")
 		}
 		faults = append(faults, voterFaults(s)...)
@@ -118,7 +124,8 @@ func showUpstreamStatus(out io.Writer, s admin.Servers) error {
 // serverFaults describes the problems of the servers that are in use, or still have users.
 func serverFaults(servers []admin.UpstreamServer) (faults, warnings []string) {
 	for _, u := range servers {
-		if u.State == "down" || u.State == "draining" && u.Users == 0 {
+		drained := u.State == stateDraining && u.Users == 0
+		if u.State == stateDown || drained {
 			continue
 		}
 		name := u.Upstream + "/" + u.Address
@@ -139,15 +146,22 @@ func serverFaults(servers []admin.UpstreamServer) (faults, warnings []string) {
 
 // upstreamFaults names the upstreams that have no server for a new user.
 func upstreamFaults(servers []admin.UpstreamServer) (faults []string) {
+	isFull := func(p admin.ServerProblem) bool { return p.State == admin.ServerFull }
+	upstreams := map[string]bool{}
 	inUse := map[string]bool{}   // by upstream
 	hasRoom := map[string]bool{} // by upstream
 	for _, u := range servers {
+		upstreams[u.Upstream] = true
+		if u.State != stateUp {
+			continue
+		}
+		inUse[u.Upstream] = true
 		// Outside of a pool, nothing probes whether a server is still full.
-		full := u.Pool && slices.ContainsFunc(u.Problems, func(p admin.ServerProblem) bool { return p.State == admin.ServerFull })
-		inUse[u.Upstream] = inUse[u.Upstream] || u.State == "up"
-		hasRoom[u.Upstream] = hasRoom[u.Upstream] || u.State == "up" && !full
+		if !u.Pool || !slices.ContainsFunc(u.Problems, isFull) {
+			hasRoom[u.Upstream] = true
+		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(inUse)) {
+	for _, name := range slices.Sorted(maps.Keys(upstreams)) {
 		switch {
 		case !inUse[name]:
 			faults = append(faults, name+" has no server in use: its users cannot log in")
@@ -158,9 +172,17 @@ func upstreamFaults(servers []admin.UpstreamServer) (faults []string) {
 	return faults
 }
 
+// spareVoters returns how many more voters answer than a quorum needs. It is negative without a
+// quorum.
+func spareVoters(s admin.Servers) int {
+	answering := len(s.Voters) - len(s.Missing)
+	quorum := len(s.Voters)/2 + 1
+	return answering - quorum
+}
+
 // voterFaults returns the faults of the voters and of their settings.
 func voterFaults(s admin.Servers) (faults []string) {
-	if 2*len(s.Missing) >= len(s.Voters) {
+	if spareVoters(s) < 0 {
 		faults = append(faults, "fewer than half of the voters answer, or only half: users of a pool cannot log in")
 	} else if len(s.NoMajority) > 0 {
 		voters := strings.Join(s.NoMajority, " ")
@@ -209,16 +231,23 @@ copied: the servers of a pool share it, and other upstreams must have it already
   imapd upstream move alice@example.org --back`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if back == (len(args) == 2) {
+			move := admin.MoveToServer{User: args[0]}
+			switch {
+			case len(args) == 2 && !back:
+				move.To = args[1]
+			case len(args) == 1 && back:
+			// An empty To forgets the move.
+			default:
 				return errors.New("needs either SERVER or --back")
 			}
-			return a.decide(admin.MoveToServer{User: args[0], To: strings.Join(args[1:], "")})
+			return a.decide(move)
 		},
 	}
 	cmd.Flags().BoolVar(&back, "back", false, "forget the move: the server is chosen as for other users")
 	return cmd
 }
 
+// upstreamState returns the subcommand that puts a server into a state. short and long are its help.
 func (a *app) upstreamState(name, state, short, long string) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
@@ -227,13 +256,16 @@ func (a *app) upstreamState(name, state, short, long string) *cobra.Command {
 		Long:  short + ".\n\n" + long,
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			o := admin.ChangeServer{Server: args[0], State: &state, UnlessLast: !yes && state != "up"}
+			o := admin.ChangeServer{Server: args[0], State: &state, UnlessLast: !yes && state != stateUp}
 			err := a.decide(o)
-			if !o.UnlessLast || mailbox.KindOf(err) != mailbox.InUse {
+			isLastServer := o.UnlessLast && mailbox.KindOf(err) == mailbox.InUse
+			if !isLastServer {
 				return err
 			}
+
+			// Nothing has changed yet. Show the refusal as a warning, and repeat without the guard.
 			fmt.Fprintln(a.stderr, err)
-			if a.hasTerminal() { // scripts go on
+			if a.hasTerminal() { // a script gets only the warning
 				if err := a.confirm("Take it out of use?"); err != nil {
 					return err
 				}
@@ -242,7 +274,7 @@ func (a *app) upstreamState(name, state, short, long string) *cobra.Command {
 			return a.decide(o)
 		},
 	}
-	if state != "up" {
+	if state != stateUp {
 		cmd.Flags().BoolVar(&yes, "yes", false, "do not ask if this is the last server of its pool")
 	}
 	return cmd

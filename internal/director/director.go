@@ -112,10 +112,10 @@ func New(o Options) (*Director, error) {
 	d.core = core{members: []string{d.self}, links: map[string]*link{}, users: map[uint64]*user{}}
 	d.onLink = func(l *link) { d.start(func(ctx context.Context) { d.runLink(ctx, l) }) }
 	d.view = clusterView{
-		seen:    map[string]instant{},
-		reports: map[string]report{},
-		waiting: map[uint64]bool{},
-		heard:   d.now(),
+		seen:       map[string]instant{},
+		reports:    map[string]report{},
+		waiting:    map[uint64]bool{},
+		lastQuorum: d.now(),
 	}
 	d.Configure(settings)
 	d.start(d.moveUsers)

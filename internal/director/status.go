@@ -14,7 +14,8 @@ import (
 )
 
 // A report is the status that each node sends to all others four times within a lease. No promise
-// depends on it: it shortens waits, and informs operators.
+// depends on it: it shortens waits, and informs operators. It names servers by server.hash, and
+// users by user.key.
 type report struct {
 	Settings  map[string]string `json:"settings,omitempty"`  // by key; none without a pool
 	Ready     bool              `json:"ready,omitempty"`     // the node can connect users
@@ -38,15 +39,26 @@ type clusterView struct {
 	reports  map[string]report  // the last one of each node
 	seen     map[string]instant // when each node was last a member, within rememberNodes
 
-	// For the log.
-	heard       instant // when a majority of the voters last answered
-	alone       bool    // the last line said that none does
-	differences []string
-	others      []quorum
+	// The state at the last logHealth, so that it logs only changes.
+	lastQuorum  instant  // when a majority of the voters last answered
+	quorumLost  bool     // the loss is logged, and no recovery yet
+	differences []string // Health.Differences
+	others      []quorum // core.others; updateVoters adds the list that it replaces
 }
 
-// rememberNodes is how long Decide misses a node that is no voter.
+// rememberNodes is how long Decide still lists a former member as not reached. Voters are always
+// listed.
 const rememberNodes = 24 * time.Hour
+
+// The intervals are fractions of the lease, like those of a link.
+const (
+	// Reports and sessions expire without an event, so watchMembers polls.
+	checksPerLease = 16
+	// A report is valid for one lease, so it outlasts the loss of the next ones.
+	reportsPerLease = 4
+	// Urgent reports are sent early, but with a gap, so that many waiting users share one.
+	maxReportsPerLease = 256
+)
 
 // sharedSettings returns all settings that should be equal on all nodes.
 func sharedSettings(s Settings) map[string]string {
@@ -81,7 +93,7 @@ func (d *Director) watchMembers(ctx context.Context) {
 		maps.DeleteFunc(d.view.reports, func(name string, r report) bool { return now > r.until })
 		d.updateVoters()
 		d.logHealth(now)
-		wait := d.lease / 16
+		wait := d.lease / checksPerLease
 		d.mu.Unlock()
 		sleep(ctx, wait, changed)
 	}
@@ -92,10 +104,10 @@ func (d *Director) shareStatus(ctx context.Context) {
 	for ctx.Err() == nil {
 		starting := d.Starting()
 		d.mu.Lock()
-		serving := !starting && (d.view.draining == nil || !d.view.draining())
+		acceptsClients := !starting && !d.isDraining()
 		r := report{
 			Settings: d.view.settings,
-			Ready:    serving && d.suffice(d.live),
+			Ready:    acceptsClients && d.suffice(d.live),
 			Lease:    d.lease,
 			Waiting:  slices.Collect(maps.Keys(d.view.waiting)),
 		}
@@ -106,8 +118,8 @@ func (d *Director) shareStatus(ctx context.Context) {
 		timeout := d.rpcTimeout()
 		d.mu.Unlock()
 		d.tellAll(ctx, timeout, ask.Status, r)
-		sleep(ctx, timeout/32, nil) // many waiting users share one report
-		sleep(ctx, r.Lease/4, d.statusDue)
+		sleep(ctx, r.Lease/maxReportsPerLease, nil)
+		sleep(ctx, r.Lease/reportsPerLease, d.statusDue)
 	}
 }
 
@@ -134,6 +146,11 @@ func (d *Director) WatchDraining(draining func() bool) {
 	d.view.draining = draining
 }
 
+// isDraining reports whether this node turns clients away. d.mu is held.
+func (d *Director) isDraining() bool {
+	return d.view.draining != nil && d.view.draining()
+}
+
 // hurry asks the other nodes to release a user who must leave a server, although it is not yet the
 // user's turn in a drain. d.mu is held.
 func (d *Director) hurry(u *user) {
@@ -143,6 +160,8 @@ func (d *Director) hurry(u *user) {
 	}
 }
 
+// receiveStatus stores another node's report. It evicts the users for whom that node waits (see
+// hurry), if this node agrees that they should leave their server.
 func (d *Director) receiveStatus(from string, r report) {
 	r.until = d.now().add(r.Lease)
 	d.mu.Lock()
@@ -171,9 +190,11 @@ type Health struct {
 	// Differences has a sentence for each setting that another node has with another value.
 	Differences []string
 	// Unreachable has the servers (UPSTREAM/ADDRESS) whose last IMAP connection has failed, unless
-	// they are full. Isolated has those that are a reason to send clients to another node: it reaches
-	// them, and all that this node does.
-	Unreachable, Isolated []string
+	// they are full.
+	Unreachable []string
+	// Isolated has the unreachable servers that are a reason to send clients to another node. That
+	// node is ready, and reaches both the server and every server that this node reaches.
+	Isolated []string
 	// Services has the services that are not healthy according to this node's traffic, by server.
 	Services map[string][]health.Status
 }
@@ -285,33 +306,50 @@ func (d *Director) Starting() bool {
 
 // logHealth logs when the node loses or regains the majority, and when settings differ. d.mu is held.
 func (d *Director) logHealth(now instant) {
-	h, v := d.health(now), &d.view
-	// At first, all voters may be silent because they have just started.
-	votersDue := d.announced || now > v.heard.add(2*d.lease+d.pause)
+	h := d.health(now)
+	d.logQuorum(now, h.NoMajority)
+	d.logDifferences(h.Differences)
+	d.logRetiredVoters()
+}
+
+// logQuorum logs the loss and the return of the quorum, once each. d.mu is held.
+func (d *Director) logQuorum(now instant, noMajority []string) {
+	v := &d.view
+	// Voters are silent after their start, so a list that has never had a quorum gets a grace period.
+	grace := 2*d.lease + d.pause
+	expectQuorum := d.announced || now > v.lastQuorum.add(grace)
 	switch {
-	case h.NoMajority == nil:
-		v.heard = now
-		if v.alone {
-			v.alone = false
+	case noMajority == nil:
+		v.lastQuorum = now
+		if v.quorumLost {
+			v.quorumLost = false
 			d.o.Log.Info().Msg("enough voters answer again: users of equal servers can log in")
 		}
-	case !v.alone && votersDue:
-		v.alone = true
+	case !v.quorumLost && expectQuorum:
+		v.quorumLost = true
 		answers := func(name string) bool { return d.links[name].session != 0 }
-		silent := slices.DeleteFunc(slices.Clone(h.NoMajority), answers)
-		d.o.Log.Warn().Strs("voters", h.NoMajority).Strs("silent", silent).
+		silent := slices.DeleteFunc(slices.Clone(noMajority), answers)
+		d.o.Log.Warn().Strs("voters", noMajority).Strs("silent", silent).
 			Msg("too few voters answer: users of equal servers cannot log in on this node")
 	}
-	for _, difference := range h.Differences {
-		if !slices.Contains(v.differences, difference) {
+}
+
+// logDifferences logs the differences that are new since the last call. d.mu is held.
+func (d *Director) logDifferences(differences []string) {
+	for _, difference := range differences {
+		if !slices.Contains(d.view.differences, difference) {
 			d.o.Log.Warn().Str("difference", difference).Msg("settings for equal servers differ between nodes")
 		}
 	}
-	for _, q := range v.others { // with a list that updateVoters has just replaced
+	d.view.differences = differences
+}
+
+// logRetiredVoters logs the lists of voters that have gone out of use. d.mu is held.
+func (d *Director) logRetiredVoters() {
+	for _, q := range d.view.others {
 		if !slices.Equal(q.names, d.voters.names) && !d.isOther(q.names) {
 			d.o.Log.Info().Strs("voters", q.names).Msg("no node uses this list of voters any more")
 		}
 	}
-	v.differences = h.Differences
-	v.others = slices.Clone(d.others)
+	d.view.others = slices.Clone(d.others)
 }

@@ -117,8 +117,11 @@ func (n *clusterStage) joinCluster(ctx context.Context, c *config.Config) error 
 // the feed, because other processes may change the store.
 func (n *clusterStage) standAlone(ctx context.Context, c *config.Config) error {
 	err := n.openUpstreams(c, nil)
-	if err != nil || c.Store.Kind != config.StorePostgres {
+	if err != nil {
 		return err
+	}
+	if c.Store.Kind != config.StorePostgres {
+		return nil
 	}
 	follower, err := cluster.Follow(ctx, feed{n}, n.bus, c.Cluster.RepairInterval, n.log)
 	if err != nil {
@@ -227,7 +230,8 @@ func clusterKeys(c *config.Config) ([]cluster.Key, error) {
 	return keys, atKey("cluster.keys_file: "+c.Cluster.KeysFile, err)
 }
 
-// A feed gives the cluster access to the store's feed. It implements cluster.Feed.
+// A feed gives the cluster access to the store's feed. It implements cluster.Feed. It holds the
+// stage, because openUpstreams replaces the field store after the member is created.
 type feed struct{ *clusterStage }
 
 // End implements cluster.Feed.

@@ -169,6 +169,7 @@ func (n *eventStage) close(ctx context.Context) error {
 	if n.renames != nil {
 		n.renames.Close()
 	}
+	// Both accept a nil receiver.
 	n.upstreamNames.close()
 	n.search.close()
 	return err

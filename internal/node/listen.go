@@ -137,8 +137,8 @@ func (l debugLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// notify reports the state of the service to systemd, if systemd has asked for it (sd_notify(3)).
-func notify(state string) {
+// notifySystemd reports the state of the service, if systemd has asked for it (sd_notify(3)).
+func notifySystemd(state string) {
 	path := os.Getenv("NOTIFY_SOCKET")
 	if path == "" {
 		return

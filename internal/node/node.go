@@ -32,7 +32,7 @@ type Node struct {
 	relay    *relay.Server // POP3, ManageSieve and submission
 	relayer  *relayer      // ends the sessions of relay whose login is no longer valid
 
-	imapShutdown sync.Once
+	imapShutdown sync.Once // both Server.Run and Server.Close shut IMAP down
 }
 
 func newNode(events *eventStage, c *config.Config, certs *stream.Certificates, tokens auth.Tokens) (*Node, error) {
@@ -44,7 +44,7 @@ func newNode(events *eventStage, c *config.Config, certs *stream.Certificates, t
 	if err != nil {
 		return nil, err
 	}
-	temporary, err := makeTempDir(c)
+	tempDir, err := makeTempDir(c)
 	if err != nil {
 		return nil, err
 	}
@@ -62,21 +62,25 @@ func newNode(events *eventStage, c *config.Config, certs *stream.Certificates, t
 		n.closeWatchers()
 		return nil, err
 	}
-	delivery := n.lmtpOptions(c, host, temporary)
-	delivery.Doors = &n.doors
-	delivery.MayPost = n.mayPost
-	delivery.Route = n.routeDelivery
-	n.lmtp = lmtp.New(delivery)
+
+	// Subcommands deliver with lmtpOptions too, so it lacks the parts of a running node.
+	lmtpOptions := n.lmtpOptions(c, host, tempDir)
+	lmtpOptions.Doors = &n.doors
+	lmtpOptions.MayPost = n.mayPost
+	lmtpOptions.Route = n.routeDelivery
+	n.lmtp = lmtp.New(lmtpOptions)
 	n.relayer = &relayer{Node: n}
 	n.relay = n.newRelay(c, host)
 
+	// These subscribe to events until the bus is closed.
 	n.endOutdatedLogins()
 	n.followGrants()
 	n.subscribe("quota warnings", eventbus.Async, n.imap.WarnOfQuotas, nil)
 	return n, nil
 }
 
-// close ends the IMAP connections that are left.
+// close ends the IMAP connections that are left, and the watchers. LMTP and the relay serve only
+// during Server.Run, which ends their clients.
 func (n *Node) close(ctx context.Context) error {
 	err := n.shutDownIMAP(ctx)
 	n.closeWatchers()

@@ -311,7 +311,7 @@ func await[T any](ctx context.Context, log zerolog.Logger, limit time.Duration, 
 		log.Warn().Err(err).Dur("again_in", wait).Dur("for", left).Msg("the mail store cannot be reached: waiting for it")
 		oneLine := strings.Join(strings.Fields(err.Error()), " ")
 		// Without EXTEND_TIMEOUT_USEC, systemd would end a service that takes long to start.
-		notify("STATUS=Waiting for the mail store: " + oneLine + "\nEXTEND_TIMEOUT_USEC=60000000")
+		notifySystemd("STATUS=Waiting for the mail store: " + oneLine + "\nEXTEND_TIMEOUT_USEC=60000000")
 		_ = pause.Sleep(ctx, wait) // if ctx ends, the next attempt is the last
 	}
 }

@@ -144,12 +144,12 @@ func TestFailedHTTPListener(t *testing.T) {
 func TestNotify(t *testing.T) {
 	s := newTestSite(t)
 	t.Setenv("NOTIFY_SOCKET", s.path("notify"))
-	notify("nobody listens")
+	notifySystemd("nobody listens")
 
 	systemd, err := net.ListenPacket("unixgram", s.path("notify"))
 	s.must(err)
 	defer systemd.Close()
-	notify("READY=1")
+	notifySystemd("READY=1")
 	s.must(systemd.SetDeadline(time.Now().Add(testTimeout)))
 	state := make([]byte, 100)
 	n, _, err := systemd.ReadFrom(state)

@@ -31,7 +31,7 @@ func (s *Server) Run(stop context.Context, hangup <-chan os.Signal) error {
 	s.startBackgroundTasks(ctx, running)
 
 	s.monitor.started(s.metricSources()) // for health checks and metrics
-	notify("READY=1")                    // for systemd
+	notifySystemd("READY=1")
 	s.log.Info().Str("version", Version).Msg("serving")
 
 	for ctx.Err() == nil {
@@ -139,7 +139,7 @@ func (s *Server) startBackgroundTasks(ctx context.Context, running *tasks) {
 // server.shutdown_timeout are cut off. The context of the tasks has ended already.
 func (s *Server) shutDown(control *http.Server, running *tasks) {
 	s.stopping.Store(true)
-	notify("STOPPING=1")
+	notifySystemd("STOPPING=1")
 	s.log.Info().Msg("stopping")
 	grace, cancel := context.WithTimeout(context.Background(), s.config.Load().Server.ShutdownTimeout)
 	defer cancel()

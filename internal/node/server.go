@@ -111,7 +111,7 @@ func (s *Server) closeListeners(context.Context) error {
 }
 
 // Close closes everything that Start has opened, in reverse order. Call it after Run has returned,
-// or instead of Run.
+// or instead of Run. The time limit, server.shutdown_timeout, begins anew.
 func (s *Server) Close() error {
 	err := s.opened.close(s.config.Load().Server.ShutdownTimeout)
 	s.log.Info().Msg("stopped")

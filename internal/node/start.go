@@ -96,7 +96,9 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 	// All stages are built, so callbacks of the earlier ones can reach the Server from now on.
 	b.server.Store(s)
 
-	opened.add(withEvents.stopGroups) // runs before node.close: quota warnings need its LMTP server
+	// withEvents.close would stop the groups too late: quota warnings need the node's LMTP server.
+	// The closer is added first, because startGroups can fail after it has started some.
+	opened.add(withEvents.stopGroups)
 	err = node.startGroups(c)
 	if err != nil {
 		return nil, err

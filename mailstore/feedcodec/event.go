@@ -2,7 +2,7 @@
 // store mail themselves use it. The format is permanent: later versions read the data of earlier
 // ones. Earlier versions also read the data of later ones, because nodes of both versions can run
 // at the same time. So a new kind of event gets a new number, and a new field is encoded after all
-// others: it is present if bytes remain, since all flags are taken.
+// others: it is present if bytes remain, since all presence bits are taken.
 package feedcodec
 
 import (
@@ -15,13 +15,14 @@ import (
 )
 
 const (
-	// eventVersion is the first byte of an event in the feed.
+	// eventVersion is the first byte of an event in the feed. Decode refuses any other value, so
+	// raising it would lock out nodes of earlier versions.
 	eventVersion = 1
 	// maxEvent is the size in bytes of the largest event whose Change the feed stores in full.
 	maxEvent = 64 << 10
 )
 
-// These bits show which fields an encoded event has.
+// The presence bits show which fields an encoded event has.
 const (
 	eventMailbox = 1 << iota
 	eventName
@@ -30,7 +31,10 @@ const (
 	eventChange
 	eventTruncated
 	eventWarning
-	eventArrival // with a Change: it is Delivered; without one: there is a Report
+	eventDelivered // only with eventChange
+
+	// eventReport shares the last bit: it counts only without eventChange.
+	eventReport = eventDelivered
 )
 
 // These bytes show whether the user of a FlagChange follows.
@@ -38,6 +42,10 @@ const (
 	commonFlags  = 0
 	privateFlags = 1
 )
+
+// minFlagChange is the size in bytes of the smallest FlagChange: one each for the system flags, the
+// length of the keywords, commonFlags, and an empty set of UIDs.
+const minFlagChange = 4
 
 // truncated returns a copy of e whose Change is marked as Truncated and lacks Added, Flags and
 // Expunged.
@@ -58,16 +66,16 @@ func Encode(e mailbox.Event) []byte {
 	if len(b) > maxEvent && e.Change != nil {
 		b = appendEvent(nil, truncated(e))
 	}
-	return nextVersion(b)
+	return nextVersion(b) // b itself, except in builds that test upgrades
 }
 
 // appendEvent appends the encoding of e to dst. The Mailbox and Account of a Change are left out,
 // because the event has the same ones.
 func appendEvent(dst []byte, e mailbox.Event) []byte {
-	var flags byte
-	set := func(bit byte, present bool) {
-		if present {
-			flags |= bit
+	var present byte
+	set := func(bit byte, on bool) {
+		if on {
+			present |= bit
 		}
 	}
 	set(eventMailbox, !e.Mailbox.IsZero())
@@ -77,19 +85,22 @@ func appendEvent(dst []byte, e mailbox.Event) []byte {
 	set(eventChange, e.Change != nil)
 	set(eventTruncated, e.Change != nil && e.Change.Truncated)
 	set(eventWarning, e.Warning != nil)
-	set(eventArrival, e.Change != nil && e.Change.Delivered || e.Change == nil && e.Report != "")
-	dst = append(dst, eventVersion, byte(e.Kind), flags)
+	set(eventDelivered, e.Change != nil && e.Change.Delivered)
+	hasReport := e.Change == nil && e.Report != ""
+	set(eventReport, hasReport)
+
+	dst = append(dst, eventVersion, byte(e.Kind), present)
 	dst = append(dst, e.Account[:]...)
-	if flags&eventMailbox != 0 {
+	if present&eventMailbox != 0 {
 		dst = append(dst, e.Mailbox[:]...)
 	}
-	if flags&eventName != 0 {
+	if present&eventName != 0 {
 		dst = appendText(dst, e.Name)
 	}
-	if flags&eventOldName != 0 {
+	if present&eventOldName != 0 {
 		dst = appendText(dst, e.OldName)
 	}
-	if flags&eventUser != 0 {
+	if present&eventUser != 0 {
 		dst = append(dst, e.User[:]...)
 	}
 	if e.Change != nil {
@@ -102,7 +113,7 @@ func appendEvent(dst []byte, e mailbox.Event) []byte {
 		dst = binary.AppendUvarint(dst, uint64(w.Usage))
 		dst = binary.AppendUvarint(dst, uint64(w.Limit))
 	}
-	if flags&(eventArrival|eventChange) == eventArrival {
+	if hasReport {
 		dst = appendText(dst, e.Report)
 	}
 	return dst
@@ -147,27 +158,28 @@ func Decode(b []byte) (e mailbox.Event, err error) {
 		return e, ErrEncoding
 	}
 	e.Kind = mailbox.EventKind(d.octet())
-	flags := d.octet()
+	present := d.octet()
 	d.fill(e.Account[:])
-	if flags&eventMailbox != 0 {
+	if present&eventMailbox != 0 {
 		d.fill(e.Mailbox[:])
 	}
-	if flags&eventName != 0 {
+	if present&eventName != 0 {
 		e.Name = d.text()
 	}
-	if flags&eventOldName != 0 {
+	if present&eventOldName != 0 {
 		e.OldName = d.text()
 	}
-	if flags&eventUser != 0 {
+	if present&eventUser != 0 {
 		d.fill(e.User[:])
 	}
-	if flags&eventChange != 0 {
+	if present&eventChange != 0 {
 		e.Change = d.change()
 		e.Change.Mailbox = e.Mailbox
 		e.Change.Account = e.Account
-		e.Change.Truncated = flags&eventTruncated != 0
+		e.Change.Truncated = present&eventTruncated != 0
+		e.Change.Delivered = present&eventDelivered != 0
 	}
-	if flags&eventWarning != 0 {
+	if present&eventWarning != 0 {
 		e.Warning = &mailbox.QuotaWarning{
 			Resource: d.text(),
 			Root:     d.text(),
@@ -176,9 +188,7 @@ func Decode(b []byte) (e mailbox.Event, err error) {
 			Limit:    int64(d.uvarint()),
 		}
 	}
-	if flags&eventArrival != 0 && e.Change != nil {
-		e.Change.Delivered = true
-	} else if flags&eventArrival != 0 {
+	if e.Change == nil && present&eventReport != 0 {
 		e.Report = d.text()
 	}
 	// Bytes that remain in d.b are no failure: a later version has added fields.
@@ -195,17 +205,21 @@ type decoder struct {
 }
 
 func (d *decoder) change() *mailbox.Change {
-	c := &mailbox.Change{Line: d.uvarint(), Prev: mailbox.ModSeq(d.uvarint())}
+	c := &mailbox.Change{}
+	c.Line = d.uvarint()
+	c.Prev = mailbox.ModSeq(d.uvarint())
 	c.ModSeq = c.Prev + mailbox.ModSeq(d.uvarint())
 	c.Added = d.uids()
 	c.Expunged = d.uids()
 	n := d.uvarint()
-	if n > uint64(len(d.b)/4) { // each change takes at least four bytes
+	if n > uint64(len(d.b)/minFlagChange) { // a corrupt count must not exhaust the memory
 		d.failed = true
 		return c
 	}
 	for range n {
-		f := mailbox.FlagChange{Flags: mailbox.Flags{System: mailbox.SystemFlags(d.octet()), Keywords: d.text()}}
+		var f mailbox.FlagChange
+		f.Flags.System = mailbox.SystemFlags(d.octet())
+		f.Flags.Keywords = d.text()
 		if d.octet() == privateFlags {
 			d.fill(f.User[:])
 		}

@@ -14,11 +14,17 @@ import (
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
-// A keptBox is a row of the table kept. Its field num is the number of the messages in the column
-// messages.box.
+// A keptBox is a row of the table kept: a group of deleted messages that can still be restored.
+// They stay in the table messages, with num in the column box. A mailbox with the number n can have
+// two groups:
+//
+//   - num = -n has the messages that were expunged from it. Each has its own time and user of
+//     deletion.
+//   - num = n has the messages that it held when it was deleted. Their rows stay unchanged, so the
+//     time and the user are in the keptBox.
 type keptBox struct {
 	box
-	deleted int64  // Unix seconds: when the mailbox was deleted; 0: it exists, or messages were expunged from it before
+	deleted int64  // Unix seconds: when the mailbox was deleted; 0 for expunged messages
 	by      string // the user who has deleted the mailbox
 }
 
@@ -44,7 +50,7 @@ func (s *Store) KeptPage(
 		k, err = findKept(c, op, id)
 		return k.box, err
 	})
-	if k.deleted != 0 {
+	if k.deleted != 0 { // the rows of a deleted mailbox do not record the deletion
 		for i := range p.Rows {
 			p.Rows[i].Saved = rules.Time(k.deleted, 0)
 			p.Rows[i].DeletedBy = k.by
@@ -74,6 +80,7 @@ func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UI
 			return out, refuse(mailbox.Cannot, op, "the mailboxes belong to different accounts")
 		}
 		rules.Undeleted(list)
+		// Kept messages take no quota, and a transfer charges nothing for a move.
 		if len(list) > 0 {
 			if err := t.charge(op, &dst, rules.Charge(1, list)); err != nil {
 				return out, err
@@ -81,10 +88,13 @@ func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UI
 		}
 		x := transfer{op: op, move: true, list: list}
 		out, err = x.run(t, k.num, &dst)
-		if err == nil && len(list) > 0 {
-			t.removeKept(k.num, list)
+		if err != nil {
+			return out, err
 		}
-		return out, err
+		if len(list) > 0 {
+			t.removeKept(k.num, list) // the restored messages have taken over the bodies
+		}
+		return out, nil
 	})
 }
 
@@ -93,10 +103,11 @@ func (s *Store) DeleteKept(ctx context.Context, id mailbox.ID, uids imap.UIDSet)
 	const op = "delete messages for good"
 	deleted, err := writeOne(ctx, s, op, func(t *tx) (int, error) {
 		k, list, err := t.keptRows(op, id, uids)
-		if err == nil {
-			t.dropKept(k.num, list)
+		if err != nil {
+			return len(list), err
 		}
-		return len(list), err
+		t.dropKept(k.num, list)
+		return len(list), nil
 	})
 	if s.reserve.exhausted() {
 		s.clearSoon() // maintenance frees the space of large bodies
@@ -107,15 +118,18 @@ func (s *Store) DeleteKept(ctx context.Context, id mailbox.ID, uids imap.UIDSet)
 // keptRows reads kept messages and their keptBox.
 func (t *tx) keptRows(op string, id mailbox.ID, uids imap.UIDSet) (k keptBox, list []rules.Message, err error) {
 	k, err = findKept(t.c, op, id)
-	if err == nil {
-		list, err = messageRows(t.c, op, &k.box, uids, 0, math.MaxInt)
+	if err != nil {
+		return k, nil, err
 	}
+	const anyFlags, noLimit = 0, math.MaxInt
+	list, err = messageRows(t.c, op, &k.box, uids, anyFlags, noLimit)
 	return k, list, err
 }
 
 // removeKept removes the rows of kept messages. The caller must release their bodies or use them
 // again.
 func (t *tx) removeKept(num int64, list []rules.Message) {
+	// rules.UIDs needs ascending UIDs, but maintenance lists messages by their time of deletion.
 	slices.SortFunc(list, func(a, b rules.Message) int { return cmp.Compare(a.UID, b.UID) })
 	t.remove(num, rules.UIDs(list))
 	u := rules.Charge(1, list)
@@ -181,6 +195,7 @@ func (t *tx) keep(b *box, list []rules.Message, modseq mailbox.ModSeq, user stri
 // discardBox keeps the messages of a mailbox that is being deleted. If there are none to keep,
 // maintenance removes the remaining rows of the mailbox.
 func (t *tx) discardBox(b *box, by string) error {
+	// Messages that were expunged earlier can no longer take the name from the mailbox's row.
 	t.Exec(`UPDATE kept SET name = ? WHERE box = ?`, b.Name, -b.num)
 	if b.Counts.Messages == 0 || !t.s.keeps() {
 		t.Exec(`INSERT INTO dead_boxes (box) VALUES (?)`, b.num)
