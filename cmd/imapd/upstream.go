@@ -233,7 +233,7 @@ copied: the servers of a pool share it, and other upstreams must have it already
 		RunE: func(_ *cobra.Command, args []string) error {
 			move := admin.MoveToServer{User: args[0]}
 			switch {
-			case len(args) == 2 && !back:
+			case len(args) == 2 && args[1] != "" && !back:
 				move.To = args[1]
 			case len(args) == 1 && back:
 			// An empty To forgets the move.
