@@ -116,7 +116,8 @@ func New(o Options) *Authenticator {
 // users of upstreams.
 func (a *Authenticator) Mechanisms() []string {
 	list := Mechanisms()
-	if a.o.Hasher.scram > 0 && a.o.Upstreams == nil && a.o.Sources == nil { // both need the password
+	needsPassword := a.o.Upstreams != nil || a.o.Sources != nil // which SCRAM does not send
+	if a.o.Hasher.scram > 0 && !needsPassword {
 		list = append(list, SCRAM)
 	}
 	if a.o.Tokens != nil {
@@ -154,8 +155,12 @@ func (a *Authenticator) LoginAs(ctx context.Context, remote netip.Addr, c Creden
 func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
 	c = a.splitAgent(c)
 	u, err := a.login(ctx, remote, c, verify)
-	if err != nil || c.Identity == "" || c.Identity == c.User || a.isNameOf(u, c.Identity) {
+	if err != nil {
 		return u, err
+	}
+	actsForSelf := c.Identity == "" || c.Identity == c.User || a.isNameOf(u, c.Identity)
+	if actsForSelf {
+		return u, nil
 	}
 	name, err := a.o.Names.Normalize(c.User)
 	if err == nil && a.isUpstream(name) {
@@ -255,7 +260,8 @@ func (a *Authenticator) checkUpstream(ctx context.Context, r request, verify Ver
 	if verify == nil {
 		verify = a.o.Upstreams.Verify
 	}
-	if r.Mechanism == "" && a.isBridged(r.name) {
+	hasToken := r.Mechanism != ""
+	if !hasToken && a.isBridged(r.name) {
 		return a.verifyBridged(ctx, r, verify)
 	}
 	u, err := verify(ctx, r.remote, r.name, r.Credentials)

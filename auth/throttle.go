@@ -130,7 +130,8 @@ func newThrottle(o ThrottleOptions) *throttle {
 	o.Window = cmp.Or(o.Window, defaults.AuthThrottleWindow)
 	o.Known = cmp.Or(o.Known, defaults.AuthThrottleKnown)
 	o.Size = cmp.Or(o.Size, defaults.AuthThrottleSize)
-	o.Logins = cmp.Or(o.Logins, logins.New(0, o.Known))
+	const passwordLife = 0 // the throttle uses only the addresses
+	o.Logins = cmp.Or(o.Logins, logins.New(passwordLife, o.Known))
 	t := &throttle{
 		o:             o,
 		userAddresses: newTable[subject, failures](o.Size),
@@ -233,7 +234,8 @@ func (t *throttle) awaitOtherFailures(subjects []subject) {
 
 // failedElsewhere counts a wrong password that another node has checked.
 func (t *throttle) failedElsewhere(f logins.Failure) {
-	if len(f.User) > 2*MaxNameLen { // with the default domain; the tables limit only the number of names
+	const maxNameWithDomain = 2 * MaxNameLen
+	if len(f.User) > maxNameWithDomain { // the tables limit the number of names, not their length
 		return
 	}
 	t.mu.Lock()
@@ -244,17 +246,18 @@ func (t *throttle) failedElsewhere(f logins.Failure) {
 // countFailure counts a wrong password for its subjects, unless it is repeated.
 func (t *throttle) countFailure(a *attempt) {
 	now := time.Now()
-	here := t.recent(a.subject(scopeUserAddress), now)
-	if a.repeated || t.failuresWithGuess(a, now) != nil { // also by an attempt that ran at the same time
-		if here != nil {
-			here.last = now // remember the password as long as a device repeats it
+	userAtAddress := t.recent(a.subject(scopeUserAddress), now)
+	// Another attempt may have failed with the same password since a.repeated was set.
+	if a.repeated || t.failuresWithGuess(a, now) != nil {
+		if userAtAddress != nil {
+			userAtAddress.last = now // remember the password as long as a device repeats it
 		}
 		return
 	}
 	t.add(a, scopeUserAddress, 1, now)
 	if a.user != "" {
 		newAddresses := 0
-		if here == nil {
+		if userAtAddress == nil {
 			newAddresses = 1
 		}
 		t.add(a, scopeUser, newAddresses, now)
@@ -269,7 +272,8 @@ func (t *throttle) countFailure(a *attempt) {
 func (t *throttle) add(a *attempt, s scope, n int, now time.Time) {
 	f := t.table(s).at(a.subject(s))
 	if now.Sub(f.last) >= t.o.Window { // also for the first failure
-		*f = failures{excess: -allowance(s, t.o.Logins.Known(a.user, a.from))}
+		knownAddress := t.o.Logins.Known(a.user, a.from)
+		*f = failures{excess: -allowance(s, knownAddress)}
 	}
 	f.excess += n
 	f.last = now
@@ -291,7 +295,7 @@ func (t *throttle) succeeded(a *attempt, user string, aliases ...string) {
 		t.forgetGuess(a) // the password has become right
 	}
 	if a.from.IsValid() && !t.o.Logins.Known(user, a.from) {
-		t.widen(a.subject(scopeAddress))
+		t.widen(a.subject(scopeAddress)) // see activity.extra
 	}
 	t.o.Logins.AddKnown(user, a.from) // all exempt addresses count as one
 	for _, alias := range aliases {

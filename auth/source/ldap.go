@@ -96,7 +96,7 @@ func (d *LDAP) Lookup(ctx context.Context, user string) (string, error) {
 // client's empty password before it asks a source.
 func (d *LDAP) Find(ctx context.Context, l Login) (e Entry, err error) {
 	if l.Password == "" && d.o.UserDN != "" {
-		return e, ErrNoLookup
+		return e, ErrNoLookup // findByDN needs the password to bind
 	}
 	err = d.use(ctx, func(c *ldapConn) (err error) {
 		if d.o.UserDN != "" {
@@ -118,7 +118,7 @@ func (d *LDAP) findByDN(c *ldapConn, l Login) (Entry, error) {
 		return Entry{}, err
 	}
 	e, _, err := d.find(c, ldap.SearchRequest{BaseDN: dn, Scope: ldap.ScopeBaseObject, Filter: "(objectClass=*)"})
-	if err == ErrUnknown {
+	if err == ErrUnknown { // the bind has shown that the entry exists
 		return e, fmt.Errorf("%w: %q may not read its own attributes", errEntry, dn)
 	}
 	return e, err
@@ -175,7 +175,7 @@ func (d *LDAP) find(c *ldapConn, r ldap.SearchRequest) (e Entry, dn string, err 
 	if len(r.Attributes) == 0 {
 		r.Attributes = []string{"1.1"} // no attribute (RFC 4511 §4.5.1.8)
 	}
-	r.SizeLimit = 2
+	r.SizeLimit = 2 // a second entry shows that the filter is ambiguous
 	result, err := c.Search(&r)
 	switch {
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultSizeLimitExceeded), err == nil && len(result.Entries) > 1:
