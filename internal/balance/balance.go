@@ -94,7 +94,7 @@ func Run(ctx context.Context, c Cluster, rate int, report func(l Loads, released
 			released += current.round(ctx, c, loads.Clients, rate)
 			goal = stopTolerance
 		}
-		pause.Sleep(ctx, Round)
+		pause.Sleep(ctx, Round) // the next round checks ctx
 	}
 }
 
@@ -114,7 +114,7 @@ func (a *attempt) round(ctx context.Context, c Cluster, clients map[string]int, 
 	mean := float64(total) / float64(len(clients))
 	lackingShare := lackingClients(clients, mean) / float64(total)
 	nodes := names(clients)
-	if !slices.Equal(nodes, a.nodes) {
+	if !slices.Equal(nodes, a.nodes) { // the first round, or a node has joined or left
 		*a = attempt{nodes: nodes, total: total, lackingShare: lackingShare}
 	}
 	a.noteProgress(lackingShare)

@@ -18,7 +18,7 @@ import (
 // A user is a user, or a domain, that this node holds or wants to hold. The fields after lost are
 // guarded by Director.mu.
 type user struct {
-	key         uint64
+	key         uint64 // hashOf(pool, name)
 	pool, name  string
 	domain      *user         // held for as long as this user, on the same server; nil unless Pool.ByDomain
 	leave, lost chan struct{} // see Hold
@@ -27,7 +27,7 @@ type user struct {
 	round    int           // grows with each ask and withdraw, so that late votes are ignored
 	votes    uint64        // bits of the voters that consent; a subset of core.live
 	answered uint64        // bits of the voters from which this round expects nothing more
-	inUse    uint64        // the server that the user is on, according to a voter in this round
+	inUse    uint64        // hash of the user's server, according to a voter in this round; 0: none
 	done     chan struct{} // closed and removed at the end of the round
 	wanted   bool          // the node asks for consents, or has them
 	granted  bool          // callers may use the server; implies wanted and a majority in votes
@@ -178,6 +178,7 @@ func (d *Director) hold(ctx context.Context, pool, name string) (*user, error) {
 			u.holds++
 			return u, nil
 		}
+		// Another caller is acquiring u, or u is leaving and still has holds.
 		if u.settled == nil {
 			u.settled = make(chan struct{})
 		}
@@ -188,7 +189,6 @@ func (d *Director) hold(ctx context.Context, pool, name string) (*user, error) {
 	u := &user{key: key, pool: pool, name: name, holds: 1, leave: make(chan struct{}), lost: make(chan struct{})}
 	d.users[key] = u
 	var err error
-	// The user is held besides the domain, for other nodes may not keep domains together.
 	if u.isDomain() {
 		u.members = map[*user]bool{}
 	} else if d.byDomain(pool) {
@@ -198,6 +198,7 @@ func (d *Director) hold(ctx context.Context, pool, name string) (*user, error) {
 		}
 	}
 	if err == nil {
+		// The user is held besides the domain, for other nodes may not keep domains together.
 		err = d.acquire(ctx, u)
 	}
 	if err != nil {
@@ -230,7 +231,7 @@ const minWait, maxWait = 10 * time.Millisecond, 500 * time.Millisecond
 
 // acquire asks the voters until a majority consents. d.mu is held, except while acquire waits.
 func (d *Director) acquire(ctx context.Context, u *user) error {
-	var used uint64 // the server that the user is on, according to the last round
+	var lastInUse uint64 // u.inUse of the last round
 	failures := 0
 	for {
 		if d.regrouped(u) {
@@ -241,29 +242,30 @@ func (d *Director) acquire(ctx context.Context, u *user) error {
 			return ErrNoServer
 		}
 		// If another node has connected the user, its server is the right one.
-		u.server = find(list, used)
+		u.server = find(list, lastInUse)
 		if u.server == nil {
 			u.server = best(u, list)
 		}
 		err := d.wait(ctx, d.rpcTimeout(), d.ask(u, askConsent))
-		list = d.allowed(u)
-		granted := find(list, u.server.hash) != nil && d.grant(u)
+		list = d.allowed(u) // it may have changed while d.mu was unlocked
+		stillAllowed := find(list, u.server.hash) != nil
+		granted := stillAllowed && d.grant(u)
 		if granted {
 			u.settle()
 			return nil
 		}
 		d.withdraw(u)
-		join := u.inUse != used && find(list, u.inUse) != nil // ask for that server at once
-		used = u.inUse
-		isolated := func(s *server) bool { return s.hash == used && s.isolated }
+		learntServer := u.inUse != lastInUse && find(list, u.inUse) != nil
+		lastInUse = u.inUse
+		isolated := func(s *server) bool { return s.hash == lastInUse && s.isolated }
 		switch {
 		case err != nil:
 			return err
-		case join:
-			continue
+		case learntServer:
+			continue // ask for that server without a pause
 		case d.server(u.pool, isolated) != nil:
 			return errUnreachable // the client may have more luck on another node
-		case used != 0:
+		case lastInUse != 0:
 			d.hurry(u)
 		}
 		failures++
@@ -299,6 +301,7 @@ func (d *Director) ServerOf(ctx context.Context, pool, name string) (address str
 	if d.byDomain(pool) {
 		name = DomainOf(name)
 	}
+	// This user only carries the question: it is not in d.users, and asks for no particular server.
 	u := &user{key: hashOf(pool, name), pool: pool, name: name, server: &server{}}
 	if err := d.wait(ctx, d.rpcTimeout(), d.ask(u, askServer)); err != nil {
 		return "", false, &mailbox.Error{Kind: mailbox.Unavailable, Op: "find the user's server", Err: err}

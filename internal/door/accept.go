@@ -49,8 +49,9 @@ func (d *Door) Run(ctx context.Context, ln net.Listener, l Listener, grace time.
 		defer context.AfterFunc(graceOver, func() { c.Close() })()
 		c.Serve()
 	})
-	stop()
-	defer time.AfterFunc(grace, cutOff).Stop()
+	stop() // sends the clients away, also if ln has failed
+	graceTimer := time.AfterFunc(grace, cutOff)
+	defer graceTimer.Stop()
 	serving.Wait()
 	return err
 }
@@ -86,7 +87,7 @@ func (d *Door) accept(ctx context.Context, ln net.Listener, l *Listener, serving
 			nc.Close()
 			return nil
 		}
-		options := shared
+		options := shared // the loop may replace shared before the goroutine reads it
 		serving.Go(func() { d.handle(nc, l, options, serve) })
 	}
 }
@@ -166,6 +167,7 @@ func (d *Door) next(ctx context.Context, ln net.Listener) (net.Conn, error) {
 // arrive reads the PROXY header of a connection that addArrival has counted, and admits it. It returns
 // nil if the connection is refused.
 func (d *Door) arrive(nc net.Conn, l *Listener, o *stream.Options) Client {
+	// The connection has no Client yet that Shutdown could send away.
 	stop := context.AfterFunc(d.closing, func() { nc.Close() })
 	conn, err := stream.Accept(nc, o)
 	stop()

@@ -33,7 +33,7 @@ type Set struct {
 func (s *Set) add(d *Door) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.doors == nil {
+	if s.doors == nil { // the first Door completes the zero Set
 		s.handshakes = make(stream.Turns, runtime.GOMAXPROCS(0))
 		s.byAddress = map[netip.Addr]int{}
 		s.byUser = map[mailbox.AccountID]int{}
@@ -79,7 +79,7 @@ func (d *Door) admit(conn *Conn, l *Listener) (c Client, yielded []*stranger, er
 	}
 	c = l.Open(conn)
 	d.stats.Accepted++
-	d.open.Add(1)
+	d.open.Add(1) // until Exit
 	d.clients[c] = nil
 	if d.o.Public {
 		d.addStranger(c, conn)

@@ -126,7 +126,8 @@ func (m *Memory) Share(ctx context.Context, peers Peers, log zerolog.Logger) {
 	}
 }
 
-// takeNews removes and returns everything that waits to be sent. Only Share may call it.
+// takeNews removes and returns everything that waits to be sent. Only Share may call it: with a
+// second receiver, the reads from the channels could block.
 func (m *Memory) takeNews() message {
 	news := message{Addresses: m.addresses.takeNews(), Nodes: m.Nodes()}
 	news.Passwords, news.Keys = m.passwords.takeNews()
