@@ -31,20 +31,28 @@ func DefaultLoad(users int) Load {
 }
 
 const (
-	busiest    = 0.15      // the share of a day's mail that arrives in the busiest hour
-	free       = 2         // half of the processors stay free
-	nodeCores  = 8         // processors of a node in a cluster
-	largest    = 32        // processors of the largest machine for the embedded store or a database
-	largeDisk  = 100 << 40 // of one machine
-	maxNodes   = 10        // larger clusters were not measured
-	baseMemory = 2 << 30
+	busiestHourShare  = 0.15 // of a day's mail
+	coreHeadroom      = 2    // a factor: half of the processors stay free
+	nodeCores         = 8    // processors of a node in a cluster
+	maxCores          = 32   // of the largest machine for the embedded store or a database
+	minEmbeddedCores  = 2
+	minDatabaseCores  = 4
+	maxDiskGB         = 100 << 10 // of one machine
+	maxNodes          = 10        // larger clusters were not measured
+	baseMemory        = 2 << 30   // bytes of a node without users
+	defaultSearchRate = 500       // of the setting search.rate
+
 	// Each node remembers a password and about three addresses for each user of its cluster, and
 	// has room for 8 million of each.
-	perUser, clusterUsers = 4 * 50, 2_500_000
-	searchRate            = 500 // the default of search.rate
-	// comeBack is the time in which all clients of a node can log in again after a failure, in
-	// seconds. The figure is for stormClients clients and stormCores processors.
-	comeBack, stormClients, stormCores = 60, 5000, 2
+	bytesPerUser    = 4 * 50
+	maxClusterUsers = 2_500_000
+
+	// recoverySeconds is the time in which all clients of a node can log in again after a failure.
+	recoverySeconds = 60
+
+	// costs.Storm was measured with so many clients and processors.
+	stormClients = 5000
+	stormCores   = 2
 )
 
 // A Plan says which machines a Load needs.
@@ -76,7 +84,7 @@ type costs struct {
 	Login   float64 `json:"login_tls_cpu_ms"`
 	// Only measured for one node.
 	FirstLogin float64 `json:"first_login_cpu_ms"`
-	Storm      float64 `json:"storm_restart_s"`
+	Storm      float64 `json:"storm_restart_s"` // seconds until all clients are back after a restart
 }
 
 // The names of two columns in performance.json.
@@ -120,7 +128,7 @@ func (f figures) reconnectSeconds() float64 {
 type rates struct{ mails, changes, reads, notices, logins float64 }
 
 func (l Load) rates() rates {
-	mails := float64(l.Users) * l.Mails * busiest / 3600
+	mails := float64(l.Users) * l.Mails * busiestHourShare / 3600
 	return rates{
 		mails:   mails,
 		changes: mails * 1.5, // read, and sometimes answered, moved or deleted
@@ -185,24 +193,24 @@ func (l Load) planEmbedded(f figures) (p Plan, fits bool) {
 
 	// A single node forgets the passwords at a restart. Then the clients of one user share a hash.
 	hashes := float64(min(l.Users, p.Connected))
-	coresForClients := (clients*f.reconnectSeconds() + hashes*c.FirstLogin/1000) / comeBack
-	coresForWork := u.all() * free
-	cores := max(coresForWork, coresForClients)
-	if cores > largest || p.Disk > largeDisk>>30 {
+	coresForRecovery := (clients*f.reconnectSeconds() + hashes*c.FirstLogin/1000) / recoverySeconds
+	coresForWork := u.all() * coreHeadroom
+	cores := max(coresForWork, coresForRecovery)
+	if cores > maxCores || p.Disk > maxDiskGB {
 		return Plan{}, false
 	}
 
 	p.Store = "embedded"
 	p.Clusters = 1
 	p.Nodes = 1
-	p.Cores = max(2, ceil(cores))
+	p.Cores = max(minEmbeddedCores, ceil(cores))
 	p.FullCores = u.all()
 	p.SearchRate = ceil(r.mails)
-	p.Memory = gigabytes(baseMemory + 2*f.idleBytes()*clients + 2*perUser*float64(l.Users))
+	p.Memory = gigabytes(baseMemory + 2*f.idleBytes()*clients + 2*bytesPerUser*float64(l.Users))
 	p.Limit = highest(map[string]float64{
-		reconnectLimit: coresForClients / largest,
-		"processors":   coresForWork / largest,
-		"the disk":     p.Disk / (largeDisk >> 30),
+		reconnectLimit: coresForRecovery / maxCores,
+		"processors":   coresForWork / maxCores,
+		"the disk":     p.Disk / maxDiskGB,
 	})
 	return p, true
 }
@@ -217,35 +225,35 @@ func (l Load) planPostgres(f figures) Plan {
 
 	// The databases do most of the work of a change, and the nodes at most a quarter. Indexing
 	// counts for both, because their shares were not measured.
-	nodesForWork := (u.all() - u.writes*3/4) * free / nodeCores
-	dbCores := (u.writes + u.index) * free
+	nodesForWork := (u.all() - u.writes*3/4) * coreHeadroom / nodeCores
+	dbCores := (u.writes + u.index) * coreHeadroom
 	// If one of n+1 nodes fails, the free processors of the other n take its clients. So n(n+1),
 	// summed over all clusters, must be at least this.
-	product := clients * (f.reconnectSeconds() + c.Select/1000) / (comeBack * nodeCores / free)
+	product := clients * (f.reconnectSeconds() + c.Select/1000) / (recoverySeconds * nodeCores / coreHeadroom)
 
-	const working = maxNodes - 1
-	clustersForNodes := max(nodesForWork/working, product/(working*maxNodes))
+	const maxWorkingNodes = maxNodes - 1 // one node is the reserve
+	clustersForNodes := max(nodesForWork/maxWorkingNodes, product/(maxWorkingNodes*maxNodes))
 	// One node at a time indexes the mail of a database, and it may be the same for all of a cluster.
-	clustersForIndex := u.index * free / nodeCores
-	clustersForUsers := float64(l.Users) / clusterUsers
+	clustersForIndex := u.index * coreHeadroom / nodeCores
+	clustersForUsers := float64(l.Users) / maxClusterUsers
 	p.Clusters = ceil(max(clustersForNodes, clustersForIndex, clustersForUsers))
 	clusters := float64(p.Clusters)
 
-	nodesForClients := (math.Sqrt(1+4*product/clusters) - 1) / 2 * clusters // solves for n
-	needed := max(p.Clusters, ceil(max(nodesForWork, nodesForClients)))
+	nodesForRecovery := (math.Sqrt(1+4*product/clusters) - 1) / 2 * clusters // solves for n
+	needed := max(p.Clusters, ceil(max(nodesForWork, nodesForRecovery)))
 
 	p.Store = "postgres"
-	p.Nodes = needed + p.Clusters
+	p.Nodes = needed + p.Clusters // a reserve in each cluster
 	p.Cores = nodeCores
 	p.FullCores = u.all()
-	p.Databases = max(p.Clusters, ceil(dbCores/largest))
-	p.DBCores = min(largest, max(4, ceil(dbCores/float64(p.Databases))))
+	p.Databases = max(p.Clusters, ceil(dbCores/maxCores))
+	p.DBCores = min(maxCores, max(minDatabaseCores, ceil(dbCores/float64(p.Databases))))
 	p.SearchRate = ceil(r.mails / clusters)
-	p.Memory = gigabytes(baseMemory + 2*f.idleBytes()*clients/float64(needed) + 2*perUser*float64(l.Users)/clusters)
+	p.Memory = gigabytes(baseMemory + 2*f.idleBytes()*clients/float64(needed) + 2*bytesPerUser*float64(l.Users)/clusters)
 	p.Limit = highest(map[string]float64{
-		reconnectLimit:                nodesForClients,
+		reconnectLimit:                nodesForRecovery,
 		"processors of the nodes":     nodesForWork,
-		"processors of the databases": dbCores / largest,
+		"processors of the databases": dbCores / maxCores,
 	})
 	if p.Clusters > 1 {
 		p.Limit = highest(map[string]float64{
@@ -270,7 +278,7 @@ func Write(out io.Writer, users []int, plans []Plan) error {
 			users[i], p.Store, p.Clusters, p.Nodes, p.Cores, p.Memory, databases, cores, math.Ceil(p.Disk/1000), p.Limit)
 	}
 	for i, p := range plans {
-		if p.SearchRate > searchRate {
+		if p.SearchRate > defaultSearchRate {
 			fmt.Fprintf(w, "With %d users, raise search.rate to %d, or the search index falls behind.\n", users[i], p.SearchRate)
 		}
 	}

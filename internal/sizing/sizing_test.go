@@ -24,7 +24,7 @@ func TestPlan(t *testing.T) {
 		if p.Store != c.store || p.Nodes < last.Nodes || p.Disk <= last.Disk || p.Limit == "" || p.Nodes > maxNodes*p.Clusters {
 			t.Errorf("%d users: %+v", c.users, p)
 		}
-		if capacity := float64(p.Nodes*p.Cores + p.Databases*p.DBCores); capacity < p.FullCores*free {
+		if capacity := float64(p.Nodes*p.Cores + p.Databases*p.DBCores); capacity < p.FullCores*coreHeadroom {
 			t.Errorf("%d users keep %.0f of %.0f processors busy", c.users, p.FullCores, capacity)
 		}
 		last = p
@@ -52,7 +52,7 @@ func TestMillion(t *testing.T) {
 		t.Errorf("%.0f processors are busy, but logins, deliveries and the index need %.0f", p.FullCores, least)
 	}
 	others := float64(p.Nodes/p.Clusters-1) * nodeCores
-	if took := float64(p.Connected/p.Nodes) * login / others; took > comeBack {
+	if took := float64(p.Connected/p.Nodes) * login / others; took > recoverySeconds {
 		t.Errorf("the logins of the clients of a failed node take %.0f s", took)
 	}
 	if float64(p.SearchRate*p.Clusters) < r.mails {
