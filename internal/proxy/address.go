@@ -38,6 +38,8 @@ type service struct {
 	lmtp     bool
 }
 
+func (s service) isIMAP() bool { return s.port == "" }
+
 // configNames has the names of the relayed protocols in the configuration.
 var configNames = map[string]string{
 	auth.ProtocolPOP3:  config.ProtocolPOP3,
@@ -91,13 +93,15 @@ func (s service) at(found source.Location) (Server, error) {
 	if port := s.portAt(found); port != "" {
 		server.Address = withPort(server.Address, port)
 	}
-	if s.port != "" {
+	if !s.isIMAP() {
 		server.Security = s.securityAt(server, found)
 	}
-	if server.Security == conn.Plain && !s.lmtp && !u.Plaintext && !loopback(server.Address) {
+	sendsPasswords := !s.lmtp
+	if server.Security == conn.Plain && sendsPasswords && !u.Plaintext && !loopback(server.Address) {
 		const format = "passwords would be sent to %s in clear text; this needs plaintext = true in the upstream"
 		return server, fmt.Errorf(format, server.Address)
 	}
+	// A space from a lookup would turn the address into a list.
 	if server.Address == "" || strings.ContainsAny(found.Host+found.Port, " \t") {
 		return server, fmt.Errorf("host %q and port %q are no address", found.Host, found.Port)
 	}
@@ -121,7 +125,8 @@ func imapServer(u *config.Upstream, found source.Location) (Server, error) {
 // portAt returns the port of the service, or "" for the default port of IMAP. The port of a lookup is
 // that of IMAP, unless the lookup answers for each protocol.
 func (s service) portAt(found source.Location) string {
-	if found.Port != "" && (s.port == "" || found.PortForProtocol) {
+	forThisService := s.isIMAP() || found.PortForProtocol
+	if found.Port != "" && forThisService {
 		return found.Port
 	}
 	return s.port

@@ -38,7 +38,7 @@ func revision(u config.Upstream, p config.Proxy) string {
 // another upstream, or other settings for it.
 func Changed(old, next *config.Config, name string) bool {
 	i, j := old.Upstream(name), next.Upstream(name)
-	if i < 0 || j < 0 {
+	if i < 0 || j < 0 { // the user was local, or is now
 		return i != j
 	}
 	return revision(old.Upstreams[i], old.Proxy) != revision(next.Upstreams[j], next.Proxy)

@@ -126,7 +126,8 @@ func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect relay.Co
 	}
 	err = logIn()
 	if asMaster && errors.Is(err, auth.ErrCredentials) {
-		// The client's password is right, so the client must not be told otherwise.
+		// The client's password is right, so the client must not be told otherwise: %v drops
+		// ErrCredentials from the chain.
 		err = unavailable(fmt.Errorf("the server refuses the master user, or the password from the lookup: %v", err))
 	}
 	return t, err
@@ -241,7 +242,7 @@ func (p *Proxy) targetsOf(u *config.Upstream, protocol string) (list []*relay.Ta
 	for _, found := range locations {
 		server, err := service.at(found)
 		if err != nil {
-			continue
+			continue // for example, the upstream has no address of its own
 		}
 		t, err := p.target(u, protocol, server)
 		if err != nil {

@@ -57,7 +57,7 @@ func (t *Target) dial(ctx context.Context) (nc net.Conn, host string, err error)
 	if t.Dial != nil {
 		return t.Dial(ctx)
 	}
-	host, _, _ = net.SplitHostPort(t.Address)
+	host, _, _ = net.SplitHostPort(t.Address) // DialContext reports a malformed address
 	nc, err = new(net.Dialer).DialContext(ctx, "tcp", t.Address)
 	return nc, host, err
 }
@@ -126,7 +126,7 @@ func (srv *Server) connect(ctx context.Context, service Service, t *Target, c *c
 	}
 	stopClosing := context.AfterFunc(ctx, s.close)
 	err = s.open(service, remote)
-	t.greeted(ctx, cmp.Or(ctx.Err(), err))
+	t.greeted(ctx, cmp.Or(ctx.Err(), err)) // after a timeout, err only says that the socket is closed
 	if err == nil {
 		srv.features[service].learn(t.Address, s.features)
 		err = logIn(ctx, s)
@@ -195,7 +195,7 @@ func (t *Target) credentials() (c auth.Credentials) {
 		return nil
 	})
 	if ok {
-		parser.Next(t.Initial)
+		parser.Next(t.Initial) // c stays empty if the message is malformed
 	}
 	return c
 }
@@ -211,7 +211,7 @@ func (t *Target) saslFor(offered []string) (mechanism string, messages []string)
 	b64 := func(s string) string { return encode([]byte(s)) }
 	c := t.credentials()
 	switch {
-	case has(offered, t.Mechanism):
+	case has(offered, t.Mechanism): // needs no conversion
 	case has(offered, "LOGIN") && isOwnPassword(c):
 		return "LOGIN", []string{b64(c.User), b64(c.Password)}
 	case has(offered, auth.XOAuth2) && c.Token != "":
@@ -225,9 +225,9 @@ func (t *Target) saslFor(offered []string) (mechanism string, messages []string)
 
 // exchange sends a command that logs in, and answers the server's challenges with the messages. A server
 // that refuses a token sends one more challenge, whose answer has no content (RFC 7628 §3.2.3).
-func (s *server) exchange(command string, messages []string, empty string, read func(*lineConn) (response, error)) (response, error) {
+func (s *server) exchange(command string, messages []string, emptyAnswer string, read func(*lineConn) (response, error)) (response, error) {
 	r, err := s.do(command, read)
-	for _, m := range append(messages, empty) {
+	for _, m := range append(messages, emptyAnswer) {
 		if err == nil && r.challenge {
 			r, err = s.do(m, read)
 		}

@@ -73,7 +73,7 @@ func (s *Server) Sessions(match func(*Session) bool) (list []*Session) {
 		if session != nil && c.ctx.Err() == nil && match(session) {
 			list = append(list, session)
 		}
-		return false
+		return false // the sessions are needed, not the clients
 	})
 	return list
 }
@@ -91,6 +91,7 @@ func (s *Server) End(match func(*Session) bool) int {
 // silent since. Without a pause it ends at a later command, or at the latest after a grace period.
 const (
 	pause        = time.Second
+	checkEvery   = pause / 10
 	busyGrace    = 3 * time.Second // then the next command ends the session
 	commandGrace = 30 * time.Second
 	messageGrace = 5 * time.Minute
@@ -123,7 +124,8 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 func (l *link) toServer(b []byte) (int, error) {
-	if _, ok := l.betweenCommands(); ok && l.noCommands.Load() {
+	_, beginsCommand := l.betweenCommands()
+	if beginsCommand && l.noCommands.Load() {
 		l.client.stop(context.Cause(l.client.leaving))
 		return 0, net.ErrClosed
 	}
@@ -222,17 +224,18 @@ func (l *link) passDirection(pass func() error, to net.Conn, reason string, ende
 // supervise waits until both directions have ended, or the session must end.
 func (l *link) supervise(ended <-chan passEnd) passEnd {
 	c := l.client
-	var first passEnd           // of the direction that has ended first
-	var rest <-chan time.Time   // limits the wait for the other direction
-	var leavingSince time.Time  // when the client was asked to leave
-	var checks <-chan time.Time // from then on
+	var first passEnd                  // of the direction that has ended first
+	var secondOverdue <-chan time.Time // limits the wait for the other direction
+	var leavingSince time.Time         // when the client was asked to leave
+	var checks <-chan time.Time        // from then on
 	move, leaving := l.server.Leave, c.leaving.Done()
 	for {
 		select {
 		case end := <-ended:
-			if first.reason != "" {
+			if first.reason != "" { // both directions have ended
 				return first
 			}
+			// A write fails as soon as the lease is lost, perhaps before this loop has seen Lost.
 			if end.err != nil && l.server.leaseErr() != nil {
 				c.stop(l.server.lostReason())
 			}
@@ -243,8 +246,8 @@ func (l *link) supervise(ended <-chan passEnd) passEnd {
 				return end
 			}
 			first = end
-			rest = time.After(c.srv.o.WriteTimeout)
-		case <-rest:
+			secondOverdue = time.After(c.srv.o.WriteTimeout)
+		case <-secondOverdue:
 			return first
 		case <-c.ctx.Done():
 			return passEnd{reason: cmp.Or(first.reason, context.Cause(c.ctx).Error())}
@@ -256,7 +259,7 @@ func (l *link) supervise(ended <-chan passEnd) passEnd {
 		case <-leaving:
 			leaving = nil
 			leavingSince = time.Now()
-			checks = time.Tick(pause / 10)
+			checks = time.Tick(checkEvery)
 		case now := <-checks:
 			waited := now.Sub(leavingSince)
 			l.noCommands.Store(waited > busyGrace)

@@ -73,10 +73,14 @@ func usable(extensions []string) (lines []string) {
 	return lines
 }
 
+// replyPrefixLen is the length of a reply's code with the next character: "250-" if more lines
+// follow, and "250 " in the last one.
+const replyPrefixLen = len("250-")
+
 // replyText returns the lines of a reply without their codes.
 func replyText(r response) (lines []string) {
 	for _, l := range r.lines {
-		lines = append(lines, l[min(4, len(l)):])
+		lines = append(lines, l[min(replyPrefixLen, len(l)):])
 	}
 	return lines
 }
@@ -100,7 +104,8 @@ func readSMTP(s *lineConn) (r response, err error) {
 			return r, err
 		}
 		r.lines = append(r.lines, line)
-		if len(line) < 4 || line[3] != '-' {
+		isLast := len(line) < replyPrefixLen || line[replyPrefixLen-1] != '-'
+		if isLast {
 			r.ok = strings.HasPrefix(line, "2")
 			r.challenge = strings.HasPrefix(line, "334")
 			r.wrong = strings.HasPrefix(line, "535")
@@ -134,7 +139,7 @@ func (submission) hello(s *server, name string) ([]string, error) {
 	if err := expect(r, err); err != nil {
 		return nil, err
 	}
-	return replyText(r)[1:], nil
+	return replyText(r)[1:], nil // the first line is the greeting
 }
 
 // heloName matches the names of clients that are passed on: domains and address literals.

@@ -100,6 +100,7 @@ func ReadToken(path string) (string, error) {
 	return token, nil
 }
 
+// tokenForm matches visible ASCII characters, except those that show JSON or a Markdown code fence.
 var tokenForm = regexp.MustCompile("^[^[:^graph:]\"`{]+$")
 
 // parseToken returns the first line that is not empty. Other text may be secret, and goes to no
@@ -131,11 +132,13 @@ func (f *File) Token(ctx context.Context, user string) (string, error) {
 	}
 	remedy := oauthprovider.Remedy(err)
 	refusal, refused := errors.AsType[*oauthprovider.Error](err)
-	if refused && refusal.Code == "invalid_grant" && f.credentials.User != "" {
+	fromSignIn := f.credentials.User != ""
+	if refused && refusal.Code == "invalid_grant" && fromSignIn {
 		const signIn = ` Run "imapd oauth login %s --token-file %s" with the flags of the first sign-in.`
 		remedy += fmt.Sprintf(signIn, f.credentials.User, f.path)
 	}
-	if refused && refusal.Status >= http.StatusMultipleChoices && refusal.Status < http.StatusBadRequest {
+	redirected := refused && refusal.Status >= http.StatusMultipleChoices && refusal.Status < http.StatusBadRequest
+	if redirected {
 		remedy = `Secrets follow no redirect: give the provider's final URL as "token_url".`
 	}
 	if remedy != "" {
