@@ -297,7 +297,8 @@ func accepts(listener string, from, to *net.TCPAddr) bool {
 	case "":
 		return true
 	case "localhost":
-		return from.IP.Equal(to.IP)
+		// Other loopback addresses, such as 127.0.0.2, are reached from 127.0.0.1.
+		return to.IP.IsLoopback() && from.IP.Equal(to.IP)
 	}
 	ip, err := netip.ParseAddr(host)
 	return err == nil && (ip.IsUnspecified() || to.IP.Equal(ip.AsSlice()))

@@ -28,3 +28,21 @@ func TestNotOwn(t *testing.T) {
 		}
 	}
 }
+
+// TestLocalhostListener: a backend may use the same port at another address of the machine.
+func TestLocalhostListener(t *testing.T) {
+	for _, c := range []struct {
+		from, to string
+		want     bool
+	}{
+		{"127.0.0.1", "127.0.0.1", true},
+		{"127.0.0.1", "127.0.0.2", false},
+		{"192.0.2.1", "192.0.2.1", false},
+	} {
+		from := &net.TCPAddr{IP: net.ParseIP(c.from), Port: 50000}
+		to := &net.TCPAddr{IP: net.ParseIP(c.to), Port: 143}
+		if got := accepts("localhost:143", from, to); got != c.want {
+			t.Errorf("from %s to %s: got %t", from, to, got)
+		}
+	}
+}
