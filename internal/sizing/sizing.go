@@ -33,6 +33,7 @@ func DefaultLoad(users int) Load {
 const (
 	busiestHourShare  = 0.15 // of a day's mail
 	coreHeadroom      = 2    // a factor: half of the processors stay free
+	memoryHeadroom    = 2    // a factor for the measured memory of clients and users
 	nodeCores         = 8    // processors of a node in a cluster
 	maxCores          = 32   // of the largest machine for the embedded store or a database
 	minEmbeddedCores  = 2
@@ -179,6 +180,12 @@ func (l Load) demand() Plan {
 	}
 }
 
+// nodeMemory returns the gigabytes for a node with so many clients, in a cluster with so many users.
+func (f figures) nodeMemory(clients, users float64) float64 {
+	used := clients*f.idleBytes() + users*bytesPerUser
+	return gigabytes(baseMemory + used*memoryHeadroom)
+}
+
 // reconnectLimit is the Plan.Limit if the clients' return after a failure needs most processors.
 const reconnectLimit = "logins after a failure"
 
@@ -206,7 +213,7 @@ func (l Load) planEmbedded(f figures) (p Plan, fits bool) {
 	p.Cores = max(minEmbeddedCores, ceil(cores))
 	p.FullCores = u.all()
 	p.SearchRate = ceil(r.mails)
-	p.Memory = gigabytes(baseMemory + 2*f.idleBytes()*clients + 2*bytesPerUser*float64(l.Users))
+	p.Memory = f.nodeMemory(clients, float64(l.Users))
 	p.Limit = highest(map[string]float64{
 		reconnectLimit: coresForRecovery / maxCores,
 		"processors":   coresForWork / maxCores,
@@ -249,7 +256,7 @@ func (l Load) planPostgres(f figures) Plan {
 	p.Databases = max(p.Clusters, ceil(dbCores/maxCores))
 	p.DBCores = min(maxCores, max(minDatabaseCores, ceil(dbCores/float64(p.Databases))))
 	p.SearchRate = ceil(r.mails / clusters)
-	p.Memory = gigabytes(baseMemory + 2*f.idleBytes()*clients/float64(needed) + 2*bytesPerUser*float64(l.Users)/clusters)
+	p.Memory = f.nodeMemory(clients/float64(needed), float64(l.Users)/clusters)
 	p.Limit = highest(map[string]float64{
 		reconnectLimit:                nodesForRecovery,
 		"processors of the nodes":     nodesForWork,
