@@ -93,3 +93,29 @@ func TestExplainPool(t *testing.T) {
 		}
 	}
 }
+
+func TestReportWithoutUpstreams(t *testing.T) {
+	t.Parallel()
+	s := runSite(t, "")
+	r, err := admin.Do(t.Context(), s.admin, admin.ReportUser{User: "ada@example.org"})
+	s.must(err)
+	if r.Backend.Upstream != "" || len(r.ServerConnections) > 0 || len(r.Mailboxes) > 0 {
+		t.Errorf("%+v", r)
+	}
+}
+
+// TestReportWithFailingLookup: a lookup whose file is no list of users is the user's problem.
+func TestReportWithFailingLookup(t *testing.T) {
+	t.Parallel()
+	s := newTestSite(t)
+	s.write("users", "no list of users\n")
+	s.start(s.configure(`
+		auth.source = [{ name = "users", kind = "passwd-file", file = "users" }]
+		upstream = [{ name = "far", address = "127.0.0.1:1", users = ["*"], lookup = "users" }]`), Options{})
+	r, err := admin.Do(t.Context(), s.admin, admin.ReportUser{User: "ada@example.org"})
+	s.must(err)
+	problems := strings.Join(r.Backend.Problems, "\n")
+	if r.Backend.Upstream != "far" || !strings.Contains(problems, "the user's server cannot be determined") {
+		t.Errorf("%+v", r)
+	}
+}
