@@ -67,7 +67,7 @@ func TestFaultyReload(t *testing.T) {
 	s.configure(upstream + `, lookup = "new" }]
 		auth.source = [{ name = "new", kind = "passwd-file", file = "users" }]`)
 	s.reload()
-	if s.config.Load().Upstreams[0].Lookup != "" || !s.lines.has("is used after a restart") {
+	if s.config.Load().Upstreams[0].Lookup != "" || !s.lines.has("the new source") {
 		t.Error("the upstream has a source that is not open")
 	}
 }

@@ -38,6 +38,7 @@ func (s *Server) reload() {
 			merged.Upstreams = current.Upstreams
 			merged.Proxy = current.Proxy
 			merged.Director = current.Director
+			_, taken, _ = config.Reload(current, &merged) // without the refused keys
 		}
 	}
 	s.config.Store(&merged)

@@ -18,3 +18,24 @@ func TestEmptyFileIsNotReloaded(t *testing.T) {
 		t.Errorf("a file without settings: %v", err)
 	}
 }
+
+// TestReloadOfFirstOrLastUpstream: the change is refused, and only the others are logged as applied.
+func TestReloadOfFirstOrLastUpstream(t *testing.T) {
+	t.Parallel()
+	const upstream = `upstream = [{ name = "far", address = "127.0.0.1:1", users = ["ada@example.org"] }]`
+	for _, c := range []struct{ before, after, wantError, wantKeys string }{
+		{after: upstream, wantError: "adding the first upstream needs a restart", wantKeys: "imap.max_per_user"},
+		{before: upstream, wantError: "removing the last upstream needs a restart", wantKeys: "imap.max_per_user"},
+		{after: `proxy.local = ["root@example.org"]`, wantKeys: "imap.max_per_user proxy.local"},
+	} {
+		s := runSite(t, c.before)
+		s.configure(c.after + "\nimap.max_per_user = 7")
+		s.reload()
+		if got := s.status.reload.Load().Error; got != c.wantError {
+			t.Errorf("%+v: error %q", c, got)
+		}
+		if !s.lines.has(`"keys":"` + c.wantKeys + `"`) {
+			t.Errorf("%+v: other keys are logged as applied", c)
+		}
+	}
+}

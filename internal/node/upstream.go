@@ -126,7 +126,7 @@ func (n *clusterStage) upstreamOptions(c *config.Config) (upstream.StoreOptions,
 	for i := range o.Servers {
 		lookup := c.Upstreams[i].Lookup
 		if lookup != "" && (n.sources == nil || n.sources.Source(lookup) == nil) {
-			return o, fmt.Errorf("upstream[%d].lookup: the source %q is used after a restart", i, lookup)
+			return o, fmt.Errorf("upstream[%d].lookup: the new source %q needs a restart", i, lookup)
 		}
 		o.Servers[i].Dialer.Trace = n.traces
 		o.Servers[i].Dialer.Upstream = o.Servers[i].Name
@@ -144,10 +144,15 @@ func (n *clusterStage) upstreamOptions(c *config.Config) (upstream.StoreOptions,
 func (n *Node) reloadUpstreams(c *config.Config) error {
 	hasPool := slices.ContainsFunc(c.Upstreams, func(u config.Upstream) bool { return len(u.Servers) > 0 })
 	if hasPool && c.Auth.DefaultDomain == "" {
-		return errors.New("a pool of servers needs auth.default_domain, which is used after a restart")
+		return errors.New("a pool of servers needs auth.default_domain, and setting it needs a restart")
 	}
-	if n.upstreams == nil || len(c.Upstreams) == 0 {
-		return errors.New("the first upstream is used after a restart, and the last one until then")
+	switch {
+	case n.upstreams == nil && len(c.Upstreams) == 0:
+		return nil // only keys of [proxy] have changed
+	case n.upstreams == nil:
+		return errors.New("adding the first upstream needs a restart")
+	case len(c.Upstreams) == 0:
+		return errors.New("removing the last upstream needs a restart")
 	}
 	o, err := n.upstreamOptions(c)
 	if err != nil {
