@@ -89,25 +89,27 @@ func (s *Single) watch(ctx context.Context, journal *singleJournal) error {
 	}
 	w := New(o)
 	defer w.Close()
-	w.Set(map[string][]string{s.User: s.Mailboxes}, begun, true)
+	const complete = true
+	w.Set(map[string][]string{s.User: s.Mailboxes}, begun, complete)
 
 	// The first poll shows whether the watch works. Waiting mail follows when Lead begins.
 	first := w.newPoll(w.accounts[s.User], regular)
 	first.positionsOnly = true
 	err = first.run(ctx)
-	onlyMatchFailed := err != nil && errors.Is(err, first.mailboxErr) && !first.namedFailed
-	if err != nil && !onlyMatchFailed {
+	onlyPatternMailboxFailed := err != nil && errors.Is(err, first.mailboxErr) && !first.namedFailed
+	if err != nil && !onlyPatternMailboxFailed {
 		return err
 	}
 	journal.started = true
 	s.Started(first.watched)
-	if onlyMatchFailed { // a pattern cannot leave the mailbox out, and the others work
+	if onlyPatternMailboxFailed { // a pattern cannot leave the mailbox out, and the others work
 		s.Say(err.Error())
 	}
 	for _, pattern := range first.unmatched {
 		s.Say(pattern.String())
 	}
-	w.Lead(ctx, 0)
+	const neverGiveUp = 0 // no other node could take over
+	w.Lead(ctx, neverGiveUp)
 	return nil
 }
 
@@ -164,7 +166,7 @@ type singleJournal struct {
 	file    *stateFile
 	ctx     context.Context // of Run
 	end     context.CancelCauseFunc
-	started bool // Run returns the failure of the first poll, so it need not be said
+	started bool // the first poll is over
 }
 
 // Load implements Journal.
@@ -188,14 +190,16 @@ func (j *singleJournal) Save(_ context.Context, _ string, _, next []byte, report
 	return err
 }
 
-// passOn passes reports on. Because of Options.SaveEach, there is at most one.
+// passOn gives a report to Consume or Say. Because of Options.SaveEach, there is at most one.
 func (j *singleJournal) passOn(reports []newmail.Report) (done bool, err error) {
 	for _, r := range reports {
 		if r.Mail != nil {
 			return j.single.Consume(j.ctx, *r.Mail)
 		}
+		// Single.watch itself reports whether the first poll has succeeded, but not its resets.
 		if j.started || r.Status.Kind == newmail.WatchReset {
-			j.single.Say(strings.TrimSpace(fmt.Sprint(r.Status.Kind, " ", r.Status.Mailbox.Name, r.Status.Error)))
+			detail := r.Status.Mailbox.Name + r.Status.Error // a status has at most one of them
+			j.single.Say(strings.TrimSpace(fmt.Sprint(r.Status.Kind, " ", detail)))
 		}
 	}
 	return false, nil

@@ -90,7 +90,8 @@ func (ids mailboxIDs) withCurrent(id mailbox.ID) mailboxIDs {
 	if ids.isCurrent(id) {
 		return ids
 	}
-	return append(mailboxIDs{id.String()}, ids[:min(len(ids), maxMailboxIDs-1)]...)
+	kept := ids[:min(len(ids), maxMailboxIDs-1)]
+	return append(mailboxIDs{id.String()}, kept...)
 }
 
 var errDamagedState = errors.New("the stored state of the watch is damaged")
@@ -100,7 +101,7 @@ func decodeState(stored []byte) (*state, error) {
 	s := &state{}
 	if len(stored) > 0 {
 		err := json.Unmarshal(stored, s)
-		if err != nil || !s.complete() {
+		if err != nil || !s.wellFormed() {
 			return nil, errors.Join(errDamagedState, err)
 		}
 	}
@@ -113,7 +114,8 @@ func decodeState(stored []byte) (*state, error) {
 	return s, nil
 }
 
-func (s *state) complete() bool {
+// wellFormed reports whether the JSON had the member "mailboxes", and no null position or pattern.
+func (s *state) wellFormed() bool {
 	for _, p := range s.Positions {
 		if p == nil {
 			return false

@@ -89,9 +89,9 @@ type account struct {
 
 // Stats count the work of one node.
 type Stats struct {
-	Accounts, Failing              int // 0 unless this node leads
-	Connections                    int // reserved for subscriptions
-	Hints, Looks, Messages, Resets uint64
+	Accounts, Failing              int    // 0 unless this node leads
+	Connections                    int    // reserved for subscriptions
+	Hints, Looks, Messages, Resets uint64 // Looks counts polls
 }
 
 // New returns a Watcher without accounts. The caller must Close it.
@@ -116,8 +116,9 @@ func (w *Watcher) Close() {
 }
 
 // Set watches the users of a list that was read at the given time, each with names or patterns of
-// mailboxes. If the list is complete, all others are no longer watched. Set reports whether it has
-// removed mailboxes.
+// mailboxes. If the list is complete, all others are no longer watched. An incomplete list only
+// adds mailboxes, and so does a list that is older than the account's last change. Set reports
+// whether it has removed mailboxes.
 func (w *Watcher) Set(list map[string][]string, read time.Time, complete bool) (removed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -143,7 +144,7 @@ func (w *Watcher) Set(list map[string][]string, read time.Time, complete bool) (
 		dropped := func(name string) bool { return !slices.Contains(names, name) }
 		removed = removed || slices.ContainsFunc(a.mailboxes, dropped)
 		a.mailboxes, a.listed = names, read
-		a.due = time.Time{}
+		a.due = time.Time{} // at once
 	}
 	if removed {
 		w.lastRemoval = time.Now()
