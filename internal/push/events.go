@@ -22,9 +22,9 @@ func (s *Service) Handle(ctx context.Context, mails *newmail.Reader, account mai
 	for _, e := range events {
 		switch e.Kind {
 		case mailbox.EventCredentialsChanged:
-			err = s.followUser(ctx, &e)
+			err = s.applyUserChange(ctx, &e)
 		case mailbox.EventRenamed:
-			err = s.followFolder(ctx, &e)
+			err = s.applyFolderRename(ctx, &e)
 		case mailbox.EventChanged, mailbox.EventWatched:
 			changes = append(changes, e)
 		}
@@ -40,12 +40,13 @@ func (s *Service) Handle(ctx context.Context, mails *newmail.Reader, account mai
 
 // handleChanges adds the changes of one folder to the notices of the devices that follow it.
 func (s *Service) handleChanges(ctx context.Context, mails *newmail.Reader, account mailbox.AccountID, changes []mailbox.Event) error {
-	origin, err := mails.Origin(ctx, changes[len(changes)-1])
+	latest := changes[len(changes)-1]
+	origin, err := mails.Origin(ctx, latest)
 	if err != nil {
 		return err
 	}
 	folder := origin.Mailbox
-	devices, err := s.devices(ctx, account) // followFolder may have changed them
+	devices, err := s.devices(ctx, account) // applyFolderRename may have changed them
 	if err != nil {
 		return err
 	}
@@ -63,8 +64,8 @@ func (s *Service) handleChanges(ctx context.Context, mails *newmail.Reader, acco
 	}
 	arrived = slices.DeleteFunc(arrived, silent)
 	for _, d := range devices {
-		// Apple Mail also keeps its number of unread messages right, and decides itself about
-		// alerts.
+		// Only Apple Mail gets changes without new mail: it updates its number of unread messages,
+		// and decides itself about alerts.
 		if len(arrived) == 0 && d.Kind != Apple {
 			continue
 		}
@@ -92,9 +93,9 @@ func (s *Service) queue(ctx context.Context, account mailbox.AccountID, d *Devic
 	return s.changeNotice(ctx, noticeKey{account, d.ID}, func(n *notice) { n.add(c, time.Now()) })
 }
 
-// followUser gives devices the new name of their user, and removes the devices that have ended with
-// their password or their user.
-func (s *Service) followUser(ctx context.Context, e *mailbox.Event) error {
+// applyUserChange gives devices the new name of their user, and removes the devices that have ended
+// with their password or their user.
+func (s *Service) applyUserChange(ctx context.Context, e *mailbox.Event) error {
 	err := s.editDevices(ctx, e.Account, func(d *Device) {
 		if d.User == e.OldUserName() {
 			d.User = e.Name
@@ -110,7 +111,8 @@ func (s *Service) followUser(ctx context.Context, e *mailbox.Event) error {
 	if u.Account == e.Account {
 		return s.removeDevices(ctx, e.Account, func(d Device) bool { return d.ended(&u) })
 	}
-	// The user was removed, or has been renamed once more since the event.
+	// The user was removed, or has been renamed once more since the event. Only a removal deletes
+	// the account.
 	_, err = s.o.Store.List(ctx, e.Account)
 	if mailbox.KindOf(err) != mailbox.NonExistent {
 		return err
@@ -118,8 +120,8 @@ func (s *Service) followUser(ctx context.Context, e *mailbox.Event) error {
 	return s.removeDevices(ctx, e.Account, func(Device) bool { return true })
 }
 
-// followFolder gives devices the new name of a folder.
-func (s *Service) followFolder(ctx context.Context, e *mailbox.Event) error {
+// applyFolderRename gives devices the new name of a folder.
+func (s *Service) applyFolderRename(ctx context.Context, e *mailbox.Event) error {
 	if e.OldName == mailbox.Inbox { // a new INBOX replaces the old one
 		return nil
 	}

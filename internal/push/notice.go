@@ -33,6 +33,7 @@ type notice struct {
 	Folders map[string]int `json:"folders,omitempty"`
 	Recent  []filedMail    `json:"recent,omitempty"` // the oldest first
 	// Verified means that all mails are known to be in the device's own account on an upstream.
+	// Then the notice is sent without checkInbox.
 	Verified bool `json:"verified,omitempty"`
 	// The notice is sent after both times. Held is the end of a lease, or of the pause after a
 	// failure.
@@ -97,7 +98,8 @@ func (m filedMail) isCopyOf(o filedMail) bool {
 	return m.MessageID == o.MessageID && m.Folder != o.Folder
 }
 
-// remove takes away the news of sent, an earlier state of n.
+// remove takes away the news of sent, an earlier state of n. The rest is a new notice: with the
+// same ID, ntfy would show it in place of the sent one.
 func (n *notice) remove(sent *notice, now time.Time) {
 	n.ID = rand.Text()
 	n.Since = now

@@ -137,11 +137,13 @@ func post(ctx context.Context, client *http.Client, server, path string, header 
 		return nil
 	}
 	r := &refusal{status: resp.StatusCode}
-	if header.Get("Apns-Topic") != "" { // the answers of other servers might repeat a secret
-		_ = json.Unmarshal(answer, r)
+	fromApple := header.Get("Apns-Topic") != ""
+	if fromApple { // the answers of other servers might repeat a secret
+		_ = json.Unmarshal(answer, r) // the status counts even without a reason
 		r.Reason = clip(r.Reason, maxReason)
 	}
-	seconds, err := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 31)
+	const secondsBits = 31 // so that the Duration cannot overflow
+	seconds, err := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, secondsBits)
 	if err == nil {
 		r.retryAfter = time.Duration(seconds) * time.Second
 	}
@@ -173,7 +175,10 @@ func (r *refusal) temporary() bool {
 // deniesAccess reports whether the server refuses the device's own credentials. From Apple, these
 // answers concern the operator's certificate.
 func (r *refusal) deniesAccess(d *Device) bool {
-	return d.Kind != Apple && (r.status == http.StatusUnauthorized || r.status == http.StatusForbidden)
+	if d.Kind == Apple {
+		return false
+	}
+	return r.status == http.StatusUnauthorized || r.status == http.StatusForbidden
 }
 
 // unregisters reports whether Apple says that the device will never get a push again.

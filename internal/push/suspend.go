@@ -126,7 +126,7 @@ func (s *Service) noteAnswer(ctx context.Context, account mailbox.AccountID, sen
 var (
 	errLocked  = errors.New(Locked.Text())
 	errRemoved = errors.New(UserRemoved.Text())
-	errRenamed = errors.New("the user has a new name") // followUser will give it to the devices
+	errRenamed = errors.New("the user has a new name") // applyUserChange will give it to the devices
 )
 
 // checkUser returns the user of an account's devices, if this user may still log in. If a source
