@@ -20,7 +20,7 @@ import (
 )
 
 // connections gives access to the connections of users on all nodes. It implements
-// admin.Connections.
+// admin.Connections, and also carries the other questions that administrators ask all nodes.
 type connections struct {
 	*Server
 	silent   seldom.Lines              // limits log lines about nodes that do not answer
@@ -30,19 +30,19 @@ type connections struct {
 const (
 	// connectionsPage is the largest number of connections in one reply. Such a reply has a few MB.
 	connectionsPage = 10_000
-	// changeAge is the age from which LoggedOut ignores a change to a user.
-	changeAge = 5 * time.Second
+	// maxChangeAge is the age from which LoggedOut ignores a change to a user.
+	maxChangeAge = 5 * time.Second
 	// changeWait is how long LoggedOut waits for the event of a new change.
 	changeWait = time.Second
 	// nodeWait is the time limit for one reply from another node.
 	nodeWait = 5 * time.Second
 )
 
-// The actions of a connectionsRequest.
+// The actions of a connectionsRequest. Nodes of other versions read these texts.
 const (
 	listConnections = "list"
 	endConnections  = "end"
-	loggedOut       = "logged out"
+	countLoggedOut  = "logged out"
 	describeNode    = "describe node"
 	describeUser    = "describe user"
 	listLockouts    = "list lockouts"
@@ -71,7 +71,7 @@ type connectionsReply struct {
 	Servers map[string]admin.UpstreamServer `json:"servers,omitempty"`
 }
 
-// here answers a request about the connections on this node.
+// here answers a request for this node alone.
 func (s *connections) here(ctx context.Context, r connectionsRequest) (connectionsReply, error) {
 	network, err := r.Which.Network()
 	if err != nil {
@@ -83,7 +83,7 @@ func (s *connections) here(ctx context.Context, r connectionsRequest) (connectio
 		return s.listHere(which, r.After), nil
 	case endConnections:
 		return connectionsReply{Ended: s.endHere(which)}, nil
-	case loggedOut:
+	case countLoggedOut:
 		ended, err := s.awaitLogout(ctx, which.User)
 		return connectionsReply{Ended: ended}, err
 	case listLockouts:
@@ -131,7 +131,7 @@ func (s *connections) endHere(which imapserver.Selection) int {
 	ended := s.imap.Disconnect(which)
 	ended += s.relay.End(selectRelayed(which))
 	if which.User != "" && s.upstreams != nil {
-		s.upstreams.Relocate(which.User)
+		s.upstreams.Relocate(which.User) // the upstream must verify the next login
 	}
 	return ended
 }
@@ -141,7 +141,7 @@ func (s *connections) endHere(which imapserver.Selection) int {
 func (s *connections) awaitLogout(ctx context.Context, user string) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, changeWait)
 	defer cancel()
-	ended, err := s.imap.LoggedOut(ctx, user, time.Now().Add(-changeAge))
+	ended, err := s.imap.LoggedOut(ctx, user, time.Now().Add(-maxChangeAge))
 	if err != nil {
 		return ended, &mailbox.Error{Kind: mailbox.Unavailable, Op: "wait for the change", Err: err}
 	}
@@ -192,7 +192,7 @@ func (s *connections) ask(ctx context.Context, node string, r connectionsRequest
 
 // each sends a request to all nodes. It calls collect for each reply, one at a time, and returns
 // the names of the nodes that did not answer. It returns an error only if this node itself fails or
-// ctx ends.
+// ctx ends. Without a cluster, the node's name is empty.
 func (s *connections) each(
 	ctx context.Context,
 	r connectionsRequest,
@@ -275,15 +275,16 @@ func (s *connections) Refusals(ctx context.Context) (list []auth.Refusal, unansw
 
 // Disconnect implements admin.Connections.
 func (s *connections) Disconnect(ctx context.Context, which admin.Selection) (admin.Ended, error) {
-	return s.end(ctx, connectionsRequest{Action: endConnections, Which: which})
+	return s.sumEnded(ctx, connectionsRequest{Action: endConnections, Which: which})
 }
 
 // LoggedOut implements admin.Connections.
 func (s *connections) LoggedOut(ctx context.Context, user string) (admin.Ended, error) {
-	return s.end(ctx, connectionsRequest{Action: loggedOut, Which: admin.Selection{User: user}})
+	return s.sumEnded(ctx, connectionsRequest{Action: countLoggedOut, Which: admin.Selection{User: user}})
 }
 
-func (s *connections) end(ctx context.Context, r connectionsRequest) (out admin.Ended, err error) {
+// sumEnded sends a request to all nodes, and adds up the connections that they report as ended.
+func (s *connections) sumEnded(ctx context.Context, r connectionsRequest) (out admin.Ended, err error) {
 	out.Unanswered, err = s.each(ctx, r, func(_ string, reply connectionsReply) {
 		out.Connections += reply.Ended
 		if reply.Ended > 0 {

@@ -94,6 +94,7 @@ func (n *Node) startGroups(c *config.Config) error {
 		return err
 	}
 	for i, hook := range n.hooks {
+		// With a Batch of 1, a failed event makes the receiver get no other event twice.
 		groups = append(groups, durable.Group{Name: webhookGroup + c.Webhooks[i].Name, Batch: 1, Handle: hook.Handle})
 	}
 	if n.push != nil {
@@ -200,7 +201,7 @@ func (n namedUsers) Verify(ctx context.Context, remote netip.Addr, name string, 
 // groupHolder returns the name of this process for the leases of durable groups. The name is unique
 // for each process, except with the embedded store, which only one process can open.
 func groupHolder(c *config.Config) string {
-	name, _ := nodeName(c) // can fail only without a cluster
+	name, _ := nodeName(c) // in a cluster, an error has ended the start already
 	name = cmp.Or(name, "node")
 	if c.Store.Kind == config.StoreSQLite {
 		return name

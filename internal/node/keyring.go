@@ -76,7 +76,7 @@ func describeKeys(members []cluster.Member) []admin.ClusterKey {
 				key.UnknownOn = append(key.UnknownOn, m.Name)
 			case !slices.Contains(m.Keys, f):
 				key.MissingOn = append(key.MissingOn, m.Name)
-			case m.Keys[0] == f:
+			case usesKey(m, f):
 				key.UsedBy = append(key.UsedBy, m.Name)
 			default:
 				key.HadBy = append(key.HadBy, m.Name)
@@ -84,6 +84,11 @@ func describeKeys(members []cluster.Member) []admin.ClusterKey {
 		}
 		return key
 	})
+}
+
+// usesKey reports whether f is the member's key in use. It only accepts its other keys.
+func usesKey(m cluster.Member, f cluster.Fingerprint) bool {
+	return len(m.Keys) > 0 && m.Keys[0] == f
 }
 
 // AddKey implements admin.Keyring.
@@ -123,7 +128,7 @@ func (k *keyring) RemoveKey(ctx context.Context, fingerprint string, how admin.K
 		return err
 	}
 	err = k.await(ctx, op, how, func(m cluster.Member) string {
-		if !m.Self && len(m.Keys) > 0 && m.Keys[0] == f {
+		if !m.Self && usesKey(m, f) {
 			return m.Name + " uses the key"
 		}
 		return ""
@@ -134,9 +139,8 @@ func (k *keyring) RemoveKey(ctx context.Context, fingerprint string, how admin.K
 	return k.change(op, func(file []byte) ([]byte, error) { return cluster.RemoveKey(file, f) })
 }
 
-// find returns the fingerprint of a key of this node. The argument may be the beginning of the
-// fingerprint.
-func (k *keyring) find(op, fingerprint string) (cluster.Fingerprint, error) {
+// find returns the only fingerprint among this node's keys that begins with prefix.
+func (k *keyring) find(op, prefix string) (cluster.Fingerprint, error) {
 	if _, err := k.member(op); err != nil {
 		return cluster.Fingerprint{}, err
 	}
@@ -144,23 +148,27 @@ func (k *keyring) find(op, fingerprint string) (cluster.Fingerprint, error) {
 	if err != nil {
 		return cluster.Fingerprint{}, cannot(op, "%v", err)
 	}
-	found := slices.DeleteFunc(mapped(keys, cluster.Key.Fingerprint), func(f cluster.Fingerprint) bool {
-		return fingerprint == "" || !strings.HasPrefix(f.String(), fingerprint)
-	})
+	var found []cluster.Fingerprint
+	for _, key := range keys {
+		f := key.Fingerprint()
+		if prefix != "" && strings.HasPrefix(f.String(), prefix) {
+			found = append(found, f)
+		}
+	}
 	if len(found) != 1 {
 		return cluster.Fingerprint{}, &mailbox.Error{
 			Kind: mailbox.NonExistent,
 			Op:   op,
 			Text: fmt.Sprintf(`%d keys of this node have a fingerprint that begins with %q; "imapd cluster keys list" shows all`,
-				len(found), fingerprint),
+				len(found), prefix),
 		}
 	}
 	return found[0], nil
 }
 
-// await waits until no member prevents the change. obstacle returns the reason why a member prevents
-// it, or "". A member that does not announce its
-// keys, because of its version, always prevents the change.
+// await waits until no member prevents the change. obstacle returns the reason why a member
+// prevents it, or "". A member that does not announce its keys, because of its version, always
+// prevents the change.
 func (k *keyring) await(ctx context.Context, op string, how admin.KeyChange, obstacle func(cluster.Member) string) error {
 	if how.Force {
 		return nil
@@ -288,7 +296,8 @@ func replaceFile(path string, content []byte) error {
 	}
 	return atomicfile.Fill(path, func(f *os.File) error {
 		if owner, ok := info.Sys().(*syscall.Stat_t); ok {
-			if err := f.Chown(int(owner.Uid), int(owner.Gid)); err != nil && !errors.Is(err, fs.ErrPermission) {
+			err := f.Chown(int(owner.Uid), int(owner.Gid))
+			if err != nil && !errors.Is(err, fs.ErrPermission) {
 				return err
 			}
 		}

@@ -109,8 +109,8 @@ const (
 	// usesAtOnce is the largest number of uses that are written at the same time. Further ones are
 	// left out: the next login with the app password tries again.
 	usesAtOnce = 16
-	// useTimeout is the time limit for writing one use.
-	useTimeout = 10 * time.Second
+	// recordTimeout is the time limit for writing one use, or one batch of last logins.
+	recordTimeout = 10 * time.Second
 )
 
 // appPasswordUses records the last use of app passwords in the store. Logins do not wait for it.
@@ -146,7 +146,7 @@ func (w *appPasswordUses) record(user string, use mailbox.AppPasswordUse) {
 }
 
 func (w *appPasswordUses) write(user string, use mailbox.AppPasswordUse) {
-	ctx, cancel := context.WithTimeout(context.Background(), useTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
 	defer cancel()
 	err := w.store.UpdateUser(ctx, user, mailbox.UserChange{UseAppPassword: &use})
 	if err != nil {
@@ -179,7 +179,7 @@ type lastLogins struct {
 	mu      sync.Mutex
 	waiting map[string]mailbox.LastLogin // by user name
 
-	writing sync.Mutex // held by write
+	writing sync.Mutex // held by write, so that the write at shutdown waits for that of a timer
 }
 
 func newLastLogins(store mailstore.Users, log zerolog.Logger) *lastLogins {
@@ -195,7 +195,7 @@ func (l *lastLogins) record(u *mailbox.User, remote netip.Addr, protocol string)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.waiting) == 0 {
+	if len(l.waiting) == 0 { // otherwise a write is scheduled or running
 		time.AfterFunc(recordLoginsEvery, l.write)
 	}
 	l.waiting[u.Name] = mailbox.LastLogin{
@@ -214,7 +214,7 @@ func (l *lastLogins) write() {
 		if len(batch) == 0 {
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), useTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
 		err := l.store.RecordLogins(ctx, batch)
 		cancel()
 		if err != nil {

@@ -42,7 +42,8 @@ func (n *Node) newRelay(c *config.Config, hostname string) *relay.Server {
 	return relay.New(o)
 }
 
-// relayMechanisms returns the mechanisms that give the server behind the relay credentials, too.
+// relayMechanisms returns the mechanisms in which the client sends a password or a token, which the
+// relay can pass on to the user's server. SCRAM and EXTERNAL have neither.
 func (n *Node) relayMechanisms() []string {
 	return slices.DeleteFunc(slices.Clone(n.auth.Mechanisms()), func(m string) bool {
 		_, ok := auth.NewSASLServer(m, nil)
@@ -80,18 +81,19 @@ func (r *relayer) logIn(
 	c auth.Credentials,
 	connect func(context.Context, *relay.Target) error,
 ) (*relay.Target, error) {
-	changes := r.changes.Load()
+	changesBefore := r.changes.Load()
 	c.Protocol = proxy.Protocol(service)
 	t, err := r.proxy.Relay(ctx, r.auth, remote, c, connect)
 	if err != nil {
 		return nil, err
 	}
-	if service != relay.Submission {
-		c.Protocol = string(service) // as the user's last login shows it
+	recordedProtocol := string(service)
+	if service == relay.Submission {
+		recordedProtocol = auth.ProtocolSMTP // the same as in verifyOnly.LoginAs
 	}
-	r.lastLogins.record(&t.User, remote, c.Protocol)
+	r.lastLogins.record(&t.User, remote, recordedProtocol)
 	// The event of a change may have come before the session existed.
-	if changes != r.changes.Load() && r.outdated(ctx, &t.User) {
+	if changesBefore != r.changes.Load() && r.outdated(ctx, &t.User) {
 		if t.Done != nil {
 			t.Done()
 		}
@@ -133,15 +135,17 @@ func (r *relayer) endOutdated(match func(*relay.Session) bool) {
 
 // outdated compares a local user with the store, as imapserver does for its connections.
 // login.Password is the hash of the password that was used, perhaps an app password or that of the
-// administrator.
+// administrator. A login that the store cannot confirm counts as outdated.
 func (r *relayer) outdated(ctx context.Context, login *mailbox.User) bool {
-	if login.OnUpstream() && !login.Bridged() {
+	verifiedByUpstream := login.OnUpstream() && !login.Bridged()
+	if verifiedByUpstream {
 		return false
 	}
 	u, err := r.local.User(ctx, login.Name)
 	if err != nil {
 		return true
 	}
+	// A bridged login has the account on the upstream, which cannot be compared.
 	sameAccount := u.Account == login.Account || login.Bridged()
 	if !sameAccount || u.Name != login.Name || u.Disabled || u.Locked() {
 		return true

@@ -127,7 +127,7 @@ func (s *Server) Member() *cluster.Node { return s.member }
 // Addresses returns the address of the first listener for each protocol.
 func (s *Server) Addresses() map[string]string {
 	found := make(map[string]string)
-	for _, l := range slices.Backward(s.listeners) {
+	for _, l := range slices.Backward(s.listeners) { // earlier listeners overwrite later ones
 		found[l.Protocol] = l.Addr().String()
 	}
 	return found

@@ -113,6 +113,7 @@ func (s servers) ServerOf(ctx context.Context, user string) (out admin.UserServe
 	out.Upstream = account.Upstream.Name
 	out.Address = address
 	if account.PoolKey != "" {
+		// A move may concern another name of the account, or its whole domain.
 		out.Moved = cmp.Or(s.director.Decided(s.movedKey(account)), out.Moved)
 		out.Address, out.Used, err = s.director.ServerOf(ctx, out.Upstream, account.PoolKey)
 		return out, err

@@ -34,7 +34,7 @@ type watches struct {
 	entries mailstore.Entries                     // nil without a store; then no account is watched
 	logins  atomic.Pointer[map[string]watchLogin] // of the users with a password or a token
 	leading atomic.Bool
-	pruned  atomic.Bool // the store has no positions of other mailboxes
+	pruned  atomic.Bool // the store has no positions of watches that have ended
 	wake    chan struct{}
 
 	added   *eventbus.Registration // learns of the mailboxes of new devices
@@ -66,7 +66,7 @@ func newWatches(n *eventStage, c *config.Config) *watches {
 		Store:       n.upstreams,
 		Journal:     mailwatch.Feed{Entries: w.entries},
 		Route:       w.route,
-		Opened:      n.upstreamNames.set,
+		Opened:      n.upstreamNames.set, // accepts a nil receiver
 		Interval:    c.Events.WatchInterval,
 		Connections: c.Events.WatchConnections,
 		Log:         n.log,
@@ -79,7 +79,8 @@ func newWatches(n *eventStage, c *config.Config) *watches {
 func (w *watches) onEvents(events []mailbox.Event) {
 	for _, e := range events {
 		if user := e.WatchedUser(); user != "" {
-			w.Set(map[string][]string{user: {e.Name}}, time.Now(), false)
+			const complete = false
+			w.Set(map[string][]string{user: {e.Name}}, time.Now(), complete)
 		}
 	}
 }
@@ -107,7 +108,7 @@ func (w *watches) close() {
 	w.Close()
 }
 
-// reload makes the list be read again.
+// reload makes the list be read again. w is nil without upstreams.
 func (w *watches) reload() {
 	if w != nil {
 		pause.Wake(w.wake)
@@ -119,14 +120,15 @@ func (w *watches) read(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	c := w.n.config.Load()
-	unused := len(c.Watches) == 0 && w.n.push == nil && !w.served
-	if w.entries == nil || unused {
+	// After a reload has removed the last [[watch]], the Watcher still needs the empty list.
+	neverUsed := len(c.Watches) == 0 && w.n.push == nil && !w.served
+	if w.entries == nil || neverUsed {
 		return
 	}
 	if c != w.config { // a reload may have repaired credentials
 		w.config = c
 		w.tokens = map[string]*tokenfile.File{}
-		defer w.Retry()
+		defer w.Retry() // after the new credentials are stored
 	}
 	begun := time.Now()
 	list, logins, err := w.list(ctx, c)
@@ -145,7 +147,8 @@ func (w *watches) read(ctx context.Context, limit time.Duration) {
 	if err == nil {
 		err = w.prune(ctx)
 	}
-	if err != nil && ctx.Err() != context.Canceled {
+	closing := ctx.Err() == context.Canceled
+	if err != nil && !closing {
 		w.n.log.Error().Err(err).Msg("cannot read all watched users; the earlier ones stay watched")
 	}
 }
@@ -166,7 +169,7 @@ func (w *watches) list(ctx context.Context, c *config.Config) (map[string][]stri
 		}
 	}
 	for _, t := range c.Watches {
-		login, err := w.login(t)
+		login, err := w.credentialsOf(t)
 		users, listErr := w.users(ctx, c, t)
 		faults = append(faults, err, listErr)
 		for _, user := range users {
@@ -234,9 +237,9 @@ func (w *watches) lead(ctx context.Context) {
 	w.leading.Store(true)
 	defer w.leading.Store(false)
 	w.pruned.Store(false)
-	w.reload()
+	w.reload() // read prunes
 	var giveUp time.Duration
-	if w.n.member != nil {
+	if w.n.member != nil { // another node may reach the upstreams if this one cannot
 		giveUp = w.n.config.Load().Events.Lease
 	}
 	w.Lead(ctx, giveUp)
@@ -246,18 +249,22 @@ func (w *watches) lead(ctx context.Context) {
 func (w *watches) route(ctx context.Context, user string, connect func(upstream.RoutedLogin) error) error {
 	login := (*w.logins.Load())[user]
 	err := w.logIn(ctx, user, login, connect)
-	// A token may be revoked long before it expires.
-	if errors.Is(err, auth.ErrCredentials) && login.tokens != nil && login.tokens.Forget(user) {
-		err = w.logIn(ctx, user, login, connect)
+	if !errors.Is(err, auth.ErrCredentials) || login.tokens == nil {
+		return err
 	}
-	return err
+	// A token may be revoked long before it expires.
+	renewable := login.tokens.Forget(user)
+	if !renewable {
+		return err
+	}
+	return w.logIn(ctx, user, login, connect)
 }
 
 func (w *watches) logIn(ctx context.Context, user string, login watchLogin, connect func(upstream.RoutedLogin) error) (err error) {
 	c := auth.Credentials{Password: login.password}
 	if u := w.n.proxy.UpstreamOf(user); u != nil && login.tokens != nil {
 		c.Mechanism = auth.XOAuth2
-		if len(u.Tokens) > 0 {
+		if len(u.Tokens) > 0 { // the mechanisms that the upstream accepts
 			c.Mechanism = strings.ToUpper(u.Tokens[0])
 		}
 		c.Token, err = login.tokens.Token(ctx, user)
@@ -295,8 +302,8 @@ func (n *Node) routeDelivery(ctx context.Context, name string) (*lmtp.Route, err
 	return r, err
 }
 
-// canWatch reports whether the node can learn of new mail on a user's upstream without a client. Only
-// a running server can tell.
+// canWatch reports whether the node can learn of new mail on a user's upstream without a client.
+// Only a running server can tell; without one, the answer is true.
 func (n *storeStage) canWatch(user string) bool {
 	s := n.server.Load()
 	if s == nil {
@@ -367,9 +374,9 @@ func checkWatchedUser(c *config.Config, names *auth.Normalizer, t config.Watch, 
 	return nil
 }
 
-// login returns the credentials of a table. It opens a file again only after a reload: the file
-// keeps the tokens that it has got.
-func (w *watches) login(t config.Watch) (watchLogin, error) {
+// credentialsOf returns the credentials of a [[watch]]. It opens a token file again only after a
+// reload: the file keeps the tokens that it has got.
+func (w *watches) credentialsOf(t config.Watch) (watchLogin, error) {
 	login := watchLogin{password: t.Password, tokens: w.tokens[t.TokenFile]}
 	if t.TokenFile == "" || login.tokens != nil {
 		return login, nil

@@ -37,7 +37,7 @@ func TestListIsReadAgain(t *testing.T) {
 }
 
 func TestWatchWithPassword(t *testing.T) {
-	login, err := new(watches).login(config.Watch{Password: "secret"})
+	login, err := new(watches).credentialsOf(config.Watch{Password: "secret"})
 	if err != nil || login != (watchLogin{password: "secret"}) {
 		t.Errorf("%+v, %v", login, err)
 	}
