@@ -236,3 +236,26 @@ func TestSoundBlob(t *testing.T) {
 		b.Close()
 	}
 }
+
+// A fault of the destination must not be reported as damage of the backup.
+func TestRestoreWriteError(t *testing.T) {
+	s, _, inbox := populated(t, Options{})
+	dir := t.TempDir()
+	for i := range 2 {
+		add(t, s, inbox, mail(50+i, 1000))
+		if err := s.Backup(t.Context(), dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// With O_APPEND the newest database can be copied, but WriteAt fails for the earlier pages.
+	file, err := os.OpenFile(filepath.Join(t.TempDir(), databaseName), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	f := backups(t, dir)
+	err = f.writeDatabase(t.Context(), f.list[0], file)
+	if err == nil || mailbox.KindOf(err) == mailbox.Corrupt {
+		t.Errorf("got %v, want only the error of the write", err)
+	}
+}

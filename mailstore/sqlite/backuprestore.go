@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,16 +85,18 @@ func (f *Backups) writeDatabase(ctx context.Context, e backupEntry, file *os.Fil
 		return err
 	}
 	ignoreBlob := func(blob.ID, [16]byte) error { return nil }
+	var writeErr error // f.changes would report it as damage of the backup
 	restorePage := func(number int64, content []byte) error {
 		_, err := file.WriteAt(content, (number-1)*int64(len(content)))
-		return errors.Join(err, ctx.Err())
+		writeErr = errors.Join(err, ctx.Err())
+		return writeErr
 	}
 	for _, undone := range slices.Backward(f.earlier()) {
 		if undone.Number < e.Number {
 			break
 		}
 		if err := f.changes(undone, ignoreBlob, restorePage); err != nil {
-			return err
+			return cmp.Or(writeErr, err)
 		}
 	}
 	if err := file.Truncate(e.Size); err != nil {
