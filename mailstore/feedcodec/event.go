@@ -180,6 +180,8 @@ func Decode(b []byte) (e mailbox.Event, err error) {
 		e.Change.Delivered = present&eventDelivered != 0
 	}
 	if present&eventWarning != 0 {
+		// Percent has 32 bits, as in both formats of eventbus/codec. The conversion changes no
+		// valid percentage, and gives a damaged one the same value for each size of int.
 		e.Warning = &mailbox.QuotaWarning{
 			Resource: d.text(),
 			Root:     d.text(),
