@@ -88,6 +88,7 @@ func (c *changesFile) head(db *sqlite3.Conn, unneeded map[blob.ID]struct{}) erro
 		WHERE b.blob = ?`
 	var records []byte
 	for id := range unneeded {
+		// A blob without a row gets no record: the newest backup does not need it either.
 		_, err := row(db, query, func(r *sqlite3.Stmt) {
 			hash := firstID[[16]byte](r)
 			records = append(records, id[:]...)
@@ -110,7 +111,7 @@ func (c *changesFile) head(db *sqlite3.Conn, unneeded map[blob.ID]struct{}) erro
 
 // page adds the old content of a page.
 func (c *changesFile) page(n int64, was []byte) error {
-	c.buf.Write(binary.BigEndian.AppendUint32(nil, uint32(n)))
+	c.buf.Write(binary.BigEndian.AppendUint32(nil, uint32(n))) // the next Write repeats an error
 	_, err := c.buf.Write(was)
 	return err
 }

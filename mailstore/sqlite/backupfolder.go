@@ -241,11 +241,12 @@ func readIndex(path string, newest int64) (list []backupEntry, err error) {
 	}
 	for i, e := range list {
 		if e.Number == newest && e.Size > 0 {
+			// Only an interrupted backup can have set these fields of the newest entry.
 			list[i].Changes, list[i].Damaged = "", false
 			return list[:i+1], nil
 		}
 		if i+1 < len(list) && e.Number+1 != list[i+1].Number {
-			break
+			break // each backup is restored from the next one, so none may be missing
 		}
 	}
 	return nil, fmt.Errorf("it does not describe backup %d", newest)

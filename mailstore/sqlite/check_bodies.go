@@ -186,7 +186,8 @@ func (c *checker) bodiesAfter(number int64) ([]storedBody, error) {
 
 // verify reads one body, and reports it if it is damaged or its blob is missing.
 func (c *checker) verify(b *storedBody) error {
-	fault, err := c.s.codec.Verify(c.ctx, c.s.blobs, &b.Stored, true)
+	const whole = true
+	fault, err := c.s.codec.Verify(c.ctx, c.s.blobs, &b.Stored, whole)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		var needed bool
 		needed, err = c.owned(b.Blob) // the message may have been expunged meanwhile

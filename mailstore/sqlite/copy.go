@@ -33,7 +33,8 @@ func (s *Store) transfer(ctx context.Context, x transfer, from, to mailbox.ID, u
 		if err != nil {
 			return err
 		}
-		x.list, err = messageRows(t.c, x.op, src, uids, 0, smallLimit)
+		const anyFlags = 0
+		x.list, err = messageRows(t.c, x.op, src, uids, anyFlags, smallLimit)
 		large = mailbox.KindOf(err) == mailbox.Limit && s.o.MaxCopy > smallLimit
 		if large {
 			t.lockBoxes(src, dst)
@@ -84,7 +85,8 @@ func (x *transfer) run(t *tx, src int64, dst *box) (out mailstore.Copied, err er
 	if err := x.charge(t, dst); err != nil {
 		return out, err
 	}
-	x.writeRows(t, src, dst.num, 0, len(x.list), !x.move)
+	share := !x.move // a moved message replaces its original as the owner of the body
+	x.writeRows(t, src, dst.num, 0, len(x.list), share)
 	return x.conclude(t, dst), nil
 }
 

@@ -242,9 +242,11 @@ func (s *Store) scanRow(r *sqlite3.Stmt, fields mailstore.Fields, words rules.Wo
 	}
 	if fields&mailstore.FieldBody != 0 {
 		if data := r.Bytes(i + 2); len(data) > 0 {
+			encoding := incoming.Encoding(r.Int(i + 1))
+			size := r.Int(i)
 			// If the body is damaged, m.Body stays empty. The method Body then reports the error
 			// for this message alone.
-			m.Body, _ = s.codec.Unpack(data, incoming.Encoding(r.Int(i+1)), r.Int(i))
+			m.Body, _ = s.codec.Unpack(data, encoding, size)
 		}
 		i += 3
 	}

@@ -78,7 +78,8 @@ func (s *Store) fits(
 
 // charge adds to the usage of the account of b, or fails if this exceeds a limit.
 func (t *tx) charge(op string, b *box, add mailbox.QuotaUsage) error {
-	return t.chargeMail(op, b, add, false)
+	const delivery = false
+	return t.chargeMail(op, b, add, delivery)
 }
 
 // chargeMail does the same as charge, for new messages. For delivery, see fits.
