@@ -61,7 +61,8 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		}
 		return a, err
 	})
-	incoming.End(list, err == nil || mailbox.KindOf(err) == mailbox.Unknown)
+	mayBeStored := err == nil || mailbox.KindOf(err) == mailbox.Unknown
+	incoming.End(list, mayBeStored)
 	return a, err
 }
 
@@ -164,7 +165,9 @@ func (s *Store) Replace(
 	}
 	r := &request{op: op, boxes: []mailbox.ID{from, to}, charges: true, reads: true}
 	replaced, err := result(ctx, s, r, func(t *tx) (out mailstore.Replaced, err error) {
-		old, err := t.messageRows(from, imap.UIDSetNum(uid), 0, 1)
+		// This comes before ends, so that it shares a round trip with the locks.
+		const anyFlags, limit = 0, 1
+		old, err := t.messageRows(from, imap.UIDSetNum(uid), anyFlags, limit)
 		if err != nil {
 			return out, err
 		}
@@ -187,6 +190,7 @@ func (s *Store) Replace(
 		t.conclude(src, out.Expunge)
 		return out, nil
 	})
-	incoming.End(list, err == nil || mailbox.KindOf(err) == mailbox.Unknown)
+	mayBeStored := err == nil || mailbox.KindOf(err) == mailbox.Unknown
+	incoming.End(list, mayBeStored)
 	return replaced, err
 }

@@ -23,13 +23,13 @@ type Arrival struct {
 	s     *Store
 	id    mailbox.AccountID
 	token MoveToken
-	acct  int64 // accounts.account
-	boxes map[int64]*arrivingBox
+	acct  int64                  // accounts.account
+	boxes map[int64]*arrivingBox // by their numbers on the old shard
 
-	threads bool           // the threads have been compared
-	since   *uint32        // the threads of all transactions with lower numbers have been copied; nil: unknown
-	recount bool           // the messages of all bodies must be counted again, see countOwners
-	touched map[int64]bool // bodies whose messages must be counted again
+	threadsVerified bool           // the last Verify has found the threads equal
+	since           *uint32        // the threads of all transactions with lower numbers have been copied; nil: unknown
+	recount         bool           // the messages of all bodies must be counted again, see countOwners
+	touched         map[int64]bool // bodies whose messages must be counted again
 
 	faults  map[int64]string // of missing and damaged bodies, by their numbers on the old shard
 	damaged map[string]bool  // see Damaged
@@ -38,10 +38,12 @@ type Arrival struct {
 // An arrivingBox records how much of a mailbox has been copied. It is a row of the table
 // arriving_boxes.
 type arrivingBox struct {
-	box                 int64
-	id                  []byte // nil: the mailbox must be copied from its beginning, or is deleted
-	modseq, uid, logged int64
-	verified            int64 // changes up to this ModSeq have been compared; 0: none
+	box      int64
+	id       []byte // nil: the mailbox must be copied from its beginning, or is deleted
+	modseq   int64  // copied messages have all changes up to this ModSeq
+	uid      int64  // messages up to this UID have been copied; see allUIDs
+	logged   int64  // the expunge log has been copied up to this ModSeq
+	verified int64  // changes up to this ModSeq have been compared; 0: none
 }
 
 // BeginArrival prepares this database for an account from another shard, or continues an earlier

@@ -146,6 +146,7 @@ func (a *Arrival) copyBox(ctx context.Context, l *Leaving, from *leavingBox, rep
 // changed returns the UIDs of the messages to copy, in ascending order.
 func (l *Leaving) changed(from *leavingBox, to *arrivingBox) (uids []int64, err error) {
 	const (
+		// The index messages_by_modseq is on -box.
 		changed  = `SELECT uid FROM messages WHERE account = $1 AND -box = $2 AND modseq > $3 AND uid <= $4`
 		uncopied = `SELECT uid FROM messages WHERE account = $1 AND box = $2 AND uid > $3 ORDER BY uid`
 	)
@@ -378,7 +379,7 @@ func (a *Arrival) copyExpunged(ctx context.Context, l *Leaving, from *leavingBox
 		last := modseqs[len(modseqs)-1]
 		var bodies []int64
 		err = a.write(ctx, func(t *tx) error {
-			bodies = nil
+			bodies = nil // the transaction may be repeated
 			if err := t.Rows(removeMessages, records.Column(&bodies), a.acct, to.box, gone); err != nil {
 				return err
 			}
@@ -411,7 +412,7 @@ func (a *Arrival) copyThreads(ctx context.Context, l *Leaving) error {
 			ON CONFLICT (account, key) DO UPDATE SET thread = excluded.thread
 			WHERE threads.thread <> excluded.thread`
 	)
-	last := []byte{}
+	last := []byte{} // nil would be NULL, and select no key
 	for more := true; more; {
 		var keys, threads [][]byte
 		var err error

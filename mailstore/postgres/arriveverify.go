@@ -74,7 +74,7 @@ func (a *Arrival) Verify(ctx context.Context, l *Leaving) error {
 		to.verified = from.modseq
 	}
 	threads := threadSum
-	if a.threads {
+	if a.threadsVerified {
 		threads = threadCount
 	}
 	equal, err := a.compare(ctx, l, threads, []any{l.acct}, []any{a.acct})
@@ -84,7 +84,7 @@ func (a *Arrival) Verify(ctx context.Context, l *Leaving) error {
 	case !equal:
 		differing = append(differing, fmt.Errorf("threads: %w", errDiffers))
 	}
-	a.threads = equal
+	a.threadsVerified = equal
 	if len(differing) > 0 {
 		return corrupt(opMove, errors.Join(differing...))
 	}

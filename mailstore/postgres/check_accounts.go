@@ -120,9 +120,9 @@ func (c *checker) shared() error {
 // owners checks the recorded number of messages that share each body of an account. A repair
 // corrects wrong numbers, and removes bodies without a message.
 func (c *checker) owners(num int64, id mailbox.AccountID) error {
-	type ownership struct{ body, messages, written int64 }
+	type ownership struct{ body, messages, recorded int64 }
 	var wrong []ownership
-	columns := func(o *ownership) []any { return []any{&o.body, &o.messages, &o.written} }
+	columns := func(o *ownership) []any { return []any{&o.body, &o.messages, &o.recorded} }
 	err := c.read(stmt{SQL: ownersQuery, Args: []any{num}, Scan: records.Collect(&wrong, columns)})
 	if err != nil || len(wrong) == 0 {
 		return err
@@ -132,7 +132,7 @@ func (c *checker) owners(num int64, id mailbox.AccountID) error {
 		if o.messages == 0 {
 			c.wrong("%s: %s has no message", owner, bodyName(o.body))
 		} else {
-			c.wrong("%s: %s has %d messages, %d are written down", owner, bodyName(o.body), o.messages, o.written)
+			c.wrong("%s: %s has %d messages, %d are written down", owner, bodyName(o.body), o.messages, o.recorded)
 		}
 	}
 	if !c.repair {

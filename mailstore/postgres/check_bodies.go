@@ -98,7 +98,8 @@ func (c *checker) place(acct, box int64) string {
 	name := fmt.Sprint("number ", box)
 	deleted := false
 	const (
-		userQuery    = `SELECT 'user ' || name FROM users WHERE account = $1`
+		userQuery = `SELECT 'user ' || name FROM users WHERE account = $1`
+		// The kept messages of a mailbox have its negative number as their box.
 		mailboxQuery = `SELECT to_json(name)::text, box <> $2 FROM mailboxes
 			WHERE account = $1 AND box = abs($2::bigint)
 			UNION ALL SELECT to_json(name)::text, true FROM kept
@@ -164,6 +165,7 @@ func blobKey(id blob.ID, size int64) uint64 { return binary.BigEndian.Uint64(id[
 // listBlobs returns the results of blobKey for all blobs in the blob store, sorted. It reports old
 // blobs that no message needs.
 func (c *checker) listBlobs() (listed []uint64, err error) {
+	// A blob without a message is no fault until maintenance should have found it.
 	before := time.Now().Add(-c.s.o.OrphanAge - orphansEvery)
 	var page []blob.Info
 	for info, err := range c.s.blobs.List(c.ctx) {

@@ -16,6 +16,7 @@ type census struct{ rules.Census }
 
 // The queries of a census for the mailbox with ID $1.
 const (
+	// In flags, 1 is \Seen and 8 is \Deleted.
 	censusCounts = `SELECT count(*), count(*) FILTER (WHERE flags & 1 = 0), count(*) FILTER (WHERE flags & 8 <> 0),
 			coalesce(sum(size), 0)::bigint, coalesce(sum(size) FILTER (WHERE flags & 8 <> 0), 0)::bigint,
 			coalesce(max(uid), 0), greatest(max(modseq), max(created), 0)
@@ -126,13 +127,15 @@ func (c *checker) mend(id mailbox.ID) error {
 			n.Counts.UIDNext = imap.UID(min(int64(n.Highest)+1+uidJump, maxUID))
 		}
 		b.Counts = n.Counts
-		told, base := max(b.ModSeq, c.fed[id]), mailbox.ModSeq(0)
-		if last := max(told, n.ModSeq, n.Logged, b.floor); last > b.ModSeq {
+		published := max(b.ModSeq, c.fed[id])
+		base := mailbox.ModSeq(0)
+		if last := max(published, n.ModSeq, n.Logged, b.floor); last > b.ModSeq {
 			b.ModSeq = last + modseqJump
 			base = b.ModSeq // several changes may have had the same ModSeq, so all messages count as changed
 		}
 		change := t.next(b)
-		change.Prev, change.Truncated = told, true // it follows the last Change in the feed
+		change.Prev = published // it follows the last Change in the feed
+		change.Truncated = true
 		t.Exec(`DELETE FROM expunged WHERE account = $1 AND box = $2`, b.acct, b.num)
 		t.Exec(`UPDATE mailboxes SET floor = $3, base = greatest(base, $4) WHERE account = $1 AND box = $2`,
 			b.acct, b.num, int64(change.ModSeq), int64(base))

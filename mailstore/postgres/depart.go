@@ -35,7 +35,7 @@ func (s *Store) BeginDeparture(ctx context.Context, account mailbox.AccountID, t
 		if err := t.require(noAccount, hasAccount, account[:]); err != nil {
 			return false, err
 		}
-		err = t.Rows(schemaQuery, s.knows)
+		err = t.Rows(schemaQuery, s.refuseNewerSchema)
 		t.Exec(`INSERT INTO departures (account, token, shard) VALUES ($1, $2, $3)
 			ON CONFLICT (account) DO UPDATE SET token = excluded.token, shard = excluded.shard`,
 			account[:], token[:], to)
@@ -43,9 +43,9 @@ func (s *Store) BeginDeparture(ctx context.Context, account mailbox.AccountID, t
 	})
 }
 
-// knows scans the result of schemaQuery. It refuses a schema that is newer than this program,
-// because the program would not copy new columns and tables.
-func (s *Store) knows(r records.Row) error {
+// refuseNewerSchema scans the result of schemaQuery. This program would not copy the new columns
+// and tables of a newer schema.
+func (s *Store) refuseNewerSchema(r records.Row) error {
 	var have, since int64
 	if err := r.Scan(&have, &since); err != nil || have == s.schema {
 		return err
@@ -113,6 +113,7 @@ func (l *Leaving) rows(sql string, scan func(records.Row) error, args ...any) er
 // load reads the account, its user and its mailboxes.
 func (l *Leaving) load() error {
 	const (
+		// copyThreads compares this number with the column xmin, which has only 32 bits.
 		sinceQuery = `SELECT (pg_snapshot_xmin(pg_current_snapshot())::text::numeric % 4294967296)::bigint`
 		ownerJSON  = `SELECT to_jsonb(u) ||
 				jsonb_build_object('names', ARRAY(SELECT n.name FROM names n WHERE n.username = u.name))
@@ -195,7 +196,7 @@ func (s *Store) Depart(
 		return send(ctx, c, l.leave())
 	})
 	if committing && severed(err) {
-		return s.departed(account, err)
+		return s.resolveDeparture(account, err)
 	}
 	return failure(opMove, err)
 }
@@ -213,7 +214,7 @@ func (l *Leaving) lock(token MoveToken, maxPause time.Duration) error {
 			ORDER BY id FOR UPDATE`
 		lockAccount = `SELECT 1 FROM accounts WHERE id = $1 FOR UPDATE`
 	)
-	ms := fmt.Sprint(max(1, maxPause.Milliseconds()))
+	ms := fmt.Sprint(max(1, maxPause.Milliseconds())) // 0 would turn the timeouts off
 	args := []any{l.id[:]}
 	ours := false
 	if err := send(l.ctx, l.c, []stmt{
@@ -226,7 +227,7 @@ func (l *Leaving) lock(token MoveToken, maxPause time.Duration) error {
 		// The account's lock prevents further mailboxes. Waiting for a mailbox that was just created
 		// could be a deadlock, because its writer may need the account.
 		{SQL: lockBoxes + ` NOWAIT`, Args: args},
-		{SQL: schemaQuery, Scan: l.s.knows},
+		{SQL: schemaQuery, Scan: l.s.refuseNewerSchema},
 	}); err != nil {
 		return err
 	}
@@ -260,9 +261,9 @@ func (l *Leaving) leave() []stmt {
 	)
 }
 
-// departed finds out whether an account has left, after a COMMIT without an answer. It returns nil
-// if the account has left, and otherwise an error with the given cause.
-func (s *Store) departed(account mailbox.AccountID, cause error) error {
+// resolveDeparture finds out whether an account has left, after a COMMIT without an answer. It
+// returns nil if the account has left, and otherwise an error with the given cause.
+func (s *Store) resolveDeparture(account mailbox.AccountID, cause error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, s.o.ResolveTimeout)
 	defer cancel()
 	for {

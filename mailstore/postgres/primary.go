@@ -181,7 +181,8 @@ func (s *Store) choose(index int, server candidate, err error) {
 	defer p.mu.Unlock()
 	known := s.trace.latest().Rank
 	order, related := server.compare(known)
-	if err != nil || server.deposed || related && order < 0 {
+	outranked := related && order < 0
+	if err != nil || server.deposed || outranked {
 		if index == p.first {
 			p.answered = false
 		}
@@ -191,9 +192,10 @@ func (s *Store) choose(index int, server candidate, err error) {
 		return
 	}
 	outranks := related && order > 0
-	// Among hosts of equal or unknown rank, the node stays with the one that it uses.
 	eligible := related || known.Database == ""
-	if outranks || eligible && (!p.answered || index == p.first) {
+	// Among hosts of equal or unknown rank, the node stays with the one that it uses.
+	usesOtherHost := p.answered && index != p.first
+	if outranks || (eligible && !usesOtherHost) {
 		p.first = index
 		p.answered = true
 		s.accept(server)

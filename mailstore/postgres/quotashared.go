@@ -7,6 +7,9 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// The name of a shared quota begins with "@". So in this file, a user's name ends with the name of
+// a quota (SQL function right) only if it is the quota of the user's domain.
+
 // sums adds up the accounts of the shared quota q. The sum of the parts includes the usage that
 // exceeds a part.
 const sums = `LATERAL (

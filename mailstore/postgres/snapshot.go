@@ -26,7 +26,8 @@ const (
 	uidSet = ` FROM uid_sets WHERE mailbox = $1 AND modseq >= (SELECT floor FROM mailboxes WHERE id = $1)`
 	// uidSetAfter is the number of new and expunged messages from which on Snapshot stores the UIDs.
 	uidSetAfter = 1000
-	// extendDates adds rows to uid_dates for the messages after its last row.
+	// extendDates adds rows to uid_dates for the messages after its last row: one for each block of
+	// 1024 UIDs, with the latest INTERNALDATE up to there.
 	extendDates = `WITH last AS (SELECT uid, latest FROM uid_dates WHERE mailbox = $1 ORDER BY uid DESC LIMIT 1)
 		INSERT INTO uid_dates (mailbox, uid, latest)
 		SELECT $1, max(uid), greatest((SELECT latest FROM last), max(max(received)) OVER (ORDER BY uid / 1024))
@@ -139,6 +140,7 @@ func addUIDs(op string, set *imap.UIDSet) func(records.Row) error {
 
 // The queries of ChangesSince for the mailbox with ID $1 and the ModSeq $2.
 const (
+	// The index messages_by_modseq is on -box.
 	changedSinceQuery = `SELECT m.uid, m.created, m.flags, m.keywords FROM mailboxes b, messages m
 		WHERE b.id = $1 AND b.floor <= $2 AND -m.box = -b.box AND m.modseq > $2`
 	expungedSinceQuery = `SELECT e.uids FROM mailboxes b, expunged e

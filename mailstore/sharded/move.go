@@ -154,12 +154,12 @@ func (s *Store) endMove(ctx context.Context, account mailbox.AccountID, to strin
 		if err != nil || p.Moving == "" {
 			return p, err
 		}
-		gone, err := s.departed(ctx, p)
+		movedTo, err := s.departed(ctx, p)
 		switch {
 		case err != nil:
 			return p, err
-		case gone != "":
-			p.Moving = gone
+		case movedTo != "":
+			p.Moving = movedTo
 			if err := s.completeMove(ctx, p); err != nil {
 				return p, err
 			}
@@ -316,6 +316,7 @@ func (s *Store) completeMove(ctx context.Context, p postgres.Place) error {
 func (s *Store) finishMoves(ctx context.Context) error {
 	moves, err := s.directory().Moves(ctx)
 	for _, p := range moves {
+		// shardAt completes the move. NonExistent means that the account is being removed.
 		if _, e := s.shardAt(ctx, opMove, p); e != nil && mailbox.KindOf(e) != mailbox.NonExistent {
 			err = errors.Join(err, e)
 		}

@@ -28,7 +28,7 @@ func (s *Store) SharedQuotasOf(ctx context.Context, account mailbox.AccountID) (
 	var names []string
 	if err := s.on(ctx, "read quota", account, func(store *postgres.Store) error {
 		own, err := store.SharedQuotasOf(ctx, account)
-		names = nil
+		names = nil // on may call this function again
 		for _, q := range own {
 			names = append(names, q.Name)
 		}
@@ -134,8 +134,10 @@ func (s *Store) raiseShare(ctx context.Context, sh *shard, n *postgres.NeedsShar
 		done, err := s.distribute(ctx, sh, n, reclaim)
 		if done {
 			s.distributions.Add(1)
+			return err
 		}
-		if done || err != nil && mailbox.KindOf(err) != mailbox.InUse {
+		overtaken := mailbox.KindOf(err) == mailbox.InUse // by a later turn, or a change of the quota
+		if err != nil && !overtaken {
 			return err
 		}
 	}
