@@ -65,7 +65,9 @@ func statusByExamine(ctx context.Context, c *conn.Conn, st *conn.Status) error {
 		return err
 	}
 	d := &st.Data
-	d.UIDValidity, d.UIDNext, d.Messages = sel.UIDValidity, cmp.Or(d.UIDNext, sel.UIDNext), cmp.Or(d.Messages, sel.Exists)
+	d.UIDValidity = sel.UIDValidity
+	d.UIDNext = cmp.Or(d.UIDNext, sel.UIDNext)
+	d.Messages = cmp.Or(d.Messages, sel.Exists)
 	if sel.NoUIDValidity || sel.NoModSeq {
 		d.HighestModSeq = 0 // QRESYNC needs the server's own UIDVALIDITY
 	}
@@ -117,7 +119,8 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	before := s.knownBoxes(acc)[acc.serverName(name)]
 	var st conn.Status
-	err = acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) (err error) {
+	const repeat = true
+	err = acc.Run(ctx, pool.Want{}, repeat, func(c *conn.Conn) (err error) {
 		st, err = acc.statusWithValidity(ctx, c, acc.serverName(name), before != nil, open)
 		if unexplained(err) && !isInbox(name) {
 			if there, err := listed(ctx, c, st.Mailbox); err == nil && !there {
@@ -296,7 +299,8 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 		return []conn.Command{&create, &st}
 	})
 	if err == nil && st.Data.UIDValidity == 0 {
-		err = acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error {
+		const repeat = true
+		err = acc.Run(ctx, pool.Want{}, repeat, func(c *conn.Conn) error {
 			return conn.IgnoreRefusal(statusByExamine(ctx, c, &st))
 		})
 		err = Fault(op, err, false)
@@ -305,7 +309,7 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 	case err == nil && name == mailbox.Inbox: // Dovecot accepts it as long as INBOX has no folder
 		return mailstore.Info{}, &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op} // RFC 9051 §6.3.4
 	case err == nil && st.Data.UIDValidity != 0:
-	case sent && create.Err == nil:
+	case sent && create.Err == nil: // created, but without a status
 		return mailstore.Info{Account: account, Name: name}, nil
 	case mailbox.KindOf(err) == mailbox.Cannot && st.Data.UIDValidity != 0:
 		// The server has refused CREATE without a reason, but STATUS has found the mailbox.
@@ -336,20 +340,22 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	// Lookup records the mailbox's ID, which the event about the deletion needs: sessions on other
 	// nodes know the mailbox only by its ID.
-	info, notFound := s.Lookup(ctx, account, name)
+	info, lookupErr := s.Lookup(ctx, account, name)
 	switch {
-	case notFound == nil:
+	case lookupErr == nil:
 		name = info.Name
-	case mailbox.CheckName(name) != nil, mailbox.KindOf(notFound) == mailbox.Unavailable && !unexplained(notFound):
-		return notFound
+	case mailbox.CheckName(name) != nil:
+		return lookupErr
+	case mailbox.KindOf(lookupErr) == mailbox.Unavailable && !unexplained(lookupErr):
+		return lookupErr
 	}
 	// An empty folder with \Noselect has no status, so the server decides whether the name exists.
 	b := s.knownBoxes(acc)[acc.serverName(name)]
 	err := acc.changeNames(ctx, op, atMostOnce, func() []conn.Command {
 		return []conn.Command{&conn.Delete{Mailbox: acc.serverName(name)}}
 	})
-	if notFound != nil && unexplained(err) {
-		return notFound
+	if lookupErr != nil && unexplained(err) {
+		return lookupErr
 	}
 	if b != nil && (err == nil || mailbox.KindOf(err) == mailbox.NonExistent) {
 		s.forget(b, mailbox.EventDeleted)
@@ -368,12 +374,13 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 	if err := mailbox.CheckName(to); err != nil {
 		return err
 	}
-	for _, name := range []*string{&from, &to} {
-		var err error
-		*name, err = acc.shownName(ctx, *name)
-		if err != nil {
-			return err
-		}
+	from, err := acc.shownName(ctx, from)
+	if err != nil {
+		return err
+	}
+	to, err = acc.shownName(ctx, to)
+	if err != nil {
+		return err
 	}
 	// List records the mailboxes below the renamed one, since sessions on other nodes may have
 	// selected them.
@@ -382,7 +389,7 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 	}
 	before := s.knownBoxes(acc)
 	old := acc.serverName(from)
-	err := acc.changeNames(ctx, op, atMostOnce, func() []conn.Command {
+	err = acc.changeNames(ctx, op, atMostOnce, func() []conn.Command {
 		return []conn.Command{&conn.Rename{From: old, To: acc.serverName(to)}}
 	})
 	if err != nil {
@@ -390,22 +397,22 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 	}
 	// The server decides which mailboxes below the renamed one are renamed too, so list them again.
 	// If that fails, the sessions of all these mailboxes end.
-	now := map[string]bool{}
+	exists := map[string]bool{}
 	infos, _ := s.List(ctx, account)
 	for _, info := range infos {
-		now[info.Name] = !info.ID.IsZero()
+		exists[info.Name] = !info.ID.IsZero()
 	}
-	ids := map[mailbox.ID]bool{}
+	oldIDs := map[mailbox.ID]bool{}
 	for name, b := range before {
-		ids[b.ID] = true
-		below, ok := strings.CutPrefix(name, old)
-		ok = ok && (below == "" || acc.delimiter != "" && strings.HasPrefix(below, acc.delimiter))
-		if ok && name != mailbox.Inbox && !now[swapDelimiters(name, acc.delimiter)] {
+		oldIDs[b.ID] = true
+		below := acc.delimiter != "" && strings.HasPrefix(name, old+acc.delimiter)
+		affected := name == old || below
+		if affected && name != mailbox.Inbox && !exists[swapDelimiters(name, acc.delimiter)] {
 			s.forget(b, mailbox.EventDeleted)
 		}
 	}
 	for _, info := range infos {
-		if info.UIDValidity != 0 && !ids[info.ID] {
+		if info.UIDValidity != 0 && !oldIDs[info.ID] {
 			s.publish([]mailbox.Event{{Kind: mailbox.EventCreated, Account: account, Mailbox: info.ID, Name: info.Name}})
 		}
 	}

@@ -93,9 +93,11 @@ type askFunc func(ctx context.Context, request []byte, here func(m *mirror), the
 func (o *mirrorSource) pageWith(ctx context.Context, uids imap.UIDSet, limit int, p *mailstore.Page, send askFunc) error {
 	*p = mailstore.Page{Rows: p.Rows[:0]}
 	first := progress{}
+	// Even an empty set needs one request, for the mod-sequence.
 	for begun := false; !p.More && (len(uids) > 0 || !begun); begun = true {
 		some := uids[:min(len(uids), maxPageRanges)]
-		before, n := p.Rows, min(limit-len(p.Rows), maxPageRows)
+		before := p.Rows
+		n := min(limit-len(p.Rows), maxPageRows)
 		var part mailstore.Page
 		var epoch uint64
 		here := func(m *mirror) {
@@ -123,7 +125,8 @@ func (o *mirrorSource) pageWith(ctx context.Context, uids imap.UIDSet, limit int
 		if part.More && len(p.Rows) < limit { // only the limit of one request was reached
 			uids = uidset.Above(uids, p.Rows[len(p.Rows)-1].UID)
 		} else {
-			p.More, uids = part.More, uids[len(some):]
+			p.More = part.More
+			uids = uids[len(some):]
 		}
 	}
 	p.ModSeq = first.modseq
@@ -266,8 +269,11 @@ func (s *Store) answerMirror(ctx context.Context, kind byte, p *parser) ([]byte,
 
 // appendSnapshot appends a mirror's snapshot without the properties that the receiver knows.
 func appendSnapshot(b []byte, s *mailstore.Snapshot) []byte {
-	b = appendModSeq(appendModSeq(appendEpoch(b, s.Line), s.ModSeq), s.Floor)
-	b = binary.AppendUvarint(appendCounts(b, s.Counts), uint64(s.FirstUnseen))
+	b = appendEpoch(b, s.Line)
+	b = appendModSeq(b, s.ModSeq)
+	b = appendModSeq(b, s.Floor)
+	b = appendCounts(b, s.Counts)
+	b = binary.AppendUvarint(b, uint64(s.FirstUnseen))
 	b = appendUIDs(b, s.UIDs)
 	b = appendNumber(b, len(s.Keywords))
 	for _, k := range s.Keywords {
@@ -278,8 +284,11 @@ func appendSnapshot(b []byte, s *mailstore.Snapshot) []byte {
 
 func (p *parser) snapshot(box *box) *mailstore.Snapshot {
 	s := &mailstore.Snapshot{Info: mailstore.Info{ID: box.ID, Account: box.Account, UIDValidity: box.uidValidity}}
-	s.Line, s.ModSeq, s.Floor = p.epoch(), p.modSeq(), p.modSeq()
-	s.Counts, s.FirstUnseen = p.counts(), imap.UID(p.Uvarint(math.MaxUint32))
+	s.Line = p.epoch()
+	s.ModSeq = p.modSeq()
+	s.Floor = p.modSeq()
+	s.Counts = p.counts()
+	s.FirstUnseen = imap.UID(p.Uvarint(math.MaxUint32))
 	s.UIDs = p.uids()
 	for range p.Count(1) {
 		s.Keywords = append(s.Keywords, p.Text())
@@ -297,7 +306,8 @@ func appendPage(b []byte, epoch uint64, page *mailstore.Page) []byte {
 		more = 1
 	}
 	b = appendNumber(b, more)
-	number, list := map[mailbox.Flags]int{}, []mailbox.Flags(nil)
+	var list []mailbox.Flags
+	number := map[mailbox.Flags]int{} // the index in list plus 1
 	for i := range page.Rows {
 		if f := page.Rows[i].Flags; number[f] == 0 {
 			list = append(list, f)
@@ -325,12 +335,14 @@ func (p *parser) page(limit int, dst *mailstore.Page) (epoch uint64) {
 	epoch = p.epoch()
 	dst.ModSeq = p.modSeq()
 	dst.More = p.Uvarint(1) == 1
+	const minFlagsSize, minRowSize = 2, 2 // in bytes
 	var list []mailbox.Flags
-	for range p.Count(2) {
+	for range p.Count(minFlagsSize) {
 		list = append(list, p.flags())
 	}
-	n := p.Count(2)
-	if n > limit || dst.More && n < limit {
+	n := p.Count(minRowSize)
+	endsEarly := dst.More && n < limit
+	if n > limit || endsEarly {
 		p.Fail()
 		return 0
 	}

@@ -70,7 +70,8 @@ func (s *Store) PeekOpen(ctx context.Context, account mailbox.AccountID, f func(
 	if acc == nil {
 		return unavailable(pool.ErrClosed)
 	}
-	return Fault("read new mail", acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error {
+	const repeat = true
+	err := acc.Run(ctx, pool.Want{}, repeat, func(c *conn.Conn) error {
 		return f(&Peeker{
 			c:   c,
 			acc: acc,
@@ -79,7 +80,8 @@ func (s *Store) PeekOpen(ctx context.Context, account mailbox.AccountID, f func(
 				return acc.boxID(name, st)
 			},
 		})
-	}), false)
+	})
+	return Fault("read new mail", err, false)
 }
 
 // Broken reports whether the connection has ended.
@@ -145,11 +147,13 @@ func (p *Peeker) Statuses(ctx context.Context, names []string) []PeekedStatus {
 		}
 		broken := conn.IgnoreRefusal(p.c.Do(ctx, commands...))
 		for i, name := range batch {
-			status, err := PeekedStatus{}, cmp.Or(broken, statuses[i].Err)
+			var status PeekedStatus
+			err := cmp.Or(broken, statuses[i].Err)
 			if err == nil {
 				status, err = p.completeStatus(ctx, &statuses[i])
 			}
-			status.Name, status.Err = name, boxFault("find mailbox", name, err)
+			status.Name = name
+			status.Err = boxFault("find mailbox", name, err)
 			all = append(all, status)
 		}
 	}
@@ -186,7 +190,9 @@ func (p *Peeker) completeStatus(ctx context.Context, st *conn.Status) (PeekedSta
 		}
 		status.Counts.UIDNext = last + 1
 	}
-	status.ID, status.Account, status.UIDValidity = p.id(st.Mailbox, d), p.acc.id, d.UIDValidity
+	status.ID = p.id(st.Mailbox, d)
+	status.Account = p.acc.id
+	status.UIDValidity = d.UIDValidity
 	return status, nil
 }
 
@@ -322,11 +328,11 @@ func (m *Peeked) add(i *conn.Item, textLimit int) {
 func (m *Peeked) parse(body io.Reader, textLimit int) {
 	parser, digest := message.NewParser(message.Limits{}), crc32.NewIEEE()
 	var content bytes.Buffer
-	readers := io.MultiWriter(parser, digest)
+	writers := io.MultiWriter(parser, digest)
 	if textLimit > 0 {
-		readers = io.MultiWriter(readers, &content)
+		writers = io.MultiWriter(writers, &content)
 	}
-	size, err := io.Copy(readers, io.LimitReader(body, MaxPeeked))
+	size, err := io.Copy(writers, io.LimitReader(body, MaxPeeked))
 	if err != nil {
 		return // Messages.Close reports it
 	}
@@ -334,7 +340,9 @@ func (m *Peeked) parse(body io.Reader, textLimit int) {
 	m.Summary, m.Digest = new(parsed.Summary()), digest.Sum32()
 	if textLimit > 0 {
 		m.Text, m.TextTruncated = parsed.PlainText(bytes.NewReader(content.Bytes()), textLimit)
-		m.TextTruncated = m.TextTruncated || size == MaxPeeked && endsInText(&parsed.Root)
+		if !m.TextTruncated && size == MaxPeeked { // the text may go on in the unread rest
+			m.TextTruncated = endsInText(&parsed.Root)
+		}
 	}
 }
 

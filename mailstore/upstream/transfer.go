@@ -64,7 +64,8 @@ func (s *Store) transfer(
 		return mailstore.Copied{}, err
 	}
 	t := transferred{before: dest.status.Load()}
-	err = s.change(ctx, b, op, 0, func(c *conn.Conn) error {
+	const wholeMailbox = 0
+	err = s.change(ctx, b, op, wholeMailbox, func(c *conn.Conn) error {
 		err := send(ctx, c, uids, dest, &t)
 		if err != nil && c.Err() == nil && t.canUndo(dest) {
 			t.undone = undo(ctx, c, dest, &t) == nil
@@ -89,9 +90,13 @@ func (s *Store) transfer(
 	out := mailstore.Copied{UIDValidity: dest.uidValidity}
 	switch {
 	case t.uidValidity != 0 && s.hasValidity(ctx, dest, t.uidValidity) && !t.unsure:
-		out.UIDValidity, out.Source, out.Dest = t.uidValidity, t.source, t.dest
+		out.UIDValidity = t.uidValidity
+		out.Source = t.source
+		out.Dest = t.dest
 	case t.uidValidity != 0 || !b.account.can(imap.CapUIDPlus):
-		out.Source, t.source, t.dest = uids, nil, nil // it is unknown which messages were copied
+		// COPYUID is wrong or not supported, so it is unknown which messages were copied.
+		out.Source = uids
+		t.source, t.dest = nil, nil
 	}
 	s.resyncSoon(dest, t.dest)
 	gone := t.gone
@@ -214,21 +219,32 @@ func sendInPieces(ctx context.Context, c *conn.Conn, uids imap.UIDSet, template 
 		if err != nil && cmd.UIDValidity == 0 {
 			return err
 		}
-		out.done, out.moved = true, cmd.Move
+		out.done = true
+		out.moved = cmd.Move
 		out.gone = append(out.gone, cmd.Gone.Gone...)
-		wrong := uidset.Count(cmd.Source) != uidset.Count(cmd.Dest) || !areNew(cmd.Dest, cmd.UIDValidity, out.before) ||
-			len(uidset.Subtract(uidset.Merge(slices.Clone(cmd.Source)), set)) > 0
+		wrong := !plausibleCopyUID(&cmd, set, out.before)
 		out.unsure = out.unsure || wrong
 		out.keepCopies = out.keepCopies || cmd.UIDValidity == 0 || wrong
 		if cmd.UIDValidity != 0 { // otherwise there was nothing to copy
 			out.uidValidity = cmd.UIDValidity
-			out.source, out.dest = append(out.source, cmd.Source...), append(out.dest, cmd.Dest...)
+			out.source = append(out.source, cmd.Source...)
+			out.dest = append(out.dest, cmd.Dest...)
 		}
 		if err != nil { // after some messages (RFC 9738)
 			return err
 		}
 	}
 	return nil
+}
+
+// plausibleCopyUID reports whether the COPYUID in the answer to cmd pairs requested messages with
+// new UIDs. before is an earlier status of the destination.
+func plausibleCopyUID(cmd *conn.Copy, requested imap.UIDSet, before *conn.StatusData) bool {
+	if uidset.Count(cmd.Source) != uidset.Count(cmd.Dest) || !areNew(cmd.Dest, cmd.UIDValidity, before) {
+		return false
+	}
+	copied := uidset.Merge(slices.Clone(cmd.Source))
+	return len(uidset.Subtract(copied, requested)) == 0
 }
 
 // joined returns a set of UIDs that selects the same messages as uids in the selected mailbox. If

@@ -150,10 +150,12 @@ func (sv *server) route(ctx context.Context, client loginroute.Client, fresh boo
 	}
 	var place *Place
 	if sv.o.Locate != nil {
-		place, err = sv.lookUp(ctx, a, client, fresh)
+		place, err = sv.lookUp(ctx, a, client, fresh) // err is returned with the login, below
 	}
 	if a.Complete() != nil {
-		locatedLogin{RoutedLogin{Place: place}}.Release()
+		if place != nil {
+			place.release()
+		}
 		return locatedLogin{}, ErrCredentials
 	}
 	l := RoutedLogin{Upstream: sv.o.Name, Name: a.Name, User: a.Name, Account: a.StoreName, Login: a.Login(), Place: place}
@@ -212,7 +214,8 @@ type locateVerifier struct {
 }
 
 func (v *locateVerifier) Accepts(ctx context.Context) (bool, error) {
-	l, err := v.server.route(ctx, v.client, true)
+	const fresh = true
+	l, err := v.server.route(ctx, v.client, fresh)
 	if isRefusal(err) {
 		return false, nil
 	}

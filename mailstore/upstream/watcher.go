@@ -215,7 +215,7 @@ func (w *mailboxWatcher) refuseResyncs() {
 	w.mu.Unlock()
 	waiters, _, _ := w.takeWaiters()
 	answerWaiters(waiters, resyncResult{err: unavailable(errStopped)})
-	w.sendPoll()
+	w.sendPoll() // so that finishPolls answers the next round too
 	w.finishPolls(progress{}, unavailable(errStopped))
 }
 

@@ -78,7 +78,8 @@ func (w *mailboxWatcher) watchConnected() error {
 	if !w.connAllowed() {
 		return nil
 	}
-	l, err := w.begin(true)
+	const own = true
+	l, err := w.begin(own)
 	if err == errNoSpareConn {
 		w.connectLater(connectRetry(w.o))
 		return nil
@@ -166,7 +167,8 @@ var errNoSpareConn = errors.New("no connection to spare for watching")
 func (w *mailboxWatcher) begin(own bool) (*pool.Lease, error) {
 	fresh := false
 	for {
-		want := w.box.want(true)
+		const readOnly = true
+		want := w.box.want(readOnly)
 		want.Watch = own
 		want.Optional = own && !w.group.isFirst(w)
 		want.Fresh = fresh
@@ -271,9 +273,9 @@ func (w *mailboxWatcher) watch(l *pool.Lease) error {
 		full := w.o.CompareInterval > 0 && time.Since(p.compared) >= w.o.CompareInterval
 		if news && len(waiters) == 0 {
 			w.rest(time.Until(rested))
-			more := written
+			earlier := written
 			waiters, written, _ = w.takeWaiters()
-			written = append(more, written...)
+			written = append(earlier, written...)
 		}
 		var err error
 		switch {
@@ -293,9 +295,10 @@ func (w *mailboxWatcher) watch(l *pool.Lease) error {
 				p.interval = w.o.PollMin
 			}
 			if change != nil && p.idles && !news && len(waiters) == 0 {
+				// Only the periodic comparison has found this change: IDLE has not reported it.
 				w.noteMissed(p)
 			}
-		case w.finishPolls(w.syncer.at(), nil):
+		case w.finishPolls(w.syncer.at(), nil): // the NOOP below has brought no news
 			w.rest(pollLinger)
 		case w.sendPoll():
 			err = c.Do(w.ctx, &conn.Noop{})
@@ -316,7 +319,8 @@ func (w *mailboxWatcher) verdict(c *conn.Conn, err error) mailbox.EventKind {
 		return mailbox.EventUIDValidityChanged
 	}
 	e, ok := errors.AsType[*conn.StatusError](err)
-	if !ok || e.Command != "SELECT" && e.Command != "EXAMINE" {
+	selectRefused := ok && (e.Command == "SELECT" || e.Command == "EXAMINE")
+	if !selectRefused {
 		return 0
 	}
 	switch mailbox.KindOf(boxFault("select mailbox", w.box.name, err)) {

@@ -69,14 +69,15 @@ func (r *writeRequest) attempt(ctx context.Context, l *pool.Lease) (begun bool, 
 // is the mailbox that gets new messages, or "". Each command has its own result.
 func doUnselected(ctx context.Context, c *conn.Conn, target string, cmds ...conn.Command) {
 	was := c.Selected()
+	mustLeave := was.Name != "" && !isInbox(was.Name)
 	switch {
-	case was.Name == "" || isInbox(was.Name):
+	case !mustLeave:
 	case c.Caps().Has(imap.CapUnselect):
 		cmds = append([]conn.Command{&conn.Unselect{}}, cmds...)
 	default: // Courier refuses APPEND to a mailbox selected by EXAMINE
 		cmds = append([]conn.Command{&conn.Select{Mailbox: mailbox.Inbox, ReadOnly: !isInbox(target)}}, cmds...)
 	}
-	if target != "" && was.Name != "" && !isInbox(was.Name) && !was.ReadOnly && c.RoundTrip() > near {
+	if target != "" && mustLeave && !was.ReadOnly && c.RoundTrip() > near {
 		cmds = append(cmds, &conn.Select{Mailbox: was.Name}) // saves the next STORE a round trip
 	}
 	_ = c.Do(ctx, cmds...)
@@ -86,8 +87,9 @@ func doUnselected(ctx context.Context, c *conn.Conn, target string, cmds ...conn
 // that could undo another client's changes. upTo is the highest UID that f uses, or 0
 // if f needs the current state of the whole mailbox.
 func (s *Store) change(ctx context.Context, b *box, op string, upTo imap.UID, f func(c *conn.Conn) error) error {
-	prepare := func(l *pool.Lease) (bool, error) {
-		wasSelected, err := s.selectBox(ctx, b, l.Conn, false)
+	const readOnly = false
+	prepare := func(l *pool.Lease) (mayBeDead bool, err error) {
+		wasSelected, err := s.selectBox(ctx, b, l.Conn, readOnly)
 		if err != nil || !wasSelected {
 			return false, err
 		}
@@ -96,7 +98,7 @@ func (s *Store) change(ctx context.Context, b *box, op string, upTo imap.UID, f 
 			// Some servers, such as Dovecot, skip messages that arrived after their last response
 			// on the connection, so send a NOOP. Send it alone: if another command followed in the
 			// same write, Dovecot would look for new messages only after that command.
-			seen := b.counted()
+			seen := b.knownModSeq()
 			err = l.Do(ctx, &conn.Noop{})
 			if err == nil {
 				l.Seen = seen
@@ -104,20 +106,20 @@ func (s *Store) change(ctx context.Context, b *box, op string, upTo imap.UID, f 
 		}
 		return false, err
 	}
-	return b.account.write(ctx, writeRequest{op: op, want: b.want(false), repetition: atMostOnce, prepare: prepare, run: f})
+	return b.account.write(ctx, writeRequest{op: op, want: b.want(readOnly), repetition: atMostOnce, prepare: prepare, run: f})
 }
 
 // isCurrentOn reports whether the server has reported on c all changes that clients may know. Only the
 // node that leads the mailbox can tell.
 func (s *Store) isCurrentOn(b *box, c *conn.Conn) bool {
 	leader, _ := s.table.Leader(b.ID)
-	known := b.counted()
+	known := b.knownModSeq()
 	return known != 0 && leader == s.o.Peers.Self() && max(c.ModSeq(), c.Seen) >= known && c.Quiet()
 }
 
-// counted returns the latest mod-sequence that this node knows, or 0 if the server does not number
-// changes.
-func (b *box) counted() mailbox.ModSeq {
+// knownModSeq returns the latest mod-sequence that this node knows, or 0 if the server does not
+// number changes.
+func (b *box) knownModSeq() mailbox.ModSeq {
 	if n, ok := b.source.(*nativeSource); ok {
 		at, _ := n.at()
 		return at

@@ -205,7 +205,7 @@ func (a *Account) Credential(auth conn.Auth) mailbox.Credential {
 	if cr := a.find(auth, nil); cr != nil {
 		return cr
 	}
-	return nil
+	return nil // a nil *Credential would not be a nil interface
 }
 
 // CredentialOf returns the credential of a login that has returned the account, or nil if it has
@@ -399,7 +399,7 @@ func (a *Account) adopt(c *conn.Conn, l Login) bool {
 	cr.accepted = time.Now()
 	cr.resetFailures()
 	a.removeCredential(cr)
-	a.credentials = append(a.credentials, cr)
+	a.credentials = append(a.credentials, cr) // the latest login comes last
 	a.forgetUnused()
 
 	// Servers learn a user's groups and home at the login. The new client must not get older ones.

@@ -111,7 +111,8 @@ func (cr *Credential) revoke(refusal error) {
 		}
 	}
 	next := a.latest()
-	if next == nil || next.login.Acting && !login.Acting {
+	onlyActingLeft := next != nil && next.login.Acting
+	if next == nil || (onlyActingLeft && !login.Acting) {
 		a.refusal = refusal
 		a.revokeAll(siblingReason(login, refusal))
 	}
@@ -155,7 +156,8 @@ func (a *Account) Revoke(why *mailbox.Error) {
 
 // revokeAll is Revoke. mu is held.
 func (a *Account) revokeAll(why *mailbox.Error) {
-	a.closeLocked(true)
+	const leasedToo = true
+	a.closeLocked(leasedToo)
 	for _, cr := range slices.Clone(a.credentials) {
 		cr.end(why)
 	}
