@@ -81,7 +81,7 @@ func BenchmarkRights(b *testing.B) {
 			owner, box := account(b, s, "ada")
 			guest, _ := account(b, s, "bob")
 			spoil(b, s, `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?)
-				INSERT INTO grants (mailbox, owner, user, user_group, rights) SELECT randomblob(16), randomblob(16), randomblob(16), '', 1 FROM n`, users)
+				INSERT INTO grants (mailbox, owner, member, user_group, rights) SELECT randomblob(16), randomblob(16), randomblob(16), '', 1 FROM n`, users)
 			for b.Loop() {
 				if err := s.ChangeRights(b.Context(), mailbox.RightsChange{Mailbox: box, Owner: owner, To: mailbox.Grantee{User: guest}, Add: mailbox.RightRead}); err != nil {
 					b.Fatal(err)
