@@ -28,14 +28,22 @@ const (
 )
 
 // A packer encodes MessagePack. It writes to memory, so it ignores the Encoder's errors.
-type packer struct{ e *msgpack.Encoder }
+type packer struct {
+	e   *msgpack.Encoder
+	out *bytes.Buffer // e writes to it directly
+}
 
-func (p packer) list(n int)       { _ = p.e.EncodeArrayLen(n) }
-func (p packer) uint(v uint64)    { _ = p.e.EncodeUint(v) }
-func (p packer) text(s string)    { _ = p.e.EncodeString(s) }
-func (p packer) bool(v bool)      { _ = p.e.EncodeBool(v) }
-func (p packer) none()            { _ = p.e.EncodeNil() }
-func (p packer) bytes(b [16]byte) { _ = p.e.EncodeBytes(b[:]) }
+func (p packer) list(n int)    { _ = p.e.EncodeArrayLen(n) }
+func (p packer) uint(v uint64) { _ = p.e.EncodeUint(v) }
+func (p packer) text(s string) { _ = p.e.EncodeString(s) }
+func (p packer) bool(v bool)   { _ = p.e.EncodeBool(v) }
+func (p packer) none()         { _ = p.e.EncodeNil() }
+
+// bytes is EncodeBytes without its allocation: b would escape through the Encoder's io.Writer.
+func (p packer) bytes(b [16]byte) {
+	_ = p.e.EncodeBytesLen(len(b))
+	p.out.Write(b[:])
+}
 
 // id encodes an id, or nil if the id is zero.
 func (p packer) id(b [16]byte) {
@@ -52,7 +60,7 @@ func packed(dst []byte, write func(packer)) []byte {
 	e := msgpack.GetEncoder()
 	defer msgpack.PutEncoder(e)
 	e.Reset(buf)
-	write(packer{e})
+	write(packer{e: e, out: buf})
 	return buf.Bytes()
 }
 
