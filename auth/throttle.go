@@ -294,9 +294,7 @@ func (t *throttle) succeeded(a *attempt, user string, aliases ...string) {
 	if a.repeated {
 		t.forgetGuess(a) // the password has become right
 	}
-	if a.from.IsValid() && !t.o.Logins.Known(user, a.from) {
-		t.widen(a.subject(scopeAddress)) // see activity.extra
-	}
+	t.widen(a, user)
 	t.o.Logins.AddKnown(user, a.from) // all exempt addresses count as one
 	for _, alias := range aliases {
 		if alias != user {

@@ -312,10 +312,12 @@ func (t *throttle) finish(a *attempt) {
 	a.running = nil
 }
 
-// widen lets one more attempt run at an address, if some wait there.
-func (t *throttle) widen(address subject) {
-	active := t.active[address]
-	if active != nil && active.waiting > 0 {
+// widen lets one more attempt run at the address of a successful one, if some wait there and the
+// user is new to the address. See activity.extra.
+func (t *throttle) widen(a *attempt, user string) {
+	active := t.active[a.subject(scopeAddress)]
+	othersWait := active != nil && active.waiting > 0
+	if othersWait && !t.o.Logins.Known(user, a.from) {
 		active.extra++
 		active.lastExtra = time.Now()
 	}
