@@ -45,6 +45,9 @@ missing or damaged in the store (the command names them), or earlier backups in 
 			if keep < 1 {
 				return usageErrorf("--keep must be at least 1")
 			}
+			if args[0] == "" { // it would add and delete backups in the working directory
+				return usageErrorf("DIR is an empty argument; name a directory")
+			}
 			folder, err := filepath.Abs(args[0])
 			if err != nil {
 				return err
@@ -208,6 +211,9 @@ that are missing or damaged in the backup (the command names them).`,
   imapd backup restore /backup/mail /var/lib/imapd-restored --at "2026-06-01 14:30"`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[1] == "" { // it would overwrite a store in the working directory
+				return usageErrorf("NEW-DIR is an empty argument; name a directory")
+			}
 			t, err := parseSince(at, time.Now())
 			if err != nil {
 				return usageErrorf("--at: %w", err)
