@@ -93,12 +93,12 @@ func (c *conn) writeFollowed(f *follower) error {
 		return nil
 	}
 	c.writeEntries(f)
-	return c.writeFigures(f, false)
+	return c.writeDueStatus(f, false)
 }
 
-// writeFigures writes the STATUS responses that are due. The selected mailbox gets its response when
-// it is no longer selected. answersNotify is set for the responses to NOTIFY itself.
-func (c *conn) writeFigures(f *follower, answersNotify bool) error {
+// writeDueStatus writes the STATUS responses that are due. The selected mailbox gets its response
+// when it is no longer selected. answersNotify is set for the responses to NOTIFY itself.
+func (c *conn) writeDueStatus(f *follower, answersNotify bool) error {
 	for next := 0; next < len(f.boxes); {
 		f.mu.Lock()
 		for ; next < len(f.boxes) && len(c.enc.Buf) < writeBuffer; next++ {

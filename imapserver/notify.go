@@ -150,7 +150,7 @@ func (c *conn) follow(groups []wire.EventGroup, status bool) (*follower, error) 
 			err = errTooManyNotifications
 		} else {
 			c.writeUnreadable(f, names)
-			err = c.writeFigures(f, true)
+			err = c.writeDueStatus(f, true)
 		}
 	}
 	if err == nil {

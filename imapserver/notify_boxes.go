@@ -200,6 +200,8 @@ func (n *nameChanges) createdOrDeleted(name string) {
 	n.add(wire.MailboxName, parent(name))
 }
 
+// rename adds the new name, with the old one for OLDNAME. It adds neither parent: RFC 5465 §5.4
+// counts the parent as affected only if a mailbox is created or deleted.
 func (n *nameChanges) rename(from, to string) {
 	if renamedWithParent(n.renamed, from, to) {
 		return

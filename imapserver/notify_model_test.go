@@ -22,7 +22,7 @@ type follower struct {
 	t          *testing.T
 	conn       *imaptest.Conn
 	inbox      imaptest.Picture
-	boxes      map[string]string // the figures of each mailbox, as in figures
+	boxes      map[string]string // the STATUS items of each mailbox, from formatStatusItems
 	subscribed map[string]bool
 	done       func() // applies the effect of the command in progress
 	trace      []string
@@ -86,17 +86,17 @@ func (c *follower) list(attrs, name, old string) {
 // rename renames a mailbox and all mailboxes below it.
 func (c *follower) rename(from, to string) {
 	moved := map[string]string{}
-	for name, figures := range c.boxes {
+	for name, items := range c.boxes {
 		if below, ok := strings.CutPrefix(name, from); ok && (below == "" || below[0] == '/') {
-			moved[to+below] = figures
+			moved[to+below] = items
 			delete(c.boxes, name)
 		}
 	}
 	maps.Copy(c.boxes, moved)
 }
 
-// figuresOf returns the figures of a mailbox as in a STATUS response of NOTIFY.
-func figuresOf(i *mailstore.Info) string {
+// formatStatusItems returns the items of a mailbox as in a STATUS response of NOTIFY.
+func formatStatusItems(i *mailstore.Info) string {
 	return fmt.Sprintf("MESSAGES %d UIDNEXT %d UIDVALIDITY %d UNSEEN %d", i.Counts.Messages, i.Counts.UIDNext, i.UIDValidity, i.Counts.Unseen)
 }
 
@@ -115,7 +115,7 @@ func (c *follower) compare(store mailstore.Store, account mailbox.AccountID) {
 		if infos[i].ID.IsZero() {
 			continue
 		}
-		boxes[infos[i].Name] = figuresOf(&infos[i])
+		boxes[infos[i].Name] = formatStatusItems(&infos[i])
 		if infos[i].Name == mailbox.Inbox {
 			c.compareInbox(store, &infos[i])
 			boxes[mailbox.Inbox] = c.boxes[mailbox.Inbox] // the client has selected INBOX

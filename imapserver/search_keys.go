@@ -61,7 +61,10 @@ func entryOf(key wire.SearchKey) keyEntry {
 			fields:  mailstore.FieldSize,
 			indexed: true,
 			match: func(m *candidate) (bool, error) {
-				return k.Larger && m.row.Size > k.Size || !k.Larger && m.row.Size < k.Size, nil
+				if k.Larger {
+					return m.row.Size > k.Size, nil
+				}
+				return m.row.Size < k.Size, nil
 			},
 		}
 	case wire.SearchDate:
@@ -95,7 +98,10 @@ func entryOf(key wire.SearchKey) keyEntry {
 				// The resolution is one second, and a message of exactly this age matches both keys (RFC
 				// 5032 §2).
 				then := m.began.Truncate(time.Second).Add(-time.Duration(k.Seconds) * time.Second)
-				return k.Older && !m.row.Received.After(then) || !k.Older && !m.row.Received.Before(then), nil
+				if k.Older {
+					return !m.row.Received.After(then), nil
+				}
+				return !m.row.Received.Before(then), nil
 			},
 		}
 	case wire.SearchSaved:
@@ -120,7 +126,10 @@ func entryOf(key wire.SearchKey) keyEntry {
 			cost:   byRow,
 			fields: mailstore.FieldIDs,
 			match: func(m *candidate) (bool, error) {
-				return ok && (k.Thread && id == m.row.ThreadID || !k.Thread && id == m.row.EmailID), nil
+				if k.Thread {
+					return ok && id == m.row.ThreadID, nil
+				}
+				return ok && id == m.row.EmailID, nil
 			},
 		}
 	}
@@ -176,11 +185,12 @@ func needsOnlyFlags(key wire.SearchKey) bool {
 // depends on the present time. An upstream can evaluate such keys. The key ALL needs no search, so
 // the result for it is false.
 func unchanging(key wire.SearchKey) bool {
-	some := false
-	return wire.EveryKey(key, func(k wire.SearchKey) bool {
-		some = true
+	hasKeys := false
+	allUnchanging := wire.EveryKey(key, func(k wire.SearchKey) bool {
+		hasKeys = true
 		return entryOf(k).cost > byFlags
-	}) && some
+	})
+	return hasKeys && allUnchanging
 }
 
 // exactlyIndexed reports whether indexKey keeps the whole of key.
@@ -319,7 +329,9 @@ func (s *search) compile(keys wire.SearchAnd) error {
 		}
 	}
 	if s.fuzzy && len(s.byTexts) > 0 {
-		s.byRows, s.byTexts = nil, append(s.byRows, s.byTexts...) // in one scan, because all keys count for the relevancy
+		// All keys count for the relevancy, so one scan evaluates them.
+		s.byTexts = append(s.byRows, s.byTexts...)
+		s.byRows = nil
 	}
 	s.byTexts.sort()
 	return nil
