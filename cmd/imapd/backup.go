@@ -148,7 +148,7 @@ the newest backup is older than --max-age.`,
 					return err
 				}
 				a.tellChecked(ctx, args[0], faults > 0)
-				list := b.List()
+				list := b.List() // not empty: a directory without backups cannot be opened
 				newest := list[len(list)-1].Time
 				old := age > 0 && time.Since(newest) > age
 				if old {
@@ -162,7 +162,8 @@ the newest backup is older than --max-age.`,
 				return nil
 			})
 			if mailbox.KindOf(err) == mailbox.Corrupt { // the directory could not even be opened
-				a.tellChecked(cmd.Context(), args[0], true)
+				const damaged = true
+				a.tellChecked(cmd.Context(), args[0], damaged)
 				return &exitError{exitFaults, err}
 			}
 			return err

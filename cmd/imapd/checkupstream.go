@@ -107,13 +107,13 @@ func (a *app) checkUpstream(ctx context.Context, f checkUpstreamFlags) error {
 	if err != nil {
 		return &exitError{exitUsage, err}
 	}
-	used, usedErr := usedServer(ctx, c, name)
+	used, usedErr := usedServer(ctx, c, name) // the error matters only in a pool: see findRoute
 	i := slices.IndexFunc(c.Upstreams, func(u config.Upstream) bool { return u.Name == used.Upstream })
 	if i < 0 {
 		i = c.Upstream(name)
 	}
 	if i < 0 {
-		return usageErrorf("no upstream has the user %s: %s", name, mappings(c))
+		return usageErrorf("no upstream has the user %s: %s", name, userPatterns(c))
 	}
 	u := &c.Upstreams[i]
 	d, err := proxy.Dialer(u)
@@ -142,7 +142,8 @@ func (a *app) checkUpstream(ctx context.Context, f checkUpstreamFlags) error {
 		}
 		defer sources.Close()
 	}
-	u.Users = []string{"*"} // the upstream is decided
+	// Leave the router no other choice: a moved user need not match the patterns of this upstream.
+	u.Users = []string{"*"}
 	c.Upstreams = c.Upstreams[i : i+1]
 	c.Proxy.Local = nil
 	k := &upstreamCheck{w: a.stdout, f: f, upstream: u, dialer: d, name: name, pollMax: c.Proxy.PollMax}
@@ -188,8 +189,8 @@ func usedServer(ctx context.Context, c *config.Config, user string) (admin.UserS
 	return admin.Do(ctx, client.Service, admin.ServerOf{User: user})
 }
 
-// mappings lists the patterns of the user names that belong to each upstream, for an error.
-func mappings(c *config.Config) string {
+// userPatterns lists the patterns of the user names that belong to each upstream, for an error.
+func userPatterns(c *config.Config) string {
 	if len(c.Upstreams) == 0 {
 		return "the configuration has no [[upstream]]"
 	}

@@ -152,7 +152,8 @@ Exit codes: 0 success; 1 failure; 2 wrong usage; 3 with --over: a group is furth
 			if err != nil {
 				return err
 			}
-			list := byGroup(states, false)
+			const shards = false
+			list := byGroup(states, shards)
 			for _, name := range args {
 				if !slices.ContainsFunc(list, func(g admin.EventGroup) bool { return g.Name == name }) {
 					return fmt.Errorf("there is no group %q", name)
@@ -312,8 +313,9 @@ func (a *app) handlesDead(cmd *cobra.Command, outcome string, handle func(admin.
 	cmd.Example = fmt.Sprintf("  imapd events dead %s 17 18\n  imapd events dead %[1]s --group webhook:crm", cmd.Name())
 	cmd.Use += " (ID... | --group GROUP | --all)"
 	cmd.RunE = func(_ *cobra.Command, ids []string) error {
-		byID, byFlag := len(ids) > 0, group != "" || all
-		if byID == byFlag {
+		byID := len(ids) > 0
+		byFlag := group != "" || all
+		if byID == byFlag { // both or neither
 			return usageErrorf("give IDs, or --group, or --all")
 		}
 		if slices.Contains(ids, "") { // as from an unset variable; an empty DeadChoice selects all

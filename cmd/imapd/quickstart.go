@@ -96,7 +96,7 @@ func onFreePorts(configuration []byte) []byte {
 	taken := map[int]bool{} // by the listeners above
 	return listenAddress.ReplaceAllFunc(configuration, func(lines []byte) []byte {
 		m := listenAddress.FindSubmatch(lines)
-		first, _ := strconv.Atoi(string(m[2]))
+		first, _ := strconv.Atoi(string(m[2])) // the pattern admits only digits
 		for port := first; port < first+tries; port++ {
 			if !taken[port] && portIsFree(port) {
 				taken[port] = true
@@ -140,14 +140,14 @@ type introduction struct {
 	Services []servicePorts // only with OAuth
 }
 
-// address sets the values for a mail client, which should use TLS from the first byte if possible.
-func (i *introduction) address(list []config.Listen) {
+// chooseAddress sets the values for a mail client. It prefers TLS from the first byte.
+func (i *introduction) chooseAddress(list []config.Listen) {
 	for _, l := range list {
 		host, port, err := net.SplitHostPort(l.Address)
 		if err != nil {
 			continue
 		}
-		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+		if host == "" || net.ParseIP(host).IsUnspecified() {
 			host = "127.0.0.1"
 		}
 		switch {
@@ -164,7 +164,7 @@ func (i *introduction) address(list []config.Listen) {
 
 // introduce prints the next steps. Without an upstream, it adds the first user if there is none.
 func (i *introduction) introduce(ctx context.Context, conf *config.Config, s *admin.Service, w io.Writer) error {
-	i.address(conf.Listen)
+	i.chooseAddress(conf.Listen)
 	if i.OAuth {
 		return i.introduceOAuth(ctx, conf.Listen, s, w)
 	}

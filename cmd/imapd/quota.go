@@ -321,7 +321,7 @@ func limitAmounts(l mailbox.QuotaLimits) (a quotaAmounts) {
 	if l.Messages >= 0 {
 		a.Messages = &l.Messages
 	}
-	if l.Mailboxes > 0 {
+	if l.Mailboxes > 0 { // here 0 is no limit either
 		a.Mailboxes = &l.Mailboxes
 	}
 	return a
@@ -388,9 +388,9 @@ func (a *app) setShared(name string, f *quotaSetFlags) error {
 	if !f.limits.given() && !f.changesShared() {
 		return usageErrorf("give a limit, --add, --remove or --default")
 	}
-	now, err := a.findShared(name)
+	current, err := a.findShared(name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
-		now, err = mailbox.SharedQuota{Limits: mailbox.Unlimited}, nil
+		current, err = mailbox.SharedQuota{Limits: mailbox.Unlimited}, nil
 	}
 	if err != nil {
 		return err
@@ -399,12 +399,12 @@ func (a *app) setShared(name string, f *quotaSetFlags) error {
 	if f.limits.given() {
 		l, _ := f.limits.parse() // the caller has checked the flags
 		o.Changes = &l
-		o.Limits = new(l.Over(now.Limits))
+		o.Limits = new(l.Over(current.Limits))
 	}
 	if f.each.given() {
 		l, _ := f.each.parse()
 		o.EachChanges = &l
-		o.Each = new(l.Over(*cmp.Or(now.Each, &mailbox.Unlimited)))
+		o.Each = new(l.Over(*cmp.Or(current.Each, &mailbox.Unlimited)))
 	}
 	return change(a, o)
 }

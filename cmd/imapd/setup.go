@@ -106,7 +106,8 @@ they are, and so does a configuration with the same names, data directory and ce
 			if err := s.choosePaths(); err != nil {
 				return err
 			}
-			if !yes && !cmd.Flags().Changed("console") && a.hasTerminal() && (isProxy || !s.done(s.File)) {
+			mayAsk := !yes && !cmd.Flags().Changed("console") && a.hasTerminal()
+			if mayAsk && (isProxy || !s.matchesConfig(s.File)) {
 				answer, err := a.ask("Turn on the console, web pages for administrators and users, on port 8443? Type yes or no:")
 				if err != nil {
 					return err
@@ -232,7 +233,7 @@ func (a *app) setUp(s *setup, yes bool) error {
 	_, err := user.Lookup(packagedUser)
 	s.HasUser = s.Installed || err == nil
 	s.inspectCertificate()
-	if s.Sieve {
+	if s.Sieve { // without a suitable Dovecot, fail before anything is written
 		if _, err := dovecotTemplate(); err != nil {
 			return err
 		}
@@ -241,7 +242,7 @@ func (a *app) setUp(s *setup, yes bool) error {
 	if err := errors.Join(fill(&conf, setupConfig, s), fill(&steps, setupText, s)); err != nil {
 		return err
 	}
-	if !yes && s.done(a.configFile) {
+	if !yes && s.matchesConfig(a.configFile) {
 		fmt.Fprintf(a.stdout, "%s stays as it is\n", a.configFile)
 	} else {
 		a.warnOfLostSettings(conf.Bytes())
@@ -280,9 +281,9 @@ func (s *setup) inspectCertificate() {
 	}
 }
 
-// done reports whether a configuration already has the values of s. The administrator may have
-// changed all other settings, for example to PostgreSQL.
-func (s *setup) done(file string) bool {
+// matchesConfig reports whether a configuration already has the values of s. The administrator may
+// have changed all other settings, for example to PostgreSQL.
+func (s *setup) matchesConfig(file string) bool {
 	c, err := config.Load(file)
 	if err != nil || len(c.TLS.Certificates) == 0 {
 		return false

@@ -215,8 +215,8 @@ there is no such user, or the command failed; 2 wrong usage.`,
 	return a.withJSON("a JSON object", cmd)
 }
 
-// checkUser returns an error if name is not empty and no user has it, or just had it. Each name
-// may belong to a user of an upstream that serves it.
+// checkUser returns an error if name is invalid or certainly unknown. It accepts the empty name,
+// the name of a removed user, and any name that matches an upstream, which alone knows its users.
 func (a *app) checkUser(name string) error {
 	c, names, err := a.names()
 	if name == "" || err != nil {
@@ -225,7 +225,7 @@ func (a *app) checkUser(name string) error {
 	if normal, err := names.Normalize(name); err != nil || c.Upstream(normal) >= 0 {
 		return err
 	}
-	_, err = do(a, admin.GetQuota{User: name})
+	_, err = do(a, admin.GetQuota{User: name}) // only to learn whether the user exists
 	if mailbox.KindOf(err) != mailbox.NonExistent {
 		return nil
 	}
