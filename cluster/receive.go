@@ -30,8 +30,12 @@ type inbound struct {
 	sequence sequence
 
 	received, lost, repeated, unknown, trailing, undecodable atomic.Uint64 // as in PeerStats
-	instance, next                                           atomic.Uint64
-	open                                                     atomic.Int32
+	// Instance that has sent the latest hello, also after its stream has ended.
+	instance atomic.Uint64
+	// Copy of sequence.next for PeerStats, which is made without holding turn.
+	next atomic.Uint64
+	// Number of streams that are being read: 0 or 1.
+	open atomic.Int32
 	// Instance that has sent the hello on the open stream; 0 if no stream is open.
 	liveInstance atomic.Uint64
 	// Number of hellos so far.
@@ -208,7 +212,7 @@ func (n *Node) readFrames(in *inbound, stream *inboundStream, sender uint64, req
 				continue
 			}
 			n.take(in, &events)
-			heartbeat = events.Next() == events.First
+			heartbeat = events.Next() == events.First // a frame without events
 		}
 		if heartbeat || time.Since(stream.answered) >= n.times.heartbeat {
 			if err := stream.acknowledge(in.sequence.next); err != nil {
@@ -221,19 +225,21 @@ func (n *Node) readFrames(in *inbound, stream *inboundStream, sender uint64, req
 // readAnnouncement applies an announcement. It returns the announcement's number and whether to
 // answer it. After an invalid announcement, the other node receives all events until it has
 // announced its whole interest again.
-func (n *Node) readAnnouncement(in *inbound, h *interestReader, frame []byte) (number uint64, ok bool) {
+func (n *Node) readAnnouncement(in *inbound, r *interestReader, frame []byte) (number uint64, ok bool) {
 	a, err := parseAnnouncement(frame)
 	if err == nil {
-		ok, err = h.take(&a)
+		ok, err = r.take(&a)
 	}
 	if err != nil {
-		*h = interestReader{}
+		*r = interestReader{}
 		in.interest.Store(nil)
 		n.undecodable(in, err, frame)
 		return 0, false
 	}
-	if known := in.interest.Load(); h.interest != nil && (known == nil || known.set != h.interest) {
-		in.interest.Store(&remoteInterest{in.instance.Load(), h.interest})
+	known := in.interest.Load()
+	changed := known == nil || known.set != r.interest
+	if r.interest != nil && changed {
+		in.interest.Store(&remoteInterest{in.instance.Load(), r.interest})
 	}
 	return a.number, ok
 }

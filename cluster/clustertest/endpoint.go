@@ -363,7 +363,7 @@ func (e *Endpoint) roundTrip(ctx context.Context, at netip.AddrPort, trips int, 
 	switch {
 	case to == nil:
 		return nil, syscall.ECONNREFUSED
-	case !reachable || !n.passable(e, to) || !n.passable(to, e):
+	case !reachable || !n.passable(e, to) || !n.passable(to, e): // also if cut during the wait
 		return nil, errUnreachable
 	}
 	return to, nil
@@ -382,6 +382,7 @@ func (e *Endpoint) Join(at netip.AddrPort) error {
 	}
 	defer to.calls.Done()
 	n.mu.Lock()
+	// merge takes only newer states, so without a new beat a removed node could stay removed.
 	e.table[e.name].beat++
 	to.table[to.name].beat++
 	mine, theirs := e.copyTable(), to.copyTable()

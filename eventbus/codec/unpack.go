@@ -93,7 +93,7 @@ func (u *unpacker) event() (e mailbox.Event, ok bool) {
 		e.Warning = u.warning()
 		extra--
 	}
-	u.rest(extra)
+	u.skipTrailing(extra)
 	return e, !u.failed
 }
 
@@ -106,7 +106,7 @@ func (u *unpacker) warning() *mailbox.QuotaWarning {
 		Limit:    int64(u.uint(math.MaxInt64)),
 		Root:     u.text(),
 	}
-	u.rest(extra)
+	u.skipTrailing(extra)
 	return w
 }
 
@@ -128,13 +128,13 @@ func (u *unpacker) change() *mailbox.Change {
 			User:  u.id(),
 			UIDs:  u.uids(),
 		}
-		u.rest(extra)
+		u.skipTrailing(extra)
 		if u.failed {
 			return c
 		}
 		c.Flags = append(c.Flags, f)
 	}
-	more := u.list(countsFields)
+	extraCounts := u.list(countsFields)
 	c.Counts = mailbox.Counts{
 		Messages:    uint32(u.uint(math.MaxUint32)),
 		Unseen:      uint32(u.uint(math.MaxUint32)),
@@ -143,13 +143,13 @@ func (u *unpacker) change() *mailbox.Change {
 		DeletedSize: int64(u.uint(math.MaxInt64)),
 		UIDNext:     imap.UID(u.uint(math.MaxUint32)),
 	}
-	u.rest(more)
+	u.skipTrailing(extraCounts)
 	c.Truncated = u.bool()
 	if extra > 0 {
 		c.Merged = u.bool()
 		extra--
 	}
-	u.rest(extra)
+	u.skipTrailing(extra)
 	return c
 }
 
@@ -205,7 +205,8 @@ func (u *unpacker) uint(limit uint64) uint64 {
 	}
 	code, err := u.d.PeekCode()
 	// The library would also accept negative numbers and nil.
-	unsigned := code <= msgpcode.PosFixedNumHigh || code >= msgpcode.Uint8 && code <= msgpcode.Uint64
+	sizedUint := code >= msgpcode.Uint8 && code <= msgpcode.Uint64
+	unsigned := code <= msgpcode.PosFixedNumHigh || sizedUint
 	u.check(err == nil && unsigned)
 	if u.failed {
 		return 0
@@ -268,15 +269,18 @@ func (u *unpacker) absent() bool {
 	}
 	code, err := u.d.PeekCode()
 	u.check(err == nil)
-	if u.failed || code != msgpcode.Nil {
-		return u.failed
+	if u.failed {
+		return true
+	}
+	if code != msgpcode.Nil {
+		return false
 	}
 	u.check(u.d.DecodeNil() == nil)
 	return true
 }
 
-// rest skips n elements that this version does not know.
-func (u *unpacker) rest(n int) {
+// skipTrailing skips n elements that this version does not know.
+func (u *unpacker) skipTrailing(n int) {
 	if n > 0 {
 		u.trailing = true
 	}
