@@ -22,8 +22,9 @@ type action struct {
 	note     string // explains the effect; may be empty
 	button   string
 	// subject returns the thing to be changed, in a few words. Nil: the name of the user.
+	// It is called again after the confirmation, so its error also prevents the change.
 	subject func(v *visit) (string, error)
-	// run makes the change and describes the result.
+	// run makes the change and describes the result. After an error, the text is not used.
 	run func(v *visit) (string, error)
 	// show makes the change in place of run, and sends a page of its own.
 	show func(v *visit) error
@@ -365,7 +366,7 @@ func (v *visit) do() error {
 	done, err := a.run(v)
 	v.audit(a.command, user, err)
 	if err != nil && v.field("do") == "add device" { // no redirect: its URL must not have the topic
-		v.notice = notice{v.textOf(err), true}
+		v.notice = notice{Text: v.textOf(err), Wrong: true}
 		return v.account()
 	}
 	if err != nil {
