@@ -185,16 +185,23 @@ func (x *dovecotIndex) readState(r io.Reader) error {
 // dovecotWords reads the names of keywords: their number, then 8 bytes for each with the position
 // of its name, then the names, which end in a zero byte.
 func dovecotWords(b []byte) ([]imap.Flag, error) {
-	if len(b) < 4 {
+	const (
+		countSize  = 4
+		entrySize  = 8
+		positionAt = 4 // within an entry
+	)
+	if len(b) < countSize {
 		return nil, nil // no keyword yet
 	}
 	count := sizeAt(b, 0)
-	if count > (len(b)-4)/8 {
+	if count > (len(b)-countSize)/entrySize {
 		return nil, errFormat
 	}
-	words, names := make([]imap.Flag, count), b[4+8*count:]
+	words := make([]imap.Flag, count)
+	entries := b[countSize:]
+	names := entries[count*entrySize:]
 	for i := range words {
-		at := sizeAt(b, 8+8*i)
+		at := sizeAt(entries, i*entrySize+positionAt)
 		if at > len(names) {
 			return nil, errFormat
 		}

@@ -151,7 +151,7 @@ func (im *importer) folder(ctx context.Context, f Folder, boxes []mailstore.Info
 		case im.known(item):
 			im.skipKnown(item)
 			continue
-		case im.isHere(item):
+		case im.claimPresent(item):
 			im.skipKnown(item)
 			im.matched = append(im.matched, entryOf(item))
 			if len(im.matched) == batchMessages {
@@ -167,7 +167,8 @@ func (im *importer) folder(ctx context.Context, f Folder, boxes []mailstore.Info
 			im.watch.progress(f.Name, item.Weight)
 			continue
 		}
-		if len(im.batch) > 0 && (len(im.batch) == batchMessages || im.bytes+item.Size > batchBytes) {
+		full := len(im.batch) == batchMessages || im.bytes+item.Size > batchBytes
+		if full && len(im.batch) > 0 {
 			if err := im.flush(ctx); err != nil {
 				return err
 			}
@@ -198,7 +199,7 @@ func (im *importer) known(item Item) bool {
 		known = err == nil && im.journal.has(im.box, key) // Open returns the error again
 	}
 	if known && im.here[item.Sum] > 0 {
-		im.here[item.Sum]--
+		im.here[item.Sum]-- // its copy in the mailbox must not match another item
 	}
 	return known
 }
@@ -209,10 +210,10 @@ func (im *importer) skipKnown(item Item) {
 	im.watch.progress(im.name, item.Weight)
 }
 
-// isHere reports whether the mailbox has a message that no earlier run has recorded, for example
-// because the source is an export of this mailbox, or was imported from another folder. If the
-// source has more copies of the message than the mailbox, the others are imported.
-func (im *importer) isHere(item Item) bool {
+// claimPresent reports whether the mailbox has a message that no earlier run has recorded, for
+// example because the source is an export of this mailbox, or was imported from another folder.
+// Each copy in the mailbox is claimed once, so further copies in the source are imported.
+func (im *importer) claimPresent(item Item) bool {
 	if im.here[item.Sum] == 0 {
 		return false
 	}
@@ -307,7 +308,7 @@ func (im *importer) adoptUIDs(ctx context.Context, f Folder, info mailstore.Info
 		return nil
 	}
 	why := "the mailbox has had messages before"
-	if im.next == 1 {
+	if im.next == 1 { // the mailbox never had a message
 		err := im.store.AdoptUIDs(ctx, im.box, f.UIDValidity, 1)
 		if err == nil {
 			im.keepUIDs = true
@@ -341,6 +342,8 @@ func (im *importer) find(ctx context.Context, in intent) (bool, error) {
 	return false, nil
 }
 
+// flush appends the batch. The journal gets the intent first, so that settlePending can look for
+// the batch after a crash.
 func (im *importer) flush(ctx context.Context) error {
 	if len(im.batch) == 0 {
 		return nil

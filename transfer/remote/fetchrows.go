@@ -27,10 +27,10 @@ func (v *folderImport) since(c *conn.Conn) mailbox.ModSeq {
 	return 0
 }
 
-// short reports whether the folder has more messages than the recorded and the new ones together.
-// In this case the server's mod-sequences are unreliable.
-func (v *folderImport) short(rows []conn.Row) bool {
-	fresh, _ := v.sort(rows)
+// missesMessages reports whether the folder has more messages than the recorded and the new ones
+// together. In this case the server's mod-sequences are unreliable.
+func (v *folderImport) missesMessages(rows []conn.Row) bool {
+	fresh, _ := v.classify(rows)
 	return len(v.record.messages)+len(fresh) < int(v.selected.Exists)
 }
 
@@ -68,8 +68,8 @@ func (v *folderImport) fetchRows(ctx context.Context, c *conn.Conn, since mailbo
 	return slices.CompactFunc(rows, func(a, b conn.Row) bool { return a.UID == b.UID }), nil
 }
 
-// sort separates the new messages from the recorded ones whose flags have changed.
-func (v *folderImport) sort(rows []conn.Row) (fresh []imap.UID, changed []conn.Row) {
+// classify separates the new messages from the recorded ones whose flags have changed.
+func (v *folderImport) classify(rows []conn.Row) (fresh []imap.UID, changed []conn.Row) {
 	for _, row := range rows {
 		if v.record == nil {
 			fresh = append(fresh, row.UID)

@@ -51,7 +51,7 @@ func (v *folderImport) run(ctx context.Context) error {
 	if err := v.listMessages(ctx); err != nil {
 		return err
 	}
-	fresh, changed := v.sort(v.rows)
+	fresh, changed := v.classify(v.rows)
 	v.countFound(fresh)
 	if v.folder.has(imap.MailboxAttrAll) {
 		var err error
@@ -82,7 +82,7 @@ func (v *folderImport) run(ctx context.Context) error {
 	if err := v.overwrite(ctx); err != nil {
 		return err
 	}
-	if err := v.keepNext(ctx); err != nil {
+	if err := v.reserveUIDs(ctx); err != nil {
 		return err
 	}
 	return v.recordComplete()
@@ -94,10 +94,10 @@ func (v *folderImport) listMessages(ctx context.Context) error {
 	var rows []conn.Row
 	var since mailbox.ModSeq
 	err := v.withFolder(ctx, func(c *conn.Conn) (err error) {
-		v.begin()
+		v.findRecords()
 		since = v.since(c)
 		rows, err = v.fetchRows(ctx, c, since)
-		if err == nil && since > 0 && v.short(rows) {
+		if err == nil && since > 0 && v.missesMessages(rows) {
 			since = 0
 			rows, err = v.fetchRows(ctx, c, since)
 		}
@@ -201,8 +201,8 @@ func (v *folderImport) examine(ctx context.Context, c *conn.Conn) error {
 	return nil
 }
 
-// begin finds the records of earlier runs for the folder.
-func (v *folderImport) begin() {
+// findRecords finds the records of earlier runs for the folder.
+func (v *folderImport) findRecords() {
 	v.record, v.former = nil, nil
 	if v.selected.UIDValidity != 0 && !v.selected.UIDNotSticky {
 		v.record = v.State.record(v.folder.name, v.selected.UIDValidity)
@@ -302,14 +302,16 @@ func (v *folderImport) adopt(ctx context.Context, info *mailstore.Info) error {
 // runs import get new UIDs.
 const reserve = 100_000
 
-// keepNext raises the local UIDNEXT, so that it is higher than all UIDs that clients may know from
-// the remote server.
-func (v *folderImport) keepNext(ctx context.Context) error {
+// reserveUIDs raises the local UIDNEXT, so that it is higher than all UIDs that clients may know
+// from the remote server.
+func (v *folderImport) reserveUIDs(ctx context.Context) error {
 	next := v.selected.UIDNext
 	if n := len(v.record.messages); n > 0 { // Courier does not report UIDNEXT
 		next = max(next, v.record.messages[n-1].there+1)
 	}
-	if !v.keepUIDs || v.next >= next+reserve/2 || next > math.MaxUint32-2*reserve {
+	enoughLeft := v.next >= next+reserve/2
+	nearOverflow := next > math.MaxUint32-2*reserve
+	if !v.keepUIDs || enoughLeft || nearOverflow {
 		return nil
 	}
 	return v.Store.AdoptUIDs(ctx, v.record.box, v.selected.UIDValidity, next+reserve)
