@@ -15,8 +15,8 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// TestOnlyOneFindsOut checks that a single login tries whether the server is back, while all others
-// fail immediately.
+// TestOnlyOneFindsOut checks that a single login tries whether the server is back. If it hangs, all
+// others fail within a second.
 func TestOnlyOneFindsOut(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *pool.Server) {
 		f.set(func() { f.down = true })
@@ -28,7 +28,7 @@ func TestOnlyOneFindsOut(t *testing.T) {
 		start := time.Now()
 		var all sync.WaitGroup
 		var mu sync.Mutex
-		atOnce := 0
+		early := 0
 		for range 10 {
 			all.Go(func() {
 				if _, err := s.Login(t.Context(), "ada", secret); mailbox.KindOf(err) != mailbox.Unavailable {
@@ -36,14 +36,14 @@ func TestOnlyOneFindsOut(t *testing.T) {
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				if time.Since(start) == 0 {
-					atOnce++
+				if time.Since(start) <= time.Second {
+					early++
 				}
 			})
 		}
 		all.Wait()
-		if len(f.dials) != 2 || atOnce != 9 {
-			t.Errorf("%d attempts, %d refused at once", len(f.dials), atOnce)
+		if len(f.dials) != 2 || early != 9 {
+			t.Errorf("%d attempts, %d refused within a second", len(f.dials), early)
 		}
 	})
 }

@@ -1,0 +1,149 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/starling-mail/starling/internal/pause"
+)
+
+// A dialLimiter limits the rate of new connections to a server. While the server is down, it allows
+// only an occasional connection, which shows whether the server is back.
+//
+// It does not use rate.Limiter, which gives a cancelled turn back only if no later one is reserved.
+// In a reconnect storm, clients that give up would then keep delaying the others.
+type dialLimiter struct {
+	o        *Options
+	mu       sync.Mutex
+	next     time.Time // when the next connection would be due without bursts
+	failures int       // in a row
+	retryAt  time.Time // end of the back-off
+	probe    *probe    // nil unless one is in progress
+}
+
+// A probe is the one connection that finds out whether the server is back.
+type probe struct {
+	began time.Time
+	done  chan struct{}
+}
+
+func newProbe(now time.Time) *probe {
+	return &probe{began: now, done: make(chan struct{})}
+}
+
+// probeWait is the age of a probe up to which other connections wait for its outcome. It is enough
+// for a login at a working server, and short so that one that hangs holds up few clients.
+const probeWait = time.Second
+
+var (
+	errDown = errors.New("server could not be reached a moment ago, and the next attempt is not due yet")
+	errBusy = errors.New("too many logins at once")
+)
+
+// acquire waits until the caller may connect. If it returns nil, the caller must report the outcome
+// to done.
+func (g *dialLimiter) acquire(ctx context.Context) error {
+	d, err := g.reserve(time.Now())
+	if errors.Is(err, errDown) {
+		g.awaitProbe(ctx) // after an outage, many clients return at once
+		d, err = g.reserve(time.Now())
+	}
+	if err != nil || d <= 0 {
+		return err
+	}
+	err = pause.Sleep(ctx, d)
+	if err != nil {
+		g.mu.Lock()
+		g.next = g.next.Add(-g.o.LoginInterval) // the turn is free for the next caller
+		g.mu.Unlock()
+		g.done(err, false)
+	}
+	return err
+}
+
+// awaitProbe waits for the end of the probe in progress, if there is one. See probeWait.
+func (g *dialLimiter) awaitProbe(ctx context.Context) {
+	g.mu.Lock()
+	p := g.probe
+	g.mu.Unlock()
+	if p == nil {
+		return
+	}
+	select {
+	case <-p.done:
+	case <-time.After(probeWait - time.Since(p.began)):
+	case <-ctx.Done():
+	}
+}
+
+// reserve returns the time for which the caller must wait.
+func (g *dialLimiter) reserve(now time.Time) (time.Duration, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.failures > 0 && (g.probe != nil || now.Before(g.retryAt)) {
+		return 0, unavailable(errDown)
+	}
+	d := time.Duration(0)
+	if interval := g.o.LoginInterval; interval > 0 {
+		if g.next.Before(now) {
+			g.next = now
+		}
+		d = g.next.Sub(now) - time.Duration(max(g.o.LoginBurst, 1)-1)*interval
+		if d > 0 {
+			d += rand.N(interval) // a random delay, since other nodes may connect at the same time
+		}
+		if d > g.o.LoginWait {
+			return 0, unavailable(errBusy)
+		}
+		g.next = g.next.Add(interval)
+	}
+	if g.failures > 0 {
+		g.probe = newProbe(now)
+	}
+	return d, nil
+}
+
+// down reports whether the last attempt failed.
+func (g *dialLimiter) down() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.failures > 0
+}
+
+// attempt reports whether the caller may find out now if the server can be reached. The caller must
+// then report the outcome to done.
+func (g *dialLimiter) attempt() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	backingOff := g.failures > 0 && now.Before(g.retryAt)
+	if g.probe != nil || backingOff {
+		return false
+	}
+	g.probe = newProbe(now)
+	return true
+}
+
+// done records the outcome of an attempt. A fault of the server begins a back-off; other errors
+// say nothing about the server. done returns true if the server has just gone down or come back.
+func (g *dialLimiter) done(err error, serversFault bool) (turned bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.probe != nil {
+		close(g.probe.done)
+		g.probe = nil
+	}
+	switch {
+	case err == nil:
+		turned = g.failures > 0
+		g.failures = 0
+	case serversFault:
+		g.retryAt = time.Now().Add(g.o.Backoff(g.failures))
+		turned = g.failures == 0
+		g.failures++
+	}
+	return turned
+}
