@@ -64,7 +64,8 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 			return dialer.DialContext(ctx, "unix", path)
 		},
 	}
-	s := &server{http: &http.Client{Transport: transport}, handlers: make(map[reflect.Type]*handler)}
+	client := &http.Client{Transport: transport, CheckRedirect: refuseRedirect}
+	s := &server{http: client, handlers: make(map[reflect.Type]*handler)}
 	for i := range operations {
 		s.handlers[operations[i].request] = &operations[i]
 	}
@@ -72,6 +73,12 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 		s.http.CloseIdleConnections()
 		return nil
 	}}}, nil
+}
+
+// refuseRedirect keeps a request from becoming another operation. The server redirects only paths
+// that it has cleaned: DELETE /v1/users/ada/devices/.. would remove the user.
+func refuseRedirect(*http.Request, []*http.Request) error {
+	return &mailbox.Error{Kind: mailbox.Cannot, Op: "check arguments", Text: `a name or ID is empty, "." or ".."`}
 }
 
 // A server is a running server, as a Client sees it.

@@ -135,10 +135,6 @@ func all[Item any](a *app, o admin.Report[Item]) (list []Item, err error) {
 
 // changeLogin carries out an operation that ends connections of a user, and prints their number.
 func (a *app) changeLogin(user string, o admin.Operation[admin.None]) error {
-	// The control socket redirects DELETE /v1/users//password to the removal of the user "password".
-	if user == "" {
-		return usageErrorf("the name of the user is empty")
-	}
 	if err := change(a, o); err != nil {
 		return err
 	}
