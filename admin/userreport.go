@@ -174,6 +174,7 @@ var loginRefusals = map[string]string{
 	"disabled":              "the user is disabled",
 	"expired":               "the password has expired",
 	"throttled":             "too many wrong passwords before",
+	"not-authorized":        "the user may not act for the requested account",
 	"upstream":              "refused by the server that has the mail",
 	"unavailable":           "the login could not be completed",
 	"address":               "the user may not log in from this address",

@@ -319,6 +319,9 @@ func (a *Authenticator) reportRefusal(r request, reason string, err error) {
 		notAllowed("disabled", r.name, "login of a disabled user")
 	case a.lacksToken(r.name, err):
 		notAllowed("oauth", r.name, "login of a user without a working OAuth grant")
+	case mailbox.KindOf(err) == mailbox.NoPerm:
+		a.counters.errors.Add(1) // not as disabled: the password may be unchecked
+		a.refused.add(r.Credentials, r.remote, "not-authorized", err)
 	default:
 		a.counters.errors.Add(1)
 		a.refused.add(r.Credentials, r.remote, ReasonUnavailable, err)

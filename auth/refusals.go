@@ -13,8 +13,8 @@ import (
 type Refusal struct {
 	User    string     `json:"user"` // as the client has sent it; long names are cut off
 	Address netip.Addr `json:"address,omitzero"`
-	// Reason is a reason in docs/reference/logs.md, or "disabled", "expired", "throttled" or
-	// ReasonUnavailable.
+	// Reason is a reason in docs/reference/logs.md, or "disabled", "expired", "throttled",
+	// "oauth", "not-authorized" or ReasonUnavailable.
 	Reason string    `json:"reason"`
 	Count  int       `json:"count"`
 	Last   time.Time `json:"last"`

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -33,5 +34,15 @@ func TestRefusals(t *testing.T) {
 	want := []Refusal{{User: "al", Reason: "disabled", Count: 1}, {User: "al", Reason: "wrong-password", Count: 2}, {User: "nobody", Reason: "unknown-user", Count: 1}}
 	if len(got) != len(want) || got[0] != want[0] || got[1] != want[1] || got[2] != want[2] {
 		t.Errorf("%+v, want %+v", got, want)
+	}
+}
+
+// A user who may not act for another one must not appear as the victim of an outage.
+func TestRefusedIdentityIsNoOutage(t *testing.T) {
+	a, upstreams, _ := newUpstreamAuth(t, new(bytes.Buffer))
+	upstreams.err = errMayNotAct
+	_, err := a.LoginAs(t.Context(), testRemote, Credentials{User: "bob@far.example", Password: "one", Identity: "carol@far.example"})
+	if list := a.Refusals(); err == nil || len(list) != 1 || list[0].Reason != "not-authorized" {
+		t.Errorf("%v, %+v", err, list)
 	}
 }
