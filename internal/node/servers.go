@@ -83,6 +83,7 @@ func addReport(sum *admin.UpstreamServer, node string, report admin.UpstreamServ
 	sum.Users += report.Users
 	if len(report.Failing) > 0 {
 		sum.Failing = append(sum.Failing, node)
+		slices.Sort(sum.Failing) // the nodes answer in any order
 	}
 	for _, problem := range report.Problems {
 		problem.Node = node

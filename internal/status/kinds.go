@@ -203,7 +203,7 @@ var classes = []class{{
 }, {
 	kind: NodeNotReady, severity: Warning, section: "a-node-takes-no-new-clients",
 	impact: "Load balancers send its clients to other nodes.",
-	remedy: `After maintenance, end a drain with "imapd cluster drain --off".`,
+	remedy: `Remove the cause. If it is a drain, end it with "imapd cluster drain --off".`,
 }, {
 	kind: ClientsRefused, severity: Warning, section: "connections-are-refused",
 	impact: "Some clients cannot connect.",
