@@ -164,6 +164,9 @@ func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c C
 	}
 	name, err := a.o.Names.Normalize(c.User)
 	if err == nil && a.isUpstream(name) {
+		if c.Proof != nil { // checked locally, so the upstream has not seen c.Identity
+			return mailbox.User{}, errMayNotAct
+		}
 		return u, nil // the upstream has checked c.Identity
 	}
 	user, err := a.actFor(ctx, u, c.Identity)

@@ -146,3 +146,14 @@ func TestCredentialsSayNothing(t *testing.T) {
 		t.Error(s)
 	}
 }
+
+// TestIdentityWithCertificate: no upstream checks such a login, so its identity must not be ignored.
+func TestIdentityWithCertificate(t *testing.T) {
+	const bob = "bob@far.example"
+	a, _, store := newUpstreamAuth(t, new(bytes.Buffer))
+	store.users[bob] = mailbox.User{Name: bob, Account: mailbox.NewAccountID()}
+	c := Credentials{User: bob, Identity: "carol@far.example", Mechanism: "EXTERNAL", Proof: &Proof{certified: true}}
+	if u, err := a.LoginAs(t.Context(), testRemote, c); mailbox.KindOf(err) != mailbox.NoPerm {
+		t.Errorf("logged in as %q: %v", u.Name, err)
+	}
+}
