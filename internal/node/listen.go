@@ -67,10 +67,11 @@ func removeStale(ctx context.Context, path string) error {
 
 // listenFault returns the error of a listener, with advice for the administrator if there is any.
 func listenFault(l config.Listen, err error) error {
+	network, _ := l.Network()
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("%s (%s): another program listens there; stop it or give [[listen]] another address", l.Address, l.Protocol)
-	case errors.Is(err, fs.ErrPermission):
+	case errors.Is(err, fs.ErrPermission) && network != "unix":
 		return fmt.Errorf("%s (%s): not permitted; ports below 1024 need root or CAP_NET_BIND_SERVICE", l.Address, l.Protocol)
 	}
 	return fmt.Errorf("%s (%s): %w", l.Address, l.Protocol, err)

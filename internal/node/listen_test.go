@@ -50,3 +50,12 @@ func TestListenOnTakenPath(t *testing.T) {
 		t.Errorf("the file has %q", text)
 	}
 }
+
+func TestAdviceOnPortsIsOnlyForTCP(t *testing.T) {
+	for address, want := range map[string]bool{"127.0.0.1:24": true, "unix:/run/lmtp": false} {
+		err := listenFault(config.Listen{Address: address}, os.ErrPermission)
+		if strings.Contains(err.Error(), "ports below 1024") != want {
+			t.Error(err)
+		}
+	}
+}
