@@ -199,13 +199,7 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 	r.name = cmp.Or(r.name, u.Name) // the client may have sent only a token
 	switch {
 	case err == nil:
-		owner := cmp.Or(attempt.user, r.name)
-		if c.Identity == "" && u.Name != "" { // otherwise u may be the user for whom the client acts
-			owner = u.Name
-			a.owners.set(r.name, owner) // a source or a lookup may know aliases that the store does not
-		}
-		a.throttle.succeeded(attempt, owner, r.name)
-		a.counters.ok.Add(1)
+		a.recordSuccess(r, attempt, u.Name)
 		u.AppPasswords = nil // connections need only the password with which they logged in
 		return u, nil
 	case isWrong(err):
@@ -220,6 +214,19 @@ func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credenti
 		pause.Sleep(ctx, refusal.Wait) // if ctx ends, the login is refused all the same
 	}
 	return mailbox.User{}, err
+}
+
+// recordSuccess ends the attempt of a login that has opened the account of accountUser. The throttle
+// counts by the owner of the login name, which may be an alias.
+func (a *Authenticator) recordSuccess(r request, attempt *attempt, accountUser string) {
+	owner := cmp.Or(attempt.user, r.name) // as far as it was known before the login
+	ownAccount := r.Identity == ""
+	if ownAccount && accountUser != "" {
+		owner = accountUser
+		a.owners.set(r.name, owner) // a source or a lookup may know aliases that the store does not
+	}
+	a.throttle.succeeded(attempt, owner, r.name)
+	a.counters.ok.Add(1)
 }
 
 // awaitTurn waits until the throttle lets a login run. It counts and logs a login that may not.
@@ -263,8 +270,7 @@ func (a *Authenticator) checkUpstream(ctx context.Context, r request, verify Ver
 	if verify == nil {
 		verify = a.o.Upstreams.Verify
 	}
-	hasToken := r.Mechanism != ""
-	if !hasToken && a.isBridged(r.name) {
+	if !r.hasToken() && a.isBridged(r.name) {
 		return a.verifyBridged(ctx, r, verify)
 	}
 	u, err := verify(ctx, r.remote, r.name, r.Credentials)
@@ -273,11 +279,10 @@ func (a *Authenticator) checkUpstream(ctx context.Context, r request, verify Ver
 
 // checkLocal is check for a user of the store.
 func (a *Authenticator) checkLocal(ctx context.Context, r request) (mailbox.User, string, error) {
-	hasToken := r.Mechanism != ""
 	switch {
 	case r.Proof != nil: // SCRAM or a certificate
 		return a.verifyProof(ctx, r)
-	case hasToken: // never compare a token with a password
+	case r.hasToken(): // never compare a token with a password
 		return a.verifyToken(ctx, r)
 	}
 	u, reason, isAppPassword, err := a.verifyAppPassword(ctx, r)

@@ -15,7 +15,8 @@ type Credentials struct {
 	Identity string
 	User     string // as the client wrote it
 	Password string // from PLAIN, LOGIN and the command LOGIN
-	// Token and Mechanism are set for OAUTHBEARER and XOAUTH2. Password is empty then.
+	// Token and Mechanism are set for OAUTHBEARER and XOAUTH2. Password is empty then. A Proof has
+	// a Mechanism too.
 	Token, Mechanism string
 	Proof            *Proof // from SCRAM or EXTERNAL, instead of a password
 	// If Until is not nil, LoginAs sets it to the time when the connection must end because the
@@ -35,6 +36,8 @@ func (Credentials) String() string { return "(credentials)" }
 
 // GoString hides the content too.
 func (Credentials) GoString() string { return "auth.Credentials{}" }
+
+func (c *Credentials) hasToken() bool { return c.Mechanism != "" && c.Proof == nil }
 
 func (c *Credentials) secret() string {
 	if c.Proof != nil {

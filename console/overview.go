@@ -15,8 +15,8 @@ type overviewPage struct {
 	Figures []figure
 	Nodes   []Node
 	Silent  []string // names of the nodes that do not answer
-	Edges   [][]edge
-	Users   int64 // local ones; negative: the store does not tell
+	Edges   [][]edge // the links between all pairs of nodes
+	Users   int64    // local ones; negative: the store does not tell
 }
 
 // Summarize returns the status of all nodes. unanswered are the names of further nodes that did not
@@ -35,7 +35,7 @@ func Summarize(nodes []Node, unanswered []string, expiryWarning time.Duration) s
 	return status.Summarize(list, unanswered, now)
 }
 
-// facts returns the facts that also nodes without a Status tell.
+// facts returns the little that is known of a node that is too old to send a Status.
 func (n *Node) facts(now time.Time, expiryWarning time.Duration) *status.Facts {
 	f := &status.Facts{Time: now, Node: n.Name, NotReady: n.State}
 	f.Store.Trouble = n.Trouble
@@ -59,7 +59,7 @@ func (v *visit) overview() error {
 	page.Figures = figures(page.Status, nodes)
 	page.Users, err = v.userCount.get(v.r.Context(), v.o.Admin)
 	if err != nil {
-		page.Users = -1 // the page must still show why
+		page.Users = -1 // the page must still show the store's problem
 	}
 	return v.show("overview", "Overview", page)
 }

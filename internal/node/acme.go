@@ -45,8 +45,8 @@ func prepareACME(c *config.Config, log zerolog.Logger) error {
 	return nil
 }
 
-// newACME prepares the renewal of the certificate, if configured.
-func (s *Server) newACME(c *config.Config) error {
+// setUpACME prepares the renewal of the certificate, if configured.
+func (s *Server) setUpACME(c *config.Config) error {
 	if len(c.ACME.Domains) == 0 {
 		return nil
 	}

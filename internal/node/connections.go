@@ -30,7 +30,8 @@ type connections struct {
 const (
 	// connectionsPage is the largest number of connections in one reply. Such a reply has a few MB.
 	connectionsPage = 10_000
-	// maxChangeAge is the age from which LoggedOut ignores a change to a user.
+	// maxChangeAge is the age from which LoggedOut ignores a change to a user. Younger ones count,
+	// because the event may arrive before the question.
 	maxChangeAge = 5 * time.Second
 	// changeWait is how long LoggedOut waits for the event of a new change.
 	changeWait = time.Second
@@ -171,8 +172,8 @@ func (s *connections) answer(ctx context.Context, request []byte) ([]byte, error
 	return json.Marshal(reply)
 }
 
-// ask sends a request to a node, which may be this one, and returns the reply.
-func (s *connections) ask(ctx context.Context, node string, r connectionsRequest) (out connectionsReply, err error) {
+// askNode sends a request to a node, which may be this one, and returns the reply.
+func (s *connections) askNode(ctx context.Context, node string, r connectionsRequest) (out connectionsReply, err error) {
 	if s.member == nil || node == s.member.Peers().Self() {
 		return s.here(ctx, r)
 	}
@@ -202,7 +203,7 @@ func (s *connections) each(
 	askPages := func(node string) error {
 		page := r
 		for {
-			reply, err := s.ask(ctx, node, page)
+			reply, err := s.askNode(ctx, node, page)
 			if err != nil {
 				return err
 			}

@@ -102,7 +102,7 @@ func (n *Node) startGroups(c *config.Config) error {
 	}
 	n.createGroups(groups, c.Events.Lease)
 
-	// Before the groups: they would report waiting mail of a watched mailbox a second time.
+	// Before Serve: the groups would report waiting mail of a watched mailbox a second time.
 	if n.watches != nil {
 		n.watches.start()
 	}

@@ -70,7 +70,7 @@ func (s *connections) Loads(ctx context.Context) balance.Loads {
 
 // Release implements balance.Cluster.
 func (s *connections) Release(ctx context.Context, node string, n int) int {
-	reply, _ := s.ask(ctx, node, connectionsRequest{Action: releaseClients, Release: n}) // Loads logs silent nodes
+	reply, _ := s.askNode(ctx, node, connectionsRequest{Action: releaseClients, Release: n}) // Loads logs silent nodes
 	return reply.Ended
 }
 

@@ -135,8 +135,8 @@ func (s *Server) startBackgroundTasks(ctx context.Context, running *tasks) {
 	}
 }
 
-// shutDown ends all connections and tasks side by side. Those that have not ended after
-// server.shutdown_timeout are cut off. The context of the tasks has ended already.
+// shutDown ends all connections and tasks side by side. Connections are cut off after
+// server.shutdown_timeout. The tasks need no limit: their context has ended already.
 func (s *Server) shutDown(control *http.Server, running *tasks) {
 	s.stopping.Store(true)
 	notifySystemd("STOPPING=1")
@@ -165,7 +165,7 @@ func (s *Server) shutDown(control *http.Server, running *tasks) {
 	}
 	running.Wait() // LMTP has its own grace period for mail being delivered
 
-	// The monitor closes last, so that health checks report the shutdown until its end.
+	// Only now, so that health checks report the shutdown until the last client has gone.
 	if err := s.monitor.close(grace); err != nil {
 		s.log.Warn().Err(err).Msg("the admin listener did not stop in time")
 	}

@@ -67,7 +67,7 @@ func (s *Server) listen(ctx context.Context, c *config.Config) error {
 	var faults []error
 	faults = append(faults, s.monitor.listen(ctx, c.Admin))
 	faults = append(faults, s.listenHTTP(ctx, protocolAutoconfig, c.Autoconfig.Listen))
-	faults = append(faults, s.newACME(c)) // sets s.acme; Run opens its port
+	faults = append(faults, s.setUpACME(c)) // sets s.acme; Run opens its port
 	for _, l := range c.Listen {
 		faults = append(faults, s.listenMail(ctx, l))
 	}

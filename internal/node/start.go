@@ -40,6 +40,8 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 	}()
 
 	b := newBase(c, o.Log)
+	// The bus closes last, because the store publishes until its end. A handler that is still queued
+	// then gets errors from the store, as in an outage.
 	opened.add(b.bus.Close)
 
 	// Only later stages need the certificates and the token verifier, but a fault in their files

@@ -7,6 +7,10 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// A shared limit is divided, so that writers do not wait for each other (ADR 0034). Each account has
+// a part, and each of several databases a share. Triggers add up the accounts in quota_sums; the
+// view quota_faults has the differences between these sums and the accounts.
+//
 // The name of a shared quota begins with "@". So in this file, a user's name ends with the name of
 // a quota (SQL function right) only if it is the quota of the user's domain.
 
@@ -31,7 +35,7 @@ const (
 )
 
 const (
-	// sumRows is the number of rows in quota_sums from which on those of one quota are replaced by
+	// sumRows is the number of rows in quota_sums above which those of one quota are replaced by
 	// their sum.
 	sumRows = 100
 	// addUp replaces the rows of the quotas $1. The sums are right at any moment, even if two
@@ -54,6 +58,8 @@ func (t *tx) addUpSums() (more bool, err error) {
 }
 
 // sharedQuery reads shared quotas. A WHERE clause must follow.
+// An account without a shared quota has no part (NULL). Without calm_terms, the account's next
+// change is checked against all limits again.
 const sharedQuery = `SELECT q.name, q.storage_limit, q.messages_limit, q.mailboxes_limit,
 		q.each_storage, q.each_messages, q.each_mailboxes,
 		u.storage, u.messages, u.mailboxes, u.accounts
@@ -136,7 +142,7 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 		return err
 	}
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {
-		t.lockShared(name)
+		t.beginQuotaChange(name)
 		// Earlier versions do not add their changes to the usage of shared quotas. So they must no
 		// longer use this database.
 		t.Exec(`UPDATE compatibility SET since = greatest(since, $1)`, sharedSince)
@@ -148,6 +154,7 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 			FROM users u
 			WHERE u.account = a.account AND right(u.name, length($1)) = $1
 				AND NOT coalesce(a.quotas @> ARRAY[$1], false)`, name)
+		// New members are locked only here, out of order. After a deadlock, commitGroup retries.
 		if err := t.changeMembers(op, joinShared, name, c.Add); err != nil {
 			return err
 		}
@@ -157,7 +164,8 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 		t.Exec(freeParts+`WHERE quotas @> ARRAY[$1]`, name)
 		t.Exec(copyEach, name)
 		t.Exec(correctSums)
-		if t.s.o.RaiseShare != nil {
+		sharded := t.s.o.RaiseShare != nil
+		if sharded {
 			t.Exec(setShare, name)
 		}
 		return nil
@@ -200,16 +208,19 @@ const copyEach = `UPDATE accounts a
 const sharedSince = 10
 
 // freeParts takes back the unused parts of shared limits from accounts. A WHERE clause must follow.
+// An account without a shared quota has no part (NULL). Without calm_terms, the account's next
+// change is checked against all limits again.
 const freeParts = `UPDATE accounts SET calm_terms = NULL,
 	part_storage = CASE WHEN EXISTS (SELECT FROM shared_quotas q WHERE q.name = ANY(quotas)) THEN storage END,
 	part_messages = CASE WHEN EXISTS (SELECT FROM shared_quotas q WHERE q.name = ANY(quotas)) THEN messages END `
 
-// lockShared locks all accounts to which a shared quota applies, in the order of their numbers.
-// Until the commit, no other transaction can change shared quotas or add users to the domain.
-func (t *tx) lockShared(name string) {
+// beginQuotaChange locks all accounts to which a shared quota applies, in the order of their
+// numbers. Until the commit, no other transaction can change shared quotas or add users to the
+// domain. It also suspends the trigger sum_usage, so the caller must run correctSums.
+func (t *tx) beginQuotaChange(name string) {
 	t.Exec(lockSums)
 	t.Exec(`SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, name)
-	t.Exec(`SELECT set_config('starling.sums', 'later', true)`) // the caller runs correctSums
+	t.Exec(`SELECT set_config('starling.sums', 'later', true)`)
 	t.Exec(`SELECT 1 FROM accounts a
 		WHERE a.quotas @> ARRAY[$1] OR a.account IN (SELECT account FROM users WHERE right(name, length($1)) = $1)
 		ORDER BY a.account FOR UPDATE OF a`, name)
@@ -219,7 +230,7 @@ func (t *tx) lockShared(name string) {
 func (s *Store) RemoveSharedQuota(ctx context.Context, name string) error {
 	const op = "remove quota"
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {
-		t.lockShared(name)
+		t.beginQuotaChange(name)
 		if err := t.require(refuse(mailbox.NonExistent, op, "no such shared quota"),
 			`DELETE FROM shared_quotas WHERE name = $1 RETURNING true`, name); err != nil {
 			return err

@@ -12,9 +12,9 @@ import (
 
 // These methods pass a request to the shard that has the account or the mailbox.
 
-// from returns the result of f for the shard that has the account. The rules for f are the same as
-// for the method on.
-func from[T any](
+// fromAccount returns the result of f for the shard that has the account. The rules for f are the
+// same as for the method on.
+func fromAccount[T any](
 	ctx context.Context, s *Store, op string, account mailbox.AccountID, f func(*postgres.Store) (T, error),
 ) (v T, err error) {
 	err = s.on(ctx, op, account, func(p *postgres.Store) (err error) {
@@ -24,7 +24,7 @@ func from[T any](
 	return v, err
 }
 
-// fromBox does the same as from, for the account of a mailbox.
+// fromBox does the same as fromAccount, for the account of a mailbox.
 func fromBox[T any](
 	ctx context.Context, s *Store, op string, box mailbox.ID, f func(*postgres.Store) (T, error),
 ) (v T, err error) {
@@ -32,7 +32,7 @@ func fromBox[T any](
 	if err != nil {
 		return v, err
 	}
-	return from(ctx, s, op, account, f)
+	return fromAccount(ctx, s, op, account, f)
 }
 
 // fromBoth does the same as fromBox, for two mailboxes of one account. It refuses mailboxes of
@@ -51,13 +51,13 @@ func fromBoth[T any](
 	if err != nil {
 		return v, err
 	}
-	return from(ctx, s, op, account, f)
+	return fromAccount(ctx, s, op, account, f)
 }
 
 // Mailboxes
 
 func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
-	list, err := from(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+	list, err := fromAccount(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
 		return p.List(ctx, account)
 	})
 	s.routes.addBoxes(list...)
@@ -65,7 +65,7 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstor
 }
 
 func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name string) (mailstore.Info, error) {
-	info, err := from(ctx, s, "find mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
+	info, err := fromAccount(ctx, s, "find mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
 		return p.Lookup(ctx, account, name)
 	})
 	s.routes.addBoxes(info)
@@ -75,7 +75,7 @@ func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name stri
 func (s *Store) Create(
 	ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr,
 ) (mailstore.Info, error) {
-	info, err := from(ctx, s, "create mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
+	info, err := fromAccount(ctx, s, "create mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
 		return p.Create(ctx, account, name, use)
 	})
 	s.routes.addBoxes(info)
@@ -141,7 +141,7 @@ func (s *Store) Unseen(ctx context.Context, box mailbox.ID, guest mailbox.Accoun
 }
 
 func (s *Store) Annotations(ctx context.Context, account mailbox.AccountID) ([]mailbox.Annotation, error) {
-	return from(ctx, s, "read annotations", account, func(p *postgres.Store) ([]mailbox.Annotation, error) {
+	return fromAccount(ctx, s, "read annotations", account, func(p *postgres.Store) ([]mailbox.Annotation, error) {
 		return p.Annotations(ctx, account)
 	})
 }
@@ -203,7 +203,7 @@ func (s *Store) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailsto
 // Kept messages
 
 func (s *Store) KeptMailboxes(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
-	return from(ctx, s, "list deleted messages", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+	return fromAccount(ctx, s, "list deleted messages", account, func(p *postgres.Store) ([]mailstore.Info, error) {
 		return p.KeptMailboxes(ctx, account)
 	})
 }
@@ -273,7 +273,7 @@ func (s *Store) Unindexed(
 // Users
 
 func (s *Store) Quota(ctx context.Context, account mailbox.AccountID) (mailbox.Quota, error) {
-	return from(ctx, s, "read quota", account, func(p *postgres.Store) (mailbox.Quota, error) {
+	return fromAccount(ctx, s, "read quota", account, func(p *postgres.Store) (mailbox.Quota, error) {
 		return p.Quota(ctx, account)
 	})
 }
@@ -295,13 +295,13 @@ func (s *Store) RecountQuota(
 }
 
 func (s *Store) URLKeys(ctx context.Context, account mailbox.AccountID) ([]byte, error) {
-	return from(ctx, s, "read URL keys", account, func(p *postgres.Store) ([]byte, error) {
+	return fromAccount(ctx, s, "read URL keys", account, func(p *postgres.Store) ([]byte, error) {
 		return p.URLKeys(ctx, account)
 	})
 }
 
 func (s *Store) ReplaceURLKeys(ctx context.Context, account mailbox.AccountID, old, renewed []byte) ([]byte, error) {
-	return from(ctx, s, "replace URL keys", account, func(p *postgres.Store) ([]byte, error) {
+	return fromAccount(ctx, s, "replace URL keys", account, func(p *postgres.Store) ([]byte, error) {
 		return p.ReplaceURLKeys(ctx, account, old, renewed)
 	})
 }

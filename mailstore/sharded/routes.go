@@ -23,7 +23,7 @@ func newRoutes(limit int) routes {
 	}
 }
 
-// addBoxes caches the accounts of the mailboxes.
+// addBoxes caches the accounts of the mailboxes. It ignores the zero Info of a failed request.
 func (r *routes) addBoxes(list ...mailstore.Info) {
 	for _, i := range list {
 		if _, known := r.boxes.get(i.ID); !known && !i.ID.IsZero() {
