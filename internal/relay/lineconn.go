@@ -121,7 +121,7 @@ func IsServerFailure(err error) bool {
 
 var (
 	// ErrTurnedAway is wrapped by the error for a server whose greeting refuses the connection.
-	ErrTurnedAway = errors.New("the server accepts no connection")
+	ErrTurnedAway = errors.New("the server's greeting is a refusal, or of another protocol")
 	// ErrVerification is wrapped by the error of Target.Verify, which says nothing about the server.
 	ErrVerification = errors.New("cannot verify the credentials")
 )
