@@ -62,6 +62,9 @@ func NewSQL(o SQLOptions) (s *SQL, err error) {
 	s.db.SetMaxOpenConns(o.Connections)
 	s.db.SetMaxIdleConns(o.Connections)
 	s.db.SetConnMaxIdleTime(maxIdle)
+	if isSQLite {
+		s.db.SetConnMaxLifetime(reopenAfter)
+	}
 	s.query, s.parts = parameterize(o.Query, marker)
 	if !slices.Contains(s.parts, "{user}") && !slices.Contains(s.parts, "{local}") {
 		err := errors.New("query: contains neither {user} nor {local}, so it is the same for all users")

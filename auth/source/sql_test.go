@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/auth"
@@ -186,4 +187,26 @@ func TestBadSQL(t *testing.T) {
 	if _, err := os.Stat(missing); err == nil {
 		t.Error("the missing file was created")
 	}
+}
+
+// TestReplacedSQLiteFile: deployment tools replace a file by renaming another one.
+func TestReplacedSQLiteFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "users.db")
+	synctest.Test(t, func(t *testing.T) {
+		s := newSQL(t, "sqlite:"+file, "SELECT name AS user FROM users WHERE name = {user}")
+		for _, user := range []string{"alice", "bob"} {
+			db, err := sql.Open("sqlite", "file:"+file+".new")
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = db.Exec("CREATE TABLE users AS SELECT ? AS name", user)
+			if err := errors.Join(err, db.Close(), os.Rename(file+".new", file)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(2 * reopenAfter)
+			if _, err := s.Lookup(t.Context(), user); err != nil {
+				t.Errorf("%s: %v", user, err)
+			}
+		}
+	})
 }

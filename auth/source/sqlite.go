@@ -15,6 +15,10 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 )
 
+// reopenAfter is the lifetime of a connection. An open one keeps reading the old file after a tool
+// such as rsync has replaced it, so only the queries of a burst share a connection.
+const reopenAfter = 10 * time.Millisecond
+
 // A sqliteFile is a database of SQLite that other programs write.
 type sqliteFile struct {
 	path    string
