@@ -8,10 +8,10 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/starling-mail/starling/internal/backoff"
+	"github.com/starling-mail/starling/internal/health"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -33,7 +33,7 @@ type user struct {
 	granted  bool          // callers may use the server; implies wanted and a majority in votes
 
 	holds     int            // number of Holds that are not released; at 0 the user is not in core.users
-	connected bool           // a login or a delivery has reached the server; counted in server.connected
+	connected bool           // a login or a delivery has reached the server
 	leaving   bool           // no further Hold is given: leave or lost is closed
 	err       error          // why lost is closed; set once, before that
 	settled   chan struct{}  // closed when the user is granted or gone; nil if nobody waits for it
@@ -65,9 +65,12 @@ func (u *user) settle() {
 
 // A Hold is the right to connect a user to a server.
 type Hold struct {
-	d       *Director
-	u       *user
-	release sync.Once
+	d *Director
+	u *user
+
+	// Guarded by Director.mu.
+	relayed  bool // counted in server.relayed
+	released bool
 }
 
 // Address returns the server.
@@ -99,35 +102,38 @@ func (h *Hold) Held() error {
 	}
 }
 
-// Connected reports that the user has an established session. Such a user stays on a full server,
-// while one who still waits for the server gets another.
-func (h *Hold) Connected() {
+// Connected reports that the user has an established session with a service. Such a user stays on a
+// full server, while one who still waits for the server gets another.
+func (h *Hold) Connected(service health.Service) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
 	for u := h.u; u != nil; u = u.domain {
-		if u.holds > 0 && !u.connected {
-			u.connected = true
-			u.server.connected++
-		}
+		u.connected = true
+	}
+	if service != health.IMAP && !h.relayed && !h.released {
+		h.relayed = true
+		h.u.server.relayed++
 	}
 }
 
 // Release gives the right back. The caller has ended all its connections to the server.
 func (h *Hold) Release() {
-	h.release.Do(func() {
-		h.d.mu.Lock()
-		defer h.d.mu.Unlock()
-		h.d.release(h.u)
-	})
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	if h.released {
+		return
+	}
+	h.released = true
+	if h.relayed {
+		h.u.server.relayed--
+	}
+	h.d.release(h.u)
 }
 
 func (d *Director) release(u *user) {
 	u.holds--
 	if u.holds > 0 {
 		return
-	}
-	if u.connected {
-		u.server.connected--
 	}
 	delete(d.users, u.key)
 	d.withdraw(u)

@@ -49,7 +49,7 @@ type server struct {
 
 	probe     Probe
 	probes    map[health.Service]chan struct{} // those in progress; each is closed at its end
-	connected int                              // users and domains that are connected
+	relayed   int                              // Holds with a session of another service than IMAP
 	statuses  []health.Status                  // at the last assessment; never changed in place
 	observed  condition                        // according to statuses
 	condition condition                        // observed, or a worse one that another node reports
@@ -70,6 +70,12 @@ func (d *Director) newServer(pool, address string) *server {
 }
 
 func (s *server) dead() bool { return s.condition == dead }
+
+// hasSessions reports whether this node has established sessions on the server. A Hold for IMAP does
+// not show that: it outlasts the idle connections that are closed while a greeting is late.
+func (s *server) hasSessions() bool {
+	return s.relayed > 0 || s.health.HasSessions()
+}
 
 // status returns the status of a service at the last assessment.
 func (s *server) status(service health.Service) health.Status {
@@ -122,7 +128,7 @@ func (d *Director) watchServer(ctx context.Context, s *server) {
 // and acts on a change. d.mu is held.
 func (d *Director) assess(s *server) {
 	peers := d.reportsOn(s)
-	statuses := s.health.Statuses(s.connected > 0 || peers.serving)
+	statuses := s.health.Statuses(s.hasSessions() || peers.serving)
 	d.logStatuses(s, statuses)
 	observed := healthy
 	for _, status := range statuses {

@@ -74,7 +74,8 @@ func (d *Director) failFor(service health.Service, address string) {
 // connect returns the hold of a user with an established session.
 func connect(t *testing.T, d *Director, name string) *Hold {
 	h := d.mustHold(t, name)
-	h.Connected()
+	h.Connected(health.IMAP)
+	d.healthOf(h.Address()).NewSession().LoggedIn(name)
 	releaseOnDemand(t, h)
 	return h
 }
@@ -135,13 +136,45 @@ func TestFullServer(t *testing.T) {
 	})
 }
 
+// TestSilentServerWithoutSessions: a server that does not greet is full only until its last session
+// ends. Then a user whose idle IMAP connections were closed must not go on waiting for it.
+func TestSilentServerWithoutSessions(t *testing.T) {
+	for _, service := range []health.Service{health.IMAP, health.POP3} {
+		withProbes(t, func(t *testing.T, nodes []*Director, script *probeScript) {
+			d := nodes[0]
+			ada := d.mustHold(t, "ada")
+			ada.Connected(health.IMAP)
+
+			last := d.mustHold(t, "ada")
+			last.Connected(service)
+			session := d.healthOf(ada.Address()).NewSession()
+			if service == health.IMAP {
+				session.LoggedIn("ada")
+			}
+			script.set(health.IMAP, ada.Address(), resultBusy)
+			time.Sleep(time.Minute)
+			if mustLeave(ada) {
+				t.Errorf("with a session of %s: %v", service, ada.Held())
+			}
+
+			session.Close()
+			last.Release()
+			last.Connected(service) // too late to count
+			time.Sleep(2 * time.Second)
+			if ada.Held() != errUnreachable {
+				t.Errorf("after the session of %s: %v", service, ada.Held())
+			}
+		})
+	}
+}
+
 // TestFailingServer: users leave on all nodes, although only one has seen the failures. They may finish
 // their commands, and the server is used again after a success.
 func TestFailingServer(t *testing.T) {
 	for _, service := range []health.Service{health.IMAP, health.Commands, health.LMTP} {
 		withProbes(t, func(t *testing.T, nodes []*Director, _ *probeScript) {
 			ada := nodes[1].mustHold(t, "ada")
-			ada.Connected()
+			ada.Connected(health.IMAP)
 			nodes[0].failFor(service, ada.Address())
 			if !mustLeave(ada) || ada.Held() != nil || newUsersOn(t, nodes[2], ada.Address()) > 0 {
 				t.Errorf("%s fails: the user stays, has no time to leave (%v), or new users come", service, ada.Held())

@@ -128,7 +128,7 @@ func (r *report) describe(s *server) {
 	if s.reachable() {
 		r.Reachable = append(r.Reachable, s.hash)
 	}
-	if s.connected > 0 && !s.dead() {
+	if s.hasSessions() && !s.dead() {
 		r.Serving = append(r.Serving, s.hash)
 	}
 	switch s.observed {

@@ -24,6 +24,13 @@ type Session struct {
 // NewSession returns a Session for a new connection.
 func (s *Server) NewSession() *Session { return &Session{server: s} }
 
+// HasSessions reports whether any Session is established.
+func (s *Server) HasSessions() bool {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	return len(s.sessions) > 0
+}
+
 // LoggedIn reports that the session is established. Close must follow, unless it came first.
 func (c *Session) LoggedIn(account string) {
 	s := c.server

@@ -136,7 +136,7 @@ func (p *Proxy) observeDelivery(ctx context.Context, r *Route, route *lmtp.Route
 	route.Greeted = func(err error) {
 		reportGreeting(server, health.LMTP, account, err)
 	}
-	route.Began = r.connected
+	route.Began = func() { r.connected(protocolLMTP) }
 	route.Result = func(err error) {
 		server.Served(health.LMTP, account, deliveryResult(err))
 	}

@@ -92,9 +92,9 @@ func (r *Route) Release() {
 }
 
 // connected reports that the user has an established session on the route.
-func (r *Route) connected() {
+func (r *Route) connected(protocol string) {
 	if r.hold != nil {
-		r.hold.Connected()
+		r.hold.Connected(healthServices[protocol])
 	}
 }
 
@@ -122,7 +122,7 @@ func (p *Proxy) follow(ctx context.Context, l Login, connect func(*Route) error)
 	if err != nil {
 		return nil, err
 	}
-	r.connected()
+	r.connected(l.Protocol)
 	p.named.add(r, l.Protocol)
 	return r, nil
 }
