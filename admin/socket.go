@@ -78,8 +78,10 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 // refuseRedirect keeps a request from becoming another operation. The server redirects only paths
 // that it has cleaned: DELETE /v1/users/ada/devices/.. would remove the user.
 func refuseRedirect(*http.Request, []*http.Request) error {
-	return &mailbox.Error{Kind: mailbox.Cannot, Op: "check arguments", Text: `a name or ID is empty, "." or ".."`}
+	return errNoName
 }
+
+var errNoName = &mailbox.Error{Kind: mailbox.Cannot, Op: "check arguments", Text: `a name or ID is empty, "." or ".."`}
 
 // A server is a running server, as a Client sees it.
 type server struct {
@@ -95,7 +97,11 @@ func (s *server) send(ctx context.Context, operation any) (*http.Response, error
 	if err != nil {
 		return nil, err
 	}
-	return s.do(ctx, method, h.path(operation), "application/json", bytes.NewReader(b))
+	path := h.path(operation)
+	if strings.HasSuffix(path, "/") { // the server would not know such a route
+		return nil, errNoName
+	}
+	return s.do(ctx, method, path, "application/json", bytes.NewReader(b))
 }
 
 // do sends a request and returns the response. If the server reports a failure, do returns it as an
