@@ -142,13 +142,18 @@ func (d *LDAP) usesProtocol() bool { return strings.Contains(d.o.Filter, "{proto
 
 // Close implements Backend.
 func (d *LDAP) Close() error {
+	d.closeIdle()
+	return nil
+}
+
+// closeIdle closes the connections that are not in use.
+func (d *LDAP) closeIdle() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, c := range d.idle {
 		c.Close() // the connection may be broken already
 	}
 	d.idle = nil
-	return nil
 }
 
 // bindForSearch binds with the credentials for searches, unless c is bound with them already.

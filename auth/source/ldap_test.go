@@ -13,6 +13,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-ldap/ldap/v3"
@@ -318,6 +319,29 @@ func TestBusyLDAP(t *testing.T) {
 		ln.Close()
 		<-served
 	}
+}
+
+// TestSilentLDAPConnections: after a timeout on a kept connection, no login waits for the others.
+func TestSilentLDAPConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newLDAP(t, LDAPOptions{URLs: []string{"ldap://127.0.0.1"}, Filter: "(mail={user})"})
+		for range 3 {
+			client, server := net.Pipe()
+			go io.Copy(io.Discard, server)
+			s := &socket{Conn: client}
+			c := &ldapConn{Conn: ldap.NewConn(s, false), socket: s, boundForSearch: true, used: time.Now()}
+			c.Start()
+			d.idle = append(d.idle, c)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if _, err := d.Lookup(ctx, "alice"); !isBroken(err) {
+			t.Errorf("got %v, want a broken connection", err)
+		}
+		if len(d.idle) != 0 {
+			t.Errorf("%d connections are kept, want 0", len(d.idle))
+		}
+	})
 }
 
 // TestBadLDAPTemplates: a filter or DN that cannot work is refused at the start.

@@ -50,7 +50,11 @@ func (d *LDAP) use(ctx context.Context, ask func(*ldapConn) error) error {
 	if c := d.kept(); c != nil {
 		turn, cancel := share(ctx, n)
 		err := d.try(turn, c, ask)
+		timedOut := errors.Is(turn.Err(), context.DeadlineExceeded)
 		cancel()
+		if timedOut {
+			d.closeIdle() // a firewall may have forgotten them too, and each would cost a login
+		}
 		if !isBroken(err) || ctx.Err() != nil {
 			return err
 		}
