@@ -69,3 +69,35 @@ func TestRestoreUserFromDamagedBackup(t *testing.T) {
 		t.Errorf("the user has the UIDs %s; disabled: %v", uids, u.Disabled)
 	}
 }
+
+// TestRestoreUserSharedQuotas: a restored user returns to the shared quotas that still exist.
+func TestRestoreUserSharedQuotas(t *testing.T) {
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	backup := newService(t).Store
+	u, err := backup.AddUser(ctx, mailbox.User{Name: "ada"}, nil)
+	must(err)
+	add := mailbox.SharedQuotaChange{Add: []mailbox.AccountID{u.Account}}
+	must(backup.SetSharedQuota(ctx, "@family", add))
+	must(backup.SetSharedQuota(ctx, "@removed", add))
+	must(backup.SetSharedQuota(ctx, "@others", mailbox.SharedQuotaChange{}))
+
+	s := newService(t)
+	must(s.Store.SetSharedQuota(ctx, "@family", mailbox.SharedQuotaChange{}))
+	must(s.Store.SetSharedQuota(ctx, "@others", mailbox.SharedQuotaChange{}))
+	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return damagedBackup{backup}, nil }
+	_, err = Do(ctx, s, RestoreUserFrom{Folder: "/backup", User: "ada"})
+	must(err)
+	u, err = s.Store.User(ctx, "ada")
+	must(err)
+	quotas, err := s.Store.SharedQuotasOf(ctx, u.Account)
+	must(err)
+	if len(quotas) != 1 || quotas[0].Name != "@family" {
+		t.Errorf("the user has the shared quotas %+v, want only @family", quotas)
+	}
+}

@@ -91,7 +91,7 @@ func (r *userRestorer) run(ctx context.Context) error {
 	if err := r.to.SetQuota(ctx, r.new.Account, &mailbox.Unlimited); err != nil { // the account may have been over its quota
 		return err
 	}
-	for _, step := range []func(context.Context) error{r.mail, r.annotations, r.rights} {
+	for _, step := range []func(context.Context) error{r.mail, r.annotations, r.rights, r.sharedQuotas} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -226,6 +226,33 @@ func (r *userRestorer) rights(ctx context.Context) error {
 			if err := r.to.ChangeMembers(ctx, m.Group, []mailbox.AccountID{r.new.Account}, nil); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+// sharedQuotas adds the user to the same shared quotas as in the backup, if they still exist. It
+// must follow the mail, which a full quota would refuse.
+func (r *userRestorer) sharedQuotas(ctx context.Context) error {
+	old, err := r.from.SharedQuotaList(ctx)
+	if err != nil {
+		return err
+	}
+	for _, q := range old {
+		if !slices.Contains(q.Added, r.old.Name) {
+			continue
+		}
+		current, err := r.to.SharedQuotaList(ctx)
+		if err != nil {
+			return err
+		}
+		exists := slices.ContainsFunc(current, func(c mailbox.SharedQuota) bool { return c.Name == q.Name })
+		if !exists {
+			continue
+		}
+		change := mailbox.SharedQuotaChange{Add: []mailbox.AccountID{r.new.Account}}
+		if err := r.to.SetSharedQuota(ctx, q.Name, change); err != nil {
+			return err
 		}
 	}
 	return nil
