@@ -21,7 +21,6 @@ type link struct {
 	rewrite func(string) string // changes responses; nil: none
 	last    string              // the server goes down after a response with this text
 	down    bool
-	sent    []byte // all commands
 }
 
 var errDown = errors.New("the server is down")
@@ -56,7 +55,6 @@ type linkConn struct {
 func (c *linkConn) Write(p []byte) (int, error) {
 	c.link.mu.Lock()
 	delay, down := c.link.delay, c.link.down
-	c.link.sent = append(c.link.sent, p...)
 	c.link.mu.Unlock()
 	if down {
 		return 0, errDown
@@ -154,21 +152,6 @@ func TestAcknowledgedCreateGetsOK(t *testing.T) {
 			l.rewrite = func(responses string) string { return strings.SplitAfter(responses, "CREATE completed\r\n")[0] }
 		})
 		c.ok("CREATE Work")
-	})
-}
-
-// TestCreateKeepsTrailingDelimiter: a server with mbox files needs it to create a parent.
-func TestCreateKeepsTrailingDelimiter(t *testing.T) {
-	behindLink(t, func(s *site, l *link) {
-		c := s.client(0, "secret")
-		for _, command := range []string{"CREATE Work/", "CREATE Work/Bills"} {
-			c.ok(command)
-			var sent string
-			l.set(func() { sent = strings.ReplaceAll(string(l.sent), `"`, "") })
-			if !strings.Contains(sent, command+"\r\n") {
-				t.Errorf("the server has not received %q:\n%s", command, sent)
-			}
-		}
 	})
 }
 

@@ -293,9 +293,6 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	create := conn.Create{Mailbox: acc.serverName(name), Use: use}
 	st := conn.Status{Mailbox: create.Mailbox, Items: acc.statusItems()}
-	if mailstore.HasParentHint(ctx) && name != mailbox.Inbox {
-		create.Mailbox += acc.delimiter // with mbox files, only such a name can have children
-	}
 	sent := false
 	err = acc.changeNames(ctx, op, atMostOnce, func() []conn.Command {
 		sent = true
