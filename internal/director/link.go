@@ -51,6 +51,9 @@ func (d *Director) runLink(ctx context.Context, l *link) {
 
 // sleep waits for the time, for a value from wake or for the end of ctx.
 func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+	if d <= 0 {
+		return // in a synctest bubble, timers that are already due can crash the race detector
+	}
 	select {
 	case <-ctx.Done():
 	case <-wake:

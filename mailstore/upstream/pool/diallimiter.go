@@ -72,9 +72,13 @@ func (g *dialLimiter) awaitProbe(ctx context.Context) {
 	if p == nil {
 		return
 	}
+	left := probeWait - time.Since(p.began)
+	if left <= 0 {
+		return
+	}
 	select {
 	case <-p.done:
-	case <-time.After(probeWait - time.Since(p.began)):
+	case <-time.After(left):
 	case <-ctx.Done():
 	}
 }
