@@ -108,7 +108,7 @@ func (ix *Indexer) handle(ctx context.Context, d durable.Delivery) error {
 	return gone(ix.run(ctx, u))
 }
 
-// keeps reports whether the Store has the mailboxes of a source. Other sources are upstreams.
+// keeps reports whether the Store has the mailboxes of a source. Other sources are backends.
 func (ix *Indexer) keeps(source string) bool {
 	return slices.ContainsFunc(ix.o.Store.GroupSources(), func(s mailstore.GroupSource) bool { return s.Name == source })
 }

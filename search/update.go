@@ -77,52 +77,6 @@ func (u *update) step(ctx context.Context) (more bool, err error) {
 	return change.Done+1 < x.UIDNext, nil
 }
 
-// renew replaces the blocks with messages above u.done, until a new block is full. It adds the
-// messages up to Index.Done that are in no block.
-func (u *update) renew(ctx context.Context) (more bool, err error) {
-	next := u.done + 1
-	x, err := u.store.Index(ctx, u.box)
-	if err != nil {
-		return false, err
-	}
-	old := slices.DeleteFunc(heads(&x), func(s stored) bool { return s.Last() < next })
-	fresh := []*block.Block{new(block.Block)}
-	change := mailstore.IndexChange{Version: x.Version, Done: x.Done}
-	for next <= x.Done && !fresh[0].Full() {
-		last := x.Done
-		if len(old) > 0 {
-			next, last = min(next, old[0].First()), old[0].Last()
-			change.Remove = append(change.Remove, old[0].id)
-			old = old[1:]
-		}
-		for next <= last {
-			b := fresh[len(fresh)-1]
-			if b.Full() {
-				b = new(block.Block)
-				fresh = append(fresh, b)
-			}
-			done, err := u.read(ctx, b, next, last)
-			if err != nil {
-				return false, err
-			}
-			next = done + 1
-		}
-	}
-	n := 0
-	for _, b := range fresh {
-		addBlock(&change, b)
-		n += b.Messages()
-	}
-	if len(change.Add)+len(change.Remove) > 0 {
-		if err := u.store.ChangeIndex(ctx, u.box, change); err != nil {
-			return false, err
-		}
-	}
-	u.report(n)
-	u.done = next - 1
-	return next <= x.Done, nil
-}
-
 // A stored is a block of an index, with its head.
 type stored struct {
 	id int64
@@ -255,24 +209,6 @@ func load(ctx context.Context, indexes mailstore.Indexes, box mailbox.ID, s stor
 		return nil, err
 	}
 	return s.Load(func(n int) ([]byte, error) { return parts[n], nil })
-}
-
-// reset removes the whole index of a mailbox, so that it is rebuilt.
-func reset(ctx context.Context, indexes mailstore.Indexes, box mailbox.ID) error {
-	for failed := 0; ; failed++ {
-		x, err := indexes.Index(ctx, box)
-		if err != nil {
-			return err
-		}
-		change := mailstore.IndexChange{Version: x.Version}
-		for _, b := range x.Blocks {
-			change.Remove = append(change.Remove, b.ID)
-		}
-		err = indexes.ChangeIndex(ctx, box, change)
-		if mailbox.KindOf(err) != mailbox.InUse || failed == conflicts {
-			return err
-		}
-	}
 }
 
 // retry indexes those messages of uids that could not be read before.

@@ -59,7 +59,7 @@ func (x *Index) handle(ctx context.Context, d durable.Delivery) error {
 	return nil
 }
 
-// keeps reports whether the store has the mailboxes of a source. Other sources are upstreams.
+// keeps reports whether the store has the mailboxes of a source. Other sources are backends.
 func (x *Index) keeps(source string) bool {
 	return slices.ContainsFunc(x.o.Store.GroupSources(), func(s mailstore.GroupSource) bool { return s.Name == source })
 }
