@@ -65,8 +65,8 @@ func (s *removals) remove(n int) {
 	slices.Sort(*s)
 }
 
-// timing matches the duration at the end of Dovecot's texts.
-var timing = regexp.MustCompile(` \(\d+\.\d+( \+ \d+\.\d+)* secs\)`)
+// timing matches the duration at the end of Dovecot's and Cyrus's texts.
+var timing = regexp.MustCompile(` \(\d+\.\d+( \+ \d+\.\d+)* secs?\)`)
 
 // factsOf returns the facts in one response.
 func (a *account) factsOf(r string) []string {
