@@ -12,16 +12,24 @@ import (
 // Within calls f until it returns true. The test fails after the time limit.
 func Within(t *testing.T, limit time.Duration, what string, f func() bool) {
 	t.Helper()
-	end := time.After(limit)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !f() {
-		select {
-		case <-tick.C:
-		case <-end:
+	end := time.Now().Add(limit)
+	for {
+		begun := time.Now()
+		if f() {
+			return
+		}
+		if begun.After(end) {
 			t.Fatalf("not within %v: %s", limit, what)
 		}
+		time.Sleep(pauseAfterPoll(time.Since(begun)))
 	}
+}
+
+// pauseAfterPoll is longer after a slow poll, such as a command of imapd. Otherwise waiting tests
+// would keep the processors busy.
+func pauseAfterPoll(took time.Duration) time.Duration {
+	const shortest, longest = 20 * time.Millisecond, time.Second
+	return min(max(4*took, shortest), longest)
 }
 
 // Started stops a server at the end of the test. If the server is not installed, the test is

@@ -3,9 +3,9 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -14,6 +14,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/starling-mail/starling/e2e/testhost"
 )
 
 // Binary is the path of the tested imapd, built by Main.
@@ -36,12 +38,8 @@ var buildRacing = sync.OnceValues(func() (string, error) {
 		return Binary, nil
 	}
 	path := Binary + "-race"
-	build := exec.Command("go", "build", "-race", "-gcflags=modernc.org/sqlite/lib=-race=false", "-o", path,
-		"github.com/starling-mail/starling/cmd/imapd")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build imapd: %w\n%s", err, out)
-	}
-	return path, nil
+	imapd := testhost.Program{Package: testhost.Imapd, Flags: []string{"-race", "-gcflags=modernc.org/sqlite/lib=-race=false"}}
+	return path, imapd.Build(context.Background(), path)
 })
 
 // WatchMails, if not 0, is the size of TestWatchFaults.
@@ -67,9 +65,9 @@ func Main(m *testing.M) {
 		os.Exit(1)
 	}
 	Binary = filepath.Join(dir, "imapd")
-	build := exec.Command("go", "build", "-o", Binary, "github.com/starling-mail/starling/cmd/imapd")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build imapd: %v\n%s", err, out)
+	imapd := testhost.Program{Package: testhost.Imapd}
+	if err := imapd.Build(context.Background(), Binary); err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	os.Setenv("GORACE", "halt_on_error=1 atexit_sleep_ms=0") // for racingBinary

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/starling-mail/starling/e2e/testhost"
 )
 
 // Releases are the commits that count as released, see CONTRIBUTING.md.
@@ -25,11 +27,13 @@ func BuildRelease(t *testing.T, commit string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
-	dir := ReleasedSource(t, commit)
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", path, "./cmd/imapd") // -trimpath: the build cache works in any folder
-	build.Dir = dir
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", commit, err, out)
+	imapd := testhost.Program{
+		Package: testhost.Imapd,
+		Source:  ReleasedSource(t, commit),
+		Flags:   []string{"-trimpath"}, // Go's cache then serves any folder
+	}
+	if err := imapd.Build(t.Context(), path); err != nil {
+		t.Fatalf("%s: %v", commit, err)
 	}
 	return path
 }

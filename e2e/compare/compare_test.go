@@ -10,7 +10,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -57,8 +56,9 @@ func TestSameAsDirect(t *testing.T) {
 	binary := *imapd
 	if binary == "" {
 		binary = filepath.Join(t.TempDir(), "imapd")
-		if out, err := exec.Command("go", "build", "-o", binary, "github.com/starling-mail/starling/cmd/imapd").CombinedOutput(); err != nil {
-			t.Fatalf("build imapd: %v\n%s", err, out)
+		program := testhost.Program{Package: testhost.Imapd}
+		if err := program.Build(t.Context(), binary); err != nil {
+			t.Fatal(err)
 		}
 	}
 	if testing.Short() {

@@ -15,7 +15,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -56,10 +55,9 @@ func StartForCustomers(ctx context.Context, dir string) (*Server, error) {
 
 func start(ctx context.Context, dir string, customers bool) (_ *Server, err error) {
 	program := filepath.Join(dir, "pebble")
-	// go.mod names the version.
-	build := exec.CommandContext(ctx, "go", "build", "-o", program, "github.com/letsencrypt/pebble/v2/cmd/pebble")
-	if out, err := build.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build pebble: %w\n%s", err, out)
+	pebble := testhost.Program{Package: "github.com/letsencrypt/pebble/v2/cmd/pebble"} // go.mod names the version
+	if err := pebble.Build(ctx, program); err != nil {
+		return nil, err
 	}
 	cert, key, err := testhost.SelfSigned(dir)
 	if err != nil {

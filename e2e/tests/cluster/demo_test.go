@@ -21,6 +21,7 @@ import (
 	"github.com/emersion/go-imap/v2/imapclient"
 
 	"github.com/starling-mail/starling/e2e"
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
@@ -212,7 +213,8 @@ func TestDemoPostgres(t *testing.T) {
 		t.Skip(pgtest.ErrMissing)
 	}
 	program := filepath.Join(t.TempDir(), "demo")
-	e2e.Run(t, "go", "build", "-o", program, "github.com/starling-mail/starling/e2e/demo")
+	demo := testhost.Program{Package: "github.com/starling-mail/starling/e2e/demo"}
+	e2e.Must(t, demo.Build(t.Context(), program))
 	d := demonstrate(t, program, "-imapd", e2e.Binary, "-interval", "50ms")
 	db := d.next(t, `over PostgreSQL on (\S+):$`)[1]
 	var pids []string

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -114,10 +113,8 @@ func newestSchema(t *testing.T, db *pgtest.Server) (version int) {
 func buildNext(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "imapd-next")
-	build := exec.CommandContext(t.Context(), "go", "build", "-tags", "starling_nextversion", "-o", path, "github.com/starling-mail/starling/cmd/imapd")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	next := testhost.Program{Package: testhost.Imapd, Flags: []string{"-tags", "starling_nextversion"}}
+	e2e.Must(t, next.Build(t.Context(), path))
 	return path
 }
 
