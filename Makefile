@@ -11,7 +11,7 @@ VERSION     := $(shell git describe --always --dirty 2>/dev/null || echo unknown
 # RAPID_SEED=0 draws new histories.
 export RAPID_SEED ?= 1
 
-# Packages with fuzz targets and benchmarks.
+# Packages with benchmarks.
 INNER = $(shell $(GO) list ./... | grep -v -e /e2e -e /bench)
 # Packages whose tests do not all need real clients or servers.
 ALONE = $(shell $(GO) list ./... | grep -v -e /e2e/tests/ -e /mailstore/postgres -e /mailstore/sharded -e '/blob/s3$$')
@@ -100,12 +100,7 @@ vet:
 
 # Each fuzz target in turn, FUZZTIME each.
 fuzz:
-	@set -e; for package in $(INNER); do \
-		for target in $$($(GO) test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
-			echo "$$package $$target"; \
-			$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$package; \
-		done; \
-	done
+	scripts/fuzz $(FUZZTIME)
 
 # Go benchmarks, in the form that benchstat reads.
 bench:
