@@ -9,11 +9,11 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A user of an upstream with login = "oauth" has a record in the store, which only holds the app
+// A user of a backend with login = "oauth" has a record in the store, which only holds the app
 // passwords. Its account must get no mail, and its passwords must stay with their name: they open the
 // mailbox of this name.
 
-// bridged returns the normalised name of a user, and whether an upstream with login = "oauth" has the
+// bridged returns the normalised name of a user, and whether a backend with login = "oauth" has the
 // user's mail.
 func (s *Service) bridged(name string) (string, bool) {
 	if s.Grants == nil {
@@ -23,7 +23,7 @@ func (s *Service) bridged(name string) (string, bool) {
 	return name, err == nil && s.Grants.Serves(name)
 }
 
-// addBridgedUser gives a user of an upstream with login = "oauth" the record in the store that holds
+// addBridgedUser gives a user of a backend with login = "oauth" the record in the store that holds
 // the app passwords. For all other users it does nothing.
 func (s *Service) addBridgedUser(ctx context.Context, name string) error {
 	name, bridged := s.bridged(name)
@@ -50,7 +50,7 @@ func (s *Service) addBridgedUser(ctx context.Context, name string) error {
 }
 
 // unprovenMailbox returns a warning if nothing shows that Starling can open a user's mailbox, as after
-// a slip in the name. It is empty for users of other upstreams or the store.
+// a slip in the name. It is empty for users of other backends or the store.
 func (s *Service) unprovenMailbox(ctx context.Context, name string) string {
 	name, bridged := s.bridged(name)
 	if !bridged {
@@ -66,7 +66,7 @@ func (s *Service) unprovenMailbox(ctx context.Context, name string) string {
 	return ""
 }
 
-// refuseBridged returns an error if one of the users is on an upstream with login = "oauth". The
+// refuseBridged returns an error if one of the users is on a backend with login = "oauth". The
 // reason continues the sentence "..., which".
 func (s *Service) refuseBridged(op, reason string, names ...string) error {
 	for _, name := range names {

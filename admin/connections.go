@@ -121,7 +121,7 @@ func (s *Service) selection(ctx context.Context, which Selection) (Selection, er
 	if err != nil {
 		return which, err
 	}
-	which.User = name // stays if Store does not know the user: one of an upstream, or just removed
+	which.User = name // stays if Store does not know the user: one of a backend, or just removed
 	if u, err := s.Store.User(ctx, name); err == nil {
 		which.User = u.Name
 	}

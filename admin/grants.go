@@ -15,7 +15,7 @@ type Grant = grant.Status
 // A RemovedGrant is the answer of RemoveGrant.
 type RemovedGrant = grant.Removed
 
-// ListGrants returns the grants and applications of the upstreams with login = "oauth".
+// ListGrants returns the grants and applications of the backends with login = "oauth".
 type ListGrants struct{}
 
 func (ListGrants) do(ctx context.Context, s *Service) ([]Grant, error) {

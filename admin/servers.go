@@ -6,13 +6,13 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A Director manages the servers of the upstreams, on all nodes.
+// A Director manages the servers of the backends, on all nodes.
 type Director interface {
 	// Servers returns the servers in the order of the configuration.
 	Servers(ctx context.Context) (Servers, error)
 	// ServerOf returns the server of the user with this normalised name.
 	ServerOf(ctx context.Context, user string) (UserServer, error)
-	// Move lets a user have another upstream or server; an empty name lets the director decide again.
+	// Move lets a user have another backend or server; an empty name lets the director decide again.
 	Move(ctx context.Context, user, to string) (Decided, error)
 	// Change changes the state or the weight of a server.
 	Change(ctx context.Context, c ChangeServer) (Decided, error)
@@ -36,7 +36,7 @@ type Servers struct {
 	Unanswered []string `json:"unanswered,omitempty"`
 }
 
-// An UpstreamServer is one server of an upstream.
+// An UpstreamServer is one server of a backend.
 type UpstreamServer struct {
 	Upstream string   `json:"upstream"`
 	Address  string   `json:"address"`
@@ -83,8 +83,8 @@ func (s *Service) director() (Director, error) {
 	return s.Director, nil
 }
 
-// ListServers returns the servers of all upstreams. The errors of this operation and the next ones
-// are of kind Cannot if no server with upstreams is running.
+// ListServers returns the servers of all backends. The errors of this operation and the next ones
+// are of kind Cannot if no server with backends is running.
 type ListServers struct{}
 
 func (ListServers) do(ctx context.Context, s *Service) (Servers, error) {
@@ -112,7 +112,7 @@ func (o ServerOf) do(ctx context.Context, s *Service) (UserServer, error) {
 	return d.ServerOf(ctx, user)
 }
 
-// MoveToServer moves a user to another upstream or server. If To is empty, the director decides again.
+// MoveToServer moves a user to another backend or server. If To is empty, the director decides again.
 type MoveToServer struct {
 	User string `json:"user" log:"user"`
 	To   string `json:"to" log:"server"`

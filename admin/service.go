@@ -26,8 +26,8 @@ import (
 // requests to a running server. Then all fields are empty.
 type Service struct {
 	Store mailstore.Store
-	// Whole is Store together with the mail on upstreams. The commands for durable groups use it,
-	// since events may concern that mail. Whole is nil if there are no upstreams.
+	// Whole is Store together with the mail on backends. The commands for durable groups use it,
+	// since events may concern that mail. Whole is nil if there are no backends.
 	Whole mailstore.Store
 	Names *auth.Normalizer
 	// Sharing has the rights on shared mailboxes of the running server, or is nil.
@@ -52,7 +52,7 @@ type Service struct {
 	Director Director
 	// Push keeps the devices that get notices of new mail; nil if it is not configured.
 	Push *push.Service
-	// Grants has the OAuth grants for upstreams with login = "oauth"; may be nil.
+	// Grants has the OAuth grants for backends with login = "oauth"; may be nil.
 	Grants *grant.Service
 	// Running is the server that runs on Store, or nil.
 	Running Runner

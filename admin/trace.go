@@ -12,7 +12,7 @@ import (
 // A Tracer runs protocol traces on all nodes.
 type Tracer interface {
 	// Trace calls report for each line, until the duration is over or ctx ends. The caller need not
-	// know the user's names on an upstream.
+	// know the user's names on a backend.
 	Trace(ctx context.Context, spec tracing.Spec, report func(tracing.Line))
 }
 
@@ -44,7 +44,7 @@ func (o Trace) each(ctx context.Context, s *Service, report func(tracing.Line)) 
 	if which.User != "" {
 		spec.Names = []string{which.User}
 		u, err := s.Store.User(ctx, which.User)
-		if err == nil { // users of upstreams are not in the store
+		if err == nil { // users of backends are not in the store
 			spec.Names = append(spec.Names, u.Aliases...)
 		}
 	}

@@ -88,7 +88,7 @@ const (
 	NotWatched       = "none" // clients have selected the mailbox, but no node reports a watcher
 )
 
-// A WatchedMailbox says how a node learns of the changes of a mailbox on an upstream.
+// A WatchedMailbox says how a node learns of the changes of a mailbox on a backend.
 type WatchedMailbox struct {
 	Mailbox string `json:"mailbox"`
 	Clients int    `json:"clients"` // that have selected it on Node
@@ -212,7 +212,7 @@ func (o ReportUser) do(ctx context.Context, s *Service) (UserReport, error) {
 		return UserReport{}, err
 	}
 	var aliases []string
-	if u, err := s.Store.User(ctx, name); err == nil { // it does not know the users of upstreams
+	if u, err := s.Store.User(ctx, name); err == nil { // it does not know the users of backends
 		name, aliases = u.Name, u.Aliases
 	}
 	if checker, ok := s.Clients.(MailboxChecker); ok && o.Check {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestUnwatchedMailboxes: a selected mailbox without a watcher is listed, but only on an upstream,
+// TestUnwatchedMailboxes: a selected mailbox without a watcher is listed, but only on a backend,
 // and not the mailbox of a user for whom this one has logged in.
 func TestUnwatchedMailboxes(t *testing.T) {
 	r := UserReport{

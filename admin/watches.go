@@ -10,7 +10,7 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// A Watch is the state of an account on an upstream that is watched without a client.
+// A Watch is the state of an account on a backend that is watched without a client.
 type Watch struct {
 	User      string                   `json:"user"`
 	Error     string                   `json:"error,omitempty"` // empty while the watch works

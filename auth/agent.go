@@ -16,7 +16,7 @@ func (a *Authenticator) splitAgent(c Credentials) Credentials {
 	}
 	name, err := a.o.Names.Normalize(c.User)
 	if err == nil && a.isUpstream(name) {
-		return c // the upstream may know this form too
+		return c // the backend may know this form too
 	}
 	c.Identity = user
 	c.User = agent

@@ -26,7 +26,7 @@ var (
 	ErrAddress = fmt.Errorf("%w for this address", ErrCredentials)
 	// ErrDisabled: the password is right, but the user is disabled ([CONTACTADMIN]).
 	ErrDisabled = errors.New("account is disabled")
-	// ErrExpired: the password has expired ([EXPIRED]). Only upstreams and LDAP servers return it.
+	// ErrExpired: the password has expired ([EXPIRED]). Only backends and LDAP servers return it.
 	ErrExpired = errors.New("password has expired")
 	// ErrThrottled: too many failures; the password was not checked ([LIMIT]).
 	ErrThrottled = errors.New("too many failed logins, try again later")
@@ -113,7 +113,7 @@ func New(o Options) *Authenticator {
 }
 
 // Mechanisms returns the SASL mechanisms for AUTH= capabilities. Some of them may work only for
-// users of upstreams.
+// users of backends.
 func (a *Authenticator) Mechanisms() []string {
 	list := Mechanisms()
 	needsPassword := a.o.Upstreams != nil || a.o.Sources != nil // which SCRAM does not send
@@ -132,13 +132,13 @@ func (a *Authenticator) Mechanisms() []string {
 // Login verifies a user name and a password. remote is the client's address; it is zero for a
 // client on a Unix socket. After failed logins, Login waits before it checks the password. If ctx
 // ends, the error is of kind Unavailable. Other errors are ErrCredentials, ErrDisabled, ErrExpired,
-// ErrThrottled, and errors of the store or upstream.
+// ErrThrottled, and errors of the store or backend.
 func (a *Authenticator) Login(ctx context.Context, remote netip.Addr, user, password string) (mailbox.User, error) {
 	return a.LoginAs(ctx, remote, Credentials{User: user, Password: password})
 }
 
 // LoginAs verifies credentials as Login does, and checks whether the user may act for c.Identity.
-// For a user of an upstream, the upstream decides. Of the other users, only administrators may act
+// For a user of a backend, the backend decides. Of the other users, only administrators may act
 // for somebody else, and only if Options.AdminLogin is set. For everybody else, c.Identity must be
 // empty or one of the user's own names. Otherwise the error is of kind NoPerm
 // ([AUTHORIZATIONFAILED]).
@@ -149,9 +149,9 @@ func (a *Authenticator) LoginAs(ctx context.Context, remote netip.Addr, c Creden
 	return a.LoginThrough(ctx, remote, c, nil)
 }
 
-// LoginThrough is like LoginAs, but for a user of an upstream it calls verify instead of
+// LoginThrough is like LoginAs, but for a user of a backend it calls verify instead of
 // Upstreams.Verify, unless verify is nil. So wrong passwords are delayed and logged in the same way,
-// whichever service of the upstream checks them.
+// whichever service of the backend checks them.
 func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
 	c = a.splitAgent(c)
 	u, err := a.login(ctx, remote, c, verify)
@@ -164,10 +164,10 @@ func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c C
 	}
 	name, err := a.o.Names.Normalize(c.User)
 	if err == nil && a.isUpstream(name) {
-		if c.Proof != nil { // checked locally, so the upstream has not seen c.Identity
+		if c.Proof != nil { // checked locally, so the backend has not seen c.Identity
 			return mailbox.User{}, errMayNotAct
 		}
-		return u, nil // the upstream has checked c.Identity
+		return u, nil // the backend has checked c.Identity
 	}
 	user, err := a.actFor(ctx, u, c.Identity)
 	if mailbox.KindOf(err) == mailbox.NoPerm {
@@ -261,7 +261,7 @@ func (a *Authenticator) check(ctx context.Context, r request, verify Verifier) (
 	return u, reason, err
 }
 
-// checkUpstream is check for a user of an upstream.
+// checkUpstream is check for a user of a backend.
 func (a *Authenticator) checkUpstream(ctx context.Context, r request, verify Verifier) (mailbox.User, string, error) {
 	identity, err := a.o.Names.Normalize(r.Identity)
 	if err == nil {
@@ -336,7 +336,7 @@ func (a *Authenticator) reportRefusal(r request, reason string, err error) {
 	}
 }
 
-// isUpstream reports whether an upstream verifies the logins of the user with this name. The cache
+// isUpstream reports whether a backend verifies the logins of the user with this name. The cache
 // does not store such logins.
 func (a *Authenticator) isUpstream(name string) bool {
 	return a.o.Upstreams != nil && name != "" && a.o.Upstreams.Serves(name)

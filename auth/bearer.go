@@ -72,7 +72,7 @@ func (s *bearerServer) Next(response []byte) (challenge []byte, done bool, err e
 }
 
 // parseOAuthBearer parses "n,a=user,^Ahost=...^Aport=...^Aauth=Bearer token^A^A" (RFC 7628 §3.1).
-// The part a=user is optional, because the token names the user too. But without it no upstream can
+// The part a=user is optional, because the token names the user too. But without it no backend can
 // be selected.
 func parseOAuthBearer(s string) (c Credentials, ok bool) {
 	header, pairs, ok := strings.Cut(s, "\x01")

@@ -6,7 +6,7 @@ import (
 )
 
 // FuzzBearer checks that accepted tokens and names are within their limits and have no line ends.
-// So they can be sent to an upstream.
+// So they can be sent to a backend.
 func FuzzBearer(f *testing.F) {
 	f.Add("n,a=al=2Cice=3D,\x01host=imap.example.org\x01port=143\x01auth=Bearer tok.en\x01\x01")
 	f.Add("user=alice\x01auth=Bearer t\x01\x01")

@@ -10,7 +10,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A bridged user has mail on an upstream that Starling opens with its own OAuth tokens. The upstream
+// A bridged user has mail on a backend that Starling opens with its own OAuth tokens. The backend
 // cannot check the client, so only an app password of the user with exactly this name is accepted.
 
 // The refusals of a bridged user's password. They depend only on its form, so they do not show which
@@ -23,7 +23,7 @@ const (
 )
 
 // bridgedMark begins the hashes of bridged users' app passwords. So these never open the user's empty
-// account in the store, in any version, and those of a local user never open mail on an upstream.
+// account in the store, in any version, and those of a local user never open mail on a backend.
 const bridgedMark = "oauth:"
 
 // NewBridgedPassword returns a new app password for a bridged user, and its hash for
@@ -33,7 +33,7 @@ func NewBridgedPassword() (password, hash string) {
 	return password, bridgedMark + hash
 }
 
-// OnlyBridged reports whether a user of the store has passwords, and all are for an upstream.
+// OnlyBridged reports whether a user of the store has passwords, and all are for a backend.
 func OnlyBridged(u mailbox.User) bool {
 	isLocal := func(p mailbox.AppPassword) bool { return !strings.HasPrefix(p.Hash, bridgedMark) }
 	return u.Password == "" && len(u.AppPasswords) > 0 && !slices.ContainsFunc(u.AppPasswords, isLocal)

@@ -64,11 +64,11 @@ type Verifier func(ctx context.Context, remote netip.Addr, name string, c Creden
 // Upstreams are other servers that verify the logins of their own users. The methods may be called
 // from any number of goroutines.
 type Upstreams interface {
-	// Serves reports whether the user with this normalised name belongs to an upstream. It returns
+	// Serves reports whether the user with this normalised name belongs to a backend. It returns
 	// immediately.
 	Serves(name string) bool
 
-	// Verify lets the user's upstream check the credentials of a client with the address remote.
+	// Verify lets the user's backend check the credentials of a client with the address remote.
 	// name and c.Identity are normalised. After each successful login, the caller of Login must
 	// call EndLogin of the store when the client disconnects (mailstore.Logins). Until then, the
 	// implementation may keep the credentials in memory. It must not store them anywhere else.
@@ -78,7 +78,7 @@ type Upstreams interface {
 	// checked.
 	Verify(ctx context.Context, remote netip.Addr, name string, c Credentials) (mailbox.User, error)
 
-	// Mechanisms returns the mechanisms that at least one upstream supports: OAuthBearer, XOAuth2,
+	// Mechanisms returns the mechanisms that at least one backend supports: OAuthBearer, XOAuth2,
 	// both or none.
 	Mechanisms() []string
 }

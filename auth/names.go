@@ -147,7 +147,7 @@ func (n *Normalizer) Recipients(address string) ([]Recipient, error) {
 	if len(list) > 0 {
 		return list, nil
 	}
-	name, err := n.Normalize(address) // a user of an upstream may have a space
+	name, err := n.Normalize(address) // a user of a backend may have a space
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ type Place struct {
 	// Password is for logins on the server, instead of the client's own password, which the source then
 	// verifies. It belongs to User or, if Master is set, to this master user.
 	Master, Password string
-	// Elsewhere means that the user cannot log in without an upstream: there is no local mailbox.
+	// Elsewhere means that the user cannot log in without a backend: there is no local mailbox.
 	Elsewhere bool
 }
 

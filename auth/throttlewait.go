@@ -36,7 +36,7 @@ const (
 	maxJitter = 250 * time.Millisecond
 )
 
-// errStalled is not ErrThrottled, since no password was wrong: a store, source or upstream is slow.
+// errStalled is not ErrThrottled, since no password was wrong: a store, source or backend is slow.
 var errStalled = errors.New("earlier logins of this user or from this address have not ended")
 
 // An activity has the attempts of one subject that run or wait.

@@ -272,7 +272,7 @@ func TestOwnLoginsDoNotWiden(t *testing.T) {
 	})
 }
 
-// Logins that wait for an upstream which does not answer are not reported as guesses.
+// Logins that wait for a backend which does not answer are not reported as guesses.
 func TestStalledLogins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newThrottleCluster(t, 1, time.Hour)

@@ -41,7 +41,7 @@ func newUpstreamAuth(t *testing.T, log *bytes.Buffer) (*Authenticator, *fakeUpst
 	return New(Options{Users: store, Names: newTestNames(t), Hasher: newTestHasher(t), Upstreams: up, Log: zerolog.New(log)}), up, store
 }
 
-// TestUpstreamLogin: an upstream verifies each login of its own users with the client's
+// TestUpstreamLogin: a backend verifies each login of its own users with the client's
 // credentials. It never verifies other users.
 func TestUpstreamLogin(t *testing.T) {
 	var log bytes.Buffer
@@ -51,7 +51,7 @@ func TestUpstreamLogin(t *testing.T) {
 		{User: "Bob@far.example", Password: "one"}, // the login is not cached
 		{User: "bob@far.example", Token: "two", Mechanism: XOAuth2},
 		{User: "bob@far.example", Password: "one", Identity: "carol@far.example"},
-		{User: "bob@far.example", Password: strings.Repeat("x", 2*MaxPasswordLen)}, // the upstream has limits of its own
+		{User: "bob@far.example", Password: strings.Repeat("x", 2*MaxPasswordLen)}, // the backend has limits of its own
 	} {
 		up.asked = nil
 		u, err := a.LoginAs(t.Context(), testRemote, c)
@@ -101,7 +101,7 @@ func TestTokenIsNoPassword(t *testing.T) {
 	}
 }
 
-// TestUpstreamRefuses: if an upstream refuses a login, this counts as a failure only if the
+// TestUpstreamRefuses: if a backend refuses a login, this counts as a failure only if the
 // credentials were wrong.
 func TestUpstreamRefuses(t *testing.T) {
 	for _, c := range []struct {
@@ -147,7 +147,7 @@ func TestCredentialsSayNothing(t *testing.T) {
 	}
 }
 
-// TestIdentityWithCertificate: no upstream checks such a login, so its identity must not be ignored.
+// TestIdentityWithCertificate: no backend checks such a login, so its identity must not be ignored.
 func TestIdentityWithCertificate(t *testing.T) {
 	const bob = "bob@far.example"
 	a, _, store := newUpstreamAuth(t, new(bytes.Buffer))

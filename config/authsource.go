@@ -159,7 +159,7 @@ func (c *Config) AuthSource(name string) *AuthSource {
 	return nil
 }
 
-// checkLookup reports faults of an upstream's lookup.
+// checkLookup reports faults of a backend's lookup.
 func (d *decoder) checkLookup(c *Config, key string, u *Upstream) {
 	s := c.AuthSource(u.Lookup)
 	switch {

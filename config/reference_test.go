@@ -167,7 +167,7 @@ is a short one. "imapd check-config" reports all errors in a file.
 - In each table the keys that decide come first, then the keys that only tune.
 - SIGHUP reloads the keys marked "[reload]". All others need a restart.
 - A line that begins with "#" without a space after it is a key that is commented out. Such tables
-  are absent by default.
+  are absent by default, and their required keys show an example.
 - Durations: "20ms", "30s", "1h30m", "7d". Sizes: "512", "64KiB", "64MiB", "10GiB". Keys whose default
   is "none" have no limit by default.
 - Any value can be read from elsewhere: "env:NAME" is the value of the environment variable NAME, and

@@ -10,7 +10,7 @@ import (
 const (
 	StoreSQLite   = "sqlite"
 	StorePostgres = "postgres"
-	StoreNone     = "none" // no local mail: all users belong to upstreams
+	StoreNone     = "none" // no local mail: all users belong to backends
 )
 
 // Store configures the storage of the mail.

@@ -153,7 +153,7 @@ const (
 	KeepDomain = "domain"
 )
 
-// The values of Upstream.Login: how users log in to an upstream.
+// The values of Upstream.Login: how users log in to a backend.
 const (
 	LoginPass   = "pass"   // with the client's credentials
 	LoginMaster = "master" // as a master user, after the client's password was verified
@@ -229,7 +229,7 @@ func (u *Upstream) loopback() bool {
 	return true
 }
 
-// Proxy has the settings that apply to all upstreams.
+// Proxy has the settings that apply to all backends.
 type Proxy struct {
 	// Users who are in the local store even if the patterns of an [[upstream]] match. Patterns
 	// as in [[upstream]].
@@ -273,7 +273,7 @@ type Proxy struct {
 	AppendLimit Size `toml:"append_limit" default:"2GiB" min:"64KiB" max:"4GiB" reload:"yes"`
 }
 
-// inheritAppendLimit lets a limit that the operator has set for all users apply to upstreams too.
+// inheritAppendLimit lets a limit that the operator has set for all users apply to backends too.
 func (c *Config) inheritAppendLimit(tree map[string]any) {
 	imap, _ := tree["imap"].(map[string]any)
 	proxy, _ := tree["proxy"].(map[string]any)
@@ -285,7 +285,7 @@ func (c *Config) inheritAppendLimit(tree map[string]any) {
 // forwardedMaxMessage is the default of lmtp.max_message on a node that passes mail on.
 const forwardedMaxMessage = 2 << 30
 
-// raiseMaxMessage keeps a default from bouncing mail that an upstream accepts. It holds for all
+// raiseMaxMessage keeps a default from bouncing mail that a backend accepts. It holds for all
 // recipients, because LMTP announces its limit before it knows them.
 func (c *Config) raiseMaxMessage(tree map[string]any) {
 	lmtp, _ := tree["lmtp"].(map[string]any)
@@ -295,9 +295,9 @@ func (c *Config) raiseMaxMessage(tree map[string]any) {
 	}
 }
 
-// Upstream finds the upstream of a user with this normalised name. It returns the index in
+// Upstream finds the backend of a user with this normalised name. It returns the index in
 // Upstreams, or -1 for a local user. It first tries the patterns of Proxy.Local, then those of each
-// upstream in order. The first match decides.
+// backend in order. The first match decides.
 func (c *Config) Upstream(name string) int {
 	if serves(c.Proxy.Local, name) {
 		return -1
@@ -315,7 +315,7 @@ func (c *Config) relays(protocol string) bool {
 	return c.Proxy.Service(protocol) != "" || slices.ContainsFunc(c.Upstreams, func(u Upstream) bool { return u.Service(protocol) != "" })
 }
 
-// Service returns the address of a service for the users of the upstream: host:port, :port for the
+// Service returns the address of a service for the users of the backend: host:port, :port for the
 // user's server, or nothing.
 func (u *Upstream) Service(protocol string) string {
 	return service(protocol, u.POP3, u.ManageSieve, u.Submission)

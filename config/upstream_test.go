@@ -65,7 +65,7 @@ func TestUpstreamAddress(t *testing.T) {
 	}
 }
 
-// TestUpstreamFromFile checks a configuration with two upstreams:
+// TestUpstreamFromFile checks a configuration with two backends:
 //
 //   - relative paths begin in data_dir;
 //   - a password can come from a file, and Exposed reports it if all users can read the file;
@@ -112,7 +112,7 @@ trust = "0s"
 	if w := Exposed(path); len(w) != 1 || w[0].Key != "upstream[0].master_password" || w[0].Line != 11 {
 		t.Error(w)
 	}
-	// Upstreams are added and changed by a reload.
+	// Backends are added and changed by a reload.
 	changed := *c
 	changed.Upstreams = slices.Clone(c.Upstreams)
 	changed.Upstreams[0].MasterPassword = "other"
@@ -138,7 +138,7 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// TestLookup: an upstream can ask a source for the servers of its users, even without a local store.
+// TestLookup: a backend can ask a source for the servers of its users, even without a local store.
 func TestLookup(t *testing.T) {
 	const plain = "address = \"127.0.0.1\"\ntls = \"none\"\n"
 	const source = "[[auth.source]]\nname = \"places\"\n"

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// checkClearText reports the faults of an upstream with tls = "none".
+// checkClearText reports the faults of a backend with tls = "none".
 func (d *decoder) checkClearText(key string, u *Upstream) {
 	if !u.loopback() && !u.Plaintext {
 		d.fault(key+".tls", "%q sends passwords in clear text to another machine; "+
@@ -35,7 +35,7 @@ func (d *decoder) checkClearText(key string, u *Upstream) {
 	}
 }
 
-// checkUpstreamService reports a fault in the address of another service of an upstream. Without a
+// checkUpstreamService reports a fault in the address of another service of a backend. Without a
 // host, the service is on the user's server.
 func (d *decoder) checkUpstreamService(key, address string) {
 	_, valid := serviceHost(address)
@@ -78,7 +78,7 @@ func serviceHost(address string) (host string, valid bool) {
 
 func (d *decoder) checkUpstreams(c *Config) {
 	names := make(map[string]bool)
-	patterns := make(map[string]int) // the index of the first upstream with each pattern
+	patterns := make(map[string]int) // the index of the first backend with each pattern
 	d.checkPatterns(c, "proxy.local", c.Proxy.Local)
 	for i := range c.Upstreams {
 		u, key := &c.Upstreams[i], fmt.Sprintf("upstream[%d]", i)
@@ -120,7 +120,7 @@ func (d *decoder) checkUpstreams(c *Config) {
 	}
 }
 
-// checkWithoutStore reports the settings that upstreams must have if there is no local store.
+// checkWithoutStore reports the settings that backends must have if there is no local store.
 func (d *decoder) checkWithoutStore(c *Config) {
 	if len(c.Upstreams) == 0 && !c.Cluster.Witness && !d.faulty("upstream") {
 		d.fault("store.kind", `%q needs at least one [[upstream]]: otherwise there is no mail`, StoreNone)
@@ -167,7 +167,7 @@ func (d *decoder) checkHost(key, address, hostPort string) {
 	}
 }
 
-// checkAddresses reports faults in the addresses of an upstream.
+// checkAddresses reports faults in the addresses of a backend.
 func (d *decoder) checkAddresses(key string, u *Upstream) {
 	list := strings.Fields(u.Address)
 	for _, a := range list {
@@ -185,7 +185,7 @@ func (d *decoder) checkAddresses(key string, u *Upstream) {
 	}
 }
 
-// checkUpstream reports faults of one upstream.
+// checkUpstream reports faults of one backend.
 func (d *decoder) checkUpstream(key string, u *Upstream) {
 	if len(u.Servers) == 0 {
 		if u.Lookup == "" || u.Address != "" {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// UpstreamOAuth describes the OAuth 2.0 provider of an upstream with login = "oauth".
+// UpstreamOAuth describes the OAuth 2.0 provider of a backend with login = "oauth".
 type UpstreamOAuth struct {
 	// microsoft, google, or openid: any OpenID provider, found by issuer.
 	Provider string `toml:"provider"`
@@ -42,7 +42,7 @@ const (
 // tenantForm matches the IDs and domains of tenants, which become part of a URL.
 var tenantForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*$`)
 
-// checkUpstreamOAuth reports the faults of an upstream that concern login = "oauth".
+// checkUpstreamOAuth reports the faults of a backend that concern login = "oauth".
 func (d *decoder) checkUpstreamOAuth(c *Config, key string, u *Upstream) {
 	if u.Login != LoginOAuth {
 		if !reflect.ValueOf(u.OAuth).IsZero() && !d.faulty(key+".login") {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// A Watch names accounts on upstreams whose new mail is reported without any client.
+// A Watch names accounts on backends whose new mail is reported without any client.
 type Watch struct {
 	// The login names. Starling logs in as the backend's master user, unless password or token_file
 	// is set.

@@ -9,12 +9,12 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// upstreamUsers are the users of upstreams that a search has found. Starling has no list of them,
+// upstreamUsers are the users of backends that a search has found. Starling has no list of them,
 // so it finds those with a client, and any user by the whole name.
 type upstreamUsers struct {
 	Connected  []connectedUser // the first ones by name
 	Found      int
-	Exact      string // the searched name, if an upstream would serve it and it is not in Connected
+	Exact      string // the searched name, if a backend would serve it and it is not in Connected
 	Unanswered string // names of nodes
 }
 
@@ -24,7 +24,7 @@ type connectedUser struct {
 	Trouble string // of one of the clients
 }
 
-// findUpstreamUsers returns nil if there are no upstreams. has reports whether a name matches the
+// findUpstreamUsers returns nil if there are no backends. has reports whether a name matches the
 // search.
 func (v *visit) findUpstreamUsers(search string, has func(name string) bool, local []admin.User) (*upstreamUsers, error) {
 	if v.o.Admin.Director == nil {
@@ -66,7 +66,7 @@ func (v *visit) findUpstreamUsers(search string, has func(name string) bool, loc
 	return &found, nil
 }
 
-// mayBeOnUpstream reports whether an upstream serves a name. If its lookup or pool fails, the user's
+// mayBeOnUpstream reports whether a backend serves a name. If its lookup or pool fails, the user's
 // page says so.
 func (v *visit) mayBeOnUpstream(name string) bool {
 	server, err := do(v, admin.ServerOf{User: name})

@@ -10,7 +10,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// eve is the user of an upstream for whom clients.ReportUser has a full report.
+// eve is the user of a backend for whom clients.ReportUser has a full report.
 const eve = "eve@upstream.example"
 
 // ReportUser implements admin.UserReporter.

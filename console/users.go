@@ -33,7 +33,7 @@ type usersPage struct {
 	User     string              // the fields for a new user, after an error
 	Aliases  string
 	Refusals []auth.Refusal // with the name that was searched, which may be misspelt
-	Upstream *upstreamUsers // nil without upstreams
+	Upstream *upstreamUsers // nil without backends
 }
 
 // A userRow is a user with the quota.

@@ -18,7 +18,7 @@ import (
 	"github.com/starling-mail/starling/e2e/node"
 )
 
-// A ProxyCluster is a cluster in proxy mode with its upstream.
+// A ProxyCluster is a cluster in proxy mode with its backend.
 type ProxyCluster struct {
 	Nodes    []*node.Node
 	Upstream *dovecot.Server
@@ -59,7 +59,7 @@ func StartProxies(t *testing.T, size int, d dovecot.Config, upstream, proxy map[
 	return &ProxyCluster{Nodes: p.Start(t), Upstream: server}
 }
 
-// Doveadm changes a user's mail directly at the upstream.
+// Doveadm changes a user's mail directly at the backend.
 func (f *ProxyCluster) Doveadm(t *testing.T, stdin, command, user string, args ...string) string {
 	t.Helper()
 	all := append(strings.Fields(command), "-u", user)
@@ -70,7 +70,7 @@ func (f *ProxyCluster) Doveadm(t *testing.T, stdin, command, user string, args .
 	return out
 }
 
-// Direct logs the test's user in at the upstream, not through a node.
+// Direct logs the test's user in at the backend, not through a node.
 func (f *ProxyCluster) Direct(t *testing.T) *imapclient.Client {
 	t.Helper()
 	c, err := imapclient.DialInsecure(f.Upstream.IMAP, nil)
@@ -84,7 +84,7 @@ func (f *ProxyCluster) Direct(t *testing.T) *imapclient.Client {
 	return c
 }
 
-// Truth returns the contents of loadBoxes, as seen at the upstream.
+// Truth returns the contents of loadBoxes, as seen at the backend.
 func (f *ProxyCluster) Truth(t *testing.T) map[string][]entry {
 	t.Helper()
 	c := f.Direct(t)
@@ -111,7 +111,7 @@ func (f *ProxyCluster) Truth(t *testing.T) map[string][]entry {
 	return all
 }
 
-// Connections returns the number of connections to the upstream according to the kernel. Each has
+// Connections returns the number of connections to the backend according to the kernel. Each has
 // an imap process.
 func (f *ProxyCluster) Connections(t *testing.T) int {
 	t.Helper()
@@ -181,7 +181,7 @@ func StartDovecot(t *testing.T, c dovecot.Config, users ...string) *dovecot.Serv
 	return d
 }
 
-// NewProxyNode prepares a node with d as an upstream.
+// NewProxyNode prepares a node with d as a backend.
 func NewProxyNode(t *testing.T, d *dovecot.Server, settings node.Settings, keys map[string]any) *node.Node {
 	t.Helper()
 	all := map[string]any{"address": d.IMAPS, "ca_file": d.CertFile, "server_name": "localhost", "users": []string{"*@example.org"}, "strip_domain": true}

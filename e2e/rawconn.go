@@ -174,7 +174,7 @@ func IdlingAs(addr, user string) (*RawConn, error) {
 	return l, nil
 }
 
-// Hear is like expect, but skips other reports of flags: an upstream may repeat a notification, or
+// Hear is like expect, but skips other reports of flags: a backend may repeat a notification, or
 // send flags that have not changed.
 func (l *RawConn) Hear(t *testing.T, prefix, part string) {
 	t.Helper()

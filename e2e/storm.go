@@ -32,7 +32,7 @@ func Soak() time.Duration {
 type Storm struct {
 	Nodes    []*node.Node
 	Beside   []string // host:port of other servers for the same mail
-	Modest   bool     // no client uses QRESYNC, and the upstream has no MOVE
+	Modest   bool     // no client uses QRESYNC, and the backend has no MOVE
 	Truth    func(t *testing.T) map[string][]entry
 	Ledger   *ledger
 	load     *load // nil: there is no load now

@@ -82,8 +82,8 @@ func (c *conn) checkMessage(args *wire.Append) error {
 	return checkFlags(args.Flags)
 }
 
-// appendLimit returns the size of the largest message that the account accepts, in octets. An
-// upstream's limit is capped, because messages wait on this node.
+// appendLimit returns the size of the largest message that the account accepts, in octets. A
+// backend's limit is capped, because messages wait on this node.
 func (c *conn) appendLimit() int64 {
 	settings := c.srv.settings.Load()
 	if c.account.appendLimit > 0 {

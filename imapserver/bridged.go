@@ -2,14 +2,14 @@ package imapserver
 
 import "time"
 
-// A bridged user (mailbox.User.Bridged) has mail on an upstream, and app passwords in the store. The
+// A bridged user (mailbox.User.Bridged) has mail on a backend, and app passwords in the store. The
 // two accounts differ, so a change of the user finds the connections by name.
 
 // passwordInStore reports whether the store decides on the client's login. This is so for local
 // users and for bridged ones.
 func (c *conn) passwordInStore() bool { return c.password != 0 }
 
-// bridged reports whether the client has logged in to an upstream with an app password.
+// bridged reports whether the client has logged in to a backend with an app password.
 func (c *conn) bridged() bool { return c.passwordInStore() && c.credential != nil }
 
 // localUser reports whether the store has both the user and the user's mail.

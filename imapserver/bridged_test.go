@@ -16,7 +16,7 @@ func (lastingCredential) Hold(mailbox.CredentialHolder)    {}
 func (lastingCredential) Release(mailbox.CredentialHolder) {}
 func (lastingCredential) Check(context.Context)            {}
 
-// TestBridgedLoginEnds: connections to an upstream end with their app password in the store.
+// TestBridgedLoginEnds: connections to a backend end with their app password in the store.
 func TestBridgedLoginEnds(t *testing.T) {
 	h := newHost(t, imapserver.DefaultSettings())
 	for _, name := range []string{"phone", "tablet", "laptop", "scanner"} {

@@ -182,7 +182,7 @@ func (c *conn) id() error {
 }
 
 // noop is NOOP and CHECK. The server reports changes at the end of every command, but must first ask
-// an upstream for them. If the upstream fails, so does the command: OK would tell the client that
+// a backend for them. If the backend fails, so does the command: OK would tell the client that
 // there is no new mail.
 func (c *conn) noop() error {
 	if err := c.dec.End(); err != nil || c.session == nil {

@@ -28,7 +28,7 @@ func (n *noter) Receive(ctx context.Context, r io.Reader, limit int64) (mailstor
 	return draft, err
 }
 
-// TestCatenateFromUpstream shows that APPEND takes parts from messages of an upstream (RFC 4469),
+// TestCatenateFromUpstream shows that APPEND takes parts from messages of a backend (RFC 4469),
 // and appends nothing if a part is missing or incomplete.
 func TestCatenateFromUpstream(t *testing.T) {
 	cut := &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch"}

@@ -25,7 +25,7 @@ type command struct {
 	// 4314 §4): on the one in its arguments, and on the selected one. STORE needs further rights,
 	// depending on the flags, and GETMETADATA and SETMETADATA need others, depending on the entries.
 	onNamed, onSelected mailbox.Rights
-	// passed marks commands that run on the account's server if it is an upstream.
+	// passed marks commands that run on the account's server if it is a backend.
 	passed bool
 	// run parses the arguments and executes the command. It appends responses to c.enc. If it
 	// returns nil, the tagged response is a plain OK, or the response that c.reply writes.
@@ -192,7 +192,7 @@ func (c *conn) run(cmd wire.Command) error {
 	if c.session != nil && c.session == session && !isFatal(err) {
 		if gone := c.tell(!spec.numbers && !c.byNumber); gone != nil {
 			// Answer the command before BYE, because the command itself may have ended the session:
-			// on some upstreams, RENAME replaces the mailbox by a new one.
+			// on some backends, RENAME replaces the mailbox by a new one.
 			if _, bye := errors.AsType[*byeError](gone); bye {
 				if err := c.answer(cmd, err); err != nil {
 					return err

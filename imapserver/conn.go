@@ -41,7 +41,7 @@ type conn struct {
 	alertCursor uint32 // see tellAlerts
 
 	user       connUser           // zero before login
-	credential mailbox.Credential // of a login to an upstream, else nil
+	credential mailbox.Credential // of a login to a backend, else nil
 	pushSeal   uint64             // see ApplePush.Seal
 	account    account
 	session    *session  // nil unless selected

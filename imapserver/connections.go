@@ -24,7 +24,7 @@ type presence struct {
 	tls      uint16 // version; 0: none
 	number   uint64 // of the login, on this Server
 	since    int64  // time of the login, in Unix nanoseconds
-	password uint64 // see passwordFingerprint; 0 if an upstream has verified the login
+	password uint64 // see passwordFingerprint; 0 if a backend has verified the login
 
 	active          atomic.Int64           // time of the last command, in Unix nanoseconds
 	mailbox, client atomic.Pointer[string] // nil: none

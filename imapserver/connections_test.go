@@ -101,7 +101,7 @@ func TestDisabledAndRemoved(t *testing.T) {
 }
 
 // TestCompareUsers shows that lost events leave no connection open. Connections of users of
-// upstreams stay open, because the store has no passwords for these users.
+// backends stay open, because the store has no passwords for these users.
 func TestCompareUsers(t *testing.T) {
 	h := newHost(t, imapserver.DefaultSettings())
 	h.bob()
@@ -122,7 +122,7 @@ func TestCompareUsers(t *testing.T) {
 }
 
 // TestCompareWithoutPassword: users who log in only with tokens have no password. CompareUsers ends
-// their connections when they are removed, but never those of upstreams' users.
+// their connections when they are removed, but never those of backends' users.
 func TestCompareWithoutPassword(t *testing.T) {
 	h := newHost(t, imapserver.DefaultSettings())
 	login := h.shaped()

@@ -8,8 +8,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// ctx returns the context for the client's commands. It names the client's credential, so that an
-// upstream runs them with the rights of this login.
+// ctx returns the context for the client's commands. It names the client's credential, so that a
+// backend runs them with the rights of this login.
 func (c *conn) ctx() context.Context {
 	return c.trace.Current().Context(mailbox.WithCredential(c.srv.commands, c.credential))
 }

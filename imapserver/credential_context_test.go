@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestCommandsNameTheirCredential: with the server's bare context, an upstream would run a client's
+// TestCommandsNameTheirCredential: with the server's bare context, a backend would run a client's
 // command with the rights of another login. Code for a client must use conn.ctx.
 func TestCommandsNameTheirCredential(t *testing.T) {
 	files, err := filepath.Glob("*.go")

@@ -123,7 +123,7 @@ func (s searching) Search(ctx context.Context, _ mailbox.ID, _ imap.UIDSet, _ wi
 	return nil, context.Cause(ctx)
 }
 
-// TestClientHangsUpOnSearcher shows that a search on an upstream ends when its client disconnects.
+// TestClientHangsUpOnSearcher shows that a search on a backend ends when its client disconnects.
 func TestClientHangsUpOnSearcher(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, imapserver.DefaultSettings())

@@ -61,7 +61,7 @@ func (f *fakeUpstream) Lookup(ctx context.Context, account mailbox.AccountID, na
 }
 
 // UpdateFlags returns one Change for this update and for the updates of others, like a store that
-// learns of both from one response of its upstream.
+// learns of both from one response of its backend.
 func (f *fakeUpstream) UpdateFlags(ctx context.Context, box mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
 	if f.backend.Late {
 		f.late = append(f.late, func() error { _, err := f.Store.UpdateFlags(ctx, box, uids, u); return err })
@@ -305,7 +305,7 @@ func lacking(t *testing.T, script string) (lacks mailstore.Ability) {
 	return lacks
 }
 
-// TestNamespaces shows that clients get the namespaces of an upstream.
+// TestNamespaces shows that clients get the namespaces of a backend.
 func TestNamespaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for want, spaces := range map[string]*imap.NamespaceData{

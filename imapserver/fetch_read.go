@@ -108,7 +108,7 @@ type bodyCache struct {
 
 	mu      sync.Mutex
 	bodies  lru.Map[bodyKey, cachedBody]
-	readers lru.Map[readerKey, readingOrder] // the clients that have read upstreams' messages meanwhile
+	readers lru.Map[readerKey, readingOrder] // the clients that have read backends' messages meanwhile
 	inOrder int64                            // number of readers that have read in order
 	ticks   int                              // calls of age
 	timer   *time.Timer                      // calls age; nil while there are no entries

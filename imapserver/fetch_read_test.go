@@ -133,15 +133,15 @@ func TestFetchDamaged(t *testing.T) {
 	}
 }
 
-// TestRelayCache: when an upstream's message has been read, later commands get it, or a range of
-// it, without the upstream. Parts of messages and other items always come from the upstream.
+// TestRelayCache: when a backend's message has been read, later commands get it, or a range of
+// it, without the backend. Parts of messages and other items always come from the backend.
 func TestRelayCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		relay := &scriptedRelay{}
 		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: relay}})
 		for _, step := range []struct {
 			command string
-			answer  []mailstore.RelayedItem // of the upstream; nil: the upstream is not asked
+			answer  []mailstore.RelayedItem // of the backend; nil: the backend is not asked
 			want    string
 		}{
 			{"FETCH 1 BODY.PEEK[1]", []mailstore.RelayedItem{text("part", nil)}, "* 1 FETCH (BODY[1] {4}\r\npart)\r\n"},

@@ -16,8 +16,8 @@ import (
 	"github.com/starling-mail/starling/tracker"
 )
 
-// relayed answers the FETCH with data from an upstream. The messages' numbers and flags come from
-// the view. If the upstream returns messages that the view does not have, they are ignored.
+// relayed answers the FETCH with data from a backend. The messages' numbers and flags come from
+// the view. If the backend returns messages that the view does not have, they are ignored.
 func (f *fetcher) relayed(from mailstore.Relay, uids imap.UIDSet) error {
 	// Not at the same time on two connections: a virtual mailbox of unread mail would lose the messages
 	// before they are fetched.
@@ -82,7 +82,7 @@ func (f *fetcher) relay(from mailstore.Relay, uids, seen imap.UIDSet) (err error
 	}
 	f.missed = f.missed || left > 0
 	if err != nil || mailbox.KindOf(failure) == mailbox.Expunged {
-		return err // an error of the client's connection matters more than an error of the upstream
+		return err // an error of the client's connection matters more than an error of the backend
 	}
 	if failure != nil && left < len(rows) && f.failures < maxFailures {
 		f.failed = failure // it may concern single messages, so continue with the next page
@@ -93,10 +93,10 @@ func (f *fetcher) relay(from mailstore.Relay, uids, seen imap.UIDSet) (err error
 }
 
 // intact reports whether the bodies of an answer may be cached, given the result of its Close. Only
-// the end of an answer shows that the upstream has announced a wrong length.
+// the end of an answer shows that the backend has announced a wrong length.
 func intact(closed error) bool { return closed == nil || mailbox.KindOf(closed) == mailbox.Expunged }
 
-// relayMessage writes the response for one message. If the upstream stops between two items, the
+// relayMessage writes the response for one message. If the backend stops between two items, the
 // response ends there.
 func (f *fetcher) relayMessage(answer mailstore.Relayed, r *tracker.FlagRow, nowSeen bool, body *bodyCopy) error {
 	f.begin(r, nowSeen)
@@ -136,7 +136,7 @@ func (f *fetcher) relayItem(item *mailstore.RelayedItem, body *bodyCopy) error {
 	return f.flushFull()
 }
 
-// immutableItems counts the requested items that must come from the store or from an upstream,
+// immutableItems counts the requested items that must come from the store or from a backend,
 // because the tracker does not know them: all but UID, FLAGS and MODSEQ.
 func immutableItems(items *wire.FetchItems) int {
 	n := len(items.Sections) + len(items.Others)
@@ -149,13 +149,13 @@ func immutableItems(items *wire.FetchItems) int {
 	return n
 }
 
-// The bodyCache also has messages of upstreams. Their entries have only a UID, a Body, and a Size
-// if the client has asked for RFC822.SIZE: the upstream's value may differ from the length of the
+// The bodyCache also has messages of backends. Their entries have only a UID, a Body, and a Size
+// if the client has asked for RFC822.SIZE: the backend's value may differ from the length of the
 // body.
 
 // relayCacheSize returns the size of the cache if it may answer the FETCH for n messages, and 0
 // otherwise. The client must request the whole message, or a range of its octets, and nothing else
-// from the upstream but RFC822.SIZE.
+// from the backend but RFC822.SIZE.
 func (f *fetcher) relayCacheSize(n int) int64 {
 	sections, others := f.items.Sections, f.immutableItems-1
 	if f.items.Size {

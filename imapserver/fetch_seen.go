@@ -52,7 +52,7 @@ func (f *fetcher) markSeen(uids imap.UIDSet) (seenModSeq mailbox.ModSeq, seen im
 		return 0, nil // reported later
 	}
 	f.session.suppressEcho(done.Change, uids) // the FETCH responses contain the flags
-	// The Change of an upstream may include those of other clients.
+	// The Change of a backend may include those of other clients.
 	return done.Change.ModSeq, uidset.Intersect(changedBy(done.Change), uids)
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 // A Finder finds messages by the keys of the command SEARCH, without an IMAP client. The accounts
-// must be in the Store itself, not on an upstream.
+// must be in the Store itself, not on a backend.
 type Finder struct {
 	Store mailstore.Store
 	Index mailstore.Searcher // nil: each search reads all messages

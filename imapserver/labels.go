@@ -30,7 +30,7 @@ func storesLabels(item string) (labels, silent bool) {
 	return strings.TrimLeft(name, "+-") == labelsItem, silent
 }
 
-// tellLabels writes the labels of messages whose flags were just reported. If the upstream fails,
+// tellLabels writes the labels of messages whose flags were just reported. If the backend fails,
 // they are written later. The error ends the connection.
 func (c *conn) tellLabels(changed []tracker.FlagRow) error {
 	if c.enabled&gmailLabels == 0 {
@@ -43,7 +43,7 @@ func (c *conn) tellLabels(changed []tracker.FlagRow) error {
 	if len(s.untoldLabels) == 0 {
 		return nil
 	}
-	if err := c.flush(); err != nil { // the other changes need not wait for the upstream
+	if err := c.flush(); err != nil { // the other changes need not wait for the backend
 		return err
 	}
 	c.progressed = time.Now().Add(time.Hour) // this is no command whose progress the client expects

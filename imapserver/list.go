@@ -11,8 +11,8 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// A listed is a name that LIST may return: a mailbox, a subscribed name, an empty folder of an
-// upstream, or a missing parent of one of these.
+// A listed is a name that LIST may return: a mailbox, a subscribed name, an empty folder of a
+// backend, or a missing parent of one of these.
 type listed struct {
 	mailstore.Info
 	children        bool // it has a mailbox below it
@@ -20,7 +20,7 @@ type listed struct {
 }
 
 // names returns all mailbox names of the user and their parents, sorted. Message counts are
-// included only if counts is set: for them, the store may have to send an upstream one command for
+// included only if counts is set: for them, the store may have to send a backend one command for
 // each mailbox.
 func (c *conn) names(counts bool) ([]listed, error) { return c.namesWithPrefix(counts, "") }
 

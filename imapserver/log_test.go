@@ -78,7 +78,7 @@ func TestLogOfFailedCommands(t *testing.T) {
 		fetch(full, "UNAVAILABLE")
 		logged(`"and_before":3`)
 
-		// Refusals by an upstream are no failures of this server.
+		// Refusals by a backend are no failures of this server.
 		fetch(&mailbox.Error{Kind: mailbox.Cannot, Op: "fetch", Err: errors.New("server says NO")}, "CANNOT")
 		want := `"command":"FETCH","mailbox":"INBOX","status":"NO","code":"CANNOT","text":"not possible","error":"server says NO","message":"command refused"`
 		if got := store.log.take(); len(got) != 1 || !strings.Contains(got[0], want) {

@@ -117,7 +117,7 @@ func (c *conn) begin(l *login) error {
 	c.state, c.lastCommand = authenticated, time.Now()
 	c.credential = user.Credential
 	if c.credential != nil {
-		c.credential.Hold(c) // the connection ends when the upstream refuses the password or token
+		c.credential.Hold(c) // the connection ends when the backend refuses the password or token
 	}
 	if l.shown.Mechanism != sasl.External {
 		c.certified = nil
@@ -149,7 +149,7 @@ func (c *conn) begin(l *login) error {
 func loginFailure(err error) error {
 	_, token := errors.AsType[*auth.TokenError](err)
 	switch own, hasText := errors.AsType[*auth.RefusedError](err); {
-	case hasText: // the answer of an upstream or a source says more
+	case hasText: // the answer of a backend or a source says more
 		return no(imap.ResponseCode(own.Code), own.Text)
 	case token:
 		return no(imap.ResponseCodeAuthenticationFailed, "the token was refused")
@@ -167,7 +167,7 @@ func loginFailure(err error) error {
 	return err
 }
 
-// hasOwnCode reports whether err has the response code of an upstream, and with it the upstream's text.
+// hasOwnCode reports whether err has the response code of a backend, and with it the backend's text.
 func hasOwnCode(err error) bool {
 	e, ok := errors.AsType[*mailbox.Error](err)
 	return ok && e.Code != ""

@@ -32,7 +32,7 @@ func (c *conn) create() error {
 		return no("USEATTR", "only the owner of a mailbox can give it a special use")
 	}
 	if c.account.hasNoSelectFolders && strings.HasSuffix(args.Mailbox, mailbox.Delimiter) {
-		at.name += mailbox.Delimiter // the upstream may need the hint
+		at.name += mailbox.Delimiter // the backend may need the hint
 	}
 	created, err := c.srv.opts.Store.Create(c.ctx(), at.account, at.name, args.SpecialUse)
 	if err != nil && len(args.SpecialUse) > 0 && mailbox.KindOf(err) == mailbox.Cannot {
@@ -42,7 +42,7 @@ func (c *conn) create() error {
 		return err
 	}
 	if created.ID.IsZero() {
-		return nil // an upstream has said OK, but has no status for the name
+		return nil // a backend has said OK, but has no status for the name
 	}
 	c.inherit(&created)
 	c.recordCreated(name, &created)
@@ -137,8 +137,8 @@ func (c *conn) setSubscribed(on bool) error {
 	return err
 }
 
-// namespace is NAMESPACE (RFC 9051 §6.3.10). An account on an upstream has the namespaces of the
-// upstream.
+// namespace is NAMESPACE (RFC 9051 §6.3.10). An account on a backend has the namespaces of the
+// backend.
 func (c *conn) namespace() error {
 	if err := c.dec.End(); err != nil {
 		return err

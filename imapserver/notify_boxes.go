@@ -44,7 +44,7 @@ const (
 	statusDue                // other items have changed
 )
 
-// update replaces the items, unless the new ones are older. On some upstreams all items have the
+// update replaces the items, unless the new ones are older. On some backends all items have the
 // same mod-sequence.
 func (k *followed) update(next statusItems) {
 	older := next.uidValidity == k.uidValidity && next.modSeq < k.modSeq

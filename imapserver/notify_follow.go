@@ -29,7 +29,7 @@ type follower struct {
 	owners       []sharing.Owner // the other users to whose accounts f listens
 	foreign      []string        // prefixes of the names of other users' mailboxes
 	rights       *sharing.Table  // the rights on them that the connection knows
-	// poll reads the list of mailboxes again after pollInterval, if they are on an upstream, which
+	// poll reads the list of mailboxes again after pollInterval, if they are on a backend, which
 	// does not report subscriptions and metadata. Otherwise it is nil.
 	poll         *time.Timer
 	pollInterval time.Duration
@@ -41,7 +41,7 @@ type follower struct {
 	boxes   []followed      // sorted by name; only the owner of the connection adds and removes elements
 	entries []metadataEntry // empty unless events of METADATA are requested
 	unsure  bool            // any of the entries may have changed
-	// reported has the mailboxes on an upstream whose counts must be read again.
+	// reported has the mailboxes on a backend whose counts must be read again.
 	reported map[string]bool
 	// onUpstream means that the store reports the mailboxes that have changed.
 	onUpstream bool
@@ -328,7 +328,7 @@ func (c *conn) readable(info *mailstore.Info) bool {
 	return info.ID.IsZero() || c.rightsOn(info).Has(mailbox.RightRead)
 }
 
-// refused reports whether an upstream has refused the STATUS of a mailbox in a listing for f.
+// refused reports whether a backend has refused the STATUS of a mailbox in a listing for f.
 func (f *follower) refused(info *mailstore.Info) bool {
 	return f.poll != nil && f.wanted&wire.MessageNew != 0 && !info.ID.IsZero() && info.UIDValidity == 0
 }

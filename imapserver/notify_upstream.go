@@ -9,13 +9,13 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// The Changes of an upstream on the bus are incomplete, and may be those of another credential. So a
+// The Changes of a backend on the bus are incomplete, and may be those of another credential. So a
 // follower asks the store to watch the account, and reads the counts of each mailbox that it reports.
 
 // maxReported is the number of reported mailboxes above which one listing of all is cheaper.
 const maxReported = 4
 
-// pollUpstream lets f list the mailboxes from time to time, if they are on an upstream.
+// pollUpstream lets f list the mailboxes from time to time, if they are on a backend.
 func (c *conn) pollUpstream(f *follower) {
 	if !c.account.passesCommands {
 		return
@@ -24,7 +24,7 @@ func (c *conn) pollUpstream(f *follower) {
 	f.poll = time.AfterFunc(f.pollInterval, f.lost)
 }
 
-// watchUpstream lets the store report the mailboxes that f follows, if they are on an upstream.
+// watchUpstream lets the store report the mailboxes that f follows, if they are on a backend.
 func (c *conn) watchUpstream(f *follower) error {
 	watcher, ok := c.account.passer.(mailstore.AccountWatcher)
 	if !ok || f.wanted&(wire.MessageNew|wire.MailboxName) == 0 {

@@ -89,8 +89,8 @@ type Settings struct {
 
 	// AppendLimit is the size of the largest message that APPEND accepts, in bytes (RFC 7889).
 	AppendLimit int64
-	// UpstreamAppendLimit replaces AppendLimit for accounts on an upstream, unless it is 0. If the
-	// upstream announces a lower limit, that one applies.
+	// UpstreamAppendLimit replaces AppendLimit for accounts on a backend, unless it is 0. If the
+	// backend announces a lower limit, that one applies.
 	UpstreamAppendLimit int64
 	// AppendMessages is the largest number of messages in one APPEND (RFC 3502). AppendMemory is
 	// how much memory the messages of all such APPENDs may take until they are stored, in bytes.
@@ -109,9 +109,9 @@ type Settings struct {
 	// half of the cores.
 	SearchWorkers int
 	// BodyCache is the memory in bytes for messages that clients have just read, so that other
-	// clients of the same users get them without reading the store or an upstream; 0: none.
+	// clients of the same users get them without reading the store or a backend; 0: none.
 	BodyCache int64
-	// ReadAhead is how many octets of messages on upstreams are read into the cache before a client
+	// ReadAhead is how many octets of messages on backends are read into the cache before a client
 	// requests them, if it reads one message after another; 0: none.
 	ReadAhead int64
 	// SortMemory limits the memory for the values by which SORT and THREAD order messages, in

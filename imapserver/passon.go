@@ -11,7 +11,7 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// Accounts on an upstream get every command that Starling need not understand from their server, as
+// Accounts on a backend get every command that Starling need not understand from their server, as
 // docs/internals/architecture.md describes.
 
 // upstreamRuns reports whether the account's server runs a command. spec is the command's row of the
@@ -29,7 +29,7 @@ func (c *conn) passOn(name string) error {
 	return c.pass(name, args)
 }
 
-// understood reads the arguments of a command by the function read. If the account is on an upstream
+// understood reads the arguments of a command by the function read. If the account is on a backend
 // and Starling does not know some of the arguments, it passes the command on and returns false.
 func understood[T any](c *conn, name string, read func(*wire.Decoder) (T, error), knows func(*T) error) (args T, ok bool, err error) {
 	if !c.account.passesCommands {
@@ -87,7 +87,7 @@ func (w passedResponses) Write(p []byte) (int, error) {
 	return len(p), w.flushFull()
 }
 
-// ownExtensions are the extensions that the accounts of an upstream have only as far as Starling
+// ownExtensions are the extensions that the accounts of a backend have only as far as Starling
 // itself offers them: they concern the numbers and flags of messages, commands that Starling runs,
 // or the connection. A name that ends with "=" stands for all capabilities that begin with it.
 var ownExtensions = map[string]bool{

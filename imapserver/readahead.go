@@ -17,7 +17,7 @@ import (
 )
 
 // Many clients download a mailbox one message after another: they request the next message when
-// they have the previous one. If the mail is on an upstream, each request has to wait for this
+// they have the previous one. If the mail is on a backend, each request has to wait for this
 // server. So Starling notices such clients and reads the next messages into the bodyCache in
 // advance.
 
@@ -75,7 +75,7 @@ type readerKey struct {
 // follow calls readingOrder.add for a client. It also returns how many octets may be read in
 // advance for this client if the cache may have limit octets. If many clients read in order, each
 // gets only a small part of the cache. Otherwise the messages could be dropped before their clients
-// request them, and the upstream would send them twice.
+// request them, and the backend would send them twice.
 func (b *bodyCache) follow(r readerKey, n uint32, limit int64) (next imap.SeqSet, share int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

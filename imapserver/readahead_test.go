@@ -19,7 +19,7 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// A numberedRelay is an upstream where the text of each message is its UID, with nine digits. It
+// A numberedRelay is a backend where the text of each message is its UID, with nine digits. It
 // notes the requests.
 type numberedRelay struct {
 	size  string        // RFC822.SIZE of all messages
@@ -82,7 +82,7 @@ func openNumbered(t *testing.T, relay *numberedRelay, settings imapserver.Settin
 }
 
 // TestReadAhead: if a client reads one message after another, the next ones are requested from the
-// upstream together, and only once.
+// backend together, and only once.
 func TestReadAhead(t *testing.T) {
 	up, down := make([]int, 60), make([]int, 60)
 	for i := range 60 {

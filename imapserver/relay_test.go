@@ -86,7 +86,7 @@ type brokenReader struct{ err error }
 
 func (r brokenReader) Read([]byte) (int, error) { return 0, r.err }
 
-// TestRelay shows the responses to FETCH for complete and incomplete answers of an upstream.
+// TestRelay shows the responses to FETCH for complete and incomplete answers of a backend.
 func TestRelay(t *testing.T) {
 	cut := &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch"}
 	closed := "(closed)"
@@ -255,7 +255,7 @@ func spell(key wire.SearchKey) string {
 	return "?"
 }
 
-// TestSearcher shows which search keys the server passes to an upstream, for which messages, and
+// TestSearcher shows which search keys the server passes to a backend, for which messages, and
 // how it uses the result.
 func TestSearcher(t *testing.T) {
 	finds := imap.UIDSet{{Start: 2, Stop: 9}}

@@ -116,7 +116,7 @@ func (c *conn) untagged(kind imap.StatusResponseType, code imap.ResponseCode, te
 	c.enc.Status("", kind, code, text)
 }
 
-// tellAlerts writes the ALERTs of the account's upstream that the client has not got yet (RFC 9051
+// tellAlerts writes the ALERTs of the account's backend that the client has not got yet (RFC 9051
 // §7.1).
 func (c *conn) tellAlerts() {
 	var texts []string

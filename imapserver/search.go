@@ -107,7 +107,7 @@ func (c *conn) indexFailed(err error) {
 
 // find evaluates a search over the existing messages that the client knows. First it evaluates the
 // keys that need only flags. For the remaining messages it then evaluates the other keys: with data
-// from the store, or on an upstream. s must be new.
+// from the store, or on a backend. s must be new.
 func (c *conn) find(s *search, keys wire.SearchAnd) (found, error) {
 	if c.account.lacks != 0 && !wire.EveryKey(keys, func(k wire.SearchKey) bool { return !c.lacks(entryOf(k).needs) }) {
 		return found{}, errUnknown
@@ -244,17 +244,17 @@ func (c *conn) writeLeftOut(key wire.SearchKey, uids imap.UIDSet) {
 	}
 }
 
-// A delegated is a key that an upstream evaluates.
+// A delegated is a key that a backend evaluates.
 type delegated struct {
 	key   wire.SearchKey
 	found imap.UIDSet
 }
 
-// maxDelegated limits the questions to an upstream for one SEARCH. A group of keys that do not depend
+// maxDelegated limits the questions to a backend for one SEARCH. A group of keys that do not depend
 // on flags takes one.
 const maxDelegated = 64
 
-// delegate compiles a key that the upstream evaluates.
+// delegate compiles a key that the backend evaluates.
 func (s *search) delegate(key wire.SearchKey) (matcher, error) {
 	if len(s.delegated) >= maxDelegated {
 		return matcher{}, no(imap.ResponseCodeLimit, "the search mixes texts and flags in too many places")
@@ -264,7 +264,7 @@ func (s *search) delegate(key wire.SearchKey) (matcher, error) {
 	return matcher{byBody, func(m *candidate) (bool, error) { return x.found.Contains(m.UID), nil }}, nil
 }
 
-// askUpstream lets the upstream evaluate the keys that were delegated to it.
+// askUpstream lets the backend evaluate the keys that were delegated to it.
 func (c *conn) askUpstream(s *search, uids imap.UIDSet) error {
 	for _, x := range s.delegated {
 		if err := s.checkDeadline(); err != nil {
@@ -280,7 +280,7 @@ func (c *conn) askUpstream(s *search, uids imap.UIDSet) error {
 	return nil
 }
 
-// groupUnchanging combines the keys for the upstream into one, so that one question is enough.
+// groupUnchanging combines the keys for the backend into one, so that one question is enough.
 func groupUnchanging(keys wire.SearchAnd) wire.SearchAnd {
 	var ours, theirs wire.SearchAnd
 	for _, k := range keys {

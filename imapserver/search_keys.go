@@ -182,7 +182,7 @@ func needsOnlyFlags(key wire.SearchKey) bool {
 }
 
 // unchanging reports whether a message gives the same result for key at any time, except if key
-// depends on the present time. An upstream can evaluate such keys. The key ALL needs no search, so
+// depends on the present time. A backend can evaluate such keys. The key ALL needs no search, so
 // the result for it is false.
 func unchanging(key wire.SearchKey) bool {
 	hasKeys := false

@@ -16,7 +16,7 @@ import (
 // searchMailboxes is ESEARCH (RFC 7377). Each mailbox with matches gets its own response.
 func (c *conn) searchMailboxes() error {
 	if !c.account.searchesItself {
-		return errUnknown // an upstream does the searching
+		return errUnknown // a backend does the searching
 	}
 	args, err := c.dec.ESearch()
 	if err != nil {

@@ -41,7 +41,7 @@ type search struct {
 	current      candidate            // used again for each row of the store, to save memory
 	envelopeText message.EnvelopeText // of the current candidate, if its envelope is set
 
-	delegated []*delegated // keys for the upstream
+	delegated []*delegated // keys for the backend
 }
 
 // A searchScope is the mailbox of a search with its surroundings. All goroutines of the search share

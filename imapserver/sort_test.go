@@ -75,7 +75,7 @@ func TestSortRelayed(t *testing.T) {
 	}
 }
 
-// TestSortContinues: if an upstream fails while the messages are read, the next attempt reads only
+// TestSortContinues: if a backend fails while the messages are read, the next attempt reads only
 // the others.
 func TestSortContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -99,8 +99,8 @@ func TestSortContinues(t *testing.T) {
 	})
 }
 
-// TestSortInvalidDate: a message for which the upstream has no valid INTERNALDATE is sorted as the
-// oldest. But if the upstream fails after such an answer, the value may have been lost, so the next
+// TestSortInvalidDate: a message for which the backend has no valid INTERNALDATE is sorted as the
+// oldest. But if the backend fails after such an answer, the value may have been lost, so the next
 // attempt reads it again.
 func TestSortInvalidDate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -67,7 +67,7 @@ func (c *conn) sortedMailbox() sorting.Mailbox {
 	return sorting.Mailbox{ID: id, UIDValidity: c.session.view.UIDValidity()}
 }
 
-// readSortValues reads missing values from the store or from an upstream. After an error, the
+// readSortValues reads missing values from the store or from a backend. After an error, the
 // result has the values read so far.
 func (c *conn) readSortValues(s *search, lack *sorting.Lack) ([]*sorting.Batch, error) {
 	r := sortReader{conn: c, search: s, keys: lack.Keys, limit: c.srv.settings.Load().SortMemory}
@@ -161,8 +161,8 @@ var sortedHeader = wire.FetchSection{FetchItemBodySection: imap.FetchItemBodySec
 	HeaderFields: []string{"DATE", "SUBJECT", "FROM", "TO", "CC", "MESSAGE-ID", "IN-REPLY-TO", "REFERENCES"},
 }}
 
-// relaySortValues reads the given fields of messages from an upstream, and calls the function add
-// for each message. So the messages of every upstream can be sorted, and in the same order as those
+// relaySortValues reads the given fields of messages from a backend, and calls the function add
+// for each message. So the messages of every backend can be sorted, and in the same order as those
 // in the store.
 func (c *conn) relaySortValues(from mailstore.Relay, uids imap.UIDSet, fields mailstore.Fields, add func(sorting.Message) error) error {
 	items := wire.FetchItems{InternalDate: fields&mailstore.FieldReceived != 0, Size: fields&mailstore.FieldSize != 0}
@@ -188,7 +188,7 @@ func (c *conn) relaySortValues(from mailstore.Relay, uids imap.UIDSet, fields ma
 	})
 }
 
-// A relayedHeader turns the answers of an upstream into messages to be sorted. Each message is
+// A relayedHeader turns the answers of a backend into messages to be sorted. Each message is
 // valid until the next one is read.
 type relayedHeader struct {
 	parser *message.Parser
@@ -197,8 +197,8 @@ type relayedHeader struct {
 	add    func(sorting.Message) error
 	items  int // requested for each message
 	// The last message, if its answer lacked an item; UID 0: none. Either the connection has failed
-	// between two items, or the upstream has no valid value, for example for INTERNALDATE. The
-	// message is only added if the upstream goes on after it, or ends without an error.
+	// between two items, or the backend has no valid value, for example for INTERNALDATE. The
+	// message is only added if the backend goes on after it, or ends without an error.
 	incomplete sorting.Message
 }
 

@@ -40,8 +40,8 @@ func (c *conn) status() error {
 	return c.writeStatus(&args.Items, args.MailboxID, &info)
 }
 
-// knowsStatus returns an error if Starling cannot answer STATUS with these items. For accounts on an
-// upstream, the server then answers, for example how many messages are recent or deleted.
+// knowsStatus returns an error if Starling cannot answer STATUS with these items. For accounts on a
+// backend, the server then answers, for example how many messages are recent or deleted.
 func (c *conn) knowsStatus(items *imap.StatusOptions, mailboxID bool) error {
 	if c.account.passesCommands && (items.NumRecent || items.NumDeleted || items.DeletedStorage) {
 		return errUnknown
@@ -61,9 +61,9 @@ func (c *conn) writeStatus(items *imap.StatusOptions, withMailboxID bool, info *
 	}
 	n := &info.Counts
 	if info.UIDValidity == 0 {
-		return nil // the upstream has refused STATUS for a mailbox in a list (RFC 5819 §2)
+		return nil // the backend has refused STATUS for a mailbox in a list (RFC 5819 §2)
 	}
-	if n.UIDNext == 0 { // the upstream does not tell it
+	if n.UIDNext == 0 { // the backend does not tell it
 		known := *items
 		known.UIDNext = false
 		items = &known

@@ -113,7 +113,7 @@ func (c *conn) store() error {
 		err = no("EXPUNGEISSUED", "some of the messages no longer exist")
 	}
 	if err != nil && c.account.storeOfExpungedOK {
-		// Dovecot says OK, and the clients of an upstream have never had to handle a NO here.
+		// Dovecot says OK, and the clients of a backend have never had to handle a NO here.
 		c.reply = func(tag string) {
 			c.enc.Status(tag, imap.StatusResponseTypeOK, "EXPUNGEISSUED", "some of the messages no longer exist")
 		}

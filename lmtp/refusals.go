@@ -33,7 +33,7 @@ func (s *session) keepRefusal(command string, to recipient, err error) {
 	}
 
 	names := []string{to.User.Name}
-	if to.User.Name == "" || to.route != nil { // a user of an upstream may log in without the domain
+	if to.User.Name == "" || to.route != nil { // a user of a backend may log in without the domain
 		candidates, _ := s.srv.o.Names.Recipients(to.address) // an invalid address means nobody
 		for _, c := range candidates {
 			names = append(names, c.Name)

@@ -38,7 +38,7 @@ const (
 	// EventQuotaWarning: the account's usage has reached a threshold. Event.Warning has the
 	// details.
 	EventQuotaWarning EventKind = 12
-	// EventWatched: the watch of an account on an upstream has found a new message in the mailbox
+	// EventWatched: the watch of an account on a backend has found a new message in the mailbox
 	// Name, or has begun or failed. Event.Report has the details.
 	EventWatched EventKind = 13
 )
@@ -95,7 +95,7 @@ func (e *Event) AnnotationNames() []string {
 	return strings.Fields(e.OldName)
 }
 
-// WatchRequest returns the event that makes all nodes watch a mailbox of a user on an upstream.
+// WatchRequest returns the event that makes all nodes watch a mailbox of a user on a backend.
 func WatchRequest(account AccountID, user, mailbox string) Event {
 	return Event{Kind: EventWatched, Account: account, Name: mailbox, OldName: user}
 }

@@ -106,13 +106,13 @@ func (c UserChange) Apply(u *User) {
 	}
 }
 
-// OnUpstream reports whether the user's mail is on an upstream. Such a user is made for a login,
+// OnUpstream reports whether the user's mail is on a backend. Such a user is made for a login,
 // and was never created in a store.
 func (u *User) OnUpstream() bool {
 	return u.Created.IsZero()
 }
 
-// Bridged reports whether u is the result of a login to an upstream with an app password, whose
+// Bridged reports whether u is the result of a login to a backend with an app password, whose
 // hash is in Password. That password belongs to a stored user of the same name, with another
 // account.
 func (u *User) Bridged() bool {

@@ -8,7 +8,7 @@ import (
 )
 
 // An Entry is a small value that all nodes share, such as the position of a watch or a user's
-// device. Its account may be on an upstream, so the store does not check that the account exists,
+// device. Its account may be on a backend, so the store does not check that the account exists,
 // and keeps the entries of removed users.
 type Entry struct {
 	Kind    string

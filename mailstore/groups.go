@@ -24,7 +24,7 @@ type Feed interface {
 	// has all events after the cursor, or if the cursor is of another feed.
 	//
 	// If the error is of another kind, ReadFeed may still return events, and the caller must handle
-	// them. They are changes on upstream servers, which are in no feed.
+	// them. They are changes on backends, which are in no feed.
 	ReadFeed(ctx context.Context, after Cursor, limit int) ([]mailbox.Event, Cursor, error)
 }
 

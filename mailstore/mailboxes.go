@@ -24,7 +24,7 @@ type Info struct {
 	// NoModSeqs marks a mailbox without ModSeqs in an account whose other mailboxes have them (RFC
 	// 7162 §3.1.2.2). Only Lookup and List set it.
 	NoModSeqs bool
-	// NoSelect marks a name that exists on an upstream, but can hold only other mailboxes (\Noselect,
+	// NoSelect marks a name that exists on a backend, but can hold only other mailboxes (\Noselect,
 	// RFC 9051 §7.3.1).
 	NoSelect bool
 	// PrivateSeen marks a mailbox in which each guest has a private \Seen (see the interface

@@ -30,7 +30,7 @@ type Incoming struct {
 	// ascending order, and not below UIDNEXT.
 	UID imap.UID
 	// Saved is the SAVEDATE (RFC 8514) of a message that is restored with its mailbox. Zero: now.
-	// Upstreams ignore it.
+	// Backends ignore it.
 	Saved time.Time
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// An Ability is a set of features that most accounts have, but not all: accounts on an upstream
+// An Ability is a set of features that most accounts have, but not all: accounts on a backend
 // server have the features of that server, and those that Starling can emulate.
 type Ability uint16
 

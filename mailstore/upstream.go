@@ -12,7 +12,7 @@ import (
 )
 
 // Logins are counted by a store that keeps data of an account while users are logged in to it, such
-// as the credentials for an upstream server.
+// as the credentials for a backend.
 type Logins interface {
 	// EndLogin tells the store that one login to the account has ended. The server calls it once
 	// for each successful login, when the connection closes, for every kind of account. EndLogin
@@ -145,7 +145,7 @@ type RelayedItem struct {
 	Binary bool // Data may contain NUL, so it is sent as literal8
 }
 
-// UpstreamStats count this node's use of one upstream server since the start.
+// UpstreamStats count this node's use of one backend since the start.
 type UpstreamStats struct {
 	Name  string
 	Down  bool // the last attempt to reach it failed
@@ -172,7 +172,7 @@ type UpstreamStats struct {
 	Looks   uint64 // requests to refresh a mailbox immediately, because another connection or node changed it
 }
 
-// An UpstreamServer counts this node's use of one server of an upstream with several. Name is the
+// An UpstreamServer counts this node's use of one server of a backend with several. Name is the
 // server's address, and Users the number of its users.
 type UpstreamServer struct {
 	Upstream string

@@ -14,7 +14,7 @@ type Cache struct {
 	tables lru.Map[Mailbox, *Table]
 }
 
-// A Mailbox names a mailbox whose UIDs always belong to the same messages. On some upstreams, the
+// A Mailbox names a mailbox whose UIDs always belong to the same messages. On some backends, the
 // UIDVALIDITY of a mailbox changes, but its ID does not.
 type Mailbox struct {
 	ID          mailbox.ID

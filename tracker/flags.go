@@ -26,7 +26,7 @@ const (
 	loadRows  = 1024 // approximate number of messages in one read from the store
 	loadSlack = 64   // room for messages that arrive during the read
 	loadTries = 3    // reads of the same messages if the mailbox keeps changing
-	// An upstream server with several processes may return an older state than the one that the
+	// A backend with several processes may return an older state than the one that the
 	// tracker knows, for example from another node's event. Then the read is repeated up to
 	// oldTries times, with a pause before each.
 	oldTries = 15
@@ -123,7 +123,7 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 		}
 		if outdated {
 			// The page may lack newer messages, which must not count as expunged. Or it comes from
-			// a node that was the leader of an upstream mailbox only for a moment, so that its
+			// a node that was the leader of a backend mailbox only for a moment, so that its
 			// ModSeq means nothing. In both cases, read the page again.
 			old++
 			if old > oldTries {

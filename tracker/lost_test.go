@@ -138,7 +138,7 @@ func TestGone(t *testing.T) {
 	}
 }
 
-// TestExpungedEarly shows an upstream server that reports an expunge too early, so that the answer
+// TestExpungedEarly shows a backend that reports an expunge too early, so that the answer
 // to an earlier request still contains the message. The message stays expunged, and no client gets
 // BYE.
 func TestExpungedEarly(t *testing.T) {
@@ -174,7 +174,7 @@ func TestExpungedEarly(t *testing.T) {
 	}
 }
 
-// TestExpungedAhead shows a client that has expunged a message on an upstream, and is told so before the
+// TestExpungedAhead shows a client that has expunged a message on a backend, and is told so before the
 // Change arrives. An earlier Change, which still counts the message, must not lead to a Snapshot.
 func TestExpungedAhead(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
@@ -202,7 +202,7 @@ func TestExpungedAhead(t *testing.T) {
 	})
 }
 
-// TestAddedMeanwhile shows an upstream mailbox with two leaders, as in a divided cluster. A
+// TestAddedMeanwhile shows a backend mailbox with two leaders, as in a divided cluster. A
 // Snapshot from the second leader is on its way while the first leader reports a new message. The
 // Snapshot lacks this message, but no client may be told that it was expunged.
 func TestAddedMeanwhile(t *testing.T) {

@@ -297,7 +297,7 @@ func (t *tracker) install(s *mailstore.Snapshot, have, heard mailbox.ModSeq, rev
 // has reused a UID.
 //
 // Since s was requested, events may have told of messages above highestBefore. If s belongs to
-// another Line, it may be older than these events: in a divided cluster, an upstream mailbox can
+// another Line, it may be older than these events: in a divided cluster, a backend mailbox can
 // have two leaders. So compare does not remove the newer messages: the next Snapshot decides
 // whether they exist.
 func (t *tracker) compare(s *mailstore.Snapshot, index *msn.Index, revived imap.UIDSet, highestBefore imap.UID) {

@@ -148,7 +148,7 @@ func (s *fakeStore) trim() {
 	s.floor, s.gone = s.modseq, map[imap.UID]mailbox.ModSeq{}
 }
 
-// newLine begins a new Line with low ModSeqs, like a new leader of an upstream mailbox.
+// newLine begins a new Line with low ModSeqs, like a new leader of a backend mailbox.
 func (s *fakeStore) newLine() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

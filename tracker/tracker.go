@@ -261,7 +261,7 @@ func (t *tracker) apply(c *mailbox.Change, exact bool) {
 }
 
 // checkRevived schedules a Snapshot to check messages that were expunged but seem to exist again.
-// With an upstream server this is no fault: it may report an expunge too early, and the answer to
+// With a backend this is no fault: it may report an expunge too early, and the answer to
 // an earlier request may then still contain the message.
 func (t *tracker) checkRevived(uids imap.UIDSet) {
 	if len(uids) > 0 {

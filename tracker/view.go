@@ -313,7 +313,7 @@ func (v *View) Sync(ctx context.Context) error {
 
 // ReachChange waits until the tracker has c, a Change made by a command of this session. If the
 // tracker has another Line than c, it asks the store for its current Line. If this is not c's Line
-// either, ReachChange does not wait for c: with an upstream, c may come from a node that is no
+// either, ReachChange does not wait for c: with a backend, c may come from a node that is no
 // longer, or not yet, the owner. The client then learns of c as of any other change.
 //
 // If the ModSeq of c is 0, the store does not know it yet. Then c has only expunged messages, which

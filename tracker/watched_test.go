@@ -151,7 +151,7 @@ func (s *spoilingStore) Page(ctx context.Context, box mailbox.ID, uids imap.UIDS
 
 // TestOldPage returns outdated pages without the latest message, like a server process that learns
 // late of another process's changes. The message must not count as expunged. It also returns pages
-// with a ModSeq that the mailbox does not have, like a node that is the leader of an upstream
+// with a ModSeq that the mailbox does not have, like a node that is the leader of a backend
 // mailbox only for a moment. Flags must read all these pages again, and fail if there are too many.
 func TestOldPage(t *testing.T) {
 	for name, spoil := range map[string]func(p *mailstore.Page){

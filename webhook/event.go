@@ -139,7 +139,7 @@ func newEvent(e mailbox.Event) Event {
 	return out
 }
 
-// isHint reports whether c only says that a node has begun to follow a mailbox on an upstream.
+// isHint reports whether c only says that a node has begun to follow a mailbox on a backend.
 func isHint(c *mailbox.Change) bool { return c.Truncated && c.Counts.UIDNext == 0 }
 
 func countsOf(c mailbox.Counts) *Counts {
@@ -217,7 +217,7 @@ const (
 	KindExpunged = "messages.expunged"
 )
 
-// Kinds of the events about the watch of an account on an upstream.
+// Kinds of the events about the watch of an account on a backend.
 const (
 	KindWatchStarted = "watch.started" // for the first time, or after a failure
 	KindWatchFailed  = "watch.failed"

@@ -40,7 +40,7 @@ func (p upstreamProducer) Describe(
 	return converted, err
 }
 
-// SetProducer names the producer for upstreams. It takes the place of the field Upstreams, and must
+// SetProducer names the producer for backends. It takes the place of the field Upstreams, and must
 // be called before the first event is read.
 func (n *Names) SetProducer(p newmail.Producer) { n.producer = p }
 

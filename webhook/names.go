@@ -16,7 +16,7 @@ const maxNamed = 100_000
 
 // Names finds the current names of users and mailboxes for events, which have only IDs. It caches
 // the names until an event on this node's bus changes them. To list the mailboxes again for each
-// event would take too long with large accounts, and burden upstreams.
+// event would take too long with large accounts, and burden backends.
 type Names struct {
 	store mailstore.Store
 	// Upstreams must be set before the first use, if there are accounts on other servers.
@@ -55,7 +55,7 @@ func (n *Names) OnEvents(events []mailbox.Event) {
 	}
 }
 
-// SetUser records the name of a user who is not in the store's list, because an upstream has the
+// SetUser records the name of a user who is not in the store's list, because a backend has the
 // mail. It reports whether the name is new.
 func (n *Names) SetUser(id mailbox.AccountID, name string) bool {
 	n.mu.Lock()
@@ -101,7 +101,7 @@ func (n *Names) UserName(ctx context.Context, id mailbox.AccountID) (string, err
 }
 
 // Mailbox returns the name and UIDVALIDITY of a mailbox. The result has only the ID if the
-// mailbox was deleted, or if it is on an upstream and its user is not logged in.
+// mailbox was deleted, or if it is on a backend and its user is not logged in.
 func (n *Names) Mailbox(ctx context.Context, account mailbox.AccountID, id mailbox.ID) (newmail.Mailbox, error) {
 	n.mu.Lock()
 	if cached := n.boxes.Get(id); cached != nil {
@@ -113,7 +113,7 @@ func (n *Names) Mailbox(ctx context.Context, account mailbox.AccountID, id mailb
 	box := newmail.Mailbox{ID: id}
 	list, err := n.store.List(ctx, account)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
-		return box, nil // removed, or on an upstream where the user is not logged in now
+		return box, nil // removed, or on a backend where the user is not logged in now
 	}
 	if err != nil {
 		return box, err

@@ -62,7 +62,7 @@ func TestNames(t *testing.T) {
 	want(mailbox.Event{Kind: mailbox.EventQuotaChanged, Account: mailbox.AccountID{7}}, "fay", "", 5, 3)
 }
 
-// TestUpstreamNames: an event of a user of an upstream has the name that SetUser has recorded. It
+// TestUpstreamNames: an event of a user of a backend has the name that SetUser has recorded. It
 // has the name of the mailbox only while the user is logged in.
 func TestUpstreamNames(t *testing.T) {
 	s := newFakeStore()

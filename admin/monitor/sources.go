@@ -38,7 +38,7 @@ type Sources struct {
 	Blobs     func() blob.Stats
 	Cluster   func() cluster.Stats
 	Upstreams func() []mailstore.UpstreamStats
-	// Servers are those of upstreams with several, Voters tells which voters of the director
+	// Servers are those of backends with several, Voters tells which voters of the director
 	// answer, and Relay has the counts of other protocols than IMAP.
 	Servers func() []mailstore.UpstreamServer
 	Voters  func() map[string]bool
@@ -58,7 +58,7 @@ type Sources struct {
 	Backup       func() mailstore.BackupState
 	Status       func() status.Report
 	Grants       func() []grant.Count
-	Responses    func() []Responses // of the servers of upstreams
+	Responses    func() []Responses // of the servers of backends
 }
 
 // prefix begins the names of all metrics of Starling.

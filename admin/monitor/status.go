@@ -52,7 +52,7 @@ func collectStages(e emitter, counts []stage.Count) {
 	}
 }
 
-// Responses are the response times of one server of an upstream.
+// Responses are the response times of one server of a backend.
 type Responses struct {
 	Upstream, Server string
 	Times            latency.Snapshot

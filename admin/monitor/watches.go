@@ -9,7 +9,7 @@ import (
 	"github.com/starling-mail/starling/internal/frontend"
 )
 
-// Watches count a node's work for the accounts on upstreams that are watched without clients.
+// Watches count a node's work for the accounts on backends that are watched without clients.
 type Watches struct {
 	Accounts, Failing, Connections int
 	Hints, Looks, Messages, Resets uint64

@@ -16,7 +16,7 @@ type Entry struct {
 	// Disabled means that the user neither logs in nor gets mail.
 	Disabled bool
 	auth.Restrictions
-	// Place is the user's server, for an upstream that asks this source.
+	// Place is the user's server, for a backend that asks this source.
 	Place auth.Place
 
 	fault           error    // why the entry is not usable for logins, although the user gets mail

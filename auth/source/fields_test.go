@@ -14,7 +14,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestColumns: a query's columns rename and restrict a user of an upstream, also for one protocol.
+// TestColumns: a query's columns rename and restrict a user of a backend, also for one protocol.
 func TestColumns(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users.db")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

@@ -37,7 +37,7 @@ type LDAPOptions struct {
 	UserDN string // such as uid={local},ou=people,dc=example,dc=org
 
 	Place PlaceAttributes
-	// NoPassword is for a lookup in front of upstreams: the directory only names the user's server,
+	// NoPassword is for a lookup in front of backends: the directory only names the user's server,
 	// which then checks the password.
 	NoPassword bool
 }

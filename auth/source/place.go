@@ -9,7 +9,7 @@ import (
 	"github.com/starling-mail/starling/auth"
 )
 
-// A Location is the answer of a source about a user whose mail is on an upstream.
+// A Location is the answer of a source about a user whose mail is on a backend.
 type Location struct {
 	auth.Place
 	// Names are the user's own names, as the source writes them. Empty: the login name.
@@ -24,7 +24,7 @@ type Location struct {
 	Remembered bool
 }
 
-// Locate finds the server of a user whose mail is on an upstream, and checks the user's restrictions.
+// Locate finds the server of a user whose mail is on a backend, and checks the user's restrictions.
 // With fresh set, it does not answer from the remembered lookups.
 //
 // As in Dovecot's proxy, the source verifies the password of l if the user's entry has one. It also
@@ -114,7 +114,7 @@ func (s *Source) verified(ctx context.Context, l Login) (Entry, error) {
 	return e, err
 }
 
-// checkPlace returns the error for a user of an upstream who may not log in, or get mail.
+// checkPlace returns the error for a user of a backend who may not log in, or get mail.
 func (e Entry) checkPlace(l Login) error {
 	switch {
 	case e.fault != nil:

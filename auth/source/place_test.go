@@ -80,7 +80,7 @@ tls::::::: host=imap1 tls=much
 			t.Errorf("mail for %s: %+v, %v; want %+v", user, got, err, want)
 		}
 	}
-	// Without an upstream, these users cannot log in, and no account is created for their mail.
+	// Without a backend, these users cannot log in, and no account is created for their mail.
 	for _, user := range []string{"alice", "bob"} {
 		if _, err := f.Lookup(t.Context(), user+"@example.org"); !errors.Is(err, errEntry) || !strings.Contains(err.Error(), "another server") {
 			t.Errorf("%s as a local user: %v", user, err)

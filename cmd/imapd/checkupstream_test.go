@@ -18,7 +18,7 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 )
 
-// upstreamConfig returns a configuration with one upstream, whose only user is ada.
+// upstreamConfig returns a configuration with one backend, whose only user is ada.
 func upstreamConfig(t *testing.T, upstream string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "config.toml")

@@ -75,7 +75,7 @@ func TestLoginsBesideOwn(t *testing.T) {
 	server.stop()
 }
 
-// TestExpiredWhileWaiting: a client in IDLE gets BYE if its upstream closes the connections and
+// TestExpiredWhileWaiting: a client in IDLE gets BYE if its backend closes the connections and
 // then refuses to log in again.
 func TestExpiredWhileWaiting(t *testing.T) {
 	server, addr := &oldServer{}, freeAddr(t)

@@ -145,12 +145,12 @@ func serverFaults(servers []admin.UpstreamServer) (faults, warnings []string) {
 	return faults, warnings
 }
 
-// upstreamFaults names the upstreams that have no server for a new user.
+// upstreamFaults names the backends that have no server for a new user.
 func upstreamFaults(servers []admin.UpstreamServer) (faults []string) {
 	isFull := func(p admin.ServerProblem) bool { return p.State == admin.ServerFull }
 	upstreams := map[string]bool{}
-	inUse := map[string]bool{}   // by upstream
-	hasRoom := map[string]bool{} // by upstream
+	inUse := map[string]bool{}   // by backend
+	hasRoom := map[string]bool{} // by backend
 	for _, u := range servers {
 		upstreams[u.Upstream] = true
 		if u.State != stateUp {

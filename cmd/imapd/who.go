@@ -217,7 +217,7 @@ there is no such user, or the command failed; 2 wrong usage.`,
 }
 
 // checkUser returns an error if name is invalid or certainly unknown. It accepts the empty name,
-// the name of a removed user, and any name that matches an upstream, which alone knows its users.
+// the name of a removed user, and any name that matches a backend, which alone knows its users.
 func (a *app) checkUser(name string) error {
 	c, names, err := a.names()
 	if name == "" || err != nil {

@@ -63,7 +63,7 @@ func writeBackend(out io.Writer, r admin.UserReport) {
 	b := r.Backend
 	place := "Starling's own store"
 	if b.Upstream != "" {
-		place = "upstream " + b.Upstream + ", server " + cmp.Or(b.Address, "unknown")
+		place = b.Upstream + ", server " + cmp.Or(b.Address, "unknown")
 	}
 	fmt.Fprintf(out, "User:     %s\nBackend:  %s\n", display.Printable(r.User), display.Printable(place))
 	label := "Why:"

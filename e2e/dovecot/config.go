@@ -20,7 +20,7 @@ type configuration struct {
 	Master                string // master user; "": none
 	Trusts                bool   // accept client addresses forwarded by other servers
 	HAProxy               bool   // expect PROXY headers
-	ProxyHost, ProxyPort  string // upstream of a proxy; "": this server has mail of its own
+	ProxyHost, ProxyPort  string // backend of a proxy; "": this server has mail of its own
 	Clients, Processes    int    // limits of connections, and of processes per service
 	IMAPProcesses         int
 	Reuse, PerUser        int

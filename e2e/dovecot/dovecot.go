@@ -69,8 +69,8 @@ type Config struct {
 	// Master is the name of a master user. The password is the same as for the others. This user
 	// can log in as any other user, with a login name such as "ada*master" for the user ada.
 	Master string
-	// Proxy is the host:port of an upstream. This Dovecot is then a proxy, without mail of its own,
-	// and leaves the check of passwords to the upstream.
+	// Proxy is the host:port of a backend. This Dovecot is then a proxy, without mail of its own,
+	// and leaves the check of passwords to the backend.
 	Proxy string
 	// Extra is appended to the configuration. Its syntax depends on the Series.
 	Extra string

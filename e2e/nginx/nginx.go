@@ -1,6 +1,6 @@
 // Package nginx starts Debian's nginx as a mail proxy for one IMAP server, on free loopback ports.
 //
-// nginx asks an HTTP server for the upstream of each user (auth_http). This package runs that
+// nginx asks an HTTP server for the backend of each user (auth_http). This package runs that
 // server.
 package nginx
 

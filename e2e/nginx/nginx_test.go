@@ -13,7 +13,7 @@ import (
 )
 
 // TestProxies checks that clients of nginx, and of a Dovecot that is a proxy, can log in with the
-// upstream's password and see the upstream's mail.
+// backend's password and see the backend's mail.
 func TestProxies(t *testing.T) {
 	testhost.NeedReal(t)
 	behind, err := dovecot.Start(t.Context(), dovecot.Config{Users: []string{"ada"}, Password: "secret", Master: "root"})

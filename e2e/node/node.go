@@ -20,8 +20,8 @@ import (
 )
 
 // Settings are the sections of the configuration file, with their keys and values as in
-// docs/reference/settings.md. The section upstream is different, as there may be several upstreams: each
-// of its keys is the name of an upstream, and the value is a map with the upstream's settings. The
+// docs/reference/settings.md. The section upstream is different, as there may be several backends: each
+// of its keys is the name of a backend, and the value is a map with the backend's settings. The
 // sections webhook and watch have the same form. The section listen has further listeners: the keys
 // are protocols, and the values addresses.
 type Settings map[string]map[string]any

@@ -1,7 +1,7 @@
 // Package newmail defines the event for a new mail (ADR 0079).
 //
 // A Mail has two producers: this package describes the mail of the local store (local.go), and
-// package mailwatch describes the mail on upstreams. Webhooks and phones get Mails from a Reader,
+// package mailwatch describes the mail on backends. Webhooks and phones get Mails from a Reader,
 // and imapd watch gets them straight from mailwatch.
 package newmail
 
@@ -49,8 +49,8 @@ type Mailbox struct {
 // A Message describes a message. Its JSON form is part of the webhook payload and of queued events.
 type Message struct {
 	UID uint32 `json:"uid"`
-	// Arrived is false if the message was moved, copied, imported or appended by a client. On an
-	// upstream this is a guess.
+	// Arrived is false if the message was moved, copied, imported or appended by a client. On a
+	// backend this is a guess.
 	Arrived bool `json:"arrived"`
 	// Missing means that the message was gone or is damaged: its description is empty.
 	Missing  bool      `json:"missing,omitempty"`
@@ -78,7 +78,7 @@ func ID(key string, uid imap.UID) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// A Status is news about the watch of an account on an upstream.
+// A Status is news about the watch of an account on a backend.
 type Status struct {
 	ID   string
 	Time time.Time

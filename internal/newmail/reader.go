@@ -43,7 +43,7 @@ type Reader struct {
 // describeBatch is the number of messages that are read at a time.
 const describeBatch = 50
 
-// OnUpstream reports whether e concerns an account on an upstream.
+// OnUpstream reports whether e concerns an account on a backend.
 func (r *Reader) OnUpstream(e mailbox.Event) bool {
 	return e.Kind == mailbox.EventWatched || r.Store.Traits(e.Account).OnUpstream()
 }

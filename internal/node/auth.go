@@ -37,7 +37,7 @@ func (n *storeStage) newSources(c *config.Config) (*source.Set, error) {
 }
 
 // Sources returns the configured sources for a command that only asks questions. accounts may be nil
-// for questions about the users of upstreams.
+// for questions about the users of backends.
 func Sources(c *config.Config, names *auth.Normalizer, accounts source.Accounts) (*source.Set, error) {
 	hashes, err := Hasher(c)
 	if err != nil {

@@ -32,7 +32,7 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 		o.Upstreams = n.rememberingNames(n.proxy)
 		o.Bridged = n.grants.Serves
 	}
-	if n.sources != nil && c.Store.Kind != config.StoreNone { // otherwise they only know the servers of upstreams' users
+	if n.sources != nil && c.Store.Kind != config.StoreNone { // otherwise they only know the servers of backends' users
 		o.Sources = n.sources
 	}
 	if err := n.loginMemory.Load(addressFile(c)); err != nil {
@@ -84,7 +84,7 @@ func Normalizer(c *config.Config) (*auth.Normalizer, error) {
 	return newNormalizer(c, func() *config.Config { return c })
 }
 
-// newNormalizer is Normalizer for a node, whose upstreams change with a reload.
+// newNormalizer is Normalizer for a node, whose backends change with a reload.
 func newNormalizer(c *config.Config, current func() *config.Config) (*auth.Normalizer, error) {
 	n, err := auth.NewNormalizer(auth.NameOptions{DefaultDomain: c.Auth.DefaultDomain, Separators: c.Auth.DetailSeparators})
 	if err != nil {

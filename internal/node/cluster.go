@@ -23,19 +23,19 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
-// A clusterStage is a member of its cluster, if there is one, and has opened the upstreams. It is
+// A clusterStage is a member of its cluster, if there is one, and has opened the backends. It is
 // built before the first mailbox is opened. Then no change of another node is missed: earlier
 // changes are in the store, and later ones arrive as events.
 type clusterStage struct {
 	*storeStage
-	store mailstore.Store // the mail that clients see: local, or local and upstreams together
+	store mailstore.Store // the mail that clients see: local, or local and backends together
 
 	member   *cluster.Node     // nil without a cluster
 	follower *cluster.Follower // reads the feed of a shared store, in a node without a cluster
 
-	director  *director.Director // nil without upstreams, except on a witness
-	upstreams *upstream.Store    // nil without upstreams
-	recorder  *routed.Recorder   // nil without upstreams, or if its database cannot be opened
+	director  *director.Director // nil without backends, except on a witness
+	upstreams *upstream.Store    // nil without backends
+	recorder  *routed.Recorder   // nil without backends, or if its database cannot be opened
 
 	upstreamLogin func(imap.CapSet) // see Options.UpstreamLogin
 }
@@ -59,7 +59,7 @@ func newClusterStage(
 	return n, nil
 }
 
-// close leaves the cluster, and closes the connections to the upstreams.
+// close leaves the cluster, and closes the connections to the backends.
 func (n *clusterStage) close(ctx context.Context) error {
 	var errs []error
 	if n.member != nil {
@@ -80,7 +80,7 @@ func (n *clusterStage) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// joinCluster opens the upstreams before it starts the member, because other nodes ask about them
+// joinCluster opens the backends before it starts the member, because other nodes ask about them
 // at once.
 func (n *clusterStage) joinCluster(ctx context.Context, c *config.Config) error {
 	keys, err := clusterKeys(c)
@@ -113,7 +113,7 @@ func (n *clusterStage) joinCluster(ctx context.Context, c *config.Config) error 
 	return nil
 }
 
-// standAlone opens the upstreams of a node without a cluster. With PostgreSQL the node also reads
+// standAlone opens the backends of a node without a cluster. With PostgreSQL the node also reads
 // the feed, because other processes may change the store.
 func (n *clusterStage) standAlone(ctx context.Context, c *config.Config) error {
 	err := n.openUpstreams(c, nil)

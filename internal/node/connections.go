@@ -132,7 +132,7 @@ func (s *connections) endHere(which imapserver.Selection) int {
 	ended := s.imap.Disconnect(which)
 	ended += s.relay.End(selectRelayed(which))
 	if which.User != "" && s.upstreams != nil {
-		s.upstreams.Relocate(which.User) // the upstream must verify the next login
+		s.upstreams.Relocate(which.User) // the backend must verify the next login
 	}
 	return ended
 }

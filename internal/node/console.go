@@ -107,7 +107,7 @@ func (s *Server) browserTLS() *tls.Config {
 	return c
 }
 
-// consoleLogin verifies the password of a local user. Users of upstreams have no account here that
+// consoleLogin verifies the password of a local user. Users of backends have no account here that
 // they could manage.
 func (s *Server) consoleLogin(ctx context.Context, remote netip.Addr, user, password string) (mailbox.User, error) {
 	if name, err := s.names.Normalize(user); err == nil && s.upstreams != nil && s.upstreams.Serves(name) {

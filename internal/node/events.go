@@ -36,11 +36,11 @@ type eventStage struct {
 	hookNames *webhook.Names  // the names of users and mailboxes, for webhooks and devices
 	search    *searchIndex    // nil without an index
 
-	watches *watches // report new mail on upstreams without a client; nil without upstreams
+	watches *watches // report new mail on backends without a client; nil without backends
 
 	// These supply hookNames. Both are nil if neither webhooks nor push notifications are configured.
 	renames       *eventbus.Registration // passes events to hookNames
-	upstreamNames *upstreamNames         // the names of users on upstreams; nil without upstreams
+	upstreamNames *upstreamNames         // the names of users on backends; nil without backends
 
 	groupsStop sync.Once
 }
@@ -107,7 +107,7 @@ func (n *Node) startGroups(c *config.Config) error {
 	if n.watches != nil {
 		n.watches.start()
 	}
-	// After the watches, which the devices of users on upstreams need.
+	// After the watches, which the devices of users on backends need.
 	if n.push != nil {
 		err := n.push.Start()
 		if err != nil {
@@ -163,7 +163,7 @@ func (n *eventStage) stopGroups(ctx context.Context) (err error) {
 func (n *eventStage) close(ctx context.Context) error {
 	err := n.stopGroups(ctx)
 	if n.push != nil {
-		n.push.Close() // before the upstreams, on which it checks accounts
+		n.push.Close() // before the backends, on which it checks accounts
 	}
 	for _, hook := range n.hooks {
 		hook.Close()

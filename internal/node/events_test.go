@@ -20,7 +20,7 @@ import (
 	"github.com/starling-mail/starling/webhook"
 )
 
-// TestUpstreamWebhook: a webhook gets the changes on an upstream, with the names of the user and
+// TestUpstreamWebhook: a webhook gets the changes on a backend, with the names of the user and
 // the mailbox. After a restart, the events have the user's name even before the next login.
 func TestUpstreamWebhook(t *testing.T) {
 	users := make(chan string, 100)

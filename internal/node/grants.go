@@ -29,7 +29,7 @@ func (n *Node) endWithGrant(user string, why *mailbox.Error) {
 	}
 }
 
-// bridgedAccess implements push.Options.Access for a user of an upstream with login = "oauth". With
+// bridgedAccess implements push.Options.Access for a user of a backend with login = "oauth". With
 // an application's credentials, the mail of a removed user could still be read.
 func (n *storeStage) bridgedAccess(ctx context.Context, user string) error {
 	u, err := n.local.User(ctx, user)

@@ -20,7 +20,7 @@ import (
 const bridgedUser = "ada@example.org"
 
 // A bridge is a running node in front of a cloud. The users of example.org have login = "oauth", and
-// those of pass.example an ordinary upstream.
+// those of pass.example an ordinary backend.
 type bridge struct {
 	*Server
 	t     *testing.T

@@ -40,7 +40,7 @@ func (n *Node) newIMAP(c *config.Config) (*imapserver.Server, error) {
 		o.ApplePush = n.push
 	}
 	if n.upstreams != nil {
-		o.Lacks = ^mailstore.Ability(0) // an upstream's abilities are known only after one of its users has logged in
+		o.Lacks = ^mailstore.Ability(0) // a backend's abilities are known only after one of its users has logged in
 	}
 	if n.certs != nil {
 		o.TLS = n.certs.Config()

@@ -188,7 +188,7 @@ func newLastLogins(store mailstore.Users, log zerolog.Logger) *lastLogins {
 	return &lastLogins{store: store, log: log, waiting: make(map[string]mailbox.LastLogin)}
 }
 
-// record notes a successful login. It leaves out users whom an upstream has verified, and
+// record notes a successful login. It leaves out users whom a backend has verified, and
 // administrators who have logged in for the user.
 func (l *lastLogins) record(u *mailbox.User, remote netip.Addr, protocol string) {
 	verifiedByUpstream := u.OnUpstream() && !u.Bridged()

@@ -66,7 +66,7 @@ func TestLastLoginsInBatches(t *testing.T) {
 }
 
 // TestOutdatedRelayLogins: the store decides about local users and about their administrators, but
-// not about users of upstreams.
+// not about users of backends.
 func TestOutdatedRelayLogins(t *testing.T) {
 	t.Parallel()
 	s, ctx := runSite(t, ""), t.Context()

@@ -46,7 +46,7 @@ func (n *storeStage) newPush(c *config.Config) *push.Service {
 	return push.New(o)
 }
 
-// findUser finds a local user, or one on an upstream. For a user whom a lookup does not know, it
+// findUser finds a local user, or one on a backend. For a user whom a lookup does not know, it
 // returns the error together with the account of the devices.
 func (n *storeStage) findUser(ctx context.Context, name string) (mailbox.User, error) {
 	normal, err := n.names.Normalize(name)
@@ -78,7 +78,7 @@ func (n *storeStage) sourceAccess(ctx context.Context, user string) (err error) 
 	return err
 }
 
-// lookupAccess asks the lookup of a user's upstream.
+// lookupAccess asks the lookup of a user's backend.
 func (n *storeStage) lookupAccess(ctx context.Context, user string) error {
 	u := n.proxy.UpstreamOf(user)
 	if u == nil || u.Lookup == "" || !n.config.Load().AuthSource(u.Lookup).Wants(user) {
@@ -89,7 +89,7 @@ func (n *storeStage) lookupAccess(ctx context.Context, user string) error {
 	case errors.Is(err, source.ErrNoLookup):
 		return nil
 	case errors.Is(err, source.ErrUnknown):
-		_, _, err = n.proxy.Find(ctx, user) // the upstream may accept users without an entry
+		_, _, err = n.proxy.Find(ctx, user) // the backend may accept users without an entry
 	}
 	return err
 }

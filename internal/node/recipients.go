@@ -51,7 +51,7 @@ func (n cautiousFinder) find(ctx context.Context, name string) (mailstore.Recipi
 	r, err := n.findRecipient(ctx, name)
 	switch {
 	case errors.Is(err, lmtp.ErrElsewhere):
-		// lmtp asks the upstream's server next, if there is one.
+		// lmtp asks the backend's server next, if there is one.
 		if u := n.proxy.UpstreamOf(name); u != nil && u.LMTP == "" {
 			n.last.Store(&deferral{withoutLMTP(u), time.Now()})
 		}

@@ -114,7 +114,7 @@ func (r *relayer) onEvents(events []mailbox.Event) {
 // concernsSession reports whether an event is about the user of a session, or about the
 // administrator who has logged in for this user.
 func concernsSession(e mailbox.Event, s *relay.Session) bool {
-	if s.Login.Bridged() { // the session has the account on the upstream
+	if s.Login.Bridged() { // the session has the account on the backend
 		return s.User == e.Name || s.User == e.OldUserName()
 	}
 	if s.Account == e.Account {
@@ -145,7 +145,7 @@ func (r *relayer) outdated(ctx context.Context, login *mailbox.User) bool {
 	if err != nil {
 		return true
 	}
-	// A bridged login has the account on the upstream, which cannot be compared.
+	// A bridged login has the account on the backend, which cannot be compared.
 	sameAccount := u.Account == login.Account || login.Bridged()
 	if !sameAccount || u.Name != login.Name || u.Disabled || u.Locked() {
 		return true

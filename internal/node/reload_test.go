@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// An empty file would be a valid configuration, without the upstreams and watches of the present one.
+// An empty file would be a valid configuration, without the backends and watches of the present one.
 func TestEmptyFileIsNotReloaded(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.toml")
 	write(t, file, "")

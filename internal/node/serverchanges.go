@@ -13,7 +13,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Move implements admin.Director. The target is an upstream, a server of a pool, or "" to undo an
+// Move implements admin.Director. The target is a backend, a server of a pool, or "" to undo an
 // earlier move.
 func (s servers) Move(ctx context.Context, user, target string) (out admin.Decided, err error) {
 	toUpstream := slices.ContainsFunc(s.config.Load().Upstreams, func(u config.Upstream) bool { return u.Name == target })

@@ -15,7 +15,7 @@ func serverID(upstream, address string) string {
 	return upstream + "/" + address
 }
 
-// hasOneServer reports whether all users of an upstream are on the server at its address.
+// hasOneServer reports whether all users of a backend are on the server at its address.
 func hasOneServer(u *config.Upstream) bool {
 	return len(u.Servers) == 0 && u.Lookup == ""
 }

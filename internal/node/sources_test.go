@@ -14,7 +14,7 @@ import (
 )
 
 // runSiteWithSource returns a site whose source has ada, and bob who may not log in. The users of
-// far.example are on an upstream without a lookup.
+// far.example are on a backend without a lookup.
 func runSiteWithSource(t *testing.T) *testSite {
 	s := newTestSite(t)
 	s.write("users", "ada:{PLAIN}secret\nbob:!{PLAIN}secret\n")

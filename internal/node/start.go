@@ -21,7 +21,7 @@ type Options struct {
 
 	// Shared, if set, lets several nodes in one process use one embedded store.
 	Shared *SharedStore
-	// UpstreamLogin, if set, receives an upstream's capabilities after each login there.
+	// UpstreamLogin, if set, receives a backend's capabilities after each login there.
 	UpstreamLogin func(imap.CapSet)
 	// HasSieve, if set, reports whether Dovecot keeps Sieve scripts for the users.
 	HasSieve func() bool

@@ -67,12 +67,12 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 	return f
 }
 
-// symptoms returns the symptoms of the clients, grouped by their upstreams.
+// symptoms returns the symptoms of the clients, grouped by their backends.
 func (s *Server) symptoms() []stage.Symptom {
 	if s.upstreams == nil {
 		return s.frontends.Stages.Symptoms()
 	}
-	// A lookup can give a user a name that the upstream's patterns do not match.
+	// A lookup can give a user a name that the backend's patterns do not match.
 	inUse := sync.OnceValue(func() map[string]string {
 		upstreams := make(map[string]string) // by user
 		for _, u := range s.upstreams.Usages() {
@@ -180,7 +180,7 @@ func (s *Server) addBackendFacts(f *status.Facts) {
 }
 
 // turnedAway returns the users whose logins have lately failed for a temporary reason, by server. It
-// knows the server only if the upstream has a single one.
+// knows the server only if the backend has a single one.
 func (s *Server) turnedAway() map[string][]string {
 	const lately = 5 * time.Minute
 	users := make(map[string][]string)
@@ -228,7 +228,7 @@ func grantFailure(p grant.Problem) status.GrantFailure {
 	}
 }
 
-// upstreamStats returns the statistics of the upstreams. For one with a single server, Down also
+// upstreamStats returns the statistics of the backends. For one with a single server, Down also
 // follows the probes, so that it agrees with the status while no client connects.
 func (n *Node) upstreamStats() []mailstore.UpstreamStats {
 	list := n.upstreams.Stats()

@@ -29,7 +29,7 @@ type storeStage struct {
 	lastLogins  *lastLogins       // records the last login of users
 	sources     *source.Set       // users outside of the store; nil if none are configured
 	proxy       *proxy.Proxy      // finds the servers of users
-	grants      *grant.Service    // the tokens for upstreams with login = "oauth"
+	grants      *grant.Service    // the tokens for backends with login = "oauth"
 	push        *push.Service     // nil unless it is configured
 	openSearch  *opensearch.Index // nil unless it is configured
 	traces      *tracing.Hub

@@ -19,7 +19,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/watch"
 )
 
-// openUpstreams adds the mail of the upstreams, if there are any, to the store that serves clients.
+// openUpstreams adds the mail of the backends, if there are any, to the store that serves clients.
 // peers are the other nodes of the cluster; nil without a cluster.
 func (n *clusterStage) openUpstreams(c *config.Config, peers watch.Peers) error {
 	if len(c.Upstreams) == 0 {
@@ -118,7 +118,7 @@ func (n *clusterStage) logUpstreams(c *config.Config) {
 	}
 }
 
-// upstreamOptions returns the options of the store for the upstreams' mail.
+// upstreamOptions returns the options of the store for the backends' mail.
 func (n *clusterStage) upstreamOptions(c *config.Config) (upstream.StoreOptions, error) {
 	o, err := n.proxy.StoreOptions(c)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestUpstreamMailRefused checks that mail for users of an upstream is not stored, where they would
-// never see it. A local user may have an alias in the upstream's domain.
+// TestUpstreamMailRefused checks that mail for users of a backend is not stored, where they would
+// never see it. A local user may have an alias in the backend's domain.
 func TestUpstreamMailRefused(t *testing.T) {
 	c := config.Default()
 	c.Server.DataDir, c.Server.Hostname, c.Auth.Argon2Memory, c.Auth.Argon2Time = t.TempDir(), "test.example", 8<<10, 1

@@ -18,7 +18,7 @@ import (
 	"github.com/starling-mail/starling/webhook"
 )
 
-// recordUpstreams returns a Recorder that stores the changes on upstreams for durable groups, in a
+// recordUpstreams returns a Recorder that stores the changes on backends for durable groups, in a
 // small database on this node. If the database cannot be opened, it logs the error and returns nil:
 // clients do not need the database.
 func (n *clusterStage) recordUpstreams(c *config.Config) *routed.Recorder {
@@ -37,7 +37,7 @@ func (n *clusterStage) recordUpstreams(c *config.Config) *routed.Recorder {
 	return routed.NewRecorder(s, n.bus.Publish, n.log)
 }
 
-// upstreamNames gives webhooks the names of users on upstreams, and saves the names in a file. An
+// upstreamNames gives webhooks the names of users on backends, and saves the names in a file. An
 // event has only the ID of its account. Without the file, events after a restart would lack the
 // user's name until the next login. Webhooks for selected users would not get such events.
 type upstreamNames struct {

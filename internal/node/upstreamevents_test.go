@@ -16,11 +16,11 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
 )
 
-// TestUpstreamEvents: a durable group gets the change of a mailbox on an upstream, even after a
+// TestUpstreamEvents: a durable group gets the change of a mailbox on a backend, even after a
 // restart of this node.
 func TestUpstreamEvents(t *testing.T) {
 	c := load(t, fmt.Sprintf("[[upstream]]\nname = \"far\"\nusers = [\"ada\"]\naddress = %q\ntls = \"none\"\n", upstreamtest.Starling(t)))
-	// serve starts a node. It calls f with the node, with the source of the events of upstreams,
+	// serve starts a node. It calls f with the node, with the source of the events of backends,
 	// and with the lease of a group there.
 	serve := func(f func(*Server, mailstore.GroupSource, *mailstore.Lease)) {
 		t.Helper()

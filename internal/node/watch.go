@@ -27,7 +27,7 @@ import (
 // listInterval is the time between two readings of the watched users, and the limit for one.
 const listInterval = time.Minute
 
-// watches are the accounts on upstreams that a node watches without clients.
+// watches are the accounts on backends that a node watches without clients.
 type watches struct {
 	*mailwatch.Watcher
 	n       *eventStage
@@ -108,7 +108,7 @@ func (w *watches) close() {
 	w.Close()
 }
 
-// reload makes the list be read again. w is nil without upstreams.
+// reload makes the list be read again. w is nil without backends.
 func (w *watches) reload() {
 	if w != nil {
 		pause.Wake(w.wake)
@@ -203,7 +203,7 @@ func (w *watches) prune(ctx context.Context) error {
 	return err
 }
 
-// users returns the normalized names of the users on upstreams that a table names. After an error,
+// users returns the normalized names of the users on backends that a table names. After an error,
 // the list is incomplete.
 func (w *watches) users(ctx context.Context, c *config.Config, t config.Watch) ([]string, error) {
 	list := w.onUpstreams(t.Users)
@@ -239,7 +239,7 @@ func (w *watches) lead(ctx context.Context) {
 	w.pruned.Store(false)
 	w.reload() // read prunes
 	var giveUp time.Duration
-	if w.n.member != nil { // another node may reach the upstreams if this one cannot
+	if w.n.member != nil { // another node may reach the backends if this one cannot
 		giveUp = w.n.config.Load().Events.Lease
 	}
 	w.Lead(ctx, giveUp)
@@ -264,7 +264,7 @@ func (w *watches) logIn(ctx context.Context, user string, login watchLogin, conn
 	c := auth.Credentials{Password: login.password}
 	if u := w.n.proxy.UpstreamOf(user); u != nil && login.tokens != nil {
 		c.Mechanism = auth.XOAuth2
-		if len(u.Tokens) > 0 { // the mechanisms that the upstream accepts
+		if len(u.Tokens) > 0 { // the mechanisms that the backend accepts
 			c.Mechanism = strings.ToUpper(u.Tokens[0])
 		}
 		c.Token, err = login.tokens.Token(ctx, user)
@@ -275,7 +275,7 @@ func (w *watches) logIn(ctx context.Context, user string, login watchLogin, conn
 	return w.n.proxy.Unattended(ctx, user, c, connect)
 }
 
-// hint says that a user of an upstream may have new mail.
+// hint says that a user of a backend may have new mail.
 func (n *eventStage) hint(user string) {
 	name, err := n.names.Normalize(user)
 	if err != nil || n.upstreams == nil {
@@ -302,7 +302,7 @@ func (n *Node) routeDelivery(ctx context.Context, name string) (*lmtp.Route, err
 	return r, err
 }
 
-// canWatch reports whether the node can learn of new mail on a user's upstream without a client.
+// canWatch reports whether the node can learn of new mail on a user's backend without a client.
 // Only a running server can tell; without one, the answer is true.
 func (n *storeStage) canWatch(user string) bool {
 	s := n.server.Load()

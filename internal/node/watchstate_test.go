@@ -12,7 +12,7 @@ import (
 	"github.com/starling-mail/starling/webhook"
 )
 
-// TestDevicesWithoutServer: a subcommand cannot ask upstreams, so it checks only the names.
+// TestDevicesWithoutServer: a subcommand cannot ask backends, so it checks only the names.
 func TestDevicesWithoutServer(t *testing.T) {
 	n := bareNode(config.Default(), zerolog.Nop())
 	if _, err := n.upstreamMailbox(t.Context(), "ada", "INBOX"); err != nil || !n.canWatch("ada") {

@@ -16,7 +16,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// An Account is a user's mail on an upstream.
+// An Account is a user's mail on a backend.
 type Account struct {
 	Upstream *config.Upstream
 	Name     string // normalised, after the lookup has renamed the user; for the log and administrators
@@ -68,7 +68,7 @@ func (p *Proxy) account(ctx context.Context, l Login) (*Route, error) {
 	return r, nil
 }
 
-// accountAt returns the account of a login on an upstream, and the credentials for it.
+// accountAt returns the account of a login on a backend, and the credentials for it.
 func (p *Proxy) accountAt(ctx context.Context, u *config.Upstream, l Login) (*Route, error) {
 	withGrant, err := usesGrant(u, l)
 	if err != nil {
@@ -117,7 +117,7 @@ func (p *Proxy) accountAt(ctx context.Context, u *config.Upstream, l Login) (*Ro
 	return r, nil
 }
 
-// rules returns the rules of an upstream for the logins or deliveries of a protocol.
+// rules returns the rules of a backend for the logins or deliveries of a protocol.
 func rules(u *config.Upstream, protocol string) loginroute.Rules {
 	r := loginroute.Rules{Identities: u.Identities, StripDomain: u.StripDomain, ManyServers: manyServers(u)}
 	// An address may contain the separator, and so may the name for which an app password was issued.
@@ -157,7 +157,7 @@ func token(name string, c auth.Credentials) conn.Auth {
 	return loginroute.Token(name, c.Mechanism, c.Token)
 }
 
-// manyServers reports whether the users of an upstream can have different servers.
+// manyServers reports whether the users of a backend can have different servers.
 func manyServers(u *config.Upstream) bool { return u.Lookup != "" || len(u.Servers) > 0 }
 
 // inPool reports whether the director chooses the server of a user for whom the lookup names this host,

@@ -30,12 +30,12 @@ type Server struct {
 	CertificateName string
 }
 
-// A service is the configuration of one protocol in an upstream.
+// A service is the configuration of one protocol in a backend.
 type service struct {
 	upstream *config.Upstream
 	host     string // empty: the user's server
 	port     string // empty for IMAP, whose port belongs to the server's address
-	startTLS bool   // whatever the upstream's tls says
+	startTLS bool   // whatever the backend's tls says
 	lmtp     bool
 }
 
@@ -50,7 +50,7 @@ var configNames = map[string]string{
 
 var errNoService = errors.New("this service is not configured for the user (docs/guides/protocols.md)")
 
-// serviceOf returns the service of an upstream for a protocol.
+// serviceOf returns the service of a backend for a protocol.
 func serviceOf(u *config.Upstream, protocol string) (s service, err error) {
 	s = service{upstream: u, lmtp: protocol == protocolLMTP}
 	var address string
@@ -86,7 +86,7 @@ func poolServer(address string) (found source.Location) {
 	return found
 }
 
-// at returns the service on the server that a lookup has found. The settings of the upstream apply where
+// at returns the service on the server that a lookup has found. The settings of the backend apply where
 // the lookup names none.
 func (s service) at(found source.Location) (Server, error) {
 	u := s.upstream
@@ -126,7 +126,7 @@ func imapServer(u *config.Upstream, found source.Location) (Server, error) {
 	if found.Host == "" && u.Address == "" {
 		return Server{}, fmt.Errorf("source %s: it names no server for this user, and the [[upstream]] has no address", u.Lookup)
 	}
-	single := *u // an upstream knows its default port, which depends on tls
+	single := *u // a backend knows its default port, which depends on tls
 	single.Servers = nil
 	single.TLS = cmp.Or(found.TLS, u.TLS)
 	if found.Host != "" {
@@ -199,7 +199,7 @@ func loopback(addresses string) bool {
 	return true
 }
 
-// security returns the protection of IMAP connections to an upstream.
+// security returns the protection of IMAP connections to a backend.
 func security(u *config.Upstream) conn.Security {
 	switch u.TLS {
 	case config.UpstreamStartTLS:

@@ -30,7 +30,7 @@ type probeFunc func(context.Context) health.Result
 // A reportFunc records the result of a probe.
 type reportFunc func(health.Service, health.Result)
 
-// A Backend is a server of an upstream. Outside of pools, a service with a port of its own counts as
+// A Backend is a server of a backend. Outside of pools, a service with a port of its own counts as
 // a further server.
 type Backend struct {
 	*health.Server
@@ -118,7 +118,7 @@ func (p *Proxy) probeOf(u *config.Upstream, name health.Service, address string)
 	return func(ctx context.Context) health.Result { return p.Probe(u)(ctx, name, address) }
 }
 
-// masterFingerprint identifies the credentials of an upstream's master user.
+// masterFingerprint identifies the credentials of a backend's master user.
 func masterFingerprint(u *config.Upstream) string {
 	credentials := []string{u.Login, u.MasterUser, u.MasterPassword, u.MasterStyle}
 	sum := sha256.Sum256([]byte(strings.Join(credentials, "\x00")))
@@ -165,7 +165,7 @@ func (p *Proxy) CheckBackends(all bool) {
 }
 
 // onlySuccess is for servers that a lookup has named. They may need other TLS settings than the
-// upstream's, or be retired, so a failed probe shows nothing.
+// backend's, or be retired, so a failed probe shows nothing.
 func onlySuccess(probe probeFunc) probeFunc {
 	return func(ctx context.Context) health.Result {
 		result := probe(ctx)

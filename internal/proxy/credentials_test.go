@@ -12,7 +12,7 @@ import (
 
 const withMaster = "login = 'master'\nmaster_user = 'root'\nmaster_password = 'master'\n"
 
-// TestActingNeedsIdentities: a user may act for another one only if the upstream allows it.
+// TestActingNeedsIdentities: a user may act for another one only if the backend allows it.
 func TestActingNeedsIdentities(t *testing.T) {
 	l := Login{Name: "ada@example.org", Credentials: auth.Credentials{User: "ada", Password: "secret", Identity: "bob@example.org"}}
 	if r, err := start(t, "address = '127.0.0.1:1'", nil).Route(t.Context(), l); mailbox.KindOf(err) != mailbox.NoPerm {

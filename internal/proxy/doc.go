@@ -2,11 +2,11 @@
 // name and a protocol: which account is this, under which name, on which server, at which addresses.
 // It takes these steps:
 //
-//  1. The upstream: the first one whose patterns match, unless an administrator has moved the user
+//  1. The backend: the first one whose patterns match, unless an administrator has moved the user
 //     (proxy.go).
-//  2. The account: the upstream's lookup may refuse or rename the user, and verify the password. Then
+//  2. The account: the backend's lookup may refuse or rename the user, and verify the password. Then
 //     strip_domain and a master user's name give the name on the server (account.go).
-//  3. The server: the lookup's host, or the director's choice in a pool, or the upstream's address
+//  3. The server: the lookup's host, or the director's choice in a pool, or the backend's address
 //     (route.go).
 //  4. The addresses of the protocol's service there, and their encryption (address.go).
 //

@@ -20,7 +20,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/memory"
 )
 
-// TestLocalUsers: users whom no upstream has get no route, and their mail is not refused.
+// TestLocalUsers: users whom no backend has get no route, and their mail is not refused.
 func TestLocalUsers(t *testing.T) {
 	p := start(t, "address = 'home'\nlmtp = ':24'", nil)
 	p.o.Config().Upstreams[0].Users = []string{"*@far.example"}
@@ -158,7 +158,7 @@ func TestRefusalOfEarlierLogin(t *testing.T) {
 	}
 }
 
-// TestSingleServerHasNoPlace: the store then uses the upstream's own pool.
+// TestSingleServerHasNoPlace: the store then uses the backend's own pool.
 func TestSingleServerHasNoPlace(t *testing.T) {
 	r, err := start(t, "address = 'home'", nil).route("imap", "ada", "secret")
 	must(t, err)

@@ -8,7 +8,7 @@ import (
 	"github.com/starling-mail/starling/config"
 )
 
-// Explain returns the steps that lead the user with this normalised name to an upstream and its
+// Explain returns the steps that lead the user with this normalised name to a backend and its
 // server, for administrators, and the name of the account. The choice within a pool is left to the
 // caller. After an error the steps so far are valid.
 func (p *Proxy) Explain(ctx context.Context, name string) (steps []string, account string, err error) {

@@ -44,7 +44,7 @@ func (p *Proxy) healthAccount(u *config.Upstream, loginName string) string {
 	return p.normalize(owner)
 }
 
-// observeIMAP returns conn.Dialer.Observe for an upstream.
+// observeIMAP returns conn.Dialer.Observe for a backend.
 func (p *Proxy) observeIMAP(u *config.Upstream) func(address string) conn.Observer {
 	return func(address string) conn.Observer {
 		server := p.health.Server(u.Name, address)

@@ -83,7 +83,7 @@ func (r *Route) storeLogin(l Login) upstream.RoutedLogin {
 	login.Place = &upstream.Place{User: r.pinnedName}
 	asConfigured := r.Address == r.Upstream.HostPort() && r.Security == security(r.Upstream) && !r.AnyCertificate
 	if !asConfigured {
-		first, _, _ := strings.Cut(r.Address, " ") // only the upstream's own address can be a list
+		first, _, _ := strings.Cut(r.Address, " ") // only the backend's own address can be a list
 		login.Place.Address = first
 		login.Place.Security = r.Security
 		login.Place.AnyCertificate = r.AnyCertificate

@@ -10,7 +10,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Deliver implements lmtp.Options.Route. The result is nil if the user's upstream has no LMTP
+// Deliver implements lmtp.Options.Route. The result is nil if the user's backend has no LMTP
 // server.
 func (p *Proxy) Deliver(ctx context.Context, name string) (*lmtp.Route, error) {
 	if u := p.UpstreamOf(name); u == nil || u.LMTP == "" || p.store == nil {
@@ -52,8 +52,8 @@ func noRecipient(err error) error {
 }
 
 // RefuseElsewhere takes the result of a search for a local recipient. It returns err, or
-// lmtp.ErrElsewhere for a user of an upstream, who would never see mail in the local store. An
-// address of an upstream's domain may still be the alias of a local user.
+// lmtp.ErrElsewhere for a user of a backend, who would never see mail in the local store. An
+// address of a backend's domain may still be the alias of a local user.
 func (p *Proxy) RefuseElsewhere(name string, u mailbox.User, err error) error {
 	switch {
 	case err == nil:

@@ -14,7 +14,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// A lookup asks the source of an upstream about one login.
+// A lookup asks the source of a backend about one login.
 type lookup struct {
 	proxy    *Proxy
 	upstream *config.Upstream
@@ -94,7 +94,7 @@ func (k *lookup) actFor(ctx context.Context, user, agent string) (source.Locatio
 }
 
 // askWithFallback is ask, but also tries the name that the server would get. An unknown name goes
-// to the upstream's address, so without its domain it could open the mailbox of a known user there.
+// to the backend's address, so without its domain it could open the mailbox of a known user there.
 func (k *lookup) askWithFallback(ctx context.Context, name, password string) (source.Location, error) {
 	entry, err := k.ask(ctx, name, password)
 	if !errors.Is(err, source.ErrUnknown) || k.upstream.Address == "" {

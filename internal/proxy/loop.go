@@ -12,9 +12,9 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// This file finds upstreams that lead back to the nodes, such as through their load balancer.
+// This file finds backends that lead back to the nodes, such as through their load balancer.
 //
-// Another Starling is a valid server, unless it has the same upstream at the same address. So a probe
+// Another Starling is a valid server, unless it has the same backend at the same address. So a probe
 // names both in a field of ID, and only such a node sends that field back.
 
 // probeField is the name of that field.
@@ -28,7 +28,7 @@ func probeValue(upstream, address string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// LeadsBack reports whether c, a new connection to an upstream's server at address, has reached a node
+// LeadsBack reports whether c, a new connection to a backend's server at address, has reached a node
 // that would pass its logins to the same address again.
 func LeadsBack(ctx context.Context, c *conn.Conn, upstream, address string) bool {
 	if !strings.HasPrefix(c.Greeting(), "Starling") {

@@ -21,14 +21,14 @@ import (
 
 var client = netip.MustParseAddr("192.0.2.1")
 
-// A testProxy is a Proxy with one upstream, a store, a director and an Authenticator.
+// A testProxy is a Proxy with one backend, a store, a director and an Authenticator.
 type testProxy struct {
 	*Proxy
 	t    *testing.T
 	auth *auth.Authenticator
 }
 
-// start returns a testProxy whose upstream has these keys. Unless lookup is nil, it asks this backend.
+// start returns a testProxy whose backend has these keys. Unless lookup is nil, it asks this backend.
 func start(t *testing.T, keys string, lookup source.Backend) *testProxy {
 	t.Helper()
 	text := "[server]\ndata_dir = '" + t.TempDir() + "'\n[auth]\ndefault_domain = 'example.org'\n"

@@ -16,12 +16,12 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// This file has the logins to upstreams with login = "oauth" (ADR 0084).
+// This file has the logins to backends with login = "oauth" (ADR 0084).
 
-// Grants returns the tokens of upstreams with login = "oauth". The owner of the Proxy closes them.
+// Grants returns the tokens of backends with login = "oauth". The owner of the Proxy closes them.
 func (p *Proxy) Grants() *grant.Service { return p.grants }
 
-// usesGrant reports whether a login to an upstream gets Starling's own tokens. The error is a
+// usesGrant reports whether a login to a backend gets Starling's own tokens. The error is a
 // refusal: with login = "oauth", nothing reaches the server unless package auth has verified an app
 // password, or the operator has allowed the clients' tokens.
 func usesGrant(u *config.Upstream, l Login) (bool, error) {

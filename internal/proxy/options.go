@@ -17,7 +17,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// revision changes with all settings of an upstream for which its connections must be made again. The users,
+// revision changes with all settings of a backend for which its connections must be made again. The users,
 // the servers of a pool and the addresses of other services than IMAP are looked up when they are needed.
 func revision(u config.Upstream, p config.Proxy) string {
 	isPool := len(u.Servers) > 0
@@ -38,7 +38,7 @@ func revision(u config.Upstream, p config.Proxy) string {
 }
 
 // Changed reports whether a reload from old to next has given the user with this normalised name
-// another upstream, or other settings for it.
+// another backend, or other settings for it.
 func Changed(old, next *config.Config, name string) bool {
 	i, j := old.Upstream(name), next.Upstream(name)
 	if i < 0 || j < 0 { // the user was local, or is now
@@ -78,7 +78,7 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 	return out, errors.Join(faults...)
 }
 
-// serverOptions returns the options of package upstream for one upstream.
+// serverOptions returns the options of package upstream for one backend.
 func (p *Proxy) serverOptions(u *config.Upstream, common *config.Proxy, dialer *conn.Dialer) upstream.ServerOptions {
 	o := upstream.ServerOptions{
 		ManyServers: manyServers(u),
@@ -121,7 +121,7 @@ func (p *Proxy) serverOptions(u *config.Upstream, common *config.Proxy, dialer *
 // deflateLevel is the level of compression that clients get too.
 const deflateLevel = 5
 
-// Dialer returns the Dialer for an upstream. It fails if the file with the CAs cannot be read.
+// Dialer returns the Dialer for a backend. It fails if the file with the CAs cannot be read.
 func Dialer(u *config.Upstream) (*conn.Dialer, error) {
 	roots, err := cafile.Watch(u.CAFile)
 	if err != nil {
@@ -157,7 +157,7 @@ func limits(u *config.Upstream) conn.Limits {
 }
 
 // renewed returns the settings of u after any reload. They stay as they are while the configuration
-// in effect lacks the upstream.
+// in effect lacks the backend.
 func (p *Proxy) renewed(u *config.Upstream) *config.Upstream {
 	upstreams := p.o.Config().Upstreams
 	for i := range upstreams {

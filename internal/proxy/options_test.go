@@ -13,7 +13,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// TestUpstreamOptions: each key of an upstream's configuration sets the right option. To prove
+// TestUpstreamOptions: each key of a backend's configuration sets the right option. To prove
 // this, each number in the test is different from its default and from all others.
 func TestUpstreamOptions(t *testing.T) {
 	c, err := config.Parse("", []byte(`

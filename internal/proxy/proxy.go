@@ -24,7 +24,7 @@ type Options struct {
 	Config  func() *config.Config // the configuration in effect
 	Names   *auth.Normalizer
 	Sources *source.Set // nil if there are none
-	// Entries has the grants of upstreams with login = "oauth". It is nil without a store.
+	// Entries has the grants of backends with login = "oauth". It is nil without a store.
 	Entries mailstore.Entries
 	// Stages tells guessers from users. If it is nil, all failed logins count against their servers.
 	Stages *stage.Recorder
@@ -65,14 +65,14 @@ func New(o Options) *Proxy {
 	return p
 }
 
-// Attach gives the Proxy the store for the upstreams' mail, and the director. It must be called before
+// Attach gives the Proxy the store for the backends' mail, and the director. It must be called before
 // other goroutines use the Proxy.
 func (p *Proxy) Attach(store *upstream.Store, d Director) {
 	p.store = store
 	p.director = d
 }
 
-// UpstreamOf returns the upstream of the user with this normalised name, or nil for a local user.
+// UpstreamOf returns the backend of the user with this normalised name, or nil for a local user.
 func (p *Proxy) UpstreamOf(name string) *config.Upstream {
 	c := p.o.Config()
 	if u := p.movedTo(c, name); u != nil {
@@ -84,7 +84,7 @@ func (p *Proxy) UpstreamOf(name string) *config.Upstream {
 	return nil
 }
 
-// movedTo returns the upstream to which an administrator has moved an account, or nil.
+// movedTo returns the backend to which an administrator has moved an account, or nil.
 func (p *Proxy) movedTo(c *config.Config, account string) *config.Upstream {
 	if p.director == nil {
 		return nil

@@ -51,7 +51,7 @@ type Route struct {
 	hold  *director.Hold  // keeps the user on this server; nil outside of a pool
 }
 
-// Route answers for a user of an upstream: which account is this, under which name, on which server,
+// Route answers for a user of a backend: which account is this, under which name, on which server,
 // at which addresses. The caller must Release the route.
 //
 // The error wraps ErrCredentials, ErrDisabled or ErrExpired of package auth if the lookup refuses the

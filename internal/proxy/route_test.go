@@ -102,7 +102,7 @@ func TestNoRowForProtocol(t *testing.T) {
 	}
 }
 
-// TestTokensAndLookup: a token replaces an entry's password only if the upstream verifies tokens.
+// TestTokensAndLookup: a token replaces an entry's password only if the backend verifies tokens.
 func TestTokensAndLookup(t *testing.T) {
 	for keys, want := range map[string]error{"": auth.ErrCredentials, "tokens = ['xoauth2']": nil} {
 		p := start(t, keys, passwdFile(t, "ada:{PLAIN}secret | host=one\n"))

@@ -187,7 +187,7 @@ func TestSameLoginAsStore(t *testing.T) {
 	}
 }
 
-// routingStore returns another store, which has the upstream's settings for names and master users.
+// routingStore returns another store, which has the backend's settings for names and master users.
 func (p *testProxy) routingStore() *upstream.Store {
 	c := p.o.Config()
 	o, err := p.StoreOptions(c)

@@ -27,7 +27,7 @@ func Protocol(s relay.Service) string {
 }
 
 // Relay does the work of relay.Options.Login for the protocol in c. The server of this protocol
-// verifies the password of an upstream's user, so the user needs no right to use IMAP.
+// verifies the password of a backend's user, so the user needs no right to use IMAP.
 func (p *Proxy) Relay(
 	ctx context.Context,
 	a *auth.Authenticator,
@@ -81,7 +81,7 @@ func (p *Proxy) relayLocal(
 	return t, nil
 }
 
-// relayUpstream finds the server of an upstream's user, and logs in there.
+// relayUpstream finds the server of a backend's user, and logs in there.
 func (p *Proxy) relayUpstream(ctx context.Context, l Login, connect relay.ConnectFunc) (t *relay.Target, err error) {
 	_, err = p.follow(ctx, l, func(r *Route) (err error) {
 		t, err = p.relayOn(ctx, r, l, connect)
@@ -187,7 +187,7 @@ func (a *Account) user() mailbox.User {
 	return mailbox.User{Name: a.Name, Account: upstream.AccountID(a.Upstream.Name, a.storeName)}
 }
 
-// target returns a relayed service of an upstream, without a user.
+// target returns a relayed service of a backend, without a user.
 func (p *Proxy) target(u *config.Upstream, protocol string, s Server) (*relay.Target, error) {
 	tlsConfig, err := p.tlsConfig(s, u.CAFile)
 	if err != nil {
@@ -230,7 +230,7 @@ func (p *Proxy) Servers(service relay.Service) (list []*relay.Target) {
 	return list
 }
 
-// targetsOf returns the usable servers of an upstream for a protocol. An address may occur twice.
+// targetsOf returns the usable servers of a backend for a protocol. An address may occur twice.
 func (p *Proxy) targetsOf(u *config.Upstream, protocol string) (list []*relay.Target) {
 	service, err := serviceOf(u, protocol)
 	if err != nil {
@@ -246,7 +246,7 @@ func (p *Proxy) targetsOf(u *config.Upstream, protocol string) (list []*relay.Ta
 	for _, found := range locations {
 		server, err := service.at(found)
 		if err != nil {
-			continue // for example, the upstream has no address of its own
+			continue // for example, the backend has no address of its own
 		}
 		t, err := p.target(u, protocol, server)
 		if err != nil {

@@ -35,7 +35,7 @@ type TokenFailure struct {
 	Temporary bool
 }
 
-// TokenProtocols returns the protocols that can use the tokens of an upstream: those with a listener,
+// TokenProtocols returns the protocols that can use the tokens of a backend: those with a listener,
 // a server and a scope. Without any, it returns IMAP, which watches use.
 func TokenProtocols(c *config.Config, u *config.Upstream) []string {
 	var protocols []string
@@ -131,7 +131,7 @@ func (p *Proxy) tryTokenLogin(ctx context.Context, u *config.Upstream, protocol,
 	}
 }
 
-// firstTarget returns a relayed service at the upstream's address, or on the first server of a pool.
+// firstTarget returns a relayed service at the backend's address, or on the first server of a pool.
 func (p *Proxy) firstTarget(u *config.Upstream, protocol string) (*relay.Target, error) {
 	service, err := serviceOf(u, protocol)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/starling-mail/starling/internal/diagnosis/tracing"
 )
 
-// AddAccount completes the trace of a user of an upstream with the names that the user's account has
+// AddAccount completes the trace of a user of a backend with the names that the user's account has
 // after a lookup and on the server. Without an answer of the lookup, they are the user's own name.
 func (p *Proxy) AddAccount(ctx context.Context, spec *tracing.Spec) {
 	if len(spec.Names) == 0 {

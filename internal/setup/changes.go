@@ -43,7 +43,7 @@ func (s *setup) warnOfLostSettings(conf []byte) {
 	}
 }
 
-// showsSlash reports whether a configuration file has an upstream without keep_separator. Its clients
+// showsSlash reports whether a configuration file has a backend without keep_separator. Its clients
 // have stored names with "/".
 func showsSlash(file string) bool {
 	var old struct {

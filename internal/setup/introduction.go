@@ -20,7 +20,7 @@ import (
 //go:embed templates/quickstart.txt
 var quickstartText string
 
-// quickstartUpstreamText is the output of a quick start with an upstream.
+// quickstartUpstreamText is the output of a quick start with a backend.
 //
 //go:embed templates/quickstartupstream.txt
 var quickstartUpstreamText string

@@ -40,8 +40,8 @@ var setupProxyText string
 // ProxyOptions describe a proxy in front of an IMAP server.
 type ProxyOptions struct {
 	Upstream    config.Upstream // only Address, TLS, Plaintext and ServerName
-	CAFile      string          // has the upstream's CA; the data directory gets a copy
-	Fingerprint string          // SHA-256 of the upstream's certificate, which is then trusted
+	CAFile      string          // has the backend's CA; the data directory gets a copy
+	Fingerprint string          // SHA-256 of the backend's certificate, which is then trusted
 	NoCheck     bool            // do not connect to the backend
 
 	ListenIMAP, ListenIMAPS string
@@ -62,9 +62,9 @@ type proxySetup struct {
 	*setup
 	ProxyOptions
 
-	roots     *x509.CertPool // for the upstream; nil: the CAs of the system
+	roots     *x509.CertPool // for the backend; nil: the CAs of the system
 	IsDovecot bool
-	Source    string // this node's address, as it connects to the upstream
+	Source    string // this node's address, as it connects to the backend
 
 	KeysFile       string
 	Gossip, Stream string // empty: all addresses of the machine
@@ -89,7 +89,7 @@ type setupFile struct {
 // IMAPSPort returns the port for clients with TLS.
 func (p *proxySetup) IMAPSPort() string { return hostport.Port(p.ListenIMAPS) }
 
-// TrustedNetworks returns the addresses from which the nodes probably connect to the upstream. Nodes
+// TrustedNetworks returns the addresses from which the nodes probably connect to the backend. Nodes
 // that --join lists by name are missing, because Dovecot needs addresses.
 func (p *proxySetup) TrustedNetworks() string {
 	var addresses []string

@@ -30,7 +30,7 @@ type Quickstart struct {
 	Program  string // the path of imapd, for the introduction
 	Data     string
 	Upstream QuickstartUpstream // zero: the server keeps the mail itself
-	OAuth    *QuickstartOAuth   // nil: users log in to the upstream with their passwords
+	OAuth    *QuickstartOAuth   // nil: users log in to the backend with their passwords
 	// LoadConfig loads ConfigFile.
 	LoadConfig func() (*config.Config, error)
 }
@@ -38,7 +38,7 @@ type Quickstart struct {
 // ConfigFile returns the path of the configuration.
 func (q *Quickstart) ConfigFile() string { return filepath.Join(q.Data, "config.toml") }
 
-// Prepare creates the missing files in the data directory. It connects to an upstream, so that a
+// Prepare creates the missing files in the data directory. It connects to a backend, so that a
 // wrong address is noticed at once.
 func (q *Quickstart) Prepare(ctx context.Context) (*Introduction, error) {
 	wanted, err := q.Upstream.settings()

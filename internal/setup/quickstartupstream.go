@@ -75,7 +75,7 @@ func checkUnchanged(file string, settings []quickstartSetting) error {
 	return nil
 }
 
-// quickstartUpstreamConfig is the first configuration of a quick start with an upstream.
+// quickstartUpstreamConfig is the first configuration of a quick start with a backend.
 //
 //go:embed templates/quickstartupstream.toml
 var quickstartUpstreamConfig string
@@ -90,7 +90,7 @@ func (q *Quickstart) prepareProxy(ctx context.Context, wanted config.Upstream) e
 	return q.createData(text.Bytes(), func() error { return q.tryUpstream(ctx, &wanted) })
 }
 
-// tryUpstream connects to the wanted server, which must be the configured upstream.
+// tryUpstream connects to the wanted server, which must be the configured backend.
 func (q *Quickstart) tryUpstream(ctx context.Context, wanted *config.Upstream) error {
 	address := wanted.Address
 	c, err := q.LoadConfig()

@@ -130,7 +130,7 @@ func (s *setup) chooseConsole() (err error) {
 	return err
 }
 
-// chooseNames sets and checks Host and Domain. A proxy needs no domain, because its upstream
+// chooseNames sets and checks Host and Domain. A proxy needs no domain, because its backend
 // knows the users.
 func (s *setup) chooseNames() error {
 	var given []string

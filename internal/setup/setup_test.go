@@ -130,7 +130,7 @@ func TestProxyAsksBeforeItReplaces(t *testing.T) {
 	}
 }
 
-// TestSetupPinsAnyName: a pinned certificate works although it is not for the upstream's address.
+// TestSetupPinsAnyName: a pinned certificate works although it is not for the backend's address.
 func TestSetupPinsAnyName(t *testing.T) {
 	cert, key, err := testhost.SelfSigned(t.TempDir())
 	if err != nil {

@@ -26,7 +26,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// planUpstream checks the flags for the upstream.
+// planUpstream checks the flags for the backend.
 func (p *proxySetup) planUpstream() error {
 	u := &p.Upstream
 	if u.TLS == "" {
@@ -55,7 +55,7 @@ func (p *proxySetup) planUpstream() error {
 	return p.checkLoop()
 }
 
-// trust makes these certificates the only CAs of the upstream.
+// trust makes these certificates the only CAs of the backend.
 func (p *proxySetup) trust(roots *x509.CertPool, asPEM []byte) {
 	p.roots = roots
 	p.Upstream.CAFile = filepath.Join(p.Data, "upstream-ca.pem")
@@ -103,7 +103,7 @@ func isLocalAddress(host string) bool {
 	})
 }
 
-// checkServer connects to the upstream as the proxy will. If no trusted CA has signed the server's
+// checkServer connects to the backend as the proxy will. If no trusted CA has signed the server's
 // certificate, the administrator may accept this certificate by its fingerprint.
 func (p *proxySetup) checkServer(ctx context.Context) error {
 	if p.NoCheck {

@@ -12,9 +12,9 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// UpstreamSource is the name of the source from which durable groups read the events of upstream
-// accounts. Each node has its own source of this name, because a node can read the mail of an
-// upstream user only while the user is logged in on this node.
+// UpstreamSource is the name of the source from which durable groups read the events of backend
+// accounts. Each node has its own source of this name, because a node can read the mail of a
+// backend user only while the user is logged in on this node.
 const UpstreamSource = "upstream"
 
 // GroupSources implements mailstore.GroupSourcer. It returns the sources of the local store and, if
@@ -40,7 +40,7 @@ func (g recorded) ReadFeed(ctx context.Context, after mailstore.Cursor, limit in
 	return g.Groups.ReadFeed(ctx, after, limit)
 }
 
-// SetRecorder sets the Recorder that receives the events of the upstream store. It must be called
+// SetRecorder sets the Recorder that receives the events of the backend store. It must be called
 // before any other method. Close also closes the Recorder.
 func (s *Store) SetRecorder(r *Recorder) { s.recorder = r }
 

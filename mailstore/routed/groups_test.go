@@ -50,7 +50,7 @@ func (s *eventStore) Close() error {
 	return nil
 }
 
-// TestRecorder checks that upstream events are recorded for durable groups in the right order, and
+// TestRecorder checks that backend events are recorded for durable groups in the right order, and
 // that none is lost if recording fails for a moment. If too many events wait, some are dropped, and
 // the groups must be rebuilt.
 func TestRecorder(t *testing.T) {

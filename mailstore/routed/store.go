@@ -26,7 +26,7 @@ type Upstream interface {
 	HasAccount(account mailbox.AccountID) bool
 	HasMailbox(box mailbox.ID) bool
 	// Compare asks for the current state of the mailboxes that this node watches. It asks their
-	// leaders, which are the nodes that follow them on the upstream server. If a mailbox has
+	// leaders, which are the nodes that follow them on the backend. If a mailbox has
 	// changes that this node does not know yet, Compare returns a truncated Change of it.
 	Compare(ctx context.Context) []mailbox.Event
 	// Close releases all resources. Later calls return errors.
@@ -46,12 +46,12 @@ type None struct{ mailstore.Empty }
 
 // A Store passes each request to the store that has the account or mailbox. All other requests go to
 // the local store: it returns NonExistent for an unknown account or mailbox, and users of an Upstream
-// need no other methods (Traits.Lacks). So Ready considers only the local store, too: an upstream that is
+// need no other methods (Traits.Lacks). So Ready considers only the local store, too: a backend that is
 // down is down for all nodes, so there is no reason to send clients to another node.
 type Store struct {
 	mailstore.Store // the local store
 	upstream        Upstream
-	recorder        *Recorder // nil: upstream events are not kept for durable groups
+	recorder        *Recorder // nil: backend events are not kept for durable groups
 
 	mu    sync.Mutex
 	found []mailbox.Event // events of Compare that ReadFeed has not returned yet

@@ -29,7 +29,7 @@ type userAccount struct {
 	sessions []*session  // in the order of their last logins
 }
 
-// AccountID returns the ID of an account on an upstream, which is the same on all nodes.
+// AccountID returns the ID of an account on a backend, which is the same on all nodes.
 func AccountID(upstream, account string) mailbox.AccountID {
 	return mailbox.AccountID(hash("starling upstream account", upstream, account))
 }

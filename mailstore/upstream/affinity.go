@@ -13,7 +13,7 @@ import (
 )
 
 // An affinity is the use of one server for one user on this node. A user has at most one affinity
-// in an upstream, so this node never has connections to two servers for the same user.
+// in a backend, so this node never has connections to two servers for the same user.
 //
 // An affinity begins before the first connection. It ends when nothing uses it any more: no login in
 // progress, and no account of the pool that is held or has a connection.
@@ -37,7 +37,7 @@ const (
 	// connections to the server are closed.
 	evictAfter = time.Second
 	// maxUses limits the simultaneous logins and accounts of one user. A lookup may name an address
-	// that leads back to this upstream by a detour. Then each login causes another one.
+	// that leads back to this backend by a detour. Then each login causes another one.
 	maxUses = 100
 )
 
@@ -129,7 +129,7 @@ func (s *placedServers) locate(ctx context.Context, q Question) (Place, error) {
 	return p, unavailable(fmt.Errorf("find the user's server: %w", err))
 }
 
-// complete gives a place without an address the upstream's own. It releases an unusable place.
+// complete gives a place without an address the backend's own. It releases an unusable place.
 func (s *placedServers) complete(p *Place) (err error) {
 	if p.Address == "" {
 		p.Address, p.Security = s.o.Dialer.Addr, s.o.Dialer.Security
@@ -221,7 +221,7 @@ func (s *Store) leave(af *affinity, atOnce bool) {
 }
 
 // Relocate makes the server verify the next login of the user with this normalised name, even within
-// Options.Trust. In an upstream with many servers, the user's clients must also log in again.
+// Options.Trust. In a backend with many servers, the user's clients must also log in again.
 func (s *Store) Relocate(user string) {
 	s.mu.Lock()
 	for _, acc := range s.accounts {

@@ -18,7 +18,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// A fleet has many servers of one upstream, and the clients that are logged in. It fails the test if a
+// A fleet has many servers of one backend, and the clients that are logged in. It fails the test if a
 // user ever has connections to two servers.
 type fleet struct {
 	*testStore

@@ -31,21 +31,21 @@ import (
 // testTimeout is the time for which tests wait for an expected state.
 const testTimeout = time.Minute
 
-// starling starts Starling as the upstream server of user ada.
+// starling starts Starling as the backend of user ada.
 func starling(t *testing.T) string { return upstreamtest.Starling(t) }
 
-// dovecots starts Dovecot with these capabilities as the upstream server of user ada.
+// dovecots starts Dovecot with these capabilities as the backend of user ada.
 func dovecots(capability string) func(*testing.T) string {
 	return func(t *testing.T) string { return upstreamtest.Dovecot(t, dovecot.Config{Capability: capability}).IMAP }
 }
 
-// couriers starts Courier as the upstream server of user ada.
+// couriers starts Courier as the backend of user ada.
 func couriers(t *testing.T) string { return upstreamtest.Courier(t).IMAP }
 
-// cyruses starts Cyrus as the upstream server of user ada.
+// cyruses starts Cyrus as the backend of user ada.
 func cyruses(t *testing.T) string { return upstreamtest.Cyrus(t).IMAP }
 
-// eachServer runs f with several upstream servers, with and without QRESYNC.
+// eachServer runs f with several backends, with and without QRESYNC.
 func eachServer(t *testing.T, f func(t *testing.T, addr string)) {
 	t.Parallel()
 	for name, start := range map[string]func(*testing.T) string{"starling": starling,

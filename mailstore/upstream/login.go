@@ -46,7 +46,7 @@ func (s *Store) LogIn(ctx context.Context, l RoutedLogin) (u mailbox.User, err e
 }
 
 // atServer keeps the user on the server of a login while it calls f. The affinity is nil if the
-// upstream has only one server.
+// backend has only one server.
 func (s *Store) atServer(ctx context.Context, l *RoutedLogin, f func(context.Context, *server, *affinity) error) error {
 	var p Place
 	if l.Place != nil {

@@ -119,7 +119,7 @@ func TestLoginWithoutAccess(t *testing.T) {
 	}
 }
 
-// TestOneBackEndDown: the upstream answers the login of one user with UNAVAILABLE, as a proxy does
+// TestOneBackEndDown: the backend answers the login of one user with UNAVAILABLE, as a proxy does
 // if it cannot reach the server with this user's mail. Other users must still be able to log in.
 func TestOneBackEndDown(t *testing.T) {
 	oddServer(t, "", func(command string) string {

@@ -37,7 +37,7 @@ func (s *Store) Answer(_ context.Context, from string, request []byte) ([]byte, 
 // values are announcements of older nodes, which need no action.
 const needRoom = 3
 
-// roomMaker returns the pool.Options.MakeRoom of an upstream. It does not wait for slow nodes once one
+// roomMaker returns the pool.Options.MakeRoom of a backend. It does not wait for slow nodes once one
 // has made room.
 func (s *Store) roomMaker(upstream string) func(context.Context, string) bool {
 	return func(ctx context.Context, account string) bool {

@@ -103,7 +103,7 @@ func (p *Place) check() error {
 	return nil
 }
 
-// An endpoint identifies one of the servers of an upstream.
+// An endpoint identifies one of the servers of a backend.
 type endpoint struct {
 	address        string
 	security       conn.Security
@@ -118,7 +118,7 @@ type placed struct {
 	unused     time.Time // when the last of them left
 }
 
-// placedServers are the servers of an upstream with Locate. Each has its own backoff, login rate and
+// placedServers are the servers of a backend with Locate. Each has its own backoff, login rate and
 // statistics, so a server that is down concerns only its own users.
 type placedServers struct {
 	o *ServerOptions
@@ -181,7 +181,7 @@ func (s *placedServers) forget(unused time.Duration) {
 	}
 }
 
-// addStats adds the counts of one server to those of an upstream.
+// addStats adds the counts of one server to those of a backend.
 func addStats(sum *mailstore.UpstreamStats, st mailstore.UpstreamStats) {
 	sum.Down = sum.Down || st.Down
 	sum.Working += st.Working

@@ -113,7 +113,7 @@ func TestServerDown(t *testing.T) {
 		defer f.Close()
 		f.at("ada", "one")
 		f.at("bob", "two")
-		f.places["eve"] = Place{} // at the address of the upstream
+		f.places["eve"] = Place{} // at the address of the backend
 		f.servers["one:143"].down = true
 		for range 3 {
 			_, err := f.client("ada", "secret")

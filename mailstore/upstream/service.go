@@ -84,8 +84,8 @@ func (s *Store) Visit(ctx context.Context, name string) (*Visit, error) {
 	return v, nil
 }
 
-// Reachable reports whether this node can reach one of the servers that Locate has named for an
-// upstream, as far as it knows.
+// Reachable reports whether this node can reach one of the servers that Locate has named for a
+// backend, as far as it knows.
 //
 // Deprecated: Find the user's server before the login, and use LogIn.
 func (s *Store) Reachable(upstream, address string) bool {

@@ -21,7 +21,7 @@ import (
 
 // StoreOptions say which servers keep the mail, and how to use and watch them.
 type StoreOptions struct {
-	// Servers are the upstream servers. A user belongs to the first one whose Serves accepts the
+	// Servers are the backends. A user belongs to the first one whose Serves accepts the
 	// name.
 	Servers []ServerOptions
 	// Publish receives the changes found in watched mailboxes, and events about mailboxes that were

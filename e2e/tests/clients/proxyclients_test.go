@@ -14,7 +14,7 @@ import (
 
 // TestProxyClients runs real clients on one of two nodes in proxy mode. They must work as with a
 // store of the node itself. Other clients change the mail on the second node, or directly at the
-// upstream.
+// backend.
 func TestProxyClients(t *testing.T) {
 	for name, client := range map[string]func(t *testing.T, f *e2e.ProxyCluster){
 		"Thunderbird": func(t *testing.T, f *e2e.ProxyCluster) {

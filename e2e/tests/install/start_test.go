@@ -121,7 +121,7 @@ func (s *site) awaitService(t *testing.T) {
 	}
 }
 
-// addDovecot starts the upstream of the examples, with Alice's account.
+// addDovecot starts the backend of the examples, with Alice's account.
 func (s *site) addDovecot(t *testing.T, c dovecot.Config) {
 	t.Helper()
 	p := s.publish(t, e2e.StartDovecot(t, c, alice).IMAP, true)

@@ -20,7 +20,7 @@ const describedMail = "From: =?utf-8?q?Gr=C3=A4ce?= <grace@example.org>\r\nTo: t
 	"Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\nContent-Type: text/html\r\n\r\n<p>See the <b>plans</b>.\r\n" +
 	"--b\r\nContent-Type: application/pdf\r\nContent-Disposition: attachment; filename*=utf-8''Pl%C3%A4ne.pdf\r\n\r\n12345\r\n--b--\r\n"
 
-// TestDescribe: a mail has the same description in the own store, in a watched mailbox of an upstream,
+// TestDescribe: a mail has the same description in the own store, in a watched mailbox of a backend,
 // and in one that only a client has open. A copy has not arrived. Other webhooks get no description.
 func TestDescribe(t *testing.T) {
 	t.Parallel()
@@ -62,7 +62,7 @@ func TestDescribe(t *testing.T) {
 			continue // a copy within seconds counts as arrived here
 		}
 		e2e.Must(t, c.Noop().Wait())
-		// On an upstream, an unread copy within seconds looks like a filter's.
+		// On a backend, an unread copy within seconds looks like a filter's.
 		read := &imap.StoreFlags{Op: imap.StoreFlagsAdd, Silent: true, Flags: []imap.Flag{imap.FlagSeen}}
 		e2e.Must(t, c.Store(imap.UIDSetNum(1), read, nil).Close())
 		_, err = c.Copy(imap.UIDSetNum(1), "Work/2026").Wait()

@@ -20,7 +20,7 @@ func deviceState(t *testing.T, n *node.Node, want string) {
 }
 
 // TestDevicesOfASource: a lock in a source suspends devices while it lasts, and a removal until an
-// administrator resumes them. This also holds if the source is the lookup of an upstream.
+// administrator resumes them. This also holds if the source is the lookup of a backend.
 func TestDevicesOfASource(t *testing.T) {
 	for _, lookup := range []bool{false, true} {
 		t.Run(fmt.Sprint("lookup=", lookup), func(t *testing.T) {
@@ -51,7 +51,7 @@ func TestDevicesOfASource(t *testing.T) {
 			setUser(e2e.User, hash)
 			deviceState(t, n, "active")
 			if lookup {
-				return // users without an entry go to the upstream's address
+				return // users without an entry go to the backend's address
 			}
 			setUser("other@example.org", hash)
 			deviceState(t, n, "was removed")

@@ -136,7 +136,7 @@ func TestApplePush(t *testing.T) {
 }
 
 // TestPushForUpstream: devices make mailboxes on Dovecot watched, also after a restart with another
-// upstream. An Apple device ends when Dovecot refuses its password.
+// backend. An Apple device ends when Dovecot refuses its password.
 func TestPushForUpstream(t *testing.T) {
 	t.Parallel()
 	p, push := e2e.PushTo(t, 300*24*time.Hour)

@@ -30,7 +30,7 @@ import (
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
-// A watchedServer is the upstream of TestWatchFaults.
+// A watchedServer is the backend of TestWatchFaults.
 type watchedServer struct {
 	address string // for the nodes
 	// dial returns a connection that delivers to a user.

@@ -11,7 +11,7 @@ import (
 	"github.com/starling-mail/starling/e2e/node"
 )
 
-// TestUpstreamsAppendLimit: the upstream's limit applies, unless the operator has set a lower one.
+// TestUpstreamsAppendLimit: the backend's limit applies, unless the operator has set a lower one.
 func TestUpstreamsAppendLimit(t *testing.T) {
 	t.Parallel()
 	backend := e2e.StartNode(t, node.Settings{"imap": {"append_limit": "100MiB"}})

@@ -23,7 +23,7 @@ import (
 // The tests in this file compare the proxy with a direct connection.
 
 // dropInProxy starts a node that keeps the separator of the server at an address. keys are further
-// ones of its upstream.
+// ones of its backend.
 func dropInProxy(t *testing.T, address string, keys map[string]any) *node.Node {
 	t.Helper()
 	upstream := map[string]any{"address": address, "tls": "none", "users": []string{"*"}, "keep_separator": true}

@@ -18,14 +18,14 @@ import (
 	"github.com/starling-mail/starling/e2e/node"
 )
 
-// kinds are upstreams with different capabilities.
+// kinds are backends with different capabilities.
 var kinds = []struct {
 	name       string
 	capability string
 }{{"all", ""}, {"no IDLE", dovecot.NoIdle}, {"plain", dovecot.Plain}}
 
 // TestProxyChanges checks that clients on all nodes learn of changes with the right numbers, for
-// upstreams with any capabilities. The changes are made directly at the upstream, by its own tools
+// backends with any capabilities. The changes are made directly at the backend, by its own tools
 // and by another client, and through one node.
 func TestProxyChanges(t *testing.T) {
 	for _, kind := range kinds {
@@ -78,7 +78,7 @@ func TestProxyChanges(t *testing.T) {
 			told("* 1 EXISTS", "")
 
 			// All nodes must show the same mailbox, also in STATUS. For STATUS a node may use a
-			// connection to the upstream that it opened before the changes.
+			// connection to the backend that it opened before the changes.
 			for i, n := range f.Nodes {
 				c := e2e.Login(t, n, nil)
 				status, err := c.Status("INBOX", &imap.StatusOptions{NumMessages: true, UIDNext: true}).Wait()
@@ -96,7 +96,7 @@ func TestProxyChanges(t *testing.T) {
 	}
 }
 
-// TestProxyOutage stops the upstream and starts it again. Meanwhile sessions continue and commands
+// TestProxyOutage stops the backend and starts it again. Meanwhile sessions continue and commands
 // fail with UNAVAILABLE. Afterwards the sessions learn of the changes made during the outage.
 func TestProxyOutage(t *testing.T) {
 	t.Parallel()
@@ -122,7 +122,7 @@ func TestProxyOutage(t *testing.T) {
 	if err := session.Noop().Wait(); !unavailable(err) {
 		t.Errorf("NOOP without the upstream: %v", err)
 	}
-	// Change the mail while the upstream is down.
+	// Change the mail while the backend is down.
 	box := f.Upstream.Mail("ada")
 	all, err := filepath.Glob(filepath.Join(box, "*", "*.*.*"))
 	if err != nil || len(all) != 1 {
@@ -156,7 +156,7 @@ func unavailable(err error) bool {
 
 // TestProxyLeaderKilled kills each of three nodes in turn, and with them the leader of each
 // mailbox. Meanwhile clients change mail through all nodes and directly. Afterwards all clients
-// must show the contents of the upstream, and no acknowledged change may be lost.
+// must show the contents of the backend, and no acknowledged change may be lost.
 func TestProxyLeaderKilled(t *testing.T) {
 	for _, kind := range kinds {
 		if kind.name == "no IDLE" {
@@ -189,7 +189,7 @@ func TestProxyLeaderKilled(t *testing.T) {
 }
 
 // TestProxyTakeover kills the node that watches a mailbox. Clients on the two others must still
-// learn of a change made directly at the upstream. The log shows the delay, which includes half a
+// learn of a change made directly at the backend. The log shows the delay, which includes half a
 // second until Dovecot sends its notification.
 func TestProxyTakeover(t *testing.T) {
 	t.Parallel()

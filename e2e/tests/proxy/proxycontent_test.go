@@ -96,7 +96,7 @@ func items(t *testing.T, c *e2e.Raw, command string) map[string]map[string]strin
 	return all
 }
 
-// same compares the items that a node has sent (got) with the items that the upstream has sent
+// same compares the items that a node has sent (got) with the items that the backend has sent
 // directly, before (first) and after (want). Each item must be equal to one of these two.
 func same(t *testing.T, command string, first, want, got map[string]map[string]string) {
 	t.Helper()

@@ -11,7 +11,7 @@ import (
 	"github.com/starling-mail/starling/e2e/node"
 )
 
-// TestProxyCut makes a firewall forget the nodes' connections to the upstream: their packets are
+// TestProxyCut makes a firewall forget the nodes' connections to the backend: their packets are
 // dropped without any notice. Clients of all nodes must learn of new mail soon after
 // keepalive_timeout.
 func TestProxyCut(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 // TestProxyLeaderHangs suspends each of three nodes in turn.
 // The streams of a suspended node stay open. Clients of the other nodes must learn of a change made
 // meanwhile, and clients of the suspended node as soon as it continues. The test runs with ModSeqs
-// that the upstream assigns, and with ModSeqs that the nodes assign.
+// that the backend assigns, and with ModSeqs that the nodes assign.
 func TestProxyLeaderHangs(t *testing.T) {
 	for name, capability := range map[string]string{"all": "", "plain": dovecot.Plain} {
 		t.Run(name, func(t *testing.T) {

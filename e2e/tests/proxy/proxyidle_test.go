@@ -88,7 +88,7 @@ func TestProxyIdle(t *testing.T) {
 	}
 	e2e.Within(t, 2*e2e.Soon, "only one connection for each user and node after new mail", func() bool { return f.Connections(t) <= kept })
 
-	// One connection to the upstream watches each mailbox until the last client has left. So a
+	// One connection to the backend watches each mailbox until the last client has left. So a
 	// single remaining client must still be notified.
 	for i, c := range clients {
 		if i%clientsPerUser != 0 {

@@ -18,7 +18,7 @@ import (
 )
 
 // TestReloadUpstream: after a reload with another address, clients are asked to log in again, and are then
-// on the new server. Clients of an upstream that stays the same notice nothing.
+// on the new server. Clients of a backend that stays the same notice nothing.
 func TestReloadUpstream(t *testing.T) {
 	t.Parallel()
 	const other = "bob@example.net"

@@ -62,7 +62,7 @@ func (p *picture) shows(count uint32, number uint32, flag string) func() bool {
 	}
 }
 
-// TestUpstream runs the main commands through a node with a Dovecot as its upstream. Meanwhile
+// TestUpstream runs the main commands through a node with a Dovecot as its backend. Meanwhile
 // another client is in IDLE, and must be notified of each change.
 func TestUpstream(t *testing.T) {
 	t.Parallel() // the test mostly waits until Dovecot stops
@@ -191,8 +191,8 @@ func TestUpstream(t *testing.T) {
 	}
 }
 
-// TestUpstreamBeside runs a node with a local user and with a user at an upstream, reached by
-// STARTTLS and a master user. They must not affect each other, even if the upstream is down.
+// TestUpstreamBeside runs a node with a local user and with a user at a backend, reached by
+// STARTTLS and a master user. They must not affect each other, even if the backend is down.
 func TestUpstreamBeside(t *testing.T) {
 	t.Parallel() // the test mostly waits until Dovecot stops
 	const far = "bob@example.org"
@@ -251,7 +251,7 @@ func TestUpstreamBeside(t *testing.T) {
 }
 
 // TestUpstreamBesideCluster is like TestUpstreamBeside with two nodes. Clients on one node must
-// learn of changes made on the other, in local and upstream mailboxes.
+// learn of changes made on the other, in local and backend mailboxes.
 func TestUpstreamBesideCluster(t *testing.T) {
 	t.Parallel()
 	const far = "bob@example.org"

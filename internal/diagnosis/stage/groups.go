@@ -11,7 +11,7 @@ import (
 // of another.
 
 // SymptomsBy is like Symptoms, but also sets Groups and Parts. groupOf returns the group of a user,
-// such as the upstream. It is called without the Recorder's lock.
+// such as the backend. It is called without the Recorder's lock.
 func (r *Recorder) SymptomsBy(groupOf func(user string) string) []Symptom {
 	list := r.Symptoms()
 	for i := range list {

@@ -48,7 +48,7 @@ func (h *history) latestLapse(now time.Time, slow bool) (latest lapse, found boo
 		if l.Outcome == Failed {
 			share = minFailedShare
 		}
-		counts := l.slow == slow && !l.stranger && now.Sub(l.last) < Window && l.reaches(share)
+		counts := l.slow == slow && !l.unknown && now.Sub(l.last) < Window && l.reaches(share)
 		if counts && l.last.After(latest.last) {
 			latest = l
 			found = true

@@ -12,7 +12,7 @@ import (
 
 const (
 	// knownFor is how long a success makes a client known. Devices with an old password may fail for
-	// months, and must become strangers.
+	// months, and must become unknown clients.
 	knownFor = 24 * time.Hour
 	// maxKnown limits each table of known clients. On larger nodes the latest ones are a sample.
 	maxKnown = 10_000
@@ -21,7 +21,7 @@ const (
 	sharedFrom = 3
 )
 
-// known has the clients that have lately logged in or got mail. Strangers cannot add to it.
+// known has the clients that have lately logged in or got mail. Unknown clients cannot add to it.
 type known struct {
 	seed       maphash.Seed
 	logins     lru.Map[string, knownLogin] // by the name as clients send it, in lower case

@@ -36,7 +36,7 @@ type record struct {
 	counts    [outcomes]uint64
 	durations latency.Histogram
 
-	// Strangers are always in addresses, so that a flood of them displaces no user.
+	// Unknown clients are always in addresses, so that a flood of them displaces no user.
 	users     lru.Map[string, history]
 	addresses lru.Map[netip.Addr, history]
 	blocked   setback // the latest one; later successes do not end it
@@ -56,7 +56,7 @@ type setback struct {
 	operation   string
 	address     netip.Addr
 	slow        bool
-	stranger    bool // its credentials or its recipient have never worked
+	unknown     bool // its credentials or its recipient have never worked
 	first, last time.Time
 	began       time.Time // of the last attempt
 	count       int
@@ -196,10 +196,10 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 	s.retries = 1
 	switch a.Stage {
 	case Login:
-		s.stranger = user == "" && a.User != ""
+		s.unknown = user == "" && a.User != ""
 		s.credentials = r.known.credentialsOf(a)
 	case Delivery:
-		s.stranger = result.Outcome == Refused && !r.known.hasRecipient(user, now)
+		s.unknown = result.Outcome == Refused && !r.known.hasRecipient(user, now)
 	}
 	h.add(s)
 }
@@ -231,7 +231,7 @@ func (h *history) add(s setback) {
 		if s.credentials == earlier.credentials {
 			s.retries += earlier.retries
 		}
-		if s.stranger && s.Outcome == Failed && earlier.Outcome == Refused {
+		if s.unknown && s.Outcome == Failed && earlier.Outcome == Refused {
 			s.Outcome = Refused // servers answer repeated wrong passwords with temporary failures
 		}
 	}
@@ -259,7 +259,7 @@ func (r *Recorder) IsGuess(a Attempt) bool {
 			continue
 		}
 		s, failing := record.addresses.Get(AddressKey(a.Address)).latest(now, false)
-		if failing && s.stranger && s.Outcome == Refused {
+		if failing && s.unknown && s.Outcome == Refused {
 			return true
 		}
 	}

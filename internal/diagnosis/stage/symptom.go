@@ -14,11 +14,11 @@ const (
 	// These shares of the users must fail, in percent. Some refusals and slow attempts are normal.
 	minFailedShare  = 5
 	minRefusedShare = 25
-	// minStrangers is the number of addresses that must fail if none of them is known.
-	minStrangers = 5
+	// minUnknownClients is the number of addresses that must fail if none of them is known.
+	minUnknownClients = 5
 	// minRepeats is the number of failures in a row by which one address shows a fault.
 	minRepeats = 3
-	// provenFor is how long the success of a known client outweighs the failures of strangers.
+	// provenFor is how long the success of a known client outweighs the failures of unknown clients.
 	provenFor = 30 * time.Second
 )
 
@@ -180,7 +180,7 @@ func (j judge) gather(pick func(*history) (setback, bool)) *evidence {
 		}
 		// Clients often try a command once, to see whether it works.
 		probed := j.stage == Command && s.Outcome == Refused && s.count == 1
-		if s.stranger || probed {
+		if s.unknown || probed {
 			e.add(s)
 		} else {
 			e.add(s, user)
@@ -199,13 +199,13 @@ func (j judge) gather(pick func(*history) (setback, bool)) *evidence {
 func (j judge) usersBehind(address netip.Addr, s setback) []string {
 	users := j.recorder.known.usersAt(address, j.now)
 	switch {
-	case s.stranger || len(users) == 0:
+	case s.unknown || len(users) == 0:
 		return nil
 	case s.Outcome == Failed:
 		return users
 	case s.count == 1: // mobile networks lose connections
 		return nil
-	case len(users) >= sharedFrom: // health checks and strangers may come from there too
+	case len(users) >= sharedFrom: // health checks and unknown clients may come from there too
 		return nil
 	}
 	return users[:1]
@@ -228,7 +228,7 @@ func (e *evidence) add(s setback, users ...string) {
 	if s.Outcome == Unlisted && s.count >= minRepeats {
 		e.persistent.add(s)
 	}
-	if s.retries >= minRepeats && (s.Outcome == Failed || s.stranger) {
+	if s.retries >= minRepeats && (s.Outcome == Failed || s.unknown) {
 		e.retrying.add(s)
 	}
 }
@@ -251,7 +251,7 @@ func (j judge) failure() Symptom {
 	case listed && e.failed.attempts > 0:
 		return j.symptom(&e.failed, Isolated)
 	}
-	return j.failureOfStrangers(e)
+	return j.failureOfUnknownClients(e)
 }
 
 // failureOfKnown finds faults that affect clients who have worked before.
@@ -264,27 +264,27 @@ func (j judge) failureOfKnown(e *evidence) Symptom {
 	return j.symptom(&e.known, refused)
 }
 
-// failureOfStrangers finds faults that keep clients from ever becoming known.
-func (j judge) failureOfStrangers(e *evidence) Symptom {
+// failureOfUnknownClients finds faults that keep clients from ever becoming known.
+func (j judge) failureOfUnknownClients(e *evidence) Symptom {
 	neverWorked := !j.hasEverWorked() && j.protocol != Admin // users do not need that listener
 	// Postfix answers guessers with 454, also if their wrong passwords came through another node.
 	provokable := j.protocol == "submission" && j.stage == Login
 	// Scanners and guessers fail at a healthy node too, so their failures must raise no alert.
 	extent := Isolated
-	if len(e.retrying.addresses) >= minStrangers {
+	if len(e.retrying.addresses) >= minUnknownClients {
 		extent = Many
 	}
-	manyFail := len(e.failed.addresses) >= minStrangers && !provokable && !j.isProven()
+	manyFail := len(e.failed.addresses) >= minUnknownClients && !provokable && !j.isProven()
 	switch {
 	case manyFail && j.stage == TLS: // anybody can reject a certificate
 		return j.symptom(&e.failed, extent)
 	case manyFail:
 		return j.symptom(&e.failed, Many)
-	case len(e.all.addresses) >= minStrangers && neverWorked && e.unlisted.clients == 0:
+	case len(e.all.addresses) >= minUnknownClients && neverWorked && e.unlisted.clients == 0:
 		return j.symptom(&e.all, extent)
 	case e.failed.attempts >= minRepeats && neverWorked:
 		return j.symptom(&e.failed, Isolated)
-	case e.all.clients >= minStrangers && neverWorked && j.stage == Delivery:
+	case e.all.clients >= minUnknownClients && neverWorked && j.stage == Delivery:
 		return j.symptom(&e.all, Isolated)
 	case e.persistent.clients > 0 && !j.servesClients():
 		return j.symptom(&e.persistent, Isolated)
@@ -294,7 +294,7 @@ func (j judge) failureOfStrangers(e *evidence) Symptom {
 		return j.symptom(&e.unlisted, Doubtful)
 	case e.all.clients > 0 && j.stage == Accept:
 		return j.symptom(&e.all, Doubtful)
-	case len(e.all.addresses) >= minStrangers && (j.stage == TLS || j.stage == Login) && !j.isProven():
+	case len(e.all.addresses) >= minUnknownClients && (j.stage == TLS || j.stage == Login) && !j.isProven():
 		return j.symptom(&e.all, Doubtful)
 	}
 	return Symptom{}

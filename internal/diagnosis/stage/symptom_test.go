@@ -23,8 +23,8 @@ func address(i int) netip.Addr {
 }
 func user(i int) string { return fmt.Sprint("user", i) }
 
-// stranger is the number of the first address without a user.
-const stranger = 1000
+// firstUnknown is the number of the first address without a user.
+const firstUnknown = 1000
 
 func (s *site) record(a Attempt, outcome Outcome) {
 	time.Sleep(time.Millisecond)
@@ -94,11 +94,11 @@ func onSite(t *testing.T, name string, users int, test func(*site)) {
 
 func TestKnownClients(t *testing.T) {
 	onSite(t, "passwords that have worked are refused", 10, func(s *site) {
-		s.logIn(0, stranger, "right", Refused)
+		s.logIn(0, firstUnknown, "right", Refused)
 		s.want("")
-		s.logIn(1, stranger, "right", Refused)
+		s.logIn(1, firstUnknown, "right", Refused)
 		s.want("login many")
-		s.logIn(2, stranger, "right", Refused)
+		s.logIn(2, firstUnknown, "right", Refused)
 		s.want("login most")
 		s.logIn(0, 0, "right", OK)
 		s.want("")
@@ -142,14 +142,14 @@ func TestKnownClients(t *testing.T) {
 	})
 	onSite(t, "recipients become unknown", 10, func(s *site) {
 		s.use(Delivery, "", 0, 1, OK)
-		s.use(Delivery, "", stranger, 100, Refused)
+		s.use(Delivery, "", firstUnknown, 100, Refused)
 		s.want("")
 		s.use(Delivery, "", 0, 3, Refused)
 		s.want("delivery most")
 	})
 	onSite(t, "a limit turns everybody away", 10, func(s *site) {
-		s.connect(Accept, stranger, 1, Blocked)
-		s.connect(Accept, stranger, 1, OK)
+		s.connect(Accept, firstUnknown, 1, Blocked)
+		s.connect(Accept, firstUnknown, 1, OK)
 		s.want("accept many")
 	})
 }
@@ -191,46 +191,46 @@ func TestSingleClients(t *testing.T) {
 	})
 }
 
-func TestStrangers(t *testing.T) {
+func TestUnknownClients(t *testing.T) {
 	onSite(t, "they reject the certificate", 10, func(s *site) {
-		s.connect(TLS, stranger, minStrangers-1, Failed)
+		s.connect(TLS, firstUnknown, minUnknownClients-1, Failed)
 		s.want("")
 		s.connect(TLS, 0, 1, OK)
-		s.connect(TLS, stranger, 20, Failed)
+		s.connect(TLS, firstUnknown, 20, Failed)
 		s.want("")
 		time.Sleep(provenFor)
 		for range minRepeats - 1 {
 			s.want("tls isolated")
-			s.connect(TLS, stranger, 20, Failed)
+			s.connect(TLS, firstUnknown, 20, Failed)
 		}
 		s.want("tls many")
 	})
 	onSite(t, "they reject the certificate on a port without users", 10, func(s *site) {
 		s.connect(TLS, 0, 1, OK)
 		for i := range 20 {
-			s.Record(Attempt{Protocol: "pop3", Stage: TLS, Address: address(stranger + i)}, 0, Result{Outcome: Failed})
+			s.Record(Attempt{Protocol: "pop3", Stage: TLS, Address: address(firstUnknown + i)}, 0, Result{Outcome: Failed})
 		}
 		s.want("")
 	})
 	onSite(t, "scanners", 10, func(s *site) {
-		s.connect(TLS, stranger, 100, Refused)
+		s.connect(TLS, firstUnknown, 100, Refused)
 		s.want("tls doubtful")
 	})
 	onSite(t, "guessers get temporary failures", 10, func(s *site) {
 		for i := range 20 {
-			s.logIn(0, stranger+i, "guess", Refused)
-			s.logIn(0, stranger+i, "guess", Failed)
+			s.logIn(0, firstUnknown+i, "guess", Refused)
+			s.logIn(0, firstUnknown+i, "guess", Failed)
 		}
 		s.want("login doubtful")
 	})
 	onSite(t, "nobody has ever logged in", 0, func(s *site) {
-		for i := range minStrangers {
+		for i := range minUnknownClients {
 			s.want("")
 			s.logIn(i, i, "right", Refused)
 		}
 		for range minRepeats - 1 {
 			s.want("login isolated")
-			for i := range minStrangers {
+			for i := range minUnknownClients {
 				s.logIn(i, i, "right", Refused)
 			}
 		}
@@ -238,14 +238,14 @@ func TestStrangers(t *testing.T) {
 	})
 	onSite(t, "scanners find a node without logins", 0, func(s *site) {
 		for range 10 {
-			s.connect(TLS, stranger, 20, Refused)
+			s.connect(TLS, firstUnknown, 20, Refused)
 		}
 		s.want("tls isolated")
 	})
 	onSite(t, "guessers find a node without logins", 0, func(s *site) {
 		for i := range 100 {
-			s.logIn(0, stranger+i%10, fmt.Sprint("guess", i), Refused)
-			s.logIn(i, 2*stranger+i%10, "guess", Refused)
+			s.logIn(0, firstUnknown+i%10, fmt.Sprint("guess", i), Refused)
+			s.logIn(i, 2*firstUnknown+i%10, "guess", Refused)
 		}
 		s.want("login isolated")
 	})
@@ -257,30 +257,30 @@ func TestStrangers(t *testing.T) {
 		s.want("login isolated")
 	})
 	onSite(t, "no mail was ever delivered", 10, func(s *site) {
-		for i := range minStrangers {
+		for i := range minUnknownClients {
 			s.want("")
-			s.record(Attempt{Stage: Delivery, Address: address(0), User: user(stranger + i)}, Refused)
+			s.record(Attempt{Stage: Delivery, Address: address(0), User: user(firstUnknown + i)}, Refused)
 		}
 		s.want("delivery isolated")
 	})
 	onSite(t, "unlisted load balancers", 10, func(s *site) {
 		for range minRepeats - 1 {
-			s.connect(ProxyHeader, stranger, 20, Unlisted)
+			s.connect(ProxyHeader, firstUnknown, 20, Unlisted)
 			s.want("proxy_header doubtful")
 		}
-		s.connect(ProxyHeader, stranger, 1, Unlisted)
+		s.connect(ProxyHeader, firstUnknown, 1, Unlisted)
 		s.want("proxy_header isolated")
 		s.logIn(0, 0, "right", OK)
 		s.want("proxy_header doubtful")
 	})
 	onSite(t, "the only mail server is not trusted", 10, func(s *site) {
-		s.Record(Attempt{Protocol: "lmtp", Stage: Accept, Address: address(stranger)}, 0, Result{Outcome: Unlisted})
+		s.Record(Attempt{Protocol: "lmtp", Stage: Accept, Address: address(firstUnknown)}, 0, Result{Outcome: Unlisted})
 		s.want("accept isolated")
 	})
 	onSite(t, "a listed load balancer sends no header", 10, func(s *site) {
-		s.connect(ProxyHeader, stranger, 1, Failed)
+		s.connect(ProxyHeader, firstUnknown, 1, Failed)
 		s.want("proxy_header isolated")
-		s.connect(ProxyHeader, stranger, 2, Failed)
+		s.connect(ProxyHeader, firstUnknown, 2, Failed)
 		s.want("proxy_header many")
 	})
 }
@@ -325,26 +325,26 @@ func TestSlowStages(t *testing.T) {
 
 func TestGuess(t *testing.T) {
 	onSite(t, "", 1, func(s *site) {
-		right := Attempt{Address: address(stranger), User: user(0), Password: "right"}
-		unknown := Attempt{Address: address(stranger), User: user(1), Password: "right"}
+		right := Attempt{Address: address(firstUnknown), User: user(0), Password: "right"}
+		unknown := Attempt{Address: address(firstUnknown), User: user(1), Password: "right"}
 		if s.IsGuess(unknown) || s.IsKnown(unknown) || !s.IsKnown(right) {
 			s.Error("before a wrong password")
 		}
-		s.logIn(2, stranger, "guess", Refused)
+		s.logIn(2, firstUnknown, "guess", Refused)
 		if !s.IsGuess(unknown) || s.IsGuess(right) {
 			s.Error("after a wrong password")
 		}
 	})
 }
 
-// TestFloodOfStrangers: it neither takes much memory, nor hides the failures of users.
-func TestFloodOfStrangers(t *testing.T) {
+// TestFloodOfUnknownClients: it neither takes much memory, nor hides the failures of users.
+func TestFloodOfUnknownClients(t *testing.T) {
 	onSite(t, "", 3, func(s *site) {
 		for i := range 3 {
 			s.logIn(i, i, "right", Failed)
 		}
 		for i := range 5 * maxClients {
-			s.logIn(i+3, stranger+i, "guess", Refused)
+			s.logIn(i+3, firstUnknown+i, "guess", Refused)
 		}
 		s.want("login most")
 		if n := s.stages[stageKey{"imap", Login}].addresses.Size(); n != maxClients || s.known.logins.Size() != 3 {
@@ -364,7 +364,7 @@ func BenchmarkCommand(b *testing.B) {
 
 func TestRefusedHealthChecks(t *testing.T) {
 	check := func(s *site, from int, outcome Outcome) {
-		s.Record(Attempt{Protocol: Admin, Stage: Accept, Address: address(stranger + from)}, 0, Result{Outcome: outcome})
+		s.Record(Attempt{Protocol: Admin, Stage: Accept, Address: address(firstUnknown + from)}, 0, Result{Outcome: outcome})
 	}
 	onSite(t, "of a listed load balancer", 10, func(s *site) {
 		s.logIn(0, 0, "right", OK)

@@ -13,7 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 
-// A Backend is the state of a server of an upstream.
+// A Backend is the state of a server of a backend.
 type Backend struct {
 	Name string `json:"name"` // UPSTREAM/ADDRESS
 	// State is "ok", the worst problem ("unreachable", "failing", "at limit", "slow"), or the

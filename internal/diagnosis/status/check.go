@@ -150,7 +150,7 @@ func (c *checker) checkDisk() {
 }
 
 func (c *checker) checkPolling() {
-	mailboxes := make(map[string]int) // by upstream
+	mailboxes := make(map[string]int) // by backend
 	users := make(map[string][]string)
 	for _, p := range c.Polled {
 		mailboxes[p.Upstream] += p.Count
@@ -382,7 +382,7 @@ func (c *checker) checkClients() {
 	}
 }
 
-// safeWord matches names that operators can paste into a shell. Strangers choose those of refused
+// safeWord matches names that operators can paste into a shell. Anyone can choose those of refused
 // logins.
 var safeWord = regexp.MustCompile(`^\w[\w.@+-]*$`)
 

@@ -21,7 +21,7 @@ type Facts struct {
 	Disk                Disk
 	Certificates        []Certificate
 
-	Symptoms  []stage.Symptom // their groups are upstreams, and "" for local users
+	Symptoms  []stage.Symptom // their groups are backends, and "" for local users
 	Stages    []stage.Count
 	Hazards   []Hazard
 	Store     StoreFacts
@@ -82,7 +82,7 @@ type Conflict struct {
 	At              time.Time
 }
 
-// BackendFacts describe a server of an upstream.
+// BackendFacts describe a server of a backend.
 type BackendFacts struct {
 	Upstream, Address string
 	Pool              bool
@@ -119,7 +119,7 @@ type Failure struct {
 	Error   string
 }
 
-// A GrantFailure is the reason why some users of an upstream get no OAuth tokens.
+// A GrantFailure is the reason why some users of a backend get no OAuth tokens.
 type GrantFailure struct {
 	Upstream  string
 	Users     []string // empty: the application as a whole

@@ -64,13 +64,13 @@ const (
 
 // The kinds of notes. They do not count as problems: any client can cause them, or nothing is broken.
 const (
-	BadCommands    Kind = "bad_commands"
-	ClientStalled  Kind = "client_stalled"
-	LoginsRefused  Kind = "logins_refused"
-	RestartNeeded  Kind = "restart_needed"
-	LoginsDeferred Kind = "logins_deferred"
-	UnlistedProxy  Kind = "unlisted_proxy"
-	StrangersFail  Kind = "strangers_fail"
+	BadCommands        Kind = "bad_commands"
+	ClientStalled      Kind = "client_stalled"
+	LoginsRefused      Kind = "logins_refused"
+	RestartNeeded      Kind = "restart_needed"
+	LoginsDeferred     Kind = "logins_deferred"
+	UnlistedProxy      Kind = "unlisted_proxy"
+	UnknownClientsFail Kind = "unknown_clients_fail"
 )
 
 // A Severity says how urgent a problem is.
@@ -283,7 +283,7 @@ var classes = []class{{
 	impact: "Clients that connect through this address fail.",
 	remedy: "If this is your load balancer, add it to proxy_from of the [[listen]]. For LMTP, switch the header off.",
 }, {
-	kind: StrangersFail, severity: Note, section: "clients-fail-at-a-stage",
+	kind: UnknownClientsFail, severity: Note, section: "clients-fail-at-a-stage",
 	impact: "Scanners and guessers fail in this way. Nothing shows that users are affected.",
 	remedy: `If these are your users, "imapd trace --address ADDRESS" shows their connections.`,
 }, {

@@ -31,7 +31,7 @@ type Problem struct {
 	// Stages are those at which clients fail or wait because of the problem, such as "imap login".
 	Stages []string `json:"stages,omitempty"`
 	Impact string   `json:"impact"`
-	// Isolated means that a single client, or strangers, can have caused the problem. It then raises
+	// Isolated means that a single client, or unknown ones, can have caused the problem. It then raises
 	// no alert.
 	Isolated bool `json:"isolated,omitempty"`
 	// UserCount is the number of users who are known to be affected, and Users has the first of

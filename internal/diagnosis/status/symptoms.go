@@ -223,7 +223,7 @@ func symptomProblem(node string, s *stage.Symptom) Problem {
 	case s.Extent == stage.Doubtful && s.Stage == stage.ProxyHeader:
 		p = newProblem(UnlistedProxy, s.Address.String(), "A client at %v sends a PROXY header, but is not a listed proxy.", s.Address)
 	case s.Extent == stage.Doubtful:
-		p = newProblem(StrangersFail, stageName(s), "%s fail for %s.", attempts, clients)
+		p = newProblem(UnknownClientsFail, stageName(s), "%s fail for %s.", attempts, clients)
 	case s.Slow:
 		p = newProblem(StageSlow, stageName(s), "%s are slow for %s.", attempts, clients)
 	case s.Stage == stage.Accept, s.Stage == stage.ProxyHeader:

@@ -41,7 +41,7 @@ func TestSymptomsWithoutKnownCause(t *testing.T) {
 	}{
 		{symptom("imap", stage.TLS, stage.Most), "stage_down", "imap TLS handshakes fail for 2 users. 192.0.2.1: the cause [imap tls]"},
 		{symptom("lmtp", stage.Delivery, stage.Many), "stage_failing", "The cause is not known"},
-		{symptom("imap", stage.Login, stage.Doubtful), "strangers_fail (note)", "trace --address 192.0.2.1"},
+		{symptom("imap", stage.Login, stage.Doubtful), "unknown_clients_fail (note)", "trace --address 192.0.2.1"},
 		{symptom("imap", stage.ProxyHeader, stage.Doubtful), "unlisted_proxy (note)", "192.0.2.1 sends a PROXY header"},
 		{symptom("imap", stage.ProxyHeader, stage.Isolated), "clients_refused", "cannot connect. true"},
 		{slow, "stage_slow", "pop3 logins are slow"},
@@ -371,7 +371,7 @@ func TestRestartIsNoProblem(t *testing.T) {
 	n.want("node_not_ready")
 }
 
-// TestCauseExplainsOnlyItsUpstream: the server of the upstream "mail" is down, and has most users.
+// TestCauseExplainsOnlyItsUpstream: the server of the backend "mail" is down, and has most users.
 func TestCauseExplainsOnlyItsUpstream(t *testing.T) {
 	for _, test := range []struct {
 		onMail, onOther int // users who fail

@@ -36,7 +36,7 @@ type Spec struct {
 	Operator string        `json:"operator"` // for the log, such as "uid 1000"
 }
 
-// An Account is a user's account on an upstream, whose connections a trace shows.
+// An Account is a user's account on a backend, whose connections a trace shows.
 type Account struct {
 	Upstream string `json:"upstream"`
 	Name     string `json:"name"` // in any letter case

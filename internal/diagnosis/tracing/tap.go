@@ -86,7 +86,7 @@ func (t *Tap) Commands(p []byte) {
 // Responses takes bytes that the server of the connection has sent.
 func (t *Tap) Responses(p []byte) { t.responsesFrom(p, false) }
 
-// ProxiedResponses is Responses for a user of an upstream. It marks the lines if they answer a
+// ProxiedResponses is Responses for a user of a backend. It marks the lines if they answer a
 // command for which AskServer was not called.
 func (t *Tap) ProxiedResponses(p []byte) {
 	if t == nil {
@@ -182,7 +182,7 @@ func (t *Tap) Closed(reason string) {
 	t.Event("closed: " + reason)
 }
 
-// masterSeparator joins the names of a user and a master user, unless the upstream has another one.
+// masterSeparator joins the names of a user and a master user, unless the backend has another one.
 const masterSeparator = "*"
 
 // LoginAttempt says that the client tries to log in as user, perhaps to act for identity. Both are

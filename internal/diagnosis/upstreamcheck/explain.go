@@ -20,7 +20,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// SettingNames are the names by which an administrator changes the settings of an upstream.
+// SettingNames are the names by which an administrator changes the settings of a backend.
 type SettingNames struct {
 	address, serverName, ca, tls string
 	startTLS, implicitTLS        string // the setting tls as it is typed, with its value
@@ -44,7 +44,7 @@ func (k *check) explain(err error) string {
 	return Explain(k.upstream, err, KeyNames)
 }
 
-// Explain describes an error of an upstream for an administrator. If a setting may be the
+// Explain describes an error of a backend for an administrator. If a setting may be the
 // reason, it names the setting in parentheses.
 func Explain(u *config.Upstream, err error, names SettingNames) string {
 	at := u.HostPort()

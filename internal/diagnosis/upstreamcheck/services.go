@@ -35,7 +35,7 @@ func (k *check) services(ctx context.Context) {
 	}
 }
 
-// hasService reports whether the upstream has an address for a protocol. It mentions a listener that
+// hasService reports whether the backend has an address for a protocol. It mentions a listener that
 // lacks one.
 func (k *check) hasService(protocol, address string) bool {
 	listens := slices.ContainsFunc(k.config.Listen, func(l config.Listen) bool { return strings.TrimSuffix(l.Protocol, "s") == protocol })

@@ -13,7 +13,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// A Target is the upstream of one user.
+// A Target is the backend of one user.
 type Target struct {
 	// Upstream is an entry of the configuration. Callers must not change it.
 	Upstream *config.Upstream
@@ -24,7 +24,7 @@ type Target struct {
 	usedErr error // matters only in a pool
 }
 
-// Locate finds the upstream of a user, whose name is normalised. The Target takes over c. An error
+// Locate finds the backend of a user, whose name is normalised. The Target takes over c. An error
 // is a fault of the name or of the configuration.
 func Locate(ctx context.Context, c *config.Config, user string) (*Target, error) {
 	used, usedErr := usedServer(ctx, c, user)
@@ -47,7 +47,7 @@ func Locate(ctx context.Context, c *config.Config, user string) (*Target, error)
 }
 
 // onlyUpstream returns a configuration that leaves the router no other choice: a moved user need not
-// match the patterns of the upstream.
+// match the patterns of the backend.
 func (t *Target) onlyUpstream() *config.Config {
 	c := *t.config
 	c.Upstreams = []config.Upstream{*t.Upstream}
@@ -85,7 +85,7 @@ func usedServer(ctx context.Context, c *config.Config, user string) (admin.UserS
 	return admin.Do(ctx, client.Service, admin.ServerOf{User: user})
 }
 
-// userPatterns lists the patterns of the user names that belong to each upstream, for an error.
+// userPatterns lists the patterns of the user names that belong to each backend, for an error.
 func userPatterns(c *config.Config) string {
 	if len(c.Upstreams) == 0 {
 		return "the configuration has no [[upstream]]"

@@ -1,4 +1,4 @@
-// Package upstreamcheck tests the upstream of a user as the proxy would use it, and explains failed
+// Package upstreamcheck tests the backend of a user as the proxy would use it, and explains failed
 // connections to administrators.
 package upstreamcheck
 
@@ -18,9 +18,9 @@ import (
 type Options struct {
 	Login   proxy.Login
 	Names   *auth.Normalizer
-	Sources *source.Set // only for an upstream with a lookup
+	Sources *source.Set // only for a backend with a lookup
 
-	Mailbox     string        // is opened read-only; the name is the upstream's
+	Mailbox     string        // is opened read-only; the name is the backend's
 	Write       bool          // create a mailbox, and measure how soon the server reports changes
 	Wait        time.Duration // for the report of a change, and for a further connection
 	CertDays    int           // a certificate that ends within this number of days is a fault

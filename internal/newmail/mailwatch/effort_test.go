@@ -17,7 +17,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
-// commandsOf returns the commands that the upstream gets during f.
+// commandsOf returns the commands that the backend gets during f.
 func (l *lab) commandsOf(f func()) string {
 	var commands strings.Builder
 	l.setRefusal(func(command string) string {

@@ -33,7 +33,7 @@ const (
 	reset   = string(newmail.WatchReset)
 )
 
-// A lab is an upstream with the user ada, and a store for watches. Watches reach the upstream through
+// A lab is a backend with the user ada, and a store for watches. Watches reach the backend through
 // a relay, which can make it behave like other servers.
 type lab struct {
 	*testing.T

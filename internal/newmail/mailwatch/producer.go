@@ -15,7 +15,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
-// The upstream store publishes a Change when a mailbox that a client has open gets new messages. In
+// The backend store publishes a Change when a mailbox that a client has open gets new messages. In
 // a watched mailbox polls report these messages, so the Change is only a hint. In any other mailbox
 // the Change is the only news, and Describe reads its messages.
 

@@ -143,7 +143,7 @@ func (s *Single) Gone(ctx context.Context, m newmail.Mail) bool {
 	return gone
 }
 
-// openStore returns a store with one upstream, whose name is the server's address.
+// openStore returns a store with one backend, whose name is the server's address.
 func (s *Single) openStore() *upstream.Store {
 	server := upstream.ServerOptions{Name: s.Dialer.Addr, Options: pool.DefaultOptions(s.Dialer)}
 	server.MaxConnections = 1 // servers allow a user few, and the user's own clients need them

@@ -10,7 +10,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
-// A subscription keeps an account open, as a client would, and starts a poll whenever the upstream
+// A subscription keeps an account open, as a client would, and starts a poll whenever the backend
 // store says that a mailbox may have changed. The store chooses NOTIFY, IDLE or STATUS, and shares
 // its connections with real clients.
 //

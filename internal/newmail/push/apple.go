@@ -32,7 +32,7 @@ func (s *Service) Seal(u *mailbox.User, shown auth.Credentials) uint64 {
 	return fingerprint(u.Password)
 }
 
-// externalFingerprint returns the fingerprint of a password that an upstream or a source verifies.
+// externalFingerprint returns the fingerprint of a password that a backend or a source verifies.
 // It depends on the certificate's key, so that the store alone does not help to guess the password.
 func (s *Service) externalFingerprint(user, password string) uint64 {
 	mac := hmac.New(sha256.New, s.apple.Load().key)
@@ -40,7 +40,7 @@ func (s *Service) externalFingerprint(user, password string) uint64 {
 	return binary.BigEndian.Uint64(mac.Sum(nil)) | externalBit
 }
 
-// Refused implements imapserver.ApplePush. Upstreams and sources do not report a new password. But
+// Refused implements imapserver.ApplePush. Backends and sources do not report a new password. But
 // a push makes the device log in with the old one, and that ends the device.
 func (s *Service) Refused(ctx context.Context, shown auth.Credentials) {
 	u, err := s.o.User(ctx, shown.User)
@@ -87,7 +87,7 @@ func (s *Service) Register(ctx context.Context, user string, password uint64, a 
 	}
 	for _, old := range known {
 		if old.sameTarget(d) && old.Suspended == "" {
-			d.Inbox = old.Inbox // saves a login to the upstream in each session
+			d.Inbox = old.Inbox // saves a login to the backend in each session
 		}
 	}
 	_, err = s.put(ctx, u, d)

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// checkTimeout limits the questions to a source and an upstream before a notice is sent, and
+	// checkTimeout limits the questions to a source and a backend before a notice is sent, and
 	// the wait for other notices with the same token.
 	checkTimeout = 15 * time.Second
 	// leaseTime is how long other nodes leave a notice to the node that sends it.

@@ -44,14 +44,14 @@ type Device struct {
 	// Passwords are fingerprints of the password that added the device: more than one if its hash
 	// was renewed. A device that an administrator has added has none.
 	Passwords []uint64 `json:"seals,omitempty"`
-	// Inbox identifies the user's account on an upstream. It is zero for local users, and until the
-	// upstream has been asked.
+	// Inbox identifies the user's account on a backend. It is zero for local users, and until the
+	// backend has been asked.
 	Inbox inboxID `json:"inbox,omitzero"`
 }
 
 // The lowest bits of a password's fingerprint.
 const (
-	externalBit = 1 << 0 // an upstream or a source verifies the password
+	externalBit = 1 << 0 // a backend or a source verifies the password
 	nonZeroBit  = 1 << 1 // 0 means "no password" to package imapserver
 )
 

@@ -23,7 +23,7 @@ const (
 	maxName    = 100 // bytes of a device's name
 	idLength   = 8   // IDs need to differ only among the devices of one user
 
-	// listTimeout limits the time that List waits for a source or an upstream.
+	// listTimeout limits the time that List waits for a source or a backend.
 	listTimeout = 5 * time.Second
 )
 

@@ -32,7 +32,7 @@ type notice struct {
 	// Folders has the changed folders, each with the value of Changes after its last change.
 	Folders map[string]int `json:"folders,omitempty"`
 	Recent  []filedMail    `json:"recent,omitempty"` // the oldest first
-	// Verified means that all mails are known to be in the device's own account on an upstream.
+	// Verified means that all mails are known to be in the device's own account on a backend.
 	// Then the notice is sent without checkInbox.
 	Verified bool `json:"verified,omitempty"`
 	// The notice is sent after both times. Held is the end of a lease, or of the pause after a

@@ -33,13 +33,13 @@ type Options struct {
 
 	Store   mailstore.Store // of the local users
 	Entries mailstore.Entries
-	// User finds a user by any name. Users of upstreams have only Name and Account.
+	// User finds a user by any name. Users of backends have only Name and Account.
 	User func(ctx context.Context, name string) (mailbox.User, error)
 	// Access asks the source that has a user. The error is of kind NonExistent if the user has left
 	// it, and of kind NoPerm if the user may not log in. It is nil for users without a source.
 	Access func(ctx context.Context, user string) error
-	// CanWatch reports whether the mail of a user on an upstream can be watched without a client,
-	// and Watch begins with it. Both return immediately. Folder asks the upstream.
+	// CanWatch reports whether the mail of a user on a backend can be watched without a client,
+	// and Watch begins with it. Both return immediately. Folder asks the backend.
 	CanWatch func(user string) bool
 	Watch    func(user string, folders []string)
 	Folder   func(ctx context.Context, user, name string) (mailstore.Info, error)

@@ -27,7 +27,7 @@ const (
 	// UserRemoved means that a source no longer knew the user. The name may now be another
 	// person's.
 	UserRemoved Suspension = "removed"
-	// AccountReplaced means that the user's name leads to another account on the upstream.
+	// AccountReplaced means that the user's name leads to another account on the backend.
 	AccountReplaced Suspension = "replaced"
 )
 
@@ -157,15 +157,15 @@ func (s *Service) checkUser(ctx context.Context, account mailbox.AccountID, name
 	return u, nil
 }
 
-// An inboxID identifies an account on an upstream, for which IMAP has no ID. The INBOX of a new
+// An inboxID identifies an account on a backend, for which IMAP has no ID. The INBOX of a new
 // account has another UIDVALIDITY or, on servers that give all the same one, lower UIDs.
 type inboxID struct {
-	Account     string   `json:"account"` // follows from the names of the upstream and of the user
+	Account     string   `json:"account"` // follows from the names of the backend and of the user
 	UIDValidity uint32   `json:"uidvalidity"`
 	UIDNext     imap.UID `json:"uidnext"`
 }
 
-// inboxOf returns the ID of an INBOX. It is zero if Options.Folder has not asked the upstream.
+// inboxOf returns the ID of an INBOX. It is zero if Options.Folder has not asked the backend.
 func inboxOf(info mailstore.Info) inboxID {
 	if info.UIDValidity == 0 {
 		return inboxID{}
@@ -178,13 +178,13 @@ func (id inboxID) continues(earlier inboxID) bool {
 	return id.Account == earlier.Account && id.UIDValidity == earlier.UIDValidity && id.UIDNext >= earlier.UIDNext
 }
 
-// inOwnInbox reports whether m itself shows that it belongs to the device's account on an upstream.
+// inOwnInbox reports whether m itself shows that it belongs to the device's account on a backend.
 func (d Device) inOwnInbox(m *newmail.Mail) bool {
 	before := inboxID{Account: m.Account.String(), UIDValidity: m.Mailbox.UIDValidity, UIDNext: imap.UID(m.Message.UID)}
 	return m.Mailbox.Name == mailbox.Inbox && before.continues(d.Inbox)
 }
 
-// checkInbox asks the upstream for the user's INBOX, and suspends the devices that belong to an
+// checkInbox asks the backend for the user's INBOX, and suspends the devices that belong to an
 // earlier account of this name.
 func (s *Service) checkInbox(ctx context.Context, u *mailbox.User) error {
 	started := time.Now()
@@ -193,7 +193,7 @@ func (s *Service) checkInbox(ctx context.Context, u *mailbox.User) error {
 	if err != nil || inbox == (inboxID{}) {
 		return err
 	}
-	// Devices without an ID get one, and so do those whose user has moved to another upstream.
+	// Devices without an ID get one, and so do those whose user has moved to another backend.
 	err = s.editDevices(ctx, u.Account, func(d *Device) {
 		if d.Inbox.Account != inbox.Account {
 			d.Inbox = inbox

@@ -16,12 +16,12 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// outside has the answers of the user's source and upstream.
+// outside has the answers of the user's source and backend.
 type outside struct {
 	mu     sync.Mutex
 	source error
 	inbox  mailstore.Info
-	fault  error // of the upstream
+	fault  error // of the backend
 	logins int
 }
 
@@ -56,7 +56,7 @@ func (w *world) setInbox(upstream byte, validity uint32, next imap.UID) {
 	})
 }
 
-// onUpstream moves the user to an upstream.
+// onUpstream moves the user to a backend.
 func (w *world) onUpstream() {
 	w.Close()
 	o := w.o

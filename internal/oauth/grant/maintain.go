@@ -68,7 +68,7 @@ func (s *Service) OnEvents(events []mailbox.Event) {
 // Rescan reads the grants again soon. Call it when events may have been lost.
 func (s *Service) Rescan() { pause.Wake(s.rescan) }
 
-// configured reports whether an upstream has login = "oauth".
+// configured reports whether a backend has login = "oauth".
 func (s *Service) configured() bool {
 	return slices.ContainsFunc(s.o.Config().Upstreams, func(u config.Upstream) bool { return u.Login == config.LoginOAuth })
 }
@@ -189,7 +189,7 @@ func (s *Service) refreshUnused() {
 	if err != nil {
 		return // Problems reports it
 	}
-	down := make(map[string]bool) // by upstream
+	down := make(map[string]bool) // by backend
 	for _, r := range all {
 		if !r.hasSecrets() {
 			continue

@@ -40,7 +40,7 @@ func (s *Service) Prepare(ctx context.Context, user string) error {
 	return err
 }
 
-// signInUpstream returns the upstream of a user who needs a grant.
+// signInUpstream returns the backend of a user who needs a grant.
 func (s *Service) signInUpstream(user string) (*config.Upstream, error) {
 	u := s.upstreamOf(user)
 	switch {

@@ -7,7 +7,7 @@ import (
 	"github.com/starling-mail/starling/internal/oauth/oauthprovider"
 )
 
-// HasScope reports whether the tokens of an upstream can be valid for a protocol: "IMAP", "POP" or
+// HasScope reports whether the tokens of a backend can be valid for a protocol: "IMAP", "POP" or
 // "SMTP".
 func HasScope(u *config.Upstream, protocol string) bool {
 	return oauthprovider.Settings{Name: u.OAuth.Provider, Scopes: u.OAuth.Scopes}.Allows(protocol)

@@ -28,7 +28,7 @@ const (
 	assumedLife = time.Hour
 )
 
-// A provider is the authorization server of one upstream, with the application's settings.
+// A provider is the authorization server of one backend, with the application's settings.
 type provider struct {
 	settings config.UpstreamOAuth
 	client   *http.Client

@@ -20,9 +20,9 @@ import (
 
 // Options configure a Service. All names of users are normalised.
 type Options struct {
-	Entries mailstore.Entries     // nil without a store; then no upstream has login = "oauth"
+	Entries mailstore.Entries     // nil without a store; then no backend has login = "oauth"
 	Config  func() *config.Config // the configuration in effect
-	// UpstreamOf returns the upstream of a user, or nil.
+	// UpstreamOf returns the backend of a user, or nil.
 	UpstreamOf func(user string) *config.Upstream
 	// TryToken returns an error unless the token of delegate gives access to the mailbox of user.
 	TryToken func(ctx context.Context, u *config.Upstream, user, delegate string, token conn.Token) error
@@ -42,7 +42,7 @@ type Service struct {
 	creating   sync.Mutex // held while the key file may be created
 
 	mu           sync.Mutex
-	providers    map[string]*provider // by upstream
+	providers    map[string]*provider // by backend
 	flights      map[subject]*flight
 	applications map[subject]tokenState
 	inUse        map[string]use // by user
@@ -85,10 +85,10 @@ func (s *Service) Close() {
 	s.abort()
 }
 
-// Serves reports whether a user belongs to an upstream with login = "oauth". s may be nil.
+// Serves reports whether a user belongs to a backend with login = "oauth". s may be nil.
 func (s *Service) Serves(user string) bool { return s != nil && s.upstreamOf(user) != nil }
 
-// upstreamOf returns the user's upstream if it has login = "oauth", and otherwise nil.
+// upstreamOf returns the user's backend if it has login = "oauth", and otherwise nil.
 func (s *Service) upstreamOf(user string) *config.Upstream {
 	u := s.o.UpstreamOf(user)
 	if u == nil || u.Login != config.LoginOAuth {
@@ -97,7 +97,7 @@ func (s *Service) upstreamOf(user string) *config.Upstream {
 	return u
 }
 
-// providerOf returns the provider for the present settings of an upstream.
+// providerOf returns the provider for the present settings of a backend.
 func (s *Service) providerOf(u *config.Upstream) (*provider, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,7 +127,7 @@ func newKeyCommand(path string) string {
 	return fmt.Sprintf("(umask 077; imapd cluster keys new > %s) as the server's user", path)
 }
 
-// Check returns the faults of the files that upstreams with login = "oauth" need.
+// Check returns the faults of the files that backends with login = "oauth" need.
 func Check(c *config.Config) error {
 	var faults []error
 	needsKey := false

@@ -226,7 +226,7 @@ func (s *Service) loadGrant(ctx context.Context, u *config.Upstream, user string
 	}, nil
 }
 
-// unfit returns the reason why a user's record, which may be nil, has no tokens for an upstream.
+// unfit returns the reason why a user's record, which may be nil, has no tokens for a backend.
 func unfit(r *record, u *config.Upstream, user string) *Failure {
 	switch {
 	case r == nil || r.Delegate != "":

@@ -203,7 +203,7 @@ func (s *Service) current() []Status {
 	return s.withLocal(scanned)
 }
 
-// Explain returns sentences on the tokens of a user of an upstream with login = "oauth", from memory.
+// Explain returns sentences on the tokens of a user of a backend with login = "oauth", from memory.
 func (s *Service) Explain(user string) []string {
 	u := s.upstreamOf(user)
 	if u == nil {
@@ -235,7 +235,7 @@ func (s *Service) Explain(user string) []string {
 	return sentences
 }
 
-// A Problem is a state other than OK, with the grants of one upstream that have it.
+// A Problem is a state other than OK, with the grants of one backend that have it.
 type Problem struct {
 	Upstream string
 	State    State
@@ -287,14 +287,14 @@ func (s *Service) Problems() (list []Problem) {
 	return list
 }
 
-// A Count is the number of an upstream's grants in one state. An application counts as one grant.
+// A Count is the number of a backend's grants in one state. An application counts as one grant.
 type Count struct {
 	Upstream string
 	State    State
 	Grants   int
 }
 
-// Stats returns a Count for each upstream with login = "oauth" and each state, from memory.
+// Stats returns a Count for each backend with login = "oauth" and each state, from memory.
 func (s *Service) Stats() (list []Count) {
 	grants := make(map[Count]int)
 	for _, st := range s.current() {

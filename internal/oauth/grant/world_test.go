@@ -94,7 +94,7 @@ func (w *world) Write(line []byte) (int, error) {
 	return w.log.Write(line)
 }
 
-// node returns a Service with the present settings of the upstream.
+// node returns a Service with the present settings of the backend.
 func (w *world) node() *Service {
 	s := New(Options{
 		Entries: w,

@@ -24,7 +24,7 @@ type Server struct {
 	Config     *config.Config
 	ConfigFile string // for messages
 	Names      *auth.Normalizer
-	// SettingNames are the names of the upstream's settings in advice.
+	// SettingNames are the names of the backend's settings in advice.
 	SettingNames upstreamcheck.SettingNames
 	Prompt       Prompt
 	Control      control.Control
@@ -49,7 +49,7 @@ func (s *Server) EnsureGrant(ctx context.Context, name string) (user string, err
 	return user, s.ensureGrant(ctx, user, upstream)
 }
 
-// bridgedUser returns the normalised name and the upstream of a user who can have a grant.
+// bridgedUser returns the normalised name and the backend of a user who can have a grant.
 func (s *Server) bridgedUser(name string) (string, *config.Upstream, error) {
 	c := s.Config
 	user, err := s.Names.Normalize(name)
@@ -65,7 +65,7 @@ func (s *Server) bridgedUser(name string) (string, *config.Upstream, error) {
 	return user, &c.Upstreams[index], err
 }
 
-// signIn signs a user of the upstream in, and stores the grant.
+// signIn signs a user of the backend in, and stores the grant.
 func (s *Server) signIn(ctx context.Context, user string, upstream *config.Upstream) error {
 	c := s.Config
 	err := s.Control.Release() // the server can start or stop while the user is at the browser

@@ -1,4 +1,4 @@
-// Package election chooses the leader of each watched mailbox of an upstream: the one node that
+// Package election chooses the leader of each watched mailbox of a backend: the one node that
 // publishes its changes for webhooks (ADR 0090).
 //
 // Rendezvous hashing gives each mailbox a home among the nodes. A node that begins to watch the

@@ -1,7 +1,7 @@
 // Package connpool shares connections to IMAP servers among the clients of each credential (ADR 0085).
 // Package scheduler makes the decisions, and this one does the I/O. Package pool exports a part of it.
 //
-// A [Server] is one upstream. [Server.Login] lets it verify a client, and returns the user's
+// A [Server] is one backend. [Server.Login] lets it verify a client, and returns the user's
 // [Account]. The connection of that login stays open, and belongs to the client's [Credential].
 // A [Session] leases the connections of one credential, and never those of another.
 //

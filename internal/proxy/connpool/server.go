@@ -22,7 +22,7 @@ import (
 	"github.com/starling-mail/starling/seldom"
 )
 
-// A Server is an upstream IMAP server with its accounts in use. Any number of goroutines may use
+// A Server is a backend with its accounts in use. Any number of goroutines may use
 // it.
 type Server struct {
 	o    Options

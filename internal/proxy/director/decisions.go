@@ -29,7 +29,7 @@ type Decision struct {
 const (
 	Weight = "weight " // of a server (UPSTREAM/ADDRESS): a number
 	State  = "state "  // of a server: Down or Draining
-	// Moved has the upstream or the server (UPSTREAM/ADDRESS) of the user with this normalised name. With
+	// Moved has the backend or the server (UPSTREAM/ADDRESS) of the user with this normalised name. With
 	// UPSTREAM/ before it, the name is that of a mailbox or a domain (DomainOf) in only this pool.
 	Moved = "user "
 )

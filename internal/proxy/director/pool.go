@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// A Pool is an upstream with several servers, of which each user has one at a time, or another upstream to
+// A Pool is a backend with several servers, of which each user has one at a time, or another backend to
 // which users can be moved.
 type Pool struct {
-	Name    string   // of the upstream
-	Servers []string // addresses; none for other upstreams
+	Name    string   // of the backend
+	Servers []string // addresses; none for other backends
 	// ByDomain keeps all users of a domain on one server.
 	ByDomain bool
 	Probe    Probe // nil: all servers answer
@@ -80,7 +80,7 @@ func (d *Director) Usable(pool, address string) bool {
 	return s != nil && !s.dead() && d.o.Decisions.Get(State+s.id) != Down
 }
 
-// MovedTo returns the upstream to which an administrator has moved a user, or an empty string.
+// MovedTo returns the backend to which an administrator has moved a user, or an empty string.
 func (d *Director) MovedTo(name string) string {
 	upstream, _, _ := strings.Cut(d.o.Decisions.Get(Moved+name), "/")
 	return upstream
@@ -98,7 +98,7 @@ func (d *Director) allowed(u *user) []choice {
 	p := d.pools[u.pool]
 	movedTo, _, _ := strings.Cut(moved, "/")
 	if p == nil || movedTo != u.pool && d.pools[movedTo] != nil {
-		return nil // the user belongs to another upstream
+		return nil // the user belongs to another backend
 	}
 	groupedByDomain := u.domain != nil || u.isDomain()
 	switch {

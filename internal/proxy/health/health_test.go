@@ -17,7 +17,7 @@ var (
 	failed  = Result{Failed, errors.New("internal error")}
 )
 
-// withPool runs a test with two servers of one upstream, in fake time.
+// withPool runs a test with two servers of one backend, in fake time.
 func withPool(t *testing.T, test func(t *testing.T, a, b *Server)) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(Monitor)

@@ -83,7 +83,7 @@ func newServer(m *Monitor, key serverKey) *Server {
 	return s
 }
 
-// Upstream returns the name of the server's upstream.
+// Upstream returns the name of the server's backend.
 func (s *Server) Upstream() string { return s.key.upstream }
 
 // Address returns the address of the server.

@@ -48,7 +48,7 @@ type Symptoms struct {
 	Errors Refusals
 	// ErrorServices are the services with these errors.
 	ErrorServices []Service
-	// Loops means that the IMAP address leads back to this node, or to one with the same upstream.
+	// Loops means that the IMAP address leads back to this node, or to one with the same backend.
 	Loops bool
 	// Checks has the services whose last check has failed, unless they have greeted since.
 	Checks []Status

@@ -1,4 +1,4 @@
-// Package loginroute decides which account on an upstream a login opens, and with which
+// Package loginroute decides which account on a backend a login opens, and with which
 // credentials.
 //
 // A caller gets an [Account] from [Rules.Begin], adds the answer of its lookup, and calls
@@ -42,7 +42,7 @@ func (Client) String() string { return "(client)" }
 // GoString hides the credentials too.
 func (Client) GoString() string { return "loginroute.Client{}" }
 
-// Rules are the settings of an upstream that concern logins.
+// Rules are the settings of a backend that concern logins.
 type Rules struct {
 	Identities  bool // users may act for others
 	StripDomain bool // the server knows users without their domains

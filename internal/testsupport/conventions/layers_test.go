@@ -31,7 +31,7 @@ var layers = map[string][]string{
 	"msn":                 {"mailbox"},
 	"message":             {"mailbox"},
 	"eventbus":            {"mailbox"},
-	"mailstore":           {"mailbox", "latency", "imapserver/wire"}, // commands sent to upstreams (ADR 0010)
+	"mailstore":           {"mailbox", "latency", "imapserver/wire"}, // commands sent to backends (ADR 0010)
 	"sorting":             {"mailbox", "message"},                    // ADR 0046
 	"internal/base/spool": {"mailbox"},
 	"quota":               {"mailbox"},
@@ -59,12 +59,12 @@ var layers = map[string][]string{
 	"webhook": {"mailbox", "mailstore", "message", "eventbus/durable", "internal/newmail"},
 	// The event for a new mail (ADR 0079).
 	"internal/newmail": {"mailbox", "mailstore", "message"},
-	// New mail on upstreams, without clients (ADR 0071).
+	// New mail on backends, without clients (ADR 0071).
 	"internal/newmail/mailwatch": {"mailbox", "mailstore", "mailstore/upstream", "internal/newmail", "seldom"},
 	"internal/oauth/tokenfile":   {"mailstore/upstream", "internal/oauth/oauthprovider"},
-	// Providers of tokens for upstreams.
+	// Providers of tokens for backends.
 	"internal/oauth/oauthprovider": {},
-	// The tokens for upstreams with login = "oauth" (ADR 0084).
+	// The tokens for backends with login = "oauth" (ADR 0084).
 	"internal/oauth/grant": {"mailbox", "config", "mailstore", "mailstore/upstream", "internal/oauth/oauthprovider"},
 	// Notices on phones (ADR 0072).
 	"internal/newmail/push": {"mailbox", "mailstore", "auth", "internal/newmail", "imapserver/wire", "seldom"},
@@ -83,16 +83,16 @@ var layers = map[string][]string{
 		"internal/proxy/loginroute",             // ADR 0085
 		"internal/peers/election",               // ADR 0090
 		"imapserver/wire", "imapserver/stream"}, // mailbox names and search keys on the wire, and DEFLATE (ADR 0006)
-	// The connections to upstreams, the decisions on them, and the meaning of refusals (ADR 0085).
+	// The connections to backends, the decisions on them, and the meaning of refusals (ADR 0085).
 	"internal/proxy/connpool":           {"mailbox", "mailstore", "mailstore/upstream", "internal/proxy/connpool/scheduler", "internal/proxy/refusal", "seldom", "imapserver/park"},
 	"internal/proxy/connpool/scheduler": {},
 	"internal/proxy/refusal":            {"mailbox"},
-	// The account and the credentials of a login to an upstream (ADR 0085).
+	// The account and the credentials of a login to a backend (ADR 0085).
 	"internal/proxy/loginroute": {"mailbox", "mailstore/upstream"},
 	// Several PostgreSQL databases as one store (ADR 0007).
 	"mailstore/sharded": {"internal/storage/cleanup", "mailbox", "mailstore", "blob", "mailstore/incoming", "mailstore/postgres"},
 
-	// Local and upstream accounts in one store (ADR 0010).
+	// Local and backend accounts in one store (ADR 0010).
 	"mailstore/routed": {"mailbox", "mailstore"},
 
 	// Services for clients and MTAs: no back end and no cluster.
@@ -116,7 +116,7 @@ var layers = map[string][]string{
 	// Import and export of other programs' files. Package wire decodes mailbox names in modified
 	// UTF-7.
 	"transfer": {"mailbox", "mailstore", "imapserver/wire"},
-	// Import from IMAP servers, with the client for upstreams (ADR 0020).
+	// Import from IMAP servers, with the client for backends (ADR 0020).
 	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire"},
 
 	// Test suites and fakes.
@@ -128,7 +128,7 @@ var layers = map[string][]string{
 	"message/messagetest":             {},
 	"mailstore/postgres/pgtest":       {"e2e"},                                                                             // a server
 	"blob/s3/s3test":                  {"e2e"},                                                                             // a server
-	"mailstore/upstream/upstreamtest": {"mailbox", "eventbus", "auth", "mailstore/memory", "tracker", "imapserver", "e2e"}, // upstreams for tests
+	"mailstore/upstream/upstreamtest": {"mailbox", "eventbus", "auth", "mailstore/memory", "tracker", "imapserver", "e2e"}, // backends for tests
 	"mailstore/storetest":             {"mailbox", "mailstore", "message", "imapserver/wire"},
 	"mailstore/memory":                {"mailbox", "mailstore", "message", "blob", "mailstore/incoming"},
 
@@ -149,7 +149,7 @@ var layers = map[string][]string{
 	// Nodes that share their logins and their clients (ADR 0066).
 	"internal/peers/logins":  {"mailbox", "seldom"},
 	"internal/peers/balance": {"mailbox"},
-	// The publishers of upstream mailboxes (ADR 0090).
+	// The publishers of backend mailboxes (ADR 0090).
 	"internal/peers/election": {"mailbox"},
 
 	// The running server: the only importer of the stores with mail of their own (ADR 0064).

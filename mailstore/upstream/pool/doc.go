@@ -1,6 +1,6 @@
 // Package pool shares connections to IMAP servers among the clients of each credential.
 //
-// A [Server] is one upstream. [Server.Login] lets it verify a user's credentials and returns the
+// A [Server] is one backend. [Server.Login] lets it verify a user's credentials and returns the
 // user's [Account], which must be released as often as it was returned. While an account is in use,
 // its credentials are kept in memory for further connections.
 //

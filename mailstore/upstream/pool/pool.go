@@ -8,7 +8,7 @@ import (
 type (
 	// Options say how to use a server.
 	Options = connpool.Options
-	// A Server is an upstream IMAP server with its accounts in use.
+	// A Server is a backend with its accounts in use.
 	Server = connpool.Server
 	// An Account is the pool of one user's connections to a server.
 	Account = connpool.Account

@@ -1,11 +1,11 @@
-// Package watch has the interface [Peers], by which a store for upstreams reaches other nodes.
+// Package watch has the interface [Peers], by which a store for backends reaches other nodes.
 //
 // It also has [Table], the election of release 0.5.0 and earlier, which Starling no longer uses (ADR
-// 0090). A Table elects the leader of each mailbox of an upstream: the node that watches the mailbox
+// 0090). A Table elects the leader of each mailbox of a backend: the node that watches the mailbox
 // there for the whole cluster.
 //
 // Each node announces the mailboxes whose changes its sessions need, and whether it is able to
-// watch them upstream ([Table.Watch], [Table.Able]). Rendezvous hashing picks the leader among the
+// watch them there ([Table.Watch], [Table.Able]). Rendezvous hashing picks the leader among the
 // able nodes. So nodes with the same knowledge agree, and if a node joins or leaves, only its own
 // mailboxes change leaders. Nodes neither vote nor wait: a node that elects itself is the leader.
 // Two leaders at a time are harmless. Only a mailbox without a leader is a problem, and must get

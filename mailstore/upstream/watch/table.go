@@ -96,13 +96,13 @@ type localBox struct {
 }
 
 // A state says whether a node watches a mailbox, and whether it is able to watch the mailbox
-// upstream.
+// on the backend.
 type state byte
 
 // In elections a state wins over the states above it in this list.
 const (
 	absent   state = iota // the node does not watch the mailbox
-	unable                // the node failed to watch it upstream less than Options.Retry ago
+	unable                // the node failed to watch it on the backend less than Options.Retry ago
 	doubtful              // the node's last attempt failed, but longer ago
 	able
 )
@@ -172,7 +172,7 @@ func (t *Table) Unwatch(box mailbox.ID) {
 	t.local[box] = o
 }
 
-// Able sets whether this node is able to watch box upstream. The setting is valid until the last
+// Able sets whether this node is able to watch box on the backend. The setting is valid until the last
 // Unwatch. A node that is not able becomes the leader only if no other node that watches box is
 // able either. A leader must call Able(box, false) after each failure. Then it is the turn of
 // another node, if that node's last attempt was longer than Options.Retry ago.
