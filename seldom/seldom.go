@@ -15,8 +15,9 @@ const maxCauses = 1000
 // Lines remembers the causes of recent log lines. The zero value is ready for use, from any number
 // of goroutines.
 type Lines struct {
-	mu    sync.Mutex
-	known map[string]*line
+	mu     sync.Mutex
+	known  map[string]*line
+	oldest time.Time // no known cause was logged before this time
 }
 
 type line struct {
@@ -57,9 +58,16 @@ func (l *Lines) Due(cause string) (ok bool, since int) {
 
 // forget removes the causes whose next line is due.
 func (l *Lines) forget() {
+	now := time.Now()
+	if now.Sub(l.oldest) < Every { // so a flood of new causes does not cost a scan each
+		return
+	}
+	l.oldest = now
 	for cause, known := range l.known {
-		if time.Since(known.logged) >= Every {
+		if now.Sub(known.logged) >= Every {
 			delete(l.known, cause)
+		} else if known.logged.Before(l.oldest) {
+			l.oldest = known.logged
 		}
 	}
 }

@@ -45,3 +45,23 @@ func TestCausesAreBounded(t *testing.T) {
 		}
 	})
 }
+
+// TestRoomForNewCauses: a cause makes room as soon as its next line is due.
+func TestRoomForNewCauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l Lines
+		l.Due("first")
+		l.Due("second")
+		time.Sleep(Every / 2)
+		for i := range maxCauses {
+			l.Due(fmt.Sprint(i))
+		}
+		if ok, _ := l.Due("new"); ok {
+			t.Error("a cause beyond the limit has a line of its own")
+		}
+		time.Sleep(Every / 2)
+		if ok, _ := l.Due("new"); !ok {
+			t.Error("the first causes have not made room")
+		}
+	})
+}
