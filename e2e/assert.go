@@ -3,10 +3,13 @@
 package e2e
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // Within calls f until it returns true. The test fails after the time limit.
@@ -21,7 +24,7 @@ func Within(t *testing.T, limit time.Duration, what string, f func() bool) {
 		if begun.After(end) {
 			t.Fatalf("not within %v: %s", limit, what)
 		}
-		time.Sleep(pauseAfterPoll(time.Since(begun)))
+		testwait.Pace(context.Background(), pauseAfterPoll(time.Since(begun)))
 	}
 }
 

@@ -191,8 +191,9 @@ func (s *Server) init() error {
 		return err
 	}
 	defer os.Remove(secret)
+	// SCRAM would cost each connection more than most tests' statements do.
 	cmd := exec.Command(filepath.Join(s.bin, "initdb"), "-D", s.data(), "-U", "starling", "--pwfile="+secret,
-		"--auth=scram-sha-256", "--encoding=UTF8", "--locale=C", "--no-sync", "--no-instructions")
+		"--auth=md5", "--encoding=UTF8", "--locale=C", "--no-sync", "--no-instructions")
 	cmd.Dir, cmd.SysProcAttr = s.dir, s.attr
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("initdb: %w: %s", err, out)
