@@ -13,16 +13,24 @@ export RAPID_SEED ?= 1
 
 # Packages with benchmarks.
 INNER = $(shell $(GO) list ./... | grep -v -e /e2e -e /bench)
-# Packages whose tests do not all need real clients or servers.
-ALONE = $(shell $(GO) list ./... | grep -v -e /e2e/tests/ -e /mailstore/postgres -e /mailstore/sharded -e '/blob/s3$$')
+# Packages whose tests all need real clients or servers. The slowest come first.
+SERVERS = ./e2e/tests/proxy ./e2e/tests/clients ./e2e/tests/releases ./mailstore/sharded ./mailstore/postgres \
+	./e2e/tests/cluster ./e2e/compare ./e2e/tests/... ./blob/s3
+# All other packages.
+ALONE = $(filter-out $(shell $(GO) list $(SERVERS)),$(shell $(GO) list ./...))
 # Packages of the server that start goroutines, or that have locks.
-CONCURRENT = $(shell git grep -lE '^\s*go |\.Go\b|"sync(/atomic)?"$$' -- '*.go' ':!packaging' ':!bench' ':!examples' | xargs -n1 dirname | sort -u | sed 's,^,./,')
+CONCURRENT = $(shell git grep -lE '^\s*go |\.Go\b|"sync(/atomic)?"$$' -- '*.go' ':!packaging' ':!bench' ':!examples' ':!e2e' | xargs -n1 dirname | sort -u | sed 's,^,./,')
+# Those whose tests spend minutes in databases or whole nodes under the race detector.
+SLOW_TO_RACE = ./cmd/imapd ./internal/node ./mailstore/sqlite ./mailstore/postgres ./mailstore/sharded ./blob/s3 \
+	./eventbus/durable ./internal/storage/cleanup ./internal/newmail/mailwatch ./search ./search/opensearch
+# The race detector does not watch SQLite's own code.
+RACE = -race -gcflags=modernc.org/...=-race=false
 
 # Many tests wait for time limits, so more packages run at once than there are processors. `make
 # check` runs vet.
 TESTFLAGS = -vet=off -p $$((2 * $$(getconf _NPROCESSORS_ONLN)))
 
-.PHONY: build run demo demo-postgres test test-all test-patroni test-pods test-dovecot-2.4 packages race simulations long-simulations release-check vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api model check format tidy package
+.PHONY: build run demo demo-postgres test test-all test-patroni test-pods test-dovecot-2.4 packages e2e race race-all long-simulations release-check vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api model check format tidy package
 
 build:
 	$(GO) build -trimpath -ldflags '-X github.com/starling-mail/starling/internal/node.Version=$(VERSION)' -o bin/ ./cmd/imapd
@@ -41,17 +49,37 @@ demo-postgres: build
 	$(GO) build -o bin/ ./e2e/demo
 	./bin/demo -imapd bin/imapd
 
-# In a few minutes: all that needs only Go. The slowest packages begin first.
+# In a few minutes: all that needs only Go. With STARLING_E2E=1, these packages also run their tests
+# with real servers. The slowest packages begin first.
 test:
-	@failed=0; $(GO) test $(TESTFLAGS) -timeout 15m ./cmd/imapd ./imapserver ./mailstore/sqlite ./mailstore/upstream $(ALONE) || failed=1; \
-	echo; \
-	echo "Left out: tests with real clients and servers, the race detector, long simulations."; \
-	echo "Run 'make test-all' for these. It needs Debian packages, and installs them if run as root."; \
+	@failed=0; $(GO) test $(TESTFLAGS) -timeout 30m ./cmd/imapd ./imapserver ./mailstore/sqlite ./mailstore/upstream $(ALONE) || failed=1; \
+	if [ -z "$$STARLING_E2E" ]; then \
+		echo; \
+		echo "Left out: tests with real clients and servers, and the race detector."; \
+		echo "Run 'make test-all' for these. It needs Debian packages, and installs them if run as root."; \
+	fi; \
 	exit $$failed
 
-# All that make test leaves out.
-test-all: race simulations
-	@scripts/install-conda-packages || true # the last line names the tests that were left out
+# The tests of CI.
+test-all: packages
+	@failed=0; STARLING_E2E=1 $(MAKE) test || failed=1; $(MAKE) --jobs=2 e2e race || failed=1; \
+	scripts/install-conda-packages; exit $$failed
+
+# Real clients and servers, without the slow variants of tests (testing.Short).
+e2e:
+	STARLING_E2E=1 $(GO) test $(TESTFLAGS) -short -count 1 -timeout 60m $(SERVERS)
+	@echo "Left out: slow variants, packages, pods, Patroni, Dovecot 2.4, fuzzing and long simulations. 'make release-check' runs them."
+
+# Concurrent code under the race detector, without tests that only cost time there (testing.Short).
+race:
+	$(GO) test -vet=off $(RACE) -short -count 1 -timeout 60m ./imapserver $(filter-out $(SLOW_TO_RACE),$(CONCURRENT))
+	@echo "Left out of the race detector: real servers, and $(strip $(SLOW_TO_RACE)). 'make release-check' runs them."
+
+# All concurrent code, and all variants of the tests with real clients and servers, under the race
+# detector; about an hour.
+race-all: packages
+	STARLING_E2E=1 $(GO) test $(TESTFLAGS) $(RACE) -count 1 -timeout 2h -skip 'TestPackages|TestPods' $(SERVERS)
+	STARLING_E2E=1 $(GO) test $(TESTFLAGS) $(RACE) -short -count 1 -timeout 2h $(filter-out $(SERVERS),$(CONCURRENT))
 
 # Fail-overs of PostgreSQL under Patroni, with the pauses of docs/internals/cluster-measurements.md; about ten minutes.
 test-patroni:
@@ -74,25 +102,13 @@ packages:
 test-pods: packages
 	STARLING_E2E=1 STARLING_PODS=1000 $(GO) test -count 1 -timeout 40m -parallel 1 -v -run TestPods ./e2e/tests/install
 
-# All tests with real clients and servers, and again those of concurrent code. The slowest packages
-# begin first. Repetitions that only cost time under the race detector are left out (testing.Short),
-# and it does not watch SQLite's own code.
-race: packages
-	STARLING_E2E=1 $(GO) test $(TESTFLAGS) -race -short -count 1 -timeout 60m -gcflags=modernc.org/sqlite/lib=-race=false \
-		./e2e/tests/clients ./e2e/tests/proxy ./e2e/tests/releases ./e2e/... $(CONCURRENT)
-	@echo "Left out: packages, pods, Patroni, Dovecot 2.4, fuzzing and long simulations. 'make release-check' runs them."
-
-# The simulated clusters after those of TestSeeds' usual run.
-simulations:
-	$(GO) test $(TESTFLAGS) -timeout 30m ./cluster/clustertest -run TestSeeds -first 101 -seeds 200
-
-# About an hour.
+# About half an hour.
 long-simulations:
 	$(GO) test $(TESTFLAGS) -timeout 2h ./cluster/clustertest -run TestSeeds -seeds 1000
 	$(GO) test $(TESTFLAGS) -timeout 2h ./internal/proxy/proxysim -seeds 10000
 
 # All that CI leaves out; several hours, as root.
-release-check: package test-dovecot-2.4 test-patroni test-pods fuzz long-simulations
+release-check: package test-dovecot-2.4 test-patroni test-pods race-all fuzz long-simulations
 
 vet:
 	$(GO) vet ./...

@@ -143,6 +143,9 @@ func TestParallelGuesses(t *testing.T) {
 // TestGuessesPerHour logs the figures of the manual. Guessers use 20 connections without a pause,
 // or all of them together whenever the longest delay is over.
 func TestGuessesPerHour(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates hours, slowly under the race detector")
+	}
 	const connections = 20
 	count := func(a attack, nodes int, inVolleys bool) (guesses int64) {
 		synctest.Test(t, func(t *testing.T) {

@@ -188,6 +188,9 @@ func open(s Stats) (n int) {
 func TestBuses(t *testing.T) {
 	for _, c := range []codec.Codec{codec.MessagePack, codec.JSON} {
 		t.Run(c.String(), func(t *testing.T) {
+			if c == codec.JSON && testing.Short() {
+				t.Skip("only the encoding differs, which is slow under the race detector")
+			}
 			eventbustest.Run(t, func(t *testing.T) eventbustest.Buses {
 				b := eventbustest.Buses{Queue: 64}
 				for _, m := range startAll(t, 3, b.Queue, func(_ int, o *Options) { o.Codec = c }) {

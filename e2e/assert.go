@@ -70,3 +70,11 @@ func WantOutput(t *testing.T, output string, texts ...string) {
 		}
 	}
 }
+
+// SkipIfShort leaves a slow variant of a test to make release-check.
+func SkipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("runs with make release-check")
+	}
+}

@@ -38,7 +38,7 @@ var buildRacing = sync.OnceValues(func() (string, error) {
 		return Binary, nil
 	}
 	path := Binary + "-race"
-	imapd := testhost.Program{Package: testhost.Imapd, Flags: []string{"-race", "-gcflags=modernc.org/sqlite/lib=-race=false"}}
+	imapd := testhost.Program{Package: testhost.Imapd, Flags: []string{"-race", "-gcflags=modernc.org/...=-race=false"}}
 	return path, imapd.Build(context.Background(), path)
 })
 

@@ -148,7 +148,11 @@ func TestSilence(t *testing.T) {
 // killed and restarted. Each caller gets the reply to its own request, or an error. After the last
 // fault, all nodes can send each other requests again.
 func TestRequests(t *testing.T) {
-	for seed := *first; seed < *first+3; seed++ {
+	count := uint64(3)
+	if raced {
+		count = 1
+	}
+	for seed := *first; seed < *first+count; seed++ {
 		synctest.Test(t, func(t *testing.T) { requests(t, seed) })
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)

@@ -46,7 +46,7 @@ func TestSeeds(t *testing.T) {
 	switch {
 	case count > 0:
 	case raced:
-		count = 20
+		count = 10
 	default:
 		count = 100
 	}

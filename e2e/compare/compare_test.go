@@ -74,6 +74,9 @@ func TestSameAsDirect(t *testing.T) {
 				runs.Go(func() {
 					defer func() { <-slots }()
 					t.Run(fmt.Sprintf("seed=%d/%s/nodes=%d", seed, kind.name, nodes), func(t *testing.T) {
+						if testing.Short() && nodes == 1 && i > 0 {
+							t.Skip("runs with make release-check")
+						}
 						c := &comparison{T: t, rand: rand.New(rand.NewPCG(seed, uint64(2*i+j))), server: kind.start(t)}
 						if (seed+uint64(i+j))%2 == 0 {
 							c.trust = time.Minute

@@ -42,6 +42,7 @@ func TestProxyClients(t *testing.T) {
 // TestProxyThunderbirdBackends is the part of TestProxyClients with Thunderbird, for other backends
 // than Dovecot.
 func TestProxyThunderbirdBackends(t *testing.T) {
+	e2e.SkipIfShort(t)
 	e2e.Need(t, "python3", "thunderbird")
 	users := []string{"ada"}
 	for name, start := range map[string]func(t *testing.T) (address string){

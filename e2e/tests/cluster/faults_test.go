@@ -98,6 +98,9 @@ func TestClusterFaults(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"broadcast", "interest"} {
 		t.Run(mode, func(t *testing.T) {
+			if mode != "broadcast" {
+				e2e.SkipIfShort(t)
+			}
 			t.Parallel()
 			testFaults(t, mode)
 		})
@@ -163,6 +166,9 @@ func TestClusterLateNetwork(t *testing.T) {
 		"gossip alone": {"lanes": []string{"broadcast"}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "interest" { // TestClusterFaults has the default mode
+				e2e.SkipIfShort(t)
+			}
 			t.Parallel()
 			testLateNetwork(t, cluster)
 		})

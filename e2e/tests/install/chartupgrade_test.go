@@ -70,6 +70,7 @@ func (r chartRelease) scale(replicas int) {
 // TestChartUpgrades begins with the released chart. No upgrade scales down unless replicas was
 // lowered, and changes that Kubernetes cannot make fail before anything is applied.
 func TestChartUpgrades(t *testing.T) {
+	e2e.SkipIfShort(t)
 	t.Parallel()
 	r := chartRelease{startAPIServer(t), t}
 	r.must(t, "/api/v1/namespaces", "metadata: {name: mail}")

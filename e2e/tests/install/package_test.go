@@ -19,9 +19,7 @@ import (
 // the OCI image. Otherwise it builds packages with the binary of the other tests, which needs the C
 // library and so cannot run in the image.
 func TestPackages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs with make package")
-	}
+	e2e.SkipIfShort(t)
 	if os.Geteuid() != 0 || runtime.GOOS != "linux" {
 		t.Skip("only root can install packages")
 	}

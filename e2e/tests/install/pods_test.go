@@ -34,9 +34,7 @@ import (
 // no notification missed; after each step the load must be even, and clients must leave slowly.
 // STARLING_PODS is the number of idle clients for a run with the chart's own times.
 func TestPods(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs with make test-pods")
-	}
+	e2e.SkipIfShort(t)
 	t.Parallel()
 	e2e.Conda(t, "helm")
 	idlers, _ := strconv.Atoi(os.Getenv("STARLING_PODS"))

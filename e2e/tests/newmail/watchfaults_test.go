@@ -80,6 +80,9 @@ func TestWatchFaults(t *testing.T) {
 	t.Parallel()
 	for _, server := range []string{"dovecot", "dovecot with OX", "cyrus"} {
 		t.Run(server, func(t *testing.T) {
+			if server != "dovecot" {
+				e2e.SkipIfShort(t)
+			}
 			t.Parallel()
 			watchFaults(t, server)
 		})

@@ -65,7 +65,10 @@ func newPoolLab(t *testing.T, host string, servers int, spots []e2e.Spot) *poolL
 	if e2e.Soak() > 0 {
 		l.lease = 10 * time.Second
 	}
-	const users = 12
+	users := 12
+	if testing.Short() {
+		users = 6
+	}
 	for i := range users {
 		l.users = append(l.users, fmt.Sprint("user", i))
 	}

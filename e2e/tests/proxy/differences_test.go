@@ -60,6 +60,9 @@ func TestDifferences(t *testing.T) {
 		{"starling", "/", false, startStarling},
 	} {
 		t.Run(server.name, func(t *testing.T) {
+			if server.name != "dovecot" {
+				e2e.SkipIfShort(t)
+			}
 			t.Parallel()
 			// The users of a group have names of the same length, since the length is part of some
 			// answers.

@@ -163,6 +163,9 @@ func TestProxyLeaderKilled(t *testing.T) {
 			continue
 		}
 		t.Run(kind.name, func(t *testing.T) {
+			if kind.name != "all" {
+				e2e.SkipIfShort(t)
+			}
 			t.Parallel()
 			f := e2e.StartProxies(t, 3, dovecot.Config{Capability: kind.capability, Format: "sdbox"}, nil, map[string]any{"poll_min": "100ms", "poll_max": "500ms"})
 			f.Doveadm(t, "", "mailbox create", e2e.User, "Archive")

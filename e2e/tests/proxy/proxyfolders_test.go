@@ -44,6 +44,9 @@ func TestProxyManyFolders(t *testing.T) {
 	} {
 		for _, size := range []int{1, 3} {
 			t.Run(fmt.Sprintf("%s, %d nodes", server.name, size), func(t *testing.T) {
+				if size == 1 {
+					e2e.SkipIfShort(t)
+				}
 				address := server.start(t)
 				direct := e2e.RawSession(t, address, "ada", "SELECT INBOX", "CLOSE")
 				var folders []string

@@ -82,7 +82,10 @@ func TestImportFromKilled(t *testing.T) {
 // TestImportFromList imports 200 users from a list that a spreadsheet has written. Further imports
 // must add only new mail.
 func TestImportFromList(t *testing.T) {
-	const users = 200
+	users := 200
+	if testing.Short() {
+		users = 20
+	}
 	var names []string
 	list := "\ufeffUser here;User there;Password\r\n"
 	for i := range users {

@@ -17,15 +17,18 @@ import (
 	"github.com/starling-mail/starling/e2e/node"
 )
 
-// TestUserImport imports 2,000 users from Dovecot, with password hashes of many schemes. The users
+// TestUserImport imports many users from Dovecot, with password hashes of many schemes. The users
 // log in with their old passwords, which replaces the hashes, and then log in again.
 func TestUserImport(t *testing.T) {
 	e2e.Need(t, "doveadm")
-	const users = 2000
+	users, perScheme := 2000, 4
+	if testing.Short() {
+		users, perScheme = 30, 1
+	}
 	schemes := strings.Fields("BLF-CRYPT SHA512-CRYPT SHA256-CRYPT SSHA SSHA256 SSHA512 SHA SHA256 SHA512 MD5-CRYPT PBKDF2 SCRAM-SHA-256 PLAIN ARGON2ID ARGON2I")
 	const cheap = 13 // the other schemes take long to verify, so few users have them
 	var passwords, hashes []string
-	for i := range 4 * len(schemes) {
+	for i := range perScheme * len(schemes) {
 		passwords = append(passwords, fmt.Sprintf("pass word %d é", i))
 		out, err := exec.CommandContext(t.Context(), "doveadm", "pw", "-s", schemes[i%len(schemes)], "-p", passwords[i]).Output()
 		if err != nil {
@@ -50,7 +53,7 @@ func TestUserImport(t *testing.T) {
 	n := e2e.StartNode(t, node.Settings{"auth": {"argon2_memory": "1MiB", "argon2_time": 1}})
 	start := time.Now()
 	out, err := n.Run(t.Context(), "", "user", "import", list)
-	if err != nil || !strings.HasPrefix(out, "2000 users: 2000 added") {
+	if err != nil || !strings.HasPrefix(out, fmt.Sprintf("%d users: %[1]d added", users)) {
 		t.Fatalf("%s%v", out, err)
 	}
 	t.Logf("imported in %v", time.Since(start))

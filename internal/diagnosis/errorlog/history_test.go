@@ -89,6 +89,9 @@ func TestFloods(t *testing.T) {
 }
 
 func TestMemoryIsBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for long under the race detector, in one goroutine")
+	}
 	inBubble(t, func(t *testing.T, h *History, _ func() []string) {
 		h.Add(no("ada", "over quota"))
 		for i := range 2 * maxEntries {

@@ -67,6 +67,9 @@ func (d *Director) mustHold(t testing.TB, user string) *Hold {
 
 // TestShares: each server gets users by its weight. If a server leaves, only its own users move.
 func TestShares(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for long under the race detector, in one goroutine")
+	}
 	const users = 50_000
 	var servers []choice
 	var monitor health.Monitor

@@ -106,6 +106,9 @@ func TestMemoryOfKeywords(t *testing.T) {
 // TestMemoryOfLists checks that the memory limit applies while a long list is read, not only at its
 // end.
 func TestMemoryOfLists(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for long under the race detector, in one goroutine")
+	}
 	const many = 1_000_000
 	for command, say := range map[string]string{
 		`LIST "" *`:            "* LIST (" + strings.Repeat("a ", many) + ") \"/\" x\n",
