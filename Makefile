@@ -68,11 +68,11 @@ test-all: packages
 # Real clients and servers, without the slow variants of tests (testing.Short).
 e2e:
 	STARLING_E2E=1 $(GO) test $(TESTFLAGS) -short -count 1 -timeout 60m $(SERVERS)
-	@echo "Left out: slow variants, packages, pods, Patroni, Dovecot 2.4, fuzzing and long simulations. 'make release-check' runs them."
+	@echo "Left out: slow variants, packages, pods, Patroni, Dovecot 2.4, models, fuzzing and long simulations. 'make release-check' runs them."
 
 # Concurrent code under the race detector, without tests that only cost time there (testing.Short).
 race:
-	$(GO) test -vet=off $(RACE) -short -count 1 -timeout 60m ./imapserver $(filter-out $(SLOW_TO_RACE),$(CONCURRENT))
+	$(GO) test $(TESTFLAGS) $(RACE) -short -count 1 -timeout 60m ./imapserver $(filter-out $(SLOW_TO_RACE),$(CONCURRENT))
 	@echo "Left out of the race detector: real servers, and $(strip $(SLOW_TO_RACE)). 'make release-check' runs them."
 
 # All concurrent code, and all variants of the tests with real clients and servers, under the race
@@ -108,7 +108,7 @@ long-simulations:
 	$(GO) test $(TESTFLAGS) -timeout 2h ./internal/proxy/proxysim -seeds 10000
 
 # All that CI leaves out; several hours, as root.
-release-check: package test-dovecot-2.4 test-patroni test-pods race-all fuzz long-simulations
+release-check: package model race-all long-simulations test-patroni test-dovecot-2.4 test-pods fuzz
 
 vet:
 	$(GO) vet ./...
@@ -148,7 +148,7 @@ api:
 	scripts/check-api
 
 # The rules of the design that are in models/, in every order of their steps.
-model:
+model: packages
 	scripts/check-models
 
 # Debian packages, archives and OCI images for x86 and ARM, and the Helm chart, in dist/. Then the
@@ -160,7 +160,7 @@ package:
 	STARLING_E2E=1 STARLING_PACKAGES=$(CURDIR)/dist $(GO) test -count 1 -timeout 40m -run TestPackages ./e2e/tests/install
 
 # What a change must pass besides the tests.
-check: format tidy vet lint api model
+check: format tidy vet lint api
 
 format:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$unformatted" || { echo "not gofmt'ed: $$unformatted"; exit 1; }

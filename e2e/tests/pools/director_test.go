@@ -138,6 +138,7 @@ func directorChanges(t *testing.T) {
 
 // directorWitness: with a witness, one of two nodes can fail. The witness replaces a dead voter.
 func directorWitness(t *testing.T) {
+	e2e.SkipIfShort(t)
 	t.Parallel()
 	l := newPoolLab(t, "", 2, e2e.LoopbackSpots(t, 2))
 	l.balanced, l.nodes = true, l.plan.Start(t)
@@ -191,6 +192,7 @@ listen = %q
 
 // directorUpgrade replaces nodes of the first version with a director, one after another.
 func directorUpgrade(t *testing.T) {
+	e2e.SkipIfShort(t)
 	t.Parallel()
 	l := newPoolLab(t, "", 3, e2e.LoopbackSpots(t, 3))
 	for i := 1; i < len(l.plan.Spots); i++ {

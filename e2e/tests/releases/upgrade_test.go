@@ -28,6 +28,7 @@ import (
 // acknowledged change may be lost (P8, P9). The later version first writes MessagePack, and then
 // JSON.
 func TestClusterUpgrade(t *testing.T) {
+	e2e.SkipIfShort(t)
 	t.Parallel()
 	const repair = 2 * time.Second
 	next := buildNext(t)
