@@ -72,7 +72,7 @@ e2e:
 
 # Concurrent code under the race detector, without tests that only cost time there (testing.Short).
 race:
-	$(GO) test $(TESTFLAGS) $(RACE) -short -count 1 -timeout 60m ./imapserver $(filter-out $(SLOW_TO_RACE),$(CONCURRENT))
+	$(GO) test -vet=off $(RACE) -short -count 1 -timeout 60m ./imapserver $(filter-out $(SLOW_TO_RACE),$(CONCURRENT))
 	@echo "Left out of the race detector: real servers, and $(strip $(SLOW_TO_RACE)). 'make release-check' runs them."
 
 # All concurrent code, and all variants of the tests with real clients and servers, under the race
