@@ -222,8 +222,13 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 // Restart starts a stopped or killed Dovecot again, on the same ports.
 func (s *Server) Restart(ctx context.Context) (err error) {
 	line := Command(binary, "-F", "-c", s.file)
-	s.Process, err = testhost.Start(ctx, []testhost.Endpoint{{Network: "tcp", Addr: s.IMAP}, {Network: "tcp", Addr: s.IMAPS}},
-		line[0], line[1:]...)
+	var listens []testhost.Endpoint
+	for _, addr := range []string{s.IMAP, s.IMAPS, s.POP3, s.Sieve, s.LMTP} {
+		if addr != "" {
+			listens = append(listens, testhost.Endpoint{Network: "tcp", Addr: addr})
+		}
+	}
+	s.Process, err = testhost.Start(ctx, listens, line[0], line[1:]...)
 	return err
 }
 
