@@ -123,7 +123,7 @@ func FuzzHeader(f *testing.F) {
 	f.Add("", "[192.0.2.1]", `a"b\@c`)
 	f.Add("a\rX: y@b", "x\r\nX: y", "\xff\x00@\u2028")
 	f.Fuzz(func(t *testing.T, from, helo, to string) {
-		if hasControl(from) || hasControl(to) {
+		if hasControl(from) || hasControl(to) || to == "" {
 			return // refused earlier
 		}
 		s := New(Options{Hostname: "mx.example.org"})

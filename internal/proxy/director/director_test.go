@@ -186,7 +186,16 @@ func FuzzMessages(f *testing.F) {
 	f.Add([]byte(`F{"key":"a"}`))
 	f.Add([]byte(`S{"waiting":[1],"reachable":[2],"settings":{"a":"b"},"lease":1}`))
 	f.Add(append([]byte{nodemsg.Decisions}, make([]byte, 32)...))
-	d := alone(f, "")
+	d := mustNew(f, Options{
+		Settings: Settings{
+			Voters: []string{"self"},
+			Lease:  time.Second,
+			Rate:   1000,
+			Pools:  []Pool{{Name: "pool", Servers: []string{"a", "b", "c"}}},
+		},
+		// The director asks the voters that a message names.
+		Peers: direct{"self", new(sync.Map), new(atomic.Int64)},
+	})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if r, err := parseRequest(append([]byte{nodemsg.Votes}, b...)); err == nil && string(r.bytes()[1:]) != string(b) {
 			t.Error("a request has changed")
