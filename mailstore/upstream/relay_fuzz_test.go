@@ -21,6 +21,7 @@ func FuzzRelay(f *testing.F) {
 		"* 1 FETCH (BODY[] {2}\r\nab FLAGS (\\Seen) UID 3)\r\n* 1 FETCH (UID 1 FLAGS ())\r\n* 2 EXPUNGE\r\n* 1 FETCH (UID 1 RFC822.SIZE 1)\r\n",
 		"* 2 FETCH (UID 9 BODY[] {2}\r\nab)\r\n* 2 FETCH (UID 2 BODY[] {20000}\r\nab",
 		"* OK [UIDVALIDITY 8] other\r\n* 2 FETCH (UID 2 RFC822.SIZE 2)\r\n", "* BYE\r\n", "* 1 FETCH (((\r\n", "* 1 FETCH (UID 0)\r\n",
+		"* 1 FETCH (UID 7 BODY[] {", // the connection ends while the items of an unwanted message are skipped
 	} {
 		f.Add(s)
 	}

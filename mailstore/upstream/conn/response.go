@@ -26,6 +26,9 @@ func (c *Conn) step() (arrival, error) {
 	r := &c.r
 	for c.messages != nil && c.messages.Item() != nil { // skip the unread items of the previous message
 	}
+	if r.err != nil { // it was not forgiven, so the beginning of the next response is unknown
+		return untagged, c.broken(r.err)
+	}
 	r.response()
 	a := untagged
 	switch r.peek() {
