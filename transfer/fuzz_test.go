@@ -135,7 +135,10 @@ func FuzzMHSequences(f *testing.F) {
 		if err != nil || strings.Count(text, ":") != 1 {
 			return
 		}
-		_, numbers, _ := strings.Cut(text, ":")
+		before, numbers, _ := strings.Cut(text, ":")
+		if strings.Contains(before, "\n") { // numbers before the first name belong to no sequence
+			return
+		}
 		for word := range strings.FieldsSeq(numbers) {
 			from, to, _ := strings.Cut(word, "-")
 			for _, number := range []string{from, cmp.Or(to, from)} {
