@@ -76,7 +76,7 @@ race:
 	@echo "Left out of the race detector: real servers, and $(strip $(SLOW_TO_RACE)). 'make release-check' runs them."
 
 # All concurrent code, and all variants of the tests with real clients and servers, under the race
-# detector; about an hour.
+# detector.
 race-all: packages
 	STARLING_E2E=1 $(GO) test $(TESTFLAGS) $(RACE) -count 1 -timeout 2h -skip 'TestPackages|TestPods' $(SERVERS)
 	STARLING_E2E=1 $(GO) test $(TESTFLAGS) $(RACE) -short -count 1 -timeout 2h $(filter-out $(SERVERS),$(CONCURRENT))
@@ -102,13 +102,13 @@ packages:
 test-pods: packages
 	STARLING_E2E=1 STARLING_PODS=1000 $(GO) test -count 1 -timeout 40m -parallel 1 -v -run TestPods ./e2e/tests/install
 
-# About half an hour.
+# More seeds than make test has.
 long-simulations:
 	$(GO) test $(TESTFLAGS) -timeout 2h ./cluster/clustertest -run TestSeeds -seeds 1000
 	$(GO) test $(TESTFLAGS) -timeout 2h ./internal/proxy/proxysim -seeds 10000
 
 # All that CI leaves out; several hours, as root.
-release-check: package model race-all long-simulations test-patroni test-dovecot-2.4 test-pods fuzz
+release-check: packages package model race-all long-simulations test-patroni test-dovecot-2.4 test-pods fuzz
 
 vet:
 	$(GO) vet ./...
@@ -148,7 +148,7 @@ api:
 	scripts/check-api
 
 # The rules of the design that are in models/, in every order of their steps.
-model: packages
+model:
 	scripts/check-models
 
 # Debian packages, archives and OCI images for x86 and ARM, and the Helm chart, in dist/. Then the
