@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -8,6 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+
+	"github.com/starling-mail/starling/imapserver/imaptest"
 )
 
 // TestStalledHintsLeaveRoomForHealthChecks: there are three times as many as admin.max_connections.
@@ -28,22 +32,38 @@ func TestStalledHintsLeaveRoomForHealthChecks(t *testing.T) {
 
 // TestBurstOfHints: connections beyond the limit wait for their turn.
 func TestBurstOfHints(t *testing.T) {
-	var hints atomic.Int64
-	url := serve(t, Options{Sources: Sources{Hint: func(string) { hints.Add(1) }}})
-	var sending sync.WaitGroup
-	for range 100 {
-		sending.Go(func() {
-			request, _ := http.NewRequest(http.MethodPut, url+"/hint", strings.NewReader(`{"user": "ada"}`))
-			if response, err := http.DefaultClient.Do(request); err == nil {
-				response.Body.Close()
+	synctest.Test(t, func(t *testing.T) {
+		const burst = 100
+		var hints atomic.Int64
+		ln := imaptest.NewListener()
+		serveOn(t, ln, Options{Sources: Sources{Hint: func(string) { hints.Add(1) }}})
+		dial := func(context.Context, string, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			ln.Offer(far)
+			return near, nil
+		}
+		client := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+		send := func(method, path, body string, want int) {
+			request, _ := http.NewRequest(method, "http://node"+path, strings.NewReader(body))
+			response, err := client.Do(request)
+			if err != nil {
+				t.Error(err)
+				return
 			}
-		})
-	}
-	if status, body := get(t, url+"/readyz"); status != http.StatusOK {
-		t.Errorf("%d %s", status, body)
-	}
-	sending.Wait()
-	if n := hints.Load(); n <= 10 {
-		t.Errorf("only %d hints have arrived", n)
-	}
+			defer response.Body.Close()
+			if response.StatusCode != want {
+				t.Errorf("%s: %s", path, response.Status)
+			}
+		}
+
+		var sending sync.WaitGroup
+		for range burst {
+			sending.Go(func() { send(http.MethodPut, "/hint", `{"user": "ada"}`, http.StatusNoContent) })
+		}
+		send(http.MethodGet, "/readyz", "", http.StatusOK)
+		sending.Wait()
+		if n := hints.Load(); n != burst {
+			t.Errorf("%d of %d hints have arrived", n, burst)
+		}
+	})
 }

@@ -158,6 +158,14 @@ func newTestNode(t *testing.T) *testNode {
 // serve starts a Server with defaults for missing options, and returns its URL.
 func serve(t *testing.T, o Options) string {
 	t.Helper()
+	ln := listenLocal(t)
+	serveOn(t, ln, o)
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	return "http://" + ln.Addr().String()
+}
+
+func serveOn(t *testing.T, ln net.Listener, o Options) {
+	t.Helper()
 	if o.State == nil {
 		o.State = func() string { return "" }
 	}
@@ -169,7 +177,6 @@ func serve(t *testing.T, o Options) string {
 	}
 	o.ProbeTimeout, o.Timeout, o.MaxConnections = testTimeout, testTimeout, max(o.MaxConnections, 10)
 	s := New(o)
-	ln := listenLocal(t)
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := s.Serve(ln); err != nil {
@@ -177,13 +184,11 @@ func serve(t *testing.T, o Options) string {
 		}
 	})
 	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections()
 		if err := s.Close(context.Background()); err != nil {
 			t.Error(err)
 		}
 		serving.Wait()
 	})
-	return "http://" + ln.Addr().String()
 }
 
 func listenLocal(t *testing.T) net.Listener {

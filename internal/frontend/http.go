@@ -34,11 +34,12 @@ func YieldFirst(nc net.Conn) {
 // requestGrace is how long a trusted client may take for its request before it yields.
 const requestGrace = 100 * time.Millisecond
 
-// awaitRoom waits while the Frontend is full of clients that have just come. Meanwhile a burst of
+// awaitRoom returns when the Frontend has room, or no client that could yield. Meanwhile a burst of
 // connections waits in the listen queue, and none of them is lost.
 func (f *Frontend) awaitRoom() {
 	for {
-		wait := f.untilRoom()
+		yielded, wait := f.yieldAfterGrace()
+		sendAway(yielded)
 		if wait <= 0 {
 			return
 		}
@@ -49,14 +50,19 @@ func (f *Frontend) awaitRoom() {
 	}
 }
 
-// untilRoom returns the time until the client that yields next has had its requestGrace, or 0.
-func (f *Frontend) untilRoom() time.Duration {
+// yieldAfterGrace lets a client of a full Frontend yield, or returns the rest of its requestGrace.
+// Both happen under one lock, because each request changes which client is next.
+func (f *Frontend) yieldAfterGrace() (yielded []*stranger, wait time.Duration) {
 	f.set.mu.Lock()
 	defer f.set.mu.Unlock()
 	if f.counted() < f.limits.Load().Connections || f.strangers() == 0 {
-		return 0
+		return nil, 0
 	}
-	return requestGrace - time.Since(f.nextToYield().arrived)
+	wait = requestGrace - time.Since(f.nextToYield().arrived)
+	if wait > 0 {
+		return nil, wait
+	}
+	return []*stranger{f.yieldOldest(Full)}, 0
 }
 
 type httpListener struct {
@@ -71,7 +77,7 @@ func (l *httpListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if l.frontend.o.Yielding {
+		if l.frontend.o.Yielding && l.frontend.trusts(AddressOf(nc)) {
 			l.frontend.awaitRoom()
 		}
 		c := l.admit(nc)
