@@ -30,7 +30,11 @@ RACE = -race -gcflags=modernc.org/...=-race=false
 # check` runs vet.
 TESTFLAGS = -vet=off -p $$((2 * $$(getconf _NPROCESSORS_ONLN)))
 
-.PHONY: build run demo demo-postgres test test-all test-patroni test-pods test-dovecot-2.4 packages e2e race race-all long-simulations release-check vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api model check format tidy package
+# Fewer garbage collections save a fifth of the time under the race detector, and some in the linker.
+# The nodes of make e2e keep their default.
+test race race-packages vet lint api: export GOGC ?= 400
+
+.PHONY: build run demo demo-postgres test test-patroni test-pods test-dovecot-2.4 packages e2e race race-all race-servers race-packages long-simulations release-check vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api model check format tidy package
 
 build:
 	$(GO) build -trimpath -ldflags '-X github.com/starling-mail/starling/internal/node.Version=$(VERSION)' -o bin/ ./cmd/imapd
@@ -56,14 +60,9 @@ test:
 	if [ -z "$$STARLING_E2E" ]; then \
 		echo; \
 		echo "Left out: tests with real clients and servers, and the race detector."; \
-		echo "Run 'make test-all' for these. It needs Debian packages, and installs them if run as root."; \
+		echo "Run .ci/run for these. It needs Debian packages, and installs them if run as root."; \
 	fi; \
 	exit $$failed
-
-# The tests of CI.
-test-all: packages
-	@failed=0; STARLING_E2E=1 $(MAKE) test || failed=1; $(MAKE) --jobs=2 e2e race || failed=1; \
-	scripts/install-conda-packages; exit $$failed
 
 # Real clients and servers, without the slow variants of tests (testing.Short).
 e2e:
@@ -72,13 +71,17 @@ e2e:
 
 # Concurrent code under the race detector, without tests that only cost time there (testing.Short).
 race:
-	$(GO) test -vet=off $(RACE) -short -count 1 -timeout 60m ./imapserver $(filter-out $(SLOW_TO_RACE),$(CONCURRENT))
+	STARLING_E2E= $(GO) test -vet=off $(RACE) -short -count 1 -timeout 60m ./imapserver $(filter-out $(SLOW_TO_RACE),$(CONCURRENT))
 	@echo "Left out of the race detector: real servers, and $(strip $(SLOW_TO_RACE)). 'make release-check' runs them."
 
 # All concurrent code, and all variants of the tests with real clients and servers, under the race
 # detector.
-race-all: packages
+race-all: race-servers race-packages
+
+race-servers: packages
 	STARLING_E2E=1 $(GO) test $(TESTFLAGS) $(RACE) -count 1 -timeout 2h -skip 'TestPackages|TestPods' $(SERVERS)
+
+race-packages: packages
 	STARLING_E2E=1 $(GO) test $(TESTFLAGS) $(RACE) -short -count 1 -timeout 2h $(filter-out $(SERVERS),$(CONCURRENT))
 
 # Fail-overs of PostgreSQL under Patroni, with the pauses of docs/internals/cluster-measurements.md; about ten minutes.

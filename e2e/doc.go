@@ -2,5 +2,5 @@
 // the built binary, in one package for each subject. The other folders each start one such program.
 //
 // If a program is not installed, its tests are skipped with a message. With STARLING_E2E in the
-// environment, as in `make test-all`, they fail instead.
+// environment, as in `make e2e`, they fail instead.
 package e2e

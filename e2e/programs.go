@@ -10,8 +10,8 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 )
 
-// Conda returns the path of a program of conda-forge. Without it the test is skipped: `make test-all`
-// says so, and CI fails.
+// Conda returns the path of a program of conda-forge. Without it the test is skipped, and
+// .ci/run fails at its end.
 func Conda(t *testing.T, name string) string {
 	t.Helper()
 	testhost.NeedReal(t)

@@ -14,6 +14,7 @@ import (
 // TestThunderbirdSettings: a real Thunderbird understands the settings that the server offers to
 // mail clients.
 func TestThunderbirdSettings(t *testing.T) {
+	e2e.SkipIfShort(t)
 	e2e.Need(t, "python3", "thunderbird")
 	t.Parallel() // Thunderbird takes seconds to start
 	addr, err := testhost.FreeAddr()

@@ -87,6 +87,7 @@ func TestCertificates(t *testing.T) {
 }
 
 func TestThunderbirdCertificate(t *testing.T) {
+	e2e.SkipIfShort(t)
 	e2e.Need(t, "openssl", "python3", "thunderbird")
 	t.Parallel()
 	dir := documentedCertificates(t)

@@ -19,6 +19,7 @@ import (
 
 // TestThunderbirdSearch: Thunderbird finds a text on the server ("Run search on server").
 func TestThunderbirdSearch(t *testing.T) {
+	e2e.SkipIfShort(t)
 	e2e.Need(t, "python3", "thunderbird")
 	t.Parallel()
 	n := e2e.StartNode(t, nil)

@@ -86,6 +86,7 @@ func TestMuttShared(t *testing.T) {
 // TestThunderbirdShared: Thunderbird shows a mailbox of another user, is notified of new messages
 // there, and marks them as read.
 func TestThunderbirdShared(t *testing.T) {
+	e2e.SkipIfShort(t)
 	e2e.Need(t, "python3", "thunderbird")
 	t.Parallel()
 	n, box := startSharing(t)

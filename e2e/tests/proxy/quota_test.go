@@ -52,6 +52,7 @@ func TestProxyQuota(t *testing.T) {
 
 // TestThunderbirdQuota fills an account, and checks that Thunderbird then shows its quota bar.
 func TestThunderbirdQuota(t *testing.T) {
+	e2e.SkipIfShort(t)
 	e2e.Need(t, "python3", "thunderbird")
 	t.Parallel()
 	n := e2e.StartNode(t, node.Settings{"quota": {"default_storage": "1KiB"}})

@@ -177,6 +177,7 @@ func loginDovecot(t *testing.T, s *dovecot.Server) *imapclient.Client {
 // TestImportThunderbird imports the profile of a real Thunderbird, with its flags and without its
 // deleted messages.
 func TestImportThunderbird(t *testing.T) {
+	e2e.SkipIfShort(t)
 	e2e.Need(t, "python3", "thunderbird")
 	t.Parallel() // Thunderbird is idle most of the time
 	profile := filepath.Join(t.TempDir(), "profile")

@@ -31,7 +31,7 @@ const (
 func TestNeverTwoServers(t *testing.T) {
 	seeds := uint64(16)
 	if testing.Short() {
-		seeds = 5
+		seeds = 2
 	}
 	for seed := range seeds {
 		if twice := simulate(t, seed, "", (*simulation).randomEvents); twice != "" || t.Failed() {

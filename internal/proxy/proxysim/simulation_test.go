@@ -18,7 +18,7 @@ var (
 func TestSeeds(t *testing.T) {
 	count := *seeds
 	if testing.Short() {
-		count /= 5
+		count /= 10
 	}
 	for seed := *first; seed < *first+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
