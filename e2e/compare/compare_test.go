@@ -92,10 +92,13 @@ func TestSameAsDirect(t *testing.T) {
 }
 
 func (c *comparison) logFailure(seed uint64) {
-	if c.Failed() {
-		c.Logf("seed %d, trust %v, step %d; repeat with -seed %[1]d -steps %[4]d -run '%[5]s$'. The last commands:\n%[6]s",
-			seed, c.trust, c.step, *steps, c.Name(), strings.Join(c.history, "\n"))
+	if !c.Failed() {
+		return
 	}
+	c.Logf("seed %d, trust %v, step %d; repeat with -seed %[1]d -steps %[4]d -run '%[5]s$'. The last commands:\n%[6]s",
+		seed, c.trust, c.step, *steps, c.Name(), strings.Join(c.history, "\n"))
+	connections, err := c.nodes[0].Run(c.Context(), "", "who", proxied.user())
+	c.Logf("imapd who (error: %v):\n%s", err, connections)
 }
 
 // A side is one of the two accounts.
