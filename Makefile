@@ -23,8 +23,10 @@ CONCURRENT = $(shell git grep -lE '^\s*go |\.Go\b|"sync(/atomic)?"$$' -- '*.go' 
 # Those whose tests spend minutes in databases or whole nodes under the race detector.
 SLOW_TO_RACE = ./cmd/imapd ./internal/node ./mailstore/sqlite ./mailstore/postgres ./mailstore/sharded ./blob/s3 \
 	./eventbus/durable ./internal/storage/cleanup ./internal/newmail/mailwatch ./search ./search/opensearch
-# The race detector does not watch SQLite's own code.
-RACE = -race -gcflags=modernc.org/...=-race=false
+# The race detector does not watch SQLite's translated C code. It must watch the driver: a package
+# without it can give the whole program its copy of a generic type such as sync.Map, and so cause
+# false reports. e2e/main.go has the same flags.
+RACE = -race -gcflags=modernc.org/sqlite/lib=-race=false -gcflags=modernc.org/libc=-race=false
 
 # Many tests wait for time limits, so more packages run at once than there are processors. `make
 # check` runs vet.

@@ -38,7 +38,8 @@ var buildRacing = sync.OnceValues(func() (string, error) {
 		return Binary, nil
 	}
 	path := Binary + "-race"
-	imapd := testhost.Program{Package: testhost.Imapd, Flags: []string{"-race", "-gcflags=modernc.org/...=-race=false"}}
+	flags := []string{"-race", "-gcflags=modernc.org/sqlite/lib=-race=false", "-gcflags=modernc.org/libc=-race=false"} // see RACE in the Makefile
+	imapd := testhost.Program{Package: testhost.Imapd, Flags: flags}
 	return path, imapd.Build(context.Background(), path)
 })
 
