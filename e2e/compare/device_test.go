@@ -331,10 +331,13 @@ func (c *comparison) expunge(d *device) {
 
 // appendTo returns an APPEND of a new message.
 func (c *comparison) appendTo(path func(side) string) func(side) string {
+	return c.appendWithFlags(path, pick(c, "", c.anyFlags()))
+}
+
+func (c *comparison) appendWithFlags(path func(side) string, flags string) func(side) string {
 	c.mails++
 	mail := fmt.Sprintf("From: grace@example.org\r\nSubject: mail %d for person %d\r\n\r\nHello\r\n", c.mails, c.password().person)
-	list := pick(c, "", c.anyFlags())
-	return func(s side) string { return fmt.Sprintf("APPEND %s (%s) {%d+}\r\n%s", path(s), list, len(mail), mail) }
+	return func(s side) string { return fmt.Sprintf("APPEND %s (%s) {%d+}\r\n%s", path(s), flags, len(mail), mail) }
 }
 
 // refusesNewMail reports whether only the direct side would refuse to add messages: Courier does so

@@ -70,7 +70,8 @@ func (c *comparison) deliverToIdlers() {
 		}
 	}
 	for _, box := range boxes {
-		c.both(c.writerOf(box), c.appendTo(text("%s", box)))
+		// With Maildir, Dovecot 2.3 may not report a message with flags that arrives as IDLE begins.
+		c.both(c.writerOf(box), c.appendWithFlags(text("%s", box), ""))
 	}
 	deadline := time.Now().Add(notificationBound)
 	for _, d := range c.devices {
