@@ -75,6 +75,9 @@ func covered(sections map[string]bool, s string) bool {
 
 // TestCitedSectionsAreListed shows that docs/reference/rfc.md lists each section that the code cites.
 func TestCitedSectionsAreListed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for long under the race detector, in one goroutine")
+	}
 	listed := readRFCs(t)
 	if len(listed) < 80 || len(listed["9051"]) < 30 {
 		t.Fatalf("docs/reference/rfc.md could not be read: %d RFCs", len(listed))

@@ -301,6 +301,9 @@ func TestNotes(t *testing.T) {
 
 // TestBounds: neither frequent questions nor many servers make a Monitor or a report large.
 func TestBounds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for long under the race detector, in one goroutine")
+	}
 	n := newTestNode(t)
 	for range 10_000 {
 		n.Time = n.Time.Add(500 * time.Millisecond)
