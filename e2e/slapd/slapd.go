@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/go-ldap/ldap/v3"
@@ -114,12 +115,16 @@ func (s *Server) Start(ctx context.Context) (err error) {
 	)
 }
 
-// Close stops the server.
+// Close stops the server. Its exit code is ignored: a signal sometimes ends slapd after its shutdown.
 func (s *Server) Close() error {
 	if s.Process == nil {
 		return nil
 	}
-	return s.Stop(stopTime)
+	if err := s.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	_, err := s.Wait(stopTime)
+	return err
 }
 
 // AddUser adds the entry uid=UID below People, with a mail address and a password.

@@ -113,7 +113,7 @@ func (p *Process) Stop(limit time.Duration) error {
 	killed := p.killed.Load()
 	code, err := p.Wait(limit)
 	if err == nil && code != 0 && !killed {
-		err = fmt.Errorf("process %d ended with code %d\n%s", p.PID(), code, p.Log())
+		err = fmt.Errorf("process %d ended: %v\n%s", p.PID(), p.cmd.ProcessState, p.Log())
 	}
 	return err
 }
