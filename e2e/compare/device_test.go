@@ -395,6 +395,9 @@ func (c *comparison) changeFolder(writer pair) {
 	}
 	if strings.HasPrefix(command, "RENAME") {
 		command += " " + pick(c, c.server.folders()...)
+		if c.server.basic { // Courier may end the connection if the mailbox does not exist
+			c.both(writer, text("CREATE %s", name))
+		}
 	}
 	for _, d := range c.devices {
 		if d.pair == writer && d.box == name { // otherwise servers may end the connection without an answer

@@ -188,7 +188,8 @@ func TestStatusOfSlowBackend(t *testing.T) {
 
 // TestStatusAtConnectionLimit: on a server without NOTIFY, a user has more mailboxes than connections.
 func TestStatusAtConnectionLimit(t *testing.T) {
-	lab := startStatusLab(t, dovecot.Config{PerUser: 3, Capability: dovecot.NoQResync}, map[string]any{})
+	// With a higher limit, Dovecot may admit all further connections: it does not count logins in progress.
+	lab := startStatusLab(t, dovecot.Config{PerUser: 1, Capability: dovecot.NoQResync}, map[string]any{})
 	var clients []*e2e.Raw
 	for i := range 5 {
 		c := e2e.RawLogin(t, lab.n1.IMAP)
