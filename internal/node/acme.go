@@ -123,9 +123,11 @@ func (s *Server) reloadCertificates() error {
 		if fault := checkCertificates(presentCertificates(s.config.Load())); fault != nil {
 			err = fault // names the cause
 		}
+		s.status.certificateError.Store(&err)
 		s.log.Error().Err(err).Msg("certificates are not reloaded")
 		return err
 	}
+	s.status.certificateError.Store(nil)
 	s.log.Info().Msg("certificates are reloaded")
 	s.warnOfCertificates()
 	return nil

@@ -62,12 +62,24 @@ func Warnings(c *config.Config, file string) (list []string) {
 		list = append(list, "the users and the mail in "+embedded+" are not in PostgreSQL (docs/guides/move-to-postgresql.md); "+
 			"move this file away when you no longer need it")
 	}
+	list = append(list, unusedSettings(c)...)
 	list = append(list, deliveryWarnings(c)...)
 	list = append(list, sourceWarnings(c)...)
 	list = append(list, directorWarnings(c)...)
 	list = append(list, grant.Warnings(c)...)
 	for _, w := range config.Exposed(file) {
 		list = append(list, fmt.Sprint(w))
+	}
+	return list
+}
+
+// unusedSettings warns of keys that need another one, as after uncommenting only a part of an example.
+func unusedSettings(c *config.Config) (list []string) {
+	if len(c.Cluster.Join) > 0 && !c.Cluster.Enabled {
+		list = append(list, "cluster.join has no effect without enabled = true in [cluster]")
+	}
+	if c.Store.Postgres.DSN != "" && c.Store.Kind != config.StorePostgres {
+		list = append(list, `store.postgres.dsn has no effect without kind = "postgres" in [store]`)
 	}
 	return list
 }

@@ -74,7 +74,9 @@ func (s *Server) reloadKeys(c *config.Config) {
 	if s.member == nil {
 		return
 	}
-	if err := s.keys.reload(c); err != nil {
+	err := s.keys.reload(c)
+	s.status.keysError.Store(&err)
+	if err != nil {
 		s.log.Error().Err(err).Msg("the cluster's keys are not reloaded")
 	}
 }

@@ -27,6 +27,28 @@ type statusMonitor struct {
 	status.Monitor
 	storeQueries singleflight.Group            // so that a store that hangs occupies only one goroutine
 	reload       atomic.Pointer[status.Reload] // the last one; nil: none
+
+	// Certificates and the cluster's keys are also reloaded on their own, whenever their files change.
+	certificateError, keysError atomic.Pointer[error]
+}
+
+// lastReload returns the outcome of the last reload, with the errors of all its files.
+func (m *statusMonitor) lastReload() status.Reload {
+	var outcome status.Reload
+	if reload := m.reload.Load(); reload != nil {
+		outcome = *reload
+	}
+	var causes []string
+	if outcome.Error != "" {
+		causes = append(causes, outcome.Error)
+	}
+	for _, err := range []*error{m.certificateError.Load(), m.keysError.Load()} {
+		if err != nil && *err != nil {
+			causes = append(causes, (*err).Error())
+		}
+	}
+	outcome.Error = strings.Join(causes, "; ")
+	return outcome
 }
 
 // summarizeStatus implements admin.Service.Status. This node probes all servers first, since an

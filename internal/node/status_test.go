@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/cluster"
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
@@ -137,5 +140,45 @@ func TestStatusOfFailedReload(t *testing.T) {
 	s.reload()
 	if problems := problemsOf(t, s); strings.Contains(problems, "reload_failed") {
 		t.Error(problems)
+	}
+}
+
+// TestStatusOfBrokenFiles: the node works on with its earlier keys, but would not start again.
+func TestStatusOfBrokenFiles(t *testing.T) {
+	t.Parallel()
+	s := newTestSite(t)
+	s.write("cluster.keys", cluster.NewKey().String())
+	c := s.configure("")
+	c.TLS.Certificates = []config.Certificate{s.selfSigned("a")}
+	c.Cluster.Enabled, c.Cluster.Name, c.Cluster.KeysFile = true, "n1", s.path("cluster.keys")
+	c.Cluster.Gossip, c.Cluster.Stream = "127.0.0.1:0", "127.0.0.1:0"
+	s.start(c, Options{Shared: new(SharedStore)})
+
+	for _, name := range []string{"a.key", "cluster.keys"} {
+		content, err := os.ReadFile(s.path(name))
+		s.must(err)
+		s.write(name, "broken")
+		awaitProblem(t, s.Server, "reload_failed")
+		if problems := problemsOf(t, s.Server); !strings.Contains(problems, name) {
+			t.Errorf("%s is not named: %s", name, problems)
+		}
+		s.write(name, string(content))
+		testwait.Until(t, "the problem has ended", func() bool { return !strings.Contains(problemsOf(t, s.Server), "reload_failed") })
+	}
+}
+
+func TestWarningsOfHalfEditedFile(t *testing.T) {
+	for want, change := range map[string]func(*config.Config){
+		"cluster.join has no effect":       func(c *config.Config) { c.Cluster.Join = []string{"192.0.2.1"} },
+		"store.postgres.dsn has no effect": func(c *config.Config) { c.Store.Postgres.DSN = "postgres://db/mail" },
+	} {
+		c := load(t, "")
+		if warnings := unusedSettings(c); len(warnings) > 0 {
+			t.Errorf("before the change: %v", warnings)
+		}
+		change(c)
+		if warnings := strings.Join(Warnings(c, ""), "\n"); !strings.Contains(warnings, want) {
+			t.Errorf("got %q, want %q", warnings, want)
+		}
 	}
 }

@@ -51,9 +51,7 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 		Devices:  stored.devices,
 		Faults:   s.clientFaults(),
 	}
-	if reload := s.status.reload.Load(); reload != nil {
-		f.Reload = *reload
-	}
+	f.Reload = s.status.lastReload()
 	f.OpenFiles, f.MaxFiles = openFiles()
 	s.addCounters(f)
 	if s.member != nil {
