@@ -223,7 +223,7 @@ var classes = []class{{
 	remedy: "Start the voter, or correct its name in director.voters.",
 }, {
 	kind: SettingsDiffer, severity: Warning, section: "settings-differ-between-nodes",
-	impact: "Nodes may disagree about the server of a user.",
+	impact: "Users may get another backend or other mailbox names, depending on the node.",
 	remedy: "Give all nodes the same settings, and reload them.",
 }, {
 	// Each restart passes through this state.

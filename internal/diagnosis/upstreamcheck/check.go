@@ -253,7 +253,7 @@ func (k *check) mailboxes(ctx context.Context, c *conn.Conn) error {
 		more = " at least"
 	}
 	k.say("mailboxes", "%d%s, levels separated by %q", count, more, delimiter)
-	if delimiter != "" && delimiter != "/" {
+	if delimiter != "" && delimiter != "/" && !k.upstream.KeepSeparator {
 		k.say("", "without keep_separator = true, clients of the proxy see \"/\" instead (docs/guides/direct-connections.md)")
 	}
 	if !c.Caps().Has(imap.CapNamespace) {

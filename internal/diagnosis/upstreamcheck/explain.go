@@ -99,7 +99,7 @@ func Explain(u *config.Upstream, err error, names SettingNames) string {
 		return fmt.Sprintf("%s: not an IMAP server, or a broken one: %v", at, protocol)
 	case hungUp(err):
 		text := fmt.Sprintf("%s: the server closed the connection without a greeting or answer: "+
-			"it is no IMAP server, refuses this machine's address, or ", at)
+			"it is full (Dovecot: process_limit of imap-login), is no IMAP server, refuses this machine's address, or ", at)
 		if slices.Contains(u.SendProxy, config.ProtocolIMAP) {
 			return text + "accepts no PROXY header from it (Dovecot: haproxy_trusted_networks)"
 		}

@@ -27,7 +27,7 @@ func TestExplain(t *testing.T) {
 		"imap.example.org:993: no answer in time":                         os.ErrDeadlineExceeded,
 		"the server closed the connection":                                io.EOF,
 		"without a greeting or answer":                                    io.ErrUnexpectedEOF,
-		"it is no IMAP server, refuses this machine's address, or ":       syscall.ECONNRESET,
+		"it is full (Dovecot: process_limit of imap-login), is no IMAP":   syscall.ECONNRESET,
 		"the server wants TLS before a password (check tls)":              &conn.StatusError{Command: "LOGIN", Type: "NO", Code: "PRIVACYREQUIRED"},
 		`LOGIN: server says NO "because"`:                                 &conn.StatusError{Command: "LOGIN", Type: "NO", Text: "because"},
 		"imap.example.org:993: dial: something else":                      errors.New("something else"),
