@@ -32,7 +32,7 @@ RACE = -race -gcflags=modernc.org/sqlite/lib=-race=false -gcflags=modernc.org/li
 # check` runs vet.
 TESTFLAGS = -vet=off -p $$((2 * $$(getconf _NPROCESSORS_ONLN)))
 
-# Fewer garbage collections save a fifth of the time under the race detector, and some in the linker.
+# Fewer garbage collections save time, above all under the race detector.
 # The nodes of make e2e keep their default.
 test race race-packages vet lint api: export GOGC ?= 400
 

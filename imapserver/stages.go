@@ -147,7 +147,11 @@ func loginResult(err error, shown auth.Credentials) stage.Result {
 	if token, ok := errors.AsType[*auth.TokenError](err); ok && token.Expired {
 		return stage.Result{Outcome: stage.Aborted} // the client gets a new one
 	}
-	return refusalResult(st, err).Without(shown.Password, shown.Token)
+	result := refusalResult(st, err).Without(shown.Password, shown.Token)
+	if st.code == imap.ResponseCodePrivacyRequired {
+		result.Remedy = "Let the clients use TLS. A load balancer that ends TLS must say so in its PROXY header (HAProxy: send-proxy-v2-ssl)."
+	}
+	return result
 }
 
 // recordLostLogin records a session that the node ends because of a fault, within a command or not.

@@ -3,6 +3,9 @@ package imapserver_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -120,6 +123,32 @@ func TestReplacedInboxIsRecorded(t *testing.T) {
 	}
 }
 
+// A distantConn comes from another machine.
+type distantConn struct {
+	*imaptest.Conn
+	address net.IP
+}
+
+func (c distantConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: c.address, Port: 4000} }
+
+// TestLoginsWithoutTLSHaveARemedy: a load balancer may have ended TLS without saying so.
+func TestLoginsWithoutTLSHaveARemedy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ln, stages, _ := serveRecorded(t, nil)
+		for i := range 10 {
+			c := distantConn{imaptest.NewConn(), net.IPv4(192, 0, 2, byte(i+1))}
+			defer c.Close()
+			ln.Offer(c)
+			c.Send(fmt.Sprintf("a LOGIN user%d secret\r\n", i))
+			synctest.Wait()
+		}
+		got := stages.Symptoms()
+		if len(got) != 1 || !strings.Contains(got[0].Remedy, "send-proxy-v2-ssl") {
+			t.Errorf("%+v", got)
+		}
+	})
+}
+
 // serveRecorded starts a server with the users alice and bob, and returns its listener, its
 // Recorder and its store. Their logins rest on the credential, which may be nil.
 func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Listener, *stage.Recorder, mailstore.Store) {
@@ -148,7 +177,7 @@ func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Liste
 	ln := imaptest.NewListener()
 	served := make(chan error, 1)
 	go func() {
-		served <- server.Serve(context.Background(), ln, imapserver.ListenerOptions{PlaintextAuth: imapserver.PlaintextAlways})
+		served <- server.Serve(context.Background(), ln, imapserver.ListenerOptions{PlaintextAuth: imapserver.PlaintextLoopback})
 	}()
 	t.Cleanup(func() {
 		if err := errors.Join(server.Shutdown(context.Background()), <-served); err != nil {

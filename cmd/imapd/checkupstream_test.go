@@ -249,6 +249,17 @@ func TestCheckOldUpstream(t *testing.T) {
 	}
 }
 
+// TestCheckMentionsSeparator: only if clients would see other mailbox names.
+func TestCheckMentionsSeparator(t *testing.T) {
+	for _, keeps := range []bool{false, true} {
+		upstream := new(oldServer).start(t) + fmt.Sprintf("\nkeep_separator = %v\n", keeps)
+		code, out, errs := checkUpstream(upstreamConfig(t, upstream), "secret")
+		if code != 0 || strings.Contains(out, "without keep_separator") == keeps {
+			t.Errorf("keep_separator = %v: exit code %d\n%s\n%s", keeps, code, out, errs)
+		}
+	}
+}
+
 // TestCheckWithToken: a user with a token logs in by the first mechanism in the configuration.
 func TestCheckWithToken(t *testing.T) {
 	token := filepath.Join(t.TempDir(), "token")

@@ -78,7 +78,7 @@ func unusedSettings(c *config.Config) (list []string) {
 	if len(c.Cluster.Join) > 0 && !c.Cluster.Enabled {
 		list = append(list, "cluster.join has no effect without enabled = true in [cluster]")
 	}
-	if c.Store.Postgres.DSN != "" && c.Store.Kind != config.StorePostgres {
+	if c.Store.Postgres.DSN != "" && c.Store.Kind == config.StoreNone { // wrongStoreKind covers the embedded store
 		list = append(list, `store.postgres.dsn has no effect without kind = "postgres" in [store]`)
 	}
 	return list

@@ -173,6 +173,7 @@ func TestWarningsOfHalfEditedFile(t *testing.T) {
 		"store.postgres.dsn has no effect": func(c *config.Config) { c.Store.Postgres.DSN = "postgres://db/mail" },
 	} {
 		c := load(t, "")
+		c.Store.Kind = config.StoreNone
 		if warnings := unusedSettings(c); len(warnings) > 0 {
 			t.Errorf("before the change: %v", warnings)
 		}

@@ -186,8 +186,6 @@ func likelyRemedy(s *stage.Symptom, problems []Problem) string {
 	relayed := slices.Contains([]string{"pop3", "managesieve", "submission"}, s.Protocol)
 	switch {
 	case s.Slow || s.Extent < stage.Many:
-	case s.Stage == stage.Login && strings.Contains(fmt.Sprint(s.Err), "use TLS to log in"):
-		return "Let the clients use TLS. A load balancer that ends TLS must say so in its PROXY header (HAProxy: send-proxy-v2-ssl)."
 	case limited && s.Protocol == "imap" && s.Stage == stage.Login:
 		return "A server's connection limit is the likely cause. " + classOf(UserLimit).remedy
 	case relayed && s.Stage == stage.Command:

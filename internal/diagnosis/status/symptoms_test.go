@@ -33,8 +33,6 @@ func TestSymptomsWithoutKnownCause(t *testing.T) {
 	slow.Slow = true
 	limit := symptom("imap", stage.Accept, stage.Many)
 	limit.Remedy = "Raise the limit."
-	plaintext := symptom("imap", stage.Login, stage.Many)
-	plaintext.Err = errors.New("NO [PRIVACYREQUIRED] use TLS to log in")
 	bounce := symptom("lmtp", stage.Delivery, stage.Many)
 	bounce.Impact = "Mail bounces."
 	for _, test := range []struct {
@@ -49,7 +47,6 @@ func TestSymptomsWithoutKnownCause(t *testing.T) {
 		{slow, "stage_slow", "pop3 logins are slow"},
 		{limit, "clients_refused", "Raise the limit."},
 		{symptom("imap", stage.ProxyHeader, stage.Most), "clients_refused", "critical"},
-		{plaintext, "stage_failing", "send-proxy-v2-ssl"},
 		{bounce, "stage_failing", "Mail bounces."},
 	} {
 		n := newTestNode(t)
