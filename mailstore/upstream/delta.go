@@ -121,7 +121,10 @@ func latest(k Known, s *conn.Select) ([]conn.Row, bool) {
 func counts(s *conn.Select, status *conn.StatusData) mailbox.Counts {
 	c := mailbox.Counts{Messages: s.Exists, UIDNext: s.UIDNext}
 	if status != nil {
-		c.Unseen, c.Deleted, c.Size = status.Unseen, status.Deleted, status.Size
+		// STATUS also counts the messages that arrived after EXAMINE.
+		c.Unseen = min(status.Unseen, c.Messages)
+		c.Deleted = min(status.Deleted, c.Messages)
+		c.Size = status.Size
 		c.UIDNext = cmp.Or(c.UIDNext, status.UIDNext)
 	}
 	return c

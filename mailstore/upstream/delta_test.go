@@ -212,6 +212,7 @@ func TestNoDelta(t *testing.T) {
 		"no flags":            {known: known, said: conn.Select{UIDValidity: 7, HighestModSeq: 12, Changed: []conn.Row{{UID: 3, ModSeq: 12}}}, trunc: true},
 		"nothing new":         {known: known, said: conn.Select{UIDValidity: 7, HighestModSeq: 10, Changed: []conn.Row{row}}},
 	} {
+		c.said.Exists = 4
 		got, err := box.Delta(c.known, &c.said, &conn.StatusData{Unseen: 4})
 		if !errors.Is(err, c.err) {
 			t.Errorf("%s: %v", name, err)
@@ -222,6 +223,22 @@ func TestNoDelta(t *testing.T) {
 		if got.Truncated != c.trunc || len(got.Added)+len(got.Flags)+len(got.Expunged) > 0 || got.Prev != 10 || got.Counts.Unseen != 4 {
 			t.Errorf("%s: %+v", name, got)
 		}
+	}
+}
+
+// TestDeltaCounts: a message that arrives between EXAMINE and STATUS does not make more messages
+// unseen or deleted than exist.
+func TestDeltaCounts(t *testing.T) {
+	known := upstream.Known{UIDValidity: 7, ModSeq: 10, UIDNext: 5}
+	examined := &conn.Select{UIDValidity: 7, HighestModSeq: 12, Exists: 4, UIDNext: 5}
+	status := &conn.StatusData{Messages: 5, Unseen: 5, Deleted: 5, UIDNext: 6}
+	got, err := box.Delta(known, examined, status)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := mailbox.Counts{Messages: 4, Unseen: 4, Deleted: 4, UIDNext: 5}
+	if got.Counts != want {
+		t.Errorf("got %+v, want %+v", got.Counts, want)
 	}
 }
 

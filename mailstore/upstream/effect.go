@@ -45,14 +45,14 @@ func (n *nativeSource) applyEffect(e *effect) (c *mailbox.Change, news bool) {
 }
 
 // adopt brings the counts up to date with e, and copies them to it. The result known is false if e does
-// not follow the latest known mod-sequence.
+// not follow the latest known mod-sequence, or if the counts may contain e already.
 func (n *nativeSource) adopt(e *effect) (known, news bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
 	case n.counted >= e.ModSeq:
 		known = true
-	case n.counted == e.Prev:
+	case n.counted == e.Prev && !n.inexact:
 		n.counts.Unseen = uint32(max(int64(n.counts.Unseen)+int64(e.unseen)-int64(e.seen), 0))
 		n.counted, n.highest = e.ModSeq, max(n.highest, e.ModSeq)
 		known, news = true, true

@@ -32,6 +32,7 @@ type nativeSource struct {
 	behindSince time.Time      // since when the server has reported lower mod-sequences; zero: it has not
 	counts      mailbox.Counts // the mailbox's counts at the mod-sequence counted
 	counted     mailbox.ModSeq
+	inexact     bool // counts may contain later changes, or lack some items
 }
 
 // newNative returns the source of b, and sets the epoch of b, which never changes and is the same
@@ -115,13 +116,17 @@ func (n *nativeSource) check(s *conn.Select, minimum mailbox.ModSeq) error {
 	return nil
 }
 
-// count records the mailbox's counts at a mod-sequence.
-func (n *nativeSource) count(at mailbox.ModSeq, counts mailbox.Counts) {
+// count records the mailbox's counts from the answers to EXAMINE and to the STATUS after it. The
+// mailbox may have changed in between.
+func (n *nativeSource) count(s *conn.Select, status *conn.StatusData) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if at >= n.counted {
-		n.counts, n.counted = counts, at
+	if s.HighestModSeq < n.counted {
+		return
 	}
+	n.counts = counts(s, status)
+	n.counted = s.HighestModSeq
+	n.inexact = status.HighestModSeq != s.HighestModSeq
 }
 
 // startWatcherAt lets a new watcher begin at the state that a tracker has just read. So it publishes
@@ -169,9 +174,9 @@ func (n *nativeSource) open(ctx context.Context, c *conn.Conn, since mailbox.Mod
 	return s, err
 }
 
-// statusCommand asks for the counts that EXAMINE does not send.
+// statusCommand asks for the counts that EXAMINE does not send, and for their mod-sequence.
 func (n *nativeSource) statusCommand() *conn.Status {
-	return &conn.Status{Mailbox: n.box.name, Items: n.box.account.statusItems()}
+	return &conn.Status{Mailbox: n.box.name, Items: n.box.account.statusItems() | conn.StatusHighestModSeq}
 }
 
 // snapshotTries bounds how often snapshot reads a mailbox that changes during each attempt.
@@ -196,7 +201,6 @@ func (n *nativeSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error
 			all = conn.Search{Key: wire.SearchAnd{}}
 			unseen = conn.Search{Key: wire.SearchNot{Key: wire.SearchFlag(imap.FlagSeen)}, Lowest: true}
 			status = n.statusCommand()
-			status.Items |= conn.StatusHighestModSeq
 			var err error
 			s, err = n.open(ctx, c, 0, &all, &unseen, status)
 			if err := cmp.Or(err, all.Err, unseen.Err); err != nil {
@@ -238,7 +242,7 @@ func (n *nativeSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error
 			// expunges since then, it lists more vanished UIDs than necessary (RFC 7162 §3.2.5.1).
 			Floor: 1,
 		}
-		n.count(s.HighestModSeq, snapshot.Counts)
+		n.count(s, &status.Data)
 		n.startWatcherAt(s.HighestModSeq)
 		if len(unseen.UIDs) > 0 && unseen.UIDs[0].Start < s.UIDNext {
 			snapshot.FirstUnseen = unseen.UIDs[0].Start
@@ -285,7 +289,7 @@ func (n *nativeSource) changesSince(ctx context.Context, since mailbox.ModSeq) (
 		if err != nil {
 			return err
 		}
-		n.count(s.HighestModSeq, counts(s, &status.Data))
+		n.count(s, &status.Data)
 		change, err = n.box.Delta(Known{UIDValidity: n.box.uidValidity, ModSeq: since}, s, &status.Data)
 		return err
 	})

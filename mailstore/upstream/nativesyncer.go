@@ -79,7 +79,7 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, _ i
 			change = nil
 		}
 	}
-	f.n.count(s.HighestModSeq, counts(s, &status.Data))
+	f.n.count(s, &status.Data)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.known = Known{
@@ -105,7 +105,6 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, _ i
 // is errChangedMeanwhile.
 func (f *nativeSyncer) fetch(ctx context.Context, c *conn.Conn, since mailbox.ModSeq, status *conn.Status) (*conn.Select, error) {
 	least := f.n.minModSeq()
-	status.Items |= conn.StatusHighestModSeq
 	f.ignoring = true
 	err := c.Do(ctx, &conn.Noop{})
 	f.ignoring = false // from here on unsolicited responses may be newer than the mod-sequence
