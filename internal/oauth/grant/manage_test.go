@@ -187,6 +187,7 @@ func TestClientsEndWithTheirGrant(t *testing.T) {
 			Ended:    func(user string, why *mailbox.Error) { w.set(func() { ended = append(ended, user+" "+why.Code) }) },
 			Restored: func() { w.set(func() { restored++ }) },
 		})
+		synctest.Wait() // the first scan must not see only one of the two grants
 		settle := func(wantRestored int, wantEnded ...string) {
 			t.Helper()
 			time.Sleep(4 * scanPause)
