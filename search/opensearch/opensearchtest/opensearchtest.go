@@ -106,15 +106,26 @@ rootLogger.level = info
 rootLogger.appenderRef.console.ref = console
 `
 
+// programFiles are the parts of OpenSearch that Starling needs. Its other modules only slow the start.
+var programFiles = []string{
+	"agent",
+	"bin",
+	"lib",
+	"modules/analysis-common",
+	"modules/lang-painless", // analysis-common needs it
+	"modules/reindex",
+	"modules/transport-netty4",
+}
+
 // fill makes a home folder for the server with the files of the program.
 func (s *Server) fill(program string) error {
-	for _, name := range []string{"lib", "modules", "agent", "bin"} {
-		if err := os.Symlink(filepath.Join(program, name), filepath.Join(s.dir, name)); err != nil {
+	for _, name := range []string{"config", "data", "logs", "modules", "plugins"} {
+		if err := os.Mkdir(filepath.Join(s.dir, name), 0o755); err != nil {
 			return err
 		}
 	}
-	for _, name := range []string{"config", "data", "logs", "plugins"} {
-		if err := os.Mkdir(filepath.Join(s.dir, name), 0o755); err != nil {
+	for _, name := range programFiles {
+		if err := os.Symlink(filepath.Join(program, name), filepath.Join(s.dir, name)); err != nil {
 			return err
 		}
 	}
