@@ -176,7 +176,7 @@ var loginRefusals = map[string]string{
 	"expired":               "the password has expired",
 	"throttled":             "too many wrong passwords before",
 	"not-authorized":        "the user may not act for the requested account",
-	"upstream":              "refused by the server that has the mail",
+	"upstream":              "refused by the backend",
 	"unavailable":           "the login could not be completed",
 	"address":               "the user may not log in from this address",
 	"app-password-address":  "the app password is not valid at this address",
@@ -284,7 +284,7 @@ func (r *UserReport) findProblems() []string {
 		list = append(list, fmt.Sprintf("%s can be %v late, because of polling: %s", mailboxCount(limited), delay, limit.Reason))
 	}
 	if failing > 0 {
-		list = append(list, mailboxCount(failing)+" cannot be read on the server, so no changes are reported")
+		list = append(list, mailboxCount(failing)+" cannot be read on the backend, so no changes are reported")
 	}
 	list = append(list, r.refusedLogins()...)
 	return append(list, r.refusedMail()...)

@@ -52,7 +52,7 @@ func TestProblemsOfMailboxes(t *testing.T) {
 	r := UserReport{Mailboxes: []WatchedMailbox{polled, polled, {Method: WatchedByPolling}, {Failing: true, Limited: true}}}
 	want := []string{
 		"2 mailboxes can be 30s late, because of polling: a limit",
-		"1 mailbox cannot be read on the server, so no changes are reported",
+		"1 mailbox cannot be read on the backend, so no changes are reported",
 	}
 	if got := r.findProblems(); !slices.Equal(got, want) {
 		t.Errorf("%q", got)

@@ -37,7 +37,7 @@ func TestOverviewOfProxy(t *testing.T) {
 		Backends: []status.BackendFacts{{Upstream: "mail", Address: "a:143", Users: []string{"a+b@example.org"}, Statuses: []health.Status{dead}}},
 		Faults:   []status.ClientFault{{Kind: status.BadCommands, Address: "192.0.2.1", Count: 3, Last: time.Now()}},
 	})
-	b.sees("1 problem", "The server mail/a:143 is unreachable.", "<b>refused", "Start the server", "#a-backend-is-unreachable",
+	b.sees("1 problem", "The backend mail/a:143 is unreachable.", "<b>refused", "Start the backend", "#a-backend-is-unreachable",
 		"backend response time", "mail/a:143 unreachable 1", "has sent 3 bad commands", "n1 ready, reports problems")
 	if strings.Contains(b.raw, "No problems") || strings.Contains(b.raw, "<b>refused") || !strings.Contains(b.raw, "/user?name=a%2bb%40example.org") {
 		t.Error(b.raw)

@@ -87,6 +87,6 @@ func TestPageOfUpstreamUser(t *testing.T) {
 // TestPageOfLocalUser: a local user has no server.
 func TestPageOfLocalUser(t *testing.T) {
 	b := newBrowser(t, newSite(t, nil)).logIn(root, rootPassword).get("/user?name=lovelace@example.org")
-	b.sees(ada, "2 connections", "Last refusals", "Quota").misses("Watched mailboxes").misses("Connections to the server")
+	b.sees(ada, "2 connections", "Last refusals", "Quota").misses("Watched mailboxes").misses("Connections to the backend")
 	b.get("/users").misses("Users of backends")
 }

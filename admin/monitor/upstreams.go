@@ -9,12 +9,12 @@ import (
 func collectUpstreams(e emitter, list []mailstore.UpstreamStats) {
 	for _, s := range list {
 		of := []string{"upstream", s.Name}
-		e.boolean("upstream_up", "0 if the last attempt to connect to the server has failed, otherwise 1.", !s.Down, of...)
-		e.gauge("upstream_users", "Users of the server who are logged in on this node.", float64(s.Users), of...)
+		e.boolean("upstream_up", "0 if the last attempt to connect to the backend has failed, otherwise 1.", !s.Down, of...)
+		e.gauge("upstream_users", "Users of the backend who are logged in on this node.", float64(s.Users), of...)
 		e.gauge("upstream_mailboxes", "Known mailboxes of these users.", float64(s.Mailboxes), of...)
 		e.gauge("upstream_followed", "Mailboxes that this node watches on the backend.", float64(s.Followed), of...)
 		e.gauge("upstream_crowded",
-			"Watched mailboxes that are only polled, because the server or the key watchers allows too few connections.",
+			"Watched mailboxes that are only polled, because the backend or the key watchers allows too few connections.",
 			float64(s.Crowded), of...)
 		for method, n := range map[string]int{"notify": s.ByNotify, "idle": s.ByIdle, "poll": s.ByPolling} {
 			e.gauge("upstream_watched",
@@ -23,7 +23,7 @@ func collectUpstreams(e emitter, list []mailstore.UpstreamStats) {
 		}
 		for state, n := range map[string]int{"working": s.Working, "idle": s.Idle, "watching": s.Watching} {
 			e.gauge("upstream_connections",
-				"Open connections to the server, by state; a watching one waits in IDLE or NOTIFY.",
+				"Open connections to the backend, by state; a watching one waits in IDLE or NOTIFY.",
 				float64(n), "upstream", s.Name, "state", state)
 		}
 		e.gauge("upstream_waiting", "Requests that wait for a connection of their user.", float64(s.Waiting), of...)
@@ -31,10 +31,10 @@ func collectUpstreams(e emitter, list []mailstore.UpstreamStats) {
 			e.counter("upstream_connects_total",
 				"Attempts to connect and log in, by result: "+
 					"ok, refused (user or password), failed, "+
-					"turned_away (not tried, because the server was down a moment ago, or because there were too many attempts).",
+					"turned_away (not tried, because the backend was down a moment ago, or because there were too many attempts).",
 				n, "upstream", s.Name, "result", result)
 		}
-		e.counter("upstream_trusted_total", "Logins that were accepted without asking the server (trust).", s.Trusted, of...)
+		e.counter("upstream_trusted_total", "Logins that were accepted without asking the backend (trust).", s.Trusted, of...)
 		e.counter("upstream_broken_total", "Connections that broke during use.", s.Broken, of...)
 		e.counter("upstream_looks_total",
 			"Times that this node checked a mailbox immediately, because a node had changed it.",
@@ -49,9 +49,9 @@ func collectServers(e emitter, list []mailstore.UpstreamServer) {
 			"0 if the last attempt to connect to this backend has failed, "+
 				"or one of its services fails, otherwise 1.",
 			!s.Down, of...)
-		e.boolean("server_full", "1 if the server serves its sessions, but accepts no new ones.", s.Full, of...)
-		e.gauge("server_users", "Users whom this node has connected to the server.", float64(s.Users), of...)
-		e.gauge("server_connections", "Open connections to the server.", float64(s.Working+s.Idle+s.Watching), of...)
+		e.boolean("server_full", "1 if the backend serves its sessions, but accepts no new ones.", s.Full, of...)
+		e.gauge("server_users", "Users whom this node has connected to the backend.", float64(s.Users), of...)
+		e.gauge("server_connections", "Open connections to the backend.", float64(s.Working+s.Idle+s.Watching), of...)
 	}
 }
 
@@ -77,7 +77,7 @@ func collectRelay(e emitter, list []relay.Stats) {
 			float64(s.Open), "service", string(s.Service))
 		for result, n := range map[string]int64{"ok": s.Logins, "refused": s.Refused, "failed": s.Failed} {
 			e.counter("relay_logins_total",
-				"Logins of these clients, by result: ok, refused (user or password), failed (at the user's server).",
+				"Logins of these clients, by result: ok, refused (user or password), failed (at the user's backend).",
 				uint64(n), "service", string(s.Service), "result", result)
 		}
 	}

@@ -83,11 +83,11 @@ within --cert-days; 4 login refused.`,
 	flags.StringVar(&f.tokenFile, "token-file", "", "`file` with an OAuth 2.0 token, or with the credentials to get tokens")
 	flags.BoolVar(&f.stdin, "password-stdin", false, "read the password from the first line of standard input")
 	flags.StringVar(&f.options.Mailbox, "mailbox", "INBOX", "`name` of the mailbox to test with, as on the backend")
-	flags.BoolVar(&f.options.Write, "write", false, "create a mailbox and measure how soon the server reports changes")
-	flags.DurationVar(&f.options.Wait, "wait", 10*time.Second, "longest time until the server must report a change, or accept a further connection")
+	flags.BoolVar(&f.options.Write, "write", false, "create a mailbox and measure how soon the backend reports changes")
+	flags.DurationVar(&f.options.Wait, "wait", 10*time.Second, "longest time until the backend must report a change, or accept a further connection")
 	flags.IntVar(&f.options.CertDays, "cert-days", 14, "fault if the certificate ends within this number of days")
 	flags.IntVar(&f.options.Connections, "connections", upstreamcheck.DefaultConnections,
-		"open up to this `number` of connections to find the server's limit")
+		"open up to this `number` of connections to find the backend's limit")
 	cmd.MarkFlagsMutuallyExclusive("password-file", "password-stdin", "token-file")
 	return cmd
 }

@@ -73,7 +73,7 @@ func TestCheckUpstream(t *testing.T) {
 		"no TLS there":             {fmt.Sprintf("address = %q\n", plain), "secret", nil, 1, ``, `does not begin with TLS \(try tls = "starttls", or another port\)`},
 		"no passwords without TLS": {fmt.Sprintf("address = %q\ntls = \"none\"\n", plain), "secret", nil, 1, `passwords and mail are sent in clear text`, `accepts no passwords on this connection \(check tls\)`},
 		"TLS where none is asked for": {fmt.Sprintf("address = %q\ntls = \"none\"\nresponse_timeout = \"100ms\"\n", implicit), "secret", nil, 1, ``,
-			`no answer in time; if the server begins with TLS, set tls = "implicit"`},
+			`no answer in time; if the backend begins with TLS, set tls = "implicit"`},
 		"no server":      {fmt.Sprintf("address = %q\n", freeAddr(t)), "secret", nil, 1, ``, `connection refused: no server listens there \(check address\)`},
 		"master refused": {tls + "login = \"master\"\nmaster_user = \"root\"\nmaster_password = \"x\"\n", "secret", nil, 4, `login +as ada, in`, `old: login as root, for ada was refused`},
 	} {
@@ -222,7 +222,7 @@ func TestCheckOldUpstream(t *testing.T) {
 		out, errs string
 	}{
 		"without IDLE": {&oldServer{}, []string{"--write"}, 0,
-			`(?s)greeting +old\?\[2J server.*absent +MOVE: the server lacks MOVE\n.*mailboxes +1, levels separated by "\.".*idle +absent.*(new message +reported \d.*){3}all is well`, `^$`},
+			`(?s)greeting +old\?\[2J server.*absent +MOVE: the backend lacks MOVE\n.*mailboxes +1, levels separated by "\.".*idle +absent.*(new message +reported \d.*){3}all is well`, `^$`},
 		"MOVE by UIDPLUS":         {&oldServer{caps: "UIDPLUS"}, nil, 0, `emulated +MOVE: COPY, STORE and UID EXPUNGE`, `^$`},
 		"tells nothing":           {&oldServer{mute: true}, []string{"--write", "--wait", "200ms"}, 3, `new message +not reported within 200ms`, `a change was not reported within 200ms`},
 		"IDLE tells nothing":      {&oldServer{caps: "IDLE", lateIdle: true}, []string{"--write", "--wait", "500ms"}, 3, `not reported within 500ms\nadvice .*idled`, `a change was not reported`},
@@ -238,7 +238,7 @@ func TestCheckOldUpstream(t *testing.T) {
 		"Dovecot without trust":   {&oldServer{greeting: "* OK [CAPABILITY IMAP4rev1] Dovecot ready.", limit: 2, refusal: "[LIMIT]"}, nil, 0, `advice +add 127\.0\.0\.1 and every other node to login_trusted_networks`, `^$`},
 		"no connections":          {&oldServer{}, []string{"--connections", "0"}, 2, `^$`, `--connections must be at least 1`},
 		"NOTIFY is refused":       {&oldServer{caps: "NOTIFY"}, nil, 0, `notify +announced, but refused(?s).*neither NOTIFY nor IDLE: all mailboxes are polled, so their changes arrive up to 30s late`, `^$`},
-		"QRESYNC is a lie":        {&oldServer{caps: "QRESYNC ENABLE"}, nil, 3, `absent +CONDSTORE, QRESYNC: the server does not enable QRESYNC`, `does not enable it`},
+		"QRESYNC is a lie":        {&oldServer{caps: "QRESYNC ENABLE"}, nil, 3, `absent +CONDSTORE, QRESYNC: the backend does not enable QRESYNC`, `does not enable it`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, out, errs := checkUpstream(upstreamConfig(t, c.server.start(t)), "secret", c.args...)

@@ -66,7 +66,7 @@ command failed; 2 wrong usage.`,
 		},
 	})
 	cmd.Flags().BoolVar(&check, "check", false,
-		"first check the user's watched mailboxes on the server, and wait five seconds for its answers")
+		"first check the user's watched mailboxes on the backend, and wait five seconds for its answers")
 	return cmd
 }
 

@@ -49,7 +49,7 @@ func formatUserReport(r admin.UserReport, now time.Time) []byte {
 	fmt.Fprint(out, "\nClients\n")
 	_ = writeClients(out, r.Connections, now)
 	if r.Backend.Upstream != "" {
-		fmt.Fprint(out, "\nConnections to the server\n")
+		fmt.Fprint(out, "\nConnections to the backend\n")
 		writeServerConnections(out, r.ServerConnections, now)
 		fmt.Fprint(out, "\nWatched mailboxes\n")
 		writeWatchedMailboxes(out, r.Mailboxes, now)
@@ -63,7 +63,7 @@ func writeBackend(out io.Writer, r admin.UserReport) {
 	b := r.Backend
 	place := "Starling's own store"
 	if b.Upstream != "" {
-		place = b.Upstream + ", server " + cmp.Or(b.Address, "unknown")
+		place = b.Upstream + ", address " + cmp.Or(b.Address, "unknown")
 	}
 	fmt.Fprintf(out, "User:     %s\nBackend:  %s\n", display.Printable(r.User), display.Printable(place))
 	label := "Why:"
@@ -77,7 +77,7 @@ func writeBackend(out io.Writer, r admin.UserReport) {
 }
 
 func writeServerConnections(out io.Writer, list []admin.ServerConnections, now time.Time) {
-	writeSection(out, list, "NODE\tCOMMANDS\tUNUSED\tWAITING\tWATCHING\tSERVER'S LIMIT", func(c admin.ServerConnections) []string {
+	writeSection(out, list, "NODE\tCOMMANDS\tUNUSED\tWAITING\tWATCHING\tBACKEND'S LIMIT", func(c admin.ServerConnections) []string {
 		limit := "not reached"
 		if l := c.Limit; l != nil {
 			limit = fmt.Sprintf("%s, %s: %s", l.Summary(), timeAgo(l.At, now), l.Text)

@@ -136,11 +136,11 @@ func (s *connections) backendOf(ctx context.Context, user string, why []string, 
 	}
 	backend.Upstream = cmp.Or(found.Upstream, u.Name)
 	if errors.Is(err, source.ErrNoLookup) {
-		backend.Why = append(backend.Why, "the lookup "+u.Lookup+" names the server at each login, since it needs the password")
+		backend.Why = append(backend.Why, "the lookup "+u.Lookup+" names the backend at each login, since it needs the password")
 		return backend
 	}
 	if err != nil {
-		backend.Problems = []string{"the user's server cannot be determined: " + err.Error()}
+		backend.Problems = []string{"the user's backend cannot be determined: " + err.Error()}
 		return backend
 	}
 	backend.Address = found.Address
@@ -158,13 +158,13 @@ func explainPool(found admin.UserServer) string {
 	_, movedTo, toServer := strings.Cut(found.Moved, "/")
 	switch {
 	case toServer && movedTo == found.Address:
-		return "an administrator has moved the user to this server of the pool"
+		return "an administrator has moved the user to this backend of the pool"
 	case toServer:
-		return "an administrator has moved the user to " + movedTo + ", but the pool uses this server for now"
+		return "an administrator has moved the user to " + movedTo + ", but the pool uses this backend for now"
 	case found.Used:
-		return "the pool keeps all sessions of the user on this server"
+		return "the pool keeps all sessions of the user on this backend"
 	}
-	return "the pool will choose this server at the next login, by the name's hash and the weights"
+	return "the pool will choose this backend at the next login, by the name's hash and the weights"
 }
 
 // userState returns this node's part of the report on a user.

@@ -83,10 +83,10 @@ func TestUserProblems(t *testing.T) {
 
 func TestExplainPool(t *testing.T) {
 	for want, found := range map[string]admin.UserServer{
-		"moved the user to this server":          {Address: "a:993", Moved: "pool/a:993"},
-		"moved the user to b:993, but":           {Address: "a:993", Moved: "pool/b:993", Used: true},
-		"keeps all sessions":                     {Address: "a:993", Moved: "pool", Used: true},
-		"choose this server at the next login, ": {Address: "a:993"},
+		"moved the user to this backend":          {Address: "a:993", Moved: "pool/a:993"},
+		"moved the user to b:993, but":            {Address: "a:993", Moved: "pool/b:993", Used: true},
+		"keeps all sessions":                      {Address: "a:993", Moved: "pool", Used: true},
+		"choose this backend at the next login, ": {Address: "a:993"},
 	} {
 		if got := explainPool(found); !strings.Contains(got, want) {
 			t.Errorf("%+v: %s", found, got)
@@ -115,7 +115,7 @@ func TestReportWithFailingLookup(t *testing.T) {
 	r, err := admin.Do(t.Context(), s.admin, admin.ReportUser{User: "ada@example.org"})
 	s.must(err)
 	problems := strings.Join(r.Backend.Problems, "\n")
-	if r.Backend.Upstream != "far" || !strings.Contains(problems, "the user's server cannot be determined") {
+	if r.Backend.Upstream != "far" || !strings.Contains(problems, "the user's backend cannot be determined") {
 		t.Errorf("%+v", r)
 	}
 }

@@ -35,7 +35,7 @@ func (p *Proxy) Explain(ctx context.Context, name string) (steps []string, accou
 		steps = append(steps, explainLookup(r.Upstream.Lookup, r.found.Host))
 	}
 	if r.LoginName != name {
-		steps = append(steps, "the name on the server is "+r.LoginName)
+		steps = append(steps, "the name on the backend is "+r.LoginName)
 	}
 	return append(steps, p.grants.Explain(r.Name)...), r.Name, nil
 }

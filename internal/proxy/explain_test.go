@@ -18,7 +18,7 @@ func TestExplain(t *testing.T) {
 		fails                bool
 	}{
 		{withAddress, "ada", "ada", pattern + "|the lookup places names the host 192.0.2.1", false},
-		{withAddress, "ally", "ada", pattern + "|the lookup places names the host 192.0.2.1|the name on the server is ada@example.org", false},
+		{withAddress, "ally", "ada", pattern + "|the lookup places names the host 192.0.2.1|the name on the backend is ada@example.org", false},
 		{withAddress, "bob", "bob", pattern + "|the lookup places names no host, so the setting in the [[upstream]] applies", false},
 		{without, "bob", "bob", pattern, true},
 	} {

@@ -49,7 +49,7 @@ var featureRows = []featureRow{
 	},
 	{
 		name:      "ENABLE, ESEARCH, ID, LIST-EXTENDED, LIST-STATUS, LITERAL+, SASL-IR, SEARCHRES, UNSELECT, UTF8=ACCEPT",
-		emulation: "by Starling, for every server",
+		emulation: "by Starling, for every backend",
 	},
 	{
 		name:      "SORT",
@@ -68,7 +68,7 @@ var featureRows = []featureRow{
 	{
 		name:      "IDLE",
 		native:    []imap.Cap{imap.CapIdle},
-		emulation: "the server is polled with NOOP, more often while something happens",
+		emulation: "the backend is polled with NOOP, more often while something happens",
 	},
 	{
 		name:      "NOTIFY",
@@ -117,7 +117,7 @@ var featureRows = []featureRow{
 		name:    "CREATE-SPECIAL-USE",
 		ability: mailstore.SpecialUse,
 		native:  []imap.Cap{imap.CapCreateSpecialUse},
-		without: "only the server assigns special uses",
+		without: "only the backend assigns special uses",
 	},
 	{
 		name:    "QUOTA",
@@ -213,14 +213,14 @@ func Features(caps imap.CapSet) []Feature {
 		case Emulated:
 			f.Note = r.emulation
 		case Absent:
-			f.Note = "the server lacks " + strings.Join(missingCaps(r.native, caps.Has), ", ")
+			f.Note = "the backend lacks " + strings.Join(missingCaps(r.native, caps.Has), ", ")
 		}
 		list = append(list, f)
 	}
 	rev2 := Feature{Name: "IMAP4rev2", How: Native}
 	if missingAbilities(caps.Has)&mailstore.Rev2 != 0 {
 		rev2.How = Absent
-		rev2.Note = "the server lacks " + strings.Join(missingCaps([]imap.Cap{imap.CapIMAP4rev2, imap.CapBinary}, caps.Has), ", ")
+		rev2.Note = "the backend lacks " + strings.Join(missingCaps([]imap.Cap{imap.CapIMAP4rev2, imap.CapBinary}, caps.Has), ", ")
 	}
 	return append(list, rev2)
 }
@@ -235,13 +235,13 @@ func FeaturesAt(ctx context.Context, c *conn.Conn, idle bool) ([]Feature, error)
 	}
 	unused := make(map[imap.Cap]string) // with the reason
 	if !c.QResync() {
-		unused[imap.CapQResync] = "the server does not enable QRESYNC"
+		unused[imap.CapQResync] = "the backend does not enable QRESYNC"
 	}
 	if !lasting {
-		unused[imap.CapObjectID] = "the server's mailbox IDs are not stable"
+		unused[imap.CapObjectID] = "the backend's mailbox IDs are not stable"
 	}
 	if !idle {
-		unused[imap.CapIdle] = "the server is polled, because of idle = false"
+		unused[imap.CapIdle] = "the backend is polled, because of idle = false"
 		unused[imap.CapNotify] = unused[imap.CapIdle]
 	}
 	list := Features(c.Caps())

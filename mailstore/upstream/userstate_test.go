@@ -15,7 +15,7 @@ func TestAccountsOf(t *testing.T) {
 		reason  string
 	}{
 		{withWatchers(1), "NOTIFY", 0, "the limit upstream.watchers is reached"},
-		{nil, "NOTIFY", 3, "the server allows no more connections"},
+		{nil, "NOTIFY", 3, "the backend allows no more connections"},
 		{func(o *upstream.ServerOptions) { o.NoIdle = true }, "", 0, "upstream.idle is false"},
 	} {
 		onSite(t, 1, c.options, func(s *site) {

@@ -87,7 +87,7 @@ func (a *accountWatcher) stateOf(m *member) ExplainedWatch {
 	connected := !a.polls(m)
 	switch {
 	case state.Failing:
-		state.Reason = "the mailbox cannot be read on the server; the log has the error"
+		state.Reason = "the mailbox cannot be read on the backend; the log has the error"
 		return state
 	case connected && m.inIdle.Load():
 		state.Method = WatchIdle
@@ -98,9 +98,9 @@ func (a *accountWatcher) stateOf(m *member) ExplainedWatch {
 	case a.o.NoIdle:
 		state.Reason = "upstream.idle is false"
 	case !a.idles:
-		state.Reason = "the server has no IDLE"
+		state.Reason = "the backend has no IDLE"
 	case connected:
-		state.Reason = "the server has refused IDLE, or has not reported a change in it"
+		state.Reason = "the backend has refused IDLE, or has not reported a change in it"
 	default:
 		state.Reason, state.RetryAt = m.obstacle.String(), m.retryAt
 		state.Limited = isLimit(m.obstacle)

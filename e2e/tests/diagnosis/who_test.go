@@ -43,7 +43,7 @@ func TestWhoExplainsLateMail(t *testing.T) {
 	t.Parallel()
 	d := e2e.StartDovecot(t, dovecot.Config{PerUser: 6, Capability: dovecot.NoQResync, NoSync: true}, "ada")
 	nodes := e2e.FolderPlan(t, 2, d.IMAP, nil, map[string]any{"poll_min": "200ms", "poll_max": "1s"}).Start(t)
-	hasAll(t, e2e.Administer(t, nodes[0], "", "who", e2e.User), "Backend:  server, server "+d.IMAP, `matches the pattern "*"`, "0 connections")
+	hasAll(t, e2e.Administer(t, nodes[0], "", "who", e2e.User), "Backend:  server, address "+d.IMAP, `matches the pattern "*"`, "0 connections")
 
 	// A client of the other node is refused, and leaves.
 	gone := e2e.RawSession(t, nodes[1].IMAP, e2e.User)
@@ -87,7 +87,7 @@ func TestWhoExplainsLateMail(t *testing.T) {
 	}
 	out := e2e.Administer(t, nodes[0], "", "who", e2e.User)
 	t.Log("\n" + out)
-	hasAll(t, out, "does not read", "has sent 3 bad commands", "the server allows no more connections",
+	hasAll(t, out, "does not read", "has sent 3 bad commands", "the backend allows no more connections",
 		"mail_max_userip_connections=6", "Mailbox doesn't exist: Missing", "Authentication failed.", "Unknown command")
 	log := nodes[1].Log()
 	hasAll(t, log, "command refused", "Mailbox doesn't exist: Missing", "PROXY header from an address that is not listed")

@@ -131,7 +131,7 @@ func (c *checker) checkBackends() {
 	}
 	for pool, used := range inUse {
 		if !used {
-			p := newProblem(UpstreamUnused, pool, "All servers of the [[upstream]] %s are drained or out of use.", pool)
+			p := newProblem(UpstreamUnused, pool, "All backends of the [[upstream]] %s are drained or out of use.", pool)
 			p.upstream = pool
 			c.add(p)
 		}
@@ -145,9 +145,9 @@ func (c *checker) checkBackendCertificate(b *BackendFacts) {
 	if !ends.After(c.Time) || b.Decided == backendDown {
 		return
 	}
-	p := newProblem(CertificateExpiring, b.name(), "The certificate of the server %s expires in %s.", b.name(), Span(ends.Sub(c.Time)))
+	p := newProblem(CertificateExpiring, b.name(), "The certificate of the backend %s expires in %s.", b.name(), Span(ends.Sub(c.Time)))
 	p.Impact = "After that, its users cannot log in."
-	p.Remedy = "Renew the certificate on that server, and reload it."
+	p.Remedy = "Renew the certificate on that backend, and reload it."
 	c.add(p)
 }
 
@@ -198,7 +198,7 @@ func backendProblems(b *BackendFacts) []Problem {
 	}
 	name := b.name()
 	if stuck := b.Symptoms.Stuck; stuck.Err != nil {
-		p := newProblem(BackendStuck, name, "The server %s does not answer some commands: their sessions hang, or are very slow.", name)
+		p := newProblem(BackendStuck, name, "The backend %s does not answer some commands: their sessions hang, or are very slow.", name)
 		p.protocols = protocolsOf(health.IMAP)
 		if b.Symptoms.StuckInIdle { // no client's attempt fails, so the stage has no symptom
 			p.Stages = []string{"imap " + string(stage.Notification)}
@@ -207,20 +207,20 @@ func backendProblems(b *BackendFacts) []Problem {
 	}
 	failsAsAWhole := slices.ContainsFunc(list, func(p Problem) bool { return p.Kind == BackendFailing })
 	if failed := b.Symptoms.Errors; failed.Err != nil && !failsAsAWhole {
-		p := newProblem(UsersFailing, name, "The server %s answers some users with internal errors.", name)
+		p := newProblem(UsersFailing, name, "The backend %s answers some users with internal errors.", name)
 		p.protocols = protocolsOf(b.Symptoms.ErrorServices...)
 		list = append(list, p.because(failed.Err.Error()).causedBy(failed.Accounts...))
 	}
 	if limited := b.Symptoms.Limited; limited.Err != nil {
-		p := newProblem(UserLimit, name, "The server %s refuses connections because of its limit for each user.", name)
+		p := newProblem(UserLimit, name, "The backend %s refuses connections because of its limit for each user.", name)
 		list = append(list, p.because(limited.Err.Error()).causedBy(limited.Accounts...))
 	}
 	if master := b.Symptoms.MasterRefused; master.Err != nil {
-		p := newProblem(MasterRefused, name, "The server %s refuses the master user.", name)
+		p := newProblem(MasterRefused, name, "The backend %s refuses the master user.", name)
 		list = append(list, p.because(master.Err.Error()).affecting(master.Accounts...))
 	}
 	if b.Symptoms.Slow > 0 {
-		p := newProblem(BackendSlow, name, "The server %s is slow.", name)
+		p := newProblem(BackendSlow, name, "The backend %s is slow.", name)
 		p.protocols = protocolsOf(health.IMAP)
 		cause := "it takes about " + b.Symptoms.Slow.Round(100*time.Millisecond).String() + " to answer"
 		p = p.because(cause).affecting(b.Users...)
@@ -234,7 +234,7 @@ func backendProblems(b *BackendFacts) []Problem {
 
 // loopProblem is for an IMAP address that greets, but has no mail server behind it.
 func loopProblem(b *BackendFacts) Problem {
-	const text = "The server %s is this node itself, or leads back to the nodes, so IMAP logins fail."
+	const text = "The backend %s is this node itself, or leads back to the nodes, so IMAP logins fail."
 	p := newProblem(BackendUnreachable, b.name(), text, b.name())
 	p.Remedy = "Give the [[upstream]] the address of the mail server, not that of a node or of the nodes' load balancer."
 	p.protocols = protocolsOf(health.IMAP)
@@ -289,31 +289,31 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	var p Problem
 	switch {
 	case isUntrusted(s.Err):
-		p = newProblem(BackendUnreachable, name, "The certificate of the server %s is not trusted, so %s fail.", name, service)
+		p = newProblem(BackendUnreachable, name, "The certificate of the backend %s is not trusted, so %s fail.", name, service)
 		p.Remedy = "Renew the certificate if it has expired. Otherwise put its CA, or the self-signed certificate, " +
 			"into the ca_file of the [[upstream]], or set server_name to a name that it has."
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case hangsUp:
-		p = newProblem(BackendUnreachable, name, "The server %s closes connections for %s at once.", name, service)
-		p.Remedy = "Read the server's log. It may be at a limit, or expect a PROXY header (send_proxy) or another kind of TLS (tls)."
+		p = newProblem(BackendUnreachable, name, "The backend %s closes connections for %s at once.", name, service)
+		p.Remedy = "Read the backend's log. It may be at a limit, or expect a PROXY header (send_proxy) or another kind of TLS (tls)."
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case full && !hangs:
-		const text = "The server %s accepts no further %s: it is at a connection limit, overloaded, or hangs."
+		const text = "The backend %s accepts no further %s: it is at a connection limit, overloaded, or hangs."
 		p = newProblem(BackendFull, name, text, name, service)
 	case hangs, failedToConnect && s.Outcome == health.Busy:
-		const text = "The server %s accepts connections for %s, but does not answer: it hangs, is very slow, or is at its process limit."
+		const text = "The backend %s accepts connections for %s, but does not answer: it hangs, is very slow, or is at its process limit."
 		p = newProblem(BackendUnreachable, name, text, name, service)
-		p.Remedy = "Check the server's load and its log, and that tls in the [[upstream]] suits the port. It may also wait for a PROXY header (send_proxy)."
+		p.Remedy = "Check the backend's load and its log, and that tls in the [[upstream]] suits the port. It may also wait for a PROXY header (send_proxy)."
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case failedToConnect && s.Outcome != health.Failed && s.Service == health.IMAP:
-		p = newProblem(BackendUnreachable, name, "The server %s is unreachable.", name)
+		p = newProblem(BackendUnreachable, name, "The backend %s is unreachable.", name)
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case failedToConnect && s.Outcome != health.Failed:
-		p = newProblem(BackendUnreachable, name, "The server %s is unreachable for %s.", name, service)
+		p = newProblem(BackendUnreachable, name, "The backend %s is unreachable for %s.", name, service)
 	default:
-		p = newProblem(BackendFailing, name, "The server %s answers, but %s fail.", name, service)
+		p = newProblem(BackendFailing, name, "The backend %s answers, but %s fail.", name, service)
 		if s.Service == health.Submission {
-			p.Remedy = "Read the server's log. A mail filter (milter), its authentication service or its limit for each client is the usual cause."
+			p.Remedy = "Read the backend's log. A mail filter (milter), its authentication service or its limit for each client is the usual cause."
 		}
 	}
 	if s.Err != nil {

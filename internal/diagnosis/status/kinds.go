@@ -117,8 +117,8 @@ var classes = []class{{
 	remedy: `Read the node's log, and run "imapd check-store".`,
 }, {
 	kind: BackendUnreachable, severity: Critical, section: "a-backend-is-unreachable",
-	impact: "Its users cannot use it, unless a pool moves them to another server.",
-	remedy: "Start the server, or correct its address, its certificate or the firewall.",
+	impact: "Its users cannot use it, unless a pool moves them to another backend.",
+	remedy: "Start the backend, or correct its address, its certificate or the firewall.",
 }, {
 	kind: UpstreamUnused, severity: Critical, section: "an-upstream-has-no-server-in-use",
 	impact: "Its users cannot log in.",
@@ -126,7 +126,7 @@ var classes = []class{{
 }, {
 	kind: BackendFailing, severity: Critical, section: "a-backend-fails",
 	impact: "Logins, commands or deliveries fail for its users.",
-	remedy: "Read the server's log. Its storage or its user database is the usual cause.",
+	remedy: "Read the backend's log. Its storage or its user database is the usual cause.",
 }, {
 	kind: QuorumLost, severity: Critical, section: "quorum-is-lost",
 	impact: "Users of server pools cannot log in.",
@@ -179,23 +179,23 @@ var classes = []class{{
 }, {
 	kind: BackendStuck, severity: Warning, section: "a-backend-does-not-answer-commands",
 	impact: "These users' commands hang or get NO [UNAVAILABLE], and their new mail is not noticed.",
-	remedy: "Look for hanging storage, held locks or stopped processes on the server, and for a firewall that drops connections.",
+	remedy: "Look for hanging storage, held locks or stopped processes on the backend, and for a firewall that drops connections.",
 }, {
 	kind: UsersFailing, severity: Warning, section: "a-backend-fails",
 	impact: "Some of these users' logins, commands or deliveries fail.",
-	remedy: "Read the server's log. A full disk, wrong permissions or a damaged mailbox are the usual causes.",
+	remedy: "Read the backend's log. A full disk, wrong permissions or a damaged mailbox are the usual causes.",
 }, {
 	kind: BackendFull, severity: Warning, section: "a-backend-is-at-its-connection-limit",
 	impact: "New logins wait or fail, and more mailboxes are polled.",
-	remedy: "Read the server's log. If it is at a limit, raise that (Dovecot: process_limit; Courier: MAXPERIP, MAXDAEMONS).",
+	remedy: "Read the backend's log. If it is at a limit, raise that (Dovecot: process_limit; Courier: MAXPERIP, MAXDAEMONS).",
 }, {
 	kind: UserLimit, severity: Warning, section: "a-backend-is-at-its-connection-limit",
 	impact: "These users' clients share connections, and more mailboxes are polled. A login fails if no connection can be closed for it.",
-	remedy: "Raise the server's connection limit for each user (Dovecot: mail_max_userip_connections).",
+	remedy: "Raise the backend's connection limit for each user (Dovecot: mail_max_userip_connections).",
 }, {
 	kind: BackendSlow, severity: Warning, section: "a-backend-is-slow",
 	impact: "Commands and notifications are late for its users.",
-	remedy: "Check the server's load and disks, and the network to it.",
+	remedy: "Check the backend's load and disks, and the network to it.",
 }, {
 	kind: StageSlow, severity: Warning, section: "a-stage-is-slow",
 	impact: "These users wait, and their clients may give up.",
@@ -207,8 +207,8 @@ var classes = []class{{
 }, {
 	kind: MailboxesPolled, severity: Warning, section: "mailboxes-are-only-polled",
 	impact: "New mail in these mailboxes appears late.",
-	remedy: "Raise the server's connection limit for each user (Dovecot: mail_max_userip_connections) " +
-		"or watchers in the [[upstream]], or enable NOTIFY on the server.",
+	remedy: "Raise the backend's connection limit for each user (Dovecot: mail_max_userip_connections) " +
+		"or watchers in the [[upstream]], or enable NOTIFY on the backend.",
 }, {
 	kind: StoreSlow, severity: Warning, section: "the-store-is-slow",
 	impact: "Deliveries and changes of flags are slow.",

@@ -187,9 +187,9 @@ func likelyRemedy(s *stage.Symptom, problems []Problem) string {
 	switch {
 	case s.Slow || s.Extent < stage.Many:
 	case limited && s.Protocol == "imap" && s.Stage == stage.Login:
-		return "A server's connection limit is the likely cause. " + classOf(UserLimit).remedy
+		return "A backend's connection limit is the likely cause. " + classOf(UserLimit).remedy
 	case relayed && s.Stage == stage.Command:
-		return "Read the log of the " + s.Protocol + " server, to which the node passes these commands."
+		return "Read the backend's " + s.Protocol + " log: the node passes these commands on."
 	}
 	return ""
 }

@@ -282,7 +282,7 @@ func TestFullServerIsCriticalIfMostLoginsFail(t *testing.T) {
 func TestLikelyRemedies(t *testing.T) {
 	n := newTestNode(t)
 	n.Symptoms = []stage.Symptom{symptom("submission", stage.Command, stage.Most)}
-	if p := n.want("stage_down")[0]; !strings.Contains(p.Remedy, "log of the submission server") {
+	if p := n.want("stage_down")[0]; !strings.Contains(p.Remedy, "backend's submission log") {
 		t.Error(p.Remedy)
 	}
 	n.Backends = []BackendFacts{backend()}

@@ -219,7 +219,7 @@ func (k *check) abilities(ctx context.Context, c *conn.Conn) error {
 			return err
 		}
 		if !c.QResync() {
-			k.fault("the server announces QRESYNC, but does not enable it")
+			k.fault("the backend announces QRESYNC, but does not enable it")
 		}
 	}
 	features, err := upstream.FeaturesAt(ctx, c, k.upstream.Idle)

@@ -63,7 +63,7 @@ func Explain(u *config.Upstream, err error, names SettingNames) string {
 	if e, ok := errors.AsType[x509.HostnameError](err); ok {
 		valid := certificateNames(e.Certificate)
 		if valid == "" {
-			return fmt.Sprintf("%s: the certificate has no subjectAltName, so it is valid for no name: create a new one on the server", at)
+			return fmt.Sprintf("%s: the certificate has no subjectAltName, so it is valid for no name: create a new one on the backend", at)
 		}
 		return fmt.Sprintf("%s: the certificate is for %s, not for %s (check %s or %s)", at, valid, e.Host, names.serverName, names.address)
 	}
@@ -75,7 +75,7 @@ func Explain(u *config.Upstream, err error, names SettingNames) string {
 			"but from %s until %s", at, e.Cert.NotBefore.UTC().Format(time.DateOnly), e.Cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return fmt.Sprintf("%s: the server does not begin with TLS (try %s, or another port)", at, names.startTLS)
+		return fmt.Sprintf("%s: the backend does not begin with TLS (try %s, or another port)", at, names.startTLS)
 	}
 	protocol, _ := errors.AsType[*conn.ProtocolError](err)
 	network, _ := errors.AsType[*conn.NetworkError](err)
@@ -83,22 +83,22 @@ func Explain(u *config.Upstream, err error, names SettingNames) string {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("%s: connection refused: no server listens there (check %s)", at, names.address)
 	case errors.Is(err, conn.ErrNoStartTLS):
-		return fmt.Sprintf("%s: the server offers no STARTTLS (check %s)", at, names.tls)
+		return fmt.Sprintf("%s: the backend offers no STARTTLS (check %s)", at, names.tls)
 	case errors.Is(err, conn.ErrLoginDisabled):
-		return fmt.Sprintf("%s: the server accepts no passwords on this connection (check %s)", at, names.tls)
+		return fmt.Sprintf("%s: the backend accepts no passwords on this connection (check %s)", at, names.tls)
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
 		text := fmt.Sprintf("%s: no answer in time", at)
 		switch {
 		case network != nil && network.Op == "dial":
 			text += fmt.Sprintf(" (check %s, and the firewall)", names.address)
 		case u.TLS != config.UpstreamImplicit:
-			text += "; if the server begins with TLS, set " + names.implicitTLS
+			text += "; if the backend begins with TLS, set " + names.implicitTLS
 		}
 		return text
 	case protocol != nil:
 		return fmt.Sprintf("%s: not an IMAP server, or a broken one: %v", at, protocol)
 	case hungUp(err):
-		text := fmt.Sprintf("%s: the server closed the connection without a greeting or answer: "+
+		text := fmt.Sprintf("%s: the backend closed the connection without a greeting or answer: "+
 			"it is full (Dovecot: process_limit of imap-login), is no IMAP server, refuses this machine's address, or ", at)
 		if slices.Contains(u.SendProxy, config.ProtocolIMAP) {
 			return text + "accepts no PROXY header from it (Dovecot: haproxy_trusted_networks)"
@@ -111,10 +111,10 @@ func Explain(u *config.Upstream, err error, names SettingNames) string {
 // statusHints explain the codes with which a server refuses a command.
 var statusHints = map[imap.ResponseCode]string{
 	imap.ResponseCodeAuthenticationFailed: "wrong user name or password; ",
-	imap.ResponseCodePrivacyRequired:      "the server wants TLS before a password (check tls); ",
+	imap.ResponseCodePrivacyRequired:      "the backend wants TLS before a password (check tls); ",
 	imap.ResponseCodeAuthorizationFailed:  "this user may not log in for others (check master_user); ",
 	imap.ResponseCodeExpired:              "the password has expired; ",
-	imap.ResponseCodeUnavailable:          "a system behind the server is down; ",
+	imap.ResponseCodeUnavailable:          "a system behind the backend is down; ",
 	imap.ResponseCodeNonExistent:          "no such mailbox; ",
 }
 

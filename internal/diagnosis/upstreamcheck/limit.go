@@ -102,15 +102,15 @@ func (k *check) sayLimit(c *conn.Conn, limit connectionLimit) {
 		k.say(label, "%s of one user, besides any that are open already; then %s", accepted, k.explain(limit.refusal))
 		k.say("", "clients are not refused at this limit: they share the user's connections")
 	case limitPerAddress:
-		k.say(label, "%s from %s, besides any that are open already; then the server hangs up", accepted, sourceAddress(c))
+		k.say(label, "%s from %s, besides any that are open already; then the backend hangs up", accepted, sourceAddress(c))
 		k.say("", "this counts for all users of a node together: with more than %d online, "+
 			"they take turns, and commands wait", max(limit.accepted/2, 1))
-		k.advise("raise the server's limit for one address (Courier: MAXPERIP, " +
+		k.advise("raise the backend's limit for one address (Courier: MAXPERIP, " +
 			"and MAXDAEMONS) to twice the number of users online, plus their selected mailboxes")
 	case limitOfServer:
-		k.say(label, "%s; then no answer within %v, so the server is slow or has no free process", accepted, k.opts.Wait)
-		k.say("", "a server without a free process makes the logins of all users wait")
-		k.advise("check the server's limit of processes: process_limit (Dovecot), maxchild (Cyrus) or MAXDAEMONS (Courier)")
+		k.say(label, "%s; then no answer within %v, so the backend is slow or has no free process", accepted, k.opts.Wait)
+		k.say("", "a backend without a free process makes the logins of all users wait")
+		k.advise("check the backend's limit of processes: process_limit (Dovecot), maxchild (Cyrus) or MAXDAEMONS (Courier)")
 	case limitUnclear:
 		k.say(label, "%s; the next one failed: %s", accepted, k.explain(limit.refusal))
 		k.advise("if this is a limit, Starling does not recognise it: keep connections + watchers below %d", limit.accepted)
@@ -124,16 +124,16 @@ func (k *check) clientAddresses(ctx context.Context, c *conn.Conn, limit connect
 	isDovecot := c.IsDovecot() || strings.EqualFold(k.serverName, "Dovecot")
 	switch {
 	case slices.Contains(k.upstream.SendProxy, config.ProtocolIMAP):
-		k.say(label, "the server gets each client's address in a PROXY header")
+		k.say(label, "the backend gets each client's address in a PROXY header")
 		return
 	case !isDovecot && k.upstream.ForwardAddress:
-		k.say(label, "the server gets each client's address by ID")
+		k.say(label, "the backend gets each client's address by ID")
 		return
 	case !isDovecot:
-		k.say(label, "the server sees all clients at %s: exempt this address from bans after wrong passwords", sourceAddress(c))
+		k.say(label, "the backend sees all clients at %s: exempt this address from bans after wrong passwords", sourceAddress(c))
 		return
 	case !c.IsDovecot() && !k.upstream.ForwardAddress:
-		k.advise("set forward_address = true: the server is Dovecot with another greeting, so it does not get the clients' addresses")
+		k.advise("set forward_address = true: the backend is Dovecot with another greeting, so it does not get the clients' addresses")
 	}
 	if limit.kind != limitPerUser {
 		k.say(label, "not tested: whether Dovecot accepts the clients' addresses from this node shows only at its limit")
@@ -175,7 +175,7 @@ func (k *check) sayNotifications(limit connectionLimit) {
 	late := "polled, so their changes arrive up to " + k.config.Proxy.PollMax.String() + " late (proxy.poll_max)"
 	watchers, cause := k.upstream.Watchers, "watchers"
 	if limit.kind != limitNotFound && limit.accepted < watchers {
-		watchers, cause = limit.accepted, "the server's limit"
+		watchers, cause = limit.accepted, "the backend's limit"
 	}
 	switch {
 	case !k.upstream.Idle:

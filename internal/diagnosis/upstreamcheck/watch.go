@@ -28,7 +28,7 @@ func (k *check) watch(ctx context.Context, c *conn.Conn) error {
 	}
 	k.say("mailbox", "%s: %s, UIDVALIDITY %d, %s", k.opts.Mailbox, display.Count(int(s.Exists), "message"), s.UIDValidity, modseq)
 	if s.UIDValidity == 0 {
-		k.fault("the server reports no UIDVALIDITY")
+		k.fault("the backend reports no UIDVALIDITY")
 	}
 	const rounds = 5
 	var took []time.Duration
@@ -54,7 +54,7 @@ func (k *check) watch(ctx context.Context, c *conn.Conn) error {
 	}
 	if err != nil {
 		k.say("idle", "refused: %s", k.explain(err))
-		k.fault("the server announces IDLE, but refuses it")
+		k.fault("the backend announces IDLE, but refuses it")
 		return nil
 	}
 	k.idles = true
@@ -101,11 +101,11 @@ func (k *check) tryWrites(ctx context.Context, c *conn.Conn) (err error) {
 		case times.reported.IsZero():
 			k.say("new message", "not reported within %v", k.opts.Wait)
 			k.fault("a change was not reported within %v", k.opts.Wait)
-			k.advise("let the server report changes (Cyrus: run idled); until then Starling polls, so mail is late")
+			k.advise("let the backend report changes (Cyrus: run idled); until then Starling polls, so mail is late")
 			return nil
 		}
 		delay := max(times.reported.Sub(times.stored), 0)
-		k.say("new message", "reported %s after the server had stored it", milliseconds(delay))
+		k.say("new message", "reported %s after the backend had stored it", milliseconds(delay))
 	}
 	return nil
 }

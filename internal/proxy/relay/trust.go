@@ -6,7 +6,7 @@ import (
 )
 
 // errDistrusted is wrapped by a temporary refusal of a submission server that does not trust the node.
-var errDistrusted = errors.New("the server does not offer XCLIENT to this node, so it counts the wrong passwords of all clients together")
+var errDistrusted = errors.New("the backend does not offer XCLIENT to this node, so it counts the wrong passwords of all clients together")
 
 // learnsAddress reports whether the server gets the addresses of clients. It is for open connections.
 func (s *server) learnsAddress(service Service) bool {
