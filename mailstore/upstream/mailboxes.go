@@ -94,8 +94,7 @@ func (a *session) statusAndOpen(ctx context.Context, c *conn.Conn, name string, 
 	status := conn.Status{Mailbox: name, Items: a.statusItems()}
 	cmds := append(unselect(c, name), &status)
 	if open != nil {
-		open.sel.Mailbox = name
-		cmds = append(cmds, open.commands()...)
+		cmds = append(cmds, open.commands(name)...)
 	}
 	err := c.Do(ctx, cmds...)
 	if c.Err() != nil {

@@ -277,6 +277,38 @@ func TestMailboxInCreation(t *testing.T) {
 	})
 }
 
+// TestSelectIsRepeated: if a used connection fails during a client's SELECT, the client gets the result
+// of the next connection.
+func TestSelectIsRepeated(t *testing.T) {
+	for name, failure := range map[string]string{
+		"lost mailbox":    "$ NO Mailbox was deleted under us\n",
+		"lost connection": "* BYE going down\n\x00",
+	} {
+		t.Run(name, func(t *testing.T) {
+			attempts := 0
+			reply := func(command string) string {
+				if !strings.HasPrefix(command, "EXAMINE") {
+					return ""
+				}
+				attempts++
+				if attempts == 1 {
+					return failure
+				}
+				return ""
+			}
+			oddServer(t, "", reply, nil, func(s *testStore, _ *scriptedServer) {
+				s.login()
+				s.lookup("Sent")
+				const writes = false
+				info, err := s.Traits(s.accountID).Remote.Find(s.Context(), "Sent", writes)
+				s.must(err)
+				same(t, "UIDVALIDITY", info.UIDValidity, 7)
+				same(t, "attempts", attempts, 2)
+			})
+		})
+	}
+}
+
 // TestAnotherMailbox checks that sessions are notified when their mailbox was replaced or renamed.
 func TestAnotherMailbox(t *testing.T) {
 	id, validity := "A", 7

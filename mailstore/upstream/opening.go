@@ -23,8 +23,10 @@ type opening struct {
 	again bool
 }
 
-// commands returns the SELECT and the command to send behind it.
-func (o *opening) commands() []conn.Command {
+// commands returns the SELECT and the command to send behind it. It drops the results of an earlier
+// attempt.
+func (o *opening) commands(name string) []conn.Command {
+	*o.sel = conn.Select{Mailbox: name, ReadOnly: o.sel.ReadOnly}
 	o.recent = conn.Search{Key: wire.SearchFlag(wire.FlagRecent), Lowest: true}
 	return []conn.Command{o.sel, &o.recent}
 }
