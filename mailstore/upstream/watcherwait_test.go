@@ -28,6 +28,7 @@ func TestTooManyWatchers(t *testing.T) {
 		messages := 1
 		s := newScriptedServer(t, func(s *scriptedServer) {
 			s.o.MaxWatchers, s.o.Log = 1, zerolog.New(log).Level(zerolog.InfoLevel)
+			s.o.MaxIdle = time.Hour // or polls would borrow the connection in IDLE, at random times
 			s.reply = func(command string) string {
 				if strings.HasPrefix(command, "STATUS") {
 					return fmt.Sprintf("* STATUS Other (MESSAGES %d)\n$ OK\n", messages)
@@ -58,9 +59,7 @@ func TestTooManyWatchers(t *testing.T) {
 		same(t, "lines", log.count("too few connections to the backend are allowed: some mailboxes are only polled"), 1)
 		open, idle := s.count()
 		same(t, "connections in IDLE", idle, 1)
-		if open > 2 { // the connection for polls is closed at times, because no client needs it
-			t.Errorf("%d connections", open)
-		}
+		same(t, "open connections", open, 2)
 
 		first.stop()
 		pass(s.o.BackoffMax)
