@@ -24,7 +24,7 @@ import (
 
 // Exit codes of check-upstream, in addition to 0, exitUsage and exitFaults.
 const (
-	exitNoUpstream = 1 // no connection, or the server does not work
+	exitNoUpstream = 1 // no connection, or the backend does not work
 	exitNoLogin    = 4
 )
 
@@ -41,21 +41,21 @@ func (a *app) checkUpstreamCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check-upstream --user NAME",
 		Short: "Test the backend of a user, and show what Starling can offer with it",
-		Long: `Log in on the user's [[upstream]] as Starling would for a client. Print the server's
-abilities, and for each feature whether clients get it from the server (native), from
+		Long: `Log in on the user's [[upstream]] as Starling would for a client. Print the backend's
+abilities, and for each feature whether clients get it from the backend (native), from
 Starling (emulated) or not at all (absent). This also works before the first start:
-a running server only tells where the user is.
+a running node only tells where the user is.
 
 The test changes nothing on the backend. It opens --mailbox read-only, measures NOOP, and
 tries IDLE and NOTIFY. With --write it also creates a mailbox, appends three small messages,
-measures how soon the server reports them to a second connection, and deletes the mailbox.
+measures how soon the backend reports them to a second connection, and deletes the mailbox.
 
 If the [[upstream]] has pop3, managesieve or submission, the test logs in there too, and says
-whether the server accepts the clients' addresses by XCLIENT. With lmtp, it asks whether the
-server accepts the user as a recipient. It sends no mail.
+whether the backend accepts the clients' addresses by XCLIENT. With lmtp, it asks whether the
+backend accepts the user as a recipient. It sends no mail.
 
-To find the server's connection limit, the test briefly opens up to --connections for the
-user. Meanwhile the server may refuse others, so use --connections 1 for regular monitoring.
+To find the backend's connection limit, the test briefly opens up to --connections for the
+user. Meanwhile the backend may refuse others, so use --connections 1 for regular monitoring.
 At Dovecot's limit it logs in once more, for the client address ` + upstreamcheck.ProbeClient + `: this shows
 whether Dovecot trusts the node.
 
@@ -64,7 +64,7 @@ The command asks for the password, unless it is the first line of --password-fil
 by the first mechanism in "tokens" of the [[upstream]]. One with login = "oauth" needs
 neither: the test uses the user's grant, or the application's credentials.
 
-Exit codes: 0 all is well; 1 no connection, or the server does not work; 2 wrong usage or
+Exit codes: 0 all is well; 1 no connection, or the backend does not work; 2 wrong usage or
 configuration, or no [[upstream]] has the user; 3 usable, but with faults: IDLE or another
 protocol does not work, a change was not reported within --wait, or the certificate ends
 within --cert-days; 4 login refused.`,

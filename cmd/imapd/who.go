@@ -42,10 +42,10 @@ A line with PROBLEM names each client that does not read, or keeps sending bad c
 With a USER, who need not be logged in, also show:
 
   - the backend, why it was chosen, and its problems;
-  - each node's connections to the server, and the server's limit if it was reached;
+  - each node's connections to the backend, and the backend's limit if it was reached;
   - for each selected mailbox how it is watched (NOTIFY, IDLE or polling), by which node, and when
     it last reported a change;
-  - the last refused commands and logins, with the server's own words.
+  - the last refused commands and logins, with the backend's own words.
 
 The console has the same on the user's page. See docs/guides/late-mail.md.
 
