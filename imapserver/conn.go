@@ -329,7 +329,8 @@ func (c *conn) end(err error) {
 		c.endLogin(c.user.Account)
 	}
 	c.srv.releaseBuffers(c)
-	if gone(err) || err == errFault || c.stream.CloseWrite() != nil {
+	_, cutShort := errors.AsType[*cutShortError](err) // the client still reads the earlier messages
+	if gone(err) && !cutShort || err == errFault || c.stream.CloseWrite() != nil {
 		c.hangUp()
 		return
 	}

@@ -122,7 +122,7 @@ type fetcher struct {
 	failed         error // the last error for a single message; nil: none
 
 	failures int
-	sent     imap.UIDSet // the messages of this batch that were newly marked as \Seen, and sent
+	unsent   imap.UIDSet // messages of this batch that the FETCH may have marked as \Seen, and has not sent
 }
 
 func (c *conn) newFetcher(items *wire.FetchItems) *fetcher {
@@ -171,7 +171,7 @@ func (f *fetcher) stored(uids imap.UIDSet) error {
 		untold = untold || err != nil
 		switch {
 		case err == nil:
-			return f.finishMessage(r.UID, seen.Contains(r.UID))
+			return f.finishMessage(r.UID)
 		case mailbox.KindOf(err) == mailbox.Expunged:
 			f.missed = true
 		case isFatal(err):
@@ -191,7 +191,7 @@ func (f *fetcher) stored(uids imap.UIDSet) error {
 		return nil
 	})
 	f.missed = f.missed || left > 0
-	f.unmarkUnsent(seen)
+	f.unmarkUnsent()
 	if err != nil || untold {
 		f.session.view.TellAgain(seenModSeq) // so that \Seen is reported for all messages
 	}

@@ -23,7 +23,7 @@ func (f *fetcher) relayed(from mailstore.Relay, uids imap.UIDSet) error {
 	// before they are fetched.
 	seenModSeq, seen := f.markSeen(uids)
 	err := f.relay(from, uids, seen)
-	f.unmarkUnsent(seen)
+	f.unmarkUnsent()
 	if err != nil || f.failed != nil || f.missed {
 		f.session.view.TellAgain(seenModSeq) // so that \Seen is reported for all messages
 	} else {
@@ -112,7 +112,7 @@ func (f *fetcher) relayMessage(answer mailstore.Relayed, r *tracker.FlagRow, now
 		f.failed = no(imap.ResponseCodeUnavailable, "some of the data could not be fetched")
 		return f.flushFull()
 	}
-	return f.finishMessage(r.UID, nowSeen)
+	return f.finishMessage(r.UID)
 }
 
 // relayItem writes one item. It copies the data for the cache to body.
@@ -195,7 +195,7 @@ func (f *fetcher) relayCached(rows []tracker.FlagRow, uids, seen imap.UIDSet) (b
 			return true, err
 		}
 		f.enc.FetchEnd()
-		if err := f.finishMessage(r.UID, seen.Contains(r.UID)); err != nil {
+		if err := f.finishMessage(r.UID); err != nil {
 			return true, err
 		}
 	}

@@ -186,6 +186,10 @@ func (c *conn) copyLiteral(data io.Reader, size int64, noNUL bool) error {
 		if _, err := io.ReadFull(data, chunk); err != nil {
 			c.enc.Buf = c.enc.Buf[:start]
 			c.log(c.srv.opts.Log.Error()).Err(err).Msg("message body cannot be read completely")
+			// The buffer may have earlier messages, which are marked as read already.
+			if err := c.flush(); err != nil {
+				return err
+			}
 			return &clientError{&cutShortError{err}}
 		}
 		if noNUL {

@@ -2,11 +2,13 @@ package imapserver
 
 import (
 	"slices"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
@@ -16,8 +18,15 @@ import (
 // (RFC 9051 §6.4.5). Programs that collect UNSEEN mail lose a message that is marked but never sent.
 // So messages are marked in small batches, and the flag is removed from those that were not sent.
 
-// seenBatch limits the unsent messages that stay marked if the node or its store fails in a FETCH.
-const seenBatch = 16
+const (
+	// seenBatch limits the unsent messages that stay marked if the node fails in a FETCH, or the
+	// store stays away for longer than unmarkWait.
+	seenBatch = 16
+	// unmarkWait is the time for which a store that has failed in a FETCH may take to come back.
+	unmarkWait = 30 * time.Second
+	// unmarkPause is the time between the attempts.
+	unmarkPause = 500 * time.Millisecond
+)
 
 // batchSize returns the number of messages for one call of fetch.
 func (f *fetcher) batchSize() uint32 {
@@ -40,7 +49,12 @@ func (f *fetcher) markSeen(uids imap.UIDSet) (seenModSeq mailbox.ModSeq, seen im
 	if !f.marksSeen() {
 		return 0, nil
 	}
+	// If the store does not say which messages it has marked, a doubtful one had better be unread.
+	maybeUnseen := f.session.view.MaybeUnseen(uids)
 	done, err := f.srv.opts.Store.UpdateFlags(f.ctx(), f.session.box, uids, f.seenUpdate(imap.StoreFlagsAdd))
+	if mailbox.KindOf(err) == mailbox.Unknown {
+		f.unsent = maybeUnseen
+	}
 	if err != nil {
 		f.logFailure(zerolog.WarnLevel, "FETCH", err, "cannot set \\Seen on fetched messages")
 		return 0, nil
@@ -48,12 +62,17 @@ func (f *fetcher) markSeen(uids imap.UIDSet) (seenModSeq mailbox.ModSeq, seen im
 	if done.Change == nil {
 		return 0, nil
 	}
+	// The Change of a backend may include those of other clients.
+	seen = uidset.Intersect(changedBy(done.Change), uids)
+	f.unsent = seen
+	if done.Change.Truncated {
+		f.unsent = maybeUnseen
+	}
 	if err := f.session.view.ReachChange(f.ctx(), done.Change); err != nil {
 		return 0, nil // reported later
 	}
 	f.session.suppressEcho(done.Change, uids) // the FETCH responses contain the flags
-	// The Change of a backend may include those of other clients.
-	return done.Change.ModSeq, uidset.Intersect(changedBy(done.Change), uids)
+	return done.Change.ModSeq, seen
 }
 
 // seenUpdate returns the update that adds or removes the user's \Seen.
@@ -61,30 +80,39 @@ func (f *fetcher) seenUpdate(op imap.StoreFlagsOp) mailstore.FlagUpdate {
 	return mailstore.FlagUpdate{Op: op, Flags: mailbox.Flags{System: mailbox.Seen}, Guest: f.visitor(f.guest())}
 }
 
-// finishMessage follows the complete response for a message. nowSeen is as in begin.
-func (f *fetcher) finishMessage(uid imap.UID, nowSeen bool) error {
+// finishMessage follows the complete response for a message.
+func (f *fetcher) finishMessage(uid imap.UID) error {
 	if err := f.flushFull(); err != nil {
 		return err
 	}
-	if nowSeen {
-		f.sent.AddNum(uid)
+	if f.unsent.Contains(uid) {
+		f.unsent = uidset.Subtract(f.unsent, imap.UIDSetNum(uid))
 	}
 	return nil
 }
 
-// unmarkUnsent ends a batch. It undoes markSeen for the messages in seen that were not sent.
-func (f *fetcher) unmarkUnsent(seen imap.UIDSet) {
-	unsent := uidset.Subtract(seen, f.sent)
-	f.sent = nil
+// unmarkUnsent ends a batch. It undoes markSeen for the messages that were not sent. The usual reason
+// is a store that has just failed, so unmarkUnsent waits for it.
+func (f *fetcher) unmarkUnsent() {
+	unsent := f.unsent
+	f.unsent = nil
 	if len(unsent) == 0 {
 		return
 	}
-	done, err := f.srv.opts.Store.UpdateFlags(f.ctx(), f.session.box, unsent, f.seenUpdate(imap.StoreFlagsDel))
-	if err != nil {
-		f.logFailure(zerolog.WarnLevel, "FETCH", err, "cannot remove \\Seen from messages that were not sent")
-		return
-	}
-	if done.Change != nil {
-		f.reachWritten(done.Change)
+	began := time.Now()
+	for {
+		done, err := f.srv.opts.Store.UpdateFlags(f.ctx(), f.session.box, unsent, f.seenUpdate(imap.StoreFlagsDel))
+		if err == nil {
+			if done.Change != nil {
+				f.reachWritten(done.Change)
+			}
+			return
+		}
+		kind := mailbox.KindOf(err)
+		temporary := kind == mailbox.Unavailable || kind == mailbox.Unknown
+		if !temporary || time.Since(began) >= unmarkWait || pause.Sleep(f.srv.closing, unmarkPause) != nil {
+			f.logFailure(zerolog.WarnLevel, "FETCH", err, "cannot remove \\Seen from messages that were not sent")
+			return
+		}
 	}
 }

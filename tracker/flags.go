@@ -52,6 +52,24 @@ func (v *View) Flags(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]Fl
 	return v.number(dst, n), nil
 }
 
+// MaybeUnseen returns uids without the messages that are known to have \Seen. It does not ask the
+// store. uids must be static and ascending.
+func (v *View) MaybeUnseen(uids imap.UIDSet) imap.UIDSet {
+	v.t.mu.Lock()
+	defer v.t.mu.Unlock()
+	if v.hasPrivateSeen() {
+		return uids
+	}
+	rows, _, _ := v.t.cached(uids, 1, nil)
+	var seen imap.UIDSet
+	for _, r := range rows {
+		if r.Flags.System&mailbox.Seen != 0 {
+			uidset.Add(&seen, r.UID)
+		}
+	}
+	return uidset.Subtract(uids, seen)
+}
+
 // number sets the sequence numbers of rows[n:], and drops the rows of expunged messages.
 func (v *View) number(rows []FlagRow, n int) []FlagRow {
 	kept := rows[:n]

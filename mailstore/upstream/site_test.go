@@ -43,10 +43,13 @@ type site struct {
 	silent    bool                    // IDLE reports nothing
 	suspended map[*imaptest.Conn]bool // they pass nothing on
 	parted    bool                    // the nodes cannot reach each other
+	down      bool                    // the server refuses connections
+	cutAt     string                  // the server goes down in the middle of a response, before this text
 	limit     int                     // of the nodes' connections; 0: none
 	// intercept may answer a command in place of the server, with "$" for the tag.
 	intercept func(command string) string
 	clients   []*rawClient
+	published []mailbox.Event // by any node
 }
 
 // A siteNode is one node of a site. It implements watch.Peers.
@@ -113,12 +116,17 @@ func (s *site) accept(passwords ...string) { s.set(func() { s.passwords = passwo
 
 // kick ends all connections of the nodes.
 func (s *site) kick() {
+	s.hangUp()
+	synctest.Wait()
+}
+
+// hangUp is kick, but does not wait until the nodes have noticed it.
+func (s *site) hangUp() {
 	var conns []*imaptest.Conn
 	s.set(func() { conns = slices.Collect(maps.Keys(s.conns)) })
 	for _, c := range conns {
 		c.HangUp()
 	}
-	synctest.Wait()
 }
 
 // heard returns how many commands with this prefix the nodes have sent since the last call.
@@ -151,6 +159,11 @@ func (s *site) suspendConnections() { s.set(func() { s.suspended = maps.Clone(s.
 
 // dial connects a node to the server.
 func (s *site) dial(context.Context, string, string) (net.Conn, error) {
+	var down bool
+	s.set(func() { down = s.down })
+	if down {
+		return nil, errors.New("connection refused")
+	}
 	near, far := imaptest.NewConn(), imaptest.NewConn()
 	near.Checkable = true
 	delay(near, far)
@@ -204,7 +217,13 @@ func (s *site) dial(context.Context, string, string) (net.Conn, error) {
 			text = strings.Replace(text, "] ", "] Dovecot ", 1)
 			rename = false
 		}
-		s.set(func() { suspended = s.suspended[near] })
+		s.set(func() {
+			suspended = s.suspended[near] || s.down
+			if before, _, found := strings.Cut(text, s.cutAt); found && s.cutAt != "" {
+				text, s.cutAt, s.down = before, "", true
+				time.AfterFunc(roundTrip, s.hangUp)
+			}
+		})
 		if !suspended {
 			answer([]byte(text))
 		}
@@ -232,6 +251,7 @@ func (n *siteNode) start(change func(*upstream.ServerOptions)) {
 
 // publish passes events to the other nodes later than a request would arrive.
 func (n *siteNode) publish(events []mailbox.Event) {
+	n.site.set(func() { n.site.published = append(n.site.published, events...) })
 	n.bus.Publish(events)
 	for _, other := range n.site.nodes {
 		if other != n {

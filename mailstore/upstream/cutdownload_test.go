@@ -1,0 +1,45 @@
+package upstream_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestServerFailsInDownload: a FETCH without PEEK leaves exactly those messages read that have reached
+// the client, even if the server needs a while to come back. Message 20 was read before.
+func TestServerFailsInDownload(t *testing.T) {
+	for name, c := range map[string]struct {
+		cutAt string
+		want  string
+	}{
+		"within a message":      {cutAt: "mail 6", want: "* SEARCH 1 2 3 4 5 20\r\n"},
+		"in the second batch":   {cutAt: "mail 18", want: "* SEARCH 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 20\r\n"},
+		"in the reply to STORE": {cutAt: `FLAGS (\Seen`, want: "* SEARCH 20\r\n"},
+	} {
+		for _, hidden := range []string{"", "QRESYNC CONDSTORE"} {
+			t.Run(name+" without "+hidden, func(t *testing.T) {
+				onSite(t, 1, nil, func(s *site) {
+					s.set(func() { s.hidden = hidden })
+					direct := s.direct()
+					for i := 1; i <= 20; i++ {
+						direct.ok(appendTo("INBOX", fmt.Sprint("mail ", i)))
+					}
+					reader := s.client(0, "secret", "SELECT INBOX", `STORE 20 +FLAGS (\Seen)`, "FETCH 1:* FLAGS")
+					s.set(func() { s.cutAt = c.cutAt })
+					time.AfterFunc(10*time.Second, func() { s.set(func() { s.down = false }) })
+					answer := reader.run("FETCH 1:* RFC822")
+
+					direct.ok("EXAMINE INBOX")
+					direct.ok("UID SEARCH SEEN", c.want)
+					for _, uid := range strings.Fields(c.want)[2:] {
+						if uid != "20" && !strings.Contains(answer, "Subject: mail "+uid+"\r\n\r\ntext\r\n)") {
+							t.Errorf("message %s is read, but missing in %q", uid, answer)
+						}
+					}
+				})
+			})
+		}
+	}
+}
