@@ -56,8 +56,9 @@ type mailboxAccess interface {
 	appendLimit(settings *Settings) int64
 	// alerts is mailstore.Alerter.Alerts.
 	alerts(cursor uint32) (texts []string, next uint32)
-	// owner returns the number of mailstore.Owned, or 0.
-	owner() uint64
+	// contentKey returns a part of the keys under which messages of the selected mailbox are cached.
+	// It keeps credentials apart, and changes when a backend may have reused UIDs.
+	contentKey(c *conn) uint64
 }
 
 // A messageAccess reads the immutable data of an account's messages. The implementations are

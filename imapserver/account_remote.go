@@ -157,6 +157,17 @@ func (m remoteMailboxes) alerts(cursor uint32) ([]string, uint32) {
 	return nil, cursor
 }
 
+func (m remoteMailboxes) contentKey(c *conn) uint64 {
+	if keyed, ok := m.remote.(interface{ ContentKey(mailbox.ID) uint64 }); ok {
+		return keyed.ContentKey(c.session.box)
+	}
+	if keyed, ok := c.credential.(interface{ Key() uint64 }); ok {
+		return keyed.Key()
+	}
+	return m.owner()
+}
+
+// owner returns the number of mailstore.Owned, or 0.
 func (m remoteMailboxes) owner() uint64 {
 	if owned, ok := m.remote.(mailstore.Owned); ok {
 		return owned.Owner()

@@ -14,15 +14,6 @@ func (c *conn) ctx() context.Context {
 	return c.trace.Current().Context(mailbox.WithCredential(c.srv.commands, c.credential))
 }
 
-// cacheOwner returns the part of cache keys that keeps the content that one credential has read from
-// the clients of another. It is 0 for local users.
-func (c *conn) cacheOwner() uint64 {
-	if keyed, ok := c.credential.(interface{ Key() uint64 }); ok {
-		return keyed.Key()
-	}
-	return c.account.mailboxes.owner()
-}
-
 // Revoked implements mailbox.CredentialHolder.
 func (c *conn) Revoked(why *mailbox.Error) {
 	bye := &byeError{code: imap.ResponseCodeUnavailable, text: why.Text, fault: true}

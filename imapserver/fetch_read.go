@@ -83,7 +83,7 @@ func (f *fetcher) eachRecent(uids imap.UIDSet, limit int64, do func(*mailstore.R
 
 // bodyKey returns the selected mailbox as a key of the bodyCache, without a UID.
 func (f *fetcher) bodyKey() bodyKey {
-	return bodyKey{box: f.session.box, uidValidity: f.session.view.UIDValidity(), owner: f.cacheOwner()}
+	return bodyKey{box: f.session.box, uidValidity: f.session.view.UIDValidity(), content: f.account.mailboxes.contentKey(f.conn)}
 }
 
 // openBody returns the bytes of a message.
@@ -97,7 +97,7 @@ func openBody(ctx context.Context, store mailstore.Store, box mailbox.ID, r *mai
 // A bodyCache keeps messages that clients have just read, because the other devices of a user read
 // the same new mail soon after.
 //
-// An entry cannot become outdated: a message never changes, and its UID is never reused. But the
+// An entry cannot become outdated: a message never changes, and its key is never reused. But the
 // cache knows neither the flags of a message, nor whether the message was expunged. The caller gets
 // both from the tracker.
 //
@@ -125,7 +125,7 @@ type bodyKey struct {
 	box         mailbox.ID
 	uidValidity uint32
 	uid         imap.UID
-	owner       uint64 // see conn.cacheOwner
+	content     uint64 // see mailboxAccess.contentKey
 }
 
 // A cachedBody is a message without its flags.

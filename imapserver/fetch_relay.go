@@ -47,9 +47,11 @@ func (f *fetcher) relay(from mailstore.Relay, uids, seen imap.UIDSet) (err error
 		wanted.AddNum(rows[i].UID)
 	}
 	f.relayCache = f.relayCacheSize(len(rows))
+	var key bodyKey
 	if f.relayCache > 0 {
-		f.srv.bodies.ahead.wait(f.ctx(), f.bodyKey(), wanted)
-		if done, err := f.relayCached(rows, wanted, seen); done {
+		key = f.bodyKey() // it may change while the messages are read
+		f.srv.bodies.ahead.wait(f.ctx(), key, wanted)
+		if done, err := f.relayCached(key, rows, wanted, seen); done {
 			return err
 		}
 	}
@@ -77,7 +79,7 @@ func (f *fetcher) relay(from mailstore.Relay, uids, seen imap.UIDSet) (err error
 	failure := answer.Close()
 	if err == nil && f.failed == nil && intact(failure) {
 		for _, body := range bodies {
-			f.srv.bodies.put(f.bodyKey(), body, f.relayCache)
+			f.srv.bodies.put(key, body, f.relayCache)
 		}
 	}
 	f.missed = f.missed || left > 0
@@ -174,9 +176,9 @@ func (f *fetcher) relayCacheSize(n int) int64 {
 
 // relayCached answers the FETCH for rows, which have the given uids, from the cache. If the cache
 // lacks a message, relayCached writes nothing and returns false.
-func (f *fetcher) relayCached(rows []tracker.FlagRow, uids, seen imap.UIDSet) (bool, error) {
+func (f *fetcher) relayCached(key bodyKey, rows []tracker.FlagRow, uids, seen imap.UIDSet) (bool, error) {
 	var room [bodiesAtOnce]*mailstore.Row
-	found, ok := f.srv.bodies.find(f.bodyKey(), uids, room[:0])
+	found, ok := f.srv.bodies.find(key, uids, room[:0])
 	for _, r := range found {
 		ok = ok && (r.Size > 0 || !f.items.Size)
 	}

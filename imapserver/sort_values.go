@@ -63,7 +63,8 @@ func (c *conn) keepSortValues(batches []*sorting.Batch) {
 
 func (c *conn) sortedMailbox() sorting.Mailbox {
 	id := c.session.box
-	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(id[:])^c.cacheOwner()) // each owner has own values
+	content := c.account.mailboxes.contentKey(c)
+	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(id[:])^content)
 	return sorting.Mailbox{ID: id, UIDValidity: c.session.view.UIDValidity()}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -36,6 +37,7 @@ type box struct {
 	isPublisher atomic.Bool                    // see Store.electPublisher
 	endIsKnown  atomic.Bool                    // its deletion, renaming or replacement needs no public event
 	lastHint    atomic.Pointer[mailbox.Change] // that the session itself has sent
+	generation  atomic.Uint64                  // see contentKey
 	held        bool                           // a subscriber has named it; guarded by Store.mu
 
 	mu      sync.Mutex
@@ -189,6 +191,7 @@ func (s *Store) learn(acc *session, name string, st *conn.StatusData) *box {
 	}
 	b := &box{Box: Box{ID: id, Account: acc.id}, trackedID: trackedID, account: acc, name: name, uidValidity: st.UIDValidity}
 	b.status.Store(st)
+	b.generation.Store(rand.Uint64())
 	if same != nil {
 		s.drop(same)
 	}

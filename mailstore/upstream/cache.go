@@ -1,7 +1,9 @@
 package upstream
 
 import (
+	"context"
 	"encoding/binary"
+	"math/rand/v2"
 	"sync"
 
 	"github.com/emersion/go-imap/v2"
@@ -37,10 +39,27 @@ type cache struct {
 type boxKey struct {
 	box         mailbox.ID
 	uidValidity uint32
-	owner       uint64 // see readTarget.owner
+	owner       uint64 // box.contentKey; for a listing, the key of the credential
 }
 
-// cacheKey returns the key of the mailbox for its session.
+// contentKey returns the number under which data of the mailbox's messages are cached. It differs in
+// each session.
+//
+// After a restore from a copy of its files, a server gives the UIDs of lost messages to new ones, and
+// may have the same UIDVALIDITY, UIDNEXT and mod-sequence as before. Only a client that stays in the
+// mailbox can notice that. So the number changes when a watcher starts, or a connection is lost.
+func (b *box) contentKey() uint64 { return b.generation.Load() + b.account.Lost() }
+
+// ContentKey returns the number under which the caller may cache data of a mailbox's messages.
+func (r remote) ContentKey(id mailbox.ID) uint64 {
+	b, err := r.store.box(r.context(context.Background()), id, "read messages")
+	if err != nil {
+		return rand.Uint64() // nothing is cached under it
+	}
+	return b.contentKey()
+}
+
+// cacheKey returns the key of the mailbox's listing for its session.
 func (b *box) cacheKey() boxKey {
 	return boxKey{box: b.ID, uidValidity: b.uidValidity, owner: b.account.Credential.Key()}
 }

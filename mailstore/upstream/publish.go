@@ -49,6 +49,7 @@ func (s *Store) adjustWatcher(b *box) {
 	case needed && w != nil:
 		w.setSelected(selected)
 	case needed:
+		b.generation.Store(rand.Uint64())
 		w = newMailboxWatcher(s, s.useAccountWatcher(b.account), b, b.source.newSyncer())
 		w.selected = selected
 		b.setWatcher(w)

@@ -15,7 +15,7 @@ import (
 // connections.
 type readTarget struct {
 	account connpool.Session
-	owner   uint64    // keeps the cached content of different passwords apart
+	owner   uint64    // see box.contentKey
 	want    pool.Want // read-only, so that \Seen does not change
 	// gone is called when the mailbox turns out to be deleted or replaced.
 	gone func(kind mailbox.EventKind)
@@ -29,7 +29,7 @@ func (s *Store) readTarget(ctx context.Context, id mailbox.ID) (readTarget, erro
 	}
 	return readTarget{
 		account: b.account.Session,
-		owner:   b.account.Credential.Key(),
+		owner:   b.contentKey(),
 		want:    b.want(true),
 		gone:    func(kind mailbox.EventKind) { s.gone(b, kind) },
 	}, nil

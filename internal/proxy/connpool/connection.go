@@ -81,6 +81,7 @@ func (c *connection) noteEnd(byServer bool) {
 		cr.account.server.broken.Add(1)
 		cr.account.server.limit.reset() // there is room again, and hang-ups during a restart show no limit
 		cr.accepted = time.Time{}       // it may have been a kick
+		cr.lost++
 	}
 	c.discard(false)
 	cr.account.step(scheduler.Ended{Conn: c.id, ByBackend: byServer})

@@ -31,10 +31,11 @@ type Credential struct {
 	holders  []mailbox.CredentialHolder
 	onEnd    func() // see Session.OnEnd; may be nil
 
-	masterRefused bool  // further connections use login.Auth instead of login.Pool
-	distrusted    bool  // the next login replaces all connections
-	reverifying   bool  // see reverify
-	lastFailure   error // of a dial
+	masterRefused bool   // further connections use login.Auth instead of login.Pool
+	distrusted    bool   // the next login replaces all connections
+	reverifying   bool   // see reverify
+	lastFailure   error  // of a dial
+	lost          uint64 // see Session.Lost
 
 	removed bool
 	revoked *mailbox.Error // for its clients; nil while it is valid

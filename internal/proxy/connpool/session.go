@@ -83,6 +83,15 @@ func (s Session) Clients() int {
 	return len(s.Credential.holders)
 }
 
+// Lost returns the number of the credential's connections that have broken, or that the server has
+// closed.
+func (s Session) Lost() uint64 {
+	a := s.Credential.account
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return s.Credential.lost
+}
+
 // OnPreemption makes the pool call f, on another goroutine, when a watcher must release l.
 func (s Session) OnPreemption(l *Lease, f func()) {
 	a := s.Credential.account

@@ -1,0 +1,71 @@
+package upstream_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestRestoredMailbox: after a restore, a new message has the UID of a lost one, and no number of the
+// server shows that. Clients get the new message, whether they have stayed or come back.
+func TestRestoredMailbox(t *testing.T) {
+	for _, hidden := range []string{"OBJECTID", "OBJECTID QRESYNC CONDSTORE SORT=DISPLAY"} {
+		for _, stays := range []bool{true, false} {
+			onSite(t, 1, nil, func(s *site) {
+				s.set(func() { s.hidden = hidden })
+				fill := func(subjects ...string) {
+					s.newOwner("secret") // at the same time, so with the same UIDVALIDITY
+					for _, subject := range subjects {
+						s.direct().ok(appendTo("INBOX", subject))
+					}
+				}
+				fill("middle", "after the restore")
+				restored := s.server
+				fill("middle", "was lost")
+				expect := func(c *siteClient, subject, order string) {
+					t.Helper()
+					c.ok("UID FETCH 2 ENVELOPE", subject)
+					c.ok("UID FETCH 2 BODY.PEEK[]", subject)
+					c.ok("UID SORT (SUBJECT) UTF-8 ALL", "* SORT "+order)
+					c.ok("UID SORT (DISPLAYFROM SUBJECT) UTF-8 ALL", "* SORT "+order)
+				}
+
+				c := s.client(0, "secret", "SELECT INBOX")
+				expect(c, "was lost", "1 2")
+				s.heard("")
+				expect(c, "was lost", "1 2")
+				if n := s.heard("UID"); n != 0 {
+					t.Errorf("without %s: %d commands for cached data, want 0", hidden, n)
+				}
+
+				if !stays {
+					c.ok("LOGOUT")
+				}
+				s.set(func() { s.server = restored })
+				s.kick()
+				elapse(5 * time.Second)
+				if !stays {
+					c = s.client(0, "secret", "SELECT INBOX")
+				}
+				expect(c, "after the restore", "2 1")
+			})
+		}
+	}
+}
+
+// TestCacheEndsWithSelection: a restore need not end connections that have another mailbox selected.
+func TestCacheEndsWithSelection(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		s.direct().ok(appendTo("INBOX", "first"))
+		c := s.client(0, "secret", "SELECT INBOX", "UID FETCH 1 ENVELOPE", "UNSELECT", "SELECT INBOX")
+		s.set(func() {
+			s.intercept = func(command string) string {
+				if !strings.Contains(command, "ENVELOPE") {
+					return ""
+				}
+				return "* 1 FETCH (UID 1 ENVELOPE (NIL \"other\" NIL NIL NIL NIL NIL NIL NIL NIL))\r\n$ OK done"
+			}
+		})
+		c.ok("UID FETCH 1 ENVELOPE", "other")
+	})
+}
