@@ -83,10 +83,13 @@ func (s *Server) connectOnce(ctx context.Context, at *attempt, auth conn.Auth) (
 	return c, nil
 }
 
-// awaitTurn applies the user's back-off and the limits of logins. Without an error, the caller must
+// awaitTurn applies the user's back-offs and the limits of logins. Without an error, the caller must
 // call release after the login.
 func (s *Server) awaitTurn(ctx context.Context, at *attempt) (release func(), err error) {
-	if err := s.backoffs.wait(ctx, at.account); err != nil {
+	if err := s.commandBackoffs.wait(ctx, at.account); err != nil {
+		return nil, err
+	}
+	if err := s.loginBackoffs.wait(ctx, at.account); err != nil {
 		return nil, err
 	}
 	if at.urgent() {
@@ -161,7 +164,7 @@ func (s *Server) dial(ctx context.Context, at *attempt, auth conn.Auth) (c *conn
 	if l.Fence != nil {
 		c.Fence(l.Fence.Held)
 	}
-	c.Refused = func(e *conn.StatusError) { s.backoffs.refused(name, e) }
+	c.Refused = func(e *conn.StatusError) { s.loginBackoffs.refused(name, e) } // until the first lease
 	c.Odd = func(response string) {
 		if due, _ := s.oddLines.Due(response); due {
 			s.o.Log.Warn().Str("user", name).Str("response", response).Msg("backend has sent an invalid response, which is ignored")

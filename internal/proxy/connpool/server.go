@@ -28,9 +28,12 @@ type Server struct {
 	o    Options
 	seed maphash.Seed // for Credential.Key
 
+	// A refused login delays only the user's dials, since anybody can cause it. A refused command
+	// delays the user's dials and commands.
+	loginBackoffs, commandBackoffs userBackoffs
+
 	slots    backgroundSlots
-	limiter  dialLimiter  // paces new connections, and knows whether the server is down
-	backoffs userBackoffs // of users for whom the server wants fewer requests
+	limiter  dialLimiter // paces new connections, and knows whether the server is down
 	limits   scheduler.Limits
 	limit    sharedLimit   // of the connections of all users
 	shedding *rate.Limiter // see shedRate
@@ -73,7 +76,8 @@ func New(o Options) *Server {
 		BackoffMax: cmp.Or(o.BackoffMax, scheduler.Slow),
 	}
 	s.limiter = dialLimiter{o: &s.o, background: make(chan struct{}, 1)}
-	s.backoffs = userBackoffs{o: &s.o, users: map[string]userBackoff{}}
+	s.loginBackoffs = userBackoffs{o: &s.o, users: map[string]userBackoff{}}
+	s.commandBackoffs = userBackoffs{o: &s.o, users: map[string]userBackoff{}}
 	return s
 }
 

@@ -271,7 +271,7 @@ func (t *Ticket) Await(ctx context.Context) (*Lease, error) {
 		err = t.err
 	}
 	if err == nil {
-		err = a.server.backoffs.wait(ctx, a.name)
+		err = a.server.commandBackoffs.wait(ctx, a.name)
 	}
 	if err != nil {
 		t.Cancel()
