@@ -29,6 +29,7 @@ type backend struct {
 	mute           *imaptest.Conn            // gets no answers
 	addresses      map[*imaptest.Conn]string // that ID has forwarded
 	banned         string                    // an address
+	broken         []string                  // users in whose logins the server hangs up
 	limitByAddress bool                      // most counts for each forwarded address
 	capacity       int                       // of the whole server; further clients wait for the greeting
 	whenFull       string                    // "": delay the greeting; "refuse": the login; "delay": the login, for 10 seconds
@@ -146,6 +147,10 @@ func (f *backend) hear(nc *imaptest.Conn, s string) {
 					tag = "*"
 				}
 				nc.Send(tag + " " + answer + "\r\n")
+				continue
+			}
+			if slices.ContainsFunc(f.broken, func(user string) bool { return strings.Contains(command, `"`+user+`"`) }) {
+				nc.HangUp()
 				continue
 			}
 			if f.capacity > 0 && len(f.open) > f.capacity && f.whenFull == "delay" {

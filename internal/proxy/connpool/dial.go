@@ -32,6 +32,7 @@ type attempt struct {
 	// hurry is nil if a client waits. Otherwise it is closed when one begins to.
 	hurry <-chan struct{}
 
+	greeted          time.Time // when the server has sent its latest greeting
 	greetedByDovecot bool
 }
 
@@ -80,6 +81,7 @@ func (s *Server) connectOnce(ctx context.Context, at *attempt, auth conn.Auth) (
 		return nil, unavailable(err)
 	}
 	s.opened.Add(1)
+	s.hangUps.reset()
 	return c, nil
 }
 
@@ -160,6 +162,7 @@ func (s *Server) dial(ctx context.Context, at *attempt, auth conn.Auth) (c *conn
 		return nil, false, err
 	}
 	s.limiter.noteGreeting()
+	at.greeted = time.Now()
 	at.greetedByDovecot = c.IsDovecot()
 	if l.Fence != nil {
 		c.Fence(l.Fence.Held)

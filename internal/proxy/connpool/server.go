@@ -35,7 +35,8 @@ type Server struct {
 	slots    backgroundSlots
 	limiter  dialLimiter // paces new connections, and knows whether the server is down
 	limits   scheduler.Limits
-	limit    sharedLimit   // of the connections of all users
+	limit    sharedLimit // of the connections of all users
+	hangUps  hangUpLog
 	shedding *rate.Limiter // see shedRate
 	lot      *park.Lot     // of the connections in IDLE
 
