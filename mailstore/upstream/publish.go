@@ -59,7 +59,7 @@ func (s *Store) adjustWatcher(b *box) {
 	case w != nil:
 		w.stop()
 		b.setWatcher(nil)
-		b.isCandidate.Store(false)
+		s.setCandidate(b, false)
 		b.isPublisher.Store(false)
 		s.election.Unwatch(b.ID)
 		s.electPublisher(b.ID)
@@ -104,7 +104,7 @@ func (s *Store) electPublisher(id mailbox.ID) {
 		w := b.currentWatcher()
 		stays := choice == nil && b.isCandidate.Load() // it will find the changes when it recovers
 		isCandidate := w != nil && (b == choice || stays)
-		b.isCandidate.Store(isCandidate)
+		s.setCandidate(b, isCandidate)
 		publishes := leads && isCandidate
 		published := b.isPublisher.Swap(publishes)
 		if publishes && !published {
@@ -113,15 +113,34 @@ func (s *Store) electPublisher(id mailbox.ID) {
 	}
 }
 
+// setCandidate says whether the changes of b stand for this node in the election. mu is held.
+func (s *Store) setCandidate(b *box, isCandidate bool) {
+	was := b.isCandidate.Swap(isCandidate)
+	if was && !isCandidate {
+		s.election.EndSubmitter(b.ID)
+	}
+}
+
 // publishChange implements host.
 func (s *Store) publishChange(b *box, c *mailbox.Change) {
 	e := mailbox.ChangeEvent(c)
 	public := b.isPublisher.Load()
 	onlyProgress := c.Prev == 0
-	if !onlyProgress && b.isCandidate.Load() {
-		public = s.election.Submit(e)
+	if !onlyProgress {
+		public = s.submit(b, e)
 	}
 	s.publishEvent(b, e, public)
+}
+
+// submit gives a change to the election, and reports whether the caller must publish it.
+func (s *Store) submit(b *box, e mailbox.Event) (publish bool) {
+	s.mu.Lock() // so that b does not become the candidate just before Keep
+	defer s.mu.Unlock()
+	if b.isCandidate.Load() {
+		return s.election.Submit(e)
+	}
+	s.election.Keep(e)
+	return false
 }
 
 // publishEnd publishes that a mailbox was deleted, renamed or replaced.

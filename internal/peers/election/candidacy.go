@@ -118,11 +118,18 @@ func (e *Election) leaveToRival(c *candidacy, watchedSince time.Time) {
 	for _, change := range c.held[:c.covered] {
 		if change.found.Before(watchedSince) {
 			e.publish(change.event)
-		} else if highestAdded(change.event) > c.publishedUID && len(c.unpublished) < maxHeld {
-			c.unpublished = append(c.unpublished, change.event)
+		} else {
+			c.keep(change.event)
 		}
 	}
 	c.held = append([]heldChange(nil), c.held[c.covered:]...)
+}
+
+// keep keeps an event that somebody else should publish, if it names new messages.
+func (c *candidacy) keep(event mailbox.Event) {
+	if highestAdded(event) > c.publishedUID && len(c.unpublished) < maxHeld {
+		c.unpublished = append(c.unpublished, event)
+	}
 }
 
 // highestAdded returns the highest UID that an event adds, or 0.
@@ -167,11 +174,15 @@ func (e *Election) setRole(c *candidacy, r role) {
 	}
 }
 
-func (e *Election) publishHeld(c *candidacy) {
+func (e *Election) publishKept(c *candidacy) {
 	for _, event := range c.unpublished {
 		e.publish(event)
 	}
 	c.unpublished = nil
+}
+
+func (e *Election) publishHeld(c *candidacy) {
+	e.publishKept(c)
 	for _, change := range c.held {
 		e.publish(change.event)
 	}

@@ -166,6 +166,27 @@ func (e *Election) Submit(event mailbox.Event) (publish bool) {
 	return false
 }
 
+// Keep takes a change that another watcher on this node has found than the one whose changes go to
+// Submit. Its new messages are published if that watcher, or the leader, ends before it finds them.
+func (e *Election) Keep(event mailbox.Event) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c := e.candidacies[event.Mailbox]
+	if c != nil {
+		c.keep(event)
+	}
+}
+
+// EndSubmitter says that the watcher whose changes went to Submit has ended, or is being replaced.
+func (e *Election) EndSubmitter(box mailbox.ID) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c := e.candidacies[box]
+	if c != nil && c.role == leader {
+		e.publishKept(c)
+	}
+}
+
 // Observe takes an event that any node has published.
 func (e *Election) Observe(event mailbox.Event) {
 	uid := highestAdded(event)
