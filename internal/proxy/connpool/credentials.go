@@ -126,6 +126,8 @@ func (cr *Credential) err() error {
 		return cr.account.errClosed()
 	case cr.revoked != nil:
 		return unavailable(cr.revoked)
+	case cr.removed:
+		return unavailable(ErrClosed)
 	}
 	return nil
 }
