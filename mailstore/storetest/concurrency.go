@@ -100,7 +100,12 @@ func testCancelled(f *fixture) {
 		})
 	}
 	wg.Wait()
-	f.add(inbox) // this waits for all earlier appends
+	if perhaps > 0 {
+		// Another server may store an abandoned message at any later time, so its mailbox has no final
+		// state to compare.
+		defer f.unwatch(inbox)
+	}
+	f.add(inbox) // in an own store, this waits for all earlier appends
 	if n := int(f.snapshot(inbox).Counts.Messages); n < sure+1 || n > sure+perhaps+2 {
 		f.Errorf("%d messages are stored; %d appends were acknowledged, and the outcome of %d is unknown", n, sure, perhaps)
 	}
