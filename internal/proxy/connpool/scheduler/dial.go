@@ -38,11 +38,11 @@ func (a *Account) dialObstacle(cr *credential, r *request) Obstacle {
 	if !cr.has((*conn).isOpen) {
 		return a.firstDialObstacle(cr, r)
 	}
-	atClientsLimit := cr.clients > 0 && !r.Fresh && a.counted(cr) >= cr.allowance()
+	atClientsLimit := cr.hadClients && !r.Fresh && a.counted(cr) >= cr.allowance()
 	switch {
 	case atClientsLimit:
 		return Busy
-	case cr.Expires && cr.clients > 0 && r.Demand != Extra:
+	case cr.Expires && cr.hadClients && r.Demand != Extra:
 		return Token
 	case cr.obstacle == Refused || !a.passed(cr.retryAt):
 		return cr.obstacle
@@ -94,7 +94,7 @@ func (a *Account) counted(cr *credential) int {
 // allowance returns the number of connections that the credential's clients would have without a
 // proxy.
 func (cr *credential) allowance() int {
-	n := cr.clients + cr.count(func(c *conn) bool { return c.state == leased && c.holder.Demand == Extra })
+	n := max(cr.clients, 1) + cr.count(func(c *conn) bool { return c.state == leased && c.holder.Demand == Extra })
 	for _, r := range cr.queue {
 		if r.Demand == Extra {
 			n++

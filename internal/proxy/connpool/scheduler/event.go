@@ -68,6 +68,7 @@ func (e Clients) apply(a *Account) {
 			cr.arriving--
 		}
 		cr.clients = e.Count
+		cr.hadClients = cr.hadClients || e.Count > 0
 	}
 }
 

@@ -78,6 +78,15 @@ func TestCommandDoesNotWaitForDial(t *testing.T) {
 	s.expect(Released{Conn: firstConn, Mailbox: "INBOX"}, Grant{Request: 2002, Conn: firstConn})
 }
 
+// The password may have been valid for one login only.
+func TestWorkOfDepartedClientOpensNoConnection(t *testing.T) {
+	s := newScript(t, Traits{}, 1)
+	s.expect(command(2001), Grant{Request: 2001, Conn: firstConn})
+	s.expect(command(2002))
+	s.expect(Clients{Credential: credentialID, Count: 0})
+	s.expect(Released{Conn: firstConn, Mailbox: "INBOX"}, Grant{Request: 2002, Conn: firstConn})
+}
+
 func TestTokenOpensNoFurtherConnection(t *testing.T) {
 	s := newScript(t, Traits{Expires: true}, 2)
 	s.expect(command(2001), Grant{Request: 2001, Conn: firstConn})

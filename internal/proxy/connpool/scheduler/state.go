@@ -105,6 +105,8 @@ type credential struct {
 	Traits
 	id      ID
 	clients int
+	// hadClients stays set after the last one has left, whose work may still be queued.
+	hadClients bool
 	// arriving counts the logins whose clients are not counted yet. Some never are.
 	arriving int
 	admitted time.Time // the last login
