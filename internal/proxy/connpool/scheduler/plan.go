@@ -9,10 +9,22 @@ import (
 // plan derives all actions from the state. It keeps nothing of an earlier plan, so no fault can
 // outlast its cause.
 func (a *Account) plan() {
+	// An action can change the situation of a request that was considered before it.
+	for a.planOnce() {
+	}
+	for _, cr := range a.credentials {
+		if cr.mustEnd() {
+			a.emit(Revoke{cr.id})
+		}
+	}
+}
+
+// planOnce considers each request and connection, and reports whether it has emitted an action.
+func (a *Account) planOnce() bool {
+	before := len(a.actions)
 	a.countConnections()
 	for _, cr := range a.credentials {
-		if cr.obstacle == Refused && cr.verified && len(cr.conns) == 0 {
-			a.emit(Revoke{cr.id})
+		if cr.mustEnd() {
 			continue
 		}
 		a.closeReplaced(cr)
@@ -20,6 +32,12 @@ func (a *Account) plan() {
 		a.keepLoggedIn(cr)
 		a.tendUnused(cr)
 	}
+	return len(a.actions) > before
+}
+
+// mustEnd reports whether the backend has refused the credential after closing its connections.
+func (cr *credential) mustEnd() bool {
+	return cr.obstacle == Refused && cr.verified && len(cr.conns) == 0
 }
 
 func (a *Account) countConnections() {
