@@ -20,6 +20,12 @@ type client struct {
 	credential mailbox.Credential
 	ctx        context.Context
 	ended      atomic.Bool
+	// released makes run use Account.Run, which package pool has released. imapd uses a Session.
+	released bool
+}
+
+func (c *client) session() connpool.Session {
+	return connpool.Session{Credential: c.credential.(*connpool.Credential)}
 }
 
 func (c *client) Revoked(*mailbox.Error) { c.ended.Store(true) }
@@ -44,7 +50,11 @@ func logInAs(t *testing.T, s *connpool.Server, name string, l connpool.Login) *c
 
 // run runs a command, and returns the password with which its connection has logged in.
 func (c *client) run(w connpool.Want) (password string, err error) {
-	err = c.account.Run(c.ctx, w, true, func(c *conn.Conn) error { return c.Do(context.Background(), &conn.Raw{Command: "CHECK"}) })
+	run := c.session().Run
+	if c.released {
+		run = c.account.Run
+	}
+	err = run(c.ctx, w, true, func(c *conn.Conn) error { return c.Do(context.Background(), &conn.Raw{Command: "CHECK"}) })
 	if answer, ok := errors.AsType[*conn.StatusError](err); ok && answer.Code == "CANNOT" {
 		return answer.Text, nil
 	}
@@ -91,6 +101,10 @@ func TestOwnConnectionsOnly(t *testing.T) {
 		bubble(t, func(o *connpool.Options) { o.MaxConnections = most }, func(t *testing.T, f *backend, s *connpool.Server) {
 			f.set(func() { f.others = []string{"reader"} })
 			reader, owner := logIn(t, s, password("reader")), logIn(t, s, secret)
+			reader.expect("reader")
+			owner.expect("secret")
+
+			reader.released, owner.released = true, true
 			for _, w := range []connpool.Want{{}, {Fresh: true}, {Watch: true}, {Credential: owner.credential.(*connpool.Credential)}} {
 				reader.expectOn(w, "reader")
 				owner.expectOn(w, "secret")
@@ -108,6 +122,7 @@ func TestOwnConnectionsOnly(t *testing.T) {
 func TestCredentialOfAnotherAccount(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, _ *backend, s *connpool.Server) {
 		ada, bob := logIn(t, s, secret), logInAs(t, s, "bob", secret)
+		ada.released, bob.released = true, true
 		if _, err := ada.account.Get(bob.ctx, connpool.Want{}); mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("error %v", err)
 		}

@@ -47,7 +47,7 @@ func TestDiscard(t *testing.T) {
 func TestDiscardKeepsClients(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, _ *backend, s *connpool.Server) {
 		c := logIn(t, s, secret)
-		connpool.Session{Credential: c.account.CredentialOf(secret)}.Discard()
+		c.session().Discard()
 		c.mustRun()
 	})
 }
