@@ -14,8 +14,8 @@ import (
 )
 
 // envelopes returns a server whose messages have their UIDs as subjects.
-func envelopes() *fakeServer {
-	return &fakeServer{answer: func(command string) string {
+func envelopes() *scriptedServer {
+	return messageServer(func(command string) string {
 		set, ok := strings.CutPrefix(command, "UID FETCH ")
 		if !ok {
 			return ""
@@ -45,7 +45,7 @@ func envelopes() *fakeServer {
 			}
 		}
 		return say + "$ OK\n"
-	}}
+	})
 }
 
 // TestCachedMessagesAreNotAskedFor checks that the server is asked only for messages and items that

@@ -15,7 +15,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// replying returns a function for oddServer and fakeServer. A command gets the answer whose key is
+// replying returns a function for oddServer and messageServer. A command gets the answer whose key is
 // its longest beginning, followed by OK unless the answer has a "$".
 func replying(answers map[string]string) func(string) string {
 	return func(command string) string {
@@ -56,13 +56,13 @@ func TestUnreadableMessage(t *testing.T) {
 		"refused":         {items: "BODY[2]", sent: "FLAGS ()", end: "$ NO it cannot be converted\n", kind: mailbox.Unavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &fakeServer{answer: replying(map[string]string{
+			s := messageServer(replying(map[string]string{
 				"UID FETCH":                           "* 1 FETCH (UID 1 " + c.sent + ")\n" + c.end,
 				"UID SEARCH":                          "* SEARCH 1\n",
 				"UID FETCH 1 (UID BODY.PEEK[HEADER])": "* 1 FETCH (UID 1 BODY[HEADER] {48}\n" + header + ")\n",
 				"UID FETCH 1 (UID BODY.PEEK[])":       "* 1 FETCH (BODY[] {49}\n" + header + "x UID 1)\n",
 				"UID FETCH 1 (UID BODY.PEEK[1])":      "* 1 FETCH (UID 1 BODY[1] \"x\")\n",
-			})}
+			}))
 			got, err := s.read(t).fetch(uidSet(1, 2), c.items)
 			if !strings.EqualFold(strings.TrimPrefix(strings.Join(got, ";"), "1 "), c.want) || mailbox.KindOf(err) != c.kind || (err == nil) != (c.kind == 0) {
 				t.Errorf("got %q, %v; want %s", got, err, c.want)
@@ -73,10 +73,10 @@ func TestUnreadableMessage(t *testing.T) {
 
 // TestRepairKeepsOrder checks that messages wait for the repair of an earlier one.
 func TestRepairKeepsOrder(t *testing.T) {
-	s := &fakeServer{answer: replying(map[string]string{
+	s := messageServer(replying(map[string]string{
 		"UID FETCH":  "* 1 FETCH (UID 1 BODY[TEXT] \"a\")\n* 2 FETCH (UID 2 BODY[TEXT] NIL)\n* 3 FETCH (UID 3 BODY[TEXT] {1}\nc)\n",
 		"UID SEARCH": "* SEARCH 2 3\n",
-	})}
+	}))
 	got, err := s.read(t).fetch(uidSet(1, 3), "BODY[TEXT]")
 	sameLines(t, fmt.Sprint("error ", err), got, []string{`1 BODY[TEXT]="a"`, "2 BODY[TEXT]=NIL", `3 BODY[TEXT]="c"`})
 }

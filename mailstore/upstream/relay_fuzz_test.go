@@ -26,12 +26,14 @@ func FuzzRelay(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, told string) {
-		s := &fakeServer{answer: func(command string) string {
+		var s *scriptedServer
+		s = messageServer(func(command string) string {
 			if strings.HasPrefix(command, "UID FETCH") {
-				return "\x01" + told + "$ OK done\n\x00"
+				s.speaker.Send(told) // as it is
+				return "$ OK done\n\x00"
 			}
 			return ""
-		}}
+		})
 		r := s.read(t)
 		a := r.Fetch(t.Context(), inbox, uidSet(1, 3), parseItems(t, what))
 		messages, whole := map[imap.UID]bool{}, true

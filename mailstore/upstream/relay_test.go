@@ -215,12 +215,12 @@ func TestRelayAnswers(t *testing.T) {
 			if !strings.ContainsAny(told, "$\x00") {
 				told += "$ OK done\n"
 			}
-			s := &fakeServer{answer: func(command string) string {
+			s := messageServer(func(command string) string {
 				if strings.HasPrefix(command, "UID FETCH") {
 					return told
 				}
 				return ""
-			}}
+			})
 			r := s.read(t)
 			got, err := r.fetch(uidSet(1, 3), c.items)
 			sameLines(t, "items", got, c.want)
@@ -249,7 +249,7 @@ func TestRelayFindsTheMailbox(t *testing.T) {
 		"unavailable": {"$ NO busy\n", mailbox.Unavailable, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &fakeServer{answer: func(command string) string {
+			s := messageServer(func(command string) string {
 				switch {
 				case strings.HasPrefix(command, "EXAMINE"):
 					return c.examine
@@ -257,7 +257,7 @@ func TestRelayFindsTheMailbox(t *testing.T) {
 					return "$ BAD nothing is selected\n"
 				}
 				return message + "$ OK\n"
-			}}
+			})
 			r := s.read(t)
 			got, err := r.fetch(uidSet(1, 3), "RFC822.SIZE")
 			sameLines(t, "items", got, nil)
@@ -267,12 +267,12 @@ func TestRelayFindsTheMailbox(t *testing.T) {
 		})
 	}
 	t.Run("replaced during FETCH", func(t *testing.T) {
-		s := &fakeServer{answer: func(command string) string {
+		s := messageServer(func(command string) string {
 			if strings.HasPrefix(command, "UID FETCH") {
 				return message + "* OK [UIDVALIDITY 8] restored\n* 2 FETCH (UID 2 RFC822.SIZE 6)\n$ OK\n"
 			}
 			return ""
-		}}
+		})
 		r := s.read(t)
 		got, err := r.fetch(uidSet(1, 3), "RFC822.SIZE")
 		sameLines(t, "items", got, []string{"1 RFC822.SIZE=5"})
@@ -286,14 +286,14 @@ func TestRelayFindsTheMailbox(t *testing.T) {
 // message may have arrived after the last EXAMINE on the connection, the relay must select the
 // mailbox again. A dead connection must be replaced.
 func TestRelayUsesConnectionsAgain(t *testing.T) {
-	s := &fakeServer{answer: func(command string) string {
+	s := messageServer(func(command string) string {
 		uid, ok := strings.CutPrefix(command, "UID FETCH ")
 		if !ok {
 			return ""
 		}
 		uid, _, _ = strings.Cut(uid, " ")
 		return "* 1 FETCH (UID " + uid + " BODY[] \"x\")\n$ OK\n"
-	}}
+	})
 	r := s.read(t)
 	for _, step := range []struct {
 		uid  imap.UID
@@ -309,15 +309,15 @@ func TestRelayUsesConnectionsAgain(t *testing.T) {
 	s.cut()
 	got, err := r.fetch(uidSet(5, 5), "BODY[]")
 	sameLines(t, "items", got, []string{`5 BODY[]="x"`})
-	if err != nil || len(s.conns) != 2 {
-		t.Errorf("%v, %d connections", err, len(s.conns))
+	if err != nil || s.dials != 2 {
+		t.Errorf("%v, %d connections", err, s.dials)
 	}
 }
 
 // TestRelayCutsSets checks that no command is too long for servers, and no message is requested
 // twice.
 func TestRelayCutsSets(t *testing.T) {
-	s := &fakeServer{answer: func(command string) string {
+	s := messageServer(func(command string) string {
 		say := ""
 		if set, ok := strings.CutPrefix(command, "UID FETCH "); ok {
 			set, _, _ = strings.Cut(set, " ")
@@ -327,7 +327,7 @@ func TestRelayCutsSets(t *testing.T) {
 			say += "$ OK\n"
 		}
 		return say
-	}}
+	})
 	r := s.read(t)
 	var uids imap.UIDSet
 	var want []string
@@ -355,7 +355,7 @@ func TestRelayIsLeft(t *testing.T) {
 		size  int64
 		conns int
 	}{{100_000, 1}, {5 << 30, 2}} {
-		s := &fakeServer{answer: func(command string) string {
+		s := messageServer(func(command string) string {
 			switch {
 			case !strings.HasPrefix(command, "UID FETCH"):
 				return ""
@@ -363,7 +363,7 @@ func TestRelayIsLeft(t *testing.T) {
 				return "* 1 FETCH (UID 1 BODY[] \"x\")\n$ OK\n"
 			}
 			return fmt.Sprintf("* 5 FETCH (UID 5 BODY[] {%d}\n%s)\n$ OK\n", c.size, strings.Repeat("x", 100_000))
-		}}
+		})
 		r := s.read(t)
 		a := r.Fetch(t.Context(), inbox, uidSet(5, 9), parseItems(t, "BODY[]"))
 		if a.Next() != 5 {
@@ -375,8 +375,8 @@ func TestRelayIsLeft(t *testing.T) {
 		a.Close()
 		got, err := r.fetch(uidSet(1, 1), "BODY[]")
 		sameLines(t, "items", got, []string{`1 BODY[]="x"`})
-		if err != nil || len(s.conns) != c.conns {
-			t.Errorf("%v, %d connections", err, len(s.conns))
+		if err != nil || s.dials != c.conns {
+			t.Errorf("%v, %d connections", err, s.dials)
 		}
 	}
 }
@@ -427,12 +427,12 @@ func TestRelayHoldsNothing(t *testing.T) {
 // MaxConnections do not read their answers.
 func TestSlowReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &fakeServer{answer: func(command string) string {
+		s := messageServer(func(command string) string {
 			if strings.HasPrefix(command, "UID FETCH") {
 				return "* 1 FETCH (UID 1 BODY[] {2}\nab)\n$ OK\n"
 			}
 			return ""
-		}}
+		})
 		r := s.read(t)
 		p, err := r.find(t.Context(), inbox)
 		if err != nil {

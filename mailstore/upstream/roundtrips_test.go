@@ -1,25 +1,15 @@
 package upstream_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/imapserver/imaptest"
-	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // roundTrip is the time that a message takes to the distant server and back.
@@ -86,41 +76,6 @@ func TestRoundTrips(t *testing.T) {
 			t.Errorf("%.40q takes %v round trips, want %d", step.command, trips[i], step.trips)
 		}
 	}
-}
-
-// A login verifies credentials.
-type login func(context.Context, netip.Addr, auth.Credentials) (mailbox.User, error)
-
-func (login) Mechanisms() []string { return nil }
-
-func (f login) LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
-	return f(ctx, remote, c)
-}
-
-// serve starts an IMAP server without sockets.
-func serve(t *testing.T, store mailstore.Store, bus *eventbus.Bus, verify login) *imaptest.Listener {
-	trackers := tracker.New(tracker.Options{Store: store, Bus: bus, Log: zerolog.Nop()})
-	server, err := imapserver.New(imapserver.Options{Store: store, Trackers: trackers, Auth: verify, Log: zerolog.Nop(), Settings: imapserver.DefaultSettings()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ln, done := imaptest.NewListener(), make(chan error, 1)
-	go func() {
-		done <- server.Serve(context.Background(), ln, imapserver.ListenerOptions{PlaintextAuth: imapserver.PlaintextAlways})
-	}()
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		if err := errors.Join(server.Shutdown(ctx), <-done); err != nil {
-			t.Error(err)
-		}
-		trackers.Close()
-		if err := store.Close(); err != nil {
-			t.Error(err)
-		}
-		bus.Close(context.Background())
-	})
-	return ln
 }
 
 // delay sends the output of one connection to the other one, after half a round trip.

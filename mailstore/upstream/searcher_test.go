@@ -14,12 +14,12 @@ import (
 // searchOn searches on a server that sends answer, with "$" for the tag.
 func searchOn(t *testing.T, uids imap.UIDSet, key wire.SearchKey, answer string) (found string, asked []string, err error) {
 	t.Helper()
-	s := &fakeServer{answer: func(command string) string {
+	s := messageServer(func(command string) string {
 		if strings.HasPrefix(command, "UID SEARCH") {
 			return answer
 		}
 		return ""
-	}}
+	})
 	r := s.read(t)
 	search := searcher{find: r.find}
 	set, err := search.Search(t.Context(), inbox, uids, key)
@@ -80,12 +80,12 @@ func TestSearchCutsSets(t *testing.T) {
 
 // TestSearchOfAnotherMailbox checks that results of a replaced mailbox are not used.
 func TestSearchOfAnotherMailbox(t *testing.T) {
-	s := &fakeServer{answer: func(command string) string {
+	s := messageServer(func(command string) string {
 		if strings.HasPrefix(command, "EXAMINE") {
 			return "* OK [UIDVALIDITY 8] valid\n$ OK\n"
 		}
 		return "* SEARCH 2\n$ OK\n"
-	}}
+	})
 	r := s.read(t)
 	found, err := (&searcher{find: r.find}).Search(t.Context(), inbox, uidSet(1, 9), wire.SearchSize{Size: 9})
 	if mailbox.KindOf(err) != mailbox.Expunged || found != nil || fmt.Sprint(r.gone) != fmt.Sprint([]mailbox.EventKind{mailbox.EventUIDValidityChanged}) {

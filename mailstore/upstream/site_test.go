@@ -25,6 +25,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
+	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
 )
 
 // A site has nodes in front of a distant server with the user ada. Time is fake.
@@ -99,7 +100,8 @@ func (s *site) newOwner(password string) {
 	if _, err := store.AddUser(s.Context(), mailbox.User{Name: "ada"}, nil); err != nil {
 		s.Fatal(err)
 	}
-	ln := serve(s.T, store, bus, func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
+	ln := imaptest.NewListener()
+	upstreamtest.Serve(s.T, ln, upstreamtest.Server{Store: store, Bus: bus, Verify: func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if c.Password != "toor" && !slices.Contains(s.passwords, c.Password) {
@@ -107,7 +109,7 @@ func (s *site) newOwner(password string) {
 			return mailbox.User{}, auth.ErrCredentials
 		}
 		return store.User(ctx, "ada")
-	})
+	}})
 	s.set(func() { s.server, s.passwords = ln, []string{password} })
 }
 
@@ -240,13 +242,15 @@ func (n *siteNode) start(change func(*upstream.ServerOptions)) {
 	}
 	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Receive, Listen: n.listen, Peers: n, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
 	n.site.set(func() { n.store = store })
-	n.ln = serve(n.site.T, routed.New(routed.None{}, store), n.bus, func(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
+	verify := func(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
 		u, err := store.Verify(ctx, remote, c.User, upstream.Credentials{User: c.User, Password: c.Password})
 		if errors.Is(err, upstream.ErrCredentials) {
 			err = auth.ErrCredentials
 		}
 		return u, err
-	})
+	}
+	n.ln = imaptest.NewListener()
+	upstreamtest.Serve(n.site.T, n.ln, upstreamtest.Server{Store: routed.New(routed.None{}, store), Bus: n.bus, Verify: verify})
 }
 
 // publish passes events to the other nodes later than a request would arrive.

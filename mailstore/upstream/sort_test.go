@@ -13,13 +13,13 @@ import (
 )
 
 // sortingRelay returns a relay to a server that gives this answer to SORT, with "$" for the tag.
-func sortingRelay(t *testing.T, told string, caps ...imap.Cap) (*relay, *fakeServer) {
-	s := &fakeServer{answer: func(command string) string {
+func sortingRelay(t *testing.T, told string, caps ...imap.Cap) (*relay, *scriptedServer) {
+	s := messageServer(func(command string) string {
 		if strings.HasPrefix(command, "UID SORT") {
 			return told
 		}
 		return ""
-	}}
+	})
 	r := &relay{find: s.read(t).find, cache: newCache(1 << 20), caps: imap.CapSet{}}
 	for _, c := range caps {
 		r.caps[c] = struct{}{}

@@ -5,7 +5,6 @@ package upstreamtest
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -22,17 +21,13 @@ import (
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/memory"
-	"github.com/starling-mail/starling/tracker"
 )
 
 const (
 	user     = "ada"
 	password = "secret"
-	// stopTimeout is the time limit for stopping a server.
-	stopTimeout = 30 * time.Second
 )
 
 // Starling starts Starling in this process and returns its address, for plain connections and
@@ -47,7 +42,6 @@ func StarlingFor(t testing.TB, users ...string) (addr string) {
 	t.Helper()
 	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
 	store := memory.New(memory.Options{}).Open(memory.Node{Publish: bus.Publish})
-	trackers := tracker.New(tracker.Options{Store: store, Bus: bus, Log: zerolog.Nop()})
 	for _, name := range users {
 		if _, err := store.AddUser(t.Context(), mailbox.User{Name: name}, nil); err != nil {
 			t.Fatal(err)
@@ -61,48 +55,24 @@ func StarlingFor(t testing.TB, users ...string) (addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, err := imapserver.New(imapserver.Options{
-		Store:    store,
-		Trackers: trackers,
-		Auth:     everybody{store},
-		Log:      zerolog.Nop(),
-		TLS:      &tls.Config{Certificates: []tls.Certificate{cert}},
-		Settings: imapserver.DefaultSettings(),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	done := make(chan error, 1)
-	go func() {
-		done <- server.Serve(context.Background(), ln, imapserver.ListenerOptions{PlaintextAuth: imapserver.PlaintextAlways})
-	}()
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
-		defer cancel()
-		if err := errors.Join(server.Shutdown(ctx), <-done); err != nil {
-			t.Error(err)
+	verify := func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
+		if c.Password != password {
+			return mailbox.User{}, &mailbox.Error{Kind: mailbox.NoPerm, Op: "login"}
 		}
-		trackers.Close()
-		bus.Close(context.Background())
-		store.Close()
+		return store.User(ctx, c.User)
+	}
+	Serve(t, ln, Server{
+		Store:  store,
+		Bus:    bus,
+		Verify: verify,
+		SASL:   auth.Mechanisms(),
+		TLS:    &tls.Config{Certificates: []tls.Certificate{cert}},
 	})
 	return ln.Addr().String()
-}
-
-// everybody accepts any user with the password.
-type everybody struct{ store *memory.Store }
-
-func (everybody) Mechanisms() []string { return auth.Mechanisms() }
-
-func (e everybody) LoginAs(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
-	if c.Password != password {
-		return mailbox.User{}, &mailbox.Error{Kind: mailbox.NoPerm, Op: "login"}
-	}
-	return e.store.User(ctx, c.User)
 }
 
 // Dovecot starts Dovecot with configuration c and the test user. In IDLE it reports changes within
