@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -21,20 +20,32 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
+	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
 )
 
-// pollInterval is far above all other latencies, so that a poll cannot pass for IDLE.
-const pollInterval = 30 * time.Second
+const (
+	// pollInterval is far above all other latencies, so that a poll cannot pass for IDLE.
+	pollInterval = 30 * time.Second
+	// hop is the time that a message takes from one node to another.
+	hop = time.Millisecond
+	// failureDetection is the time after which the others no longer count a killed node as a member.
+	failureDetection = 3 * time.Second
+	backendName      = "backend"
+)
 
 // A cluster is a set of nodes in front of one backend.
 type cluster struct {
-	nodes []*node
+	t       *testing.T
+	backend *backend
 
 	mu      sync.Mutex
-	stores  map[string]*upstream.Store // by the names of the nodes that have started
-	paused  *node                      // it neither sends nor receives until resumes
+	nodes   []*node       // only the run changes it; an element is nil while its node is away
+	changed chan struct{} // closed when nodes changes
+	paused  *node         // it neither sends nor receives until resumes
 	resumes time.Time
+	losing  bool // no events pass between nodes
 	traffic traffic
+	webhook []mailbox.Event // those that a webhook would get
 }
 
 // traffic counts the messages between nodes.
@@ -43,37 +54,81 @@ type traffic struct {
 	events   int // once for each node that would get them in interest mode
 }
 
-// A node implements watch.Peers.
+// A node is one process. It implements watch.Peers.
 type node struct {
 	cluster  *cluster
 	name     string
 	bus      *eventbus.Bus
 	listener *imaptest.Listener
-	interest map[mailbox.AccountID]int // numbers of listeners; cluster.mu guards it
+	stop     func()
+
+	// cluster.mu guards these fields.
+	store    *upstream.Store           // nil while it starts
+	killed   bool                      // nothing that it does has an effect on others
+	interest map[mailbox.AccountID]int // numbers of listeners
 }
 
 func newCluster(t *testing.T, b *backend) *cluster {
-	c := &cluster{stores: map[string]*upstream.Store{}}
-	for i := range b.scenario.nodes {
-		bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
-		n := &node{cluster: c, name: fmt.Sprint("node", i), bus: bus, interest: map[mailbox.AccountID]int{}}
-		c.nodes = append(c.nodes, n)
+	c := &cluster{t: t, backend: b, nodes: make([]*node, b.scenario.nodes), changed: make(chan struct{})}
+	for i := range c.nodes {
+		c.nodes[i] = c.newNode(i)
 	}
 	for _, n := range c.nodes {
-		n.start(t, b)
+		n.start()
 	}
 	return c
 }
 
-func (n *node) start(t *testing.T, b *backend) {
+func (c *cluster) newNode(index int) *node {
+	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
+	return &node{cluster: c, name: fmt.Sprint("node", index), bus: bus, interest: map[mailbox.AccountID]int{}}
+}
+
+// locked runs f under the cluster's lock.
+func (c *cluster) locked(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f()
+}
+
+// setMember adds a node, or removes it if n is nil, and tells the others.
+func (c *cluster) setMember(index int, n *node) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.nodes[index] = n
+	close(c.changed)
+	c.changed = make(chan struct{})
+}
+
+// join starts a node that was away.
+func (c *cluster) join(index int) {
+	n := c.newNode(index)
+	n.start()
+	c.setMember(index, n)
+}
+
+// leave stops a node cleanly.
+func (c *cluster) leave(index int) {
+	c.nodes[index].stop()
+	c.setMember(index, nil)
+}
+
+// kill ends a node without a word to the others. The caller removes it after failureDetection.
+func (c *cluster) kill(index int) {
+	n := c.nodes[index]
+	c.locked(func() { n.killed = true })
+	n.stop()
+}
+
+func (n *node) start() {
 	server := upstream.ServerOptions{
-		Name: "backend",
+		Name: backendName,
 		Options: pool.DefaultOptions(&conn.Dialer{
 			Addr:     "mail.example.org:143",
 			Security: conn.Plain,
 			Limits:   conn.DefaultLimits(),
 			Timeouts: conn.DefaultTimeouts(),
-			Connect:  b.dial,
+			Connect:  n.cluster.backend.dial,
 		}),
 		Serves: func(string) bool { return true },
 	}
@@ -81,16 +136,14 @@ func (n *node) start(t *testing.T, b *backend) {
 	store := upstream.Open(upstream.StoreOptions{
 		Servers: []upstream.ServerOptions{server},
 		Publish: n.publish,
-		Hints:   n.publish,
+		Hints:   n.broadcast,
 		Here:    n.bus.Deliver,
 		Listen:  n.listen,
 		Peers:   n,
 		Log:     zerolog.Nop(),
 	})
-	n.cluster.mu.Lock()
-	n.cluster.stores[n.name] = store
-	n.cluster.mu.Unlock()
-	n.listener = serve(t, routed.New(routed.None{}, store), n.bus, func(ctx context.Context, c auth.Credentials) (mailbox.User, error) {
+	n.cluster.locked(func() { n.store = store })
+	verify := func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
 		shown := upstream.Credentials{User: c.User, Password: c.Password}
 		if strings.HasPrefix(c.Password, tokenPrefix) {
 			shown = upstream.Credentials{User: c.User, Token: c.Password, Mechanism: "XOAUTH2"}
@@ -100,33 +153,68 @@ func (n *node) start(t *testing.T, b *backend) {
 			err = auth.ErrCredentials
 		}
 		return user, err
-	})
+	}
+	n.listener = imaptest.NewListener()
+	n.stop = upstreamtest.Serve(n.cluster.t, n.listener, upstreamtest.Server{Store: routed.New(routed.None{}, store), Bus: n.bus, Verify: verify})
+}
+
+// mailboxID returns the ID of the mailbox that the node's latest client of a user has selected.
+func (n *node) mailboxID(user, name string) mailbox.ID {
+	remote := n.store.Traits(upstream.AccountID(backendName, user)).Remote
+	if remote == nil {
+		return mailbox.ID{}
+	}
+	info, _ := remote.Known(name, false)
+	return info.ID
 }
 
 // pause cuts a node off from the others for a while.
 func (c *cluster) pause(n *node, d time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.paused, c.resumes = n, time.Now().Add(d)
+	c.locked(func() { c.paused, c.resumes = n, time.Now().Add(d) })
 }
 
-// delay returns the time that a message takes between two nodes.
-func (c *cluster) delay(from, to string) time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.paused != nil && (c.paused.name == from || c.paused.name == to) {
-		return max(time.Until(c.resumes), time.Millisecond)
-	}
-	return time.Millisecond
-}
-
-func (n *node) publish(events []mailbox.Event) {
-	n.bus.Publish(events)
-	for _, other := range n.cluster.nodes {
-		if other != n {
-			other.countEvents(events)
-			time.AfterFunc(n.cluster.delay(n.name, other.name), func() { other.bus.Receive(events) })
+// loseEvents drops all events between nodes until the returned function is called. Then each node
+// learns of the loss, as it does from a gap in a stream.
+func (c *cluster) loseEvents() (end func()) {
+	c.locked(func() { c.losing = true })
+	return func() {
+		c.locked(func() { c.losing = false })
+		for _, n := range c.nodes {
+			n.bus.Lost()
 		}
+	}
+}
+
+// delay returns the time that a message takes between two nodes. mu is held.
+func (c *cluster) delay(from, to *node) time.Duration {
+	if c.paused == from || c.paused == to {
+		return max(time.Until(c.resumes), hop)
+	}
+	return hop
+}
+
+// publish gives events to the webhook and to all nodes.
+func (n *node) publish(events []mailbox.Event) {
+	c := n.cluster
+	c.locked(func() {
+		if !n.killed {
+			c.webhook = append(c.webhook, events...)
+		}
+	})
+	n.broadcast(events)
+}
+
+func (n *node) broadcast(events []mailbox.Event) {
+	n.bus.Publish(events)
+	c := n.cluster
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if n.killed || c.losing {
+		return
+	}
+	for _, other := range n.others() {
+		other.countEvents(events)
+		time.AfterFunc(c.delay(n, other), func() { other.bus.Receive(events) })
 	}
 }
 
@@ -137,23 +225,15 @@ func (n *node) listen(account mailbox.AccountID, handle func([]mailbox.Event), l
 		return nil
 	}
 	registration := n.bus.Listen(listener, eventbus.AccountKey(account))
-	n.addInterest(account, 1)
+	n.cluster.locked(func() { n.interest[account]++ })
 	return func() {
 		registration.Close()
-		n.addInterest(account, -1)
+		n.cluster.locked(func() { n.interest[account]-- })
 	}
 }
 
-func (n *node) addInterest(account mailbox.AccountID, listeners int) {
-	n.cluster.mu.Lock()
-	defer n.cluster.mu.Unlock()
-	n.interest[account] += listeners
-}
-
-// countEvents counts the events of another node that n would get in interest mode.
+// countEvents counts the events of another node that n would get in interest mode. cluster.mu is held.
 func (n *node) countEvents(events []mailbox.Event) {
-	n.cluster.mu.Lock()
-	defer n.cluster.mu.Unlock()
 	for _, e := range events {
 		if e.Kind != mailbox.EventChanged || n.interest[e.Account] > 0 {
 			n.cluster.traffic.events++
@@ -170,30 +250,54 @@ func (c *cluster) takeTraffic() traffic {
 	return taken
 }
 
-func (n *node) Self() string             { return n.name }
-func (n *node) Changed() <-chan struct{} { return nil }
+// others returns the other members. cluster.mu is held.
+func (n *node) others() (others []*node) {
+	for _, other := range n.cluster.nodes {
+		if other != nil && other.name != n.name {
+			others = append(others, other)
+		}
+	}
+	return others
+}
+
+func (n *node) Self() string { return n.name }
+
+func (n *node) Changed() <-chan struct{} {
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
+	return n.cluster.changed
+}
 
 func (n *node) Others() (names []string) {
-	for _, other := range n.cluster.nodes {
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
+	for _, other := range n.others() {
 		names = append(names, other.name)
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return name == n.name })
+	return names
 }
 
 func (n *node) Ask(ctx context.Context, to string, request []byte) ([]byte, error) {
-	n.cluster.mu.Lock()
-	n.cluster.traffic.requests++
-	n.cluster.mu.Unlock()
+	var store *upstream.Store
+	var delay time.Duration
+	n.cluster.locked(func() {
+		n.cluster.traffic.requests++
+		for _, other := range n.others() {
+			if other.name == to {
+				store, delay = other.store, n.cluster.delay(n, other)
+			}
+			if other.name == to && (other.killed || n.killed) {
+				delay = time.Hour
+			}
+		}
+	})
+	if store == nil {
+		return nil, errors.New("the node is not running")
+	}
 	select {
-	case <-after(n.cluster.delay(n.name, to)):
+	case <-after(delay):
+		return store.Answer(ctx, n.name, request)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	n.cluster.mu.Lock()
-	store := n.cluster.stores[to]
-	n.cluster.mu.Unlock()
-	if store == nil {
-		return nil, errors.New("the node has not started")
-	}
-	return store.Answer(ctx, n.name, request)
 }

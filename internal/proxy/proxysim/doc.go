@@ -1,9 +1,16 @@
 // Package proxysim has only tests: a seeded simulation of the proxy, in fake time.
 //
-// Each seed makes a scenario of clients, commands and faults. The scenario runs twice: with the
+// Each seed makes a scenario of users, clients, commands and faults. The scenario runs twice: with the
 // clients connected to the backend, and with one to five nodes in between. The nodes have the real
-// IMAP server, store, pool and watchers. The second run must give the clients the same answers, at
-// most a stated time later, and must not cost the backend more logins.
+// IMAP server, store, pool, watchers and election. In the second run,
+//
+//   - clients must get the same answers, at most a few round trips later (oracle_test.go);
+//   - a change made through any node must reach all clients within a few round trips, however late
+//     the backend reports it;
+//   - webhooks must get each change once (webhooks_test.go);
+//   - the backend must not get more logins.
+//
+// testdata/commands.txt lists the commands that the backend gets for each command of a client.
 //
 //	go test ./internal/proxy/proxysim -first 1 -seeds 10000
 package proxysim

@@ -17,12 +17,21 @@ const (
 	oneTime                    // for one login
 )
 
-// A secret is a password or token for the name ada.
+// A secret is a password or token.
 type secret struct {
 	kind secretKind
 	text string
-	// owner selects the mail. The second owner has got the name later, and has the same UIDVALIDITY.
-	owner int
+	user string
+	// formerOwner selects the mail of an earlier owner of the name, which has the same UIDVALIDITY.
+	formerOwner bool
+}
+
+// account returns the name of the secret's mail on the backend's server.
+func (s secret) account() string {
+	if s.formerOwner {
+		return "former-" + s.user
+	}
+	return s.user
 }
 
 // A profile describes one client.
@@ -32,40 +41,85 @@ type profile struct {
 	mailbox string
 }
 
+// A place is a mailbox of one account.
+type place struct {
+	account string
+	mailbox string
+}
+
+func (p profile) place() place { return place{p.secret.account(), p.mailbox} }
+
+// A sessionKey identifies the clients that may share connections.
+type sessionKey struct {
+	secret string
+	node   int
+}
+
+func (p profile) session() sessionKey { return sessionKey{p.secret.text, p.node} }
+
 // A stepKind is something that a client, the backend or a node does.
 type stepKind string
 
+// Steps of clients.
 const (
 	connect      stepKind = "connect"
 	logOut       stepKind = "log out"
-	deliver      stepKind = "deliver"
 	read         stepKind = "read"
 	setFlag      stepKind = "set flag"
 	expunge      stepKind = "expunge"
-	wait         stepKind = "wait"
-	expire       stepKind = "expire"
-	refuseIdle   stepKind = "refuse one IDLE"
-	refuseStatus stepKind = "refuse one STATUS"
-	restart      stepKind = "restart"
-	pauseNode    stepKind = "pause node"
+	upload       stepKind = "upload"
+	shortSearch  stepKind = "short search"
+	series       stepKind = "series of commands"
 	slowSearch   stepKind = "slow search"
 	slowDownload stepKind = "slow download"
+)
+
+// Changes in a client's mailbox that no client makes.
+const (
+	deliver          stepKind = "deliver"
+	deliverByNode    stepKind = "deliver through a node"
+	flagAtBackend    stepKind = "set flag at the backend"
+	expungeAtBackend stepKind = "expunge at the backend"
+)
+
+// Faults, and the passing of time.
+const (
+	wait          stepKind = "wait"
+	expire        stepKind = "expire"
+	wrongPassword stepKind = "wrong password"
+	brokenAccount stepKind = "logins of a broken account"
+	refuseIdle    stepKind = "refuse one IDLE"
+	refuseStatus  stepKind = "refuse one STATUS"
+	restart       stepKind = "restart"
+	pauseNode     stepKind = "pause node"
+	loseEvents    stepKind = "lose events"
+	stopNode      stepKind = "stop node"
+	killNode      stepKind = "kill node"
 )
 
 // A step concerns one client. Steps for a client that is not connected are left out.
 type step struct {
 	kind   stepKind
 	client int
-	// during has the steps that others take while a search, a download or a pause lasts.
+	// other is the client whose mailbox gets an upload, or whose node takes a delivery.
+	other int
+	// during has the steps that happen while a command or a fault lasts.
 	during []step
+	pause  time.Duration // before the next step
 }
 
 // A scenario is the input of both runs.
 type scenario struct {
-	nodes      int
-	hidden     []string // capabilities that the backend lacks
-	loginDelay time.Duration
-	// limit is the backend's limit of connections from the nodes; 0: none. It does not apply to
+	nodes  int
+	hidden []string // capabilities that the backend lacks
+	// dovecot makes the backend greet like Dovecot, whose IDLE a node trusts from the start.
+	dovecot   bool
+	roundTrip time.Duration // to the backend
+	// reportDelay is the time that the backend takes to report a change in IDLE.
+	reportDelay time.Duration
+	loginDelay  time.Duration
+	refusal     string // of a wrong password
+	// limit is the backend's limit of a user's connections from the nodes; 0: none. It does not apply to
 	// direct clients, since each has its own address.
 	limit   int
 	clients []profile
@@ -74,24 +128,33 @@ type scenario struct {
 
 var mailboxes = []string{"INBOX", "Lists", "Work"}
 
+// withoutExtensions has the capabilities that a backend like Courier lacks.
+const withoutExtensions = "QRESYNC CONDSTORE NOTIFY LIST-STATUS UNSELECT"
+
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
 func newScenario(seed uint64) *scenario {
 	r := rand.New(rand.NewPCG(seed, 0))
 	s := &scenario{
-		nodes:      pick(r, 1, 1, 2, 2, 3, 5),
-		loginDelay: pick(r, 0, 0, 5*time.Second),
+		nodes:   pick(r, 1, 1, 2, 2, 3, 5),
+		hidden:  strings.Fields(pick(r, "", "", "NOTIFY", "QRESYNC", withoutExtensions, "IDLE NOTIFY")),
+		dovecot: pick(r, true, false),
+		// A node uses other commands for a near, an ordinary and a distant backend.
+		roundTrip:   pick(r, time.Millisecond, 10*time.Millisecond, 30*time.Millisecond),
+		reportDelay: pick(r, 0, 500*time.Millisecond, 5*time.Second),
+		loginDelay:  pick(r, 0, 0, 5*time.Second),
+		refusal: pick(r,
+			"NO [AUTHENTICATIONFAILED] Authentication failed.",
+			"NO [AUTHENTICATIONFAILED] Login rate limit exceeded",
+			"NO [UNAVAILABLE] Temporary authentication failure."),
 	}
-	s.hidden = strings.Fields(pick(r, "", "", "NOTIFY", "QRESYNC", "QRESYNC CONDSTORE NOTIFY LIST-STATUS UNSELECT", "IDLE NOTIFY"))
 	limited := r.IntN(4) == 0
 	s.addClients(r, limited)
 	if limited {
-		s.limit = len(s.sessions()) + r.IntN(2)
+		s.limit = s.mostSessionsOfUser() + r.IntN(2)
 	}
-	for client := range s.clients {
-		s.steps = append(s.steps, step{kind: connect, client: client})
-	}
-	for range 16 {
+	s.connectAll()
+	for range 20 {
 		s.steps = append(s.steps, s.randomStep(r))
 	}
 	return s
@@ -103,7 +166,12 @@ func (s *scenario) addClients(r *rand.Rand, limited bool) {
 		if limited {
 			kind = password // the others need a connection for each client
 		}
-		own := secret{kind: kind, text: fmt.Sprint("secret", device), owner: pick(r, 0, 0, 0, 1)}
+		own := secret{
+			kind:        kind,
+			text:        fmt.Sprint("secret", device),
+			user:        pick(r, "ada", "ada", "ada", "bob"),
+			formerOwner: r.IntN(6) == 0,
+		}
 		if kind == token {
 			own.text = tokenPrefix + own.text
 		}
@@ -119,28 +187,41 @@ func (s *scenario) addClients(r *rand.Rand, limited bool) {
 	}
 }
 
+// connectAll adds the steps in which all clients connect.
+func (s *scenario) connectAll() {
+	for client := range s.clients {
+		s.steps = append(s.steps, step{kind: connect, client: client})
+	}
+}
+
 func (s *scenario) randomStep(r *rand.Rand) step {
-	anyClient := func() int { return r.IntN(len(s.clients)) }
-	kind := pick(r, deliver, deliver, deliver, read, read, setFlag, setFlag, expunge, wait, expire, connect, logOut,
-		refuseIdle, refuseStatus, restart, pauseNode, slowSearch, slowDownload)
-	st := step{kind: kind, client: anyClient()}
-	switch kind {
-	case slowSearch, slowDownload:
-		st.during = []step{{kind: read, client: anyClient()}, {kind: deliver, client: anyClient()}}
+	anyOf := func(kinds ...stepKind) step {
+		return step{kind: pick(r, kinds...), client: r.IntN(len(s.clients)), other: r.IntN(len(s.clients))}
+	}
+	st := pick(r,
+		anyOf(read, connect, logOut, wait),
+		anyOf(deliver, deliver, deliverByNode, flagAtBackend, expungeAtBackend),
+		anyOf(setFlag, setFlag, expunge, upload),
+		anyOf(shortSearch, shortSearch, series, slowSearch, slowDownload),
+		anyOf(expire, wrongPassword, brokenAccount, refuseIdle, refuseStatus, restart, pauseNode, loseEvents, stopNode, killNode))
+	st.pause = pick(r, 0, 50*time.Millisecond, time.Second)
+	switch st.kind {
+	case shortSearch, series:
+		change := anyOf(deliver, flagAtBackend, expungeAtBackend)
+		change.client = st.client
+		st.during = []step{change}
+	case slowSearch, slowDownload, wrongPassword, brokenAccount:
+		st.during = []step{anyOf(read), anyOf(deliver)}
 	case pauseNode:
-		st.during = []step{{kind: logOut, client: anyClient()}}
-		st.during = append(st.during, step{kind: connect, client: st.during[0].client})
+		leaves := anyOf(logOut)
+		st.during = []step{leaves, {kind: connect, client: leaves.client}, anyOf(deliver, setFlag)}
+	case loseEvents:
+		st.during = []step{anyOf(setFlag, expunge, upload, deliverByNode)}
+	case stopNode, killNode:
+		st.during = []step{anyOf(deliver), anyOf(setFlag, upload)}
 	}
 	return st
 }
-
-// A sessionKey identifies the clients that may share connections.
-type sessionKey struct {
-	secret string
-	node   int
-}
-
-func (p profile) session() sessionKey { return sessionKey{p.secret.text, p.node} }
 
 // sessions returns the number of clients of each session.
 func (s *scenario) sessions() map[sessionKey]int {
@@ -151,9 +232,24 @@ func (s *scenario) sessions() map[sessionKey]int {
 	return counts
 }
 
+// mostSessionsOfUser returns the lowest limit of connections that lets all clients work.
+func (s *scenario) mostSessionsOfUser() int {
+	counted := map[sessionKey]bool{}
+	counts := map[string]int{}
+	most := 0
+	for _, p := range s.clients {
+		if !counted[p.session()] {
+			counted[p.session()] = true
+			counts[p.secret.user]++
+			most = max(most, counts[p.secret.user])
+		}
+	}
+	return most
+}
+
 func (s *scenario) lacks(capability string) bool { return slices.Contains(s.hidden, capability) }
 
 func (s *scenario) String() string {
-	return fmt.Sprintf("%d nodes, without %v, logins take %v, limit %d\nclients: %v\nsteps: %v",
-		s.nodes, s.hidden, s.loginDelay, s.limit, s.clients, s.steps)
+	return fmt.Sprintf("%d nodes, without %v, Dovecot %t, round trip %v, reports take %v, logins take %v, limit %d\nclients: %v\nsteps: %v",
+		s.nodes, s.hidden, s.dovecot, s.roundTrip, s.reportDelay, s.loginDelay, s.limit, s.clients, s.steps)
 }

@@ -12,8 +12,8 @@ import (
 func TestTrafficOfLargeCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { elapse(2 * slowness) }) // until the gates have ended
-		ada := secret{kind: password, text: "secret1"}
-		b := newBackend(t, &scenario{nodes: 100, clients: []profile{{secret: ada}}})
+		ada := secret{kind: password, text: "secret1", user: "ada"}
+		b := newBackend(t, &scenario{nodes: 100, roundTrip: 10 * time.Millisecond, clients: []profile{{secret: ada}}})
 		c := newCluster(t, b)
 
 		costs := func(what string, most traffic, action func()) {
@@ -33,7 +33,7 @@ func TestTrafficOfLargeCluster(t *testing.T) {
 		}
 		writer, phone, laptop := newClient(), newClient(), newClient()
 		b.server.Offer(writer.Conn)
-		run(writer, "LOGIN "+ownerName(0)+" any")
+		run(writer, "LOGIN ada any")
 
 		costs("no clients", traffic{}, func() {})
 		costs("logins", traffic{}, func() {
@@ -46,7 +46,7 @@ func TestTrafficOfLargeCluster(t *testing.T) {
 		costs("second SELECT", traffic{requests: 2, events: 1}, func() { run(laptop, "SELECT INBOX") })
 		costs("delivery", traffic{requests: 1, events: 3}, func() {
 			run(writer, "APPEND INBOX {13+}\r\nSubject: hi\r\n")
-			c.stores["node2"].Hint("ada")
+			c.nodes[2].store.Hint("ada")
 		})
 		costs("STORE", traffic{requests: 1, events: 2}, func() {
 			run(phone, "NOOP")
