@@ -1,16 +1,15 @@
 package clustertest
 
 import (
-	"bytes"
-	"encoding/json"
 	"flag"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/starling-mail/starling/internal/testsupport/faults"
 )
 
 var plant = flag.Bool("plant", false, "run the simulation with each of the planted faults (TestPlantedFaults)")
@@ -29,7 +28,7 @@ func TestPlantedFaults(t *testing.T) {
 	}
 	for _, path := range patches {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".patch"), func(t *testing.T) {
-			overlay := planted(t, path)
+			overlay := faults.Overlay(t, root, path)
 			if !*plant {
 				return
 			}
@@ -49,49 +48,4 @@ func TestPlantedFaults(t *testing.T) {
 			t.Logf("found by seed %d, the %dth", seed, seed-*first+1)
 		})
 	}
-}
-
-// planted applies a patch to copies of the patched files. It returns a build overlay that replaces
-// the files by their copies.
-func planted(t *testing.T, path string) (overlay string) {
-	t.Helper()
-	patch, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	replace := make(map[string]string)
-	for _, m := range regexp.MustCompile(`(?m)^\+\+\+ b/(.+)$`).FindAllSubmatch(patch, -1) {
-		name := string(m[1])
-		original, err := filepath.Abs(filepath.Join(root, name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		text, err := os.ReadFile(original)
-		if err != nil {
-			t.Fatal(err)
-		}
-		copied := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(copied), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(copied, text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		replace[original] = copied
-	}
-	cmd := exec.Command("git", "apply")
-	cmd.Dir, cmd.Stdin = dir, bytes.NewReader(patch)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s does not apply any more: %v\n%s", path, err, out)
-	}
-	b, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		t.Fatal(err)
-	}
-	overlay = filepath.Join(dir, "overlay.json")
-	if err := os.WriteFile(overlay, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return overlay
 }

@@ -128,7 +128,7 @@ var layers = map[string][]string{
 	"message/messagetest":             {},
 	"mailstore/postgres/pgtest":       {"e2e"},                                                                             // a server
 	"blob/s3/s3test":                  {"e2e"},                                                                             // a server
-	"mailstore/upstream/upstreamtest": {"mailbox", "eventbus", "auth", "mailstore/memory", "tracker", "imapserver", "e2e"}, // backends for tests
+	"mailstore/upstream/upstreamtest": {"mailbox", "eventbus", "auth", "mailstore", "mailstore/memory", "tracker", "imapserver", "e2e"}, // backends for tests
 	"mailstore/storetest":             {"mailbox", "mailstore", "message", "imapserver/wire"},
 	"mailstore/memory":                {"mailbox", "mailstore", "message", "blob", "mailstore/incoming"},
 
