@@ -26,6 +26,8 @@ type Search struct {
 	ModSeq mailbox.ModSeq
 	// basic is set if the command goes without ESEARCH, which the server lacks or has refused.
 	basic bool
+	// retried is set if the server has refused the command with ESEARCH.
+	retried bool
 	// below, if not 0, limits the search to lower UIDs, because the others were searched before.
 	below imap.UID
 }
@@ -34,7 +36,7 @@ func (*Search) name() string { return "UID SEARCH" }
 
 func (s *Search) write(w *writer) {
 	w.raw("UID SEARCH ")
-	s.basic = s.basic || !w.c.caps.Has(imap.CapESearch)
+	s.basic = s.basic || !w.c.usesESearch()
 	if !s.basic {
 		if s.Lowest {
 			w.raw("RETURN (MIN) ")
@@ -122,7 +124,16 @@ func (s *Search) esearch(r *reader) {
 	}
 }
 
-func (s *Search) ended(*Conn) { s.UIDs = uidset.Merge(s.UIDs) }
+func (s *Search) ended(c *Conn) {
+	s.UIDs = uidset.Merge(s.UIDs)
+	if s.retried && s.Err == nil { // so it was not the key that the server has refused
+		c.dialer.esearchFails.Store(true)
+	}
+}
+
+func (c *Conn) usesESearch() bool {
+	return c.caps.Has(imap.CapESearch) && !c.dialer.esearchFails.Load()
+}
 
 // Sort is UID SORT (RFC 5256 §3) of a set of messages.
 type Sort struct {

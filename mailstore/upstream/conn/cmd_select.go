@@ -36,7 +36,7 @@ type Select struct {
 
 	// Vanished and Changed are the changes requested by the field Since. They are valid only if
 	// UIDValidity is still Since.UIDValidity. Truncated is set if they are incomplete, because
-	// there were too many.
+	// there were too many, or because some may belong to the mailbox that was selected before.
 	Vanished  imap.UIDSet
 	Changed   []Row
 	Truncated bool
@@ -131,9 +131,12 @@ func (s *Select) data(_ *Conn, kind string, r *reader) bool {
 func (s *Select) code(c *Conn, code imap.ResponseCode, arg *reader) bool {
 	switch code {
 	case "CLOSED":
-		// Earlier responses belong to the previously selected mailbox (RFC 7162 §3.2.11).
+		// Earlier responses belong to the previously selected mailbox (RFC 7162 §3.2.11). But Stalwart
+		// sends the changes of the new one first.
 		s.Exists, s.counted = 0, false
-		s.Vanished, s.Changed, s.Truncated = nil, nil, false
+		if c.selected.Name != s.Mailbox && len(s.Changed)+len(s.Vanished) > 0 {
+			s.Vanished, s.Changed, s.Truncated = nil, nil, true
+		}
 	case "UIDVALIDITY":
 		s.UIDValidity, s.folded = arg.uidValidity()
 	case "UIDNEXT":

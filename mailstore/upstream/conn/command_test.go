@@ -82,7 +82,6 @@ func TestSelect(t *testing.T) {
 	s := conn.Select{Mailbox: "Entwürfe", Since: &conn.Since{UIDValidity: 7, ModSeq: 90, Known: uids(1, 4, 9, 9)}}
 	c := dial(t, "QRESYNC", step{"ENABLE QRESYNC", "* ENABLED QRESYNC\n$ OK on\n"},
 		step{`SELECT "Entw&APw-rfe" (QRESYNC (7 90 1:4,9))`, `* 99 EXISTS
-* VANISHED (EARLIER) 41
 * OK [CLOSED] the other one
 * FLAGS (\Seen $Junk)
 * OK [PERMANENTFLAGS (\Seen \*)] these
@@ -110,6 +109,46 @@ $ OK [READ-ONLY] done
 	want.Code, want.Text = "READ-ONLY", "done"
 	same(t, "select", s, want)
 	same(t, "selected", c.Selected(), conn.Selected{Name: "Entwürfe", UIDValidity: 7})
+}
+
+// TestRev2WithoutItsExtensions: Exchange Online announces IMAP4rev2, but lacks ESEARCH.
+func TestRev2WithoutItsExtensions(t *testing.T) {
+	c := dial(t, "IMAP4rev2 MOVE UIDPLUS", step{"UID SEARCH ALL", "* SEARCH 1\n$ OK\n"})
+	do(t, c, &conn.Search{Key: wire.SearchAnd{}})
+}
+
+// TestRefusedESearchIsRemembered: after one BAD, searches go without RETURN at once.
+func TestRefusedESearchIsRemembered(t *testing.T) {
+	plain := step{"UID SEARCH ALL", "* SEARCH 1\n$ OK\n"}
+	c := dial(t, "ESEARCH", step{`SELECT "a"`, "* 1 EXISTS\n* OK [UIDVALIDITY 7] valid\n$ OK\n"},
+		step{"UID SEARCH RETURN (ALL) ALL", "$ BAD Command Argument Error. 11\n"}, plain, plain)
+	do(t, c, &conn.Select{Mailbox: "a"})
+	do(t, c, &conn.Search{Key: wire.SearchAnd{}})
+	do(t, c, &conn.Search{Key: wire.SearchAnd{}})
+}
+
+// TestChangesBeforeClosed: Stalwart sends the changes of a mailbox before CLOSED. They count if that
+// mailbox was already selected. Otherwise they may be those of the previous mailbox.
+func TestChangesBeforeClosed(t *testing.T) {
+	const answer = `* VANISHED (EARLIER) 4
+* 1 FETCH (UID 9 FLAGS () MODSEQ (95))
+* OK [CLOSED] closed
+* 1 EXISTS
+* OK [UIDVALIDITY 7] valid
+* OK [HIGHESTMODSEQ 98] highest
+$ OK done
+`
+	for previous, count := range map[string]bool{"a": true, "other": false} {
+		c := dial(t, "ENABLE QRESYNC", step{"ENABLE QRESYNC", "* ENABLED QRESYNC\n$ OK\n"},
+			step{`SELECT "` + previous + `"`, "* 2 EXISTS\n* OK [UIDVALIDITY 7] valid\n$ OK\n"},
+			step{`SELECT "a" (QRESYNC (7 90))`, answer})
+		do(t, c, &conn.Enable{Caps: []imap.Cap{imap.CapQResync}}, &conn.Select{Mailbox: previous})
+		s := conn.Select{Mailbox: "a", Since: &conn.Since{UIDValidity: 7, ModSeq: 90}}
+		do(t, c, &s)
+		if (len(s.Changed) == 1) != count || s.Vanished.Contains(4) != count || s.Truncated == count {
+			t.Errorf("after %q: %+v", previous, s)
+		}
+	}
 }
 
 // TestUpdatesDuringSelect checks that changes made during SELECT are passed to Updates. The server

@@ -306,7 +306,7 @@ func (c *Conn) ambiguous(cmd Command) bool {
 		_, ok := cmd.(*Search)
 		return ok
 	}
-	if !isSearch(cmd) || c.caps.Has(imap.CapESearch) {
+	if !isSearch(cmd) || c.usesESearch() {
 		return false
 	}
 	return slices.ContainsFunc(c.pending, func(p *pending) bool { return !p.done && isSearch(p.cmd) })

@@ -69,6 +69,8 @@ type Dialer struct {
 	failures failures
 	// plainWorks and plainFails record earlier logins by AUTHENTICATE PLAIN, see Conn.passwordLogin.
 	plainWorks, plainFails atomic.Bool
+	// esearchFails means that the server announces ESEARCH, but has refused it.
+	esearchFails atomic.Bool
 }
 
 // To returns a Dialer with the same options for another server.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -90,11 +91,23 @@ func refusesSyntax(e *StatusError) bool {
 
 var unsupported = regexp.MustCompile(`(?i)not (supported|implemented)|unsupported|mechanism`)
 
+// claimsRev2 reports whether a server announces IMAP4rev2 beside IMAP4rev1, but not the extensions
+// that are part of it. Without ENABLE IMAP4rev2 it need not have them, and Exchange does not.
+func claimsRev2(caps imap.CapSet) bool {
+	announced := func(c imap.Cap) bool {
+		_, ok := caps[c]
+		return ok
+	}
+	parts := []imap.Cap{imap.CapESearch, imap.CapListExtended, imap.CapListStatus, imap.CapMove, imap.CapUIDPlus, imap.CapUnselect}
+	lacking := slices.ContainsFunc(parts, func(c imap.Cap) bool { return !announced(c) })
+	return announced(imap.CapIMAP4rev1) && announced(imap.CapIMAP4rev2) && lacking
+}
+
 // retriesBasic reports whether a refused command is sent again without its extensions, and removes
 // them. Servers offer extensions that they do not have.
 func (c *Conn) retriesBasic(p *pending, e *StatusError) (retries bool) {
 	if !refusesSyntax(e) {
-		return false
+		return retriesWithoutSize(p, e)
 	}
 	// Later commands run before the second attempt, so they must not depend on this one or change
 	// its result.
@@ -119,10 +132,23 @@ func (c *Conn) retriesBasic(p *pending, e *StatusError) (retries bool) {
 	case *Search:
 		retries = last && !cmd.basic && c.selected.Name != ""
 		if retries {
-			cmd.basic = true
+			cmd.basic, cmd.retried = true, true
 		}
 	}
 	return retries
+}
+
+// retriesWithoutSize is retriesBasic for a STATUS that has failed. One unreadable message makes
+// Dovecot refuse SIZE, and nothing else.
+func retriesWithoutSize(p *pending, e *StatusError) (retries bool) {
+	cmd, ok := p.cmd.(*Status)
+	verdict := VerdictOf(e)
+	explained := verdict.Kind == mailbox.NonExistent || verdict.Kind == mailbox.NoPerm || verdict.Reason == refusal.Throttled
+	if !ok || explained || cmd.Items&StatusSize == 0 || cmd.Items == StatusSize {
+		return false
+	}
+	cmd.Items &^= StatusSize
+	return true
 }
 
 // passwordLogin logs in by AUTHENTICATE PLAIN, or by LOGIN if the server refuses this mechanism

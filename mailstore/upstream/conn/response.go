@@ -402,6 +402,9 @@ func (c *Conn) setCaps(r *reader) {
 	if r.err != nil || c.capsKnown && !caps.Has(imap.CapIMAP4rev1) && !caps.Has(imap.CapIMAP4rev2) {
 		return
 	}
+	if claimsRev2(caps) {
+		delete(caps, imap.CapIMAP4rev2)
+	}
 	c.caps = c.dialer.capSets.share(caps)
 	c.capsKnown = true
 	c.setMessageLimit()
