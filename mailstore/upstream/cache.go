@@ -39,7 +39,7 @@ type cache struct {
 type boxKey struct {
 	box         mailbox.ID
 	uidValidity uint32
-	owner       uint64 // box.contentKey; for a listing, the key of the credential
+	owner       uint64 // box.contentKey; 0 for a listing
 }
 
 // contentKey returns the number under which data of the mailbox's messages are cached. It differs in
@@ -59,10 +59,8 @@ func (r remote) ContentKey(id mailbox.ID) uint64 {
 	return b.contentKey()
 }
 
-// cacheKey returns the key of the mailbox's listing for its session.
-func (b *box) cacheKey() boxKey {
-	return boxKey{box: b.ID, uidValidity: b.uidValidity, owner: b.account.Credential.Key()}
-}
+// cacheKey returns the key of the mailbox's listing.
+func (b *box) cacheKey() boxKey { return boxKey{box: b.ID, uidValidity: b.uidValidity} }
 
 // A cacheKey names a page of messages, an order or a baseline.
 type cacheKey struct {

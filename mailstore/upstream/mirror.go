@@ -45,10 +45,14 @@ type mirror struct {
 	mu       sync.Mutex
 	messages messageList
 	modseq   mailbox.ModSeq // of the last commit; 0: the mailbox was not listed yet
-	gone     []imap.UID     // expunged since the last commit
-	next     imap.UID       // messages.next at the last commit
-	log      []logEntry     // the last changes, up to modseq
-	ranges   int            // number of ranges in log
+	// floor is the lowest UID of the first listing. Yahoo and Gmail may show only the newest messages of a
+	// large mailbox, so older ones appear after expunges. They would change the clients' numbers, so
+	// the mirror hides them, as the server does until the next SELECT.
+	floor  imap.UID
+	gone   []imap.UID // expunged since the last commit
+	next   imap.UID   // messages.next at the last commit
+	log    []logEntry // the last changes, up to modseq
+	ranges int        // number of ranges in log
 }
 
 // A logEntry has the data of an earlier Change that the mirror's current state does not show.
@@ -135,6 +139,10 @@ func (m *mirror) replace(s *messageList) error {
 				m.expunged(m.messages.blocks[b].entries[i].uid)
 			}
 			if b == len(m.messages.blocks) || m.messages.blocks[b].entries[i].uid != e.uid {
+				if e.uid < m.floor && s.n >= largeMailbox {
+					e.flagSet &^= changed
+					continue
+				}
 				if e.uid < m.messages.next {
 					m.gone = m.gone[:gone]
 					return ErrBackwards
@@ -157,6 +165,9 @@ func (m *mirror) replace(s *messageList) error {
 	}
 	for ; b < len(m.messages.blocks); b, i = m.messages.after(b, i) {
 		m.expunged(m.messages.blocks[b].entries[i].uid)
+	}
+	if m.modseq == 0 && s.n > 0 {
+		m.floor = s.blocks[0].entries[0].uid
 	}
 	s.next = max(s.next, m.messages.next)
 	m.messages = *s
@@ -252,8 +263,27 @@ func (m *mirror) change(since mailbox.ModSeq) *mailbox.Change {
 	}
 }
 
-// counts returns the mailbox's counts. Sizes are not known.
+// counts returns the counts of the messages that clients see.
 func (m *mirror) counts() mailbox.Counts {
+	c := m.serverCounts()
+	for e := range m.messages.all(0) {
+		if e.uid >= m.floor {
+			break
+		}
+		flags := m.messages.flags.list[e.flagSet&^changed].System
+		c.Messages--
+		if flags&mailbox.Seen == 0 {
+			c.Unseen--
+		}
+		if flags&mailbox.Deleted != 0 {
+			c.Deleted--
+		}
+	}
+	return c
+}
+
+// serverCounts returns the counts of all messages. Sizes are not known.
+func (m *mirror) serverCounts() mailbox.Counts {
 	return mailbox.Counts{
 		Messages: m.messages.n,
 		Unseen:   m.messages.n - m.messages.flags.count(mailbox.Seen),
@@ -311,7 +341,7 @@ func (m *mirror) snapshot() *mailstore.Snapshot {
 		Keywords: m.messages.flags.keywords(),
 		Floor:    m.modseq - mailbox.ModSeq(len(m.log)),
 	}
-	for e := range m.messages.all(0) {
+	for e := range m.messages.all(m.floor) {
 		uidset.Add(&s.UIDs, e.uid)
 		if s.FirstUnseen == 0 && m.messages.flags.list[e.flagSet&^changed].System&mailbox.Seen == 0 {
 			s.FirstUnseen = e.uid
@@ -329,6 +359,9 @@ func (m *mirror) page(uids imap.UIDSet, limit int, p *mailstore.Page) {
 	p.ModSeq, p.More = m.modseq, false
 	limit += len(p.Rows)
 	for e := range m.messages.within(uids...) {
+		if e.uid < m.floor {
+			continue
+		}
 		if len(p.Rows) == limit {
 			p.More = true
 			return

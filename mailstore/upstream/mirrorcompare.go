@@ -32,8 +32,11 @@ type baseline struct {
 	messages []listedMessage // without the bit changed
 	flags    []mailbox.Flags // by listedMessage.flagSet
 	next     imap.UID
-	modseq   mailbox.ModSeq // see mirrorSyncer.listedModSeq
-	fetched  time.Time      // see mirrorSyncer.fetchedAll
+	// credential is the key of the one that has made the listing. Another may have other mail under the
+	// same name.
+	credential uint64
+	modseq     mailbox.ModSeq // see mirrorSyncer.listedModSeq
+	fetched    time.Time      // see mirrorSyncer.fetchedAll
 }
 
 // size returns the approximate memory of b in octets. b may be nil.
@@ -115,11 +118,12 @@ func (f *mirrorSyncer) baseline() *baseline {
 		return nil
 	}
 	b := &baseline{
-		messages: make([]listedMessage, 0, m.messages.n),
-		flags:    slices.Clone(m.messages.flags.list),
-		next:     m.messages.next,
-		modseq:   f.listedModSeq,
-		fetched:  f.fetchedAll,
+		messages:   make([]listedMessage, 0, m.messages.n),
+		flags:      slices.Clone(m.messages.flags.list),
+		next:       m.messages.next,
+		credential: f.box.account.Credential.Key(),
+		modseq:     f.listedModSeq,
+		fetched:    f.fetchedAll,
 	}
 	for e := range m.messages.all(0) {
 		b.messages = append(b.messages, listedMessage{e.uid, e.flagSet &^ changed})
@@ -145,11 +149,21 @@ func (f *mirrorSyncer) compare(ctx context.Context, c *conn.Conn, s *conn.Select
 	case f.listedModSeq > 0 || f.isLarge():
 		base = f.baseline()
 	}
-	if base == nil || !base.suits(s) {
+	if base == nil {
 		return nil
 	}
 	known := base.uids()
-	uids, err := findUIDs(ctx, c, s, known, base.next)
+	trusted := known
+	if base.credential != f.box.account.Credential.Key() {
+		// It is only a guess, of which the server must confirm each UID and flag.
+		guess := *base
+		guess.modseq = 0
+		base, trusted = &guess, nil
+	}
+	if !base.suits(s) {
+		return nil
+	}
+	uids, err := findUIDs(ctx, c, s, trusted, base.next)
 	if err != nil && c.Err() != nil {
 		return err
 	}
@@ -163,7 +177,7 @@ func (f *mirrorSyncer) compare(ctx context.Context, c *conn.Conn, s *conn.Select
 	remaining := below(uids, base.next)
 	// If the mirror has missed an expunge, it may have given later flags to the wrong messages.
 	missedExpunge := listed && !slices.Equal(known, remaining)
-	if missedExpunge && base.modseq > 0 || len(uidset.Subtract(remaining, known)) > 0 {
+	if missedExpunge && f.byNumber && base.modseq > 0 || len(uidset.Subtract(remaining, known)) > 0 {
 		return nil
 	}
 	base.copyTo(f.building, remaining)

@@ -109,7 +109,8 @@ func TestMirrorComparesAll(t *testing.T) {
 		},
 		// Message 3 was expunged, but the server never reported this. Later flags were therefore
 		// recorded for the wrong messages.
-		"a message is missing": func(s *oldServer, _ *mirrorSyncer) {
+		"a message is missing": func(s *oldServer, f *mirrorSyncer) {
+			f.byNumber = true
 			s.f.uids = slices.Delete(s.f.uids, 2, 3)
 			delete(s.f.flags, 3)
 		},

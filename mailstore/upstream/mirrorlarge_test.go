@@ -159,3 +159,58 @@ func TestLargeMailboxProperty(t *testing.T) {
 		t.Error("no comparison has searched for flags")
 	}
 }
+
+// TestOlderMessageComesIntoView: Yahoo shows only the newest messages, so an older one appears after
+// an expunge. The clients keep their numbers.
+func TestOlderMessageComesIntoView(t *testing.T) {
+	s := newLargeServer("")
+	c, f := s.connect(t)
+	defer c.Close()
+	if _, err := f.begin(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	before := f.m.snapshot().Counts
+	s.expunge(20)
+	s.f.uids = slices.Insert(s.f.uids, 0, 9)
+	s.f.flags[9] = mailbox.Flags{}
+
+	change, err := f.refresh(t.Context(), c, true, nil)
+	if err != nil || change == nil || change.Expunged.String() != "20" || len(change.Added)+len(change.Flags) > 0 {
+		t.Fatalf("%+v, %v", change, err)
+	}
+	after := f.m.snapshot()
+	if after.UIDs.Contains(9) || after.Counts.Messages != before.Messages-1 || after.Counts.Unseen != 0 {
+		t.Errorf("clients see %v with %+v", after.UIDs, after.Counts)
+	}
+}
+
+// TestExpungeCostsOneSearch: Gmail has CONDSTORE without QRESYNC, and limits downloads.
+func TestExpungeCostsOneSearch(t *testing.T) {
+	s := newLargeServer(" CONDSTORE")
+	c, f := s.connect(t)
+	defer c.Close()
+	if _, err := f.begin(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	s.listed = nil
+	s.expunge(20)
+	change, err := f.refresh(t.Context(), c, true, nil)
+	if err != nil || change == nil || change.Expunged.String() != "20" || len(s.listed) > 0 {
+		t.Errorf("%+v, %v after fetching %d messages", change, err, len(s.listed))
+	}
+}
+
+// TestListingOfOtherCredential: a new token begins with the listing of the last one. But it may
+// belong to another person, whose mod-sequences say nothing about that listing.
+func TestListingOfOtherCredential(t *testing.T) {
+	s := newLargeServer(" CONDSTORE")
+	s.visit(t)
+	_, f := s.connect(t)
+	known := s.cache.baseline(f.box.cacheKey())
+	known.credential++
+	s.f.flags[30] = mailbox.Flags{System: mailbox.Flagged} // under the same mod-sequence
+	s.visit(t)
+	if !slices.Equal(s.listed, []imap.UID{30}) {
+		t.Errorf("%q fetched %d messages", s.heard, len(s.listed))
+	}
+}

@@ -103,6 +103,6 @@ func (b *box) mirrorLacks(st *conn.StatusData) bool {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := m.counts()
+	c := m.serverCounts()
 	return m.modseq > 0 && (c.Messages != st.Messages || c.Unseen != st.Unseen || st.UIDNext > c.UIDNext)
 }

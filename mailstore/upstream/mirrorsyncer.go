@@ -32,6 +32,8 @@ type mirrorSyncer struct {
 	refreshing bool         // begin or refresh is running, and handles news itself
 	desynced   bool         // sequence numbers are not understood: list all again
 	renumbered bool         // messages came or went since the mailbox was selected for the listing
+	// byNumber means that the mirror has taken flags by sequence number alone since the last listing.
+	byNumber bool
 	// listedModSeq is the server's HIGHESTMODSEQ when the last complete listing began. Messages
 	// whose mod-sequence is not higher still have the listed flags. listedModSeq is 0 if the server
 	// has no mod-sequences.
@@ -54,6 +56,7 @@ func (f *mirrorSyncer) update(u conn.Update) bool {
 	if f.examining || f.desynced { // sequence numbers mean nothing any more
 		return false
 	}
+	f.byNumber = f.byNumber || u.Kind == conn.Fetched && u.Row.UID == 0
 	var news bool
 	var err error
 	switch {
@@ -162,6 +165,7 @@ func (f *mirrorSyncer) finishListing(s *conn.Select) error {
 		return err
 	}
 	f.listedModSeq = s.HighestModSeq
+	f.byNumber = false
 	f.fetchedAll = f.buildingFetched
 	if f.isLarge() {
 		f.cache.putBaseline(f.box.cacheKey(), f.baseline())
