@@ -219,6 +219,10 @@ func (t *tracker) applyMerged(c *mailbox.Change, heard mailbox.ModSeq) bool {
 		t.mu.Unlock()
 		return ended
 	}
+	if c.ModSeq == t.modseq && t.contradicts(c.Counts) {
+		t.mu.Unlock()
+		return false
+	}
 	changed := c.ModSeq > t.modseq
 	if changed {
 		t.apply(c, false)
@@ -227,6 +231,12 @@ func (t *tracker) applyMerged(c *mailbox.Change, heard mailbox.ModSeq) bool {
 	t.trustStore(heard)
 	t.unlockAndNotify(changed)
 	return true
+}
+
+// contradicts reports whether the store has other messages than the tracker at the same ModSeq, as a
+// restored backend may. Zero counts mean that the store has not sent any.
+func (t *tracker) contradicts(c mailbox.Counts) bool {
+	return c.UIDNext != 0 && (c.Messages != t.counts.Messages || c.UIDNext != t.counts.UIDNext)
 }
 
 // trustStore is called after the store was read, with the highest ModSeq that the tracker had heard

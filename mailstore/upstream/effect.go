@@ -55,6 +55,7 @@ func (n *nativeSource) adopt(e *effect) (known, news bool) {
 	case n.counted == e.Prev && !n.inexact:
 		n.counts.Unseen = uint32(max(int64(n.counts.Unseen)+int64(e.unseen)-int64(e.seen), 0))
 		n.counted, n.highest = e.ModSeq, max(n.highest, e.ModSeq)
+		n.confirmed = max(n.confirmed, e.ModSeq)
 		known, news = true, true
 	}
 	e.Counts = n.counts

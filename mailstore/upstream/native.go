@@ -29,6 +29,8 @@ type nativeSource struct {
 
 	mu          sync.Mutex
 	highest     mailbox.ModSeq // the highest mod-sequence that the server has reported
+	highestKey  uint64         // box.contentKey at that time
+	confirmed   mailbox.ModSeq // the highest one that the server has reported other than by STATUS
 	behindSince time.Time      // since when the server has reported lower mod-sequences; zero: it has not
 	counts      mailbox.Counts // the mailbox's counts at the mod-sequence counted
 	counted     mailbox.ModSeq
@@ -84,12 +86,27 @@ func (n *nativeSource) minModSeq() mailbox.ModSeq {
 	return n.highest
 }
 
-// check checks the answer to an EXAMINE. It returns an error if the mailbox was replaced or has no
-// mod-sequences any more, or if its mod-sequence is below minimum. One of several
-// machines of a server may not know the latest changes yet. But if the mod-sequence is still too
-// low after Options.BackoffMax, check accepts it, since the mailbox was then restored from a
-// backup.
+// check checks the answer to an EXAMINE, and may raise its mod-sequence. It returns an error if the
+// mailbox was replaced or has no mod-sequences any more, or if its mod-sequence is below minimum.
 func (n *nativeSource) check(s *conn.Select, minimum mailbox.ModSeq) error {
+	reported := s.HighestModSeq
+	n.mu.Lock()
+	// At Stalwart, STATUS is ahead after any change in the account, such as a new mailbox.
+	sameMessages := s.Exists == n.counts.Messages && s.UIDNext == n.counts.UIDNext
+	if sameMessages && reported != 0 && reported >= n.confirmed {
+		s.HighestModSeq = max(reported, n.counted)
+	}
+	n.mu.Unlock()
+	return n.checkState(s, reported, minimum)
+}
+
+// checkState is check for a state whose mod-sequence may be from STATUS. Other responses have
+// confirmed the mod-sequence reported.
+//
+// One of several machines of a server may not know the latest changes yet. But a mod-sequence that is
+// too low counts if the server may have lost its index or been restored meanwhile, or if it stays
+// for Options.BackoffMax.
+func (n *nativeSource) checkState(s *conn.Select, reported, minimum mailbox.ModSeq) error {
 	switch {
 	case s.UIDValidity != n.box.uidValidity:
 		return ErrUIDValidity
@@ -98,21 +115,24 @@ func (n *nativeSource) check(s *conn.Select, minimum mailbox.ModSeq) error {
 	case s.NoModSeq || s.HighestModSeq == 0:
 		return ErrNoModSeq
 	}
+	key := n.box.contentKey()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
 	case s.HighestModSeq >= n.highest:
-		n.highest, n.behindSince = s.HighestModSeq, time.Time{}
-		return nil
 	case s.HighestModSeq >= minimum:
 		return nil
-	case n.behindSince.IsZero():
+	case key == n.highestKey && n.behindSince.IsZero():
 		n.behindSince = time.Now()
 		return errBehind
-	case time.Since(n.behindSince) < n.box.account.server.o.BackoffMax:
+	case key == n.highestKey && time.Since(n.behindSince) < n.box.account.server.o.BackoffMax:
 		return errBehind
+	default:
+		n.confirmed, n.counted = 0, 0
 	}
-	n.highest = s.HighestModSeq
+	n.highest, n.highestKey = s.HighestModSeq, key
+	n.confirmed = max(n.confirmed, reported)
+	n.behindSince = time.Time{}
 	return nil
 }
 
@@ -176,7 +196,11 @@ func (n *nativeSource) open(ctx context.Context, c *conn.Conn, since mailbox.Mod
 
 // statusCommand asks for the counts that EXAMINE does not send, and for their mod-sequence.
 func (n *nativeSource) statusCommand() *conn.Status {
-	return &conn.Status{Mailbox: n.box.name, Items: n.box.account.statusItems() | conn.StatusHighestModSeq}
+	items := n.box.account.statusItems() | conn.StatusHighestModSeq
+	if last := n.box.status.Load(); last != nil && last.Has&conn.StatusSize == 0 {
+		items &^= conn.StatusSize // the server has refused it for this mailbox
+	}
+	return &conn.Status{Mailbox: n.box.name, Items: items}
 }
 
 // snapshotTries bounds how often snapshot reads a mailbox that changes during each attempt.
@@ -195,7 +219,7 @@ func (n *nativeSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error
 		var status *conn.Status
 		var s *conn.Select
 		var uids imap.UIDSet
-		unchanged := false // between EXAMINE and STATUS
+		unchanged := false // no message came or went between EXAMINE and STATUS
 		whole := false     // uids lacks no existing message
 		for try := 0; try < snapshotTries && !(unchanged && whole); try++ {
 			all = conn.Search{Key: wire.SearchAnd{}}
@@ -206,7 +230,8 @@ func (n *nativeSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error
 			if err := cmp.Or(err, all.Err, unseen.Err); err != nil {
 				return err
 			}
-			unchanged = status.Data.HighestModSeq == s.HighestModSeq
+			sameMessages := status.Data.Messages == s.Exists && status.Data.UIDNext == s.UIDNext
+			unchanged = status.Data.HighestModSeq == s.HighestModSeq || sameMessages
 			found := uidset.Count(all.UIDs)
 			uids = below(all.UIDs, s.UIDNext)
 			whole = uidset.Count(uids) == s.Exists || !unchanged && status.Err == nil && found >= status.Data.Messages

@@ -120,7 +120,7 @@ func (f *nativeSyncer) fetch(ctx context.Context, c *conn.Conn, since mailbox.Mo
 		UIDNext:       status.Data.UIDNext,
 		Exists:        status.Data.Messages,
 	}
-	ahead := false
+	var latestRow mailbox.ModSeq
 	// "*" is the highest UID in use (RFC 9051 §9, seq-range), so 1:* would leave out the last
 	// message after its expunge.
 	all := imap.UIDSet{{Start: 1, Stop: max(s.UIDNext, 2) - 1}}
@@ -132,12 +132,13 @@ func (f *nativeSyncer) fetch(ctx context.Context, c *conn.Conn, since mailbox.Mo
 		} else {
 			s.Changed = append(s.Changed, row)
 		}
-		ahead = ahead || row.ModSeq > s.HighestModSeq
+		latestRow = max(latestRow, row.ModSeq)
 	}
 	if err := m.Close(); err != nil {
 		return nil, err
 	}
 	s.Vanished, s.Truncated = m.Vanished, s.Truncated || m.Truncated || m.Unreadable > 0
+	ahead := latestRow > s.HighestModSeq
 	if len(s.Vanished) > 0 && !ahead {
 		now := conn.Status{Mailbox: f.n.box.name, Items: conn.StatusHighestModSeq}
 		if err := c.Do(ctx, &now); err != nil {
@@ -148,7 +149,7 @@ func (f *nativeSyncer) fetch(ctx context.Context, c *conn.Conn, since mailbox.Mo
 	if ahead {
 		return nil, errChangedMeanwhile
 	}
-	return s, f.n.check(s, least)
+	return s, f.n.checkState(s, latestRow, least)
 }
 
 // errChangedMeanwhile means that the mailbox has changed during a fetch.
