@@ -33,6 +33,7 @@ type account struct {
 	storeChecksQuota   bool // APPEND cannot check the quota in advance
 	hasNoSelectFolders bool // a name can be a folder that holds only other mailboxes
 	storeOfExpungedOK  bool // STORE gets OK although some of its messages were expunged
+	findsNewMessages   bool // commands include messages of which the client has not been told yet
 	watchesOnDemand    bool // a mailbox is watched only while a view of it is open
 }
 
@@ -44,8 +45,11 @@ type mailboxAccess interface {
 	open(c *conn, name string, readOnly bool) (*session, mailstore.Info, error)
 	// catchUp brings the view of the selected mailbox up to a goal. Commands call conn.catchUp.
 	catchUp(c *conn, to goal) error
-	// known returns a mailbox if this node knows it without asking the store. It may be outdated.
-	known(name string) (mailstore.Info, bool)
+	// destination finds a mailbox to which messages are to be added. Unless there is an error, the
+	// caller must call done after its command.
+	destination(c *conn, name string) (info mailstore.Info, done func(), err error)
+	// size returns the octets of a mailbox's messages, which info may lack.
+	size(c *conn, info *mailstore.Info) (int64, error)
 	// names lists the mailboxes, perhaps without counts. It may leave out names that do not begin
 	// with prefix.
 	names(c *conn, prefix string) ([]mailstore.Info, error)
@@ -100,6 +104,7 @@ func (s *Server) newAccount(traits mailstore.Traits) account {
 		a.storeChecksQuota = true
 		a.hasNoSelectFolders = true
 		a.storeOfExpungedOK = true
+		a.findsNewMessages = true
 		a.watchesOnDemand = true
 	}
 	if traits.Relay != nil {

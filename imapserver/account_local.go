@@ -32,8 +32,16 @@ func (localMailboxes) catchUp(c *conn, to goal) error {
 	return c.session.view.Sync(c.ctx())
 }
 
-func (localMailboxes) known(string) (mailstore.Info, bool) {
-	return mailstore.Info{}, false
+func (localMailboxes) destination(c *conn, name string) (mailstore.Info, func(), error) {
+	info, err := c.lookup(name)
+	if err == nil {
+		err = c.checkPost(&info)
+	}
+	return info, func() {}, err
+}
+
+func (localMailboxes) size(_ *conn, info *mailstore.Info) (int64, error) {
+	return info.Counts.Size, nil
 }
 
 func (localMailboxes) names(c *conn, _ string) ([]mailstore.Info, error) {

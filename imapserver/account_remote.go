@@ -23,7 +23,7 @@ type remoteMailboxes struct {
 
 func (m remoteMailboxes) open(c *conn, name string, readOnly bool) (*session, mailstore.Info, error) {
 	name = mailbox.CanonicalName(name)
-	_, known := m.known(name)
+	_, known := m.remote.Known(name, false)
 	s, info, err := m.tryOpen(c, name, readOnly, false)
 	existed := known || !info.ID.IsZero()
 	if existed && mailbox.KindOf(err) == mailbox.NonExistent { // another mailbox may have this name now
@@ -125,8 +125,33 @@ func (m remoteMailboxes) poll(ctx context.Context, box mailbox.ID) (*mailbox.Cha
 	return nil, nil
 }
 
-func (m remoteMailboxes) known(name string) (mailstore.Info, bool) {
-	return m.remote.Known(mailbox.CanonicalName(name), false)
+// A destinationFinder is a mailstore.Remote that need not ask its server before messages are added.
+type destinationFinder interface {
+	Destination(ctx context.Context, name string) (info mailstore.Info, done func(), err error)
+}
+
+func (m remoteMailboxes) destination(c *conn, name string) (mailstore.Info, func(), error) {
+	name = mailbox.CanonicalName(name)
+	if finder, ok := m.remote.(destinationFinder); ok {
+		return finder.Destination(c.ctx(), name)
+	}
+	if info, ok := m.remote.Known(name, false); ok {
+		return info, func() {}, nil
+	}
+	return localMailboxes{}.destination(c, name)
+}
+
+// A sizer is a mailstore.Remote that asks its server for the size of a mailbox only on demand.
+type sizer interface {
+	Size(ctx context.Context, id mailbox.ID) (int64, error)
+}
+
+func (m remoteMailboxes) size(c *conn, info *mailstore.Info) (int64, error) {
+	lacking := info.Counts.Size == 0 && info.Counts.Messages > 0
+	if s, ok := m.remote.(sizer); ok && lacking {
+		return s.Size(c.ctx(), info.ID)
+	}
+	return info.Counts.Size, nil
 }
 
 func (m remoteMailboxes) names(c *conn, prefix string) ([]mailstore.Info, error) {

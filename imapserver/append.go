@@ -20,10 +20,11 @@ func (c *conn) append() error {
 	if err := c.checkMessage(&args); err != nil {
 		return err
 	}
-	box, err := c.destination(args.Mailbox)
+	box, release, err := c.destination(args.Mailbox)
 	if err != nil {
 		return err
 	}
+	defer release()
 	var list []mailstore.Incoming
 	for {
 		if err := c.mayAppend(&args, &box); err != nil {
@@ -199,10 +200,11 @@ func (c *conn) replace() error {
 		return no("EXPUNGEISSUED", "the message no longer exists")
 	}
 	old := which.UIDs[0].Start
-	to, err := c.destination(args.Mailbox)
+	to, release, err := c.destination(args.Mailbox)
 	if err != nil {
 		return err
 	}
+	defer release()
 	if to.Account != c.session.account {
 		return no(imap.ResponseCodeCannot, "the mailboxes belong to different users: append the message and expunge the old one")
 	}

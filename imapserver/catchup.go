@@ -3,6 +3,7 @@ package imapserver
 import (
 	"errors"
 
+	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -57,6 +58,37 @@ func (c *conn) catchUpIfBehind() error {
 		return nil // sequence numbers keep the meaning that they had for the client
 	}
 	return c.tell(false) // commands see only messages that the client was told of
+}
+
+// announceNew tells the client of new messages, so that its command includes them.
+func (c *conn) announceNew() error {
+	if !c.account.findsNewMessages || len(c.session.view.Untold()) == 0 {
+		return nil
+	}
+	return c.tell(false)
+}
+
+// announceNamed is announceNew for a command that names new messages, whose UIDs the client may have
+// from another connection. With "*" it does not mean mail that it has never heard of.
+func (c *conn) announceNamed(set imap.UIDSet) error {
+	if !c.account.findsNewMessages {
+		return nil
+	}
+	var highest imap.UID
+	for _, r := range set {
+		if r.Start != 0 && r.Stop != 0 && r.Stop != maxUID {
+			highest = max(highest, r.Start, r.Stop)
+		}
+	}
+	if _, last := c.session.view.Told(); highest <= last {
+		return nil
+	}
+	if !c.session.view.Untold().Contains(highest) {
+		if err := c.catchUp(polledChanges); err != nil {
+			return err
+		}
+	}
+	return c.announceNew()
 }
 
 // reachWritten brings the view up to a Change that the client's command has made.

@@ -25,6 +25,8 @@ type command struct {
 	// 4314 §4): on the one in its arguments, and on the selected one. STORE needs further rights,
 	// depending on the flags, and GETMETADATA and SETMETADATA need others, depending on the entries.
 	onNamed, onSelected mailbox.Rights
+	// finds marks commands that look for messages by UID, and so need the latest ones.
+	finds bool
 	// passed marks commands that run on the account's server if it is a backend.
 	passed bool
 	// run parses the arguments and executes the command. It appends responses to c.enc. If it
@@ -104,13 +106,13 @@ var commands = map[string]command{
 	"EXPUNGE":     {in: selected, onSelected: reads | mailbox.RightExpunge, run: (*conn).expunge},
 	"UID EXPUNGE": {in: selected, needs: mailstore.UIDPlus, onSelected: reads | mailbox.RightExpunge, run: (*conn).uidExpunge},
 	"SEARCH":      {in: selected, numbers: true, onSelected: reads, run: (*conn).search},
-	"UID SEARCH":  {in: selected, onSelected: reads, run: (*conn).search},
+	"UID SEARCH":  {in: selected, finds: true, onSelected: reads, run: (*conn).search},
 	"SORT":        {in: selected, numbers: true, onSelected: reads, run: (*conn).sort},
-	"UID SORT":    {in: selected, onSelected: reads, run: (*conn).sort},
+	"UID SORT":    {in: selected, finds: true, onSelected: reads, run: (*conn).sort},
 	"THREAD":      {in: selected, numbers: true, onSelected: reads, run: (*conn).thread},
-	"UID THREAD":  {in: selected, onSelected: reads, run: (*conn).thread},
+	"UID THREAD":  {in: selected, finds: true, onSelected: reads, run: (*conn).thread},
 	"FETCH":       {in: selected, numbers: true, onSelected: reads, run: (*conn).fetch},
-	"UID FETCH":   {in: selected, onSelected: reads, run: (*conn).fetch},
+	"UID FETCH":   {in: selected, finds: true, onSelected: reads, run: (*conn).fetch},
 	"STORE":       {in: selected, numbers: true, onSelected: reads, run: (*conn).store},
 	"UID STORE":   {in: selected, onSelected: reads, run: (*conn).store},
 	"COPY":        {in: selected, onNamed: mailbox.RightInsert, onSelected: reads, run: (*conn).copy},
@@ -176,6 +178,9 @@ func (c *conn) run(cmd wire.Command) error {
 	if err == nil && spec.onSelected != 0 {
 		err = c.catchUpIfBehind()
 	}
+	if err == nil && spec.finds {
+		err = c.announceNew()
+	}
 	if err == nil {
 		err = spec.run(c)
 	}
@@ -191,8 +196,7 @@ func (c *conn) run(cmd wire.Command) error {
 	// the EXISTS among these responses.
 	if c.session != nil && c.session == session && !isFatal(err) {
 		if gone := c.tell(!spec.numbers && !c.byNumber); gone != nil {
-			// Answer the command before BYE, because the command itself may have ended the session:
-			// on some backends, RENAME replaces the mailbox by a new one.
+			// Answer the command before BYE, because its effect stays.
 			if _, bye := errors.AsType[*byeError](gone); bye {
 				if err := c.answer(cmd, err); err != nil {
 					return err

@@ -34,10 +34,11 @@ func (c *conn) copyMessages(mode copyMode) error {
 			return err
 		}
 	}
-	to, err := c.destination(args.Mailbox)
+	to, release, err := c.destination(args.Mailbox)
 	if err != nil {
 		return err
 	}
+	defer release()
 	which, err := c.resolve(args.Set)
 	if err != nil {
 		return err

@@ -113,8 +113,8 @@ func (f *fakeUpstream) Rename(ctx context.Context, account mailbox.AccountID, fr
 	return err
 }
 
-// TestRenameSelected shows that RENAME of the selected mailbox is answered with OK, even if the
-// connection must end afterwards.
+// TestRenameSelected shows that RENAME of the selected mailbox closes it, if the store makes
+// another mailbox of it. The connection stays.
 func TestRenameSelected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conn := openUpstream(t, &fakeUpstream{renames: true})
@@ -123,7 +123,7 @@ func TestRenameSelected(t *testing.T) {
 		conn.Received()
 		conn.Send(". RENAME old new\r\n")
 		synctest.Wait()
-		if got := conn.Received(); got != ". OK RENAME completed\r\n* BYE the selected mailbox is no longer available\r\n" || !conn.Closed() {
+		if got := conn.Received(); got != "* OK [CLOSED] the selected mailbox was renamed\r\n. OK RENAME completed\r\n" || conn.Closed() {
 			t.Errorf("got %q", got)
 		}
 	})

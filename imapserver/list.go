@@ -73,7 +73,7 @@ func (c *conn) namesWithPrefix(counts bool, prefix string) ([]listed, error) {
 // list is LIST (RFC 9051 §6.3.9) with LIST-EXTENDED, LIST-STATUS, LIST-METADATA and
 // SPECIAL-USE.
 func (c *conn) list() error {
-	args, ok, err := understood(c, "LIST", (*wire.Decoder).List, c.knowsReturnOptions)
+	args, ok, err := understood(c, "LIST", (*wire.Decoder).List, c.answersList)
 	if !ok {
 		return err
 	}
@@ -132,6 +132,33 @@ func literalPrefix(reference string, patterns []string) string {
 		return whole[:end]
 	}
 	return whole
+}
+
+// answersList returns an error unless Starling itself answers a LIST or LSUB. For an account on a
+// backend it does so only to emulate an extension.
+func (c *conn) answersList(args *wire.List) error {
+	if c.account.passesCommands && c.backendAnswersList(args) {
+		return errUnknown
+	}
+	return c.knowsReturnOptions(args)
+}
+
+// backendAnswersList reports whether the backend's answer to a LIST or LSUB suits the client.
+func (c *conn) backendAnswersList(args *wire.List) bool {
+	has := c.account.passer.Capabilities(c.user.Account).Has
+	o := &args.Options
+	names := args.Reference + strings.Join(args.Patterns, "")
+	switch {
+	case !has(imap.CapChildren), args.Extended && !has(imap.CapListExtended):
+		return false
+	case (o.SelectSpecialUse || o.ReturnSpecialUse) && !has(imap.CapSpecialUse):
+		return false
+	case c.account.delimiter != "" && strings.Contains(names, c.account.delimiter): // see wanted
+		return false
+	case o.ReturnStatus != nil: // mailbox IDs are Starling's own, and so are some mod-sequences
+		return has(imap.CapListStatus) && !args.StatusMailboxID && !o.ReturnStatus.HighestModSeq
+	}
+	return true
 }
 
 // knowsReturnOptions returns an error if the account's store lacks an ability that a LIST needs.
@@ -219,8 +246,8 @@ func attrs(o *imap.ListOptions, n *listed, extended bool) []imap.MailboxAttr {
 // lsub is LSUB (RFC 3501 §6.3.9). For a pattern ending in "%" it also returns the parents of
 // subscribed names, with \Noselect: otherwise the client would not find these names.
 func (c *conn) lsub() error {
-	args, err := c.dec.LSub()
-	if err != nil {
+	args, ok, err := understood(c, "LSUB", (*wire.Decoder).LSub, c.answersList)
+	if !ok {
 		return err
 	}
 	if args.Patterns[0] == "" {

@@ -110,8 +110,14 @@ func (c *conn) rename() error {
 		return err
 	}
 	c.recordRenamed(from, to)
-	if c.session != nil && c.session.name == from && from != mailbox.Inbox {
-		c.session.name = to
+	s := c.session
+	if s == nil || from == mailbox.Inbox || s.name != from && !strings.HasPrefix(s.name, from+mailbox.Delimiter) {
+		return nil
+	}
+	s.name = to + s.name[len(from):]
+	if s.view.Reach(c.ctx(), 0) != nil { // on a backend without mailbox IDs, it is another mailbox now
+		c.unselect()
+		c.untagged(imap.StatusResponseTypeOK, "CLOSED", "the selected mailbox was renamed")
 	}
 	return nil
 }

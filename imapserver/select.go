@@ -226,17 +226,11 @@ func (c *conn) unselectCommand() error {
 }
 
 // destination finds the mailbox to which a message is to be added. If it does not exist, TRYCREATE
-// tells the client to create it (RFC 9051 §7.1).
-func (c *conn) destination(name string) (mailstore.Info, error) {
-	if info, ok := c.account.mailboxes.known(name); ok {
-		return info, nil
-	}
-	info, err := c.lookup(name)
-	if err != nil {
-		return info, tryCreate(name, err)
-	}
-	err = c.checkPost(&info)
-	return info, err
+// tells the client to create it (RFC 9051 §7.1). Unless there is an error, the caller must call
+// done after its command.
+func (c *conn) destination(name string) (info mailstore.Info, done func(), err error) {
+	info, done, err = c.account.mailboxes.destination(c, name)
+	return info, done, tryCreate(name, err)
 }
 
 // tryCreate returns the error for a command that cannot add messages to a mailbox.

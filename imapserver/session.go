@@ -326,6 +326,9 @@ func (c *conn) resolve(set imap.NumSet) (resolved, error) {
 	}
 	switch set := set.(type) {
 	case imap.UIDSet:
+		if err := c.announceNamed(set); err != nil {
+			return resolved{}, err
+		}
 		return resolved{Resolved: view.ResolveUIDs(set), byUID: true}, nil
 	case imap.SeqSet:
 		r, err := view.Resolve(set)

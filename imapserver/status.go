@@ -63,6 +63,13 @@ func (c *conn) writeStatus(items *imap.StatusOptions, withMailboxID bool, info *
 	if info.UIDValidity == 0 {
 		return nil // the backend has refused STATUS for a mailbox in a list (RFC 5819 §2)
 	}
+	if items.Size {
+		size, err := c.account.mailboxes.size(c, info)
+		if err != nil {
+			return err
+		}
+		n.Size = size
+	}
 	if n.UIDNext == 0 { // the backend does not tell it
 		known := *items
 		known.UIDNext = false

@@ -309,6 +309,7 @@ func TestEmptyFolder(t *testing.T) {
 	for _, spelling := range []string{"Projects", "Projects/"} {
 		l := new(link)
 		onSite(t, 1, l.install, func(s *site) {
+			s.hidden = "CHILDREN IMAP4rev2" // so that Starling answers LIST itself
 			c, direct := s.client(0, "secret"), s.direct()
 			direct.ok("CREATE Projects")
 			l.set(func() {

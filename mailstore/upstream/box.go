@@ -28,8 +28,10 @@ type box struct {
 	account     *session
 	name        string // on the server
 	uidValidity uint32
-	source      changeSource
-	status      atomic.Pointer[conn.StatusData] // the server's latest STATUS
+	// onlyName marks a destination that belongs to one command, and has no source; see remote.Destination.
+	onlyName bool
+	source   changeSource
+	status   atomic.Pointer[conn.StatusData] // the server's latest STATUS
 	// writes is set when a client has opened the mailbox by SELECT. Then commands that open it for the
 	// client use SELECT too, so that the client's next STORE need not.
 	writes      atomic.Bool
@@ -44,6 +46,7 @@ type box struct {
 	watcher *mailboxWatcher // not nil while the mailbox is watched
 	// recentFrom is the first message that is recent and that no client has claimed; 0: unknown.
 	recentFrom imap.UID
+	recentTo   imap.UID  // the server has given this session the recent messages below it
 	openedAt   time.Time // of the last SELECT or EXAMINE for a client
 	rights     *rights   // nil until a client has opened the mailbox by SELECT
 }
@@ -256,7 +259,7 @@ func (s *Store) selectBox(ctx context.Context, b *box, c *conn.Conn, readOnly bo
 	}
 	sel := conn.Select{Mailbox: b.name, ReadOnly: readOnly}
 	err = c.Do(ctx, &sel)
-	if err == nil && sel.UIDValidity != b.uidValidity {
+	if err == nil && sel.UIDValidity != b.uidValidity && !b.onlyName {
 		err = ErrUIDValidity
 	}
 	return false, b.fault(s, "select mailbox", err)

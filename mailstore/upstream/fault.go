@@ -71,6 +71,7 @@ var ownCodes = map[imap.ResponseCode]bool{
 	imap.ResponseCodeCannot:          true,
 	imap.ResponseCodePrivacyRequired: true,
 	imap.ResponseCodeExpired:         true,
+	imap.ResponseCodeTryCreate:       true,
 	imap.ResponseCodeParse:           true,
 }
 

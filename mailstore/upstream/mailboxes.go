@@ -19,14 +19,14 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// statusItems returns the STATUS items to ask for: those that determine a mailbox's ID, and all
-// counts that the server supports.
+// statusItems returns the STATUS items to ask for: those that determine a mailbox's ID, and the
+// counts.
 func (acc *session) statusItems() conn.StatusItems {
 	items := conn.StatusMessages | conn.StatusUIDNext | conn.StatusUIDValidity | conn.StatusUnseen
-	if acc.can(imap.CapStatusSize) {
+	if !acc.noSizes && acc.can(imap.CapStatusSize) {
 		items |= conn.StatusSize
 	}
-	if acc.can(imap.CapIMAP4rev2) {
+	if !acc.noSizes && acc.can(imap.CapIMAP4rev2) {
 		items |= conn.StatusDeleted
 	}
 	if acc.can(imap.CapCondStore) {
@@ -57,6 +57,23 @@ func (acc *session) info(b *box, st *conn.StatusData) mailstore.Info {
 			UIDNext:  st.UIDNext,
 		},
 	}
+}
+
+// Size returns the octets of a mailbox's messages. For that, a server may have to read them all.
+func (r remote) Size(ctx context.Context, id mailbox.ID) (int64, error) {
+	const op = "find size of mailbox"
+	ctx = r.context(ctx)
+	b, err := r.store.box(ctx, id, op)
+	if err != nil {
+		return 0, err
+	}
+	var st conn.Status
+	const repeat = true
+	err = b.account.Run(ctx, pool.Want{}, repeat, func(c *conn.Conn) error {
+		st = conn.Status{Mailbox: b.name, Items: conn.StatusSize}
+		return c.Do(ctx, append(unselect(c, b.name), &st)...)
+	})
+	return st.Data.Size, boxFault(op, b.name, err)
 }
 
 // statusByExamine completes a STATUS that has no UIDVALIDITY, or 0, with the answer to EXAMINE.
@@ -195,8 +212,9 @@ func fixValidity(ctx context.Context, c *conn.Conn, st *conn.Status, sel *conn.S
 		return nil
 	}
 	if sel.ReadOnly {
+		// A connection that stayed after SELECT would take \Recent from new messages.
 		sel = &conn.Select{Mailbox: st.Mailbox}
-		if err := c.Do(ctx, sel); err != nil {
+		if err := c.Do(ctx, sel, &conn.Select{Mailbox: st.Mailbox, ReadOnly: true}); err != nil {
 			return conn.IgnoreRefusal(err)
 		}
 	}
@@ -270,11 +288,10 @@ func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.M
 	return change, ok, s.mirrorIfUnnumbered(b, err)
 }
 
-// ClaimRecent implements mailstore.Mailboxes. Only the clients of the mailbox's publisher get \Recent,
-// so that no message is recent for two clients.
+// ClaimRecent implements mailstore.Mailboxes.
 func (s *Store) ClaimRecent(ctx context.Context, id mailbox.ID, upTo imap.UID) (imap.UID, error) {
 	b, err := s.box(ctx, id, "claim recent messages")
-	if err != nil || !b.isPublisher.Load() {
+	if err != nil {
 		return upTo, err
 	}
 	return b.claimRecent(upTo), nil

@@ -107,6 +107,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 // appended returns the result of an APPEND to a mailbox with this earlier status. It has no
 // UIDs if the server's APPENDUID is missing or wrong.
 func (s *Store) appended(ctx context.Context, b *box, before *conn.StatusData, cmd *conn.Append) mailstore.Appended {
+	s.identify(ctx, b, cmd.UIDValidity)
 	if len(cmd.UIDs) > 0 && s.hasValidity(ctx, b, cmd.UIDValidity) && areNew(cmd.UIDs, cmd.UIDValidity, before) &&
 		int(uidset.Count(cmd.UIDs)) == len(cmd.Messages) {
 		return mailstore.Appended{UIDValidity: cmd.UIDValidity, UIDs: cmd.UIDs}

@@ -43,6 +43,7 @@ func (b *box) opened(o *opening) {
 	case o.recent.Err != nil, o.again && b.recentFrom > 0 && len(o.recent.UIDs) == 0:
 	case len(o.recent.UIDs) > 0:
 		b.recentFrom = o.recent.UIDs[0].Start
+		b.recentTo = max(o.sel.UIDNext, b.recentFrom+1)
 	case o.sel.UIDNext > 0:
 		b.recentFrom = max(b.recentFrom, o.sel.UIDNext)
 	default:
@@ -52,12 +53,13 @@ func (b *box) opened(o *opening) {
 
 // claimRecent returns the first message that no session has claimed as recent, and claims all messages
 // below upTo. The server gives \Recent to the connection that has selected the mailbox for the client,
-// so this node decides which of its sessions gets it.
+// so this node decides which of its sessions gets it. Messages that have arrived since go to the
+// clients of the mailbox's publisher, so that none is recent for two clients.
 func (b *box) claimRecent(upTo imap.UID) imap.UID {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	first := b.recentFrom
-	if first == 0 || first >= upTo {
+	if first == 0 || first >= upTo || first >= b.recentTo && !b.isPublisher.Load() {
 		return upTo
 	}
 	b.recentFrom = upTo

@@ -41,7 +41,7 @@ var harmless = map[string]naming{
 	"GENURLAUTH": inURLs, "RESETKEY": oneName, "URLFETCH": noNames, // RFC 4467; the URLs of URLFETCH are signed
 	"GETJMAPACCESS": noNames, // RFC 9698
 	"UID STORE":     noNames, // of other items than FLAGS
-	"LIST":          patterns, "XLIST": patterns, "STATUS": oneName, "CREATE": oneName,
+	"LIST":          patterns, "LSUB": patterns, "XLIST": patterns, "STATUS": oneName, "CREATE": oneName,
 }
 
 var _ mailstore.Passer = (*Store)(nil)
@@ -142,14 +142,18 @@ func (p *passing) run(ctx context.Context, l *pool.Lease) (*conn.Raw, error) {
 		}
 	}
 	switch {
-	case p.Name == "STATUS" || p.Name == "LIST":
+	case p.Name == "STATUS" || p.names == patterns && slices.ContainsFunc(p.Arguments, isStatusOption):
 		_ = l.Do(ctx, append(unselect(l.Conn, l.Selected().Name), x)...) // x has the result
-	case p.byUID():
+	case p.byUID() || p.names == patterns:
 		_ = l.Do(ctx, x)
 	default:
 		doUnselected(ctx, l.Conn, "", x)
 	}
 	return x, conn.IgnoreRefusal(x.Err)
+}
+
+func isStatusOption(v wire.Value) bool {
+	return v.Form == wire.Word && strings.EqualFold(v.Text, "STATUS")
 }
 
 // byUID reports whether the command needs the selected mailbox.

@@ -115,6 +115,7 @@ func TestHiddenMailbox(t *testing.T) {
 // TestListedButUnreadable: LIST does not show the counts that another password has read.
 func TestListedButUnreadable(t *testing.T) {
 	onSite(t, 1, restrictReader, func(s *site) {
+		s.hidden = "LIST-STATUS IMAP4rev2" // so that Starling answers LIST itself
 		s.accept("secret", "reader")
 		s.client(0, "secret", "CREATE Listed", appendTo("Listed", "one"), "SELECT Listed")
 		reader := s.client(0, "reader")

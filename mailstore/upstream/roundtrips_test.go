@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-
 	"github.com/starling-mail/starling/imapserver/imaptest"
 )
 
@@ -144,6 +143,7 @@ func (c *rawClient) run(command string) (answer string) {
 // answer as directly.
 func TestNarrowList(t *testing.T) {
 	onSite(t, 1, nil, func(s *site) {
+		s.hidden = "CHILDREN IMAP4rev2" // so that Starling answers LIST itself
 		direct, c := s.direct(), s.client(0, "secret")
 		for _, name := range []string{"Work/2026", "Workshop", "Index", "INBOX/Old"} {
 			direct.ok("CREATE " + name)

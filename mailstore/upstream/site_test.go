@@ -40,6 +40,7 @@ type site struct {
 	commands  []string                // that the nodes have sent, without tags
 	refused   int                     // logins
 	hidden    string                  // capabilities that the nodes do not see
+	sizes     bool                    // nodes that start from now on ask for the sizes of mailboxes
 	isDovecot bool                    // by its greeting
 	silent    bool                    // IDLE reports nothing
 	suspended map[*imaptest.Conn]bool // they pass nothing on
@@ -82,6 +83,13 @@ func onSite(t *testing.T, nodes int, change func(*upstream.ServerOptions), f fun
 			c.HangUp()
 		}
 	})
+}
+
+// addNode starts the only node of a site that had none.
+func (s *site) addNode(change func(*upstream.ServerOptions)) {
+	n := &siteNode{site: s, name: "n0", bus: eventbus.New(eventbus.Options{Log: zerolog.Nop()})}
+	s.set(func() { s.nodes = append(s.nodes, n) })
+	n.start(change)
 }
 
 // elapse lets fake time pass.
@@ -240,7 +248,7 @@ func (n *siteNode) start(change func(*upstream.ServerOptions)) {
 	if change != nil {
 		change(&o)
 	}
-	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Receive, Listen: n.listen, Peers: n, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
+	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Receive, Listen: n.listen, Peers: n, NoSizes: !n.site.sizes, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
 	n.site.set(func() { n.store = store })
 	verify := func(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
 		u, err := store.Verify(ctx, remote, c.User, upstream.Credentials{User: c.User, Password: c.Password})

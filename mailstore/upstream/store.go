@@ -49,6 +49,9 @@ type StoreOptions struct {
 	// CacheSize is the approximate size of the cache of envelopes and structures, in octets. 0: 64
 	// MiB; negative: no cache.
 	CacheSize int
+	// NoSizes leaves Counts.Size and Counts.Deleted 0. For the size of a mailbox, a server may have to
+	// read all its messages.
+	NoSizes bool
 
 	Spool SpoolOptions
 	Log   zerolog.Logger

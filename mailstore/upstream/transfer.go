@@ -44,7 +44,7 @@ type transferred struct {
 
 // canUndo reports whether there are copies in dest, and removing them loses no message.
 func (t *transferred) canUndo(dest *box) bool {
-	return t.done && !t.moved && !t.keepCopies && t.uidValidity == dest.uidValidity
+	return t.done && !t.moved && !t.keepCopies && (t.uidValidity == dest.uidValidity || dest.onlyName)
 }
 
 // A sendFunc sends the commands that copy or move messages from the selected mailbox to dest, and
@@ -74,6 +74,9 @@ func (s *Store) transfer(
 	})
 	if e, ok := errors.AsType[*conn.StatusError](err); ok && !t.done && e.Code == imap.ResponseCodeTryCreate {
 		s.gone(dest, mailbox.EventDeleted)
+	}
+	if t.done {
+		s.identify(ctx, dest, t.uidValidity)
 	}
 	if t.undone {
 		s.resyncAfterWrite(ctx, dest, t.dest) // sessions may have seen the copies

@@ -1,0 +1,218 @@
+package upstream_test
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// The backend's answer to the client's own command decides. Starling's questions must not.
+
+// TestSizeIsRefused: one unreadable file makes Dovecot refuse STATUS (SIZE), and nothing else.
+func TestSizeIsRefused(t *testing.T) {
+	onSite(t, 0, nil, func(s *site) {
+		s.sizes = true // as for webhooks
+		s.addNode(nil)
+		s.direct().ok(appendTo("INBOX", "one"))
+		s.set(func() {
+			s.intercept = func(command string) string {
+				if strings.HasPrefix(command, "STATUS") && strings.Contains(command, "SIZE") {
+					return "$ NO [SERVERBUG] Internal error occurred"
+				}
+				return ""
+			}
+		})
+		c := s.client(0, "secret")
+		c.ok("STATUS INBOX (MESSAGES UNSEEN)", "MESSAGES 1")
+		c.ok(appendTo("INBOX", "two"))
+		c.ok("SELECT INBOX", "* 2 EXISTS")
+		c.ok("FETCH 2 BODY[]", "two")
+		c.refused("STATUS INBOX (SIZE)", "")
+	})
+}
+
+// TestSizeOnDemand: a server may have to read all messages for their size.
+func TestSizeOnDemand(t *testing.T) {
+	for _, hidden := range []string{"", "LIST-STATUS IMAP4rev2"} {
+		onSite(t, 1, nil, func(s *site) {
+			s.hidden = hidden
+			s.direct().ok(appendTo("INBOX", "one"))
+			c := s.client(0, "secret", `LIST "" * RETURN (STATUS (UNSEEN))`, "SELECT INBOX", appendTo("INBOX", "two"))
+			s.set(func() {
+				if all := strings.Join(s.commands, "\n"); strings.Contains(all, " SIZE") {
+					t.Errorf("nobody has asked for a size, but the server got\n%s", all)
+				}
+			})
+			c.ok("STATUS INBOX (SIZE)", "SIZE 44")
+			c.ok(`LIST "" INBOX RETURN (STATUS (SIZE))`, "SIZE 44")
+		})
+	}
+}
+
+// TestWriteOnlyDestination: a user may add messages to a mailbox without the right to read its status.
+func TestWriteOnlyDestination(t *testing.T) {
+	behindLink(t, func(s *site, _ *link) {
+		direct := s.direct()
+		direct.ok("CREATE Spam")
+		direct.ok(appendTo("INBOX", "one"))
+		direct.ok(appendTo("INBOX", "two"))
+		s.answer(`STATUS "Spam"`, "$ NO [NOPERM] Permission denied")
+
+		c := s.client(0, "secret", "SELECT INBOX")
+		c.ok("UID COPY 1 Spam")
+		c.ok("UID MOVE 2 Spam", "* 2 EXPUNGE")
+		c.ok(appendTo("Spam", "three"))
+		direct.ok("STATUS Spam (MESSAGES)", "MESSAGES 3")
+
+		c.refused("UID COPY 1 Missing", "[TRYCREATE]")
+		c.refused("UID MOVE 1 Missing", "[TRYCREATE]")
+		c.refused(appendTo("Missing", "four"), "[TRYCREATE]")
+	})
+}
+
+// TestUnknownDestinationGetsHint: a client at another node learns at once of a message that was
+// added by name alone, although IDLE at the backend reports nothing.
+func TestUnknownDestinationGetsHint(t *testing.T) {
+	for _, hidden := range []string{"NOTIFY", "NOTIFY OBJECTID", "NOTIFY OBJECTID UIDPLUS IMAP4rev2"} {
+		onSite(t, 2, nil, func(s *site) {
+			s.hidden, s.silent = hidden, true
+			s.direct().ok("CREATE Sent")
+			watching := s.client(1, "secret", "SELECT Sent")
+			elapse(time.Second)
+			s.client(0, "secret", appendTo("Sent", "one"))
+			elapse(time.Second)
+			s.heard("")
+			if got := watching.run("FETCH 1:* FLAGS"); !strings.Contains(got, "* 1 EXISTS") {
+				t.Errorf("without %s: %q", hidden, got)
+			}
+		})
+	}
+}
+
+// TestListIsForwarded: a backend may list names only for a pattern with their prefix, and has
+// attributes of its own.
+func TestListIsForwarded(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		c := s.client(0, "secret")
+		for _, command := range []string{"LIST", "LSUB"} {
+			response := "* " + command + ` (\Marked \Important) "/" "mail/Work"`
+			s.answer(command+` "" "mail/*"`, response+"\r\n$ OK done")
+			c.ok(command+` "" "mail/*"`, response)
+		}
+	})
+}
+
+// TestCommandsFindNewMail: a client that sends no NOOP has the UID of a new message from elsewhere.
+func TestCommandsFindNewMail(t *testing.T) {
+	for command, want := range map[string]string{
+		"UID SEARCH UNSEEN":               "* SEARCH 1",
+		"UID FETCH 1:* (FLAGS)":           "UID 1",
+		`UID STORE 1 +FLAGS (\Flagged)`:   `\Flagged`,
+		"UID COPY 1 INBOX":                "COPYUID",
+		"UID SORT (ARRIVAL) UTF-8 UNSEEN": "* SORT 1",
+	} {
+		behindLink(t, func(s *site, _ *link) {
+			c := s.client(0, "secret", "SELECT INBOX")
+			s.direct().ok(appendTo("INBOX", "new"))
+			elapse(2 * time.Second)
+			answer := c.ok(command, "* 1 EXISTS", want)
+			if strings.Index(answer, want) < strings.Index(answer, "* 1 EXISTS") {
+				s.Errorf("%s: the message comes before EXISTS in %q", command, answer)
+			}
+		})
+	}
+}
+
+// TestStarLeavesNewMail: a client that deletes "all" messages means those of which it has heard.
+func TestStarLeavesNewMail(t *testing.T) {
+	behindLink(t, func(s *site, _ *link) {
+		direct := s.direct()
+		direct.ok(appendTo("INBOX", "old"))
+		c := s.client(0, "secret", "SELECT INBOX")
+		direct.ok(appendTo("INBOX", "new"))
+		elapse(2 * time.Second)
+		c.ok(`UID STORE 1:* +FLAGS (\Deleted)`)
+		c.ok("EXPUNGE")
+		direct.ok("STATUS INBOX (MESSAGES)", "MESSAGES 1")
+	})
+}
+
+// TestExamineLeavesRecent: a notifier waits after EXAMINE, and another client polls for new mail.
+func TestExamineLeavesRecent(t *testing.T) {
+	behindLink(t, func(s *site, _ *link) {
+		s.client(0, "secret", "EXAMINE INBOX")
+		for uid := 1; uid <= 3; uid++ {
+			s.direct().ok(appendTo("INBOX", "new"))
+			elapse(time.Second)
+			c := s.client(1, "secret", "SELECT INBOX")
+			c.ok("UID SEARCH NEW", "* SEARCH "+strconv.Itoa(uid)+"\r\n")
+			c.ok("LOGOUT")
+		}
+	})
+}
+
+// TestRenameOfSelectedKeepsClient: without mailbox IDs, the new name is another mailbox.
+func TestRenameOfSelectedKeepsClient(t *testing.T) {
+	for _, selected := range []string{"Work", "Work/2026"} {
+		onSite(t, 1, nil, func(s *site) {
+			s.hidden = "OBJECTID"
+			c := s.client(0, "secret", "CREATE Work", "CREATE Work/2026", "SELECT "+selected)
+			c.ok("RENAME Work Office", "[CLOSED]")
+			elapse(time.Second)
+			c.ok("SELECT " + strings.Replace(selected, "Work", "Office", 1))
+		})
+	}
+}
+
+// TestLostIndex: the mod-sequences of a backend begin anew while the user is away.
+func TestLostIndex(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		fill := func() {
+			s.newOwner("secret") // at the same time, so with the same UIDVALIDITY
+			s.direct().ok(appendTo("INBOX", "one"))
+		}
+		fill()
+		rebuilt := s.server
+		fill()
+		c := s.client(0, "secret", "SELECT INBOX (CONDSTORE)")
+		for _, sign := range "+-+-+" {
+			c.ok("STORE 1 " + string(sign) + `FLAGS (\Flagged)`)
+		}
+		c.ok("LOGOUT")
+		s.set(func() { s.server = rebuilt })
+		s.kick()
+
+		c = s.client(0, "secret", "SELECT INBOX")
+		if answer := c.ok("FETCH 1 FLAGS"); strings.Contains(answer, "Flagged") {
+			t.Errorf("the flags are those of the lost index: %q", answer)
+		}
+	})
+}
+
+// TestStatusIsAhead: at Stalwart, a new mailbox raises HIGHESTMODSEQ in STATUS, but not in SELECT.
+func TestStatusIsAhead(t *testing.T) {
+	inStatus := regexp.MustCompile(`(\* STATUS .*HIGHESTMODSEQ )(\d+)`)
+	l := new(link)
+	onSite(t, 1, l.install, func(s *site) {
+		direct := s.direct()
+		direct.ok(appendTo("INBOX", "one"))
+		direct.ok("SELECT INBOX")
+		c := s.client(0, "secret", "SELECT INBOX")
+		l.set(func() {
+			l.rewrite = func(responses string) string {
+				return inStatus.ReplaceAllStringFunc(responses, func(status string) string {
+					parts := inStatus.FindStringSubmatch(status)
+					modseq, _ := strconv.Atoi(parts[2])
+					return parts[1] + strconv.Itoa(modseq+1)
+				})
+			}
+		})
+		direct.ok(`STORE 1 +FLAGS (\Flagged)`)
+		elapse(time.Second)
+		s.client(0, "secret", "SELECT INBOX")
+		elapse(time.Minute)
+		c.ok("NOOP", `\Flagged`)
+	})
+}
