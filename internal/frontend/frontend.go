@@ -66,7 +66,8 @@ const (
 )
 
 // LastWords returns the line with which a server ends a connection, or "" if the protocol has none.
-// Protocols have the names of the configuration.
+// Protocols have the names of the configuration. The line is always a temporary error: after a
+// permanent one, some MTAs return their mail to its senders.
 func LastWords(protocol string, why Reason) string {
 	text := string(why)
 	switch protocol {
@@ -80,7 +81,7 @@ func LastWords(protocol string, why Reason) string {
 		code := "421 4.3.2 "
 		switch why {
 		case Untrusted:
-			code = "554 5.7.1 "
+			code = "421 4.7.1 "
 		case NoLogin, Timeout:
 			code = "421 4.4.2 "
 		}
