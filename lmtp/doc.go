@@ -17,5 +17,6 @@
 //	451 4.3.0  any other failure that is not caused by the message
 //
 // Replies that end a connection: 421 4.3.2 at shutdown, while draining, or if there are more than
-// Options.MaxConnections; 421 4.4.2 after a timeout; 421 4.7.1 for an untrusted address.
+// Options.MaxConnections; 421 4.4.2 after a timeout; 421 4.7.1 for an untrusted address or a PROXY
+// header.
 package lmtp

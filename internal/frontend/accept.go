@@ -99,7 +99,7 @@ func (f *Frontend) streamOptions(l *Listener, limits *Limits) *stream.Options {
 		WriteTimeout:     limits.WriteTimeout,
 		HandshakeTimeout: limits.LoginTimeout,
 		HeaderTimeout:    limits.LoginTimeout,
-		UnlistedProxy:    func(c *Conn, version int) { f.logUnlistedProxy(c, l, version) },
+		UnlistedProxy:    func(c *Conn, version int) { f.handleUnlistedProxy(c, l, version) },
 	}
 }
 

@@ -51,6 +51,7 @@ func (r Reason) Error() string { return string(r) }
 // The reasons that all protocols have.
 const (
 	Untrusted   Reason = "this address is not trusted"
+	unlisted    Reason = "PROXY header from an address that is not listed"
 	Full        Reason = "too many connections"
 	AddressFull Reason = "too many connections from your address"
 	UserFull    Reason = "too many connections for this user"
@@ -80,7 +81,7 @@ func LastWords(protocol string, why Reason) string {
 	case "submission", "lmtp":
 		code := "421 4.3.2 "
 		switch why {
-		case Untrusted:
+		case Untrusted, unlisted:
 			code = "421 4.7.1 "
 		case NoLogin, Timeout:
 			code = "421 4.4.2 "

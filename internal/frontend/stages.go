@@ -26,7 +26,6 @@ var (
 	errNoFiles = fmt.Errorf("%w for the limit of open files", Full)
 	errNoInput = errors.New("clients without a login have sent too much")
 
-	errUnlistedProxy  = errors.New("PROXY header from an address that is not listed")
 	errUnknownRequest = errors.New("HTTP request with an unknown method or path")
 	errLeft           = errors.New("the client has left without sending credentials")
 )
@@ -148,7 +147,7 @@ func (f *Frontend) recordHeader(l *Listener, peer netip.Addr, took time.Duration
 func (f *Frontend) recordUnlistedProxy(l *Listener, peer netip.Addr) {
 	result := stage.Result{
 		Outcome: stage.Unlisted,
-		Err:     errUnlistedProxy,
+		Err:     unlisted,
 		Remedy:  "If this is your load balancer, add it to proxy_from of the [[listen]]. For LMTP, switch the header off.",
 	}
 	f.Stages().Record(stage.Attempt{Protocol: l.Protocol, Stage: stage.ProxyHeader, Address: peer}, 0, result)

@@ -1,5 +1,21 @@
 package frontend
 
+import "io"
+
+// handleUnlistedProxy reacts to a PROXY header from an address that may not send one. It ends a
+// connection that carries mail: the server would refuse the header as a command, and the MTA would
+// take this permanent error for the reply to its own first command.
+func (f *Frontend) handleUnlistedProxy(c *Conn, l *Listener, version int) {
+	f.logUnlistedProxy(c, l, version)
+	if l.Protocol != "lmtp" && l.Protocol != "submission" {
+		return
+	}
+	if !l.ImplicitTLS {
+		io.WriteString(c, LastWords(l.Protocol, unlisted))
+	}
+	c.Close()
+}
+
 // logUnlistedProxy logs a PROXY header from an address that may not send one. Without this line,
 // the header would appear only as a bad command or a failed TLS handshake.
 func (f *Frontend) logUnlistedProxy(c *Conn, l *Listener, version int) {
