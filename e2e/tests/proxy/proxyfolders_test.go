@@ -102,15 +102,24 @@ func TestProxyHints(t *testing.T) {
 	}
 }
 
-// TestProxyFoldersBesideRelease: a node of the last release and a new one watch folders for each
-// other.
+// TestProxyFoldersBesideRelease: a node of a release and a new one watch folders for each other.
 func TestProxyFoldersBesideRelease(t *testing.T) {
 	t.Parallel()
+	t.Run("latest", func(t *testing.T) {
+		testFoldersBeside(t, e2e.Releases[len(e2e.Releases)-1])
+	})
+	t.Run("old election", func(t *testing.T) {
+		e2e.SkipIfShort(t)
+		testFoldersBeside(t, e2e.LastWithOldElection)
+	})
+}
+
+func testFoldersBeside(t *testing.T, release string) {
 	d := e2e.StartDovecot(t, dovecot.Config{Services: true, NoSync: true}, "ada")
 	p := e2e.FolderPlan(t, 2, d.IMAP, map[string]any{"lmtp": d.LMTP}, map[string]any{"poll_min": "1h", "poll_max": "1h"})
 	lmtp := e2e.FreeOn(t, 1)
 	p.Spots[0].Settings = node.Settings{"listen": {"lmtp": lmtp}}
-	p.Spots[1].Binary = e2e.BuildRelease(t, e2e.Releases[len(e2e.Releases)-1])
+	p.Spots[1].Binary = e2e.BuildRelease(t, release)
 	nodes := p.Start(t)
 	direct := e2e.RawSession(t, d.IMAP, "ada")
 	folders := []string{"INBOX", "INBOX"}
@@ -120,7 +129,7 @@ func TestProxyFoldersBesideRelease(t *testing.T) {
 		folders = append(folders, folder, folder)
 	}
 	clients := e2e.IdleInFolders(t, nodes, folders)
-	e2e.DeliverAt(t, lmtp, e2e.User, e2e.Mail("new")) // the older node does not know the hint
+	e2e.DeliverAt(t, lmtp, e2e.User, e2e.Mail("new")) // an older node may not know the hint
 	for i := 2; i < len(folders); i += 2 {
 		direct.AppendMail(t, folders[i])
 	}

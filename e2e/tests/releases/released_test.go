@@ -32,9 +32,16 @@ var jumps = regexp.MustCompile(`(UIDNEXT|HIGHESTMODSEQ|MODSEQ) \(?\d+\)?`)
 // the upgrade, and its backups must be readable.
 func TestReleasedStores(t *testing.T) {
 	t.Parallel()
+	build := func(t *testing.T, commit string) string {
+		t.Helper()
+		if commit == e2e.LastWithOldElection {
+			e2e.SkipIfShort(t)
+		}
+		return e2e.BuildRelease(t, commit)
+	}
 	for _, commit := range e2e.Releases {
 		t.Run(commit+"/sqlite", func(t *testing.T) {
-			old := e2e.BuildRelease(t, commit)
+			old := build(t, commit)
 			n, data := releasedNode(t, old, nil)
 			want := n.fill(t)
 			backup := filepath.Join(t.TempDir(), "backup")
@@ -69,7 +76,7 @@ func TestReleasedStores(t *testing.T) {
 			restored.same(t, want, jumps)
 		})
 		t.Run(commit+"/postgres", func(t *testing.T) {
-			old, db := e2e.BuildRelease(t, commit), e2e.StartPostgres(t)
+			old, db := build(t, commit), e2e.StartPostgres(t)
 			n, _ := releasedNode(t, old, node.Settings{"store": {"kind": "postgres", "postgres": map[string]any{"dsn": db.URL("postgres")}}})
 			want := n.fill(t)
 			n.restart(t, e2e.Binary)
