@@ -64,6 +64,7 @@ func TestTranscripts(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			t.Parallel()
 			want, err := os.ReadFile(file)
 			if err != nil {
 				t.Fatal(err)
@@ -129,7 +130,7 @@ func (a fakeAuth) LoginAs(ctx context.Context, _ netip.Addr, c auth.Credentials)
 
 func newWorld(t *testing.T, dir string, settings imapserver.Settings, lacks mailstore.Ability, users ...string) *world {
 	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: dir, Publish: bus.Publish, Log: zerolog.Nop(),
+	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: dir, Publish: bus.Publish, Log: zerolog.Nop(), Reserve: smallReserve,
 		DefaultQuota: func() mailbox.QuotaLimits { return mailbox.QuotaLimits{Storage: 1 << 20, Messages: 2000} },
 		QuotaPolicy:  func() mailbox.QuotaPolicy { return mailbox.QuotaPolicy{Warnings: []int{80, 95}} }})
 	if err != nil {

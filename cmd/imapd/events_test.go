@@ -68,6 +68,7 @@ func (h *hooked) await(t *testing.T, user string) {
 // TestEvents runs a server with a webhook. It tests the subcommands for durable groups both with
 // the running server and without it.
 func TestEvents(t *testing.T) {
+	t.Parallel()
 	h := new(hooked)
 	srv := httptest.NewServer(h)
 	defer srv.Close()

@@ -13,6 +13,7 @@ import (
 // TestSearchIndex: the server indexes new mail automatically, and SEARCH uses the index. It also
 // finds text in attachments.
 func TestSearchIndex(t *testing.T) {
+	t.Parallel()
 	imap, monitor := freeAddr(t), freeAddr(t)
 	dir, file := folder(t, fmt.Sprintf("[imap]\nplaintext_auth = \"loopback\"\n[admin]\nlisten = %q\n[search]\nextractor = [\"sh\"]\nextractor_types = [\"application/x-sh\"]\n"+
 		"[[listen]]\naddress = %q\nprotocol = \"imap\"\n", monitor, imap))

@@ -17,6 +17,7 @@ func plain(identity, user, password string) string {
 // TestLoginsBesideOwn: app passwords and administrators' logins work over IMAP, and an
 // administrator sees who has used them.
 func TestLoginsBesideOwn(t *testing.T) {
+	t.Parallel()
 	addr := freeAddr(t)
 	_, file := folder(t, "\n[[listen]]\naddress = \""+addr+"\"\nprotocol = \"imap\"\n\n[imap]\nplaintext_auth = \"loopback\"\n")
 	content, err := os.ReadFile(file)
@@ -78,6 +79,7 @@ func TestLoginsBesideOwn(t *testing.T) {
 // TestExpiredWhileWaiting: a client in IDLE gets BYE if its backend closes the connections and
 // then refuses to log in again.
 func TestExpiredWhileWaiting(t *testing.T) {
+	t.Parallel()
 	server, addr := &oldServer{}, freeAddr(t)
 	_, file := folder(t, fmt.Sprintf("[imap]\nplaintext_auth = \"loopback\"\n[[listen]]\naddress = %q\nprotocol = \"imap\"\n", addr)+
 		"[[upstream]]\nname = \"old\"\nusers = [\"ada\"]\n"+server.start(t))

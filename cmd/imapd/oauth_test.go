@@ -195,6 +195,7 @@ func TestOAuthUsage(t *testing.T) {
 
 // The server gets the grant at Microsoft with the scopes of all protocols.
 func TestOAuthGrantForServer(t *testing.T) {
+	t.Parallel()
 	p := startScripted(t, false, oauthUser)
 	file := writeTemp(t, fmt.Sprintf(`
 [server]

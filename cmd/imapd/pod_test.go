@@ -32,6 +32,7 @@ func TestAliveWhileWaiting(t *testing.T) {
 // TestRenewedSecret: a node notices a certificate and keys that are replaced in the way of
 // Kubernetes, where only the link ..data changes.
 func TestRenewedSecret(t *testing.T) {
+	t.Parallel()
 	dir, file := folder(t, "")
 	addr := freeAddr(t)
 	write(t, file, fmt.Sprintf(`

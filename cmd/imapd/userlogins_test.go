@@ -13,6 +13,7 @@ import (
 // TestRecords: after a crash, an administrator can see who has deleted mail, and when a user last
 // logged in.
 func TestRecords(t *testing.T) {
+	t.Parallel()
 	addr := freeAddr(t)
 	_, file := folder(t, "\n[[listen]]\naddress = \""+addr+"\"\nprotocol = \"imap\"\n\n[imap]\nplaintext_auth = \"loopback\"\n")
 	run := func(args ...string) string {

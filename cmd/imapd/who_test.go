@@ -30,6 +30,7 @@ func idleAt(t *testing.T, addr, user, password string) *imapClient {
 // TestWhoAndKick: "imapd who" must list the connections on all nodes of a cluster. "imapd kick" and
 // some changes to a user must end connections.
 func TestWhoAndKick(t *testing.T) {
+	t.Parallel()
 	a := &app{stdout: io.Discard, stderr: t.Output()}
 	folder := t.TempDir()
 	d, err := a.startDemo(t.Context(), folder, demoOptions{anyPort: true, logLevel: "warn"})

@@ -19,6 +19,7 @@ import (
 )
 
 func TestBackup(t *testing.T) {
+	t.Parallel()
 	s, a, inbox := populated(t, Options{})
 	dir := t.TempDir()
 	cursor, err := s.FeedEnd(t.Context())
@@ -138,6 +139,7 @@ func restored(t *testing.T, f *Backups, at time.Time, box mailbox.ID) map[imap.U
 // TestBackups adds several backups to a folder. Each one must be restored exactly, although the
 // folder has unchanged data only once, and although old backups are deleted.
 func TestBackups(t *testing.T) {
+	t.Parallel()
 	s, _, inbox := populated(t, Options{})
 	dir := t.TempDir()
 	const keep = 3
@@ -209,6 +211,7 @@ func TestBackups(t *testing.T) {
 
 // TestBackupStore reads a backup without changing it.
 func TestBackupStore(t *testing.T) {
+	t.Parallel()
 	s, _, inbox := populated(t, Options{})
 	dir := t.TempDir()
 	for range 2 {
@@ -248,6 +251,7 @@ func TestBackupStore(t *testing.T) {
 
 // TestBackupElsewhere: a folder with something else than backups stays as it is.
 func TestBackupElsewhere(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	other := open(t, Options{})
 	if err := s.Backup(t.Context(), other.o.Dir); mailbox.KindOf(err) != mailbox.InUse {
@@ -271,6 +275,7 @@ func TestBackupElsewhere(t *testing.T) {
 
 // TestLogAfterLongRead: the writer does not move the pages that a backup has kept in SQLite's log.
 func TestLogAfterLongRead(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	s.stop() // otherwise another goroutine empties the log
 	s.tasks.Wait()

@@ -35,6 +35,7 @@ var blobDamage = map[string]struct {
 
 // TestBackupOfSwappedBlob: a blob with the content of another message has valid frames, but is damaged.
 func TestBackupOfSwappedBlob(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{Inline: 1000})
 	_, inbox := account(t, s, "ada")
 	add(t, s, inbox, mail(1, 20_000))
@@ -58,6 +59,7 @@ func TestBackupOfSwappedBlob(t *testing.T) {
 
 // TestBackupKeepsBetterCopy: a damaged blob never replaces its copy in the backup.
 func TestBackupKeepsBetterCopy(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{Inline: 1000})
 	_, inbox := account(t, s, "ada")
 	add(t, s, inbox, mail(1, 20_000))
@@ -88,6 +90,7 @@ func TestBackupKeepsBetterCopy(t *testing.T) {
 
 // TestBlobsNotMounted: the store does not open with an empty folder in place of its large messages.
 func TestBlobsNotMounted(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, Options{Dir: dir, Inline: 1000})
 	_, inbox := account(t, s, "ada")
@@ -109,6 +112,7 @@ func TestBlobsNotMounted(t *testing.T) {
 
 // TestDatabaseMissing: no new store begins beside the large messages of another one.
 func TestDatabaseMissing(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, Options{Dir: dir, Inline: 1000})
 	_, inbox := account(t, s, "ada")
@@ -134,6 +138,7 @@ func TestDatabaseMissing(t *testing.T) {
 // TestBackupOfDamage checks that a damaged message neither stops a backup nor its restore, that
 // each of them names it, and that the next backup after a repair has the intact message.
 func TestBackupOfDamage(t *testing.T) {
+	t.Parallel()
 	for name, damage := range blobDamage {
 		for format, uncompressed := range map[string]bool{"frames": false, "plain": true} {
 			t.Run(name+" "+format, func(t *testing.T) {

@@ -22,6 +22,7 @@ import (
 // TestInterruptedBackup copies the folder at several moments of a backup, as if the machine had
 // lost its power then. The earlier backup must be whole, and the next backup must succeed.
 func TestInterruptedBackup(t *testing.T) {
+	t.Parallel()
 	for _, first := range []bool{true, false} {
 		s, _, inbox := populated(t, Options{})
 		dir := t.TempDir()
@@ -104,6 +105,7 @@ func TestInterruptedBackup(t *testing.T) {
 
 // TestDamagedBackup changes one byte of each file, and deletes each file. Verify must name the file.
 func TestDamagedBackup(t *testing.T) {
+	t.Parallel()
 	s, _, inbox := populated(t, Options{})
 	dir := t.TempDir()
 	for range 2 {
@@ -172,6 +174,7 @@ func TestDamagedBackup(t *testing.T) {
 // TestBackupAfterDamage: a backup to a folder with a damaged database is whole, but Verify still
 // reports that the earlier ones are not.
 func TestBackupAfterDamage(t *testing.T) {
+	t.Parallel()
 	s, _, inbox := populated(t, Options{})
 	dir := t.TempDir()
 	if err := s.Backup(t.Context(), dir); err != nil {
@@ -206,6 +209,7 @@ func TestBackupAfterDamage(t *testing.T) {
 // TestBackupAccess: the error names the user of the server. It has no real folder, because root may
 // run the test and has access to all of them.
 func TestBackupAccess(t *testing.T) {
+	t.Parallel()
 	denied := &os.PathError{Op: "open", Path: "/backup/mail/lock", Err: os.ErrPermission}
 	err := explainAccess("/backup/mail", denied)
 	if text := err.Error(); mailbox.KindOf(err) != mailbox.NoPerm || !errors.Is(err, denied) || !regexp.MustCompile(`the user \S+ has no access to /backup/mail;`).MatchString(text) {
@@ -218,6 +222,7 @@ func TestBackupAccess(t *testing.T) {
 
 // TestSoundBlob: a blob without frames must match its hash, even if it is empty.
 func TestSoundBlob(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	whole := mail(1, 3000)
 	hash := sha256.Sum256(whole)
@@ -239,6 +244,7 @@ func TestSoundBlob(t *testing.T) {
 
 // A fault of the destination must not be reported as damage of the backup.
 func TestRestoreWriteError(t *testing.T) {
+	t.Parallel()
 	s, _, inbox := populated(t, Options{})
 	dir := t.TempDir()
 	for i := range 2 {

@@ -30,6 +30,7 @@ func zeroRootPage(t *testing.T, s *Store, table string) {
 
 // TestBackupOfWrongStore checks that no wrong or damaged store pushes out a good backup.
 func TestBackupOfWrongStore(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		spoil func(t *testing.T, s *Store, older []byte) Options
 		want  mailbox.Kind // Other: the backup is added
@@ -84,6 +85,7 @@ func TestBackupOfWrongStore(t *testing.T) {
 
 // TestBackupAfterRestore checks that a restored store continues in the same folder.
 func TestBackupAfterRestore(t *testing.T) {
+	t.Parallel()
 	folder, dir := t.TempDir(), t.TempDir()
 	s := open(t, Options{})
 	account(t, s, "ada")
@@ -106,6 +108,7 @@ func TestBackupAfterRestore(t *testing.T) {
 // TestCheckWithDamagedPage destroys a page of each table in turn. The check must come to its end, and
 // repair nothing.
 func TestCheckWithDamagedPage(t *testing.T) {
+	t.Parallel()
 	for _, table := range []string{"feed", "messages", "contents", "packed", "bodies", "bundles", "kept", "entries", "expunged"} {
 		t.Run(table, func(t *testing.T) {
 			s := open(t, Options{NoMaintenance: true, Inline: 1000})

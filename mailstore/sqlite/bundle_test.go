@@ -126,6 +126,7 @@ func history(t *testing.T, s *Store, seed uint64) (told []string) {
 
 // TestBundlesAnswerLikeRows compares a store with small bundles and one without any.
 func TestBundlesAnswerLikeRows(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(3) {
 		plain := open(t, Options{DeletedRetention: time.Hour, bundleSize: 1 << 20})
 		bundled := open(t, Options{DeletedRetention: time.Hour, bundleSize: 3 + int(seed), largeCopy: 6})
@@ -175,6 +176,7 @@ func pageOf(t *testing.T, s *Store, box mailbox.ID, only mailstore.Filter) []mai
 
 // TestFilterSkipsBundles: a filter does not even read bundles without a match.
 func TestFilterSkipsBundles(t *testing.T) {
+	t.Parallel()
 	s, _, inbox := bundled(t, 0)
 	spoil(t, s, `UPDATE bundles SET data = x'' WHERE last < 40`)
 	now := time.Now().Unix()
@@ -188,6 +190,7 @@ func TestFilterSkipsBundles(t *testing.T) {
 }
 
 func TestRepairBundles(t *testing.T) {
+	t.Parallel()
 	for sql, unseen := range map[string]uint32{
 		`UPDATE bundles SET data = x'ff' WHERE last = 8`:                        5,
 		`DELETE FROM bundles WHERE last = 8`:                                    5,
@@ -219,6 +222,7 @@ func TestRepairBundles(t *testing.T) {
 
 // TestJumpRaisesBundles: after a restore, bundled messages count as changed, and keep their flags.
 func TestJumpRaisesBundles(t *testing.T) {
+	t.Parallel()
 	s, _, inbox := bundled(t, 0)
 	want := pageOf(t, s, inbox, mailstore.Filter{})
 	top := want[0].ModSeq + modseqJump
@@ -238,6 +242,7 @@ func TestJumpRaisesBundles(t *testing.T) {
 
 // TestDeleteBundles: no bundle outlives its messages.
 func TestDeleteBundles(t *testing.T) {
+	t.Parallel()
 	s, a, _ := bundled(t, 0)
 	for _, err := range []error{s.Rename(t.Context(), a, mailbox.Inbox, "old"), s.Delete(t.Context(), a, "old"), s.Maintain(t.Context())} {
 		if err != nil {
@@ -251,6 +256,7 @@ func TestDeleteBundles(t *testing.T) {
 
 // TestRepairKeptBundles: the bundles of a deleted mailbox are checked too.
 func TestRepairKeptBundles(t *testing.T) {
+	t.Parallel()
 	s, a, _ := bundled(t, time.Hour)
 	if err := errors.Join(s.Rename(t.Context(), a, mailbox.Inbox, "old"), s.Delete(t.Context(), a, "old")); err != nil {
 		t.Fatal(err)
@@ -287,6 +293,7 @@ func FuzzBundle(f *testing.F) {
 
 // TestRepairDeletesNothing: a message does not get back the \Deleted that it had when it was bundled.
 func TestRepairDeletesNothing(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{bundleSize: 4})
 	_, inbox := account(t, s, "ada")
 	d := receive(t, s, mail(1, 300))

@@ -11,6 +11,7 @@ import (
 
 // TestBundleFormat checks the bytes of a bundle, which stores of released versions contain.
 func TestBundleFormat(t *testing.T) {
+	t.Parallel()
 	first := bundleEntry{created: 4, received: 5, zone: -6, sent: 7,
 		Message: rules.Message{UID: 1, Body: 2, Size: 3, ModSeq: 8, Flags: mailbox.Flags{System: 9, Keywords: "k"}}}
 	second := first

@@ -12,6 +12,7 @@ import (
 // TestUnchangedBundlesAreNotWritten: marking all messages as seen writes only the bundles that have
 // an unseen one.
 func TestUnchangedBundlesAreNotWritten(t *testing.T) {
+	t.Parallel()
 	s, _, inbox := bundled(t, 0)
 	for _, sql := range []string{
 		`CREATE TABLE written (last INTEGER)`,

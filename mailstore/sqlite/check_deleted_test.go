@@ -39,6 +39,7 @@ func (e listedEntry) Info() (iofs.FileInfo, error) {
 // TestCheckDeleted lets maintenance delete the blob of an expunged message immediately after Check
 // has listed it. Check must not report this blob, and a repair must not fail.
 func TestCheckDeleted(t *testing.T) {
+	t.Parallel()
 	for _, repair := range []bool{false, true} {
 		os, err := fs.OS(t.TempDir())
 		if err != nil {

@@ -4,6 +4,7 @@ import "testing"
 
 // TestRepairKeepsDetachedBody damages a message's row in ways that SQLite does not notice.
 func TestRepairKeepsDetachedBody(t *testing.T) {
+	t.Parallel()
 	for name, sql := range map[string]string{
 		"unknown body": `UPDATE messages SET body = body + 256 WHERE uid = 2`,
 		"other body":   `UPDATE messages SET body = body + 1 WHERE uid = 2`,

@@ -75,6 +75,7 @@ func populated(t testing.TB, o Options) (*Store, mailbox.AccountID, mailbox.ID) 
 }
 
 func TestCheckClean(t *testing.T) {
+	t.Parallel()
 	s, _, _ := populated(t, Options{})
 	for range 2 { // before and after maintenance
 		if list := check(t, s, false); len(list) > 0 {
@@ -100,6 +101,7 @@ func TestCheckClean(t *testing.T) {
 // repair it unless mail is lost. Short tests make only some of the faults, because they take long
 // under the race detector.
 func TestCheckFinds(t *testing.T) {
+	t.Parallel()
 	cases := map[string]struct {
 		sql  string
 		do   func(t *testing.T, s *Store)
@@ -172,6 +174,7 @@ func TestCheckFinds(t *testing.T) {
 // TestRecountWritesNothing: if the usage of an account is correct, its recount does not need the
 // writer. So it succeeds while the writer is busy.
 func TestRecountWritesNothing(t *testing.T) {
+	t.Parallel()
 	s, a, _ := populated(t, Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -186,6 +189,7 @@ func TestRecountWritesNothing(t *testing.T) {
 // TestRepairUIDNext lowers UIDNEXT to the UID of an expunged message. After a repair, no other
 // message may get this UID.
 func TestRepairUIDNext(t *testing.T) {
+	t.Parallel()
 	for _, moved := range []bool{false, true} {
 		s := open(t, Options{})
 		a, inbox := account(t, s, "ada")
@@ -221,6 +225,7 @@ func TestRepairUIDNext(t *testing.T) {
 // TestRepairModSeq lowers HIGHESTMODSEQ below an expunge, so that another change gets the same
 // ModSeq. After the repair a client that saw only one of the two changes learns of the other.
 func TestRepairModSeq(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	_, inbox := account(t, s, "ada")
 	for n := range 3 {
@@ -261,6 +266,7 @@ func TestRepairModSeq(t *testing.T) {
 // TestRepairDuringCommit runs a repair during the commit of a message whose caller no longer waits.
 // The repair must not delete the message's blob.
 func TestRepairDuringCommit(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{Inline: 5000})
 	_, inbox := account(t, s, "ada")
 	d := receive(t, s, mail(1, 20_000))
@@ -312,6 +318,7 @@ func oldOrphan(t *testing.T, s *Store) {
 // TestCheckAfterCrash checks that the blob of an interrupted delivery is no fault, and that a
 // repair puts it in quarantine.
 func TestCheckAfterCrash(t *testing.T) {
+	t.Parallel()
 	s, _, _ := populated(t, Options{})
 	orphan(t, s)
 	if found := check(t, s, false); len(found) > 0 {
@@ -325,6 +332,7 @@ func TestCheckAfterCrash(t *testing.T) {
 // TestCheckNamesUsers checks that faults name the user, whom an administrator knows, instead of the
 // account's ID.
 func TestCheckNamesUsers(t *testing.T) {
+	t.Parallel()
 	s, _, _ := populated(t, Options{DeletedRetention: time.Hour})
 	spoil(t, s, `UPDATE accounts SET storage = storage + 1`)
 	spoil(t, s, `UPDATE mailboxes SET unseen = unseen + 1 WHERE name = 'INBOX'`)
@@ -356,6 +364,7 @@ func eachBlob(t *testing.T, s *Store, do func(string) error) {
 // TestPrivate checks that no other user of the machine can read mail and password hashes, even in a
 // folder that is open to all.
 func TestPrivate(t *testing.T) {
+	t.Parallel()
 	dir, backup := t.TempDir(), t.TempDir()
 	s := open(t, Options{Dir: dir})
 	account(t, s, "alice")

@@ -30,6 +30,7 @@ func fillLog(t *testing.T, s *Store, n int) {
 // TestLogSize: SQLite's log must not grow without limit, although the writer never pauses. While a
 // reader needs old pages, the log grows; afterwards it is used from its beginning again.
 func TestLogSize(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	size := func() int64 {
 		info, err := os.Stat(s.path + "-wal")
@@ -65,6 +66,7 @@ func TestLogSize(t *testing.T) {
 // copied pages without a sync. Linux may drop all pages that were not synced, so the next
 // checkpoint must copy all of them again.
 func TestFailedCheckpoint(t *testing.T) {
+	t.Parallel()
 	var failing atomic.Bool
 	var mu sync.Mutex
 	copied := make(map[int64]bool) // offsets in the database file that were written, but not synced
@@ -125,6 +127,7 @@ func TestFailedCheckpoint(t *testing.T) {
 // TestBusyWriter commits a message while a checkpoint is copying pages. The writer must then move
 // the last pages, so that SQLite uses its log from the beginning again.
 func TestBusyWriter(t *testing.T) {
+	t.Parallel()
 	var during func() // runs while a checkpoint copies its first page
 	v := newVFS(t, nil, func(op fileOp) {
 		if run := during; run != nil && op.file == databaseName && op.kind == "write" {
@@ -157,6 +160,7 @@ func TestBusyWriter(t *testing.T) {
 
 // TestPace checks that a large change waits during a checkpoint, while other users can write.
 func TestPace(t *testing.T) {
+	t.Parallel()
 	s, _, from, to := crowd(t, Options{largeCopy: manyMessages}, 2*manyMessages)
 	_, inbox := account(t, s, "grace")
 	all := imap.UIDSet{{Start: 1, Stop: 2 * manyMessages}}

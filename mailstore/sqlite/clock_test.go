@@ -11,6 +11,7 @@ import (
 
 // TestClockJump moves all recorded times a year back, as if the clock had jumped ahead.
 func TestClockJump(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{NoMaintenance: true, RemovedRetention: time.Hour})
 	account(t, s, "ada")
 	noError(t, s.RemoveUser(t.Context(), "ada"))

@@ -87,6 +87,7 @@ func written(t *testing.T, s *Store, from, to mailbox.ID, move bool, n int) *lar
 // and another user's mail must be stored. A new message for the destination must wait, and then get
 // the UID after the moved messages.
 func TestOthersWriteMeanwhile(t *testing.T) {
+	t.Parallel()
 	s, a, from, to := crowd(t, Options{}, 100)
 	_, stranger := account(t, s, "bob")
 	l := written(t, s, from, to, true, 100)
@@ -122,6 +123,7 @@ func TestOthersWriteMeanwhile(t *testing.T) {
 // TestMoveAllOrNothing reads both mailboxes while many messages move. Each mailbox must have all of
 // these messages or none.
 func TestMoveAllOrNothing(t *testing.T) {
+	t.Parallel()
 	const n = 2000
 	s, _, from, to := crowd(t, Options{}, n)
 	done := make(chan error, 1)
@@ -157,6 +159,7 @@ func TestMoveAllOrNothing(t *testing.T) {
 // or after the restart. The next message must get the next UID, and maintenance must remove the
 // rows of the copies.
 func TestCopyInterrupted(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s, a, from, to := crowd(t, Options{Dir: dir, largeCopy: 10}, 100)
 	before := snapshot(t, s, to)
@@ -197,6 +200,7 @@ func TestCopyInterrupted(t *testing.T) {
 // TestCopyRefused lets a large COPY fail at its very end, because other messages have used up the
 // quota. No copy may stay.
 func TestCopyRefused(t *testing.T) {
+	t.Parallel()
 	s, a, from, to := crowd(t, Options{largeCopy: 10}, 100)
 	if err := s.SetQuota(t.Context(), a, &mailbox.QuotaLimits{Storage: -1, Messages: 199}); err != nil {
 		t.Fatal(err)

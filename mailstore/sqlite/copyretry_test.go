@@ -14,6 +14,7 @@ import (
 // TestLargeMoveRepeated lets the disk be full for one write during a large MOVE. The store must
 // free its reserve and repeat the transaction. All messages must arrive, whichever write fails.
 func TestLargeMoveRepeated(t *testing.T) {
+	t.Parallel()
 	const n = 100
 	failed := true
 	for nth := int32(1); failed && !t.Failed(); nth++ {
@@ -49,6 +50,7 @@ func TestLargeMoveRepeated(t *testing.T) {
 // TestRepairRepeated lets the disk be full for the first write of a repair. The store must repeat
 // the whole transaction.
 func TestRepairRepeated(t *testing.T) {
+	t.Parallel()
 	var left atomic.Int32
 	v := newVFS(t, func(op fileOp) int32 {
 		if op.kind == "write" && op.file == "mail.db-wal" && left.Add(-1) == 0 {
@@ -69,6 +71,7 @@ func TestRepairRepeated(t *testing.T) {
 
 // TestLargeMoveOnFullDisk: on a full disk, many messages can still be moved to another mailbox.
 func TestLargeMoveOnFullDisk(t *testing.T) {
+	t.Parallel()
 	s, _, from, to := crowd(t, Options{largeCopy: 10}, 100)
 	s.reserve.spend()
 	if _, err := s.Move(t.Context(), from, to, imap.UIDSet{{Start: 1, Stop: 100}}); err != nil {

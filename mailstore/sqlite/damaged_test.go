@@ -11,6 +11,7 @@ import (
 // TestDamagedStructure: a message whose structure is damaged has no envelope, and does not hide the
 // other messages of its page.
 func TestDamagedStructure(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	_, inbox := account(t, s, "ada")
 	for n := range 3 {

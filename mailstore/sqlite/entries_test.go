@@ -8,5 +8,6 @@ import (
 )
 
 func TestEntries(t *testing.T) {
+	t.Parallel()
 	storetest.RunEntries(t, func(t *testing.T, o storetest.Options) mailstore.Store { return open(t, Options{Publish: o.Publish}) })
 }

@@ -22,6 +22,7 @@ import (
 // acknowledged message may be lost, and no partial change may stay. The store must work again when
 // the disk works again.
 func TestDatabaseFaults(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		kind, file string
 		code       int32
@@ -180,6 +181,7 @@ func waitFor(t *testing.T, ok func() bool) {
 // disk broken. The append must fail with kind Unknown, and later appends with kind Unavailable.
 // When the disk works again, the store must accept appends, and Check must find no faults.
 func TestCommitOutcome(t *testing.T) {
+	t.Parallel()
 	var failing atomic.Bool
 	v := newVFS(t, func(op fileOp) int32 {
 		if failing.Load() && op.kind == "sync" {
@@ -266,6 +268,7 @@ func (f *faultyFile) Sync() error {
 // the disk is full, and with kind Unavailable after an I/O error. No part of the message may stay.
 // The next message must be accepted.
 func TestBlobFaults(t *testing.T) {
+	t.Parallel()
 	for _, op := range []string{"create", "write", "sync", "rename", "syncdir"} {
 		for _, cause := range []error{syscall.ENOSPC, syscall.EIO} {
 			t.Run(op+" "+cause.Error(), func(t *testing.T) {
@@ -311,6 +314,7 @@ func TestBlobFaults(t *testing.T) {
 
 // TestUnappended discards a draft whose APPEND was refused. The draft's blob must be deleted.
 func TestUnappended(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{Inline: 1000})
 	_, inbox := account(t, s, "ada")
 	d := receive(t, s, mail(1, 50_000))

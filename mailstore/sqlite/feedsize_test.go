@@ -14,6 +14,7 @@ import (
 // TestFeedSize sets and clears a flag many times. The events must not fill the disk, not even after
 // a restart.
 func TestFeedSize(t *testing.T) {
+	t.Parallel()
 	const limit = 20_000
 	dir := t.TempDir()
 	o := Options{Dir: dir, FeedSize: limit, MaintainEvery: time.Hour}

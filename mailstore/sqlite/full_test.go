@@ -18,6 +18,7 @@ import (
 // must get a temporary error, and reading must still work. Writing must work again when there is
 // space.
 func TestDiskFull(t *testing.T) {
+	t.Parallel()
 	for name, size := range map[string]int{"inline": 20_000, "blobs": 200_000} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -88,6 +89,7 @@ func TestDiskFull(t *testing.T) {
 // remove messages, also many together and after a restart. New messages must use the freed space,
 // although the database file does not shrink.
 func TestExpungeOnFullDisk(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("writes for long under the race detector, in one goroutine")
 	}

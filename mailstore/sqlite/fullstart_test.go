@@ -15,6 +15,7 @@ import (
 // TestStartOnFullDisk fills the disk while the store is closed. The store must still open, and it
 // must be possible to remove messages.
 func TestStartOnFullDisk(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	if err := syscall.Mount("starling", dir, "tmpfs", 0, "size=64m"); err != nil {
 		t.Skipf("cannot mount a small file system here: %v", err)

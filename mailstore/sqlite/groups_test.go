@@ -47,6 +47,7 @@ func handled(t *testing.T, s *Store, l *mailstore.Lease) {
 // restored backup it must be rebuilt, because its listener may have handled events that the backup
 // lacks.
 func TestGroupRestart(t *testing.T) {
+	t.Parallel()
 	dir, backup := t.TempDir(), t.TempDir()
 	s := open(t, Options{Dir: dir})
 	_, inbox := account(t, s, "ada")
@@ -84,6 +85,7 @@ func TestGroupRestart(t *testing.T) {
 // TestGroupFeedSize checks that a group without a listener makes the feed grow up to a limit only,
 // and not at all on a full disk.
 func TestGroupFeedSize(t *testing.T) {
+	t.Parallel()
 	const limit = 10_000
 	s := open(t, Options{FeedSize: limit})
 	s.stop() // so that only this test causes writes
@@ -134,6 +136,7 @@ func TestGroupFeedSize(t *testing.T) {
 // TestRecordEvents checks that a feed can store the events of another store, without publishing
 // them.
 func TestRecordEvents(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{Publish: func(events []mailbox.Event) { t.Errorf("published: %+v", events) }})
 	if err := s.RecordEvents(t.Context(), []mailbox.Event{{Kind: mailbox.EventCreated, Name: "for no group"}}); err != nil {
 		t.Fatal(err)

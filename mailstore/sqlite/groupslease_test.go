@@ -9,6 +9,7 @@ import (
 // TestLeaseOfAnother: if LeaseGroup fails before its transaction has begun, it must not end the
 // lease that another holder has received meanwhile.
 func TestLeaseOfAnother(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	resume, ended := pauseWriter(t, s), make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())

@@ -14,6 +14,7 @@ import (
 // TestHiddenOriginals renames INBOX and deletes a mailbox before maintenance has removed the hidden
 // originals of a large MOVE. All other messages must stay, with their bodies.
 func TestHiddenOriginals(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s, a, inbox, to := crowd(t, Options{Dir: dir}, 100)
 	s.stop() // otherwise the maintenance at the start may remove the originals too soon
@@ -89,6 +90,7 @@ func TestHiddenOriginals(t *testing.T) {
 // TestBackupDuringMove copies and repairs a store in the middle of a large MOVE. The copy must have
 // the state before the MOVE, and the MOVE must succeed.
 func TestBackupDuringMove(t *testing.T) {
+	t.Parallel()
 	s, _, from, to := crowd(t, Options{}, 100)
 	l := written(t, s, from, to, true, 100)
 	if list := check(t, s, true); len(list) > 0 {
@@ -129,6 +131,7 @@ func TestBackupDuringMove(t *testing.T) {
 // TestHiddenOriginalsAreNotKept: a deleted mailbox still has the hidden originals of a large MOVE when
 // it must shrink. They were never counted as kept messages.
 func TestHiddenOriginalsAreNotKept(t *testing.T) {
+	t.Parallel()
 	s, a, inbox, box := crowd(t, Options{DeletedRetention: time.Hour}, 100)
 	s.stop() // otherwise the maintenance at the start may remove the originals too soon
 	s.tasks.Wait()

@@ -11,11 +11,13 @@ import (
 )
 
 func TestIndex(t *testing.T) {
+	t.Parallel()
 	storetest.RunIndex(t, func(t *testing.T, o storetest.Options) mailstore.Store { return open(t, Options{Publish: o.Publish}) })
 }
 
 // TestClearIndex checks that a removed block goes at once, and an incomplete one after indexGrace.
 func TestClearIndex(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	_, inbox := account(t, s, "ann")
 	part := make([]byte, 1000)
@@ -59,6 +61,7 @@ func TestClearIndex(t *testing.T) {
 // TestIndexFull checks that writing a large block of the search index fails when the disk becomes
 // full. The store frees its reserve then, but that space is for deleting mail.
 func TestIndexFull(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	_, inbox := account(t, s, "ann")
 	part := make([]byte, 1000)

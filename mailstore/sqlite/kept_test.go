@@ -31,6 +31,7 @@ func expungeAll(t testing.TB, s *Store, box mailbox.ID, n int) {
 
 // TestKeptOnFullDisk: kept messages make room for new mail.
 func TestKeptOnFullDisk(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	if err := syscall.Mount("starling", dir, "tmpfs", 0, "size=16m"); err != nil {
 		t.Skipf("cannot mount a small file system here: %v", err)
@@ -88,6 +89,7 @@ func TestKeptOnFullDisk(t *testing.T) {
 // TestLogOnFullDisk: a long read lets SQLite's log grow. New mail must be refused while the database
 // file can still take the log's pages. Otherwise no mail could be deleted any more.
 func TestLogOnFullDisk(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	if err := syscall.Mount("starling", dir, "tmpfs", 0, "size=16m"); err != nil {
 		t.Skipf("cannot mount a small file system here: %v", err)
@@ -119,6 +121,7 @@ func TestLogOnFullDisk(t *testing.T) {
 
 // TestCheckKept: a check corrects the recorded number of kept messages.
 func TestCheckKept(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{DeletedRetention: time.Hour})
 	a, inbox := account(t, s, "ada")
 	for n := range 3 {

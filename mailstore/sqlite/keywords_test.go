@@ -14,6 +14,7 @@ import (
 // must see the keyword, and be able to remove it. They must also be able to change other flags of
 // its message, and to move the message. Only copies of the message must be refused.
 func TestLongKeywordStays(t *testing.T) {
+	t.Parallel()
 	o := Options{Dir: t.TempDir(), KeywordLength: 100_000, KeywordSize: 100_000}
 	s, a, inbox := populated(t, o)
 	long := strings.Repeat("k", 60_000)

@@ -10,6 +10,7 @@ import (
 // TestDamagedLog damages the log that a crash has left. The store must repair it if that is safe,
 // report a loss if it can prove one, and never reuse a UID.
 func TestDamagedLog(t *testing.T) {
+	t.Parallel()
 	const count = 20
 	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
 	_, inbox := account(t, s, "ada")

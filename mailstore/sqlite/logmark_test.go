@@ -47,6 +47,7 @@ func wantUnfitLog(t *testing.T, o Options) {
 // TestLostLog loses the log after a crash, or a part of it. The store must report exactly the real
 // losses, stay intact, and accept mail under new UIDs.
 func TestLostLog(t *testing.T) {
+	t.Parallel()
 	const count = 20
 	cutTo := func(percent int64) func(string, int64) error {
 		return func(log string, size int64) error { return os.Truncate(log, size*percent/100) }
@@ -101,6 +102,7 @@ func TestLostLog(t *testing.T) {
 
 // TestLostLogComesBack puts a log back after the store has continued without it.
 func TestLostLogComesBack(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
 	_, inbox := account(t, s, "ada")
 	addLarge(t, s, inbox, 1, 3)
@@ -113,6 +115,7 @@ func TestLostLogComesBack(t *testing.T) {
 
 // TestNewerLog copies another database next to the log of a crashed store.
 func TestNewerLog(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
 	_, inbox := account(t, s, "ada")
 	addLarge(t, s, inbox, 1, 1)

@@ -10,6 +10,7 @@ import (
 
 // TestStaleLog copies a running store, and then the stopped one over that copy.
 func TestStaleLog(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{Dir: filepath.Join(t.TempDir(), "a ?%#b"), NoMaintenance: true, Reserve: 3 << 20})
 	_, inbox := account(t, s, "ada")
 	addLarge(t, s, inbox, 1, 3)
@@ -33,6 +34,7 @@ func TestStaleLog(t *testing.T) {
 
 // TestLogWithoutDatabase moves only the database away after a crash.
 func TestLogWithoutDatabase(t *testing.T) {
+	t.Parallel()
 	o := Options{Dir: t.TempDir(), Reserve: 3 << 20}
 	path := filepath.Join(o.Dir, databaseName+"-wal")
 	noError(t, os.WriteFile(path, []byte("newest mail"), 0o600))

@@ -16,6 +16,7 @@ import (
 
 // After each kind of change, Lookup returns the same as List, which always reads the database.
 func TestLookupAfterChanges(t *testing.T) {
+	t.Parallel()
 	s, ctx := open(t, Options{RemovedRetention: time.Hour}), t.Context()
 	user, inbox := account(t, s, "ada")
 	id := func(name string) mailbox.ID {
@@ -92,6 +93,7 @@ func TestLookupAfterChanges(t *testing.T) {
 
 // Lookup never returns an older state than an earlier read, even before the change is published.
 func TestLookupWhileChanging(t *testing.T) {
+	t.Parallel()
 	s, ctx := open(t, Options{}), t.Context()
 	user, inbox := account(t, s, "ada")
 	add(t, s, inbox, mail(1, 500))
@@ -134,6 +136,7 @@ func fakeInfo(n int) mailstore.Info {
 }
 
 func TestLookupsMemory(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLookups(100 * lookupBytes)
 		for n := range 1000 {
@@ -162,6 +165,7 @@ func TestLookupsMemory(t *testing.T) {
 // A result that was read before a change is not kept, whether the change is published or has
 // failed.
 func TestLookupsOutdated(t *testing.T) {
+	t.Parallel()
 	l, info := newLookups(1<<20), fakeInfo(1)
 	kept := func() bool { _, _, ok := l.find(info.Account, info.Name); return ok }
 	change := func(to mailbox.ModSeq) *mailbox.Change {

@@ -13,6 +13,7 @@ import (
 // TestMessageWithoutBytes: a message whose rows were lost is damaged. If it counted as expunged,
 // export would leave it out without a word.
 func TestMessageWithoutBytes(t *testing.T) {
+	t.Parallel()
 	for _, lose := range []string{`DELETE FROM packed; DELETE FROM bodies`, `DELETE FROM contents`} {
 		dir := t.TempDir()
 		s := open(t, Options{Dir: dir})

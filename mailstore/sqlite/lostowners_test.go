@@ -8,6 +8,7 @@ import (
 
 // TestLostOwners deletes copies after damage has lost the numbers of their bodies' owners.
 func TestLostOwners(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{NoMaintenance: true, Inline: 1000})
 	a, inbox := account(t, s, "ada")
 	other, err := s.Create(t.Context(), a, "other", nil)

@@ -57,6 +57,7 @@ func schema(t *testing.T, s *Store) (list []string) {
 // TestMigrate opens stores of all earlier schemas. Their mail must be complete, Check must find no
 // faults, and their schema must equal that of a new store.
 func TestMigrate(t *testing.T) {
+	t.Parallel()
 	want := schema(t, open(t, Options{}))
 	for _, version := range []string{"v1"} {
 		t.Run(version, func(t *testing.T) {
@@ -100,6 +101,7 @@ func TestMigrate(t *testing.T) {
 // TestForeign checks that databases of other programs and of newer versions are refused, and stay
 // unchanged.
 func TestForeign(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ name, sql, want string }{
 		{"another program's", `PRAGMA application_id = 7`, "not a mail store"},
 		{"somebody's", `CREATE TABLE things (a)`, "not a mail store"},

@@ -11,6 +11,7 @@ import (
 // TestOrphans checks that old blobs that a killed process left without a message are deleted after
 // their quarantine. Recent blobs stay, and so do the blobs of messages and of a draft in progress.
 func TestOrphans(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, Options{Dir: dir, Inline: 1000})
 	_, inbox := account(t, s, "ada")

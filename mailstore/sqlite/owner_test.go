@@ -81,6 +81,7 @@ func closedDatabase(t *testing.T, s *Store) []byte {
 // TestWrongDatabase runs a wrong database beside the blobs for a long time, with a repair. The right
 // one must find all its messages afterwards.
 func TestWrongDatabase(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		foreign, noRecord bool
 		problem           string
@@ -136,6 +137,7 @@ func TestWrongDatabase(t *testing.T) {
 // TestOlderCopyJumps checks that an older copy of the database takes no mail until it is adopted, and
 // then reuses no UID.
 func TestOlderCopyJumps(t *testing.T) {
+	t.Parallel()
 	o := Options{Dir: t.TempDir()}
 	s := open(t, o)
 	_, inbox := account(t, s, "ada")
@@ -159,6 +161,7 @@ func TestOlderCopyJumps(t *testing.T) {
 
 // TestBlobsOfPostgreSQL checks that the embedded store leaves the blobs of a store in PostgreSQL.
 func TestBlobsOfPostgreSQL(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{NoMaintenance: true})
 	other := blob.NewID()
 	_, err := s.blobs.Put(t.Context(), other, strings.NewReader(cleanup.Marker(other)))
@@ -175,6 +178,7 @@ func TestBlobsOfPostgreSQL(t *testing.T) {
 
 // TestDamagedOwnerRecord checks that a store with an unreadable record serves mail, but deletes none.
 func TestDamagedOwnerRecord(t *testing.T) {
+	t.Parallel()
 	o := Options{Dir: t.TempDir(), Inline: 1000, NoMaintenance: true}
 	s := open(t, o)
 	_, inbox := account(t, s, "ada")

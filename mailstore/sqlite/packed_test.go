@@ -13,6 +13,7 @@ import (
 // TestEarlierBodies mixes bodies in the table packed with bodies in the table bodies, where earlier
 // versions put them. Both must be readable, and both must go with their last message.
 func TestEarlierBodies(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	a, inbox := account(t, s, "ada")
 	other, err := s.Create(t.Context(), a, "other", nil)

@@ -149,6 +149,7 @@ func (d *disk) SyncDir(name string) error {
 // at a random moment, and only synced data is sure to survive. All acknowledged changes must be
 // there.
 func TestPowerLoss(t *testing.T) {
+	t.Parallel()
 	for round := range 3 {
 		t.Run(fmt.Sprint(round), func(t *testing.T) { powerLoss(t) })
 	}

@@ -15,6 +15,7 @@ import (
 // TestMigrateShared converts a store with a shared quota from schema 13. The quota's accounts and
 // mailboxes must be counted.
 func TestMigrateShared(t *testing.T) {
+	t.Parallel()
 	dir := unpack(t, "v1")
 	db, err := sql.Open("sqlite", filepath.Join(dir, databaseName))
 	if err != nil {

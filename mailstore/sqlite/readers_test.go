@@ -13,6 +13,7 @@ import (
 // transaction. Each caller must see its own earlier changes. Some callers give up while they wait,
 // and the connection must not get lost.
 func TestReadOwnWrites(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{Readers: 1})
 	account(t, s, "ada")
 	var callers sync.WaitGroup

@@ -19,6 +19,7 @@ import (
 // TestRecipients delivers a large mail to three accounts. The store, its backups and a restored
 // store have one blob, until the last recipient deletes the mail.
 func TestRecipients(t *testing.T) {
+	t.Parallel()
 	s, dir, rest := open(t, Options{}), t.TempDir(), mail(1, 200_000)
 	s.stop() // Maintain leaves the blobs to another run that is deleting blobs
 	s.tasks.Wait()
@@ -76,6 +77,7 @@ func TestRecipients(t *testing.T) {
 
 // TestPreviews: a message has the same preview whether the store keeps it or computes it.
 func TestPreviews(t *testing.T) {
+	t.Parallel()
 	for _, inline := range []int{1024, 64 << 10} {
 		s := open(t, Options{Inline: inline})
 		_, box := account(t, s, "ada")

@@ -12,6 +12,7 @@ import (
 // TestReplacedFiles replaces files under an open store. It must accept no mail, and must not damage
 // the database that the next start finds.
 func TestReplacedFiles(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		replace func(path string, older []byte) error
 		left    int // messages after a restart
@@ -66,6 +67,7 @@ func TestReplacedFiles(t *testing.T) {
 
 // TestFolderMovedAndBack checks that the store continues when its folder is back.
 func TestFolderMovedAndBack(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	noError(t, os.Rename(s.o.Dir, s.o.Dir+".away"))

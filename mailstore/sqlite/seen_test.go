@@ -8,6 +8,7 @@ import (
 )
 
 func TestPrivateSeenRemoved(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	storetest.PrivateSeenRemoved(t, s, func() (n int) {
 		if err := s.read(t.Context(), "count flags", func(c *sqlite3.Conn) error {

@@ -15,6 +15,7 @@ import (
 // in order, even if one commit contains changes of several Stores. The folder must stay open and
 // locked until the last Store is closed.
 func TestShare(t *testing.T) {
+	t.Parallel()
 	const nodes, writers, appends = 3, 4, 25
 	var told [nodes][]mailbox.Event // the writer's goroutine writes each; the test reads them after Close
 	tell := func(i int) mailstore.Publish {

@@ -92,6 +92,7 @@ func body(t testing.TB, s *Store, box mailbox.ID, uid imap.UID) []byte {
 }
 
 func TestReopen(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s, err := Open(t.Context(), Options{Dir: dir, Inline: 4096})
 	if err != nil {

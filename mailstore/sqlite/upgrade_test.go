@@ -48,6 +48,7 @@ func setPragma(t *testing.T, dir, setting string) {
 
 // TestNoUpgrade checks that a store of an earlier version stays as it is, if the caller wants this.
 func TestNoUpgrade(t *testing.T) {
+	t.Parallel()
 	dir := unpack(t, "v1")
 	path := filepath.Join(dir, databaseName)
 	before, err := os.ReadFile(path)
@@ -70,6 +71,7 @@ func TestNoUpgrade(t *testing.T) {
 // TestUpgradeCopy checks the copy that remains of a store of an earlier version: the earlier version
 // must be able to open it, with the same mail and with numbers that no client has seen.
 func TestUpgradeCopy(t *testing.T) {
+	t.Parallel()
 	dir := unpack(t, "v1")
 	copied := filepath.Join(dir, earlierStoreName)
 	s := open(t, Options{Dir: dir, UpgradeCopy: 1 << 30})
@@ -104,6 +106,7 @@ func TestUpgradeCopy(t *testing.T) {
 
 // TestUpgradeCopyOfOtherDisk checks the copy of a store whose blobs have a file system of their own.
 func TestUpgradeCopyOfOtherDisk(t *testing.T) {
+	t.Parallel()
 	dir := unpack(t, "v1")
 	disk, err := os.MkdirTemp("/dev/shm", "blobs")
 	if err != nil {
@@ -132,6 +135,7 @@ func TestUpgradeCopyOfOtherDisk(t *testing.T) {
 // TestNoUpgradeCopy checks the cases in which a store is converted without a copy. The copy from an
 // earlier upgrade must not stay, because the way back would restore its outdated mail.
 func TestNoUpgradeCopy(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name        string
 		size        int64
@@ -163,6 +167,7 @@ func TestNoUpgradeCopy(t *testing.T) {
 // TestWholeStoreAsBackup restores a copy of a data folder, as the first released version has made
 // for backups. The restored store must not use numbers of the original for other mail.
 func TestWholeStoreAsBackup(t *testing.T) {
+	t.Parallel()
 	s, _, inbox := populated(t, Options{})
 	want := messages(t, s, inbox)
 	snap, err := s.Snapshot(t.Context(), inbox)

@@ -37,6 +37,7 @@ func pauseWriter(t *testing.T, s *Store) (resume func()) {
 // TestFailInGroup: a request that fails after a change must not change anything, and the other
 // requests of its transaction must succeed.
 func TestFailInGroup(t *testing.T) {
+	t.Parallel()
 	s := open(t, Options{})
 	account(t, s, "ada")
 	resume := pauseWriter(t, s)
