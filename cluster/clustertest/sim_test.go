@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/starling-mail/starling/e2e/testhost"
 )
 
 var (
@@ -27,7 +29,10 @@ func TestReplay(t *testing.T) {
 	if raced {
 		t.Skip("the race detector runs goroutines in random order")
 	}
-	const count = 20
+	count := uint64(5)
+	if testhost.Thorough() {
+		count = 20
+	}
 	for seed := *first; seed < *first+count; seed++ {
 		// On a busy machine, any of the runs may differ: see Replay.
 		sums := map[string]bool{}
@@ -47,8 +52,10 @@ func TestSeeds(t *testing.T) {
 	case count > 0:
 	case raced:
 		count = 10
-	default:
+	case testhost.Thorough():
 		count = 100
+	default:
+		count = 20
 	}
 	failed := 0
 	for seed := *first; seed < *first+uint64(count) && failed < *failures; seed++ {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/starling-mail/starling/e2e/testhost"
 )
 
 func TestMain(m *testing.M) {
@@ -39,15 +41,19 @@ address = "unix:lmtp.sock"
 protocol = "lmtp"
 `
 
-// TestScripts runs each script in testdata/script twice. In the mode "socket", the command "server"
-// starts a server, and subcommands use its control socket. In the mode "direct", it does nothing,
-// and subcommands open the store themselves.
+// TestScripts runs the scripts in testdata/script. In the mode "socket", the command "server" starts a
+// server, and subcommands use its control socket. In the mode "direct", which only CI adds, it does
+// nothing, and subcommands open the store themselves.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts hundreds of processes, slowly with the race detector")
 	}
 	for _, mode := range []string{"direct", "socket"} {
 		t.Run(mode, func(t *testing.T) {
+			if mode == "direct" && !testhost.Thorough() {
+				t.Skip("runs with STARLING_E2E=1")
+			}
 			testscript.Run(t, testscript.Params{
 				Dir:                 "testdata/script",
 				RequireExplicitExec: true,
