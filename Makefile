@@ -31,12 +31,18 @@ RACE = -race -gcflags=modernc.org/sqlite/lib=-race=false -gcflags=modernc.org/li
 # Many tests wait for time limits, so more packages run at once than there are processors. `make
 # check` runs vet.
 TESTFLAGS = -vet=off -p $$((2 * $$(getconf _NPROCESSORS_ONLN)))
+# scripts/go-test keeps temporary files in memory if there is room, and lists the slowest packages.
+GOTEST = GO=$(GO) scripts/go-test
+# Tests that type-check the whole program belong to `make check`.
+TYPE_CHECKS = ^(TestThirtyTwoBits|TestSettingsAreUsed)$$
+# Without debug information, a program is linked much faster.
+BUILD_FOR_TESTS = $(GO) build -buildvcs=false -ldflags '-s -w'
 
 # Fewer garbage collections save time, above all under the race detector.
 # The nodes of make e2e keep their default.
-test race race-packages vet lint api: export GOGC ?= 400
+test race race-packages vet lint api types: export GOGC ?= 400
 
-.PHONY: build run demo demo-postgres test test-patroni test-pods test-dovecot-2.4 packages e2e race race-all race-servers race-packages long-simulations release-check vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api model check format tidy package
+.PHONY: build run demo demo-postgres test test-patroni test-pods test-dovecot-2.4 packages e2e race race-nodes race-all race-servers race-packages long-simulations release-check vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api types model check format tidy package
 
 build:
 	$(GO) build -trimpath -ldflags '-X github.com/starling-mail/starling/internal/node.Version=$(VERSION)' -o bin/ ./cmd/imapd
@@ -56,25 +62,34 @@ demo-postgres: build
 	./bin/demo -imapd bin/imapd
 
 # In a few minutes: all that needs only Go. With STARLING_E2E=1, these packages also run their tests
-# with real servers. The slowest packages begin first.
+# with real servers, more seeds and all modes. The slowest packages begin first.
 test:
-	@failed=0; $(GO) test $(TESTFLAGS) -timeout 30m ./cmd/imapd ./imapserver ./mailstore/sqlite ./mailstore/upstream $(ALONE) || failed=1; \
+	@failed=0; $(GOTEST) $(TESTFLAGS) -timeout 30m -skip '$(TYPE_CHECKS)' \
+		./cmd/imapd ./imapserver ./mailstore/sqlite ./mailstore/upstream $(ALONE) || failed=1; \
 	if [ -z "$$STARLING_E2E" ]; then \
 		echo; \
-		echo "Left out: tests with real clients and servers, and the race detector."; \
+		echo "Left out: tests with real clients and servers, most seeds, repeats in other modes, and the race detector."; \
 		echo "Run .ci/run for these. It needs Debian packages, and installs them if run as root."; \
 	fi; \
 	exit $$failed
 
 # Real clients and servers, without the slow variants of tests (testing.Short).
 e2e:
-	STARLING_E2E=1 $(GO) test $(TESTFLAGS) -short -count 1 -timeout 60m $(SERVERS)
+	$(BUILD_FOR_TESTS) -o bin/imapd-e2e ./cmd/imapd
+	STARLING_E2E=1 STARLING_IMAPD=$(CURDIR)/bin/imapd-e2e $(GOTEST) $(TESTFLAGS) -short -count 1 -timeout 60m $(SERVERS)
 	@echo "Left out: slow variants, packages, pods, Patroni, Dovecot 2.4, models, fuzzing and long simulations. 'make release-check' runs them."
 
 # Concurrent code under the race detector, without tests that only cost time there (testing.Short).
 race:
-	STARLING_E2E= $(GO) test -vet=off $(RACE) -short -count 1 -timeout 60m ./imapserver $(filter-out $(SLOW_TO_RACE),$(CONCURRENT))
+	STARLING_E2E= $(GOTEST) -vet=off $(RACE) -short -count 1 -timeout 60m ./imapserver $(filter-out $(SLOW_TO_RACE),$(CONCURRENT))
 	@echo "Left out of the race detector: real servers, and $(strip $(SLOW_TO_RACE)). 'make release-check' runs them."
+
+# One proxy test and one cluster test with an imapd that has the race detector. A race ends the node,
+# and so fails the test: choose no test that kills nodes.
+race-nodes:
+	$(BUILD_FOR_TESTS) $(RACE) -o bin/imapd-race ./cmd/imapd
+	STARLING_E2E=1 STARLING_IMAPD=$(CURDIR)/bin/imapd-race $(GOTEST) $(TESTFLAGS) -short -count 1 -timeout 30m \
+		-run '^(TestProxyChanges|TestCluster)$$' ./e2e/tests/proxy ./e2e/tests/cluster
 
 # All concurrent code, and all variants of the tests with real clients and servers, under the race
 # detector.
@@ -152,6 +167,10 @@ lint:
 api:
 	scripts/check-api
 
+# imapd compiles for 32-bit machines, and reads each setting.
+types:
+	$(GO) test -vet=off -count 1 -run '$(TYPE_CHECKS)' ./internal/testsupport/conventions
+
 # The rules of the design that are in models/, in every order of their steps.
 model:
 	scripts/check-models
@@ -165,7 +184,7 @@ package:
 	STARLING_E2E=1 STARLING_PACKAGES=$(CURDIR)/dist $(GO) test -count 1 -timeout 40m -run TestPackages ./e2e/tests/install
 
 # What a change must pass besides the tests.
-check: format tidy vet lint api
+check: format tidy vet lint api types
 
 format:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$unformatted" || { echo "not gofmt'ed: $$unformatted"; exit 1; }

@@ -66,12 +66,11 @@ func Main(m *testing.M) {
 		os.Exit(1)
 	}
 	Binary = filepath.Join(dir, "imapd")
-	imapd := testhost.Program{Package: testhost.Imapd}
-	if err := imapd.Build(context.Background(), Binary); err != nil {
+	if err := testhost.BuildImapd(context.Background(), Binary); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	os.Setenv("GORACE", "halt_on_error=1 atexit_sleep_ms=0") // for racingBinary
+	os.Setenv("GORACE", "halt_on_error=1 atexit_sleep_ms=0") // for an imapd with the race detector
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)

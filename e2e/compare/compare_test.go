@@ -56,8 +56,7 @@ func TestSameAsDirect(t *testing.T) {
 	binary := *imapd
 	if binary == "" {
 		binary = filepath.Join(t.TempDir(), "imapd")
-		program := testhost.Program{Package: testhost.Imapd}
-		if err := program.Build(t.Context(), binary); err != nil {
+		if err := testhost.BuildImapd(t.Context(), binary); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -3,6 +3,7 @@ package testhost
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"slices"
 )
@@ -25,6 +26,19 @@ func (p Program) Build(ctx context.Context, path string) error {
 	build.Dir = p.Source
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", p.Package, err, out)
+	}
+	return nil
+}
+
+// BuildImapd writes the tested imapd to path, which must be absolute. If STARLING_IMAPD names a program,
+// it copies this one, so that several packages of tests need only one build.
+func BuildImapd(ctx context.Context, path string) error {
+	built := os.Getenv("STARLING_IMAPD")
+	if built == "" {
+		return Program{Package: Imapd}.Build(ctx, path)
+	}
+	if out, err := exec.CommandContext(ctx, "cp", built, path).CombinedOutput(); err != nil {
+		return fmt.Errorf("copy STARLING_IMAPD: %w\n%s", err, out)
 	}
 	return nil
 }
