@@ -25,6 +25,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
+	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
 )
 
 // A site has nodes in front of a distant server with the user ada. Time is fake.
@@ -43,10 +44,13 @@ type site struct {
 	silent    bool                    // IDLE reports nothing
 	suspended map[*imaptest.Conn]bool // they pass nothing on
 	parted    bool                    // the nodes cannot reach each other
+	down      bool                    // the server refuses connections
+	cutAt     string                  // the server goes down in the middle of a response, before this text
 	limit     int                     // of the nodes' connections; 0: none
 	// intercept may answer a command in place of the server, with "$" for the tag.
 	intercept func(command string) string
 	clients   []*rawClient
+	published []mailbox.Event // by any node
 }
 
 // A siteNode is one node of a site. It implements watch.Peers.
@@ -96,7 +100,8 @@ func (s *site) newOwner(password string) {
 	if _, err := store.AddUser(s.Context(), mailbox.User{Name: "ada"}, nil); err != nil {
 		s.Fatal(err)
 	}
-	ln := serve(s.T, store, bus, func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
+	ln := imaptest.NewListener()
+	upstreamtest.Serve(s.T, ln, upstreamtest.Server{Store: store, Bus: bus, Verify: func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if c.Password != "toor" && !slices.Contains(s.passwords, c.Password) {
@@ -104,7 +109,7 @@ func (s *site) newOwner(password string) {
 			return mailbox.User{}, auth.ErrCredentials
 		}
 		return store.User(ctx, "ada")
-	})
+	}})
 	s.set(func() { s.server, s.passwords = ln, []string{password} })
 }
 
@@ -113,12 +118,17 @@ func (s *site) accept(passwords ...string) { s.set(func() { s.passwords = passwo
 
 // kick ends all connections of the nodes.
 func (s *site) kick() {
+	s.hangUp()
+	synctest.Wait()
+}
+
+// hangUp is kick, but does not wait until the nodes have noticed it.
+func (s *site) hangUp() {
 	var conns []*imaptest.Conn
 	s.set(func() { conns = slices.Collect(maps.Keys(s.conns)) })
 	for _, c := range conns {
 		c.HangUp()
 	}
-	synctest.Wait()
 }
 
 // heard returns how many commands with this prefix the nodes have sent since the last call.
@@ -151,6 +161,11 @@ func (s *site) suspendConnections() { s.set(func() { s.suspended = maps.Clone(s.
 
 // dial connects a node to the server.
 func (s *site) dial(context.Context, string, string) (net.Conn, error) {
+	var down bool
+	s.set(func() { down = s.down })
+	if down {
+		return nil, errors.New("connection refused")
+	}
 	near, far := imaptest.NewConn(), imaptest.NewConn()
 	near.Checkable = true
 	delay(near, far)
@@ -204,7 +219,13 @@ func (s *site) dial(context.Context, string, string) (net.Conn, error) {
 			text = strings.Replace(text, "] ", "] Dovecot ", 1)
 			rename = false
 		}
-		s.set(func() { suspended = s.suspended[near] })
+		s.set(func() {
+			suspended = s.suspended[near] || s.down
+			if before, _, found := strings.Cut(text, s.cutAt); found && s.cutAt != "" {
+				text, s.cutAt, s.down = before, "", true
+				time.AfterFunc(roundTrip, s.hangUp)
+			}
+		})
 		if !suspended {
 			answer([]byte(text))
 		}
@@ -221,17 +242,20 @@ func (n *siteNode) start(change func(*upstream.ServerOptions)) {
 	}
 	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Receive, Listen: n.listen, Peers: n, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
 	n.site.set(func() { n.store = store })
-	n.ln = serve(n.site.T, routed.New(routed.None{}, store), n.bus, func(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
+	verify := func(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
 		u, err := store.Verify(ctx, remote, c.User, upstream.Credentials{User: c.User, Password: c.Password})
 		if errors.Is(err, upstream.ErrCredentials) {
 			err = auth.ErrCredentials
 		}
 		return u, err
-	})
+	}
+	n.ln = imaptest.NewListener()
+	upstreamtest.Serve(n.site.T, n.ln, upstreamtest.Server{Store: routed.New(routed.None{}, store), Bus: n.bus, Verify: verify})
 }
 
 // publish passes events to the other nodes later than a request would arrive.
 func (n *siteNode) publish(events []mailbox.Event) {
+	n.site.set(func() { n.site.published = append(n.site.published, events...) })
 	n.bus.Publish(events)
 	for _, other := range n.site.nodes {
 		if other != n {
