@@ -57,6 +57,11 @@ func TestStoreGoesAway(t *testing.T) {
 				validity, _, _ = strings.Cut(validity, "]")
 				goes.Store(c.after)
 				answer := do(strings.Replace(c.command, "(7 ", "("+validity+" ", 1))
+				if name == "FETCH" { // it waits for the store, to remove \Seen from the unsent message
+					time.Sleep(time.Minute)
+					synctest.Wait()
+					answer += conn.Received()
+				}
 				if strings.HasPrefix(name, "STORE") { // the Change has the flags, so the store is not read
 					if !strings.Contains(answer, ". OK STORE") {
 						t.Fatalf("the command failed after the change: %q", answer)
