@@ -126,7 +126,8 @@ func (t *tcpNetwork) SetKeys(keys []Key) (closed int, err error) {
 	if err := t.keyring.UseKey(keys[0][:]); err != nil {
 		return 0, err
 	}
-	for _, old := range t.keyring.GetKeys() {
+	// GetKeys returns the keyring's own slice, whose items RemoveKey shifts.
+	for _, old := range slices.Clone(t.keyring.GetKeys()) {
 		if !slices.Contains(keys, Key(old)) {
 			if err := t.keyring.RemoveKey(old); err != nil {
 				return 0, err
