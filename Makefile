@@ -42,7 +42,7 @@ BUILD_FOR_TESTS = $(GO) build -buildvcs=false -ldflags '-s -w'
 # The nodes of make e2e keep their default.
 test race race-packages vet lint api types: export GOGC ?= 400
 
-.PHONY: build run demo demo-postgres test test-patroni test-pods test-dovecot-2.4 packages e2e race race-nodes race-all race-servers race-packages long-simulations release-check vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api types model check format tidy package
+.PHONY: build run demo demo-postgres test test-patroni test-pods test-dovecot-2.4 packages e2e race race-nodes race-all race-servers race-packages long-simulations planted-faults release-check vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot lint api types model check format tidy package
 
 build:
 	$(GO) build -trimpath -ldflags '-X github.com/starling-mail/starling/internal/node.Version=$(VERSION)' -o bin/ ./cmd/imapd
@@ -127,8 +127,12 @@ long-simulations:
 	$(GO) test $(TESTFLAGS) -timeout 2h ./cluster/clustertest -run TestSeeds -seeds 1000
 	$(GO) test $(TESTFLAGS) -timeout 2h ./internal/proxy/proxysim -seeds 10000
 
+# Each planted bug must make a test of make test fail.
+planted-faults:
+	$(GOTEST) $(TESTFLAGS) -count 1 -timeout 1h -v ./internal/testsupport/faults -plant
+
 # All that CI leaves out; several hours, as root.
-release-check: packages package model race-all long-simulations test-patroni test-dovecot-2.4 test-pods fuzz
+release-check: packages package model race-all long-simulations planted-faults test-patroni test-dovecot-2.4 test-pods fuzz
 
 vet:
 	$(GO) vet ./...
