@@ -1,7 +1,6 @@
 package upstream_test
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -188,31 +187,5 @@ func TestLostIndex(t *testing.T) {
 		if answer := c.ok("FETCH 1 FLAGS"); strings.Contains(answer, "Flagged") {
 			t.Errorf("the flags are those of the lost index: %q", answer)
 		}
-	})
-}
-
-// TestStatusIsAhead: at Stalwart, a new mailbox raises HIGHESTMODSEQ in STATUS, but not in SELECT.
-func TestStatusIsAhead(t *testing.T) {
-	inStatus := regexp.MustCompile(`(\* STATUS .*HIGHESTMODSEQ )(\d+)`)
-	l := new(link)
-	onSite(t, 1, l.install, func(s *site) {
-		direct := s.direct()
-		direct.ok(appendTo("INBOX", "one"))
-		direct.ok("SELECT INBOX")
-		c := s.client(0, "secret", "SELECT INBOX")
-		l.set(func() {
-			l.rewrite = func(responses string) string {
-				return inStatus.ReplaceAllStringFunc(responses, func(status string) string {
-					parts := inStatus.FindStringSubmatch(status)
-					modseq, _ := strconv.Atoi(parts[2])
-					return parts[1] + strconv.Itoa(modseq+1)
-				})
-			}
-		})
-		direct.ok(`STORE 1 +FLAGS (\Flagged)`)
-		elapse(time.Second)
-		s.client(0, "secret", "SELECT INBOX")
-		elapse(time.Minute)
-		c.ok("NOOP", `\Flagged`)
 	})
 }

@@ -401,21 +401,21 @@ func (n *nativeSource) readPage(ctx context.Context, c *conn.Conn, uids imap.UID
 	if before != nil {
 		return nil // there was nothing to read
 	}
-	p.ModSeq = s.HighestModSeq
-	if upToDate {
-		p.ModSeq = known
+	p.ModSeq = known
+	if !upToDate {
+		// The page has its own mod-sequence, so it may be older than the latest state that this node
+		// knows. The caller decides whether the page is recent enough.
+		if err := n.check(s, 0); err != nil {
+			return err
+		}
+		p.ModSeq = s.HighestModSeq
 	}
 	for i := range p.Rows {
 		// A client assumes that it knows all changes up to the highest MODSEQ that it has received
 		// (RFC 7162 §3.1).
 		p.Rows[i].ModSeq = min(p.Rows[i].ModSeq, p.ModSeq)
 	}
-	if upToDate {
-		return nil
-	}
-	// The page has its own mod-sequence, so it may be older than the latest state that this node
-	// knows. The caller decides whether the page is recent enough.
-	return n.check(s, 0)
+	return nil
 }
 
 // isUpToDate reports whether c has the mailbox selected, and has reported all changes that this session

@@ -126,6 +126,46 @@ func TestNativeKeywords(t *testing.T) {
 	})
 }
 
+// TestStatusIsAhead: at Stalwart, a new mailbox raises HIGHESTMODSEQ in STATUS, but not in EXAMINE.
+// The mailbox keeps the higher one, unless the lower one hides a change of its messages.
+func TestStatusIsAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		answers := map[string]string{
+			"EXAMINE":                 examined(50, 10),
+			"STATUS":                  "* STATUS INBOX (MESSAGES 3 UIDNEXT 10 HIGHESTMODSEQ 52)\n$ OK\n",
+			"UID FETCH":               "* 2 FETCH (UID 2 FLAGS (\\Flagged) MODSEQ (51))\n$ OK\n",
+			"UID SEARCH RETURN (ALL)": "* ESEARCH UID ALL 1:3\n$ OK\n",
+		}
+		s := answering(t, answers)
+		n, _ := s.numbered()
+		syncer := n.newSyncer().(*nativeSyncer)
+		err := n.run(t.Context(), func(c *conn.Conn) error {
+			if _, err := syncer.begin(t.Context(), c); err != nil {
+				return err
+			}
+			_, err := syncer.refresh(t.Context(), c, false, nil)
+			return err
+		})
+		if at := syncer.at(); at.modseq != 52 || err != nil {
+			t.Fatalf("the watcher is at %d, want 52; %v", at.modseq, err)
+		}
+
+		s.set(func() { answers["EXAMINE"] = examined(51, 10) })
+		var page mailstore.Page
+		if err := n.page(t.Context(), imap.UIDSetNum(2), 10, &page); page.ModSeq != 52 || err != nil {
+			t.Errorf("the page is at %d, want 52; %v", page.ModSeq, err)
+		}
+		if snapshot, err := n.snapshot(t.Context()); err != nil || snapshot.ModSeq != 52 {
+			t.Errorf("got %+v, want a snapshot at 52; %v", snapshot, err)
+		}
+
+		s.set(func() { answers["EXAMINE"] = examined(50, 10) })
+		if _, err := n.snapshot(t.Context()); mailbox.KindOf(err) != mailbox.Unavailable {
+			t.Errorf("a state without the new flag: got %v, want a temporary error", err)
+		}
+	})
+}
+
 // TestNativeBehind checks that an answer with an older state is refused at first, since another
 // machine of the server may have sent it. If the state stays old, it is accepted.
 func TestNativeBehind(t *testing.T) {
