@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -10,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 )
 
 // A hostAddress is an address of this machine.
@@ -29,83 +27,138 @@ var containerInterface = regexp.MustCompile(`^(docker|podman|nerdctl|cni|veth|vi
 // is no route.
 type sourceFunc func(to netip.Addr) netip.Addr
 
-// advertised returns the gossip address to advertise. This is the bound address, unless it is
-// unspecified. In that case, advertised returns the first of these addresses that exists:
-//
-//   - an address of this machine that is in the join list
-//   - the source address of packets to a node in the join list
-//   - a private address of this machine
-//   - a public address of this machine
-//
-// here lists the addresses of this machine, beginning with the default interface.
-func advertised(bound netip.Addr, joinList []netip.Addr, sourceFor sourceFunc, here []hostAddress) (netip.Addr, error) {
-	if !bound.IsUnspecified() {
-		return bound, nil
-	}
-	usable := func(a netip.Addr) bool { return a.IsValid() && (a.Is4() || bound.Is6()) && !a.IsLinkLocalUnicast() }
-	var routed, loopback netip.Addr
-	for _, to := range joinList {
-		a := sourceFor(to)
-		switch {
-		case !usable(a):
-		case a.IsLoopback():
-			loopback = a
-		case a == to:
-			return a, nil
-		case !routed.IsValid():
-			routed = a
-		}
-	}
-	if a := cmp.Or(routed, loopback); a.IsValid() { // with only loopback, all nodes are on this machine
-		return a, nil
-	}
-	var private, public []netip.Addr
-	var all []string
-	for _, a := range here {
-		if a.IsLoopback() || a.IsLinkLocalUnicast() {
-			continue
-		}
-		all = append(all, fmt.Sprintf("%s (%s)", a.Addr, a.iface))
-		switch {
-		case !usable(a.Addr) || containerInterface.MatchString(a.iface):
-		case a.IsPrivate():
-			private = append(private, a.Addr)
-		default:
-			public = append(public, a.Addr)
-		}
-	}
-	if list := append(private, public...); len(list) > 0 {
-		return list[0], nil
-	}
-	const format = "cannot choose the address to advertise: set cluster.advertise_gossip; addresses of this machine: %s"
-	return netip.Addr{}, fmt.Errorf(format, cmp.Or(strings.Join(all, ", "), "none"))
+// A machine tells its current addresses and routes.
+type machine struct {
+	addresses func() ([]hostAddress, error)
+	sourceFor sourceFunc
 }
 
-// advertise chooses the gossip address that this node advertises if bound is unspecified. The choice
-// depends on the current interfaces and routes.
-func (t *tcpNetwork) advertise(ctx context.Context, bound netip.Addr) (netip.Addr, error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	var others []netip.Addr
-	for _, item := range t.o.Join {
-		list, err := addresses(ctx, t.o.Resolver, item)
-		if err != nil {
-			t.log.Debug().Err(err).Str("join", item).
-				Msg("cannot look up a node to join; choosing the address to advertise without it")
+// A basis is the reason for which an address may be advertised. Higher ones are more reliable.
+type basis int
+
+const (
+	lastResort basis = iota // loopback, since the machine has no other address yet
+	guessed                 // the machine has the address
+	routed                  // packets to another node have the address as their source
+	listed                  // the join list has the address
+)
+
+// A candidate is an address that this node may advertise.
+type candidate struct {
+	address netip.Addr
+	basis   basis
+}
+
+// surroundings are the facts from which a node chooses its address.
+type surroundings struct {
+	bound     netip.Addr // 0.0.0.0 or ::; both accept both families
+	seeds     []seed
+	members   []Member
+	sourceFor sourceFunc
+	here      []hostAddress // beginning with the default interface
+}
+
+// choose returns the address to advertise. It keeps the current one, which is zero at the start,
+// unless the machine has lost it or the facts speak against it. A failure of DNS is no such fact.
+func (s *surroundings) choose(current candidate) (candidate, error) {
+	candidates := s.candidates()
+	if len(candidates) == 0 {
+		return candidate{}, s.noAddress()
+	}
+	best := candidates[0]
+	for _, c := range candidates {
+		if c.address == current.address && c.basis >= min(best.basis, routed) {
+			return candidate{c.address, max(c.basis, current.basis)}, nil
 		}
-		for _, a := range list {
-			others = append(others, a.Addr())
+	}
+	isStillHere := slices.ContainsFunc(s.here, func(a hostAddress) bool { return a.Addr == current.address })
+	if isStillHere && !current.address.IsLoopback() && current.basis > best.basis {
+		return current, nil
+	}
+	return best, nil
+}
+
+// candidates returns the addresses that may be advertised, the best one first.
+func (s *surroundings) candidates() []candidate {
+	var seeds, members []netip.Addr
+	for _, seed := range s.seeds {
+		for _, a := range seed.addresses {
+			seeds = append(seeds, a.Addr())
 		}
 	}
-	here, err := machineAddresses()
-	if err != nil {
-		return netip.Addr{}, err
+	for _, m := range s.members {
+		if !m.Self {
+			members = append(members, m.Gossip.Addr())
+		}
 	}
-	a, err := advertised(bound, others, source, here)
-	if err == nil {
-		t.log.Info().Stringer("address", a).Msg("advertising this address for gossip; cluster.advertise_gossip changes it")
+	list := s.toward(seeds)
+	if len(list) == 0 {
+		list = s.toward(members)
 	}
-	return a, err
+	list = append(list, s.guesses()...)
+
+	at := slices.IndexFunc(seeds, func(a netip.Addr) bool { return s.sourceFor(a).IsLoopback() })
+	if at < 0 {
+		return list
+	}
+	loopback := s.sourceFor(seeds[at])
+	mayBeRemote := func(s seed) bool { return !s.meansLoopback() }
+	isRemote := func(a netip.Addr) bool { return !a.IsLoopback() }
+	if !slices.ContainsFunc(s.seeds, mayBeRemote) && !slices.ContainsFunc(members, isRemote) {
+		return slices.Insert(list, 0, candidate{loopback, guessed}) // all nodes are on this machine
+	}
+	return append(list, candidate{loopback, lastResort})
+}
+
+// toward returns the candidates that follow from the addresses of nodes, which may include this one.
+func (s *surroundings) toward(nodes []netip.Addr) []candidate {
+	var own, sources []candidate
+	for _, to := range nodes {
+		from := s.sourceFor(to)
+		switch {
+		case !from.IsValid() || from.IsLoopback() || from.IsLinkLocalUnicast():
+		case from == to:
+			own = append(own, candidate{from, listed})
+		default:
+			sources = append(sources, candidate{from, routed})
+		}
+	}
+	if len(sources) > 0 { // the other nodes decide the family
+		own = slices.DeleteFunc(own, func(c candidate) bool {
+			return !slices.ContainsFunc(sources, func(other candidate) bool { return other.address.Is4() == c.address.Is4() })
+		})
+	}
+	list := append(own, sources...)
+	if s.bound.Is4() {
+		slices.SortStableFunc(list, func(a, b candidate) int { return order(a.address.Is4(), b.address.Is4()) })
+	}
+	return list
+}
+
+// guesses returns the addresses of this machine, private ones first.
+func (s *surroundings) guesses() []candidate {
+	var list []candidate
+	for _, a := range s.here {
+		if !a.IsLoopback() && !a.IsLinkLocalUnicast() && !containerInterface.MatchString(a.iface) {
+			list = append(list, candidate{a.Addr, guessed})
+		}
+	}
+	slices.SortStableFunc(list, func(a, b candidate) int { return order(a.address.IsPrivate(), b.address.IsPrivate()) })
+	if s.bound.Is4() {
+		slices.SortStableFunc(list, func(a, b candidate) int { return order(a.address.Is4(), b.address.Is4()) })
+	}
+	return list
+}
+
+func (s *surroundings) noAddress() error {
+	var all []string
+	for _, a := range s.here {
+		if !a.IsLoopback() && !a.IsLinkLocalUnicast() {
+			all = append(all, fmt.Sprintf("%s (%s)", a.Addr, a.iface))
+		}
+	}
+	const format = "cannot choose the address to advertise: set cluster.advertise_gossip; addresses of this machine: %s"
+	return fmt.Errorf(format, cmp.Or(strings.Join(all, ", "), "none"))
 }
 
 // source returns the source address of packets to an address. It sends nothing: connecting a UDP

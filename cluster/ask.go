@@ -17,16 +17,16 @@ const (
 const DefaultAnswerTimeout = 30 * time.Second
 
 // Ask sends a request to another node, whose Options.Answer handles it, and returns the reply. The
-// caller owns the reply. Ask tries only once. After an error, the other node may or may not have
-// carried out the request.
+// caller owns the reply. Both travel by streams. While one of the two streams is missing, nodes with
+// the Broadcasts lane use reliable messages to the gossip port instead. Ask tries only once.
+// After an error, the other node may or may not have carried out the request.
 //
 // The error is a *mailbox.Error. An error of the other node's Answer keeps its kind and text. The
 // kind is Limit if the request or the reply is too large. If no reply can arrive, the kind is
 // Unavailable, and Ask returns:
 //
-//   - immediately, if there are no streams in both directions or the other node accepts no
-//     requests;
-//   - as soon as a stream breaks or either node leaves;
+//   - immediately, if the other node is not one of Peers.Others;
+//   - as soon as a stream breaks, a message is lost, or either node leaves;
 //   - when ctx ends, which also cancels the request on the other node.
 //
 // At most 64 requests to one node are in progress; further calls wait for their turn.
@@ -36,11 +36,10 @@ func (n *Node) Ask(ctx context.Context, to string, request []byte) ([]byte, erro
 	if len(request) > MaxRequest {
 		return nil, &mailbox.Error{Kind: mailbox.Limit, Op: op, Text: "the request is too large"}
 	}
-	p := n.askablePeer(to)
-	if p == nil {
+	r, askable := n.route(to)
+	if r == nil {
 		return nil, unavailable(errUnreachable)
 	}
-	r := p.rpc
 	select {
 	case r.slots <- struct{}{}:
 		defer func() { <-r.slots }()
@@ -54,7 +53,7 @@ func (n *Node) Ask(ctx context.Context, to string, request []byte) ([]byte, erro
 	c := r.call(request, timeout)
 	// r.call has registered the request, so a stream that breaks after that ends the call. This
 	// check finds a stream that broke before.
-	if n.askablePeer(to) != p {
+	if !askable() {
 		r.cancel(c, errUnreachable)
 	}
 	select {
@@ -75,14 +74,21 @@ func (n *Node) Ask(ctx context.Context, to string, request []byte) ([]byte, erro
 	return nil, c.err
 }
 
-// askablePeer returns the peer with this name, or nil if this node cannot send it requests now.
-func (n *Node) askablePeer(name string) *peer {
+// route returns the rpc for a request to a node, or nil if this node cannot send it requests now. The
+// function askable reports whether this rpc can still send them.
+func (n *Node) route(name string) (r *rpc, askable func() bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	if p := n.peers[name]; p != nil && !n.closing && p.askable() {
-		return p
+	if n.closing {
+		return nil, nil
 	}
-	return nil
+	if p := n.peers[name]; p != nil && p.askable() {
+		return p.rpc, func() bool { return p.askable() && !n.isClosing() }
+	}
+	if s := n.messengers[name]; s != nil && s.askable() {
+		return s.rpc, func() bool { return s.askable() && !n.isClosing() }
+	}
+	return nil, nil
 }
 
 // askable reports whether the node accepts requests, and the streams to and from the node are open.

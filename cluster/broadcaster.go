@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/eventbus/codec"
+	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -64,11 +65,24 @@ func (bc *broadcaster) gossiped(b []byte) {
 
 // send queues events of this node for gossip.
 func (bc *broadcaster) send(events []mailbox.Event) {
+	source := bc.node.source()
 	for i := range events {
 		number := bc.number.Add(1)
-		b, replace := newBroadcast(bc.node.instance, number, &events[i], bc.queue.crowded())
+		b, replace := newBroadcast(source, bc.node.instance, number, &events[i], bc.queue.crowded())
 		if b != nil {
 			bc.queue.put(b, replace)
+		}
+	}
+}
+
+// flush waits until each queued broadcast was sent once, but at most for leaveTime. The receivers
+// pass it on.
+func (bc *broadcaster) flush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, leaveTime)
+	defer cancel()
+	for range pause.Ticks(ctx, bc.node.times.gossip) {
+		if bc.queue.members() <= 1 || !bc.queue.hasUnsent() {
+			return
 		}
 	}
 }
@@ -113,6 +127,7 @@ func (bc *broadcaster) take(b []byte) {
 	isHint := e.Change != nil && e.Change.Truncated
 	bc.queue.put(asBroadcast(e, b), isHint)
 	switch {
+	case len(bc.node.trusted(&f)) == 0:
 	case !bc.node.hasStreamFrom(f.Origin):
 		bc.deliver(f.Events)
 	case len(bc.waiting) < broadcasterQueue:

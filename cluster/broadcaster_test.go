@@ -55,7 +55,7 @@ func TestBroadcastQueue(t *testing.T) {
 			newest[id]++
 			e := change(id, newest[id])
 			e.Change.Added = imap.UIDSet{{Start: 1, Stop: imap.UID(newest[id])}}
-			b, replace := newBroadcast(1, uint64(i), &e, rapid.Bool().Draw(t, "hint"))
+			b, replace := newBroadcast(0, 1, uint64(i), &e, rapid.Bool().Draw(t, "hint"))
 			q.put(b, replace)
 		}
 		for n, idle := 1, 0; n > 0 || idle < 20; idle++ {
@@ -94,7 +94,7 @@ func TestBroadcastQueueIsBounded(t *testing.T) {
 	put := func() {
 		n++
 		e := change(mailbox.NewID(), 1)
-		b, replace := newBroadcast(1, n, &e, q.crowded())
+		b, replace := newBroadcast(0, 1, n, &e, q.crowded())
 		q.put(b, replace)
 	}
 	for range maxBroadcasts {
@@ -112,7 +112,7 @@ func TestBroadcastQueueIsBounded(t *testing.T) {
 	// Events that are too large for a broadcast, even as a hint, are not queued. Other nodes read
 	// them from the feed.
 	huge := mailbox.Event{Kind: mailbox.EventCreated, Name: strings.Repeat("n", 2*maxBroadcast)}
-	if b, _ := newBroadcast(1, 1, &huge, false); b != nil {
+	if b, _ := newBroadcast(0, 1, 1, &huge, false); b != nil {
 		t.Errorf("a broadcast of %d bytes", len(b.frame))
 	}
 	large := change(mailbox.NewID(), 7)
@@ -120,7 +120,7 @@ func TestBroadcastQueueIsBounded(t *testing.T) {
 		large.Change.Added = append(large.Change.Added, imap.UIDRange{Start: uid, Stop: uid})
 	}
 	large.Change.Line = 5
-	b, replace := newBroadcast(1, 1, &large, false)
+	b, replace := newBroadcast(0, 1, 1, &large, false)
 	f, err := codec.Decode(b.frame)
 	if c := f.Events[0].Change; err != nil || !replace || !c.Truncated || c.ModSeq != 7 || c.Line != 5 || len(b.frame) > 100 {
 		t.Errorf("%v, %d bytes: %+v", err, len(b.frame), c)
@@ -219,7 +219,7 @@ func TestLane(t *testing.T) {
 		id := mailbox.NewID()
 		frame := func(origin, number uint64, m mailbox.ModSeq) []byte {
 			e := change(id, m)
-			b, _ := newBroadcast(origin, number, &e, false)
+			b, _ := newBroadcast(0, origin, number, &e, false)
 			return b.frame
 		}
 		queued := func() int { w, _ := l.queue.figures(); return w }
@@ -252,10 +252,10 @@ func TestLane(t *testing.T) {
 		}
 		// An event other than a Change is delivered unless a stream has just brought it.
 		e := mailbox.Event{Kind: mailbox.EventSubscribed, Account: mailbox.NewAccountID(), Name: "a"}
-		b, _ := newBroadcast(8, 1, &e, false)
+		b, _ := newBroadcast(0, 8, 1, &e, false)
 		l.take(b.frame)
 		n.take(s, &codec.Frame{Origin: 7, First: 1, Events: []mailbox.Event{e}})
-		b, _ = newBroadcast(8, 2, &e, false)
+		b, _ = newBroadcast(0, 8, 2, &e, false)
 		l.take(b.frame)
 		if len(to.events) != 2 {
 			t.Errorf("delivered %d times", len(to.events))

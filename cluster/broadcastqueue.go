@@ -108,6 +108,13 @@ func (q *broadcastQueue) take(overhead, limit int) (frames [][]byte) {
 	return frames
 }
 
+// hasUnsent reports whether a broadcast was never sent.
+func (q *broadcastQueue) hasUnsent() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.waiting) > 0 && q.waiting[0].sent == 0
+}
+
 // figures returns the numbers of queued and of dropped broadcasts.
 func (q *broadcastQueue) figures() (waiting int, dropped uint64) {
 	q.mu.Lock()
@@ -119,7 +126,7 @@ func (q *broadcastQueue) figures() (waiting int, dropped uint64) {
 // is shortened to a hint. Then replace is true: a hint may replace older broadcasts about the same
 // mailbox. If even the short form is too large, newBroadcast returns nil, and other nodes learn of
 // the event from the feed.
-func newBroadcast(origin, number uint64, e *mailbox.Event, hint bool) (b *broadcast, replace bool) {
+func newBroadcast(source, origin, number uint64, e *mailbox.Event, hint bool) (b *broadcast, replace bool) {
 	for _, short := range []bool{hint, true} {
 		short = short && e.Change != nil
 		told := *e
@@ -136,7 +143,7 @@ func newBroadcast(origin, number uint64, e *mailbox.Event, hint bool) (b *broadc
 		if err != nil {
 			continue
 		}
-		frame := codec.MessagePack.AppendFrame(nil, origin, number, [][]byte{written})
+		frame := codec.MessagePack.AppendFrameFrom(nil, source, origin, number, [][]byte{written})
 		if len(frame) <= maxBroadcast {
 			return asBroadcast(&told, frame), short
 		}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"testing"
 	"time"
@@ -240,4 +241,13 @@ func (n *Node) inboundFrom(name string) *inbound {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.inboundLocked(name)
+}
+
+// readWhole reads a stream from its hello on, and returns the error that ended it.
+func (n *Node) readWhole(in *inbound, conn net.Conn) error {
+	stream, h, err := n.accept(in.name, conn)
+	if err != nil {
+		return err
+	}
+	return n.read(in, stream, h)
 }

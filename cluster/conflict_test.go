@@ -13,30 +13,44 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestTwoOfOneName shows that two processes with the same name, which replace each other's streams
-// to a third node, pause between attempts.
+// TestTwoOfOneName shows that a second node with a member's name neither cuts the member's streams
+// nor removes it by stopping, and that it takes the name when the member has gone.
 func TestTwoOfOneName(t *testing.T) {
-	all := startAll(t, 2, 1<<10, nil)
-	other := start(t, Options{Name: "n2", Keys: all[0].o.Keys, Join: []string{all[0].GossipAddress().String()}}, 1<<10)
-	await(t, "a conflict", func() bool { return other.Stats().Conflicts > 0 })
-	began := time.Now()
-	connects := func() (n uint64) {
-		for _, m := range []*member{all[1], other} {
-			for _, p := range m.Stats().Peers {
-				n += p.Connects
-			}
-		}
-		return n
+	all := startAll(t, 2, 1<<10, func(_ int, o *Options) { o.Answer = echo })
+	awaitOthers(t, all[0], "n2")
+	options := Options{Name: "n2", Keys: all[0].o.Keys, Join: []string{all[0].GossipAddress().String()}, Answer: echo}
+	changed := all[0].Peers().Changed()
+	copied := start(t, options, 1<<10)
+	await(t, "refused streams", func() bool { return all[0].Stats().Refused >= 3 })
+	copied.stop()
+	if got := all[0].Members(); len(got) != 2 || got[1].Instance != all[1].instance {
+		t.Errorf("got the members %v, want the first n2 among them", got)
 	}
-	await(t, "16 reconnections", func() bool { return connects() >= 16 })
-	// Each wait is twice as long as the previous one, and half of it is random. So eight attempts
-	// of one node take at least 1.2 s, which is twice the limit below.
-	if took := time.Since(began); took < 600*time.Millisecond {
-		t.Errorf("16 streams in %v", took)
+	if got := all[1].of("n1").Connects; got != 1 {
+		t.Errorf("the first n2 has opened %d streams, want 1", got)
+	}
+	select {
+	case <-changed:
+		t.Error("requests to the first n2 were interrupted")
+	default:
 	}
 
+	successor := start(t, options, 1<<10)
+	await(t, "a conflict", func() bool { return successor.Stats().Conflicts > 0 })
 	all[1].stop()
-	awaitStreams(t, all[0], other)
+	awaitStreams(t, all[0], successor)
+}
+
+// TestNameOfLostMember: a node that gossip wrongly declares dead keeps its name while its stream works.
+func TestNameOfLostMember(t *testing.T) {
+	all := startAll(t, 2, 64, nil, keepMembers)
+	first := all[0].currentPeer("n2")
+	all[0].members.gone("n2")
+	all[0].members.present("n2", netip.MustParseAddrPort("127.0.0.1:1"), (&meta{instance: 7, stream: "127.0.0.1:2"}).append(nil))
+	all[0].reconcile(t.Context())
+	if got := all[0].Members()[1]; got.Instance != all[1].instance || all[0].currentPeer("n2") != first {
+		t.Errorf("got the member %+v, want the instance %d with its stream", got, all[1].instance)
+	}
 }
 
 // A joinRecorder is a Network that records the addresses to join.
@@ -104,7 +118,7 @@ func TestHeirs(t *testing.T) {
 	for _, name := range []string{"other", "pod", "pod"} {
 		m.gone(name)
 	}
-	if len(m.heirs) != 1 || <-m.heirs != now {
+	if len(m.joins) != 1 || <-m.joins != now {
 		t.Errorf("%v is not the one heir", now)
 	}
 }

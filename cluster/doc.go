@@ -6,7 +6,8 @@
 // Publishers never wait for the network: queues are bounded and drop events that do not fit, and
 // the receiver sees the gap in the numbers. After a gap, and also at regular intervals, the
 // receiver reads the store's feed, which has every event. So streams make notifications fast, and
-// the feed makes them certain. Gossip carries events too, to reach nodes without a working stream.
+// the feed makes them certain. Gossip carries events too, to reach nodes without a working stream,
+// and memberlist's reliable messages then carry the requests.
 //
 // The promises, each with the test that shows it:
 //
@@ -21,7 +22,11 @@
 //   - A slow node delays neither publishers nor other nodes ("TestSlowNode"). A node that gossip
 //     wrongly declares dead keeps its stream ("TestWronglyGivenUp").
 //   - Another process with the same name is a new node ("TestNewInstance"). All nodes may be
-//     restarted at the same time ("TestRestartOfAll").
+//     restarted at the same time ("TestRestartOfAll"). A second node with a member's name does not
+//     disturb that member ("TestTwoOfOneName").
+//   - Events of another database are never applied ("TestEventsOfAnotherDatabase").
+//   - A node follows changes of DNS and of its addresses, and finds lost members again
+//     ("TestChooseAgain", "TestNewAddress", "TestWhomToTry", "TestWhoIsMissing").
 //   - A leaving node first sends its queued events ("TestCloseSendsWhatWaits").
 //   - Nodes without the key or of another cluster are refused ("TestBothEndsProveTheKey",
 //     "TestWrongClusterName", "TestNoKeyAtAll", "TestStrangersKeepNobodyOut"). Keys can be changed
@@ -39,7 +44,9 @@
 //     "TestHostileRequests", "TestHostileReplies", "TestLane", "FuzzStream", "FuzzRead",
 //     "FuzzRPCFrame", "FuzzMeta").
 //   - A cluster works with gossip alone, without streams ("TestBroadcastLaneAlone"). Gossip also
-//     carries the events between two nodes whose stream is broken ("TestBrokenLink").
+//     carries the events between two nodes whose stream is broken ("TestBrokenLink"). So does
+//     its port with requests ("TestAskWithoutStreams", "TestAskAroundCutStream",
+//     "TestLostAndReplayedMessages").
 //
 // Both gossip and streams need the cluster's key: 32 random bytes, which can be changed while the
 // cluster runs (Node.SetKeys). Everything from the network is bounded and checked nevertheless.

@@ -64,7 +64,7 @@ func FuzzRead(f *testing.F) {
 		s := p.inbound
 		var c script
 		c.Reset(append(appendFrame(nil, (&hello{to: n.instance, instance: 7}).append), b...))
-		if err := n.read(s, &c); err == nil {
+		if err := n.readWhole(s, &c); err == nil {
 			t.Fatal("read returned no error at the end of the stream")
 		}
 		told := 0
@@ -86,7 +86,7 @@ func FuzzRead(f *testing.F) {
 // delivered at most once and passed on within limits, and memory use is bounded.
 func FuzzGossip(f *testing.F) {
 	for i, e := range []mailbox.Event{change(mailbox.ID{1}, 1), {Kind: mailbox.EventCreated, Account: mailbox.AccountID{2}, Name: "a"}} {
-		b, _ := newBroadcast(7, uint64(i), &e, false)
+		b, _ := newBroadcast(0, 7, uint64(i), &e, false)
 		f.Add(b.frame)
 		f.Add(codec.JSON.AppendFrame(nil, 7, 3, encode(codec.JSON, []mailbox.Event{e})))
 		f.Add(codec.MessagePack.AppendFrame(nil, 7, 3, encode(codec.MessagePack, []mailbox.Event{e, e})))

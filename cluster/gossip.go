@@ -41,7 +41,7 @@ func gossipConfig(
 	// The label is authenticated in every packet, so that clusters with the same key do not mix.
 	c.Label = "starling/" + o.Cluster
 	c.Keyring = keyring
-	c.Transport = t
+	c.Transport = keptTransport{t}
 	c.Logger = logger
 	c.GossipInterval = timesOf[o.Profile].gossip
 	// Do not compress packets: the length of compressed data reveals something about the content,
@@ -93,7 +93,12 @@ func (t *gossipTransport) DialTimeout(address string, timeout time.Duration) (ne
 	if err != nil {
 		return nil, err
 	}
-	return &gossipConn{c, context.AfterFunc(t.ctx, func() { c.Close() })}, nil
+	// memberlist sets no deadline for a reliable message.
+	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return &gossipConn{Conn: c, release: context.AfterFunc(t.ctx, func() { c.Close() })}, nil
 }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
@@ -101,12 +106,26 @@ func (t *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time.
 	return t.DialTimeout(a.Addr, timeout)
 }
 
+// A gossipConn is a connection that memberlist has opened. Only one goroutine uses it.
 type gossipConn struct {
 	net.Conn
 	release func() bool
+	hasRead bool
 }
 
+// Read implements net.Conn.
+func (c *gossipConn) Read(p []byte) (int, error) {
+	c.hasRead = true
+	return c.Conn.Read(p)
+}
+
+// Close implements net.Conn. After a reliable message, to which memberlist expects no answer, it
+// first waits until the other end has handled the message and closed. So messages keep their order,
+// and a node needs only one of the other's maxHandshakes connections.
 func (c *gossipConn) Close() error {
+	if !c.hasRead {
+		_, _ = c.Conn.Read(make([]byte, 1)) // a loss shows in the number of the next message
+	}
 	c.release()
 	return c.Conn.Close()
 }

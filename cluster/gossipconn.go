@@ -6,8 +6,8 @@ import (
 )
 
 // maxGossip is the largest number of bytes read from one gossip connection. On such a connection,
-// nodes exchange at most some 700 bytes for each member. memberlist itself would buffer 20 MB
-// before it checks the key.
+// nodes exchange at most some 700 bytes for each member, or one message. memberlist itself would
+// buffer 20 MB before it checks the key.
 const maxGossip = 2 << 20
 
 var errGossip = errors.New("too many bytes on one gossip connection")

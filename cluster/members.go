@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/seldom"
 )
 
 // A Member is a node as gossip describes it.
@@ -27,6 +28,8 @@ type Member struct {
 	Interest bool
 	Requests bool // the node accepts requests
 	Self     bool // the Member is this node
+	// StreamOnly is true if gossip has lost the node, but the stream to it works.
+	StreamOnly bool
 	// Keys that the node accepts, starting with the key in use. Nodes of old versions do not report
 	// their keys.
 	Keys []Fingerprint
@@ -39,10 +42,11 @@ type members struct {
 	self    string
 	log     zerolog.Logger
 	changed chan struct{} // holds an item after each change
-	// heirs gets the address of a node whose name has become free.
-	heirs chan netip.AddrPort
+	// joins gets addresses to join at once, such as that of a node whose name has become free.
+	joins chan netip.AddrPort
 
-	absences absences
+	absences    absences
+	conflictLog seldom.Lines // by name
 
 	mu           sync.Mutex
 	byName       map[string]Member
@@ -62,7 +66,7 @@ func newMembers(self string, log zerolog.Logger) *members {
 		self:    self,
 		log:     log,
 		changed: make(chan struct{}, 1),
-		heirs:   make(chan netip.AddrPort, maxJoin),
+		joins:   make(chan netip.AddrPort, maxJoin),
 		byName:  make(map[string]Member),
 		claims:  make(map[string]netip.AddrPort),
 	}
@@ -76,13 +80,18 @@ func (m *members) gone(name string) {
 	delete(m.byName, name)
 	if at, ok := m.claims[name]; ok {
 		delete(m.claims, name)
-		select {
-		case m.heirs <- at:
-		default:
-		}
+		m.requestJoin(at)
 	}
 	m.mu.Unlock()
 	m.signal()
+}
+
+// requestJoin has the node join an address soon. It does not block.
+func (m *members) requestJoin(at netip.AddrPort) {
+	select {
+	case m.joins <- at:
+	default:
+	}
 }
 
 // conflict records that another node was seen with a member's name.
@@ -96,7 +105,9 @@ func (m *members) conflict(name string, gossip, other netip.AddrPort) {
 		m.claims[name] = other
 	}
 	m.mu.Unlock()
-	m.log.Error().Str("name", name).Stringer("address", gossip).Stringer("other", other).Msg("two nodes have one name")
+	if due, _ := m.conflictLog.Due(name); due {
+		m.log.Error().Str("name", name).Stringer("address", gossip).Stringer("other", other).Msg("two nodes have one name")
+	}
 }
 
 // A Conflict is the sighting of two nodes with one name.
@@ -176,6 +187,14 @@ func parseMember(name string, gossip netip.AddrPort, meta []byte) (Member, error
 }
 
 func (m *members) signal() { pause.Wake(m.changed) }
+
+// lastKnown returns the latest state of an instance, whether it is a member or has departed.
+func (m *members) lastKnown(earlier Member) Member {
+	if latest, ok := m.absences.member(earlier.Name); ok && latest.Instance == earlier.Instance {
+		return latest
+	}
+	return earlier
+}
 
 // all returns the members, sorted by name.
 func (m *members) all() []Member {

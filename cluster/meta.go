@@ -27,6 +27,7 @@ const (
 	requestsFlag
 	batchFlag
 	quietFlag
+	messagesFlag
 )
 
 var errMeta = errors.New("a member's metadata are malformed")
@@ -41,6 +42,7 @@ type meta struct {
 	batch    bool          // see Options.Batch
 	requests bool          // the node accepts requests
 	quiet    bool          // the node tolerates fewer heartbeats on an idle stream, see pacemaker
+	messages bool          // the node exchanges requests by messages, see messenger
 	codecs   []codec.Codec // codecs that the node can read
 	version  string        // version of the program, for people
 	stream   string        // host:port for streams; without a host, the host of the gossip address
@@ -54,7 +56,7 @@ type meta struct {
 func (m *meta) append(dst []byte) []byte {
 	dst = append(dst, metaVersion)
 	dst = binary.BigEndian.AppendUint64(dst, m.instance)
-	flags := flagByte(m.draining, m.interest, m.requests, m.batch, m.quiet)
+	flags := flagByte(m.draining, m.interest, m.requests, m.batch, m.quiet, m.messages)
 	dst = append(dst, flags, byte(len(m.codecs)))
 	for _, c := range m.codecs {
 		dst = append(dst, byte(c))
@@ -81,6 +83,7 @@ func parseMeta(b []byte) (meta, error) {
 	m.requests = flags&requestsFlag != 0
 	m.batch = flags&batchFlag != 0
 	m.quiet = flags&quietFlag != 0
+	m.messages = flags&messagesFlag != 0
 	for _, c := range metaField(r, maxCodecs) {
 		m.codecs = append(m.codecs, codec.Codec(c))
 	}

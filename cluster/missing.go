@@ -8,25 +8,30 @@ import (
 	"time"
 )
 
-// departureMemory is how long a node counts as missing that has gone without draining. One that is
-// in Options.Join stays missing after that, by its address.
-const departureMemory = time.Hour
+const (
+	// departureMemory is how long a node counts as missing that has gone without draining. One that
+	// is in Options.Join stays missing after that.
+	departureMemory = time.Hour
+	// retryMemory is how long the address of such a node is tried. A split that lasts longer heals
+	// only through Options.Join.
+	retryMemory = 7 * 24 * time.Hour
+)
 
 // absences records the nodes that should be members, but are not.
 type absences struct {
 	mu        sync.Mutex
 	departed  map[string]departure // by name
-	unreached []netip.AddrPort     // in the last attempt to join the configured nodes
+	unreached []seed               // in the last attempt to join
 }
 
+// A departure is the last state of a former member. Gossip does not tell a failure from a clean stop,
+// so only Draining shows that the node was meant to go.
 type departure struct {
-	gossip  netip.AddrPort
-	at      time.Time
-	drained bool // it is missing only while its address is configured
+	Member
+	at time.Time
 }
 
-// depart records that a member has gone. Gossip does not tell a failure from a clean stop, so only a
-// drain shows that the node was meant to go.
+// depart records that a member has gone.
 func (a *absences) depart(m Member) {
 	if m.Name == "" || m.Self {
 		return
@@ -36,71 +41,78 @@ func (a *absences) depart(m Member) {
 	if a.departed == nil {
 		a.departed = make(map[string]departure)
 	}
-	a.forgetOld()
-	if len(a.departed) < maxJoin {
-		a.departed[m.Name] = departure{gossip: m.Gossip, at: time.Now(), drained: m.Draining}
+	if len(a.departed) >= maxJoin {
+		byAge := func(d, e departure) int { return d.at.Compare(e.at) }
+		oldest := slices.MinFunc(slices.Collect(maps.Values(a.departed)), byAge)
+		delete(a.departed, oldest.Name)
 	}
+	a.departed[m.Name] = departure{Member: m, at: time.Now()}
 }
 
 // arrive records that a node is a member. A node at the same address replaces one with another name.
 func (a *absences) arrive(m Member) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.departed, func(name string, d departure) bool { return name == m.Name || d.gossip == m.Gossip })
-	a.unreached = slices.DeleteFunc(a.unreached, func(address netip.AddrPort) bool { return address == m.Gossip })
+	maps.DeleteFunc(a.departed, func(name string, d departure) bool { return name == m.Name || d.Gossip == m.Gossip })
+	a.unreached = slices.DeleteFunc(a.unreached, func(s seed) bool { return s.isMember(m) })
 }
 
-// tried records the results of an attempt to join the nodes at these addresses.
-func (a *absences) tried(addresses []netip.AddrPort, failures []error) {
+// tried records the seeds that an attempt to join has not reached. A name without an address is no
+// node: it may belong to a retired machine.
+func (a *absences) tried(unreached []seed) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.unreached = nil
-	for i, err := range failures {
-		if err != nil {
-			a.unreached = append(a.unreached, addresses[i])
-		}
-	}
+	a.unreached = slices.DeleteFunc(slices.Clone(unreached), func(s seed) bool { return len(s.addresses) == 0 })
 }
 
-// forgetOld forgets old departures. mu is held.
-func (a *absences) forgetOld() {
-	maps.DeleteFunc(a.departed, func(_ string, d departure) bool { return time.Since(d.at) > departureMemory })
-}
-
-// list returns the names of the departed nodes, and the other addresses that were not reached.
-func (a *absences) list(members []Member) []string {
+// member returns the last state of a former member.
+func (a *absences) member(name string) (Member, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.forgetOld()
-	var list []string
-	named := make(map[netip.AddrPort]bool)
-	for _, m := range members {
-		named[m.Gossip] = true
-	}
-	for name, d := range a.departed {
-		if d.drained && !slices.Contains(a.unreached, d.gossip) {
-			continue
-		}
-		list = append(list, name)
-		named[d.gossip] = true
-	}
-	for _, address := range a.unreached {
-		if !named[address] {
-			list = append(list, address.String())
+	d, ok := a.departed[name]
+	return d.Member, ok
+}
+
+// lost returns the sorted addresses of the members that have gone without draining.
+func (a *absences) lost() []netip.AddrPort {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.departed, func(_ string, d departure) bool { return time.Since(d.at) > retryMemory })
+	var list []netip.AddrPort
+	for _, d := range a.departed {
+		if !d.Draining {
+			list = append(list, d.Gossip)
 		}
 	}
-	slices.Sort(list)
+	slices.SortFunc(list, netip.AddrPort.Compare)
 	return list
 }
 
-// Missing returns the nodes that should be members, but are not: the names of those that have gone
-// within the last hour without draining, and the addresses in Options.Join that do not answer.
-func (n *Node) Missing() []string {
-	list := n.members.absences.list(n.members.all())
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	return slices.DeleteFunc(list, func(name string) bool { // a working stream proves gossip wrong
-		p := n.peers[name]
-		return p != nil && p.connected.Load()
-	})
+// list returns the missing nodes: former members by their names, and the other unreached seeds.
+func (a *absences) list(members []Member) []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	unnamed := slices.DeleteFunc(slices.Clone(a.unreached), func(s seed) bool { return slices.ContainsFunc(members, s.isMember) })
+	var list []string
+	for name, d := range a.departed {
+		if slices.ContainsFunc(members, func(m Member) bool { return m.Name == name }) {
+			continue // its stream works
+		}
+		isThisNode := func(s seed) bool { return s.isMember(d.Member) }
+		isRecent := !d.Draining && time.Since(d.at) <= departureMemory
+		if isRecent || slices.ContainsFunc(a.unreached, isThisNode) {
+			list = append(list, name)
+			unnamed = slices.DeleteFunc(unnamed, isThisNode)
+		}
+	}
+	for _, s := range unnamed {
+		list = append(list, s.String())
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
 }
+
+// Missing returns the nodes that should be among Members, but are not: those that have gone within
+// the last hour without draining, and the hosts in Options.Join that answer at none of their
+// addresses.
+func (n *Node) Missing() []string { return n.members.absences.list(n.Members()) }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"net/netip"
 	"slices"
 	"testing"
@@ -24,14 +23,13 @@ func TestAbsences(t *testing.T) {
 		a.depart(Member{Name: "self", Self: true})
 		a.depart(Member{Name: "drained", Gossip: at(1), Draining: true})
 		want()
-		a.tried([]netip.AddrPort{at(1)}, []error{errors.New("refused")})
+		a.tried([]seed{literal(at(1))})
 		want("drained")
 
 		a.depart(Member{Name: "n2", Gossip: at(2)})
 		a.depart(Member{Name: "n3", Gossip: at(3)})
 		a.depart(Member{Name: "n4", Gossip: at(4)})
-		silent := errors.New("no answer")
-		a.tried([]netip.AddrPort{at(2), at(5), at(6), at(7)}, []error{silent, silent, nil, silent})
+		a.tried([]seed{literal(at(2)), literal(at(5)), literal(at(7))})
 		members = []Member{{Name: "n7", Gossip: at(7)}} // has joined during the attempt
 		want("192.0.2.1:5", "n2", "n3", "n4")
 
@@ -40,8 +38,21 @@ func TestAbsences(t *testing.T) {
 		a.arrive(Member{Name: "n5", Gossip: at(5)})
 		want("n2")
 		time.Sleep(departureMemory + time.Second)
-		want("192.0.2.1:2")
-		a.tried(nil, nil)
+		want("n2")
+		a.tried(nil)
 		want()
+
+		if got, want := a.lost(), []netip.AddrPort{at(2)}; !slices.Equal(got, want) {
+			t.Errorf("got the addresses %v to try, want %v", got, want)
+		}
+		time.Sleep(retryMemory)
+		if got := a.lost(); len(got) != 0 {
+			t.Errorf("got the addresses %v to try, want none", got)
+		}
 	})
+}
+
+// literal returns the seed for an IP address in the join list.
+func literal(a netip.AddrPort) seed {
+	return seed{host: a.Addr().String(), port: a.Port(), addresses: []netip.AddrPort{a}}
 }

@@ -35,6 +35,14 @@ type Network interface {
 	Close() error
 }
 
+// A messageNetwork is a Network that also carries messages to single members. Without it, requests
+// need streams.
+type messageNetwork interface {
+	// SendMessage passes b to Delegate.Gossiped of a member, by way of its gossip address. As a rule it
+	// returns after that call, so that messages keep their order. They may get lost without an error.
+	SendMessage(to Member, b []byte) error
+}
+
 // A Stream is an open connection to an authenticated node. Close may be called concurrently and
 // repeatedly.
 type Stream interface {
@@ -55,8 +63,8 @@ type Delegate interface {
 	Gone(name string)
 	// Conflict reports that a node with a member's name was seen at another address.
 	Conflict(name string, gossip, other netip.AddrPort)
-	// Gossiped receives a frame from another node's Broadcasts. Frames may arrive twice, late, out
-	// of order, or not at all.
+	// Gossiped receives a frame from another node's Broadcasts, or a message for this node. Frames
+	// may arrive twice, late, out of order, or not at all.
 	Gossiped(b []byte)
 	// Broadcasts returns the frames for one packet. The total size of the frames, plus overhead
 	// bytes for each frame, is at most limit.
@@ -84,7 +92,10 @@ func (d delegate) Conflict(name string, gossip, other netip.AddrPort) {
 }
 
 func (d delegate) Gossiped(b []byte) {
-	if d.broadcaster != nil {
+	switch {
+	case isMessage(b):
+		d.receiveMessage(b)
+	case d.broadcaster != nil:
 		d.broadcaster.gossiped(b)
 	}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,7 @@ type Node struct {
 	meta          atomic.Pointer[meta]
 	network       Network
 	deadLetters   deadLetters
+	refusalLog    seldom.Lines // limits log lines about refused streams, by sender
 	deadLetterLog seldom.Lines // limits log lines about dead letters, by sender
 	recent        *recent
 	repair        *repair      // nil without a feed
@@ -39,6 +41,7 @@ type Node struct {
 	isolation     isolation
 	transit       latency.Histogram // see Stats.Transit
 	requests      atomic.Uint64     // number of this node's last request
+	sessions      sessionClock
 	stats         struct{ tooLarge, unsent, losses atomic.Uint64 }
 	refused       refusals
 
@@ -50,7 +53,9 @@ type Node struct {
 	mu       sync.RWMutex
 	peers    map[string]*peer // outgoing streams by name; the map is replaced, never changed
 	inbounds map[string]*inbound
-	closing  bool
+	// messengers has one for each other member that exchanges requests by messages.
+	messengers map[string]*messenger
+	closing    bool
 	// streamless is true if some member accepts no streams.
 	streamless bool
 
@@ -114,12 +119,14 @@ func (n *Node) Start(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	_, hasMessages := n.network.(messageNetwork)
 	about := &meta{
 		instance: n.instance,
 		interest: n.o.Interest,
 		batch:    n.o.Batch,
 		requests: n.o.Answer != nil,
 		quiet:    true,
+		messages: hasMessages && n.o.Lanes.has(Broadcasts),
 		codecs:   []codec.Codec{codec.MessagePack, codec.JSON},
 		version:  n.o.Version,
 		keys:     fingerprints(n.o.Keys),
@@ -161,8 +168,35 @@ func (n *Node) GossipAddress() netip.AddrPort {
 }
 
 // Members returns all members including this node, sorted by name. A node that has become
-// unreachable stays a member for some seconds.
-func (n *Node) Members() []Member { return n.members.all() }
+// unreachable stays a member for some seconds. One that gossip has lost stays a member as long as
+// the stream to it works.
+func (n *Node) Members() []Member {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.membersLocked()
+}
+
+// membersLocked is Members for callers that hold mu.
+func (n *Node) membersLocked() []Member {
+	list := n.members.all()
+	for name, p := range n.peers {
+		if !p.connected.Load() {
+			continue
+		}
+		at, found := slices.BinarySearchFunc(list, name, func(m Member, name string) int { return cmp.Compare(m.Name, name) })
+		if found && !p.outranks(list[at]) {
+			continue
+		}
+		m := n.members.lastKnown(p.member)
+		m.StreamOnly = true
+		if found {
+			list[at] = m
+		} else {
+			list = slices.Insert(list, at, m)
+		}
+	}
+	return list
+}
 
 // Joined reports whether this node has joined another node, or tried all configured ones. If none
 // was reachable, this node can serve nevertheless: the feed has the changes of the other nodes.
@@ -219,7 +253,7 @@ func (n *Node) followMembers(ctx context.Context) {
 		n.updatePeerList()
 		select {
 		case <-n.members.changed:
-		case at := <-n.members.heirs:
+		case at := <-n.members.joins:
 			n.work.Go(func() { n.joinAt(at) })
 		case <-ctx.Done():
 			return
@@ -227,8 +261,8 @@ func (n *Node) followMembers(ctx context.Context) {
 	}
 }
 
-// reconcile starts and stops peers. Afterwards there is one peer for each other member, and for
-// each former member whose stream still works.
+// reconcile starts and stops peers. Afterwards there is one peer for each of Members that
+// accepts streams.
 func (n *Node) reconcile(ctx context.Context) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -237,12 +271,13 @@ func (n *Node) reconcile(ctx context.Context) {
 	}
 	now := make(map[string]*peer)
 	streamless := false
-	for _, m := range n.members.all() {
+	members := n.membersLocked()
+	for _, m := range members {
 		streamless = streamless || m.Stream == ""
 		if m.Self || m.Stream == "" || !n.o.Lanes.has(Streams) {
 			continue
 		}
-		if p := n.peers[m.Name]; p != nil && p.member.Instance == m.Instance && p.member.Stream == m.Stream {
+		if p := n.peers[m.Name]; m.StreamOnly || p != nil && p.member.Instance == m.Instance && p.member.Stream == m.Stream {
 			now[m.Name] = p
 			continue
 		}
@@ -254,11 +289,6 @@ func (n *Node) reconcile(ctx context.Context) {
 		now[m.Name] = p
 	}
 	for name, p := range n.peers {
-		// Gossip may wrongly report a node as dead, for example on a busy machine. A working stream
-		// proves that it is alive.
-		if now[name] == nil && p.connected.Load() {
-			now[name] = p
-		}
 		if now[name] != p {
 			p.cancel()
 		}
@@ -269,6 +299,13 @@ func (n *Node) reconcile(ctx context.Context) {
 		}
 	}
 	n.peers, n.streamless = now, streamless
+	n.reconcileMessengers(ctx, members)
+}
+
+func (n *Node) isClosing() bool {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.closing
 }
 
 // Close sends the queued events to all reachable nodes, tells them that this node leaves, and stops
@@ -281,11 +318,16 @@ func (n *Node) Close(ctx context.Context) error {
 	first := !n.closing
 	n.closing = true
 	peers := slices.Collect(maps.Values(n.peers))
+	messengers := n.messengers
 	n.mu.Unlock()
 	if !first {
 		return nil
 	}
 	n.updatePeerList()
+	for _, s := range messengers {
+		s.rpc.cancelAll(errLeaving)
+		s.cancel()
+	}
 	for _, p := range peers {
 		p.rpc.cancelAll(errLeaving)
 		close(p.finish)
@@ -296,7 +338,11 @@ func (n *Node) Close(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
-	if ctx.Err() == nil {
+	if n.broadcaster != nil {
+		n.broadcaster.flush(ctx)
+	}
+	// Gossip knows nodes by their names, so the notice would also remove another node of this name.
+	if ctx.Err() == nil && !n.members.hasNameConflict() {
 		if err := n.network.Leave(leaveTime); err != nil {
 			n.log.Info().Err(err).Msg("cannot tell the other nodes that this node leaves")
 		}

@@ -35,7 +35,7 @@ type Lanes uint8
 const (
 	Streams Lanes = 1 << iota // a stream to each other node: immediate and in order
 	// Broadcasts selects gossip. Events arrive within a few gossip intervals. This lane needs no
-	// further port, and no direct connection between every two nodes.
+	// further port. It also carries requests while streams are missing, see Node.Ask.
 	Broadcasts
 )
 
@@ -77,8 +77,8 @@ type Options struct {
 
 	// Join lists the other nodes. An item is host:port, host, srv:NAME for SRV records, or
 	// file:PATH for a file with one such item in each line. Every RejoinInterval, the node tries
-	// all addresses that are not members, so that the parts of a split cluster find each other
-	// again. If Join is empty, the node waits until others join it.
+	// all their addresses that are not members, and those of lost members, so that the parts of a
+	// split cluster find each other again. If Join is empty, the node waits until others join it.
 	Join           []string
 	RejoinInterval time.Duration // 0: depends on the profile
 	Resolver       Resolver      // nil: the system's resolver
@@ -104,7 +104,7 @@ type Options struct {
 	AnnounceWait time.Duration
 
 	// Answer handles requests of other nodes (see Node.Ask). If it is nil, this node accepts no
-	// requests. Answer needs the Streams lane.
+	// requests.
 	//
 	// from is the name of the requesting node. Each call of Answer runs on its own goroutine,
 	// with at most 128 calls for each other node. ctx ends when the other node no longer waits,
@@ -136,6 +136,9 @@ type Options struct {
 }
 
 // A Feed is the part of mailstore.Feed that the cluster needs, with strings as cursors.
+//
+// If it also has the methods Source() uint64 and IsExternal(*mailbox.Event) bool, events name their
+// Source. Events of any other source then only make the node read its Feed, unless they are external.
 type Feed interface {
 	// End returns the cursor after the last committed event.
 	End(ctx context.Context) (string, error)
@@ -214,9 +217,6 @@ func (o *Options) complete() error {
 	o.QueueLimit = cmp.Or(o.QueueLimit, DefaultQueueLimit)
 	if o.Interest && !o.Lanes.has(Streams) {
 		faults = append(faults, errors.New("interest mode needs the streams lane"))
-	}
-	if o.Answer != nil && !o.Lanes.has(Streams) {
-		faults = append(faults, errors.New("answering requests needs the streams lane"))
 	}
 	o.AnswerTimeout = cmp.Or(o.AnswerTimeout, DefaultAnswerTimeout)
 	o.Batch = o.Batch && !o.Interest && o.Lanes.has(Streams)

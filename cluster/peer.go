@@ -96,8 +96,8 @@ func (p *peer) run(ctx context.Context) {
 			return
 		}
 		if opened {
-			// Return to the shortest pause only if the stream worked for some time. Otherwise two
-			// nodes with the same name would replace each other's streams without a pause.
+			// Return to the shortest pause only if the stream worked for some time. Otherwise a
+			// stream that breaks at once would be opened again and again without a pause.
 			if time.Since(began) > longestWait {
 				failures = 0
 			}
@@ -231,7 +231,11 @@ func (p *peer) send(ctx context.Context, conn net.Conn) error {
 	}
 	write := func(first uint64, events [][]byte) error {
 		p.sent.Add(uint64(len(events)))
-		return frame(func(b []byte) []byte { return p.codec.AppendFrame(b, p.node.instance, first, events) })
+		var source uint64
+		if len(events) > 0 { // heartbeats need none
+			source = p.node.source()
+		}
+		return frame(func(b []byte) []byte { return p.codec.AppendFrameFrom(b, source, p.node.instance, first, events) })
 	}
 	ping := func() error {
 		if pace.skip(p.pending()) {
@@ -306,6 +310,12 @@ func (p *peer) observeTransit() {
 	if queuedAt != 0 {
 		p.node.transit.Observe(time.Duration(p.node.now() - queuedAt + p.roundTrip.Load()/2))
 	}
+}
+
+// outranks reports whether m is another machine that has taken the name of this peer. Gossip frees a
+// name whenever it declares a node dead, which may be wrong.
+func (p *peer) outranks(m Member) bool {
+	return m.Instance != p.member.Instance && m.Gossip != p.member.Gossip
 }
 
 // failing reports whether there is no stream, or a heartbeat has been without an answer for too long.

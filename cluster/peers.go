@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"sync"
+
+	"github.com/starling-mail/starling/internal/base/pause"
 )
 
 // Peers are the other nodes to which a Node can send requests now.
@@ -16,9 +18,9 @@ func (n *Node) Peers() Peers { return Peers{n} }
 // Self returns this node's name.
 func (p Peers) Self() string { return p.n.o.Name }
 
-// Others returns the sorted names of the other nodes that accept requests and have open streams in
-// both directions. A killed node disappears as soon as its operating system has closed the
-// connections, and a silent one after the streams' timeout.
+// Others returns the sorted names of the other nodes that accept requests, and have open streams in
+// both directions or answer messages. A killed node disappears as soon as its operating system has
+// closed the streams, or with the next message, and a silent one after the streams' timeout.
 func (p Peers) Others() []string {
 	r := &p.n.peerList
 	r.mu.Lock()
@@ -52,11 +54,12 @@ type peerList struct {
 	changed chan struct{}
 }
 
-// A streamPair identifies the two streams between this node and another one.
+// A streamPair identifies the two streams between this node and another one, or a session of their
+// messengers.
 type streamPair struct {
 	name     string
 	instance uint64
-	out, in  uint64 // numbers of the streams to and from the node
+	out, in  uint64 // numbers of the streams to and from the node; or the session and 0
 }
 
 // updatePeerList finds the nodes that accept requests now. It is called whenever these nodes may
@@ -72,8 +75,18 @@ func (n *Node) updatePeerList() {
 			list = append(list, streamPair{name, p.member.Instance, p.connects.Load(), p.inbound.hellos.Load()})
 		}
 	}
+	for name, s := range n.messengers {
+		p := n.peers[name]
+		hasStreams := p != nil && p.askable()
+		if !n.closing && !hasStreams && s.askable() {
+			list = append(list, streamPair{name, s.member.Instance, s.confirmed.Load(), 0})
+		}
+		pause.Wake(s.wake) // it may be needed now, or no longer
+	}
 	n.mu.RUnlock()
 	slices.SortFunc(list, func(a, b streamPair) int { return cmp.Compare(a.name, b.name) })
+	// A stream may have opened or broken between the two loops.
+	list = slices.CompactFunc(list, func(a, b streamPair) bool { return a.name == b.name })
 	if !slices.Equal(list, r.list) {
 		r.list = list
 		close(r.changed)

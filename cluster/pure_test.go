@@ -436,7 +436,7 @@ func (fakeDNS) LookupSRV(_ context.Context, _, _, name string) (string, []*net.S
 	if name != "_starling._tcp.example" {
 		return "", nil, errors.New("no such host")
 	}
-	return "", []*net.SRV{{Target: "n1.example.", Port: 1}, {Target: "two.example.", Port: 2}}, nil
+	return "", []*net.SRV{{Target: "n1.example.", Port: 1}, {Target: "retired.example.", Port: 1}, {Target: "two.example.", Port: 2}}, nil
 }
 
 func TestAddresses(t *testing.T) {
@@ -455,26 +455,28 @@ func TestAddresses(t *testing.T) {
 		"2001:db8::1":                "[2001:db8::1]:7946",
 		"n1.example":                 "192.0.2.9:7946",
 		"two.example:5":              "192.0.2.1:5 [2001:db8::1]:5",
-		"srv:_starling._tcp.example": "192.0.2.9:1 192.0.2.1:2 [2001:db8::1]:2",
+		"srv:_starling._tcp.example": "192.0.2.9:1 error 192.0.2.1:2 [2001:db8::1]:2",
 		"srv:none":                   "error",
 		"none.example":               "error",
 		"n1.example:70000":           "error",
 		"file:" + dir + "/none":      "error",
-		write("seeds", "# seeds\n\nnone.example\n192.0.2.7:3\nsrv:_starling._tcp.example\n"): "192.0.2.7:3 192.0.2.9:1 192.0.2.1:2 [2001:db8::1]:2",
+		write("seeds", "# seeds\n\nnone.example\n192.0.2.7:3\nsrv:_starling._tcp.example\n"): "error 192.0.2.7:3 192.0.2.9:1 error 192.0.2.1:2 [2001:db8::1]:2",
 		write("saved on Windows", "\ufeff192.0.2.7:3\r\n"):                                   "192.0.2.7:3",
 		write("empty", "\n"):                           "",
 		write("broken", "none.example\n"):              "error",
 		write("loop", "file:"+dir+"/loop\n"):           "error",
 		write("large", strings.Repeat("#\n", 100_000)): "error",
 	} {
-		got := "error"
-		if list, err := addresses(t.Context(), fakeDNS{}, item); err == nil {
-			got = strings.Trim(fmt.Sprint(list), "[]")
-			if len(list) > 0 {
-				got = fmt.Sprint(list)
-				got = got[1 : len(got)-1]
+		var words []string
+		for _, s := range lookUp(t.Context(), fakeDNS{}, []string{item}) {
+			if s.err != nil {
+				words = append(words, "error")
+			}
+			for _, a := range s.addresses {
+				words = append(words, a.String())
 			}
 		}
+		got := strings.Join(words, " ")
 		if got != want {
 			t.Errorf("%s: %s, want %s", item, got, want)
 		}

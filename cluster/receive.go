@@ -67,6 +67,14 @@ func (n *Node) serve(name string, conn Stream) {
 		return
 	}
 	defer context.AfterFunc(n.running, func() { conn.Close() })()
+	stream, h, err := n.accept(name, conn)
+	if err != nil {
+		n.refused.streams.Add(1)
+		if due, _ := n.refusalLog.Due(name); due {
+			n.log.Warn().Err(err).Str("peer", name).Msg("stream refused")
+		}
+		return
+	}
 	if previous := in.conn.Swap(&conn); previous != nil {
 		(*previous).Close()
 	}
@@ -74,7 +82,7 @@ func (n *Node) serve(name string, conn Stream) {
 	defer in.turn.Unlock()
 	in.open.Add(1)
 	defer in.open.Add(-1)
-	if err := n.read(in, conn); !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
+	if err := n.read(in, stream, h); !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 		n.log.Warn().Err(err).Str("peer", name).Msg("stream from a node broke")
 	}
 }
@@ -124,14 +132,35 @@ func (s *inboundStream) acknowledge(next uint64) error {
 	return s.answer(next)
 }
 
-// read reads a stream and returns the error that ended it.
-func (n *Node) read(in *inbound, conn net.Conn) error {
+// accept reads the hello of a new stream, and checks that it may replace the node's current stream.
+func (n *Node) accept(name string, conn net.Conn) (*inboundStream, hello, error) {
 	stream := &inboundStream{conn: conn, reader: bufio.NewReaderSize(conn, 32<<10), timeout: n.times.timeout}
 	h, err := n.readHello(stream)
 	if err != nil {
-		n.refused.streams.Add(1)
-		return err
+		return nil, hello{}, err
 	}
+	if n.isNameTaken(name, h.instance) {
+		return nil, hello{}, errNameTaken
+	}
+	return stream, h, nil
+}
+
+var errNameTaken = errors.New("another node with this name is connected")
+
+// isNameTaken reports whether the member with this name is another instance, and has a working
+// stream. After a restart it has none.
+func (n *Node) isNameTaken(name string, instance uint64) bool {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	p := n.peers[name]
+	if p == nil || p.member.Instance == instance {
+		return false
+	}
+	return p.connected.Load() || p.inbound != nil && p.inbound.liveInstance.Load() == p.member.Instance
+}
+
+// read reads a stream after its hello, and returns the error that ended it.
+func (n *Node) read(in *inbound, stream *inboundStream, h hello) error {
 	stream.silence = maxSkipped * n.times.heartbeat
 	in.instance.Store(h.instance)
 	first := !in.sequence.known && h.next == 0 // no loss, but the node may have published before
@@ -148,15 +177,21 @@ func (n *Node) read(in *inbound, conn net.Conn) error {
 	in.liveInstance.Store(h.instance)
 	n.updatePeerList()
 	ctx, cancel := context.WithCancel(n.running)
-	requests := newRPCServer(ctx, n, in, h.instance)
+	replies := func() *rpc {
+		if p := n.peerOf(in.name, h.instance); p != nil {
+			return p.rpc
+		}
+		return nil
+	}
+	requests := newRPCServer(ctx, n, in, h.instance, replies)
 	defer func() {
 		// This must come before the calls are cancelled, so that a call that starts later sees that
 		// there is no stream.
 		in.liveInstance.Store(0)
 		cancel()
 		requests.close()
-		if p := n.peerOf(in.name, h.instance); p != nil {
-			p.rpc.cancelAll(errBroken)
+		if r := replies(); r != nil {
+			r.cancelAll(errBroken)
 		}
 		n.updatePeerList()
 	}()
@@ -254,15 +289,7 @@ func (n *Node) receiveRPC(requests *rpcServer, frame []byte) {
 		n.undecodable(in, err, frame)
 		return
 	}
-	var taken bool
-	if p.kind != replyFrame {
-		taken = requests.take(&p)
-	} else if to := n.peerOf(in.name, requests.instance); to != nil {
-		taken = to.rpc.take(&p)
-	}
-	if !taken { // most likely the frame came too late
-		in.stray.Add(1)
-	}
+	requests.receive(&p)
 }
 
 // undecodable counts and keeps an unreadable frame.
@@ -285,7 +312,7 @@ func (n *Node) take(in *inbound, f *codec.Frame) {
 	in.unknown.Add(uint64(f.Unknown))
 	in.trailing.Add(uint64(f.Trailing))
 	in.received.Add(uint64(len(f.Events)))
-	if events := n.recent.fromStream(f.Events); len(events) > 0 {
+	if events := n.recent.fromStream(n.trusted(f)); len(events) > 0 {
 		n.o.Receiver.Receive(events)
 	}
 }

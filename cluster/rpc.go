@@ -27,14 +27,14 @@ const (
 
 // Reasons why a request gets no reply.
 var (
-	errUnreachable = errors.New("the node accepts no requests, or one of the two streams between the nodes is not open")
-	errBroken      = errors.New("a stream broke before the reply came")
+	errUnreachable = errors.New("the node accepts no requests, or cannot be reached")
+	errBroken      = errors.New("the connection broke before the reply came")
 	errLeaving     = errors.New("this node is leaving the cluster")
 )
 
 // An rpc holds the requests between this node and one peer: the calls of this node that await a
 // reply, and the queue of frames to send for these calls and for replies to the peer. It belongs to
-// one peer, and so to one instance of the other node.
+// one peer or messenger, and so to one instance of the other node.
 type rpc struct {
 	instance uint64         // of this node
 	numbers  *atomic.Uint64 // last request number of this node, for all peers

@@ -122,7 +122,7 @@ func TestHostileRequests(t *testing.T) {
 			conn := openScript{end: make(chan struct{})}
 			conn.Reset(append(appendFrame(nil, (&hello{to: n.instance, instance: 7}).append), c.bytes...))
 			ended := make(chan error, 1)
-			go func() { ended <- n.read(s, &conn) }()
+			go func() { ended <- n.readWhole(s, &conn) }()
 			await(t, "the replies", func() bool { return s.answered.Load() >= c.answered })
 			close(conn.end)
 			if err := <-ended; !errors.Is(err, io.EOF) {
@@ -201,7 +201,7 @@ func TestHostileReplies(t *testing.T) {
 func TestRepliesWaitForRoom(t *testing.T) {
 	n, p := idleNode(t, func(context.Context, string, []byte) ([]byte, error) { return make([]byte, MaxReply), nil })
 	ctx, cancel := context.WithCancel(t.Context())
-	a := newRPCServer(ctx, n, p.inbound, 7)
+	a := newRPCServer(ctx, n, p.inbound, 7, func() *rpc { return p.rpc })
 	const count = 2*maxReplies/MaxReply + 1
 	for i := range count {
 		if !a.take(&rpcFrame{kind: requestFrame, caller: 7, number: uint64(i + 1), last: true}) {

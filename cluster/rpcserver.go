@@ -10,11 +10,13 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// An rpcServer handles the requests that arrive on one stream from another node.
+// An rpcServer handles the requests that arrive on one stream from another node, or in one session of
+// a messenger.
 type rpcServer struct {
 	node     *Node
 	inbound  *inbound
 	instance uint64          // of the other node
+	replies  func() *rpc     // returns the way to the other node, or nil if there is none
 	ctx      context.Context // ends with the stream: then the other node no longer waits for replies
 
 	// Used by the reading goroutine only.
@@ -28,15 +30,16 @@ type rpcServer struct {
 // A request is a request of another node, complete or not.
 type request struct {
 	rpcFrame // the first frame; data collects the data of all frames
-	to       *peer
+	to       *rpc
 	breaks   uint64 // number of broken streams to the other node when the request arrived
 }
 
-func newRPCServer(ctx context.Context, n *Node, from *inbound, instance uint64) *rpcServer {
+func newRPCServer(ctx context.Context, n *Node, from *inbound, instance uint64, replies func() *rpc) *rpcServer {
 	return &rpcServer{
 		node:     n,
 		inbound:  from,
 		instance: instance,
+		replies:  replies,
 		ctx:      ctx,
 		partial:  make(map[uint64]*request),
 		running:  make(map[uint64]context.CancelFunc),
@@ -45,6 +48,19 @@ func newRPCServer(ctx context.Context, n *Node, from *inbound, instance uint64) 
 
 // close is called when the stream has ended.
 func (s *rpcServer) close() { s.inbound.requests.Add(-int32(len(s.partial))) }
+
+// receive handles a frame of a request or of a reply. It does not block.
+func (s *rpcServer) receive(p *rpcFrame) {
+	var taken bool
+	if p.kind != replyFrame {
+		taken = s.take(p)
+	} else if to := s.replies(); to != nil {
+		taken = to.take(p)
+	}
+	if !taken { // most likely the frame came too late
+		s.inbound.stray.Add(1)
+	}
+}
 
 // take handles one frame of a request, or its cancellation. It does not block, and copies the
 // frame's data. It returns false for a frame that belongs to no request.
@@ -62,13 +78,13 @@ func (s *rpcServer) take(p *rpcFrame) bool {
 			return false
 		}
 		s.last = p.number
-		to := s.node.peerOf(s.inbound.name, s.instance)
+		to := s.replies()
 		// The reply needs a stream to the caller. If there is none, the caller does not wait for a
 		// reply.
 		if to == nil {
 			return false
 		}
-		r = &request{rpcFrame: *p, to: to, breaks: to.rpc.breakCount()}
+		r = &request{rpcFrame: *p, to: to, breaks: to.breakCount()}
 		r.data = nil
 		if s.inbound.requests.Add(1) > maxServed {
 			s.inbound.requests.Add(-1)
@@ -104,8 +120,8 @@ func (s *rpcServer) cancelRequest(p *rpcFrame, r *request) {
 		return
 	}
 	s.stop(p.number)
-	if to := s.node.peerOf(s.inbound.name, s.instance); to != nil {
-		to.rpc.dropReply(p.number, p.caller)
+	if to := s.replies(); to != nil {
+		to.dropReply(p.number, p.caller)
 	}
 }
 
@@ -153,7 +169,7 @@ func (s *rpcServer) reply(ctx context.Context, r *request, reply []byte) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		full := r.to.rpc.reply(o, r.breaks)
+		full := r.to.reply(o, r.breaks)
 		if full == nil {
 			s.inbound.answered.Add(1)
 			return nil
@@ -170,7 +186,7 @@ func (s *rpcServer) reply(ctx context.Context, r *request, reply []byte) error {
 func (s *rpcServer) refuse(r *request, err error) {
 	s.inbound.refused.Add(1)
 	frame := rpcFrame{kind: replyFrame, failed: true, caller: r.caller, number: r.number}
-	r.to.rpc.reply(&outgoing{rpcFrame: frame, whole: appendFailure(nil, err)}, r.breaks)
+	r.to.reply(&outgoing{rpcFrame: frame, whole: appendFailure(nil, err)}, r.breaks)
 }
 
 var (

@@ -76,8 +76,9 @@ type PeerStats struct {
 
 // Stats returns the current values.
 func (n *Node) Stats() Stats {
+	s := Stats{Members: len(n.Members())}
 	n.members.mu.Lock()
-	s := Stats{Members: len(n.members.byName), Malformed: n.members.malformed, Conflicts: n.members.conflicts}
+	s.Malformed, s.Conflicts = n.members.malformed, n.members.conflicts
 	n.members.mu.Unlock()
 	s.Joined, s.Alone = n.joined.Load(), s.Members <= 1 && n.isolation.alone()
 	s.Refused, s.GossipRefused = n.refused.streams.Load(), n.refused.gossip.Load()
@@ -125,6 +126,17 @@ func (n *Node) Stats() Stats {
 		f.Trailing = p.trailing.Load()
 		f.Undecodable = p.undecodable.Load()
 		f.Answered, f.Refused, f.Stray = p.answered.Load(), p.refused.Load(), p.stray.Load()
+	}
+	for name, m := range n.messengers {
+		f := byName[name]
+		if f == nil { // the nodes have no streams by design
+			continue
+		}
+		f.Asked += m.rpc.asked.Load()
+		f.Unanswered += m.rpc.failed.Load()
+		f.Answered += m.inbound.answered.Load()
+		f.Refused += m.inbound.refused.Load()
+		f.Stray += m.inbound.stray.Load()
 	}
 	for _, f := range byName {
 		s.Peers = append(s.Peers, *f)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log"
 	"maps"
 	"net"
 	"net/netip"
@@ -30,6 +31,7 @@ type tcpNetwork struct {
 	id      *identity
 	refused *refusals
 	streams streamSet
+	machine machine
 
 	// ctx ends with Close.
 	ctx    context.Context
@@ -37,9 +39,17 @@ type tcpNetwork struct {
 	work   sync.WaitGroup
 
 	listener net.Listener // nil before Listen
-	list     *memberlist.Memberlist
 	keyring  *memberlist.Keyring
 	keys     sync.Mutex // held while keys are replaced
+
+	// Gossip sets these.
+	delegate  Delegate
+	transport *gossipTransport
+	gossipLog *log.Logger
+	list      atomic.Pointer[gossipList]
+
+	replacing sync.Mutex // held while list is replaced or ended
+	left      bool       // list is not replaced any more
 }
 
 func newTCPNetwork(o *Options, log zerolog.Logger, refused *refusals) (*tcpNetwork, error) {
@@ -47,7 +57,7 @@ func newTCPNetwork(o *Options, log zerolog.Logger, refused *refusals) (*tcpNetwo
 	if err != nil {
 		return nil, err
 	}
-	t := &tcpNetwork{o: o, log: log, id: id, refused: refused}
+	t := &tcpNetwork{o: o, log: log, id: id, refused: refused, machine: machine{machineAddresses, source}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t, nil
 }
@@ -63,13 +73,9 @@ func (t *tcpNetwork) Listen(ctx context.Context) (address string, err error) {
 
 // Gossip implements Network.
 func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) (err error) {
-	bound, _ := netip.ParseAddrPort(t.o.Gossip) // Options.complete has checked it
-	at := bound.Addr()
-	if t.o.AdvertiseGossip == "" && at.IsUnspecified() {
-		at, err = t.advertise(ctx, at)
-		if err != nil {
-			return err
-		}
+	advertised, err := t.firstAddress(ctx)
+	if err != nil {
+		return err
 	}
 	var keys [][]byte
 	for _, k := range t.o.Keys {
@@ -79,20 +85,19 @@ func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) (err error) {
 	if err != nil {
 		return err
 	}
-	logger := newGossipLogger(t.ctx, t.log, &t.refused.gossip)
-	gossip, err := newGossipTransport(t.ctx, bound, logger)
+	t.delegate = d
+	t.gossipLog = newGossipLogger(t.ctx, t.log, &t.refused.gossip)
+	t.transport, err = newGossipTransport(t.ctx, t.bound(), t.gossipLog)
 	if err != nil {
 		return err
 	}
-	t.work.Go(gossip.receive)
-	config := gossipConfig(t.o, at, t.keyring, gossip, logger)
-	about := gossipDelegate{d}
-	config.Delegate, config.Events, config.Conflict = about, about, about
-	t.list, err = memberlist.Create(config)
+	t.work.Go(t.transport.receive)
+	list, err := t.newList(advertised)
 	if err != nil {
 		t.cancel() // no goroutine accepts connections any more
-		return errors.Join(err, gossip.Shutdown())
+		return errors.Join(err, t.transport.Shutdown())
 	}
+	t.list.Store(list)
 	if t.listener != nil {
 		t.work.Go(func() { t.accept(d) })
 	}
@@ -101,15 +106,26 @@ func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) (err error) {
 
 // Join implements Network.
 func (t *tcpNetwork) Join(at netip.AddrPort) error {
-	_, err := t.list.Join([]string{at.String()})
+	_, err := t.list.Load().Join([]string{at.String()})
 	return cmp.Or(errors.Unwrap(err), err) // the cause alone, because memberlist's list of errors has several lines
 }
 
+// SendMessage implements messageNetwork. See gossipConn.Close for the order of messages.
+func (t *tcpNetwork) SendMessage(to Member, b []byte) error {
+	node := &memberlist.Node{Name: to.Name, Addr: to.Gossip.Addr().AsSlice(), Port: to.Gossip.Port()}
+	return t.list.Load().SendReliable(node, b)
+}
+
 // Update implements Network.
-func (t *tcpNetwork) Update(timeout time.Duration) error { return t.list.UpdateNode(timeout) }
+func (t *tcpNetwork) Update(timeout time.Duration) error { return t.list.Load().UpdateNode(timeout) }
 
 // Leave implements Network.
-func (t *tcpNetwork) Leave(timeout time.Duration) error { return t.list.Leave(timeout) }
+func (t *tcpNetwork) Leave(timeout time.Duration) error {
+	t.replacing.Lock()
+	defer t.replacing.Unlock()
+	t.left = true
+	return t.list.Load().Leave(timeout)
+}
 
 // SetKeys implements Network.
 func (t *tcpNetwork) SetKeys(keys []Key) (closed int, err error) {
@@ -146,9 +162,7 @@ func (t *tcpNetwork) SetKeys(keys []Key) (closed int, err error) {
 // Close implements Network.
 func (t *tcpNetwork) Close() (err error) {
 	t.cancel()
-	if t.list != nil {
-		err = t.list.Shutdown()
-	}
+	err = t.closeList()
 	if t.listener != nil {
 		if closed := t.listener.Close(); !errors.Is(closed, net.ErrClosed) {
 			err = errors.Join(err, closed)

@@ -135,8 +135,8 @@ func TestBrokenStreamWithoutLoss(t *testing.T) {
 	w.onlyOnce(t)
 }
 
-// TestWronglyGivenUp shows that a node which gossip has declared dead receives events as long as
-// its stream works, and none afterwards.
+// TestWronglyGivenUp shows that a node which gossip has declared dead stays a member as long as
+// its stream works, and no longer.
 func TestWronglyGivenUp(t *testing.T) {
 	all := startAll(t, 2, 64, nil)
 	id := mailbox.NewID()
@@ -146,8 +146,8 @@ func TestWronglyGivenUp(t *testing.T) {
 	all[0].reconcile(t.Context())
 	all[0].publish(id, 1)
 	w.await(t, 1)
-	if len(all[0].Members()) != 1 || w.lost() != 0 {
-		t.Errorf("members %v, %d notices of loss", all[0].Members(), w.lost())
+	if members := all[0].Members(); len(members) != 2 || len(all[0].Missing()) != 0 || w.lost() != 0 {
+		t.Errorf("got the members %v, missing %v, %d notices of loss; want both, and no loss", members, all[0].Missing(), w.lost())
 	}
 	all[0].cut()
 	await(t, "the end of the peer", func() bool {

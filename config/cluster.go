@@ -37,7 +37,7 @@ type Cluster struct {
 	// when it changes, but this setting is not reloaded. [reload]
 	KeysFile string `toml:"keys_file" default:"cluster.keys" path:"yes"`
 	// The addresses to listen on: gossip uses UDP and TCP, stream uses TCP. Use IP addresses, not
-	// host names.
+	// host names. 0.0.0.0 includes the machine's IPv6 addresses.
 	Gossip string `toml:"gossip" default:"0.0.0.0:7946"`
 	Stream string `toml:"stream" default:"0.0.0.0:7947"`
 	// The addresses by which other nodes reach gossip and stream of this node, if the machine has
@@ -46,8 +46,8 @@ type Cluster struct {
 	AdvertiseGossip string `toml:"advertise_gossip"`
 	AdvertiseStream string `toml:"advertise_stream"`
 	// Other nodes: "host:port", "host", or "srv:name" for SRV records; join_file names a file with
-	// one of these in each line. join = "env:NAME" reads a list with commas. The node tries all of
-	// them until it has joined the cluster, and again if it loses contact with all other nodes.
+	// one of these in each line. join = "env:NAME" reads a list with commas. Every 10 s (with
+	// profile = "lan") the node looks them up again, and tries those that are not members.
 	Join     []string `toml:"join"`
 	JoinFile string   `toml:"join_file" path:"yes"`
 	// The timing of gossip: lan, wan, or local for nodes on one machine.
@@ -55,9 +55,9 @@ type Cluster struct {
 	// The encoding of events between nodes: msgpack, or json for debugging.
 	Codec string `toml:"codec" default:"msgpack" oneof:"msgpack json"`
 	// How events reach the other nodes: streams (a TCP connection between every two nodes;
-	// immediate and in order), broadcast (by gossip; needs neither the stream port nor a direct
-	// connection between all nodes, and takes some tens of milliseconds), or both. With both,
-	// gossip still delivers events if a stream is broken.
+	// immediate and in order), broadcast (by gossip; needs only the gossip port, and takes some
+	// tens of milliseconds), or both. With broadcast, the gossip port also carries events and
+	// requests while a stream is missing.
 	Lanes []string `toml:"lanes" default:"streams broadcast"`
 	// A node announces the mailboxes that its clients have open, and gets their changes at once.
 	// broadcast: it gets all other changes too, in batches. interest: it does not. This needs the
@@ -141,9 +141,5 @@ func (d *decoder) checkCluster(c *Config) {
 	if l.Mode == ModeInterest && !streams {
 		d.fault("cluster.mode", "%q needs the lane %s, which announces interests: gossip always goes to all nodes",
 			ModeInterest, LaneStreams)
-	}
-	if l.Enabled && (len(c.Upstreams) > 0 || l.Witness) && !streams {
-		d.fault("cluster.lanes",
-			"a cluster with an [[upstream]] needs the lane %s, over which its nodes send requests to each other", LaneStreams)
 	}
 }

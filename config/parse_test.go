@@ -205,7 +205,6 @@ lanes = ["broadcast"]
 			`f.toml:28: proxy.local[0]: ""; allowed: a user's name`,
 			`f.toml:29: proxy.poll_max: "200ms"; allowed: not less than poll_min`,
 			`f.toml:31: cluster.enabled: needs store.kind = "postgres"`,
-			`f.toml:32: cluster.lanes: a cluster with an [[upstream]] needs the lane streams`,
 		}},
 		{"upstream with an address for a browser", "[[upstream]]\nname='a'\nusers='*'\naddress='imaps://imap.example.org'\n[[upstream]]\nname='b'\nusers=['b']\naddress='b@imap.example.org:993'\n", []string{
 			`f.toml:3: upstream[0].users: must be a list in [ ]; each element must be a string`,

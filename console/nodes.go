@@ -1,6 +1,7 @@
 package console
 
 import (
+	"slices"
 	"time"
 
 	"github.com/starling-mail/starling/internal/diagnosis/status"
@@ -63,8 +64,11 @@ type edge struct {
 	Delay                  time.Duration // half of the round trip
 }
 
-// edges returns a row for each node, with an edge to each node.
+// edges returns a row for each node, with an edge to each node. A cluster without streams has none.
 func edges(nodes []Node) [][]edge {
+	if !slices.ContainsFunc(nodes, func(n Node) bool { return len(n.Peers) > 0 }) {
+		return nil
+	}
 	rows := make([][]edge, len(nodes))
 	for i, from := range nodes {
 		rows[i] = make([]edge, len(nodes))

@@ -393,6 +393,21 @@ func (e *Endpoint) Join(at netip.AddrPort) error {
 	return nil
 }
 
+// SendMessage delivers a reliable message, which takes a connection of its own.
+func (e *Endpoint) SendMessage(m cluster.Member, b []byte) error {
+	const trips, timeout = 2, time.Second
+	to, err := e.roundTrip(context.Background(), m.Gossip, trips, timeout)
+	if err != nil {
+		return err
+	}
+	if !to.enter() {
+		return syscall.ECONNREFUSED
+	}
+	defer to.calls.Done()
+	to.delegate.Gossiped(b)
+	return nil
+}
+
 // Update implements cluster.Network.
 func (e *Endpoint) Update(time.Duration) error {
 	meta := e.delegate.Meta()

@@ -31,11 +31,12 @@ type askCluster struct {
 	network *Network
 	answer  func(ctx context.Context, a *askNode, from string, request []byte) ([]byte, error)
 	lives   int
+	lanes   cluster.Lanes
 }
 
 func newAskCluster(t *testing.T, seed uint64) *askCluster {
 	q := Quality{MinDelay: 100 * time.Microsecond, MaxDelay: time.Millisecond, Drop: 0.05}
-	return &askCluster{t: t, network: NewNetwork(seed, q, 20*time.Millisecond, 2*time.Second, nil)}
+	return &askCluster{t: t, lanes: cluster.Streams, network: NewNetwork(seed, q, 20*time.Millisecond, 2*time.Second, nil)}
 }
 
 func (s *askCluster) start(number int) *askNode {
@@ -43,7 +44,7 @@ func (s *askCluster) start(number int) *askNode {
 	a := &askNode{bus: eventbus.New(eventbus.Options{Log: zerolog.Nop()}), life: fmt.Sprint("life ", s.lives)}
 	o := cluster.Options{
 		Name: fmt.Sprint("n", number), Cluster: "sim", Keys: []cluster.Key{{1}}, Gossip: addressOf(number).String(), Stream: addressOf(number).String(),
-		RejoinInterval: time.Second, Lanes: cluster.Streams, Receiver: a.bus, Network: s.network.Endpoint(fmt.Sprint("n", number), number), Log: zerolog.Nop(),
+		RejoinInterval: time.Second, Lanes: s.lanes, Receiver: a.bus, Network: s.network.Endpoint(fmt.Sprint("n", number), number), Log: zerolog.Nop(),
 		Answer: func(ctx context.Context, from string, request []byte) ([]byte, error) {
 			return s.answer(ctx, a, from, request)
 		},
@@ -146,16 +147,18 @@ func TestSilence(t *testing.T) {
 
 // TestRequests sends requests between nodes while streams break, links are cut, and nodes are
 // killed and restarted. Each caller gets the reply to its own request, or an error. After the last
-// fault, all nodes can send each other requests again.
+// fault, all nodes can send each other requests again. The seeds take the lanes in turn.
 func TestRequests(t *testing.T) {
 	count := uint64(3)
 	if raced {
 		count = 1
 	}
+	count = max(count, uint64(*seeds))
 	for seed := *first; seed < *first+count; seed++ {
-		synctest.Test(t, func(t *testing.T) { requests(t, seed) })
+		lanes := []cluster.Lanes{cluster.Streams, cluster.Broadcasts, bothLanes}[seed%3]
+		synctest.Test(t, func(t *testing.T) { requests(t, seed, lanes) })
 		if t.Failed() {
-			t.Fatalf("seed %d", seed)
+			t.Fatalf("seed %d, %s", seed, laneNames[lanes])
 		}
 	}
 }
@@ -168,8 +171,9 @@ func size(most int) int {
 	return rand.IntN(most)
 }
 
-func requests(t *testing.T, seed uint64) {
+func requests(t *testing.T, seed uint64, lanes cluster.Lanes) {
 	s := newAskCluster(t, seed)
+	s.lanes = lanes
 	s.answer = func(ctx context.Context, a *askNode, from string, request []byte) ([]byte, error) {
 		select {
 		case <-time.After(time.Duration(rand.IntN(50)) * time.Millisecond):

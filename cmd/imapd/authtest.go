@@ -167,7 +167,7 @@ func (a *app) findLockouts(r *loginTest, remote netip.Addr) error {
 		return nil
 	}
 	r.Lockouts = locked.Lockouts
-	if missing := a.unanswered(locked.Unanswered); missing != nil {
+	if missing := unansweredError(locked.Unanswered); missing != nil {
 		fmt.Fprintln(a.stderr, "the user may be locked out on other nodes:", missing)
 	}
 	return err

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -91,7 +90,7 @@ func (a *app) whoClients(user string) error {
 	} else {
 		err = showWho(a.stdout, found, time.Now())
 	}
-	return cmp.Or(err, a.unanswered(found.Unanswered))
+	return cmp.Or(err, unansweredError(found.Unanswered))
 }
 
 func showWho(out io.Writer, found whoResult, now time.Time) error {
@@ -153,16 +152,12 @@ func idleTime(d time.Duration) string {
 	return fmt.Sprintf("%dh", d/time.Hour)
 }
 
-// unanswered returns an error that names the nodes without an answer, or nil if all have answered.
-func (a *app) unanswered(nodes []string) error {
+// unansweredError returns an error that names the nodes without an answer, or nil if all have answered.
+func unansweredError(nodes []string) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	reason := `"imapd status" may know why`
-	if c, err := a.config(); err == nil && len(c.Cluster.Lanes) > 0 && !slices.Contains(c.Cluster.Lanes, config.LaneStreams) {
-		reason = `without "streams" in cluster.lanes, nodes cannot ask each other, so run this command on each node`
-	}
-	return &exitError{exitFailure, fmt.Errorf("no answer from %s: %s", strings.Join(nodes, ", "), reason)}
+	return &exitError{exitFailure, fmt.Errorf(`no answer from %s: "imapd status" may know why`, strings.Join(nodes, ", "))}
 }
 
 func (a *app) kickCommand() *cobra.Command {
@@ -208,7 +203,7 @@ there is no such user, or the command failed; 2 wrong usage.`,
 			} else {
 				_, err = fmt.Fprint(a.stdout, endedText(ended))
 			}
-			return cmp.Or(err, a.unanswered(ended.Unanswered))
+			return cmp.Or(err, unansweredError(ended.Unanswered))
 		},
 	}
 	cmd.Flags().StringVar(&which.Address, "address", "", "IP `address` or network of the clients")
@@ -254,7 +249,7 @@ func (a *app) tellLoggedOut(user string) error {
 	}
 	if ended.Connections > 0 || len(ended.Unanswered) > 0 {
 		fmt.Fprint(a.stderr, endedText(ended))
-		if missing := a.unanswered(ended.Unanswered); missing != nil {
+		if missing := unansweredError(ended.Unanswered); missing != nil {
 			fmt.Fprintln(a.stderr, "the connections on other nodes end soon:", missing)
 		}
 	}

@@ -156,14 +156,6 @@ func TestWhoAndKick(t *testing.T) {
 	other.until("* BYE [EXPIRED] this user has a new name")
 }
 
-// TestUnansweredWithoutStreams: with gossip alone, nodes cannot ask each other, and the error says so.
-func TestUnansweredWithoutStreams(t *testing.T) {
-	_, file := folder(t, "[cluster]\nlanes = [\"broadcast\"]\nmode = \"broadcast\"\n")
-	if err := (&app{configFile: file}).unanswered([]string{"n2", "n3"}); err == nil || !strings.Contains(err.Error(), "n2, n3") || !strings.Contains(err.Error(), "on each node") {
-		t.Error(err)
-	}
-}
-
 // TestLoggedOutWithoutServer: without a server, LoggedOut returns an error of kind Cannot.
 func TestLoggedOutWithoutServer(t *testing.T) {
 	if _, err := (&admin.Service{}).LoggedOut(t.Context(), "alice"); mailbox.KindOf(err) != mailbox.Cannot {

@@ -34,7 +34,7 @@ func (a *app) whoUser(name string, check bool) error {
 	} else {
 		_, err = a.stdout.Write(formatUserReport(report, time.Now()))
 	}
-	return cmp.Or(err, a.unanswered(report.Unanswered))
+	return cmp.Or(err, unansweredError(report.Unanswered))
 }
 
 // formatUserReport returns the output of "imapd who USER". The parts that it calls write to a

@@ -1,7 +1,9 @@
 // Package codec encodes the events that nodes send each other: frames in MessagePack or JSON.
 //
 // A frame consists of one byte for the version, one byte for the codec, and an envelope in that
-// codec. The envelope contains the sending instance, the number of its first event, and the events.
+// codec. The envelope contains the sending instance, the number of its first event, the events,
+// and their source.
+//
 // Additions of newer nodes are skipped and counted: fields at the end of an array (MessagePack) or
 // under a new name (JSON), and events of unknown kinds. Decoding takes no more memory than a small
 // multiple of the frame, even if the frame claims larger lengths.
@@ -72,6 +74,8 @@ type Frame struct {
 	Origin uint64 // the sending instance
 	First  uint64 // number of the first event, in the sequence of this sender and this receiver
 	Events []mailbox.Event
+	// Source identifies the running database that the sender uses. 0: it has none, or does not tell.
+	Source uint64
 
 	Unknown  int // events of kinds unknown to this version; they are numbered too
 	Trailing int // events with fields unknown to this version
@@ -126,11 +130,16 @@ func Fits(events [][]byte, size int) int {
 
 // AppendFrame encodes a frame of events that AppendEvent encoded in the same codec.
 func (c Codec) AppendFrame(dst []byte, origin, first uint64, events [][]byte) []byte {
+	return c.AppendFrameFrom(dst, 0, origin, first, events)
+}
+
+// AppendFrameFrom is AppendFrame with a Frame.Source.
+func (c Codec) AppendFrameFrom(dst []byte, source, origin, first uint64, events [][]byte) []byte {
 	dst = append(dst, version, byte(c))
 	if c == JSON {
-		return appendJSONFrame(dst, origin, first, events)
+		return appendJSONFrame(dst, source, origin, first, events)
 	}
-	return appendPackedFrame(dst, origin, first, events)
+	return appendPackedFrame(dst, source, origin, first, events)
 }
 
 // Decode reads a frame in any codec. Its error is ErrVersion, ErrMalformed or ErrTooLarge. The

@@ -172,18 +172,18 @@ func TestNewerNode(t *testing.T) {
 		_ = p.e.Encode([]any{strings.Repeat("x", 70000), 1 << 40, uint32(5), int16(-300), float32(1), true})
 	})
 	same := appendPackedEvent(nil, &plain)
-	b := MessagePack.AppendFrame(nil, 1, 7, [][]byte{unknown, longer, same})
+	b := MessagePack.AppendFrameFrom(nil, 0xab, 1, 7, [][]byte{unknown, longer, same})
 	// Add a field to the frame itself, too.
 	b[2]++
 	b = append(b, 0xc0)
 	frames := map[Codec][]byte{
 		MessagePack: b,
-		JSON: []byte("\x01j" + `{"origin":"0000000000000001","first":7,"new":{"a":[1]},"events":[` +
+		JSON: []byte("\x01j" + `{"origin":"0000000000000001","first":7,"source":"00000000000000ab","new":{"a":[1]},"events":[` +
 			`{"kind":90,"account":{"not":"a string"},"change":7},` +
 			fmt.Sprintf(`{"kind":10,"account":"%s","new":[1,2,{}]},`, account) +
 			string(appendJSONEvent(nil, &plain)) + `]}`),
 	}
-	want := Frame{Origin: 1, First: 7, Unknown: 1, Trailing: 1, Events: []mailbox.Event{{Kind: mailbox.EventQuotaChanged, Account: account}, plain}}
+	want := Frame{Origin: 1, First: 7, Source: 0xab, Unknown: 1, Trailing: 1, Events: []mailbox.Event{{Kind: mailbox.EventQuotaChanged, Account: account}, plain}}
 	for _, c := range codecs {
 		got, err := Decode(frames[c])
 		if err != nil || !reflect.DeepEqual(got, want) {

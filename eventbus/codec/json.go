@@ -16,6 +16,7 @@ type jsonFrame struct {
 	Origin string          `json:"origin"` // 16 hexadecimal digits
 	First  uint64          `json:"first"`
 	Events json.RawMessage `json:"events"`
+	Source string          `json:"source,omitempty"` // 16 hexadecimal digits; left out if it is 0
 }
 
 // A jsonEvent is an event; F is the type into which its flag changes are decoded.
@@ -66,9 +67,12 @@ type jsonCounts struct {
 	UIDNext     uint32 `json:"uidnext"`
 }
 
-func appendJSONFrame(dst []byte, origin, first uint64, events [][]byte) []byte {
+func appendJSONFrame(dst []byte, source, origin, first uint64, events [][]byte) []byte {
 	dst = fmt.Appendf(dst, `{"origin":"%016x","first":`, origin)
 	dst = strconv.AppendUint(dst, first, 10)
+	if source != 0 {
+		dst = fmt.Appendf(dst, `,"source":"%016x"`, source)
+	}
 	dst = append(dst, `,"events":[`...)
 	for i, e := range events {
 		if i > 0 {

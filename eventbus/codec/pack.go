@@ -11,7 +11,7 @@ import (
 
 // The arrays of MessagePack frames, in the order of their elements:
 //
-//	frame   = [origin, first, [event...]]
+//	frame   = [origin, first, [event...], source]
 //	event   = [kind, account, mailbox/nil, name, old name, user/nil, change/nil, warning]
 //	change  = [line, prev, modseq, added, expunged, [flags...], counts, truncated, merged]
 //	flags   = [system, keywords, user/nil, uids]
@@ -19,7 +19,7 @@ import (
 //	warning = [resource, percent, usage, limit, root]
 //	uids    = [start - stop of the previous range, stop - start, ...]
 const (
-	frameFields   = 3
+	frameFields   = 3 // and source, unless it is 0
 	eventFields   = 7 // and warning, if there is one
 	changeFields  = 8 // and merged, if it is true: the first version does not know it
 	flagsFields   = 4
@@ -64,15 +64,22 @@ func packed(dst []byte, write func(packer)) []byte {
 	return buf.Bytes()
 }
 
-func appendPackedFrame(dst []byte, origin, first uint64, events [][]byte) []byte {
+func appendPackedFrame(dst []byte, source, origin, first uint64, events [][]byte) []byte {
+	fields := frameFields
+	if source != 0 {
+		fields++
+	}
 	dst = packed(dst, func(p packer) {
-		p.list(frameFields)
+		p.list(fields)
 		p.uint(origin)
 		p.uint(first)
 		p.list(len(events))
 	})
 	for _, e := range events {
 		dst = append(dst, e...)
+	}
+	if source != 0 {
+		dst = packed(dst, func(p packer) { p.uint(source) })
 	}
 	return dst
 }

@@ -22,6 +22,12 @@ func decodeJSON(b []byte) (f Frame, ok bool) {
 		return Frame{}, false
 	}
 	f.Origin, f.First = origin, j.First
+	if j.Source != "" {
+		f.Source, err = strconv.ParseUint(j.Source, 16, 64)
+		if err != nil {
+			return Frame{}, false
+		}
+	}
 	ok = elements(j.Events, func(b json.RawMessage) bool {
 		return f.add(decodeJSONEvent(b))
 	})

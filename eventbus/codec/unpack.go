@@ -46,6 +46,10 @@ func decodePacked(b []byte) (f Frame, ok bool) {
 			return Frame{}, false
 		}
 	}
+	if extra > 0 {
+		f.Source = u.uint(math.MaxUint64)
+		extra--
+	}
 	u.skip(extra)
 	return f, !u.failed && u.r.Len() == 0
 }

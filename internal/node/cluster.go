@@ -88,11 +88,7 @@ func (n *clusterStage) joinCluster(ctx context.Context, c *config.Config) error 
 		return err
 	}
 	n.loginMemory.SetKeys(keyFingerprints(keys))
-	var answer answerer // nil: without streams, the node cannot answer requests
-	if hasStreams(&c.Cluster) {
-		answer = n.answer
-	}
-	member, err := newMember(c, n.bus, feed{n}, answer, n.log)
+	member, err := newMember(c, n.bus, feed{n}, n.answer, n.log)
 	if err != nil {
 		return err
 	}
@@ -191,11 +187,6 @@ func lanes(settings *config.Cluster) (lanes cluster.Lanes) {
 	return lanes
 }
 
-func hasStreams(settings *config.Cluster) bool {
-	used := lanes(settings)
-	return used == 0 || used&cluster.Streams != 0 // 0 stands for the default, which has streams
-}
-
 // checkCluster returns the faults in the configuration of the cluster.
 func checkCluster(c *config.Config) error {
 	if !c.Cluster.Enabled {
@@ -244,6 +235,24 @@ func (f feed) End(ctx context.Context) (string, error) {
 func (f feed) Read(ctx context.Context, after string, limit int) ([]mailbox.Event, string, error) {
 	events, c, err := f.store.ReadFeed(ctx, mailstore.Cursor(after), limit)
 	return events, string(c), err
+}
+
+// Source identifies the running database in the events of this node; see cluster.Feed.
+func (f feed) Source() uint64 {
+	if database, ok := f.local.(interface{ Source() uint64 }); ok {
+		return database.Source()
+	}
+	return 0
+}
+
+// IsExternal reports whether an event concerns a backend; see cluster.Feed.
+func (f feed) IsExternal(e *mailbox.Event) bool {
+	if f.upstreams == nil {
+		return false
+	}
+	// upstream.Store.Hint makes up one ID for both.
+	isDeliveryHint := e.Change != nil && e.Change.Truncated && e.Mailbox == mailbox.ID(e.Account)
+	return isDeliveryHint || e.WatchedUser() != "" || f.upstreams.HasAccount(e.Account)
 }
 
 // describeCluster describes the cluster as this node sees it.

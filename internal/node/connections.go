@@ -192,8 +192,8 @@ func (s *connections) askNode(ctx context.Context, node string, r connectionsReq
 }
 
 // each sends a request to all nodes. It calls collect for each reply, one at a time, and returns
-// the names of the nodes that did not answer. It returns an error only if this node itself fails or
-// ctx ends. Without a cluster, the node's name is empty.
+// the names of the nodes that did not answer, including the absent ones. It returns an error only if
+// this node itself fails or ctx ends. Without a cluster, the node's name is empty.
 func (s *connections) each(
 	ctx context.Context,
 	r connectionsRequest,
@@ -219,8 +219,10 @@ func (s *connections) each(
 	if s.member == nil {
 		return nil, askPages("")
 	}
+	members := s.member.Members()
+	unanswered = s.absentNodes()
 	var asking sync.WaitGroup
-	for _, m := range s.member.Members() {
+	for _, m := range members {
 		asking.Go(func() {
 			failed := askPages(m.Name)
 			if failed == nil {
@@ -239,7 +241,7 @@ func (s *connections) each(
 	}
 	asking.Wait()
 	slices.Sort(unanswered)
-	return unanswered, errors.Join(err, context.Cause(ctx))
+	return slices.Compact(unanswered), errors.Join(err, context.Cause(ctx))
 }
 
 // Connections implements admin.Connections.

@@ -10,13 +10,19 @@ import (
 	"github.com/starling-mail/starling/console"
 )
 
-// describeAll asks all nodes to describe themselves.
+// describeAll asks all nodes to describe themselves. unanswered has only members, because the
+// reports name the absent nodes.
 func (s *Server) describeAll(ctx context.Context) (nodes []console.Node, unanswered []string, err error) {
+	var absent []string
+	if s.member != nil {
+		absent = s.absentNodes() // first: the reports lack a node that gossip loses while it is asked
+	}
 	unanswered, err = s.connections.each(ctx, connectionsRequest{Action: describeNode}, func(_ string, r connectionsReply) {
 		if r.Node != nil {
 			nodes = append(nodes, *r.Node)
 		}
 	})
+	unanswered = slices.DeleteFunc(unanswered, func(name string) bool { return slices.Contains(absent, name) })
 	slices.SortFunc(nodes, func(a, b console.Node) int { return strings.Compare(a.Name, b.Name) })
 	return nodes, unanswered, err
 }

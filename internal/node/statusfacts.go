@@ -131,7 +131,9 @@ func (s *Server) addClusterFacts(f *status.Facts) {
 	members := s.member.Members()
 	hasStreams := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Self && m.Stream != "" })
 	for _, m := range members {
-		if hasStreams && !m.Self && m.Stream != "" && !linked[m.Name] {
+		if m.StreamOnly {
+			f.Cluster.StreamOnly = append(f.Cluster.StreamOnly, m.Name)
+		} else if hasStreams && !m.Self && m.Stream != "" && !linked[m.Name] {
 			f.Cluster.Unlinked = append(f.Cluster.Unlinked, m.Name)
 		}
 	}

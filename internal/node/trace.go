@@ -28,7 +28,7 @@ func (t tracer) Names() (names []string) {
 	for _, m := range t.member.Members() {
 		names = append(names, m.Name)
 	}
-	return names
+	return append(names, t.absentNodes()...)
 }
 
 func (t tracer) Ask(ctx context.Context, node string, request []byte) ([]byte, error) {

@@ -2,6 +2,8 @@ package postgres
 
 import (
 	"context"
+	"fmt"
+	"hash/fnv"
 
 	"github.com/jackc/pgx/v5"
 
@@ -25,4 +27,15 @@ func (s *Store) Identity(ctx context.Context) (string, error) {
 		return "", unavailable("identify database", err)
 	}
 	return identity, nil
+}
+
+// Source returns a hash of the facts in Identity, for the server to which this node last connected.
+// It does not wait for the database.
+func (s *Store) Source() uint64 { return s.primary.source.Load() }
+
+// source returns the server's Store.Source. Nodes of different versions compare it.
+func (c candidate) source() uint64 {
+	hash := fnv.New64a()
+	fmt.Fprintf(hash, "%d %s", c.started.UnixMicro(), c.database)
+	return hash.Sum64()
 }

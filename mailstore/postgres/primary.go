@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -49,7 +50,8 @@ func setHosts(c *pgx.ConnConfig, hosts ...host) {
 type primary struct {
 	config *pgx.ConnConfig // as in the URL
 	hosts  []host
-	pooled bool // PgBouncer is in front of the server
+	pooled bool          // PgBouncer is in front of the server
+	source atomic.Uint64 // of the accepted server, see Store.Source
 
 	mu       sync.Mutex
 	sockets  *sockets
@@ -104,6 +106,7 @@ func (s *Store) accept(server candidate) {
 				Msg("the database has a new primary, or was restarted: all connections move to it")
 		}
 		p.started = server.started
+		p.source.Store(server.source())
 	}
 	if server.Database != "" {
 		s.trace.setRank(server.rank)

@@ -54,6 +54,7 @@ type candidate struct {
 	rank
 	incarnation string
 	started     time.Time // of the server's process
+	database    string    // its name on the server
 	deposed     bool      // a node has seen a server with a higher rank, and has recorded this here
 }
 
@@ -65,9 +66,9 @@ func (s *Store) inspect(ctx context.Context, c *pgx.Conn) (server candidate, err
 		Life, Deposed     string
 		Declared, Adopted int64
 	}
-	const query = `SELECT pg_is_in_recovery(), pg_postmaster_start_time(),
+	const query = `SELECT pg_is_in_recovery(), pg_postmaster_start_time(), current_database(),
 		coalesce((SELECT to_jsonb(store) FROM store), '{}')`
-	if err := c.QueryRow(ctx, query).Scan(&standby, &server.started, &row); err != nil {
+	if err := c.QueryRow(ctx, query).Scan(&standby, &server.started, &server.database, &row); err != nil {
 		return server, err
 	}
 	if standby {

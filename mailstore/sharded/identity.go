@@ -10,3 +10,14 @@ func (g groups) Identity(ctx context.Context) (string, error) {
 	}
 	return store.Identity(ctx)
 }
+
+// Source combines postgres.Store.Source of the shards that have been reached, in any order.
+func (s *Store) Source() uint64 {
+	var sum uint64
+	for _, sh := range s.shards {
+		if store := sh.store.Load(); store != nil {
+			sum += store.Source()
+		}
+	}
+	return sum
+}

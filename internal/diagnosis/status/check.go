@@ -243,6 +243,12 @@ func (c *checker) checkCluster() {
 		p := newProblem(LinkCut, peer, "The cluster link between %s and %s is cut.", min(c.Node, peer), max(c.Node, peer))
 		c.add(p.because("gossip still sees both nodes, but a stream between them does not connect"))
 	}
+	for _, peer := range cluster.StreamOnly {
+		p := newProblem(LinkCut, peer, "Gossip between %s and %s is cut.", min(c.Node, peer), max(c.Node, peer))
+		p.Impact = "If the stream between them breaks too, the nodes lose each other."
+		p.Remedy = "Check that both nodes reach each other's gossip port (7946 by default), by UDP and TCP."
+		c.add(p.because("only a stream still connects them"))
+	}
 	for _, difference := range cluster.Differences {
 		c.add(newProblem(SettingsDiffer, "", "Settings differ: %s.", difference))
 	}
