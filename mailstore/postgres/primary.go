@@ -51,7 +51,7 @@ type primary struct {
 	config *pgx.ConnConfig // as in the URL
 	hosts  []host
 	pooled bool          // PgBouncer is in front of the server
-	source atomic.Uint64 // of the accepted server, see Store.Source
+	source atomic.Uint64 // of the server of the newest connection, see Store.Source
 
 	mu       sync.Mutex
 	sockets  *sockets
@@ -106,7 +106,6 @@ func (s *Store) accept(server candidate) {
 				Msg("the database has a new primary, or was restarted: all connections move to it")
 		}
 		p.started = server.started
-		p.source.Store(server.source())
 	}
 	if server.Database != "" {
 		s.trace.setRank(server.rank)
@@ -130,6 +129,7 @@ func (s *Store) admit(ctx context.Context, c *pgx.Conn) (incarnation string, err
 	if socketOf(c.PgConn()).set != s.primary.sockets {
 		return "", errNewPrimary
 	}
+	s.primary.source.Store(server.source())
 	return server.incarnation, nil
 }
 
