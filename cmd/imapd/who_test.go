@@ -127,7 +127,9 @@ func TestWhoAndKick(t *testing.T) {
 	other.until("c OK")
 
 	mute := demoConfig(folder, "n4", demoHost(0), []string{d.servers[0].Member().Members()[0].Gossip.String()}, demoOptions{anyPort: true})
-	mute.Cluster.Lanes = []string{"broadcast"} // without streams it answers no requests
+	// No stream reaches it, and without the other lane it takes no messages.
+	mute.Cluster.Lanes = []string{"streams"}
+	mute.Cluster.AdvertiseStream = "127.0.0.1:1"
 	n4, err := node.Start(t.Context(), mute, node.Options{Shared: &d.store})
 	if err != nil {
 		t.Fatal(err)

@@ -226,7 +226,9 @@ func TestStatusOfCutLink(t *testing.T) {
 	lab.stream.SetDelay(3 * time.Second) // the round trips of a handshake take too long
 	lab.stream.Cut()
 	awaitFinding(t, lab.n1, nil, "link_cut", "between n1 and n2")
-	awaitFinding(t, lab.n1, nil, "node_silent", "n2")
+	awaitVerdict(t, lab.n1, "that n2 answers by the gossip port", nil, func(v verdict) bool {
+		return len(v.Problems) == 1 && v.Problems[0].Kind == "link_cut"
+	})
 	lab.stream.SetDelay(0)
 	awaitHealthy(t, lab.n1, nil)
 }
