@@ -51,6 +51,7 @@ func (r Reason) Error() string { return string(r) }
 // The reasons that all protocols have.
 const (
 	Untrusted   Reason = "this address is not trusted"
+	unlisted    Reason = "PROXY header from an address that is not listed"
 	Full        Reason = "too many connections"
 	AddressFull Reason = "too many connections from your address"
 	UserFull    Reason = "too many connections for this user"
@@ -66,7 +67,8 @@ const (
 )
 
 // LastWords returns the line with which a server ends a connection, or "" if the protocol has none.
-// Protocols have the names of the configuration.
+// Protocols have the names of the configuration. The line is always a temporary error: after a
+// permanent one, some MTAs return their mail to its senders.
 func LastWords(protocol string, why Reason) string {
 	text := string(why)
 	switch protocol {
@@ -79,8 +81,8 @@ func LastWords(protocol string, why Reason) string {
 	case "submission", "lmtp":
 		code := "421 4.3.2 "
 		switch why {
-		case Untrusted:
-			code = "554 5.7.1 "
+		case Untrusted, unlisted:
+			code = "421 4.7.1 "
 		case NoLogin, Timeout:
 			code = "421 4.4.2 "
 		}
