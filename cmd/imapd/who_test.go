@@ -128,7 +128,9 @@ func TestWhoAndKick(t *testing.T) {
 	other.until("c OK")
 
 	mute := demoConfig(folder, "n4", demoHost(0), []string{d.servers[0].Member().Members()[0].Gossip.String()}, demoOptions{anyPort: true})
-	mute.Cluster.Lanes = []string{"broadcast"} // without streams it answers no requests
+	// No stream reaches it, and without the other lane it takes no messages.
+	mute.Cluster.Lanes = []string{"streams"}
+	mute.Cluster.AdvertiseStream = "127.0.0.1:1"
 	n4, err := node.Start(t.Context(), mute, node.Options{Shared: &d.store})
 	if err != nil {
 		t.Fatal(err)
@@ -155,14 +157,6 @@ func TestWhoAndKick(t *testing.T) {
 		t.Fatal(err)
 	}
 	other.until("* BYE [EXPIRED] this user has a new name")
-}
-
-// TestUnansweredWithoutStreams: with gossip alone, nodes cannot ask each other, and the error says so.
-func TestUnansweredWithoutStreams(t *testing.T) {
-	_, file := folder(t, "[cluster]\nlanes = [\"broadcast\"]\nmode = \"broadcast\"\n")
-	if err := (&app{configFile: file}).unanswered([]string{"n2", "n3"}); err == nil || !strings.Contains(err.Error(), "n2, n3") || !strings.Contains(err.Error(), "on each node") {
-		t.Error(err)
-	}
 }
 
 // TestLoggedOutWithoutServer: without a server, LoggedOut returns an error of kind Cannot.

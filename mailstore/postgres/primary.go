@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -49,7 +50,8 @@ func setHosts(c *pgx.ConnConfig, hosts ...host) {
 type primary struct {
 	config *pgx.ConnConfig // as in the URL
 	hosts  []host
-	pooled bool // PgBouncer is in front of the server
+	pooled bool          // PgBouncer is in front of the server
+	source atomic.Uint64 // of the server of the newest connection, see Store.Source
 
 	mu       sync.Mutex
 	sockets  *sockets
@@ -127,6 +129,7 @@ func (s *Store) admit(ctx context.Context, c *pgx.Conn) (incarnation string, err
 	if socketOf(c.PgConn()).set != s.primary.sockets {
 		return "", errNewPrimary
 	}
+	s.primary.source.Store(server.source())
 	return server.incarnation, nil
 }
 
