@@ -32,6 +32,8 @@ var operations = []handler{
 	answers[RestoreUser]("POST /v1/removed/{user}", "user restore"),
 	answers[DeleteRemoved]("DELETE /v1/removed/{user}", "user remove"),
 	answers[RestoreUserFrom]("POST /v1/backups/user", "user restore"),
+	answers[Origin]("GET /v1/users/{user}/origin", ""),
+	answers[LeftScripts]("POST /v1/left-scripts", ""), // a part of other commands
 
 	answers[ListGrants]("GET /v1/grants", ""),
 	answers[CheckGrant]("POST /v1/grants/{user}/check", ""),
@@ -56,6 +58,8 @@ var operations = []handler{
 	answers[PrivateSeen]("PUT /v1/users/{user}/seen", "mailbox seen"),
 
 	lists[CheckStore]("POST /v1/check", "check-store"),
+	answers[Erase]("POST /v1/erase", ""), // a part of other commands
+	answers[ResumeCleanup]("POST /v1/cleanup/resume", "resume-cleanup"),
 	answers[StoreFormat]("POST /v1/format", "store-format"),
 	answers[CopyStore]("POST /v1/backup", "backup"),
 	answers[BackUp]("POST /v1/backups", "backup"),

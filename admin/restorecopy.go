@@ -96,6 +96,14 @@ func (c *mailboxCopier) read(ctx context.Context, messages []mailstore.Row) iter
 	}
 }
 
+// omissionsOf returns the parts that a backup is known to lack, although it can be read without errors.
+func omissionsOf(backup mailstore.Store) []string {
+	if s, ok := backup.(interface{ Omissions() []string }); ok {
+		return s.Omissions()
+	}
+	return nil
+}
+
 // damagedInBackup returns the error for a restore that is complete except for damaged messages, or
 // nil if there were none.
 func damagedInBackup(op string, damage *mailstore.Damage) error {
@@ -103,5 +111,5 @@ func damagedInBackup(op string, damage *mailstore.Damage) error {
 		return nil
 	}
 	return &mailbox.Error{Kind: mailbox.Corrupt, Op: op,
-		Text: "everything is restored except these messages, which are damaged in the backup:\n" + damage.Error()}
+		Text: "everything is restored except the following, which is damaged or missing in the backup:\n" + damage.Error()}
 }

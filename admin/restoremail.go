@@ -32,7 +32,7 @@ func (s *Service) restoreFromBackup(ctx context.Context, w MailWork, report func
 	find.Brief = false
 	finder := &Service{Store: backup, Names: s.Names, ParseKeys: s.ParseKeys}
 	r := restorer{work: w, from: backup, to: s.Store}
-	return find.each(ctx, finder, func(x MailReport) { // one call at a time
+	err = find.each(ctx, finder, func(x MailReport) { // one call at a time
 		if len(x.Messages) > 0 {
 			var err error
 			x.Count, x.Messages, x.LeftOut, err = r.restore(ctx, x)
@@ -44,6 +44,10 @@ func (s *Service) restoreFromBackup(ctx context.Context, w MailWork, report func
 		}
 		report(x)
 	})
+	if err != nil {
+		return err
+	}
+	return damagedInBackup("restore mail", &mailstore.Damage{Messages: omissionsOf(backup)})
 }
 
 // A restorer restores messages from a backup.

@@ -48,6 +48,9 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 	old, err := backup.User(ctx, name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		text := "the backup has no user " + name + ", but an earlier one may have"
+		for _, line := range omissionsOf(backup) {
+			text += "; " + line
+		}
 		return User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: opRestoreUser, Text: text}
 	}
 	if err != nil {
@@ -62,6 +65,9 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 	}
 	if err := r.finish(ctx); err != nil {
 		return User{}, err
+	}
+	for _, line := range omissionsOf(backup) {
+		r.damage.Add(line)
 	}
 	return publicUser(r.new), damagedInBackup(opRestoreUser, &r.damage)
 }
@@ -96,6 +102,9 @@ func (r *userRestorer) run(ctx context.Context) error {
 	if err := r.to.SetQuota(ctx, r.new.Account, &mailbox.Unlimited); err != nil { // the account may have been over its quota
 		return err
 	}
+	if err := r.origin(ctx); err != nil {
+		return err
+	}
 	if err := r.mail(ctx); err != nil {
 		return err
 	}
@@ -108,6 +117,19 @@ func (r *userRestorer) run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// origin gives the new account the Origin of the old one.
+func (r *userRestorer) origin(ctx context.Context) error {
+	entries, ok := r.to.(mailstore.Entries)
+	if !ok {
+		return nil
+	}
+	origin, err := originOf(ctx, r.from, r.old.Account)
+	if err != nil && mailbox.KindOf(err) != mailbox.Corrupt {
+		return err
+	}
+	return setEntry(ctx, entries, originKind, r.new.Account, "", origin)
 }
 
 // quota restores the user's own limits. If they cannot be read, the default ones apply.

@@ -41,7 +41,7 @@ type Mailbox struct {
 	// Use is the special use of the mailbox (RFC 6154), such as "\Sent". It may be empty.
 	Use string `toml:"use"`
 	// Expunge is the time after which messages in this mailbox are deleted automatically; 0: never.
-	Expunge time.Duration `toml:"expunge" min:"0s" max:"3650d"`
+	Expunge time.Duration `toml:"expunge" min:"0s" max:"3650d" deletes:"yes"`
 }
 
 // Sharing configures mailboxes that users share with each other (docs/guides/sharing.md).
@@ -90,7 +90,6 @@ func (d *decoder) checkMailboxes(list []Mailbox) {
 			d.fault(key+".name", "%q is given twice", m.Name)
 		}
 		names[m.Name] = true
-		d.checkRetention(key+".expunge", m.Expunge)
 		if m.Use == "" {
 			continue
 		}

@@ -28,6 +28,7 @@ package config
 //	secret:"yes"        see Exposed
 //	kinds:"ldap http"   the kinds of tables that may have this key
 //	decides:"yes"       a number that the reference does not list among the keys that only tune
+//	deletes:"yes"       a time after which mail is deleted, see AmbiguousRetentions
 //	example:"crm"       the value in the reference, in a table that is commented out there
 type Config struct {
 	Server Server `toml:"server"`

@@ -180,6 +180,9 @@ func (d *decoder) value(path string, x any, v reflect.Value, tag reflect.StructT
 	err = setScalar(v, x)
 	if err == nil {
 		d.bounds(path, v, tag)
+		if tag.Get("deletes") != "" {
+			suspendIfAmbiguous(x, v)
+		}
 		return
 	}
 	if err != errNoScalar {

@@ -42,13 +42,13 @@ type Store struct {
 	ExpungeRetention time.Duration `toml:"expunge_retention" default:"90d" min:"1h" max:"3650d"`
 	// How long "imapd user restore" can bring back a removed user with all mail. "0s": a removed
 	// user's mail is deleted immediately.
-	RemovedRetention time.Duration `toml:"removed_retention" default:"7d" min:"0s" max:"3650d" decides:"yes"`
+	RemovedRetention time.Duration `toml:"removed_retention" default:"7d" min:"0s" max:"3650d" decides:"yes" deletes:"yes"`
 	// How long "imapd mail restore" can bring back deleted messages and deleted mailboxes. Until
 	// then they need disk space, but do not count towards the quota: if users delete 1 GB a day,
 	// this is 14 GB. A user has at most as much deleted mail as the quota allows for other mail, or
 	// 1 GiB if that is more. On a full disk, the embedded store deletes the oldest for good. "0s":
 	// deleted mail cannot be restored.
-	DeletedRetention time.Duration `toml:"deleted_retention" default:"14d" min:"0s" max:"3650d" decides:"yes"`
+	DeletedRetention time.Duration `toml:"deleted_retention" default:"14d" min:"0s" max:"3650d" decides:"yes" deletes:"yes"`
 	// Limits: mailboxes of an account, keywords of a mailbox, messages in one COPY or MOVE.
 	MaxMailboxes int `toml:"max_mailboxes" default:"10000" min:"1" max:"10000000"`
 	MaxKeywords  int `toml:"max_keywords" default:"200" min:"1" max:"10000"`
@@ -171,18 +171,8 @@ func (d *decoder) checkStore(c *Config) {
 	if c.Store.Kind == StorePostgres && c.Store.Postgres.DSN == "" && len(c.Store.Shards) == 0 {
 		d.fault("store.postgres.dsn", `must not be empty where store.kind is "postgres"`)
 	}
-	d.checkRetention("store.deleted_retention", c.Store.DeletedRetention)
-	d.checkRetention("store.removed_retention", c.Store.RemovedRetention)
 	d.checkShards(c)
 	d.checkS3(c)
-}
-
-// checkRetention refuses a time after which mail is deleted if it was probably meant as months.
-func (d *decoder) checkRetention(key string, retention time.Duration) {
-	minutes := int(retention / time.Minute)
-	if retention > 0 && retention < time.Hour && retention%time.Minute == 0 {
-		d.fault(key, `"%dm" means minutes, not months; allowed: days such as "%dd", or at least "1h"`, minutes, 30*minutes)
-	}
 }
 
 func (d *decoder) checkShards(c *Config) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/admin"
@@ -28,9 +27,7 @@ type action struct {
 	run func(v *visit) (string, error)
 	// show makes the change in place of run, and sends a page of its own.
 	show func(v *visit) error
-	// movesScripts means that command also moves Sieve scripts, which the server cannot do.
-	movesScripts bool
-	back         string // the path of the page after run; empty: the page with the form
+	back string // the path of the page after run; empty: the page with the form
 }
 
 // actions maps the values of the form field "do" to actions.
@@ -86,30 +83,23 @@ var actions = map[string]action{
 		show:     (*visit).addUser,
 	},
 	"remove user": {
-		admin:        true,
-		command:      "user remove",
-		question:     "Remove %s with all mail?",
-		button:       "Remove the user",
-		subject:      (*visit).somebodyElse,
-		back:         "/users",
-		movesScripts: true,
+		admin:    true,
+		command:  "user remove",
+		question: "Remove %s with all mail?",
+		button:   "Remove the user",
+		subject:  (*visit).somebodyElse,
+		back:     "/users",
 		note: "All connections end, and mail for the user is refused. " +
 			"The page “Users” can restore the user for the time in store.removed_retention, by default 7 days. " +
 			"Then the mail is deleted.",
-		run: func(v *visit) (string, error) {
-			return v.field("user") + " is removed.", change(v, admin.RemoveUser{User: v.field("user")})
-		},
+		run: (*visit).removeUser,
 	},
 	"restore user": {
-		admin:        true,
-		command:      "user restore",
-		question:     "Restore %s with all mail?",
-		button:       "Restore the user",
-		movesScripts: true,
-		run: func(v *visit) (string, error) {
-			u, err := do(v, admin.RestoreUser{User: v.field("user")})
-			return u.Name + " is restored.", err
-		},
+		admin:    true,
+		command:  "user restore",
+		question: "Restore %s with all mail?",
+		button:   "Restore the user",
+		run:      (*visit).restoreUser,
 	},
 	"add alias": {
 		admin:    true,
@@ -117,23 +107,16 @@ var actions = map[string]action{
 		question: "Add the alias %s?",
 		button:   "Add the alias",
 		subject:  aliasSubject,
-		run: func(v *visit) (string, error) {
-			return "The alias is added.", v.changeAliases(func(list []string) []string { return append(list, v.field("alias")) })
-		},
+		run:      (*visit).addAlias,
 	},
 	"remove alias": {
-		admin:        true,
-		command:      "user aliases",
-		question:     "Remove the alias %s?",
-		button:       "Remove the alias",
-		subject:      aliasSubject,
-		note:         "Mail for this address is then refused.",
-		movesScripts: true,
-		run: func(v *visit) (string, error) {
-			return "The alias is removed.", v.changeAliases(func(list []string) []string {
-				return slices.DeleteFunc(list, func(a string) bool { return a == v.field("alias") })
-			})
-		},
+		admin:    true,
+		command:  "user aliases",
+		question: "Remove the alias %s?",
+		button:   "Remove the alias",
+		subject:  aliasSubject,
+		note:     "Mail for this address is then refused.",
+		run:      (*visit).removeAlias,
 	},
 	"set quota": {
 		admin:    true,
@@ -351,11 +334,6 @@ func (v *visit) do() error {
 		var err error
 		subject, err = a.subject(v)
 		if err != nil {
-			return v.backWithError(v.origin(), v.textOf(err))
-		}
-	}
-	if a.movesScripts {
-		if err := v.refuseWithSieve(a.command); err != nil {
 			return v.backWithError(v.origin(), v.textOf(err))
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/autoconfig"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/newmail/push"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite"
@@ -121,25 +120,6 @@ func TestAddAndRemoveUsers(t *testing.T) {
 	b.press("Restore").press("Restore the user").sees(bob+" is restored.", "3 users").misses("Removed users")
 	b.get("/user?name="+root).press("New password", "do", "remove user", "sure", "yes").sees("You cannot do this to yourself.")
 	s.logs(t, root, "user remove", bob)
-}
-
-// TestActionsWithSieve: no name changes its owner in the console while a node has Sieve scripts.
-func TestActionsWithSieve(t *testing.T) {
-	s := newSite(t, func(o *Options) {
-		o.Nodes = func(context.Context) ([]Node, []string, error) {
-			return []Node{{Name: "n1"}, {Name: "n2", Status: &status.Report{Sieve: true}}}, nil, nil
-		}
-	})
-	b := newBrowser(t, s).logIn(root, rootPassword)
-	b.get("/user?name="+ada).press("Add alias", "alias", "sales@example.org").press("Add the alias").sees("The alias is added.")
-	for action, command := range map[string]string{
-		"remove alias": "user aliases",
-		"remove user":  "user remove",
-		"restore user": "user restore",
-	} {
-		b.get("/user?name="+ada).press("Add alias", "do", action, "alias", "sales@example.org", "sure", "yes")
-		b.sees("run “imapd "+command+"” as root on n2", "sales@example.org")
-	}
 }
 
 func TestDeadLetters(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/autoconfig"
+	"github.com/starling-mail/starling/internal/sievescripts"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -31,6 +32,8 @@ type Options struct {
 	// Nodes asks all nodes for their state. It also returns the names of the nodes that did not
 	// answer.
 	Nodes func(ctx context.Context) (nodes []Node, unanswered []string, err error)
+	// Scripts, if set, returns this node's directory of Sieve scripts, or nil.
+	Scripts func() *sievescripts.Dir
 
 	// Programs are the settings of mail programs, which users see on their page. They are not shown if
 	// IMAP has no host.

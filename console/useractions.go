@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/sievescripts"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -19,19 +20,58 @@ func (v *visit) somebodyElse() (string, error) {
 	return u.Name, err
 }
 
-// refuseWithSieve returns an error if a node has Sieve scripts. Dovecot finds them by name, so the
-// next owner of a name would inherit them.
-func (v *visit) refuseWithSieve(command string) error {
-	nodes, _, err := v.o.Nodes(v.r.Context())
+func (v *visit) removeUser() (string, error) {
+	u, err := v.findUser(v.r, v.field("user"))
 	if err != nil {
-		return err
+		return "", err
 	}
-	for _, n := range nodes {
-		if n.Status != nil && n.Status.Sieve {
-			return refuse(mailbox.Cannot, "the console cannot move Sieve scripts: run “imapd "+command+"” as root on "+n.Name)
+	remove := func() error { return change(v, admin.RemoveUser{User: v.field("user")}) }
+	note, err := v.releaseNames(u.Name, append([]string{u.Name}, u.Aliases...), remove)
+	return v.field("user") + " is removed." + note, err
+}
+
+func (v *visit) restoreUser() (string, error) {
+	removed, err := do(v, admin.ListRemoved{})
+	if err != nil {
+		return "", err
+	}
+	u, err := do(v, admin.RestoreUser{User: v.field("user")})
+	if err != nil {
+		return "", err
+	}
+	restored := sievescripts.Restored{Former: u.Name, Name: u.Name, Aliases: u.Aliases}
+	for _, former := range removed {
+		if former.Name == u.Name {
+			restored.Removed = former.Removed
 		}
 	}
-	return nil
+	note, err := v.restoreScripts(restored)
+	return u.Name + " is restored." + note, err
+}
+
+func (v *visit) addAlias() (string, error) {
+	origin, err := do(v, admin.Origin{User: v.field("user")})
+	if err != nil {
+		return "", err
+	}
+	if err := v.claimNames(origin, v.field("alias")); err != nil {
+		return "", err
+	}
+	return "The alias is added.", v.changeAliases(func(list []string) []string { return append(list, v.field("alias")) })
+}
+
+func (v *visit) removeAlias() (string, error) {
+	alias := v.field("alias")
+	u, err := v.findUser(v.r, v.field("user"))
+	if err != nil || !slices.Contains(u.Aliases, alias) { // the name may be that of another user
+		return "The alias is removed.", err
+	}
+	_, err = v.releaseNames(u.Name, []string{alias}, func() error {
+		return v.changeAliases(func(list []string) []string {
+			return slices.DeleteFunc(list, func(a string) bool { return a == alias })
+		})
+	})
+	return "The alias is removed.", err
 }
 
 // generated returns a new password for a user, which is the same if the form comes twice.
@@ -83,6 +123,9 @@ func newUserSubject(v *visit) (string, error) {
 func (v *visit) addUser() error {
 	n := v.newUser()
 	n.Password = v.generated()
+	if err := v.claimNames("", append([]string{n.Name}, n.Aliases...)...); err != nil {
+		return v.backWithError(v.origin(), v.textOf(err))
+	}
 	u, err := do(v, n)
 	if mailbox.KindOf(err) == mailbox.AlreadyExists {
 		// After a double click, the user exists already and has this password.

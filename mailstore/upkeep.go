@@ -34,7 +34,8 @@ type Checker interface {
 type Backuper interface {
 	// BackUp adds a backup to a folder, which is created if necessary. It writes only data that the
 	// folder does not have yet. Then it deletes the oldest backups of the folder until at most keep
-	// are left. An interrupted BackUp leaves the earlier backups intact.
+	// are left. On a full disk it deletes them first, but never the newest. Otherwise an interrupted
+	// BackUp leaves the earlier backups intact.
 	//
 	// The error is of kind AlreadyExists if the folder has something else than earlier backups of
 	// this store, Corrupt if the store's database is damaged, and InUse if another process uses the
@@ -60,6 +61,8 @@ type Backup struct {
 	Lost *Damage `json:"lost,omitempty"`
 	// Damaged means that earlier backups in the folder are damaged.
 	Damaged bool `json:"damaged,omitempty"`
+	// Vanished, unless empty, says that the folder lacks earlier backups, and what to do.
+	Vanished string `json:"vanished,omitempty"`
 }
 
 // A BackupState describes the last complete backup of a store.
@@ -67,6 +70,8 @@ type BackupState struct {
 	Folder  string    `json:"folder"` // empty: there was none
 	Time    time.Time `json:"time"`
 	Damaged bool      `json:"damaged"` // the last verification of the folder, or a backup after it, has found damage
+	// Vanished is that of the Backup, until a verification finds no fault.
+	Vanished string `json:"vanished,omitempty"`
 }
 
 // A BackupPoint is one of the backups in a folder.

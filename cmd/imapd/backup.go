@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/node"
+	"github.com/starling-mail/starling/internal/setup"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/quota"
@@ -30,14 +31,16 @@ copied.
 
 The first backup is a complete copy. Later ones write only data that DIR does not have yet,
 so run the command every day with the same DIR. Each backup can be restored. If a backup is
-interrupted, the earlier ones stay intact. The command refuses a damaged database, and a DIR with
-backups of another store or of a newer copy of this one.
+interrupted, the earlier ones stay intact. On a full disk, the backups beyond --keep are deleted
+first, but never the newest. The command refuses a damaged database, and a DIR with backups of
+another store or of a newer copy of this one.
 
 A running server writes the backup itself, so its user needs write access to DIR. Back up
 PostgreSQL with its own tools instead.
 
 Exit codes: 0 success; 1 failure; 2 wrong usage; 3 the backup is complete, but messages are
-missing or damaged in the store (the command names them), or earlier backups in DIR are damaged.`,
+missing or damaged in the store (the command names them), or earlier backups in DIR are damaged
+or gone, as when their disk is not mounted.`,
 		Example: `  imapd backup /backup/mail
   imapd backup list /backup/mail
   imapd backup verify /backup/mail --max-age 25h
@@ -83,6 +86,9 @@ func (a *app) reportBackup(folder string, done mailstore.Backup) error {
 	}
 	if done.Lost != nil {
 		fmt.Fprintln(a.stderr, done.Lost)
+	}
+	if done.Vanished != "" {
+		return &exitError{exitFaults, errors.New("the new backup is complete, but " + done.Vanished)}
 	}
 	if done.Missing > 0 {
 		lost := display.Count(done.Missing, "message")
@@ -209,7 +215,8 @@ To restore only messages or a removed user, use "imapd mail restore --from DIR" 
 restore --from DIR". The server then keeps running.
 
 Exit codes: 0 success; 1 failure; 2 wrong usage; 3 everything is restored except large messages
-that are missing or damaged in the backup (the command names them).`,
+that are missing or damaged in the backup (the command names them), or the last changes of a
+copy that lacks its mail.db-wal.`,
 		Example: `  imapd backup restore /backup/mail /var/lib/imapd-restored
   imapd backup restore /backup/mail /var/lib/imapd-restored --at "2026-06-01 14:30"`,
 		Args: cobra.ExactArgs(2),
@@ -226,20 +233,38 @@ that are missing or damaged in the backup (the command names them).`,
 			}
 			return a.withBackups(cmd, args[0], func(ctx context.Context, b node.BackupFolder) error {
 				made, err := b.Restore(ctx, t, args[1])
-				if damage, ok := errors.AsType[*mailstore.Damage](err); ok {
-					fmt.Fprintln(a.stderr, damage)
-					return &exitError{exitFaults, fmt.Errorf("the backup of %s is in %s, but it has lost %s",
-						made.Local().Format(time.DateTime), args[1], display.Count(damage.Count(), "message"))}
-				}
-				if err != nil {
+				damage, damaged := errors.AsType[*mailstore.Damage](err)
+				if err != nil && !damaged && !errors.Is(err, node.ErrLostLog) {
 					return err
 				}
 				a.remindOfOAuthKey()
-				return a.printf("the backup of %s is in %s\n", made.Local().Format(time.DateTime), args[1])
+				if err := a.keepScriptsLink(args[1]); err != nil {
+					return err
+				}
+				result := fmt.Sprintf("the backup of %s is in %s", made.Local().Format(time.DateTime), args[1])
+				switch {
+				case damaged:
+					fmt.Fprintln(a.stderr, err)
+					return &exitError{exitFaults, fmt.Errorf("%s, but it has lost %s", result, display.Count(damage.Count(), "message"))}
+				case err != nil:
+					return &exitError{exitFaults, fmt.Errorf("%s, but %w", result, err)}
+				}
+				return a.printf("%s\n", result)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&at, "at", "",
 		"restore the last backup made at this `time` or before it, such as 2d (two days ago) or \"2026-06-01 14:30\"")
 	return cmd
+}
+
+// keepScriptsLink tells a restored data directory where the Sieve scripts are, if there are any.
+func (a *app) keepScriptsLink(dataDir string) error {
+	s := a.sieveScripts()
+	if s == nil {
+		return nil
+	}
+	fmt.Fprintf(a.stderr, "Sieve scripts are not in the backup: those in %s stay as they are. "+
+		"Users who were removed or renamed since the backup need theirs moved back (docs/guides/sieve.md).\n", s.Root)
+	return setup.LinkScripts(dataDir, s.Root)
 }

@@ -235,7 +235,9 @@ func (a *app) mailPurge() *cobra.Command {
 		Use:   "purge",
 		Short: "Delete messages for good that could still be restored",
 		Long: `Delete messages for good that were deleted before, but could still be restored with "imapd mail
-restore". This frees their disk space. Other messages are not affected.
+restore". This frees their disk space. Other messages are not affected. The embedded store
+also overwrites their text, for which it reads its whole database. The command then says where the
+mail remains, such as in backups.
 
 On a terminal, the command counts the messages and asks before it deletes them. Without a
 terminal it needs --yes.`,
@@ -255,7 +257,10 @@ func (a *app) deletesMail(do string, cmd *cobra.Command) *cobra.Command {
 				return err
 			}
 		}
-		return a.workOnMail(w, "deleted")
+		if err := a.workOnMail(w, "deleted"); err != nil || do != admin.MailPurge || w.DryRun {
+			return err
+		}
+		return a.erase()
 	})
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd

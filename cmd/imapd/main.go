@@ -163,7 +163,7 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 	addGroup(root, "mail", "Mail:",
 		a.mailCommand(), a.deliverCommand(), a.importCommand(), a.exportCommand(), a.indexCommand(), a.eventsCommand())
 	addGroup(root, "store", "Store and backups:",
-		a.backupCommand(), a.checkStoreCommand(), a.storeFormatCommand(), a.accountCommand())
+		a.backupCommand(), a.checkStoreCommand(), a.resumeCleanupCommand(), a.storeFormatCommand(), a.accountCommand())
 	addGroup(root, "cluster", "Cluster:",
 		a.clusterCommand(), a.probeCommand())
 	addGroup(root, "about", "About imapd:",

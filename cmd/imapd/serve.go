@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/internal/setup"
+	"github.com/starling-mail/starling/internal/sievescripts"
 )
 
 // serveFlags are the flags of imapd serve. All of them concern the quick start.
@@ -127,7 +128,7 @@ func (a *app) serve(ctx context.Context, q *setup.Introduction) (err error) {
 		log.Warn().Str("key", w.Key).Msg(w.Problem)
 	}
 	o := node.Options{File: a.configFile, Log: log, SetLevel: level.set}
-	o.HasSieve = func() bool { return a.hasSieve(c.Server.DataDir) }
+	o.Scripts = func() *sievescripts.Dir { return a.scriptsForServer(c) }
 	if q != nil && q.Upstream != "" && !q.OAuth {
 		var once sync.Once
 		o.UpstreamLogin = func(caps imap.CapSet) { once.Do(func() { compareFeatures(a.stdout, q.Upstream, caps) }) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/sievescripts"
 )
 
 func (a *app) userCommand() *cobra.Command {
@@ -228,10 +229,13 @@ unknown addresses of a domain.`,
 			if err := a.refuseAdminCatchAll(args[0], args[1:]); err != nil {
 				return err
 			}
+			if err := a.setAsideLeftScripts(); err != nil {
+				return err
+			}
 			if err := change(a, admin.SetAliases{User: args[0], Aliases: args[1:]}); err != nil {
 				return err
 			}
-			return a.withScripts(func(s *sieveScripts) error { return s.keepLinks(args[0], args[1:]) })
+			return a.withScripts(func(s *sievescripts.Dir) error { return s.KeepLinks(args[0], args[1:]) })
 		},
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/admin/userlist"
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/sievescripts"
 )
 
 // userBatch is the number of users written in one transaction. All other changes to the store must
@@ -88,6 +89,9 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 		a.sumUp(list.Users, actions, "; dry run: nothing was changed")
 		return nil
 	}
+	if err := a.setAsideLeftScripts(); err != nil {
+		return err
+	}
 	show := a.newProgress(int64(len(list.Users)), "users")
 	defer show.finish()
 	done := 0
@@ -102,7 +106,7 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 			return fmt.Errorf("%w\nImported so far: %s. "+
 				"To continue, run the command again with --existing skip", err, display.Count(done, "user"))
 		}
-		if err := a.withScripts(func(s *sieveScripts) error { return s.keepImportedLinks(listings) }); err != nil {
+		if err := a.withScripts(func(s *sievescripts.Dir) error { return s.KeepImportedLinks(listings) }); err != nil {
 			return err
 		}
 		done += len(batch)

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/sievescripts"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/quota"
 )
@@ -26,7 +26,8 @@ func (a *app) userRemove() *cobra.Command {
 immediately. On a terminal, the command asks for the name again.
 
 The account is deleted after the time store.removed_retention, by default 7 days. Until then
-"imapd user restore" brings it back. With --now it is deleted immediately.
+"imapd user restore" brings it back. With --now it is erased immediately, which reads the whole
+embedded store; the command then says where the mail remains, such as in backups.
 
 If both a user and removed users have the name, --now refuses it. Then --removed deletes the
 accounts of the removed ones, and leaves the user.
@@ -46,22 +47,27 @@ NAME must be the login name, not an alias.`,
 					return err
 				}
 			}
-			eraseScripts := func(s *sieveScripts) error { return s.erase(args[0]) }
+			if now || removed {
+				if err := a.setAsideFormerScripts(args[0]); err != nil {
+					return err
+				}
+			}
 			if removed {
 				if err := change(a, admin.DeleteRemoved{User: args[0]}); err != nil {
 					return err
 				}
-				return a.withScripts(eraseScripts)
+				return a.eraseUser(args[0])
 			}
+			origin := a.originOf(args[0])
 			err := change(a, admin.RemoveUser{User: args[0]})
 			if err == nil {
-				err = a.withScripts(func(s *sieveScripts) error { return s.remove(args[0]) })
+				err = a.withScripts(func(s *sievescripts.Dir) error { return s.Remove(args[0], origin) })
 			}
 			if now {
 				if err := a.deleteRemoved(args[0], err); err != nil {
 					return err
 				}
-				return a.withScripts(eraseScripts)
+				return a.eraseUser(args[0])
 			}
 			if err != nil {
 				return err
@@ -76,6 +82,11 @@ NAME must be the login name, not an alias.`,
 	cmd.Flags().BoolVar(&now, "now", false, "delete the mail immediately; it cannot be restored")
 	cmd.Flags().BoolVar(&removed, "removed", false, "delete only the accounts of removed users with this name, immediately")
 	return cmd
+}
+
+// eraseUser erases the scripts and the mail of the deleted accounts with this name.
+func (a *app) eraseUser(name string) error {
+	return errors.Join(a.withScripts(func(s *sievescripts.Dir) error { return s.Erase(name) }), a.erase())
 }
 
 // lastRemoved returns the last removed user with this name who can be restored, or nil.
@@ -107,12 +118,15 @@ func (a *app) refuseAmbiguous(name string) error {
 		"--removed deletes only the removed one", former.Name, minuteOf(former.Removed))
 }
 
-// setAsideFormerScripts ensures that a new user does not get the Sieve scripts of one whom an earlier
-// version has removed without moving them.
+// setAsideFormerScripts ensures that a new user does not get the Sieve scripts of one whom the console
+// or an earlier version has removed without moving them.
 func (a *app) setAsideFormerScripts(name string) error {
 	s := a.sieveScripts()
 	if s == nil {
 		return nil
+	}
+	if err := a.setAsideLeftScripts(); err != nil {
+		return err
 	}
 	former, err := a.lastRemoved(name)
 	if former == nil {
@@ -121,7 +135,7 @@ func (a *app) setAsideFormerScripts(name string) error {
 	if current, err := a.userNamed(name); current != nil || err != nil {
 		return err
 	}
-	return s.remove(name)
+	return s.Remove(name, "")
 }
 
 // deleteRemoved deletes all removed accounts with this name. removal is the result of removing the
@@ -189,79 +203,6 @@ func (a *app) userRemoved() *cobra.Command {
 	})
 }
 
-func (a *app) userRestore() *cobra.Command {
-	var as, from, at string
-	cmd := &cobra.Command{
-		Use:   "restore NAME",
-		Short: "Restore a removed user with all mail",
-		Long: `Restore the account of a removed user, with mail, password and aliases. Mail programs need not
-download the mail again. Aliases that another user has now are left out.
-
-If several removed users had this name, the command restores the last one. If another user has the
-name now, choose another one with --as.
-
-With --from, the account comes from a directory of "imapd backup", or from a restored dump of
-PostgreSQL (docs/guides/backup.md), and the server keeps running. The user can log in,
-and gets new mail, when the command has finished. If it is interrupted, run it again.`,
-		Example: `  imapd user removed
-  imapd user restore alice@example.org
-  imapd user restore alice@example.org --as alice.old@example.org
-  imapd user restore alice@example.org --from /backup/mail --at 2026-06-01`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := refuseEmptyFlags(cmd, "as", "from", "at"); err != nil {
-				return err
-			}
-			if at != "" && from == "" {
-				return usageErrorf("--at chooses a backup, so it needs --from")
-			}
-			t, err := parseSince(at, time.Now())
-			if err != nil {
-				return usageErrorf("--at: %w", err)
-			}
-			var former *admin.RemovedUser // nil with --from: the user of a backup may be an earlier one
-			if from == "" && a.sieveScripts() != nil {
-				former, err = a.lastRemoved(args[0])
-				if err != nil {
-					return err
-				}
-			}
-			var u admin.User
-			if from == "" {
-				u, err = do(a, admin.RestoreUser{User: args[0], As: as})
-			} else {
-				from, err = filepath.Abs(from)
-				if err != nil {
-					return err
-				}
-				u, err = do(a, admin.RestoreUserFrom{Folder: from, At: t, User: args[0], As: as})
-			}
-			if mailbox.KindOf(err) == mailbox.AlreadyExists && as == "" {
-				return fmt.Errorf("%w; --as gives the restored user another name", err)
-			}
-			if err != nil {
-				return err
-			}
-			if former != nil {
-				err := a.withScripts(func(s *sieveScripts) error { return s.restore(former.Name, former.Removed, u.Name) })
-				if err != nil {
-					return err
-				}
-			}
-			text := u.Name + " is restored"
-			if len(u.Aliases) > 0 {
-				text += " (aliases: " + strings.Join(u.Aliases, ", ") + ")"
-			}
-			return a.printf("%s\n", text)
-		},
-	}
-	cmd.Flags().StringVar(&as, "as", "", "the new `name` of the user")
-	cmd.Flags().StringVar(&from, "from", "", fromBackupUsage)
-	cmd.Flags().StringVar(&at, "at", "",
-		"with --from: use the last backup made at this `time` or before it, such as 2d (two days ago) or 2026-06-01")
-	return cmd
-}
-
 func (a *app) userRename() *cobra.Command {
 	var to admin.Renaming
 	cmd := &cobra.Command{
@@ -283,6 +224,9 @@ old one. If the command is interrupted, run it again.`,
 			if isShared(args[0]) != isShared(args[1]) {
 				return usageErrorf("give two names, or two domains such as @example.org")
 			}
+			if err := a.setAsideLeftScripts(); err != nil {
+				return err
+			}
 			if isShared(args[0]) {
 				return a.renameDomain(args[0], to)
 			}
@@ -293,7 +237,7 @@ old one. If the command is interrupted, run it again.`,
 			if err != nil {
 				return err
 			}
-			if err := a.withScripts(func(s *sieveScripts) error { return s.rename(r.From, r.To, to.Keep) }); err != nil {
+			if err := a.withScripts(func(s *sievescripts.Dir) error { return s.Rename(r.From, r.To, to.Keep) }); err != nil {
 				return err
 			}
 			return a.tellLoggedOut(r.To)
@@ -309,10 +253,10 @@ func (a *app) renameDomain(domain string, to admin.Renaming) error {
 	if err != nil {
 		return err
 	}
-	err = a.withScripts(func(s *sieveScripts) (err error) {
+	err = a.withScripts(func(s *sievescripts.Dir) (err error) {
 		for _, r := range renamed {
 			if !to.Dry {
-				err = errors.Join(err, s.rename(r.From, r.To, to.Keep))
+				err = errors.Join(err, s.Rename(r.From, r.To, to.Keep))
 			}
 		}
 		return err

@@ -8,10 +8,14 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/storage/cleanup"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
 )
+
+// ErrLostLog is wrapped by the error of BackupFolder.Restore if it has restored all but the last changes.
+var ErrLostLog = cleanup.ErrLostLog
 
 // A BackupFolder is a directory with backups of the embedded store.
 type BackupFolder interface {

@@ -13,11 +13,13 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/sievescripts"
 )
 
-// TestConsoleLearnsOfSieve: the console refuses some changes by this field.
+// TestConsoleLearnsOfSieve: the console learns by this field that another node has scripts.
 func TestConsoleLearnsOfSieve(t *testing.T) {
-	s, err := Start(t.Context(), load(t, ""), Options{Log: zerolog.Nop(), HasSieve: func() bool { return true }})
+	scripts := func() *sievescripts.Dir { return new(sievescripts.Dir) }
+	s, err := Start(t.Context(), load(t, ""), Options{Log: zerolog.Nop(), Scripts: scripts})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ func (s *Server) describeAll(ctx context.Context) (nodes []console.Node, unanswe
 // describe describes this node for the console and for "imapd status".
 func (s *Server) describe() console.Node {
 	report := s.checkStatus()
-	report.Sieve = s.hasSieve != nil && s.hasSieve()
+	report.Sieve = s.scripts != nil && s.scripts() != nil
 	stats := s.imap.Stats()
 	out := console.Node{
 		Name:         s.displayName(),

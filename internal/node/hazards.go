@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/storage/cleanup"
 	"github.com/starling-mail/starling/mailstore"
@@ -43,6 +44,23 @@ func (n *eventStage) hazards() (list []status.Hazard) {
 				Passing: p.Passing,
 			})
 		}
+	}
+	for _, w := range config.AmbiguousRetentions(n.config.Load()) {
+		list = append(list, status.Hazard{
+			Kind:    status.CleanupStopped,
+			Subject: w.Key,
+			Text:    w.String() + ".",
+			Remedy:  "Correct the setting, and restart the node.",
+		})
+	}
+	if backup := n.local.BackupState(); backup.Vanished != "" {
+		list = append(list, status.Hazard{
+			Kind:    status.BackupDamaged,
+			Subject: backup.Folder,
+			Text:    "Earlier backups have vanished.",
+			Cause:   backup.Vanished,
+			Remedy:  `Correct this, and run "imapd backup" again.`,
+		})
 	}
 	if s, ok := n.local.(interface{ DamagedLogs() []string }); ok {
 		for _, path := range s.DamagedLogs() {

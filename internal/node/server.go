@@ -13,15 +13,16 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/sievescripts"
 )
 
 // A Server is a node with its listeners, and the operations of administrators.
 type Server struct {
 	*Node
-	file     string       // path of the configuration
-	setLevel func(string) // changes the level of the log
-	hasSieve func() bool  // may be nil
-	opened   closers      // for Close
+	file     string                   // path of the configuration
+	setLevel func(string)             // changes the level of the log
+	scripts  func() *sievescripts.Dir // may be nil
+	opened   closers                  // for Close
 
 	admin       *admin.Service
 	connections *connections // the clients of all nodes
@@ -46,7 +47,7 @@ type listener struct {
 }
 
 func newServer(n *Node, c *config.Config, o Options, monitor *monitorListener, renewals []*renewal) *Server {
-	s := &Server{Node: n, file: o.File, setLevel: o.SetLevel, hasSieve: o.HasSieve, monitor: monitor, renewals: renewals}
+	s := &Server{Node: n, file: o.File, setLevel: o.SetLevel, scripts: o.Scripts, monitor: monitor, renewals: renewals}
 	s.connections = &connections{Server: s}
 	s.drainer = &drainer{server: s}
 	s.keys = &keyring{server: s}

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/sievescripts"
 	"github.com/starling-mail/starling/mailstore"
 )
 
@@ -23,8 +24,8 @@ type Options struct {
 	Shared *SharedStore
 	// UpstreamLogin, if set, receives a backend's capabilities after each login there.
 	UpstreamLogin func(imap.CapSet)
-	// HasSieve, if set, reports whether Dovecot keeps Sieve scripts for the users.
-	HasSieve func() bool
+	// Scripts, if set, returns the directory in which Dovecot keeps the users' Sieve scripts, or nil.
+	Scripts func() *sievescripts.Dir
 }
 
 // ErrStopped is the error of Start if its context ends before the store is open.

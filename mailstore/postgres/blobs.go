@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -192,16 +193,21 @@ func (s *Store) collectOrphans(ctx context.Context) error {
 	return err
 }
 
-// surveyBlobs finds the orphans that have Options.OrphanAge. It ignores blobs without the signature
-// of this store, because another installation may have written them. Such an installation may be a
-// copy of this one, or may have been here before shareBlobs refused it.
+// surveyBlobs finds the orphans that have Options.OrphanAge. Those without the signature of this store
+// are left by a restore, or belong to another installation. It ignores them if that is another store,
+// which may have been here before shareBlobs refused it.
 func (s *Store) surveyBlobs(ctx context.Context) (cleanup.Survey, error) {
-	signature := s.signature()
 	before := time.Now().Add(-s.o.OrphanAge)
 	suspect := func(info blob.Info) bool {
-		return bytes.HasSuffix(info.ID[:], signature) && !info.Modified.After(before) && !s.receiver.Pending(info.ID)
+		return info.ID != s.ownerID() && !info.Modified.After(before) && !s.receiver.Pending(info.ID)
 	}
-	return s.cleaner.Survey(ctx, suspect, func(ids []blob.ID) ([]blob.ID, error) { return s.unknownBlobs(ctx, ids) })
+	survey, err := s.cleaner.Survey(ctx, suspect, func(ids []blob.ID) ([]blob.ID, error) { return s.unknownBlobs(ctx, ids) })
+	signature := s.signature()
+	survey.Foreign = func(id blob.ID) bool { return !bytes.HasSuffix(id[:], signature) }
+	if slices.ContainsFunc(survey.Markers, func(store blob.ID) bool { return store != blob.ID(s.system) }) {
+		survey.Orphans = slices.DeleteFunc(survey.Orphans, func(info blob.Info) bool { return survey.Foreign(info.ID) })
+	}
+	return survey, err
 }
 
 // unknownBlobs returns those of the blobs that neither a body nor maintenance knows.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/internal/storage/cleanup"
+	"github.com/starling-mail/starling/internal/storage/records"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -39,6 +40,61 @@ func (s *Store) checkBlobsInPlace(ctx context.Context) error {
 	return marker.Close()
 }
 
+// blobSample is the number of blobs that checkBlobsCurrent looks for.
+const blobSample = 32
+
+// checkBlobsCurrent notices an older copy of the directory, such as one below the mount point of the
+// disk to which the blobs were moved. It has the marker, and an older record of their owner.
+func (s *Store) checkBlobsCurrent(ctx context.Context) error {
+	const op = "open blobs"
+	var h cleanup.History
+	var line int64
+	if err := s.rows(ctx, op, historyQuery, records.Into(&h.Store, &line, &h.Position, &h.Server), positionKind); err != nil {
+		return err
+	}
+	r, _ := ownerBlob{s}.Load(ctx) // maintenance reports the error
+	if r == nil {
+		return nil
+	}
+	behind := r.Server != "" && r.Line == uint64(line) && h.Position > r.Position+1 // see claimBlobs
+	if behind || s.lacksBlobSince(ctx, r.Renewed) {
+		s.cleaner.NoteOutdated(r)
+	}
+	return nil
+}
+
+// lacksBlobSince reports whether the directory lacks the blob of a message that has arrived since the
+// given time. No index leads to the newest blobs, but their IDs are random: the first are a sample.
+func (s *Store) lacksBlobSince(ctx context.Context, since time.Time) (lacks bool) {
+	const (
+		op     = "open blobs"
+		sample = `SELECT blob FROM bodies WHERE blob IS NOT NULL ORDER BY blob LIMIT $1`
+		isNew  = `SELECT coalesce(min(m.saved) >= $2, false)
+			FROM bodies b JOIN messages m ON m.account = b.account AND m.body = b.body
+			WHERE b.blob = $1`
+	)
+	if _, isRemote := s.o.Blobs.(remote); isRemote {
+		return false
+	}
+	var ids [][]byte
+	if err := s.rows(ctx, op, sample, records.Column(&ids), blobSample); err != nil {
+		return false // a damaged table must not prevent the start
+	}
+	for _, id := range blobIDs(ids) {
+		b, err := s.o.Blobs.Open(ctx, id)
+		if err == nil {
+			b.Close()
+		}
+		if mailbox.KindOf(err) != mailbox.NonExistent {
+			continue
+		}
+		if s.rows(ctx, op, isNew, records.Into(&lacks), id[:], since.Unix()) == nil && lacks {
+			return true
+		}
+	}
+	return false
+}
+
 // trustsBlobs reports whether Put may skip checkBlobsInPlace.
 func (s *Store) trustsBlobs() bool {
 	_, isRemote := s.o.Blobs.(remote)
@@ -60,6 +116,9 @@ type guardedBlobs struct {
 
 // Put implements blob.Store. The check comes last, because a client may take minutes to send r.
 func (g guardedBlobs) Put(ctx context.Context, id blob.ID, r io.Reader) (int64, error) {
+	if g.s.cleaner.Outdated() {
+		return 0, unavailable("store large message", cleanup.ErrWrongDatabase)
+	}
 	n, err := g.Store.Put(ctx, id, r)
 	if err != nil {
 		return 0, err

@@ -142,7 +142,7 @@ func TestCheckFinds(t *testing.T) {
 			UPDATE feed f SET event = CASE WHEN f.seq = a.seq THEN b.event ELSE a.event END FROM a, b WHERE f.seq IN (a.seq, b.seq)`, want: "the feed: after modseq"},
 		{name: "no event", sql: `UPDATE feed SET event = '\xff'`, want: "the feed cannot be read"},
 		{name: "doomed blob", sql: `INSERT INTO dead_blobs (blob, state) SELECT blob, 1 FROM bodies WHERE blob IS NOT NULL ON CONFLICT (blob) DO UPDATE SET state = 1`, want: "is marked for deletion", lost: true},
-		{name: "blob without body", want: "has no message"},
+		{name: "blob without body", want: "has no message", mended: true},
 		{name: "missing blob", want: "is missing", lost: true},
 		{name: "truncated blob", want: "it has 4 bytes instead of", lost: true},
 	} {

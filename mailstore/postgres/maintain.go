@@ -38,7 +38,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 	if err := s.cleaner.CheckClock(ctx, s, s.system); err != nil {
 		return err
 	}
-	tasks := []func(*tx) (more bool, err error){
+	err := s.runTasks(ctx,
 		(*tx).clearRemoved,
 		(*tx).clearKept,
 		(*tx).clearBox,
@@ -52,7 +52,18 @@ func (s *Store) Maintain(ctx context.Context) error {
 		(*tx).doomBlobs,
 		(*tx).clearBlobs,
 		(*tx).forgetBlobs,
+	)
+	if err != nil {
+		return err
 	}
+	if err := s.countKept(ctx); err != nil {
+		return err
+	}
+	return s.findOrphans(ctx)
+}
+
+// runTasks repeats the steps of each task until it has no more work.
+func (s *Store) runTasks(ctx context.Context, tasks ...func(*tx) (more bool, err error)) error {
 	for _, task := range tasks {
 		for more := true; more; {
 			var err error
@@ -63,10 +74,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 			}
 		}
 	}
-	if err := s.countKept(ctx); err != nil {
-		return err
-	}
-	return s.findOrphans(ctx)
+	return nil
 }
 
 // step runs f in a separate transaction, while no other node runs a step. After an error the result

@@ -75,6 +75,9 @@ func (o ownerBlob) Save(ctx context.Context, r *cleanup.Record) error {
 	return err
 }
 
+// Delete implements cleanup.RecordStore.
+func (o ownerBlob) Delete(ctx context.Context) error { return o.s.o.Blobs.Delete(ctx, o.s.ownerID()) }
+
 // Name implements cleanup.RecordStore.
 func (o ownerBlob) Name() string {
 	id := o.s.ownerID().String()
@@ -85,14 +88,16 @@ func (o ownerBlob) Name() string {
 // raises it, so a clone never catches up.
 const positionKind = "blob-position"
 
+// historyQuery reads the fields of a cleanup.History. Its parameter is positionKind.
+const historyQuery = `SELECT encode(s.system, 'hex'), s.line, coalesce(convert_from(e.value, 'UTF8')::bigint, 0), (` + identityQuery + `)
+	FROM store s LEFT JOIN entries e ON e.kind = $1 AND e.account = s.system`
+
 // history reads the history of the database in a step of maintenance, which may then use the blob
 // store.
 func (t *tx) history() (h cleanup.History, err error) {
-	const query = `SELECT encode(s.system, 'hex'), s.line, coalesce(convert_from(e.value, 'UTF8')::bigint, 0), (` + identityQuery + `)
-		FROM store s LEFT JOIN entries e ON e.kind = $1 AND e.account = s.system`
 	t.extendIdleTimeout()
 	var line int64
-	err = t.Rows(query, records.Into(&h.Store, &line, &h.Position, &h.Server), positionKind)
+	err = t.Rows(historyQuery, records.Into(&h.Store, &line, &h.Position, &h.Server), positionKind)
 	h.Line = uint64(line)
 	return h, err
 }
@@ -116,6 +121,21 @@ func (t *tx) claimBlobs() (more bool, err error) {
 		ON CONFLICT (kind, account, name) DO UPDATE SET value = excluded.value`,
 		positionKind, t.s.system[:], fmt.Append(nil, h.Position+1))
 	return false, nil
+}
+
+// ResumeCleanup confirms that no other database uses the blobs, and deletes those that are due.
+func (s *Store) ResumeCleanup(ctx context.Context) error {
+	_, err := s.step(ctx, func(t *tx) (bool, error) {
+		h, err := t.history()
+		if err != nil {
+			return false, err
+		}
+		return false, s.cleaner.Confirm(t.ctx, h)
+	})
+	if err != nil {
+		return err
+	}
+	return s.runTasks(ctx, (*tx).doomBlobs, (*tx).clearBlobs, (*tx).claimBlobs)
 }
 
 // Cleaners returns the part of the store that decides about deleting, for this module's own use.

@@ -110,7 +110,7 @@ func TestQuarantineAfterTakeover(t *testing.T) {
 			changeRecord(t, s, func(r *cleanup.Record) { r.Probation = r.Probation.Add(-cleanup.QuarantineTime) })
 			return nil
 		},
-		"confirmed": func(t *testing.T, s *Store) error { return s.o.Blobs.Delete(t.Context(), s.ownerID()) },
+		"confirmed": func(t *testing.T, s *Store) error { return s.ResumeCleanup(t.Context()) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t, Options{BodyGrace: time.Microsecond, NoMaintenance: true})

@@ -146,7 +146,10 @@ func (s *Store) open(ctx context.Context) error {
 	if err := s.addFeedPartitions(ctx); err != nil {
 		return err
 	}
-	return s.shareBlobs(ctx) // fails unless all nodes have the same blob store
+	if err := s.shareBlobs(ctx); err != nil { // fails unless all nodes have the same blob store
+		return err
+	}
+	return s.checkBlobsCurrent(ctx)
 }
 
 // prepareBodies creates the parts that receive, compress and store the bodies of messages.

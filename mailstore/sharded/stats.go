@@ -2,7 +2,6 @@ package sharded
 
 import (
 	"github.com/starling-mail/starling/blob"
-	"github.com/starling-mail/starling/internal/storage/cleanup"
 	"github.com/starling-mail/starling/mailstore"
 )
 
@@ -52,12 +51,4 @@ func (s *Store) Blobs() (sum blob.Stats) {
 		sum.ReadBytes += b.ReadBytes
 	}
 	return sum
-}
-
-// Cleaners returns the parts of the shards that decide about deleting, for this module's own use.
-func (s *Store) Cleaners() (list []*cleanup.Cleaner) {
-	for _, store := range s.reached() {
-		list = append(list, store.Cleaners()...)
-	}
-	return list
 }

@@ -2,10 +2,7 @@ package sqlite
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/starling-mail/starling/blob"
@@ -31,18 +28,37 @@ func (s *Store) BackUp(ctx context.Context, dir string, keep int) (mailstore.Bac
 	if err != nil {
 		return mailstore.Backup{}, failure(opBackup, err)
 	}
-	done, err := s.addBackup(ctx, f, max(keep, 1))
+	done, err := s.backUpTo(ctx, f, max(keep, 1))
 	err = errors.Join(err, f.Close())
 	committed := !done.Time.IsZero()
 	if !committed {
 		return done, failure(opBackup, err)
 	}
+	done.Vanished = f.vanished()
 	err = errors.Join(err, s.backedUp(dir, done))
 	if err != nil {
 		const text = "the new backup is complete, but the old ones could not be tidied up"
 		return done, &mailbox.Error{Kind: mailbox.KindOf(err), Op: opBackup, Text: text, Err: err}
 	}
 	return done, nil
+}
+
+// backUpTo adds a backup to an open folder. If its disk is full, it makes room and tries again.
+func (s *Store) backUpTo(ctx context.Context, f *Backups, keep int) (mailstore.Backup, error) {
+	if err := s.noticeVanished(f); err != nil {
+		return mailstore.Backup{}, err
+	}
+	first := &backupRun{Backups: f, s: s}
+	err := first.run(ctx, keep)
+	if !diskFull(err) || !first.done.Time.IsZero() || first.unverified || len(f.list) == 0 {
+		return first.done, err
+	}
+	if roomErr := f.makeRoom(ctx, max(keep-1, 1), s.codec); roomErr != nil {
+		return first.done, errors.Join(err, roomErr)
+	}
+	second := &backupRun{Backups: f, s: s}
+	err = second.run(ctx, keep)
+	return second.done, err
 }
 
 // A backupRun is one run of BackUp.
@@ -58,40 +74,35 @@ type backupRun struct {
 	unverified bool
 }
 
-// addBackup makes one backup. It commits the changes of the folder's database last. So if addBackup
-// is interrupted, the newest backup is the same as before.
-func (s *Store) addBackup(ctx context.Context, f *Backups, keep int) (mailstore.Backup, error) {
-	b := &backupRun{Backups: f, s: s, spare: make(map[blob.ID]struct{})}
-	var err error
-	if b.blobs, err = f.bodies(); err != nil {
-		return b.done, err
+// run makes one backup. It commits the changes of the folder's database last. So if it is interrupted,
+// the newest backup is the same as before.
+func (b *backupRun) run(ctx context.Context, keep int) (err error) {
+	if b.blobs, err = b.bodies(); err != nil {
+		return err
 	}
-	for info, err := range b.blobs.List(ctx) {
-		if err != nil {
-			return b.done, err
-		}
-		b.spare[info.ID] = struct{}{}
+	if b.spare, err = blobSet(ctx, b.blobs); err != nil {
+		return err
 	}
-	s.keepBlobs.RLock()
-	defer s.keepBlobs.RUnlock()
+	b.s.keepBlobs.RLock()
+	defer b.s.keepBlobs.RUnlock()
 	changes, err := b.copyDatabase(ctx)
 	defer changes.abort() // has no effect after commit
 	if err != nil {
-		return b.done, err
+		return err
 	}
 	if err := b.copyBodies(ctx); err != nil {
-		return b.done, err
+		return err
 	}
-	if err := f.commit(b.new, changes); err != nil {
-		return b.done, err
+	if err := b.commit(b.new, changes); err != nil {
+		return err
 	}
 	b.done.Time = b.new.Time
 	b.done.Size = b.new.Size
 	if b.unverified {
-		keep = len(f.list)
+		keep = len(b.list)
 	}
-	b.done.Kept = min(len(f.list), keep)
-	return b.done, b.prune(ctx, keep)
+	b.done.Kept = min(len(b.list), keep)
+	return b.prune(ctx, keep, b.blobs, b.spare)
 }
 
 // copyDatabase replaces the pages of the folder's database that differ from the store, in a
@@ -190,60 +201,4 @@ func (b *backupRun) copyBodies(ctx context.Context) error {
 		b.done.Lost = describeDamage(c, faults, b.done.Lost)
 		return nil
 	})
-}
-
-// prune deletes the oldest backups, and all bodies that no backup needs. Such bodies can also be
-// left by an interrupted backup.
-func (b *backupRun) prune(ctx context.Context, keep int) error {
-	if err := b.forget(keep); err != nil {
-		return err
-	}
-	stillNeeded := func(id blob.ID, _ [16]byte) error {
-		delete(b.spare, id)
-		return nil
-	}
-	for _, e := range b.earlier() {
-		if err := b.changes(e, stillNeeded, nil); err != nil {
-			return err
-		}
-	}
-	for id := range b.spare {
-		if err := b.blobs.Delete(ctx, id); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// stateName is a file in the data folder with the mailstore.BackupState.
-const stateName = "last-backup.json"
-
-// BackupState implements mailstore.Backuper. If the file cannot be read, there was no backup as far
-// as the store knows.
-func (s *Store) BackupState() (state mailstore.BackupState) {
-	b, err := os.ReadFile(filepath.Join(s.o.Dir, stateName))
-	if err != nil || json.Unmarshal(b, &state) != nil {
-		return mailstore.BackupState{}
-	}
-	return state
-}
-
-// backedUp records a complete backup.
-func (s *Store) backedUp(folder string, done mailstore.Backup) error {
-	state := mailstore.BackupState{Folder: filepath.Clean(folder), Time: done.Time, Damaged: done.Damaged}
-	was := s.BackupState()
-	if was.Damaged && was.Folder == state.Folder {
-		state.Damaged = true // a new backup does not repair the old files
-	}
-	return writeJSON(filepath.Join(s.o.Dir, stateName), state)
-}
-
-// BackupChecked implements mailstore.Backuper.
-func (s *Store) BackupChecked(folder string, damaged bool) error {
-	state := s.BackupState()
-	if state.Folder != filepath.Clean(folder) || state.Damaged == damaged {
-		return nil
-	}
-	state.Damaged = damaged
-	return writeJSON(filepath.Join(s.o.Dir, stateName), state)
 }

@@ -37,9 +37,9 @@ const backupID = 0x5374426b
 // For each earlier backup, a file has the pages that the next backup has replaced. So the database
 // of an earlier backup results from undoing these changes one by one.
 //
-// The folder may also be a whole store that no server uses: a copy of a data folder, such as the
-// first released version has made as a backup. Then it is the only backup in the folder, has no
-// checksums, and BackUp refuses to add another one.
+// The folder may also be a whole store that no server uses: a copy of a data folder, such as a
+// snapshot, or a backup of the first released version. Then it is the only backup in the folder, has
+// no checksums, and BackUp refuses to add another one.
 type Backups struct {
 	dir   string
 	lock  *filelock.File // nil on a disk that cannot be written
@@ -88,8 +88,8 @@ func (f *Backups) openForReading() error {
 	if _, err := os.Stat(f.databasePath()); errors.Is(err, os.ErrNotExist) {
 		return refuse(mailbox.NonExistent, opOpenBackups, f.dir+" has no backup")
 	}
-	// A disk that cannot be written needs no lock.
-	if err := f.lockFolder(); err != nil && !errors.Is(err, syscall.EROFS) {
+	// A disk that cannot be written needs no lock. On a full one, nobody else can have created it.
+	if err := f.lockFolder(); err != nil && !errors.Is(err, syscall.EROFS) && !diskFull(err) {
 		return err
 	}
 	application, err := f.openFile()
@@ -220,10 +220,15 @@ func exists(path string) bool {
 // listWhole lists the one backup of a folder that is a whole store.
 func (f *Backups) listWhole() error {
 	info, err := f.file.Stat()
-	if err == nil {
-		f.list = []backupEntry{{Time: info.ModTime().UTC().Truncate(time.Second), Size: info.Size()}}
+	if err != nil {
+		return err
 	}
-	return err
+	changed := info.ModTime()
+	if log, err := os.Stat(f.databasePath() + "-wal"); err == nil && log.ModTime().After(changed) {
+		changed = log.ModTime()
+	}
+	f.list = []backupEntry{{Time: changed.UTC().Truncate(time.Second), Size: info.Size()}}
+	return nil
 }
 
 // readIndex reads the entries up to the newest backup, which has the given number. A later entry is
@@ -337,24 +342,6 @@ func (f *Backups) commit(e backupEntry, changes *changesFile) error {
 	}
 	f.list = list
 	return atomicfile.SyncFolder(f.dir)
-}
-
-// forget deletes the oldest backups until the given number is left.
-func (f *Backups) forget(keep int) error {
-	if len(f.list) <= keep {
-		return nil
-	}
-	old := f.list[:len(f.list)-keep]
-	f.list = f.list[len(f.list)-keep:]
-	if err := f.writeIndex(f.list); err != nil {
-		return err
-	}
-	for _, e := range old {
-		if err := os.Remove(f.changesPath(e.Number)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
 }
 
 func (f *Backups) writeIndex(list []backupEntry) error {

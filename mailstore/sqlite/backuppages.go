@@ -31,7 +31,8 @@ const lockOffset = 1 << 30
 // all of them together, and each commit of the store has to wait for that.
 const syncEvery = 1 << 20
 
-// A pageCopier makes a database equal to a snapshot of the store, page by page.
+// A pageCopier makes a database equal to a snapshot of the store, page by page. It leaves out the
+// remains of deleted rows.
 type pageCopier struct {
 	from, to *sqlite3.Conn
 	old      *os.File // the file of to
@@ -62,9 +63,15 @@ func (p *pageCopier) run() error {
 		_, err := p.oldHash.Write(was)
 		return err
 	}
-	var first []byte
-	err := rows(p.from, `SELECT pgno, data FROM sqlite_dbpage`, func(r *sqlite3.Stmt) error {
-		n, page := r.Int(0), r.Bytes(1)
+	use, err := mapPages(p.from, allPages)
+	if err != nil {
+		return err
+	}
+	var first, scrubbed []byte
+	err = rows(p.from, `SELECT pgno, data FROM sqlite_dbpage`, func(r *sqlite3.Stmt) error {
+		scrubbed = append(scrubbed[:0], r.Bytes(1)...)
+		n, page := r.Int(0), scrubbed
+		use.scrub(n, page)
 		if n == 1 {
 			first = markBackup(page, p.number)
 			page = first

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,6 +19,7 @@ import (
 	"github.com/starling-mail/starling/blob"
 	blobfs "github.com/starling-mail/starling/blob/fs"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
+	"github.com/starling-mail/starling/internal/storage/cleanup"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/incoming"
@@ -35,7 +35,8 @@ const opRestore = "restore backup"
 // data folder, it continues with numbers far ahead, see jump.
 //
 // If large messages are missing or damaged in the backup, Restore restores everything else, and the
-// error is a *mailstore.Damage.
+// error is a *mailstore.Damage. So it does for a copy of a data folder without its last commits; then
+// the error wraps cleanup.ErrLostLog.
 func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.Time, error) {
 	e, err := f.at(at)
 	if err != nil {
@@ -49,18 +50,30 @@ func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.T
 		return time.Time{}, failure(opRestore, err)
 	}
 	var damage *mailstore.Damage
-	err = atomicfile.Fill(filepath.Join(dir, databaseName), func(file *os.File) error {
-		err := f.writeDatabase(ctx, e, file)
+	lost := false
+	err = atomicfile.Fill(filepath.Join(dir, databaseName), func(file *os.File) (err error) {
+		if f.db == nil {
+			lost, err = copyStore(ctx, file, f.file, e.Size)
+		} else {
+			err = f.writeDatabase(ctx, e, file)
+		}
 		if err != nil {
 			return err
 		}
 		damage, err = f.restoreBodies(ctx, file.Name(), files)
 		return err
 	})
-	if err == nil && damage != nil {
+	switch {
+	case err != nil:
+		return e.Time, failure(opRestore, err)
+	case lost && damage != nil:
+		return e.Time, errors.Join(cleanup.ErrLostLog, damage)
+	case lost:
+		return e.Time, cleanup.ErrLostLog
+	case damage != nil:
 		return e.Time, damage
 	}
-	return e.Time, failure(opRestore, err)
+	return e.Time, nil
 }
 
 // at returns the last backup that was made at the given time or before it.
@@ -77,9 +90,6 @@ func (f *Backups) at(t time.Time) (backupEntry, error) {
 
 // writeDatabase writes the database of a backup: the newest one, with all later changes undone.
 func (f *Backups) writeDatabase(ctx context.Context, e backupEntry, file *os.File) error {
-	if f.db == nil {
-		return copyStore(ctx, file, f.file, e.Size)
-	}
 	newest := io.NewSectionReader(f.file, 0, f.newest().Size)
 	if _, err := io.Copy(file, &contextReader{ctx, newest}); err != nil {
 		return err
@@ -152,88 +162,6 @@ func (f *Backups) restoreBodies(ctx context.Context, database string, files blob
 		return nil, listErr
 	}
 	return describeDamage(c, faults, nil), nil
-}
-
-// A BackupStore is a backup that was opened to read from it. Changes are lost when it is closed.
-type BackupStore struct {
-	*Store
-	backups *Backups
-	temp    string
-}
-
-// OpenBackupStore opens a backup, chosen as by Restore. The backup itself stays as it is: its
-// database is copied, usually within the folder, and the copy is deleted by Close.
-func OpenBackupStore(ctx context.Context, folder string, at time.Time) (_ *BackupStore, err error) {
-	s := &BackupStore{}
-	if s.backups, err = OpenBackups(folder); err != nil {
-		return nil, err
-	}
-	if err := s.open(ctx, at); err != nil {
-		return nil, failure(opRestore, errors.Join(err, s.Close()))
-	}
-	return s, nil
-}
-
-func (s *BackupStore) open(ctx context.Context, at time.Time) error {
-	f := s.backups
-	e, err := f.at(at)
-	if err != nil {
-		return err
-	}
-	// The folder is locked, so an existing copy is left by a process that was killed.
-	s.temp = filepath.Join(f.dir, "reading")
-	err = os.RemoveAll(s.temp)
-	if err == nil {
-		err = os.Mkdir(s.temp, 0o700)
-	}
-	if err != nil { // on a disk that cannot be written
-		if s.temp, err = os.MkdirTemp("", "imapd-backup-"); err != nil {
-			return err
-		}
-	}
-	path := filepath.Join(s.temp, databaseName)
-	// The copy will not become the store of a server, so it needs no jump, which fails on damaged pages.
-	err = atomicfile.Fill(path, func(file *os.File) error {
-		if f.db == nil {
-			return copyDatabaseFile(ctx, file, f.file, e.Size)
-		}
-		return f.writeDatabase(ctx, e, file)
-	})
-	if err != nil {
-		return err
-	}
-	c, err := sqlite3.Open(path, vfsUnlocked)
-	if err != nil {
-		return err
-	}
-	err = c.Exec(fmt.Sprintf(`PRAGMA application_id = %d`, applicationID))
-	if err := errors.Join(err, c.Close()); err != nil {
-		return err
-	}
-	files, err := f.readOnly()
-	if err != nil {
-		return err
-	}
-	const forever = math.MaxInt64 // deleted mail and removed users of any age can be restored
-	s.Store, err = Open(ctx, Options{
-		Dir: s.temp, Files: files, Reserve: -1, NoMaintenance: true, RemovedRetention: forever, DeletedRetention: forever,
-	})
-	return err
-}
-
-// Close implements mailstore.Store.
-func (s *BackupStore) Close() error { return errors.Join(s.closeCopy(), s.backups.Close()) }
-
-// closeCopy closes and deletes the copied database.
-func (s *BackupStore) closeCopy() error {
-	var errs []error
-	if s.Store != nil {
-		errs = append(errs, s.Store.Close())
-	}
-	if s.temp != "" {
-		errs = append(errs, os.RemoveAll(s.temp))
-	}
-	return errors.Join(errs...)
 }
 
 // readBodies opens the bodies of the folder for reading.

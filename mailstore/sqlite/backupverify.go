@@ -35,22 +35,15 @@ func (f *Backups) Verify(ctx context.Context, report func(fault string)) error {
 	if f.db == nil {
 		return f.verifyWhole(ctx, report)
 	}
-	sum, err := hashDatabase(ctx, f.file, f.newest().Size)
-	if err != nil {
-		return failure("verify backups", err)
+	if vanished := f.vanished(); vanished != "" {
+		report(vanished)
 	}
-	if sum != f.newest().Hash {
-		// Its tables may not be readable, and all earlier backups need it too.
-		report(filepath.Join(f.dir, databaseName) + " is damaged: no backup in this directory can be restored")
-		return nil
-	}
-	// The checksums only show that the backup equals the store, which may have been damaged.
-	fault, err := structuralDamage(f.db)
+	fault, err := f.databaseFault(ctx)
 	if err != nil {
 		return failure("verify backups", err)
 	}
 	if fault != "" {
-		report(filepath.Join(f.dir, databaseName) + " was made from a damaged store; restore an earlier backup with --at: " + fault)
+		report(fault)
 		return nil
 	}
 	for _, e := range slices.Backward(f.earlier()) {
@@ -64,12 +57,32 @@ func (f *Backups) Verify(ctx context.Context, report func(fault string)) error {
 	return failure("verify backups", f.verifyBodies(ctx, report))
 }
 
+// databaseFault returns the fault of the database of the newest backup, or "".
+func (f *Backups) databaseFault(ctx context.Context) (string, error) {
+	sum, err := hashDatabase(ctx, f.file, f.newest().Size)
+	if err != nil {
+		return "", err
+	}
+	if sum != f.newest().Hash { // its tables may not be readable, and all earlier backups need it too
+		return f.databasePath() + " is damaged: no backup in this directory can be restored", nil
+	}
+	// The checksums only show that the backup equals the store, which may have been damaged.
+	fault, err := structuralDamage(f.db)
+	if fault != "" {
+		fault = f.databasePath() + " was made from a damaged store; restore an earlier backup with --at: " + fault
+	}
+	return fault, err
+}
+
 // verifyWhole checks the backup in a folder that is a whole store. There are no checksums, so a copy
 // of the database is opened and each message compared with its own hash.
 func (f *Backups) verifyWhole(ctx context.Context, report func(fault string)) error {
 	s := &BackupStore{backups: f}
 	err := s.open(ctx, time.Time{})
 	if err == nil {
+		for _, omission := range s.omissions {
+			report(omission)
+		}
 		err = s.Check(ctx, mailstore.CheckOptions{}, func(found mailstore.Finding) {
 			if found.Lost {
 				report(found.What)

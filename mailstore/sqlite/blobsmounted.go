@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/mailbox"
@@ -60,4 +61,69 @@ func (s *Store) checkBlobsMounted(ctx context.Context) error {
 func hasBlobFolders(folder string) bool {
 	entries, _ := os.ReadDir(folder) // opening the blobs has reported any error
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return len(e.Name()) == 2 })
+}
+
+// checkBlobsCurrent notices an older copy of the folder, such as one below the mount point of the disk
+// to which the blobs were moved. It lacks messages that have arrived since it was last used. A blob
+// that was lost from the right folder is older than that, and does not stop new mail.
+func (s *Store) checkBlobsCurrent(ctx context.Context) error {
+	r, loadErr := s.ownerFile().Load(ctx)
+	if s.o.Files != nil || loadErr != nil { // claimBlobs reports the error
+		return nil
+	}
+	outdated, err := readOne(ctx, s, "open blobs", func(c *sqlite3.Conn) (bool, error) {
+		if r == nil {
+			return s.lacksBlobSince(ctx, c, lastChange(filepath.Join(s.o.Dir, blobsName)).Add(time.Second))
+		}
+		h, err := historyOf(c)
+		if err != nil || r.History == h || r.Store != h.Store { // after a clean stop, the record is current
+			return false, err
+		}
+		return s.lacksBlobSince(ctx, c, r.Renewed)
+	})
+	if outdated {
+		s.cleaner.NoteOutdated(r)
+	}
+	if isCorrupt(err) { // the other mail may still be readable
+		return nil
+	}
+	return err
+}
+
+// lacksBlobSince reports whether the newest blob of a mailbox is missing, and belongs to a message that
+// has arrived since the given time.
+func (s *Store) lacksBlobSince(ctx context.Context, c *sqlite3.Conn, since time.Time) (bool, error) {
+	const newest = `SELECT blob, max(body) FROM bodies WHERE blob IS NOT NULL GROUP BY body >> 32` // see bodyNumber
+	missing := make(map[int64]bool)
+	err := rows(c, newest, func(r *sqlite3.Stmt) error {
+		b, err := s.blobs.Open(ctx, firstID[blob.ID](r))
+		if err == nil {
+			return b.Close()
+		}
+		if mailbox.KindOf(err) == mailbox.NonExistent {
+			missing[r.Int(1)] = true
+		}
+		return ctx.Err()
+	})
+	if err != nil || len(missing) == 0 {
+		return false, err
+	}
+	lacks := false
+	err = rows(c, `SELECT body FROM messages WHERE saved >= ?`, func(r *sqlite3.Stmt) error {
+		lacks = lacks || missing[r.Int(0)]
+		return nil
+	}, since.Unix())
+	return lacks, err
+}
+
+// lastChange returns the time at which a blob was last added to a folder, or deleted from it.
+func lastChange(folder string) (last time.Time) {
+	entries, _ := os.ReadDir(folder) // opening the blobs has reported any error
+	for _, e := range entries {
+		info, err := e.Info()
+		if err == nil && len(e.Name()) == 2 && info.ModTime().After(last) {
+			last = info.ModTime()
+		}
+	}
+	return last
 }

@@ -13,10 +13,10 @@ import (
 )
 
 // SQL that reads bodies: columns with the encoding and the data, and the joins that these columns
-// need after the table contents c.
+// need after the table contents c. A packed body is read without the table bodies, which may be damaged.
 const (
 	bodyColumns = `coalesce(p.encoding, b.encoding), coalesce(p.data, b.data)`
-	bodyJoins   = ` LEFT JOIN packed p ON p.number = c.packed LEFT JOIN bodies b ON b.body = c.body`
+	bodyJoins   = ` LEFT JOIN packed p ON p.number = c.packed LEFT JOIN bodies b ON b.body = iif(c.packed IS NULL, c.body, NULL)`
 )
 
 // Queries for the body of a message in a mailbox, and of a kept message. Both take an ID and a UID.

@@ -52,9 +52,8 @@ func newCheckpointer(s *Store) (*checkpointer, error) {
 		p.step = min(p.step, s.reserve.size/3)
 	}
 	p.next = p.step
-	// SQLite ignores zeros at the end of its log. The log grows a little while a checkpoint runs.
 	if !s.reserve.exhausted() {
-		if err := extend(s.path+"-wal", p.step+p.step/4); err != nil {
+		if err := extend(s.path+"-wal", p.preallocated()); err != nil {
 			return p, err
 		}
 	}
@@ -62,6 +61,10 @@ func newCheckpointer(s *Store) (*checkpointer, error) {
 	p.c, err = s.connect(100)
 	return p, err
 }
+
+// preallocated returns the size to which the log is filled with zeros, which SQLite ignores. The log
+// grows a little while a checkpoint runs.
+func (p *checkpointer) preallocated() int64 { return p.step + p.step/4 }
 
 func (p *checkpointer) close() error {
 	p.mu.Lock()

@@ -21,6 +21,9 @@ func (w *writer) begin() error {
 		return unavailable("write", err)
 	}
 	w.s.wal.report(w.s.wal.reuse(w.c))
+	if err := w.chooseErasure(); err != nil {
+		return w.abandon(err)
+	}
 	w.start = w.seq
 	w.changes = w.c.TotalChanges()
 	if err := w.c.Exec("BEGIN IMMEDIATE"); err != nil {

@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"errors"
+	"syscall"
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
@@ -36,6 +37,11 @@ func failure(op string, err error) error {
 func noSpace(err error) bool {
 	db, ok := errors.AsType[*sqlite3.Error](err)
 	return ok && db.NoSpace()
+}
+
+// diskFull is like noSpace, also for other files than a database.
+func diskFull(err error) bool {
+	return noSpace(err) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
 func unavailable(op string, err error) error {

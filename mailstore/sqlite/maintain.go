@@ -62,7 +62,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 	if err := s.clearKept(ctx); err != nil {
 		return err
 	}
-	tasks := []func(*tx) (more bool, err error){
+	err := s.runTasks(ctx,
 		(*tx).clearHidden,
 		func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t, s.cleaner.Now(t.now)) },
 		(*tx).clearBox,
@@ -70,7 +70,18 @@ func (s *Store) Maintain(ctx context.Context) error {
 		(*tx).clearIndex,
 		(*tx).trimFeed,
 		(*tx).addMissingBundles,
+	)
+	if err != nil {
+		return err
 	}
+	if err := s.trimExpunged(ctx); err != nil {
+		return err
+	}
+	return s.clearBlobs(ctx)
+}
+
+// runTasks repeats the steps of each task until it has no more work.
+func (s *Store) runTasks(ctx context.Context, tasks ...func(*tx) (more bool, err error)) error {
 	for _, task := range tasks {
 		for more := true; more; {
 			s.wal.pace(maintenanceStep)
@@ -81,10 +92,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 			}
 		}
 	}
-	if err := s.trimExpunged(ctx); err != nil {
-		return err
-	}
-	return s.clearBlobs(ctx)
+	return nil
 }
 
 func (s *Store) checkClock(ctx context.Context) error { return s.cleaner.CheckClock(ctx, s, s.system) }

@@ -41,6 +41,9 @@ func (f ownerFile) Save(_ context.Context, r *cleanup.Record) error {
 	return writeJSON(string(f), r) // a missing folder must stay missing: its disk may not be mounted
 }
 
+// Delete implements cleanup.RecordStore.
+func (f ownerFile) Delete(context.Context) error { return os.RemoveAll(string(f)) }
+
 // Name implements cleanup.RecordStore.
 func (f ownerFile) Name() string { return string(f) }
 
@@ -108,6 +111,19 @@ func (s *Store) jump(ctx context.Context) error {
 		return err
 	}
 	return s.identify(ctx)
+}
+
+// ResumeCleanup confirms that the database and the blobs belong together, and deletes the blobs that
+// are due.
+func (s *Store) ResumeCleanup(ctx context.Context) error {
+	const op = "resume cleanup"
+	if err := s.checkFiles(); err != nil {
+		return unavailable(op, err)
+	}
+	if err := s.withHistory(ctx, func(h cleanup.History) error { return s.cleaner.Confirm(ctx, h) }); err != nil {
+		return failure(op, err)
+	}
+	return s.clearBlobs(ctx)
 }
 
 // Cleaners returns the part of the store that decides about deleting, for this module's own use.

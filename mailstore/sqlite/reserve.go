@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/internal/storage/cleanup"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -151,19 +152,24 @@ func (t *tx) canGrow(bytes int64) bool {
 }
 
 // guardedBlobs accepts no blobs on a full disk, so that they do not use up the space of the reserve.
+// Nor does it put them into an outdated copy of their folder.
 type guardedBlobs struct {
 	blob.Store
-	reserve *reserve
+	folder *folder
 }
 
 // Put implements blob.Store.
 func (f *guardedBlobs) Put(ctx context.Context, id blob.ID, r io.Reader) (int64, error) {
-	if f.reserve.exhausted() {
+	if f.folder.cleaner.Outdated() {
+		return 0, unavailable("store blob", cleanup.ErrWrongDatabase)
+	}
+	reserve := f.folder.reserve
+	if reserve.exhausted() {
 		return 0, mailbox.NoSpace("store blob", nil)
 	}
 	n, err := f.Store.Put(ctx, id, r)
-	if errors.Is(err, syscall.ENOSPC) && f.reserve.short() { // not only this blob was too large: the disk is nearly full
-		f.reserve.spend()
+	if errors.Is(err, syscall.ENOSPC) && reserve.short() { // not only this blob was too large: the disk is nearly full
+		reserve.spend()
 	}
 	return n, err
 }

@@ -146,7 +146,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 		return err
 	}
 	s.reserve = newReserve(s.o.Dir, s.o.Reserve, s.o.Log)
-	s.blobs = blob.NewMeter(&guardedBlobs{bodies, s.reserve})
+	s.blobs = blob.NewMeter(&guardedBlobs{bodies, s.folder})
 	if s.o.Files != nil { // the owner's record is always a real file
 		if err := os.MkdirAll(filepath.Join(s.o.Dir, blobsName), 0o700); err != nil {
 			return err
@@ -196,6 +196,9 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if damage := s.writer.damage.Load(); damage != nil {
 		s.o.Log.Error().Err(*damage).Msg("the mail database is damaged, and can only be read")
 		return nil
+	}
+	if err := s.checkBlobsCurrent(ctx); err != nil {
+		return err
 	}
 	if err := s.noticeLostLog(ctx, mark); err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
 // earlierStoreName is the folder with the store as it was before the last upgrade. If the
@@ -128,7 +126,8 @@ func (s *Store) keepEarlier(ctx context.Context) (size int64, err error) {
 		return 0, err
 	}
 	err = atomicfile.Fill(filepath.Join(partial, databaseName), func(to *os.File) error {
-		return copyStore(ctx, to, from, size)
+		_, err := copyStore(ctx, to, from, size) // the store itself reports a loss
+		return err
 	})
 	if err != nil {
 		return 0, err
@@ -205,40 +204,4 @@ func linkFiles(ctx context.Context, from, to string) error {
 		}
 	}
 	return atomicfile.SyncFolder(to)
-}
-
-// copyDatabaseFile copies the database of a store that no process has open.
-func copyDatabaseFile(ctx context.Context, to *os.File, from *os.File, size int64) error {
-	// A process that was killed leaves the latest changes in the log.
-	if log, err := os.Stat(from.Name() + "-wal"); err == nil && log.Size() > 0 {
-		return refuse(mailbox.Cannot, "copy store",
-			from.Name()+" has a write-ahead log: start and stop the server that uses this directory, and try again")
-	}
-	if _, err := io.Copy(to, &contextReader{ctx, io.NewSectionReader(from, 0, size)}); err != nil {
-		return err
-	}
-	// The copy needs no log until a Store opens it.
-	_, err := to.WriteAt([]byte{1, 1}, journalField)
-	return err
-}
-
-// copyStore is like copyDatabaseFile. The version that has written the original can open the copy.
-// The copy continues with numbers far ahead, see jump.
-func copyStore(ctx context.Context, to *os.File, from *os.File, size int64) (err error) {
-	if err := copyDatabaseFile(ctx, to, from, size); err != nil {
-		return err
-	}
-	c, err := sqlite3.Open(to.Name(), vfsUnlocked)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, c.Close()) }()
-	defer context.AfterFunc(ctx, c.Interrupt)()
-	if err := c.Exec(`BEGIN IMMEDIATE`); err != nil {
-		return err
-	}
-	if err := jump(c); err != nil { // closing c ends the transaction
-		return err
-	}
-	return c.Exec(`COMMIT`)
 }

@@ -45,6 +45,7 @@ type request struct {
 type writer struct {
 	s      *Store
 	queue  chan *request
+	idle   chan func()   // the goroutine calls these functions between transactions
 	stop   chan struct{} // closed by close
 	exited chan struct{} // closed when the goroutine has ended
 	broken atomic.Pointer[error]
@@ -61,6 +62,7 @@ type writer struct {
 	feedSize int64
 	tried    time.Time     // last attempt to reopen the database
 	answered chan struct{} // closed when all groups are published and answered
+	zeroing  bool          // the connection overwrites the pages that it frees, see chooseErasure
 	marker   *marker       // nil until the store is open
 }
 
@@ -70,6 +72,7 @@ func newWriter(s *Store) (*writer, error) {
 	w := &writer{
 		s:        s,
 		queue:    make(chan *request, queueLen),
+		idle:     make(chan func()),
 		stop:     make(chan struct{}),
 		exited:   make(chan struct{}),
 		answered: make(chan struct{}),
@@ -89,6 +92,7 @@ func (w *writer) open() error {
 		return err
 	}
 	w.c = c
+	w.zeroing = false
 	err = w.position()
 	if isCorrupt(err) { // the mail may still be readable
 		damage := fmt.Errorf("the database is damaged (docs/guides/damaged-store.md): %w", err)
@@ -237,6 +241,8 @@ func (w *writer) loop() {
 		select {
 		case r := <-w.queue:
 			w.group(r)
+		case f := <-w.idle:
+			f()
 		case <-w.stop:
 			for { // accepted requests still run
 				select {

@@ -9,7 +9,6 @@ package cleanup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,7 +23,10 @@ import (
 var ErrDamaged = errors.New("the record of the blobs' owner is damaged")
 
 // ErrWrongDatabase is the reason to defer mail while Cleaner.WrongDatabase is true.
-var ErrWrongDatabase = errors.New(`the database does not own the large messages: see "imapd status"`)
+var ErrWrongDatabase = errors.New(`the database and the large messages do not belong together: see "imapd status"`)
+
+// ErrLostLog means that a copy of an embedded store lacks commits.
+var ErrLostLog = errors.New("the copy lacks the last changes of the store, because its mail.db-wal is missing, damaged or incomplete")
 
 // ErrMisplaced is the reason to defer large messages after Cleaner.NoteMisplaced.
 var ErrMisplaced = errors.New("the directory or bucket of the large messages was replaced, or is not mounted")
@@ -35,15 +37,10 @@ type RecordStore interface {
 	Load(ctx context.Context) (*Record, error)
 	// Save replaces the record atomically and durably.
 	Save(ctx context.Context, r *Record) error
+	// Delete deletes the record. It needs no free space.
+	Delete(ctx context.Context) error
 	// Name returns the name under which an operator finds the record.
 	Name() string
-}
-
-// A Problem is a reason why a store deletes less than it should.
-type Problem struct {
-	Subject      string // "blobs" or "clock"
-	Text, Remedy string
-	Passing      bool // it is normal after a restart, failover or restore, and ends by itself
 }
 
 // A Cleaner deletes the blobs of one store. Callers must not run methods with a History at the same
@@ -57,11 +54,13 @@ type Cleaner struct {
 
 	mu        sync.Mutex
 	clock     Clock
-	ownership Problem   // zero while the store is the owner
-	owner     History   // when the store last was the owner
-	stopped   string    // Record.Stopped
-	probation time.Time // Record.Probation
-	awaited   time.Time // Record.Renewed when this store became a Candidate
+	ownership Problem    // zero while the store is the owner
+	owner     History    // when the store last was the owner
+	stopped   string     // Record.Stopped
+	awaited   time.Time  // Record.Renewed when this store found that it is not the owner
+	outdated  *time.Time // Record.Renewed of blobs that lack the newest ones, see NoteOutdated
+	until     time.Time  // the store is waiting for a takeover or its probation, and deletes blobs then
+	withheld  bool       // blobs are waiting for their deletion
 }
 
 // New returns a Cleaner.
@@ -74,7 +73,7 @@ func New(blobs blob.Store, records RecordStore, log zerolog.Logger) *Cleaner {
 func (c *Cleaner) Claim(ctx context.Context, h History) (*Record, error) {
 	r, err := c.records.Load(ctx)
 	if errors.Is(err, ErrDamaged) {
-		c.setOwnership(Problem{Text: "The record of their owner is damaged.", Remedy: c.adoptRemedy()})
+		c.setOwnership(Problem{Text: "The record of their owner is damaged.", Remedy: adoptRemedy})
 		return nil, nil
 	}
 	if err != nil {
@@ -86,30 +85,68 @@ func (c *Cleaner) Claim(ctx context.Context, h History) (*Record, error) {
 	} else {
 		role = r.RoleOf(h, c.Now(time.Now()))
 	}
-	c.wrong.Store(h.Server == "" && role != Owner)
-	if role != Owner && role != Successor {
-		c.setOwnership(c.explain(role, r, h))
+	if c.stillOutdated(r) {
 		return nil, nil
 	}
-	if role == Successor && !c.hasFollowed(r.History, h) {
+	c.wrong.Store(h.Server == "" && role != Owner)
+	if role != Owner && role != Successor {
+		c.noteNotOwner(role, r, h)
+		return nil, nil
+	}
+	doubtful := role == Successor && !c.hasFollowed(r.History, h)
+	if doubtful {
 		r.Probation = time.Now().UTC().Add(QuarantineTime)
-		c.log.Warn().Time("until", r.Probation).
-			Msg("the database takes over the large messages: the deleted ones stay in quarantine")
 	}
 	if r.History != h {
 		r.History = h
 		r.Renewed = time.Now().UTC()
 		err = c.records.Save(ctx, r)
 	}
-	if err != nil && role == Successor {
-		return nil, err
-	}
-	if err != nil { // on a full disk, the owner must still be able to make room
+	if err != nil { // on a full disk, the store must still be able to make room
 		c.log.Warn().Err(err).Str("record", c.records.Name()).Msg("cannot renew the record of the blobs' owner")
+	} else if doubtful {
+		c.log.Warn().Time("until", r.Probation).
+			Msg("the database takes over the large messages: the deleted ones stay in quarantine")
 	}
 	c.setOwnership(Problem{})
-	c.setRecord(r)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil {
+		c.owner = h
+	}
+	c.stopped = r.Stopped
+	c.until = r.Probation
 	return r, nil
+}
+
+// Confirm makes the database the owner without a probation, because an operator has said that no
+// other one uses the blobs. It needs no free space. It refuses if another one is seen to use them.
+func (c *Cleaner) Confirm(ctx context.Context, h History) error {
+	r, err := c.records.Load(ctx)
+	if err != nil && !errors.Is(err, ErrDamaged) {
+		return err
+	}
+	if r != nil && c.hasRival(r, h) {
+		const text = "another copy of the database is running, and owns the large messages: " +
+			"give this one its own directory or bucket, or stop the other and wait for 15 minutes"
+		return &mailbox.Error{Kind: mailbox.InUse, Op: "resume cleanup", Text: text}
+	}
+	confirmed := &Record{History: h, Renewed: time.Now().UTC()}
+	if r != nil && r.Store == h.Store { // the next survey checks them
+		confirmed.Quarantine = r.Quarantine
+		confirmed.Stopped = r.Stopped
+	}
+	if saveErr := c.records.Save(ctx, confirmed); saveErr != nil {
+		if err := c.records.Delete(ctx); err != nil { // blobs without a record belong to the next claim
+			return errors.Join(saveErr, err)
+		}
+	}
+	c.log.Warn().Msg("an operator has confirmed that the database owns the large messages")
+	c.mu.Lock()
+	c.outdated = nil
+	c.mu.Unlock()
+	_, err = c.Claim(ctx, h)
+	return err
 }
 
 // hasFollowed reports whether this process has itself used the previous owner. Then the database has
@@ -120,9 +157,54 @@ func (c *Cleaner) hasFollowed(previous, h History) bool {
 	return c.owner.Server == previous.Server && c.owner.Line == previous.Line && h.Line == previous.Line
 }
 
+// hasRival reports whether another database has renewed the record recently, and while this one was
+// waiting for it.
+func (c *Cleaner) hasRival(r *Record, h History) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	own := r.Line == h.Line && (r.Server == h.Server || r.Server == "") // earlier versions name no server
+	renewed := !c.awaited.IsZero() && !r.Renewed.Equal(c.awaited)
+	return !own && renewed && time.Since(r.Renewed) < 3*RenewEvery
+}
+
 // WrongDatabase reports whether the last Claim has found that an embedded store has another database
 // than the owner of its blobs. A copy in PostgreSQL may be a staging system with mail of its own.
 func (c *Cleaner) WrongDatabase() bool { return c.wrong.Load() }
+
+// NoteOutdated records that the blobs are an older copy, which lacks the newest ones. r is their
+// record, or nil. The store leaves this record as it is, so that the next start finds the same. The
+// problem ends when the record changes, or by Confirm.
+func (c *Cleaner) NoteOutdated(r *Record) {
+	renewed := time.Time{}
+	if r != nil {
+		renewed = r.Renewed
+	}
+	c.setOwnership(Problem{
+		Text: "Their directory is an older copy, and lacks the newest ones. New large messages are deferred.",
+		Remedy: "Mount their disk or put the current directory back, and restart the node. " +
+			"If the missing messages are lost for good, run " + resumeCommand + ".",
+	})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.outdated = &renewed
+}
+
+// Outdated reports whether the problem of NoteOutdated lasts. A blob that is stored meanwhile would be
+// missing when the right directory is back.
+func (c *Cleaner) Outdated() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.outdated != nil
+}
+
+func (c *Cleaner) stillOutdated(r *Record) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.outdated != nil && !c.outdated.Equal(r.Renewed) {
+		c.outdated = nil
+	}
+	return c.outdated != nil
+}
 
 // NoteMisplaced records that the blobs are not in their place. The next successful Claim ends this
 // problem.
@@ -138,11 +220,13 @@ func (c *Cleaner) NoteMisplaced() {
 // quarantine after a takeover.
 func (c *Cleaner) Delete(ctx context.Context, h History, ids []blob.ID, ended time.Time) (deleted bool, err error) {
 	r, err := c.Claim(ctx, h)
-	if r == nil {
+	if err != nil {
 		return false, err
 	}
 	now := c.Now(time.Now())
-	if now.Before(r.Probation) && now.Sub(ended) < QuarantineTime {
+	withheld := r == nil || now.Before(r.Probation) && now.Sub(ended) < QuarantineTime
+	c.setWithheld(withheld)
+	if withheld {
 		return false, nil
 	}
 	for _, id := range ids {
@@ -152,95 +236,4 @@ func (c *Cleaner) Delete(ctx context.Context, h History, ids []blob.ID, ended ti
 		}
 	}
 	return true, nil
-}
-
-// explain returns the problem of a database that is not the owner.
-func (c *Cleaner) explain(role Role, r *Record, h History) Problem {
-	switch role {
-	case OtherStore:
-		return Problem{Text: "They belong to another mail store, " + r.Store + ".", Remedy: c.adoptRemedy()}
-	case OlderCopy, OtherCopy:
-		const text = "The database is an older copy or a clone of the one that owns them."
-		return Problem{Text: text, Remedy: c.adoptRemedy()}
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.awaited.IsZero() {
-		c.awaited = r.Renewed
-	}
-	renewedMeanwhile := !r.Renewed.Equal(c.awaited)
-	upgrading := r.Server == "" && r.Line == h.Line // earlier versions in this cluster still renew it
-	if renewedMeanwhile && !upgrading {
-		return Problem{Text: "Another copy of the database is running, and owns them.", Remedy: c.adoptRemedy()}
-	}
-	const text = "The database has been restarted, upgraded, restored or cloned. " +
-		"It takes them over at %s, unless their previous owner is still running."
-	return Problem{Text: fmt.Sprintf(text, r.expiry(h).Format(time.RFC3339)), Passing: true}
-}
-
-func (c *Cleaner) adoptRemedy() string {
-	return "Put the right database back, or give this one its own directory or bucket. " +
-		"If it is the right one and no other uses these messages, delete " + c.records.Name() + "."
-}
-
-// setOwnership records and logs why the store is not the owner.
-func (c *Cleaner) setOwnership(p Problem) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if p == c.ownership {
-		return
-	}
-	c.ownership = p
-	switch {
-	case p.Text == "":
-		c.awaited = time.Time{}
-		c.log.Info().Msg("the database owns its large messages now")
-	case p.Passing:
-		c.log.Info().Str("reason", p.Text).Msg("deleting large messages is postponed")
-	default:
-		c.log.Warn().Str("reason", p.Text).Msg("large messages are not deleted, because the database does not own them")
-	}
-}
-
-// setRecord remembers the record of blobs that the store owns.
-func (c *Cleaner) setRecord(r *Record) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.owner = r.History
-	c.stopped = r.Stopped
-	c.probation = r.Probation
-}
-
-// Problems returns the current problems. It does no I/O.
-func (c *Cleaner) Problems() (list []Problem) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ownership.Text != "" {
-		p := c.ownership
-		p.Subject = "blobs"
-		p.Text = "Large messages are not deleted. " + p.Text
-		if c.WrongDatabase() {
-			p.Text += " New mail is deferred."
-		}
-		list = append(list, p)
-	} else if c.stopped != "" {
-		list = append(list, Problem{
-			Subject: "blobs",
-			Text:    "Blobs without a message are not deleted. " + c.stopped,
-			Remedy: "Check that this is the right and current database, and that no other store uses the directory or bucket. " +
-				`Then "imapd check-store --repair" puts the blobs in quarantine.`,
-		})
-	} else if time.Now().Before(c.probation) {
-		list = append(list, Problem{
-			Subject: "blobs",
-			Text: "The database has taken over the large messages. Until " + c.probation.Format(time.DateOnly) +
-				", the deleted ones stay in quarantine.",
-			Remedy:  "Nothing. If you need the space, and no other database uses these messages, delete " + c.records.Name() + ".",
-			Passing: true,
-		})
-	}
-	if c.clock.Jumped() {
-		list = append(list, c.clock.problem())
-	}
-	return list
 }

@@ -2,6 +2,7 @@ package cleanup
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -81,6 +82,8 @@ type memoryRecord struct{ record Record }
 
 func (m *memoryRecord) Load(context.Context) (*Record, error) { return new(m.record), nil }
 func (m *memoryRecord) Name() string                          { return "record" }
+
+func (m *memoryRecord) Delete(context.Context) error { return errors.ErrUnsupported }
 
 func (m *memoryRecord) Save(_ context.Context, r *Record) error {
 	m.record = *r

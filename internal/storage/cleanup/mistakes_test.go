@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -19,7 +20,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/starling-mail/starling/blob"
-	"github.com/starling-mail/starling/blob/fs"
 	"github.com/starling-mail/starling/blob/s3"
 	"github.com/starling-mail/starling/blob/s3/s3test"
 	"github.com/starling-mail/starling/mailbox"
@@ -39,6 +39,8 @@ type installation struct {
 	open     func() (mailstore.Store, error)
 	copy     func() // keeps the present state of the closed database for later mistakes
 	mistakes []func(*ledger)
+	ordinary []func(*ledger) // operations that are no mistakes
+	blobs    func() (blob.Store, error)
 }
 
 // A ledger has the acknowledged messages of a test.
@@ -48,11 +50,14 @@ type ledger struct {
 	inbox mailbox.ID
 	mail  map[imap.UID][]byte
 	lost  map[imap.UID]bool // with a damaged log; their UIDs must not be used again
+	// rebooted means that the database cannot be told from a clone, so it may ask for a confirmation.
+	rebooted bool
 }
 
-// TestMistakes mixes deliveries with mistakes of an operator, in the order that a seed decides. After
-// each mistake is corrected, every acknowledged message must be readable, unless it was only in a
-// damaged write-ahead log and the store has reported the loss.
+// TestMistakes mixes deliveries with mistakes and ordinary operations, in the order that a seed
+// decides. After each mistake is corrected, every acknowledged message must be readable, unless it was
+// only in a damaged write-ahead log and the store has reported the loss. No guard may stay in the way:
+// mail is accepted, and purged mail frees its space.
 func TestMistakes(t *testing.T) {
 	for name, install := range map[string]func(*testing.T) installation{
 		"sqlite":   embedded,
@@ -60,6 +65,7 @@ func TestMistakes(t *testing.T) {
 		"s3":       onBucket,
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			const seed = 86
 			in := install(t)
 			l := &ledger{
@@ -69,14 +75,16 @@ func TestMistakes(t *testing.T) {
 				lost: make(map[imap.UID]bool),
 			}
 			l.with(in.open, l.addUser)
-			for range 2 {
-				for _, i := range l.rand.Perm(len(in.mistakes)) {
-					l.with(in.open, l.deliver)
-					in.copy()
-					l.with(in.open, l.deliver)
-					in.mistakes[i](l)
-					l.with(in.open, l.verify)
-				}
+			steps := slices.Concat(in.mistakes, in.ordinary)
+			for _, i := range l.rand.Perm(len(steps)) {
+				l.with(in.open, l.deliver)
+				in.copy()
+				l.with(in.open, l.deliver)
+				steps[i](l)
+				l.with(in.open, func(s mailstore.Store) {
+					l.verify(s)
+					l.purge(s, in.blobs)
+				})
 			}
 		})
 	}
@@ -272,13 +280,16 @@ func embedded(t *testing.T) installation {
 		}
 	}
 	return installation{
-		open: open,
-		copy: func() { older = read(t, database) },
+		open:     open,
+		blobs:    func() (blob.Store, error) { return openFolder(blobs) },
+		ordinary: ordinaryEmbedded(t, dir),
+		copy:     func() { older = read(t, database) },
 		mistakes: []func(*ledger){
 			func(l *ledger) { swap(l, older) },
 			func(l *ledger) { swap(l, emptyDatabase(t)) },
 			func(l *ledger) { whileAway(t, dir, func() { l.misuse(open) }) },
 			func(l *ledger) { whileAway(t, blobs, func() { l.misuse(open) }) },
+			func(l *ledger) { outdatedBlobs(l, blobs, open) },
 			func(l *ledger) { // the directory is unmounted under the open store
 				l.with(open, func(s mailstore.Store) {
 					whileAway(t, dir, func() { _ = l.deliverOne(s, false) }) // an acknowledged one is in the ledger
@@ -314,13 +325,22 @@ func skipIfMissing(t *testing.T, err, missing error) {
 func onDirectory(t *testing.T) installation {
 	dir := t.TempDir()
 	blobs := filepath.Join(dir, "blobs")
+	disk := new(fillable)
 	in := onPostgres(t, func() (blob.Store, error) {
-		files, err := fs.OS(blobs)
-		if err != nil {
-			return nil, err
-		}
-		return fs.Open(files)
+		folder, err := openFolder(blobs)
+		return fillableBlobs{folder, disk}, err
 	})
+	restart := in.ordinary[0]
+	in.ordinary = append(in.ordinary,
+		func(*ledger) { moveFolder(t, blobs) },
+		func(l *ledger) { // the disk fills up, and the machine is rebooted
+			l.with(in.open, func(s mailstore.Store) { l.addPurged(s) })
+			disk.full.Store(true)
+			restart(l)
+			l.with(in.open, func(s mailstore.Store) { l.wantFreed(s, in.blobs) })
+			disk.full.Store(false)
+		},
+	)
 	in.mistakes = append(in.mistakes,
 		func(l *ledger) { whileAway(t, blobs, func() { l.misuse(in.open) }) },
 		func(l *ledger) { // the disk is unmounted under the open store, and its mount point was once used
@@ -391,8 +411,19 @@ func onPostgres(t *testing.T, openBlobs func() (blob.Store, error)) installation
 	clockJump := `UPDATE entries SET value = '\x` + yearAgo + `' WHERE kind = 'clock'`
 	clone("mail", "template0")
 	return installation{
-		open: open("mail"),
-		copy: func() { clone("older", "mail") },
+		open:  open("mail"),
+		copy:  func() { clone("older", "mail") },
+		blobs: openBlobs,
+		ordinary: []func(*ledger){
+			func(l *ledger) { // a reboot
+				must(t, errors.Join(server.Stop(), server.Run()))
+				l.rebooted = true
+			},
+			func(l *ledger) { // a restore
+				exec("mail", `UPDATE store SET life = 'restored'`)
+				l.rebooted = true
+			},
+		},
 		mistakes: []func(*ledger){
 			func(l *ledger) { misuseCopy(l, "mail", surveyNow) },
 			func(l *ledger) { misuseCopy(l, "older", surveyNow) },

@@ -30,6 +30,9 @@ type Survey struct {
 	Blobs   int
 	Orphans []blob.Info
 	Markers []blob.ID // of stores in PostgreSQL, see Marker
+	// Foreign, if set, selects the orphans that another copy of the database may have written and
+	// may still need.
+	Foreign func(blob.ID) bool
 }
 
 // Survey lists all blobs, and passes those that suspect selects to unknown, which returns the ones
@@ -113,7 +116,9 @@ func (c *Cleaner) Quarantine(ctx context.Context, h History, s Survey, confirmed
 	if err := c.records.Save(ctx, r); err != nil {
 		return nil, nil, err
 	}
-	c.setRecord(r)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopped = stopped
 	return r, over, nil
 }
 
@@ -123,17 +128,27 @@ func (r *Record) objection(s Survey, confirmed bool) string {
 	if embedded && len(s.Markers) > 0 {
 		return "The directory also has the large messages of a store in PostgreSQL, " + s.Markers[0].String() + "."
 	}
-	found := 0
+	found, foreign := 0, 0
 	for _, orphan := range s.Orphans {
-		if !r.Quarantined(orphan.ID) {
-			found++
+		if r.Quarantined(orphan.ID) {
+			continue
+		}
+		found++
+		if s.Foreign != nil && s.Foreign(orphan.ID) {
+			foreign++
 		}
 	}
 	plausible := found <= fewOrphans || found <= manyOrphans && found*100 <= s.Blobs*orphanPercent
-	if plausible || confirmed {
+	switch {
+	case confirmed:
 		return ""
+	case !plausible:
+		return fmt.Sprintf("The database does not know %d of %d blobs, more than crashes explain.", found, s.Blobs)
+	case foreign > 0:
+		const text = "The database does not know %d of %d blobs, which were written before a restore, or by another copy of it."
+		return fmt.Sprintf(text, foreign, s.Blobs)
 	}
-	return fmt.Sprintf("The database does not know %d of %d blobs, more than crashes explain.", found, s.Blobs)
+	return ""
 }
 
 // update makes the orphans the content of r.Quarantine, and returns those whose time is over.

@@ -108,7 +108,10 @@ var layers = map[string][]string{
 	"saslsocket": {"mailbox", "auth", "seldom", "imapserver/stream", "internal/frontend"},
 
 	// Web pages for administrators and users (ADR 0053).
-	"console": {"mailbox", "internal/diagnosis/status", "latency", "mailstore", "quota", "auth", "admin", "autoconfig", "internal/newmail/push"},
+	"console": {"mailbox", "internal/diagnosis/status", "latency", "mailstore", "quota", "auth", "admin", "autoconfig", "internal/newmail/push", "internal/sievescripts"},
+
+	// Dovecot's directory of Sieve scripts, for commands and the console (ADR 0086).
+	"internal/sievescripts": {"auth"},
 
 	// Metrics of all other packages, for Prometheus.
 	"admin/monitor": {"mailbox", "internal/oauth/grant", "internal/diagnosis/status", "latency", "eventbus", "eventbus/durable", "mailstore", "search", "blob", "tracker", "auth", "cluster", "imapserver", "lmtp", "internal/newmail/push", "internal/proxy/relay", "internal/frontend", "internal/proxy/director"},
@@ -153,7 +156,7 @@ var layers = map[string][]string{
 	"internal/peers/election": {"mailbox"},
 
 	// The running server: the only importer of the stores with mail of their own (ADR 0064).
-	"internal/node": {"internal/storage/cleanup", "internal/diagnosis/status", "latency", "internal/newmail/mailwatch", "internal/oauth/tokenfile", "mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
+	"internal/node": {"internal/storage/cleanup", "internal/sievescripts", "internal/diagnosis/status", "latency", "internal/newmail/mailwatch", "internal/oauth/tokenfile", "mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
 		"cluster", "blob/fs", "blob/s3", "mailstore/sqlite", "mailstore/postgres", "mailstore/sharded", "mailstore/upstream", "mailstore/routed",
 		"imapserver", "imapserver/wire", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "autoconfig", "acme", "console", "seldom",
 		"internal/peers/balance", "internal/proxy/director", "internal/frontend", "internal/oauth/grant", "internal/proxy/health", "internal/peers/logins", "internal/newmail", "internal/proxy", "internal/newmail/push", "internal/proxy/relay"},
@@ -167,7 +170,7 @@ var layers = map[string][]string{
 	// Commands and their output. They reach the store through admin.
 	"cmd/imapd": {"mailbox", "latency", "internal/diagnosis/status", "internal/newmail/mailwatch", "internal/newmail", "internal/oauth/tokenfile", "config", "message", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "cluster", "webhook", "mailstore/upstream", "imapserver/wire", "lmtp",
 		"admin", "transfer", "transfer/remote", "probe", "internal/proxy/director", "internal/node", "internal/proxy", "internal/newmail/push", "internal/sizing",
-		"internal/oauth/oauthprovider", "internal/oauth/signin", "internal/diagnosis/upstreamcheck", "internal/setup"},
+		"internal/oauth/oauthprovider", "internal/oauth/signin", "internal/diagnosis/upstreamcheck", "internal/setup", "internal/sievescripts"},
 
 	// Only tests.
 	"internal/testsupport":    {},

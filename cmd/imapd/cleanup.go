@@ -1,0 +1,47 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+func (a *app) resumeCleanupCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "resume-cleanup",
+		Short: "Confirm that the large messages belong to this database",
+		Long: `Confirm that this is the right database, with the right directory or bucket of large messages,
+and that no other copy of the database uses them. The store then deletes the files of deleted mail
+again, and accepts the mail that it has deferred. The command needs no free disk space, and is needed
+on one node only.
+
+A store cannot tell a reboot or a restore from a clone, so "imapd status" may ask for this. Never
+run it on a clone that uses the directory or bucket of the original: it would delete the original's
+mail.`,
+		Example: `  imapd resume-cleanup`,
+		Args:    cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			if err := change(a, admin.ResumeCleanup{}); err != nil {
+				return err
+			}
+			return a.printf("the database owns its large messages, and the cleanup continues\n")
+		},
+	}
+}
+
+// erase completes a deletion for good, and says what remains of the mail.
+func (a *app) erase() error {
+	remains, err := do(a, admin.Erase{})
+	if mailbox.KindOf(err) == mailbox.Cannot { // the running server has an earlier version
+		remains = []string{"the mail is deleted, but its text may stay in the files of the store: " + err.Error()}
+	} else if err != nil {
+		return fmt.Errorf("the mail is deleted, but its text may stay in the files of the store: %w", err)
+	}
+	for _, line := range remains {
+		fmt.Fprintln(a.stderr, line)
+	}
+	return nil
+}

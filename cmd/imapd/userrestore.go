@@ -1,0 +1,127 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/sievescripts"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+func (a *app) userRestore() *cobra.Command {
+	var as, from, at string
+	cmd := &cobra.Command{
+		Use:   "restore NAME",
+		Short: "Restore a removed user with all mail",
+		Long: `Restore the account of a removed user, with mail, password and aliases. Mail programs need not
+download the mail again. Aliases that another user has now are left out.
+
+If several removed users had this name, the command restores the last one. If another user has the
+name now, choose another one with --as.
+
+With --from, the account comes from a directory of "imapd backup", or from a restored dump of
+PostgreSQL (docs/guides/backup.md), and the server keeps running. The user can log in,
+and gets new mail, when the command has finished. If it is interrupted, run it again.`,
+		Example: `  imapd user removed
+  imapd user restore alice@example.org
+  imapd user restore alice@example.org --as alice.old@example.org
+  imapd user restore alice@example.org --from /backup/mail --at 2026-06-01`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := refuseEmptyFlags(cmd, "as", "from", "at"); err != nil {
+				return err
+			}
+			if at != "" && from == "" {
+				return usageErrorf("--at chooses a backup, so it needs --from")
+			}
+			t, err := parseSince(at, time.Now())
+			if err != nil {
+				return usageErrorf("--at: %w", err)
+			}
+			if err := a.setAsideLeftScripts(); err != nil {
+				return err
+			}
+			var u admin.User
+			if from == "" {
+				u, err = a.restoreRemoved(args[0], as)
+			} else {
+				u, err = a.restoreFromBackup(admin.RestoreUserFrom{Folder: from, At: t, User: args[0], As: as})
+			}
+			if mailbox.KindOf(err) == mailbox.AlreadyExists && as == "" {
+				return fmt.Errorf("%w; --as gives the restored user another name", err)
+			}
+			if err != nil {
+				return err
+			}
+			text := u.Name + " is restored"
+			if len(u.Aliases) > 0 {
+				text += " (aliases: " + strings.Join(u.Aliases, ", ") + ")"
+			}
+			return a.printf("%s\n", text)
+		},
+	}
+	cmd.Flags().StringVar(&as, "as", "", "the new `name` of the user")
+	cmd.Flags().StringVar(&from, "from", "", fromBackupUsage)
+	cmd.Flags().StringVar(&at, "at", "",
+		"with --from: use the last backup made at this `time` or before it, such as 2d (two days ago) or 2026-06-01")
+	return cmd
+}
+
+// restoreRemoved restores the last removed user with this name, and the user's Sieve scripts.
+func (a *app) restoreRemoved(name, as string) (u admin.User, err error) {
+	var former *admin.RemovedUser
+	if a.sieveScripts() != nil {
+		if former, err = a.lastRemoved(name); err != nil {
+			return u, err
+		}
+	}
+	u, err = do(a, admin.RestoreUser{User: name, As: as})
+	if err != nil || former == nil {
+		return u, err
+	}
+	return u, a.withScripts(func(s *sievescripts.Dir) error {
+		_, err := s.Restore(sievescripts.Restored{
+			Origin: a.originOf(u.Name), Former: former.Name, Removed: former.Removed, Name: u.Name, Aliases: u.Aliases,
+		})
+		return err
+	})
+}
+
+// restoreFromBackup restores a user with the Sieve scripts that were set aside, and says what it leaves out.
+func (a *app) restoreFromBackup(o admin.RestoreUserFrom) (u admin.User, err error) {
+	if o.Folder, err = filepath.Abs(o.Folder); err != nil {
+		return u, err
+	}
+	name := cmp.Or(o.As, o.User)
+	before := a.originOf(name)
+	u, err = do(a, o)
+	if mailbox.KindOf(err) == mailbox.Corrupt && before == "" { // all else may be restored
+		if restored, _ := a.userNamed(name); restored != nil {
+			u = *restored
+		}
+	}
+	if u.Name == "" {
+		return u, err
+	}
+	fmt.Fprintln(a.stderr, "left out: deleted mail, devices for push notifications, and aliases that others have now")
+	return u, errors.Join(err, a.withScripts(func(s *sievescripts.Dir) error {
+		found, err := s.Restore(sievescripts.Restored{Origin: a.originOf(u.Name), Former: o.User, Name: u.Name, Aliases: u.Aliases})
+		if found || err != nil {
+			return err
+		}
+		fmt.Fprintln(a.stderr, "left out: Sieve scripts, which are not in backups; this account has left none behind")
+		others := s.RemovedOf(o.User)
+		if entries, _ := os.ReadDir(others); len(entries) > 0 {
+			fmt.Fprintf(a.stderr, "%s has the scripts of removed users with this name, who may be other people\n", others)
+		}
+		return nil
+	}))
+}

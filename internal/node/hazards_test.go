@@ -1,0 +1,33 @@
+package node
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/internal/diagnosis/status"
+)
+
+// TestHazardsOfRetentionAndBackups: the node starts with "6m", and reports it and vanished backups.
+func TestHazardsOfRetentionAndBackups(t *testing.T) {
+	s, err := Start(t.Context(), load(t, `store.deleted_retention = "6m"`), Options{Log: zerolog.Nop()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	folder := t.TempDir()
+	for n := range 3 {
+		if n == 2 {
+			err = os.RemoveAll(folder)
+		}
+		if _, backupErr := s.local.BackUp(t.Context(), folder, 5); err != nil || backupErr != nil {
+			t.Fatal(err, backupErr)
+		}
+	}
+	got := s.hazards()
+	if len(got) != 2 || !strings.Contains(got[0].Text, `"180d"`) || got[1].Kind != status.BackupDamaged {
+		t.Errorf("got %+v, want the retention and the backups", got)
+	}
+}

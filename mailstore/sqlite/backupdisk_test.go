@@ -1,0 +1,143 @@
+package sqlite
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// smallDisk mounts a file system on a folder, until the end of the test or the call of unmount.
+func smallDisk(t *testing.T, dir, size string) (unmount func()) {
+	if err := syscall.Mount("starling", dir, "tmpfs", 0, "size="+size); err != nil {
+		t.Skipf("cannot mount a small file system here: %v", err)
+	}
+	unmount = func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) } // fails the second time
+	t.Cleanup(unmount)
+	return unmount
+}
+
+// fillDisk takes all free space of a small file system.
+func fillDisk(t *testing.T, dir string) {
+	if err := os.WriteFile(filepath.Join(dir, "ballast"), make([]byte, 9<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("got %v, want a full disk", err)
+	}
+}
+
+// TestFullBackupDisk: a lower number of backups makes room, unless the newest one is damaged.
+func TestFullBackupDisk(t *testing.T) {
+	for name, damaged := range map[string]bool{"intact": false, "damaged": true} {
+		t.Run(name, func(t *testing.T) {
+			folder := t.TempDir()
+			smallDisk(t, folder, "4m")
+			s := open(t, Options{NoMaintenance: true, Uncompress: true, Reserve: 3 << 20})
+			_, inbox := account(t, s, "ada")
+			for n := 1; n <= 5; n++ {
+				expungeAll(t, s, inbox, n)
+				add(t, s, inbox, mail(n, 300_000))
+				noError(t, s.Maintain(t.Context()))
+				noError(t, s.Backup(t.Context(), folder))
+			}
+			fillDisk(t, folder)
+			add(t, s, inbox, mail(6, 300_000))
+			if n, _ := readBackup(t, folder, "ada"); n != 1 {
+				t.Errorf("got %d messages from the full disk, want 1", n)
+			}
+			if err := s.Backup(t.Context(), folder); !diskFull(err) {
+				t.Fatalf("got %v, want a full disk", err)
+			}
+			if damaged {
+				file, err := os.OpenFile(filepath.Join(folder, databaseName), os.O_WRONLY, 0)
+				noError(t, err)
+				_, err = file.WriteAt([]byte("damage"), (rootPage(t, s, "dead_letters")-1)*pageSize+100)
+				noError(t, errors.Join(err, file.Close()))
+			}
+			done, err := s.BackUp(t.Context(), folder, 2)
+			if damaged {
+				if n := len(backups(t, folder).List()); err == nil || n != 5 {
+					t.Errorf("got %v and %d backups, want an error and 5", err, n)
+				}
+				return
+			}
+			if faults := verify(t, folder); err != nil || done.Kept != 2 || len(faults) > 0 {
+				t.Errorf("got %+v, %v and the faults %q, want 2 intact backups", done, err, faults)
+			}
+		})
+	}
+}
+
+// TestVanishedBackups checks what an operator may do to a folder with backups.
+func TestVanishedBackups(t *testing.T) {
+	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
+	account(t, s, "ada")
+	backUp := func(t *testing.T, folder string, vanished bool) {
+		t.Helper()
+		done, err := s.BackUp(t.Context(), folder, 5)
+		noError(t, err)
+		faults := verify(t, folder)
+		if (done.Vanished != "") != vanished || s.BackupState().Vanished != done.Vanished || (len(faults) > 0) != vanished {
+			t.Errorf("got %q and the faults %q, want vanished: %v", done.Vanished, faults, vanished)
+		}
+	}
+	t.Run("removed", func(t *testing.T) {
+		folder := t.TempDir()
+		backUp(t, folder, false)
+		noError(t, os.RemoveAll(folder)) // one backup replaces the other
+		backUp(t, folder, false)
+		backUp(t, folder, false)
+		backUp(t, t.TempDir(), false)
+		noError(t, os.RemoveAll(folder))
+		backUp(t, folder, true)
+		backUp(t, folder, true)
+		noError(t, os.Remove(filepath.Join(folder, vanishedName)))
+		backUp(t, folder, false)
+	})
+	t.Run("not mounted", func(t *testing.T) {
+		folder := t.TempDir()
+		unmount := smallDisk(t, folder, "4m")
+		backUp(t, folder, false)
+		unmount()
+		backUp(t, folder, true)
+	})
+	t.Run("older backups below the mount point", func(t *testing.T) {
+		folder, disk := t.TempDir(), t.TempDir()
+		backUp(t, folder, false)
+		smallDisk(t, disk, "4m")
+		noError(t, os.CopyFS(disk, os.DirFS(folder)))
+		index := filepath.Join(folder, indexName)
+		list, err := readIndex(index, 1)
+		noError(t, err)
+		list[0].Time = list[0].Time.Add(-time.Hour)
+		noError(t, writeJSON(index, list))
+		mount := func() { noError(t, syscall.Mount(disk, folder, "", syscall.MS_BIND, "")) }
+		mount()
+		backUp(t, folder, false)
+		noError(t, syscall.Unmount(folder, 0))
+		backUp(t, folder, true)
+		mount()
+		backUp(t, folder, false)
+		noError(t, syscall.Unmount(folder, 0))
+	})
+}
+
+// TestEraseOnFullDisk: overwriting needs no more space than deleting.
+func TestEraseOnFullDisk(t *testing.T) {
+	o := erasureOptions()
+	o.Dir = t.TempDir()
+	smallDisk(t, o.Dir, "8m")
+	s := open(t, o)
+	_, ada := account(t, s, "ada")
+	_, bob := account(t, s, "bob")
+	for n := range 200 {
+		add(t, s, ada, privateMail("ada", n, 500))
+	}
+	fillDisk(t, o.Dir)
+	noError(t, s.RemoveUser(t.Context(), "ada"))
+	remains, err := s.Erase(t.Context())
+	if n := textsIn(t, o.Dir, "ada"); err != nil || len(remains) > 0 || n > 0 {
+		t.Errorf("got %d texts, remains %q, error %v; want none", n, remains, err)
+	}
+	add(t, s, bob, mail(1, 5000))
+}

@@ -1,0 +1,133 @@
+package sqlite
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/starling-mail/starling/internal/base/atomicfile"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+const (
+	// stateName is a file in the data folder with the backupRecord.
+	stateName = "last-backup.json"
+	// vanishedName is a file in a folder that lacks its earlier backups. It is there and not in the data
+	// folder, so that mounting the right disk ends the problem.
+	vanishedName = "earlier-backups-missing"
+	// maxFolders limits backupRecord.Used, for scripts that begin a folder every day.
+	maxFolders = 8
+)
+
+// A backupRecord is what a store knows about its backups.
+type backupRecord struct {
+	mailstore.BackupState
+	Used []folderUse `json:"used,omitempty"` // the most recent last
+}
+
+// A folderUse describes a folder after the last backup to it.
+type folderUse struct {
+	Folder string    `json:"folder"`
+	Time   time.Time `json:"time"`
+	Kept   int       `json:"kept"`
+	Device uint64    `json:"device"`
+}
+
+// backupRecord reads the record. If that fails, there was no backup as far as the store knows.
+func (s *Store) backupRecord() (r backupRecord) {
+	b, err := os.ReadFile(filepath.Join(s.o.Dir, stateName))
+	if err != nil || json.Unmarshal(b, &r) != nil {
+		return backupRecord{}
+	}
+	return r
+}
+
+// folders returns the folders that have got backups. Earlier versions record only the last one.
+func (r backupRecord) folders() []folderUse {
+	if len(r.Used) == 0 && r.Folder != "" {
+		return []folderUse{{Folder: r.Folder, Time: r.Time}}
+	}
+	return r.Used
+}
+
+// BackupState implements mailstore.Backuper.
+func (s *Store) BackupState() mailstore.BackupState { return s.backupRecord().BackupState }
+
+// backedUp records a complete backup.
+func (s *Store) backedUp(folder string, done mailstore.Backup) error {
+	folder = filepath.Clean(folder)
+	was := s.backupRecord()
+	r := backupRecord{
+		BackupState: mailstore.BackupState{Folder: folder, Time: done.Time, Damaged: done.Damaged, Vanished: done.Vanished},
+	}
+	if was.Damaged && was.Folder == folder {
+		r.Damaged = true // a new backup does not repair the old files
+	}
+	r.Used = slices.DeleteFunc(was.folders(), func(use folderUse) bool { return use.Folder == folder })
+	r.Used = append(r.Used, folderUse{Folder: folder, Time: done.Time, Kept: done.Kept, Device: deviceOf(folder)})
+	r.Used = r.Used[max(len(r.Used)-maxFolders, 0):]
+	return writeJSON(filepath.Join(s.o.Dir, stateName), r)
+}
+
+// BackupChecked implements mailstore.Backuper.
+func (s *Store) BackupChecked(folder string, damaged bool) error {
+	r := s.backupRecord()
+	was := r.BackupState
+	if was.Folder != filepath.Clean(folder) {
+		return nil
+	}
+	r.Damaged = damaged
+	if !damaged {
+		r.Vanished = ""
+	}
+	if r.BackupState == was {
+		return nil
+	}
+	return writeJSON(filepath.Join(s.o.Dir, stateName), r)
+}
+
+// deviceOf returns the number of a folder's file system, or 0.
+func deviceOf(folder string) uint64 {
+	var info syscall.Stat_t
+	if syscall.Stat(folder, &info) != nil {
+		return 0
+	}
+	return uint64(info.Dev)
+}
+
+// noticeVanished leaves a note in a folder that lacks the backups which the store has made there. The
+// new backup is made all the same: it is better than none.
+func (s *Store) noticeVanished(f *Backups) error {
+	used := s.backupRecord().folders()
+	i := slices.IndexFunc(used, func(use folderUse) bool { return use.Folder == filepath.Clean(f.dir) })
+	if i < 0 || !used[i].isMissingFrom(f, s.o.Dir) {
+		return nil
+	}
+	text := fmt.Sprintf("The backups up to %s were not in this directory.\n", used[i].Time.Format(time.RFC3339))
+	return atomicfile.Write(filepath.Join(f.dir, vanishedName), []byte(text), 0o600)
+}
+
+// isMissingFrom reports whether the folder has lost the backups that it had after this use.
+func (u folderUse) isMissingFrom(f *Backups, dataDir string) bool {
+	device := deviceOf(f.dir)
+	if len(f.list) == 0 {
+		// Scripts for the first released version remove the one backup before they make the next.
+		return u.Kept != 1 || device != u.Device
+	}
+	// Another disk in the same place has older backups too, if disks take turns.
+	belowMountPoint := u.Device != 0 && device != u.Device && device == deviceOf(dataDir)
+	return belowMountPoint && f.newest().Time.Before(u.Time)
+}
+
+// vanished returns the text for mailstore.Backup.Vanished.
+func (f *Backups) vanished() string {
+	note := filepath.Join(f.dir, vanishedName)
+	if !exists(note) {
+		return ""
+	}
+	return "the earlier backups in " + f.dir + " are gone: mount their disk; if you have removed them yourself, delete " + note
+}
