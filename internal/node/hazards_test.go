@@ -12,7 +12,7 @@ import (
 
 // TestHazardsOfRetentionAndBackups: the node starts with "6m", and reports it and vanished backups.
 func TestHazardsOfRetentionAndBackups(t *testing.T) {
-	s, err := Start(t.Context(), load(t, `store.deleted_retention = "6m"`), Options{Log: zerolog.Nop()})
+	s, err := Start(t.Context(), load(t, "[store]\ndeleted_retention = '6m'"), Options{Log: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,7 +49,8 @@ func (s *Store) checkBlobsCurrent(ctx context.Context) error {
 	const op = "open blobs"
 	var h cleanup.History
 	var line int64
-	if err := s.rows(ctx, op, historyQuery, records.Into(&h.Store, &line, &h.Position, &h.Server), positionKind); err != nil {
+	err := s.rows(ctx, op, historyQuery, records.Into(&h.Store, &line, &h.Position, &h.Server), positionKind)
+	if err != nil && mailbox.KindOf(err) != mailbox.Corrupt { // a damaged table must not prevent the start
 		return err
 	}
 	r, _ := ownerBlob{s}.Load(ctx) // maintenance reports the error
@@ -78,7 +79,7 @@ func (s *Store) lacksBlobSince(ctx context.Context, since time.Time) (lacks bool
 	}
 	var ids [][]byte
 	if err := s.rows(ctx, op, sample, records.Column(&ids), blobSample); err != nil {
-		return false // a damaged table must not prevent the start
+		return false // check-store reports a damaged table
 	}
 	for _, id := range blobIDs(ids) {
 		b, err := s.o.Blobs.Open(ctx, id)
