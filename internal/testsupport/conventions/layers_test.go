@@ -129,8 +129,8 @@ var layers = map[string][]string{
 	"cluster/clustertest": {"mailbox", "eventbus", "eventbus/durable", "auth", "cluster", "mailstore", "mailstore/memory", "tracker", "imapserver",
 		"imapserver/imaptest"}, // whole nodes
 	"message/messagetest":             {},
-	"mailstore/postgres/pgtest":       {"e2e"},                                                                             // a server
-	"blob/s3/s3test":                  {"e2e"},                                                                             // a server
+	"mailstore/postgres/pgtest":       {"e2e"},                                                                                          // a server
+	"blob/s3/s3test":                  {"e2e"},                                                                                          // a server
 	"mailstore/upstream/upstreamtest": {"mailbox", "eventbus", "auth", "mailstore", "mailstore/memory", "tracker", "imapserver", "e2e"}, // backends for tests
 	"mailstore/storetest":             {"mailbox", "mailstore", "message", "imapserver/wire"},
 	"mailstore/memory":                {"mailbox", "mailstore", "message", "blob", "mailstore/incoming"},
