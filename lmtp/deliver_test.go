@@ -2,6 +2,7 @@ package lmtp
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -66,7 +67,7 @@ func TestSpool(t *testing.T) {
 			iotest.OneByteReader, iotest.HalfReader, iotest.DataErrReader, func(r io.Reader) io.Reader { return r },
 		}).Draw(t, "reader")(r)
 		limit := max(0, int64(len(want))+rapid.Int64Range(-2, 2).Draw(t, "over"))
-		s, err := receive(r, limit, dir)
+		s, err := (&spooler{dir: dir, maxMessage: limit, total: limit}).receive(r)
 		if limit < int64(len(want)) {
 			if mailbox.KindOf(err) != mailbox.TooBig {
 				t.Fatal(err)
@@ -89,9 +90,38 @@ func TestSpool(t *testing.T) {
 }
 
 func TestSpoolWithoutDisk(t *testing.T) {
-	_, err := receive(strings.NewReader(strings.Repeat("x", spoolMemory+1)), 1<<30, t.TempDir()+"/missing")
+	p := spooler{dir: t.TempDir() + "/missing", maxMessage: 1 << 30, total: 1 << 30}
+	_, err := p.receive(strings.NewReader(strings.Repeat("x", spoolMemory+1)))
 	if mailbox.KindOf(err) != mailbox.Unavailable {
 		t.Error(err)
+	}
+}
+
+// TestSpoolIsFull: beyond the total, large messages are deferred and small ones pass. The largest
+// message fits as soon as it is alone, even if the total is lower.
+func TestSpoolIsFull(t *testing.T) {
+	const largest = 8 * spoolMemory
+	s := New(Options{MaxMessage: largest, SpoolSize: 1, TempDir: t.TempDir()})
+	message := func(size int) io.Reader { return strings.NewReader(strings.Repeat("x", size)) }
+	first, err := s.spooler.receive(message(largest))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = s.spooler.receive(message(largest / 2))
+	if reply := fmt.Sprint(s.status(err)); !strings.Contains(reply, "452") {
+		t.Errorf("a second large message: got %s, want 452", reply)
+	}
+	if _, err := s.spooler.receive(message(spoolMemory)); err != nil {
+		t.Errorf("a small message: %v", err)
+	}
+	first.Close()
+	again, err := s.spooler.receive(message(largest))
+	if err != nil {
+		t.Fatalf("the largest message, alone: %v", err)
+	}
+	again.Close()
+	if s.spooler.used != 0 {
+		t.Errorf("%d bytes are still counted, want 0", s.spooler.used)
 	}
 }
 

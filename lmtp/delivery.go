@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/base/spool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -101,7 +100,7 @@ func catchAll(candidates []auth.Recipient) []auth.Recipient {
 // A mail is a message with its envelope.
 type mail struct {
 	trace  trace
-	spool  *spool.Spool
+	spool  *spooled
 	sentAs sentAs // set once the spool has the message
 
 	several  bool            // the mail has several recipients
@@ -207,7 +206,7 @@ func (s *Server) Deliver(ctx context.Context, to, from string, r io.Reader) (err
 		return err
 	}
 	m := mail{trace: s.newTrace(from, "", nil)}
-	m.spool, err = receive(r, s.o.MaxMessage, s.o.TempDir)
+	m.spool, err = s.spooler.receive(r)
 	if err != nil {
 		return err
 	}

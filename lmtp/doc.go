@@ -12,7 +12,7 @@
 //	450 4.2.1  the user is disabled; temporary, since the user may be enabled again
 //	452 4.2.2  over quota, or 552 5.2.2 (Options.OverQuotaPermanent)
 //	552 5.3.4  the message is too big
-//	452 4.3.1  another limit
+//	452 4.3.1  another limit, such as Options.SpoolSize
 //	451 4.4.6  the route to the user's server leads back to this Server
 //	451 4.3.0  any other failure that is not caused by the message
 //

@@ -176,7 +176,7 @@ func TestForwardUnreadableSpool(t *testing.T) {
 	}
 	far, s := serveOn(t, ln, nil), newTestServer(t, nil)
 	var m mail
-	if m.spool, err = receive(strings.NewReader(strings.Repeat("x\r\n", spoolMemory)), s.o.MaxMessage, t.TempDir()); err != nil {
+	if m.spool, err = s.spooler.receive(strings.NewReader(strings.Repeat("x\r\n", spoolMemory))); err != nil {
 		t.Fatal(err)
 	}
 	m.spool.Close()

@@ -82,6 +82,9 @@ type Options struct {
 	// TempDir is the folder in which messages over 128 KiB are stored while they are received.
 	// Default: the system's folder for temporary files.
 	TempDir string
+	// SpoolSize limits the bytes in TempDir. Further messages get a temporary error. One message of
+	// MaxMessage always fits. Default 2 GiB.
+	SpoolSize int64
 	// Doors are the other servers of the node, whose drain waits for deliveries. Nil: the Server is
 	// alone.
 	Doors *frontend.Set
@@ -96,12 +99,14 @@ type Server struct {
 	frontend  *frontend.Frontend
 	connected atomic.Uint64 // number of the last connection, for the log
 	counters  counters
+	spooler   spooler
 	refusals  *errorlog.History
 }
 
 // New returns a Server.
 func New(o Options) *Server {
 	o.MaxMessage = cmp.Or(o.MaxMessage, defaults.LMTPMaxMessage)
+	o.SpoolSize = cmp.Or(o.SpoolSize, defaults.LMTPSpoolSize)
 	o.MaxRecipients = cmp.Or(o.MaxRecipients, defaults.LMTPMaxRecipients)
 	o.MaxConnections = cmp.Or(o.MaxConnections, defaults.LMTPMaxConnections)
 	o.Timeout = cmp.Or(o.Timeout, defaults.LMTPTimeout)
@@ -117,6 +122,7 @@ func New(o Options) *Server {
 	}
 	return &Server{
 		o:        o,
+		spooler:  spooler{dir: o.TempDir, maxMessage: o.MaxMessage, total: max(o.SpoolSize, o.MaxMessage)},
 		refusals: errorlog.New(o.Log),
 		id:       rand.Text()[:10],
 		frontend: frontend.New(o.Doors, frontend.Options{

@@ -131,7 +131,7 @@ func (s *session) LMTPData(r io.Reader, status smtp.StatusCollector) error {
 	defer s.runs.Done()
 	defer tx.hops.close()
 	r, skipRest := s.conn.message(r)
-	received, err := receive(r, s.srv.o.MaxMessage, s.srv.o.TempDir)
+	received, err := s.srv.spooler.receive(r)
 	skipRest()
 	s.mu.Lock()
 	s.unfinished = errors.Is(err, smtp.ErrDataReset)

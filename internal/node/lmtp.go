@@ -32,6 +32,7 @@ func (n *storeStage) deliveryOptions(c *config.Config, hostname, temporary strin
 		Trace:              n.traces,
 		Log:                n.log,
 		MaxMessage:         int64(c.LMTP.MaxMessage),
+		SpoolSize:          int64(c.LMTP.SpoolSize),
 		MaxRecipients:      c.LMTP.MaxRecipients,
 		MaxConnections:     c.LMTP.MaxConnections,
 		Timeout:            c.LMTP.Timeout,

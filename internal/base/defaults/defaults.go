@@ -57,6 +57,7 @@ const (
 	LMTPMaxConnections          = 100                    // lmtp.max_connections
 	LMTPMaxMessage              = 64 << 20               // lmtp.max_message
 	LMTPMaxRecipients           = 1000                   // lmtp.max_recipients
+	LMTPSpoolSize               = 2 << 30                // lmtp.spool_size
 	LMTPTimeout                 = 5 * time.Minute        // lmtp.timeout
 	ProxyAppendLimit            = 2 << 30                // proxy.append_limit
 	ProxyCacheSize              = 64 << 20               // proxy.cache_size
