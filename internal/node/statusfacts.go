@@ -175,6 +175,8 @@ func (s *Server) addBackendFacts(f *status.Facts) {
 			TurnedAway: turnedAway[name],
 			Statuses:   statuses[name],
 			Symptoms:   b.Symptoms(),
+
+			DeadAddresses: s.proxy.DeadAddresses(b.Address()),
 		})
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/cafile"
+	"github.com/starling-mail/starling/internal/proxy/failover"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -231,24 +232,20 @@ func (p *Proxy) dial(addresses string, timeouts conn.Timeouts) dialFunc {
 			return nc, "", err
 		}
 	}
-	d := &conn.Dialer{Addr: addresses, Timeouts: timeouts, Check: notOwn(p.o.Config())}
-	if strings.Contains(addresses, " ") { // only the configuration has such lists, so there are few
-		d = p.shared.dialerLike(d)
-	}
+	d := &conn.Dialer{Addr: addresses, Timeouts: timeouts, Check: notOwn(p.o.Config()), Addresses: &p.shared.addresses}
 	return d.DialTCP
 }
 
-// dialState is shared by the connections to services other than IMAP. The zero value is empty.
+// dialState is shared by the connections to backends. The zero value is empty.
 type dialState struct {
-	mu      sync.Mutex
-	roots   map[string]func() *x509.CertPool // by ca_file: the result of cafile.Watch
-	dialers map[dialerKey]*conn.Dialer       // they remember the dead addresses of their list
+	addresses failover.Addresses
+
+	mu    sync.Mutex
+	roots map[string]func() *x509.CertPool // by ca_file: the result of cafile.Watch
 }
 
-type dialerKey struct {
-	addresses string
-	timeouts  conn.Timeouts
-}
+// DeadAddresses returns the addresses of a server that accept no connections, although another one does.
+func (p *Proxy) DeadAddresses(server string) []string { return p.shared.addresses.Dead(server) }
 
 // rootsOf returns a function for the current CAs in a file.
 func (s *dialState) rootsOf(caFile string) (func() *x509.CertPool, error) {
@@ -269,20 +266,6 @@ func (s *dialState) rootsOf(caFile string) (func() *x509.CertPool, error) {
 	}
 	s.roots[caFile] = roots
 	return roots, nil
-}
-
-// dialerLike returns the first Dialer that had the addresses and the timeouts of d.
-func (s *dialState) dialerLike(d *conn.Dialer) *conn.Dialer {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.dialers == nil {
-		s.dialers = map[dialerKey]*conn.Dialer{}
-	}
-	key := dialerKey{d.Addr, d.Timeouts}
-	if s.dialers[key] == nil {
-		s.dialers[key] = d
-	}
-	return s.dialers[key]
 }
 
 // notOwn returns a function that refuses connections to the node's own listeners. A lookup may name the

@@ -71,6 +71,7 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 			continue
 		}
 		dialer.Check = notOwn(c)
+		dialer.Addresses = &p.shared.addresses
 		dialer.RenewedTimeouts = func() conn.Timeouts { return timeouts(p.renewed(u)) }
 		dialer.Observe = p.observeIMAP(u)
 		out.Servers = append(out.Servers, p.serverOptions(u, &c.Proxy, dialer))

@@ -46,6 +46,7 @@ func (p *Proxy) probeIMAP(ctx context.Context, u *config.Upstream, dialer *conn.
 	server := p.health.Server(u.Name, address)
 	dialer = dialer.To(address, dialer.Security)
 	dialer.Check = notOwn(p.o.Config())
+	dialer.Addresses = &p.shared.addresses
 	began := time.Now()
 	c, err := dialer.Dial(ctx)
 	if errors.Is(err, errOwn) {

@@ -166,6 +166,13 @@ groups:
         annotations:
           summary: 'Commands wait for seconds without an answer from the server {{ $labels.subject }}.'
           runbook: docs/troubleshooting.md#a-backend-does-not-answer-commands
+      - alert: StarlingServerAddressDown
+        expr: 'sum by (subject) (starling_problem{kind="backend_address_down"} unless starling_problem_isolated)'
+        for: 15m
+        labels: { severity: warning, kind: backend_address_down }
+        annotations:
+          summary: 'An address of the server {{ $labels.subject }} accepts no connections. The command "imapd status" names it.'
+          runbook: docs/troubleshooting.md#an-address-of-a-backend-is-down
       - alert: StarlingServerFull
         expr: 'sum by (subject) (starling_problem{kind="backend_full"} unless starling_problem_isolated)'
         for: 5m

@@ -197,6 +197,10 @@ func backendProblems(b *BackendFacts) []Problem {
 		list = append(list, p)
 	}
 	name := b.name()
+	if len(b.DeadAddresses) > 0 {
+		const text = "The backend %s accepts no connections at %s, so another of its addresses is used."
+		list = append(list, newProblem(BackendAddressDown, name, text, name, strings.Join(b.DeadAddresses, ", ")))
+	}
 	if stuck := b.Symptoms.Stuck; stuck.Err != nil {
 		p := newProblem(BackendStuck, name, "The backend %s does not answer some commands: their sessions hang, or are very slow.", name)
 		p.protocols = protocolsOf(health.IMAP)

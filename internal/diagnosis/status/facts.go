@@ -92,6 +92,7 @@ type BackendFacts struct {
 	TurnedAway        []string // whose logins have lately failed for a temporary reason
 	Statuses          []health.Status
 	Symptoms          health.Symptoms
+	DeadAddresses     []string // accept no connections, although another address of the server does
 }
 
 func (b *BackendFacts) name() string { return b.Upstream + "/" + b.Address }

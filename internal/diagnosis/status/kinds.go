@@ -21,6 +21,7 @@ const (
 	DiskLow          Kind = "disk_low"
 
 	BackendUnreachable Kind = "backend_unreachable"
+	BackendAddressDown Kind = "backend_address_down"
 	BackendFailing     Kind = "backend_failing"
 	BackendFull        Kind = "backend_full"
 	UsersFailing       Kind = "users_failing"
@@ -197,6 +198,10 @@ var classes = []class{{
 	impact: "Commands and notifications are late for its users.",
 	remedy: "Check the backend's load and disks, and the network to it.",
 }, {
+	kind: BackendAddressDown, severity: Warning, section: "an-address-of-a-backend-is-down",
+	impact: "Logins work as long as the other addresses do.",
+	remedy: "Repair that machine, or remove its address from DNS or from the [[upstream]].",
+}, {
 	kind: StageSlow, severity: Warning, section: "a-stage-is-slow",
 	impact: "These users wait, and their clients may give up.",
 	remedy: unknownCause,
@@ -223,7 +228,7 @@ var classes = []class{{
 	remedy: "Start the voter, or correct its name in director.voters.",
 }, {
 	kind: SettingsDiffer, severity: Warning, section: "settings-differ-between-nodes",
-	impact: "Users may get another backend or other mailbox names, depending on the node.",
+	impact: "Users may get another backend, other mailbox names or no webhooks, depending on the node.",
 	remedy: "Give all nodes the same settings, and reload them.",
 }, {
 	// Each restart passes through this state.

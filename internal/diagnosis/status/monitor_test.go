@@ -113,6 +113,7 @@ func TestStates(t *testing.T) {
 		{Facts{Store: StoreFacts{LastBackup: noon.Add(-72 * time.Hour)}}, "backup_old", "3 days old"},
 
 		{servers(backend()), "", ""},
+		{servers(BackendFacts{Upstream: "mail", Address: "a:143", DeadAddresses: []string{"192.0.2.1:143"}}), "backend_address_down", "192.0.2.1:143"},
 		{servers(backend(dead, failing)), "backend_unreachable", "mail/a:143 is unreachable. the cause"},
 		{servers(backend(status(health.IMAP, health.Suspect, health.Timeout))), "backend_unreachable", "2 [ada bob]"},
 		{servers(backend(status(health.IMAP, health.Unreachable, health.Busy))), "backend_unreachable", "it hangs"},

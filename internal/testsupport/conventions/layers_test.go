@@ -81,11 +81,14 @@ var layers = map[string][]string{
 		"internal/proxy/connpool", "internal/proxy/connpool/scheduler", "internal/proxy/refusal", // ADR 0085
 		"imapserver/park",                       // ADR 0089
 		"internal/proxy/loginroute",             // ADR 0085
+		"internal/proxy/failover",               // ADR 0076
+		"internal/newmail",                      // ADR 0090
 		"internal/peers/election",               // ADR 0090
 		"imapserver/wire", "imapserver/stream"}, // mailbox names and search keys on the wire, and DEFLATE (ADR 0006)
 	// The connections to backends, the decisions on them, and the meaning of refusals (ADR 0085).
 	"internal/proxy/connpool":           {"mailbox", "mailstore", "mailstore/upstream", "internal/proxy/connpool/scheduler", "internal/proxy/refusal", "seldom", "imapserver/park"},
 	"internal/proxy/connpool/scheduler": {},
+	"internal/proxy/failover":           {},
 	"internal/proxy/refusal":            {"mailbox"},
 	// The account and the credentials of a login to a backend (ADR 0085).
 	"internal/proxy/loginroute": {"mailbox", "mailstore/upstream"},
@@ -142,7 +145,7 @@ var layers = map[string][]string{
 	"examples": {},
 
 	// The account and the server of a login, for all protocols (ADR 0064).
-	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/oauth/grant", "internal/proxy/health", "internal/proxy/loginroute", "internal/proxy/relay"},
+	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/oauth/grant", "internal/proxy/failover", "internal/proxy/health", "internal/proxy/loginroute", "internal/proxy/relay"},
 	// How clients fare at each stage of a protocol (ADR 0088).
 	"internal/diagnosis/stage": {"latency"},
 	// Refused commands, for the log and for administrators (ADR 0083).

@@ -1,58 +1,25 @@
 package conn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
+
+	"github.com/starling-mail/starling/internal/proxy/failover"
 )
 
 // A target is one address of a server.
 type target struct {
 	addr string // host:port
 	name string // in the certificate
-}
-
-// failures remembers addresses that did not accept a connection, so that they are tried last.
-type failures struct {
-	mu sync.Mutex
-	at map[string]time.Time
-}
-
-// tryLastFor is how long an address is tried last after a failure.
-const tryLastFor = time.Minute
-
-// note records whether an address has accepted a connection.
-func (f *failures) note(addr string, ok bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	maps.DeleteFunc(f.at, func(a string, t time.Time) bool { return a == addr || time.Since(t) >= tryLastFor })
-	if !ok {
-		if f.at == nil {
-			f.at = map[string]time.Time{}
-		}
-		f.at[addr] = time.Now()
-	}
-}
-
-// sort puts the addresses that have failed a moment ago last.
-func (f *failures) sort(list []target) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	slices.SortStableFunc(list, func(a, b target) int { return f.rank(a) - f.rank(b) })
-}
-
-func (f *failures) rank(t target) int {
-	if at, failed := f.at[t.addr]; failed && time.Since(at) < tryLastFor {
-		return 1
-	}
-	return 0
 }
 
 // DialTCP connects to the first address that accepts a connection, and sends nothing. It also
@@ -67,21 +34,110 @@ func (d *Dialer) DialTCP(ctx context.Context) (nc net.Conn, host string, err err
 	if len(targets) == 0 && err == nil {
 		targets = []target{{}} // Connect may need no address
 	}
-	if len(targets) > 1 {
-		d.failures.sort(targets)
+	var alive, dead []target
+	for _, t := range targets {
+		if d.isDead(t.addr) {
+			dead = append(dead, t)
+		} else {
+			alive = append(alive, t)
+		}
 	}
+	targets = append(alive, dead...)
 	faults := []error{err}
 	for i, t := range targets {
 		nc, err := d.connectTo(ctx, t.addr, len(targets)-i)
-		if len(targets) > 1 && (err == nil || ctx.Err() == nil) {
-			d.failures.note(t.addr, err == nil)
+		if err != nil {
+			faults = append(faults, err)
+			continue
 		}
-		if err == nil {
-			return nc, t.name, nil
+		for _, failed := range targets[:i] {
+			d.addresses().MarkDead(d.Addr, failed.addr)
 		}
-		faults = append(faults, err)
+		d.addresses().MarkAlive(d.Addr, t.addr)
+		return nc, t.name, nil
 	}
 	return nil, "", errors.Join(faults...)
+}
+
+func (d *Dialer) addresses() *failover.Addresses { return cmp.Or(d.Addresses, &d.ownAddresses) }
+
+// isDead reports whether an address should be tried last.
+func (d *Dialer) isDead(addr string) bool { return d.addresses().IsDead(d.Addr, addr, d.recheck) }
+
+// recheck tests an address that was dead.
+func (d *Dialer) recheck(addr string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(d.CurrentTimeouts().Dial, failover.RecheckEvery))
+	defer cancel()
+	connect := d.Connect
+	if connect == nil {
+		connect = new(net.Dialer).DialContext
+	}
+	nc, err := connect(ctx, "tcp", addr)
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	if d.Check != nil {
+		return d.Check(nc)
+	}
+	return nil
+}
+
+var errSkipped = errors.New("skipped, because it has failed before")
+
+// dialName connects to a host, which may have several IP addresses. Package net tries those of one
+// family in turn, and begins with the other family after 300 ms. dialName lets it skip the dead ones,
+// unless all others fail.
+func (d *Dialer) dialName(ctx context.Context, addr string) (net.Conn, error) {
+	nc, skipped, err := d.dialIPs(ctx, addr, d.isDead)
+	if err == nil || len(skipped) == 0 {
+		return nc, err
+	}
+	for _, ip := range skipped { // even if no time is left: the next attempt must try them
+		d.addresses().MarkAlive(d.Addr, ip)
+	}
+	if ctx.Err() != nil {
+		return nil, err
+	}
+	nc, _, err = d.dialIPs(ctx, addr, func(string) bool { return false })
+	return nc, err
+}
+
+// dialIPs connects to one of a host's IP addresses, except those that skip chooses. It marks the
+// addresses that have failed before one of their family has worked.
+func (d *Dialer) dialIPs(ctx context.Context, addr string, skip func(ip string) bool) (nc net.Conn, skipped []string, err error) {
+	var mu sync.Mutex
+	var left []string
+	tried := make(map[string][]string) // by family
+	dialer := d.CurrentTimeouts().dialer()
+	control := dialer.Control
+	dialer.Control = func(family, ip string, socket syscall.RawConn) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if ip != addr && skip(ip) {
+			left = append(left, ip)
+			return errSkipped
+		}
+		tried[family] = append(tried[family], ip)
+		if control == nil {
+			return nil
+		}
+		return control(family, ip, socket)
+	}
+	nc, err = dialer.DialContext(ctx, "tcp", addr)
+
+	mu.Lock()
+	defer mu.Unlock()
+	if err != nil {
+		return nil, slices.Clone(left), err
+	}
+	for _, list := range tried {
+		failures := max(slices.Index(list, nc.RemoteAddr().String()), 0)
+		for _, ip := range list[:failures] {
+			d.addresses().MarkDead(d.Addr, ip)
+		}
+	}
+	return nc, nil, nil
 }
 
 // connectTo connects to one of the addresses that are left. They share the remaining time equally, so
@@ -95,7 +151,7 @@ func (d *Dialer) connectTo(ctx context.Context, addr string, left int) (nc net.C
 	if d.Connect != nil {
 		nc, err = d.Connect(ctx, "tcp", addr)
 	} else {
-		nc, err = d.CurrentTimeouts().dialer().DialContext(ctx, "tcp", addr)
+		nc, err = d.dialName(ctx, addr)
 	}
 	if err == nil && d.Check != nil {
 		err = d.Check(nc)

@@ -5,19 +5,25 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/starling-mail/starling/internal/proxy/failover"
 )
 
 // TestAddresses: the first address that accepts a connection is used. One that has failed is tried last
-// for a while.
+// until it works again.
 func TestAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
 		down, tried := map[string]bool{}, []string(nil)
 		d := &Dialer{Addr: "one:143 two:143 srv:example.org", Security: TLS, Timeouts: Timeouts{Dial: 9 * time.Second}}
 		d.Connect = func(ctx context.Context, _, addr string) (net.Conn, error) {
+			mu.Lock()
 			tried = append(tried, strings.TrimSuffix(addr, ":143"))
+			mu.Unlock()
 			if addr == "two:143" && down[addr] { // does not answer
 				<-ctx.Done()
 				return nil, ctx.Err()
@@ -56,8 +62,14 @@ func TestAddresses(t *testing.T) {
 		}
 		down["imap.example.org:993"] = true
 		want("example.org", "imap.example.org:993 example.com:1993") // the certificate must be the domain's
-		time.Sleep(tryLastFor)
+		time.Sleep(failover.RecheckEvery)
 		down = map[string]bool{}
+		nc, name, err := d.DialTCP(t.Context()) // does not wait for the checks of the dead ones
+		if name != "example.org" || err != nil {
+			t.Fatalf("connected to %q, %v; want the address that has worked last", name, err)
+		}
+		nc.Close()
+		synctest.Wait()
 		want("one", "one")
 		down["one:143"], down["two:143"], down["imap.example.org:993"], down["example.com:1993"] = true, true, true, true
 		want("", "one two imap.example.org:993 example.com:1993")

@@ -18,6 +18,7 @@ import (
 	"github.com/starling-mail/starling/imapserver/stream"
 	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/proxy/failover"
 )
 
 // A Security is a connection's protection.
@@ -63,10 +64,12 @@ type Dialer struct {
 	// Trace, if set, has the traces that may show the connections. Upstream names the server for them.
 	Trace    *tracing.Hub
 	Upstream string
+	// Addresses, if set, shares the dead addresses with other Dialers.
+	Addresses *failover.Addresses
 
-	buffers  buffers
-	capSets  capSets
-	failures failures
+	buffers      buffers
+	capSets      capSets
+	ownAddresses failover.Addresses // in place of a nil Addresses
 	// plainWorks and plainFails record earlier logins by AUTHENTICATE PLAIN, see Conn.passwordLogin.
 	plainWorks, plainFails atomic.Bool
 	// esearchFails means that the server announces ESEARCH, but has refused it.
@@ -90,6 +93,7 @@ func (d *Dialer) To(addr string, security Security) *Dialer {
 		Observe:   d.Observe,
 		Trace:     d.Trace,
 		Upstream:  d.Upstream,
+		Addresses: d.Addresses,
 
 		RenewedTimeouts: d.RenewedTimeouts,
 	}

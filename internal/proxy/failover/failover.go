@@ -1,0 +1,81 @@
+// Package failover remembers the dead addresses of backends that have several, so that they are tried
+// last (docs/adr/0076-backend-health.md).
+package failover
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// RecheckEvery is the shortest interval between two checks of a dead address.
+	RecheckEvery = time.Minute
+	// forgetAfter ends the record of an address that nobody has needed, perhaps because DNS has changed.
+	forgetAfter = 5 * time.Minute
+)
+
+// Addresses has the addresses that have refused or ignored a connection, which another address of
+// their server then accepted. The zero value is ready. Any number of goroutines may use it.
+type Addresses struct {
+	mu   sync.Mutex
+	dead map[key]time.Time // of the failure, or of the last check
+}
+
+// A key names an address of a server. server is the address in the configuration, and may be a list.
+type key struct{ server, address string }
+
+// MarkDead records the failure of an address.
+func (a *Addresses) MarkDead(server, address string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.dead == nil {
+		a.dead = make(map[key]time.Time)
+	}
+	a.forgetUnused()
+	a.dead[key{server, address}] = time.Now()
+}
+
+// MarkAlive records that an address has accepted a connection.
+func (a *Addresses) MarkAlive(server, address string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.dead, key{server, address})
+}
+
+// IsDead reports whether an address should be tried last. If a check is due, it calls connect in the
+// background, so that no client waits for a dead address.
+func (a *Addresses) IsDead(server, address string, connect func(address string) error) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	k := key{server, address}
+	checked, dead := a.dead[k]
+	if dead && time.Since(checked) >= RecheckEvery {
+		a.dead[k] = time.Now()
+		go func() {
+			if connect(address) == nil {
+				a.MarkAlive(server, address)
+			}
+		}()
+	}
+	return dead
+}
+
+// Dead returns the dead addresses of a server, sorted.
+func (a *Addresses) Dead(server string) (list []string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for k, checked := range a.dead {
+		if k.server == server && time.Since(checked) < forgetAfter {
+			list = append(list, k.address)
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+// forgetUnused bounds the records, since a lookup can name any number of servers. mu is held.
+func (a *Addresses) forgetUnused() {
+	maps.DeleteFunc(a.dead, func(_ key, checked time.Time) bool { return time.Since(checked) >= forgetAfter })
+}
