@@ -140,5 +140,8 @@ func (s *Server) state() string {
 	case s.member != nil && !s.member.Joined():
 		return "joining the cluster"
 	}
-	return s.directorState()
+	if why := s.directorState(); why != "" {
+		return why
+	}
+	return s.backendState()
 }

@@ -22,6 +22,12 @@ func (n *clusterStage) answer(ctx context.Context, from string, request []byte) 
 			return nil, errStarting
 		}
 		return s.connections.answer(ctx, request[1:])
+	case nodemsg.Backends:
+		s := n.server.Load()
+		if s == nil {
+			return nil, errStarting
+		}
+		return s.answerBackends()
 	case nodemsg.Trace:
 		return n.traces.Answer(from, request[1:])
 	case nodemsg.Logins:

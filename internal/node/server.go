@@ -35,6 +35,7 @@ type Server struct {
 	acme      *acme.Manager // nil unless it is configured
 
 	status    statusMonitor
+	isolation isolation
 	monitor   *monitorListener
 	renewals  []*renewal
 	reloading sync.Mutex // held while the certificates are reloaded

@@ -26,6 +26,9 @@ const (
 // Clients asks for the connections of users, and the state of a node, for package internal/node.
 const Clients = 's'
 
+// Backends asks which backends a node cannot use, for package internal/node.
+const Backends = 'b'
+
 // Logins tells and asks about recent logins, for package internal/peers/logins.
 const Logins = 'l'
 
