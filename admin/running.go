@@ -40,6 +40,8 @@ type Drain struct {
 type DrainStep struct {
 	Phase DrainPhase `json:"phase"`
 	Left  int        `json:"left"` // number of clients that are still connected
+	// Events is the number of events that only this node can send to webhooks, in DrainEvents.
+	Events int64 `json:"events,omitempty"`
 }
 
 // A DrainPhase is a phase of a Drain.
@@ -50,6 +52,8 @@ const (
 	DrainDelay DrainPhase = "delay" // waiting for load balancers
 	DrainBye   DrainPhase = "bye"   // sending BYE
 	Drained    DrainPhase = "drained"
+	// DrainEvents is for Leave only: waiting for webhooks. The last step has the events that remain.
+	DrainEvents DrainPhase = "events"
 )
 
 // running returns the running server, or an error of kind Cannot if there is none.
@@ -95,15 +99,27 @@ func (d Drain) each(ctx context.Context, s *Service, report func(DrainStep)) err
 	return r.Drain(ctx, d, report)
 }
 
-// Leave drains the running server and then stops it.
+// Leave drains the running server, waits a while for its webhooks, and then stops it.
 type Leave struct{ Drain }
 
 func (o Leave) each(ctx context.Context, s *Service, report func(DrainStep)) error {
 	if err := o.Drain.each(ctx, s, report); err != nil {
 		return err
 	}
+	if sender, ok := s.Running.(eventSender); ok {
+		err := sender.AwaitEvents(ctx, func(events int64) { report(DrainStep{Phase: DrainEvents, Events: events}) })
+		if err != nil {
+			return err
+		}
+	}
 	s.Running.Stop()
 	return nil
+}
+
+// An eventSender is a Runner with events that no other node has.
+type eventSender interface {
+	// AwaitEvents waits for a limited time until webhooks have got them, and reports changes of their number.
+	AwaitEvents(ctx context.Context, report func(events int64)) error
 }
 
 // Admit calls the method of the same name of the running server, see Runner.

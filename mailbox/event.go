@@ -56,8 +56,8 @@ type Event struct {
 	Change  *Change   // for EventChanged only
 	Name    string    // mailbox name, or for EventCredentialsChanged the user's name
 	// OldName is the mailbox's name before EventRenamed. The released encodings have no other field
-	// for text, so three further kinds keep theirs here: use OldUserName, AnnotationNames and
-	// WatchedUser to read it.
+	// for text, so further kinds keep theirs here: use OldUserName, AnnotationNames and WatchedUser
+	// to read it. A Change of a backend's mailbox may have its ID for webhooks here.
 	OldName string
 	// User is set for EventACLChanged, for EventCredentialsChanged if the user's connections must
 	// end, and for EventMetadataChanged if the annotations are private to this user.

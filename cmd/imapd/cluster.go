@@ -213,6 +213,9 @@ func (a *app) clusterLeave() *cobra.Command {
 
 ` + drainText + `
 
+Only this node has the webhook events for changes that it has noticed on backends. It waits
+up to a minute until they are sent, and warns of the rest.
+
 The process ends with exit code 0. A systemd unit needs Restart=on-failure, or systemd
 starts the node again.`,
 		Args: cobra.NoArgs,
@@ -274,7 +277,8 @@ func (a *app) drain(cmd *cobra.Command, given admin.Drain, leave bool) error {
 	if leave {
 		o = admin.Leave{Drain: how}
 	}
-	return each(a, o, func(s admin.DrainStep) {
+	var unsent int64
+	err = each(a, o, func(s admin.DrainStep) {
 		switch s.Phase {
 		case admin.DrainDelay:
 			fmt.Fprintf(a.stdout, "not ready any more; connections are refused in %v; still connected: %s\n",
@@ -283,8 +287,18 @@ func (a *app) drain(cmd *cobra.Command, given admin.Drain, leave bool) error {
 			fmt.Fprintf(a.stdout, "%s left\n", display.Count(s.Left, "client"))
 		case admin.Drained:
 			fmt.Fprintln(a.stdout, "drained")
+		case admin.DrainEvents:
+			if unsent == 0 {
+				fmt.Fprintf(a.stdout, "waiting until webhooks have got %s\n", display.Count(s.Events, "event"))
+			}
+			unsent = s.Events
 		}
 	})
+	if err == nil && unsent > 0 {
+		const warning = "warning: webhooks have not got %s; to send them, start this node again with its data_dir\n"
+		fmt.Fprintf(a.stderr, warning, display.Count(unsent, "event"))
+	}
+	return err
 }
 
 func (a *app) clusterKeys() *cobra.Command {

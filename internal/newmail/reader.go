@@ -158,8 +158,18 @@ func mailOfChange(e mailbox.Event, origin Origin, m Message) Mail {
 	return mail
 }
 
-// ChangeID returns the ID of an event with a Change. It follows from the mailbox, Line and ModSeq.
+// WithChangeID returns an event with a Change, for which ChangeID returns id.
+func WithChangeID(e mailbox.Event, id string) mailbox.Event {
+	e.OldName = id
+	return e
+}
+
+// ChangeID returns the ID of an event with a Change. Unless WithChangeID has set it, it follows from
+// the mailbox, Line and ModSeq.
 func ChangeID(e mailbox.Event) string {
+	if e.OldName != "" {
+		return e.OldName
+	}
 	b := append([]byte{byte(e.Kind)}, e.Account[:]...)
 	b = append(b, e.Mailbox[:]...)
 	b = binary.BigEndian.AppendUint64(b, e.Change.Line)

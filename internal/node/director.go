@@ -56,8 +56,8 @@ func (n *clusterStage) directorSettings(c *config.Config) director.Settings {
 	return s
 }
 
-// routingSettings returns the settings that decide where a user's mail is. Nodes that differ in them
-// split that mail between servers. Released nodes compare the keys too, so their words must stay.
+// routingSettings returns the settings that decide where a user's mail and its events go. Nodes that
+// differ in them split that mail between servers. Released nodes compare the keys too, so their words must stay.
 func routingSettings(c *config.Config) map[string]string {
 	settings := map[string]string{}
 	if c.Cluster.Witness { // it routes nobody
@@ -66,6 +66,8 @@ func routingSettings(c *config.Config) map[string]string {
 	settings["auth.default_domain"] = c.Auth.DefaultDomain
 	names := mapped(c.Upstreams, func(u config.Upstream) string { return u.Name })
 	settings["the list of upstreams"] = sortedWords(names)
+	// Only the node that notices a change on a backend sends it to webhooks.
+	settings["the list of webhooks"] = sortedWords(mapped(c.Webhooks, func(w config.Webhook) string { return w.Name }))
 	settings["proxy.local"] = sortedWords(c.Proxy.Local)
 	for i := range c.Upstreams {
 		u := &c.Upstreams[i]

@@ -166,6 +166,8 @@ func (s *Server) shutDown(control *http.Server, running *tasks) {
 	}
 	running.Wait() // LMTP has its own grace period for mail being delivered
 
+	s.logUnsentEvents(context.Background())
+
 	// Only now, so that health checks report the shutdown until the last client has gone.
 	if err := s.monitor.close(grace); err != nil {
 		s.log.Warn().Err(err).Msg("the admin listener did not stop in time")

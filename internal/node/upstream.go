@@ -40,7 +40,7 @@ func (n *clusterStage) openUpstreams(c *config.Config, peers watch.Peers) error 
 	o.Hints = n.bus.Publish
 	o.Listen = n.listenToAccount
 	o.LogOut = n.logOutAccount
-	o.NoSizes = len(c.Webhooks) == 0 // only their events have sizes
+	o.NoWebhooks = len(c.Webhooks) == 0
 	o.Peers = peers
 	o.Log = n.log
 	n.recorder = n.recordUpstreams(c)

@@ -7,11 +7,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/routed"
 	"github.com/starling-mail/starling/mailstore/sqlite"
@@ -35,6 +37,64 @@ func (n *clusterStage) recordUpstreams(c *config.Config) *routed.Recorder {
 		return nil
 	}
 	return routed.NewRecorder(s, n.bus.Publish, n.log)
+}
+
+const (
+	// eventsWait limits how long a node that leaves waits for its webhooks.
+	eventsWait = time.Minute
+	eventsPoll = 250 * time.Millisecond
+)
+
+// unsentEvents returns the number of changes on backends that webhooks have not got yet. No other node
+// has them.
+func (s *Server) unsentEvents(ctx context.Context) (count int64, err error) {
+	for _, source := range s.store.GroupSources() {
+		if source.Name != routed.UpstreamSource {
+			continue
+		}
+		groups, err := source.GroupList(ctx)
+		if err != nil {
+			return 0, err
+		}
+		for _, g := range groups {
+			isGroup := func(w config.Webhook) bool { return webhookGroup+w.Name == g.Name }
+			if slices.ContainsFunc(s.config.Load().Webhooks, isGroup) {
+				count += g.Behind
+			}
+		}
+	}
+	return count, nil
+}
+
+// AwaitEvents waits until webhooks have got the changes on backends, or for eventsWait. It reports each
+// change of their number.
+func (d *drainer) AwaitEvents(ctx context.Context, report func(events int64)) error {
+	began := time.Now()
+	var reported int64
+	for {
+		if err := pause.Sleep(ctx, eventsPoll); err != nil { // also for the recorder's last events
+			return interrupted(ctx)
+		}
+		count, err := d.server.unsentEvents(ctx)
+		if err != nil {
+			return err
+		}
+		if count != reported {
+			reported = count
+			report(count)
+		}
+		if count == 0 || time.Since(began) >= eventsWait {
+			return nil
+		}
+	}
+}
+
+// logUnsentEvents warns at the node's stop.
+func (s *Server) logUnsentEvents(ctx context.Context) {
+	count, _ := s.unsentEvents(ctx) // the durable groups log errors of this database
+	if count > 0 {
+		s.log.Warn().Int64("events", count).Msg("webhooks get the remaining events when this node starts again with its data_dir")
+	}
 }
 
 // upstreamNames gives webhooks the names of users on backends, and saves the names in a file. An

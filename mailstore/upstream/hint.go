@@ -19,7 +19,7 @@ const maxHints = 1024
 // once, instead of waiting for the server's report. Hint does not wait. Nodes of older versions
 // ignore it.
 func (s *Store) Hint(user string) {
-	if len(s.o.Peers.Others()) == 0 {
+	if s.isAlone() {
 		s.hintHere(user)
 		return
 	}
@@ -38,6 +38,12 @@ func (s *Store) Hint(user string) {
 	if !sent || s.o.Listen == nil {
 		s.hintHere(user)
 	}
+}
+
+// isAlone reports whether the node is in no cluster. Events may reach nodes that take no requests.
+func (s *Store) isAlone() bool {
+	_, alone := s.o.Peers.(watch.Alone)
+	return alone
 }
 
 // hintedNames returns the names of the users that a hint may mean, in lower case. A server with one
@@ -83,7 +89,7 @@ func (a *accountWatcher) listen() (stop func()) {
 		return func() {}
 	}
 	var stops []func()
-	if _, alone := o.Peers.(watch.Alone); !alone {
+	if !a.store.isAlone() {
 		onHint := func([]mailbox.Event) { a.hint() }
 		ignoreLoss := func() {} // the listener of the account learns of it too
 		for _, name := range a.account.userNames() {

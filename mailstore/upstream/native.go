@@ -40,9 +40,13 @@ type nativeSource struct {
 // newNative returns the source of b, and sets the epoch of b, which never changes and is the same
 // on all nodes.
 func newNative(h host, b *box) *nativeSource {
-	id := hash("starling upstream line", string(b.ID[:]))
-	b.Line = max(binary.BigEndian.Uint64(id[:]), 1)
+	b.Line = nativeLine(b.ID)
 	return &nativeSource{host: h, box: b}
+}
+
+func nativeLine(box mailbox.ID) uint64 {
+	id := hash("starling upstream line", string(box[:]))
+	return max(binary.BigEndian.Uint64(id[:]), 1)
 }
 
 // errUnnumbered means that only STATUS has reported a mod-sequence. Dovecot does so with INDEX=MEMORY.

@@ -53,7 +53,7 @@ func (s *Store) adjustWatcher(b *box) {
 		w = newMailboxWatcher(s, s.useAccountWatcher(b.account), b, b.source.newSyncer())
 		w.selected = selected
 		b.setWatcher(w)
-		s.election.Watch(b.ID)
+		s.election.Watch(b.ID, b.Line)
 		s.electPublisher(b.ID)
 		w.start(&s.watchers)
 	case w != nil:
@@ -127,6 +127,7 @@ func (s *Store) publishChange(b *box, c *mailbox.Change) {
 	public := b.isPublisher.Load()
 	onlyProgress := c.Prev == 0
 	if !onlyProgress {
+		e = b.withEventID(e)
 		public = s.submit(b, e)
 	}
 	s.publishEvent(b, e, public)

@@ -57,7 +57,7 @@ func TestRequestLimits(t *testing.T) {
 		}
 		synctest.Wait()
 		for i := range byte(32) { // the other node is the home of some
-			s.election.Watch(mailbox.ID{i})
+			s.election.Watch(mailbox.ID{i}, 0)
 		}
 		synctest.Wait()
 		if p.asked.Load() == 0 {

@@ -35,7 +35,7 @@ type session struct {
 	caps       imap.CapSet // after the login
 	qresync    bool        // QRESYNC was enabled: the server numbers changes itself
 	namesOnly  bool        // the server has no lasting mailbox IDs: names identify mailboxes
-	noSizes    bool        // see StoreOptions.NoSizes
+	noSizes    bool        // see StoreOptions.NoWebhooks
 	delimiter  string      // one octet, or empty if the server's names have no levels
 	spaces     *imap.NamespaceData
 	inboxNames atomic.Pointer[map[string]string] // see noteSpellings
@@ -62,7 +62,7 @@ func (s *Store) openSession(ctx context.Context, of *userAccount, cr *pool.Crede
 		of:      of,
 		id:      of.id,
 		server:  of.server,
-		noSizes: s.o.NoSizes,
+		noSizes: s.o.NoWebhooks,
 		scope:   fmt.Sprint(cr.Key(), " ", remote),
 		boxes:   map[string]*box{},
 	}

@@ -49,9 +49,10 @@ type StoreOptions struct {
 	// CacheSize is the approximate size of the cache of envelopes and structures, in octets. 0: 64
 	// MiB; negative: no cache.
 	CacheSize int
-	// NoSizes leaves Counts.Size and Counts.Deleted 0. For the size of a mailbox, a server may have to
-	// read all its messages.
-	NoSizes bool
+	// NoWebhooks says that no durable group on this node gets the published changes. Then the node
+	// publishes for no node that has such groups. It also leaves Counts.Size and Counts.Deleted 0,
+	// because a server may have to read all messages for them.
+	NoWebhooks bool
 
 	Spool SpoolOptions
 	Log   zerolog.Logger
@@ -99,6 +100,7 @@ func Open(o StoreOptions) *Store {
 	}
 	s.SetServers(o.Servers)
 	s.election = election.New(election.Options{
+		Separate: o.NoWebhooks,
 		Peers:    o.Peers,
 		Takeover: o.Takeover,
 		Changed:  s.leaderChanged,

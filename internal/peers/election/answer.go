@@ -14,6 +14,7 @@ func (e *Election) Answer(from string, encoded []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	r = e.masked(r)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	m := e.members[from]

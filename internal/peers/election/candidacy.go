@@ -4,8 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/emersion/go-imap/v2"
-
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -41,10 +39,7 @@ type candidacy struct {
 	held    []heldChange
 	covered int // number of held changes that were found before the open check
 
-	// A leader may end after a confirmation, before it has found the change itself. Its successor's
-	// truncated event would not name the new messages, so they are kept until their event is seen.
-	unpublished  []mailbox.Event
-	publishedUID imap.UID // the highest one in the events of any node
+	backup
 }
 
 // A heldChange waits for a confirmation.
@@ -125,24 +120,6 @@ func (e *Election) leaveToRival(c *candidacy, watchedSince time.Time) {
 	c.held = append([]heldChange(nil), c.held[c.covered:]...)
 }
 
-// keep keeps an event that somebody else should publish, if it names new messages.
-func (c *candidacy) keep(event mailbox.Event) {
-	if highestAdded(event) > c.publishedUID && len(c.unpublished) < maxHeld {
-		c.unpublished = append(c.unpublished, event)
-	}
-}
-
-// highestAdded returns the highest UID that an event adds, or 0.
-func highestAdded(event mailbox.Event) (highest imap.UID) {
-	if event.Change == nil || event.Change.Truncated {
-		return 0
-	}
-	for _, r := range event.Change.Added {
-		highest = max(highest, r.Start, r.Stop)
-	}
-	return highest
-}
-
 // unanswered handles an entry whose request to a node has failed.
 func (e *Election) unanswered(to string, sent entry) {
 	switch sent.op {
@@ -174,13 +151,6 @@ func (e *Election) setRole(c *candidacy, r role) {
 	}
 }
 
-func (e *Election) publishKept(c *candidacy) {
-	for _, event := range c.unpublished {
-		e.publish(event)
-	}
-	c.unpublished = nil
-}
-
 func (e *Election) publishHeld(c *candidacy) {
 	e.publishKept(c)
 	for _, change := range c.held {
@@ -206,6 +176,7 @@ func (e *Election) settle(c *candidacy) {
 		}
 		c.standbys = nil
 	}
+	e.awaitLeader(c)
 	switch {
 	case len(c.held) > 0 && c.question == 0:
 		e.check(c)

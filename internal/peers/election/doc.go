@@ -9,8 +9,8 @@
 // change that it has found, unless another node confirms afterwards that it is the leader, and has
 // watched the mailbox since before. If the leader does not confirm, the node replaces it at the
 // home. So there are no heartbeats, and a lost or late message can only cause two leaders for a
-// while. A leader that ends before it has found a confirmed change is replaced by a node that then
-// announces how far the mailbox has advanced, so receivers see the gap.
+// while. A leader that confirms a change, but does not publish it in time, is replaced too. Its
+// successor publishes the change, and announces how far the mailbox has advanced.
 //
 // A leader that resigns tells the nodes that rely on it to claim the mailbox again. The home tells a
 // replaced leader the same. After a change of the cluster's nodes all leaders repeat their claims,

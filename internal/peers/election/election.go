@@ -3,7 +3,6 @@ package election
 import (
 	"context"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -25,8 +24,11 @@ type Peers interface {
 // methods of the Election, except Close.
 type Options struct {
 	Peers Peers
-	// Takeover is the longest wait for an answer of another node.
+	// Takeover is the longest wait for an answer of another node, and for an event that it owes.
 	Takeover time.Duration
+	// Separate makes this node compete only with others that have set it. A node whose events nobody
+	// stores must not lead those whose events matter.
+	Separate bool
 	// Changed is called after the result of Leads has changed for a mailbox.
 	Changed func(box mailbox.ID)
 	// Publish gets the events that Submit has kept, if no other node publishes them.
@@ -91,8 +93,9 @@ func (e *Election) Close() {
 	e.publishOutbox()
 }
 
-// Watch says that this node watches a mailbox. Each call needs one Unwatch.
-func (e *Election) Watch(box mailbox.ID) {
+// Watch says that this node watches a mailbox. Each call needs one Unwatch. line is the Line of the
+// mailbox's Changes if that is the same on all nodes, and otherwise 0.
+func (e *Election) Watch(box mailbox.ID, line uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	c := e.candidacies[box]
@@ -104,6 +107,7 @@ func (e *Election) Watch(box mailbox.ID) {
 		return
 	}
 	c = &candidacy{box: box, watches: 1, since: time.Now(), able: true}
+	c.line = line
 	e.candidacies[box] = c
 	e.claim(c, "")
 }
@@ -167,13 +171,14 @@ func (e *Election) Submit(event mailbox.Event) (publish bool) {
 }
 
 // Keep takes a change that another watcher on this node has found than the one whose changes go to
-// Submit. Its new messages are published if that watcher, or the leader, ends before it finds them.
+// Submit. It is published if that watcher, or the leader, ends before it finds the change.
 func (e *Election) Keep(event mailbox.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	c := e.candidacies[event.Mailbox]
 	if c != nil {
 		c.keep(event)
+		e.awaitLeader(c)
 	}
 }
 
@@ -189,18 +194,12 @@ func (e *Election) EndSubmitter(box mailbox.ID) {
 
 // Observe takes an event that any node has published.
 func (e *Election) Observe(event mailbox.Event) {
-	uid := highestAdded(event)
-	if uid == 0 {
-		return
-	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	c := e.candidacies[event.Mailbox]
-	if c == nil {
-		return
+	if c != nil {
+		c.observe(event)
 	}
-	c.publishedUID = max(c.publishedUID, uid)
-	c.unpublished = slices.DeleteFunc(c.unpublished, func(kept mailbox.Event) bool { return highestAdded(kept) <= uid })
 }
 
 // notify calls the functions of the Options until Close.

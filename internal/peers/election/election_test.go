@@ -34,7 +34,7 @@ func withHome(n *node) mailbox.ID {
 // watchInTurn makes the first node the leader, and the others standbys.
 func watchInTurn(box mailbox.ID, nodes ...*node) {
 	for _, n := range nodes {
-		n.Watch(box)
+		n.Watch(box, 0)
 		elapse(moment)
 	}
 }
@@ -70,7 +70,7 @@ func TestFirstClaimWins(t *testing.T) {
 		if !s.leader.Leads(s.box) || s.standby.Leads(s.box) || s.home.Leads(s.box) {
 			t.Error("the first node is not the only leader")
 		}
-		s.other.Watch(s.box) // it finds the change before its claim is decided
+		s.other.Watch(s.box, 0) // it finds the change before its claim is decided
 		wantPublishers(t, s.network, s.change(s.box, s.other, s.standby, s.leader), moment, s.leader.name)
 	})
 }
@@ -127,6 +127,66 @@ func TestConfirmedMessageIsNotLost(t *testing.T) {
 	})
 }
 
+// A leader that is cut off from the backend confirms changes until its connection times out.
+func TestLeaderDoesNotPublish(t *testing.T) {
+	const line = 7
+	for name, c := range map[string]mailbox.Change{
+		"new message": {Line: 1, Added: imap.UIDSetNum(9)},
+		"flags":       {Line: line},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inScene(t, func(t *testing.T, s scene) {
+				box := withHome(s.home)
+				for _, n := range []*node{s.leader, s.standby} {
+					n.Watch(box, line)
+					elapse(moment)
+				}
+				c.Mailbox, c.Prev, c.ModSeq = box, 1, 2
+				event := mailbox.ChangeEvent(&c)
+				s.standby.Submit(event)
+				wantPublishers(t, s.network, 2, takeover-moment)
+				wantPublishers(t, s.network, 2, 3*moment, s.standby.name)
+
+				s.leader.Observe(event)
+				if s.leader.Submit(event) { // it reaches the backend again
+					t.Error("the replaced leader repeats the change")
+				}
+				wantPublishers(t, s.network, 2, time.Minute, s.standby.name)
+			})
+		})
+	}
+}
+
+// A leader that publishes a little later than a standby finds the change stays.
+func TestLateLeaderStays(t *testing.T) {
+	inScene(t, func(t *testing.T, s scene) {
+		for uid := imap.UID(1); uid < 10; uid++ {
+			event := mailbox.ChangeEvent(&mailbox.Change{Mailbox: s.box, ModSeq: mailbox.ModSeq(uid), Added: imap.UIDSetNum(uid)})
+			s.standby.Submit(event)
+			elapse(takeover * 3 / 4)
+			s.standby.Observe(event)
+		}
+		elapse(time.Minute)
+		if s.standby.Leads(s.box) {
+			t.Error("the standby has taken over")
+		}
+	})
+}
+
+// A node without webhooks leads only others without them, whichever node is the home.
+func TestSeparateNodes(t *testing.T) {
+	inScene(t, func(t *testing.T, s scene) {
+		s.home.o.Separate = true
+		s.other.o.Separate = true
+		for _, home := range []*node{s.home, s.other, s.leader, s.standby} {
+			box := withHome(home)
+			watchInTurn(box, s.other, s.home, s.leader, s.standby)
+			change := s.change(box, s.other, s.home, s.leader, s.standby)
+			wantPublishers(t, s.network, change, moment, s.other.name, s.leader.name)
+		}
+	})
+}
+
 // The change that reveals a hanging leader must not be lost, and the leader must yield afterwards.
 func TestLeaderHangs(t *testing.T) {
 	inScene(t, func(t *testing.T, s scene) {
@@ -150,7 +210,7 @@ func TestHomeHangs(t *testing.T) {
 		wantPublishers(t, s.network, s.change(s.box, s.leader, s.standby), moment, s.leader.name)
 
 		box := withHome(s.home)
-		s.other.Watch(box)
+		s.other.Watch(box, 0)
 		if !s.other.Leads(box) {
 			t.Error("a new mailbox has no leader")
 		}
@@ -229,10 +289,10 @@ func TestConfirmationCoversEarlierChanges(t *testing.T) {
 func TestChangeBeforeLeadersWatch(t *testing.T) {
 	inScene(t, func(t *testing.T, s scene) {
 		box := withHome(s.home)
-		s.other.Watch(box)
+		s.other.Watch(box, 0)
 		change := s.change(box, s.other)
 		elapse(time.Microsecond)
-		s.home.Watch(box) // its claim arrives first
+		s.home.Watch(box, 0) // its claim arrives first
 		wantPublishers(t, s.network, change, moment, s.other.name)
 	})
 }
@@ -285,7 +345,7 @@ func playHistory(t *testing.T, seed uint64) {
 			n.Unwatch(box)
 			remove(box, n)
 		default:
-			n.Watch(box)
+			n.Watch(box, 0)
 			watchers[box] = append(watchers[box], n)
 		}
 		elapse(time.Duration(random.IntN(300)) * time.Millisecond)

@@ -104,7 +104,7 @@ func (e *Election) nextRequest(to string, l *link) (r request, ok bool) {
 func (e *Election) exchange(to string, r request) ([]answer, error) {
 	ctx, cancel := context.WithTimeout(e.running, e.o.Takeover)
 	defer cancel()
-	reply, err := e.o.Peers.Ask(ctx, to, r.encode())
+	reply, err := e.o.Peers.Ask(ctx, to, e.masked(r).encode())
 	if err != nil {
 		return nil, err
 	}

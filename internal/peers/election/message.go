@@ -3,6 +3,7 @@ package election
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
@@ -47,6 +48,19 @@ type request struct {
 
 // minEntrySize is the size of an entry without a node.
 const minEntrySize = 1 + len(mailbox.ID{}) + 1
+
+// masked converts the mailboxes of a request between this node's IDs and those in messages. Nodes
+// with Options.Separate send other IDs, so they meet only each other at the homes.
+func (e *Election) masked(r request) request {
+	if !e.o.Separate {
+		return r
+	}
+	r.entries = slices.Clone(r.entries)
+	for i := range r.entries {
+		r.entries[i].box[0] ^= 0xff
+	}
+	return r
+}
 
 func (r request) encode() []byte {
 	b := []byte{nodemsg.Publishers}

@@ -197,8 +197,12 @@ func (c *cluster) delay(from, to *node) time.Duration {
 func (n *node) publish(events []mailbox.Event) {
 	c := n.cluster
 	c.locked(func() {
-		if !n.killed {
-			c.webhook = append(c.webhook, events...)
+		if n.killed {
+			return
+		}
+		for _, e := range events {
+			e.At = time.Now()
+			c.webhook = append(c.webhook, e)
 		}
 	})
 	n.broadcast(events)

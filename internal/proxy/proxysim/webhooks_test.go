@@ -7,6 +7,8 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/defaults"
+	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -80,6 +82,15 @@ func (ch *change) namedBy(c *mailbox.Change) bool {
 	})
 }
 
+// isTakeover reports whether a late publisher has found the change just as another node has replaced it.
+// Receivers drop the second event by its ID.
+func (ch *change) isTakeover(events []mailbox.Event) bool {
+	first, second := events[0], events[1]
+	late := first.At.Sub(ch.at) >= defaults.ProxyTakeover
+	together := second.At.Sub(first.At) < defaults.ProxyTakeover/10
+	return len(events) == 2 && late && together && newmail.ChangeID(first) == newmail.ChangeID(second)
+}
+
 // checkWebhook compares the published events with the changes.
 func (r *run) checkWebhook(t *testing.T) {
 	var events []mailbox.Event
@@ -88,14 +99,15 @@ func (r *run) checkWebhook(t *testing.T) {
 		if len(ch.witnesses) == 0 {
 			continue
 		}
-		count := 0
+		var naming []mailbox.Event
 		for _, e := range events {
 			if e.Change != nil && e.Mailbox == r.ids[ch.place] && ch.namedBy(e.Change) {
-				count++
+				naming = append(naming, e)
 			}
 		}
+		count := len(naming)
 		lost := count == 0 && (ch.kind == added || !ch.disturbed)
-		repeated := count > 1 && !ch.disturbed
+		repeated := count > 1 && !ch.disturbed && !ch.isTakeover(naming)
 		if lost || repeated {
 			t.Errorf("%d events name the change %s of UID %d in %v at %s, want 1", count, ch.response, ch.uid, ch.place, ch.at.Format("04:05.000"))
 		}

@@ -1,0 +1,54 @@
+package upstream_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/starling-mail/starling/internal/newmail"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// TestOneIDForEachSpelling: ada and Ada each have a publisher, and both give a new message one ID. With
+// the backend's mod-sequences, it is the one that ada has always had.
+func TestOneIDForEachSpelling(t *testing.T) {
+	for _, hidden := range []string{"", "OBJECTID", "QRESYNC"} {
+		onSite(t, 2, nil, func(s *site) {
+			s.hidden = hidden
+			s.client(0, "secret", "SELECT INBOX")
+			other := s.open(s.nodes[1].ln)
+			other.ok("LOGIN Ada secret")
+			other.ok("SELECT INBOX")
+			for range 2 {
+				elapse(time.Second)
+				s.direct().ok(appendTo("INBOX", "new"))
+			}
+			elapse(time.Second)
+
+			accounts := make(map[string][]mailbox.AccountID) // by ID
+			unchanged := 0
+			s.set(func() {
+				for _, e := range s.published {
+					if e.Change == nil || e.Change.Truncated || len(e.Change.Added) == 0 {
+						continue
+					}
+					id := newmail.ChangeID(e)
+					accounts[id] = append(accounts[id], e.Account)
+					if id == newmail.ChangeID(mailbox.ChangeEvent(e.Change)) {
+						unchanged++
+					}
+				}
+			})
+			if len(accounts) != 2 {
+				t.Errorf("without %q: two messages have %d IDs, want 2", hidden, len(accounts))
+			}
+			for _, list := range accounts {
+				if len(list) != 2 || list[0] == list[1] {
+					t.Errorf("without %q: an ID has the accounts %v, want two different ones", hidden, list)
+				}
+			}
+			if hidden != "QRESYNC" && unchanged != 2 {
+				t.Errorf("without %q: %d events keep their ID, want the 2 of ada", hidden, unchanged)
+			}
+		})
+	}
+}
