@@ -21,6 +21,7 @@ import (
 
 // A fakeUpstream is a store that behaves as if its accounts were on other servers.
 type fakeUpstream struct {
+	server *imapserver.Server
 	mailstore.Store
 	backend mailstore.Traits
 	hook    memory.Hook // for serveUpstream

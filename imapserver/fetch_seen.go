@@ -1,6 +1,7 @@
 package imapserver
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -26,6 +27,8 @@ const (
 	unmarkWait = 30 * time.Second
 	// unmarkPause is the time between the attempts.
 	unmarkPause = 500 * time.Millisecond
+	// unmarkGrace is the time for a last attempt, after a shutdown has cut off the command.
+	unmarkGrace = 2 * time.Second
 )
 
 // batchSize returns the number of messages for one call of fetch.
@@ -99,9 +102,13 @@ func (f *fetcher) unmarkUnsent() {
 	if len(unsent) == 0 {
 		return
 	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(f.ctx()))
+	defer cancel()
+	stop := context.AfterFunc(f.ctx(), func() { time.AfterFunc(unmarkGrace, cancel) })
+	defer stop()
 	began := time.Now()
 	for {
-		done, err := f.srv.opts.Store.UpdateFlags(f.ctx(), f.session.box, unsent, f.seenUpdate(imap.StoreFlagsDel))
+		done, err := f.srv.opts.Store.UpdateFlags(ctx, f.session.box, unsent, f.seenUpdate(imap.StoreFlagsDel))
 		if err == nil {
 			if done.Change != nil {
 				f.reachWritten(done.Change)

@@ -1,11 +1,14 @@
 package imapserver_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/mailstore/memory"
 )
 
 // TestBrokenDownload: a FETCH without PEEK leaves the messages unread that it has not sent. While it
@@ -48,5 +51,34 @@ func TestBrokenDownload(t *testing.T) {
 		expectUnseen("64")
 		reader.Close()
 		expectUnseen("80")
+	})
+}
+
+// TestShutdownInDownload: a shutdown that cuts off a slow client leaves its unsent messages unread.
+func TestShutdownInDownload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		large := "Subject: x\r\n\r\n" + strings.Repeat("text\r\n", 20_000)
+		store := &fakeUpstream{mail: []string{large, large, large}}
+		store.hook = func(ctx context.Context, _ memory.Step, _ string) error { return ctx.Err() }
+		reader := serveUpstream(t, store, imapserver.DefaultSettings()).Connect()
+		reader.Send(". LOGIN alice secret\r\n. SELECT INBOX\r\n")
+		synctest.Wait()
+		reader.SetStuck(true)
+		reader.Send(". FETCH 1:* RFC822\r\n")
+		synctest.Wait()
+
+		grace, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := store.server.Shutdown(grace); err == nil {
+			t.Error("the client was not cut off")
+		}
+		alice, err := store.User(t.Context(), "alice")
+		if err != nil {
+			t.Fatal(err)
+		}
+		inbox, err := store.Lookup(t.Context(), alice.Account, "INBOX")
+		if err != nil || inbox.Counts.Unseen != 3 {
+			t.Errorf("got %d unseen messages and %v, want 3", inbox.Counts.Unseen, err)
+		}
 	})
 }

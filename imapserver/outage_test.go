@@ -337,6 +337,7 @@ func serveUpstream(t *testing.T, store *fakeUpstream, settings imapserver.Settin
 	if err != nil {
 		t.Fatal(err)
 	}
+	store.server = server
 	ln, served := imaptest.NewListener(), make(chan error, 1)
 	go func() {
 		served <- server.Serve(context.Background(), ln, imapserver.ListenerOptions{PlaintextAuth: imapserver.PlaintextAlways})
