@@ -35,7 +35,7 @@ func (r *restorer) successor(ctx context.Context, old mailbox.User) (mailbox.Use
 		}
 	}
 	if !found {
-		const text = `the user was removed: use "imapd user restore --from"`
+		const text = `the user was removed, or is only in this copy: use "imapd user restore --from"`
 		return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: text}
 	}
 	samePassword := old.Password != "" && named.Password == old.Password // hashes are salted, so it was copied

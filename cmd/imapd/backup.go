@@ -148,14 +148,16 @@ the newest backup is older than --max-age.`,
 			}
 			err = a.withBackups(cmd, args[0], func(ctx context.Context, b node.BackupFolder) error {
 				faults := 0
+				damaged := false
 				err := b.Verify(ctx, func(fault string) {
 					faults++
+					damaged = damaged || fault != b.Vanished()
 					fmt.Fprintln(a.stdout, fault)
 				})
 				if err != nil {
 					return err
 				}
-				a.tellChecked(ctx, args[0], faults > 0)
+				a.tellChecked(ctx, args[0], damaged)
 				list := b.List() // not empty: a directory without backups cannot be opened
 				newest := list[len(list)-1].Time
 				old := age > 0 && time.Since(newest) > age

@@ -15,8 +15,8 @@ func (a *app) resumeCleanupCommand() *cobra.Command {
 		Short: "Confirm that the large messages belong to this database",
 		Long: `Confirm that this is the right database, with the right directory or bucket of large messages,
 and that no other copy of the database uses them. The store then deletes the files of deleted mail
-again, and accepts the mail that it has deferred. The command needs no free disk space, and is needed
-on one node only.
+again, and accepts the mail that it has deferred. The command works on a full disk, as long as the
+database accepts connections. It is needed on one node only.
 
 A store cannot tell a reboot or a restore from a clone, so "imapd status" may ask for this. Never
 run it on a clone that uses the directory or bucket of the original: it would delete the original's

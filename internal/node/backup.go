@@ -21,6 +21,7 @@ var ErrLostLog = cleanup.ErrLostLog
 type BackupFolder interface {
 	List() []mailstore.BackupPoint
 	Verify(ctx context.Context, report func(fault string)) error
+	Vanished() string // one of the faults of Verify, or ""
 	Restore(ctx context.Context, at time.Time, dir string) (time.Time, error)
 	Close() error
 }

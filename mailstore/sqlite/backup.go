@@ -31,11 +31,17 @@ func (s *Store) BackUp(ctx context.Context, dir string, keep int) (mailstore.Bac
 	done, err := s.backUpTo(ctx, f, max(keep, 1))
 	err = errors.Join(err, f.Close())
 	committed := !done.Time.IsZero()
+	if !committed && diskFull(err) {
+		text := "no space left for a backup in " + dir + ": make room there, or lower --keep"
+		return done, &mailbox.Error{Kind: mailbox.Limit, Op: opBackup, Text: text, Err: err}
+	}
 	if !committed {
 		return done, failure(opBackup, err)
 	}
-	done.Vanished = f.vanished()
-	err = errors.Join(err, s.backedUp(dir, done))
+	done.Vanished = f.Vanished()
+	if err := s.backedUp(dir, done); err != nil { // as on a full disk, when a backup matters most
+		s.o.Log.Warn().Err(err).Msg("the backup is complete, but the status cannot record it")
+	}
 	if err != nil {
 		const text = "the new backup is complete, but the old ones could not be tidied up"
 		return done, &mailbox.Error{Kind: mailbox.KindOf(err), Op: opBackup, Text: text, Err: err}

@@ -101,6 +101,19 @@ func TestVanishedBackups(t *testing.T) {
 		unmount()
 		backUp(t, folder, true)
 	})
+	t.Run("new disk in the same place", func(t *testing.T) {
+		folder := t.TempDir()
+		for range 2 {
+			unmount := smallDisk(t, folder, "4m")
+			backUp(t, folder, false)
+			backUp(t, folder, false)
+			if fileSystemOf(folder).ID == "" {
+				t.Skip("file systems in memory have no IDs here")
+			}
+			unmount()
+		}
+		backUp(t, folder, true)
+	})
 	t.Run("older backups below the mount point", func(t *testing.T) {
 		folder, disk := t.TempDir(), t.TempDir()
 		backUp(t, folder, false)
@@ -120,6 +133,22 @@ func TestVanishedBackups(t *testing.T) {
 		backUp(t, folder, false)
 		noError(t, syscall.Unmount(folder, 0))
 	})
+}
+
+// TestRestartOnFullDisk: other programs take each byte that the store frees.
+func TestRestartOnFullDisk(t *testing.T) {
+	o := Options{Dir: t.TempDir(), NoMaintenance: true}
+	smallDisk(t, o.Dir, "8m")
+	s := open(t, o)
+	account(t, s, "ada")
+	for range 2 {
+		s.reserve.spend()
+		fillDisk(t, o.Dir)
+		noError(t, s.Close())
+		fillDisk(t, o.Dir)
+		s = open(t, o)
+	}
+	noError(t, s.RemoveUser(t.Context(), "ada"))
 }
 
 // TestEraseOnFullDisk: overwriting needs no more space than deleting.

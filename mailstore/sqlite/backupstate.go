@@ -31,10 +31,17 @@ type backupRecord struct {
 
 // A folderUse describes a folder after the last backup to it.
 type folderUse struct {
-	Folder string    `json:"folder"`
-	Time   time.Time `json:"time"`
-	Kept   int       `json:"kept"`
-	Device uint64    `json:"device"`
+	Folder string     `json:"folder"`
+	Time   time.Time  `json:"time"`
+	Kept   int        `json:"kept"`
+	Device uint64     `json:"device"`
+	Disk   fileSystem `json:"disk,omitzero"`
+}
+
+// A fileSystem tells disks apart that take turns in one place, and so may have the same device.
+type fileSystem struct {
+	MountPoint string `json:"mount_point"`
+	ID         string `json:"id"` // empty if the system has none
 }
 
 // backupRecord reads the record. If that fails, there was no backup as far as the store knows.
@@ -68,7 +75,7 @@ func (s *Store) backedUp(folder string, done mailstore.Backup) error {
 		r.Damaged = true // a new backup does not repair the old files
 	}
 	r.Used = slices.DeleteFunc(was.folders(), func(use folderUse) bool { return use.Folder == folder })
-	r.Used = append(r.Used, folderUse{Folder: folder, Time: done.Time, Kept: done.Kept, Device: deviceOf(folder)})
+	r.Used = append(r.Used, folderUse{Folder: folder, Time: done.Time, Kept: done.Kept, Device: deviceOf(folder), Disk: fileSystemOf(folder)})
 	r.Used = r.Used[max(len(r.Used)-maxFolders, 0):]
 	return writeJSON(filepath.Join(s.o.Dir, stateName), r)
 }
@@ -81,9 +88,7 @@ func (s *Store) BackupChecked(folder string, damaged bool) error {
 		return nil
 	}
 	r.Damaged = damaged
-	if !damaged {
-		r.Vanished = ""
-	}
+	r.Vanished = (&Backups{dir: folder}).Vanished()
 	if r.BackupState == was {
 		return nil
 	}
@@ -97,6 +102,30 @@ func deviceOf(folder string) uint64 {
 		return 0
 	}
 	return uint64(info.Dev)
+}
+
+// fileSystemOf describes the file system of a folder.
+func fileSystemOf(folder string) (fs fileSystem) {
+	var info, none syscall.Statfs_t
+	folder, err := filepath.EvalSymlinks(folder)
+	if err != nil || syscall.Statfs(folder, &info) != nil {
+		return fs
+	}
+	if info.Fsid != none.Fsid {
+		fs.ID = fmt.Sprint(info.Fsid)
+	}
+	fs.MountPoint = folder
+	for !fs.isRoot() && deviceOf(filepath.Dir(fs.MountPoint)) == deviceOf(folder) {
+		fs.MountPoint = filepath.Dir(fs.MountPoint)
+	}
+	return fs
+}
+
+func (fs fileSystem) isRoot() bool { return filepath.Dir(fs.MountPoint) == fs.MountPoint }
+
+// replaces reports whether another disk is mounted in the place of an earlier one.
+func (fs fileSystem) replaces(earlier fileSystem) bool {
+	return fs.MountPoint == earlier.MountPoint && !fs.isRoot() && fs.ID != earlier.ID
 }
 
 // noticeVanished leaves a note in a folder that lacks the backups which the store has made there. The
@@ -113,6 +142,9 @@ func (s *Store) noticeVanished(f *Backups) error {
 
 // isMissingFrom reports whether the folder has lost the backups that it had after this use.
 func (u folderUse) isMissingFrom(f *Backups, dataDir string) bool {
+	if fileSystemOf(f.dir).replaces(u.Disk) {
+		return false
+	}
 	device := deviceOf(f.dir)
 	if len(f.list) == 0 {
 		// Scripts for the first released version remove the one backup before they make the next.
@@ -123,11 +155,11 @@ func (u folderUse) isMissingFrom(f *Backups, dataDir string) bool {
 	return belowMountPoint && f.newest().Time.Before(u.Time)
 }
 
-// vanished returns the text for mailstore.Backup.Vanished.
-func (f *Backups) vanished() string {
+// Vanished returns the text for mailstore.Backup.Vanished. Verify reports it as a fault.
+func (f *Backups) Vanished() string {
 	note := filepath.Join(f.dir, vanishedName)
 	if !exists(note) {
 		return ""
 	}
-	return "the earlier backups in " + f.dir + " are gone: mount their disk; if you have removed them yourself, delete " + note
+	return "the earlier backups in " + f.dir + " are gone: mount their disk; if it is a new disk, or you have removed them yourself, delete " + note
 }

@@ -35,7 +35,7 @@ func (f *Backups) Verify(ctx context.Context, report func(fault string)) error {
 	if f.db == nil {
 		return f.verifyWhole(ctx, report)
 	}
-	if vanished := f.vanished(); vanished != "" {
+	if vanished := f.Vanished(); vanished != "" {
 		report(vanished)
 	}
 	fault, err := f.databaseFault(ctx)
@@ -90,7 +90,7 @@ func (f *Backups) verifyWhole(ctx context.Context, report func(fault string)) er
 		})
 	}
 	err = failure("verify backups", err)
-	if mailbox.KindOf(err) == mailbox.Corrupt {
+	if _, unfit := errors.AsType[unfitLogError](err); unfit || mailbox.KindOf(err) == mailbox.Corrupt {
 		report(fmt.Sprintf("%s is damaged: %v", f.file.Name(), err))
 		err = nil
 	}

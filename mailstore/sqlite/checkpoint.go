@@ -56,6 +56,9 @@ func newCheckpointer(s *Store) (*checkpointer, error) {
 		if err := extend(s.path+"-wal", p.preallocated()); err != nil {
 			return p, err
 		}
+	} else if free, _, err := diskSpace(s.o.Dir); err == nil {
+		// Deleting needs the log, so it takes its space before other programs do. A part helps too.
+		_ = extend(s.path+"-wal", min(p.preallocated(), free*3/4))
 	}
 	var err error
 	p.c, err = s.connect(100)

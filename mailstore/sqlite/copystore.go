@@ -29,6 +29,11 @@ func copyDatabaseFile(ctx context.Context, to *os.File, from *os.File, size int6
 	return lost || exists(from.Name()+pendingLogSuffix) || lacksCommits(ctx, to.Name(), from.Name(), mark), nil
 }
 
+// An unfitLogError means that the log of a copy belongs to another state of its database.
+type unfitLogError struct{ error }
+
+func (e unfitLogError) Unwrap() error { return e.error }
+
 // applyLog moves the commits of a log, which stays as it is, into the copy of its database. It takes
 // the same precautions as opening a store.
 func applyLog(ctx context.Context, database, log string, mark *logMark) (lost bool, err error) {
@@ -49,7 +54,7 @@ func applyLog(ctx context.Context, database, log string, mark *logMark) (lost bo
 	}
 	if err := s.checkLogFits(mark); err != nil {
 		if mailbox.KindOf(err) == mailbox.Cannot { // name the original
-			err = refuseLog(log, "if it belongs to another "+databaseName+", move it away")
+			err = unfitLogError{refuseLog(log, "if it belongs to another "+databaseName+", move it away")}
 		}
 		return false, err
 	}
@@ -88,7 +93,15 @@ func lacksCommits(ctx context.Context, copied, original string, mark *logMark) b
 		return false
 	}
 	r, _ := ownerFile(filepath.Join(filepath.Dir(original), blobsName, ownerName)).Load(ctx) // a damaged one proves nothing
-	return mark.sameLine(h) && h.Position < mark.position || r != nil && r.RoleOf(h, r.Renewed) == cleanup.OlderCopy
+	switch {
+	case mark.sameLine(h) && h.Position < mark.position:
+		return true
+	case r == nil:
+		return false
+	case r.Open && r.Store == h.Store && r.Line == h.Line && !mark.sameLine(h) && !exists(original+"-wal"):
+		return true // nothing shows what the log had
+	}
+	return r.RoleOf(h, r.Renewed) == cleanup.OlderCopy
 }
 
 // copyStore is like copyDatabaseFile. The version that has written the original can open the copy.

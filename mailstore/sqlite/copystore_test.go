@@ -86,6 +86,25 @@ func TestSnapshotAsBackup(t *testing.T) {
 	}
 }
 
+// TestCopyOfDatabaseFile: a copy of a running store lacks the log and its mark, and the record beside
+// the blobs is not ahead yet. The same files of a closed store are complete.
+func TestCopyOfDatabaseFile(t *testing.T) {
+	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
+	_, inbox := account(t, s, "ada")
+	noError(t, s.Close())
+	s = open(t, s.o)
+	add(t, s, inbox, mail(1, 100))
+	o, database := crashed(t, s)
+	noError(t, errors.Join(os.Remove(database+"-wal"), os.Remove(database+markSuffix)))
+	if faults := verify(t, o.Dir); len(faults) != 1 {
+		t.Errorf("running: got the faults %q, want the lost log", faults)
+	}
+	noError(t, s.Close())
+	if faults := verify(t, s.o.Dir); len(faults) > 0 {
+		t.Errorf("closed: got the faults %q, want none", faults)
+	}
+}
+
 // TestSalvage destroys each table and index that has no mail, user or mailbox.
 func TestSalvage(t *testing.T) {
 	s := open(t, Options{NoMaintenance: true, Reserve: -1})

@@ -70,7 +70,7 @@ func (s *Store) eraseBlobs(ctx context.Context) (remains []string, err error) {
 // copies returns a line for each known copy of the store.
 func (s *Store) copies() (lines []string) {
 	for _, use := range s.backupRecord().folders() {
-		lines = append(lines, "the earlier backups in "+use.Folder+" keep their mail until later ones replace them (--keep)")
+		lines = append(lines, "the earlier backups in "+use.Folder+" keep their mail until you delete them, or later ones replace them (--keep)")
 	}
 	paths := slices.Concat(s.earlierFolders(), s.DamagedLogs(), []string{s.path + "-wal.replaced"})
 	for _, path := range paths {

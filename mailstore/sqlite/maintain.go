@@ -243,6 +243,8 @@ func (s *Store) trimExpunged(ctx context.Context) error {
 // then the row, so that a crash in between only repeats the work.
 func (s *Store) clearBlobs(ctx context.Context) error {
 	const op = "delete blobs"
+	s.clearing.Lock() // so that a caller finds the work of another one done
+	defer s.clearing.Unlock()
 	if !s.keepBlobs.TryLock() {
 		return nil // a backup needs the blobs: wait for the next run
 	}

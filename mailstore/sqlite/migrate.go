@@ -34,7 +34,9 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 	if err := claim(s.path); err != nil {
 		return err
 	}
-	dsn := fmt.Sprintf("file:%s?_pragma=synchronous(FULL)&_pragma=busy_timeout(5000)", (&url.URL{Path: s.path}).EscapedPath())
+	// Other interfaces need a further file for the log's index, which a full disk cannot take.
+	const format = "file:%s?vfs=%s&_pragma=synchronous(FULL)&_pragma=busy_timeout(5000)"
+	dsn := fmt.Sprintf(format, (&url.URL{Path: s.path}).EscapedPath(), vfsExclusive)
 	db, err := sql.Open("sqlite", dsn)
 	if err != nil {
 		return err
@@ -101,7 +103,7 @@ func claim(path string) (err error) {
 	if err := makePrivate(path); err != nil {
 		return err
 	}
-	c, err := sqlite3.Open(path, "")
+	c, err := sqlite3.Open(path, vfsExclusive)
 	if err != nil {
 		return err
 	}

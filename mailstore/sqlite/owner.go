@@ -82,6 +82,19 @@ func (s *Store) claimBlobs(ctx context.Context) (r *cleanup.Record, err error) {
 	return r, err
 }
 
+// recordOpen sets Record.Open, if the record is that of this database. After an error, a copy without
+// its log may pass as complete, or the reverse.
+func (s *Store) recordOpen(ctx context.Context, open bool) {
+	s.cleaning.Lock()
+	defer s.cleaning.Unlock()
+	r, _ := s.ownerFile().Load(ctx) // claimBlobs reports the error
+	if r == nil || r.Open == open || s.cleaner.WrongDatabase() || s.cleaner.Outdated() {
+		return
+	}
+	r.Open = open
+	_ = s.ownerFile().Save(ctx, r) // a full disk must not prevent the start
+}
+
 // isOlderCopy reports whether the database lacks commits that were recorded beside the blobs, or in
 // the mark of a crashed run.
 func (s *Store) isOlderCopy(ctx context.Context, mark *logMark) (older bool, err error) {

@@ -70,6 +70,16 @@ func (r *reserve) spend() {
 	_ = os.Remove(r.path) // it may not exist
 }
 
+// keepForStart takes the space that closing the store has freed on a full disk. Otherwise another program
+// could take it, and SQLite could not open the database to delete mail.
+func (r *reserve) keepForStart() {
+	const enough = 1 << 20
+	free, _, err := diskSpace(filepath.Dir(r.path))
+	if err == nil && free > 0 && r.size > 0 && !exists(r.path) {
+		_ = allocate(r.path, min(free, enough, r.size/2)) // a part helps too; poll removes it for its size
+	}
+}
+
 // short reports whether the disk lacks space for another reserve.
 func (r *reserve) short() bool {
 	free, _, err := diskSpace(filepath.Dir(r.path))

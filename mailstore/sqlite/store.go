@@ -74,6 +74,7 @@ type folder struct {
 	recount   sync.Mutex                         // held while a usage is corrected
 	surveyed  atomic.Int64                       // Unix time at which maintenance last read the whole store
 	cleaning  sync.Mutex                         // see withHistory
+	clearing  sync.Mutex                         // held by clearBlobs
 	keepBlobs sync.RWMutex                       // held for reading while blobs must not be deleted
 
 	opened bool               // Open has succeeded
@@ -212,6 +213,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if _, err := s.claimBlobs(ctx); err != nil {
 		return err
 	}
+	s.recordOpen(ctx, true)
 	s.startMarker(ctx)
 	return nil
 }
@@ -327,6 +329,10 @@ func (s *Store) Close() error {
 		if s.writer != nil { // its connection is the last one: closing it empties the log
 			errs = append(errs, s.writer.close(errors.Is(fault, errOverwritten)))
 			errs = append(errs, s.stopMarker(fault == nil))
+		}
+		if s.opened && fault == nil {
+			s.recordOpen(context.Background(), exists(s.path+"-wal"))
+			s.reserve.keepForStart()
 		}
 		if s.guard != nil {
 			errs = append(errs, s.guard.file.Close())

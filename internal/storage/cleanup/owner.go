@@ -38,6 +38,8 @@ type Record struct {
 	Quarantine map[string]time.Time `json:"quarantine,omitempty"`
 	// Stopped says why the last survey has quarantined and released nothing.
 	Stopped string `json:"stopped,omitempty"`
+	// Open means that an embedded store has not been closed since, so its last commits are in its log.
+	Open bool `json:"open,omitempty"`
 }
 
 // Quarantined reports whether a blob is in quarantine.

@@ -39,6 +39,7 @@ func (c *Cleaner) noteNotOwner(role Role, r *Record, h History) {
 		until = r.expiry(h)
 		if !c.hasFollowed(r.History, h) { // a probation follows
 			until = time.Now().UTC().Add(QuarantineTime)
+			p.Text += " Even then, deleted ones keep their space for 30 days."
 		}
 	}
 	c.setOwnership(p)
