@@ -6,6 +6,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -69,15 +70,16 @@ func (c *conn) announceNew() error {
 }
 
 // announceNamed is announceNew for a command that names new messages, whose UIDs the client may have
-// from another connection. With "*" it does not mean mail that it has never heard of.
+// from another connection. With "*" alone it does not mean mail that it has never heard of.
 func (c *conn) announceNamed(set imap.UIDSet) error {
 	if !c.account.findsNewMessages {
 		return nil
 	}
 	var highest imap.UID
 	for _, r := range set {
-		if r.Start != 0 && r.Stop != 0 && r.Stop != maxUID {
-			highest = max(highest, r.Start, r.Stop)
+		highest = max(highest, r.Start)
+		if r.Stop != maxUID { // some clients write it for "*"
+			highest = max(highest, r.Stop)
 		}
 	}
 	if _, last := c.session.view.Told(); highest <= last {
@@ -89,6 +91,19 @@ func (c *conn) announceNamed(set imap.UIDSet) error {
 		}
 	}
 	return c.announceNew()
+}
+
+// announceSearched is announceNamed for the UIDs among search keys.
+func (c *conn) announceSearched(keys wire.SearchKey) error {
+	var named imap.UIDSet
+	wire.EveryKey(keys, func(key wire.SearchKey) bool {
+		if k, isSet := key.(wire.SearchSet); isSet {
+			uids, _ := k.Set.(imap.UIDSet)
+			named = append(named, uids...)
+		}
+		return true
+	})
+	return c.announceNamed(named)
 }
 
 // reachWritten brings the view up to a Change that the client's command has made.

@@ -58,7 +58,7 @@ func (c *conn) copyMessages(mode copyMode) error {
 		}
 		return err
 	}
-	if len(done.Source) == 0 {
+	if len(done.Source) == 0 && done.Expunge == nil { // a backend may keep its COPYUID to itself
 		return nil
 	}
 	if to.ID == c.session.box {

@@ -153,6 +153,8 @@ func (c *conn) backendAnswersList(args *wire.List) bool {
 		return false
 	case (o.SelectSpecialUse || o.ReturnSpecialUse) && !has(imap.CapSpecialUse):
 		return false
+	case args.Extended && names == "": // Cyrus never answers
+		return false
 	case c.account.delimiter != "" && strings.Contains(names, c.account.delimiter): // see wanted
 		return false
 	case o.ReturnStatus != nil: // mailbox IDs are Starling's own, and so are some mod-sequences

@@ -39,6 +39,9 @@ func (c *conn) findFor(s *search, args *wire.Search, err error) (result found, _
 		err = c.requireModSeqs(args.ModSeq)
 	}
 	if err == nil {
+		err = c.announceSearched(args.Key)
+	}
+	if err == nil {
 		if args.ModSeq {
 			c.useCondStore()
 		}

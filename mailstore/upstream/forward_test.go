@@ -109,6 +109,7 @@ func TestCommandsFindNewMail(t *testing.T) {
 		"UID SEARCH UNSEEN":               "* SEARCH 1",
 		"UID FETCH 1:* (FLAGS)":           "UID 1",
 		`UID STORE 1 +FLAGS (\Flagged)`:   `\Flagged`,
+		"UID SEARCH UID 1":                "* SEARCH 1",
 		"UID COPY 1 INBOX":                "COPYUID",
 		"UID SORT (ARRIVAL) UTF-8 UNSEEN": "* SORT 1",
 	} {
@@ -122,6 +123,36 @@ func TestCommandsFindNewMail(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestNamedMailIsPolled: the backend has not reported the message yet.
+func TestNamedMailIsPolled(t *testing.T) {
+	for _, command := range []string{"UID FETCH 1 (FLAGS)", "UID FETCH 1:* (FLAGS)", "UID SEARCH UID 1:*", "UID SORT (DATE) UTF-8 UID 1"} {
+		behindLink(t, func(s *site, _ *link) {
+			s.silent = true
+			c := s.client(0, "secret", "SELECT INBOX")
+			elapse(time.Second)
+			s.direct().ok(appendTo("INBOX", "new"))
+			c.ok(command, "* 1 EXISTS")
+		})
+	}
+}
+
+// TestMoveWithoutCopyUID: a backend sends no COPYUID for a mailbox that the user may not read.
+func TestMoveWithoutCopyUID(t *testing.T) {
+	behindLink(t, func(s *site, l *link) {
+		direct := s.direct()
+		direct.ok("CREATE Spam")
+		direct.ok(appendTo("INBOX", "one"))
+		direct.ok(appendTo("INBOX", "two"))
+		c := s.client(0, "secret", "SELECT INBOX")
+		l.set(func() {
+			l.rewrite = func(responses string) string { return strings.ReplaceAll(responses, "[COPYUID", "[X-NOTHING") }
+		})
+		c.ok("MOVE 1 Spam", "* 1 EXPUNGE")
+		c.ok("MOVE 1 Spam", "* 1 EXPUNGE")
+		direct.ok("STATUS Spam (MESSAGES)", "MESSAGES 2")
+	})
 }
 
 // TestStarLeavesNewMail: a client that deletes "all" messages means those of which it has heard.
