@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -96,7 +97,31 @@ func (n cautiousFinder) findMistake(ctx context.Context, address string) (string
 		return "the mail store has no users: check that " + c.Server.DataDir +
 			" is mounted, and that [store] names the right database", nil
 	}
-	return n.wrongDefaultDomain(ctx, c, address)
+	cause, err := n.wrongDefaultDomain(ctx, c, address)
+	if cause != "" || err != nil {
+		return cause, err
+	}
+	return unknownDomain(c, address), nil
+}
+
+// unknownDomain returns a mistake if the MTA delivers a domain to a proxy that has no user in it.
+func unknownDomain(c *config.Config, address string) string {
+	at := strings.LastIndexByte(address, '@')
+	if c.Store.Kind != config.StoreNone || at < 0 {
+		return ""
+	}
+	domain := strings.ToLower(address[at+1:])
+	hasDomain := func(pattern string) bool {
+		pattern = strings.ToLower(pattern[strings.LastIndexByte(pattern, '@')+1:])
+		_, after, wild := strings.Cut(pattern, "*")
+		return pattern == domain || wild && strings.HasSuffix(domain, after)
+	}
+	for i := range c.Upstreams {
+		if slices.ContainsFunc(c.Upstreams[i].Users, hasDomain) {
+			return ""
+		}
+	}
+	return "no [[upstream]] has users in the domain " + domain + ": check their key users, and the MTA's domains"
 }
 
 // storeIsUnused reports whether the store should have users, but has none. A missing volume and a

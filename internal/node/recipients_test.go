@@ -95,8 +95,8 @@ func TestWrongDefaultDomain(t *testing.T) {
 		},
 		"forgotten in a proxy": {
 			upstream: "a*@example.org",
-			deferred: []string{"ada"},
-			bounced:  []string{"bob", "ada@example.net"},
+			deferred: []string{"ada@example.net", "ada"},
+			bounced:  []string{"bob", "bob@Example.org"},
 		},
 		"mistyped": {
 			domain:   "example.com",

@@ -312,6 +312,12 @@ func TestSubmission(t *testing.T) {
 	equal(t, "login", f.came(), "EHLO mail.example.org\nXCLIENT NAME=[UNAVAILABLE] ADDR=127.0.0.1\nEHLO client\nAUTH PLAIN "+plain+"\n"+plain)
 }
 
+// TestLMTPAtSubmission: an MTA that delivers to the wrong port keeps its mail.
+func TestLMTPAtSubmission(t *testing.T) {
+	_, dial := start(t, Submission, newFake(t, "220 x\n", map[string]string{"EHLO": "250 x\n"}))
+	dial().say("LHLO mta", "220 mail.example.org ESMTP\n421 4.3.5 This port is for submission, not for LMTP\n")
+}
+
 // TestNamedSubmission: a server without AUTH learns from the relay who sends, as from nginx.
 func TestNamedSubmission(t *testing.T) {
 	f := newFake(t, "220 x\n", map[string]string{"EHLO": "250-x\n250-XCLIENT NAME ADDR LOGIN\n250 8BITMIME\n", "XCLIENT": "220 x\n"})

@@ -31,6 +31,9 @@ func (p submission) command(c *client, line string) error {
 	case name == "EHLO":
 		c.helo = arguments
 		return c.say(p.features(c)...)
+	case name == "LHLO": // after a permanent error, the MTA would return its mail
+		c.say("421 4.3.5 This port is for submission, not for LMTP")
+		return errQuit
 	case name == "STARTTLS" && c.offersTLS():
 		return c.startTLS("220 2.0.0 Begin TLS")
 	case name == "AUTH" && !c.mayLogin():
