@@ -58,7 +58,7 @@ func (v *visit) claimNames(origin string, names ...string) error {
 			continue
 		}
 		if owner != origin && !v.withScripts(func(dir *sievescripts.Dir) error { return dir.Remove(name, owner) }) {
-			return refuse(mailbox.Cannot, name+" may still have the Sieve scripts of its previous user, which the console cannot move: "+
+			return refuse(mailbox.Cannot, "the name "+name+" may still have the Sieve scripts of its previous user, which the console cannot move: "+
 				"run “imapd user add” or “imapd user aliases” as root")
 		}
 		if _, err := do(v, admin.LeftScripts{Remove: []string{name}}); err != nil {

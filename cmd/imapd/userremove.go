@@ -64,7 +64,11 @@ NAME must be the login name, not an alias.`,
 				err = a.withScripts(func(s *sievescripts.Dir) error { return s.Remove(args[0], origin) })
 			}
 			if now {
-				if err := a.deleteRemoved(args[0], err); err != nil {
+				err = a.deleteRemoved(args[0], err)
+				if mailbox.KindOf(err) == mailbox.NonExistent { // the scripts outlast store.removed_retention
+					return errors.Join(err, a.withScripts(func(s *sievescripts.Dir) error { return s.Erase(args[0]) }))
+				}
+				if err != nil {
 					return err
 				}
 				return a.eraseUser(args[0])

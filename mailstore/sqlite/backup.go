@@ -31,7 +31,7 @@ func (s *Store) BackUp(ctx context.Context, dir string, keep int) (mailstore.Bac
 	done, err := s.backUpTo(ctx, f, max(keep, 1))
 	err = errors.Join(err, f.Close())
 	committed := !done.Time.IsZero()
-	if !committed && diskFull(err) {
+	if !committed && diskFull(err) && mailbox.KindOf(err) != mailbox.Corrupt {
 		text := "no space left for a backup in " + dir + ": make room there, or lower --keep"
 		return done, &mailbox.Error{Kind: mailbox.Limit, Op: opBackup, Text: text, Err: err}
 	}
@@ -39,6 +39,7 @@ func (s *Store) BackUp(ctx context.Context, dir string, keep int) (mailstore.Bac
 		return done, failure(opBackup, err)
 	}
 	done.Vanished = f.Vanished()
+	done.Damaged = done.Damaged || f.lacksEarlier
 	if err := s.backedUp(dir, done); err != nil { // as on a full disk, when a backup matters most
 		s.o.Log.Warn().Err(err).Msg("the backup is complete, but the status cannot record it")
 	}
@@ -60,7 +61,7 @@ func (s *Store) backUpTo(ctx context.Context, f *Backups, keep int) (mailstore.B
 		return first.done, err
 	}
 	if roomErr := f.makeRoom(ctx, max(keep-1, 1), s.codec); roomErr != nil {
-		return first.done, errors.Join(err, roomErr)
+		return first.done, errors.Join(roomErr, err)
 	}
 	second := &backupRun{Backups: f, s: s}
 	err = second.run(ctx, keep)

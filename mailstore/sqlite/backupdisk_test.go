@@ -28,8 +28,9 @@ func fillDisk(t *testing.T, dir string) {
 
 // TestFullBackupDisk: a lower number of backups makes room, unless the newest one is damaged.
 func TestFullBackupDisk(t *testing.T) {
-	for name, damaged := range map[string]bool{"intact": false, "damaged": true} {
+	for _, name := range []string{"intact", "damaged database", "damaged blobs"} {
 		t.Run(name, func(t *testing.T) {
+			damaged := name != "intact"
 			folder := t.TempDir()
 			smallDisk(t, folder, "4m")
 			s := open(t, Options{NoMaintenance: true, Uncompress: true, Reserve: 3 << 20})
@@ -48,11 +49,20 @@ func TestFullBackupDisk(t *testing.T) {
 			if err := s.Backup(t.Context(), folder); !diskFull(err) {
 				t.Fatalf("got %v, want a full disk", err)
 			}
-			if damaged {
-				file, err := os.OpenFile(filepath.Join(folder, databaseName), os.O_WRONLY, 0)
+			spoil := func(path string, offset int64) {
+				file, err := os.OpenFile(path, os.O_WRONLY, 0)
 				noError(t, err)
-				_, err = file.WriteAt([]byte("damage"), (rootPage(t, s, "dead_letters")-1)*pageSize+100)
+				_, err = file.WriteAt([]byte("damage"), offset)
 				noError(t, errors.Join(err, file.Close()))
+			}
+			switch name {
+			case "damaged database":
+				spoil(filepath.Join(folder, databaseName), (rootPage(t, s, "dead_letters")-1)*pageSize+100)
+			case "damaged blobs":
+				paths, _ := filepath.Glob(filepath.Join(folder, blobsName, "??", "*"))
+				for _, path := range paths {
+					spoil(path, 5000)
+				}
 			}
 			done, err := s.BackUp(t.Context(), folder, 2)
 			if damaged {
@@ -65,6 +75,21 @@ func TestFullBackupDisk(t *testing.T) {
 				t.Errorf("got %+v, %v and the faults %q, want 2 intact backups", done, err, faults)
 			}
 		})
+	}
+}
+
+// TestLostEarlierBackup: later backups work, and report the loss.
+func TestLostEarlierBackup(t *testing.T) {
+	s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()
+	_, inbox := account(t, s, "ada")
+	for n := range 3 {
+		add(t, s, inbox, mail(n, 300))
+		noError(t, s.Backup(t.Context(), folder))
+	}
+	noError(t, os.Remove((&Backups{dir: folder}).changesPath(1)))
+	done, err := s.BackUp(t.Context(), folder, 5)
+	if err != nil || !done.Damaged || !s.BackupState().Damaged {
+		t.Errorf("got %+v and %v, want a backup that reports damage", done, err)
 	}
 }
 

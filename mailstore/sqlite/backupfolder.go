@@ -47,6 +47,8 @@ type Backups struct {
 	file  *os.File       // the database, to read its pages faster
 	list  []backupEntry  // in the order of their numbers
 	cache int            // see pageCopier; fewer in tests
+
+	lacksEarlier bool // prune has found the file of an earlier backup missing or damaged
 }
 
 // A backupEntry describes a backup in the file indexName.

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -44,7 +45,11 @@ func (f *Backups) prune(ctx context.Context, keep int, blobs blob.Store, spare m
 		return nil
 	}
 	for _, e := range f.earlier() {
-		if err := f.changes(e, stillNeeded, nil); err != nil {
+		err := f.changes(e, stillNeeded, nil)
+		if errors.Is(err, os.ErrNotExist) || mailbox.KindOf(err) == mailbox.Corrupt {
+			f.lacksEarlier = true
+			clear(spare) // the file may come back
+		} else if err != nil {
 			return err
 		}
 	}
@@ -83,25 +88,34 @@ func (f *Backups) makeRoom(ctx context.Context, keep int, codec *incoming.Codec)
 	if err != nil {
 		return err
 	}
-	if err := f.verifyNewest(ctx, codec); err != nil {
+	if err := f.verifyNewest(ctx, codec, blobs); err != nil {
 		return err
 	}
 	return f.prune(ctx, keep, blobs, spare)
 }
 
-// verifyNewest returns an error if the database of the newest backup is damaged, so that an earlier one
-// may be better. Blobs do not matter for that: all backups share them.
-func (f *Backups) verifyNewest(ctx context.Context, codec *incoming.Codec) error {
+// verifyNewest returns an error if the newest backup is damaged, so that an earlier one may be better.
+func (f *Backups) verifyNewest(ctx context.Context, codec *incoming.Codec, blobs blob.Store) error {
 	const text = `the newest backup is damaged, so no earlier one is deleted to make room: run "imapd backup verify"`
+	refusal := refuse(mailbox.Corrupt, opBackup, text)
 	fault, err := f.databaseFault(ctx)
 	if err != nil {
 		return err
 	}
-	if fault == "" {
-		damage, err := damagedBodies(ctx, f.db, codec)
-		if err != nil || damage.Count() == 0 {
-			return err
-		}
+	if fault != "" {
+		return refusal
 	}
-	return refuse(mailbox.Corrupt, opBackup, text)
+	damage, err := damagedBodies(ctx, f.db, codec)
+	if err != nil {
+		return err
+	}
+	if damage.Count() > 0 {
+		return refusal
+	}
+	return eachNeededBlob(f.db, func(ref neededBlob) error {
+		if sound, _ := ref.sound(ctx, codec, blobs); !sound { // verify names the cause
+			return cmp.Or(ctx.Err(), refusal)
+		}
+		return nil
+	})
 }
