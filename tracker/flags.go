@@ -149,6 +149,10 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 			}
 			tries = 0
 			_ = pause.Sleep(ctx, oldPause)
+			// The page may belong to a new Line, while the repair pauses after a failure.
+			if err := t.reach(ctx, 0, 0); err != nil {
+				return dst, err
+			}
 			continue
 		}
 		loaded = t.cachePage(load, page) || loaded

@@ -180,6 +180,31 @@ func TestOldPage(t *testing.T) {
 	}
 }
 
+// TestNewLineAfterOutage shows that flags can be read as soon as the store is back with a new Line, whose
+// lower ModSeqs look outdated, although the repair is still pausing after its failures.
+func TestNewLineAfterOutage(t *testing.T) {
+	for outage := time.Second; outage < 3*time.Second; outage += minPause {
+		inWorld(t, func(t *testing.T, w *world) {
+			for range 5 {
+				w.store.add(1, 0)
+			}
+			c := openClient(t, w.set, w.store)
+			w.store.fail(&mailbox.Error{Kind: mailbox.Unavailable})
+			w.store.newLine()
+			w.network = nil
+			w.store.flag([]imap.UID{1}, imap.FlagSeen)
+			w.bus.Publish(w.network)
+			time.Sleep(outage)
+			w.store.fail(nil)
+
+			rows, err := c.view.Flags(t.Context(), imap.UIDSet{{Start: 1, Stop: 5}}, nil)
+			if err != nil || len(rows) != 5 {
+				t.Errorf("after an outage of %v: %d rows, %v; want 5 rows", outage, len(rows), err)
+			}
+		})
+	}
+}
+
 // TestRefreshTogether shows that Refresh waits for a read that another call has begun for both.
 func TestRefreshTogether(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
