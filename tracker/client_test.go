@@ -140,6 +140,26 @@ func (c *client) apply(t failer, expunges bool, limit, before int) {
 	c.check(t)
 }
 
+// checkResumption fails unless a client that disconnects now, and asks for the changes after its
+// HIGHESTMODSEQ, would get all that it was not told (RFC 7162 §3.2).
+func (c *client) checkResumption(t failer) {
+	t.Helper()
+	s := c.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.line != 1 { // the client's ModSeq may belong to another Line
+		return
+	}
+	for _, uid := range c.msgs {
+		if at, gone := s.gone[uid]; gone && at <= c.modseq {
+			t.Fatalf("HIGHESTMODSEQ %d, want less than %d: the expunge of UID %d was not told", c.modseq, at, uid)
+		}
+		if m := s.msgs[uid]; m != nil && m.flags != c.flags[uid] && m.modseq <= c.modseq {
+			t.Fatalf("HIGHESTMODSEQ %d, want less than %d: the flags of UID %d were not told", c.modseq, m.modseq, uid)
+		}
+	}
+}
+
 // check fails unless the View agrees with the client.
 func (c *client) check(t failer) {
 	t.Helper()

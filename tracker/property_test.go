@@ -72,7 +72,7 @@ func (w *world) step(t failer, next func(int) int) {
 	if len(w.clients) > 0 {
 		c = w.clients[next(len(w.clients))]
 	}
-	switch op := next(20); op {
+	switch op := next(21); op {
 	case 0, 1:
 		w.store.add(1+next(8), imap.UID(next(2)*next(600)), w.flags(next)...)
 	case 2, 3:
@@ -126,27 +126,34 @@ func (w *world) step(t failer, next func(int) int) {
 		}
 	case 17:
 		time.Sleep(time.Duration(1+next(100)) * time.Millisecond)
-	case 18:
-		w.trouble(next(6))
-	case 19:
+	case 18, 19:
+		w.trouble(next)
+	case 20:
 		w.store.setTruncate(!w.store.truncate && next(3) == 0)
 	}
 }
 
-// trouble performs one rare step.
-func (w *world) trouble(what int) {
-	switch what {
+// trouble performs one rare step. Half of them happen while the store fails, so that the first
+// attempts of each kind of repair fail too.
+func (w *world) trouble(next func(int) int) {
+	if next(2) == 0 {
+		w.store.fail(&mailbox.Error{Kind: mailbox.Unavailable})
+		defer w.store.fail(nil)
+		defer time.Sleep(300 * time.Millisecond)
+	}
+	switch next(6) {
 	case 0:
 		w.store.trim()
 	case 1, 2:
 		if t := w.tracker(); t != nil {
 			t.lost()
 		}
-	case 3: // the store fails for a while
-		w.store.fail(&mailbox.Error{Kind: mailbox.Unavailable})
-		time.Sleep(300 * time.Millisecond)
-		w.store.fail(nil)
-	case 4:
+	case 3, 4:
+		if uids := w.store.uids(); len(uids) > 0 {
+			w.store.swap(uids[0])
+		}
+		w.bus.Compare()
+	case 5:
 		w.store.newLine()
 		w.network = nil
 		w.store.add(1, 0)
@@ -218,6 +225,9 @@ func TestHistories(t *testing.T) {
 			for range 1 + next(80) {
 				w.step(t, next)
 				synctest.Wait()
+				for _, c := range w.clients {
+					c.checkResumption(t)
+				}
 			}
 			w.settle(t)
 		})

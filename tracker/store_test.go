@@ -133,6 +133,17 @@ func (s *fakeStore) expunge(uids ...imap.UID) *mailbox.Change {
 	})
 }
 
+// swap replaces a message by a new one without an event, and without a trace in the expunge log. As
+// after a restore, only a Snapshot shows the loss.
+func (s *fakeStore) swap(uid imap.UID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.modseq++
+	delete(s.msgs, uid)
+	s.msgs[s.uidNext] = &fakeMessage{born: s.modseq, modseq: s.modseq}
+	s.uidNext++
+}
+
 // revive adds a message with the UID of an expunged one.
 func (s *fakeStore) revive(uid imap.UID) *mailbox.Change {
 	return s.change(func(c *mailbox.Change) {

@@ -410,3 +410,17 @@ func TestFlushNumbers(t *testing.T) {
 		t.Errorf("flags: %+v, %v", u, err)
 	}
 }
+
+// TestSeveralWithheldExpunges shows that HIGHESTMODSEQ stays below the first of them.
+func TestSeveralWithheldExpunges(t *testing.T) {
+	set, store := newSet(t)
+	store.add(3, 0)
+	c := openClient(t, set, store)
+	for _, uid := range store.uids() {
+		store.expunge(uid)
+		c.flush(t, false, 10)
+		c.checkResumption(t)
+	}
+	c.flush(t, true, 10)
+	c.same(t)
+}
