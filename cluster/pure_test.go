@@ -230,7 +230,7 @@ func FuzzStream(f *testing.F) {
 }
 
 // TestLossIsSeen shows that the receiver gets each event once and in order, or learns of its loss,
-// for all ways in which queues and the network lose events.
+// for all ways in which queues and the network lose events. A queue drops events only if it is full.
 func TestLossIsSeen(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		q := newQueue(rapid.IntRange(1, 20).Draw(t, "limit"), rapid.IntRange(10, 100).Draw(t, "bytes"))
@@ -272,8 +272,16 @@ func TestLossIsSeen(t *testing.T) {
 				}
 				if rapid.IntRange(0, 9).Draw(t, "sendable") == 0 {
 					q.skip(len(events))
-				} else {
-					q.put(events)
+					return
+				}
+				before, _ := q.figures()
+				q.put(events)
+				want := before + len(events)
+				if want > q.limit || want*len(events[0]) > q.limitBytes {
+					want = 0
+				}
+				if got, _ := q.figures(); got != want {
+					t.Fatalf("%d events are waiting after %d were added to %d, want %d", got, len(events), before, want)
 				}
 			},
 			"send": func(t *rapid.T) {
