@@ -246,7 +246,8 @@ func (f *backend) queueLogin() time.Duration {
 // password returns ada's login with this password.
 func password(p string) connpool.Login { return connpool.Login{Auth: conn.PasswordLogin("ada", p)} }
 
-// bubble runs f with a backend and a Server, in fake time.
+// bubble runs f with a backend and a Server, in fake time. Afterwards no login may have kept its slot,
+// and no connection may be open.
 func bubble(t *testing.T, change func(*connpool.Options), f func(t *testing.T, backend *backend, s *connpool.Server)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -258,6 +259,15 @@ func bubble(t *testing.T, change func(*connpool.Options), f func(t *testing.T, b
 		s := connpool.New(o)
 		defer s.Close()
 		f(t, backend, s)
+
+		s.Close()
+		synctest.Wait()
+		if n := s.SlotsTaken(); n != 0 {
+			t.Errorf("%d slots for logins are taken after Close, want 0", n)
+		}
+		if open, _ := backend.count(); open != 0 {
+			t.Errorf("%d connections are open after Close, want 0", open)
+		}
 	})
 }
 

@@ -1,6 +1,7 @@
 package connpool_test
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // TestLoginsAfterRestart: as soon as the server is back, new logins succeed. They wait neither for
@@ -79,4 +81,31 @@ func TestLoginsDuringOutage(t *testing.T) {
 			t.Errorf("%d attempts in %v", n, outage)
 		}
 	})
+}
+
+// TestFailedLoginsLeaveNothing: at whichever step the logins of idle clients fail, they free their slots
+// and connections, so that they do not delay the logins after the fault.
+func TestFailedLoginsLeaveNothing(t *testing.T) {
+	for name, fault := range map[string]func(*backend){
+		"connection": func(f *backend) { f.down = true },
+		"greeting":   func(f *backend) { f.noGreeting = true },
+		"password":   func(f *backend) { f.password = "another" },
+		"limit":      func(f *backend) { f.most = 1 },
+		"prepare":    func(f *backend) { f.sick = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			prepare := func(o *connpool.Options) {
+				o.Prepare = func(ctx context.Context, c *conn.Conn) error { return c.Do(ctx, &conn.Noop{}) }
+			}
+			bubble(t, prepare, func(t *testing.T, f *backend, s *connpool.Server) {
+				f.set(func() { f.checkable = true })
+				for i := range 10 {
+					logInAs(t, s, fmt.Sprint("idle", i), secret)
+				}
+				f.set(func() { fault(f) })
+				f.cut()
+				later(3 * time.Second) // bubble checks the rest
+			})
+		})
+	}
 }
