@@ -32,6 +32,8 @@ type backend struct {
 	down         bool
 	refuseNext   map[string]string // answers for a node's next command with a name
 	duringSearch func()            // is called during the next search for shortNeedle
+	duringStall  func()            // see dueStall
+	untilStall   int               // number of lines that nodes send before the stalled one
 	commands     []string          // see takeCommands
 	logins       int               // accepted
 	failedLogins int               // because of the secret
@@ -73,6 +75,21 @@ func (b *backend) takeCommands() []string {
 	commands := b.commands
 	b.commands = nil
 	return commands
+}
+
+// dueStall counts a line that has arrived at g. If its answer must wait, dueStall returns the function
+// to call meanwhile.
+func (b *backend) dueStall(g *gate) (meanwhile func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !g.fromNode {
+		return nil
+	}
+	b.untilStall--
+	if b.untilStall < 0 {
+		meanwhile, b.duringStall = b.duringStall, nil
+	}
+	return meanwhile
 }
 
 // restart closes all connections, and refuses new ones for a while.

@@ -113,6 +113,30 @@ func (r *run) changeAtBackend(st step) *change {
 	return ch
 }
 
+// overlap makes a second change while the nodes are reading a first one, or else a second later. Only the
+// second change is observed, since one response may report both.
+func (r *run) overlap(st step) {
+	stalled, changed := make(chan struct{}), make(chan struct{})
+	r.backend.locked(func() {
+		r.backend.untilStall = st.position
+		r.backend.duringStall = func() {
+			close(stalled)
+			<-changed
+		}
+	})
+	r.changeAtBackend(st.during[0])
+	select {
+	case <-stalled:
+	case <-after(time.Second):
+		r.backend.locked(func() { r.backend.duringStall = nil })
+	}
+	second := r.changeAtBackend(st.during[1])
+	r.disturbWebhook(second.place)
+	elapse(2 * hop) // a hint overtakes the answer
+	close(changed)
+	r.observeChange(second)
+}
+
 // changeByClient lets a client make a change.
 func (r *run) changeByClient(st step) *change {
 	p := r.clients[st.client]

@@ -33,7 +33,9 @@ type gate struct {
 	mu      sync.Mutex
 	greeted bool
 	idling  bool
-	held    string // responses in IDLE that wait for scenario.reportDelay
+	exists  string // the last EXISTS response, unless an expunge has followed
+	stalled bool   // see stall
+	held    string // responses that wait for the end of a stall, or in IDLE for scenario.reportDelay
 }
 
 // trace prints a node's traffic, if the flag -trace asks for that.
@@ -57,9 +59,12 @@ func (g *gate) respond(data []byte) {
 		text = strings.Replace(text, "] ", "] Dovecot ", 1)
 	}
 	g.greeted = true
-	late := g.idling && s.reportDelay > 0
+	if g.fromNode {
+		text = g.withoutRepeatedExists(text)
+	}
+	late := g.stalled || g.idling && s.reportDelay > 0
 	if late {
-		if g.held == "" {
+		if g.held == "" && !g.stalled {
 			time.AfterFunc(s.reportDelay, g.sendHeld)
 		}
 		g.held += text
@@ -69,6 +74,23 @@ func (g *gate) respond(data []byte) {
 	if !late {
 		g.send(text)
 	}
+}
+
+// countResponse matches the responses that change the number of messages.
+var countResponse = regexp.MustCompile(`(?m)^\* (\d+ EXISTS|\d+ EXPUNGE|VANISHED .*)\r\n`)
+
+// withoutRepeatedExists removes the EXISTS that the backend's server repeats at the start of IDLE. A node
+// cannot rely on that, and it would hide a missed response. mu is held.
+func (g *gate) withoutRepeatedExists(text string) string {
+	const idling = "+ idling\r\n"
+	text = strings.Replace(text, idling+g.exists, idling, 1)
+	for _, response := range countResponse.FindAllString(text, -1) {
+		g.exists = ""
+		if strings.HasSuffix(response, " EXISTS\r\n") {
+			g.exists = response
+		}
+	}
+	return text
 }
 
 func (g *gate) send(text string) {
@@ -120,8 +142,29 @@ func (g *gate) run() {
 		if !pipelined {
 			elapse(b.scenario.roundTrip)
 		}
-		g.pass(line)
+		if meanwhile := b.dueStall(g); meanwhile != nil {
+			g.stall(line, meanwhile)
+		} else {
+			g.pass(line)
+		}
 	}
+}
+
+// stall passes a line on, and calls meanwhile after the backend has run it, but before the answer is
+// sent.
+func (g *gate) stall(line string, meanwhile func()) {
+	g.mu.Lock()
+	g.stalled = true
+	g.mu.Unlock()
+
+	g.pass(line)
+	elapse(time.Microsecond) // fake time passes only when the backend has nothing to do
+	meanwhile()
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.stalled = false
+	g.flush()
 }
 
 // pass passes one line on, or answers it.

@@ -2,6 +2,7 @@ package proxysim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -19,6 +20,16 @@ var backendKinds = map[string]string{"with QRESYNC": "", "with CONDSTORE": "QRES
 // during returns a step in which another one of the same client happens.
 func during(outer, inner stepKind, client int) step {
 	return step{kind: outer, client: client, during: []step{{kind: inner, client: client}}, pause: time.Second}
+}
+
+// overlaps returns steps in which the mailbox of client 0 changes, and a second change happens at each
+// point of the nodes' work on the first.
+func overlaps(first stepKind, second step) (steps []step) {
+	const longestResync = 10 // in lines
+	for position := range longestResync {
+		steps = append(steps, step{kind: overlap, during: []step{{kind: first}, second}, position: position, pause: time.Second})
+	}
+	return steps
 }
 
 // TestRules has a small scenario for each way in which a change reaches a client. Random ones meet some
@@ -65,6 +76,26 @@ func TestRules(t *testing.T) {
 			nodes:   1,
 			clients: []profile{{phone, 0, "INBOX"}},
 			steps:   allChanges(series),
+		},
+		"changes during a resync": {
+			nodes:   1,
+			clients: []profile{{phone, 0, "INBOX"}},
+			steps: slices.Concat(
+				overlaps(flagAtBackend, step{kind: deliver}),
+				overlaps(flagAtBackend, step{kind: flagAtBackend}),
+				overlaps(flagAtBackend, step{kind: expungeAtBackend})),
+		},
+		"hints during a resync": {
+			nodes:       1,
+			reportDelay: 5 * time.Second,
+			clients:     []profile{{phone, 0, "INBOX"}},
+			steps:       overlaps(deliverByNode, step{kind: deliverByNode}),
+		},
+		"hints during a poll": {
+			nodes:   1,
+			hidden:  []string{"IDLE", "NOTIFY"},
+			clients: []profile{{phone, 0, "INBOX"}, {phone, 0, "Work"}},
+			steps:   overlaps(deliverByNode, step{kind: deliverByNode, client: 1}),
 		},
 		"a refused IDLE is tried again": {
 			nodes:   1,

@@ -100,6 +100,8 @@ func (r *run) take(st step) {
 	switch st.kind {
 	case deliver, deliverByNode, flagAtBackend, expungeAtBackend:
 		r.observeChange(r.changeAtBackend(st))
+	case overlap:
+		r.overlap(st)
 	case wait:
 		elapse(70 * time.Second) // until spare connections are closed
 	case wrongPassword, brokenAccount:

@@ -80,6 +80,7 @@ const (
 	deliverByNode    stepKind = "deliver through a node"
 	flagAtBackend    stepKind = "set flag at the backend"
 	expungeAtBackend stepKind = "expunge at the backend"
+	overlap          stepKind = "two overlapping changes"
 )
 
 // Faults, and the passing of time.
@@ -106,6 +107,9 @@ type step struct {
 	// during has the steps that happen while a command or a fault lasts.
 	during []step
 	pause  time.Duration // before the next step
+	// position is the number of lines that nodes send to the backend between the changes of an overlap,
+	// apart from the one whose answer is on its way.
+	position int
 }
 
 // A scenario is the input of both runs.
