@@ -42,9 +42,9 @@ func TestGrantNeedsVerifiedAppPassword(t *testing.T) {
 
 func TestNewClientSecretEndsNoClient(t *testing.T) {
 	u := config.DefaultUpstream()
-	before := revision(u, config.Proxy{})
+	before := revision(u)
 	u.OAuth.ClientSecret = "new"
-	if revision(u, config.Proxy{}) != before {
+	if revision(u) != before {
 		t.Error("the revision has changed")
 	}
 }

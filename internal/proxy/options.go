@@ -19,7 +19,7 @@ import (
 
 // revision changes with all settings of a backend for which its connections must be made again. The users,
 // the servers of a pool and the addresses of other services than IMAP are looked up when they are needed.
-func revision(u config.Upstream, p config.Proxy) string {
+func revision(u config.Upstream) string {
 	isPool := len(u.Servers) > 0
 	u.Users = nil
 	u.Servers = nil
@@ -32,8 +32,10 @@ func revision(u config.Upstream, p config.Proxy) string {
 	u.DialTimeout, u.TLSTimeout, u.LoginTimeout = 0, 0, 0 // see renewed
 	u.ResponseTimeout, u.WriteTimeout, u.KeepaliveTimeout = 0, 0, 0
 	u.CheckTimeout = 0
-	intervals := []time.Duration{p.IdleRenew, p.PollMin, p.PollMax, p.CompareInterval}
-	settings := fmt.Appendf(nil, "%#v %t %v", u, isPool, intervals)
+	u.Connections, u.Watchers, u.MaxServers, u.LoginBurst = 0, 0, 0, 0 // see upstream.Store.SetServers
+	u.MaxIdle, u.CheckAfter, u.Trust = 0, 0, 0
+	u.LoginInterval, u.LoginWait, u.BackoffMin, u.BackoffMax = 0, 0, 0, 0
+	settings := fmt.Appendf(nil, "%#v %t", u, isPool)
 	return fmt.Sprintf("%x", sha256.Sum256(settings))
 }
 
@@ -44,7 +46,7 @@ func Changed(old, next *config.Config, name string) bool {
 	if i < 0 || j < 0 { // the user was local, or is now
 		return i != j
 	}
-	return revision(old.Upstreams[i], old.Proxy) != revision(next.Upstreams[j], next.Proxy)
+	return revision(old.Upstreams[i]) != revision(next.Upstreams[j])
 }
 
 // StoreOptions returns the options of package upstream for a configuration, which need not be in effect
@@ -84,7 +86,7 @@ func (p *Proxy) serverOptions(u *config.Upstream, common *config.Proxy, dialer *
 	o := upstream.ServerOptions{
 		ManyServers: manyServers(u),
 		Name:        u.Name,
-		Revision:    revision(*u, *common),
+		Revision:    revision(*u),
 		MaxServers:  u.MaxServers,
 		Options:     pool.DefaultOptions(dialer),
 		Serves: func(name string) bool {

@@ -3,7 +3,6 @@ package proxy
 import (
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -120,7 +119,7 @@ master_password = "p"
 		t.Errorf("%+v\nwant %+v", got, want)
 	}
 	for f, v := range reflect.ValueOf(got).Fields() {
-		if !slices.Contains([]string{"Dialer", "RenewedCheckTimeout", "Prepare", "Accepted", "Revoked", "MakeRoom", "Log"}, f.Name) && reflect.DeepEqual(v.Interface(), standard.FieldByIndex(f.Index).Interface()) {
+		if !slices.Contains([]string{"Dialer", "Renewed", "RenewedCheckTimeout", "Prepare", "Accepted", "Revoked", "MakeRoom", "Log"}, f.Name) && reflect.DeepEqual(v.Interface(), standard.FieldByIndex(f.Index).Interface()) {
 			t.Errorf("%s is not configured", f.Name)
 		}
 	}
@@ -139,17 +138,18 @@ master_password = "p"
 	}
 }
 
-// TestTimeoutsEndNoSession checks every key whose name ends in _timeout.
-func TestTimeoutsEndNoSession(t *testing.T) {
-	unchanged := revision(config.Upstream{}, config.Proxy{})
+// TestTuningEndsNoSession checks every duration, and the limits of connections and logins.
+func TestTuningEndsNoSession(t *testing.T) {
+	unchanged := revision(config.Upstream{})
 	for field := range reflect.TypeFor[config.Upstream]().Fields() {
 		key := field.Tag.Get("toml")
-		if !strings.HasSuffix(key, "_timeout") {
+		isLimit := slices.Contains([]string{"connections", "watchers", "max_servers", "login_burst"}, key)
+		if field.Type != reflect.TypeFor[time.Duration]() && !isLimit {
 			continue
 		}
 		var u config.Upstream
 		reflect.ValueOf(&u).Elem().FieldByIndex(field.Index).SetInt(int64(time.Second))
-		if revision(u, config.Proxy{}) != unchanged {
+		if revision(u) != unchanged {
 			t.Errorf("a change of %s disconnects clients", key)
 		}
 	}

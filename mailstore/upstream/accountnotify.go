@@ -125,14 +125,14 @@ func (a *accountWatcher) notifyEnded(cause error, began time.Time) {
 	switch {
 	case refused && !conn.Transient(cause), cause == errNotifyOverflow:
 		n.failures = maxNotifyFailures
-	case time.Since(began) >= a.o.BackoffMax:
+	case time.Since(began) >= a.o.Current().BackoffMax:
 		n.failures = 0
 	default:
 		n.failures++
 	}
-	n.retryAt = time.Now().Add(a.o.Backoff(n.failures))
+	n.retryAt = time.Now().Add(a.o.Current().Backoff(n.failures))
 	if n.failures >= maxNotifyFailures {
-		n.retryAt = time.Now().Add(a.o.IdleTime)
+		n.retryAt = time.Now().Add(a.o.Current().IdleTime)
 		const text = "NOTIFY does not work on the backend: using IDLE and polling"
 		if due, others := a.account.server.lines.Due(text); due {
 			a.log().Warn().Err(cause).Int("and_before", others).Msg(text)

@@ -100,7 +100,7 @@ func (a *accountWatcher) beginPoll() *statusPoll {
 			p.fresh = append(p.fresh, sub)
 		}
 	}
-	a.nextPoll = time.Now().Add(a.o.PollMax) // first, so that a hint during the poll causes another one
+	a.nextPoll = time.Now().Add(a.o.Current().PollMax) // first, so that a hint during the poll causes another one
 	return p
 }
 
@@ -132,11 +132,11 @@ func (a *accountWatcher) finishPoll(p *statusPoll, begun time.Time) []report {
 	}
 
 	if active {
-		a.interval = a.o.PollMin
+		a.interval = a.o.Current().PollMin
 	} else {
-		a.interval = min(a.interval+a.interval/2, a.o.PollMax)
+		a.interval = min(a.interval+a.interval/2, a.o.Current().PollMax)
 	}
-	wait := min(max(a.interval, time.Duration(len(p.found))*intervalPerMailbox), a.o.PollMax)
+	wait := min(max(a.interval, time.Duration(len(p.found))*intervalPerMailbox), a.o.Current().PollMax)
 	wait -= rand.N(wait/8 + 1) // spreads the polls of accounts that started together
 	a.pollAt(begun.Add(wait))
 	// Constant hints keep the server busy for at most half of the time.

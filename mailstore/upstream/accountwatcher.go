@@ -78,7 +78,7 @@ func (s *Store) newAccountWatcher(acc *session) *accountWatcher {
 		idles:     acc.can(imap.CapIdle) && !o.NoIdle,
 		mailboxes: map[string]*polledMailbox{},
 		held:      map[string]*box{},
-		interval:  o.PollMin,
+		interval:  o.Current().PollMin,
 		closed:    acc.boxes == nil,
 	}
 	s.hints.register(a)
@@ -152,7 +152,7 @@ func (a *accountWatcher) setObstacle(w *mailboxWatcher, obstacle scheduler.Obsta
 	m.obstacle, m.retryAt = obstacle, retryAt
 	needsFirstPoll := slices.ContainsFunc(unpolled, a.polls)
 	if needsFirstPoll {
-		a.interval = a.o.PollMin
+		a.interval = a.o.Current().PollMin
 		a.pollAt(time.Now())
 	}
 	if needsFirstPoll || obstacle != scheduler.None {
@@ -217,7 +217,7 @@ func (a *accountWatcher) run(ctx context.Context) {
 			continue
 		}
 		a.log().Debug().Err(err).Msg("cannot watch the mailboxes of an account")
-		_ = pause.Sleep(ctx, a.o.Backoff(failures)) // proceed sees the end of ctx
+		_ = pause.Sleep(ctx, a.o.Current().Backoff(failures)) // proceed sees the end of ctx
 		failures++
 	}
 }
@@ -282,7 +282,7 @@ func (a *accountWatcher) logLimits() {
 	}
 	a.limitLogged = true
 	if due, others := a.account.server.lines.Due(text); due {
-		a.log().Warn().Stringer("poll_max", a.o.PollMax).Int("and_before", others).Msg(text)
+		a.log().Warn().Stringer("poll_max", a.o.Current().PollMax).Int("and_before", others).Msg(text)
 	}
 }
 

@@ -129,7 +129,7 @@ func (n *nativeSource) checkState(s *conn.Select, reported, minimum mailbox.ModS
 	case key == n.highestKey && n.behindSince.IsZero():
 		n.behindSince = time.Now()
 		return errBehind
-	case key == n.highestKey && time.Since(n.behindSince) < n.box.account.server.o.BackoffMax:
+	case key == n.highestKey && time.Since(n.behindSince) < n.box.account.server.o.Current().BackoffMax:
 		return errBehind
 	default:
 		n.confirmed, n.counted = 0, 0

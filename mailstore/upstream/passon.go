@@ -58,7 +58,7 @@ func (s *Store) Capabilities(account mailbox.AccountID) imap.CapSet {
 // without IDLE.
 func (s *Store) PollInterval(account mailbox.AccountID) time.Duration {
 	if acc := s.account(account); acc != nil {
-		return acc.server.o.PollMax
+		return acc.server.o.Current().PollMax
 	}
 	return time.Minute
 }

@@ -48,5 +48,5 @@ func (b *box) rightsKnown() bool {
 	if b.account.can(imap.CapACL) || b.writes.Load() && b.rights == nil {
 		return false
 	}
-	return time.Since(b.openedAt) < min(rightsLife, b.account.server.o.Trust)
+	return time.Since(b.openedAt) < min(rightsLife, b.account.server.o.Current().Trust)
 }

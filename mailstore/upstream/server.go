@@ -79,13 +79,17 @@ type server struct {
 	*pool.Server
 	placed  *placedServers // nil for a single server; otherwise Server is not used
 	o       ServerOptions
-	lines   seldom.Lines // log lines about its mailboxes
+	renewed atomic.Pointer[pool.Options] // see renew
+	lines   seldom.Lines                 // log lines about its mailboxes
 	idle    idleRecord
 	resyncs atomic.Uint64 // for mailstore.UpstreamStats
 }
 
 func newServer(o ServerOptions) *server {
-	sv := &server{o: o}
+	sv := new(server)
+	sv.renew(o)
+	o.Renewed = sv.renewed.Load
+	sv.o = o
 	first := o.Prepare
 	o.Prepare = func(ctx context.Context, c *conn.Conn) error {
 		if first != nil {
@@ -101,6 +105,16 @@ func newServer(o ServerOptions) *server {
 		sv.placed = &placedServers{o: &o, all: map[endpoint]*placed{}, affinities: map[string]*affinity{}}
 	}
 	return sv
+}
+
+// renew takes over the limits and intervals of o.
+func (sv *server) renew(o ServerOptions) {
+	sv.renewed.Store(&o.Options)
+	if sv.placed != nil {
+		sv.placed.mu.Lock()
+		defer sv.placed.mu.Unlock()
+		sv.placed.o.MaxServers = cmp.Or(o.MaxServers, defaults.UpstreamsMaxServers)
+	}
 }
 
 // close closes all connections.

@@ -118,8 +118,8 @@ func (s *Store) serverList() []*server {
 	return nil
 }
 
-// SetServers replaces the servers. A server with the same Name and Revision keeps its connections.
-// Users of the other ones, and users whom another server serves now, must log in again.
+// SetServers replaces the servers. A server with the same Name and Revision keeps its connections, and
+// gets the new limits and intervals. Users of the other ones, and users whom another server serves now, must log in again.
 func (s *Store) SetServers(list []ServerOptions) {
 	old := s.serverList()
 	next := make([]*server, len(list))
@@ -127,6 +127,7 @@ func (s *Store) SetServers(list []ServerOptions) {
 		same := slices.IndexFunc(old, func(sv *server) bool { return sv.o.Name == so.Name && sv.o.Revision == so.Revision })
 		if same >= 0 {
 			next[i] = old[same]
+			next[i].renew(so)
 		} else {
 			so.Options.Log = s.o.Log.With().Str("upstream", so.Name).Logger()
 			so.MakeRoom = s.roomMaker(so.Name)

@@ -101,7 +101,7 @@ func newMailboxWatcher(h host, group *accountWatcher, b *box, f syncer) *mailbox
 		syncer: f,
 		o:      group.o,
 		done:   make(chan struct{}),
-		pacer:  pacer{record: b.account.idleRecord(), interval: group.o.PollMin, compared: time.Now()},
+		pacer:  pacer{record: b.account.idleRecord(), interval: group.o.Current().PollMin, compared: time.Now()},
 	}
 	w.inIdle.Store(group.idles)
 	w.ctx, w.abort = context.WithCancel(context.Background())

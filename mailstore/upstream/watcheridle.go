@@ -83,8 +83,8 @@ func (w *mailboxWatcher) nextWait() (d time.Duration, regular bool) {
 	if w.group.idles && !p.idles {
 		d = min(d, time.Until(p.retryAt))
 	}
-	if p.idles && (!regular || d > w.o.IdleTime) {
-		d = w.o.IdleTime
+	if p.idles && (!regular || d > w.o.Current().IdleTime) {
+		d = w.o.Current().IdleTime
 	}
 	if interval := w.connectedCompareInterval(); interval > 0 {
 		d = min(d, time.Until(p.compared.Add(interval)))
@@ -95,10 +95,10 @@ func (w *mailboxWatcher) nextWait() (d time.Duration, regular bool) {
 // connectedCompareInterval returns the time between comparisons of a mailbox that has a connection, or 0
 // if there are none.
 func (w *mailboxWatcher) connectedCompareInterval() time.Duration {
-	if w.o.CompareInterval > 0 && w.pacer.isDovecot && w.pacer.idles {
-		return max(w.o.CompareInterval, w.o.IdleTime) // when IDLE is renewed anyway
+	if w.o.Current().CompareInterval > 0 && w.pacer.isDovecot && w.pacer.idles {
+		return max(w.o.Current().CompareInterval, w.o.Current().IdleTime) // when IDLE is renewed anyway
 	}
-	return w.o.CompareInterval
+	return w.o.Current().CompareInterval
 }
 
 // awaitChanges returns at once. It calls next on another goroutine when there is something to do, or after

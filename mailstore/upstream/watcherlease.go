@@ -86,7 +86,7 @@ func (w *mailboxWatcher) untilResync(degraded bool) (time.Duration, urgency) {
 	case degraded:
 		return max(time.Until(w.pacer.compared.Add(w.compareInterval())), time.Until(w.restUntil)), news
 	}
-	return w.o.PollMax, later
+	return w.o.Current().PollMax, later
 }
 
 // acquireForResync returns the first connection that the watcher gets.
@@ -133,9 +133,9 @@ const compareTimePerMessage = 30 * time.Millisecond
 
 // compareInterval returns the time between comparisons of a mailbox without a connection.
 func (w *mailboxWatcher) compareInterval() time.Duration {
-	interval := cmp.Or(w.o.CompareInterval, w.o.PollMax)
+	interval := cmp.Or(w.o.Current().CompareInterval, w.o.Current().PollMax)
 	if status := w.box.status.Load(); status != nil && status.HighestModSeq == 0 {
-		return min(interval, max(w.o.PollMax, time.Duration(status.Messages)*compareTimePerMessage))
+		return min(interval, max(w.o.Current().PollMax, time.Duration(status.Messages)*compareTimePerMessage))
 	}
 	return interval
 }

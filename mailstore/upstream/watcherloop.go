@@ -132,8 +132,8 @@ func (w *mailboxWatcher) lacksConnection(err error) {
 func (w *mailboxWatcher) backOff(err error) {
 	w.cancelTicket() // nobody would use its connection
 	delay := w.noteFailure(err)
-	_ = pause.Sleep(w.stopping, w.o.BackoffMin)
-	w.rest(delay-w.o.BackoffMin, urgent)
+	_ = pause.Sleep(w.stopping, w.o.Current().BackoffMin)
+	w.rest(delay-w.o.Current().BackoffMin, urgent)
 	w.remind(nil)
 }
 
@@ -144,7 +144,7 @@ func (w *mailboxWatcher) noteFailure(err error) time.Duration {
 	}
 	w.host.failingChanged(w.box)
 	w.failures++
-	return w.o.Backoff(w.failures - 1)
+	return w.o.Current().Backoff(w.failures - 1)
 }
 
 // recovered follows a successful resync.
@@ -160,7 +160,7 @@ func (w *mailboxWatcher) recovered() {
 func (w *mailboxWatcher) release(t *turn, err error) error {
 	l := t.lease
 	defer l.Release()
-	if err == nil || time.Since(t.began) >= w.o.BackoffMax {
+	if err == nil || time.Since(t.began) >= w.o.Current().BackoffMax {
 		w.failures = 0
 	}
 	switch {
@@ -254,7 +254,7 @@ func (w *mailboxWatcher) finishResync(job resyncJob, began time.Time, change *ma
 	w.restUntil = time.Now().Add(time.Since(began))
 	at := w.syncer.at()
 	if change != nil {
-		w.pacer.interval = w.o.PollMin
+		w.pacer.interval = w.o.Current().PollMin
 		w.host.publishChange(w.box, change)
 	}
 	w.announce()

@@ -81,7 +81,7 @@ func (cw *connWait) afterIdle(err error) {
 	cw.lease.Updates = w.onUpdate
 	if _, refused := errors.AsType[*conn.StatusError](err); refused {
 		p.refusals++
-		p.retryAt = time.Now().Add(backoff.Delay(w.o.BackoffMin, w.o.IdleTime, p.refusals))
+		p.retryAt = time.Now().Add(backoff.Delay(w.o.Current().BackoffMin, w.o.Current().IdleTime, p.refusals))
 		cw.end(nil)
 		return
 	}
@@ -91,7 +91,7 @@ func (cw *connWait) afterIdle(err error) {
 	}
 	p.refusals = 0
 	if cw.until.Err() == nil { // the server has ended IDLE by itself
-		_ = pause.Sleep(cw.until, w.o.PollMin)
+		_ = pause.Sleep(cw.until, w.o.Current().PollMin)
 	}
 	cw.endPause()
 	if cw.sentNoop.Load() && !w.hasNews() && w.finishPolls(w.syncer.at(), nil) {
@@ -108,7 +108,7 @@ func (cw *connWait) end(err error) {
 func (cw *connWait) endPause() {
 	w := cw.watcher
 	if cw.noopDue() {
-		w.pacer.interval = min(w.pacer.interval+w.pacer.interval/2, w.o.PollMax)
+		w.pacer.interval = min(w.pacer.interval+w.pacer.interval/2, w.o.Current().PollMax)
 	}
 	cw.answered()
 	w.endPause()

@@ -74,7 +74,7 @@ func (a *accountWatcher) states() []ExplainedWatch {
 		state := ExplainedWatch{WatchState: WatchState{Mailbox: name, Method: WatchNotify, Reported: known.reported}}
 		if !a.notifyCovers(name, false) {
 			state.Method, state.Reason = WatchPoll, "it is watched for new mail only, without a client"
-			state.Interval, state.MaxInterval = a.interval, a.o.PollMax
+			state.Interval, state.MaxInterval = a.interval, a.o.Current().PollMax
 		}
 		states = append(states, state)
 	}
@@ -105,7 +105,7 @@ func (a *accountWatcher) stateOf(m *member) ExplainedWatch {
 		state.Reason, state.RetryAt = m.obstacle.String(), m.retryAt
 		state.Limited = isLimit(m.obstacle)
 	}
-	state.MaxInterval = a.o.PollMax
+	state.MaxInterval = a.o.Current().PollMax
 	if !connected { // otherwise only its watcher knows the interval
 		state.Interval = a.interval
 	}

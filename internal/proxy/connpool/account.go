@@ -46,7 +46,7 @@ type Account struct {
 }
 
 func newAccount(s *Server, name string) *Account {
-	return &Account{server: s, name: name, scheduler: scheduler.New(&s.limits)}
+	return &Account{server: s, name: name, scheduler: scheduler.New(s.limits())}
 }
 
 // Name returns the user name that the server knows.

@@ -38,7 +38,7 @@ type userBackoff struct {
 
 // refused begins or extends the user's back-off if e means throttling or a temporary problem.
 func (r *userBackoffs) refused(name string, e *conn.StatusError) {
-	most := r.o.BackoffMax
+	most := r.o.Current().BackoffMax
 	verdict := conn.VerdictOf(e)
 	switch {
 	case verdict.Reason == refusal.Throttled:
@@ -50,12 +50,12 @@ func (r *userBackoffs) refused(name string, e *conn.StatusError) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(r.users, func(_ string, b userBackoff) bool { return now.Sub(b.until) > r.o.BackoffMax })
+	maps.DeleteFunc(r.users, func(_ string, b userBackoff) bool { return now.Sub(b.until) > r.o.Current().BackoffMax })
 	before := r.users[name]
 	if now.Before(before.until) {
 		return // e answers a request that was sent before the back-off began
 	}
-	d := backoff.Next(r.o.BackoffMin, most, before.duration)
+	d := backoff.Next(r.o.Current().BackoffMin, most, before.duration)
 	d = min(max(d, verdict.RetryAfter), maxUserBackoff)
 	r.users[name] = userBackoff{until: now.Add(d), duration: d}
 }
@@ -69,7 +69,7 @@ func (r *userBackoffs) wait(ctx context.Context, name string) error {
 	switch {
 	case left <= 0:
 		return nil
-	case left > r.o.LoginWait:
+	case left > r.o.Current().LoginWait:
 		const text = "the mail server wants fewer requests, try again later"
 		return &mailbox.Error{Kind: mailbox.Limit, Op: "ask backend", Text: text, Err: errThrottled}
 	}

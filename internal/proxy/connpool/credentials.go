@@ -197,7 +197,7 @@ func (a *Account) Trusted() time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if cr := a.latest(); cr != nil {
-		return max(time.Until(cr.accepted.Add(a.server.o.Trust)), 0)
+		return max(time.Until(cr.accepted.Add(a.server.o.Current().Trust)), 0)
 	}
 	return 0
 }
@@ -221,7 +221,7 @@ func (a *Account) trusts(auth conn.Auth, remote *netip.Addr) bool {
 	if remote != nil && a.forwards && *remote != cr.login.Remote {
 		return false // even with ShareAddresses, the server decides on each new address
 	}
-	return recent(cr.accepted, a.server.o.Trust)
+	return recent(cr.accepted, a.server.o.Current().Trust)
 }
 
 // adopt adds the login l and its connection to the account. It returns false if the account is closed.
@@ -231,7 +231,7 @@ func (a *Account) adopt(c *conn.Conn, l Login) bool {
 	if a.closed {
 		return false
 	}
-	o := &a.server.o
+	o := a.server.o.Current()
 	a.forwards = o.Forward || o.Dialer.SendProxy || c.IsDovecot()
 	acceptedBefore := a.find(l.Auth, nil) != nil
 	cr := a.find(l.Auth, &l.Remote)
@@ -295,7 +295,7 @@ const (
 // forgetUnused removes old credentials that no client holds. mu is held.
 func (a *Account) forgetUnused() {
 	latest := a.latest()
-	life := max(a.server.o.Trust, unusedLife)
+	life := max(a.server.o.Current().Trust, unusedLife)
 	unused := 0
 	for _, cr := range slices.Backward(slices.Clone(a.credentials)) {
 		if cr == latest || len(cr.holders) > 0 {

@@ -58,7 +58,7 @@ func (g *dialLimiter) acquire(ctx context.Context) error {
 	err = pause.Sleep(ctx, d)
 	if err != nil {
 		g.mu.Lock()
-		g.next = g.next.Add(-g.o.LoginInterval) // the turn is free for the next caller
+		g.next = g.next.Add(-g.o.Current().LoginInterval) // the turn is free for the next caller
 		g.mu.Unlock()
 		g.done(err, false)
 	}
@@ -86,7 +86,7 @@ func (g *dialLimiter) shortenBackoff() time.Duration {
 	if g.failures == 0 {
 		return 0
 	}
-	earliest := g.failedAt.Add(g.o.BackoffMin)
+	earliest := g.failedAt.Add(g.o.Current().BackoffMin)
 	if earliest.Before(g.retryAt) {
 		g.retryAt = earliest
 	}
@@ -119,7 +119,7 @@ func (g *dialLimiter) acquireSpare(ctx context.Context, hurry <-chan struct{}) e
 func (g *dialLimiter) untilSpareTurn() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return time.Until(g.next.Add(-time.Duration(g.o.LoginBurst/2) * g.o.LoginInterval))
+	return time.Until(g.next.Add(-time.Duration(g.o.Current().LoginBurst/2) * g.o.Current().LoginInterval))
 }
 
 // awaitProbe waits for the outcome of the probe in progress, if there is one and it is not slow.
@@ -151,15 +151,15 @@ func (g *dialLimiter) reserve(now time.Time) (time.Duration, error) {
 		return 0, unavailable(errDown)
 	}
 	d := time.Duration(0)
-	if interval := g.o.LoginInterval; interval > 0 {
+	if interval := g.o.Current().LoginInterval; interval > 0 {
 		if g.next.Before(now) {
 			g.next = now
 		}
-		d = g.next.Sub(now) - time.Duration(max(g.o.LoginBurst, 1)-1)*interval
+		d = g.next.Sub(now) - time.Duration(max(g.o.Current().LoginBurst, 1)-1)*interval
 		if d > 0 {
 			d += rand.N(interval) // a random delay, since other nodes may connect at the same time
 		}
-		if d > g.o.LoginWait {
+		if d > g.o.Current().LoginWait {
 			return 0, unavailable(errBusy)
 		}
 		g.next = g.next.Add(interval)
@@ -219,7 +219,7 @@ func (g *dialLimiter) done(err error, serversFault bool) (turned bool) {
 		// Attempts that began together count as one, or many users would mean the longest back-off.
 	case serversFault:
 		g.failedAt = time.Now()
-		g.retryAt = g.failedAt.Add(g.o.Backoff(g.failures))
+		g.retryAt = g.failedAt.Add(g.o.Current().Backoff(g.failures))
 		turned = g.failures == 0
 		g.failures++
 	}

@@ -92,7 +92,7 @@ func (s *Server) dialWithRoom(ctx context.Context, at *attempt) (*conn.Conn, err
 	// has no other one.
 	patience := 2 * scheduler.Slow
 	if at.evict == scheduler.LastCommand {
-		patience = max(patience, s.o.LoginWait)
+		patience = max(patience, s.o.Current().LoginWait)
 	}
 	began, evicted, evictions := time.Now(), time.Time{}, 0
 	claims := false
@@ -174,7 +174,7 @@ func (s *Server) askForRoom(ctx context.Context, name string) bool {
 }
 
 // keepRoom returns the time for which a login may wait for the room that was made for it.
-func (s *Server) keepRoom() time.Duration { return max(s.o.LoginWait, 2*scheduler.Slow) }
+func (s *Server) keepRoom() time.Duration { return max(s.o.Current().LoginWait, 2*scheduler.Slow) }
 
 // evict closes the connection of the accounts that is missed least, and reports whether there was one.
 func evict(accounts []*Account, e scheduler.Eviction) bool {
@@ -260,7 +260,7 @@ func (s *Server) noteLimit(name string, refusal error) {
 	now := time.Now()
 	if errors.Is(refusal, errPerAddress) {
 		found := FoundLimit{At: now, Text: errPerAddress.Error(), Open: s.countOpen(now), Shared: true}
-		if s.limit.note(found, s.limits.BackoffMax/2) {
+		if s.limit.note(found, s.limits().BackoffMax/2) {
 			s.o.Log.Warn().Msg("backend limits the connections from this node's address: users share them, and more mailboxes are polled")
 		}
 		return

@@ -81,6 +81,18 @@ type Options struct {
 	// CompareInterval is the time between comparisons of the whole mailbox, in case the server did
 	// not report all changes. 0: never.
 	CompareInterval time.Duration
+
+	// Renewed, if set, returns options whose limits and intervals replace these. They may change at any
+	// time, and apply from the next wait or decision on. The other options must be the same.
+	Renewed func() *Options
+}
+
+// Current returns the limits and intervals that are in effect.
+func (o *Options) Current() *Options {
+	if o.Renewed != nil {
+		return o.Renewed()
+	}
+	return o
 }
 
 // DefaultOptions returns options for a server that has the same operator as this node.

@@ -134,7 +134,7 @@ func (cr *Credential) askVerifier(ctx context.Context, verifier Verifier) error 
 // reverify asks the Verifier until it answers, or the credential has ended.
 func (cr *Credential) reverify(ctx context.Context) {
 	a := cr.account
-	for answered := false; !answered && pause.Sleep(ctx, a.server.limits.BackoffMax) == nil; {
+	for answered := false; !answered && pause.Sleep(ctx, a.server.limits().BackoffMax) == nil; {
 		a.mu.Lock()
 		verifier := cr.login.Verifier
 		a.mu.Unlock()

@@ -59,7 +59,7 @@ func (l *Lease) closeUnlessReleased() {
 func (a *Account) Stream(ctx context.Context, w Want) (*Lease, error) {
 	a.mu.Lock()
 	if a.streams == nil {
-		a.streams = make(chan struct{}, max(a.server.o.MaxConnections-1, 1))
+		a.streams = make(chan struct{}, max(a.server.o.Current().MaxConnections-1, 1))
 	}
 	a.mu.Unlock()
 	select {
@@ -180,7 +180,7 @@ func (a *Account) Credentials() conn.Auth {
 
 // Parallel reports whether two commands of the account can expect a connection each.
 func (a *Account) Parallel() bool {
-	return a.server.o.MaxConnections > 1 && a.status().Obstacle == scheduler.None
+	return a.server.o.Current().MaxConnections > 1 && a.status().Obstacle == scheduler.None
 }
 
 // CanWatch reports whether one more watcher would get a connection of its own, or may get an unused
@@ -188,7 +188,7 @@ func (a *Account) Parallel() bool {
 func (a *Account) CanWatch() bool {
 	status := a.status()
 	mayDial := status.Obstacle != scheduler.Refused && !time.Now().Before(status.RetryAt)
-	return status.Watchers < a.server.o.MaxWatchers && (mayDial || status.Unused > 0)
+	return status.Watchers < a.server.o.Current().MaxWatchers && (mayDial || status.Unused > 0)
 }
 
 // NeedsLogin reports whether the account has ended because its credentials were refused.

@@ -34,7 +34,7 @@ type Server struct {
 
 	slots    backgroundSlots
 	limiter  dialLimiter // paces new connections, and knows whether the server is down
-	limits   scheduler.Limits
+	derived  atomic.Pointer[derivedLimits]
 	limit    sharedLimit // of the connections of all users
 	hangUps  hangUpLog
 	shedding *rate.Limiter // see shedRate
@@ -68,18 +68,35 @@ func New(o Options) *Server {
 		accounts: map[string]*Account{},
 	}
 	s.open, s.end = context.WithCancel(context.Background())
-	s.limits = scheduler.Limits{
-		Commands:   o.MaxConnections,
+	s.limiter = dialLimiter{o: &s.o, background: make(chan struct{}, 1)}
+	s.loginBackoffs = userBackoffs{o: &s.o, users: map[string]userBackoff{}}
+	s.commandBackoffs = userBackoffs{o: &s.o, users: map[string]userBackoff{}}
+	return s
+}
+
+// derivedLimits are the scheduler's limits for one version of the options.
+type derivedLimits struct {
+	scheduler.Limits
+	from *Options
+}
+
+// limits returns the scheduler's limits that are in effect.
+func (s *Server) limits() *scheduler.Limits {
+	o := s.o.Current()
+	if d := s.derived.Load(); d != nil && d.from == o {
+		return &d.Limits
+	}
+	d := &derivedLimits{from: o}
+	d.Limits = scheduler.Limits{
+		Commands:   max(o.MaxConnections, 1),
 		Watchers:   o.MaxWatchers,
 		MaxIdle:    o.MaxIdle,
 		Stall:      func() time.Duration { return max(s.checkTimeout(), scheduler.Slow) },
 		BackoffMin: cmp.Or(o.BackoffMin, scheduler.Slow),
 		BackoffMax: cmp.Or(o.BackoffMax, scheduler.Slow),
 	}
-	s.limiter = dialLimiter{o: &s.o, background: make(chan struct{}, 1)}
-	s.loginBackoffs = userBackoffs{o: &s.o, users: map[string]userBackoff{}}
-	s.commandBackoffs = userBackoffs{o: &s.o, users: map[string]userBackoff{}}
-	return s
+	s.derived.Store(d)
+	return &d.Limits
 }
 
 // ErrClosed is the error of all operations after Close.

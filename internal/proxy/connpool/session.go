@@ -120,7 +120,7 @@ func (s Session) ExpectAnswer(l *Lease, until context.Context) (answered func())
 		if done {
 			return
 		}
-		timer = time.AfterFunc(a.server.limits.Stall(), func() {
+		timer = time.AfterFunc(a.server.limits().Stall(), func() {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			if !done {

@@ -63,14 +63,14 @@ func (s *standby) mayIdle() bool {
 	a.mu.Lock()
 	needed := len(c.credential.holders) > 0 || c.onEnd != nil
 	a.mu.Unlock()
-	o := &s.server.o
+	o := s.server.o.Current()
 	return needed && !c.refusesIdle && !o.NoIdle && o.IdleTime > 0 && c.Caps().Has(imap.CapIdle)
 }
 
 // startIdle waits in IDLE until its renewal or a preemption, and then calls run.
 func (s *standby) startIdle() {
 	session := Session{s.Credential()}
-	until, cancel := context.WithTimeout(s.preemption, s.server.o.IdleTime)
+	until, cancel := context.WithTimeout(s.preemption, s.server.o.Current().IdleTime)
 	answered := session.ExpectAnswer(s.Lease, until)
 	session.StartIdle(s.server.open, until, s.Lease, nil, func(err error) {
 		completed := err == nil && until.Err() != nil
@@ -90,7 +90,7 @@ func (s *standby) startIdle() {
 
 // waitWithoutIdle pauses, and sends NOOP if the connection is in doubt.
 func (s *standby) waitWithoutIdle() {
-	o := &s.server.o
+	o := s.server.o.Current()
 	_ = pause.Sleep(s.preemption, 2*scheduler.Slow) // run ends with the preemption
 	autologoutNear := o.IdleTime > 0 && !recent(s.answered, o.IdleTime)
 	unchecked := !recent(s.answered, o.CheckAfter)

@@ -38,13 +38,13 @@ func (a *Account) status() scheduler.Status {
 }
 
 func (a *Account) usage(status scheduler.Status) Usage {
-	o := &a.server.o
+	o := a.server.o.Current()
 	u := Usage{
 		Busy:        status.Commands,
 		Unused:      status.Unused,
 		Watching:    status.Watchers,
 		Waiting:     status.Waiting,
-		MaxCommands: o.MaxConnections,
+		MaxCommands: a.server.limits().Commands,
 		MaxWatching: o.MaxWatchers,
 	}
 	a.mu.Lock()

@@ -56,6 +56,9 @@ type Account struct {
 // New returns an account without credentials.
 func New(limits *Limits) *Account { return &Account{limits: limits} }
 
+// SetLimits replaces the limits for later steps. Work that exceeds them is not stopped.
+func (a *Account) SetLimits(limits *Limits) { a.limits = limits }
+
 // NewID returns an unused ID.
 func (a *Account) NewID() ID {
 	a.lastID++
