@@ -48,13 +48,8 @@ func (c *conn) fetch() error {
 	uids = partialSet(uids, args.Partial)
 	f := c.newFetcher(items)
 	f.since = since
-	for chunk := range uidset.Chunks(uids, f.batchSize()) {
-		if c.srv.closing.Err() != nil {
-			return errClosing
-		}
-		if err := f.fetch(chunk); err != nil {
-			return err
-		}
+	if err := f.fetchAll(uids); err != nil {
+		return err
 	}
 	if f.failed != nil {
 		return f.failed

@@ -20,9 +20,10 @@ import (
 // So messages are marked in small batches, and the flag is removed from those that were not sent.
 
 const (
-	// seenBatch limits the unsent messages that stay marked if the node fails in a FETCH, or the
-	// store stays away for longer than unmarkWait.
+	// seenBatch and seenBytes limit the unsent messages that stay marked if the node fails in a FETCH,
+	// or the store stays away for longer than unmarkWait.
 	seenBatch = 16
+	seenBytes = 256 << 10
 	// unmarkWait is the time for which a store that has failed in a FETCH may take to come back.
 	unmarkWait = 30 * time.Second
 	// unmarkPause is the time between the attempts.
@@ -31,12 +32,38 @@ const (
 	unmarkGrace = 2 * time.Second
 )
 
-// batchSize returns the number of messages for one call of fetch.
-func (f *fetcher) batchSize() uint32 {
-	if f.marksSeen() {
-		return seenBatch
+// fetchAll answers the FETCH for all messages, batch by batch.
+func (f *fetcher) fetchAll(uids imap.UIDSet) error {
+	marksSeen := f.marksSeen()
+	size := uint32(1) // the sizes of messages are not known in advance
+	for page := range uidset.Chunks(uids, pageSize) {
+		for len(page) > 0 {
+			if f.srv.closing.Err() != nil {
+				return errClosing
+			}
+			batch := page
+			page = nil
+			if marksSeen && uidset.Count(batch) > size {
+				batch, page = cutSet(batch, size)
+			}
+			before := f.written()
+			if err := f.fetch(batch); err != nil {
+				return err
+			}
+			average := max((f.written()-before)/uint64(uidset.Count(batch)), 1)
+			size = uint32(min(max(seenBytes/average, 1), seenBatch))
+		}
 	}
-	return pageSize
+	return nil
+}
+
+// cutSet splits a set after its lowest UIDs.
+func cutSet(uids imap.UIDSet, count uint32) (first, rest imap.UIDSet) {
+	for chunk := range uidset.Chunks(uids, count) {
+		first = slices.Clone(chunk)
+		break
+	}
+	return first, uidset.Subtract(uids, first)
 }
 
 // marksSeen reports whether the FETCH must set \Seen, because it reads a section without PEEK.

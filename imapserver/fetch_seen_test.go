@@ -48,7 +48,7 @@ func TestBrokenDownload(t *testing.T) {
 		synctest.Wait()
 		reader.SetStuck(true)
 		reader.Send(". FETCH 21:* RFC822\r\n")
-		expectUnseen("64")
+		expectUnseen("79")
 		reader.Close()
 		expectUnseen("80")
 	})

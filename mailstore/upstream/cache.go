@@ -47,7 +47,7 @@ type boxKey struct {
 //
 // After a restore from a copy of its files, a server gives the UIDs of lost messages to new ones, and
 // may have the same UIDVALIDITY, UIDNEXT and mod-sequence as before. Only a client that stays in the
-// mailbox can notice that. So the number changes when a watcher starts, or a connection is lost.
+// mailbox can notice that. So the number changes when a client opens the mailbox, or a connection is lost.
 func (b *box) contentKey() uint64 { return b.generation.Load() + b.account.Lost() }
 
 // ContentKey returns the number under which the caller may cache data of a mailbox's messages.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"math/rand/v2"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -37,6 +38,7 @@ func (b *box) opened(o *opening) {
 		return
 	}
 	b.noteRights(o.sel)
+	b.generation.Store(rand.Uint64())
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {

@@ -69,3 +69,21 @@ func TestCacheEndsWithSelection(t *testing.T) {
 		c.ok("UID FETCH 1 ENVELOPE", "other")
 	})
 }
+
+// TestRestoreUnderIdleClient: Cyrus and Courier close no connection for a restore. A client that selects
+// the mailbox afterwards gets nothing that the other client has left in the cache.
+func TestRestoreUnderIdleClient(t *testing.T) {
+	behindLink(t, func(s *site, l *link) {
+		s.direct().ok(appendTo("INBOX", "was lost"))
+		stays := s.client(0, "secret", "SELECT INBOX")
+		stays.ok("UID FETCH 1 ENVELOPE", "was lost")
+		stays.ok("UID FETCH 1 BODY.PEEK[]", "was lost")
+		l.set(func() {
+			l.rewrite = func(responses string) string { return strings.ReplaceAll(responses, "was lost", "new mail") }
+		})
+		elapse(2 * time.Second)
+		c := s.client(0, "secret", "SELECT INBOX")
+		c.ok("UID FETCH 1 ENVELOPE", "new mail")
+		c.ok("UID FETCH 1 BODY.PEEK[]", "new mail")
+	})
+}
