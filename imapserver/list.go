@@ -3,6 +3,7 @@ package imapserver
 import (
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -155,6 +156,8 @@ func (c *conn) backendAnswersList(args *wire.List) bool {
 		return false
 	case args.Extended && names == "": // Cyrus never answers
 		return false
+	case strings.ContainsAny(names, "*%") && strings.ContainsFunc(names, isNotASCII): // Cyrus matches modified UTF-7
+		return false
 	case c.account.delimiter != "" && strings.Contains(names, c.account.delimiter): // see wanted
 		return false
 	case o.ReturnStatus != nil: // mailbox IDs are Starling's own, and so are some mod-sequences
@@ -162,6 +165,8 @@ func (c *conn) backendAnswersList(args *wire.List) bool {
 	}
 	return true
 }
+
+func isNotASCII(r rune) bool { return r > unicode.MaxASCII }
 
 // knowsReturnOptions returns an error if the account's store lacks an ability that a LIST needs.
 func (c *conn) knowsReturnOptions(args *wire.List) error {

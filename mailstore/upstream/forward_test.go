@@ -12,8 +12,8 @@ import (
 // TestSizeIsRefused: one unreadable file makes Dovecot refuse STATUS (SIZE), and nothing else.
 func TestSizeIsRefused(t *testing.T) {
 	onSite(t, 0, nil, func(s *site) {
-		s.sizes = true // as for webhooks
-		s.addNode(nil)
+		s.webhooks = true // their events have sizes
+		s.addNodes(1, nil)
 		s.direct().ok(appendTo("INBOX", "one"))
 		s.set(func() {
 			s.intercept = func(command string) string {
@@ -100,6 +100,19 @@ func TestListIsForwarded(t *testing.T) {
 			s.answer(command+` "" "mail/*"`, response+"\r\n$ OK done")
 			c.ok(command+` "" "mail/*"`, response)
 		}
+
+		// Cyrus finds nothing for these patterns, or never answers.
+		c.ok("CREATE &BBAEMQQy-")
+		s.set(func() {
+			s.intercept = func(command string) string {
+				if strings.HasPrefix(command, `LIST "" "&BBA-*"`) || strings.HasPrefix(command, `LIST "" ("")`) {
+					return "$ NO not understood"
+				}
+				return ""
+			}
+		})
+		c.ok(`LIST "" "&BBA-*"`, "&BBAEMQQy-")
+		c.ok(`LIST "" ("")`)
 	})
 }
 

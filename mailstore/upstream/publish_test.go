@@ -1,9 +1,11 @@
 package upstream_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
@@ -37,6 +39,35 @@ func TestPublisherLeavesBeforeItsPoll(t *testing.T) {
 				if named != 1 {
 					t.Errorf("laptop on node %d, phone leaves after %v: %d events name the message, want 1", laptopNode, leavesAfter, named)
 				}
+			})
+		}
+	}
+}
+
+// TestMailJustBeforeHandover: the successor starts with the message, and the publisher's client leaves
+// before the backend has reported it.
+func TestMailJustBeforeHandover(t *testing.T) {
+	for _, hidden := range []string{"NOTIFY", "NOTIFY QRESYNC"} {
+		for _, laptopNode := range []int{0, 1} {
+			onSite(t, 0, nil, func(s *site) {
+				s.hidden, s.silent, s.webhooks = hidden, true, true
+				s.addNodes(2, nil)
+				s.accept("phone", "laptop")
+				phone := s.client(0, "phone", "SELECT INBOX")
+				elapse(time.Second)
+				s.direct().ok(appendTo("INBOX", "news"))
+				s.client(laptopNode, "laptop", "SELECT INBOX")
+				phone.HangUp()
+				elapse(time.Minute)
+
+				namesIt := func(e mailbox.Event) bool {
+					return e.Change != nil && !e.Change.Truncated && e.Change.Added.Contains(1)
+				}
+				s.set(func() {
+					if !slices.ContainsFunc(s.published, namesIt) {
+						t.Errorf("without %s, laptop on node %d: no event names the message", hidden, laptopNode)
+					}
+				})
 			})
 		}
 	}

@@ -30,7 +30,7 @@ func TestNewLimitsKeepClients(t *testing.T) {
 			elapse(2 * time.Minute)
 			s.heard("")
 			elapse(10 * time.Second)
-			return s.heard("") >= 10
+			return s.heard("STATUS") >= 10
 		}
 
 		if reload() {

@@ -40,7 +40,7 @@ type site struct {
 	commands  []string                // that the nodes have sent, without tags
 	refused   int                     // logins
 	hidden    string                  // capabilities that the nodes do not see
-	sizes     bool                    // nodes that start from now on ask for the sizes of mailboxes
+	webhooks  bool                    // of nodes that start from now on
 	isDovecot bool                    // by its greeting
 	silent    bool                    // IDLE reports nothing
 	suspended map[*imaptest.Conn]bool // they pass nothing on
@@ -69,15 +69,7 @@ func onSite(t *testing.T, nodes int, change func(*upstream.ServerOptions), f fun
 		t.Cleanup(func() { time.Sleep(roundTrip) }) // until the last messages have arrived
 		s := &site{T: t, conns: map[*imaptest.Conn]bool{}}
 		s.newOwner("secret")
-		s.mu.Lock()
-		for i := range nodes {
-			s.nodes = append(s.nodes, &siteNode{site: s, name: fmt.Sprint("n", i), bus: eventbus.New(eventbus.Options{Log: zerolog.Nop()})})
-		}
-		s.mu.Unlock()
-		for _, n := range s.nodes {
-			n.start(change)
-		}
-		time.Sleep(2 * time.Second) // until the nodes know each other
+		s.addNodes(nodes, change)
 		f(s)
 		for _, c := range s.clients {
 			c.HangUp()
@@ -85,11 +77,17 @@ func onSite(t *testing.T, nodes int, change func(*upstream.ServerOptions), f fun
 	})
 }
 
-// addNode starts the only node of a site that had none.
-func (s *site) addNode(change func(*upstream.ServerOptions)) {
-	n := &siteNode{site: s, name: "n0", bus: eventbus.New(eventbus.Options{Log: zerolog.Nop()})}
-	s.set(func() { s.nodes = append(s.nodes, n) })
-	n.start(change)
+// addNodes starts the nodes of a site that has none yet.
+func (s *site) addNodes(count int, change func(*upstream.ServerOptions)) {
+	s.mu.Lock()
+	for i := range count {
+		s.nodes = append(s.nodes, &siteNode{site: s, name: fmt.Sprint("n", i), bus: eventbus.New(eventbus.Options{Log: zerolog.Nop()})})
+	}
+	s.mu.Unlock()
+	for _, n := range s.nodes {
+		n.start(change)
+	}
+	time.Sleep(2 * time.Second) // until the nodes know each other
 }
 
 // elapse lets fake time pass.
@@ -248,7 +246,7 @@ func (n *siteNode) start(change func(*upstream.ServerOptions)) {
 	if change != nil {
 		change(&o)
 	}
-	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Receive, Listen: n.listen, Peers: n, NoWebhooks: !n.site.sizes, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
+	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Receive, Listen: n.listen, Peers: n, NoWebhooks: !n.site.webhooks, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
 	n.site.set(func() { n.store = store })
 	verify := func(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
 		u, err := store.Verify(ctx, remote, c.User, upstream.Credentials{User: c.User, Password: c.Password})

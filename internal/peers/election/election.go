@@ -148,6 +148,14 @@ func (e *Election) Leads(box mailbox.ID) bool {
 	return c != nil && c.watches > 0 && c.role != standby
 }
 
+// HasStandby reports whether another node has relied on this one as the leader of a mailbox.
+func (e *Election) HasStandby(box mailbox.ID) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c := e.candidacies[box]
+	return c != nil && len(c.standbys) > 0
+}
+
 // Submit takes a change that this node has found in a watched mailbox. If the result is true, the
 // caller must publish it. Otherwise either Options.Publish gets it later, or the leader is another
 // node.

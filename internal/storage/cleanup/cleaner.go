@@ -157,15 +157,14 @@ func (c *Cleaner) hasFollowed(previous, h History) bool {
 	return c.owner.Server == previous.Server && c.owner.Line == previous.Line && h.Line == previous.Line
 }
 
-// hasRival reports whether another database has renewed the record recently: while this one was
-// waiting for it, or although this one has not restarted since it was the owner.
+// hasRival reports whether another database has renewed the record recently, and while this one was
+// waiting for it.
 func (c *Cleaner) hasRival(r *Record, h History) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	own := r.Line == h.Line && (r.Server == h.Server || r.Server == "") // earlier versions name no server
 	renewed := !c.awaited.IsZero() && !r.Renewed.Equal(c.awaited)
-	displaced := h.Server != "" && c.owner.Server == h.Server && c.owner.Line == h.Line
-	return !own && (renewed || displaced) && time.Since(r.Renewed) < 3*RenewEvery
+	return !own && renewed && time.Since(r.Renewed) < 3*RenewEvery
 }
 
 // WrongDatabase reports whether the last Claim has found that an embedded store has another database

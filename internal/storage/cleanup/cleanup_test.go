@@ -115,19 +115,3 @@ func TestProbation(t *testing.T) {
 		}
 	}
 }
-
-// TestDisplacedOwner: an operator has confirmed a clone. The original reports that at once.
-func TestDisplacedOwner(t *testing.T) {
-	original, clone := History{"a", 1, 5, "x"}, History{"a", 1, 5, "y"}
-	records := &memoryRecord{Record{History: original, Renewed: time.Now()}}
-	cleaner := New(nil, records, zerolog.Nop())
-	_, before := cleaner.Claim(t.Context(), original)
-	confirmed := New(nil, records, zerolog.Nop()).Confirm(t.Context(), clone)
-	_, after := cleaner.Claim(t.Context(), original)
-	if err := errors.Join(before, confirmed, after); err != nil {
-		t.Fatal(err)
-	}
-	if problems := cleaner.Problems(); len(problems) != 1 || problems[0].Passing {
-		t.Errorf("got %+v, want a lasting problem", problems)
-	}
-}
