@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -265,6 +266,10 @@ func (a *app) keepScriptsLink(dataDir string) error {
 	s := a.sieveScripts()
 	if s == nil {
 		return nil
+	}
+	if _, err := os.Stat(s.Root); errors.Is(err, os.ErrNotExist) {
+		fmt.Fprintf(a.stderr, "Sieve scripts are not in the backup, and %s does not exist: mount or restore it.\n", s.Root)
+		return setup.LinkScripts(dataDir, s.Root)
 	}
 	fmt.Fprintf(a.stderr, "Sieve scripts are not in the backup: those in %s stay as they are. "+
 		"Users who were removed or renamed since the backup need theirs moved back (docs/guides/sieve.md).\n", s.Root)

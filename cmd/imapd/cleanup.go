@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -29,6 +30,15 @@ mail.`,
 			}
 			return a.printf("the database owns its large messages, and the cleanup continues\n")
 		},
+	}
+}
+
+// tellRemovedUsers says that a command for all users has left out the removed ones.
+func (a *app) tellRemovedUsers() {
+	list, _ := do(a, admin.ListRemoved{}) // a store that keeps none returns an error
+	if len(list) > 0 {
+		const text = "the mail of %s remains until store.removed_retention ends, or until \"imapd user remove --removed\"\n"
+		fmt.Fprintf(a.stderr, text, display.Count(len(list), "removed user"))
 	}
 }
 

@@ -260,6 +260,9 @@ func (a *app) deletesMail(do string, cmd *cobra.Command) *cobra.Command {
 		if err := a.workOnMail(w, "deleted"); err != nil || do != admin.MailPurge || w.DryRun {
 			return err
 		}
+		if w.User == "" {
+			a.tellRemovedUsers()
+		}
 		return a.erase()
 	})
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")

@@ -111,7 +111,8 @@ func (a *app) restoreFromBackup(o admin.RestoreUserFrom) (u admin.User, err erro
 	if u.Name == "" {
 		return u, err
 	}
-	fmt.Fprintln(a.stderr, "left out: deleted mail, devices for push notifications, and aliases that others have now")
+	fmt.Fprintln(a.stderr, "left out, if there were any: deleted mail, devices for push notifications, "+
+		"aliases that others have now, and rights shared with users who are not in this store under their old accounts")
 	return u, errors.Join(err, a.withScripts(func(s *sievescripts.Dir) error {
 		found, err := s.Restore(sievescripts.Restored{Origin: a.originOf(u.Name), Former: o.User, Name: u.Name, Aliases: u.Aliases})
 		if found || err != nil {

@@ -195,7 +195,7 @@ func explainAccess(dir string, err error) error {
 	if u, err := user.LookupId(name); err == nil {
 		name = u.Username
 	}
-	text := fmt.Sprintf("the user %s has no access to %s; make this user the owner of the directory and its files", name, dir)
+	text := fmt.Sprintf("the user %s has no access to %s; check that its disk is mounted, and make this user the owner of the directory and its files", name, dir)
 	return &mailbox.Error{Kind: mailbox.NoPerm, Op: opOpenBackups, Text: text, Err: err}
 }
 

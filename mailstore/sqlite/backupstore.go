@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/atomicfile"
+	"github.com/starling-mail/starling/internal/base/filelock"
 	"github.com/starling-mail/starling/internal/storage/cleanup"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
@@ -20,6 +21,7 @@ type BackupStore struct {
 	backups   *Backups
 	salvage   bool // repair the copy as far as possible, see salvageCopy
 	temp      string
+	inUse     *filelock.File // see inUseName; may be nil
 	omissions []string
 }
 
@@ -57,10 +59,36 @@ func (s *BackupStore) open(ctx context.Context, at time.Time) error {
 			return err
 		}
 	}
-	if s.temp, err = os.MkdirTemp("", "imapd-backup-"); err != nil {
+	removeAbandonedCopies(os.TempDir())
+	if s.temp, err = os.MkdirTemp("", tempPrefix); err != nil {
+		return err
+	}
+	if s.inUse, err = filelock.Open(filepath.Join(s.temp, inUseName), os.ErrExist); err != nil {
 		return err
 	}
 	return s.openCopy(ctx, e)
+}
+
+const (
+	// tempPrefix begins the name of a copy in the directory for temporary files.
+	tempPrefix = "imapd-backup-"
+	// inUseName is a file in such a copy, which its process keeps locked.
+	inUseName = "in-use"
+)
+
+// removeAbandonedCopies removes the copies in dir whose processes were killed. They have all the mail.
+func removeAbandonedCopies(dir string) {
+	databases, _ := filepath.Glob(filepath.Join(dir, tempPrefix+"*", databaseName+"*")) // made after the lock
+	for _, database := range databases {
+		temp := filepath.Dir(database)
+		path := filepath.Join(temp, inUseName)
+		if !exists(path) {
+			continue
+		}
+		if abandoned, err := filelock.Open(path, os.ErrExist); err == nil {
+			_ = errors.Join(os.RemoveAll(temp), abandoned.Close()) // the next copy tries again
+		}
+	}
 }
 
 // openCopy copies the database of a backup to s.temp, and opens it there. The copy will not become the
@@ -127,6 +155,10 @@ func (s *BackupStore) closeCopy() error {
 	}
 	if s.temp != "" {
 		errs = append(errs, os.RemoveAll(s.temp))
+	}
+	if s.inUse != nil {
+		errs = append(errs, s.inUse.Close())
+		s.inUse = nil
 	}
 	return errors.Join(errs...)
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/filelock"
 	"github.com/starling-mail/starling/internal/storage/cleanup"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -102,6 +103,26 @@ func TestCopyOfDatabaseFile(t *testing.T) {
 	noError(t, s.Close())
 	if faults := verify(t, s.o.Dir); len(faults) > 0 {
 		t.Errorf("closed: got the faults %q, want none", faults)
+	}
+}
+
+// TestAbandonedCopies: the copy of a killed process is removed, and that of a running one stays.
+func TestAbandonedCopies(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"killed", "running"} {
+		temp := filepath.Join(dir, tempPrefix+name)
+		noError(t, os.Mkdir(temp, 0o700))
+		inUse, err := filelock.Open(filepath.Join(temp, inUseName), os.ErrExist)
+		noError(t, errors.Join(err, os.WriteFile(filepath.Join(temp, databaseName), nil, 0o600)))
+		if name == "killed" {
+			inUse.Close()
+		} else {
+			defer inUse.Close()
+		}
+	}
+	removeAbandonedCopies(dir)
+	if left, _ := os.ReadDir(dir); len(left) != 1 || left[0].Name() != tempPrefix+"running" {
+		t.Errorf("got %v, want only the running one", left)
 	}
 }
 

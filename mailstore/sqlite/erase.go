@@ -46,6 +46,7 @@ func (s *Store) Erase(ctx context.Context) (remains []string, err error) {
 	} else if err != nil {
 		return nil, failure(opErase, err)
 	}
+	removeAbandonedCopies(os.TempDir())
 	if err := s.wipeLog(ctx); err != nil {
 		remains = append(remains, "deleted text stays in "+s.path+"-wal until the server stops: "+err.Error())
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/storage/cleanup"
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
@@ -133,7 +134,14 @@ func (s *Store) ResumeCleanup(ctx context.Context) error {
 	if err := s.checkFiles(); err != nil {
 		return unavailable(op, err)
 	}
-	if err := s.withHistory(ctx, func(h cleanup.History) error { return s.cleaner.Confirm(ctx, h) }); err != nil {
+	confirm := func(h cleanup.History) error {
+		if s.sharesBlobs() {
+			const text = "another running store uses the same directory of large messages: give this one its own, or stop the other"
+			return refuse(mailbox.InUse, op, text)
+		}
+		return s.cleaner.Confirm(ctx, h)
+	}
+	if err := s.withHistory(ctx, confirm); err != nil {
 		return failure(op, err)
 	}
 	return s.clearBlobs(ctx)

@@ -74,6 +74,7 @@ type folder struct {
 	recount   sync.Mutex                         // held while a usage is corrected
 	surveyed  atomic.Int64                       // Unix time at which maintenance last read the whole store
 	cleaning  sync.Mutex                         // see withHistory
+	blobsLock *os.File                           // see lockBlobs; may be nil
 	clearing  sync.Mutex                         // held by clearBlobs
 	keepBlobs sync.RWMutex                       // held for reading while blobs must not be deleted
 
@@ -153,6 +154,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	s.lockBlobs()
 	s.cleaner = cleanup.New(s.blobs, s.ownerFile(), s.o.Log)
 	if s.codec, err = incoming.NewFastCodec(!s.o.Uncompress); err != nil {
 		return err
@@ -340,6 +342,7 @@ func (s *Store) Close() error {
 		if s.codec != nil {
 			s.codec.Close()
 		}
+		errs = append(errs, s.unlockBlobs())
 		if s.lock != nil {
 			errs = append(errs, s.lock.Close()) // this unlocks the folder
 		}
