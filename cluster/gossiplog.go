@@ -16,14 +16,15 @@ import (
 // newGossipLogger returns a logger for memberlist, whose log lines begin with their level. When ctx
 // has ended, gossip is being closed, so errors are then logged at debug level only. The counter
 // refused counts packets and connections from outside the cluster.
-func newGossipLogger(ctx context.Context, l zerolog.Logger, refused *atomic.Uint64) *log.Logger {
-	return log.New(&gossipLog{ctx: ctx, log: l, refused: refused}, "", 0)
+func newGossipLogger(ctx context.Context, l zerolog.Logger, refused *atomic.Uint64, udp *udpFailures) *log.Logger {
+	return log.New(&gossipLog{ctx: ctx, log: l, refused: refused, udp: udp}, "", 0)
 }
 
 type gossipLog struct {
 	ctx     context.Context
 	log     zerolog.Logger
 	refused *atomic.Uint64
+	udp     *udpFailures
 	lines   seldom.Lines
 }
 
@@ -73,6 +74,7 @@ func (g *gossipLog) Write(p []byte) (int, error) {
 		level = zerolog.InfoLevel
 		line, _, _ = strings.Cut(line, " meta:")
 	}
+	g.udp.read(line)
 	var cause string
 	i := slices.IndexFunc(gossipRefusals, func(begin string) bool { return strings.HasPrefix(line, begin) })
 	if i >= 0 {

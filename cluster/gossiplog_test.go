@@ -50,7 +50,7 @@ func TestGossipLog(t *testing.T) {
 	var out logBuffer
 	var refused atomic.Uint64
 	ctx, end := context.WithCancel(t.Context())
-	l := newGossipLogger(ctx, zerolog.New(&out), &refused)
+	l := newGossipLogger(ctx, zerolog.New(&out), &refused, new(udpFailures))
 	l.Printf("[WARN] memberlist: a %s", strings.Repeat("x", 5000))
 	l.Printf("no level")
 	l.Printf("[INFO] memberlist: Suspect node-2 has failed, no acks received")
@@ -76,7 +76,7 @@ func TestGossipLog(t *testing.T) {
 // TestGossipLogAfterRestart shows that the correction of outdated metadata is no warning.
 func TestGossipLogAfterRestart(t *testing.T) {
 	var out logBuffer
-	l := newGossipLogger(t.Context(), zerolog.New(&out), new(atomic.Uint64))
+	l := newGossipLogger(t.Context(), zerolog.New(&out), new(atomic.Uint64), new(udpFailures))
 	l.Printf("[WARN] memberlist: Refuting an alive message for 'n1' (10.0.0.1:7946) meta:([1 152] VS [1 207]), vsn:([1 5] VS [1 5])")
 	want := `{"level":"info","from":"memberlist","message":"Refuting an alive message for 'n1' (10.0.0.1:7946)"}`
 	if lines := out.with(want); len(lines) != 1 {

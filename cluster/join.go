@@ -34,6 +34,9 @@ func (n *Node) joinMissing(ctx context.Context) {
 		}
 	}
 	n.members.absences.tried(unreached)
+	if failure == nil && len(members) == 1 { // a name may have the addresses of all nodes, and so stand for this one too
+		failure = failureElsewhere(seeds, failures)
+	}
 	if ctx.Err() != nil {
 		return
 	}
@@ -89,6 +92,24 @@ func (s seed) failure(failures map[netip.AddrPort]error) error {
 		}
 	}
 	return err
+}
+
+// failureElsewhere returns the failure of any address of a seed that is not on this machine, or nil.
+func failureElsewhere(seeds []seed, failures map[netip.AddrPort]error) error {
+	for _, s := range seeds {
+		for _, a := range s.addresses {
+			if err := failures[a]; err != nil && !a.Addr().IsLoopback() && !isOwnAddress(a.Addr()) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// isOwnAddress reports whether this machine has an address.
+func isOwnAddress(a netip.Addr) bool {
+	here, _ := machineAddresses() // then no address is known to be here
+	return slices.ContainsFunc(here, func(h hostAddress) bool { return h.Addr == a })
 }
 
 // isMember reports whether the seed stands for m, which need not listen at all its addresses.

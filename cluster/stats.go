@@ -35,6 +35,8 @@ type Stats struct {
 	// Gossip packets and connections refused: not encrypted with a key of the cluster, from another
 	// cluster, or no gossip.
 	GossipRefused uint64
+	// WithoutUDP has the members that answer gossip only by TCP, and so exchange no broadcasts.
+	WithoutUDP []string
 
 	// Transit has the times in which events reach other nodes by streams: the wait in the queue, and
 	// half the round trip of the last heartbeat.
@@ -83,6 +85,9 @@ func (n *Node) Stats() Stats {
 	s.Joined, s.Alone = n.joined.Load(), s.Members <= 1 && n.isolation.alone()
 	s.Refused, s.GossipRefused = n.refused.streams.Load(), n.refused.gossip.Load()
 	s.TooLarge, s.Unsent, s.Losses = n.stats.tooLarge.Load(), n.stats.unsent.Load(), n.stats.losses.Load()
+	if t, ok := n.network.(*tcpNetwork); ok {
+		s.WithoutUDP = t.udp.members()
+	}
 	s.Transit = n.transit.Snapshot()
 	if r := n.repair; r != nil {
 		s.Repairs = r.reads.Load()

@@ -30,6 +30,7 @@ type tcpNetwork struct {
 	log     zerolog.Logger
 	id      *identity
 	refused *refusals
+	udp     udpFailures
 	streams streamSet
 	machine machine
 
@@ -86,7 +87,7 @@ func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) (err error) {
 		return err
 	}
 	t.delegate = d
-	t.gossipLog = newGossipLogger(t.ctx, t.log, &t.refused.gossip)
+	t.gossipLog = newGossipLogger(t.ctx, t.log, &t.refused.gossip, &t.udp)
 	t.transport, err = newGossipTransport(t.ctx, t.bound(), t.gossipLog)
 	if err != nil {
 		return err

@@ -32,7 +32,7 @@ type Cluster struct {
 	Name string `toml:"name"`
 	// The name of the cluster. Nodes of other clusters are refused.
 	ClusterName string `toml:"cluster_name" default:"starling"`
-	// The file with the cluster's secret keys, one in each line. The first key is in use. "imapd
+	// The file with the cluster's secret keys, at most 8, one in each line. The first is in use. "imapd
 	// cluster keys new" creates a key. All nodes need the same keys. The file is read again
 	// when it changes, but this setting is not reloaded. [reload]
 	KeysFile string `toml:"keys_file" default:"cluster.keys" path:"yes"`

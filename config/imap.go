@@ -110,7 +110,7 @@ type LMTP struct {
 	MaxRecipients  int  `toml:"max_recipients" default:"1000" min:"1" max:"100000"`
 	MaxConnections int  `toml:"max_connections" default:"100" min:"1" max:"100000"`
 	// Disk space below data_dir for all messages that are being received. Further large messages are
-	// deferred. One message of max_message always fits.
+	// deferred. A single message may exceed it, up to max_message.
 	SpoolSize Size `toml:"spool_size" default:"2GiB" min:"1MiB" max:"16TiB"`
 	// How long to wait for a silent client.
 	Timeout time.Duration `toml:"timeout" default:"5m" min:"1s" max:"1h"`

@@ -103,11 +103,11 @@ func TestSpoolIsFull(t *testing.T) {
 	const largest = 8 * spoolMemory
 	s := New(Options{MaxMessage: largest, SpoolSize: 1, TempDir: t.TempDir()})
 	message := func(size int) io.Reader { return strings.NewReader(strings.Repeat("x", size)) }
-	first, err := s.spooler.receive(message(largest))
+	first, err := s.spooler.receive(message(largest / 4))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = s.spooler.receive(message(largest / 2))
+	_, err = s.spooler.receive(message(largest / 4))
 	if reply := fmt.Sprint(s.status(err)); !strings.Contains(reply, "452") {
 		t.Errorf("a second large message: got %s, want 452", reply)
 	}

@@ -82,8 +82,8 @@ type Options struct {
 	// TempDir is the folder in which messages over 128 KiB are stored while they are received.
 	// Default: the system's folder for temporary files.
 	TempDir string
-	// SpoolSize limits the bytes in TempDir. Further messages get a temporary error. One message of
-	// MaxMessage always fits. Default 2 GiB.
+	// SpoolSize limits the bytes in TempDir. Further messages get a temporary error. A single message
+	// may exceed it. Default 2 GiB.
 	SpoolSize int64
 	// Doors are the other servers of the node, whose drain waits for deliveries. Nil: the Server is
 	// alone.
@@ -122,7 +122,7 @@ func New(o Options) *Server {
 	}
 	return &Server{
 		o:        o,
-		spooler:  spooler{dir: o.TempDir, maxMessage: o.MaxMessage, total: max(o.SpoolSize, o.MaxMessage)},
+		spooler:  spooler{dir: o.TempDir, maxMessage: o.MaxMessage, total: o.SpoolSize},
 		refusals: errorlog.New(o.Log),
 		id:       rand.Text()[:10],
 		frontend: frontend.New(o.Doors, frontend.Options{

@@ -64,14 +64,14 @@ func (s *spooled) Write(b []byte) (int, error) {
 }
 
 // reserve sets the message's part of the spooler. A message that does not fit loses its part in the same
-// step. So of several that fill the spooler together, one always succeeds.
+// step, and a single one always fits. So of several that fill the spooler together, one succeeds.
 func (s *spooled) reserve(size int64) (fits bool) {
 	p := s.owner
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.used -= s.reserved
 	s.reserved = 0
-	if p.used+size > p.total {
+	if size > 0 && p.used > 0 && p.used+size > p.total {
 		return false
 	}
 	p.used += size

@@ -295,7 +295,8 @@ func (a *app) drain(cmd *cobra.Command, given admin.Drain, leave bool) error {
 		}
 	})
 	if err == nil && unsent > 0 {
-		const warning = "warning: webhooks have not got %s; to send them, start this node again with its data_dir\n"
+		const warning = "warning: webhooks have not got %s; to send them, start this node again with its data_dir, " +
+			"and see \"imapd events dead\"\n"
 		fmt.Fprintf(a.stderr, warning, display.Count(unsent, "event"))
 	}
 	return err

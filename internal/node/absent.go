@@ -20,7 +20,9 @@ func (n *clusterStage) absentNodes() []string {
 	if other := namesake(n.member.LastConflict(), members, time.Now()); other != "" {
 		absent = append(absent, other)
 	}
-	if !n.member.Joined() && len(members) == 1 { // the first attempt has not shown yet who is missing
+	// Before the first attempt, or without DNS, nobody knows who is missing.
+	unknown := !n.member.Joined() || len(absent) == 0 && n.member.Stats().Alone
+	if unknown && len(members) == 1 {
 		absent = append(absent, "the nodes in cluster.join")
 	}
 	return absent

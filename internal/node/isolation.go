@@ -14,8 +14,8 @@ import (
 )
 
 // A node that cannot use a backend is not ready if another node can. The director decides that for the
-// servers of pools, which it probes all the time. For other backends, nodes ask each other only while
-// one of them has failures.
+// servers of pools, which it probes all the time. Other backends are probed when the node's state is
+// requested, and nodes ask each other only while one of them has failures.
 
 const (
 	// isolationLife is how long the result of a comparison with the other nodes is used.
@@ -60,7 +60,7 @@ func (s *Server) backendState() string {
 	if !failing {
 		i.upstreams = nil
 	}
-	if failing && !i.comparing && time.Since(i.at) >= isolationLife {
+	if !i.comparing && time.Since(i.at) >= isolationLife {
 		i.comparing = true
 		go s.compareBackends()
 	}
@@ -99,7 +99,7 @@ func isSuspect(status health.Status) bool {
 	return status.Service == health.IMAP && status.State == health.Suspect
 }
 
-// compareBackends renews the isolation. Its probes also end a failure on a node without clients.
+// compareBackends renews the isolation. Its probes find a failure, and its end, on a node without clients.
 func (s *Server) compareBackends() {
 	s.proxy.CheckBackends(false)
 	own := s.backendUse()

@@ -136,6 +136,9 @@ func (s *Server) addClusterFacts(f *status.Facts) {
 		} else if hasStreams && !m.Self && m.Stream != "" && !linked[m.Name] {
 			f.Cluster.Unlinked = append(f.Cluster.Unlinked, m.Name)
 		}
+		if !linked[m.Name] && slices.Contains(stats.WithoutUDP, m.Name) {
+			f.Cluster.WithoutUDP = append(f.Cluster.WithoutUDP, m.Name)
+		}
 	}
 
 	if s.director == nil {

@@ -45,29 +45,30 @@ const (
 	eventsPoll = 250 * time.Millisecond
 )
 
-// unsentEvents returns the number of changes on backends that webhooks have not got yet. No other node
-// has them.
-func (s *Server) unsentEvents(ctx context.Context) (count int64, err error) {
+// unsentEvents returns the number of changes on backends that webhooks have not got yet: those that
+// wait, and the dead letters. No other node has them.
+func (s *Server) unsentEvents(ctx context.Context) (waiting, dead int64, err error) {
 	for _, source := range s.store.GroupSources() {
 		if source.Name != routed.UpstreamSource {
 			continue
 		}
 		groups, err := source.GroupList(ctx)
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 		for _, g := range groups {
 			isGroup := func(w config.Webhook) bool { return webhookGroup+w.Name == g.Name }
 			if slices.ContainsFunc(s.config.Load().Webhooks, isGroup) {
-				count += g.Behind
+				waiting += g.Behind
+				dead += g.Dead
 			}
 		}
 	}
-	return count, nil
+	return waiting, dead, nil
 }
 
 // AwaitEvents waits until webhooks have got the changes on backends, or for eventsWait. It reports each
-// change of their number.
+// change of their number, which includes dead letters.
 func (d *drainer) AwaitEvents(ctx context.Context, report func(events int64)) error {
 	began := time.Now()
 	var reported int64
@@ -75,15 +76,15 @@ func (d *drainer) AwaitEvents(ctx context.Context, report func(events int64)) er
 		if err := pause.Sleep(ctx, eventsPoll); err != nil { // also for the recorder's last events
 			return interrupted(ctx)
 		}
-		count, err := d.server.unsentEvents(ctx)
+		waiting, dead, err := d.server.unsentEvents(ctx)
 		if err != nil {
 			return err
 		}
-		if count != reported {
+		if count := waiting + dead; count != reported {
 			reported = count
 			report(count)
 		}
-		if count == 0 || time.Since(began) >= eventsWait {
+		if waiting == 0 || time.Since(began) >= eventsWait {
 			return nil
 		}
 	}
@@ -91,7 +92,7 @@ func (d *drainer) AwaitEvents(ctx context.Context, report func(events int64)) er
 
 // logUnsentEvents warns at the node's stop.
 func (s *Server) logUnsentEvents(ctx context.Context) {
-	count, _ := s.unsentEvents(ctx) // the durable groups log errors of this database
+	count, _, _ := s.unsentEvents(ctx) // the durable groups log errors of this database
 	if count > 0 {
 		s.log.Warn().Int64("events", count).Msg("webhooks get the remaining events when this node starts again with its data_dir")
 	}

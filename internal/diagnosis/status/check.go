@@ -243,6 +243,12 @@ func (c *checker) checkCluster() {
 		p := newProblem(LinkCut, peer, "The cluster link between %s and %s is cut.", min(c.Node, peer), max(c.Node, peer))
 		c.add(p.because("gossip still sees both nodes, but a stream between them does not connect"))
 	}
+	for _, peer := range cluster.WithoutUDP {
+		p := newProblem(LinkCut, peer, "UDP between %s and %s is blocked.", min(c.Node, peer), max(c.Node, peer))
+		p.Impact = "Clients learn late of changes on the other node."
+		p.Remedy = "Open the gossip port (7946 by default) for UDP too."
+		c.add(p.because("probes are answered only by TCP"))
+	}
 	for _, peer := range cluster.StreamOnly {
 		p := newProblem(LinkCut, peer, "Gossip between %s and %s is cut.", min(c.Node, peer), max(c.Node, peer))
 		p.Impact = "If the stream between them breaks too, the nodes lose each other."

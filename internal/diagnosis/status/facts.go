@@ -70,6 +70,7 @@ type ClusterFacts struct {
 	Alone       bool
 	Missing     []string // names or addresses of nodes that should be members
 	Unlinked    []string // members without a stream in one direction or both
+	WithoutUDP  []string // members that neither broadcasts nor streams reach
 	StreamOnly  []string // members that gossip has lost, although their streams work
 	DownVoters  []string
 	NoQuorum    []string // a list of voters of which too few answer
