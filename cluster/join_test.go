@@ -58,7 +58,7 @@ func TestWhoIsMissing(t *testing.T) {
 
 // TestAloneBehindOneName: the name in Options.Join has this node's address among those of the others.
 func TestAloneBehindOneName(t *testing.T) {
-	for addresses, want := range map[string]bool{"192.0.2.1 192.0.2.2": true, "192.0.2.1 127.0.1.1": false, "192.0.2.1": false} {
+	for addresses, want := range map[string]bool{"192.0.2.1 203.0.113.77": true, "192.0.2.1 127.0.1.1": false, "192.0.2.1": false} {
 		n := &Node{network: deadEnd{}, members: newMembers("n1", zerolog.Nop()), log: zerolog.Nop()}
 		n.o.Join, n.o.Resolver = []string{"all.example"}, zone{"all.example": addresses}
 		n.members.present("n1", netip.MustParseAddrPort("192.0.2.1:7946"), (&meta{}).append(nil))

@@ -176,13 +176,13 @@ func TestLateLeaderStays(t *testing.T) {
 // A node without webhooks leads only others without them, whichever node is the home.
 func TestSeparateNodes(t *testing.T) {
 	inScene(t, func(t *testing.T, s scene) {
-		s.home.o.Separate = true
-		s.other.o.Separate = true
-		for _, home := range []*node{s.home, s.other, s.leader, s.standby} {
+		first, second := s.start(t, "separate1"), s.start(t, "separate2")
+		elapse(takeover)
+		for _, home := range []*node{first, second, s.leader, s.home} {
 			box := withHome(home)
-			watchInTurn(box, s.other, s.home, s.leader, s.standby)
-			change := s.change(box, s.other, s.home, s.leader, s.standby)
-			wantPublishers(t, s.network, change, moment, s.other.name, s.leader.name)
+			watchInTurn(box, first, second, s.leader, s.standby)
+			change := s.change(box, first, second, s.leader, s.standby)
+			wantPublishers(t, s.network, change, moment, first.name, s.leader.name)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -61,7 +62,7 @@ func (w *network) locked(f func()) {
 // start adds a node, or replaces the one with this name.
 func (w *network) start(t *testing.T, name string) *node {
 	n := &node{network: w, name: name}
-	n.Election = New(Options{Peers: n, Takeover: takeover, Changed: func(mailbox.ID) {}, Publish: n.publish})
+	n.Election = New(Options{Peers: n, Takeover: takeover, Separate: strings.HasPrefix(name, "separate"), Changed: func(mailbox.ID) {}, Publish: n.publish})
 	t.Cleanup(n.Close)
 	w.changeMembers(func() { w.nodes[name] = n })
 	return n
