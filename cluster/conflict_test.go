@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -39,6 +40,18 @@ func TestTwoOfOneName(t *testing.T) {
 	await(t, "a conflict", func() bool { return successor.Stats().Conflicts > 0 })
 	all[1].stop()
 	awaitStreams(t, all[0], successor)
+}
+
+// TestCopiedAddress: a copy that advertises the original's address is noticed by its streams.
+func TestCopiedAddress(t *testing.T) {
+	for from, want := range map[string]string{"192.0.2.5:40000": "n2", "192.0.2.2:40000": ""} {
+		n := &Node{members: newMembers("n1", zerolog.Nop())}
+		n.members.present("n2", netip.MustParseAddrPort("192.0.2.2:7946"), (&meta{}).append(nil))
+		n.members.noteNamesake("n2", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(from)))
+		if got := n.LastConflict().Name; got != want {
+			t.Errorf("a stream from %s: got a conflict about %q, want %q", from, got, want)
+		}
+	}
 }
 
 // TestNameOfLostMember: a node that gossip wrongly declares dead keeps its name while its stream works.

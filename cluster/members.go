@@ -110,6 +110,22 @@ func (m *members) conflict(name string, gossip, other netip.AddrPort) {
 	}
 }
 
+// noteNamesake records a stream from a second node with a member's name. Gossip sees no conflict if that
+// node also advertises the member's address.
+func (m *members) noteNamesake(name string, from net.Addr) {
+	remote, ok := from.(*net.TCPAddr)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	member, known := m.byName[name]
+	if !ok || !known {
+		return
+	}
+	other := netip.AddrPortFrom(remote.AddrPort().Addr().Unmap(), member.Gossip.Port())
+	if other != member.Gossip { // otherwise it may have just restarted
+		m.lastConflict = Conflict{Name: name, Addresses: [2]netip.AddrPort{member.Gossip, other}, At: time.Now()}
+	}
+}
+
 // A Conflict is the sighting of two nodes with one name.
 type Conflict struct {
 	Name      string

@@ -140,6 +140,7 @@ func (n *Node) accept(name string, conn net.Conn) (*inboundStream, hello, error)
 		return nil, hello{}, err
 	}
 	if n.isNameTaken(name, h.instance) {
+		n.members.noteNamesake(name, conn.RemoteAddr())
 		return nil, hello{}, errNameTaken
 	}
 	return stream, h, nil

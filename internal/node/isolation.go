@@ -74,8 +74,9 @@ func (s *Server) backendState() string {
 func (s *Server) backendUse() (use backendUse) {
 	statuses := s.serviceStatuses()
 	fails := func(status health.Status) bool {
+		// Connections that hang beside working sessions look like a full server.
 		needed := status.Service == health.IMAP || status.Service == health.Commands
-		return needed && status.State >= health.Failing && !status.Advisory
+		return needed && status.State >= health.Full && !status.Advisory
 	}
 	for _, u := range s.config.Load().Upstreams {
 		if !hasOneServer(&u) {
@@ -88,16 +89,14 @@ func (s *Server) backendUse() (use backendUse) {
 		switch {
 		case symptoms.Loops || masterRefused || slices.ContainsFunc(list, fails):
 			use.Unusable = append(use.Unusable, u.Name)
-		case !slices.ContainsFunc(list, isSuspect):
+		case !slices.ContainsFunc(list, isAboutIMAP):
 			use.Usable = append(use.Usable, u.Name)
 		}
 	}
 	return use
 }
 
-func isSuspect(status health.Status) bool {
-	return status.Service == health.IMAP && status.State == health.Suspect
-}
+func isAboutIMAP(status health.Status) bool { return status.Service == health.IMAP && !status.Advisory }
 
 // compareBackends renews the isolation. Its probes find a failure, and its end, on a node without clients.
 func (s *Server) compareBackends() {

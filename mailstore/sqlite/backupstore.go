@@ -22,7 +22,7 @@ type BackupStore struct {
 	salvage   bool // repair the copy as far as possible, see salvageCopy
 	temp      string
 	inUse     *filelock.File // see inUseName; may be nil
-	omissions []string
+	omissions *[]string      // a pointer, so that the type stays comparable
 }
 
 // OpenBackupStore opens a backup, chosen as by Restore. The backup itself stays as it is: its
@@ -40,7 +40,7 @@ func OpenBackupStore(ctx context.Context, folder string, at time.Time) (_ *Backu
 
 // Omissions returns a line for each part of the original store that is known to be missing, although
 // reading the backup yields no error.
-func (s *BackupStore) Omissions() []string { return s.omissions }
+func (s *BackupStore) Omissions() []string { return *s.omissions }
 
 // open opens a copy in the folder, or else in the system's directory for temporary files.
 func (s *BackupStore) open(ctx context.Context, at time.Time) error {
@@ -107,14 +107,14 @@ func (s *BackupStore) openCopy(ctx context.Context, e backupEntry) error {
 	if err != nil {
 		return err
 	}
-	s.omissions = nil
+	s.omissions = new([]string)
 	if s.salvage && f.db == nil { // BackUp refuses a damaged database
-		if s.omissions, err = salvageCopy(ctx, path); err != nil {
+		if *s.omissions, err = salvageCopy(ctx, path); err != nil {
 			return err
 		}
 	}
 	if lost {
-		s.omissions = append(s.omissions, cleanup.ErrLostLog.Error())
+		*s.omissions = append(*s.omissions, cleanup.ErrLostLog.Error())
 	}
 	err = withDatabase(ctx, path, func(c *sqlite3.Conn) error {
 		return c.Exec(fmt.Sprintf(`PRAGMA application_id = %d`, applicationID))

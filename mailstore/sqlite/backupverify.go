@@ -80,7 +80,7 @@ func (f *Backups) verifyWhole(ctx context.Context, report func(fault string)) er
 	s := &BackupStore{backups: f}
 	err := s.open(ctx, time.Time{})
 	if err == nil {
-		for _, omission := range s.omissions {
+		for _, omission := range s.Omissions() {
 			report(omission)
 		}
 		err = s.Check(ctx, mailstore.CheckOptions{}, func(found mailstore.Finding) {

@@ -221,8 +221,7 @@ func testKeptLimit(f *fixture) {
 		f.fill(inbox, 3)
 		f.expunge(inbox, span(1, maxUID))
 	}
-	f.equal("kept before maintenance", f.keptUsage(a).Storage, 1300)
-	f.maintain()
+	f.maintain() // of 13 deleted messages; the store's own maintenance may have run already
 	f.equal("kept", f.keptUsage(a), mailbox.QuotaUsage{Storage: 1000, Messages: 10})
 	f.check()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -78,9 +79,51 @@ func (d *Dialer) recheck(addr string) error {
 	}
 	defer nc.Close()
 	if d.Check != nil {
-		return d.Check(nc)
+		if err := d.Check(nc); err != nil {
+			return err
+		}
+	}
+	if d.hadSilentAddress.Load() && d.isSilent(ctx, nc) {
+		return errSilent
 	}
 	return nil
+}
+
+var errSilent = errors.New("the address accepts connections, but does not greet")
+
+// isSilent reports whether an IMAP server leaves a new connection without an answer.
+func (d *Dialer) isSilent(ctx context.Context, nc net.Conn) bool {
+	trial := d.To(nc.RemoteAddr().String(), d.Security)
+	trial.Observe, trial.Addresses, trial.Trace = nil, nil, nil
+	trial.Connect = func(context.Context, string, string) (net.Conn, error) { return nc, nil }
+	c, err := trial.Dial(ctx)
+	if err == nil {
+		c.Close()
+	}
+	return isTimeout(err)
+}
+
+func isTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+}
+
+// noteSilent marks the address of a connection that has got no greeting, if its host has other addresses.
+// Servers in a list keep their order: they may differ, and the first one may only be full.
+func (d *Dialer) noteSilent(ctx context.Context, nc net.Conn, host string) {
+	remote, ok := nc.RemoteAddr().(*net.TCPAddr)
+	if !ok || d.Connect != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	family := "ip6"
+	if remote.IP.To4() != nil {
+		family = "ip4"
+	}
+	if all, _ := net.DefaultResolver.LookupNetIP(ctx, family, host); len(all) > 1 {
+		d.hadSilentAddress.Store(true)
+		d.addresses().MarkDead(d.Addr, remote.String())
+	}
 }
 
 var errSkipped = errors.New("skipped, because it has failed before")

@@ -2,9 +2,11 @@ package conn
 
 import (
 	"context"
+	"io"
 	"net"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/miekg/dns"
 )
@@ -69,4 +71,40 @@ func TestDeadAddressOfName(t *testing.T) {
 
 	second.Close()
 	want("127.0.0.2:" + port)
+}
+
+// TestSilentAddressOfName: the first address of a name accepts connections, but its server hangs.
+func TestSilentAddressOfName(t *testing.T) {
+	resolveTo(t, "127.0.0.2", "127.0.0.3")
+	working, err := net.Listen("tcp", "127.0.0.3:0")
+	if err != nil {
+		t.Skip("this system has only one loopback address:", err)
+	}
+	defer working.Close()
+	_, port, _ := net.SplitHostPort(working.Addr().String())
+	silent, err := net.Listen("tcp", "127.0.0.2:"+port)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	go func() {
+		for nc, err := working.Accept(); err == nil; nc, err = working.Accept() {
+			io.WriteString(nc, "* OK [CAPABILITY IMAP4rev1] ready\r\n")
+			nc.Close()
+		}
+	}()
+	d := &Dialer{Addr: "backend.example.org:" + port, Security: Plain, Limits: DefaultLimits(), Timeouts: DefaultTimeouts()}
+	brief, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if _, err := d.Dial(brief); !isTimeout(err) {
+		t.Fatalf("got %v, want a timeout", err)
+	}
+	c, err := d.Dial(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Close()
+	if err := d.recheck(working.Addr().String()); err != nil {
+		t.Errorf("the check of an address that greets: %v", err)
+	}
 }

@@ -72,6 +72,8 @@ type Dialer struct {
 	ownAddresses failover.Addresses // in place of a nil Addresses
 	// plainWorks and plainFails record earlier logins by AUTHENTICATE PLAIN, see Conn.passwordLogin.
 	plainWorks, plainFails atomic.Bool
+	// hadSilentAddress means that a dead address must prove itself by a greeting, see noteSilent.
+	hadSilentAddress atomic.Bool
 	// esearchFails means that the server announces ESEARCH, but has refused it.
 	esearchFails atomic.Bool
 }
@@ -147,6 +149,9 @@ func (d *Dialer) dial(ctx context.Context, client netip.Addr, observer Observer)
 	}
 	if err := finish(c.open(ctx, client)); err != nil {
 		err = c.end(err)
+		if isTimeout(err) {
+			d.noteSilent(ctx, nc, name)
+		}
 		if strings.HasPrefix(c.greetingText, "Waiting for authentication process") {
 			err = fmt.Errorf("%w: %w", ErrAuthNotReady, err)
 		}
