@@ -39,7 +39,8 @@ type box struct {
 	isPublisher atomic.Bool                    // see Store.electPublisher
 	endIsKnown  atomic.Bool                    // its deletion, renaming or replacement needs no public event
 	lastHint    atomic.Pointer[mailbox.Change] // that the session itself has sent
-	generation  atomic.Uint64                  // see contentKey
+	generation  atomic.Uint64                  // see continuity
+	openings    atomic.Uint64                  // see contentKey
 	handover    handover                       // guarded by Store.mu
 	held        bool                           // a subscriber has named it; guarded by Store.mu
 

@@ -29,7 +29,7 @@ type nativeSource struct {
 
 	mu          sync.Mutex
 	highest     mailbox.ModSeq // the highest mod-sequence that the server has reported
-	highestKey  uint64         // box.contentKey at that time
+	highestKey  uint64         // box.continuity at that time
 	confirmed   mailbox.ModSeq // the highest one that the server has reported other than by STATUS
 	behindSince time.Time      // since when the server has reported lower mod-sequences; zero: it has not
 	counts      mailbox.Counts // the mailbox's counts at the mod-sequence counted
@@ -119,7 +119,7 @@ func (n *nativeSource) checkState(s *conn.Select, reported, minimum mailbox.ModS
 	case s.NoModSeq || s.HighestModSeq == 0:
 		return ErrNoModSeq
 	}
-	key := n.box.contentKey()
+	key := n.box.continuity()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math"
-	"math/rand/v2"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -38,7 +37,7 @@ func (b *box) opened(o *opening) {
 		return
 	}
 	b.noteRights(o.sel)
-	b.generation.Store(rand.Uint64())
+	b.openings.Add(1)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
