@@ -102,7 +102,8 @@ func (f *Backups) openForReading() error {
 		return f.listWhole()
 	}
 	if application != backupID {
-		return refuse(mailbox.NonExistent, opOpenBackups, f.dir+" has no backup, but the database of another program")
+		const text = " has no backup, but the database of another program, or one whose first page is damaged"
+		return refuse(mailbox.NonExistent, opOpenBackups, f.dir+text)
 	}
 	if err := f.openDatabase(); err != nil {
 		return err

@@ -40,28 +40,41 @@ func sideTables() []sideTable {
 // A salvager repairs the temporary copy of a database. SQLite cannot drop a damaged table or index,
 // so the salvager replaces its root by an empty page, and fills it again.
 type salvager struct {
+	file      pageFile
 	roots     map[int64]byte // the pages to replace, with their new types
-	refills   []string       // statements
+	rebuilds  []*damagedTable
+	refills   []string // statements
 	omissions []string
 }
 
-// salvageCopy rebuilds the damaged indexes and side tables of a temporary copy, and describes what they
-// have lost. The other tables stay as they are, because readers find more around their damage.
+// salvageCopy rebuilds the damaged indexes and side tables of a temporary copy, and the tables of mail
+// with a damaged interior page, and describes what they have lost. The other tables stay as they are,
+// because readers find their way around a damaged leaf, and name the messages on it.
 func salvageCopy(ctx context.Context, path string) (omissions []string, err error) {
-	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	size := pageSizeOf(path)
+	s := salvager{
+		file:  pageFile{file: file, size: size, pages: info.Size() / int64(size)},
+		roots: make(map[int64]byte),
+	}
+	if err := withDatabase(ctx, path, s.planRebuilds); err != nil {
+		return nil, err
+	}
 	// The list of free pages may be damaged too, and the copy does not need it.
 	if _, err := file.WriteAt(make([]byte, 8), freelistField); err != nil {
 		return nil, err
 	}
-	s := salvager{roots: make(map[int64]byte)}
 	if err := withDatabase(ctx, path, s.examine); err != nil {
 		return nil, err
 	}
-	size := pageSizeOf(path)
 	for root, kind := range s.roots {
 		empty := make([]byte, size)
 		empty[0] = kind
@@ -70,12 +83,50 @@ func salvageCopy(ctx context.Context, path string) (omissions []string, err erro
 			return nil, err
 		}
 	}
-	return s.omissions, withDatabase(ctx, path, func(c *sqlite3.Conn) error { return execAll(c, s.refills...) })
+	return s.omissions, withDatabase(ctx, path, s.refill)
+}
+
+// planRebuilds plans to rebuild the tables of mail that have a damaged interior page.
+func (s *salvager) planRebuilds(c *sqlite3.Conn) (err error) {
+	if _, err := integer(c, `SELECT count(*) FROM sqlite_schema`); isCorrupt(err) {
+		return refuse(mailbox.Corrupt, opRestore, "the schema of the database is damaged, so nothing can be read: use a backup")
+	}
+	if s.rebuilds, err = tablesToRebuild(c, s.file); err != nil {
+		return err
+	}
+	for _, table := range s.rebuilds {
+		if loss := mailTables()[table.name]; loss != "" {
+			s.omissions = append(s.omissions, "the table "+table.name+" is damaged: "+loss)
+		}
+		if err := s.planEmptying(c, `tbl_name = ? AND rootpage > 0`, table.name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// refill fills the emptied tables and indexes.
+func (s *salvager) refill(c *sqlite3.Conn) error {
+	if err := c.Exec(`BEGIN`); err != nil {
+		return err
+	}
+	for _, table := range s.rebuilds {
+		if err := table.refill(c, s.file); err != nil {
+			return err
+		}
+	}
+	if err := execAll(c, s.refills...); err != nil {
+		return err
+	}
+	return c.Exec(`COMMIT`)
 }
 
 // examine plans the repairs, and saves the readable rows of the damaged side tables.
 func (s *salvager) examine(c *sqlite3.Conn) error {
 	emptied := make(map[string]bool)
+	for _, table := range s.rebuilds {
+		emptied[table.name] = true
+	}
 	for _, table := range sideTables() {
 		found, err := hasRow(c, `SELECT 1 FROM sqlite_schema WHERE name = ?`, table.name) // the schema may be an earlier one
 		if err != nil {
