@@ -226,6 +226,8 @@ func TestFormatInterrupted(t *testing.T) {
 	s := open(t, o)
 	_, ada := addAccount(t, s, "ada")
 	_, bob := addAccount(t, s, "bob")
+	o.NoMaintenance = true // it writes blobs too
+
 	left := 0 // steps until the interruption
 	o.Blobs = interrupting{o.Blobs, func() error {
 		if left--; left == -1 {
@@ -304,6 +306,7 @@ func TestFormatOvertaken(t *testing.T) {
 					exec(t, o.URL, `UPDATE compatibility SET frames = false`)
 				}
 			})
+			o.NoMaintenance = true // it writes blobs too
 			o.Blobs = interrupting{o.Blobs, func() error {
 				overtake()
 				return nil
