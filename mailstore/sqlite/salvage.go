@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
