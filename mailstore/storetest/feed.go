@@ -166,16 +166,18 @@ func testFeedRetention(f *fixture) {
 	})
 	// A reader that has read all events misses nothing. But if the store sees other transactions in
 	// progress at this moment, even in another database, it cannot be sure that the reader has all
-	// events. Then it may refuse the cursor.
-	var end mailstore.Cursor
+	// events. Then it may refuse the cursor. Its own maintenance may also remove the next event.
 	f.eventually(func() bool {
 		f.add(inbox)
-		end = f.end()
+		end := f.end()
 		f.maintain()
-		_, _, err := f.store.ReadFeed(f.ctx, end, 10)
-		return err == nil
+		f.add(inbox)
+		events, _, err := f.store.ReadFeed(f.ctx, end, 10)
+		if err != nil {
+			f.kind(err, mailbox.NonExistent)
+			return false
+		}
+		f.equal("events after", len(events), 1)
+		return true
 	})
-	f.add(inbox)
-	events, _ := f.feed(end, 10)
-	f.equal("events after", len(events), 1)
 }
