@@ -61,7 +61,7 @@ type Backup struct {
 	Lost *Damage `json:"lost,omitempty"`
 	// Damaged means that earlier backups in the folder are damaged.
 	Damaged bool `json:"damaged,omitempty"`
-	// Vanished, unless empty, says that the folder lacks earlier backups, and what to do.
+	// Vanished, unless empty, describes the earlier backups that the folder lacks, and the remedy.
 	Vanished string `json:"vanished,omitempty"`
 }
 

@@ -28,13 +28,30 @@ func revision(u config.Upstream) string {
 	u.ManageSieve = ""
 	u.Submission = ""
 	u.LMTP = ""
-	u.OAuth = config.UpstreamOAuth{}                      // each request to the provider has the present settings
-	u.DialTimeout, u.TLSTimeout, u.LoginTimeout = 0, 0, 0 // see renewed
-	u.ResponseTimeout, u.WriteTimeout, u.KeepaliveTimeout = 0, 0, 0
+	u.OAuth = config.UpstreamOAuth{} // each request to the provider has the present settings
+
+	// A reload applies these through renewed.
+	u.DialTimeout = 0
+	u.TLSTimeout = 0
+	u.LoginTimeout = 0
+	u.ResponseTimeout = 0
+	u.WriteTimeout = 0
+	u.KeepaliveTimeout = 0
 	u.CheckTimeout = 0
-	u.Connections, u.Watchers, u.MaxServers, u.LoginBurst = 0, 0, 0, 0 // see upstream.Store.SetServers
-	u.MaxIdle, u.CheckAfter, u.Trust = 0, 0, 0
-	u.LoginInterval, u.LoginWait, u.BackoffMin, u.BackoffMax = 0, 0, 0, 0
+
+	// A reload applies these through upstream.Store.SetServers.
+	u.Connections = 0
+	u.Watchers = 0
+	u.MaxServers = 0
+	u.LoginBurst = 0
+	u.MaxIdle = 0
+	u.CheckAfter = 0
+	u.Trust = 0
+	u.LoginInterval = 0
+	u.LoginWait = 0
+	u.BackoffMin = 0
+	u.BackoffMax = 0
+
 	settings := fmt.Appendf(nil, "%#v %t", u, isPool)
 	return fmt.Sprintf("%x", sha256.Sum256(settings))
 }

@@ -23,7 +23,7 @@ const (
 	maxFolders = 8
 )
 
-// A backupRecord is what a store knows about its backups.
+// A backupRecord is the stored state of the backups of a store.
 type backupRecord struct {
 	mailstore.BackupState
 	Used []folderUse `json:"used,omitempty"` // the most recent last

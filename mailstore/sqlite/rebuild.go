@@ -14,8 +14,8 @@ import (
 // A damaged interior page hides all the pages below it, and a damaged root hides the whole table. This
 // file finds those pages, so that the salvager can fill the table again.
 
-// mailTables returns the tables that a restore needs, each with a description of what the loss of
-// some rows means. There is none if the readers name each message that they miss.
+// mailTables returns the tables that a restore needs, each with the warning for lost rows.
+// The warning is empty if the readers name each missing message.
 func mailTables() map[string]string {
 	return map[string]string{
 		"users":     "some users may be missing",

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A model is what package connpool knows from events and actions alone. It checks each action against
+// A model is the state that follows from events and actions alone. It checks each action against
 // the invariants of the package comment.
 type model struct {
 	*rapid.T
