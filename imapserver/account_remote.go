@@ -32,9 +32,35 @@ func (m remoteMailboxes) open(c *conn, name string, readOnly bool) (*session, ma
 	return s, info, err
 }
 
+// A selectForwarder is a mailstore.Remote that sends a client's SELECT to the backend, and passes on
+// its answer.
+type selectForwarder interface {
+	BeginSelect(ctx context.Context) context.Context
+	FirstUnseen(ctx context.Context) (number, messages uint32)
+}
+
+// A backendUnseen is the response code UNSEEN of a backend's answer to SELECT.
+type backendUnseen struct {
+	number   uint32 // 0: the backend has sent none
+	messages uint32 // in the same answer
+}
+
+// numberAmong returns the number for a client that counts these messages, or 0 if it may be wrong.
+func (u *backendUnseen) numberAmong(messages uint32) uint32 {
+	if messages != u.messages || u.number > messages {
+		return 0
+	}
+	return u.number
+}
+
 // tryOpen is one attempt of open. With mustFind, it does not rely on this node's data of the name.
 func (m remoteMailboxes) tryOpen(c *conn, name string, readOnly, mustFind bool) (*session, mailstore.Info, error) {
 	r := m.remote
+	ctx := c.ctx()
+	forwarder, forwards := r.(selectForwarder)
+	if forwards {
+		ctx = forwarder.BeginSelect(ctx)
+	}
 	numbered := func(info *mailstore.Info) bool { return !c.lacks(mailstore.ModSeqs) && !info.NoModSeqs }
 	// The tracker asks the server for the latest changes if the server numbers them. If this node knows
 	// the mailbox, nothing else need be asked. Otherwise the mailbox's watcher is polled, which logs
@@ -47,7 +73,7 @@ func (m remoteMailboxes) tryOpen(c *conn, name string, readOnly, mustFind bool) 
 			polling.Go(func() { polled, _ = m.poll(c.ctx(), id) })
 		}
 		var err error
-		info, err = r.Find(c.ctx(), name, !readOnly)
+		info, err = r.Find(ctx, name, !readOnly)
 		polling.Wait()
 		if err != nil {
 			return nil, info, err
@@ -60,12 +86,13 @@ func (m remoteMailboxes) tryOpen(c *conn, name string, readOnly, mustFind bool) 
 	}
 	s := c.newSession(&info, readOnly)
 	var err error
-	s.view, err = c.srv.opts.Trackers.OpenRemote(c.ctx(), m.trackedID(info.ID), s, tracker.Remote{
-		Latest: numbered(&info),
-		Owner:  m.owner(),
+	s.view, err = c.srv.opts.Trackers.OpenRemote(ctx, m.trackedID(info.ID), s, tracker.Remote{
+		Latest:   numbered(&info),
+		Owner:    m.owner(),
+		NoUnseen: forwards,
 	})
 	if mustFind && mailbox.KindOf(err) == mailbox.NonExistent {
-		// STATUS has just found the mailbox, so the server's answers disagree about its UIDVALIDITY.
+		// Find has just found the mailbox, so the server's answers disagree about its UIDVALIDITY.
 		// After NONEXISTENT, a client might delete its copy.
 		return nil, info, no(imap.ResponseCodeUnavailable, "the mailbox is being replaced, try again")
 	}
@@ -79,6 +106,10 @@ func (m remoteMailboxes) tryOpen(c *conn, name string, readOnly, mustFind bool) 
 	}
 	if now, ok := r.Known(name, !readOnly); ok {
 		info = now // with the latest RecentFrom
+	}
+	if forwards {
+		number, messages := forwarder.FirstUnseen(ctx)
+		s.unseen = &backendUnseen{number: number, messages: messages}
 	}
 	if !readOnly {
 		permanent, unchangeable := r.Answer(info.ID)

@@ -84,6 +84,9 @@ func (c *conn) writeSelected(info *mailstore.Info, q *wire.QResync) (err error) 
 		c.log(c.srv.opts.Log.Debug()).Err(err).Msg("mailbox opened without its latest changes")
 	}
 	is := view.Select()
+	if unseen := c.session.unseen; unseen != nil {
+		is.FirstUnseen = unseen.numberAmong(is.Messages)
+	}
 	var m missed
 	if q != nil {
 		// Find the missed changes before the first response: a client might use a HIGHESTMODSEQ

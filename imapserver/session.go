@@ -34,6 +34,7 @@ type session struct {
 	readOnly bool
 	// permanent is the answer of another server to SELECT: PERMANENTFLAGS. Nil: all flags are.
 	permanent []imap.Flag
+	unseen    *backendUnseen // nil if the tracker knows the first unseen message
 	// noModSeqs means that this mailbox, unlike others of the account, has no mod-sequences that
 	// clients can use (RFC 7162 §3.1.2.2).
 	noModSeqs bool

@@ -120,6 +120,8 @@ func (s *Set) OpenNow(ctx context.Context, box mailbox.ID, w Watcher) (*View, er
 type Remote struct {
 	Latest bool   // always ask the server for the latest changes
 	Owner  uint64 // see mailstore.Owned; the Views and data of another owner are discarded
+	// NoUnseen says that the caller does not use Selected.FirstUnseen, so no flags are read for it.
+	NoUnseen bool
 }
 
 // OpenRemote is Open for a mailbox on another server.
@@ -160,7 +162,9 @@ func (s *Set) open(ctx context.Context, box mailbox.ID, guest mailbox.AccountID,
 			}
 			return nil, err
 		}
-		t.findUnseen(ctx)
+		if !r.NoUnseen {
+			t.findUnseen(ctx)
+		}
 		v := t.attach(w, guest)
 		t.rereadWhenAnnounced(announced)
 		return v, nil

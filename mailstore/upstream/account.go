@@ -8,20 +8,20 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // A userAccount is an account to which clients of this node are logged in. Fields without a note on
 // locking never change.
 type userAccount struct {
-	*pool.Account // the connections; its Name is the server's name for the user
-	id            mailbox.AccountID
-	server        *server
-	affinity      *affinity     // nil for a single server
-	user          string        // RoutedLogin.User of the first login
-	loginName     string        // its Name
-	dropped       chan struct{} // closed when the account is no longer open
+	*connpool.Account // the connections; its Name is the server's name for the user
+	id                mailbox.AccountID
+	server            *server
+	affinity          *affinity     // nil for a single server
+	user              string        // RoutedLogin.User of the first login
+	loginName         string        // its Name
+	dropped           chan struct{} // closed when the account is no longer open
 
 	// Store.mu guards these fields.
 	logins   int
@@ -62,7 +62,7 @@ var errAccountClosed = errors.New("the account was closed during the login")
 
 // beginLogin counts a login to an account, and opens the account and the credential's session unless
 // they are open. EndLogin undoes it. beginLogin takes over the caller's hold of a.
-func (s *Store) beginLogin(ctx context.Context, sv *server, af *affinity, l *RoutedLogin, a *pool.Account, cr *pool.Credential) error {
+func (s *Store) beginLogin(ctx context.Context, sv *server, af *affinity, l *RoutedLogin, a *connpool.Account, cr *connpool.Credential) error {
 	id := AccountID(sv.o.Name, a.Name())
 	if err := s.awaitMove(ctx, id, sv); err != nil {
 		a.Release()
@@ -97,7 +97,7 @@ func (s *Store) addLogin(newcomer *userAccount) (*userAccount, error) {
 	acc := s.accounts[newcomer.id]
 	switch {
 	case s.closed:
-		return nil, unavailable(pool.ErrClosed)
+		return nil, unavailable(connpool.ErrClosed)
 	case newcomer.Closed():
 		return nil, unavailable(errAccountClosed)
 	case acc == nil:

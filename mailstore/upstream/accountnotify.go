@@ -139,7 +139,7 @@ func (a *accountWatcher) notifyEnded(cause error, began time.Time) {
 		}
 	}
 	a.pollAt(time.Now())
-	a.interrupt()
+	a.alarm.ring()
 }
 
 // wakeMembers lets the watchers adapt their requests to the result of notifyWorks.

@@ -52,7 +52,7 @@ func (a *accountWatcher) untilPoll() time.Duration {
 func (a *accountWatcher) pollAt(t time.Time) {
 	if t.Before(a.nextPoll) {
 		a.nextPoll = t
-		a.interrupt()
+		a.alarm.ring()
 	}
 }
 

@@ -45,8 +45,7 @@ type accountWatcher struct {
 	stop        context.CancelFunc // ends run; nil unless it is running
 	closed      bool
 	limitLogged bool
-	woken       bool               // something has changed since run last waited
-	wake        context.CancelFunc // ends a pause of run; may be nil
+	alarm       alarm // of run
 }
 
 // A member is the watcher of one mailbox in an accountWatcher, whose lock guards the fields.
@@ -111,6 +110,7 @@ func (a *accountWatcher) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.closed = true
+	a.alarm.ring()
 	if a.stop != nil {
 		a.stop()
 	}
@@ -157,7 +157,7 @@ func (a *accountWatcher) setObstacle(w *mailboxWatcher, obstacle scheduler.Obsta
 	}
 	if needsFirstPoll || obstacle != scheduler.None {
 		a.plan()
-		a.interrupt()
+		a.alarm.ring()
 	}
 }
 
@@ -226,6 +226,7 @@ func (a *accountWatcher) run(ctx context.Context) {
 func (a *accountWatcher) proceed() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.alarm.reset()
 	// NOTIFY ends only when a poll is due, since starting it again may cost a login.
 	pollIsDue := !time.Now().Before(a.nextPoll)
 	if a.closed || pollIsDue && !a.wantsNotify() {
@@ -251,24 +252,13 @@ func (a *accountWatcher) step(ctx context.Context) error {
 		a.logLimits()
 		return a.poll(ctx)
 	}
-	until, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
 	a.mu.Lock()
-	woken := a.woken
-	a.woken, a.wake = false, cancel
+	until := a.alarm.wait(time.Now().Add(wait))
 	a.mu.Unlock()
-	if !woken {
+	if until != nil {
 		<-until.Done()
 	}
 	return nil
-}
-
-// interrupt ends the current or the next pause. mu is held.
-func (a *accountWatcher) interrupt() {
-	a.woken = true
-	if a.wake != nil {
-		a.wake()
-	}
 }
 
 // logLimits logs once that mailboxes are polled because of a limit of connections.

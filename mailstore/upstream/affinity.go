@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // An affinity is the use of one server for one user on this node. A user has at most one affinity
@@ -28,8 +28,8 @@ type affinity struct {
 	allowed context.Context
 	forbid  context.CancelFunc
 
-	uses     int             // guarded by of.mu
-	accounts []*pool.Account // guarded by of.mu; several if clients write the name in different letter cases
+	uses     int                 // guarded by of.mu
+	accounts []*connpool.Account // guarded by of.mu; several if clients write the name in different letter cases
 }
 
 const (
@@ -70,7 +70,7 @@ func (af *affinity) done() {
 	}
 }
 
-// Held implements pool.Fence.
+// Held implements connpool.Fence.
 func (af *affinity) Held() error {
 	if af.place.Held == nil {
 		return nil
@@ -79,10 +79,10 @@ func (af *affinity) Held() error {
 }
 
 // keepFor keeps the affinity until the account has closed its last connection.
-func (af *affinity) keepFor(a *pool.Account) {
+func (af *affinity) keepFor(a *connpool.Account) {
 	first := a.OnEnd(func() {
 		af.of.mu.Lock()
-		af.accounts = slices.DeleteFunc(af.accounts, func(b *pool.Account) bool { return a == b })
+		af.accounts = slices.DeleteFunc(af.accounts, func(b *connpool.Account) bool { return a == b })
 		af.of.mu.Unlock()
 		af.done()
 	})
@@ -157,7 +157,7 @@ func (s *Store) attach(ctx context.Context, of *placedServers, user string, p Pl
 	var err error
 	switch {
 	case of.closed:
-		err = pool.ErrClosed
+		err = connpool.ErrClosed
 	case af == nil:
 		af = &affinity{of: of, user: user, place: p, uses: 1, ended: make(chan struct{})}
 		af.allowed, af.forbid = context.WithCancel(context.Background())

@@ -9,14 +9,13 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // A box is a mailbox as one session knows it.
@@ -39,8 +38,7 @@ type box struct {
 	isPublisher atomic.Bool                    // see Store.electPublisher
 	endIsKnown  atomic.Bool                    // its deletion, renaming or replacement needs no public event
 	lastHint    atomic.Pointer[mailbox.Change] // that the session itself has sent
-	generation  atomic.Uint64                  // see continuity
-	openings    atomic.Uint64                  // see contentKey
+	generation  atomic.Uint64                  // see contentKey
 	handover    handover                       // guarded by Store.mu
 	held        bool                           // a subscriber has named it; guarded by Store.mu
 
@@ -48,16 +46,15 @@ type box struct {
 	watcher *mailboxWatcher // not nil while the mailbox is watched
 	// recentFrom is the first message that is recent and that no client has claimed; 0: unknown.
 	recentFrom imap.UID
-	recentTo   imap.UID  // the server has given this session the recent messages below it
-	openedAt   time.Time // of the last SELECT or EXAMINE for a client
-	rights     *rights   // nil until a client has opened the mailbox by SELECT
+	recentTo   imap.UID // the server has given this session the recent messages below it
+	rights     *rights  // nil until a client has opened the mailbox by SELECT
 }
 
 // maxMessages returns the largest number of messages that a mailbox may have, so that a server
 // cannot fill this node's memory. One range of UIDs can stand for billions of messages, so the
 // limit applies to messages and not to ranges.
 func (b *box) maxMessages() uint32 {
-	return uint32(b.account.server.o.Dialer.Limits.Memory / entrySize)
+	return uint32(b.account.server.o.Dialer.CurrentLimits().Memory / entrySize)
 }
 
 // A changeSource answers trackers' questions about the changes of one mailbox. With a nativeSource
@@ -71,7 +68,7 @@ type changeSource interface {
 	// applyEffect turns the effect of a client's command into a Change for everybody. It returns
 	// nil if that is impossible without asking the server. The result news is false if the Change
 	// was published before.
-	applyEffect(e *effect) (c *mailbox.Change, news bool)
+	applyEffect(effect *mailbox.Change) (c *mailbox.Change, news bool)
 	// newSyncer returns the syncer for a new watcher.
 	newSyncer() syncer
 }
@@ -86,10 +83,9 @@ type syncer interface {
 	// update handles an unsolicited response. It is called while begin or refresh runs or the
 	// watcher waits, and must not use the connection. It reports whether refresh should be called.
 	update(u conn.Update) bool
-	// refresh returns the new changes, or nil if there are none. It must find the changes of
-	// messages that clients have just written through Starling,
-	// even if the server has not reported them. If full is set, refresh must find all changes,
-	// reported or not.
+	// refresh returns the changes that the server has reported, or nil if there are none. It must also
+	// find the changes of messages that clients have just written through Starling. If full is set,
+	// refresh must find all changes, reported or not.
 	refresh(ctx context.Context, c *conn.Conn, full bool, written imap.UIDSet) (*mailbox.Change, error)
 	// at returns the progress up to which begin and refresh have found all changes. Its mod-sequence
 	// is 0 until begin has succeeded. Any goroutine may call at.
@@ -122,12 +118,15 @@ func (s *Store) box(ctx context.Context, id mailbox.ID, op string) (*box, error)
 		return b, nil
 	}
 	for _, b := range slices.Backward(s.boxes[id]) {
-		if credential == nil || credential == mailbox.Credential(b.account.Credential) {
+		if s.mayUse(credential, b.account) {
 			return b, nil
 		}
 	}
-	if cr, ok := credential.(*pool.Credential); s.closed || ok && !cr.Valid() {
-		return nil, unavailable(pool.ErrClosed)
+	if credential == nil && s.o.RequireCredential {
+		return nil, unavailable(errNoCredential)
+	}
+	if cr, ok := credential.(*connpool.Credential); s.closed || ok && !cr.Valid() {
+		return nil, unavailable(connpool.ErrClosed)
 	}
 	return nil, errNoBox(op)
 }
@@ -247,8 +246,8 @@ func (b *box) event(kind mailbox.EventKind) mailbox.Event {
 
 // want returns the request for a connection to this mailbox's server. The pool prefers a connection
 // that has the mailbox selected.
-func (b *box) want(readOnly bool) pool.Want {
-	return pool.Want{Mailbox: b.name, UIDValidity: b.uidValidity, ReadOnly: readOnly}
+func (b *box) want(readOnly bool) connpool.Want {
+	return connpool.Want{Mailbox: b.name, UIDValidity: b.uidValidity, ReadOnly: readOnly}
 }
 
 // selectBox selects the mailbox on c, unless c has it selected already. If the mailbox was deleted
@@ -270,7 +269,7 @@ func (s *Store) selectBox(ctx context.Context, b *box, c *conn.Conn, readOnly bo
 // fault returns the error for the caller of op. If err means that the mailbox was deleted or
 // replaced, fault also reports this to the host.
 func (b *box) fault(h host, op string, err error) error {
-	if errors.Is(err, ErrUIDValidity) || errors.Is(err, ErrNoModSeq) {
+	if isReplaced(err) {
 		h.gone(b, mailbox.EventUIDValidityChanged)
 		return &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Err: err}
 	}
@@ -279,6 +278,11 @@ func (b *box) fault(h host, op string, err error) error {
 		h.gone(b, mailbox.EventDeleted)
 	}
 	return err
+}
+
+// isReplaced reports whether err means that the node's data of a mailbox are no longer valid.
+func isReplaced(err error) bool {
+	return errors.Is(err, ErrUIDValidity) || errors.Is(err, ErrBackwards) || errors.Is(err, ErrNoModSeq)
 }
 
 // gone implements host. It removes a mailbox that was not found, or whose UIDs have become invalid,

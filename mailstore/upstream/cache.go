@@ -47,12 +47,9 @@ type boxKey struct {
 //
 // After a restore from a copy of its files, a server gives the UIDs of lost messages to new ones, and
 // may have the same UIDVALIDITY, UIDNEXT and mod-sequence as before. Only a client that stays in the
-// mailbox can notice that. So the number changes when a client opens the mailbox, or a connection is lost.
-func (b *box) contentKey() uint64 { return b.continuity() + b.openings.Load() }
-
-// continuity returns a number that changes when a watcher starts, or a connection is lost. Meanwhile the
-// server may have been restored unnoticed.
-func (b *box) continuity() uint64 { return b.generation.Load() + b.account.Lost() }
+// mailbox can notice that. So the number changes when a client opens the mailbox, a watcher starts, or a
+// connection is lost.
+func (b *box) contentKey() uint64 { return b.generation.Load() + b.account.Lost() }
 
 // ContentKey returns the number under which the caller may cache data of a mailbox's messages.
 func (r remote) ContentKey(id mailbox.ID) uint64 {

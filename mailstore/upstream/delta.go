@@ -121,11 +121,15 @@ func latest(k Known, s *conn.Select) ([]conn.Row, bool) {
 func counts(s *conn.Select, status *conn.StatusData) mailbox.Counts {
 	c := mailbox.Counts{Messages: s.Exists, UIDNext: s.UIDNext}
 	if status != nil {
-		// STATUS also counts the messages that arrived after EXAMINE.
-		c.Unseen = min(status.Unseen, c.Messages)
-		c.Deleted = min(status.Deleted, c.Messages)
-		c.Size = status.Size
-		c.UIDNext = cmp.Or(c.UIDNext, status.UIDNext)
+		completeCounts(&c, status)
 	}
 	return c
+}
+
+// completeCounts adds the counts that only STATUS has. It also counts messages that have arrived since.
+func completeCounts(c *mailbox.Counts, status *conn.StatusData) {
+	c.Unseen = min(status.Unseen, c.Messages)
+	c.Deleted = min(status.Deleted, c.Messages)
+	c.Size = status.Size
+	c.UIDNext = cmp.Or(c.UIDNext, status.UIDNext)
 }

@@ -8,21 +8,17 @@ import (
 
 // An effect is the Change of a client's command, as the server has reported it to that client. With
 // mod-sequences of the server, it is the only Change after Prev. Otherwise it has only flags.
-type effect struct {
-	mailbox.Change       // without counts
-	seen, unseen   int32 // messages that have become seen or unseen
-}
 
 // publishEffect publishes the effect of a command, if the session knows all changes before it. So its
 // watcher need not ask the server. Otherwise publishEffect returns nil.
-func (s *Store) publishEffect(b *box, e *effect) *mailbox.Change {
-	c, news := b.source.applyEffect(e)
+func (s *Store) publishEffect(b *box, effect *mailbox.Change) *mailbox.Change {
+	c, news := b.source.applyEffect(effect)
 	if news {
 		s.publishChange(b, c)
 	}
 	if c != nil {
 		var written imap.UIDSet
-		for _, f := range e.Flags {
+		for _, f := range effect.Flags {
 			written = append(written, f.UIDs...)
 		}
 		s.tellOthers(b, written)
@@ -31,55 +27,33 @@ func (s *Store) publishEffect(b *box, e *effect) *mailbox.Change {
 }
 
 // applyEffect implements changeSource.
-func (n *nativeSource) applyEffect(e *effect) (c *mailbox.Change, news bool) {
-	known, news := n.adopt(e) // no news: the server has reported it to the watcher, too
-	if !known {
+func (n *nativeSource) applyEffect(effect *mailbox.Change) (c *mailbox.Change, news bool) {
+	n.mu.Lock()
+	known := n.state.modseq
+	if known == effect.Prev {
+		n.state.modseq = effect.ModSeq
+	}
+	n.mu.Unlock()
+	switch {
+	case known >= effect.ModSeq: // the server has reported it to the watcher, too
+		return effect, false
+	case known != effect.Prev:
 		return nil, false
 	}
-	if w := n.box.currentWatcher(); news && w != nil {
-		if f, ok := w.syncer.(*nativeSyncer); ok {
-			f.notePublished(&e.Change)
-		}
-	}
-	return &e.Change, news
-}
-
-// adopt brings the counts up to date with e, and copies them to it. The result known is false if e does
-// not follow the latest known mod-sequence, or if the counts may contain e already.
-func (n *nativeSource) adopt(e *effect) (known, news bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	switch {
-	case n.counted >= e.ModSeq:
-		known = true
-	case n.counted == e.Prev && !n.inexact:
-		n.counts.Unseen = uint32(max(int64(n.counts.Unseen)+int64(e.unseen)-int64(e.seen), 0))
-		n.counted, n.highest = e.ModSeq, max(n.highest, e.ModSeq)
-		n.confirmed = max(n.confirmed, e.ModSeq)
-		known, news = true, true
-	}
-	e.Counts = n.counts
-	return known, news
-}
-
-// at returns the latest mod-sequence for which this node knows the mailbox's counts, and the UIDNEXT
-// at this mod-sequence.
-func (n *nativeSource) at() (mailbox.ModSeq, imap.UID) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.counted, n.counts.UIDNext
+	f := n.syncer()
+	return effect, f == nil || f.claim(effect)
 }
 
 // applyEffect implements changeSource. Another client may have changed the same flags since, and
 // the server may have reported this already. So the watcher checks the messages again, but the
 // client need not wait for that.
-func (o *mirrorSource) applyEffect(e *effect) (c *mailbox.Change, news bool) {
+func (o *mirrorSource) applyEffect(effect *mailbox.Change) (c *mailbox.Change, news bool) {
 	w, m := o.box.mirror()
 	if w == nil {
 		return nil, false
 	}
-	c = m.commitFlags(e.Flags)
-	for _, f := range e.Flags {
+	c = m.commitFlags(effect.Flags)
+	for _, f := range effect.Flags {
 		w.remindLater(f.UIDs)
 	}
 	return c, c != nil

@@ -100,7 +100,7 @@ func (b *box) expunged(uids imap.UIDSet) *mailbox.Change {
 }
 
 // unknownChanges returns a Change that makes the writer's tracker ask a server with QRESYNC itself.
-// That takes one round trip, where the mailbox's watcher needs four or more. gone may be empty.
+// The mailbox's watcher would first have to get a connection. gone may be empty.
 func (b *box) unknownChanges(gone imap.UIDSet) *mailbox.Change {
 	return &mailbox.Change{Mailbox: b.ID, Account: b.Account, Line: b.Line, Expunged: gone, Truncated: true}
 }

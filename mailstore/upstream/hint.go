@@ -121,19 +121,16 @@ func (s *Store) answerHints(p *nodemsg.Reader) ([]byte, error) {
 }
 
 // hint checks all watched mailboxes of the session. Most mail goes to INBOX, so its watcher resyncs
-// at once. Other watchers with a connection send NOOP, and the remaining mailboxes are polled.
+// at once, like all watchers with a connection. The remaining mailboxes are polled.
 func (a *accountWatcher) hint() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	poll := len(a.subscribers) > 0
 	for _, m := range a.members {
-		switch {
-		case m.name == mailbox.Inbox:
-			m.remind(nil)
-		case a.polls(m):
+		if m.name != mailbox.Inbox && a.polls(m) {
 			poll = true
-		default:
-			m.requestPoll()
+		} else {
+			m.remind(nil)
 		}
 	}
 	if poll {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // statusBatch is the number of STATUS commands sent to a server in one write.
@@ -74,7 +74,7 @@ func (s *Store) list(ctx context.Context, account mailbox.AccountID, counts bool
 		return nil, s.noUser(ctx, op)
 	}
 	var l *listing
-	err := acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error {
+	err := acc.Run(ctx, connpool.Want{}, true, func(c *conn.Conn) error {
 		l = &listing{u: acc, known: s.knownBoxes(acc), counts: counts, prefix: prefix}
 		return l.ask(ctx, c)
 	})

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // A RoutedLogin is a login whose account and server the caller has decided.
@@ -18,7 +18,7 @@ type RoutedLogin struct {
 	User     string // the normalised name of the user whose mail is wanted
 	Account  string // the IDs of the account and its mailboxes are derived from it
 	// Login has the credentials. Auth is the client's own, also with Verified. LogIn sets Fence.
-	pool.Login
+	connpool.Login
 	// Place is the user's server; nil: the server of Options.Dialer. Other servers need
 	// ServerOptions.ManyServers. LogIn ignores Place.Auth, and always takes over Place.Release.
 	Place *Place
@@ -85,7 +85,7 @@ func (s *Store) atServer(ctx context.Context, l *RoutedLogin, f func(context.Con
 }
 
 // poolOf returns the server of af or, if af is nil, the only server of sv.
-func (sv *server) poolOf(af *affinity) *pool.Server {
+func (sv *server) poolOf(af *affinity) *connpool.Server {
 	if af != nil {
 		return af.server.Server
 	}

@@ -82,7 +82,7 @@ func TestAddressForDovecot(t *testing.T) {
 			defer s.Close()
 			_, err := s.Verify(s.Context(), netip.MustParseAddr("192.0.2.7"), "ada", Credentials{User: "ada", Password: "secret"})
 			s.must(err)
-			same(t, hello, st.heard(`ID ("x-originating-ip" "192.0.2.7")`), want)
+			same(t, hello, st.heard(`ID ("x-originating-ip" "192.0.2.7" "name" "Starling")`), want)
 		})
 	}
 }

@@ -7,11 +7,11 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // maxSet bounds the length of the UID set in one command, in octets: servers accept lines of 8,192
@@ -73,7 +73,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		flags = flags.Union(m.Flags)
 	}
 	cmd, before := appendCommand(b, messages, true), b.status.Load()
-	prepare := func(l *pool.Lease) (bool, error) {
+	prepare := func(l *connpool.Lease) (bool, error) {
 		// Courier refuses APPEND to a mailbox selected by EXAMINE. Dovecot accepts it, and so needs
 		// no SELECT.
 		if sel := l.Selected(); sel.ReadOnly && sel.Name == b.name && !l.IsDovecot() {

@@ -104,5 +104,6 @@ func (b *box) mirrorLacks(st *conn.StatusData) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := m.serverCounts()
-	return m.modseq > 0 && (c.Messages != st.Messages || c.Unseen != st.Unseen || st.UIDNext > c.UIDNext)
+	otherFlags := st.Has&conn.StatusUnseen != 0 && c.Unseen != st.Unseen
+	return m.modseq > 0 && (c.Messages != st.Messages || otherFlags || st.UIDNext > c.UIDNext)
 }

@@ -77,8 +77,12 @@ func (f *mirrorSyncer) at() progress { return f.m.at() }
 func (f *mirrorSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, written imap.UIDSet) (*mailbox.Change, error) {
 	f.refreshing = true
 	defer func() { f.refreshing = false }()
-	err := error(nil)
-	if !f.desynced && (!full || f.listedModSeq > 0 || f.isLarge()) {
+	var err error
+	switch {
+	case f.desynced:
+	case !full:
+		err = f.catchUp(ctx, c, f.m)
+	case f.listedModSeq > 0 || f.isLarge(): // the comparison begins with the mirror
 		err = f.catchUp(ctx, c, f.m, &conn.Noop{})
 	}
 	if !f.desynced && !full && err == nil {

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -52,7 +53,7 @@ func TestMirrorSyncerProperty(t *testing.T) {
 				s.f.step(t)
 			}
 			if known.flags != nil {
-				settle(f.refresh(t.Context(), c, rapid.IntRange(0, 3).Draw(t, "full") == 0, nil))
+				settle(refreshAfterNoop(t.Context(), f, c, rapid.IntRange(0, 3).Draw(t, "full") == 0, nil))
 			}
 		}
 		s.calm = true
@@ -64,7 +65,7 @@ func TestMirrorSyncerProperty(t *testing.T) {
 		if s.silent && !full {
 			written = imap.UIDSet{{Start: 1, Stop: max(s.f.next, 2) - 1}}
 		}
-		settle(f.refresh(t.Context(), c, full, written))
+		settle(refreshAfterNoop(t.Context(), f, c, full, written))
 		known.check(t, s.f, f.m.snapshot().Counts)
 		exclusions += s.exclusions
 		for _, command := range s.heard {
@@ -114,7 +115,7 @@ func TestMirrorSyncerRecovers(t *testing.T) {
 		at := f.at()
 		s.say["NOOP"] = text + "$ OK\n"
 		s.f.flags[5] = mailbox.Flags{System: mailbox.Seen}
-		change, err := f.refresh(t.Context(), c, false, nil)
+		change, err := refreshAfterNoop(t.Context(), f, c, false, nil)
 		if err != nil || change == nil || change.Line != at.epoch || change.Prev != at.modseq || change.Flags[0].UIDs.String() != "5" {
 			t.Errorf("%q: %+v, %v", text, change, err)
 		}
@@ -131,7 +132,7 @@ func TestMirrorSyncerGivesUp(t *testing.T) {
 	s.f.uids = append(s.f.uids, 4) // counted, but never listed
 	s.say["NOOP"] = "* 4 EXISTS\n$ OK\n"
 	s.refuses = "UID SEARCH ALL"
-	_, err := f.refresh(t.Context(), c, false, nil)
+	_, err := refreshAfterNoop(t.Context(), f, c, false, nil)
 	if !errors.Is(err, errContradiction) || mailbox.KindOf(err) != mailbox.Unavailable || len(s.heard) > 50 {
 		t.Errorf("%v after %d commands", err, len(s.heard))
 	}
@@ -149,14 +150,14 @@ func TestMirrorSyncerAsksLittle(t *testing.T) {
 	if !f.update(conn.Update{Kind: conn.Exists, Num: 4}) {
 		t.Error("a new message is not reported as news")
 	}
-	change, err := f.refresh(t.Context(), c, false, nil)
+	change, err := refreshAfterNoop(t.Context(), f, c, false, nil)
 	if err != nil || change.Added.String() != "9" || change.Counts.UIDNext != 10 || strings.Join(s.heard, "|") != "NOOP|UID FETCH 4:* (UID FLAGS)" {
 		t.Errorf("%+v, %v: %q", change, err, s.heard)
 	}
 	if f.update(conn.Update{Kind: conn.Exists, Num: 4}) || f.update(conn.Update{Kind: conn.Flags}) || f.update(conn.Update{Kind: conn.Notice, Text: "still here"}) {
 		t.Error("news is reported without a change")
 	}
-	if change, err := f.refresh(t.Context(), c, false, nil); change != nil || err != nil {
+	if change, err := refreshAfterNoop(t.Context(), f, c, false, nil); change != nil || err != nil {
 		t.Errorf("%+v, %v", change, err)
 	}
 }
@@ -221,7 +222,7 @@ func TestMirrorSyncerFetchesWritten(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			s, c, f := followed(t, 10, func(s *oldServer) { s.silent = true })
 			test.happens(s)
-			change, err := f.refresh(t.Context(), c, false, setOfText(test.written))
+			change, err := refreshAfterNoop(t.Context(), f, c, false, setOfText(test.written))
 			got := ""
 			if change != nil {
 				var flags imap.UIDSet
@@ -247,7 +248,7 @@ func TestMirrorSyncerOmittedMessage(t *testing.T) {
 	s.f.pending = []conn.Update{{Kind: conn.Expunged, Num: 4}}
 	s.say["NOOP"] = "$ OK\n" // the expunge is not reported yet
 	f.update(conn.Update{Kind: conn.Exists, Num: 5})
-	change, err := f.refresh(t.Context(), c, false, nil)
+	change, err := refreshAfterNoop(t.Context(), f, c, false, nil)
 	if err != nil || change.Added.String() != "5" || change.Counts.Messages != 4 {
 		t.Errorf("%+v, %v", change, err)
 	}
@@ -279,4 +280,12 @@ func TestMirrorSyncerEnds(t *testing.T) {
 	if _, err := f.refresh(t.Context(), c, true, nil); mailbox.KindOf(err) != mailbox.Limit || c.Err() == nil {
 		t.Errorf("%v, %q", err, s.heard)
 	}
+}
+
+// refreshAfterNoop resyncs as a watcher does that suspects a change.
+func refreshAfterNoop(ctx context.Context, f syncer, c *conn.Conn, full bool, written imap.UIDSet) (*mailbox.Change, error) {
+	if err := c.Do(ctx, &conn.Noop{}); err != nil {
+		return nil, err
+	}
+	return f.refresh(ctx, c, full, written)
 }

@@ -9,9 +9,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // Names are translated by exchanging the server's hierarchy delimiter and Starling's, which is "/".
@@ -104,7 +104,7 @@ func (acc *session) shownName(ctx context.Context, name string) (string, error) 
 		return name, nil
 	}
 	there := false
-	err := acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) (err error) {
+	err := acc.Run(ctx, connpool.Want{}, true, func(c *conn.Conn) (err error) {
 		there, err = listed(ctx, c, acc.serverName(name))
 		return err
 	})

@@ -2,9 +2,7 @@ package upstream
 
 import (
 	"context"
-	"errors"
 	"sync"
-	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -12,148 +10,166 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// A nativeSyncer asks the server for the changes since its last request. It selects the mailbox
-// again (RFC 7162 §3.2.5), or uses FETCH (§3.2.6), which is much cheaper for large mailboxes.
-// Unsolicited responses only show that there is something to ask for.
+// A nativeSyncer finds the changes since the known mod-sequence. New flags are usually complete in
+// the unsolicited responses. For other changes it asks the server.
 type nativeSyncer struct {
-	n        *nativeSource
-	ignoring bool // the next request covers unsolicited responses that arrive now
+	n *nativeSource
+
+	// The reports since the last resync. Only the watcher's goroutine uses these fields.
+	rows    []conn.Row
+	mustAsk bool // they have more than the rows
 
 	mu    sync.Mutex
 	known Known
 }
 
+// maxReportedRows limits nativeSyncer.rows.
+const maxReportedRows = 1024
+
 func (f *nativeSyncer) begin(ctx context.Context, c *conn.Conn) (*mailbox.Change, error) {
 	return f.refresh(ctx, c, true, nil)
 }
 
-func (f *nativeSyncer) update(u conn.Update) bool {
-	if f.ignoring {
-		return false
+// continueOn reports whether the syncer can do without begin on a connection whose responses it has
+// missed, and whether it must then refresh.
+func (f *nativeSyncer) continueOn(c *conn.Conn) (possible, behind bool) {
+	known := f.at().modseq
+	reported := f.n.reportedOn(c)
+	if known == 0 || reported < known {
+		return false, false
 	}
-	switch u.Kind {
-	case conn.Exists, conn.Expunged:
-		return true
-	case conn.Fetched:
-		return u.Row.ModSeq == 0 || u.Row.ModSeq > f.at().modseq // otherwise a client on this node has written it
-	case conn.Vanished:
-		return !u.Earlier
-	case conn.Notice:
-		return u.Code == "UIDVALIDITY"
-	}
-	return false
+	f.mustAsk = f.mustAsk || reported > known
+	return true, f.mustAsk
 }
 
-// distant is the round trip from which EXAMINE is faster than fetch, even in a large mailbox. It
-// needs one round trip, and fetch at least three.
-const distant = 20 * time.Millisecond
+func (f *nativeSyncer) update(u conn.Update) bool {
+	switch {
+	case u.Kind == conn.Fetched && u.Row.ModSeq != 0 && u.Row.ModSeq <= f.at().modseq:
+		return false // a client on this node has written it
+	case u.Kind == conn.Fetched && len(f.rows) < maxReportedRows:
+		f.rows = append(f.rows, u.Row)
+	case u.Kind == conn.Fetched, u.Kind == conn.Exists, u.Kind == conn.Expunged:
+		f.mustAsk = true
+	case u.Kind == conn.Vanished && !u.Earlier, u.Kind == conn.Notice && u.Code == "UIDVALIDITY":
+		f.mustAsk = true
+	default:
+		return false
+	}
+	return true
+}
 
-func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, _ imap.UIDSet) (*mailbox.Change, error) {
+func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, written imap.UIDSet) (*mailbox.Change, error) {
+	rows, mustAsk := f.rows, f.mustAsk
+	f.rows = nil
+	f.mustAsk = false
+	if !full && !mustAsk && len(rows)+len(written) == 0 {
+		return nil, nil
+	}
 	f.mu.Lock()
 	known := f.known
 	f.mu.Unlock()
-	var s *conn.Select
-	var status *conn.Status
-	err := retryWhileBehind(ctx, func() (err error) {
-		if !full && c.RoundTrip() < distant {
-			status = f.n.statusCommand()
-			s, err = f.fetch(ctx, c, known.ModSeq, status)
-			if err != errChangedMeanwhile {
-				return err
-			}
+	var status *conn.Status // nil: the counts are not needed
+	if !f.n.box.account.noCounts && known.ModSeq > 0 {
+		status = f.n.countsCommand()
+	}
+
+	s, err := f.n.read(ctx, func() (s *conn.Select, err error) {
+		reported := f.n.reportedOn(c)
+		switch {
+		case full || reported < f.n.at().modseq:
+		case reported == known.ModSeq && len(written) == 0:
+			return f.n.reportedState(c), nil
+		case !mustAsk && areAllChanges(rows, known, reported):
+			return f.fromRows(ctx, c, rows, status)
+		default:
+			s, err = f.n.fetchChanges(ctx, c, known.ModSeq, status)
 		}
-		status = f.n.statusCommand()
-		s, err = f.n.examine(ctx, c, !isWritable(c, f.n.box.name), known.ModSeq, status)
-		return err
+		if s != nil || err != nil {
+			return s, err
+		}
+		return f.selectAgain(ctx, c, known, status)
 	})
 	if err != nil {
+		f.mustAsk = true
 		return nil, err
 	}
-	var change *mailbox.Change
+	if known.ModSeq == 0 { // s has no changes, and a tracker may have set an earlier state meanwhile
+		f.startAt(Known{UIDValidity: s.UIDValidity, ModSeq: s.HighestModSeq, UIDNext: s.UIDNext})
+		if f.at().modseq < s.HighestModSeq {
+			return f.refresh(ctx, c, full, nil)
+		}
+	}
+	return f.advance(s, status)
+}
+
+// areAllChanges reports whether rows have new flags of known messages for each mod-sequence after the
+// known one, up to upTo. Then no other change can lie between them.
+func areAllChanges(rows []conn.Row, known Known, upTo mailbox.ModSeq) bool {
+	found := map[mailbox.ModSeq]bool{}
+	for _, r := range rows {
+		if r.UID == 0 || r.UID >= known.UIDNext || !r.HasFlags || r.ModSeq == 0 || r.ModSeq > upTo {
+			return false
+		}
+		if r.ModSeq > known.ModSeq {
+			found[r.ModSeq] = true
+		}
+	}
+	return len(found) > 0 && known.ModSeq+mailbox.ModSeq(len(found)) == upTo
+}
+
+// fromRows returns the reported state with these changes. status may be nil.
+func (f *nativeSyncer) fromRows(ctx context.Context, c *conn.Conn, rows []conn.Row, status *conn.Status) (*conn.Select, error) {
+	s := f.n.reportedState(c)
+	s.Changed = rows
+	if status == nil {
+		return s, nil
+	}
+	return s, conn.IgnoreRefusal(c.Do(ctx, status))
+}
+
+// selectAgain selects the mailbox, for changes if it was selected so before. status may be nil.
+func (f *nativeSyncer) selectAgain(ctx context.Context, c *conn.Conn, known Known, status *conn.Status) (*conn.Select, error) {
+	name := f.n.box.name
+	s := &conn.Select{Mailbox: name, ReadOnly: !isWritable(c, name), CondStore: true}
 	if known.ModSeq > 0 {
-		change, err = f.n.box.Delta(known, s, &status.Data)
+		s.Since = known.Since()
+	}
+	commands := []conn.Command{s}
+	if status != nil {
+		*status = conn.Status{Mailbox: status.Mailbox, Items: status.Items}
+		commands = append(commands, status)
+	}
+	err := c.Do(ctx, commands...)
+	if s.Err != nil {
+		return nil, s.Err
+	}
+	if err := conn.IgnoreRefusal(err); err != nil {
+		return nil, err
+	}
+	return s, f.n.check(s)
+}
+
+// advance makes s the known state, and returns the Change from the previous one, or nil. The effect of a
+// client's command may have raised the known mod-sequence since the request.
+func (f *nativeSyncer) advance(s *conn.Select, status *conn.Status) (change *mailbox.Change, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.known.ModSeq > 0 && s.HighestModSeq > f.known.ModSeq {
+		change, err = f.n.box.Delta(f.known, s, nil)
 		if err != nil {
 			return nil, err
 		}
-		if change.ModSeq == change.Prev {
-			change = nil
-		}
 	}
-	f.n.count(s, &status.Data)
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	if change != nil && status != nil {
+		f.n.addCounts(&change.Counts, status)
+	}
 	f.known = Known{
 		UIDValidity: s.UIDValidity,
 		ModSeq:      max(s.HighestModSeq, f.known.ModSeq),
-		UIDNext:     max(known.UIDNext, s.UIDNext),
+		UIDNext:     max(s.UIDNext, f.known.UIDNext),
 	}
 	return change, nil
 }
-
-// fetch returns the same data as examine, but does not select the mailbox again. It runs the
-// command status to get the mailbox's counts.
-//
-// The result needs a mod-sequence that the mailbox had after the call of refresh and before the
-// FETCH. STATUS returns it, between two NOOPs. Some servers answer STATUS of the selected mailbox
-// with the state last reported on the connection, so they need the first NOOP. Others answer with
-// the current state, so they must report the changes up to it in the second NOOP. Dovecot executes
-// NOOP only when it has read the next command, so fetch waits for the answers before it goes on.
-//
-// FETCH must not report changes after this mod-sequence. Otherwise clients and other nodes that
-// rely on the mod-sequence would miss existing messages. Later expunges cannot be left out, since
-// an expunge has no mod-sequence of its own. So if the mailbox has changed since STATUS, the error
-// is errChangedMeanwhile.
-func (f *nativeSyncer) fetch(ctx context.Context, c *conn.Conn, since mailbox.ModSeq, status *conn.Status) (*conn.Select, error) {
-	least := f.n.minModSeq()
-	f.ignoring = true
-	err := c.Do(ctx, &conn.Noop{})
-	f.ignoring = false // from here on unsolicited responses may be newer than the mod-sequence
-	if err == nil {
-		err = c.Do(ctx, status, &conn.Noop{})
-	}
-	if err != nil {
-		return nil, err
-	}
-	s := &conn.Select{
-		UIDValidity:   c.Selected().UIDValidity,
-		HighestModSeq: status.Data.HighestModSeq,
-		UIDNext:       status.Data.UIDNext,
-		Exists:        status.Data.Messages,
-	}
-	var latestRow mailbox.ModSeq
-	// "*" is the highest UID in use (RFC 9051 §9, seq-range), so 1:* would leave out the last
-	// message after its expunge.
-	all := imap.UIDSet{{Start: 1, Stop: max(s.UIDNext, 2) - 1}}
-	m := c.Fetch(ctx, conn.Fetch{UIDs: all, Items: "UID FLAGS MODSEQ", ChangedSince: since, EarlierToo: true})
-	for m.Next() {
-		row := m.Row()
-		if s.Truncated || len(s.Changed) == maxSpan || !m.Keep() {
-			s.Truncated = true
-		} else {
-			s.Changed = append(s.Changed, row)
-		}
-		latestRow = max(latestRow, row.ModSeq)
-	}
-	if err := m.Close(); err != nil {
-		return nil, err
-	}
-	s.Vanished, s.Truncated = m.Vanished, s.Truncated || m.Truncated || m.Unreadable > 0
-	ahead := latestRow > s.HighestModSeq
-	if len(s.Vanished) > 0 && !ahead {
-		now := conn.Status{Mailbox: f.n.box.name, Items: conn.StatusHighestModSeq}
-		if err := c.Do(ctx, &now); err != nil {
-			return nil, err
-		}
-		ahead = now.Data.HighestModSeq != s.HighestModSeq
-	}
-	if ahead {
-		return nil, errChangedMeanwhile
-	}
-	return s, f.n.checkState(s, latestRow, least)
-}
-
-// errChangedMeanwhile means that the mailbox has changed during a fetch.
-var errChangedMeanwhile = errors.New("mailbox has changed during the request")
 
 // startAt sets the known state, unless there is one.
 func (f *nativeSyncer) startAt(known Known) {
@@ -164,13 +180,15 @@ func (f *nativeSyncer) startAt(known Known) {
 	}
 }
 
-// notePublished records that c was published, if the syncer knows all changes before c.
-func (f *nativeSyncer) notePublished(c *mailbox.Change) {
+// claim reports whether the caller must publish an effect, because the syncer has not.
+func (f *nativeSyncer) claim(effect *mailbox.Change) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.known.ModSeq >= c.Prev && f.known.ModSeq < c.ModSeq {
-		f.known.ModSeq = c.ModSeq
+	if f.known.ModSeq == effect.Prev {
+		f.known.ModSeq = effect.ModSeq
+		return true
 	}
+	return f.known.ModSeq < effect.Prev
 }
 
 func (f *nativeSyncer) at() progress {

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 var errRequest = errors.New("unknown request from another node")
@@ -42,7 +42,7 @@ const needRoom = 3
 func (s *Store) roomMaker(upstream string) func(context.Context, string) bool {
 	return func(ctx context.Context, account string) bool {
 		id := AccountID(upstream, account)
-		request := slices.Concat([]byte{nodemsg.Verify, needRoom}, id[:], make([]byte, len(pool.Fingerprint{})))
+		request := slices.Concat([]byte{nodemsg.Verify, needRoom}, id[:], make([]byte, len(connpool.Fingerprint{})))
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var madeRoom atomic.Bool
@@ -68,7 +68,7 @@ func (s *Store) answerRoom(r *nodemsg.Reader) ([]byte, error) {
 	}
 	var id mailbox.AccountID
 	r.Fill(id[:])
-	r.Bytes(len(pool.Fingerprint{}))
+	r.Bytes(len(connpool.Fingerprint{}))
 	if err := r.End(); err != nil {
 		return nil, err
 	}

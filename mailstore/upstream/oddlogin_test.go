@@ -50,7 +50,7 @@ func TestVerify(t *testing.T) {
 			want: []string{"AUTHENTICATE XOAUTH2 dXNlcj1hZGFAZXhhbXBsZS5vcmcBYXV0aD1CZWFyZXIgdG9rAQE="}, user: "ada@example.org"},
 		"other mechanism": {creds: Credentials{Token: "tok", Mechanism: "X"}, err: ErrCredentials},
 		"address": {caps: "ID", change: func(o *ServerOptions) { o.Forward = true }, creds: Credentials{Password: "x"},
-			want: []string{`ID ("x-originating-ip" "192.0.2.7")`, `LOGIN "ada@example.org" "x"`, `ID ("name" "Starling")`}, user: "ada@example.org"},
+			want: []string{`ID ("x-originating-ip" "192.0.2.7" "name" "Starling")`, `LOGIN "ada@example.org" "x"`, `ID ("name" "Starling")`}, user: "ada@example.org"},
 		"refused":                {creds: Credentials{Password: "x"}, refuse: "NO [AUTHENTICATIONFAILED] no", err: ErrCredentials, want: []string{`LOGIN "ada@example.org" "x"`}},
 		"refused without a code": {creds: Credentials{Password: "x"}, refuse: "NO LOGIN failed.", err: ErrCredentials, want: []string{`LOGIN "ada@example.org" "x"`}},
 		"expired":                {creds: Credentials{Password: "x"}, refuse: "NO [EXPIRED] no", err: ErrExpired, want: []string{`LOGIN "ada@example.org" "x"`}},

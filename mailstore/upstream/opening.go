@@ -4,47 +4,110 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"math/rand/v2"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // An opening is a SELECT or EXAMINE on behalf of a client. The client gets some of the server's answers
 // as they are.
 type opening struct {
-	sel    *conn.Select
-	recent conn.Search // the first message with \Recent
+	sel conn.Select
+	all *conn.Search // the list of UIDs, which follows in the same write; nil if none is needed
+
 	// again means that the connection had opened the mailbox for changes before. Messages that have
 	// arrived since are not recent any more: the server has reported them to this connection.
-	again bool
+	again       bool
+	firstRecent imap.UID // 0 if no message is recent, or the server does not say which
 }
 
-// commands returns the SELECT and the command to send behind it. It drops the results of an earlier
-// attempt.
-func (o *opening) commands(name string) []conn.Command {
-	*o.sel = conn.Select{Mailbox: name, ReadOnly: o.sel.ReadOnly}
-	o.recent = conn.Search{Key: wire.SearchFlag(wire.FlagRecent), Lowest: true}
-	return []conn.Command{o.sel, &o.recent}
-}
+func listOfUIDs() *conn.Search { return &conn.Search{Key: wire.SearchAnd{}} }
 
-// opened records the result of an opening.
-func (b *box) opened(o *opening) {
-	if o.sel.Err != nil {
-		return
+// run sends the SELECT, and the following commands in the same write. It ignores their refusals.
+func (o *opening) run(ctx context.Context, c *conn.Conn, following ...conn.Command) error {
+	o.again = isWritable(c, o.sel.Mailbox)
+	commands := []conn.Command{&o.sel}
+	if o.all != nil {
+		commands = append(commands, o.all)
 	}
-	b.noteRights(o.sel)
-	b.openings.Add(1)
+	err := c.Do(ctx, append(commands, following...)...)
+	if err := cmp.Or(o.sel.Err, conn.IgnoreRefusal(err)); err != nil {
+		return err
+	}
+	return o.findRecent(ctx, c)
+}
+
+// messages returns the listed messages without those that arrived after the SELECT, and whether they are
+// as many as it has counted.
+func (o *opening) messages() (uids imap.UIDSet, whole bool) {
+	if o.all == nil {
+		return nil, false
+	}
+	uids = below(o.all.UIDs, o.sel.UIDNext)
+	return uids, o.all.Err == nil && !o.all.Truncated && uidset.Count(uids) == o.sel.Exists
+}
+
+// findRecent sets firstRecent. The recent messages are the last ones, so the other answers usually
+// have the UID.
+func (o *opening) findRecent(ctx context.Context, c *conn.Conn) error {
+	if o.sel.Recent == 0 || o.sel.Exists == 0 {
+		return nil
+	}
+	number := o.sel.Exists - min(o.sel.Recent, o.sel.Exists) + 1
+	if uids, whole := o.messages(); whole {
+		o.firstRecent = nth(uids, number)
+		return nil
+	}
+	for _, row := range o.sel.Changed {
+		if row.Num == number && row.UID != 0 {
+			o.firstRecent = row.UID
+			return nil
+		}
+	}
+	recent := conn.Search{Key: wire.SearchFlag(wire.FlagRecent), Lowest: true}
+	err := c.Do(ctx, &recent)
+	if len(recent.UIDs) > 0 {
+		o.firstRecent = recent.UIDs[0].Start
+	}
+	return conn.IgnoreRefusal(err)
+}
+
+// status returns the data of the answer that STATUS would have too.
+func (o *opening) status(acc *session) conn.StatusData {
+	s := &o.sel
+	status := conn.StatusData{
+		Has:         conn.StatusMessages | conn.StatusUIDValidity,
+		Messages:    s.Exists,
+		UIDValidity: s.UIDValidity,
+		UIDNext:     s.UIDNext,
+	}
+	if s.CondStore && !s.NoModSeq && !s.NoUIDValidity { // QRESYNC needs the server's own UIDVALIDITY
+		status.HighestModSeq = s.HighestModSeq
+	}
+	if acc.statusItems()&conn.StatusMailboxID != 0 {
+		status.MailboxID = s.MailboxID
+	}
+	return status
+}
+
+// opened records the result of a successful opening.
+func (b *box) opened(ctx context.Context, o *opening) {
+	if client := clientSelectOf(ctx); client != nil {
+		client.opening = o
+	}
+	b.noteRights(&o.sel)
+	b.generation.Store(rand.Uint64())
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case o.recent.Err != nil, o.again && b.recentFrom > 0 && len(o.recent.UIDs) == 0:
-	case len(o.recent.UIDs) > 0:
-		b.recentFrom = o.recent.UIDs[0].Start
+	case o.firstRecent > 0:
+		b.recentFrom = o.firstRecent
 		b.recentTo = max(o.sel.UIDNext, b.recentFrom+1)
+	case o.again && b.recentFrom > 0:
 	case o.sel.UIDNext > 0:
 		b.recentFrom = max(b.recentFrom, o.sel.UIDNext)
 	default:
@@ -74,95 +137,26 @@ func (b *box) recent(next imap.UID) imap.UID {
 	return cmp.Or(b.recentFrom, next)
 }
 
-// A remote implements mailstore.Remote for the clients of one session.
-type remote struct {
-	store   *Store
-	id      mailbox.AccountID
-	client  mailbox.Credential
-	account *session // nil if the session had ended when For was called
+// A clientSelect is one SELECT or EXAMINE of a client, on its way through Find and a tracker. It travels
+// in the context, because the methods of mailstore.Store are released. Only the client's goroutine uses it.
+type clientSelect struct {
+	opening *opening // nil until the server has answered
+	foundIn *box     // by Find, until a tracker has taken the answer
 }
 
-// For implements mailstore.CredentialScoped.
-func (r remote) For(credential mailbox.Credential) mailstore.Remote {
-	r.client, r.account = credential, r.store.sessionOf(credential, r.id)
-	return r
+type clientSelectKey struct{}
+
+// clientSelectOf returns nil for a call that serves no SELECT.
+func clientSelectOf(ctx context.Context) *clientSelect {
+	client, _ := ctx.Value(clientSelectKey{}).(*clientSelect)
+	return client
 }
 
-// context binds ctx to the session.
-func (r remote) context(ctx context.Context) context.Context {
-	return mailbox.WithCredential(ctx, r.client)
-}
-
-// TrackedID returns the ID under which a tracker must open a mailbox for the session's clients.
-func (r remote) TrackedID(id mailbox.ID) mailbox.ID {
-	if r.account == nil {
-		return mailbox.ID{}
-	}
-	return r.account.trackedID(id)
-}
-
-// Known implements mailstore.Remote.
-func (r remote) Known(name string, writes bool) (mailstore.Info, bool) {
-	if r.account == nil || mailbox.CheckName(name) != nil {
-		return mailstore.Info{}, false
-	}
-	r.store.mu.Lock()
-	b := r.account.boxes[r.account.serverName(name)]
-	r.store.mu.Unlock()
-	if b == nil {
-		return mailstore.Info{}, false
-	}
-	if writes {
-		b.writes.Store(true)
-	}
-	return r.account.info(b, b.status.Load()), true
-}
-
-// Names implements mailstore.Remote.
-func (r remote) Names(ctx context.Context) ([]mailstore.Info, error) {
-	return r.store.Names(r.context(ctx), r.id)
-}
-
-// Find implements mailstore.Remote.
-func (r remote) Find(ctx context.Context, name string, writes bool) (mailstore.Info, error) {
-	ctx = r.context(ctx)
-	// A tracker opens a mailbox itself if it asks the server for the changes.
-	if r.account != nil && r.account.qresync {
-		info, err := r.store.lookup(ctx, r.id, name, nil)
-		if err != nil || !info.NoModSeqs {
-			return info, err
-		}
-	}
-	sel := &conn.Select{ReadOnly: !writes}
-	info, err := r.store.lookup(ctx, r.id, name, &opening{sel: sel})
-	if err == nil && sel.Err != nil { // STATUS may be allowed where SELECT is not
-		return mailstore.Info{}, boxFault("select mailbox", sel.Mailbox, sel.Err)
-	}
-	return info, err
-}
-
-// Answer implements mailstore.Remote.
-func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
-	b, err := r.store.box(r.context(context.Background()), id, "select mailbox")
-	if err != nil {
-		return nil, false
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.rights == nil {
-		return nil, false
-	}
-	return b.rights.permanent, b.rights.readOnly
-}
-
-// Parallel implements mailstore.Remote.
-func (r remote) Parallel() bool { return r.account != nil && r.account.Parallel() }
-
-// Look implements mailstore.Remote.
-func (r remote) Look(ctx context.Context, id mailbox.ID) *mailbox.Change {
-	b, err := r.store.box(r.context(ctx), id, "read changes")
-	if err != nil {
+// take returns the opening with which Find has found b, once. client may be nil.
+func (client *clientSelect) take(b *box) *opening {
+	if client == nil || client.foundIn != b {
 		return nil
 	}
-	return b.resync(ctx, nil)
+	client.foundIn = nil
+	return client.opening
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // naming says which arguments of a command are mailbox names.
@@ -105,7 +105,7 @@ func (s *Store) Pass(
 			return mailstore.PassedReply{}, err
 		}
 	}
-	var want pool.Want
+	var want connpool.Want
 	if p.byUID() {
 		want = p.selected.want(p.ReadOnly)
 	}
@@ -128,7 +128,7 @@ func (s *Store) Pass(
 }
 
 // run runs the command on a connection.
-func (p *passing) run(ctx context.Context, l *pool.Lease) (*conn.Raw, error) {
+func (p *passing) run(ctx context.Context, l *connpool.Lease) (*conn.Raw, error) {
 	x := &conn.Raw{
 		Command:   p.Name,
 		Arguments: p.account.serverArguments(p.names, p.Arguments, p.UTF8),

@@ -14,11 +14,11 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 	"github.com/starling-mail/starling/message"
 )
 
@@ -68,10 +68,10 @@ func (s *Store) Peek(ctx context.Context, l RoutedLogin, f func(*Peeker) error) 
 func (s *Store) PeekOpen(ctx context.Context, account mailbox.AccountID, f func(*Peeker) error) error {
 	acc := s.session(ctx, account)
 	if acc == nil {
-		return unavailable(pool.ErrClosed)
+		return unavailable(connpool.ErrClosed)
 	}
 	const repeat = true
-	err := acc.Run(ctx, pool.Want{}, repeat, func(c *conn.Conn) error {
+	err := acc.Run(ctx, connpool.Want{}, repeat, func(c *conn.Conn) error {
 		return f(&Peeker{
 			c:   c,
 			acc: acc,
@@ -141,7 +141,7 @@ func (p *Peeker) Statuses(ctx context.Context, names []string) []PeekedStatus {
 		statuses := make([]conn.Status, len(batch))
 		var commands []conn.Command
 		for i, name := range batch {
-			statuses[i] = conn.Status{Mailbox: p.acc.serverName(name), Items: p.acc.statusItems()}
+			statuses[i] = conn.Status{Mailbox: p.acc.serverName(name), Items: p.acc.statusItems() | p.acc.countedItems()}
 			commands = append(commands, unselect(p.c, statuses[i].Mailbox)...)
 			commands = append(commands, &statuses[i])
 		}

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // A Question asks for the server of a user who logs in.
@@ -112,7 +112,7 @@ type endpoint struct {
 
 // A placed server is one of the servers that Locate has named.
 type placed struct {
-	*pool.Server
+	*connpool.Server
 	idle       idleRecord
 	affinities int       // of users who are there now
 	unused     time.Time // when the last of them left
@@ -154,7 +154,7 @@ func (s *placedServers) server(p *Place) (*placed, error) {
 			o.Dialer = p.Dialer(o.Dialer)
 		}
 		o.Log = o.Log.With().Str("server", at.address).Logger()
-		found = &placed{Server: pool.New(o)}
+		found = &placed{Server: connpool.New(o)}
 		s.all[at] = found
 	}
 	found.affinities++

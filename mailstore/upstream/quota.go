@@ -6,10 +6,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // Quota implements mailstore.Quotas. If several limits apply to INBOX, it returns the limit with
@@ -56,7 +56,7 @@ func (s *Store) quotaRoots(
 		return nil, nil
 	}
 	var answer conn.Quota
-	if err := acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error {
+	if err := acc.Run(ctx, connpool.Want{}, true, func(c *conn.Conn) error {
 		answer = conn.Quota{Mailbox: box}
 		return conn.IgnoreRefusal(c.Do(ctx, &answer))
 	}); err != nil {

@@ -8,11 +8,11 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 	"github.com/starling-mail/starling/message"
 )
 
@@ -64,7 +64,7 @@ type relayed struct {
 	next    imap.UID
 	missing imap.UIDSet // not in the cache, and not requested from the server yet
 
-	lease     *pool.Lease
+	lease     *connpool.Lease
 	selection *selection
 	messages  *conn.Messages // answers to the command in progress
 	piece     imap.UIDSet    // UIDs in the last command for missing messages

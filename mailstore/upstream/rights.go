@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"slices"
-	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -27,7 +26,6 @@ func (r *rights) same(other *rights) bool {
 func (b *box) noteRights(sel *conn.Select) {
 	b.mu.Lock()
 	before := b.rights
-	b.openedAt = time.Now()
 	if !sel.ReadOnly {
 		b.rights = &rights{sel.Permanent, sel.ServerReadOnly}
 	}
@@ -36,17 +34,4 @@ func (b *box) noteRights(sel *conn.Select) {
 	if changed {
 		b.account.Credential.Renew() // other connections have selected the mailbox with the old rights
 	}
-}
-
-// rightsLife limits the time in which the server is not asked for the same rights again.
-const rightsLife = time.Second
-
-// rightsKnown reports whether a client may open the mailbox without a new SELECT or EXAMINE.
-func (b *box) rightsKnown() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.account.can(imap.CapACL) || b.writes.Load() && b.rights == nil {
-		return false
-	}
-	return time.Since(b.openedAt) < min(rightsLife, b.account.server.o.Current().Trust)
 }

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 
 	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
@@ -49,7 +50,7 @@ func newScriptedServer(t *testing.T, change func(*scriptedServer)) *scriptedServ
 	if change != nil {
 		change(s)
 	}
-	s.server = &server{Server: pool.New(s.o), o: ServerOptions{Options: s.o}}
+	s.server = &server{Server: connpool.New(s.o), o: ServerOptions{Options: s.o}}
 	a, err := s.server.Login(t.Context(), "ada", pool.Login{Auth: conn.PasswordLogin("ada", "secret")})
 	if err != nil {
 		t.Fatal(err)

@@ -8,15 +8,14 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // A readTarget is a mailbox to read messages from: its name on the server, and the account's
 // connections.
 type readTarget struct {
 	account connpool.Session
-	owner   uint64    // see box.contentKey
-	want    pool.Want // read-only, so that \Seen does not change
+	owner   uint64        // see box.contentKey
+	want    connpool.Want // read-only, so that \Seen does not change
 	// gone is called when the mailbox turns out to be deleted or replaced.
 	gone func(kind mailbox.EventKind)
 }

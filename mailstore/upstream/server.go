@@ -8,6 +8,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/base/defaults"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
@@ -76,7 +77,7 @@ func (m *Master) Auth(user string) conn.Auth {
 
 // A server is one of a Store's servers.
 type server struct {
-	*pool.Server
+	*connpool.Server
 	placed  *placedServers // nil for a single server; otherwise Server is not used
 	o       ServerOptions
 	renewed atomic.Pointer[pool.Options] // see renew
@@ -99,7 +100,7 @@ func newServer(o ServerOptions) *server {
 		}
 		return sv.prepare(ctx, c)
 	}
-	sv.Server = pool.New(o.Options)
+	sv.Server = connpool.New(o.Options)
 	if o.Locate != nil || o.ManyServers {
 		o.MaxServers = cmp.Or(o.MaxServers, defaults.UpstreamsMaxServers)
 		sv.placed = &placedServers{o: &o, all: map[endpoint]*placed{}, affinities: map[string]*affinity{}}

@@ -15,7 +15,6 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // A session is an account as the clients of one credential on this node see it: their
@@ -35,7 +34,8 @@ type session struct {
 	caps       imap.CapSet // after the login
 	qresync    bool        // QRESYNC was enabled: the server numbers changes itself
 	namesOnly  bool        // the server has no lasting mailbox IDs: names identify mailboxes
-	noSizes    bool        // see StoreOptions.NoWebhooks
+	noSizes    bool        // see StoreOptions.SizesOnDemand
+	noCounts   bool        // see StoreOptions.NoWebhooks
 	delimiter  string      // one octet, or empty if the server's names have no levels
 	spaces     *imap.NamespaceData
 	inboxNames atomic.Pointer[map[string]string] // see noteSpellings
@@ -47,24 +47,28 @@ type session struct {
 	watcher   *accountWatcher // nil while nothing is watched
 }
 
-var errSessionEnded = errors.New("the client's login has ended")
+var (
+	errSessionEnded = errors.New("the client's login has ended")
+	errNoCredential = errors.New("the request belongs to no login")
+)
 
 // Name returns the user name that the server knows.
 func (acc *session) Name() string { return acc.of.Name() }
 
 // openSession makes the session of a credential the account's latest one, and creates it if necessary.
-func (s *Store) openSession(ctx context.Context, of *userAccount, cr *pool.Credential, remote netip.Addr) error {
+func (s *Store) openSession(ctx context.Context, of *userAccount, cr *connpool.Credential, remote netip.Addr) error {
 	if s.addSession(of, cr, nil) {
 		return nil
 	}
 	acc := &session{
-		Session: connpool.Session{Credential: cr},
-		of:      of,
-		id:      of.id,
-		server:  of.server,
-		noSizes: s.o.NoWebhooks,
-		scope:   fmt.Sprint(cr.Key(), " ", remote),
-		boxes:   map[string]*box{},
+		Session:  connpool.Session{Credential: cr},
+		of:       of,
+		id:       of.id,
+		server:   of.server,
+		noSizes:  s.o.SizesOnDemand,
+		noCounts: s.o.NoWebhooks,
+		scope:    fmt.Sprint(cr.Key(), " ", remote),
+		boxes:    map[string]*box{},
 	}
 	if err := acc.learnServer(ctx); err != nil {
 		// Exchange accepts a wrong password, and then refuses each command.
@@ -81,7 +85,7 @@ func (s *Store) openSession(ctx context.Context, of *userAccount, cr *pool.Crede
 
 // addSession moves the session of cr to the end of the account's list. If there is none, it adds
 // newcomer, unless that is nil or the account is closed. It reports whether there is a session now.
-func (s *Store) addSession(of *userAccount, cr *pool.Credential, newcomer *session) bool {
+func (s *Store) addSession(of *userAccount, cr *connpool.Credential, newcomer *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if i := slices.IndexFunc(of.sessions, func(acc *session) bool { return acc.Credential == cr }); i >= 0 {
@@ -100,18 +104,30 @@ func (s *Store) addSession(of *userAccount, cr *pool.Credential, newcomer *sessi
 	return true
 }
 
-// session returns the session of the credential in ctx, or else the latest one. It returns nil if
-// there is none.
+// session returns the session that a call with ctx may use, or nil.
 func (s *Store) session(ctx context.Context, account mailbox.AccountID) *session {
 	return s.sessionOf(mailbox.CredentialOf(ctx), account)
 }
 
-// latestSession is for facts about the server, which are the same in all sessions.
-func (s *Store) latestSession(account mailbox.AccountID) *session {
-	return s.sessionOf(nil, account)
+// sessionOf returns the latest session that a call with this credential may use, or nil.
+func (s *Store) sessionOf(credential mailbox.Credential, account mailbox.AccountID) *session {
+	return s.findSession(account, func(acc *session) bool { return s.mayUse(credential, acc) })
 }
 
-func (s *Store) sessionOf(credential mailbox.Credential, account mailbox.AccountID) *session {
+// latestSession is for facts about the server, which are the same in all sessions.
+func (s *Store) latestSession(account mailbox.AccountID) *session {
+	return s.findSession(account, func(*session) bool { return true })
+}
+
+// mayUse reports whether a call with this credential, which may be nil, may use a session.
+func (s *Store) mayUse(credential mailbox.Credential, acc *session) bool {
+	if credential == nil {
+		return !s.o.RequireCredential
+	}
+	return credential == mailbox.Credential(acc.Credential)
+}
+
+func (s *Store) findSession(account mailbox.AccountID, matches func(*session) bool) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	of := s.accounts[account]
@@ -119,7 +135,7 @@ func (s *Store) sessionOf(credential mailbox.Credential, account mailbox.Account
 		return nil
 	}
 	for _, acc := range slices.Backward(of.sessions) {
-		if credential == nil || credential == mailbox.Credential(acc.Credential) {
+		if matches(acc) {
 			return acc
 		}
 	}
@@ -158,7 +174,7 @@ func (s *Store) dropSession(acc *session) {
 
 // learnServer learns the server's capabilities, hierarchy delimiter and namespaces.
 func (acc *session) learnServer(ctx context.Context) error {
-	return acc.Run(ctx, pool.Want{}, true, func(c *conn.Conn) error {
+	return acc.Run(ctx, connpool.Want{}, true, func(c *conn.Conn) error {
 		acc.caps, acc.qresync = c.Caps(), c.QResync()
 		lasting, err := lastingIDs(ctx, c)
 		if err != nil {
@@ -195,6 +211,11 @@ func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
 	if acc == nil {
 		return mailstore.Traits{Lacks: ^mailstore.Ability(0)}
 	}
+	latest := remote{store: s, id: account}
+	if s.mayUse(nil, acc) {
+		latest.client = acc.Credential
+		latest.account = acc
+	}
 	return mailstore.Traits{
 		Lacks:            acc.lacks(),
 		Late:             true,
@@ -205,7 +226,7 @@ func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
 		Receiver:         accountReceiver{s.spool, acc.id},
 		Relay:            &relay{find: s.readTarget, cache: s.cache, caps: acc.caps, receiver: s},
 		Searcher:         &searcher{find: s.readTarget},
-		Remote:           remote{store: s, id: account, client: acc.Credential, account: acc},
+		Remote:           latest,
 		Passer:           s,
 	}
 }

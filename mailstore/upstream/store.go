@@ -13,9 +13,9 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/internal/peers/election"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 	"github.com/starling-mail/starling/mailstore/upstream/watch"
 )
 
@@ -50,9 +50,14 @@ type StoreOptions struct {
 	// MiB; negative: no cache.
 	CacheSize int
 	// NoWebhooks says that no durable group on this node gets the published changes. Then the node
-	// publishes for no node that has such groups. It also leaves Counts.Size and Counts.Deleted 0,
-	// because a server may have to read all messages for them.
+	// publishes for no node that has such groups, and does not ask a server for the counts of a Change
+	// other than Messages and UIDNext.
 	NoWebhooks bool
+	// SizesOnDemand leaves Counts.Size and Counts.Deleted 0 in a mailstore.Info, because a server may
+	// have to read all messages for them. Package imapserver asks for the size when a client does.
+	SizesOnDemand bool
+	// RequireCredential makes methods fail if their context names no credential.
+	RequireCredential bool
 
 	Spool SpoolOptions
 	Log   zerolog.Logger
@@ -63,7 +68,8 @@ type StoreOptions struct {
 // return an error of kind NonExistent. Any number of goroutines may use a Store.
 //
 // Methods use the session of the credential that their context names (mailbox.WithCredential), and
-// fail if it has ended. Without a credential they use the session of the latest login.
+// fail if it has ended. Without a credential they use the session of the latest login, unless
+// StoreOptions.RequireCredential is set.
 type Store struct {
 	o       StoreOptions
 	servers atomic.Pointer[[]*server]
@@ -187,7 +193,7 @@ func (s *Store) Ready(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return unavailable(pool.ErrClosed)
+		return unavailable(connpool.ErrClosed)
 	}
 	return nil
 }
@@ -215,6 +221,9 @@ func (s *Store) noUser(ctx context.Context, op string) error {
 	}
 	if mailbox.CredentialOf(ctx) != nil {
 		return unavailable(errSessionEnded) // after NONEXISTENT, a client might delete its copy
+	}
+	if s.o.RequireCredential {
+		return unavailable(errNoCredential)
 	}
 	return &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "nobody is logged in to this account"}
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -37,19 +36,25 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 		upTo = 0 // the server compares current mod-sequences
 	}
 	w := flagWriter{update: u, uids: uids, native: b.Line != 0}
-	distant := false
+	var effect *mailbox.Change
+	complete, distant := false, false
 	err = s.change(ctx, b, op, upTo, func(c *conn.Conn) error {
 		distant = c.RoundTrip() > near
-		if n, ok := b.source.(*nativeSource); ok {
-			w.known, w.next = n.at()
+		n, native := b.source.(*nativeSource)
+		if native {
+			w.known = n.at()
 			// The next mod-sequence may be another client's, and STORE would show only a part of
 			// that change.
-			w.unclear = c.LatestModSeq() > w.known
+			w.unclear = c.LatestModSeq() > w.known.modseq
 		}
 		for set := range conn.Pieces(uids, maxSet) {
 			if err := w.store(ctx, c, set); err != nil {
 				return err
 			}
+		}
+		effect, complete = w.effect(b)
+		if effect != nil && native && !b.account.noCounts {
+			complete = n.askCounts(ctx, c, &effect.Counts) == nil
 		}
 		return nil
 	})
@@ -57,14 +62,11 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 		return mailstore.Flagged{}, err
 	}
 	out := mailstore.Flagged{Modified: w.modified}
-	if err == nil {
-		effect, clear := w.effect(b)
-		if clear && effect == nil {
-			return out, nil // no flag has changed
-		}
-		if clear {
-			out.Change = s.publishEffect(b, effect)
-		}
+	if complete && effect == nil {
+		return out, nil // no flag has changed
+	}
+	if complete {
+		out.Change = s.publishEffect(b, effect)
 	}
 	switch {
 	case out.Change != nil:
@@ -81,15 +83,13 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 type flagWriter struct {
 	update mailstore.FlagUpdate
 	uids   imap.UIDSet
-	native bool           // the server numbers the changes
-	known  mailbox.ModSeq // the mailbox's mod-sequence before the command, as far as this node knows
-	next   imap.UID       // its UIDNEXT then
+	native bool        // the server numbers the changes
+	known  nativeState // before the command, as far as this node knows
 
 	done     bool // at least one command has succeeded
 	modified imap.UIDSet
 	rows     []conn.Row
-	unclear  bool        // rows or unseen are incomplete
-	unseen   imap.UIDSet // messages that had no \Seen before
+	unclear  bool // rows are incomplete
 }
 
 // store sends STORE for one set of UIDs.
@@ -105,20 +105,9 @@ func (w *flagWriter) store(ctx context.Context, c *conn.Conn, set imap.UIDSet) e
 
 func (w *flagWriter) send(ctx context.Context, c *conn.Conn, set imap.UIDSet, flags mailbox.Flags) error {
 	st := &conn.Store{UIDs: set, Op: w.update.Op, Flags: flags.List(), UnchangedSince: w.update.UnchangedSince}
-	var err error
-	if w.native && w.mixesSeen() {
-		before := &conn.Search{Key: wire.SearchAnd{
-			wire.SearchSet{Set: set},
-			wire.SearchNot{Key: wire.SearchFlag(imap.FlagSeen)},
-		}}
-		_ = c.Do(ctx, before, st) // each has its own result
-		err = st.Err
-		w.unseen.AddSet(before.UIDs)
-		w.unclear = w.unclear || before.Err != nil || before.Truncated
-	} else {
-		err = c.Do(ctx, st)
-	}
-	w.rows, w.unclear = append(w.rows, st.Rows...), w.unclear || st.Truncated
+	err := c.Do(ctx, st)
+	w.rows = append(w.rows, st.Rows...)
+	w.unclear = w.unclear || st.Truncated
 	if len(st.Modified) > 0 {
 		w.modified.AddSet(st.Modified)
 		// NO [MODIFIED] does not concern the other messages (RFC 7162 §3.1.3).
@@ -127,29 +116,21 @@ func (w *flagWriter) send(ctx context.Context, c *conn.Conn, set imap.UIDSet, fl
 	return err
 }
 
-// mixesSeen reports whether a message in the answer may have had \Seen before or not. Servers report
-// only messages whose flags have changed. So if the client adds or removes nothing but \Seen, the
-// answer shows this by itself.
-func (w *flagWriter) mixesSeen() bool {
-	u := w.update
-	return u.Op == imap.StoreFlagsSet || u.Flags.System&mailbox.Seen != 0 && u.Flags != (mailbox.Flags{System: mailbox.Seen})
-}
-
-// effect returns the effect of the commands, or nil if no flag has changed. The result clear is
+// effect returns the effect of the commands, or nil if no flag has changed. The result complete is
 // false if the answers do not show the whole effect, or may also show changes by others.
 //
 // If the server numbers the changes, all changed messages must have the mod-sequence that follows
 // the known one. Then the command is the only change since.
-func (w *flagWriter) effect(b *box) (e *effect, clear bool) {
+func (w *flagWriter) effect(b *box) (effect *mailbox.Change, complete bool) {
 	latest := map[imap.UID]mailbox.Flags{}
 	for _, r := range w.rows {
 		switch {
 		case r.UID == 0 || !r.HasFlags:
 			return nil, false
 		case !w.native:
-		case r.ModSeq != 0 && r.ModSeq <= w.known: // has not changed
+		case r.ModSeq != 0 && r.ModSeq <= w.known.modseq: // has not changed
 			continue
-		case r.ModSeq != w.known+1 || r.UID >= w.next || !w.uids.Contains(r.UID):
+		case r.ModSeq != w.known.modseq+1 || r.UID >= w.known.uidNext || !w.uids.Contains(r.UID):
 			return nil, false
 		}
 		latest[r.UID] = r.Flags
@@ -160,26 +141,19 @@ func (w *flagWriter) effect(b *box) (e *effect, clear bool) {
 	case len(latest) == 0:
 		return nil, true
 	}
-	e = &effect{Change: mailbox.Change{Mailbox: b.ID, Account: b.Account, Line: b.Line, Prev: w.known, ModSeq: w.known + 1}}
 	g := newGrouping(math.MaxUint32)
 	for _, uid := range slices.Sorted(maps.Keys(latest)) {
 		g.add(uid, latest[uid])
-		w.count(e, uid, latest[uid])
 	}
-	e.Flags = g.flags
-	return e, true
-}
-
-// count counts a message that now has the flags f, if it has become seen or unseen.
-func (w *flagWriter) count(e *effect, uid imap.UID, f mailbox.Flags) {
-	u, isSeen := w.update, f.System&mailbox.Seen != 0
-	switch {
-	case u.Op != imap.StoreFlagsSet && u.Flags.System&mailbox.Seen == 0, w.mixesSeen() && isSeen != w.unseen.Contains(uid):
-	case isSeen:
-		e.seen++
-	default:
-		e.unseen++
-	}
+	return &mailbox.Change{
+		Mailbox: b.ID,
+		Account: b.Account,
+		Line:    b.Line,
+		Prev:    w.known.modseq,
+		ModSeq:  w.known.modseq + 1,
+		Flags:   g.flags,
+		Counts:  mailbox.Counts{Messages: w.known.messages, UIDNext: w.known.uidNext},
+	}, true
 }
 
 // refusesKeywords reports whether the keywords among flags may be the reason for err. A server

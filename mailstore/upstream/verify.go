@@ -207,7 +207,7 @@ func (sv *server) verifyAgent(ctx context.Context, q Question) error {
 	return nil
 }
 
-// A locateVerifier asks Locate again for an earlier login. It implements pool.Verifier.
+// A locateVerifier asks Locate again for an earlier login. It implements connpool.Verifier.
 type locateVerifier struct {
 	server *server
 	client loginroute.Client

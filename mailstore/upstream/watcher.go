@@ -11,33 +11,27 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // A mailboxWatcher watches one mailbox for the clients of one session, and publishes the changes that
 // its syncer finds. It always asks the pool for a connection, and waits in IDLE while it has one.
 // While it has none, its accountWatcher tells it of changes, and it borrows one for each resync.
+//
+// watcherState.next decides on each step, and run takes it.
 type mailboxWatcher struct {
 	host    host
 	group   *accountWatcher
 	box     *box
 	name    string // Starling's, not the server's
 	syncer  syncer
-	o       *pool.Options
 	inIdle  atomic.Bool // with a connection it uses IDLE, not NOOP
 	failing atomic.Bool // its last attempt has failed
 
 	// Owned by the watcher's goroutine. A watcher that waits on a connection has none: see run.
-	ticket    *connpool.Ticket  // for a connection to wait on; nil while it has one, or backs off
-	requested scheduler.Request // of ticket
-	backlog   *backlog          // of the connection that it has released last; may be nil
-	pacer     pacer
-	failures  int       // attempts in a row that have failed
-	restUntil time.Time // no resync begins earlier, unless a client waits
+	connection watcherConnection
+	pacer      pacer
 
 	// The method stop cancels the context stopping: then the current IDLE ends, and no new
 	// operation begins. ctx is the context of operations. It ends a little later, so that the
@@ -48,27 +42,50 @@ type mailboxWatcher struct {
 	done                chan struct{}
 
 	mu        sync.Mutex
-	waiters   []chan resyncResult // callers of requestResync that wait for the next resync
-	written   imap.UIDSet         // messages that clients have written
-	nextPoll  *pollRound          // its callers wait for the next NOOP; nil: there are none
-	sentPolls []*pollRound        // their callers wait until the reported changes are published
-	news      urgency             // of the next resync
-	reopen    bool                // the next resync must select the mailbox again
-	announced bool                // the progress was published since the session became the publisher
-	selected  bool                // a client has selected the mailbox
-	wake      context.CancelFunc  // ends IDLE or a pause; nil if there is neither
-	woken     bool                // see wakeUp
-	ended     bool                // requestResync fails from now on
+	alarm     alarm
+	unpolled  resyncRequest // no NOOP has been sent for it yet
+	polled    resyncRequest // the next resync serves it
+	reported  bool          // the server has reported a change
+	announced bool          // the progress was published since the session became the publisher
+	selected  bool          // a client has selected the mailbox
+	ended     bool          // requests fail from now on
 }
 
-// An urgency says when a watcher must resync.
-type urgency uint8
+// A resyncRequest combines the requests for a resync. They suspect changes that the server has not
+// reported, so a NOOP must precede the resync.
+type resyncRequest struct {
+	made    bool
+	callers []chan resyncResult
+	urgency urgency
+	written imap.UIDSet // messages that clients have written
+	reopen  bool        // the mailbox must be selected again
+}
 
-const (
-	noNews urgency = iota
-	later          // when it has a connection again
-	urgent         // now, on any connection
-)
+// add adds other requests.
+func (r *resyncRequest) add(other resyncRequest) {
+	r.made = r.made || other.made
+	r.callers = append(r.callers, other.callers...)
+	r.urgency = max(r.urgency, other.urgency)
+	r.reopen = r.reopen || other.reopen
+	if len(other.written) > 0 {
+		r.written = bounded(append(r.written, other.written...))
+	}
+}
+
+// take returns the requests, and leaves none.
+func (r *resyncRequest) take() resyncRequest {
+	taken := *r
+	*r = resyncRequest{}
+	return taken
+}
+
+// answer gives the result to all callers.
+func (r *resyncRequest) answer(result resyncResult) {
+	for _, c := range r.callers {
+		c <- result
+	}
+	r.callers = nil
+}
 
 // A host is the part of a Store that a watcher uses. Its methods do not block.
 type host interface {
@@ -99,7 +116,6 @@ func newMailboxWatcher(h host, group *accountWatcher, b *box, f syncer) *mailbox
 		box:    b,
 		name:   swapDelimiters(b.name, b.account.delimiter),
 		syncer: f,
-		o:      group.o,
 		done:   make(chan struct{}),
 		pacer:  pacer{record: b.account.idleRecord(), interval: group.o.Current().PollMin, compared: time.Now()},
 	}
@@ -142,12 +158,10 @@ func (w *mailboxWatcher) stop() {
 	context.AfterFunc(w.ctx, func() { timer.Stop() })
 }
 
-// end ends the context stopping, and the current pause.
+// end ends the context stopping, and the current wait.
 func (w *mailboxWatcher) end() {
 	w.markStopping()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.interrupt()
+	w.wakeUp()
 }
 
 // requestResync waits for a resync that begins after the call, and that checks the written messages
@@ -157,53 +171,57 @@ func (w *mailboxWatcher) end() {
 // also returns the progress up to which all changes are published. If ctx ends first, the error has
 // the kind Unavailable.
 func (w *mailboxWatcher) requestResync(ctx context.Context, written imap.UIDSet) (*mailbox.Change, progress, error) {
-	me := make(chan resyncResult, 1)
-	w.mu.Lock()
-	if w.ended {
-		w.mu.Unlock()
-		return nil, progress{}, unavailable(errStopped)
-	}
-	w.waiters = append(w.waiters, me)
-	w.written = bounded(append(w.written, written...))
 	w.box.account.server.resyncs.Add(1)
-	w.interrupt()
-	w.mu.Unlock()
+	result := w.await(ctx, resyncRequest{urgency: urgent, written: written})
+	return result.change, result.at, result.err
+}
+
+// requestPoll is requestResync for a caller that knows of no change.
+func (w *mailboxWatcher) requestPoll(ctx context.Context) (progress, error) {
+	result := w.await(ctx, resyncRequest{})
+	return result.at, result.err
+}
+
+func (w *mailboxWatcher) await(ctx context.Context, r resyncRequest) resyncResult {
+	me := make(chan resyncResult, 1)
+	r.callers = append(r.callers, me)
+	w.request(r)
 	select {
-	case s := <-me:
-		return s.change, s.at, s.err
+	case result := <-me:
+		return result
 	case <-ctx.Done():
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.waiters = slices.DeleteFunc(w.waiters, func(c chan resyncResult) bool { return c == me })
-		if len(w.written) > 0 { // these messages must still be checked
-			w.news = urgent
-		}
-		return nil, progress{}, unavailable(context.Cause(ctx))
 	}
+	isMe := func(c chan resyncResult) bool { return c == me }
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unpolled.callers = slices.DeleteFunc(w.unpolled.callers, isMe)
+	w.polled.callers = slices.DeleteFunc(w.polled.callers, isMe)
+	return resyncResult{err: unavailable(context.Cause(ctx))}
 }
 
 // remind makes the watcher resync and check messages that clients have written, but does not wait.
-func (w *mailboxWatcher) remind(written imap.UIDSet) { w.noteNews(urgent, written) }
+func (w *mailboxWatcher) remind(written imap.UIDSet) {
+	w.request(resyncRequest{urgency: urgent, written: written})
+}
 
 // remindLater is remind for a resync that must not delay the commands of clients.
-func (w *mailboxWatcher) remindLater(written imap.UIDSet) { w.noteNews(later, written) }
-
-func (w *mailboxWatcher) noteNews(u urgency, written imap.UIDSet) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if len(written) > 0 {
-		w.written = bounded(append(w.written, written...))
-	}
-	w.news = max(w.news, u)
-	w.interrupt()
+func (w *mailboxWatcher) remindLater(written imap.UIDSet) {
+	w.request(resyncRequest{urgency: whenLeased, written: written})
 }
 
 // recheck makes the watcher find out whether its mailbox still exists.
-func (w *mailboxWatcher) recheck() {
+func (w *mailboxWatcher) recheck() { w.request(resyncRequest{urgency: urgent, reopen: true}) }
+
+func (w *mailboxWatcher) request(r resyncRequest) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.news, w.reopen = urgent, true
-	w.interrupt()
+	if w.ended {
+		r.answer(resyncResult{err: unavailable(errStopped)})
+		return
+	}
+	r.made = true
+	w.unpolled.add(r)
+	w.alarm.ring()
 }
 
 // setSelected says whether a client has selected the mailbox.
@@ -211,24 +229,16 @@ func (w *mailboxWatcher) setSelected(selected bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.selected != selected {
-		w.selected, w.woken = selected, true
-		w.interrupt()
+		w.selected = selected
+		w.alarm.ring()
 	}
 }
 
-// wakeUp ends the current or the next pause, without a reason for a resync.
+// wakeUp makes the watcher decide on its next step again.
 func (w *mailboxWatcher) wakeUp() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.woken = true
-	w.interrupt()
-}
-
-// interrupt ends IDLE or a pause. mu is held.
-func (w *mailboxWatcher) interrupt() {
-	if w.wake != nil {
-		w.wake()
-	}
+	w.alarm.ring()
 }
 
 // onUpdate receives the unsolicited responses on the watcher's connection.
@@ -236,57 +246,21 @@ func (w *mailboxWatcher) onUpdate(u conn.Update) { w.noteUpdate(u) }
 
 // noteUpdate is onUpdate, and reports whether u shows a change.
 func (w *mailboxWatcher) noteUpdate(u conn.Update) bool {
-	if !w.syncer.update(u) {
-		return false
+	changed := w.syncer.update(u)
+	if changed {
+		w.noteReport()
 	}
-	w.remind(nil)
-	return true
+	return changed
 }
 
-// hasNews reports whether a resync is due because of a report or a write.
-func (w *mailboxWatcher) hasNews() bool {
+func (w *mailboxWatcher) noteReport() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.news != noNews || len(w.waiters) > 0
+	w.reported = true
+	w.alarm.ring()
 }
 
-// demands returns whether callers of requestResync or requestPoll are waiting, and the urgency of the
-// other news.
-func (w *mailboxWatcher) demands() (callers bool, news urgency) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return len(w.waiters) > 0 || w.polled(), w.news
-}
-
-// A resyncJob is the work for one resync.
-type resyncJob struct {
-	waiters []chan resyncResult
-	written imap.UIDSet
-	news    bool
-	reopen  bool
-}
-
-// takeJob returns the work that has accumulated since the last call.
-func (w *mailboxWatcher) takeJob() resyncJob {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	job := resyncJob{w.waiters, w.written, w.news != noNews, w.reopen}
-	w.waiters = nil
-	w.written = nil
-	w.news = noNews
-	w.reopen = false
-	return job
-}
-
-// returnWaiters undoes a part of takeJob, so that the next resync answers these callers.
-func (w *mailboxWatcher) returnWaiters(waiters []chan resyncResult) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.waiters = append(waiters, w.waiters...)
-}
-
-// refuseResyncs makes all further calls of requestResync fail, and answers waiting callers with
-// errStopped.
+// refuseResyncs makes all further requests fail, and answers waiting callers with errStopped.
 func (w *mailboxWatcher) refuseResyncs() {
 	w.mu.Lock()
 	w.ended = true
@@ -294,48 +268,46 @@ func (w *mailboxWatcher) refuseResyncs() {
 	w.failCallers(unavailable(errStopped))
 }
 
-// failCallers answers all waiting callers of requestResync and requestPoll with err.
+// failCallers answers all waiting callers with err.
 func (w *mailboxWatcher) failCallers(err error) {
 	w.mu.Lock()
-	waiters := w.waiters
-	w.waiters = nil
+	defer w.mu.Unlock()
+	w.unpolled.answer(resyncResult{err: err})
+	w.polled.answer(resyncResult{err: err})
+}
+
+// announce publishes the watcher's progress, at its start and when its session has become the
+// publisher. Receivers that lack changes then ask for them.
+func (w *mailboxWatcher) announce() {
+	w.mu.Lock()
+	due := !w.announced
+	w.announced = true
 	w.mu.Unlock()
-	answerWaiters(waiters, resyncResult{err: err})
-	w.beginPolls() // so that finishPolls answers the next round too
-	w.finishPolls(progress{}, err)
-}
-
-func answerWaiters(waiters []chan resyncResult, result resyncResult) {
-	for _, c := range waiters {
-		c <- result
+	if due {
+		w.host.publishChange(w.box, w.box.hint(w.syncer.at()))
 	}
 }
 
-// beginPause returns a context that ends after d, or earlier if a caller arrives, or there are news that
-// are more urgent than known. It returns nil if that is so already. Otherwise endPause must follow.
-func (w *mailboxWatcher) beginPause(d time.Duration, known urgency) (until context.Context) {
-	if d <= 0 {
-		return nil
-	}
+// announceAgain makes the watcher resync, and call announce.
+func (w *mailboxWatcher) announceAgain() {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.news > known || w.woken || len(w.waiters) > 0 || w.polled() {
-		w.woken = false
-		return nil
+	announced := w.announced
+	w.announced = false
+	w.mu.Unlock()
+	if announced {
+		w.remind(nil)
 	}
-	// As a child of stopping, until would cost each idle mailbox a map and a channel.
-	until, w.wake = context.WithTimeout(context.Background(), d)
-	if w.stopping.Err() != nil {
-		w.wake()
-	}
-	return until
 }
 
-func (w *mailboxWatcher) endPause() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.wake()
-	w.wake = nil
+// knows reports whether the watcher has published all changes up to status, which may be nil.
+// Without mod-sequences it cannot know that. Any goroutine may call it.
+func (w *mailboxWatcher) knows(status *conn.StatusData) bool {
+	native, ok := w.syncer.(*nativeSyncer)
+	if !ok || status == nil || status.HighestModSeq == 0 {
+		return false
+	}
+	replaced := status.UIDValidity != 0 && status.UIDValidity != w.box.uidValidity
+	return !replaced && status.HighestModSeq <= native.at().modseq && status.UIDNext <= native.n.at().uidNext
 }
 
 // log returns a new logger, because one for each watcher would take much memory.
@@ -350,12 +322,4 @@ func (w *mailboxWatcher) logSeldom(level zerolog.Level, err error, text string) 
 		level = zerolog.DebugLevel
 	}
 	w.log().WithLevel(level).Err(err).Msg(text)
-}
-
-// rest waits for the end of a pause; see beginPause.
-func (w *mailboxWatcher) rest(d time.Duration, known urgency) {
-	if until := w.beginPause(d, known); until != nil {
-		<-until.Done()
-		w.endPause()
-	}
 }

@@ -322,7 +322,7 @@ func TestWatchersLog(t *testing.T) {
 		for range many {
 			s.watch(&countingSyncer{server: 100})
 		}
-		synctest.Wait()
+		pass(2 * time.Second)
 		s.set(func() {
 			s.down = true
 			for _, nc := range s.conns {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
@@ -75,7 +76,7 @@ func TestWatcherFaults(t *testing.T) {
 				if c, at, err := w.requestResync(t.Context(), nil); c != nil || at.modseq != 101 || err != nil {
 					t.Errorf("resync: %v at %d, %v", c, at.modseq, err)
 				}
-				synctest.Wait()
+				pass(scheduler.Settle)
 				_, idle := s.count()
 				same(t, "in IDLE", idle, 1)
 			})

@@ -1,25 +1,65 @@
 package upstream
 
 import (
-	"cmp"
 	"context"
-	"slices"
-	"sync"
+	"errors"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
+	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
-// request returns the watcher's request for a connection to wait on.
-func (w *mailboxWatcher) request() scheduler.Request {
-	w.mu.Lock()
-	selected := w.selected
-	w.mu.Unlock()
+// A watcherConnection is a watcher's connection, or its request for one.
+type watcherConnection struct {
+	wanted    scheduler.Request // a connection to wait on
+	requested scheduler.Request // by the ticket, or for the lease
+	ticket    *connpool.Ticket  // nil while the watcher has its connection, or backs off
+
+	lease    *connpool.Lease // nil without one
+	state    leaseState
+	leasedAt time.Time
+	backlog  *backlog // of the connection that it has released last; may be nil
+
+	failures int // attempts in a row that have failed
+	failedAt time.Time
+	retryAt  time.Time
+}
+
+// observeConnection adds the watcher's connection or its request to s.
+func (w *mailboxWatcher) observeConnection(s *watcherState, selected bool) {
+	c := &w.connection
+	c.wanted = w.wantedLease(selected)
+	s.lease = c.state
+	if c.lease != nil {
+		borrowed := c.lease.Preempted() == nil
+		s.keeps = !borrowed && !preempted(c.lease) && c.wanted == c.requested
+		return
+	}
+	s.retryAt = c.retryAt
+	if !c.retryAt.IsZero() {
+		s.hurryAt = earliest(c.retryAt, c.failedAt.Add(w.group.o.Current().BackoffMin))
+	}
+	s.requested = c.ticket != nil && c.wanted == c.requested
+	s.degraded = s.requested && w.passOnObstacle()
+	s.backlogged = c.backlog.hasUpdates()
+}
+
+// passOnObstacle reports whether the pool will not grant the ticket soon, and tells the accountWatcher so.
+func (w *mailboxWatcher) passOnObstacle() bool {
+	obstacle, retryAt := w.connection.ticket.Obstacle()
+	if obstacle != scheduler.None {
+		w.group.setObstacle(w, obstacle, retryAt)
+	}
+	return obstacle != scheduler.None
+}
+
+// wantedLease returns the watcher's request for a connection to wait on.
+func (w *mailboxWatcher) wantedLease(selected bool) scheduler.Request {
 	r := scheduler.Request{Mailbox: w.box.name, Fragile: !w.box.account.can(imap.CapCondStore)}
 	inbox := w.name == mailbox.Inbox
 	switch {
@@ -34,7 +74,7 @@ func (w *mailboxWatcher) request() scheduler.Request {
 	}
 	mayNotify := w.group.notifyWorks() && w.box.account.isPersonal(w.name)
 	switch {
-	case !w.group.idles, mayNotify && (w.o.PreferNotify || !selected):
+	case !w.group.idles, mayNotify && (w.group.o.PreferNotify || !selected):
 		r.Demand = scheduler.Shared
 	case !selected:
 		r.Demand = scheduler.Extra
@@ -42,189 +82,211 @@ func (w *mailboxWatcher) request() scheduler.Request {
 	return r
 }
 
-// acquire waits for a connection to wait on. If a resync is due earlier, it returns one for that.
-func (w *mailboxWatcher) acquire() (*pool.Lease, error) {
-	for w.stopping.Err() == nil {
-		if request := w.request(); w.ticket == nil || request != w.requested {
-			w.cancelTicket()
-			w.ticket, w.requested = w.box.account.Request(request), request
-		}
-		obstacle, retryAt := w.ticket.Obstacle()
-		if obstacle != scheduler.None {
-			w.group.setObstacle(w, obstacle, retryAt)
-		}
-		wait, known := w.untilResync(obstacle != scheduler.None)
-		if wait <= 0 {
-			return w.acquireForResync()
-		}
-		if until := w.beginPause(wait, known); until != nil {
-			select {
-			case <-w.ticket.Ready():
-			case <-w.ticket.Degraded():
-			case <-until.Done():
-			}
-			w.endPause()
-		}
-		select {
-		case <-w.ticket.Ready():
-			return w.redeemTicket()
-		default:
-		}
-	}
-	return nil, context.Cause(w.stopping)
-}
-
-// untilResync returns the time until the watcher must borrow a connection, and the news that it has
-// taken into account. degraded means that it will not get its own one soon.
-func (w *mailboxWatcher) untilResync(degraded bool) (time.Duration, urgency) {
-	callers, news := w.demands()
-	switch {
-	case callers:
-		return 0, news
-	case news == urgent, degraded && (news == later || w.backlog.hasNews()):
-		return time.Until(w.restUntil), urgent
-	case degraded:
-		return max(time.Until(w.pacer.compared.Add(w.compareInterval())), time.Until(w.restUntil)), news
-	}
-	return w.o.Current().PollMax, later
-}
-
-// acquireForResync returns the first connection that the watcher gets.
-func (w *mailboxWatcher) acquireForResync() (*pool.Lease, error) {
-	callers, _ := w.demands()
-	if time.Since(w.pacer.compared) >= w.compareInterval() {
-		w.recheck()
-	}
-	resync := w.box.account.Request(scheduler.Request{Kind: scheduler.Resync, Mailbox: w.box.name, Background: !callers})
-	for {
-		select {
-		case <-resync.Ready():
-			return resync.Await(w.stopping)
-		case <-w.stopping.Done():
-			return resync.Await(w.stopping)
-		case <-w.ticket.Ready():
-			resync.Cancel()
-			return w.redeemTicket()
-		case <-w.ticket.Degraded():
-			obstacle, retryAt := w.ticket.Obstacle()
-			w.group.setObstacle(w, obstacle, retryAt)
-		}
-	}
-}
-
-func (w *mailboxWatcher) redeemTicket() (*pool.Lease, error) {
-	ticket := w.ticket
-	w.ticket = nil
-	w.group.setObstacle(w, scheduler.None, time.Time{})
-	return ticket.Await(w.stopping)
+func (w *mailboxWatcher) requestLease() {
+	c := &w.connection
+	w.cancelTicket()
+	c.retryAt = time.Time{}
+	c.requested = c.wanted
+	c.ticket = w.box.account.Request(c.requested)
 }
 
 func (w *mailboxWatcher) cancelTicket() {
-	if w.ticket != nil {
-		w.ticket.Cancel()
-		w.ticket = nil
+	if c := &w.connection; c.ticket != nil {
+		c.ticket.Cancel()
+		c.ticket = nil
 	}
 }
 
-// compareTimePerMessage sets the time between comparisons of a polled mailbox without mod-sequences,
-// whose flags STATUS does not show. With the default options, a mailbox of up to 1,000 messages is
-// compared every PollMax, and one of 10,000 or more every CompareInterval.
-const compareTimePerMessage = 30 * time.Millisecond
-
-// compareInterval returns the time between comparisons of a mailbox without a connection.
-func (w *mailboxWatcher) compareInterval() time.Duration {
-	interval := cmp.Or(w.o.Current().CompareInterval, w.o.Current().PollMax)
-	if status := w.box.status.Load(); status != nil && status.HighestModSeq == 0 {
-		return min(interval, max(w.o.Current().PollMax, time.Duration(status.Messages)*compareTimePerMessage))
+// awaitLease waits for the ticket, or until the state changes.
+func (w *mailboxWatcher) awaitLease(until context.Context) {
+	ticket := w.connection.ticket
+	select {
+	case <-ticket.Ready():
+	case <-ticket.Degraded():
+	case <-until.Done():
 	}
-	return interval
+	select {
+	case <-ticket.Ready():
+		w.redeemTicket()
+	default:
+	}
 }
 
-// maxBacklog limits the updates in a backlog. Beyond that, the watcher reads its mailbox again.
-const maxBacklog = 1024
-
-// A backlog collects the news of a mailbox while commands use the watcher's connection. So the watcher
-// can continue there without reading the mailbox again.
-type backlog struct {
-	conn *conn.Conn
-
-	mu        sync.Mutex
-	updates   []conn.Update
-	broken    bool // updates is incomplete, or the mailbox is no longer selected
-	abandoned bool // the watcher has ended, or uses another connection
-}
-
-// follow starts a backlog on c, which the watcher is about to release.
-func (w *mailboxWatcher) follow(c *conn.Conn) {
-	b := &backlog{conn: c}
-	w.backlog = b
-	c.Follow = func(u conn.Update) {
-		first, abandoned := b.record(u)
-		switch {
-		case u.Kind == conn.Left || u.Kind == conn.Flags:
-		case abandoned: // polls and NOTIFY still leave the mailbox to this connection
-			w.group.deliver(report{w.name, &conn.StatusData{HighestModSeq: u.Row.ModSeq}})
-		case first:
-			w.wakeUp()
+// borrowLease takes the first connection that the watcher gets.
+func (w *mailboxWatcher) borrowLease(s *watcherState) {
+	if passed(s.compareAt, time.Now()) {
+		w.recheck()
+	}
+	ticket := w.connection.ticket
+	borrowing := w.box.account.Request(scheduler.Request{Kind: scheduler.Resync, Mailbox: w.box.name, Background: !s.callers})
+	for {
+		select {
+		case <-borrowing.Ready():
+			w.takeLease(borrowing)
+			return
+		case <-w.stopping.Done():
+			borrowing.Cancel()
+			return
+		case <-ticket.Ready():
+			borrowing.Cancel()
+			w.redeemTicket()
+			return
+		case <-ticket.Degraded():
+			obstacle, retryAt := ticket.Obstacle()
+			w.group.setObstacle(w, obstacle, retryAt)
 		}
 	}
 }
 
-// record adds u, and reports whether it is the first news.
-func (b *backlog) record(u conn.Update) (first, abandoned bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (w *mailboxWatcher) redeemTicket() {
+	ticket := w.connection.ticket
+	w.connection.ticket = nil
+	w.group.setObstacle(w, scheduler.None, time.Time{})
+	w.takeLease(ticket)
+}
+
+// takeLease takes the result of a ticket that is ready.
+func (w *mailboxWatcher) takeLease(ticket *connpool.Ticket) {
+	l, err := ticket.Await(w.stopping)
+	if err != nil {
+		w.lacksLease(err)
+		return
+	}
+	c := &w.connection
+	c.lease = l
+	c.state = leaseNew
+	c.leasedAt = time.Now()
+	l.Updates = w.onUpdate
+	w.pacer.isDovecot = l.IsDovecot()
+	if l.Preempted() != nil {
+		w.box.account.OnPreemption(l, w.wakeUp)
+		w.pacer.record.watchers.Add(1)
+	}
+}
+
+// lacksLease follows a request for a connection that has failed.
+func (w *mailboxWatcher) lacksLease(err error) {
+	if w.stopping.Err() != nil {
+		return
+	}
+	w.failCallers(Fault("look at mailbox", err, false))
 	switch {
-	case b.abandoned, u.Kind == conn.Flags:
-	case u.Kind == conn.Left:
-		b.broken = true
-	case len(b.updates) == maxBacklog:
-		b.broken = true
+	case !w.box.account.Credential.Valid():
+		<-w.stopping.Done() // the end of the session stops its watchers
+	case w.connection.ticket == nil: // the user is throttled
+		w.backOff(err)
+	default: // the pool tries again by itself
+		w.pacer.restUntil = time.Now().Add(w.noteFailure(err))
+	}
+}
+
+// release releases the connection. After an error it backs off, or ends the watcher if its mailbox is gone.
+func (w *mailboxWatcher) release(err error) {
+	c := &w.connection
+	l, resynced := c.lease, c.state == leaseResynced
+	if err == nil || time.Since(c.leasedAt) >= w.group.o.Current().BackoffMax {
+		c.failures = 0
+	}
+	w.mu.Lock()
+	w.unpolled.add(w.polled.take()) // the next connection may be another one
+	w.mu.Unlock()
+
+	var end mailbox.EventKind
+	switch {
+	case c.state == leaseNew:
+	case err == nil:
+		w.startBacklog(l.Conn)
+	case w.stopping.Err() != nil:
+		err = nil
+	case !resynced && l.Stale(w.stopping), errors.Is(err, conn.ErrClosed) && preempted(l):
+		err = nil // the pool has another connection, or needs the room of this one
 	default:
-		u.UIDs = slices.Clone(u.UIDs)
-		b.updates = append(b.updates, u)
-		return len(b.updates) == 1, false
+		end = w.verdict(l.Conn, err)
 	}
-	return false, b.abandoned
+	if l.Preempted() != nil {
+		w.pacer.record.watchers.Add(-1)
+	}
+	l.Release()
+	c.lease = nil
+	c.state = noLease
+
+	switch {
+	case end != 0:
+		w.endGone(end, err)
+	case err != nil && resynced: // the next connection may serve the callers
+		w.backOff(err)
+	case err != nil:
+		w.failCallers(Fault("look at mailbox", err, false))
+		w.backOff(err)
+	}
 }
 
-// hasNews reports whether the server has reported anything. b may be nil.
-func (b *backlog) hasNews() bool {
-	if b == nil {
+// preempted reports whether the pool needs a watcher's connection.
+func preempted(l *connpool.Lease) bool {
+	select {
+	case <-l.Preempted():
+		return true
+	default:
 		return false
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.updates) > 0
 }
 
-// abandonBacklog ends the backlog, and returns its connection and updates. The connection is nil if
-// they are incomplete.
-func (w *mailboxWatcher) abandonBacklog() (*conn.Conn, []conn.Update) {
-	b := w.backlog
-	if b == nil {
-		return nil, nil
+// verdict returns the kind of event that must be published because of err, or 0 if the error may be
+// temporary.
+func (w *mailboxWatcher) verdict(c *conn.Conn, err error) mailbox.EventKind {
+	if isReplaced(err) {
+		return mailbox.EventUIDValidityChanged
 	}
-	w.backlog = nil
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	updates := b.updates
-	b.updates, b.abandoned = nil, true
-	if b.broken {
-		return nil, nil
+	e, ok := errors.AsType[*conn.StatusError](err)
+	selectRefused := ok && (e.Command == "SELECT" || e.Command == "EXAMINE")
+	if !selectRefused {
+		return 0
 	}
-	return b.conn, updates
+	switch mailbox.KindOf(boxFault("select mailbox", w.box.name, err)) {
+	case mailbox.NonExistent, mailbox.NoPerm:
+		return mailbox.EventDeleted
+	}
+	if unexplained(err) {
+		if there, err := listed(w.ctx, c, w.box.name); err == nil && !there {
+			return mailbox.EventDeleted
+		}
+	}
+	return 0
 }
 
-// replayBacklog gives the syncer the responses that c has had since the watcher released it. It
-// returns false if they are not known.
-func (w *mailboxWatcher) replayBacklog(c *conn.Conn) bool {
-	followed, updates := w.abandonBacklog()
-	if followed != c {
-		return false
+// endGone ends the watcher of a mailbox that was deleted or replaced.
+func (w *mailboxWatcher) endGone(kind mailbox.EventKind, cause error) {
+	w.logSeldom(zerolog.InfoLevel, cause, "mailbox is gone")
+	if !w.box.isPublisher.Load() {
+		w.box.endIsKnown.Store(true)
 	}
-	for _, u := range updates {
-		w.onUpdate(u)
+	w.host.gone(w.box, kind)
+	w.end()
+}
+
+// backOff delays the next request for a connection, after which the watcher resyncs.
+func (w *mailboxWatcher) backOff(err error) {
+	c := &w.connection
+	w.cancelTicket() // nobody would use its connection
+	c.failedAt = time.Now()
+	c.retryAt = c.failedAt.Add(max(w.noteFailure(err), w.group.o.Current().BackoffMin))
+	w.remind(nil)
+}
+
+// noteFailure returns the pause before the next attempt, which grows with each failure.
+func (w *mailboxWatcher) noteFailure(err error) time.Duration {
+	if !w.failing.Swap(true) {
+		w.logSeldom(zerolog.WarnLevel, err, "mailbox cannot be followed")
 	}
-	return true
+	w.host.failingChanged(w.box)
+	w.connection.failures++
+	return w.group.o.Current().Backoff(w.connection.failures - 1)
+}
+
+// recovered follows a successful resync.
+func (w *mailboxWatcher) recovered() {
+	if w.failing.Swap(false) {
+		w.logSeldom(zerolog.InfoLevel, nil, "mailbox is followed again")
+		w.host.failingChanged(w.box)
+	}
 }

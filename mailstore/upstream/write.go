@@ -5,9 +5,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // A repetition says whether commands may be sent again after their answer was lost.
@@ -21,11 +21,11 @@ const (
 // A writeRequest describes commands that change data on the server.
 type writeRequest struct {
 	op         string // for errors
-	want       pool.Want
+	want       connpool.Want
 	repetition repetition
 	// prepare runs first, for example to select a mailbox. It reports whether the connection may be
 	// dead, because it has got no answer on it.
-	prepare func(*pool.Lease) (mayBeDead bool, err error)
+	prepare func(*connpool.Lease) (mayBeDead bool, err error)
 	run     func(*conn.Conn) error
 }
 
@@ -46,7 +46,7 @@ func (acc *session) write(ctx context.Context, r writeRequest) error {
 }
 
 // attempt runs the request on l, and releases l. It reports whether it has called r.run.
-func (r *writeRequest) attempt(ctx context.Context, l *pool.Lease) (begun bool, err error) {
+func (r *writeRequest) attempt(ctx context.Context, l *connpool.Lease) (begun bool, err error) {
 	defer l.Release()
 	mayBeDead, err := r.prepare(l)
 	if err != nil {
@@ -86,7 +86,7 @@ func doUnselected(ctx context.Context, c *conn.Conn, target string, cmds ...conn
 // if f needs the current state of the whole mailbox.
 func (s *Store) change(ctx context.Context, b *box, op string, upTo imap.UID, f func(c *conn.Conn) error) error {
 	const readOnly = false
-	prepare := func(l *pool.Lease) (mayBeDead bool, err error) {
+	prepare := func(l *connpool.Lease) (mayBeDead bool, err error) {
 		wasSelected, err := s.selectBox(ctx, b, l.Conn, readOnly)
 		if err != nil || !wasSelected {
 			return false, err
@@ -118,8 +118,7 @@ func (b *box) isCurrentOn(c *conn.Conn) bool {
 // number changes.
 func (b *box) knownModSeq() mailbox.ModSeq {
 	if n, ok := b.source.(*nativeSource); ok {
-		at, _ := n.at()
-		return at
+		return n.at().modseq
 	}
 	return 0
 }

@@ -122,7 +122,7 @@ func (f *backend) greet(nc *imaptest.Conn) {
 	nc.Send("* OK [CAPABILITY IMAP4rev1 ID] " + cmp.Or(f.greeting, "hi") + "\r\n")
 }
 
-var forwarded = regexp.MustCompile(`"x-originating-ip" "(.*)"`)
+var forwarded = regexp.MustCompile(`"x-originating-ip" "(.*?)"`)
 
 var login = regexp.MustCompile(`LOGIN "\w+" "(\w*)"`)
 
@@ -246,7 +246,7 @@ func (f *backend) queueLogin() time.Duration {
 // password returns ada's login with this password.
 func password(p string) connpool.Login { return connpool.Login{Auth: conn.PasswordLogin("ada", p)} }
 
-// bubble runs f with a backend and a Server, in fake time. Afterwards no login may have kept its slot,
+// bubble runs f with a backend and a Server, in fake time. Afterwards no login may be queued,
 // and no connection may be open.
 func bubble(t *testing.T, change func(*connpool.Options), f func(t *testing.T, backend *backend, s *connpool.Server)) {
 	t.Helper()
@@ -262,8 +262,8 @@ func bubble(t *testing.T, change func(*connpool.Options), f func(t *testing.T, b
 
 		s.Close()
 		synctest.Wait()
-		if n := s.SlotsTaken(); n != 0 {
-			t.Errorf("%d slots for logins are taken after Close, want 0", n)
+		if n := s.QueuedLogins(); n != 0 {
+			t.Errorf("%d logins are queued after Close, want 0", n)
 		}
 		if open, _ := backend.count(); open != 0 {
 			t.Errorf("%d connections are open after Close, want 0", open)

@@ -79,8 +79,8 @@ func (c *connection) noteEnd(byServer bool) {
 	cr := c.credential
 	if byServer {
 		cr.account.server.broken.Add(1)
-		cr.account.server.limit.reset() // there is room again, and hang-ups during a restart show no limit
-		cr.accepted = time.Time{}       // it may have been a kick
+		cr.account.server.decide(func(b *scheduler.Backend, _ time.Time) { b.ConnectionLost() })
+		cr.accepted = time.Time{} // it may have been a kick
 		cr.lost++
 	}
 	c.discard(false)

@@ -39,6 +39,16 @@ type attempt struct {
 // urgent reports whether a client waits for the connection, and has no other one.
 func (at *attempt) urgent() bool { return at.hurry == nil && at.evict > scheduler.Abandoned }
 
+func (at *attempt) priority() scheduler.Priority {
+	switch {
+	case at.hurry != nil:
+		return scheduler.ForNobody
+	case at.urgent():
+		return scheduler.ForNewClient
+	}
+	return scheduler.ForClient
+}
+
 // clientWaits reports whether a client waits for the connection by now.
 func (at *attempt) clientWaits() bool {
 	select {
@@ -51,18 +61,18 @@ func (at *attempt) clientWaits() bool {
 
 // connectOnce is connect with credentials that have no TokenSource.
 func (s *Server) connectOnce(ctx context.Context, at *attempt, auth conn.Auth) (*conn.Conn, error) {
-	release, err := s.awaitTurn(ctx, at)
+	turn, err := s.awaitTurn(ctx, at)
 	if err != nil {
 		s.turnedAway.Add(1)
 		return nil, err
 	}
-	defer release()
-	c, greeted, err := s.dial(ctx, at, auth)
+	c, greeted, err := s.dial(ctx, at, auth, turn)
 	fence := at.login.Fence
 	fenced := err != nil && fence != nil && fence.Held() != nil
 	// A further connection may wait in vain at a server that is only full.
 	maybeFull := err != nil && !at.urgent() && errors.Is(err, os.ErrDeadlineExceeded) && s.countOpen(time.Now()) > 0
-	s.endAttempt(err, !fenced && !maybeFull && serverDown(ctx, greeted, err))
+	serversFault := !fenced && !maybeFull && serverDown(ctx, greeted, err)
+	s.finishLogin(turn, outcomeOf(err, serversFault), err)
 	if scope := loginVerdict(err).Scope; greeted && (scope == refusal.Secret || scope == refusal.Account) {
 		err = &permanentRefusal{err}
 	}
@@ -81,34 +91,8 @@ func (s *Server) connectOnce(ctx context.Context, at *attempt, auth conn.Auth) (
 		return nil, unavailable(err)
 	}
 	s.opened.Add(1)
-	s.hangUps.reset()
+	s.decide(func(b *scheduler.Backend, _ time.Time) { b.LoginSucceeded() })
 	return c, nil
-}
-
-// awaitTurn applies the user's back-offs and the limits of logins. Without an error, the caller must
-// call release after the login.
-func (s *Server) awaitTurn(ctx context.Context, at *attempt) (release func(), err error) {
-	if err := s.commandBackoffs.wait(ctx, at.account); err != nil {
-		return nil, err
-	}
-	if err := s.loginBackoffs.wait(ctx, at.account); err != nil {
-		return nil, err
-	}
-	if at.urgent() {
-		return func() {}, s.limiter.acquireUrgent(ctx)
-	}
-	if at.hurry == nil {
-		return func() {}, s.limiter.acquire(ctx)
-	}
-	release, err = s.slots.take(ctx, at.hurry)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.limiter.acquireSpare(ctx, at.hurry); err != nil {
-		release()
-		return nil, err
-	}
-	return release, nil
 }
 
 // A permanentRefusal marks the refusal of a login that is not known to be temporary. Another attempt
@@ -139,21 +123,8 @@ func loginVerdict(err error) refusal.Verdict {
 	return refusal.Verdict{}
 }
 
-// endAttempt gives the outcome of an attempt to the limiter, and logs if the server has just gone
-// down or come back.
-func (s *Server) endAttempt(err error, serversFault bool) {
-	if _, answered := errors.AsType[*conn.StatusError](err); answered {
-		err = nil // one user's wrong password must not prolong the outage for all
-	}
-	if turned := s.limiter.done(err, serversFault); turned && err == nil {
-		s.o.Log.Info().Msg("backend is reached again")
-	} else if turned {
-		s.o.Log.Warn().Err(err).Msg("backend cannot be reached")
-	}
-}
-
 // dial makes a connection and logs in. greeted reports whether the server has sent its greeting.
-func (s *Server) dial(ctx context.Context, at *attempt, auth conn.Auth) (c *conn.Conn, greeted bool, err error) {
+func (s *Server) dial(ctx context.Context, at *attempt, auth conn.Auth, turn *scheduler.Login) (c *conn.Conn, greeted bool, err error) {
 	name, l := at.account, &at.login
 	stop := s.shedUntil(at, scheduler.Slow, scheduler.SpareWatcher)
 	c, err = s.greet(conn.ForAccount(ctx, name), l.Remote)
@@ -161,13 +132,15 @@ func (s *Server) dial(ctx context.Context, at *attempt, auth conn.Auth) (c *conn
 	if err != nil {
 		return nil, false, err
 	}
-	s.limiter.noteGreeting()
+	s.decide(func(b *scheduler.Backend, _ time.Time) { b.Greeted(turn) })
 	at.greeted = time.Now()
 	at.greetedByDovecot = c.IsDovecot()
 	if l.Fence != nil {
 		c.Fence(l.Fence.Held)
 	}
-	c.Refused = func(e *conn.StatusError) { s.loginBackoffs.refused(name, e) } // until the first lease
+	c.Refused = func(e *conn.StatusError) { // until the first lease
+		s.noteRefusal(scheduler.Refusal{User: name, OfLogin: true}, e)
+	}
 	c.Odd = func(response string) {
 		if due, _ := s.oddLines.Due(response); due {
 			s.o.Log.Warn().Str("user", name).Str("response", response).Msg("backend has sent an invalid response, which is ignored")
@@ -197,7 +170,8 @@ func (s *Server) forwardAddress(ctx context.Context, c *conn.Conn, remote netip.
 	if !s.o.Forward && !c.IsDovecot() || !remote.IsValid() || !c.Caps().Has(imap.CapID) {
 		return nil
 	}
-	err := c.Do(ctx, &conn.ID{Fields: [][2]string{{"x-originating-ip", remote.Unmap().String()}}})
+	fields := [][2]string{{"x-originating-ip", remote.Unmap().String()}, {"name", "Starling"}}
+	err := c.Do(ctx, &conn.ID{Fields: fields})
 	if c.Err() == nil {
 		return nil // a refusal of ID is harmless
 	}

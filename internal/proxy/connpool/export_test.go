@@ -5,5 +5,9 @@ import "github.com/starling-mail/starling/mailstore/upstream/conn"
 // HasPassword reports whether the account keeps credentials.
 func (a *Account) HasPassword() bool { return !a.Credentials().Equal(conn.Auth{}) }
 
-// SlotsTaken returns the number of slots for background logins that are in use.
-func (s *Server) SlotsTaken() int { return len(s.slots) }
+// QueuedLogins returns the number of logins that wait for their turn.
+func (s *Server) QueuedLogins() int {
+	s.policy.mu.Lock()
+	defer s.policy.mu.Unlock()
+	return len(s.policy.waiting)
+}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
-	"sync"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -38,9 +36,11 @@ func (s *Server) connectShedding(ctx context.Context, at *attempt) (*conn.Conn, 
 	case !at.urgent():
 		return c, err
 	case errors.Is(err, io.ErrUnexpectedEOF) && at.greetedByDovecot:
-		if s.hangUps.showFullServer(at.account, time.Since(at.greeted)) {
-			upTo = scheduler.SpareWatcher
-		}
+		s.decide(func(b *scheduler.Backend, now time.Time) {
+			if b.HungUp(now, at.account, now.Sub(at.greeted)) {
+				upTo = scheduler.SpareWatcher
+			}
+		})
 	case conn.CodeOf(err) != imap.ResponseCodeUnavailable || atLimit(err):
 		return c, err
 	}
@@ -51,44 +51,6 @@ func (s *Server) connectShedding(ctx context.Context, at *attempt) (*conn.Conn, 
 		return nil, err
 	}
 	return s.connect(ctx, at)
-}
-
-const (
-	// fullDovecotDelay is a little less than the 10 seconds for which a Dovecot without a free process
-	// lets a login wait. If it stays full, it then hangs up on further logins at once.
-	fullDovecotDelay = 9 * time.Second
-	// hangUpUsers is the number of users whose hang-ups within hangUpWindow show a full server.
-	hangUpUsers  = 3
-	hangUpWindow = time.Minute
-)
-
-// A hangUpLog has the users in whose logins Dovecot has hung up since the last successful login of
-// anybody. The zero value is empty.
-type hangUpLog struct {
-	mu    sync.Mutex
-	users map[string]time.Time
-}
-
-// showFullServer records a hang-up after a login has waited for some time, and reports whether the
-// server is probably full. Dovecot also hangs up, at once, if its userdb lacks the user.
-func (h *hangUpLog) showFullServer(user string, waited time.Duration) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.users == nil {
-		h.users = map[string]time.Time{}
-	}
-	maps.DeleteFunc(h.users, func(_ string, at time.Time) bool { return !recent(at, hangUpWindow) })
-	if len(h.users) < hangUpUsers {
-		h.users[user] = time.Now()
-	}
-	return len(h.users) == hangUpUsers || waited >= fullDovecotDelay
-}
-
-// reset follows a successful login.
-func (h *hangUpLog) reset() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.users = nil
 }
 
 // lateLogin is longer than the usual delay of a wrong password's refusal, 2 seconds.

@@ -6,8 +6,6 @@ import (
 	"io"
 	"net/netip"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -79,7 +77,8 @@ const (
 // dialWithRoom connects. At the server's limit it makes room as far as at.evict allows, and tries
 // again.
 func (s *Server) dialWithRoom(ctx context.Context, at *attempt) (*conn.Conn, error) {
-	if at.evict == scheduler.Abandoned && s.limit.reached(s.keepRoom()) && !s.makeRoom(ctx, at, errPerAddress, 0) {
+	limited := consult(s, func(b *scheduler.Backend) bool { return b.LimitedSince(time.Now().Add(-s.keepRoom())) })
+	if at.evict == scheduler.Abandoned && limited && !s.makeRoom(ctx, at, errPerAddress, 0) {
 		return nil, unavailable(errPerAddress) // it would take the room that was made for a login
 	}
 	c, err := s.connectShedding(ctx, at)
@@ -102,8 +101,8 @@ func (s *Server) dialWithRoom(ctx context.Context, at *attempt) (*conn.Conn, err
 			began = time.Now()
 			evicted = time.Time{}
 			evictions = 0
-			s.limit.claims.Add(1)
-			defer s.limit.claims.Add(-1)
+			s.decide(func(b *scheduler.Backend, _ time.Time) { b.Claim(1) })
+			defer s.decide(func(b *scheduler.Backend, _ time.Time) { b.Claim(-1) })
 		}
 		if evictions < maxEvictions && !recent(evicted, 2*scheduler.Slow) && s.makeRoom(ctx, at, err, evictions) {
 			evicted = time.Now()
@@ -126,7 +125,7 @@ func (s *Server) dialWithRoom(ctx context.Context, at *attempt) (*conn.Conn, err
 
 // mustYield reports whether an attempt would take the room that was made for another user's client.
 func (s *Server) mustYield(at *attempt, refusal error) bool {
-	return errors.Is(refusal, errPerAddress) && !at.clientWaits() && s.limit.claims.Load() > 0
+	return errors.Is(refusal, errPerAddress) && !at.clientWaits() && consult(s, (*scheduler.Backend).RoomClaimed)
 }
 
 // makeRoom closes one connection that counts towards the limit of a refusal, and reports whether
@@ -212,55 +211,14 @@ func (a *Account) MakeRoom() bool {
 	return found
 }
 
-// A sharedLimit records the refusals with errPerAddress. The zero value has none.
-type sharedLimit struct {
-	claims atomic.Int32 // attempts that make room for a waiting client
-
-	mu     sync.Mutex
-	first  time.Time // the first refusal since reset
-	last   FoundLimit
-	logged bool
-}
-
-// note records a refusal. It reports whether the limit should be logged now: a server that is shutting
-// down also hangs up, but not for as long as lasting.
-func (l *sharedLimit) note(found FoundLimit, lasting time.Duration) (log bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.first.IsZero() {
-		l.first = found.At
-	}
-	l.last = found
-	log = !l.logged && !recent(l.first, lasting)
-	l.logged = l.logged || log
-	return log
-}
-
-func (l *sharedLimit) reset() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.first, l.logged = time.Time{}, false
-}
-
-// reached reports whether there was a refusal within the last d.
-func (l *sharedLimit) reached(d time.Duration) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !l.first.IsZero() && recent(l.last.At, d)
-}
-
-func (l *sharedLimit) found() FoundLimit {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.last
-}
-
 // noteLimit records and logs a refusal for which atLimit is true.
 func (s *Server) noteLimit(name string, refusal error) {
 	now := time.Now()
 	if errors.Is(refusal, errPerAddress) {
-		found := FoundLimit{At: now, Text: errPerAddress.Error(), Open: s.countOpen(now), Shared: true}
-		if s.limit.note(found, s.limits().BackoffMax/2) {
+		limit := scheduler.AddressLimit{At: now, Open: s.countOpen(now)}
+		log := false
+		s.decide(func(b *scheduler.Backend, _ time.Time) { log = b.LimitsAddress(limit) })
+		if log {
 			s.o.Log.Warn().Msg("backend limits the connections from this node's address: users share them, and more mailboxes are polled")
 		}
 		return

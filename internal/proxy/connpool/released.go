@@ -11,8 +11,38 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// This file has the methods that package pool has released, and that Starling itself no longer needs.
-// They choose a credential for the caller; Starling uses a Session.
+// This file has the methods that only users of package pool need. They choose a credential for the
+// caller; Starling uses a Session.
+
+// NewStandalone is New for programs that use package pool by itself. They rely on two rules that would
+// end or refuse working sessions in Starling:
+//
+//   - While the server is down, only an occasional login is tried, and all others fail at once.
+//   - A credential that the server refuses is revoked, even if it has connections.
+func NewStandalone(o Options) *Server {
+	s := New(o)
+	s.standalone = true
+	return s
+}
+
+// verifyInBackground logs in with the credential, and revokes it if that is refused. account.mu is held.
+func (cr *Credential) verifyInBackground() {
+	a := cr.account
+	login := cr.login
+	a.server.start(func() {
+		verification := &dial{Dial: scheduler.Dial{Verify: true, Evict: scheduler.SpareInbox}}
+		const masterRefused = false
+		c, err := cr.dial(a.server.open, verification, login, masterRefused)
+		if err == nil {
+			c.Close()
+		}
+		if isPermanent(err) {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			cr.revoke(err)
+		}
+	})
+}
 
 // ErrWatchers means that a watcher gets no connection, because the limit of watchers is reached.
 var ErrWatchers = errors.New("too many mailboxes are watched")
@@ -189,13 +219,6 @@ func (a *Account) CanWatch() bool {
 	status := a.status()
 	mayDial := status.Obstacle != scheduler.Refused && !time.Now().Before(status.RetryAt)
 	return status.Watchers < a.server.o.Current().MaxWatchers && (mayDial || status.Unused > 0)
-}
-
-// NeedsLogin reports whether the account has ended because its credentials were refused.
-func (a *Account) NeedsLogin() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.refusal != nil
 }
 
 // Renew replaces the present connections by new ones, as soon as their leases have ended. A server

@@ -42,8 +42,20 @@ func (cr *Credential) noteRefusal(refusal error) {
 	}
 }
 
-// OnRefused reports that a login with auth was refused. If the account has this credential, its
-// clients continue, but it admits no more without asking the server.
+// loginRefused follows the refusal of a client's login, whose credential the account may have.
+func (a *Account) loginRefused(l Login, refusal error) {
+	if a.server.standalone {
+		a.mu.Lock()
+		if cr := a.find(l.Auth, &l.Remote); cr != nil {
+			cr.revoke(refusal)
+		}
+		a.mu.Unlock()
+	}
+	a.OnRefused(l.Auth)
+}
+
+// OnRefused reports that a login with auth was refused. If the account has this credential, it admits
+// no more clients without asking the server. See also NewStandalone.
 func (a *Account) OnRefused(auth conn.Auth) { a.OnRevoked(newFingerprint(auth)) }
 
 // OnRevoked is OnRefused for the credential with this fingerprint.
@@ -55,7 +67,10 @@ func (a *Account) OnRevoked(f Fingerprint) {
 			continue
 		}
 		cr.accepted = time.Time{}
-		if !a.forwards && cr.login.Verifier == nil { // otherwise the refusal may concern only one address
+		switch {
+		case a.server.standalone:
+			cr.verifyInBackground()
+		case !a.forwards && cr.login.Verifier == nil: // otherwise the refusal may concern only one address
 			a.step(scheduler.Distrusted{Credential: cr.id})
 		}
 	}
@@ -82,6 +97,13 @@ func (cr *Credential) revoke(refusal error) {
 	if s.o.Revoked != nil {
 		s.start(func() { s.o.Revoked(s.open, a.name, newFingerprint(auth)) })
 	}
+}
+
+// NeedsLogin reports whether the account has ended because its credentials were refused.
+func (a *Account) NeedsLogin() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.refusal != nil
 }
 
 // closeIfEmpty ends the account after its last credential was revoked. mu is held.

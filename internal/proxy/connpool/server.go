@@ -28,15 +28,11 @@ type Server struct {
 	o    Options
 	seed maphash.Seed // for Credential.Key
 
-	// A refused login delays only the user's dials, since anybody can cause it. A refused command
-	// delays the user's dials and commands.
-	loginBackoffs, commandBackoffs userBackoffs
+	// standalone means that the Server was made by NewStandalone.
+	standalone bool
 
-	slots    backgroundSlots
-	limiter  dialLimiter // paces new connections, and knows whether the server is down
+	policy   policy
 	derived  atomic.Pointer[derivedLimits]
-	limit    sharedLimit // of the connections of all users
-	hangUps  hangUpLog
 	shedding *rate.Limiter // see shedRate
 	lot      *park.Lot     // of the connections in IDLE
 
@@ -63,31 +59,31 @@ func New(o Options) *Server {
 		o:        o,
 		seed:     maphash.MakeSeed(),
 		shedding: rate.NewLimiter(shedRate, shedRate),
-		slots:    newBackgroundSlots(o.LoginBurst),
 		lot:      park.NewLot(0),
 		accounts: map[string]*Account{},
 	}
 	s.open, s.end = context.WithCancel(context.Background())
-	s.limiter = dialLimiter{o: &s.o, background: make(chan struct{}, 1)}
-	s.loginBackoffs = userBackoffs{o: &s.o, users: map[string]userBackoff{}}
-	s.commandBackoffs = userBackoffs{o: &s.o, users: map[string]userBackoff{}}
+	s.policy.waiting = map[*scheduler.Login]chan struct{}{}
 	return s
 }
 
 // derivedLimits are the scheduler's limits for one version of the options.
 type derivedLimits struct {
-	scheduler.Limits
-	from *Options
+	account scheduler.Limits
+	backend scheduler.BackendLimits
+	from    *Options
 }
 
-// limits returns the scheduler's limits that are in effect.
-func (s *Server) limits() *scheduler.Limits {
+// limits returns the limits for accounts that are in effect.
+func (s *Server) limits() *scheduler.Limits { return &s.derivedLimits().account }
+
+func (s *Server) derivedLimits() *derivedLimits {
 	o := s.o.Current()
 	if d := s.derived.Load(); d != nil && d.from == o {
-		return &d.Limits
+		return d
 	}
 	d := &derivedLimits{from: o}
-	d.Limits = scheduler.Limits{
+	d.account = scheduler.Limits{
 		Commands:   max(o.MaxConnections, 1),
 		Watchers:   o.MaxWatchers,
 		MaxIdle:    o.MaxIdle,
@@ -95,8 +91,17 @@ func (s *Server) limits() *scheduler.Limits {
 		BackoffMin: cmp.Or(o.BackoffMin, scheduler.Slow),
 		BackoffMax: cmp.Or(o.BackoffMax, scheduler.Slow),
 	}
+	d.backend = scheduler.BackendLimits{
+		LoginInterval: o.LoginInterval,
+		LoginWait:     o.LoginWait,
+		LoginBurst:    o.LoginBurst,
+		BackoffMin:    o.BackoffMin,
+		BackoffMax:    o.BackoffMax,
+		Backoff:       o.Backoff,
+		FailFast:      s.standalone,
+	}
 	s.derived.Store(d)
-	return &d.Limits
+	return d
 }
 
 // ErrClosed is the error of all operations after Close.
@@ -123,7 +128,7 @@ func (s *Server) Login(ctx context.Context, name string, l Login) (*Account, err
 		// With l.Verified, the server was not asked to verify l.Auth; see Login.own.
 		authRefused := isPermanent(err) && !l.Verified
 		if authRefused && existing != nil {
-			existing.OnRefused(l.Auth)
+			existing.loginRefused(l, err)
 		}
 		return nil, err
 	}
@@ -267,7 +272,7 @@ func (s *Server) checkTimeout() time.Duration {
 // Reachable reports whether the last attempt to reach the server has succeeded. If not, it lets
 // another attempt begin as soon as one is due.
 func (s *Server) Reachable() bool {
-	if !s.limiter.down() {
+	if !consult(s, (*scheduler.Backend).Down) {
 		return true
 	}
 	s.Check()
@@ -277,8 +282,9 @@ func (s *Server) Reachable() bool {
 // Check finds out in the background whether the server can be reached. It does nothing while
 // another attempt finds this out, or during the back-off after a failure.
 func (s *Server) Check() {
-	mayProbe := s.limiter.attempt()
-	if !mayProbe {
+	var probe *scheduler.Login
+	s.decide(func(b *scheduler.Backend, now time.Time) { probe = b.Probe(now) })
+	if probe == nil {
 		return
 	}
 	s.start(func() {
@@ -288,14 +294,14 @@ func (s *Server) Check() {
 		}
 		closing := s.open.Err() != nil
 		serversFault := err != nil && err != errPerAddress && !closing
-		s.endAttempt(err, serversFault)
+		s.finishLogin(probe, outcomeOf(err, serversFault), err)
 	})
 }
 
 // Stats returns the statistics of connections and logins.
 func (s *Server) Stats() mailstore.UpstreamStats {
 	st := mailstore.UpstreamStats{
-		Down:    s.limiter.down(),
+		Down:    consult(s, (*scheduler.Backend).Down),
 		Opened:  s.opened.Load(),
 		Trusted: s.trusted.Load(),
 		Refused: s.refused.Load(),

@@ -271,7 +271,8 @@ func (t *Ticket) Await(ctx context.Context) (*Lease, error) {
 		err = t.err
 	}
 	if err == nil {
-		err = a.server.commandBackoffs.wait(ctx, a.name)
+		from := consult(a.server, func(b *scheduler.Backend) time.Time { return b.CommandsFrom(a.name) })
+		err = a.server.awaitBackoff(ctx, from)
 	}
 	if err != nil {
 		t.Cancel()

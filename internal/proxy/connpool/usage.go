@@ -50,13 +50,13 @@ func (a *Account) usage(status scheduler.Status) Usage {
 	a.mu.Lock()
 	u.Limit = a.limit
 	a.mu.Unlock()
-	shared := a.server.limit.found()
+	shared := consult(a.server, (*scheduler.Backend).AddressLimit)
 	if !shared.At.After(u.Limit.At) {
 		return u
 	}
 	// A server that restarts also hangs up, but keeps no earlier connection.
 	if a.server.countOpen(shared.At) > 0 {
-		u.Limit = shared
+		u.Limit = FoundLimit{At: shared.At, Text: errPerAddress.Error(), Open: shared.Open, Shared: true}
 	}
 	return u
 }

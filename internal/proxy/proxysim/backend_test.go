@@ -17,6 +17,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver/imaptest"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
 	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
 )
@@ -25,6 +26,7 @@ import (
 type backend struct {
 	scenario *scenario
 	server   *imaptest.Listener // it accepts any password for the accounts
+	store    mailstore.Store
 
 	mu           sync.Mutex
 	secrets      map[string]secret // the valid ones
@@ -56,9 +58,18 @@ func newBackend(t *testing.T, s *scenario) *backend {
 	verify := func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
 		return store.User(ctx, c.User)
 	}
+	b.store = store
 	b.server = imaptest.NewListener()
 	upstreamtest.Serve(t, b.server, upstreamtest.Server{Store: store, Bus: bus, Verify: verify})
 	return b
+}
+
+// modSeq returns the HIGHESTMODSEQ of a mailbox, or 0 if there is no such mailbox.
+func (b *backend) modSeq(account, name string) mailbox.ModSeq {
+	ctx := context.Background()
+	user, _ := b.store.User(ctx, account)
+	info, _ := b.store.Lookup(ctx, user.Account, name)
+	return info.ModSeq
 }
 
 // locked runs f under the backend's lock.

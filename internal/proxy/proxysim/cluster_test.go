@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver/imaptest"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/routed"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -66,6 +67,8 @@ type node struct {
 	store    *upstream.Store           // nil while it starts
 	killed   bool                      // nothing that it does has an effect on others
 	interest map[mailbox.AccountID]int // numbers of listeners
+
+	latestLogin mailbox.Credential // guarded by cluster.mu
 }
 
 func newCluster(t *testing.T, b *backend) *cluster {
@@ -141,6 +144,10 @@ func (n *node) start() {
 		Listen:  n.listen,
 		Peers:   n,
 		Log:     zerolog.Nop(),
+
+		NoWebhooks:        n.cluster.backend.scenario.noWebhooks,
+		SizesOnDemand:     true,
+		RequireCredential: true,
 	})
 	n.cluster.locked(func() { n.store = store })
 	verify := func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
@@ -152,6 +159,7 @@ func (n *node) start() {
 		if errors.Is(err, upstream.ErrCredentials) {
 			err = auth.ErrCredentials
 		}
+		n.cluster.locked(func() { n.latestLogin = user.Credential })
 		return user, err
 	}
 	n.listener = imaptest.NewListener()
@@ -164,6 +172,7 @@ func (n *node) mailboxID(user, name string) mailbox.ID {
 	if remote == nil {
 		return mailbox.ID{}
 	}
+	n.cluster.locked(func() { remote = remote.(mailstore.CredentialScoped).For(n.latestLogin) })
 	info, _ := remote.Known(name, false)
 	return info.ID
 }

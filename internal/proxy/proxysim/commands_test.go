@@ -47,16 +47,14 @@ var commonCommands = []string{
 
 // recordCommands returns, for each of commonCommands, the commands that the backend gets within a
 // second.
-func recordCommands(t *testing.T, hidden string, proxied bool) (commands [][]string) {
+func recordCommands(t *testing.T, s scenario, proxied bool) (commands [][]string) {
 	synctest.Test(t, func(t *testing.T) {
 		ada := secret{kind: password, text: "secret0", user: "ada"}
-		r := newRun(t, &scenario{
-			nodes:     1,
-			hidden:    strings.Fields(hidden),
-			dovecot:   true,
-			roundTrip: time.Millisecond,
-			clients:   []profile{{ada, 0, "INBOX"}, {ada, 0, "Work"}},
-		}, proxied)
+		s.nodes = 1
+		s.hidden = append([]string{"OBJECTID"}, s.hidden...)
+		s.roundTrip = time.Millisecond
+		s.clients = []profile{{ada, 0, "INBOX"}, {ada, 0, "Work"}}
+		r := newRun(t, &s, proxied)
 		c := r.dial(0)
 		for _, command := range commonCommands {
 			switch command {
@@ -79,8 +77,8 @@ func recordCommands(t *testing.T, hidden string, proxied bool) (commands [][]str
 }
 
 // describeCommands returns a paragraph for each of commonCommands.
-func describeCommands(t *testing.T, backend, hidden string) (paragraphs []string) {
-	direct, proxied := recordCommands(t, hidden, false), recordCommands(t, hidden, true)
+func describeCommands(t *testing.T, backend string, s scenario) (paragraphs []string) {
+	direct, proxied := recordCommands(t, s, false), recordCommands(t, s, true)
 	for i, command := range commonCommands {
 		command, _, _ = strings.Cut(command, "\r\n")
 		heading := fmt.Sprintf("%s: %s (directly %d, through a node %d)", backend, command, len(direct[i]), len(proxied[i]))
@@ -94,9 +92,11 @@ func describeCommands(t *testing.T, backend, hidden string) (paragraphs []string
 func TestBackendCommands(t *testing.T) {
 	const path = "testdata/commands.txt"
 	got := slices.Concat(
-		describeCommands(t, "with QRESYNC", "OBJECTID"),
-		describeCommands(t, "with CONDSTORE", "OBJECTID QRESYNC"),
-		describeCommands(t, "without either", "OBJECTID "+withoutExtensions))
+		describeCommands(t, "Dovecot", scenario{dovecot: true, noWebhooks: true}),
+		describeCommands(t, "Dovecot and webhooks", scenario{dovecot: true}),
+		describeCommands(t, "with QRESYNC", scenario{noWebhooks: true}),
+		describeCommands(t, "with CONDSTORE", scenario{dovecot: true, noWebhooks: true, hidden: []string{"QRESYNC"}}),
+		describeCommands(t, "without either", scenario{dovecot: true, noWebhooks: true, hidden: strings.Fields(withoutExtensions)}))
 	if *update {
 		if err := os.WriteFile(path, []byte(strings.Join(got, "\n\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)

@@ -33,6 +33,8 @@ type gate struct {
 	mu      sync.Mutex
 	greeted bool
 	idling  bool
+	account string // on the backend's server
+	mailbox string // the last one that a node has selected
 	exists  string // the last EXISTS response, unless an expunge has followed
 	stalled bool   // see stall
 	held    string // responses that wait for the end of a stall, or in IDLE for scenario.reportDelay
@@ -61,6 +63,9 @@ func (g *gate) respond(data []byte) {
 	g.greeted = true
 	if g.fromNode {
 		text = g.withoutRepeatedExists(text)
+	}
+	if g.fromNode && s.dovecot && !s.lacks("QRESYNC") {
+		text = g.withHighestModSeq(text)
 	}
 	late := g.stalled || g.idling && s.reportDelay > 0
 	if late {
@@ -91,6 +96,21 @@ func (g *gate) withoutRepeatedExists(text string) string {
 		}
 	}
 	return text
+}
+
+// withHighestModSeq adds the response code that Dovecot sends after it has reported new or expunged
+// messages. mu is held.
+func (g *gate) withHighestModSeq(text string) string {
+	found := countResponse.FindAllStringIndex(text, -1)
+	if len(found) == 0 || strings.Contains(text, "[UIDVALIDITY") {
+		return text
+	}
+	last := found[len(found)-1]
+	if strings.Contains(text[last[0]:last[1]], "EARLIER") {
+		return text
+	}
+	code := fmt.Sprintf("* OK [HIGHESTMODSEQ %d] Highest\r\n", g.backend.modSeq(g.account, g.mailbox))
+	return text[:last[1]] + code + text[last[1]:]
 }
 
 func (g *gate) send(text string) {
@@ -172,6 +192,11 @@ func (g *gate) pass(line string) {
 	b := g.backend
 	tag, command, _ := strings.Cut(strings.TrimSpace(line), " ")
 	name, _, _ := strings.Cut(command, " ")
+	if fields := strings.Fields(command); name == "SELECT" || name == "EXAMINE" {
+		g.mu.Lock()
+		g.mailbox = strings.Trim(fields[1], `"`)
+		g.mu.Unlock()
+	}
 	var refusal string
 	switch {
 	case tag == "DONE":
@@ -231,6 +256,7 @@ func (g *gate) logIn(tag, command string) (line, refusal string) {
 		delete(b.secrets, shown.text)
 	}
 	b.logins++
+	g.account = shown.account() // before the first response that needs it
 	if _, open := b.gates[g]; open {
 		b.gates[g] = shown.user
 	}

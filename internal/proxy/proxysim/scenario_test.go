@@ -116,9 +116,11 @@ type step struct {
 type scenario struct {
 	nodes  int
 	hidden []string // capabilities that the backend lacks
-	// dovecot makes the backend greet like Dovecot, whose IDLE a node trusts from the start.
-	dovecot   bool
-	roundTrip time.Duration // to the backend
+	// dovecot makes the backend greet like Dovecot, whose IDLE a node trusts from the start. It
+	// also reports mod-sequences as Dovecot does.
+	dovecot    bool
+	noWebhooks bool          // see upstream.StoreOptions
+	roundTrip  time.Duration // to the backend
 	// reportDelay is the time that the backend takes to report a change in IDLE.
 	reportDelay time.Duration
 	loginDelay  time.Duration
@@ -140,9 +142,10 @@ func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choic
 func newScenario(seed uint64) *scenario {
 	r := rand.New(rand.NewPCG(seed, 0))
 	s := &scenario{
-		nodes:   pick(r, 1, 1, 2, 2, 3, 5),
-		hidden:  strings.Fields(pick(r, "", "", "NOTIFY", "QRESYNC", withoutExtensions, "IDLE NOTIFY")),
-		dovecot: pick(r, true, false),
+		nodes:      pick(r, 1, 1, 2, 2, 3, 5),
+		hidden:     strings.Fields(pick(r, "", "", "NOTIFY", "QRESYNC", withoutExtensions, "IDLE NOTIFY")),
+		dovecot:    pick(r, true, false),
+		noWebhooks: seed%3 == 0,
 		// A node uses other commands for a near, an ordinary and a distant backend.
 		roundTrip:   pick(r, time.Millisecond, 10*time.Millisecond, 30*time.Millisecond),
 		reportDelay: pick(r, 0, 500*time.Millisecond, 5*time.Second),

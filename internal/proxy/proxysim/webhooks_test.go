@@ -93,6 +93,9 @@ func (ch *change) isTakeover(events []mailbox.Event) bool {
 
 // checkWebhook compares the published events with the changes.
 func (r *run) checkWebhook(t *testing.T) {
+	if r.backend.scenario.noWebhooks {
+		return
+	}
 	var events []mailbox.Event
 	r.cluster.locked(func() { events = r.cluster.webhook })
 	for _, ch := range r.changes {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -47,7 +48,8 @@ func (*Unselect) write(w *writer) {
 
 func (u *Unselect) ended(c *Conn) {
 	if u.Err == nil {
-		c.selected, c.modseq = Selected{}, 0
+		c.selected = Selected{}
+		c.loseModSeq()
 	}
 }
 
@@ -102,6 +104,11 @@ func (i *ID) write(w *writer) {
 		w.string(f[1])
 	}
 	w.raw(")")
+}
+
+func (i *ID) ended(c *Conn) {
+	hasName := slices.ContainsFunc(i.Fields, func(field [2]string) bool { return field[0] == "name" })
+	c.sentName = c.sentName || hasName && i.Err == nil
 }
 
 func (i *ID) data(_ *Conn, kind string, r *reader) bool {

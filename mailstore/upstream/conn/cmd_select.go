@@ -21,6 +21,7 @@ type Select struct {
 
 	// The server's responses.
 	Exists         uint32
+	Recent         uint32   // number of messages with \Recent
 	FirstUnseen    uint32   // sequence number, 0 if not sent
 	UIDValidity    uint32   // never 0 after OK
 	NoUIDValidity  bool     // the server has sent none, or 0; UIDValidity is 1
@@ -134,6 +135,7 @@ func (s *Select) code(c *Conn, code imap.ResponseCode, arg *reader) bool {
 		// Earlier responses belong to the previously selected mailbox (RFC 7162 §3.2.11). But Stalwart
 		// sends the changes of the new one first.
 		s.Exists, s.counted = 0, false
+		s.Recent = 0
 		if c.selected.Name != s.Mailbox && len(s.Changed)+len(s.Vanished) > 0 {
 			s.Vanished, s.Changed, s.Truncated = nil, nil, true
 		}
@@ -172,7 +174,8 @@ func (s *Select) ended(c *Conn) {
 	s.Vanished, s.NoExists, s.counted = uidset.Merge(s.Vanished), !s.counted, false
 	c.selected = Selected{}
 	c.uidNext = 0
-	c.modseq = 0
+	c.exists = s.Exists
+	c.loseModSeq()
 	c.Seen = 0
 	c.latest = s.HighestModSeq
 	if s.Err == nil {
@@ -181,6 +184,7 @@ func (s *Select) ended(c *Conn) {
 		c.uidNext = s.UIDNext
 		if !s.overtaken && !s.NoModSeq && s.Exists > 0 {
 			c.modseq = s.HighestModSeq
+			c.unnumbered = false
 		}
 		c.selected = Selected{Name: s.Mailbox, ReadOnly: s.ReadOnly, UIDValidity: s.UIDValidity}
 	}

@@ -101,7 +101,7 @@ $ OK [READ-ONLY] done
 	if !c.QResync() {
 		t.Error("QRESYNC is not enabled")
 	}
-	want := conn.Select{Mailbox: s.Mailbox, Since: s.Since, Exists: 3, FirstUnseen: 2, UIDValidity: 7, UIDNext: 12,
+	want := conn.Select{Mailbox: s.Mailbox, Since: s.Since, Exists: 3, Recent: 1, FirstUnseen: 2, UIDValidity: 7, UIDNext: 12,
 		HighestModSeq: 98, MailboxID: "F1", ServerReadOnly: true, Flags: []imap.Flag{`\Seen`, "$Junk"}, Permanent: []imap.Flag{`\Seen`, `\*`},
 		Vanished: uids(2, 4), Changed: []conn.Row{
 			{Num: 1, UID: 9, ModSeq: 95, Flags: mailbox.NewFlags(`\Seen`, "$Junk", "$Forwarded"), HasFlags: true},

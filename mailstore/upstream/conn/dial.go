@@ -50,6 +50,8 @@ type Dialer struct {
 	Timeouts Timeouts
 	// RenewedTimeouts, if set, replaces Timeouts. Open connections call it before each operation.
 	RenewedTimeouts func() Timeouts
+	// RenewedLimits, if set, replaces Limits for new connections.
+	RenewedLimits func() Limits
 	// Deflate is the compressor for Conn.Compress, which requires it.
 	Deflate *stream.Deflate
 	// Connect opens the network connection. If it is nil, a net.Dialer does.
@@ -98,6 +100,7 @@ func (d *Dialer) To(addr string, security Security) *Dialer {
 		Addresses: d.Addresses,
 
 		RenewedTimeouts: d.RenewedTimeouts,
+		RenewedLimits:   d.RenewedLimits,
 	}
 }
 
@@ -107,6 +110,17 @@ func (d *Dialer) CurrentTimeouts() Timeouts {
 		return d.RenewedTimeouts()
 	}
 	return d.Timeouts
+}
+
+// CurrentLimits returns the limits for a new connection. The caller must not change them.
+func (d *Dialer) CurrentLimits() *Limits {
+	if d.RenewedLimits == nil {
+		return &d.Limits
+	}
+	if renewed := d.RenewedLimits(); renewed != d.Limits {
+		return new(renewed)
+	}
+	return &d.Limits
 }
 
 // Dial connects, starts TLS, and reads the greeting. It asks for the capabilities if the server has
@@ -140,7 +154,7 @@ func (d *Dialer) dial(ctx context.Context, client netip.Addr, observer Observer)
 	c.socket = &socket{Conn: nc, timeouts: d.CurrentTimeouts, observer: observer}
 	c.tap().Connected()
 	c.top = c.socket
-	c.r = reader{src: c.socket, conn: c, pool: &d.buffers, limits: &d.Limits}
+	c.r = reader{src: c.socket, conn: c, pool: &d.buffers, limits: d.CurrentLimits()}
 	c.w.c = c
 	finish, err := c.begin(ctx)
 	if err != nil {

@@ -16,14 +16,14 @@ import (
 )
 
 // Prepare makes a connection ready for use after its login, and runs the optional commands in the
-// same write. It sends ID, without which NetEase opens no mailbox. Afterwards Namespaces or
-// Delimiter has the server's answer.
+// same write. It sends ID, without which NetEase opens no mailbox, unless Dovecot has got the
+// client's name before the login. Afterwards Namespaces or Delimiter has the server's answer.
 //
 // The server must answer NAMESPACE or LIST. If a user has no access, Exchange accepts the login, but
 // answers BAD to every later command. Such a login does not prove that the password is right.
 func (c *Conn) Prepare(ctx context.Context, optional ...Command) error {
 	var cmds []Command
-	if c.caps.Has(imap.CapID) {
+	if c.caps.Has(imap.CapID) && !(c.sentName && c.IsDovecot()) {
 		cmds = append(cmds, &ID{Fields: [][2]string{{"name", "Starling"}}})
 	}
 	cmds = append(cmds, optional...)

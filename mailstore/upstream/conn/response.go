@@ -252,6 +252,9 @@ func (c *Conn) numbered() arrival {
 		c.update(&Update{Kind: Fetched, Row: r.row(n)})
 	case "RECENT":
 		r.rest()
+		if s, selecting := c.current().(*Select); selecting {
+			s.Recent = n
+		}
 	default:
 		c.skipUnknown()
 	}
@@ -323,7 +326,7 @@ func (c *Conn) condition(s *status) {
 		c.selected.UIDValidity = lastingValidity(c.r.text(s.arg).uidValidity())
 	}
 	if s.kind != imap.StatusResponseTypeOK {
-		c.modseq = 0 // Dovecot says NO while the mailbox was replaced by another one
+		c.loseModSeq() // Dovecot says NO while the mailbox was replaced by another one
 	}
 	u := Update{Kind: Notice, Code: s.code, Text: s.text}
 	switch {
@@ -359,7 +362,7 @@ func (c *Conn) handleCode(s *status, p *pending) bool {
 		if took {
 			p.cmd.code(c, s.code, arg)
 		} else {
-			c.highest(arg.modSeq())
+			c.noteHighest(arg.modSeq())
 		}
 	default:
 		took = p.cmd.code(c, s.code, arg)

@@ -64,7 +64,7 @@ func (c *Conn) update(u *Update) {
 	s, selecting := c.current().(*Select)
 	took := c.offer(func(p *pending) bool { return p.cmd.update(&c.r, u) })
 	if !selecting {
-		c.note(u)
+		c.note(u, !took)
 	} else if !took {
 		s.overtaken = true
 	}

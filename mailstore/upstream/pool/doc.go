@@ -13,8 +13,9 @@
 //
 // Each connection belongs to one [Credential], and a lease names it in its context; see
 // [Account.CredentialFor]. A credential with clients keeps a connection open, and logs in again
-// when the server has ended its last one. If the server then refuses it, it is revoked, and its
-// clients end. The account ends with its last credential.
+// when the server has ended its last one. If the server refuses it then, or in a client's login, it
+// is revoked: its clients and watchers end. [Account.OnRefused] and [Account.OnRevoked] verify a
+// credential again in the background. The account ends with its last credential.
 //
 // # Limits
 //

@@ -40,7 +40,7 @@ var (
 )
 
 // New returns a Server. It does not connect yet.
-func New(o Options) *Server { return connpool.New(o) }
+func New(o Options) *Server { return connpool.NewStandalone(o) }
 
 // DefaultOptions returns options for a server that has the same operator as this node.
 func DefaultOptions(d *conn.Dialer) Options { return connpool.DefaultOptions(d) }

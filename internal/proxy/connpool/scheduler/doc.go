@@ -1,7 +1,9 @@
-// Package scheduler makes all decisions on the connections of one account to its backend: which
-// request gets which connection, and when one is opened or closed (ADR 0085). It is a state machine
-// without I/O, locks or clock. [Account.Step] takes an [Event] and returns [Action] values, which
-// package connpool carries out.
+// Package scheduler makes the decisions on connections to a backend (ADR 0085), without I/O, locks or
+// clock. Package connpool carries them out.
+//
+// An [Account] decides for one user which request gets which connection, and when one is opened or
+// closed: [Account.Step] takes an [Event] and returns [Action] values. A [Backend] decides for all users
+// when a login may begin.
 //
 // # Invariants
 //

@@ -135,10 +135,24 @@ func (a *Account) serveQueue(cr *credential) {
 		case commands > 0 && a.commands >= a.limits.Commands:
 			a.awaitSlowCommands()
 		default:
+			a.keepBound(cr, r)
 			a.serveCommand(cr, r)
 			commands++
 			a.commands++
 		}
+	}
+}
+
+// keepBound closes an unused connection before a Fresh one takes its place. For the released API, whose
+// commands are Extra, Limits.Commands includes the unused connections.
+func (a *Account) keepBound(cr *credential, r *request) {
+	replaceable := func(c *conn) bool { return c.unused() && c.used && !c.claimed && !c.closing }
+	opening := func(c *conn) bool { return !c.claimed && (c.isDialing() || c.unused() && !c.used) }
+	if !r.Fresh || r.Demand != Extra || cr.has(opening) || a.commands+cr.count(replaceable) < a.limits.Commands {
+		return
+	}
+	if i := slices.IndexFunc(cr.conns, replaceable); i >= 0 {
+		a.close(cr, cr.conns[i])
 	}
 }
 

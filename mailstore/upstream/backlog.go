@@ -1,0 +1,97 @@
+package upstream
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+// maxBacklog limits the updates in a backlog. Beyond that, the watcher reads its mailbox again.
+const maxBacklog = 1024
+
+// A backlog collects the updates of a mailbox while commands use the watcher's connection. So the watcher
+// can continue there without reading the mailbox again.
+type backlog struct {
+	conn *conn.Conn
+
+	mu        sync.Mutex
+	updates   []conn.Update
+	broken    bool // updates is incomplete, or the mailbox is no longer selected
+	abandoned bool // the watcher has ended, or uses another connection
+}
+
+// startBacklog starts a backlog on c, which the watcher is about to release.
+func (w *mailboxWatcher) startBacklog(c *conn.Conn) {
+	b := &backlog{conn: c}
+	w.connection.backlog = b
+	c.Follow = func(u conn.Update) {
+		first, abandoned := b.record(u)
+		switch {
+		case u.Kind == conn.Left || u.Kind == conn.Flags:
+		case abandoned: // polls and NOTIFY still leave the mailbox to this connection
+			w.group.deliver(report{w.name, &conn.StatusData{HighestModSeq: u.Row.ModSeq}})
+		case first:
+			w.wakeUp()
+		}
+	}
+}
+
+// record adds u, and reports whether it is the first update.
+func (b *backlog) record(u conn.Update) (first, abandoned bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case b.abandoned, u.Kind == conn.Flags:
+	case u.Kind == conn.Left:
+		b.broken = true
+	case len(b.updates) == maxBacklog:
+		b.broken = true
+	default:
+		u.UIDs = slices.Clone(u.UIDs)
+		b.updates = append(b.updates, u)
+		return len(b.updates) == 1, false
+	}
+	return false, b.abandoned
+}
+
+// hasUpdates reports whether the server has reported anything. b may be nil.
+func (b *backlog) hasUpdates() bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.updates) > 0
+}
+
+// abandonBacklog ends the backlog, and returns its connection and updates. The connection is nil if
+// they are incomplete.
+func (w *mailboxWatcher) abandonBacklog() (*conn.Conn, []conn.Update) {
+	b := w.connection.backlog
+	if b == nil {
+		return nil, nil
+	}
+	w.connection.backlog = nil
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	updates := b.updates
+	b.updates, b.abandoned = nil, true
+	if b.broken {
+		return nil, nil
+	}
+	return b.conn, updates
+}
+
+// replayBacklog gives the syncer the responses that c has had since the watcher released it. It
+// returns false if they are not known.
+func (w *mailboxWatcher) replayBacklog(c *conn.Conn) bool {
+	followed, updates := w.abandonBacklog()
+	if followed != c {
+		return false
+	}
+	for _, u := range updates {
+		w.onUpdate(u)
+	}
+	return true
+}

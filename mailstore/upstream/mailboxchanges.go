@@ -1,0 +1,210 @@
+package upstream
+
+import (
+	"context"
+	"math"
+	"strings"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+// changeNames runs commands that create, rename, delete or subscribe mailboxes.
+func (acc *session) changeNames(ctx context.Context, op string, how repetition, cmds func(*conn.Conn) []conn.Command) error {
+	return acc.write(ctx, writeRequest{
+		op:         op,
+		repetition: how,
+		prepare:    func(l *connpool.Lease) (bool, error) { return l.Used, nil },
+		run: func(c *conn.Conn) error {
+			list := cmds(c)
+			doUnselected(ctx, c, "", list...)
+			return conn.FirstError(list...)
+		},
+	})
+}
+
+// Create implements mailstore.Mailboxes. If the server accepts CREATE, but then gives no status of
+// the mailbox, the result has no ID. A delimiter at the end of the name reaches the server: with mbox
+// files, only such a name can have children (RFC 9051 §6.3.4).
+func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error) {
+	const op = "create mailbox"
+	acc := s.session(ctx, account)
+	if acc == nil {
+		return mailstore.Info{}, s.noUser(ctx, op)
+	}
+	name, forChildren := strings.CutSuffix(name, mailbox.Delimiter)
+	if err := mailbox.CheckName(name); err != nil {
+		return mailstore.Info{}, err
+	}
+	name, err := acc.shownName(ctx, name)
+	if err != nil {
+		return mailstore.Info{}, err
+	}
+	create := conn.Create{Mailbox: acc.serverName(name), Use: use}
+	st := conn.Status{Mailbox: create.Mailbox, Items: acc.statusItems()}
+	sent := false
+	err = acc.changeNames(ctx, op, atMostOnce, func(c *conn.Conn) []conn.Command {
+		sent = true
+		// Courier, whose delimiter is always ".", would end the connection.
+		takesHint := acc.delimiter == mailbox.Delimiter || c.IsDovecot()
+		if forChildren && takesHint && name != mailbox.Inbox {
+			create.Mailbox = st.Mailbox + acc.delimiter
+		}
+		return []conn.Command{&create, &st}
+	})
+	if err == nil && st.Data.UIDValidity == 0 {
+		const repeat = true
+		err = acc.Run(ctx, connpool.Want{}, repeat, func(c *conn.Conn) error {
+			return conn.IgnoreRefusal(statusByExamine(ctx, c, &st))
+		})
+		err = Fault(op, err, false)
+	}
+	switch {
+	case err == nil && name == mailbox.Inbox: // Dovecot accepts it as long as INBOX has no folder
+		return mailstore.Info{}, &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op} // RFC 9051 §6.3.4
+	case err == nil && st.Data.UIDValidity != 0:
+	case sent && create.Err == nil: // created, but without a status
+		return mailstore.Info{Account: account, Name: name}, nil
+	case mailbox.KindOf(err) == mailbox.Cannot && st.Data.UIDValidity != 0:
+		// The server has refused CREATE without a reason, but STATUS has found the mailbox.
+		return mailstore.Info{}, withKind(err, mailbox.AlreadyExists)
+	default:
+		return mailstore.Info{}, err
+	}
+	b := s.learn(acc, st.Mailbox, &st.Data)
+	if b == nil {
+		return mailstore.Info{}, s.noUser(ctx, op)
+	}
+	s.publish([]mailbox.Event{b.event(mailbox.EventCreated)})
+	info := acc.info(b, &st.Data)
+	info.SpecialUse = use
+	return info, nil
+}
+
+// Delete implements mailstore.Mailboxes. The server decides what happens to the mailboxes below the
+// deleted one.
+func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name string) error {
+	const op = "delete mailbox"
+	acc := s.session(ctx, account)
+	if acc == nil {
+		return s.noUser(ctx, op)
+	}
+	if name == mailbox.Inbox {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "INBOX cannot be deleted"}
+	}
+	// Lookup records the mailbox's ID, which the event about the deletion needs: sessions on other
+	// nodes know the mailbox only by its ID.
+	info, lookupErr := s.Lookup(ctx, account, name)
+	switch {
+	case lookupErr == nil:
+		name = info.Name
+	case mailbox.CheckName(name) != nil:
+		return lookupErr
+	case mailbox.KindOf(lookupErr) == mailbox.Unavailable && !unexplained(lookupErr):
+		return lookupErr
+	}
+	// An empty folder with \Noselect has no status, so the server decides whether the name exists.
+	b := s.knownBoxes(acc)[acc.serverName(name)]
+	err := acc.changeNames(ctx, op, atMostOnce, func(*conn.Conn) []conn.Command {
+		return []conn.Command{&conn.Delete{Mailbox: acc.serverName(name)}}
+	})
+	if lookupErr != nil && unexplained(err) {
+		return lookupErr
+	}
+	if b != nil && (err == nil || mailbox.KindOf(err) == mailbox.NonExistent) {
+		s.forget(b, mailbox.EventDeleted)
+	}
+	return err
+}
+
+// Rename implements mailstore.Mailboxes. The mailbox keeps its ID only if the server has mailbox
+// IDs (RFC 8474); otherwise sessions of renamed mailboxes end. Renaming INBOX moves its messages.
+func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to string) error {
+	const op = "rename mailbox"
+	acc := s.session(ctx, account)
+	if acc == nil {
+		return s.noUser(ctx, op)
+	}
+	if err := mailbox.CheckName(to); err != nil {
+		return err
+	}
+	from, err := acc.shownName(ctx, from)
+	if err != nil {
+		return err
+	}
+	to, err = acc.shownName(ctx, to)
+	if err != nil {
+		return err
+	}
+	// List records the mailboxes below the renamed one, since sessions on other nodes may have
+	// selected them.
+	if _, err := s.List(ctx, account); err != nil {
+		return err
+	}
+	before := s.knownBoxes(acc)
+	old := acc.serverName(from)
+	err = acc.changeNames(ctx, op, atMostOnce, func(c *conn.Conn) []conn.Command {
+		rename := &conn.Rename{From: old, To: acc.serverName(to)}
+		if from == mailbox.Inbox && c.IsCyrus() { // Cyrus 3.6 crashes unless INBOX is selected
+			return []conn.Command{&conn.Select{Mailbox: mailbox.Inbox}, rename}
+		}
+		return []conn.Command{rename}
+	})
+	if err != nil {
+		return err
+	}
+	// The server decides which mailboxes below the renamed one are renamed too, so list them again.
+	// If that fails, the sessions of all these mailboxes end.
+	exists := map[string]bool{}
+	infos, _ := s.List(ctx, account)
+	for _, info := range infos {
+		exists[info.Name] = !info.ID.IsZero()
+	}
+	oldIDs := map[mailbox.ID]bool{}
+	for name, b := range before {
+		oldIDs[b.ID] = true
+		below := acc.delimiter != "" && strings.HasPrefix(name, old+acc.delimiter)
+		affected := name == old || below
+		if affected && name != mailbox.Inbox && !exists[swapDelimiters(name, acc.delimiter)] {
+			s.forget(b, mailbox.EventDeleted)
+		}
+	}
+	for _, info := range infos {
+		if info.UIDValidity != 0 && !oldIDs[info.ID] {
+			s.publish([]mailbox.Event{{Kind: mailbox.EventCreated, Account: account, Mailbox: info.ID, Name: info.Name}})
+		}
+	}
+	if b := s.knownBoxes(acc)[old]; b != nil && from == mailbox.Inbox {
+		s.resyncAfterWrite(ctx, b, imap.UIDSet{{Start: 1, Stop: math.MaxUint32}})
+	}
+	return nil
+}
+
+// Subscribe implements mailstore.Mailboxes.
+func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name string, on bool) error {
+	const op = "subscribe"
+	acc := s.session(ctx, account)
+	if acc == nil {
+		return s.noUser(ctx, op)
+	}
+	name, err := acc.shownName(ctx, name)
+	if err != nil {
+		return err
+	}
+	err = acc.changeNames(ctx, op, repeatable, func(*conn.Conn) []conn.Command {
+		return []conn.Command{&conn.Subscribe{Mailbox: acc.serverName(name), Off: !on}}
+	})
+	if err != nil {
+		return err
+	}
+	e := mailbox.Event{Kind: mailbox.EventSubscribed, Account: account, Name: name}
+	if !on {
+		e.Kind = mailbox.EventUnsubscribed
+	}
+	s.publish([]mailbox.Event{e})
+	return nil
+}

@@ -1,0 +1,152 @@
+package upstream
+
+import (
+	"context"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+// A remote implements mailstore.Remote for the clients of one session.
+type remote struct {
+	store   *Store
+	id      mailbox.AccountID
+	client  mailbox.Credential
+	account *session // nil if the session had ended when For was called
+}
+
+// For implements mailstore.CredentialScoped.
+func (r remote) For(credential mailbox.Credential) mailstore.Remote {
+	r.client, r.account = credential, r.store.sessionOf(credential, r.id)
+	return r
+}
+
+// context binds ctx to the session.
+func (r remote) context(ctx context.Context) context.Context {
+	return mailbox.WithCredential(ctx, r.client)
+}
+
+// TrackedID returns the ID under which a tracker must open a mailbox for the session's clients.
+func (r remote) TrackedID(id mailbox.ID) mailbox.ID {
+	if r.account == nil {
+		return mailbox.ID{}
+	}
+	return r.account.trackedID(id)
+}
+
+// Known implements mailstore.Remote.
+func (r remote) Known(name string, writes bool) (mailstore.Info, bool) {
+	if r.account == nil || mailbox.CheckName(name) != nil {
+		return mailstore.Info{}, false
+	}
+	r.store.mu.Lock()
+	b := r.account.boxes[r.account.serverName(name)]
+	r.store.mu.Unlock()
+	if b == nil {
+		return mailstore.Info{}, false
+	}
+	if writes {
+		b.writes.Store(true)
+	}
+	return r.account.info(b, b.status.Load()), true
+}
+
+// Names implements mailstore.Remote.
+func (r remote) Names(ctx context.Context) ([]mailstore.Info, error) {
+	return r.store.Names(r.context(ctx), r.id)
+}
+
+// Find implements mailstore.Remote.
+func (r remote) Find(ctx context.Context, name string, writes bool) (mailstore.Info, error) {
+	var o opening
+	o.sel.ReadOnly = !writes
+	return r.store.lookup(r.context(ctx), r.id, name, &o)
+}
+
+// BeginSelect returns the context for the calls that serve one SELECT or EXAMINE of a client. The server
+// then gets this command once.
+func (remote) BeginSelect(ctx context.Context) context.Context {
+	return context.WithValue(ctx, clientSelectKey{}, new(clientSelect))
+}
+
+// FirstUnseen returns the server's UNSEEN for the command of BeginSelect, and the number of messages
+// that it refers to. number is 0 if the server has not sent it.
+func (remote) FirstUnseen(ctx context.Context) (number, messages uint32) {
+	client := clientSelectOf(ctx)
+	if client == nil || client.opening == nil {
+		return 0, 0
+	}
+	return client.opening.sel.FirstUnseen, client.opening.sel.Exists
+}
+
+// Answer implements mailstore.Remote.
+func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
+	b, err := r.store.box(r.context(context.Background()), id, "select mailbox")
+	if err != nil {
+		return nil, false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.rights == nil {
+		return nil, false
+	}
+	return b.rights.permanent, b.rights.readOnly
+}
+
+// Parallel implements mailstore.Remote.
+func (r remote) Parallel() bool { return r.account != nil && r.account.Parallel() }
+
+// Look implements mailstore.Remote.
+func (r remote) Look(ctx context.Context, id mailbox.ID) *mailbox.Change {
+	b, err := r.store.box(r.context(ctx), id, "read changes")
+	if err != nil {
+		return nil
+	}
+	return b.resync(ctx, nil)
+}
+
+// Poll implements mailstore.Poller. A client's NOOP must show what a direct NOOP would show. So the
+// mailbox's watcher sends NOOP itself, and publishes the reported changes before the client gets its
+// answer.
+func (r remote) Poll(ctx context.Context, id mailbox.ID) (*mailbox.Change, error) {
+	const op = "poll mailbox"
+	b, err := r.store.box(r.context(ctx), id, op)
+	if err != nil {
+		return nil, err
+	}
+	w := b.currentWatcher()
+	if w == nil {
+		return nil, unavailable(errStopped)
+	}
+	tracing.AskServer(ctx)
+	at, err := w.requestPoll(ctx)
+	switch {
+	case err == nil:
+		return b.hint(at), nil
+	case !r.store.isCurrent(b):
+		return nil, errNoBox(op)
+	}
+	return nil, err
+}
+
+// Size returns the octets of a mailbox's messages. For that, a server may have to read them all.
+func (r remote) Size(ctx context.Context, id mailbox.ID) (int64, error) {
+	const op = "find size of mailbox"
+	ctx = r.context(ctx)
+	b, err := r.store.box(ctx, id, op)
+	if err != nil {
+		return 0, err
+	}
+	var st conn.Status
+	const repeat = true
+	err = b.account.Run(ctx, connpool.Want{}, repeat, func(c *conn.Conn) error {
+		st = conn.Status{Mailbox: b.name, Items: conn.StatusSize}
+		return c.Do(ctx, append(unselect(c, b.name), &st)...)
+	})
+	return st.Data.Size, boxFault(op, b.name, err)
+}
