@@ -199,7 +199,7 @@ func location(format string) (string, error) {
 	switch format {
 	case "", "maildir":
 		return "maildir:~/Maildir", nil
-	case "sdbox", "mdbox":
+	case "mbox", "sdbox", "mdbox":
 		return format + ":~/" + format, nil
 	}
 	return "", fmt.Errorf("unknown mailbox format %q", format)

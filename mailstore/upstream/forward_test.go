@@ -1,10 +1,14 @@
 package upstream_test
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
 // The backend's answer to the client's own command decides. Starling's questions must not.
@@ -230,6 +234,51 @@ func TestLostIndex(t *testing.T) {
 		c = s.client(0, "secret", "SELECT INBOX")
 		if answer := c.ok("FETCH 1 FLAGS"); strings.Contains(answer, "Flagged") {
 			t.Errorf("the flags are those of the lost index: %q", answer)
+		}
+	})
+}
+
+// TestRefusedQResync: a backend that enables QRESYNC, but refuses its parameter of SELECT, stays usable.
+func TestRefusedQResync(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		refusals := 0
+		s.set(func() {
+			s.intercept = func(command string) string {
+				if !strings.Contains(command, "(QRESYNC") {
+					return ""
+				}
+				refusals++
+				return "$ BAD Parse Error"
+			}
+		})
+		direct := s.direct()
+		c := s.client(0, "secret", "SELECT INBOX")
+		for i := 1; i <= 3; i++ {
+			direct.ok(appendTo("INBOX", "new"))
+			c.ok("NOOP", fmt.Sprintf("* %d EXISTS", i))
+			c.ok("SELECT INBOX", fmt.Sprintf("* %d EXISTS", i))
+			s.set(func() {
+				if refused, first := refusals > 0, i == 1; refused != first {
+					t.Errorf("message %d: the backend has refused %d commands, want refusals only at first", i, refusals)
+				}
+				refusals = 0
+			})
+		}
+	})
+}
+
+// TestNoFallbackToAnotherCredential: with RequireCredential, a call without one gets nobody's mail.
+func TestNoFallbackToAnotherCredential(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		s.client(0, "secret", "SELECT INBOX")
+		store, account := s.nodes[0].store, upstream.AccountID("distant", "ada")
+		_, err := store.Lookup(t.Context(), account, "INBOX")
+		if mailbox.KindOf(err) != mailbox.Unavailable {
+			t.Errorf("Lookup: got %v, want a temporary error", err)
+		}
+		_, err = store.Traits(account).Remote.Find(t.Context(), "INBOX", false)
+		if mailbox.KindOf(err) != mailbox.Unavailable {
+			t.Errorf("Find: got %v, want a temporary error", err)
 		}
 	})
 }

@@ -87,3 +87,28 @@ func TestRestoreUnderIdleClient(t *testing.T) {
 		c.ok("UID FETCH 1 BODY.PEEK[]", "new mail")
 	})
 }
+
+// TestLowerModSeqUnderIdleClient: a restore has lowered the mod-sequence, and has closed no connection. A
+// SELECT works at once, and its client is notified of later changes.
+func TestLowerModSeqUnderIdleClient(t *testing.T) {
+	behindLink(t, func(s *site, l *link) {
+		if strings.Contains(s.hidden, "QRESYNC") {
+			return
+		}
+		direct := s.direct()
+		direct.ok(appendTo("INBOX", "first"))
+		higher := strings.NewReplacer("MODSEQ (", "MODSEQ (100", "MODSEQ ", "MODSEQ 100")
+		l.set(func() { l.rewrite = higher.Replace })
+		stays := s.client(0, "secret", "SELECT INBOX")
+		elapse(time.Second)
+
+		l.set(func() { l.rewrite = nil })
+		c := s.client(0, "secret")
+		c.ok("SELECT INBOX", "[HIGHESTMODSEQ 2]")
+		direct.ok(appendTo("INBOX", "second"))
+		c.ok("NOOP", "* 2 EXISTS")
+		if got := stays.run("NOOP"); !strings.Contains(got, "* BYE") {
+			t.Errorf("the client that knows a higher mod-sequence got %q, want BYE", got)
+		}
+	})
+}

@@ -67,20 +67,23 @@ func (a *Account) carryOut(action scheduler.Action) {
 	}
 }
 
-// setTimer makes sure that a Tick follows at the scheduler's deadline. An earlier one does no harm,
-// so most steps need not touch the timer. mu is held.
+// setTimer makes sure that a Tick follows at the scheduler's deadline, and no earlier one: waking a thread
+// costs more than moving a timer. mu is held.
 func (a *Account) setTimer() {
 	deadline := a.scheduler.Deadline()
+	if a.closed {
+		deadline = time.Time{}
+	}
 	switch {
-	case a.closed && a.timer != nil:
+	case deadline.Equal(a.deadline):
+	case deadline.IsZero():
 		a.timer.Stop()
-	case a.closed, deadline.IsZero():
 	case a.timer == nil:
-		a.deadline, a.timer = deadline, time.AfterFunc(time.Until(deadline), a.tick)
-	case a.deadline.IsZero() || deadline.Before(a.deadline):
-		a.deadline = deadline
+		a.timer = time.AfterFunc(time.Until(deadline), a.tick)
+	default:
 		a.timer.Reset(time.Until(deadline))
 	}
+	a.deadline = deadline
 }
 
 func (a *Account) tick() {

@@ -37,11 +37,13 @@ type Select struct {
 
 	// Vanished and Changed are the changes requested by the field Since. They are valid only if
 	// UIDValidity is still Since.UIDValidity. Truncated is set if they are incomplete, because
-	// there were too many, or because some may belong to the mailbox that was selected before.
+	// there were too many, because some may belong to the mailbox that was selected before, or
+	// because the server refuses to report them.
 	Vanished  imap.UIDSet
 	Changed   []Row
 	Truncated bool
 
+	basic     bool // the command goes without Since, which the server has refused
 	counted   bool // Exists was received, and the command has not ended
 	folded    bool // UIDValidity is not the server's number
 	overtaken bool // the mailbox has changed during the command
@@ -62,13 +64,16 @@ func (s *Select) name() string {
 	return "SELECT"
 }
 
+func (s *Select) asksChanges() bool { return s.Since != nil && !s.basic }
+
 func (s *Select) write(w *writer) {
 	w.c.leaveMailbox()
+	s.basic = s.basic || s.Since != nil && w.c.dialer.qresyncFails.Load()
 	w.raw(s.name())
 	w.raw(" ")
 	w.mailbox(s.Mailbox)
 	switch {
-	case s.Since != nil:
+	case s.asksChanges():
 		w.raw(" (QRESYNC (")
 		w.number(uint64(s.Since.UIDValidity))
 		w.raw(" ")
@@ -178,6 +183,10 @@ func (s *Select) ended(c *Conn) {
 	c.loseModSeq()
 	c.Seen = 0
 	c.latest = s.HighestModSeq
+	if s.Err == nil && s.basic { // so it was not the name that the server has refused
+		s.Truncated = true
+		c.dialer.qresyncFails.Store(true)
+	}
 	if s.Err == nil {
 		s.NoUIDValidity, s.UIDValidity = s.UIDValidity == 0, max(s.UIDValidity, 1)
 		s.NoModSeq = s.NoModSeq || s.folded // QRESYNC needs the server's own UIDVALIDITY

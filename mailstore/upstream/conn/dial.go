@@ -78,6 +78,8 @@ type Dialer struct {
 	hadSilentAddress atomic.Bool
 	// esearchFails means that the server announces ESEARCH, but has refused it.
 	esearchFails atomic.Bool
+	// qresyncFails means that the server enables QRESYNC, but has refused it in SELECT.
+	qresyncFails atomic.Bool
 }
 
 // To returns a Dialer with the same options for another server.

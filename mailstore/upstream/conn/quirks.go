@@ -125,8 +125,12 @@ func (c *Conn) retriesBasic(p *pending, e *StatusError) (retries bool) {
 			cmd.Items &= basic
 		}
 	case *Select:
-		retries = last && cmd.CondStore && cmd.Since == nil
-		if retries {
+		switch {
+		case cmd.asksChanges(): // only STATUS follows it
+			retries = true
+			cmd.basic = true
+		case last && cmd.CondStore:
+			retries = true
 			cmd.CondStore = false
 		}
 	case *Search:
