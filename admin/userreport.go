@@ -36,6 +36,7 @@ type UserReport struct {
 	ServerConnections []ServerConnections `json:"server_connections"`
 	Mailboxes         []WatchedMailbox    `json:"mailboxes"`
 	Refusals          []Refusal           `json:"refusals"`             // the latest first
+	SlowLogins        []SlowLogin         `json:"slow_logins"`          // the latest first
 	Unanswered        []string            `json:"unanswered,omitempty"` // nodes
 	// Outdated are the nodes of an older version, which report only clients and refused logins.
 	Outdated []string `json:"outdated,omitempty"`
@@ -129,6 +130,19 @@ func seconds(n float64) time.Duration {
 // Late reports whether changes of the mailbox reach clients later than its server allows.
 func (m WatchedMailbox) Late() bool { return m.Failing || m.Limited || m.Method == NotWatched }
 
+// A SlowLogin is a login of the last hour that took three seconds or longer.
+type SlowLogin struct {
+	Ended     time.Time `json:"ended"`
+	Seconds   float64   `json:"seconds"`
+	Node      string    `json:"node,omitempty"`
+	Protocol  string    `json:"protocol"`
+	Address   string    `json:"address,omitempty"`
+	Throttled bool      `json:"throttled,omitempty"` // Starling has delayed it after wrong passwords
+}
+
+// Took returns the duration, rounded for output.
+func (l SlowLogin) Took() time.Duration { return seconds(l.Seconds) }
+
 // A Refusal is the latest of several refused commands or logins with the same answer.
 type Refusal struct {
 	Last     time.Time `json:"last"`
@@ -168,22 +182,22 @@ func (r Refusal) Answer() string {
 // loginRefusals explain the field Reason of an auth.Refusal.
 var loginRefusals = map[string]string{
 	"wrong-password":        "wrong password",
-	"unknown-user":          "no user has this name",
-	"bad-name":              "this cannot be a name",
-	"no-password":           "the user has no password, or the program has sent none",
+	"unknown-user":          "unknown user",
+	"bad-name":              "invalid user name",
+	"no-password":           "the user has no password, or the client sent none",
 	"locked":                "the user is locked",
 	"disabled":              "the user is disabled",
 	"expired":               "the password has expired",
-	"throttled":             "too many wrong passwords before",
+	"throttled":             "throttled after too many wrong passwords",
 	"not-authorized":        "the user may not act for the requested account",
 	"upstream":              "refused by the backend",
 	"unavailable":           "the login could not be completed",
 	"address":               "the user may not log in from this address",
-	"app-password-address":  "the app password is not valid at this address",
-	"app-password-protocol": "the app password is not valid for this purpose",
+	"app-password-address":  "the app password is not valid from this address",
+	"app-password-protocol": "the app password is not valid for this protocol",
 	"no-app-password":       "the user needs an app password (imapd user app-password add)",
 	"oauth":                 "the OAuth grant does not work (imapd oauth list)",
-	"no-tokens":             "the program must send a password, not a token",
+	"no-tokens":             "the client must send a password, not a token",
 }
 
 // ExplainLoginRefusal returns the Reason of an auth.Refusal in words.
@@ -252,7 +266,7 @@ func (r *UserReport) countClients() {
 	}
 	reason := "a watcher is starting, or cannot open the mailbox"
 	if len(r.Unanswered)+len(r.Outdated) > 0 {
-		reason = "a node without a full report may watch it"
+		reason = "a node that did not report may be watching it"
 	}
 	for name, n := range clients {
 		if !watched[name] {
@@ -281,12 +295,13 @@ func (r *UserReport) findProblems() []string {
 	}
 	if limited > 0 {
 		delay := seconds(limit.MaxPollSeconds)
-		list = append(list, fmt.Sprintf("%s can be %v late, because of polling: %s", mailboxCount(limited), delay, limit.Reason))
+		list = append(list, fmt.Sprintf("%s can be up to %v late, because of polling: %s", mailboxCount(limited), delay, limit.Reason))
 	}
 	if failing > 0 {
 		list = append(list, mailboxCount(failing)+" cannot be read on the backend, so no changes are reported")
 	}
 	list = append(list, r.refusedLogins()...)
+	list = append(list, r.slowLogin()...)
 	return append(list, r.refusedMail()...)
 }
 
@@ -310,6 +325,23 @@ func (r *UserReport) refusedLogins() (list []string) {
 		}
 	}
 	return list
+}
+
+// slowLogin returns the problem of the latest slow login, unless there is no recent one. The lists
+// are sorted.
+func (r *UserReport) slowLogin() []string {
+	if len(r.SlowLogins) == 0 || time.Since(r.SlowLogins[0].Ended) > refusedLoginAge {
+		return nil
+	}
+	login := r.SlowLogins[0]
+	cause := "check the load of the node and of the login source"
+	switch {
+	case login.Throttled:
+		cause = "Starling throttled it after wrong passwords; if many users share this address, add it to auth.throttle_exempt"
+	case r.Backend.Upstream != "":
+		cause = "check the backend; Dovecot delays all logins after wrong passwords, unless its login_trusted_networks lists the nodes"
+	}
+	return []string{fmt.Sprintf("a login from %s took %v: %s", cmp.Or(login.Address, "a Unix socket"), login.Took(), cause)}
 }
 
 // refusedMailAge is how long a refused delivery counts as a problem. Postfix retries deferred mail
@@ -354,6 +386,7 @@ func (r *UserReport) sort() {
 		return cmp.Or(cmp.Compare(a.Mailbox, b.Mailbox), cmp.Compare(a.Node, b.Node))
 	})
 	r.Refusals = sorted(r.Refusals, func(a, b Refusal) int { return b.Last.Compare(a.Last) })
+	r.SlowLogins = sorted(r.SlowLogins, func(a, b SlowLogin) int { return b.Ended.Compare(a.Ended) })
 	r.Refusals = r.Refusals[:min(len(r.Refusals), maxRefusals)]
 }
 

@@ -51,10 +51,31 @@ func TestProblemsOfMailboxes(t *testing.T) {
 	polled := WatchedMailbox{Method: WatchedByPolling, Limited: true, MaxPollSeconds: 30, Reason: "a limit"}
 	r := UserReport{Mailboxes: []WatchedMailbox{polled, polled, {Method: WatchedByPolling}, {Failing: true, Limited: true}}}
 	want := []string{
-		"2 mailboxes can be 30s late, because of polling: a limit",
+		"2 mailboxes can be up to 30s late, because of polling: a limit",
 		"1 mailbox cannot be read on the backend, so no changes are reported",
 	}
 	if got := r.findProblems(); !slices.Equal(got, want) {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestSlowLoginNamesItsLikelyCause(t *testing.T) {
+	for want, r := range map[string]UserReport{
+		"auth.throttle_exempt":   {Backend: Backend{Upstream: "mail"}, SlowLogins: []SlowLogin{{Throttled: true}}},
+		"login_trusted_networks": {Backend: Backend{Upstream: "mail"}, SlowLogins: []SlowLogin{{}}},
+		"the login source":       {SlowLogins: []SlowLogin{{}}},
+	} {
+		login := &r.SlowLogins[0]
+		login.Address = "192.0.2.1"
+		login.Seconds = 15
+		login.Ended = time.Now()
+		got := r.findProblems()
+		if len(got) != 1 || !strings.HasPrefix(got[0], "a login from 192.0.2.1 took 15s") || !strings.Contains(got[0], want) {
+			t.Errorf("got %q, want the slow login with %q", got, want)
+		}
+		login.Ended = login.Ended.Add(-time.Hour)
+		if got := r.findProblems(); len(got) > 0 {
+			t.Errorf("after an hour: got %q, want none", got)
+		}
 	}
 }

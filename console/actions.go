@@ -47,7 +47,7 @@ var actions = map[string]action{
 		command:  "kick",
 		question: "End all connections of %s?",
 		button:   "End all connections",
-		note:     "Mail programs may connect again immediately. To keep them away, disable the user.",
+		note:     "Mail programs may connect again immediately. To prevent this, disable the user.",
 		run: func(v *visit) (string, error) {
 			return v.end(v.field("user"), "")
 		},
@@ -151,44 +151,44 @@ var actions = map[string]action{
 	"drain server": {
 		admin:    true,
 		command:  "upstream drain",
-		question: "Drain the server %s?",
+		question: "Drain the backend %s?",
 		button:   "Drain",
 		subject:  serverSubject,
-		note: "Its users are moved to the other servers, one after another. " +
-			"Their mail programs connect again by themselves. " +
-			"If it is the last server in use, they cannot log in.",
+		note: "Its users are moved to the other backends, one after another. " +
+			"Their mail programs reconnect automatically. " +
+			"If it is the last backend in use, they cannot log in.",
 		run: func(v *visit) (string, error) {
-			return v.setServer("draining", "The users leave the server.")
+			return v.setServer("draining", "The backend is being drained.")
 		},
 	},
 	"server down": {
 		admin:    true,
 		command:  "upstream down",
-		question: "Take the server %s out of use?",
+		question: "Take the backend %s out of use?",
 		button:   "Take it out of use",
 		subject:  serverSubject,
-		note: "All its users are moved to the other servers at the same time. " +
-			"If it is the last server in use, they cannot log in.",
+		note: "All its users are moved to the other backends at the same time. " +
+			"If it is the last backend in use, they cannot log in.",
 		run: func(v *visit) (string, error) {
-			return v.setServer("down", "The server is out of use.")
+			return v.setServer("down", "The backend is out of use.")
 		},
 	},
 	"server up": {
 		admin:    true,
 		command:  "upstream up",
-		question: "Use the server %s again?",
+		question: "Use the backend %s again?",
 		button:   "Use it again",
 		subject:  serverSubject,
 		run: func(v *visit) (string, error) {
-			return v.setServer("up", "The server is in use.")
+			return v.setServer("up", "The backend is in use.")
 		},
 	},
 	"move to server": {
 		admin:    true,
 		command:  "upstream move",
-		question: "Move %s to this server?",
+		question: "Move %s to this backend?",
 		button:   "Move the user",
-		note:     "The mail programs of the user connect again by themselves.",
+		note:     "The mail programs of the user reconnect automatically.",
 		run: func(v *visit) (string, error) {
 			d, err := do(v, admin.MoveToServer{User: v.field("user"), To: v.field("server")})
 			return "The user is moved." + unreached(d), err
@@ -251,7 +251,7 @@ var actions = map[string]action{
 	},
 	"add device": {
 		command:  "user device add",
-		question: "Send notices of your mail to %s?",
+		question: "Send notifications of your mail to %s?",
 		button:   "Send notices",
 		subject:  func(v *visit) (string, error) { return v.newDevice().Server, nil },
 		run: func(v *visit) (string, error) {
@@ -269,8 +269,8 @@ var actions = map[string]action{
 	},
 	"remove device": {
 		command:  "user device remove",
-		question: "End the notices on this device of %s?",
-		button:   "End the notices",
+		question: "Stop notifications on this device of %s?",
+		button:   "Stop notifications",
 		note:     "Apple Mail adds itself again while its password is valid.",
 		run: func(v *visit) (string, error) {
 			return "The device is removed.", change(v, admin.RemoveDevice{User: v.user.Name, ID: v.field("id")})
@@ -291,7 +291,7 @@ var actions = map[string]action{
 		question: "Hide all mailboxes of %s?",
 		button:   "Hide them",
 		subject:  offerSubject,
-		note:     "This also hides mailboxes that this user shares with you later. The user does not learn of it.",
+		note:     "This also hides mailboxes that this user shares with you later. The other user is not told.",
 		run: func(v *visit) (string, error) {
 			return "The mailboxes are hidden.", v.answerOffer(false)
 		},
@@ -300,7 +300,7 @@ var actions = map[string]action{
 		admin:    true,
 		command:  "user passwd",
 		question: "Give %s a new password?",
-		button:   "Make a new password",
+		button:   "Generate a new password",
 		note:     "The old password becomes invalid and all connections that use it end. The new one is shown once.",
 		show:     (*visit).newPassword,
 	},

@@ -66,7 +66,7 @@ func TestAdministrators(t *testing.T) {
 	b.press("End all connections").press("End all connections").sees("Ended: 1 connection.", "Nobody is connected.")
 	s.logs(t, root, "kick", ada)
 
-	b.press("New password").press("Make a new password").sees("The new password of ada@example.org", "shown only now")
+	b.press("New password").press("Generate a new password").sees("The new password of ada@example.org", "shown only now")
 	password := regexp.MustCompile(`<code>(\w+)</code>`).FindStringSubmatch(b.raw)
 	newBrowser(t, s).logIn(ada, password[1]).has(http.StatusOK).sees("My account")
 	s.logs(t, root, "user passwd", ada)
@@ -76,8 +76,8 @@ func TestAdministrators(t *testing.T) {
 
 	b.get("/user?name=" + ada).press("New password")
 	double := *b // a double click: the browser shows only the second answer
-	double.press("Make a new password")
-	if first := double.raw; !strings.Contains(first, b.press("Make a new password").find(`<code>\w+</code>`)) {
+	double.press("Generate a new password")
+	if first := double.raw; !strings.Contains(first, b.press("Generate a new password").find(`<code>\w+</code>`)) {
 		t.Error("the second click has made another password")
 	}
 
@@ -221,8 +221,8 @@ func TestAddPhone(t *testing.T) {
 	defer phones.Close()
 	b := newBrowser(t, newSiteOn(t, store, func(o *Options) { o.Admin.Push = phones })).logIn(ada, adaPassword).get("/account")
 	choices := []string{"server", "ntfy https://127.0.0.1", "shows", "count", "folder", "INBOX"}
-	b.press("Add the phone", append(choices, "name", "Pocket")...).sees("needs a topic", "No device gets notices yet.")
+	b.press("Add the phone", append(choices, "name", "Pocket")...).sees("needs a topic", "No device gets notifications yet.")
 	b.press("Add the phone", append(choices, "topic", "k3x9")...).sees("The device is added.", "Pocket", "ntfy: https://127.0.0.1")
 	access = &mailbox.Error{Kind: mailbox.NoPerm}
-	b.get("/account").sees("Pocket", "suspended", "No notices are sent")
+	b.get("/account").sees("Pocket", "suspended", "No notifications are sent")
 }

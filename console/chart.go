@@ -8,11 +8,13 @@ import (
 	"github.com/starling-mail/starling/latency"
 )
 
-// chartHeight is the height of a chart's viewBox. Its width is one unit for each minute.
+// chartHeight is the height of a chart's viewBox.
 const chartHeight = 100
 
-// A chart has a column for each minute of the last hour whose value is not 0.
+// A chart has a column for each period of a timeline whose value is not 0.
 type chart struct {
+	Width   int    // of the viewBox: one unit for each period
+	Span    string // the time that it covers
 	Columns []column
 	Peak    string // the highest value; empty if there is no column
 }
@@ -23,34 +25,42 @@ type column struct {
 }
 
 // newChart returns the chart of a value. The function also returns the value as text.
-func newChart(history []status.Minute, valueOf func(status.Minute) (float64, string)) chart {
-	var c chart
+func newChart(line status.Timeline, valueOf func(status.Period) (float64, string)) chart {
+	c := chart{Width: len(line.Periods), Span: status.Span(time.Duration(len(line.Periods)) * line.Step)}
 	peak := 0.0
-	for _, m := range history {
-		value, text := valueOf(m)
+	for _, p := range line.Periods {
+		value, text := valueOf(p)
 		if value > peak {
 			peak = value
 			c.Peak = text
 		}
 	}
-	for i, m := range history {
-		value, text := valueOf(m)
+	for i, p := range line.Periods {
+		value, text := valueOf(p)
 		if value == 0 {
 			continue
 		}
 		const minHeight = 4 // so that each value stays visible
 		height := max(int(math.Round(value/peak*chartHeight)), minHeight)
-		label := m.Time.Format("15:04") + " UTC: " + text
+		label := p.Time.Format(time.TimeOnly) + " UTC: " + text
 		c.Columns = append(c.Columns, column{X: i, Y: chartHeight - height, Height: height, Label: label})
 	}
 	return c
 }
 
+// rateChart returns the chart of a count, as a rate per second.
+func rateChart(line status.Timeline, of func(status.Period) uint64) chart {
+	return newChart(line, func(p status.Period) (float64, string) {
+		perSecond := float64(of(p)) / line.Covered(p).Seconds()
+		return perSecond, rate(perSecond) + "/s"
+	})
+}
+
 // latencyChart returns the chart of a p99 latency. Its scale is logarithmic, like the buckets.
-func latencyChart(history []status.Minute, of func(status.Minute) latency.Snapshot) chart {
+func latencyChart(line status.Timeline, of func(status.Period) latency.Snapshot) chart {
 	const floor = 50 * time.Microsecond // below the smallest bound
-	return newChart(history, func(m status.Minute) (float64, string) {
-		bound := status.P99(of(m))
+	return newChart(line, func(p status.Period) (float64, string) {
+		bound := status.P99(of(p))
 		if bound == 0 {
 			return 0, ""
 		}

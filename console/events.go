@@ -41,5 +41,5 @@ func (v *visit) events() error {
 		}
 		page.More = max(0, page.More-int64(len(page.Dead)))
 	}
-	return v.show("events", "Events", page)
+	return v.show("events", "Webhooks", page)
 }

@@ -27,9 +27,10 @@ type Node struct {
 // A Peer is another node, as one node sees it.
 type Peer struct {
 	Name      string        `json:"name"`
-	Connected bool          `json:"connected"`  // the streams in both directions are open
-	RoundTrip time.Duration `json:"round_trip"` // of the last heartbeat on the stream to the peer; 0: none yet
-	Queued    int           `json:"queued"`     // events that wait to be sent
+	Connected bool          `json:"connected"`      // the streams in both directions are open
+	RoundTrip time.Duration `json:"round_trip"`     // of the last heartbeat on the stream to the peer; 0: none yet
+	Queued    int           `json:"queued"`         // events that wait to be sent
+	Sent      uint64        `json:"sent,omitempty"` // events since the node's start; nodes of 0.6.0 and before do not tell it
 }
 
 // A Command has the durations of one IMAP command since the start of the node.
@@ -62,6 +63,8 @@ type Certificate struct {
 type edge struct {
 	Self, Known, Connected bool
 	Delay                  time.Duration // half of the round trip
+	Sent                   uint64
+	Queued                 int
 }
 
 // edges returns a row for each node, with an edge to each node. A cluster without streams has none.
@@ -80,7 +83,7 @@ func edges(nodes []Node) [][]edge {
 			}
 			for _, p := range from.Peers {
 				if p.Name == to.Name {
-					*e = edge{Known: p.RoundTrip > 0, Connected: p.Connected, Delay: p.RoundTrip / 2}
+					*e = edge{Known: p.RoundTrip > 0, Connected: p.Connected, Delay: p.RoundTrip / 2, Sent: p.Sent, Queued: p.Queued}
 				}
 			}
 		}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -11,12 +12,13 @@ import (
 
 // overviewPage is the content of the first page.
 type overviewPage struct {
-	Status  status.Summary
-	Figures []figure
-	Nodes   []Node
-	Silent  []string // names of the nodes that do not answer
-	Edges   [][]edge // the links between all pairs of nodes
-	Users   int64    // local ones; negative: the store does not tell
+	Status   status.Summary
+	Figures  []figure
+	Activity *status.Activity // nil without Options.Activity
+	Nodes    []Node
+	Silent   []string // names of the nodes that do not answer
+	Edges    [][]edge // the links between all pairs of nodes
+	Users    int64    // local ones; negative: the store does not tell
 }
 
 // Summarize returns the status of all nodes. unanswered are the names of further nodes that did not
@@ -56,6 +58,7 @@ func (v *visit) overview() error {
 		Silent: unanswered,
 		Edges:  edges(nodes),
 	}
+	page.Activity = v.activity(nodes)
 	page.Figures = figures(page.Status, nodes)
 	page.Users, err = v.userCount.get(v.r.Context(), v.o.Admin)
 	if err != nil {
@@ -64,7 +67,7 @@ func (v *visit) overview() error {
 	return v.show("overview", "Overview", page)
 }
 
-// A figure is a current value with its chart for the last hour.
+// A figure is a current value with its chart.
 type figure struct {
 	Value, Name, Hint string
 	Link              string // may be empty
@@ -77,35 +80,64 @@ func figures(s status.Summary, nodes []Node) []figure {
 	for _, n := range nodes {
 		waiting += n.Waiting
 	}
-	recent := status.Minute{Commands: s.Recent.Commands, Errors: s.Recent.Errors}
+	line := s.Timeline
+	recent := status.Period{Commands: s.Recent.Commands, Work: status.Work{Failures: s.Recent.Failures}}
 	list := []figure{{
 		Value: number(s.Clients()),
 		Name:  "connected " + noun(s.Clients(), "client"),
-		Hint:  "Waiting for mail: " + number(waiting),
+		Hint:  number(waiting) + " in IDLE",
 		Link:  "/connections",
-		Chart: newChart(s.History, func(m status.Minute) (float64, string) { return float64(m.Clients), number(m.Clients) }),
+		Chart: newChart(line, func(p status.Period) (float64, string) { return float64(p.Clients), number(p.Clients) }),
 	}, {
-		Value: percent(recent.ErrorRate()),
-		Name:  "error rate",
-		Hint:  fmt.Sprintf("NO or BAD for %s of %s commands", number(recent.Errors), number(recent.Commands)),
-		Link:  "/commands",
-		Chart: newChart(s.History, func(m status.Minute) (float64, string) { return m.ErrorRate(), percent(m.ErrorRate()) }),
+		Value: rate(s.Rates.Deliveries),
+		Name:  "deliveries/s",
+		Hint:  "by LMTP",
+		Chart: rateChart(line, func(p status.Period) uint64 { return p.Deliveries }),
+	}, {
+		Value: rate(s.Rates.Events),
+		Name:  "events/s",
+		Hint:  "changes published",
+		Chart: rateChart(line, func(p status.Period) uint64 { return p.Events }),
+	}, {
+		Value: rate(s.Rates.Notifications),
+		Name:  "notifications/s",
+		Hint:  "to waiting clients",
+		Chart: rateChart(line, func(p status.Period) uint64 { return p.Notification.Count() }),
 	}, {
 		Value: latency.FormatBound(s.Recent.NotificationP99.Duration()),
 		Name:  "notification latency",
-		Hint:  "p99, from the node to a waiting client",
-		Chart: latencyChart(s.History, func(m status.Minute) latency.Snapshot { return m.Notification }),
+		Hint:  "p99, node to client",
+		Chart: latencyChart(line, func(p status.Period) latency.Snapshot { return p.Notification }),
 	}}
 	if len(s.Backends) > 0 {
 		list = append(list, figure{
 			Value: latency.FormatBound(s.Recent.BackendP99.Duration()),
-			Name:  "backend response time",
-			Hint:  "p99, until the first byte of the answer",
+			Name:  "backend latency",
+			Hint:  "p99, to the first byte",
 			Link:  "/servers",
-			Chart: latencyChart(s.History, func(m status.Minute) latency.Snapshot { return m.Backend }),
+			Chart: latencyChart(line, func(p status.Period) latency.Snapshot { return p.Backend }),
 		})
 	}
-	return list
+	return append(list, figure{
+		Value: percent(recent.FailureRate()),
+		Name:  "server errors",
+		Hint:  fmt.Sprintf("%s of %s commands", number(recent.Failures), number(recent.Commands)),
+		Link:  "/commands",
+		Chart: newChart(line, func(p status.Period) (float64, string) { return p.FailureRate(), percent(p.FailureRate()) }),
+	})
+}
+
+// rate formats a count per second. Small ones keep their decimals.
+func rate(perSecond float64) string {
+	switch {
+	case perSecond == 0:
+		return "0"
+	case perSecond < 0.1:
+		return fmt.Sprintf("%.2f", perSecond)
+	case perSecond < 100:
+		return fmt.Sprintf("%.1f", perSecond)
+	}
+	return number(int64(math.Round(perSecond)))
 }
 
 func percent(share float64) string { return fmt.Sprintf("%.1f %%", 100*share) }
@@ -121,6 +153,11 @@ var problemPages = map[status.Kind]string{
 }
 
 func problemPage(p status.Problem) string { return problemPages[p.Kind] }
+
+// manualURL is where the manual is published. Problems name their pages relative to it.
+const manualURL = "https://github.com/starling-mail/starling/blob/main/"
+
+func manualPage(p status.Problem) string { return manualURL + p.Docs }
 
 // HasProblems reports whether a node has reported any problem.
 func (p overviewPage) HasProblems(node string) bool {

@@ -24,8 +24,8 @@ func overviewOf(t *testing.T, f status.Facts) *browser {
 }
 
 func TestOverviewOfOwnStore(t *testing.T) {
-	b := overviewOf(t, status.Facts{Clients: 4, Counters: status.Counters{Commands: 200, FailedCommands: 3}})
-	b.sees("No problems.", "4 connected clients", "1.5 % error rate", "notification latency", "2 users", "peak 4")
+	b := overviewOf(t, status.Facts{Clients: 4, Counters: status.Counters{Commands: 200, FailedCommands: 30, Work: status.Work{Failures: 3}}})
+	b.sees("No problems.", "4 connected clients", "1.5 % server errors", "notification latency", "2 users", "peak 4")
 	if strings.Contains(b.raw, "ackend") || strings.Count(b.raw, "<rect") != 2 {
 		t.Errorf("backends, or wrong charts: %s", b.raw)
 	}
@@ -38,8 +38,31 @@ func TestOverviewOfProxy(t *testing.T) {
 		Faults:   []status.ClientFault{{Kind: status.BadCommands, Address: "192.0.2.1", Count: 3, Last: time.Now()}},
 	})
 	b.sees("1 problem", "The backend mail/a:143 is unreachable.", "<b>refused", "Start the backend", "#a-backend-is-unreachable",
-		"backend response time", "mail/a:143 unreachable 1", "has sent 3 bad commands", "n1 ready, reports problems")
+		"backend latency", "mail/a:143 unreachable 1", "n1 ready, reports problems")
+	b.find(`(?s)id="nodes".*<details id="client-notes">\s*<summary>1 note about individual clients: invalid commands.*has sent 3 bad commands`)
+	b.find(`href="https://[^"]*/docs/troubleshooting.md#a-backend-is-unreachable"`)
 	if strings.Contains(b.raw, "No problems") || strings.Contains(b.raw, "<b>refused") || !strings.Contains(b.raw, "/user?name=a%2bb%40example.org") {
 		t.Error(b.raw)
 	}
+}
+
+func TestOverviewShowsTheClusterAtWork(t *testing.T) {
+	report := status.Report{Rates: status.Rates{Deliveries: 0.02, Events: 1.5, Notifications: 1234.4}}
+	s := newSite(t, func(o *Options) {
+		o.Nodes = func(context.Context) ([]Node, []string, error) {
+			toN2 := Peer{Name: "n2", Connected: true, RoundTrip: time.Millisecond, Sent: 4321}
+			return []Node{{Name: "n1", Status: &report, Peers: []Peer{toN2}}, {Name: "n2", Status: &status.Report{}}}, nil, nil
+		}
+		o.Activity = func(_ context.Context, nodes []string) status.Activity {
+			return status.Activity{Missing: nodes[1:], Changes: []status.Change{
+				{User: "<b>ada", Cause: status.Delivery, Node: "n1", Clients: 2, Notified: []string{"n2", "n3"}, Latency: 4 * time.Millisecond},
+				{User: "bob", Cause: "STORE", Node: "n1"},
+				{User: "cat", Clients: 1, Notified: []string{"n3"}},
+			}}
+		}
+	})
+	newBrowser(t, s).logIn(root, rootPassword).get("/").sees(
+		"0.02 deliveries/s", "1.5 events/s", "1,234 notifications/s", "4,321 0.50 ms",
+		"<b>ada Delivery on n1 2 clients notified on n2 and n3 4.00 ms",
+		"bob Flags changed on n1 no client notified", "cat Other change 1 client notified on n3", "older version or no answer: n2.")
 }

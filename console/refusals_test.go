@@ -21,9 +21,9 @@ func TestRefusals(t *testing.T) {
 	s.clients.lockouts = []auth.Lockout{{Wait: 90 * time.Second, Node: "n1"}, {Address: netip.PrefixFrom(address, 32), Wait: 5 * time.Second}}
 	b := newBrowser(t, s).logIn(root, rootPassword).get("/user?name=" + ada).misses("aba")
 	b.sees("After wrong passwords, logins from new addresses on n1 have to wait for 1 minute.", "logins from 192.0.2.7 have to wait for 5 seconds.",
-		"login too many wrong passwords before", "login wrong password")
-	b.get("/users?search=aba").sees("No name has", "<i>aba</i>@example.org no user has this name 192.0.2.7").misses("Lovelace")
-	b.get("/user?name=" + root).sees("remember no refused command or login").misses("Lovelace")
+		"login throttled after too many wrong passwords", "login wrong password")
+	b.get("/users?search=aba").sees("No name has", "<i>aba</i>@example.org unknown user 192.0.2.7").misses("Lovelace")
+	b.get("/user?name=" + root).sees("has been refused recently").misses("Lovelace")
 
 	for _, c := range []struct {
 		change mailbox.UserChange

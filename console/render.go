@@ -79,24 +79,28 @@ func (s *Server) fail(w http.ResponseWriter, code int, text string) {
 
 // functions are for the templates.
 var functions = template.FuncMap{
-	"size":     size,
-	"number":   number[int],
-	"count":    number[uint32],
-	"big":      number[int64],
-	"total":    number[uint64],
-	"duration": duration,
-	"ago":      ago,
-	"time":     moment,
-	"bar":      newBar,
-	"plural":   plural,
-	"noun":     noun,
-	"sentence": sentence,
-	"limits":   limitTexts,
-	"seen":     seenQuota,
-	"reason":   admin.ExplainLoginRefusal,
-	"details":  problemPage,
-	"since":    func(t time.Time) string { return ago(time.Since(t)) },
-	"join":     func(list []string) string { return strings.Join(list, ", ") },
+	"size":      size,
+	"number":    number[int],
+	"count":     number[uint32],
+	"big":       number[int64],
+	"total":     number[uint64],
+	"duration":  duration,
+	"ago":       ago,
+	"time":      moment,
+	"clock":     clock,
+	"bar":       newBar,
+	"plural":    plural,
+	"noun":      noun,
+	"sentence":  sentence,
+	"limits":    limitTexts,
+	"seen":      seenQuota,
+	"reason":    admin.ExplainLoginRefusal,
+	"details":   problemPage,
+	"manual":    manualPage,
+	"change":    changeName,
+	"enumerate": enumerate,
+	"since":     func(t time.Time) string { return ago(time.Since(t)) },
+	"join":      func(list []string) string { return strings.Join(list, ", ") },
 }
 
 // size formats a number of bytes for people.
@@ -160,6 +164,12 @@ func moment(t time.Time) template.HTML {
 	}
 	t = t.UTC()
 	return template.HTML(`<time datetime="` + t.Format(time.RFC3339) + `">` + t.Format("2006-01-02 15:04") + " UTC</time>")
+}
+
+// clock is like moment, but shows only the time of day, with seconds.
+func clock(t time.Time) template.HTML {
+	t = t.UTC()
+	return template.HTML(`<time class="clock" datetime="` + t.Format(time.RFC3339) + `">` + t.Format(time.TimeOnly) + " UTC</time>")
 }
 
 // A bar shows a usage and its limit.

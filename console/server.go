@@ -12,11 +12,12 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/autoconfig"
+	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/sievescripts"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Options configure a Server. All fields except Operator, Programs, AdminsFrom and
+// Options configure a Server. All fields except Operator, Activity, Programs, AdminsFrom and
 // Proxies must be set.
 type Options struct {
 	// Admin administers the local users. Its Clients must be set.
@@ -32,6 +33,8 @@ type Options struct {
 	// Nodes asks all nodes for their state. It also returns the names of the nodes that did not
 	// answer.
 	Nodes func(ctx context.Context) (nodes []Node, unanswered []string, err error)
+	// Activity, if set, asks these nodes for the latest changes of mailboxes.
+	Activity func(ctx context.Context, nodes []string) status.Activity
 	// Scripts, if set, returns this node's directory of Sieve scripts, or nil.
 	Scripts func() *sievescripts.Dir
 

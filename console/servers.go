@@ -1,13 +1,14 @@
 package console
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// serversPage is the content of the page about the servers behind the nodes.
+// serversPage is the content of the page about the backends.
 type serversPage struct {
 	admin.Servers
 	Search  string            // name of a user
@@ -22,6 +23,9 @@ func (v *visit) servers() error {
 	if page.Servers, err = do(v, admin.ListServers{}); err != nil {
 		return err
 	}
+	if err := v.countUsersOnce(page.Servers.Servers); err != nil {
+		return err
+	}
 	page.Silent = strings.Join(page.Unanswered, ", ")
 	page.Missing = strings.Join(page.Servers.Missing, ", ")
 	if page.Search != "" {
@@ -31,7 +35,23 @@ func (v *visit) servers() error {
 		}
 		page.Found = &found
 	}
-	return v.show("servers", "Servers", page)
+	return v.show("servers", "Backends", page)
+}
+
+// countUsersOnce replaces the counts of users by those of the overview, in which a user with clients on
+// several nodes counts once. A backend that the overview lacks keeps its count.
+func (v *visit) countUsersOnce(servers []admin.UpstreamServer) error {
+	nodes, unanswered, err := v.o.Nodes(v.r.Context())
+	if err != nil {
+		return err
+	}
+	for _, b := range Summarize(nodes, unanswered, v.o.ExpiryWarning).Backends {
+		i := slices.IndexFunc(servers, func(s admin.UpstreamServer) bool { return s.Upstream+"/"+s.Address == b.Name })
+		if i >= 0 {
+			servers[i].Users = b.Users
+		}
+	}
+	return nil
 }
 
 // Pools returns the names of the servers to which users can be moved.
@@ -46,7 +66,7 @@ func (p serversPage) Pools() (names []string) {
 
 func serverSubject(v *visit) (string, error) {
 	if v.field("server") == "" {
-		return "", refuse(mailbox.Cannot, "the form has no server")
+		return "", refuse(mailbox.Cannot, "the form names no backend")
 	}
 	return v.field("server"), nil
 }
@@ -62,5 +82,5 @@ func unreached(d admin.Decided) string {
 	if len(d.Unanswered) == 0 {
 		return ""
 	}
-	return " These nodes learn of it when they are connected again: " + strings.Join(d.Unanswered, ", ") + "."
+	return " These nodes will apply the change when they reconnect: " + strings.Join(d.Unanswered, ", ") + "."
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/diagnosis/status"
 )
 
 // A fakePool has two equal servers, and one user.
@@ -47,11 +48,24 @@ func TestServers(t *testing.T) {
 	b := newBrowser(t, s).logIn(root, rootPassword).get("/servers")
 	b.sees("These voters do not answer: n3.", "pool/a:993 in use 100 7", "unreachable from n2", "old/c:993")
 	b.checkForms()
-	b.press("Drain").sees("Drain the server pool/a:993?").press("Drain").sees("The users leave the server.", "draining")
-	b.press("Use again").press("Use it again").sees("The server is in use. These nodes learn of it when they are connected again: n3.")
-	b.press("Out of use").press("Take it out of use").sees("The server is out of use.", "down")
+	b.press("Drain").sees("Drain the backend pool/a:993?").press("Drain").sees("The backend is being drained.", "draining")
+	b.press("Use again").press("Use it again").sees("The backend is in use. These nodes will apply the change when they reconnect: n3.")
+	b.press("Out of use").press("Take it out of use").sees("The backend is out of use.", "down")
 	b.get("/servers?user="+ada).sees("ada@example.org is logged in on pool/a:993").press("Move", "server", "pool/b:993").press("Move the user").
 		sees("The user is moved.", "because an administrator has chosen pool/b:993")
 	b.checkForms()
 	s.logs(t, root, "upstream move", ada)
+}
+
+func TestBothPagesCountUsersOnce(t *testing.T) {
+	report := status.Report{Backends: []status.Backend{{Name: "pool/a:993", State: "ok", Users: 2, Names: []string{"ada", "bob"}}}}
+	s := newSite(t, func(o *Options) {
+		o.Admin.Director = &fakePool{servers: []admin.UpstreamServer{{Upstream: "pool", Address: "a:993", State: "up", Users: 4}}}
+		o.Nodes = func(context.Context) ([]Node, []string, error) {
+			return []Node{{Name: "n1", Status: &report}, {Name: "n2", Status: &report}}, nil, nil
+		}
+	})
+	b := newBrowser(t, s).logIn(root, rootPassword)
+	b.get("/").sees("pool/a:993 ok 2")
+	b.get("/servers").sees("pool/a:993 in use – 2")
 }

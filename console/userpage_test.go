@@ -67,7 +67,7 @@ func TestPageOfUpstreamUser(t *testing.T) {
 			b.sees("The server is unreachable from n2.",
 				"The client at 192.0.2.20 (session b-1) does not read.",
 				"The client at 192.0.2.21 (session b-2) has sent 7 bad commands.",
-				"1 mailbox can be 5m0s late, because of polling: no more connections.",
+				"1 mailbox can be up to 5m0s late, because of polling: no more connections.",
 				"older version report only clients and failed logins: n4.", "No answer from n3",
 				"a:993", "The lookup names the host a.",
 				"1 of 5", "9 of 50", "reached with 10 open from this node, 1 minute ago", "<u>too many</u>",

@@ -10,6 +10,7 @@ import (
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // This file records how deliveries fare, for "imapd status".
@@ -49,7 +50,10 @@ func (s *session) deliveryResult(err error) stage.Result {
 		result.Outcome = stage.Failed
 	}
 	if !answer.Temporary() {
-		result.Impact = "The MTA returns this mail to its senders."
+		result.Impact = "The MTA bounces this mail."
+	}
+	if mailbox.KindOf(err) == mailbox.TooBig {
+		result.Remedy = "Raise lmtp.max_message, or lower the MTA's size limit."
 	}
 	if errors.Is(err, ErrElsewhere) {
 		result.Remedy = "Set lmtp in the [[upstream]], or let the MTA deliver to the backend."

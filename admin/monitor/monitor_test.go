@@ -107,7 +107,7 @@ func newTestNode(t *testing.T) *testNode {
 			stages := []stage.Count{{Protocol: "imap", Stage: stage.TLS}}
 			return status.Report{Stages: stages, Problems: []status.Problem{
 				{Kind: status.UsersFailing, Severity: status.Warning, Subject: "pool/dovecot1:993", Isolated: true},
-				{Kind: status.BackendFull, Severity: status.Warning, Subject: "pool/dovecot1:993", Text: "for logins", Isolated: true},
+				{Kind: status.BackendFull, Severity: status.Critical, Subject: "pool/dovecot1:993", Text: "for logins", Isolated: true},
 				{Kind: status.BackendFull, Severity: status.Warning, Subject: "pool/dovecot1:993", Text: "for deliveries"},
 				{Kind: status.BadCommands, Severity: status.Note, Subject: "alice 192.0.2.1"},
 			}}

@@ -12,7 +12,8 @@ func collectStatus(e emitter, report status.Report) {
 		kind    status.Kind
 		subject string
 	}
-	isolated := make(map[series]bool) // by all problems of the series
+	isolated := make(map[series]bool)  // by all problems of the series
+	escalated := make(map[series]bool) // by any problem of the series
 	problems := 0
 	for _, p := range report.Problems {
 		if p.Severity == status.Note {
@@ -22,6 +23,7 @@ func collectStatus(e emitter, report status.Report) {
 		key := series{p.Kind, p.Subject}
 		earlier, seen := isolated[key]
 		isolated[key] = p.Isolated && (earlier || !seen)
+		escalated[key] = escalated[key] || p.IsEscalated()
 	}
 	for key, isIsolated := range isolated {
 		labels := []string{"kind", string(key.kind), "subject", key.subject}
@@ -32,6 +34,11 @@ func collectStatus(e emitter, report status.Report) {
 		if isIsolated {
 			e.gauge("problem_isolated",
 				"1 for each problem that a single client can have caused; absent otherwise. The packaged alerts ignore it.",
+				1, labels...)
+		}
+		if escalated[key] {
+			e.gauge("problem_escalated",
+				"1 for each problem that is usually a warning but now critical, for example because it affects most users; absent otherwise.",
 				1, labels...)
 		}
 	}

@@ -28,6 +28,7 @@ func TestProblemMetrics(t *testing.T) {
 	want := []string{
 		"starling_problem backend_full pool/dovecot1:993 1",
 		"starling_problem users_failing pool/dovecot1:993 1",
+		"starling_problem_escalated backend_full pool/dovecot1:993 1",
 		"starling_problem_isolated users_failing pool/dovecot1:993 1",
 		"starling_problems 3",
 	}

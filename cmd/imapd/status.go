@@ -25,14 +25,17 @@ const statusTimeout = 20 * time.Second
 const shownUsers = 5
 
 func (a *app) statusCommand() *cobra.Command {
-	return a.withJSON("a JSON object", &cobra.Command{
+	var allNotes bool
+	cmd := a.withJSON("a JSON object", &cobra.Command{
 		Use:   "status",
 		Short: "List the current problems of all nodes, with their remedies",
-		Long: `List the current problems of all nodes: stages at which many clients fail or wait (such as TLS or
-the login), backends, the cluster, the store, certificates, watches, webhooks and devices. Each has
-its cause, the users affected and a remedy. The console's overview and the packaged alerts show the
-same problems. Notes, such as the faults of single clients, do not change the exit code. Packages
-install the manual in /usr/share/doc/starling.
+		Long: `List the current problems of all nodes: failing or slow connections, logins, commands and deliveries,
+and problems with backends, the cluster, the store, certificates, watches, webhooks and devices. Each
+problem comes with its cause, the affected users and a remedy. The console's overview and the
+packaged alerts show the same problems. Packages install the manual in /usr/share/doc/starling.
+
+Notes do not change the exit code. Notes about individual clients, such as mistyped passwords, are
+summarised in one line, unless you add --notes.
 
 Exit codes: 0 no problem; 3 at least one problem; 1 the server is not running or does not answer.`,
 		Example: `  imapd status
@@ -46,7 +49,7 @@ Exit codes: 0 no problem; 3 at least one problem; 1 the server is not running or
 			if a.json {
 				err = printJSON(a.stdout, summary)
 			} else {
-				err = writeStatus(a.stdout, summary, time.Now())
+				err = writeStatus(a.stdout, summary, allNotes, time.Now())
 			}
 			if err == nil && !summary.Healthy {
 				return &exitError{code: exitFaults}
@@ -54,6 +57,8 @@ Exit codes: 0 no problem; 3 at least one problem; 1 the server is not running or
 			return err
 		},
 	})
+	cmd.Flags().BoolVar(&allNotes, "notes", false, "list the notes about individual clients")
+	return cmd
 }
 
 // noServerDocs is the section for a server that does not answer.
@@ -69,7 +74,7 @@ func (a *app) askStatus() (status.Summary, error) {
 	defer server.Close()
 	summary, err := admin.Do(ctx, server, admin.GetStatus{})
 	if errors.Is(err, context.DeadlineExceeded) {
-		return summary, fmt.Errorf("the server has not answered within %v: it hangs, or is overloaded. See %s", statusTimeout, noServerDocs)
+		return summary, fmt.Errorf("the server has not answered within %v: it is hung or overloaded. See %s", statusTimeout, noServerDocs)
 	}
 	return summary, err
 }
@@ -84,7 +89,7 @@ func (a *app) dialServer(ctx context.Context) (*admin.Service, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
 		return nil, fmt.Errorf("no server is running with the configuration %s, or it is still starting: nothing listens on %s.\n"+
-			"Read its log (journalctl -u imapd), and see %s", a.configFile, c.Server.ControlSocket, noServerDocs)
+			"Check its log (journalctl -u imapd), and see %s", a.configFile, c.Server.ControlSocket, noServerDocs)
 	case errors.Is(err, fs.ErrPermission):
 		return nil, fmt.Errorf("%w\nRun imapd as root, or as the server's user", err)
 	case err != nil:
@@ -93,25 +98,33 @@ func (a *app) dialServer(ctx context.Context) (*admin.Service, error) {
 	return client.Service, nil
 }
 
-func writeStatus(out io.Writer, s status.Summary, now time.Time) error {
+func writeStatus(out io.Writer, s status.Summary, allNotes bool, now time.Time) error {
+	notes := s.NodeNotes()
+	if allNotes {
+		notes = s.Notes
+	}
 	var text strings.Builder
 	switch {
-	case s.Healthy && len(s.Notes) == 0:
+	case s.Healthy && len(notes) == 0:
 		text.WriteString("OK: no problems.\n")
 	case s.Healthy:
-		fmt.Fprintf(&text, "OK: no problems, but %s.\n", display.Count(len(s.Notes), "note"))
+		fmt.Fprintf(&text, "OK: no problems, but %s.\n", display.Count(len(notes), "note"))
 	default:
 		fmt.Fprintf(&text, "NOT OK: %s.\n", display.Count(len(s.Problems), "problem"))
 	}
 	for _, p := range s.Problems {
 		writeProblem(&text, p, now)
 	}
-	writeNotes(&text, s.Notes)
+	writeNotes(&text, notes)
 	fmt.Fprintf(&text, "\n%s on %s.\n", display.Count(s.Clients(), "IMAP client"), display.Count(len(s.Nodes), "node"))
+	writeRates(&text, s.Rates)
 	writeTraffic(&text, s.Recent)
 	if len(s.Backends) > 0 {
 		text.WriteString("\n")
 		_ = writeTable(&text, s.Backends, "BACKEND\tSTATE\tUSERS\tRESPONSE", backendRow) // a Builder does not fail
+	}
+	if digest := s.ClientDigest(); digest != "" && !allNotes {
+		fmt.Fprintf(&text, "\n%s. To list them, run \"imapd status --notes\".\n", digest)
 	}
 	_, err := io.WriteString(out, text.String())
 	return err
@@ -169,8 +182,14 @@ func seenBy(p status.Problem, now time.Time) string {
 	return text
 }
 
+func writeRates(out *strings.Builder, r status.Rates) {
+	if r != (status.Rates{}) {
+		fmt.Fprintf(out, "Per second: %.1f deliveries, %.1f events, %.1f notifications.\n", r.Deliveries, r.Events, r.Notifications)
+	}
+}
+
 func writeTraffic(out *strings.Builder, t status.Traffic) {
-	fmt.Fprintf(out, "Last %d minutes: %s, %d with NO or BAD.\n", status.RecentMinutes, display.Count(t.Commands, "command"), t.Errors)
+	fmt.Fprintf(out, "Last %d minutes: %s, %s.\n", status.RecentMinutes, display.Count(t.Commands, "command"), display.Count(t.Failures, "server error"))
 	var parts []string
 	add := func(name string, bound status.Seconds) {
 		if bound > 0 {
@@ -179,7 +198,7 @@ func writeTraffic(out *strings.Builder, t status.Traffic) {
 	}
 	add("backend response", t.BackendP99)
 	add("between nodes", t.ClusterP99)
-	add("notification of clients", t.NotificationP99)
+	add("client notification", t.NotificationP99)
 	if len(parts) > 0 {
 		fmt.Fprintf(out, "p99 latency: %s.\n", strings.Join(parts, "; "))
 	}

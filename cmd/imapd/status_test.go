@@ -35,8 +35,9 @@ func TestStatusText(t *testing.T) {
 			Users: strings.Fields("a b c d e f"), UserCount: 40, Nodes: []string{"n1", "n2"}, Since: now.Add(-3 * time.Minute),
 		}},
 		Notes:  []status.Problem{{Kind: "k", Text: "One.", Remedy: "Wait."}, {Kind: "k", Text: "Two.", Remedy: "Wait."}},
+		Rates:  status.Rates{Deliveries: 0.5, Events: 1, Notifications: 2},
 		Nodes:  []status.Node{{Clients: 2}, {Clients: 1}},
-		Recent: status.Traffic{Commands: 10, Errors: 1, BackendP99: 1},
+		Recent: status.Traffic{Commands: 10, Errors: 3, Failures: 1, BackendP99: 1},
 	}
 	const want = `NOT OK: 1 problem.
 
@@ -51,11 +52,33 @@ NOTE: Two.
   Remedy: Wait.
 
 3 IMAP clients on 2 nodes.
-Last 5 minutes: 10 commands, 1 with NO or BAD.
+Per second: 0.5 deliveries, 1.0 events, 2.0 notifications.
+Last 5 minutes: 10 commands, 1 server error.
 p99 latency: backend response ≤ 1 s.
 `
 	var out strings.Builder
-	if err := writeStatus(&out, summary, now); err != nil || out.String() != want {
+	if err := writeStatus(&out, summary, false, now); err != nil || out.String() != want {
 		t.Errorf("%v\n%s", err, &out)
+	}
+}
+
+func TestStatusFoldsNotesAboutClients(t *testing.T) {
+	summary := status.Summary{Healthy: true, Notes: []status.Problem{
+		{Kind: status.BadCommands, Severity: status.Note, Text: "One."},
+		{Kind: status.LoginsRefused, Severity: status.Note, Text: "Two."},
+		{Kind: status.LoginsRefused, Severity: status.Note, Text: "Three."},
+	}}
+	const digest = "3 notes about individual clients: invalid commands, refused logins."
+	for _, allNotes := range []bool{false, true} {
+		var out strings.Builder
+		if err := writeStatus(&out, summary, allNotes, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		got := out.String()
+		folded := strings.HasPrefix(got, "OK: no problems.\n") && strings.Contains(got, digest) && !strings.Contains(got, "NOTE:")
+		listed := strings.Count(got, "NOTE:") == 3 && !strings.Contains(got, digest)
+		if folded == allNotes || listed != allNotes {
+			t.Errorf("with --notes=%v: got\n%s", allNotes, got)
+		}
 	}
 }

@@ -29,14 +29,14 @@ func (a *app) whoCommand() *cobra.Command {
 		Long: `Show the clients that are logged in, on all nodes of the cluster:
 
   USER     "alice (by root)" means that the administrator root has logged in for alice
-  CLIENT   name and version, if the client has told them; the protocol if it is not IMAP
-  TLS      version of TLS; "none" without TLS
+  CLIENT   name and version, if the client has sent them; the protocol if it is not IMAP
+  TLS      TLS version; "none" without TLS
   MAILBOX  the selected mailbox
   SINCE    time of the login
   IDLE     time since the last command; clients that wait for mail send one every half hour
   SESSION  identifies the login for "imapd kick --session"; also in the log
 
-A line with PROBLEM names each client that does not read, or keeps sending bad commands.
+Clients that do not read their responses, or keep sending bad commands, get a PROBLEM line.
 
 With a USER, who need not be logged in, also show:
 
@@ -44,9 +44,10 @@ With a USER, who need not be logged in, also show:
   - each node's connections to the backend, and the backend's limit if it was reached;
   - for each selected mailbox how it is watched (NOTIFY, IDLE or polling), by which node, and when
     it last reported a change;
-  - the last refused commands and logins, with the backend's own words.
+  - the user's slow logins of the last hour;
+  - the last refused commands and logins, with the backend's responses.
 
-The console has the same on the user's page. See docs/guides/late-mail.md.
+The console shows the same on the user's page. See docs/guides/late-mail.md.
 
 Exit codes: 0 all nodes have answered; 1 a node did not answer, there is no such user, or the
 command failed; 2 wrong usage.`,
@@ -157,20 +158,20 @@ func unansweredError(nodes []string) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	return &exitError{exitFailure, fmt.Errorf(`no answer from %s: "imapd status" may know why`, strings.Join(nodes, ", "))}
+	return &exitError{exitFailure, fmt.Errorf(`no answer from %s: "imapd status" may show why`, strings.Join(nodes, ", "))}
 }
 
 func (a *app) kickCommand() *cobra.Command {
 	var which admin.Selection
 	cmd := &cobra.Command{
 		Use:   "kick USER | --address ADDRESS | --session SESSION",
-		Short: "End connections of clients, on all nodes",
-		Long: `End connections of clients, on all nodes of the cluster: the connections of a user, those from an
+		Short: "Disconnect clients on all nodes",
+		Long: `Disconnect clients on all nodes of the cluster. This ends the connections of a user, those from an
 address or network, or the one with the given SESSION in the output of "imapd who". The clients may
 log in again. To prevent this, use "imapd user disable", or "imapd user passwd" if somebody else
 knows the password: both end the connections too.
 
-With a USER, the nodes also forget the user's remembered passwords, so the next login is checked
+With a USER, the nodes also forget the user's cached passwords, so the next login is checked
 against the store or the source.
 
 Exit codes: 0 all nodes have answered; 1 a node did not answer, so connections may remain there, or

@@ -43,7 +43,7 @@ func formatUserReport(r admin.UserReport, now time.Time) []byte {
 	out := new(bytes.Buffer)
 	writeBackend(out, r)
 	if len(r.Outdated) > 0 {
-		fmt.Fprintf(out, "Missing:  all but clients and failed logins from nodes of an older version: %s\n", strings.Join(r.Outdated, ", "))
+		fmt.Fprintf(out, "Note:     nodes of an older version report only clients and failed logins: %s\n", strings.Join(r.Outdated, ", "))
 	}
 
 	fmt.Fprint(out, "\nClients\n")
@@ -53,6 +53,10 @@ func formatUserReport(r admin.UserReport, now time.Time) []byte {
 		writeServerConnections(out, r.ServerConnections, now)
 		fmt.Fprint(out, "\nWatched mailboxes\n")
 		writeWatchedMailboxes(out, r.Mailboxes, now)
+	}
+	if len(r.SlowLogins) > 0 {
+		fmt.Fprint(out, "\nSlow logins\n")
+		writeSlowLogins(out, r.SlowLogins, now)
 	}
 	fmt.Fprint(out, "\nLast refusals\n")
 	writeRefusals(out, r.Refusals, now)
@@ -107,6 +111,16 @@ func writeWatchedMailboxes(out io.Writer, list []admin.WatchedMailbox, now time.
 			how += fmt.Sprintf("; next attempt in %v", wait)
 		}
 		return []string{m.Mailbox, fmt.Sprint(m.Clients), m.Node, reported, how}
+	})
+}
+
+func writeSlowLogins(out io.Writer, list []admin.SlowLogin, now time.Time) {
+	writeSection(out, list, "WHEN\tTOOK\tNODE\tADDRESS\tPROTOCOL\tTHROTTLED", func(l admin.SlowLogin) []string {
+		throttled := "no"
+		if l.Throttled {
+			throttled = "yes"
+		}
+		return []string{timeAgo(l.Ended, now), l.Took().String(), l.Node, l.Address, l.Protocol, throttled}
 	})
 }
 

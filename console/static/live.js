@@ -7,7 +7,8 @@ let pause = 2000; // ms
 function showLocalTimes(root) {
   for (const time of root.querySelectorAll('time')) {
     time.title = time.textContent;
-    time.textContent = new Date(time.dateTime).toLocaleString([], { dateStyle: 'medium', timeStyle: 'short' });
+    const style = time.classList.contains('clock') ? { timeStyle: 'medium' } : { dateStyle: 'medium', timeStyle: 'short' };
+    time.textContent = new Date(time.dateTime).toLocaleString([], style);
   }
 }
 
@@ -18,6 +19,13 @@ function inUse(element) {
   const used = element.contains(document.activeElement) || !selection.isCollapsed && selection.containsNode(element, true);
   element.classList.toggle('waiting', used);
   return used;
+}
+
+// keepUnfolded opens those parts of a new version that the reader has opened in the old one.
+function keepUnfolded(old, live) {
+  for (const details of old.querySelectorAll('details[open]')) {
+    live.querySelector(`#${details.id}`)?.setAttribute('open', '');
+  }
 }
 
 async function update() {
@@ -34,6 +42,7 @@ async function update() {
       const live = page.getElementById('live');
       if (!live) throw new Error('the server has a problem');
       showLocalTimes(live);
+      keepUnfolded(old, live);
       if (!inUse(old)) old.replaceWith(live);
       pause = Math.max(2000, 10 * (performance.now() - began)); // so that a large cluster is not busy with this page
     } catch {
@@ -42,6 +51,11 @@ async function update() {
   }
   setTimeout(update, pause);
 }
+
+// After a click, a summary would keep the focus and so stop the updates. With the keyboard, detail is 0.
+addEventListener('click', (event) => {
+  if (event.detail > 0) event.target.closest('summary')?.blur();
+});
 
 let sent = -Infinity;
 addEventListener('submit', (event) => { // a double click sends a form only once

@@ -118,10 +118,10 @@ async function getNotices(browser) {
   await page.getByText('The test is sent.').waitFor();
   await add('Old phone', 1, 'Token, for Gotify', 'Adeleted');
   await page.getByText('the server answered 401 Unauthorized').waitFor();
-  const list = await page.getByRole('region', { name: 'Notices on phones' }).getByRole('table').boundingBox();
+  const list = await page.getByRole('region', { name: 'Push notifications' }).getByRole('table').boundingBox();
   assert.ok(list.x + list.width <= 390, 'the list is wider than the phone');
   await page.getByRole('button', { name: 'Remove Old phone' }).click();
-  await page.getByRole('button', { name: 'End the notices' }).click();
+  await page.getByRole('button', { name: 'Stop notifications' }).click();
   await page.getByText('The device is removed.').waitFor();
 }
 

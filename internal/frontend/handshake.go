@@ -29,7 +29,7 @@ var certificateAlerts = []tls.AlertError{42, 43, 44, 45, 46, 48}
 const badRecordMAC tls.AlertError = 20
 
 const certificateRemedy = `Clients reject the certificate. Run "imapd check-config", and check that the certificate ` +
-	`has the name that clients use, and that its file has the intermediate certificates.`
+	`covers the name that clients use, and that its file includes the intermediate certificates.`
 
 // StartTLS is Conn.StartTLS for the connection of c. It records the result, and logs a failure.
 func (f *Frontend) StartTLS(ctx context.Context, protocol string, c Client, conn *Conn, config *tls.Config, unread int) error {

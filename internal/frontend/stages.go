@@ -19,7 +19,7 @@ import (
 const portCheckWithin = time.Second
 
 // filesRemedy is the remedy for the process's limit of open files.
-const filesRemedy = "Raise the limit of open files (LimitNOFILE= of the service, or ulimit -n), and restart the node."
+const filesRemedy = "Raise the limit of open files (LimitNOFILE= in the systemd unit, or ulimit -n), and restart the node."
 
 var (
 	// errNoFiles is told to clients as Full.
@@ -27,7 +27,7 @@ var (
 	errNoInput = errors.New("clients without a login have sent too much")
 
 	errUnknownRequest = errors.New("HTTP request with an unknown method or path")
-	errLeft           = errors.New("the client has left without sending credentials")
+	errLeft           = errors.New("the client disconnected before logging in")
 )
 
 // keyOf returns the setting that has caused a refusal, or "".
@@ -53,7 +53,7 @@ func (f *Frontend) remedyFor(limit error) string {
 	case Full:
 		return "Raise " + f.o.LimitKey + "."
 	case AddressFull:
-		return "Raise imap.max_per_address. If this is a load balancer, let it send PROXY headers."
+		return "Raise imap.max_per_address. If this is a load balancer, enable the PROXY protocol on it."
 	case errNoFiles:
 		return filesRemedy
 	}
@@ -122,7 +122,7 @@ func RecordRequest(nc net.Conn, known bool) {
 	if !known {
 		result.Outcome = c.frontend.turnedAway(c.Remote())
 		result.Err = errUnknownRequest
-		result.Remedy = `If this is your load balancer, let it check "GET /readyz".`
+		result.Remedy = `If this is your load balancer, configure it to check "GET /readyz".`
 	}
 	c.frontend.Stages().Record(stage.Attempt{Protocol: c.protocol, Stage: stage.Command, Address: c.Remote()}, 0, result)
 }
@@ -139,7 +139,7 @@ func (f *Frontend) recordHeader(l *Listener, peer netip.Addr, took time.Duration
 		result.Outcome = stage.Aborted
 	default:
 		result.Outcome = stage.Failed
-		result.Remedy = "Let this load balancer send PROXY headers, or remove it from proxy_from of the [[listen]]."
+		result.Remedy = "Enable the PROXY protocol on this load balancer, or remove it from proxy_from in the [[listen]]."
 	}
 	f.Stages().Record(stage.Attempt{Protocol: l.Protocol, Stage: stage.ProxyHeader, Address: peer}, took, result)
 }
@@ -148,7 +148,7 @@ func (f *Frontend) recordUnlistedProxy(l *Listener, peer netip.Addr) {
 	result := stage.Result{
 		Outcome: stage.Unlisted,
 		Err:     unlisted,
-		Remedy:  "If this is your load balancer, add it to proxy_from of the [[listen]]. For LMTP, switch the header off.",
+		Remedy:  "If this is your load balancer, add it to proxy_from in the [[listen]]. For LMTP, disable the PROXY protocol.",
 	}
 	f.Stages().Record(stage.Attempt{Protocol: l.Protocol, Stage: stage.ProxyHeader, Address: peer}, 0, result)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/console"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
 	"github.com/starling-mail/starling/internal/proxy/relay"
 	"github.com/starling-mail/starling/mailbox"
@@ -46,6 +47,7 @@ const (
 	countLoggedOut  = "logged out"
 	describeNode    = "describe node"
 	describeUser    = "describe user"
+	readJournal     = "read journal"
 	listLockouts    = "list lockouts"
 	listRefusals    = "list refusals"
 	listServers     = "list servers"
@@ -63,9 +65,10 @@ type connectionsReply struct {
 	Connections []admin.Connection `json:"connections,omitempty"`
 	Next        uint64             `json:"next,omitempty"` // value of After for the next page; 0: this is the last page
 	Ended       int                `json:"ended,omitempty"`
-	Node        *console.Node      `json:"node,omitempty"` // for describeNode
-	User        userState          `json:"user,omitzero"`  // for describeUser
-	Load        nodeLoad           `json:"load,omitzero"`  // for releaseClients
+	Node        *console.Node      `json:"node,omitempty"`   // for describeNode
+	User        userState          `json:"user,omitzero"`    // for describeUser
+	Load        nodeLoad           `json:"load,omitzero"`    // for releaseClients
+	Journal     stage.Journal      `json:"journal,omitzero"` // for readJournal
 	Lockouts    []auth.Lockout     `json:"lockouts,omitempty"`
 	Refusals    []auth.Refusal     `json:"refusals,omitempty"`
 	// Servers has the users on each server, by its name (UPSTREAM/ADDRESS), for listServers.
@@ -97,6 +100,8 @@ func (s *connections) here(ctx context.Context, r connectionsRequest) (connectio
 		return connectionsReply{Servers: s.serverStats()}, nil
 	case describeUser:
 		return connectionsReply{User: s.userState(which.User)}, nil
+	case readJournal:
+		return connectionsReply{Journal: s.frontends.Stages.Journal()}, nil
 	case describeNode:
 		return connectionsReply{Node: new(s.describe())}, nil
 	}

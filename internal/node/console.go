@@ -26,6 +26,7 @@ func (s *Server) serveConsole(ctx context.Context, ln net.Listener) error {
 		Mail:            s.admin,
 		Login:           s.consoleLogin,
 		Nodes:           s.describeAll,
+		Activity:        s.activity,
 		Scripts:         s.scripts,
 		Programs:        s.clientSettings(c.Autoconfig),
 		ExpiryWarning:   c.TLS.ExpiryWarning,

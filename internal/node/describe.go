@@ -49,6 +49,7 @@ func (s *Server) describe() console.Node {
 				Connected: p.Connected && p.Receiving,
 				RoundTrip: p.RoundTrip,
 				Queued:    p.Queued,
+				Sent:      p.Sent,
 			}
 			out.Peers = append(out.Peers, peer)
 		}

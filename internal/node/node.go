@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
@@ -18,6 +19,7 @@ import (
 // A Node can authenticate users and speak all mail protocols, but has no listeners.
 type Node struct {
 	*eventStage
+	started time.Time
 	certs   *stream.Certificates // nil without TLS
 	saltKey []byte               // see auth.Options.SaltKey
 
@@ -49,12 +51,14 @@ func newNode(events *eventStage, c *config.Config, certs *stream.Certificates, t
 
 	n := &Node{
 		eventStage: events,
+		started:    time.Now(),
 		certs:      certs,
 		saltKey:    salt,
 		sharing:    events.watchRights(c),
 		trackers:   events.newTrackers(c),
 	}
 	n.auth = n.newAuthenticator(c, tokens)
+	n.frontends.Stages.ThrottleDelay = n.throttleDelay
 	n.imap, err = n.newIMAP(c)
 	if err != nil {
 		n.closeWatchers()

@@ -13,13 +13,19 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
+const plaintextIMAP = "[[listen]]\naddress = '127.0.0.1:0'\nprotocol = 'imap'\n[imap]\nplaintext_auth = 'loopback'\n"
+
 // runningNode starts a node whose IMAP listener takes passwords without TLS.
 func runningNode(t *testing.T, tables string) *Server {
-	const listener = "[[listen]]\naddress = '127.0.0.1:0'\nprotocol = 'imap'\n[imap]\nplaintext_auth = 'loopback'\n"
-	s, err := Start(t.Context(), load(t, listener+tables), Options{})
+	return runConfigured(t, load(t, plaintextIMAP+tables))
+}
+
+func runConfigured(t *testing.T, c *config.Config) *Server {
+	s, err := Start(t.Context(), c, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,6 +93,43 @@ func TestStatusOfStagesWithoutKnownCause(t *testing.T) {
 		})
 	}
 	awaitProblem(t, s, "stage_down imap login: 127.0.0.1: NO [AUTHENTICATIONFAILED]")
+}
+
+// TestStatusOfRemovedUsers: their clients keep trying, while most users stay connected.
+func TestStatusOfRemovedUsers(t *testing.T) {
+	s := runningNode(t, "")
+	users := strings.Fields("ada bob cat dan eve fay")
+	addUsers(t, s, users...)
+	for _, user := range users {
+		imapSession(t, s, "LOGIN "+user+" right-password")
+	}
+	for _, user := range users[:3] {
+		if err := s.admin.Accounts.SetPassword(t.Context(), user, "another-password"); err != nil {
+			t.Fatal(err)
+		}
+		testwait.Until(t, "the old password is refused", func() bool {
+			return strings.HasPrefix(imapSession(t, s, "LOGIN "+user+" right-password"), "t NO")
+		})
+	}
+	awaitProblem(t, s, "stage_failing imap login")
+}
+
+// TestSlowLoginInTheThrottle: the status and the user's report both name the setting.
+func TestSlowLoginInTheThrottle(t *testing.T) {
+	c := load(t, plaintextIMAP)
+	c.Auth.ThrottleBase = 5 * time.Second
+	s := runConfigured(t, c)
+	addUsers(t, s, "ada")
+	imapSession(t, s, "LOGIN ada wrong-password")
+	imapSession(t, s, "LOGIN ada right-password")
+	summary, err := admin.Do(t.Context(), s.admin, admin.GetStatus{})
+	if got := fmt.Sprint(summary.Notes); err != nil || !strings.Contains(got, "1 slow login") || !strings.Contains(got, "auth.throttle_exempt") {
+		t.Errorf("got the notes %s and the error %v, want a slow login with auth.throttle_exempt", got, err)
+	}
+	report, err := admin.Do(t.Context(), s.admin, admin.ReportUser{User: "ada"})
+	if err != nil || len(report.SlowLogins) != 1 || !strings.Contains(fmt.Sprint(report.Problems), "auth.throttle_exempt") {
+		t.Errorf("got %+v and the error %v, want a slow login with auth.throttle_exempt", report, err)
+	}
 }
 
 // TestStatusOfUpstreamThatLeadsBack: a relay stands for the load balancer of the nodes.

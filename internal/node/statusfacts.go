@@ -35,6 +35,7 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 		Time:         time.Now(),
 		Hazards:      s.hazards(),
 		Node:         s.displayName(),
+		Started:      s.started,
 		NotReady:     s.state(),
 		Certificates: mapped(s.certificateMetrics(), func(c monitor.Certificate) status.Certificate { return status.Certificate(c) }),
 		Store: status.StoreFacts{
@@ -65,8 +66,20 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 	return f
 }
 
-// symptoms returns the symptoms of the clients, grouped by their backends.
+// symptoms returns the symptoms of the clients, with their extents among all users of the node.
 func (s *Server) symptoms() []stage.Symptom {
+	symptoms := s.symptomsByBackend()
+	stage.Weigh(symptoms, sync.OnceValue(s.someConnectedUsers))
+	return symptoms
+}
+
+// someConnectedUsers returns a sample of the users with IMAP connections, some of them repeatedly.
+func (s *Server) someConnectedUsers() []string {
+	const sample = 1000
+	return mapped(s.imap.Connections(imapserver.Selection{}, 0, sample), func(c imapserver.Connection) string { return c.User })
+}
+
+func (s *Server) symptomsByBackend() []stage.Symptom {
 	if s.upstreams == nil {
 		return s.frontends.Stages.Symptoms()
 	}
@@ -96,7 +109,17 @@ func (s *Server) addCounters(f *status.Facts) {
 		n.Commands += c.All().Count()
 		n.FailedCommands += c.Errors()
 	}
-	n.DeferredMail = s.lmtp.Stats().Deferred
+	for _, c := range f.Stages {
+		if c.Protocol == "imap" && (c.Stage == stage.Login || c.Stage == stage.Command) {
+			n.Failures += c.Attempts[stage.Failed]
+		}
+	}
+	n.Notifications = imap.Notifications.Count()
+	bus := s.bus.Stats()
+	n.Events = bus.Published
+	lmtp := s.lmtp.Stats()
+	n.Deliveries = lmtp.Delivered
+	n.DeferredMail = lmtp.Deferred
 
 	store := s.local.Stats()
 	n.Commits = store.Commits
@@ -104,7 +127,7 @@ func (s *Server) addCounters(f *status.Facts) {
 	if b, ok := s.local.(interface{ Blobs() blob.Stats }); ok {
 		n.StoreOutages += b.Blobs().Errors
 	}
-	n.StoreFaults = store.Errors[mailbox.Corrupt] + store.Errors[mailbox.Other] + s.bus.Stats().Panics
+	n.StoreFaults = store.Errors[mailbox.Corrupt] + store.Errors[mailbox.Other] + bus.Panics
 
 	if s.sources == nil {
 		return
@@ -271,7 +294,7 @@ func (s *Server) recordUndelivered(c admin.Connection) {
 	s.frontends.Stages.Record(attempt, 0, stage.Result{
 		Outcome: stage.Refused,
 		Bulk:    true,
-		Err:     errors.New("the client has not accepted it"),
+		Err:     errors.New("the client does not read it"),
 	})
 }
 
@@ -320,9 +343,41 @@ func (s *Server) clientFaults() (list []status.ClientFault) {
 		detail := admin.Refusal{Reason: r.Reason, Text: r.Text}.Answer()
 		list = append(list, status.ClientFault{
 			Kind: kind, User: r.User, Address: r.Address.String(), Count: r.Count, Detail: detail, Last: r.Last,
+			Remedy: refusalRemedies[r.Reason],
 		})
 	}
-	return list
+	return append(list, mapped(s.frontends.Stages.SlowLogins(), slowLoginFault)...)
+}
+
+// refusalRemedies has the remedies for refused logins whose cause is not the password, by auth.Refusal.Reason.
+var refusalRemedies = map[string]string{"throttled": stage.ThrottleRemedy}
+
+func slowLoginFault(login stage.SlowLogin) status.ClientFault {
+	fault := status.ClientFault{
+		Kind:    status.LoginsSlow,
+		User:    login.User,
+		Address: login.Address.String(),
+		Count:   1,
+		Detail:  fmt.Sprintf("the last %s login took %v", login.Protocol, login.Took.Round(100*time.Millisecond)),
+		Last:    login.Ended,
+	}
+	if login.Throttled {
+		fault.Remedy = stage.ThrottleRemedy
+	}
+	return fault
+}
+
+// throttleDelay implements stage.Recorder.ThrottleDelay.
+func (n *Node) throttleDelay(user string, address netip.Addr) time.Duration {
+	if !address.IsValid() {
+		return 0 // Lockouts would search all addresses
+	}
+	name, _ := n.names.Normalize(user) // an invalid name is throttled by its address alone
+	lockouts := n.auth.Lockouts(name, address)
+	if len(lockouts) == 0 {
+		return 0
+	}
+	return lockouts[0].Wait
 }
 
 // lastBadAnswer returns the last command of a series with its answer, or "" if that is not known.

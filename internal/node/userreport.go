@@ -15,6 +15,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/proxy/health"
 	"github.com/starling-mail/starling/internal/proxy/relay"
@@ -27,6 +28,7 @@ type userState struct {
 	ServerConnections []admin.ServerConnections `json:"server_connections,omitempty"`
 	Mailboxes         []admin.WatchedMailbox    `json:"mailboxes,omitempty"`
 	Refusals          []admin.Refusal           `json:"refusals,omitempty"`
+	SlowLogins        []admin.SlowLogin         `json:"slow_logins,omitempty"`
 	Server            string                    `json:"server,omitempty"` // the address at which the user is logged in
 }
 
@@ -90,6 +92,10 @@ func (s *connections) addUserStates(
 		for _, refusal := range r.User.Refusals {
 			refusal.Node = node
 			report.Refusals = append(report.Refusals, refusal)
+		}
+		for _, login := range r.User.SlowLogins {
+			login.Node = node
+			report.SlowLogins = append(report.SlowLogins, login)
 		}
 	})
 	return server, unanswered
@@ -164,7 +170,7 @@ func explainPool(found admin.UserServer) string {
 	case found.Used:
 		return "the pool keeps all sessions of the user on this backend"
 	}
-	return "the pool will choose this backend at the next login, by the name's hash and the weights"
+	return "the pool will choose this backend at the next login, based on the hash of the name and the weights"
 }
 
 // userState returns this node's part of the report on a user.
@@ -188,6 +194,11 @@ func (s *connections) userState(user string) (state userState) {
 			Cause:    e.Cause,
 		})
 	}
+	for _, login := range s.frontends.Stages.SlowLogins() {
+		if login.User == user {
+			state.SlowLogins = append(state.SlowLogins, slowLogin(login))
+		}
+	}
 	if s.upstreams == nil {
 		return state
 	}
@@ -203,6 +214,14 @@ func (s *connections) userState(user string) (state userState) {
 		}
 	}
 	return state
+}
+
+func slowLogin(login stage.SlowLogin) admin.SlowLogin {
+	out := admin.SlowLogin{Ended: login.Ended, Seconds: login.Took.Seconds(), Protocol: login.Protocol, Throttled: login.Throttled}
+	if login.Address.IsValid() {
+		out.Address = login.Address.String()
+	}
+	return out
 }
 
 func serverConnections(account upstream.AccountState) admin.ServerConnections {

@@ -24,7 +24,7 @@ groups:
         for: 5m
         labels: { severity: warning, kind: disk_low }
         annotations:
-          summary: 'The file system of {{ $labels.subject }} on {{ $labels.instance }} is nearly full.'
+          summary: 'The file system with {{ $labels.subject }} on {{ $labels.instance }} is nearly full.'
           runbook: docs/troubleshooting.md#the-disk-is-full
       - alert: StarlingStoreUnavailable
         expr: 'starling_problem{kind="store_unavailable"}'
@@ -37,7 +37,7 @@ groups:
         expr: 'starling_problem{kind="store_fault"}'
         labels: { severity: critical, kind: store_fault }
         annotations:
-          summary: '{{ $labels.instance }} has a bug or a fault of its storage: see its log.'
+          summary: '{{ $labels.instance }} has hit a bug or a storage error. Check its log.'
           runbook: docs/troubleshooting.md#the-store-reports-faults
       - alert: StarlingStoreSlow
         expr: 'starling_problem{kind="store_slow"}'
@@ -63,7 +63,7 @@ groups:
         expr: 'starling_problem{kind="cleanup_stopped"}'
         labels: { severity: warning, kind: cleanup_stopped }
         annotations:
-          summary: '{{ $labels.instance }} has stopped deleting, because its database or its clock may be wrong.'
+          summary: '{{ $labels.instance }} has stopped removing deleted mail, because its database or its clock may be wrong.'
           runbook: docs/troubleshooting.md#the-cleanup-has-stopped
       - alert: StarlingBackupOld
         expr: 'starling_problem{kind="backup_old"}'
@@ -75,34 +75,41 @@ groups:
         expr: 'starling_problem{kind="backup_damaged"}'
         labels: { severity: critical, kind: backup_damaged }
         annotations:
-          summary: 'A backup of {{ $labels.instance }} is damaged. The command "imapd backup verify" names the files.'
+          summary: 'A backup of {{ $labels.instance }} is damaged. Run "imapd backup verify" to list the files.'
           runbook: docs/troubleshooting.md#a-backup-is-old-or-damaged
       - alert: StarlingMailWaits
         expr: 'starling_problem{kind="mail_deferred"}'
         labels: { severity: warning, kind: mail_deferred }
         annotations:
-          summary: '{{ $labels.instance }} has been deferring mail for 30 minutes: mailboxes are full, or the store or a backend fails.'
+          summary: '{{ $labels.instance }} has been deferring mail for 30 minutes: mailboxes are full, or the store or a backend is failing.'
           runbook: docs/troubleshooting.md#mail-waits-at-the-mta
       - alert: StarlingStageDown
         expr: 'starling_problem{kind="stage_down"}'
         for: 2m
         labels: { severity: critical, kind: stage_down }
         annotations:
-          summary: 'Most users of {{ $labels.instance }} fail at the stage "{{ $labels.subject }}".'
+          summary: 'Most attempts fail or hang on {{ $labels.instance }}: {{ $labels.subject }}.'
           runbook: docs/troubleshooting.md#clients-fail-at-a-stage
+      - alert: StarlingProblemEscalated
+        expr: 'starling_problem_escalated'
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The problem {{ $labels.kind }} on {{ $labels.instance }} has become critical. Run "imapd status" for details.'
+          runbook: docs/troubleshooting.md
       - alert: StarlingStageFails
         expr: 'starling_problem{kind="stage_failing"} unless starling_problem_isolated'
         for: 5m
         labels: { severity: warning, kind: stage_failing }
         annotations:
-          summary: 'Many clients of {{ $labels.instance }} fail at the stage "{{ $labels.subject }}".'
+          summary: 'Attempts fail for several clients of {{ $labels.instance }}: {{ $labels.subject }}.'
           runbook: docs/troubleshooting.md#clients-fail-at-a-stage
       - alert: StarlingStageSlow
         expr: 'starling_problem{kind="stage_slow"} unless starling_problem_isolated'
         for: 5m
         labels: { severity: warning, kind: stage_slow }
         annotations:
-          summary: 'Many users of {{ $labels.instance }} wait for seconds at the stage "{{ $labels.subject }}".'
+          summary: 'Attempts take seconds for several users of {{ $labels.instance }}: {{ $labels.subject }}.'
           runbook: docs/troubleshooting.md#a-stage-is-slow
       - alert: StarlingClientsRefused
         expr: 'starling_problem{kind="clients_refused"} unless starling_problem_isolated'
@@ -115,105 +122,105 @@ groups:
         for: 10m
         labels: { severity: warning, kind: reload_failed }
         annotations:
-          summary: 'The last reload of {{ $labels.instance }} has failed: it runs with earlier settings, and may not start again.'
+          summary: 'The last reload of {{ $labels.instance }} failed. It keeps its previous settings, but may fail to restart.'
           runbook: docs/troubleshooting.md#the-configuration-has-faults
       - alert: StarlingFewFilesLeft
         expr: 'starling_problem{kind="few_files_left"}'
         for: 5m
         labels: { severity: warning, kind: few_files_left }
         annotations:
-          summary: '{{ $labels.instance }} uses more than 80 % of its open files: raise LimitNOFILE= of its service.'
+          summary: '{{ $labels.instance }} uses more than 80 % of its open file limit. Raise LimitNOFILE= in its systemd unit.'
           runbook: docs/troubleshooting.md#connections-are-refused
       - alert: StarlingLoginSourceFails
         expr: 'sum by (subject) (starling_problem{kind="login_source_failing"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: critical, kind: login_source_failing }
         annotations:
-          summary: 'The users of the source {{ $labels.subject }} cannot log in, because the source does not work.'
+          summary: 'The login source {{ $labels.subject }} is failing, so its users cannot log in.'
           runbook: docs/troubleshooting.md#a-login-source-fails
       - alert: StarlingUpstreamDown
         expr: 'label_replace(starling_upstream_up == 0, "subject", "$1", "upstream", "(.*)") or sum by (subject) (starling_problem{kind="upstream_unused"})'
         for: 1m
         labels: { severity: critical, kind: upstream_unused }
         annotations:
-          summary: 'The [[upstream]] {{ $labels.subject }} is down, or all its servers are drained or out of use.'
+          summary: 'The [[upstream]] {{ $labels.subject }} is down, or all its backends are drained or marked down.'
           runbook: docs/troubleshooting.md#an-upstream-has-no-server-in-use
       - alert: StarlingServerDown
         expr: 'sum by (subject) (starling_problem{kind="backend_unreachable"})'
         for: 1m
         labels: { severity: critical, kind: backend_unreachable }
         annotations:
-          summary: 'The server {{ $labels.subject }} is unreachable from {{ $value }} nodes.'
+          summary: 'The backend {{ $labels.subject }} is unreachable from {{ $value }} nodes.'
           runbook: docs/troubleshooting.md#a-backend-is-unreachable
       - alert: StarlingServerFails
         expr: 'sum by (subject) (starling_problem{kind="backend_failing"})'
         for: 3m
         labels: { severity: critical, kind: backend_failing }
         annotations:
-          summary: 'The server {{ $labels.subject }} answers, but logins, commands or deliveries fail.'
+          summary: 'The backend {{ $labels.subject }} answers, but logins, commands or deliveries fail.'
           runbook: docs/troubleshooting.md#a-backend-fails
       - alert: StarlingUsersFail
         expr: 'sum by (subject) (starling_problem{kind="users_failing"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: warning, kind: users_failing }
         annotations:
-          summary: 'The server {{ $labels.subject }} answers some users with internal errors; its disk may be full. The command "imapd status" names them.'
+          summary: 'The backend {{ $labels.subject }} answers some users with internal errors; its disk may be full. Run "imapd status" to list the users.'
           runbook: docs/troubleshooting.md#a-backend-fails
       - alert: StarlingServerStuck
         expr: 'sum by (subject) (starling_problem{kind="backend_stuck"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: warning, kind: backend_stuck }
         annotations:
-          summary: 'Commands wait for seconds without an answer from the server {{ $labels.subject }}.'
+          summary: 'The backend {{ $labels.subject }} leaves commands unanswered for seconds.'
           runbook: docs/troubleshooting.md#a-backend-does-not-answer-commands
       - alert: StarlingServerAddressDown
         expr: 'sum by (subject) (starling_problem{kind="backend_address_down"} unless starling_problem_isolated)'
         for: 15m
         labels: { severity: warning, kind: backend_address_down }
         annotations:
-          summary: 'An address of the server {{ $labels.subject }} accepts no connections. The command "imapd status" names it.'
+          summary: 'An address of the backend {{ $labels.subject }} accepts no connections. Run "imapd status" to see which.'
           runbook: docs/troubleshooting.md#an-address-of-a-backend-is-down
       - alert: StarlingServerFull
         expr: 'sum by (subject) (starling_problem{kind="backend_full"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: warning, kind: backend_full }
         annotations:
-          summary: 'The server {{ $labels.subject }} is at a connection limit.'
+          summary: 'The backend {{ $labels.subject }} is at a connection limit.'
           runbook: docs/troubleshooting.md#a-backend-is-at-its-connection-limit
       - alert: StarlingUserLimit
         expr: 'sum by (subject) (starling_problem{kind="user_limit"} unless starling_problem_isolated)'
         for: 10m
         labels: { severity: warning, kind: user_limit }
         annotations:
-          summary: 'Users are at the connection limit of the server {{ $labels.subject }}. The command "imapd status" names them.'
+          summary: 'Users are at the connection limit of the backend {{ $labels.subject }}. Run "imapd status" to list the users.'
           runbook: docs/troubleshooting.md#a-backend-is-at-its-connection-limit
       - alert: StarlingServerSlow
         expr: 'sum by (subject) (starling_problem{kind="backend_slow"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: warning, kind: backend_slow }
         annotations:
-          summary: 'The server {{ $labels.subject }} takes more than 500 ms to answer.'
+          summary: 'The backend {{ $labels.subject }} takes more than 500 ms to answer.'
           runbook: docs/troubleshooting.md#a-backend-is-slow
       - alert: StarlingMasterRefused
         expr: 'sum by (subject) (starling_problem{kind="master_refused"})'
         for: 5m
         labels: { severity: warning, kind: master_refused }
         annotations:
-          summary: 'The server {{ $labels.subject }} refuses the master user.'
+          summary: 'The backend {{ $labels.subject }} refuses the master user.'
           runbook: docs/troubleshooting.md#the-master-user-is-refused
       - alert: StarlingMailboxesPolled
         expr: 'sum by (subject) (starling_problem{kind="mailboxes_polled"} unless starling_problem_isolated)'
         for: 10m
         labels: { severity: warning, kind: mailboxes_polled }
         annotations:
-          summary: 'Mailboxes of the [[upstream]] {{ $labels.subject }} are only polled because of a connection limit, so new mail appears late.'
+          summary: 'Mailboxes of the [[upstream]] {{ $labels.subject }} are only polled because of a connection limit, so new mail appears with a delay.'
           runbook: docs/troubleshooting.md#mailboxes-are-only-polled
       - alert: StarlingGrantFails
         expr: 'sum by (subject) (starling_problem{kind="grant_failing"})'
         for: 5m
         labels: { severity: critical, kind: grant_failing }
         annotations:
-          summary: 'OAuth tokens for the [[upstream]] {{ $labels.subject }} cannot be renewed. The command "imapd status" names the users.'
+          summary: 'OAuth tokens for the [[upstream]] {{ $labels.subject }} cannot be renewed. Run "imapd status" to list the users.'
           runbook: docs/troubleshooting.md#an-oauth-grant-fails
       - alert: StarlingVotersMissing
         expr: 'starling_problem{kind="quorum_lost"}'
@@ -227,48 +234,48 @@ groups:
         for: 10m
         labels: { severity: warning, kind: voter_down }
         annotations:
-          summary: 'The voter {{ $labels.subject }} does not answer a node, or its name is misspelt. The loss of another voter may stop all logins.'
+          summary: 'The voter {{ $labels.subject }} is unreachable, or its name is misspelt. If another voter fails, quorum may be lost.'
           runbook: docs/troubleshooting.md#quorum-is-lost
       - alert: StarlingSettingsDiffer
         expr: 'starling_problem{kind="settings_differ"}'
         for: 10m
         labels: { severity: warning, kind: settings_differ }
         annotations:
-          summary: 'Other nodes have other backends, or other settings for server pools, than {{ $labels.instance }}.'
+          summary: 'The backends or server pool settings of {{ $labels.instance }} differ from those of other nodes.'
           runbook: docs/troubleshooting.md#settings-differ-between-nodes
       - alert: StarlingWebhookLate
         expr: 'sum by (subject) (starling_problem{kind="events_late"})'
         for: 10m
         labels: { severity: warning, kind: events_late }
         annotations:
-          summary: 'Events wait for {{ $labels.subject }}: the receiver or search index is down or too slow, or the group is paused.'
+          summary: 'Events are queued for {{ $labels.subject }}: the receiver or search index is down or too slow, or the group is paused.'
           runbook: docs/troubleshooting.md#a-webhook-gets-no-events
       - alert: StarlingWebhookRefused
         expr: 'sum by (subject) (starling_problem{kind="dead_letters"})'
         labels: { severity: warning, kind: dead_letters }
         annotations:
-          summary: '{{ $labels.subject }} has dead letters. The command "imapd events dead list" shows them.'
+          summary: '{{ $labels.subject }} has dead letters. Run "imapd events dead list" to see them.'
           runbook: docs/troubleshooting.md#a-webhook-gets-no-events
       - alert: StarlingWatchFails
         expr: 'sum by (subject) (starling_problem{kind="watch_failing"})'
         for: 15m
         labels: { severity: warning, kind: watch_failing }
         annotations:
-          summary: 'Watched accounts of the [[upstream]] {{ $labels.subject }} cannot be read. The command "imapd events watches --failing" shows why.'
+          summary: 'Watched accounts of the [[upstream]] {{ $labels.subject }} cannot be read. Run "imapd events watches --failing" to see why.'
           runbook: docs/troubleshooting.md#a-watched-account-fails
       - alert: StarlingNoticesFail
         expr: 'sum by (subject) (starling_problem{kind="device_failing"})'
         for: 30m
         labels: { severity: warning, kind: device_failing }
         annotations:
-          summary: 'Push notifications by {{ $labels.subject }} fail for some devices. The command "imapd status" names the users.'
+          summary: 'Push notifications via {{ $labels.subject }} fail for some devices. Run "imapd status" to list the users.'
           runbook: docs/troubleshooting.md#a-phone-gets-no-push-notifications
       - alert: StarlingNodeAlone
         expr: 'starling_problem{kind="node_alone"}'
         for: 1m
         labels: { severity: critical, kind: node_alone }
         annotations:
-          summary: '{{ $labels.instance }} reaches no other node, so its clients see changes from other nodes late.'
+          summary: '{{ $labels.instance }} cannot reach any other node, so its clients see their changes with a delay.'
           runbook: docs/troubleshooting.md#a-node-is-missing
       - alert: StarlingNodeMissing
         expr: 'sum by (subject) (starling_problem{kind="node_missing"})'
@@ -288,7 +295,7 @@ groups:
         for: 1h
         labels: { severity: warning, kind: node_not_ready }
         annotations:
-          summary: '{{ $labels.instance }} takes no new clients. It may still be drained after maintenance.'
+          summary: '{{ $labels.instance }} does not accept new clients. It may still be drained after maintenance.'
           runbook: docs/troubleshooting.md#a-node-takes-no-new-clients
       - alert: StarlingNodeOutdated
         expr: 'starling_build_info unless on (job, instance) starling_problems'
@@ -302,5 +309,5 @@ groups:
         for: 1m
         labels: { severity: warning, kind: link_cut }
         annotations:
-          summary: 'The cluster link between {{ $labels.instance }} and {{ $labels.subject }} is cut, so changes arrive late: port 7947 may be blocked.'
+          summary: 'The cluster link between {{ $labels.instance }} and {{ $labels.subject }} is down, so changes are delayed. Port 7947 may be blocked.'
           runbook: docs/troubleshooting.md#a-cluster-link-is-cut

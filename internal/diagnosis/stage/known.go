@@ -90,6 +90,15 @@ func (k *known) usersAt(address netip.Addr, now time.Time) []string {
 	return found.users
 }
 
+// firstUserAt returns one of the users who have logged in from an address, or "".
+func (k *known) firstUserAt(address netip.Addr, now time.Time) string {
+	users := k.usersAt(address, now)
+	if len(users) == 0 {
+		return ""
+	}
+	return users[0]
+}
+
 // hasRecipient reports whether a user has got mail or has logged in.
 func (k *known) hasRecipient(user string, now time.Time) bool {
 	delivered := k.recipients.Get(user)

@@ -17,13 +17,20 @@ import (
 const maxClients = 2000
 
 // A Recorder has the recent attempts of one node's clients. The zero value is ready for use, from any
-// number of goroutines. Its methods take no other lock.
+// number of goroutines. Its methods take no other lock while they hold its own.
 type Recorder struct {
+	// ThrottleDelay, if set, returns how long the node's throttle would now delay a login. Set it before
+	// the first login.
+	ThrottleDelay func(user string, address netip.Addr) time.Duration
+
 	mu      sync.Mutex
 	stages  map[stageKey]*record
 	known   known
 	pending map[uint64]begun // by Pending.id; each connection has at most a few
 	lastID  uint64
+
+	slowLogins lru.Map[string, []SlowLogin] // by user, oldest first
+	journal    *Journal                     // nil while nobody reads it
 }
 
 type stageKey struct {
@@ -56,6 +63,7 @@ type setback struct {
 	operation   string
 	address     netip.Addr
 	slow        bool
+	hung        bool // it was slow for HangAfter or longer
 	unknown     bool // its credentials or its recipient have never worked
 	first, last time.Time
 	began       time.Time // of the last attempt
@@ -91,6 +99,7 @@ type Pending struct {
 // Begin is like Record for attempts that may hang, and must be noticed before they end. The caller
 // must call End or Cancel.
 func (r *Recorder) Begin(a Attempt) Pending {
+	a.throttled = r.isThrottled(a)
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -148,6 +157,9 @@ func (r *Recorder) identify(a Attempt, now time.Time) string {
 	if a.Stage == Login && !a.Repeated {
 		return r.known.userOf(a, now)
 	}
+	if a.Claimed.IsValid() {
+		return r.known.firstUserAt(a.Claimed, now)
+	}
 	return a.User
 }
 
@@ -156,6 +168,9 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 	record := r.recordOf(a)
 	record.counts[result.Outcome]++
 	record.durations.Observe(took)
+	if r.journal != nil && result.Outcome == OK {
+		r.addToJournal(a, took, now)
+	}
 
 	user := r.identify(a, now)
 	switch {
@@ -167,6 +182,7 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 		user = result.User
 		r.known.addLogin(a, user, now)
 		record.addresses.Remove(AddressKey(a.Address))
+		r.passProxyHeader(a.Protocol, user, now)
 	case a.Stage == Delivery:
 		r.known.addRecipient(user, now)
 	}
@@ -178,6 +194,7 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 	}
 	s := setback{Result: result, operation: a.Operation, address: a.Address, slow: slow, first: now, last: now, count: 1}
 	s.began = now.Add(-took)
+	s.hung = slow && took >= HangAfter
 	if result.Outcome == Blocked {
 		record.blocked = s
 		return
@@ -198,10 +215,28 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 	case Login:
 		s.unknown = user == "" && a.User != ""
 		s.credentials = r.known.credentialsOf(a)
+		if a.throttled && user != "" {
+			s.Result = blameThrottle(s.Result)
+		}
+		if slow && user != "" {
+			r.addSlowLogin(SlowLogin{User: user, Protocol: a.Protocol, Address: a.Address, Ended: now, Took: took, Throttled: a.throttled})
+		}
 	case Delivery:
 		s.unknown = result.Outcome == Refused && !r.known.hasRecipient(user, now)
 	}
 	h.add(s)
+}
+
+// passProxyHeader records that a user who has logged in has also got past the PROXY header, whose
+// successes name only the load balancer. r.mu is held.
+func (r *Recorder) passProxyHeader(protocol, user string, now time.Time) {
+	record := r.stages[stageKey{protocol, ProxyHeader}]
+	if record == nil || record.counts[Unlisted] == 0 || user == "" {
+		return
+	}
+	h := record.historyOf(user, netip.Addr{})
+	h.passed = now
+	h.succeed("", now)
 }
 
 func (c *record) historyOf(user string, address netip.Addr) *history {

@@ -62,6 +62,8 @@ const (
 	Window = 2 * time.Minute
 	// SlowAfter is the duration from which an attempt is slow.
 	SlowAfter = 3 * time.Second
+	// HangAfter is the duration from which a slow attempt counts as hanging.
+	HangAfter = 10 * time.Second
 	// MinSilence is the shortest attempt at the stage Idle. No idle timeout is shorter.
 	MinSilence = 2 * time.Second
 )
@@ -82,6 +84,10 @@ type Attempt struct {
 	// Operation is the name of a command, from a fixed list. Only a success of the same operation ends
 	// a failure: on a full disk, all reading still works.
 	Operation string
+	// Claimed is the client that the PROXY header of an unlisted peer names.
+	Claimed netip.Addr
+
+	throttled bool // set by Begin
 }
 
 // A Result is the end of an Attempt. The zero value is a success.

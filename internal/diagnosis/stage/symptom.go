@@ -33,7 +33,7 @@ const (
 	// Isolated failures look like a fault, but a single client or a few scanners could have caused them.
 	Isolated
 	Many
-	// Most users who have tried have failed.
+	// Most users fail or hang; see Weigh.
 	Most
 )
 
@@ -62,16 +62,21 @@ type Symptom struct {
 }
 
 type slowError struct {
-	took    time.Duration
-	pending bool
+	took      time.Duration
+	pending   bool
+	throttled bool
 }
 
 func (e slowError) Error() string {
 	took := e.took.Round(100 * time.Millisecond)
+	text := fmt.Sprintf("a client waited for %v", took)
 	if e.pending {
-		return fmt.Sprintf("a client has been waiting for %v", took)
+		text = fmt.Sprintf("a client has been waiting for %v", took)
 	}
-	return fmt.Sprintf("a client has waited for %v", took)
+	if e.throttled {
+		text += " in Starling's login throttle"
+	}
+	return text
 }
 
 // Symptoms returns the present symptoms, in any order. A stage that fails is not also slow.
@@ -136,6 +141,7 @@ func (t *tally) add(s setback, users ...string) {
 type evidence struct {
 	all, failed, unlisted tally
 	known, knownFailed    tally
+	hung                  tally // a part of known
 	persistent            tally // unlisted peers that keep trying, as load balancers do and scanners do not
 	retrying              tally // clients that keep sending the same credentials or rejecting the certificate
 }
@@ -155,11 +161,11 @@ func (j judge) worst() Symptom {
 		return j.idleTimeout()
 	}
 	failure := j.orIntermittent(j.failure(), false)
-	if failure.Extent > Doubtful {
+	if failure.Extent == Most {
 		return failure
 	}
 	slowness := j.orIntermittent(j.slowness(), true)
-	if slowness.Extent > failure.Extent {
+	if slowness.Extent == Most || failure.Extent <= Doubtful && slowness.Extent > failure.Extent {
 		return slowness
 	}
 	return failure
@@ -216,6 +222,9 @@ func (e *evidence) add(s setback, users ...string) {
 	if len(users) > 0 {
 		e.known.add(s, users...)
 	}
+	if len(users) > 0 && s.hung {
+		e.hung.add(s, users...)
+	}
 	if len(users) > 0 && s.Outcome == Failed {
 		e.knownFailed.add(s, users...)
 	}
@@ -246,6 +255,8 @@ func (j judge) failure() Symptom {
 	switch {
 	case known.Extent != none:
 		return known
+	case j.stage == ProxyHeader && e.failed.attempts >= minRepeats && !j.anyHasJustPassed() && !j.servesClients():
+		return j.symptom(&e.failed, Most) // all users of the protocol are behind these load balancers
 	case listed && e.failed.attempts >= minRepeats:
 		return j.symptom(&e.failed, Many)
 	case listed && e.failed.attempts > 0:
@@ -300,9 +311,10 @@ func (j judge) failureOfUnknownClients(e *evidence) Symptom {
 	return Symptom{}
 }
 
-// slowness looks at known clients only: the node itself delays guessers.
+// slowness looks at known clients only: the node itself delays guessers. It has the extent Most only if
+// the clients hang.
 func (j judge) slowness() Symptom {
-	slow := &j.gatherLasting(true).known
+	e := j.gatherLasting(true)
 	for _, p := range j.recorder.pending {
 		waited := j.now.Sub(p.at)
 		if p.Protocol != j.protocol || p.Stage != j.stage || p.knownUser == "" || waited < SlowAfter {
@@ -313,9 +325,16 @@ func (j judge) slowness() Symptom {
 		}
 		s := setback{operation: p.Operation, address: p.Address, slow: true, first: p.at, last: j.now, count: 1}
 		s.Err = slowError{took: waited, pending: true}
-		slow.add(s, p.knownUser)
+		s.hung = waited >= HangAfter
+		if p.throttled {
+			s.Result = blameThrottle(s.Result)
+		}
+		e.add(s, p.knownUser)
 	}
-	return j.symptom(slow, min(j.extentOf(slow, minRefusedShare), Many))
+	if j.extentOf(&e.hung, minRefusedShare) == Most {
+		return j.symptom(&e.known, Most)
+	}
+	return j.symptom(&e.known, min(j.extentOf(&e.known, minRefusedShare), Many))
 }
 
 // extentOf compares the users in t with the known clients that have passed the stage meanwhile.
@@ -332,7 +351,7 @@ func (j judge) extentOf(t *tally, minShare int) Extent {
 		return none
 	case t.clients == 1: // a shared address
 		return Isolated
-	case affected >= minUsers && t.clients >= minUsers && affected > working:
+	case t.clients >= minUsers && IsMost(affected, working):
 		return Most
 	}
 	return Many
@@ -351,6 +370,16 @@ func (j judge) passedSince(since time.Time, t *tally) (n int) {
 		}
 	}
 	return n
+}
+
+// anyHasJustPassed reports whether any address, known or not, has just passed the stage.
+func (j judge) anyHasJustPassed() bool {
+	for _, h := range j.record.addresses.All() {
+		if j.now.Sub(h.passed) < provenFor {
+			return true
+		}
+	}
+	return false
 }
 
 // isProven reports whether a known client has just passed the stage. For TLS any protocol will do,

@@ -281,6 +281,8 @@ func TestUnknownClients(t *testing.T) {
 		s.connect(ProxyHeader, firstUnknown, 1, Failed)
 		s.want("proxy_header isolated")
 		s.connect(ProxyHeader, firstUnknown, 2, Failed)
+		s.want("proxy_header most")
+		s.connect(ProxyHeader, firstUnknown+2, 1, OK)
 		s.want("proxy_header many")
 	})
 }

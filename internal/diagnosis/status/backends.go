@@ -131,7 +131,7 @@ func (c *checker) checkBackends() {
 	}
 	for pool, used := range inUse {
 		if !used {
-			p := newProblem(UpstreamUnused, pool, "All backends of the [[upstream]] %s are drained or out of use.", pool)
+			p := newProblem(UpstreamUnused, pool, "All backends of the [[upstream]] %s are drained or marked down.", pool)
 			p.upstream = pool
 			c.add(p)
 		}
@@ -146,7 +146,7 @@ func (c *checker) checkBackendCertificate(b *BackendFacts) {
 		return
 	}
 	p := newProblem(CertificateExpiring, b.name(), "The certificate of the backend %s expires in %s.", b.name(), Span(ends.Sub(c.Time)))
-	p.Impact = "After that, its users cannot log in."
+	p.Impact = "Once it has expired, the backend's users cannot log in."
 	p.Remedy = "Renew the certificate on that backend, and reload it."
 	c.add(p)
 }
@@ -204,10 +204,15 @@ func backendProblems(b *BackendFacts) []Problem {
 	if stuck := b.Symptoms.Stuck; stuck.Err != nil {
 		p := newProblem(BackendStuck, name, "The backend %s does not answer some commands: their sessions hang, or are very slow.", name)
 		p.protocols = protocolsOf(health.IMAP)
+		p = p.because(stuck.Err.Error()).causedBy(stuck.Accounts...)
 		if b.Symptoms.StuckInIdle { // no client's attempt fails, so the stage has no symptom
 			p.Stages = []string{"imap " + string(stage.Notification)}
+			if stage.IsMost(p.UserCount, len(b.Users)-p.UserCount) {
+				p.Severity = Critical
+				p.Impact = "Most users of this backend are not notified of new mail, and their commands hang."
+			}
 		}
-		list = append(list, p.because(stuck.Err.Error()).causedBy(stuck.Accounts...))
+		list = append(list, p)
 	}
 	failsAsAWhole := slices.ContainsFunc(list, func(p Problem) bool { return p.Kind == BackendFailing })
 	if failed := b.Symptoms.Errors; failed.Err != nil && !failsAsAWhole {
@@ -216,7 +221,7 @@ func backendProblems(b *BackendFacts) []Problem {
 		list = append(list, p.because(failed.Err.Error()).causedBy(failed.Accounts...))
 	}
 	if limited := b.Symptoms.Limited; limited.Err != nil {
-		p := newProblem(UserLimit, name, "The backend %s refuses connections because of its limit for each user.", name)
+		p := newProblem(UserLimit, name, "The backend %s refuses connections because of its per-user limit.", name)
 		list = append(list, p.because(limited.Err.Error()).causedBy(limited.Accounts...))
 	}
 	if master := b.Symptoms.MasterRefused; master.Err != nil {
@@ -240,7 +245,7 @@ func backendProblems(b *BackendFacts) []Problem {
 func loopProblem(b *BackendFacts) Problem {
 	const text = "The backend %s is this node itself, or leads back to the nodes, so IMAP logins fail."
 	p := newProblem(BackendUnreachable, b.name(), text, b.name())
-	p.Remedy = "Give the [[upstream]] the address of the mail server, not that of a node or of the nodes' load balancer."
+	p.Remedy = "Set address in the [[upstream]] to the backend, not to a node or to the nodes' load balancer."
 	p.protocols = protocolsOf(health.IMAP)
 	return p.affecting(b.TurnedAway...)
 }
@@ -294,12 +299,12 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	switch {
 	case isUntrusted(s.Err):
 		p = newProblem(BackendUnreachable, name, "The certificate of the backend %s is not trusted, so %s fail.", name, service)
-		p.Remedy = "Renew the certificate if it has expired. Otherwise put its CA, or the self-signed certificate, " +
-			"into the ca_file of the [[upstream]], or set server_name to a name that it has."
+		p.Remedy = "Renew the certificate if it has expired. Otherwise add its CA, or the self-signed certificate, " +
+			"to ca_file in the [[upstream]], or set server_name to a name in the certificate."
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case hangsUp:
 		p = newProblem(BackendUnreachable, name, "The backend %s closes connections for %s at once.", name, service)
-		p.Remedy = "Read the backend's log. It may be at a limit, or expect a PROXY header (send_proxy) or another kind of TLS (tls)."
+		p.Remedy = "Check the backend's log. It may be at a limit, or expect a PROXY header (send_proxy) or a different TLS mode (tls)."
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case full && !hangs:
 		const text = "The backend %s accepts no further %s: it is at a connection limit, overloaded, or hangs."
@@ -307,7 +312,7 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	case hangs, failedToConnect && s.Outcome == health.Busy:
 		const text = "The backend %s accepts connections for %s, but does not answer: it hangs, is very slow, or is at its process limit."
 		p = newProblem(BackendUnreachable, name, text, name, service)
-		p.Remedy = "Check the backend's load and its log, and that tls in the [[upstream]] suits the port. It may also wait for a PROXY header (send_proxy)."
+		p.Remedy = "Check the backend's load and log, and that tls in the [[upstream]] matches the port. The backend may also expect a PROXY header (send_proxy)."
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case failedToConnect && s.Outcome != health.Failed && s.Service == health.IMAP:
 		p = newProblem(BackendUnreachable, name, "The backend %s is unreachable.", name)
@@ -317,7 +322,7 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	default:
 		p = newProblem(BackendFailing, name, "The backend %s answers, but %s fail.", name, service)
 		if s.Service == health.Submission {
-			p.Remedy = "Read the backend's log. A mail filter (milter), its authentication service or its limit for each client is the usual cause."
+			p.Remedy = "Check the backend's log. The usual causes are a milter, the authentication service and a per-client limit."
 		}
 	}
 	if s.Err != nil {

@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -38,9 +37,6 @@ const (
 	// Webhooks should be prompt. Other groups, such as a search index, fall behind in an import.
 	maxWebhookLag = time.Minute
 	maxGroupLag   = 10 * time.Minute
-	// noteWindow is how long a client's fault is shown, and maxNotes limits each kind of them.
-	noteWindow = 5 * time.Minute
-	maxNotes   = 5
 )
 
 // storeProtocols write to the node's store. The others are relayed to backends.
@@ -72,15 +68,7 @@ func (c *checker) add(p Problem) { c.problems = append(c.problems, p) }
 
 // before returns the counters at the beginning of a window that ends now.
 func (c *checker) before(window time.Duration) Counters {
-	start := c.Time.Add(-window)
-	counters := c.samples[0].Counters
-	for _, s := range c.samples {
-		if s.time.After(start) {
-			break
-		}
-		counters = s.Counters
-	}
-	return counters
+	return sampleAt(c.samples, c.Time.Add(-window)).Counters
 }
 
 // growth returns how much a counter has grown.
@@ -133,7 +121,7 @@ func (c *checker) checkOutages() {
 		return
 	}
 	p := newProblem(StoreUnavailable, "", "Node %s has had %s in the last minute.", c.Node, count(outages, "failed store request"))
-	c.add(p.because("the node's log has the errors of the commands and deliveries"))
+	c.add(p.because("see the node's log for the failed commands and deliveries"))
 }
 
 func (c *checker) checkDisk() {
@@ -245,13 +233,13 @@ func (c *checker) checkCluster() {
 	}
 	for _, peer := range cluster.WithoutUDP {
 		p := newProblem(LinkCut, peer, "UDP between %s and %s is blocked.", min(c.Node, peer), max(c.Node, peer))
-		p.Impact = "Clients learn late of changes on the other node."
+		p.Impact = "Clients see changes from the other node with a delay."
 		p.Remedy = "Open the gossip port (7946 by default) for UDP too."
 		c.add(p.because("probes are answered only by TCP"))
 	}
 	for _, peer := range cluster.StreamOnly {
 		p := newProblem(LinkCut, peer, "Gossip between %s and %s is cut.", min(c.Node, peer), max(c.Node, peer))
-		p.Impact = "If the stream between them breaks too, the nodes lose each other."
+		p.Impact = "If the stream between them breaks too, the cluster splits."
 		p.Remedy = "Check that both nodes reach each other's gossip port (7946 by default), by UDP and TCP."
 		c.add(p.because("only a stream still connects them"))
 	}
@@ -277,7 +265,7 @@ func (c *checker) checkNode() {
 		c.add(newProblem(NodeNotReady, "", "Node %s takes no new clients: %s.", c.Node, c.NotReady))
 	}
 	if c.Reload.Error != "" {
-		c.add(newProblem(ReloadFailed, "", "The last reload of node %s has failed.", c.Node).because(c.Reload.Error))
+		c.add(newProblem(ReloadFailed, "", "The last reload of node %s failed.", c.Node).because(c.Reload.Error))
 	}
 	if keys := c.Reload.NeedRestart; len(keys) > 0 {
 		c.add(newProblem(RestartNeeded, "", "Node %s needs a restart to apply %s.", c.Node, strings.Join(keys, ", ")))
@@ -329,7 +317,7 @@ func (c *checker) checkEvents() {
 		c.checkGroup(g)
 	}
 	c.addFailures(WatchFailing, "Watched accounts of the [[upstream]] %s cannot be read.", c.Watches)
-	c.addFailures(DeviceFailing, "Push notifications by %s fail.", c.Devices)
+	c.addFailures(DeviceFailing, "Push notifications via %s fail.", c.Devices)
 }
 
 func (c *checker) checkGroup(g Group) {
@@ -340,9 +328,9 @@ func (c *checker) checkGroup(g Group) {
 	switch {
 	case g.Lag == 0:
 	case g.Paused:
-		c.add(g.problem(EventsLate, "is paused, and events wait for it"))
+		c.add(g.problem(EventsLate, "is paused, and its events are queued"))
 	case g.Error != "" || g.Lag > maxLag:
-		c.add(g.problem(EventsLate, "fails or is too slow, and events wait for it").because(g.Error))
+		c.add(g.problem(EventsLate, "fails or is too slow, and its events are queued").because(g.Error))
 	}
 	if g.Dead > 0 {
 		c.add(g.problem(DeadLetters, "has "+count(g.Dead, "dead letter")))
@@ -355,72 +343,10 @@ func (g Group) problem(kind Kind, state string) Problem {
 		return newProblem(kind, g.Name, "The receiver %s %s.", g.Name, state)
 	}
 	p := newProblem(kind, g.Name, "The search index (group %s) %s.", g.Name, state)
-	p.Impact = "Searches can be slower, since they read the messages that the index lacks."
+	p.Impact = "Searches are slower, because they have to read the messages that are not indexed yet."
 	if kind == EventsLate {
-		p.Remedy = `Run "imapd index status" for the progress. If the group is paused, run "imapd events resume GROUP".`
+		p.Remedy = `Run "imapd index status" to see the progress. If the group is paused, run "imapd events resume GROUP".`
 		p.Docs = manual + "#search-is-slow"
-	}
-	return p
-}
-
-// checkClients adds notes for the latest faults of clients. Those with a login come first, since
-// anybody can cause the others.
-func (c *checker) checkClients() {
-	faults := slices.Clone(c.Faults)
-	slices.SortFunc(faults, func(a, b ClientFault) int {
-		switch {
-		case a.User != "" && b.User == "":
-			return -1
-		case a.User == "" && b.User != "":
-			return 1
-		}
-		return b.Last.Compare(a.Last)
-	})
-	outage := slices.ContainsFunc(c.problems, func(p Problem) bool { return p.Severity == Critical })
-	notes := make(map[Kind]int)
-	for _, f := range faults {
-		if f.Kind == LoginsDeferred && (outage || c.Time.Sub(f.Last) > deferralWindow) {
-			continue // the outage explains it, or has ended
-		}
-		if c.Time.Sub(f.Last) > noteWindow || notes[f.Kind] == maxNotes {
-			continue
-		}
-		note := clientNote(f)
-		if slices.ContainsFunc(c.problems, func(p Problem) bool { return p.Text == note.Text }) {
-			continue // a further connection of the same device
-		}
-		notes[f.Kind]++
-		c.add(note)
-	}
-}
-
-// safeWord matches names that operators can paste into a shell. Anyone can choose those of refused
-// logins.
-var safeWord = regexp.MustCompile(`^\w[\w.@+-]*$`)
-
-func clientNote(f ClientFault) Problem {
-	client := "A client at " + f.Address
-	if f.User != "" {
-		client = "A client of " + f.User + " at " + f.Address
-	}
-	var text string
-	switch f.Kind {
-	case ClientStalled:
-		text = client + " does not read its responses."
-	case LoginsDeferred:
-		text = client + " could not log in, because of a temporary failure."
-	case BadCommands:
-		text = client + " has sent " + count(f.Count, "bad command") + "."
-	default:
-		text = client + " has had " + count(f.Count, "refused login") + "."
-	}
-	p := newProblem(f.Kind, strings.TrimSpace(f.User+" "+f.Address), "%s", text).because(f.Detail)
-	if f.User != "" {
-		p = p.affecting(f.User)
-	}
-	p.Remedy = strings.ReplaceAll(p.Remedy, "ADDRESS", f.Address)
-	if safeWord.MatchString(f.User) {
-		p.Remedy = strings.ReplaceAll(p.Remedy, "USER", f.User)
 	}
 	return p
 }

@@ -66,7 +66,7 @@ func differentDatabases(shard string, nodes map[string][]string) Problem {
 	}
 	p.Severity = Critical
 	p.Impact = "New mail is split between the databases, and users see different mail on each node."
-	p.Remedy = "Stop the nodes with the wrong database, and correct their dsn. Keep that database: it may have new mail."
+	p.Remedy = "Stop the nodes with the wrong database, and correct their dsn. Do not delete that database: it may contain new mail."
 	var parts []string
 	for _, identity := range slices.Sorted(maps.Keys(nodes)) {
 		parts = append(parts, strings.Join(nodes[identity], ", ")+": "+identity)

@@ -13,7 +13,8 @@ import (
 type Facts struct {
 	Time     time.Time
 	Node     string
-	NotReady string // why the node takes no new clients
+	Started  time.Time // when the Counters were zero
+	NotReady string    // why the node takes no new clients
 	Reload   Reload
 	Clients  int64 // IMAP connections with a login
 
@@ -139,12 +140,15 @@ type ClientFault struct {
 	Address string
 	Count   int
 	Detail  string
+	Remedy  string // empty: that of the Kind
 	Last    time.Time
 }
 
 // Counters only grow while the node runs.
 type Counters struct {
-	Commands, FailedCommands uint64
+	Work
+	Commands, FailedCommands uint64 // the latter got NO or BAD
+	Notifications            uint64
 	StoreOutages             uint64 // requests that found the database or the blobs unavailable
 	DeferredMail             uint64
 	StoreFaults              uint64 // includes panics

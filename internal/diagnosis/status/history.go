@@ -5,57 +5,87 @@ import (
 	"time"
 )
 
-// HistoryMinutes is the length of a history.
-const HistoryMinutes = 60
+// HistoryLength is the number of periods in a history.
+const HistoryLength = 60
 
-// A Minute has the traffic of one minute on the clock.
-type Minute struct {
+// Each node has a history by the minute. A node that has just started also has a fine one, since a few
+// minutes make no chart.
+const (
+	fineStep = Interval
+	fineSpan = HistoryLength * fineStep
+)
+
+// A Period has the traffic of one step of a history.
+type Period struct {
 	Time     time.Time `json:"time"`    // its beginning
 	Clients  int64     `json:"clients"` // at its end
 	Commands uint64    `json:"commands"`
 	Errors   uint64    `json:"errors"` // commands that got NO or BAD
+	Work
 	Latencies
 }
 
-// ErrorRate returns the share of commands that got NO or BAD, from 0 to 1.
-func (m Minute) ErrorRate() float64 {
-	if m.Commands == 0 {
+// Work has counts that nodes of 0.6.0 and before do not report.
+type Work struct {
+	Failures   uint64 `json:"failures,omitempty"`   // commands that have failed because of a node or a backend
+	Deliveries uint64 `json:"deliveries,omitempty"` // recipients of LMTP
+	Events     uint64 `json:"events,omitempty"`     // that nodes have published
+}
+
+func (w Work) plus(other Work) Work {
+	return Work{Failures: w.Failures + other.Failures, Deliveries: w.Deliveries + other.Deliveries, Events: w.Events + other.Events}
+}
+
+func (w Work) since(earlier Work) Work {
+	return Work{
+		Failures:   growth(earlier.Failures, w.Failures),
+		Deliveries: growth(earlier.Deliveries, w.Deliveries),
+		Events:     growth(earlier.Events, w.Events),
+	}
+}
+
+// FailureRate returns the share of commands that have failed because of a node or a backend, from 0 to 1.
+func (p Period) FailureRate() float64 {
+	if p.Commands == 0 {
 		return 0
 	}
-	return float64(m.Errors) / float64(m.Commands)
+	return min(float64(p.Failures)/float64(p.Commands), 1)
 }
 
-// addTraffic adds the commands and latencies of other.
-func (m *Minute) addTraffic(other Minute) {
-	m.Commands += other.Commands
-	m.Errors += other.Errors
-	m.Latencies = m.add(other.Latencies)
+// addTraffic adds the counts and latencies of other.
+func (p *Period) addTraffic(other Period) {
+	p.Commands += other.Commands
+	p.Errors += other.Errors
+	p.Work = p.plus(other.Work)
+	p.Latencies = p.add(other.Latencies)
 }
 
-// A history has the traffic of one node in the last hour. It is lost at a restart.
+// A history has the recent traffic of one node. It is lost at a restart.
 type history struct {
-	minutes []Minute // oldest first
+	periods []Period // oldest first
 
-	// The totals that minutes include.
+	// The totals that periods include.
 	recorded  time.Time
 	counters  Counters
 	latencies Latencies
 }
 
-func (h *history) record(f *Facts) {
+// record adds the traffic since the last call. step is the same in each call.
+func (h *history) record(f *Facts, step time.Duration) {
 	if f.Time.Before(h.recorded) {
 		return // facts that were gathered later have overtaken these
 	}
-	start := f.Time.Truncate(time.Minute).UTC()
-	h.minutes = slices.DeleteFunc(h.minutes, func(m Minute) bool { return !inLastHour(m.Time, start) })
-	if len(h.minutes) == 0 || h.minutes[len(h.minutes)-1].Time.Before(start) {
-		h.minutes = append(h.minutes, Minute{Time: start})
+	start := f.Time.Truncate(step).UTC()
+	h.periods = slices.DeleteFunc(h.periods, func(p Period) bool { return !inHistory(p.Time, start, step) })
+	if len(h.periods) == 0 || h.periods[len(h.periods)-1].Time.Before(start) {
+		h.periods = append(h.periods, Period{Time: start})
 	}
-	current := &h.minutes[len(h.minutes)-1]
+	current := &h.periods[len(h.periods)-1]
 	current.Clients = f.Clients
-	current.addTraffic(Minute{
+	current.addTraffic(Period{
 		Commands:  growth(h.counters.Commands, f.Counters.Commands),
 		Errors:    growth(h.counters.FailedCommands, f.Counters.FailedCommands),
+		Work:      f.Counters.since(h.counters.Work),
 		Latencies: f.Latencies.sub(h.latencies),
 	})
 	h.recorded = f.Time
@@ -63,28 +93,95 @@ func (h *history) record(f *Facts) {
 	h.latencies = f.Latencies
 }
 
-// inLastHour reports whether a minute belongs to the history that ends with the minute last.
-func inLastHour(minute, last time.Time) bool {
-	return !minute.After(last) && last.Sub(minute) < HistoryMinutes*time.Minute
+// inHistory reports whether a period belongs to the history that ends with the period last.
+func inHistory(period, last time.Time, step time.Duration) bool {
+	return !period.After(last) && last.Sub(period) < HistoryLength*step
 }
 
-// joinHistories returns the sums of all nodes for each minute of the last hour, oldest first.
-func joinHistories(nodes []Node, now time.Time) []Minute {
-	last := now.Truncate(time.Minute).UTC()
-	first := last.Add(-(HistoryMinutes - 1) * time.Minute)
-	sums := make([]Minute, HistoryMinutes)
+// joinHistories returns the sums of all nodes for each period of a history, oldest first.
+func joinHistories(nodes []Node, now time.Time, step time.Duration, of func(Report) []Period) []Period {
+	last := now.Truncate(step).UTC()
+	first := last.Add(-(HistoryLength - 1) * step)
+	sums := make([]Period, HistoryLength)
 	for i := range sums {
-		sums[i].Time = first.Add(time.Duration(i) * time.Minute)
+		sums[i].Time = first.Add(time.Duration(i) * step)
 	}
 	for _, node := range nodes {
-		for _, m := range node.Report.History {
-			if !inLastHour(m.Time, last) {
+		for _, p := range of(node.Report) {
+			if !inHistory(p.Time, last, step) {
 				continue
 			}
-			sum := &sums[m.Time.Sub(first)/time.Minute]
-			sum.Clients += m.Clients
-			sum.addTraffic(m)
+			sum := &sums[p.Time.Sub(first)/step]
+			sum.Clients += p.Clients
+			sum.addTraffic(p)
 		}
 	}
 	return sums
+}
+
+// A Timeline is the history that charts show.
+type Timeline struct {
+	Step    time.Duration
+	Periods []Period  // oldest first
+	End     time.Time // within the last period
+}
+
+// Covered returns how much of a period has passed. It returns at least half a step, so that a burst
+// at the beginning of the last period gives no extreme rate.
+func (t Timeline) Covered(p Period) time.Duration {
+	return min(max(t.End.Sub(p.Time), t.Step/2), t.Step)
+}
+
+// timelineOf returns the last hour. If all nodes have just started, it returns the time since then
+// in finer steps.
+func timelineOf(nodes []Node, minutes []Period, now time.Time) Timeline {
+	const minPeriods = 6
+	first := now
+	for _, node := range nodes {
+		fine := node.Report.FineHistory
+		if len(fine) == 0 {
+			return Timeline{Step: time.Minute, Periods: minutes, End: now}
+		}
+		if fine[0].Time.Before(first) {
+			first = fine[0].Time
+		}
+	}
+	periods := joinHistories(nodes, now, fineStep, func(r Report) []Period { return r.FineHistory })
+	shown := min(max(int(now.Sub(first)/fineStep)+1, minPeriods), HistoryLength)
+	return Timeline{Step: fineStep, Periods: periods[HistoryLength-shown:], End: now}
+}
+
+// rateWindow is the time over which Rates are averaged.
+const rateWindow = time.Minute
+
+// Rates are counts a second.
+type Rates struct {
+	Deliveries    float64 `json:"deliveries"`
+	Events        float64 `json:"events"`
+	Notifications float64 `json:"notifications"`
+}
+
+// ratesOf returns the rates up to the last sample.
+func ratesOf(samples []sample) Rates {
+	last := samples[len(samples)-1]
+	first := sampleAt(samples, last.time.Add(-rateWindow))
+	seconds := last.time.Sub(first.time).Seconds()
+	if seconds < 1 {
+		return Rates{}
+	}
+	work := last.since(first.Work)
+	return Rates{
+		Deliveries:    float64(work.Deliveries) / seconds,
+		Events:        float64(work.Events) / seconds,
+		Notifications: float64(growth(first.Notifications, last.Notifications)) / seconds,
+	}
+}
+
+func joinRates(nodes []Node) (sum Rates) {
+	for _, node := range nodes {
+		sum.Deliveries += node.Report.Rates.Deliveries
+		sum.Events += node.Report.Rates.Events
+		sum.Notifications += node.Report.Rates.Notifications
+	}
+	return sum
 }

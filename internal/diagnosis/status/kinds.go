@@ -68,6 +68,7 @@ const (
 	BadCommands        Kind = "bad_commands"
 	ClientStalled      Kind = "client_stalled"
 	LoginsRefused      Kind = "logins_refused"
+	LoginsSlow         Kind = "logins_slow"
 	RestartNeeded      Kind = "restart_needed"
 	LoginsDeferred     Kind = "logins_deferred"
 	UnlistedProxy      Kind = "unlisted_proxy"
@@ -95,39 +96,39 @@ type class struct {
 	remedy  string
 }
 
-// unknownCause is the remedy for a symptom whose error does not show what to change.
-const unknownCause = `The cause is not known. "imapd who USER" and "imapd trace --address ADDRESS" show more, ` +
-	`and "imapd check-upstream --user USER" tests a backend.`
+// investigate is the remedy for a symptom whose error does not show what to change.
+const investigate = `Run "imapd who USER" to see a user's errors, or "imapd trace --address ADDRESS" to watch a client. ` +
+	`"imapd check-upstream --user USER" tests the user's backend.`
 
 // classes lists causes before their usual consequences. Problems are shown in this order.
 var classes = []class{{
 	kind: StoreUnavailable, severity: Critical, section: "the-database-is-unavailable",
 	impact: "Users with mail in this store get NO [UNAVAILABLE], and their new mail waits at the MTA.",
-	remedy: "Bring back the database, or the storage of large messages. The nodes continue by themselves.",
+	remedy: "Restore access to the database, or to the storage for large messages. The nodes recover automatically.",
 }, {
 	kind: RecipientsInDoubt, severity: Critical, section: "mail-is-deferred-instead-of-bounced",
-	impact: "Mail for these recipients waits at the MTA, until the MTA gives up.",
-	remedy: "Correct the mount or the setting that the cause names.",
+	impact: "Mail for these recipients stays in the MTA's queue, and bounces when it expires.",
+	remedy: "Fix the mount or the setting named in the cause.",
 }, {
 	kind: StoreFull, severity: Critical, section: "the-disk-is-full",
 	impact: "New mail waits at the MTA. Users can still read and delete.",
-	remedy: `Enlarge the file system, or make room: "imapd mail purge" frees the space of deleted mail.`,
+	remedy: `Enlarge the file system, or free some space: "imapd mail purge" removes deleted mail permanently.`,
 }, {
 	kind: StoreFault, severity: Critical, section: "the-store-reports-faults",
 	impact: "Some commands have failed, and mail may be damaged.",
-	remedy: `Read the node's log, and run "imapd check-store".`,
+	remedy: `Check the node's log, and run "imapd check-store".`,
 }, {
 	kind: BackendUnreachable, severity: Critical, section: "a-backend-is-unreachable",
-	impact: "Its users cannot use it, unless a pool moves them to another backend.",
-	remedy: "Start the backend, or correct its address, its certificate or the firewall.",
+	impact: "Its users are locked out, unless they fail over to another backend of the pool.",
+	remedy: "Start the backend, or fix its address, its certificate or the firewall.",
 }, {
 	kind: UpstreamUnused, severity: Critical, section: "an-upstream-has-no-server-in-use",
 	impact: "Its users cannot log in.",
-	remedy: `Run "imapd upstream up SERVER".`,
+	remedy: `Run "imapd upstream up BACKEND".`,
 }, {
 	kind: BackendFailing, severity: Critical, section: "a-backend-fails",
 	impact: "Logins, commands or deliveries fail for its users.",
-	remedy: "Read the backend's log. Its storage or its user database is the usual cause.",
+	remedy: "Check the backend's log. The usual causes are its storage and its user database.",
 }, {
 	kind: QuorumLost, severity: Critical, section: "quorum-is-lost",
 	impact: "Users of server pools cannot log in.",
@@ -135,67 +136,67 @@ var classes = []class{{
 }, {
 	kind: LoginSourceFailing, severity: Critical, section: "a-login-source-fails",
 	impact: "Its users cannot log in.",
-	remedy: `Run "imapd auth test USER" for the source's error.`,
+	remedy: `Run "imapd auth test USER" to see the source's error.`,
 }, {
 	kind: GrantFailing, severity: Critical, section: "an-oauth-grant-fails",
-	impact: "These users cannot log in, at the latest when their tokens expire. A mail server's refusal concerns only the named protocols.",
-	remedy: "If the provider has ended the grant, sign the user in again.",
+	impact: "These users cannot log in once their tokens have expired. If the backend refuses the tokens, only the named protocols are affected.",
+	remedy: "If the provider has revoked the grant, sign the user in again.",
 }, {
 	kind: NodeAlone, severity: Critical, section: "a-node-is-missing",
-	impact: "Its clients see changes from other nodes late.",
-	remedy: "Start the other nodes. If they run, check port 7946 (TCP and UDP) and the cluster key.",
+	impact: "Its clients see changes from other nodes with a delay.",
+	remedy: "Start the other nodes. If they are running, check port 7946 (TCP and UDP) and the cluster key.",
 }, {
 	kind: BackupDamaged, severity: Critical, section: "a-backup-is-old-or-damaged",
-	impact: "A restore may lack mail.",
-	remedy: `Run "imapd backup verify" for the damaged files, and make a new backup in another directory.`,
+	impact: "Mail may be missing after a restore.",
+	remedy: `Run "imapd backup verify" to list the damaged files, and make a new backup in another directory.`,
 }, {
 	kind: StageDown, severity: Critical, section: "clients-fail-at-a-stage",
-	impact: "Most users who have tried have not got past this stage.",
-	remedy: unknownCause,
+	impact: "Most users are affected.",
+	remedy: investigate,
 }, {
 	kind: StageFailing, severity: Warning, section: "clients-fail-at-a-stage",
-	impact: "These clients do not get past this stage.",
-	remedy: unknownCause,
+	impact: "Some users are affected.",
+	remedy: investigate,
 }, {
 	// A killed node that returns at another address meets its old entry for some seconds.
 	kind: NameConflict, severity: Warning, section: "two-nodes-have-one-name", grace: conflictWindow + 3*Interval,
 	impact: "Cluster links to these nodes keep breaking, so changes arrive late.",
-	remedy: "Give one of them another cluster.name, and restart it.",
+	remedy: "Give one of them a different cluster.name, and restart it.",
 }, {
 	kind: NodeMissing, severity: Warning, section: "a-node-is-missing",
 	impact: "Its clients have to connect to other nodes.",
 	remedy: "Start the node, or check its network and its cluster key. If it is retired, remove it from cluster.join and restart.",
 }, {
 	kind: LinkCut, severity: Warning, section: "a-cluster-link-is-cut",
-	impact: "Clients of each node see changes from the other one late.",
-	remedy: "Check that the other node runs, and that both reach each other's stream port (7947 by default).",
+	impact: "Clients of each node see changes from the other node with a delay.",
+	remedy: "Check that the other node is running, and that both can reach each other's stream port (7947 by default).",
 }, {
 	kind: NodeSilent, severity: Warning, section: "a-node-does-not-answer",
-	impact: "Its problems are unknown.",
-	remedy: `Run "imapd status" on that node, and read its log.`,
+	impact: "Its problems cannot be listed here.",
+	remedy: `Run "imapd status" on that node, and check its log.`,
 }, {
 	kind: NodeOutdated, severity: Warning, section: "a-node-runs-an-older-version",
-	impact: "Most of its problems are unknown.",
+	impact: "Most of its problems cannot be listed here.",
 	remedy: "Finish the upgrade.",
 }, {
 	kind: BackendStuck, severity: Warning, section: "a-backend-does-not-answer-commands",
-	impact: "These users' commands hang or get NO [UNAVAILABLE], and their new mail is not noticed.",
+	impact: "These users' commands hang or get NO [UNAVAILABLE], and they are not notified of new mail.",
 	remedy: "Look for hanging storage, held locks or stopped processes on the backend, and for a firewall that drops connections.",
 }, {
 	kind: UsersFailing, severity: Warning, section: "a-backend-fails",
 	impact: "Some of these users' logins, commands or deliveries fail.",
-	remedy: "Read the backend's log. A full disk, wrong permissions or a damaged mailbox are the usual causes.",
+	remedy: "Check the backend's log. The usual causes are a full disk, wrong permissions and a damaged mailbox.",
 }, {
 	kind: BackendFull, severity: Warning, section: "a-backend-is-at-its-connection-limit",
 	impact: "New logins wait or fail, and more mailboxes are polled.",
-	remedy: "Read the backend's log. If it is at a limit, raise that (Dovecot: process_limit; Courier: MAXPERIP, MAXDAEMONS).",
+	remedy: "Check the backend's log. If it has reached a limit, raise it (Dovecot: process_limit; Courier: MAXPERIP, MAXDAEMONS).",
 }, {
 	kind: UserLimit, severity: Warning, section: "a-backend-is-at-its-connection-limit",
-	impact: "These users' clients share connections, and more mailboxes are polled. A login fails if no connection can be closed for it.",
-	remedy: "Raise the backend's connection limit for each user (Dovecot: mail_max_userip_connections).",
+	impact: "These users' clients share connections, and more mailboxes are polled. A login fails if all of the user's connections are busy.",
+	remedy: "Raise the backend's per-user connection limit (Dovecot: mail_max_userip_connections).",
 }, {
 	kind: BackendSlow, severity: Warning, section: "a-backend-is-slow",
-	impact: "Commands and notifications are late for its users.",
+	impact: "Commands and notifications are delayed for its users.",
 	remedy: "Check the backend's load and disks, and the network to it.",
 }, {
 	kind: BackendAddressDown, severity: Warning, section: "an-address-of-a-backend-is-down",
@@ -203,111 +204,115 @@ var classes = []class{{
 	remedy: "Repair that machine, or remove its address from DNS or from the [[upstream]].",
 }, {
 	kind: StageSlow, severity: Warning, section: "a-stage-is-slow",
-	impact: "These users wait, and their clients may give up.",
-	remedy: unknownCause,
+	impact: "These users have to wait, and their clients may time out.",
+	remedy: investigate,
 }, {
 	kind: MasterRefused, severity: Warning, section: "the-master-user-is-refused",
-	impact: "Watches and logins that need the master user fail. Other clients use their own passwords.",
+	impact: "Watches and logins that need the master user fail. Clients that log in with their own passwords are not affected.",
 	remedy: "Correct master_user and master_password, and reload.",
 }, {
 	kind: MailboxesPolled, severity: Warning, section: "mailboxes-are-only-polled",
-	impact: "New mail in these mailboxes appears late.",
-	remedy: "Raise the backend's connection limit for each user (Dovecot: mail_max_userip_connections) " +
+	impact: "New mail in these mailboxes appears with a delay.",
+	remedy: "Raise the backend's per-user connection limit (Dovecot: mail_max_userip_connections) " +
 		"or watchers in the [[upstream]], or enable NOTIFY on the backend.",
 }, {
 	kind: StoreSlow, severity: Warning, section: "the-store-is-slow",
-	impact: "Deliveries and changes of flags are slow.",
-	remedy: "Check the load of the disk or the database, and locks held there.",
+	impact: "Deliveries and flag changes are slow.",
+	remedy: "Check the load on the disk or the database, and look for long-held locks.",
 }, {
 	kind: DiskLow, severity: Warning, section: "the-disk-is-full",
 	impact: "On a full disk the node cannot store mail, buffer large messages or save its state.",
 	remedy: "Free some space, or enlarge the file system.",
 }, {
 	kind: VoterDown, severity: Warning, section: "quorum-is-lost",
-	impact: "The loss of further voters would stop the logins to server pools.",
+	impact: "If more voters fail, quorum is lost and users of server pools cannot log in.",
 	remedy: "Start the voter, or correct its name in director.voters.",
 }, {
 	kind: SettingsDiffer, severity: Warning, section: "settings-differ-between-nodes",
-	impact: "Users may get another backend, other mailbox names or no webhooks, depending on the node.",
+	impact: "Depending on the node, users may get a different backend, different mailbox names or no webhooks.",
 	remedy: "Give all nodes the same settings, and reload them.",
 }, {
 	// Each restart passes through this state.
 	kind: NodeNotReady, severity: Warning, section: "a-node-takes-no-new-clients", grace: 3 * Interval,
 	impact: "Load balancers send its clients to other nodes.",
-	remedy: `Remove the cause. If it is a drain, end it with "imapd cluster drain --off".`,
+	remedy: `Fix the cause. If the node is drained, undo that with "imapd cluster drain --off".`,
 }, {
 	kind: ClientsRefused, severity: Warning, section: "connections-are-refused",
 	impact: "Some clients cannot connect.",
-	remedy: unknownCause,
+	remedy: investigate,
 }, {
 	kind: ReloadFailed, severity: Warning, section: "the-configuration-has-faults",
-	impact: "The node runs with its earlier settings, and may not start again.",
-	remedy: `Correct the file until "imapd check-config" accepts it, and reload.`,
+	impact: "The node keeps its previous settings, but may fail to restart.",
+	remedy: `Fix the errors that "imapd check-config" reports, and reload.`,
 }, {
 	kind: FewFilesLeft, severity: Warning, section: "connections-are-refused",
 	impact: "At the limit, the node refuses new connections.",
-	remedy: "Raise LimitNOFILE= of the service, and restart the node.",
+	remedy: "Raise LimitNOFILE= in the systemd unit, and restart the node.",
 }, {
 	kind: CertificateExpiring, severity: Warning, section: "a-certificate-expires",
 	impact: "Clients refuse an expired certificate.",
-	remedy: "Renew the certificate. The node loads the new file by itself.",
+	remedy: "Renew the certificate. The node loads the new file automatically.",
 }, {
 	kind: MailDeferred, severity: Warning, section: "mail-waits-at-the-mta", grace: 30 * time.Minute,
 	impact: "The mail waits in the MTA's queue.",
-	remedy: `The node's log line "mail refused" has the recipient and the reason, usually a full mailbox or a store or backend that fails.`,
+	remedy: `Search the node's log for "mail refused". The usual reasons are a full mailbox and a failing store or backend.`,
 }, {
 	kind: WatchFailing, severity: Warning, section: "a-watched-account-fails",
 	impact: "Webhooks and push notifications miss these users' new mail until the watch works again.",
-	remedy: `Run "imapd events watches --failing" for the error of each account.`,
+	remedy: `Run "imapd events watches --failing" to see the error of each account.`,
 }, {
 	kind: EventsLate, severity: Warning, section: "a-webhook-gets-no-events",
-	impact: "Its events wait, and are sent later.",
-	remedy: `Repair the receiver. If the group is paused, run "imapd events resume GROUP".`,
+	impact: "Its events are queued, and will be sent later.",
+	remedy: `Fix the receiver. If the group is paused, run "imapd events resume GROUP".`,
 }, {
 	kind: DeadLetters, severity: Warning, section: "a-webhook-gets-no-events",
-	impact: "The receiver lacks these events.",
-	remedy: `Read the errors with "imapd events dead list", then redeliver or delete the events.`,
+	impact: "The receiver has missed these events.",
+	remedy: `List the errors with "imapd events dead list", then redeliver or delete the events.`,
 }, {
 	kind: DeviceFailing, severity: Warning, section: "a-phone-gets-no-push-notifications",
 	impact: "These devices get no push notifications.",
 	remedy: `Run "imapd user device list USER", then test, resume or remove the device.`,
 }, {
 	kind: CleanupStopped, severity: Warning, section: "the-cleanup-has-stopped",
-	impact: "Disk space is not freed. If this is the wrong database, users lack mail.",
-	remedy: "Nothing, unless this is a copy of a database that is still in use.",
+	impact: "Disk space is not freed. If this is the wrong database, users are missing mail.",
+	remedy: "No action is needed, unless this is a copy of a database that is still in use.",
 }, {
 	kind: BackupOld, severity: Warning, section: "a-backup-is-old-or-damaged",
-	impact: "A restore would lack the mail since then.",
+	impact: "Mail that has arrived since then cannot be restored.",
 	remedy: `Check the job that runs "imapd backup".`,
 }, {
 	kind: RestartNeeded, severity: Note, section: "the-configuration-has-faults",
-	impact: "The node runs with the earlier values.",
+	impact: "The node still uses the previous values.",
 	remedy: "Restart the node. In a cluster, restart one node at a time.",
 }, {
 	kind: UnlistedProxy, severity: Note, section: "connections-are-refused",
 	impact: "Clients that connect through this address fail.",
-	remedy: "If this is your load balancer, add it to proxy_from of the [[listen]]. For LMTP, switch the header off.",
+	remedy: "If this is your load balancer, add it to proxy_from in the [[listen]]. For LMTP, disable the PROXY protocol.",
 }, {
 	kind: UnknownClientsFail, severity: Note, section: "clients-fail-at-a-stage",
-	impact: "Scanners and guessers fail in this way. Nothing shows that users are affected.",
+	impact: "This is typical of scanners and password guessing. No known user is affected.",
 	remedy: `If these are your users, "imapd trace --address ADDRESS" shows their connections.`,
 }, {
 	kind: LoginsDeferred, severity: Note, section: "a-user-cannot-log-in",
-	impact: "The client has got NO [UNAVAILABLE], and will try again.",
-	remedy: "The password is not at fault. If this continues, read the node's log.",
+	impact: "The client received NO [UNAVAILABLE], and will retry.",
+	remedy: "The password is not the problem. If this continues, check the node's log.",
 }, {
 	kind: ClientStalled, severity: Note, section: "a-client-does-not-read",
-	impact: "This client gets its mail late. Others are not affected.",
+	impact: "Mail is delayed for this client only.",
 	remedy: `Check the device and its network. "imapd who USER" shows the connection.`,
 }, {
 	kind: BadCommands, severity: Note, section: "a-client-sends-bad-commands",
-	impact: "This client gets BAD. Others are not affected.",
+	impact: "Only this client's commands are rejected.",
 	remedy: `"imapd trace USER" or "imapd trace --address ADDRESS" shows its commands.`,
 }, {
 	kind: LoginsRefused, severity: Note, section: "a-user-cannot-log-in",
-	impact: "These logins have failed. Others are not affected.",
-	remedy: `Only a wrong password needs a change in the mail program; other causes are on the server. ` +
-		`"imapd who USER" shows all refusals.`,
+	impact: "Only this client is affected.",
+	remedy: `Check the password in the user's mail client. "imapd who USER" shows the reason for each refusal.`,
+}, {
+	kind: LoginsSlow, severity: Note, section: "a-stage-is-slow",
+	impact: "The user has to wait, and the client may time out.",
+	remedy: `Check the backend or the login source. Dovecot delays all logins after wrong passwords, ` +
+		`unless its login_trusted_networks lists the nodes.`,
 }}
 
 // rank returns the position of a kind in classes. Kinds of later versions come last.

@@ -67,7 +67,8 @@ func TestEachProblemHasAnAlert(t *testing.T) {
 			}
 		}
 	}
-	if len(rules) != problems {
+	const escalation = 1 // the alert for warnings that have become critical
+	if len(rules) != problems+escalation {
 		t.Errorf("%d alerts for %d kinds of problems", len(rules), problems)
 	}
 }

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -18,7 +19,10 @@ const maxProblems = 200
 type Report struct {
 	Problems []Problem `json:"problems,omitempty"` // with notes
 	Backends []Backend `json:"backends,omitempty"`
-	History  []Minute  `json:"history,omitempty"`
+	History  []Period  `json:"history,omitempty"` // by the minute
+
+	FineHistory []Period `json:"fine_history,omitempty"` // by fineStep, only for fineSpan after the start
+	Rates       Rates    `json:"rates,omitzero"`
 
 	Databases map[string]string `json:"databases,omitempty"` // see StoreFacts.Identities
 	Stages    []stage.Count     `json:"-"`                   // for the node's metrics
@@ -33,6 +37,7 @@ type Monitor struct {
 	samples   []sample // of the last eventWindow, oldest first
 	since     map[problemKey]time.Time
 	history   history
+	fine      history
 	databases knownDatabases
 	causes    recentCauses
 	flaps     flapGuard
@@ -56,18 +61,25 @@ func (m *Monitor) Update(f *Facts) Report {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.addSample(f)
-	m.history.record(f)
+	m.history.record(f, time.Minute)
+	if f.Time.Sub(f.Started) < fineSpan {
+		m.fine.record(f, fineStep)
+	} else {
+		m.fine = history{}
+	}
 	problems := check(f, m.samples)
 	problems = m.causes.addSymptoms(f, problems)
 	problems = m.flaps.hold(problems, f.Time)
 	m.date(problems, f.Time)
 	slices.SortFunc(problems, compareProblems)
 	return Report{
-		Problems:  problems[:min(len(problems), maxProblems)],
-		Backends:  describeBackends(f.Backends),
-		History:   slices.Clone(m.history.minutes),
-		Databases: m.databases.update(f),
-		Stages:    f.Stages,
+		Problems:    problems[:min(len(problems), maxProblems)],
+		Backends:    describeBackends(f.Backends),
+		History:     slices.Clone(m.history.periods),
+		FineHistory: slices.Clone(m.fine.periods),
+		Rates:       ratesOf(m.samples),
+		Databases:   m.databases.update(f),
+		Stages:      f.Stages,
 	}
 }
 
@@ -75,7 +87,7 @@ func (m *Monitor) Update(f *Facts) Report {
 // apart, however often somebody asks.
 func (m *Monitor) addSample(f *Facts) {
 	if len(m.samples) == 0 {
-		m.samples = []sample{{time: f.Time}} // the counters began at zero
+		m.samples = []sample{{time: cmp.Or(f.Started, f.Time)}} // the counters began at zero
 	}
 	next := sample{time: f.Time, Counters: f.Counters, storeFailed: len(f.Store.Errors) > 0 || f.Store.Trouble != ""}
 	last := len(m.samples) - 1
@@ -87,6 +99,18 @@ func (m *Monitor) addSample(f *Facts) {
 	for f.Time.Sub(m.samples[1].time) >= eventWindow {
 		m.samples = m.samples[1:]
 	}
+}
+
+// sampleAt returns the last sample up to a time, or else the first one.
+func sampleAt(samples []sample, at time.Time) sample {
+	found := samples[0]
+	for _, s := range samples {
+		if s.time.After(at) {
+			break
+		}
+		found = s
+	}
+	return found
 }
 
 // date sets since when each problem exists, and makes notes of those within their grace period.

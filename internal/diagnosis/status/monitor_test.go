@@ -145,7 +145,7 @@ func TestStates(t *testing.T) {
 		{servers(spare, decided("draining", backend(dead))), "backend_unreachable", ""},
 		{servers(decided("down", backend())), "upstream_unused", ""},
 		{Facts{Polled: []PolledMailboxes{{"mail", "ada", 8}, {"mail", "bob", 1}}}, "mailboxes_polled", "9 mailboxes"},
-		{Facts{Grants: []GrantFailure{{Upstream: "mail", Users: []string{"ada"}, Remedy: "Sign in."}}}, "grant_failing", "1 [ada] Sign in."},
+		{Facts{Grants: []GrantFailure{{Upstream: "mail", Users: []string{"ada"}, Remedy: "Sign in."}}}, "grant_failing", "1 [ada] 0 Sign in."},
 		{Facts{Grants: []GrantFailure{{Upstream: "mail", Temporary: true}}}, "grant_failing", "warning mail"},
 
 		{Facts{Cluster: ClusterFacts{Alone: true, Missing: []string{"n2"}}}, "node_alone, node_missing", ""},
@@ -317,7 +317,7 @@ func TestBounds(t *testing.T) {
 		n.Backends = append(n.Backends, b)
 	}
 	r := n.after(0)
-	if len(n.monitor.samples) > 610 || len(r.History) != HistoryMinutes || len(r.Problems) != maxProblems ||
+	if len(n.monitor.samples) > 610 || len(r.History) != HistoryLength || len(r.Problems) != maxProblems ||
 		len(r.Backends) != maxBackends || len([]rune(r.Problems[0].Cause)) != maxCause+1 {
 		t.Errorf("%d samples, %d minutes, %d problems, %d backends, a cause of %d bytes",
 			len(n.monitor.samples), len(r.History), len(r.Problems), len(r.Backends), len(r.Problems[0].Cause))

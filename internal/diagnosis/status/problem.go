@@ -38,6 +38,7 @@ type Problem struct {
 	// their names. Users who have not tried to connect are not known.
 	UserCount int       `json:"user_count"`
 	Users     []string  `json:"users,omitempty"`
+	Count     int       `json:"count,omitempty"` // of the faults, in a note about one client
 	Remedy    string    `json:"remedy"`
 	Docs      string    `json:"docs"`
 	Nodes     []string  `json:"nodes,omitempty"` // that report the problem
@@ -86,6 +87,11 @@ func (p Problem) causedBy(users ...string) Problem {
 	return p
 }
 
+// IsEscalated reports whether p is critical although its kind is usually a warning.
+func (p Problem) IsEscalated() bool {
+	return p.Severity == Critical && classOf(p.Kind).severity != Critical
+}
+
 // UnnamedUsers returns the number of affected users beyond those in Users.
 func (p Problem) UnnamedUsers() int { return p.UserCount - len(p.Users) }
 
@@ -98,6 +104,11 @@ func (p *Problem) merge(other Problem) {
 	p.Stages = slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.Stages, other.Stages))))
 	p.Isolated = p.Isolated && other.Isolated
 	p.Cause = cmp.Or(p.Cause, other.Cause)
+	p.addCount(other.Count)
+	if urgency(other.Severity) > urgency(p.Severity) {
+		p.Severity = other.Severity
+		p.Impact = other.Impact
+	}
 	if p.Since.IsZero() || !other.Since.IsZero() && other.Since.Before(p.Since) {
 		p.Since = other.Since
 	}

@@ -27,14 +27,16 @@ type Summary struct {
 	Nodes    []Node    `json:"nodes"`
 	Backends []Backend `json:"backends"`
 	Recent   Traffic   `json:"recent"`
-	History  []Minute  `json:"-"` // HistoryMinutes of them, oldest first
+	Rates    Rates     `json:"per_second"` // in the last minute
+	Timeline Timeline  `json:"-"`
 }
 
 // Traffic sums up the last minutes. A latency is the upper bound of a histogram's bucket, and 0
 // without measurements.
 type Traffic struct {
 	Commands        uint64  `json:"commands"`
-	Errors          uint64  `json:"errors"`
+	Errors          uint64  `json:"errors"`   // got NO or BAD, such as for a wrong password
+	Failures        uint64  `json:"failures"` // have failed because of a node or a backend
 	BackendP99      Seconds `json:"backend_p99_seconds,omitempty"`
 	ClusterP99      Seconds `json:"cluster_p99_seconds,omitempty"`
 	NotificationP99 Seconds `json:"notification_p99_seconds,omitempty"`
@@ -50,12 +52,15 @@ func (s Seconds) Duration() time.Duration {
 
 // Summarize joins the reports of all nodes. silent are the members that have not answered.
 func Summarize(nodes []Node, silent []string, now time.Time) Summary {
+	minutes := joinHistories(nodes, now, time.Minute, func(r Report) []Period { return r.History })
 	s := Summary{
 		Problems: []Problem{},
 		Notes:    []Problem{},
 		Nodes:    nodes,
 		Backends: joinBackends(nodes),
-		History:  joinHistories(nodes, now),
+		Recent:   trafficOf(minutes[HistoryLength-RecentMinutes:]),
+		Rates:    joinRates(nodes),
+		Timeline: timelineOf(nodes, minutes, now),
 	}
 	problems := slices.Concat(joinProblems(nodes), compareDatabases(nodes))
 	for _, name := range silent {
@@ -70,27 +75,37 @@ func Summarize(nodes []Node, silent []string, now time.Time) Summary {
 		}
 	}
 	s.Healthy = len(s.Problems) == 0
-	s.Recent = trafficOf(s.History[HistoryMinutes-RecentMinutes:])
 	return s
 }
 
 // joinProblems lists each problem once, however many nodes report it.
 func joinProblems(nodes []Node) []Problem {
 	var list []Problem
-	position := make(map[string]int) // in list, by text
+	position := make(map[string]int) // in list, by joinKey
 	for _, node := range nodes {
 		for _, p := range node.Report.Problems {
 			p.Nodes = []string{node.Name}
-			i, known := position[p.Text]
-			if known && list[i].Severity == p.Severity && !slices.Contains(list[i].Nodes, node.Name) {
+			i, known := position[p.joinKey()]
+			if known && !slices.Contains(list[i].Nodes, node.Name) {
 				list[i].merge(p)
 				continue
 			}
-			position[p.Text] = len(list)
+			position[p.joinKey()] = len(list)
 			list = append(list, p)
 		}
 	}
 	return list
+}
+
+// joinKey is equal for the reports of one problem by several nodes.
+func (p Problem) joinKey() string {
+	switch {
+	case p.namesClient(): // the texts differ in their counts
+		return string(p.Kind) + " " + p.Subject
+	case p.Severity == Note:
+		return "note " + p.Text
+	}
+	return p.Text
 }
 
 func joinBackends(nodes []Node) []Backend {
@@ -115,14 +130,15 @@ func joinBackends(nodes []Node) []Backend {
 	return worstBackends(list)
 }
 
-func trafficOf(minutes []Minute) Traffic {
-	var sum Minute
+func trafficOf(minutes []Period) Traffic {
+	var sum Period
 	for _, m := range minutes {
 		sum.addTraffic(m)
 	}
 	return Traffic{
 		Commands:        sum.Commands,
 		Errors:          sum.Errors,
+		Failures:        sum.Failures,
 		BackendP99:      Seconds(P99(sum.Backend).Seconds()),
 		ClusterP99:      Seconds(P99(sum.Cluster).Seconds()),
 		NotificationP99: Seconds(P99(sum.Notification).Seconds()),

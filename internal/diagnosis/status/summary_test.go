@@ -80,18 +80,84 @@ func TestHistory(t *testing.T) {
 	n.Clients = 7
 	n.Counters.Commands += 10
 	n.Counters.FailedCommands += 2
+	n.Counters.Failures++
 	n.Latencies.Notification = n.Latencies.Notification.Add(durations(5, time.Millisecond))
 	n.after(0)
 	n.monitor.Update(&Facts{Time: n.Time.Add(-time.Second)}) // was gathered before the last facts
 	report := send(t, n.after(0))
 
-	ahead := Report{History: []Minute{{Time: n.Time.Add(time.Minute), Commands: 1}, {Time: n.Time.Add(-time.Hour), Commands: 1}}}
+	ahead := Report{History: []Period{{Time: n.Time.Add(time.Minute), Commands: 1}, {Time: n.Time.Add(-time.Hour), Commands: 1}}}
 	s := Summarize([]Node{{Report: report}, {Report: report}, {Report: ahead}}, nil, n.Time)
-	if want := (Traffic{Commands: 20, Errors: 4, NotificationP99: 0.001}); s.Recent != want {
+	if want := (Traffic{Commands: 20, Errors: 4, Failures: 2, NotificationP99: 0.001}); s.Recent != want {
 		t.Errorf("%+v, want %+v", s.Recent, want)
 	}
-	first, last := s.History[HistoryMinutes-31], s.History[HistoryMinutes-1]
-	if first.Commands != 2000 || last.Clients != 14 || last.ErrorRate() != 0.2 || s.History[0].ErrorRate() != 0 {
+	minutes := s.Timeline.Periods
+	first, last := minutes[HistoryLength-31], minutes[HistoryLength-1]
+	if first.Commands != 2000 || last.Clients != 14 || last.FailureRate() != 0.1 || minutes[0].FailureRate() != 0 {
 		t.Errorf("%+v\n%+v", first, last)
+	}
+}
+
+func TestTimelineAndRatesAfterTheStart(t *testing.T) {
+	n := newTestNode(t)
+	n.Started = n.Time
+	summarizeAfter := func(d time.Duration) Summary {
+		var report Report
+		for range d / Interval {
+			n.Time = n.Time.Add(Interval)
+			n.Counters.Deliveries += 10
+			n.Counters.Events += 20
+			n.Counters.Notifications += 30
+			report = n.after(0)
+		}
+		return Summarize([]Node{{Report: send(t, report)}, {Report: report}}, nil, n.Time)
+	}
+	want := Rates{Deliveries: 2, Events: 4, Notifications: 6}
+	s := summarizeAfter(Interval)
+	if s.Rates != want {
+		t.Errorf("at first: got %+v, want %+v", s.Rates, want)
+	}
+	s = summarizeAfter(2*time.Minute - Interval)
+	if line := s.Timeline; line.Step != fineStep || len(line.Periods) != 12 || line.Periods[0].Deliveries != 20 {
+		t.Errorf("after two minutes: got %+v, want 12 fine periods with 20 deliveries each", line)
+	}
+	s = summarizeAfter(fineSpan)
+	if line := s.Timeline; line.Step != time.Minute || len(line.Periods) != HistoryLength || s.Rates != want {
+		t.Errorf("later: got %d periods of %v and %+v, want an hour and %+v", len(line.Periods), line.Step, s.Rates, want)
+	}
+}
+
+func TestNotesOfOneClientAreSummed(t *testing.T) {
+	report := func(counts ...int) Report {
+		n := newTestNode(t)
+		for _, times := range counts {
+			n.Faults = append(n.Faults, ClientFault{Kind: LoginsRefused, User: "ada", Address: "192.0.2.1", Count: times, Last: n.Time})
+		}
+		return send(t, n.after(0))
+	}
+	released := report(7)
+	released.Problems[0].Count = 0
+	restart := Report{Problems: []Problem{newProblem(RestartNeeded, "", "Restart.")}}
+	s := Summarize([]Node{
+		{Name: "n1", Report: report(1)}, {Name: "n2", Report: report(2, 2)}, {Name: "n3", Report: released}, {Name: "n4", Report: restart},
+	}, nil, noon)
+	const want = "A client of ada at 192.0.2.1 has had 5 refused logins."
+	if notes := s.ClientNotes(); len(notes) != 1 || notes[0].Text != want || len(notes[0].Nodes) != 3 {
+		t.Errorf("got %+v, want %q from three nodes", notes, want)
+	}
+	if got, want := s.ClientDigest(), "1 note about individual clients: refused logins"; got != want || len(s.NodeNotes()) != 1 {
+		t.Errorf("got %q and %+v, want %q and the note about the restart", got, s.NodeNotes(), want)
+	}
+}
+
+func TestWorstSeverityOfAllNodesCounts(t *testing.T) {
+	warning := newProblem(BackendStuck, "a", "It hangs.")
+	critical := warning
+	critical.Severity = Critical
+	s := Summarize([]Node{
+		{Name: "n1", Report: Report{Problems: []Problem{warning}}}, {Name: "n2", Report: Report{Problems: []Problem{critical}}},
+	}, nil, noon)
+	if len(s.Problems) != 1 || s.Problems[0].Severity != Critical {
+		t.Errorf("got %+v, want one critical problem", s.Problems)
 	}
 }

@@ -170,11 +170,22 @@ func (causes recentCauses) explained(s *stage.Symptom) bool {
 // more specific than that of the kind.
 func (p *Problem) addSymptom(s *stage.Symptom) {
 	p.Stages = append(p.Stages, stageName(s))
-	p.Remedy = cmp.Or(s.Remedy, p.Remedy)
-	if p.Kind == BackendFull && s.Stage == stage.Login && s.Extent == stage.Most {
+	p.Remedy = cmp.Or(remedyFor(s, s.Remedy), p.Remedy)
+	if s.Extent == stage.Most && p.Severity == Warning {
 		p.Severity = Critical // as the symptom would be by itself
-		p.Impact = "Most users who have tried could not log in."
+		p.Impact = impactOnMost(s)
 	}
+}
+
+// impactOnMost returns the impact of a symptom with the extent Most.
+func impactOnMost(s *stage.Symptom) string {
+	switch {
+	case s.Slow:
+		return "Most " + stageWords[s.Stage] + " hang."
+	case s.Stage == stage.Accept, s.Stage == stage.ProxyHeader:
+		return "Most users cannot connect."
+	}
+	return "Most " + stageWords[s.Stage] + " fail."
 }
 
 // likelyRemedy returns advice for a symptom that stays a problem of its own, or "".
@@ -189,7 +200,7 @@ func likelyRemedy(s *stage.Symptom, problems []Problem) string {
 	case limited && s.Protocol == "imap" && s.Stage == stage.Login:
 		return "A backend's connection limit is the likely cause. " + classOf(UserLimit).remedy
 	case relayed && s.Stage == stage.Command:
-		return "Read the backend's " + s.Protocol + " log: the node passes these commands on."
+		return "Check the backend's " + s.Protocol + " log: Starling only relays these commands."
 	}
 	return ""
 }
@@ -221,9 +232,11 @@ func symptomProblem(node string, s *stage.Symptom) Problem {
 	var p Problem
 	switch {
 	case s.Extent == stage.Doubtful && s.Stage == stage.ProxyHeader:
-		p = newProblem(UnlistedProxy, s.Address.String(), "A client at %v sends a PROXY header, but is not a listed proxy.", s.Address)
+		p = newProblem(UnlistedProxy, s.Address.String(), "A client at %v sends a PROXY header, but is not listed in proxy_from.", s.Address)
 	case s.Extent == stage.Doubtful:
 		p = newProblem(UnknownClientsFail, stageName(s), "%s fail for %s.", attempts, clients)
+	case s.Slow && s.Extent == stage.Most:
+		p = newProblem(StageDown, stageName(s), "%s hang for %s.", attempts, clients)
 	case s.Slow:
 		p = newProblem(StageSlow, stageName(s), "%s are slow for %s.", attempts, clients)
 	case s.Stage == stage.Accept, s.Stage == stage.ProxyHeader:
@@ -235,23 +248,34 @@ func symptomProblem(node string, s *stage.Symptom) Problem {
 	}
 	switch {
 	case s.Stage == stage.Idle:
-		p.Impact = "These clients learn of new mail only when they have connected again."
+		p.Impact = "These clients see new mail only after they reconnect."
 	case s.Protocol == stage.Admin && s.Extent > stage.Doubtful:
 		p.Text = fmt.Sprintf("Node %s refuses health checks or requests for metrics.", node)
 		p.Impact = "A load balancer whose health checks fail sends no clients to this node."
-	case p.Kind == ClientsRefused && s.Extent == stage.Most:
-		p.Severity = Critical // as at any other stage
-		p.Impact = classOf(StageDown).impact
 	case s.Impact != "":
 		p.Impact = s.Impact
+	case s.Extent == stage.Most:
+		p.Severity = Critical // also if connections are refused
+		p.Impact = impactOnMost(s)
+	case p.Kind == StageFailing:
+		p.Impact = "Some " + stageWords[s.Stage] + " fail."
 	}
 	p.Stages = []string{stageName(s)}
 	p.Isolated = s.Extent == stage.Isolated
-	p.Remedy = cmp.Or(s.Remedy, p.Remedy)
-	if s.Address.IsValid() {
-		p.Remedy = strings.ReplaceAll(p.Remedy, "ADDRESS", s.Address.String())
-	}
+	p.Remedy = remedyFor(s, cmp.Or(s.Remedy, p.Remedy))
 	return p.because(lastAttempt(s)).affecting(s.Users...)
+}
+
+// remedyFor fills in the placeholders of a remedy with a client that has the symptom.
+func remedyFor(s *stage.Symptom, remedy string) string {
+	var user, address string
+	if len(s.Users) > 0 {
+		user = slices.Min(s.Users)
+	}
+	if s.Address.IsValid() {
+		address = s.Address.String()
+	}
+	return fillRemedy(remedy, user, address)
 }
 
 // lastAttempt returns a text such as "192.0.2.1: SELECT: NO [SERVERBUG] internal error".

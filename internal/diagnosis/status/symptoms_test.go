@@ -40,7 +40,7 @@ func TestSymptomsWithoutKnownCause(t *testing.T) {
 		kinds, has string
 	}{
 		{symptom("imap", stage.TLS, stage.Most), "stage_down", "imap TLS handshakes fail for 2 users. 192.0.2.1: the cause [imap tls]"},
-		{symptom("lmtp", stage.Delivery, stage.Many), "stage_failing", "The cause is not known"},
+		{symptom("lmtp", stage.Delivery, stage.Many), "stage_failing", `Run "imapd who ada"`},
 		{symptom("imap", stage.Login, stage.Doubtful), "unknown_clients_fail (note)", "trace --address 192.0.2.1"},
 		{symptom("imap", stage.ProxyHeader, stage.Doubtful), "unlisted_proxy (note)", "192.0.2.1 sends a PROXY header"},
 		{symptom("imap", stage.ProxyHeader, stage.Isolated), "clients_refused", "cannot connect. true"},
@@ -289,7 +289,7 @@ func TestLikelyRemedies(t *testing.T) {
 	n.Backends[0].Symptoms.Limited = health.Refusals{Accounts: []string{"ada", "bob"}, Err: errors.New("limit")}
 	n.Symptoms[0] = symptom("imap", stage.Login, stage.Most)
 	n.Symptoms[0].Outcome = stage.Refused
-	for user, want := range map[string]string{"ada": "mail_max_userip_connections", "cat": "not known"} {
+	for user, want := range map[string]string{"ada": "mail_max_userip_connections", "cat": "imapd who cat"} {
 		n.Symptoms[0].Users = []string{user, "dan"}
 		if p := n.want("stage_down, user_limit")[0]; !strings.Contains(p.Remedy, want) {
 			t.Error(p.Remedy)
@@ -449,4 +449,35 @@ func TestDroppedConnectionsNameTheirStages(t *testing.T) {
 	stuck.Symptoms.StuckInIdle = true
 	n.Backends = []BackendFacts{stuck}
 	want("imap notification")
+}
+
+// TestHarmToMostUsersIsCritical: the severity does not depend on the cause.
+func TestHarmToMostUsersIsCritical(t *testing.T) {
+	refusals := health.Refusals{Accounts: []string{"ada", "bob", "cat"}, Err: errors.New("the cause")}
+	for _, cause := range []health.Symptoms{{}, {Errors: refusals}, {Stuck: refusals}, {Slow: time.Second}} {
+		for extent, want := range map[stage.Extent]Severity{stage.Many: Warning, stage.Most: Critical} {
+			n := newTestNode(t)
+			n.Backends = []BackendFacts{backend()}
+			n.Backends[0].Symptoms = cause
+			n.Symptoms = []stage.Symptom{symptom("imap", stage.Command, extent)}
+			n.Symptoms[0].Slow = true
+			got := n.after(0).Problems
+			if len(got) != 1 || got[0].Severity != want || want == Critical && got[0].Impact != "Most commands hang." {
+				t.Errorf("%+v: got %+v, want one problem of severity %s", cause, got, want)
+			}
+		}
+	}
+}
+
+func TestSessionsThatHangInIdle(t *testing.T) {
+	stuck := []string{"ada", "bob", "cat"}
+	for others, want := range map[string]Severity{"dan": Critical, "dan eve fay": Warning} {
+		n := newTestNode(t)
+		n.Backends = []BackendFacts{backend()}
+		n.Backends[0].Users = slices.Concat(stuck, strings.Fields(others))
+		n.Backends[0].Symptoms = health.Symptoms{Stuck: health.Refusals{Accounts: stuck, Err: errors.New("the cause")}, StuckInIdle: true}
+		if p := n.want("backend_stuck")[0]; p.Severity != want || p.IsEscalated() != (want == Critical) {
+			t.Errorf("beside %s: got %+v, want severity %s", others, p, want)
+		}
+	}
 }

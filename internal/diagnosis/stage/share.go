@@ -1,0 +1,35 @@
+package stage
+
+// This file compares the affected users with all users of the node, not only with those who have tried.
+
+// maxBystanders limits the connected users who count as unharmed although they have not tried the
+// stage. Sessions outlast a fault of the login, and on a large node they would hide it for hours.
+const maxBystanders = 10
+
+// IsMost reports whether the affected users are enough for the extent Most.
+func IsMost(affected, unharmed int) bool { return affected >= minUsers && affected > unharmed }
+
+// Weigh lowers the extent Most to Many where the affected users are a minority of the connected ones,
+// as when a few users have been removed. connected returns a sample of the users with a session. It is
+// called only if a symptom has the extent Most.
+func Weigh(symptoms []Symptom, connected func() []string) {
+	for i := range symptoms {
+		s := &symptoms[i]
+		Weigh(s.Parts, connected)
+		if s.Extent == Most && len(s.Users) > 0 && !IsMost(len(s.Users), bystanders(connected(), s.Users)) {
+			s.Extent = Many
+		}
+	}
+}
+
+// bystanders counts the connected users who are not affected, up to maxBystanders.
+func bystanders(connected, affected []string) int {
+	others := make(map[string]bool)
+	for _, user := range connected {
+		others[user] = true
+	}
+	for _, user := range affected {
+		delete(others, user)
+	}
+	return min(len(others), maxBystanders)
+}

@@ -1,0 +1,76 @@
+package status
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starling-mail/starling/internal/diagnosis/stage"
+)
+
+// The times in these tests are milliseconds after noon. The journals are read after ten seconds.
+func afterNoon(ms int) time.Time { return noon.Add(time.Duration(ms) * time.Millisecond) }
+
+func delivered(user string, began, ended int) stage.Entry {
+	return stage.Entry{Stage: stage.Delivery, User: user, Ended: afterNoon(ended), Took: afterNoon(ended).Sub(afterNoon(began))}
+}
+
+func stored(user string, began, ended int) stage.Entry {
+	e := delivered(user, began, ended)
+	e.Stage = stage.Command
+	e.Operation = "STORE"
+	return e
+}
+
+func notified(user string, ms int) stage.Entry {
+	return stage.Entry{Stage: stage.Notification, User: user, Ended: afterNoon(ms)}
+}
+
+func journal(entries ...stage.Entry) NodeJournal {
+	read := afterNoon(10_000)
+	return NodeJournal{Journal: stage.Journal{Entries: entries, Since: noon, Read: read}, Asked: read, Answered: read}
+}
+
+func TestLatestChanges(t *testing.T) {
+	ahead := journal(notified("ada", 60_104))
+	ahead.Since = ahead.Since.Add(time.Minute)
+	ahead.Read = ahead.Read.Add(time.Minute)
+	overflowed := journal()
+	overflowed.Since = afterNoon(500)
+
+	for name, test := range map[string]struct {
+		n1, n2, n3 NodeJournal
+		want       string
+	}{
+		"a delivery reaches two nodes, one before its reply": {
+			journal(delivered("ada", 100, 103)), journal(notified("ada", 104)), journal(notified("ada", 102)),
+			"ada delivery n1: 2 [n2 n3] 4ms",
+		},
+		"each notification belongs to the latest change of its user": {
+			journal(delivered("ada", 100, 101), stored("ada", 110, 111), delivered("bob", 111, 112)),
+			journal(notified("ada", 102), notified("ada", 113), notified("ada", 114)), journal(),
+			"bob delivery n1: 0 [] 0s; ada STORE n1: 2 [n2] 4ms; ada delivery n1: 1 [n2] 2ms",
+		},
+		"the backend gets mail directly": {
+			journal(stored("ada", 100, 101)), journal(notified("ada", 5000), notified("ada", 6000)), journal(notified("ada", 5020)),
+			"ada  : 1 [n2] 0s; ada  : 2 [n2 n3] 0s; ada STORE n1: 0 [] 0s",
+		},
+		"a clock is a minute ahead": {
+			journal(delivered("ada", 100, 101)), ahead, journal(),
+			"ada delivery n1: 1 [n2] 4ms",
+		},
+		"changes whose notifications may be missing are left out": {
+			journal(delivered("ada", 100, 101), delivered("bob", 600, 601), delivered("cat", 9990, 9991)), overflowed, journal(),
+			"bob delivery n1: 0 [] 0s",
+		},
+	} {
+		var got []string
+		for _, c := range LatestChanges(map[string]NodeJournal{"n1": test.n1, "n2": test.n2, "n3": test.n3}) {
+			got = append(got, fmt.Sprintf("%s %s %s: %d %v %v", c.User, c.Cause, c.Node, c.Clients, c.Notified, c.Latency))
+		}
+		if strings.Join(got, "; ") != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
