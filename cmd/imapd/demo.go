@@ -56,8 +56,9 @@ func (a *app) demoCommand() *cobra.Command {
 		Short: "Try a cluster: run three nodes on this machine, and a probe",
 		Long: `Run a cluster of three nodes in one process, on the addresses 127.0.0.11 to 127.0.0.13.
 They exchange events as on three machines, but share an embedded store instead of a
-database. The command creates two users and prints how to connect a mail client. A probe
-then shows how soon each node reports the changes made on the others.
+database. The command creates users and prints how to connect a mail client. A probe
+then shows how soon each node reports the changes made on the others. Sample users receive
+mail all the time, so the console's overview shows the cluster at work.
 
 All data is in a temporary directory, which is removed at the end, or in --data, which is kept.
 Ctrl-C stops the probe, prints its measurements and stops the nodes.
@@ -117,6 +118,11 @@ func (a *app) showDemo(ctx context.Context, d *demo, o demoOptions) error {
 	if err != nil {
 		return err
 	}
+	stopTraffic, err := d.startTraffic(ctx)
+	if err != nil {
+		return err
+	}
+	defer stopTraffic()
 	if err := d.introduce(a, passwords); err != nil {
 		return err
 	}
@@ -127,7 +133,7 @@ func (a *app) showDemo(ctx context.Context, d *demo, o demoOptions) error {
 	p.Interval = o.interval
 	p.MaxLatency = p.Wait // failures are shown, and do not end the demonstration
 	for _, s := range d.servers {
-		p.Nodes = append(p.Nodes, probe.Node{Name: s.name, Addr: s.Addresses()[config.ProtocolIMAP], Security: probe.Plain})
+		p.Nodes = append(p.Nodes, probe.Node{Name: s.name, Addr: s.addresses[config.ProtocolIMAP], Security: probe.Plain})
 	}
 	err = a.probe(ctx, p, probeFlags{verbose: true})
 	if e, ok := errors.AsType[*exitError](err); ok && e.code == exitNotTold { // a node may have been drained
@@ -152,26 +158,34 @@ func prepareDemo(folder string) error {
 	return node.SelfSigned(filepath.Join(folder, "tls.crt"), filepath.Join(folder, "tls.key"), addresses...)
 }
 
-// makeUsers creates the two users of the demonstration. If they exist, it gives them new passwords.
+// makeUsers creates the visitor's and the probe's user, and returns their new passwords.
 func (d *demo) makeUsers(ctx context.Context) (map[string]string, error) {
 	passwords := map[string]string{}
-	control := d.servers[0].Admin()
-	there, err := admin.Do(ctx, control, admin.ListUsers{})
-	if err != nil {
-		return nil, err
-	}
 	for _, name := range []string{demoUser, demoProber} {
 		passwords[name] = strings.ToLower(rand.Text()[:12])
-		if slices.ContainsFunc(there, func(u admin.User) bool { return u.Name == name }) {
-			_, err = admin.Do(ctx, control, admin.SetPassword{User: name, Password: passwords[name]})
-		} else {
-			_, err = admin.Do(ctx, control, admin.NewUser{Name: name, Password: passwords[name], Admin: name == demoUser})
-		}
-		if err != nil {
-			return nil, fmt.Errorf("user %s: %w", name, err)
+		if err := d.setUser(ctx, name, passwords[name]); err != nil {
+			return nil, err
 		}
 	}
 	return passwords, nil
+}
+
+// setUser creates a user, or sets the password of an existing one.
+func (d *demo) setUser(ctx context.Context, name, password string) error {
+	control := d.servers[0].Admin()
+	there, err := admin.Do(ctx, control, admin.ListUsers{})
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(there, func(u admin.User) bool { return u.Name == name }) {
+		_, err = admin.Do(ctx, control, admin.SetPassword{User: name, Password: password})
+	} else {
+		_, err = admin.Do(ctx, control, admin.NewUser{Name: name, Password: password, Admin: name == demoUser})
+	}
+	if err != nil {
+		return fmt.Errorf("user %s: %w", name, err)
+	}
+	return nil
 }
 
 // introduce prints the addresses of the nodes. For each node it writes a configuration file, with
@@ -191,7 +205,7 @@ func (d *demo) introduce(a *app, passwords map[string]string) error {
 		Folder:         d.folder,
 	}
 	for _, s := range d.servers {
-		addresses := s.Addresses()
+		addresses := s.addresses
 		about.Nodes = append(about.Nodes, nodeRow{
 			Name:    s.name,
 			Host:    hostport.Host(addresses[config.ProtocolIMAP]),
@@ -225,12 +239,13 @@ type demo struct {
 // A demoServer is one node.
 type demoServer struct {
 	*node.Server
-	name   string
-	socket string // path of the control socket
-	level  *logLevel
-	end    context.CancelFunc // stops the node
-	done   chan struct{}      // closed when the node has stopped
-	err    error              // the result of run, once done is closed
+	name      string
+	addresses map[string]string // by protocol; a drain replaces the listeners, but not their ports
+	socket    string            // path of the control socket
+	level     *logLevel
+	end       context.CancelFunc // stops the node
+	done      chan struct{}      // closed when the node has stopped
+	err       error              // the result of run, once done is closed
 }
 
 // startDemo creates the nodes. They do not serve clients yet.
@@ -258,7 +273,13 @@ func (a *app) startDemo(ctx context.Context, folder string, o demoOptions) (_ *d
 		if err != nil {
 			return nil, fmt.Errorf("node %s: %w", name, err)
 		}
-		d.servers = append(d.servers, &demoServer{Server: s, name: name, socket: c.Server.ControlSocket, level: level})
+		d.servers = append(d.servers, &demoServer{
+			Server:    s,
+			name:      name,
+			addresses: s.Addresses(),
+			socket:    c.Server.ControlSocket,
+			level:     level,
+		})
 		if i == 0 {
 			join = []string{s.Member().Members()[0].Gossip.String()}
 		}
