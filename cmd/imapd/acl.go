@@ -108,15 +108,15 @@ change takes effect immediately, on all nodes.
 			return change(a, admin.ChangeRights{User: args[0], RightsChange: c})
 		},
 	}
-	cmd.Flags().StringVar(&add, "add", "", "give the rights with these `letters` in addition")
-	cmd.Flags().StringVar(&remove, "remove", "", "take away the rights with these `letters`")
+	cmd.Flags().StringVar(&add, "add", "", "add the rights with these `letters`")
+	cmd.Flags().StringVar(&remove, "remove", "", "remove the rights with these `letters`")
 	return cmd
 }
 
 func (a *app) aclDelete() *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete USER MAILBOX WHO",
-		Short: "Take away all rights of a user or a group on a mailbox",
+		Short: "Remove all rights of a user or a group on a mailbox",
 		Args:  cobra.ExactArgs(3),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.setRights(args[0], args[1], args[2], "none")
@@ -131,7 +131,7 @@ func (a *app) aclOffers() *cobra.Command {
 		Long: `Show the users who share mailboxes with a user. STATE tells whether the user sees the mailboxes:
 
   shown     they are in the list of the user's mailboxes
-  waiting   the owner is a stranger, and the user must accept the mailboxes first
+  waiting   the user does not know the owner, and must accept the mailboxes first
   declined  the user does not want to see them`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -234,14 +234,14 @@ func (a *app) mailboxShare() *cobra.Command {
 func (a *app) mailboxSeen() *cobra.Command {
 	return &cobra.Command{
 		Use:   "seen USER MAILBOX [private|shared]",
-		Short: "Choose whether each user has unread messages of their own in a shared mailbox",
-		Long: `Choose whether each user has unread messages of their own in a shared mailbox:
+		Short: "Choose whether read status is per user or common in a shared mailbox",
+		Long: `Choose whether read status is per user or common in a shared mailbox:
 
   private  each user has read and unread messages of their own. At first, all messages are
            unread for everybody but the owner
   shared   a message that one user has read is read for all (the default)
 
-Without this argument, the command shows the present state. After a change, mail programs
+Without this argument, the command shows the present state. After a change, mail clients
 load the flags of all messages again.`,
 		Example: `  imapd mailbox seen shared@example.org Announcements private`,
 		Args:    cobra.RangeArgs(2, 3),

@@ -31,7 +31,7 @@ func (a *app) authTest() *cobra.Command {
 	var address string
 	cmd := &cobra.Command{
 		Use:   "test USER",
-		Short: "Show which source knows a user, and why a login fails",
+		Short: "Show which login source has a user, and why a login fails",
 		Long: `Ask the store and then each [[auth.source]] of the configuration about a user, as for a login.
 Print each answer, its reason, and the time that it took.
 
@@ -39,7 +39,7 @@ Without --password-stdin, the command only looks for the name. It changes nothin
 is created, and a wrong password delays no later login.
 
 The command also tells whether the user is locked out now, because of wrong passwords, and for
-how long. With --address, it tests a login of a mail program with this IP address.
+how long. With --address, it tests a login of a mail client with this IP address.
 
 Exit codes: 0 the user may log in, or without a password: the user exists; 1 otherwise;
 2 wrong usage.`,
@@ -77,7 +77,7 @@ Exit codes: 0 the user may log in, or without a password: the user exists; 1 oth
 		},
 	}
 	cmd.Flags().BoolVar(&withPassword, "password-stdin", false, "test the password in the first line of standard input")
-	cmd.Flags().StringVar(&address, "address", "", "IP `address` of the mail program")
+	cmd.Flags().StringVar(&address, "address", "", "IP `address` of the mail client")
 	return a.withJSON("a JSON object", cmd)
 }
 

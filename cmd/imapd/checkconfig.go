@@ -16,7 +16,7 @@ func (a *app) checkConfigCommand() *cobra.Command {
 		Short: "Check the configuration and the files it names",
 		Long: `Check the configuration and the files it names, such as certificates. Each fault is
 printed with its line, its key and the allowed values. Run it before each restart and
-reload. If root runs it, it also tries whether the user of the service can read the
+reload. If root runs it, it also checks that the service's user can read the
 files.
 
 Exit codes: 0 no faults; 3 faults found; 2 wrong usage.`,

@@ -40,11 +40,11 @@ func (a *app) checkUpstreamCommand() *cobra.Command {
 	var f checkUpstreamFlags
 	cmd := &cobra.Command{
 		Use:   "check-upstream --user NAME",
-		Short: "Test the backend of a user, and show what Starling can offer with it",
+		Short: "Test a user's backend, and show which features clients get",
 		Long: `Log in on the user's [[upstream]] as Starling would for a client. Print the backend's
-abilities, and for each feature whether clients get it from the backend (native), from
+capabilities, and for each feature whether clients get it from the backend (native), from
 Starling (emulated) or not at all (absent). This also works before the first start:
-a running node only tells where the user is.
+a running node is only asked for the user's backend.
 
 The test changes nothing on the backend. It opens --mailbox read-only, measures NOOP, and
 tries IDLE and NOTIFY. With --write it also creates a mailbox, appends three small messages,
@@ -61,12 +61,12 @@ whether Dovecot trusts the node.
 
 The command asks for the password, unless it is the first line of --password-file or, with
 --password-stdin, of standard input. --token-file logs in with an OAuth 2.0 token instead,
-by the first mechanism in "tokens" of the [[upstream]]. One with login = "oauth" needs
-neither: the test uses the user's grant, or the application's credentials.
+by the first mechanism in "tokens" of the [[upstream]]. An [[upstream]] with
+login = "oauth" needs neither: the test uses the user's grant, or the application's credentials.
 
 Exit codes: 0 all is well; 1 no connection, or the backend does not work; 2 wrong usage or
 configuration, or no [[upstream]] has the user; 3 usable, but with faults: IDLE or another
-protocol does not work, a change was not reported within --wait, or the certificate ends
+protocol does not work, a change was not reported within --wait, or the certificate expires
 within --cert-days; 4 login refused.`,
 		Example: `  imapd check-upstream --user alice@example.org
   imapd check-upstream --user canary@example.org --password-file /etc/imapd/canary --write --connections 1`,
@@ -84,8 +84,8 @@ within --cert-days; 4 login refused.`,
 	flags.BoolVar(&f.stdin, "password-stdin", false, "read the password from the first line of standard input")
 	flags.StringVar(&f.options.Mailbox, "mailbox", "INBOX", "`name` of the mailbox to test with, as on the backend")
 	flags.BoolVar(&f.options.Write, "write", false, "create a mailbox and measure how soon the backend reports changes")
-	flags.DurationVar(&f.options.Wait, "wait", 10*time.Second, "longest time until the backend must report a change, or accept a further connection")
-	flags.IntVar(&f.options.CertDays, "cert-days", 14, "fault if the certificate ends within this number of days")
+	flags.DurationVar(&f.options.Wait, "wait", 10*time.Second, "how long to wait for the backend to report a change, or to accept another connection")
+	flags.IntVar(&f.options.CertDays, "cert-days", 14, "report a fault if the certificate expires within this number of days")
 	flags.IntVar(&f.options.Connections, "connections", upstreamcheck.DefaultConnections,
 		"open up to this `number` of connections to find the backend's limit")
 	cmd.MarkFlagsMutuallyExclusive("password-file", "password-stdin", "token-file")

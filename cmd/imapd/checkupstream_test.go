@@ -62,19 +62,19 @@ func TestCheckUpstream(t *testing.T) {
 	}{
 		"all is well": {tls, "secret", nil, 0,
 			`(?s)upstream +old, for ada\n.*TLS 1.3; certificate for localhost, 127.0.0.1, until 20.*native +CONDSTORE, QRESYNC\n.*` +
-				`mailboxes +6, levels separated by "/"\nnamespace +own: ""\nmailbox +INBOX: 0 messages.*idle +accepted.*verdict +imap: all is well\n$`, `^$`},
+				`mailboxes +6, with the hierarchy separator "/"\nnamespace +own: ""\nmailbox +INBOX: 0 messages.*idle +accepted.*verdict +imap: all is well\n$`, `^$`},
 		"STARTTLS":                 {fmt.Sprintf("address = %q\ntls = \"starttls\"\nca_file = %q\n", plain, cert), "secret", nil, 0, `TLS 1.3`, `^$`},
 		"writing":                  {tls, "secret", []string{"--write"}, 0, `(?s)(new message +reported \d+\.\d ms after.*){3}`, `^$`},
-		"certificate ends":         {tls, "secret", []string{"--cert-days", "60"}, 3, `verdict +the certificate ends on`, `the certificate ends on`},
+		"certificate ends":         {tls, "secret", []string{"--cert-days", "60"}, 3, `verdict +the certificate expires on`, `the certificate expires on`},
 		"no such mailbox":          {tls, "secret", []string{"--mailbox", "nowhere"}, 1, ``, `EXAMINE: server says NO`},
 		"wrong password":           {tls, "wrong", nil, 4, `greeting`, `old: login as ada was refused: wrong user name or password; AUTHENTICATE: server says NO \[AUTHENTICATIONFAILED\]`},
 		"another name":             {tls + "server_name = \"imap.example.org\"\n", "secret", nil, 1, ``, `certificate is for localhost, 127.0.0.1, not for imap.example.org \(check server_name or address\)`},
-		"unknown signer":           {fmt.Sprintf("address = %q\n", implicit), "secret", nil, 1, ``, `the certificate is not signed by a trusted authority \(check ca_file\)`},
-		"no TLS there":             {fmt.Sprintf("address = %q\n", plain), "secret", nil, 1, ``, `does not begin with TLS \(try tls = "starttls", or another port\)`},
+		"unknown signer":           {fmt.Sprintf("address = %q\n", implicit), "secret", nil, 1, ``, `the certificate is not signed by a trusted CA \(check ca_file\)`},
+		"no TLS there":             {fmt.Sprintf("address = %q\n", plain), "secret", nil, 1, ``, `does not use implicit TLS \(try tls = "starttls", or another port\)`},
 		"no passwords without TLS": {fmt.Sprintf("address = %q\ntls = \"none\"\n", plain), "secret", nil, 1, `passwords and mail are sent in clear text`, `accepts no passwords on this connection \(check tls\)`},
 		"TLS where none is asked for": {fmt.Sprintf("address = %q\ntls = \"none\"\nresponse_timeout = \"100ms\"\n", implicit), "secret", nil, 1, ``,
-			`no answer in time; if the backend begins with TLS, set tls = "implicit"`},
-		"no server":      {fmt.Sprintf("address = %q\n", freeAddr(t)), "secret", nil, 1, ``, `connection refused: no server listens there \(check address\)`},
+			`no answer in time; if the backend uses implicit TLS, set tls = "implicit"`},
+		"no server":      {fmt.Sprintf("address = %q\n", freeAddr(t)), "secret", nil, 1, ``, `connection refused: nothing listens there \(check address\)`},
 		"master refused": {tls + "login = \"master\"\nmaster_user = \"root\"\nmaster_password = \"x\"\n", "secret", nil, 4, `login +as ada, in`, `old: login as root, for ada was refused`},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -222,22 +222,22 @@ func TestCheckOldUpstream(t *testing.T) {
 		out, errs string
 	}{
 		"without IDLE": {&oldServer{}, []string{"--write"}, 0,
-			`(?s)greeting +old\?\[2J server.*absent +MOVE: the backend lacks MOVE\n.*mailboxes +1, levels separated by "\.".*idle +absent.*(new message +reported \d.*){3}all is well`, `^$`},
+			`(?s)greeting +old\?\[2J server.*absent +MOVE: the backend lacks MOVE\n.*mailboxes +1, with the hierarchy separator "\.".*idle +absent.*(new message +reported \d.*){3}all is well`, `^$`},
 		"MOVE by UIDPLUS":         {&oldServer{caps: "UIDPLUS"}, nil, 0, `emulated +MOVE: COPY, STORE and UID EXPUNGE`, `^$`},
 		"tells nothing":           {&oldServer{mute: true}, []string{"--write", "--wait", "200ms"}, 3, `new message +not reported within 200ms`, `a change was not reported within 200ms`},
 		"IDLE tells nothing":      {&oldServer{caps: "IDLE", lateIdle: true}, []string{"--write", "--wait", "500ms"}, 3, `not reported within 500ms\nadvice .*idled`, `a change was not reported`},
-		"IDLE is refused":         {&oldServer{caps: "IDLE"}, nil, 3, `idle +refused`, `announces IDLE, but refuses it`},
+		"IDLE is refused":         {&oldServer{caps: "IDLE"}, nil, 3, `idle +refused`, `advertises IDLE, but refuses it`},
 		"no IMAP":                 {&oldServer{greeting: "220 mail.example.org ESMTP"}, nil, 1, ``, `not an IMAP server, or a broken one.*SMTP`},
 		"POP3":                    {&oldServer{greeting: "+OK Dovecot ready"}, nil, 1, ``, `greets like a POP3 server`},
 		"Dovecot without a limit": {&oldServer{greeting: "* OK [CAPABILITY IMAP4rev1] Dovecot ready."}, nil, 0, `addresses +not tested(?s).*all is well\n`, `^$`},
-		"Courier without a limit": {&oldServer{greeting: "* OK [CAPABILITY IMAP4rev1] Courier-IMAP ready."}, []string{"--connections", "3"}, 0, `limit +none up to 3 connections(?s).*all is well\n`, `^$`},
+		"Courier without a limit": {&oldServer{greeting: "* OK [CAPABILITY IMAP4rev1] Courier-IMAP ready."}, []string{"--connections", "3"}, 0, `limit +none found with 3 connections(?s).*all is well\n`, `^$`},
 		"limit for a user":        {&oldServer{limit: 3, refusal: "[LIMIT]"}, nil, 0, `limit +3 connections of one user(?s).*all is well\n`, `^$`},
 		"limit of one":            {&oldServer{caps: "IDLE", lateIdle: true, limit: 1, refusal: "[LIMIT]"}, nil, 0, `in IDLE, at most 1 for a user`, `^$`},
 		"limit for an address":    {&oldServer{limit: 4}, nil, 0, `limit +4 connections from 127.0.0.1(?s).*advice +raise .*MAXPERIP.*but see the advice`, `^$`},
 		"limit in other words":    {&oldServer{limit: 4, refusal: "enough"}, nil, 0, `advice +if this is a limit.* below 4`, `^$`},
 		"Dovecot without trust":   {&oldServer{greeting: "* OK [CAPABILITY IMAP4rev1] Dovecot ready.", limit: 2, refusal: "[LIMIT]"}, nil, 0, `advice +add 127\.0\.0\.1 and every other node to login_trusted_networks`, `^$`},
 		"no connections":          {&oldServer{}, []string{"--connections", "0"}, 2, `^$`, `--connections must be at least 1`},
-		"NOTIFY is refused":       {&oldServer{caps: "NOTIFY"}, nil, 0, `notify +announced, but refused(?s).*neither NOTIFY nor IDLE: all mailboxes are polled, so their changes arrive up to 30s late`, `^$`},
+		"NOTIFY is refused":       {&oldServer{caps: "NOTIFY"}, nil, 0, `notify +advertised, but refused(?s).*neither NOTIFY nor IDLE: all mailboxes are polled, so their changes arrive up to 30s late`, `^$`},
 		"QRESYNC is a lie":        {&oldServer{caps: "QRESYNC ENABLE"}, nil, 3, `absent +CONDSTORE, QRESYNC: the backend does not enable QRESYNC`, `does not enable it`},
 	} {
 		t.Run(name, func(t *testing.T) {

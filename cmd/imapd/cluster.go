@@ -233,10 +233,10 @@ func (a *app) clusterRebalance() *cobra.Command {
 	var o admin.Rebalance
 	cmd := &cobra.Command{
 		Use:   "rebalance",
-		Short: "Move idle clients from fuller nodes to emptier ones",
-		Long: `Let the fuller nodes send BYE to idle IMAP clients, until all nodes are within a fifth of
+		Short: "Even out idle clients between the nodes",
+		Long: `Make the busier nodes send BYE to idle IMAP clients, until all nodes are within 20 % of
 the mean. The load balancer chooses the next node of each client. The command fails if the
-emptier nodes gain no clients for a minute. cluster.rebalance does the same continuously.`,
+less busy nodes gain no clients for a minute. cluster.rebalance does the same continuously.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return each(a, o, func(s admin.RebalanceStep) {
@@ -370,8 +370,8 @@ func (a *app) clusterKeysList() *cobra.Command {
 func (a *app) clusterKeysAdd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "add FILE",
-		Short: "Accept a further key",
-		Long: `Accept a further key, and print its fingerprint. FILE is the output of "imapd cluster
+		Short: "Accept an additional key",
+		Long: `Accept an additional key, and print its fingerprint. FILE is the output of "imapd cluster
 keys new"; "-" means standard input. The node adds the key to the end of
 cluster.keys_file, and does not send with it yet.`,
 		Args: cobra.ExactArgs(1),

@@ -20,16 +20,16 @@ import (
 func (a *app) eventsCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "events",
-		Short: "Show and control the groups that handle all events, such as webhooks",
+		Short: "Show and control webhooks and other consumers of events",
 		Long: `Show and control the durable groups. Each group handles every event of the store: the group
 of a webhook sends the events to a receiver. An event that the group cannot handle becomes
-a dead letter after some attempts, and the group goes on.`,
+a dead letter after some attempts, and the group continues.`,
 	}, a.eventsGroups(), a.eventsLag(), a.eventsDead(), a.eventsWatches(),
 		a.changesGroup("pause", `Stop a group until "imapd events resume"; its events wait`,
 			admin.ChangeEventGroup{Paused: new(true)}),
-		a.changesGroup("resume", "Let a paused group go on where it stopped",
+		a.changesGroup("resume", "Resume a paused group where it stopped",
 			admin.ChangeEventGroup{Paused: new(false)}),
-		a.changesGroup("rebuild", "Let a group read the whole store again; this has no effect on webhooks",
+		a.changesGroup("rebuild", "Make a group reread the whole store; this has no effect on webhooks",
 			admin.ChangeEventGroup{Rebuild: new(true)}),
 		a.eventsRemove())
 }
@@ -214,8 +214,8 @@ func (a *app) eventsDead() *cobra.Command {
 func (a *app) deadRedeliver() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "redeliver",
-		Short: "Let groups handle dead letters again",
-		Long: `Let groups handle dead letters again, once their cause is gone. The groups' nodes begin
+		Short: "Redeliver dead letters",
+		Long: `Redeliver dead letters, once their cause is fixed. The groups' nodes begin
 within a third of events.lease. Letters that are handled disappear; the others stay.`,
 	}
 	return a.handlesDead(cmd, "will be handled again", func(c admin.DeadChoice) (int, error) {
@@ -226,8 +226,8 @@ within a third of events.lease. Letters that are handled disappear; the others s
 func (a *app) deadDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete",
-		Short: "Delete dead letters for good",
-		Long:  "Delete dead letters for good. Their groups never handle these events.",
+		Short: "Delete dead letters permanently",
+		Long:  "Delete dead letters permanently. Their groups never handle these events.",
 	}
 	return a.handlesDead(cmd, "deleted", func(c admin.DeadChoice) (int, error) {
 		return do(a, admin.RemoveDead{DeadChoice: c})

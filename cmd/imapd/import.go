@@ -33,7 +33,7 @@ A table shows for each mailbox how many messages were found, imported, already h
 for which reasons.
 
 Run the same command again to continue after an interruption, or to import new messages only.
-Messages that the mailbox has already are not doubled, wherever they came from. A journal in the
+Messages that are already in the mailbox are not duplicated, wherever they came from. A journal in the
 data directory records the imported messages, so that the ones that users delete here stay deleted.
 
 Exit codes: 0 all mail was imported; 1 failure, or some mail could not be read or understood;
@@ -63,6 +63,7 @@ Exit codes: 0 all mail was imported; 1 failure, or some mail could not be read o
 	cmd.Flags().BoolVar(&o.MboxO, "mboxo", false, `the mbox file quotes only "From ", not ">From "`)
 	cmd.Flags().BoolVar(&again, "again", false, "import all messages again, even those of earlier imports")
 	from.flags(cmd)
+	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	return cmd
 }
 

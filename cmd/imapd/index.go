@@ -17,9 +17,9 @@ func (a *app) indexCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "index",
 		Short: "Show, build and verify the search index",
-		Long: `Show, build and verify the index by which SEARCH finds text. The server adds new messages
-to the index by itself. All commands may run while the server runs and mail arrives, and on
-several nodes at the same time. Searches are always right: they read the messages that the
+		Long: `Show, build and verify the full-text index for SEARCH. The server indexes new
+messages automatically. All commands may run while the server runs and mail arrives, and on
+several nodes at the same time. Search results are always complete: they read the messages that the
 index lacks.`,
 	}, a.worksOnIndex(admin.IndexStatus, &cobra.Command{
 		Use:   "status",
@@ -71,7 +71,7 @@ func (a *app) worksOnIndex(do string, cmd *cobra.Command) *cobra.Command {
 		return a.index(w)
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&w.User, "user", "", "only the mailboxes of this `user`")
+	flags.StringVarP(&w.User, "user", "u", "", "only the mailboxes of this `user`")
 	flags.StringVar(&w.Mailbox, "mailbox", "", "only the `mailbox` of this name")
 	if do != admin.IndexStatus {
 		cmd.Use += " (--user USER [--mailbox MAILBOX] | --all)"

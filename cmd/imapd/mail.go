@@ -27,7 +27,7 @@ func (a *app) mailCommand() *cobra.Command {
 		Short: "Find, read, flag, move, delete and restore users' mail",
 		Long: `Find messages of one user or of all users, and read, flag, move, copy or delete them.
 Deleted messages can be restored for a while.
-Mail programs see each change immediately.
+Mail clients see each change immediately.
 
 KEYS are those of the IMAP command SEARCH (RFC 9051, section 6.4.4), for example:
 
@@ -64,7 +64,7 @@ func (a *app) worksOnMail(w *admin.MailWork, cmd *cobra.Command, run func() erro
 		return run()
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&w.User, "user", "", "the mail of this `user`")
+	flags.StringVarP(&w.User, "user", "u", "", "the mail of this `user`")
 	flags.BoolVar(&all, "all", false, "the mail of all users")
 	flags.StringVar(&w.Mailbox, "mailbox", "", "only the `mailbox` of this name, without the ones below it")
 	flags.IntVar(&w.Parallel, "parallel", 0, "the `number` of users to work on at the same time (default 16)")
@@ -115,7 +115,7 @@ func (a *app) mailSearch() *cobra.Command {
 
 With --deleted, list deleted messages that can still be restored, also those of deleted mailboxes.
 The column BY shows who has deleted each message: the user, with the address and the name of the
-mail program, or an imapd command. Messages that were moved, for example to the trash, are not
+mail client, or an imapd command. Messages that were moved, for example to the trash, are not
 deleted.`,
 		Example: `  imapd mail search --all FROM mallory@example.com SINCE 1-Jun-2026
   imapd mail search --user alice@example.org --count ALL
@@ -196,7 +196,7 @@ func (a *app) mailRestore() *cobra.Command {
 		Use:   "restore",
 		Short: "Restore deleted messages",
 		Long: `Restore deleted messages that match KEYS, also those of deleted mailboxes. They return to the
-mailbox in which they were, with their flags and dates. Mail programs see them immediately.
+mailbox in which they were, with their flags and dates. Mail clients see them immediately.
 
 Deleted messages can be restored for the time store.deleted_retention, by default 14 days.
 Drafts cannot be restored. After this time, and for drafts, use --from with a directory of "imapd
@@ -233,8 +233,8 @@ which a message was deleted.`,
 func (a *app) mailPurge() *cobra.Command {
 	return a.deletesMail(admin.MailPurge, &cobra.Command{
 		Use:   "purge",
-		Short: "Delete messages for good that could still be restored",
-		Long: `Delete messages for good that were deleted before, but could still be restored with "imapd mail
+		Short: "Permanently remove deleted messages",
+		Long: `Permanently remove deleted messages that could still be restored with "imapd mail
 restore". This frees their disk space. Other messages are not affected. The embedded store
 also overwrites their text, for which it reads its whole database. The command then says where the
 mail remains, such as in backups.

@@ -23,8 +23,8 @@ import (
 func (a *app) oauthCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "oauth",
-		Short: "Sign users in at Microsoft 365 or Gmail, and manage their grants",
-		Long: `Sign users in at an OAuth 2.0 provider, and manage their grants. With a grant, Starling logs in to
+		Short: "Sign users in to Microsoft 365 or Gmail, and manage their grants",
+		Long: `Sign users in to an OAuth 2.0 provider, and manage their grants. With a grant, Starling logs in to
 the user's mail server by tokens, and clients without OAuth use passwords that Starling issues.
 See docs/guides/oauth.md.`,
 	}, a.oauthLogin(), a.oauthList(), a.oauthRemove())

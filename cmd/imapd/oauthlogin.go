@@ -32,7 +32,7 @@ func (a *app) oauthLogin() *cobra.Command {
 	var f oauthLoginFlags
 	cmd := &cobra.Command{
 		Use:   "login USER",
-		Short: "Sign a user in at Microsoft, Google or an OpenID provider",
+		Short: "Sign a user in to Microsoft, Google or an OpenID provider",
 		Long: `Sign a user in at the provider, test the token with each protocol that will use it, and keep the grant.
 The browser may be on another machine.
 
@@ -69,6 +69,7 @@ configuration: flags name the provider and your application there. See docs/guid
 	f.how.add(cmd, "")
 	addClientFlags(cmd, &f.client, withTokenFile)
 	f.tls.flags(cmd, withTokenFile)
+	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	return cmd
 }
 

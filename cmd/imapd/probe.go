@@ -93,10 +93,11 @@ successful round), or the mailbox could not be deleted at the end.`,
 	flags.DurationVar(&o.MaxLatency, "max-latency", o.MaxLatency, "a change reported later counts as late")
 	flags.DurationVar(&o.Retry, "retry", o.Retry, "longest pause after a failed round")
 	flags.DurationVar(&o.Poll, "poll", o.Poll, "interval for polling a server without IDLE")
-	flags.StringVar(&f.caFile, "ca", "", "PEM `file` of the authorities to trust, instead of the system's")
-	flags.StringVar(&f.serverName, "server-name", "", "`name` that each certificate must have, instead of the node's host")
+	flags.StringVar(&f.caFile, "upstream-ca", "", "PEM `file` with the CAs to trust, instead of the system's")
+	flags.StringVar(&f.serverName, "upstream-name", "", "`name` that each certificate must have, instead of the node's host")
 	flags.BoolVar(&a.json, "json", false, "print one JSON object at the end")
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, "print a line for each round, with the slowest change of each pair")
+	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	return cmd
 }
 
@@ -117,7 +118,7 @@ func (a *app) probeOptions(o *probe.Options, f probeFlags) error {
 	}
 	roots, err := cafile.Load(f.caFile)
 	if err != nil {
-		return fmt.Errorf("--ca: %w", err)
+		return fmt.Errorf("--upstream-ca: %w", err)
 	}
 	o.TLS = &tls.Config{ServerName: f.serverName, RootCAs: roots}
 	password, inEnvironment := os.LookupEnv(probePassword)

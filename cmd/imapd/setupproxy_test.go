@@ -138,7 +138,7 @@ func TestSetupProxyChoices(t *testing.T) {
 		{offline + "--join 127.0.0.2:17946,192.0.2.12 --new-cluster --node-name a", 0, `stream = "127.0.0.2:17947"`},
 		{offline + "--join 192.0.2.11,192.0.2.12 --new-cluster --node-name a", 0, "warning: this machine has none of the addresses of --join"},
 
-		{"--upstream " + freeAddr(t), exitFailure, "no server listens there (check --upstream)"},
+		{"--upstream " + freeAddr(t), exitFailure, "nothing listens there (check --upstream)"},
 		{"--upstream " + starttls, exitFailure, "try --upstream-tls starttls"},
 		{"--upstream " + starttls + " --upstream-tls none", exitFailure, "accepts no passwords on this connection (check --upstream-tls)"},
 		{"--upstream " + implicit + " --upstream-ca " + otherCert, exitFailure, "(check --upstream-ca)"},

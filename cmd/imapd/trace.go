@@ -23,9 +23,9 @@ func (a *app) traceCommand() *cobra.Command {
 	var o admin.Trace
 	cmd := &cobra.Command{
 		Use:   "trace [USER]",
-		Short: "Show the protocol of a user's connections live, on all nodes",
-		Long: `Show what a user's clients and Starling say to each other, and Starling and the user's
-server: IMAP, POP3, ManageSieve, submission and LMTP, on all nodes, also on connections
+		Short: "Trace a user's connections live, on all nodes",
+		Long: `Show the protocol between a user's clients and Starling, and between Starling and the
+backend: IMAP, POP3, ManageSieve, submission and LMTP, on all nodes, also on connections
 that are already open. Failed logins of USER are included. --address also shows clients
 that never name a user.
 
@@ -34,7 +34,7 @@ connection, and one of these marks:
 
   >   a command: from a client on client-N, from Starling on server-N
   <   a response
-  <m  a response from memory: the user's server was not asked
+  <m  a response from the cache: the backend was not asked
   *   an event, such as a login or the end of the connection
 
 Passwords and tokens are hidden; the user name of a login is shown, as in the log. Literals

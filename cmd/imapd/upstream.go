@@ -27,26 +27,26 @@ const (
 func (a *app) upstreamCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "upstream",
-		Short: "Show the servers behind this tier, move users between them, take servers out of use",
-		Long: `Show and change the servers of the [[upstream]] tables, while the nodes are running. Changes
-concern all nodes, and stay after a restart.
+		Short: "List backends, move users between them, and take them out of use",
+		Long: `Show and change the backends of the [[upstream]] tables while the nodes are running. Changes
+apply to all nodes, and survive a restart.
 
-SERVER is UPSTREAM/ADDRESS as in "imapd upstream list", or as much of it as names one server.`,
+BACKEND is UPSTREAM/ADDRESS as in "imapd upstream list", or any part of it that is unique.`,
 	}, a.upstreamList(), a.upstreamStatus(), a.upstreamMap(), a.upstreamMove(),
-		a.upstreamState("drain", stateDraining, "Move all users of a server to the others, one after another",
-			"Clients finish their command and get BYE. At their next login they are on another server."),
-		a.upstreamState("down", stateDown, "Take a server out of use immediately",
-			"Its users are moved to the other servers, all at the same time."),
-		a.upstreamState("up", stateUp, "Use a server again",
-			"Users who are logged in stay where they are. New logins use the server again."),
+		a.upstreamState("drain", stateDraining, "Move all users off a backend, one at a time",
+			"Clients finish their command and get BYE. Their next login goes to another backend."),
+		a.upstreamState("down", stateDown, "Take a backend out of use immediately",
+			"Its users are moved to the other backends, all at once."),
+		a.upstreamState("up", stateUp, "Put a backend back into use",
+			"Users who are logged in stay where they are. New logins use the backend again."),
 		a.upstreamWeight())
 }
 
 func (a *app) upstreamList() *cobra.Command {
 	return a.withJSON("a JSON object", &cobra.Command{
 		Use:   "list",
-		Short: "List the servers with their users",
-		Long:  "List the servers with their users. A user counts once for each node on which the user has clients.",
+		Short: "List the backends with their users",
+		Long:  "List the backends with their users. A user counts once for each node on which the user has clients.",
 		Args:  cobra.NoArgs,
 		RunE:  func(*cobra.Command, []string) error { return showOne(a, admin.ListServers{}, showServers) },
 	})
@@ -55,7 +55,7 @@ func (a *app) upstreamList() *cobra.Command {
 func orDash(list []string) string { return cmp.Or(strings.Join(list, " "), "-") }
 
 func showServers(out io.Writer, s admin.Servers) error {
-	const header = "SERVER\tSTATE\tWEIGHT\tUSERS\tUNREACHABLE FROM\tPROBLEMS"
+	const header = "BACKEND\tSTATE\tWEIGHT\tUSERS\tUNREACHABLE FROM\tPROBLEMS"
 	return writeTable(out, s.Servers, header, func(u admin.UpstreamServer) []any {
 		weight := "-"
 		if u.Pool {
@@ -78,11 +78,11 @@ func summarizeProblems(u admin.UpstreamServer) string {
 func (a *app) upstreamStatus() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Tell whether users can reach their servers",
-		Long: `Tell whether users can reach their servers. The exit code is 1 if a server cannot be reached, one
-of its services fails, an [[upstream]] has no server in use or only full ones, too few voters
-answer, a voter has never been in the cluster, or settings for pools differ between nodes. A full
-server beside one with room is a warning.`,
+		Short: "Show backend health",
+		Long: `Show backend health. The exit code is 1 if a backend is unreachable, one of its services fails,
+an [[upstream]] has no backend in use or only full ones, quorum is lost, a voter has never joined
+the cluster, or pool settings differ between nodes. A full backend is only a warning while another
+one has room.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			s, err := do(a, admin.ListServers{})
@@ -100,7 +100,7 @@ func showUpstreamStatus(out io.Writer, s admin.Servers) error {
 	for _, u := range s.Servers {
 		users += u.Users
 	}
-	fmt.Fprintf(out, "%s on %s\n", display.Count(users, "user"), display.Count(len(s.Servers), "server"))
+	fmt.Fprintf(out, "%s on %s\n", display.Count(users, "user"), display.Count(len(s.Servers), "backend"))
 	faults, warnings := serverFaults(s.Servers)
 	faults = append(faults, upstreamFaults(s.Servers)...)
 	if len(s.Voters) > 0 {
@@ -165,9 +165,9 @@ func upstreamFaults(servers []admin.UpstreamServer) (faults []string) {
 	for _, name := range slices.Sorted(maps.Keys(upstreams)) {
 		switch {
 		case !inUse[name]:
-			faults = append(faults, name+" has no server in use: its users cannot log in")
+			faults = append(faults, name+" has no backend in use: its users cannot log in")
 		case !hasRoom[name]:
-			faults = append(faults, name+" has only full servers: further users cannot log in")
+			faults = append(faults, name+" has only full backends: further users cannot log in")
 		}
 	}
 	return faults
@@ -184,7 +184,7 @@ func spareVoters(s admin.Servers) int {
 // voterFaults returns the faults of the voters and of their settings.
 func voterFaults(s admin.Servers) (faults []string) {
 	if spareVoters(s) < 0 {
-		faults = append(faults, "fewer than half of the voters answer, or only half: users of a pool cannot log in")
+		faults = append(faults, "quorum is lost, because no more than half of the voters answer: users of a pool cannot log in")
 	} else if len(s.NoMajority) > 0 {
 		voters := strings.Join(s.NoMajority, " ")
 		faults = append(faults, "users of a pool cannot log in: nodes may still use the voters "+voters+
@@ -200,7 +200,7 @@ func voterFaults(s admin.Servers) (faults []string) {
 func (a *app) upstreamMap() *cobra.Command {
 	return a.withJSON("a JSON object", &cobra.Command{
 		Use:   "map USER",
-		Short: "Show the server of a user",
+		Short: "Show a user's backend",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return showOne(a, admin.ServerOf{User: args[0]}, func(_ io.Writer, u admin.UserServer) error {
@@ -223,11 +223,11 @@ func (a *app) upstreamMap() *cobra.Command {
 func (a *app) upstreamMove() *cobra.Command {
 	var back bool
 	cmd := &cobra.Command{
-		Use:   "move USER SERVER",
-		Short: "Move a user to another server",
-		Long: `Move a user to another server of a pool, or to another [[upstream]] (SERVER is then its name).
-The user's clients finish their command, get BYE, and are on the new server at their next login. No
-mail is copied: the servers of a pool share it, and other backends must have it already.`,
+		Use:   "move USER BACKEND",
+		Short: "Move a user to another backend",
+		Long: `Move a user to another backend of a pool, or to another [[upstream]] (BACKEND is then its name).
+The user's clients finish their command, get BYE, and reach the new backend at their next login. No
+mail is copied: the backends of a pool share it, and any other backend must already have it.`,
 		Example: `  imapd upstream move alice@example.org dovecot3
   imapd upstream move alice@example.org --back`,
 		Args: cobra.RangeArgs(1, 2),
@@ -239,12 +239,12 @@ mail is copied: the servers of a pool share it, and other backends must have it 
 			case len(args) == 1 && back:
 			// An empty To forgets the move.
 			default:
-				return errors.New("needs either SERVER or --back")
+				return errors.New("needs either BACKEND or --back")
 			}
 			return a.decide(move)
 		},
 	}
-	cmd.Flags().BoolVar(&back, "back", false, "forget the move: the server is chosen as for other users")
+	cmd.Flags().BoolVar(&back, "back", false, "undo the move, so that the backend is chosen as for other users")
 	return cmd
 }
 
@@ -252,7 +252,7 @@ mail is copied: the servers of a pool share it, and other backends must have it 
 func (a *app) upstreamState(name, state, short, long string) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use:   name + " SERVER",
+		Use:   name + " BACKEND",
 		Short: short,
 		Long:  short + ".\n\n" + long,
 		Args:  cobra.ExactArgs(1),
@@ -277,16 +277,16 @@ func (a *app) upstreamState(name, state, short, long string) *cobra.Command {
 		},
 	}
 	if state != stateUp {
-		cmd.Flags().BoolVar(&yes, "yes", false, "do not ask if this is the last server of its pool")
+		cmd.Flags().BoolVar(&yes, "yes", false, "do not ask if this is the last backend of its pool")
 	}
 	return cmd
 }
 
 func (a *app) upstreamWeight() *cobra.Command {
 	return &cobra.Command{
-		Use:   "weight SERVER NUMBER",
-		Short: "Change a server's share of the users",
-		Long: `Change a server's share of the users of its pool. A server with 200 gets twice as many users as one
+		Use:   "weight BACKEND NUMBER",
+		Short: "Change a backend's share of the users",
+		Long: `Change a backend's share of the users of its pool. A backend with 200 gets twice as many users as one
 with 100, which is the default. Users who are logged in stay where they are.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -303,7 +303,7 @@ with 100, which is the default. Users who are logged in stay where they are.`,
 func (a *app) decide(o admin.Operation[admin.Decided]) error {
 	d, err := do(a, o)
 	if err == nil && len(d.Unanswered) > 0 {
-		fmt.Fprintf(a.stderr, "these nodes did not answer, and learn of it when they are connected again: %s\n",
+		fmt.Fprintf(a.stderr, "these nodes did not answer, and will apply the change when they reconnect: %s\n",
 			strings.Join(d.Unanswered, " "))
 	}
 	return err

@@ -26,12 +26,12 @@ func TestUpstreamStatusOfServices(t *testing.T) {
 		{server("a", "up"), server("b", "draining", "failing"), "", "<nil>"},
 		{server("a", "up"), server("b", "up", "full"), "warning: pool/b: lmtp is full for n1 (why)\n", "<nil>"},
 		{server("a", "draining"), server("b", "up", "full"), "warning: pool/b: lmtp is full for n1 (why)\n",
-			"pool has only full servers: further users cannot log in"},
-		{server("a", "down"), server("b", "down"), "", "pool has no server in use: its users cannot log in"},
+			"pool has only full backends: further users cannot log in"},
+		{server("a", "down"), server("b", "down"), "", "pool has no backend in use: its users cannot log in"},
 	} {
 		var out strings.Builder
 		err := showUpstreamStatus(&out, admin.Servers{Servers: []admin.UpstreamServer{test.a, test.b}})
-		if out.String() != "0 users on 2 servers\n"+test.warning || fmt.Sprint(err) != test.fault {
+		if out.String() != "0 users on 2 backends\n"+test.warning || fmt.Sprint(err) != test.fault {
 			t.Errorf("%+v and %+v: %q, %v", test.a, test.b, &out, err)
 		}
 	}

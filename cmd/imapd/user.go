@@ -20,7 +20,7 @@ func (a *app) userCommand() *cobra.Command {
 		a.userAdd(), a.userImport(), a.userExport(), a.userList(), a.userLogins(), a.userPasswd(), a.userAliases(),
 		a.userSwitch("enable", "Let a user log in and receive mail again",
 			"Let a disabled user log in and receive mail again.", false),
-		a.userSwitch("disable", "Refuse a user's logins and, for the time being, their mail",
+		a.userSwitch("disable", "Refuse a user's logins, and defer their mail",
 			`Refuse a user's logins, and end all connections of the user on all nodes within a second.
 
 New mail is refused with a temporary error, so senders keep it and try again, usually

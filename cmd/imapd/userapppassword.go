@@ -17,7 +17,7 @@ func (a *app) userAppPassword() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "app-password",
 		Short: "Add, list and revoke passwords for single devices",
-		Long: `Add, list and revoke app passwords: further passwords of a user, for single devices and programs.
+		Long: `Add, list and revoke app passwords: additional passwords of a user, for single devices and programs.
 If a device is lost, revoke its password. All other devices keep theirs.`,
 	}, a.appPasswordAdd(), a.appPasswordList(), a.appPasswordRevoke())
 }
@@ -28,8 +28,8 @@ func (a *app) appPasswordAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add USER --name NAME",
 		Short: "Generate an app password and print it",
-		Long: `Generate an app password and print it. It cannot be shown again. Spaces and upper case make no
-difference at the login.
+		Long: `Generate an app password and print it. It cannot be shown again. Spaces and case are
+ignored at login.
 
 An app password can be limited to protocols: "imap" for reading mail, which includes POP3 and
 ManageSieve, and "smtp" for sending it. It never gives the rights of an administrator.
@@ -103,8 +103,8 @@ func appPasswordRow(p mailbox.AppPassword) []any {
 func (a *app) appPasswordRevoke() *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke USER NAME",
-		Short: "Make an app password invalid, and end the connections that use it",
-		Long: `Make an app password invalid, and end the connections that use it. The URLs by which the user lets
+		Short: "Revoke an app password, and end the connections that use it",
+		Long: `Revoke an app password, and end the connections that use it. The URLs by which the user lets
 others read messages (URLAUTH) become invalid, too. The device may have given others rights on
 mailboxes: these stay valid, and "imapd acl list USER" shows them.`,
 		Example: `  imapd user app-password revoke alice@example.org Phone`,

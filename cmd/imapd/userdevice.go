@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) userDevice() *cobra.Command {
-	return group(&cobra.Command{Use: "device", Short: "Add, list, test and remove phones that get notices of new mail"},
+	return group(&cobra.Command{Use: "device", Short: "Add, list, test and remove phones that get push notifications"},
 		a.deviceAdd(), a.deviceList(), a.deviceTest(), a.deviceResume(), a.deviceRemove())
 }
 
@@ -39,7 +39,7 @@ func deviceRow(d push.Device) []any {
 func (a *app) deviceTest() *cobra.Command {
 	return &cobra.Command{
 		Use:   "test USER ID",
-		Short: "Send a notice to a device",
+		Short: "Send a test notification to a device",
 		Args:  cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return change(a, admin.TestDevice{User: args[0], ID: args[1]})
@@ -50,8 +50,8 @@ func (a *app) deviceTest() *cobra.Command {
 func (a *app) deviceResume() *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume USER",
-		Short: "Send notices to the suspended devices of a user again",
-		Long: `Send notices to the suspended devices of a user again. If the name now belongs to another person,
+		Short: "Resume notifications to a user's suspended devices",
+		Long: `Resume notifications to a user's suspended devices. If the name now belongs to another person,
 remove the devices instead: they would get this person's mail.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -63,7 +63,7 @@ remove the devices instead: they would get this person's mail.`,
 func (a *app) deviceRemove() *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove USER ID",
-		Short: "End the notices on a device",
+		Short: "Remove a device, and stop its notifications",
 		Args:  cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return change(a, admin.RemoveDevice{User: args[0], ID: args[1]})
@@ -76,10 +76,10 @@ func (a *app) deviceAdd() *cobra.Command {
 	var tokenFile string
 	cmd := &cobra.Command{
 		Use:   "add USER ntfy|gotify",
-		Short: "Send notices of a user's new mail to ntfy or Gotify, and print the ID of the device",
-		Long: `Send notices of a user's new mail to ntfy or Gotify, and print the ID of the device. It replaces a
+		Short: "Send notifications of a user's new mail to ntfy or Gotify, and print the ID of the device",
+		Long: `Send notifications of a user's new mail to ntfy or Gotify, and print the ID of the device. It replaces a
 device with the same topic or token. Apple Mail adds its devices itself.`,
-		Example: `  imapd user device add alice@example.org ntfy --topic k3x9-q7mw-z2 --folder INBOX --folder Work
+		Example: `  imapd user device add alice@example.org ntfy --topic k3x9-q7mw-z2 --mailbox INBOX --mailbox Work
   imapd user device add alice@example.org gotify --token-file token.txt --shows sender`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) (err error) {
@@ -103,7 +103,8 @@ device with the same topic or token. Apple Mail adds its devices itself.`,
 		"`file` with the token of an application at Gotify, or with an access token for ntfy")
 	cmd.Flags().StringVar(&d.Server, "server", "", "`URL` of the server, if [push] has several of this kind")
 	cmd.Flags().StringVar(&d.Name, "name", "", "`name` of the device, such as Phone")
-	cmd.Flags().StringArrayVar(&d.Folders, "folder", []string{"INBOX"}, "tell of new mail in this `mailbox`; repeatable")
-	cmd.Flags().StringVar(&d.Shows, "shows", "subject", "how `much` a notice says: count, sender, subject or preview")
+	cmd.Flags().StringArrayVar(&d.Folders, "mailbox", []string{"INBOX"}, "notify of new mail in this `mailbox`; repeatable")
+	cmd.Flags().StringVar(&d.Shows, "shows", "subject", "the `content` of a notification: count, sender, subject or preview")
+	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	return cmd
 }

@@ -39,7 +39,7 @@ The columns may be named name, hash or password, aliases, quota, quota messages,
 mailboxes, admin and disabled, in any order; only the name is required. Headings in other
 languages, and those of Google, Microsoft 365 and Postfixadmin, are known too.
 
-Hashes of passwords are kept until the next login, which replaces them by new ones.
+Password hashes are kept until the next login, which replaces them by new ones.
 docs/guides/import-users.md lists the schemes.
 
 All lines are checked first. If one is invalid, its number is printed and nothing is changed.
@@ -208,8 +208,8 @@ func (a *app) userExport() *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "export",
-		Short: "Print all users, with the hashes of their passwords",
-		Long: `Print all users with the hashes of their passwords, for "imapd user import" on another server
+		Short: "Print all users, with their password hashes",
+		Long: `Print all users with their password hashes, for "imapd user import" on another server
 or for Dovecot. Keep the output secret: passwords can be guessed from it.
 
 The format passwd-file has no aliases and no administrators.`,

@@ -22,7 +22,7 @@ func (a *app) userList() *cobra.Command {
 		Short: "List the users",
 		Long: `List the users with their state, date of creation and aliases.
 
-The state is "enabled", "disabled" (cannot log in; new mail is refused for the time being),
+The state is "enabled", "disabled" (cannot log in; new mail is deferred),
 "locked" (cannot log in, but receives mail) or "no-password" (receives mail, but can log in only
 with app passwords, or if an [[auth.source]] knows the password). "admin" marks administrators: they
 may set quotas over IMAP, and log in for other users if auth.admin_login is set.

@@ -213,7 +213,7 @@ func (a *app) userRename() *cobra.Command {
 		Use:   "rename OLD NEW",
 		Short: "Give a user, or all users of a domain, another name",
 		Long: `Give a user another login name. Mail, password, quota and aliases stay. All connections of the
-user end, and mail programs need the new name.
+user end, and mail clients need the new name.
 
 With --keep-alias, the old name stays as an alias: it still works for logins and receives mail.
 

@@ -21,7 +21,7 @@ func (a *app) userRestore() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore NAME",
 		Short: "Restore a removed user with all mail",
-		Long: `Restore the account of a removed user, with mail, password and aliases. Mail programs need not
+		Long: `Restore the account of a removed user, with mail, password and aliases. Mail clients need not
 download the mail again. Aliases that another user has now are left out.
 
 If several removed users had this name, the command restores the last one. If another user has the

@@ -65,7 +65,7 @@ its output has gone, or as --count and --timeout say. See docs/guides/watch.md.`
 	}
 	s := cmd.Flags()
 	s.StringVar(&f.server.url, "upstream", "", "the `server`: host or host:port for TLS, or imap://host for STARTTLS")
-	s.StringVar(&f.user, "user", "", "the login `name`")
+	s.StringVarP(&f.user, "user", "u", "", "the login `name`")
 	s.StringArrayVar(&f.mailboxes, "mailbox", []string{"INBOX"},
 		"`name` of a mailbox to watch, with / between levels, or a pattern such as '*' or 'Lists/%' (repeatable)")
 	s.StringVar(&f.state, "state", "", "`file` that keeps the position, so that the next run continues there")
@@ -80,6 +80,7 @@ its output has gone, or as --count and --timeout say. See docs/guides/watch.md.`
 		"`file` with the password in its first line, read for each login (default: ask)")
 	s.StringVar(&f.server.tokenFile, "token-file", "", "`file` with an OAuth 2.0 token, or with the credentials to get tokens")
 	f.server.tls.flags(cmd, "")
+	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	return cmd
 }
 

@@ -56,7 +56,7 @@ func TestCheckPackagedServers(t *testing.T) {
 		"Courier": {withCourier(courier.PackagedMaxPerIP),
 			`limit +20 connections from 127.0.0.1.*more than 10 online`, "MAXPERIP"},
 		"Cyrus": {withCyrus(cyrus.PackagedMaxChild),
-			`absent +OBJECTID: the backend's mailbox IDs are not stable.*limit +none up to 25.*no NOTIFY`, ""},
+			`absent +OBJECTID: the backend's mailbox IDs are not stable.*limit +none found with 25.*no NOTIFY`, ""},
 		"full Cyrus": {withCyrus(4), `no free process.*the backend's limit`, "maxchild"},
 	} {
 		t.Run(name, func(t *testing.T) {

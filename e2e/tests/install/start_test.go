@@ -193,7 +193,7 @@ func TestContainerRecipes(t *testing.T) {
 			[]string{"Dovecot trusts this node", `"." "INBOX"`}},
 		"mailcow": {dovecot.Config{PerUser: 500, Shared: true, Metadata: true, Deflate: true},
 			"data/assets/ssl/cert.pem", "data/assets/ssl/key.pem",
-			[]string{`levels separated by "/"`, `"/" "INBOX"`}},
+			[]string{`with the hierarchy separator "/"`, `"/" "INBOX"`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -67,7 +67,7 @@ func directorFailures(t *testing.T) {
 		})
 		l.step("cut a node off from the others", func() error {
 			e2e.LosePackets(t, net, e2e.Partition(1, 1, 2))
-			l.awaitStatus(2, "fewer than half of the voters answer")
+			l.awaitStatus(2, "no more than half of the voters answer")
 			alone.Store(new(time.Now()))
 			l.awaitWork("on the other nodes", len(l.users)/2)
 			alone.Store(nil)

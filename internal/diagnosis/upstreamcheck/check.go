@@ -74,7 +74,7 @@ func (k *check) run(ctx context.Context) error {
 	k.protection(c.TLS())
 	k.say("greeting", "%s", c.Greeting())
 	if proxy.LeadsBack(ctx, c, u.Name, u.HostPort()) {
-		const text = "%s: %s is this node itself, or leads back to the nodes: give the [[upstream]] the address of the mail server"
+		const text = "%s: %s is this node itself, or leads back to the nodes: set address in the [[upstream]] to the backend"
 		return &Failure{Text: fmt.Sprintf(text, u.Name, u.HostPort())}
 	}
 	if err := k.logIn(ctx, c, first, "as "+r.LoginName); err != nil {
@@ -168,7 +168,7 @@ func (k *check) protection(s *tls.ConnectionState) {
 	k.say("tls", "%s; certificate for %s, until %s (%s)", tls.VersionName(s.Version), certificateNames(cert),
 		cert.NotAfter.UTC().Format(time.DateOnly), display.Count(int(left.Hours()/24), "day"))
 	if left < time.Duration(k.opts.CertDays)*24*time.Hour {
-		k.fault("the certificate ends on %s", cert.NotAfter.UTC().Format(time.DateOnly))
+		k.fault("the certificate expires on %s", cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 }
 
@@ -219,7 +219,7 @@ func (k *check) abilities(ctx context.Context, c *conn.Conn) error {
 			return err
 		}
 		if !c.QResync() {
-			k.fault("the backend announces QRESYNC, but does not enable it")
+			k.fault("the backend advertises QRESYNC, but does not enable it")
 		}
 	}
 	features, err := upstream.FeaturesAt(ctx, c, k.upstream.Idle)
@@ -250,9 +250,9 @@ func (k *check) mailboxes(ctx context.Context, c *conn.Conn) error {
 	}
 	more := ""
 	if list.Truncated {
-		more = " at least"
+		more = " or more"
 	}
-	k.say("mailboxes", "%d%s, levels separated by %q", count, more, delimiter)
+	k.say("mailboxes", "%d%s, with the hierarchy separator %q", count, more, delimiter)
 	if delimiter != "" && delimiter != "/" && !k.upstream.KeepSeparator {
 		k.say("", "without keep_separator = true, clients of the proxy see \"/\" instead (docs/guides/direct-connections.md)")
 	}

@@ -49,14 +49,14 @@ func (k *check) explain(err error) string {
 func Explain(u *config.Upstream, err error, names SettingNames) string {
 	at := u.HostPort()
 	if conn.NeedsOAuth(err) {
-		return at + `: the server accepts only OAuth tokens, no passwords (set login = "oauth", see docs/guides/oauth.md)`
+		return at + `: the backend accepts only OAuth tokens, no passwords (set login = "oauth", see docs/guides/oauth.md)`
 	}
 	if e, ok := errors.AsType[*conn.StatusError](err); ok {
 		return statusHints[e.Code] + e.Error()
 	}
 	if e, ok := errors.AsType[*net.DNSError](err); ok {
 		if e.IsNotFound {
-			return fmt.Sprintf("%s: no host has this name (check %s)", e.Name, names.address)
+			return fmt.Sprintf("%s: unknown host (check %s)", e.Name, names.address)
 		}
 		return fmt.Sprintf("%s: DNS lookup failed: %v", e.Name, e)
 	}
@@ -68,20 +68,20 @@ func Explain(u *config.Upstream, err error, names SettingNames) string {
 		return fmt.Sprintf("%s: the certificate is for %s, not for %s (check %s or %s)", at, valid, e.Host, names.serverName, names.address)
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		return fmt.Sprintf("%s: the certificate is not signed by a trusted authority (check %s)", at, names.ca)
+		return fmt.Sprintf("%s: the certificate is not signed by a trusted CA (check %s)", at, names.ca)
 	}
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
-		return fmt.Sprintf("%s: the certificate is not valid now, "+
-			"but from %s until %s", at, e.Cert.NotBefore.UTC().Format(time.DateOnly), e.Cert.NotAfter.UTC().Format(time.DateOnly))
+		return fmt.Sprintf("%s: the certificate has expired or is not valid yet: "+
+			"it is valid from %s until %s", at, e.Cert.NotBefore.UTC().Format(time.DateOnly), e.Cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return fmt.Sprintf("%s: the backend does not begin with TLS (try %s, or another port)", at, names.startTLS)
+		return fmt.Sprintf("%s: the backend does not use implicit TLS (try %s, or another port)", at, names.startTLS)
 	}
 	protocol, _ := errors.AsType[*conn.ProtocolError](err)
 	network, _ := errors.AsType[*conn.NetworkError](err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return fmt.Sprintf("%s: connection refused: no server listens there (check %s)", at, names.address)
+		return fmt.Sprintf("%s: connection refused: nothing listens there (check %s)", at, names.address)
 	case errors.Is(err, conn.ErrNoStartTLS):
 		return fmt.Sprintf("%s: the backend offers no STARTTLS (check %s)", at, names.tls)
 	case errors.Is(err, conn.ErrLoginDisabled):
@@ -92,14 +92,14 @@ func Explain(u *config.Upstream, err error, names SettingNames) string {
 		case network != nil && network.Op == "dial":
 			text += fmt.Sprintf(" (check %s, and the firewall)", names.address)
 		case u.TLS != config.UpstreamImplicit:
-			text += "; if the backend begins with TLS, set " + names.implicitTLS
+			text += "; if the backend uses implicit TLS, set " + names.implicitTLS
 		}
 		return text
 	case protocol != nil:
 		return fmt.Sprintf("%s: not an IMAP server, or a broken one: %v", at, protocol)
 	case hungUp(err):
 		text := fmt.Sprintf("%s: the backend closed the connection without a greeting or answer: "+
-			"it is full (Dovecot: process_limit of imap-login), is no IMAP server, refuses this machine's address, or ", at)
+			"it is full (Dovecot: process_limit of imap-login), is not an IMAP server, refuses this machine's address, or ", at)
 		if slices.Contains(u.SendProxy, config.ProtocolIMAP) {
 			return text + "accepts no PROXY header from it (Dovecot: haproxy_trusted_networks)"
 		}
@@ -111,10 +111,10 @@ func Explain(u *config.Upstream, err error, names SettingNames) string {
 // statusHints explain the codes with which a server refuses a command.
 var statusHints = map[imap.ResponseCode]string{
 	imap.ResponseCodeAuthenticationFailed: "wrong user name or password; ",
-	imap.ResponseCodePrivacyRequired:      "the backend wants TLS before a password (check tls); ",
+	imap.ResponseCodePrivacyRequired:      "the backend requires TLS for logins (check tls); ",
 	imap.ResponseCodeAuthorizationFailed:  "this user may not log in for others (check master_user); ",
 	imap.ResponseCodeExpired:              "the password has expired; ",
-	imap.ResponseCodeUnavailable:          "a system behind the backend is down; ",
+	imap.ResponseCodeUnavailable:          "the backend reports a temporary failure; ",
 	imap.ResponseCodeNonExistent:          "no such mailbox; ",
 }
 

@@ -20,17 +20,17 @@ func TestExplain(t *testing.T) {
 	u := &config.Upstream{Address: "imap.example.org", TLS: config.UpstreamImplicit}
 	expired := x509.CertificateInvalidError{Cert: &x509.Certificate{NotAfter: time.Unix(0, 0)}, Reason: x509.Expired}
 	for want, err := range map[string]error{
-		"imap.example.org: no host has this name (check address)": &net.DNSError{Name: "imap.example.org", IsNotFound: true},
-		"DNS lookup failed": &net.DNSError{Name: "imap.example.org", IsTimeout: true},
-		"not valid now, but from 0001-01-01 until 1970-01-01":              expired,
-		"imap.example.org:993: the backend offers no STARTTLS (check tls)": conn.ErrNoStartTLS,
-		"imap.example.org:993: no answer in time":                          os.ErrDeadlineExceeded,
-		"the backend closed the connection":                                io.EOF,
-		"without a greeting or answer":                                     io.ErrUnexpectedEOF,
-		"it is full (Dovecot: process_limit of imap-login), is no IMAP":    syscall.ECONNRESET,
-		"the backend wants TLS before a password (check tls)":              &conn.StatusError{Command: "LOGIN", Type: "NO", Code: "PRIVACYREQUIRED"},
-		`LOGIN: server says NO "because"`:                                  &conn.StatusError{Command: "LOGIN", Type: "NO", Text: "because"},
-		"imap.example.org:993: dial: something else":                       errors.New("something else"),
+		"imap.example.org: unknown host (check address)": &net.DNSError{Name: "imap.example.org", IsNotFound: true},
+		"DNS lookup failed":                                                 &net.DNSError{Name: "imap.example.org", IsTimeout: true},
+		"it is valid from 0001-01-01 until 1970-01-01":                      expired,
+		"imap.example.org:993: the backend offers no STARTTLS (check tls)":  conn.ErrNoStartTLS,
+		"imap.example.org:993: no answer in time":                           os.ErrDeadlineExceeded,
+		"the backend closed the connection":                                 io.EOF,
+		"without a greeting or answer":                                      io.ErrUnexpectedEOF,
+		"it is full (Dovecot: process_limit of imap-login), is not an IMAP": syscall.ECONNRESET,
+		"the backend requires TLS for logins (check tls)":                   &conn.StatusError{Command: "LOGIN", Type: "NO", Code: "PRIVACYREQUIRED"},
+		`LOGIN: server says NO "because"`:                                   &conn.StatusError{Command: "LOGIN", Type: "NO", Text: "because"},
+		"imap.example.org:993: dial: something else":                        errors.New("something else"),
 	} {
 		if _, ok := errors.AsType[*conn.StatusError](err); !ok {
 			err = &conn.NetworkError{Op: "dial", Err: err}

@@ -97,20 +97,20 @@ func (k *check) sayLimit(c *conn.Conn, limit connectionLimit) {
 	accepted := display.Count(limit.accepted, "connection")
 	switch limit.kind {
 	case limitNotFound:
-		k.say(label, "none up to %s of one user; --connections tries more", accepted)
+		k.say(label, "none found with %s of one user; raise --connections to try more", accepted)
 	case limitPerUser:
 		k.say(label, "%s of one user, besides any that are open already; then %s", accepted, k.explain(limit.refusal))
 		k.say("", "clients are not refused at this limit: they share the user's connections")
 	case limitPerAddress:
-		k.say(label, "%s from %s, besides any that are open already; then the backend hangs up", accepted, sourceAddress(c))
-		k.say("", "this counts for all users of a node together: with more than %d online, "+
+		k.say(label, "%s from %s, besides any that are open already; then the backend closes the connection", accepted, sourceAddress(c))
+		k.say("", "this limit is shared by all users of a node: with more than %d online, "+
 			"they take turns, and commands wait", max(limit.accepted/2, 1))
-		k.advise("raise the backend's limit for one address (Courier: MAXPERIP, " +
+		k.advise("raise the backend's per-address limit (Courier: MAXPERIP, " +
 			"and MAXDAEMONS) to twice the number of users online, plus their selected mailboxes")
 	case limitOfServer:
 		k.say(label, "%s; then no answer within %v, so the backend is slow or has no free process", accepted, k.opts.Wait)
 		k.say("", "a backend without a free process makes the logins of all users wait")
-		k.advise("check the backend's limit of processes: process_limit (Dovecot), maxchild (Cyrus) or MAXDAEMONS (Courier)")
+		k.advise("check the backend's process limit: process_limit (Dovecot), maxchild (Cyrus) or MAXDAEMONS (Courier)")
 	case limitUnclear:
 		k.say(label, "%s; the next one failed: %s", accepted, k.explain(limit.refusal))
 		k.advise("if this is a limit, Starling does not recognise it: keep connections + watchers below %d", limit.accepted)
@@ -136,7 +136,7 @@ func (k *check) clientAddresses(ctx context.Context, c *conn.Conn, limit connect
 		k.advise("set forward_address = true: the backend is Dovecot with another greeting, so it does not get the clients' addresses")
 	}
 	if limit.kind != limitPerUser {
-		k.say(label, "not tested: whether Dovecot accepts the clients' addresses from this node shows only at its limit")
+		k.say(label, "not tested: Dovecot's trust in this node can only be checked at its connection limit")
 		return
 	}
 	// Dovecot's limit is for one user and address. So there is room for another client address if,
@@ -144,7 +144,7 @@ func (k *check) clientAddresses(ctx context.Context, c *conn.Conn, limit connect
 	err := k.logInFrom(ctx, ProbeClient)
 	switch {
 	case err == nil:
-		k.say(label, "Dovecot trusts this node, so its limit and its login delays count for each client address")
+		k.say(label, "Dovecot trusts this node, so its limit and its login delays apply per client address")
 	case conn.ConnectionLimit(err):
 		k.say(label, "Dovecot does not trust this node, and sees all clients at its address")
 		k.advise("add %s and every other node to login_trusted_networks of Dovecot: "+
@@ -200,12 +200,12 @@ func (k *check) tryNotify(ctx context.Context, c *conn.Conn, further []*conn.Con
 		k.say("notify", "absent")
 		return
 	case len(further) == 0:
-		k.say("notify", "announced; a test needs a second connection")
+		k.say("notify", "advertised; not tested, because that needs a second connection")
 		k.notifies = true
 		return
 	}
 	if err := further[0].Do(ctx, &conn.Notify{}); err != nil {
-		k.say("notify", "announced, but refused: %s", k.explain(err))
+		k.say("notify", "advertised, but refused: %s", k.explain(err))
 		return
 	}
 	k.say("notify", "accepted")

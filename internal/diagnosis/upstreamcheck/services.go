@@ -3,6 +3,8 @@ package upstreamcheck
 import (
 	"cmp"
 	"context"
+	"errors"
+	"net/textproto"
 	"os"
 	"slices"
 	"strings"
@@ -26,13 +28,40 @@ func (k *check) services(ctx context.Context) {
 		// With login = "oauth", wrong passwords never reach the server.
 		if err == nil && !trial.LearnsAddress && k.upstream.Login != config.LoginOAuth {
 			k.advise("%s does not offer XCLIENT to this node, so it counts the wrong passwords of all clients "+
-				"together, and guessers can block everybody. %s", trial.Address, relay.DistrustRemedy(service))
+				"together, and password guessing can lock everybody out. %s", trial.Address, relay.DistrustRemedy(service))
 		}
 	}
 	if k.hasService(config.ProtocolLMTP, k.upstream.LMTP) {
 		trial, err := k.router.TryDelivery(ctx, k.opts.Login.Name, k.route.Address, hostname)
 		k.reportTrial(config.ProtocolLMTP, trial, "accepts the recipient; no message was sent", err)
+		k.checkRecipientDomain(ctx, hostname, err)
 	}
+}
+
+// checkRecipientDomain finds a backend that knows its users only without their domain, as with system
+// users. Their logins work, but an MTA always names a domain. refusal is the result for the login name.
+func (k *check) checkRecipientDomain(ctx context.Context, hostname string, refusal error) {
+	const remedy = "set strip_domain = true in the [[upstream]], or auth_username_format = %Ln in Dovecot"
+	name := k.opts.Login.Name
+	hasDomain := strings.Contains(name, "@")
+	switch {
+	case k.upstream.StripDomain:
+	case hasDomain && isUnknownRecipient(refusal):
+		k.advise("if the backend's LMTP service knows its users without a domain, %s", remedy)
+	case !hasDomain && refusal == nil:
+		_, err := k.router.TryDelivery(ctx, name+"@"+hostname, k.route.Address, hostname)
+		if isUnknownRecipient(err) {
+			k.advise("LMTP accepts %s, but refuses %[1]s@%s. Your MTA sends recipients with their domain, so mail bounces "+
+				"unless the backend knows that domain. For system users, %s", name, hostname, remedy)
+		}
+	}
+}
+
+// isUnknownRecipient reports whether err is the usual reply for an unknown user (RFC 5321 §4.2.3).
+func isUnknownRecipient(err error) bool {
+	const mailboxUnavailable = 550
+	reply, ok := errors.AsType[*textproto.Error](err)
+	return ok && reply.Code == mailboxUnavailable
 }
 
 // hasService reports whether the backend has an address for a protocol. It mentions a listener that
@@ -40,7 +69,7 @@ func (k *check) services(ctx context.Context) {
 func (k *check) hasService(protocol, address string) bool {
 	listens := slices.ContainsFunc(k.config.Listen, func(l config.Listen) bool { return strings.TrimSuffix(l.Protocol, "s") == protocol })
 	if address == "" && listens {
-		k.say(protocol, "not tried: the [[upstream]] has no key %s, so the listener refuses its users", protocol)
+		k.say(protocol, "not tried: the [[upstream]] has no %s setting, so the listener refuses its users", protocol)
 	}
 	return address != ""
 }

@@ -54,7 +54,7 @@ func (k *check) watch(ctx context.Context, c *conn.Conn) error {
 	}
 	if err != nil {
 		k.say("idle", "refused: %s", k.explain(err))
-		k.fault("the backend announces IDLE, but refuses it")
+		k.fault("the backend advertises IDLE, but refuses it")
 		return nil
 	}
 	k.idles = true
@@ -101,7 +101,7 @@ func (k *check) tryWrites(ctx context.Context, c *conn.Conn) (err error) {
 		case times.reported.IsZero():
 			k.say("new message", "not reported within %v", k.opts.Wait)
 			k.fault("a change was not reported within %v", k.opts.Wait)
-			k.advise("let the backend report changes (Cyrus: run idled); until then Starling polls, so mail is late")
+			k.advise("enable change notifications on the backend (Cyrus: run idled); until then Starling polls, which delays mail")
 			return nil
 		}
 		delay := max(times.reported.Sub(times.stored), 0)
