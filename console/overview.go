@@ -113,7 +113,7 @@ func figures(s status.Summary, nodes []Node) []figure {
 		list = append(list, figure{
 			Value: latency.FormatBound(s.Recent.BackendP99.Duration()),
 			Name:  "backend latency",
-			Hint:  "p99, to the first byte",
+			Hint:  "p99, first byte",
 			Link:  "/servers",
 			Chart: latencyChart(line, func(p status.Period) latency.Snapshot { return p.Backend }),
 		})

@@ -132,24 +132,28 @@ func (t Timeline) Covered(p Period) time.Duration {
 	return min(max(t.End.Sub(p.Time), t.Step/2), t.Step)
 }
 
-// timelineOf returns the last hour. If all nodes have just started, it returns the time since then
-// in finer steps.
-func timelineOf(nodes []Node, minutes []Period, now time.Time) Timeline {
+// timelineOf returns the time since the first node has started, up to an hour. Its steps are fine if all
+// nodes have a fine history.
+func timelineOf(nodes []Node, now time.Time) Timeline {
 	const minPeriods = 6
-	first := now
+	step := fineStep
+	of := fineHistoryOf
+	if slices.ContainsFunc(nodes, func(n Node) bool { return len(n.Report.FineHistory) == 0 }) {
+		step = time.Minute
+		of = minutesOf
+	}
+	shown := minPeriods
 	for _, node := range nodes {
-		fine := node.Report.FineHistory
-		if len(fine) == 0 {
-			return Timeline{Step: time.Minute, Periods: minutes, End: now}
-		}
-		if fine[0].Time.Before(first) {
-			first = fine[0].Time
+		if own := of(node.Report); len(own) > 0 {
+			shown = max(shown, int(now.Sub(own[0].Time)/step)+1)
 		}
 	}
-	periods := joinHistories(nodes, now, fineStep, func(r Report) []Period { return r.FineHistory })
-	shown := min(max(int(now.Sub(first)/fineStep)+1, minPeriods), HistoryLength)
-	return Timeline{Step: fineStep, Periods: periods[HistoryLength-shown:], End: now}
+	periods := joinHistories(nodes, now, step, of)
+	return Timeline{Step: step, Periods: periods[max(HistoryLength-shown, 0):], End: now}
 }
+
+func minutesOf(r Report) []Period     { return r.History }
+func fineHistoryOf(r Report) []Period { return r.FineHistory }
 
 // rateWindow is the time over which Rates are averaged.
 const rateWindow = time.Minute

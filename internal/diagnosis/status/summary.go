@@ -52,7 +52,7 @@ func (s Seconds) Duration() time.Duration {
 
 // Summarize joins the reports of all nodes. silent are the members that have not answered.
 func Summarize(nodes []Node, silent []string, now time.Time) Summary {
-	minutes := joinHistories(nodes, now, time.Minute, func(r Report) []Period { return r.History })
+	minutes := joinHistories(nodes, now, time.Minute, minutesOf)
 	s := Summary{
 		Problems: []Problem{},
 		Notes:    []Problem{},
@@ -60,7 +60,7 @@ func Summarize(nodes []Node, silent []string, now time.Time) Summary {
 		Backends: joinBackends(nodes),
 		Recent:   trafficOf(minutes[HistoryLength-RecentMinutes:]),
 		Rates:    joinRates(nodes),
-		Timeline: timelineOf(nodes, minutes, now),
+		Timeline: timelineOf(nodes, now),
 	}
 	problems := slices.Concat(joinProblems(nodes), compareDatabases(nodes))
 	for _, name := range silent {

@@ -87,11 +87,12 @@ func TestHistory(t *testing.T) {
 	report := send(t, n.after(0))
 
 	ahead := Report{History: []Period{{Time: n.Time.Add(time.Minute), Commands: 1}, {Time: n.Time.Add(-time.Hour), Commands: 1}}}
-	s := Summarize([]Node{{Report: report}, {Report: report}, {Report: ahead}}, nil, n.Time)
+	nodes := []Node{{Report: report}, {Report: report}, {Report: ahead}}
+	s := Summarize(nodes, nil, n.Time)
 	if want := (Traffic{Commands: 20, Errors: 4, Failures: 2, NotificationP99: 0.001}); s.Recent != want {
 		t.Errorf("%+v, want %+v", s.Recent, want)
 	}
-	minutes := s.Timeline.Periods
+	minutes := joinHistories(nodes, n.Time, time.Minute, minutesOf)
 	first, last := minutes[HistoryLength-31], minutes[HistoryLength-1]
 	if first.Commands != 2000 || last.Clients != 14 || last.FailureRate() != 0.1 || minutes[0].FailureRate() != 0 {
 		t.Errorf("%+v\n%+v", first, last)
@@ -122,8 +123,8 @@ func TestTimelineAndRatesAfterTheStart(t *testing.T) {
 		t.Errorf("after two minutes: got %+v, want 12 fine periods with 20 deliveries each", line)
 	}
 	s = summarizeAfter(fineSpan)
-	if line := s.Timeline; line.Step != time.Minute || len(line.Periods) != HistoryLength || s.Rates != want {
-		t.Errorf("later: got %d periods of %v and %+v, want an hour and %+v", len(line.Periods), line.Step, s.Rates, want)
+	if line := s.Timeline; line.Step != time.Minute || len(line.Periods) != 13 || s.Rates != want {
+		t.Errorf("later: got %d periods of %v and %+v, want 13 minutes and %+v", len(line.Periods), line.Step, s.Rates, want)
 	}
 }
 
