@@ -19,7 +19,7 @@ func (a *app) indexCommand() *cobra.Command {
 		Short: "Show, build and verify the search index",
 		Long: `Show, build and verify the full-text index for SEARCH. The server indexes new
 messages automatically. All commands may run while the server runs and mail arrives, and on
-several nodes at the same time. Search results are always complete: they read the messages that the
+several nodes at the same time. Results are always complete: a search reads the messages that the
 index lacks.`,
 	}, a.worksOnIndex(admin.IndexStatus, &cobra.Command{
 		Use:   "status",
