@@ -21,6 +21,7 @@ type Select struct {
 
 	// The server's responses.
 	Exists         uint32
+	Recent         uint32   // number of messages with \Recent
 	FirstUnseen    uint32   // sequence number, 0 if not sent
 	UIDValidity    uint32   // never 0 after OK
 	NoUIDValidity  bool     // the server has sent none, or 0; UIDValidity is 1
@@ -36,11 +37,13 @@ type Select struct {
 
 	// Vanished and Changed are the changes requested by the field Since. They are valid only if
 	// UIDValidity is still Since.UIDValidity. Truncated is set if they are incomplete, because
-	// there were too many, or because some may belong to the mailbox that was selected before.
+	// there were too many, because some may belong to the mailbox that was selected before, or
+	// because the server refuses to report them.
 	Vanished  imap.UIDSet
 	Changed   []Row
 	Truncated bool
 
+	basic     bool // the command goes without Since, which the server has refused
 	counted   bool // Exists was received, and the command has not ended
 	folded    bool // UIDValidity is not the server's number
 	overtaken bool // the mailbox has changed during the command
@@ -61,13 +64,16 @@ func (s *Select) name() string {
 	return "SELECT"
 }
 
+func (s *Select) asksChanges() bool { return s.Since != nil && !s.basic }
+
 func (s *Select) write(w *writer) {
 	w.c.leaveMailbox()
+	s.basic = s.basic || s.Since != nil && w.c.dialer.qresyncFails.Load()
 	w.raw(s.name())
 	w.raw(" ")
 	w.mailbox(s.Mailbox)
 	switch {
-	case s.Since != nil:
+	case s.asksChanges():
 		w.raw(" (QRESYNC (")
 		w.number(uint64(s.Since.UIDValidity))
 		w.raw(" ")
@@ -134,6 +140,7 @@ func (s *Select) code(c *Conn, code imap.ResponseCode, arg *reader) bool {
 		// Earlier responses belong to the previously selected mailbox (RFC 7162 §3.2.11). But Stalwart
 		// sends the changes of the new one first.
 		s.Exists, s.counted = 0, false
+		s.Recent = 0
 		if c.selected.Name != s.Mailbox && len(s.Changed)+len(s.Vanished) > 0 {
 			s.Vanished, s.Changed, s.Truncated = nil, nil, true
 		}
@@ -172,15 +179,21 @@ func (s *Select) ended(c *Conn) {
 	s.Vanished, s.NoExists, s.counted = uidset.Merge(s.Vanished), !s.counted, false
 	c.selected = Selected{}
 	c.uidNext = 0
-	c.modseq = 0
+	c.exists = s.Exists
+	c.loseModSeq()
 	c.Seen = 0
 	c.latest = s.HighestModSeq
+	if s.Err == nil && s.basic { // so it was not the name that the server has refused
+		s.Truncated = true
+		c.dialer.qresyncFails.Store(true)
+	}
 	if s.Err == nil {
 		s.NoUIDValidity, s.UIDValidity = s.UIDValidity == 0, max(s.UIDValidity, 1)
 		s.NoModSeq = s.NoModSeq || s.folded // QRESYNC needs the server's own UIDVALIDITY
 		c.uidNext = s.UIDNext
 		if !s.overtaken && !s.NoModSeq && s.Exists > 0 {
 			c.modseq = s.HighestModSeq
+			c.unnumbered = false
 		}
 		c.selected = Selected{Name: s.Mailbox, ReadOnly: s.ReadOnly, UIDValidity: s.UIDValidity}
 	}
