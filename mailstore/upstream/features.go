@@ -44,12 +44,12 @@ type featureRow struct {
 // docs/reference/proxy-features.md has the same rows.
 var featureRows = []featureRow{
 	{
-		name:      "message numbers, and changes reported to all clients on all nodes",
-		emulation: "by Starling",
+		name:      "instant notifications across nodes",
+		emulation: "every client sees each change at once",
 	},
 	{
 		name:      "ENABLE, ESEARCH, ID, LIST-EXTENDED, LIST-STATUS, LITERAL+, SASL-IR, SEARCHRES, UNSELECT, UTF8=ACCEPT",
-		emulation: "by Starling, for every backend",
+		emulation: "available with every backend",
 	},
 	{
 		name:      "SORT",
@@ -68,7 +68,7 @@ var featureRows = []featureRow{
 	{
 		name:      "IDLE",
 		native:    []imap.Cap{imap.CapIdle},
-		emulation: "the backend is polled with NOOP, more often while something happens",
+		emulation: "the backend is polled with NOOP, more often while the mailbox is active",
 	},
 	{
 		name:      "NOTIFY",
