@@ -44,3 +44,17 @@ func TestIncompleteChange(t *testing.T) {
 		c.same(t)
 	})
 }
+
+// TestChangeWithoutItsExpunge: a backend that was restored has fewer messages, and reports no expunge.
+func TestChangeWithoutItsExpunge(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.store.add(3, 0)
+		c := openClient(t, w.set, w.store)
+		incomplete := *w.store.expunge(3)
+		incomplete.Expunged = nil
+		w.bus.Publish([]mailbox.Event{mailbox.ChangeEvent(&incomplete)})
+		synctest.Wait()
+		c.flush(t, true, 10)
+		c.same(t)
+	})
+}

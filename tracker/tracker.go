@@ -250,9 +250,9 @@ func (t *tracker) apply(c *mailbox.Change, exact bool) {
 	t.modseq = c.ModSeq
 	t.log.append(c, exact, highest, t.views, t.guests)
 	switch {
-	case c.Counts.Messages > t.index.Len()+uidset.Count(t.ahead):
-		// The Change lacks a new message, and later Changes will not contain it. So request a
-		// Snapshot, and do not call Saw: it would mark the UID of this message as known.
+	case c.Counts.Messages > t.index.Len()+uidset.Count(t.ahead), c.Counts.UIDNext > 0 && c.Counts.Messages < t.index.Len():
+		// The Change lacks a new message or an expunge, and later Changes will not contain it. So
+		// request a Snapshot, and do not call Saw: it would mark the UID of a new message as known.
 		t.needSnapshot = true
 		t.scheduleRepair(0)
 	case c.Counts.UIDNext > 0:

@@ -111,6 +111,10 @@ func (n *Names) Mailbox(ctx context.Context, account mailbox.AccountID, id mailb
 	seen, renames := n.seen, n.renames
 	n.mu.Unlock()
 	box := newmail.Mailbox{ID: id}
+	ctx, readable := n.contextFor(ctx, account, id)
+	if !readable {
+		return box, nil
+	}
 	list, err := n.store.List(ctx, account)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return box, nil // removed, or on a backend where the user is not logged in now
@@ -137,6 +141,18 @@ func (n *Names) Mailbox(ctx context.Context, account mailbox.AccountID, id mailb
 		n.remember(box) // also if there is no such mailbox
 	}
 	return box, nil
+}
+
+// A routedStore has accounts on backends, which it reads only with a credential.
+type routedStore interface {
+	ForMailbox(ctx context.Context, account mailbox.AccountID, box mailbox.ID) (_ context.Context, ok bool)
+}
+
+func (n *Names) contextFor(ctx context.Context, account mailbox.AccountID, id mailbox.ID) (_ context.Context, readable bool) {
+	if store, ok := n.store.(routedStore); ok {
+		return store.ForMailbox(ctx, account, id)
+	}
+	return ctx, true
 }
 
 // remember caches a mailbox. mu is held.

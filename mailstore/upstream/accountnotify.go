@@ -53,6 +53,13 @@ func (a *accountWatcher) wantsNotify() bool {
 		slices.ContainsFunc(a.subscribers, func(sub *subscriber) bool { return sub.all })
 }
 
+// keepsNotify reports whether NOTIFY must stay on. A watcher whose login is in progress may still be
+// refused. mu is held.
+func (a *accountWatcher) keepsNotify() bool {
+	connecting := func(m *member) bool { return m.obstacle == scheduler.Connecting }
+	return a.wantsNotify() || slices.ContainsFunc(a.members, connecting)
+}
+
 // notifyCovers reports whether NOTIFY reports the changes of a mailbox. Mailboxes of other users do not
 // count: servers accept NOTIFY for them, but may not report the changes that their owners make. mu is
 // held.

@@ -229,7 +229,7 @@ func (a *accountWatcher) proceed() bool {
 	a.alarm.reset()
 	// NOTIFY ends only when a poll is due, since starting it again may cost a login.
 	pollIsDue := !time.Now().Before(a.nextPoll)
-	if a.closed || pollIsDue && !a.wantsNotify() {
+	if a.closed || pollIsDue && !a.keepsNotify() {
 		a.endNotify()
 	}
 	if !a.closed && (a.hasWork() || a.notify.on()) {

@@ -31,6 +31,8 @@ func (w *mailboxWatcher) startBacklog(c *conn.Conn) {
 		case u.Kind == conn.Left || u.Kind == conn.Flags:
 		case abandoned: // polls and NOTIFY still leave the mailbox to this connection
 			w.group.deliver(report{w.name, &conn.StatusData{HighestModSeq: u.Row.ModSeq}})
+		case u.Kind == conn.Exists: // new mail does not wait for the end of a series of commands
+			w.noteReport()
 		case first:
 			w.wakeUp()
 		}

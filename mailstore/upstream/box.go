@@ -131,6 +131,19 @@ func (s *Store) box(ctx context.Context, id mailbox.ID, op string) (*box, error)
 	return nil, errNoBox(op)
 }
 
+// ForMailbox returns a context for work on a mailbox that belongs to no client, such as describing an
+// event. It names the credential of a session that has seen the mailbox: the latest login may have other
+// rights, or other mail. The result ok is false if no session may be used.
+func (s *Store) ForMailbox(ctx context.Context, id mailbox.ID) (_ context.Context, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	boxes := s.boxes[id]
+	if len(boxes) == 0 {
+		return ctx, !s.o.RequireCredential
+	}
+	return mailbox.WithCredential(ctx, boxes[len(boxes)-1].account.Credential), true
+}
+
 // isCurrent reports whether the store still has b, and has not replaced it.
 func (s *Store) isCurrent(b *box) bool {
 	s.mu.Lock()

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/routed"
 	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/webhook"
 )
 
 // The backend's answer to the client's own command decides. Starling's questions must not.
@@ -267,18 +269,58 @@ func TestRefusedQResync(t *testing.T) {
 	})
 }
 
+// TestUnexplainedRefusals: a NO to an extension that the client has not asked for fails no command.
+func TestUnexplainedRefusals(t *testing.T) {
+	for _, c := range []struct{ hidden, refused string }{
+		{"", "(QRESYNC"},
+		{"", "RETURN (ALL) ALL"},
+		{"QRESYNC", "(CONDSTORE)"},
+	} {
+		onSite(t, 1, nil, func(s *site) {
+			s.set(func() {
+				s.hidden = c.hidden
+				s.intercept = func(command string) string {
+					if strings.Contains(command, c.refused) {
+						return "$ NO not here"
+					}
+					return ""
+				}
+			})
+			direct := s.direct()
+			first := s.client(0, "secret", "SELECT INBOX")
+			for i := 1; i <= 2; i++ {
+				direct.ok(appendTo("INBOX", "new"))
+				first.ok("NOOP", fmt.Sprintf("* %d EXISTS", i))
+				s.client(0, "secret").ok("SELECT INBOX", fmt.Sprintf("* %d EXISTS", i))
+			}
+		})
+	}
+}
+
 // TestNoFallbackToAnotherCredential: with RequireCredential, a call without one gets nobody's mail.
 func TestNoFallbackToAnotherCredential(t *testing.T) {
 	onSite(t, 1, nil, func(s *site) {
-		s.client(0, "secret", "SELECT INBOX")
+		s.client(0, "secret", "SELECT INBOX", appendTo("INBOX", "new"))
+		elapse(time.Second)
 		store, account := s.nodes[0].store, upstream.AccountID("distant", "ada")
-		_, err := store.Lookup(t.Context(), account, "INBOX")
+		_, err := store.Lookup(s.Context(), account, "INBOX")
 		if mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("Lookup: got %v, want a temporary error", err)
 		}
-		_, err = store.Traits(account).Remote.Find(t.Context(), "INBOX", false)
+		_, err = store.Traits(account).Remote.Find(s.Context(), "INBOX", false)
 		if mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("Find: got %v, want a temporary error", err)
+		}
+
+		// A webhook reads the names with the credential that has seen the mailbox.
+		var event mailbox.Event
+		s.set(func() { event = s.published[len(s.published)-1] })
+		names := webhook.NewNames(routed.New(routed.None{}, store))
+		if box, err := names.Mailbox(s.Context(), account, event.Mailbox); box.Name != "INBOX" || err != nil {
+			t.Errorf("the name for an event: got %q and %v, want INBOX", box.Name, err)
+		}
+		if box, err := names.Mailbox(s.Context(), account, mailbox.ID{1}); box.Name != "" || err != nil {
+			t.Errorf("the name of an unknown mailbox: got %q and %v, want none", box.Name, err)
 		}
 	})
 }

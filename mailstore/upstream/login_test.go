@@ -64,7 +64,7 @@ func TestLoginWaits(t *testing.T) {
 					t.Fatalf("writes %q", writes)
 				}
 			}
-			if len(writes) != len(want) || !strings.Contains(writes[1], "\r\ns3 ENABLE QRESYNC\r\ns4 NAMESPACE\r\n") {
+			if len(writes) != len(want) || !strings.Contains(writes[1], "\r\ns3 ENABLE CONDSTORE QRESYNC\r\ns4 NAMESPACE\r\n") {
 				t.Errorf("writes %q", writes)
 			}
 		})

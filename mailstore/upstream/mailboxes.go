@@ -195,7 +195,8 @@ func (acc *session) statusWithValidity(ctx context.Context, c *conn.Conn, server
 // statusByOpening runs o, and returns its answer as a status. With QRESYNC it also lists the messages,
 // which a tracker will need next. Otherwise the mailbox's watcher lists them.
 func (acc *session) statusByOpening(ctx context.Context, c *conn.Conn, serverName string, o *opening) (conn.Status, error) {
-	*o = opening{sel: conn.Select{Mailbox: serverName, ReadOnly: o.sel.ReadOnly, CondStore: acc.can(imap.CapCondStore)}}
+	mustEnable := acc.can(imap.CapCondStore) && !acc.qresync
+	*o = opening{sel: conn.Select{Mailbox: serverName, ReadOnly: o.sel.ReadOnly, CondStore: mustEnable}}
 	if acc.qresync && clientSelectOf(ctx) != nil {
 		o.all = listOfUIDs()
 	}

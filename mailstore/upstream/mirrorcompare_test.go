@@ -86,7 +86,7 @@ func TestMirrorComparesAll(t *testing.T) {
 		"the mod-sequence went back":  func(s *oldServer, f *mirrorSyncer) { f.listedModSeq = 100 },
 		"NOMODSEQ":                    func(s *oldServer, _ *mirrorSyncer) { s.noModSeq = true },
 		"after a contradiction":       func(_ *oldServer, f *mirrorSyncer) { f.desynced = true },
-		"SEARCH is refused":           func(s *oldServer, _ *mirrorSyncer) { s.say[searchAll] = "$ NO not now\n" },
+		"SEARCH is refused":           func(s *oldServer, _ *mirrorSyncer) { s.say[searchAll] = "$ NO [UNAVAILABLE] not now\n" },
 		"SEARCH finds too many":       func(s *oldServer, _ *mirrorSyncer) { s.say[searchAll] = "* ESEARCH UID ALL 1:11\n$ OK\n" },
 		"SEARCH finds too few":        func(s *oldServer, _ *mirrorSyncer) { s.say[searchAll] = "* ESEARCH UID ALL 1:9\n$ OK\n" },
 		"SEARCH finds an unknown UID": func(s *oldServer, _ *mirrorSyncer) { s.say[searchAll] = "* ESEARCH UID ALL 1:9,12\n$ OK\n" },

@@ -155,7 +155,6 @@ func (n *nativeSource) record(s *conn.Select) {
 func (n *nativeSource) open(ctx context.Context, c *conn.Conn, o *opening, following ...conn.Command) error {
 	o.sel.Mailbox = n.box.name
 	o.sel.ReadOnly = !n.box.writes.Load()
-	o.sel.CondStore = true
 	if err := o.run(ctx, c, following...); err != nil {
 		return err
 	}

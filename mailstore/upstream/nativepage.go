@@ -32,7 +32,7 @@ func (n *nativeSource) page(ctx context.Context, uids imap.UIDSet, limit int, p 
 // enough, because Dovecot looks for new messages only after the next command.
 func (n *nativeSource) readPage(ctx context.Context, c *conn.Conn, uids imap.UIDSet, limit int, p *mailstore.Page) error {
 	*p = mailstore.Page{Rows: p.Rows[:0]}
-	s := &conn.Select{Mailbox: n.box.name, ReadOnly: !isWritable(c, n.box.name), CondStore: true}
+	s := &conn.Select{Mailbox: n.box.name, ReadOnly: !isWritable(c, n.box.name)}
 	before := []conn.Command{s}
 	known := c.ModSeq()
 	upToDate := len(uids) > 0 && n.isUpToDate(c)

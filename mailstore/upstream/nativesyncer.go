@@ -130,7 +130,7 @@ func (f *nativeSyncer) fromRows(ctx context.Context, c *conn.Conn, rows []conn.R
 // selectAgain selects the mailbox, for changes if it was selected so before. status may be nil.
 func (f *nativeSyncer) selectAgain(ctx context.Context, c *conn.Conn, known Known, status *conn.Status) (*conn.Select, error) {
 	name := f.n.box.name
-	s := &conn.Select{Mailbox: name, ReadOnly: !isWritable(c, name), CondStore: true}
+	s := &conn.Select{Mailbox: name, ReadOnly: !isWritable(c, name)}
 	if known.ModSeq > 0 {
 		s.Since = known.Since()
 	}

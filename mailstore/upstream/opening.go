@@ -85,7 +85,7 @@ func (o *opening) status(acc *session) conn.StatusData {
 		UIDValidity: s.UIDValidity,
 		UIDNext:     s.UIDNext,
 	}
-	if s.CondStore && !s.NoModSeq && !s.NoUIDValidity { // QRESYNC needs the server's own UIDVALIDITY
+	if acc.can(imap.CapCondStore) && !s.NoModSeq && !s.NoUIDValidity { // QRESYNC needs the server's own UIDVALIDITY
 		status.HighestModSeq = s.HighestModSeq
 	}
 	if acc.statusItems()&conn.StatusMailboxID != 0 {

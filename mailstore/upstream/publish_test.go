@@ -57,6 +57,7 @@ func TestMailJustBeforeHandover(t *testing.T) {
 				elapse(time.Second)
 				s.direct().ok(appendTo("INBOX", "news"))
 				s.client(laptopNode, "laptop", "SELECT INBOX")
+				elapse(time.Millisecond) // the publisher hears of its successor
 				phone.HangUp()
 				elapse(time.Minute)
 

@@ -132,7 +132,8 @@ func (sv *server) prepare(ctx context.Context, c *conn.Conn) error {
 	var cmds []conn.Command
 	caps := c.Caps()
 	if caps.Has(imap.CapEnable) && caps.Has(imap.CapQResync) {
-		cmds = append(cmds, &conn.Enable{Caps: []imap.Cap{imap.CapQResync}})
+		// QRESYNC implies CONDSTORE (RFC 7162 §3.2.3). Naming both spares SELECT a parameter on any server.
+		cmds = append(cmds, &conn.Enable{Caps: []imap.Cap{imap.CapCondStore, imap.CapQResync}})
 	}
 	if err := c.Prepare(ctx, cmds...); err != nil {
 		return err

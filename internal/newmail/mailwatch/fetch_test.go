@@ -125,7 +125,11 @@ func TestDescribeWaits(t *testing.T) {
 	box, err := w.Lookup(t.Context(), "ada", "INBOX")
 	l.must(err)
 	l.must(w.o.Route(t.Context(), "ada", func(login upstream.RoutedLogin) error {
-		_, err := w.o.Store.LogIn(t.Context(), login)
+		user, err := w.o.Store.LogIn(t.Context(), login)
+		if err != nil {
+			return err
+		}
+		_, err = w.o.Store.Lookup(mailbox.WithCredential(t.Context(), user.Credential), user.Account, "INBOX")
 		return err
 	}))
 	for _, c := range []struct {
@@ -140,7 +144,7 @@ func TestDescribeWaits(t *testing.T) {
 		{"", 0, 2},
 	} {
 		l.refuseContent(c.answer, 1)
-		found, err := w.Describe(t.Context(), mailbox.Event{Account: box.Account, At: time.Now().Add(-c.age)}, box, imap.UIDSetNum(1, 2))
+		found, err := w.Describe(t.Context(), mailbox.Event{Account: box.Account, Mailbox: box.ID, At: time.Now().Add(-c.age)}, box, imap.UIDSetNum(1, 2))
 		if len(found) != c.described || (c.described == 0) != (mailbox.KindOf(err) == mailbox.Unavailable) {
 			t.Errorf("%+v: %d messages, %v", c, len(found), err)
 		}

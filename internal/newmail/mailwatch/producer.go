@@ -103,6 +103,7 @@ func (w *Watcher) Describe(
 	if box.Name == "" {
 		return newmail.Messages{}, nil
 	}
+	ctx, _ = w.o.Store.ForMailbox(ctx, e.Mailbox) // without a credential, PeekOpen fails
 	described, err := w.describeTogether(ctx, e, box, uids)
 	if !isFetchError(err) || transient(err) || time.Since(e.At) < describeRetries {
 		return described, err

@@ -44,6 +44,7 @@ type Select struct {
 	Truncated bool
 
 	basic     bool // the command goes without Since, which the server has refused
+	retried   bool // the server has answered BAD to Since
 	counted   bool // Exists was received, and the command has not ended
 	folded    bool // UIDValidity is not the server's number
 	overtaken bool // the mailbox has changed during the command
@@ -183,8 +184,8 @@ func (s *Select) ended(c *Conn) {
 	c.loseModSeq()
 	c.Seen = 0
 	c.latest = s.HighestModSeq
-	if s.Err == nil && s.basic { // so it was not the name that the server has refused
-		s.Truncated = true
+	s.Truncated = s.Truncated || s.basic
+	if s.Err == nil && s.retried { // so it was not the name that the server has refused
 		c.dialer.qresyncFails.Store(true)
 	}
 	if s.Err == nil {

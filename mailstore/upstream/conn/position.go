@@ -46,6 +46,9 @@ func (c *Conn) loseModSeq() {
 // note adjusts Exists and ModSeq to an update that belongs to no Select.
 func (c *Conn) note(u *Update, unsolicited bool) {
 	switch {
+	case u.Kind == Fetched && u.Row.ModSeq > c.modseq && !reportsExpunges(c.current()):
+		c.latest = max(c.latest, u.Row.ModSeq)
+		c.loseModSeq()
 	case u.Kind == Fetched:
 		c.reported(u.Row.ModSeq)
 		if unsolicited && !c.unnumbered {
@@ -61,6 +64,17 @@ func (c *Conn) note(u *Update, unsolicited bool) {
 		c.exists -= min(c.exists, uidset.Count(u.UIDs))
 		c.loseModSeq()
 	}
+}
+
+// reportsExpunges reports whether servers send expunges together with new flags during a command, which
+// may be nil. During STATUS or SEARCH, Cyrus holds an expunge back, but sends the flags of its message with
+// the mod-sequence of the expunge.
+func reportsExpunges(cmd Command) bool {
+	switch cmd.(type) {
+	case nil, *idle, *Noop, *Messages, *Store, *Expunge:
+		return true
+	}
+	return false
 }
 
 // noteHighest handles the response code HIGHESTMODSEQ outside of a Select (RFC 7162 §3.2.7).

@@ -54,6 +54,15 @@ func TestModSeq(t *testing.T) {
 	}
 }
 
+// TestModSeqWithExpungeHeldBack has the answer of Cyrus to a STATUS that follows an expunge.
+func TestModSeqWithExpungeHeldBack(t *testing.T) {
+	cn := dial(t, "", step{`SELECT "INBOX"`, "* 3 EXISTS\n* OK [HIGHESTMODSEQ 50] x\n$ OK done\n"},
+		step{`STATUS "INBOX" (MESSAGES)`, "* 1 FETCH (FLAGS (\\Deleted) UID 1 MODSEQ (51))\n* STATUS INBOX (MESSAGES 2)\n$ OK done\n"})
+	do(t, cn, &conn.Select{Mailbox: "INBOX"})
+	do(t, cn, &conn.Status{Mailbox: "INBOX", Items: conn.StatusMessages})
+	same(t, "mod-sequence", cn.ModSeq(), 0)
+}
+
 // TestModSeqOfFetched checks that flags in the answer to a FETCH count, too: a server may report a
 // change there, and then not again.
 func TestModSeqOfFetched(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -107,11 +108,9 @@ func claimsRev2(caps imap.CapSet) bool {
 // them. Servers offer extensions that they do not have.
 func (c *Conn) retriesBasic(p *pending, e *StatusError) (retries bool) {
 	if !refusesSyntax(e) {
-		return retriesWithoutSize(p, e)
+		return retriesWithoutSize(p, e) || c.retriesOnce(p, e)
 	}
-	// Later commands run before the second attempt, so they must not depend on this one or change
-	// its result.
-	last := p == c.pending[len(c.pending)-1]
+	last := c.isLast(p)
 	switch cmd := p.cmd.(type) {
 	case *List:
 		retries = len(cmd.Return) > 0 || cmd.Status != 0
@@ -129,6 +128,7 @@ func (c *Conn) retriesBasic(p *pending, e *StatusError) (retries bool) {
 		case cmd.asksChanges(): // only STATUS follows it
 			retries = true
 			cmd.basic = true
+			cmd.retried = true
 		case last && cmd.CondStore:
 			retries = true
 			cmd.CondStore = false
@@ -138,6 +138,29 @@ func (c *Conn) retriesBasic(p *pending, e *StatusError) (retries bool) {
 		if retries {
 			cmd.basic, cmd.retried = true, true
 		}
+	}
+	return retries
+}
+
+// isLast reports whether no command has followed p. Later commands run before a second attempt, so they
+// must not depend on it or change its result.
+func (c *Conn) isLast(p *pending) bool { return p == c.pending[len(c.pending)-1] }
+
+// retriesOnce is retriesBasic for a NO without a reason to one of the commands that open a mailbox. It may
+// concern only this mailbox, so the server's next command has its extensions again.
+func (c *Conn) retriesOnce(p *pending, e *StatusError) (retries bool) {
+	if e.Code != "" || ReasonOf(e) != Unclear {
+		return false
+	}
+	switch cmd := p.cmd.(type) {
+	case *Select:
+		retries = cmd.asksChanges() || cmd.CondStore && c.isLast(p)
+		cmd.basic = cmd.Since != nil
+		cmd.CondStore = false
+	case *Search:
+		keys, isAnd := cmd.Key.(wire.SearchAnd)
+		retries = isAnd && len(keys) == 0 && !cmd.basic && c.isLast(p) && c.selected.Name != ""
+		cmd.basic = true
 	}
 	return retries
 }
