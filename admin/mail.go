@@ -117,6 +117,34 @@ func (m *mail) Subscribe(ctx context.Context, name string) error {
 	return change(ctx, m.s, subscribe{m.account, name})
 }
 
+type unsubscribe struct {
+	Account mailbox.AccountID `json:"-"`
+	Name    string            `json:"name"`
+}
+
+func (o unsubscribe) do(ctx context.Context, s *Service) (None, error) {
+	return None{}, s.Store.Subscribe(ctx, o.Account, o.Name, false)
+}
+
+// Unsubscribe is for the copy that a migration makes.
+func (m *mail) Unsubscribe(ctx context.Context, name string) error {
+	return change(ctx, m.s, unsubscribe{m.account, name})
+}
+
+type deleteMailbox struct {
+	Account mailbox.AccountID `json:"-"`
+	Name    string            `json:"name"`
+}
+
+func (o deleteMailbox) do(ctx context.Context, s *Service) (None, error) {
+	return None{}, s.Store.Delete(asActor(ctx, "import"), o.Account, o.Name)
+}
+
+// Delete deletes a mailbox of the copy that a migration makes.
+func (m *mail) Delete(ctx context.Context, name string) error {
+	return change(ctx, m.s, deleteMailbox{m.account, name})
+}
+
 type adoptUIDs struct {
 	Box      mailbox.ID `json:"-"`
 	Validity uint32     `json:"validity"`
@@ -129,6 +157,26 @@ func (o adoptUIDs) do(ctx context.Context, s *Service) (None, error) {
 
 func (m *mail) AdoptUIDs(ctx context.Context, box mailbox.ID, validity uint32, next imap.UID) error {
 	return change(ctx, m.s, adoptUIDs{box, validity, next})
+}
+
+type raiseModSeq struct {
+	Box   mailbox.ID     `json:"-"`
+	Least mailbox.ModSeq `json:"least"`
+}
+
+func (o raiseModSeq) do(ctx context.Context, s *Service) (None, error) {
+	store, ok := s.Store.(interface {
+		RaiseModSeq(context.Context, mailbox.ID, mailbox.ModSeq) error
+	})
+	if !ok {
+		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "raise the mod-sequence", Text: "the store does not support this"}
+	}
+	return None{}, store.RaiseModSeq(ctx, o.Box, o.Least)
+}
+
+// RaiseModSeq serves transfer.RaiseModSeq.
+func (m *mail) RaiseModSeq(ctx context.Context, box mailbox.ID, least mailbox.ModSeq) error {
+	return change(ctx, m.s, raiseModSeq{box, least})
 }
 
 type changeFlags struct {

@@ -79,6 +79,8 @@ var operations = []handler{
 	answers[ChangeServer]("PUT /v1/servers", "upstream"),
 	answers[ServerOf]("GET /v1/users/{user}/server", ""),
 	answers[MoveToServer]("PUT /v1/users/{user}/server", "upstream move"),
+	reports[BeginMigration]("POST /v1/migrations", "migrate"),
+	answers[ContinueMigration]("PUT /v1/migrations", ""), // the node logs pauses and switches
 
 	answers[GetStatus]("GET /v1/status", ""),
 	answers[GetCluster]("GET /v1/cluster", ""),
@@ -110,7 +112,10 @@ var operations = []handler{
 	answers[create]("POST /v1/accounts/{account}/mailboxes", ""),
 	answers[createFor]("POST /v1/accounts/{account}/mailboxes/special", ""),
 	answers[subscribe]("POST /v1/accounts/{account}/subscriptions", ""),
+	answers[unsubscribe]("DELETE /v1/accounts/{account}/subscriptions", ""),
+	answers[deleteMailbox]("DELETE /v1/accounts/{account}/mailboxes", ""),
 	answers[adoptUIDs]("PUT /v1/mailboxes/{box}/uids", ""),
+	answers[raiseModSeq]("PUT /v1/mailboxes/{box}/modseq", ""),
 	answers[changeFlags]("POST /v1/mailboxes/{box}/flags", ""),
 	answers[remove]("POST /v1/mailboxes/{box}/expunge", ""),
 	lists[listRows]("GET /v1/mailboxes/{box}/messages?from={from}", ""),

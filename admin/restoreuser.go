@@ -12,6 +12,7 @@ import (
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/transfer"
 )
 
 const opRestoreUser = "restore user"
@@ -176,6 +177,9 @@ func (r *userRestorer) mailbox(ctx context.Context, b mailstore.Info) error {
 	r.boxes[b.ID] = made.ID
 	from, to := mailIn(r.from), mailIn(r.to)
 	if err := to.AdoptUIDs(ctx, made.ID, b.UIDValidity, 1); err != nil {
+		return err
+	}
+	if err := transfer.RaiseModSeq(ctx, to, made, b.ModSeq); err != nil {
 		return err
 	}
 	present, err := r.sizes(ctx, made.ID)

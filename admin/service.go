@@ -14,6 +14,7 @@ import (
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/newmail/push"
 	"github.com/starling-mail/starling/internal/oauth/grant"
 	"github.com/starling-mail/starling/mailbox"
@@ -50,6 +51,8 @@ type Service struct {
 	Tracer Tracer
 	// Director manages the servers behind the running server; nil if there are none.
 	Director Director
+	// Migrations moves users between the backends and the store; nil if there are no backends.
+	Migrations plan.Coordinator
 	// Push keeps the devices that get notices of new mail; nil if it is not configured.
 	Push *push.Service
 	// Grants has the OAuth grants for backends with login = "oauth"; may be nil.

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -78,6 +79,8 @@ type Options struct {
 	Used func(user string, use mailbox.AppPasswordUse)
 	// Sources verify the passwords of users who have none in the store; nil if there are none.
 	Sources Sources
+	// Gate lets the logins of a user wait during a migration; may be nil.
+	Gate *gate.Gate
 	// Log gets one line for each failure, in the format of docs/reference/logs.md.
 	Log zerolog.Logger
 }
@@ -154,6 +157,32 @@ func (a *Authenticator) LoginAs(ctx context.Context, remote netip.Addr, c Creden
 // whichever service of the backend checks them.
 func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
 	c = a.splitAgent(c)
+	ctx, visit := a.o.Gate.Login(ctx, a.agentOf(c))
+	defer visit.End()
+	u, err := a.loginFor(ctx, remote, c, verify)
+	if err != nil {
+		return u, err
+	}
+	if !u.OnUpstream() {
+		if err := gate.EnterStore(ctx, u.Name); err != nil {
+			return mailbox.User{}, err
+		}
+	}
+	visit.LoggedIn(u)
+	return u, nil
+}
+
+// agentOf returns the normalised name of a user who wants to act for somebody else, or "".
+func (a *Authenticator) agentOf(c Credentials) string {
+	if c.Identity == "" {
+		return ""
+	}
+	name, _ := a.o.Names.Normalize(c.User) // the login fails with an invalid name
+	return name
+}
+
+// loginFor verifies credentials, and returns the user whose mail the client may use.
+func (a *Authenticator) loginFor(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
 	u, err := a.login(ctx, remote, c, verify)
 	if err != nil {
 		return u, err
@@ -185,7 +214,7 @@ type request struct {
 	guess  fingerprint // of the name and the password
 }
 
-// login does the work of LoginThrough, but does not check c.Identity for users of the local store.
+// login does the work of loginFor, but does not check c.Identity for users of the local store.
 func (a *Authenticator) login(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
 	name, _ := a.o.Names.Normalize(c.User) // an invalid name is throttled by its address alone
 	r := request{Credentials: c, remote: remote, name: name, guess: a.cache.fingerprint(name, c.secret())}
@@ -251,6 +280,9 @@ func (a *Authenticator) awaitTurn(ctx context.Context, r request) (*attempt, err
 // check verifies credentials of any kind. With ErrCredentials, it also returns the reason, in one
 // word.
 func (a *Authenticator) check(ctx context.Context, r request, verify Verifier) (u mailbox.User, reason string, err error) {
+	if err := gate.Enter(ctx, r.name); err != nil {
+		return u, "", err
+	}
 	if r.Proof == nil && a.isUpstream(r.name) {
 		return a.checkUpstream(ctx, r, verify)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -21,6 +22,8 @@ type recipient struct {
 	mailstore.Recipient
 	detail string
 	route  *Route // if another server keeps the mail; User then has only a name
+	// visit keeps a migration from switching the user until the transaction has ended.
+	visit *gate.Visit
 }
 
 // resolve finds the user with an address. The error is of kind NonExistent if there is no such
@@ -35,6 +38,9 @@ func (s *Server) resolve(ctx context.Context, address string) (recipient, error)
 		return recipient{}, err
 	}
 	for _, c := range append(candidates, catchAll(candidates)...) {
+		if err := gate.Enter(ctx, c.Name); err != nil {
+			return recipient{}, err
+		}
 		r, err := s.o.Find(ctx, c.Name)
 		switch {
 		case mailbox.KindOf(err) == mailbox.NonExistent:
@@ -70,6 +76,9 @@ func (s *Server) elsewhere(ctx context.Context, address string, candidates []aut
 	for _, c := range candidates {
 		if local, _, _ := strings.Cut(c.Name, "@"); local != bare {
 			continue
+		}
+		if err := gate.Enter(ctx, c.Name); err != nil {
+			return recipient{}, err
 		}
 		route, routeErr := s.o.Route(ctx, c.Name)
 		if route != nil {
@@ -201,6 +210,8 @@ func (s *Server) Deliver(ctx context.Context, to, from string, r io.Reader) (err
 	if hasControl(from) {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "sender", Text: "address has a control character"}
 	}
+	ctx, visit := s.o.Gate.Delivery(ctx)
+	defer visit.End()
 	rcpt, err := s.resolve(ctx, to)
 	if err != nil {
 		return err

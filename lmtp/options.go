@@ -17,6 +17,7 @@ import (
 	"github.com/starling-mail/starling/internal/diagnosis/errorlog"
 	"github.com/starling-mail/starling/internal/diagnosis/tracing"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -88,6 +89,8 @@ type Options struct {
 	// Doors are the other servers of the node, whose drain waits for deliveries. Nil: the Server is
 	// alone.
 	Doors *frontend.Set
+	// Gate defers the mail of a user during a migration; may be nil.
+	Gate  *gate.Gate
 	Trace *tracing.Hub // may be nil
 	Log   zerolog.Logger
 }

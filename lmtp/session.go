@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -41,6 +42,14 @@ type transaction struct {
 	hops       hops // to the servers of some recipients
 }
 
+// close ends the connections to other servers, and the deliveries to all recipients.
+func (tx transaction) close() {
+	tx.hops.close()
+	for _, r := range tx.recipients {
+		r.visit.End()
+	}
+}
+
 var _ smtp.LMTPSession = (*session)(nil)
 
 // Reset ends the transaction. If the client aborts a message between two chunks (BDAT), Reset
@@ -55,7 +64,7 @@ func (s *session) Reset() {
 	if unfinished {
 		s.conn.Conn.Close()
 	}
-	tx.hops.close()
+	tx.close()
 	s.runs.Wait()
 	s.conn.tap().EndMail()
 	s.conn.inEnvelope.Store(true)
@@ -92,7 +101,9 @@ func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 	s.conn.tapRecipient(to)
 	pending := s.beginDelivery(to)
 	defer pending.Cancel() // DATA decides about an accepted recipient
-	r, err := s.srv.resolve(s.ctx, to)
+	ctx, visit := s.srv.o.Gate.Delivery(s.ctx)
+	r, err := s.srv.resolve(ctx, to)
+	r.visit = visit
 	s.conn.tap().Recipient(r.User.Name) // the address may be an alias
 	r.client = s.conn
 	r.orcpt = s.conn.orcpt
@@ -106,6 +117,7 @@ func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 		}
 	}
 	if err != nil {
+		visit.End()
 		pending.End(s.deliveryResult(err))
 		s.srv.answered(err)
 		s.refused(to, sentAs{}, err)
@@ -129,7 +141,7 @@ func (s *session) LMTPData(r io.Reader, status smtp.StatusCollector) error {
 		return s.srv.status(smtp.ErrDataReset)
 	}
 	defer s.runs.Done()
-	defer tx.hops.close()
+	defer tx.close()
 	r, skipRest := s.conn.message(r)
 	received, err := s.srv.spooler.receive(r)
 	skipRest()
@@ -175,7 +187,7 @@ func (s *session) LMTPData(r io.Reader, status smtp.StatusCollector) error {
 	return reply(451, 4, 3, 0, "not delivered")
 }
 
-// detach moves the transaction to LMTPData, which then closes its hops. It returns false if the
+// detach moves the transaction to LMTPData, which then closes it. It returns false if the
 // client has aborted the transaction already.
 func (s *session) detach() (transaction, bool) {
 	s.mu.Lock()
@@ -205,6 +217,9 @@ func (s *session) refused(to string, as sentAs, err error) {
 	}
 	if _, answer := errors.AsType[*smtp.SMTPError](err); answer && err != errLoop {
 		level = zerolog.InfoLevel // the recipient's server has refused the mail
+	}
+	if errors.Is(err, gate.ErrPaused) {
+		level = zerolog.InfoLevel // an administrator is migrating the user
 	}
 	line := s.log.WithLevel(level).Err(err).Str("to", to)
 	if as != (sentAs{}) {

@@ -76,6 +76,10 @@ func (ex *exporter) folder(ctx context.Context, info mailstore.Info, path string
 	if err := makeMaildir(path); err != nil {
 		return err
 	}
+	// Clients may see further changes here until they use the export.
+	if err := writeLogModSeq(path, info.ModSeq+modSeqReserve); err != nil {
+		return err
+	}
 	list, err := os.OpenFile(filepath.Join(path, uidListFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err

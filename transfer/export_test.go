@@ -73,6 +73,38 @@ func TestRoundTrip(t *testing.T) {
 
 // TestExportHasLF checks that lines in exported files end in LF, as other programs expect. If an
 // import could not restore a message from this form, the line ends stay CRLF.
+// TestModSeqsOnlyGrow exports and imports a mailbox, which keeps its UIDVALIDITY.
+func TestModSeqsOnlyGrow(t *testing.T) {
+	const known = 1 << 40
+	for name, c := range map[string]struct {
+		withLog bool
+		above   mailbox.ModSeq
+	}{
+		"with Dovecot's log": {true, known},
+		"without":            {false, 1 << 31},
+	} {
+		s := newMemStore(t)
+		s.named("INBOX").add(1, "A: b\r\n\r\nc\r\n", someDay)
+		s.named("INBOX").ModSeq = known
+		folder := t.TempDir()
+		if _, err := Export(t.Context(), s, folder, nil, Watcher{}); err != nil {
+			t.Fatal(err)
+		}
+		if !c.withLog {
+			if err := os.Remove(filepath.Join(folder, dovecotLogFile)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		other := newMemStore(t)
+		if _, warnings, err := importFrom(t, other, t.TempDir(), folder, Options{}); err != nil || len(warnings) > 0 {
+			t.Fatal(err, warnings)
+		}
+		if got := other.named("INBOX").ModSeq; got <= c.above {
+			t.Errorf("%s: got HIGHESTMODSEQ %d, want more than %d", name, got, c.above)
+		}
+	}
+}
+
 func TestExportHasLF(t *testing.T) {
 	s := newMemStore(t)
 	s.named("INBOX").add(1, "A: b\r\n\r\nc\r\n", someDay, imap.FlagSeen)

@@ -256,7 +256,15 @@ func (im *importer) open(ctx context.Context, f Folder, boxes []mailstore.Info) 
 	if err := im.countPresent(ctx, info); err != nil {
 		return err
 	}
-	return im.adoptUIDs(ctx, f, info)
+	if err := im.adoptUIDs(ctx, f, info); err != nil || !im.keepUIDs {
+		return err
+	}
+	err = RaiseModSeq(ctx, im.store, info, f.modSeq)
+	if mailbox.KindOf(err) == mailbox.Cannot {
+		im.watch.warn("%s: clients may miss changes until they download the mailbox again: %v", f.Name, err)
+		return nil
+	}
+	return err
 }
 
 func (im *importer) findOrCreate(ctx context.Context, name string, boxes []mailstore.Info) (mailstore.Info, error) {

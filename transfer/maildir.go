@@ -50,6 +50,7 @@ func openMaildirFolder(path, name string) (f Folder, others []string, err error)
 	}
 	files, others, err := listMaildir(path, index.UIDs)
 	f = Folder{Name: name, UIDValidity: index.Validity, UIDNext: index.Next, Items: maildirItems(files, index)}
+	f.modSeq = readLogModSeq(path)
 	for _, file := range files {
 		f.Size += file.size
 	}

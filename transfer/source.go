@@ -45,6 +45,8 @@ type Folder struct {
 	// that is not a Doubt means that one message is not imported. The iteration may continue after
 	// an error.
 	Items iter.Seq2[Item, error]
+
+	modSeq mailbox.ModSeq // a recent HIGHESTMODSEQ on the other server, or 0
 }
 
 // An Item is one message of a Folder.

@@ -202,3 +202,9 @@ func importFrom(t *testing.T, s *memStore, folder, path string, o Options) (Resu
 	result, err := Import(t.Context(), s, source, j, Watcher{Warn: func(text string) { warnings = append(warnings, text) }})
 	return result, warnings, err
 }
+
+func (s *memStore) RaiseModSeq(_ context.Context, id mailbox.ID, least mailbox.ModSeq) error {
+	b := s.box(id)
+	b.ModSeq = max(b.ModSeq, least)
+	return nil
+}

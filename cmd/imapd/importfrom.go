@@ -47,10 +47,10 @@ type importFrom struct {
 // importFromHelp is part of the help of import.
 const importFromHelp = `With --from the source is another IMAP server. This imports all mailboxes, with flags, keywords and
 dates, of one user or of all users in --user-list. Run it again to import the changes since: this
-is quick, never duplicates a message, and keeps changes made here. See docs/guides/migration.md.
+is quick, never duplicates a message, and keeps changes made here. See docs/guides/import-server.md.
 
 Microsoft 365 and Google accept OAuth 2.0 tokens. --token-file names a file with a token, which is
-read again for each login, or with the credentials to get tokens. docs/guides/migration.md has examples.`
+read again for each login, or with the credentials to get tokens. That guide has examples.`
 
 const importFromExample = `  imapd import alice@example.org --from imaps://old.example.org --user-there alice
   imapd import --from imaps://old.example.org --user-list users.csv --jobs 8`

@@ -156,7 +156,7 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 		a.serveCommand(), a.statusCommand(), a.setupCommand(), a.checkConfigCommand(),
 		a.copyCertificatesCommand(), a.demoCommand(), a.planCommand())
 	addGroup(root, "proxy", "In front of other servers:",
-		a.upstreamCommand(), a.checkUpstreamCommand(), a.oauthCommand(), a.watchCommand())
+		a.upstreamCommand(), a.migrateCommand(), a.checkUpstreamCommand(), a.oauthCommand(), a.watchCommand())
 	addGroup(root, "users", "Users and their clients:",
 		a.userCommand(), a.authCommand(), a.quotaCommand(), a.aclCommand(), a.mailboxCommand(),
 		a.whoCommand(), a.traceCommand(), a.kickCommand())

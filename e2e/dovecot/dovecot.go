@@ -234,7 +234,7 @@ func (s *Server) Restart(ctx context.Context) (err error) {
 
 // Doveadm runs doveadm with stdin as its input, and returns its output.
 func (s *Server) Doveadm(ctx context.Context, stdin string, args ...string) (string, error) {
-	line := Command("/usr/bin/doveadm", append([]string{"-c", s.file}, args...)...)
+	line := append(s.DoveadmCommand(), args...)
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
 	cmd.Stdin = strings.NewReader(stdin)
 	var stderr bytes.Buffer
@@ -245,6 +245,9 @@ func (s *Server) Doveadm(ctx context.Context, stdin string, args ...string) (str
 	}
 	return string(out), err
 }
+
+// DoveadmCommand returns the beginning of a command line that runs doveadm for this server.
+func (s *Server) DoveadmCommand() []string { return Command("/usr/bin/doveadm", "-c", s.file) }
 
 // Folder returns the folder with the mail of all users.
 func (s *Server) Folder() string { return s.folder }

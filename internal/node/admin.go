@@ -40,7 +40,9 @@ func OpenAdmin(ctx context.Context, c *config.Config, log zerolog.Logger) (*admi
 	}
 
 	service := n.newStoreAdmin(c)
-	service.Delivery = lmtp.New(n.deliveryOptions(c, host, temporary, new(recipientDoubts)))
+	delivery := n.deliveryOptions(c, host, temporary, new(recipientDoubts))
+	delivery.Find = unlessMigrated(c, delivery.Find)
+	service.Delivery = lmtp.New(delivery)
 	service.ParseKeys = parseKeys(n.local, search.NewSearcher(n.local, nil, zerolog.Nop()))
 	service.Closing = closeAll
 	return service, nil
@@ -83,6 +85,9 @@ func (s *Server) newAdmin(c *config.Config) *admin.Service {
 	}
 	if s.director != nil {
 		service.Director = servers{s}
+	}
+	if s.upstreams != nil {
+		service.Migrations = s.migrations
 	}
 	return service
 }

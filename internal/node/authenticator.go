@@ -26,6 +26,7 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 		AdminLogin: c.Auth.AdminLogin,
 		Recipient:  n.recipientName,
 		Used:       n.uses.record,
+		Gate:       n.gate,
 		Log:        n.log,
 	}
 	if n.upstreams != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/eventbus/codec"
 	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/routed"
@@ -35,9 +36,11 @@ type clusterStage struct {
 
 	director  *director.Director // nil without backends, except on a witness
 	upstreams *upstream.Store    // nil without backends
+	gate      *gate.Gate         // nil without backends
 	recorder  *routed.Recorder   // nil without backends, or if its database cannot be opened
 
 	upstreamLogin func(imap.CapSet) // see Options.UpstreamLogin
+	stopLearning  func()            // ends learnDecisions; nil without backends
 }
 
 func newClusterStage(
@@ -56,12 +59,18 @@ func newClusterStage(
 	if err != nil {
 		return nil, errors.Join(err, n.close(ctx))
 	}
+	if n.upstreams != nil {
+		n.openGate()
+	}
 	return n, nil
 }
 
 // close leaves the cluster, and closes the connections to the backends.
 func (n *clusterStage) close(ctx context.Context) error {
 	var errs []error
+	if n.stopLearning != nil {
+		n.stopLearning()
+	}
 	if n.member != nil {
 		errs = append(errs, n.member.Close(ctx))
 	}

@@ -13,7 +13,7 @@ import (
 // openDirector opens the director, which decides on the servers of users if administrators or a pool of
 // servers demand it. peers are the other nodes of the cluster; nil without a cluster.
 func (n *clusterStage) openDirector(c *config.Config, peers director.Peers) error {
-	decisions, err := director.OpenDecisions(filepath.Join(c.Server.DataDir, "servers.json"))
+	decisions, err := openDecisions(c)
 	if err != nil {
 		return err
 	}
@@ -24,8 +24,14 @@ func (n *clusterStage) openDirector(c *config.Config, peers director.Peers) erro
 		Health:    n.proxy.Health(),
 		LeaseFile: filepath.Join(c.Server.DataDir, "voter.lease"),
 		Log:       n.log,
+
+		MissedSwitch: n.endMigrated,
 	})
 	return err
+}
+
+func openDecisions(c *config.Config) (*director.Decisions, error) {
+	return director.OpenDecisions(filepath.Join(c.Server.DataDir, "servers.json"))
 }
 
 func (n *clusterStage) directorSettings(c *config.Config) director.Settings {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -11,7 +12,9 @@ import (
 
 // lmtpOptions returns the options for the deliveries of a server.
 func (n *eventStage) lmtpOptions(c *config.Config, hostname, temporary string) lmtp.Options {
-	return n.deliveryOptions(c, hostname, temporary, &n.doubts)
+	o := n.deliveryOptions(c, hostname, temporary, &n.doubts)
+	o.Gate = n.gate
+	return o
 }
 
 // deliveryOptions returns the options for deliveries, also those of a subcommand. temporary is a
@@ -43,6 +46,11 @@ func (n *storeStage) deliveryOptions(c *config.Config, hostname, temporary strin
 // findRecipient finds the user with a name. A source of users may first create the account.
 func (n *storeStage) findRecipient(ctx context.Context, name string) (mailstore.Recipient, error) {
 	r, err := n.findLocalRecipient(ctx, name)
+	if err == nil { // the name may be an alias
+		if err := gate.Enter(ctx, r.User.Name); err != nil {
+			return r, err
+		}
+	}
 	return r, n.proxy.RefuseElsewhere(name, r.User, err)
 }
 

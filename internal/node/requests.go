@@ -28,6 +28,12 @@ func (n *clusterStage) answer(ctx context.Context, from string, request []byte) 
 			return nil, errStarting
 		}
 		return s.answerBackends()
+	case nodemsg.Migration:
+		s := n.server.Load()
+		if s == nil {
+			return nil, errStarting
+		}
+		return nil, s.migrations.answer(ctx, request[1:])
 	case nodemsg.Trace:
 		return n.traces.Answer(from, request[1:])
 	case nodemsg.Logins:

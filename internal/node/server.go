@@ -28,6 +28,7 @@ type Server struct {
 	connections *connections // the clients of all nodes
 	drainer     *drainer
 	keys        *keyring
+	migrations  *migrations
 
 	// Set by listen.
 	control   net.Listener // the control socket
@@ -52,6 +53,7 @@ func newServer(n *Node, c *config.Config, o Options, monitor *monitorListener, r
 	s.connections = &connections{Server: s}
 	s.drainer = &drainer{server: s}
 	s.keys = &keyring{server: s}
+	s.migrations = &migrations{Server: s, runs: map[string]*migrationRun{}}
 	s.admin = s.newAdmin(c)
 	if s.director != nil {
 		s.director.WatchDraining(func() bool { return s.stopping.Load() || s.drainer.draining.Load() })

@@ -24,8 +24,14 @@ func (s servers) Move(ctx context.Context, user, target string) (out admin.Decid
 		}
 	}
 	before := s.proxy.UpstreamOf(user)
-	if before == nil && target != "" {
-		return out, refuseServer("%s is a local user: change the patterns of the [[upstream]] tables instead", user)
+	decision := s.director.DecisionOn(user)
+	if before == nil && target != "" && decision.Value != director.Local {
+		return out, refuseServer(`%s is a local user: use "imapd migrate", or change the patterns of the [[upstream]] tables`, user)
+	}
+	if target == "" && decision.Migrated() {
+		if err := s.proxy.CheckConfigured(ctx, user); err != nil {
+			return out, refuseServer("%s was migrated, and would lose all mail since then: %v", user, err)
+		}
 	}
 	err = s.decide(ctx, &out, director.Moved+user, target)
 	if err != nil {
@@ -34,8 +40,7 @@ func (s servers) Move(ctx context.Context, user, target string) (out admin.Decid
 
 	// Within a pool, the director ends the connections.
 	after := s.proxy.UpstreamOf(user)
-	leftUpstream := before != nil && (after == nil || after.Name != before.Name)
-	if leftUpstream {
+	if upstreamName(after) != upstreamName(before) {
 		_, err = s.connections.Disconnect(ctx, admin.Selection{User: user})
 		if err != nil {
 			return out, err
@@ -56,6 +61,14 @@ func (s servers) Move(ctx context.Context, user, target string) (out admin.Decid
 		err = s.decide(ctx, &out, key, target)
 	}
 	return out, err
+}
+
+// upstreamName returns the name of a backend, or "" for the own store.
+func upstreamName(u *config.Upstream) string {
+	if u == nil {
+		return ""
+	}
+	return u.Name
 }
 
 // Change implements admin.Director.

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -62,9 +64,22 @@ func (p *Proxy) account(ctx context.Context, l Login) (*Route, error) {
 		return nil, err
 	}
 	// Administrators move accounts, which may have other names than the login.
-	if to := p.movedTo(p.o.Config(), cmp.Or(r.PoolKey, r.Name)); to != nil && to.Name != u.Name {
-		return p.accountAt(ctx, to, l)
+	owner := p.ownerOf(r, l.Protocol)
+	if err := gate.Enter(ctx, owner); err != nil {
+		return nil, err
 	}
+	if p.migratedToStore(owner) {
+		return nil, unavailable(fmt.Errorf("%s was migrated to the own store, which does not know this name for it", owner))
+	}
+	c := p.o.Config()
+	to := cmp.Or(p.movedTo(c, owner), p.movedTo(c, r.PoolKey))
+	if to != nil && to.Name != u.Name {
+		r, err = p.accountAt(ctx, to, l)
+		if err != nil {
+			return nil, err
+		}
+	}
+	r.setHost(p.migratedToHost(owner, r.Upstream))
 	return r, nil
 }
 

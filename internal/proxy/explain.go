@@ -14,8 +14,12 @@ import (
 func (p *Proxy) Explain(ctx context.Context, name string) (steps []string, account string, err error) {
 	c := p.o.Config()
 	u := p.UpstreamOf(name)
+	steps = p.explainMigration(name)
+	if p.migratedToStore(name) {
+		return steps, name, nil
+	}
 	if u == nil {
-		return explainLocal(c, name), name, nil
+		return append(steps, explainLocal(c, name)...), name, nil
 	}
 	if i := c.Upstream(name); i >= 0 && c.Upstreams[i].Name == u.Name {
 		pattern := matchingPattern(u.Users, name)
@@ -31,7 +35,9 @@ func (p *Proxy) Explain(ctx context.Context, name string) (steps []string, accou
 	if to := r.Upstream.Name; to != u.Name {
 		steps = append(steps, fmt.Sprintf("an administrator has moved the account %s to the [[upstream]] %s", r.Name, to))
 	}
-	if r.Upstream.Lookup != "" {
+	if host := p.migratedToHost(r.Name, r.Upstream); host != "" {
+		steps = append(steps, "the migration has replaced the host of the lookup by "+host)
+	} else if r.Upstream.Lookup != "" {
 		steps = append(steps, explainLookup(r.Upstream.Lookup, r.found.Host))
 	}
 	if r.LoginName != name {

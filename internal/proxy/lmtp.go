@@ -60,6 +60,8 @@ func (p *Proxy) RefuseElsewhere(name string, u mailbox.User, err error) error {
 		name = u.Name
 	case mailbox.KindOf(err) != mailbox.NonExistent:
 		return err
+	case p.isDetailOfLocal(name): // a pattern of a backend may match the whole address
+		return err
 	}
 	if up := p.UpstreamOf(name); up != nil {
 		text := fmt.Sprintf("the mail of this user is on the backend %q: deliver it there", up.Name)
@@ -69,4 +71,15 @@ func (p *Proxy) RefuseElsewhere(name string, u mailbox.User, err error) error {
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "recipient", Text: "the backend of this user is not configured"}
 	}
 	return err
+}
+
+// isDetailOfLocal reports whether a name is that of a local user with a detail, as in ada+lists@example.org.
+func (p *Proxy) isDetailOfLocal(name string) bool {
+	interpretations, _ := p.o.Names.Recipients(name) // an invalid name has none
+	for _, r := range interpretations {
+		if r.Name != name && domainOf(r.Name) == domainOf(name) {
+			return !p.Serves(r.Name)
+		}
+	}
+	return false
 }

@@ -99,3 +99,23 @@ func (s *Store) AdoptUIDs(ctx context.Context, id mailbox.ID, validity uint32, n
 		return nil
 	})
 }
+
+// RaiseModSeq raises the HIGHESTMODSEQ of a mailbox to least, unless it is that high already. All
+// messages then count as changed, and the expunge log begins there (ADR 0094).
+func (s *Store) RaiseModSeq(ctx context.Context, id mailbox.ID, least mailbox.ModSeq) error {
+	return s.writeBox(ctx, "RaiseModSeq", id, func(t *tx, b *box) error {
+		if b.ModSeq >= least {
+			return nil
+		}
+		c := t.rules(b).Next()
+		c.ModSeq = least
+		c.Truncated = true
+		b.floor = least
+		b.expunged = nil
+		for _, m := range b.messages {
+			m.modseq = least
+		}
+		t.conclude(b, c)
+		return nil
+	})
+}

@@ -128,6 +128,13 @@ func (s *Store) AdoptUIDs(ctx context.Context, box mailbox.ID, validity uint32, 
 	})
 }
 
+// RaiseModSeq is [postgres.Store.RaiseModSeq] in the shard of the mailbox.
+func (s *Store) RaiseModSeq(ctx context.Context, box mailbox.ID, least mailbox.ModSeq) error {
+	return s.onBox(ctx, "raise ModSeq", box, func(p *postgres.Store) error {
+		return p.RaiseModSeq(ctx, box, least)
+	})
+}
+
 func (s *Store) SetPrivateSeen(ctx context.Context, box mailbox.ID, private bool) error {
 	return s.onBox(ctx, "change private flags", box, func(p *postgres.Store) error {
 		return p.SetPrivateSeen(ctx, box, private)

@@ -136,3 +136,20 @@ func (s *Store) AdoptUIDs(ctx context.Context, id mailbox.ID, validity uint32, n
 	s.lookups.clear() // a new UIDNEXT has no event
 	return err
 }
+
+// RaiseModSeq raises the HIGHESTMODSEQ of a mailbox to least, unless it is that high already. All
+// messages then count as changed, and the expunge log begins there (ADR 0094).
+func (s *Store) RaiseModSeq(ctx context.Context, id mailbox.ID, least mailbox.ModSeq) error {
+	const op = "raise ModSeq"
+	return s.write(ctx, op, func(t *tx) error {
+		b, err := findBox(t.c, op, id)
+		if err != nil || b.ModSeq >= least {
+			return err
+		}
+		c := t.next(&b)
+		c.ModSeq = least
+		t.setModSeqs(&b, least)
+		t.reload(&b, c)
+		return nil
+	})
+}

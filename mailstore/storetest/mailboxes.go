@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"context"
 	"math"
 	"slices"
 
@@ -310,4 +311,29 @@ func testAdoptUIDs(f *fixture) {
 	f.equal("UIDVALIDITY after a refused call", f.lookup(a, "high"), high)
 	f.must(f.store.AdoptUIDs(f.ctx, high.ID, 4_000_000_000, 7))
 	f.equal("UIDVALIDITY of a new mailbox", f.create(a, "higher").UIDValidity, uint32(4_000_000_001))
+}
+
+// testRaiseModSeq tests an optional method.
+func testRaiseModSeq(f *fixture) {
+	store, ok := f.store.(interface {
+		RaiseModSeq(context.Context, mailbox.ID, mailbox.ModSeq) error
+	})
+	if !ok {
+		return
+	}
+	f.done = true // the model knows no truncated Changes
+	const least = mailbox.ModSeq(1 << 40)
+	a, inbox := f.inbox()
+	f.fill(inbox, 3)
+	f.expunge(inbox, imap.UIDSetNum(2))
+	f.must(store.RaiseModSeq(f.ctx, inbox, least))
+	f.must(store.RaiseModSeq(f.ctx, inbox, least-1))
+	f.equal("HIGHESTMODSEQ", f.lookup(a, mailbox.Inbox).ModSeq, least)
+	f.equal("the beginning of the expunge log", f.snapshot(inbox).Floor, least)
+	for _, row := range f.rows(inbox, mailstore.FieldFlags) {
+		f.equal("ModSeq of a message", row.ModSeq, least)
+	}
+	f.add(inbox)
+	f.equal("HIGHESTMODSEQ after a change", f.lookup(a, mailbox.Inbox).ModSeq, least+1)
+	f.kind(store.RaiseModSeq(f.ctx, mailbox.NewID(), least), mailbox.NonExistent)
 }

@@ -79,6 +79,7 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 		{name: "rename refused", test: testRenameRefused},
 		{name: "rename inbox", test: testRenameInbox},
 		{name: "adopt uids", test: testAdoptUIDs},
+		{name: "raise modseq", test: testRaiseModSeq},
 		{name: "annotations", test: testAnnotations},
 		{name: "URL keys", test: testURLKeys},
 

@@ -32,6 +32,10 @@ type Options struct {
 	// Exclude reports whether the folder with this remote name is left out. All folders below it
 	// are left out too.
 	Exclude func(name string) bool
+	// Exact is for a local account that nobody uses before the last run. Every folder is imported
+	// under its own name (Mailbox.LocalName), and the messages of later runs keep their UIDs too.
+	// Subscriptions are left to the caller.
+	Exact bool
 }
 
 // An Account is an account on the remote server, together with the local account that receives its
@@ -143,7 +147,7 @@ func (b *accountImport) doubt(format string, args ...any) {
 
 // selectFolders removes the folders that should not be imported.
 func (b *accountImport) selectFolders(folders []folder) []folder {
-	gmail := b.connection.c.Caps().Has(capGmail)
+	gmail := b.connection.c.Caps().Has(capGmail) && !b.Options.Exact
 	if gmail {
 		b.warn("this is Gmail: a message with several labels is imported into the folder of each label")
 	}
@@ -151,6 +155,9 @@ func (b *accountImport) selectFolders(folders []folder) []folder {
 		if b.Options.Exclude != nil && slices.ContainsFunc(f.path(), b.Options.Exclude) {
 			b.warn("%s is not imported: it is excluded", f.name)
 			return true
+		}
+		if b.Options.Exact {
+			return false
 		}
 		// These folders only show messages of other folders (RFC 6154 §2). Gmail's \All is an
 		// exception: it also has messages that are in no other folder.
@@ -277,15 +284,27 @@ func (b *accountImport) protectFromEmptyAccount(folders []folder) {
 	}
 }
 
+// boxOf returns the local mailbox of a record, unless it was deleted.
+func (b *accountImport) boxOf(r *record) (info mailstore.Info, found bool) {
+	i := slices.IndexFunc(b.boxes, func(info mailstore.Info) bool { return info.ID == r.box })
+	if i < 0 {
+		return info, false
+	}
+	return b.boxes[i], true
+}
+
 // targets returns the local mailbox for each folder. If an earlier run has imported the folder,
 // this is the same mailbox, even if it was renamed since then.
 func (b *accountImport) targets(folders []folder) []target {
+	if b.Options.Exact {
+		return exactTargets(folders, b.boxes)
+	}
 	at, taken := make([]target, len(folders)), map[string]bool{}
 	var fresh []folder
 	for i, f := range folders {
 		if r := b.State.latest(f.name, nil); r != nil {
-			if j := slices.IndexFunc(b.boxes, func(info mailstore.Info) bool { return info.ID == r.box }); j >= 0 {
-				at[i] = target{name: b.boxes[j].Name}
+			if info, found := b.boxOf(r); found {
+				at[i] = target{name: info.Name}
 				taken[at[i].name] = true
 				continue
 			}

@@ -46,6 +46,9 @@ func (v *folderImport) doubt(format string, args ...any) {
 func (v *folderImport) run(ctx context.Context) error {
 	if v.unchanged() {
 		v.count.Found, v.count.Known = int(v.folder.status.Messages), int(v.folder.status.Messages)
+		if err := v.raiseUnchanged(ctx); err != nil {
+			return err
+		}
 		return v.overwrite(ctx)
 	}
 	if err := v.listMessages(ctx); err != nil {
@@ -53,7 +56,7 @@ func (v *folderImport) run(ctx context.Context) error {
 	}
 	fresh, changed := v.classify(v.rows)
 	v.countFound(fresh)
-	if v.folder.has(imap.MailboxAttrAll) {
+	if v.folder.has(imap.MailboxAttrAll) && !v.Options.Exact {
 		var err error
 		fresh, err = v.unlabelled(ctx, fresh)
 		if err != nil {
@@ -157,7 +160,7 @@ func (v *folderImport) unchanged() bool {
 	if s == nil || s.UIDValidity == 0 {
 		return false
 	}
-	r := v.State.record(v.folder.name, s.UIDValidity)
+	r := v.recordOf(s.UIDValidity)
 	if r == nil || r.server != v.Server.Dialer.Addr || r.mark == nil || *r.mark != v.markOf(s) {
 		return false
 	}
@@ -201,11 +204,23 @@ func (v *folderImport) examine(ctx context.Context, c *conn.Conn) error {
 	return nil
 }
 
+// recordOf returns the folder's record with this UIDVALIDITY, or nil.
+func (v *folderImport) recordOf(validity uint32) *record {
+	r := v.State.record(v.folder.name, validity)
+	if r == nil || !v.Options.Exact {
+		return r
+	}
+	if _, found := v.boxOf(r); !found { // no user has deleted it, so its messages are needed again
+		return nil
+	}
+	return r
+}
+
 // findRecords finds the records of earlier runs for the folder.
 func (v *folderImport) findRecords() {
 	v.record, v.former = nil, nil
 	if v.selected.UIDValidity != 0 && !v.selected.UIDNotSticky {
-		v.record = v.State.record(v.folder.name, v.selected.UIDValidity)
+		v.record = v.recordOf(v.selected.UIDValidity)
 	}
 	if v.record == nil || !v.record.settled {
 		v.former = v.State.latest(v.folder.name, v.record)
@@ -228,6 +243,14 @@ func (v *folderImport) open(ctx context.Context) error {
 	}
 	if err := v.adopt(ctx, &info); err != nil {
 		return err
+	}
+	if v.keepUIDs {
+		if err := v.raiseModSeq(ctx, info, v.selected.HighestModSeq); err != nil {
+			return err
+		}
+	}
+	if v.Options.Exact {
+		return nil
 	}
 	if !v.folder.subscribed || v.record.subscribed {
 		return nil // an earlier run has subscribed to the mailbox; since then the user decides
@@ -296,6 +319,25 @@ func (v *folderImport) adopt(ctx context.Context, info *mailstore.Info) error {
 	return err
 }
 
+// raiseModSeq keeps the mod-sequences of a mailbox with the remote UIDVALIDITY above the remote ones.
+func (v *folderImport) raiseModSeq(ctx context.Context, info mailstore.Info, remote mailbox.ModSeq) error {
+	err := transfer.RaiseModSeq(ctx, v.Store, info, remote)
+	if mailbox.KindOf(err) == mailbox.Cannot {
+		v.warn("%s: clients may miss changes until they download the mailbox again: %v", v.folder.name, err)
+		return nil
+	}
+	return err
+}
+
+// raiseUnchanged is raiseModSeq for an unchanged folder, which an earlier version may have imported.
+func (v *folderImport) raiseUnchanged(ctx context.Context) error {
+	info, found := v.boxOf(v.record)
+	if !found || info.UIDValidity != v.record.validity || v.Options.DryRun {
+		return nil
+	}
+	return v.raiseModSeq(ctx, info, v.folder.status.HighestModSeq)
+}
+
 // reserve is the number of UIDs that stay free above the remote UIDs. Until the last run, people
 // still use the remote server, and their clients see new messages with new UIDs there. Local mail
 // that arrives during this time must not get the same UIDs. As a consequence, messages that later
@@ -308,6 +350,12 @@ func (v *folderImport) reserveUIDs(ctx context.Context) error {
 	next := v.selected.UIDNext
 	if n := len(v.record.messages); n > 0 { // Courier does not report UIDNEXT
 		next = max(next, v.record.messages[n-1].there+1)
+	}
+	if v.Options.Exact {
+		if !v.keepUIDs || v.missing || v.next >= next {
+			return nil
+		}
+		return v.Store.AdoptUIDs(ctx, v.record.box, v.selected.UIDValidity, next)
 	}
 	enoughLeft := v.next >= next+reserve/2
 	nearOverflow := next > math.MaxUint32-2*reserve

@@ -46,6 +46,9 @@ func (m match) change(there mailbox.Flags) delta {
 //   - messages with a record of an earlier UIDVALIDITY, whose remote UIDs are not valid any more.
 func (v *folderImport) recognise(ctx context.Context) error {
 	v.known = matches{}
+	if v.Options.Exact { // a copy with another UID is of no use
+		return nil
+	}
 	taken, from := v.record.here(everything), imap.UID(1)
 	if v.former != nil {
 		v.known.remember(v.former, v.record, taken)

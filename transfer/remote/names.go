@@ -116,3 +116,32 @@ func targetsOf(folders []folder, boxes []mailstore.Info, taken map[string]bool) 
 	}
 	return list
 }
+
+// exactName returns the name under which a proxy shows a folder, as far as it is valid in a store. The
+// remote delimiter and the local one change places, and a prefix such as "INBOX." stays.
+func (f *folder) exactName() string {
+	levels := split(f.name, "", f.delimiter)
+	if f.delimiter != "" {
+		for i, level := range levels {
+			levels[i] = strings.ReplaceAll(level, mailbox.Delimiter, f.delimiter)
+		}
+	}
+	return localName(levels)
+}
+
+// exactTargets is targetsOf for Options.Exact. A folder keeps its special uses, unless another mailbox
+// has them.
+func exactTargets(folders []folder, boxes []mailstore.Info) []target {
+	list := make([]target, len(folders))
+	for i := range folders {
+		list[i].name = folders[i].exactName()
+	}
+	for _, known := range wellKnown {
+		i := slices.IndexFunc(folders, func(f folder) bool { return f.has(known.use) })
+		taken := slices.ContainsFunc(boxes, func(b mailstore.Info) bool { return slices.Contains(b.SpecialUse, known.use) })
+		if i >= 0 && !taken {
+			list[i].use = append(list[i].use, known.use)
+		}
+	}
+	return list
+}

@@ -29,6 +29,9 @@ const Clients = 's'
 // Backends asks which backends a node cannot use, for package internal/node.
 const Backends = 'b'
 
+// Migration checks, pauses and resumes a user who is being migrated, for package internal/node.
+const Migration = 'm'
+
 // Logins tells and asks about recent logins, for package internal/peers/logins.
 const Logins = 'l'
 

@@ -23,6 +23,8 @@ type Decision struct {
 	Value string    `json:"value"` // empty: the decision was withdrawn
 	At    time.Time `json:"at"`
 	By    string    `json:"by"` // node
+	// Migration is set if a migration has made this decision with the key Moved.
+	Migration Migration `json:"migration,omitzero"`
 }
 
 // The keys of decisions consist of one of these words and a name.
@@ -107,7 +109,7 @@ func (ds *Decisions) all() []Decision {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	maps.DeleteFunc(ds.m, func(_ string, decision Decision) bool { return decision.forgotten() })
-	return slices.SortedFunc(maps.Values(ds.m), func(a, b Decision) int { return cmp.Compare(a.Key, b.Key) })
+	return slices.SortedFunc(maps.Values(ds.m), byKey)
 }
 
 func (d Decision) forgotten() bool { return d.Value == "" && time.Since(d.At) > keepWithdrawn }
@@ -117,22 +119,34 @@ func (d Decision) replaces(other Decision) bool {
 	return cmp.Or(d.At.Compare(other.At), cmp.Compare(d.By, other.By), cmp.Compare(d.Value, other.Value)) > 0
 }
 
-// decide makes a new decision, which is later than the known one with the same key.
-func (ds *Decisions) decide(key, value, node string) (Decision, error) {
-	ds.mu.Lock()
-	now := time.Now().UTC()
-	if last := ds.m[key].At; !now.After(last) {
-		now = last.Add(1) // the clock of another node is ahead
-	}
-	full := len(ds.m) >= maxDecisions && ds.m[key].At.IsZero()
-	ds.mu.Unlock()
-	decision := Decision{Key: key, Value: value, At: now, By: node}
-	if full {
+// decide sets the time of a new decision, so that it is later than the known one with the same key, and
+// adds it. The decision is in the file before anybody can learn of it, so a crash cannot take it back.
+func (ds *Decisions) decide(decision Decision) (Decision, error) {
+	ds.saving.Lock()
+	defer ds.saving.Unlock()
+	list := ds.all()
+	decision.At = time.Now().UTC()
+	i, known := slices.BinarySearchFunc(list, decision, byKey)
+	switch {
+	case known:
+		// The clock of another node may be ahead. The first moment is for Decisions.abortSwitches.
+		if earliest := list[i].At.Add(2); decision.At.Before(earliest) {
+			decision.At = earliest
+		}
+		list[i] = decision
+	case len(list) >= maxDecisions:
 		return decision, fmt.Errorf("there are %d decisions about servers and users already, which is the limit", maxDecisions)
+	default:
+		list = slices.Insert(list, i, decision)
+	}
+	if err := ds.write(list); err != nil {
+		return decision, err
 	}
 	ds.merge([]Decision{decision})
-	return decision, ds.save()
+	return decision, nil
 }
+
+func byKey(a, b Decision) int { return cmp.Compare(a.Key, b.Key) }
 
 // merge adds the decisions that are later than the known ones.
 func (ds *Decisions) merge(list []Decision) {
@@ -175,17 +189,25 @@ func (ds *Decisions) save() error {
 	needed := ds.changes()
 	ds.saving.Lock()
 	defer ds.saving.Unlock()
-	if ds.file == "" || ds.saved >= needed {
+	if ds.saved >= needed {
 		return nil
 	}
 	count := ds.changes() // before all, so that the file has at least these changes
-	b, err := json.MarshalIndent(ds.all(), "", "\t")
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.Write(ds.file, b, 0o600); err != nil {
+	if err := ds.write(ds.all()); err != nil {
 		return err
 	}
 	ds.saved = count
 	return nil
+}
+
+// write replaces the file, if there is one. ds.saving is held.
+func (ds *Decisions) write(list []Decision) error {
+	if ds.file == "" {
+		return nil
+	}
+	b, err := json.MarshalIndent(list, "", "\t")
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(ds.file, b, 0o600)
 }

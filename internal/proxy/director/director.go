@@ -39,7 +39,9 @@ type Options struct {
 	LeaseFile string
 	// Clock returns the time since any fixed moment. Nil: the system's clock that counts suspensions.
 	Clock func() time.Duration
-	Log   zerolog.Logger
+	// MissedSwitch, if set, is called when this node learns that it has missed the migration of a user.
+	MissedSwitch func(user string)
+	Log          zerolog.Logger
 }
 
 // Settings are the options that can change while a Director runs. They may differ between nodes.
@@ -108,6 +110,7 @@ func New(o Options) (*Director, error) {
 		d.self = o.Peers.Self()
 		silence = max(saved, settings.Lease+settings.Pause)
 	}
+	o.Decisions.abortSwitches(d.self)
 	d.voter = newVoter(d.now(), silence)
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	d.core = core{members: []string{d.self}, links: map[string]*link{}, users: map[uint64]*user{}}

@@ -100,7 +100,12 @@ func (d *Director) Decided(key string) string { return d.o.Decisions.Get(key) }
 // Decide makes a decision on all nodes. An empty value withdraws it. Decide returns the voters and
 // the recent members that it has not reached: they learn of it as soon as they are connected again.
 func (d *Director) Decide(ctx context.Context, key, value string) (missing []string, err error) {
-	decision, err := d.o.Decisions.decide(key, value, d.self)
+	return d.decide(ctx, Decision{Key: key, Value: value})
+}
+
+func (d *Director) decide(ctx context.Context, decision Decision) (missing []string, err error) {
+	decision.By = d.self
+	decision, err = d.o.Decisions.decide(decision)
 	if err != nil || d.o.Peers == nil {
 		return nil, err
 	}
@@ -148,6 +153,12 @@ func (d *Director) compareDecisions(ctx context.Context, name string, timeout ti
 	if err := json.Unmarshal(b, &list); err != nil {
 		return fmt.Errorf("%w: %w", errFormat, err)
 	}
+	missed := d.o.Decisions.missedSwitches(list)
 	d.o.Decisions.merge(list)
+	if d.o.MissedSwitch != nil {
+		for _, user := range missed {
+			d.o.MissedSwitch(user)
+		}
+	}
 	return d.o.Decisions.save()
 }

@@ -125,6 +125,11 @@ var layers = map[string][]string{
 	// Import from IMAP servers, with the client for backends (ADR 0020).
 	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire"},
 
+	// Migrations of users (ADR 0094).
+	"internal/migration":      {"mailbox", "config", "mailstore", "mailstore/upstream", "transfer", "transfer/remote", "admin", "internal/proxy"},
+	"internal/migration/plan": {},
+	"internal/proxy/gate":     {"mailbox"},
+
 	// Test suites and fakes.
 	"eventbus/eventbustest":        {"mailbox", "eventbus"},
 	"eventbus/durable/durabletest": {"mailbox", "eventbus", "eventbus/durable", "mailstore"},
@@ -172,7 +177,7 @@ var layers = map[string][]string{
 	"internal/control": {"admin"},
 	// Commands and their output. They reach the store through admin.
 	"cmd/imapd": {"mailbox", "latency", "internal/diagnosis/status", "internal/newmail/mailwatch", "internal/newmail", "internal/oauth/tokenfile", "config", "message", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "cluster", "webhook", "mailstore/upstream", "imapserver/wire", "lmtp",
-		"admin", "transfer", "transfer/remote", "probe", "internal/proxy/director", "internal/node", "internal/proxy", "internal/newmail/push", "internal/sizing",
+		"admin", "transfer", "transfer/remote", "probe", "internal/proxy/director", "internal/node", "internal/proxy", "internal/newmail/push", "internal/sizing", "internal/migration",
 		"internal/oauth/oauthprovider", "internal/oauth/signin", "internal/diagnosis/upstreamcheck", "internal/setup", "internal/sievescripts"},
 
 	// Only tests.
@@ -188,7 +193,8 @@ var layers = map[string][]string{
 
 // isBasic reports whether all layers may import a package.
 func isBasic(path string) bool {
-	everywhere := []string{"internal/peers/nodemsg", "internal/proxy/fence", "internal/diagnosis/stage", "internal/diagnosis/tracing"}
+	everywhere := []string{"internal/peers/nodemsg", "internal/proxy/fence", "internal/proxy/gate", "internal/migration/plan",
+		"internal/diagnosis/stage", "internal/diagnosis/tracing"}
 	return strings.HasPrefix(path, "internal/base/") || slices.Contains(everywhere, path)
 }
 

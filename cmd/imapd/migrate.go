@@ -1,0 +1,256 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/migration"
+	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/transfer/remote"
+)
+
+// migrateFlags are the flags of the command migrate.
+type migrateFlags struct {
+	migration.Migrator
+	userList     string
+	copy         string
+	passwordFile string
+	jobs         int
+}
+
+// notMigrated names the data that stays at the source.
+var notMigrated = []string{"POP3 UIDLs", "Sieve scripts", "rights", "quota", "push devices"}
+
+func (a *app) migrateCommand() *cobra.Command {
+	f := new(migrateFlags)
+	cmd := &cobra.Command{
+		Use:   "migrate [USER...] --to TARGET",
+		Short: "Move users with their mail to another backend or to the own store",
+		Long: `Move users with their mail to another backend or to the own store, while they work. The command
+copies an account, pauses the user on all nodes, copies again, and switches if both sides agree.
+Clients reconnect, and download nothing again. The source is never changed.
+
+TARGET is the name of an [[upstream]], a server as UPSTREAM/HOST:PORT, or "local" for the own store.
+Starling fills its own store itself. For other targets, --copy names a program that mirrors one
+account. It gets IMAPD_USER, and IMAPD_SOURCE_ and IMAPD_TARGET_ with USER, HOST and PORT, in its
+environment. docs/guides/migration.md has one for Dovecot.
+
+Run the command again to continue. For users who were switched it copies nothing, and only reports
+mail that has reached the source since (exit code 3).`,
+		Example: `  imapd migrate alice@example.org --to local
+  imapd migrate --user-list users.csv --to new --copy /etc/imapd/copy --jobs 8`,
+		Args: f.check,
+		RunE: func(_ *cobra.Command, args []string) error { return a.migrate(f, args) },
+	}
+	s := cmd.Flags()
+	s.StringVar(&f.To, "to", "", "the `target`: an [[upstream]], UPSTREAM/HOST:PORT, or local")
+	s.StringVar(&f.userList, "user-list", "", "`file` with the users, as for import")
+	s.IntVar(&f.jobs, "jobs", 4, "number of users to move at the same time")
+	s.BoolVar(&f.DryRun, "dry-run", false, "only check both sides, and count the mail")
+	s.StringVar(&f.copy, "copy", "", "the `program` that copies an account to a backend; arguments may follow after spaces")
+	s.StringVar(&f.Master.User, "master-user", "",
+		"`name` of a user who may log in as any other, on the backends without master_user, and on Starling during the pause")
+	s.StringVar(&f.passwordFile, "password-file", "", "`file` with the password of --master-user in its first line (default: ask)")
+	s.DurationVar(&f.MaxPause, "max-pause", 30*time.Second, "time after which a paused user is resumed at the source")
+	s.BoolVar(&f.AllowNewUIDs, "allow-new-uids", false, "switch although clients must download mailboxes again")
+	s.BoolVar(&f.AllowRenames, "allow-renames", false, "switch although clients will see other names of mailboxes")
+	return a.withJSON("a JSON object with the result for each user", cmd)
+}
+
+func (f *migrateFlags) check(_ *cobra.Command, args []string) error {
+	switch {
+	case f.To == "":
+		return errors.New("--to must name the target")
+	case (len(args) > 0) == (f.userList != ""):
+		return errors.New("give either user names or --user-list")
+	case f.jobs < 1 || f.jobs > 100:
+		return errors.New("--jobs must be 1 to 100")
+	case f.MaxPause <= 0 || f.MaxPause > time.Hour:
+		return errors.New("--max-pause must be positive, and at most 1h")
+	case f.passwordFile != "" && f.Master.User == "":
+		return errors.New("--password-file needs --master-user")
+	}
+	return nil
+}
+
+// users returns the users to move, each once.
+func (f *migrateFlags) users(args []string) ([]string, error) {
+	names := args
+	if f.userList != "" {
+		file, err := os.Open(f.userList)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		listed, err := remote.ReadUsers(file, true)
+		if err != nil {
+			return nil, fmt.Errorf("%s has errors, so nobody was moved:\n%w", f.userList, err)
+		}
+		names = mapped(listed, func(u remote.User) string { return u.Here })
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names))), nil
+}
+
+// complete fills in the fields of the Migrator that are no flags.
+func (f *migrateFlags) complete(a *app) (err error) {
+	f.Config, err = a.config()
+	if err != nil {
+		return err
+	}
+	f.Imports = filepath.Join(f.Config.Server.DataDir, journals)
+	f.Records = filepath.Join(f.Config.Server.DataDir, "migrations")
+	f.Copy = strings.Fields(f.copy)
+	if len(f.Copy) > 0 {
+		if _, err := exec.LookPath(f.Copy[0]); err != nil {
+			return fmt.Errorf("--copy: %w", err)
+		}
+	}
+	if f.Master.User != "" {
+		f.Master.Password, err = a.importPassword(&importFrom{passwordFile: f.passwordFile})
+	}
+	return err
+}
+
+func (a *app) migrate(f *migrateFlags, args []string) error {
+	users, err := f.users(args)
+	if err != nil {
+		return err
+	}
+	if err := f.complete(a); err != nil {
+		return err
+	}
+	c, err := a.control()
+	if err != nil {
+		return err
+	}
+	show := a.newImportProgress(len(users))
+	f.Server = c.Service
+	f.Say = show.warn
+	f.Copied = show.add
+
+	results := make([]migration.Result, len(users))
+	var workers errgroup.Group
+	workers.SetLimit(f.jobs)
+	for i, user := range users {
+		workers.Go(func() error {
+			results[i] = f.Migrate(c.ctx, user)
+			a.showMigration(c.ctx, show, results[i])
+			return nil
+		})
+	}
+	_ = workers.Wait() // the results have the errors
+	show.finish()
+	return a.summarizeMigrations(c.ctx, results)
+}
+
+// showMigration prints the result for one user.
+func (a *app) showMigration(ctx context.Context, show *importProgress, r migration.Result) {
+	show.mu.Lock()
+	defer show.mu.Unlock()
+	show.clear()
+	show.ready++
+	interrupted := ctx.Err() != nil && r.Outcome == migration.Failed
+	if a.json || interrupted {
+		return
+	}
+	for i, line := range migrationLines(r) {
+		line = display.Printable(strings.ReplaceAll(line, "\n", "; "))
+		if i == 0 {
+			fmt.Fprintf(a.stdout, "[%d/%d] %s: %s\n", show.ready, show.users, r.User, line)
+		} else {
+			fmt.Fprintf(a.stdout, "  %s\n", line)
+		}
+	}
+}
+
+// migrationLines describes a result: first the outcome, and then the details.
+func migrationLines(r migration.Result) (lines []string) {
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	size := display.Count(r.Messages, "message") + " in " + display.Count(r.Mailboxes, "folder")
+	switch r.Outcome {
+	case migration.Migrated:
+		add("migrated from %s to %s: %s, paused for %.1f s", r.From, r.To, size, r.PausedSeconds)
+	case migration.Planned:
+		add("would be migrated from %s to %s: %s", r.From, r.To, size)
+	case migration.Unchanged:
+		add("is at %s already", r.To)
+	default:
+		add("failed: %s", r.Error)
+	}
+	lines = append(lines, r.Differences...)
+	for _, name := range r.NewUIDs {
+		add("%s: new UIDs", name)
+	}
+	for _, rename := range r.Renamed {
+		add("%s: renamed to %s", rename.From, rename.To)
+	}
+	for _, late := range r.Late {
+		add("%s: %s reached %s after the switch: UID %s", late.Mailbox, display.Count(late.Messages, "message"), r.From, late.UIDs)
+	}
+	switch {
+	case len(r.Late) == 0:
+	case r.To == plan.Local:
+		add(`fetch this mail on this node with "imapd import %s --from URL", without --expunge`, r.User)
+	default:
+		add(`fetch this mail with "doveadm import", never with the copier (docs/guides/migration.md)`)
+	}
+	return lines
+}
+
+// summarizeMigrations prints the summary, and returns the error for the exit code.
+func (a *app) summarizeMigrations(ctx context.Context, results []migration.Result) error {
+	count := map[string]int{}
+	late := 0
+	for _, r := range results {
+		count[r.Outcome]++
+		if len(r.Late) > 0 {
+			late++
+		}
+	}
+	if err := a.printMigrations(results, count); err != nil {
+		return err
+	}
+	switch failed := count[migration.Failed]; {
+	case failed > 0 && ctx.Err() != nil:
+		return errors.New("interrupted: run the same command again to continue")
+	case failed > 0:
+		return fmt.Errorf("%d of %d migrations failed: run the same command again to continue", failed, len(results))
+	case late > 0:
+		return &exitError{exitFaults, fmt.Errorf("mail for %s has reached the source after the switch", display.Count(late, "user"))}
+	}
+	return nil
+}
+
+func (a *app) printMigrations(results []migration.Result, count map[string]int) error {
+	if a.json {
+		return printJSON(a.stdout, struct {
+			Users       []migration.Result `json:"users"`
+			NotMigrated []string           `json:"not_migrated"`
+		}{results, notMigrated})
+	}
+	var parts []string
+	for _, outcome := range []string{migration.Migrated, migration.Planned, migration.Unchanged, migration.Failed} {
+		if count[outcome] > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", count[outcome], outcome))
+		}
+	}
+	text := display.Count(len(results), "user") + ": " + strings.Join(parts, ", ") + "\n"
+	if count[migration.Migrated]+count[migration.Planned] > 0 {
+		text += "Starling neither copies nor compares: " + strings.Join(notMigrated, ", ") + ".\n"
+	}
+	if count[migration.Migrated] > 0 {
+		text += `Write the new routes into the configuration or the lookup, then run "imapd upstream move USER --back".` + "\n"
+	}
+	return a.printf("%s", text)
+}

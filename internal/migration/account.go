@@ -1,0 +1,161 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/transfer"
+	"github.com/starling-mail/starling/transfer/remote"
+)
+
+// An account is one side of a migration. It is on a backend or in the own store. In a dry run, the
+// account in the store may not exist yet, and both fields are nil.
+type account struct {
+	remote *remote.Account
+	store  localStore
+
+	keepSeparator bool // clients see the backend's own names
+}
+
+// A localStore is an account in the own store, as admin.Service.Mail returns it.
+type localStore interface {
+	remote.Store
+	Delete(ctx context.Context, name string) error
+	Unsubscribe(ctx context.Context, name string) error
+}
+
+const (
+	// patience is short, because a user may be paused. A later run continues the copy.
+	patience = 3 * time.Second
+	// listMemory is for the flags of a large mailbox.
+	listMemory = 256 << 20
+	// listTimeout is long, because some servers read all messages for the first FETCH.
+	listTimeout = 5 * time.Minute
+)
+
+func (r *run) open(ctx context.Context, side plan.Side) (account, error) {
+	if side.IsLocal() {
+		return r.openLocal(ctx)
+	}
+	i := slices.IndexFunc(r.Config.Upstreams, func(u config.Upstream) bool { return u.Name == side.Upstream })
+	if i < 0 {
+		return account{}, fmt.Errorf("the configuration has no [[upstream]] %s", side.Upstream)
+	}
+	u := &r.Config.Upstreams[i]
+	master := r.masterOf(u)
+	if master.User == "" {
+		return account{}, fmt.Errorf("the [[upstream]] %s has no master_user: give --master-user", u.Name)
+	}
+	dialer, err := proxy.DialerFor(u, side)
+	if err != nil {
+		return account{}, err
+	}
+	dialer.Limits.Memory = max(dialer.Limits.Memory, listMemory)
+	dialer.Timeouts.Response = max(dialer.Timeouts.Response, listTimeout)
+	a := &remote.Account{
+		Server: &remote.Server{Dialer: dialer, Patience: patience, Pause: patience / 10},
+		Auth:   master.Auth(side.LoginName),
+		Watch: transfer.Watcher{
+			Progress: func(_ string, size int64) { r.Copied(size) },
+			Warn:     func(text string) { r.say("%s", text) },
+		},
+	}
+	return account{remote: a, keepSeparator: u.KeepSeparator}, nil
+}
+
+func (r *run) masterOf(u *config.Upstream) upstream.Master {
+	if u.Login != config.LoginMaster {
+		return r.Master
+	}
+	master := upstream.Master{User: u.MasterUser, Password: u.MasterPassword}
+	if u.MasterStyle == config.MasterSeparator {
+		master.Separator = u.MasterSeparator
+	}
+	return master
+}
+
+func (r *run) openLocal(ctx context.Context) (account, error) {
+	mail, err := r.Server.Mail(ctx, r.plan.User)
+	if r.DryRun && mailbox.KindOf(err) == mailbox.NonExistent {
+		return account{}, nil
+	}
+	if err != nil {
+		return account{}, err
+	}
+	return account{store: mail.(localStore)}, nil
+}
+
+// inventories reads both sides at the same time.
+func (r *run) inventories(ctx context.Context) (source, target inventory, err error) {
+	var reading sync.WaitGroup
+	var targetErr error
+	reading.Go(func() { target, targetErr = r.target.inventory(ctx) })
+	source, err = r.source.inventory(ctx)
+	reading.Wait()
+	switch {
+	case err != nil:
+		return source, target, fmt.Errorf("the account at the source cannot be read: %w", err)
+	case targetErr != nil:
+		return source, target, fmt.Errorf("the account at the target cannot be read: %w", targetErr)
+	}
+	r.result.Mailboxes = len(source.boxes)
+	r.result.Messages = countMessages(source.boxes)
+	return source, target, nil
+}
+
+func (a account) inventory(ctx context.Context) (v inventory, err error) {
+	v.keepSeparator = a.keepSeparator
+	switch {
+	case a.remote != nil:
+		v.boxes, err = a.remote.Inventory(ctx)
+	case a.store != nil:
+		v.boxes, err = readStore(ctx, a.store)
+	}
+	return v, err
+}
+
+func readStore(ctx context.Context, store localStore) (boxes []remote.Mailbox, err error) {
+	infos, err := store.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, info := range infos {
+		if info.ID.IsZero() { // only a subscription
+			continue
+		}
+		b := remote.Mailbox{
+			Name:        info.Name,
+			Delimiter:   mailbox.Delimiter,
+			LocalName:   info.Name,
+			Path:        info.Name,
+			Subscribed:  info.Subscribed,
+			UIDValidity: info.UIDValidity,
+			UIDNext:     info.Counts.UIDNext,
+			ModSeq:      info.ModSeq,
+			Exists:      int(info.Counts.Messages),
+		}
+		for row, err := range store.Rows(ctx, info.ID, 1) {
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", info.Name, err)
+			}
+			b.Messages = append(b.Messages, remote.Message{UID: row.UID, Flags: row.Flags, Size: row.Size})
+		}
+		boxes = append(boxes, b)
+	}
+	return boxes, nil
+}
+
+// isRefusal reports whether an error is the server's answer, and not a failure of the connection to it.
+func isRefusal(err error) bool {
+	_, answered := errors.AsType[*mailbox.Error](err)
+	return answered
+}

@@ -1,0 +1,85 @@
+package migration
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/transfer/remote"
+)
+
+// testAccount returns an account on a server whose names begin with "INBOX.".
+func testAccount() inventory {
+	return inventory{boxes: []remote.Mailbox{{
+		Name: "INBOX.Lists", Delimiter: ".", LocalName: "INBOX/Lists", Path: "Lists", Subscribed: true,
+		UIDValidity: 7, UIDNext: 10, ModSeq: 50, Exists: 2,
+		Messages: []remote.Message{
+			{UID: 3, Size: 100, ModSeq: 20, Flags: mailbox.Flags{Keywords: "Work"}},
+			{UID: 5, Size: 200, ModSeq: 50},
+		},
+	}}}
+}
+
+func TestCompare(t *testing.T) {
+	type change = func(target *inventory, b *remote.Mailbox)
+	renumber := func(b *remote.Mailbox) { b.Messages[0].UID, b.Messages[1].UID = 5, 3 }
+	for _, c := range []struct {
+		want   string // in the result; empty: no finding at all
+		change change
+	}{
+		{"", func(*inventory, *remote.Mailbox) {}},
+		{"", func(_ *inventory, b *remote.Mailbox) { b.Messages[0].Flags.Keywords = "WORK" }},
+		{"", func(_ *inventory, b *remote.Mailbox) { b.ModSeq, b.Messages[1].ModSeq = 0, 0 }},
+		{"", func(_ *inventory, b *remote.Mailbox) { b.ModSeq, b.UIDNext = 51, 11 }},
+		{"", func(v *inventory, _ *remote.Mailbox) { v.boxes = append(v.boxes, remote.Mailbox{Name: "Junk"}) }},
+		{"Junk: only at the target", func(v *inventory, _ *remote.Mailbox) {
+			v.boxes = append(v.boxes, remote.Mailbox{Name: "Junk", Exists: 1})
+		}},
+		{"INBOX/Lists: missing at the target", func(v *inventory, _ *remote.Mailbox) { v.boxes = nil }},
+		{"not subscribed", func(_ *inventory, b *remote.Mailbox) { b.Subscribed = false }},
+		{"UIDNEXT falls", func(_ *inventory, b *remote.Mailbox) { b.UIDNext = 6 }},
+		{"HIGHESTMODSEQ falls", func(_ *inventory, b *remote.Mailbox) { b.ModSeq = 49 }},
+		{"lower mod-sequence: UID 3", func(_ *inventory, b *remote.Mailbox) { b.Messages[0].ModSeq = 19 }},
+		{"other flags: UID 3", func(_ *inventory, b *remote.Mailbox) { b.Messages[0].Flags = mailbox.Flags{} }},
+		{"other size: UID 3,5", func(_ *inventory, b *remote.Mailbox) { renumber(b) }},
+		{"missing at the target: UID 5", func(_ *inventory, b *remote.Mailbox) { b.Messages[1].UID = 9 }},
+		{"only at the target: UID 9", func(_ *inventory, b *remote.Mailbox) { b.Messages[1].UID = 9 }},
+		{"lists only 2", func(_ *inventory, b *remote.Mailbox) { b.Exists = 3 }},
+		{"{Differences:[] NewUIDs:[INBOX/Lists] Renamed:[]}", func(_ *inventory, b *remote.Mailbox) {
+			renumber(b)
+			b.UIDValidity, b.ModSeq = 8, 1
+		}},
+		{"sizes or flags of the messages differ", func(_ *inventory, b *remote.Mailbox) { b.UIDValidity, b.Messages[0].Size = 8, 1 }},
+		{"{Differences:[] NewUIDs:[] Renamed:[{From:INBOX/Lists To:Lists}]}", func(_ *inventory, b *remote.Mailbox) {
+			b.Name, b.LocalName = "Lists", "Lists"
+		}},
+		{"To:INBOX.Lists", func(v *inventory, _ *remote.Mailbox) { v.keepSeparator = true }},
+	} {
+		target := testAccount()
+		c.change(&target, &target.boxes[0])
+		got := fmt.Sprintf("%+v", compare(testAccount(), target))
+		if c.want == "" {
+			c.want = fmt.Sprintf("%+v", Comparison{})
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+}
+
+func TestNamesInStore(t *testing.T) {
+	for keep, want := range map[bool]int{false: 0, true: 1} {
+		source := testAccount()
+		source.keepSeparator = keep
+		imported, err := source.asImported()
+		if got := compare(source, imported).Renamed; err != nil || len(got) != want {
+			t.Errorf("keep_separator = %v: got %v and %v, want %d renamed", keep, got, err, want)
+		}
+	}
+	source := testAccount()
+	source.boxes = append(source.boxes, source.boxes[0])
+	if _, err := source.asImported(); err == nil {
+		t.Error("two folders get the same name")
+	}
+}

@@ -1,0 +1,64 @@
+package migration
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/starling-mail/starling/internal/migration/plan"
+)
+
+// runCopier runs the operator's program. It returns nil only if the program has succeeded, and has left
+// no process behind that could still write its output.
+func (r *run) runCopier(ctx context.Context) error {
+	cmd := exec.CommandContext(ctx, r.Copy[0], r.Copy[1:]...)
+	cmd.Env = append(os.Environ(), "IMAPD_USER="+r.plan.User)
+	cmd.Env = append(cmd.Env, r.environment("IMAPD_SOURCE_", r.plan.Source)...)
+	cmd.Env = append(cmd.Env, r.environment("IMAPD_TARGET_", r.plan.Target)...)
+	// If this process is killed, the copier keeps the lock. So no later run can switch beside it.
+	cmd.ExtraFiles = []*os.File{r.lock.File}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	killGroup := func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.Cancel = killGroup
+	cmd.WaitDelay = time.Second
+	output := new(tail)
+	cmd.Stdout = output
+	cmd.Stderr = output
+	err := cmd.Run()
+	if err == exec.ErrWaitDelay {
+		_ = killGroup() // the processes may have left the group
+		return fmt.Errorf("%s has left processes running", r.Copy[0])
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w: %s", r.Copy[0], err, bytes.TrimSpace(output.text))
+	}
+	return nil
+}
+
+// environment returns the variables that describe one side. The own store has no host and no port.
+func (r *run) environment(prefix string, side plan.Side) []string {
+	first, _, _ := strings.Cut(side.Address, " ")
+	host, port, _ := net.SplitHostPort(first) // both are empty without an address
+	user := side.LoginName
+	if side.IsLocal() {
+		user = r.plan.User
+	}
+	return []string{prefix + "USER=" + user, prefix + "HOST=" + host, prefix + "PORT=" + port}
+}
+
+// A tail keeps the end of a program's output.
+type tail struct{ text []byte }
+
+const tailSize = 2000
+
+func (t *tail) Write(b []byte) (int, error) {
+	t.text = append(t.text, b...)
+	t.text = t.text[max(len(t.text)-tailSize, 0):]
+	return len(b), nil
+}

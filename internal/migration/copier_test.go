@@ -1,0 +1,46 @@
+package migration
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/starling-mail/starling/internal/migration/plan"
+)
+
+// runScript runs a shell script as the copier of a user with a hostile name.
+func runScript(t *testing.T, text string) error {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "copy")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := &run{Migrator: &Migrator{Copy: []string{"sh", path}, Records: t.TempDir()}}
+	r.plan = plan.Plan{User: "$(exit) a;b", Target: plan.Side{Upstream: "new", Address: "[::1]:143", LoginName: "ada"}}
+	var err error
+	r.lock, err = r.lockUser()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.lock.Close()
+	if _, err := r.lockUser(); err == nil {
+		t.Error("the user can be locked twice")
+	}
+	return r.runCopier(t.Context())
+}
+
+func TestCopier(t *testing.T) {
+	for text, want := range map[string]string{
+		`echo "$IMAPD_SOURCE_USER|$IMAPD_SOURCE_HOST|$IMAPD_TARGET_USER|$IMAPD_TARGET_HOST|$IMAPD_TARGET_PORT"; exit 75`: "exit status 75: $(exit) a;b||ada|::1|143",
+		`true >&3 && echo has the lock; exit 1`: "has the lock",
+		`tail -f /dev/null &`:                   "left processes running",
+	} {
+		if err := runScript(t, text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", text, err, want)
+		}
+	}
+	if err := runScript(t, "echo done"); err != nil {
+		t.Errorf("got %v, want success", err)
+	}
+}

@@ -1,0 +1,312 @@
+// Package migration moves a user's mail to other storage while the user works (docs/adr/0094).
+//
+// [Migrator.Migrate] copies the account, lets the running server pause the user on all nodes, copies
+// again, compares both sides, and lets the server switch. It never changes the source, and never
+// changes a target that serves the user.
+package migration
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/base/filelock"
+	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/transfer/remote"
+)
+
+// A Migrator moves users to one target. It may move several at the same time.
+type Migrator struct {
+	Server *admin.Service // the running server
+	Config *config.Config
+	To     string // as plan.Request.To
+	// Copy is the program, with its arguments, that copies an account to a backend.
+	Copy []string
+	// Master logs in to the backends that have no master_user. It also gets through the pause.
+	Master   upstream.Master
+	MaxPause time.Duration
+	// Imports is the folder with the states of imports, and Records the one for this package.
+	Imports, Records string
+
+	DryRun, AllowNewUIDs, AllowRenames bool
+
+	// These functions must be set.
+	Say    func(user, text string) // reports a step or a warning
+	Copied func(size int64)        // reports an imported message
+}
+
+// The outcomes of a migration.
+const (
+	Migrated  = "migrated"
+	Unchanged = "unchanged" // the target served the user already
+	Planned   = "planned"   // by a dry run
+	Failed    = "failed"
+)
+
+// A Result describes the migration of one user.
+type Result struct {
+	User      string `json:"user"`
+	Outcome   string `json:"outcome"`
+	From      string `json:"from,omitempty"`
+	To        string `json:"to,omitempty"`
+	Mailboxes int    `json:"mailboxes"`
+	Messages  int    `json:"messages"`
+	// PausedSeconds includes the time for pausing and resuming.
+	PausedSeconds float64 `json:"paused_seconds"`
+	Comparison
+	Late  []LateMail `json:"late,omitempty"`
+	Error string     `json:"error,omitempty"`
+}
+
+// A run is the migration of one user.
+type run struct {
+	*Migrator
+	plan           plan.Plan
+	source, target account
+	lock           *filelock.File // held until the last copier has exited
+	result         Result
+}
+
+// Migrate moves one user. Whatever the outcome, one side serves the user afterwards, with all mail.
+func (m *Migrator) Migrate(ctx context.Context, user string) Result {
+	r := &run{Migrator: m, result: Result{User: user, To: m.To}}
+	err := r.whileReserved(ctx, r.migrate)
+	if err != nil {
+		r.result.Outcome = Failed
+		r.result.Error = err.Error()
+	}
+	return r.result
+}
+
+// whileReserved calls f with the plan in r.plan. Its context ends if the server ends the reservation.
+func (r *run) whileReserved(ctx context.Context, f func(context.Context) error) (err error) {
+	request := plan.Request{User: r.result.User, To: r.To, DryRun: r.DryRun}
+	ctx, cancel := context.WithCancelCause(ctx)
+	plans := make(chan plan.Plan, 1)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		err := admin.Each(ctx, r.Server, admin.BeginMigration{Request: request}, func(p plan.Plan) { plans <- p })
+		cancel(err)
+	}()
+	select {
+	case r.plan = <-plans:
+		err = f(ctx)
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	if cause := context.Cause(ctx); err != nil && cause != nil && !errors.Is(err, errOutcomeUnknown) {
+		err = cause
+	}
+	cancel(nil)
+	<-ended
+	return err
+}
+
+func (r *run) migrate(ctx context.Context) (err error) {
+	r.result.User = r.plan.User
+	r.result.From = r.plan.Source.Name
+	r.result.To = r.plan.Target.Name
+	if r.plan.Arrived {
+		r.result.Outcome = Unchanged
+		return r.findLateMail(ctx)
+	}
+	for _, warning := range r.plan.Warnings {
+		r.say("%s", warning)
+	}
+	r.lock, err = r.lockUser()
+	if err != nil {
+		return err
+	}
+	defer r.lock.Close()
+	if err := r.prepare(ctx); err != nil {
+		return err
+	}
+	if r.DryRun {
+		r.result.Outcome = Planned
+		return nil
+	}
+	if err := r.step(ctx, plan.Step{Action: plan.Claim}); err != nil {
+		return err
+	}
+	if err := r.copyLive(ctx); err != nil {
+		return err
+	}
+	return r.cutOver(ctx)
+}
+
+// prepare opens both sides, and refuses a migration that cannot succeed or would destroy mail.
+func (r *run) prepare(ctx context.Context) (err error) {
+	switch toStore := r.plan.Target.IsLocal(); {
+	case toStore && len(r.Copy) > 0:
+		return errors.New("--copy is for backends: Starling imports into its own store itself")
+	case !toStore && len(r.Copy) == 0:
+		return errors.New("--copy must name the program that copies an account to the target (docs/guides/migration.md)")
+	}
+	r.source, err = r.open(ctx, r.plan.Source)
+	if err != nil {
+		return err
+	}
+	r.target, err = r.open(ctx, r.plan.Target)
+	if err != nil {
+		return err
+	}
+	source, target, err := r.inventories(ctx)
+	if err != nil {
+		return err
+	}
+	if n := countMessages(target.boxes); n > 0 && !r.plan.Claimed {
+		return fmt.Errorf("the account at the target is in use: it has %s, which the copy would replace", display.Count(n, "message"))
+	}
+	if !r.plan.Target.IsLocal() {
+		return nil
+	}
+	imported, err := source.asImported()
+	if err != nil {
+		return err
+	}
+	return r.askConsent(source, imported)
+}
+
+const (
+	// liveCopies limits the copies before the pause. A copier may fail because the user changes mail.
+	liveCopies = 4
+	// quickCopy is the duration of a copy that leaves little for the pause.
+	quickCopy = time.Second
+)
+
+// copyLive copies the account while the user works. It then asks for consent, so that a refusal
+// costs no pause.
+func (r *run) copyLive(ctx context.Context) (err error) {
+	r.say("copying from %s to %s", r.plan.Source.Name, r.plan.Target.Name)
+	previous := time.Duration(0) // of the last successful copy
+	for attempt := 1; attempt <= liveCopies; attempt++ {
+		start := time.Now()
+		err = r.copy(ctx)
+		took := time.Since(start)
+		if err != nil && attempt < liveCopies && ctx.Err() == nil {
+			r.say("%v; trying again", err)
+			_ = pause.Sleep(ctx, quickCopy/4) // the next copy reports the end of ctx
+			continue
+		}
+		stoppedShrinking := previous != 0 && took > previous/2
+		if err != nil || took < quickCopy || stoppedShrinking {
+			break
+		}
+		previous = took
+	}
+	if err != nil {
+		return err
+	}
+	source, target, err := r.inventories(ctx)
+	if err != nil {
+		return err
+	}
+	return r.askConsent(source, target)
+}
+
+// askConsent is judge while the user still works, so that mail may differ.
+func (r *run) askConsent(source, target inventory) error {
+	r.result.Comparison = compare(source, target)
+	r.result.Differences = nil
+	return r.judge()
+}
+
+var errOutcomeUnknown = errors.New("the outcome of the switch is unknown: run the same command again")
+
+// cutOver pauses the user, and switches if both sides agree. The end of the reservation resumes the user.
+func (r *run) cutOver(ctx context.Context) error {
+	start := time.Now()
+	defer func() { r.result.PausedSeconds = time.Since(start).Round(time.Millisecond).Seconds() }()
+	expired := fmt.Errorf("the last copy and the comparison took longer than --max-pause (%v)", r.MaxPause)
+	paused, cancel := context.WithTimeoutCause(ctx, r.MaxPause, expired)
+	defer cancel()
+
+	err := r.step(ctx, plan.Step{Action: plan.Pause, Limit: r.MaxPause, Agent: r.Master.User})
+	if err != nil {
+		return fmt.Errorf("the user cannot be paused: %w", cmp.Or(context.Cause(paused), err))
+	}
+	source, err := r.copyPaused(paused)
+	if err != nil {
+		return cmp.Or(context.Cause(paused), err)
+	}
+	if err := r.writeRecord(source); err != nil {
+		return err
+	}
+	err = r.step(context.WithoutCancel(ctx), plan.Step{Action: plan.Switch})
+	switch {
+	case err == nil:
+		r.result.Outcome = Migrated
+		return nil
+	case isRefusal(err):
+		return fmt.Errorf("the switch was refused: %w", err)
+	}
+	return fmt.Errorf("%w: %w", errOutcomeUnknown, err)
+}
+
+// copyPaused makes the last copy, and returns the source if the target agrees with it. Some changes
+// take a copier two runs.
+func (r *run) copyPaused(ctx context.Context) (source inventory, err error) {
+	for range 2 {
+		err = r.copy(ctx)
+		if err != nil {
+			continue
+		}
+		var target inventory
+		source, target, err = r.inventories(ctx)
+		if err != nil {
+			return source, err
+		}
+		r.result.Comparison = compare(source, target)
+		if len(r.result.Differences) == 0 {
+			break
+		}
+	}
+	if err != nil {
+		return source, err
+	}
+	return source, r.judge()
+}
+
+// judge returns the reason why the last comparison forbids the switch, or nil.
+func (r *run) judge() error {
+	switch c := r.result.Comparison; {
+	case len(c.Differences) > 0:
+		return errors.New("the target differs from the source")
+	case len(c.NewUIDs) > 0 && !r.AllowNewUIDs:
+		return errors.New("clients would download some mailboxes again: agree to this with --allow-new-uids")
+	case len(c.Renamed) > 0 && !r.AllowRenames:
+		return errors.New("clients would see other names, and may download these mailboxes again: agree to this with --allow-renames")
+	}
+	return nil
+}
+
+func (r *run) copy(ctx context.Context) error {
+	if r.plan.Target.IsLocal() {
+		return r.importToStore(ctx)
+	}
+	return r.runCopier(ctx)
+}
+
+func (r *run) step(ctx context.Context, s plan.Step) error {
+	s.User = r.plan.User
+	s.ID = r.plan.ID
+	_, err := admin.Do(ctx, r.Server, admin.ContinueMigration{Step: s})
+	return err
+}
+
+func (r *run) say(format string, args ...any) { r.Say(r.result.User, fmt.Sprintf(format, args...)) }
+
+func countMessages(boxes []remote.Mailbox) (n int) {
+	for _, b := range boxes {
+		n += max(b.Exists, len(b.Messages))
+	}
+	return n
+}

@@ -1,0 +1,77 @@
+// Package plan has what the command "imapd migrate" and the running server tell each other.
+package plan
+
+import (
+	"context"
+	"time"
+)
+
+// Local names the own store as the source or the target of a migration.
+const Local = "local"
+
+// A Coordinator carries out the parts of migrations that concern all nodes.
+type Coordinator interface {
+	// Begin reserves a user on all nodes, and calls report once. The reservation lasts until ctx ends,
+	// or until Begin returns an error. Then the user is resumed.
+	Begin(ctx context.Context, r Request, report func(Plan)) error
+	// Continue takes a step for a reserved user.
+	Continue(ctx context.Context, s Step) error
+}
+
+// A Request asks for the migration of one user.
+type Request struct {
+	User string `json:"user" log:"user"`
+	// To is Local, a backend, or a server of a backend as UPSTREAM/ADDRESS.
+	To string `json:"to" log:"server"`
+	// DryRun forbids the creation of the user's account in the own store.
+	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// A Plan describes the two sides of a migration.
+type Plan struct {
+	ID     string `json:"id"`
+	User   string `json:"user"` // normalised
+	Source Side   `json:"source"`
+	Target Side   `json:"target"`
+	// Arrived means that the target serves the user already. Source is then zero.
+	Arrived bool `json:"arrived,omitempty"`
+	// Claimed means that an earlier run has found the target unused, and has begun to copy.
+	Claimed  bool     `json:"claimed,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// A Side is an account on a backend, or in the own store.
+type Side struct {
+	Name string `json:"name"` // as in Request.To
+	// The other fields are empty for the own store.
+	Upstream       string `json:"upstream,omitempty"`
+	Address        string `json:"address,omitempty"` // of the IMAP server
+	TLS            string `json:"tls,omitempty"`     // as in the configuration
+	AnyCertificate bool   `json:"any_certificate,omitempty"`
+	LoginName      string `json:"login_name,omitempty"`
+}
+
+// IsLocal reports whether the account is in the own store.
+func (s Side) IsLocal() bool { return s.Upstream == "" }
+
+// A Step continues a migration.
+type Step struct {
+	User   string `json:"user"`
+	ID     string `json:"id"` // of the Plan
+	Action string `json:"action"`
+
+	// For Pause.
+	Limit time.Duration `json:"limit,omitempty"`
+	Agent string        `json:"agent,omitempty"` // may still log in for the user
+}
+
+// The actions of steps, in their order.
+const (
+	// Claim records that the target's mail will be a copy.
+	Claim = "claim"
+	// Pause returns when no node can change the user's mail any more, until Step.Limit has passed.
+	Pause = "pause"
+	// Switch gives the user to the target, if the pause has lasted on all nodes. It ends the pause in
+	// any case.
+	Switch = "switch"
+)

@@ -1,0 +1,138 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// The steps of the server need no connection to the backend.
+const (
+	migrationKeys = `upstream = [{ name = "far", address = "127.0.0.1:1", users = ["ada@example.org"] }]`
+	migrant       = "ada@example.org"
+)
+
+// A reservation is a migration as the command holds it.
+type reservation struct {
+	site *testSite
+	plan plan.Plan
+	end  func()
+}
+
+func (s *testSite) reserve(user, to string) (*reservation, error) {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	plans := make(chan plan.Plan)
+	ended := make(chan error, 1)
+	go func() {
+		ended <- s.migrations.Begin(ctx, plan.Request{User: user, To: to}, func(p plan.Plan) { plans <- p })
+	}()
+	select {
+	case err := <-ended:
+		cancel()
+		return nil, err
+	case p := <-plans:
+		end := sync.OnceFunc(func() {
+			cancel()
+			s.must(<-ended)
+		})
+		s.t.Cleanup(end)
+		return &reservation{s, p, end}, nil
+	}
+}
+
+func (s *testSite) mustReserve(user, to string) *reservation {
+	s.t.Helper()
+	r, err := s.reserve(user, to)
+	s.must(err)
+	return r
+}
+
+func (r *reservation) step(action string, limit time.Duration) error {
+	step := plan.Step{User: r.plan.User, ID: r.plan.ID, Action: action, Limit: limit}
+	return r.site.migrations.Continue(r.site.t.Context(), step)
+}
+
+func (s *testSite) addMigrant(name string, aliases ...string) {
+	_, err := admin.Do(s.t.Context(), s.admin, admin.NewUser{Name: name, Password: "correct horse", Aliases: aliases})
+	s.must(err)
+}
+
+func TestMigrationNeedsItsPause(t *testing.T) {
+	t.Parallel()
+	s := runSite(t, migrationKeys)
+	_, err := s.reserve(migrant, plan.Local)
+	s.fails(err, "could not log in")
+	s.addMigrant(migrant)
+
+	r := s.mustReserve(migrant, plan.Local)
+	_, err = s.reserve(migrant, plan.Local)
+	s.fails(err, "another command")
+	s.must(r.step(plan.Claim, 0))
+	s.must(r.step(plan.Pause, time.Millisecond))
+	testwait.Until(t, "the pause expires", func() bool { return !s.gate.Paused(migrant, r.plan.ID) })
+	s.fails(r.step(plan.Pause, time.Hour), "paused already")
+	s.fails(r.step(plan.Switch, 0), "expired")
+	if !s.proxy.Serves(migrant) || s.director.Switching(migrant) != nil {
+		t.Errorf("after the refusal: got %+v, want the user at the source", s.director.DecisionOn(migrant))
+	}
+	r.end()
+
+	r = s.mustReserve(migrant, plan.Local)
+	s.must(r.step(plan.Pause, time.Hour))
+	r.end() // as if the command were killed
+	if !r.plan.Claimed || s.gate.Paused(migrant, r.plan.ID) {
+		t.Errorf("got claimed = %v and a lasting pause = %v, want true and false", r.plan.Claimed, s.gate.Paused(migrant, r.plan.ID))
+	}
+	s.fails(r.step(plan.Switch, 0), "has ended")
+
+	r = s.mustReserve(migrant, plan.Local)
+	s.must(r.step(plan.Pause, time.Hour))
+	s.must(r.step(plan.Switch, 0))
+	s.fails(r.step(plan.Claim, 0), "has ended")
+	r.end()
+	s.stop()
+
+	s.start(s.configure(migrationKeys), Options{})
+	if r := s.mustReserve(migrant, plan.Local); !r.plan.Arrived || !errors.Is(r.step(plan.Claim, 0), errRunEnded) {
+		t.Errorf("after a restart: got %+v, want a user who has arrived, and no further steps", r.plan)
+	}
+}
+
+// TestLeftStore: no way leads to the old account of a user who has left the own store.
+func TestLeftStore(t *testing.T) {
+	t.Parallel()
+	const user, alias = "bob@example.org", "robert@example.org"
+	s := runSite(t, migrationKeys)
+	s.addMigrant(user, alias)
+	login := auth.Credentials{User: alias, Password: "correct horse"}
+	_, err := s.auth.LoginAs(t.Context(), netip.Addr{}, login)
+	s.must(err)
+
+	r := s.mustReserve(user, "far")
+	s.must(r.step(plan.Pause, time.Hour))
+	s.failsWithKind(s.lmtp.Deliver(t.Context(), alias, "", strings.NewReader("\r\n")), mailbox.Unavailable)
+	s.must(r.step(plan.Switch, 0))
+	r.end()
+	_, err = s.auth.LoginAs(t.Context(), netip.Addr{}, login)
+	s.fails(err, "was migrated")
+	_, err = admin.Do(t.Context(), s.admin, admin.MoveToServer{User: user})
+	s.fails(err, "would lose all mail")
+	s.stop()
+
+	stopped, err := OpenAdmin(t.Context(), s.config.Load(), zerolog.Nop())
+	s.must(err)
+	defer stopped.Close()
+	s.fails(stopped.Delivery.Deliver(t.Context(), user, "", strings.NewReader("\r\n")), "was migrated")
+}

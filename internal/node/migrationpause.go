@@ -1,0 +1,159 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/internal/proxy/gate"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// A migrationRequest goes from the node that coordinates a migration to all nodes.
+type migrationRequest struct {
+	Action string `json:"action"`
+	User   string `json:"user"`
+	ID     string `json:"id"`
+	// Source and Target are backends; empty: the own store.
+	Source  string            `json:"source,omitempty"`
+	Target  string            `json:"target,omitempty"`
+	Account mailbox.AccountID `json:"account,omitzero"` // at the source, if that is a backend
+	Limit   time.Duration     `json:"limit,omitempty"`
+	Agent   string            `json:"agent,omitempty"`
+}
+
+// The actions of a migrationRequest. Nodes of other versions read these texts.
+const (
+	checkUser    = "check"
+	pauseUser    = "pause"
+	confirmPause = "confirm"
+	resumeUser   = "resume"
+)
+
+// drainWait is the time in which the deliveries, logins and sessions of a paused user must end.
+const drainWait = 5 * time.Second
+
+// otherNodes returns the other members of the cluster.
+func (n *clusterStage) otherNodes() (names []string) {
+	if n.member == nil {
+		return nil
+	}
+	for _, member := range n.member.Members() {
+		if !member.Self {
+			names = append(names, member.Name)
+		}
+	}
+	return names
+}
+
+// askAll sends a request to all nodes. It fails unless each of them agrees, and none is absent.
+func (m *migrations) askAll(ctx context.Context, r migrationRequest) error {
+	b, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	b = append([]byte{nodemsg.Migration}, b...)
+	ctx, cancel := context.WithTimeout(ctx, drainWait+nodeWait)
+	defer cancel()
+	nodes := m.otherNodes()
+	errs := make([]error, len(nodes))
+	var asking sync.WaitGroup
+	for i, node := range nodes {
+		asking.Go(func() {
+			_, err := m.member.Ask(ctx, node, b)
+			if mailbox.KindOf(err) == mailbox.Cannot {
+				err = fmt.Errorf("the node %s cannot migrate users; upgrade it: %w", node, err)
+			}
+			errs[i] = err
+		})
+	}
+	errHere := m.here(ctx, r)
+	asking.Wait()
+	errs = append(errs, errHere)
+	if m.member == nil {
+		return errors.Join(errs...)
+	}
+	if absent := m.absentNodes(); len(absent) > 0 {
+		errs = append(errs, fmt.Errorf("absent nodes may serve the user: %s", strings.Join(absent, ", ")))
+	}
+	return errors.Join(errs...)
+}
+
+// answer answers the request of another node.
+func (m *migrations) answer(ctx context.Context, request []byte) error {
+	var r migrationRequest
+	if err := json.Unmarshal(request, &r); err != nil {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "read request", Err: err}
+	}
+	err := m.here(ctx, r)
+	if err != nil && mailbox.KindOf(err) == mailbox.Other {
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: r.Action, Text: err.Error()}
+	}
+	return err
+}
+
+// here carries out a request on this node.
+func (m *migrations) here(ctx context.Context, r migrationRequest) error {
+	if m.config.Load().Cluster.Witness {
+		return nil
+	}
+	if m.gate == nil {
+		return errors.New("this node has no backends")
+	}
+	switch r.Action {
+	case checkUser:
+		if run := m.runOf(r.User); run != nil && run.id != r.ID {
+			return errMigrating
+		}
+		return nil
+	case pauseUser:
+		ctx, cancel := context.WithTimeout(ctx, min(drainWait, r.Limit))
+		defer cancel()
+		m.gate.Pause(r.User, r.ID, r.Agent, r.Limit)
+		return m.gate.Drain(ctx, r.User, m.endSession)
+	case confirmPause:
+		return m.confirm(ctx, r)
+	case resumeUser:
+		if m.director.DecisionOn(r.User).Migration.State == director.Done {
+			m.upstreams.Revoke(r.Account, gate.ErrPaused) // idle connections would outlive the old mail
+			m.watches.LogOut(r.Account)
+		}
+		m.gate.Resume(r.User, r.ID)
+		return nil
+	}
+	return cannot("migrate", "this version has no such request")
+}
+
+// confirm returns nil if this node has not served the user since the pause began, and will not before
+// the next decision.
+func (m *migrations) confirm(ctx context.Context, r migrationRequest) error {
+	isTarget := func(u config.Upstream) bool { return u.Name == r.Target }
+	knowsTarget := r.Target == "" || slices.ContainsFunc(m.config.Load().Upstreams, isTarget)
+	switch {
+	case !knowsTarget || upstreamName(m.proxy.UpstreamOf(r.User)) != r.Source:
+		return errors.New("this node has another source or target in its configuration")
+	case m.director.Switching(r.User) == nil:
+		return errors.New("this node has not learned of the switch")
+	case !m.gate.Paused(r.User, r.ID): // checked second, so that there is no gap
+		return errors.New("the pause has expired, or this node has restarted")
+	}
+	// The copier's session may be about to end. No other one may have begun.
+	ctx, cancel := context.WithTimeout(ctx, drainWait)
+	defer cancel()
+	return m.gate.Drain(ctx, r.User, func(gate.Session) {})
+}
+
+// endSession disconnects the clients of a user who has to log in again.
+func (s *Server) endSession(session gate.Session) {
+	s.logOutAccount(session.Account)
+	s.relay.End(selectRelayed(imapserver.Selection{User: session.Name})) // they would finish their work first
+}
