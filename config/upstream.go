@@ -16,6 +16,10 @@ type Upstream struct {
 	// several addresses, separate them by spaces: the first one that accepts a connection is used.
 	// "srv:example.org" stands for the hosts in the domain's SRV records of _imaps._tcp or _imap._tcp.
 	Address string `toml:"address" example:"imap.example.org"`
+	// track: Starling runs the clients' commands, on connections that they share. relay: each client
+	// gets a connection of its own, and bytes pass unchanged after the login; it needs keep_separator
+	// (docs/guides/proxy.md#choose-a-mode).
+	Mode string `toml:"mode" default:"track" oneof:"track relay"`
 	// The name of an [[auth.source]] that knows the account and the server of each user, and verifies
 	// the password if it has one. Users for whom it names no server are at address, which may be
 	// empty, or on one of servers.
@@ -145,6 +149,12 @@ const (
 	UpstreamImplicit = "implicit" // TLS from the first byte
 	UpstreamStartTLS = "starttls"
 	UpstreamNone     = "none" // no TLS
+)
+
+// The values of Upstream.Mode.
+const (
+	ModeTrack = "track"
+	ModeRelay = "relay"
 )
 
 // The values of Upstream.KeepTogether.

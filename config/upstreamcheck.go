@@ -204,6 +204,9 @@ func (d *decoder) checkUpstream(key string, u *Upstream) {
 	if u.KeepTogether == KeepDomain && (len(u.Servers) == 0 || u.StripDomain) {
 		d.fault(key+".keep_together", "%q needs servers, and names with their domains: no strip_domain", u.KeepTogether)
 	}
+	if u.Mode == ModeRelay && !u.KeepSeparator {
+		d.fault(key+".mode", "%q needs keep_separator = true: clients see the backend's own names of mailboxes", u.Mode)
+	}
 	if u.TLS == UpstreamNone {
 		d.checkClearText(key, u)
 	} else if u.Plaintext && u.Lookup == "" {

@@ -32,7 +32,7 @@ func (s *Server) open(st *stream.Conn, l *ListenerOptions) *frontendClient {
 
 func (v *frontendClient) Serve()             { (*conn)(v).takeOver(park.Readable, (*conn).greet) }
 func (v *frontendClient) Remote() netip.Addr { return v.remote }
-func (v *frontendClient) Close() error       { return v.stream.Close() }
+func (v *frontendClient) Close() error       { return (*conn)(v).closeSockets() }
 
 func (v *frontendClient) State() frontend.State {
 	switch {

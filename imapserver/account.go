@@ -35,6 +35,7 @@ type account struct {
 	storeOfExpungedOK  bool // STORE gets OK although some of its messages were expunged
 	findsNewMessages   bool // commands include messages of which the client has not been told yet
 	watchesOnDemand    bool // a mailbox is watched only while a view of it is open
+	namesUnknown       bool // only the backend knows which mailboxes exist
 }
 
 // A mailboxAccess finds the mailboxes of an account, and follows their changes. The implementations
@@ -134,6 +135,9 @@ func (s *Server) accountBeforeLogin() account {
 
 // accountOfLogin returns the account of a login, bound to its credential, which may be nil.
 func (s *Server) accountOfLogin(id mailbox.AccountID, credential mailbox.Credential) account {
+	if isRelayed(credential) {
+		return s.relayedAccount()
+	}
 	traits := s.opts.Store.Traits(id)
 	if remote, ok := traits.Remote.(mailstore.CredentialScoped); ok && credential != nil {
 		traits.Remote = remote.For(credential)

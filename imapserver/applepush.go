@@ -15,7 +15,7 @@ type ApplePush interface {
 	// cannot register a device. It does not wait.
 	Seal(u *mailbox.User, shown auth.Credentials) uint64
 	// Register adds or renews a device, and returns the topic on which it must listen. The mailboxes
-	// exist, and belong to the user.
+	// exist, and belong to the user; those of a relayed client are not checked.
 	Register(ctx context.Context, user string, seal uint64, a wire.ApplePush) (topic string, err error)
 	// Refused is called after a login with a wrong password.
 	Refused(ctx context.Context, shown auth.Credentials)
@@ -47,10 +47,10 @@ func (c *conn) applePush() error {
 	}
 	var found []string // as the client has written them
 	for _, name := range names {
-		info, err := c.srv.opts.Store.Lookup(c.ctx(), c.user.Account, mailbox.CanonicalName(name))
+		stored, err := c.storedName(name)
 		switch kind := mailbox.KindOf(err); {
-		case err == nil && !slices.Contains(a.Mailboxes, info.Name):
-			found, a.Mailboxes = append(found, name), append(a.Mailboxes, info.Name)
+		case err == nil && !slices.Contains(a.Mailboxes, stored):
+			found, a.Mailboxes = append(found, name), append(a.Mailboxes, stored)
 		case err != nil && kind != mailbox.NonExistent && kind != mailbox.NoPerm && kind != mailbox.Cannot:
 			return err
 		}
@@ -70,4 +70,14 @@ func (c *conn) applePush() error {
 	c.enc.String(topic)
 	c.enc.CRLF()
 	return nil
+}
+
+// storedName returns the store's spelling of a mailbox's name, or the error of its Lookup.
+func (c *conn) storedName(name string) (string, error) {
+	name = mailbox.CanonicalName(name)
+	if c.account.namesUnknown {
+		return name, mailbox.CheckName(name)
+	}
+	info, err := c.srv.opts.Store.Lookup(c.ctx(), c.user.Account, name)
+	return info.Name, err
 }

@@ -124,8 +124,11 @@ var commands = map[string]command{
 	"UID REPLACE": replaceCommand,
 }
 
+// A runner executes and answers a command whose name has been read.
+type runner func(*conn, wire.Command) error
+
 // next reads, runs and counts one command. The first bytes of the command have already arrived.
-func (c *conn) next() error {
+func (c *conn) next(run runner) error {
 	defer c.count()
 	if c.idle != "" {
 		return c.endIdle()
@@ -140,7 +143,7 @@ func (c *conn) next() error {
 	if err != nil {
 		err = c.answer(cmd, err)
 	} else {
-		err = c.run(cmd)
+		err = run(c, cmd)
 	}
 	took := time.Since(c.began)
 	c.srv.counters.ended(cmd.Name, c.outcome, took)

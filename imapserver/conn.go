@@ -104,7 +104,11 @@ func (c *conn) takeOver(why park.Reason, work func(*conn, park.Reason) error) {
 		}
 	}()
 	c.connBuffers = c.srv.attachBuffers(c)
-	switch err := work(c, why); err {
+	err := work(c, why)
+	if err == errRelayed {
+		err = c.beginRelay()
+	}
+	switch err {
 	case errParked:
 	case errUnauthenticated:
 		c.startOver()
@@ -115,6 +119,12 @@ func (c *conn) takeOver(why park.Reason, work func(*conn, park.Reason) error) {
 
 // errClosing ends connections when the server stops.
 var errClosing = byeFor(frontend.Shutdown)
+
+// These errors end connections whose time is up.
+var (
+	errAutologout     = &byeError{text: "idle too long"} // RFC 9051 §5.4
+	errCommandTimeout = &byeError{text: "the command was not completed in time"}
+)
 
 // errFault ends a connection after a panic. No BYE is sent, because the client may still expect the
 // rest of a literal.
@@ -154,7 +164,7 @@ func (c *conn) serve(why park.Reason) error {
 				return err
 			}
 			if ready {
-				if err := c.nextTraced(); err != nil {
+				if err := c.nextTraced((*conn).run); err != nil {
 					return err
 				}
 				continue
@@ -175,7 +185,7 @@ func (c *conn) serve(why park.Reason) error {
 				return err
 			}
 			if ready {
-				if err := c.nextTraced(); err != nil {
+				if err := c.nextTraced((*conn).run); err != nil {
 					return err
 				}
 				continue
@@ -246,7 +256,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	switch {
 	case err == nil || err == io.EOF:
 	case c.readWait == 0 && errors.Is(err, os.ErrDeadlineExceeded):
-		err = &byeError{text: "the command was not completed in time"}
+		err = errCommandTimeout
 	default:
 		err = &clientError{err}
 	}
@@ -291,7 +301,7 @@ func (c *conn) timers() error {
 			return &byeError{text: string(frontend.NoLogin)}
 		}
 	case now.Sub(c.lastCommand) >= st.Autologout:
-		return &byeError{text: "idle too long"} // RFC 9051 §5.4
+		return errAutologout
 	case c.until != 0 && now.UnixNano() >= c.until:
 		return errTokenExpired
 	case c.listens() && st.KeepAlive > 0 && now.Sub(c.lastWrite) >= st.KeepAlive:
@@ -326,7 +336,7 @@ func (c *conn) end(err error) {
 	c.unselect()
 	if c.state != notAuthenticated {
 		c.srv.frontend.Logout(c.user.Account)
-		c.endLogin(c.user.Account)
+		c.endLogin(c.user.Account, c.credential)
 	}
 	c.srv.releaseBuffers(c)
 	_, cutShort := errors.AsType[*cutShortError](err) // the client still reads the earlier messages

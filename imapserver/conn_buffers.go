@@ -86,7 +86,7 @@ func (s *Server) releaseBuffers(c *conn) {
 	w.dec.Continue, w.dec.Observer = nil, nil
 	w.tag = ""
 	w.reply, w.after, w.scanning = nil, nil, nil // they refer to the connection
-	if cap(w.enc.Buf) <= keepBuffer && cap(w.rows) <= keepRows && cap(w.page.Rows) <= keepRows && cap(w.update.Expunged) <= keepRows {
+	if w.in.Size() == readBuffer && cap(w.enc.Buf) <= keepBuffer && cap(w.rows) <= keepRows && cap(w.page.Rows) <= keepRows && cap(w.update.Expunged) <= keepRows {
 		w.enc.Buf = w.enc.Buf[:0]
 		s.bufferPool.Put(w)
 	}

@@ -176,14 +176,25 @@ func (c *conn) show() {
 		return
 	}
 	c.active.Store(c.lastCommand.UnixNano())
-	selected := ""
-	if c.session != nil {
-		selected = c.session.name
-	}
+	c.showMailbox(c.selectedName())
+}
+
+func (c *conn) showMailbox(selected string) {
 	if selected != textOf(&c.mailbox) {
 		name := selected // only a changed name is allocated
 		c.mailbox.Store(&name)
 	}
+}
+
+// selectedName returns the name of the selected mailbox, or "".
+func (c *conn) selectedName() string {
+	switch {
+	case c.session != nil:
+		return c.session.name
+	case c.state == selected: // a relayed client has no session
+		return textOf(&c.mailbox)
+	}
+	return ""
 }
 
 // printable drops characters that could control the terminal of an administrator.

@@ -41,7 +41,7 @@ func (c *conn) leave(why *byeError) bool {
 		return false
 	}
 	c.spot.Wake()
-	time.AfterFunc(byeWithin, func() { c.stream.Close() })
+	time.AfterFunc(byeWithin, func() { c.closeSockets() })
 	return true
 }
 

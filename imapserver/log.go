@@ -31,8 +31,8 @@ func (c *conn) logFailure(level zerolog.Level, command string, err error, what s
 	if command != "" {
 		line = line.Str("command", c.loggableName(command))
 	}
-	if c.session != nil {
-		line = line.Str("mailbox", c.session.name)
+	if name := c.selectedName(); name != "" {
+		line = line.Str("mailbox", name)
 	}
 	if since > 0 {
 		line = line.Int("and_before", since)
@@ -101,6 +101,8 @@ func (c *conn) whyEnded(err error) (reason string, failure error) {
 		return bye.text, nil
 	case why != nil: // another goroutine has ended the connection
 		return why.text, nil
+	case err == errBackendClosed:
+		return err.Error(), nil
 	case err == errFault:
 		return "internal fault", nil
 	case errors.Is(err, errNotReading):

@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/imapserver/park"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/proxy/imaprelay"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -87,13 +88,16 @@ func (c *conn) verify(mechanism string, shown auth.Credentials) (*login, error) 
 		return nil, fmt.Errorf("user %.64q: %w", shown.User, err) // the log line has no other user name before login
 	}
 	verified = true
+	if isRelayed(l.user.Credential) {
+		c.srv.frontend.AddFiles(1)
+	}
 	return l, nil
 }
 
 // abandon is called instead of begin if the client does not log in after all.
 func (c *conn) abandon(l *login) {
 	l.pending.End(stage.Result{Outcome: stage.Aborted})
-	c.endLogin(l.user.Account)
+	c.endLogin(l.user.Account, l.user.Credential)
 	c.srv.frontend.SetLoggingIn((*frontendClient)(c), false)
 }
 
@@ -135,6 +139,10 @@ func (c *conn) begin(l *login) error {
 	c.recheckBridged(l.start)
 	c.secrets = c.srv.hashPassword(l.shown.Password) // to keep it out of the log
 	c.logLogin(l.mechanism, l.shown)
+	if backend, relayed := c.credential.(imaprelay.Backend); relayed {
+		c.answerRelayedLogin(backend)
+		return nil
+	}
 	c.reply = func(tag string) {
 		c.enc.Begin(tag, imap.StatusResponseTypeOK)
 		c.enc.Raw("[")
@@ -279,8 +287,13 @@ func (c *conn) exchange(verify func(auth.Credentials) error) auth.Exchange {
 }
 
 // endLogin ends the notifications of a login, and tells the store that the login has ended.
-func (c *conn) endLogin(account mailbox.AccountID) {
+func (c *conn) endLogin(account mailbox.AccountID, credential mailbox.Credential) {
 	c.stopNotifying()
+	if isRelayed(credential) { // the store does not know of the login
+		credential.Release(c)
+		c.srv.frontend.AddFiles(-1)
+		return
+	}
 	if c.credential != nil {
 		c.credential.Release(c)
 	}
@@ -342,7 +355,7 @@ func (c *conn) startOver() {
 	c.count()
 	c.logLogout(errUnauthenticated)
 	c.srv.frontend.Logout(c.user.Account)
-	c.endLogin(c.user.Account)
+	c.endLogin(c.user.Account, c.credential)
 	buffered, _ := c.in.Peek(c.in.Buffered())
 	pipelined := bytes.NewReader(bytes.Clone(buffered))
 	c.srv.releaseBuffers(c)

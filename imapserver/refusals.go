@@ -86,9 +86,7 @@ func (c *conn) newRefusal() errorlog.Refusal {
 	if c.loggedIn.Load() {
 		r.Session = c.srv.loginID(c.number)
 	}
-	if c.session != nil {
-		r.Mailbox = c.session.name
-	}
+	r.Mailbox = c.selectedName()
 	return r
 }
 
@@ -116,12 +114,13 @@ const hidden = "***"
 // command: its name, the password, and URLs with tokens.
 func (c *conn) withoutSecrets(text, command string) string {
 	hideName := command != "" && c.loggableName(command) != command
+	fromBackend := c.account.passesCommands || isRelayed(c.credential)
 	name := strings.TrimPrefix(command, "UID ")
 	words := strings.Split(text, " ")
 	for i, word := range words {
 		upper := strings.ToUpper(word)
 		bare := strings.Trim(upper, `"'\().,:`)
-		isName := hideName && c.account.passesCommands && strings.Contains(upper, name)
+		isName := hideName && fromBackend && strings.Contains(upper, name)
 		if isName || c.isPassword(upper) || c.isPassword(bare) || strings.Contains(upper, ";URLAUTH=") {
 			words[i] = hidden
 		}

@@ -142,13 +142,18 @@ func (c *conn) flush() error {
 	c.enc.Buf = c.enc.Buf[:0]
 	c.lastWrite = time.Now()
 	c.srv.counters.writes.Observe(c.lastWrite.Sub(began))
+	if err != nil {
+		return writeError(err)
+	}
+	return nil
+}
+
+// writeError returns the reason to end a connection after a failed write to the client.
+func writeError(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = errNotReading
 	}
-	if err != nil {
-		return &clientError{err}
-	}
-	return nil
+	return &clientError{err}
 }
 
 // written returns how many bytes of responses the connection has written so far.

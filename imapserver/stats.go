@@ -225,9 +225,7 @@ func (c *conn) noteSlow(name string, took time.Duration) {
 		return
 	}
 	slow := SlowCommand{Name: countedName(name), User: c.user.Name, Began: c.began, Took: took}
-	if c.session != nil {
-		slow.Mailbox = c.session.name
-	}
+	slow.Mailbox = c.selectedName()
 	c.srv.slow.add(slow)
 }
 

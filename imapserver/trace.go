@@ -44,17 +44,17 @@ func (c *conn) noteResponseStart() {
 }
 
 // nextTraced is next. In a trace, it also marks where the command begins and its responses end.
-func (c *conn) nextTraced() error {
+func (c *conn) nextTraced(run runner) error {
 	c.noteResponseStart()
 	tap := c.tap()
 	if tap == nil {
-		return c.next()
+		return c.next(run)
 	}
 	tap.BeginCommand()
 	if c.idle != "" {
 		tap.EndCommand() // the changes that follow DONE have come from the server
 	}
-	err := c.next()
+	err := c.next(run)
 	if c.idle != "" {
 		tap.EndCommand() // and so have those that follow IDLE
 	}

@@ -19,11 +19,14 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
+const modeUsage = "`mode` of the proxy: track shares connections to the backend, relay passes bytes unchanged (default track)"
+
 // addQuickstartUpstream adds the flags for f. They have the names of imapd setup.
 func addQuickstartUpstream(cmd *cobra.Command, f *setup.QuickstartUpstream) {
 	s := cmd.Flags()
 	s.StringVar(&f.Address, "upstream", "",
 		"`address` of an IMAP server, or imap://address for STARTTLS: with --quickstart, run as a proxy in front of it")
+	s.StringVar(&f.Mode, "mode", "", modeUsage)
 	s.StringVar(&f.TLS, "upstream-tls", "",
 		"`kind` of TLS to the backend: implicit, starttls, or none on this machine (default: by the port)")
 	s.StringVar(&f.CAFile, "upstream-ca", "", "PEM `file` with the private CA of the backend, or its self-signed certificate")
@@ -36,6 +39,12 @@ func checkQuickstartUpstream(f setup.QuickstartUpstream) error {
 	case "", config.UpstreamImplicit, config.UpstreamStartTLS, config.UpstreamNone:
 	default:
 		return fmt.Errorf("--upstream-tls: %q; allowed: implicit, starttls, none", f.TLS)
+	}
+	switch {
+	case f.Mode != "" && f.Mode != config.ModeTrack && f.Mode != config.ModeRelay:
+		return fmt.Errorf("--mode: %q; allowed: track, relay", f.Mode)
+	case f.Mode != "" && f.Address == "":
+		return errors.New("--mode needs --quickstart and --upstream")
 	}
 	if f.Address == "" && f != (setup.QuickstartUpstream{}) {
 		return errors.New("--upstream-tls, --upstream-ca and --upstream-name need --quickstart and --upstream")

@@ -93,6 +93,7 @@ they are, and so does a configuration with the same names, data directory and ce
 func proxySetupFlags(p *setup.ProxyOptions) *pflag.FlagSet {
 	f := pflag.NewFlagSet("proxy", pflag.ContinueOnError)
 	f.StringVar(&p.Upstream.Address, "upstream", "", "configure a proxy in front of the IMAP server at this `host` or host:port")
+	f.StringVar(&p.Upstream.Mode, "mode", "", modeUsage)
 	f.StringVar(&p.Upstream.TLS, "upstream-tls", "",
 		"TLS `mode` of the backend: implicit, starttls or none (default: starttls for port 143, otherwise implicit)")
 	f.BoolVar(&p.Upstream.Plaintext, "upstream-plaintext", false,

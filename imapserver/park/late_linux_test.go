@@ -57,7 +57,7 @@ func TestLateEvent(t *testing.T) {
 // deliver passes an event to the poller, like the kernel. It is for the Park with this number of
 // the Spot at the index slot.
 func deliver(l *Lot, slot, number uint32) {
-	l.poller.dispatch([]unix.EpollEvent{{Events: unix.EPOLLIN, Fd: int32(slot), Pad: int32(number)}})
+	l.poller.dispatch([]unix.EpollEvent{{Events: unix.EPOLLIN, Fd: int32(slot), Pad: int32(number)}}, nil)
 }
 
 func descriptorOf(t *testing.T, c *net.TCPConn) (fd uintptr) {

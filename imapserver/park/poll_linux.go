@@ -6,12 +6,17 @@ import (
 	"os"
 	"sync"
 	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
 // batch is the number of events read from the kernel at a time.
 const batch = 256
+
+// maxPrompt is the number of Spots of one batch that the poller serves itself. If there are more, it is
+// falling behind, and other processors must help.
+const maxPrompt = 16
 
 // A poller watches the sockets of parked Spots with an epoll set.
 //
@@ -133,30 +138,47 @@ func (p *poller) control(socket syscall.Conn, op int, event unix.EpollEvent) err
 // run wakes Spots until the set is closed.
 func (p *poller) run(raw syscall.RawConn) {
 	events := make([]unix.EpollEvent, batch)
-	for {
-		var n int
-		var errno error
-		err := raw.Read(func(fd uintptr) bool {
-			n, errno = unix.EpollWait(int(fd), events, 0)
-			return n > 0 || errno != nil && errno != unix.EINTR
-		})
-		if err != nil || errno != nil {
-			return
+	prompt := make([]*Spot, 0, maxPrompt)
+	var n int
+	var errno syscall.Errno
+	poll := func(fd uintptr) bool {
+		n, errno = readEvents(fd, events)
+		return n > 0 || errno != 0 && errno != unix.EINTR
+	}
+	for raw.Read(poll) == nil && errno == 0 {
+		for _, s := range p.dispatch(events[:n], prompt) {
+			s.wake(Readable)
 		}
-		p.dispatch(events[:n])
+		clear(prompt[:maxPrompt])
 	}
 }
 
+// readEvents returns the events of a set without waiting. So the runtime need not learn of the call,
+// which would wake its monitor thread in an idle process.
+func readEvents(set uintptr, events []unix.EpollEvent) (int, syscall.Errno) {
+	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, set, uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), 0, 0, 0)
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(n), 0
+}
+
 // dispatch ends the calls of Park that these events belong to. An event has no effect if its Park
-// has ended already.
-func (p *poller) dispatch(events []unix.EpollEvent) {
+// has ended already. dispatch appends the Spots that the caller must wake itself to prompt.
+func (p *poller) dispatch(events []unix.EpollEvent, prompt []*Spot) []*Spot {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	for _, e := range events {
-		if s := p.spots[uint32(e.Fd)]; s != nil {
-			s.fire(uint32(e.Pad), Readable)
+		s := p.spots[uint32(e.Fd)]
+		switch {
+		case s == nil || !s.unpark(uint32(e.Pad)):
+		case s.prompt && len(prompt) < maxPrompt:
+			prompt = append(prompt, s)
+		default:
+			s.start(Readable)
 		}
 	}
+	return prompt
 }
 
 func (p *poller) close() error {

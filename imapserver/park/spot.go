@@ -51,6 +51,8 @@ type Spot struct {
 	reader *blockingReader // nil if the poller watches the socket
 	slot   uint32          // index in the poller's table
 
+	prompt bool // see SetPrompt
+
 	timer timer
 }
 
@@ -127,6 +129,10 @@ func (s *Spot) Switch(c net.Conn) error {
 // SetWake replaces the function wake that was given to Lot.Spot.
 func (s *Spot) SetWake(wake func(Reason)) { s.wake = wake }
 
+// SetPrompt lets the poller call wake on its own goroutine when input arrives, which saves the switch
+// to another one. wake must then never wait, since it would delay all other connections.
+func (s *Spot) SetPrompt(prompt bool) { s.prompt = prompt }
+
 // Park gives up the ownership of the connection. The function wake that was given to Lot.Spot is
 // called once, on a goroutine of its own, perhaps before Park returns: the caller must not touch the
 // connection afterwards. If Wake was called since the last wake-up, and Pending has not reported
@@ -135,7 +141,12 @@ func (s *Spot) SetWake(wake func(Reason)) { s.wake = wake }
 // On a closed Spot, Park only returns false: the caller remains the owner. If the connection or the
 // Lot is closed, the Spot cannot be watched any more. Then wake is called immediately, with the
 // reason Readable.
-func (s *Spot) Park(deadline time.Time) bool {
+func (s *Spot) Park(deadline time.Time) bool { return s.park(deadline, true) }
+
+// Pause is like Park, but neither input nor a hang-up wakes the connection.
+func (s *Spot) Pause(deadline time.Time) bool { return s.park(deadline, false) }
+
+func (s *Spot) park(deadline time.Time, wantsInput bool) bool {
 	s.mu.Lock() // a late Park must not undo the next owner's Park
 	defer s.mu.Unlock()
 	number := s.lot.parks.Add(1)
@@ -156,9 +167,11 @@ func (s *Spot) Park(deadline time.Time) bool {
 			break
 		}
 	}
-	if s.reader != nil {
+	switch {
+	case !wantsInput:
+	case s.reader != nil:
 		s.reader.arm(number)
-	} else if s.lot.poller.arm(s, number) != nil {
+	case s.lot.poller.arm(s, number) != nil:
 		s.fire(number, Readable)
 	}
 	if !s.lot.wheel.set(s, number, deadline) {
@@ -183,10 +196,16 @@ func (s *Spot) start(why Reason) {
 
 // fire ends the Park with this number, unless it has ended already.
 func (s *Spot) fire(number uint32, why Reason) {
-	old := uint64(number)<<parkShift | parked
-	if s.state.CompareAndSwap(old, old&^parked) {
+	if s.unpark(number) {
 		s.start(why)
 	}
+}
+
+// unpark reports whether the caller has ended the Park with this number. It must then see to the call
+// of wake.
+func (s *Spot) unpark(number uint32) bool {
+	old := uint64(number)<<parkShift | parked
+	return s.state.CompareAndSwap(old, old&^parked)
 }
 
 // Wake wakes a parked connection. If the connection is not parked, the next Pending reports the

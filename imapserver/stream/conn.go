@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/nonblock"
 )
 
 // writeChunk is the number of bytes that a client must receive within one write timeout. A client
@@ -62,6 +64,8 @@ type Conn struct {
 	deflate           *Deflate // nil without COMPRESS
 	inflate           *inflater
 	meter             atomic.Pointer[func(n int)] // nil: none
+	// nonblocking replaces socket for reads and writes; nil unless StopWaiting is in effect.
+	nonblocking atomic.Pointer[nonblock.Socket]
 }
 
 // Accept wraps an accepted connection. If the remote address is one of o.Proxies, it first reads
@@ -90,10 +94,7 @@ func (c *Conn) StartTLS(ctx context.Context, config *tls.Config, unread int) err
 	if err := c.socket.SetDeadline(time.Time{}); err != nil {
 		return err
 	}
-	socket := c.socket
-	if c.meter.Load() != nil {
-		socket = &handshakeConn{socket, c}
-	}
+	var socket net.Conn = &belowTLS{c.socket, c}
 	if c.options.Turns != nil {
 		turn := &turn{ctx: ctx, turns: c.options.Turns}
 		defer turn.leave() // after an error
@@ -175,7 +176,33 @@ func (c *Conn) top() net.Conn {
 	if t := c.tls.Load(); t != nil {
 		return t
 	}
+	return c.bottom()
+}
+
+// bottom returns the connection below TLS.
+func (c *Conn) bottom() net.Conn {
+	if s := c.nonblocking.Load(); s != nil {
+		return s
+	}
 	return c.socket
+}
+
+// StopWaiting makes Write return at once, and Read too if the caller polls the socket. The caller
+// must then observe the rules of the result. It is nil if the connection does not support this.
+func (c *Conn) StopWaiting(polled bool) *nonblock.Socket {
+	s := nonblock.New(c.socket)
+	if s != nil && !polled {
+		s.LetReadsWait()
+	}
+	c.nonblocking.Store(s)
+	return s
+}
+
+// ResumeWaiting undoes StopWaiting. If output still waits for Flush, later writes fail.
+func (c *Conn) ResumeWaiting() {
+	if c.nonblocking.Swap(nil).Backlogged() {
+		c.failed.Store(true)
+	}
 }
 
 // NetConn returns the socket, so that the caller can wait for input by polling it. With
@@ -215,15 +242,17 @@ func (c *Conn) measure(n int) {
 	}
 }
 
-// A handshakeConn is the socket below TLS. It measures the input until the handshake is complete,
+// A belowTLS is the socket below TLS. It measures the input until the handshake is complete,
 // because package tls collects unfinished messages of up to 256 KiB.
-type handshakeConn struct {
+type belowTLS struct {
 	net.Conn
 	owner *Conn
 }
 
-func (c *handshakeConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
+func (c *belowTLS) Write(p []byte) (int, error) { return c.owner.bottom().Write(p) }
+
+func (c *belowTLS) Read(p []byte) (int, error) {
+	n, err := c.owner.bottom().Read(p)
 	if c.owner.tls.Load() == nil {
 		c.owner.measure(n)
 	}
@@ -245,15 +274,20 @@ func (c *Conn) write(p []byte) (int, error) {
 		return 0, net.ErrClosed
 	}
 	top := c.top()
+	waits := c.nonblocking.Load() == nil
+	chunk := len(p)
+	if waits {
+		chunk = writeChunk
+	}
 	written := 0
 	for {
-		if t := c.options.WriteTimeout; t > 0 {
+		if t := c.options.WriteTimeout; t > 0 && waits {
 			if err := c.socket.SetWriteDeadline(time.Now().Add(t)); err != nil {
 				return written, err
 			}
 		}
 		c.writes.Add(1)
-		n, err := top.Write(p[written:min(written+writeChunk, len(p))])
+		n, err := top.Write(p[written:min(written+chunk, len(p))])
 		c.writes.Add(1)
 		written += n
 		if err != nil {

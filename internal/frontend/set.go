@@ -24,6 +24,7 @@ type Set struct {
 	mu         sync.Mutex
 	frontends  []*Frontend
 	files      int // the limit of open files; 0: none
+	extraFiles int // see AddFiles
 	perAddress int // the limit of connections; 0: none
 	perUser    int // the same
 	byAddress  map[netip.Addr]int
@@ -144,7 +145,15 @@ func (f *Frontend) makeRoom() (yielded []*stranger, err error) {
 // counted returns the number of clients that count towards the limits.
 func (f *Frontend) counted() int { return len(f.clients) - len(f.yielding) }
 
-func (s *Set) usedFiles() (n int) {
+// AddFiles counts open files that a client has beyond Options.Files. A negative n gives them back.
+func (f *Frontend) AddFiles(n int) {
+	f.set.mu.Lock()
+	defer f.set.mu.Unlock()
+	f.set.extraFiles += n
+}
+
+func (s *Set) usedFiles() int {
+	n := s.extraFiles
 	for _, f := range s.frontends {
 		n += f.counted() * f.o.Files
 	}

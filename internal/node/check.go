@@ -63,6 +63,7 @@ func Warnings(c *config.Config, file string) (list []string) {
 			"move this file away when you no longer need it")
 	}
 	list = append(list, unusedSettings(c)...)
+	list = append(list, config.UnusedByRelay(c)...)
 	list = append(list, deliveryWarnings(c)...)
 	list = append(list, sourceWarnings(c)...)
 	list = append(list, directorWarnings(c)...)

@@ -114,6 +114,7 @@ func (n *clusterStage) logUpstreams(c *config.Config) {
 			Str("lookup", u.Lookup).
 			Str("tls", u.TLS).
 			Str("login", u.Login).
+			Str("mode", u.Mode).
 			Strs("users", u.Users).
 			Msg("serving users of a backend")
 	}
@@ -162,6 +163,7 @@ func (n *Node) reloadUpstreams(c *config.Config) error {
 	}
 	old := n.config.Swap(c)
 	n.upstreams.SetServers(o.Servers)
+	n.proxy.Relays().EndOutdated()
 	n.endRelayed(func(s *relay.Session) bool { return proxy.Changed(old, c, s.User) })
 	n.director.Configure(n.directorSettings(c))
 	n.logUpstreams(c)

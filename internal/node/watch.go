@@ -281,7 +281,7 @@ func (n *eventStage) hint(user string) {
 	if err != nil || n.upstreams == nil {
 		return
 	}
-	n.upstreams.Hint(name)
+	n.proxy.Relays().Hint(name)
 	n.watches.Hint(name)
 }
 

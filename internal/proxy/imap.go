@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/oauth/grant"
+	"github.com/starling-mail/starling/internal/proxy/imaprelay"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
@@ -18,14 +20,32 @@ import (
 var _ auth.Upstreams = (*Proxy)(nil)
 
 // Verify implements auth.Upstreams: it logs in to the user's IMAP server, and opens the account until
-// EndLogin of the store.
+// EndLogin of the store. With mode = "relay", the user's Credential is an imaprelay.Backend instead,
+// and its Release ends the login.
 func (p *Proxy) Verify(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (u mailbox.User, err error) {
 	login := Login{Name: name, Remote: remote, Credentials: c}
-	err = p.logIn(ctx, login, func(l upstream.RoutedLogin) (err error) {
-		u, err = p.store.LogIn(ctx, l)
+	err = p.logIn(ctx, login, func(r *Route, l upstream.RoutedLogin) (err error) {
+		if r.Upstream.Mode == config.ModeRelay {
+			u, err = p.logInRelayed(ctx, r, l)
+		} else {
+			u, err = p.store.LogIn(ctx, l)
+		}
 		return err
 	})
 	return u, err
+}
+
+// logInRelayed makes the connection of a relayed client.
+func (p *Proxy) logInRelayed(ctx context.Context, r *Route, l upstream.RoutedLogin) (mailbox.User, error) {
+	u, err := p.relays.LogIn(ctx, l)
+	if err != nil {
+		return u, err
+	}
+	if err := r.checkGrant(ctx); err != nil { // it has ended before RevokeAccount could find the session
+		u.Credential.Release(nil)
+		return mailbox.User{}, err
+	}
+	return u, nil
 }
 
 // Unattended calls connect with a login for a user who has no client here. Without a password or a
@@ -35,13 +55,13 @@ func (p *Proxy) Unattended(ctx context.Context, name string, c auth.Credentials,
 		c = auth.Credentials{}
 	}
 	login := Login{Name: name, Credentials: c, noCredentials: c.Password == "" && c.Token == ""}
-	err := p.logIn(ctx, login, connect)
+	err := p.logIn(ctx, login, func(_ *Route, l upstream.RoutedLogin) error { return connect(l) })
 	return grant.ForAdministrator(err)
 }
 
 // logIn calls connect with the login to the user's IMAP server. connect must release the route,
 // through Place.Release of the login.
-func (p *Proxy) logIn(ctx context.Context, l Login, connect func(upstream.RoutedLogin) error) error {
+func (p *Proxy) logIn(ctx context.Context, l Login, connect func(*Route, upstream.RoutedLogin) error) error {
 	l.Protocol = auth.ProtocolIMAP
 	l.Until = nil // it points into the client's state, and a lookupVerifier may keep l for longer
 	_, err := p.follow(ctx, l, func(r *Route) error {
@@ -62,7 +82,7 @@ func (p *Proxy) logIn(ctx context.Context, l Login, connect func(upstream.Routed
 		case r.Upstream.Lookup != "":
 			login.Verifier = &lookupVerifier{proxy: p, login: l, storeName: r.storeName}
 		}
-		return authError(connect(login))
+		return authError(connect(r, login))
 	})
 	return err
 }
@@ -103,7 +123,9 @@ func (p *Proxy) verifyOnly(ctx context.Context, l Login) error {
 		return nil
 	}
 	u, err := p.Verify(ctx, l.Remote, l.Name, l.Credentials)
-	if err == nil {
+	if backend, relayed := u.Credential.(imaprelay.Backend); relayed {
+		backend.Release(nil)
+	} else if err == nil {
 		p.store.EndLogin(u.Account)
 	}
 	return err

@@ -90,6 +90,8 @@ func (p *Proxy) RevokeAccount(user string, why *mailbox.Error) {
 	}
 	r, err := p.accountAt(context.Background(), u, Login{Name: user, noCredentials: true, noLookup: true})
 	if err == nil {
-		p.store.Revoke(upstream.AccountID(u.Name, r.storeName), why)
+		account := upstream.AccountID(u.Name, r.storeName)
+		p.store.Revoke(account, why)
+		p.relays.Revoke(account, why)
 	}
 }

@@ -42,8 +42,9 @@ type Director interface {
 // A Proxy finds the routes of logins and deliveries. Any number of goroutines may use it.
 type Proxy struct {
 	o        Options
-	store    *upstream.Store // nil until Attach
-	director Director        // nil until Attach
+	store    *upstream.Store  // nil until Attach
+	relays   *upstream.Relays // nil until Attach
+	director Director         // nil until Attach
 
 	grants *grant.Service
 	shared dialState
@@ -69,8 +70,12 @@ func New(o Options) *Proxy {
 // other goroutines use the Proxy.
 func (p *Proxy) Attach(store *upstream.Store, d Director) {
 	p.store = store
+	p.relays = upstream.NewRelays(store)
 	p.director = d
 }
+
+// Relays returns the IMAP sessions of the backends with mode = "relay". It is nil until Attach.
+func (p *Proxy) Relays() *upstream.Relays { return p.relays }
 
 // UpstreamOf returns the backend of the user with this normalised name, or nil for a local user.
 func (p *Proxy) UpstreamOf(name string) *config.Upstream {

@@ -35,6 +35,8 @@ var quickstartOAuthText string
 type Introduction struct {
 	User, Password, Program, Config string
 	Upstream                        string // its address, or "" for a store on this machine
+	Relays                          bool   // the backend has mode = "relay"
+	ModeAdvice                      string // may be empty
 
 	Host, Port, Connection string // for a mail client
 	Plain                  string // the port with STARTTLS; empty if there is none
@@ -54,6 +56,10 @@ type servicePorts struct {
 // for a first login, if these are missing.
 func (i *Introduction) Complete(ctx context.Context, conf *config.Config, s *admin.Service) (string, error) {
 	i.chooseAddress(conf.Listen)
+	i.Relays = len(conf.Upstreams) > 0 && conf.Upstreams[0].Mode == config.ModeRelay
+	if i.Relays {
+		i.ModeAdvice = "" // an earlier start has followed it
+	}
 	var template string
 	var err error
 	switch {

@@ -39,7 +39,7 @@ var setupProxyText string
 
 // ProxyOptions describe a proxy in front of an IMAP server.
 type ProxyOptions struct {
-	Upstream    config.Upstream // only Address, TLS, Plaintext and ServerName
+	Upstream    config.Upstream // only Address, Mode, TLS, Plaintext and ServerName
 	CAFile      string          // has the backend's CA; the data directory gets a copy
 	Fingerprint string          // SHA-256 of the backend's certificate, which is then trusted
 	NoCheck     bool            // do not connect to the backend
@@ -102,6 +102,9 @@ func (p *proxySetup) TrustedNetworks() string {
 	return strings.Join(addresses, " ")
 }
 
+// ModeAdvice returns the recommendation of a mode, or "".
+func (p *proxySetup) ModeAdvice() string { return modeAdvice(&p.Upstream) }
+
 // Step returns the number of the next step in setupProxyText.
 func (p *proxySetup) Step() int {
 	p.steps++
@@ -148,10 +151,14 @@ func (p *proxySetup) planProxy() error {
 	if err := p.planCluster(); err != nil {
 		return err
 	}
+	p.KeepSeparator = !showsSlash(p.ConfigFile)
+	if p.Upstream.Mode == config.ModeRelay && !p.KeepSeparator {
+		p.KeepSeparator = true
+		p.warnf(`with --mode relay, clients see the backend's hierarchy separator instead of "/", and may download nested mailboxes again`)
+	}
 	if err := p.planUpstream(); err != nil {
 		return err
 	}
-	p.KeepSeparator = !showsSlash(p.ConfigFile)
 	p.PasswordFile = filepath.Join(p.Data, "console.password")
 	if p.Console && !exists(p.PasswordFile) {
 		p.files = append(p.files, setupFile{p.PasswordFile, []byte(rand.Text() + "\n")})
@@ -192,6 +199,7 @@ func (p *proxySetup) planCertificate() error {
 // flagOfKey names the flag from which a key of the configuration gets its value.
 var flagOfKey = map[string]string{
 	"upstream[0].address":     "--upstream",
+	"upstream[0].mode":        "--mode",
 	"upstream[0].tls":         "--upstream-tls",
 	"upstream[0].plaintext":   "--upstream-plaintext",
 	"upstream[0].ca_file":     "--upstream-ca",

@@ -46,6 +46,7 @@ func (q *Quickstart) Prepare(ctx context.Context) (*Introduction, error) {
 		return nil, err
 	}
 	intro := &Introduction{User: quickstartUser, Program: q.Program, Config: q.ConfigFile(), Upstream: wanted.Address}
+	intro.ModeAdvice = modeAdvice(&wanted)
 	switch {
 	case q.OAuth != nil:
 		intro.OAuth = true

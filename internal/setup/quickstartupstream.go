@@ -23,6 +23,7 @@ import (
 // A QuickstartUpstream is the IMAP server behind a quick start. Empty fields have defaults.
 type QuickstartUpstream struct {
 	Address    string // host, host:port, imaps://host or imap://host
+	Mode       string
 	TLS        string
 	CAFile     string
 	ServerName string
@@ -30,7 +31,7 @@ type QuickstartUpstream struct {
 
 // settings returns the keys of the [[upstream]] that q asks for.
 func (q QuickstartUpstream) settings() (config.Upstream, error) {
-	u := config.Upstream{Address: q.Address, TLS: config.UpstreamImplicit, ServerName: q.ServerName}
+	u := config.Upstream{Address: q.Address, Mode: q.Mode, TLS: config.UpstreamImplicit, ServerName: q.ServerName}
 	scheme, address, isURL := strings.Cut(q.Address, "://")
 	switch {
 	case isURL && scheme != "imap" && scheme != "imaps":
@@ -55,6 +56,7 @@ func (q QuickstartUpstream) settings() (config.Upstream, error) {
 // other values. wanted is the result of settings.
 func (q QuickstartUpstream) checkSame(file string, wanted, has *config.Upstream) error {
 	return checkUnchanged(file, []quickstartSetting{
+		{"mode", q.Mode, has.Mode},
 		{"tls", q.TLS, has.TLS},
 		{"ca_file", wanted.CAFile, has.CAFile},
 		{"server_name", wanted.ServerName, has.ServerName},

@@ -39,6 +39,16 @@ func TestProxyClients(t *testing.T) {
 	}
 }
 
+// TestRelayThunderbird runs Thunderbird on one of two nodes with mode = "relay". Another client changes
+// the mail on the second node.
+func TestRelayThunderbird(t *testing.T) {
+	e2e.Need(t, "python3", "thunderbird")
+	t.Parallel()
+	f := e2e.StartProxies(t, 2, dovecot.Config{}, map[string]any{"mode": "relay", "keep_separator": true}, nil)
+	other := f.Nodes[1].IMAP
+	e2e.Thunderbird(t, "--imap", f.Nodes[0].IMAP, "deliver", other, "seen", other, "expunge", other, "deliver", other, "read")
+}
+
 // TestProxyThunderbirdBackends is the part of TestProxyClients with Thunderbird, for other backends
 // than Dovecot.
 func TestProxyThunderbirdBackends(t *testing.T) {

@@ -66,6 +66,8 @@ type imapGrammar struct {
 	class        secrecy // of the last command
 	atCommand    bool    // the parser expects a command
 	hideResponse bool    // the response in progress is secret
+	// earlierMayEcho is errorsMayEcho for the commands before the last one that may be in progress.
+	earlierMayEcho bool
 
 	// A client may send a secret although its command was refused. The parser takes it for commands.
 	// unread counts the bytes of such a literal. refusedLogin is set after a second login.
@@ -79,6 +81,7 @@ const maxUnread = 256
 
 func (g *imapGrammar) beginCommand(unread int64) {
 	g.atCommand = true
+	g.earlierMayEcho = false
 	if !g.toServer { // Starling does not send refused literals
 		g.unread = max(g.unread, min(unread, maxUnread))
 	}
@@ -237,5 +240,5 @@ func (g *imapGrammar) status(l line, tag, status, text string) string {
 // errorsMayEcho reports whether a refusal of the last command may repeat hidden text. Starling's
 // own refusals never do, and before the login no command is passed to a server.
 func (g *imapGrammar) errorsMayEcho(loggedIn bool) bool {
-	return loggedIn && (g.class == missed || g.class == token || g.class == unparsable)
+	return loggedIn && (g.earlierMayEcho || g.refusedLogin && !g.toServer || g.class == missed || g.class == token || g.class == unparsable)
 }

@@ -118,6 +118,21 @@ func (t *Tap) BeginCommand() {
 	t.request.Store(&request{tap: t})
 }
 
+// BeginPipelined is BeginCommand while earlier commands have no answer yet.
+func (t *Tap) BeginPipelined() {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	g, isIMAP := t.commands.grammar.(*imapGrammar)
+	mayEcho := isIMAP && g.errorsMayEcho(true)
+	t.commands.restart()
+	if mayEcho {
+		g.earlierMayEcho = true
+	}
+}
+
 // EndCommand says that further responses do not answer the last command.
 func (t *Tap) EndCommand() {
 	if t != nil {

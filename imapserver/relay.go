@@ -1,0 +1,213 @@
+package imapserver
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+	"golang.org/x/time/rate"
+
+	"github.com/starling-mail/starling/imapserver/park"
+	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/base/nonblock"
+	"github.com/starling-mail/starling/internal/proxy/imaprelay"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+// A relay is the session of a client whose backend has mode = "relay" (ADR 0093).
+//
+// While it runs, the conn has two owners: one for each direction, see relay_pump.go. They use the
+// conn's fields only with mu held. When both have halted, the last one owns the conn alone. It then
+// ends the connection, or answers a command of the node and resumes the relay.
+type relay struct {
+	conn    *conn
+	backend imaprelay.Backend
+	link    *imaprelay.Link
+	spot    *park.Spot       // of the link
+	socket  *nonblock.Socket // of the client; nil if reads and writes wait
+
+	responsesEnded bool // the backend's input is no longer read; only for the owner of spot
+
+	mu      sync.Mutex
+	machine imaprelay.Machine
+	halt    error // why both directions must halt; nil while they run
+	running int8  // directions that have not halted
+
+	follows    bool                // hints are passed to the relay
+	inputEnded bool                // the client has closed its side
+	changed    []imaprelay.Mailbox // whose hints have yet to be published
+	refreshes  *rate.Limiter       // nil before the first refresh
+	hintTimer  *time.Timer         // nil before the first hintAfter
+	hinted     int64               // the time of the oldest hint without a refresh, in Unix nanoseconds
+	refreshed  int64               // that of the refresh in progress
+}
+
+// errRelayed is returned by a login after which the relay takes over.
+var errRelayed = errors.New("relayed")
+
+// errOwnCommand halts a relay for a command that the node answers.
+var errOwnCommand = errors.New("the node answers the next command")
+
+// errBackendClosed ends a relayed connection. The backend has said its own BYE, if any.
+var errBackendClosed = errors.New("backend disconnected")
+
+// isRelayed reports whether a login with this credential has its own connection to a backend.
+func isRelayed(credential mailbox.Credential) bool {
+	_, relayed := credential.(imaprelay.Backend)
+	return relayed
+}
+
+// relayedAccount returns the account of a relayed client. The store knows nothing of its mail.
+func (s *Server) relayedAccount() account {
+	a := s.newAccount(mailstore.Traits{Lacks: ^mailstore.Ability(0)})
+	a.namesUnknown = true
+	return a
+}
+
+// answerRelayedLogin makes the answer to a login name the backend's capabilities, and lets the relay
+// take over after it.
+func (c *conn) answerRelayedLogin(backend imaprelay.Backend) {
+	login := backend.Link().Login
+	c.reply = func(tag string) {
+		for _, text := range login.Alerts {
+			c.untagged(imap.StatusResponseTypeOK, imap.ResponseCodeAlert, text)
+		}
+		c.enc.Begin(tag, imap.StatusResponseTypeOK)
+		c.enc.Raw("[CAPABILITY ")
+		c.enc.Raw(c.offer().Edit(login.Capabilities))
+		c.enc.Raw("] ")
+		c.enc.Text("Logged in")
+	}
+	c.after = func(*conn) error { return errRelayed }
+}
+
+// offer returns the extensions that the node adds to those of a relayed client's backend.
+func (c *conn) offer() imaprelay.Offer {
+	return imaprelay.Offer{Compress: c.mayCompress(), Unauthenticate: c.mayUnauthenticate(), ApplePush: c.pushSeal != 0}
+}
+
+// beginRelay follows errRelayed. It returns errParked, or the error that ends the connection.
+func (c *conn) beginRelay() error {
+	backend := c.credential.(imaprelay.Backend)
+	r := &relay{conn: c, backend: backend, link: backend.Link()}
+	login := r.link.Login
+	r.link.Login = nil
+	r.machine.Begin((*relayObserver)(r), login)
+	r.spot = c.srv.lot.Spot(r.link.Conn, r.wakeResponses)
+	if r.link.Socket != nil && !r.spot.Polled() {
+		r.link.Socket.LetReadsWait()
+	}
+	return r.resume()
+}
+
+// resume lets both directions run. They begin with the input that the conn has read already.
+func (r *relay) resume() error {
+	c := r.conn
+	if err := c.flush(); err != nil {
+		r.spot.Close()
+		return err
+	}
+	buffered, _ := c.in.Peek(c.in.Buffered())
+	r.mu.Lock()
+	r.machine.Queue(buffered)
+	r.machine.SetOffer(c.offer())
+	r.halt = nil
+	r.running = 2
+	r.mu.Unlock()
+	r.responsesEnded = false
+	c.srv.releaseBuffers(c)
+
+	r.socket = c.stream.StopWaiting(c.spot.Polled())
+	neverWaits := r.socket != nil && r.link.Socket != nil
+	c.spot.SetWake(r.wakeCommands)
+	c.spot.SetPrompt(neverWaits)
+	r.spot.SetPrompt(neverWaits)
+	if neverWaits {
+		r.wakeResponses(park.Woken)
+	} else {
+		go r.wakeResponses(park.Woken)
+	}
+	r.wakeCommands(park.Woken)
+	return errParked
+}
+
+// stop makes both directions halt, unless they do so already. mu is held.
+func (r *relay) stop(why error) {
+	if r.halt == nil || r.halt == errOwnCommand {
+		r.halt = why
+	}
+	r.conn.spot.Wake()
+	r.spot.Wake()
+}
+
+// halted is called by each direction as its last step.
+func (r *relay) halted() {
+	r.mu.Lock()
+	r.running--
+	last := r.running == 0
+	r.mu.Unlock()
+	if last {
+		go r.conn.takeOver(park.Woken, r.serveHalted) // the caller may be the poller
+	}
+}
+
+// serveHalted continues as the only owner of the connection.
+func (r *relay) serveHalted(c *conn, _ park.Reason) error {
+	c.spot.SetPrompt(false)
+	c.stream.ResumeWaiting()
+	err := r.halt
+	if err == errOwnCommand {
+		err = r.answerOwnCommand()
+	}
+	if err == nil {
+		return r.resume()
+	}
+	r.spot.Close()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.hintTimer != nil {
+		r.hintTimer.Stop()
+	}
+	if _, bye := errors.AsType[*byeError](err); bye && !r.machine.BetweenResponses() {
+		return &cutShortError{errors.New(err.Error())} // the client would take BYE for a part of the response
+	}
+	return err
+}
+
+// answerOwnCommand reads and answers the command that the Machine has held back.
+func (r *relay) answerOwnCommand() error {
+	c := r.conn
+	r.mu.Lock()
+	input := r.machine.TakeInput()
+	r.mu.Unlock()
+	// All of the input must be in the buffer, where COMPRESS, UNAUTHENTICATE and resume look for it.
+	c.in = bufio.NewReaderSize(io.MultiReader(bytes.NewReader(input), c), max(len(input), readBuffer))
+	c.dec.Reset(c.in)
+	if _, err := c.in.Peek(len(input)); err != nil {
+		return err
+	}
+	return c.nextTraced((*conn).runOwn)
+}
+
+// runOwn is conn.run for the commands that a relay leaves to the node.
+func (c *conn) runOwn(cmd wire.Command) error {
+	switch cmd.Name {
+	case "COMPRESS", "UNAUTHENTICATE", applePushService:
+		return c.run(cmd)
+	}
+	return c.answer(cmd, bad("malformed command"))
+}
+
+// closeSockets interrupts all reads and writes for the client. Any goroutine may call it.
+func (c *conn) closeSockets() error {
+	if c.loggedIn.Load() && isRelayed(c.credential) {
+		c.credential.(imaprelay.Backend).Link().Close()
+		defer c.spot.Wake() // closing a parked socket wakes nobody
+	}
+	return c.stream.Close()
+}

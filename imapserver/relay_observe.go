@@ -1,0 +1,209 @@
+package imapserver
+
+import (
+	"bufio"
+	"bytes"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+	"golang.org/x/time/rate"
+
+	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/proxy/imaprelay"
+)
+
+// This file has the hints of a relay, and what operators see of it.
+
+const (
+	// A session makes refreshBurst refreshes at once, and further ones every refreshInterval.
+	refreshInterval = 100 * time.Millisecond
+	refreshBurst    = 50
+	// idleRetry is the time between the refreshes of a session whose backend refuses IDLE.
+	idleRetry = 30 * time.Second
+)
+
+// A relayObserver is a relay as its Machine and its Backend see it. The Machine calls it with mu held.
+type relayObserver relay
+
+// Selected implements imaprelay.Follower.
+func (o *relayObserver) Selected() imaprelay.Mailbox {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.machine.Selected()
+}
+
+// Hint implements imaprelay.Follower.
+func (o *relayObserver) Hint() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.machine.Hint()
+	if o.hinted == 0 && o.machine.Idling() {
+		o.hinted = time.Now().UnixNano()
+	}
+	if o.halt == nil && o.machine.RefreshDue() {
+		o.conn.spot.Wake()
+	}
+}
+
+// refresh appends the commands of a refresh, if one is due and the rate allows it. mu is held.
+func (r *relay) refresh(out []byte, now time.Time) []byte {
+	if !r.machine.RefreshDue() {
+		return out
+	}
+	if r.refreshes == nil {
+		r.refreshes = rate.NewLimiter(rate.Every(refreshInterval), refreshBurst)
+	}
+	if !r.refreshes.AllowN(now, 1) {
+		missing := 1 - r.refreshes.TokensAt(now)
+		r.hintAfter(time.Duration(missing * float64(refreshInterval)))
+		return out
+	}
+	r.refreshed, r.hinted = r.hinted, 0
+	r.conn.tap().Event("hint: the backend gets DONE, NOOP and IDLE")
+	return r.machine.Refresh(out)
+}
+
+// hintAfter schedules a hint, in place of an earlier one. mu is held.
+func (r *relay) hintAfter(delay time.Duration) {
+	if r.hintTimer == nil {
+		r.hintTimer = time.AfterFunc(delay, (*relayObserver)(r).Hint)
+	} else {
+		r.hintTimer.Reset(delay)
+	}
+}
+
+// noteRefreshed measures the time from a hint to the first output that it has caused. mu is held.
+func (r *relay) noteRefreshed(now time.Time, hasOutput bool) {
+	c := r.conn
+	if r.refreshed != 0 && hasOutput {
+		took := max(now.Sub(time.Unix(0, r.refreshed)), 0)
+		c.srv.counters.notifications.Observe(took)
+		c.srv.frontend.Stages().Record(c.attempt(stage.Notification), took, stage.Result{})
+	}
+	if hasOutput || !r.machine.Refreshing() {
+		r.refreshed = 0
+	}
+}
+
+// IdleRefused implements imaprelay.Observer.
+func (o *relayObserver) IdleRefused() {
+	o.conn.tap().Event("the backend refuses IDLE, and is polled")
+	(*relay)(o).hintAfter(idleRetry)
+}
+
+// Changed implements imaprelay.Observer. The hint is published without the lock, since it reaches the
+// listeners of this node at once.
+func (o *relayObserver) Changed(box imaprelay.Mailbox) {
+	if len(o.changed) == 0 || o.changed[len(o.changed)-1] != box {
+		o.changed = append(o.changed, box)
+	}
+}
+
+// Began implements imaprelay.Observer.
+func (o *relayObserver) Began(name string, line []byte) imaprelay.Start {
+	c := o.conn
+	c.commands++
+	switch name {
+	case "IDLE":
+		o.follows = true
+		o.hinted = 0
+	case "ID":
+		c.identifiedBy(line)
+	}
+	return imaprelay.Start{Time: time.Now(), Bytes: c.received + c.sent}
+}
+
+// identifiedBy notes the name of the client, if a line has a whole ID command.
+func (c *conn) identifiedBy(line []byte) {
+	dec := wire.Decoder{Limits: wire.PreAuthLimits(), Continue: func() error { return errUnknown }}
+	dec.Reset(bufio.NewReaderSize(bytes.NewReader(line), len(line)))
+	if _, err := dec.Command(); err != nil {
+		return
+	}
+	if fields, err := dec.ID(); err == nil {
+		c.identified(fields)
+	}
+}
+
+// Consumed implements imaprelay.Observer.
+func (o *relayObserver) Consumed(data []byte, begins bool) {
+	c := o.conn
+	if begins && o.machine.Idling() {
+		c.recordSilence(stage.OK)
+	}
+	tap := c.tap()
+	switch {
+	case !begins:
+	case o.machine.Pending() > 1:
+		tap.BeginPipelined()
+	default:
+		tap.BeginCommand()
+	}
+	tap.Commands(data)
+}
+
+// Completed implements imaprelay.Observer. It records the command in the same way as conn.next.
+func (o *relayObserver) Completed(result imaprelay.Result) {
+	c := o.conn
+	took := time.Since(result.Time)
+	c.srv.attachBuffers(c) // they have the state of a command
+	defer c.srv.releaseBuffers(c)
+	c.began = result.Time
+	c.outcome = outcomeOK
+	if result.Status != "OK" {
+		result.Text = c.noteRelayedRefusal(result)
+	}
+	running := runningCommand{transferred: result.Bytes}
+	if attempt, recorded := c.commandAttempt(result.Name); recorded {
+		running.attempt = attempt
+	}
+	c.srv.counters.ended(result.Name, c.outcome, took)
+	c.endCommand(&running, nil, took)
+	c.noteSlow(result.Name, took)
+	result.Name = countedName(result.Name)
+	o.link.Completed(result)
+}
+
+// noteRelayedRefusal records the backend's NO or BAD, and returns its text without secrets.
+func (c *conn) noteRelayedRefusal(result imaprelay.Result) string {
+	refusal := &statusError{imap.StatusResponseType(result.Status), imap.ResponseCode(result.Code), result.Text}
+	c.outcome = outcomeNO
+	if refusal.kind == imap.StatusResponseTypeBad {
+		c.outcome = outcomeBAD
+		c.noteBad(result.Name)
+	}
+	c.recordRefusal(result.Name, refusal, refusal)
+	c.noteRefusal(result.Name, refusal, refusal)
+	return c.withoutSecrets(result.Text, result.Name)
+}
+
+// noteOutput counts and traces the output for the client. mu is held.
+func (r *relay) noteOutput(out []byte, atBoundary bool, now time.Time) {
+	if len(out) == 0 {
+		return
+	}
+	c := r.conn
+	c.srv.counters.sent.Add(uint64(len(out)))
+	c.sent += uint64(len(out))
+	c.lastWrite = now
+	tap := c.tap()
+	if atBoundary {
+		tap.Resume(tracing.Response)
+	}
+	tap.Responses(out)
+}
+
+// show gives the conn the state of the session, for "imapd who" and the metrics. mu is held.
+func (r *relay) show() {
+	c := r.conn
+	name := r.machine.Selected().Name
+	c.state = authenticated
+	if name != "" {
+		c.state = selected
+	}
+	c.idle = r.machine.IdleTag()
+	c.showMailbox(name)
+	c.count()
+}

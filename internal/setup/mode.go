@@ -1,0 +1,31 @@
+package setup
+
+import (
+	"strings"
+
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/base/hostport"
+)
+
+// hostedDomains are the domains of the IMAP servers of large providers.
+var hostedDomains = []string{
+	"office365.com", "outlook.com", "gmail.com", "googlemail.com", "yahoo.com", "aol.com", "me.com",
+	"fastmail.com", "zoho.com", "zoho.eu", "gmx.net", "gmx.com", "web.de", "yandex.com", "yandex.ru",
+	"mail.ru", "qq.com", "163.com", "126.com",
+}
+
+const relayAdvice = `For a hosted provider we recommend --mode relay, which is mode = "relay" in [[upstream]].
+Clients then talk to the provider's server unchanged, each on its own connection. The cost:
+the provider's limits of connections, and its disconnections, reach the clients.`
+
+// modeAdvice returns the recommendation for a backend whose mode the administrator has not chosen,
+// or "".
+func modeAdvice(u *config.Upstream) string {
+	host := strings.ToLower(hostport.ServerHost(u.Address))
+	for _, domain := range hostedDomains {
+		if u.Mode == "" && strings.HasSuffix("."+host, "."+domain) {
+			return relayAdvice
+		}
+	}
+	return ""
+}

@@ -1,0 +1,122 @@
+package conn
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"slices"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/base/nonblock"
+	"github.com/starling-mail/starling/internal/proxy/fence"
+	"github.com/starling-mail/starling/internal/proxy/imaprelay"
+)
+
+// Detach hands the connection over to a relay, right after the login. It keeps its fence and its
+// Observer. The Conn must not be used afterwards; after an error it is closed.
+func (c *Conn) Detach(ctx context.Context) (*imaprelay.Link, error) {
+	// Exchange may accept a wrong password, and NetEase needs the ID that the client has sent before
+	// its login. Neither command of Prepare changes the state of the session.
+	if !c.IsDovecot() && !c.IsCyrus() {
+		if err := c.Prepare(ctx); err != nil {
+			c.Close()
+			return nil, err
+		}
+	}
+	if err := c.Err(); err != nil {
+		return nil, err
+	}
+	login := &imaprelay.Login{Capabilities: c.capabilityList(), Unread: slices.Clone(c.r.buf[c.r.pos:c.r.end])}
+	login.Alerts, _ = c.alerts.After(0)
+	c.tap().Event("relayed from here on: the client's connection shows the commands and responses")
+
+	d := &detached{Conn: c.socket, socket: c.socket}
+	if c.tls != nil {
+		d.Conn = c.tls
+	}
+	link := &imaprelay.Link{Conn: d, Socket: nonblock.New(c.socket.Conn), Login: login}
+	if link.Socket != nil {
+		c.socket.Conn = link.Socket
+		c.socket.timeouts = func() Timeouts { return Timeouts{} } // nothing waits but Flush
+	}
+	c.socket.established = false // only the relay knows when the server owes an answer
+	c.socket.await(awaitNews)
+	return link, nil
+}
+
+// capabilityList returns the capabilities in alphabetical order, after the versions of the protocol.
+func (c *Conn) capabilityList() []string {
+	versions := make([]string, 0, len(c.caps))
+	var others []string
+	for _, name := range slices.Sorted(maps.Keys(c.caps)) {
+		if name == imap.CapIMAP4rev1 || name == imap.CapIMAP4rev2 {
+			versions = append(versions, string(name))
+		} else {
+			others = append(others, string(name))
+		}
+	}
+	return append(versions, others...)
+}
+
+// A detached is the stream of a Conn after Detach. It implements imaprelay.Conn.
+type detached struct {
+	net.Conn // TLS, or the socket
+	socket   *socket
+	closed   atomic.Bool
+}
+
+// NetConn returns the socket for package park, or nil if it cannot be polled.
+func (d *detached) NetConn() net.Conn {
+	if polled, ok := d.socket.Conn.(*nonblock.Socket); ok {
+		return polled
+	}
+	return nil
+}
+
+func (d *detached) Read(p []byte) (int, error) {
+	n, err := d.Conn.Read(p)
+	if errors.Is(err, syscall.ETIMEDOUT) && d.socket.observer != nil {
+		d.socket.observer.Completed("IDLE", err) // the server has not answered TCP's keep-alive probes
+	}
+	return n, err
+}
+
+func (d *detached) Close() error {
+	if d.closed.Swap(true) {
+		return nil
+	}
+	if d.socket.observer != nil {
+		d.socket.observer.Closed()
+	}
+	if d.socket.held == nil {
+		return d.socket.Conn.Close() // the last commands may still be on their way
+	}
+	return fence.Close(d.socket.Conn)
+}
+
+func (d *detached) Sent() {
+	if d.socket.observer != nil {
+		d.socket.observer.Sent()
+	}
+}
+
+func (d *detached) Received() {
+	if d.socket.observer != nil {
+		d.socket.observer.Received()
+	}
+}
+
+func (d *detached) Completed(r imaprelay.Result) {
+	if d.socket.observer == nil {
+		return
+	}
+	var err error
+	if r.Status != "OK" {
+		err = &StatusError{Command: r.Name, Type: imap.StatusResponseType(r.Status), Code: imap.ResponseCode(r.Code), Text: r.Text}
+	}
+	d.socket.observer.Completed(r.Name, err)
+}

@@ -1,0 +1,231 @@
+package upstream
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/starling-mail/starling/internal/proxy/imaprelay"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/mailstore/upstream/pool"
+)
+
+// Relays logs in the clients that get a connection of their own to a server of a Store, and passes
+// hints to them (docs/adr/0093). Their accounts are not open in the Store. Any number of goroutines
+// may use it. The Store needs the options Hints, Listen and LogOut.
+type Relays struct {
+	store *Store
+
+	mu       sync.Mutex
+	accounts map[mailbox.AccountID]*relayedAccount
+}
+
+// A relayedAccount has the relayed sessions of one account on this node.
+type relayedAccount struct {
+	relays   *Relays
+	id       mailbox.AccountID
+	upstream string // ServerOptions.Name
+	name     string // RoutedLogin.Account
+
+	// Relays.mu guards these fields.
+	sessions []*relayedSession // replaced at each change, so that hints need no lock
+	stops    []func()          // of the listeners; nil before the first IDLE
+}
+
+// A relayedSession is the login of one client. It implements imaprelay.Backend.
+type relayedSession struct {
+	link      imaprelay.Link
+	account   *relayedAccount
+	server    *server
+	pinned    *pool.Account // keeps the user on the server; nil if the backend has only one
+	stopFence func() bool   // nil unless pinned is set
+	user      string        // RoutedLogin.User
+	loginName string        // RoutedLogin.Name
+	lastHint  atomic.Uint64 // the Line of the session's own latest hint
+
+	mu       sync.Mutex
+	holder   mailbox.CredentialHolder
+	follower imaprelay.Follower
+	revoked  *mailbox.Error
+	released bool
+}
+
+// NewRelays returns the Relays of a Store.
+func NewRelays(s *Store) *Relays {
+	return &Relays{store: s, accounts: map[mailbox.AccountID]*relayedAccount{}}
+}
+
+// LogIn is like Store.LogIn, but the user's Credential has the connection that has logged in. The
+// caller ends the login by Release of the Credential, and not by EndLogin.
+func (r *Relays) LogIn(ctx context.Context, l RoutedLogin) (u mailbox.User, err error) {
+	err = r.store.atServer(ctx, &l, func(ctx context.Context, sv *server, af *affinity) error {
+		session, err := r.connect(ctx, sv, af, &l)
+		if err != nil {
+			return err
+		}
+		if af != nil && af.leaving.Load() || session.outdated() {
+			session.Release(nil)
+			return ErrMoved
+		}
+		u = mailbox.User{Name: l.User, Account: session.account.id, Credential: session}
+		return nil
+	})
+	return u, err
+}
+
+// connect logs in, and adds the session.
+func (r *Relays) connect(ctx context.Context, sv *server, af *affinity, l *RoutedLogin) (*relayedSession, error) {
+	c, err := sv.poolOf(af).ConnectClient(ctx, l.Account, l.Login)
+	if err != nil && l.Verified && conn.LoginRefused(err) {
+		return nil, unavailable(fmt.Errorf("the server refuses the credentials from the lookup: %v", err))
+	}
+	if err != nil {
+		if conn.LoginRefused(err) {
+			r.store.Refused(*l) // a watch may have the same password
+		}
+		return nil, l.refusal(err)
+	}
+	link, err := c.Detach(ctx)
+	if err != nil {
+		return nil, l.refusal(unavailable(err))
+	}
+	session := &relayedSession{link: *link, server: sv, user: l.User, loginName: l.Name}
+	if af != nil {
+		session.pinned, err = af.server.HoldAccount(l.Account)
+		if err != nil {
+			link.Close()
+			return nil, err
+		}
+		af.keepFor(session.pinned)
+		session.stopFence = context.AfterFunc(af.allowed, func() { session.cutOff(af.Held()) })
+	}
+	r.add(session, l.Account)
+	return session, nil
+}
+
+func (r *Relays) add(session *relayedSession, name string) {
+	upstream := session.server.o.Name
+	id := AccountID(upstream, name)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a := r.accounts[id]
+	if a == nil {
+		a = &relayedAccount{relays: r, id: id, upstream: upstream, name: name}
+		r.accounts[id] = a
+	}
+	a.sessions = append(slices.Clip(a.sessions), session)
+	session.account = a
+}
+
+func (r *Relays) remove(session *relayedSession) {
+	a := session.account
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a.sessions = slices.DeleteFunc(slices.Clone(a.sessions), func(other *relayedSession) bool { return other == session })
+	if len(a.sessions) > 0 {
+		return
+	}
+	delete(r.accounts, a.id)
+	for _, stop := range a.stops {
+		stop()
+	}
+}
+
+// sessionsOf returns the sessions of an account. The caller must not change the slice.
+func (r *Relays) sessionsOf(account mailbox.AccountID) []*relayedSession {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if a := r.accounts[account]; a != nil {
+		return a.sessions
+	}
+	return nil
+}
+
+// Revoke ends the sessions of an account.
+func (r *Relays) Revoke(account mailbox.AccountID, why *mailbox.Error) {
+	for _, session := range r.sessionsOf(account) {
+		session.revoke(why)
+	}
+}
+
+// EndOutdated ends the sessions whose server Store.SetServers has replaced, or whose user it has given
+// to another server.
+func (r *Relays) EndOutdated() {
+	var outdated []mailbox.AccountID
+	r.mu.Lock()
+	for id, a := range r.accounts {
+		if slices.ContainsFunc(a.sessions, (*relayedSession).outdated) {
+			outdated = append(outdated, id)
+		}
+	}
+	r.mu.Unlock()
+	for _, id := range outdated {
+		r.store.o.LogOut(id)
+	}
+	if len(outdated) > 0 {
+		time.AfterFunc(evictAfter, r.EndOutdated) // LogOut misses a client whose login is just ending
+	}
+}
+
+func (s *relayedSession) outdated() bool {
+	store := s.account.relays.store
+	return store.serverOf(s.loginName) != s.server
+}
+
+// Link implements imaprelay.Backend.
+func (s *relayedSession) Link() *imaprelay.Link { return &s.link }
+
+// Check implements mailbox.Credential. The server decides how long a login lasts.
+func (*relayedSession) Check(context.Context) {}
+
+// Hold implements mailbox.Credential, for one holder.
+func (s *relayedSession) Hold(h mailbox.CredentialHolder) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.holder = h
+	if s.revoked != nil {
+		h.Revoked(s.revoked)
+	}
+}
+
+func (s *relayedSession) revoke(why *mailbox.Error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.revoked = why
+	if s.holder != nil {
+		s.holder.Revoked(why)
+	}
+}
+
+// cutOff closes the connection at once, because the node must not use the server any more. why may be nil.
+func (s *relayedSession) cutOff(why error) {
+	text := "this node may no longer use the user's server"
+	if why != nil {
+		text = why.Error()
+	}
+	s.revoke(&mailbox.Error{Kind: mailbox.Unavailable, Op: "use the user's server", Text: text})
+	s.link.Close()
+}
+
+// Release implements mailbox.Credential. It ends the session, also without a Hold.
+func (s *relayedSession) Release(mailbox.CredentialHolder) {
+	s.mu.Lock()
+	again := s.released
+	s.released = true
+	s.holder = nil
+	s.follower = nil
+	s.mu.Unlock()
+	if again {
+		return
+	}
+	s.link.Close()
+	s.account.relays.remove(s)
+	if s.pinned != nil {
+		s.stopFence()
+		s.pinned.Release()
+	}
+}
