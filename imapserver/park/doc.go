@@ -28,6 +28,8 @@
 // without waiting. Such a Read takes nothing more from the socket, but Park notices input there. An
 // owner that was Woken or Expired and has read nothing may park again immediately.
 //
+// An owner that never waits may run on the poller's goroutine instead, see [Spot.SetPrompt].
+//
 // # Two ways to wait
 //
 // On Linux, the Lot watches sockets with its own epoll set. Each Park arms the socket for one

@@ -100,6 +100,27 @@ func (p *poller) arm(s *Spot, number uint32) error {
 	})
 }
 
+// watchedBit is added to the index in the events of watch.
+const watchedBit = 1 << 30
+
+// watch requests events for as long as the socket has input, until arm or disarm.
+func (p *poller) watch(s *Spot) error {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.control(socketOf(s.conn), unix.EPOLL_CTL_MOD, unix.EpollEvent{
+		Events: unix.EPOLLIN | unix.EPOLLRDHUP,
+		Fd:     int32(s.slot | watchedBit),
+	})
+}
+
+// disarm returns a socket to its state after add.
+func (p *poller) disarm(s *Spot) {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	// This fails if the connection or the set is closed: then there are no more events.
+	_ = p.control(socketOf(s.conn), unix.EPOLL_CTL_MOD, unix.EpollEvent{Events: unix.EPOLLONESHOT, Fd: int32(s.slot)})
+}
+
 // remove removes the socket of s from the set.
 func (p *poller) remove(s *Spot) {
 	p.mu.Lock()
@@ -138,19 +159,30 @@ func (p *poller) control(socket syscall.Conn, op int, event unix.EpollEvent) err
 // run wakes Spots until the set is closed.
 func (p *poller) run(raw syscall.RawConn) {
 	events := make([]unix.EpollEvent, batch)
-	prompt := make([]*Spot, 0, maxPrompt)
+	watched := make([]*Spot, 0, batch)
 	var n int
 	var errno syscall.Errno
-	poll := func(fd uintptr) bool {
-		n, errno = readEvents(fd, events)
+	poll := func(set uintptr) bool {
+		n, errno = readEvents(set, events)
 		return n > 0 || errno != 0 && errno != unix.EINTR
 	}
 	for raw.Read(poll) == nil && errno == 0 {
-		for _, s := range p.dispatch(events[:n], prompt) {
+		serve(p.dispatch(events[:n], watched))
+	}
+}
+
+// serve passes input to watched Spots.
+func serve(watched []*Spot) {
+	for i, s := range watched {
+		switch {
+		case !s.takeInput():
+		case i < len(watched)-maxPrompt:
+			s.start(Readable)
+		default:
 			s.wake(Readable)
 		}
-		clear(prompt[:maxPrompt])
 	}
+	clear(watched)
 }
 
 // readEvents returns the events of a set without waiting. So the runtime need not learn of the call,
@@ -164,21 +196,22 @@ func readEvents(set uintptr, events []unix.EpollEvent) (int, syscall.Errno) {
 }
 
 // dispatch ends the calls of Park that these events belong to. An event has no effect if its Park
-// has ended already. dispatch appends the Spots that the caller must wake itself to prompt.
-func (p *poller) dispatch(events []unix.EpollEvent, prompt []*Spot) []*Spot {
+// has ended already. The Spots of events from watch are only appended to watched.
+func (p *poller) dispatch(events []unix.EpollEvent, watched []*Spot) []*Spot {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	for _, e := range events {
-		s := p.spots[uint32(e.Fd)]
+		slot := uint32(e.Fd)
+		s := p.spots[slot&^watchedBit]
 		switch {
-		case s == nil || !s.unpark(uint32(e.Pad)):
-		case s.prompt && len(prompt) < maxPrompt:
-			prompt = append(prompt, s)
+		case s == nil:
+		case slot&watchedBit != 0:
+			watched = append(watched, s)
 		default:
-			s.start(Readable)
+			s.fire(uint32(e.Pad), Readable)
 		}
 	}
-	return prompt
+	return watched
 }
 
 func (p *poller) close() error {

@@ -52,6 +52,8 @@ type Spot struct {
 	slot   uint32          // index in the poller's table
 
 	prompt bool // see SetPrompt
+	// watched means that the poller reports input without being armed again; guarded by mu.
+	watched bool
 
 	timer timer
 }
@@ -60,6 +62,7 @@ const (
 	parked uint64 = 1 << iota
 	pending
 	closed
+	listening // parked, prompt, and waiting for input
 
 	parkShift = 32
 )
@@ -67,6 +70,7 @@ const (
 // attach prepares the Spot to wait for input on c.
 func (s *Spot) attach(c net.Conn) {
 	s.conn = c
+	s.watched = false
 	if s.lot.poller.add(s) != nil {
 		s.reader = newBlockingReader(s, c)
 	}
@@ -130,7 +134,8 @@ func (s *Spot) Switch(c net.Conn) error {
 func (s *Spot) SetWake(wake func(Reason)) { s.wake = wake }
 
 // SetPrompt lets the poller call wake on its own goroutine when input arrives, which saves the switch
-// to another one. wake must then never wait, since it would delay all other connections.
+// to another one. wake must then never wait, since it would delay all other connections. It may be
+// called although there is no input.
 func (s *Spot) SetPrompt(prompt bool) { s.prompt = prompt }
 
 // Park gives up the ownership of the connection. The function wake that was given to Lot.Spot is
@@ -150,6 +155,10 @@ func (s *Spot) park(deadline time.Time, wantsInput bool) bool {
 	s.mu.Lock() // a late Park must not undo the next owner's Park
 	defer s.mu.Unlock()
 	number := s.lot.parks.Add(1)
+	bits := parked
+	if wantsInput && s.prompt && s.reader == nil {
+		bits |= listening
+	}
 	for {
 		old := s.state.Load()
 		if old&closed != 0 {
@@ -163,7 +172,7 @@ func (s *Spot) park(deadline time.Time, wantsInput bool) bool {
 			continue
 		}
 		// Set the parked bit before arming: the event may come before arm returns.
-		if s.state.CompareAndSwap(old, uint64(number)<<parkShift|parked) {
+		if s.state.CompareAndSwap(old, uint64(number)<<parkShift|bits) {
 			break
 		}
 	}
@@ -171,13 +180,44 @@ func (s *Spot) park(deadline time.Time, wantsInput bool) bool {
 	case !wantsInput:
 	case s.reader != nil:
 		s.reader.arm(number)
-	case s.lot.poller.arm(s, number) != nil:
+	case s.arm(number) != nil:
 		s.fire(number, Readable)
 	}
 	if !s.lot.wheel.set(s, number, deadline) {
 		s.fire(number, Expired)
 	}
 	return true
+}
+
+// arm lets the poller end the Park with this number. A prompt Spot is usually parked again before the
+// poller looks for events, so its socket stays armed. mu is held.
+func (s *Spot) arm(number uint32) error {
+	if !s.prompt {
+		s.watched = false
+		return s.lot.poller.arm(s, number)
+	}
+	if s.watched {
+		return nil
+	}
+	err := s.lot.poller.watch(s)
+	s.watched = err == nil
+	return err
+}
+
+// takeInput is called by the poller for the input of a watched socket. It reports whether the caller
+// must see to the call of wake. Otherwise it ends the reports, which would repeat until the input is read.
+func (s *Spot) takeInput() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	state := s.state.Load()
+	if state&listening != 0 && s.unpark(uint32(state>>parkShift)) {
+		return true
+	}
+	if s.watched && state&closed == 0 {
+		s.watched = false
+		s.lot.poller.disarm(s)
+	}
+	return false
 }
 
 // Parked reports whether the connection has no owner. Any goroutine may call it, but the answer may
@@ -204,8 +244,8 @@ func (s *Spot) fire(number uint32, why Reason) {
 // unpark reports whether the caller has ended the Park with this number. It must then see to the call
 // of wake.
 func (s *Spot) unpark(number uint32) bool {
-	old := uint64(number)<<parkShift | parked
-	return s.state.CompareAndSwap(old, old&^parked)
+	old := s.state.Load()
+	return old&^listening == uint64(number)<<parkShift|parked && s.state.CompareAndSwap(old, old&^(parked|listening))
 }
 
 // Wake wakes a parked connection. If the connection is not parked, the next Pending reports the
@@ -218,7 +258,7 @@ func (s *Spot) Wake() {
 		case old&(closed|pending) != 0:
 			return
 		case old&parked != 0:
-			if s.state.CompareAndSwap(old, old&^parked) {
+			if s.state.CompareAndSwap(old, old&^(parked|listening)) {
 				s.start(Woken)
 				return
 			}
