@@ -34,6 +34,13 @@ func (o *relayObserver) Selected() imaprelay.Mailbox {
 	return o.machine.Selected()
 }
 
+// Idling implements imaprelay.Follower.
+func (o *relayObserver) Idling() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.machine.Idling()
+}
+
 // Hint implements imaprelay.Follower.
 func (o *relayObserver) Hint() {
 	o.mu.Lock()

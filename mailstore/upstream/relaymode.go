@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/proxy/imaprelay"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
@@ -143,6 +145,34 @@ func (r *Relays) sessionsOf(account mailbox.AccountID) []*relayedSession {
 		return a.sessions
 	}
 	return nil
+}
+
+// Stats is Store.Stats with the relayed users and their connections.
+func (r *Relays) Stats() []mailstore.UpstreamStats {
+	list := r.store.Stats()
+	r.mu.Lock()
+	accounts := slices.Collect(maps.Values(r.accounts))
+	r.mu.Unlock()
+	for _, a := range accounts {
+		i := slices.IndexFunc(list, func(s mailstore.UpstreamStats) bool { return s.Name == a.upstream })
+		if i >= 0 { // otherwise SetServers has removed the server
+			a.count(&list[i])
+		}
+	}
+	return list
+}
+
+func (a *relayedAccount) count(stats *mailstore.UpstreamStats) {
+	if !a.relays.store.HasAccount(a.id) {
+		stats.Users++
+	}
+	for _, session := range a.relays.sessionsOf(a.id) {
+		if f := session.currentFollower(); f != nil && f.Idling() {
+			stats.Watching++
+		} else {
+			stats.Working++
+		}
+	}
 }
 
 // Revoke ends the sessions of an account.

@@ -3,6 +3,7 @@ package connpool
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -29,18 +30,18 @@ func (s *Server) ConnectClient(ctx context.Context, name string, l Login) (c *co
 
 // connectUnprepared is one attempt of ConnectClient.
 func (s *Server) connectUnprepared(ctx context.Context, at *attempt, auth conn.Auth) (*conn.Conn, error) {
-	release, err := s.awaitTurn(ctx, at)
+	turn, err := s.awaitTurn(ctx, at)
 	if err != nil {
 		s.turnedAway.Add(1)
 		return nil, err
 	}
-	defer release()
-	c, greeted, err := s.dial(ctx, at, auth)
+	c, greeted, err := s.dial(ctx, at, auth, turn)
 	fenced := err != nil && at.login.Fence != nil && at.login.Fence.Held() != nil
-	s.endAttempt(err, !fenced && serverDown(ctx, greeted, err))
+	s.finishLogin(turn, outcomeOf(err, !fenced && serverDown(ctx, greeted, err)), err)
 	switch {
 	case err == nil:
 		s.opened.Add(1)
+		s.decide(func(b *scheduler.Backend, _ time.Time) { b.LoginSucceeded() })
 		return c, nil
 	case conn.LoginRefused(err):
 		s.refused.Add(1)

@@ -23,6 +23,8 @@ type Backend interface {
 type Follower interface {
 	// Selected returns the selected mailbox. Its name is empty if there is none.
 	Selected() Mailbox
+	// Idling reports whether the client is in IDLE.
+	Idling() bool
 	// Hint says that this mailbox may have changed.
 	Hint()
 }
