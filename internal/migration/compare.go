@@ -28,6 +28,14 @@ func (v inventory) nameOf(b *remote.Mailbox) string {
 	return mailbox.CanonicalName(exchange.Replace(b.Name))
 }
 
+// separator returns the hierarchy separator that Starling's clients see.
+func (v inventory) separator() string {
+	if !v.keepSeparator || len(v.boxes) == 0 {
+		return mailbox.Delimiter
+	}
+	return v.boxes[0].Delimiter
+}
+
 // asImported returns the inventory that the own store will have.
 func (v inventory) asImported() (imported inventory, err error) {
 	originals := map[string]string{}
@@ -50,6 +58,9 @@ type Comparison struct {
 	// NewUIDs are the mailboxes that have the same mail under another UIDVALIDITY.
 	NewUIDs []string `json:"new_uids,omitempty"`
 	Renamed []Rename `json:"renamed,omitempty"`
+	// NewSeparator is set if clients will see another hierarchy separator. Thunderbird then forgets all
+	// folders, also those whose names stay.
+	NewSeparator bool `json:"new_separator,omitempty"`
 }
 
 // A Rename is a mailbox that clients will see under another name.
@@ -61,6 +72,7 @@ type Rename struct {
 // compare compares two accounts. The target may have further mailboxes if they are empty, and further
 // subscriptions: servers create both by themselves.
 func compare(source, target inventory) (c Comparison) {
+	c.NewSeparator = source.separator() != target.separator()
 	copies, others := pair(source.boxes, target.boxes)
 	for i := range source.boxes {
 		from, to := &source.boxes[i], copies[i]

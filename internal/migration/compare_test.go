@@ -46,15 +46,15 @@ func TestCompare(t *testing.T) {
 		{"missing at the target: UID 5", func(_ *inventory, b *remote.Mailbox) { b.Messages[1].UID = 9 }},
 		{"only at the target: UID 9", func(_ *inventory, b *remote.Mailbox) { b.Messages[1].UID = 9 }},
 		{"lists only 2", func(_ *inventory, b *remote.Mailbox) { b.Exists = 3 }},
-		{"{Differences:[] NewUIDs:[INBOX/Lists] Renamed:[]}", func(_ *inventory, b *remote.Mailbox) {
+		{"{Differences:[] NewUIDs:[INBOX/Lists] Renamed:[] NewSeparator:false}", func(_ *inventory, b *remote.Mailbox) {
 			renumber(b)
 			b.UIDValidity, b.ModSeq = 8, 1
 		}},
 		{"sizes or flags of the messages differ", func(_ *inventory, b *remote.Mailbox) { b.UIDValidity, b.Messages[0].Size = 8, 1 }},
-		{"{Differences:[] NewUIDs:[] Renamed:[{From:INBOX/Lists To:Lists}]}", func(_ *inventory, b *remote.Mailbox) {
+		{"{Differences:[] NewUIDs:[] Renamed:[{From:INBOX/Lists To:Lists}] NewSeparator:false}", func(_ *inventory, b *remote.Mailbox) {
 			b.Name, b.LocalName = "Lists", "Lists"
 		}},
-		{"To:INBOX.Lists", func(v *inventory, _ *remote.Mailbox) { v.keepSeparator = true }},
+		{"To:INBOX.Lists}] NewSeparator:true", func(v *inventory, _ *remote.Mailbox) { v.keepSeparator = true }},
 	} {
 		target := testAccount()
 		c.change(&target, &target.boxes[0])

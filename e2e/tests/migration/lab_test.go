@@ -24,6 +24,7 @@ const (
 
 // A lab is a cluster with its own store, in front of the Dovecots "old" and "new". All users begin at old.
 type lab struct {
+	plan     e2e.Plan
 	nodes    []*node.Node
 	dovecots map[string]*dovecot.Server
 	dir      string
@@ -45,8 +46,11 @@ func startLab(t *testing.T, size int, users []string, more map[string]any) *lab 
 	upstreams := map[string]any{}
 	for name, pattern := range map[string]string{"old": "*@example.org", "new": "*@new.example.org"} {
 		c := dovecot.Config{Services: true, Master: master, NoSync: true, Extra: copySettings(t)}
+		if more["keep_separator"] == true { // the same as in the own store
+			c.Extra += "\nnamespace inbox {\n  separator = /\n}"
+		}
 		d := e2e.StartDovecot(t, c, users...)
-		keys := map[string]any{"address": d.IMAP, "tls": "none", "lmtp": d.LMTP, "users": []string{pattern}}
+		keys := map[string]any{"address": d.IMAP, "tls": "none", "lmtp": d.LMTP, "pop3": d.POP3, "users": []string{pattern}}
 		maps.Copy(keys, more)
 		l.dovecots[name] = d
 		upstreams[name] = keys
@@ -55,8 +59,8 @@ func startLab(t *testing.T, size int, users []string, more map[string]any) *lab 
 	settings["upstream"] = upstreams
 	settings["imap"] = map[string]any{"max_per_address": 1000}
 	settings["auth"] = map[string]any{"admin_login": true, "password_hash": "scram-sha-256"}
-	plan := e2e.Plan{Repair: "2s", Spots: e2e.LoopbackSpots(t, size), Settings: settings}
-	l.nodes = plan.Start(t) // adds the test's user
+	l.plan = e2e.Plan{Repair: "2s", Spots: e2e.LoopbackSpots(t, size), Settings: settings}
+	l.nodes = l.plan.Start(t) // adds the test's user
 	e2e.Must(t, l.nodes[0].AddUsers(t.Context(), users[1:], e2e.Password))
 	e2e.Administer(t, l.nodes[0], e2e.Password+"\n", "user", "add", master, "--admin", "--password-stdin")
 	e2e.WriteFile(t, l.dir, "password", e2e.Password+"\n")

@@ -20,6 +20,7 @@ import (
 // modes has the further keys of [[upstream]] for each mode.
 var modes = map[string]map[string]any{
 	"track": nil,
+	"relay": {"mode": "relay", "keep_separator": true},
 }
 
 // TestMigrate moves a working user to another Dovecot, to the own store, and back.
