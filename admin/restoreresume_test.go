@@ -91,6 +91,9 @@ func TestRestoreUserResumes(t *testing.T) {
 	if restored.Counts.Messages != 3 || restored.UIDValidity != inbox.UIDValidity || u.Disabled {
 		t.Errorf("INBOX is %+v; disabled: %v", restored, u.Disabled)
 	}
+	if least := inbox.ModSeq + 1<<31; restored.ModSeq < least { // clients may have seen changes after the backup
+		t.Errorf("got HIGHESTMODSEQ %d, want at least %d", restored.ModSeq, least)
+	}
 
 	// A complete user is never continued.
 	_, err = Do(ctx, s, SetDisabled{User: "ada", Disabled: true})

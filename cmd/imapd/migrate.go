@@ -64,7 +64,7 @@ mail that has reached the source since (exit code 3).`,
 	s.StringVar(&f.passwordFile, "password-file", "", "`file` with the password of --master-user in its first line (default: ask)")
 	s.DurationVar(&f.MaxPause, "max-pause", 30*time.Second, "time after which a paused user is resumed at the source")
 	s.BoolVar(&f.AllowNewUIDs, "allow-new-uids", false, "switch although clients must download mailboxes again")
-	s.BoolVar(&f.AllowRenames, "allow-renames", false, "switch although clients will see other names of mailboxes, or another separator")
+	s.BoolVar(&f.AllowRenames, "allow-renames", false, "switch although clients will see other names of mailboxes, or another separator or encoding")
 	return a.withJSON("a JSON object with the result for each user", cmd)
 }
 
@@ -194,6 +194,9 @@ func migrationLines(r migration.Result) (lines []string) {
 	}
 	if r.NewSeparator {
 		add("the hierarchy separator changes: Thunderbird loads all folders again")
+	}
+	for _, name := range r.NewEncoding {
+		add("%s: only one side offers the name in UTF-8: Thunderbird loads this folder again", name)
 	}
 	for _, rename := range r.Renamed {
 		add("%s: renamed to %s", rename.From, rename.To)

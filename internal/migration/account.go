@@ -18,12 +18,11 @@ import (
 )
 
 // An account is one side of a migration. It is on a backend or in the own store. In a dry run, the
-// account in the store may not exist yet, and both fields are nil.
+// account in the store may not exist yet, and all fields are nil.
 type account struct {
-	remote *remote.Account
-	store  localStore
-
-	keepSeparator bool // clients see the backend's own names
+	remote   *remote.Account
+	upstream *config.Upstream // of remote
+	store    localStore
 }
 
 // A localStore is an account in the own store, as admin.Service.Mail returns it.
@@ -69,7 +68,7 @@ func (r *run) open(ctx context.Context, side plan.Side) (account, error) {
 			Warn:     func(text string) { r.say("%s", text) },
 		},
 	}
-	return account{remote: a, keepSeparator: u.KeepSeparator}, nil
+	return account{remote: a, upstream: u}, nil
 }
 
 func (r *run) masterOf(u *config.Upstream) upstream.Master {
@@ -113,9 +112,10 @@ func (r *run) inventories(ctx context.Context) (source, target inventory, err er
 }
 
 func (a account) inventory(ctx context.Context) (v inventory, err error) {
-	v.keepSeparator = a.keepSeparator
 	switch {
 	case a.remote != nil:
+		v.keepSeparator = a.upstream.KeepSeparator
+		v.relayed = a.upstream.Mode == config.ModeRelay
 		v.boxes, err = a.remote.Inventory(ctx)
 	case a.store != nil:
 		v.boxes, err = readStore(ctx, a.store)

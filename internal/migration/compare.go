@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -17,6 +18,14 @@ import (
 type inventory struct {
 	boxes         []remote.Mailbox
 	keepSeparator bool // clients see the server's own names
+	relayed       bool // clients see the server's own capabilities
+}
+
+// encodesName reports whether all clients get the name of a mailbox in a form other than UTF-8 (RFC 3501
+// §5.1.3).
+func (v inventory) encodesName(b *remote.Mailbox) bool {
+	needsEncoding := func(r rune) bool { return r > unicode.MaxASCII || r == '&' }
+	return v.relayed && !b.UTF8 && strings.ContainsFunc(b.Name, needsEncoding)
 }
 
 // nameOf returns the name under which Starling's clients know a mailbox.
@@ -61,6 +70,14 @@ type Comparison struct {
 	// NewSeparator is set if clients will see another hierarchy separator. Thunderbird then forgets all
 	// folders, also those whose names stay.
 	NewSeparator bool `json:"new_separator,omitempty"`
+	// NewEncoding are the mailboxes whose names only one side offers in UTF-8. Thunderbird takes this
+	// for another name.
+	NewEncoding []string `json:"new_encoding,omitempty"`
+}
+
+// changesNames reports whether some clients will take mailboxes for new ones, because of their names.
+func (c Comparison) changesNames() bool {
+	return len(c.Renamed) > 0 || c.NewSeparator || len(c.NewEncoding) > 0
 }
 
 // A Rename is a mailbox that clients will see under another name.
@@ -83,6 +100,8 @@ func compare(source, target inventory) (c Comparison) {
 		}
 		if newName := target.nameOf(to); newName != name {
 			c.Renamed = append(c.Renamed, Rename{From: name, To: newName})
+		} else if source.encodesName(from) != target.encodesName(to) {
+			c.NewEncoding = append(c.NewEncoding, name)
 		}
 		if from.UIDValidity != to.UIDValidity && len(from.Messages) > 0 && len(to.Messages) > 0 {
 			c.NewUIDs = append(c.NewUIDs, name)

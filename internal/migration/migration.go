@@ -282,7 +282,7 @@ func (r *run) judge() error {
 		return errors.New("the target differs from the source")
 	case len(c.NewUIDs) > 0 && !r.AllowNewUIDs:
 		return errors.New("clients would download some mailboxes again: agree to this with --allow-new-uids")
-	case (len(c.Renamed) > 0 || c.NewSeparator) && !r.AllowRenames:
+	case c.changesNames() && !r.AllowRenames:
 		return errors.New("clients would see other names, and may download mail again: agree to this with --allow-renames")
 	}
 	return nil

@@ -110,6 +110,22 @@ func TestMigrationNeedsItsPause(t *testing.T) {
 	}
 }
 
+func TestMigrantOfSourceCanLogIn(t *testing.T) {
+	t.Parallel()
+	s := newTestSite(t)
+	s.write("users", migrant+":{PLAIN}correct horse\n")
+	s.start(s.configure(migrationKeys+"\nauth.source = [{ name = 'file', kind = 'passwd-file', file = 'users' }]"), Options{})
+	r := s.mustReserve(migrant, plan.Local)
+	copied, err := s.local.User(t.Context(), migrant)
+	s.must(err)
+	s.must(r.step(plan.Pause, time.Hour))
+	s.must(r.step(plan.Switch, 0))
+	u, err := s.auth.Login(t.Context(), netip.Addr{}, migrant, "correct horse")
+	if err != nil || u.Account != copied.Account {
+		t.Errorf("got the account %v and %v, want %v", u.Account, err, copied.Account)
+	}
+}
+
 // TestLeftStore: no way leads to the old account of a user who has left the own store.
 func TestLeftStore(t *testing.T) {
 	t.Parallel()

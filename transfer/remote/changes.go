@@ -2,7 +2,6 @@ package remote
 
 import (
 	"context"
-	"slices"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -152,7 +151,7 @@ func (b *accountImport) forget(ctx context.Context) error {
 		if !b.Options.Expunge || len(r.messages) == 0 || b.listed[r.name] || r != b.State.latest(r.name, nil) {
 			continue
 		}
-		if !slices.ContainsFunc(b.boxes, func(info mailstore.Info) bool { return info.ID == r.box }) {
+		if _, found := b.boxOf(r); !found {
 			continue // the user has deleted the local mailbox too
 		}
 		if r.server != b.Server.Dialer.Addr {

@@ -21,6 +21,8 @@ type Mailbox struct {
 	// of the namespace.
 	LocalName, Path string
 	Subscribed      bool
+	// UTF8 means that the server offers the name in UTF-8 too (RFC 6855).
+	UTF8 bool
 
 	UIDValidity uint32
 	UIDNext     imap.UID
@@ -90,6 +92,7 @@ func readMailbox(ctx context.Context, c *conn.Conn, f *folder) (Mailbox, error) 
 		LocalName:   f.exactName(),
 		Path:        localName(f.levels),
 		Subscribed:  f.subscribed,
+		UTF8:        c.Caps().Has(imap.CapUTF8Accept),
 		UIDValidity: s.UIDValidity,
 		UIDNext:     s.UIDNext,
 		ModSeq:      s.HighestModSeq,

@@ -151,9 +151,10 @@ func TestMigrateMany(t *testing.T) {
 				users = append(users, newUser(t, l.nodes, name, 100))
 			}
 			list := e2e.WriteFile(t, l.dir, "users", strings.Join(names, "\n"))
+			renames := fmt.Sprint("--allow-renames=", mode == "relay") // see TestMigrateClients
 			for _, target := range []string{"new", "local"} {
 				stop := work(t, time.Second, users...)
-				logPauses(t, target, l.migrate(t, target, "--user-list", list, "--jobs", "2"))
+				logPauses(t, target, l.migrate(t, target, "--user-list", list, "--jobs", "2", renames))
 				stop()
 				for _, u := range users {
 					u.verify(t)
@@ -161,7 +162,7 @@ func TestMigrateMany(t *testing.T) {
 			}
 			l.empty(t, "old", e2e.User)
 			stop := work(t, 50*time.Millisecond, users[0])
-			logPauses(t, "old", l.migrate(t, "old", e2e.User))
+			logPauses(t, "old", l.migrate(t, "old", e2e.User, renames))
 			stop()
 			users[0].verify(t)
 		})
@@ -187,6 +188,13 @@ func TestMigrateClients(t *testing.T) {
 			l := startLab(t, 3, userNames(1), modes[mode])
 			newUser(t, l.nodes, e2e.User, 20)
 			n := l.nodes[1]
+			if mode == "relay" { // Thunderbird would use UTF-8 for the name only in the own store
+				l.wantRefusal(t, "--allow-renames", "local", e2e.User)
+				c := e2e.RawLogin(t, n.IMAP)
+				for _, command := range []string{"RENAME Entw&APw-rfe Plans", "UNSUBSCRIBE Entw&APw-rfe", "SUBSCRIBE Plans"} {
+					c.Command(t, command)
+				}
+			}
 			maildir := t.TempDir()
 			rc := e2e.WriteFile(t, l.dir, "mbsyncrc", fmt.Sprintf(e2e.Mbsyncrc, e2e.Port(n.IMAPS), e2e.User, e2e.Password, n.CertFile, maildir))
 			steps := []string{"--imap", n.IMAP}
@@ -196,8 +204,7 @@ func TestMigrateClients(t *testing.T) {
 					program += fmt.Sprintf("mv %s %[1]s.aside\n", l.dovecots[target].Mail("ada"))
 				}
 				program += quote(slices.Concat([]string{e2e.Binary, "-c", l.nodes[0].ConfigFile}, l.command(t, target, e2e.User))) + "\n"
-				// mbsync fails after a change of UIDVALIDITY that it cannot repair, and logs its commands.
-				program += "mbsync -Dn -c " + rc + " all > " + rc + ".log\n"
+				program += "mbsync -Dn -c " + rc + " all > " + rc + ".log\n" // its commands
 				program += "grep -q SELECT " + rc + ".log\n"
 				program += "if grep BODY " + rc + ".log; then exit 1; fi\n"
 				steps = append(steps, "move", script(t, program))

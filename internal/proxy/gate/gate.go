@@ -129,7 +129,9 @@ func (g *Gate) Drain(ctx context.Context, user string, end func(Session)) error 
 		}
 		reason = errors.New("a client of the user is still connected")
 		for _, s := range sessions {
-			end(s)
+			if g.connected(s.Account) {
+				end(s)
+			}
 		}
 	}
 	return reason
