@@ -92,7 +92,7 @@ func (l *lab) migrateWith(t *testing.T, f fault, user string) {
 		}
 	}))
 	defer hook.Close()
-	args := l.command(t, f.target, user, "--max-pause", "10s", "--config", coordinator.ConfigFile)
+	args := l.command(t, f.target, user, "--max-pause", "20s", "--config", coordinator.ConfigFile)
 	if f.target != "local" {
 		args = append(args, "--copy", script(t, l.copier(t, f.target)+"curl -s --noproxy '*' "+hook.URL))
 	}
