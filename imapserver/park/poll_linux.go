@@ -6,12 +6,17 @@ import (
 	"os"
 	"sync"
 	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
 // batch is the number of events read from the kernel at a time.
 const batch = 256
+
+// maxPrompt is the number of Spots of one batch that the poller serves itself. If there are more, it is
+// falling behind, and other processors must help.
+const maxPrompt = 16
 
 // A poller watches the sockets of parked Spots with an epoll set.
 //
@@ -95,6 +100,27 @@ func (p *poller) arm(s *Spot, number uint32) error {
 	})
 }
 
+// watchedBit is added to the index in the events of watch.
+const watchedBit = 1 << 30
+
+// watch requests events for as long as the socket has input, until arm or disarm.
+func (p *poller) watch(s *Spot) error {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.control(socketOf(s.conn), unix.EPOLL_CTL_MOD, unix.EpollEvent{
+		Events: unix.EPOLLIN | unix.EPOLLRDHUP,
+		Fd:     int32(s.slot | watchedBit),
+	})
+}
+
+// disarm returns a socket to its state after add.
+func (p *poller) disarm(s *Spot) {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	// This fails if the connection or the set is closed: then there are no more events.
+	_ = p.control(socketOf(s.conn), unix.EPOLL_CTL_MOD, unix.EpollEvent{Events: unix.EPOLLONESHOT, Fd: int32(s.slot)})
+}
+
 // remove removes the socket of s from the set.
 func (p *poller) remove(s *Spot) {
 	p.mu.Lock()
@@ -133,30 +159,59 @@ func (p *poller) control(socket syscall.Conn, op int, event unix.EpollEvent) err
 // run wakes Spots until the set is closed.
 func (p *poller) run(raw syscall.RawConn) {
 	events := make([]unix.EpollEvent, batch)
-	for {
-		var n int
-		var errno error
-		err := raw.Read(func(fd uintptr) bool {
-			n, errno = unix.EpollWait(int(fd), events, 0)
-			return n > 0 || errno != nil && errno != unix.EINTR
-		})
-		if err != nil || errno != nil {
-			return
-		}
-		p.dispatch(events[:n])
+	watched := make([]*Spot, 0, batch)
+	var n int
+	var errno syscall.Errno
+	poll := func(set uintptr) bool {
+		n, errno = readEvents(set, events)
+		return n > 0 || errno != 0 && errno != unix.EINTR
+	}
+	for raw.Read(poll) == nil && errno == 0 {
+		serve(p.dispatch(events[:n], watched))
 	}
 }
 
+// serve passes input to watched Spots.
+func serve(watched []*Spot) {
+	for i, s := range watched {
+		switch {
+		case !s.takeInput():
+		case i < len(watched)-maxPrompt:
+			s.start(Readable)
+		default:
+			s.wake(Readable)
+		}
+	}
+	clear(watched)
+}
+
+// readEvents returns the events of a set without waiting. So the runtime need not learn of the call,
+// which would wake its monitor thread in an idle process.
+func readEvents(set uintptr, events []unix.EpollEvent) (int, syscall.Errno) {
+	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, set, uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), 0, 0, 0)
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(n), 0
+}
+
 // dispatch ends the calls of Park that these events belong to. An event has no effect if its Park
-// has ended already.
-func (p *poller) dispatch(events []unix.EpollEvent) {
+// has ended already. The Spots of events from watch are only appended to watched.
+func (p *poller) dispatch(events []unix.EpollEvent, watched []*Spot) []*Spot {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	for _, e := range events {
-		if s := p.spots[uint32(e.Fd)]; s != nil {
+		slot := uint32(e.Fd)
+		s := p.spots[slot&^watchedBit]
+		switch {
+		case s == nil:
+		case slot&watchedBit != 0:
+			watched = append(watched, s)
+		default:
 			s.fire(uint32(e.Pad), Readable)
 		}
 	}
+	return watched
 }
 
 func (p *poller) close() error {
