@@ -149,7 +149,8 @@ func loginResult(err error, shown auth.Credentials) stage.Result {
 	}
 	result := refusalResult(st, err).Without(shown.Password, shown.Token)
 	if st.code == imap.ResponseCodePrivacyRequired {
-		result.Remedy = "Let the clients use TLS. A load balancer that ends TLS must say so in its PROXY header (HAProxy: send-proxy-v2-ssl)."
+		result.Remedy = "Starling requires TLS for logins (imap.plaintext_auth). Enable TLS in the clients. " +
+			"A load balancer that terminates TLS must say so in its PROXY header (HAProxy: send-proxy-v2-ssl)."
 	}
 	return result
 }

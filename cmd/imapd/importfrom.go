@@ -53,7 +53,7 @@ Microsoft 365 and Google accept OAuth 2.0 tokens. --token-file names a file with
 read again for each login, or with the credentials to get tokens. That guide has examples.`
 
 const importFromExample = `  imapd import alice@example.org --from imaps://old.example.org --user-there alice
-  imapd import --from imaps://old.example.org --user-list users.csv --jobs 8`
+  imapd import --from imaps://old.example.org --user-list users.csv --parallel 8`
 
 // flags adds the flags and help of --from to the command import.
 func (f *importFrom) flags(cmd *cobra.Command) {
@@ -77,7 +77,7 @@ func (f *importFrom) flags(cmd *cobra.Command) {
 		`with --master-user: log in as "user*master", with this text for "*" (default: use an authorization identity)`)
 	s.BoolVar(&f.addUsers, "add-users", false,
 		"with --user-list: add users missing here, with the password in the list, if the old server accepts it")
-	s.IntVar(&f.jobs, "jobs", 4, "with --user-list: number of users to import at the same time")
+	s.IntVar(&f.jobs, "parallel", 4, "with --user-list: number of users to import at the same time")
 	s.DurationVar(&f.patience, "patience", 30*time.Minute,
 		"with --from: time to keep trying while the server is down or overloaded")
 	s.StringArrayVar(&f.exclude, "exclude", nil,
@@ -123,7 +123,7 @@ func (f *importFrom) args(cmd *cobra.Command, args []string) error {
 	case f.master.Separator != "" && f.master.User == "":
 		return errors.New("--master-separator needs --master-user")
 	case f.jobs < 1 || f.jobs > 100:
-		return errors.New("--jobs must be 1 to 100")
+		return errors.New("--parallel must be 1 to 100")
 	case f.patience < 0:
 		return errors.New("--patience must not be negative")
 	}
@@ -244,11 +244,11 @@ type importTLS struct {
 // flags adds the flags, whose descriptions begin with prefix.
 func (t *importTLS) flags(cmd *cobra.Command, prefix string) {
 	s := cmd.Flags()
-	s.StringVar(&t.caFile, "ca-file", "",
-		prefix+"PEM `file` with the authorities, or the server's certificate, to trust in place of the system's authorities")
-	s.StringVar(&t.name, "tls-name", "", prefix+"the `name` in the server's certificate, if it differs from the name in the URL")
+	s.StringVar(&t.caFile, "upstream-ca", "",
+		prefix+"PEM `file` with the private CA of the server, or its self-signed certificate")
+	s.StringVar(&t.name, "upstream-name", "", prefix+"the `name` in the server's certificate, if it differs from the name in the URL")
 	s.BoolVar(&t.old, "old-tls", false, prefix+"also accept TLS 1.0 and unsafe ciphers, for very old servers")
-	s.BoolVar(&t.plaintext, "plaintext", false, prefix+"send passwords and mail to imap:// without TLS (always so for this machine)")
+	s.BoolVar(&t.plaintext, "upstream-plaintext", false, prefix+"send passwords and mail to imap:// without TLS (always so for this machine)")
 }
 
 // dialer returns a Dialer for the server at a URL, which is the value of a flag.
@@ -280,12 +280,12 @@ func (t *importTLS) dialer(flag, server string) (*conn.Dialer, error) {
 		return nil, fmt.Errorf("%s %s: the URL must begin with imaps:// or imap://", flag, server)
 	}
 	if t.plaintext && d.Security != conn.Plain {
-		return nil, errors.New("--plaintext needs a URL with imap://")
+		return nil, errors.New("--upstream-plaintext needs a URL with imap://")
 	}
 	d.Addr = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
 	roots, err := cafile.Load(t.caFile)
 	if err != nil {
-		return nil, fmt.Errorf("--ca-file: %w", err)
+		return nil, fmt.Errorf("--upstream-ca: %w", err)
 	}
 	d.TLS = &tls.Config{RootCAs: roots, ServerName: t.name}
 	if t.old {
@@ -310,13 +310,13 @@ func importAdvice(err error) string {
 		return "\nGive --token-file instead of a password; \"imapd oauth login USER --token-file FILE\" writes it"
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		return "\nGive the certificate of the server or of its authority with --ca-file"
+		return "\nGive the certificate of the server or of its CA with --upstream-ca"
 	}
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
-		return "\nIf this is the right server, give the name in its certificate with --tls-name"
+		return "\nIf this is the right server, give the name in its certificate with --upstream-name"
 	}
 	if errors.Is(err, conn.ErrNoStartTLS) {
-		return "\nTry imaps://, or --plaintext if nobody can listen on the network"
+		return "\nTry imaps://, or --upstream-plaintext if nobody can listen on the network"
 	}
 	return ""
 }

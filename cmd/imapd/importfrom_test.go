@@ -24,7 +24,7 @@ func TestImportFromURL(t *testing.T) {
 		{url: "imap://old.example.org", plaintext: true, addr: "old.example.org:143", security: conn.Plain},
 		{url: "imap://127.0.0.2:1143", addr: "127.0.0.2:1143", security: conn.Plain},
 		{url: "imap://localhost", addr: "localhost:143", security: conn.Plain},
-		{url: "imaps://old.example.org", plaintext: true, fault: "--plaintext needs a URL with imap://"},
+		{url: "imaps://old.example.org", plaintext: true, fault: "--upstream-plaintext needs a URL with imap://"},
 		{url: "https://old.example.org", fault: "must begin with imaps:// or imap://"},
 		{url: "imaps://", fault: "must be imaps://host"},
 		{url: "imaps://ada:secret@old.example.org", fault: "must be imaps://host"},

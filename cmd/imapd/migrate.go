@@ -26,7 +26,7 @@ type migrateFlags struct {
 	userList     string
 	copy         string
 	passwordFile string
-	jobs         int
+	parallel     int
 }
 
 // notMigrated names the data that stays at the source.
@@ -49,14 +49,15 @@ environment. docs/guides/migration.md has one for Dovecot.
 Run the command again to continue. For users who were switched it copies nothing, and only reports
 mail that has reached the source since (exit code 3).`,
 		Example: `  imapd migrate alice@example.org --to local
-  imapd migrate --user-list users.csv --to new --copy /etc/imapd/copy --jobs 8`,
+  imapd migrate --user-list users.csv --to new --copy /etc/imapd/copy --parallel 8`,
 		Args: f.check,
 		RunE: func(_ *cobra.Command, args []string) error { return a.migrate(f, args) },
 	}
+	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	s := cmd.Flags()
 	s.StringVar(&f.To, "to", "", "the `target`: an [[upstream]], UPSTREAM/HOST:PORT, or local")
 	s.StringVar(&f.userList, "user-list", "", "`file` with the users, as for import")
-	s.IntVar(&f.jobs, "jobs", 4, "number of users to move at the same time")
+	s.IntVar(&f.parallel, "parallel", 4, "number of users to move at the same time")
 	s.BoolVar(&f.DryRun, "dry-run", false, "only check both sides, and count the mail")
 	s.StringVar(&f.copy, "copy", "", "the `program` that copies an account to a backend; arguments may follow after spaces")
 	s.StringVar(&f.Master.User, "master-user", "",
@@ -74,8 +75,8 @@ func (f *migrateFlags) check(_ *cobra.Command, args []string) error {
 		return errors.New("--to must name the target")
 	case (len(args) > 0) == (f.userList != ""):
 		return errors.New("give either user names or --user-list")
-	case f.jobs < 1 || f.jobs > 100:
-		return errors.New("--jobs must be 1 to 100")
+	case f.parallel < 1 || f.parallel > 100:
+		return errors.New("--parallel must be 1 to 100")
 	case f.MaxPause <= 0 || f.MaxPause > time.Hour:
 		return errors.New("--max-pause must be positive, and at most 1h")
 	case f.passwordFile != "" && f.Master.User == "":
@@ -141,7 +142,7 @@ func (a *app) migrate(f *migrateFlags, args []string) error {
 
 	results := make([]migration.Result, len(users))
 	var workers errgroup.Group
-	workers.SetLimit(f.jobs)
+	workers.SetLimit(f.parallel)
 	for i, user := range users {
 		workers.Go(func() error {
 			results[i] = f.Migrate(c.ctx, user)

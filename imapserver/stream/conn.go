@@ -55,6 +55,7 @@ type Conn struct {
 	tls     atomic.Pointer[tls.Conn] // nil without TLS
 	failed  atomic.Bool              // a Write failed
 	begun   bool                     // input was read; see checkFirstInput
+	claimed *netip.Addr              // see ClaimedClient
 	// The client's TLS ends at a trusted proxy; see origin.
 	proxySecure  bool
 	proxyVersion uint16
@@ -102,7 +103,6 @@ func (c *Conn) StartTLS(ctx context.Context, config *tls.Config, unread int) err
 	}
 	t := tls.Server(socket, config)
 	err := t.HandshakeContext(ctx)
-	c.checkHandshake(err)
 	if err != nil {
 		c.failed.Store(true)
 		return err
@@ -242,7 +242,7 @@ func (c *Conn) measure(n int) {
 	}
 }
 
-// A belowTLS is the socket below TLS. It measures the input until the handshake is complete,
+// A belowTLS is the socket below TLS. It checks and measures the input until the handshake is complete,
 // because package tls collects unfinished messages of up to 256 KiB.
 type belowTLS struct {
 	net.Conn
@@ -254,6 +254,7 @@ func (c *belowTLS) Write(p []byte) (int, error) { return c.owner.bottom().Write(
 func (c *belowTLS) Read(p []byte) (int, error) {
 	n, err := c.owner.bottom().Read(p)
 	if c.owner.tls.Load() == nil {
+		c.owner.checkFirstInput(p[:n])
 		c.owner.measure(n)
 	}
 	return n, err

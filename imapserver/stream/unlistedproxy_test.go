@@ -44,6 +44,10 @@ func TestUnlistedProxy(t *testing.T) {
 			if got != c.want || (err != nil) != c.tls {
 				t.Errorf("version %d, want %d; %v", got, c.want, err)
 			}
+			namesClient := c.want == 1 && c.input == v1
+			if claimed := conn.ClaimedClient(); (claimed.String() == "192.0.2.1") != namesClient {
+				t.Errorf("got the claimed client %v, want 192.0.2.1: %v", claimed, namesClient)
+			}
 		})
 	}
 }

@@ -144,13 +144,13 @@ func (f *Frontend) recordHeader(l *Listener, peer netip.Addr, took time.Duration
 	f.Stages().Record(stage.Attempt{Protocol: l.Protocol, Stage: stage.ProxyHeader, Address: peer}, took, result)
 }
 
-func (f *Frontend) recordUnlistedProxy(l *Listener, peer netip.Addr) {
+func (f *Frontend) recordUnlistedProxy(l *Listener, peer, claimed netip.Addr) {
 	result := stage.Result{
 		Outcome: stage.Unlisted,
 		Err:     unlisted,
 		Remedy:  "If this is your load balancer, add it to proxy_from in the [[listen]]. For LMTP, disable the PROXY protocol.",
 	}
-	f.Stages().Record(stage.Attempt{Protocol: l.Protocol, Stage: stage.ProxyHeader, Address: peer}, 0, result)
+	f.Stages().Record(stage.Attempt{Protocol: l.Protocol, Stage: stage.ProxyHeader, Address: peer, Claimed: claimed}, 0, result)
 }
 
 // recordYield records that a client has lost its place before its login.

@@ -20,7 +20,7 @@ func (f *Frontend) handleUnlistedProxy(c *Conn, l *Listener, version int) {
 // the header would appear only as a bad command or a failed TLS handshake.
 func (f *Frontend) logUnlistedProxy(c *Conn, l *Listener, version int) {
 	remote := AddressOf(c)
-	f.recordUnlistedProxy(l, remote)
+	f.recordUnlistedProxy(l, remote, c.ClaimedClient())
 	due, before := f.lines.Due("PROXY " + remote.String() + " " + c.LocalAddr().String())
 	if !due {
 		return

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +16,8 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
@@ -112,6 +116,27 @@ func TestStatusOfRemovedUsers(t *testing.T) {
 		})
 	}
 	awaitProblem(t, s, "stage_failing imap login")
+}
+
+// TestStatusOfMovedLoadBalancer: its headers come from an unlisted address, and name known clients.
+func TestStatusOfMovedLoadBalancer(t *testing.T) {
+	s := runningNode(t, "")
+	for i, user := range []string{"ada", "bob", "cat"} {
+		client := netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
+		login := stage.Attempt{Protocol: "imap", Stage: stage.Login, Address: client, User: user}
+		s.frontends.Stages.Record(login, 0, stage.Result{User: user})
+		c, err := net.Dial("tcp", s.Addresses()["imap"])
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		fmt.Fprintf(c, "PROXY TCP4 %v 192.0.2.9 40000 143\r\n", client)
+	}
+	testwait.Until(t, "the status has a critical problem that raises an alert", func() bool {
+		return slices.ContainsFunc(s.checkStatus().Problems, func(p status.Problem) bool {
+			return p.Kind == status.ClientsRefused && p.Severity == status.Critical && !p.Isolated
+		})
+	})
 }
 
 // TestSlowLoginInTheThrottle: the status and the user's report both name the setting.

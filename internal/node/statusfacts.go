@@ -259,7 +259,7 @@ func grantFailure(p grant.Problem) status.GrantFailure {
 // upstreamStats returns the statistics of the backends. For one with a single server, Down also
 // follows the probes, so that it agrees with the status while no client connects.
 func (n *Node) upstreamStats() []mailstore.UpstreamStats {
-	list := n.upstreams.Stats()
+	list := n.proxy.Relays().Stats()
 	statuses := n.serviceStatuses()
 	unreachable := func(s health.Status) bool {
 		return s.Service == health.IMAP && (s.State == health.Suspect || s.State == health.Unreachable)

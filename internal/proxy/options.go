@@ -38,6 +38,12 @@ func revision(u config.Upstream) string {
 	u.WriteTimeout = 0
 	u.KeepaliveTimeout = 0
 	u.CheckTimeout = 0
+	u.MaxResponse = 0
+	u.MaxValue = 0
+	u.MaxMemory = 0
+	u.MaxSkip = 0
+	u.MaxDepth = 0
+	u.MaxItems = 0
 
 	// A reload applies these through upstream.Store.SetServers.
 	u.Connections = 0
@@ -77,6 +83,8 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 			Memory: int64(c.Proxy.SpoolMemory),
 			Total:  int64(c.Proxy.SpoolSize),
 		},
+		SizesOnDemand:     true,
+		RequireCredential: true,
 	}
 	if out.CacheSize == 0 {
 		out.CacheSize = -1 // no cache; 0 would mean the default
@@ -92,6 +100,7 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 		dialer.Check = notOwn(c)
 		dialer.Addresses = &p.shared.addresses
 		dialer.RenewedTimeouts = func() conn.Timeouts { return timeouts(p.renewed(u)) }
+		dialer.RenewedLimits = func() conn.Limits { return limits(p.renewed(u)) }
 		dialer.Observe = p.observeIMAP(u)
 		out.Servers = append(out.Servers, p.serverOptions(u, &c.Proxy, dialer))
 	}

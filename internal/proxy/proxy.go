@@ -83,6 +83,9 @@ func (p *Proxy) UpstreamOf(name string) *config.Upstream {
 	if u := p.movedTo(c, name); u != nil {
 		return u
 	}
+	if p.migratedToStore(name) {
+		return nil
+	}
 	if i := c.Upstream(name); i >= 0 {
 		return &c.Upstreams[i]
 	}

@@ -154,7 +154,7 @@ func TestMigrateMany(t *testing.T) {
 			renames := fmt.Sprint("--allow-renames=", mode == "relay") // see TestMigrateClients
 			for _, target := range []string{"new", "local"} {
 				stop := work(t, time.Second, users...)
-				logPauses(t, target, l.migrate(t, target, "--user-list", list, "--jobs", "2", renames))
+				logPauses(t, target, l.migrate(t, target, "--user-list", list, "--parallel", "2", renames))
 				stop()
 				for _, u := range users {
 					u.verify(t)

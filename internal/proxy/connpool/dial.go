@@ -31,6 +31,8 @@ type attempt struct {
 	evict scheduler.Rank
 	// hurry is nil if a client waits. Otherwise it is closed when one begins to.
 	hurry <-chan struct{}
+	// unprepared leaves out Options.Prepare.
+	unprepared bool
 
 	greeted          time.Time // when the server has sent its latest greeting
 	greetedByDovecot bool
@@ -80,7 +82,7 @@ func (s *Server) connectOnce(ctx context.Context, at *attempt, auth conn.Auth) (
 		s.refused.Add(1)
 		return nil, err
 	}
-	if err == nil && s.o.Prepare != nil {
+	if err == nil && s.o.Prepare != nil && !at.unprepared {
 		err = s.o.Prepare(ctx, c)
 		if err != nil {
 			c.Close()

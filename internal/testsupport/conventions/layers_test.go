@@ -80,6 +80,7 @@ var layers = map[string][]string{
 	"mailstore/upstream": {"mailbox", "mailstore", "message", "blob", "seldom", // limits repeated log lines (ADR 0064)
 		"internal/proxy/connpool", "internal/proxy/connpool/scheduler", "internal/proxy/refusal", // ADR 0085
 		"imapserver/park",                       // ADR 0089
+		"internal/proxy/imaprelay",              // ADR 0093
 		"internal/proxy/loginroute",             // ADR 0085
 		"internal/proxy/failover",               // ADR 0076
 		"internal/newmail",                      // ADR 0090
@@ -90,6 +91,8 @@ var layers = map[string][]string{
 	"internal/proxy/connpool/scheduler": {},
 	"internal/proxy/failover":           {},
 	"internal/proxy/refusal":            {"mailbox"},
+	// The protocol of backends with mode = "relay" (ADR 0093).
+	"internal/proxy/imaprelay": {"mailbox", "imapserver/wire"},
 	// The account and the credentials of a login to a backend (ADR 0085).
 	"internal/proxy/loginroute": {"mailbox", "mailstore/upstream"},
 	// Several PostgreSQL databases as one store (ADR 0007).
@@ -100,7 +103,7 @@ var layers = map[string][]string{
 
 	// Services for clients and MTAs: no back end and no cluster.
 	"imapserver": {"internal/diagnosis/errorlog", "mailbox", "msn", "tracker", "message", "eventbus", "mailstore", "quota", "search", "sorting", "sharing", "auth",
-		"imapserver/wire", "imapserver/park", "imapserver/stream", "latency", "seldom", "internal/frontend"},
+		"imapserver/wire", "imapserver/park", "imapserver/stream", "latency", "seldom", "internal/frontend", "internal/proxy/imaprelay"},
 	"lmtp":  {"internal/diagnosis/errorlog", "mailbox", "mailstore", "message", "quota", "auth", "eventbus", "seldom", "internal/frontend", "imapserver/stream"},
 	"admin": {"mailbox", "internal/diagnosis/status", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/oauth/grant", "internal/newmail/push", "webhook"}, // shows dead letters as webhooks send them (ADR 0036)
 
@@ -188,7 +191,7 @@ var layers = map[string][]string{
 	// Programs that use the server from outside.
 	"e2e":      {"mailbox", "imapserver/imaptest", "mailstore/postgres/pgtest", "internal/testsupport", "bench"},
 	"e2e/demo": {"e2e", "mailstore/postgres/pgtest"},
-	"bench":    {"e2e", "mailstore/postgres/pgtest"},
+	"bench":    {"e2e", "mailstore/postgres/pgtest", "imapserver/stream"}, // DEFLATE (ADR 0093)
 }
 
 // isBasic reports whether all layers may import a package.
