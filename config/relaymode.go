@@ -11,7 +11,7 @@ import (
 var (
 	trackingUpstreamKeys = strings.Fields("share_addresses trust")
 	// watchingUpstreamKeys also concern the connections of watches.
-	watchingUpstreamKeys = strings.Fields(`master_user idle prefer_notify compress connections watchers max_idle check_after
+	watchingUpstreamKeys = strings.Fields(`idle prefer_notify compress connections watchers max_idle check_after
 		write_timeout max_response max_value max_memory max_skip max_depth max_items`)
 	trackingProxyKeys = strings.Fields("cache_size spool_memory spool_size append_limit")
 	watchingProxyKeys = strings.Fields("poll_min poll_max idle_renew compare_interval")

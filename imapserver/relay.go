@@ -109,8 +109,7 @@ func (c *conn) beginRelay() error {
 func (r *relay) resume() error {
 	c := r.conn
 	if err := c.flush(); err != nil {
-		r.spot.Close()
-		return err
+		return r.finish(err)
 	}
 	buffered, _ := c.in.Peek(c.in.Buffered())
 	r.mu.Lock()
@@ -167,13 +166,25 @@ func (r *relay) serveHalted(c *conn, _ park.Reason) error {
 	if err == nil {
 		return r.resume()
 	}
+	return r.finish(err)
+}
+
+// finish ends a halted relay because of err. It returns the error with which the conn must end.
+func (r *relay) finish(err error) error {
 	r.spot.Close()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.hintTimer != nil {
 		r.hintTimer.Stop()
 	}
-	if _, bye := errors.AsType[*byeError](err); bye && !r.machine.BetweenResponses() {
+	for _, command := range r.machine.Unanswered() {
+		r.conn.recordRelayed(command, outcomeCut, err)
+	}
+	_, bye := errors.AsType[*byeError](err)
+	switch {
+	case gone(err) && r.machine.LoggedOut():
+		return errLogout // the client was faster than the backend
+	case bye && !r.machine.BetweenResponses():
 		return &cutShortError{errors.New(err.Error())} // the client would take BYE for a part of the response
 	}
 	return err

@@ -151,39 +151,47 @@ func (o *relayObserver) Consumed(data []byte, begins bool) {
 	tap.Commands(data)
 }
 
-// Completed implements imaprelay.Observer. It records the command in the same way as conn.next.
+// Completed implements imaprelay.Observer.
 func (o *relayObserver) Completed(result imaprelay.Result) {
 	c := o.conn
-	took := time.Since(result.Time)
 	c.srv.attachBuffers(c) // they have the state of a command
 	defer c.srv.releaseBuffers(c)
+	switch result.Status {
+	case "OK":
+		c.recordRelayed(result, outcomeOK, nil)
+	case "NO":
+		c.recordRelayed(result, outcomeNO, nil)
+	default:
+		c.recordRelayed(result, outcomeBAD, nil)
+	}
+	if result.Text != "" {
+		result.Text = c.withoutSecrets(result.Text, result.Name)
+	}
+	result.Name = countedName(result.Name)
+	o.link.Completed(result)
+}
+
+// recordRelayed records a relayed command in the same way as next. fatal is the error that has ended
+// the connection, or nil.
+func (c *conn) recordRelayed(result imaprelay.Result, how outcome, fatal error) {
+	took := time.Since(result.Time)
 	c.began = result.Time
-	c.outcome = outcomeOK
-	if result.Status != "OK" {
-		result.Text = c.noteRelayedRefusal(result)
+	c.outcome = how
+	if how == outcomeNO || how == outcomeBAD {
+		refusal := &statusError{imap.StatusResponseType(result.Status), imap.ResponseCode(result.Code), result.Text}
+		c.recordRefusal(result.Name, refusal, refusal)
+		c.noteRefusal(result.Name, refusal, refusal)
+	}
+	if how == outcomeBAD {
+		c.noteBad(result.Name)
 	}
 	running := runningCommand{transferred: result.Bytes}
 	if attempt, recorded := c.commandAttempt(result.Name); recorded {
 		running.attempt = attempt
 	}
-	c.srv.counters.ended(result.Name, c.outcome, took)
-	c.endCommand(&running, nil, took)
+	c.srv.counters.ended(result.Name, how, took)
+	c.endCommand(&running, fatal, took)
 	c.noteSlow(result.Name, took)
-	result.Name = countedName(result.Name)
-	o.link.Completed(result)
-}
-
-// noteRelayedRefusal records the backend's NO or BAD, and returns its text without secrets.
-func (c *conn) noteRelayedRefusal(result imaprelay.Result) string {
-	refusal := &statusError{imap.StatusResponseType(result.Status), imap.ResponseCode(result.Code), result.Text}
-	c.outcome = outcomeNO
-	if refusal.kind == imap.StatusResponseTypeBad {
-		c.outcome = outcomeBAD
-		c.noteBad(result.Name)
-	}
-	c.recordRefusal(result.Name, refusal, refusal)
-	c.noteRefusal(result.Name, refusal, refusal)
-	return c.withoutSecrets(result.Text, result.Name)
 }
 
 // noteOutput counts and traces the output for the client. mu is held.

@@ -170,7 +170,7 @@ func (r *relay) passCommands(b *relayBuffers) (next, time.Time) {
 	if pass.follow {
 		r.backend.Follow((*relayObserver)(r))
 	}
-	if pass.owesAnswer {
+	if pass.owesAnswer && !r.socket.Backlogged() { // a slow client delays the answer too
 		r.link.Sent()
 	}
 	if len(b.out) > 0 {

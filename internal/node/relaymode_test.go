@@ -125,7 +125,9 @@ func TestRelayModeOwnCommands(t *testing.T) {
 // TestRelayModeEnds: when one side closes, so does the other, after the data that is on its way.
 func TestRelayModeEnds(t *testing.T) {
 	withAndWithoutTLS(t, "", func(t *testing.T, s *relaySite) {
-		session := s.idling("INBOX")
+		session := s.selecting("INBOX")
+		session.client.say("a CHECK")
+		session.backend.hear("a CHECK")
 		session.backend.say("* BYE go away")
 		session.backend.Close()
 		session.client.hear("* BYE go away")
@@ -151,6 +153,11 @@ func TestRelayModeEnds(t *testing.T) {
 			stats := s.imap.Stats()
 			return stats.Idle+stats.Selected+stats.Working == 0
 		})
+		for _, command := range s.imap.Stats().Commands {
+			if got := command.Cut.Count(); (got == 1) != (command.Name == "CHECK") {
+				t.Errorf("%s was cut %d times, want only CHECK, once", command.Name, got)
+			}
+		}
 	})
 }
 

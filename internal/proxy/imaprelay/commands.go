@@ -66,7 +66,7 @@ func (m *Machine) mustWait(p piece) bool {
 	if p.first {
 		_, name, _ := parseCommand(p.text())
 		m.holdsOwn = m.isOwn(name)
-		if m.holdsOwn || m.stopped || earlier == maxPending {
+		if m.holdsOwn || m.stopped || earlier >= maxPending {
 			return true
 		}
 		requests = requests || is(name, "IDLE")

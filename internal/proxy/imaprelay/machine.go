@@ -124,6 +124,16 @@ func (m *Machine) Stop() { m.stopped = true }
 // Pending returns the number of commands in progress, without an IDLE that has begun.
 func (m *Machine) Pending() int { return len(m.pending) }
 
+// Unanswered returns the commands in progress. They have no Status.
+func (m *Machine) Unanswered() (list []Result) {
+	for _, c := range m.pending {
+		if c.name != "" {
+			list = append(list, Result{Start: c.Start, Name: c.name})
+		}
+	}
+	return list
+}
+
 // Busy reports whether a command other than IDLE is in progress.
 func (m *Machine) Busy() bool { return len(m.pending) > 0 }
 
