@@ -35,6 +35,7 @@ func sections(imapd string, messages int) []section {
 		{"own-store", ownStore(imapd)},
 		{"people", people(imapd, realisticUsers)},
 		{"proxy", proxies(imapd)},
+		{"relay", relayMode(imapd, relayUsers)},
 		{"folders", folders(imapd, folderUsers)},
 		{"large", large(imapd, messages)},
 		{"large-postgres", largePostgres(imapd, messages)},

@@ -23,6 +23,7 @@ const usage = `usage: bench COMMAND [flags]   (bench COMMAND -h lists the flags)
 
 compare  Starling and Dovecot
 proxies  Starling and nginx for users with one to three devices; then single commands, and a best case
+relay    Starling with mode = "relay" and nginx
 folders  Starling, nginx and direct connections for users who idle in many folders
 nodes    a node with the embedded store, and three nodes with PostgreSQL
 mix      thousands of clients with a mixture of commands
@@ -54,7 +55,8 @@ func run(ctx context.Context) (err error) {
 	messages := f.Int("messages", largeSize, "figures: size of the large mailbox; another size implies -n")
 	t := f.Duration("t", 500*time.Millisecond, "length of each measurement of throughput")
 	clients := f.Int("clients", 10_000, "mix, storm: number of clients")
-	users := f.Int("users", 0, fmt.Sprintf("number of users (default: %d for proxies, %d for folders)", realisticUsers, folderUsers))
+	users := f.Int("users", 0, fmt.Sprintf("number of users (default: %d for proxies, %d for relay, %d for folders)",
+		realisticUsers, relayUsers, folderUsers))
 	rate := f.Int("rate", 7040, "mix: commands a second")
 	count := f.Int("nodes", 1, "mix: number of nodes; several use PostgreSQL")
 	if err := f.Parse(os.Args[2:]); err != nil {
@@ -66,6 +68,8 @@ func run(ctx context.Context) (err error) {
 			return []section{{scenes: ownStore(binary)}}, nil
 		case "proxies":
 			return []section{{scenes: people(binary, cmp.Or(*users, realisticUsers))}, {scenes: proxies(binary)}}, nil
+		case "relay":
+			return []section{{scenes: relayMode(binary, cmp.Or(*users, relayUsers))}}, nil
 		case "folders":
 			return []section{{scenes: folders(binary, cmp.Or(*users, folderUsers))}}, nil
 		case "nodes":

@@ -171,7 +171,7 @@ func people(imapd string, users int) []scene {
 		args: args,
 		rows: []row{{"hibernating_mib", "memory of the server with hibernation, MiB", "behind_memory_mib", true}},
 	}
-	peers := []peer{front("Starling", false), nginxPeer(""), front("Starling, prefer_notify", true)}
+	peers := []peer{front("Starling", false), nginxPeer(""), front("Starling, prefer_notify", true), relayPeer("Starling, relay", imapd)}
 	one := func(behind *dovecot.Config, m measurement) scene {
 		return scene{table: "people", users: users, behind: behind, fresh: true, peers: peers, list: []measurement{m}}
 	}
@@ -219,7 +219,7 @@ func proxies(imapd string) []scene {
 			table:  table,
 			users:  users,
 			behind: &busyDovecot,
-			peers:  []peer{front, nginxPeer("128k"), direct, other},
+			peers:  []peer{front, nginxPeer("128k"), relayPeer("Starling, relay", imapd), direct, other},
 			list: []measurement{
 				delay("noop", "NOOP", "noop"),
 				delay("flags", "FETCH of a message's flags", "fetchone -mailbox flags -fill 200"),

@@ -20,7 +20,7 @@ import (
 const (
 	userPattern = "user%d"
 	password    = "pass"
-	clientLimit = 5000 // of Dovecot and nginx, with a reserve
+	clientLimit = 6000 // of Dovecot and nginx, with a reserve
 )
 
 // A peer is one column of a table: a server, or a number of nodes, that is measured.

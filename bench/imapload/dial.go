@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/starling-mail/starling/imapserver/stream"
 )
 
 // target names the servers and the users to log in.
@@ -17,7 +20,8 @@ type target struct {
 	users   int
 	pass    string
 	tls     bool
-	source  net.IP // of connections to loopback addresses; nil: any
+	deflate *stream.Deflate // nil: no COMPRESS
+	source  net.IP          // of connections to loopback addresses; nil: any
 	timeout time.Duration
 }
 
@@ -71,9 +75,33 @@ func (t *target) open(i int, addr string) (*conn, error) {
 		return nil, err
 	}
 	user := strings.ReplaceAll(t.user, "%d", fmt.Sprint(i%t.users+1))
-	if err := c.cmd("LOGIN "+quote(user)+" "+quote(t.pass), nil); err != nil {
+	err = c.cmd("LOGIN "+quote(user)+" "+quote(t.pass), nil)
+	if err == nil && t.deflate != nil {
+		err = c.compress(t.deflate)
+	}
+	if err != nil {
 		c.close()
 		return nil, err
 	}
 	return c, nil
 }
+
+// compress begins COMPRESS=DEFLATE (RFC 4978).
+func (c *conn) compress(d *stream.Deflate) error {
+	if err := c.cmd("COMPRESS DEFLATE", nil); err != nil {
+		return err
+	}
+	c.park()
+	c.nc = &deflated{Conn: c.nc, deflate: d, inflated: stream.NewInflater(c.nc)}
+	return nil
+}
+
+// A deflated is a connection with compression.
+type deflated struct {
+	net.Conn
+	deflate  *stream.Deflate
+	inflated io.Reader
+}
+
+func (d *deflated) Read(p []byte) (int, error)  { return d.inflated.Read(p) }
+func (d *deflated) Write(p []byte) (int, error) { return d.deflate.Compress(d.Conn.Write, p) }

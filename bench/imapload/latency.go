@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,7 +42,7 @@ func (r *notices) watch(c *conn, got []time.Time) {
 		}
 		now, issued := time.Now(), int(r.issued.Load())
 		switch n, what := numbered(line); {
-		case r.op == "append" && what == "EXISTS":
+		case r.op != "store" && what == "EXISTS":
 			if n-r.base > issued {
 				r.faults.Add(1)
 			}
@@ -84,6 +85,14 @@ func runLatency(o *options) (report, error) {
 		return nil, err
 	}
 
+	var mta worker
+	if o.op == "deliver" {
+		if err := mta.openLMTP(o, 0); err != nil {
+			return nil, err
+		}
+		defer mta.lmtp.Close()
+	}
+
 	addrs := o.addrs[min(1, len(o.addrs)-1):]
 	all, got := make([]*conn, o.n), make([][]time.Time, o.n)
 	defer func() { closeAll(all) }()
@@ -110,9 +119,12 @@ func runLatency(o *options) (report, error) {
 		r.issued.Store(int64(i + 1))
 		text := message(i, o.size)
 		sent[i] = time.Now()
-		if o.op == "append" {
+		switch o.op {
+		case "append":
 			err = writer.append(o.mailbox, text)
-		} else {
+		case "deliver":
+			err = mta.deliver(strings.ReplaceAll(o.user, "%d", "1")+o.domain, text)
+		default:
 			sign := map[bool]string{true: "+", false: "-"}[r.flagOn(i)]
 			err = writer.cmd(fmt.Sprintf(`STORE %d %sFLAGS (\Flagged)`, i%r.box+1, sign), nil)
 		}

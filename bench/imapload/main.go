@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/bench/proc"
+	"github.com/starling-mail/starling/imapserver/stream"
 )
 
 // runs maps each command to its function.
@@ -94,15 +95,19 @@ func parseOptions(cmd string, args []string) (*options, error) {
 		o.addrs = strings.Split(s, ",")
 		return nil
 	})
-	f.Func("lmtp", "folders, mix -op deliver: LMTP `host:port`, or several with commas between them", func(s string) error {
+	f.Func("lmtp", "folders, -op deliver: LMTP `host:port`, or several with commas between them", func(s string) error {
 		o.lmtp = strings.Split(s, ",")
 		return nil
 	})
 	f.StringVar(&o.user, "user", "user%d", "login name; %d becomes 1 to -users")
-	f.StringVar(&o.domain, "domain", "", "folders: text after the login name in a recipient, such as @example.org")
+	f.StringVar(&o.domain, "domain", "", "folders, latency: text after the login name in a recipient, such as @example.org")
 	f.IntVar(&o.users, "users", 1, "number of users")
 	f.StringVar(&o.pass, "pass", "pass", "password of all users")
 	f.BoolVar(&o.tls, "tls", false, "TLS from the start (certificate not checked)")
+	f.BoolFunc("compress", "send COMPRESS DEFLATE after each login", func(string) (err error) {
+		o.deflate, err = stream.NewDeflate(1)
+		return err
+	})
 	f.DurationVar(&o.timeout, "timeout", 5*time.Minute, "time allowed for each command")
 	pids := func(list *[]int) func(string) error {
 		return func(s string) error {
@@ -122,7 +127,7 @@ func parseOptions(cmd string, args []string) (*options, error) {
 	f.IntVar(&o.n, "n", 10, "number of connections")
 	f.IntVar(&o.conc, "conc", 64, "connections set up at the same time")
 	f.StringVar(&o.mailbox, "mailbox", "INBOX", "mailbox; created if missing")
-	f.StringVar(&o.op, "op", "noop", "mix, large: an operation in README.md; latency: append or store")
+	f.StringVar(&o.op, "op", "noop", "mix, large: an operation in README.md; latency: append, deliver or store")
 	f.DurationVar(&o.every, "every", 100*time.Millisecond, "folders, latency: time between operations")
 	f.Float64Var(&o.rate, "rate", 0, "mix: operations a second, all connections together (0: without pause)")
 	f.DurationVar(&o.dur, "t", 10*time.Second, "mix, latency: how long to measure")
@@ -136,7 +141,7 @@ func parseOptions(cmd string, args []string) (*options, error) {
 	case f.NArg() > 0 || len(o.addrs) == 0 || o.n < 1 || o.users < 1 || o.conc < 1 || o.every <= 0 || o.rate < 0:
 		return nil, errors.New("-addr is required, counts must be above zero, and only flags are allowed")
 	case cmd == "mix" && o.op != "login" && operations[o.op] == nil, cmd == "large" && largeJobs[o.op] == nil,
-		cmd == "latency" && o.op != "append" && o.op != "store":
+		cmd == "latency" && o.op != "append" && o.op != "store" && o.op != "deliver":
 		return nil, errors.New("unknown -op " + strconv.Quote(o.op))
 	}
 	return o, nil

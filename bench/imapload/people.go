@@ -89,10 +89,11 @@ func createMailboxes(o *options, user int) error {
 	return err
 }
 
-// openBehind logs in at the server behind the proxy, without TLS.
+// openBehind logs in at the server behind the proxy, without TLS and compression.
 func (o *options) openBehind(user int) (*conn, error) {
 	plain := o.target
 	plain.tls = false
+	plain.deflate = nil
 	return plain.open(user, o.behind)
 }
 

@@ -51,8 +51,8 @@ type Spot struct {
 	reader *blockingReader // nil if the poller watches the socket
 	slot   uint32          // index in the poller's table
 
-	prompt bool // see SetPrompt
-	// watched means that the poller reports input without being armed again; guarded by mu.
+	// mu guards these too. watched means that the poller reports input without being armed again.
+	prompt  bool // see SetPrompt
 	watched bool
 
 	timer timer
@@ -136,7 +136,11 @@ func (s *Spot) SetWake(wake func(Reason)) { s.wake = wake }
 // SetPrompt lets the poller call wake on its own goroutine when input arrives, which saves the switch
 // to another one. wake must then never wait, since it would delay all other connections. It may be
 // called although there is no input.
-func (s *Spot) SetPrompt(prompt bool) { s.prompt = prompt }
+func (s *Spot) SetPrompt(prompt bool) {
+	s.mu.Lock() // the previous owner may still be in Park
+	defer s.mu.Unlock()
+	s.prompt = prompt
+}
 
 // Park gives up the ownership of the connection. The function wake that was given to Lot.Spot is
 // called once, on a goroutine of its own, perhaps before Park returns: the caller must not touch the

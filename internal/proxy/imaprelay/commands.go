@@ -20,6 +20,8 @@ type command struct {
 	tag  string
 	name string // empty for an IDLE that the client has ended
 	effect
+	// unasked means that it has a literal without a continuation request. Some servers send one anyway.
+	unasked bool
 }
 
 // FromClient takes the client's next input, which may be empty, and appends the output for the
@@ -123,6 +125,9 @@ func (m *Machine) passCommand(out []byte, p piece) ([]byte, error) {
 		return append(out, "}\r\n"...), nil
 	default:
 		m.commands.expectLiteral(h.size)
+		if m.sending {
+			m.current().unasked = true
+		}
 	}
 	return append(out, p.data...), nil
 }

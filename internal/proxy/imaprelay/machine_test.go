@@ -98,6 +98,18 @@ func TestDialogues(t *testing.T) {
 			< +
 			C AGEAYg==
 			> AGEAYg==`,
+		"a needless continuation request": `
+			C a APPEND x {0+}
+			> a APPEND x {0+}
+			C  ()
+			> ()
+			S + go on
+			< + go on
+			C b UNAUTHENTICATE
+			S a OK done
+			< a OK done
+			! changed x 0
+			! own b UNAUTHENTICATE`,
 		"an atom that ends like a literal": `
 			C a CREATE x}
 			> a CREATE x}
@@ -277,7 +289,7 @@ func TestSetsSeen(t *testing.T) {
 func FuzzScanner(f *testing.F) {
 	f.Add([]byte("a SELECT {5+}\r\ninbox\r\nb IDLE\r\nDONE\r\n"), []byte("* OK [UIDVALIDITY 1] x\r\na OK\r\n+ idling\r\n"), uint8(1), false)
 	f.Add([]byte("a APPEND x {3+}\r\nabc {1}\r\nx\r\n"), []byte("+\r\n* 1 FETCH (BODY[] {2}\r\n\r\n)\r\na NO [ALERT] {1}\r\n"), uint8(3), true)
-	f.Add([]byte("a COPY "+strings.Repeat("1,", maxLine)+"1 \"x\"\n"), []byte("* OK [CAPABILITY a]\n* CAPABILITY \n* BAD\n"), uint8(200), false)
+	f.Add([]byte("a COPY "+strings.Repeat("1,", maxLine/2)+"1 \"x\"\n"), []byte("* OK [CAPABILITY a]\n* CAPABILITY \n* BAD\n"), uint8(200), false)
 	f.Fuzz(func(t *testing.T, commands, responses []byte, size uint8, strict bool) {
 		whole := scan(t, commands, responses, len(commands)+len(responses)+1, strict)
 		split := scan(t, commands, responses, int(size)+1, strict)

@@ -139,7 +139,8 @@ func (m *Machine) continued(p piece) (shown []byte, err error) {
 	case request == awaitIdle:
 		m.beginIdle()
 	case request == awaitNothing && !m.strict:
-		m.asked = m.Busy() && m.commands.atBoundary()
+		forLiteral := slices.ContainsFunc(m.pending, func(c command) bool { return c.unasked })
+		m.asked = m.Busy() && m.commands.atBoundary() && !forLiteral
 	case request == awaitNothing, m.announced < 0:
 		return nil, ErrAmbiguous
 	default:

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/starling-mail/starling/e2e/dovecot"
+	"github.com/starling-mail/starling/e2e/node"
+)
+
+const (
+	relayUsers        = 1390 // by default; they have 5,004 clients
+	clientsOfTenUsers = 36   // as in people
+)
+
+// relayPeer is one node with mode = "relay".
+func relayPeer(name, imapd string) peer {
+	return starling(name, imapd, 1, node.Settings{
+		"store":    {"kind": "none"},
+		"upstream": {"mode": "relay", "keep_separator": true},
+	})
+}
+
+// relayMode compares mode = "relay" with nginx.
+func relayMode(imapd string, users int) []scene {
+	const table = "relay"
+	fewer := max(users/4, 1) // where each client keeps a process of Dovecot
+	relay := relayPeer("Starling", imapd)
+	fresh := func(users int, behind dovecot.Config, m measurement) scene {
+		return scene{table: table, users: users, behind: &behind, fresh: true, peers: []peer{relay, nginxPeer("")}, list: []measurement{m}}
+	}
+	memory := func(name, label, flags string, users int, behind dovecot.Config) scene {
+		clients := users * clientsOfTenUsers / 10
+		return fresh(users, behind, measurement{
+			name: "relay_idle_" + name,
+			args: fmt.Sprintf("idle -n %d -conc 16 -settle 30s%s", clients, flags),
+			rows: []row{
+				{name + "_kib", label + "memory of the proxy for an idle client, KiB", "memory_kib_per_session", true},
+				{name + "_connections", label + "connections to the server", "behind_connections", true},
+				{name + "_behind_mib", label + "memory of the server with hibernation, MiB", "behind_memory_mib", true},
+			},
+		})
+	}
+	work := func(name, label, flags string) scene {
+		return fresh(fewer, dovecot.Config{Format: "sdbox", NoSync: true}, measurement{
+			name: "relay_cpu_" + name,
+			args: "people -conc 16 -settle 2s -size 20480" + flags,
+			rows: []row{
+				{name + "_connect_cpu_ms", label + "login, SELECT and IDLE: CPU time, ms", "connect_cpu_ms", true},
+				{name + "_mail_cpu_ms", label + "a device reads a new message of 20 KB: CPU time, ms", "mail_cpu_ms", true},
+			},
+		})
+	}
+	hibernates := dovecot.Config{Format: "sdbox", NoSync: true, Hibernate: 2 * time.Second}
+	compresses := hibernates // nginx passes COMPRESS on
+	compresses.Deflate = true
+
+	transfer := func(name, label, args string) measurement {
+		return measurement{
+			name: "relay_" + name,
+			args: "mix -n 1 -users 1 -t 3s -size 10000000 -op " + args,
+			rows: []row{{name + "_ms", label + ", ms", "op_ms_p50", true}},
+		}
+	}
+	notified := func(op, label, args string) measurement {
+		return measurement{
+			name: "relay_" + op,
+			args: "latency -n 3 -users 1 -t 15s -every 100ms -settle 1s -op " + op + args,
+			once: true,
+			rows: []row{
+				{op + "_p50_ms", "from " + label + " to clients in IDLE, median, ms", "from_ok_ms_p50", true},
+				{op + "_p99_ms", "from " + label + " to clients in IDLE, p99, ms", "from_ok_ms_p99", true},
+			},
+		}
+	}
+	twoNodes := starling("Starling", imapd, 2, node.Settings{
+		"store":    {"kind": "postgres"}, // these nodes have a listener for LMTP only with a store
+		"auth":     {"default_domain": "example.org"},
+		"upstream": {"mode": "relay", "keep_separator": true, "strip_domain": true},
+	})
+	return []scene{
+		memory("plain", "", "", users, hibernates),
+		memory("tls", "TLS: ", " -tls", users, hibernates),
+		memory("compress", "COMPRESS: ", " -compress", fewer, compresses),
+		work("plain", "", ""),
+		work("tls", "TLS: ", " -tls"),
+		{
+			table:  table,
+			users:  1,
+			behind: &dovecot.Config{Format: "sdbox", NoSync: true},
+			peers:  []peer{relay, nginxPeer("128k")},
+			list: []measurement{
+				transfer("download", "download of 10 MB", "fetchbody -mailbox large -fill 3"),
+				transfer("tls_download", "TLS: download of 10 MB", "fetchbody -mailbox large -fill 3 -tls"),
+				transfer("upload", "upload of 10 MB", "append -mailbox new -t 1s"),
+			},
+		},
+		{
+			table:  table,
+			users:  1,
+			behind: &lmtpDovecot,
+			peers:  []peer{twoNodes, nginxPeer("")},
+			list: []measurement{
+				notified("deliver", "a delivery through another node", ""),
+				notified("store", "a STORE through another node", " -mailbox told -fill 200"),
+			},
+		},
+	}
+}
