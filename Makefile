@@ -101,7 +101,7 @@ race-servers: packages
 race-packages: packages
 	STARLING_E2E=1 $(GO) test $(TESTFLAGS) $(RACE) -short -count 1 -timeout 2h $(filter-out $(SERVERS),$(CONCURRENT))
 
-# Fail-overs of PostgreSQL under Patroni, with the pauses of docs/internals/cluster-measurements.md; about ten minutes.
+# Fail-overs of PostgreSQL under Patroni, with the pauses of docs/internals/performance.md; about ten minutes.
 test-patroni:
 	scripts/install-test-packages patroni-packages.txt
 	STARLING_E2E=1 STARLING_PATRONI=1 $(GO) test -count 1 -timeout 70m -v -run TestPatroni ./e2e/tests/cluster
@@ -118,7 +118,7 @@ packages:
 	scripts/install-test-packages
 	scripts/install-conda-packages || true
 
-# The Helm chart's nodes with 1,000 idle clients, as in docs/internals/cluster-measurements.md; about a quarter of an hour, as root.
+# The Helm chart's nodes with 1,000 idle clients, as in docs/internals/performance.md; about a quarter of an hour, as root.
 test-pods: packages
 	STARLING_E2E=1 STARLING_PODS=1000 $(GO) test -count 1 -timeout 40m -parallel 1 -v -run TestPods ./e2e/tests/install
 

@@ -1,5 +1,17 @@
 // Package acme gets the server's certificate from a certificate authority by the protocol ACME (RFC
 // 8555), and renews it. All nodes of a cluster share one certificate, which one of them renews.
+//
+// The client is acmez, which is small and has renewal information (RFC 9773). autocert does not
+// report failed renewals, and certmagic and lego bring listeners and files of their own.
+//
+// Domains are validated by HTTP-01. The response depends only on the challenge and the account's
+// key, so each node can answer without asking another one. The key, the certificate and the time of
+// the next attempt are one small file, in a directory or in PostgreSQL. A node locks it while it
+// renews, and the others read it once a minute. Each combination of CA and domains has its own
+// certificate there, so nodes with different configurations do not replace each other's.
+//
+// The result is a file like those of tls.certificates, so reloads, warnings and metrics work for it
+// too.
 package acme
 
 import (

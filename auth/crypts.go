@@ -28,7 +28,7 @@ const (
 )
 
 var errTooDear = errors.New("the hash is too expensive to verify: " +
-	"its rounds or its memory exceed the limits of docs/guides/import-users.md")
+	"its rounds or its memory exceed the limits of docs/guides/import.md#import-users")
 
 func equal(a, b []byte) bool { return subtle.ConstantTimeCompare(a, b) == 1 }
 

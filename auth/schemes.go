@@ -169,7 +169,7 @@ func parseForeign(name, encoding, data string) (foreign, error) {
 	case slices.Contains(impossible, name):
 		return foreign{}, fmt.Errorf("passwords of the scheme %s cannot be verified here: set a new password", name)
 	case !ok:
-		return foreign{}, errors.New("unknown scheme at the beginning of the hash; docs/guides/import-users.md lists the known ones")
+		return foreign{}, errors.New("unknown scheme at the beginning of the hash; docs/guides/import.md#import-users lists the known ones")
 	case s.parse != nil:
 		text, err := decodeText(data, encoding)
 		if err != nil {

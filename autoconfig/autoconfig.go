@@ -1,6 +1,10 @@
 // Package autoconfig tells mail clients the settings of their accounts by HTTP, so that users enter
 // only their address and password. Thunderbird, Outlook and Apple's devices each have a format of
 // their own.
+//
+// It has a listener of its own, because clients come from everywhere. The answers need no login,
+// and contain nothing from the store, so they do not reveal whether a user exists. Apple's profiles
+// are signed with the server's TLS certificate.
 package autoconfig
 
 import (

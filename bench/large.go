@@ -10,27 +10,6 @@ import (
 // largeSize is the number of messages in the large mailbox, as in Stalwart's published comparison.
 const largeSize = 250_000
 
-// publishedFigures are figures that others have measured on their machines, by table. They get a
-// column, but no ratio.
-var publishedFigures = map[string]struct {
-	by    string
-	cells map[string]string // by row.name
-}{
-	"large": {"Stalwart 1.0, published", map[string]string{ // github.com/stalwartlabs/benchmarks
-		"select_ms":       "0.09",
-		"flags_ms":        "20.5",
-		"sort_ms":         "21.8",
-		"search_ms":       "7.67",
-		"search_again_ms": "3.75",
-		"mark_ms":         "622",
-		"move_ms":         "156",
-		"expunge_ms":      "104",
-		"first_select_ms": "1.9",
-		"first_flags_ms":  "21.7",
-		"first_sort_ms":   "29.6",
-	}},
-}
-
 // largeDovecot has the format for large mailboxes, and does not wait for the disk, as in Stalwart's
 // comparison.
 var largeDovecot = dovecot.Config{Format: "mdbox", NoSync: true}

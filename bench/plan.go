@@ -51,7 +51,7 @@ func notices(name, label, args string) measurement {
 		args: "latency -users 1 -t 3s " + args,
 		rows: []row{
 			{name + "_p50_ms", "", "from_ok_ms_p50", true},
-			{name + "_p99_ms", label + ", 99 % within, ms", "from_ok_ms_p99", true},
+			{name + "_p99_ms", label + ", p99, ms", "from_ok_ms_p99", true},
 		},
 	}
 }
@@ -121,7 +121,7 @@ func ownStore(imapd string) []scene {
 					beside: "mix -op append -n 8 -mailbox import -size 20480 -rate 200",
 					rows: []row{{
 						name:  "beside_p99_ms",
-						label: "FETCH while 200 messages of 20 KB arrive each second, 99 % within, ms",
+						label: "FETCH while 200 messages of 20 KB arrive each second, p99, ms",
 						key:   "op_ms_p99",
 						lower: true,
 					}},
@@ -398,12 +398,12 @@ func mix(imapd, name string, clients, rate, nodes int, eachCommand bool) []scene
 		{name + "_per_s", label + "answered, /s", "ops_per_s", false},
 		cpu(name, label+"one command"),
 		{name + "_p50_ms", label + "median, ms", "op_ms_p50", true},
-		{name + "_p99_ms", label + "99 % within, ms", "op_ms_p99", true},
+		{name + "_p99_ms", label + "p99, ms", "op_ms_p99", true},
 	}
 	if eachCommand {
 		for _, c := range mixedCommands {
 			rows = append(rows, row{c + "_p50_ms", c + ", median, ms", c + "_ms_p50", true})
-			rows = append(rows, row{c + "_p99_ms", c + ", 99 % within, ms", c + "_ms_p99", true})
+			rows = append(rows, row{c + "_p99_ms", c + ", p99, ms", c + "_ms_p99", true})
 		}
 	}
 	return []scene{{

@@ -121,10 +121,6 @@ func (r results) markdown(table string, scenes []scene) string {
 	}
 	compared := peers[0] == "Starling" && len(peers) > 1
 	head := append([]string{""}, peers...)
-	published := publishedFigures[table]
-	if published.by != "" {
-		head = append(head, published.by)
-	}
 	if compared {
 		head = append(head, peers[0]+" : "+peers[1])
 	}
@@ -138,9 +134,6 @@ func (r results) markdown(table string, scenes []scene) string {
 				continue
 			}
 			cells, measured = append(cells, cell(values)), true
-		}
-		if published.by != "" {
-			cells = append(cells, published.cells[f.name])
 		}
 		if compared {
 			cells = append(cells, ratio(r[table][peers[0]][f.name], r[table][peers[1]][f.name], f.lower))

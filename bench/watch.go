@@ -43,11 +43,11 @@ func watching(imapd string) []scene {
 				figure("lmtp_ms", "from a delivery through Starling's LMTP to the webhook, ms"),
 				figure("ox_ms", "from a delivery with a hint of Dovecot, ms"),
 				figure("idle_ms", "from a delivery that only IDLE shows, ms"),
-				figure("phone_ms", "from a delivery through LMTP to a phone's notice (ntfy), ms"),
+				figure("phone_ms", "from a delivery through LMTP to a push notification (ntfy), ms"),
 				figure("busy_ms", "through LMTP to the webhook, while 100,000 accounts are compared, ms"),
 				figure("connections", "100,000 accounts: most connections to the server"),
 				figure("kib", "100,000 accounts: memory for each, KiB"),
-				figure("cpu_ms", "first look at an account: the node's CPU time, ms"),
+				figure("cpu_ms", "first poll of an account: the node's CPU time, ms"),
 			},
 		}},
 	}}

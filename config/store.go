@@ -66,7 +66,7 @@ type Store struct {
 	// Several databases instead of store.postgres.dsn, each with some of the accounts. The first
 	// one also contains the directory, which records the database of each account. To change from
 	// one database to several, stop all nodes, and make the old store.postgres.dsn the first of the
-	// list. Further databases can be added at the end at any time (docs/guides/shards.md).
+	// list. Further databases can be added at the end at any time (docs/guides/postgresql.md#shard-accounts-over-several-databases).
 	//	   [[store.shards]]
 	//	   name = "a"            # lower-case letters, digits and hyphens; it cannot be changed
 	//	   dsn = "file:/etc/imapd/dsn-a"
@@ -140,7 +140,7 @@ type S3 struct {
 	Endpoint string `toml:"endpoint"`
 	// The bucket must exist. The name of each object begins with prefix, such as "mail/". Nothing
 	// else may be stored in the bucket below this prefix. If the bucket keeps old versions of
-	// objects, as with Backblaze B2, deleted mail stays there: docs/guides/s3.md has the setting that
+	// objects, as with Backblaze B2, deleted mail stays there: docs/guides/postgresql.md#store-large-messages-in-s3 has the setting that
 	// prevents this.
 	Bucket string `toml:"bucket"`
 	Prefix string `toml:"prefix"`

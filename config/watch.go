@@ -19,7 +19,7 @@ type Watch struct {
 	// level. Patterns also match mailboxes that are created later.
 	Mailboxes []string `toml:"mailboxes" default:"INBOX" spaces:"yes"`
 	Password  string   `toml:"password" secret:"yes"`
-	// A file with an OAuth 2.0 token, or with the credentials to get tokens (docs/reference/oauth.md).
+	// A file with an OAuth 2.0 token, or with the credentials to get tokens (docs/guides/oauth.md).
 	TokenFile string `toml:"token_file" path:"yes"`
 }
 

@@ -24,7 +24,7 @@ const (
 	FieldPreview                      // Preview
 	FieldIDs                          // EmailID, ThreadID
 	FieldSaved                        // Saved
-	FieldBody                         // Body
+	FieldBody                         // Body, if it is in the database and intact; else use Messages.Body
 	FieldDeletedBy                    // DeletedBy
 	// FieldSent goes with FieldStructure, if the caller needs only the date of the structure. The
 	// store may then set Sent, and leave Structure empty.

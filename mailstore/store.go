@@ -26,6 +26,7 @@ import (
 // A Store keeps accounts, mailboxes and messages. All stores have all methods, so a store that wraps
 // another one embeds it and replaces some methods. If a store lacks a feature, the method returns an
 // error of kind Cannot (see Defaults). If only some accounts lack it, Traits tells.
+// With optional interfaces, each wrapper would hide those that it does not repeat.
 type Store interface {
 	// Mail
 	Mailboxes

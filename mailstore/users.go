@@ -114,7 +114,8 @@ type RemovedUsers interface {
 
 // A URLKeeper keeps the keys with which users authorize URLs (RFC 4467 §2.2). For the store, the
 // keys of a user are one opaque value. UpdateUser removes them if the user's connections must end:
-// otherwise a stolen device could still read mail by its URLs.
+// otherwise a stolen device could still read mail by its URLs. The value is in the account's row, so it
+// is removed, restored and moved with the account.
 type URLKeeper interface {
 	// URLKeys returns the keys of an account's user, or nil if there are none.
 	URLKeys(ctx context.Context, account mailbox.AccountID) ([]byte, error)

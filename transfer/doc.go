@@ -4,4 +4,7 @@
 // UIDVALIDITY and subscriptions, so that clients need not download their mail again.
 //
 // An interrupted import can be run again: a Journal records the imported messages.
+//
+// The package reaches a store only through [Store], so that it works both through a running server
+// and directly on a store.
 package transfer

@@ -47,7 +47,7 @@ type importFrom struct {
 // importFromHelp is part of the help of import.
 const importFromHelp = `With --from the source is another IMAP server. This imports all mailboxes, with flags, keywords and
 dates, of one user or of all users in --user-list. Run it again to import the changes since: this
-is quick, never duplicates a message, and keeps changes made here. See docs/guides/import-server.md.
+is quick, never duplicates a message, and keeps changes made here. See docs/guides/import.md#import-mail-from-another-imap-server.
 
 Microsoft 365 and Google accept OAuth 2.0 tokens. --token-file names a file with a token, which is
 read again for each login, or with the credentials to get tokens. That guide has examples.`

@@ -84,6 +84,9 @@ func (a *app) prepareQuickstart(ctx context.Context, f *serveFlags, dataGiven bo
 	if f.oauth.user != "" {
 		q.OAuth = a.quickstartOAuth(&f.oauth)
 	}
+	if a.hasTerminal() {
+		q.Confirm = a.confirm
+	}
 	a.configFile = q.ConfigFile()
 	return q.Prepare(ctx)
 }

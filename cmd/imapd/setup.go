@@ -27,15 +27,15 @@ func (a *app) setupCommand() *cobra.Command {
 		Use:   "setup HOST",
 		Short: "Write the configuration of a new server or proxy, and print the next steps",
 		Long: `Write the configuration of a new server or proxy, and print the next steps. HOST is the
-name in DNS by which clients reach it. An existing configuration that differs is replaced
-only if you agree, and the old file is kept. The new one has only what the flags say, so
-repeat your earlier flags; the command lists the settings that would be lost or changed.
+DNS name that clients use. The command asks before it replaces an existing configuration,
+and keeps the old file. The new file is generated from the flags alone, so repeat your
+earlier flags. The command lists any settings that would be lost or changed.
 
 With --upstream, Starling is a proxy in front of this IMAP server, and HOST defaults to the
-machine's name. The command connects to the server first, and writes nothing if that fails.
-It creates all files that the configuration names. Without --acme, --cert or a certificate
-of certbot, clients get a self-signed one. For a cluster, give each node --join; the first
-one also --new-cluster, and the others --cluster-key.
+machine's name. The command first connects to the backend, and writes nothing if that fails.
+Without --acme, --cert or a certificate from certbot, clients get a self-signed certificate.
+For a cluster, pass --join on every node, --new-cluster on the first node, and --cluster-key
+on the others.
 
 Without --upstream, Starling keeps the mail itself. The command adds the first
 administrator, and prints DNS records and the settings of Postfix. Existing users stay as
@@ -77,7 +77,7 @@ they are, and so does a configuration with the same names, data directory and ce
 	cmd.MarkFlagsMutuallyExclusive("acme", "cert")
 	cmd.MarkFlagsMutuallyExclusive("acme", "key")
 	cmd.Flags().BoolVar(&o.Console, "console", false,
-		"turn on web pages for administrators and users, on port 8443 (default: ask on a terminal)")
+		"turn on the web console, on port 8443 (default: ask on a terminal)")
 	cmd.Flags().BoolVar(&o.Sieve, "sieve", false, "let Dovecot on this machine filter mail (Sieve), and serve ManageSieve and POP3")
 	cmd.Flags().StringVar(&o.Scripts, "scripts", defaultScripts, "`directory` of the filters, which several nodes can share")
 	cmd.Flags().StringVar(&o.Dovecot, "dovecot", "/etc/dovecot/dovecot.conf", "`file` of Dovecot's configuration")
@@ -166,6 +166,6 @@ func (a *app) setupEnvironment() setup.Environment {
 }
 
 func (a *app) askForConsole() (bool, error) {
-	answer, err := a.ask("Turn on the console, web pages for administrators and users, on port 8443? Type yes or no:")
+	answer, err := a.ask("Turn on the web console, on port 8443? Type yes or no:")
 	return strings.EqualFold(answer, "yes"), err
 }

@@ -40,7 +40,7 @@ mailboxes, admin and disabled, in any order; only the name is required. Headings
 languages, and those of Google, Microsoft 365 and Postfixadmin, are known too.
 
 Password hashes are kept until the next login, which replaces them by new ones.
-docs/guides/import-users.md lists the schemes.
+docs/guides/import.md#import-users lists the schemes.
 
 All lines are checked first. If one is invalid, its number is printed and nothing is changed.
 

@@ -41,4 +41,9 @@
 //
 // The poller starts with the first socket. So a Lot with only fake connections works in a
 // testing/synctest bubble.
+//
+// # Connections to backends
+//
+// They are parked too while they wait in IDLE (StartIdle of package mailstore/upstream/conn). Each
+// backend has its own Lot.
 package park

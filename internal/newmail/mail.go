@@ -1,4 +1,4 @@
-// Package newmail defines the event for a new mail (ADR 0079).
+// Package newmail defines the event for a new mail (ADR 0071).
 //
 // A Mail has two producers: this package describes the mail of the local store (local.go), and
 // package mailwatch describes the mail on backends. Webhooks and phones get Mails from a Reader,

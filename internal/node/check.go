@@ -59,7 +59,7 @@ func Warnings(c *config.Config, file string) (list []string) {
 	embedded := filepath.Join(c.Server.DataDir, "mail.db")
 	_, err := os.Stat(embedded)
 	if err == nil && c.Store.Kind == config.StorePostgres {
-		list = append(list, "the users and the mail in "+embedded+" are not in PostgreSQL (docs/guides/move-to-postgresql.md); "+
+		list = append(list, "the users and the mail in "+embedded+" are not in PostgreSQL (docs/guides/postgresql.md#move-the-mail-to-a-postgresql-server); "+
 			"move this file away when you no longer need it")
 	}
 	list = append(list, unusedSettings(c)...)

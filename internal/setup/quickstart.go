@@ -33,6 +33,8 @@ type Quickstart struct {
 	OAuth    *QuickstartOAuth   // nil: users log in to the backend with their passwords
 	// LoadConfig loads ConfigFile.
 	LoadConfig func() (*config.Config, error)
+	// Confirm returns an error unless the user agrees. Nil: nobody can be asked.
+	Confirm func(question string) error
 }
 
 // ConfigFile returns the path of the configuration.

@@ -1,11 +1,16 @@
 package setup
 
 import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/node"
 )
 
 func TestQuickstartUpstream(t *testing.T) {
@@ -37,5 +42,65 @@ func TestQuickstartTextFollowsTheListeners(t *testing.T) {
 func TestQuickstartConfigIsValid(t *testing.T) {
 	if _, err := config.Parse("quickstart.toml", quickstartConfig); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// selfSignedBackend returns the address of a server that greets, with a certificate for another name.
+func selfSignedBackend(t *testing.T) string {
+	t.Helper()
+	cert, key := filepath.Join(t.TempDir(), "cert"), filepath.Join(t.TempDir(), "key")
+	if err := node.SelfSignedFor("dovecot.example.org", cert, key); err != nil {
+		t.Fatal(err)
+	}
+	pair, err := tls.LoadX509KeyPair(cert, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := tls.Listen("tcp", "127.0.0.2:0", &tls.Config{Certificates: []tls.Certificate{pair}})
+	if err != nil {
+		t.Skip(err) // this system has only one loopback address
+	}
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			io.WriteString(c, "* OK [CAPABILITY IMAP4rev1] ready\r\n")
+			io.Copy(io.Discard, c)
+			c.Close()
+		}
+	}()
+	return l.Addr().String()
+}
+
+func TestQuickstartAsksAboutUnknownCertificate(t *testing.T) {
+	q := &Quickstart{Data: t.TempDir(), Upstream: QuickstartUpstream{Address: selfSignedBackend(t)}}
+	q.LoadConfig = func() (*config.Config, error) { return config.Load(q.ConfigFile()) }
+	_, err := q.Prepare(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "--upstream-ca FILE --upstream-name ") {
+		t.Errorf("without a terminal: got %v, want both flags", err)
+	}
+
+	declined := errors.New("declined")
+	q.Confirm = func(string) error { return declined }
+	_, err = q.Prepare(t.Context())
+	if err != declined || exists(q.ConfigFile()) {
+		t.Errorf("after a no: got %v, want no configuration", err)
+	}
+
+	var questions []string
+	q.Confirm = func(question string) error {
+		questions = append(questions, question)
+		return nil
+	}
+	for range 2 {
+		if _, err := q.Prepare(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(questions) != 1 || !strings.Contains(questions[0], "fingerprint") {
+		t.Errorf("two starts have asked %q, want one question with the fingerprint", questions)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/base/usage"
 	"github.com/starling-mail/starling/internal/diagnosis/upstreamcheck"
@@ -84,6 +85,53 @@ var quickstartUpstreamConfig string
 
 // prepareProxy is Prepare for a proxy in front of the wanted server.
 func (q *Quickstart) prepareProxy(ctx context.Context, wanted config.Upstream) error {
+	isFirstStart := !exists(q.ConfigFile())
+	err := q.createProxy(ctx, wanted)
+	cert := findUnknownCertificate(&wanted, err, nil)
+	if cert == nil || !isFirstStart || wanted.CAFile != "" {
+		return err
+	}
+	wanted.CAFile, err = q.pin(cert)
+	if err != nil {
+		return err
+	}
+	wanted.ServerName = cert.serverName()
+	return q.createProxy(ctx, wanted)
+}
+
+// pin saves the certificate if the user trusts it, and returns its file.
+func (q *Quickstart) pin(cert *unknownCertificate) (file string, err error) {
+	if q.Confirm == nil {
+		flags := "--upstream-ca FILE"
+		if name := cert.serverName(); name != cert.backend.ServerName {
+			flags += " --upstream-name " + display.Printable(name)
+		}
+		return "", errors.New(cert.description() + "Run this command in a terminal to accept it, or add " + flags)
+	}
+	if err := q.Confirm(cert.question()); err != nil {
+		return "", err
+	}
+	file, err = filepath.Abs(filepath.Join(q.Data, pinnedFile))
+	if err != nil {
+		return "", err
+	}
+	return file, atomicfile.Write(file, cert.asPEM(), 0o600)
+}
+
+// A dialError is a failed connection to the backend, explained for the user.
+type dialError struct {
+	backend *config.Upstream
+	cause   error
+}
+
+func (e *dialError) Error() string {
+	return display.Printable(upstreamcheck.Explain(e.backend, e.cause, upstreamcheck.FlagNames))
+}
+
+func (e *dialError) Unwrap() error { return e.cause }
+
+// createProxy creates the missing files of a proxy, and connects to the wanted server.
+func (q *Quickstart) createProxy(ctx context.Context, wanted config.Upstream) error {
 	var text bytes.Buffer
 	err := display.Fill(&text, quickstartUpstreamConfig, wanted)
 	if err != nil {
@@ -116,7 +164,7 @@ func (q *Quickstart) tryUpstream(ctx context.Context, wanted *config.Upstream) e
 	}
 	server, err := d.Dial(ctx)
 	if err != nil {
-		return errors.New(display.Printable(upstreamcheck.Explain(u, err, upstreamcheck.FlagNames)))
+		return &dialError{u, err}
 	}
 	defer server.Close()
 	caps := server.Caps()

@@ -2,10 +2,7 @@ package setup
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
@@ -58,7 +55,7 @@ func (p *proxySetup) planUpstream() error {
 // trust makes these certificates the only CAs of the backend.
 func (p *proxySetup) trust(roots *x509.CertPool, asPEM []byte) {
 	p.roots = roots
-	p.Upstream.CAFile = filepath.Join(p.Data, "upstream-ca.pem")
+	p.Upstream.CAFile = filepath.Join(p.Data, pinnedFile)
 	p.files = append(p.files, setupFile{p.Upstream.CAFile, asPEM})
 }
 
@@ -113,7 +110,7 @@ func (p *proxySetup) checkServer(ctx context.Context) error {
 		p.roots = x509.NewCertPool() // no CA can replace the fingerprint
 	}
 	c, err := p.dial(ctx)
-	if cert := p.untrustedCertificate(err); cert != nil {
+	if cert := findUnknownCertificate(&p.Upstream, err, p.roots); cert != nil && p.CAFile == "" {
 		if err := p.pin(cert); err != nil {
 			return err
 		}
@@ -153,55 +150,25 @@ func (p *proxySetup) explain(err error) string {
 	return display.Printable(upstreamcheck.Explain(&p.Upstream, err, upstreamcheck.FlagNames))
 }
 
-// untrustedCertificate returns the server's certificate if the handshake has failed, no trusted CA
-// has signed the certificate, and the administrator has named no CA. The error alone does not tell:
-// it reports a wrong name first.
-func (p *proxySetup) untrustedCertificate(handshake error) *x509.Certificate {
-	failure, ok := errors.AsType[*tls.CertificateVerificationError](handshake)
-	if !ok || p.CAFile != "" {
-		return nil
-	}
-	chain := failure.UnverifiedCertificates
-	options := x509.VerifyOptions{Roots: p.roots, Intermediates: x509.NewCertPool()}
-	for _, cert := range chain[1:] {
-		options.Intermediates.AddCert(cert)
-	}
-	_, err := chain[0].Verify(options)
-	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); !unknown {
-		return nil
-	}
-	return chain[0]
-}
-
 // pin makes the proxy trust this certificate, if the administrator has confirmed its fingerprint.
-func (p *proxySetup) pin(cert *x509.Certificate) error {
-	sum := sha256.Sum256(cert.Raw)
-	fingerprint := strings.ReplaceAll(fmt.Sprintf("% X", sum), " ", ":")
-	found := fmt.Sprintf("the certificate of %s has the issuer %q, which is not a trusted CA. Its SHA-256 fingerprint is\n\n    %s\n\n"+
-		"Compare it on the server: openssl x509 -noout -fingerprint -sha256 -in FILE\n",
-		p.Upstream.HostPort(), cert.Issuer.String(), fingerprint)
+func (p *proxySetup) pin(cert *unknownCertificate) error {
 	switch {
 	case p.Fingerprint != "":
-		if !strings.EqualFold(strings.ReplaceAll(p.Fingerprint, ":", ""), fmt.Sprintf("%x", sum)) {
+		if !cert.hasFingerprint(p.Fingerprint) {
 			return fmt.Errorf("the certificate of %s has the fingerprint %s, not that of --upstream-fingerprint\nNothing was changed",
-				p.Upstream.HostPort(), fingerprint)
+				p.Upstream.HostPort(), cert.fingerprint())
 		}
 	case p.env.Confirm != nil:
-		if err := p.env.Confirm("Warning: " + found + "Trust this certificate, until the server gets another one?"); err != nil {
+		if err := p.env.Confirm(cert.question()); err != nil {
 			return err
 		}
 	default:
-		return errors.New(found + "Then add --upstream-fingerprint FINGERPRINT. For a private CA, " +
+		return errors.New(cert.description() + "Then add --upstream-fingerprint FINGERPRINT. For a private CA, " +
 			"add --upstream-ca FILE instead.\nNothing was changed")
 	}
 	roots := x509.NewCertPool()
-	roots.AddCert(cert)
-	p.trust(roots, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw}))
-
-	// The certificate itself now identifies the server, so any of its names will do.
-	wrongName := cert.VerifyHostname(p.Upstream.Host()) != nil
-	if p.Upstream.ServerName == "" && wrongName && len(cert.DNSNames) > 0 {
-		p.Upstream.ServerName = cert.DNSNames[0]
-	}
+	roots.AddCert(cert.Certificate)
+	p.trust(roots, cert.asPEM())
+	p.Upstream.ServerName = cert.serverName()
 	return nil
 }

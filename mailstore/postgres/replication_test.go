@@ -8,7 +8,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// copySequences is the query of docs/guides/move-to-postgresql.md whose result sets all sequences on another
+// copySequences is the query of docs/guides/postgresql.md#move-the-mail-to-a-postgresql-server whose result sets all sequences on another
 // server.
 const copySequences = `SELECT coalesce(string_agg(format('SELECT setval(%L, %s);', format('%I.%I', schemaname, sequencename), last_value), ' '), '') FROM pg_sequences WHERE last_value IS NOT NULL`
 

@@ -11,4 +11,13 @@
 // The text of a message is in folded case and indexed by its trigrams with their positions. So the
 // engine finds any part of a word, in any language. The package uses only those parts of the API
 // that OpenSearch and Elasticsearch have in common.
+//
+// The engine's answers are only candidates, which SEARCH confirms by reading the messages. An
+// answer with a failed shard or a timeout is not used, and searches then avoid the engine for ten
+// seconds. A node updates a state only if no other node has changed it, and only after all replicas
+// have the messages. A rebuild has a new build number, so late writes for the old build do no harm.
+//
+// The package uses net/http, because it needs few requests, and Elasticsearch's client refuses
+// OpenSearch. The trigrams reveal the text, so the engine needs the same protection as the mail
+// store.
 package opensearch

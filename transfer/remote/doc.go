@@ -9,4 +9,13 @@
 // So the import can find out which flags have changed on the remote server, and keeps local changes
 // of other flags. If a message is missing from the State, the import recognises it by its content.
 // This happens after a run was killed, or if the remote server has assigned new UIDs.
+//
+// A State takes about 11 bytes for each message, with eight bytes of a hash. The hash covers
+// Message-ID and Received if the message has both, and otherwise the whole message. So the State
+// need not be synced after each batch. It does not depend on the name of the remote server, which
+// often changes before the last run. After such a change, a few messages are compared before the
+// stored UIDs are used.
+//
+// If the State is lost, messages with the same UID, size and date count as equal, and messages that
+// users have deleted locally are imported again.
 package remote

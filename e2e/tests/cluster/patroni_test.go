@@ -23,7 +23,7 @@ import (
 )
 
 // TestPatroni replaces the primary of a real Patroni cluster while clients append mail. It logs the
-// pauses for docs/internals/cluster-measurements.md. make test-patroni runs it.
+// pauses for docs/internals/performance.md. make test-patroni runs it.
 func TestPatroni(t *testing.T) {
 	if os.Getenv("STARLING_PATRONI") == "" {
 		t.Skip("runs with make test-patroni")

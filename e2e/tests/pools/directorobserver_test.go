@@ -112,7 +112,7 @@ func (o *observer) overlaps(visits []visit) (found []string) {
 }
 
 // servedUntil returns the end of a visit without the time in which its node could not close it
-// (docs/reference/pool-failures.md). The result is not after the beginning if the server has only
+// (docs/guides/server-pools.md#failover). The result is not after the beginning if the server has only
 // completed a login that nobody waited for.
 func (o *observer) servedUntil(v visit) time.Time {
 	if strings.Contains(v.logout, "(No commands sent)") {

@@ -1,5 +1,10 @@
 // Package errorlog logs the commands that a server refuses, and keeps the latest ones of each user
-// for administrators (ADR 0083).
+// for administrators.
+//
+// The history is not stored: a proxy may have no store, and the log has the past. Arguments of
+// commands are never kept. The name of an unknown command is kept only where it cannot be a
+// password, which a client that is out of step sends as a command. Names from before a login have a
+// table of their own, so that strangers cannot displace real users.
 package errorlog
 
 import (

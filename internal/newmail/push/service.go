@@ -5,6 +5,15 @@
 // (events.go). The news of one device waits in a notice (notice.go). Before a node sends a notice
 // (deliver.go), it checks that the account still belongs to the device's user (suspend.go). Devices
 // and notices are entries in the store, so any node can send a notice.
+//
+// Sending from the group's handler would be shorter. But a few receivers that hang would then delay
+// all users, and a notice could not wait for further mail. Waiting only in memory would lose
+// notices in a crash. A node leases a notice before it sends it, and all nodes look for overdue
+// ones.
+//
+// A device has a fingerprint of the password that added it, which is compared before each notice.
+// For a password that another server verifies, it is an HMAC with the key of Apple's certificate,
+// which is not in the store.
 package push
 
 import (

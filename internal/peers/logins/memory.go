@@ -1,7 +1,7 @@
 // Package logins lets the nodes of a cluster learn from each other's logins: which passwords are
 // right, at which addresses users have logged in, and which passwords were wrong (ADR 0066). It
 // also keeps nodes from checking guesses for the same user or address at the same time: a delayed
-// login first gets a Lease from one node, the coordinator (ADR 0077). Memory.Share runs the exchange
+// login first gets a Lease from one node, the coordinator (ADR 0066). Memory.Share runs the exchange
 // with the other nodes.
 package logins
 

@@ -1,5 +1,12 @@
 // Package refusal classifies the NO and BAD responses of IMAP servers. Response codes (RFC 5530)
 // outrank the text, with two exceptions: words for throttling, and for a limit of connections.
+//
+// Servers often refuse without a code, or with an unsuitable one: Gmail answers too many FETCH
+// commands with [OVERQUOTA]. If such a refusal meant "does not exist" or "wrong password",
+// mailboxes would disappear and logins would fail whenever a provider is busy. So a refusal is
+// temporary unless its code or its words say otherwise. table.go has the only table of words, which
+// are English. A wrong password in unknown words looks like a temporary failure; add them to the
+// table.
 package refusal
 
 import (

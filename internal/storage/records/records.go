@@ -5,6 +5,9 @@
 // All statements are PostgreSQL's, in a form that SQLite understands too, except for row locks: the
 // embedded store leaves out " FOR UPDATE", because it has only one writer. So these words must not
 // begin a line. Times are time.Time, and an ID is a []byte argument.
+//
+// So a statement has no arrays, no now(), and CAST instead of "::". The few statements that differ
+// are values in Options. mailstore/storetest runs all of them on both databases.
 package records
 
 import (

@@ -24,7 +24,7 @@ var layers = map[string][]string{
 	"imapserver/park":   {},
 	"imapserver/stream": {},
 	"latency":           {},
-	"autoconfig":        {}, // ADR 0047
+	"autoconfig":        {},
 	"seldom":            {},
 
 	// Most of these import only mailbox.
@@ -32,16 +32,16 @@ var layers = map[string][]string{
 	"message":             {"mailbox"},
 	"eventbus":            {"mailbox"},
 	"mailstore":           {"mailbox", "latency", "imapserver/wire"}, // commands sent to backends (ADR 0010)
-	"sorting":             {"mailbox", "message"},                    // ADR 0046
+	"sorting":             {"mailbox", "message"},
 	"internal/base/spool": {"mailbox"},
 	"quota":               {"mailbox"},
 	"auth":                {"mailbox", "internal/peers/logins"},
 	"sharing":             {"mailbox"}, // ADR 0050
 	"blob":                {"mailbox"},
 
-	"internal/diagnosis/tracing": {"mailbox"}, // ADR 0082
+	"internal/diagnosis/tracing": {"mailbox"},
 
-	"acme":                      {}, // ADR 0049
+	"acme":                      {},
 	"docs":                      {}, // measured figures
 	"internal/sizing":           {"docs"},
 	"internal/diagnosis/status": {"latency", "internal/proxy/health"},                                                                   // ADR 0081
@@ -50,14 +50,14 @@ var layers = map[string][]string{
 	"internal/proxy/relay":      {"mailbox", "auth", "imapserver/stream", "seldom", "internal/frontend", "internal/diagnosis/errorlog"}, // ADR 0060
 
 	"tracker": {"mailbox", "msn", "eventbus", "mailstore"},
-	"cluster": {"mailbox", "eventbus", "latency", "seldom"}, // limits repeated log lines caused by strangers (ADR 0064)
+	"cluster": {"mailbox", "eventbus", "latency", "seldom"}, // limits repeated log lines caused by strangers
 
 	"eventbus/durable": {"mailbox", "eventbus", "mailstore", "seldom"}, // reads the feed (ADR 0032)
 	// An index of messages, and its storage (ADR 0035).
 	"search": {"mailbox", "mailstore", "message", "imapserver/wire", "eventbus", "eventbus/durable", "seldom"},
-	// Events for other systems, by HTTP (ADR 0036).
+	// Events for other systems, by HTTP.
 	"webhook": {"mailbox", "mailstore", "message", "eventbus/durable", "internal/newmail"},
-	// The event for a new mail (ADR 0079).
+	// The event for a new mail (ADR 0071).
 	"internal/newmail": {"mailbox", "mailstore", "message"},
 	// New mail on backends, without clients (ADR 0071).
 	"internal/newmail/mailwatch": {"mailbox", "mailstore", "mailstore/upstream", "internal/newmail", "seldom"},
@@ -66,20 +66,20 @@ var layers = map[string][]string{
 	"internal/oauth/oauthprovider": {},
 	// The tokens for backends with login = "oauth" (ADR 0084).
 	"internal/oauth/grant": {"mailbox", "config", "mailstore", "mailstore/upstream", "internal/oauth/oauthprovider"},
-	// Notices on phones (ADR 0072).
+	// Notices on phones.
 	"internal/newmail/push": {"mailbox", "mailstore", "auth", "internal/newmail", "imapserver/wire", "seldom"},
 
 	// Back ends.
 	"blob/fs":                  {"mailbox", "blob"},
 	"blob/s3":                  {"mailbox", "blob"},
 	"mailstore/incoming":       {"mailbox", "mailstore", "message", "blob"}, // shared by the back ends: messages being received
-	"internal/storage/records": {"mailbox", "mailstore"},                    // shared by the SQL back ends: users and other data that change seldom (ADR 0057)
+	"internal/storage/records": {"mailbox", "mailstore"},                    // shared by the SQL back ends: users and other data that change seldom
 	"internal/storage/cleanup": {"mailbox", "mailstore", "blob"},            // shared by the SQL back ends: when data may be deleted (ADR 0086)
 	"mailstore/sqlite":         {"internal/storage/cleanup", "mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/storage/records", "blob/fs"},
 	"mailstore/postgres":       {"internal/storage/cleanup", "mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/storage/records"},
-	"mailstore/upstream": {"mailbox", "mailstore", "message", "blob", "seldom", // limits repeated log lines (ADR 0064)
+	"mailstore/upstream": {"mailbox", "mailstore", "message", "blob", "seldom", // limits repeated log lines
 		"internal/proxy/connpool", "internal/proxy/connpool/scheduler", "internal/proxy/refusal", // ADR 0085
-		"imapserver/park",                       // ADR 0089
+		"imapserver/park",
 		"internal/proxy/imaprelay",              // ADR 0093
 		"internal/proxy/loginroute",             // ADR 0085
 		"internal/proxy/failover",               // ADR 0076
@@ -105,15 +105,15 @@ var layers = map[string][]string{
 	"imapserver": {"internal/diagnosis/errorlog", "mailbox", "msn", "tracker", "message", "eventbus", "mailstore", "quota", "search", "sorting", "sharing", "auth",
 		"imapserver/wire", "imapserver/park", "imapserver/stream", "latency", "seldom", "internal/frontend", "internal/proxy/imaprelay"},
 	"lmtp":  {"internal/diagnosis/errorlog", "mailbox", "mailstore", "message", "quota", "auth", "eventbus", "seldom", "internal/frontend", "imapserver/stream"},
-	"admin": {"mailbox", "internal/diagnosis/status", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/oauth/grant", "internal/newmail/push", "webhook"}, // shows dead letters as webhooks send them (ADR 0036)
+	"admin": {"mailbox", "internal/diagnosis/status", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/oauth/grant", "internal/newmail/push", "webhook"}, // shows dead letters as webhooks send them
 
-	// Users in LDAP, SQL databases, files and web services (ADR 0043).
+	// Users in LDAP, SQL databases, files and web services.
 	"auth/source": {"mailbox", "auth", "seldom"},
 
-	// Logins for mail servers (ADR 0039).
+	// Logins for mail servers.
 	"saslsocket": {"mailbox", "auth", "seldom", "imapserver/stream", "internal/frontend"},
 
-	// Web pages for administrators and users (ADR 0053).
+	// Web pages for administrators and users.
 	"console": {"mailbox", "internal/diagnosis/status", "latency", "mailstore", "quota", "auth", "admin", "autoconfig", "internal/newmail/push", "internal/sievescripts"},
 
 	// Dovecot's directory of Sieve scripts, for commands and the console (ADR 0086).
@@ -125,7 +125,7 @@ var layers = map[string][]string{
 	// Import and export of other programs' files. Package wire decodes mailbox names in modified
 	// UTF-7.
 	"transfer": {"mailbox", "mailstore", "imapserver/wire"},
-	// Import from IMAP servers, with the client for backends (ADR 0020).
+	// Import from IMAP servers, with the client for backends.
 	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire"},
 
 	// Migrations of users (ADR 0094).
@@ -152,13 +152,13 @@ var layers = map[string][]string{
 	// Example programs to copy.
 	"examples": {},
 
-	// The account and the server of a login, for all protocols (ADR 0064).
+	// The account and the server of a login, for all protocols.
 	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/oauth/grant", "internal/proxy/failover", "internal/proxy/health", "internal/proxy/loginroute", "internal/proxy/relay"},
-	// How clients fare at each stage of a protocol (ADR 0088).
+	// How clients fare at each stage of a protocol (ADR 0081).
 	"internal/diagnosis/stage": {"latency"},
-	// Refused commands, for the log and for administrators (ADR 0083).
+	// Refused commands, for the log and for administrators.
 	"internal/diagnosis/errorlog": {"seldom"},
-	// Accepting clients, for all protocols (ADR 0064).
+	// Accepting clients, for all protocols.
 	"internal/frontend": {"mailbox", "imapserver/stream", "seldom"},
 	// Nodes that share their logins and their clients (ADR 0066).
 	"internal/peers/logins":  {"mailbox", "seldom"},
@@ -166,12 +166,12 @@ var layers = map[string][]string{
 	// The publishers of backend mailboxes (ADR 0090).
 	"internal/peers/election": {"mailbox"},
 
-	// The running server: the only importer of the stores with mail of their own (ADR 0064).
+	// The running server: the only importer of the stores with mail of their own.
 	"internal/node": {"internal/storage/cleanup", "internal/sievescripts", "internal/diagnosis/status", "latency", "internal/newmail/mailwatch", "internal/oauth/tokenfile", "mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
 		"cluster", "blob/fs", "blob/s3", "mailstore/sqlite", "mailstore/postgres", "mailstore/sharded", "mailstore/upstream", "mailstore/routed",
 		"imapserver", "imapserver/wire", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "autoconfig", "acme", "console", "seldom",
 		"internal/peers/balance", "internal/proxy/director", "internal/frontend", "internal/oauth/grant", "internal/proxy/health", "internal/peers/logins", "internal/newmail", "internal/proxy", "internal/newmail/push", "internal/proxy/relay"},
-	// The programs behind commands: they take options, and return results (ADR 0064).
+	// The programs behind commands: they take options, and return results.
 	"internal/diagnosis/upstreamcheck": {"config", "auth", "auth/source", "admin", "mailstore/upstream", "internal/proxy", "internal/proxy/relay"},
 	"internal/oauth/signin": {"config", "auth", "admin", "mailstore/upstream", "internal/control", "internal/diagnosis/upstreamcheck",
 		"internal/oauth/oauthprovider", "internal/oauth/tokenfile", "internal/proxy", "internal/proxy/loginroute"},
