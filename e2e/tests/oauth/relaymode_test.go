@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"github.com/starling-mail/starling/e2e"
@@ -36,9 +37,10 @@ func TestRelayedBridge(t *testing.T) {
 
 	saveAtDovecot(t, d, e2e.User, "through the relay")
 	idle.Until(t, "* 1 EXISTS")
-	hooks.AwaitKind(t, 1, "messages.added")
+	hooks.AwaitMail(t, "INBOX", "through the relay")
 	inbox := filepath.Join(dir, "INBOX")
-	e2e.Run(t, "mbsync", "-c", e2e.WriteFile(t, dir, "mbsyncrc", fmt.Sprintf(oldMbsyncrc, e2e.Port(n.IMAP), e2e.User, secret, inbox)), "inbox")
+	rc := fmt.Sprintf(oldMbsyncrc, e2e.Port(n.IMAP), e2e.User, strconv.Quote(secret), inbox)
+	e2e.Run(t, "mbsync", "-c", e2e.WriteFile(t, dir, "mbsyncrc", rc), "inbox")
 	if copied, _ := filepath.Glob(inbox + "/*/*U=*"); len(copied) != 1 {
 		t.Errorf("mbsync has copied %q, want one message", copied)
 	}
