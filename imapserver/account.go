@@ -34,6 +34,7 @@ type account struct {
 	hasNoSelectFolders bool // a name can be a folder that holds only other mailboxes
 	storeOfExpungedOK  bool // STORE gets OK although some of its messages were expunged
 	findsNewMessages   bool // commands include messages of which the client has not been told yet
+	mergesChanges      bool // the Change of a write may contain changes by others
 	watchesOnDemand    bool // a mailbox is watched only while a view of it is open
 	namesUnknown       bool // only the backend knows which mailboxes exist
 }
@@ -106,6 +107,7 @@ func (s *Server) newAccount(traits mailstore.Traits) account {
 		a.hasNoSelectFolders = true
 		a.storeOfExpungedOK = true
 		a.findsNewMessages = true
+		a.mergesChanges = true
 		a.watchesOnDemand = true
 	}
 	if traits.Relay != nil {

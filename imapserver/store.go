@@ -9,6 +9,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/rules"
+	"github.com/starling-mail/starling/tracker"
 )
 
 // storeOther lets the account's server store something else than flags, such as the labels of Gmail.
@@ -71,6 +73,11 @@ func (c *conn) store() error {
 	var suppressed mailbox.ModSeq // of the first Change that the View suppresses
 	missed := false
 	for chunk := range uidset.Chunks(which.UIDs, mailstore.ChunkSize) {
+		mayHide := args.Flags.Silent && c.account.mergesChanges
+		var before []tracker.FlagRow
+		if mayHide {
+			before = c.session.view.CachedFlags(chunk)
+		}
 		done, err := c.srv.opts.Store.UpdateFlags(c.ctx(), c.session.box, chunk, update)
 		if err != nil {
 			c.session.view.TellAgain(suppressed) // after NO the client must learn which flags have changed
@@ -94,7 +101,7 @@ func (c *conn) store() error {
 			continue
 		}
 		missed = missed || gone
-		if done.Change == nil {
+		if done.Change == nil || mayHide && !isOnlyEffect(done.Change, before, update) {
 			continue
 		}
 		isSuppressed := c.session.suppressEcho(done.Change, chunk)
@@ -120,6 +127,28 @@ func (c *conn) store() error {
 		return nil
 	}
 	return err
+}
+
+// isOnlyEffect reports whether a client can derive all flags of a Change from its update. A backend may
+// report another client's flags with them. before has the earlier flags, as far as they are known.
+func isOnlyEffect(change *mailbox.Change, before []tracker.FlagRow, update mailstore.FlagUpdate) bool {
+	isOneStep := change.ModSeq == change.Prev+1
+	for _, f := range change.Flags {
+		compared := uint32(0)
+		for _, row := range before {
+			if !f.UIDs.Contains(row.UID) {
+				continue
+			}
+			if rules.Apply(row.Flags, update.Op, update.Flags) != f.Flags {
+				return false
+			}
+			compared++
+		}
+		if compared < uidset.Count(f.UIDs) && !isOneStep {
+			return false
+		}
+	}
+	return true
 }
 
 // checkFlags returns an error for system flags that do not exist (RFC 9051 §2.3.2).

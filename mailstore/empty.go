@@ -44,6 +44,8 @@ var (
 	errNoBackups = &mailbox.Error{Kind: mailbox.Cannot, Op: "back up", Text: "back up this kind of store with its own tools"}
 	errNoCheck   = &mailbox.Error{Kind: mailbox.Cannot, Op: "check store", Text: "this kind of store cannot be checked"}
 	errNoMail    = &mailbox.Error{Kind: mailbox.NonExistent, Op: "use store", Text: "this server has no mail of its own"}
+	// errNoMailbox is also the answer for a backend's mailbox that the node has forgotten.
+	errNoMailbox = &mailbox.Error{Kind: mailbox.NonExistent, Op: "use store", Text: "no such mailbox"}
 	errNoRoom    = &mailbox.Error{Kind: mailbox.Cannot, Op: "use store", Text: "this server has no mail of its own"}
 )
 
@@ -137,17 +139,17 @@ func (Empty) Create(context.Context, mailbox.AccountID, string, []imap.MailboxAt
 func (Empty) Delete(context.Context, mailbox.AccountID, string) error          { return errNoMail }
 func (Empty) Rename(context.Context, mailbox.AccountID, string, string) error  { return errNoMail }
 func (Empty) Subscribe(context.Context, mailbox.AccountID, string, bool) error { return errNoMail }
-func (Empty) Snapshot(context.Context, mailbox.ID) (*Snapshot, error)          { return nil, errNoMail }
+func (Empty) Snapshot(context.Context, mailbox.ID) (*Snapshot, error)          { return nil, errNoMailbox }
 func (Empty) ChangesSince(context.Context, mailbox.ID, mailbox.ModSeq) (*mailbox.Change, bool, error) {
-	return nil, false, errNoMail
+	return nil, false, errNoMailbox
 }
 func (Empty) ClaimRecent(context.Context, mailbox.ID, imap.UID) (imap.UID, error) {
-	return 0, errNoMail
+	return 0, errNoMailbox
 }
-func (Empty) AdoptUIDs(context.Context, mailbox.ID, uint32, imap.UID) error { return errNoMail }
-func (Empty) SetPrivateSeen(context.Context, mailbox.ID, bool) error        { return errNoMail }
+func (Empty) AdoptUIDs(context.Context, mailbox.ID, uint32, imap.UID) error { return errNoMailbox }
+func (Empty) SetPrivateSeen(context.Context, mailbox.ID, bool) error        { return errNoMailbox }
 func (Empty) Unseen(context.Context, mailbox.ID, mailbox.AccountID) (uint32, error) {
-	return 0, errNoMail
+	return 0, errNoMailbox
 }
 func (Empty) Annotations(context.Context, mailbox.AccountID) ([]mailbox.Annotation, error) {
 	return nil, errNoMail
@@ -155,47 +157,51 @@ func (Empty) Annotations(context.Context, mailbox.AccountID) ([]mailbox.Annotati
 func (Empty) Annotate(context.Context, mailbox.AccountID, []mailbox.Annotation) error {
 	return errNoMail
 }
-func (Empty) SetSpecialUse(context.Context, mailbox.ID, []imap.MailboxAttr) error { return errNoMail }
+func (Empty) SetSpecialUse(context.Context, mailbox.ID, []imap.MailboxAttr) error {
+	return errNoMailbox
+}
 
 func (Empty) Receive(context.Context, io.Reader, int64) (Draft, error) { return nil, errNoRoom }
 func (Empty) Append(context.Context, mailbox.ID, []Incoming) (Appended, error) {
-	return Appended{}, errNoMail
+	return Appended{}, errNoMailbox
 }
 func (Empty) UpdateFlags(context.Context, mailbox.ID, imap.UIDSet, FlagUpdate) (Flagged, error) {
-	return Flagged{}, errNoMail
+	return Flagged{}, errNoMailbox
 }
 func (Empty) Expunge(context.Context, mailbox.ID, imap.UIDSet) (*mailbox.Change, error) {
-	return nil, errNoMail
+	return nil, errNoMailbox
 }
 func (Empty) Copy(context.Context, mailbox.ID, mailbox.ID, imap.UIDSet) (Copied, error) {
-	return Copied{}, errNoMail
+	return Copied{}, errNoMailbox
 }
 func (Empty) Move(context.Context, mailbox.ID, mailbox.ID, imap.UIDSet) (Copied, error) {
-	return Copied{}, errNoMail
+	return Copied{}, errNoMailbox
 }
 func (Empty) Replace(context.Context, mailbox.ID, imap.UID, mailbox.ID, Incoming) (Replaced, error) {
-	return Replaced{}, errNoMail
+	return Replaced{}, errNoMailbox
 }
 func (Empty) Page(context.Context, mailbox.ID, imap.UIDSet, Fields, int, *Page) error {
-	return errNoMail
+	return errNoMailbox
 }
-func (Empty) Body(context.Context, mailbox.ID, imap.UID) (Body, error) { return nil, errNoMail }
+func (Empty) Body(context.Context, mailbox.ID, imap.UID) (Body, error) { return nil, errNoMailbox }
 
 func (Empty) KeptMailboxes(context.Context, mailbox.AccountID) ([]Info, error) { return nil, nil }
 func (Empty) KeptPage(context.Context, mailbox.ID, imap.UIDSet, Fields, int, *Page) error {
-	return errNoMail
+	return errNoMailbox
 }
-func (Empty) KeptBody(context.Context, mailbox.ID, imap.UID) (Body, error) { return nil, errNoMail }
+func (Empty) KeptBody(context.Context, mailbox.ID, imap.UID) (Body, error) { return nil, errNoMailbox }
 func (Empty) RestoreKept(context.Context, mailbox.ID, mailbox.ID, imap.UIDSet) (Copied, error) {
-	return Copied{}, errNoMail
+	return Copied{}, errNoMailbox
 }
-func (Empty) DeleteKept(context.Context, mailbox.ID, imap.UIDSet) (int, error) { return 0, errNoMail }
+func (Empty) DeleteKept(context.Context, mailbox.ID, imap.UIDSet) (int, error) {
+	return 0, errNoMailbox
+}
 
-func (Empty) Index(context.Context, mailbox.ID) (Index, error) { return Index{}, errNoMail }
+func (Empty) Index(context.Context, mailbox.ID) (Index, error) { return Index{}, errNoMailbox }
 func (Empty) IndexParts(context.Context, mailbox.ID, []IndexPart, func(IndexPart, []byte)) error {
-	return errNoMail
+	return errNoMailbox
 }
-func (Empty) ChangeIndex(context.Context, mailbox.ID, IndexChange) error { return errNoMail }
+func (Empty) ChangeIndex(context.Context, mailbox.ID, IndexChange) error { return errNoMailbox }
 func (Empty) Unindexed(context.Context, string, mailbox.ID, int, int) ([]mailbox.ID, error) {
 	return nil, nil
 }

@@ -52,6 +52,15 @@ func (v *View) Flags(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]Fl
 	return v.number(dst, n), nil
 }
 
+// CachedFlags returns the flags of uids as far as they are cached, without sequence numbers. It does not
+// ask the store. uids must be static and ascending.
+func (v *View) CachedFlags(uids imap.UIDSet) []FlagRow {
+	v.t.mu.Lock()
+	defer v.t.mu.Unlock()
+	rows, _, _ := v.t.cached(uids, 1, nil)
+	return rows
+}
+
 // MaybeUnseen returns uids without the messages that are known to have \Seen. It does not ask the
 // store. uids must be static and ascending.
 func (v *View) MaybeUnseen(uids imap.UIDSet) imap.UIDSet {

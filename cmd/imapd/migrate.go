@@ -98,6 +98,11 @@ func (f *migrateFlags) users(args []string) ([]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s has errors, so nobody was moved:\n%w", f.userList, err)
 		}
+		for _, u := range listed {
+			if strings.Contains(u.Here, ":") { // the rest of the line may be a password
+				return nil, fmt.Errorf("%s:%d looks like a passwd-file: list only the names, as with \"cut -d: -f1\"", f.userList, u.Line)
+			}
+		}
 		names = mapped(listed, func(u remote.User) string { return u.Here })
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names))), nil

@@ -106,6 +106,7 @@ func (r *run) inventories(ctx context.Context) (source, target inventory, err er
 	case targetErr != nil:
 		return source, target, fmt.Errorf("the account at the target cannot be read: %w", targetErr)
 	}
+	r.origin.add(source)
 	r.result.Mailboxes = len(source.boxes)
 	r.result.Messages = countMessages(source.boxes)
 	return source, target, nil
@@ -147,7 +148,7 @@ func readStore(ctx context.Context, store localStore) (boxes []remote.Mailbox, e
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", info.Name, err)
 			}
-			b.Messages = append(b.Messages, remote.Message{UID: row.UID, Flags: row.Flags, Size: row.Size})
+			b.Messages = append(b.Messages, remote.Message{UID: row.UID, Flags: row.Flags, Size: row.Size, Received: row.Received})
 		}
 		boxes = append(boxes, b)
 	}

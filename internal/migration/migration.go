@@ -18,6 +18,7 @@ import (
 	"github.com/starling-mail/starling/internal/base/filelock"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/transfer/remote"
 )
@@ -71,6 +72,7 @@ type run struct {
 	plan           plan.Plan
 	source, target account
 	lock           *filelock.File // held until the last copier has exited
+	origin         origin
 	result         Result
 }
 
@@ -115,6 +117,9 @@ func (r *run) migrate(ctx context.Context) (err error) {
 	r.result.From = r.plan.Source.Name
 	r.result.To = r.plan.Target.Name
 	if r.plan.Arrived {
+		if err := r.checkExists(ctx); err != nil {
+			return err
+		}
 		r.result.Outcome = Unchanged
 		return r.findLateMail(ctx)
 	}
@@ -142,6 +147,18 @@ func (r *run) migrate(ctx context.Context) (err error) {
 	return r.cutOver(ctx)
 }
 
+// checkExists finds mistyped names: a name that matches no [[upstream]] counts as local.
+func (r *run) checkExists(ctx context.Context) error {
+	if !r.plan.Target.IsLocal() {
+		return nil
+	}
+	_, err := r.Server.Mail(ctx, r.plan.User)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return errors.New("no such user: the name matches no [[upstream]], and the own store does not have it")
+	}
+	return err
+}
+
 // prepare opens both sides, and refuses a migration that cannot succeed or would destroy mail.
 func (r *run) prepare(ctx context.Context) (err error) {
 	switch toStore := r.plan.Target.IsLocal(); {
@@ -164,6 +181,9 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	}
 	if n := countMessages(target.boxes); n > 0 && !r.plan.Claimed {
 		return fmt.Errorf("the account at the target is in use: it has %s, which the copy would replace", display.Count(n, "message"))
+	}
+	if err := r.origin.check(target); err != nil {
+		return err
 	}
 	if !r.plan.Target.IsLocal() {
 		return nil
@@ -188,6 +208,11 @@ func (r *run) copyLive(ctx context.Context) (err error) {
 	r.say("copying from %s to %s", r.plan.Source.Name, r.plan.Target.Name)
 	previous := time.Duration(0) // of the last successful copy
 	for attempt := 1; attempt <= liveCopies; attempt++ {
+		if attempt > 1 {
+			if _, _, err := r.beforeCopy(ctx); err != nil {
+				return err
+			}
+		}
 		start := time.Now()
 		err = r.copy(ctx)
 		took := time.Since(start)
@@ -205,11 +230,20 @@ func (r *run) copyLive(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	source, target, err := r.inventories(ctx)
+	source, target, err := r.beforeCopy(ctx)
 	if err != nil {
 		return err
 	}
 	return r.askConsent(source, target)
+}
+
+// beforeCopy reads both sides, and returns an error if the next copy would destroy mail.
+func (r *run) beforeCopy(ctx context.Context) (source, target inventory, err error) {
+	source, target, err = r.inventories(ctx)
+	if err != nil {
+		return source, target, err
+	}
+	return source, target, r.origin.check(target)
 }
 
 // askConsent is judge while the user still works, so that mail may differ.

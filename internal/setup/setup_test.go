@@ -143,7 +143,7 @@ func TestSetupPinsAnyName(t *testing.T) {
 	p := &proxySetup{setup: &setup{}}
 	p.Upstream.Address = net.JoinHostPort("192.0.2.5", "993")
 	p.Fingerprint = fmt.Sprintf("%x", sha256.Sum256(pair.Leaf.Raw))
-	if err := p.pin(pair.Leaf); err != nil || p.Upstream.ServerName != "localhost" {
+	if err := p.pin(&unknownCertificate{pair.Leaf, &p.Upstream}); err != nil || p.Upstream.ServerName != "localhost" {
 		t.Errorf("server_name is %q: %v", p.Upstream.ServerName, err)
 	}
 }

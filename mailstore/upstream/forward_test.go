@@ -324,3 +324,20 @@ func TestNoFallbackToAnotherCredential(t *testing.T) {
 		}
 	})
 }
+
+// TestSilentStoreAfterUnreportedChange: the backend's answer to STORE has another client's flag too.
+func TestSilentStoreAfterUnreportedChange(t *testing.T) {
+	for _, hidden := range []string{"", "QRESYNC", "QRESYNC CONDSTORE"} {
+		onSite(t, 0, nil, func(s *site) {
+			s.hidden, s.silent = hidden, true
+			s.addNodes(1, nil)
+			other := s.direct()
+			other.ok(appendTo("INBOX", "one"))
+			other.ok("SELECT INBOX")
+			c := s.client(0, "secret", "SELECT INBOX", "FETCH 1 FLAGS")
+			elapse(time.Second)
+			other.ok(`STORE 1 +FLAGS (\Flagged)`)
+			c.ok(`UID STORE 1 +FLAGS.SILENT (\Seen)`, `\Flagged`)
+		})
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -35,10 +36,11 @@ type Mailbox struct {
 
 // A Message is a message in a Mailbox.
 type Message struct {
-	UID    imap.UID
-	Flags  mailbox.Flags
-	Size   int64
-	ModSeq mailbox.ModSeq // 0 if the server has none
+	UID      imap.UID
+	Flags    mailbox.Flags
+	Size     int64
+	Received time.Time
+	ModSeq   mailbox.ModSeq // 0 if the server has none
 }
 
 // Inventory reads the state of all folders that belong to the remote account, and changes nothing. It
@@ -101,7 +103,7 @@ func readMailbox(ctx context.Context, c *conn.Conn, f *folder) (Mailbox, error) 
 	if s.Exists == 0 && !s.NoExists {
 		return b, nil
 	}
-	items := "UID FLAGS RFC822.SIZE"
+	items := "UID FLAGS RFC822.SIZE INTERNALDATE"
 	if s.HighestModSeq != 0 {
 		items += " MODSEQ"
 	}
@@ -134,6 +136,8 @@ func readMessage(responses *conn.Messages) (m Message, complete bool) {
 			m.UID = imap.UID(i.Number)
 		case "FLAGS":
 			m.Flags = i.Flags
+		case "INTERNALDATE":
+			m.Received = i.Time
 		case "MODSEQ":
 			m.ModSeq = mailbox.ModSeq(i.Number)
 		case "RFC822.SIZE":

@@ -153,7 +153,7 @@ var layers = map[string][]string{
 	"examples": {},
 
 	// The account and the server of a login, for all protocols.
-	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/oauth/grant", "internal/proxy/failover", "internal/proxy/health", "internal/proxy/loginroute", "internal/proxy/relay"},
+	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/oauth/grant", "internal/proxy/failover", "internal/proxy/health", "internal/proxy/imaprelay", "internal/proxy/loginroute", "internal/proxy/relay"},
 	// How clients fare at each stage of a protocol (ADR 0081).
 	"internal/diagnosis/stage": {"latency"},
 	// Refused commands, for the log and for administrators.
