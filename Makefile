@@ -160,7 +160,7 @@ reference:
 	$(GO) test ./config -run 'TestReference$$' -update
 	STARLING_UPDATE=1 $(GO) test -count 1 -run TestReference ./cmd/imapd ./admin/monitor ./internal/testsupport/conventions
 
-# The picture of Thunderbird in the README.
+# The picture of Thunderbird in docs/guides/client-setup.md.
 screenshot: build packages
 	STARLING_E2E=1 STARLING_SCREENSHOT=$(CURDIR)/docs/thunderbird.png $(GO) test -count 1 -run 'TestThunderbird/screenshot' ./e2e/tests/clients
 

@@ -36,6 +36,7 @@ func sections(imapd string, messages int) []section {
 		{"people", people(imapd, realisticUsers)},
 		{"proxy", proxies(imapd)},
 		{"relay", relayMode(imapd, relayUsers)},
+		{"latency", notificationLatency(imapd)},
 		{"folders", folders(imapd, folderUsers)},
 		{"large", large(imapd, messages)},
 		{"large-postgres", largePostgres(imapd, messages)},

@@ -62,22 +62,6 @@ func relayMode(imapd string, users int) []scene {
 			rows: []row{{name + "_ms", label + ", ms", "op_ms_p50", true}},
 		}
 	}
-	notified := func(op, label, args string) measurement {
-		return measurement{
-			name: "relay_" + op,
-			args: "latency -n 3 -users 1 -t 15s -every 100ms -settle 1s -op " + op + args,
-			once: true,
-			rows: []row{
-				{op + "_p50_ms", "from " + label + " to clients in IDLE, median, ms", "from_ok_ms_p50", true},
-				{op + "_p99_ms", "from " + label + " to clients in IDLE, p99, ms", "from_ok_ms_p99", true},
-			},
-		}
-	}
-	twoNodes := starling("Starling", imapd, 2, node.Settings{
-		"store":    {"kind": "postgres"}, // these nodes have a listener for LMTP only with a store
-		"auth":     {"default_domain": "example.org"},
-		"upstream": {"mode": "relay", "keep_separator": true, "strip_domain": true},
-	})
 	return []scene{
 		memory("plain", "", "", users, hibernates),
 		memory("tls", "TLS: ", " -tls", users, hibernates),
@@ -93,16 +77,6 @@ func relayMode(imapd string, users int) []scene {
 				transfer("download", "download of 10 MB", "fetchbody -mailbox large -fill 3"),
 				transfer("tls_download", "TLS: download of 10 MB", "fetchbody -mailbox large -fill 3 -tls"),
 				transfer("upload", "upload of 10 MB", "append -mailbox new -t 1s"),
-			},
-		},
-		{
-			table:  table,
-			users:  1,
-			behind: &lmtpDovecot,
-			peers:  []peer{twoNodes, nginxPeer("")},
-			list: []measurement{
-				notified("deliver", "a delivery through another node", ""),
-				notified("store", "a STORE through another node", " -mailbox told -fill 200"),
 			},
 		},
 	}

@@ -201,6 +201,9 @@ func migrationLines(r migration.Result) (lines []string) {
 	if r.NewSeparator {
 		add("the hierarchy separator changes: Thunderbird loads all folders again")
 	}
+	if r.NewPrefix {
+		add("the prefix of the namespace changes: clients see the folders in another place")
+	}
 	for _, name := range r.NewEncoding {
 		add("%s: only one side offers the name in UTF-8: Thunderbird loads this folder again", name)
 	}

@@ -54,6 +54,7 @@ func (v inventory) asImported() (imported inventory, err error) {
 		}
 		originals[b.LocalName] = b.Name
 		b.Name = b.LocalName
+		b.Path = b.LocalName
 		b.Delimiter = mailbox.Delimiter
 		imported.boxes = append(imported.boxes, b)
 	}
@@ -70,6 +71,8 @@ type Comparison struct {
 	// NewSeparator is set if clients will see another hierarchy separator. Thunderbird then forgets all
 	// folders, also those whose names stay.
 	NewSeparator bool `json:"new_separator,omitempty"`
+	// NewPrefix is set if names stay, but the prefix of their namespace changes. Clients leave it out.
+	NewPrefix bool `json:"new_prefix,omitempty"`
 	// NewEncoding are the mailboxes whose names only one side offers in UTF-8. Thunderbird takes this
 	// for another name.
 	NewEncoding []string `json:"new_encoding,omitempty"`
@@ -77,7 +80,7 @@ type Comparison struct {
 
 // changesNames reports whether some clients will take mailboxes for new ones, because of their names.
 func (c Comparison) changesNames() bool {
-	return len(c.Renamed) > 0 || c.NewSeparator || len(c.NewEncoding) > 0
+	return len(c.Renamed) > 0 || c.NewSeparator || c.NewPrefix || len(c.NewEncoding) > 0
 }
 
 // A Rename is a mailbox that clients will see under another name.
@@ -102,6 +105,9 @@ func compare(source, target inventory) (c Comparison) {
 			c.Renamed = append(c.Renamed, Rename{From: name, To: newName})
 		} else if source.encodesName(from) != target.encodesName(to) {
 			c.NewEncoding = append(c.NewEncoding, name)
+		}
+		if from.LocalName == to.LocalName && from.Path != to.Path {
+			c.NewPrefix = true
 		}
 		if from.UIDValidity != to.UIDValidity && len(from.Messages) > 0 && len(to.Messages) > 0 {
 			c.NewUIDs = append(c.NewUIDs, name)

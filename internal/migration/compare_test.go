@@ -46,12 +46,12 @@ func TestCompare(t *testing.T) {
 		{"missing at the target: UID 5", func(_ *inventory, b *remote.Mailbox) { b.Messages[1].UID = 9 }},
 		{"only at the target: UID 9", func(_ *inventory, b *remote.Mailbox) { b.Messages[1].UID = 9 }},
 		{"lists only 2", func(_ *inventory, b *remote.Mailbox) { b.Exists = 3 }},
-		{"{Differences:[] NewUIDs:[INBOX/Lists] Renamed:[] NewSeparator:false NewEncoding:[]}", func(_ *inventory, b *remote.Mailbox) {
+		{"{Differences:[] NewUIDs:[INBOX/Lists] Renamed:[] NewSeparator:false NewPrefix:false NewEncoding:[]}", func(_ *inventory, b *remote.Mailbox) {
 			renumber(b)
 			b.UIDValidity, b.ModSeq = 8, 1
 		}},
 		{"sizes or flags of the messages differ", func(_ *inventory, b *remote.Mailbox) { b.UIDValidity, b.Messages[0].Size = 8, 1 }},
-		{"{Differences:[] NewUIDs:[] Renamed:[{From:INBOX/Lists To:Lists}] NewSeparator:false NewEncoding:[]}", func(_ *inventory, b *remote.Mailbox) {
+		{"{Differences:[] NewUIDs:[] Renamed:[{From:INBOX/Lists To:Lists}] NewSeparator:false NewPrefix:false NewEncoding:[]}", func(_ *inventory, b *remote.Mailbox) {
 			b.Name, b.LocalName = "Lists", "Lists"
 		}},
 		{"To:INBOX.Lists}] NewSeparator:true", func(v *inventory, _ *remote.Mailbox) { v.keepSeparator = true }},
@@ -96,10 +96,18 @@ func TestEncodingOfNames(t *testing.T) {
 		{"Entwürfe", true, true, false},
 		{"Entwürfe", false, false, false},
 	} {
-		source := inventory{relayed: c.relayed, boxes: []remote.Mailbox{{Name: c.name, LocalName: c.name, UTF8: c.utf8}}}
+		source := inventory{relayed: c.relayed, boxes: []remote.Mailbox{{Name: c.name, LocalName: c.name, Path: c.name, UTF8: c.utf8}}}
 		imported, _ := source.asImported() // one name cannot collide
 		if got := compare(source, imported).changesNames(); got != c.want {
 			t.Errorf("%+v: got %v, want %v", c, got, c.want)
 		}
+	}
+}
+
+func TestNewPrefixNeedsConsent(t *testing.T) {
+	target := testAccount()
+	target.boxes[0].Path = "INBOX/Lists"
+	if c := compare(testAccount(), target); !c.NewPrefix || !c.changesNames() {
+		t.Errorf("got %+v, want a new prefix", c)
 	}
 }

@@ -46,3 +46,12 @@ func TestMailboxDeletedDuringTheRun(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLateMailThatWasFetched(t *testing.T) {
+	source := testAccount()
+	rec := record{Mailboxes: map[string]position{"INBOX.Lists": {UIDValidity: 7, UIDNext: 3}}}
+	late := rec.lateMail(source, map[fingerprint]bool{fingerprintOf(source.boxes[0].Messages[0]): true})
+	if len(late) != 1 || late[0].UIDs != "5" {
+		t.Errorf("got %v, want only UID 5", late)
+	}
+}

@@ -87,17 +87,45 @@ func (r *run) findLateMail(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the user is migrated, but the source cannot be checked for late mail: %w", err)
 	}
-	r.result.Late = rec.lateMail(source)
+	r.result.Late = rec.lateMail(source, nil)
+	if len(r.result.Late) == 0 {
+		return nil
+	}
+	fetched, err := r.mailAtTarget(ctx)
+	if err != nil {
+		return fmt.Errorf("the source has late mail, but the target cannot be checked for it: %w", err)
+	}
+	r.result.Late = rec.lateMail(source, fetched)
 	return nil
 }
 
-func (rec *record) lateMail(source inventory) (list []LateMail) {
+func (r *run) mailAtTarget(ctx context.Context) (map[fingerprint]bool, error) {
+	present, err := r.open(ctx, r.plan.Target)
+	if err != nil {
+		return nil, err
+	}
+	target, err := present.inventory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found := map[fingerprint]bool{}
+	for _, b := range target.boxes {
+		for _, m := range b.Messages {
+			found[fingerprintOf(m)] = true
+		}
+	}
+	return found, nil
+}
+
+// lateMail returns the mail that was neither copied nor fetched since.
+func (rec *record) lateMail(source inventory, fetched map[fingerprint]bool) (list []LateMail) {
 	for _, b := range source.boxes {
 		copied := rec.Mailboxes[b.Name]
 		var uids imap.UIDSet
 		count := 0
 		for _, m := range b.Messages {
-			if b.UIDValidity != copied.UIDValidity || m.UID >= copied.UIDNext {
+			isLate := b.UIDValidity != copied.UIDValidity || m.UID >= copied.UIDNext
+			if isLate && !fetched[fingerprintOf(m)] {
 				uids.AddNum(m.UID)
 				count++
 			}

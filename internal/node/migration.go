@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/starling-mail/starling/auth"
@@ -134,8 +135,26 @@ func (m *migrations) plan(ctx context.Context, run *migrationRun, r plan.Request
 	if !run.target.GetsDeliveries() {
 		p.Warnings = append(p.Warnings, "the target has no key lmtp: let the MTA deliver there after the switch")
 	}
+	p.Warnings = append(p.Warnings, m.otherNames(ctx, run)...)
 	run.open = true
 	return p, nil
+}
+
+// otherNames warns of further names for the account at the source. Only the user's own name is switched.
+func (m *migrations) otherNames(ctx context.Context, run *migrationRun) (warnings []string) {
+	if !run.source.IsLocal() {
+		if run.source.HasOtherDomains() {
+			warnings = append(warnings, "with strip_domain, the same name in other domains stays at the source: "+
+				"let the MTA rewrite such addresses, and let clients use this name")
+		}
+		return warnings
+	}
+	u, err := m.localUser(ctx, run.user)
+	if err == nil && len(u.Aliases) > 0 {
+		warnings = append(warnings, "the aliases "+strings.Join(u.Aliases, ", ")+" will get no mail and no logins: "+
+			"let the MTA rewrite these addresses")
+	}
+	return warnings
 }
 
 func (m *migrations) checkSides(ctx context.Context, run *migrationRun, dryRun bool) error {

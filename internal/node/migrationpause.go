@@ -37,6 +37,7 @@ const (
 	pauseUser    = "pause"
 	confirmPause = "confirm"
 	resumeUser   = "resume"
+	checkRoute   = "route" // the decision is about to be dropped
 )
 
 // drainWait is the time in which the deliveries, logins and sessions of a paused user must end.
@@ -115,6 +116,8 @@ func (m *migrations) here(ctx context.Context, r migrationRequest) error {
 			return errMigrating
 		}
 		return nil
+	case checkRoute:
+		return m.proxy.CheckConfigured(ctx, r.User)
 	case pauseUser:
 		ctx, cancel := context.WithTimeout(ctx, min(drainWait, r.Limit))
 		defer cancel()

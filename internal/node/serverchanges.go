@@ -29,7 +29,7 @@ func (s servers) Move(ctx context.Context, user, target string) (out admin.Decid
 		return out, refuseServer(`%s is a local user: use "imapd migrate", or change the patterns of the [[upstream]] tables`, user)
 	}
 	if target == "" && decision.Migrated() {
-		if err := s.proxy.CheckConfigured(ctx, user); err != nil {
+		if err := s.migrations.askAll(ctx, migrationRequest{Action: checkRoute, User: user}); err != nil {
 			return out, refuseServer("%s was migrated, and would lose all mail since then: %v", user, err)
 		}
 	}

@@ -228,6 +228,13 @@ func (s *Storage) CheckTarget(target *Storage) error {
 	return nil
 }
 
+// HasOtherDomains reports whether names in other domains may open the same account.
+func (s *Storage) HasOtherDomains() bool {
+	_, domain, _ := strings.Cut(s.route.Name, "@")
+	isElsewhere := func(pattern string) bool { return !strings.HasSuffix(strings.ToLower(pattern), "@"+domain) }
+	return s.route.Upstream.StripDomain && slices.ContainsFunc(s.route.Upstream.Users, isElsewhere)
+}
+
 // GetsDeliveries reports whether Starling's LMTP delivers to this place.
 func (s *Storage) GetsDeliveries() bool { return s.IsLocal() || s.route.Upstream.LMTP != "" }
 
