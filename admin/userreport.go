@@ -86,7 +86,8 @@ const (
 	WatchedByNotify  = "notify"
 	WatchedByIdle    = "idle"
 	WatchedByPolling = "poll"
-	NotWatched       = "none" // clients have selected the mailbox, but no node reports a watcher
+	WatchedByClient  = "client" // with mode = "relay", each client asks the backend itself
+	NotWatched       = "none"   // clients have selected the mailbox, but no node reports a watcher
 )
 
 // A WatchedMailbox says how a node learns of the changes of a mailbox on a backend.
@@ -113,6 +114,8 @@ func (m WatchedMailbox) How() string {
 		return "failing"
 	case m.Method == NotWatched:
 		return "not watched"
+	case m.Method == WatchedByClient:
+		return "the client itself (relay mode)"
 	case m.Method != WatchedByPolling:
 		return strings.ToUpper(m.Method)
 	case m.PollSeconds == 0:

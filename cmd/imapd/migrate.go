@@ -195,6 +195,9 @@ func migrationLines(r migration.Result) (lines []string) {
 		add("failed: %s", r.Error)
 	}
 	lines = append(lines, r.Differences...)
+	if len(r.Differences) > 0 {
+		add("if another run finds the same differences, repair or delete these messages or folders at the source")
+	}
 	for _, name := range r.NewUIDs {
 		add("%s: new UIDs", name)
 	}

@@ -10,6 +10,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starling-mail/starling/admin"
@@ -73,6 +75,7 @@ type run struct {
 	source, target account
 	lock           *filelock.File // held until the last copier has exited
 	origin         origin
+	copying        atomic.Bool
 	result         Result
 }
 
@@ -131,6 +134,7 @@ func (r *run) migrate(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.lock.Close()
+	defer r.sayWhileRunning()()
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
@@ -145,6 +149,37 @@ func (r *run) migrate(ctx context.Context) (err error) {
 		return err
 	}
 	return r.cutOver(ctx)
+}
+
+// signOfLife is the interval of messages during a long migration.
+const signOfLife = 30 * time.Second
+
+// sayWhileRunning reports the elapsed time and the present step, since a frozen backend or copier looks like a
+// large account.
+func (r *run) sayWhileRunning() (stop func()) {
+	start := time.Now()
+	ticker := time.NewTicker(signOfLife)
+	stopped := make(chan struct{})
+	var reporting sync.WaitGroup
+	reporting.Go(func() {
+		for {
+			select {
+			case <-stopped:
+				return
+			case <-ticker.C:
+				step := "reading both accounts"
+				if r.copying.Load() {
+					step = "copying"
+				}
+				r.Say(r.plan.User, fmt.Sprintf("still %s after %v", step, time.Since(start).Round(time.Second)))
+			}
+		}
+	})
+	return func() {
+		ticker.Stop()
+		close(stopped)
+		reporting.Wait()
+	}
 }
 
 // checkExists finds mistyped names: a name that matches no [[upstream]] counts as local.
@@ -323,6 +358,8 @@ func (r *run) judge() error {
 }
 
 func (r *run) copy(ctx context.Context) error {
+	r.copying.Store(true)
+	defer r.copying.Store(false)
 	if r.plan.Target.IsLocal() {
 		return r.importToStore(ctx)
 	}

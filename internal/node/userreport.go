@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -207,6 +208,7 @@ func (s *connections) userState(user string) (state userState) {
 			state.Server = usage.Address
 		}
 	}
+	state.Mailboxes = s.relayedMailboxes(user)
 	for _, account := range s.upstreams.AccountsOf(user) {
 		state.ServerConnections = append(state.ServerConnections, serverConnections(account))
 		for _, w := range account.Watches {
@@ -214,6 +216,21 @@ func (s *connections) userState(user string) (state userState) {
 		}
 	}
 	return state
+}
+
+// relayedMailboxes returns the mailboxes that a user's clients have selected in relay mode.
+func (s *connections) relayedMailboxes(user string) (list []admin.WatchedMailbox) {
+	u := s.proxy.UpstreamOf(user)
+	if u == nil || u.Mode != config.ModeRelay {
+		return nil
+	}
+	for _, c := range s.imap.Connections(imapserver.Selection{User: user}, 0, math.MaxInt) {
+		m := admin.WatchedMailbox{Mailbox: c.Mailbox, Method: admin.WatchedByClient}
+		if c.Mailbox != "" && !slices.Contains(list, m) {
+			list = append(list, m)
+		}
+	}
+	return list
 }
 
 func slowLogin(login stage.SlowLogin) admin.SlowLogin {

@@ -261,7 +261,11 @@ func (s *Store) evict(af *affinity, closing bool) {
 			s.closeAccount(acc) // if it is only kept for the next login
 		}
 		if err := af.Held(); err != nil {
-			a.Revoke(&mailbox.Error{Kind: mailbox.Unavailable, Op: "use the user's server", Text: err.Error()})
+			why := &mailbox.Error{Kind: mailbox.Unavailable, Op: "use the user's server", Text: err.Error()}
+			a.Revoke(why)
+			if relays := s.relays.Load(); relays != nil {
+				relays.Revoke(id, why)
+			}
 		}
 		if closing {
 			a.Close()

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -45,6 +46,7 @@ type relayedSession struct {
 	server    *server
 	pinned    *pool.Account // keeps the user on the server; nil if the backend has only one
 	stopFence func() bool   // nil unless pinned is set
+	address   string        // of the server
 	user      string        // RoutedLogin.User
 	loginName string        // RoutedLogin.Name
 	lastHint  atomic.Uint64 // the Line of the session's own latest hint
@@ -56,9 +58,11 @@ type relayedSession struct {
 	released bool
 }
 
-// NewRelays returns the Relays of a Store.
+// NewRelays returns the Relays of a Store. It must be called only once for each Store.
 func NewRelays(s *Store) *Relays {
-	return &Relays{store: s, accounts: map[mailbox.AccountID]*relayedAccount{}}
+	r := &Relays{store: s, accounts: map[mailbox.AccountID]*relayedAccount{}}
+	s.relays.Store(r)
+	return r
 }
 
 // LogIn is like Store.LogIn, but the user's Credential has the connection that has logged in. The
@@ -95,8 +99,10 @@ func (r *Relays) connect(ctx context.Context, sv *server, af *affinity, l *Route
 	if err != nil {
 		return nil, l.refusal(unavailable(err))
 	}
-	session := &relayedSession{link: *link, server: sv, user: l.User, loginName: l.Name}
+	session := &relayedSession{link: *link, server: sv, address: sv.o.Dialer.Addr, user: l.User, loginName: l.Name}
 	if af != nil {
+		session.address = cmp.Or(af.place.Address, session.address)
+
 		session.pinned, err = af.server.HoldAccount(l.Account)
 		if err != nil {
 			link.Close()
@@ -173,6 +179,23 @@ func (a *relayedAccount) count(stats *mailstore.UpstreamStats) {
 			stats.Working++
 		}
 	}
+}
+
+// usages returns the relayed accounts that are not open in the Store too. r may be nil.
+func (r *Relays) usages() (list []Usage) {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	accounts := slices.Collect(maps.Values(r.accounts))
+	r.mu.Unlock()
+	for _, a := range accounts {
+		sessions := r.sessionsOf(a.id)
+		if len(sessions) > 0 && !r.store.HasAccount(a.id) {
+			list = append(list, Usage{Upstream: a.upstream, Address: sessions[0].address, User: sessions[0].user})
+		}
+	}
+	return list
 }
 
 // Revoke ends the sessions of an account.

@@ -73,6 +73,7 @@ type StoreOptions struct {
 type Store struct {
 	o       StoreOptions
 	servers atomic.Pointer[[]*server]
+	relays  atomic.Pointer[Relays] // nil before NewRelays
 	cache   *cache
 	spool   *spooler
 

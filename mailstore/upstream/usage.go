@@ -1,5 +1,7 @@
 package upstream
 
+import "slices"
+
 // A Usage says where a user is logged in through this node.
 type Usage struct {
 	Upstream, Address string
@@ -11,9 +13,10 @@ type Usage struct {
 
 // Usages returns the accounts with a login, in any order.
 func (s *Store) Usages() []Usage {
+	list := s.relays.Load().usages()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	list := make([]Usage, 0, len(s.accounts))
+	list = slices.Grow(list, len(s.accounts))
 	for _, account := range s.accounts {
 		if account.logins == 0 { // it stays open for a while after the last logout
 			continue
