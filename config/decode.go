@@ -98,7 +98,7 @@ func (d *decoder) table(path string, tree map[string]any, v reflect.Value) {
 	for _, name := range slices.Sorted(maps.Keys(tree)) {
 		f, ok := fields[name]
 		if !ok {
-			d.fault(join(path, name), "unknown key; allowed here: %s", strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
+			d.fault(join(path, name), "%s", unknownKey(name, slices.Sorted(maps.Keys(fields))))
 			continue
 		}
 		d.value(join(path, name), tree[name], v.FieldByIndex(f.Index), f.Tag)

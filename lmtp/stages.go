@@ -10,6 +10,7 @@ import (
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -36,7 +37,7 @@ func (s *session) deliveryResult(err error) stage.Result {
 	if err == nil {
 		return stage.Result{}
 	}
-	if s.ctx.Err() != nil {
+	if s.ctx.Err() != nil || errors.Is(err, gate.ErrPaused) { // a migration defers mail on purpose
 		return stage.Result{Outcome: stage.Aborted}
 	}
 	answer, _ := errors.AsType[*smtp.SMTPError](s.srv.status(err))

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/unprivileged"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/message"
@@ -117,7 +118,7 @@ func (e *extractor) run(ctx context.Context, contentType string, content io.Read
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
-	err := cmd.Run()
+	err := unprivileged.Run(cmd)
 	switch {
 	case err == nil:
 		return text.data, nil

@@ -65,7 +65,7 @@ by the first mechanism in "tokens" of the [[upstream]]. An [[upstream]] with
 login = "oauth" needs neither: the test uses the user's grant, or the application's credentials.
 
 Exit codes: 0 all is well; 1 no connection, or the backend does not work; 2 wrong usage or
-configuration, or no [[upstream]] has the user; 3 usable, but with faults: IDLE or another
+configuration, or the user matches no [[upstream]]; 3 usable, but with faults: IDLE or another
 protocol does not work, a change was not reported within --wait, or the certificate expires
 within --cert-days; 4 login refused.`,
 		Example: `  imapd check-upstream --user alice@example.org
@@ -93,8 +93,13 @@ within --cert-days; 4 login refused.`,
 }
 
 func (a *app) checkUpstream(ctx context.Context, f checkUpstreamFlags) error {
-	if f.user == "" || f.options.Wait <= 0 || f.options.CertDays < 0 {
-		return usageErrorf("give --user; --wait must be more than 0, and --cert-days must not be negative")
+	switch {
+	case f.user == "":
+		return usageErrorf("give --user, the name of an account on the backend")
+	case f.options.Wait <= 0:
+		return usageErrorf("--wait must be more than 0")
+	case f.options.CertDays < 0:
+		return usageErrorf("--cert-days must not be negative")
 	}
 	if f.options.Connections < 1 {
 		return usageErrorf("--connections must be at least 1")

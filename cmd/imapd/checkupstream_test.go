@@ -307,3 +307,12 @@ func TestCheckOthers(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckUpstreamInRelayMode(t *testing.T) {
+	server := &oldServer{caps: "IMAP4rev1 IDLE", limit: 2, refusal: "NO [LIMIT] too many connections"}
+	keys := server.start(t) + "mode = \"relay\"\nkeep_separator = true\n"
+	_, out, errs := checkUpstream(upstreamConfig(t, keys), "secret")
+	if strings.Contains(out, "emulated") || strings.Contains(out, "share") || !strings.Contains(out, "further ones are refused") {
+		t.Errorf("got the promises of tracking:\n%s%s", out, errs)
+	}
+}

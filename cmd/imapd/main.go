@@ -230,7 +230,7 @@ func (a *app) config() (*config.Config, error) {
 			return nil, fmt.Errorf("no configuration: %w\nFor the quick start in this directory, add: -c %s", err, file)
 		}
 		return nil, fmt.Errorf("no configuration: %w\n"+
-			"Name the file by --config or %s. To try Starling without one: imapd serve --quickstart", err, configVariable)
+			"Name the file with --config or %s. To try Starling without one: imapd serve --quickstart", err, configVariable)
 	}
 	return nil, fmt.Errorf("the configuration has faults:\n%w", err)
 }

@@ -30,7 +30,7 @@ type migrateFlags struct {
 }
 
 // notMigrated names the data that stays at the source.
-var notMigrated = []string{"POP3 UIDLs", "Sieve scripts", "rights", "quota", "push devices"}
+var notMigrated = []string{"POP3 UIDLs", "Sieve scripts", "rights", "quota", "annotations", "special uses", "push devices"}
 
 func (a *app) migrateCommand() *cobra.Command {
 	f := new(migrateFlags)
@@ -243,7 +243,7 @@ func (a *app) summarizeMigrations(ctx context.Context, results []migration.Resul
 	case failed > 0 && ctx.Err() != nil:
 		return errors.New("interrupted: run the same command again to continue")
 	case failed > 0:
-		return fmt.Errorf("%d of %d migrations failed: run the same command again to continue", failed, len(results))
+		return fmt.Errorf("%d of %d migrations failed: correct the causes, and run the same command again", failed, len(results))
 	case late > 0:
 		return &exitError{exitFaults, fmt.Errorf("mail for %s has reached the source after the switch", display.Count(late, "user"))}
 	}

@@ -128,7 +128,7 @@ func (a *app) open(path string) (io.ReadCloser, error) {
 func (a *app) confirm(question string) error {
 	answer, err := a.ask(question + " Type yes:")
 	if !strings.EqualFold(answer, "yes") {
-		return errors.Join(errors.New("nothing was changed"), err)
+		return errors.Join(errors.New(`the answer was not "yes", so nothing was changed`), err)
 	}
 	return nil
 }

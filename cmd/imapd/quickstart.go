@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/emersion/go-imap/v2"
 	"github.com/spf13/cobra"
@@ -85,10 +87,22 @@ func (a *app) prepareQuickstart(ctx context.Context, f *serveFlags, dataGiven bo
 		q.OAuth = a.quickstartOAuth(&f.oauth)
 	}
 	if a.hasTerminal() {
-		q.Confirm = a.confirm
+		q.Confirm = func(question string) error { return a.confirmUntil(ctx, question) }
 	}
 	a.configFile = q.ConfigFile()
 	return q.Prepare(ctx)
+}
+
+// confirmUntil is confirm for a command that handles Ctrl-C itself, by ending ctx.
+func (a *app) confirmUntil(ctx context.Context, question string) error {
+	answer := make(chan error, 1)
+	go func() { answer <- a.confirm(question) }() // reading the terminal cannot be interrupted
+	select {
+	case err := <-answer:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // quickstartOAuth returns the options for the flags. The user signs in on the terminal.
@@ -140,8 +154,12 @@ func compareFeatures(w io.Writer, server string, caps imap.CapSet) {
 	}{{upstream.Emulated, "Starling adds to " + server}, {upstream.Absent, "Not available with this server"}} {
 		fmt.Fprintf(&text, "\n%s:\n", part.title)
 		for _, f := range upstream.Features(caps) {
-			if f.How == part.how {
-				fmt.Fprintf(&text, "  %s: %s\n", f.Name, f.Note)
+			names := slices.DeleteFunc(strings.Split(f.Name, ", "), func(name string) bool {
+				// The client would have it directly too. Starling's IDLE reports more than the backend's.
+				return part.how == upstream.Emulated && caps.Has(imap.Cap(name)) && imap.Cap(name) != imap.CapIdle
+			})
+			if f.How == part.how && len(names) > 0 {
+				fmt.Fprintf(&text, "  %s: %s\n", strings.Join(names, ", "), f.Note)
 			}
 		}
 	}

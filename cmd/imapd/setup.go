@@ -38,8 +38,8 @@ For a cluster, pass --join on every node, --new-cluster on the first node, and -
 on the others.
 
 Without --upstream, Starling keeps the mail itself. The command adds the first
-administrator, and prints DNS records and the settings of Postfix. Existing users stay as
-they are, and so does a configuration with the same names, data directory and certificate.`,
+administrator, and prints DNS records and the settings of Postfix. Existing users are kept.
+An existing configuration is kept if it has the same names, data directory and certificate.`,
 		Example: `  imapd setup imap.example.org --upstream dovecot.example.org --acme
   imapd setup --upstream 192.0.2.5 --upstream-ca ca.pem --upstream-name dovecot.internal
   imapd setup --upstream dovecot.example.org --join 192.0.2.11,192.0.2.12 --new-cluster

@@ -154,7 +154,7 @@ func TestSetupProxyChoices(t *testing.T) {
 		{"--upstream " + starttls + " --upstream-tls none --upstream-fingerprint 00", exitUsage, "only for connections with TLS"},
 		{offline + "--upstream-ca " + key, exitUsage, "contains no certificate"},
 		{offline + "--listen-imap 143", exitUsage, "--listen-imap: "},
-		{offline + "--cert missing.pem", exitUsage, "Name both PEM files by --cert and --key"},
+		{offline + "--cert missing.pem", exitUsage, "Name both PEM files with --cert and --key"},
 		{offline + "--acme", exitFailure, "--acme needs the name"},
 		{offline + "--sieve", exitUsage, "--sieve is only for a server that keeps the mail itself"},
 		{offline + "--acme-dir /srv/acme", exitUsage, "needs --acme"},

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,7 +51,12 @@ func formatUserReport(r admin.UserReport, now time.Time) []byte {
 	_ = writeClients(out, r.Connections, now)
 	if r.Backend.Upstream != "" {
 		fmt.Fprint(out, "\nConnections to the backend\n")
-		writeServerConnections(out, r.ServerConnections, now)
+		isRelayed := func(m admin.WatchedMailbox) bool { return m.Method == admin.WatchedByClient }
+		if len(r.ServerConnections) == 0 && slices.ContainsFunc(r.Mailboxes, isRelayed) {
+			fmt.Fprintln(out, "one for each client (relay mode)")
+		} else {
+			writeServerConnections(out, r.ServerConnections, now)
+		}
 		fmt.Fprint(out, "\nWatched mailboxes\n")
 		writeWatchedMailboxes(out, r.Mailboxes, now)
 	}

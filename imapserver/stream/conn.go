@@ -54,6 +54,7 @@ type Conn struct {
 	options *Options
 	tls     atomic.Pointer[tls.Conn] // nil without TLS
 	failed  atomic.Bool              // a Write failed
+	closing atomic.Bool              // TLS sends its last record
 	begun   bool                     // input was read; see checkFirstInput
 	claimed *netip.Addr              // see ClaimedClient
 	// The client's TLS ends at a trusted proxy; see origin.
@@ -158,6 +159,7 @@ func (c *Conn) CloseWrite() error {
 		return net.ErrClosed
 	}
 	if t := c.tls.Load(); t != nil {
+		c.closing.Store(true)
 		if err := t.CloseWrite(); err != nil {
 			return err
 		}
@@ -185,6 +187,14 @@ func (c *Conn) bottom() net.Conn {
 		return s
 	}
 	return c.socket
+}
+
+// writeBottom writes to the connection below TLS, within Options.WriteTimeout.
+func (c *Conn) writeBottom(p []byte) (int, error) {
+	if s := c.nonblocking.Load(); s != nil {
+		return s.Write(p)
+	}
+	return nonblock.WriteSlowly(c.socket, p, c.options.WriteTimeout)
 }
 
 // StopWaiting makes Write return at once, and Read too if the caller polls the socket. The caller
@@ -249,7 +259,12 @@ type belowTLS struct {
 	owner *Conn
 }
 
-func (c *belowTLS) Write(p []byte) (int, error) { return c.owner.bottom().Write(p) }
+func (c *belowTLS) Write(p []byte) (int, error) {
+	if c.owner.tls.Load() == nil || c.owner.closing.Load() {
+		return c.owner.bottom().Write(p) // the handshake and Close have deadlines of their own
+	}
+	return c.owner.writeBottom(p)
+}
 
 func (c *belowTLS) Read(p []byte) (int, error) {
 	n, err := c.owner.bottom().Read(p)
@@ -274,7 +289,10 @@ func (c *Conn) write(p []byte) (int, error) {
 	if c.failed.Load() {
 		return 0, net.ErrClosed
 	}
-	top := c.top()
+	write := c.writeBottom
+	if t := c.tls.Load(); t != nil {
+		write = t.Write
+	}
 	waits := c.nonblocking.Load() == nil
 	chunk := len(p)
 	if waits {
@@ -282,13 +300,8 @@ func (c *Conn) write(p []byte) (int, error) {
 	}
 	written := 0
 	for {
-		if t := c.options.WriteTimeout; t > 0 && waits {
-			if err := c.socket.SetWriteDeadline(time.Now().Add(t)); err != nil {
-				return written, err
-			}
-		}
 		c.writes.Add(1)
-		n, err := top.Write(p[written:min(written+chunk, len(p))])
+		n, err := write(p[written:min(written+chunk, len(p))])
 		c.writes.Add(1)
 		written += n
 		if err != nil {
@@ -305,6 +318,7 @@ func (c *Conn) write(p []byte) (int, error) {
 // alert would then wait behind data that the client does not read.
 func (c *Conn) Close() error {
 	if t := c.tls.Load(); t != nil && !c.failed.Load() {
+		c.closing.Store(true)
 		return t.Close()
 	}
 	return c.socket.Close()

@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/transfer"
 	"github.com/starling-mail/starling/transfer/remote"
 )
@@ -95,17 +96,24 @@ func (r *run) openLocal(ctx context.Context) (account, error) {
 
 // inventories reads both sides at the same time.
 func (r *run) inventories(ctx context.Context) (source, target inventory, err error) {
+	if !r.loginWorked.Load() && r.refusedLogins.Load() >= maxRefusedLogins {
+		return source, target, errors.New("not tried, because all logins so far were refused: check the master user's name and password")
+	}
 	var reading sync.WaitGroup
 	var targetErr error
 	reading.Go(func() { target, targetErr = r.target.inventory(ctx) })
 	source, err = r.source.inventory(ctx)
 	reading.Wait()
+	if conn.LoginRefused(err) || conn.LoginRefused(targetErr) {
+		r.refusedLogins.Add(1)
+	}
 	switch {
 	case err != nil:
 		return source, target, fmt.Errorf("the account at the source cannot be read: %w", err)
 	case targetErr != nil:
 		return source, target, fmt.Errorf("the account at the target cannot be read: %w", targetErr)
 	}
+	r.loginWorked.Store(true)
 	r.origin.add(source)
 	r.result.Mailboxes = len(source.boxes)
 	r.result.Messages = countMessages(source.boxes)

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/unprivileged"
 	"github.com/starling-mail/starling/internal/migration/plan"
 )
 
@@ -30,7 +31,7 @@ func (r *run) runCopier(ctx context.Context) error {
 	output := new(tail)
 	cmd.Stdout = output
 	cmd.Stderr = output
-	err := cmd.Run()
+	err := unprivileged.Run(cmd)
 	if err == exec.ErrWaitDelay {
 		_ = killGroup() // the processes may have left the group
 		return fmt.Errorf("%s has left processes running", r.Copy[0])

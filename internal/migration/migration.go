@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,7 +44,14 @@ type Migrator struct {
 	// These functions must be set.
 	Say    func(user, text string) // reports a step or a warning
 	Copied func(size int64)        // reports an imported message
+
+	// A wrong master password must not be tried for each user of a long list: servers ban such clients.
+	loginWorked   atomic.Bool
+	refusedLogins atomic.Int32
 }
+
+// maxRefusedLogins is the number of users whose logins are tried while none has worked.
+const maxRefusedLogins = 3
 
 // The outcomes of a migration.
 const (
@@ -215,7 +223,11 @@ func (r *run) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if n := countMessages(target.boxes); n > 0 && !r.plan.Claimed {
-		return fmt.Errorf("the account at the target is in use: it has %s, which the copy would replace", display.Count(n, "message"))
+		return fmt.Errorf("the account at the target is in use: it has %s, which the copy would replace; "+
+			"if nobody needs them, remove the account there, and create it again", display.Count(n, "message"))
+	}
+	if !r.plan.Claimed && slices.ContainsFunc(target.boxes, hasHadMail) {
+		r.say("the target's INBOX has had mail: if the copy fails, remove the account there with all its files, and create it again")
 	}
 	if err := r.origin.check(target); err != nil {
 		return err
@@ -374,6 +386,8 @@ func (r *run) step(ctx context.Context, s plan.Step) error {
 }
 
 func (r *run) say(format string, args ...any) { r.Say(r.result.User, fmt.Sprintf(format, args...)) }
+
+func hasHadMail(b remote.Mailbox) bool { return b.LocalName == mailbox.Inbox && b.UIDNext > 1 }
 
 func countMessages(boxes []remote.Mailbox) (n int) {
 	for _, b := range boxes {

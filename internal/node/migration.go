@@ -135,13 +135,16 @@ func (m *migrations) plan(ctx context.Context, run *migrationRun, r plan.Request
 	if !run.target.GetsDeliveries() {
 		p.Warnings = append(p.Warnings, "the target has no key lmtp: let the MTA deliver there after the switch")
 	}
-	p.Warnings = append(p.Warnings, m.otherNames(ctx, run)...)
+	for _, protocol := range m.proxy.MissingServices(run.source, run.target) {
+		p.Warnings = append(p.Warnings, "the target has no key "+protocol+": the user will lose this service")
+	}
+	p.Warnings = append(p.Warnings, m.otherWaysIn(ctx, run)...)
 	run.open = true
 	return p, nil
 }
 
-// otherNames warns of further names for the account at the source. Only the user's own name is switched.
-func (m *migrations) otherNames(ctx context.Context, run *migrationRun) (warnings []string) {
+// otherWaysIn warns of further ways to the account at the source. Only the user's own name is switched.
+func (m *migrations) otherWaysIn(ctx context.Context, run *migrationRun) (warnings []string) {
 	if !run.source.IsLocal() {
 		if run.source.HasOtherDomains() {
 			warnings = append(warnings, "with strip_domain, the same name in other domains stays at the source: "+
@@ -150,7 +153,14 @@ func (m *migrations) otherNames(ctx context.Context, run *migrationRun) (warning
 		return warnings
 	}
 	u, err := m.localUser(ctx, run.user)
-	if err == nil && len(u.Aliases) > 0 {
+	if err != nil {
+		return nil // checkSides has read the user
+	}
+	acl, err := m.local.ACLOf(ctx, []mailbox.AccountID{u.Account})
+	if err == nil && len(acl.Grants) > 0 {
+		warnings = append(warnings, `other users keep their rights on the old copy of shared mailboxes: remove them ("imapd acl list")`)
+	}
+	if len(u.Aliases) > 0 {
 		warnings = append(warnings, "the aliases "+strings.Join(u.Aliases, ", ")+" will get no mail and no logins: "+
 			"let the MTA rewrite these addresses")
 	}

@@ -149,6 +149,9 @@ func (m *migrations) confirm(ctx context.Context, r migrationRequest) error {
 	case !m.gate.Paused(r.User, r.ID): // checked second, so that there is no gap
 		return errors.New("the pause has expired, or this node has restarted")
 	}
+	if err := m.director.SaveDecisions(); err != nil { // after a restart, the node would serve the source
+		return fmt.Errorf("this node cannot save the switch: %w", err)
+	}
 	// The copier's session may be about to end. No other one may have begun.
 	ctx, cancel := context.WithTimeout(ctx, drainWait)
 	defer cancel()

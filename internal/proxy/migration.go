@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/base/hostport"
 	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/mailbox"
@@ -219,6 +221,9 @@ func (s *Storage) CheckTarget(target *Storage) error {
 	if shared {
 		return errors.New(`the target has the same storage as the source: use "imapd upstream move"`)
 	}
+	if lmtp := s.lmtpAddress(); lmtp != "" && lmtp == target.lmtpAddress() && s.Upstream != target.Upstream {
+		return fmt.Errorf("the key lmtp of the target leads to the source (%s)", lmtp)
+	}
 	if s.IsLocal() || s.Upstream != target.Upstream {
 		return nil
 	}
@@ -226,6 +231,34 @@ func (s *Storage) CheckTarget(target *Storage) error {
 		return fmt.Errorf("the [[upstream]] %s has one LMTP server for all hosts, which would go on delivering to the source", s.Upstream)
 	}
 	return nil
+}
+
+// lmtpAddress returns the address to which Starling delivers for this place, or "".
+func (s *Storage) lmtpAddress() string {
+	if s.IsLocal() {
+		return ""
+	}
+	lmtp, err := serviceOf(s.route.Upstream, protocolLMTP)
+	if err != nil {
+		return ""
+	}
+	return net.JoinHostPort(cmp.Or(lmtp.host, hostport.Host(s.Address)), lmtp.port)
+}
+
+// MissingServices returns the protocols that the source has, but not the target.
+func (p *Proxy) MissingServices(source, target *Storage) (missing []string) {
+	has := func(s *Storage, protocol string) bool {
+		if s.IsLocal() {
+			return p.o.Config().Proxy.Service(protocol) != ""
+		}
+		return s.route.Upstream.Service(protocol) != ""
+	}
+	for _, protocol := range []string{config.ProtocolPOP3, config.ProtocolManageSieve, config.ProtocolSubmission} {
+		if has(source, protocol) && !has(target, protocol) {
+			missing = append(missing, protocol)
+		}
+	}
+	return missing
 }
 
 // HasOtherDomains reports whether names in other domains may open the same account.

@@ -188,7 +188,7 @@ func (p *proxySetup) planCertificate() error {
 	pair, err := tls.LoadX509KeyPair(p.Cert, p.Key)
 	if err != nil {
 		return fmt.Errorf("the certificate %s with the key %s: %w\n"+
-			"Name both PEM files by --cert and --key, or use --acme", p.Cert, p.Key, err)
+			"Name both PEM files with --cert and --key, or use --acme", p.Cert, p.Key, err)
 	}
 	if err := pair.Leaf.VerifyHostname(p.Host); err != nil {
 		p.warnf("clients that connect to %s will refuse %s: %v", p.Host, p.Cert, err)
@@ -297,7 +297,7 @@ func (p *proxySetup) confirmReplacing(files []setupFile) error {
 // it replaces.
 func (p *proxySetup) writeProxyFiles() error {
 	if err := os.MkdirAll(p.Data, 0o700); err != nil {
-		return fmt.Errorf("%w\nRun this command as root, or choose other places by --data and --config", err)
+		return fmt.Errorf("%w\nRun this command as root, or choose other places with --data and --config", err)
 	}
 	for _, f := range p.files {
 		old, err := os.ReadFile(f.path)

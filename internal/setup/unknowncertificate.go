@@ -52,7 +52,7 @@ func (c *unknownCertificate) hasFingerprint(text string) bool {
 
 func (c *unknownCertificate) description() string {
 	return fmt.Sprintf("the certificate of %s has the issuer %q, which is not a trusted CA. Its SHA-256 fingerprint is\n\n    %s\n\n"+
-		"Compare it on the backend: openssl x509 -noout -fingerprint -sha256 -in FILE\n",
+		"Compare it with the output of this command on the backend: openssl x509 -noout -fingerprint -sha256 -in FILE\n",
 		c.backend.HostPort(), c.Issuer.String(), c.fingerprint())
 }
 

@@ -1,12 +1,14 @@
 package setup
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -78,7 +80,7 @@ func (p *proxySetup) checkLoop() error {
 		everywhere := bound == "" || net.ParseIP(bound).IsUnspecified()
 		if bound == host || everywhere && isLocalAddress(host) {
 			return fmt.Errorf("the proxy would listen at %s, which is the address of the backend\n"+
-				"Move the backend to another port, or choose other ports by --listen-imap and --listen-imaps", address)
+				"Move the backend to another port, or choose other ports with --listen-imap and --listen-imaps", address)
 		}
 	}
 	return nil
@@ -152,12 +154,14 @@ func (p *proxySetup) explain(err error) string {
 
 // pin makes the proxy trust this certificate, if the administrator has confirmed its fingerprint.
 func (p *proxySetup) pin(cert *unknownCertificate) error {
+	pinned, _ := os.ReadFile(filepath.Join(p.Data, pinnedFile)) // there is none before the first run
 	switch {
 	case p.Fingerprint != "":
 		if !cert.hasFingerprint(p.Fingerprint) {
 			return fmt.Errorf("the certificate of %s has the fingerprint %s, not that of --upstream-fingerprint\nNothing was changed",
 				p.Upstream.HostPort(), cert.fingerprint())
 		}
+	case bytes.Equal(pinned, cert.asPEM()):
 	case p.env.Confirm != nil:
 		if err := p.env.Confirm(cert.question()); err != nil {
 			return err

@@ -122,7 +122,7 @@ groups:
         for: 10m
         labels: { severity: warning, kind: reload_failed }
         annotations:
-          summary: 'The last reload of {{ $labels.instance }} failed. It keeps its previous settings, but may fail to restart.'
+          summary: 'The last reload of {{ $labels.instance }} failed. It keeps its previous settings, but may not start again until the file is corrected.'
           runbook: docs/troubleshooting.md#the-configuration-has-faults
       - alert: StarlingFewFilesLeft
         expr: 'starling_problem{kind="few_files_left"}'
@@ -164,7 +164,7 @@ groups:
         for: 5m
         labels: { severity: warning, kind: users_failing }
         annotations:
-          summary: 'The backend {{ $labels.subject }} answers some users with internal errors; its disk may be full. Run "imapd status" to list the users.'
+          summary: 'The backend {{ $labels.subject }} returns internal errors for some users; its disk may be full. Run "imapd status" to list the users.'
           runbook: docs/troubleshooting.md#a-backend-fails
       - alert: StarlingServerStuck
         expr: 'sum by (subject) (starling_problem{kind="backend_stuck"} unless starling_problem_isolated)'

@@ -99,7 +99,7 @@ func TestQuickstartUpstream(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	command := []string{e2e.Binary, "serve", "--quickstart", "--data", data, "--upstream", "localhost:" + port}
 	out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "not signed by a trusted CA") {
+	if err == nil || !strings.Contains(string(out), "not a trusted CA") {
 		t.Fatalf("with an unknown certificate: %v\n%s", err, out)
 	}
 	p, err := testhost.Start(t.Context(), nil,

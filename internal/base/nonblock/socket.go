@@ -126,12 +126,7 @@ func (s *Socket) flush(timeout time.Duration) error {
 		if len(chunk) == 0 {
 			return s.SetWriteDeadline(time.Time{})
 		}
-		if timeout > 0 {
-			if err := s.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
-				return err
-			}
-		}
-		if _, err := s.Conn.Write(chunk); err != nil {
+		if _, err := WriteSlowly(s.Conn, chunk, timeout); err != nil {
 			return err
 		}
 	}

@@ -216,7 +216,7 @@ func backendProblems(b *BackendFacts) []Problem {
 	}
 	failsAsAWhole := slices.ContainsFunc(list, func(p Problem) bool { return p.Kind == BackendFailing })
 	if failed := b.Symptoms.Errors; failed.Err != nil && !failsAsAWhole {
-		p := newProblem(UsersFailing, name, "The backend %s answers some users with internal errors.", name)
+		p := newProblem(UsersFailing, name, "The backend %s returns internal errors for some users.", name)
 		p.protocols = protocolsOf(b.Symptoms.ErrorServices...)
 		list = append(list, p.because(failed.Err.Error()).causedBy(failed.Accounts...))
 	}
@@ -299,7 +299,8 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	switch {
 	case isUntrusted(s.Err):
 		p = newProblem(BackendUnreachable, name, "The certificate of the backend %s is not trusted, so %s fail.", name, service)
-		p.Remedy = "Renew the certificate if it has expired. Otherwise add its CA, or the self-signed certificate, " +
+		p.Remedy = "Renew the certificate if it has expired. If it is for another name, set server_name. " +
+			"Otherwise add its CA, or the self-signed certificate, " +
 			"to ca_file in the [[upstream]], or set server_name to a name in the certificate."
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case hangsUp:

@@ -119,7 +119,7 @@ var classes = []class{{
 	remedy: `Check the node's log, and run "imapd check-store".`,
 }, {
 	kind: BackendUnreachable, severity: Critical, section: "a-backend-is-unreachable",
-	impact: "Its users are locked out, unless they fail over to another backend of the pool.",
+	impact: "Its users cannot log in or read mail. In a pool, they fail over to another backend.",
 	remedy: "Start the backend, or fix its address, its certificate or the firewall.",
 }, {
 	kind: UpstreamUnused, severity: Critical, section: "an-upstream-has-no-server-in-use",
@@ -192,7 +192,8 @@ var classes = []class{{
 	remedy: "Check the backend's log. If it has reached a limit, raise it (Dovecot: process_limit; Courier: MAXPERIP, MAXDAEMONS).",
 }, {
 	kind: UserLimit, severity: Warning, section: "a-backend-is-at-its-connection-limit",
-	impact: "These users' clients share connections, and more mailboxes are polled. A login fails if all of the user's connections are busy.",
+	impact: "These users' clients share connections, and more mailboxes are polled. " +
+		"A login fails if all of the user's connections are busy, and always in relay mode.",
 	remedy: "Raise the backend's per-user connection limit (Dovecot: mail_max_userip_connections).",
 }, {
 	kind: BackendSlow, severity: Warning, section: "a-backend-is-slow",
@@ -242,7 +243,7 @@ var classes = []class{{
 	remedy: investigate,
 }, {
 	kind: ReloadFailed, severity: Warning, section: "the-configuration-has-faults",
-	impact: "The node keeps its previous settings, but may fail to restart.",
+	impact: "The node keeps its previous settings, but may not start again until the file is corrected.",
 	remedy: `Fix the errors that "imapd check-config" reports, and reload.`,
 }, {
 	kind: FewFilesLeft, severity: Warning, section: "connections-are-refused",

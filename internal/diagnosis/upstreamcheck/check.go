@@ -112,7 +112,7 @@ func (k *check) run(ctx context.Context) error {
 	case len(k.faults) > 0:
 		k.say("verdict", "%s", strings.Join(k.faults, "; "))
 	case k.advised:
-		k.say("verdict", "%s: all is well, but see the advice", working)
+		k.say("verdict", "%s: works, but see the advice above", working)
 	default:
 		k.say("verdict", "%s: all is well", working)
 	}
@@ -221,6 +221,10 @@ func (k *check) abilities(ctx context.Context, c *conn.Conn) error {
 		if !c.QResync() {
 			k.fault("the backend advertises QRESYNC, but does not enable it")
 		}
+	}
+	if k.relays() {
+		k.say("features", "clients get the backend's own extensions (relay mode)")
+		return nil
 	}
 	features, err := upstream.FeaturesAt(ctx, c, k.upstream.Idle)
 	if err != nil {

@@ -100,7 +100,11 @@ func (k *check) sayLimit(c *conn.Conn, limit connectionLimit) {
 		k.say(label, "none found with %s of one user; raise --connections to try more", accepted)
 	case limitPerUser:
 		k.say(label, "%s of one user, besides any that are open already; then %s", accepted, k.explain(limit.refusal))
-		k.say("", "clients are not refused at this limit: they share the user's connections")
+		if k.relays() {
+			k.say("", "each client needs a connection of its own, so further ones are refused")
+		} else {
+			k.say("", "clients are not refused at this limit: they share the user's connections")
+		}
 	case limitPerAddress:
 		k.say(label, "%s from %s, besides any that are open already; then the backend closes the connection", accepted, sourceAddress(c))
 		k.say("", "this limit is shared by all users of a node: with more than %d online, "+
@@ -169,6 +173,8 @@ func (k *check) logInFrom(ctx context.Context, client string) error {
 	return c.Login(ctx, *cmp.Or(k.route.Master, &k.route.Own))
 }
 
+func (k *check) relays() bool { return k.upstream.Mode == config.ModeRelay }
+
 // sayNotifications reports how a user's mailboxes will be watched, and which of them may be late.
 func (k *check) sayNotifications(limit connectionLimit) {
 	const label = "notifications"
@@ -178,6 +184,8 @@ func (k *check) sayNotifications(limit connectionLimit) {
 		watchers, cause = limit.accepted, "the backend's limit"
 	}
 	switch {
+	case k.relays():
+		k.say(label, "as with a direct connection, and at once for changes through any node")
 	case !k.upstream.Idle:
 		k.say(label, "idle = false: all mailboxes are %s", late)
 	case k.notifies && k.upstream.PreferNotify:

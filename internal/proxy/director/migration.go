@@ -60,6 +60,9 @@ func (d *Director) Switching(user string) <-chan struct{} {
 	return ds.changed
 }
 
+// SaveDecisions returns nil if the file has all present decisions.
+func (d *Director) SaveDecisions() error { return d.o.Decisions.save() }
+
 // LearnFrom adds the decisions of another node to those of this one.
 func (d *Director) LearnFrom(ctx context.Context, node string) error {
 	d.mu.Lock()
