@@ -49,10 +49,8 @@ func (s *Server) resolve(ctx context.Context, address string) (recipient, error)
 			return s.elsewhere(ctx, address, candidates, err)
 		case err != nil:
 			return recipient{}, err
-		case r.User.Disabled:
-			return recipient{}, &mailbox.Error{Kind: mailbox.NoPerm, Op: "recipient", Text: "user is disabled"}
 		}
-		return recipient{address: address, Recipient: r, detail: c.Detail}, nil
+		return localRecipient(address, r, c.Detail)
 	}
 	if store, ok := s.o.Store.(doubtingStore); ok {
 		if err := store.DoubtUnknown(ctx, address); err != nil {
@@ -60,6 +58,13 @@ func (s *Server) resolve(ctx context.Context, address string) (recipient, error)
 		}
 	}
 	return recipient{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "recipient", Text: "no such user"}
+}
+
+func localRecipient(address string, r mailstore.Recipient, detail string) (recipient, error) {
+	if r.User.Disabled {
+		return recipient{}, &mailbox.Error{Kind: mailbox.NoPerm, Op: "recipient", Text: "user is disabled"}
+	}
+	return recipient{address: address, Recipient: r, detail: detail}, nil
 }
 
 // A doubtingStore can prevent a bounce.
@@ -79,6 +84,15 @@ func (s *Server) elsewhere(ctx context.Context, address string, candidates []aut
 		}
 		if err := gate.Enter(ctx, c.Name); err != nil {
 			return recipient{}, err
+		}
+		if c.Detail != "" { // a backend's pattern may match the address of a local user with a detail
+			r, findErr := s.o.Find(ctx, c.Name)
+			if findErr == nil {
+				return localRecipient(address, r, c.Detail)
+			}
+			if mailbox.KindOf(findErr) == mailbox.Unavailable {
+				return recipient{}, findErr
+			}
 		}
 		route, routeErr := s.o.Route(ctx, c.Name)
 		if route != nil {

@@ -152,3 +152,15 @@ func TestLeftStore(t *testing.T) {
 	defer stopped.Close()
 	s.fails(stopped.Delivery.Deliver(t.Context(), user, "", strings.NewReader("\r\n")), "was migrated")
 }
+
+// TestDetailOfMigratedUser: the pattern "*" also matches the address with its detail, and without its domain.
+func TestDetailOfMigratedUser(t *testing.T) {
+	t.Parallel()
+	s := runSite(t, `upstream = [{ name = "far", address = "127.0.0.1:1", lmtp = ":1", users = ["*"] }]`)
+	s.addMigrant(migrant)
+	r := s.mustReserve(migrant, "local")
+	s.must(r.step(plan.Pause, time.Hour))
+	s.must(r.step(plan.Switch, 0))
+	r.end()
+	s.must(s.lmtp.Deliver(t.Context(), "ada+lists@example.org", "", strings.NewReader("\r\n")))
+}

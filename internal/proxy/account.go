@@ -73,6 +73,9 @@ func (p *Proxy) account(ctx context.Context, l Login) (*Route, error) {
 	}
 	c := p.o.Config()
 	to := cmp.Or(p.movedTo(c, owner), p.movedTo(c, r.PoolKey))
+	if d := p.decisionOn(owner); to == nil && d.Migrated() { // the source has only old mail
+		return nil, unavailable(fmt.Errorf("%s was migrated to %s, which the configuration lacks", owner, d.Value))
+	}
 	if to != nil && to.Name != u.Name {
 		r, err = p.accountAt(ctx, to, l)
 		if err != nil {

@@ -89,3 +89,13 @@ func TestMigrationTargets(t *testing.T) {
 		}
 	}
 }
+
+func TestTargetIsMissingInConfiguration(t *testing.T) {
+	p := start(t, "address = 'a'", nil)
+	done := director.Migration{State: director.Done, From: "mail", To: "renamed"}
+	_, err := p.director.(*director.Director).DecideMigration(t.Context(), migrant, "renamed", done)
+	must(t, err)
+	if _, err := p.route(auth.ProtocolIMAP, migrant, "secret"); !isUnavailable(err) {
+		t.Errorf("got %v, want no route to the source", err)
+	}
+}

@@ -82,7 +82,7 @@ func copySettings(t *testing.T) string {
 func (l *lab) copier(t *testing.T, target string) string {
 	here := strings.NewReplacer(
 		"#!/bin/sh\n", "",
-		"ssh root@new.example.org ", "",
+		`ssh root@"$IMAPD_TARGET_HOST" `, "",
 		"doveadm", quote(l.dovecots[target].DoveadmCommand()),
 		"mail.example.org", "127.0.0.1",
 		"993", e2e.Port(l.nodes[0].IMAP),
