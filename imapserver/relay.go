@@ -53,6 +53,9 @@ var errRelayed = errors.New("relayed")
 // errOwnCommand halts a relay for a command that the node answers.
 var errOwnCommand = errors.New("the node answers the next command")
 
+// errRefreshHangs makes a client in IDLE connect again, instead of waiting for a backend that hangs.
+var errRefreshHangs = &byeError{code: imap.ResponseCodeUnavailable, text: "the server does not answer", fault: true}
+
 // errBackendClosed ends a relayed connection. The backend has said its own BYE, if any.
 var errBackendClosed = errors.New("backend disconnected")
 

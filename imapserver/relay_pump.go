@@ -28,6 +28,8 @@ const (
 	relayBuffer = 64 << 10
 	// lastAnswersWithin is how long the backend may stay silent after the client has closed its side.
 	lastAnswersWithin = 5 * time.Second
+	// refreshWithin is how long the backend may take for its first answer to a refresh.
+	refreshWithin = 30 * time.Second
 )
 
 // relayBuffers are the buffers of a direction while it has an owner.
@@ -264,6 +266,11 @@ func (r *relay) checkTimes(now time.Time, readErr error) (deadline time.Time, er
 		limit, expired = min(limit, st.CommandTimeout), errCommandTimeout
 	}
 	deadline = c.lastCommand.Add(limit)
+	if r.refreshed != 0 && m.Refreshing() { // the client cannot notice that the node's own commands hang
+		if due := time.Unix(0, r.refreshed).Add(min(refreshWithin, st.CommandTimeout)); due.Before(deadline) {
+			deadline, expired = due, errRefreshHangs
+		}
+	}
 	if until := time.Unix(0, c.until); c.until != 0 && until.Before(deadline) {
 		deadline, expired = until, errTokenExpired
 	}

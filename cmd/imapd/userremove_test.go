@@ -79,7 +79,7 @@ func TestSetupOffersConsole(t *testing.T) {
 			if code := run(append([]string{"setup", "mail.example.org", "-c", file, "--data", dir + "/data"}, c.flags...), terminal(t, typed), &out, &stderr); code != 0 {
 				t.Fatalf("exit code %d: %s", code, stderr.String())
 			}
-			if asked := strings.Contains(stderr.String(), "Turn on the console"); asked != (first && c.flags == nil) {
+			if asked := strings.Contains(stderr.String(), "Turn on the web console"); asked != (first && c.flags == nil) {
 				t.Errorf("typed %q, %v: %s", c.typed, c.flags, stderr.String())
 			}
 			if first && strings.Contains(out.String(), "\nhttps://mail.example.org:8443\n") != c.console {

@@ -50,17 +50,18 @@ users = ["ada"]
 			t.Fatal(err)
 		}
 		defer n.upstreams.EndLogin(u.Account)
-		box, err := n.store.Lookup(t.Context(), u.Account, mailbox.Inbox)
+		ctx := mailbox.WithCredential(t.Context(), u.Credential)
+		box, err := n.store.Lookup(ctx, u.Account, mailbox.Inbox)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer n.upstreams.Watch(box.ID)()
-		d, err := n.store.Traits(u.Account).Receiver.Receive(t.Context(), strings.NewReader("Subject: x\r\n\r\n"), 100)
+		d, err := n.store.Traits(u.Account).Receiver.Receive(ctx, strings.NewReader("Subject: x\r\n\r\n"), 100)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer d.Discard()
-		if _, err := n.store.Append(t.Context(), box.ID, []mailstore.Incoming{{Draft: d}}); err != nil {
+		if _, err := n.store.Append(ctx, box.ID, []mailstore.Incoming{{Draft: d}}); err != nil {
 			t.Fatal(err)
 		}
 		select {

@@ -192,6 +192,15 @@ func TestRelayModeTimers(t *testing.T) {
 	session.backend.hearEnd()
 }
 
+// TestRelayModeBackendHangsInIdle: the client must not wait for mail that it will never be told of.
+func TestRelayModeBackendHangsInIdle(t *testing.T) {
+	t.Parallel()
+	s := runRelaySite(t, false, "imap.command_timeout = '2s'")
+	session := s.idling("INBOX")
+	s.hint("Ada")
+	session.client.hear("* BYE [UNAVAILABLE] the server does not answer")
+}
+
 // TestRelayModeClientDoesNotRead: write_timeout ends the session, and frees the backend.
 func TestRelayModeClientDoesNotRead(t *testing.T) {
 	t.Parallel()

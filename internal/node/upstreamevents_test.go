@@ -62,19 +62,20 @@ func TestUpstreamEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer n.upstreams.EndLogin(u.Account)
-		box, err := n.store.Lookup(t.Context(), u.Account, mailbox.Inbox)
+		ctx := mailbox.WithCredential(t.Context(), u.Credential)
+		box, err := n.store.Lookup(ctx, u.Account, mailbox.Inbox)
 		if err != nil {
 			t.Fatal(err)
 		}
 		inbox = box.ID
 		defer n.upstreams.Watch(inbox)()
 		await(source, l, false) // the first Change only reports the current state of the mailbox
-		d, err := n.store.Traits(u.Account).Receiver.Receive(t.Context(), strings.NewReader("Subject: x\r\n\r\n"), 100)
+		d, err := n.store.Traits(u.Account).Receiver.Receive(ctx, strings.NewReader("Subject: x\r\n\r\n"), 100)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer d.Discard()
-		if _, err := n.store.Append(t.Context(), inbox, []mailstore.Incoming{{Draft: d}}); err != nil {
+		if _, err := n.store.Append(ctx, inbox, []mailstore.Incoming{{Draft: d}}); err != nil {
 			t.Fatal(err)
 		}
 		await(source, l, true)
