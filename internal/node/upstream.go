@@ -44,7 +44,7 @@ func (n *clusterStage) openUpstreams(c *config.Config, peers watch.Peers) error 
 	o.Peers = peers
 	o.Log = n.log
 	n.recorder = n.recordUpstreams(c)
-	if n.recorder != nil && !o.NoWebhooks {
+	if n.recorder != nil {
 		o.Publish = n.recorder.Publish
 	}
 	n.upstreams = upstream.Open(o)
