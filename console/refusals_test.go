@@ -9,7 +9,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestRefusals: administrators see why somebody cannot log in, also with a misspelt name.
+// TestRefusals: administrators see why somebody cannot log in, also with a misspelled name.
 func TestRefusals(t *testing.T) {
 	s := newSite(t, nil)
 	address, now := netip.MustParseAddr("192.0.2.7"), time.Now()

@@ -32,7 +32,7 @@ type usersPage struct {
 	Removed  []admin.RemovedUser // who can be restored
 	User     string              // the fields for a new user, after an error
 	Aliases  string
-	Refusals []auth.Refusal // with the name that was searched, which may be misspelt
+	Refusals []auth.Refusal // with the name that was searched, which may be misspelled
 	Upstream *upstreamUsers // nil without backends
 }
 

@@ -281,7 +281,7 @@ func (a *app) drain(cmd *cobra.Command, given admin.Drain, leave bool) error {
 	err = each(a, o, func(s admin.DrainStep) {
 		switch s.Phase {
 		case admin.DrainDelay:
-			fmt.Fprintf(a.stdout, "not ready any more; connections are refused in %v; still connected: %s\n",
+			fmt.Fprintf(a.stdout, "no longer ready; new connections will be refused in %v; still connected: %s\n",
 				how.Delay.Round(time.Millisecond), display.Count(s.Left, "client"))
 		case admin.DrainBye:
 			fmt.Fprintf(a.stdout, "%s left\n", display.Count(s.Left, "client"))

@@ -87,7 +87,7 @@ func TestDrainIsUndone(t *testing.T) {
 	p, file, client, ready, connects := drainable(t)
 	want(t, "before", ready, "ready")
 	first := startDrain(t, file, "--delay", "1h")
-	first.expect(t, "not ready any more; connections are refused in 1h0m0s; still connected: 1 client")
+	first.expect(t, "no longer ready; new connections will be refused in 1h0m0s; still connected: 1 client")
 	want(t, "in the delay", ready, "draining")
 	want(t, "in the delay", connects, "accepted")
 	second := startDrain(t, file)
@@ -115,7 +115,7 @@ func TestDrainIsUndone(t *testing.T) {
 func TestDrainIsInterrupted(t *testing.T) {
 	p, file, _, ready, _ := drainable(t)
 	d := startDrain(t, file, "--delay", "1h")
-	d.expect(t, "not ready any more")
+	d.expect(t, "no longer ready")
 	d.cmd.Process.Signal(syscall.SIGINT)
 	d.cmd.Wait()
 	// The server accepts another drain as soon as it has noticed the interruption.
@@ -132,7 +132,7 @@ func TestDrainIsInterrupted(t *testing.T) {
 func TestStopWhileDraining(t *testing.T) {
 	p, file, client, _, _ := drainable(t)
 	d := startDrain(t, file, "--delay", "1h")
-	d.expect(t, "not ready any more")
+	d.expect(t, "no longer ready")
 	p.stop()
 	client.next("* BYE")
 	if err := d.cmd.Wait(); err == nil {

@@ -223,7 +223,7 @@ func summary(r *remote.Result, dry bool) string {
 }
 
 // addUsers adds the users who do not exist here, if --add-users is set. It returns the users to
-// import. The old server must first accept a user's login: otherwise a misspelt password in the
+// import. The old server must first accept a user's login: otherwise a misspelled password in the
 // list would become the password here.
 func (r *importRun) addUsers(ctx context.Context, users []remote.User, stop context.CancelCauseFunc) ([]remote.User, error) {
 	if !r.importFrom.addUsers {

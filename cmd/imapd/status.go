@@ -35,7 +35,7 @@ problem comes with its cause, the affected users and a remedy. The console's ove
 packaged alerts show the same problems. Packages install the manual in /usr/share/doc/starling.
 
 Notes do not change the exit code. Notes about individual clients, such as mistyped passwords, are
-summarised in one line, unless you add --notes.
+summarized in one line, unless you add --notes.
 
 Exit codes: 0 no problem; 3 at least one problem; 1 the server is not running or does not answer.`,
 		Example: `  imapd status

@@ -192,7 +192,7 @@ func voterFaults(s admin.Servers) (faults []string) {
 	}
 	for _, name := range s.Unknown {
 		faults = append(faults, fmt.Sprintf("the voter %s has not been in the cluster since this node started: "+
-			"is its name in director.voters right?", name))
+			"check its name in director.voters", name))
 	}
 	return append(faults, s.Differences...)
 }

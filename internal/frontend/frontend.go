@@ -64,7 +64,7 @@ const (
 	Timeout     Reason = "no data in time"
 	Drained     Reason = "this server is being taken out of service, connect again"
 	Rebalanced  Reason = "other servers have more room, connect again"
-	Moved       Reason = "the server of this mailbox or its settings have changed, log in again"
+	Moved       Reason = "the server or its settings have changed, log in again"
 	Changed     Reason = "this account was changed, log in again"
 	Kicked      Reason = "disconnected by an administrator"
 	Shutdown    Reason = "server is shutting down"

@@ -160,7 +160,7 @@ func (s servers) fullName(name string) (string, error) {
 	}
 	switch len(found) {
 	case 0:
-		return "", refuseServer("%q is no server of a pool (imapd upstream list)", name)
+		return "", refuseServer("%q is not in a pool: run \"imapd upstream list\" to see the servers", name)
 	case 1:
 		return found[0], nil
 	}

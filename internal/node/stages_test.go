@@ -181,6 +181,12 @@ func TestStatusOfUpstreamThatLeadsBack(t *testing.T) {
 			t.Errorf("want a loop: %v; got %v, %v", want, summary.Problems, err)
 		}
 	}
+
+	imapSession(t, looping, "LOGIN ada secret")
+	report, err := admin.Do(t.Context(), looping.admin, admin.ReportUser{User: "ada"})
+	if got := fmt.Sprintf("%+v", report); err != nil || !strings.Contains(got, balancer.Addr().String()+" leads back to the nodes") {
+		t.Errorf("got %s and the error %v, want a login that is refused at the first node", got, err)
+	}
 }
 
 // relayTo passes the connections of ln to an address, until ln is closed.

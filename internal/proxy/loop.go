@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -38,6 +39,17 @@ func LeadsBack(ctx context.Context, c *conn.Conn, upstream, address string) bool
 	id := conn.ID{Fields: [][2]string{field}}
 	err := c.Do(ctx, &id)
 	return err == nil && slices.Contains(id.Server, field)
+}
+
+// noLoop returns a function that refuses connections that lead back to the nodes. Otherwise one login
+// would circle until the load balancer or a node runs out of connections.
+func noLoop(upstream string) func(context.Context, *conn.Conn, string) error {
+	return func(ctx context.Context, c *conn.Conn, address string) error {
+		if LeadsBack(ctx, c, upstream, address) {
+			return fmt.Errorf("%s leads back to the nodes", address)
+		}
+		return nil
+	}
 }
 
 // IsOwnProbe reports whether a field of a client's ID comes from LeadsBack, for a server in c.

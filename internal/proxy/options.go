@@ -98,6 +98,7 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 			continue
 		}
 		dialer.Check = notOwn(c)
+		dialer.CheckServer = noLoop(u.Name)
 		dialer.Addresses = &p.shared.addresses
 		dialer.RenewedTimeouts = func() conn.Timeouts { return timeouts(p.renewed(u)) }
 		dialer.RenewedLimits = func() conn.Limits { return limits(p.renewed(u)) }

@@ -234,7 +234,7 @@ groups:
         for: 10m
         labels: { severity: warning, kind: voter_down }
         annotations:
-          summary: 'The voter {{ $labels.subject }} is unreachable, or its name is misspelt. If another voter fails, quorum may be lost.'
+          summary: 'The voter {{ $labels.subject }} is unreachable, or its name is misspelled. If another voter fails, quorum may be lost.'
           runbook: docs/troubleshooting.md#quorum-is-lost
       - alert: StarlingSettingsDiffer
         expr: 'starling_problem{kind="settings_differ"}'

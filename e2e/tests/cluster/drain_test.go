@@ -70,7 +70,7 @@ func TestClusterDrain(t *testing.T) {
 	}
 	// All clients except the writer are idle, so no group has to wait for the end of a command.
 	lines := strings.Split(strings.TrimSpace(out), "\n")
-	if first, last := lines[0], lines[len(lines)-1]; !strings.HasPrefix(first, "not ready any more; connections are refused in 100ms") || last != "drained" {
+	if first, last := lines[0], lines[len(lines)-1]; !strings.HasPrefix(first, "no longer ready; new connections will be refused in 100ms") || last != "drained" {
 		t.Errorf("the drain printed:\n%s", out)
 	}
 	if groups := strings.Count(out, " clients left\n"); groups < idlers/group {

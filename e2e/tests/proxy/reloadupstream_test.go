@@ -68,7 +68,7 @@ func TestReloadUpstream(t *testing.T) {
 	if err := n.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	moved.Until(t, "* BYE [UNAVAILABLE] the server of this mailbox or its settings have changed")
+	moved.Until(t, "* BYE [UNAVAILABLE] the server or its settings have changed")
 	c := e2e.Login(t, n, nil)
 	if _, err := c.Select("New", nil).Wait(); err != nil {
 		t.Errorf("the client is not on the new server: %v", err)

@@ -270,12 +270,31 @@ var serviceNames = map[health.Service]string{
 	health.Submission:  "submission logins",
 }
 
+// serviceImpacts has the impact of each unreachable service other than IMAP.
+var serviceImpacts = map[health.Service]string{
+	health.LMTP:        "New mail for its users waits at the MTA.",
+	health.POP3:        "Its users cannot fetch mail with POP3.",
+	health.ManageSieve: "Its users cannot edit their Sieve scripts.",
+	health.Submission:  "Its users cannot send mail.",
+}
+
 // isUntrusted reports whether the verification of a server's certificate has failed.
 func isUntrusted(err error) bool {
 	_, unknownCA := errors.AsType[x509.UnknownAuthorityError](err)
 	_, wrongName := errors.AsType[x509.HostnameError](err)
 	_, invalid := errors.AsType[x509.CertificateInvalidError](err)
 	return unknownCA || wrongName || invalid
+}
+
+// certificateRemedy returns the remedy for an error of which isUntrusted is true.
+func certificateRemedy(err error) string {
+	if _, wrongName := errors.AsType[x509.HostnameError](err); wrongName {
+		return "Set server_name in the [[upstream]] to a name in the certificate, or correct address."
+	}
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		return "Renew the certificate on the backend. If it has not expired, check this node's clock."
+	}
+	return "Add the certificate's CA, or the self-signed certificate itself, to ca_file in the [[upstream]]."
 }
 
 // isSilent reports whether a service accepts connections, but sends no greeting.
@@ -299,9 +318,7 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	switch {
 	case isUntrusted(s.Err):
 		p = newProblem(BackendUnreachable, name, "The certificate of the backend %s is not trusted, so %s fail.", name, service)
-		p.Remedy = "Renew the certificate if it has expired. If it is for another name, set server_name. " +
-			"Otherwise add its CA, or the self-signed certificate, " +
-			"to ca_file in the [[upstream]], or set server_name to a name in the certificate."
+		p.Remedy = certificateRemedy(s.Err)
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case hangsUp:
 		p = newProblem(BackendUnreachable, name, "The backend %s closes connections for %s at once.", name, service)
@@ -313,7 +330,8 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	case hangs, failedToConnect && s.Outcome == health.Busy:
 		const text = "The backend %s accepts connections for %s, but does not answer: it hangs, is very slow, or is at its process limit."
 		p = newProblem(BackendUnreachable, name, text, name, service)
-		p.Remedy = "Check the backend's load and log, and that tls in the [[upstream]] matches the port. The backend may also expect a PROXY header (send_proxy)."
+		p.Remedy = "Check the backend's load, log and process limit (Dovecot: process_limit), and that tls in the [[upstream]] matches the port. " +
+			"The backend may also expect a PROXY header (send_proxy)."
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case failedToConnect && s.Outcome != health.Failed && s.Service == health.IMAP:
 		p = newProblem(BackendUnreachable, name, "The backend %s is unreachable.", name)
@@ -328,6 +346,9 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	}
 	if s.Err != nil {
 		p = p.because(s.Err.Error())
+	}
+	if p.Kind == BackendUnreachable {
+		p.Impact = cmp.Or(serviceImpacts[s.Service], p.Impact)
 	}
 	p.protocols = protocolsOf(s.Service)
 	if p.Kind == BackendFull {

@@ -230,7 +230,7 @@ var classes = []class{{
 	remedy: "Start the voter, or correct its name in director.voters.",
 }, {
 	kind: SettingsDiffer, severity: Warning, section: "settings-differ-between-nodes",
-	impact: "Depending on the node, users may get a different backend, different mailbox names or no webhooks.",
+	impact: "Depending on the node, logins may fail, or users may get a different backend, different mailbox names or no webhooks.",
 	remedy: "Give all nodes the same settings, and reload them.",
 }, {
 	// Each restart passes through this state.
@@ -308,7 +308,8 @@ var classes = []class{{
 }, {
 	kind: LoginsRefused, severity: Note, section: "a-user-cannot-log-in",
 	impact: "Only this client is affected.",
-	remedy: `Check the password in the user's mail client. "imapd who USER" shows the reason for each refusal.`,
+	remedy: `Check the password in the user's mail client. "imapd who USER" shows the reason for each refusal. ` +
+		`If the backend knows its users without a domain, set strip_domain in the [[upstream]].`,
 }, {
 	kind: LoginsSlow, severity: Note, section: "a-stage-is-slow",
 	impact: "The user has to wait, and the client may time out.",

@@ -226,6 +226,9 @@ func symptomProblem(node string, s *stage.Symptom) Problem {
 	if len(s.Users) > 0 {
 		clients = count(len(s.Users), "user")
 	}
+	if len(s.Users) > 0 && s.Stage == stage.TLS {
+		clients = "clients at the addresses of " + clients // they fail before they give a name
+	}
 	if s.Intermittent {
 		clients += ", intermittently"
 	}

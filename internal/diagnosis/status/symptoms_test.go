@@ -39,7 +39,7 @@ func TestSymptomsWithoutKnownCause(t *testing.T) {
 		symptom    stage.Symptom
 		kinds, has string
 	}{
-		{symptom("imap", stage.TLS, stage.Most), "stage_down", "imap TLS handshakes fail for 2 users. 192.0.2.1: the cause [imap tls]"},
+		{symptom("imap", stage.TLS, stage.Most), "stage_down", "imap TLS handshakes fail for clients at the addresses of 2 users. 192.0.2.1: the cause [imap tls]"},
 		{symptom("lmtp", stage.Delivery, stage.Many), "stage_failing", `Run "imapd who ada"`},
 		{symptom("imap", stage.Login, stage.Doubtful), "unknown_clients_fail (note)", "trace --address 192.0.2.1"},
 		{symptom("imap", stage.ProxyHeader, stage.Doubtful), "unlisted_proxy (note)", "192.0.2.1 sends a PROXY header"},

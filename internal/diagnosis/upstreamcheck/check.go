@@ -183,6 +183,9 @@ func (k *check) logIn(ctx context.Context, c *conn.Conn, auth conn.Auth, as stri
 	err := c.Login(ctx, auth)
 	if conn.LoginRefused(err) {
 		text := fmt.Sprintf("%s: login %s was refused: %s", k.upstream.Name, as, k.explain(err))
+		if strings.Contains(k.route.LoginName, "@") && k.upstream.Login != config.LoginOAuth {
+			text += " (if the backend knows its users without a domain, set strip_domain)"
+		}
 		return &Failure{Text: text, LoginRefused: true}
 	}
 	if err != nil {

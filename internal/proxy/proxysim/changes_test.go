@@ -159,7 +159,8 @@ func (r *run) observeChange(ch *change) {
 		if !listens {
 			continue
 		}
-		o := observation{what: fmt.Sprintf("client %d: notified of %s", index, ch.response), result: noAnswer}
+		what := fmt.Sprintf("client %d: notified of %s of %s", index, ch.response, ch.at.Format("04:05.000"))
+		o := observation{what: what, result: noAnswer}
 		o.allowance, o.absolute = r.notificationAllowance(index, ch)
 		if lines := r.online[index].await(from, ch.response.MatchString); lines != nil {
 			o.result = "notified"

@@ -58,6 +58,8 @@ type Dialer struct {
 	Connect func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Check, if set, may refuse a network connection before anything is sent.
 	Check func(net.Conn) error
+	// CheckServer, if set, may refuse a connection to Addr after the greeting.
+	CheckServer func(ctx context.Context, c *Conn, addr string) error
 	// LookupSRV finds SRV records, as net.Resolver does. If it is nil, the system's resolver does.
 	LookupSRV func(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
 	// Observe, if set, is called with Addr before each connection. It returns the connection's
@@ -101,6 +103,7 @@ func (d *Dialer) To(addr string, security Security) *Dialer {
 		Upstream:  d.Upstream,
 		Addresses: d.Addresses,
 
+		CheckServer:     d.CheckServer,
 		RenewedTimeouts: d.RenewedTimeouts,
 		RenewedLimits:   d.RenewedLimits,
 	}
@@ -172,6 +175,12 @@ func (d *Dialer) dial(ctx context.Context, client netip.Addr, observer Observer)
 			err = fmt.Errorf("%w: %w", ErrAuthNotReady, err)
 		}
 		return nil, err
+	}
+	if d.CheckServer != nil {
+		if err := d.CheckServer(ctx, c, d.Addr); err != nil {
+			c.Close()
+			return nil, &NetworkError{Op: "dial", Err: err}
+		}
 	}
 	return c, nil
 }
