@@ -35,6 +35,7 @@ type statusPoll struct {
 
 	found        map[string]*conn.StatusData // a nil value: the mailbox exists, but its state is unknown
 	keepSelected string                      // it stays selected, and the connection reports its changes
+	took         time.Duration               // without the wait for a connection
 }
 
 // untilPoll returns the time until the next poll.
@@ -63,7 +64,12 @@ func (a *accountWatcher) poll(ctx context.Context) error {
 	p := a.beginPoll()
 	if p.all || len(p.names) > 0 {
 		// The poll is not cut off when the last watcher stops, since that would close the connection.
-		err := a.account.RunInBackground(ctx, func(c *conn.Conn) error { return p.run(context.WithoutCancel(ctx), c) })
+		err := a.account.RunInBackground(ctx, func(c *conn.Conn) error {
+			leased := time.Now()
+			err := p.run(context.WithoutCancel(ctx), c)
+			p.took = time.Since(leased)
+			return err
+		})
 		if err != nil {
 			a.repeatPoll()
 			return err
@@ -140,7 +146,7 @@ func (a *accountWatcher) finishPoll(p *statusPoll, begun time.Time) []report {
 	wait -= rand.N(wait/8 + 1) // spreads the polls of accounts that started together
 	a.pollAt(begun.Add(wait))
 	// Constant hints keep the server busy for at most half of the time.
-	a.restUntil = time.Now().Add(time.Since(begun))
+	a.restUntil = time.Now().Add(p.took)
 
 	return reports
 }

@@ -25,7 +25,7 @@ type watcherState struct {
 	// Without a lease.
 	requested  bool      // the pool has the current request for a connection to wait on
 	degraded   bool      // the pool will not grant it soon
-	backlogged bool      // the server has reported a change on the connection that commands use now
+	backlogged bool      // the connection that commands use now has, or may have, reports of changes
 	retryAt    time.Time // the end of the back-off after a failure
 	hurryAt    time.Time // its end if a client waits
 

@@ -129,8 +129,11 @@ func (r *run) notificationAllowance(index int, ch *change) (allowance time.Durat
 	allowance += r.reportDelay + scheduler.Settle + seriesPause
 	hasIdle := !r.lacks("IDLE") && !r.lacksConnections(index) && !r.crowdedOut(index)
 	hasNotify := !r.lacks("NOTIFY") && !r.siblingIsBusy(index)
-	if hasIdle || hasNotify {
+	if hasIdle {
 		return allowance, true
+	}
+	if hasNotify {
+		return allowance + r.loginDelay, true // NOTIFY begins when the backend has refused a login
 	}
 	return allowance + pollInterval + pollInterval/8, true
 }

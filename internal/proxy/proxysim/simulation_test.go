@@ -25,6 +25,18 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+// TestRareSeeds has scenarios that have found faults which the first seeds miss.
+func TestRareSeeds(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a hint after a poll that has waited for a slow command": 3120,
+		"NOTIFY after a poll that has waited for a slow command": 1933,
+		"new mail during commands, after a second SELECT":        6374,
+		"an expunge during commands, after a second SELECT":      2720,
+	} {
+		t.Run(name, func(t *testing.T) { simulate(t, newScenario(seed)) })
+	}
+}
+
 // simulate plays a scenario directly and through the proxy, and compares the outcomes.
 func simulate(t *testing.T, s *scenario) {
 	defer func() {
