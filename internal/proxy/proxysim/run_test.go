@@ -217,9 +217,14 @@ func (r *run) shortSearch(st step) {
 	c.done()
 	result := c.run("UID SEARCH UID 1 NOT BODY " + shortNeedle)
 	c.idle()
-	ch := <-changed
-	r.observe(st.client, string(st.kind), lastStatus(result), 0, 0) // the change may be among the facts
-	r.observeChange(ch)
+	if len(changed) == 0 {
+		r.observe(st.client, string(st.kind), "not sent to the backend: "+result, 0, 0)
+		r.backend.locked(func() { r.backend.duringSearch = nil })
+		changed <- r.changeAtBackend(st.during[0])
+	} else {
+		r.observe(st.client, string(st.kind), lastStatus(result), 0, 0) // the change may be among the facts
+	}
+	r.observeChange(<-changed)
 }
 
 // seriesPause is the time between the commands of a series.

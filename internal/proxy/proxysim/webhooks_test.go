@@ -113,6 +113,9 @@ func (r *run) checkWebhook(t *testing.T) {
 		repeated := count > 1 && !ch.disturbed && !ch.isTakeover(naming)
 		if lost || repeated {
 			t.Errorf("%d events name the change %s of UID %d in %v at %s, want 1", count, ch.response, ch.uid, ch.place, ch.at.Format("04:05.000"))
+			for _, e := range naming {
+				t.Logf("event %s at %s: %+v", newmail.ChangeID(e), e.At.Format("04:05.000"), *e.Change)
+			}
 		}
 	}
 }
