@@ -90,7 +90,7 @@ func (s *Server) elsewhere(ctx context.Context, address string, candidates []aut
 			if findErr == nil {
 				return localRecipient(address, r, c.Detail)
 			}
-			if mailbox.KindOf(findErr) == mailbox.Unavailable {
+			if mailbox.KindOf(findErr) == mailbox.Unavailable && !errors.Is(findErr, ErrElsewhere) {
 				return recipient{}, findErr
 			}
 		}

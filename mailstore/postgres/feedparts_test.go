@@ -134,7 +134,6 @@ func TestFeedParts(t *testing.T) {
 	if now := parts(t, s); strings.Join(now, " ") != strings.Join(names, " ") {
 		t.Errorf("maintenance changed the partitions to %v from %v", now, names)
 	}
-	oldEvent(t, s)
 	c, err := pgx.Connect(t.Context(), s.o.URL)
 	if err != nil {
 		t.Fatal(err)
@@ -143,6 +142,7 @@ func TestFeedParts(t *testing.T) {
 	if _, err := c.Exec(t.Context(), `BEGIN; SELECT count(*) FROM feed`); err != nil {
 		t.Fatal(err)
 	}
+	oldEvent(t, s) // after the query has begun, since the store's first maintenance may still be running
 	maintain()
 	if now := parts(t, s); now[0] != "feed_old" {
 		t.Errorf("trimmed during a query: %v", now)

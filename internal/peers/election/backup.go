@@ -6,6 +6,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -16,6 +17,9 @@ type backup struct {
 	line        uint64       // see Election.Watch
 	unpublished []heldChange // oldest first
 	timer       *time.Timer  // of awaitLeader; may be nil
+
+	// ahead has the IDs of the published ones. The watcher whose changes go to Submit may find them later.
+	ahead []string
 
 	// The highest ones in the events of any node.
 	publishedUID    imap.UID
@@ -71,8 +75,22 @@ func (b *backup) observe(event mailbox.Event) {
 func (e *Election) publishKept(c *candidacy) {
 	for _, change := range c.unpublished {
 		e.publish(change.event)
+		c.ahead = append(c.ahead, newmail.ChangeID(change.event))
 	}
+	c.ahead = c.ahead[max(len(c.ahead)-maxHeld, 0):]
 	c.unpublished = nil
+}
+
+// repeats reports whether publishKept has published an event with the same ID.
+func (b *backup) repeats(event mailbox.Event) bool {
+	if len(b.ahead) == 0 {
+		return false
+	}
+	i := slices.Index(b.ahead, newmail.ChangeID(event))
+	if i >= 0 {
+		b.ahead = slices.Delete(b.ahead, i, i+1)
+	}
+	return i >= 0
 }
 
 // awaitLeader makes a standby replace a leader that does not publish a change within Options.Takeover.

@@ -157,13 +157,13 @@ func (e *Election) HasStandby(box mailbox.ID) bool {
 }
 
 // Submit takes a change that this node has found in a watched mailbox. If the result is true, the
-// caller must publish it. Otherwise either Options.Publish gets it later, or the leader is another
-// node.
+// caller must publish it. Otherwise either Options.Publish gets it later, or has got it, or the
+// leader is another node.
 func (e *Election) Submit(event mailbox.Event) (publish bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	c := e.candidacies[event.Mailbox]
-	if c == nil {
+	if c == nil || c.repeats(event) {
 		return false
 	}
 	overtakes := e.publishing || len(e.outbox) > 0

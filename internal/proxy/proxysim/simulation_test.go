@@ -32,6 +32,7 @@ func TestRareSeeds(t *testing.T) {
 		"NOTIFY after a poll that has waited for a slow command": 1933,
 		"new mail during commands, after a second SELECT":        6374,
 		"an expunge during commands, after a second SELECT":      2720,
+		"a publisher that finds a change after its takeover":     6634,
 	} {
 		t.Run(name, func(t *testing.T) { simulate(t, newScenario(seed)) })
 	}

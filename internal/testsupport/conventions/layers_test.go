@@ -164,7 +164,7 @@ var layers = map[string][]string{
 	"internal/peers/logins":  {"mailbox", "seldom"},
 	"internal/peers/balance": {"mailbox"},
 	// The publishers of backend mailboxes (ADR 0090).
-	"internal/peers/election": {"mailbox"},
+	"internal/peers/election": {"mailbox", "internal/newmail"}, // for the IDs of events
 
 	// The running server: the only importer of the stores with mail of their own.
 	"internal/node": {"internal/storage/cleanup", "internal/sievescripts", "internal/diagnosis/status", "latency", "internal/newmail/mailwatch", "internal/oauth/tokenfile", "mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
