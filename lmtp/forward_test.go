@@ -16,6 +16,7 @@ import (
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 )
 
 // onlyBob is a store in which another server keeps the mail of all users except bob.
@@ -191,5 +192,21 @@ func TestForwardUnreadableSpool(t *testing.T) {
 	far.stopped(t)
 	if n := len(far.store.delivered("alice", "INBOX")); n != 0 {
 		t.Errorf("%d messages were delivered", n)
+	}
+}
+
+// TestDetailElsewhere: a node reports a user of a backend by a temporary error, which must not defer
+// mail for an address with a detail.
+func TestDetailElsewhere(t *testing.T) {
+	route := &Route{}
+	s := newTestServer(t, func(o *Options) {
+		o.Find = func(context.Context, string) (mailstore.Recipient, error) {
+			return mailstore.Recipient{}, &mailbox.Error{Kind: mailbox.Unavailable, Op: "recipient", Err: ErrElsewhere}
+		}
+		o.Route = func(context.Context, string) (*Route, error) { return route, nil }
+	})
+	got, err := s.resolve(t.Context(), "alice+lists@example.org")
+	if err != nil || got.route != route || got.detail != "lists" {
+		t.Errorf("got %+v and %v, want the route, with the detail lists", got, err)
 	}
 }
