@@ -35,7 +35,7 @@ type Link struct {
 	Conn
 	// Socket is below Conn and its TLS. If it is nil, reads and writes wait as usual.
 	Socket *nonblock.Socket
-	// Login is what the backend has said during the login. The session clears it, to save memory.
+	// Login has the backend's responses to the login. The session clears it, to save memory.
 	Login *Login
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// An effect is what a command does to mailboxes if it succeeds. It is read from the command's name
+// An effect describes the changes of mailboxes by a successful command. It is read from the command's name
 // and first arguments.
 type effect struct {
 	mailbox string // the mailbox among the arguments, as sent; empty: none, or too long

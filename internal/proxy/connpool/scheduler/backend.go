@@ -211,7 +211,7 @@ func (b *Backend) Probe(now time.Time) *Login {
 // Greeted says that the backend has sent its greeting to l.
 func (b *Backend) Greeted(l *Login) { l.greeted = true }
 
-// An Outcome is what the end of a login says about the backend.
+// An Outcome says whether a login has reached the backend.
 type Outcome uint8
 
 // The outcomes.
