@@ -108,8 +108,10 @@ func (s *Server) dialWithRoom(ctx context.Context, at *attempt) (*conn.Conn, err
 			evicted = time.Now()
 			evictions++
 		}
-		// The room may be taken by the dials of other users, whose connections can be closed in a moment.
-		mayFindRoom := claims && errors.Is(err, errPerAddress) && tries <= maxEvictions
+		// The room may be taken by the dials of other users or other nodes. These cannot be closed yet, but
+		// their connections can in a moment.
+		othersMayDial := errors.Is(err, errPerAddress) || s.o.MakeRoom != nil && at.evict == scheduler.LastCommand
+		mayFindRoom := claims && othersMayDial && tries <= maxEvictions
 		if evictions == 0 && !mayFindRoom {
 			break
 		}

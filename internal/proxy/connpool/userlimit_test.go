@@ -319,3 +319,55 @@ func TestNewPasswordAtTheLimit(t *testing.T) {
 		}
 	})
 }
+
+// TestLoginWaitsForDialOfOtherNode: the only room is taken by another node's dial, which is a spare
+// connection a moment later.
+func TestLoginWaitsForDialOfOtherNode(t *testing.T) {
+	var closeSpare func() bool
+	makeRoom := func(o *connpool.Options) {
+		o.MakeRoom = func(context.Context, string) bool { return closeSpare() }
+	}
+	bubble(t, makeRoom, func(t *testing.T, f *backend, s *connpool.Server) {
+		f.set(func() { f.most = 1 })
+		otherNode := connpool.New(f.options())
+		defer otherNode.Close()
+		spare, err := otherNode.Connect(t.Context(), "ada", secret)
+		if err != nil {
+			t.Fatal(err)
+		}
+		dialEnds := time.Now().Add(30 * time.Millisecond)
+		closeSpare = func() bool {
+			if time.Now().Before(dialEnds) {
+				return false
+			}
+			spare.Close()
+			return true
+		}
+		logIn(t, s, secret).mustRun()
+	})
+}
+
+// TestLoginAtLimitIsRefusedSoon: if no node has a connection to close, the client learns that without
+// waiting for login_wait.
+func TestLoginAtLimitIsRefusedSoon(t *testing.T) {
+	noRoom := func(o *connpool.Options) {
+		o.MakeRoom = func(context.Context, string) bool { return false }
+	}
+	bubble(t, noRoom, func(t *testing.T, f *backend, s *connpool.Server) {
+		f.set(func() { f.most = 1 })
+		direct := connpool.New(f.options())
+		defer direct.Close()
+		c, err := direct.Connect(t.Context(), "ada", secret)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		began := time.Now()
+		if _, err := s.Login(t.Context(), "ada", secret); err == nil {
+			t.Fatal("the login beyond the limit is accepted")
+		}
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the refusal took %v, want at most a second", took)
+		}
+	})
+}
