@@ -107,11 +107,11 @@ test-patroni:
 	STARLING_E2E=1 STARLING_PATRONI=1 $(GO) test -count 1 -timeout 70m -v -run TestPatroni ./e2e/tests/cluster
 
 # The manual's snippets, the proxy, watches, imports and filters with Debian 13's Dovecot 2.4 in a
-# chroot; as root.
+# chroot; as root. The OAuth tests configure Dovecot 2.3.
 DEBIAN_13 := /opt/starling-tests/debian-13
 test-dovecot-2.4: packages
 	scripts/install-debian-13 $(DEBIAN_13)
-	STARLING_E2E=1 STARLING_DOVECOT_ROOT=$(DEBIAN_13) $(GO) test -vet=off -count 1 -timeout 30m ./e2e/tests/... \
+	STARLING_E2E=1 STARLING_DOVECOT_ROOT=$(DEBIAN_13) $(GO) test -vet=off -count 1 -timeout 30m ./e2e/tests/... -skip TestRelayedBridge \
 		-run '^Test(DovecotSnippets|Proxy|PassOn|Upstream|Relayed|Watch|ImportFrom(Dovecot|List)|Transfer|Sieve|Migrate$$|ExportKeepsModSeqs)'
 
 packages:

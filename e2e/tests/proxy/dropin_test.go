@@ -152,7 +152,9 @@ func TestProxyCreatesParentOnMbox(t *testing.T) {
 	c.Command(t, "CREATE Work/")
 	// Dovecot 2.3 creates a directory for further mailboxes, and 2.4.1 a mailbox.
 	want := strings.ReplaceAll(direct.Answer(t, `LIST "" Home`), "Home", "Work")
-	e2e.WantOutput(t, direct.Answer(t, `LIST "" Work`), want)
+	// The node asks for the status of a new mailbox, after which Dovecot lists it as \UnMarked.
+	got := strings.Replace(direct.Answer(t, `LIST "" Work`), ` \UnMarked`, "", 1)
+	e2e.WantOutput(t, got, want)
 	if strings.Contains(want, `\Noselect`) {
 		c.Command(t, "CREATE Work/Bills")
 		e2e.WantOutput(t, c.Answer(t, `LIST "" Work`), `\Noselect`)
