@@ -64,7 +64,8 @@ func userNames() []string {
 
 func startDovecot(t *testing.T, format, capability string, limit int) server {
 	d, err := dovecot.Start(t.Context(), dovecot.Config{Users: userNames(), Password: firstPassword,
-		Format: format, Capability: capability, Shared: true, NoSync: true, IdleCheck: time.Second, PerUser: limit})
+		Format: format, Capability: capability, Shared: true, NoSync: true, IdleCheck: time.Second, PerUser: limit,
+		IndexLayout: true})
 	if err != nil {
 		t.Fatal(err)
 	}

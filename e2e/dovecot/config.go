@@ -13,6 +13,7 @@ type configuration struct {
 	IMAP, IMAPS           string // ports
 	Cert, Key             string
 	Location              string
+	IndexLayout           bool
 	Internal, Login, Mail string // system users
 	Hibernate             string
 	IdleCheck             string // "0s": its own default
@@ -45,7 +46,7 @@ var conf = parseConf(`
 default_vsz_limit = 0
 {{template "limits and users" .}}
 mail_home = {{.Folder}}/%n
-mail_location = {{.Location}}
+mail_location = {{.Location}}{{if .IndexLayout}}:LAYOUT=index{{end}}
 mail_fsync = {{if .NoSync}}never{{else}}always{{end}}
 mail_max_userip_connections = {{.PerUser}}
 disable_plaintext_auth = no
@@ -89,7 +90,7 @@ namespace shared {
   type = shared
   separator = /
   prefix = shared/%%u/
-  location = {{.Shared}}
+  location = {{.Shared}}{{if .IndexLayout}}:LAYOUT=index{{end}}
   subscriptions = no
   list = children
 }

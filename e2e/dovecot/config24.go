@@ -34,6 +34,9 @@ default_vsz_limit = unlimited
 mail_home = {{.Folder}}/%{user | username}
 mail_driver = {{.Driver}}
 mail_path = ~/{{.HomeFolder}}
+{{- if .IndexLayout}}
+mailbox_list_layout = index
+{{- end}}
 mail_fsync = {{if .NoSync}}never{{else}}always{{end}}
 mail_max_userip_connections = {{.PerUser}}
 auth_allow_cleartext = yes

@@ -55,6 +55,10 @@ type Config struct {
 	// delimiter "/". Rights are not cached.
 	Shared bool
 	NoSync bool // do not wait for the disk
+	// IndexLayout names the directories of mailboxes by their GUIDs. In the default layout, a mailbox
+	// that is deleted and created again has the same directory, and a process that has still selected
+	// the old mailbox corrupts the index of the new one.
+	IndexLayout bool
 	// Folder has the mail. Several servers can share it. "": a folder of its own.
 	Folder string
 	// Log is a file for messages about logins and logouts. "": none.
@@ -177,6 +181,7 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.IndexLayout = c.IndexLayout
 	if err := folders(dir, f.Folder, f.Mail); err != nil {
 		return nil, err
 	}
