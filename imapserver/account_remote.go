@@ -130,6 +130,9 @@ func (m remoteMailboxes) trackedID(box mailbox.ID) mailbox.ID {
 
 func (m remoteMailboxes) catchUp(c *conn, to goal) error {
 	s := c.session
+	if to == unwatchedChanges && !m.isPolled(c.ctx(), s.box) {
+		return nil
+	}
 	if to != addedMessages {
 		change, err := m.poll(c.ctx(), s.box)
 		if err != nil || change == nil {
@@ -154,6 +157,16 @@ func (m remoteMailboxes) poll(ctx context.Context, box mailbox.ID) (*mailbox.Cha
 		return poller.Poll(ctx, box)
 	}
 	return nil, nil
+}
+
+// A pollReporter is a mailstore.Remote that knows which mailboxes it only polls.
+type pollReporter interface {
+	IsPolled(ctx context.Context, id mailbox.ID) bool
+}
+
+func (m remoteMailboxes) isPolled(ctx context.Context, box mailbox.ID) bool {
+	reporter, ok := m.remote.(pollReporter)
+	return ok && reporter.IsPolled(ctx, box)
 }
 
 // A destinationFinder is a mailstore.Remote that need not ask its server before messages are added.

@@ -23,6 +23,8 @@ const (
 	allChanges goal = iota
 	// polledChanges are those that reach this node only on request. NOOP must report them.
 	polledChanges
+	// unwatchedChanges are the polledChanges of a mailbox whose changes no connection reports.
+	unwatchedChanges
 	// addedMessages are those of the client's command, for which the store has returned no Change.
 	addedMessages
 )
@@ -93,8 +95,15 @@ func (c *conn) announceNamed(set imap.UIDSet) error {
 	return c.announceNew()
 }
 
-// announceSearched is announceNamed for the UIDs among search keys.
+// announceSearched is announceNamed for the UIDs among search keys. Some clients look for new mail
+// only by searching, so it does not rely on the last poll of a mailbox.
 func (c *conn) announceSearched(keys wire.SearchKey) error {
+	if err := c.catchUp(unwatchedChanges); err != nil {
+		return err
+	}
+	if err := c.announceNew(); err != nil {
+		return err
+	}
 	var named imap.UIDSet
 	wire.EveryKey(keys, func(key wire.SearchKey) bool {
 		if k, isSet := key.(wire.SearchSet); isSet {

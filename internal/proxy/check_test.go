@@ -131,6 +131,6 @@ func TestErrorsOutlastOtherSuccesses(t *testing.T) {
 	must(t, c.Do(t.Context(), &conn.Noop{}))
 	p.Backends()[0].Served(health.Commands, "bob", health.Result{Outcome: health.OK})
 	if got := p.Backends()[0].Symptoms().Errors; !slices.Equal(got.Accounts, []string{"ada@example.org"}) {
-		t.Errorf("%+v", got)
+		t.Errorf("errors %+v, want those of ada@example.org", got)
 	}
 }

@@ -163,7 +163,7 @@ func TestSingleServerHasNoPlace(t *testing.T) {
 	r, err := start(t, "address = 'home'", nil).route("imap", "ada", "secret")
 	must(t, err)
 	if place := r.storeLogin(Login{}).Place; place != nil {
-		t.Errorf("%+v", place)
+		t.Errorf("place %+v, want none", place)
 	}
 }
 

@@ -86,7 +86,7 @@ master_password = "p"
 		t.Fatal(len(list), err)
 	}
 	if store.Takeover != 1500*time.Millisecond || store.CacheSize != 1<<20 || store.Spool != (upstream.SpoolOptions{Dir: "/d/tmp", Memory: 2 << 10, Total: 3 << 20}) {
-		t.Errorf("%+v", store)
+		t.Errorf("store options %+v, want the configured takeover, cache size and spool", store)
 	}
 	for f, v := range reflect.ValueOf(store).Fields() {
 		if v.IsZero() && !slices.Contains([]string{"Publish", "Hints", "Here", "Listen", "LogOut", "Peers", "Log", "NoWebhooks"}, f.Name) {
@@ -97,13 +97,13 @@ master_password = "p"
 	const s = time.Second
 	d := o.Dialer
 	if d.Addr != "imap.example.org:993" || d.Security != conn.TLS || d.TLS.ServerName != "mail.example.org" || d.Deflate == nil {
-		t.Errorf("%+v", d)
+		t.Errorf("dialer %+v, want the configured address, TLS name and compression", d)
 	}
 	if want := (conn.Limits{Response: 127 << 10, Value: 128 << 10, Memory: 129 << 10, Skip: 130 << 10, Depth: 131, Items: 132}); d.Limits != want {
-		t.Errorf("%+v", d.Limits)
+		t.Errorf("got %+v, want %+v", d.Limits, want)
 	}
 	if want := (conn.Timeouts{Dial: 22 * s, TLS: 23 * s, Login: 24 * s, Response: 25 * s, Write: 26 * s, Keepalive: 27 * s}); d.Timeouts != want {
-		t.Errorf("%+v", d.Timeouts)
+		t.Errorf("got %+v, want %+v", d.Timeouts, want)
 	}
 	want := pool.Options{
 		Forward: true, ShareAddresses: true, NoIdle: true, PreferNotify: true, MaxConnections: 11, MaxWatchers: 12, MaxIdle: 13 * s, CheckAfter: 14 * s, CheckTimeout: 15 * s,
@@ -124,7 +124,7 @@ master_password = "p"
 		}
 	}
 	if o.Name != "first" || !o.Compress {
-		t.Errorf("%+v", o)
+		t.Errorf("options %+v, want the name first and compression", o)
 	}
 	for name, of := range map[string]int{"bob@example.org": 0, "bob@example.net": 1, "root@example.org": -1} {
 		for i := range list {
@@ -134,7 +134,7 @@ master_password = "p"
 		}
 	}
 	if o := list[1]; o.Dialer.Security != conn.Plain || o.Dialer.Addr != "127.0.0.1:143" || o.Dialer.Deflate != nil {
-		t.Errorf("%+v", o)
+		t.Errorf("options %+v, want 127.0.0.1:143 without TLS and compression", o)
 	}
 }
 

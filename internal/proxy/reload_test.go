@@ -33,6 +33,6 @@ func TestReloadedTimeouts(t *testing.T) {
 		t.Error("the clients must log in again")
 	}
 	if got := dialer.CurrentTimeouts(); got != timeouts(&next.Upstreams[0]) || got.Response != 77*time.Second {
-		t.Errorf("%+v", got)
+		t.Errorf("timeouts %+v, want those of the reload", got)
 	}
 }

@@ -22,7 +22,7 @@ type Load struct {
 	Clients float64 // connected mail programs of each user in the busiest hour
 	Mails   float64 // messages that each user receives a day
 	Stored  float64 // mail of each user, in bytes
-	Logins  float64 // logins of each mail program an hour: telephones often connect again
+	Logins  float64 // logins of each client an hour: mobile clients often reconnect
 }
 
 // DefaultLoad is an estimate for people at work.

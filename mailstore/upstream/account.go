@@ -122,7 +122,7 @@ func (acc *userAccount) stopTimer() {
 }
 
 // EndLogin implements mailstore.Logins. After the last logout the account stays open while the pool
-// trusts the user's password. So a client that connects again, as telephones do all the time, need not
+// trusts the user's password. So a client that connects again, as mobile clients often do, need not
 // wait for the server.
 func (s *Store) EndLogin(account mailbox.AccountID) {
 	s.mu.Lock()
@@ -164,7 +164,7 @@ func (s *Store) dropAccount(acc *userAccount) {
 		delete(s.accounts, acc.id)
 		close(acc.dropped)
 	}
-	for _, session := range slices.Clone(acc.sessions) {
-		s.dropSession(session)
+	for _, sess := range slices.Clone(acc.sessions) {
+		s.dropSession(sess)
 	}
 }

@@ -38,16 +38,16 @@ func (a *accountWatcher) notifyWorks() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	abandoned := a.notify.failures >= maxNotifyFailures && !a.notify.on()
-	return a.idles && a.account.can(imap.CapNotify) && !abandoned
+	return a.idles && a.session.can(imap.CapNotify) && !abandoned
 }
 
 // wantsNotify reports whether NOTIFY would cover a mailbox that is otherwise polled. mu is held.
 func (a *accountWatcher) wantsNotify() bool {
-	if !a.idles || !a.account.can(imap.CapNotify) {
+	if !a.idles || !a.session.can(imap.CapNotify) {
 		return false
 	}
 	uncovered := func(m *member) bool {
-		return lasting(m.obstacle) && m.obstacle != scheduler.Unreachable && a.account.isPersonal(m.name)
+		return lasting(m.obstacle) && m.obstacle != scheduler.Unreachable && a.session.isPersonal(m.name)
 	}
 	return len(a.members) > 1 && slices.ContainsFunc(a.members, uncovered) ||
 		slices.ContainsFunc(a.subscribers, func(sub *subscriber) bool { return sub.all })
@@ -64,7 +64,7 @@ func (a *accountWatcher) keepsNotify() bool {
 // count: servers accept NOTIFY for them, but may not report the changes that their owners make. mu is
 // held.
 func (a *accountWatcher) notifyCovers(name string, hidden bool) bool {
-	return a.notify.on() && !hidden && a.account.isPersonal(name)
+	return a.notify.on() && !hidden && a.session.isPersonal(name)
 }
 
 // untilNotify returns the time until NOTIFY should be started, if that is wanted.
@@ -76,7 +76,7 @@ func (a *accountWatcher) untilNotify() (wait time.Duration, wanted bool) {
 
 // startNotify switches NOTIFY on. It returns an error only if there is no connection.
 func (a *accountWatcher) startNotify(ctx context.Context) error {
-	l, err := a.account.Request(scheduler.Request{Kind: scheduler.Resync, Background: true}).Await(ctx)
+	l, err := a.session.Request(scheduler.Request{Kind: scheduler.Resync, Background: true}).Await(ctx)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (a *accountWatcher) startNotify(ctx context.Context) error {
 		a.notifyEnded(context.Cause(using), began)
 		return nil
 	}
-	retire := a.account.Pin(l, func() { end(conn.ErrClosed) })
+	retire := a.session.Pin(l, func() { end(conn.ErrClosed) })
 	a.mu.Lock()
 	a.notify.end = end
 	a.pollAt(time.Now()) // for the changes before NOTIFY
@@ -141,7 +141,7 @@ func (a *accountWatcher) notifyEnded(cause error, began time.Time) {
 	if n.failures >= maxNotifyFailures {
 		n.retryAt = time.Now().Add(a.o.Current().IdleTime)
 		const text = "NOTIFY does not work on the backend: using IDLE and polling"
-		if due, others := a.account.server.lines.Due(text); due {
+		if due, others := a.session.server.lines.Due(text); due {
 			a.log().Warn().Err(cause).Int("and_before", others).Msg(text)
 		}
 	}
@@ -176,7 +176,7 @@ func (a *accountWatcher) onNotification(u conn.Update, selected string) {
 	if r.name == "" {
 		return
 	}
-	r.name = mailbox.CanonicalName(swapDelimiters(r.name, a.account.delimiter))
+	r.name = mailbox.CanonicalName(swapDelimiters(r.name, a.session.delimiter))
 	a.noteNotified(r)
 	a.deliver(r)
 }

@@ -28,7 +28,7 @@ type polledMailbox struct {
 
 // A statusPoll asks the server for the STATUS of mailboxes.
 type statusPoll struct {
-	account *session
+	session *session
 	all     bool            // of all listed mailboxes, too
 	names   map[string]bool // the mailboxes to ask for
 	fresh   []*subscriber   // they have not got their first reports
@@ -64,7 +64,7 @@ func (a *accountWatcher) poll(ctx context.Context) error {
 	p := a.beginPoll()
 	if p.all || len(p.names) > 0 {
 		// The poll is not cut off when the last watcher stops, since that would close the connection.
-		err := a.account.RunInBackground(ctx, func(c *conn.Conn) error {
+		err := a.session.RunInBackground(ctx, func(c *conn.Conn) error {
 			leased := time.Now()
 			err := p.run(context.WithoutCancel(ctx), c)
 			p.took = time.Since(leased)
@@ -89,7 +89,7 @@ func (a *accountWatcher) poll(ctx context.Context) error {
 func (a *accountWatcher) beginPoll() *statusPoll {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	p := &statusPoll{account: a.account, names: map[string]bool{}}
+	p := &statusPoll{session: a.session, names: map[string]bool{}}
 	for _, m := range a.members {
 		if a.polls(m) {
 			p.names[m.name] = true
@@ -231,7 +231,7 @@ func (a *accountWatcher) noteNotified(r report) {
 func (p *statusPoll) run(ctx context.Context, c *conn.Conn) error {
 	p.keepSelected = ""
 	if c.Follow != nil {
-		p.keepSelected, _ = p.account.localName(c.Selected().Name)
+		p.keepSelected, _ = p.session.localName(c.Selected().Name)
 	}
 	if p.names[p.keepSelected] || p.all && p.keepSelected != "" {
 		if err := conn.IgnoreRefusal(c.Do(ctx, &conn.Noop{})); err != nil {
@@ -240,7 +240,7 @@ func (p *statusPoll) run(ctx context.Context, c *conn.Conn) error {
 	}
 	p.found = map[string]*conn.StatusData{}
 	wanted := maps.Clone(p.names)
-	listIsShorter := len(wanted) > statusBatch && p.account.can(imap.CapListStatus)
+	listIsShorter := len(wanted) > statusBatch && p.session.can(imap.CapListStatus)
 	if p.all || listIsShorter {
 		if err := p.list(ctx, c, wanted); err != nil {
 			return err
@@ -267,7 +267,7 @@ func (p *statusPoll) run(ctx context.Context, c *conn.Conn) error {
 // items returns the STATUS items that show changes, and cost the server little.
 func (p *statusPoll) items() conn.StatusItems {
 	items := conn.StatusMessages | conn.StatusUIDNext | conn.StatusUIDValidity | conn.StatusUnseen
-	if p.account.can(imap.CapCondStore) {
+	if p.session.can(imap.CapCondStore) {
 		items |= conn.StatusHighestModSeq
 	}
 	return items
@@ -278,7 +278,7 @@ func (p *statusPoll) items() conn.StatusItems {
 func (p *statusPoll) list(ctx context.Context, c *conn.Conn, wanted map[string]bool) error {
 	var list conn.List
 	var cmds []conn.Command
-	if p.account.can(imap.CapListStatus) {
+	if p.session.can(imap.CapListStatus) {
 		list.Status = p.items()
 		if p.keepSelected == "" {
 			cmds = unselect(c, c.Selected().Name)
@@ -291,7 +291,7 @@ func (p *statusPoll) list(ctx context.Context, c *conn.Conn, wanted map[string]b
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "list mailboxes", Err: err}
 	}
 	for _, e := range list.Entries {
-		name, usable := p.account.localName(e.Name)
+		name, usable := p.session.localName(e.Name)
 		if usable && e.Selectable() && (p.all || wanted[name]) {
 			wanted[name] = true
 			p.found[name] = e.Status
@@ -305,7 +305,7 @@ func (p *statusPoll) askStatus(ctx context.Context, c *conn.Conn, names []string
 	answers := make([]conn.Status, len(names))
 	var cmds []conn.Command
 	for i, name := range names {
-		answers[i] = conn.Status{Mailbox: p.account.serverName(name), Items: p.items()}
+		answers[i] = conn.Status{Mailbox: p.session.serverName(name), Items: p.items()}
 		cmds = append(cmds, unselect(c, answers[i].Mailbox)...)
 		cmds = append(cmds, &answers[i])
 	}

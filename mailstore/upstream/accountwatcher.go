@@ -25,7 +25,7 @@ import (
 // but cannot produce wrong data. All names in it are Starling's, not the server's.
 type accountWatcher struct {
 	store   *Store
-	account *session
+	session *session
 	o       *pool.Options
 	idles   bool // IDLE is available
 
@@ -57,28 +57,28 @@ type member struct {
 	reported time.Time
 }
 
-// useAccountWatcher returns the accountWatcher of acc. Each call needs one call of
+// useAccountWatcher returns the accountWatcher of sess. Each call needs one call of
 // releaseAccountWatcher. mu is held.
-func (s *Store) useAccountWatcher(acc *session) *accountWatcher {
-	if acc.watcher == nil {
-		acc.watcher = s.newAccountWatcher(acc)
+func (s *Store) useAccountWatcher(sess *session) *accountWatcher {
+	if sess.watcher == nil {
+		sess.watcher = s.newAccountWatcher(sess)
 	}
-	acc.watcher.users++
-	return acc.watcher
+	sess.watcher.users++
+	return sess.watcher
 }
 
 // newAccountWatcher returns an accountWatcher that receives hints. mu is held.
-func (s *Store) newAccountWatcher(acc *session) *accountWatcher {
-	o := &acc.server.o.Options
+func (s *Store) newAccountWatcher(sess *session) *accountWatcher {
+	o := &sess.server.o.Options
 	a := &accountWatcher{
 		store:     s,
-		account:   acc,
+		session:   sess,
 		o:         o,
-		idles:     acc.can(imap.CapIdle) && !o.NoIdle,
+		idles:     sess.idles(),
 		mailboxes: map[string]*polledMailbox{},
 		held:      map[string]*box{},
 		interval:  o.Current().PollMin,
-		closed:    acc.boxes == nil,
+		closed:    sess.boxes == nil,
 	}
 	s.hints.register(a)
 	a.stopListening = a.listen()
@@ -90,7 +90,7 @@ func (s *Store) releaseAccountWatcher(a *accountWatcher) {
 	a.users--
 	last := a.users == 0
 	if last {
-		a.account.watcher = nil
+		a.session.watcher = nil
 		s.hints.unregister(a)
 		a.close()
 	}
@@ -102,7 +102,7 @@ func (s *Store) releaseAccountWatcher(a *accountWatcher) {
 
 // log returns a new logger, because one for each session would take much memory.
 func (a *accountWatcher) log() *zerolog.Logger {
-	return new(a.o.Log.With().Str("user", a.account.Name()).Logger())
+	return new(a.o.Log.With().Str("user", a.session.Name()).Logger())
 }
 
 // close ends NOTIFY and the polls for good.
@@ -271,7 +271,7 @@ func (a *accountWatcher) logLimits() {
 		return
 	}
 	a.limitLogged = true
-	if due, others := a.account.server.lines.Due(text); due {
+	if due, others := a.session.server.lines.Due(text); due {
 		a.log().Warn().Stringer("poll_max", a.o.Current().PollMax).Int("and_before", others).Msg(text)
 	}
 }
@@ -281,8 +281,8 @@ func isLimit(obstacle scheduler.Obstacle) bool {
 }
 
 // isPersonal reports whether a name is outside the namespaces of other users' and shared mailboxes.
-func (acc *session) isPersonal(name string) bool {
-	if acc.spaces == nil || name == mailbox.Inbox {
+func (sess *session) isPersonal(name string) bool {
+	if sess.spaces == nil || name == mailbox.Inbox {
 		return true
 	}
 	longestPrefix := func(spaces []imap.NamespaceDescriptor) int {
@@ -294,7 +294,7 @@ func (acc *session) isPersonal(name string) bool {
 		}
 		return longest
 	}
-	return longestPrefix(acc.spaces.Personal) >= max(longestPrefix(acc.spaces.Other), longestPrefix(acc.spaces.Shared))
+	return longestPrefix(sess.spaces.Personal) >= max(longestPrefix(sess.spaces.Other), longestPrefix(sess.spaces.Shared))
 }
 
 // A report says that a mailbox may have changed.

@@ -296,7 +296,7 @@ func TestWatchStates(t *testing.T) {
 			{Mailbox: "Work", Method: upstream.WatchPoll, Limited: true, Reported: got[1].Reported},
 		}
 		if !slices.Equal(got, want) {
-			s.Errorf("%+v", got)
+			s.Errorf("got %+v, want %+v", got, want)
 		}
 	})
 }

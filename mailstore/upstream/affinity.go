@@ -226,8 +226,8 @@ func (s *Store) Relocate(user string) {
 	s.mu.Lock()
 	for _, acc := range s.accounts {
 		if acc.user == user || acc.loginName == user {
-			for _, session := range acc.sessions {
-				session.EndTrust()
+			for _, sess := range acc.sessions {
+				sess.EndTrust()
 			}
 		}
 	}

@@ -24,7 +24,7 @@ type box struct {
 	// trackedID stands for ID between trackers and the store. It differs in each session, so no tracker
 	// applies a Change that another credential or node has found.
 	trackedID   mailbox.ID
-	account     *session
+	session     *session
 	name        string // on the server
 	uidValidity uint32
 	// onlyName marks a destination that belongs to one command, and has no source; see remote.Destination.
@@ -54,7 +54,7 @@ type box struct {
 // cannot fill this node's memory. One range of UIDs can stand for billions of messages, so the
 // limit applies to messages and not to ranges.
 func (b *box) maxMessages() uint32 {
-	return uint32(b.account.server.o.Dialer.CurrentLimits().Memory / entrySize)
+	return uint32(b.session.server.o.Dialer.CurrentLimits().Memory / entrySize)
 }
 
 // A changeSource answers trackers' questions about the changes of one mailbox. With a nativeSource
@@ -66,8 +66,8 @@ type changeSource interface {
 	// page works like Page of mailstore.Messages, but reads only flags.
 	page(ctx context.Context, uids imap.UIDSet, limit int, p *mailstore.Page) error
 	// applyEffect turns the effect of a client's command into a Change for everybody. It returns
-	// nil if that is impossible without asking the server. The result news is false if the Change
-	// was published before.
+	// nil if that is impossible without asking the server. The result news is false if the
+	// watcher publishes the Change, or has done so.
 	applyEffect(effect *mailbox.Change) (c *mailbox.Change, news bool)
 	// newSyncer returns the syncer for a new watcher.
 	newSyncer() syncer
@@ -105,8 +105,8 @@ func boxID(server, user, objectID, name string, uidValidity uint32) mailbox.ID {
 }
 
 // boxID returns the ID of the mailbox with this name and status.
-func (acc *session) boxID(name string, st *conn.StatusData) mailbox.ID {
-	return boxID(acc.server.o.Name, acc.Name(), st.MailboxID, name, st.UIDValidity)
+func (sess *session) boxID(name string, st *conn.StatusData) mailbox.ID {
+	return boxID(sess.server.o.Name, sess.Name(), st.MailboxID, name, st.UIDValidity)
 }
 
 // box returns the mailbox with this ID in the session that ctx names, or the one with this trackedID.
@@ -118,7 +118,7 @@ func (s *Store) box(ctx context.Context, id mailbox.ID, op string) (*box, error)
 		return b, nil
 	}
 	for _, b := range slices.Backward(s.boxes[id]) {
-		if s.mayUse(credential, b.account) {
+		if s.mayUse(credential, b.session) {
 			return b, nil
 		}
 	}
@@ -141,7 +141,7 @@ func (s *Store) ForMailbox(ctx context.Context, id mailbox.ID) (_ context.Contex
 	if len(boxes) == 0 {
 		return ctx, !s.o.RequireCredential
 	}
-	return mailbox.WithCredential(ctx, boxes[len(boxes)-1].account.Credential), true
+	return mailbox.WithCredential(ctx, boxes[len(boxes)-1].session.Credential), true
 }
 
 // isCurrent reports whether the store still has b, and has not replaced it.
@@ -152,8 +152,8 @@ func (s *Store) isCurrent(b *box) bool {
 }
 
 // trackedID returns box.trackedID for one of the session's mailboxes.
-func (acc *session) trackedID(id mailbox.ID) mailbox.ID {
-	return mailbox.ID(hash("starling tracked box", acc.scope, id.String()))
+func (sess *session) trackedID(id mailbox.ID) mailbox.ID {
+	return mailbox.ID(hash("starling tracked box", sess.scope, id.String()))
 }
 
 // currentWatcher returns the mailbox's watcher, or nil if it is not watched.
@@ -165,17 +165,17 @@ func (b *box) currentWatcher() *mailboxWatcher {
 
 // knownBoxes returns the mailboxes that the session knows so far. The keys are the
 // names on the server.
-func (s *Store) knownBoxes(acc *session) map[string]*box {
+func (s *Store) knownBoxes(sess *session) map[string]*box {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return maps.Clone(acc.boxes)
+	return maps.Clone(sess.boxes)
 }
 
 // learn records the status of a mailbox and returns the mailbox, or nil if the session has ended. If
 // the status shows that a known mailbox was renamed or replaced, learn publishes an event.
-func (s *Store) learn(acc *session, name string, st *conn.StatusData) *box {
-	id := acc.boxID(name, st)
-	trackedID := acc.trackedID(id)
+func (s *Store) learn(sess *session, name string, st *conn.StatusData) *box {
+	id := sess.boxID(name, st)
+	trackedID := sess.trackedID(id)
 	var afterwards []func()
 	defer func() {
 		for _, publish := range afterwards {
@@ -185,10 +185,10 @@ func (s *Store) learn(acc *session, name string, st *conn.StatusData) *box {
 	report := func(b *box, e mailbox.Event) { afterwards = append(afterwards, func() { s.publishEnd(b, e) }) }
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if acc.boxes == nil {
+	if sess.boxes == nil {
 		return nil
 	}
-	named, same := acc.boxes[name], s.tracked[trackedID]
+	named, same := sess.boxes[name], s.tracked[trackedID]
 	if same != nil && same == named && same.uidValidity == st.UIDValidity {
 		same.status.Store(st)
 		same.endIsKnown.Store(false)
@@ -199,25 +199,25 @@ func (s *Store) learn(acc *session, name string, st *conn.StatusData) *box {
 		report(same, same.event(mailbox.EventUIDValidityChanged))
 	case same != nil:
 		e := same.event(mailbox.EventRenamed)
-		e.OldName, e.Name = e.Name, swapDelimiters(name, acc.delimiter)
+		e.OldName, e.Name = e.Name, swapDelimiters(name, sess.delimiter)
 		report(same, e)
 	}
 	if named != nil && named != same {
 		s.drop(named)
 		report(named, named.event(mailbox.EventUIDValidityChanged))
 	}
-	b := &box{Box: Box{ID: id, Account: acc.id}, trackedID: trackedID, account: acc, name: name, uidValidity: st.UIDValidity}
+	b := &box{Box: Box{ID: id, Account: sess.id}, trackedID: trackedID, session: sess, name: name, uidValidity: st.UIDValidity}
 	b.status.Store(st)
 	b.generation.Store(rand.Uint64())
 	if same != nil {
 		s.drop(same)
 	}
-	if acc.qresync && st.HighestModSeq > 0 { // the server numbers the changes
+	if sess.qresync && st.HighestModSeq > 0 { // the server numbers the changes
 		b.source = newNative(s, b)
 	} else {
 		b.source = &mirrorSource{store: s, box: b}
 	}
-	acc.boxes[name], s.tracked[trackedID] = b, b
+	sess.boxes[name], s.tracked[trackedID] = b, b
 	s.boxes[id] = append(s.boxes[id], b)
 	s.adjustWatcher(b)
 	return b
@@ -232,8 +232,8 @@ func (s *Store) drop(b *box) {
 	if len(s.boxes[b.ID]) == 0 {
 		delete(s.boxes, b.ID)
 	}
-	if b.account.boxes[b.name] == b {
-		delete(b.account.boxes, b.name)
+	if b.session.boxes[b.name] == b {
+		delete(b.session.boxes, b.name)
 	}
 	s.adjustWatcher(b)
 }
@@ -254,7 +254,7 @@ func (s *Store) forget(b *box, kind mailbox.EventKind) {
 
 // event returns an event about the mailbox under its current name.
 func (b *box) event(kind mailbox.EventKind) mailbox.Event {
-	return mailbox.Event{Kind: kind, Account: b.Account, Mailbox: b.ID, Name: swapDelimiters(b.name, b.account.delimiter)}
+	return mailbox.Event{Kind: kind, Account: b.Account, Mailbox: b.ID, Name: swapDelimiters(b.name, b.session.delimiter)}
 }
 
 // want returns the request for a connection to this mailbox's server. The pool prefers a connection
@@ -303,37 +303,37 @@ func isReplaced(err error) bool {
 // not found may have been renamed, and its sessions can go on. So gone first searches for it under
 // other names.
 func (s *Store) gone(b *box, kind mailbox.EventKind) {
-	acc := b.account
-	if kind != mailbox.EventDeleted || acc.namesOnly {
+	sess := b.session
+	if kind != mailbox.EventDeleted || sess.namesOnly {
 		s.forget(b, kind)
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || s.tracked[b.trackedID] != b || slices.Contains(acc.missing, b) {
+	if s.closed || s.tracked[b.trackedID] != b || slices.Contains(sess.missing, b) {
 		return
 	}
-	acc.missing = append(acc.missing, b)
-	if !acc.searching {
-		acc.searching = true
-		s.watchers.Go(func() { s.findMissing(acc) })
+	sess.missing = append(sess.missing, b)
+	if !sess.searching {
+		sess.searching = true
+		s.watchers.Go(func() { s.findMissing(sess) })
 	}
 }
 
 // findMissing searches for the account's missing mailboxes under other names, until no more are
 // reported as missing. List records renamed mailboxes under their new names, and forget then
 // ignores the old ones. The other missing mailboxes count as deleted.
-func (s *Store) findMissing(acc *session) {
+func (s *Store) findMissing(sess *session) {
 	for {
 		s.mu.Lock()
-		lost := slices.DeleteFunc(acc.missing, func(b *box) bool { return s.tracked[b.trackedID] != b })
-		acc.missing, acc.searching = nil, len(lost) > 0
+		lost := slices.DeleteFunc(sess.missing, func(b *box) bool { return s.tracked[b.trackedID] != b })
+		sess.missing, sess.searching = nil, len(lost) > 0
 		s.mu.Unlock()
 		if len(lost) == 0 {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout)
-		_, _ = s.List(mailbox.WithCredential(ctx, acc.Credential), acc.id) // if it fails, the clients end
+		_, _ = s.List(mailbox.WithCredential(ctx, sess.Credential), sess.id) // if it fails, the clients end
 		cancel()
 		for _, b := range lost {
 			s.forget(b, mailbox.EventDeleted)

@@ -49,7 +49,7 @@ type boxKey struct {
 // may have the same UIDVALIDITY, UIDNEXT and mod-sequence as before. Only a client that stays in the
 // mailbox can notice that. So the number changes when a client opens the mailbox, a watcher starts, or a
 // connection is lost.
-func (b *box) contentKey() uint64 { return b.generation.Load() + b.account.Lost() }
+func (b *box) contentKey() uint64 { return b.generation.Load() + b.session.Lost() }
 
 // ContentKey returns the number under which the caller may cache data of a mailbox's messages.
 func (r remote) ContentKey(id mailbox.ID) uint64 {

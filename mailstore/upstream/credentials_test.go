@@ -215,7 +215,7 @@ func TestAccountStateOfTwoPasswords(t *testing.T) {
 		elapse(settled)
 		list := s.nodes[0].store.AccountsOf("ada")
 		if len(list) != 1 || len(list[0].Watches) != 1 || list[0].Connections.Watching != 2 {
-			s.Errorf("%+v", list)
+			s.Errorf("states %+v, want one with one watch and two watching connections", list)
 		}
 	})
 }

@@ -17,27 +17,27 @@ import (
 // Destination returns a mailbox to which messages can be added under its ID, until done is called.
 func (r remote) Destination(ctx context.Context, name string) (info mailstore.Info, done func(), err error) {
 	const op = "find mailbox"
-	s, acc := r.store, r.account
+	s, sess := r.store, r.session
 	ctx = r.context(ctx)
-	if acc == nil {
+	if sess == nil {
 		return info, nil, s.noUser(ctx, op)
 	}
 	if err := mailbox.CheckName(name); err != nil {
 		return info, nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Err: err}
 	}
-	name, err = acc.shownName(ctx, name)
+	name, err = sess.shownName(ctx, name)
 	if err != nil {
 		return info, nil, err
 	}
 	if known, ok := r.Known(name, false); ok {
 		return known, func() {}, nil
 	}
-	if isBelowInbox(name) && acc.inboxNames.Load() == nil {
-		_, _ = s.Names(ctx, acc.id) // the list shows how the server spells INBOX; the command works without it
+	if isBelowInbox(name) && sess.inboxNames.Load() == nil {
+		_, _ = s.Names(ctx, sess.id) // the list shows how the server spells INBOX; the command works without it
 	}
 
 	id := mailbox.ID(hash("starling destination", fmt.Sprint(rand.Uint64(), rand.Uint64())))
-	b := &box{Box: Box{ID: id, Account: acc.id}, account: acc, name: acc.serverName(name), onlyName: true}
+	b := &box{Box: Box{ID: id, Account: sess.id}, session: sess, name: sess.serverName(name), onlyName: true}
 	b.status.Store(new(conn.StatusData))
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +47,7 @@ func (r remote) Destination(ctx context.Context, name string) (info mailstore.In
 		defer s.mu.Unlock()
 		delete(s.tracked, id)
 	}
-	return mailstore.Info{ID: id, Account: acc.id, Name: name}, done, nil
+	return mailstore.Info{ID: id, Account: sess.id, Name: name}, done, nil
 }
 
 // identify completes a destination of which only the name was known, after the server has added
@@ -57,13 +57,13 @@ func (s *Store) identify(ctx context.Context, b *box, uidValidity uint32) {
 	if !b.onlyName {
 		return
 	}
-	acc := b.account
+	sess := b.session
 	b.uidValidity = uidValidity
-	if acc.namesOnly && uidValidity != 0 {
-		b.ID = acc.boxID(b.name, &conn.StatusData{UIDValidity: uidValidity})
+	if sess.namesOnly && uidValidity != 0 {
+		b.ID = sess.boxID(b.name, &conn.StatusData{UIDValidity: uidValidity})
 		return
 	}
-	info, err := s.Lookup(mailbox.WithCredential(ctx, acc.Credential), acc.id, swapDelimiters(b.name, acc.delimiter))
+	info, err := s.Lookup(mailbox.WithCredential(ctx, sess.Credential), sess.id, swapDelimiters(b.name, sess.delimiter))
 	if err == nil { // otherwise the user cannot watch it either
 		b.ID, b.uidValidity = info.ID, info.UIDValidity
 	}

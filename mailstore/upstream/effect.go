@@ -17,11 +17,7 @@ func (s *Store) publishEffect(b *box, effect *mailbox.Change) *mailbox.Change {
 		s.publishChange(b, c)
 	}
 	if c != nil {
-		var written imap.UIDSet
-		for _, f := range effect.Flags {
-			written = append(written, f.UIDs...)
-		}
-		s.tellOthers(b, written)
+		s.tellOthers(b, flaggedBy(effect))
 	}
 	return c
 }
@@ -41,7 +37,22 @@ func (n *nativeSource) applyEffect(effect *mailbox.Change) (c *mailbox.Change, n
 		return nil, false
 	}
 	f := n.syncer()
-	return effect, f == nil || f.claim(effect)
+	if f == nil {
+		return effect, true
+	}
+	claimed, behind := f.claim(effect)
+	if w := n.box.currentWatcher(); behind && w != nil {
+		w.remind(flaggedBy(effect))
+	}
+	return effect, claimed
+}
+
+// flaggedBy returns the messages whose flags an effect changes, in any order.
+func flaggedBy(effect *mailbox.Change) (uids imap.UIDSet) {
+	for _, f := range effect.Flags {
+		uids = append(uids, f.UIDs...)
+	}
+	return uids
 }
 
 // applyEffect implements changeSource. Another client may have changed the same flags since, and
@@ -53,9 +64,7 @@ func (o *mirrorSource) applyEffect(effect *mailbox.Change) (c *mailbox.Change, n
 		return nil, false
 	}
 	c = m.commitFlags(effect.Flags)
-	for _, f := range effect.Flags {
-		w.remindLater(f.UIDs)
-	}
+	w.remindLater(flaggedBy(effect))
 	return c, c != nil
 }
 

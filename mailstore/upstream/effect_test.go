@@ -30,3 +30,18 @@ func TestEffectFollowsKnownModSeq(t *testing.T) {
 	change, _ := n.applyEffect(&mailbox.Change{Prev: 10, ModSeq: 11})
 	same(t, "applied after a gap", change != nil, false)
 }
+
+// TestEffectWaitsForEarlierChanges: a tracker has read changes that the watcher has not published yet.
+// Webhooks must get these before the effect of a client's STORE.
+func TestEffectWaitsForEarlierChanges(t *testing.T) {
+	for watcherAt, published := range map[mailbox.ModSeq]bool{8: false, 10: true} {
+		n := &nativeSource{box: &box{}, state: nativeState{modseq: 10}}
+		w := &mailboxWatcher{syncer: &nativeSyncer{n: n, known: Known{ModSeq: watcherAt}}}
+		n.box.watcher = w
+		effect := &mailbox.Change{Prev: 10, ModSeq: 11, Flags: []mailbox.FlagChange{{UIDs: uidRange(3, 3)}}}
+		change, news := n.applyEffect(effect)
+		same(t, "the writer gets the effect", change == effect, true)
+		same(t, "published at once", news, published)
+		same(t, "the watcher resyncs", w.unpolled.made, !published)
+	}
+}

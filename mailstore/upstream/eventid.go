@@ -15,13 +15,13 @@ import (
 // and each has a publisher. Both use the IDs of the name in lower case. The mailboxes of two users
 // still differ in their UIDVALIDITY or their ID on the server.
 func (b *box) withEventID(e mailbox.Event) mailbox.Event {
-	acc := b.account
+	sess := b.session
 	c := *e.Change
-	user := strings.ToLower(acc.Name())
-	upstream := acc.server.o.Name
+	user := strings.ToLower(sess.Name())
+	upstream := sess.server.o.Name
 	folded := boxID(upstream, user, b.status.Load().MailboxID, b.name, b.uidValidity)
 	switch {
-	case b.Line != 0 && user != acc.Name():
+	case b.Line != 0 && user != sess.Name():
 		c.Account = AccountID(upstream, user)
 		c.Mailbox = folded
 		c.Line = nativeLine(folded)

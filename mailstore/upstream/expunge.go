@@ -31,7 +31,7 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 		known        mailbox.ModSeq // not 0: the only change after it is this expunge
 	)
 	err = s.change(ctx, b, op, 0, func(c *conn.Conn) (err error) {
-		if !b.account.can(imap.CapUIDPlus) {
+		if !b.session.can(imap.CapUIDPlus) {
 			done, marked, err = s.expungeWithoutUIDPlus(ctx, b, c, uids)
 			return err
 		}
@@ -171,15 +171,14 @@ func (s *Store) restoreDeleted(ctx context.Context, b *box, c *conn.Conn, uids i
 	if c.Err() == nil {
 		return storeDeleted(ctx, c, uids, imap.StoreFlagsAdd)
 	}
-	const repeat = true
-	err := b.account.Run(ctx, b.want(false), repeat, func(c *conn.Conn) error {
+	err := b.session.Run(ctx, b.want(false), func(c *conn.Conn) error {
 		if _, err := s.selectBox(ctx, b, c, false); err != nil {
 			return err
 		}
 		return storeDeleted(ctx, c, uids, imap.StoreFlagsAdd)
 	})
 	if err != nil {
-		s.o.Log.Warn().Err(err).Str("user", b.account.Name()).Str("mailbox", b.name).Stringer("uids", uids).
+		s.o.Log.Warn().Err(err).Str("user", b.session.Name()).Str("mailbox", b.name).Stringer("uids", uids).
 			Msg("messages have lost \\Deleted: the flag could not be restored after EXPUNGE")
 	}
 	return err

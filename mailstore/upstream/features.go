@@ -268,8 +268,8 @@ func missingCaps(want []imap.Cap, has func(imap.Cap) bool) (list []string) {
 }
 
 // appendLimit returns the limit that the server has announced for all mailboxes (RFC 7889), or 0.
-func (acc *session) appendLimit() int64 {
-	if limit, announced := acc.caps.AppendLimit(); announced && limit != nil {
+func (sess *session) appendLimit() int64 {
+	if limit, announced := sess.caps.AppendLimit(); announced && limit != nil {
 		return int64(*limit)
 	}
 	return 0

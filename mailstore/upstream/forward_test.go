@@ -122,6 +122,20 @@ func TestListIsForwarded(t *testing.T) {
 	})
 }
 
+// TestSearchInPolledMailbox: a client that looks for new mail only by searching does not wait for the
+// next poll.
+func TestSearchInPolledMailbox(t *testing.T) {
+	for _, hidden := range []string{"IDLE IMAP4rev2", "IDLE IMAP4rev2 QRESYNC CONDSTORE"} {
+		onSite(t, 1, nil, func(s *site) {
+			s.hidden = hidden
+			c := s.client(0, "secret", "SELECT INBOX")
+			elapse(time.Minute)
+			s.direct().ok(appendTo("INBOX", "new"))
+			c.ok("UID SEARCH UNSEEN", "* 1 EXISTS", "* SEARCH 1")
+		})
+	}
+}
+
 // TestCommandsFindNewMail: a client that sends no NOOP has the UID of a new message from elsewhere.
 func TestCommandsFindNewMail(t *testing.T) {
 	for command, want := range map[string]string{

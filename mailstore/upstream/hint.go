@@ -92,11 +92,11 @@ func (a *accountWatcher) listen() (stop func()) {
 	if !a.store.isAlone() {
 		onHint := func([]mailbox.Event) { a.hint() }
 		ignoreLoss := func() {} // the listener of the account learns of it too
-		for _, name := range a.account.userNames() {
+		for _, name := range a.session.userNames() {
 			stops = append(stops, o.Listen(hintKey(name), onHint, ignoreLoss))
 		}
 	}
-	stops = append(stops, o.Listen(a.account.id, a.onEvents, a.hint))
+	stops = append(stops, o.Listen(a.session.id, a.onEvents, a.hint))
 	return func() {
 		for _, stop := range stops {
 			stop()
@@ -139,8 +139,8 @@ func (a *accountWatcher) hint() {
 }
 
 // userNames returns the names by which a hint may mean the account, in lower case.
-func (acc *session) userNames() []string {
-	names := []string{strings.ToLower(acc.of.loginName), strings.ToLower(acc.of.user), strings.ToLower(acc.Name())}
+func (sess *session) userNames() []string {
+	names := []string{strings.ToLower(sess.account.loginName), strings.ToLower(sess.account.user), strings.ToLower(sess.Name())}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
@@ -157,7 +157,7 @@ func (r *hintRouter) register(a *accountWatcher) {
 	if r.watched == nil {
 		r.watched = map[string][]*accountWatcher{}
 	}
-	for _, name := range a.account.userNames() {
+	for _, name := range a.session.userNames() {
 		r.watched[name] = append(r.watched[name], a)
 	}
 }
@@ -165,7 +165,7 @@ func (r *hintRouter) register(a *accountWatcher) {
 func (r *hintRouter) unregister(a *accountWatcher) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, name := range a.account.userNames() {
+	for _, name := range a.session.userNames() {
 		r.watched[name] = slices.DeleteFunc(r.watched[name], func(other *accountWatcher) bool { return other == a })
 		if len(r.watched[name]) == 0 {
 			delete(r.watched, name)

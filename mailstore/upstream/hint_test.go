@@ -32,7 +32,7 @@ func TestPersonalNames(t *testing.T) {
 	dovecot := &session{spaces: &imap.NamespaceData{Personal: spaces(""), Other: spaces("shared/"), Shared: spaces("Public/")}}
 	cyrus := &session{spaces: &imap.NamespaceData{Personal: spaces("INBOX/"), Other: spaces("user/"), Shared: spaces("")}}
 	for _, c := range []struct {
-		account  *session
+		session  *session
 		name     string
 		personal bool
 	}{
@@ -40,7 +40,7 @@ func TestPersonalNames(t *testing.T) {
 		{cyrus, "INBOX", true}, {cyrus, "INBOX/Work", true}, {cyrus, "user/bob", false}, {cyrus, "News", false},
 		{new(session), "Work", true},
 	} {
-		same(t, c.name, c.account.isPersonal(c.name), c.personal)
+		same(t, c.name, c.session.isPersonal(c.name), c.personal)
 	}
 }
 

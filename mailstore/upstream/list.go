@@ -69,13 +69,13 @@ func portablePrefix(prefix string) string {
 
 func (s *Store) list(ctx context.Context, account mailbox.AccountID, counts bool, prefix string) ([]mailstore.Info, error) {
 	const op = "list mailboxes"
-	acc := s.session(ctx, account)
-	if acc == nil {
+	sess := s.session(ctx, account)
+	if sess == nil {
 		return nil, s.noUser(ctx, op)
 	}
 	var l *listing
-	err := acc.Run(ctx, connpool.Want{}, true, func(c *conn.Conn) error {
-		l = &listing{u: acc, known: s.knownBoxes(acc), counts: counts, prefix: prefix}
+	err := sess.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
+		l = &listing{u: sess, known: s.knownBoxes(sess), counts: counts, prefix: prefix}
 		return l.ask(ctx, c)
 	})
 	if err != nil {
@@ -87,9 +87,9 @@ func (s *Store) list(ctx context.Context, account mailbox.AccountID, counts bool
 	}
 	if l.skipped > 0 {
 		const text = "the server has mailboxes whose names cannot be shown"
-		acc.Credential.Alerts().Add(text)
-		if due, _ := acc.server.lines.Due(text); due {
-			s.o.Log.Warn().Str("user", acc.Name()).Int("names", l.skipped).Msg(text)
+		sess.Credential.Alerts().Add(text)
+		if due, _ := sess.server.lines.Due(text); due {
+			s.o.Log.Warn().Str("user", sess.Name()).Int("names", l.skipped).Msg(text)
 		}
 	}
 	return infos, nil
@@ -97,14 +97,14 @@ func (s *Store) list(ctx context.Context, account mailbox.AccountID, counts bool
 
 // ask asks for names, subscriptions and, if counts are wanted, the status of each mailbox.
 func (l *listing) ask(ctx context.Context, c *conn.Conn) error {
-	acc := l.u
-	if l.counts && acc.can(imap.CapListStatus) {
-		l.list.Status = acc.statusItems()
+	sess := l.u
+	if l.counts && sess.can(imap.CapListStatus) {
+		l.list.Status = sess.statusItems()
 		if err := conn.IgnoreRefusal(c.Do(ctx, unselect(c, c.Selected().Name)...)); err != nil {
 			return err
 		}
 	}
-	if acc.can(imap.CapListExtended) && acc.can(imap.CapSpecialUse) {
+	if sess.can(imap.CapListExtended) && sess.can(imap.CapSpecialUse) {
 		l.list.Return = []string{"SPECIAL-USE"}
 	}
 	l.lsub.LSub = true
@@ -120,7 +120,7 @@ func (l *listing) ask(ctx context.Context, c *conn.Conn) error {
 	}
 	for _, entries := range [][]conn.Entry{l.list.Entries, l.lsub.Entries} {
 		for i := range entries {
-			e, delimiter := &entries[i], cmp.Or(acc.delimiter, mailbox.Delimiter)
+			e, delimiter := &entries[i], cmp.Or(sess.delimiter, mailbox.Delimiter)
 			if !e.Selectable() { // some servers end the name of a folder with the delimiter
 				e.Name = strings.TrimSuffix(e.Name, delimiter)
 			}
@@ -128,7 +128,7 @@ func (l *listing) ask(ctx context.Context, c *conn.Conn) error {
 		}
 	}
 	if l.prefix == "" {
-		acc.noteSpellings(l.list.Entries)
+		sess.noteSpellings(l.list.Entries)
 	}
 	l.skipped = l.list.Unreadable
 	l.attrs, l.status = map[string][]imap.MailboxAttr{}, map[string]*conn.StatusData{}

@@ -14,8 +14,8 @@ import (
 )
 
 // changeNames runs commands that create, rename, delete or subscribe mailboxes.
-func (acc *session) changeNames(ctx context.Context, op string, how repetition, cmds func(*conn.Conn) []conn.Command) error {
-	return acc.write(ctx, writeRequest{
+func (sess *session) changeNames(ctx context.Context, op string, how repetition, cmds func(*conn.Conn) []conn.Command) error {
+	return sess.write(ctx, writeRequest{
 		op:         op,
 		repetition: how,
 		prepare:    func(l *connpool.Lease) (bool, error) { return l.Used, nil },
@@ -32,33 +32,32 @@ func (acc *session) changeNames(ctx context.Context, op string, how repetition, 
 // files, only such a name can have children (RFC 9051 §6.3.4).
 func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error) {
 	const op = "create mailbox"
-	acc := s.session(ctx, account)
-	if acc == nil {
+	sess := s.session(ctx, account)
+	if sess == nil {
 		return mailstore.Info{}, s.noUser(ctx, op)
 	}
 	name, forChildren := strings.CutSuffix(name, mailbox.Delimiter)
 	if err := mailbox.CheckName(name); err != nil {
 		return mailstore.Info{}, err
 	}
-	name, err := acc.shownName(ctx, name)
+	name, err := sess.shownName(ctx, name)
 	if err != nil {
 		return mailstore.Info{}, err
 	}
-	create := conn.Create{Mailbox: acc.serverName(name), Use: use}
-	st := conn.Status{Mailbox: create.Mailbox, Items: acc.statusItems()}
+	create := conn.Create{Mailbox: sess.serverName(name), Use: use}
+	st := conn.Status{Mailbox: create.Mailbox, Items: sess.statusItems()}
 	sent := false
-	err = acc.changeNames(ctx, op, atMostOnce, func(c *conn.Conn) []conn.Command {
+	err = sess.changeNames(ctx, op, atMostOnce, func(c *conn.Conn) []conn.Command {
 		sent = true
 		// Courier, whose delimiter is always ".", would end the connection.
-		takesHint := acc.delimiter == mailbox.Delimiter || c.IsDovecot()
+		takesHint := sess.delimiter == mailbox.Delimiter || c.IsDovecot()
 		if forChildren && takesHint && name != mailbox.Inbox {
-			create.Mailbox = st.Mailbox + acc.delimiter
+			create.Mailbox = st.Mailbox + sess.delimiter
 		}
 		return []conn.Command{&create, &st}
 	})
 	if err == nil && st.Data.UIDValidity == 0 {
-		const repeat = true
-		err = acc.Run(ctx, connpool.Want{}, repeat, func(c *conn.Conn) error {
+		err = sess.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
 			return conn.IgnoreRefusal(statusByExamine(ctx, c, &st))
 		})
 		err = Fault(op, err, false)
@@ -75,12 +74,12 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 	default:
 		return mailstore.Info{}, err
 	}
-	b := s.learn(acc, st.Mailbox, &st.Data)
+	b := s.learn(sess, st.Mailbox, &st.Data)
 	if b == nil {
 		return mailstore.Info{}, s.noUser(ctx, op)
 	}
 	s.publish([]mailbox.Event{b.event(mailbox.EventCreated)})
-	info := acc.info(b, &st.Data)
+	info := sess.info(b, &st.Data)
 	info.SpecialUse = use
 	return info, nil
 }
@@ -89,8 +88,8 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 // deleted one.
 func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name string) error {
 	const op = "delete mailbox"
-	acc := s.session(ctx, account)
-	if acc == nil {
+	sess := s.session(ctx, account)
+	if sess == nil {
 		return s.noUser(ctx, op)
 	}
 	if name == mailbox.Inbox {
@@ -108,9 +107,9 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 		return lookupErr
 	}
 	// An empty folder with \Noselect has no status, so the server decides whether the name exists.
-	b := s.knownBoxes(acc)[acc.serverName(name)]
-	err := acc.changeNames(ctx, op, atMostOnce, func(*conn.Conn) []conn.Command {
-		return []conn.Command{&conn.Delete{Mailbox: acc.serverName(name)}}
+	b := s.knownBoxes(sess)[sess.serverName(name)]
+	err := sess.changeNames(ctx, op, atMostOnce, func(*conn.Conn) []conn.Command {
+		return []conn.Command{&conn.Delete{Mailbox: sess.serverName(name)}}
 	})
 	if lookupErr != nil && unexplained(err) {
 		return lookupErr
@@ -125,18 +124,18 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 // IDs (RFC 8474); otherwise sessions of renamed mailboxes end. Renaming INBOX moves its messages.
 func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to string) error {
 	const op = "rename mailbox"
-	acc := s.session(ctx, account)
-	if acc == nil {
+	sess := s.session(ctx, account)
+	if sess == nil {
 		return s.noUser(ctx, op)
 	}
 	if err := mailbox.CheckName(to); err != nil {
 		return err
 	}
-	from, err := acc.shownName(ctx, from)
+	from, err := sess.shownName(ctx, from)
 	if err != nil {
 		return err
 	}
-	to, err = acc.shownName(ctx, to)
+	to, err = sess.shownName(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -145,10 +144,10 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 	if _, err := s.List(ctx, account); err != nil {
 		return err
 	}
-	before := s.knownBoxes(acc)
-	old := acc.serverName(from)
-	err = acc.changeNames(ctx, op, atMostOnce, func(c *conn.Conn) []conn.Command {
-		rename := &conn.Rename{From: old, To: acc.serverName(to)}
+	before := s.knownBoxes(sess)
+	old := sess.serverName(from)
+	err = sess.changeNames(ctx, op, atMostOnce, func(c *conn.Conn) []conn.Command {
+		rename := &conn.Rename{From: old, To: sess.serverName(to)}
 		if from == mailbox.Inbox && c.IsCyrus() { // Cyrus 3.6 crashes unless INBOX is selected
 			return []conn.Command{&conn.Select{Mailbox: mailbox.Inbox}, rename}
 		}
@@ -167,9 +166,9 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 	oldIDs := map[mailbox.ID]bool{}
 	for name, b := range before {
 		oldIDs[b.ID] = true
-		below := acc.delimiter != "" && strings.HasPrefix(name, old+acc.delimiter)
+		below := sess.delimiter != "" && strings.HasPrefix(name, old+sess.delimiter)
 		affected := name == old || below
-		if affected && name != mailbox.Inbox && !exists[swapDelimiters(name, acc.delimiter)] {
+		if affected && name != mailbox.Inbox && !exists[swapDelimiters(name, sess.delimiter)] {
 			s.forget(b, mailbox.EventDeleted)
 		}
 	}
@@ -178,7 +177,7 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 			s.publish([]mailbox.Event{{Kind: mailbox.EventCreated, Account: account, Mailbox: info.ID, Name: info.Name}})
 		}
 	}
-	if b := s.knownBoxes(acc)[old]; b != nil && from == mailbox.Inbox {
+	if b := s.knownBoxes(sess)[old]; b != nil && from == mailbox.Inbox {
 		s.resyncAfterWrite(ctx, b, imap.UIDSet{{Start: 1, Stop: math.MaxUint32}})
 	}
 	return nil
@@ -187,16 +186,16 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 // Subscribe implements mailstore.Mailboxes.
 func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name string, on bool) error {
 	const op = "subscribe"
-	acc := s.session(ctx, account)
-	if acc == nil {
+	sess := s.session(ctx, account)
+	if sess == nil {
 		return s.noUser(ctx, op)
 	}
-	name, err := acc.shownName(ctx, name)
+	name, err := sess.shownName(ctx, name)
 	if err != nil {
 		return err
 	}
-	err = acc.changeNames(ctx, op, repeatable, func(*conn.Conn) []conn.Command {
-		return []conn.Command{&conn.Subscribe{Mailbox: acc.serverName(name), Off: !on}}
+	err = sess.changeNames(ctx, op, repeatable, func(*conn.Conn) []conn.Command {
+		return []conn.Command{&conn.Subscribe{Mailbox: sess.serverName(name), Off: !on}}
 	})
 	if err != nil {
 		return err

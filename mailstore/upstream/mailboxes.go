@@ -19,50 +19,50 @@ import (
 
 // statusItems returns the STATUS items to ask for: those that determine a mailbox's ID, and the
 // counts.
-func (acc *session) statusItems() conn.StatusItems {
+func (sess *session) statusItems() conn.StatusItems {
 	items := conn.StatusMessages | conn.StatusUIDNext | conn.StatusUIDValidity | conn.StatusUnseen
-	if !acc.noSizes {
-		items |= acc.sizeItems()
+	if !sess.noSizes {
+		items |= sess.sizeItems()
 	}
-	if acc.can(imap.CapCondStore) {
+	if sess.can(imap.CapCondStore) {
 		items |= conn.StatusHighestModSeq
 	}
-	if !acc.namesOnly && acc.can(imap.CapObjectID) {
+	if !sess.namesOnly && sess.can(imap.CapObjectID) {
 		items |= conn.StatusMailboxID
 	}
 	return items
 }
 
 // sizeItems returns the STATUS items for which a server may have to read all messages.
-func (acc *session) sizeItems() (items conn.StatusItems) {
-	if acc.can(imap.CapStatusSize) {
+func (sess *session) sizeItems() (items conn.StatusItems) {
+	if sess.can(imap.CapStatusSize) {
 		items |= conn.StatusSize
 	}
-	if acc.can(imap.CapIMAP4rev2) {
+	if sess.can(imap.CapIMAP4rev2) {
 		items |= conn.StatusDeleted
 	}
 	return items
 }
 
 // countedItems returns the further STATUS items for the counts that webhooks get.
-func (acc *session) countedItems() conn.StatusItems {
-	if acc.noCounts {
+func (sess *session) countedItems() conn.StatusItems {
+	if sess.noCounts {
 		return 0
 	}
-	return acc.sizeItems()
+	return sess.sizeItems()
 }
 
 // info returns the mailstore.Info of a mailbox with this status.
-func (acc *session) info(b *box, st *conn.StatusData) mailstore.Info {
+func (sess *session) info(b *box, st *conn.StatusData) mailstore.Info {
 	_, native := b.source.(*nativeSource)
 	return mailstore.Info{
 		ID:          b.ID,
-		Account:     acc.id,
-		Name:        swapDelimiters(b.name, acc.delimiter),
+		Account:     sess.id,
+		Name:        swapDelimiters(b.name, sess.delimiter),
 		UIDValidity: st.UIDValidity,
 		ModSeq:      max(st.HighestModSeq, 1),
 		RecentFrom:  b.recent(st.UIDNext),
-		NoModSeqs:   acc.qresync && !native,
+		NoModSeqs:   sess.qresync && !native,
 		Counts: mailbox.Counts{
 			Messages: st.Messages,
 			Unseen:   st.Unseen,
@@ -105,29 +105,28 @@ const (
 // lookup is Lookup. If open is not nil, it opens the mailbox for a client instead of sending STATUS.
 func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name string, open *opening) (mailstore.Info, error) {
 	const op = "find mailbox"
-	acc := s.session(ctx, account)
-	if acc == nil {
+	sess := s.session(ctx, account)
+	if sess == nil {
 		return mailstore.Info{}, s.noUser(ctx, op)
 	}
 	if err := mailbox.CheckName(name); err != nil {
 		return mailstore.Info{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Err: err}
 	}
-	name, err := acc.shownName(ctx, name)
+	name, err := sess.shownName(ctx, name)
 	if err != nil {
 		return mailstore.Info{}, err
 	}
-	before := s.knownBoxes(acc)[acc.serverName(name)]
+	before := s.knownBoxes(sess)[sess.serverName(name)]
 	var st conn.Status
-	const repeat = true
 	var want connpool.Want
 	if open != nil {
-		want.Mailbox = acc.serverName(name)
+		want.Mailbox = sess.serverName(name)
 	}
-	err = acc.Run(ctx, want, repeat, func(c *conn.Conn) (err error) {
+	err = sess.Run(ctx, want, func(c *conn.Conn) (err error) {
 		if open != nil {
-			st, err = acc.statusByOpening(ctx, c, acc.serverName(name), open)
+			st, err = sess.statusByOpening(ctx, c, sess.serverName(name), open)
 		} else {
-			st, err = acc.statusWithValidity(ctx, c, acc.serverName(name), before != nil)
+			st, err = sess.statusWithValidity(ctx, c, sess.serverName(name), before != nil)
 		}
 		if unexplained(err) && !isInbox(name) {
 			if there, err := listed(ctx, c, st.Mailbox); err == nil && !there {
@@ -139,10 +138,10 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 	err = boxFault(op, name, err)
 	if err != nil {
 		missing := mailbox.KindOf(err) == mailbox.NonExistent
-		if missing && isBelowInbox(name) && acc.inboxNames.Load() == nil {
+		if missing && isBelowInbox(name) && sess.inboxNames.Load() == nil {
 			// The list shows whether the server spells INBOX in another way.
 			_, err := s.Names(ctx, account)
-			if err == nil && acc.serverName(name) != st.Mailbox {
+			if err == nil && sess.serverName(name) != st.Mailbox {
 				return s.lookup(ctx, account, name, open)
 			}
 		}
@@ -151,7 +150,7 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 		}
 		return mailstore.Info{}, err
 	}
-	b := s.learn(acc, st.Mailbox, &st.Data)
+	b := s.learn(sess, st.Mailbox, &st.Data)
 	if b == nil {
 		return mailstore.Info{}, s.noUser(ctx, op)
 	}
@@ -166,14 +165,14 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 	if b.isPolled() || b.mirrorLacks(&st.Data) {
 		b.resync(ctx, nil)
 	}
-	return acc.info(b, &st.Data), nil
+	return sess.info(b, &st.Data), nil
 }
 
 // statusWithValidity sends STATUS, and further commands if the answer has no usable UIDVALIDITY. existed
 // says that this node has seen the mailbox before.
-func (acc *session) statusWithValidity(ctx context.Context, c *conn.Conn, serverName string, existed bool) (st conn.Status, err error) {
+func (sess *session) statusWithValidity(ctx context.Context, c *conn.Conn, serverName string, existed bool) (st conn.Status, err error) {
 	for attempt := 1; ; attempt++ {
-		st = conn.Status{Mailbox: serverName, Items: acc.statusItems()}
+		st = conn.Status{Mailbox: serverName, Items: sess.statusItems()}
 		err = c.Do(ctx, append(unselect(c, serverName), &st)...)
 		if c.Err() == nil {
 			err = st.Err
@@ -194,18 +193,18 @@ func (acc *session) statusWithValidity(ctx context.Context, c *conn.Conn, server
 
 // statusByOpening runs o, and returns its answer as a status. With QRESYNC it also lists the messages,
 // which a tracker will need next. Otherwise the mailbox's watcher lists them.
-func (acc *session) statusByOpening(ctx context.Context, c *conn.Conn, serverName string, o *opening) (conn.Status, error) {
-	mustEnable := acc.can(imap.CapCondStore) && !acc.qresync
+func (sess *session) statusByOpening(ctx context.Context, c *conn.Conn, serverName string, o *opening) (conn.Status, error) {
+	mustEnable := sess.can(imap.CapCondStore) && !sess.qresync
 	*o = opening{sel: conn.Select{Mailbox: serverName, ReadOnly: o.sel.ReadOnly, CondStore: mustEnable}}
-	if acc.qresync && clientSelectOf(ctx) != nil {
+	if sess.qresync && clientSelectOf(ctx) != nil {
 		o.all = listOfUIDs()
 	}
 	st := conn.Status{Mailbox: serverName}
 	if err := o.run(ctx, c); err != nil {
 		return st, err
 	}
-	st.Data = o.status(acc)
-	mayChange := !acc.qresync && o.sel.ReadOnly && o.sel.Exists == 0 && o.sel.UIDNext <= 1
+	st.Data = o.status(sess)
+	mayChange := !sess.qresync && o.sel.ReadOnly && o.sel.Exists == 0 && o.sel.UIDNext <= 1
 	if !mayChange {
 		return st, nil
 	}
@@ -259,8 +258,7 @@ func (s *Store) completeCounts(ctx context.Context, id mailbox.ID, b *box, count
 	if !native || id == b.trackedID {
 		return nil
 	}
-	const repeat = true
-	err := b.account.Run(ctx, b.want(true), repeat, func(c *conn.Conn) error { return n.askCounts(ctx, c, counts) })
+	err := b.session.Run(ctx, b.want(true), func(c *conn.Conn) error { return n.askCounts(ctx, c, counts) })
 	return Fault("count messages", err, false)
 }
 
@@ -274,7 +272,7 @@ func (s *Store) mirrorIfUnnumbered(b *box, err error) error {
 	status := *b.status.Load()
 	status.HighestModSeq = 0
 	if s.dropKnown(b) {
-		s.learn(b.account, b.name, &status)
+		s.learn(b.session, b.name, &status)
 	}
 	return &mailbox.Error{Kind: mailbox.NonExistent, Op: "read mailbox", Err: errUnnumbered}
 }
@@ -283,7 +281,7 @@ func (s *Store) mirrorIfUnnumbered(b *box, err error) error {
 func (s *Store) dropKnown(b *box) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	known := b.account.boxes[b.name] == b
+	known := b.session.boxes[b.name] == b
 	if known {
 		s.drop(b)
 	}

@@ -58,7 +58,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 	if err != nil {
 		return mailstore.Appended{}, err
 	}
-	if len(messages) == 0 || len(messages) > 1 && !b.account.can(imap.CapMultiAppend) {
+	if len(messages) == 0 || len(messages) > 1 && !b.session.can(imap.CapMultiAppend) {
 		return mailstore.Appended{}, &mailbox.Error{
 			Kind: mailbox.Cannot,
 			Op:   op,
@@ -89,7 +89,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		}
 		return cmd.Err
 	}
-	err = b.account.write(ctx, writeRequest{op: op, repetition: atMostOnce, prepare: prepare, run: run})
+	err = b.session.write(ctx, writeRequest{op: op, repetition: atMostOnce, prepare: prepare, run: run})
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		s.gone(b, mailbox.EventDeleted)
 	}
@@ -122,7 +122,7 @@ func (s *Store) hasValidity(ctx context.Context, b *box, uidValidity uint32) boo
 	if uidValidity == b.uidValidity {
 		return true
 	}
-	info, err := s.Lookup(mailbox.WithCredential(ctx, b.account.Credential), b.Account, swapDelimiters(b.name, b.account.delimiter))
+	info, err := s.Lookup(mailbox.WithCredential(ctx, b.session.Credential), b.Account, swapDelimiters(b.name, b.session.delimiter))
 	return err == nil && info.UIDValidity == uidValidity
 }
 
@@ -144,7 +144,7 @@ func (b *box) checkAppend(m mailstore.Incoming) error {
 		return fail("the message was received by another store")
 	case d.discarded.Load():
 		return fail("the message was discarded")
-	case d.nul && !b.account.can(imap.CapBinary):
+	case d.nul && !b.session.can(imap.CapBinary):
 		return fail("the server of this mailbox does not accept messages with NUL octets")
 	case m.UID != 0:
 		return fail("the server of this mailbox assigns UIDs itself")

@@ -284,7 +284,7 @@ func TestMirrorLog(t *testing.T) {
 		t.Error("a change missing in the log was returned")
 	}
 	if c, ok := m.changesSince(2); !ok || c.Prev != 2 || c.ModSeq != 2 || c.Merged {
-		t.Errorf("%+v", c)
+		t.Errorf("change %+v, want an empty one at the mod-sequence 2", c)
 	}
 	for i := range 20 {
 		if c := flag(1000*i%10000, 1000*i%10000+1000, 1, mailbox.Flags{Keywords: fmt.Sprint(i)}); c == nil || c.Truncated || len(c.Flags[0].UIDs) != 1000 {
@@ -299,7 +299,7 @@ func TestMirrorLog(t *testing.T) {
 		t.Error("changes before the floor were returned")
 	}
 	if c, ok := m.changesSince(m.modseq - 3); !ok || !c.Merged || len(c.Flags) != 3 {
-		t.Errorf("%+v", c)
+		t.Errorf("change %+v, want three merged changes of flags", c)
 	}
 	if _, ok := m.changesSince(floor); ok {
 		t.Error("a Change over the limit was returned")
@@ -355,7 +355,7 @@ func TestMirrorNonsense(t *testing.T) {
 		t.Error(err)
 	}
 	if c := m.commit(); c != nil {
-		t.Errorf("%+v", c)
+		t.Errorf("change %+v, want none", c)
 	}
 }
 

@@ -121,7 +121,7 @@ func (f *mirrorSyncer) baseline() *baseline {
 		messages:   make([]listedMessage, 0, m.messages.n),
 		flags:      slices.Clone(m.messages.flags.list),
 		next:       m.messages.next,
-		credential: f.box.account.Credential.Key(),
+		credential: f.box.session.Credential.Key(),
 		modseq:     f.listedModSeq,
 		fetched:    f.fetchedAll,
 	}
@@ -154,7 +154,7 @@ func (f *mirrorSyncer) compare(ctx context.Context, c *conn.Conn, s *conn.Select
 	}
 	known := base.uids()
 	trusted := known
-	if base.credential != f.box.account.Credential.Key() {
+	if base.credential != f.box.session.Credential.Key() {
 		// It is only a guess, of which the server must confirm each UID and flag.
 		guess := *base
 		guess.modseq = 0

@@ -27,7 +27,7 @@ func (o *mirrorSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error
 		return nil, err
 	}
 	s := m.snapshot()
-	s.Name = swapDelimiters(o.box.name, o.box.account.delimiter)
+	s.Name = swapDelimiters(o.box.name, o.box.session.delimiter)
 	return s, nil
 }
 
@@ -80,7 +80,7 @@ func (o *mirrorSource) resynced(ctx context.Context, op string) (*mirror, error)
 // newSyncer implements changeSource. Each syncer has a new mirror, and so a new epoch.
 func (o *mirrorSource) newSyncer() syncer {
 	m := newMirror(o.box.Box, o.box.uidValidity, mailbox.ModSeq(time.Now().UnixMicro()))
-	m.hasLabels = o.box.account.can(capGmail)
+	m.hasLabels = o.box.session.can(capGmail)
 	return &mirrorSyncer{box: o.box, m: m, cache: o.store.cache}
 }
 

@@ -276,7 +276,7 @@ func TestMirrorSyncerEnds(t *testing.T) {
 		t.Error(err)
 	}
 	s, c, f = followed(t, 3, nil)
-	f.box.account.server.o.Dialer = &conn.Dialer{Limits: conn.Limits{Memory: 2 * entrySize}}
+	f.box.session.server.o.Dialer = &conn.Dialer{Limits: conn.Limits{Memory: 2 * entrySize}}
 	if _, err := f.refresh(t.Context(), c, true, nil); mailbox.KindOf(err) != mailbox.Limit || c.Err() == nil {
 		t.Errorf("%v, %q", err, s.heard)
 	}

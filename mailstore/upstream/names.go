@@ -39,11 +39,11 @@ func exchangeDelimiters(name, delimiter string) string {
 // noteSpellings records how the server spells INBOX in the names of mailboxes below it, such as
 // "Inbox/Bills". Only INBOX itself is the same in every letter case (RFC 9051 §5.1). The keys are
 // Starling's names, and INBOX for new mailboxes.
-func (acc *session) noteSpellings(entries []conn.Entry) {
+func (sess *session) noteSpellings(entries []conn.Entry) {
 	var spellings map[string]string
 	upper := false
 	for _, e := range entries {
-		name := swapDelimiters(e.Name, acc.delimiter)
+		name := swapDelimiters(e.Name, sess.delimiter)
 		if !isBelowInbox(name) {
 			continue
 		}
@@ -60,65 +60,65 @@ func (acc *session) noteSpellings(entries []conn.Entry) {
 			spellings = nil // most servers
 		}
 	}
-	acc.inboxNames.Store(&spellings)
+	sess.inboxNames.Store(&spellings)
 }
 
 func isBelowInbox(name string) bool { return strings.HasPrefix(name, mailbox.Inbox+mailbox.Delimiter) }
 
 // keepsDelimiter reports whether clients see the server's delimiter, which differs from Starling's.
-func (acc *session) keepsDelimiter() bool {
-	differs := acc.delimiter != "" && acc.delimiter != mailbox.Delimiter
-	return differs && acc.server != nil && acc.server.o.KeepDelimiter
+func (sess *session) keepsDelimiter() bool {
+	differs := sess.delimiter != "" && sess.delimiter != mailbox.Delimiter
+	return differs && sess.server != nil && sess.server.o.KeepDelimiter
 }
 
 // ClientDelimiter returns the delimiter that IMAP clients see instead of "/", or 0.
 func (r remote) ClientDelimiter() byte {
-	if !r.account.keepsDelimiter() {
+	if !r.session.keepsDelimiter() {
 		return 0
 	}
-	return r.account.delimiter[0]
+	return r.session.delimiter[0]
 }
 
 // ownDelimiter returns the server's delimiter if clients see another one.
-func (acc *session) ownDelimiter() string {
-	if acc.delimiter == mailbox.Delimiter || acc.keepsDelimiter() {
+func (sess *session) ownDelimiter() string {
+	if sess.delimiter == mailbox.Delimiter || sess.keepsDelimiter() {
 		return ""
 	}
-	return acc.delimiter
+	return sess.delimiter
 }
 
 // clientName translates between Starling's form of a name and the clients', in both directions.
-func (acc *session) clientName(name string) string {
-	if !acc.keepsDelimiter() {
+func (sess *session) clientName(name string) string {
+	if !sess.keepsDelimiter() {
 		return name
 	}
-	return exchangeDelimiters(name, acc.delimiter)
+	return exchangeDelimiters(name, sess.delimiter)
 }
 
 // shownName returns the name under which LIST shows the mailbox that a client has named. Clients may
 // write the server's own delimiter between the levels, as with a direct connection: they have stored
 // such names. If a mailbox is listed under the name that the client has written, the client means
 // that mailbox.
-func (acc *session) shownName(ctx context.Context, name string) (string, error) {
-	if d := acc.ownDelimiter(); d == "" || !strings.Contains(name, d) {
+func (sess *session) shownName(ctx context.Context, name string) (string, error) {
+	if d := sess.ownDelimiter(); d == "" || !strings.Contains(name, d) {
 		return name, nil
 	}
 	there := false
-	err := acc.Run(ctx, connpool.Want{}, true, func(c *conn.Conn) (err error) {
-		there, err = listed(ctx, c, acc.serverName(name))
+	err := sess.Run(ctx, connpool.Want{}, func(c *conn.Conn) (err error) {
+		there, err = listed(ctx, c, sess.serverName(name))
 		return err
 	})
 	if err != nil || there {
 		return name, Fault("find mailbox", err, false)
 	}
-	name = mailbox.CanonicalName(strings.ReplaceAll(name, acc.delimiter, mailbox.Delimiter))
+	name = mailbox.CanonicalName(strings.ReplaceAll(name, sess.delimiter, mailbox.Delimiter))
 	return name, mailbox.CheckName(name)
 }
 
 // serverName translates a name from Starling's form into the server's.
-func (acc *session) serverName(name string) string {
-	theirs := exchangeDelimiters(name, acc.delimiter)
-	if spellings := acc.inboxNames.Load(); spellings != nil && isBelowInbox(name) {
+func (sess *session) serverName(name string) string {
+	theirs := exchangeDelimiters(name, sess.delimiter)
+	if spellings := sess.inboxNames.Load(); spellings != nil && isBelowInbox(name) {
 		return cmp.Or((*spellings)[name], (*spellings)[mailbox.Inbox], mailbox.Inbox) + theirs[len(mailbox.Inbox):]
 	}
 	return theirs
@@ -126,29 +126,29 @@ func (acc *session) serverName(name string) string {
 
 // localName translates a name from the server's form into Starling's. It returns false if clients
 // could not use the result, because it is invalid in Starling or means another mailbox.
-func (acc *session) localName(name string) (string, bool) {
-	local := swapDelimiters(name, acc.delimiter)
+func (sess *session) localName(name string) (string, bool) {
+	local := swapDelimiters(name, sess.delimiter)
 	return local, local == mailbox.CanonicalName(local) && mailbox.CheckName(local) == nil
 }
 
 // namespaces translates the server's namespaces, and omits those whose names cannot be used here
 // (RFC 2342 §5).
-func (acc *session) namespaces(theirs *conn.Namespaces) *imap.NamespaceData {
+func (sess *session) namespaces(theirs *conn.Namespaces) *imap.NamespaceData {
 	class := func(list []conn.Prefix) (spaces []imap.NamespaceDescriptor) {
 		for _, p := range list {
 			// The prefix "INBOX." becomes "INBOX/", and INBOX must be a valid name by itself.
-			level := strings.TrimSuffix(p.Name, acc.delimiter)
+			level := strings.TrimSuffix(p.Name, sess.delimiter)
 			if isInbox(level) {
 				level, p.Name = mailbox.Inbox, mailbox.Inbox+p.Name[len(level):]
 			}
-			name, ok := acc.localName(level)
+			name, ok := sess.localName(level)
 			switch {
 			case p.Name == "":
 				name, ok = "", true
 			case level != p.Name:
 				name += mailbox.Delimiter
 			}
-			if ok && p.Delimiter == acc.delimiter {
+			if ok && p.Delimiter == sess.delimiter {
 				spaces = append(spaces, imap.NamespaceDescriptor{Prefix: name, Delim: '/'})
 			}
 		}

@@ -27,10 +27,10 @@ func TestNames(t *testing.T) {
 		{".", "a.", ""},
 		{"/", "", ""},
 	} {
-		acc := &session{delimiter: c.delimiter}
-		acc.noteSpellings([]conn.Entry{{Name: c.theirs}})
-		got, ok := acc.localName(c.theirs)
-		if ok != (c.ours != "") || ok && (got != c.ours || acc.serverName(got) != c.theirs) {
+		sess := &session{delimiter: c.delimiter}
+		sess.noteSpellings([]conn.Entry{{Name: c.theirs}})
+		got, ok := sess.localName(c.theirs)
+		if ok != (c.ours != "") || ok && (got != c.ours || sess.serverName(got) != c.theirs) {
 			t.Errorf("%q with %q: %q, %v", c.theirs, c.delimiter, got, ok)
 		}
 	}
@@ -52,8 +52,8 @@ func TestNamespaces(t *testing.T) {
 		{dot, conn.Namespaces{Personal: []conn.Prefix{prefix("inbox.", dot)}}, "INBOX/; ; "},
 		{"", conn.Namespaces{Personal: []conn.Prefix{prefix("", "")}}, "; ; "},
 	} {
-		acc := &session{delimiter: c.delimiter}
-		got := acc.namespaces(&c.theirs)
+		sess := &session{delimiter: c.delimiter}
+		got := sess.namespaces(&c.theirs)
 		var classes []string
 		for _, class := range [][]imap.NamespaceDescriptor{got.Personal, got.Other, got.Shared} {
 			var names []string
@@ -71,10 +71,10 @@ func TestNamespaces(t *testing.T) {
 // same name.
 func TestNamesAreDifferent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		acc := &session{delimiter: rapid.SampledFrom([]string{".", "/", `\`, ""}).Draw(t, "delimiter")}
+		sess := &session{delimiter: rapid.SampledFrom([]string{".", "/", `\`, ""}).Draw(t, "delimiter")}
 		name := rapid.StringMatching(`[a-z./\\äI]{1,12}`).Draw(t, "name")
-		if own, ok := acc.localName(name); ok && acc.serverName(own) != name {
-			t.Fatalf("%q became %q, and back %q", name, own, acc.serverName(own))
+		if own, ok := sess.localName(name); ok && sess.serverName(own) != name {
+			t.Fatalf("%q became %q, and back %q", name, own, sess.serverName(own))
 		}
 	})
 }
@@ -112,16 +112,16 @@ func TestStoredNames(t *testing.T) {
 			return ""
 		}
 	})
-	acc := s.session()
-	acc.delimiter = "."
+	sess := s.adaSession()
+	sess.delimiter = "."
 	for name, want := range map[string]string{
 		"INBOX/Sent": "INBOX/Sent", "INBOX.Sent": "INBOX/Sent", "inbox.Sent/2026": "INBOX/Sent/2026", "Sent.": "Sent", "INBOX/a.b": "INBOX/a.b",
 	} {
-		if got, err := acc.shownName(t.Context(), name); err != nil || got != want {
+		if got, err := sess.shownName(t.Context(), name); err != nil || got != want {
 			t.Errorf("%s means %s, %v; want %s", name, got, err, want)
 		}
 	}
-	if _, err := acc.shownName(t.Context(), "a..b"); mailbox.KindOf(err) != mailbox.Cannot {
+	if _, err := sess.shownName(t.Context(), "a..b"); mailbox.KindOf(err) != mailbox.Cannot {
 		t.Errorf("an empty level: %v", err)
 	}
 }

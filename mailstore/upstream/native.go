@@ -128,8 +128,7 @@ func (n *nativeSource) readForTracker(
 	ctx context.Context, op string, ask func(*conn.Conn) (*conn.Select, error),
 ) (*conn.Select, error) {
 	s, err := n.read(ctx, func() (s *conn.Select, err error) {
-		const repeat = true
-		err = n.box.account.Run(ctx, n.box.want(!n.box.writes.Load()), repeat, func(c *conn.Conn) error {
+		err = n.box.session.Run(ctx, n.box.want(!n.box.writes.Load()), func(c *conn.Conn) error {
 			s, err = ask(c)
 			return err
 		})
@@ -166,7 +165,7 @@ func (n *nativeSource) open(ctx context.Context, c *conn.Conn, o *opening, follo
 func (n *nativeSource) countsCommand() *conn.Status {
 	items := conn.StatusMessages | conn.StatusUIDNext | conn.StatusUnseen
 	if !n.sizeRefused.Load() {
-		items |= n.box.account.sizeItems()
+		items |= n.box.session.sizeItems()
 	}
 	return &conn.Status{Mailbox: n.box.name, Items: items}
 }

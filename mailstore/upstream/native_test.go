@@ -19,7 +19,7 @@ import (
 // events of the nativeSource.
 func (s *scriptedServer) numbered() (*nativeSource, *recordingHost) {
 	h := &recordingHost{}
-	b := &box{Box: Box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}}, account: s.session(), name: "INBOX", uidValidity: 7}
+	b := &box{Box: Box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}}, session: s.adaSession(), name: "INBOX", uidValidity: 7}
 	n := newNative(h, b)
 	b.source = n
 	return n, h
@@ -153,7 +153,7 @@ func TestOlderState(t *testing.T) {
 		},
 		"watcher": func(ctx context.Context, n *nativeSource) (mailbox.ModSeq, error) {
 			f := n.newSyncer()
-			err := n.box.account.Run(ctx, n.box.want(true), false, func(c *conn.Conn) error {
+			err := n.box.session.Run(ctx, n.box.want(true), func(c *conn.Conn) error {
 				_, err := f.begin(ctx, c)
 				return err
 			})

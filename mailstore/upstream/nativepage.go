@@ -19,7 +19,7 @@ const maxSpan = 1 << 16
 
 // page implements changeSource.
 func (n *nativeSource) page(ctx context.Context, uids imap.UIDSet, limit int, p *mailstore.Page) error {
-	err := n.box.account.Run(ctx, n.box.want(true), true, func(c *conn.Conn) error { return n.readPage(ctx, c, uids, limit, p) })
+	err := n.box.session.Run(ctx, n.box.want(true), func(c *conn.Conn) error { return n.readPage(ctx, c, uids, limit, p) })
 	return n.box.fault(n.host, "read flags", err)
 }
 

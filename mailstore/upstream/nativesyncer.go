@@ -69,7 +69,7 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, wri
 	known := f.known
 	f.mu.Unlock()
 	var status *conn.Status // nil: the counts are not needed
-	if !f.n.box.account.noCounts && known.ModSeq > 0 {
+	if !f.n.box.session.noCounts && known.ModSeq > 0 {
 		status = f.n.countsCommand()
 	}
 
@@ -180,15 +180,16 @@ func (f *nativeSyncer) startAt(known Known) {
 	}
 }
 
-// claim reports whether the caller must publish an effect, because the syncer has not.
-func (f *nativeSyncer) claim(effect *mailbox.Change) bool {
+// claim reports whether the caller must publish an effect, because it is the syncer's next change.
+// behind means that the syncer has to publish earlier changes first, and will include the effect.
+func (f *nativeSyncer) claim(effect *mailbox.Change) (claimed, behind bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.known.ModSeq == effect.Prev {
 		f.known.ModSeq = effect.ModSeq
-		return true
+		return true, false
 	}
-	return f.known.ModSeq < effect.Prev
+	return false, f.known.ModSeq < effect.Prev
 }
 
 func (f *nativeSyncer) at() progress {

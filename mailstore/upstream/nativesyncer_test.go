@@ -108,7 +108,7 @@ func TestReportsSaveCommands(t *testing.T) {
 					}
 				})
 				n, h := s.numbered()
-				n.box.account.noCounts = true
+				n.box.session.noCounts = true
 				w := s.startWatcher(h, n.box, n.newSyncer())
 				defer func() {
 					w.stop()

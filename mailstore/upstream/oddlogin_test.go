@@ -226,8 +226,8 @@ func TestActing(t *testing.T) {
 		}
 		for want, user := range logins {
 			st.came()
-			session := s.sessionOf(user.Credential, user.Account)
-			s.must(session.Run(s.Context(), pool.Want{Fresh: true}, false, func(*conn.Conn) error { return nil }))
+			sess := s.sessionOf(user.Credential, user.Account)
+			s.must(sess.Run(s.Context(), pool.Want{Fresh: true}, func(*conn.Conn) error { return nil }))
 			same(t, "another connection", st.came()[0], want)
 		}
 	})

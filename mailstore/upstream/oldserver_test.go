@@ -244,6 +244,6 @@ func newInboxSyncer(d *conn.Dialer, uidValidity uint32, c *cache) *mirrorSyncer 
 		Session: connpool.Session{Credential: new(pool.Credential)},
 		server:  &server{o: ServerOptions{Options: pool.Options{Dialer: d}}},
 	}
-	source := mirrorSource{store: &Store{cache: c}, box: &box{name: "INBOX", uidValidity: uidValidity, account: account}}
+	source := mirrorSource{store: &Store{cache: c}, box: &box{name: "INBOX", uidValidity: uidValidity, session: account}}
 	return source.newSyncer().(*mirrorSyncer)
 }

@@ -77,7 +77,7 @@ func (o *opening) findRecent(ctx context.Context, c *conn.Conn) error {
 }
 
 // status returns the data of the answer that STATUS would have too.
-func (o *opening) status(acc *session) conn.StatusData {
+func (o *opening) status(sess *session) conn.StatusData {
 	s := &o.sel
 	status := conn.StatusData{
 		Has:         conn.StatusMessages | conn.StatusUIDValidity,
@@ -85,10 +85,10 @@ func (o *opening) status(acc *session) conn.StatusData {
 		UIDValidity: s.UIDValidity,
 		UIDNext:     s.UIDNext,
 	}
-	if acc.can(imap.CapCondStore) && !s.NoModSeq && !s.NoUIDValidity { // QRESYNC needs the server's own UIDVALIDITY
+	if sess.can(imap.CapCondStore) && !s.NoModSeq && !s.NoUIDValidity { // QRESYNC needs the server's own UIDVALIDITY
 		status.HighestModSeq = s.HighestModSeq
 	}
-	if acc.statusItems()&conn.StatusMailboxID != 0 {
+	if sess.statusItems()&conn.StatusMailboxID != 0 {
 		status.MailboxID = s.MailboxID
 	}
 	return status

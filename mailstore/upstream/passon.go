@@ -48,8 +48,8 @@ var _ mailstore.Passer = (*Store)(nil)
 
 // Capabilities implements mailstore.Passer.
 func (s *Store) Capabilities(account mailbox.AccountID) imap.CapSet {
-	if acc := s.latestSession(account); acc != nil {
-		return acc.caps
+	if sess := s.latestSession(account); sess != nil {
+		return sess.caps
 	}
 	return nil
 }
@@ -65,10 +65,10 @@ func (s *Store) PollInterval(account mailbox.AccountID) time.Duration {
 
 // Alerts implements mailstore.Alerter.
 func (r remote) Alerts(cursor uint32) (texts []string, next uint32) {
-	if r.account == nil {
+	if r.session == nil {
 		return nil, cursor
 	}
-	texts, next = r.account.Credential.Alerts().After(cursor)
+	texts, next = r.session.Credential.Alerts().After(cursor)
 	for i := range texts {
 		texts[i] = oneLine(texts[i])
 	}
@@ -79,7 +79,7 @@ func (r remote) Alerts(cursor uint32) (texts []string, next uint32) {
 type passing struct {
 	mailstore.Passed
 	store   *Store
-	account *session
+	session *session
 	names   naming
 	shares  bool // the command is harmless
 	// selected is the mailbox that the client has selected, if the command may change it. The client
@@ -93,8 +93,8 @@ func (s *Store) Pass(
 	ctx context.Context, account mailbox.AccountID, command mailstore.Passed, to io.Writer,
 ) (mailstore.PassedReply, error) {
 	const op = "pass a command on"
-	p := passing{Passed: command, store: s, account: s.session(ctx, account), to: to}
-	if p.account == nil {
+	p := passing{Passed: command, store: s, session: s.session(ctx, account), to: to}
+	if p.session == nil {
 		return mailstore.PassedReply{}, s.noUser(ctx, op)
 	}
 	p.names, p.shares = harmless[p.Name]
@@ -111,14 +111,14 @@ func (s *Store) Pass(
 	}
 	want.Fresh = !p.shares
 	for {
-		l, err := p.account.Get(ctx, want)
+		l, err := p.session.Get(ctx, want)
 		if err != nil {
 			return mailstore.PassedReply{}, Fault(op, err, false)
 		}
 		x, err := p.run(ctx, l)
 		stale := l.Stale(ctx)
 		if !p.shares { // the command may have changed the state of the connection
-			p.account.Retire(l)
+			p.session.Retire(l)
 		}
 		l.Release()
 		if !stale || x.Answered || !p.shares { // only harmless commands may run twice
@@ -131,10 +131,10 @@ func (s *Store) Pass(
 func (p *passing) run(ctx context.Context, l *connpool.Lease) (*conn.Raw, error) {
 	x := &conn.Raw{
 		Command:   p.Name,
-		Arguments: p.account.serverArguments(p.names, p.Arguments, p.UTF8),
+		Arguments: p.session.serverArguments(p.names, p.Arguments, p.UTF8),
 		To:        p.to,
 		UTF8:      p.UTF8,
-		Local:     func(name string) string { return p.account.clientName(swapDelimiters(name, p.account.delimiter)) },
+		Local:     func(name string) string { return p.session.clientName(swapDelimiters(name, p.session.delimiter)) },
 	}
 	if p.byUID() {
 		if _, err := p.store.selectBox(ctx, p.selected, l.Conn, p.ReadOnly); err != nil {
@@ -185,7 +185,7 @@ func (p *passing) reply(ctx context.Context, x *conn.Raw, err error) (mailstore.
 }
 
 // serverArguments translates the mailbox names among the arguments into the server's form.
-func (acc *session) serverArguments(names naming, list []wire.Value, utf8 bool) []wire.Value {
+func (sess *session) serverArguments(names naming, list []wire.Value, utf8 bool) []wire.Value {
 	if names == noNames {
 		return list
 	}
@@ -198,7 +198,7 @@ func (acc *session) serverArguments(names naming, list []wire.Value, utf8 bool) 
 			depth += strings.Count(v.Text, "(") - strings.Count(v.Text, ")")
 			continue
 		case names == inURLs:
-			v.Text = acc.serverURL(v.Text)
+			v.Text = sess.serverURL(v.Text)
 			continue
 		case names == patterns && v.Form == wire.Word && strings.EqualFold(v.Text, "RETURN") && found > 1:
 			return list
@@ -206,7 +206,7 @@ func (acc *session) serverArguments(names naming, list []wire.Value, utf8 bool) 
 			continue // options before the name
 		}
 		if name, ok := wire.DecodeMailbox(v.Text, utf8); ok { // else the server refuses it
-			*v = wire.Value{Form: wire.Name, Text: acc.serverName(acc.clientName(name))}
+			*v = wire.Value{Form: wire.Name, Text: sess.serverName(sess.clientName(name))}
 		}
 		found++
 		if names == oneName {
@@ -217,7 +217,7 @@ func (acc *session) serverArguments(names naming, list []wire.Value, utf8 bool) 
 }
 
 // serverURL translates the mailbox name in an IMAP URL (RFC 5092 §6).
-func (acc *session) serverURL(text string) string {
+func (sess *session) serverURL(text string) string {
 	const scheme = "imap://"
 	if len(text) < len(scheme) || !strings.EqualFold(text[:len(scheme)], scheme) {
 		return text
@@ -228,7 +228,7 @@ func (acc *session) serverURL(text string) string {
 		return text
 	}
 	name, slash := strings.CutSuffix(path[:end], "/")
-	name = exchangeDelimiters(name, url.PathEscape(acc.ownDelimiter()))
+	name = exchangeDelimiters(name, url.PathEscape(sess.ownDelimiter()))
 	if slash {
 		name += "/"
 	}

@@ -71,7 +71,7 @@ func TestPass(t *testing.T) {
 
 // TestServerArguments checks the translation of mailbox names for a server with "." between levels.
 func TestServerArguments(t *testing.T) {
-	acc := &session{delimiter: "."}
+	sess := &session{delimiter: "."}
 	quoted := func(s string) wire.Value { return wire.Value{Form: wire.Quoted, Text: s} }
 	name := func(s string) wire.Value { return wire.Value{Form: wire.Name, Text: s} }
 	open, end := wire.Value{Form: wire.Punctuation, Text: "("}, wire.Value{Form: wire.Punctuation, Text: ")"}
@@ -90,6 +90,6 @@ func TestServerArguments(t *testing.T) {
 		{inURLs, false, words("imap://a.b@c.d/e/f.g/;UID=2/;section=1.2;urlauth=user+x IMAP://h/i/j;UIDVALIDITY=1/;UID=3 http://a/b;c INTERNAL"),
 			words("imap://a.b@c.d/e.f/g/;UID=2/;section=1.2;urlauth=user+x IMAP://h/i.j;UIDVALIDITY=1/;UID=3 http://a/b;c INTERNAL")},
 	} {
-		same(t, "arguments", acc.serverArguments(c.names, c.list, c.utf8), c.want)
+		same(t, "arguments", sess.serverArguments(c.names, c.list, c.utf8), c.want)
 	}
 }

@@ -45,18 +45,18 @@ func (s *Store) Peek(ctx context.Context, l RoutedLogin, f func(*Peeker) error) 
 		if err != nil {
 			return Fault("login", err, false)
 		}
-		acc := &session{
+		sess := &session{
 			id:        AccountID(sv.o.Name, l.Account),
 			caps:      c.Caps(),
 			namesOnly: !lasting,
 			delimiter: c.Delimiter(),
 		}
 		if own := c.Namespaces().Personal; len(own) > 0 {
-			acc.delimiter = own[0].Delimiter
+			sess.delimiter = own[0].Delimiter
 		}
 		return f(&Peeker{
 			c:   c,
-			acc: acc,
+			acc: sess,
 			id: func(name string, st *conn.StatusData) mailbox.ID {
 				return boxID(sv.o.Name, l.Account, st.MailboxID, name, st.UIDValidity)
 			},
@@ -66,18 +66,17 @@ func (s *Store) Peek(ctx context.Context, l RoutedLogin, f func(*Peeker) error) 
 
 // PeekOpen is like Peek for an open account, on one of its connections. It may call f again.
 func (s *Store) PeekOpen(ctx context.Context, account mailbox.AccountID, f func(*Peeker) error) error {
-	acc := s.session(ctx, account)
-	if acc == nil {
+	sess := s.session(ctx, account)
+	if sess == nil {
 		return unavailable(connpool.ErrClosed)
 	}
-	const repeat = true
-	err := acc.Run(ctx, connpool.Want{}, repeat, func(c *conn.Conn) error {
+	err := sess.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
 		return f(&Peeker{
 			c:   c,
-			acc: acc,
+			acc: sess,
 			id: func(name string, st *conn.StatusData) mailbox.ID {
-				s.learn(acc, name, st) // for Watch
-				return acc.boxID(name, st)
+				s.learn(sess, name, st) // for Watch
+				return sess.boxID(name, st)
 			},
 		})
 	})

@@ -128,7 +128,7 @@ func TestServerDown(t *testing.T) {
 		same(t, "connections", f.connections(), []string{"bob two", "eve home"})
 		for _, st := range f.ServerStats() {
 			if st.Down != (st.Name == "one:143") {
-				t.Errorf("%+v", st)
+				t.Errorf("stats %+v, want only one:143 down", st)
 			}
 		}
 		same(t, "the upstream is down", f.Stats()[0].Down, true)

@@ -52,7 +52,7 @@ func (s *Store) adjustWatcher(b *box) {
 		b.handover = noHandover
 	case needed:
 		b.generation.Store(rand.Uint64())
-		w = newMailboxWatcher(s, s.useAccountWatcher(b.account), b, b.source.newSyncer())
+		w = newMailboxWatcher(s, s.useAccountWatcher(b.session), b, b.source.newSyncer())
 		w.selected = selected
 		b.setWatcher(w)
 		s.election.Watch(b.ID, b.Line)
@@ -196,7 +196,7 @@ func (s *Store) publishEnd(b *box, e mailbox.Event) {
 // nodes if it is public.
 func (s *Store) publishEvent(b *box, e mailbox.Event, public bool) {
 	s.mu.Lock()
-	tracked, group := s.watches[b.trackedID] > 0, b.account.watcher
+	tracked, group := s.watches[b.trackedID] > 0, b.session.watcher
 	watchedByID := s.watches[b.ID] > 0
 	s.mu.Unlock()
 	here := s.o.Here
@@ -214,7 +214,7 @@ func (s *Store) publishEvent(b *box, e mailbox.Event, public bool) {
 	}
 	onlyProgress := e.Change != nil && e.Change.Prev == 0
 	if group != nil && !onlyProgress {
-		group.noteChange(swapDelimiters(b.name, b.account.delimiter))
+		group.noteChange(swapDelimiters(b.name, b.session.delimiter))
 	}
 	if public {
 		s.publish([]mailbox.Event{e})
@@ -253,9 +253,9 @@ func (s *Store) tellSessions(events []mailbox.Event) {
 	var groups []*accountWatcher
 	s.mu.Lock()
 	if acc := s.accounts[events[0].Account]; acc != nil {
-		for _, session := range acc.sessions {
-			if session.watcher != nil {
-				groups = append(groups, session.watcher)
+		for _, sess := range acc.sessions {
+			if sess.watcher != nil {
+				groups = append(groups, sess.watcher)
 			}
 		}
 	}
@@ -269,7 +269,7 @@ func (s *Store) tellSessions(events []mailbox.Event) {
 // rights or other mail, so only their mailbox IDs count.
 func (a *accountWatcher) onEvents(events []mailbox.Event) {
 	for _, e := range events {
-		trackedID := a.account.trackedID(e.Mailbox)
+		trackedID := a.session.trackedID(e.Mailbox)
 		a.store.mu.Lock()
 		b := a.store.tracked[trackedID]
 		a.store.mu.Unlock()
@@ -293,7 +293,7 @@ func (a *accountWatcher) onEvent(b *box, e mailbox.Event) {
 		isHint := c.Truncated && c.ModSeq == hintModSeq
 		switch {
 		case w == nil:
-			a.deliver(report{name: swapDelimiters(b.name, b.account.delimiter)})
+			a.deliver(report{name: swapDelimiters(b.name, b.session.delimiter)})
 		case isHint && c != b.lastHint.Load():
 			w.remind(c.Added)
 		case !isHint && !b.isPublisher.Load() && a.lacksIdle(w) && !w.knows(&conn.StatusData{HighestModSeq: c.ModSeq}):

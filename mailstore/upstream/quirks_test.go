@@ -105,7 +105,7 @@ func TestOddListings(t *testing.T) {
 				s.login()
 				b := s.boxes[s.lookup("INBOX").ID][0]
 				f := b.source.newSyncer().(*mirrorSyncer)
-				s.must(b.account.Run(s.Context(), b.want(true), false, func(c *conn.Conn) error {
+				s.must(b.session.Run(s.Context(), b.want(true), func(c *conn.Conn) error {
 					c.Updates = func(u conn.Update) { f.update(u) }
 					_, err := f.begin(s.Context(), c)
 					return err

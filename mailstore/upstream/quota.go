@@ -48,15 +48,15 @@ func (s *Store) quotaRoots(
 	account mailbox.AccountID,
 	box string,
 ) (list []mailbox.SharedQuota, err error) {
-	acc := s.session(ctx, account)
-	if acc == nil {
+	sess := s.session(ctx, account)
+	if sess == nil {
 		return nil, s.noUser(ctx, op)
 	}
-	if !acc.can(imap.CapQuota) {
+	if !sess.can(imap.CapQuota) {
 		return nil, nil
 	}
 	var answer conn.Quota
-	if err := acc.Run(ctx, connpool.Want{}, true, func(c *conn.Conn) error {
+	if err := sess.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
 		answer = conn.Quota{Mailbox: box}
 		return conn.IgnoreRefusal(c.Do(ctx, &answer))
 	}); err != nil {

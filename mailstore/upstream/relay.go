@@ -138,7 +138,7 @@ func (a *relayed) ask() bool {
 		break
 	}
 	if a.lease == nil {
-		a.lease, a.err = a.target.account.Get(a.ctx, a.target.want)
+		a.lease, a.err = a.target.session.Get(a.ctx, a.target.want)
 		if a.err != nil {
 			if mailbox.KindOf(a.err) == mailbox.Other {
 				a.err = unavailable(a.err)
@@ -272,7 +272,7 @@ func (a *relayed) Close() error {
 // skipRest ends a FETCH whose client has gone. Closing the connection is fastest, but other clients
 // may be unable to log in again. So for them the rest is read, until the pool has a replacement.
 func (a *relayed) skipRest() error {
-	session := a.target.account
+	session := a.target.session
 	if session.Clients() < 2 {
 		return a.messages.Close()
 	}

@@ -55,7 +55,7 @@ func readOn(t testing.TB, d *conn.Dialer) *reader {
 		uv = sel.UIDValidity
 	}
 	p := readTarget{
-		account: connpool.Session{Credential: a.CredentialFor(t.Context(), nil)},
+		session: connpool.Session{Credential: a.CredentialFor(t.Context(), nil)},
 		want:    pool.Want{Mailbox: "INBOX", UIDValidity: uv, ReadOnly: true},
 		gone:    func(k mailbox.EventKind) { r.gone = append(r.gone, k) },
 	}
@@ -440,7 +440,7 @@ func TestSlowReaders(t *testing.T) {
 		}
 		slow := pool.DefaultOptions(nil).MaxConnections + 1
 		for range slow + 1 {
-			p.account.Credential.Hold(&idleClient{})
+			p.session.Credential.Hold(&idleClient{})
 		}
 		for range slow {
 			a := r.Fetch(t.Context(), inbox, uidSet(1, 1), parseItems(t, "BODY[]"))
@@ -450,7 +450,7 @@ func TestSlowReaders(t *testing.T) {
 			defer a.Close()
 		}
 		began := time.Now()
-		err = p.account.Run(t.Context(), pool.Want{}, false, func(c *conn.Conn) error { return c.Do(t.Context(), &conn.Noop{}) })
+		err = p.session.Run(t.Context(), pool.Want{}, func(c *conn.Conn) error { return c.Do(t.Context(), &conn.Noop{}) })
 		if waited := time.Since(began); err != nil || waited > time.Second {
 			t.Errorf("after %v: %v", waited, err)
 		}

@@ -17,12 +17,12 @@ type remote struct {
 	store   *Store
 	id      mailbox.AccountID
 	client  mailbox.Credential
-	account *session // nil if the session had ended when For was called
+	session *session // nil if the session had ended when For was called
 }
 
 // For implements mailstore.CredentialScoped.
 func (r remote) For(credential mailbox.Credential) mailstore.Remote {
-	r.client, r.account = credential, r.store.sessionOf(credential, r.id)
+	r.client, r.session = credential, r.store.sessionOf(credential, r.id)
 	return r
 }
 
@@ -33,19 +33,19 @@ func (r remote) context(ctx context.Context) context.Context {
 
 // TrackedID returns the ID under which a tracker must open a mailbox for the session's clients.
 func (r remote) TrackedID(id mailbox.ID) mailbox.ID {
-	if r.account == nil {
+	if r.session == nil {
 		return mailbox.ID{}
 	}
-	return r.account.trackedID(id)
+	return r.session.trackedID(id)
 }
 
 // Known implements mailstore.Remote.
 func (r remote) Known(name string, writes bool) (mailstore.Info, bool) {
-	if r.account == nil || mailbox.CheckName(name) != nil {
+	if r.session == nil || mailbox.CheckName(name) != nil {
 		return mailstore.Info{}, false
 	}
 	r.store.mu.Lock()
-	b := r.account.boxes[r.account.serverName(name)]
+	b := r.session.boxes[r.session.serverName(name)]
 	r.store.mu.Unlock()
 	if b == nil {
 		return mailstore.Info{}, false
@@ -53,7 +53,7 @@ func (r remote) Known(name string, writes bool) (mailstore.Info, bool) {
 	if writes {
 		b.writes.Store(true)
 	}
-	return r.account.info(b, b.status.Load()), true
+	return r.session.info(b, b.status.Load()), true
 }
 
 // Names implements mailstore.Remote.
@@ -99,7 +99,7 @@ func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
 }
 
 // Parallel implements mailstore.Remote.
-func (r remote) Parallel() bool { return r.account != nil && r.account.Parallel() }
+func (r remote) Parallel() bool { return r.session != nil && r.session.Parallel() }
 
 // Look implements mailstore.Remote.
 func (r remote) Look(ctx context.Context, id mailbox.ID) *mailbox.Change {
@@ -134,6 +134,12 @@ func (r remote) Poll(ctx context.Context, id mailbox.ID) (*mailbox.Change, error
 	return nil, err
 }
 
+// IsPolled reports whether this node learns of a mailbox's changes only by polling.
+func (r remote) IsPolled(ctx context.Context, id mailbox.ID) bool {
+	b, err := r.store.box(r.context(ctx), id, "poll mailbox")
+	return err == nil && (!b.session.idles() || b.isPolled())
+}
+
 // Size returns the octets of a mailbox's messages. For that, a server may have to read them all.
 func (r remote) Size(ctx context.Context, id mailbox.ID) (int64, error) {
 	const op = "find size of mailbox"
@@ -143,8 +149,7 @@ func (r remote) Size(ctx context.Context, id mailbox.ID) (int64, error) {
 		return 0, err
 	}
 	var st conn.Status
-	const repeat = true
-	err = b.account.Run(ctx, connpool.Want{}, repeat, func(c *conn.Conn) error {
+	err = b.session.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
 		st = conn.Status{Mailbox: b.name, Items: conn.StatusSize}
 		return c.Do(ctx, append(unselect(c, b.name), &st)...)
 	})

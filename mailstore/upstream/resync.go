@@ -66,7 +66,7 @@ func (s *Store) resyncSoon(b *box, written imap.UIDSet) {
 	s.tellOthers(b, written)
 	switch w := b.currentWatcher(); {
 	case w == nil:
-	case b.account.Clients() == 1:
+	case b.session.Clients() == 1:
 		w.remindLater(written) // the client's next command goes first
 	default:
 		w.remind(written)

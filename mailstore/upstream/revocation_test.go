@@ -87,7 +87,7 @@ func TestCredentialsShareNothing(t *testing.T) {
 		s.must(err)
 		second, err := find(phone)
 		s.must(err)
-		if first.ID != second.ID || first.trackedID == second.trackedID || first.account == second.account {
+		if first.ID != second.ID || first.trackedID == second.trackedID || first.session == second.session {
 			t.Errorf("%+v and %+v", first, second)
 		}
 

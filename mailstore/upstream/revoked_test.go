@@ -13,7 +13,7 @@ import (
 
 // another asks for an additional connection.
 func (s *testStore) another() error {
-	return s.latestSession(s.accountID).Run(s.Context(), pool.Want{Fresh: true}, false, func(*conn.Conn) error { return nil })
+	return s.latestSession(s.accountID).Run(s.Context(), pool.Want{Fresh: true}, func(*conn.Conn) error { return nil })
 }
 
 // TestTooManyConnections checks that Gmail's refusal of further connections does not count as a

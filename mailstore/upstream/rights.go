@@ -32,6 +32,6 @@ func (b *box) noteRights(sel *conn.Select) {
 	changed := before != nil && !before.same(b.rights)
 	b.mu.Unlock()
 	if changed {
-		b.account.Credential.Renew() // other connections have selected the mailbox with the old rights
+		b.session.Credential.Renew() // other connections have selected the mailbox with the old rights
 	}
 }

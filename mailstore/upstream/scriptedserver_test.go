@@ -28,7 +28,7 @@ type scriptedServer struct {
 	user   *pool.Account
 	// These are created when they are needed.
 	store   *Store
-	account *session
+	session *session
 
 	mu      sync.Mutex
 	conns   []*imaptest.Conn // open connections

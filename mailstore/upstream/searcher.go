@@ -28,7 +28,7 @@ func (s *searcher) Search(ctx context.Context, box mailbox.ID, uids imap.UIDSet,
 		return nil, err
 	}
 	var found imap.UIDSet
-	err = p.account.Run(ctx, p.want, true, func(c *conn.Conn) error {
+	err = p.session.Run(ctx, p.want, func(c *conn.Conn) error {
 		found = nil
 		v := p.selection(c, uids[len(uids)-1].Stop)
 		for piece := range conn.Pieces(uids, maxSet/2) { // the other half is for the key

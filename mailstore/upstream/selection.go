@@ -13,7 +13,7 @@ import (
 // A readTarget is a mailbox to read messages from: its name on the server, and the account's
 // connections.
 type readTarget struct {
-	account connpool.Session
+	session connpool.Session
 	owner   uint64        // see box.contentKey
 	want    connpool.Want // read-only, so that \Seen does not change
 	// gone is called when the mailbox turns out to be deleted or replaced.
@@ -27,7 +27,7 @@ func (s *Store) readTarget(ctx context.Context, id mailbox.ID) (readTarget, erro
 		return readTarget{}, err
 	}
 	return readTarget{
-		account: b.account.Session,
+		session: b.session.Session,
 		owner:   b.contentKey(),
 		want:    b.want(true),
 		gone:    func(kind mailbox.EventKind) { s.gone(b, kind) },

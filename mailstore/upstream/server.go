@@ -166,23 +166,23 @@ func (s *Store) Stats() []mailstore.UpstreamStats {
 			continue
 		}
 		of.Users++
-		for _, session := range acc.sessions {
-			session.count(of)
+		for _, sess := range acc.sessions {
+			sess.count(of)
 		}
 	}
 	return list
 }
 
 // count adds the session's mailboxes to stats. Store.mu is held.
-func (acc *session) count(stats *mailstore.UpstreamStats) {
-	for _, b := range acc.boxes {
+func (sess *session) count(stats *mailstore.UpstreamStats) {
+	for _, b := range sess.boxes {
 		stats.Mailboxes++
 		if b.currentWatcher() != nil {
 			stats.Followed++
 		}
 	}
-	if acc.watcher != nil {
-		acc.watcher.count(stats)
+	if sess.watcher != nil {
+		sess.watcher.count(stats)
 	}
 }
 

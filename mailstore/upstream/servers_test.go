@@ -236,7 +236,7 @@ func TestMailboxesOfServers(t *testing.T) {
 		same(s.T, "names", got, want)
 		same(s.T, "found", s.lookup(box).ID, info.ID)
 		if i := s.lookup("INBOX"); i.UIDValidity == 0 || i.ID.IsZero() || i.Counts.UIDNext != 1 || i.Name != "INBOX" {
-			s.Errorf("%+v", i)
+			s.Errorf("info %+v, want an empty INBOX with an ID and a UIDVALIDITY", i)
 		}
 		_, err = s.Lookup(ctx, s.accountID, prefix+"none")
 		s.kind(err, mailbox.NonExistent)
@@ -254,7 +254,7 @@ func TestMailboxesOfServers(t *testing.T) {
 			s.Errorf("renamed: %q", got)
 		}
 		if i := s.lookup(below); i.Name != below {
-			s.Errorf("%+v", i)
+			s.Errorf("info %+v, want the name as it was created", i)
 		}
 		s.must(s.Delete(ctx, s.accountID, below))
 		same(s.T, "events", s.published(), []string{"deleted " + below})
@@ -346,7 +346,7 @@ func TestMessagesOfServers(t *testing.T) {
 		s.flag(inbox.ID, uidRange(8, 8), imap.StoreFlagsAdd, imap.FlagFlagged)
 		b, err := s.Store.box(s.Context(), inbox.ID, "")
 		s.must(err)
-		s.must(b.account.Run(ctx, b.want(true), true, func(c *conn.Conn) error { return c.Do(ctx, &conn.Select{Mailbox: "INBOX", ReadOnly: true}) }))
+		s.must(b.session.Run(ctx, b.want(true), func(c *conn.Conn) error { return c.Do(ctx, &conn.Select{Mailbox: "INBOX", ReadOnly: true}) }))
 		s.add(inbox.ID, "a: b\r\n\r\n")
 
 		other, err := s.Create(ctx, s.accountID, prefix+"Other", nil)

@@ -24,9 +24,9 @@ import (
 // mail, if the name has a new owner. Fields without a note on locking never change.
 type session struct {
 	connpool.Session
-	of     *userAccount
-	id     mailbox.AccountID
-	server *server
+	account *userAccount
+	id      mailbox.AccountID
+	server  *server
 	// scope makes the IDs under which trackers know the session's mailboxes. A later session with the
 	// same password and address has the same scope, and so finds their data.
 	scope string
@@ -53,31 +53,31 @@ var (
 )
 
 // Name returns the user name that the server knows.
-func (acc *session) Name() string { return acc.of.Name() }
+func (sess *session) Name() string { return sess.account.Name() }
 
 // openSession makes the session of a credential the account's latest one, and creates it if necessary.
-func (s *Store) openSession(ctx context.Context, of *userAccount, cr *connpool.Credential, remote netip.Addr) error {
-	if s.addSession(of, cr, nil) {
+func (s *Store) openSession(ctx context.Context, acc *userAccount, cr *connpool.Credential, remote netip.Addr) error {
+	if s.addSession(acc, cr, nil) {
 		return nil
 	}
-	acc := &session{
+	sess := &session{
 		Session:  connpool.Session{Credential: cr},
-		of:       of,
-		id:       of.id,
-		server:   of.server,
+		account:  acc,
+		id:       acc.id,
+		server:   acc.server,
 		noSizes:  s.o.SizesOnDemand,
 		noCounts: s.o.NoWebhooks,
 		scope:    fmt.Sprint(cr.Key(), " ", remote),
 		boxes:    map[string]*box{},
 	}
-	if err := acc.learnServer(ctx); err != nil {
+	if err := sess.learnServer(ctx); err != nil {
 		// Exchange accepts a wrong password, and then refuses each command.
 		if _, refused := errors.AsType[*conn.StatusError](err); refused {
-			acc.Discard()
+			sess.Discard()
 		}
 		return Fault("login", err, false)
 	}
-	if !s.addSession(of, cr, acc) {
+	if !s.addSession(acc, cr, sess) {
 		return unavailable(errAccountClosed)
 	}
 	return nil
@@ -85,21 +85,21 @@ func (s *Store) openSession(ctx context.Context, of *userAccount, cr *connpool.C
 
 // addSession moves the session of cr to the end of the account's list. If there is none, it adds
 // newcomer, unless that is nil or the account is closed. It reports whether there is a session now.
-func (s *Store) addSession(of *userAccount, cr *connpool.Credential, newcomer *session) bool {
+func (s *Store) addSession(acc *userAccount, cr *connpool.Credential, newcomer *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := slices.IndexFunc(of.sessions, func(acc *session) bool { return acc.Credential == cr }); i >= 0 {
-		known := of.sessions[i]
-		of.sessions = append(slices.Delete(of.sessions, i, i+1), known)
+	if i := slices.IndexFunc(acc.sessions, func(sess *session) bool { return sess.Credential == cr }); i >= 0 {
+		known := acc.sessions[i]
+		acc.sessions = append(slices.Delete(acc.sessions, i, i+1), known)
 		return true
 	}
-	if newcomer == nil || s.accounts[of.id] != of {
+	if newcomer == nil || s.accounts[acc.id] != acc {
 		return false
 	}
-	if slices.ContainsFunc(of.sessions, func(acc *session) bool { return acc.scope == newcomer.scope }) {
+	if slices.ContainsFunc(acc.sessions, func(sess *session) bool { return sess.scope == newcomer.scope }) {
 		newcomer.scope = fmt.Sprint(rand.Uint64())
 	}
-	of.sessions = append(of.sessions, newcomer)
+	acc.sessions = append(acc.sessions, newcomer)
 	newcomer.OnEnd(func() { s.endSession(newcomer) })
 	return true
 }
@@ -111,7 +111,7 @@ func (s *Store) session(ctx context.Context, account mailbox.AccountID) *session
 
 // sessionOf returns the latest session that a call with this credential may use, or nil.
 func (s *Store) sessionOf(credential mailbox.Credential, account mailbox.AccountID) *session {
-	return s.findSession(account, func(acc *session) bool { return s.mayUse(credential, acc) })
+	return s.findSession(account, func(sess *session) bool { return s.mayUse(credential, sess) })
 }
 
 // latestSession is for facts about the server, which are the same in all sessions.
@@ -120,23 +120,23 @@ func (s *Store) latestSession(account mailbox.AccountID) *session {
 }
 
 // mayUse reports whether a call with this credential, which may be nil, may use a session.
-func (s *Store) mayUse(credential mailbox.Credential, acc *session) bool {
+func (s *Store) mayUse(credential mailbox.Credential, sess *session) bool {
 	if credential == nil {
 		return !s.o.RequireCredential
 	}
-	return credential == mailbox.Credential(acc.Credential)
+	return credential == mailbox.Credential(sess.Credential)
 }
 
 func (s *Store) findSession(account mailbox.AccountID, matches func(*session) bool) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	of := s.accounts[account]
-	if of == nil {
+	acc := s.accounts[account]
+	if acc == nil {
 		return nil
 	}
-	for _, acc := range slices.Backward(of.sessions) {
-		if matches(acc) {
-			return acc
+	for _, sess := range slices.Backward(acc.sessions) {
+		if matches(sess) {
+			return sess
 		}
 	}
 	return nil
@@ -144,16 +144,16 @@ func (s *Store) findSession(account mailbox.AccountID, matches func(*session) bo
 
 // endSession follows the end of a session's credential, which has told its clients. Callers that watch
 // mailboxes without holding a credential are told by an event.
-func (s *Store) endSession(acc *session) {
+func (s *Store) endSession(sess *session) {
 	var events []mailbox.Event
-	refused := acc.of.NeedsLogin()
+	refused := sess.account.NeedsLogin()
 	s.mu.Lock()
-	for _, b := range acc.boxes {
+	for _, b := range sess.boxes {
 		if refused && s.watches[b.ID] > 0 {
 			events = append(events, b.event(mailbox.EventUIDValidityChanged))
 		}
 	}
-	s.dropSession(acc)
+	s.dropSession(sess)
 	s.mu.Unlock()
 	if len(events) > 0 && s.o.Here != nil {
 		s.o.Here(events)
@@ -161,31 +161,31 @@ func (s *Store) endSession(acc *session) {
 }
 
 // dropSession forgets a session and stops its watchers. mu is held.
-func (s *Store) dropSession(acc *session) {
-	acc.of.sessions = slices.DeleteFunc(acc.of.sessions, func(other *session) bool { return other == acc })
-	for _, b := range acc.boxes {
+func (s *Store) dropSession(sess *session) {
+	sess.account.sessions = slices.DeleteFunc(sess.account.sessions, func(other *session) bool { return other == sess })
+	for _, b := range sess.boxes {
 		s.drop(b)
 	}
-	acc.boxes = nil
-	if acc.watcher != nil {
-		acc.watcher.close()
+	sess.boxes = nil
+	if sess.watcher != nil {
+		sess.watcher.close()
 	}
 }
 
 // learnServer learns the server's capabilities, hierarchy delimiter and namespaces.
-func (acc *session) learnServer(ctx context.Context) error {
-	return acc.Run(ctx, connpool.Want{}, true, func(c *conn.Conn) error {
-		acc.caps, acc.qresync = c.Caps(), c.QResync()
+func (sess *session) learnServer(ctx context.Context) error {
+	return sess.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
+		sess.caps, sess.qresync = c.Caps(), c.QResync()
 		lasting, err := lastingIDs(ctx, c)
 		if err != nil {
 			return err
 		}
-		acc.namesOnly = !lasting
+		sess.namesOnly = !lasting
 		if ns := c.Namespaces(); len(ns.Personal) > 0 {
-			acc.delimiter = ns.Personal[0].Delimiter
-			acc.spaces = acc.namespaces(&ns)
+			sess.delimiter = ns.Personal[0].Delimiter
+			sess.spaces = sess.namespaces(&ns)
 		} else {
-			acc.delimiter = c.Delimiter()
+			sess.delimiter = c.Delimiter()
 		}
 		return nil
 	})
@@ -207,24 +207,24 @@ func lastingIDs(ctx context.Context, c *conn.Conn) (bool, error) {
 
 // Traits implements mailstore.Distinguisher. An account that is not open lacks all abilities.
 func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
-	acc := s.latestSession(account)
-	if acc == nil {
+	sess := s.latestSession(account)
+	if sess == nil {
 		return mailstore.Traits{Lacks: ^mailstore.Ability(0)}
 	}
 	latest := remote{store: s, id: account}
-	if s.mayUse(nil, acc) {
-		latest.client = acc.Credential
-		latest.account = acc
+	if s.mayUse(nil, sess) {
+		latest.client = sess.Credential
+		latest.session = sess
 	}
 	return mailstore.Traits{
-		Lacks:            acc.lacks(),
+		Lacks:            sess.lacks(),
 		Late:             true,
 		DeletedUncounted: true,
-		Namespaces:       acc.spaces,
-		AppendLimit:      acc.appendLimit(),
-		Delimiter:        acc.ownDelimiter(),
-		Receiver:         accountReceiver{s.spool, acc.id},
-		Relay:            &relay{find: s.readTarget, cache: s.cache, caps: acc.caps, receiver: s},
+		Namespaces:       sess.spaces,
+		AppendLimit:      sess.appendLimit(),
+		Delimiter:        sess.ownDelimiter(),
+		Receiver:         accountReceiver{s.spool, sess.id},
+		Relay:            &relay{find: s.readTarget, cache: s.cache, caps: sess.caps, receiver: s},
 		Searcher:         &searcher{find: s.readTarget},
 		Remote:           latest,
 		Passer:           s,
@@ -232,26 +232,29 @@ func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
 }
 
 // idleRecord returns the record of the account's server.
-func (acc *session) idleRecord() *idleRecord {
-	if af := acc.of.affinity; af != nil {
+func (sess *session) idleRecord() *idleRecord {
+	if af := sess.account.affinity; af != nil {
 		return &af.server.idle
 	}
-	return &acc.server.idle
+	return &sess.server.idle
 }
 
 // lacks returns the abilities that the server lacks and Starling cannot emulate. AccountEvents is
 // always among them: Starling watches only the mailboxes that clients have selected.
-func (acc *session) lacks() mailstore.Ability {
+func (sess *session) lacks() mailstore.Ability {
 	return mailstore.AccountEvents | missingAbilities(func(c imap.Cap) bool {
 		switch c {
 		case imap.CapQResync:
-			return acc.qresync // a server may have QRESYNC and refuse to enable it
+			return sess.qresync // a server may have QRESYNC and refuse to enable it
 		case imap.CapObjectID:
-			return acc.can(c) && !acc.namesOnly // the IDs of mailboxes must outlive a RENAME
+			return sess.can(c) && !sess.namesOnly // the IDs of mailboxes must outlive a RENAME
 		}
-		return acc.can(c)
+		return sess.can(c)
 	})
 }
 
+// idles reports whether watchers may use IDLE.
+func (sess *session) idles() bool { return sess.can(imap.CapIdle) && !sess.server.o.NoIdle }
+
 // can reports whether the server has a capability.
-func (acc *session) can(c imap.Cap) bool { return acc.caps.Has(c) }
+func (sess *session) can(c imap.Cap) bool { return sess.caps.Has(c) }

@@ -31,7 +31,7 @@ func (r *relay) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, crit
 	if len(uids) > maxSet/len("4294967295:4294967295,") { // the set may not fit into a command
 		asked = imap.UIDSet{{Start: uids[0].Start, Stop: last}}
 	}
-	err = p.account.Run(ctx, p.want, true, func(c *conn.Conn) error {
+	err = p.session.Run(ctx, p.want, func(c *conn.Conn) error {
 		v, sort := p.selection(c, last), &conn.Sort{Criteria: criteria, UIDs: asked}
 		err := c.Do(ctx, append(v.takePending(), sort)...)
 		// Dovecot misplaces new messages in the answer for which it indexes their texts. The order

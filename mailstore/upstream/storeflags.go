@@ -53,7 +53,7 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 			}
 		}
 		effect, complete = w.effect(b)
-		if effect != nil && native && !b.account.noCounts {
+		if effect != nil && native && !b.session.noCounts {
 			complete = n.askCounts(ctx, c, &effect.Counts) == nil
 		}
 		return nil

@@ -96,14 +96,14 @@ func (s *Store) transfer(
 		out.UIDValidity = t.uidValidity
 		out.Source = t.source
 		out.Dest = t.dest
-	case t.uidValidity != 0 || !b.account.can(imap.CapUIDPlus):
+	case t.uidValidity != 0 || !b.session.can(imap.CapUIDPlus):
 		// COPYUID is wrong or not supported, so it is unknown which messages were copied.
 		out.Source = uids
 		t.source, t.dest = nil, nil
 	}
 	s.resyncSoon(dest, t.dest)
 	gone := t.gone
-	if b.account.can(imap.CapMove) {
+	if b.session.can(imap.CapMove) {
 		gone = uidset.Merge(append(gone, t.source...))
 	}
 	switch {
@@ -127,7 +127,7 @@ func (s *Store) ends(ctx context.Context, op string, from, to mailbox.ID) (src, 
 	if err != nil {
 		return nil, nil, err
 	}
-	if src.account != dst.account {
+	if src.session != dst.session {
 		return nil, nil, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the mailboxes belong to two accounts"}
 	}
 	return src, dst, nil
@@ -144,7 +144,7 @@ func sendCopy(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, ou
 
 // sendMove is the sendFunc of Move. A partial result is allowed (RFC 6851 §3.3).
 func sendMove(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, out *transferred) error {
-	if !dest.account.can(imap.CapMove) {
+	if !dest.session.can(imap.CapMove) {
 		return moveByCopy(ctx, c, uids, dest, out)
 	}
 	return sendInPieces(ctx, c, uids, conn.Copy{Mailbox: dest.name, Move: true}, out)
@@ -152,7 +152,7 @@ func sendMove(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, ou
 
 // moveByCopy is sendMove for a server without MOVE.
 func moveByCopy(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, out *transferred) error {
-	if !dest.account.can(imap.CapUIDPlus) {
+	if !dest.session.can(imap.CapUIDPlus) {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "move", Text: "the server of this mailbox cannot move messages"}
 	}
 	// Find the existing messages first: messages that arrive after the COPY must not be removed.

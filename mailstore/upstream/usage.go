@@ -33,9 +33,9 @@ func (s *Store) Usages() []Usage {
 
 // countLimited returns Usage.Polled. Store.mu is held.
 func (acc *userAccount) countLimited() (n int) {
-	for _, session := range acc.sessions {
-		if session.watcher != nil {
-			n += session.watcher.countLimited()
+	for _, sess := range acc.sessions {
+		if sess.watcher != nil {
+			n += sess.watcher.countLimited()
 		}
 	}
 	return n

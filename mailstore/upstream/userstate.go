@@ -32,9 +32,9 @@ func (s *Store) AccountsOf(user string) (list []AccountState) {
 			continue
 		}
 		watchers[acc] = nil
-		for _, session := range acc.sessions {
-			if session.watcher != nil {
-				watchers[acc] = append(watchers[acc], session.watcher)
+		for _, sess := range acc.sessions {
+			if sess.watcher != nil {
+				watchers[acc] = append(watchers[acc], sess.watcher)
 			}
 		}
 	}

@@ -34,16 +34,16 @@ func (sub *subscriber) tell(name string) {
 func (s *Store) WatchAccount(
 	ctx context.Context, account mailbox.AccountID, in mailstore.Interest, changed func(name string),
 ) (stop func(), err error) {
-	acc := s.session(ctx, account)
-	if acc == nil {
+	sess := s.session(ctx, account)
+	if sess == nil {
 		return nil, s.noUser(ctx, "watch mailboxes")
 	}
 	s.mu.Lock()
-	a := s.useAccountWatcher(acc)
+	a := s.useAccountWatcher(sess)
 	s.mu.Unlock()
 
 	sub := &subscriber{
-		names:   acc.possibleNames(in.Names),
+		names:   sess.possibleNames(in.Names),
 		all:     in.All,
 		changed: changed,
 		fresh:   true,
@@ -60,11 +60,11 @@ func (s *Store) WatchAccount(
 
 // possibleNames returns the valid names of the mailboxes that a client may mean. It may have
 // written the server's own delimiter between the levels; see shownName.
-func (acc *session) possibleNames(written []string) map[string]bool {
+func (sess *session) possibleNames(written []string) map[string]bool {
 	names := map[string]bool{}
 	for _, name := range written {
 		names[mailbox.CanonicalName(name)] = true
-		if delimiter := acc.ownDelimiter(); delimiter != "" {
+		if delimiter := sess.ownDelimiter(); delimiter != "" {
 			names[mailbox.CanonicalName(strings.ReplaceAll(name, delimiter, mailbox.Delimiter))] = true
 		}
 	}
@@ -98,12 +98,12 @@ func (a *accountWatcher) needsHolding(name string) bool {
 // selected. After a failure the mailbox stays in the polls, so the next one tries again.
 func (a *accountWatcher) holdFound(ctx context.Context, p *statusPoll) {
 	// The end of ctx must not cut off a command, since that would close the connection.
-	lookups := mailbox.WithCredential(context.WithoutCancel(ctx), a.account.Credential)
+	lookups := mailbox.WithCredential(context.WithoutCancel(ctx), a.session.Credential)
 	for _, name := range a.unheld(p) {
 		if ctx.Err() != nil {
 			return
 		}
-		info, err := a.store.Lookup(lookups, a.account.id, name)
+		info, err := a.store.Lookup(lookups, a.session.id, name)
 		if err != nil || info.Name != name {
 			continue
 		}

@@ -114,10 +114,10 @@ func newMailboxWatcher(h host, group *accountWatcher, b *box, f syncer) *mailbox
 		host:   h,
 		group:  group,
 		box:    b,
-		name:   swapDelimiters(b.name, b.account.delimiter),
+		name:   swapDelimiters(b.name, b.session.delimiter),
 		syncer: f,
 		done:   make(chan struct{}),
-		pacer:  pacer{record: b.account.idleRecord(), interval: group.o.Current().PollMin, compared: time.Now()},
+		pacer:  pacer{record: b.session.idleRecord(), interval: group.o.Current().PollMin, compared: time.Now()},
 	}
 	w.inIdle.Store(group.idles)
 	w.ctx, w.abort = context.WithCancel(context.Background())
@@ -149,9 +149,9 @@ func (w *mailboxWatcher) finish() {
 func (w *mailboxWatcher) stop() {
 	w.end()
 	w.refuseResyncs()
-	timer := time.AfterFunc(w.box.account.CheckTimeout(), func() {
+	timer := time.AfterFunc(w.box.session.CheckTimeout(), func() {
 		// An operation that is cut off would cost the connection, which clients may still need.
-		if w.box.account.Clients() == 0 {
+		if w.box.session.Clients() == 0 {
 			w.abort()
 		}
 	})
@@ -171,7 +171,7 @@ func (w *mailboxWatcher) end() {
 // also returns the progress up to which all changes are published. If ctx ends first, the error has
 // the kind Unavailable.
 func (w *mailboxWatcher) requestResync(ctx context.Context, written imap.UIDSet) (*mailbox.Change, progress, error) {
-	w.box.account.server.resyncs.Add(1)
+	w.box.session.server.resyncs.Add(1)
 	result := w.await(ctx, resyncRequest{urgency: urgent, written: written})
 	return result.change, result.at, result.err
 }
@@ -318,7 +318,7 @@ func (w *mailboxWatcher) log() *zerolog.Logger {
 // logSeldom logs text. If the same text was logged a moment ago for another mailbox of the server,
 // it uses DebugLevel: when a server goes down, the watchers of all its mailboxes log the same text.
 func (w *mailboxWatcher) logSeldom(level zerolog.Level, err error, text string) {
-	if due, _ := w.box.account.server.lines.Due(text); !due {
+	if due, _ := w.box.session.server.lines.Due(text); !due {
 		level = zerolog.DebugLevel
 	}
 	w.log().WithLevel(level).Err(err).Msg(text)

@@ -139,21 +139,21 @@ func (s *scriptedServer) watch(f syncer) (*mailboxWatcher, *recordingHost) {
 	return s.watchNamed("INBOX", f)
 }
 
-// session returns ada's session, which has no store.
-func (s *scriptedServer) session() *session {
-	if s.account == nil {
-		s.account = &session{
+// adaSession returns ada's session, which has no store.
+func (s *scriptedServer) adaSession() *session {
+	if s.session == nil {
+		s.session = &session{
 			Session:   connpool.Session{Credential: s.user.CredentialFor(s.t.Context(), nil)},
-			of:        &userAccount{Account: s.user},
+			account:   &userAccount{Account: s.user},
 			server:    s.server,
 			delimiter: "/",
 			boxes:     map[string]*box{},
 		}
 		if strings.Contains(s.caps, "IDLE") {
-			s.account.caps = imap.CapSet{imap.CapIdle: {}}
+			s.session.caps = imap.CapSet{imap.CapIdle: {}}
 		}
 	}
-	return s.account
+	return s.session
 }
 
 // startWatcher starts a watcher of b, as if a client had selected it.
@@ -164,7 +164,7 @@ func (s *scriptedServer) startWatcher(h host, b *box, f syncer) *mailboxWatcher 
 	}
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
-	w := newMailboxWatcher(h, s.store.useAccountWatcher(b.account), b, f)
+	w := newMailboxWatcher(h, s.store.useAccountWatcher(b.session), b, f)
 	w.selected = true
 	b.setWatcher(w)
 	w.remind(nil) // as a tracker does
@@ -175,7 +175,7 @@ func (s *scriptedServer) startWatcher(h host, b *box, f syncer) *mailboxWatcher 
 // watchNamed starts a watcher of a mailbox with the syncer f.
 func (s *scriptedServer) watchNamed(name string, f syncer) (*mailboxWatcher, *recordingHost) {
 	n := &recordingHost{}
-	b := &box{Box: Box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}}, account: s.session(), name: name, uidValidity: 7}
+	b := &box{Box: Box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}}, session: s.adaSession(), name: name, uidValidity: 7}
 	w := s.startWatcher(n, b, f)
 	s.t.Cleanup(func() {
 		w.stop()

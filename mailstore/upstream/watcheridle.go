@@ -26,9 +26,9 @@ type idleCommand struct {
 func (w *mailboxWatcher) startIdle(until context.Context, noopAt time.Time) {
 	l := w.connection.lease
 	idle := &idleCommand{watcher: w, until: until, noopAt: noopAt, begun: time.Now()}
-	idle.answered = w.box.account.ExpectAnswer(l, until)
+	idle.answered = w.box.session.ExpectAnswer(l, until)
 	l.Updates = idle.onUpdate
-	w.box.account.StartIdle(w.ctx, until, l, idle.wantsNoop, idle.ended)
+	w.box.session.StartIdle(w.ctx, until, l, idle.wantsNoop, idle.ended)
 }
 
 // onUpdate learns from the first change whether IDLE works.

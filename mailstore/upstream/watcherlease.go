@@ -60,7 +60,7 @@ func (w *mailboxWatcher) passOnObstacle() bool {
 
 // wantedLease returns the watcher's request for a connection to wait on.
 func (w *mailboxWatcher) wantedLease(selected bool) scheduler.Request {
-	r := scheduler.Request{Mailbox: w.box.name, Fragile: !w.box.account.can(imap.CapCondStore)}
+	r := scheduler.Request{Mailbox: w.box.name, Fragile: !w.box.session.can(imap.CapCondStore)}
 	inbox := w.name == mailbox.Inbox
 	switch {
 	case selected && inbox:
@@ -72,7 +72,7 @@ func (w *mailboxWatcher) wantedLease(selected bool) scheduler.Request {
 	default:
 		r.Kind = scheduler.Unattended
 	}
-	mayNotify := w.group.notifyWorks() && w.box.account.isPersonal(w.name)
+	mayNotify := w.group.notifyWorks() && w.box.session.isPersonal(w.name)
 	switch {
 	case !w.group.idles, mayNotify && (w.group.o.PreferNotify || !selected):
 		r.Demand = scheduler.Shared
@@ -87,7 +87,7 @@ func (w *mailboxWatcher) requestLease() {
 	w.cancelTicket()
 	c.retryAt = time.Time{}
 	c.requested = c.wanted
-	c.ticket = w.box.account.Request(c.requested)
+	c.ticket = w.box.session.Request(c.requested)
 }
 
 func (w *mailboxWatcher) cancelTicket() {
@@ -118,7 +118,7 @@ func (w *mailboxWatcher) borrowLease(s *watcherState) {
 		w.recheck()
 	}
 	ticket := w.connection.ticket
-	borrowing := w.box.account.Request(scheduler.Request{Kind: scheduler.Resync, Mailbox: w.box.name, Background: !s.callers})
+	borrowing := w.box.session.Request(scheduler.Request{Kind: scheduler.Resync, Mailbox: w.box.name, Background: !s.callers})
 	for {
 		select {
 		case <-borrowing.Ready():
@@ -159,7 +159,7 @@ func (w *mailboxWatcher) takeLease(ticket *connpool.Ticket) {
 	l.Updates = w.onUpdate
 	w.pacer.isDovecot = l.IsDovecot()
 	if l.Preempted() != nil {
-		w.box.account.OnPreemption(l, w.wakeUp)
+		w.box.session.OnPreemption(l, w.wakeUp)
 		w.pacer.record.watchers.Add(1)
 	}
 }
@@ -171,7 +171,7 @@ func (w *mailboxWatcher) lacksLease(err error) {
 	}
 	w.failCallers(Fault("look at mailbox", err, false))
 	switch {
-	case !w.box.account.Credential.Valid():
+	case !w.box.session.Credential.Valid():
 		<-w.stopping.Done() // the end of the session stops its watchers
 	case w.connection.ticket == nil: // the user is throttled
 		w.backOff(err)

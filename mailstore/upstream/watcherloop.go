@@ -125,7 +125,7 @@ func (w *mailboxWatcher) noop(s *watcherState) error {
 	if s.keeps {
 		overdue, cancel := context.WithCancel(context.Background())
 		cancel()
-		defer w.box.account.ExpectAnswer(l, overdue)()
+		defer w.box.session.ExpectAnswer(l, overdue)()
 	}
 	w.markPolled()
 	return l.Do(w.ctx, &conn.Noop{})

@@ -110,7 +110,7 @@ func TestMailboxWithoutWatcherConnection(t *testing.T) {
 		done := s.flag(other, uidRange(1, 1), imap.StoreFlagsAdd, imap.FlagSeen)
 		sees(0, 1)
 		if c := done.Change; c == nil || len(c.Flags) != 1 {
-			t.Errorf("%+v", c)
+			t.Errorf("change %+v, want one change of flags", c)
 		}
 		messages, flags = 2, ""
 		s.lookup("Other")

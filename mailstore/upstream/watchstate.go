@@ -44,11 +44,11 @@ func (s *Store) WatchStates(account mailbox.AccountID) []WatchState {
 
 // watchStates is WatchStates. Store.mu is held.
 func (acc *userAccount) watchStates() (states []WatchState) {
-	for _, session := range acc.sessions {
-		if session.watcher == nil {
+	for _, sess := range acc.sessions {
+		if sess.watcher == nil {
 			continue
 		}
-		for _, w := range session.watcher.states() {
+		for _, w := range sess.watcher.states() {
 			states = append(states, w.WatchState)
 		}
 	}

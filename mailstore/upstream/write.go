@@ -31,9 +31,9 @@ type writeRequest struct {
 
 // write runs a request on a connection of the account. If the connection turns out to be dead, it
 // uses another one, unless r.run has begun and is not repeatable. Then the error has the kind Unknown.
-func (acc *session) write(ctx context.Context, r writeRequest) error {
+func (sess *session) write(ctx context.Context, r writeRequest) error {
 	for {
-		l, err := acc.Get(ctx, r.want)
+		l, err := sess.Get(ctx, r.want)
 		if err != nil {
 			return Fault(r.op, err, false)
 		}
@@ -104,7 +104,7 @@ func (s *Store) change(ctx context.Context, b *box, op string, upTo imap.UID, f 
 		}
 		return false, err
 	}
-	return b.account.write(ctx, writeRequest{op: op, want: b.want(readOnly), repetition: atMostOnce, prepare: prepare, run: f})
+	return b.session.write(ctx, writeRequest{op: op, want: b.want(readOnly), repetition: atMostOnce, prepare: prepare, run: f})
 }
 
 // isCurrentOn reports whether the server has reported on c all changes that the session's clients may

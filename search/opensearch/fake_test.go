@@ -97,14 +97,14 @@ func TestHangs(t *testing.T) {
 		<-r.Context().Done()
 	}
 	x := newFake(t, Options{Timeout: 10 * time.Millisecond}, hang)
-	if _, err := x.Search(t.Context(), mailbox.ID{1}, hundred, needle); mailbox.KindOf(err) != mailbox.Unavailable || x.rest.Load() == 0 {
-		t.Errorf("%v, rest %d", err, x.rest.Load())
+	if _, err := x.Search(t.Context(), mailbox.ID{1}, hundred, needle); mailbox.KindOf(err) != mailbox.Unavailable || x.retryAt.Load() == 0 {
+		t.Errorf("error %v, retryAt %d", err, x.retryAt.Load())
 	}
 	x = newFake(t, Options{}, hang)
 	ctx, stop := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer stop()
-	if _, err := x.Search(ctx, mailbox.ID{1}, hundred, needle); err == nil || x.rest.Load() != 0 {
-		t.Errorf("%v, rest %d", err, x.rest.Load())
+	if _, err := x.Search(ctx, mailbox.ID{1}, hundred, needle); err == nil || x.retryAt.Load() != 0 {
+		t.Errorf("error %v, retryAt %d", err, x.retryAt.Load())
 	}
 }
 

@@ -45,13 +45,13 @@ const writeTimeout = 2 * time.Minute
 // An Index is the search index of a mail store, kept by the engine. Any number of goroutines may
 // use it, on any nodes.
 type Index struct {
-	o      Options
-	client *client
-	name   string // of the engine's index
-	pace   *search.Pace
-	hits   int          // largest number of documents in an answer
-	rest   atomic.Int64 // Unix time in ns until which searches do not ask the engine
-	lines  seldom.Lines
+	o       Options
+	client  *client
+	name    string // of the engine's index
+	pace    *search.Pace
+	hits    int          // largest number of documents in an answer
+	retryAt atomic.Int64 // Unix time in ns until which searches do not ask the engine
+	lines   seldom.Lines
 
 	ctx       context.Context // for repairs
 	stop      context.CancelFunc

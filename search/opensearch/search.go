@@ -23,16 +23,16 @@ const (
 	// behind is a number of messages. If the index lacks at least this many, a search requests its
 	// repair, because no event may complete it soon, for example after an interrupted rebuild.
 	behind = 2 * batch
-	// restTime is how long searches do not ask an engine that has failed.
-	restTime = 10 * time.Second
+	// retryDelay is how long searches do not ask an engine that has failed.
+	retryDelay = 10 * time.Second
 )
 
 // Search implements mailstore.Searcher. The result includes all messages that the engine has not
-// indexed. If the engine fails, Search returns an error. For restTime after that, it returns all
+// indexed. If the engine fails, Search returns an error. For retryDelay after that, it returns all
 // messages without asking the engine, so that clients do not wait for the engine again.
 func (x *Index) Search(ctx context.Context, box mailbox.ID, uids imap.UIDSet, key wire.SearchKey) (imap.UIDSet, error) {
 	condition := new(translator).condition(key, 0)
-	if condition == nil || uidset.Count(uids) <= fewMessages || time.Now().UnixNano() < x.rest.Load() {
+	if condition == nil || uidset.Count(uids) <= fewMessages || time.Now().UnixNano() < x.retryAt.Load() {
 		return uids, nil
 	}
 	limited, stop := context.WithTimeout(ctx, x.o.Timeout)
@@ -40,7 +40,7 @@ func (x *Index) Search(ctx context.Context, box mailbox.ID, uids imap.UIDSet, ke
 	found, rest, err := x.find(limited, box, uids, anyOf(object{"term": object{"any": true}}, condition))
 	if err != nil {
 		if mailbox.KindOf(err) == mailbox.Unavailable && ctx.Err() == nil {
-			x.rest.Store(time.Now().Add(restTime).UnixNano())
+			x.retryAt.Store(time.Now().Add(retryDelay).UnixNano())
 		}
 		return nil, err
 	}

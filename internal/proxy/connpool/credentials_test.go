@@ -50,11 +50,12 @@ func logInAs(t *testing.T, s *connpool.Server, name string, l connpool.Login) *c
 
 // run runs a command, and returns the password with which its connection has logged in.
 func (c *client) run(w connpool.Want) (password string, err error) {
-	run := c.session().Run
+	check := func(c *conn.Conn) error { return c.Do(context.Background(), &conn.Raw{Command: "CHECK"}) }
 	if c.released {
-		run = c.account.Run
+		err = c.account.Run(c.ctx, w, true, check)
+	} else {
+		err = c.session().Run(c.ctx, w, check)
 	}
-	err = run(c.ctx, w, true, func(c *conn.Conn) error { return c.Do(context.Background(), &conn.Raw{Command: "CHECK"}) })
 	if answer, ok := errors.AsType[*conn.StatusError](err); ok && answer.Code == "CANNOT" {
 		return answer.Text, nil
 	}

@@ -72,6 +72,8 @@ const (
 	// firstRedialPause lets the server notice a closed connection. The pause doubles up to
 	// scheduler.Slow.
 	firstRedialPause = 20 * time.Millisecond
+	// closeDelay is the time for which a server may still count a connection that was closed.
+	closeDelay = time.Second
 )
 
 // dialWithRoom connects. At the server's limit it makes room as far as at.evict allows, and tries
@@ -89,7 +91,7 @@ func (s *Server) dialWithRoom(ctx context.Context, at *attempt) (*conn.Conn, err
 
 	// A busy server counts closed connections for seconds. That is worth waiting for only if a client
 	// has no other one.
-	patience := 2 * scheduler.Slow
+	patience := closeDelay
 	if at.evict == scheduler.LastCommand {
 		patience = max(patience, s.o.Current().LoginWait)
 	}
@@ -104,7 +106,7 @@ func (s *Server) dialWithRoom(ctx context.Context, at *attempt) (*conn.Conn, err
 			s.decide(func(b *scheduler.Backend, _ time.Time) { b.Claim(1) })
 			defer s.decide(func(b *scheduler.Backend, _ time.Time) { b.Claim(-1) })
 		}
-		if evictions < maxEvictions && !recent(evicted, 2*scheduler.Slow) && s.makeRoom(ctx, at, err, evictions) {
+		if evictions < maxEvictions && !recent(evicted, closeDelay) && s.makeRoom(ctx, at, err, evictions) {
 			evicted = time.Now()
 			evictions++
 		}
@@ -175,7 +177,7 @@ func (s *Server) askForRoom(ctx context.Context, name string) bool {
 }
 
 // keepRoom returns the time for which a login may wait for the room that was made for it.
-func (s *Server) keepRoom() time.Duration { return max(s.o.Current().LoginWait, 2*scheduler.Slow) }
+func (s *Server) keepRoom() time.Duration { return max(s.o.Current().LoginWait, closeDelay) }
 
 // evict closes the connection of the accounts that is missed least, and reports whether there was one.
 func evict(accounts []*Account, e scheduler.Eviction) bool {

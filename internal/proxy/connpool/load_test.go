@@ -60,7 +60,7 @@ func TestRandomLoad(t *testing.T) {
 				defer get(t, a, connpool.Want{Watch: i < 2}).Release()
 			}
 			if st := s.Stats(); st.Working != 3 || st.Watching != 2 || st.Waiting != 0 {
-				t.Errorf("%+v", st)
+				t.Errorf("stats %+v, want 3 working, 2 watching and none waiting", st)
 			}
 		})
 	}

@@ -71,7 +71,7 @@ func (a *Account) Get(ctx context.Context, w Want) (*Lease, error) {
 
 // closeUnlessReleased gives a preempted watcher a second to release its connection.
 func (l *Lease) closeUnlessReleased() {
-	time.AfterFunc(2*scheduler.Slow, func() {
+	time.AfterFunc(time.Second, func() {
 		c := l.connection
 		c.credential.account.mu.Lock()
 		defer c.credential.account.mu.Unlock()
@@ -109,7 +109,15 @@ func (a *Account) Stream(ctx context.Context, w Want) (*Lease, error) {
 // Run runs f with a leased connection. If the connection had ended before the lease, and repeat is
 // set, Run repeats f on another connection. So set repeat only if f may run twice.
 func (a *Account) Run(ctx context.Context, w Want, repeat bool, f func(c *conn.Conn) error) error {
-	return run(ctx, func() (*Lease, error) { return a.Get(ctx, w) }, repeat, f)
+	if repeat {
+		return run(ctx, func() (*Lease, error) { return a.Get(ctx, w) }, f)
+	}
+	l, err := a.Get(ctx, w)
+	if err != nil {
+		return err
+	}
+	defer l.Release()
+	return f(l.Conn)
 }
 
 // AwaitClients waits until no client holds one of the account's credentials.

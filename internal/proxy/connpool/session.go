@@ -36,23 +36,22 @@ func (s Session) get(ctx context.Context, r scheduler.Request) (*Lease, error) {
 	}
 }
 
-// Run runs f with a leased connection. If the lease turns out to be Stale, and repeat is set, Run
-// repeats f on another connection. So set repeat only if f may run twice.
-func (s Session) Run(ctx context.Context, w Want, repeat bool, f func(c *conn.Conn) error) error {
-	return run(ctx, func() (*Lease, error) { return s.Get(ctx, w) }, repeat, f)
+// Run runs f with a leased connection. If the lease turns out to be Stale, Run repeats f on another
+// connection. So f must not change anything that it cannot change twice.
+func (s Session) Run(ctx context.Context, w Want, f func(c *conn.Conn) error) error {
+	return run(ctx, func() (*Lease, error) { return s.Get(ctx, w) }, f)
 }
 
-// RunInBackground is Run for a repeatable function for which no client waits.
+// RunInBackground is Run for a function for which no client waits.
 func (s Session) RunInBackground(ctx context.Context, f func(c *conn.Conn) error) error {
 	get := func() (*Lease, error) {
 		return s.get(ctx, scheduler.Request{Kind: scheduler.Resync, Background: true})
 	}
-	const repeat = true
-	return run(ctx, get, repeat, f)
+	return run(ctx, get, f)
 }
 
 // run ends, because a stale connection is not used again, and a new one is never stale.
-func run(ctx context.Context, get func() (*Lease, error), repeat bool, f func(c *conn.Conn) error) error {
+func run(ctx context.Context, get func() (*Lease, error), f func(c *conn.Conn) error) error {
 	for {
 		l, err := get()
 		if err != nil {
@@ -61,7 +60,7 @@ func run(ctx context.Context, get func() (*Lease, error), repeat bool, f func(c 
 		err = f(l.Conn)
 		stale := l.Stale(ctx)
 		l.Release()
-		if err == nil || !stale || !repeat {
+		if err == nil || !stale {
 			return err
 		}
 	}

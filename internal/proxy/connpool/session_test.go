@@ -197,22 +197,20 @@ func TestSessionOutlivesOutage(t *testing.T) {
 	})
 }
 
-// TestSessionRepeatsOnlyIfAllowed: the end of a connection may show only at its next command.
-func TestSessionRepeatsOnlyIfAllowed(t *testing.T) {
-	for repeat, wantCalls := range map[bool]int{false: 1, true: 2} {
-		bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
-			c := logIn(t, s, secret)
-			f.cut()
-			calls := 0
-			err := c.session().Run(c.ctx, connpool.Want{}, repeat, func(c *conn.Conn) error {
-				calls++
-				return c.Do(t.Context(), &conn.Noop{})
-			})
-			if calls != wantCalls || (err == nil) != repeat {
-				t.Errorf("with repeat %t: %d calls and the error %v, want %d calls", repeat, calls, err, wantCalls)
-			}
+// TestSessionRepeatsOnNewConnection: the end of a connection may show only at its next command.
+func TestSessionRepeatsOnNewConnection(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
+		c := logIn(t, s, secret)
+		f.cut()
+		calls := 0
+		err := c.session().Run(c.ctx, connpool.Want{}, func(c *conn.Conn) error {
+			calls++
+			return c.Do(t.Context(), &conn.Noop{})
 		})
-	}
+		if calls != 2 || err != nil {
+			t.Errorf("%d calls and the error %v, want 2 calls and no error", calls, err)
+		}
+	})
 }
 
 // TestSessionEndsWithItsPassword: a changed password ends a session only when its connection has ended.

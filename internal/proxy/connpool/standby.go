@@ -8,7 +8,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
@@ -90,8 +89,9 @@ func (s *standby) startIdle() {
 
 // waitWithoutIdle pauses, and sends NOOP if the connection is in doubt.
 func (s *standby) waitWithoutIdle() {
+	const checkInterval = time.Second
 	o := s.server.o.Current()
-	_ = pause.Sleep(s.preemption, 2*scheduler.Slow) // run ends with the preemption
+	_ = pause.Sleep(s.preemption, checkInterval) // run ends with the preemption
 	autologoutNear := o.IdleTime > 0 && !recent(s.answered, o.IdleTime)
 	unchecked := !recent(s.answered, o.CheckAfter)
 	mayHaveSaidBye := unchecked && !s.Quiet()

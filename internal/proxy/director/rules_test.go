@@ -109,7 +109,7 @@ func TestReplaceVoter(t *testing.T) {
 		time.Sleep(lease / 2)
 		allHeld(t, "after the reloads", holds)
 		if h := nodes[0].Health(); len(h.Differences)+len(h.Unknown)+len(h.NoMajority) > 0 {
-			t.Errorf("%+v", h)
+			t.Errorf("health %+v, want no differences, no unknown voters and a quorum", h)
 		}
 		n.kill("n2")
 		time.Sleep(3 * lease)
@@ -132,7 +132,7 @@ func TestMisspeltVoters(t *testing.T) {
 			t.Errorf("without a majority: %v", err)
 		}
 		if h := d.Health(); !slices.Equal(h.Unknown, []string{"m2", "m3"}) || h.NoMajority == nil {
-			t.Errorf("%+v", h)
+			t.Errorf("health %+v, want the unknown voters m2 and m3, and no quorum", h)
 		}
 		n.configure("n4", voters("n1", "n2", "n3"))
 		holdWithin(t, movePause, d, "ada")
@@ -173,7 +173,7 @@ func TestDeadServer(t *testing.T) {
 		}
 		time.Sleep(2 * lease)
 		if h := nodes[2].Health(); !slices.Equal(h.Unreachable, []string{"pool/a"}) || h.Isolated != nil || nodes[2].Usable("pool", "a") {
-			t.Errorf("%+v", h)
+			t.Errorf("health %+v, want pool/a unreachable and unusable, and the node not isolated", h)
 		}
 		n.heal()
 		<-h.Leave()

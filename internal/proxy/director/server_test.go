@@ -263,7 +263,7 @@ func TestLateGreeting(t *testing.T) {
 		silent.Store(new(ada.Address()))
 		time.Sleep(40 * time.Second)
 		if !mustLeave(ada) || d.Health().Services["pool/"+ada.Address()][0].State != health.Failing {
-			t.Errorf("%+v", d.Health())
+			t.Errorf("health %+v, want that ada leaves a failing service", d.Health())
 		}
 	})
 }

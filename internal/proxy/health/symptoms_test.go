@@ -18,11 +18,11 @@ func TestSlowForOneAccount(t *testing.T) {
 		s.Answered("ada", time.Second)
 	}
 	if got := s.Symptoms(); got.Slow == 0 || got.SlowOnlyFor != "ada" {
-		t.Errorf("%+v", got)
+		t.Errorf("symptoms %+v, want slow only for ada", got)
 	}
 	s.Answered("bob", time.Second)
 	if got := s.Symptoms(); got.Slow == 0 || got.SlowOnlyFor != "" {
-		t.Errorf("%+v", got)
+		t.Errorf("symptoms %+v, want slow for all users", got)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestFailureOfOneAccount(t *testing.T) {
 		serve(s, IMAP, busy, "ada")
 		serve(s, LMTP, failed, "bob")
 		if list := s.Symptoms().Busy; len(list) != 1 || list[0].Service != IMAP || !slices.Equal(list[0].Accounts, []string{"ada"}) {
-			t.Errorf("%+v", list)
+			t.Errorf("busy services %+v, want IMAP for ada", list)
 		}
 		expect(t, s, true, "")
 
@@ -166,7 +166,7 @@ func TestFailureOfOneAccount(t *testing.T) {
 		time.Sleep(failureLife)
 		wantRefusals(t, s.Symptoms().Errors)
 		if list := s.Symptoms().Busy; len(list) != 0 {
-			t.Errorf("%+v", list)
+			t.Errorf("busy services %+v, want none", list)
 		}
 		for i := range 2 * maxFailures {
 			s.Completed(fmt.Sprint(i), "APPEND", failed)

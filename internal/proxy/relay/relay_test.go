@@ -266,7 +266,7 @@ func TestPOP3(t *testing.T) {
 	c.passes()
 	s.done.Wait()
 	if st := s.Stats()[0]; st != (Stats{POP3, 0, 1, 2, 1}) {
-		t.Errorf("%+v", st)
+		t.Errorf("stats %+v, want {POP3 0 1 2 1}", st)
 	}
 }
 

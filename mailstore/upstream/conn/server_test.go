@@ -337,7 +337,7 @@ func TestWrongPassword(t *testing.T) {
 		}
 		defer c.Close()
 		if e, ok := c.Login(t.Context(), conn.PasswordLogin("ada", "wrong")).(*conn.StatusError); !ok || e.Type != imap.StatusResponseTypeNo {
-			t.Errorf("%v", e)
+			t.Errorf("answer %v, want NO", e)
 		}
 	})
 }
