@@ -44,3 +44,21 @@ func TestRepeatedLoginFailuresAreAProblem(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestExpiredSessionIsAProblem(t *testing.T) {
+	ended := func(address, code string) Refusal {
+		return Refusal{Status: "BYE", Code: code, Text: "no", Address: address, Count: 1, Last: time.Now().Add(-time.Minute)}
+	}
+	report := UserReport{
+		Refusals: []Refusal{
+			ended("192.0.2.1", "EXPIRED"),
+			ended("192.0.2.2", "EXPIRED"),     // has the new password
+			ended("192.0.2.3", "UNAVAILABLE"), // will try again
+		},
+		Connections: []Connection{{Address: "192.0.2.2", Since: time.Now()}},
+	}
+	const want = "the client at 192.0.2.1 was disconnected, and has not logged in again: BYE [EXPIRED] no"
+	if got := strings.Join(report.findProblems(), "\n"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -315,15 +315,16 @@ const (
 	refusedLoginAge = 15 * time.Minute
 )
 
-// refusedLogins returns the problems of clients that keep failing to log in. An address from which
-// a login has succeeded since then has none.
+// refusedLogins returns the problems of clients that keep failing to log in, or whose login has become
+// invalid. An address from which a login has succeeded since then has none.
 func (r *UserReport) refusedLogins() (list []string) {
 	for _, refusal := range r.Refusals {
-		if refusal.Reason == "" || refusal.Count < minRefusedLogins || time.Since(refusal.Last) > refusedLoginAge {
-			continue
-		}
 		succeeded := func(c Connection) bool { return c.Address == refusal.Address && c.Since.After(refusal.Last) }
-		if !slices.ContainsFunc(r.Connections, succeeded) {
+		switch {
+		case time.Since(refusal.Last) > refusedLoginAge, slices.ContainsFunc(r.Connections, succeeded):
+		case refusal.Status == "BYE" && refusal.Code == "EXPIRED":
+			list = append(list, fmt.Sprintf("the client at %s was disconnected, and has not logged in again: %s", refusal.Address, refusal.Answer()))
+		case refusal.Reason != "" && refusal.Count >= minRefusedLogins:
 			list = append(list, fmt.Sprintf("%d logins from %s have failed: %s", refusal.Count, refusal.Address, refusal.Answer()))
 		}
 	}
@@ -341,8 +342,10 @@ func (r *UserReport) slowLogin() []string {
 	switch {
 	case login.Throttled:
 		cause = "Starling throttled it after wrong passwords; if many users share this address, add it to auth.throttle_exempt"
+	case len(r.Backend.Problems) > 0:
+		cause = "the backend's problem is the likely cause"
 	case r.Backend.Upstream != "":
-		cause = "check the backend; Dovecot delays all logins after wrong passwords, unless its login_trusted_networks lists the nodes"
+		cause = "check the backend's load and log; Dovecot also delays all logins after wrong passwords, unless its login_trusted_networks lists the nodes"
 	}
 	return []string{fmt.Sprintf("a login from %s took %v: %s", cmp.Or(login.Address, "a Unix socket"), login.Took(), cause)}
 }

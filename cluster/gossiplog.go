@@ -6,7 +6,6 @@ import (
 	"log"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/rs/zerolog"
 
@@ -14,16 +13,16 @@ import (
 )
 
 // newGossipLogger returns a logger for memberlist, whose log lines begin with their level. When ctx
-// has ended, gossip is being closed, so errors are then logged at debug level only. The counter
-// refused counts packets and connections from outside the cluster.
-func newGossipLogger(ctx context.Context, l zerolog.Logger, refused *atomic.Uint64, udp *udpFailures) *log.Logger {
+// has ended, gossip is being closed, so errors are then logged at debug level only. refused
+// records packets and connections from outside the cluster.
+func newGossipLogger(ctx context.Context, l zerolog.Logger, refused *refusals, udp *udpFailures) *log.Logger {
 	return log.New(&gossipLog{ctx: ctx, log: l, refused: refused, udp: udp}, "", 0)
 }
 
 type gossipLog struct {
 	ctx     context.Context
 	log     zerolog.Logger
-	refused *atomic.Uint64
+	refused *refusals
 	udp     *udpFailures
 	lines   seldom.Lines
 }
@@ -78,7 +77,8 @@ func (g *gossipLog) Write(p []byte) (int, error) {
 	var cause string
 	i := slices.IndexFunc(gossipRefusals, func(begin string) bool { return strings.HasPrefix(line, begin) })
 	if i >= 0 {
-		g.refused.Add(1)
+		g.refused.gossip.Add(1)
+		g.refused.otherKey.read(line)
 		// An outsider has caused this line, so it is logged as a warning at most. The outsider also
 		// chose the rest of the text, so only the first words count as the cause.
 		level = min(level, zerolog.WarnLevel)

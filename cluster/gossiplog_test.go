@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,7 +47,7 @@ func (n *logBuffer) of(network Network) Network {
 
 func TestGossipLog(t *testing.T) {
 	var out logBuffer
-	var refused atomic.Uint64
+	var refused refusals
 	ctx, end := context.WithCancel(t.Context())
 	l := newGossipLogger(ctx, zerolog.New(&out), &refused, new(udpFailures))
 	l.Printf("[WARN] memberlist: a %s", strings.Repeat("x", 5000))
@@ -68,15 +67,15 @@ func TestGossipLog(t *testing.T) {
 			t.Errorf("line %d has no %s: %.200s", i, want, lines)
 		}
 	}
-	if len(lines) != 8 || refused.Load() != 0 {
-		t.Errorf("%d lines, %d refused", len(lines), refused.Load())
+	if len(lines) != 8 || refused.gossip.Load() != 0 {
+		t.Errorf("%d lines, %d refused", len(lines), refused.gossip.Load())
 	}
 }
 
 // TestGossipLogAfterRestart shows that the correction of outdated metadata is no warning.
 func TestGossipLogAfterRestart(t *testing.T) {
 	var out logBuffer
-	l := newGossipLogger(t.Context(), zerolog.New(&out), new(atomic.Uint64), new(udpFailures))
+	l := newGossipLogger(t.Context(), zerolog.New(&out), new(refusals), new(udpFailures))
 	l.Printf("[WARN] memberlist: Refuting an alive message for 'n1' (10.0.0.1:7946) meta:([1 152] VS [1 207]), vsn:([1 5] VS [1 5])")
 	want := `{"level":"info","from":"memberlist","message":"Refuting an alive message for 'n1' (10.0.0.1:7946)"}`
 	if lines := out.with(want); len(lines) != 1 {
@@ -93,6 +92,9 @@ func TestGossipOfStrangers(t *testing.T) {
 	victim := start(t, Options{Name: "n1", Keys: []Key{key}}, 64, log.of)
 	at := victim.GossipAddress().String()
 	refused := func() uint64 { return victim.Stats().GossipRefused }
+	if sender := victim.Stats().OtherKey; sender.IsValid() {
+		t.Errorf("OtherKey is %v before any gossip, want none", sender)
+	}
 	label := func(s, rest string) string { return "\xf4" + string(rune(len(s))) + s + rest }
 	noise := strings.Repeat("noise", 50)
 	sent := map[string]string{
@@ -158,6 +160,7 @@ func TestGossipOfStrangers(t *testing.T) {
 		start(t, o, 64)
 		await(t, name+": the refusal", func() bool { return refused() > was })
 	}
+	await(t, "the sender of another key", func() bool { return victim.Stats().OtherKey.IsLoopback() })
 	if len(victim.Members()) != 1 {
 		t.Error("a node from outside became a member")
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -35,6 +36,9 @@ type Stats struct {
 	// Gossip packets and connections refused: not encrypted with a key of the cluster, from another
 	// cluster, or no gossip.
 	GossipRefused uint64
+	// OtherKey is the latest address that has sent gossip with an unknown key in the last two minutes.
+	// It is invalid if there is none.
+	OtherKey netip.Addr
 	// WithoutUDP has the members that answer gossip only by TCP, and so exchange no broadcasts.
 	WithoutUDP []string
 
@@ -84,6 +88,7 @@ func (n *Node) Stats() Stats {
 	n.members.mu.Unlock()
 	s.Joined, s.Alone = n.joined.Load(), s.Members <= 1 && n.isolation.alone()
 	s.Refused, s.GossipRefused = n.refused.streams.Load(), n.refused.gossip.Load()
+	s.OtherKey = n.refused.otherKey.recent()
 	s.TooLarge, s.Unsent, s.Losses = n.stats.tooLarge.Load(), n.stats.unsent.Load(), n.stats.losses.Load()
 	if t, ok := n.network.(*tcpNetwork); ok {
 		s.WithoutUDP = t.udp.members()

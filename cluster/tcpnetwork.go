@@ -22,6 +22,8 @@ import (
 type refusals struct {
 	streams atomic.Uint64 // in either direction
 	gossip  atomic.Uint64 // packets and connections
+
+	otherKey otherKey
 }
 
 // A tcpNetwork is the Network used in production: memberlist for gossip, TLS over TCP for streams.
@@ -87,7 +89,7 @@ func (t *tcpNetwork) Gossip(ctx context.Context, d Delegate) (err error) {
 		return err
 	}
 	t.delegate = d
-	t.gossipLog = newGossipLogger(t.ctx, t.log, &t.refused.gossip, &t.udp)
+	t.gossipLog = newGossipLogger(t.ctx, t.log, t.refused, &t.udp)
 	t.transport, err = newGossipTransport(t.ctx, t.bound(), t.gossipLog)
 	if err != nil {
 		return err

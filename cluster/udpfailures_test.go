@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"slices"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,7 +13,7 @@ import (
 func TestBlockedUDP(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var failures udpFailures
-		l := newGossipLogger(t.Context(), zerolog.Nop(), new(atomic.Uint64), &failures)
+		l := newGossipLogger(t.Context(), zerolog.Nop(), new(refusals), &failures)
 		for _, name := range []string{"n2", "n3", "n3", "n3"} {
 			l.Printf("[WARN] memberlist: Was able to connect to %s over TCP but UDP probes failed, network may be misconfigured", name)
 		}

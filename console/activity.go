@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 )
@@ -18,15 +17,6 @@ var changeNames = map[string]string{
 }
 
 func changeName(c status.Change) string { return cmp.Or(changeNames[c.Cause], "Other change") }
-
-// enumerate returns a text such as "n1, n2 and n3".
-func enumerate(names []string) string {
-	last := len(names) - 1
-	if last < 1 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:last], ", ") + " and " + names[last]
-}
 
 // activity asks the nodes for their latest changes. Each request makes them record changes for a while.
 func (v *visit) activity(nodes []Node) *status.Activity {

@@ -2,6 +2,7 @@ package console
 
 import (
 	"math"
+	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/internal/diagnosis/status"
@@ -14,7 +15,7 @@ const chartHeight = 100
 // A chart has a column for each period of a timeline whose value is not 0.
 type chart struct {
 	Width   int    // of the viewBox: one unit for each period
-	Span    string // the time that it covers
+	Span    string // the time that it covers, to follow "the last"
 	Columns []column
 	Peak    string // the highest value; empty if there is no column
 }
@@ -26,7 +27,8 @@ type column struct {
 
 // newChart returns the chart of a value. The function also returns the value as text.
 func newChart(line status.Timeline, valueOf func(status.Period) (float64, string)) chart {
-	c := chart{Width: len(line.Periods), Span: status.Span(time.Duration(len(line.Periods)) * line.Step)}
+	span := status.Span(time.Duration(len(line.Periods)) * line.Step)
+	c := chart{Width: len(line.Periods), Span: strings.TrimPrefix(span, "1 ")}
 	peak := 0.0
 	for _, p := range line.Periods {
 		value, text := valueOf(p)

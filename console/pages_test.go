@@ -62,13 +62,13 @@ func TestSorting(t *testing.T) {
 	s := newSiteOn(t, store, nil)
 	s.deliver(t, root, "Subject: one\n\nText.\n")
 	b := newBrowser(t, s).logIn(root, rootPassword)
-	b.get("/users").sees("Since " + ada)
-	b.get("/users?sort=storage").sees("Since " + root)
+	b.get("/users").sees("Created " + ada)
+	b.get("/users?sort=storage").sees("Created " + root)
 	login := mailbox.LastLogin{At: time.Now(), Protocol: "imap", Address: netip.MustParseAddr("192.0.2.1")}
 	if err := store.RecordLogins(t.Context(), map[string]mailbox.LastLogin{root: login}); err != nil {
 		t.Fatal(err)
 	}
-	b.get("/users?sort=login").sees("Since "+root, "imap from 192.0.2.1")
+	b.get("/users?sort=login").sees("Created "+root, "imap from 192.0.2.1")
 }
 
 // checkForms checks that each form that changes something has the secret token, and that each field

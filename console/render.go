@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/quota"
@@ -98,7 +99,7 @@ var functions = template.FuncMap{
 	"details":   problemPage,
 	"manual":    manualPage,
 	"change":    changeName,
-	"enumerate": enumerate,
+	"enumerate": display.Enumerate,
 	"since":     func(t time.Time) string { return ago(time.Since(t)) },
 	"join":      func(list []string) string { return strings.Join(list, ", ") },
 }

@@ -46,11 +46,11 @@ func TestServers(t *testing.T) {
 	}}
 	s := newSite(t, func(o *Options) { o.Admin.Director = pool })
 	b := newBrowser(t, s).logIn(root, rootPassword).get("/servers")
-	b.sees("These voters do not answer: n3.", "pool/a:993 in use 100 7", "unreachable from n2", "old/c:993")
+	b.sees("These voters do not answer: n3.", "pool/a:993 ok 100 7", "unreachable from n2", "old/c:993")
 	b.checkForms()
 	b.press("Drain").sees("Drain the backend pool/a:993?").press("Drain").sees("The backend is being drained.", "draining")
 	b.press("Use again").press("Use it again").sees("The backend is in use. These nodes will apply the change when they reconnect: n3.")
-	b.press("Out of use").press("Take it out of use").sees("The backend is out of use.", "down")
+	b.press("Take out of use").press("Take it out of use").sees("The backend is out of use.", "down")
 	b.get("/servers?user="+ada).sees("ada@example.org is logged in on pool/a:993").press("Move", "server", "pool/b:993").press("Move the user").
 		sees("The user is moved.", "because an administrator has chosen pool/b:993")
 	b.checkForms()
@@ -67,5 +67,5 @@ func TestBothPagesCountUsersOnce(t *testing.T) {
 	})
 	b := newBrowser(t, s).logIn(root, rootPassword)
 	b.get("/").sees("pool/a:993 ok 2")
-	b.get("/servers").sees("pool/a:993 in use – 2")
+	b.get("/servers").sees("pool/a:993 ok – 2")
 }

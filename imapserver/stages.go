@@ -169,7 +169,13 @@ func (c *conn) recordLostLogin() {
 	case c.secrets == passwordHashes{}: // tokens expire, and the client gets a new one
 		return
 	}
-	result.Err = fmt.Errorf("the session was ended by BYE [%s] %s", bye.code, c.withoutSecrets(bye.text, ""))
+	r := c.newRefusal()
+	r.Status = string(imap.StatusResponseTypeBye)
+	r.Code = string(bye.code)
+	r.Text = c.withoutSecrets(bye.text, "")
+	c.srv.refusals.Keep(r) // the log line of the logout has the reason
+
+	result.Err = fmt.Errorf("the session was ended by BYE [%s] %s", r.Code, r.Text)
 	attempt := c.attempt(stage.Login)
 	attempt.Repeated = true
 	c.srv.frontend.Stages().Record(attempt, 0, result)

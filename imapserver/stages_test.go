@@ -39,7 +39,7 @@ func TestSilencesAreRecorded(t *testing.T) {
 		{"a NOTIFY SET (SELECTED (MessageNew MessageExpunge))\r\n", "", time.Minute, 0, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			ln, stages, _ := serveRecorded(t, nil)
+			ln, stages, _, _ := serveRecorded(t, nil)
 			c := ln.Connect()
 			c.Send("a LOGIN alice secret\r\na SELECT INBOX\r\n" + test.before)
 			time.Sleep(test.silence)
@@ -74,7 +74,7 @@ func TestLostLoginsAreRecorded(t *testing.T) {
 	for kind, want := range map[mailbox.Kind]stage.Outcome{mailbox.NoPerm: stage.Refused, mailbox.Unavailable: stage.Failed} {
 		synctest.Test(t, func(t *testing.T) {
 			credential := heldCredential{holders: make(chan mailbox.CredentialHolder, 1)}
-			ln, stages, _ := serveRecorded(t, credential)
+			ln, stages, _, server := serveRecorded(t, credential)
 			for _, user := range []string{"alice", "bob"} {
 				c := ln.Connect()
 				defer c.Close()
@@ -88,6 +88,9 @@ func TestLostLoginsAreRecorded(t *testing.T) {
 			if len(got) != 1 || got[0].Stage != stage.Login || got[0].Outcome != want || len(got[0].Users) != 2 {
 				t.Errorf("%v: %+v", kind, got)
 			}
+			if refusals := server.RefusalsOf("alice"); len(refusals) != 1 || refusals[0].Status != "BYE" {
+				t.Errorf("%v: refusals %+v, want the BYE", kind, refusals)
+			}
 		})
 	}
 }
@@ -96,7 +99,7 @@ func TestLostLoginsAreRecorded(t *testing.T) {
 func TestReplacedInboxIsRecorded(t *testing.T) {
 	for name, isSymptom := range map[string]bool{"INBOX": true, "Work": false} {
 		synctest.Test(t, func(t *testing.T) {
-			ln, stages, store := serveRecorded(t, nil)
+			ln, stages, store, _ := serveRecorded(t, nil)
 			for _, user := range []string{"alice", "bob"} {
 				c := ln.Connect()
 				defer c.Close()
@@ -134,7 +137,7 @@ func (c distantConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: c.address, 
 // TestLoginsWithoutTLSHaveARemedy: a load balancer may have ended TLS without saying so.
 func TestLoginsWithoutTLSHaveARemedy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ln, stages, _ := serveRecorded(t, nil)
+		ln, stages, _, _ := serveRecorded(t, nil)
 		for i := range 10 {
 			c := distantConn{imaptest.NewConn(), net.IPv4(192, 0, 2, byte(i+1))}
 			defer c.Close()
@@ -151,7 +154,7 @@ func TestLoginsWithoutTLSHaveARemedy(t *testing.T) {
 
 // serveRecorded starts a server with the users alice and bob, and returns its listener, its
 // Recorder and its store. Their logins rest on the credential, which may be nil.
-func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Listener, *stage.Recorder, mailstore.Store) {
+func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Listener, *stage.Recorder, mailstore.Store, *imapserver.Server) {
 	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
 	store := memory.New(memory.Options{}).Open(memory.Node{Publish: bus.Publish})
 	for _, name := range []string{"alice", "bob"} {
@@ -186,5 +189,5 @@ func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Liste
 		trackers.Close()
 		bus.Close(context.Background())
 	})
-	return ln, &frontends.Stages, store
+	return ln, &frontends.Stages, store, server
 }

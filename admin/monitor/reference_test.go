@@ -7,7 +7,7 @@ import (
 	"github.com/starling-mail/starling/internal/testsupport/docstest"
 )
 
-const metricsIntro = `A node serves these metrics at /metrics ([monitoring.md](../guides/monitoring.md)), besides those
+const metricsIntro = `A node serves these metrics at /metrics ([Monitor Starling](../guides/monitoring.md)), besides those
 of the Go runtime and the process. Metrics of a feature that is off are left out.
 
 `

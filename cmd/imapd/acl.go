@@ -160,7 +160,7 @@ func (a *app) aclGroups() *cobra.Command {
 	return a.withJSON("a JSON array", &cobra.Command{
 		Use:   "groups",
 		Short: "Show the groups of users",
-		Args:  cobra.NoArgs,
+		Args:  noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return showAll(a, admin.ListGroups{}, "GROUP\tMEMBERS", func(g admin.UserGroup) []any {
 				return []any{g.Name, strings.Join(g.Members, ",")}

@@ -17,7 +17,7 @@ func (a *app) copyCertificatesCommand() *cobra.Command {
 		Long: `Copy the certificates and their keys to the directory that ` + node.CopiesVariable + ` names, where the
 server can read them. Starling's systemd unit runs this command as root before each
 start and reload, because only root can read most keys.`,
-		Args:        cobra.NoArgs,
+		Args:        noArguments,
 		Hidden:      true, // for units of systemd only
 		Annotations: staysRoot,
 		RunE: func(*cobra.Command, []string) error {

@@ -21,7 +21,7 @@ files.
 
 Exit codes: 0 no faults; 3 faults found; 2 wrong usage.`,
 		Example:     `  imapd check-config --config /etc/imapd/config.toml`,
-		Args:        cobra.NoArgs,
+		Args:        noArguments,
 		Annotations: staysRoot,
 		RunE: func(*cobra.Command, []string) error {
 			c, err := config.Load(a.configFile)

@@ -28,7 +28,7 @@ Exit codes: 0 no faults, or all were repaired; 1 failure; 2 wrong usage; 3 fault
 		Example: `  imapd check-store
   imapd check-store --repair
   imapd check-store --deep`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var mended, lost int
 			found := []storeFault{}

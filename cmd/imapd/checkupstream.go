@@ -59,10 +59,10 @@ user. Meanwhile the backend may refuse others, so use --connections 1 for regula
 At Dovecot's limit it logs in once more, for the client address ` + upstreamcheck.ProbeClient + `: this shows
 whether Dovecot trusts the node.
 
-The command asks for the password, unless it is the first line of --password-file or, with
---password-stdin, of standard input. --token-file logs in with an OAuth 2.0 token instead,
-by the first mechanism in "tokens" of the [[upstream]]. An [[upstream]] with
-login = "oauth" needs neither: the test uses the user's grant, or the application's credentials.
+The command asks for the password, unless you use --password-file or --password-stdin.
+--token-file logs in with an OAuth 2.0 token instead, using the first mechanism in "tokens"
+of the [[upstream]]. An [[upstream]] with login = "oauth" needs neither: the test uses the
+user's grant, or the application's credentials.
 
 Exit codes: 0 all is well; 1 no connection, or the backend does not work; 2 wrong usage or
 configuration, or the user matches no [[upstream]]; 3 usable, but with faults: IDLE or another
@@ -70,7 +70,7 @@ protocol does not work, a change was not reported within --wait, or the certific
 within --cert-days; 4 login refused.`,
 		Example: `  imapd check-upstream --user alice@example.org
   imapd check-upstream --user canary@example.org --password-file /etc/imapd/canary --write --connections 1`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signalContext(cmd.Context())
 			defer stop()

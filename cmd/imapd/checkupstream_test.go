@@ -62,19 +62,19 @@ func TestCheckUpstream(t *testing.T) {
 	}{
 		"all is well": {tls, "secret", nil, 0,
 			`(?s)upstream +old, for ada\n.*TLS 1.3; certificate for localhost, 127.0.0.1, until 20.*native +CONDSTORE, QRESYNC\n.*` +
-				`mailboxes +6, with the hierarchy separator "/"\nnamespace +own: ""\nmailbox +INBOX: 0 messages.*idle +accepted.*verdict +imap: all is well\n$`, `^$`},
+				`mailboxes +6, with the hierarchy separator "/"\nnamespace +personal: ""\nmailbox +INBOX: 0 messages.*idle +accepted.*verdict +imap: all is well\n$`, `^$`},
 		"STARTTLS":                 {fmt.Sprintf("address = %q\ntls = \"starttls\"\nca_file = %q\n", plain, cert), "secret", nil, 0, `TLS 1.3`, `^$`},
 		"writing":                  {tls, "secret", []string{"--write"}, 0, `(?s)(new message +reported \d+\.\d ms after.*){3}`, `^$`},
 		"certificate ends":         {tls, "secret", []string{"--cert-days", "60"}, 3, `verdict +the certificate expires on`, `the certificate expires on`},
 		"no such mailbox":          {tls, "secret", []string{"--mailbox", "nowhere"}, 1, ``, `EXAMINE: server says NO`},
 		"wrong password":           {tls, "wrong", nil, 4, `greeting`, `old: login as ada was refused: wrong user name or password; AUTHENTICATE: server says NO \[AUTHENTICATIONFAILED\]`},
-		"another name":             {tls + "server_name = \"imap.example.org\"\n", "secret", nil, 1, ``, `certificate is for localhost, 127.0.0.1, not for imap.example.org \(check server_name or address\)`},
+		"another name":             {tls + "server_name = \"imap.example.org\"\n", "secret", nil, 1, ``, `certificate is for localhost, 127.0.0.1, not for imap.example.org \(set server_name `},
 		"unknown signer":           {fmt.Sprintf("address = %q\n", implicit), "secret", nil, 1, ``, `the certificate is not signed by a trusted CA \(check ca_file\)`},
 		"no TLS there":             {fmt.Sprintf("address = %q\n", plain), "secret", nil, 1, ``, `does not use implicit TLS \(try tls = "starttls", or another port\)`},
 		"no passwords without TLS": {fmt.Sprintf("address = %q\ntls = \"none\"\n", plain), "secret", nil, 1, `passwords and mail are sent in clear text`, `accepts no passwords on this connection \(check tls\)`},
 		"TLS where none is asked for": {fmt.Sprintf("address = %q\ntls = \"none\"\nresponse_timeout = \"100ms\"\n", implicit), "secret", nil, 1, ``,
 			`no answer in time; if the backend uses implicit TLS, set tls = "implicit"`},
-		"no server":      {fmt.Sprintf("address = %q\n", freeAddr(t)), "secret", nil, 1, ``, `connection refused: nothing listens there \(check address\)`},
+		"no server":      {fmt.Sprintf("address = %q\n", freeAddr(t)), "secret", nil, 1, ``, `connection refused: nothing listens there \(start the backend, or correct address\)`},
 		"master refused": {tls + "login = \"master\"\nmaster_user = \"root\"\nmaster_password = \"x\"\n", "secret", nil, 4, `login +as ada, in`, `old: login as root, for ada was refused`},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -297,7 +297,7 @@ func TestCheckOthers(t *testing.T) {
 	defer c.Close()
 	for name, o := range map[string]struct{ upstream, out string }{
 		"dovecot": {fmt.Sprintf("address = %q\ntls = \"none\"\n", d.IMAP), `(?s)native +CONDSTORE, QRESYNC\n.*idle +accepted.*(new message +reported \d.*){3}all is well`},
-		"courier": {fmt.Sprintf("address = %q\ntls = \"none\"\n", c.IMAP), `(?s)absent +CONDSTORE.*own: "INBOX\.".*(new message +reported \d.*){3}all is well`},
+		"courier": {fmt.Sprintf("address = %q\ntls = \"none\"\n", c.IMAP), `(?s)absent +CONDSTORE.*personal: "INBOX\.".*(new message +reported \d.*){3}all is well`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, out, errs := checkUpstream(upstreamConfig(t, o.upstream), "secret", "--write", "--connections", "2")

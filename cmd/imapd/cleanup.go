@@ -23,7 +23,7 @@ A store cannot tell a reboot or a restore from a clone, so "imapd status" may as
 run it on a clone that uses the directory or bucket of the original: it would delete the original's
 mail.`,
 		Example: `  imapd resume-cleanup`,
-		Args:    cobra.NoArgs,
+		Args:    noArguments,
 		RunE: func(*cobra.Command, []string) error {
 			if err := change(a, admin.ResumeCleanup{}); err != nil {
 				return err

@@ -68,7 +68,7 @@ From a node:
 
 // showsCluster completes a command that shows the cluster as this node sees it.
 func (a *app) showsCluster(cmd *cobra.Command, write func(io.Writer, admin.Cluster) error) *cobra.Command {
-	cmd.Args = cobra.NoArgs
+	cmd.Args = noArguments
 	cmd.RunE = func(*cobra.Command, []string) error { return showOne(a, admin.GetCluster{}, write) }
 	return a.withJSON("everything as a JSON object", cmd)
 }
@@ -192,7 +192,7 @@ If the command is interrupted, the remaining clients stay, and /readyz answers 5
 --off.`,
 		Example: `  imapd cluster drain
   imapd cluster drain --off`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if off {
 				return change(a, admin.Admit{})
@@ -218,7 +218,7 @@ up to a minute until they are sent, and warns of the rest.
 
 The process ends with exit code 0. A systemd unit needs Restart=on-failure, or systemd
 starts the node again.`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := a.drain(cmd, given, true); err != nil {
 				return err
@@ -237,7 +237,7 @@ func (a *app) clusterRebalance() *cobra.Command {
 		Long: `Make the busier nodes send BYE to idle IMAP clients, until all nodes are within 20 % of
 the mean. The load balancer chooses the next node of each client. The command fails if the
 less busy nodes gain no clients for a minute. cluster.rebalance does the same continuously.`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(*cobra.Command, []string) error {
 			return each(a, o, func(s admin.RebalanceStep) {
 				for _, node := range slices.Sorted(maps.Keys(s.Clients)) {
@@ -342,7 +342,7 @@ func (a *app) clusterKeysNew() *cobra.Command {
 of a cluster share. Keep it secret: with a key, anybody can read and change the events
 between the nodes.`,
 		Example: `  (umask 077; imapd cluster keys new > /etc/imapd/cluster.keys)`,
-		Args:    cobra.NoArgs,
+		Args:    noArguments,
 		RunE: func(*cobra.Command, []string) error {
 			return a.printf("%s\n", cluster.NewKey())
 		},
@@ -353,7 +353,7 @@ func (a *app) clusterKeysList() *cobra.Command {
 	return a.withJSON("a JSON array", &cobra.Command{
 		Use:   "list",
 		Short: "List the keys by fingerprint, and the members that have them",
-		Args:  cobra.NoArgs,
+		Args:  noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const columns = "FINGERPRINT\tHERE\tUSED BY\tALSO ON\tMISSING ON\tUNKNOWN ON"
 			return showAll(a, admin.ListKeys{}, columns, func(k admin.ClusterKey) []any {

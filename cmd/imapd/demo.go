@@ -66,7 +66,7 @@ Ctrl-C stops the probe, prints its measurements and stops the nodes.
 Exit codes: 0 ended by Ctrl-C; 1 a node did not start or has failed; 2 wrong usage.`,
 		Example: `  imapd demo
   imapd demo --data /tmp/cluster`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := zerolog.ParseLevel(o.logLevel); err != nil || o.interval < 0 {
 				return usageErrorf("--log-level must be debug, info, warn or error, and --interval not negative")

@@ -79,7 +79,7 @@ func (a *app) eventsGroups() *cobra.Command {
   NODE    the node that handles the events; after the slash: the instance of its program`,
 		Example: `  imapd events groups
   imapd events groups --shards --json`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			states, err := all(a, admin.ListEventGroups{}) // after an error: those of the other databases
 			if err != nil && len(states) == 0 {

@@ -63,7 +63,7 @@ messages that are missing.`,
 func (a *app) worksOnIndex(do string, cmd *cobra.Command) *cobra.Command {
 	w := admin.IndexWork{Do: do}
 	var all, resume bool
-	cmd.Args = cobra.NoArgs
+	cmd.Args = noArguments
 	cmd.RunE = func(*cobra.Command, []string) error {
 		if resume {
 			w.Do = admin.IndexComplete

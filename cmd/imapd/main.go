@@ -84,6 +84,14 @@ func usageErrorf(format string, args ...any) error {
 	return &exitError{exitUsage, fmt.Errorf(format, args...)}
 }
 
+// noArguments is cobra.NoArgs, but calls an argument a command only if there are subcommands.
+func noArguments(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 || cmd.HasSubCommands() {
+		return cobra.NoArgs(cmd, args)
+	}
+	return fmt.Errorf("unexpected argument %q: this command takes only flags", args[0])
+}
+
 // refuseEmptyFlags returns an error if one of these flags is given with an empty value. An unset
 // variable of a script must not lift the restriction that such a flag stands for.
 func refuseEmptyFlags(cmd *cobra.Command, names ...string) error {

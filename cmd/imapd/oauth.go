@@ -39,7 +39,7 @@ func (a *app) oauthList() *cobra.Command {
   GRANT      own; that of a delegate; or the application's, for all users of the [[upstream]]
   SIGNED IN  time of the sign-in
   REFRESHED  time of the last new access token`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(*cobra.Command, []string) error { return a.listGrants() },
 	})
 }

@@ -252,7 +252,7 @@ func TestQuickstartServerFlags(t *testing.T) {
 	serve(exitFailure, "--upstream-tls starttls", "--upstream", plain)
 	serve(exitFailure, "--upstream-tls starttls", "--upstream", plain, "--oauth", oauthUser, "--issuer", p.URL, "--client-id", "id", "--no-browser")
 	serve(exitUsage, "allowed: host", "--upstream", "pop3://"+plain)
-	serve(exitUsage, "allowed: implicit", "--upstream", plain, "--upstream-tls", "ssl")
+	serve(exitUsage, "must be implicit", "--upstream", plain, "--upstream-tls", "ssl")
 	serve(exitUsage, "need --quickstart and --upstream", "--upstream-tls", "none")
 }
 

@@ -23,7 +23,7 @@ processors like those in docs/internals/performance.md, and names the first bott
 		Example: `  imapd plan --users 10000
   imapd plan --users 200000,1000000 --clients 2 --stored 5GiB
   imapd plan --proxy --users 1000000 --clients 3.6`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(*cobra.Command, []string) error {
 			n, err := config.ParseSize(stored)
 			if err != nil {

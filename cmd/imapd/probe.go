@@ -71,7 +71,7 @@ successful round), or the mailbox could not be deleted at the end.`,
 		Example: `  imapd probe --node imap1.example.org --node imap2.example.org --user canary@example.org \
       --password-file /etc/imapd/canary
   imapd probe --node plain://127.0.0.2:1143 --node plain://127.0.0.3:1143 --user alice --count 0 --verbose`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signalContext(cmd.Context())
 			defer stop()

@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
-	"slices"
-	"strings"
+	"sync"
+	"syscall"
 
 	"github.com/emersion/go-imap/v2"
 	"github.com/spf13/cobra"
@@ -40,11 +41,11 @@ func checkQuickstartUpstream(f setup.QuickstartUpstream) error {
 	switch f.TLS {
 	case "", config.UpstreamImplicit, config.UpstreamStartTLS, config.UpstreamNone:
 	default:
-		return fmt.Errorf("--upstream-tls: %q; allowed: implicit, starttls, none", f.TLS)
+		return fmt.Errorf("--upstream-tls must be implicit, starttls or none, not %q", f.TLS)
 	}
 	switch {
 	case f.Mode != "" && f.Mode != config.ModeTrack && f.Mode != config.ModeRelay:
-		return fmt.Errorf("--mode: %q; allowed: track, relay", f.Mode)
+		return fmt.Errorf("--mode must be track or relay, not %q", f.Mode)
 	case f.Mode != "" && f.Address == "":
 		return errors.New("--mode needs --quickstart and --upstream")
 	}
@@ -105,6 +106,29 @@ func (a *app) confirmUntil(ctx context.Context, question string) error {
 	}
 }
 
+// whileTerminalIsOpen returns a context that ends when the terminal is closed. Otherwise its SIGHUP
+// would only reload a quick start, which would keep its ports in the background.
+func (a *app) whileTerminalIsOpen(ctx context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	hangup := make(chan os.Signal, 1)
+	signal.Notify(hangup, syscall.SIGHUP)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		defer cancel()
+		for ctx.Err() == nil && a.hasTerminal() {
+			select {
+			case <-hangup:
+			case <-ctx.Done():
+			}
+		}
+	})
+	return ctx, func() {
+		cancel()
+		watching.Wait()
+		signal.Stop(hangup)
+	}
+}
+
 // quickstartOAuth returns the options for the flags. The user signs in on the terminal.
 func (a *app) quickstartOAuth(f *quickstartOAuthFlags) *setup.QuickstartOAuth {
 	o := f.options
@@ -154,12 +178,9 @@ func compareFeatures(w io.Writer, server string, caps imap.CapSet) {
 	}{{upstream.Emulated, "Starling adds to " + server}, {upstream.Absent, "Not available with this server"}} {
 		fmt.Fprintf(&text, "\n%s:\n", part.title)
 		for _, f := range upstream.Features(caps) {
-			names := slices.DeleteFunc(strings.Split(f.Name, ", "), func(name string) bool {
-				// The client would have it directly too. Starling's IDLE reports more than the backend's.
-				return part.how == upstream.Emulated && caps.Has(imap.Cap(name)) && imap.Cap(name) != imap.CapIdle
-			})
-			if f.How == part.how && len(names) > 0 {
-				fmt.Fprintf(&text, "  %s: %s\n", strings.Join(names, ", "), f.Note)
+			name := upstreamcheck.FeatureName(f, caps)
+			if f.How == part.how && name != "" {
+				fmt.Fprintf(&text, "  %s: %s\n", name, f.Note)
 			}
 		}
 	}

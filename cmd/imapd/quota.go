@@ -56,7 +56,7 @@ func (a *app) quotaList() *cobra.Command {
 		Use:   "list",
 		Short: "Show the limits and usage of each user, then of users who share limits",
 		Long:  "Show the limits and usage of each user, then of users who share limits.\n\n" + quotaColumns,
-		Args:  cobra.NoArgs,
+		Args:  noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			names, err := a.userNames()
 			if err != nil {

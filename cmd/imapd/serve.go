@@ -53,7 +53,7 @@ Register an application at the provider first: see docs/guides/oauth.md.`,
       --tenant example.org --client-id ID
   imapd serve --quickstart --upstream imap.gmail.com --oauth alice@gmail.com --client-file client.json
   imapd serve --quickstart --data /tmp/mail`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			addProcessor()
 			ctx, stop := signalContext(cmd.Context())
@@ -136,6 +136,11 @@ func (a *app) serve(ctx context.Context, q *setup.Introduction) (err error) {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP) // before Start, which may wait long for the store
 	defer signal.Stop(hangup)
+	if q != nil && a.hasTerminal() {
+		var stop func()
+		ctx, stop = a.whileTerminalIsOpen(ctx)
+		defer stop()
+	}
 	// Otherwise the process would die, without BYE, when the reader of its log goes away.
 	brokenPipe := make(chan os.Signal, 1)
 	signal.Notify(brokenPipe, syscall.SIGPIPE)

@@ -40,7 +40,7 @@ summarized in one line, unless you add --notes.
 Exit codes: 0 no problem; 3 at least one problem; 1 the server is not running or does not answer.`,
 		Example: `  imapd status
   imapd status --json | jq -r '.problems[].text'`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(*cobra.Command, []string) error {
 			summary, err := a.askStatus()
 			if err != nil {

@@ -47,7 +47,7 @@ func (a *app) upstreamList() *cobra.Command {
 		Use:   "list",
 		Short: "List the backends with their users",
 		Long:  "List the backends with their users. A user counts once for each node on which the user has clients.",
-		Args:  cobra.NoArgs,
+		Args:  noArguments,
 		RunE:  func(*cobra.Command, []string) error { return showOne(a, admin.ListServers{}, showServers) },
 	})
 }
@@ -83,7 +83,7 @@ func (a *app) upstreamStatus() *cobra.Command {
 an [[upstream]] has no backend in use or only full ones, quorum is lost, a voter has never joined
 the cluster, or pool settings differ between nodes. A full backend is only a warning while another
 one has room.`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(*cobra.Command, []string) error {
 			s, err := do(a, admin.ListServers{})
 			if err != nil {

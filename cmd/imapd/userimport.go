@@ -215,7 +215,7 @@ or for Dovecot. Keep the output secret: passwords can be guessed from it.
 The format passwd-file has no aliases and no administrators.`,
 		Example: `  (umask 077; imapd user export > users.csv)
   (umask 077; imapd user export --format passwd-file > users)`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			write, ok := userFormats[format]
 			if !ok {

@@ -29,7 +29,7 @@ may set quotas over IMAP, and log in for other users if auth.admin_login is set.
 
 --json and --csv also show the users' own limits. "imapd user import" reads both. They have no
 passwords: see "imapd user export".`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if a.json || asCSV {
 				return a.listForPrograms(asCSV)
@@ -124,8 +124,8 @@ func (a *app) userLogins() *cobra.Command {
   PROTOCOL  imap; smtp for a login at the mail server; or console
   ADDRESS   of the client; "-" on a Unix socket
 
-Logins by administrators for a user do not count. "imapd who" shows the clients that are
-logged in now. The log has all logins.`,
+Logins by administrators for a user do not count, and the users of backends are not listed.
+"imapd who" shows the clients that are logged in now. The log has all logins.`,
 		Example: `  imapd user logins alice@example.org`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			users, err := do(a, admin.ListUsers{})
@@ -149,7 +149,7 @@ logged in now. The log has all logins.`,
 
 // usersNamed returns the users with these names or aliases.
 func (a *app) usersNamed(users []admin.User, names []string) (list []admin.User, err error) {
-	_, n, err := a.names()
+	c, n, err := a.names()
 	if err != nil {
 		return nil, err
 	}
@@ -159,6 +159,9 @@ func (a *app) usersNamed(users []admin.User, names []string) (list []admin.User,
 			return nil, err
 		}
 		i := slices.IndexFunc(users, func(u admin.User) bool { return u.Name == normal || slices.Contains(u.Aliases, normal) })
+		if i < 0 && c.Upstream(normal) >= 0 {
+			return nil, fmt.Errorf(`%s is on a backend, so only the log has the logins; "imapd who" shows the current clients`, name)
+		}
 		if i < 0 {
 			return nil, fmt.Errorf("no such user: %s", name)
 		}

@@ -198,7 +198,7 @@ func (a *app) userRemoved() *cobra.Command {
   REMOVED     time of the removal
   KEPT UNTIL  "imapd user restore" works until then; afterwards the account is deleted
   STORAGE     size of the mail`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return showAll(a, admin.ListRemoved{}, "NAME\tREMOVED\tKEPT UNTIL\tSTORAGE\tMESSAGES", func(u admin.RemovedUser) []any {
 				return []any{u.Name, minuteOf(u.Removed), minuteOf(u.Until), quota.FormatSize(u.Storage), u.Messages}

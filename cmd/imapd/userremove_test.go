@@ -18,6 +18,16 @@ import (
 // terminal returns a terminal on which text has already been typed.
 func terminal(t *testing.T, text string) *os.File {
 	t.Helper()
+	person, tty := openTerminal(t)
+	if _, err := io.WriteString(person, text); err != nil {
+		t.Fatal(err)
+	}
+	return tty
+}
+
+// openTerminal returns both ends of a new terminal.
+func openTerminal(t *testing.T) (person, tty *os.File) {
+	t.Helper()
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Skip(err)
@@ -30,15 +40,12 @@ func terminal(t *testing.T, text string) *os.File {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tty, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	tty, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { tty.Close() })
-	if _, err := io.WriteString(person, text); err != nil {
-		t.Fatal(err)
-	}
-	return tty
+	return person, tty
 }
 
 // TestRemoveAsks: on a terminal, a user is removed only after the name was typed again.

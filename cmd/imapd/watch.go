@@ -54,7 +54,7 @@ its output has gone, or as --count and --timeout say. See docs/guides/watch.md.`
   imapd watch --upstream imap.example.org --user alice --password-file pw --state alice.json \
       --mailbox '*' --arrived --exec ./on-mail
   imapd watch --upstream imap.example.org --user test --password-file pw --count 1 --timeout 2m --text 64KiB`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := f.check(cmd.Flags().Changed)
 			if err != nil {

@@ -18,7 +18,7 @@ func (a *app) eventsWatches() *cobra.Command {
 		Use:     "watches",
 		Short:   "Show the accounts on backends that are watched without clients",
 		Example: "  imapd events watches --failing",
-		Args:    cobra.NoArgs,
+		Args:    noArguments,
 		RunE: func(*cobra.Command, []string) error {
 			list, err := all(a, admin.ListWatches{})
 			if err != nil {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"sync"
@@ -85,7 +84,7 @@ func (s *Server) serveACME(ctx context.Context) {
 	limits := httpLimits{protocol: "acme", connections: c.MaxConnections, timeout: c.Timeout}
 
 	// The port is open before the first order, so that the authority can reach it.
-	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", c.Listen)
+	ln, err := listenTCP(ctx, c.Listen)
 	var renewing sync.WaitGroup
 	defer renewing.Wait()
 	renewing.Go(func() { s.acme.Run(ctx) })
@@ -109,7 +108,7 @@ func (s *Server) serveACME(ctx context.Context) {
 		if pause.Sleep(ctx, time.Minute) != nil {
 			return
 		}
-		ln, err = new(net.ListenConfig).Listen(ctx, "tcp", c.Listen)
+		ln, err = listenTCP(ctx, c.Listen)
 	}
 }
 

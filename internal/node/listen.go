@@ -65,12 +65,26 @@ func removeStale(ctx context.Context, path string) error {
 	return err
 }
 
+// foreignAddress explains EADDRNOTAVAIL. Often the configuration was copied from another node.
+const foreignAddress = "this machine does not have that IP address; use one of its own, or leave it out"
+
+// listenTCP opens a listener that is not in [[listen]].
+func listenTCP(ctx context.Context, address string) (net.Listener, error) {
+	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		return nil, fmt.Errorf("%s: %s", address, foreignAddress)
+	}
+	return ln, err
+}
+
 // listenFault returns the error of a listener, with advice for the administrator if there is any.
 func listenFault(l config.Listen, err error) error {
 	network, _ := l.Network()
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("%s (%s): another program listens there; stop it or give [[listen]] another address", l.Address, l.Protocol)
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		return fmt.Errorf("%s (%s): %s", l.Address, l.Protocol, foreignAddress)
 	case errors.Is(err, fs.ErrPermission) && network != "unix":
 		return fmt.Errorf("%s (%s): not permitted; ports below 1024 need root or CAP_NET_BIND_SERVICE", l.Address, l.Protocol)
 	}
@@ -82,7 +96,7 @@ func (s *Server) listenHTTP(ctx context.Context, protocol, address string) error
 	if address == "" {
 		return nil
 	}
-	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	ln, err := listenTCP(ctx, address)
 	if err != nil {
 		return atKey(protocol+".listen", err)
 	}

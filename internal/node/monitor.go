@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"sync"
 
@@ -25,7 +24,7 @@ func (m *monitorListener) listen(ctx context.Context, c config.Admin) error {
 	if c.Listen == "" || m.server != nil {
 		return nil
 	}
-	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", c.Listen)
+	ln, err := listenTCP(ctx, c.Listen)
 	if err != nil {
 		return fmt.Errorf("admin.listen: %w", err)
 	}

@@ -142,6 +142,7 @@ func (s *Server) addClusterFacts(f *status.Facts) {
 	stats := s.member.Stats()
 	f.Latencies.Cluster = stats.Transit
 	f.Cluster.Alone = stats.Alone
+	f.Cluster.OtherKey = stats.OtherKey
 	f.Cluster.Missing = s.member.Missing()
 	conflict := s.member.LastConflict()
 	addresses := fmt.Sprint(conflict.Addresses[0], " and ", conflict.Addresses[1])
@@ -358,7 +359,7 @@ func slowLoginFault(login stage.SlowLogin) status.ClientFault {
 		User:    login.User,
 		Address: login.Address.String(),
 		Count:   1,
-		Detail:  fmt.Sprintf("the last %s login took %v", login.Protocol, login.Took.Round(100*time.Millisecond)),
+		Detail:  fmt.Sprintf("the last %s login took %v", stage.ProtocolName(login.Protocol), login.Took.Round(100*time.Millisecond)),
 		Last:    login.Ended,
 	}
 	if login.Throttled {

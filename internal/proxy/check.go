@@ -176,6 +176,12 @@ func onlySuccess(probe probeFunc) probeFunc {
 	}
 }
 
+// noGreeting wraps the timeout of a probe, whose own text means nothing to an operator.
+type noGreeting struct{ timeout error }
+
+func (noGreeting) Error() string   { return fmt.Sprintf("no greeting within %v", checkTimeout) }
+func (e noGreeting) Unwrap() error { return e.timeout }
+
 // checkService probes a service, or waits for the probe that is running.
 func (p *Proxy) checkService(server *health.Server, name health.Service, probe probeFunc, report reportFunc) {
 	key := server.Upstream() + "/" + server.Address() + " " + string(name)
@@ -184,7 +190,7 @@ func (p *Proxy) checkService(server *health.Server, name health.Service, probe p
 		defer cancel()
 		result := probe(ctx)
 		if result.Outcome == health.Busy && isTimeout(result.Err) {
-			result.Err = fmt.Errorf("no greeting within %v: %w", checkTimeout, result.Err)
+			result.Err = noGreeting{result.Err}
 		}
 		report(name, result)
 		return nil, nil

@@ -36,3 +36,12 @@ func Printable(s string) string {
 		return r
 	}, s)
 }
+
+// Enumerate returns a text such as "n1, n2 and n3".
+func Enumerate(names []string) string {
+	last := len(names) - 1
+	if last < 1 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:last], ", ") + " and " + names[last]
+}

@@ -6,6 +6,7 @@
 package stage
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"strings"
@@ -119,3 +120,9 @@ func AddressKey(addr netip.Addr) netip.Addr {
 	}
 	return netip.PrefixFrom(addr, 64).Masked().Addr()
 }
+
+// protocolNames has the usual spelling of the protocols that are not written in lower case.
+var protocolNames = map[string]string{"imap": "IMAP", "lmtp": "LMTP", "pop3": "POP3", "managesieve": "ManageSieve"}
+
+// ProtocolName returns the name of an Attempt's protocol for a sentence.
+func ProtocolName(protocol string) string { return cmp.Or(protocolNames[protocol], protocol) }

@@ -101,7 +101,30 @@ func LatestChanges(journals map[string]NodeJournal) []Change {
 
 	changes := slices.DeleteFunc(changesOf(entries), func(c Change) bool { return c.Began.Before(from) || c.Began.After(until) })
 	slices.Reverse(changes)
-	return changes[:min(len(changes), maxChanges)]
+	return shorten(changes)
+}
+
+// shorten leaves maxChanges of the changes, which begin with the latest one. It first removes changes
+// of users who have later ones, so that one busy user does not hide the others.
+func shorten(changes []Change) []Change {
+	const maxPerUser = 2
+	perUser := make(map[string]int)
+	var fair, surplus []int
+	for i, c := range changes {
+		perUser[c.User]++
+		if perUser[c.User] <= maxPerUser {
+			fair = append(fair, i)
+		} else {
+			surplus = append(surplus, i)
+		}
+	}
+	kept := slices.Concat(fair, surplus)[:min(len(changes), maxChanges)]
+	slices.Sort(kept)
+	var list []Change
+	for _, i := range kept {
+		list = append(list, changes[i])
+	}
+	return list
 }
 
 // changesOf returns the changes, oldest first.

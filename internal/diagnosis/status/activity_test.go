@@ -74,3 +74,24 @@ func TestLatestChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestBusyUserDoesNotHideOthers(t *testing.T) {
+	for latest, want := range map[string]string{
+		"aaaaaaaaabcb": "aaaabcb",
+		"aaaaaaaaa":    "aaaaaaa",
+		"abcdefghi":    "abcdefg",
+		"ab":           "ab",
+	} {
+		var changes []Change
+		for _, user := range latest {
+			changes = append(changes, Change{User: string(user)})
+		}
+		var got string
+		for _, c := range shorten(changes) {
+			got += c.User
+		}
+		if got != want {
+			t.Errorf("the changes of the users %s are shortened to %s, want %s", latest, got, want)
+		}
+	}
+}

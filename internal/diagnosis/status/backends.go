@@ -350,6 +350,9 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	if p.Kind == BackendUnreachable {
 		p.Impact = cmp.Or(serviceImpacts[s.Service], p.Impact)
 	}
+	if s.Service == health.IMAP && len(b.TurnedAway) > 0 { // also if they are too few for a symptom
+		p.Stages = []string{"imap " + string(stage.Login)}
+	}
 	p.protocols = protocolsOf(s.Service)
 	if p.Kind == BackendFull {
 		return p.causedBy(users...)

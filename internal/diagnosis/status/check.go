@@ -146,7 +146,9 @@ func (c *checker) checkPolling() {
 	}
 	for upstream, n := range mailboxes {
 		const text = "Node %s only polls %s of the [[upstream]] %s, because of a connection limit."
-		c.add(newProblem(MailboxesPolled, upstream, text, c.Node, count(n, "mailbox"), upstream).causedBy(users[upstream]...))
+		p := newProblem(MailboxesPolled, upstream, text, c.Node, count(n, "mailbox"), upstream)
+		p = p.jointly("Nodes NODES only poll some mailboxes of the [[upstream]] %s, because of a connection limit.", upstream)
+		c.add(p.causedBy(users[upstream]...))
 	}
 }
 
@@ -217,15 +219,19 @@ func (c *checker) addFailures(kind Kind, format string, failures []Failure) {
 
 func (c *checker) checkCluster() {
 	cluster := &c.Cluster
+	var otherKey string
+	if cluster.OtherKey.IsValid() {
+		otherKey = cluster.OtherKey.String() + " sends gossip that is encrypted with another cluster key"
+	}
 	if cluster.Alone {
-		c.add(newProblem(NodeAlone, "", "Node %s reaches no other node.", c.Node))
+		c.add(newProblem(NodeAlone, "", "Node %s reaches no other node.", c.Node).because(otherKey))
 	}
 	if conflict := cluster.Conflict; c.Time.Sub(conflict.At) < conflictWindow {
 		p := newProblem(NameConflict, conflict.Name, "Two nodes have the name %s.", conflict.Name)
 		c.add(p.because("they are at " + conflict.Addresses))
 	}
 	for _, node := range cluster.Missing {
-		c.add(newProblem(NodeMissing, node, "Node %s is missing from the cluster.", node))
+		c.add(newProblem(NodeMissing, node, "Node %s is missing from the cluster.", node).because(otherKey))
 	}
 	for _, peer := range cluster.Unlinked {
 		p := newProblem(LinkCut, peer, "The cluster link between %s and %s is cut.", min(c.Node, peer), max(c.Node, peer))
@@ -268,7 +274,9 @@ func (c *checker) checkNode() {
 		c.add(newProblem(ReloadFailed, "", "The last reload of node %s failed.", c.Node).because(c.Reload.Error))
 	}
 	if keys := c.Reload.NeedRestart; len(keys) > 0 {
-		c.add(newProblem(RestartNeeded, "", "Node %s needs a restart to apply %s.", c.Node, strings.Join(keys, ", ")))
+		changes := strings.Join(keys, ", ")
+		p := newProblem(RestartNeeded, "", "Node %s needs a restart to apply the changes to %s.", c.Node, changes)
+		c.add(p.jointly("Nodes NODES need a restart to apply the changes to %s.", changes))
 	}
 	if c.MaxFiles > 0 && c.OpenFiles > c.MaxFiles/100*maxFilesPercent {
 		c.add(newProblem(FewFilesLeft, "", "Node %s has %d open files, and its limit is %d.", c.Node, c.OpenFiles, c.MaxFiles))
@@ -276,7 +284,8 @@ func (c *checker) checkNode() {
 	deferred := growth(c.before(eventWindow).DeferredMail, c.Counters.DeferredMail)
 	if deferred > 0 {
 		const text = "Node %s has deferred mail for %s in the last %s."
-		c.add(newProblem(MailDeferred, "", text, c.Node, count(deferred, "recipient"), Span(eventWindow)))
+		p := newProblem(MailDeferred, "", text, c.Node, count(deferred, "recipient"), Span(eventWindow))
+		c.add(p.jointly("Nodes NODES have deferred mail in the last %s.", Span(eventWindow)))
 	}
 	for _, certificate := range c.Certificates {
 		fault := certificate.Fault(c.Time)

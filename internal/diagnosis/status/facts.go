@@ -1,6 +1,7 @@
 package status
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
@@ -74,9 +75,10 @@ type ClusterFacts struct {
 	WithoutUDP  []string // members that neither broadcasts nor streams reach
 	StreamOnly  []string // members that gossip has lost, although their streams work
 	DownVoters  []string
-	NoQuorum    []string // a list of voters of which too few answer
-	Differences []string // sentences about settings
-	Conflict    Conflict // the latest one
+	NoQuorum    []string   // a list of voters of which too few answer
+	Differences []string   // sentences about settings
+	Conflict    Conflict   // the latest one
+	OtherKey    netip.Addr // see cluster.Stats
 }
 
 // A Conflict is the sighting of two nodes with one name.

@@ -43,6 +43,9 @@ type Problem struct {
 	Docs      string    `json:"docs"`
 	Nodes     []string  `json:"nodes,omitempty"` // that report the problem
 	Since     time.Time `json:"since,omitzero"`  // when the first of them noticed it
+	// JointText replaces a Text that names the node, if several nodes report the problem. It has the
+	// placeholder NODES. A Summary leaves it out.
+	JointText string `json:"joint_text,omitempty"`
 
 	protocols []string // the only ones that the problem can disturb; nil: any
 	upstream  string   // the only one whose users it can disturb; empty: any
@@ -69,6 +72,12 @@ func (p Problem) because(cause string) Problem {
 	if runes := []rune(cause); len(runes) > maxCause {
 		p.Cause = string(runes[:maxCause]) + "…"
 	}
+	return p
+}
+
+// jointly returns p with a JointText.
+func (p Problem) jointly(format string, values ...any) Problem {
+	p.JointText = fmt.Sprintf(format, values...)
 	return p
 }
 

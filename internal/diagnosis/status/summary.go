@@ -1,10 +1,14 @@
 package status
 
 import (
+	"cmp"
+	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/latency"
 )
 
@@ -94,18 +98,53 @@ func joinProblems(nodes []Node) []Problem {
 			list = append(list, p)
 		}
 	}
+	for i := range list {
+		p := &list[i]
+		if p.JointText != "" && len(p.Nodes) > 1 {
+			p.Text = strings.Replace(p.JointText, "NODES", display.Enumerate(p.Nodes), 1)
+		}
+		p.JointText = ""
+		p.blameNodes(nodes)
+	}
 	return list
+}
+
+// blameNodes corrects the problem of an unreachable backend that works for the other nodes.
+func (p *Problem) blameNodes(nodes []Node) {
+	if p.Kind != BackendUnreachable {
+		return
+	}
+	works := func(b Backend) bool { return b.Name == p.Subject && b.State == BackendOK }
+	var others []string
+	for _, node := range nodes {
+		if slices.ContainsFunc(node.Report.Backends, works) && !slices.Contains(p.Nodes, node.Name) {
+			others = append(others, node.Name)
+		}
+	}
+	if len(others) == 0 {
+		return
+	}
+	affected := display.Enumerate(p.Nodes)
+	p.Text += fmt.Sprintf(" This affects only %s, not %s.", affected, display.Enumerate(others))
+	c := classOf(p.Kind)
+	if p.Impact == c.impact {
+		p.Impact = "Its users cannot log in or read mail through " + affected + "."
+	}
+	if p.Remedy == c.remedy {
+		p.Remedy = "Check the network of " + affected + ", and the firewall in front of the backend."
+	}
 }
 
 // joinKey is equal for the reports of one problem by several nodes.
 func (p Problem) joinKey() string {
+	text := cmp.Or(p.JointText, p.Text)
 	switch {
 	case p.namesClient(): // the texts differ in their counts
 		return string(p.Kind) + " " + p.Subject
 	case p.Severity == Note:
-		return "note " + p.Text
+		return "note " + text
 	}
-	return p.Text
+	return text
 }
 
 func joinBackends(nodes []Node) []Backend {

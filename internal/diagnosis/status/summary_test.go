@@ -3,11 +3,13 @@ package status
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 
@@ -160,5 +162,53 @@ func TestWorstSeverityOfAllNodesCounts(t *testing.T) {
 	}, nil, noon)
 	if len(s.Problems) != 1 || s.Problems[0].Severity != Critical {
 		t.Errorf("got %+v, want one critical problem", s.Problems)
+	}
+}
+
+// TestOneCauseOnAllNodesIsOneProblem: the nodes' texts differ in their names and counts.
+func TestOneCauseOnAllNodesIsOneProblem(t *testing.T) {
+	report := func(name string, users ...string) Node {
+		symptom := stage.Symptom{Extent: stage.Many, Users: users}
+		symptom.Protocol, symptom.Stage = "imap", stage.Login
+		return Node{Name: name, Report: send(t, Report{Problems: []Problem{symptomProblem(name, &symptom)}})}
+	}
+	n1, n2 := report("n1", "ada", "bob", "cy"), report("n2", "ada", "bob", "dan", "eve")
+	for want, nodes := range map[string][]Node{
+		"On node n1, IMAP logins fail for 3 users.": {n1, {Name: "n2"}},
+		"On nodes n1 and n2, IMAP logins fail.":     {n1, n2},
+	} {
+		got := Summarize(nodes, nil, noon).Problems
+		if len(got) != 1 || got[0].Text != want || got[0].JointText != "" {
+			t.Errorf("problems %+v, want only %q", got, want)
+		}
+	}
+}
+
+// TestOnlyOneNodeIsCutOff: nobody should restart a backend that serves the other nodes.
+func TestOnlyOneNodeIsCutOff(t *testing.T) {
+	report := func(name string, statuses ...health.Status) Node {
+		n := newTestNode(t)
+		n.Backends = []BackendFacts{backend(statuses...)}
+		return Node{Name: name, Report: send(t, n.after(0))}
+	}
+	dead := health.Status{Service: health.IMAP, State: health.Unreachable}
+
+	p := Summarize([]Node{report("n1"), report("n2", dead), report("n3")}, nil, noon).Problems[0]
+	if !strings.HasSuffix(p.Text, "This affects only n2, not n1 and n3.") || !strings.HasPrefix(p.Remedy, "Check the network of n2") {
+		t.Errorf("problem %+v, want one that blames n2", p)
+	}
+	p = Summarize([]Node{report("n1", dead), report("n2", dead)}, nil, noon).Problems[0]
+	if !strings.HasPrefix(p.Remedy, "Start the backend") {
+		t.Errorf("problem %+v, want one that blames the backend", p)
+	}
+}
+
+func TestOtherClusterKeyIsTheCause(t *testing.T) {
+	n := newTestNode(t)
+	n.Cluster.Missing = []string{"n2"}
+	n.Cluster.OtherKey = netip.MustParseAddr("192.0.2.12")
+	got := n.after(0).Problems
+	if len(got) != 1 || !strings.HasPrefix(got[0].Cause, "192.0.2.12 sends gossip") {
+		t.Errorf("problems %+v, want one whose cause names the sender", got)
 	}
 }

@@ -182,10 +182,17 @@ func impactOnMost(s *stage.Symptom) string {
 	switch {
 	case s.Slow:
 		return "Most " + stageWords[s.Stage] + " hang."
-	case s.Stage == stage.Accept, s.Stage == stage.ProxyHeader:
+	case s.Protocol == "lmtp" && isAdmission(s):
+		return "Most mail waits at the MTA."
+	case isAdmission(s):
 		return "Most users cannot connect."
 	}
 	return "Most " + stageWords[s.Stage] + " fail."
+}
+
+// isAdmission reports whether the node turns the clients away before the greeting.
+func isAdmission(s *stage.Symptom) bool {
+	return s.Stage == stage.Accept || s.Stage == stage.ProxyHeader
 }
 
 // likelyRemedy returns advice for a symptom that stays a problem of its own, or "".
@@ -200,7 +207,7 @@ func likelyRemedy(s *stage.Symptom, problems []Problem) string {
 	case limited && s.Protocol == "imap" && s.Stage == stage.Login:
 		return "A backend's connection limit is the likely cause. " + classOf(UserLimit).remedy
 	case relayed && s.Stage == stage.Command:
-		return "Check the backend's " + s.Protocol + " log: Starling only relays these commands."
+		return "Check the backend's " + stage.ProtocolName(s.Protocol) + " log: Starling only relays these commands."
 	}
 	return ""
 }
@@ -219,9 +226,27 @@ var stageWords = map[stage.Stage]string{
 	stage.Idle:         "connections in IDLE",
 }
 
-// symptomProblem returns the problem for a symptom without a known cause.
-func symptomProblem(node string, s *stage.Symptom) Problem {
-	attempts := fmt.Sprintf("On node %s, %s %s", node, s.Protocol, stageWords[s.Stage])
+// describeSymptom returns a problem with the kind and the texts for a symptom.
+func describeSymptom(node string, s *stage.Symptom) Problem {
+	protocol := stage.ProtocolName(s.Protocol)
+	kind, verb := StageFailing, "fail"
+	switch {
+	case s.Extent == stage.Doubtful && s.Stage == stage.ProxyHeader:
+		const text = "A client at %v sends a PROXY header, but is not listed in proxy_from."
+		return newProblem(UnlistedProxy, s.Address.String(), text, s.Address)
+	case s.Extent == stage.Doubtful:
+		kind = UnknownClientsFail
+	case s.Slow && s.Extent == stage.Most:
+		kind, verb = StageDown, "hang"
+	case s.Slow:
+		kind, verb = StageSlow, "are slow"
+	case isAdmission(s):
+		p := newProblem(ClientsRefused, s.Protocol, "Node %s refuses %s connections.", node, protocol)
+		return p.jointly("Nodes NODES refuse %s connections.", protocol)
+	case s.Extent == stage.Most:
+		kind = StageDown
+	}
+
 	clients := count(s.Addresses, "address")
 	if len(s.Users) > 0 {
 		clients = count(len(s.Users), "user")
@@ -229,37 +254,32 @@ func symptomProblem(node string, s *stage.Symptom) Problem {
 	if len(s.Users) > 0 && s.Stage == stage.TLS {
 		clients = "clients at the addresses of " + clients // they fail before they give a name
 	}
+	var when string
 	if s.Intermittent {
-		clients += ", intermittently"
+		when = ", intermittently"
 	}
-	var p Problem
-	switch {
-	case s.Extent == stage.Doubtful && s.Stage == stage.ProxyHeader:
-		p = newProblem(UnlistedProxy, s.Address.String(), "A client at %v sends a PROXY header, but is not listed in proxy_from.", s.Address)
-	case s.Extent == stage.Doubtful:
-		p = newProblem(UnknownClientsFail, stageName(s), "%s fail for %s.", attempts, clients)
-	case s.Slow && s.Extent == stage.Most:
-		p = newProblem(StageDown, stageName(s), "%s hang for %s.", attempts, clients)
-	case s.Slow:
-		p = newProblem(StageSlow, stageName(s), "%s are slow for %s.", attempts, clients)
-	case s.Stage == stage.Accept, s.Stage == stage.ProxyHeader:
-		p = newProblem(ClientsRefused, s.Protocol, "Node %s refuses %s connections.", node, s.Protocol)
-	case s.Extent == stage.Most:
-		p = newProblem(StageDown, stageName(s), "%s fail for %s.", attempts, clients)
-	default:
-		p = newProblem(StageFailing, stageName(s), "%s fail for %s.", attempts, clients)
-	}
+	attempts := protocol + " " + stageWords[s.Stage]
+	p := newProblem(kind, stageName(s), "On node %s, %s %s for %s%s.", node, attempts, verb, clients, when)
+	return p.jointly("On nodes NODES, %s %s%s.", attempts, verb, when)
+}
+
+// symptomProblem returns the problem for a symptom without a known cause.
+func symptomProblem(node string, s *stage.Symptom) Problem {
+	p := describeSymptom(node, s)
 	switch {
 	case s.Stage == stage.Idle:
 		p.Impact = "These clients see new mail only after they reconnect."
 	case s.Protocol == stage.Admin && s.Extent > stage.Doubtful:
 		p.Text = fmt.Sprintf("Node %s refuses health checks or requests for metrics.", node)
+		p = p.jointly("Nodes NODES refuse health checks or requests for metrics.")
 		p.Impact = "A load balancer whose health checks fail sends no clients to this node."
 	case s.Impact != "":
 		p.Impact = s.Impact
 	case s.Extent == stage.Most:
 		p.Severity = Critical // also if connections are refused
 		p.Impact = impactOnMost(s)
+	case p.Kind == ClientsRefused && s.Protocol == "lmtp":
+		p.Impact = "Mail from these MTAs is not delivered, and waits in their queues."
 	case p.Kind == StageFailing:
 		p.Impact = "Some " + stageWords[s.Stage] + " fail."
 	}

@@ -39,12 +39,12 @@ func TestSymptomsWithoutKnownCause(t *testing.T) {
 		symptom    stage.Symptom
 		kinds, has string
 	}{
-		{symptom("imap", stage.TLS, stage.Most), "stage_down", "imap TLS handshakes fail for clients at the addresses of 2 users. 192.0.2.1: the cause [imap tls]"},
+		{symptom("imap", stage.TLS, stage.Most), "stage_down", "IMAP TLS handshakes fail for clients at the addresses of 2 users. 192.0.2.1: the cause [imap tls]"},
 		{symptom("lmtp", stage.Delivery, stage.Many), "stage_failing", `Run "imapd who ada"`},
 		{symptom("imap", stage.Login, stage.Doubtful), "unknown_clients_fail (note)", "trace --address 192.0.2.1"},
 		{symptom("imap", stage.ProxyHeader, stage.Doubtful), "unlisted_proxy (note)", "192.0.2.1 sends a PROXY header"},
 		{symptom("imap", stage.ProxyHeader, stage.Isolated), "clients_refused", "cannot connect. true"},
-		{slow, "stage_slow", "pop3 logins are slow"},
+		{slow, "stage_slow", "POP3 logins are slow"},
 		{limit, "clients_refused", "Raise the limit."},
 		{symptom("imap", stage.ProxyHeader, stage.Most), "clients_refused", "critical"},
 		{bounce, "stage_failing", "Mail bounces."},

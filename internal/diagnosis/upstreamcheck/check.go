@@ -234,12 +234,26 @@ func (k *check) abilities(ctx context.Context, c *conn.Conn) error {
 		return err
 	}
 	for _, f := range features {
-		if f.Note != "" {
-			f.Name += ": " + f.Note
+		text := FeatureName(f, caps)
+		if text == "" {
+			continue
 		}
-		k.say(string(f.How), "%s", f.Name)
+		if f.Note != "" {
+			text += ": " + f.Note
+		}
+		k.say(string(f.How), "%s", text)
 	}
 	return nil
+}
+
+// FeatureName returns the name of a feature. From a list of emulated extensions it removes those that
+// the backend has too, so the result may be empty.
+func FeatureName(f upstream.Feature, caps imap.CapSet) string {
+	names := strings.Split(f.Name, ", ")
+	if f.How == upstream.Emulated && len(names) > 1 {
+		names = slices.DeleteFunc(names, func(name string) bool { return caps.Has(imap.Cap(name)) })
+	}
+	return strings.Join(names, ", ")
 }
 
 // mailboxes reports the number of mailboxes, and the namespaces.
@@ -273,7 +287,7 @@ func (k *check) mailboxes(ctx context.Context, c *conn.Conn) error {
 	for _, n := range []struct {
 		of   string
 		list []conn.Prefix
-	}{{"own", ns.Personal}, {"other users'", ns.Other}, {"shared", ns.Shared}} {
+	}{{"personal", ns.Personal}, {"other users'", ns.Other}, {"shared", ns.Shared}} {
 		for _, p := range n.list {
 			k.say("namespace", "%s: %q", n.of, p.Name)
 		}

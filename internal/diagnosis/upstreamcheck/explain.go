@@ -65,14 +65,17 @@ func Explain(u *config.Upstream, err error, names SettingNames) string {
 		if valid == "" {
 			return fmt.Sprintf("%s: the certificate has no subjectAltName, so it is valid for no name: create a new one on the backend", at)
 		}
-		return fmt.Sprintf("%s: the certificate is for %s, not for %s (check %s or %s)", at, valid, e.Host, names.serverName, names.address)
+		return fmt.Sprintf("%s: the certificate is for %s, not for %s (set %s to a name in the certificate, or correct %s)",
+			at, valid, e.Host, names.serverName, names.address)
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return fmt.Sprintf("%s: the certificate is not signed by a trusted CA (check %s)", at, names.ca)
 	}
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
-		return fmt.Sprintf("%s: the certificate has expired or is not valid yet: "+
-			"it is valid from %s until %s", at, e.Cert.NotBefore.UTC().Format(time.DateOnly), e.Cert.NotAfter.UTC().Format(time.DateOnly))
+		if time.Now().Before(e.Cert.NotBefore) {
+			return fmt.Sprintf("%s: the certificate is not valid before %s (check the clocks)", at, e.Cert.NotBefore.UTC().Format(time.DateTime+" MST"))
+		}
+		return fmt.Sprintf("%s: the certificate expired on %s", at, e.Cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return fmt.Sprintf("%s: the backend does not use implicit TLS (try %s, or another port)", at, names.startTLS)
@@ -81,7 +84,9 @@ func Explain(u *config.Upstream, err error, names SettingNames) string {
 	network, _ := errors.AsType[*conn.NetworkError](err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return fmt.Sprintf("%s: connection refused: nothing listens there (check %s)", at, names.address)
+		return fmt.Sprintf("%s: connection refused: nothing listens there (start the backend, or correct %s)", at, names.address)
+	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+		return fmt.Sprintf("%s: no route to this host (check %s, and the firewall)", at, names.address)
 	case errors.Is(err, conn.ErrNoStartTLS):
 		return fmt.Sprintf("%s: the backend offers no STARTTLS (check %s)", at, names.tls)
 	case errors.Is(err, conn.ErrLoginDisabled):

@@ -22,7 +22,7 @@ func TestExplain(t *testing.T) {
 	for want, err := range map[string]error{
 		"imap.example.org: unknown host (check address)": &net.DNSError{Name: "imap.example.org", IsNotFound: true},
 		"DNS lookup failed":                                                 &net.DNSError{Name: "imap.example.org", IsTimeout: true},
-		"it is valid from 0001-01-01 until 1970-01-01":                      expired,
+		"the certificate expired on 1970-01-01":                             expired,
 		"imap.example.org:993: the backend offers no STARTTLS (check tls)":  conn.ErrNoStartTLS,
 		"imap.example.org:993: no answer in time":                           os.ErrDeadlineExceeded,
 		"the backend closed the connection":                                 io.EOF,

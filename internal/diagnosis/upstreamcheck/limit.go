@@ -97,9 +97,13 @@ func (k *check) sayLimit(c *conn.Conn, limit connectionLimit) {
 	accepted := display.Count(limit.accepted, "connection")
 	switch limit.kind {
 	case limitNotFound:
+		if k.opts.Connections == 1 {
+			k.say(label, "not tested, because of --connections 1")
+			return
+		}
 		k.say(label, "none found with %s of one user; raise --connections to try more", accepted)
 	case limitPerUser:
-		k.say(label, "%s of one user, besides any that are open already; then %s", accepted, k.explain(limit.refusal))
+		k.say(label, "%s of one user, besides any that are open already; the next one was refused: %s", accepted, k.explain(limit.refusal))
 		if k.relays() {
 			k.say("", "each client needs a connection of its own, so further ones are refused")
 		} else {

@@ -33,7 +33,7 @@ func Locate(ctx context.Context, c *config.Config, user string) (*Target, error)
 		i = c.Upstream(user)
 	}
 	if i < 0 {
-		return nil, fmt.Errorf("no [[upstream]] has the user %s: %s", user, userPatterns(c))
+		return nil, fmt.Errorf("%s matches no [[upstream]]: %s", user, userPatterns(c))
 	}
 	u := &c.Upstreams[i]
 	dialer, err := proxy.Dialer(u)
@@ -95,7 +95,7 @@ func userPatterns(c *config.Config) string {
 		list = append(list, fmt.Sprintf("proxy.local lists %s", strings.Join(c.Proxy.Local, ", ")))
 	}
 	for i := range c.Upstreams {
-		list = append(list, fmt.Sprintf("the [[upstream]] %s has the users %s", c.Upstreams[i].Name, strings.Join(c.Upstreams[i].Users, ", ")))
+		list = append(list, fmt.Sprintf("the [[upstream]] %s serves %s", c.Upstreams[i].Name, strings.Join(c.Upstreams[i].Users, ", ")))
 	}
 	return strings.Join(list, "; ")
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/proxy/health"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -41,6 +42,9 @@ func (k *check) watch(ctx context.Context, c *conn.Conn) error {
 	}
 	slices.Sort(took)
 	k.say("noop", "median %s; the slowest of %d took %s", milliseconds(took[rounds/2]), rounds, milliseconds(took[rounds-1]))
+	if took[rounds/2] >= health.SlowResponse {
+		k.advise("the backend is slow to respond, which delays all commands: check its load and disks, and the network to it")
+	}
 	if !c.Caps().Has(imap.CapIdle) {
 		k.say("idle", "absent: Starling polls by NOOP instead")
 		return nil

@@ -303,3 +303,11 @@ func TestDecisionNamesMissingNodes(t *testing.T) {
 		}
 	})
 }
+
+func TestValuesAreGroupedByNode(t *testing.T) {
+	got := describeValues(map[string]string{"n3": "true", "n2": "false", "n1": "true"})
+	want := []string{`"true" on n1 and n3`, `"false" on n2`}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
 	"github.com/starling-mail/starling/internal/proxy/health"
@@ -297,25 +298,39 @@ func (d *Director) listWithoutMajority() []string {
 	return nil
 }
 
-// differences returns Health.Differences. d.mu is held.
+// differences returns Health.Differences. All nodes use the same words, so that the status lists each
+// difference once. d.mu is held.
 func (d *Director) differences() (sentences []string) {
-	for name, r := range d.view.reports {
-		for key, theirs := range r.Settings {
-			ours, ok := d.view.settings[key]
-			if !ok || ours == theirs {
-				continue
+	for key, ours := range d.view.settings {
+		values := map[string]string{d.self: ours} // by node
+		for name, r := range d.view.reports {
+			if theirs, ok := r.Settings[key]; ok && name != d.self {
+				values[name] = theirs
 			}
-			// Both nodes use the same words, so that the status lists the difference once.
-			const format = "%s is %q on %s, but %q on %s"
-			if d.self < name {
-				sentences = append(sentences, fmt.Sprintf(format, key, ours, d.self, theirs, name))
-			} else {
-				sentences = append(sentences, fmt.Sprintf(format, key, theirs, name, ours, d.self))
-			}
+		}
+		if parts := describeValues(values); len(parts) > 1 {
+			sentences = append(sentences, key+" is "+parts[0]+", but "+strings.Join(parts[1:], ", and "))
 		}
 	}
 	slices.Sort(sentences)
 	return sentences
+}
+
+// describeValues returns a text such as `"true" on n1 and n3` for each value that the nodes have.
+func describeValues(byNode map[string]string) (parts []string) {
+	var values []string // in the order of their first nodes
+	nodes := make(map[string][]string)
+	for _, name := range slices.Sorted(maps.Keys(byNode)) {
+		value := byNode[name]
+		if nodes[value] == nil {
+			values = append(values, value)
+		}
+		nodes[value] = append(nodes[value], name)
+	}
+	for _, value := range values {
+		parts = append(parts, fmt.Sprintf("%q on %s", value, display.Enumerate(nodes[value])))
+	}
+	return parts
 }
 
 // isolatedServers returns Health.Isolated. d.mu is held.

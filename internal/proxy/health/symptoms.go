@@ -13,10 +13,10 @@ import (
 // This file keeps evidence that only operators see. It never moves users.
 
 const (
-	// A server is slow if the median of its latest response times reaches slowResponse. Providers on
+	// SlowResponse is the median of the latest response times at which a server is slow. Providers on
 	// another continent stay below it. A greeting includes the handshakes of TCP and TLS.
-	slowResponse = 500 * time.Millisecond
-	slowGreeting = 3 * slowResponse
+	SlowResponse = 500 * time.Millisecond
+	slowGreeting = 3 * SlowResponse
 	// The median is that of the last keptResponses within responseLife. Fewer than minResponses may
 	// all be expensive searches.
 	keptResponses = 9
@@ -132,7 +132,7 @@ func (r *responseTimes) judge(now time.Time) (out Symptoms) {
 		if now.Sub(t.at) < responseLife {
 			times = append(times, t.took)
 		}
-		if now.Sub(t.at) < responseLife && t.took >= slowResponse {
+		if now.Sub(t.at) < responseLife && t.took >= SlowResponse {
 			slowAccounts = append(slowAccounts, t.account)
 		}
 		if t.at.After(r.greeting.at) {
@@ -143,7 +143,7 @@ func (r *responseTimes) judge(now time.Time) (out Symptoms) {
 	if len(times) > 0 {
 		out.Response = times[(len(times)-1)/2]
 	}
-	if len(times) >= minResponses && out.Response >= slowResponse {
+	if len(times) >= minResponses && out.Response >= SlowResponse {
 		out.Slow = out.Response
 		if len(slices.Compact(slowAccounts)) == 1 {
 			out.SlowOnlyFor = slowAccounts[0]

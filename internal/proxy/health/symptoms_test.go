@@ -70,8 +70,8 @@ func TestSlowServer(t *testing.T) {
 		answer(100, time.Second, time.Second)
 		answer(4, time.Millisecond, time.Second)
 		answer(1, time.Millisecond, 0)
-		answer(100, slowResponse-1, 0)
-		answer(100, slowResponse, slowResponse)
+		answer(100, SlowResponse-1, 0)
+		answer(100, SlowResponse, SlowResponse)
 		time.Sleep(responseLife)
 		answer(0, 0, 0)
 

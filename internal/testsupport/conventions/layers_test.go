@@ -172,7 +172,8 @@ var layers = map[string][]string{
 		"imapserver", "imapserver/wire", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "autoconfig", "acme", "console", "seldom",
 		"internal/peers/balance", "internal/proxy/director", "internal/frontend", "internal/oauth/grant", "internal/proxy/health", "internal/peers/logins", "internal/newmail", "internal/proxy", "internal/newmail/push", "internal/proxy/relay"},
 	// The programs behind commands: they take options, and return results.
-	"internal/diagnosis/upstreamcheck": {"config", "auth", "auth/source", "admin", "mailstore/upstream", "internal/proxy", "internal/proxy/relay"},
+	"internal/diagnosis/upstreamcheck": {"config", "auth", "auth/source", "admin", "mailstore/upstream", "internal/proxy", "internal/proxy/relay",
+		"internal/proxy/health"},
 	"internal/oauth/signin": {"config", "auth", "admin", "mailstore/upstream", "internal/control", "internal/diagnosis/upstreamcheck",
 		"internal/oauth/oauthprovider", "internal/oauth/tokenfile", "internal/proxy", "internal/proxy/loginroute"},
 	"internal/setup": {"mailbox", "config", "admin", "cluster", "mailstore/upstream", "internal/control", "internal/diagnosis/upstreamcheck",

@@ -20,8 +20,8 @@ import (
 )
 
 const alertsIntro = `These rules are in [alerts.yml](../../packaging/prometheus/alerts.yml).
-[monitoring.md](../guides/monitoring.md) says how to install them, and
-[troubleshooting.md](../troubleshooting.md) has the remedies.
+[Monitor Starling](../guides/monitoring.md) says how to install them, and
+[troubleshooting](../troubleshooting.md) has the remedies.
 
 `
 
@@ -57,7 +57,7 @@ func TestReferenceAlerts(t *testing.T) {
 	docstest.Check(t, "docs/reference/alerts.md", "Alerts", page)
 }
 
-const logMessagesIntro = `These are the log messages with a fixed text, by subject. [logs.md](logs.md) explains the fields of
+const logMessagesIntro = `These are the log messages with a fixed text, by subject. [Reading the log](logs.md) explains the fields of
 the most common ones. Messages without a level get theirs at run time, or are rate-limited.
 
 `
