@@ -155,10 +155,15 @@ func idle(e mailbox.Event) bool {
 // Close stops accepting events and waits until the queued events are handled. If ctx ends first,
 // Close returns the cause of ctx. Handlers must not call Close.
 func (b *Bus) Close(ctx context.Context) error {
+	handled := b.work.shut()
 	select {
-	case <-b.work.shut():
-		return nil
+	case <-handled:
 	case <-ctx.Done():
+	}
+	select {
+	case <-handled: // even if ctx had ended before the call
+		return nil
+	default:
 		return context.Cause(ctx)
 	}
 }

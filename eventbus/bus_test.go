@@ -183,3 +183,14 @@ func TestCloseDrains(t *testing.T) {
 		t.Errorf("stats: %+v", s)
 	}
 }
+
+// TestLateCloseOfIdleBus: other parts of a node may have used up the time for its stop.
+func TestLateCloseOfIdleBus(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for range 100 {
+		if err := eventbus.New(eventbus.Options{}).Close(ended); err != nil {
+			t.Fatalf("Close returns %v although no event is queued", err)
+		}
+	}
+}

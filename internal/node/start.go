@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -154,5 +155,9 @@ func (c closers) close(limit time.Duration) error {
 	for _, closer := range slices.Backward(c) {
 		errs = append(errs, closer(ctx))
 	}
-	return errors.Join(errs...)
+	err := errors.Join(errs...)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("the node did not stop within server.shutdown_timeout (%v): %w", limit, err)
+	}
+	return err
 }
