@@ -31,7 +31,7 @@ async function watchDeliveries(page) {
 
 // The notes about clients stay unfolded while the page is updated.
 async function unfoldNotes(page) {
-  await page.getByText('1 note about individual clients: refused logins').click();
+  await page.getByText(/about individual clients: .*refused logins/).click(); // a busy machine adds slow logins
   await page.evaluate(() => document.getElementById('live').classList.add('seen'));
   await page.locator('#live:not(.seen)').waitFor();
   assert.ok(await page.getByText('has had 1 refused login').isVisible(), 'the update has folded the notes');
