@@ -122,6 +122,14 @@ func TestListIsForwarded(t *testing.T) {
 	})
 }
 
+// TestAppendLeavesRecent: the node has examined INBOX for itself, which the client must not notice.
+func TestAppendLeavesRecent(t *testing.T) {
+	onSite(t, 1, nil, func(s *site) {
+		c := s.client(0, "secret", "EXAMINE INBOX", "UNSELECT", appendTo("INBOX", "one"))
+		c.ok("SELECT INBOX", "* 1 RECENT")
+	})
+}
+
 // TestSearchInPolledMailbox: a client that looks for new mail only by searching does not wait for the
 // next poll.
 func TestSearchInPolledMailbox(t *testing.T) {

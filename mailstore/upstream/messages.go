@@ -74,12 +74,15 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 	}
 	cmd, before := appendCommand(b, messages, true), b.status.Load()
 	prepare := func(l *connpool.Lease) (bool, error) {
-		// Courier refuses APPEND to a mailbox selected by EXAMINE. Dovecot accepts it, and so needs
-		// no SELECT.
-		if sel := l.Selected(); sel.ReadOnly && sel.Name == b.name && !l.IsDovecot() {
-			return s.selectBox(ctx, b, l.Conn, false)
+		// Courier refuses APPEND to a mailbox selected by EXAMINE. Dovecot is known to accept it.
+		sel := l.Selected()
+		switch {
+		case !sel.ReadOnly || sel.Name != b.name || l.IsDovecot():
+			return l.Used, nil
+		case l.Caps().Has(imap.CapUnselect): // SELECT would take \Recent from the client's own SELECT
+			return false, conn.IgnoreRefusal(l.Do(ctx, &conn.Unselect{}))
 		}
-		return l.Used, nil
+		return s.selectBox(ctx, b, l.Conn, false)
 	}
 	run := func(c *conn.Conn) error {
 		doUnselected(ctx, c, b.name, cmd)
