@@ -119,7 +119,7 @@ func (a attack) prepare(t *testing.T, nodes int, checkTime time.Duration) *throt
 	return c
 }
 
-// Guesses count before their check has ended. A cluster checks one more for each further node, at
+// Guesses count before their check has ended. A cluster checks one more for each additional node, at
 // most.
 func TestParallelGuesses(t *testing.T) {
 	for _, a := range attacks {

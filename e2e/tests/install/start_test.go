@@ -61,7 +61,7 @@ func (s *site) follow(t *testing.T, page, skip string) (output string) {
 		switch {
 		case strings.HasPrefix(b.Text, "# On the first node"):
 			machines = machines[:1]
-		case strings.HasPrefix(b.Text, "# On each further node"):
+		case strings.HasPrefix(b.Text, "# On each additional node"):
 			machines = machines[1:]
 		}
 		script, endsWithStatus := strings.CutSuffix(script, statusCommand)
