@@ -82,13 +82,17 @@ func (ch *change) namedBy(c *mailbox.Change) bool {
 	})
 }
 
-// isTakeover reports whether a late publisher has found the change just as another node has replaced it.
-// Receivers drop the second event by its ID.
+// isTakeover reports whether two events stem from a publisher and the node that has replaced it. A late
+// publisher may find the change at that very moment: receivers drop the second event by its ID. Or the
+// successor has combined the change with a later one, which the publisher was too slow to find.
 func (ch *change) isTakeover(events []mailbox.Event) bool {
 	first, second := events[0], events[1]
 	late := first.At.Sub(ch.at) >= defaults.ProxyTakeover
 	together := second.At.Sub(first.At) < defaults.ProxyTakeover/10
-	return len(events) == 2 && late && together && newmail.ChangeID(first) == newmail.ChangeID(second)
+	sameID := late && together && newmail.ChangeID(first) == newmail.ChangeID(second)
+	combined := second.At.Sub(ch.at) >= defaults.ProxyTakeover && second.Change.Merged &&
+		second.Change.Line == first.Change.Line && second.Change.ModSeq > first.Change.ModSeq
+	return len(events) == 2 && (sameID || combined)
 }
 
 // checkWebhook compares the published events with the changes.
