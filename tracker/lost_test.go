@@ -277,6 +277,29 @@ func TestStoreFails(t *testing.T) {
 	})
 }
 
+// TestFailedSnapshotIsRepeated shows that the latest changes do not replace a comparison that has failed.
+func TestFailedSnapshotIsRepeated(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.store.add(3, 0)
+		openClient(t, w.set, w.store)
+		w.store.fail(&mailbox.Error{Kind: mailbox.Unavailable})
+		tr := w.tracker()
+		tr.mu.Lock()
+		tr.needSnapshot = true
+		tr.scheduleRepair(0)
+		tr.mu.Unlock()
+		synctest.Wait()
+
+		before := w.store.count("Snapshot")
+		w.store.fail(nil)
+		time.Sleep(2 * soonPause)
+		synctest.Wait()
+		if n := w.store.count("Snapshot") - before; n != 1 {
+			t.Errorf("%d snapshots after the store has recovered, want 1", n)
+		}
+	})
+}
+
 // TestTooManyEarly shows that the number of Changes stored after a gap is limited.
 func TestTooManyEarly(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
