@@ -150,9 +150,17 @@ func TestBroadcastLaneAlone(t *testing.T) {
 	for _, w := range watchers {
 		w.await(t, changes)
 	}
-	for _, m := range all {
-		if s := m.Stats(); s.GossipTold == 0 || len(s.Peers) != 0 {
-			t.Errorf("%d events by gossip, %d streams", s.GossipTold, len(s.Peers))
+	// On a busy machine the feed may have brought all events first. It lacks the following ones.
+	for i, m := range all {
+		sender := all[(i+1)%len(all)]
+		next := mailbox.ModSeq(changes)
+		await(t, "an event by gossip", func() bool {
+			next++
+			sender.publish(ids[i], next)
+			return m.Stats().GossipTold > 0
+		})
+		if streams := len(m.Stats().Peers); streams != 0 {
+			t.Errorf("%d streams, want none", streams)
 		}
 	}
 }
