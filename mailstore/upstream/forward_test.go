@@ -122,10 +122,11 @@ func TestListIsForwarded(t *testing.T) {
 	})
 }
 
-// TestAppendLeavesRecent: the node has examined INBOX for itself, which the client must not notice.
+// TestAppendLeavesRecent: the node examines INBOX at the login, to test the backend's mailbox IDs. An
+// APPEND on that connection must not take \Recent from the client's SELECT.
 func TestAppendLeavesRecent(t *testing.T) {
 	onSite(t, 1, nil, func(s *site) {
-		c := s.client(0, "secret", "EXAMINE INBOX", "UNSELECT", appendTo("INBOX", "one"))
+		c := s.client(0, "secret", appendTo("INBOX", "one"))
 		c.ok("SELECT INBOX", "* 1 RECENT")
 	})
 }
