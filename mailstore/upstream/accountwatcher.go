@@ -166,6 +166,14 @@ func lasting(obstacle scheduler.Obstacle) bool {
 	return obstacle != scheduler.None && obstacle != scheduler.Busy && obstacle != scheduler.Connecting
 }
 
+// isDelayed reports whether w lacks a connection only until commands or logins have ended.
+func (a *accountWatcher) isDelayed(w *mailboxWatcher) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	m := a.member(w)
+	return m != nil && m.obstacle != scheduler.None && !lasting(m.obstacle)
+}
+
 // polls reports whether the mailbox of m needs polls. A watcher that only waits for the end of a command
 // or a login would get that connection as soon as a poll. mu is held.
 func (a *accountWatcher) polls(m *member) bool {

@@ -15,23 +15,20 @@ const maxBacklog = 1024
 type backlog struct {
 	conn *conn.Conn
 
-	mu         sync.Mutex
-	updates    []conn.Update
-	broken     bool // updates is incomplete, or the mailbox is no longer selected
-	reselected bool // the mailbox is selected again, so nobody notices the connection's reports
-	abandoned  bool // the watcher has ended, or uses another connection
+	mu        sync.Mutex
+	updates   []conn.Update
+	broken    bool // updates is incomplete, or the mailbox is no longer selected
+	abandoned bool // the watcher has ended, or uses another connection
 }
 
 // startBacklog starts a backlog on c, which the watcher is about to release.
 func (w *mailboxWatcher) startBacklog(c *conn.Conn) {
 	b := &backlog{conn: c}
 	w.connection.backlog = b
+	w.unfollowed.Store(false)
 	c.Follow = func(u conn.Update) {
 		first, abandoned := b.record(u)
 		switch {
-		case u.Kind == conn.Left && u.Mailbox == w.box.name && !abandoned:
-			b.noteReselection()
-			w.wakeUp()
 		case u.Kind == conn.Left || u.Kind == conn.Flags:
 		case abandoned: // polls and NOTIFY still leave the mailbox to this connection
 			w.group.deliver(report{w.name, &conn.StatusData{HighestModSeq: u.Row.ModSeq}})
@@ -61,20 +58,27 @@ func (b *backlog) record(u conn.Update) (first, abandoned bool) {
 	return false, b.abandoned
 }
 
-func (b *backlog) noteReselection() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.reselected = true
+// noteUse precedes each command of a client that needs the mailbox selected on c. If c has no backlog,
+// nobody would notice its reports until the end of a series of commands.
+func (b *box) noteUse(c *conn.Conn) {
+	w := b.currentWatcher()
+	if c.Follow != nil || w == nil {
+		return
+	}
+	known := w.unfollowed.Swap(true)
+	if !known && w.group.isDelayed(w) {
+		w.wakeUp()
+	}
 }
 
-// needsWatcher reports whether the server has reported anything, or may do so unnoticed. b may be nil.
-func (b *backlog) needsWatcher() bool {
+// hasUpdates reports whether the server has reported anything. b may be nil.
+func (b *backlog) hasUpdates() bool {
 	if b == nil {
 		return false
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.updates) > 0 || b.reselected
+	return len(b.updates) > 0
 }
 
 // abandonBacklog ends the backlog, and returns its connection and updates. The connection is nil if

@@ -268,6 +268,7 @@ func (b *box) want(readOnly bool) connpool.Want {
 // selected already. The caller may then have to send a NOOP, so that the server reports the latest
 // changes on c.
 func (s *Store) selectBox(ctx context.Context, b *box, c *conn.Conn, readOnly bool) (before bool, err error) {
+	b.noteUse(c)
 	if w := b.want(readOnly); w.Suits(c.Selected()) {
 		return true, nil
 	}

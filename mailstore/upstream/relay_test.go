@@ -57,6 +57,7 @@ func readOn(t testing.TB, d *conn.Dialer) *reader {
 	p := readTarget{
 		session: connpool.Session{Credential: a.CredentialFor(t.Context(), nil)},
 		want:    pool.Want{Mailbox: "INBOX", UIDValidity: uv, ReadOnly: true},
+		noteUse: func(*conn.Conn) {},
 		gone:    func(k mailbox.EventKind) { r.gone = append(r.gone, k) },
 	}
 	r.relay = relay{find: func(context.Context, mailbox.ID) (readTarget, error) { return p, nil }, cache: newCache(64 << 20), receiver: &Store{spool: newSpooler(SpoolOptions{})}}

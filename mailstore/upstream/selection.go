@@ -16,6 +16,8 @@ type readTarget struct {
 	session connpool.Session
 	owner   uint64        // see box.contentKey
 	want    connpool.Want // read-only, so that \Seen does not change
+	// noteUse is called before commands use the mailbox on a connection.
+	noteUse func(c *conn.Conn)
 	// gone is called when the mailbox turns out to be deleted or replaced.
 	gone func(kind mailbox.EventKind)
 }
@@ -30,6 +32,7 @@ func (s *Store) readTarget(ctx context.Context, id mailbox.ID) (readTarget, erro
 		session: b.session.Session,
 		owner:   b.contentKey(),
 		want:    b.want(true),
+		noteUse: b.noteUse,
 		gone:    func(kind mailbox.EventKind) { s.gone(b, kind) },
 	}, nil
 }
@@ -46,6 +49,7 @@ type selection struct {
 
 // selection prepares c for reading messages up to a UID.
 func (p readTarget) selection(c *conn.Conn, upTo imap.UID) *selection {
+	p.noteUse(c)
 	v := &selection{readTarget: p, c: c}
 	// The server may not have reported all messages on c that it has reported to a watcher (RFC
 	// 9051 §5.2). So select the mailbox again. A NOOP in the same write would not be enough:

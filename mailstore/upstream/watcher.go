@@ -28,6 +28,8 @@ type mailboxWatcher struct {
 	syncer  syncer
 	inIdle  atomic.Bool // with a connection it uses IDLE, not NOOP
 	failing atomic.Bool // its last attempt has failed
+	// unfollowed is set if a command has used the mailbox on a connection without a backlog.
+	unfollowed atomic.Bool
 
 	// Owned by the watcher's goroutine. A watcher that waits on a connection has none: see run.
 	connection watcherConnection

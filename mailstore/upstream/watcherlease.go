@@ -46,7 +46,7 @@ func (w *mailboxWatcher) observeConnection(s *watcherState, selected bool) {
 	}
 	s.requested = c.ticket != nil && c.wanted == c.requested
 	s.degraded = s.requested && w.passOnObstacle()
-	s.backlogged = c.backlog.needsWatcher()
+	s.backlogged = c.backlog.hasUpdates() || w.unfollowed.Load() && w.group.isDelayed(w)
 }
 
 // passOnObstacle reports whether the pool will not grant the ticket soon, and tells the accountWatcher so.

@@ -26,6 +26,8 @@ type change struct {
 	uid     int
 	keyword string // that the message gets, if it is flagged
 	at      time.Time
+	// duringSeries is set if a client's commands leave no time for IDLE.
+	duringSeries bool
 	// node is the node through which the change was made, or -1.
 	node int
 	// response matches the line that tells a client of the change.

@@ -127,6 +127,9 @@ func (r *run) notificationAllowance(index int, ch *change) (allowance time.Durat
 	}
 	// Between commands, a node is not in IDLE for a moment.
 	allowance += r.reportDelay + scheduler.Settle + seriesPause
+	if ch.duringSeries && ch.kind != added {
+		allowance += scheduler.Slow // the watcher first waits for the end of the series
+	}
 	hasIdle := !r.lacks("IDLE") && !r.lacksConnections(index) && !r.crowdedOut(index)
 	hasNotify := !r.lacks("NOTIFY") && !r.siblingIsBusy(index)
 	if hasIdle {

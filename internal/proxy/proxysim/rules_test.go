@@ -77,6 +77,11 @@ func TestRules(t *testing.T) {
 			clients: []profile{{phone, 0, "INBOX"}},
 			steps:   allChanges(series),
 		},
+		"changes during a series of commands that selects the mailbox again": {
+			nodes:   1,
+			clients: []profile{{phone, 0, "INBOX"}},
+			steps:   allChanges(seriesAfterStatus),
+		},
 		"changes during a resync": {
 			nodes:   1,
 			clients: []profile{{phone, 0, "INBOX"}},

@@ -143,7 +143,7 @@ func (r *run) takeOnline(st step) {
 		r.observeChange(r.changeByClient(st))
 	case shortSearch:
 		r.shortSearch(st)
-	case series:
+	case series, seriesAfterStatus:
 		r.series(st)
 	case slowSearch, slowDownload:
 		r.slowCommand(st)
@@ -240,8 +240,13 @@ func (r *run) series(st step) {
 		}
 	}
 	c.done()
+	if st.kind == seriesAfterStatus {
+		c.run(`LIST "" * RETURN (STATUS (MESSAGES UNSEEN))`)
+		elapse(seriesPause - r.roundTrip/2) // so the watcher's request becomes overdue during a command
+	}
 	sendCommands()
 	ch := r.changeAtBackend(st.during[0])
+	ch.duringSeries = true
 	sendCommands()
 	c.idle()
 	r.observeChange(ch)

@@ -72,6 +72,9 @@ const (
 	series       stepKind = "series of commands"
 	slowSearch   stepKind = "slow search"
 	slowDownload stepKind = "slow download"
+
+	// The STATUS makes the node's connection leave the mailbox, and the series selects it again.
+	seriesAfterStatus stepKind = "series of commands after STATUS"
 )
 
 // Changes in a client's mailbox that no client makes.

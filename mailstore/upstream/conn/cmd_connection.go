@@ -42,7 +42,7 @@ type Unselect struct{ Reply }
 func (*Unselect) name() string { return "UNSELECT" }
 
 func (*Unselect) write(w *writer) {
-	w.c.leaveMailbox("")
+	w.c.leaveMailbox()
 	w.raw("UNSELECT")
 }
 

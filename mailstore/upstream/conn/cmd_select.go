@@ -68,7 +68,7 @@ func (s *Select) name() string {
 func (s *Select) asksChanges() bool { return s.Since != nil && !s.basic }
 
 func (s *Select) write(w *writer) {
-	w.c.leaveMailbox(s.Mailbox)
+	w.c.leaveMailbox()
 	s.basic = s.basic || s.Since != nil && w.c.dialer.qresyncFails.Load()
 	w.raw(s.name())
 	w.raw(" ")

@@ -19,7 +19,7 @@ const (
 	Flags    UpdateKind = 6 // the mailbox has other keywords now
 	Counted  UpdateKind = 7 // after Notify: another mailbox has changed; Status has some of its counts
 	Listed   UpdateKind = 8 // after Notify: a mailbox was created, renamed or deleted
-	Left     UpdateKind = 9 // for Conn.Follow: the mailbox is no longer followed; Mailbox is selected next
+	Left     UpdateKind = 9 // for Conn.Follow: the mailbox is no longer followed
 )
 
 // An Update is data from the server that no command in progress requested (RFC 9051 §7).
@@ -86,11 +86,10 @@ func (c *Conn) unsolicited(u Update) {
 	}
 }
 
-// leaveMailbox ends Follow, before a command that leaves the selected mailbox is sent. next is the
-// mailbox that the command selects, or "".
-func (c *Conn) leaveMailbox(next string) {
+// leaveMailbox ends Follow, before a command that leaves the selected mailbox is sent.
+func (c *Conn) leaveMailbox() {
 	if follow := c.Follow; follow != nil {
 		c.Follow = nil
-		follow(Update{Kind: Left, Mailbox: next})
+		follow(Update{Kind: Left})
 	}
 }
