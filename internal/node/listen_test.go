@@ -4,6 +4,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/starling-mail/starling/config"
@@ -57,5 +58,13 @@ func TestAdviceOnPortsIsOnlyForTCP(t *testing.T) {
 		if strings.Contains(err.Error(), "ports below 1024") != want {
 			t.Error(err)
 		}
+	}
+}
+
+func TestAdviceOnForeignAddress(t *testing.T) {
+	cause := &net.OpError{Op: "listen", Err: os.NewSyscallError("bind", syscall.EADDRNOTAVAIL)}
+	err := listenFault(config.Listen{Address: "192.0.2.1:143", Protocol: config.ProtocolIMAP}, cause)
+	if !strings.HasPrefix(err.Error(), "192.0.2.1:143 (imap): this machine does not have that IP address") {
+		t.Error(err)
 	}
 }

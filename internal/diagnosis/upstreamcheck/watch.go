@@ -40,11 +40,7 @@ func (k *check) watch(ctx context.Context, c *conn.Conn) error {
 		}
 		took = append(took, time.Since(begun))
 	}
-	slices.Sort(took)
-	k.say("noop", "median %s; the slowest of %d took %s", milliseconds(took[rounds/2]), rounds, milliseconds(took[rounds-1]))
-	if took[rounds/2] >= health.SlowResponse {
-		k.advise("the backend is slow to respond, which delays all commands: check its load and disks, and the network to it")
-	}
+	k.reportResponseTimes(took)
 	if !c.Caps().Has(imap.CapIdle) {
 		k.say("idle", "absent: Starling polls by NOOP instead")
 		return nil
@@ -203,4 +199,14 @@ func (k *check) measureByNoop(ctx context.Context, c *conn.Conn, change func() e
 		}
 	}
 	return times, context.Cause(ctx)
+}
+
+// reportResponseTimes reports the durations of some NOOP commands.
+func (k *check) reportResponseTimes(took []time.Duration) {
+	slices.Sort(took)
+	median := took[len(took)/2]
+	k.say("noop", "median %s; the slowest of %d took %s", milliseconds(median), len(took), milliseconds(slices.Max(took)))
+	if median >= health.SlowResponse {
+		k.advise("the backend is slow to respond, which delays all commands: check its load and disks, and the network to it")
+	}
 }
