@@ -36,9 +36,12 @@ func Serve(t *testing.T, n *node.Node) {
 		t.Fatal(err)
 	}
 	// If the test hangs, make the node print its goroutines and end.
-	watchdog := time.AfterFunc(TestTimeout+Soak()+time.Duration(WatchMails)*time.Second, func() { n.Signal(syscall.SIGQUIT) })
+	limit := TestTimeout + Soak() + time.Duration(WatchMails)*time.Second
+	watchdog := time.AfterFunc(limit, func() { n.Signal(syscall.SIGQUIT) })
 	t.Cleanup(func() {
-		watchdog.Stop()
+		if !watchdog.Stop() {
+			t.Errorf("the test took longer than %v, so its node was ended with SIGQUIT", limit)
+		}
 		if err := n.Close(); err != nil {
 			t.Errorf("stop: %v", err)
 		}
