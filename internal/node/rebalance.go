@@ -13,7 +13,7 @@ import (
 
 // A nodeLoad is one node's part of balance.Loads.
 type nodeLoad struct {
-	Serves     bool `json:"serves"` // it listens for IMAP clients
+	Serves     bool `json:"serves"` // it listens for IMAP clients, and is ready
 	Clients    int  `json:"clients"`
 	Busy       bool `json:"busy"`
 	Continuous bool `json:"continuous"`
@@ -27,7 +27,7 @@ func (s *connections) release(n int) (out connectionsReply) {
 	last := s.released.Load()
 	releasedThisRound := last != nil && time.Since(*last) < balance.Round
 	out.Load = nodeLoad{
-		Serves:     !c.Cluster.Witness && slices.ContainsFunc(c.Listen, isIMAP),
+		Serves:     !c.Cluster.Witness && slices.ContainsFunc(c.Listen, isIMAP) && s.state() == "",
 		Clients:    int(stats.Authenticated + stats.Selected + stats.Idle),
 		Busy:       s.frontends.Drains.Load() > 0 || releasedThisRound,
 		Continuous: c.Cluster.Rebalance && !c.Cluster.Witness,

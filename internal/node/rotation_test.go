@@ -149,6 +149,20 @@ func TestContinuousRebalancing(t *testing.T) {
 	}
 }
 
+// TestRebalancingSkipsUnreadyNode: the load balancer would send it none of the released clients.
+func TestRebalancingSkipsUnreadyNode(t *testing.T) {
+	t.Parallel()
+	n1, n2 := runTwoMembers(t, cluster.NewKey())
+	testwait.Until(t, "both nodes count", func() bool { return len(n1.connections.Loads(t.Context()).Clients) == 2 })
+
+	n2.stopping.Store(true)
+	defer n2.stopping.Store(false)
+	clients := n1.connections.Loads(t.Context()).Clients
+	if _, counts := clients["n2"]; counts || len(clients) != 1 {
+		t.Errorf("got the loads %v, want only that of n1", clients)
+	}
+}
+
 // TestGroupHolder: only with the embedded store does a restarted node take over its own leases.
 func TestGroupHolder(t *testing.T) {
 	c := config.Default()

@@ -26,6 +26,9 @@ const (
 	// client that the emptier nodes have gained.
 	initialBudget = 20
 	budgetPerGain = 4
+	// A load balancer uses a new node only after some health checks. So half of the initial budget is
+	// spread over this many rounds.
+	slowStartRounds = 50
 )
 
 // ErrGaveUp is the error of Run if the clients do not spread.
@@ -105,6 +108,7 @@ type attempt struct {
 	lackingShare  float64  // the share of all clients that the emptier nodes lacked at the beginning
 	gained        int      // the most clients that they have gained since then
 	released      int
+	rounds        int
 	stalledRounds int // since gained has grown
 }
 
@@ -119,12 +123,19 @@ func (a *attempt) round(ctx context.Context, c Cluster, clients map[string]int, 
 	}
 	a.noteProgress(lackingShare)
 
-	budget := len(nodes)*(initialBudget+budgetPerGain*a.gained) - a.released
-	for node, n := range takeFromFullest(clients, mean, min(rate, budget)) {
+	for node, n := range takeFromFullest(clients, mean, min(rate, a.budget())) {
 		released += c.Release(ctx, node, n)
 	}
 	a.released += released
+	a.rounds++
 	return released
+}
+
+// budget returns the number of clients that may still be released without further progress.
+func (a *attempt) budget() int {
+	const half = initialBudget / 2
+	initial := half + half*min(a.rounds, slowStartRounds)/slowStartRounds
+	return len(a.nodes)*(initial+budgetPerGain*a.gained) - a.released
 }
 
 // expectedTotal returns the number of clients, including released ones that have not returned yet.

@@ -272,3 +272,22 @@ func TestNoNodeFallsBelowTheMean(t *testing.T) {
 		}
 	})
 }
+
+// TestLateHealthChecks: a load balancer uses a new node only after some health checks.
+func TestLateHealthChecks(t *testing.T) {
+	for _, delay := range []time.Duration{10 * time.Second, 40 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			healthyAt := time.Now().Add(delay)
+			balancer := func(c *tier, from int) int {
+				if time.Now().Before(healthyAt) {
+					return from
+				}
+				return balancers["round robin"](c, from)
+			}
+			c := newTier(balancer, 500, 500, 0)
+			if err := c.run(t.Context(), 20); err != nil {
+				t.Errorf("after %v: %v: %v", delay, c.clients, err)
+			}
+		})
+	}
+}
