@@ -68,6 +68,10 @@ func drawEvent(t *rapid.T) mailbox.Event {
 }
 
 func frame(t interface{ Fatal(...any) }, c Codec, origin, first uint64, events ...mailbox.Event) []byte {
+	return frameFrom(t, c, 0, origin, first, events...)
+}
+
+func frameFrom(t interface{ Fatal(...any) }, c Codec, source, origin, first uint64, events ...mailbox.Event) []byte {
 	var written [][]byte
 	for _, e := range events {
 		b, err := c.AppendEvent(nil, &e)
@@ -76,7 +80,7 @@ func frame(t interface{ Fatal(...any) }, c Codec, origin, first uint64, events .
 		}
 		written = append(written, b)
 	}
-	return c.AppendFrame(nil, origin, first, written)
+	return c.AppendFrameFrom(nil, source, origin, first, written)
 }
 
 func TestRoundTrip(t *testing.T) {
@@ -340,12 +344,13 @@ func fuzz(f *testing.F, c Codec) {
 		}
 	}
 	f.Add(frame(f, c, 1, 2, sample()...)[2:])
+	f.Add(frameFrom(f, c, 3, 1, 2, sample()...)[2:])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, err := Decode(append([]byte{version, byte(c)}, b...))
 		if err != nil {
 			return
 		}
-		again, err := Decode(frame(t, c, got.Origin, got.First, got.Events...))
+		again, err := Decode(frameFrom(t, c, got.Source, got.Origin, got.First, got.Events...))
 		got.Unknown, got.Trailing = 0, 0
 		if err != nil || !reflect.DeepEqual(again, got) {
 			t.Fatalf("%+v came back as %+v, %v", got, again, err)
