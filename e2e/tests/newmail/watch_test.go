@@ -54,14 +54,14 @@ func TestWatch(t *testing.T) {
 	e2e.DeliverAt(t, d.LMTP, "ada", e2e.Mail("first")) // only IDLE can show it
 	log.AwaitMail(t, "INBOX", "first")
 
-	// A client shares the watcher, and causes no second event.
+	// A client has its own credential, and so its own watcher, but causes no second event.
 	client := e2e.Idling(t, n, false)
 	e2e.DeliverAt(t, d.LMTP, "ada", e2e.Mail("second"))
 	client.Hear(t, "* 3 EXISTS", "")
 	log.AwaitMail(t, "INBOX", "second")
-	if m := e2e.MetricsOf(t, admin); !strings.Contains(m, `starling_upstream_connections{state="watching",upstream="dovecot"} 1`+"\n") {
-		t.Errorf("not one watcher:\n%s", m)
-	}
+	e2e.Within(t, e2e.Soon, "two watchers", func() bool {
+		return strings.Contains(e2e.MetricsOf(t, admin), `starling_upstream_connections{state="watching",upstream="dovecot"} 2`+"\n")
+	})
 	client.Close()
 
 	e2e.Reconfigure(t, n, `"wrong"`, fmt.Sprintf("%q", e2e.Password))
