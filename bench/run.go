@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/e2e/dovecot"
-	"github.com/starling-mail/starling/e2e/relay"
+	"github.com/starling-mail/starling/e2e/netproxy"
 )
 
 // A scene is a list of measurements of the same servers, which become rows of one table.
@@ -180,7 +180,7 @@ func (r *runner) start(
 		closers = append(closers, behind.close)
 		mail = backend{imap: behind.imap[0], lmtp: behind.lmtp[0]}
 		if s.delay > 0 {
-			far, err := relay.Listen("127.0.0.1", mail.imap, relay.Faults{Delay: s.delay / 2})
+			far, err := netproxy.Listen("127.0.0.1", mail.imap, netproxy.Faults{Delay: s.delay / 2})
 			if err != nil {
 				return nil, nil, closers, err
 			}

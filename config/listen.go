@@ -49,7 +49,7 @@ const (
 	ProtocolLMTP  = "lmtp"
 	ProtocolSASL  = "sasl" // verifies logins for mail servers (package saslsocket)
 
-	// Services of the users' servers, to which package relay passes the clients. The names that end
+	// Services of the users' servers, to which package passthrough passes the clients. The names that end
 	// in s have TLS from the first byte.
 	ProtocolPOP3        = "pop3"
 	ProtocolPOP3S       = "pop3s"
@@ -58,8 +58,8 @@ const (
 	ProtocolSubmissions = "submissions"
 )
 
-// isRelayed reports whether the clients of a protocol are passed to the users' servers.
-func isRelayed(protocol string) bool {
+// isPassthrough reports whether the clients of a protocol are passed to the users' servers.
+func isPassthrough(protocol string) bool {
 	switch protocol {
 	case ProtocolPOP3, ProtocolPOP3S, ProtocolManageSieve, ProtocolSubmission, ProtocolSubmissions:
 		return true
@@ -175,7 +175,7 @@ func (d *decoder) checkListeners(c *Config) {
 		if network == "unix" && forClients {
 			d.fault(key+".address", "%s is served on TCP only", l.Protocol)
 		}
-		if isRelayed(l.Protocol) && !c.relays(l.Protocol) {
+		if isPassthrough(l.Protocol) && !c.relays(l.Protocol) {
 			d.fault(key+".protocol", "%s needs the key %s in an [[upstream]] or in [proxy]: "+
 				"the servers to which its clients are passed",
 				l.Protocol, strings.TrimSuffix(l.Protocol, "s"))

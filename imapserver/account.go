@@ -68,7 +68,7 @@ type mailboxAccess interface {
 }
 
 // A messageAccess reads the immutable data of an account's messages. The implementations are
-// storedMessages and relayedMessages. Only the owner of the conn calls the methods.
+// storedMessages and remoteMessages. Only the owner of the conn calls the methods.
 type messageAccess interface {
 	// fetch writes the FETCH responses for at most pageSize messages of the selected mailbox.
 	fetch(f *fetcher, uids imap.UIDSet) error
@@ -111,7 +111,7 @@ func (s *Server) newAccount(traits mailstore.Traits) account {
 		a.watchesOnDemand = true
 	}
 	if traits.Relay != nil {
-		a.messages = relayedMessages{traits.Relay}
+		a.messages = remoteMessages{traits.Relay}
 		a.hasURLKeys = false
 	}
 	if traits.Passer != nil {

@@ -244,16 +244,16 @@ func (m remoteMailboxes) owner() uint64 {
 	return 0
 }
 
-// relayedMessages is the messageAccess that reads from a backend.
-type relayedMessages struct {
-	relay mailstore.Relay
+// remoteMessages is the messageAccess that reads from a backend.
+type remoteMessages struct {
+	source mailstore.Relay
 }
 
-func (m relayedMessages) fetch(f *fetcher, uids imap.UIDSet) error {
-	return f.relayed(m.relay, uids)
+func (m remoteMessages) fetch(f *fetcher, uids imap.UIDSet) error {
+	return f.fetchRemote(m.source, uids)
 }
 
-func (relayedMessages) sift(_ *conn, uids imap.UIDSet, _ mailstore.Filter) (imap.UIDSet, error) {
+func (remoteMessages) sift(_ *conn, uids imap.UIDSet, _ mailstore.Filter) (imap.UIDSet, error) {
 	return uids, nil
 }
 
@@ -263,8 +263,8 @@ type sorter interface {
 	Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, criteria []wire.SortCriterion) []imap.UID
 }
 
-func (m relayedMessages) sort(c *conn, box mailbox.ID, uids []imap.UID, criteria []wire.SortCriterion) ([]imap.UID, error) {
-	server, ok := m.relay.(sorter)
+func (m remoteMessages) sort(c *conn, box mailbox.ID, uids []imap.UID, criteria []wire.SortCriterion) ([]imap.UID, error) {
+	server, ok := m.source.(sorter)
 	if !ok {
 		return nil, nil
 	}
@@ -276,10 +276,10 @@ func (m relayedMessages) sort(c *conn, box mailbox.ID, uids []imap.UID, criteria
 	return sorted, err
 }
 
-func (m relayedMessages) sortValues(r *sortReader, uids imap.UIDSet) ([]*sorting.Batch, error) {
+func (m remoteMessages) sortValues(r *sortReader, uids imap.UIDSet) ([]*sorting.Batch, error) {
 	batch := sorting.NewBatch(r.keys)
 	r.batches = []*sorting.Batch{batch}
-	err := r.conn.relaySortValues(m.relay, uids, r.fields, func(message sorting.Message) error {
+	err := r.conn.remoteSortValues(m.source, uids, r.fields, func(message sorting.Message) error {
 		if err := r.search.checkDeadline(); err != nil {
 			return err
 		}
@@ -288,6 +288,6 @@ func (m relayedMessages) sortValues(r *sortReader, uids imap.UIDSet) ([]*sorting
 	return r.batches, err
 }
 
-func (m relayedMessages) openURL(c *conn, _ *urlMessage, box *mailstore.Info, u *wire.URL) (*urlPart, error) {
-	return c.relayURL(m.relay, box, u)
+func (m remoteMessages) openURL(c *conn, _ *urlMessage, box *mailstore.Info, u *wire.URL) (*urlPart, error) {
+	return c.remoteURL(m.source, box, u)
 }

@@ -48,8 +48,8 @@ func TestCatenateFromUpstream(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				relay := &scriptedRelay{messages: c.messages, failure: c.failure}
-				store := &fakeUpstream{backend: mailstore.Traits{Relay: relay}}
+				source := &scriptedSource{messages: c.messages, failure: c.failure}
+				store := &fakeUpstream{backend: mailstore.Traits{Relay: source}}
 				received := &noter{store: store}
 				store.backend.Receiver = received
 				conn := openUpstream(t, store)
@@ -62,8 +62,8 @@ func TestCatenateFromUpstream(t *testing.T) {
 				if received.text != c.text {
 					t.Errorf("appended %q, want %q", received.text, c.text)
 				}
-				if relay.open != 0 || relay.asked.String() != "2" {
-					t.Errorf("%d answers are open, and message %s was requested", relay.open, relay.asked)
+				if source.open != 0 || source.asked.String() != "2" {
+					t.Errorf("%d answers are open, and message %s was requested", source.open, source.asked)
 				}
 			})
 		})

@@ -112,7 +112,7 @@ type fetcher struct {
 	// immutableItems is the number of requested items that the tracker does not know: all but UID,
 	// FLAGS and MODSEQ.
 	immutableItems int
-	relayCache     int64 // see relayCacheSize
+	bodyCache      int64 // see bodyCacheSize
 	missed         bool  // a message was expunged while the command ran
 	failed         error // the last error for a single message; nil: none
 

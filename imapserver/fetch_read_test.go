@@ -133,12 +133,12 @@ func TestFetchDamaged(t *testing.T) {
 	}
 }
 
-// TestRelayCache: when a backend's message has been read, later commands get it, or a range of
+// TestRemoteFetchCache: when a backend's message has been read, later commands get it, or a range of
 // it, without the backend. Parts of messages and other items always come from the backend.
-func TestRelayCache(t *testing.T) {
+func TestRemoteFetchCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		relay := &scriptedRelay{}
-		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: relay}})
+		source := &scriptedSource{}
+		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
 		for _, step := range []struct {
 			command string
 			answer  []mailstore.RelayedItem // of the backend; nil: the backend is not asked
@@ -156,7 +156,7 @@ func TestRelayCache(t *testing.T) {
 			{"FETCH 1:2 BODY.PEEK[]", []mailstore.RelayedItem{text("again", nil)},
 				"* 1 FETCH (BODY[] {5}\r\nagain)\r\n. NO [EXPUNGEISSUED] some of the messages no longer exist\r\n"},
 		} {
-			relay.messages, relay.asked = []scriptedMessage{{1, step.answer}}, nil
+			source.messages, source.asked = []scriptedMessage{{1, step.answer}}, nil
 			conn.Send(". " + step.command + "\r\n")
 			synctest.Wait()
 			want := step.want
@@ -166,7 +166,7 @@ func TestRelayCache(t *testing.T) {
 			if got := conn.Received(); got != want {
 				t.Errorf("%s: got %q, want %q", step.command, got, want)
 			}
-			if asked := relay.asked != nil; asked != (step.answer != nil) {
+			if asked := source.asked != nil; asked != (step.answer != nil) {
 				t.Errorf("%s: was the upstream asked? got %v, want the opposite", step.command, asked)
 			}
 		}
@@ -176,15 +176,15 @@ func TestRelayCache(t *testing.T) {
 // TestCutBodyIsNotCached: if an answer turns out to be invalid at its end, the next FETCH asks again.
 func TestCutBodyIsNotCached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		relay := &scriptedRelay{messages: []scriptedMessage{{1, []mailstore.RelayedItem{text("who", nil)}}}, failure: &mailbox.Error{Kind: mailbox.Unavailable}}
-		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: relay}})
+		source := &scriptedSource{messages: []scriptedMessage{{1, []mailstore.RelayedItem{text("who", nil)}}}, failure: &mailbox.Error{Kind: mailbox.Unavailable}}
+		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
 		for _, want := range []string{"who)\r\n. NO", "whole)\r\n. OK"} {
 			conn.Send(". FETCH 1 BODY.PEEK[]\r\n")
 			synctest.Wait()
 			if got := conn.Received(); !strings.Contains(got, want) {
 				t.Errorf("got %q, want %q in it", got, want)
 			}
-			relay.messages, relay.failure = []scriptedMessage{{1, []mailstore.RelayedItem{text("whole", nil)}}}, nil
+			source.messages, source.failure = []scriptedMessage{{1, []mailstore.RelayedItem{text("whole", nil)}}}, nil
 		}
 	})
 }

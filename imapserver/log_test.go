@@ -40,13 +40,13 @@ func TestLogOfFailedLogin(t *testing.T) {
 func TestLogOfFailedCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		full := &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch", Err: errors.New("the disk is full")}
-		relay := &scriptedRelay{failure: full}
-		store := &fakeUpstream{backend: mailstore.Traits{Relay: relay}}
+		source := &scriptedSource{failure: full}
+		store := &fakeUpstream{backend: mailstore.Traits{Relay: source}}
 		conn := openUpstream(t, store)
 		store.log.take() // the login
 		fetch := func(failure error, code imap.ResponseCode) {
 			t.Helper()
-			relay.failure = failure
+			source.failure = failure
 			conn.Send(". FETCH 1 RFC822.SIZE\r\n")
 			synctest.Wait()
 			if got := conn.Received(); !strings.Contains(got, ". NO ["+string(code)+"] ") {

@@ -94,12 +94,12 @@ func (b *bodyCache) follow(r readerKey, n uint32, limit int64) (next imap.SeqSet
 // order. It does not wait.
 func (f *fetcher) readAhead(from mailstore.Relay) {
 	size := f.srv.settings.Load().ReadAhead
-	if size == 0 || f.relayCache == 0 || len(f.rows) != 1 {
+	if size == 0 || f.bodyCache == 0 || len(f.rows) != 1 {
 		return
 	}
 	n, _ := f.session.view.Number(f.rows[0].UID)
 	key := f.bodyKey()
-	next, share := f.srv.bodies.follow(readerKey{f.number, key}, n, f.relayCache)
+	next, share := f.srv.bodies.follow(readerKey{f.number, key}, n, f.bodyCache)
 	if next == nil || share < aheadLeast {
 		return
 	}
@@ -115,13 +115,13 @@ func (f *fetcher) readAhead(from mailstore.Relay) {
 	}
 	ctx := mailbox.WithCredential(f.srv.closing, f.credential)
 	a := aheadReader{
-		ctx:   ctx,
-		srv:   f.srv,
-		relay: from,
-		key:   key,
-		uids:  missing,
-		size:  size - cached,
-		cache: f.relayCache,
+		ctx:    ctx,
+		srv:    f.srv,
+		source: from,
+		key:    key,
+		uids:   missing,
+		size:   size - cached,
+		cache:  f.bodyCache,
 	}
 	f.srv.serving.Go(a.run)
 }
@@ -147,13 +147,13 @@ func (b *bodyCache) lacks(key bodyKey, uids []imap.UID) (missing []imap.UID, siz
 
 // An aheadReader reads messages into the bodyCache before clients request them.
 type aheadReader struct {
-	ctx   context.Context
-	srv   *Server
-	relay mailstore.Relay
-	key   bodyKey    // the mailbox
-	uids  []imap.UID // in the order in which the client will probably read them
-	size  int64      // the largest sum of the messages' sizes, in octets
-	cache int64      // the allowed size of the cache
+	ctx    context.Context
+	srv    *Server
+	source mailstore.Relay
+	key    bodyKey    // the mailbox
+	uids   []imap.UID // in the order in which the client will probably read them
+	size   int64      // the largest sum of the messages' sizes, in octets
+	cache  int64      // the allowed size of the cache
 }
 
 func (a *aheadReader) run() {
@@ -172,7 +172,7 @@ func (a *aheadReader) run() {
 // are too large for the cache.
 func (a *aheadReader) sizes() map[imap.UID]int64 {
 	sizes := map[imap.UID]int64{}
-	answer := a.relay.Fetch(a.ctx, a.key.box, imap.UIDSetNum(a.uids...), &wire.FetchItems{Size: true})
+	answer := a.source.Fetch(a.ctx, a.key.box, imap.UIDSetNum(a.uids...), &wire.FetchItems{Size: true})
 	for uid := answer.Next(); uid != 0; uid = answer.Next() {
 		if item := answer.Item(); item != nil {
 			sizes[uid], _ = strconv.ParseInt(string(item.Value), 10, 64)
@@ -203,7 +203,7 @@ func (a *aheadReader) read(sizes map[imap.UID]int64) {
 	}
 	a.srv.bodies.ahead.remain(a.key, left)
 	wholeMessage := &wire.FetchItems{Sections: make([]wire.FetchSection, 1)} // BODY.PEEK[]
-	answer := a.relay.Fetch(a.ctx, a.key.box, left, wholeMessage)
+	answer := a.source.Fetch(a.ctx, a.key.box, left, wholeMessage)
 
 	room := 2 * a.size            // RFC822.SIZE may be an estimate
 	var doubtful []*mailstore.Row // their length differs from RFC822.SIZE

@@ -19,9 +19,9 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// A numberedRelay is a backend where the text of each message is its UID, with nine digits. It
+// A numberedSource is a backend where the text of each message is its UID, with nine digits. It
 // notes the requests.
-type numberedRelay struct {
+type numberedSource struct {
 	size  string        // RFC822.SIZE of all messages
 	pause chan struct{} // if set, answers with several bodies wait until it is closed
 	fails string        // answer with several bodies: "" all right, "error", "panic"
@@ -30,7 +30,7 @@ type numberedRelay struct {
 	asked []string
 }
 
-func (r *numberedRelay) Fetch(ctx context.Context, _ mailbox.ID, uids imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
+func (r *numberedSource) Fetch(ctx context.Context, _ mailbox.ID, uids imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
 	what := ""
 	if items.Size {
 		what = "size "
@@ -38,7 +38,7 @@ func (r *numberedRelay) Fetch(ctx context.Context, _ mailbox.ID, uids imap.UIDSe
 	r.mu.Lock()
 	r.asked = append(r.asked, what+uids.String())
 	r.mu.Unlock()
-	answer := &scripted{relay: &scriptedRelay{}, items: items}
+	answer := &scripted{source: &scriptedSource{}, items: items}
 	for _, uid := range uidset.List(uids) {
 		item := size(r.size)
 		if !items.Size {
@@ -57,23 +57,23 @@ func (r *numberedRelay) Fetch(ctx context.Context, _ mailbox.ID, uids imap.UIDSe
 		case "panic":
 			panic("planted fault")
 		case "error":
-			answer.next, answer.relay.failure = nil, &mailbox.Error{Kind: mailbox.Unavailable}
+			answer.next, answer.source.failure = nil, &mailbox.Error{Kind: mailbox.Unavailable}
 		}
 	}
 	return answer
 }
 
 // take returns the requests since the last call of take.
-func (r *numberedRelay) take() []string {
+func (r *numberedSource) take() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer func() { r.asked = nil }()
 	return r.asked
 }
 
-// openNumbered opens a mailbox with 60 messages of the relay.
-func openNumbered(t *testing.T, relay *numberedRelay, settings imapserver.Settings) (*imaptest.Conn, *fakeUpstream) {
-	store := &fakeUpstream{backend: mailstore.Traits{Relay: relay}, mail: slices.Repeat([]string{"\r\n"}, 60)}
+// openNumbered opens a mailbox with 60 messages of the source.
+func openNumbered(t *testing.T, source *numberedSource, settings imapserver.Settings) (*imaptest.Conn, *fakeUpstream) {
+	store := &fakeUpstream{backend: mailstore.Traits{Relay: source}, mail: slices.Repeat([]string{"\r\n"}, 60)}
 	conn := serveUpstream(t, store, settings).Connect()
 	conn.Send(". LOGIN alice secret\r\n. SELECT INBOX\r\n")
 	synctest.Wait()
@@ -108,10 +108,10 @@ func TestReadAhead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				relay := &numberedRelay{size: c.size}
+				source := &numberedSource{size: c.size}
 				settings := imapserver.DefaultSettings()
 				settings.ReadAhead, settings.BodyCache = c.ahead, c.cache
-				conn, _ := openNumbered(t, relay, settings)
+				conn, _ := openNumbered(t, source, settings)
 				for _, n := range c.read {
 					conn.Send(fmt.Sprintf(". FETCH %d BODY.PEEK[]\r\n", n))
 					synctest.Wait()
@@ -121,7 +121,7 @@ func TestReadAhead(t *testing.T) {
 				}
 				want := strings.FieldsFunc(c.want, func(r rune) bool { return r == ',' })
 				want = slices.Concat(strings.Fields(want[0]), want[1:])
-				if got := relay.take(); !slices.Equal(got, want) {
+				if got := source.take(); !slices.Equal(got, want) {
 					t.Errorf("the upstream was asked for %q, want %q", got, want)
 				}
 			})
@@ -134,25 +134,25 @@ func TestReadAhead(t *testing.T) {
 func TestReadAheadWaits(t *testing.T) {
 	for fails, want := range map[string][]string{"": nil, "error": {"5", "size 6:37", "6:37"}, "panic": {"5", "size 6:37", "6:37"}} {
 		synctest.Test(t, func(t *testing.T) {
-			relay := &numberedRelay{size: "9", pause: make(chan struct{}), fails: fails}
-			conn, store := openNumbered(t, relay, imapserver.DefaultSettings())
+			source := &numberedSource{size: "9", pause: make(chan struct{}), fails: fails}
+			conn, store := openNumbered(t, source, imapserver.DefaultSettings())
 			conn.Send(". FETCH 1 BODY.PEEK[]\r\n. FETCH 2 BODY.PEEK[]\r\n. FETCH 3 BODY.PEEK[]\r\n. FETCH 4 BODY.PEEK[]\r\n. NOOP\r\n")
 			synctest.Wait()
 			if got := conn.Received(); !strings.HasSuffix(got, ". OK NOOP completed\r\n") {
 				t.Fatalf("got %q", got)
 			}
-			relay.take()
+			source.take()
 			conn.Send(". FETCH 5 BODY.PEEK[]\r\n")
 			synctest.Wait()
 			if got := conn.Received(); got != "" {
 				t.Errorf("the client did not wait: got %q", got)
 			}
-			close(relay.pause)
+			close(source.pause)
 			synctest.Wait()
 			if got := conn.Received(); got != "* 5 FETCH (BODY[] {9}\r\n000000005)\r\n. OK FETCH completed\r\n" {
 				t.Errorf("got %q", got)
 			}
-			if got := relay.take(); !slices.Equal(got, want) {
+			if got := source.take(); !slices.Equal(got, want) {
 				t.Errorf("with failure %q, the upstream was asked for %q, want %q", fails, got, want)
 			}
 			if log := store.log.String(); strings.Contains(log, "planted fault") != (fails == "panic") {
@@ -165,7 +165,7 @@ func TestReadAheadWaits(t *testing.T) {
 // TestReadAheadShutdown: the server stops although it is reading messages in advance.
 func TestReadAheadShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		conn, _ := openNumbered(t, &numberedRelay{size: "9", pause: make(chan struct{})}, imapserver.DefaultSettings())
+		conn, _ := openNumbered(t, &numberedSource{size: "9", pause: make(chan struct{})}, imapserver.DefaultSettings())
 		for n := range 4 {
 			conn.Send(fmt.Sprintf(". FETCH %d BODY.PEEK[]\r\n", n+1))
 		}

@@ -21,9 +21,9 @@ import (
 var sortCommands = []string{"SORT (ARRIVAL)", "SORT (CC)", "SORT (DATE)", "SORT (FROM)", "SORT (REVERSE SIZE)", "SORT (SUBJECT)", "SORT (TO)",
 	"SORT (DISPLAYFROM)", "SORT (DISPLAYTO)", "THREAD ORDEREDSUBJECT", "THREAD REFERENCES", "THREAD REFS"}
 
-// TestSortRelayed sorts and threads the same messages directly on a server and through a second
+// TestSortRemote sorts and threads the same messages directly on a server and through a second
 // server that relays the mail of the first: the responses must be equal.
-func TestSortRelayed(t *testing.T) {
+func TestSortRemote(t *testing.T) {
 	h := newHost(t, imapserver.DefaultSettings())
 	inbox, err := h.store.Lookup(t.Context(), h.user.Account, "INBOX")
 	if err != nil {
@@ -58,18 +58,18 @@ func TestSortRelayed(t *testing.T) {
 		t.Fatal(err)
 	}
 	proxy := &host{t: t, log: h.log, store: h.store, user: h.user, options: h.options}
-	proxy.options.Store = &fakeUpstream{Store: h.store, backend: mailstore.Traits{Relay: &imapRelay{conn: upstream}}}
+	proxy.options.Store = &fakeUpstream{Store: h.store, backend: mailstore.Traits{Relay: &imapSource{conn: upstream}}}
 	if proxy.server, err = imapserver.New(proxy.options); err != nil {
 		t.Fatal(err)
 	}
 	defer proxy.shutdown()
-	direct, relayed := h.login(addr), h.login(proxy.listen(imapserver.ListenerOptions{}))
+	direct, remote := h.login(addr), h.login(proxy.listen(imapserver.ListenerOptions{}))
 	direct.ok("EXAMINE INBOX")
-	relayed.ok("EXAMINE INBOX")
+	remote.ok("EXAMINE INBOX")
 	for _, command := range sortCommands {
 		for _, keys := range []string{" UTF-8 2:4", " UTF-8 ALL"} {
-			if got, want := relayed.ok(command+keys), direct.ok(command+keys); !slices.Equal(got, want) || len(got) != 1 {
-				t.Errorf("%s: relayed %q, direct %q", command+keys, got, want)
+			if got, want := remote.ok(command+keys), direct.ok(command+keys); !slices.Equal(got, want) || len(got) != 1 {
+				t.Errorf("%s: remote %q, direct %q", command+keys, got, want)
 			}
 		}
 	}
@@ -83,17 +83,17 @@ func TestSortContinues(t *testing.T) {
 			return scriptedMessage{uid, []mailstore.RelayedItem{{Name: "RFC822.SIZE", Value: []byte("5")},
 				{Name: "INTERNALDATE", Value: fmt.Appendf(nil, "\"%02d-Feb-2024 03:04:05 +0100\"", day)}}}
 		}
-		relay := &scriptedRelay{messages: []scriptedMessage{received(1, 7)}, failure: &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch"}}
-		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: relay}})
+		source := &scriptedSource{messages: []scriptedMessage{received(1, 7)}, failure: &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch"}}
+		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
 		for _, want := range []string{". NO [UNAVAILABLE]", "* SORT 3 1 2\r\n. OK"} {
 			conn.Send(". SORT (ARRIVAL) UTF-8 ALL\r\n")
 			synctest.Wait()
 			if got := conn.Received(); !strings.HasPrefix(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
-			relay.messages, relay.failure = []scriptedMessage{received(2, 8), received(3, 6)}, nil
+			source.messages, source.failure = []scriptedMessage{received(2, 8), received(3, 6)}, nil
 		}
-		if got := relay.asked.String(); got != "2:3" {
+		if got := source.asked.String(); got != "2:3" {
 			t.Errorf("the second attempt asked for %s, want 2:3", got)
 		}
 	})
@@ -111,18 +111,18 @@ func TestSortInvalidDate(t *testing.T) {
 			}
 			return scriptedMessage{uid, items}
 		}
-		relay := &scriptedRelay{messages: []scriptedMessage{message(1, "07-Feb-2024"), message(2, "")},
+		source := &scriptedSource{messages: []scriptedMessage{message(1, "07-Feb-2024"), message(2, "")},
 			failure: &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch"}}
-		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: relay}})
+		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
 		for _, want := range []string{". NO [UNAVAILABLE]", "* SORT 2 3 1\r\n. OK"} {
 			conn.Send(". SORT (ARRIVAL) UTF-8 ALL\r\n")
 			synctest.Wait()
 			if got := conn.Received(); !strings.HasPrefix(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
-			relay.messages, relay.failure = []scriptedMessage{message(2, ""), message(3, "06-Feb-2024")}, nil
+			source.messages, source.failure = []scriptedMessage{message(2, ""), message(3, "06-Feb-2024")}, nil
 		}
-		if got := relay.asked.String(); got != "2:3" {
+		if got := source.asked.String(); got != "2:3" {
 			t.Errorf("the second attempt asked for %s, want 2:3", got)
 		}
 	})

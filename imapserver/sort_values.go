@@ -162,10 +162,10 @@ var sortedHeader = wire.FetchSection{FetchItemBodySection: imap.FetchItemBodySec
 	HeaderFields: []string{"DATE", "SUBJECT", "FROM", "TO", "CC", "MESSAGE-ID", "IN-REPLY-TO", "REFERENCES"},
 }}
 
-// relaySortValues reads the given fields of messages from a backend, and calls the function add
+// remoteSortValues reads the given fields of messages from a backend, and calls the function add
 // for each message. So the messages of every backend can be sorted, and in the same order as those
 // in the store.
-func (c *conn) relaySortValues(from mailstore.Relay, uids imap.UIDSet, fields mailstore.Fields, add func(sorting.Message) error) error {
+func (c *conn) remoteSortValues(from mailstore.Relay, uids imap.UIDSet, fields mailstore.Fields, add func(sorting.Message) error) error {
 	items := wire.FetchItems{InternalDate: fields&mailstore.FieldReceived != 0, Size: fields&mailstore.FieldSize != 0}
 	if fields == mailstore.FieldReceived {
 		items.Size = true // otherwise the answer would lack messages whose date is invalid
@@ -173,7 +173,7 @@ func (c *conn) relaySortValues(from mailstore.Relay, uids imap.UIDSet, fields ma
 	if fields&mailstore.FieldStructure != 0 {
 		items.Sections = []wire.FetchSection{sortedHeader}
 	}
-	r := relayedHeader{parser: message.NewParser(message.Limits{}), add: add, items: immutableItems(&items)}
+	r := remoteHeader{parser: message.NewParser(message.Limits{}), add: add, items: immutableItems(&items)}
 	return c.whileConnected(func(ctx context.Context) error {
 		answer := from.Fetch(ctx, c.session.box, uids, &items)
 		for uid := answer.Next(); uid != 0; uid = answer.Next() {
@@ -189,9 +189,9 @@ func (c *conn) relaySortValues(from mailstore.Relay, uids imap.UIDSet, fields ma
 	})
 }
 
-// A relayedHeader turns the answers of a backend into messages to be sorted. Each message is
+// A remoteHeader turns the answers of a backend into messages to be sorted. Each message is
 // valid until the next one is read.
-type relayedHeader struct {
+type remoteHeader struct {
 	parser *message.Parser
 	stored []byte
 	header message.SortData
@@ -204,7 +204,7 @@ type relayedHeader struct {
 }
 
 // next reads and adds the current message.
-func (r *relayedHeader) next(answer mailstore.Relayed, uid imap.UID) error {
+func (r *remoteHeader) next(answer mailstore.Relayed, uid imap.UID) error {
 	if err := r.addIncomplete(); err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func (r *relayedHeader) next(answer mailstore.Relayed, uid imap.UID) error {
 	return r.add(m)
 }
 
-func (r *relayedHeader) addIncomplete() error {
+func (r *remoteHeader) addIncomplete() error {
 	m := r.incomplete
 	r.incomplete = sorting.Message{}
 	if m.UID == 0 {
@@ -230,7 +230,7 @@ func (r *relayedHeader) addIncomplete() error {
 }
 
 // read reads the current message, and returns the number of its items.
-func (r *relayedHeader) read(answer mailstore.Relayed) (m sorting.Message, items int, err error) {
+func (r *remoteHeader) read(answer mailstore.Relayed) (m sorting.Message, items int, err error) {
 	r.parser.Reset()
 	for item := answer.Item(); item != nil && err == nil; item = answer.Item() {
 		items++

@@ -117,8 +117,8 @@ func expunged(err error) error {
 	return err
 }
 
-// relayURL is messageAccess.openURL for a message on a backend.
-func (c *conn) relayURL(from mailstore.Relay, box *mailstore.Info, u *wire.URL) (*urlPart, error) {
+// remoteURL is messageAccess.openURL for a message on a backend.
+func (c *conn) remoteURL(from mailstore.Relay, box *mailstore.Info, u *wire.URL) (*urlPart, error) {
 	section := u.Section
 	if p := section.Partial; p != nil && p.Size > math.MaxUint32 {
 		// Older servers know only 32-bit numbers, and have no larger messages.

@@ -30,7 +30,7 @@ import (
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/newmail/push"
 	"github.com/starling-mail/starling/internal/oauth/grant"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/latency"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/mailbox"
@@ -101,7 +101,7 @@ func newTestNode(t *testing.T) *testNode {
 			return []mailstore.UpstreamServer{{Upstream: "pool", UpstreamStats: mailstore.UpstreamStats{Name: "dovecot1:993", Down: true}}}
 		},
 		Voters: func() map[string]bool { return map[string]bool{"n1": true} },
-		Relay:  func() []relay.Stats { return []relay.Stats{{Service: relay.POP3, Logins: 3}} },
+		Relay:  func() []passthrough.Stats { return []passthrough.Stats{{Service: passthrough.POP3, Logins: 3}} },
 
 		Status: func() status.Report {
 			stages := []stage.Count{{Protocol: "imap", Stage: stage.TLS}}

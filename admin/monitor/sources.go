@@ -16,7 +16,7 @@ import (
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/newmail/push"
 	"github.com/starling-mail/starling/internal/oauth/grant"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/latency"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/mailstore"
@@ -42,7 +42,7 @@ type Sources struct {
 	// answer, and Relay has the counts of other protocols than IMAP.
 	Servers func() []mailstore.UpstreamServer
 	Voters  func() map[string]bool
-	Relay   func() []relay.Stats
+	Relay   func() []passthrough.Stats
 	// Differences is the number of settings for pools that other nodes have with other values.
 	Differences func() int
 
@@ -91,7 +91,7 @@ func (s Sources) Collect(ch chan<- prometheus.Metric) {
 	collect(e, s.Grants, collectGrants)
 	collect(e, s.Voters, collectVoters)
 	collect(e, s.Differences, collectDifferences)
-	collect(e, s.Relay, collectRelay)
+	collect(e, s.Relay, collectPassthrough)
 	collect(e, s.Search, collectSearch)
 	collect(e, s.Groups, collectGroups)
 	collect(e, s.Durable, collectDurable)

@@ -2,7 +2,7 @@ package monitor
 
 import (
 	"github.com/starling-mail/starling/internal/oauth/grant"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailstore"
 )
 
@@ -70,7 +70,7 @@ func collectDifferences(e emitter, n int) {
 		float64(n))
 }
 
-func collectRelay(e emitter, list []relay.Stats) {
+func collectPassthrough(e emitter, list []passthrough.Stats) {
 	for _, s := range list {
 		e.gauge("relay_connections",
 			"Clients with other protocols than IMAP that are logged in.",

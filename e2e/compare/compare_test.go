@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/e2e/netproxy"
 	"github.com/starling-mail/starling/e2e/node"
-	"github.com/starling-mail/starling/e2e/relay"
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
@@ -117,11 +117,11 @@ func (s side) owner() string { return "bob" + s.String() }
 // A comparison is one run with one server.
 type comparison struct {
 	*testing.T
-	rand   *rand.Rand
-	server server
-	relay  *relay.Relay // between the nodes and the server
-	nodes  []*node.Node
-	trust  time.Duration
+	rand    *rand.Rand
+	server  server
+	network *netproxy.Proxy // between the nodes and the server
+	nodes   []*node.Node
+	trust   time.Duration
 
 	step    int
 	history []string // the last commands with their responses
@@ -178,9 +178,9 @@ func (c *comparison) await(event string, f func() bool) {
 // machine does not reach them.
 func (c *comparison) startNodes(binary string, size int) {
 	var err error
-	c.relay, err = relay.Listen("127.0.0.1", c.server.address, relay.Faults{})
+	c.network, err = netproxy.Listen("127.0.0.1", c.server.address, netproxy.Faults{})
 	c.must(err)
-	c.Cleanup(func() { c.relay.Close() })
+	c.Cleanup(func() { c.network.Close() })
 	proxy := map[string]any{"poll_min": "200ms", "poll_max": "1s", "compare_interval": "1h"}
 	if c.server.pushes { // so that no poll can stand in for a lost notification
 		proxy["poll_min"], proxy["poll_max"] = "10m", "10m"
@@ -193,7 +193,7 @@ func (c *comparison) startNodes(binary string, size int) {
 		"auth":    {"throttle": false},
 		"cluster": {"profile": "wan"},
 		"proxy":   proxy,
-		"upstream": {"server": map[string]any{"address": c.relay.Addr(), "tls": "none", "users": []string{"*"},
+		"upstream": {"server": map[string]any{"address": c.network.Addr(), "tls": "none", "users": []string{"*"},
 			"trust": c.trust.String(), "dial_timeout": "1m", "check_timeout": "1m", "login_wait": "1m", "backoff_max": "1s"}},
 	})
 	c.must(err)

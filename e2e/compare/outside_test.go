@@ -156,7 +156,7 @@ func (c *comparison) changePassword(reassign, kick bool) {
 	}
 	c.outside = c.loginOutside("outside", side.user, next.text)
 	if kick {
-		c.relay.Cut()
+		c.network.Cut()
 		c.markKicked(c.passwords...)
 	}
 	c.passwords = append(c.passwords, next)

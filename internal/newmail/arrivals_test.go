@@ -75,7 +75,7 @@ func TestEventsWithoutArrivals(t *testing.T) {
 
 // TestMovedOnUpstream: a message that the producer does not call an arrival is none.
 func TestMovedOnUpstream(t *testing.T) {
-	r := &Reader{Store: relayed{}, Names: fixedNames{}, Upstreams: &fakeProducer{}}
+	r := &Reader{Store: remoteStore{}, Names: fixedNames{}, Upstreams: &fakeProducer{}}
 	if arrivals, err := r.Arrivals(t.Context(), added(8)); err != nil || len(arrivals) != 0 {
 		t.Errorf("%+v, %v", arrivals, err)
 	}

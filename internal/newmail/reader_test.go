@@ -69,9 +69,9 @@ func TestLocalMail(t *testing.T) {
 	}
 }
 
-type relayed struct{ mailstore.Store }
+type remoteStore struct{ mailstore.Store }
 
-func (relayed) Traits(mailbox.AccountID) mailstore.Traits {
+func (remoteStore) Traits(mailbox.AccountID) mailstore.Traits {
 	return mailstore.Traits{Relay: struct{ mailstore.Relay }{}}
 }
 
@@ -92,7 +92,7 @@ func (p *fakeProducer) Describe(context.Context, mailbox.Event, mailstore.Info, 
 func TestUpstreamMail(t *testing.T) {
 	const want = `ada INBOX 7 "" missing=false`
 	producer := &fakeProducer{watched: true}
-	r := &Reader{Store: relayed{}, Names: fixedNames{}, Upstreams: producer}
+	r := &Reader{Store: remoteStore{}, Names: fixedNames{}, Upstreams: producer}
 	change := mailbox.ChangeEvent(&mailbox.Change{Mailbox: mailbox.NewID(), Added: imap.UIDSetNum(7)})
 	origin := Origin{User: "ada", Mailbox: Mailbox{Name: "INBOX"}}
 	for _, c := range []struct {

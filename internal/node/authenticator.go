@@ -9,7 +9,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/peers/logins"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -120,11 +120,11 @@ func (n *Node) endOutdatedLogins() {
 	changed := func(events []mailbox.Event) {
 		n.auth.OnEvents(events) // must be first: otherwise a client could log in again with the old password
 		n.imap.OnEvents(events)
-		n.relayer.onEvents(events)
+		n.passthroughLogins.onEvents(events)
 	}
 	lost := func() {
 		n.auth.ForgetAll()
-		n.relayer.endOutdated(func(*relay.Session) bool { return true })
+		n.passthroughLogins.endOutdated(func(*passthrough.Session) bool { return true })
 		n.imap.CompareUsers()
 	}
 	n.subscribe("sessions", eventbus.Async, changed, lost) // Async: the handler reads from the store

@@ -15,7 +15,7 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/seldom"
 )
@@ -112,7 +112,7 @@ func (s *connections) here(ctx context.Context, r connectionsRequest) (connectio
 	}
 }
 
-// listHere returns a page of this node's connections. The relayed ones are on the last page.
+// listHere returns a page of this node's connections. The passthrough ones are on the last page.
 func (s *connections) listHere(which imapserver.Selection, after uint64) connectionsReply {
 	found := s.imap.Connections(which, after, connectionsPage)
 	out := connectionsReply{Connections: mapped(found, imapConnection)}
@@ -120,11 +120,11 @@ func (s *connections) listHere(which imapserver.Selection, after uint64) connect
 		out.Next = found[len(found)-1].Number
 		return out
 	}
-	for _, c := range s.relay.Sessions(selectRelayed(which)) { // at most proxy.max_relayed
+	for _, c := range s.passthrough.Sessions(selectPassthrough(which)) { // at most proxy.max_relayed
 		if c.ID == "" { // the server has not accepted the login yet
 			continue
 		}
-		out.Connections = append(out.Connections, relayedConnection(c))
+		out.Connections = append(out.Connections, passthroughConnection(c))
 	}
 	return out
 }
@@ -135,7 +135,7 @@ func (s *connections) endHere(which imapserver.Selection) int {
 		s.forgetLogins(which.User) // first, since clients reconnect immediately
 	}
 	ended := s.imap.Disconnect(which)
-	ended += s.relay.End(selectRelayed(which))
+	ended += s.passthrough.End(selectPassthrough(which))
 	if which.User != "" && s.upstreams != nil {
 		s.upstreams.Relocate(which.User) // the backend must verify the next login
 	}
@@ -154,9 +154,9 @@ func (s *connections) awaitLogout(ctx context.Context, user string) (int, error)
 	return ended, nil
 }
 
-// selectRelayed applies a selection of IMAP connections to the sessions of the relay.
-func selectRelayed(which imapserver.Selection) func(*relay.Session) bool {
-	return func(c *relay.Session) bool {
+// selectPassthrough applies a selection of IMAP connections to the sessions of the passthrough.
+func selectPassthrough(which imapserver.Selection) func(*passthrough.Session) bool {
+	return func(c *passthrough.Session) bool {
 		userMatches := which.User == "" || which.User == c.User || which.User == c.Agent
 		idMatches := which.LoginID == "" || which.LoginID == c.ID
 		addressMatches := !which.Address.IsValid() || which.Address.Contains(c.Address)

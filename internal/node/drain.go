@@ -47,7 +47,7 @@ func (d *drainer) serveListeners(ctx context.Context, fail context.CancelCauseFu
 	d.serve(list)
 }
 
-// forMailClients reports whether the protocol is IMAP, or one of the relay.
+// forMailClients reports whether the protocol is IMAP, or one that is passed through.
 func (l listener) forMailClients() bool {
 	switch l.Protocol {
 	case config.ProtocolLMTP, config.ProtocolSASL, protocolAutoconfig, ProtocolConsole:

@@ -6,7 +6,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/internal/oauth/grant"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -24,7 +24,7 @@ func (n *Node) followGrants() {
 
 func (n *Node) endWithGrant(user string, why *mailbox.Error) {
 	n.proxy.RevokeAccount(user, why)
-	for _, s := range n.relay.Sessions(func(s *relay.Session) bool { return s.Login.Bridged() && s.User == user }) {
+	for _, s := range n.passthrough.Sessions(func(s *passthrough.Session) bool { return s.Login.Bridged() && s.User == user }) {
 		s.End(frontend.Changed)
 	}
 }

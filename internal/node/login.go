@@ -25,7 +25,7 @@ import (
 	"github.com/starling-mail/starling/internal/base/cafile"
 	"github.com/starling-mail/starling/internal/base/httpclient"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/saslsocket"
@@ -280,7 +280,7 @@ func (v verifyOnly) LoginAs(ctx context.Context, remote netip.Addr, c auth.Crede
 	pending := v.node.frontends.Stages.Begin(attempt)
 	defer pending.Cancel() // in case of a panic
 	u, err := v.LoginThrough(ctx, remote, c, v.node.proxy.Check)
-	result := relay.LoginResult(err, c)
+	result := passthrough.LoginResult(err, c)
 	result.User = u.Name
 	pending.End(result)
 	if err == nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -65,35 +65,35 @@ func TestLastLoginsInBatches(t *testing.T) {
 	})
 }
 
-// TestOutdatedRelayLogins: the store decides about local users and about their administrators, but
+// TestOutdatedPassthroughLogins: the store decides about local users and about their administrators, but
 // not about users of backends.
-func TestOutdatedRelayLogins(t *testing.T) {
+func TestOutdatedPassthroughLogins(t *testing.T) {
 	t.Parallel()
 	s, ctx := runSite(t, ""), t.Context()
 	ada, err := s.local.AddUser(ctx, mailbox.User{Name: "ada", Password: "hash"}, nil)
 	s.must(err)
 	demoted, err := s.local.AddUser(ctx, mailbox.User{Name: "root", Password: "hash"}, nil)
 	s.must(err)
-	if s.relayer.outdated(ctx, &ada) || s.relayer.outdated(ctx, &mailbox.User{Name: "far"}) {
+	if s.passthroughLogins.outdated(ctx, &ada) || s.passthroughLogins.outdated(ctx, &mailbox.User{Name: "far"}) {
 		t.Error("a valid login is outdated")
 	}
 	ada.Agent = &demoted
-	if !s.relayer.outdated(ctx, &ada) {
+	if !s.passthroughLogins.outdated(ctx, &ada) {
 		t.Error("a former administrator stays logged in")
 	}
 }
 
-// TestUserDisabledDuringRelayLogin: the event comes before the session that it should end.
-func TestUserDisabledDuringRelayLogin(t *testing.T) {
+// TestUserDisabledDuringPassthroughLogin: the event comes before the session that it should end.
+func TestUserDisabledDuringPassthroughLogin(t *testing.T) {
 	t.Parallel()
-	s, _ := relayingNode(t)
-	disable := func(ctx context.Context, _ *relay.Target) error {
+	s, _ := passthroughNode(t)
+	disable := func(ctx context.Context, _ *passthrough.Target) error {
 		err := s.admin.Accounts.Disable(ctx, "ada")
-		s.relayer.endOutdated(func(*relay.Session) bool { return true })
+		s.passthroughLogins.endOutdated(func(*passthrough.Session) bool { return true })
 		return err
 	}
 	credentials := auth.Credentials{User: "ada", Password: "own password"}
-	_, err := s.relayer.logIn(t.Context(), relay.POP3, netip.Addr{}, credentials, disable)
+	_, err := s.passthroughLogins.logIn(t.Context(), passthrough.POP3, netip.Addr{}, credentials, disable)
 	if !errors.Is(err, auth.ErrCredentials) {
 		t.Error(err)
 	}

@@ -161,5 +161,5 @@ func (m *migrations) confirm(ctx context.Context, r migrationRequest) error {
 // endSession disconnects the clients of a user who has to log in again.
 func (s *Server) endSession(session gate.Session) {
 	s.logOutAccount(session.Account)
-	s.relay.End(selectRelayed(imapserver.Selection{User: session.Name})) // they would finish their work first
+	s.passthrough.End(selectPassthrough(imapserver.Selection{User: session.Name})) // they would finish their work first
 }

@@ -86,7 +86,7 @@ func (s *Server) metricSources() monitor.Sources {
 		Auth:     s.auth.Stats,
 		Bus:      s.bus.Stats,
 		Trackers: s.trackers.Stats,
-		Relay:    s.relay.Stats,
+		Relay:    s.passthrough.Stats,
 		Durable:  s.runner.Stats,
 		Groups:   groupStates(s.store.GroupSources(), s.config.Load().Admin.ProbeTimeout),
 

@@ -10,7 +10,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/sharing"
 	"github.com/starling-mail/starling/tracker"
@@ -26,11 +26,11 @@ type Node struct {
 	auth    *auth.Authenticator
 	sharing *sharing.Watcher // nil if users cannot share mailboxes
 
-	trackers *tracker.Set
-	imap     *imapserver.Server
-	lmtp     *lmtp.Server
-	relay    *relay.Server // POP3, ManageSieve and submission
-	relayer  *relayer      // ends the sessions of relay whose login is no longer valid
+	trackers          *tracker.Set
+	imap              *imapserver.Server
+	lmtp              *lmtp.Server
+	passthrough       *passthrough.Server // POP3, ManageSieve and submission
+	passthroughLogins *passthroughLogins  // ends the passthrough sessions whose login is no longer valid
 
 	imapShutdown sync.Once // both Server.Run and Server.Close shut IMAP down
 }
@@ -71,8 +71,8 @@ func newNode(events *eventStage, c *config.Config, certs *stream.Certificates, t
 	lmtpOptions.MayPost = n.mayPost
 	lmtpOptions.Route = n.routeDelivery
 	n.lmtp = lmtp.New(lmtpOptions)
-	n.relayer = &relayer{Node: n}
-	n.relay = n.newRelay(c, host)
+	n.passthroughLogins = &passthroughLogins{Node: n}
+	n.passthrough = n.newPassthrough(c, host)
 
 	// These subscribe to events until the bus is closed.
 	n.endOutdatedLogins()
@@ -81,7 +81,7 @@ func newNode(events *eventStage, c *config.Config, certs *stream.Certificates, t
 	return n, nil
 }
 
-// close ends the IMAP connections that are left, and the watchers. LMTP and the relay serve only
+// close ends the IMAP connections that are left, and the watchers. LMTP and the passthrough serve only
 // during Server.Run, which ends their clients.
 func (n *Node) close(ctx context.Context) error {
 	err := n.shutDownIMAP(ctx)

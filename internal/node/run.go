@@ -92,7 +92,7 @@ func (s *Server) serveServiceListeners(ctx context.Context, running *tasks) {
 // serveClients serves the mail clients of a listener.
 func (s *Server) serveClients(ctx context.Context, l listener) error {
 	if !isIMAP(l.Listen) {
-		return s.serveRelayed(ctx, l)
+		return s.servePassthrough(ctx, l)
 	}
 	return s.imap.Serve(ctx, l, imapserver.ListenerOptions{
 		ImplicitTLS:   l.Protocol == config.ProtocolIMAPS,
@@ -157,7 +157,7 @@ func (s *Server) shutDown(control *http.Server, running *tasks) {
 	})
 	s.drainer.closeListeners()
 	running.Go(func() {
-		if err := s.relay.Shutdown(grace); err != nil {
+		if err := s.passthrough.Shutdown(grace); err != nil {
 			s.log.Warn().Err(err).Msg("some relayed clients did not finish in time")
 		}
 	})

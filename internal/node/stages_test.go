@@ -157,22 +157,22 @@ func TestSlowLoginInTheThrottle(t *testing.T) {
 	}
 }
 
-// TestStatusOfUpstreamThatLeadsBack: a relay stands for the load balancer of the nodes.
+// TestStatusOfUpstreamThatLeadsBack: a forwarder stands for the load balancer of the nodes.
 func TestStatusOfUpstreamThatLeadsBack(t *testing.T) {
 	balancer, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var relaying sync.WaitGroup
+	var forwarding sync.WaitGroup
 	t.Cleanup(func() {
 		balancer.Close()
-		relaying.Wait()
+		forwarding.Wait()
 	})
 	upstream := func(name string) string {
 		return fmt.Sprintf("[[upstream]]\nname = %q\naddress = %q\ntls = 'none'\nusers = ['*']\n", name, balancer.Addr())
 	}
 	looping := runningNode(t, upstream("mail"))
-	relaying.Go(func() { relayTo(balancer, looping.Addresses()["imap"], &relaying) })
+	forwarding.Go(func() { forwardTo(balancer, looping.Addresses()["imap"], &forwarding) })
 	inFront := runningNode(t, upstream("other"))
 
 	for s, want := range map[*Server]bool{looping: true, inFront: false} {
@@ -189,8 +189,8 @@ func TestStatusOfUpstreamThatLeadsBack(t *testing.T) {
 	}
 }
 
-// relayTo passes the connections of ln to an address, until ln is closed.
-func relayTo(ln net.Listener, address string, relaying *sync.WaitGroup) {
+// forwardTo passes the connections of ln to an address, until ln is closed.
+func forwardTo(ln net.Listener, address string, forwarding *sync.WaitGroup) {
 	pass := func(to, from net.Conn) {
 		io.Copy(to, from)
 		to.Close()
@@ -205,7 +205,7 @@ func relayTo(ln net.Listener, address string, relaying *sync.WaitGroup) {
 			client.Close()
 			continue
 		}
-		relaying.Go(func() { pass(server, client) })
-		relaying.Go(func() { pass(client, server) })
+		forwarding.Go(func() { pass(server, client) })
+		forwarding.Go(func() { pass(client, server) })
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/internal/proxy"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/routed"
 	"github.com/starling-mail/starling/mailstore/upstream"
@@ -65,7 +65,7 @@ func (n *clusterStage) logOutAccount(account mailbox.AccountID) {
 		return // there are none yet
 	}
 	s.imap.LogOut(account)
-	s.endRelayed(func(session *relay.Session) bool { return session.Account == account })
+	s.endPassthrough(func(session *passthrough.Session) bool { return session.Account == account })
 	s.watches.LogOut(account)
 }
 
@@ -94,9 +94,9 @@ func (n *clusterStage) listenToAccount(account mailbox.AccountID, handle func([]
 	}
 }
 
-// endRelayed tells the matching clients of POP3, ManageSieve and submission to log in again.
-func (n *Node) endRelayed(match func(*relay.Session) bool) {
-	for _, s := range n.relay.Sessions(match) {
+// endPassthrough tells the matching clients of POP3, ManageSieve and submission to log in again.
+func (n *Node) endPassthrough(match func(*passthrough.Session) bool) {
+	for _, s := range n.passthrough.Sessions(match) {
 		s.End(frontend.Moved)
 	}
 }
@@ -164,7 +164,7 @@ func (n *Node) reloadUpstreams(c *config.Config) error {
 	old := n.config.Swap(c)
 	n.upstreams.SetServers(o.Servers)
 	n.proxy.Relays().EndOutdated()
-	n.endRelayed(func(s *relay.Session) bool { return proxy.Changed(old, c, s.User) })
+	n.endPassthrough(func(s *passthrough.Session) bool { return proxy.Changed(old, c, s.User) })
 	n.director.Configure(n.directorSettings(c))
 	n.logUpstreams(c)
 	return nil

@@ -19,7 +19,7 @@ import (
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
@@ -176,7 +176,7 @@ func explainPool(found admin.UserServer) string {
 
 // userState returns this node's part of the report on a user.
 func (s *connections) userState(user string) (state userState) {
-	for _, e := range slices.Concat(s.imap.RefusalsOf(user), s.relay.RefusalsOf(user), s.lmtp.RefusalsOf(user)) {
+	for _, e := range slices.Concat(s.imap.RefusalsOf(user), s.passthrough.RefusalsOf(user), s.lmtp.RefusalsOf(user)) {
 		address := "" // of a client on a Unix socket
 		if e.Address.IsValid() {
 			address = e.Address.String()
@@ -274,9 +274,9 @@ func watchedMailbox(w upstream.ExplainedWatch) admin.WatchedMailbox {
 // troubled returns this node's clients that do not read, or keep sending bad commands.
 func (s *connections) troubled() (list []admin.Connection) {
 	list = mapped(s.imap.TroubledConnections(), imapConnection)
-	for _, c := range s.relay.Sessions(func(c *relay.Session) bool { return c.ID != "" }) {
+	for _, c := range s.passthrough.Sessions(func(c *passthrough.Session) bool { return c.ID != "" }) {
 		if c.NotReading() {
-			list = append(list, relayedConnection(c))
+			list = append(list, passthroughConnection(c))
 		}
 	}
 	return list
@@ -298,7 +298,7 @@ func imapConnection(c imapserver.Connection) admin.Connection {
 	}
 }
 
-func relayedConnection(c *relay.Session) admin.Connection {
+func passthroughConnection(c *passthrough.Session) admin.Connection {
 	return admin.Connection{
 		LoginID:    c.ID,
 		User:       c.User,

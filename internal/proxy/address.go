@@ -42,7 +42,7 @@ type service struct {
 
 func (s service) isIMAP() bool { return s.port == "" }
 
-// configNames has the names of the relayed protocols in the configuration.
+// configNames has the names of the passthrough protocols in the configuration.
 var configNames = map[string]string{
 	auth.ProtocolPOP3:  config.ProtocolPOP3,
 	auth.ProtocolSieve: config.ProtocolManageSieve,
@@ -55,9 +55,9 @@ var errNoService = errors.New("this service is not configured for the user (docs
 func serviceOf(u *config.Upstream, protocol string) (s service, err error) {
 	s = service{upstream: u, lmtp: protocol == protocolLMTP}
 	var address string
-	name, relayed := configNames[protocol]
+	name, passthrough := configNames[protocol]
 	switch {
-	case relayed:
+	case passthrough:
 		address = u.Service(name)
 	case s.lmtp:
 		address = u.LMTP

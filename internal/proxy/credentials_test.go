@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -23,13 +23,13 @@ func TestActingNeedsIdentities(t *testing.T) {
 	}
 }
 
-// TestMasterOnlyIfVerified: the relay logs in as the master user only if the lookup has verified the
+// TestMasterOnlyIfVerified: the passthrough logs in as the master user only if the lookup has verified the
 // client's password. Otherwise the server must see this password.
 func TestMasterOnlyIfVerified(t *testing.T) {
 	p := start(t, withMaster+"pop3 = ':995'", passwdFile(t, "ada:{PLAIN}secret | host=127.0.0.1\nbob: | host=127.0.0.1\n"))
 	for user, want := range map[string]string{"ada": "ada@example.org\x00root\x00master", "bob": "\x00bob@example.org\x00secret"} {
 		c := auth.Credentials{User: user, Password: "secret", Protocol: auth.ProtocolPOP3}
-		to, err := p.Relay(t.Context(), p.auth, client, c, func(context.Context, *relay.Target) error { return nil })
+		to, err := p.PassThrough(t.Context(), p.auth, client, c, func(context.Context, *passthrough.Target) error { return nil })
 		must(t, err)
 		if string(to.Initial) != want {
 			t.Errorf("%s: the server gets %q, want %q", user, to.Initial, want)

@@ -11,7 +11,7 @@
 //  4. The addresses of the protocol's service there, and their encryption (address.go).
 //
 // Each protocol then follows the route: IMAP opens the account in package upstream (imap.go). POP3,
-// ManageSieve and submission give it to package relay (services.go), and deliveries to package lmtp
+// ManageSieve and submission give it to package passthrough (services.go), and deliveries to package lmtp
 // (lmtp.go). Logins come here from package auth, which delays and logs wrong passwords. With
 // login = "oauth", tokens from package grant take the place of the client's password (oauth.go).
 package proxy

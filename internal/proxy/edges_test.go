@@ -14,7 +14,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/proxy/director"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -175,7 +175,7 @@ func TestCAFiles(t *testing.T) {
 	_, err = p.tlsConfig(Server{Address: "home:995"}, file)
 	must(t, err)
 	must(t, os.Remove(file))
-	if list := p.Servers(relay.POP3); len(list) != 1 {
+	if list := p.Servers(passthrough.POP3); len(list) != 1 {
 		t.Errorf("%d servers after the removal", len(list))
 	}
 
@@ -183,7 +183,7 @@ func TestCAFiles(t *testing.T) {
 	if _, err := fresh.StoreOptions(p.o.Config()); err == nil || !strings.HasPrefix(err.Error(), "upstream[0].ca_file: ") {
 		t.Error(err)
 	}
-	if list := fresh.Servers(relay.POP3); len(list) != 0 {
+	if list := fresh.Servers(passthrough.POP3); len(list) != 0 {
 		t.Errorf("%d servers that cannot be verified", len(list))
 	}
 }
@@ -211,14 +211,14 @@ func TestOtherMachineWithOwnPort(t *testing.T) {
 func TestPasswordThatSASLCannotExpress(t *testing.T) {
 	p := start(t, "address = 'home'\npop3 = ':995'", nil)
 	login := Login{Name: "ada@example.org", Credentials: auth.Credentials{Password: "a\x00b", Protocol: auth.ProtocolPOP3}}
-	_, err := p.relayUpstream(t.Context(), login, func(context.Context, *relay.Target) error { return nil })
+	_, err := p.connectUpstream(t.Context(), login, func(context.Context, *passthrough.Target) error { return nil })
 	if !errors.Is(err, auth.ErrCredentials) {
 		t.Error(err)
 	}
 }
 
-// TestRelayOfLocalUser: the session goes to the server in [proxy], with the client's credentials.
-func TestRelayOfLocalUser(t *testing.T) {
+// TestPassthroughOfLocalUser: the session goes to the server in [proxy], with the client's credentials.
+func TestPassthroughOfLocalUser(t *testing.T) {
 	p := start(t, "address = 'home'", nil)
 	p.o.Config().Upstreams[0].Users = []string{"*@far.example"}
 	p.o.Config().Proxy.POP3 = "127.0.0.1:110"
@@ -233,7 +233,7 @@ func TestRelayOfLocalUser(t *testing.T) {
 
 	a := auth.New(auth.Options{Names: names(t), Users: store, Hasher: hasher, Upstreams: p.Proxy})
 	credentials := auth.Credentials{User: "ada", Password: "secret", Protocol: auth.ProtocolPOP3}
-	target, err := p.Relay(t.Context(), a, client, credentials, func(context.Context, *relay.Target) error { return nil })
+	target, err := p.PassThrough(t.Context(), a, client, credentials, func(context.Context, *passthrough.Target) error { return nil })
 	if err != nil || target == nil || target.Address != "127.0.0.1:110" || string(target.Initial) != "\x00ada\x00secret" {
 		t.Errorf("%+v, %v", target, err)
 	}

@@ -3,7 +3,7 @@ package proxy
 import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 )
 
 // This file keeps the logins of guessers from counting against servers.
@@ -28,7 +28,7 @@ func (p *Proxy) mayProvokeFailure(l Login) bool {
 
 // isPenalty reports whether err is a submission server's temporary refusal of a guesser.
 func (p *Proxy) isPenalty(l Login, err error) bool {
-	if p.o.Stages == nil || l.Protocol != auth.ProtocolSMTP || !relay.IsServerFailure(err) {
+	if p.o.Stages == nil || l.Protocol != auth.ProtocolSMTP || !passthrough.IsServerFailure(err) {
 		return false
 	}
 	return p.o.Stages.IsGuess(l.attempt())

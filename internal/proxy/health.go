@@ -10,7 +10,7 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
@@ -111,7 +111,7 @@ func needsStorage(command string) bool {
 	return false
 }
 
-// dialFunc is the type of the field Dial in lmtp.Route and relay.Target.
+// dialFunc is the type of the field Dial in lmtp.Route and passthrough.Target.
 type dialFunc = func(context.Context) (net.Conn, string, error)
 
 // observeDial reports the beginning of each connection, so that one that hangs leads to a probe.
@@ -152,9 +152,9 @@ func (p *Proxy) observeDelivery(ctx context.Context, r *Route, route *lmtp.Route
 	}
 }
 
-// observeRelay makes the connection to t report its greeting. It returns the function that reports
+// observeTarget makes the connection to t report its greeting. It returns the function that reports
 // the result of the login.
-func (p *Proxy) observeRelay(r *Route, l Login, t *relay.Target) (loggedIn func(error)) {
+func (p *Proxy) observeTarget(r *Route, l Login, t *passthrough.Target) (loggedIn func(error)) {
 	server, service := p.healthOf(r), healthServices[l.Protocol]
 	account := p.healthAccount(r.Upstream, r.LoginName)
 	greeted := false
@@ -164,10 +164,10 @@ func (p *Proxy) observeRelay(r *Route, l Login, t *relay.Target) (loggedIn func(
 		reportGreeting(server, service, account, err)
 	}
 	return func(err error) {
-		if !greeted || errors.Is(err, relay.ErrVerification) {
+		if !greeted || errors.Is(err, passthrough.ErrVerification) {
 			return
 		}
-		result := relayLoginResult(err)
+		result := passthroughLoginResult(err)
 		failed := result.Outcome != health.OK && result.Outcome != health.Neutral
 		if failed && p.mayProvokeFailure(l) {
 			server.Avoid(account) // a pool still tries another server

@@ -21,7 +21,7 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -51,7 +51,7 @@ func TestOutcomes(t *testing.T) {
 		{connectionResult, &conn.ByeError{Text: "Disconnected: Auth process broken"}, health.Failed},
 		{connectionResult, &textproto.Error{Code: 421}, health.Busy},
 		{connectionResult, &textproto.Error{Code: 554}, health.Refused},
-		{connectionResult, relay.ErrTurnedAway, health.Busy},
+		{connectionResult, passthrough.ErrTurnedAway, health.Busy},
 		{connectionResult, &conn.NetworkError{Op: "TLS", Err: errors.New("bad certificate")}, health.Refused},
 
 		{imapLoginResult, nil, health.OK},
@@ -83,9 +83,9 @@ func TestOutcomes(t *testing.T) {
 		{deliveryResult, lmtp(550, smtp.EnhancedCode{5, 1, 1}, "User doesn't exist"), health.Neutral},
 		{deliveryResult, io.EOF, health.Failed},
 
-		{relayLoginResult, nil, health.OK},
-		{relayLoginResult, auth.ErrCredentials, health.Neutral},
-		{relayLoginResult, context.DeadlineExceeded, health.Busy},
+		{passthroughLoginResult, nil, health.OK},
+		{passthroughLoginResult, auth.ErrCredentials, health.Neutral},
+		{passthroughLoginResult, context.DeadlineExceeded, health.Busy},
 	} {
 		if got := test.judge(test.err).Outcome; got != test.want {
 			t.Errorf("row %d, %v: outcome %d, want %d", i, test.err, got, test.want)
@@ -259,9 +259,9 @@ func TestDeliveriesAreObserved(t *testing.T) {
 	}
 }
 
-// TestRelayedLoginsAreObserved: failures after the first byte count like failed logins, and those of
+// TestPassthroughLoginsAreObserved: failures after the first byte count like failed logins, and those of
 // the verification by IMAP do not count.
-func TestRelayedLoginsAreObserved(t *testing.T) {
+func TestPassthroughLoginsAreObserved(t *testing.T) {
 	certificate := errors.New("invalid certificate")
 	for _, test := range []struct {
 		greeting, login error
@@ -269,14 +269,14 @@ func TestRelayedLoginsAreObserved(t *testing.T) {
 	}{
 		{certificate, certificate, "pop3 failing"},
 		{nil, io.EOF, "pop3 full"},
-		{nil, fmt.Errorf("%w: %w", relay.ErrVerification, io.EOF), ""},
+		{nil, fmt.Errorf("%w: %w", passthrough.ErrVerification, io.EOF), ""},
 		{nil, auth.ErrCredentials, ""},
 	} {
 		server := scriptedIMAP(t, refusing("X", ""))
 		p := startPool(t, "pop3 = ':1'", server)
 		for _, name := range []string{"ada", "bob", "cat"} {
 			credentials := auth.Credentials{User: name, Password: "x", Protocol: auth.ProtocolPOP3}
-			p.Relay(t.Context(), p.auth, client, credentials, func(_ context.Context, to *relay.Target) error {
+			p.PassThrough(t.Context(), p.auth, client, credentials, func(_ context.Context, to *passthrough.Target) error {
 				to.Greeted(test.greeting)
 				return unavailable(test.login)
 			})

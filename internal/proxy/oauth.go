@@ -10,7 +10,7 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/oauth/grant"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -62,8 +62,8 @@ func (r *Route) checkGrant(ctx context.Context) error {
 const smtpRemedy = "Allow SMTP in Exchange Online: Set-CASMailbox %s -SmtpClientAuthenticationDisabled $false. " +
 	"Security defaults forbid it too."
 
-// relayWithGrant calls connect, which logs in to t, with the tokens of a route.
-func (p *Proxy) relayWithGrant(ctx context.Context, r *Route, protocol string, t *relay.Target, connect func() error) error {
+// connectWithGrant calls connect, which logs in to t, with the tokens of a route.
+func (p *Proxy) connectWithGrant(ctx context.Context, r *Route, protocol string, t *passthrough.Target, connect func() error) error {
 	source := p.grants.Source(r.Name, protocol)
 	owner := source.Owner(ctx)
 	var name string
@@ -74,9 +74,9 @@ func (p *Proxy) relayWithGrant(ctx context.Context, r *Route, protocol string, t
 		if !strings.EqualFold(name, r.LoginName) {
 			t.Sender = r.Name
 		}
-		return relay.JudgeTokenLogin(connect())
+		return passthrough.JudgeTokenLogin(connect())
 	})
-	if words := relay.SwitchedOff(err); words != "" { // a scanner shows only that its login has failed
+	if words := passthrough.SwitchedOff(err); words != "" { // a scanner shows only that its login has failed
 		source.Refused(words, fmt.Sprintf(smtpRemedy, name))
 	}
 	return err

@@ -13,7 +13,7 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -78,17 +78,17 @@ func commandResult(err error) health.Result {
 	return health.Result{Outcome: outcome, Err: err}
 }
 
-// relayLoginResult judges a login by POP3, ManageSieve or submission.
-func relayLoginResult(err error) health.Result {
+// passthroughLoginResult judges a login by POP3, ManageSieve or submission.
+func passthroughLoginResult(err error) health.Result {
 	outcome := health.Neutral
 	switch {
 	case err == nil:
 		outcome = health.OK
 	case isLocal(err):
 		outcome = health.Neutral
-	case relay.IsServerFailure(err) && lacksSession(err):
+	case passthrough.IsServerFailure(err) && lacksSession(err):
 		outcome = health.Busy
-	case relay.IsServerFailure(err):
+	case passthrough.IsServerFailure(err):
 		outcome = health.Failed
 	case isTimeout(err), isHangUp(err):
 		outcome = health.Busy
@@ -193,5 +193,5 @@ func isHangUp(err error) bool {
 func isBusyGreeting(err error) bool {
 	_, refused := errors.AsType[*conn.StatusError](err)
 	reply, replied := errors.AsType[*textproto.Error](err)
-	return refused || replied && reply.Code == smtpClosing || errors.Is(err, relay.ErrTurnedAway)
+	return refused || replied && reply.Code == smtpClosing || errors.Is(err, passthrough.ErrTurnedAway)
 }

@@ -21,7 +21,7 @@ type Login struct {
 	Name   string     // of the user who logs in; normalised, like Identity
 	Remote netip.Addr // of the client
 	auth.Credentials
-	// TokenOwner is the account whose grant has given Token, for TryRelayed. Empty: the token is a client's.
+	// TokenOwner is the account whose grant has given Token, for TryService. Empty: the token is a client's.
 	TokenOwner string
 
 	noCredentials bool // nobody logs in, so the lookup ignores passwords and restrictions

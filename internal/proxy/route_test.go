@@ -17,7 +17,7 @@ import (
 	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/proxy/director"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -207,7 +207,7 @@ func TestServicesWithoutIMAP(t *testing.T) {
 		nc.Close()
 	}
 	for password, want := range map[string]error{"secret": nil, "wrong": auth.ErrCredentials} {
-		_, err := p.Relay(t.Context(), p.auth, client, auth.Credentials{User: "ada@example.net", Password: password, Protocol: auth.ProtocolPOP3}, func(_ context.Context, to *relay.Target) error {
+		_, err := p.PassThrough(t.Context(), p.auth, client, auth.Credentials{User: "ada@example.net", Password: password, Protocol: auth.ProtocolPOP3}, func(_ context.Context, to *passthrough.Target) error {
 			if reach(to.Dial); to.Verify == nil {
 				t.Error("a server without AUTH would get a user whose password nobody has verified")
 			}
@@ -233,8 +233,8 @@ func TestServicesWithoutIMAP(t *testing.T) {
 // TestNameForXCLIENT: a submission server without AUTH learns the name that the lookup gives the user.
 func TestNameForXCLIENT(t *testing.T) {
 	p := start(t, "submission = ':587'", passwdFile(t, "bob:{PLAIN}secret | host=one destuser=robert*proxy pass=sesame\n"))
-	to, err := p.Relay(t.Context(), p.auth, client, auth.Credentials{User: "bob", Password: "secret", Protocol: auth.ProtocolSMTP},
-		func(context.Context, *relay.Target) error { return nil })
+	to, err := p.PassThrough(t.Context(), p.auth, client, auth.Credentials{User: "bob", Password: "secret", Protocol: auth.ProtocolSMTP},
+		func(context.Context, *passthrough.Target) error { return nil })
 	if must(t, err); to.Name != "robert" || to.Verify != nil {
 		t.Errorf("name %q, verified: %v", to.Name, to.Verify == nil)
 	}
@@ -252,10 +252,10 @@ func TestServersForFeatures(t *testing.T) {
 	p := start(t, "servers = ['a', 'b', 'c']\nmanagesieve = ':4190'", nil)
 	p.director = withoutServer{dead: "a:993"}
 	var got []string
-	for _, to := range p.Servers(relay.ManageSieve) {
+	for _, to := range p.Servers(passthrough.ManageSieve) {
 		got = append(got, to.Address)
 	}
-	if !slices.Equal(got, []string{"b:4190", "c:4190"}) || len(p.Servers(relay.POP3)) > 0 {
+	if !slices.Equal(got, []string{"b:4190", "c:4190"}) || len(p.Servers(passthrough.POP3)) > 0 {
 		t.Error(got)
 	}
 }

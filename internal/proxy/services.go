@@ -10,14 +10,14 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// Protocol returns the name of a relayed service in package auth.
-func Protocol(s relay.Service) string {
+// Protocol returns the name of a passthrough service in package auth.
+func Protocol(s passthrough.Service) string {
 	for protocol, name := range configNames {
 		if name == string(s) {
 			return protocol
@@ -26,19 +26,19 @@ func Protocol(s relay.Service) string {
 	return ""
 }
 
-// Relay does the work of relay.Options.Login for the protocol in c. The server of this protocol
+// PassThrough does the work of passthrough.Options.Login for the protocol in c. The server of this protocol
 // verifies the password of a backend's user, so the user needs no right to use IMAP.
-func (p *Proxy) Relay(
+func (p *Proxy) PassThrough(
 	ctx context.Context,
 	a *auth.Authenticator,
 	remote netip.Addr,
 	c auth.Credentials,
-	connect relay.ConnectFunc,
-) (*relay.Target, error) {
-	var target *relay.Target // stays nil for a local user
+	connect passthrough.ConnectFunc,
+) (*passthrough.Target, error) {
+	var target *passthrough.Target // stays nil for a local user
 	verify := func(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (_ mailbox.User, err error) {
 		login := Login{Name: name, Remote: remote, Credentials: c}
-		target, err = p.relayUpstream(ctx, login, connect)
+		target, err = p.connectUpstream(ctx, login, connect)
 		if p.isPenalty(login, err) { // it is delayed and logged like the guesses before it
 			return mailbox.User{}, fmt.Errorf("%w: %w", auth.ErrCredentials, err)
 		}
@@ -52,19 +52,19 @@ func (p *Proxy) Relay(
 		return nil, err
 	}
 	if target == nil {
-		return p.relayLocal(ctx, user, c, connect)
+		return p.connectLocal(ctx, user, c, connect)
 	}
 	target.User.Password = user.Password // the session ends with the app password of a bridged user
 	return target, nil
 }
 
-// relayLocal logs in for a local user, whose credentials package auth has verified.
-func (p *Proxy) relayLocal(
+// connectLocal logs in for a local user, whose credentials package auth has verified.
+func (p *Proxy) connectLocal(
 	ctx context.Context,
 	user mailbox.User,
 	c auth.Credentials,
-	connect relay.ConnectFunc,
-) (*relay.Target, error) {
+	connect passthrough.ConnectFunc,
+) (*passthrough.Target, error) {
 	t, err := p.localTarget(c.Protocol)
 	if err != nil {
 		return nil, unavailable(err)
@@ -81,10 +81,10 @@ func (p *Proxy) relayLocal(
 	return t, nil
 }
 
-// relayUpstream finds the server of a backend's user, and logs in there.
-func (p *Proxy) relayUpstream(ctx context.Context, l Login, connect relay.ConnectFunc) (t *relay.Target, err error) {
+// connectUpstream finds the server of a backend's user, and logs in there.
+func (p *Proxy) connectUpstream(ctx context.Context, l Login, connect passthrough.ConnectFunc) (t *passthrough.Target, err error) {
 	_, err = p.follow(ctx, l, func(r *Route) (err error) {
-		t, err = p.relayOn(ctx, r, l, connect)
+		t, err = p.connectRoute(ctx, r, l, connect)
 		if err != nil || !keepsHold(l.Protocol) {
 			r.Release()
 		}
@@ -97,8 +97,8 @@ func (p *Proxy) relayUpstream(ctx context.Context, l Login, connect relay.Connec
 // Submission does not touch the user's storage, and a move must not cut a message.
 func keepsHold(protocol string) bool { return protocol != auth.ProtocolSMTP }
 
-// relayOn logs in to the server of a route.
-func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect relay.ConnectFunc) (*relay.Target, error) {
+// connectRoute logs in to the server of a route.
+func (p *Proxy) connectRoute(ctx context.Context, r *Route, l Login, connect passthrough.ConnectFunc) (*passthrough.Target, error) {
 	t, err := p.target(r.Upstream, l.Protocol, r.Server)
 	if err != nil {
 		return nil, unavailable(err)
@@ -115,16 +115,16 @@ func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect relay.Co
 		t.Held = r.hold.Held
 		t.Done = r.hold.Release
 	}
-	recordLogin := p.observeRelay(r, l, t)
+	recordLogin := p.observeTarget(r, l, t)
 	logIn := func() error {
 		err := connect(ctx, t)
 		recordLogin(err)
 		return err
 	}
 	if r.Own.Source() != nil {
-		return t, p.relayWithGrant(ctx, r, l.Protocol, t, logIn)
+		return t, p.connectWithGrant(ctx, r, l.Protocol, t, logIn)
 	}
-	asMaster, err := p.setRelayCredentials(ctx, t, r, l)
+	asMaster, err := p.setTargetCredentials(ctx, t, r, l)
 	if err != nil {
 		return nil, err
 	}
@@ -137,9 +137,9 @@ func (p *Proxy) relayOn(ctx context.Context, r *Route, l Login, connect relay.Co
 	return t, err
 }
 
-// setRelayCredentials gives t the credentials for the server. Those of the master user are used only
+// setTargetCredentials gives t the credentials for the server. Those of the master user are used only
 // after the client's own have been verified.
-func (p *Proxy) setRelayCredentials(ctx context.Context, t *relay.Target, r *Route, l Login) (asMaster bool, err error) {
+func (p *Proxy) setTargetCredentials(ctx context.Context, t *passthrough.Target, r *Route, l Login) (asMaster bool, err error) {
 	service, _ := serviceOf(r.Upstream, l.Protocol) // Route has reported any error
 	hasToken := l.Mechanism != ""                   // the service may not accept tokens
 	separateHost := service.host != ""              // such a host may know only the master user
@@ -153,7 +153,7 @@ func (p *Proxy) setRelayCredentials(ctx context.Context, t *relay.Target, r *Rou
 	}
 	if !verified {
 		// Usually the server verifies the credentials. A submission server without AUTH gets only
-		// the user's name, by XCLIENT, so the relay then calls Verify first.
+		// the user's name, by XCLIENT, so the passthrough then calls Verify first.
 		t.Verify = func(ctx context.Context) error { return p.verifyOnly(ctx, l) }
 	}
 	credentials := r.Own
@@ -187,13 +187,13 @@ func (a *Account) user() mailbox.User {
 	return mailbox.User{Name: a.Name, Account: upstream.AccountID(a.Upstream.Name, a.storeName)}
 }
 
-// target returns a relayed service of a backend, without a user.
-func (p *Proxy) target(u *config.Upstream, protocol string, s Server) (*relay.Target, error) {
+// target returns a passthrough service of a backend, without a user.
+func (p *Proxy) target(u *config.Upstream, protocol string, s Server) (*passthrough.Target, error) {
 	tlsConfig, err := p.tlsConfig(s, u.CAFile)
 	if err != nil {
 		return nil, err
 	}
-	return &relay.Target{
+	return &passthrough.Target{
 		Address:   s.Address,
 		Dial:      p.dial(s.Address, timeouts(u)),
 		TLS:       tlsConfig,
@@ -202,8 +202,8 @@ func (p *Proxy) target(u *config.Upstream, protocol string, s Server) (*relay.Ta
 	}, nil
 }
 
-// localTarget returns a relayed service of the local users, without a user.
-func (p *Proxy) localTarget(protocol string) (*relay.Target, error) {
+// localTarget returns a passthrough service of the local users, without a user.
+func (p *Proxy) localTarget(protocol string) (*passthrough.Target, error) {
 	c := p.o.Config()
 	s, err := localServer(c, protocol)
 	if err != nil {
@@ -212,16 +212,16 @@ func (p *Proxy) localTarget(protocol string) (*relay.Target, error) {
 	return p.target(&config.Upstream{SendProxy: c.Proxy.SendProxy}, protocol, s)
 }
 
-// Servers implements relay.Options.Servers. It leaves out the servers that are marked as down or known to
+// Servers implements passthrough.Options.Servers. It leaves out the servers that are marked as down or known to
 // be dead. A server that a lookup has named is listed after the first successful login there.
-func (p *Proxy) Servers(service relay.Service) (list []*relay.Target) {
+func (p *Proxy) Servers(service passthrough.Service) (list []*passthrough.Target) {
 	protocol, c := Protocol(service), p.o.Config()
 	if t, err := p.localTarget(protocol); err == nil {
 		list = append(list, t)
 	}
 	for i := range c.Upstreams {
 		for _, t := range p.targetsOf(&c.Upstreams[i], protocol) {
-			listed := slices.ContainsFunc(list, func(other *relay.Target) bool { return other.Address == t.Address })
+			listed := slices.ContainsFunc(list, func(other *passthrough.Target) bool { return other.Address == t.Address })
 			if !listed {
 				list = append(list, t)
 			}
@@ -231,7 +231,7 @@ func (p *Proxy) Servers(service relay.Service) (list []*relay.Target) {
 }
 
 // targetsOf returns the usable servers of a backend for a protocol. An address may occur twice.
-func (p *Proxy) targetsOf(u *config.Upstream, protocol string) (list []*relay.Target) {
+func (p *Proxy) targetsOf(u *config.Upstream, protocol string) (list []*passthrough.Target) {
 	service, err := serviceOf(u, protocol)
 	if err != nil {
 		return nil

@@ -12,13 +12,13 @@ import (
 	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/proxy/director"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 )
 
-// relay logs in by a relayed protocol, with a server whose answer is result.
-func (p *testProxy) relay(protocol, user string, result error) (*relay.Target, error) {
+// passThrough logs in by a passthrough protocol, with a server whose answer is result.
+func (p *testProxy) passThrough(protocol, user string, result error) (*passthrough.Target, error) {
 	credentials := auth.Credentials{User: user, Password: "secret", Protocol: protocol}
-	return p.Relay(p.t.Context(), p.auth, client, credentials, func(context.Context, *relay.Target) error { return result })
+	return p.PassThrough(p.t.Context(), p.auth, client, credentials, func(context.Context, *passthrough.Target) error { return result })
 }
 
 func (p *testProxy) heldUsers() (n int) {
@@ -31,13 +31,13 @@ func (p *testProxy) heldUsers() (n int) {
 // TestOnlySessionsKeepTheHold: neither failed logins nor submission keep a user on a server.
 func TestOnlySessionsKeepTheHold(t *testing.T) {
 	p := start(t, "servers = ['a']\npop3 = ':110'\nsubmission = ':587'", nil)
-	p.relay(auth.ProtocolPOP3, "ada", auth.ErrCredentials)
-	to, err := p.relay(auth.ProtocolSMTP, "ada", nil)
+	p.passThrough(auth.ProtocolPOP3, "ada", auth.ErrCredentials)
+	to, err := p.passThrough(auth.ProtocolSMTP, "ada", nil)
 	must(t, err)
 	if p.heldUsers() != 0 || to.Lost != nil {
 		t.Error("the user is held")
 	}
-	to, err = p.relay(auth.ProtocolPOP3, "ada", nil)
+	to, err = p.passThrough(auth.ProtocolPOP3, "ada", nil)
 	must(t, err)
 	if p.heldUsers() != 1 || to.Held() != nil {
 		t.Error("a POP3 session has no hold")
@@ -51,7 +51,7 @@ func TestOnlySessionsKeepTheHold(t *testing.T) {
 // TestRefusedMasterIsNoWrongPassword: the client would ask its user for another one.
 func TestRefusedMasterIsNoWrongPassword(t *testing.T) {
 	p := start(t, "pop3 = ':110'", passwdFile(t, "bob:{PLAIN}secret | host=one pass=sesame\n"))
-	_, err := p.relay(auth.ProtocolPOP3, "bob", auth.ErrCredentials)
+	_, err := p.passThrough(auth.ProtocolPOP3, "bob", auth.ErrCredentials)
 	if errors.Is(err, auth.ErrCredentials) || !isUnavailable(err) {
 		t.Error(err)
 	}
@@ -63,7 +63,7 @@ func TestMasterOnlyAfterVerification(t *testing.T) {
 	server := scriptedIMAP(t, refusing("LOGIN", "NO [AUTHENTICATIONFAILED] no"))
 	p := start(t, fmt.Sprintf("address = '%s'\ntls = 'none'\nsubmission = '127.0.0.1:587'\n"+
 		"login = 'master'\nmaster_user = 'm'\nmaster_password = 'p'", server), nil)
-	if _, err := p.relay(auth.ProtocolSMTP, "bob", nil); !errors.Is(err, auth.ErrCredentials) {
+	if _, err := p.passThrough(auth.ProtocolSMTP, "bob", nil); !errors.Is(err, auth.ErrCredentials) {
 		t.Error(err)
 	}
 }
@@ -72,19 +72,19 @@ func TestMasterOnlyAfterVerification(t *testing.T) {
 func TestServersOfLookups(t *testing.T) {
 	p := start(t, "pop3 = ':110'", passwdFile(t, "ada:{PLAIN}secret | host=one\nbob:{PLAIN}secret | host=one\n"))
 	for _, user := range []string{"ada", "bob"} {
-		_, err := p.relay(auth.ProtocolPOP3, user, nil)
+		_, err := p.passThrough(auth.ProtocolPOP3, user, nil)
 		must(t, err)
 	}
-	list := p.Servers(relay.POP3)
+	list := p.Servers(passthrough.POP3)
 	if len(list) != 1 || list[0].Address != "one:110" {
 		t.Fatal(list)
 	}
 	list[0].Greeted(nil)
-	if len(p.Servers(relay.POP3)) != 1 {
+	if len(p.Servers(passthrough.POP3)) != 1 {
 		t.Error("a server that greets is forgotten")
 	}
 	list[0].Greeted(io.EOF)
-	if len(p.Servers(relay.POP3)) != 0 {
+	if len(p.Servers(passthrough.POP3)) != 0 {
 		t.Error("a dead server is asked again")
 	}
 }

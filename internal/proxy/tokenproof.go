@@ -12,7 +12,7 @@ import (
 	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/oauth/grant"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -118,7 +118,7 @@ func (p *Proxy) tryTokenLogin(ctx context.Context, u *config.Upstream, protocol,
 	t.Mechanism, t.Initial, _ = conn.XOAuth2(name, token).SASL()
 	ctx, cancel := context.WithTimeout(ctx, proofTimeout)
 	defer cancel()
-	err = relay.TryLogin(ctx, relay.Service(configNames[protocol]), t, cmp.Or(p.o.Config().Server.Hostname, "localhost"))
+	err = passthrough.TryLogin(ctx, passthrough.Service(configNames[protocol]), t, cmp.Or(p.o.Config().Server.Hostname, "localhost"))
 	if err == nil {
 		return nil
 	}
@@ -126,13 +126,13 @@ func (p *Proxy) tryTokenLogin(ctx context.Context, u *config.Upstream, protocol,
 		Protocol:  protocol,
 		Address:   t.Address,
 		Err:       err,
-		Answer:    relay.Answer(err),
+		Answer:    passthrough.Answer(err),
 		Temporary: !errors.Is(err, auth.ErrCredentials),
 	}
 }
 
-// firstTarget returns a relayed service at the backend's address, or on the first server of a pool.
-func (p *Proxy) firstTarget(u *config.Upstream, protocol string) (*relay.Target, error) {
+// firstTarget returns a passthrough service at the backend's address, or on the first server of a pool.
+func (p *Proxy) firstTarget(u *config.Upstream, protocol string) (*passthrough.Target, error) {
 	service, err := serviceOf(u, protocol)
 	if err != nil {
 		return nil, err

@@ -8,7 +8,7 @@ import (
 	"net/textproto"
 	"strings"
 
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -36,8 +36,8 @@ func (p *Proxy) routeOn(ctx context.Context, l Login, poolMember string) (*Route
 	return r, err
 }
 
-// TryRelayed logs in to a relayed service, with credentials that have just worked for IMAP.
-func (p *Proxy) TryRelayed(ctx context.Context, l Login, service relay.Service, poolMember, hostname string) (trial Trial, err error) {
+// TryService logs in to a passthrough service, with credentials that have just worked for IMAP.
+func (p *Proxy) TryService(ctx context.Context, l Login, service passthrough.Service, poolMember, hostname string) (trial Trial, err error) {
 	l.Protocol = Protocol(service)
 	l.verified = true
 	r, err := p.routeOn(ctx, l, poolMember)
@@ -45,12 +45,12 @@ func (p *Proxy) TryRelayed(ctx context.Context, l Login, service relay.Service, 
 		return trial, err
 	}
 	trial.Address = r.Address
-	_, err = p.relayOn(ctx, r, l, func(ctx context.Context, t *relay.Target) (err error) {
+	_, err = p.connectRoute(ctx, r, l, func(ctx context.Context, t *passthrough.Target) (err error) {
 		if l.TokenOwner != "" {
 			name := tokenLoginName(r.Upstream, l.Protocol, r.LoginName, stripDomain(r.Upstream, l.TokenOwner), l.Token)
 			t.Mechanism, t.Initial, _ = conn.XOAuth2(name, l.Token).SASL()
 		}
-		trial.LearnsAddress, err = relay.Check(ctx, service, t, hostname, r.Upstream.LoginTimeout)
+		trial.LearnsAddress, err = passthrough.Check(ctx, service, t, hostname, r.Upstream.LoginTimeout)
 		return err
 	})
 	return trial, err

@@ -103,7 +103,7 @@ func TestCommitReplyLost(t *testing.T) {
 			t.Errorf("%d: append: %v", n, err)
 		}
 		if !seen.Load() {
-			t.Errorf("round %d: the relay has lost no answer", n)
+			t.Errorf("round %d: the proxy has lost no answer", n)
 		}
 	}
 	l.compare(t, s, inbox)

@@ -240,7 +240,7 @@ func (f *fixture) readPage(box mailbox.ID, uids imap.UIDSet, fields mailstore.Fi
 	f.must(answer.Close())
 }
 
-// fill sets the field of a row that a relayed item has.
+// fill sets the field of a row that a fetched item has.
 func fill(r *mailstore.Row, item *mailstore.RelayedItem) (err error) {
 	const date = `"_2-Jan-2006 15:04:05 -0700"`
 	switch value := string(item.Value); item.Name {
@@ -272,7 +272,7 @@ func (f *fixture) open(box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
 	for answer.Next() != 0 {
 		if item := answer.Item(); item != nil && item.Data != nil {
 			text, _ := io.ReadAll(item.Data) // Close returns the error
-			body = relayedBody{bytes.NewReader(text)}
+			body = remoteBody{bytes.NewReader(text)}
 		}
 	}
 	if err := answer.Close(); err != nil || body != nil {
@@ -281,6 +281,6 @@ func (f *fixture) open(box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
 	return nil, &mailbox.Error{Kind: mailbox.Expunged}
 }
 
-type relayedBody struct{ *bytes.Reader }
+type remoteBody struct{ *bytes.Reader }
 
-func (relayedBody) Close() error { return nil }
+func (remoteBody) Close() error { return nil }

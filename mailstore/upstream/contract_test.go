@@ -62,7 +62,7 @@ var notForProxies = []struct {
 	{"the server parses messages, and may refuse or mend them", []string{storetest.OwnMessages}},
 	{"the server chooses where RFC 9051 leaves a choice", []string{storetest.OwnMailboxes}},
 	{`the server gives \Recent to one of its connections, which may be the watcher`, []string{"recent"}},
-	{"pages have only flags; the relay streams all other data", []string{"page of large rows"}},
+	{"pages have only flags; the fetcher streams all other data", []string{"page of large rows"}},
 }
 
 // TestContract runs the contract tests of mailstore in front of three servers. Dovecot with all its

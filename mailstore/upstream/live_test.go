@@ -345,7 +345,7 @@ func TestSeenAtOnce(t *testing.T) {
 		b := node.box("INBOX")
 		inbox := node.open(b)
 		do(t, c, &conn.Select{Mailbox: "INBOX"})
-		relay := node.store.Traits(node.account).Relay
+		fetcher := node.store.Traits(node.account).Relay
 		rng := rand.New(rand.NewPCG(5, 6))
 		want, n := flagsByUID{}, imap.UID(30)
 		if strings.HasSuffix(t.Name(), "/dovecot") || strings.HasSuffix(t.Name(), "/dovecot_without_mod-sequences") {
@@ -365,7 +365,7 @@ func TestSeenAtOnce(t *testing.T) {
 			}
 			inbox.becomes(t, want)
 
-			a := relay.Fetch(t.Context(), b.ID, imap.UIDSet{{Start: uid, Stop: uid}}, &wire.FetchItems{Envelope: true})
+			a := fetcher.Fetch(t.Context(), b.ID, imap.UIDSet{{Start: uid, Stop: uid}}, &wire.FetchItems{Envelope: true})
 			if got := a.Next(); got != uid {
 				t.Errorf("message %d cannot be read", uid)
 			}

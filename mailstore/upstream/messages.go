@@ -37,7 +37,7 @@ func (s *Store) Page(
 		return &mailbox.Error{
 			Kind: mailbox.Cannot,
 			Op:   op,
-			Text: "messages can only be read from their server, through the relay",
+			Text: "messages can only be read from their server, by FETCH",
 		}
 	}
 	return b.source.page(ctx, uids, limit, p)
@@ -46,7 +46,7 @@ func (s *Store) Page(
 // Body implements mailstore.Messages. It always fails, since clients read messages through the
 // account's mailstore.Relay.
 func (s *Store) Body(context.Context, mailbox.ID, imap.UID) (mailstore.Body, error) {
-	const text = "messages can only be read from their server, through the relay"
+	const text = "messages can only be read from their server, by FETCH"
 	return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "read message", Text: text}
 }
 

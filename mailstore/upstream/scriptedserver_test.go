@@ -201,7 +201,7 @@ func (s *scriptedServer) came() (lines []string) {
 	return lines
 }
 
-// messageServer returns a server for a relay or a searcher. By default its mailbox has the UIDVALIDITY 7.
+// messageServer returns a server for a fetcher or a searcher. By default its mailbox has the UIDVALIDITY 7.
 func messageServer(reply func(command string) string) *scriptedServer {
 	s := &scriptedServer{caps: "LITERAL+", idles: map[*imaptest.Conn]string{}}
 	s.reply = func(command string) string {

@@ -224,7 +224,7 @@ func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
 		AppendLimit:      sess.appendLimit(),
 		Delimiter:        sess.ownDelimiter(),
 		Receiver:         accountReceiver{s.spool, sess.id},
-		Relay:            &relay{find: s.readTarget, cache: s.cache, caps: sess.caps, receiver: s},
+		Relay:            &fetcher{find: s.readTarget, cache: s.cache, caps: sess.caps, receiver: s},
 		Searcher:         &searcher{find: s.readTarget},
 		Remote:           latest,
 		Passer:           s,

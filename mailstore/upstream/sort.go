@@ -15,13 +15,13 @@ import (
 
 // Sort returns the messages of uids in the order of the mailbox's server. It returns nil if the server
 // cannot sort by these criteria, fails, or leaves out a message.
-func (r *relay) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, criteria []wire.SortCriterion) (order []imap.UID) {
-	p, err := r.find(ctx, box)
-	if err != nil || slices.ContainsFunc(criteria, r.cannotSortBy) {
+func (f *fetcher) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, criteria []wire.SortCriterion) (order []imap.UID) {
+	p, err := f.find(ctx, box)
+	if err != nil || slices.ContainsFunc(criteria, f.cannotSortBy) {
 		return nil
 	}
 	key := cacheKey{boxKey: boxKey{box, p.want.UIDValidity, p.owner}, criteria: fmt.Sprint(criteria)}
-	order = only(uids, r.cache.entry(key).order)
+	order = only(uids, f.cache.entry(key).order)
 	if order != nil {
 		return order
 	}
@@ -49,13 +49,13 @@ func (r *relay) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, crit
 	if err != nil || int(uidset.Count(uidset.Of(order...))) != len(order) { // a message was named twice
 		return nil
 	}
-	r.cache.change(key, func(e *cacheEntry) { e.order = order })
+	f.cache.change(key, func(e *cacheEntry) { e.order = order })
 	return only(uids, order)
 }
 
-func (r *relay) cannotSortBy(by wire.SortCriterion) bool {
+func (f *fetcher) cannotSortBy(by wire.SortCriterion) bool {
 	display := by.Key == wire.SortDisplayFrom || by.Key == wire.SortDisplayTo
-	return !r.caps.Has(imap.CapSort) || display && !r.caps.Has(imap.CapSortDisplay) || by.Key == wire.SortRelevancy
+	return !f.caps.Has(imap.CapSort) || display && !f.caps.Has(imap.CapSortDisplay) || by.Key == wire.SortRelevancy
 }
 
 // only returns a copy of order with only the messages of uids, or nil if it lacks one of them.

@@ -12,15 +12,15 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// sortingRelay returns a relay to a server that gives this answer to SORT, with "$" for the tag.
-func sortingRelay(t *testing.T, told string, caps ...imap.Cap) (*relay, *scriptedServer) {
+// sortingFetcher returns a fetcher to a server that gives this answer to SORT, with "$" for the tag.
+func sortingFetcher(t *testing.T, told string, caps ...imap.Cap) (*fetcher, *scriptedServer) {
 	s := messageServer(func(command string) string {
 		if strings.HasPrefix(command, "UID SORT") {
 			return told
 		}
 		return ""
 	})
-	r := &relay{find: s.read(t).find, cache: newCache(1 << 20), caps: imap.CapSet{}}
+	r := &fetcher{find: s.read(t).find, cache: newCache(1 << 20), caps: imap.CapSet{}}
 	for _, c := range caps {
 		r.caps[c] = struct{}{}
 	}
@@ -42,7 +42,7 @@ func TestSortAsksTheServer(t *testing.T) {
 		"$ BAD unknown criterion\n":   "[]",
 		"* SEARCH 2 3 4\n$ OK done\n": "[]",
 	} {
-		r, _ := sortingRelay(t, told, imap.CapSort)
+		r, _ := sortingFetcher(t, told, imap.CapSort)
 		if got := fmt.Sprint(r.Sort(t.Context(), inbox, uidSet(2, 4), newestFirst)); got != want {
 			t.Errorf("%q gives %s, want %s", told, got, want)
 		}
@@ -52,7 +52,7 @@ func TestSortAsksTheServer(t *testing.T) {
 // TestSortRemembers: the server is asked again only for further messages, other criteria or another
 // owner, and never for criteria that it does not know.
 func TestSortRemembers(t *testing.T) {
-	r, s := sortingRelay(t, "* SORT 4 2 3\n$ OK\n", imap.CapSort)
+	r, s := sortingFetcher(t, "* SORT 4 2 3\n$ OK\n", imap.CapSort)
 	sort := func(first, last imap.UID, by []wire.SortCriterion, want string, asked ...string) {
 		t.Helper()
 		if got := fmt.Sprint(r.Sort(t.Context(), inbox, imap.UIDSet{{Start: first, Stop: last}}, by)); got != want {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/netns"
+	"github.com/starling-mail/starling/e2e/netproxy"
 	"github.com/starling-mail/starling/e2e/node"
-	"github.com/starling-mail/starling/e2e/relay"
 )
 
 // A disruption affects a network of three nodes under load. The test repairs the network
@@ -177,7 +177,7 @@ func TestClusterLateNetwork(t *testing.T) {
 
 func testLateNetwork(t *testing.T, cluster map[string]any) {
 	const repair = 2 * time.Second
-	faults := relay.Faults{Delay: 20 * time.Millisecond, Reorder: 0.3, Duplicate: 0.2}
+	faults := netproxy.Faults{Delay: 20 * time.Millisecond, Reorder: 0.3, Duplicate: 0.2}
 	db := e2e.StartPostgres(t)
 	p := e2e.Plan{Repair: repair.String(), Settings: e2e.StormSettings(t, db.URL("postgres")), Spots: e2e.LoopbackSpots(t, 3), Cluster: cluster}
 	for i := range p.Spots {
@@ -197,10 +197,10 @@ func testLateNetwork(t *testing.T, cluster map[string]any) {
 	t.Log("so far:", s.Ledger)
 }
 
-// through starts a relay to an address, and returns the address of the relay.
-func through(t *testing.T, to string, f relay.Faults) string {
+// through starts a proxy to an address, and returns the address of the proxy.
+func through(t *testing.T, to string, f netproxy.Faults) string {
 	t.Helper()
-	r, err := relay.Listen("127.0.0.9", to, f)
+	r, err := netproxy.Listen("127.0.0.9", to, f)
 	if err != nil {
 		t.Fatal(err)
 	}

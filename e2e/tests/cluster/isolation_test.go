@@ -9,15 +9,15 @@ import (
 
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/dovecot"
+	"github.com/starling-mail/starling/e2e/netproxy"
 	"github.com/starling-mail/starling/e2e/node"
-	"github.com/starling-mail/starling/e2e/relay"
 )
 
 // TestNodeWithoutBackend: a node that alone cannot reach the backend is not ready. If no node can, it is.
 func TestNodeWithoutBackend(t *testing.T) {
 	t.Parallel()
 	d := e2e.StartDovecot(t, dovecot.Config{}, "ada")
-	route, err := relay.Listen("127.0.0.1", d.IMAP, relay.Faults{})
+	route, err := netproxy.Listen("127.0.0.1", d.IMAP, netproxy.Faults{})
 	e2e.Must(t, err)
 	defer route.Close()
 	p := e2e.FolderPlan(t, 2, route.Addr(), nil, nil)

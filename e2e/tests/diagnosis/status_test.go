@@ -21,8 +21,8 @@ import (
 
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/dovecot"
+	"github.com/starling-mail/starling/e2e/netproxy"
 	"github.com/starling-mail/starling/e2e/node"
-	"github.com/starling-mail/starling/e2e/relay"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
@@ -88,11 +88,11 @@ func awaitHealthy(t *testing.T, n *node.Node, traffic func()) {
 	awaitVerdict(t, n, "that all is well", traffic, func(v verdict) bool { return v.Healthy })
 }
 
-// A statusLab has two nodes in front of Dovecot, with relays to Dovecot and to the streams of n2.
+// A statusLab has two nodes in front of Dovecot, with proxies to Dovecot and to the streams of n2.
 type statusLab struct {
 	n1, n2          *node.Node
 	server          *dovecot.Server
-	backend, stream *relay.Relay
+	backend, stream *netproxy.Proxy
 	metrics         string // URL, of n1
 }
 
@@ -108,8 +108,8 @@ func startStatusLab(t *testing.T, d dovecot.Config, upstream map[string]any) *st
 	t.Cleanup(func() { server.Close() })
 	lab := &statusLab{server: server}
 	spots := e2e.LoopbackSpots(t, 2)
-	listen := func(to string) *relay.Relay {
-		r, err := relay.Listen("127.0.0.1", to, relay.Faults{})
+	listen := func(to string) *netproxy.Proxy {
+		r, err := netproxy.Listen("127.0.0.1", to, netproxy.Faults{})
 		e2e.Must(t, err)
 		t.Cleanup(func() { r.Close() })
 		return r

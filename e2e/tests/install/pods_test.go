@@ -24,8 +24,8 @@ import (
 	keys "github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/netns"
+	"github.com/starling-mail/starling/e2e/netproxy"
 	"github.com/starling-mail/starling/e2e/node"
-	"github.com/starling-mail/starling/e2e/relay"
 	"github.com/starling-mail/starling/e2e/testhost"
 	wait "github.com/starling-mail/starling/internal/base/pause"
 )
@@ -90,7 +90,7 @@ upstream = [{ name = 'pool', servers = [%q], users = ['*'], tls = 'none', plaint
 // reach returns the address at which the machines of a network reach a server on loopback.
 func reach(t *testing.T, net *netns.Network, addr string) string {
 	t.Helper()
-	r, err := relay.Listen(net.Outside(), addr, relay.Faults{})
+	r, err := netproxy.Listen(net.Outside(), addr, netproxy.Faults{})
 	if err != nil {
 		t.Fatal(err)
 	}

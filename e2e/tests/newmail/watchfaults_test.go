@@ -25,8 +25,8 @@ import (
 	"github.com/starling-mail/starling/e2e/cyrus"
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/netns"
+	"github.com/starling-mail/starling/e2e/netproxy"
 	"github.com/starling-mail/starling/e2e/node"
-	"github.com/starling-mail/starling/e2e/relay"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
@@ -57,7 +57,7 @@ func watchedCyrus(t *testing.T, host string, users []string) watchedServer {
 	}
 	e2e.Must(t, err)
 	t.Cleanup(func() { c.Close() })
-	r, err := relay.Listen(host, c.IMAP, relay.Faults{})
+	r, err := netproxy.Listen(host, c.IMAP, netproxy.Faults{})
 	e2e.Must(t, err)
 	t.Cleanup(func() { r.Close() })
 	return watchedServer{r.Addr(), func(user string) (func(string) error, io.Closer, error) {

@@ -15,9 +15,9 @@ import (
 	"github.com/starling-mail/starling/e2e/oidc"
 )
 
-// TestRelayedBridge lets mbsync use the OAuth bridge with mode = "relay", beside a watch. The end of the
+// TestPassthroughBridge lets mbsync use the OAuth bridge with mode = "relay", beside a watch. The end of the
 // grant ends the sessions.
-func TestRelayedBridge(t *testing.T) {
+func TestPassthroughBridge(t *testing.T) {
 	e2e.Need(t, "mbsync")
 	t.Parallel()
 	provider := oidc.Start(t, 0)

@@ -39,7 +39,7 @@ const (
 	maxGroupLag   = 10 * time.Minute
 )
 
-// storeProtocols write to the node's store. The others are relayed to backends.
+// storeProtocols write to the node's store. The others are passed through to backends.
 var storeProtocols = []string{"imap", "lmtp"}
 
 // A checker derives the problems of one node.

@@ -201,12 +201,12 @@ func likelyRemedy(s *stage.Symptom, problems []Problem) string {
 	limited := slices.ContainsFunc(problems, func(p Problem) bool {
 		return p.Kind == UserLimit && !p.Isolated && slices.ContainsFunc(p.Users, affected)
 	})
-	relayed := slices.Contains([]string{"pop3", "managesieve", "submission"}, s.Protocol)
+	passthrough := slices.Contains([]string{"pop3", "managesieve", "submission"}, s.Protocol)
 	switch {
 	case s.Slow || s.Extent < stage.Many:
 	case limited && s.Protocol == "imap" && s.Stage == stage.Login:
 		return "A backend's connection limit is the likely cause. " + classOf(UserLimit).remedy
-	case relayed && s.Stage == stage.Command:
+	case passthrough && s.Stage == stage.Command:
 		return "Check the backend's " + stage.ProtocolName(s.Protocol) + " log: Starling only relays these commands."
 	}
 	return ""

@@ -11,24 +11,24 @@ import (
 
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/proxy"
-	"github.com/starling-mail/starling/internal/proxy/relay"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 )
 
 // services tries the protocols other than IMAP. One that fails is a fault, since IMAP is usable.
 func (k *check) services(ctx context.Context) {
 	systemName, _ := os.Hostname()
 	hostname := cmp.Or(k.config.Server.Hostname, systemName, "localhost")
-	for _, service := range []relay.Service{relay.POP3, relay.ManageSieve, relay.Submission} {
+	for _, service := range []passthrough.Service{passthrough.POP3, passthrough.ManageSieve, passthrough.Submission} {
 		protocol := string(service)
 		if !k.hasService(protocol, k.upstream.Service(protocol)) {
 			continue
 		}
-		trial, err := k.router.TryRelayed(ctx, k.opts.Login, service, k.route.Address, hostname)
+		trial, err := k.router.TryService(ctx, k.opts.Login, service, k.route.Address, hostname)
 		k.reportTrial(protocol, trial, "accepts the login", err)
 		// With login = "oauth", wrong passwords never reach the server.
 		if err == nil && !trial.LearnsAddress && k.upstream.Login != config.LoginOAuth {
 			k.advise("%s does not offer XCLIENT to this node, so it counts the wrong passwords of all clients "+
-				"together, and password guessing can lock everybody out. %s", trial.Address, relay.DistrustRemedy(service))
+				"together, and password guessing can lock everybody out. %s", trial.Address, passthrough.DistrustRemedy(service))
 		}
 	}
 	if k.hasService(config.ProtocolLMTP, k.upstream.LMTP) {

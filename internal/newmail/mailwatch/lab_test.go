@@ -34,10 +34,10 @@ const (
 )
 
 // A lab is a backend with the user ada, and a store for watches. Watches reach the backend through
-// a relay, which can make it behave like other servers.
+// a proxy, which can make it behave like other servers.
 type lab struct {
 	*testing.T
-	addr   string // of the relay
+	addr   string // of the proxy
 	client *imapclient.Client
 	store  *sqlite.Store
 	down   atomic.Bool // logins fail
@@ -55,7 +55,7 @@ func newLab(t *testing.T) *lab { return newLabAt(t, upstreamtest.Starling(t)) }
 
 func newLabAt(t *testing.T, server string) *lab {
 	l := &lab{T: t}
-	l.addr = l.startRelay(server)
+	l.addr = l.startProxy(server)
 	var err error
 	l.client, err = imapclient.DialInsecure(server, nil)
 	l.must(err)
@@ -84,11 +84,11 @@ func (l *lab) must(err error) {
 	}
 }
 
-func (l *lab) startRelay(server string) (addr string) {
+func (l *lab) startProxy(server string) (addr string) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)
-	var relays sync.WaitGroup
-	relays.Go(func() {
+	var tasks sync.WaitGroup
+	tasks.Go(func() {
 		for {
 			client, err := listener.Accept()
 			if err != nil {
@@ -99,18 +99,18 @@ func (l *lab) startRelay(server string) (addr string) {
 				client.Close()
 				continue
 			}
-			relays.Go(func() { l.relayCommands(client, next) })
-			relays.Go(func() { l.relayResponses(next, client) })
+			tasks.Go(func() { l.passCommands(client, next) })
+			tasks.Go(func() { l.passResponses(next, client) })
 		}
 	})
 	l.Cleanup(func() {
 		listener.Close()
-		relays.Wait()
+		tasks.Wait()
 	})
 	return listener.Addr().String()
 }
 
-func (l *lab) relayCommands(client, server net.Conn) {
+func (l *lab) passCommands(client, server net.Conn) {
 	defer server.Close()
 	defer client.Close()
 	lines := bufio.NewReader(client)
@@ -146,7 +146,7 @@ func (l *lab) setRefusal(refuse func(command string) string) {
 	l.refuse = refuse
 }
 
-func (l *lab) relayResponses(server, client net.Conn) {
+func (l *lab) passResponses(server, client net.Conn) {
 	defer client.Close()
 	lines := bufio.NewReader(server)
 	for {

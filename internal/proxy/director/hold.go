@@ -69,8 +69,8 @@ type Hold struct {
 	u *user
 
 	// Guarded by Director.mu.
-	relayed  bool // counted in server.relayed
-	released bool
+	passthrough bool // counted in server.passthrough
+	released    bool
 }
 
 // Address returns the server.
@@ -110,9 +110,9 @@ func (h *Hold) Connected(service health.Service) {
 	for u := h.u; u != nil; u = u.domain {
 		u.connected = true
 	}
-	if service != health.IMAP && !h.relayed && !h.released {
-		h.relayed = true
-		h.u.server.relayed++
+	if service != health.IMAP && !h.passthrough && !h.released {
+		h.passthrough = true
+		h.u.server.passthrough++
 	}
 }
 
@@ -124,8 +124,8 @@ func (h *Hold) Release() {
 		return
 	}
 	h.released = true
-	if h.relayed {
-		h.u.server.relayed--
+	if h.passthrough {
+		h.u.server.passthrough--
 	}
 	h.d.release(h.u)
 }

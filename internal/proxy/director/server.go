@@ -47,14 +47,14 @@ type server struct {
 	health  *health.Server
 	stop    context.CancelFunc
 
-	probe     Probe
-	probes    map[health.Service]chan struct{} // those in progress; each is closed at its end
-	relayed   int                              // Holds with a session of another service than IMAP
-	statuses  []health.Status                  // at the last assessment; never changed in place
-	observed  condition                        // according to statuses
-	condition condition                        // observed, or a worse one that another node reports
-	deadSince time.Time
-	isolated  bool // the fault is this node's: after isolatedAfter, another node still reaches the server
+	probe       Probe
+	probes      map[health.Service]chan struct{} // those in progress; each is closed at its end
+	passthrough int                              // Holds with a session of another service than IMAP
+	statuses    []health.Status                  // at the last assessment; never changed in place
+	observed    condition                        // according to statuses
+	condition   condition                        // observed, or a worse one that another node reports
+	deadSince   time.Time
+	isolated    bool // the fault is this node's: after isolatedAfter, another node still reaches the server
 }
 
 // newServer returns a server, and watches its health until server.stop. d.mu is held.
@@ -74,7 +74,7 @@ func (s *server) dead() bool { return s.condition == dead }
 // hasSessions reports whether this node has established sessions on the server. A Hold for IMAP does
 // not show that: it outlasts the idle connections that are closed while a greeting is late.
 func (s *server) hasSessions() bool {
-	return s.relayed > 0 || s.health.HasSessions()
+	return s.passthrough > 0 || s.health.HasSessions()
 }
 
 // status returns the status of a service at the last assessment.

@@ -41,13 +41,13 @@ var layers = map[string][]string{
 
 	"internal/diagnosis/tracing": {"mailbox"},
 
-	"acme":                      {},
-	"docs":                      {}, // measured figures
-	"internal/sizing":           {"docs"},
-	"internal/diagnosis/status": {"latency", "internal/proxy/health"},                                                                   // ADR 0081
-	"internal/proxy/health":     {"latency"},                                                                                            // ADR 0076
-	"internal/proxy/director":   {"mailbox", "internal/proxy/health"},                                                                   // ADR 0060
-	"internal/proxy/relay":      {"mailbox", "auth", "imapserver/stream", "seldom", "internal/frontend", "internal/diagnosis/errorlog"}, // ADR 0060
+	"acme":                       {},
+	"docs":                       {}, // measured figures
+	"internal/sizing":            {"docs"},
+	"internal/diagnosis/status":  {"latency", "internal/proxy/health"},                                                                   // ADR 0081
+	"internal/proxy/health":      {"latency"},                                                                                            // ADR 0076
+	"internal/proxy/director":    {"mailbox", "internal/proxy/health"},                                                                   // ADR 0060
+	"internal/proxy/passthrough": {"mailbox", "auth", "imapserver/stream", "seldom", "internal/frontend", "internal/diagnosis/errorlog"}, // ADR 0060
 
 	"tracker": {"mailbox", "msn", "eventbus", "mailstore"},
 	"cluster": {"mailbox", "eventbus", "latency", "seldom"}, // limits repeated log lines caused by strangers
@@ -120,7 +120,7 @@ var layers = map[string][]string{
 	"internal/sievescripts": {"auth"},
 
 	// Metrics of all other packages, for Prometheus.
-	"admin/monitor": {"mailbox", "internal/oauth/grant", "internal/diagnosis/status", "latency", "eventbus", "eventbus/durable", "mailstore", "search", "blob", "tracker", "auth", "cluster", "imapserver", "lmtp", "internal/newmail/push", "internal/proxy/relay", "internal/frontend", "internal/proxy/director"},
+	"admin/monitor": {"mailbox", "internal/oauth/grant", "internal/diagnosis/status", "latency", "eventbus", "eventbus/durable", "mailstore", "search", "blob", "tracker", "auth", "cluster", "imapserver", "lmtp", "internal/newmail/push", "internal/proxy/passthrough", "internal/frontend", "internal/proxy/director"},
 
 	// Import and export of other programs' files. Package wire decodes mailbox names in modified
 	// UTF-7.
@@ -153,7 +153,7 @@ var layers = map[string][]string{
 	"examples": {},
 
 	// The account and the server of a login, for all protocols.
-	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/oauth/grant", "internal/proxy/failover", "internal/proxy/health", "internal/proxy/imaprelay", "internal/proxy/loginroute", "internal/proxy/relay"},
+	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/oauth/grant", "internal/proxy/failover", "internal/proxy/health", "internal/proxy/imaprelay", "internal/proxy/loginroute", "internal/proxy/passthrough"},
 	// How clients fare at each stage of a protocol (ADR 0081).
 	"internal/diagnosis/stage": {"latency"},
 	// Refused commands, for the log and for administrators.
@@ -170,9 +170,9 @@ var layers = map[string][]string{
 	"internal/node": {"internal/storage/cleanup", "internal/sievescripts", "internal/diagnosis/status", "latency", "internal/newmail/mailwatch", "internal/oauth/tokenfile", "mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
 		"cluster", "blob/fs", "blob/s3", "mailstore/sqlite", "mailstore/postgres", "mailstore/sharded", "mailstore/upstream", "mailstore/routed",
 		"imapserver", "imapserver/wire", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "autoconfig", "acme", "console", "seldom",
-		"internal/peers/balance", "internal/proxy/director", "internal/frontend", "internal/oauth/grant", "internal/proxy/health", "internal/peers/logins", "internal/newmail", "internal/proxy", "internal/newmail/push", "internal/proxy/relay"},
+		"internal/peers/balance", "internal/proxy/director", "internal/frontend", "internal/oauth/grant", "internal/proxy/health", "internal/peers/logins", "internal/newmail", "internal/proxy", "internal/newmail/push", "internal/proxy/passthrough"},
 	// The programs behind commands: they take options, and return results.
-	"internal/diagnosis/upstreamcheck": {"config", "auth", "auth/source", "admin", "mailstore/upstream", "internal/proxy", "internal/proxy/relay",
+	"internal/diagnosis/upstreamcheck": {"config", "auth", "auth/source", "admin", "mailstore/upstream", "internal/proxy", "internal/proxy/passthrough",
 		"internal/proxy/health"},
 	"internal/oauth/signin": {"config", "auth", "admin", "mailstore/upstream", "internal/control", "internal/diagnosis/upstreamcheck",
 		"internal/oauth/oauthprovider", "internal/oauth/tokenfile", "internal/proxy", "internal/proxy/loginroute"},

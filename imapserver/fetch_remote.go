@@ -1,0 +1,223 @@
+package imapserver
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"slices"
+	"strconv"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/tracker"
+)
+
+// fetchRemote answers the FETCH with data from a backend. The messages' numbers and flags come from
+// the view. If the backend returns messages that the view does not have, they are ignored.
+func (f *fetcher) fetchRemote(from mailstore.Relay, uids imap.UIDSet) error {
+	// Not at the same time on two connections: a virtual mailbox of unread mail would lose the messages
+	// before they are fetched.
+	seenModSeq, seen := f.markSeen(uids)
+	err := f.writeRemote(from, uids, seen)
+	f.unmarkUnsent()
+	if err != nil || f.failed != nil || f.missed {
+		f.session.view.TellAgain(seenModSeq) // so that \Seen is reported for all messages
+	} else {
+		f.readAhead(from)
+	}
+	return err
+}
+
+func (f *fetcher) writeRemote(from mailstore.Relay, uids, seen imap.UIDSet) (err error) {
+	if err := f.readFlags(uids); err != nil {
+		return err
+	}
+	rows := f.rows
+	f.missed = f.missed || uint32(len(rows)) < uidset.Count(uids)
+	rows = slices.DeleteFunc(rows, func(r tracker.FlagRow) bool { return r.ModSeq <= f.since })
+	if len(rows) == 0 {
+		return nil
+	}
+	var wanted imap.UIDSet
+	for i := range rows {
+		wanted.AddNum(rows[i].UID)
+	}
+	f.bodyCache = f.bodyCacheSize(len(rows))
+	var key bodyKey
+	if f.bodyCache > 0 {
+		key = f.bodyKey() // it may change while the messages are read
+		f.srv.bodies.ahead.wait(f.ctx(), key, wanted)
+		if done, err := f.writeFromCache(key, rows, wanted, seen); done {
+			return err
+		}
+	}
+	answer := from.Fetch(f.ctx(), f.session.box, wanted, f.items)
+	left := len(rows)
+	var bodies []*mailstore.Row // for the cache
+	for err == nil {
+		uid := answer.Next()
+		if uid == 0 {
+			break
+		}
+		i, ok := slices.BinarySearchFunc(rows, uid, func(r tracker.FlagRow, uid imap.UID) int { return cmp.Compare(r.UID, uid) })
+		if !ok || rows[i].Number == 0 {
+			continue // not requested, or written already
+		}
+		var body bodyCopy
+		err = f.writeRemoteMessage(answer, &rows[i], seen.Contains(uid), &body)
+		if len(body.row.Body) > 0 {
+			body.row.UID = uid
+			bodies = append(bodies, &body.row)
+		}
+		rows[i].Number = 0
+		left--
+	}
+	failure := answer.Close()
+	if err == nil && f.failed == nil && intact(failure) {
+		for _, body := range bodies {
+			f.srv.bodies.put(key, body, f.bodyCache)
+		}
+	}
+	f.missed = f.missed || left > 0
+	if err != nil || mailbox.KindOf(failure) == mailbox.Expunged {
+		return err // an error of the client's connection matters more than an error of the backend
+	}
+	if failure != nil && left < len(rows) && f.failures < maxFailures {
+		f.failed = failure // it may concern single messages, so continue with the next page
+		f.failures++
+		return nil
+	}
+	return failure
+}
+
+// intact reports whether the bodies of an answer may be cached, given the result of its Close. Only
+// the end of an answer shows that the backend has announced a wrong length.
+func intact(closed error) bool { return closed == nil || mailbox.KindOf(closed) == mailbox.Expunged }
+
+// writeRemoteMessage writes the response for one message. If the backend stops between two items, the
+// response ends there.
+func (f *fetcher) writeRemoteMessage(answer mailstore.Relayed, r *tracker.FlagRow, nowSeen bool, body *bodyCopy) error {
+	f.begin(r, nowSeen)
+	told := 0
+	for item := answer.Item(); item != nil; item = answer.Item() {
+		if err := f.writeRemoteItem(item, body); err != nil {
+			return err
+		}
+		told++
+	}
+	f.enc.FetchEnd()
+	if told < f.immutableItems {
+		f.failed = no(imap.ResponseCodeUnavailable, "some of the data could not be fetched")
+		return f.flushFull()
+	}
+	return f.finishMessage(r.UID)
+}
+
+// writeRemoteItem writes one item. It copies the data for the cache to body.
+func (f *fetcher) writeRemoteItem(item *mailstore.RelayedItem, body *bodyCopy) error {
+	enc := &f.enc
+	switch s := item.Section; {
+	case s == nil:
+		enc.FetchItem(item.Name)
+		enc.Buf = append(enc.Buf, item.Value...)
+		if item.Name == "RFC822.SIZE" {
+			body.row.Size, _ = strconv.ParseInt(string(item.Value), 10, 64) // 0 means unknown
+		}
+	case s.Kind == wire.SectionBinarySize:
+		enc.FetchBinarySize(s, item.Size)
+	case item.Data == nil:
+		enc.FetchSectionNIL(s)
+	default:
+		enc.FetchSectionLiteral(s, item.Size, item.Binary)
+		return f.copyLiteral(f.tap(item, body), item.Size, !item.Binary)
+	}
+	return f.flushFull()
+}
+
+// immutableItems counts the requested items that must come from the store or from a backend,
+// because the tracker does not know them: all but UID, FLAGS and MODSEQ.
+func immutableItems(items *wire.FetchItems) int {
+	n := len(items.Sections) + len(items.Others)
+	for _, wanted := range []bool{items.InternalDate, items.Size, items.Envelope, items.Body, items.BodyStructure,
+		items.EmailID, items.ThreadID, items.SaveDate, items.Preview} {
+		if wanted {
+			n++
+		}
+	}
+	return n
+}
+
+// The bodyCache also has messages of backends. Their entries have only a UID, a Body, and a Size
+// if the client has asked for RFC822.SIZE: the backend's value may differ from the length of the
+// body.
+
+// bodyCacheSize returns the size of the cache if it may answer the FETCH for n messages, and 0
+// otherwise. The client must request the whole message, or a range of its octets, and nothing else
+// from the backend but RFC822.SIZE.
+func (f *fetcher) bodyCacheSize(n int) int64 {
+	sections, others := f.items.Sections, f.immutableItems-1
+	if f.items.Size {
+		others--
+	}
+	if n > bodiesAtOnce || len(sections) != 1 || others > 0 {
+		return 0
+	}
+	s := &sections[0]
+	isBody := s.Kind == wire.SectionBody || s.Kind == wire.SectionRFC822
+	if !isBody || len(s.Part) > 0 || s.Specifier != imap.PartSpecifierNone {
+		return 0
+	}
+	return f.srv.settings.Load().BodyCache
+}
+
+// writeFromCache answers the FETCH for rows, which have the given uids, from the cache. If the cache
+// lacks a message, writeFromCache writes nothing and returns false.
+func (f *fetcher) writeFromCache(key bodyKey, rows []tracker.FlagRow, uids, seen imap.UIDSet) (bool, error) {
+	var room [bodiesAtOnce]*mailstore.Row
+	found, ok := f.srv.bodies.find(key, uids, room[:0])
+	for _, r := range found {
+		ok = ok && (r.Size > 0 || !f.items.Size)
+	}
+	if !ok {
+		return false, nil
+	}
+	section := &f.items.Sections[0]
+	for i, r := range found {
+		f.begin(&rows[i], seen.Contains(r.UID))
+		if f.items.Size {
+			f.enc.FetchSize(r.Size)
+		}
+		from, n := clip(section.Partial, int64(len(r.Body)))
+		f.enc.FetchSectionLiteral(section, n, false)
+		if err := f.copyLiteral(bytes.NewReader(r.Body[from:from+n]), n, true); err != nil {
+			return true, err
+		}
+		f.enc.FetchEnd()
+		if err := f.finishMessage(r.UID); err != nil {
+			return true, err
+		}
+	}
+	return true, nil
+}
+
+// A bodyCopy collects a message for the cache while it is sent.
+type bodyCopy struct{ row mailstore.Row }
+
+// Write implements io.Writer.
+func (c *bodyCopy) Write(p []byte) (int, error) {
+	c.row.Body = append(c.row.Body, p...)
+	return len(p), nil
+}
+
+// tap returns item.Data. If the cache needs the message, the result also copies the octets to c.
+func (f *fetcher) tap(item *mailstore.RelayedItem, c *bodyCopy) io.Reader {
+	if f.bodyCache == 0 || item.Binary || item.Section.Partial != nil || item.Size > f.bodyCache/16 {
+		return item.Data
+	}
+	c.row.Body = make([]byte, 0, item.Size)
+	return io.TeeReader(item.Data, c)
+}

@@ -1,0 +1,234 @@
+package passthrough
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/frontend"
+)
+
+// maxLine limits a line, together with its literals. Tokens can have some kilobytes.
+const maxLine = 64 << 10
+
+// maxStrings limits the strings of a command before the login.
+const maxStrings = 10
+
+// maxResponse limits the lines of one response of a server.
+const maxResponse = 1000
+
+const (
+	tooLong    frontend.Reason = "a line is too long"
+	openString frontend.Reason = "a string has no end"
+)
+
+// A lineConn is a connection on which commands and responses are lines.
+type lineConn struct {
+	net.Conn
+	r        *bufio.Reader
+	observer observer // may be nil
+}
+
+func newLineConn(c net.Conn) *lineConn {
+	t := &lineConn{Conn: c}
+	t.r = bufio.NewReader(t)
+	return t
+}
+
+// line reads a line without its end.
+func (t *lineConn) line() (string, error) { return t.lineUpTo(maxLine) }
+
+func (t *lineConn) lineUpTo(limit int) (string, error) {
+	var parts [][]byte // a growing buffer would leave garbage of several times the size
+	size := 0
+	for {
+		part, err := t.r.ReadSlice('\n')
+		size += len(part)
+		switch {
+		case size > limit+len("\r\n"):
+			return "", tooLong
+		case err == nil:
+			line := bytes.Join(append(parts, part), nil)
+			return string(bytes.TrimRight(line, "\r\n")), nil
+		case !errors.Is(err, bufio.ErrBufferFull):
+			return "", err
+		}
+		parts = append(parts, bytes.Clone(part))
+	}
+}
+
+// say writes lines, each without its end.
+func (t *lineConn) say(lines ...string) error {
+	_, err := io.WriteString(t, strings.Join(lines, "\r\n")+"\r\n")
+	return err
+}
+
+// do sends a command and reads the response with read.
+func (t *lineConn) do(command string, read func(*lineConn) (response, error)) (response, error) {
+	if err := t.say(command); err != nil {
+		return response{}, err
+	}
+	return read(t)
+}
+
+// A response is the answer of a server to one command.
+type response struct {
+	ok        bool
+	challenge bool     // of SASL
+	wrong     bool     // the response to a login means that the credentials are wrong
+	lines     []string // as the server has sent them
+}
+
+// joined returns the lines of the response as one text.
+func (r response) joined() string { return strings.Join(r.lines, " ") }
+
+// refusedError is the response of the user's server if it refuses a login. The client gets it.
+type refusedError struct{ response }
+
+func (e refusedError) Error() string {
+	return fmt.Sprintf("the server refuses the login: %q", e.joined())
+}
+
+func (e refusedError) Is(target error) bool { return e.wrong && target == auth.ErrCredentials }
+
+// IsServerFailure reports whether a server has refused a login because of a problem of its own, and
+// not because of the credentials or of a limit for this user.
+func IsServerFailure(err error) bool {
+	refusal, ok := errors.AsType[refusedError](err)
+	if !ok || refusal.wrong {
+		return false
+	}
+	text := strings.ToUpper(refusal.joined())
+	if strings.Contains(text, "CONNECTIONS") { // Dovecot's limit per user has the same codes
+		return false
+	}
+	// RFC 3206 §4, RFC 5804 §1.3 and RFC 4954 §6.
+	for _, start := range []string{"-ERR [SYS/", "NO (TRYLATER", "BYE (TRYLATER", "454", "451", "421"} {
+		if strings.HasPrefix(text, start) {
+			return true
+		}
+	}
+	return false
+}
+
+var (
+	// ErrTurnedAway is wrapped by the error for a server whose greeting refuses the connection.
+	ErrTurnedAway = errors.New("the server's greeting is a refusal, or of another protocol")
+	// ErrVerification is wrapped by the error of Target.Verify, which says nothing about the server.
+	ErrVerification = errors.New("cannot verify the credentials")
+)
+
+// expectGreeting returns an error unless the server has accepted the connection.
+func expectGreeting(r response, err error) error {
+	if err == nil && !r.ok {
+		return fmt.Errorf("%w: %q", ErrTurnedAway, r.joined())
+	}
+	return err
+}
+
+// expect returns an error unless the server has agreed.
+func expect(r response, err error) error {
+	if err == nil && !r.ok {
+		err = fmt.Errorf("the server answers %q", r.joined())
+	}
+	return err
+}
+
+// readStrings splits a line of ManageSieve into its strings and words (RFC 5804 §1.2). It reads the
+// literals to which the line refers.
+func (t *lineConn) readStrings(line string) ([]string, error) {
+	var list []string
+	room := maxLine - len(line) // for literals and the lines after them
+	for {
+		if len(list) > maxStrings {
+			return nil, tooLong
+		}
+		line = strings.TrimLeft(line, " ")
+		if line == "" {
+			return list, nil
+		}
+		var word string
+		var err error
+		switch line[0] {
+		case '"':
+			word, line, err = cutQuoted(line)
+		case '{':
+			word, line, err = t.readLiteral(line, room)
+			room -= len(word) + len(line)
+		default:
+			word, line, _ = strings.Cut(line, " ")
+		}
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, word)
+	}
+}
+
+// cutQuoted returns the content of the quoted string with which line begins, and the rest.
+func cutQuoted(line string) (content, rest string, err error) {
+	var b strings.Builder
+	for i := 1; i < len(line); i++ {
+		if line[i] == '"' {
+			return b.String(), line[i+1:], nil
+		}
+		if line[i] == '\\' && i+1 < len(line) {
+			i++
+		}
+		b.WriteByte(line[i])
+	}
+	return "", "", openString
+}
+
+// readLiteral reads the literal that a header such as {12+} announces, and the line after it. Both
+// together may have room bytes.
+func (t *lineConn) readLiteral(header string, room int) (literal, next string, err error) {
+	digits, closed := strings.CutSuffix(header[1:], "}")
+	size, err := strconv.ParseUint(strings.TrimSuffix(digits, "+"), 10, 31)
+	if !closed || err != nil || int(size) > room {
+		return "", "", tooLong
+	}
+	// The buffer grows with the data, so that a header alone takes no memory.
+	data, err := io.ReadAll(io.LimitReader(t.r, int64(size)))
+	if err != nil {
+		return "", "", err
+	}
+	if len(data) < int(size) {
+		return "", "", io.ErrUnexpectedEOF
+	}
+	next, err = t.lineUpTo(room - len(data))
+	return string(data), next, err
+}
+
+// quote returns a string of ManageSieve.
+func quote(s string) string {
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\r", " ", "\n", " ").Replace(s) + `"`
+}
+
+// fields finds the value of a capability whose name is the first word. The names have any letter case.
+func fields(lines []string, name string) ([]string, bool) {
+	for _, l := range lines {
+		if f := strings.Fields(l); len(f) > 0 && strings.EqualFold(f[0], name) {
+			return f[1:], true
+		}
+	}
+	return nil, false
+}
+
+func has(list []string, word string) bool {
+	return slices.ContainsFunc(list, func(w string) bool { return strings.EqualFold(w, word) })
+}
+
+// encode returns a SASL message in base64.
+func encode(message []byte) string { return base64.StdEncoding.EncodeToString(message) }
+
+// decode is the reverse of encode. An empty message gives a slice that is not nil.
+func decode(text string) ([]byte, error) { return base64.StdEncoding.DecodeString(text) }

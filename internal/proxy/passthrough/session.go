@@ -1,0 +1,306 @@
+package passthrough
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// A Session is a client that has logged in.
+type Session struct {
+	ID      string // also in the log; unique in a cluster
+	Service Service
+	Account mailbox.AccountID
+	User    string
+	Agent   string       // the administrator who has logged in for the user
+	Login   mailbox.User // as it was at the login
+	Address netip.Addr   // of the client
+	TLS     string       // such as "TLS 1.3"; empty without TLS
+	Since   time.Time
+
+	client *client
+	// The times of the last data from the client and to the client, in Unix nanoseconds. answered is 0
+	// within a line and while the client is written to.
+	asked, answered atomic.Int64
+	inMessage       atomic.Bool // submission: from DATA or BDAT to the server's last reply
+}
+
+func (c *client) newSession(user *mailbox.User) *Session {
+	s := &Session{
+		Service: c.o.Service,
+		Account: user.Account,
+		User:    user.Name,
+		Login:   *user,
+		Address: c.remote,
+		Since:   time.Now(),
+		client:  c,
+	}
+	if user.Agent != nil {
+		s.Agent = user.Agent.Name
+	}
+	if version, _ := c.conn.Secure(); version != 0 {
+		s.TLS = tls.VersionName(version)
+	}
+	s.asked.Store(s.Since.UnixNano())
+	s.answered.Store(s.Since.UnixNano())
+	return s
+}
+
+// Active returns the time at which the client has last sent data.
+func (s *Session) Active() time.Time { return time.Unix(0, s.asked.Load()) }
+
+// End ends the session, and tells the client why.
+func (s *Session) End(why frontend.Reason) { s.client.Leave(why) }
+
+// Sessions returns the sessions that match, in any order. A nil Server has none. While the login at
+// the user's server is in progress, a provisional Session without an ID stands for the client.
+func (s *Server) Sessions(match func(*Session) bool) (list []*Session) {
+	if s == nil {
+		return nil
+	}
+	frontend.Clients(s.frontend, func(c *client) bool {
+		session := c.session.Load()
+		if session != nil && c.ctx.Err() == nil && match(session) {
+			list = append(list, session)
+		}
+		return false // the sessions are needed, not the clients
+	})
+	return list
+}
+
+// End ends the sessions that match, for an administrator, and returns their number.
+func (s *Server) End(match func(*Session) bool) int {
+	list := s.Sessions(match)
+	for _, one := range list {
+		one.End(frontend.Kicked)
+	}
+	return len(list)
+}
+
+// A session that must leave ends at its next pause: the server has answered, and both sides have been
+// silent since. Without a pause it ends at a later command, or at the latest after a grace period.
+const (
+	pause        = time.Second
+	checkEvery   = pause / 10
+	busyGrace    = 3 * time.Second // then the next command ends the session
+	commandGrace = 30 * time.Second
+	messageGrace = 5 * time.Minute
+)
+
+// betweenCommands reports whether the server has answered the client's last data, and when.
+func (s *Session) betweenCommands() (since time.Time, ok bool) {
+	answered := s.answered.Load()
+	return time.Unix(0, answered), answered >= s.asked.Load() && !s.inMessage.Load()
+}
+
+// atLineEnd reports whether the client has got only whole lines, so that another one can follow.
+func (s *Session) atLineEnd() bool {
+	return s.answered.Load() != 0
+}
+
+// A link carries the data of a session between client and server.
+type link struct {
+	*Session
+	server         *server
+	noCommands     atomic.Bool  // busyGrace is over
+	inHello        atomic.Bool  // submission: the next reply is for EHLO
+	received, sent int64        // bytes from and to the client
+	chunks         *headerCheck // submission with Target.Sender: for the message since the last MAIL
+
+	// pending is the command that waits for the first line of its answer, or nil.
+	pending      atomic.Pointer[stage.Pending]
+	serverClosed bool // see notingEnd; read after pass
+
+	writing sync.Mutex // to the client
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
+
+func (l *link) toServer(b []byte) (int, error) {
+	_, beginsCommand := l.betweenCommands()
+	if beginsCommand && l.noCommands.Load() {
+		l.client.stop(context.Cause(l.client.leaving))
+		return 0, net.ErrClosed
+	}
+	if l.Service != Submission {
+		l.beginCommand(b)
+	}
+	now := time.Now()
+	l.asked.Store(now.UnixNano())
+	l.received += int64(len(b))
+	l.server.SetWriteDeadline(now.Add(l.client.srv.o.WriteTimeout))
+	return l.server.Write(b)
+}
+
+func (l *link) toClient(b []byte) (int, error) {
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	if l.Service != Submission {
+		l.endCommand(b)
+	}
+	// The client's next command must count as later than this answer.
+	began := time.Now()
+	l.answered.Store(0)
+	n, err := l.client.Write(b)
+	l.sent += int64(n)
+	if bytes.HasSuffix(b[:n], []byte("\n")) {
+		l.answered.Store(began.UnixNano())
+	}
+	return n, err
+}
+
+// passData passes data in both directions until one side has ended, or the session must end. Then it ends the
+// session, and returns the reason and whether the client can read last words. If welcomeErr is set,
+// the client has not got the answer to its login.
+func (c *client) passData(welcomeErr error) (reason string, canRead bool) {
+	l := &link{Session: c.session.Load(), server: c.server}
+	open := &c.srv.stats[c.o.Service].open
+	open.Add(1)
+	end := passEnd{"failure", welcomeErr}
+	if welcomeErr == nil {
+		end = l.pass()
+	}
+	l.endLastCommand()
+	c.server.close()
+	open.Add(-1)
+	c.srv.frontend.Logout(l.Account)
+	c.server.done()
+	c.log().
+		Int64("received", l.received).
+		Int64("sent", l.sent).
+		Int64("seconds", int64(time.Since(l.Since)/time.Second)).
+		Str("reason", end.reason).
+		AnErr("error", end.err).
+		Msg("logout")
+	return end.reason, l.atLineEnd()
+}
+
+// A passEnd is the end of one direction of a session.
+type passEnd struct {
+	reason string // for the log
+	err    error
+}
+
+// pass passes data until the session ends. It returns the reason for the log.
+func (l *link) pass() passEnd {
+	commands := func() error {
+		_, err := io.Copy(writerFunc(l.toServer), l.client.r)
+		return err
+	}
+	replies := func() error {
+		_, err := io.Copy(writerFunc(l.toClient), l.server.r)
+		return err
+	}
+	if l.Service == Submission {
+		commands, replies = l.submit()
+	}
+	ended := make(chan passEnd, 2)
+	var passing sync.WaitGroup
+	passing.Go(func() { l.passDirection(commands, l.server.Conn, "client disconnected", ended) })
+	// The proxy does not read QUIT, so any end of the server's data counts as a logout.
+	passing.Go(func() { l.passDirection(l.notingEnd(replies), l.client.conn, "logout", ended) })
+
+	end := l.supervise(ended)
+	l.client.stop(net.ErrClosed)
+	l.server.close()
+	passing.Wait()
+	return end
+}
+
+// passDirection runs pass, which writes to a connection. reason describes the end of its input.
+func (l *link) passDirection(pass func() error, to net.Conn, reason string, ended chan<- passEnd) {
+	err := pass()
+	if err != nil && err != io.EOF {
+		ended <- passEnd{"failure", err}
+		return
+	}
+	ended <- passEnd{reason, nil}
+	half, ok := to.(interface{ CloseWrite() error })
+	if ok && l.client.ctx.Err() == nil {
+		half.CloseWrite() // the other side may still answer
+	}
+}
+
+// supervise waits until both directions have ended, or the session must end.
+func (l *link) supervise(ended <-chan passEnd) passEnd {
+	c := l.client
+	var first passEnd                  // of the direction that has ended first
+	var secondOverdue <-chan time.Time // limits the wait for the other direction
+	var leavingSince time.Time         // when the client was asked to leave
+	var checks <-chan time.Time        // from then on
+	move, leaving := l.server.Leave, c.leaving.Done()
+	for {
+		select {
+		case end := <-ended:
+			if first.reason != "" { // both directions have ended
+				return first
+			}
+			// A write fails as soon as the lease is lost, perhaps before this loop has seen Lost.
+			if end.err != nil && l.server.leaseErr() != nil {
+				c.stop(l.server.lostReason())
+			}
+			if c.ctx.Err() != nil {
+				continue // its cause is the reason
+			}
+			if end.err != nil {
+				return end
+			}
+			first = end
+			secondOverdue = time.After(c.srv.o.WriteTimeout)
+		case <-secondOverdue:
+			return first
+		case <-c.ctx.Done():
+			return passEnd{reason: cmp.Or(first.reason, context.Cause(c.ctx).Error())}
+		case <-l.server.Lost:
+			c.stop(l.server.lostReason())
+		case <-move:
+			move = nil
+			c.Leave(frontend.Moved)
+		case <-leaving:
+			leaving = nil
+			leavingSince = time.Now()
+			checks = time.Tick(checkEvery)
+		case now := <-checks:
+			waited := now.Sub(leavingSince)
+			l.noCommands.Store(waited > busyGrace)
+			if l.mayEnd(now, waited) {
+				c.stop(context.Cause(c.leaving))
+			}
+		}
+	}
+}
+
+// mayEnd reports whether a session that was asked to leave some time ago has paused, or has used up
+// its grace period.
+func (l *link) mayEnd(now time.Time, waited time.Duration) bool {
+	answered, between := l.betweenCommands()
+	if between && now.Sub(answered) > pause {
+		return true
+	}
+	if l.inMessage.Load() {
+		return waited > messageGrace
+	}
+	return waited > commandGrace
+}
+
+// lostReason tells the client and the log why the node must not use the server any more.
+func (t *Target) lostReason() frontend.Reason {
+	err := t.leaseErr()
+	if err == nil {
+		return frontend.Moved
+	}
+	return frontend.Reason(err.Error() + ", log in again")
+}

@@ -1,0 +1,146 @@
+package passthrough
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// This file records how clients fare, for "imapd status".
+
+// endOfData is the operation for the reply to a submitted message.
+const endOfData = "end of DATA"
+
+// recordedCommands are those that all clients of their protocol need.
+var recordedCommands = strings.Fields(`MAIL RCPT DATA BDAT
+	STAT LIST UIDL RETR TOP DELE
+	LISTSCRIPTS GETSCRIPT PUTSCRIPT SETACTIVE`)
+
+// maxRecordedLine limits the part of a command or an answer that is looked at, in bytes.
+const maxRecordedLine = 300
+
+func (c *client) attempt(at stage.Stage, user string) stage.Attempt {
+	return stage.Attempt{Protocol: string(c.o.Service), Stage: at, Address: c.remote, User: user}
+}
+
+func (c *client) beginLogin(credentials auth.Credentials) stage.Pending {
+	attempt := c.attempt(stage.Login, credentials.User)
+	attempt.Password = credentials.Password
+	return c.srv.frontend.Stages().Begin(attempt)
+}
+
+// LoginResult judges the error of a login with these credentials, which may be nil.
+func LoginResult(err error, credentials auth.Credentials) stage.Result {
+	result := stage.Result{Outcome: stage.Refused, Err: err}
+	token, isToken := errors.AsType[*auth.TokenError](err)
+	switch {
+	case err == nil:
+		return stage.Result{}
+	case errors.Is(err, context.Canceled), isToken && token.Expired:
+		return stage.Result{Outcome: stage.Aborted}
+	case errors.Is(err, auth.ErrCredentials):
+	case mailbox.KindOf(err) == mailbox.Unavailable:
+		result.Outcome = stage.Failed
+	}
+	if errors.Is(err, errDistrusted) {
+		result.Remedy = DistrustRemedy(Submission)
+	}
+	return result.Without(credentials.Password, credentials.Token)
+}
+
+// awaitReply waits for the reply to a command of submission. It returns false if the server has gone.
+func (l *link) awaitReply(operation string, answers <-chan response) (response, bool) {
+	if operation == endOfData || slices.Contains(recordedCommands, operation) {
+		l.begin(operation)
+	}
+	r, ok := <-answers
+	if ok {
+		l.end(answerResult(r.lines))
+	}
+	return r, ok
+}
+
+// beginCommand looks at data from a client of POP3 or ManageSieve. Of pipelined commands it records the first.
+func (l *link) beginCommand(data []byte) {
+	name, _, _ := strings.Cut(firstLine(data), " ")
+	name = strings.ToUpper(name)
+	if l.pending.Load() == nil && slices.Contains(recordedCommands, name) {
+		l.begin(name)
+	}
+}
+
+// endCommand looks at data from a server of POP3 or ManageSieve. Both begin a refusal with its status.
+func (l *link) endCommand(data []byte) {
+	if l.pending.Load() == nil {
+		return
+	}
+	refusal := "-ERR"
+	if l.Service == ManageSieve {
+		refusal = "NO"
+	}
+	var result stage.Result
+	if bytes.HasPrefix(data, []byte(refusal)) {
+		result = answerResult([]string{firstLine(data)})
+	}
+	l.end(result)
+}
+
+var errUnanswered = errors.New("the server has closed the connection without an answer")
+
+// notingEnd makes replies note that the server has closed the connection.
+func (l *link) notingEnd(replies func() error) func() error {
+	return func() error {
+		err := replies()
+		l.serverClosed = err == nil || err == io.EOF
+		return err
+	}
+}
+
+// endLastCommand ends the record of a command whose session has ended without an answer.
+func (l *link) endLastCommand() {
+	if l.serverClosed {
+		l.end(stage.Result{Outcome: stage.Failed, Err: errUnanswered})
+		return
+	}
+	l.end(stage.Result{Outcome: stage.Aborted})
+}
+
+func (l *link) begin(operation string) {
+	l.end(stage.Result{Outcome: stage.Aborted})
+	attempt := l.client.attempt(stage.Command, l.User)
+	attempt.Operation = operation
+	pending := l.client.srv.frontend.Stages().Begin(attempt)
+	l.pending.Store(&pending)
+}
+
+func (l *link) end(result stage.Result) {
+	if pending := l.pending.Swap(nil); pending != nil {
+		pending.End(result)
+	}
+}
+
+func firstLine(data []byte) string {
+	line, _, _ := bytes.Cut(data[:min(len(data), maxRecordedLine)], []byte("\n"))
+	return string(bytes.TrimSpace(line))
+}
+
+// answerResult judges the answer to a command after the login.
+func answerResult(lines []string) stage.Result {
+	status, text, negative := parseRefusal(lines)
+	if !negative {
+		return stage.Result{}
+	}
+	result := stage.Result{Outcome: stage.Refused, Err: errors.New(status + " " + text)}
+	temporary := status[0] == '4' || strings.HasPrefix(text, "[SYS/") || strings.HasPrefix(text, "(TRYLATER")
+	if temporary {
+		result.Outcome = stage.Failed
+	}
+	return result
+}

@@ -1,0 +1,31 @@
+package passthrough
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// TryLogin logs in to t without a client, and disconnects. ctx must have a deadline.
+func TryLogin(ctx context.Context, service Service, t *Target, hostname string) error {
+	deadline, _ := ctx.Deadline()
+	srv := &Server{
+		o:        Options{Hostname: hostname, DialTimeout: time.Until(deadline)},
+		features: map[Service]*features{service: {servers: map[string]*serverFeatures{}}},
+	}
+	s, err := srv.connect(ctx, service, t, nil, func(ctx context.Context, s *server) error {
+		r, err := protocols[service].login(ctx, s, new(client))
+		if err == nil && !r.ok {
+			return refusedError{r}
+		}
+		return err
+	})
+	s.close()
+	return err
+}
+
+// Answer returns the words with which a server has refused a login, or "" for other errors.
+func Answer(err error) string {
+	refusal, _ := errors.AsType[refusedError](err)
+	return refusal.joined()
+}

@@ -1,0 +1,283 @@
+package upstream
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/message"
+)
+
+// minSet is the minimum space for UIDs in a command, in octets. It applies even if the list of
+// items alone fills maxSet.
+const minSet = 1000
+
+// A fetcher passes the servers' answers to FETCH on to clients. It implements mailstore.Relay.
+//
+// Do not enable UTF8=ACCEPT or IMAP4rev2 on its connections. With either extension a server may
+// send UTF-8 in the quoted strings of envelopes. Clients must not get such strings unless they have
+// enabled one of the extensions themselves (RFC 6855 §3). All clients understand the form without
+// UTF-8.
+type fetcher struct {
+	find  func(ctx context.Context, box mailbox.ID) (readTarget, error)
+	cache *cache
+	caps  imap.CapSet // of the server
+	// receiver stores large sections that arrive before the client can get them.
+	receiver mailstore.Receiver
+}
+
+// Fetch implements mailstore.Relay.
+func (f *fetcher) Fetch(ctx context.Context, box mailbox.ID, uids imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
+	a := &fetchAnswer{ctx: ctx, fetcher: f, request: newRequest(items)}
+	a.current = newHeldMessage(a.request)
+	a.target, a.err = f.find(ctx, box)
+	a.box = boxKey{box, a.target.want.UIDValidity, a.target.owner}
+	if a.request.cacheable() && len(uids) > 0 && uidset.Count(uids) <= maxLookups {
+		a.uids, a.next = uids, uids[0].Start
+	} else {
+		a.missing = uids
+	}
+	return a
+}
+
+// A fetchAnswer is the answer to one request: first the messages in the cache, then those from the
+// server, with as many commands as necessary. It implements mailstore.Relayed.
+type fetchAnswer struct {
+	ctx     context.Context
+	fetcher *fetcher
+	box     boxKey
+	target  readTarget
+	request *request
+	err     error
+	missed  error // of kind Expunged: the reason why some messages are missing
+	failed  error // the reason why existing messages are missing or incomplete
+
+	uids    imap.UIDSet // not looked up in the cache yet; ignore UIDs below the field next
+	next    imap.UID
+	missing imap.UIDSet // not in the cache, and not requested from the server yet
+
+	lease     *connpool.Lease
+	selection *selection
+	messages  *conn.Messages // answers to the command in progress
+	piece     imap.UIDSet    // UIDs in the last command for missing messages
+	reported  imap.UIDSet    // the UIDs in piece that were delivered
+	received  bool           // the lease has delivered a message
+	repair    repair
+
+	current    *heldMessage // being read or delivered
+	slot       int          // of the next item to deliver
+	delivering bool
+	ready      []*heldMessage // to deliver before further responses are read
+	incomplete incomplete
+}
+
+// Next implements mailstore.Relayed.
+func (a *fetchAnswer) Next() imap.UID {
+	if a.delivering && a.messages != nil && a.endsDamaged() {
+		a.failed = cmp.Or(a.failed, errUnreadable) // the length of the last literal was probably wrong
+	}
+	a.current.reset()
+	a.slot, a.delivering = 0, a.err == nil && (a.nextCached() || a.nextAnswered())
+	if !a.delivering {
+		return 0
+	}
+	return a.current.uid
+}
+
+// endsDamaged reads the rest of a response whose last section was streamed, and reports whether it
+// is invalid.
+func (a *fetchAnswer) endsDamaged() bool {
+	before := a.messages.Damaged()
+	for a.messages.Item() != nil {
+	}
+	return !before && a.messages.Damaged()
+}
+
+// nextAnswered moves to the next message from the server, and reports whether there is one.
+func (a *fetchAnswer) nextAnswered() bool {
+	for a.err == nil {
+		switch {
+		case len(a.ready) > 0:
+			a.current, a.ready = a.ready[0], a.ready[1:]
+			a.cacheItems()
+			return true
+		case a.messages == nil && a.repair.active():
+			a.askAgain()
+		case a.messages == nil && !a.ask():
+			return false
+		case !a.messages.Next():
+			a.finishCommand()
+		default:
+			a.received = true
+			a.err = a.selection.check()
+			if a.err == nil && a.readResponse() {
+				a.markReported()
+				a.cacheItems()
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// ask requests the next part of the missing messages. It returns false if none are missing, or on
+// an error.
+func (a *fetchAnswer) ask() bool {
+	if len(a.missing) == 0 {
+		return false
+	}
+	for a.piece = range conn.Pieces(a.missing, max(maxSet-len(a.request.text), minSet)) {
+		break
+	}
+	if a.lease == nil {
+		a.lease, a.err = a.target.session.Get(a.ctx, a.target.want)
+		if a.err != nil {
+			if mailbox.KindOf(a.err) == mailbox.Other {
+				a.err = unavailable(a.err)
+			}
+			return false
+		}
+		a.selection = a.target.selection(a.lease.Conn, a.missing[len(a.missing)-1].Stop)
+	}
+	a.reported = a.reported[:0]
+	a.incomplete.clear()
+	a.messages = a.lease.Fetch(a.ctx, conn.Fetch{UIDs: a.piece, Items: a.request.text}, a.selection.takePending()...)
+	return true
+}
+
+// finishCommand ends the command in progress after its last answer.
+func (a *fetchAnswer) finishCommand() {
+	err := a.messages.Close()
+	a.messages, a.incomplete.at = nil, nil
+	if a.lease.Stale(a.ctx) && !a.received {
+		a.lease.Release()
+		a.lease = nil
+		return
+	}
+	if a.lease.Err() == nil {
+		a.err = a.selection.check()
+		if a.err != nil {
+			return
+		}
+	}
+	repairing := a.repair.active()
+	if !repairing {
+		a.missing = a.missing[len(a.piece):]
+	}
+	if err != nil && !partial(err) {
+		a.err = a.fault(err)
+	} else if !repairing {
+		a.beginRepair(a.fault(err))
+	}
+}
+
+// fault returns the client's error for the error of a FETCH.
+func (a *fetchAnswer) fault(err error) error {
+	switch {
+	case conn.CodeOf(err) == imap.ResponseCodeUnknownCTE: // RFC 3516 §4.3
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "fetch", Err: message.ErrUnknownEncoding}
+	case len(a.request.others) > 0:
+		return clientFault("fetch", err)
+	}
+	return Fault("fetch", err, false)
+}
+
+// nextCached moves to the next message for which the cache has all requested items, and reports
+// whether there is one. It adds the messages before it to missing.
+func (a *fetchAnswer) nextCached() bool {
+	for len(a.uids) > 0 {
+		uid := a.next
+		a.next++
+		if uid == a.uids[0].Stop {
+			a.uids = a.uids[1:]
+			if len(a.uids) > 0 {
+				a.next = a.uids[0].Start
+			}
+		}
+		for n, value := range a.fetcher.cache.get(a.box, uid) {
+			if a.request.named[n] && value != nil {
+				a.current.set(n, mailstore.RelayedItem{Name: itemNames[n], Value: value})
+			}
+		}
+		if a.current.count == a.request.count {
+			a.current.uid = uid
+			return true
+		}
+		a.current.reset()
+		uidset.Add(&a.missing, uid)
+	}
+	return false
+}
+
+// markReported adds the current message to the reported ones.
+func (a *fetchAnswer) markReported() {
+	if n, uid := len(a.reported), a.current.uid; n > 0 && uid < a.reported[n-1].Stop {
+		a.reported.AddNum(uid) // rare: servers answer in order
+	} else {
+		uidset.Add(&a.reported, uid)
+	}
+}
+
+// cacheItems puts the current message's items into the cache.
+func (a *fetchAnswer) cacheItems() {
+	var v values
+	for n := range v {
+		if a.current.got[n] {
+			v[n] = a.current.items[n].Value
+		}
+	}
+	if slices.Contains(a.current.got[:cachedItems], true) {
+		a.fetcher.cache.put(a.box, a.current.uid, v)
+	}
+}
+
+// Item implements mailstore.Relayed.
+func (a *fetchAnswer) Item() *mailstore.RelayedItem {
+	for m := a.current; a.delivering && a.slot < len(m.got); {
+		slot := a.slot
+		a.slot++
+		if m.got[slot] {
+			return &m.items[slot]
+		}
+	}
+	return nil
+}
+
+// Close implements mailstore.Relayed.
+func (a *fetchAnswer) Close() error {
+	for _, m := range append(a.ready, a.current) {
+		m.reset()
+	}
+	a.incomplete.clear()
+	a.ready, a.delivering = nil, false
+	if a.messages != nil {
+		a.err = cmp.Or(a.err, Fault("fetch", a.skipRest(), false))
+		a.messages = nil
+	}
+	if a.lease != nil {
+		a.lease.Release()
+		a.lease = nil
+	}
+	return cmp.Or(a.err, a.failed, a.missed)
+}
+
+// skipRest ends a FETCH whose client has gone. Closing the connection is fastest, but other clients
+// may be unable to log in again. So for them the rest is read, until the pool has a replacement.
+func (a *fetchAnswer) skipRest() error {
+	session := a.target.session
+	if session.Clients() < 2 {
+		return a.messages.Close()
+	}
+	now, cancel := context.WithCancel(context.Background())
+	cancel()
+	defer session.ExpectAnswer(a.lease, now)()
+	return a.messages.Drain()
+}
