@@ -29,3 +29,17 @@ func (o ContinueMigration) do(ctx context.Context, s *Service) (None, error) {
 	}
 	return None{}, s.Migrations.Continue(ctx, o.Step)
 }
+
+// DropDecisions undoes the moves of users, and drops the records of their migrations. It leaves out users
+// who would then miss mail, unless Confirmed is set.
+type DropDecisions struct {
+	Users     []string `json:"users"` // at most 2,000
+	Confirmed bool     `json:"confirmed,omitempty"`
+}
+
+func (o DropDecisions) do(ctx context.Context, s *Service) (plan.Dropped, error) {
+	if s.Migrations == nil {
+		return plan.Dropped{}, errNoMigrations
+	}
+	return s.Migrations.Drop(ctx, o.Users, o.Confirmed)
+}

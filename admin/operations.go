@@ -79,6 +79,7 @@ var operations = []handler{
 	answers[ChangeServer]("PUT /v1/servers", "upstream"),
 	answers[ServerOf]("GET /v1/users/{user}/server", ""),
 	answers[MoveToServer]("PUT /v1/users/{user}/server", "upstream move"),
+	answers[DropDecisions]("POST /v1/dropped-decisions", "upstream move"), // --back
 	reports[BeginMigration]("POST /v1/migrations", "migrate"),
 	answers[ContinueMigration]("PUT /v1/migrations", ""), // the node logs pauses and switches
 

@@ -116,6 +116,9 @@ func (o ServerOf) do(ctx context.Context, s *Service) (UserServer, error) {
 type MoveToServer struct {
 	User string `json:"user" log:"user"`
 	To   string `json:"to" log:"server"`
+	// Confirmed allows a move that hides mail of a migrated user. Without it, the error says which mail.
+	// It is of kind InUse, unless To is empty.
+	Confirmed bool `json:"confirmed,omitempty"`
 }
 
 func (o MoveToServer) do(ctx context.Context, s *Service) (Decided, error) {
@@ -126,6 +129,10 @@ func (o MoveToServer) do(ctx context.Context, s *Service) (Decided, error) {
 	user, err := s.Names.Normalize(o.User)
 	if err != nil {
 		return Decided{}, err
+	}
+	if o.Confirmed && s.Migrations != nil {
+		unanswered, err := s.Migrations.Override(ctx, user, o.To)
+		return Decided{Unanswered: unanswered}, err
 	}
 	return d.Move(ctx, user, o.To)
 }

@@ -53,6 +53,8 @@ type Service struct {
 	Director Director
 	// Migrations moves users between the backends and the store; nil if there are no backends.
 	Migrations plan.Coordinator
+	// CheckRename, if set, returns the reason why a user must not get another name. The names are normalised.
+	CheckRename func(from, to string) error
 	// Push keeps the devices that get notices of new mail; nil if it is not configured.
 	Push *push.Service
 	// Grants has the OAuth grants for backends with login = "oauth"; may be nil.

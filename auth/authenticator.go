@@ -284,7 +284,11 @@ func (a *Authenticator) check(ctx context.Context, r request, verify Verifier) (
 		return u, "", err
 	}
 	if r.Proof == nil && a.isUpstream(r.name) {
-		return a.checkUpstream(ctx, r, verify)
+		u, reason, err = a.checkUpstream(ctx, r, verify)
+		r.name = gate.InStore(err)
+		if r.name == "" {
+			return u, reason, err
+		}
 	}
 	u, reason, err = a.checkLocal(ctx, r)
 	if err == nil && a.isBridged(u.Name) { // reached by an alias or a token, but the mail is not here

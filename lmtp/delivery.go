@@ -95,6 +95,13 @@ func (s *Server) elsewhere(ctx context.Context, address string, candidates []aut
 			}
 		}
 		route, routeErr := s.o.Route(ctx, c.Name)
+		if user := gate.InStore(routeErr); user != "" {
+			r, findErr := s.o.Find(ctx, user)
+			if findErr != nil {
+				return recipient{}, routeErr
+			}
+			return localRecipient(address, r, c.Detail)
+		}
 		if route != nil {
 			return recipient{
 				address:   address,

@@ -47,7 +47,8 @@ account. It gets IMAPD_USER, and IMAPD_SOURCE_ and IMAPD_TARGET_ with USER, HOST
 environment. docs/guides/migration.md has one for Dovecot.
 
 Run the command again to continue. For users who were switched it copies nothing, and only reports
-mail that has reached the source since (exit code 3).`,
+mail that has reached the source since (exit code 3). The exit code is also 3 if the copier has put
+mail aside that only the target had.`,
 		Example: `  imapd migrate alice@example.org --to local
   imapd migrate --user-list users.csv --to new --copy /etc/imapd/copy --parallel 8`,
 		Args: f.check,
@@ -85,22 +86,22 @@ func (f *migrateFlags) check(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-// users returns the users to move, each once.
-func (f *migrateFlags) users(args []string) ([]string, error) {
+// listedUsers returns the users in a file, or else those in args: each once.
+func listedUsers(path string, args []string) ([]string, error) {
 	names := args
-	if f.userList != "" {
-		file, err := os.Open(f.userList)
+	if path != "" {
+		file, err := os.Open(path)
 		if err != nil {
 			return nil, err
 		}
 		defer file.Close()
 		listed, err := remote.ReadUsers(file, true)
 		if err != nil {
-			return nil, fmt.Errorf("%s has errors, so nobody was moved:\n%w", f.userList, err)
+			return nil, fmt.Errorf("%s has errors, so nobody was moved:\n%w", path, err)
 		}
 		for _, u := range listed {
 			if strings.Contains(u.Here, ":") { // the rest of the line may be a password
-				return nil, fmt.Errorf("%s:%d looks like a passwd-file: list only the names, as with \"cut -d: -f1\"", f.userList, u.Line)
+				return nil, fmt.Errorf("%s:%d looks like a passwd-file: list only the names, as with \"cut -d: -f1\"", path, u.Line)
 			}
 		}
 		names = mapped(listed, func(u remote.User) string { return u.Here })
@@ -129,7 +130,7 @@ func (f *migrateFlags) complete(a *app) (err error) {
 }
 
 func (a *app) migrate(f *migrateFlags, args []string) error {
-	users, err := f.users(args)
+	users, err := listedUsers(f.userList, args)
 	if err != nil {
 		return err
 	}
@@ -213,6 +214,14 @@ func migrationLines(r migration.Result) (lines []string) {
 	for _, rename := range r.Renamed {
 		add("%s: renamed to %s", rename.From, rename.To)
 	}
+	lines = append(lines, r.Shared...)
+	if kept := r.Kept; kept != nil {
+		add("%s: has %s that the source has not shown, UID %s: the target got them itself, or the user deleted them during the copy",
+			kept.Mailbox, display.Count(kept.Messages, "message"), kept.UIDs)
+	}
+	if r.Kept != nil && r.Outcome == migration.Failed {
+		add("if the copier goes on failing, save this mail, remove the account at the target, and create it again")
+	}
 	for _, late := range r.Late {
 		add("%s: %s reached %s after the switch: UID %s", late.Mailbox, display.Count(late.Messages, "message"), r.From, late.UIDs)
 	}
@@ -229,11 +238,14 @@ func migrationLines(r migration.Result) (lines []string) {
 // summarizeMigrations prints the summary, and returns the error for the exit code.
 func (a *app) summarizeMigrations(ctx context.Context, results []migration.Result) error {
 	count := map[string]int{}
-	late := 0
+	late, kept := 0, 0
 	for _, r := range results {
 		count[r.Outcome]++
 		if len(r.Late) > 0 {
 			late++
+		}
+		if r.Kept != nil {
+			kept++
 		}
 	}
 	if err := a.printMigrations(results, count); err != nil {
@@ -246,6 +258,8 @@ func (a *app) summarizeMigrations(ctx context.Context, results []migration.Resul
 		return fmt.Errorf("%d of %d migrations failed: correct the causes, and run the same command again", failed, len(results))
 	case late > 0:
 		return &exitError{exitFaults, fmt.Errorf("mail for %s has reached the source after the switch", display.Count(late, "user"))}
+	case kept > 0:
+		return &exitError{exitFaults, fmt.Errorf("the copier has put mail of %s aside at the target", display.Count(kept, "user"))}
 	}
 	return nil
 }
@@ -268,7 +282,7 @@ func (a *app) printMigrations(results []migration.Result, count map[string]int) 
 		text += "Starling neither copies nor compares: " + strings.Join(notMigrated, ", ") + ".\n"
 	}
 	if count[migration.Migrated] > 0 {
-		text += `Write the new routes into the configuration or the lookup, then run "imapd upstream move USER --back".` + "\n"
+		text += `Once the configuration or the lookup has the new routes, "imapd upstream move --back" can drop the records.` + "\n"
 	}
 	return a.printf("%s", text)
 }

@@ -220,34 +220,6 @@ func (a *app) upstreamMap() *cobra.Command {
 	})
 }
 
-func (a *app) upstreamMove() *cobra.Command {
-	var back bool
-	cmd := &cobra.Command{
-		Use:   "move USER BACKEND",
-		Short: "Move a user to another backend",
-		Long: `Move a user to another backend of a pool, or to another [[upstream]] (BACKEND is then its name).
-The user's clients finish their command, get BYE, and reach the new backend at their next login. No
-mail is copied: the backends of a pool share it, and any other backend must already have it.`,
-		Example: `  imapd upstream move alice@example.org dovecot3
-  imapd upstream move alice@example.org --back`,
-		Args: cobra.RangeArgs(1, 2),
-		RunE: func(_ *cobra.Command, args []string) error {
-			move := admin.MoveToServer{User: args[0]}
-			switch {
-			case len(args) == 2 && args[1] != "" && !back:
-				move.To = args[1]
-			case len(args) == 1 && back:
-			// An empty To forgets the move.
-			default:
-				return errors.New("needs either BACKEND or --back")
-			}
-			return a.decide(move)
-		},
-	}
-	cmd.Flags().BoolVar(&back, "back", false, "undo the move, so that the backend is chosen as for other users")
-	return cmd
-}
-
 // upstreamState returns the subcommand that puts a server into a state. short and long are its help.
 func (a *app) upstreamState(name, state, short, long string) *cobra.Command {
 	var yes bool
@@ -302,9 +274,14 @@ with 100, which is the default. Users who are logged in stay where they are.`,
 // decide carries out a decision, and names the nodes that do not know it yet.
 func (a *app) decide(o admin.Operation[admin.Decided]) error {
 	d, err := do(a, o)
-	if err == nil && len(d.Unanswered) > 0 {
-		fmt.Fprintf(a.stderr, "these nodes did not answer, and will apply the change when they reconnect: %s\n",
-			strings.Join(d.Unanswered, " "))
+	if err == nil {
+		a.warnOfUnanswered(d.Unanswered)
 	}
 	return err
+}
+
+func (a *app) warnOfUnanswered(nodes []string) {
+	if len(nodes) > 0 {
+		fmt.Fprintf(a.stderr, "these nodes did not answer, and will apply the change when they reconnect: %s\n", strings.Join(nodes, " "))
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/transfer"
@@ -21,9 +22,11 @@ import (
 // An account is one side of a migration. It is on a backend or in the own store. In a dry run, the
 // account in the store may not exist yet, and all fields are nil.
 type account struct {
-	remote   *remote.Account
-	upstream *config.Upstream // of remote
-	store    localStore
+	remote                *remote.Account
+	upstream              *config.Upstream // of remote
+	loginName, masterName string           // of remote
+	store                 localStore
+	last                  []remote.Mailbox // the last inventory, so that the next one reads only the changes
 }
 
 // A localStore is an account in the own store, as admin.Service.Mail returns it.
@@ -69,7 +72,7 @@ func (r *run) open(ctx context.Context, side plan.Side) (account, error) {
 			Warn:     func(text string) { r.say("%s", text) },
 		},
 	}
-	return account{remote: a, upstream: u}, nil
+	return account{remote: a, upstream: u, loginName: side.LoginName, masterName: master.User}, nil
 }
 
 func (r *run) masterOf(u *config.Upstream) upstream.Master {
@@ -94,7 +97,7 @@ func (r *run) openLocal(ctx context.Context) (account, error) {
 	return account{store: mail.(localStore)}, nil
 }
 
-// inventories reads both sides at the same time.
+// inventories reads both sides at the same time. It records the messages of the source as seen.
 func (r *run) inventories(ctx context.Context) (source, target inventory, err error) {
 	if !r.loginWorked.Load() && r.refusedLogins.Load() >= maxRefusedLogins {
 		return source, target, errors.New("not tried, because all logins so far were refused: check the master user's name and password")
@@ -114,28 +117,36 @@ func (r *run) inventories(ctx context.Context) (source, target inventory, err er
 		return source, target, fmt.Errorf("the account at the target cannot be read: %w", targetErr)
 	}
 	r.loginWorked.Store(true)
-	r.origin.add(source)
 	r.result.Mailboxes = len(source.boxes)
 	r.result.Messages = countMessages(source.boxes)
-	return source, target, nil
+	if !r.plan.Target.IsLocal() {
+		target.separateKept()
+	}
+	return source, target, r.seen.add(source.boxes...)
 }
 
-func (a account) inventory(ctx context.Context) (v inventory, err error) {
+func (a *account) inventory(ctx context.Context) (v inventory, err error) {
 	switch {
 	case a.remote != nil:
 		v.keepSeparator = a.upstream.KeepSeparator
 		v.relayed = a.upstream.Mode == config.ModeRelay
-		v.boxes, err = a.remote.Inventory(ctx)
+		v.boxes, err = a.remote.InventorySince(ctx, a.last)
 	case a.store != nil:
-		v.boxes, err = readStore(ctx, a.store)
+		v.boxes, err = readStore(ctx, a.store, a.last)
 	}
+	a.last = v.boxes
 	return v, err
 }
 
-func readStore(ctx context.Context, store localStore) (boxes []remote.Mailbox, err error) {
+// readStore reads the mailboxes of an account, and the messages of those that have changed since earlier.
+func readStore(ctx context.Context, store localStore, earlier []remote.Mailbox) (boxes []remote.Mailbox, err error) {
 	infos, err := store.List(ctx)
 	if err != nil {
 		return nil, err
+	}
+	known := make(map[string]remote.Mailbox, len(earlier))
+	for _, b := range earlier {
+		known[b.Name] = b
 	}
 	for _, info := range infos {
 		if info.ID.IsZero() { // only a subscription
@@ -152,15 +163,46 @@ func readStore(ctx context.Context, store localStore) (boxes []remote.Mailbox, e
 			ModSeq:      info.ModSeq,
 			Exists:      int(info.Counts.Messages),
 		}
-		for row, err := range store.Rows(ctx, info.ID, 1) {
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", info.Name, err)
-			}
-			b.Messages = append(b.Messages, remote.Message{UID: row.UID, Flags: row.Flags, Size: row.Size, Received: row.Received})
+		last := known[b.Name]
+		b.Messages = last.Messages
+		if last.UIDValidity != b.UIDValidity || last.ModSeq != b.ModSeq || len(last.Messages) != b.Exists {
+			b.Messages, err = readRows(ctx, store, info)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", info.Name, err)
 		}
 		boxes = append(boxes, b)
 	}
 	return boxes, nil
+}
+
+func readRows(ctx context.Context, store localStore, info mailstore.Info) (messages []remote.Message, err error) {
+	for row, err := range store.Rows(ctx, info.ID, 1) {
+		if err != nil {
+			return nil, err
+		}
+		messages = append(messages, remote.Message{UID: row.UID, Flags: row.Flags, Size: row.Size, Received: row.Received})
+	}
+	return messages, nil
+}
+
+// connect opens a connection to an account's backend. The caller must Close it.
+func (a *account) connect(ctx context.Context, auth conn.Auth) (*conn.Conn, error) {
+	c, err := a.remote.Server.Dialer.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !c.LoggedIn() {
+		err = c.Login(ctx, auth)
+	}
+	if err == nil {
+		err = c.Prepare(ctx)
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
 }
 
 // isRefusal reports whether an error is the server's answer, and not a failure of the connection to it.

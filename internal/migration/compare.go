@@ -17,8 +17,9 @@ import (
 // An inventory is the state of an account.
 type inventory struct {
 	boxes         []remote.Mailbox
-	keepSeparator bool // clients see the server's own names
-	relayed       bool // clients see the server's own capabilities
+	kept          *remote.Mailbox // see keptName; not among boxes
+	keepSeparator bool            // clients see the server's own names
+	relayed       bool            // clients see the server's own capabilities
 }
 
 // encodesName reports whether all clients get the name of a mailbox in a form other than UTF-8 (RFC 3501

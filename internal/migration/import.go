@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -15,36 +17,48 @@ import (
 
 // importToStore makes the account in the own store equal to the source. It uses the State of
 // "imapd import", so that this command can fetch late mail after the switch.
-func (r *run) importToStore(ctx context.Context) (err error) {
-	source, err := r.source.inventory(ctx)
-	if err != nil {
-		return fmt.Errorf("the account at the source cannot be read: %w", err)
-	}
+func (r *run) importToStore(ctx context.Context, source, target inventory) (err error) {
 	store := r.target.store
-	if err := trim(ctx, store, source.boxes); err != nil {
+	if err := trim(ctx, store, source.boxes, target.boxes); err != nil {
 		return err
 	}
-	state, err := remote.OpenState(r.Imports, store.Account(), r.plan.Source.LoginName, !r.plan.Claimed)
+	state, err := remote.OpenState(r.Imports, store.Account(), r.plan.Source.LoginName, !r.imported)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, state.Close()) }()
-	r.plan.Claimed = true // further copies continue this State
+	r.imported = true
 
 	a := *r.source.remote
 	a.Store = store
 	a.State = state
-	a.Options = remote.Options{Exact: true, Overwrite: true}
-	_, err = a.Sync(ctx) // the comparison names the mail that it has left out
+	a.Options.Exact = true
+	a.Options.Overwrite = true
+	a.Appending = func(b remote.Mailbox) error { return r.seen.add(b) } // it may be newer than the inventory
+	_, err = a.Sync(ctx)                                                // the comparison names the mail that it has left out
 	return err
 }
 
-// trim removes the mailboxes and messages that the source does not have, and copies its subscriptions.
-func trim(ctx context.Context, store localStore, source []remote.Mailbox) error {
-	originals := map[string]*remote.Mailbox{}
-	for i := range source {
-		originals[source[i].LocalName] = &source[i]
+// keepsInboxPrefix reports whether the own store has copies whose names begin with the prefix "INBOX." of
+// the source, as those by 0.7.0 do. The source's names still have the prefix.
+func keepsInboxPrefix(source, target inventory) bool {
+	for _, original := range source.boxes {
+		isCopy := func(b remote.Mailbox) bool {
+			return b.Name == original.LocalName && b.UIDValidity == original.UIDValidity
+		}
+		hasPrefix := original.LocalName != original.Path && strings.HasPrefix(original.LocalName, mailbox.Inbox+mailbox.Delimiter)
+		if hasPrefix && slices.ContainsFunc(target.boxes, isCopy) {
+			return true
+		}
 	}
+	return false
+}
+
+// trim removes the mailboxes and messages of target that source does not have, and copies the subscriptions.
+// Mail that has reached the store since target was read stays.
+func trim(ctx context.Context, store localStore, source, target []remote.Mailbox) error {
+	originals := byLocalName(source)
+	copies := byLocalName(target)
 	infos, err := store.List(ctx)
 	if err != nil {
 		return err
@@ -58,7 +72,7 @@ func trim(ctx context.Context, store localStore, source []remote.Mailbox) error 
 				return err
 			}
 		}
-		if err := trimMailbox(ctx, store, info, original); err != nil {
+		if err := trimMailbox(ctx, store, info, original, copies[info.Name]); err != nil {
 			return fmt.Errorf("%s: %w", info.Name, err)
 		}
 	}
@@ -72,10 +86,23 @@ func trim(ctx context.Context, store localStore, source []remote.Mailbox) error 
 	return nil
 }
 
-// trimMailbox removes the messages that original does not have. original may be nil.
-func trimMailbox(ctx context.Context, store localStore, info mailstore.Info, original *remote.Mailbox) error {
+func byLocalName(boxes []remote.Mailbox) map[string]*remote.Mailbox {
+	named := make(map[string]*remote.Mailbox, len(boxes))
+	for i := range boxes {
+		named[boxes[i].LocalName] = &boxes[i]
+	}
+	return named
+}
+
+var errTargetChanged = errors.New("it has changed at the target during the copy")
+
+// trimMailbox removes the messages of checked that original does not have. Both may be nil.
+func trimMailbox(ctx context.Context, store localStore, info mailstore.Info, original, checked *remote.Mailbox) error {
 	if info.ID.IsZero() { // only a subscription
 		return nil
+	}
+	if checked == nil || checked.UIDValidity != info.UIDValidity || checked.UIDNext != info.Counts.UIDNext {
+		return errTargetChanged
 	}
 	isCopy := original != nil && original.UIDValidity == info.UIDValidity
 	if !isCopy && info.Name != mailbox.Inbox {
@@ -92,12 +119,9 @@ func trimMailbox(ctx context.Context, store localStore, info mailstore.Info, ori
 		kept[m.UID] = true
 	}
 	var gone imap.UIDSet
-	for row, err := range store.Rows(ctx, info.ID, 1) {
-		if err != nil {
-			return err
-		}
-		if !kept[row.UID] {
-			gone.AddNum(row.UID)
+	for _, m := range checked.Messages {
+		if !kept[m.UID] {
+			gone.AddNum(m.UID)
 		}
 	}
 	for some := range uidset.Chunks(gone, mailstore.ChunkSize) {

@@ -48,6 +48,9 @@ type Migrator struct {
 	// A wrong master password must not be tried for each user of a long list: servers ban such clients.
 	loginWorked   atomic.Bool
 	refusedLogins atomic.Int32
+
+	checkingIdentity sync.Mutex // so that each server is checked once
+	warnOfCopier     sync.Once
 }
 
 // maxRefusedLogins is the number of users whose logins are tried while none has worked.
@@ -72,6 +75,10 @@ type Result struct {
 	// PausedSeconds includes the time for pausing and resuming.
 	PausedSeconds float64 `json:"paused_seconds"`
 	Comparison
+	// Shared names the shared and public mailboxes that the move splits or leaves behind, a sentence each.
+	Shared []string `json:"shared,omitempty"`
+	// Kept is the mail that the copier has removed at the target, and that is not known to be a copy.
+	Kept  *LateMail  `json:"kept,omitempty"`
 	Late  []LateMail `json:"late,omitempty"`
 	Error string     `json:"error,omitempty"`
 }
@@ -82,7 +89,9 @@ type run struct {
 	plan           plan.Plan
 	source, target account
 	lock           *filelock.File // held until the last copier has exited
-	origin         origin
+	seen           *sightings
+	foreign        []foreignMail // at the target, when it was last checked
+	imported       bool          // the state of the import is that of this migration
 	copying        atomic.Bool
 	result         Result
 }
@@ -142,6 +151,12 @@ func (r *run) migrate(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.lock.Close()
+	r.seen, err = openSightings(r.path(".seen"), !r.plan.Claimed)
+	if err != nil {
+		return err
+	}
+	defer func() { r.seen.close(r.plan.Claimed && r.result.Outcome != Migrated) }()
+	r.imported = r.plan.Claimed
 	defer r.sayWhileRunning()()
 	if err := r.prepare(ctx); err != nil {
 		return err
@@ -153,6 +168,7 @@ func (r *run) migrate(ctx context.Context) (err error) {
 	if err := r.step(ctx, plan.Step{Action: plan.Claim}); err != nil {
 		return err
 	}
+	r.plan.Claimed = true
 	if err := r.copyLive(ctx); err != nil {
 		return err
 	}
@@ -222,6 +238,9 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := errors.Join(r.checkIdentity(ctx, &r.source, "source"), r.checkIdentity(ctx, &r.target, "target")); err != nil {
+		return err
+	}
 	if n := countMessages(target.boxes); n > 0 && !r.plan.Claimed {
 		return fmt.Errorf("the account at the target is in use: it has %s, which the copy would replace; "+
 			"if nobody needs them, remove the account there, and create it again", display.Count(n, "message"))
@@ -229,11 +248,22 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if !r.plan.Claimed && slices.ContainsFunc(target.boxes, hasHadMail) {
 		r.say("the target's INBOX has had mail: if the copy fails, remove the account there with all its files, and create it again")
 	}
-	if err := r.origin.check(target); err != nil {
+	if err := r.checkTarget(source, target); err != nil {
+		return err
+	}
+	r.result.Shared, err = r.findShared(ctx)
+	if err != nil {
 		return err
 	}
 	if !r.plan.Target.IsLocal() {
-		return nil
+		return checkKeptName(source)
+	}
+	if !keepsInboxPrefix(source, target) {
+		r.source.remote.Options.DropInboxPrefix = true
+		source, err = r.source.inventory(ctx)
+		if err != nil {
+			return err
+		}
 	}
 	imported, err := source.asImported()
 	if err != nil {
@@ -255,13 +285,15 @@ func (r *run) copyLive(ctx context.Context) (err error) {
 	r.say("copying from %s to %s", r.plan.Source.Name, r.plan.Target.Name)
 	previous := time.Duration(0) // of the last successful copy
 	for attempt := 1; attempt <= liveCopies; attempt++ {
-		if attempt > 1 {
-			if _, _, err := r.beforeCopy(ctx); err != nil {
-				return err
-			}
+		source, target, checkErr := r.checkedInventories(ctx)
+		if checkErr != nil {
+			return checkErr
+		}
+		if err != nil && r.result.Kept != nil { // the target's own mail has used up UIDs
+			return err
 		}
 		start := time.Now()
-		err = r.copy(ctx)
+		err = r.copy(ctx, source, target)
 		took := time.Since(start)
 		if err != nil && attempt < liveCopies && ctx.Err() == nil {
 			r.say("%v; trying again", err)
@@ -277,20 +309,26 @@ func (r *run) copyLive(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	source, target, err := r.beforeCopy(ctx)
+	source, target, err := r.checkedInventories(ctx)
 	if err != nil {
 		return err
+	}
+	if !r.plan.Target.IsLocal() && target.kept == nil {
+		r.warnOfCopier.Do(func() {
+			r.say("the copier has not created the mailbox %s: it may delete mail that reaches the target during a copy "+
+				"(docs/guides/migration.md)", keptName)
+		})
 	}
 	return r.askConsent(source, target)
 }
 
-// beforeCopy reads both sides, and returns an error if the next copy would destroy mail.
-func (r *run) beforeCopy(ctx context.Context) (source, target inventory, err error) {
+// checkedInventories reads both sides, and returns an error if a copy has destroyed mail, or the next one would.
+func (r *run) checkedInventories(ctx context.Context) (source, target inventory, err error) {
 	source, target, err = r.inventories(ctx)
 	if err != nil {
 		return source, target, err
 	}
-	return source, target, r.origin.check(target)
+	return source, target, r.checkTarget(source, target)
 }
 
 // askConsent is judge while the user still works, so that mail may differ.
@@ -314,7 +352,10 @@ func (r *run) cutOver(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the user cannot be paused: %w", cmp.Or(context.Cause(paused), err))
 	}
-	source, err := r.copyPaused(paused)
+	source, target, err := r.copyPaused(paused)
+	if err == nil {
+		err = r.settleKept(paused, target.kept)
+	}
 	if err != nil {
 		return cmp.Or(context.Cause(paused), err)
 	}
@@ -332,28 +373,25 @@ func (r *run) cutOver(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", errOutcomeUnknown, err)
 }
 
-// copyPaused makes the last copy, and returns the source if the target agrees with it. Some changes
-// take a copier two runs.
-func (r *run) copyPaused(ctx context.Context) (source inventory, err error) {
+// copyPaused makes the last copy, and returns both sides if they agree. Some changes take a copier two runs.
+func (r *run) copyPaused(ctx context.Context) (source, target inventory, err error) {
+	source, target, err = r.checkedInventories(ctx)
+	if err != nil {
+		return source, target, err
+	}
+	var copyErr error
 	for range 2 {
-		err = r.copy(ctx)
+		copyErr = r.copy(ctx, source, target)
+		source, target, err = r.checkedInventories(ctx)
 		if err != nil {
-			continue
-		}
-		var target inventory
-		source, target, err = r.inventories(ctx)
-		if err != nil {
-			return source, err
+			return source, target, err
 		}
 		r.result.Comparison = compare(source, target)
-		if len(r.result.Differences) == 0 {
+		if copyErr == nil && len(r.result.Differences) == 0 {
 			break
 		}
 	}
-	if err != nil {
-		return source, err
-	}
-	return source, r.judge()
+	return source, target, cmp.Or(copyErr, r.judge())
 }
 
 // judge returns the reason why the last comparison forbids the switch, or nil.
@@ -369,12 +407,14 @@ func (r *run) judge() error {
 	return nil
 }
 
-func (r *run) copy(ctx context.Context) error {
+// copy makes the target equal to the source. The inventories are the latest ones, and checked.
+func (r *run) copy(ctx context.Context, source, target inventory) error {
 	r.copying.Store(true)
 	defer r.copying.Store(false)
 	if r.plan.Target.IsLocal() {
-		return r.importToStore(ctx)
+		return r.importToStore(ctx, source, target)
 	}
+	r.target.last = nil // the copier may set the mod-sequences, so they do not tell the changes
 	return r.runCopier(ctx)
 }
 

@@ -31,7 +31,7 @@ type position struct {
 	UIDNext     imap.UID `json:"uidnext"`
 }
 
-// LateMail is mail that has reached a mailbox of the source after the switch.
+// LateMail is mail that has bypassed Starling, such as mail that has reached the source after the switch.
 type LateMail struct {
 	Mailbox  string `json:"mailbox"`
 	Messages int    `json:"messages"`
@@ -39,8 +39,10 @@ type LateMail struct {
 }
 
 // path returns the name of a file for the user.
-func (r *run) path(extension string) string {
-	sum := sha256.Sum256([]byte(r.plan.User))
+func (r *run) path(extension string) string { return r.pathFor(r.plan.User, extension) }
+
+func (r *run) pathFor(subject, extension string) string {
+	sum := sha256.Sum256([]byte(subject))
 	return filepath.Join(r.Records, hex.EncodeToString(sum[:16])+extension)
 }
 
@@ -84,6 +86,9 @@ func (r *run) findLateMail(ctx context.Context) error {
 		return err
 	}
 	source, err := former.inventory(ctx)
+	if err == nil {
+		err = r.checkIdentity(ctx, &former, "source")
+	}
 	if err != nil {
 		return fmt.Errorf("the user is migrated, but the source cannot be checked for late mail: %w", err)
 	}
@@ -108,13 +113,7 @@ func (r *run) mailAtTarget(ctx context.Context) (map[fingerprint]bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := map[fingerprint]bool{}
-	for _, b := range target.boxes {
-		for _, m := range b.Messages {
-			found[fingerprintOf(m)] = true
-		}
-	}
-	return found, nil
+	return fingerprintsIn(target.boxes), nil
 }
 
 // lateMail returns the mail that was neither copied nor fetched since.

@@ -10,6 +10,7 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/search"
@@ -41,7 +42,9 @@ func OpenAdmin(ctx context.Context, c *config.Config, log zerolog.Logger) (*admi
 
 	service := n.newStoreAdmin(c)
 	delivery := n.deliveryOptions(c, host, temporary, new(recipientDoubts))
-	delivery.Find = unlessMigrated(c, delivery.Find)
+	placementOf := placementsInFiles(c)
+	delivery.Find = unlessMigrated(placementOf, delivery.Find)
+	service.CheckRename = n.checkRename(placementOf)
 	service.Delivery = lmtp.New(delivery)
 	service.ParseKeys = parseKeys(n.local, search.NewSearcher(n.local, nil, zerolog.Nop()))
 	service.Closing = closeAll
@@ -88,6 +91,7 @@ func (s *Server) newAdmin(c *config.Config) *admin.Service {
 	}
 	if s.upstreams != nil {
 		service.Migrations = s.migrations
+		service.CheckRename = s.checkRename(func(user string) (placement.Record, error) { return s.director.PlacementOf(user), nil })
 	}
 	return service
 }

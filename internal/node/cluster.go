@@ -37,6 +37,7 @@ type clusterStage struct {
 	director  *director.Director // nil without backends, except on a witness
 	upstreams *upstream.Store    // nil without backends
 	gate      *gate.Gate         // nil without backends
+	notes     *storeNotes        // nil without backends
 	recorder  *routed.Recorder   // nil without backends, or if its database cannot be opened
 
 	upstreamLogin func(imap.CapSet) // see Options.UpstreamLogin

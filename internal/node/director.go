@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 // openDirector opens the director, which decides on the servers of users if administrators or a pool of
@@ -17,17 +19,29 @@ func (n *clusterStage) openDirector(c *config.Config, peers director.Peers) erro
 	if err != nil {
 		return err
 	}
+	placements, err := placement.Open(placementsFile(c))
+	if err != nil {
+		return err
+	}
 	n.director, err = director.New(director.Options{
-		Settings:  n.directorSettings(c),
-		Peers:     peers,
-		Decisions: decisions,
-		Health:    n.proxy.Health(),
-		LeaseFile: filepath.Join(c.Server.DataDir, "voter.lease"),
-		Log:       n.log,
+		Settings:   n.directorSettings(c),
+		Peers:      peers,
+		Decisions:  decisions,
+		Placements: placements,
+		Health:     n.proxy.Health(),
+		LeaseFile:  filepath.Join(c.Server.DataDir, "voter.lease"),
+		Log:        n.log,
 
 		MissedSwitch: n.endMigrated,
 	})
-	return err
+	if err != nil {
+		return errors.Join(err, placements.Close())
+	}
+	return nil
+}
+
+func placementsFile(c *config.Config) string {
+	return filepath.Join(c.Server.DataDir, "migrations.jsonl")
 }
 
 func openDecisions(c *config.Config) (*director.Decisions, error) {

@@ -2,7 +2,7 @@ package node
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"sync"
 	"time"
 
@@ -10,6 +10,7 @@ import (
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/gate"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -22,19 +23,18 @@ type routes struct {
 
 func (r routes) Known() <-chan struct{} { return r.known }
 
-func (r routes) LeftStore(user string) bool { return leftStore(r.DecisionOn(user)) }
-
-func leftStore(d director.Decision) bool { return d.Migrated() && d.Value != director.Local }
+func (r routes) LeftStore(user string) bool { return r.PlacementOf(user).Place.Upstream() != "" }
 
 // openGate lets logins and deliveries wait for migrations. The node has backends.
 func (n *clusterStage) openGate() {
 	known := make(chan struct{})
 	n.gate = gate.New(routes{n.director, known}, n.frontends.HasUser)
+	n.notes = newStoreNotes(n)
 	ctx, cancel := context.WithCancel(context.Background())
 	var learning sync.WaitGroup
 	learning.Go(func() {
 		n.learnDecisions(ctx)
-		close(known)
+		n.notes.follow(ctx, sync.OnceFunc(func() { close(known) }))
 	})
 	n.stopLearning = func() {
 		cancel()
@@ -59,52 +59,107 @@ func (n *clusterStage) learnDecisions(ctx context.Context) {
 			break
 		}
 	}
-	limited, cancel := context.WithTimeout(ctx, learnWait)
-	defer cancel()
-	answers := func(node string) bool {
-		err := n.director.LearnFrom(limited, node)
-		return err == nil || mailbox.KindOf(err) == mailbox.Cannot // that node has no backends
+	nodes := n.otherNodes()
+	answered := make([]bool, len(nodes))
+	var asking sync.WaitGroup
+	for i, node := range nodes {
+		asking.Go(func() { answered[i] = n.learnFrom(ctx, node) })
 	}
-	silent := n.otherNodes()
-	for range pause.Ticks(limited, learnRetry) {
-		silent = slices.DeleteFunc(silent, answers)
-		if len(silent) == 0 {
-			return
+	asking.Wait()
+	var silent []string
+	for i, node := range nodes {
+		if !answered[i] {
+			silent = append(silent, node)
 		}
 	}
-	if ctx.Err() == nil {
+	if len(silent) > 0 && ctx.Err() == nil {
 		n.log.Warn().Strs("nodes", silent).Msg("serving users without the latest decisions of some nodes")
 	}
 }
 
+// learnFrom reports whether a node has sent its decisions. A node that answers gets all the time it needs.
+func (n *clusterStage) learnFrom(ctx context.Context, node string) bool {
+	retrying, cancel := context.WithTimeout(ctx, learnWait)
+	defer cancel()
+	for range pause.Ticks(retrying, learnRetry) {
+		err := n.director.LearnFrom(ctx, node, learnWait)
+		if err == nil || mailbox.KindOf(err) == mailbox.Cannot { // that node has no backends
+			return true
+		}
+	}
+	return false
+}
+
 // endMigrated disconnects the clients of a user whose migration this node has missed.
-func (n *clusterStage) endMigrated(user string) {
+func (n *clusterStage) endMigrated(r placement.Record) {
 	s := n.server.Load()
 	if s == nil || s.gate == nil {
 		return
 	}
-	for _, session := range s.gate.Sessions(user) {
-		s.endSession(session)
+	for _, name := range append([]string{r.User}, r.Names...) {
+		for _, session := range s.gate.Sessions(name) {
+			s.endSession(session)
+		}
+	}
+}
+
+// A placementFinder returns the record of a migrated user. It is zero if there is none.
+type placementFinder func(user string) (placement.Record, error)
+
+// placementsInFiles returns the placementFinder of a subcommand without a server.
+func placementsInFiles(c *config.Config) placementFinder {
+	readTable := sync.OnceValues(func() (*placement.Table, error) { return placement.Read(placementsFile(c)) })
+	readDecisions := sync.OnceValues(func() (*director.Decisions, error) { return openDecisions(c) })
+	return func(user string) (placement.Record, error) {
+		table, tableErr := readTable()
+		decisions, decisionsErr := readDecisions()
+		if err := errors.Join(tableErr, decisionsErr); err != nil {
+			return placement.Record{}, err
+		}
+		return director.FindPlacement(table, decisions, user), nil
 	}
 }
 
 type recipientFinder = func(ctx context.Context, name string) (mailstore.Recipient, error)
 
 // unlessMigrated makes a subcommand without a server defer the mail of users who have left the own store.
-func unlessMigrated(c *config.Config, find recipientFinder) recipientFinder {
+func unlessMigrated(placementOf placementFinder, find recipientFinder) recipientFinder {
 	return func(ctx context.Context, name string) (mailstore.Recipient, error) {
 		r, err := find(ctx, name)
 		if err != nil {
 			return r, err
 		}
-		decisions, err := openDecisions(c)
+		record, err := placementOf(r.User.Name)
 		if err != nil {
 			return r, err
 		}
-		d := decisions.On(r.User.Name)
-		if leftStore(d) || d.Migration.State == director.Switching {
+		if record.Place.Upstream() != "" || record.Migration.State == placement.Switching {
 			return r, &mailbox.Error{Kind: mailbox.Unavailable, Op: "recipient", Text: "the user was migrated: start the server"}
 		}
 		return r, nil
+	}
+}
+
+// checkRename returns admin.Service.CheckRename. The record of a migration stays with the old name.
+func (n *storeStage) checkRename(placementOf placementFinder) func(from, to string) error {
+	return func(from, to string) error {
+		const op = "rename user"
+		record, err := placementOf(from)
+		switch {
+		case err != nil || record.User != from:
+			return err
+		case record.Migration.Unfinished():
+			return cannot(op, "the migration of %s is unfinished: finish it first", from)
+		case record.Place != placement.Local:
+			return cannot(op, "%s was migrated to %s, and the own store has only old mail", from, record.Place)
+		}
+		next, err := placementOf(to)
+		if err != nil || next.Place == placement.Local {
+			return err
+		}
+		if next.Place != "" || n.config.Load().Upstream(to) >= 0 {
+			return cannot(op, "%s was migrated to the own store, but %s leads to a backend: add this name to proxy.local first", from, to)
+		}
+		return nil
 	}
 }

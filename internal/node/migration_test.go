@@ -85,7 +85,7 @@ func TestMigrationNeedsItsPause(t *testing.T) {
 	s.fails(r.step(plan.Pause, time.Hour), "paused already")
 	s.fails(r.step(plan.Switch, 0), "expired")
 	if !s.proxy.Serves(migrant) || s.director.Switching(migrant) != nil {
-		t.Errorf("after the refusal: got %+v, want the user at the source", s.director.DecisionOn(migrant))
+		t.Errorf("after the refusal: got %+v, want the user at the source", s.director.PlacementOf(migrant))
 	}
 	r.end()
 

@@ -13,8 +13,8 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
-	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/gate"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -23,6 +23,8 @@ type migrationRequest struct {
 	Action string `json:"action"`
 	User   string `json:"user"`
 	ID     string `json:"id"`
+	// Names are the user's further names, as in placement.Record.
+	Names []string `json:"names,omitempty"`
 	// Source and Target are backends; empty: the own store.
 	Source  string            `json:"source,omitempty"`
 	Target  string            `json:"target,omitempty"`
@@ -31,12 +33,16 @@ type migrationRequest struct {
 	Agent   string            `json:"agent,omitempty"`
 }
 
+func (r migrationRequest) allNames() []string { return append([]string{r.User}, r.Names...) }
+
 // The actions of a migrationRequest. Nodes of other versions read these texts.
 const (
-	checkUser    = "check"
+	checkUser    = "reserve"
+	checkOld     = "check" // begins a migration of 0.7.0
 	pauseUser    = "pause"
 	confirmPause = "confirm"
 	resumeUser   = "resume"
+	endSessions  = "end"   // an administrator has given the user another place
 	checkRoute   = "route" // the decision is about to be dropped
 )
 
@@ -116,21 +122,30 @@ func (m *migrations) here(ctx context.Context, r migrationRequest) error {
 			return errMigrating
 		}
 		return nil
+	case checkOld:
+		return errors.New("this node runs a later version: upgrade all nodes before you migrate users")
 	case checkRoute:
 		return m.proxy.CheckConfigured(ctx, r.User)
+	case endSessions:
+		m.endMigrated(placement.Record{User: r.User, Names: r.Names})
+		return nil
 	case pauseUser:
 		ctx, cancel := context.WithTimeout(ctx, min(drainWait, r.Limit))
 		defer cancel()
-		m.gate.Pause(r.User, r.ID, r.Agent, r.Limit)
-		return m.gate.Drain(ctx, r.User, m.endSession)
+		for _, name := range r.allNames() {
+			m.gate.Pause(name, r.ID, r.Agent, r.Limit)
+		}
+		return m.drain(ctx, r, m.endSession)
 	case confirmPause:
 		return m.confirm(ctx, r)
 	case resumeUser:
-		if m.director.DecisionOn(r.User).Migration.State == director.Done {
+		if m.director.PlacementOf(r.User).Migration.State == placement.Done {
 			m.upstreams.Revoke(r.Account, gate.ErrPaused) // idle connections would outlive the old mail
 			m.watches.LogOut(r.Account)
 		}
-		m.gate.Resume(r.User, r.ID)
+		for _, name := range r.allNames() {
+			m.gate.Resume(name, r.ID)
+		}
 		return nil
 	}
 	return cannot("migrate", "this version has no such request")
@@ -141,21 +156,35 @@ func (m *migrations) here(ctx context.Context, r migrationRequest) error {
 func (m *migrations) confirm(ctx context.Context, r migrationRequest) error {
 	isTarget := func(u config.Upstream) bool { return u.Name == r.Target }
 	knowsTarget := r.Target == "" || slices.ContainsFunc(m.config.Load().Upstreams, isTarget)
+	isTaken := func(name string) bool { return m.director.PlacementOf(name).User != r.User }
+	isResumed := func(name string) bool { return !m.gate.Paused(name, r.ID) }
 	switch {
 	case !knowsTarget || upstreamName(m.proxy.UpstreamOf(r.User)) != r.Source:
 		return errors.New("this node has another source or target in its configuration")
 	case m.director.Switching(r.User) == nil:
 		return errors.New("this node has not learned of the switch")
-	case !m.gate.Paused(r.User, r.ID): // checked second, so that there is no gap
+	case slices.ContainsFunc(r.Names, isTaken):
+		return errors.New("the account is being migrated under another name")
+	case slices.ContainsFunc(r.allNames(), isResumed): // checked second, so that there is no gap
 		return errors.New("the pause has expired, or this node has restarted")
 	}
-	if err := m.director.SaveDecisions(); err != nil { // after a restart, the node would serve the source
+	if err := m.director.SavePlacements(); err != nil { // after a restart, the node would serve the source
 		return fmt.Errorf("this node cannot save the switch: %w", err)
 	}
 	// The copier's session may be about to end. No other one may have begun.
 	ctx, cancel := context.WithTimeout(ctx, drainWait)
 	defer cancel()
-	return m.gate.Drain(ctx, r.User, func(gate.Session) {})
+	return m.drain(ctx, r, func(gate.Session) {})
+}
+
+// drain is gate.Gate.Drain for all names of a user.
+func (m *migrations) drain(ctx context.Context, r migrationRequest, end func(gate.Session)) error {
+	for _, name := range r.allNames() {
+		if err := m.gate.Drain(ctx, name, end); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // endSession disconnects the clients of a user who has to log in again.

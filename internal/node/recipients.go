@@ -84,6 +84,9 @@ func (n cautiousFinder) findMistake(ctx context.Context, address string) (string
 	if cause := wrongStoreKind(c); cause != "" {
 		return cause, nil
 	}
+	if s := n.server.Load(); s != nil && s.notes != nil && s.notes.lacks(address) {
+		return "the user was migrated to the own store, which was restored from an earlier backup", nil
+	}
 	if c.Store.Kind == config.StoreSQLite {
 		if err := n.local.Ready(ctx); err != nil { // the database may have been replaced
 			return "", err

@@ -46,6 +46,9 @@ func (s *Server) reload() {
 	if s.director != nil {
 		s.director.Configure(s.directorSettings(&merged))
 	}
+	if s.notes != nil {
+		s.notes.wake()
+	}
 	s.setLevel(merged.Server.LogLevel)
 	s.imap.SetSettings(settings(&merged))
 	s.reloadKeys(&merged)

@@ -45,7 +45,7 @@ func (n *clusterStage) answer(ctx context.Context, from string, request []byte) 
 		if n.upstreams != nil {
 			return n.upstreams.Answer(ctx, from, request)
 		}
-	case nodemsg.Votes, nodemsg.VotesOnTerms, nodemsg.Decisions, nodemsg.Decision, nodemsg.Status:
+	case nodemsg.Votes, nodemsg.VotesOnTerms, nodemsg.Decisions, nodemsg.Decision, nodemsg.Compare, nodemsg.Changes, nodemsg.Status:
 		if n.director != nil {
 			return n.director.Answer(ctx, from, request)
 		}

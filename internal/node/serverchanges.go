@@ -10,13 +10,36 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // Move implements admin.Director. The target is a backend, a server of a pool, or "" to undo an
 // earlier move.
 func (s servers) Move(ctx context.Context, user, target string) (out admin.Decided, err error) {
-	toUpstream := slices.ContainsFunc(s.config.Load().Upstreams, func(u config.Upstream) bool { return u.Name == target })
+	record := s.director.PlacementOf(user)
+	if record.User != "" {
+		return s.migrations.move(ctx, record, target, false)
+	}
+	return s.move(ctx, user, target)
+}
+
+// placeNamed returns the backend or the server of a pool that an administrator means.
+func (s servers) placeNamed(target string) (placement.Place, error) {
+	if s.isUpstream(target) {
+		return placement.Place(target), nil
+	}
+	name, err := s.fullName(target)
+	return placement.Place(name), err
+}
+
+func (s servers) isUpstream(name string) bool {
+	return slices.ContainsFunc(s.config.Load().Upstreams, func(u config.Upstream) bool { return u.Name == name })
+}
+
+// move is Move, but does not protect migrated mail.
+func (s servers) move(ctx context.Context, user, target string) (out admin.Decided, err error) {
+	toUpstream := s.isUpstream(target)
 	if target != "" && !toUpstream {
 		target, err = s.fullName(target)
 		if err != nil {
@@ -24,14 +47,8 @@ func (s servers) Move(ctx context.Context, user, target string) (out admin.Decid
 		}
 	}
 	before := s.proxy.UpstreamOf(user)
-	decision := s.director.DecisionOn(user)
-	if before == nil && target != "" && decision.Value != director.Local {
+	if before == nil && target != "" {
 		return out, refuseServer(`%s is a local user: use "imapd migrate", or change the patterns of the [[upstream]] tables`, user)
-	}
-	if target == "" && decision.Migrated() {
-		if err := s.migrations.askAll(ctx, migrationRequest{Action: checkRoute, User: user}); err != nil {
-			return out, refuseServer("%s was migrated, and would lose all mail since then: %v", user, err)
-		}
 	}
 	err = s.decide(ctx, &out, director.Moved+user, target)
 	if err != nil {

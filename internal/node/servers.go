@@ -107,6 +107,9 @@ func describeVoters(out *admin.Servers, h director.Health) {
 // ServerOf implements admin.Director.
 func (s servers) ServerOf(ctx context.Context, user string) (out admin.UserServer, err error) {
 	out = admin.UserServer{User: user, Moved: s.director.Decided(director.Moved + user)}
+	if record := s.director.PlacementOf(user); record.Switch != "" {
+		out.Moved = string(record.Place)
+	}
 	account, address, err := s.proxy.Find(ctx, user)
 	if err != nil || account.Upstream == nil {
 		return out, err

@@ -60,6 +60,7 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 	}
 	if s.upstreams != nil {
 		s.addBackendFacts(f)
+		f.Hazards = append(f.Hazards, s.migrations.hazards()...)
 		f.Watches = s.watchFailures()
 		f.Grants = mapped(s.grants.Problems(), grantFailure)
 	}

@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -59,31 +57,35 @@ func (p *Proxy) account(ctx context.Context, l Login) (*Route, error) {
 	if u == nil { // a reload has just changed the patterns
 		return nil, unavailable(errors.New("no [[upstream]] has this user"))
 	}
+	if record := p.placementOf(l.Name); record.Place != "" { // the backend may not know an alias
+		l.Name = record.User
+	}
 	r, err := p.accountAt(ctx, u, l)
 	if err != nil {
 		return nil, err
 	}
-	// Administrators move accounts, which may have other names than the login.
-	owner := p.ownerOf(r, l.Protocol)
-	if err := gate.Enter(ctx, owner); err != nil {
+	record, err := p.enter(ctx, r, l.Protocol)
+	if err != nil {
 		return nil, err
 	}
-	if p.migratedToStore(owner) {
-		return nil, unavailable(fmt.Errorf("%s was migrated to the own store, which does not know this name for it", owner))
+	if record.Place != "" {
+		return p.followPlacement(ctx, r, l, record)
 	}
+	// Administrators move accounts, which may have other names than the login.
 	c := p.o.Config()
-	to := cmp.Or(p.movedTo(c, owner), p.movedTo(c, r.PoolKey))
-	if d := p.decisionOn(owner); to == nil && d.Migrated() { // the source has only old mail
-		return nil, unavailable(fmt.Errorf("%s was migrated to %s, which the configuration lacks", owner, d.Value))
+	to := cmp.Or(p.movedTo(c, p.ownerOf(r, l.Protocol)), p.movedTo(c, r.PoolKey))
+	if to == nil || to.Name == u.Name {
+		return r, nil
 	}
-	if to != nil && to.Name != u.Name {
-		r, err = p.accountAt(ctx, to, l)
-		if err != nil {
-			return nil, err
-		}
+	r, err = p.accountAt(ctx, to, l)
+	if err != nil {
+		return nil, err
 	}
-	r.setHost(p.migratedToHost(owner, r.Upstream))
-	return r, nil
+	record, err = p.enter(ctx, r, l.Protocol)
+	if err != nil || record.Place == "" {
+		return r, err
+	}
+	return p.followPlacement(ctx, r, l, record)
 }
 
 // accountAt returns the account of a login on a backend, and the credentials for it.

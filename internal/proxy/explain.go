@@ -6,6 +6,8 @@ import (
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/proxy/gate"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 // Explain returns the steps that lead the user with this normalised name to a backend and its
@@ -15,7 +17,7 @@ func (p *Proxy) Explain(ctx context.Context, name string) (steps []string, accou
 	c := p.o.Config()
 	u := p.UpstreamOf(name)
 	steps = p.explainMigration(name)
-	if p.migratedToStore(name) {
+	if p.placementOf(name).Place == placement.Local {
 		return steps, name, nil
 	}
 	if u == nil {
@@ -29,13 +31,17 @@ func (p *Proxy) Explain(ctx context.Context, name string) (steps []string, accou
 	}
 
 	r, err := p.account(ctx, withoutClient(name, auth.ProtocolIMAP))
+	if user := gate.InStore(err); user != "" {
+		steps = append(steps, "the name leads to the account of "+user)
+		return append(steps, p.explainMigration(user)...), user, nil
+	}
 	if err != nil {
 		return steps, name, noRecipient(err)
 	}
 	if to := r.Upstream.Name; to != u.Name {
 		steps = append(steps, fmt.Sprintf("an administrator has moved the account %s to the [[upstream]] %s", r.Name, to))
 	}
-	if host := p.migratedToHost(r.Name, r.Upstream); host != "" {
+	if host := p.placementOf(r.Name).Place.Host(); host != "" && r.Upstream.Lookup != "" {
 		steps = append(steps, "the migration has replaced the host of the lookup by "+host)
 	} else if r.Upstream.Lookup != "" {
 		steps = append(steps, explainLookup(r.Upstream.Lookup, r.found.Host))

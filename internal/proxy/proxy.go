@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/internal/oauth/grant"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
@@ -37,6 +39,7 @@ type Director interface {
 	Check(ctx context.Context, h *director.Hold, service health.Service)
 	Usable(pool, address string) bool
 	MovedTo(account string) (upstream string)
+	PlacementOf(name string) placement.Record
 }
 
 // A Proxy finds the routes of logins and deliveries. Any number of goroutines may use it.
@@ -80,11 +83,12 @@ func (p *Proxy) Relays() *upstream.Relays { return p.relays }
 // UpstreamOf returns the backend of the user with this normalised name, or nil for a local user.
 func (p *Proxy) UpstreamOf(name string) *config.Upstream {
 	c := p.o.Config()
-	if u := p.movedTo(c, name); u != nil {
-		return u
-	}
-	if p.migratedToStore(name) {
+	place := p.placementOf(name).Place
+	if place == placement.Local {
 		return nil
+	}
+	if u := cmp.Or(upstreamNamed(c, place.Upstream()), p.movedTo(c, name)); u != nil {
+		return u
 	}
 	if i := c.Upstream(name); i >= 0 {
 		return &c.Upstreams[i]
@@ -97,9 +101,13 @@ func (p *Proxy) movedTo(c *config.Config, account string) *config.Upstream {
 	if p.director == nil {
 		return nil
 	}
-	to := p.director.MovedTo(account)
+	return upstreamNamed(c, p.director.MovedTo(account))
+}
+
+// upstreamNamed returns the backend with a name, or nil.
+func upstreamNamed(c *config.Config, name string) *config.Upstream {
 	for i := range c.Upstreams {
-		if c.Upstreams[i].Name == to {
+		if c.Upstreams[i].Name == name {
 			return &c.Upstreams[i]
 		}
 	}

@@ -49,6 +49,8 @@ type Route struct {
 
 	found source.Location // the answer of the lookup; zero without one
 	hold  *director.Hold  // keeps the user on this server; nil outside of a pool
+	// migratedUser is the user whose placement has chosen this route, or empty.
+	migratedUser string
 }
 
 // Route answers for a user of a backend: which account is this, under which name, on which server,

@@ -65,6 +65,18 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has stopped removing deleted mail, because its database or its clock may be wrong.'
           runbook: docs/troubleshooting.md#the-cleanup-has-stopped
+      - alert: StarlingMigrationConflict
+        expr: 'starling_problem{kind="migration_conflict"}'
+        labels: { severity: critical, kind: migration_conflict }
+        annotations:
+          summary: '{{ $labels.instance }} has migrated users who may not see all of their mail.'
+          runbook: docs/troubleshooting.md#a-migrated-user-misses-mail
+      - alert: StarlingMigrationUnfinished
+        expr: 'starling_problem{kind="migration_unfinished"}'
+        labels: { severity: warning, kind: migration_unfinished }
+        annotations:
+          summary: 'A migration on {{ $labels.instance }} has failed or was interrupted.'
+          runbook: docs/troubleshooting.md#a-migration-is-unfinished
       - alert: StarlingBackupOld
         expr: 'starling_problem{kind="backup_old"}'
         labels: { severity: warning, kind: backup_old }

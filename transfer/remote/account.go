@@ -36,6 +36,8 @@ type Options struct {
 	// under its own name (Mailbox.LocalName), and the messages of later runs keep their UIDs too.
 	// Subscriptions are left to the caller.
 	Exact bool
+	// DropInboxPrefix removes the prefix "INBOX." of the namespace from the names of Exact, as other imports do.
+	DropInboxPrefix bool
 }
 
 // An Account is an account on the remote server, together with the local account that receives its
@@ -49,10 +51,13 @@ type Account struct {
 	// ChangeRights, if set, changes the rights on a local mailbox for an identifier of the remote
 	// server (RFC 4314 §2). It returns false if the identifier stands for no local user.
 	ChangeRights func(ctx context.Context, mailbox, identifier, add, remove string) (bool, error)
-	Store        Store
-	State        *State
-	Options      Options
-	Watch        transfer.Watcher
+	// Appending, if set, gets the UIDs, sizes and dates of messages before they are added to the Store.
+	// Of the Mailbox, only Name and UIDValidity are set.
+	Appending func(Mailbox) error
+	Store     Store
+	State     *State
+	Options   Options
+	Watch     transfer.Watcher
 }
 
 // A Result summarises the import of one account.
@@ -297,7 +302,7 @@ func (b *accountImport) boxOf(r *record) (info mailstore.Info, found bool) {
 // this is the same mailbox, even if it was renamed since then.
 func (b *accountImport) targets(folders []folder) []target {
 	if b.Options.Exact {
-		return exactTargets(folders, b.boxes)
+		return exactTargets(folders, b.boxes, b.Options)
 	}
 	at, taken := make([]target, len(folders)), map[string]bool{}
 	var fresh []folder

@@ -46,6 +46,9 @@ func (v *folderImport) append(ctx context.Context, s *batch, spooled []spooledMe
 	if len(spooled) == 0 {
 		return nil
 	}
+	if err := v.announce(spooled); err != nil {
+		return err
+	}
 	uids, err := v.Store.Append(ctx, v.record.box, v.messages(s, spooled))
 	if refusal(err) {
 		again, listErr := v.outrun(ctx)
@@ -78,6 +81,18 @@ func (v *folderImport) append(ctx context.Context, s *batch, spooled []spooledMe
 	}
 	v.count.Imported += len(spooled)
 	return v.State.saveMessages(v.record, pairs)
+}
+
+// announce calls Account.Appending.
+func (v *folderImport) announce(spooled []spooledMessage) error {
+	if v.Appending == nil {
+		return nil
+	}
+	b := Mailbox{Name: v.folder.name, UIDValidity: v.selected.UIDValidity}
+	for _, l := range spooled {
+		b.Messages = append(b.Messages, Message{UID: l.uid, Size: l.size, Received: l.received})
+	}
+	return v.Appending(b)
 }
 
 // refusal reports whether the store would refuse the same messages or flags again.

@@ -45,7 +45,17 @@ type Message struct {
 
 // Inventory reads the state of all folders that belong to the remote account, and changes nothing. It
 // needs no Store and no State.
-func (a *Account) Inventory(ctx context.Context) (boxes []Mailbox, err error) {
+func (a *Account) Inventory(ctx context.Context) ([]Mailbox, error) {
+	return a.InventorySince(ctx, nil)
+}
+
+// InventorySince is Inventory, but reads only the changes since an earlier result, if the server has
+// CONDSTORE. Both results may share their Messages.
+func (a *Account) InventorySince(ctx context.Context, earlier []Mailbox) (boxes []Mailbox, err error) {
+	known := make(map[string]Mailbox, len(earlier))
+	for _, b := range earlier {
+		known[b.Name] = b
+	}
 	session := a.connect((&accountImport{Account: a}).warn)
 	defer session.close(ctx)
 	err = session.run(ctx, fewAttempts, func(c *conn.Conn) error {
@@ -58,13 +68,14 @@ func (a *Account) Inventory(ctx context.Context) (boxes []Mailbox, err error) {
 		}
 		boxes = nil
 		for _, f := range l.folders {
-			b, err := readMailbox(ctx, c, &f)
+			b, err := readMailbox(ctx, c, &f, known[f.name])
 			if conn.ReasonOf(err) == conn.NonExistent && l.isParent(f.name) {
 				continue // Dovecot may list a mere level of the hierarchy without \Noselect
 			}
 			if err != nil {
 				return fmt.Errorf("%s: %w", f.name, err)
 			}
+			b.LocalName = f.exactName(a.Options)
 			boxes = append(boxes, b)
 		}
 		return nil
@@ -83,7 +94,7 @@ func (l *listing) isParent(name string) bool {
 	return slices.ContainsFunc(l.folders, func(f folder) bool { return slices.Contains(f.path()[1:], name) })
 }
 
-func readMailbox(ctx context.Context, c *conn.Conn, f *folder) (Mailbox, error) {
+func readMailbox(ctx context.Context, c *conn.Conn, f *folder, earlier Mailbox) (Mailbox, error) {
 	s := conn.Select{Mailbox: f.name, ReadOnly: true, CondStore: condstore(c)}
 	if err := c.Do(ctx, &s); err != nil {
 		return Mailbox{}, err
@@ -91,7 +102,6 @@ func readMailbox(ctx context.Context, c *conn.Conn, f *folder) (Mailbox, error) 
 	b := Mailbox{
 		Name:        f.name,
 		Delimiter:   f.delimiter,
-		LocalName:   f.exactName(),
 		Path:        localName(f.levels),
 		Subscribed:  f.subscribed,
 		UTF8:        c.Caps().Has(imap.CapUTF8Accept),
@@ -103,29 +113,84 @@ func readMailbox(ctx context.Context, c *conn.Conn, f *folder) (Mailbox, error) 
 	if s.Exists == 0 && !s.NoExists {
 		return b, nil
 	}
+	var err error
+	if s.CondStore && b.continues(earlier) {
+		b.Messages, err = updateMessages(ctx, c, b, earlier)
+	} else {
+		b.Messages, err = readMessages(ctx, c, b, 0)
+	}
+	if len(b.Messages) > 0 {
+		b.UIDNext = max(b.UIDNext, b.Messages[len(b.Messages)-1].UID+1) // Courier does not report UIDNEXT
+	}
+	return b, err
+}
+
+// continues reports whether the mod-sequences tell how a mailbox differs from an earlier state.
+func (b Mailbox) continues(earlier Mailbox) bool {
+	wasComplete := len(earlier.Messages) == earlier.Exists
+	return wasComplete && b.UIDValidity == earlier.UIDValidity && earlier.ModSeq != 0 && b.ModSeq >= earlier.ModSeq
+}
+
+// updateMessages returns the messages of the selected mailbox b, which continues an earlier state.
+func updateMessages(ctx context.Context, c *conn.Conn, b, earlier Mailbox) ([]Message, error) {
+	if b.ModSeq == earlier.ModSeq && b.Exists == earlier.Exists && b.UIDNext == earlier.UIDNext {
+		return earlier.Messages, nil
+	}
+	changed, err := readMessages(ctx, c, b, earlier.ModSeq)
+	if err != nil {
+		return nil, err
+	}
+	messages := slices.Concat(changed, earlier.Messages)
+	slices.SortStableFunc(messages, byUID)
+	messages = slices.CompactFunc(messages, func(a, b Message) bool { return a.UID == b.UID })
+	if len(messages) == b.Exists {
+		return messages, nil
+	}
+
+	present := make(map[imap.UID]bool, b.Exists)
+	responses := c.Fetch(ctx, conn.Fetch{UIDs: everything, Items: "UID"})
+	for responses.Next() {
+		m, _ := readMessage(responses)
+		if responses.Keep() {
+			present[m.UID] = true
+		}
+	}
+	if err := responses.Close(); err != nil {
+		return nil, err
+	}
+	messages = slices.DeleteFunc(messages, func(m Message) bool { return !present[m.UID] })
+	if len(messages) == b.Exists {
+		return messages, nil
+	}
+	return readMessages(ctx, c, b, 0)
+}
+
+// readMessages returns the messages of the selected mailbox b whose mod-sequence is above since.
+func readMessages(ctx context.Context, c *conn.Conn, b Mailbox, since mailbox.ModSeq) (messages []Message, err error) {
 	items := "UID FLAGS RFC822.SIZE INTERNALDATE"
-	if s.HighestModSeq != 0 {
+	if b.ModSeq != 0 {
 		items += " MODSEQ"
 	}
-	responses := c.Fetch(ctx, conn.Fetch{UIDs: everything, Items: items})
+	responses := c.Fetch(ctx, conn.Fetch{UIDs: everything, Items: items, ChangedSince: since})
 	tooMany := false
 	for responses.Next() {
 		m, complete := readMessage(responses)
 		tooMany = tooMany || !responses.Keep()
 		if complete && !tooMany {
-			b.Messages = append(b.Messages, m)
-			b.UIDNext = max(b.UIDNext, m.UID+1) // Courier does not report UIDNEXT
+			messages = append(messages, m)
 		}
 	}
 	if err := responses.Close(); err != nil {
-		return b, err
+		return nil, err
 	}
 	if tooMany {
-		return b, errTooMany
+		return nil, errTooMany
 	}
-	slices.SortFunc(b.Messages, func(a, b Message) int { return cmp.Compare(a.UID, b.UID) })
-	return b, nil
+	slices.SortFunc(messages, byUID)
+	return messages, nil
 }
+
+func byUID(a, b Message) int { return cmp.Compare(a.UID, b.UID) }
 
 // readMessage reads one FETCH response. The server's own reports of changed flags are not complete.
 func readMessage(responses *conn.Messages) (m Message, complete bool) {

@@ -118,9 +118,13 @@ func targetsOf(folders []folder, boxes []mailstore.Info, taken map[string]bool) 
 }
 
 // exactName returns the name under which a proxy shows a folder, as far as it is valid in a store. The
-// remote delimiter and the local one change places, and a prefix such as "INBOX." stays.
-func (f *folder) exactName() string {
+// remote delimiter and the local one change places, and a prefix stays, except for Options.DropInboxPrefix.
+func (f *folder) exactName(o Options) string {
 	levels := split(f.name, "", f.delimiter)
+	hasInboxPrefix := len(levels) == len(f.levels)+1 && strings.EqualFold(levels[0], mailbox.Inbox)
+	if o.DropInboxPrefix && hasInboxPrefix {
+		levels = levels[1:]
+	}
 	if f.delimiter != "" {
 		for i, level := range levels {
 			levels[i] = strings.ReplaceAll(level, mailbox.Delimiter, f.delimiter)
@@ -131,10 +135,10 @@ func (f *folder) exactName() string {
 
 // exactTargets is targetsOf for Options.Exact. A folder keeps its special uses, unless another mailbox
 // has them.
-func exactTargets(folders []folder, boxes []mailstore.Info) []target {
+func exactTargets(folders []folder, boxes []mailstore.Info, o Options) []target {
 	list := make([]target, len(folders))
 	for i := range folders {
-		list[i].name = folders[i].exactName()
+		list[i].name = folders[i].exactName(o)
 	}
 	for _, known := range wellKnown {
 		i := slices.IndexFunc(folders, func(f folder) bool { return f.has(known.use) })

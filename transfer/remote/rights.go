@@ -23,14 +23,9 @@ func (b *accountImport) importRights(ctx context.Context) error {
 	unknown := map[string]bool{}
 	for some := range slices.Chunk(b.folders, atOnce) {
 		var asked []*conn.GetACL
-		err := b.connection.run(ctx, fewAttempts, func(c *conn.Conn) error {
-			asked = nil
-			cmds := make([]conn.Command, len(some))
-			for i, f := range some {
-				asked = append(asked, &conn.GetACL{Mailbox: f.name})
-				cmds[i] = asked[i]
-			}
-			return conn.IgnoreRefusal(c.Do(ctx, cmds...)) // users may lack the right to see the rights
+		err := b.connection.run(ctx, fewAttempts, func(c *conn.Conn) (err error) {
+			asked, err = askRights(ctx, c, some)
+			return err
 		})
 		if err != nil {
 			return err

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +16,7 @@ import (
 
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 // A fault kills one part during one step of a migration.
@@ -145,8 +146,9 @@ func beginDelivery(t *testing.T, n *node.Node, user string) *e2e.LMTPClient {
 }
 
 func isSwitching(n *node.Node) bool {
-	text, _ := os.ReadFile(filepath.Join(filepath.Dir(n.ConfigFile), "data", "servers.json")) // it may not exist yet
-	return strings.Contains(string(text), `"switching"`)
+	table, err := placement.Read(filepath.Join(filepath.Dir(n.ConfigFile), "data", "migrations.jsonl"))
+	switching := func(r placement.Record) bool { return r.Migration.State == placement.Switching }
+	return err == nil && slices.ContainsFunc(table.Unfinished(), switching)
 }
 
 // kill kills a victim, and returns the function that starts it again.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -78,12 +79,22 @@ func copySettings(t *testing.T) string {
 	return here.Replace(e2e.BlockWith(t, guide, marker))
 }
 
-// copier returns the guide's program for a target, without its first line.
+// copier returns the guide's programs for a target as one, without its first line.
 func (l *lab) copier(t *testing.T, target string) string {
+	doveadm := l.dovecots[target].DoveadmCommand()
+	doveconf := slices.Clone(doveadm)
+	i := slices.IndexFunc(doveconf, func(word string) bool { return filepath.Base(word) == "doveadm" })
+	doveconf[i] = "doveconf"
+	pull := e2e.BlockWith(t, guide, "lazy_expunge=migration-kept \\")
+	if series, _ := dovecot.Series(); series == "2.4" {
+		const options = "-o mail_plugins/lazy_expunge=yes -o lazy_expunge_mailbox=migration-kept"
+		pull = strings.Replace(pull, `-o mail_plugins="$plugins,lazy_expunge" -o plugin/lazy_expunge=migration-kept`, options, 1)
+	}
+	pull = strings.NewReplacer("doveadm", quote(doveadm), "doveconf", quote(doveconf)).Replace(pull)
+	onTarget := e2e.WriteFile(t, t.TempDir(), "pull-account", pull+"\n")
 	here := strings.NewReplacer(
 		"#!/bin/sh\n", "",
-		`ssh root@"$IMAPD_TARGET_HOST" `, "",
-		"doveadm", quote(l.dovecots[target].DoveadmCommand()),
+		`ssh root@"$IMAPD_TARGET_HOST" /usr/local/sbin/pull-account`, "sh "+quote([]string{onTarget}),
 		"mail.example.org", "127.0.0.1",
 		"993", e2e.Port(l.nodes[0].IMAP),
 	)
@@ -124,7 +135,23 @@ func (l *lab) tryMigrate(t *testing.T, target string, more ...string) ([]migrati
 	if jsonErr := json.Unmarshal([]byte(out), &report); jsonErr != nil {
 		t.Fatalf("%v; output %q: %v", err, out, jsonErr)
 	}
+	for _, r := range report.Users {
+		if r.Kept != nil && r.Outcome == migration.Migrated { // a working user has deleted new mail during a copy
+			l.deleteMailbox(t, r.User, r.Kept.Mailbox)
+		}
+	}
+	if err != nil && strings.Contains(err.Error(), "aside at the target") {
+		return report.Users, nil
+	}
 	return report.Users, err
+}
+
+func (l *lab) deleteMailbox(t *testing.T, name, mailbox string) {
+	t.Helper()
+	u := &user{name: name}
+	e2e.Must(t, u.connect(l.nodes[0]))
+	defer u.disconnect()
+	u.client.Command(t, "DELETE "+mailbox)
 }
 
 // migrate is tryMigrate for users who must all be migrated.

@@ -33,24 +33,12 @@ func Open[Head comparable, Line any](
 			f.Close()
 		}
 	}()
-	var whole int64 // bytes of complete lines; a crash may have cut off the last line
-	for r := bufio.NewReader(f); !empty; {
-		text, err := r.ReadBytes('\n')
-		if err == io.EOF {
-			break
-		}
+	var whole int64
+	if !empty {
+		whole, err = readLines(f.File, head, advice, replay)
 		if err != nil {
 			return nil, err
 		}
-		if whole == 0 {
-			err = checkHead(text, head)
-		} else {
-			err = replayLine(text, replay)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w: %s", path, err, advice)
-		}
-		whole += int64(len(text))
 	}
 	if err := f.Truncate(whole); err != nil {
 		return nil, err
@@ -64,6 +52,40 @@ func Open[Head comparable, Line any](
 		}
 	}
 	return f, nil
+}
+
+// Read is like Open, but neither locks, creates nor changes the file.
+func Read[Head comparable, Line any](path string, head Head, advice string, replay func(Line) error) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = readLines(f, head, advice, replay)
+	return err
+}
+
+// readLines returns the size of the complete lines. A crash may have cut off the last line.
+func readLines[Head comparable, Line any](f *os.File, head Head, advice string, replay func(Line) error) (whole int64, err error) {
+	r := bufio.NewReader(f)
+	for number := 1; ; number++ {
+		text, err := r.ReadBytes('\n')
+		if err == io.EOF {
+			return whole, nil
+		}
+		if err != nil {
+			return 0, err
+		}
+		if number == 1 {
+			err = checkHead(text, head)
+		} else {
+			err = replayLine(text, replay)
+		}
+		if err != nil {
+			return 0, fmt.Errorf("%s: line %d: %w: %s", f.Name(), number, err, advice)
+		}
+		whole += int64(len(text))
+	}
 }
 
 func checkHead[Head comparable](text []byte, want Head) error {

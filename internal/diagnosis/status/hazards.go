@@ -6,6 +6,9 @@ import "cmp"
 const (
 	RecipientsInDoubt Kind = "recipients_in_doubt"
 	CleanupStopped    Kind = "cleanup_stopped"
+
+	MigrationUnfinished Kind = "migration_unfinished"
+	MigrationConflict   Kind = "migration_conflict"
 )
 
 // A Hazard is a sign of an operator's mistake or of lost mail, which the store or the node has
@@ -15,13 +18,17 @@ type Hazard struct {
 	Subject     string
 	Text, Cause string
 	Remedy      string // empty: that of the Kind
-	Passing     bool   // it is expected after a restart, failover or restore, and ends by itself
+	Users       []string
+	Passing     bool // it is expected after a restart, failover or restore, and ends by itself
 }
 
 // Problem returns the hazard as a Problem.
 func (h Hazard) Problem() Problem {
 	p := newProblem(h.Kind, h.Subject, "%s", h.Text).because(h.Cause)
 	p.Remedy = cmp.Or(h.Remedy, p.Remedy)
+	if len(h.Users) > 0 {
+		p = p.affecting(h.Users...)
+	}
 	if h.Passing {
 		p.Severity = Note
 	}

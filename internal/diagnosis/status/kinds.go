@@ -110,6 +110,10 @@ var classes = []class{{
 	impact: "Mail for these recipients stays in the MTA's queue, and bounces when it expires.",
 	remedy: "Fix the mount or the setting named in the cause.",
 }, {
+	kind: MigrationConflict, severity: Critical, section: "a-migrated-user-misses-mail",
+	impact: "These users may not see all of their mail.",
+	remedy: `Run "imapd who USER" to see where the user is served, and why.`,
+}, {
 	kind: StoreFull, severity: Critical, section: "the-disk-is-full",
 	impact: "New mail waits at the MTA. Users can still read and delete.",
 	remedy: `Enlarge the file system, or free some space: "imapd mail purge" removes deleted mail permanently.`,
@@ -277,6 +281,10 @@ var classes = []class{{
 	kind: CleanupStopped, severity: Warning, section: "the-cleanup-has-stopped",
 	impact: "Disk space is not freed. If this is the wrong database, users are missing mail.",
 	remedy: "No action is needed, unless this is a copy of a database that is still in use.",
+}, {
+	kind: MigrationUnfinished, severity: Warning, section: "a-migration-is-unfinished",
+	impact: "These users stay at the source, even if their route changes. The copy at the target is out of date.",
+	remedy: `Run the same "imapd migrate" again, or give up with "imapd upstream move USER --back".`,
 }, {
 	kind: BackupOld, severity: Warning, section: "a-backup-is-old-or-damaged",
 	impact: "Mail that has arrived since then cannot be restored.",

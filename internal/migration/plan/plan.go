@@ -16,6 +16,22 @@ type Coordinator interface {
 	Begin(ctx context.Context, r Request, report func(Plan)) error
 	// Continue takes a step for a reserved user.
 	Continue(ctx context.Context, s Step) error
+	// Drop lets the configuration decide on users again. Unless confirmed is set, it leaves out those
+	// who would then miss mail.
+	Drop(ctx context.Context, users []string, confirmed bool) (Dropped, error)
+	// Override gives a user a backend, a server or the own store, whatever mail this hides.
+	Override(ctx context.Context, user, to string) (unanswered []string, err error)
+}
+
+// MaxDrop is the highest number of users in one call of Coordinator.Drop.
+const MaxDrop = 2000
+
+// Dropped is the result of Coordinator.Drop.
+type Dropped struct {
+	// Refused has the reason for each user who was left out.
+	Refused map[string]string `json:"refused,omitempty"`
+	// Unanswered are the nodes that learn of the change when they are connected again.
+	Unanswered []string `json:"unanswered,omitempty"`
 }
 
 // A Request asks for the migration of one user.
@@ -30,7 +46,7 @@ type Request struct {
 // A Plan describes the two sides of a migration.
 type Plan struct {
 	ID     string `json:"id"`
-	User   string `json:"user"` // normalised
+	User   string `json:"user"` // the normalised name of the account's user
 	Source Side   `json:"source"`
 	Target Side   `json:"target"`
 	// Arrived means that the target serves the user already. Source is then zero.
@@ -38,6 +54,8 @@ type Plan struct {
 	// Claimed means that an earlier run has found the target unused, and has begun to copy.
 	Claimed  bool     `json:"claimed,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Shared describes the mailboxes that a source in the own store shares with other accounts.
+	Shared []string `json:"shared,omitempty"`
 }
 
 // A Side is an account on a backend, or in the own store.
@@ -75,3 +93,13 @@ const (
 	// any case.
 	Switch = "switch"
 )
+
+// Split describes a mailbox of the user on which others have rights.
+func Split(mailbox, others string) string {
+	return mailbox + ": shared with " + others + ", who will keep the old copy: remove the rights there, and give them at the target"
+}
+
+// Lost describes a shared or public mailbox that the target does not offer.
+func Lost(mailbox string) string {
+	return mailbox + ": belongs to others and stays at the source, so the user will not see it"
+}

@@ -18,8 +18,10 @@ const (
 const (
 	Votes        = 'v' // consent to these servers of users, or release them
 	VotesOnTerms = 'V' // the same, with the lease and the voters that I assume
-	Decisions    = 'f' // send the decisions of administrators, if their digest differs from mine
+	Decisions    = 'f' // send the decisions of administrators, if their digest differs; to or from 0.7.0
 	Decision     = 'F' // here is a new decision
+	Compare      = 'p' // send the decisions and the placements that differ from mine
+	Changes      = 'P' // here are new decisions and placements
 	Status       = 'S' // here is my view of voters and servers
 )
 

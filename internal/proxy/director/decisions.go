@@ -3,17 +3,14 @@ package director
 import (
 	"cmp"
 	"crypto/sha256"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"maps"
-	"os"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/atomicfile"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 // A Decision is an administrator's change to a server or a user. All nodes have the same decisions:
@@ -23,8 +20,8 @@ type Decision struct {
 	Value string    `json:"value"` // empty: the decision was withdrawn
 	At    time.Time `json:"at"`
 	By    string    `json:"by"` // node
-	// Migration is set if a migration has made this decision with the key Moved.
-	Migration Migration `json:"migration,omitzero"`
+	// Migration is set if the decision, with the key Moved, is the record of a migration by 0.7.0.
+	Migration placement.Migration `json:"migration,omitzero"`
 }
 
 // The keys of decisions consist of one of these words and a name.
@@ -43,8 +40,10 @@ const (
 )
 
 const (
-	// maxDecisions limits the decisions, and with them the messages between nodes.
-	maxDecisions = 50_000
+	// maxMoves and maxServerDecisions limit the decisions, and with them the messages between nodes. The
+	// limits are separate, so that a server can always be taken down.
+	maxMoves           = 50_000
+	maxServerDecisions = 10_000
 	// keepWithdrawn is the time after which a withdrawn decision is forgotten. A node that was away
 	// for longer may bring the decision back.
 	keepWithdrawn = 90 * 24 * time.Hour
@@ -52,35 +51,35 @@ const (
 
 // Decisions are the present decisions of all administrators. They outlive a restart.
 type Decisions struct {
-	file string // empty: only in memory
-
 	mu      sync.Mutex
 	m       map[string]Decision
+	moves   int           // decisions in m with the key Moved
+	count   uint64        // changes in m
 	changed chan struct{} // closed at the next change
 
-	saving sync.Mutex // held while the file is written
-	saved  uint64     // changes in the file; guarded by saving
-	count  uint64     // changes in m; guarded by mu
+	saving sync.Mutex   // held while the file is written; guards the next fields
+	file   decisionFile // without a path: only in memory
+	saved  uint64       // changes in the file
+
+	lastDigest atomic.Pointer[digestCache]
+}
+
+// A digestCache is the digest after a number of changes. It expires, because decisions are forgotten.
+type digestCache struct {
+	digest  [sha256.Size]byte
+	count   uint64
+	expires time.Time
 }
 
 // OpenDecisions reads the decisions from a file, which need not exist.
 func OpenDecisions(file string) (*Decisions, error) {
-	ds := &Decisions{file: file, m: map[string]Decision{}, changed: make(chan struct{}), count: 1, saved: 1}
-	if file == "" {
-		return ds, nil
-	}
-	b, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return ds, nil
-	} else if err != nil {
+	ds := &Decisions{file: decisionFile{path: file}, m: map[string]Decision{}, changed: make(chan struct{}), count: 1}
+	list, err := ds.file.read()
+	if err != nil {
 		return nil, err
 	}
-	var list []Decision
-	if err := json.Unmarshal(b, &list); err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; to begin without the administrators' decisions about "+
-			"servers and users, delete it on this node: the other nodes send theirs", file, err)
-	}
 	ds.merge(list)
+	ds.saved = ds.count
 	return ds, nil
 }
 
@@ -104,13 +103,38 @@ func (ds *Decisions) Changed() <-chan struct{} {
 	return ds.changed
 }
 
-// all returns all decisions, sorted by key.
-func (ds *Decisions) all() []Decision {
+// on returns the decision with a key. It is zero if there is none.
+func (ds *Decisions) on(key string) Decision {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
-	maps.DeleteFunc(ds.m, func(_ string, decision Decision) bool { return decision.forgotten() })
-	return slices.SortedFunc(maps.Values(ds.m), byKey)
+	return ds.m[key]
 }
+
+// all returns all decisions, sorted by key.
+func (ds *Decisions) all() []Decision {
+	list := ds.unsorted()
+	slices.SortFunc(list, byKey)
+	return list
+}
+
+func (ds *Decisions) unsorted() []Decision {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	list := make([]Decision, 0, len(ds.m))
+	for key, decision := range ds.m {
+		if !decision.forgotten() {
+			list = append(list, decision)
+			continue
+		}
+		delete(ds.m, key)
+		if decision.isMove() {
+			ds.moves--
+		}
+	}
+	return list
+}
+
+func (d Decision) isMove() bool { return strings.HasPrefix(d.Key, Moved) }
 
 func (d Decision) forgotten() bool { return d.Value == "" && time.Since(d.At) > keepWithdrawn }
 
@@ -119,34 +143,63 @@ func (d Decision) replaces(other Decision) bool {
 	return cmp.Or(d.At.Compare(other.At), cmp.Compare(d.By, other.By), cmp.Compare(d.Value, other.Value)) > 0
 }
 
-// decide sets the time of a new decision, so that it is later than the known one with the same key, and
-// adds it. The decision is in the file before anybody can learn of it, so a crash cannot take it back.
-func (ds *Decisions) decide(decision Decision) (Decision, error) {
+// decide sets the times of new decisions, so that they are later than the known ones with the same keys,
+// and adds them. They are in the file before anybody can learn of them, so a crash cannot take them back.
+func (ds *Decisions) decide(decisions ...Decision) ([]Decision, error) {
 	ds.saving.Lock()
 	defer ds.saving.Unlock()
 	list := ds.all()
-	decision.At = time.Now().UTC()
-	i, known := slices.BinarySearchFunc(list, decision, byKey)
-	switch {
-	case known:
+	known := len(list)
+	for i := range decisions {
+		decision := &decisions[i]
+		decision.At = time.Now().UTC()
+		j, found := slices.BinarySearchFunc(list[:known], *decision, byKey)
+		if !found {
+			if err := ds.checkRoom(*decision); err != nil {
+				return nil, err
+			}
+			list = append(list, *decision)
+			continue
+		}
 		// The clock of another node may be ahead. The first moment is for Decisions.abortSwitches.
-		if earliest := list[i].At.Add(2); decision.At.Before(earliest) {
+		if earliest := list[j].At.Add(2); decision.At.Before(earliest) {
 			decision.At = earliest
 		}
-		list[i] = decision
-	case len(list) >= maxDecisions:
-		return decision, fmt.Errorf("there are %d decisions about servers and users already, which is the limit", maxDecisions)
-	default:
-		list = slices.Insert(list, i, decision)
+		if decision.losesMigration(list[j]) {
+			decision.Migration = list[j].Migration
+		}
+		list[j] = *decision
 	}
-	if err := ds.write(list); err != nil {
-		return decision, err
+	slices.SortFunc(list, byKey)
+	if err := ds.file.write(list); err != nil {
+		return nil, err
 	}
-	ds.merge([]Decision{decision})
-	return decision, nil
+	ds.merge(decisions)
+	return decisions, nil
 }
 
 func byKey(a, b Decision) int { return cmp.Compare(a.Key, b.Key) }
+
+// checkRoom returns an error if a decision with a new key exceeds its limit.
+func (ds *Decisions) checkRoom(d Decision) error {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	switch {
+	case ds.hasRoom(d):
+		return nil
+	case d.isMove():
+		return fmt.Errorf("%d users have been moved within 90 days, or still are, which is the limit", maxMoves)
+	}
+	return fmt.Errorf("there are %d decisions about servers already, which is the limit", maxServerDecisions)
+}
+
+// hasRoom reports whether a decision with a new key fits. ds.mu is held.
+func (ds *Decisions) hasRoom(d Decision) bool {
+	if d.isMove() {
+		return ds.moves < maxMoves
+	}
+	return len(ds.m)-ds.moves < maxServerDecisions
+}
 
 // merge adds the decisions that are later than the known ones.
 func (ds *Decisions) merge(list []Decision) {
@@ -155,11 +208,19 @@ func (ds *Decisions) merge(list []Decision) {
 	before := ds.count
 	for _, decision := range list {
 		present, known := ds.m[decision.Key]
-		fits := known || len(ds.m) < maxDecisions
-		if fits && decision.replaces(present) && !decision.forgotten() {
-			ds.m[decision.Key] = decision
-			ds.count++
+		fits := known || ds.hasRoom(decision)
+		if !fits || !decision.replaces(present) || decision.forgotten() {
+			continue
 		}
+		if decision.losesMigration(present) { // a node of 0.7.0 has moved the user, and gets this correction
+			decision.Migration = present.Migration
+			decision.At = decision.At.Add(1)
+		}
+		if !known && decision.isMove() {
+			ds.moves++
+		}
+		ds.m[decision.Key] = decision
+		ds.count++
 	}
 	if ds.count == before {
 		return
@@ -170,8 +231,20 @@ func (ds *Decisions) merge(list []Decision) {
 
 // digest identifies the present decisions.
 func (ds *Decisions) digest() [sha256.Size]byte {
+	count := ds.changes()
+	last := ds.lastDigest.Load()
+	if last != nil && last.count == count && time.Now().Before(last.expires) {
+		return last.digest
+	}
+	digest := digestOf(ds.all())
+	ds.lastDigest.Store(&digestCache{digest: digest, count: count, expires: time.Now().Add(time.Minute)})
+	return digest
+}
+
+// digestOf identifies a sorted list of decisions.
+func digestOf(list []Decision) [sha256.Size]byte {
 	h := sha256.New()
-	for _, decision := range ds.all() {
+	for _, decision := range list {
 		fmt.Fprintf(h, "%q %q %d %q\n", decision.Key, decision.Value, decision.At.UnixNano(), decision.By)
 	}
 	return [sha256.Size]byte(h.Sum(nil))
@@ -193,21 +266,19 @@ func (ds *Decisions) save() error {
 		return nil
 	}
 	count := ds.changes() // before all, so that the file has at least these changes
-	if err := ds.write(ds.all()); err != nil {
+	if err := ds.file.write(ds.all()); err != nil {
 		return err
 	}
 	ds.saved = count
 	return nil
 }
 
-// write replaces the file, if there is one. ds.saving is held.
-func (ds *Decisions) write(list []Decision) error {
-	if ds.file == "" {
+// blockRollback keeps releases up to 0.7.0 from starting with this file, or lets them start again.
+func (ds *Decisions) blockRollback(block bool) error {
+	ds.saving.Lock()
+	defer ds.saving.Unlock()
+	if ds.file.path == "" || ds.file.inFolder == block {
 		return nil
 	}
-	b, err := json.MarshalIndent(list, "", "\t")
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(ds.file, b, 0o600)
+	return ds.file.changeForm(ds.all())
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 // Peers are the other nodes of the cluster, which answer requests with their Director.Answer.
@@ -33,6 +34,8 @@ type Options struct {
 	Settings
 	Peers     Peers // nil: this node has no cluster, and is the only voter
 	Decisions *Decisions
+	// Placements has the records of migrations. Nil: they are only in memory. Close closes it.
+	Placements *placement.Table
 	// Health gets the results of the traffic to the servers. Nil: only probes count.
 	Health *health.Monitor
 	// LeaseFile keeps the longest lease that this node's voter has promised. Empty: no file.
@@ -40,7 +43,7 @@ type Options struct {
 	// Clock returns the time since any fixed moment. Nil: the system's clock that counts suspensions.
 	Clock func() time.Duration
 	// MissedSwitch, if set, is called when this node learns that it has missed the migration of a user.
-	MissedSwitch func(user string)
+	MissedSwitch func(placement.Record)
 	Log          zerolog.Logger
 }
 
@@ -80,6 +83,9 @@ type Director struct {
 	pools map[string]*pool
 	view  clusterView
 
+	placing  sync.Mutex // held while placements change
+	outdated sync.Map   // the names of the nodes that run 0.7.0 or an earlier release
+
 	voting sync.Mutex // guards the next fields; taken after mu
 	voter  *voter
 	saved  time.Duration // the content of Options.LeaseFile
@@ -94,6 +100,9 @@ func New(o Options) (*Director, error) {
 	}
 	if o.Health == nil {
 		o.Health = new(health.Monitor)
+	}
+	if o.Placements == nil {
+		o.Placements = placement.New()
 	}
 	d := &Director{o: o, moveDue: make(chan struct{}, 1), statusDue: make(chan struct{}, 1)}
 	// The connections of this node ended with its last process. Only other nodes may still count on the
@@ -111,6 +120,10 @@ func New(o Options) (*Director, error) {
 		silence = max(saved, settings.Lease+settings.Pause)
 	}
 	o.Decisions.abortSwitches(d.self)
+	o.Placements.AbortSwitches(d.self)
+	if err := o.Decisions.blockRollback(o.Placements.Placed() > 0); err != nil {
+		return nil, err
+	}
 	d.voter = newVoter(d.now(), silence)
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	d.core = core{members: []string{d.self}, links: map[string]*link{}, users: map[uint64]*user{}}
@@ -147,6 +160,7 @@ func (d *Director) Close() {
 	d.stop()
 	d.mu.Unlock()
 	d.loops.Wait()
+	_ = d.o.Placements.Close() // each write was synced
 }
 
 // Configure replaces the settings. Users whose server is no longer in its pool must leave it.

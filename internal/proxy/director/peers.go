@@ -2,11 +2,8 @@ package director
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
-	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -25,6 +22,15 @@ func (d *Director) Answer(_ context.Context, from string, b []byte) ([]byte, err
 		return d.answerVotes(b)
 	case nodemsg.Decisions:
 		return d.answerDigest(b[1:])
+	case nodemsg.Compare:
+		return d.answerComparison(b[1:])
+	case nodemsg.Changes:
+		var c changes
+		if err := json.Unmarshal(b[1:], &c); err != nil {
+			return nil, answerError(mailbox.Cannot, err)
+		}
+		_, err := d.merge(c)
+		return nil, err
 	case nodemsg.Decision:
 		var decision Decision
 		if err := json.Unmarshal(b[1:], &decision); err != nil {
@@ -61,17 +67,6 @@ func (d *Director) answerVotes(b []byte) ([]byte, error) {
 	return r.bytes(&q), nil
 }
 
-// answerDigest returns all decisions, or nothing if they have this digest.
-func (d *Director) answerDigest(digest []byte) ([]byte, error) {
-	if len(digest) != sha256.Size {
-		return nil, answerError(mailbox.Cannot, errFormat)
-	}
-	if [sha256.Size]byte(digest) == d.o.Decisions.digest() {
-		return nil, nil
-	}
-	return json.Marshal(d.o.Decisions.all())
-}
-
 // tellAll sends a value to all other nodes at the same time, and returns the nodes that have
 // answered within the timeout.
 func (d *Director) tellAll(ctx context.Context, timeout time.Duration, kind byte, value any) (reached []string) {
@@ -100,14 +95,17 @@ func (d *Director) Decided(key string) string { return d.o.Decisions.Get(key) }
 // Decide makes a decision on all nodes. An empty value withdraws it. Decide returns the voters and
 // the recent members that it has not reached: they learn of it as soon as they are connected again.
 func (d *Director) Decide(ctx context.Context, key, value string) (missing []string, err error) {
-	return d.decide(ctx, Decision{Key: key, Value: value})
+	decided, err := d.o.Decisions.decide(Decision{Key: key, Value: value, By: d.self})
+	if err != nil {
+		return nil, err
+	}
+	return d.announce(ctx, nodemsg.Decision, decided[0]), nil
 }
 
-func (d *Director) decide(ctx context.Context, decision Decision) (missing []string, err error) {
-	decision.By = d.self
-	decision, err = d.o.Decisions.decide(decision)
-	if err != nil || d.o.Peers == nil {
-		return nil, err
+// announce sends a value to all nodes, and returns the voters and the recent members that it has not reached.
+func (d *Director) announce(ctx context.Context, kind byte, value any) (missing []string) {
+	if d.o.Peers == nil {
+		return nil
 	}
 	d.mu.Lock()
 	nodes := slices.Concat(d.o.Peers.Others(), d.configured.names, slices.Collect(maps.Keys(d.view.seen)))
@@ -116,49 +114,7 @@ func (d *Director) decide(ctx context.Context, decision Decision) (missing []str
 	slices.Sort(nodes)
 	nodes = slices.Compact(nodes)
 
-	reached := d.tellAll(ctx, lease, nodemsg.Decision, decision)
+	reached := d.tellAll(ctx, lease, kind, value)
 	informed := func(name string) bool { return name == d.self || slices.Contains(reached, name) }
-	return slices.DeleteFunc(nodes, informed), nil
-}
-
-// syncDecisions compares the decisions with those of the other nodes: whenever the members change,
-// and every one or two leases.
-func (d *Director) syncDecisions(ctx context.Context) {
-	for ctx.Err() == nil {
-		changed := d.o.Peers.Changed()
-		d.mu.Lock()
-		lease := d.lease
-		d.mu.Unlock()
-		for _, name := range d.o.Peers.Others() {
-			err := d.compareDecisions(ctx, name, lease)
-			if err != nil && ctx.Err() == nil {
-				d.o.Log.Info().Err(err).Str("peer", name).
-					Msg("cannot compare the decisions about servers and users with another node")
-			}
-		}
-		sleep(ctx, lease+rand.N(lease), changed)
-	}
-}
-
-// compareDecisions fetches and merges the decisions of another node, if they differ from this node's.
-func (d *Director) compareDecisions(ctx context.Context, name string, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	digest := d.o.Decisions.digest()
-	b, err := d.o.Peers.Ask(ctx, name, append([]byte{nodemsg.Decisions}, digest[:]...))
-	if err != nil || len(b) == 0 {
-		return err
-	}
-	var list []Decision
-	if err := json.Unmarshal(b, &list); err != nil {
-		return fmt.Errorf("%w: %w", errFormat, err)
-	}
-	missed := d.o.Decisions.missedSwitches(list)
-	d.o.Decisions.merge(list)
-	if d.o.MissedSwitch != nil {
-		for _, user := range missed {
-			d.o.MissedSwitch(user)
-		}
-	}
-	return d.o.Decisions.save()
+	return slices.DeleteFunc(nodes, informed)
 }

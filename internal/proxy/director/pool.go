@@ -86,6 +86,16 @@ func (d *Director) MovedTo(name string) string {
 	return upstream
 }
 
+// chosenFor returns the backend or the server that a move or a migration has given u, or "".
+func (d *Director) chosenFor(u *user) string {
+	place := d.PlacementOf(u.name).Place
+	if place.Upstream() == u.pool {
+		return string(place)
+	}
+	// With strip_domain, a migrated user of this name may be somebody else.
+	return d.o.Decisions.Get(Moved + u.name)
+}
+
 // DomainOf returns the name under which the users of a domain are held and moved together:
 // "@example.org".
 func DomainOf(name string) string { return "@" + name[strings.LastIndexByte(name, '@')+1:] }
@@ -94,7 +104,7 @@ func DomainOf(name string) string { return "@" + name[strings.LastIndexByte(name
 // d.mu is held.
 func (d *Director) allowed(u *user) []choice {
 	moved, version := d.o.Decisions.get(Moved + u.pool + "/" + u.name)
-	moved = cmp.Or(moved, d.o.Decisions.Get(Moved+u.name))
+	moved = cmp.Or(moved, d.chosenFor(u))
 	p := d.pools[u.pool]
 	movedTo, _, _ := strings.Cut(moved, "/")
 	if p == nil || movedTo != u.pool && d.pools[movedTo] != nil {

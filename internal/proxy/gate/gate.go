@@ -3,6 +3,9 @@
 // Each login and each delivery is a [Visit]. It calls [Enter] with a user's name before it decides
 // where this user's mail is. While the user is paused, logins wait there and deliveries fail. So when
 // the earlier visits and the sessions have ended, nothing on this node changes the user's mail.
+//
+// An account on a backend counts as a user of its own, under its placement.AccountName. So a pause also
+// holds for logins with other names.
 package gate
 
 import (

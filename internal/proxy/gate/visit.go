@@ -2,6 +2,7 @@ package gate
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -15,7 +16,7 @@ type Visit struct {
 	agent string
 
 	// Guarded by gate.mu.
-	users []string // that the visit has entered for; the last one owns the mail
+	users []string // that the visit has entered for; the last one names the account
 	ended bool
 }
 
@@ -31,6 +32,23 @@ var (
 		Text: "the account was migrated: log in with its own name and its password",
 	}
 )
+
+// An inStore is the cause of ErrInStore.
+type inStore struct{ user string }
+
+func (e inStore) Error() string { return e.user + " was migrated to the own store" }
+
+// ErrInStore returns the error for a name that has led to a backend, although the account has moved to
+// this user of the own store. It is of kind Unavailable for callers that cannot go on there.
+func ErrInStore(user string) error {
+	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "find the user's mail", Err: inStore{user}}
+}
+
+// InStore returns the user of an error from ErrInStore, or "".
+func InStore(err error) string {
+	cause, _ := errors.AsType[inStore](err)
+	return cause.user
+}
 
 type visitKey struct{}
 
@@ -60,10 +78,8 @@ func Enter(ctx context.Context, user string) error {
 	if !ok {
 		return nil
 	}
-	select {
-	case <-v.gate.routes.Known():
-	case <-ctx.Done():
-		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "wait for the other nodes", Err: context.Cause(ctx)}
+	if err := v.gate.Known(ctx); err != nil {
+		return err
 	}
 	var timeout <-chan time.Time
 	for {
@@ -87,6 +103,16 @@ func Enter(ctx context.Context, user string) error {
 	}
 }
 
+// Known waits until the node has learned where the mail of users is, after its start.
+func (g *Gate) Known(ctx context.Context) error {
+	select {
+	case <-g.routes.Known():
+		return nil
+	case <-ctx.Done():
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "wait for the other nodes", Err: context.Cause(ctx)}
+	}
+}
+
 // EnterStore is Enter for a user whom a login has found in the own store.
 func EnterStore(ctx context.Context, user string) error {
 	if err := Enter(ctx, user); err != nil {
@@ -104,7 +130,11 @@ func (v *Visit) tryEnter(user string) <-chan struct{} {
 	g := v.gate
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if v.ended || slices.Contains(v.users, user) {
+	if v.ended {
+		return nil
+	}
+	if i := slices.Index(v.users, user); i >= 0 {
+		v.users = append(slices.Delete(v.users, i, i+1), user)
 		return nil
 	}
 	if p := g.pauses[user]; p != nil && (v.agent == "" || v.agent != p.agent) {

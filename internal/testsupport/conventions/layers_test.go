@@ -129,9 +129,10 @@ var layers = map[string][]string{
 	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire"},
 
 	// Migrations of users (ADR 0094).
-	"internal/migration":      {"mailbox", "config", "mailstore", "mailstore/upstream", "transfer", "transfer/remote", "admin", "internal/proxy"},
-	"internal/migration/plan": {},
-	"internal/proxy/gate":     {"mailbox"},
+	"internal/migration":       {"mailbox", "config", "mailstore", "mailstore/upstream", "transfer", "transfer/remote", "admin", "internal/proxy"},
+	"internal/migration/plan":  {},
+	"internal/proxy/gate":      {"mailbox"},
+	"internal/proxy/placement": {"mailbox"},
 
 	// Test suites and fakes.
 	"eventbus/eventbustest":        {"mailbox", "eventbus"},
@@ -197,7 +198,7 @@ var layers = map[string][]string{
 
 // isBasic reports whether all layers may import a package.
 func isBasic(path string) bool {
-	everywhere := []string{"internal/peers/nodemsg", "internal/proxy/fence", "internal/proxy/gate", "internal/migration/plan",
+	everywhere := []string{"internal/peers/nodemsg", "internal/proxy/fence", "internal/proxy/gate", "internal/proxy/placement", "internal/migration/plan",
 		"internal/diagnosis/stage", "internal/diagnosis/tracing"}
 	return strings.HasPrefix(path, "internal/base/") || slices.Contains(everywhere, path)
 }

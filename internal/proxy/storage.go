@@ -8,93 +8,46 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/hostport"
 	"github.com/starling-mail/starling/internal/migration/plan"
-	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/internal/proxy/gate"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// decisionOn returns the decision of administrators on a user. It is zero if there is none.
-func (p *Proxy) decisionOn(user string) director.Decision {
-	d, ok := p.director.(interface {
-		DecisionOn(user string) director.Decision
-	})
-	if !ok {
-		return director.Decision{}
-	}
-	return d.DecisionOn(user)
-}
-
-func (p *Proxy) migratedToStore(user string) bool { return p.decisionOn(user).Value == director.Local }
-
-// migratedToHost returns the address that replaces the answer of a backend's lookup for a user, or "".
-func (p *Proxy) migratedToHost(user string, u *config.Upstream) string {
-	address, found := strings.CutPrefix(p.decisionOn(user).Value, u.Name+director.OnHost)
-	if !found || u.Lookup == "" {
-		return ""
-	}
-	return address
-}
-
-// setHost puts a route without a server on a host outside of any pool, unless address is empty.
-func (r *Route) setHost(address string) {
-	if address == "" {
-		return
-	}
-	if r.found.PortForProtocol {
-		r.found.TLS = ""
-		r.found.PortForProtocol = false
-	}
-	r.found.SetHost(address)
-	r.PoolKey = ""
-}
-
-// ownerOf returns the user whose mail a route opens: bob for the login bob*admin.
-func (p *Proxy) ownerOf(r *Route, protocol string) string {
-	owner, master := cutMaster(r.Upstream, r.Name)
-	if master == "" || protocol == protocolLMTP {
-		return r.Name
-	}
-	if _, domain, ok := strings.Cut(master, "@"); ok && !strings.Contains(owner, "@") {
-		owner += "@" + domain
-	}
-	return p.normalize(owner)
-}
-
-// explainMigration returns a step for Explain if a migration has decided on a user.
-func (p *Proxy) explainMigration(user string) []string {
-	d := p.decisionOn(user)
-	m := d.Migration
-	when := d.At.Format(time.DateTime) + " UTC"
-	switch m.State {
-	case director.Copying:
-		return []string{fmt.Sprintf("a migration from %s to %s is unfinished since %s", m.From, m.To, when)}
-	case director.Switching:
-		return []string{fmt.Sprintf("logins and deliveries wait since %s: the node %s is switching the user from %s to %s",
-			when, d.By, m.From, m.To)}
-	case director.Done:
-		return []string{fmt.Sprintf("the user was migrated from %s to %s at %s", m.From, m.To, when)}
-	}
-	return nil
-}
-
 // A Storage is a place for a user's mail, as the source or the target of a migration.
 type Storage struct {
 	plan.Side
-	// Decision is the value of director.Moved that leads there.
-	Decision string
+	Place placement.Place
 	// Account is zero for the own store.
 	Account mailbox.AccountID
 
 	route *Route // nil for the own store
 }
 
-var ownStore = &Storage{Side: plan.Side{Name: plan.Local}, Decision: director.Local}
+var ownStore = &Storage{Side: plan.Side{Name: plan.Local}, Place: placement.Local}
+
+// Owner returns the user whose mail a login with this normalised name opens.
+func (p *Proxy) Owner(ctx context.Context, name string) (string, error) {
+	if record := p.placementOf(name); record.Place != "" {
+		return record.User, nil
+	}
+	if !p.Serves(name) {
+		return name, nil
+	}
+	r, err := p.account(ctx, withoutClient(name, auth.ProtocolIMAP))
+	if user := gate.InStore(err); user != "" {
+		return user, nil
+	}
+	if err != nil {
+		return "", noRecipient(err)
+	}
+	return cmp.Or(r.migratedUser, p.ownerOf(r, auth.ProtocolIMAP)), nil
+}
 
 // StorageOf returns the place that serves a user now. In a pool, the user keeps the server until
 // Release.
@@ -106,15 +59,15 @@ func (p *Proxy) StorageOf(ctx context.Context, user string) (*Storage, error) {
 	if err != nil {
 		return nil, noRecipient(err)
 	}
-	if owner := p.ownerOf(r, auth.ProtocolIMAP); owner != user {
-		r.Release()
-		return nil, fmt.Errorf("this is another name of %s: migrate that user", owner)
+	s := storageAt(r)
+	if r.Upstream.Lookup != "" && r.PoolKey == "" {
+		s.Place = placement.OnHost(r.Upstream.Name, r.Address)
 	}
-	return storageAt(r), nil
+	return s, nil
 }
 
 func storageAt(r *Route) *Storage {
-	s := &Storage{Decision: r.Upstream.Name, Account: r.user().Account, route: r}
+	s := &Storage{Place: placement.Place(r.Upstream.Name), Account: r.user().Account, route: r}
 	s.Side = plan.Side{
 		Name:           r.Upstream.Name,
 		Upstream:       r.Upstream.Name,
@@ -138,20 +91,18 @@ func storageAt(r *Route) *Storage {
 // StorageNamed returns the place that a user would have with plan.Request.To.
 func (p *Proxy) StorageNamed(ctx context.Context, user, name string) (*Storage, error) {
 	upstream, address, _ := strings.Cut(name, "/")
-	c := p.o.Config()
-	i := slices.IndexFunc(c.Upstreams, func(u config.Upstream) bool { return u.Name == upstream })
-	if i < 0 && name == plan.Local || name == director.Local {
+	u := upstreamNamed(p.o.Config(), upstream)
+	if u == nil && name == plan.Local || name == string(placement.Local) {
 		return ownStore, nil
 	}
-	if i < 0 {
+	if u == nil {
 		return nil, fmt.Errorf("there is no [[upstream]] %q; the own store is %q", upstream, plan.Local)
 	}
-	u := &c.Upstreams[i]
 	r, err := p.accountAt(ctx, u, withoutClient(user, auth.ProtocolIMAP))
 	if err != nil {
 		return nil, fmt.Errorf("[[upstream]] %s: %w", u.Name, noRecipient(err))
 	}
-	decision, err := p.chooseServer(r, address)
+	place, err := p.chooseServer(r, address)
 	if err != nil {
 		return nil, err
 	}
@@ -160,36 +111,35 @@ func (p *Proxy) StorageNamed(ctx context.Context, user, name string) (*Storage, 
 		return nil, err
 	}
 	s := storageAt(r)
-	s.Decision = decision
+	s.Place = place
 	return s, nil
 }
 
-// chooseServer sets the host of a route to address, or to a server of its pool if address is empty. It
-// returns Storage.Decision.
-func (p *Proxy) chooseServer(r *Route, address string) (string, error) {
+// chooseServer sets the host of a route to address, or to a server of its pool if address is empty.
+func (p *Proxy) chooseServer(r *Route, address string) (placement.Place, error) {
 	u := r.Upstream
 	servers := u.ServerAddresses()
 	host, _, err := net.SplitHostPort(address)
 	switch {
 	case address == "" && r.PoolKey == "":
-		return u.Name, nil
+		return placement.Place(u.Name), nil
 	case address == "":
 		i := slices.IndexFunc(servers, func(server string) bool { return p.director.Usable(u.Name, server) })
 		if i < 0 {
 			return "", fmt.Errorf("no server of the pool %s is usable", u.Name)
 		}
 		r.found = poolServer(servers[i])
-		return u.Name, nil
+		return placement.Place(u.Name), nil
 	case err != nil || host == "":
 		return "", fmt.Errorf("write the server as %s/HOST:PORT", u.Name)
 	case slices.Contains(servers, address) && r.PoolKey != "":
 		r.found = poolServer(address)
-		return u.Name + "/" + address, nil
+		return placement.Place(u.Name + "/" + address), nil
 	case u.Lookup == "" || inPool(u, host):
 		return "", fmt.Errorf("the [[upstream]] %s cannot give this user the server %s (imapd upstream list)", u.Name, address)
 	}
 	r.setHost(address)
-	return u.Name + director.OnHost + address, nil
+	return placement.OnHost(u.Name, address), nil
 }
 
 // Release ends the hold on a pool's server.
@@ -217,8 +167,7 @@ func (s *Storage) servers() []string {
 
 // CheckTarget returns the reason why mail cannot be migrated from s to another place, or nil.
 func (s *Storage) CheckTarget(target *Storage) error {
-	shared := slices.ContainsFunc(s.servers(), func(address string) bool { return slices.Contains(target.servers(), address) })
-	if shared {
+	if slices.ContainsFunc(s.servers(), target.hasServer) {
 		return errors.New(`the target has the same storage as the source: use "imapd upstream move"`)
 	}
 	if lmtp := s.lmtpAddress(); lmtp != "" && lmtp == target.lmtpAddress() && s.Upstream != target.Upstream {
@@ -261,24 +210,47 @@ func (p *Proxy) MissingServices(source, target *Storage) (missing []string) {
 	return missing
 }
 
-// HasOtherDomains reports whether names in other domains may open the same account.
-func (s *Storage) HasOtherDomains() bool {
-	_, domain, _ := strings.Cut(s.route.Name, "@")
-	isElsewhere := func(pattern string) bool { return !strings.HasSuffix(strings.ToLower(pattern), "@"+domain) }
-	return s.route.Upstream.StripDomain && slices.ContainsFunc(s.route.Upstream.Users, isElsewhere)
+// AccountNames returns the results of placement.AccountName for all logins that open the mail of s. It
+// is an error if further logins may do so, which the proxy cannot recognise.
+func (p *Proxy) AccountNames(s *Storage) ([]string, error) {
+	if s.IsLocal() {
+		return nil, nil
+	}
+	r := s.route
+	names := []string{p.accountName(r)}
+	c := p.o.Config()
+	for i := range c.Upstreams {
+		u := &c.Upstreams[i]
+		sameServer := u.Name == r.Upstream.Name || s.hasServer(u.HostPort()) || slices.ContainsFunc(u.ServerAddresses(), s.hasServer)
+		if !sameServer {
+			continue
+		}
+		if u.Name != r.Upstream.Name {
+			names = append(names, placement.AccountName(u.Name, "", p.poolKey(r)))
+		}
+		keepsAddresses := !u.StripDomain && u.Lookup == "" && slices.ContainsFunc(u.Users, matchesAddresses)
+		if keepsAddresses && !strings.Contains(s.LoginName, "@") {
+			return nil, fmt.Errorf("the [[upstream]] %s may deliver mail for %s@DOMAIN to this account: set strip_domain = true there, "+
+				"or set auth.default_domain", u.Name, s.LoginName)
+		}
+	}
+	return names, nil
+}
+
+func (s *Storage) hasServer(address string) bool { return slices.Contains(s.servers(), address) }
+
+// matchesAddresses reports whether a pattern of users can match a name with a domain.
+func matchesAddresses(pattern string) bool {
+	return strings.Contains(pattern, "@") || strings.HasSuffix(pattern, "*")
 }
 
 // GetsDeliveries reports whether Starling's LMTP delivers to this place.
 func (s *Storage) GetsDeliveries() bool { return s.IsLocal() || s.route.Upstream.LMTP != "" }
 
-// CheckConfigured returns an error unless a user would stay in place without the decision of a migration.
+// CheckConfigured returns an error unless all names of a user would lead to the same mail without the
+// record of a migration.
 func (p *Proxy) CheckConfigured(ctx context.Context, user string) error {
-	c := p.o.Config()
-	name := director.Local
-	if i := c.Upstream(user); i >= 0 {
-		name = c.Upstreams[i].Name
-	}
-	configured, err := p.StorageNamed(ctx, user, name)
+	configured, err := p.configuredStorage(ctx, user)
 	if err != nil {
 		return err
 	}
@@ -290,7 +262,48 @@ func (p *Proxy) CheckConfigured(ctx context.Context, user string) error {
 	if configured.Name != present.Name {
 		return fmt.Errorf("the configuration leads to %s, but the mail is at %s", configured.Name, present.Name)
 	}
+	record := p.placementOf(user)
+	for _, name := range p.namesWithOtherDomains(user) {
+		other, err := p.configuredStorage(ctx, name)
+		if err != nil || other.IsLocal() || other.Name == present.Name {
+			continue
+		}
+		if slices.Contains(record.Names, p.accountName(other.route)) {
+			return fmt.Errorf("the configuration leads %s to the old account at %s", name, other.Name)
+		}
+	}
 	return nil
+}
+
+// configuredStorage returns the place of a user according to the configuration alone.
+func (p *Proxy) configuredStorage(ctx context.Context, user string) (*Storage, error) {
+	c := p.o.Config()
+	i := c.Upstream(user)
+	if i < 0 {
+		return ownStore, nil
+	}
+	return p.StorageNamed(ctx, user, c.Upstreams[i].Name)
+}
+
+// namesWithOtherDomains returns the names that may open a user's account on a backend with strip_domain.
+func (p *Proxy) namesWithOtherDomains(user string) (names []string) {
+	local, _, hasDomain := strings.Cut(user, "@")
+	for _, u := range p.o.Config().Upstreams {
+		if !u.StripDomain {
+			continue
+		}
+		names = append(names, p.normalize(local))
+		for _, pattern := range u.Users {
+			_, domain, _ := strings.Cut(pattern, "@")
+			switch {
+			case domain != "" && !strings.Contains(domain, "*"):
+				names = append(names, p.normalize(local+"@"+domain))
+			case !hasDomain: // mail has one
+				names = append(names, local+"@any-domain.example")
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
 // DialerFor returns the Dialer for one side of a migration, which is on the backend u.

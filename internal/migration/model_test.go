@@ -1,0 +1,280 @@
+package migration
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/migration/plan"
+)
+
+var seeds = flag.Uint64("seeds", 6, "number of random histories in TestHistories")
+
+var places = []string{"old", "new", plan.Local}
+
+// A model follows random operations on a lab. Its invariant: each acknowledged mail is in its user's
+// account, unless the user has deleted it, a restore has lost it, or a command has named it.
+type model struct {
+	*lab
+	r     *rand.Rand
+	users map[string]*modelUser
+	saved *modelBackup // nil before the first backup
+}
+
+// A modelUser is the expected state of a user.
+type modelUser struct {
+	place   string
+	mails   []string // the subjects in INBOX
+	foreign []string // the subjects of mail that only the target has got
+	target  string   // of the unfinished migration, or ""
+	// recorded means that the route of the user does not count.
+	recorded bool
+	switches int
+	// conflicted means that the status names the user, and only an administrator can decide.
+	conflicted bool
+}
+
+type modelBackup struct {
+	backup
+	users map[string]modelUser
+}
+
+func TestHistories(t *testing.T) {
+	t.Parallel()
+	for seed := range *seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			m := &model{lab: newLab(t), r: rand.New(rand.NewPCG(seed, 0))}
+			m.users = map[string]*modelUser{ada: {place: "old"}, bob: {place: "old"}}
+			for range 40 {
+				m.step(pick(m.r, []string{ada, bob}))
+				m.verify()
+			}
+		})
+	}
+}
+
+func pick[T any](r *rand.Rand, list []T) T { return list[r.IntN(len(list))] }
+
+func (m *model) step(user string) {
+	u := m.users[user]
+	if u.conflicted {
+		return
+	}
+	switch n := m.r.IntN(20); {
+	case n < 5:
+		m.deliverToAnyName(user)
+	case n < 7:
+		m.deleteOne(user)
+	case n < 12:
+		m.runMigration(user)
+	case n < 13 && u.target != "":
+		m.t.Logf("%s gets mail at %s", user, u.target)
+		u.foreign = append(u.foreign, m.inject(u.target, user))
+	case n < 15:
+		m.tryMove(user)
+	case n < 17 && u.recorded:
+		m.routes[user] = pick(m.r, places)
+		m.t.Logf("the route of %s becomes %s", user, m.routes[user])
+		m.restart()
+	case n < 18 || m.saved == nil:
+		m.t.Log("backup")
+		m.saved = &modelBackup{m.backUp(), map[string]modelUser{}}
+		for name, u := range m.users {
+			saved := *u
+			saved.mails = slices.Clone(u.mails)
+			m.saved.users[name] = saved
+		}
+	default:
+		m.restoreStore()
+	}
+}
+
+func (m *model) deliverToAnyName(user string) {
+	name := user
+	if m.routes[user] != plan.Local { // otherwise the configuration lacks the other name
+		name = pick(m.r, namesOf(user))
+	}
+	if m.r.IntN(3) == 0 {
+		name = strings.Replace(name, "@", "+detail@", 1)
+		name = strings.Replace(name, "example.net", "example.org", 1)
+	}
+	subject, text := m.newMail()
+	err := m.front.deliver(name, text)
+	m.t.Logf("%s to %s: %v", subject, name, err)
+	if err == nil {
+		m.users[user].mails = append(m.users[user].mails, subject)
+	} else if !strings.Contains(name, "+") { // the patterns have no details
+		m.t.Errorf("%s is refused: %v", name, err)
+	}
+}
+
+func (m *model) deleteOne(user string) {
+	if u := m.users[user]; len(u.mails) > 0 {
+		m.t.Logf("%s deletes %s", user, u.mails[0])
+		m.front.deleteFirst(user)
+		u.mails = u.mails[1:]
+	}
+}
+
+// runMigration migrates a user, perhaps with a fault.
+func (m *model) runMigration(user string) {
+	u := m.users[user]
+	target := u.target
+	for target == "" || target == u.place {
+		target = pick(m.r, places)
+	}
+	if u.target == "" { // as the guide says
+		m.places[target].replaceUser(user)
+	}
+	fault := m.r.IntN(6)
+	copies := 0
+	m.onCopy = func(mirror func() error) error {
+		copies++
+		switch {
+		case copies > 1:
+		case fault == 1:
+			return errors.Join(mirror(), errors.New("broken"))
+		case fault == 2:
+			u.foreign = append(u.foreign, m.inject(target, user))
+		case fault == 3:
+			m.deliverToAnyName(user)
+			defer m.deleteOne(user)
+		}
+		return mirror()
+	}
+	var r Result
+	if fault == 0 {
+		r = m.interrupt(user, target)
+	} else {
+		r = m.migrate(user, target)
+	}
+	m.t.Logf("%s to %s with fault %d: %s %s", user, target, fault, r.Outcome, r.Error)
+	u.recorded = true
+	u.target = target
+	m.checkForeign(user, r)
+
+	named := r.Kept != nil || strings.Contains(r.Error, "not seen at the source")
+	switch {
+	case r.Outcome == Migrated:
+		u.place = target
+		u.target = ""
+		u.switches++
+		u.foreign = nil
+		if r.Kept != nil { // the user looks through it
+			must(m.t, m.places[target].mail(user).Delete(m.t.Context(), keptName))
+		}
+	case named: // the administrator saves the mail
+		m.places[target].replaceUser(user)
+		u.foreign = nil
+	case fault != 0:
+		m.t.Fatalf("got %+v without a reason", r)
+	}
+}
+
+// checkForeign checks that the target still has its own mail, and that the result names it.
+func (m *model) checkForeign(user string, r Result) {
+	u := m.users[user]
+	store := m.places[u.target].mail(user)
+	boxes, err := store.List(m.t.Context())
+	must(m.t, err)
+	missing := slices.Clone(u.foreign)
+	for _, b := range boxes {
+		if b.ID.IsZero() {
+			continue
+		}
+		for _, mail := range readMail(m.t, store, b.ID) {
+			missing = slices.DeleteFunc(missing, func(subject string) bool { return subject == mail.subject() })
+		}
+	}
+	named := r.Kept != nil || strings.Contains(r.Error, "not seen at the source")
+	if len(missing) > 0 || len(u.foreign) > 0 && !named {
+		m.t.Fatalf("of the target's own mail %q, %q is lost; the result is %+v", u.foreign, missing, r)
+	}
+}
+
+// tryMove moves a migrated user, or drops the record, without confirmation.
+func (m *model) tryMove(user string) {
+	u := m.users[user]
+	if !u.recorded {
+		return
+	}
+	to := pick(m.r, []string{"", "", "old", "new", plan.Local})
+	err := m.move(user, to, false)
+	m.t.Logf("%s moves to %q: %v", user, to, err)
+	if to != "" && err == nil {
+		err = m.move(user, "", false) // this undoes the move, if it cannot drop the record
+		if m.routes[user] != u.place {
+			return
+		}
+	} else if to != "" {
+		return
+	}
+	if (err == nil) != (m.routes[user] == u.place) {
+		m.t.Fatalf("got %v with the route %s and the mail at %s", err, m.routes[user], u.place)
+	}
+	if err == nil {
+		u.recorded = false
+		u.target = ""
+		u.foreign = nil
+	}
+}
+
+// restoreStore restores the last backup. The machine is lost too if the backup knows all routes that differ.
+func (m *model) restoreStore() {
+	newMachine := m.r.IntN(2) == 0
+	for name, u := range m.users {
+		then := m.saved.users[name]
+		known := u.place == plan.Local || u.place == m.routes[name]
+		newMachine = newMachine && known && u.switches == then.switches && u.target == "" && then.target == ""
+	}
+	m.t.Logf("restore; on a new machine: %t", newMachine)
+	m.restore(m.saved.backup, newMachine)
+	for _, name := range slices.Sorted(maps.Keys(m.users)) {
+		u, then := m.users[name], m.saved.users[name]
+		involved := u.place == plan.Local || then.place == plan.Local
+		switch {
+		case u.conflicted:
+		case involved && u.switches != then.switches:
+			// Without the record, the configuration decides, and nothing is known of a migration to the store.
+			isKnown := u.recorded || u.place != plan.Local
+			if isKnown && !slices.Contains(m.front.problemsOf(name), status.MigrationConflict) {
+				m.t.Fatalf("%s was at %s and is at %s, but the status names no conflict", name, then.place, u.place)
+			}
+			u.conflicted = true
+		case u.place == plan.Local:
+			u.mails = slices.Clone(then.mails)
+			u.conflicted = u.target != "" // the copy may have mail that the source has lost
+		case u.target == plan.Local:
+			m.front.replaceUser(name) // the store may have the account of an earlier time
+			u.foreign = nil
+		}
+		if newMachine {
+			u.recorded = m.routes[name] != u.place
+		}
+	}
+}
+
+func (m *model) verify() {
+	m.t.Helper()
+	for name, u := range m.users {
+		if u.conflicted {
+			continue
+		}
+		m.wantSubjects(name, u.mails...)
+		if m.r.IntN(4) > 0 {
+			continue
+		}
+		if u.target != "" {
+			m.wantProblems(name, status.MigrationUnfinished)
+		} else {
+			m.wantProblems(name)
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package migration
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/transfer/remote"
+)
+
+// findShared returns Result.Shared.
+func (r *run) findShared(ctx context.Context) (list []string, err error) {
+	if r.source.remote == nil {
+		return r.plan.Shared, nil
+	}
+	source, err := r.source.remote.Sharing(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("the rights at the source cannot be read: %w", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(source.Given)) {
+		others := slices.DeleteFunc(source.Given[name], r.isOwnIdentifier)
+		if len(others) > 0 {
+			list = append(list, plan.Split(name, strings.Join(others, ", ")))
+		}
+	}
+
+	var target remote.Sharing
+	if r.target.remote != nil && len(source.Foreign) > 0 {
+		target, err = r.target.remote.Sharing(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("the mailboxes at the target cannot be listed: %w", err)
+		}
+	}
+	for _, name := range source.Foreign {
+		if slices.Contains(target.Foreign, name) {
+			list = append(list, name+": belongs to others, and is not copied: the user will see the target's mailbox of this name")
+		} else {
+			list = append(list, plan.Lost(name))
+		}
+	}
+	return list, nil
+}
+
+// isOwnIdentifier reports whether an identifier in an ACL of the source stands for the user or the master user.
+func (r *run) isOwnIdentifier(identifier string) bool {
+	local, _, _ := strings.Cut(r.source.loginName, "@")
+	own := []string{r.plan.User, r.source.loginName, local, r.source.masterName, "owner", "administrators"} // the last two are Courier's
+	return slices.ContainsFunc(own, func(name string) bool { return strings.EqualFold(name, identifier) })
+}

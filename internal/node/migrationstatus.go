@@ -1,0 +1,91 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
+)
+
+// longestSwitch is the time after which a switch counts as stuck. Its coordinator gives up earlier.
+const longestSwitch = 30 * time.Second
+
+// hasLeftSource reports whether the route of a user has changed during an unfinished migration. Only the
+// records of 0.7.0 allow that.
+func (m *migrations) hasLeftSource(r placement.Record) bool {
+	if !r.Migration.Unfinished() || r.Place != "" {
+		return false
+	}
+	route := plan.Local
+	if u := m.proxy.UpstreamOf(r.User); u != nil {
+		route = u.Name
+	}
+	return route != placement.Place(r.Migration.From).Upstream()
+}
+
+// hazards returns the problems of migrations.
+func (m *migrations) hazards() (list []status.Hazard) {
+	var unfinished, stuck, rerouted []string
+	nodes := m.otherNodes()
+	for _, r := range m.director.Unfinished() {
+		mayBeRunning := m.runOf(r.User) != nil || slices.Contains(nodes, r.By) // that node reports it
+		switch {
+		case r.Migration.State == placement.Switching && time.Since(r.At) > longestSwitch:
+			stuck = append(stuck, r.User)
+		case m.hasLeftSource(r):
+			rerouted = append(rerouted, r.User)
+		case !mayBeRunning:
+			unfinished = append(unfinished, r.User)
+		}
+	}
+	add := func(kind status.Kind, subject, text, remedy string, users []string) {
+		if len(users) > 0 {
+			list = append(list, status.Hazard{Kind: kind, Subject: subject, Text: text, Remedy: remedy, Users: users})
+		}
+	}
+	add(status.MigrationUnfinished, "", "Migrations have failed or were interrupted.", "", unfinished)
+	add(status.MigrationConflict, "switch", "Logins and deliveries wait for a switch that does not end.",
+		`Start the node that has run "imapd migrate". If it is lost, run "imapd upstream move USER SOURCE".`, stuck)
+	add(status.MigrationConflict, "route", "Users have another route, although their migration is unfinished.",
+		"Change the route back and finish the migration, or fetch the missing mail from the source.", rerouted)
+	add(status.MigrationConflict, "restore", "Users were migrated to the own store, but the own store is older than their migration.",
+		`Restore a later backup. Or import the old mail from the source, and run "imapd upstream move USER local --yes".`,
+		m.notes.usersWith(storeIsOlder))
+	add(status.MigrationConflict, "store", "Migrated users have mail in the own store, but are served elsewhere.",
+		`Choose the place with "imapd upstream move USER PLACE --yes". PLACE is local, or the name of the [[upstream]].`,
+		m.notes.usersWith(routedAway))
+	return slices.Concat(list, m.missingUpstreams(), m.uninformedNodes())
+}
+
+func (m *migrations) missingUpstreams() (list []status.Hazard) {
+	for upstream, count := range m.director.PlacedUpstreams() {
+		if (servers{m.Server}).isUpstream(upstream) {
+			continue
+		}
+		list = append(list, status.Hazard{
+			Kind:    status.MigrationConflict,
+			Subject: upstream,
+			Text:    fmt.Sprintf("The mail of %s is at %s, which the configuration lacks.", display.Count(count, "user"), upstream),
+			Remedy:  `Restore the [[upstream]]. If it was renamed, run "imapd upstream move USER NEW-NAME --yes".`,
+		})
+	}
+	return list
+}
+
+func (m *migrations) uninformedNodes() []status.Hazard {
+	nodes := m.director.Uninformed()
+	if len(nodes) == 0 {
+		return nil
+	}
+	return []status.Hazard{{
+		Kind:    status.MigrationConflict,
+		Subject: "version",
+		Text:    "An earlier release, which does not know all migrations, runs on " + strings.Join(nodes, ", ") + ".",
+		Remedy:  "Upgrade it, or prepare the rollback as docs/guides/migration.md describes.",
+	}}
+}
