@@ -206,6 +206,25 @@ func (m *mail) ChangeFlags(ctx context.Context, box mailbox.ID, uids imap.UIDSet
 	return change(ctx, m.s, changeFlags{box, uids, add, remove})
 }
 
+type changesSince struct {
+	Box   mailbox.ID     `json:"-"`
+	Since mailbox.ModSeq `json:"since"`
+}
+
+func (o changesSince) do(ctx context.Context, s *Service) (*mailbox.Change, error) {
+	changes, known, err := s.Store.ChangesSince(ctx, o.Box, o.Since)
+	if !known {
+		return nil, err
+	}
+	return changes, err
+}
+
+// ChangesSince lets a repeated import read only the changed flags. The result is nil if the store
+// does not know the changes.
+func (m *mail) ChangesSince(ctx context.Context, box mailbox.ID, since mailbox.ModSeq) (*mailbox.Change, error) {
+	return Do(ctx, m.s, changesSince{box, since})
+}
+
 type remove struct {
 	Box  mailbox.ID  `json:"-"`
 	UIDs imap.UIDSet `json:"uids"`

@@ -109,7 +109,7 @@ func (r *userRestorer) run(ctx context.Context) error {
 	if err := r.mail(ctx); err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context) error{r.annotations, r.rights, r.sharedQuotas, r.quota} {
+	for _, step := range []func(context.Context) error{r.imports, r.annotations, r.rights, r.sharedQuotas, r.quota} {
 		err := step(ctx)
 		if mailbox.KindOf(err) == mailbox.Corrupt { // the mail is worth having without them
 			r.damage.Add(err.Error())

@@ -63,6 +63,18 @@ func Import(ctx context.Context, store Store, source *Source, j *Journal, w Watc
 	if err != nil {
 		return im.result, err
 	}
+	if err := j.attach(ctx, store, boxes); err != nil {
+		return im.result, err
+	}
+	err = im.importAll(ctx, source, boxes)
+	if syncErr := j.syncLast(ctx); syncErr != nil {
+		err = errors.Join(err, syncErr)
+	}
+	return im.result, err
+}
+
+// importAll imports the folders and subscriptions of a source.
+func (im *importer) importAll(ctx context.Context, source *Source, boxes []mailstore.Info) error {
 	im.subscribe = source.Subscriptions == nil
 	im.leftOut(source)
 	for _, f := range source.Folders {
@@ -70,16 +82,16 @@ func Import(ctx context.Context, store Store, source *Source, j *Journal, w Watc
 		err := im.folder(ctx, f, boxes)
 		im.counted()
 		if err != nil {
-			return im.result, fmt.Errorf("%s: %w", f.Name, err)
+			return fmt.Errorf("%s: %w", f.Name, err)
 		}
 		im.result.Folders++
 	}
 	for _, name := range source.Subscriptions {
-		if err := store.Subscribe(ctx, name); err != nil {
-			return im.result, fmt.Errorf("subscribe to %s: %w", name, err)
+		if err := im.store.Subscribe(ctx, name); err != nil {
+			return fmt.Errorf("subscribe to %s: %w", name, err)
 		}
 	}
-	return im.result, nil
+	return nil
 }
 
 // leftOut reports the files and folders that are not imported.
@@ -155,7 +167,7 @@ func (im *importer) folder(ctx context.Context, f Folder, boxes []mailstore.Info
 			im.skipKnown(item)
 			im.matched = append(im.matched, entryOf(item))
 			if len(im.matched) == batchMessages {
-				if err := im.recordMatched(); err != nil {
+				if err := im.recordMatched(ctx); err != nil {
 					return err
 				}
 			}
@@ -176,7 +188,7 @@ func (im *importer) folder(ctx context.Context, f Folder, boxes []mailstore.Info
 		im.batch = append(im.batch, item)
 		im.bytes += item.Size
 	}
-	if err := im.recordMatched(); err != nil {
+	if err := im.recordMatched(ctx); err != nil {
 		return err
 	}
 	if err := im.flush(ctx); err != nil {
@@ -223,13 +235,13 @@ func (im *importer) claimPresent(item Item) bool {
 
 // recordMatched adds the matched messages to the journal, so that they are not imported after the
 // user has deleted them.
-func (im *importer) recordMatched() error {
+func (im *importer) recordMatched(ctx context.Context) error {
 	if len(im.matched) == 0 {
 		return nil
 	}
 	in := intent{Box: im.box.String(), Next: im.next, Items: im.matched}
 	im.matched = nil
-	return errors.Join(im.journal.intend(in), im.journal.finish(im.box, in, true))
+	return errors.Join(im.journal.intend(ctx, in), im.journal.finish(im.box, in, true))
 }
 
 // open prepares the import into the folder's mailbox. If an earlier import was interrupted, open
@@ -360,7 +372,7 @@ func (im *importer) flush(ctx context.Context) error {
 	for _, item := range im.batch {
 		in.Items = append(in.Items, entryOf(item))
 	}
-	if err := im.journal.intend(in); err != nil {
+	if err := im.journal.intend(ctx, in); err != nil {
 		return err
 	}
 	uids, err := im.store.Append(ctx, im.box, im.messages())

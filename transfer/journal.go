@@ -1,9 +1,11 @@
 package transfer
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"io"
 	"path/filepath"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/filelock"
 	"github.com/starling-mail/starling/internal/base/jsonlog"
+	"github.com/starling-mail/starling/internal/storage/importlog"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -21,16 +24,25 @@ import (
 // A message is identified by the ID of the mailbox and its Key, which contains a hash of the
 // message.
 //
-// Before Import appends a batch, it writes the batch to the journal and syncs the file. Afterwards
+// Starling's stores keep the Journal themselves, so that their backups have it. For other stores it
+// is a file.
+//
+// Before Import appends a batch, it writes the batch to the journal and syncs it. Afterwards
 // it marks the batch as done. If this mark is missing, the next run does not know whether the batch
 // was appended. It then searches the mailbox for messages with the same sizes and dates in the same
 // order, beginning at the UIDNEXT that the journal recorded with the batch. This is sufficient,
 // because a batch is appended as a whole or not at all.
 type Journal struct {
-	file *filelock.File
-	// Done is the number of messages that the journal contained when it was opened.
-	Done int
-	done map[mailbox.ID]map[string]intentEntry // by Key
+	file   *filelock.File // also the lock
+	log    *importlog.Log // nil: the journal is in the file
+	out    io.Writer      // the file or the log
+	source string
+	// Done is the number of messages that the journal contained when it was opened. Those in the
+	// store count from the beginning of Import.
+	Done    int
+	entries int                                   // number of entries that were added to done
+	next    map[mailbox.ID]imap.UID               // UIDNEXT before the last batch
+	done    map[mailbox.ID]map[string]intentEntry // by Key
 	// again means that messages are imported even if the mailbox already has them.
 	again bool
 	open  map[mailbox.ID]intent // pending batches: the journal does not tell whether they were appended
@@ -59,9 +71,13 @@ type intentEntry struct {
 	Key      string `json:"k"`
 	Size     int64  `json:"s"`
 	Received int64  `json:"t"` // Unix time
+
+	position int // in the order of the imports, from 1
 }
 
-func entryOf(item Item) intentEntry { return intentEntry{item.Key, item.Size, item.Received.Unix()} }
+func entryOf(item Item) intentEntry {
+	return intentEntry{Key: item.Key, Size: item.Size, Received: item.Received.Unix()}
+}
 
 func (e intentEntry) is(r Row) bool {
 	return e.Size == r.Size && time.Unix(e.Received, 0).Equal(r.Received.Truncate(time.Second))
@@ -80,19 +96,33 @@ func OpenJournal(folder string, account mailbox.AccountID, source string, again 
 	sum := sha256.Sum256([]byte(account.String() + "\x00" + source))
 	path := filepath.Join(folder, hex.EncodeToString(sum[:16])+".journal")
 	head := journalHead{Version: journalVersion, Source: source, Account: account.String()}
-	j := &Journal{again: again, done: make(map[mailbox.ID]map[string]intentEntry), open: make(map[mailbox.ID]intent)}
+	j := &Journal{source: source, again: again}
+	j.reset()
+	const remedy = "remove this file to import everything again"
+	j.file, err = jsonlog.Open(path, head, again, ErrBusy, remedy, j.replayer())
+	if err != nil {
+		return nil, err
+	}
+	j.out = j.file
+	return j, nil
+}
+
+// reset removes all entries from the memory.
+func (j *Journal) reset() {
+	j.Done = 0
+	j.done = make(map[mailbox.ID]map[string]intentEntry)
+	j.open = make(map[mailbox.ID]intent)
+	j.next = make(map[mailbox.ID]imap.UID)
+}
+
+// replayer returns a function that applies one line after the other.
+func (j *Journal) replayer() func(journalLine) error {
 	var previous *intent
-	replay := func(l journalLine) error {
+	return func(l journalLine) error {
 		err := j.replay(l, previous)
 		previous = l.Intent
 		return err
 	}
-	const remedy = "remove this file to import everything again"
-	j.file, err = jsonlog.Open(path, head, again, ErrBusy, remedy, replay)
-	if err != nil {
-		return nil, err
-	}
-	return j, nil
 }
 
 // Close closes the journal.
@@ -138,27 +168,27 @@ func (j *Journal) hadFile(box mailbox.ID, item Item) bool {
 // knows reports whether any message of the source was imported into the mailbox.
 func (j *Journal) knows(box mailbox.ID) bool { return len(j.done[box]) > 0 }
 
-// intend writes a batch to the journal, and syncs the file.
-func (j *Journal) intend(in intent) error {
-	if err := jsonlog.Append(j.file, journalLine{Intent: &in}); err != nil {
+// intend writes a batch to the journal, and syncs it.
+func (j *Journal) intend(ctx context.Context, in intent) error {
+	if err := jsonlog.Append(j.out, journalLine{Intent: &in}); err != nil {
 		return err
 	}
-	return j.file.Sync()
+	return j.sync(ctx)
 }
 
 // finish records whether a batch was appended. This is the batch that intend has written last, or
-// one that was pending. The file need not be synced: if a crash loses the line, the batch is
+// one that was pending. The line need not be synced: if a crash loses it, the batch is
 // pending again.
 func (j *Journal) finish(box mailbox.ID, in intent, ok bool) error {
 	if _, pending := j.open[box]; pending {
 		// A result belongs to the intent in the line before it. Other intents may have followed the
 		// pending one, so write the pending intent again first.
-		if err := jsonlog.Append(j.file, journalLine{Intent: &in}); err != nil {
+		if err := jsonlog.Append(j.out, journalLine{Intent: &in}); err != nil {
 			return err
 		}
 	}
 	j.settle(box, in, ok)
-	return jsonlog.Append(j.file, journalLine{OK: &ok})
+	return jsonlog.Append(j.out, journalLine{OK: &ok})
 }
 
 func (j *Journal) settle(box mailbox.ID, in intent, ok bool) {
@@ -170,6 +200,9 @@ func (j *Journal) settle(box mailbox.ID, in intent, ok bool) {
 		j.done[box] = make(map[string]intentEntry)
 	}
 	for _, e := range in.Items {
+		j.entries++
+		e.position = j.entries
 		j.done[box][e.Key] = e
 	}
+	j.next[box] = in.Next
 }

@@ -191,7 +191,7 @@ func TestFormerKeys(t *testing.T) {
 		}
 		in.Items = append(in.Items, intentEntry{Key: sum + ".1"})
 	}
-	for _, err := range []error{j.intend(in), j.finish(s.named("INBOX").ID, in, true), j.Close()} {
+	for _, err := range []error{j.intend(t.Context(), in), j.finish(s.named("INBOX").ID, in, true), j.Close()} {
 		if err != nil {
 			t.Fatal(err)
 		}

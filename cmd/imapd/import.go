@@ -33,8 +33,8 @@ A table shows for each mailbox how many messages were found, imported, already h
 for which reasons.
 
 Run the same command again to continue after an interruption, or to import new messages only.
-Messages that are already in the mailbox are not duplicated, wherever they came from. A journal in the
-data directory records the imported messages, so that the ones that users delete here stay deleted.
+Messages that are already in the mailbox are not duplicated, wherever they came from. The store
+records the imported messages, so that the ones that users delete here stay deleted.
 
 Exit codes: 0 all mail was imported; 1 failure, or some mail could not be read or understood;
 2 wrong usage.`,

@@ -49,11 +49,13 @@ func TestImportSurvivesKill(t *testing.T) {
 				if err := cmd.Start(); err != nil {
 					t.Fatal(err)
 				}
+				// The journal in the database announces each batch of 200 with the mailbox's UIDNEXT.
+				lastUID := 3*(200*batches-1) + 1
+				nextBatch := fmt.Appendf(nil, `"next":%d,`, lastUID+1)
 				err := eventually(func() error {
-					logs, _ := filepath.Glob(filepath.Join(dir, "data", "imports", "*.journal"))
-					if len(logs) == 1 {
-						b, _ := os.ReadFile(logs[0])
-						if n := bytes.Count(b, []byte(`"ok":true`)); n >= batches {
+					for _, name := range []string{"mail.db-wal", "mail.db"} {
+						b, _ := os.ReadFile(filepath.Join(dir, "data", name))
+						if bytes.Contains(b, nextBatch) {
 							return nil
 						}
 					}

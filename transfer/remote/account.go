@@ -34,7 +34,8 @@ type Options struct {
 	Exclude func(name string) bool
 	// Exact is for a local account that nobody uses before the last run. Every folder is imported
 	// under its own name (Mailbox.LocalName), and the messages of later runs keep their UIDs too.
-	// Subscriptions are left to the caller.
+	// So the import of a folder stops at a message that it cannot copy. Sync imports the other
+	// folders, and then returns an error for it. Subscriptions are left to the caller.
 	Exact bool
 }
 
@@ -75,6 +76,7 @@ type accountImport struct {
 	boxes      []mailstore.Info // local mailboxes
 	folders    []folder         // remote folders to import
 	listed     map[string]bool  // names of all remote folders
+	stopped    []error          // of the folders that Options.Exact has left incomplete
 	inbox      bool             // the remote INBOX could be read
 	result     Result
 }
@@ -84,7 +86,12 @@ type accountImport struct {
 func (a *Account) Sync(ctx context.Context) (Result, error) {
 	copied := *a
 	b := &accountImport{Account: &copied}
-	b.connection = a.connect(b.warn)
+	err := a.withState(ctx, func() error { return b.importAccount(ctx) })
+	return b.result, err
+}
+
+func (b *accountImport) importAccount(ctx context.Context) error {
+	b.connection = b.connect(b.warn)
 	defer b.connection.close(ctx)
 	var l *listing
 	err := b.connection.run(ctx, untilTimeout, func(c *conn.Conn) (err error) {
@@ -92,12 +99,12 @@ func (a *Account) Sync(ctx context.Context) (Result, error) {
 		return err
 	})
 	if err != nil {
-		return b.result, err
+		return err
 	}
 	l.askStatus(ctx, b.connection.c)
-	b.boxes, err = a.Store.List(ctx)
+	b.boxes, err = b.Store.List(ctx)
 	if err != nil {
-		return b.result, err
+		return err
 	}
 	if l.unread > 0 {
 		b.doubt("%d responses to LIST were invalid: folders may be missing", l.unread)
@@ -114,7 +121,10 @@ func (a *Account) Sync(ctx context.Context) (Result, error) {
 	if err == nil {
 		err = b.importRights(ctx)
 	}
-	return b.result, err
+	if len(b.stopped) > 0 {
+		return errors.Join(append(b.stopped, err)...)
+	}
+	return err
 }
 
 // CheckLogin reports whether the remote server accepts the credentials. It needs no Store and no
@@ -217,6 +227,10 @@ var errAside = errors.New("refused without a reason")
 const lacksRights = ". The login lacks rights: for a master user of Dovecot with the plugin acl, " +
 	"set acl_user there (docs/guides/proxy-backends.md)"
 
+// cannotOpen is added to the error for another folder that the server refuses to open or list.
+const cannotOpen = ". The server cannot read this folder: repair its files or rights there, " +
+	"or move it out of the account, and run the command again"
+
 // importFolder imports one folder. If the server refuses it without a reason, the error is errAside,
 // unless this is the last attempt.
 func (b *accountImport) importFolder(ctx context.Context, f *folder, at target, lastAttempt bool) error {
@@ -232,11 +246,19 @@ func (b *accountImport) importFolder(ctx context.Context, f *folder, at target, 
 		return fmt.Errorf("%s: %w: %w", f.name, errAside, err)
 	}
 	v.skipRest()
+	if errors.Is(err, errStopped) {
+		b.stopped = append(b.stopped, fmt.Errorf("%s: %w", f.name, err))
+		b.result.Report = append(b.result.Report, v.count)
+		return nil
+	}
 	if !isFolderError(err) {
 		b.result.Report = append(b.result.Report, v.count)
 		return fmt.Errorf("%s: %w", f.name, err)
 	}
 	advice := ""
+	if v.selected.Mailbox == "" {
+		advice = cannotOpen
+	}
 	hidden := conn.ReasonOf(err) == conn.NonExistent || conn.CodeOf(err) == imap.ResponseCodeNoPerm
 	if hidden && f.name == mailbox.Inbox {
 		advice = lacksRights

@@ -16,17 +16,17 @@ import (
 const maxSet = 4000
 
 // align finds messages that already exist locally with the same UID as on the remote server, so
-// that they need not be downloaded. Such messages exist if the State was lost or is on another
-// node, or if the files of the remote server were imported first. align returns the UIDs of all
+// that they need not be downloaded. Such messages exist if the State was lost or a run was
+// killed, or if the files of the remote server were imported first. align returns the UIDs of all
 // other messages.
 func (v *folderImport) align(ctx context.Context, fresh []imap.UID) ([]imap.UID, error) {
-	if v.record.settled || !v.keepUIDs || v.next == 1 {
+	if v.record.settled && !v.Options.Exact || !v.keepUIDs || len(fresh) == 0 || fresh[0] >= v.next {
 		return fresh, nil
 	}
 	known := v.record.here(everything)
 	here := map[imap.UID]transfer.Row{}
 	var ask imap.UIDSet
-	for row, err := range v.Store.Rows(ctx, v.record.box, 1) {
+	for row, err := range v.Store.Rows(ctx, v.record.box, fresh[0]) {
 		if err != nil {
 			return nil, err
 		}
@@ -100,5 +100,8 @@ func (v *folderImport) join(ctx context.Context, found []pair, here map[imap.UID
 		return err
 	}
 	v.count.Known += len(pairs)
+	if err := v.State.saveCompared(v.record, 0); err != nil { // they may have further flags
+		return err
+	}
 	return v.State.saveMessages(v.record, pairs)
 }

@@ -37,12 +37,18 @@ func (v *folderImport) flush(ctx context.Context, s *batch) error {
 	if err := v.append(ctx, s, fresh); err != nil {
 		return err
 	}
+	if err := v.State.save(ctx); err != nil {
+		return err
+	}
 	return s.empty()
 }
 
 // append appends messages in one transaction. If the store refuses them, the reason may be a single
 // message. So append then tries each half separately.
 func (v *folderImport) append(ctx context.Context, s *batch, spooled []spooledMessage) error {
+	if i := slices.IndexFunc(spooled, func(l spooledMessage) bool { return v.gap.hides(l.uid) }); i >= 0 {
+		spooled = spooled[:i]
+	}
 	if len(spooled) == 0 {
 		return nil
 	}
@@ -92,7 +98,7 @@ func refusal(err error) bool {
 // outrun reports whether the append failed because other mail has arrived in the local mailbox and
 // has taken the requested UIDs.
 func (v *folderImport) outrun(ctx context.Context) (bool, error) {
-	if !v.keepUIDs {
+	if !v.keepUIDs || v.Options.Exact { // another UID is of no use then
 		return false, nil
 	}
 	boxes, err := v.Store.List(ctx)

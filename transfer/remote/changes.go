@@ -38,6 +38,9 @@ func (v *folderImport) apply(ctx context.Context, d deltas) error {
 			if refusal(err) {
 				const format = "the flags of %d messages could not be changed (flags to add: %s): %v"
 				v.doubt(format, uidset.Count(some), change.add.Append(nil), err)
+				if err := v.State.saveCompared(v.record, 0); err != nil {
+					return err
+				}
 				continue
 			}
 			if err != nil {
@@ -63,27 +66,6 @@ func (v *folderImport) merge(ctx context.Context, changed []conn.Row) error {
 		return err
 	}
 	return v.State.saveMessages(v.record, pairs)
-}
-
-// overwrite gives all messages their remote flags, if Options.Overwrite is set.
-func (v *folderImport) overwrite(ctx context.Context) error {
-	if !v.Options.Overwrite || v.Options.DryRun || len(v.record.messages) == 0 {
-		return nil
-	}
-	there := make(map[imap.UID]mailbox.Flags, len(v.record.messages))
-	for _, p := range v.record.messages {
-		there[p.here] = p.flags
-	}
-	need := deltas{}
-	for row, err := range v.Store.Rows(ctx, v.record.box, 1) {
-		if err != nil {
-			return err
-		}
-		if flags, ok := there[row.UID]; ok {
-			need.need(row.UID, deltaOf(row.Flags, flags))
-		}
-	}
-	return v.apply(ctx, need)
 }
 
 // expunge deletes local messages that were deleted on the remote server, if Options.Expunge is set.

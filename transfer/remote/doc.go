@@ -10,6 +10,9 @@
 // of other flags. If a message is missing from the State, the import recognises it by its content.
 // This happens after a run was killed, or if the remote server has assigned new UIDs.
 //
+// The store keeps the State beside the mail. So after a restore, the import fetches the messages
+// that the store has lost, but not those that users had deleted before the backup.
+//
 // A State takes about 11 bytes for each message, with eight bytes of a hash. The hash covers
 // Message-ID and Received if the message has both, and otherwise the whole message. So the State
 // need not be synced after each batch. It does not depend on the name of the remote server, which

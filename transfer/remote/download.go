@@ -30,8 +30,12 @@ type download struct {
 	// failedInRow is the number of messages that were put aside since the last success.
 	failedInRow int
 
+	// empty is the last message whose size the server has given as 0. Servers also send an empty
+	// text for messages that they cannot read.
+	empty imap.UID
+
 	aside []imap.UID // failed messages, to try once more at the end
-	last  bool       // the messages put aside are being tried again
+	last  bool       // failed messages are not put aside (any more)
 	fault error      // error of the local store or the spool, not of the server
 	// retriedInVain is set when the first message that was put aside has failed again, usually after
 	// manyAttempts. The server is then probably not busy, so the other messages get only
@@ -42,7 +46,10 @@ type download struct {
 // importNew imports the new messages of the folder.
 func (v *folderImport) importNew(ctx context.Context, fresh []imap.UID) error {
 	fresh, err := v.align(ctx, fresh)
-	if err != nil || len(fresh) == 0 {
+	if err != nil {
+		return err
+	}
+	if err := v.checkOrder(fresh); err != nil || len(fresh) == 0 {
 		return err
 	}
 	if err := v.recognise(ctx); err != nil {
@@ -50,8 +57,8 @@ func (v *folderImport) importNew(ctx context.Context, fresh []imap.UID) error {
 	}
 	s := new(batch)
 	defer s.file.Close()
-	d := download{folderImport: v, spool: s, todo: fresh, size: window}
-	for len(d.now)+len(d.todo)+len(d.aside) > 0 {
+	d := download{folderImport: v, spool: s, todo: fresh, size: window, last: v.inOrder()}
+	for len(d.now)+len(d.todo)+len(d.aside) > 0 && v.gap == nil {
 		if len(d.now)+len(d.todo) == 0 {
 			d.todo = d.aside
 			d.aside = nil
@@ -65,7 +72,10 @@ func (v *folderImport) importNew(ctx context.Context, fresh []imap.UID) error {
 			return err
 		}
 	}
-	return v.flush(ctx, s)
+	if err := v.flush(ctx, s); err != nil || v.gap == nil {
+		return err
+	}
+	return v.gap.err()
 }
 
 // step requests the next messages, and handles a failure.
@@ -189,7 +199,7 @@ func (d *download) read(ctx context.Context, m *conn.Messages, l *arrival) {
 				return
 			}
 			l.size = size
-			l.whole = err == nil && size == i.Body.Size() && size > 0
+			l.whole = err == nil && size == i.Body.Size()
 		}
 	}
 	l.whole = l.whole && !m.Damaged() // the length of the literal may have been wrong
@@ -209,11 +219,16 @@ func (d *download) keep(ctx context.Context, arrived *arrival) {
 	switch {
 	case !wanted || d.fault != nil: // the message was not requested, or has already arrived
 		return
+	case i > 0 && d.inOrder(): // it is requested again after the earlier ones
+		return
 	case l.tooBig:
 		d.skip(l.uid, fmt.Sprintf("larger than %d bytes", transfer.MaxMessage), nil)
-	case !l.whole:
+	case !l.whole, l.size == 0 && l.uid != d.empty:
 		return
 	default:
+		if l.size == 0 {
+			d.warn("%s: message with UID %d is empty on the old server, and is imported as it is", d.folder.name, l.uid)
+		}
 		d.fault = d.spool.add(l.spooledMessage)
 		if d.fault != nil {
 			return
@@ -253,6 +268,10 @@ func (d *download) settle(ctx context.Context, asked []imap.UID) error {
 		case !there.UIDs.Contains(uid):
 			d.count.Skip("deleted on the old server during the import", true)
 		case alone:
+			again, err := d.noticeEmpty(ctx, uid)
+			if again || err != nil {
+				return err
+			}
 			d.skip(uid, "sent without text by the server", nil)
 		default:
 			continue // request it alone
@@ -262,10 +281,35 @@ func (d *download) settle(ctx context.Context, asked []imap.UID) error {
 	return nil
 }
 
+// noticeEmpty asks for the size of a message that has come without text. It reports whether the
+// message is newly known to be empty, and should be requested again.
+func (d *download) noticeEmpty(ctx context.Context, uid imap.UID) (again bool, err error) {
+	if d.empty == uid {
+		return false, nil
+	}
+	err = d.withFolder(ctx, func(c *conn.Conn) error {
+		responses := c.Fetch(ctx, conn.Fetch{UIDs: imap.UIDSetNum(uid), Items: "UID RFC822.SIZE"})
+		for responses.Next() {
+			if m, complete := readMessage(responses); complete && m.UID == uid && m.Size == 0 {
+				d.empty = uid
+			}
+		}
+		return responses.Close()
+	})
+	if isFolderError(err) { // the message is broken, which must not cost the others
+		return false, nil
+	}
+	return d.empty == uid, err
+}
+
 // skip counts a message as skipped, and gives a warning with its UID and the cause. If cause is nil,
 // the warning has the reason.
 func (v *folderImport) skip(uid imap.UID, reason string, cause error) {
 	v.missing = true
 	v.count.Skip(reason, false)
-	v.warn("%s: message with UID %d is not imported: %v", v.folder.name, uid, cmp.Or(cause, errors.New(reason)))
+	cause = cmp.Or(cause, errors.New(reason))
+	v.warn("%s: message with UID %d is not imported: %v", v.folder.name, uid, cause)
+	if v.inOrder() && !v.gap.hides(uid) {
+		v.gap = &gap{uid: uid, cause: cause}
+	}
 }

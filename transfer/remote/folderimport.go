@@ -22,15 +22,18 @@ type folderImport struct {
 	target target
 	count  transfer.Count
 
-	selected conn.Select // the first response to EXAMINE
-	rows     []conn.Row  // the listed messages, in the order of their UIDs
-	record   *record     // nil: a dry run of a folder that was never imported
-	former   *record     // record of an earlier UIDVALIDITY, which may have the same messages
-	before   uint32      // number of messages that the folder had in the last complete run, or 0
-	keepUIDs bool
-	next     imap.UID // the lowest possible local UIDNEXT
-	known    matches
-	missing  bool // some message was not imported
+	selected  conn.Select // the first response to EXAMINE
+	rows      []conn.Row  // the listed messages, in the order of their UIDs
+	record    *record     // nil: a dry run of a folder that was never imported
+	former    *record     // record of an earlier UIDVALIDITY, which may have the same messages
+	before    uint32      // number of messages that the folder had in the last complete run, or 0
+	keepUIDs  bool
+	next      imap.UID // the lowest possible local UIDNEXT
+	known     matches
+	missing   bool // some message was not imported
+	partial   bool // rows lacks some messages
+	untouched bool // the folder has not changed since the last run, so it is not opened
+	gap       *gap // nil unless an import in order has left out a message
 }
 
 // errRenumbered means that the folder's UIDVALIDITY has changed during the import.
@@ -45,6 +48,7 @@ func (v *folderImport) doubt(format string, args ...any) {
 // run imports the folder: it lists the messages on the server, and then applies the differences.
 func (v *folderImport) run(ctx context.Context) error {
 	if v.unchanged() {
+		v.untouched = true
 		v.count.Found, v.count.Known = int(v.folder.status.Messages), int(v.folder.status.Messages)
 		if err := v.raiseUnchanged(ctx); err != nil {
 			return err
@@ -120,6 +124,7 @@ func (v *folderImport) listMessages(ctx context.Context) error {
 	if since == 0 && len(rows) < int(counted) {
 		v.doubt("the server counts %d messages but lists only %d", counted, len(rows))
 	}
+	v.partial = v.missing
 	return nil
 }
 
@@ -210,8 +215,12 @@ func (v *folderImport) recordOf(validity uint32) *record {
 	if r == nil || !v.Options.Exact {
 		return r
 	}
-	if _, found := v.boxOf(r); !found { // no user has deleted it, so its messages are needed again
+	info, found := v.boxOf(r)
+	if !found { // no user has deleted it, so its messages are needed again
 		return nil
+	}
+	if info.UIDValidity == validity && slices.ContainsFunc(r.messages, pair.renumbered) {
+		r.mark = nil // checkOrder must see whether the source still has the message
 	}
 	return r
 }

@@ -62,6 +62,9 @@ func (a *Account) Inventory(ctx context.Context) (boxes []Mailbox, err error) {
 			if conn.ReasonOf(err) == conn.NonExistent && l.isParent(f.name) {
 				continue // Dovecot may list a mere level of the hierarchy without \Noselect
 			}
+			if isFolderError(err) {
+				return fmt.Errorf("%s: %w%s", f.name, err, cannotOpen)
+			}
 			if err != nil {
 				return fmt.Errorf("%s: %w", f.name, err)
 			}

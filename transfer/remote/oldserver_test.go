@@ -263,6 +263,7 @@ type localAccount struct {
 	store     remote.Store
 	addr      string // address of the server in the import's configuration
 	folder    string // folder of the State
+	again     bool   // the next runs ignore the State
 	retryFor  time.Duration
 	rights    func(ctx context.Context, box, who, add, remove string) (bool, error) // Account.ChangeRights
 	o         remote.Options
@@ -294,7 +295,7 @@ func bring(t *testing.T, there *oldServer, f func(n *localAccount)) {
 // sync runs the import once.
 func (n *localAccount) sync() (remote.Result, error) {
 	n.Helper()
-	state, err := remote.OpenState(n.folder, n.store.Account(), "ada", false)
+	state, err := remote.OpenState(n.folder, n.store.Account(), "ada", n.again)
 	if err != nil {
 		n.Fatal(err)
 	}
@@ -335,6 +336,9 @@ func (n *localAccount) has(want ...string) {
 	}
 	var got []string
 	for _, info := range list {
+		if info.ID.IsZero() { // only a subscription
+			continue
+		}
 		var messages []string
 		for row, err := range n.store.Rows(n.Context(), info.ID, 1) {
 			if err != nil {

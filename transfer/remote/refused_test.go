@@ -174,6 +174,9 @@ func TestRefusedFolder(t *testing.T) {
 			t.Errorf("%+v %v", r, err)
 		}
 		n.has("INBOX: a", "Work: b")
+		if !slices.ContainsFunc(n.warned, func(w string) bool { return strings.Contains(w, "Broken: ") && strings.Contains(w, "repair") }) {
+			t.Errorf("no warning with the folder and the remedy in %q", n.warned)
+		}
 		if took := time.Since(begin); took > 20*time.Second {
 			t.Errorf("the import took %v, which is too long", took)
 		}

@@ -26,6 +26,9 @@ type record struct {
 	// subscribed means that the import has already subscribed to the local mailbox, because the
 	// user was subscribed to the remote folder.
 	subscribed bool
+	// compared is a local mod-sequence. Messages that have not changed since then have the recorded
+	// flags and their remote UIDs. It is 0 if that is not known.
+	compared mailbox.ModSeq
 	// rights has the remote rights of other users, by identifier, that the last run has applied.
 	rights map[string]string
 }
@@ -42,6 +45,9 @@ func (p pair) withFlags(flags mailbox.Flags) pair {
 	p.flags = flags
 	return p
 }
+
+// renumbered reports whether the message has another UID here.
+func (p pair) renumbered() bool { return p.here != p.there }
 
 // A mark is the STATUS of a folder at its last complete import. If STATUS is still the same, the
 // next run skips the folder.
@@ -60,15 +66,22 @@ func (r *record) find(there imap.UID) (*pair, bool) {
 	return &r.messages[i], true
 }
 
-// add adds messages. It keeps the order of the remote UIDs.
+// add adds messages, and replaces those with the same remote UIDs. It keeps the order of these UIDs.
 func (r *record) add(pairs []pair) {
-	sorted := len(r.messages) == 0 || len(pairs) == 0 || r.messages[len(r.messages)-1].there < pairs[0].there
-	r.messages = append(r.messages, pairs...)
-	if !sorted {
-		slices.SortStableFunc(r.messages, func(a, b pair) int { return cmp.Compare(a.there, b.there) })
-	}
+	var added []pair
 	for _, p := range pairs {
+		if old, found := r.find(p.there); found {
+			*old = p
+		} else {
+			added = append(added, p)
+		}
 		r.next = max(r.next, p.here+1)
+	}
+	byRemoteUID := func(a, b pair) int { return cmp.Compare(a.there, b.there) }
+	last := max(len(r.messages)-1, 0)
+	r.messages = append(r.messages, added...)
+	if !slices.IsSortedFunc(r.messages[last:], byRemoteUID) {
+		slices.SortStableFunc(r.messages, byRemoteUID)
 	}
 }
 
@@ -84,5 +97,8 @@ func (r *record) here(there imap.UIDSet) (uids imap.UIDSet) {
 
 // drop removes messages by their remote UIDs.
 func (r *record) drop(there imap.UIDSet) {
+	if len(there) == 0 {
+		return
+	}
 	r.messages = slices.DeleteFunc(r.messages, func(p pair) bool { return there.Contains(p.there) })
 }

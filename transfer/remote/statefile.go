@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,19 +16,27 @@ import (
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/base/filelock"
 	"github.com/starling-mail/starling/internal/base/jsonlog"
+	"github.com/starling-mail/starling/internal/storage/importlog"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/transfer"
 )
 
-// A State is a file that records the messages which were imported from one remote account into one
-// local account. Each line is a JSON object and describes one change. When many lines are outdated,
-// Close writes a new file.
+// A State records the messages which were imported from one remote account into one local account.
+// It consists of lines, each of which is a JSON object and describes one change. When many lines are
+// outdated, they are all replaced.
+//
+// Starling's stores keep the State themselves, so that their backups have it. For other stores it is
+// a file.
 //
 // The name of the server does not matter for finding the State, because the old server often gets
 // another name before the last run.
 type State struct {
 	path    string
-	file    *filelock.File
+	file    *filelock.File // also the lock
+	log     *importlog.Log // nil: the State is in the file
+	out     io.Writer      // the file or the log
+	again   bool           // the records in the store do not count
+	replace bool           // the next save replaces all lines in the store
 	head    stateHead
 	records []*record
 	lines   int  // number of lines written since the last rewrite
@@ -60,6 +69,8 @@ type stateLine struct {
 	Subscribed  bool        `json:"subscribed,omitempty"`
 	Settled     bool        `json:"settled,omitempty"`
 	Mark        *mark       `json:"mark,omitempty"`
+	// Compared replaces record.compared.
+	Compared *mailbox.ModSeq `json:"compared,omitempty"`
 	// Rights replaces the known rights of other users.
 	Rights *map[string]string `json:"rights,omitempty"`
 }
@@ -80,12 +91,13 @@ type flagRun struct {
 func OpenState(folder string, account mailbox.AccountID, user string, again bool) (_ *State, err error) {
 	head := stateHead{stateVersion, account.String(), user}
 	sum := sha256.Sum256([]byte(head.Account + "\x00imap\x00" + user))
-	s := &State{path: filepath.Join(folder, hex.EncodeToString(sum[:16])+".imap"), head: head}
+	s := &State{path: filepath.Join(folder, hex.EncodeToString(sum[:16])+".imap"), head: head, again: again}
 	const remedy = "remove the file, and the next import recognises messages by their content"
 	s.file, err = jsonlog.Open(s.path, head, again, transfer.ErrBusy, remedy, s.replay)
 	if err != nil {
 		return nil, err
 	}
+	s.out = s.file
 	return s, nil
 }
 
@@ -126,7 +138,9 @@ func (s *State) replay(l stateLine) error {
 	if err != nil {
 		return err
 	}
-	r.drop(l.Drop)
+	if len(pairs) == 0 { // otherwise Drop has the messages that add replaces
+		r.drop(l.Drop)
+	}
 	r.add(pairs)
 	r.server = cmp.Or(l.Server, r.server)
 	r.next = max(r.next, l.Next)
@@ -134,6 +148,9 @@ func (s *State) replay(l stateLine) error {
 	r.settled = r.settled || l.Settled
 	if l.Mark != nil || len(pairs) > 0 {
 		r.mark = l.Mark
+	}
+	if l.Compared != nil {
+		r.compared = *l.Compared
 	}
 	if l.Rights != nil {
 		r.rights = *l.Rights
@@ -146,7 +163,7 @@ func (s *State) note(r *record, l stateLine) error {
 	l.Folder, l.Validity = r.name, r.validity
 	s.lines++
 	s.dirty = true
-	return jsonlog.Append(s.file, l)
+	return jsonlog.Append(s.out, l)
 }
 
 // begin creates an empty record for a folder and its local mailbox.
@@ -187,7 +204,6 @@ func (s *State) saveMessages(r *record, pairs []pair) error {
 			again.AddNum(p.there)
 		}
 	}
-	r.drop(again)
 	r.add(pairs)
 	r.mark = nil
 	l := lineOf(pairs)
@@ -219,8 +235,21 @@ func (s *State) saveMark(r *record, m mark) error {
 	return s.note(r, stateLine{Mark: &m})
 }
 
-// Close closes the file. If many lines are outdated, it first replaces the file by a shorter one.
+// saveCompared records the local mod-sequence up to which all flags equal the remote ones, or 0.
+func (s *State) saveCompared(r *record, modSeq mailbox.ModSeq) error {
+	if r.compared == modSeq {
+		return nil
+	}
+	r.compared = modSeq
+	return s.note(r, stateLine{Compared: &modSeq})
+}
+
+// Close closes the file. If it has the State, and many lines are outdated, Close first replaces it by
+// a shorter one.
 func (s *State) Close() error {
+	if s.log != nil {
+		return s.file.Close()
+	}
 	var err error
 	if s.lines > 4*len(s.records)+16 {
 		err = atomicfile.Fill(s.path, s.writeAll)
@@ -232,7 +261,11 @@ func (s *State) Close() error {
 
 func (s *State) writeAll(file *os.File) error {
 	w := bufio.NewWriter(file)
-	err := jsonlog.Append(w, s.head)
+	return errors.Join(jsonlog.Append(w, s.head), s.writeRecords(w), w.Flush())
+}
+
+// writeRecords writes one line for each record.
+func (s *State) writeRecords(w io.Writer) (err error) {
 	for _, r := range s.records {
 		l := lineOf(r.messages)
 		l.Folder = r.name
@@ -243,10 +276,13 @@ func (s *State) writeAll(file *os.File) error {
 		l.Subscribed = r.subscribed
 		l.Settled = r.settled
 		l.Mark = r.mark
+		if r.compared != 0 {
+			l.Compared = &r.compared
+		}
 		if len(r.rights) > 0 {
 			l.Rights = &r.rights
 		}
 		err = errors.Join(err, jsonlog.Append(w, l))
 	}
-	return errors.Join(err, w.Flush())
+	return err
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starling-mail/starling/internal/storage/importlog"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/rules"
 )
@@ -99,6 +100,8 @@ func deleteRemoved(t Tx, number int64) {
 		`DELETE FROM grants WHERE member = (SELECT substr(id, 1, 16) FROM accounts WHERE account = $1)`,
 		`DELETE FROM user_groups WHERE member = (SELECT substr(id, 1, 16) FROM accounts WHERE account = $1)`,
 		`DELETE FROM seen WHERE guest = (SELECT substr(id, 1, 16) FROM accounts WHERE account = $1)`,
+		`DELETE FROM entries WHERE kind = '` + importlog.Kind + `'
+			AND account = (SELECT substr(id, 1, 16) FROM accounts WHERE account = $1)`,
 		`INSERT INTO dead_boxes (account, box) SELECT account, box FROM mailboxes WHERE account = $1`,
 		`DELETE FROM mailboxes WHERE account = $1`,
 		`INSERT INTO dead_boxes (account, box) SELECT account, box FROM kept WHERE account = $1`,

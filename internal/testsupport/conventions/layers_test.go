@@ -72,9 +72,9 @@ var layers = map[string][]string{
 	// Back ends.
 	"blob/fs":                  {"mailbox", "blob"},
 	"blob/s3":                  {"mailbox", "blob"},
-	"mailstore/incoming":       {"mailbox", "mailstore", "message", "blob"}, // shared by the back ends: messages being received
-	"internal/storage/records": {"mailbox", "mailstore"},                    // shared by the SQL back ends: users and other data that change seldom
-	"internal/storage/cleanup": {"mailbox", "mailstore", "blob"},            // shared by the SQL back ends: when data may be deleted (ADR 0086)
+	"mailstore/incoming":       {"mailbox", "mailstore", "message", "blob"},            // shared by the back ends: messages being received
+	"internal/storage/records": {"mailbox", "mailstore", "internal/storage/importlog"}, // shared by the SQL back ends: users and other data that change seldom
+	"internal/storage/cleanup": {"mailbox", "mailstore", "blob"},                       // shared by the SQL back ends: when data may be deleted (ADR 0086)
 	"mailstore/sqlite":         {"internal/storage/cleanup", "mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/storage/records", "blob/fs"},
 	"mailstore/postgres":       {"internal/storage/cleanup", "mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/storage/records"},
 	"mailstore/upstream": {"mailbox", "mailstore", "message", "blob", "seldom", // limits repeated log lines
@@ -105,7 +105,7 @@ var layers = map[string][]string{
 	"imapserver": {"internal/diagnosis/errorlog", "mailbox", "msn", "tracker", "message", "eventbus", "mailstore", "quota", "search", "sorting", "sharing", "auth",
 		"imapserver/wire", "imapserver/park", "imapserver/stream", "latency", "seldom", "internal/frontend", "internal/proxy/imaprelay"},
 	"lmtp":  {"internal/diagnosis/errorlog", "mailbox", "mailstore", "message", "quota", "auth", "eventbus", "seldom", "internal/frontend", "imapserver/stream"},
-	"admin": {"mailbox", "internal/diagnosis/status", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/oauth/grant", "internal/newmail/push", "webhook"}, // shows dead letters as webhooks send them
+	"admin": {"mailbox", "internal/diagnosis/status", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/storage/importlog", "internal/oauth/grant", "internal/newmail/push", "webhook"}, // shows dead letters as webhooks send them
 
 	// Users in LDAP, SQL databases, files and web services.
 	"auth/source": {"mailbox", "auth", "seldom"},
@@ -124,9 +124,11 @@ var layers = map[string][]string{
 
 	// Import and export of other programs' files. Package wire decodes mailbox names in modified
 	// UTF-7.
-	"transfer": {"mailbox", "mailstore", "imapserver/wire"},
+	"transfer": {"mailbox", "mailstore", "imapserver/wire", "internal/storage/importlog"},
 	// Import from IMAP servers, with the client for backends.
-	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire"},
+	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire", "internal/storage/importlog"},
+	// The records of imports, in the store (ADR 0096).
+	"internal/storage/importlog": {"mailbox", "mailstore"},
 
 	// Migrations of users (ADR 0094).
 	"internal/migration":      {"mailbox", "config", "mailstore", "mailstore/upstream", "transfer", "transfer/remote", "admin", "internal/proxy"},

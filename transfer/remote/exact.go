@@ -1,0 +1,58 @@
+package remote
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/emersion/go-imap/v2"
+)
+
+// UIDs only grow. So an import that must keep them cannot leave out a message and add it later: it
+// stops in front of the message instead, and the next run continues there.
+
+// errStopped means that an import with Options.Exact has stopped within a folder.
+var errStopped = errors.New("the copy of this folder has stopped")
+
+// inOrder reports whether each message must get its remote UID.
+func (v *folderImport) inOrder() bool { return v.Options.Exact && v.keepUIDs }
+
+// A gap is the first message that an import in order could not copy.
+type gap struct {
+	uid   imap.UID
+	cause error
+}
+
+// hides reports whether a message must wait until the gap is closed. g may be nil.
+func (g *gap) hides(uid imap.UID) bool { return g != nil && uid > g.uid }
+
+func (g *gap) err() error {
+	const format = "%w at the message with UID %d (%v): repair or delete this message at the source, " +
+		"and the next run continues there"
+	return fmt.Errorf(format, errStopped, g.uid, g.cause)
+}
+
+// checkOrder returns an error unless all listed messages have or can get their remote UIDs. fresh
+// are the UIDs of the messages that are not imported yet, ascending.
+func (v *folderImport) checkOrder(fresh []imap.UID) error {
+	if !v.inOrder() {
+		return nil
+	}
+	if v.partial && len(fresh) > 0 {
+		return fmt.Errorf("%w, because the source lists only some of its messages: repair the folder there", errStopped)
+	}
+	var taken imap.UIDSet
+	for _, row := range v.rows {
+		p, recorded := v.record.find(row.UID)
+		_, isFresh := slices.BinarySearch(fresh, row.UID)
+		if isFresh && row.UID < v.next || recorded && p.renumbered() {
+			taken.AddNum(row.UID)
+		}
+	}
+	if len(taken) == 0 {
+		return nil
+	}
+	const format = "%w, because the own store has already used or passed UID %.200s: save any mail that only the " +
+		"own store has, remove the user there, and add the user again"
+	return fmt.Errorf(format, errStopped, taken.String())
+}
