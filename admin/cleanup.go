@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 )
 
 // A cleaningStore deletes the remains of deleted mail in the background.
@@ -14,14 +15,48 @@ type cleaningStore interface {
 
 // Erase removes what is left of purged messages and deleted accounts, and returns a line for each place
 // where they remain. It may read the whole store.
-type Erase struct{}
+type Erase struct {
+	// IfPending does nothing unless a purge has deleted messages since the last complete Erase.
+	IfPending bool `json:"if_pending,omitempty"`
+}
 
-func (Erase) do(ctx context.Context, s *Service) ([]string, error) {
+func (o Erase) do(ctx context.Context, s *Service) ([]string, error) {
 	store, ok := s.Store.(cleaningStore)
 	if !ok {
 		return nil, nil
 	}
-	return store.Erase(ctx)
+	if o.IfPending && !erasurePending(ctx, s.Store) {
+		return nil, nil
+	}
+	remains, err := store.Erase(ctx)
+	if err == nil {
+		setErasurePending(ctx, s.Store, "")
+	}
+	return remains, err
+}
+
+// erasureKind is the kind of the mailstore.Entry that exists from a purge to the end of its erasure.
+const erasureKind = "erasure"
+
+// erasureAccount returns the account of this entry, which concerns all users.
+func erasureAccount() mailbox.AccountID { return mailbox.AccountID{1} }
+
+// erasurePending reports whether an erasure is pending, or whether that is not known.
+func erasurePending(ctx context.Context, store mailstore.Store) bool {
+	entries, ok := store.(mailstore.Entries)
+	if !ok {
+		return true
+	}
+	list, err := entries.EntriesOf(ctx, erasureKind, erasureAccount())
+	return err != nil || len(list) > 0
+}
+
+// setErasurePending sets the entry; an empty value deletes it. It ignores errors, because a purge
+// must work on a full disk.
+func setErasurePending(ctx context.Context, store mailstore.Store, value string) {
+	if entries, ok := store.(mailstore.Entries); ok {
+		_ = setEntry(ctx, entries, erasureKind, erasureAccount(), "", value)
+	}
 }
 
 // ResumeCleanup confirms that no other copy of the database uses the store's large messages. The error

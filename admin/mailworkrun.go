@@ -85,6 +85,8 @@ type mailRun struct {
 	query  MailQuery
 	report func(MailReport)
 	found  atomic.Bool // some user has the selected mailbox
+
+	purging sync.Once // precedes the first permanent deletion
 }
 
 // user works on the mail of one user.
@@ -191,7 +193,9 @@ func (r *mailRun) change(ctx context.Context, box mailbox.ID, uids imap.UIDSet, 
 		}
 		return int(uidset.Count(change.Expunged)), nil
 	case MailPurge:
-		return r.store.(keptMail).DeleteKept(ctx, box, uids)
+		kept := r.store.(keptMail)
+		r.purging.Do(func() { setErasurePending(ctx, kept.Store, "pending") })
+		return kept.DeleteKept(ctx, box, uids)
 	}
 	if err := to.find(ctx, r.store); err != nil {
 		return 0, err

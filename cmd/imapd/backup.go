@@ -40,8 +40,8 @@ A running server writes the backup itself, so its user needs write access to DIR
 PostgreSQL with its own tools instead.
 
 Exit codes: 0 success; 1 failure; 2 wrong usage; 3 the backup is complete, but messages are
-missing or damaged in the store (the command names them), or earlier backups in DIR are damaged
-or gone, as when their disk is not mounted.`,
+missing or damaged in the store (the command names them), or earlier backups in DIR are damaged,
+or their disk is not mounted.`,
 		Example: `  imapd backup /backup/mail
   imapd backup list /backup/mail
   imapd backup verify /backup/mail --max-age 25h
@@ -113,6 +113,13 @@ func (a *app) withBackups(cmd *cobra.Command, folder string, f func(context.Cont
 	return errors.Join(f(ctx, b), b.Close())
 }
 
+// tellUnverified names the checks that a restore from a directory cannot make.
+func (a *app) tellUnverified(folder string) {
+	if text := node.UnverifiedBackup(folder); text != "" {
+		fmt.Fprintln(a.stderr, text)
+	}
+}
+
 func (a *app) backupList() *cobra.Command {
 	return a.withJSON("a JSON array", &cobra.Command{
 		Use:   "list DIR",
@@ -122,6 +129,7 @@ are files of their own, and do not count.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withBackups(cmd, args[0], func(_ context.Context, b node.BackupFolder) error {
+				a.tellUnverified(args[0])
 				return show(a, b.List(), "TIME\tSIZE", func(p mailstore.BackupPoint) []any {
 					return []any{p.Time.Local().Format(time.DateTime), quota.FormatSize(p.Size)}
 				})
@@ -211,8 +219,8 @@ func (a *app) backupRestore() *cobra.Command {
 		Use:   "restore DIR NEW-DIR",
 		Short: "Write a backup into a new data directory",
 		Long: `Write the newest backup in DIR into NEW-DIR, which must be empty or absent. Then stop the
-server, and replace its data directory by NEW-DIR. The key of OAuth grants (oauth.key) is not in the
-backup: copy it too.
+server, and replace its data directory by NEW-DIR. The other files of the data directory, such as keys
+and certificates, are not in the backup: copy them too (docs/guides/backup.md).
 
 To restore only messages or a removed user, use "imapd mail restore --from DIR" or "imapd user
 restore --from DIR". The server then keeps running.
@@ -235,6 +243,7 @@ copy that lacks its mail.db-wal.`,
 				return usageErrorf("--at: %w", err)
 			}
 			return a.withBackups(cmd, args[0], func(ctx context.Context, b node.BackupFolder) error {
+				a.tellUnverified(args[0])
 				made, err := b.Restore(ctx, t, args[1])
 				damage, damaged := errors.AsType[*mailstore.Damage](err)
 				if err != nil && !damaged && !errors.Is(err, node.ErrLostLog) {

@@ -43,8 +43,8 @@ func (a *app) tellRemovedUsers() {
 }
 
 // erase completes a deletion for good, and says what remains of the mail.
-func (a *app) erase() error {
-	remains, err := do(a, admin.Erase{})
+func (a *app) erase(o admin.Erase) error {
+	remains, err := do(a, o)
 	if mailbox.KindOf(err) == mailbox.Cannot { // the running server has an earlier version
 		remains = []string{"the mail is deleted, but its text may stay in the files of the store: " + err.Error()}
 	} else if err != nil {

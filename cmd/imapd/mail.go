@@ -220,6 +220,7 @@ which a message was deleted.`,
 			if w.Backup, err = filepath.Abs(w.Backup); err != nil {
 				return err
 			}
+			a.tellUnverified(w.Backup)
 		}
 		return a.workOnMail(w, "restored")
 	})
@@ -257,13 +258,14 @@ func (a *app) deletesMail(do string, cmd *cobra.Command) *cobra.Command {
 				return err
 			}
 		}
-		if err := a.workOnMail(w, "deleted"); err != nil || do != admin.MailPurge || w.DryRun {
+		deleted, err := a.countedWork(w, "deleted")
+		if err != nil || do != admin.MailPurge || w.DryRun {
 			return err
 		}
 		if w.User == "" {
 			a.tellRemovedUsers()
 		}
-		return a.erase()
+		return a.erase(admin.Erase{IfPending: deleted == 0})
 	})
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd

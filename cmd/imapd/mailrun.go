@@ -53,6 +53,12 @@ func (a *app) eachReport(w admin.MailWork, show func(admin.MailReport)) (mailTal
 // workOnMail does the work of a subcommand and prints the result. outcome says what happens to the
 // messages, such as "moved".
 func (a *app) workOnMail(w *admin.MailWork, outcome string) error {
+	_, err := a.countedWork(w, outcome)
+	return err
+}
+
+// countedWork is workOnMail, and returns the number of messages.
+func (a *app) countedWork(w *admin.MailWork, outcome string) (int, error) {
 	list := []admin.MailReport{}
 	out := &mailTable{Writer: tabwriter.NewWriter(a.stdout, 0, 0, 2, ' ', 0)}
 	t, err := a.eachReport(*w, func(r admin.MailReport) {
@@ -71,7 +77,7 @@ func (a *app) workOnMail(w *admin.MailWork, outcome string) error {
 			outcome = "found"
 		}
 		if err != nil && t.messages == 0 {
-			return err
+			return 0, err
 		}
 		fmt.Fprintf(a.stderr, "%s %s, in %s of %s\n",
 			display.Count(t.messages, "message"), outcome, display.Count(t.mailboxes, "mailbox"), display.Count(t.users, "user"))
@@ -83,7 +89,7 @@ func (a *app) workOnMail(w *admin.MailWork, outcome string) error {
 	if err == nil && t.failures > 0 {
 		err = errMailFailures
 	}
-	return err
+	return t.messages, err
 }
 
 // A mailTable prints messages in columns.

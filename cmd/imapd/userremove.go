@@ -90,7 +90,7 @@ NAME must be the login name, not an alias.`,
 
 // eraseUser erases the scripts and the mail of the deleted accounts with this name.
 func (a *app) eraseUser(name string) error {
-	return errors.Join(a.withScripts(func(s *sievescripts.Dir) error { return s.Erase(name) }), a.erase())
+	return errors.Join(a.withScripts(func(s *sievescripts.Dir) error { return s.Erase(name) }), a.erase(admin.Erase{}))
 }
 
 // lastRemoved returns the last removed user with this name who can be restored, or nil.

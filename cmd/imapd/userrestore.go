@@ -100,6 +100,7 @@ func (a *app) restoreFromBackup(o admin.RestoreUserFrom) (u admin.User, err erro
 	if o.Folder, err = filepath.Abs(o.Folder); err != nil {
 		return u, err
 	}
+	a.tellUnverified(o.Folder)
 	name := cmp.Or(o.As, o.User)
 	before := a.originOf(name)
 	u, err = do(a, o)

@@ -28,6 +28,9 @@ type BackupFolder interface {
 
 func OpenBackups(dir string) (BackupFolder, error) { return sqlite.OpenBackups(dir) }
 
+// UnverifiedBackup is sqlite.UnverifiedBackup.
+func UnverifiedBackup(dir string) string { return sqlite.UnverifiedBackup(dir) }
+
 // openBackup implements admin.Service.OpenBackup. Instead of a directory, the path may name a
 // configuration file, see openRestored.
 func openBackup(ctx context.Context, path string, at time.Time) (mailstore.Store, error) {

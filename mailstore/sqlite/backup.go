@@ -40,7 +40,7 @@ func (s *Store) BackUp(ctx context.Context, dir string, keep int) (mailstore.Bac
 	}
 	done.Vanished = f.Vanished()
 	done.Damaged = done.Damaged || f.lacksEarlier
-	if err := s.backedUp(dir, done); err != nil { // as on a full disk, when a backup matters most
+	if err := s.backedUp(f, done); err != nil { // as on a full disk, when a backup matters most
 		s.o.Log.Warn().Err(err).Msg("the backup is complete, but the status cannot record it")
 	}
 	if err != nil {

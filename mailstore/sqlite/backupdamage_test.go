@@ -147,21 +147,10 @@ func TestDamagedBackup(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{databaseName, indexName} { // without its beginning, a file cannot even be opened
-		path := filepath.Join(dir, name)
-		whole, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, bytes.Repeat([]byte("x"), 5000), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := OpenBackups(dir); mailbox.KindOf(err) != mailbox.Corrupt || !strings.Contains(err.Error(), path+" is damaged") {
-			t.Errorf("%s without its beginning: %v", name, err)
-		}
-		if err := os.WriteFile(path, whole, 0o600); err != nil {
-			t.Fatal(err)
-		}
+	path := filepath.Join(dir, databaseName) // without its beginning, it cannot even be opened
+	noError(t, os.WriteFile(path, bytes.Repeat([]byte("x"), 5000), 0o600))
+	if _, err := OpenBackups(dir); mailbox.KindOf(err) != mailbox.Corrupt || !strings.Contains(err.Error(), path+" is damaged") {
+		t.Errorf("the database without its beginning: %v", err)
 	}
 	if seen != 6 { // the database, its changes, four large messages
 		t.Errorf("%d files", seen)

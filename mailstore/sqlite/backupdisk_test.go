@@ -2,11 +2,14 @@ package sqlite
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // smallDisk mounts a file system on a folder, until the end of the test or the call of unmount.
@@ -78,6 +81,45 @@ func TestFullBackupDisk(t *testing.T) {
 	}
 }
 
+// TestFullDiskKeepsNewestBackup: whatever the number of backups and the limit, making room in vain
+// leaves the newest backup, and all that the new one would not replace.
+func TestFullDiskKeepsNewestBackup(t *testing.T) {
+	for _, c := range []struct{ before, keep, want int }{
+		{before: 1, keep: 1, want: 1},
+		{before: 1, keep: 2, want: 1},
+		{before: 2, keep: 1, want: 1},
+		{before: 2, keep: 2, want: 1},
+		{before: 2, keep: 3, want: 2},
+		{before: 3, keep: 3, want: 2},
+	} {
+		t.Run(fmt.Sprintf("%d backups, keep %d", c.before, c.keep), func(t *testing.T) {
+			folder := t.TempDir()
+			smallDisk(t, folder, "4m")
+			s := open(t, Options{NoMaintenance: true, Uncompress: true, Reserve: 3 << 20})
+			_, inbox := account(t, s, "ada")
+			for n := range c.before {
+				add(t, s, inbox, mail(n, 100_000))
+				noError(t, s.Backup(t.Context(), folder))
+			}
+			fillDisk(t, folder)
+			add(t, s, inbox, mail(c.before, 2_000_000))
+			if _, err := s.BackUp(t.Context(), folder, c.keep); mailbox.KindOf(err) != mailbox.Limit {
+				t.Fatalf("got %v, want a full disk", err)
+			}
+			if faults := verify(t, folder); len(faults) > 0 {
+				t.Errorf("faults: %q", faults)
+			}
+			f := backups(t, folder)
+			if n := len(f.List()); n != c.want {
+				t.Errorf("got %d backups, want %d", n, c.want)
+			}
+			if got := restored(t, f, time.Time{}, inbox); len(got) != c.before {
+				t.Errorf("the newest backup has %d messages, want %d", len(got), c.before)
+			}
+		})
+	}
+}
+
 // TestLostEarlierBackup: later backups work, and report the loss.
 func TestLostEarlierBackup(t *testing.T) {
 	s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()
@@ -106,25 +148,44 @@ func TestVanishedBackups(t *testing.T) {
 			t.Errorf("got %q and the faults %q, want vanished: %v", done.Vanished, faults, vanished)
 		}
 	}
-	t.Run("removed", func(t *testing.T) {
-		folder := t.TempDir()
-		backUp(t, folder, false)
-		noError(t, os.RemoveAll(folder)) // one backup replaces the other
-		backUp(t, folder, false)
-		backUp(t, folder, false)
-		backUp(t, t.TempDir(), false)
-		noError(t, os.RemoveAll(folder))
-		backUp(t, folder, true)
-		backUp(t, folder, true)
-		noError(t, os.Remove(filepath.Join(folder, vanishedName)))
-		backUp(t, folder, false)
-	})
-	t.Run("not mounted", func(t *testing.T) {
-		folder := t.TempDir()
-		unmount := smallDisk(t, folder, "4m")
-		backUp(t, folder, false)
-		unmount()
-		backUp(t, folder, true)
+	for name, rotate := range map[string]func(folder string) error{
+		"removed": os.RemoveAll,
+		"renamed": func(folder string) error { return os.Rename(folder, folder+".old") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			folder := filepath.Join(t.TempDir(), "mail")
+			backUp(t, folder, false)
+			backUp(t, folder, false)
+			noError(t, s.BackupChecked(folder, true))
+			noError(t, rotate(folder))
+			backUp(t, folder, false)
+			backUp(t, folder, false)
+			if s.BackupState().Damaged {
+				t.Error("the new backups count as damaged")
+			}
+		})
+	}
+	for name, below := range map[string]string{"not mounted": ".", "parent not mounted": "a/b"} {
+		t.Run(name, func(t *testing.T) {
+			disk := t.TempDir()
+			folder := filepath.Join(disk, below)
+			unmount := smallDisk(t, disk, "4m")
+			backUp(t, folder, false)
+			unmount()
+			backUp(t, folder, true)
+			backUp(t, folder, true)
+			noError(t, os.Remove(filepath.Join(folder, vanishedName)))
+			backUp(t, folder, false)
+		})
+	}
+	t.Run("link to another disk", func(t *testing.T) {
+		link, disk := filepath.Join(t.TempDir(), "mail"), t.TempDir()
+		smallDisk(t, disk, "4m")
+		for _, target := range []string{disk, t.TempDir()} {
+			noError(t, os.Symlink(target, link))
+			backUp(t, link, false)
+			noError(t, os.Remove(link))
+		}
 	})
 	t.Run("new disk in the same place", func(t *testing.T) {
 		folder := t.TempDir()
@@ -132,9 +193,6 @@ func TestVanishedBackups(t *testing.T) {
 			unmount := smallDisk(t, folder, "4m")
 			backUp(t, folder, false)
 			backUp(t, folder, false)
-			if fileSystemOf(folder).ID == "" {
-				t.Skip("file systems in memory have no IDs here")
-			}
 			unmount()
 		}
 		backUp(t, folder, true)

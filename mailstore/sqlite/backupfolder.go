@@ -48,6 +48,7 @@ type Backups struct {
 	list  []backupEntry  // in the order of their numbers
 	cache int            // see pageCopier; fewer in tests
 
+	lacksIndex   bool // see listNewest
 	lacksEarlier bool // prune has found the file of an earlier backup missing or damaged
 }
 
@@ -105,7 +106,11 @@ func (f *Backups) openForReading() error {
 		const text = " has no backup, but the database of another program, or one whose first page is damaged"
 		return refuse(mailbox.NonExistent, opOpenBackups, f.dir+text)
 	}
-	if err := f.openDatabase(); err != nil {
+	err = f.openDatabase()
+	if errors.Is(err, errIndex) {
+		err = f.listNewest()
+	}
+	if err != nil {
 		return err
 	}
 	if len(f.list) == 0 {
@@ -153,7 +158,7 @@ func (f *Backups) openFile() (application int64, err error) {
 	}
 	application = applicationOf(f.file)
 	if application != backupID && exists(filepath.Join(f.dir, indexName)) {
-		return 0, f.damaged(databaseName, nil) // only a folder with backups has an index
+		return 0, f.damaged(nil) // only a folder with backups has an index
 	}
 	return application, nil
 }
@@ -167,21 +172,23 @@ func (f *Backups) openDatabase() (err error) {
 	// This statement also undoes the changes of an interrupted backup.
 	newest, err := integer(f.db, `PRAGMA user_version`)
 	if mailbox.KindOf(failure(opOpenBackups, err)) == mailbox.Corrupt {
-		return f.damaged(databaseName, err)
+		return f.damaged(err)
 	}
 	if err != nil {
 		return err
 	}
 	f.list, err = readIndex(filepath.Join(f.dir, indexName), newest)
 	if err != nil && !errors.Is(err, os.ErrPermission) {
-		return f.damaged(indexName, err)
+		text := filepath.Join(f.dir, indexName) + " is damaged or missing, so no backup can be added, and only " +
+			"the newest one can be restored; look for faults of the disk, and begin a new directory"
+		return &mailbox.Error{Kind: mailbox.Corrupt, Op: opOpenBackups, Text: text, Err: fmt.Errorf("%w: %w", errIndex, err)}
 	}
 	return err
 }
 
-// damaged returns the error for a folder in which a file cannot be read that all backups need.
-func (f *Backups) damaged(name string, cause error) error {
-	text := filepath.Join(f.dir, name) + " is damaged or missing, so no backup in this directory can be restored; " +
+// damaged returns the error for a folder whose database, which all backups need, cannot be read.
+func (f *Backups) damaged(cause error) error {
+	text := f.databasePath() + " is damaged, so no backup in this directory can be restored; " +
 		"look for faults of the disk, and begin a new directory"
 	return &mailbox.Error{Kind: mailbox.Corrupt, Op: opOpenBackups, Text: text, Err: cause}
 }

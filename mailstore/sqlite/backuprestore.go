@@ -112,6 +112,9 @@ func (f *Backups) writeDatabase(ctx context.Context, e backupEntry, file *os.Fil
 	if err := file.Truncate(e.Size); err != nil {
 		return err
 	}
+	if f.lacksIndex {
+		return f.checkUnindexed()
+	}
 	sum, err := hashDatabase(ctx, file, e.Size)
 	if err == nil && sum != e.Hash {
 		return refuse(mailbox.Corrupt, opRestore, `the backup is damaged: "imapd backup verify" names the files`)
@@ -139,6 +142,11 @@ func (f *Backups) restoreBodies(ctx context.Context, database string, files blob
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
 
+	damage, err := f.unindexedDamage(ctx, copier.codec)
+	if err != nil {
+		return nil, err
+	}
+
 	var mu sync.Mutex // guards faults
 	faults := make(map[blob.ID]string)
 	work, ctx := errgroup.WithContext(ctx)
@@ -159,9 +167,9 @@ func (f *Backups) restoreBodies(ctx context.Context, database string, files blob
 		return nil, err
 	}
 	if listErr != nil || len(faults) == 0 {
-		return nil, listErr
+		return damage, listErr
 	}
-	return describeDamage(c, faults, nil), nil
+	return describeDamage(c, faults, damage), nil
 }
 
 // readBodies opens the bodies of the folder for reading.

@@ -33,15 +33,12 @@ type backupRecord struct {
 type folderUse struct {
 	Folder string     `json:"folder"`
 	Time   time.Time  `json:"time"`
-	Kept   int        `json:"kept"`
-	Device uint64     `json:"device"`
 	Disk   fileSystem `json:"disk,omitzero"`
 }
 
-// A fileSystem tells disks apart that take turns in one place, and so may have the same device.
+// A fileSystem is the disk of a folder.
 type fileSystem struct {
-	MountPoint string `json:"mount_point"`
-	ID         string `json:"id"` // empty if the system has none
+	MountPoint string `json:"mount_point"` // empty if it is not known
 }
 
 // backupRecord reads the record. If that fails, there was no backup as far as the store knows.
@@ -65,17 +62,18 @@ func (r backupRecord) folders() []folderUse {
 func (s *Store) BackupState() mailstore.BackupState { return s.backupRecord().BackupState }
 
 // backedUp records a complete backup.
-func (s *Store) backedUp(folder string, done mailstore.Backup) error {
-	folder = filepath.Clean(folder)
+func (s *Store) backedUp(f *Backups, done mailstore.Backup) error {
+	folder := filepath.Clean(f.dir)
 	was := s.backupRecord()
 	r := backupRecord{
 		BackupState: mailstore.BackupState{Folder: folder, Time: done.Time, Damaged: done.Damaged, Vanished: done.Vanished},
 	}
-	if was.Damaged && was.Folder == folder {
+	begunAgain := f.newest().Number == 1
+	if was.Damaged && was.Folder == folder && !begunAgain {
 		r.Damaged = true // a new backup does not repair the old files
 	}
 	r.Used = slices.DeleteFunc(was.folders(), func(use folderUse) bool { return use.Folder == folder })
-	r.Used = append(r.Used, folderUse{Folder: folder, Time: done.Time, Kept: done.Kept, Device: deviceOf(folder), Disk: fileSystemOf(folder)})
+	r.Used = append(r.Used, folderUse{Folder: folder, Time: done.Time, Disk: fileSystemOf(folder)})
 	r.Used = r.Used[max(len(r.Used)-maxFolders, 0):]
 	return writeJSON(filepath.Join(s.o.Dir, stateName), r)
 }
@@ -105,27 +103,30 @@ func deviceOf(folder string) uint64 {
 }
 
 // fileSystemOf describes the file system of a folder.
-func fileSystemOf(folder string) (fs fileSystem) {
-	var info, none syscall.Statfs_t
-	folder, err := filepath.EvalSymlinks(folder)
-	if err != nil || syscall.Statfs(folder, &info) != nil {
-		return fs
+func fileSystemOf(folder string) fileSystem {
+	path, err := filepath.EvalSymlinks(folder)
+	if err == nil {
+		path, err = filepath.Abs(path)
 	}
-	if info.Fsid != none.Fsid {
-		fs.ID = fmt.Sprint(info.Fsid)
+	if err != nil {
+		return fileSystem{}
 	}
-	fs.MountPoint = folder
-	for !fs.isRoot() && deviceOf(filepath.Dir(fs.MountPoint)) == deviceOf(folder) {
-		fs.MountPoint = filepath.Dir(fs.MountPoint)
+	device := deviceOf(path)
+	for filepath.Dir(path) != path && deviceOf(filepath.Dir(path)) == device {
+		path = filepath.Dir(path)
 	}
-	return fs
+	return fileSystem{MountPoint: path}
 }
 
-func (fs fileSystem) isRoot() bool { return filepath.Dir(fs.MountPoint) == fs.MountPoint }
-
-// replaces reports whether another disk is mounted in the place of an earlier one.
-func (fs fileSystem) replaces(earlier fileSystem) bool {
-	return fs.MountPoint == earlier.MountPoint && !fs.isRoot() && fs.ID != earlier.ID
+// isUnmountedFrom reports whether a folder that was on this file system is now on the one below its
+// mount point.
+func (fs fileSystem) isUnmountedFrom(folder string) bool {
+	now := fileSystemOf(folder)
+	if fs.MountPoint == "" || now.MountPoint == "" || fileSystemOf(fs.MountPoint) == fs {
+		return false
+	}
+	path, err := filepath.Rel(now.MountPoint, fs.MountPoint)
+	return err == nil && filepath.IsLocal(path)
 }
 
 // noticeVanished leaves a note in a folder that lacks the backups which the store has made there. The
@@ -133,26 +134,19 @@ func (fs fileSystem) replaces(earlier fileSystem) bool {
 func (s *Store) noticeVanished(f *Backups) error {
 	used := s.backupRecord().folders()
 	i := slices.IndexFunc(used, func(use folderUse) bool { return use.Folder == filepath.Clean(f.dir) })
-	if i < 0 || !used[i].isMissingFrom(f, s.o.Dir) {
+	if i < 0 || !used[i].isMissingFrom(f) {
 		return nil
 	}
 	text := fmt.Sprintf("The backups up to %s were not in this directory.\n", used[i].Time.Format(time.RFC3339))
 	return atomicfile.Write(filepath.Join(f.dir, vanishedName), []byte(text), 0o600)
 }
 
-// isMissingFrom reports whether the folder has lost the backups that it had after this use.
-func (u folderUse) isMissingFrom(f *Backups, dataDir string) bool {
-	if fileSystemOf(f.dir).replaces(u.Disk) {
-		return false
-	}
-	device := deviceOf(f.dir)
-	if len(f.list) == 0 {
-		// Scripts for the first released version remove the one backup before they make the next.
-		return u.Kept != 1 || device != u.Device
-	}
-	// Another disk in the same place has older backups too, if disks take turns.
-	belowMountPoint := u.Device != 0 && device != u.Device && device == deviceOf(dataDir)
-	return belowMountPoint && f.newest().Time.Before(u.Time)
+// isMissingFrom reports whether the folder lacks the backups of this use because their disk is not
+// mounted. An empty folder on the same disk, or on another one in its place, is the operator's choice:
+// scripts rename and remove folders, and disks take turns.
+func (u folderUse) isMissingFrom(f *Backups) bool {
+	movedHere := len(f.list) > 0 && !f.newest().Time.Before(u.Time)
+	return u.Disk.isUnmountedFrom(f.dir) && !movedHere
 }
 
 // Vanished returns the text for mailstore.Backup.Vanished. Verify reports it as a fault.
@@ -161,5 +155,5 @@ func (f *Backups) Vanished() string {
 	if !exists(note) {
 		return ""
 	}
-	return "the earlier backups in " + f.dir + " are gone: mount their disk; if it is a new disk, or you have removed them yourself, delete " + note
+	return "the earlier backups in " + f.dir + " are gone: mount their disk; if you have removed it yourself, delete " + note
 }

@@ -38,6 +38,9 @@ func (f *Backups) Verify(ctx context.Context, report func(fault string)) error {
 	if vanished := f.Vanished(); vanished != "" {
 		report(vanished)
 	}
+	if f.lacksIndex {
+		report(lostIndex(f.dir))
+	}
 	fault, err := f.databaseFault(ctx)
 	if err != nil {
 		return failure("verify backups", err)
@@ -59,6 +62,13 @@ func (f *Backups) Verify(ctx context.Context, report func(fault string)) error {
 
 // databaseFault returns the fault of the database of the newest backup, or "".
 func (f *Backups) databaseFault(ctx context.Context) (string, error) {
+	if f.lacksIndex {
+		err := f.checkUnindexed()
+		if mailbox.KindOf(err) == mailbox.Corrupt {
+			return err.Error(), nil
+		}
+		return "", err
+	}
 	sum, err := hashDatabase(ctx, f.file, f.newest().Size)
 	if err != nil {
 		return "", err
