@@ -111,8 +111,8 @@ var classes = []class{{
 	remedy: "Fix the mount or the setting named in the cause.",
 }, {
 	kind: StoreFull, severity: Critical, section: "the-disk-is-full",
-	impact: "New mail waits at the MTA. Users can still read and delete.",
-	remedy: `Enlarge the file system, or free some space: "imapd mail purge" removes deleted mail permanently.`,
+	impact: "New mail waits at the MTA. Users can still read, but other changes may fail.",
+	remedy: `Enlarge the file system, or free some space. In the embedded store, "imapd mail purge" does so.`,
 }, {
 	kind: StoreFault, severity: Critical, section: "the-store-reports-faults",
 	impact: "Some commands have failed, and mail may be damaged.",
