@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/migration"
 	"github.com/starling-mail/starling/internal/newmail/push"
 	"github.com/starling-mail/starling/internal/sizing"
 	"github.com/starling-mail/starling/mailbox"
@@ -72,6 +73,7 @@ func commandLine() (list []string) {
 		"imapd index status --json":           []admin.IndexReport{},
 		"imapd kick --json":                   admin.Ended{},
 		"imapd mail search --json":            []admin.MailReport{},
+		"imapd migrate --json users":          []migration.Result{},
 		"imapd check-store --json":            []storeFault{},
 		"imapd quota list --json":             []quotaRecord{},
 		"imapd probe --json":                  probeResult{},

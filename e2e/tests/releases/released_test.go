@@ -27,6 +27,9 @@ var releasedUsers = []string{"alice@example.org", "bob@example.org"}
 // jumps matches numbers that continue far ahead after a restore, so that no number is used twice.
 var jumps = regexp.MustCompile(`(UIDNEXT|HIGHESTMODSEQ|MODSEQ) \(?\d+\)?`)
 
+// lastWithoutMigrations is a release whose stores equal those of the next one. Its tests are slow variants.
+const lastWithoutMigrations = "d2fe9bb7"
+
 // TestReleasedStores opens stores that released versions have written. IMAP must show the same as
 // with the old version, and the store must have no faults. The old version must still be usable after
 // the upgrade, and its backups must be readable.
@@ -34,7 +37,7 @@ func TestReleasedStores(t *testing.T) {
 	t.Parallel()
 	build := func(t *testing.T, commit string) string {
 		t.Helper()
-		if commit == e2e.LastWithOldElection {
+		if commit == e2e.LastWithOldElection || commit == lastWithoutMigrations {
 			e2e.SkipIfShort(t)
 		}
 		return e2e.BuildRelease(t, commit)
