@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
 	"github.com/starling-mail/starling/transfer"
 )
@@ -43,6 +44,9 @@ func TestPendingErasure(t *testing.T) {
 	must(err)
 	store := &erasureCounter{Store: db}
 	s := &Service{Store: store, Names: names}
+	s.ParseKeys = func(keys string, store mailstore.Store) (MailQuery, error) {
+		return func(context.Context, mailstore.Info) (imap.UIDSet, error) { return imap.UIDSetNum(1), nil }, nil
+	}
 	ada, err := db.AddUser(ctx, mailbox.User{Name: "ada"}, nil)
 	must(err)
 	inbox, err := db.Lookup(ctx, ada.Account, mailbox.Inbox)

@@ -120,6 +120,28 @@ func TestFullDiskKeepsNewestBackup(t *testing.T) {
 	}
 }
 
+// TestRoomForOnlyBackup needs no mount: the disk is full for the first attempt. The second one must
+// find the only backup still there.
+func TestRoomForOnlyBackup(t *testing.T) {
+	const fullDevice = "/dev/full"
+	if !exists(fullDevice) {
+		t.Skip("this system has no " + fullDevice)
+	}
+	s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()
+	_, inbox := account(t, s, "ada")
+	noError(t, s.Backup(t.Context(), folder))
+	add(t, s, inbox, mail(1, 300))
+	changes := (&Backups{dir: folder}).changesPath(1) + ".partial"
+	noError(t, os.MkdirAll(filepath.Dir(changes), 0o700))
+	noError(t, os.Symlink(fullDevice, changes))
+
+	_, err := s.BackUp(t.Context(), folder, 1)
+	noError(t, err)
+	if list := backups(t, folder).list; len(list) != 1 || list[0].Number != 2 {
+		t.Errorf("got %+v, want only the successor of the first backup", list)
+	}
+}
+
 // TestLostEarlierBackup: later backups work, and report the loss.
 func TestLostEarlierBackup(t *testing.T) {
 	s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()

@@ -48,7 +48,9 @@ type Message struct {
 func (a *Account) Inventory(ctx context.Context) (boxes []Mailbox, err error) {
 	session := a.connect((&accountImport{Account: a}).warn)
 	defer session.close(ctx)
+	inFolder := false // the last attempt has failed at a folder
 	err = session.run(ctx, fewAttempts, func(c *conn.Conn) error {
+		inFolder = false
 		l, err := list(ctx, c)
 		if err != nil {
 			return err
@@ -62,16 +64,17 @@ func (a *Account) Inventory(ctx context.Context) (boxes []Mailbox, err error) {
 			if conn.ReasonOf(err) == conn.NonExistent && l.isParent(f.name) {
 				continue // Dovecot may list a mere level of the hierarchy without \Noselect
 			}
-			if isFolderError(err) {
-				return fmt.Errorf("%s: %w%s", f.name, err, cannotOpen)
-			}
 			if err != nil {
+				inFolder = true
 				return fmt.Errorf("%s: %w", f.name, err)
 			}
 			boxes = append(boxes, b)
 		}
 		return nil
 	})
+	if inFolder && isFolderError(err) {
+		return nil, fmt.Errorf("%w%s", err, cannotOpen)
+	}
 	if err != nil {
 		return nil, err
 	}

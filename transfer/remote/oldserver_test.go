@@ -304,16 +304,22 @@ func (n *localAccount) sync() (remote.Result, error) {
 			n.Error(err)
 		}
 	}()
+	a := n.account()
+	a.State = state
+	return a.Sync(n.Context())
+}
+
+// account returns the remote account without a State, and forgets earlier warnings.
+func (n *localAccount) account() *remote.Account {
 	n.warned = nil
-	a := remote.Account{
+	return &remote.Account{
 		Server: &remote.Server{
 			Dialer:   &conn.Dialer{Addr: n.addr, Security: conn.Plain, Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts(), Connect: n.oldServer.connect},
 			Patience: n.retryFor, Pause: time.Second,
 		},
-		Auth: conn.PasswordLogin("ada", "secret"), Store: n.store, State: state, Options: n.o, ChangeRights: n.rights,
+		Auth: conn.PasswordLogin("ada", "secret"), Store: n.store, Options: n.o, ChangeRights: n.rights,
 		Watch: transfer.Watcher{Warn: func(text string) { n.warned = append(n.warned, text) }},
 	}
-	return a.Sync(n.Context())
 }
 
 // whole runs the import once. The test fails if some mail is not imported.

@@ -180,6 +180,9 @@ func TestRefusedFolder(t *testing.T) {
 		if took := time.Since(begin); took > 20*time.Second {
 			t.Errorf("the import took %v, which is too long", took)
 		}
+		if _, err := n.account().Inventory(n.Context()); err == nil || !strings.HasPrefix(err.Error(), "Broken: ") || !strings.Contains(err.Error(), "repair") {
+			t.Errorf("the inventory does not name the folder and the remedy: %v", err)
+		}
 	})
 }
 
