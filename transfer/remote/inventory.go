@@ -58,7 +58,9 @@ func (a *Account) InventorySince(ctx context.Context, earlier []Mailbox) (boxes 
 	}
 	session := a.connect((&accountImport{Account: a}).warn)
 	defer session.close(ctx)
+	inFolder := false // the last attempt has failed at a folder
 	err = session.run(ctx, fewAttempts, func(c *conn.Conn) error {
+		inFolder = false
 		l, err := list(ctx, c)
 		if err != nil {
 			return err
@@ -73,6 +75,7 @@ func (a *Account) InventorySince(ctx context.Context, earlier []Mailbox) (boxes 
 				continue // Dovecot may list a mere level of the hierarchy without \Noselect
 			}
 			if err != nil {
+				inFolder = true
 				return fmt.Errorf("%s: %w", f.name, err)
 			}
 			b.LocalName = f.exactName(a.Options)
@@ -80,6 +83,9 @@ func (a *Account) InventorySince(ctx context.Context, earlier []Mailbox) (boxes 
 		}
 		return nil
 	})
+	if inFolder && isFolderError(err) {
+		return nil, fmt.Errorf("%w%s", err, cannotOpen)
+	}
 	if err != nil {
 		return nil, err
 	}

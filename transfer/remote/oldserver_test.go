@@ -263,6 +263,7 @@ type localAccount struct {
 	store     remote.Store
 	addr      string // address of the server in the import's configuration
 	folder    string // folder of the State
+	again     bool   // the next runs ignore the State
 	retryFor  time.Duration
 	rights    func(ctx context.Context, box, who, add, remove string) (bool, error) // Account.ChangeRights
 	o         remote.Options
@@ -294,7 +295,7 @@ func bring(t *testing.T, there *oldServer, f func(n *localAccount)) {
 // sync runs the import once.
 func (n *localAccount) sync() (remote.Result, error) {
 	n.Helper()
-	state, err := remote.OpenState(n.folder, n.store.Account(), "ada", false)
+	state, err := remote.OpenState(n.folder, n.store.Account(), "ada", n.again)
 	if err != nil {
 		n.Fatal(err)
 	}
@@ -303,16 +304,22 @@ func (n *localAccount) sync() (remote.Result, error) {
 			n.Error(err)
 		}
 	}()
+	a := n.account()
+	a.State = state
+	return a.Sync(n.Context())
+}
+
+// account returns the remote account without a State, and forgets earlier warnings.
+func (n *localAccount) account() *remote.Account {
 	n.warned = nil
-	a := remote.Account{
+	return &remote.Account{
 		Server: &remote.Server{
 			Dialer:   &conn.Dialer{Addr: n.addr, Security: conn.Plain, Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts(), Connect: n.oldServer.connect},
 			Patience: n.retryFor, Pause: time.Second,
 		},
-		Auth: conn.PasswordLogin("ada", "secret"), Store: n.store, State: state, Options: n.o, ChangeRights: n.rights,
+		Auth: conn.PasswordLogin("ada", "secret"), Store: n.store, Options: n.o, ChangeRights: n.rights,
 		Watch: transfer.Watcher{Warn: func(text string) { n.warned = append(n.warned, text) }},
 	}
-	return a.Sync(n.Context())
 }
 
 // whole runs the import once. The test fails if some mail is not imported.
@@ -335,6 +342,9 @@ func (n *localAccount) has(want ...string) {
 	}
 	var got []string
 	for _, info := range list {
+		if info.ID.IsZero() { // only a subscription
+			continue
+		}
 		var messages []string
 		for row, err := range n.store.Rows(n.Context(), info.ID, 1) {
 			if err != nil {

@@ -174,8 +174,14 @@ func TestRefusedFolder(t *testing.T) {
 			t.Errorf("%+v %v", r, err)
 		}
 		n.has("INBOX: a", "Work: b")
+		if !slices.ContainsFunc(n.warned, func(w string) bool { return strings.Contains(w, "Broken: ") && strings.Contains(w, "repair") }) {
+			t.Errorf("no warning with the folder and the remedy in %q", n.warned)
+		}
 		if took := time.Since(begin); took > 20*time.Second {
 			t.Errorf("the import took %v, which is too long", took)
+		}
+		if _, err := n.account().Inventory(n.Context()); err == nil || !strings.HasPrefix(err.Error(), "Broken: ") || !strings.Contains(err.Error(), "repair") {
+			t.Errorf("the inventory does not name the folder and the remedy: %v", err)
 		}
 	})
 }
