@@ -114,7 +114,7 @@ type RenameUser struct {
 }
 
 func (o RenameUser) do(ctx context.Context, s *Service) (auth.Renamed, error) {
-	if err := s.refuseNewName(o.User, o.To); err != nil {
+	if err := s.checkRename(o.User, o.To); err != nil {
 		return auth.Renamed{}, err
 	}
 	return s.Accounts.Rename(ctx, o.User, o.To, o.Keep)
@@ -141,7 +141,7 @@ func (o RenameDomain) do(ctx context.Context, s *Service) ([]auth.Renamed, error
 		return planned, err
 	}
 	for _, r := range planned {
-		if err := s.refuseNewName(r.From, r.To); err != nil {
+		if err := s.checkRename(r.From, r.To); err != nil {
 			return nil, err
 		}
 	}
@@ -264,7 +264,7 @@ func (o RestoreUser) do(ctx context.Context, s *Service) (User, error) {
 			return User{}, err
 		}
 	}
-	if err := s.refuseNewName(last.Name, name); err != nil {
+	if err := s.checkRename(last.Name, name); err != nil {
 		return User{}, err
 	}
 	u, err := s.Store.RestoreUser(ctx, last.Account, name)

@@ -87,13 +87,6 @@ func (s *Service) refuseNewName(from, to string) error {
 	if from == to {
 		return nil
 	}
-	oldName, _ := s.Names.Normalize(from) // the renaming reports invalid names
-	newName, _ := s.Names.Normalize(to)
-	if s.CheckRename != nil && newName != "" {
-		if err := s.CheckRename(oldName, newName); err != nil {
-			return err
-		}
-	}
 	return s.refuseBridged("rename user", "opens the mailbox of the name: add a new user with new app passwords instead", from, to)
 }
 

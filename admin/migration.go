@@ -4,7 +4,9 @@ import (
 	"context"
 
 	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 )
 
 var errNoMigrations = &mailbox.Error{Kind: mailbox.Cannot, Op: "migrate", Text: "no server with an [[upstream]] is running here"}
@@ -42,4 +44,36 @@ func (o DropDecisions) do(ctx context.Context, s *Service) (plan.Dropped, error)
 		return plan.Dropped{}, errNoMigrations
 	}
 	return s.Migrations.Drop(ctx, o.Users, o.Confirmed)
+}
+
+// checkRename returns the reason why a user must not get another name, or nil.
+func (s *Service) checkRename(from, to string) error {
+	if err := s.refuseNewName(from, to); err != nil || s.CheckRename == nil {
+		return err
+	}
+	oldName, _ := s.Names.Normalize(from) // the renaming reports invalid names
+	newName, _ := s.Names.Normalize(to)
+	if newName == "" {
+		return nil
+	}
+	return s.CheckRename(oldName, newName)
+}
+
+// migrationNote restores the note that the user was migrated to the store, unless a later one exists.
+func (r *userRestorer) migrationNote(ctx context.Context) error {
+	from, hasNotes := r.from.(mailstore.Entries)
+	to, keepsNotes := r.to.(mailstore.Entries)
+	if !hasNotes || !keepsNotes || r.new.Name != r.old.Name {
+		return nil
+	}
+	notes, err := placement.ReadNotes(ctx, from)
+	saved := notes[r.old.Name]
+	if err != nil || saved.Place != placement.Local {
+		return err
+	}
+	return placement.ChangeNote(ctx, to, r.new.Name, func(note *placement.Note) {
+		if saved.At.After(note.At) {
+			*note = saved
+		}
+	})
 }

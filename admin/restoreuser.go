@@ -67,6 +67,12 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 	if err := r.finish(ctx); err != nil {
 		return User{}, err
 	}
+	if s.Migrations != nil {
+		err = s.Migrations.ReadNotes(ctx)
+	}
+	if err != nil {
+		return User{}, err
+	}
 	for _, line := range omissionsOf(backup) {
 		r.damage.Add(line)
 	}
@@ -109,7 +115,7 @@ func (r *userRestorer) run(ctx context.Context) error {
 	if err := r.mail(ctx); err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context) error{r.imports, r.annotations, r.rights, r.sharedQuotas, r.quota} {
+	for _, step := range []func(context.Context) error{r.imports, r.migrationNote, r.annotations, r.rights, r.sharedQuotas, r.quota} {
 		err := step(ctx)
 		if mailbox.KindOf(err) == mailbox.Corrupt { // the mail is worth having without them
 			r.damage.Add(err.Error())

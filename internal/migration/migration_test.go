@@ -273,6 +273,22 @@ func TestRestoreOnNewMachine(t *testing.T) {
 	l.wantProblems(bob)
 }
 
+func TestRestoreOfOneUser(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.mustMigrate(ada, plan.Local)
+	subject := l.deliver(ada)
+	folder := filepath.Join(t.TempDir(), "backup")
+	_, err := admin.Do(t.Context(), l.front.Admin(), admin.BackUp{Folder: folder, Keep: 1})
+	must(t, err)
+	l.front.stop()
+	must(t, os.RemoveAll(l.front.data()))
+	l.restart()
+	_, err = admin.Do(t.Context(), l.front.Admin(), admin.RestoreUserFrom{User: ada, Folder: folder})
+	must(t, err)
+	l.wantSubjects(ada, subject)
+}
+
 func TestRestoreBeforeLaterMigration(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)

@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -70,13 +68,16 @@ func (s *storeNotes) change(ctx context.Context, user string, change func(*place
 	if s.entries == nil {
 		return nil
 	}
-	return s.entries.ChangeEntry(ctx, placement.NoteKind, placement.NoteAccount, user, func(old []byte) ([]byte, []mailbox.Event, error) {
-		var note placement.Note
-		_ = json.Unmarshal(old, &note) // there may be none
-		change(&note)
-		value, err := json.Marshal(note)
-		return value, nil, err
-	})
+	return placement.ChangeNote(ctx, s.entries, user, change)
+}
+
+// ReadNotes implements plan.Coordinator.
+func (m *migrations) ReadNotes(ctx context.Context) error {
+	if m.notes.entries == nil {
+		return nil
+	}
+	_, err := m.notes.compare(ctx)
+	return err
 }
 
 // wake makes follow compare the notes with the routes again.
@@ -130,7 +131,7 @@ func (s *storeNotes) compare(ctx context.Context) (missing []placement.Record, e
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	records := s.node.director.Placements() // before the notes, which a switch prepares first
-	notes, err := s.read(ctx)
+	notes, err := placement.ReadNotes(ctx, s.entries)
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +146,7 @@ func (s *storeNotes) compare(ctx context.Context) (missing []placement.Record, e
 			}
 		case r.Switch == note.Pending:
 			missing = append(missing, r)
-		case r.Place == placement.Local && r.Switch != note.Switch:
+		case r.Place == placement.Local && r.Switch != note.Switch && r.At.After(note.At):
 			conflicts[r.User] = storeIsOlder
 		}
 	}
@@ -168,13 +169,15 @@ func (s *storeNotes) compare(ctx context.Context) (missing []placement.Record, e
 	return missing, nil
 }
 
-// adopt makes records of the notes that the routes contradict, unless later records are known.
+// adopt makes records of the notes that are later than the known ones. If the configuration agrees with a
+// note, none is needed.
 func (s *storeNotes) adopt(notes map[string]placement.Note) error {
 	var adopted []placement.Record
 	for user, note := range notes {
 		inStore := note.Place == placement.Local
 		contradicted := note.Place != "" && inStore == s.node.proxy.Serves(user)
-		if contradicted && note.At.After(s.node.director.PlacementOf(user).At) {
+		record := s.node.director.PlacementOf(user)
+		if (contradicted || record.Place != "") && note.At.After(record.At) {
 			adopted = append(adopted, note.Record)
 		}
 	}
@@ -182,22 +185,6 @@ func (s *storeNotes) adopt(notes map[string]placement.Note) error {
 		return nil
 	}
 	return s.node.director.Adopt(adopted)
-}
-
-// read returns all notes, by user.
-func (s *storeNotes) read(ctx context.Context) (map[string]placement.Note, error) {
-	notes := map[string]placement.Note{}
-	for e, err := range s.entries.EachEntry(ctx, placement.NoteKind) {
-		if err != nil {
-			return nil, err
-		}
-		var note placement.Note
-		if err := json.Unmarshal(e.Value, &note); err != nil {
-			return nil, fmt.Errorf("the note about %s: %w", e.Key, err)
-		}
-		notes[e.Key] = note
-	}
-	return notes, nil
 }
 
 func (s *storeNotes) conflictOf(user string) conflict {

@@ -135,23 +135,7 @@ func (l *lab) tryMigrate(t *testing.T, target string, more ...string) ([]migrati
 	if jsonErr := json.Unmarshal([]byte(out), &report); jsonErr != nil {
 		t.Fatalf("%v; output %q: %v", err, out, jsonErr)
 	}
-	for _, r := range report.Users {
-		if r.Kept != nil && r.Outcome == migration.Migrated { // a working user has deleted new mail during a copy
-			l.deleteMailbox(t, r.User, r.Kept.Mailbox)
-		}
-	}
-	if err != nil && strings.Contains(err.Error(), "aside at the target") {
-		return report.Users, nil
-	}
 	return report.Users, err
-}
-
-func (l *lab) deleteMailbox(t *testing.T, name, mailbox string) {
-	t.Helper()
-	u := &user{name: name}
-	e2e.Must(t, u.connect(l.nodes[0]))
-	defer u.disconnect()
-	u.client.Command(t, "DELETE "+mailbox)
 }
 
 // migrate is tryMigrate for users who must all be migrated.

@@ -21,6 +21,8 @@ type Coordinator interface {
 	Drop(ctx context.Context, users []string, confirmed bool) (Dropped, error)
 	// Override gives a user a backend, a server or the own store, whatever mail this hides.
 	Override(ctx context.Context, user, to string) (unanswered []string, err error)
+	// ReadNotes applies the own store's notes about migrated users, after a user was restored.
+	ReadNotes(ctx context.Context) error
 }
 
 // MaxDrop is the highest number of users in one call of Coordinator.Drop.

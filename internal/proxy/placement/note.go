@@ -1,6 +1,13 @@
 package placement
 
-import "github.com/starling-mail/starling/mailbox"
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+)
 
 // A Note is the own store's copy of the Record with which a user has come or left. It is an entry of the
 // store in JSON, whose key is the user's name.
@@ -10,8 +17,32 @@ type Note struct {
 	Pending string `json:"pending,omitempty"`
 }
 
-// NoteKind is the kind of the entries.
-const NoteKind = "migration"
+const noteKind = "migration"
 
-// NoteAccount stands for the account that each entry needs. A note outlives the account of its user.
-var NoteAccount = mailbox.AccountID{1}
+// ReadNotes returns all notes of a store, by user.
+func ReadNotes(ctx context.Context, entries mailstore.Entries) (map[string]Note, error) {
+	notes := map[string]Note{}
+	for e, err := range entries.EachEntry(ctx, noteKind) {
+		if err != nil {
+			return nil, err
+		}
+		var note Note
+		if err := json.Unmarshal(e.Value, &note); err != nil {
+			return nil, fmt.Errorf("the note about the migration of %s: %w", e.Key, err)
+		}
+		notes[e.Key] = note
+	}
+	return notes, nil
+}
+
+// ChangeNote changes the note about a user, which is zero if there is none.
+func ChangeNote(ctx context.Context, entries mailstore.Entries, user string, change func(*Note)) error {
+	nobody := mailbox.AccountID{1} // entries need an account, and a note outlives that of its user
+	return entries.ChangeEntry(ctx, noteKind, nobody, user, func(old []byte) ([]byte, []mailbox.Event, error) {
+		var note Note
+		_ = json.Unmarshal(old, &note) // there may be none
+		change(&note)
+		value, err := json.Marshal(note)
+		return value, nil, err
+	})
+}

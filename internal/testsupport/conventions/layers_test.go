@@ -46,7 +46,7 @@ var layers = map[string][]string{
 	"internal/sizing":            {"docs"},
 	"internal/diagnosis/status":  {"latency", "internal/proxy/health"},                                                                   // ADR 0081
 	"internal/proxy/health":      {"latency"},                                                                                            // ADR 0076
-	"internal/proxy/director":    {"mailbox", "internal/proxy/health"},                                                                   // ADR 0060
+	"internal/proxy/director":    {"mailbox", "internal/proxy/health", "internal/proxy/placement"},                                       // ADR 0060
 	"internal/proxy/passthrough": {"mailbox", "auth", "imapserver/stream", "seldom", "internal/frontend", "internal/diagnosis/errorlog"}, // ADR 0060
 
 	"tracker": {"mailbox", "msn", "eventbus", "mailstore"},
@@ -105,7 +105,7 @@ var layers = map[string][]string{
 	"imapserver": {"internal/diagnosis/errorlog", "mailbox", "msn", "tracker", "message", "eventbus", "mailstore", "quota", "search", "sorting", "sharing", "auth",
 		"imapserver/wire", "imapserver/park", "imapserver/stream", "latency", "seldom", "internal/frontend", "internal/proxy/imaprelay"},
 	"lmtp":  {"internal/diagnosis/errorlog", "mailbox", "mailstore", "message", "quota", "auth", "eventbus", "seldom", "internal/frontend", "imapserver/stream"},
-	"admin": {"mailbox", "internal/diagnosis/status", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/storage/importlog", "internal/oauth/grant", "internal/newmail/push", "webhook"}, // shows dead letters as webhooks send them
+	"admin": {"mailbox", "internal/diagnosis/status", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/storage/importlog", "internal/proxy/placement", "internal/oauth/grant", "internal/newmail/push", "webhook"}, // shows dead letters as webhooks send them
 
 	// Users in LDAP, SQL databases, files and web services.
 	"auth/source": {"mailbox", "auth", "seldom"},
@@ -134,7 +134,7 @@ var layers = map[string][]string{
 	"internal/migration":       {"mailbox", "config", "mailstore", "mailstore/upstream", "transfer", "transfer/remote", "admin", "internal/proxy"},
 	"internal/migration/plan":  {},
 	"internal/proxy/gate":      {"mailbox"},
-	"internal/proxy/placement": {"mailbox"},
+	"internal/proxy/placement": {"mailbox", "mailstore"},
 
 	// Test suites and fakes.
 	"eventbus/eventbustest":        {"mailbox", "eventbus"},
@@ -156,7 +156,7 @@ var layers = map[string][]string{
 	"examples": {},
 
 	// The account and the server of a login, for all protocols.
-	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/oauth/grant", "internal/proxy/failover", "internal/proxy/health", "internal/proxy/imaprelay", "internal/proxy/loginroute", "internal/proxy/passthrough"},
+	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/proxy/placement", "internal/oauth/grant", "internal/proxy/failover", "internal/proxy/health", "internal/proxy/imaprelay", "internal/proxy/loginroute", "internal/proxy/passthrough"},
 	// How clients fare at each stage of a protocol (ADR 0081).
 	"internal/diagnosis/stage": {"latency"},
 	// Refused commands, for the log and for administrators.
@@ -173,7 +173,7 @@ var layers = map[string][]string{
 	"internal/node": {"internal/storage/cleanup", "internal/sievescripts", "internal/diagnosis/status", "latency", "internal/newmail/mailwatch", "internal/oauth/tokenfile", "mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
 		"cluster", "blob/fs", "blob/s3", "mailstore/sqlite", "mailstore/postgres", "mailstore/sharded", "mailstore/upstream", "mailstore/routed",
 		"imapserver", "imapserver/wire", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "autoconfig", "acme", "console", "seldom",
-		"internal/peers/balance", "internal/proxy/director", "internal/frontend", "internal/oauth/grant", "internal/proxy/health", "internal/peers/logins", "internal/newmail", "internal/proxy", "internal/newmail/push", "internal/proxy/passthrough"},
+		"internal/peers/balance", "internal/proxy/director", "internal/proxy/placement", "internal/frontend", "internal/oauth/grant", "internal/proxy/health", "internal/peers/logins", "internal/newmail", "internal/proxy", "internal/newmail/push", "internal/proxy/passthrough"},
 	// The programs behind commands: they take options, and return results.
 	"internal/diagnosis/upstreamcheck": {"config", "auth", "auth/source", "admin", "mailstore/upstream", "internal/proxy", "internal/proxy/passthrough",
 		"internal/proxy/health"},
@@ -200,7 +200,7 @@ var layers = map[string][]string{
 
 // isBasic reports whether all layers may import a package.
 func isBasic(path string) bool {
-	everywhere := []string{"internal/peers/nodemsg", "internal/proxy/fence", "internal/proxy/gate", "internal/proxy/placement", "internal/migration/plan",
+	everywhere := []string{"internal/peers/nodemsg", "internal/proxy/fence", "internal/proxy/gate", "internal/migration/plan",
 		"internal/diagnosis/stage", "internal/diagnosis/tracing"}
 	return strings.HasPrefix(path, "internal/base/") || slices.Contains(everywhere, path)
 }
