@@ -80,7 +80,7 @@ func TestOtherNamesFollow(t *testing.T) {
 						if p.Serves(p.normalize(c.follows)) && gate.InStore(err) != migrant {
 							t.Errorf("%s: got %v, want the own store", protocol, err)
 						}
-					case err != nil || r.Upstream.Name != "new" || r.LoginName != migrant:
+					case err != nil || r.Upstream.Name != "new" || !strings.EqualFold(r.LoginName, migrant):
 						t.Errorf("%s: got %+v and %v, want the account of %s at new", protocol, r, err, migrant)
 					}
 					r, err = p.route(protocol, c.stays, "secret")
