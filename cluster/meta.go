@@ -28,6 +28,8 @@ const (
 	batchFlag
 	quietFlag
 	messagesFlag
+	saysClosedFlag
+	closedFlag
 )
 
 var errMeta = errors.New("a member's metadata are malformed")
@@ -36,6 +38,8 @@ var errMeta = errors.New("a member's metadata are malformed")
 type meta struct {
 	instance uint64 // random for each process, so that a restarted node is recognised as new
 	draining bool
+	// The node is in Close, so it has no clients. Releases up to 0.7.0 never say so, and lack saysClosed.
+	closed, saysClosed bool
 	// The node understands announcements, and sends other nodes only the events that they listen
 	// to.
 	interest bool
@@ -56,7 +60,7 @@ type meta struct {
 func (m *meta) append(dst []byte) []byte {
 	dst = append(dst, metaVersion)
 	dst = binary.BigEndian.AppendUint64(dst, m.instance)
-	flags := flagByte(m.draining, m.interest, m.requests, m.batch, m.quiet, m.messages)
+	flags := flagByte(m.draining, m.interest, m.requests, m.batch, m.quiet, m.messages, m.saysClosed, m.closed)
 	dst = append(dst, flags, byte(len(m.codecs)))
 	for _, c := range m.codecs {
 		dst = append(dst, byte(c))
@@ -84,6 +88,8 @@ func parseMeta(b []byte) (meta, error) {
 	m.batch = flags&batchFlag != 0
 	m.quiet = flags&quietFlag != 0
 	m.messages = flags&messagesFlag != 0
+	m.saysClosed = flags&saysClosedFlag != 0
+	m.closed = flags&closedFlag != 0
 	for _, c := range metaField(r, maxCodecs) {
 		m.codecs = append(m.codecs, codec.Codec(c))
 	}

@@ -25,7 +25,7 @@ type absences struct {
 }
 
 // A departure is the last state of a former member. Gossip does not tell a failure from a clean stop,
-// so only Draining shows that the node was meant to go.
+// so only the metadata show that the node was meant to go.
 type departure struct {
 	Member
 	at time.Time
@@ -90,6 +90,21 @@ func (a *absences) lost() []netip.AddrPort {
 
 // list returns the missing nodes: former members by their names, and the other unreached seeds.
 func (a *absences) list(members []Member) []string {
+	return a.listIf(members, func(d departure, isSeed bool) bool { return isSeed || !d.Draining && d.isRecent() })
+}
+
+// mayHaveClients is like list, but returns the nodes that have not said that they have closed.
+func (a *absences) mayHaveClients(members []Member) []string {
+	return a.listIf(members, func(d departure, isSeed bool) bool {
+		hasClosed := d.meta.closed || d.Draining && !d.meta.saysClosed
+		return !hasClosed && (isSeed || d.isRecent())
+	})
+}
+
+func (d departure) isRecent() bool { return time.Since(d.at) <= departureMemory }
+
+// listIf returns the unreached seeds that were never members, and the former members that wanted accepts.
+func (a *absences) listIf(members []Member, wanted func(d departure, isSeed bool) bool) []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	unnamed := slices.DeleteFunc(slices.Clone(a.unreached), func(s seed) bool { return slices.ContainsFunc(members, s.isMember) })
@@ -98,11 +113,14 @@ func (a *absences) list(members []Member) []string {
 		if slices.ContainsFunc(members, func(m Member) bool { return m.Name == name }) {
 			continue // its stream works
 		}
+		if slices.ContainsFunc(members, func(m Member) bool { return m.Gossip == d.Gossip }) {
+			delete(a.departed, name) // its successor has arrived before gossip gave it up
+			continue
+		}
 		isThisNode := func(s seed) bool { return s.isMember(d.Member) }
-		isRecent := !d.Draining && time.Since(d.at) <= departureMemory
-		if isRecent || slices.ContainsFunc(a.unreached, isThisNode) {
+		unnamed = slices.DeleteFunc(unnamed, isThisNode)
+		if wanted(d, slices.ContainsFunc(a.unreached, isThisNode)) {
 			list = append(list, name)
-			unnamed = slices.DeleteFunc(unnamed, isThisNode)
 		}
 	}
 	for _, s := range unnamed {
@@ -116,3 +134,7 @@ func (a *absences) list(members []Member) []string {
 // the last hour without draining, and the hosts in Options.Join that answer at none of their
 // addresses.
 func (n *Node) Missing() []string { return n.members.absences.list(n.Members()) }
+
+// Lost returns the nodes that are not among Members, but may still have clients. Unlike Missing, it
+// leaves out the nodes that have left by Close, and includes those that were lost while draining.
+func (n *Node) Lost() []string { return n.members.absences.mayHaveClients(n.Members()) }

@@ -52,6 +52,37 @@ func TestAbsences(t *testing.T) {
 	})
 }
 
+func TestNodesThatMayHaveClients(t *testing.T) {
+	address := netip.MustParseAddrPort("192.0.2.1:7946")
+	for name, c := range map[string]struct {
+		about         meta
+		replaced      bool
+		missing, lost bool
+	}{
+		"killed":               {about: meta{saysClosed: true}, missing: true, lost: true},
+		"closed":               {about: meta{saysClosed: true, closed: true}, missing: true},
+		"lost while draining":  {about: meta{saysClosed: true, draining: true}, missing: true, lost: true},
+		"0.7.0, after a drain": {about: meta{draining: true}, missing: true},
+		"killed and replaced":  {about: meta{saysClosed: true}, replaced: true},
+	} {
+		member, err := parseMember("n2", address, c.about.append(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var a absences
+		var members []Member
+		if c.replaced {
+			members = []Member{{Name: "n3", Gossip: address}}
+		}
+		a.depart(member)
+		a.tried([]seed{literal(address)})
+		missing, lost := a.list(members), a.mayHaveClients(members)
+		if slices.Equal(missing, []string{"n2"}) != c.missing || (len(lost) > 0) != c.lost {
+			t.Errorf("%s: got the missing nodes %q, and the lost ones %q", name, missing, lost)
+		}
+	}
+}
+
 // literal returns the seed for an IP address in the join list.
 func literal(a netip.AddrPort) seed {
 	return seed{host: a.Addr().String(), port: a.Port(), addresses: []netip.AddrPort{a}}

@@ -121,15 +121,16 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	}
 	_, hasMessages := n.network.(messageNetwork)
 	about := &meta{
-		instance: n.instance,
-		interest: n.o.Interest,
-		batch:    n.o.Batch,
-		requests: n.o.Answer != nil,
-		quiet:    true,
-		messages: hasMessages && n.o.Lanes.has(Broadcasts),
-		codecs:   []codec.Codec{codec.MessagePack, codec.JSON},
-		version:  n.o.Version,
-		keys:     fingerprints(n.o.Keys),
+		saysClosed: true,
+		instance:   n.instance,
+		interest:   n.o.Interest,
+		batch:      n.o.Batch,
+		requests:   n.o.Answer != nil,
+		quiet:      true,
+		messages:   hasMessages && n.o.Lanes.has(Broadcasts),
+		codecs:     []codec.Codec{codec.MessagePack, codec.JSON},
+		version:    n.o.Version,
+		keys:       fingerprints(n.o.Keys),
 	}
 	if n.o.Lanes.has(Streams) {
 		about.stream, err = n.network.Listen(ctx)
@@ -218,12 +219,17 @@ func (n *Node) Drain(on bool) error {
 
 // updateMeta changes this node's metadata and distributes it.
 func (n *Node) updateMeta(change func(*meta)) error {
+	n.changeMeta(change)
+	return n.network.Update(n.times.timeout)
+}
+
+func (n *Node) changeMeta(change func(*meta)) {
 	for {
 		old := n.meta.Load()
 		m := *old
 		change(&m)
 		if n.meta.CompareAndSwap(old, &m) {
-			return n.network.Update(n.times.timeout)
+			return
 		}
 	}
 }
@@ -238,6 +244,9 @@ func (n *Node) SetKeys(keys []Key) error {
 	closed, err := n.network.SetKeys(keys)
 	if err != nil {
 		return fmt.Errorf("cluster: %w", err)
+	}
+	if slices.Equal(fingerprints(keys), n.meta.Load().keys) {
+		return nil
 	}
 	n.log.Info().Int("keys", len(keys)).Int("closed", closed).Msg("the cluster's keys were replaced")
 	if err := n.updateMeta(func(m *meta) { m.keys = fingerprints(keys) }); err != nil {
@@ -343,7 +352,8 @@ func (n *Node) Close(ctx context.Context) error {
 	}
 	// Gossip knows nodes by their names, so the notice would also remove another node of this name.
 	if ctx.Err() == nil && !n.members.hasNameConflict() {
-		if err := n.network.Leave(leaveTime); err != nil {
+		n.changeMeta(func(m *meta) { m.closed = true })
+		if err := errors.Join(n.network.Update(leaveTime), n.network.Leave(leaveTime)); err != nil {
 			n.log.Info().Err(err).Msg("cannot tell the other nodes that this node leaves")
 		}
 	}

@@ -185,7 +185,7 @@ lanes = ["broadcast"]
 			`f.toml:7: upstream[0].tls: "none" sends passwords in clear text to another machine; allowed: implicit, starttls, or none`,
 			`f.toml:8: upstream[0].ca_file: is only for connections with TLS`,
 			`f.toml:9: upstream[0].server_name: is only for connections with TLS`,
-			`f.toml:10: upstream[0].users[0]: "bob" matches no user: auth.default_domain gives each name a domain; allowed: such as "bob@example.org"`,
+			`f.toml:10: upstream[0].users[0]: "bob" matches no user, because auth.default_domain gives each name a domain: write "bob@example.org" for one user, or "*@example.org" for a domain`,
 			`f.toml:10: upstream[0].users[1]: "*@*"; allowed: a user's name, with at most one "*"`,
 			`f.toml:11: upstream[0].connections: 0; allowed: a whole number, from 1 to 1000`,
 			`f.toml:12: upstream[1].master_user: must not be empty where login is "master"`,
@@ -221,7 +221,7 @@ lanes = ["broadcast"]
 		{"clear by explicit word", "[[upstream]]\nname='a'\nusers=['*']\ntls='none'\naddress='10.0.0.1'\nplaintext=true\n", nil},
 		{"no mail at all", "[store]\nkind='none'\n[[listen]]\naddress='x:24'\nprotocol='lmtp'\n", []string{
 			`f.toml:2: store.kind: "none" needs at least one [[upstream]]`,
-			`f.toml:5: listen[0].protocol: lmtp needs a store, or the key lmtp in an [[upstream]]: otherwise mail goes to the backend itself`,
+			`f.toml:5: listen[0].protocol: this node has nowhere to deliver mail: set lmtp in an [[upstream]], or remove this listener and let the MTA deliver to the backend`,
 		}},
 		{"cluster of proxies", "[store]\nkind='none'\n[cluster]\nenabled=true\n[[upstream]]\nname='a'\nusers=['*']\naddress='b'\n", nil},
 		{"object store of proxies", "[store]\nkind='none'\n[[upstream]]\nname='a'\nusers=['*']\naddress='b'\n[store.s3]\nendpoint='s3'\nbucket='b'\n",

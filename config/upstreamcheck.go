@@ -129,7 +129,7 @@ func (d *decoder) checkWithoutStore(c *Config) {
 	for i, l := range c.Listen {
 		if l.Protocol == ProtocolLMTP && !forwardsMail {
 			d.fault(fmt.Sprintf("listen[%d].protocol", i),
-				"lmtp needs a store, or the key lmtp in an [[upstream]]: otherwise mail goes to the backend itself")
+				"this node has nowhere to deliver mail: set lmtp in an [[upstream]], or remove this listener and let the MTA deliver to the backend")
 		}
 	}
 }
@@ -142,10 +142,18 @@ func (d *decoder) checkPatterns(c *Config, key string, list []string) {
 		case p == "" || strings.Count(p, "*") > 1:
 			d.fault(key, `%q; allowed: a user's name, with at most one "*" for any part of it`, p)
 		case c.Auth.DefaultDomain != "" && !strings.ContainsAny(p, "*@"):
-			d.fault(key, `%q matches no user: auth.default_domain gives each name a domain; allowed: such as "%s@%s"`,
-				p, p, c.Auth.DefaultDomain)
+			d.fault(key, `%q matches no user, because auth.default_domain gives each name a domain: `+
+				`write "%s@%s" for one user, or "*@%s" for a domain`, p, p, c.Auth.DefaultDomain, domainIn(p, c))
 		}
 	}
+}
+
+// domainIn returns the domain that a pattern without "@" may have meant.
+func domainIn(pattern string, c *Config) string {
+	if strings.Contains(pattern, ".") {
+		return pattern
+	}
+	return c.Auth.DefaultDomain
 }
 
 // checkHost reports a fault of a server's address. hostPort is the address with its default port.

@@ -120,7 +120,7 @@ func figures(s status.Summary, nodes []Node) []figure {
 	}
 	return append(list, figure{
 		Value: percent(recent.FailureRate()),
-		Name:  "server errors",
+		Name:  "failed IMAP commands",
 		Hint:  fmt.Sprintf("%s of %s commands", number(recent.Failures), number(recent.Commands)),
 		Link:  "/commands",
 		Chart: newChart(line, func(p status.Period) (float64, string) { return p.FailureRate(), percent(p.FailureRate()) }),

@@ -25,7 +25,7 @@ func overviewOf(t *testing.T, f status.Facts) *browser {
 
 func TestOverviewOfOwnStore(t *testing.T) {
 	b := overviewOf(t, status.Facts{Clients: 4, Counters: status.Counters{Commands: 200, FailedCommands: 30, Work: status.Work{Failures: 3}}})
-	b.sees("No problems.", "4 connected clients", "1.5 % server errors", "notification latency", "2 users", "peak 4")
+	b.sees("No problems.", "4 connected clients", "1.5 % failed IMAP commands", "notification latency", "2 users", "peak 4")
 	if strings.Contains(b.raw, "ackend") || strings.Count(b.raw, "<rect") != 2 {
 		t.Errorf("backends, or wrong charts: %s", b.raw)
 	}

@@ -139,6 +139,9 @@ func (a *app) testLogin(ctx context.Context, user, password string, remote netip
 	} else {
 		login := source.Login{User: r.User, Password: password, Remote: remote}
 		answer := "no account"
+		if c.Store.Kind == config.StoreNone {
+			answer = node.NoUpstream
+		}
 		if known != nil {
 			login.User = known.Name
 			answer = "the account has no password here, so the sources decide"

@@ -13,7 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -204,6 +206,9 @@ func (a *app) upstreamMap() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return showOne(a, admin.ServerOf{User: args[0]}, func(_ io.Writer, u admin.UserServer) error {
+				if c, err := a.config(); err == nil && u.Upstream == "" && c.Store.Kind == config.StoreNone {
+					return a.printf("%s: %s\n", u.User, node.NoUpstream)
+				}
 				if u.Upstream == "" {
 					return a.printf("%s is a local user\n", u.User)
 				}

@@ -12,6 +12,8 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/admin/userlist"
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -161,6 +163,9 @@ func (a *app) usersNamed(users []admin.User, names []string) (list []admin.User,
 		i := slices.IndexFunc(users, func(u admin.User) bool { return u.Name == normal || slices.Contains(u.Aliases, normal) })
 		if i < 0 && c.Upstream(normal) >= 0 {
 			return nil, fmt.Errorf(`%s is on a backend, so only the log has the logins; "imapd who" shows the current clients`, name)
+		}
+		if i < 0 && c.Store.Kind == config.StoreNone {
+			return nil, fmt.Errorf("%s: %s", name, node.NoUpstream)
 		}
 		if i < 0 {
 			return nil, fmt.Errorf("no such user: %s", name)

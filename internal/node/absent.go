@@ -13,15 +13,15 @@ import (
 const namesakeWindow = 15 * time.Second
 
 // absentNodes returns the nodes that may serve clients, but are not members: commands cannot reach
-// them. The status reports them as missing, as a conflict of names, or this node as not ready.
+// them.
 func (n *clusterStage) absentNodes() []string {
-	absent := n.member.Missing()
+	absent := n.member.Lost()
 	members := n.member.Members()
 	if other := namesake(n.member.LastConflict(), members, time.Now()); other != "" {
 		absent = append(absent, other)
 	}
 	// Before the first attempt, or without DNS, nobody knows who is missing.
-	unknown := !n.member.Joined() || len(absent) == 0 && n.member.Stats().Alone
+	unknown := !n.member.Joined() || len(absent)+len(n.member.Missing()) == 0 && n.member.Stats().Alone
 	if unknown && len(members) == 1 {
 		absent = append(absent, "the nodes in cluster.join")
 	}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -63,6 +64,7 @@ func Warnings(c *config.Config, file string) (list []string) {
 			"move this file away when you no longer need it")
 	}
 	list = append(list, unusedSettings(c)...)
+	list = append(list, patternWarnings(c)...)
 	list = append(list, config.UnusedByRelay(c)...)
 	list = append(list, deliveryWarnings(c)...)
 	list = append(list, sourceWarnings(c)...)
@@ -70,6 +72,22 @@ func Warnings(c *config.Config, file string) (list []string) {
 	list = append(list, grant.Warnings(c)...)
 	for _, w := range append(config.AmbiguousRetentions(c), config.Exposed(file)...) {
 		list = append(list, fmt.Sprint(w))
+	}
+	return list
+}
+
+// patternWarnings warns of patterns such as "@example.org", which stand for a domain in Postfix's tables.
+func patternWarnings(c *config.Config) (list []string) {
+	check := func(key string, patterns []string) {
+		for _, pattern := range patterns {
+			if strings.HasPrefix(pattern, "@") {
+				list = append(list, fmt.Sprintf(`%s: %q matches no user: write "*%s" for all users of the domain`, key, pattern, pattern))
+			}
+		}
+	}
+	check("proxy.local", c.Proxy.Local)
+	for i, u := range c.Upstreams {
+		check(fmt.Sprintf("upstream[%d].users", i), u.Users)
 	}
 	return list
 }

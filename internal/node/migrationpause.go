@@ -89,7 +89,9 @@ func (m *migrations) askAll(ctx context.Context, r migrationRequest) error {
 	if m.member == nil {
 		return errors.Join(errs...)
 	}
-	if absent := m.absentNodes(); len(absent) > 0 {
+	// A stopped node could start alone, and would then serve the source.
+	absent := slices.Compact(slices.Sorted(slices.Values(append(m.absentNodes(), m.member.Missing()...))))
+	if len(absent) > 0 {
 		errs = append(errs, fmt.Errorf("absent nodes may serve the user: %s", strings.Join(absent, ", ")))
 	}
 	return errors.Join(errs...)

@@ -43,7 +43,7 @@ func (s storeOpener) open(ctx context.Context, c *config.Config) (mailstore.Stor
 		return s.openPostgres(ctx, c)
 	case config.StoreNone:
 		lock, err := lockDataDir(c)
-		return lockedNone{lock: lock}, err
+		return lockedNone{lock: lock, config: s.config.Load}, err
 	}
 	return s.openSQLite(ctx, c)
 }
@@ -134,7 +134,19 @@ func (s lockedShards) Close() error { return errors.Join(s.Store.Close(), s.lock
 // this node's data directory.
 type lockedNone struct {
 	routed.None
-	lock *filelock.File
+	lock   *filelock.File
+	config func() *config.Config
+}
+
+// NoUpstream describes a name without mail on a node without a store.
+const NoUpstream = "the name matches no [[upstream]], and this node stores no mail"
+
+// User implements mailstore.Store. Its error says if a name leads nowhere.
+func (s lockedNone) User(ctx context.Context, name string) (mailbox.User, error) {
+	if s.config().Upstream(name) < 0 {
+		return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "find user", Text: NoUpstream}
+	}
+	return s.None.User(ctx, name)
 }
 
 // Close implements mailstore.Store.

@@ -47,6 +47,9 @@ func (s servers) move(ctx context.Context, user, target string) (out admin.Decid
 		}
 	}
 	before := s.proxy.UpstreamOf(user)
+	if before == nil && target != "" && s.config.Load().Store.Kind == config.StoreNone {
+		return out, refuseServer("%s: %s", user, NoUpstream)
+	}
 	if before == nil && target != "" {
 		return out, refuseServer(`%s is a local user: use "imapd migrate", or change the patterns of the [[upstream]] tables`, user)
 	}
