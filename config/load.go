@@ -72,6 +72,8 @@ func Diff(old, new *Config) (reload, restart []string) {
 // keys that need no restart. The keys whose values differ are returned as by Diff.
 func Reload(old, new *Config) (merged Config, reload, restart []string) {
 	merged = *old
+	next := *new
+	next.Upstreams, restart = keepWatchKeys(old.Upstreams, new.Upstreams)
 	var walk func(path string, a, b reflect.Value)
 	walk = func(path string, a, b reflect.Value) {
 		for f := range a.Type().Fields() {
@@ -89,6 +91,6 @@ func Reload(old, new *Config) (merged Config, reload, restart []string) {
 			}
 		}
 	}
-	walk("", reflect.ValueOf(&merged).Elem(), reflect.ValueOf(new).Elem())
+	walk("", reflect.ValueOf(&merged).Elem(), reflect.ValueOf(next))
 	return merged, reload, restart
 }

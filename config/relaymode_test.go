@@ -19,7 +19,15 @@ func TestRelayNeedsSeparator(t *testing.T) {
 func TestUnusedByRelay(t *testing.T) {
 	const relay = "mode = 'relay'\nkeep_separator = true\n"
 	const tuning = "trust = '5m'\nconnections = 9\nlogin_burst = 7\n[proxy]\ncache_size = '1MiB'\n[imap]\nappend_limit = '1MiB'\nkeepalive = '1m'\n"
+	const master = "login = 'master'\nmaster_user = 'boss'\nmaster_password = 'secret'\n"
 	for text, want := range map[string][]string{
+		relay + "pop3 = ':110'\n" + master: nil,
+		relay + master + "response_timeout = '9m'\n[imap]\nsubmission_users = ['mta']\n": {
+			`upstream[0].response_timeout has no effect on clients with mode = "relay", only on watches`,
+			`upstream[0].master_user has no effect on clients with mode = "relay", only on watches`,
+			`upstream[0].master_password has no effect on clients with mode = "relay", only on watches`,
+			`imap.submission_users has no effect with mode = "relay"`,
+		},
 		relay:  nil,
 		tuning: nil,
 		relay + tuning: {
@@ -39,17 +47,28 @@ func TestUnusedByRelay(t *testing.T) {
 	}
 }
 
-func TestKeysUnusedByRelayExist(t *testing.T) {
-	for table, keys := range map[reflect.Type][]string{
-		reflect.TypeFor[Upstream](): slices.Concat(trackingUpstreamKeys, watchingUpstreamKeys),
-		reflect.TypeFor[Proxy]():    slices.Concat(trackingProxyKeys, watchingProxyKeys),
-		reflect.TypeFor[IMAP]():     slices.Clone(trackingIMAPKeys),
+// TestRelayKnowsEachKey: a new key of these tables either has an effect on relayed clients, or a warning.
+func TestRelayKnowsEachKey(t *testing.T) {
+	const upstreamKeys = `name address mode lookup max_servers servers keep_together tls plaintext ca_file server_name pop3
+		managesieve submission lmtp users keep_separator strip_domain identities login tokens forward_address send_proxy
+		login_interval login_burst login_wait backoff_min backoff_max dial_timeout tls_timeout login_timeout
+		keepalive_timeout oauth`
+	const proxyKeys = "local pop3 managesieve submission send_proxy max_relayed oauth_key_file"
+	const imapKeys = `plaintext_auth max_connections max_per_user max_per_address max_bad_commands login_timeout
+		command_timeout autologout write_timeout keepalive park_after compress unauthenticate id`
+	for table, known := range map[reflect.Type][]string{
+		reflect.TypeFor[Upstream](): slices.Concat(strings.Fields(upstreamKeys), trackingUpstreamKeys, watchingUpstreamKeys, masterKeys),
+		reflect.TypeFor[Proxy]():    slices.Concat(strings.Fields(proxyKeys), trackingProxyKeys, watchingProxyKeys),
+		reflect.TypeFor[IMAP]():     slices.Concat(strings.Fields(imapKeys), trackingIMAPKeys),
 	} {
+		var keys []string
 		for i := range table.NumField() {
-			keys = slices.DeleteFunc(keys, func(key string) bool { return key == table.Field(i).Tag.Get("toml") })
+			keys = append(keys, table.Field(i).Tag.Get("toml"))
 		}
-		if len(keys) > 0 {
-			t.Errorf("%v has no keys %q", table, keys)
+		slices.Sort(keys)
+		slices.Sort(known)
+		if !slices.Equal(keys, known) {
+			t.Errorf("%v has the keys\n%q, but these are known:\n%q", table, keys, known)
 		}
 	}
 }

@@ -2,9 +2,12 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"syscall"
 
 	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/config"
 )
 
 // connectionRoom returns the number of client connections for which the process has enough file
@@ -26,7 +29,12 @@ func roomOf(limit uint64, reserved int) int {
 }
 
 // warnOfRoom logs a warning if the process cannot have as many connections as configured.
-func warnOfRoom(log zerolog.Logger, room, connections int) {
+// room is the number of files for clients.
+func warnOfRoom(log zerolog.Logger, room int, c *config.Config) {
+	if slices.ContainsFunc(c.Upstreams, func(u config.Upstream) bool { return u.Mode == config.ModeRelay }) {
+		room /= 2 // a relayed client has a second socket, to its backend
+	}
+	connections := c.IMAP.MaxConnections
 	if room == 0 || room >= connections {
 		return
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/config"
 )
 
 func TestConnectionRoom(t *testing.T) {
@@ -23,13 +25,26 @@ func TestConnectionRoom(t *testing.T) {
 	if connectionRoom(10) <= 0 {
 		t.Error("the limit on open files is unknown")
 	}
-	var b bytes.Buffer
-	warnOfRoom(zerolog.New(&b), 100, 100)
-	warnOfRoom(zerolog.New(&b), 0, 100)
-	if b.Len() > 0 {
-		t.Errorf("needless warning: %s", b.String())
-	}
-	if warnOfRoom(zerolog.New(&b), 99, 100); !strings.Contains(b.String(), "LimitNOFILE") {
-		t.Errorf("%q", b.String())
+}
+
+func TestWarningOfRoom(t *testing.T) {
+	for _, tt := range []struct {
+		room int
+		mode string
+		want string // empty: no warning
+	}{
+		{0, config.ModeRelay, ""},
+		{100, config.ModeTrack, ""},
+		{99, config.ModeTrack, "beyond 99 connections"},
+		{200, config.ModeRelay, ""},
+		{199, config.ModeRelay, "beyond 99 connections"},
+	} {
+		c := &config.Config{Upstreams: []config.Upstream{{Mode: config.ModeTrack}, {Mode: tt.mode}}}
+		c.IMAP.MaxConnections = 100
+		var log bytes.Buffer
+		warnOfRoom(zerolog.New(&log), tt.room, c)
+		if got := log.String(); !strings.Contains(got, tt.want) || strings.Contains(got, "LimitNOFILE") != (tt.want != "") {
+			t.Errorf("%d files in mode %s: got %q, want %q", tt.room, tt.mode, got, tt.want)
+		}
 	}
 }

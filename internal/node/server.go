@@ -83,7 +83,7 @@ func (s *Server) listen(ctx context.Context, c *config.Config) error {
 	}
 
 	room := connectionRoom(c.Server.ReservedFiles)
-	warnOfRoom(s.log, room, c.IMAP.MaxConnections)
+	warnOfRoom(s.log, room, c)
 	s.imap.SetRoom(room)
 	return nil
 }

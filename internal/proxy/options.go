@@ -58,8 +58,32 @@ func revision(u config.Upstream) string {
 	u.BackoffMin = 0
 	u.BackoffMax = 0
 
+	if u.Mode == config.ModeRelay {
+		u = relayedSettings(u)
+	}
 	settings := fmt.Appendf(nil, "%#v %t", u, isPool)
 	return fmt.Sprintf("%x", sha256.Sum256(settings))
+}
+
+// relayedSettings removes the settings that decide neither the backend nor the access of a relayed
+// client. Such a client has its own connection, which a new revision would end.
+func relayedSettings(u config.Upstream) config.Upstream {
+	u.Plaintext = false // it only permits the value of TLS
+	u.ShareAddresses = false
+	u.SendProxy = slices.DeleteFunc(slices.Clone(u.SendProxy), func(service string) bool { return service != config.ProtocolIMAP })
+	if len(u.SendProxy) == 0 {
+		u.SendProxy = nil
+	}
+
+	// Each login has the present master user. It logs in for a client only after a lookup.
+	u.MasterPassword = ""
+	if u.Lookup == "" && u.Login != config.LoginOAuth {
+		u.Login = ""
+		u.MasterUser = ""
+		u.MasterStyle = ""
+		u.MasterSeparator = ""
+	}
+	return u
 }
 
 // Changed reports whether a reload from old to next has given the user with this normalised name

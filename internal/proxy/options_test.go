@@ -154,3 +154,55 @@ func TestTuningEndsNoSession(t *testing.T) {
 		}
 	}
 }
+
+// TestReloadOfRelay changes each key in turn. Only the mode, the backend and the access end sessions.
+func TestReloadOfRelay(t *testing.T) {
+	ending := strings.Fields(`name address mode lookup servers tls ca_file server_name keep_separator strip_domain
+		identities tokens forward_address`)
+	restarting := strings.Fields("idle prefer_notify compress")
+	before := config.Upstream{Name: "a", Mode: config.ModeRelay, Users: []string{"*"}}
+	ends := func(before, after config.Upstream) (ended bool, restart []string) {
+		old := &config.Config{Upstreams: []config.Upstream{before}}
+		merged, _, restart := config.Reload(old, &config.Config{Upstreams: []config.Upstream{after}})
+		return Changed(old, &merged, "ada"), restart
+	}
+	for field := range reflect.TypeFor[config.Upstream]().Fields() {
+		key := field.Tag.Get("toml")
+		after := before
+		switch value := reflect.ValueOf(&after).Elem().FieldByIndex(field.Index); value.Kind() {
+		case reflect.Bool:
+			value.SetBool(true)
+		case reflect.String:
+			value.SetString("other")
+		case reflect.Slice:
+			value.Set(reflect.ValueOf([]string{"ada"}))
+		case reflect.Struct:
+			after.OAuth.Provider = "other"
+		default:
+			value.SetInt(1)
+		}
+		ended, restart := ends(before, after)
+		if ended != slices.Contains(ending, key) || len(restart) > 0 != slices.Contains(restarting, key) {
+			t.Errorf("%s: sessions end: %v; a restart is needed for %q", key, ended, restart)
+		}
+	}
+
+	withLookup, tracking := before, before
+	withLookup.Lookup = "ldap"
+	tracking.Mode = config.ModeTrack
+	for name, tt := range map[string]struct {
+		before config.Upstream
+		change func(*config.Upstream)
+	}{
+		"the OAuth bridge":          {before, func(u *config.Upstream) { u.Login = config.LoginOAuth }},
+		"a PROXY header for IMAP":   {before, func(u *config.Upstream) { u.SendProxy = []string{config.ProtocolIMAP} }},
+		"the master after a lookup": {withLookup, func(u *config.Upstream) { u.MasterUser = "other" }},
+		"compress in tracking mode": {tracking, func(u *config.Upstream) { u.Compress = true }},
+	} {
+		after := tt.before
+		tt.change(&after)
+		if ended, restart := ends(tt.before, after); !ended || restart != nil {
+			t.Errorf("%s: sessions end: %v; a restart is needed for %q", name, ended, restart)
+		}
+	}
+}
