@@ -3,6 +3,7 @@
 package nonblock
 
 import (
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -12,20 +13,31 @@ import (
 	"time"
 )
 
-// flushChunk is the number of bytes that the peer must accept within one timeout of Flush.
-const flushChunk = 32 << 10
+const (
+	// flushChunk is the number of bytes that the peer must accept within one timeout of Flush.
+	flushChunk = 32 << 10
+	// A peer can make TLS read and answer key updates for ever, within one Read. So the reads after
+	// one ExpectInput end at maxTurn bytes, and the backlog at maxBacklog bytes.
+	maxTurn    = 128 << 10
+	maxBacklog = 1 << 20
+)
+
+// errBacklog is the error of a Write beyond maxBacklog.
+var errBacklog = errors.New("too much output waits for the peer")
 
 // A Socket is a connection whose Read and Write return at once.
 //
 // Write accepts all bytes, since TLS cannot repeat a write. It keeps those for which the system has
-// no room. So the caller must check Backlogged after each Write, and then Flush before the next one.
+// no room, up to 1 MiB. So the caller must check Backlogged after each Write, and then Flush before the
+// next one.
 type Socket struct {
 	net.Conn
 	raw syscall.RawConn
 
 	// These belong to the goroutine that reads.
 	readsWait bool
-	drained   bool // the last read has left no input in the socket
+	drained   bool  // the last read has left no input in the socket
+	turn      int32 // bytes read since ExpectInput
 
 	backlogged atomic.Bool
 	mu         sync.Mutex // TLS also writes during Read and Close
@@ -58,20 +70,23 @@ func (s *Socket) LetReadsWait() { s.readsWait = true }
 func (s *Socket) ExpectInput() {
 	if s != nil && !s.readsWait {
 		s.drained = false
+		s.turn = 0
 	}
 }
 
 // Read returns os.ErrDeadlineExceeded if there is no input, which TLS survives. After a read that did
-// not fill its buffer, it assumes this until ExpectInput, and saves a system call.
+// not fill its buffer, it assumes this until ExpectInput, and saves a system call. It also does
+// so after 128 KiB, so that others get their turn: a poller then reports the rest.
 func (s *Socket) Read(p []byte) (int, error) {
 	switch {
 	case s.readsWait || len(p) == 0:
 		return s.Conn.Read(p)
-	case s.drained:
+	case s.drained || s.turn >= maxTurn:
 		return 0, os.ErrDeadlineExceeded
 	}
 	n, err := read(s.raw, p)
 	s.drained = n < len(p)
+	s.turn += int32(n)
 	switch {
 	case err == syscall.EAGAIN:
 		return 0, os.ErrDeadlineExceeded
@@ -95,6 +110,9 @@ func (s *Socket) Write(p []byte) (int, error) {
 		}
 		rest = p[n:]
 	}
+	if len(s.backlog)+len(rest) > maxBacklog {
+		return len(p) - len(rest), errBacklog
+	}
 	if len(rest) > 0 {
 		s.backlog = append(s.backlog, rest...)
 		s.backlogged.Store(true)
@@ -105,11 +123,39 @@ func (s *Socket) Write(p []byte) (int, error) {
 // Backlogged reports whether bytes wait for Flush. It is false for a nil Socket.
 func (s *Socket) Backlogged() bool { return s != nil && s.backlogged.Load() }
 
+// Broken reports whether the connection has failed, for a caller that does not read. A peer that has
+// only closed its sending side is not broken, and neither is a nil Socket.
+func (s *Socket) Broken() bool { return s != nil && broken(s.raw) }
+
 // Flush waits until the system has taken all bytes. The peer must accept 32 KiB within each timeout;
 // 0 means no limit. One goroutine at a time may call it. An error closes the connection, since
 // bytes are lost.
 func (s *Socket) Flush(timeout time.Duration) error {
-	err := s.flush(timeout)
+	return s.flushBy(func(chunk []byte) error {
+		_, err := WriteSlowly(s.Conn, chunk, timeout)
+		return err
+	})
+}
+
+// FlushWhile is like Flush, but has no time limit. After each interval in which the peer is slow, it
+// continues only if wanted returns true.
+func (s *Socket) FlushWhile(interval time.Duration, wanted func() bool) error {
+	return s.flushBy(func(chunk []byte) error {
+		for {
+			if err := s.SetWriteDeadline(time.Now().Add(interval)); err != nil {
+				return err
+			}
+			n, err := s.Conn.Write(chunk)
+			chunk = chunk[n:]
+			if !errors.Is(err, os.ErrDeadlineExceeded) || !wanted() {
+				return err
+			}
+		}
+	})
+}
+
+func (s *Socket) flushBy(write func(chunk []byte) error) error {
+	err := s.writeBacklog(write)
 	if err != nil {
 		s.Close()
 		s.mu.Lock()
@@ -120,13 +166,13 @@ func (s *Socket) Flush(timeout time.Duration) error {
 	return err
 }
 
-func (s *Socket) flush(timeout time.Duration) error {
+func (s *Socket) writeBacklog(write func(chunk []byte) error) error {
 	for {
 		chunk := s.nextChunk()
 		if len(chunk) == 0 {
 			return s.SetWriteDeadline(time.Time{})
 		}
-		if _, err := WriteSlowly(s.Conn, chunk, timeout); err != nil {
+		if err := write(chunk); err != nil {
 			return err
 		}
 	}

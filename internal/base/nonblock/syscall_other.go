@@ -12,3 +12,4 @@ const supported = false
 
 func read(syscall.RawConn, []byte) (int, error)  { return 0, errors.ErrUnsupported }
 func write(syscall.RawConn, []byte) (int, error) { return 0, errors.ErrUnsupported }
+func broken(syscall.RawConn) bool                { return false }
