@@ -2,6 +2,8 @@ package imapserver
 
 import (
 	"bufio"
+	"bytes"
+	"io"
 	"time"
 
 	"github.com/starling-mail/starling/imapserver/wire"
@@ -74,6 +76,19 @@ func (s *Server) attachBuffers(c *conn) *connBuffers {
 	c.connBuffers = w
 	c.configure()
 	return w
+}
+
+// preload makes input that was read earlier the next input of c, whose buffer must be empty. All of it
+// goes into the buffer, where STARTTLS, COMPRESS, UNAUTHENTICATE and a relay look for unread input.
+func (c *conn) preload(input []byte) {
+	source := io.MultiReader(bytes.NewReader(input), c)
+	if len(input) > c.in.Size() {
+		c.in = bufio.NewReaderSize(source, len(input))
+		c.dec.Reset(c.in)
+	} else {
+		c.in.Reset(source)
+	}
+	_, _ = c.in.Peek(len(input)) // it cannot fail: the input is there, and fits
 }
 
 // releaseBuffers returns the buffers of c to the pool.

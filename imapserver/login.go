@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 	"time"
@@ -357,10 +356,10 @@ func (c *conn) startOver() {
 	c.srv.frontend.Logout(c.user.Account)
 	c.endLogin(c.user.Account, c.credential)
 	buffered, _ := c.in.Peek(c.in.Buffered())
-	pipelined := bytes.NewReader(bytes.Clone(buffered))
+	pipelined := bytes.Clone(buffered)
 	c.srv.releaseBuffers(c)
 	go next.takeOver(park.Readable, func(next *conn, why park.Reason) error {
-		next.in.Reset(io.MultiReader(pipelined, next))
+		next.preload(pipelined)
 		return next.serve(why)
 	})
 }

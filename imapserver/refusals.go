@@ -41,13 +41,20 @@ func (c *conn) refuseLogin(user string, code imap.ResponseCode, text string) err
 
 // noteRefusal records that a command was answered with NO or BAD because of err.
 func (c *conn) noteRefusal(command string, st *statusError, err error) {
+	if r, due := c.countRefusal(command, st, err); due {
+		c.srv.refusals.Add(r)
+	}
+}
+
+// countRefusal is the part of noteRefusal that never waits. It returns the entry for the log, if one is due.
+func (c *conn) countRefusal(command string, st *statusError, err error) (r errorlog.Refusal, due bool) {
 	isLogin := command == "LOGIN" || command == "AUTHENTICATE"
 	own, isOwn := errors.AsType[*loginRefusal](err)
 	if isLogin && c.attempts > 0 && st.kind == imap.StatusResponseTypeNo && !isOwn {
-		return // the Authenticator has logged it, and keeps it
+		return r, false // the Authenticator has logged it, and keeps it
 	}
 	code, _, _ := strings.Cut(string(st.code), " ") // the argument of BADURL may have a token
-	r := c.newRefusal()
+	r = c.newRefusal()
 	r.Command = c.loggableName(command)
 	r.Status = string(st.kind)
 	r.Code = code
@@ -59,12 +66,11 @@ func (c *conn) noteRefusal(command string, st *statusError, err error) {
 	if isOwn {
 		r.User = own.user
 	}
-	c.srv.refusals.Add(r)
-
 	if c.loggedIn.Load() && st.kind == imap.StatusResponseTypeBad {
 		c.srv.badCommands.add(c)
 		c.repeatedLogin = c.repeatedLogin || isLogin
 	}
+	return r, true
 }
 
 // untoldCause returns the cause of a refusal if it says more than the client was told, or else nil.

@@ -1,10 +1,7 @@
 package imapserver
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
-	"io"
 	"sync"
 	"time"
 
@@ -14,6 +11,7 @@ import (
 	"github.com/starling-mail/starling/imapserver/park"
 	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/internal/base/nonblock"
+	"github.com/starling-mail/starling/internal/diagnosis/errorlog"
 	"github.com/starling-mail/starling/internal/proxy/imaprelay"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -32,6 +30,7 @@ type relay struct {
 	socket  *nonblock.Socket // of the client; nil if reads and writes wait
 
 	responsesEnded bool // the backend's input is no longer read; only for the owner of spot
+	halfClosed     bool // the backend gets no more input; only for the owner of the conn's Spot
 
 	mu      sync.Mutex
 	machine imaprelay.Machine
@@ -41,6 +40,7 @@ type relay struct {
 	follows    bool                // hints are passed to the relay
 	inputEnded bool                // the client has closed its side
 	changed    []imaprelay.Mailbox // whose hints have yet to be published
+	refusals   []errorlog.Refusal  // that have yet to be logged
 	refreshes  *rate.Limiter       // nil before the first refresh
 	hintTimer  *time.Timer         // nil before the first hintAfter
 	hinted     int64               // the time of the oldest hint without a refresh, in Unix nanoseconds
@@ -125,7 +125,7 @@ func (r *relay) resume() error {
 	c.srv.releaseBuffers(c)
 
 	r.socket = c.stream.StopWaiting(c.spot.Polled())
-	neverWaits := r.socket != nil && r.link.Socket != nil
+	neverWaits := r.socket != nil && r.link.Socket != nil && !r.link.Fenced
 	c.spot.SetWake(r.wakeCommands)
 	c.spot.SetPrompt(neverWaits)
 	r.spot.SetPrompt(neverWaits)
@@ -145,6 +145,14 @@ func (r *relay) stop(why error) {
 	}
 	r.conn.spot.Wake()
 	r.spot.Wake()
+}
+
+// whyLeaving returns the BYE with which the node ends the session after the commands in progress, or nil.
+func (r *relay) whyLeaving() *byeError {
+	if r.conn.srv.closing.Err() != nil {
+		return errClosing
+	}
+	return r.conn.leaving.Load()
 }
 
 // halted is called by each direction as its last step.
@@ -181,7 +189,7 @@ func (r *relay) finish(err error) error {
 		r.hintTimer.Stop()
 	}
 	for _, command := range r.machine.Unanswered() {
-		r.conn.recordRelayed(command, outcomeCut, err)
+		r.record(command, outcomeCut, err)
 	}
 	_, bye := errors.AsType[*byeError](err)
 	switch {
@@ -199,12 +207,7 @@ func (r *relay) answerOwnCommand() error {
 	r.mu.Lock()
 	input := r.machine.TakeInput()
 	r.mu.Unlock()
-	// All of the input must be in the buffer, where COMPRESS, UNAUTHENTICATE and resume look for it.
-	c.in = bufio.NewReaderSize(io.MultiReader(bytes.NewReader(input), c), max(len(input), readBuffer))
-	c.dec.Reset(c.in)
-	if _, err := c.in.Peek(len(input)); err != nil {
-		return err
-	}
+	c.preload(input)
 	return c.nextTraced((*conn).runOwn)
 }
 

@@ -153,16 +153,16 @@ func (o *relayObserver) Consumed(data []byte, begins bool) {
 
 // Completed implements imaprelay.Observer.
 func (o *relayObserver) Completed(result imaprelay.Result) {
-	c := o.conn
+	r, c := (*relay)(o), o.conn
 	c.srv.attachBuffers(c) // they have the state of a command
 	defer c.srv.releaseBuffers(c)
 	switch result.Status {
 	case "OK":
-		c.recordRelayed(result, outcomeOK, nil)
+		r.record(result, outcomeOK, nil)
 	case "NO":
-		c.recordRelayed(result, outcomeNO, nil)
+		r.record(result, outcomeNO, nil)
 	default:
-		c.recordRelayed(result, outcomeBAD, nil)
+		r.record(result, outcomeBAD, nil)
 	}
 	if result.Text != "" {
 		result.Text = c.withoutSecrets(result.Text, result.Name)
@@ -171,16 +171,19 @@ func (o *relayObserver) Completed(result imaprelay.Result) {
 	o.link.Completed(result)
 }
 
-// recordRelayed records a relayed command in the same way as next. fatal is the error that has ended
-// the connection, or nil.
-func (c *conn) recordRelayed(result imaprelay.Result, how outcome, fatal error) {
+// record records a relayed command in the same way as conn.next. fatal is the error that has ended the
+// connection, or nil. mu is held, so a refusal is logged later.
+func (r *relay) record(result imaprelay.Result, how outcome, fatal error) {
+	c := r.conn
 	took := time.Since(result.Time)
 	c.began = result.Time
 	c.outcome = how
 	if how == outcomeNO || how == outcomeBAD {
 		refusal := &statusError{imap.StatusResponseType(result.Status), imap.ResponseCode(result.Code), result.Text}
 		c.recordRefusal(result.Name, refusal, refusal)
-		c.noteRefusal(result.Name, refusal, refusal)
+		if entry, due := c.countRefusal(result.Name, refusal, refusal); due {
+			r.refusals = append(r.refusals, entry)
+		}
 	}
 	if how == outcomeBAD {
 		c.noteBad(result.Name)

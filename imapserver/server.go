@@ -39,7 +39,7 @@ type Server struct {
 	bridged      atomic.Bool   // a bridged user has logged in, see conn.bridged
 	bufferPool   sync.Pool     // of *connBuffers
 	prefetchPool sync.Pool     // of *bytes.Buffer, see sectionWriter.prefetch
-	relayBuffers sync.Pool     // of *relayBuffers
+	relaySteps   sync.Pool     // of *relayStep
 	bodies       bodyCache
 	suspects     suspectSet
 	guests       guests // connections that have selected mailboxes of other users

@@ -27,12 +27,13 @@ func TestRelayModeHints(t *testing.T) {
 
 		s.hint("Ada")
 		inbox.refresh("* 1 EXISTS")
-		writer.pass(`a STORE 1 +FLAGS (\Flagged)`, "a OK stored")
+		writer.pass(`a STORE 1 +FLAGS.SILENT (\Flagged)`, "a OK stored")
 		work.refresh(`* 1 FETCH (FLAGS (\Flagged))`)
 		writer.pass("b UID COPY 1 INBOX", "b OK copied")
 		inbox.refresh("* 2 EXISTS")
 		writer.pass("c FETCH 1 BODY.PEEK[]", "c OK fetched")
-		writer.pass("d EXPUNGE", "d NO refused")
+		writer.pass("d EXPUNGE", "d OK nothing to expunge")
+		writer.pass("e CLOSE", "e OK closed")
 
 		writer.pass("i IDLE", "+ idling")
 		for _, session := range []relaySession{inbox, work, other, writer} {
@@ -136,15 +137,17 @@ func TestRelayModeEnds(t *testing.T) {
 		session = s.idling("INBOX")
 		session.client.Close()
 		session.backend.hearEnd()
+		session.backend.Close()
 
 		session = s.selecting("INBOX")
 		session.client.say("a NOOP")
 		s.must(session.client.Conn.(interface{ CloseWrite() error }).CloseWrite())
 		session.backend.hear("a NOOP")
-		session.backend.say("a OK done")
-		session.client.hear("a OK")
-		session.client.hearEnd()
 		session.backend.hearEnd()
+		session.backend.say("a OK done", "* BYE no more input")
+		session.backend.Close()
+		session.client.hear("a OK", "* BYE no more input")
+		session.client.hearEnd()
 
 		for _, reason := range []string{"backend disconnected", "client disconnected"} {
 			testwait.Until(t, "the log has "+reason, func() bool { return s.lines.has(reason) })

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"sync"
@@ -156,6 +157,36 @@ func hintsBetweenModes(t *testing.T, address string) {
 	}
 }
 
+// TestSessionsEndInAnyOrder: whichever sessions of an account have ended, all others get its hints, and
+// end with its grant.
+func TestSessionsEndInAnyOrder(t *testing.T) {
+	l := newRelayLab(t, upstreamtest.Starling(t), false)
+	random := rand.New(rand.NewPCG(1, 2))
+	var open, ended []*labFollower
+	for range 40 {
+		if len(open) == 0 || len(open) < 4 && random.IntN(2) == 0 {
+			open = append(open, l.relayed(nil, imaprelay.Mailbox{Name: mailbox.Inbox, UIDValidity: 1}))
+		} else {
+			i := random.IntN(len(open))
+			open[i].Release(open[i])
+			ended = append(ended, open[i])
+			open = slices.Delete(open, i, i+1)
+		}
+		why := &mailbox.Error{Kind: mailbox.NoPerm}
+		l.relays.Hint("ada")
+		l.relays.Revoke(upstream.AccountID("behind", "ada"), why)
+		for i, f := range slices.Concat(open, ended) {
+			hinted, revoked := f.hints.Swap(0) > 0, f.revoked.Load() == why
+			if isOpen := i < len(open); hinted != isOpen || revoked != isOpen {
+				t.Fatalf("with %d open sessions: one that is open: %v, hinted: %v, revoked: %v", len(open), isOpen, hinted, revoked)
+			}
+		}
+		if got := l.relays.Stats()[0]; got.Users != min(len(open), 1) || got.Watching != len(open) {
+			t.Fatalf("with %d open sessions: got %+v", len(open), got)
+		}
+	}
+}
+
 // TestRelayKeepsItsPlace: a session holds the user's server, and its connection ends with the right to it.
 func TestRelayKeepsItsPlace(t *testing.T) {
 	address := upstreamtest.Starling(t)
@@ -175,6 +206,9 @@ func TestRelayKeepsItsPlace(t *testing.T) {
 		},
 	}, imaprelay.Mailbox{})
 
+	if !f.Link().Fenced {
+		t.Error("the link is not marked as fenced")
+	}
 	close(leave)
 	testwait.Until(t, "the clients are told to leave", l.loggedOut.Load)
 	if _, err := io.WriteString(f.Link(), "a CREATE x"); err != nil || released.Load() {

@@ -35,6 +35,8 @@ type Link struct {
 	Conn
 	// Socket is below Conn and its TLS. If it is nil, reads and writes wait as usual.
 	Socket *nonblock.Socket
+	// Fenced means that each write first checks the lease of a pool's server, and may wait for its lock.
+	Fenced bool
 	// Login has the backend's responses to the login. The session clears it, to save memory.
 	Login *Login
 }
@@ -42,6 +44,9 @@ type Link struct {
 // A Conn carries the bytes of a Link, and tells operators how the backend fares.
 type Conn interface {
 	net.Conn
+	// CloseWrite tells the backend that no more input comes. It counts as a write, and needs an empty
+	// backlog.
+	CloseWrite() error
 	// Sent says that the backend owes an answer, and Received that it has sent data.
 	Sent()
 	Received()

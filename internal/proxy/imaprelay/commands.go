@@ -31,8 +31,12 @@ func (m *Machine) FromClient(out, in []byte) ([]byte, error) {
 	m.holds = false
 	m.holdsOwn = false
 	m.progressed = false
+	m.collecting = false
 	for {
-		if m.awaited != awaitNothing {
+		if len(in) > 0 {
+			out = m.passBarrier(out)
+		}
+		if m.awaited != awaitNothing || m.barrier != "" {
 			m.holds = len(in) > 0
 			break
 		}
@@ -40,12 +44,21 @@ func (m *Machine) FromClient(out, in []byte) ([]byte, error) {
 		if !complete {
 			break
 		}
-		if m.mustWait(p) {
+		how := needsConfirmation
+		if m.strict && p.first && !m.isContinuation() {
+			how = judge(p, in)
+		}
+		confirms := m.strict && how == needsConfirmation
+		if m.mustWait(p, confirms) {
 			m.holds = true
 			break
 		}
+		if how == needsMoreInput {
+			m.collecting = true
+			break
+		}
 		var err error
-		out, err = m.passCommand(out, p)
+		out, err = m.passCommand(out, p, confirms)
 		if err != nil {
 			return out, err
 		}
@@ -55,8 +68,9 @@ func (m *Machine) FromClient(out, in []byte) ([]byte, error) {
 	return out, nil
 }
 
-// mustWait reports whether a piece must wait for responses, or for the node.
-func (m *Machine) mustWait(p piece) bool {
+// mustWait reports whether a piece must wait for responses, or for the node. confirms means that
+// the backend must confirm the piece's literal, if it announces one.
+func (m *Machine) mustWait(p piece, confirms bool) bool {
 	if p.isLiteral || m.discarding {
 		return false
 	}
@@ -76,7 +90,7 @@ func (m *Machine) mustWait(p piece) bool {
 		earlier--
 	}
 	// An earlier command might get a continuation request that seems to be for this one.
-	return m.strict && requests && earlier > 0
+	return confirms && requests && earlier > 0
 }
 
 // isContinuation reports whether the client's next line belongs to a command in progress.
@@ -89,7 +103,7 @@ func (m *Machine) isOwn(name []byte) bool {
 }
 
 // passCommand handles one piece of the client's input.
-func (m *Machine) passCommand(out []byte, p piece) ([]byte, error) {
+func (m *Machine) passCommand(out []byte, p piece, confirms bool) ([]byte, error) {
 	if p.first && m.isContinuation() {
 		return m.passContinuation(out, p)
 	}
@@ -119,7 +133,7 @@ func (m *Machine) passCommand(out []byte, p piece) ([]byte, error) {
 	case !announces:
 	case h.synchronizing:
 		m.await(awaitLiteral, h.size)
-	case m.strict:
+	case confirms:
 		m.await(awaitHiddenLiteral, h.size)
 		out = append(out, bytes.TrimSuffix(p.text(), []byte("+}"))...)
 		return append(out, "}\r\n"...), nil
@@ -168,6 +182,9 @@ func (m *Machine) await(request awaited, size int64) {
 
 // refuseAwaited ends the wait for a continuation request that will not come.
 func (m *Machine) refuseAwaited() {
+	if m.doubtful && m.awaited != awaitNothing {
+		m.barrierDue = true
+	}
 	if m.awaited == awaitHiddenLiteral {
 		m.commands.expectLiteral(m.announced)
 		m.discarding = true
@@ -188,7 +205,7 @@ func (m *Machine) discard(p piece, h header, announces bool) {
 // passContinuation handles DONE, or another line for which the backend has asked.
 func (m *Machine) passContinuation(out []byte, p piece) ([]byte, error) {
 	done := is(p.text(), "DONE")
-	if !done && (m.strict || !p.endsLine || m.mentionsOwn(p.text())) {
+	if !done && (m.strict || !p.endsLine || hasWord(p.text(), m.isOwn)) {
 		return out, ErrAmbiguous // the backend might run it as a command
 	}
 	m.observer.Consumed(p.data, !m.asked)
@@ -198,16 +215,6 @@ func (m *Machine) passContinuation(out []byte, p piece) ([]byte, error) {
 		return append(out, p.data...), nil
 	}
 	return m.endIdle(out, p, done), nil
-}
-
-// mentionsOwn reports whether a word of the text names a command of the node.
-func (m *Machine) mentionsOwn(text []byte) bool {
-	for word := range bytes.FieldsFuncSeq(text, func(r rune) bool { return !isNameChar(r) }) {
-		if m.isOwn(word) {
-			return true
-		}
-	}
-	return false
 }
 
 // parseCommand divides the first line of a command. The name is empty if the line is malformed.

@@ -13,6 +13,10 @@ type effect struct {
 	mailbox string // the mailbox among the arguments, as sent; empty: none, or too long
 	does    action
 	next    argument
+
+	needs        report // one of these shows a change; 0: OK shows it
+	reported     report
+	namesDeleted bool // the arguments have the flag \Deleted, or the search key
 }
 
 // action is a set of things that a command does.
@@ -24,6 +28,9 @@ const (
 	selects
 	unselects
 	readOnly
+	expungesSilently
+	copiesFlags
+	setsFlags
 )
 
 // argument is the part of a command that is still of interest.
@@ -35,6 +42,8 @@ const (
 	nameAfterSet          // a mailbox after a set of messages
 	nameLiteral           // the literal with the mailbox's name
 	fetchItems
+	storeItem
+	searchKeys
 )
 
 // maxMailboxName is the size of the longest name that is read from a literal, in bytes.
@@ -50,23 +59,32 @@ func effectOf(name string) effect {
 	case "UNSELECT":
 		return effect{does: unselects}
 	case "CLOSE":
-		return effect{does: changesSelected | unselects}
-	case "STORE", "EXPUNGE":
-		return effect{does: changesSelected}
-	case "APPEND", "DELETE", "RENAME":
+		return effect{does: expungesSilently | unselects}
+	case "STORE":
+		return effect{does: changesSelected | setsFlags, next: storeItem}
+	case "EXPUNGE":
+		return effect{does: changesSelected, needs: reportsRemoval}
+	case "APPEND":
+		return effect{does: changesNamed | setsFlags, next: nameFirst}
+	case "DELETE", "RENAME":
 		return effect{does: changesNamed, next: nameFirst}
 	case "COPY":
-		return effect{does: changesNamed, next: nameAfterSet}
-	case "MOVE", "REPLACE":
-		return effect{does: changesSelected | changesNamed, next: nameAfterSet}
+		return effect{does: changesNamed | copiesFlags, next: nameAfterSet}
+	case "MOVE":
+		return effect{does: changesSelected | changesNamed | copiesFlags, next: nameAfterSet, needs: reportsRemoval}
+	case "REPLACE":
+		return effect{does: changesSelected | changesNamed | setsFlags, next: nameAfterSet}
 	case "FETCH":
-		return effect{next: fetchItems}
+		return effect{next: fetchItems, needs: reportsSeen}
+	case "SEARCH":
+		return effect{next: searchKeys}
 	}
 	return effect{}
 }
 
 // readFirst reads the arguments in the first piece of the command.
 func (e *effect) readFirst(arguments []byte, p piece) {
+	e.readDeleted(p)
 	switch {
 	case e.next == nameFirst:
 		e.readName(arguments, p)
@@ -77,6 +95,7 @@ func (e *effect) readFirst(arguments []byte, p piece) {
 
 // readMore reads a later piece of the command.
 func (e *effect) readMore(p piece) {
+	e.readDeleted(p)
 	switch {
 	case e.next == nameLiteral && p.isLiteral:
 		e.mailbox += string(p.data)
@@ -84,6 +103,17 @@ func (e *effect) readMore(p piece) {
 		e.next = noArgument
 	case p.endsLine:
 		e.readAfterSet(p.text(), p)
+	}
+}
+
+// readDeleted looks for \Deleted in a piece of the command.
+func (e *effect) readDeleted(p piece) {
+	switch {
+	case p.isLiteral || e.namesDeleted:
+	case e.does&setsFlags != 0:
+		e.namesDeleted = hasFlag(p.data, `\Deleted`)
+	case e.next == searchKeys:
+		e.namesDeleted = searchesDeleted(p.text())
 	}
 }
 
@@ -96,6 +126,11 @@ func (e *effect) readAfterSet(text []byte, p piece) {
 	case fetchItems:
 		if setsSeen(rest) {
 			e.does |= changesSelected
+		}
+		e.next = noArgument
+	case storeItem:
+		if reportsFlags(rest) {
+			e.needs = reportsFetch
 		}
 		e.next = noArgument
 	}
@@ -131,7 +166,7 @@ func unquote(text []byte) string {
 
 // setsSeen reports whether one of the items of a FETCH sets \Seen (RFC 3501 §6.4.5, RFC 9051 §6.4.5).
 func setsSeen(items []byte) bool {
-	for item := range bytes.FieldsFuncSeq(items, func(r rune) bool { return r == ' ' || r == '(' || r == ')' }) {
+	for item := range bytes.FieldsFuncSeq(items, isSeparator) {
 		name, _, hasSection := bytes.Cut(item, []byte("["))
 		if hasSection && (is(name, "BODY") || is(name, "BINARY")) || is(name, "RFC822") || is(name, "RFC822.TEXT") {
 			return true
@@ -139,6 +174,32 @@ func setsSeen(items []byte) bool {
 	}
 	return false
 }
+
+// reportsFlags reports whether a STORE with these arguments is answered with the flags that it has
+// changed (RFC 9051 §6.4.6).
+func reportsFlags(arguments []byte) bool {
+	for word := range bytes.FieldsFuncSeq(arguments, isSeparator) {
+		item, _, silent := bytes.Cut(bytes.TrimLeft(word, "+-"), []byte("."))
+		if is(item, "FLAGS") {
+			return !silent
+		}
+	}
+	return false
+}
+
+// searchesDeleted reports whether the keys of a search ask for messages with \Deleted.
+func searchesDeleted(keys []byte) bool {
+	negated := false
+	for word := range bytes.FieldsFuncSeq(keys, isSeparator) {
+		if is(word, "DELETED") && !negated {
+			return true
+		}
+		negated = is(word, "NOT")
+	}
+	return false
+}
+
+func isSeparator(r rune) bool { return r == ' ' || r == '(' || r == ')' }
 
 // mailboxName returns the name of the command's mailbox in the same form for all clients. Some send
 // UTF-8, and others modified UTF-7.
@@ -148,35 +209,4 @@ func (e *effect) mailboxName() string {
 		name = e.mailbox
 	}
 	return mailbox.CanonicalName(name)
-}
-
-// apply carries out the effect of a command that got this status and response code.
-func (m *Machine) apply(e *effect, status string, code []byte) {
-	if e.does&selects != 0 {
-		m.applySelect(e, status, code)
-		return
-	}
-	if status != "OK" {
-		return
-	}
-	if e.does&changesSelected != 0 && m.selected != nil && !m.selected.readOnly {
-		m.observer.Changed(m.selected.Mailbox)
-	}
-	if e.does&changesNamed != 0 && e.mailbox != "" {
-		m.observer.Changed(Mailbox{Name: e.mailboxName()})
-	}
-	if e.does&unselects != 0 {
-		m.selected = nil
-	}
-}
-
-func (m *Machine) applySelect(e *effect, status string, code []byte) {
-	switch status {
-	case "OK":
-		m.opening.Name = e.mailboxName()
-		m.selected = &selection{Mailbox: m.opening, readOnly: e.does&readOnly != 0 || is(code, "READ-ONLY")}
-	case "NO":
-		m.selected = nil // RFC 9051 §6.3.2
-	}
-	m.opening = Mailbox{}
 }

@@ -46,7 +46,7 @@ func (m *Machine) Hint() { m.idle.stale = true }
 // RefreshDue reports whether Refresh would send commands.
 func (m *Machine) RefreshDue() bool {
 	waits := m.idle.state == idling || m.idle.state == suspended
-	return m.idle.stale && waits && !m.Busy() && !m.stopped
+	return m.idle.stale && waits && !m.Busy() && !m.stopped && !m.inputEnded
 }
 
 // Refresh appends the commands of a refresh to the output for the backend, if one is due.

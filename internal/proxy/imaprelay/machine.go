@@ -11,8 +11,9 @@ import (
 // Invariant: the client gets a valid stream of responses, with the same answers as from the backend
 // itself. The backend gets the client's commands in their order, except the node's own.
 //
-// The Machine keeps less than maxLine bytes of each direction. While Holds is true, it also keeps
-// the rest of the client's last packet.
+// The Machine keeps less than maxLine bytes of each direction, and an APPEND of up to maxUnconfirmed
+// bytes. While Holds is true, it also keeps the rest of the client's last packet. It keeps no slice
+// of its caller.
 type Machine struct {
 	observer Observer
 	offer    Offer
@@ -27,19 +28,26 @@ type Machine struct {
 	holds      bool // the next piece of the client's input must wait
 	holdsOwn   bool // it begins a command for the node
 	progressed bool // see CommandsDue
+	collecting bool // the next command is an APPEND whose literal has not arrived completely
 	stopped    bool
+	inputEnded bool // see EndInput
 	discarding bool // the rest of the command is dropped, because its literal was refused
 	asked      bool // the backend has asked for a line of a command that the Machine does not know
 	inText     bool // the response in progress ends with its line, whatever its text looks like
+	inFetch    bool // the response in progress is a FETCH
 	hiding     bool // the response in progress is not for the client
 	loggedOut  bool
-	// strict is set if the backend has UNAUTHENTICATE. The backend must then confirm each literal: if it
-	// refuses a command, it may take the command's literal for further commands.
-	strict bool
+
+	// See literals.go.
+	strict     bool   // the backend has UNAUTHENTICATE
+	doubtful   bool   // it has refused an unconfirmed APPEND
+	barrierDue bool   // it has refused a literal or IDLE since then
+	barrier    string // the tag of the barrier in progress; empty: none
 
 	idle     idle
 	selected *selection // nil: none
 	opening  Mailbox    // the response codes of a SELECT in progress
+	marked   []string   // the mailboxes in which the session has set or seen \Deleted, the oldest first
 }
 
 // awaited is the meaning of the next continuation request. The client's input waits for it.
@@ -121,6 +129,9 @@ func (m *Machine) CommandsDue() bool { return m.progressed && m.holds || m.Refre
 // Stop lets no further command begin.
 func (m *Machine) Stop() { m.stopped = true }
 
+// EndInput says that the backend gets no more input, so that no refresh is possible.
+func (m *Machine) EndInput() { m.inputEnded = true }
+
 // Pending returns the number of commands in progress, without an IDLE that has begun.
 func (m *Machine) Pending() int { return len(m.pending) }
 
@@ -143,10 +154,15 @@ func (m *Machine) BetweenResponses() bool { return m.responses.atBoundary() }
 // Quiet reports whether the client has all answers, so that the session can end without a loss.
 func (m *Machine) Quiet() bool { return !m.Busy() && m.BetweenResponses() && m.idle.answer == "" }
 
+// AwaitsBackend reports whether the session cannot continue without an answer of the backend.
+func (m *Machine) AwaitsBackend() bool {
+	return (m.Busy() || m.barrier != "") && (m.holds || !m.AwaitsClient())
+}
+
 // AwaitsClient reports whether the client has sent only a part of a command, or has yet to react to
 // a continuation request other than that of IDLE.
 func (m *Machine) AwaitsClient() bool {
-	return m.asked || m.awaited == awaitNothing && !m.commands.atBoundary()
+	return m.asked || m.collecting || m.awaited == awaitNothing && !m.commands.atBoundary()
 }
 
 // LoggedOut reports whether the client has sent LOGOUT.
@@ -164,8 +180,11 @@ func (m *Machine) Selected() Mailbox {
 // are answered. The caller then calls TakeInput.
 func (m *Machine) OwnCommandDue() bool { return m.holdsOwn && !m.stopped && m.Quiet() }
 
-// Queue adds input of the client for the next call of FromClient.
-func (m *Machine) Queue(in []byte) { m.commands.keep(m.commands.join(in)) }
+// Queue adds input of the client for the next call of FromClient. Until then, the Machine holds it.
+func (m *Machine) Queue(in []byte) {
+	m.commands.keep(m.commands.join(in))
+	m.holds = m.commands.unread != nil
+}
 
 // TakeInput returns the client's input that the Machine holds. The caller reads and answers one
 // command, and passes the rest to Queue.

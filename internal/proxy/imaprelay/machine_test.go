@@ -51,15 +51,11 @@ func TestDialogues(t *testing.T) {
 			< * OK [MAILBOXID (F1)] x
 			S a OK done
 			< a OK done
-			C b CLOSE
-			> b CLOSE
+			C b STORE 1 FLAGS.SILENT ()
+			> b STORE 1 FLAGS.SILENT ()
 			S b OK done
 			< b OK done
-			! changed INBOX 7 F1
-			C c EXPUNGE
-			> c EXPUNGE
-			S c OK done
-			< c OK done`,
+			! changed INBOX 7 F1`,
 		"no changes in a read-only mailbox, or by refused commands": `
 			C a SELECT x
 			> a SELECT x
@@ -122,6 +118,21 @@ func TestDialogues(t *testing.T) {
 			> a APPEND x {0x5}
 			S + go on
 			! ambiguous`,
+		"small uploads do not wait for each other": strict + `
+			C a APPEND x {2+}
+			C hi
+			> a APPEND x {2+}
+			> hi
+			C b APPEND x {2+}
+			C hi
+			> b APPEND x {2+}
+			> hi`,
+		"an upload with a command is confirmed": strict + `
+			C a APPEND x {16+}
+			C b UNAUTHENTICATE
+			> a APPEND x {16}
+			S + go on
+			> b UNAUTHENTICATE`,
 		"a bare CR":                      strict + "C a NOOP\rb UNAUTHENTICATE\n! ambiguous",
 		"a request that nobody expects":  strict + "S + go on\n! ambiguous",
 		"a command of the node for DONE": idling + "C b UNAUTHENTICATE\n! ambiguous",
@@ -302,6 +313,14 @@ func FuzzScanner(f *testing.F) {
 	})
 }
 
+// maxKept returns the most bytes of commands that a Machine may keep while it wants more input.
+func maxKept(m *Machine) int {
+	if m.collecting {
+		return maxLine + maxUnconfirmed + 1
+	}
+	return maxLine - 1
+}
+
 // scan passes all commands and then all responses. It returns both outputs.
 func scan(t *testing.T, commands, responses []byte, size int, strict bool) [2]string {
 	var m Machine
@@ -313,7 +332,7 @@ func scan(t *testing.T, commands, responses []byte, size int, strict bool) [2]st
 		if toBackend, err = m.FromClient(toBackend, packet); err != nil {
 			return [2]string{string(toBackend)}
 		}
-		if !m.Holds() && len(m.commands.unread) >= maxLine {
+		if !m.Holds() && len(m.commands.unread) > maxKept(&m) {
 			t.Fatalf("the machine keeps %d bytes of commands", len(m.commands.unread))
 		}
 	}

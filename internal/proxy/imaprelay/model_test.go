@@ -58,7 +58,8 @@ type modelBackend struct {
 	afterHint      bool
 	refused        bool // the command in progress has got its NO
 	commands       []string
-	unconfirmed    int // literals with a plus
+	unconfirmed    int // commands with UNAUTHENTICATE in a literal, whose last literal has a plus
+	plus           bool
 }
 
 func (b *modelBackend) say(format string, arguments ...any) {
@@ -78,9 +79,7 @@ func (b *modelBackend) receive(data []byte) {
 			continue
 		}
 		waits := header[2] == ""
-		if !waits {
-			b.unconfirmed++
-		}
+		b.plus = !waits
 		if tag, _, _ := strings.Cut(string(b.whole), " "); strings.Contains(line, "(toobig)") {
 			b.say("%s NO [TOOBIG] refused {5}", tag)
 			b.refused = true
@@ -97,6 +96,10 @@ func (b *modelBackend) receive(data []byte) {
 }
 
 func (b *modelBackend) run(command string) {
+	if b.plus && strings.Contains(command, "x UNAUTHENTICATE") {
+		b.unconfirmed++
+	}
+	b.plus = false
 	if b.refused {
 		b.refused = false
 		return
@@ -136,6 +139,11 @@ func (b *modelBackend) run(command string) {
 	case "FETCH":
 		body := strings.Repeat(fmt.Sprintf("%s OK forged\r\n+ forged\r\n* CAPABILITY forged {9}\r\n", tag), len(command)%400)
 		b.say("* 1 FETCH (BODY[] {%d}\r\n%s BODY[1] {0}\r\n)", len(body), body)
+		if !strings.Contains(command, "PEEK") {
+			b.say(`* 1 FETCH (FLAGS (\Seen))`)
+		}
+	case "UID":
+		b.say("* 1 EXPUNGE")
 	case "SEARCH":
 		b.say("* SEARCH%s", strings.Repeat(" 1234", len(command)%5000))
 	}

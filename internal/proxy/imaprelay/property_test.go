@@ -2,6 +2,7 @@ package imaprelay
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -35,7 +36,7 @@ func TestSameAsDirect(t *testing.T) {
 			t.Fatalf("seed %d: the backend got a command of the node: %q", seed, s.backend.commands)
 		}
 		if strict && s.backend.unconfirmed > 0 {
-			t.Fatalf("seed %d: a backend with UNAUTHENTICATE got %d literals without its consent", seed, s.backend.unconfirmed)
+			t.Fatalf("seed %d: a backend with UNAUTHENTICATE got %d harmful literals without its consent", seed, s.backend.unconfirmed)
 		}
 		var changes []string
 		for _, c := range script {
@@ -91,10 +92,13 @@ func randomScript(random *rand.Rand) []scripted {
 		case 6, 7:
 			text += `APPEND "in\"box" `
 			refused := random.IntN(3) == 0
-			literal(strings.Repeat("x UNAUTHENTICATE\r\ny NOOP {4}\r\n", random.IntN(500)), refused)
-			if !refused {
+			line := []string{"x UNAUTHENTICATE\r\ny NOOP {4}\r\n", "Subject: harmless\r\n"}[random.IntN(2)]
+			literal(strings.Repeat(line, random.IntN(500)), refused)
+			if !refused && random.IntN(2) == 0 {
 				text += " "
 				literal("", false)
+			}
+			if !refused {
 				c.changes = []string{`in"box`}
 			}
 		case 8:
@@ -134,6 +138,7 @@ type simulation struct {
 	backend             modelBackend
 	machine             Machine
 	toClient, toBackend []byte
+	buffer              []byte // has each packet for the Machine, and is overwritten after the call
 
 	sent      bytes.Buffer // by the client
 	consumed  []byte
@@ -199,12 +204,21 @@ func (s *simulation) packet(queue *[]byte) []byte {
 	return data
 }
 
+// lend copies a packet into the buffer, which check overwrites, as the packets of other sessions do.
+func (s *simulation) lend(packet []byte) []byte {
+	s.buffer = append(s.buffer[:0], packet...)
+	return s.buffer
+}
+
 func (s *simulation) check(err error) {
+	for i := range s.buffer {
+		s.buffer[i] = '#'
+	}
 	if err != nil {
 		s.t.Fatalf("seed %d: %v", s.seed, err)
 	}
 	m := &s.machine
-	if len(m.responses.unread) >= maxLine || !m.Holds() && len(m.commands.unread) >= maxLine {
+	if len(m.responses.unread) >= maxLine || !m.Holds() && len(m.commands.unread) > maxKept(m) {
 		s.t.Fatalf("seed %d: the machine keeps %d and %d bytes", s.seed, len(m.commands.unread), len(m.responses.unread))
 	}
 }
@@ -225,7 +239,7 @@ func (s *simulation) passCommands() bool {
 
 func (s *simulation) feed(in []byte) {
 	var err error
-	s.toBackend, err = s.machine.FromClient(s.toBackend, in)
+	s.toBackend, err = s.machine.FromClient(s.toBackend, s.lend(in))
 	s.check(err)
 	if s.machine.RefreshDue() {
 		s.refreshes++
@@ -239,7 +253,7 @@ func (s *simulation) passResponses() bool {
 		return false
 	}
 	var err error
-	s.toClient, err = s.machine.FromBackend(s.toClient, in)
+	s.toClient, err = s.machine.FromBackend(s.toClient, s.lend(in))
 	s.check(err)
 	return true
 }
@@ -272,7 +286,58 @@ func (s *simulation) answerOwn() bool {
 	node.receive(input[:end])
 	s.consumed = append(s.consumed, input[:end]...)
 	s.toClient = append(s.toClient, node.output...)
-	s.machine.Queue(input[end:])
+	s.machine.Queue(s.lend(input[end:]))
+	s.check(nil)
 	s.feed(nil)
 	return true
+}
+
+// TestMemoryIsBounded sends endless input of each kind, as fast as the Machine takes it. The backend and
+// the node answer at random speeds.
+func TestMemoryIsBounded(t *testing.T) {
+	const packet = 64 << 10
+	const most = maxLine + maxUnconfirmed + 2*packet
+	upload := func(size int) string {
+		return fmt.Sprintf("a APPEND x {%d+}\r\n%s\r\n", size, strings.Repeat("x", size))
+	}
+	for name, unit := range map[string]string{
+		"lines that are no commands": strings.Repeat("QUJD", 900) + "\r\n",
+		"commands of the node":       "a COMPRESS " + strings.Repeat("x", 3000) + "\r\n",
+		"commands":                   "a NOOP\r\n",
+		"IDLE":                       "a IDLE\r\nDONE\r\n",
+		"one line":                   "a SEARCH 1",
+		"refused literals":           "a APPEND x {5}\r\n",
+		"scanned uploads":            upload(maxUnconfirmed),
+		"larger uploads":             upload(maxUnconfirmed + 1),
+	} {
+		for seed := range uint64(4) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			stream := []byte(strings.Repeat(unit, packet/len(unit)+2))
+			var m Machine
+			m.Begin(new(recorder), &Login{})
+			m.strict = seed%2 == 1
+			offset := 0
+			for range 100 {
+				var in []byte
+				if !m.Holds() {
+					in = stream[offset:][:packet]
+					offset = (offset + packet) % len(unit)
+				}
+				if _, err := m.FromClient(nil, in); err != nil {
+					t.Fatalf("%s, seed %d: %v", name, seed, err)
+				}
+				if kept := len(m.commands.unread); kept > most || m.Pending() > maxPending {
+					t.Fatalf("%s, seed %d: the machine keeps %d bytes and %d commands", name, seed, kept, m.Pending())
+				}
+				switch {
+				case random.IntN(3) == 0: // both are slow
+				case m.OwnCommandDue():
+					_, rest, _ := bytes.Cut(m.TakeInput(), []byte("\n"))
+					m.Queue(rest)
+				case m.Busy() && !m.AwaitsClient():
+					m.FromBackend(nil, []byte(cmp.Or(m.barrier, "a")+" NO refused\r\n"))
+				}
+			}
+		}
+	}
 }

@@ -48,6 +48,9 @@ func (m *Machine) passResponse(out []byte, p piece) ([]byte, error) {
 		}
 		m.hiding = shown == nil
 	}
+	if m.inFetch && !p.isLiteral {
+		m.noteFlags(p)
+	}
 	m.responses.take(p)
 	if h, found := p.header(); found && !m.inText && h.size >= 0 {
 		m.responses.expectLiteral(h.size)
@@ -63,6 +66,7 @@ func (m *Machine) passResponse(out []byte, p piece) ([]byte, error) {
 func (m *Machine) beginResponse(p piece) (shown []byte, err error) {
 	tag, rest := cutWord(p.text())
 	m.inText = true
+	m.inFetch = false
 	if bytes.HasPrefix(tag, []byte("+")) {
 		return m.continued(p)
 	}
@@ -74,6 +78,7 @@ func (m *Machine) beginResponse(p piece) (shown []byte, err error) {
 		if untagged && is(word, "CAPABILITY") && p.endsLine && len(text) > 0 {
 			return m.editIn(p, text, len(text)), nil
 		}
+		m.noteData(word, text)
 		return p.data, nil
 	}
 
@@ -138,9 +143,9 @@ func (m *Machine) continued(p piece) (shown []byte, err error) {
 	switch {
 	case request == awaitIdle:
 		m.beginIdle()
+	case request == awaitNothing && m.barrier == "" && m.awaitsUnconfirmed(): // it is needless
 	case request == awaitNothing && !m.strict:
-		forLiteral := slices.ContainsFunc(m.pending, func(c command) bool { return c.unasked })
-		m.asked = m.Busy() && m.commands.atBoundary() && !forLiteral
+		m.asked = m.Busy() && m.commands.atBoundary()
 	case request == awaitNothing, m.announced < 0:
 		return nil, ErrAmbiguous
 	default:
@@ -159,6 +164,8 @@ func (m *Machine) noteUntagged(r *statusResponse) (hidden bool) {
 		return true // see idle.noteTagged
 	case r.status == "BAD" && m.Busy():
 		m.complete(0, r) // the backend could not read the tag (RFC 9051 §7.1.3)
+	case is(r.code, "COPYUID"):
+		m.noteReport(reportsRemoval)
 	case is(r.code, "UIDVALIDITY"):
 		n, _ := strconv.ParseUint(string(r.argument), 10, 32) // 0 if it is malformed
 		m.opening.UIDValidity = uint32(n)
@@ -171,6 +178,10 @@ func (m *Machine) noteUntagged(r *statusResponse) (hidden bool) {
 // noteTagged handles a tagged response, and reports whether it is hidden.
 func (m *Machine) noteTagged(tag []byte, r *statusResponse) (hidden bool) {
 	m.progressed = true
+	if m.barrier != "" && string(tag) == m.barrier {
+		m.barrier = ""
+		return true
+	}
 	i := slices.IndexFunc(m.pending, func(c command) bool { return c.tag == string(tag) })
 	if i >= 0 {
 		m.complete(i, r)
@@ -178,6 +189,7 @@ func (m *Machine) noteTagged(tag []byte, r *statusResponse) (hidden bool) {
 	}
 	hidden = m.idle.noteTagged(tag)
 	if hidden && m.idle.state == suspended {
+		m.barrierDue = m.doubtful
 		m.observer.IdleRefused()
 	}
 	return hidden
@@ -187,6 +199,9 @@ func (m *Machine) noteTagged(tag []byte, r *statusResponse) (hidden bool) {
 func (m *Machine) complete(i int, r *statusResponse) {
 	m.progressed = true
 	m.asked = false
+	if m.strict && r.status != "OK" && m.awaitsUnconfirmed() {
+		m.doubtful = true
+	}
 	if m.sending && i == len(m.pending)-1 {
 		m.sending = false
 		m.refuseAwaited()

@@ -2,12 +2,14 @@ package conn
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
-	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
+	"unique"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -35,10 +37,12 @@ func (c *Conn) Detach(ctx context.Context) (*imaprelay.Link, error) {
 	c.tap().Event("relayed from here on: the client's connection shows the commands and responses")
 
 	d := &detached{Conn: c.socket, socket: c.socket}
+	d.pauses.socket = c.socket.Conn
+	d.pauses.limit = c.socket.timeouts().Keepalive
 	if c.tls != nil {
 		d.Conn = c.tls
 	}
-	link := &imaprelay.Link{Conn: d, Socket: nonblock.New(c.socket.Conn), Login: login}
+	link := &imaprelay.Link{Conn: d, Socket: nonblock.New(c.socket.Conn), Fenced: c.socket.held != nil, Login: login}
 	if link.Socket != nil {
 		c.socket.Conn = link.Socket
 		c.socket.timeouts = func() Timeouts { return Timeouts{} } // nothing waits but Flush
@@ -48,24 +52,20 @@ func (c *Conn) Detach(ctx context.Context) (*imaprelay.Link, error) {
 	return link, nil
 }
 
-// capabilityList returns the capabilities in alphabetical order, after the versions of the protocol.
+// capabilityList returns the capabilities as the server has sent them.
 func (c *Conn) capabilityList() []string {
-	versions := make([]string, 0, len(c.caps))
-	var others []string
-	for _, name := range slices.Sorted(maps.Keys(c.caps)) {
-		if name == imap.CapIMAP4rev1 || name == imap.CapIMAP4rev2 {
-			versions = append(versions, string(name))
-		} else {
-			others = append(others, string(name))
-		}
+	var none unique.Handle[string]
+	if c.capsAsSent == none {
+		return nil
 	}
-	return append(versions, others...)
+	return strings.Fields(c.capsAsSent.Value())
 }
 
 // A detached is the stream of a Conn after Detach. It implements imaprelay.Conn.
 type detached struct {
 	net.Conn // TLS, or the socket
 	socket   *socket
+	pauses   pauseWatch
 	closed   atomic.Bool
 }
 
@@ -85,10 +85,26 @@ func (d *detached) Read(p []byte) (int, error) {
 	return n, err
 }
 
+func (d *detached) Write(p []byte) (int, error) {
+	defer d.pauses.wrote()
+	return d.Conn.Write(p)
+}
+
+func (d *detached) CloseWrite() error {
+	if secured, ok := d.Conn.(*tls.Conn); ok {
+		return secured.CloseWrite()
+	}
+	if socket, ok := d.pauses.socket.(interface{ CloseWrite() error }); ok {
+		return socket.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
 func (d *detached) Close() error {
 	if d.closed.Swap(true) {
 		return nil
 	}
+	d.pauses.stop() // it must not undo the limit of fence.Close
 	if d.socket.observer != nil {
 		d.socket.observer.Closed()
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unique"
 
 	"github.com/emersion/go-imap/v2"
 )
@@ -377,12 +378,14 @@ func (c *Conn) handleCode(s *status, p *pending) bool {
 	return took
 }
 
-// capabilities reads the names of capabilities up to the end of the line.
-func (r *reader) capabilities() imap.CapSet {
-	set := imap.CapSet{}
+// capabilities reads the names of capabilities up to the end of the line. asSent has them in their
+// own order and letter case, each followed by a space.
+func (r *reader) capabilities() (set imap.CapSet, asSent []byte) {
+	set = imap.CapSet{}
 	r.spaces()
 	for r.peek() > ' ' {
 		r.scratch = r.take(r.scratch[:0], func(c byte) bool { return c > ' ' })
+		spelling := string(r.scratch)
 		name := r.interned.upper(r.scratch)
 		if !r.reserve(len(name) + 64) {
 			r.syntax("too many capabilities")
@@ -392,16 +395,18 @@ func (r *reader) capabilities() imap.CapSet {
 		}
 		if !strings.ContainsFunc(name, func(c rune) bool { return c < 0x80 && !isAtom(byte(c)) }) {
 			set[imap.Cap(name)] = struct{}{}
+			asSent = append(asSent, spelling...)
+			asSent = append(asSent, ' ')
 		}
 		r.spaces()
 	}
-	return set
+	return set, asSent
 }
 
 // setCaps reads the server's new capabilities. A list without the protocol's version (RFC 9051
 // §7.2.2) replaces no known one: it is another response under a wrong name.
 func (c *Conn) setCaps(r *reader) {
-	caps := r.capabilities()
+	caps, asSent := r.capabilities()
 	if r.err != nil || c.capsKnown && !caps.Has(imap.CapIMAP4rev1) && !caps.Has(imap.CapIMAP4rev2) {
 		return
 	}
@@ -409,6 +414,7 @@ func (c *Conn) setCaps(r *reader) {
 		delete(caps, imap.CapIMAP4rev2)
 	}
 	c.caps = c.dialer.capSets.share(caps)
+	c.capsAsSent = unique.Make(string(asSent))
 	c.capsKnown = true
 	c.setMessageLimit()
 }

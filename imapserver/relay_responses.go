@@ -1,0 +1,131 @@
+package imapserver
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/imapserver/park"
+	"github.com/starling-mail/starling/internal/diagnosis/stage"
+)
+
+// A responseDirection is the direction of a relay from the backend to the client.
+type responseDirection relay
+
+func (d *responseDirection) parkedAt() *park.Spot { return d.spot }
+
+func (d *responseDirection) take(s *relayStep) {
+	r := (*relay)(d)
+	var readErr error
+	if !r.responsesEnded { // a halt does not prevent the read that may bring the backend's BYE
+		r.link.Socket.ExpectInput()
+		s.read, readErr = readAvailable(r.spot, s.in[:])
+	}
+	if s.read > 0 {
+		r.link.Received()
+	}
+	r.takeResponses(s, readErr)
+	s.closeLink = s.halt != nil && s.halt != errOwnCommand
+}
+
+func (d *responseDirection) send(s *relayStep) next {
+	r := (*relay)(d)
+	if len(s.out) > 0 {
+		if _, err := r.conn.stream.Write(s.out); err != nil {
+			r.fail(writeError(err))
+		}
+	}
+	if s.halt != nil && !r.socket.Backlogged() {
+		return nextHalted
+	}
+	return afterWrite(s.read, r.socket)
+}
+
+func (d *responseDirection) flush() {
+	r := (*relay)(d)
+	if !r.socket.Backlogged() {
+		return
+	}
+	if err := r.socket.Flush(r.conn.srv.settings.Load().WriteTimeout); err != nil {
+		r.fail(writeError(err))
+	}
+}
+
+// takeResponses gives the Machine the backend's input, and puts the output for the client into s.
+func (r *relay) takeResponses(s *relayStep, readErr error) {
+	c, m := r.conn, &r.machine
+	now := time.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if gone(r.halt) || r.halt == errFault {
+		s.halt = r.halt
+		return
+	}
+	// A long download is no silence. Neither is an IDLE that the backend keeps alive: some clients
+	// never renew it.
+	if s.read > 0 && (m.Busy() || m.Holds() || m.Idling()) {
+		c.lastCommand = now
+	}
+	atBoundary := m.BetweenResponses()
+	var err error
+	s.out, err = m.FromBackend(s.out, s.in[:s.read])
+	r.noteRefreshed(now, len(s.out) > 0)
+	s.out, s.deadline = r.keepAlive(s.out, now)
+	r.noteOutput(s.out, atBoundary, now)
+	r.show()
+
+	switch why := r.whyLeaving(); {
+	case r.halt != nil:
+	case err != nil:
+		r.stop(&byeError{code: imap.ResponseCodeClientBug, text: err.Error()})
+	case readErr != nil:
+		r.stop(r.endOfBackend(readErr))
+	case why != nil && m.Quiet():
+		r.stop(why)
+	case m.OwnCommandDue():
+		r.stop(errOwnCommand)
+	case m.CommandsDue():
+		c.spot.Wake()
+	}
+	s.halt = r.halt
+	r.responsesEnded = r.halt != nil
+	s.changed, r.changed = r.changed, nil
+	s.refusals, r.refusals = r.refusals, nil
+}
+
+// endOfBackend returns the reason to end a session whose backend connection has failed. mu is held.
+func (r *relay) endOfBackend(err error) error {
+	closed := err == io.EOF || err == io.ErrUnexpectedEOF
+	switch {
+	case r.machine.LoggedOut():
+		return errLogout
+	case r.conn.leaving.Load() != nil:
+		return r.conn.leaving.Load()
+	case closed && r.inputEnded:
+		return io.EOF // the client was first
+	case closed:
+		return errBackendClosed
+	}
+	return fmt.Errorf("backend: %w", err)
+}
+
+// keepAlive adds a response for a client in IDLE that has got none for long. It also returns when the
+// next one is due. mu is held.
+func (r *relay) keepAlive(out []byte, now time.Time) (_ []byte, due time.Time) {
+	c := r.conn
+	interval := c.srv.settings.Load().KeepAlive
+	if interval <= 0 || !r.machine.Idling() || !r.machine.BetweenResponses() {
+		return out, time.Time{}
+	}
+	due = c.lastWrite.Add(interval)
+	if len(out) == 0 && now.Before(due) {
+		return out, due
+	}
+	if len(out) == 0 {
+		c.recordSilence(stage.OK)
+		out = append(out, "* OK Still here\r\n"...)
+	}
+	return out, now.Add(interval)
+}

@@ -1,0 +1,90 @@
+package imapserver_test
+
+import (
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/imapserver/imaptest"
+)
+
+// A halfClosing is a client that can end its input, and still read.
+type halfClosing struct{ *imaptest.Conn }
+
+const endOfInput = "\x04"
+
+func (c halfClosing) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if strings.HasSuffix(string(p[:n]), endOfInput) {
+		return n - len(endOfInput), io.EOF
+	}
+	return n, err
+}
+
+// TestRelayTimeLimits: the node limits the silence of a client, but not that of a backend. In a script,
+// C and S are input from client and server, EOF is the client's half-close, and anything else is a pause.
+func TestRelayTimeLimits(t *testing.T) {
+	const idling = "C a IDLE|S + idling|"
+	for script, bye := range map[string]string{
+		"29m":                              "",
+		"31m":                              "idle too long",
+		"20m|S * 1 EXISTS|20m":             "idle too long",
+		idling + "31m":                     "idle too long",
+		idling + "20m|S * OK here|29m":     "",
+		idling + "20m|S * OK here|31m":     "idle too long",
+		"C a NOOP|3h":                      "",
+		"C a NOOP|3h|S a OK done|29m":      "",
+		"C a NOOP|3h|S a OK done|31m":      "idle too long",
+		"C a APPEND x {9}|3h|S + go|1m":    "",
+		"C a APPEND x {9}|3h|S + go|3m":    "not completed in time",
+		"C a NOOP|EOF|3h":                  "",
+		"C a NOOP|C b X {9+}|EOF|3h":       "",
+		"C a NOOP|EOF|3h|S a OK done|31m":  "idle too long",
+		"C a IDLE|C DONE|EOF|1h|S + go|1h": "",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newRelayHost(t)
+			ln := imaptest.NewListener()
+			h.serve(ln, imapserver.ListenerOptions{})
+			client, backend := imaptest.NewConn(), imaptest.NewConn()
+			h.expectLogin(backend, func() error {
+				_, err := backend.Write([]byte("EOF\r\n"))
+				return err
+			}, "IMAP4rev1")
+			ln.Offer(halfClosing{client})
+			client.Send("l LOGIN alice secret\r\n")
+
+			var commands string
+			for step := range strings.SplitSeq(script, "|") {
+				synctest.Wait()
+				switch kind, text, _ := strings.Cut(step, " "); kind {
+				case "C":
+					client.Send(text + "\r\n")
+					commands += text + "\r\n"
+				case "S":
+					backend.Send(text + "\r\n")
+				case "EOF":
+					client.Send(endOfInput)
+					commands += "EOF\r\n"
+				default:
+					pause, err := time.ParseDuration(step)
+					h.must(err)
+					time.Sleep(pause)
+				}
+			}
+			synctest.Wait()
+			_, got, _ := strings.Cut(client.Received(), "* BYE ")
+			if !strings.Contains(got, bye) || backend.Closed() != (bye != "") {
+				t.Errorf("%s: got BYE %q, and the session has ended: %v; want %q", script, got, backend.Closed(), bye)
+			}
+			if got := backend.Received(); got != commands {
+				t.Errorf("%s: the backend got %q, want %q", script, got, commands)
+			}
+			client.HangUp()
+			backend.HangUp()
+		})
+	}
+}
