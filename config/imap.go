@@ -70,7 +70,7 @@ type IMAP struct {
 	// together. "0": none.
 	ReadAhead Size `toml:"read_ahead" default:"512KiB" min:"0" max:"64MiB" reload:"yes"`
 	// How long a client may be silent between commands, and in IDLE. RFC 9051 requires at least 30
-	// minutes.
+	// minutes. With mode = "relay", the backend's responses in IDLE count as activity.
 	Autologout time.Duration `toml:"autologout" default:"30m" min:"1s" max:"1d" reload:"yes"` // less than 30m is for tests
 	// How long a response may wait for a client that does not read.
 	WriteTimeout time.Duration `toml:"write_timeout" default:"1m" min:"1s" max:"1h" reload:"yes"`

@@ -129,7 +129,8 @@ type Upstream struct {
 	ResponseTimeout time.Duration `toml:"response_timeout" default:"1m" min:"100ms" max:"1h"`
 	WriteTimeout    time.Duration `toml:"write_timeout" default:"30s" min:"100ms" max:"1h"`
 	// When to give up a connection whose other end confirms nothing any more, for example because a
-	// firewall has forgotten it. Until then, clients learn of no new mail.
+	// firewall has forgotten it. Until then, clients learn of no new mail. With mode = "relay", a
+	// server that only stops reading is not given up.
 	KeepaliveTimeout time.Duration `toml:"keepalive_timeout" default:"30s" min:"3s" max:"1h"`
 	// Limits of the server's responses: size of one response without message bodies, size of one
 	// value in memory, memory for the results of one operation, bytes skipped in one operation,
