@@ -3,6 +3,7 @@ package proxy
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 

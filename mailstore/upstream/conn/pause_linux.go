@@ -33,7 +33,7 @@ func adaptKeepalive(c net.Conn, limit time.Duration) (waits bool) {
 	return waits
 }
 
-// pauses reports whether the peer has closed its window, but answers the probes (RFC 9293 §3.8.6.1).
+// pauses reports whether the peer has closed its window, but answers TCP's zero-window probes.
 // One probe may be on its way.
 func pauses(info *unix.TCPInfo) bool {
 	return info.Notsent_bytes > 0 && info.Unacked == 0 && info.Probes <= 1
