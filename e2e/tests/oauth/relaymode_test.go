@@ -15,9 +15,9 @@ import (
 	"github.com/starling-mail/starling/e2e/oidc"
 )
 
-// TestPassthroughBridge lets mbsync use the OAuth bridge with mode = "relay", beside a watch. The end of the
+// TestRelayedBridge lets mbsync use the OAuth bridge with mode = "relay", beside a watch. The end of the
 // grant ends the sessions.
-func TestPassthroughBridge(t *testing.T) {
+func TestRelayedBridge(t *testing.T) {
 	e2e.Need(t, "mbsync")
 	t.Parallel()
 	provider := oidc.Start(t, 0)
