@@ -197,7 +197,7 @@ func migrationLines(r migration.Result) (lines []string) {
 	}
 	lines = append(lines, r.Differences...)
 	if len(r.Differences) > 0 {
-		add("if another run finds the same differences, repair or delete these messages or folders at the source")
+		add("if another run finds the same differences, rename these folders at the source, or repair these messages")
 	}
 	for _, name := range r.NewUIDs {
 		add("%s: new UIDs", name)

@@ -113,6 +113,9 @@ func (r *run) inventories(ctx context.Context) (source, target inventory, err er
 	switch {
 	case err != nil:
 		return source, target, fmt.Errorf("the account at the source cannot be read: %w", err)
+	case conn.LoginRefused(targetErr):
+		return source, target, fmt.Errorf("the account at the target cannot be read: %w: check that the target has the user %s, "+
+			"and the master user", targetErr, r.target.loginName)
 	case targetErr != nil:
 		return source, target, fmt.Errorf("the account at the target cannot be read: %w", targetErr)
 	}

@@ -37,7 +37,7 @@ func (r *run) runCopier(ctx context.Context) error {
 		return fmt.Errorf("%s has left processes running", r.Copy[0])
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w: %s", r.Copy[0], err, bytes.TrimSpace(output.text))
+		return fmt.Errorf("%s: %w: %s", r.Copy[0], err, output.summary())
 	}
 	return nil
 }
@@ -62,4 +62,15 @@ func (t *tail) Write(b []byte) (int, error) {
 	t.text = append(t.text, b...)
 	t.text = t.text[max(len(t.text)-tailSize, 0):]
 	return len(b), nil
+}
+
+// summary returns the output without Dovecot's notes about its progress, which would hide the error.
+func (t *tail) summary() []byte {
+	var kept []byte
+	for line := range bytes.Lines(t.text) {
+		if !bytes.Contains(line, []byte("): Info: ")) {
+			kept = append(kept, line...)
+		}
+	}
+	return bytes.TrimSpace(kept)
 }

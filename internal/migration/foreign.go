@@ -88,6 +88,9 @@ func (r *run) checkTarget(source, target inventory) error {
 		remedy = "the user may have deleted it during a copy; use a copier that keeps the mail which it removes, as in " +
 			"docs/guides/migration.md, and create the mailbox " + keptName + " at the target"
 	}
+	if len(r.result.Shared) > 0 && !r.plan.Target.IsLocal() {
+		remedy += "; if these are copies of shared or public mailboxes, first let the copier exclude them"
+	}
 	return fmt.Errorf("the target has mail that was not seen at the source, and a copy would delete it (%s): %s",
 		describeForeign(endangered), remedy)
 }

@@ -35,7 +35,7 @@ func (r *run) importToStore(ctx context.Context, source, target inventory) (err 
 	a.Options.Exact = true
 	a.Options.Overwrite = true
 	a.Appending = func(b remote.Mailbox) error { return r.seen.add(b) } // it may be newer than the inventory
-	_, err = a.Sync(ctx)                                                // the comparison names the mail that it has left out
+	_, err = a.Sync(ctx)
 	return err
 }
 
@@ -94,7 +94,11 @@ func byLocalName(boxes []remote.Mailbox) map[string]*remote.Mailbox {
 	return named
 }
 
-var errTargetChanged = errors.New("it has changed at the target during the copy")
+var (
+	errTargetChanged = errors.New("it has changed at the target during the copy")
+	errUsedInbox     = errors.New("the INBOX in the own store cannot take the source's UIDs, because it has had mail, or the store " +
+		"was restored since the user was added: remove the user from the own store, and add the user again")
+)
 
 // trimMailbox removes the messages of checked that original does not have. Both may be nil.
 func trimMailbox(ctx context.Context, store localStore, info mailstore.Info, original, checked *remote.Mailbox) error {
@@ -109,7 +113,7 @@ func trimMailbox(ctx context.Context, store localStore, info mailstore.Info, ori
 		return store.Delete(ctx, info.Name)
 	}
 	if !isCopy && info.Counts.UIDNext > 1 {
-		return errors.New("it has had mail under another UIDVALIDITY: remove the user from the own store, and add the user again")
+		return errUsedInbox
 	}
 	if !isCopy {
 		return nil

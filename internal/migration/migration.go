@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -243,20 +244,39 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	}
 	if n := countMessages(target.boxes); n > 0 && !r.plan.Claimed {
 		return fmt.Errorf("the account at the target is in use: it has %s, which the copy would replace; "+
-			"if nobody needs them, remove the account there, and create it again", display.Count(n, "message"))
-	}
-	if !r.plan.Claimed && slices.ContainsFunc(target.boxes, hasHadMail) {
-		r.say("the target's INBOX has had mail: if the copy fails, remove the account there with all its files, and create it again")
-	}
-	if err := r.checkTarget(source, target); err != nil {
-		return err
+			"save them unless nobody needs them, remove the account there, and create it again", display.Count(n, "message"))
 	}
 	r.result.Shared, err = r.findShared(ctx)
 	if err != nil {
 		return err
 	}
+	if err := r.checkTarget(source, target); err != nil {
+		return err
+	}
 	if !r.plan.Target.IsLocal() {
-		return checkKeptName(source)
+		return r.checkForCopier(source, target)
+	}
+	return r.checkForImport(ctx, source, target)
+}
+
+// checkForCopier is the part of prepare for a target on a backend.
+func (r *run) checkForCopier(source, target inventory) error {
+	if !r.plan.Claimed && slices.ContainsFunc(target.boxes, hasHadMail) {
+		r.say("the target's INBOX has had mail: if the copy fails, remove the account there with all its files, and create it again")
+	}
+	for _, b := range source.boxes {
+		if strings.Contains(b.Name, "%") {
+			r.say("%s: Dovecot 2.3 cannot copy a name with %%: if the copy fails, rename this mailbox", b.Name)
+		}
+	}
+	return checkKeptName(source)
+}
+
+// checkForImport is the part of prepare for the own store.
+func (r *run) checkForImport(ctx context.Context, source, target inventory) (err error) {
+	inbox := byLocalName(target.boxes)[mailbox.Inbox] // nil if a dry run finds no account
+	if inbox != nil && hasHadMail(*inbox) && inbox.UIDValidity != byLocalName(source.boxes)[mailbox.Inbox].UIDValidity {
+		return errUsedInbox
 	}
 	if !keepsInboxPrefix(source, target) {
 		r.source.remote.Options.DropInboxPrefix = true

@@ -324,6 +324,46 @@ func TestRestoreBeforeMigrationToStore(t *testing.T) {
 	l.wantProblems(ada)
 }
 
+// TestMoveToStoreWithoutRecord: mail that was restored into the store can be reached.
+func TestMoveToStoreWithoutRecord(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	subject := l.inject(plan.Local, ada)
+	if err := l.move(ada, plan.Local, false); mailbox.KindOf(err) != mailbox.InUse {
+		t.Errorf("got %v, want a question", err)
+	}
+	must(t, l.move(ada, plan.Local, true))
+	l.wantSubjects(ada, subject)
+}
+
+func TestUsedInboxIsRefusedBeforeTheCopy(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	store := l.front.mail(ada)
+	must(t, store.AdoptUIDs(t.Context(), mailboxNamed(t, store, mailbox.Inbox).ID, 7, 2))
+	l.wantFailure(l.migrate(ada, plan.Local), "add the user again")
+	l.wantProblems(ada)
+}
+
+func TestAliasOfOtherAccountIsNamed(t *testing.T) {
+	t.Parallel()
+	const carol = "carol@example.org"
+	l := newLab(t)
+	l.routes[carol] = "old"
+	l.restart()
+	_, err := admin.Do(t.Context(), l.front.Admin(), admin.RemoveUser{User: ada})
+	must(t, err)
+	_, err = admin.Do(t.Context(), l.front.Admin(), admin.NewUser{Name: ada, Password: password, Aliases: []string{carol}})
+	must(t, err)
+	m := l.migrator(plan.Local)
+	m.DryRun = true
+	said := ""
+	m.Say = func(_, text string) { said += text }
+	if r := m.Migrate(t.Context(), ada); r.Outcome != Planned || !strings.Contains(said, carol) {
+		t.Errorf("got %+v and %q, want a warning of the alias", r, said)
+	}
+}
+
 func TestRenameNeedsRoute(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -20,7 +21,7 @@ func TestHazardsOfRetentionAndBackups(t *testing.T) {
 	folder := t.TempDir()
 	for n := range 3 {
 		if n == 2 {
-			err = os.RemoveAll(folder)
+			err = os.WriteFile(filepath.Join(folder, "earlier-backups-missing"), nil, 0o600) // as below a bare mount point
 		}
 		if _, backupErr := s.local.BackUp(t.Context(), folder, 5); err != nil || backupErr != nil {
 			t.Fatal(err, backupErr)

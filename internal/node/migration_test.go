@@ -142,7 +142,7 @@ func TestLeftStore(t *testing.T) {
 	s.must(r.step(plan.Switch, 0))
 	r.end()
 	_, err = s.auth.LoginAs(t.Context(), netip.Addr{}, login)
-	s.fails(err, "was migrated")
+	s.fails(err, "connect to backend")
 	_, err = admin.Do(t.Context(), s.admin, admin.MoveToServer{User: user})
 	s.fails(err, "would lose all mail")
 	s.stop()

@@ -15,10 +15,7 @@ import (
 
 // Override implements plan.Coordinator.
 func (m *migrations) Override(ctx context.Context, user, to string) (unanswered []string, err error) {
-	record := m.director.PlacementOf(user)
-	if record.User == "" && m.notes.hasConflict(user) {
-		record = placement.Record{User: user, Place: placement.Local}
-	}
+	record := m.recordForMove(user, to)
 	var out admin.Decided
 	if record.User == "" {
 		out, err = servers{m.Server}.move(ctx, user, to)
@@ -26,6 +23,18 @@ func (m *migrations) Override(ctx context.Context, user, to string) (unanswered 
 		out, err = m.move(ctx, record, to, true)
 	}
 	return out.Unanswered, err
+}
+
+// recordForMove returns the record of a user. Without one, it makes one up if a move to this target has
+// to choose between the own store and a backend. Otherwise the result is zero.
+func (m *migrations) recordForMove(user, target string) placement.Record {
+	record := m.director.PlacementOf(user)
+	u := m.proxy.UpstreamOf(user)
+	toStore := target == plan.Local && !(servers{m.Server}).isUpstream(target)
+	if record.User != "" || u == nil || !toStore && !m.notes.hasConflict(user) || target == "" {
+		return record
+	}
+	return placement.Record{User: user, Place: placement.Place(u.Name)}
 }
 
 // move is servers.Move for a user with the record of a migration. Unless confirmed is set, it refuses to
@@ -71,6 +80,8 @@ func describeLoss(record placement.Record, present, place placement.Place) strin
 	switch {
 	case place.SameStorage(present):
 		return fmt.Sprintf("%s is at %s already; this declares that the account there has all mail", record.User, present)
+	case record.Migration.State == "":
+		return fmt.Sprintf("%s is at %s: the move would hide all mail there that %s lacks", record.User, present, place)
 	case record.Migration.Unfinished():
 		return fmt.Sprintf("the migration of %s is unfinished: the move would hide all mail at %s that %s lacks", record.User, present, place)
 	}
@@ -176,18 +187,21 @@ func (m *migrations) checkDrop(ctx context.Context, name string) (placement.Reco
 		return record, nil
 	case m.hasLeftSource(record):
 		return record, fmt.Errorf("the migration of %s is unfinished, and the user would go on missing mail at %s", user, record.Migration.From)
-	case record.Migration.State == placement.Switching: // its coordinator is lost, so not all nodes can be asked
-		err = m.proxy.CheckConfigured(ctx, record.User)
-	default:
-		err = m.askAll(ctx, migrationRequest{Action: checkRoute, User: record.User})
 	}
+	const remedy = "write the route into the configuration or the lookup, and reload all nodes"
+	err = m.proxy.CheckConfigured(ctx, record.User)
 	switch {
-	case err == nil:
-		return record, nil
-	case record.Migration.Unfinished():
+	case err != nil && record.Migration.Unfinished():
 		return record, fmt.Errorf("the migration of %s is unfinished, and the user would lose all mail since the copy: %w", user, err)
+	case err != nil:
+		return record, fmt.Errorf("%s was migrated, and would lose all mail since then: %w; %s", user, err, remedy)
+	case record.Migration.State == placement.Switching: // its coordinator is lost, so not all nodes can be asked
+		return record, nil
 	}
-	return record, fmt.Errorf("%s was migrated, and would lose all mail since then: %w", user, err)
+	if err := m.askAll(ctx, migrationRequest{Action: checkRoute, User: record.User}); err != nil {
+		return record, fmt.Errorf("%s might miss mail on other nodes: %w", user, err)
+	}
+	return record, nil
 }
 
 // undoMove withdraws the move of a user.

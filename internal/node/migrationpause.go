@@ -77,8 +77,12 @@ func (m *migrations) askAll(ctx context.Context, r migrationRequest) error {
 	for i, node := range nodes {
 		asking.Go(func() {
 			_, err := m.member.Ask(ctx, node, b)
-			if mailbox.KindOf(err) == mailbox.Cannot {
-				err = fmt.Errorf("the node %s cannot migrate users; upgrade it: %w", node, err)
+			refusal, refused := errors.AsType[*mailbox.Error](err)
+			switch {
+			case refused && refusal.Kind == mailbox.Cannot:
+				err = fmt.Errorf("the node %s cannot take part in migrations of this version; upgrade it", node)
+			case refused && refusal.Text != "":
+				err = fmt.Errorf("node %s: %s", node, refusal.Text)
 			}
 			errs[i] = err
 		})
@@ -92,7 +96,7 @@ func (m *migrations) askAll(ctx context.Context, r migrationRequest) error {
 	// A stopped node could start alone, and would then serve the source.
 	absent := slices.Compact(slices.Sorted(slices.Values(append(m.absentNodes(), m.member.Missing()...))))
 	if len(absent) > 0 {
-		errs = append(errs, fmt.Errorf("absent nodes may serve the user: %s", strings.Join(absent, ", ")))
+		errs = append(errs, fmt.Errorf("absent nodes may serve the user: %s; start them, or remove them from cluster.join", strings.Join(absent, ", ")))
 	}
 	return errors.Join(errs...)
 }

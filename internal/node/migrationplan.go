@@ -24,7 +24,7 @@ func (m *migrations) ownerOf(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	owner, err := m.proxy.Owner(ctx, name)
-	if err != nil || m.proxy.Serves(owner) {
+	if err != nil || m.proxy.Serves(owner) || m.director.PlacementOf(owner).Switch != "" {
 		return owner, err
 	}
 	u, err := m.local.User(ctx, owner)
@@ -63,7 +63,7 @@ func (m *migrations) plan(ctx context.Context, run *migrationRun, r plan.Request
 	}
 	p.Source = run.source.Side
 	p.Claimed = last.Unfinished() && last.From == run.source.Name && last.To == run.target.Name
-	p.Warnings = m.warnings(run)
+	p.Warnings = append(m.warnings(run), m.aliasesTakenOver(ctx, run)...)
 	if run.source.IsLocal() {
 		p.Shared, err = m.sharedInStore(ctx, run.user)
 	}
@@ -132,6 +132,21 @@ func (m *migrations) warnings(run *migrationRun) (list []string) {
 	}
 	for _, protocol := range m.proxy.MissingServices(run.source, run.target) {
 		list = append(list, "the target has no key "+protocol+": the user will lose this service")
+	}
+	return list
+}
+
+// aliasesTakenOver warns of the aliases of a user in the own store that may be accounts of their own so far.
+func (m *migrations) aliasesTakenOver(ctx context.Context, run *migrationRun) (list []string) {
+	if !run.target.IsLocal() {
+		return nil
+	}
+	u, _ := m.localUser(ctx, run.user) // a dry run creates no user
+	for _, alias := range u.Aliases {
+		owner, err := m.proxy.Owner(ctx, alias)
+		if err == nil && owner != run.user && m.proxy.Serves(owner) {
+			list = append(list, "mail for the alias "+alias+" will go to this user: remove the alias if the backend has an account of this name")
+		}
 	}
 	return list
 }

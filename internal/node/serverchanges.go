@@ -17,7 +17,7 @@ import (
 // Move implements admin.Director. The target is a backend, a server of a pool, or "" to undo an
 // earlier move.
 func (s servers) Move(ctx context.Context, user, target string) (out admin.Decided, err error) {
-	record := s.director.PlacementOf(user)
+	record := s.migrations.recordForMove(user, target)
 	if record.User != "" {
 		return s.migrations.move(ctx, record, target, false)
 	}

@@ -73,6 +73,9 @@ func (p *Proxy) followPlacement(ctx context.Context, r *Route, l Login, record p
 	owner := p.ownerOf(r, l.Protocol)
 	byMaster := owner != r.Name
 	acting := l.Identity != "" && l.Identity != l.Name && l.Identity != l.User
+	if !byMaster && !acting {
+		p.aliases.add(record.User, l.Name)
+	}
 	to := upstreamNamed(p.o.Config(), record.Place.Upstream())
 	switch {
 	case record.Place == placement.Local && (byMaster || acting):

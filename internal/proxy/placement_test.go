@@ -120,6 +120,21 @@ func TestRecordIsNeededByOtherDomain(t *testing.T) {
 	must(t, p.CheckConfigured(t.Context(), migrant))
 }
 
+func TestRecordIsNeededByAlias(t *testing.T) {
+	const lookup = "ada: | host=two nopassword=y\nlovelace: | host=one user=ada@example.org nopassword=y"
+	p := start(t, "", passwdFile(t, lookup))
+	former := placement.AccountName("mail", "one", migrant)
+	r := placement.Record{User: migrant, Place: placement.OnHost("mail", "two:993"), Names: []string{former}}
+	_, err := p.director.(*director.Director).Place(t.Context(), r)
+	must(t, err)
+	must(t, p.CheckConfigured(t.Context(), migrant))
+	_, err = p.route(auth.ProtocolIMAP, "lovelace", "secret")
+	must(t, err)
+	if err := p.CheckConfigured(t.Context(), migrant); err == nil || !strings.Contains(err.Error(), "lovelace") {
+		t.Errorf("got %v, want a refusal for the alias", err)
+	}
+}
+
 func TestUnfinishedMigrationKeepsHost(t *testing.T) {
 	p := start(t, "pop3 = ':995'", passwdFile(t, "ada: | host=two nopassword=y"))
 	for _, host := range []string{"two", "one"} { // the lookup still has the source, and then the target

@@ -49,11 +49,12 @@ type Proxy struct {
 	relays   *upstream.Relays // nil until Attach
 	director Director         // nil until Attach
 
-	grants *grant.Service
-	shared dialState
-	named  namedServers
-	health health.Monitor
-	checks singleflight.Group // see checkService
+	grants  *grant.Service
+	shared  dialState
+	named   namedServers
+	aliases seenAliases
+	health  health.Monitor
+	checks  singleflight.Group // see checkService
 }
 
 // New returns a Proxy. Until Attach it only answers questions, and its routes into pools have no server.

@@ -46,7 +46,9 @@ func (p *Proxy) Owner(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", noRecipient(err)
 	}
-	return cmp.Or(r.migratedUser, p.ownerOf(r, auth.ProtocolIMAP)), nil
+	owner := cmp.Or(r.migratedUser, p.ownerOf(r, auth.ProtocolIMAP))
+	p.aliases.add(owner, name)
+	return owner, nil
 }
 
 // StorageOf returns the place that serves a user now. In a pool, the user keeps the server until
@@ -263,7 +265,7 @@ func (p *Proxy) CheckConfigured(ctx context.Context, user string) error {
 		return fmt.Errorf("the configuration leads to %s, but the mail is at %s", configured.Name, present.Name)
 	}
 	record := p.placementOf(user)
-	for _, name := range p.namesWithOtherDomains(user) {
+	for _, name := range slices.Concat(p.aliases.of(user), p.namesWithOtherDomains(user)) {
 		other, err := p.configuredStorage(ctx, name)
 		if err != nil || other.IsLocal() || other.Name == present.Name {
 			continue

@@ -86,6 +86,9 @@ func (a *Account) InventorySince(ctx context.Context, earlier []Mailbox) (boxes 
 	if inFolder && isFolderError(err) {
 		return nil, fmt.Errorf("%w%s", err, cannotOpen)
 	}
+	if _, ended := errors.AsType[*conn.ByeError](err); inFolder && ended {
+		return nil, fmt.Errorf("%w. If the server cannot read a message, its log names the file: repair it, and run the command again", err)
+	}
 	if err != nil {
 		return nil, err
 	}

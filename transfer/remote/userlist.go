@@ -156,6 +156,10 @@ func shape(lines []string) (delimiter byte, columns int) {
 	most := 0
 	for _, d := range table.Delimiters {
 		count := [4]int{}
+		endsWithDelimiter := func(line string) bool { return strings.HasSuffix(strings.TrimSpace(line), string(d)) }
+		if most == 0 && slices.ContainsFunc(lines, endsWithDelimiter) { // a single column, and empty ones after it
+			delimiter = d
+		}
 		for _, line := range lines {
 			if table.Blank(line) {
 				continue

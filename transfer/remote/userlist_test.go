@@ -110,3 +110,12 @@ func FuzzReadUsers(f *testing.F) {
 		}
 	})
 }
+
+func TestNamesWithTrailingDelimiter(t *testing.T) {
+	for _, delimiter := range []string{",", ";", ",,"} {
+		users, err := ReadUsers(strings.NewReader("a@example.org"+delimiter+"\nb@example.org"+delimiter+"\n"), true)
+		if err != nil || len(users) != 2 || users[0].Here != "a@example.org" {
+			t.Errorf("%q: got %+v and %v, want two names", delimiter, users, err)
+		}
+	}
+}

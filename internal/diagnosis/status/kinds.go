@@ -283,7 +283,7 @@ var classes = []class{{
 	remedy: "No action is needed, unless this is a copy of a database that is still in use.",
 }, {
 	kind: MigrationUnfinished, severity: Warning, section: "a-migration-is-unfinished",
-	impact: "These users stay at the source, even if their route changes. The copy at the target is out of date.",
+	impact: "These users stay at the source, even if their route changes. The target may have an outdated copy.",
 	remedy: `Run the same "imapd migrate" again, or give up with "imapd upstream move USER --back".`,
 }, {
 	kind: BackupOld, severity: Warning, section: "a-backup-is-old-or-damaged",
