@@ -85,9 +85,13 @@ func TestUnfinishedMigrationKeepsUserAtSource(t *testing.T) {
 	forEachTarget(t, func(l *lab, target string) {
 		first := l.deliver(ada)
 		l.wantFailure(l.interrupt(ada, target), "--max-pause")
-		second := l.deliver(ada)
 		l.routes[ada] = target
 		l.restart()
+		name := ada
+		if target != plan.Local {
+			name = namesOf(ada)[1]
+		}
+		second := l.deliver(name)
 		l.wantSubjects(ada, first, second)
 		l.wantProblems(ada, status.MigrationUnfinished)
 		if l.move(ada, "", false) == nil || l.move(ada, target, false) == nil {

@@ -36,6 +36,8 @@ type modelUser struct {
 	// recorded means that the route of the user does not count.
 	recorded bool
 	switches int
+	// visited has the backends whose accounts the record knows. At others, a name is that of another account.
+	visited []string
 	// conflicted means that the status names the user, and only an administrator can decide.
 	conflicted bool
 }
@@ -98,7 +100,8 @@ func (m *model) step(user string) {
 
 func (m *model) deliverToAnyName(user string) {
 	name := user
-	if m.routes[user] != plan.Local { // otherwise the configuration lacks the other name
+	u, route := m.users[user], m.routes[user]
+	if route != plan.Local && (route == u.place || slices.Contains(u.visited, route)) {
 		name = pick(m.r, namesOf(user))
 	}
 	if m.r.IntN(3) == 0 {
@@ -109,7 +112,7 @@ func (m *model) deliverToAnyName(user string) {
 	err := m.front.deliver(name, text)
 	m.t.Logf("%s to %s: %v", subject, name, err)
 	if err == nil {
-		m.users[user].mails = append(m.users[user].mails, subject)
+		u.mails = append(u.mails, subject)
 	} else if !strings.Contains(name, "+") { // the patterns have no details
 		m.t.Errorf("%s is refused: %v", name, err)
 	}
@@ -157,6 +160,7 @@ func (m *model) runMigration(user string) {
 	}
 	m.t.Logf("%s to %s with fault %d: %s %s", user, target, fault, r.Outcome, r.Error)
 	u.recorded = true
+	u.visited = append(u.visited, u.place, target)
 	u.target = target
 	m.checkForeign(user, r)
 
@@ -221,6 +225,7 @@ func (m *model) tryMove(user string) {
 	}
 	if err == nil {
 		u.recorded = false
+		u.visited = nil
 		u.target = ""
 		u.foreign = nil
 	}
@@ -257,6 +262,7 @@ func (m *model) restoreStore() {
 		}
 		if newMachine {
 			u.recorded = m.routes[name] != u.place
+			u.visited = nil
 		}
 	}
 }

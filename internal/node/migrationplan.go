@@ -117,6 +117,9 @@ func (m *migrations) findNames(ctx context.Context, run *migrationRun) error {
 		}
 		names = u.Aliases
 	}
+	if !run.target.IsLocal() { // a new route must lead no name to the unfinished copy
+		names = append(slices.Clip(names), m.proxy.AccountName(run.target))
+	}
 	run.names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(run.record.Names, names))))
 	return nil
 }

@@ -93,6 +93,17 @@ func TestOtherNamesFollow(t *testing.T) {
 	}
 }
 
+func TestMatchesAddressOf(t *testing.T) {
+	for pattern, want := range map[string]bool{
+		"*": true, "a*": true, "*@Example.org": true, "ada@*": true, "ada@example.org": true, "*.org": true,
+		"ada": false, "b*": false, "nobody@new.invalid": false,
+	} {
+		if got := matchesAddressOf(pattern, "ada"); got != want {
+			t.Errorf("%s: got %t, want %t", pattern, got, want)
+		}
+	}
+}
+
 func TestSystemUserNeedsStripDomain(t *testing.T) {
 	for keys, refused := range map[string]bool{"address = 'a'": true, "address = 'a'\nstrip_domain = true": false} {
 		p := start(t, keys, nil)

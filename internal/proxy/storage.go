@@ -230,7 +230,8 @@ func (p *Proxy) AccountNames(s *Storage) ([]string, error) {
 		if u.Name != r.Upstream.Name {
 			names = append(names, placement.AccountName(u.Name, "", p.poolKey(r)))
 		}
-		keepsAddresses := !u.StripDomain && u.Lookup == "" && slices.ContainsFunc(u.Users, matchesAddresses)
+		matches := func(pattern string) bool { return matchesAddressOf(pattern, s.LoginName) }
+		keepsAddresses := !u.StripDomain && u.Lookup == "" && slices.ContainsFunc(u.Users, matches)
 		if keepsAddresses && !strings.Contains(s.LoginName, "@") {
 			return nil, fmt.Errorf("the [[upstream]] %s may deliver mail for %s@DOMAIN to this account: set strip_domain = true there, "+
 				"or set auth.default_domain", u.Name, s.LoginName)
@@ -239,11 +240,19 @@ func (p *Proxy) AccountNames(s *Storage) ([]string, error) {
 	return names, nil
 }
 
+// AccountName returns the placement.AccountName of a place on a backend.
+func (p *Proxy) AccountName(s *Storage) string { return p.accountName(s.route) }
+
 func (s *Storage) hasServer(address string) bool { return slices.Contains(s.servers(), address) }
 
-// matchesAddresses reports whether a pattern of users can match a name with a domain.
-func matchesAddresses(pattern string) bool {
-	return strings.Contains(pattern, "@") || strings.HasSuffix(pattern, "*")
+// matchesAddressOf reports whether a pattern of users matches a name with some domain added.
+func matchesAddressOf(pattern, name string) bool {
+	_, domain, hasDomain := strings.Cut(strings.ToLower(pattern), "@")
+	if !hasDomain {
+		_, domain, _ = strings.Cut(strings.ToLower(pattern), "*")
+	}
+	address := name + "@" + strings.ReplaceAll(domain, "*", "")
+	return matchingPattern([]string{pattern}, address) != ""
 }
 
 // GetsDeliveries reports whether Starling's LMTP delivers to this place.
