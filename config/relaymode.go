@@ -14,7 +14,7 @@ var (
 	watchingUpstreamKeys = strings.Fields(`idle prefer_notify compress connections watchers max_idle check_after
 		check_timeout response_timeout write_timeout max_response max_value max_memory max_skip max_depth max_items`)
 	// masterKeys also concern clients whose passwords a lookup verifies, and those of other protocols.
-	masterKeys        = strings.Fields("master_user master_password master_style master_separator")
+	masterKeys        = strings.Fields("master_user master_password master_style")
 	trackingProxyKeys = strings.Fields("cache_size spool_memory spool_size append_limit")
 	watchingProxyKeys = strings.Fields("takeover poll_min poll_max idle_renew compare_interval")
 	// trackingIMAPKeys also concern local users.

@@ -126,7 +126,7 @@ func (r *relay) takeCommands(s *relayStep, readErr error) {
 	s.holds = m.Holds() || r.inputEnded
 	s.follow = r.follows && !followed
 	s.owesAnswer = len(s.out) > 0 && !m.AwaitsClient()
-	s.endsInput = r.inputEnded && !m.Holds()
+	s.endsInput = r.halfCloseDue()
 	deadline, expired := r.timeLimit(now)
 	s.deadline = deadline
 	if s.holds {
@@ -142,6 +142,12 @@ func (r *relay) takeCommands(s *relayStep, readErr error) {
 	case leaving, m.OwnCommandDue(), m.ResponsesDue():
 		r.wakeIfQuiet()
 	}
+}
+
+// halfCloseDue reports whether the backend should learn that no more input comes. With TLS this waits for
+// the answers, since Dovecot drops them when a client ends TLS. mu is held.
+func (r *relay) halfCloseDue() bool {
+	return r.inputEnded && !r.machine.Holds() && (!r.link.Encrypted || r.machine.Answered())
 }
 
 // wakeIfQuiet lets the other direction act, unless the next response will do that. mu is held.

@@ -53,7 +53,7 @@ type stepResult struct {
 	skipped    bool // the client's input was not read
 	holds      bool // it may not be read now
 	owesAnswer bool // the backend must answer the output
-	endsInput  bool // the client's last input is in the output, or was sent earlier
+	endsInput  bool // the client's half-close is due
 }
 
 // chores are the work of a step that may block: the log may stall, and the bus calls its listeners and

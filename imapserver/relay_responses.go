@@ -86,7 +86,7 @@ func (r *relay) takeResponses(s *relayStep, readErr error) {
 		r.stop(why)
 	case m.OwnCommandDue():
 		r.stop(errOwnCommand)
-	case m.CommandsDue():
+	case m.CommandsDue(), s.read > 0 && r.link.Encrypted && r.halfCloseDue():
 		c.spot.Wake()
 	}
 	s.halt = r.halt

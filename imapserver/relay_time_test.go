@@ -88,3 +88,32 @@ func TestRelayTimeLimits(t *testing.T) {
 		})
 	}
 }
+
+// TestRelayHalfCloseWithTLS: the backend learns of the half-close after its answers.
+func TestRelayHalfCloseWithTLS(t *testing.T) {
+	for _, unfinished := range []string{"", "c APPEND x {9+}\r\nabc"} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newRelayHost(t)
+			ln := imaptest.NewListener()
+			h.serve(ln, imapserver.ListenerOptions{})
+			client, backend := imaptest.NewConn(), imaptest.NewConn()
+			closeWrite := func() error {
+				_, err := backend.Write([]byte("EOF"))
+				return err
+			}
+			h.expectLogin(backend, closeWrite, "IMAP4rev1").link.Encrypted = true
+			ln.Offer(halfClosing{client})
+			client.Send("l LOGIN alice secret\r\n")
+			synctest.Wait()
+			client.Send("a NOOP\r\nb NOOP\r\n" + unfinished + endOfInput)
+			for _, answer := range []string{"a OK done\r\n", "b OK done\r\n", ""} {
+				synctest.Wait()
+				if ended := strings.HasSuffix(backend.Received(), "EOF"); ended != (answer == "") {
+					t.Errorf("before the answer %q: the backend's input has ended: %t", answer, ended)
+				}
+				backend.Send(answer)
+			}
+			backend.Close()
+		})
+	}
+}

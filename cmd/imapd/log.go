@@ -35,13 +35,18 @@ func (l *logLevel) set(name string) {
 
 func newLog(w io.Writer, c config.Server) (zerolog.Logger, *logLevel) {
 	tty := isTerminal(w)
-	w = escaper{w}
+	guard := newStallGuard(w)
+	w = escaper{guard}
 	if c.LogFormat == "console" || c.LogFormat == "auto" && tty {
 		w = zerolog.ConsoleWriter{Out: w, TimeFormat: time.RFC3339, NoColor: !tty, FormatPrepare: cleanMessage}
 	}
 	level := new(logLevel)
 	level.set(c.LogLevel)
-	return zerolog.New(w).Hook(level).With().Timestamp().Logger(), level
+	log := zerolog.New(w).Hook(level).With().Timestamp().Logger()
+	guard.report = func(lines int64) {
+		log.Error().Int64("lines", lines).Msg("lines of the log were dropped, because its reader has stalled")
+	}
+	return log, level
 }
 
 // cleanMessage replaces the control characters in the message of a line. The other fields are

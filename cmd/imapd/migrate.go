@@ -100,6 +100,9 @@ func listedUsers(path string, args []string) ([]string, error) {
 			return nil, fmt.Errorf("%s has errors, so nobody was moved:\n%w", path, err)
 		}
 		for _, u := range listed {
+			if u.There != u.Here {
+				return nil, fmt.Errorf("%s:%d has two names, but a migration keeps the name: list only one", path, u.Line)
+			}
 			if strings.Contains(u.Here, ":") { // the rest of the line may be a password
 				return nil, fmt.Errorf("%s:%d looks like a passwd-file: list only the names, as with \"cut -d: -f1\"", path, u.Line)
 			}
@@ -197,7 +200,7 @@ func migrationLines(r migration.Result) (lines []string) {
 	}
 	lines = append(lines, r.Differences...)
 	if len(r.Differences) > 0 {
-		add("if another run finds the same differences, rename these folders at the source, or repair these messages")
+		add("if another run finds the same differences, check the copier, and the limits of the target for names and keywords")
 	}
 	for _, name := range r.NewUIDs {
 		add("%s: new UIDs", name)
@@ -228,7 +231,7 @@ func migrationLines(r migration.Result) (lines []string) {
 	switch {
 	case len(r.Late) == 0:
 	case r.To == plan.Local:
-		add(`fetch this mail on this node with "imapd import %s --from URL", without --expunge`, r.User)
+		add(`fetch this mail with "imapd import %s --from URL --user-there %s", without --expunge`, r.User, r.FromUser)
 	default:
 		add(`fetch this mail with "doveadm import", never with the copier (docs/guides/migration.md)`)
 	}

@@ -51,14 +51,20 @@ func checkKeptName(source inventory) error {
 }
 
 // findForeign returns the messages that are not known to be copies. If there are more messages with a
-// fingerprint than the source has had, it returns the last ones.
-func (s *sightings) findForeign(boxes []remote.Mailbox) (list []foreignMail) {
+// fingerprint than the source has had, it returns the last ones. With keepsUIDs, a copy in a mailbox with a
+// UIDVALIDITY of the source also has the UID of its original.
+func (s *sightings) findForeign(boxes []remote.Mailbox, keepsUIDs bool) (list []foreignMail) {
 	found := map[fingerprint]int{}
 	for _, b := range boxes {
+		var originals []map[sighting]bool
+		if keepsUIDs {
+			originals = s.inFolders(b.UIDValidity)
+		}
 		for _, m := range b.Messages {
 			f := fingerprintOf(m)
 			found[f]++
-			if found[f] > s.count(f) {
+			hasOriginal := func(seen map[sighting]bool) bool { return seen[sighting{m.UID, f}] }
+			if found[f] > s.count(f) || originals != nil && !slices.ContainsFunc(originals, hasOriginal) {
 				list = append(list, foreignMail{b.Name, b.UIDValidity, m.UID, f})
 			}
 		}
@@ -68,11 +74,14 @@ func (s *sightings) findForeign(boxes []remote.Mailbox) (list []foreignMail) {
 
 // checkTarget returns an error if the last copy has deleted mail that is no copy, or the next one would.
 func (r *run) checkTarget(source, target inventory) error {
-	r.result.Kept = r.seen.findKept(target.kept)
+	r.result.Kept = nil
+	if _, others := r.seen.splitKept(target); len(others) > 0 {
+		r.result.Kept = &LateMail{Mailbox: target.kept.Name, Messages: len(others), UIDs: imap.UIDSetNum(others...).String()}
+	}
 	if err := checkSurvival(r.foreign, target); err != nil {
 		return err
 	}
-	r.foreign = r.seen.findForeign(target.boxes)
+	r.foreign = r.seen.findForeign(target.boxes, r.plan.Target.IsLocal())
 	endangered := r.foreign
 	if target.kept != nil {
 		// The user may have got and deleted a message between two inventories. The copier will put it aside.
@@ -88,6 +97,10 @@ func (r *run) checkTarget(source, target inventory) error {
 		remedy = "the user may have deleted it during a copy; use a copier that keeps the mail which it removes, as in " +
 			"docs/guides/migration.md, and create the mailbox " + keptName + " at the target"
 	}
+	if slices.ContainsFunc(endangered, source.hasUID) {
+		remedy += "; if the same UIDs are named again, the target changes their size or date, as mbox does: " +
+			"repair these messages at the source, or choose another format"
+	}
 	if len(r.result.Shared) > 0 && !r.plan.Target.IsLocal() {
 		remedy += "; if these are copies of shared or public mailboxes, first let the copier exclude them"
 	}
@@ -99,31 +112,43 @@ func (r *run) checkTarget(source, target inventory) error {
 // its copy: both servers may have given this UID to a new message.
 func (v inventory) hasExpunged(m foreignMail) bool {
 	return slices.ContainsFunc(v.boxes, func(b remote.Mailbox) bool {
-		if b.UIDValidity != m.uidValidity || m.uid >= b.UIDNext {
-			return false
-		}
-		_, exists := slices.BinarySearchFunc(b.Messages, m.uid, func(m remote.Message, uid imap.UID) int { return cmp.Compare(m.UID, uid) })
-		return !exists
+		return b.UIDValidity == m.uidValidity && m.uid < b.UIDNext && !contains(b, m.uid)
 	})
 }
 
-// findKept returns the messages in the mailbox keptName that are not known to be copies, or nil. kept may be nil.
-func (s *sightings) findKept(kept *remote.Mailbox) *LateMail {
-	if kept == nil {
-		return nil
+// hasUID reports whether the source has a message with the UID of m.
+func (v inventory) hasUID(m foreignMail) bool {
+	return slices.ContainsFunc(v.boxes, func(b remote.Mailbox) bool { return b.UIDValidity == m.uidValidity && contains(b, m.uid) })
+}
+
+func contains(b remote.Mailbox, uid imap.UID) bool {
+	_, found := slices.BinarySearchFunc(b.Messages, uid, func(m remote.Message, uid imap.UID) int { return cmp.Compare(m.UID, uid) })
+	return found
+}
+
+// splitKept divides the messages in the mailbox keptName. They are known copies only if the whole target has no
+// more messages with their fingerprint than the source has had.
+func (s *sightings) splitKept(target inventory) (copies, others []imap.UID) {
+	if target.kept == nil {
+		return nil, nil
 	}
-	var uids imap.UIDSet
-	count := 0
-	for _, m := range kept.Messages {
-		if s.count(fingerprintOf(m)) == 0 {
-			uids.AddNum(m.UID)
-			count++
+	found := countFingerprints(target.all())
+	for _, m := range target.kept.Messages {
+		if f := fingerprintOf(m); found[f] <= s.count(f) {
+			copies = append(copies, m.UID)
+		} else {
+			others = append(others, m.UID)
 		}
 	}
-	if count == 0 {
-		return nil
+	return copies, others
+}
+
+// all returns boxes and kept.
+func (v inventory) all() []remote.Mailbox {
+	if v.kept == nil {
+		return v.boxes
 	}
-	return &LateMail{Mailbox: kept.Name, Messages: count, UIDs: uids.String()}
+	return append(slices.Clip(v.boxes), *v.kept)
 }
 
 // checkSurvival returns an error unless the target still has these messages, in any mailbox.
@@ -131,14 +156,10 @@ func checkSurvival(foreign []foreignMail, target inventory) error {
 	if len(foreign) == 0 {
 		return nil
 	}
-	boxes := target.boxes
-	if target.kept != nil {
-		boxes = append(slices.Clip(boxes), *target.kept)
-	}
-	present := fingerprintsIn(boxes)
+	present := countFingerprints(target.all())
 	var lost []string
 	for _, m := range foreign {
-		if !present[m.fingerprint] && len(lost) < maxListed {
+		if present[m.fingerprint] == 0 && len(lost) < maxListed {
 			received := time.Unix(m.Received, 0).UTC().Format(time.DateTime)
 			lost = append(lost, fmt.Sprintf("%s, UID %d, %d bytes, received %s UTC", m.mailbox, m.uid, m.Size, received))
 		}
@@ -150,11 +171,11 @@ func checkSurvival(foreign []foreignMail, target inventory) error {
 		keptName, strings.Join(lost, "; "))
 }
 
-func fingerprintsIn(boxes []remote.Mailbox) map[fingerprint]bool {
-	found := map[fingerprint]bool{}
+func countFingerprints(boxes []remote.Mailbox) map[fingerprint]int {
+	found := map[fingerprint]int{}
 	for _, b := range boxes {
 		for _, m := range b.Messages {
-			found[fingerprintOf(m)] = true
+			found[fingerprintOf(m)]++
 		}
 	}
 	return found
@@ -175,18 +196,14 @@ func describeForeign(list []foreignMail) string {
 	return strings.Join(parts, "; ")
 }
 
-// settleKept removes the copies from the mailbox keptName, which may be nil. If other mail remains, the user
+// settleKept removes the copies from the mailbox keptName. If other mail remains, the user
 // gets the mailbox.
-func (r *run) settleKept(ctx context.Context, kept *remote.Mailbox) error {
+func (r *run) settleKept(ctx context.Context, target inventory) error {
+	kept := target.kept
 	if kept == nil {
 		return nil
 	}
-	var copies imap.UIDSet
-	for _, m := range kept.Messages {
-		if r.seen.count(fingerprintOf(m)) > 0 { // the user has deleted or moved it, or it was copied again
-			copies.AddNum(m.UID)
-		}
-	}
+	copies, _ := r.seen.splitKept(target) // the user has deleted or moved their originals
 	c, err := r.target.connect(ctx, r.target.remote.Auth)
 	if err != nil {
 		return err
@@ -195,7 +212,7 @@ func (r *run) settleKept(ctx context.Context, kept *remote.Mailbox) error {
 	if r.result.Kept == nil && len(kept.Messages) == kept.Exists {
 		err = c.Do(ctx, &conn.Delete{Mailbox: kept.Name})
 	} else {
-		err = handOver(ctx, c, kept.Name, copies)
+		err = handOver(ctx, c, kept.Name, imap.UIDSetNum(copies...))
 	}
 	if err != nil {
 		return fmt.Errorf("%s at the target: %w", kept.Name, err)

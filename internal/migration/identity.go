@@ -44,6 +44,9 @@ func (r *run) checkIdentity(ctx context.Context, a *account, side string) error 
 		return fmt.Errorf("at the %s, the master login for %s opens the account of %s itself: this server has no master users, "+
 			`so copy the mail with "imapd import" and the user's password`, side, a.loginName, master.User)
 	}
+	if err := os.MkdirAll(r.Records, 0o700); err != nil {
+		return err
+	}
 	return atomicfile.Write(proof, []byte(address+"\n"), 0o600)
 }
 

@@ -216,6 +216,7 @@ type lab struct {
 	front  *site
 	places map[string]*site  // by the names of targets
 	routes map[string]string // the configured place of each user
+	mode   string            // of the backends
 	mails  int
 
 	copier string // the path of a program that lets the test copy
@@ -224,7 +225,7 @@ type lab struct {
 }
 
 func newLab(t *testing.T) *lab {
-	l := &lab{t: t, front: newSite(t), routes: map[string]string{ada: "old", bob: "old"}}
+	l := &lab{t: t, front: newSite(t), routes: map[string]string{ada: "old", bob: "old"}, mode: config.ModeTrack}
 	l.places = map[string]*site{plan.Local: l.front, "old": newSite(t), "new": newSite(t)}
 	l.places["old"].start("")
 	l.places["new"].start("")
@@ -263,6 +264,7 @@ func (l *lab) restart() {
 		addresses := l.places[name].Addresses()
 		keys += fmt.Sprintf("[[upstream]]\nname = %q\naddress = %q\nlmtp = %q\ntls = 'none'\nstrip_domain = true\nusers = [%s]\n",
 			name, addresses["imap"], addresses["lmtp"], patterns(name))
+		keys += fmt.Sprintf("mode = %q\nkeep_separator = true\n", l.mode)
 	}
 	l.front.start(keys)
 }

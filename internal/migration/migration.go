@@ -67,10 +67,12 @@ const (
 
 // A Result describes the migration of one user.
 type Result struct {
-	User      string `json:"user"`
-	Outcome   string `json:"outcome"`
-	From      string `json:"from,omitempty"`
-	To        string `json:"to,omitempty"`
+	User    string `json:"user"`
+	Outcome string `json:"outcome"`
+	From    string `json:"from,omitempty"`
+	To      string `json:"to,omitempty"`
+	// FromUser is the name at the source. It is set with Late.
+	FromUser  string `json:"from_user,omitempty"`
 	Mailboxes int    `json:"mailboxes"`
 	Messages  int    `json:"messages"`
 	// PausedSeconds includes the time for pausing and resuming.
@@ -135,7 +137,6 @@ func (r *run) whileReserved(ctx context.Context, f func(context.Context) error) 
 
 func (r *run) migrate(ctx context.Context) (err error) {
 	r.result.User = r.plan.User
-	r.result.From = r.plan.Source.Name
 	r.result.To = r.plan.Target.Name
 	if r.plan.Arrived {
 		if err := r.checkExists(ctx); err != nil {
@@ -144,6 +145,7 @@ func (r *run) migrate(ctx context.Context) (err error) {
 		r.result.Outcome = Unchanged
 		return r.findLateMail(ctx)
 	}
+	r.result.From = r.plan.Source.Name
 	for _, warning := range r.plan.Warnings {
 		r.say("%s", warning)
 	}
@@ -275,7 +277,7 @@ func (r *run) checkForCopier(source, target inventory) error {
 // checkForImport is the part of prepare for the own store.
 func (r *run) checkForImport(ctx context.Context, source, target inventory) (err error) {
 	inbox := byLocalName(target.boxes)[mailbox.Inbox] // nil if a dry run finds no account
-	if inbox != nil && hasHadMail(*inbox) && inbox.UIDValidity != byLocalName(source.boxes)[mailbox.Inbox].UIDValidity {
+	if inbox != nil && hasHadMail(*inbox) && inbox.UIDValidity != source.inboxValidity() {
 		return errUsedInbox
 	}
 	if !keepsInboxPrefix(source, target) {
@@ -374,12 +376,12 @@ func (r *run) cutOver(ctx context.Context) error {
 	}
 	source, target, err := r.copyPaused(paused)
 	if err == nil {
-		err = r.settleKept(paused, target.kept)
+		err = r.settleKept(paused, target)
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(paused), err)
 	}
-	if err := r.writeRecord(source); err != nil {
+	if err := r.writeRecord(source, target); err != nil {
 		return err
 	}
 	err = r.step(context.WithoutCancel(ctx), plan.Step{Action: plan.Switch})

@@ -17,9 +17,11 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/memory"
 	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
@@ -62,6 +64,9 @@ func TestAllNamesFollow(t *testing.T) {
 		}
 		after := l.deliver(other)
 		l.wantSubjects(ada, before, after)
+		l.wantSubjects(other, before, after)
+		l.mode = config.ModeRelay
+		l.restart()
 		l.wantSubjects(other, before, after)
 		if r := l.migrate(other, target); r.Outcome != Unchanged || r.User != ada {
 			l.t.Errorf("under the other name: got %+v, want that %s has arrived", r, ada)
@@ -214,7 +219,33 @@ func TestFirstLateMailIsReported(t *testing.T) {
 		if r := l.migrate(ada, target); len(r.Late) != 1 || r.Late[0].UIDs != "2" {
 			l.t.Errorf("got %+v, want late mail with UID 2", r)
 		}
+		must(l.t, os.Rename(l.migrator(target).Records, filepath.Join(l.front.dir, "aside")))
+		if r := l.migrate(ada, target); len(r.Late) != 1 || r.Late[0].UIDs != "2" {
+			l.t.Errorf("as on another node: got %+v, want late mail with UID 2", r)
+		}
 	})
+}
+
+func TestReplacedAccountIsReported(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	source := l.places["old"].mail(ada)
+	must(t, source.AdoptUIDs(t.Context(), mailboxNamed(t, source, mailbox.Inbox).ID, 7, 1))
+	l.mustMigrate(ada, plan.Local)
+	l.front.replaceUser(ada)
+	l.wantFailure(l.migrate(ada, plan.Local), "may have been replaced")
+}
+
+func TestLostRecordsStopTheNode(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.mustMigrate(ada, "new")
+	l.front.stop()
+	must(t, os.Truncate(filepath.Join(l.front.data(), "migrations.jsonl"), 0))
+	_, err := node.Start(t.Context(), l.front.config, node.Options{Log: zerolog.Nop()})
+	if err == nil || !strings.Contains(err.Error(), "missing or empty") {
+		t.Errorf("got %v, want a refusal to start", err)
+	}
 }
 
 func TestMoveSaysWhatItHides(t *testing.T) {

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -10,12 +11,15 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/base/filelock"
 	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // A record describes the source at the moment of the switch. It is a file on the node that ran the command.
@@ -23,6 +27,11 @@ type record struct {
 	Source    plan.Side           `json:"source"`
 	Target    string              `json:"target"`
 	Mailboxes map[string]position `json:"mailboxes"` // by their names at the source
+	// TargetInbox is the UIDVALIDITY of INBOX at the target, or 0.
+	TargetInbox uint32 `json:"target_inbox,omitempty"`
+
+	// switched replaces Mailboxes on other nodes: mail with a later date is late.
+	switched time.Time
 }
 
 // A position separates the messages that were copied from later ones.
@@ -54,8 +63,9 @@ func (r *run) lockUser() (*filelock.File, error) {
 	return filelock.Open(path, fmt.Errorf("the copier of an earlier run is still running: it has %s open", path))
 }
 
-func (r *run) writeRecord(source inventory) error {
+func (r *run) writeRecord(source, target inventory) error {
 	rec := record{Source: r.plan.Source, Target: r.plan.Target.Name, Mailboxes: map[string]position{}}
+	rec.TargetInbox = target.inboxValidity()
 	for _, b := range source.boxes {
 		rec.Mailboxes[b.Name] = position{b.UIDValidity, b.UIDNext}
 	}
@@ -66,18 +76,32 @@ func (r *run) writeRecord(source inventory) error {
 	return atomicfile.Write(r.path(".json"), text, 0o600)
 }
 
-// findLateMail looks for mail that has reached the former source of a migrated user. It copies nothing.
-func (r *run) findLateMail(ctx context.Context) error {
-	var rec record
+// readRecord returns the record of the user's migration to the target, or nil if none is known.
+func (r *run) readRecord() (*record, error) {
+	rec := new(record)
 	text, err := os.ReadFile(r.path(".json"))
 	if err == nil {
-		err = json.Unmarshal(text, &rec)
+		err = json.Unmarshal(text, rec)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	case rec.Target == r.plan.Target.Name:
+		return rec, nil
+	case r.plan.Switched.IsZero():
+		return nil, nil
+	}
+	return &record{Source: r.plan.Source, switched: r.plan.Switched}, nil
+}
+
+// findLateMail looks for mail that has reached the former source of a migrated user. It copies nothing.
+func (r *run) findLateMail(ctx context.Context) error {
+	rec, err := r.readRecord()
+	if err != nil {
 		return err
 	}
-	if rec.Target != r.plan.Target.Name {
-		r.say("this node has not migrated the user there, so it cannot look for late mail at the source")
+	if rec == nil {
+		r.say("no migration of the user is known here, so there is no source to check for late mail")
 		return nil
 	}
 	r.result.From = rec.Source.Name
@@ -92,39 +116,42 @@ func (r *run) findLateMail(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the user is migrated, but the source cannot be checked for late mail: %w", err)
 	}
-	r.result.Late = rec.lateMail(source, nil)
-	if len(r.result.Late) == 0 {
-		return nil
-	}
-	fetched, err := r.mailAtTarget(ctx)
-	if err != nil {
-		return fmt.Errorf("the source has late mail, but the target cannot be checked for it: %w", err)
-	}
-	r.result.Late = rec.lateMail(source, fetched)
-	return nil
-}
-
-func (r *run) mailAtTarget(ctx context.Context) (map[fingerprint]bool, error) {
 	present, err := r.open(ctx, r.plan.Target)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	target, err := present.inventory(ctx)
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("the user is migrated, but the target cannot be checked: %w", err)
 	}
-	return fingerprintsIn(target.boxes), nil
+	if rec.TargetInbox != 0 && rec.TargetInbox != target.inboxValidity() {
+		return fmt.Errorf("the account at the target has another UIDVALIDITY than at the switch, so it may have been replaced, and lack "+
+			`the mail: restore it, or run "imapd upstream move %s %s --yes" and migrate the user again`,
+			r.plan.User, cmp.Or(rec.Source.Upstream, plan.Local))
+	}
+	r.result.Late = rec.lateMail(source, target)
+	if len(r.result.Late) > 0 {
+		r.result.FromUser = rec.Source.LoginName
+	}
+	return nil
+}
+
+// inboxValidity returns the UIDVALIDITY of INBOX, or 0.
+func (v inventory) inboxValidity() uint32 {
+	if inbox := byLocalName(v.boxes)[mailbox.Inbox]; inbox != nil {
+		return inbox.UIDValidity
+	}
+	return 0
 }
 
 // lateMail returns the mail that was neither copied nor fetched since.
-func (rec *record) lateMail(source inventory, fetched map[fingerprint]bool) (list []LateMail) {
+func (rec *record) lateMail(source, target inventory) (list []LateMail) {
+	atSource, atTarget := countFingerprints(source.boxes), countFingerprints(target.boxes)
 	for _, b := range source.boxes {
-		copied := rec.Mailboxes[b.Name]
 		var uids imap.UIDSet
 		count := 0
 		for _, m := range b.Messages {
-			isLate := b.UIDValidity != copied.UIDValidity || m.UID >= copied.UIDNext
-			if isLate && !fetched[fingerprintOf(m)] {
+			if f := fingerprintOf(m); rec.isLate(b, m) && atTarget[f] < atSource[f] {
 				uids.AddNum(m.UID)
 				count++
 			}
@@ -134,4 +161,13 @@ func (rec *record) lateMail(source inventory, fetched map[fingerprint]bool) (lis
 		}
 	}
 	return list
+}
+
+// isLate reports whether a message may have reached the source after the switch.
+func (rec *record) isLate(b remote.Mailbox, m remote.Message) bool {
+	if !rec.switched.IsZero() {
+		return m.Received.Unix() >= rec.switched.Unix()
+	}
+	copied := rec.Mailboxes[b.Name]
+	return b.UIDValidity != copied.UIDValidity || m.UID >= copied.UIDNext
 }

@@ -3,7 +3,6 @@ package migration
 import (
 	"errors"
 	"os"
-	"sync"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -26,7 +25,6 @@ func fingerprintOf(m remote.Message) fingerprint { return fingerprint{m.Size, m.
 type sightings struct {
 	file *filelock.File
 
-	mu     sync.Mutex
 	seen   map[folderID]map[sighting]bool
 	counts map[fingerprint]int // of the sightings in all folders
 }
@@ -74,8 +72,6 @@ func (s *sightings) close(needed bool) {
 
 // add records the messages in folders of the source.
 func (s *sightings) add(boxes ...remote.Mailbox) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	for _, b := range boxes {
 		line := sightingsLine{Folder: folderID{b.Name, b.UIDValidity}}
 		for _, m := range b.Messages {
@@ -111,7 +107,15 @@ func (s *sightings) insert(folder folderID, m sighting) bool {
 
 // count returns the number of the source's messages that have had a fingerprint.
 func (s *sightings) count(f fingerprint) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	return s.counts[f]
+}
+
+// inFolders returns the sightings in the folders with a UIDVALIDITY.
+func (s *sightings) inFolders(uidValidity uint32) (list []map[sighting]bool) {
+	for folder, seen := range s.seen {
+		if folder.UIDValidity == uidValidity {
+			list = append(list, seen)
+		}
+	}
+	return list
 }

@@ -42,7 +42,7 @@ func TestFindForeign(t *testing.T) {
 		second, err := openSightings(path, false)
 		must(t, err)
 		must(t, second.add(later.boxes...))
-		if got := describeForeign(second.findForeign(target.boxes)); got != c.want {
+		if got := describeForeign(second.findForeign(target.boxes, false)); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 		second.close(false)
@@ -65,12 +65,36 @@ func TestHasExpunged(t *testing.T) {
 	}
 }
 
-func TestLateMailThatWasFetched(t *testing.T) {
+// TestTwinsAreNoCopies has mail with the size and the date of another message.
+func TestTwinsAreNoCopies(t *testing.T) {
+	seen, err := openSightings(filepath.Join(t.TempDir(), "seen"), true)
+	must(t, err)
+	defer seen.close(false)
 	source := testAccount()
-	rec := record{Mailboxes: map[string]position{"INBOX.Lists": {UIDValidity: 7, UIDNext: 3}}}
-	late := rec.lateMail(source, map[fingerprint]bool{fingerprintOf(source.boxes[0].Messages[0]): true})
-	if len(late) != 1 || late[0].UIDs != "5" {
-		t.Errorf("got %v, want only UID 5", late)
+	must(t, seen.add(source.boxes...))
+	twin := remote.Message{UID: 10, Size: 100}
+
+	target := testAccount()
+	target.kept = &remote.Mailbox{Messages: []remote.Message{twin}}
+	if copies, others := seen.splitKept(target); len(copies) != 0 || len(others) != 1 {
+		t.Errorf("beside the copy: got the copies %v and the others %v", copies, others)
+	}
+	target.boxes[0].Messages = nil
+	if copies, others := seen.splitKept(target); len(copies) != 1 || len(others) != 0 {
+		t.Errorf("alone: got the copies %v and the others %v", copies, others)
+	}
+	target.boxes[0].Messages = []remote.Message{twin}
+	if got := describeForeign(seen.findForeign(target.boxes, true)); got != "INBOX.Lists, UID 10" {
+		t.Errorf("in the own store, before the original is copied: got %q", got)
+	}
+
+	rec := record{Mailboxes: map[string]position{"INBOX.Lists": {UIDValidity: 7, UIDNext: 10}}}
+	source.boxes[0].Messages = append(source.boxes[0].Messages, twin)
+	if late := rec.lateMail(source, testAccount()); len(late) != 1 || late[0].UIDs != "10" {
+		t.Errorf("got the late mail %v, want UID 10", late)
+	}
+	if late := rec.lateMail(source, source); late != nil {
+		t.Errorf("got the late mail %v after it was fetched", late)
 	}
 }
 

@@ -151,7 +151,7 @@ func (n *storeStage) checkRename(placementOf placementFinder) func(from, to stri
 		case record.Migration.Unfinished():
 			return cannot(op, "the migration of %s is unfinished: finish it first", from)
 		case record.Place != placement.Local:
-			return cannot(op, "%s was migrated to %s, and the own store has only old mail", from, record.Place)
+			return cannot(op, "%s was migrated to %s, and the own store has only old mail: remove the user there first", from, record.Place)
 		}
 		next, err := placementOf(to)
 		if err != nil || next.Place == placement.Local {

@@ -23,7 +23,13 @@ type storeNotes struct {
 	changing sync.Mutex // held while notes and records are compared, and while a note is completed
 
 	mu        sync.Mutex
-	conflicts map[string]conflict // by user
+	conflicts map[string]finding // by user
+}
+
+// A finding is a conflict that lasts until the user's next switch, which any node may make.
+type finding struct {
+	conflict
+	lastSwitch string
 }
 
 // A conflict is a contradiction between the store and the route of a user.
@@ -55,13 +61,7 @@ func (s *storeNotes) prepare(ctx context.Context, user, id string) error {
 func (s *storeNotes) write(ctx context.Context, r placement.Record) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
-	if err := s.change(ctx, r.User, func(note *placement.Note) { *note = placement.Note{Record: r} }); err != nil {
-		return err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.conflicts, r.User)
-	return nil
+	return s.change(ctx, r.User, func(note *placement.Note) { *note = placement.Note{Record: r} })
 }
 
 func (s *storeNotes) change(ctx context.Context, user string, change func(*placement.Note)) error {
@@ -135,7 +135,7 @@ func (s *storeNotes) compare(ctx context.Context) (missing []placement.Record, e
 	if err != nil {
 		return nil, err
 	}
-	conflicts := map[string]conflict{}
+	conflicts := map[string]finding{}
 	for _, r := range records {
 		note := notes[r.User]
 		leftStore := r.Migration.From == placement.Local.String()
@@ -147,7 +147,7 @@ func (s *storeNotes) compare(ctx context.Context) (missing []placement.Record, e
 		case r.Switch == note.Pending:
 			missing = append(missing, r)
 		case r.Place == placement.Local && r.Switch != note.Switch && r.At.After(note.At):
-			conflicts[r.User] = storeIsOlder
+			conflicts[r.User] = finding{storeIsOlder, r.Switch}
 		}
 	}
 	if err := s.adopt(notes); err != nil {
@@ -157,10 +157,11 @@ func (s *storeNotes) compare(ctx context.Context) (missing []placement.Record, e
 		if note.Place != placement.Local || !s.node.proxy.Serves(user) {
 			continue
 		}
-		isLeaving := note.Pending != "" && note.Pending == s.node.director.PlacementOf(user).Switch
+		lastSwitch := s.node.director.PlacementOf(user).Switch
+		isLeaving := note.Pending != "" && note.Pending == lastSwitch
 		u, err := s.node.local.User(ctx, user)
 		if err == nil && u.Name == user && !isLeaving {
-			conflicts[user] = routedAway
+			conflicts[user] = finding{routedAway, lastSwitch}
 		}
 	}
 	s.mu.Lock()
@@ -189,8 +190,14 @@ func (s *storeNotes) adopt(notes map[string]placement.Note) error {
 
 func (s *storeNotes) conflictOf(user string) conflict {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.conflicts[user]
+	found := s.conflicts[user]
+	s.mu.Unlock()
+	switched := found.lastSwitch != s.node.director.PlacementOf(user).Switch
+	rerouted := (found.conflict == routedAway) != s.node.proxy.Serves(user)
+	if switched || rerouted {
+		return noConflict
+	}
+	return found.conflict
 }
 
 func (s *storeNotes) hasConflict(user string) bool { return s.conflictOf(user) != noConflict }
@@ -209,11 +216,7 @@ func (s *storeNotes) lacks(address string) bool {
 // usersWith returns the users with a conflict.
 func (s *storeNotes) usersWith(c conflict) []string {
 	s.mu.Lock()
-	users := maps.Clone(s.conflicts)
+	users := slices.Collect(maps.Keys(s.conflicts))
 	s.mu.Unlock()
-	maps.DeleteFunc(users, func(user string, found conflict) bool {
-		endedSince := (found == routedAway) != s.node.proxy.Serves(user)
-		return found != c || endedSince
-	})
-	return slices.Collect(maps.Keys(users))
+	return slices.DeleteFunc(users, func(user string) bool { return s.conflictOf(user) != c })
 }

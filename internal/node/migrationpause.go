@@ -161,12 +161,13 @@ func (m *migrations) here(ctx context.Context, r migrationRequest) error {
 // the next decision.
 func (m *migrations) confirm(ctx context.Context, r migrationRequest) error {
 	isTarget := func(u config.Upstream) bool { return u.Name == r.Target }
-	knowsTarget := r.Target == "" || slices.ContainsFunc(m.config.Load().Upstreams, isTarget)
+	c := m.config.Load()
+	knowsTarget := r.Target == "" && c.Store.Kind != config.StoreNone || slices.ContainsFunc(c.Upstreams, isTarget)
 	isTaken := func(name string) bool { return m.director.PlacementOf(name).User != r.User }
 	isResumed := func(name string) bool { return !m.gate.Paused(name, r.ID) }
 	switch {
 	case !knowsTarget || upstreamName(m.proxy.UpstreamOf(r.User)) != r.Source:
-		return errors.New("this node has another source or target in its configuration")
+		return errors.New("this node has another source in its configuration, or lacks the target")
 	case m.director.Switching(r.User) == nil:
 		return errors.New("this node has not learned of the switch")
 	case slices.ContainsFunc(r.Names, isTaken):

@@ -53,6 +53,11 @@ func (m *migrations) plan(ctx context.Context, run *migrationRun, r plan.Request
 		return p, errors.New(`the own store is older than the migration: see "A migrated user misses mail" in docs/troubleshooting.md`)
 	}
 	if p.Arrived {
+		former, err := m.proxy.StorageNamed(ctx, run.user, last.From)
+		if err == nil && last.State == placement.Done && former.Name != run.target.Name { // the source may be retired
+			p.Source = former.Side
+			p.Switched = run.record.At
+		}
 		return p, nil
 	}
 	if err := m.findNames(ctx, run); err != nil {
@@ -127,6 +132,9 @@ func (m *migrations) findNames(ctx context.Context, run *migrationRun) error {
 func isCatchAll(alias string) bool { return strings.HasPrefix(alias, "*@") }
 
 func (m *migrations) warnings(run *migrationRun) (list []string) {
+	if bare := m.proxy.BareName(run.source); bare != "" {
+		list = append(list, "logins as "+bare+" stay at the source: if it opens the same account for them, set auth.default_domain first")
+	}
 	if !run.source.GetsDeliveries() {
 		list = append(list, "the source has no key lmtp, so its deliveries are not paused: stop them in the MTA")
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/migration/plan"
@@ -63,15 +64,16 @@ func (m *migrations) hazards() (list []status.Hazard) {
 }
 
 func (m *migrations) missingUpstreams() (list []status.Hazard) {
+	hasStore := m.config.Load().Store.Kind != config.StoreNone
 	for upstream, count := range m.director.PlacedUpstreams() {
-		if (servers{m.Server}).isUpstream(upstream) {
+		if (servers{m.Server}).isUpstream(upstream) || upstream == string(placement.Local) && hasStore {
 			continue
 		}
 		list = append(list, status.Hazard{
 			Kind:    status.MigrationConflict,
 			Subject: upstream,
 			Text:    fmt.Sprintf("The mail of %s is at %s, which the configuration lacks.", display.Count(count, "user"), upstream),
-			Remedy:  `Restore the [[upstream]]. If it was renamed, run "imapd upstream move USER NEW-NAME --yes".`,
+			Remedy:  `Restore the [[upstream]] or the [store]. If a table was renamed, run "imapd upstream move USER NEW-NAME --yes".`,
 		})
 	}
 	return list

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -91,7 +92,7 @@ func (p *Proxy) logIn(ctx context.Context, l Login, connect func(*Route, upstrea
 func (r *Route) storeLogin(l Login) upstream.RoutedLogin {
 	login := upstream.RoutedLogin{
 		Upstream: r.Upstream.Name,
-		Name:     l.Name,
+		Name:     cmp.Or(r.migratedUser, l.Name), // the backend does not serve the other names
 		User:     r.Name,
 		Account:  r.storeName,
 		Login:    r.poolLogin,

@@ -113,6 +113,11 @@ func TestSystemUserNeedsStripDomain(t *testing.T) {
 		if _, err := p.AccountNames(source); (err != nil) != refused {
 			t.Errorf("%s: got %v, want a refusal: %t", keys, err, refused)
 		}
+		source, err = p.StorageOf(t.Context(), migrant)
+		must(t, err)
+		if bare := p.BareName(source); (bare == "ada") != refused {
+			t.Errorf("%s: got the bare name %q", keys, bare)
+		}
 	}
 }
 

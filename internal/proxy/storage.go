@@ -219,25 +219,35 @@ func (p *Proxy) AccountNames(s *Storage) ([]string, error) {
 		return nil, nil
 	}
 	r := s.route
+	u := r.Upstream
+	matches := func(pattern string) bool { return matchesAddressOf(pattern, s.LoginName) }
+	keepsAddresses := !u.StripDomain && u.Lookup == "" && slices.ContainsFunc(u.Users, matches)
+	if keepsAddresses && !strings.Contains(s.LoginName, "@") {
+		return nil, fmt.Errorf("the [[upstream]] %s may deliver mail for %s@DOMAIN to this account: set strip_domain = true there",
+			u.Name, s.LoginName)
+	}
 	names := []string{p.accountName(r)}
-	c := p.o.Config()
-	for i := range c.Upstreams {
-		u := &c.Upstreams[i]
-		sameServer := u.Name == r.Upstream.Name || s.hasServer(u.HostPort()) || slices.ContainsFunc(u.ServerAddresses(), s.hasServer)
-		if !sameServer {
-			continue
-		}
-		if u.Name != r.Upstream.Name {
-			names = append(names, placement.AccountName(u.Name, "", p.poolKey(r)))
-		}
-		matches := func(pattern string) bool { return matchesAddressOf(pattern, s.LoginName) }
-		keepsAddresses := !u.StripDomain && u.Lookup == "" && slices.ContainsFunc(u.Users, matches)
-		if keepsAddresses && !strings.Contains(s.LoginName, "@") {
-			return nil, fmt.Errorf("the [[upstream]] %s may deliver mail for %s@DOMAIN to this account: set strip_domain = true there, "+
-				"or set auth.default_domain", u.Name, s.LoginName)
+	for _, other := range p.o.Config().Upstreams {
+		sameServer := s.hasServer(other.HostPort()) || slices.ContainsFunc(other.ServerAddresses(), s.hasServer)
+		if sameServer && other.Name != u.Name {
+			names = append(names, placement.AccountName(other.Name, "", p.poolKey(r)))
 		}
 	}
 	return names, nil
+}
+
+// BareName returns the user's name without its domain, if that reaches the same backend as another account.
+// Only the backend knows whether it is one.
+func (p *Proxy) BareName(s *Storage) string {
+	if s.IsLocal() || s.route.Upstream.StripDomain || s.route.Upstream.Lookup != "" {
+		return ""
+	}
+	bare, _, hasDomain := strings.Cut(s.route.Name, "@")
+	u := p.UpstreamOf(bare)
+	if !hasDomain || p.normalize(bare) != bare || u == nil || u.Name != s.Upstream {
+		return ""
+	}
+	return bare
 }
 
 // AccountName returns the placement.AccountName of a place on a backend.

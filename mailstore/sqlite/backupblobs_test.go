@@ -110,6 +110,15 @@ func TestBlobsNotMounted(t *testing.T) {
 	open(t, Options{Dir: dir})
 }
 
+func TestInterruptedRestoreIsNoNewStore(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	noError(t, os.WriteFile(filepath.Join(dir, databaseName+".partial1"), nil, 0o600))
+	if _, err := Open(t.Context(), Options{Dir: dir}); err == nil || !strings.Contains(err.Error(), "restore again") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
 // TestDatabaseMissing: no new store begins beside the large messages of another one.
 func TestDatabaseMissing(t *testing.T) {
 	t.Parallel()

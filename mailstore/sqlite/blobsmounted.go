@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/blob"
@@ -27,6 +28,10 @@ func (s *Store) checkDatabaseExists(ctx context.Context, blobs blob.Store) error
 		const text = "%s is missing or empty, but its log %s is there: " +
 			"put the database back, or move the log away to begin a new store"
 		return refuse(mailbox.Cannot, "open store", fmt.Sprintf(text, s.path, log))
+	}
+	isPartial := func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), databaseName+".partial") }
+	if entries, _ := os.ReadDir(s.o.Dir); slices.ContainsFunc(entries, isPartial) {
+		return refuse(mailbox.Cannot, "open store", "a restore into "+s.o.Dir+" was interrupted: empty the directory, and restore again")
 	}
 	for _, err := range blobs.List(ctx) {
 		if err != nil {

@@ -20,14 +20,16 @@ func home(spaces conn.Namespaces, name string) (prefix string, personal bool) {
 	if strings.EqualFold(name, mailbox.Inbox) {
 		return "", true
 	}
+	longest := -1 // an empty prefix counts too: Cyrus has its public mailboxes there
 	for _, s := range []struct {
 		prefixes []conn.Prefix
 		personal bool
 	}{{spaces.Personal, true}, {spaces.Other, false}, {spaces.Shared, false}} {
 		for _, p := range s.prefixes {
 			// The name of a mailbox can be the prefix without its delimiter.
-			if len(p.Name) > len(prefix) && strings.HasPrefix(name+p.Delimiter, p.Name) {
+			if len(p.Name) > longest && strings.HasPrefix(name+p.Delimiter, p.Name) {
 				prefix, personal = p.Name, s.personal
+				longest = len(p.Name)
 			}
 		}
 	}
@@ -87,6 +89,12 @@ type target struct {
 func targetsOf(folders []folder, boxes []mailstore.Info, taken map[string]bool) []target {
 	list := make([]target, len(folders))
 	uses := usesOf(folders)
+	// Courier lists a subfolder INBOX.Inbox first, which has the same local name.
+	inbox := slices.IndexFunc(folders, func(f folder) bool { return strings.EqualFold(f.name, mailbox.Inbox) })
+	if inbox >= 0 && !taken[mailbox.Inbox] && uses[inbox] == "" {
+		list[inbox].name = mailbox.Inbox
+		taken[mailbox.Inbox] = true
+	}
 	for i, use := range uses {
 		if use == "" {
 			continue

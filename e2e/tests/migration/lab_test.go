@@ -90,7 +90,7 @@ func (l *lab) copier(t *testing.T, target string) string {
 		const options = "-o mail_plugins/lazy_expunge=yes -o lazy_expunge_mailbox=migration-kept"
 		pull = strings.Replace(pull, `-o mail_plugins="$plugins,lazy_expunge" -o plugin/lazy_expunge=migration-kept`, options, 1)
 	}
-	pull = strings.NewReplacer("doveadm", quote(doveadm), "doveconf", quote(doveconf)).Replace(pull)
+	pull = strings.NewReplacer("doveadm", quote(doveadm), "doveconf", quote(doveconf), "/run/lock", l.dir).Replace(pull)
 	onTarget := e2e.WriteFile(t, t.TempDir(), "pull-account", pull+"\n")
 	here := strings.NewReplacer(
 		"#!/bin/sh\n", "",

@@ -51,8 +51,10 @@ type Plan struct {
 	User   string `json:"user"` // the normalised name of the account's user
 	Source Side   `json:"source"`
 	Target Side   `json:"target"`
-	// Arrived means that the target serves the user already. Source is then zero.
-	Arrived bool `json:"arrived,omitempty"`
+	// Arrived means that the target serves the user already. If a migration has brought the user there,
+	// Switched is its time, and Source its source. Otherwise both are zero.
+	Arrived  bool      `json:"arrived,omitempty"`
+	Switched time.Time `json:"switched,omitzero"`
 	// Claimed means that an earlier run has found the target unused, and has begun to copy.
 	Claimed  bool     `json:"claimed,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`

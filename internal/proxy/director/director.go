@@ -121,7 +121,10 @@ func New(o Options) (*Director, error) {
 	}
 	o.Decisions.abortSwitches(d.self)
 	o.Placements.AbortSwitches(d.self)
-	if err := o.Decisions.blockRollback(o.Placements.Placed() > 0); err != nil {
+	if err := o.Placements.CheckExists(); err != nil && o.Decisions.file.inFolder {
+		return nil, err
+	}
+	if err := d.blockRollback(o.Placements.Placed() > 0); err != nil {
 		return nil, err
 	}
 	d.voter = newVoter(d.now(), silence)

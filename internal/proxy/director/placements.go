@@ -122,13 +122,24 @@ func (d *Director) decidePlacements(records []placement.Record) ([]placement.Rec
 	defer d.placing.Unlock()
 	hasPlace := func(r placement.Record) bool { return r.Place != "" }
 	if slices.ContainsFunc(records, hasPlace) {
-		if err := d.o.Decisions.blockRollback(true); err != nil {
+		if err := d.blockRollback(true); err != nil {
 			return nil, err
 		}
 	}
 	decided, err := d.o.Placements.Decide(records)
 	if d.o.Placements.Placed() == 0 {
-		_ = d.o.Decisions.blockRollback(false) // the next change or start tries again
+		_ = d.blockRollback(false) // the next change or start tries again
 	}
 	return decided, err
+}
+
+// blockRollback is Decisions.blockRollback. The file of the placements exists before the block does, so
+// that a block without it shows a loss.
+func (d *Director) blockRollback(block bool) error {
+	if block {
+		if err := d.o.Placements.Create(); err != nil {
+			return err
+		}
+	}
+	return d.o.Decisions.blockRollback(block)
 }

@@ -158,6 +158,6 @@ func (d *Director) merge(c changes) (moved []placement.Record, err error) {
 	d.placing.Lock()
 	defer d.placing.Unlock()
 	placed, err := d.o.Placements.Merge(c.Placements)
-	blockErr := d.o.Decisions.blockRollback(d.o.Placements.Placed() > 0)
+	blockErr := d.blockRollback(d.o.Placements.Placed() > 0)
 	return append(moved, placed...), errors.Join(err, blockErr, d.o.Decisions.save())
 }

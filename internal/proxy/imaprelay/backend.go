@@ -37,6 +37,8 @@ type Link struct {
 	Socket *nonblock.Socket
 	// Fenced means that each write first checks the lease of a pool's server, and may wait for its lock.
 	Fenced bool
+	// Encrypted means that the connection has TLS.
+	Encrypted bool
 	// Login has the backend's responses to the login. The session clears it, to save memory.
 	Login *Login
 }

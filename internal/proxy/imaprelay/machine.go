@@ -132,6 +132,9 @@ func (m *Machine) Stop() { m.stopped = true }
 // EndInput says that the backend gets no more input, so that no refresh is possible.
 func (m *Machine) EndInput() { m.inputEnded = true }
 
+// Answered reports whether the backend has answered all commands that it has got completely.
+func (m *Machine) Answered() bool { return !m.Busy() || m.AwaitsClient() && len(m.pending) == 1 }
+
 // Pending returns the number of commands in progress, without an IDLE that has begun.
 func (m *Machine) Pending() int { return len(m.pending) }
 

@@ -59,7 +59,7 @@ func Open(path string) (*Table, error) {
 		return nil, err
 	}
 	t.file = &file{path: path}
-	if lines == 0 {
+	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
 		return t, nil
 	}
 	if err := t.file.lock(); err != nil {
@@ -73,6 +73,30 @@ func Open(path string) (*Table, error) {
 		return nil, err
 	}
 	return t, nil
+}
+
+// Create creates the file, unless it exists.
+func (t *Table) Create() error {
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	if t.file == nil || t.file.open != nil {
+		return nil
+	}
+	if err := t.file.lock(); err != nil {
+		return err
+	}
+	return t.file.open.Sync()
+}
+
+// CheckExists returns an error if the file is missing or empty.
+func (t *Table) CheckExists() error {
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	if t.file == nil || t.file.open != nil {
+		return nil
+	}
+	return fmt.Errorf("%s is missing or empty, so migrated users would get their old mail: copy it from another node or a "+
+		`backup; to start without the records, write the line {"migrations":1} into it`, t.file.path)
 }
 
 // Close closes the file.

@@ -91,7 +91,7 @@ func (t *Table) Placed() int {
 	return t.placed
 }
 
-// Upstreams returns the number of users whom the records lead to each backend.
+// Upstreams returns the number of users whom the records lead to each backend, and to Local.
 func (t *Table) Upstreams() map[string]int {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -231,7 +231,7 @@ func (t *Table) insert(r Record) {
 	t.buckets[i][r.User] = r
 	t.sums[i] ^= r.hash()
 	t.size++
-	t.upstreams[r.Place.Upstream()]++
+	t.upstreams[cmp.Or(r.Place.Upstream(), string(r.Place))]++
 	if r.Place != "" {
 		t.placed++
 	}
@@ -252,7 +252,7 @@ func (t *Table) remove(r Record) {
 	delete(t.buckets[i], r.User)
 	t.sums[i] ^= r.hash()
 	t.size--
-	t.upstreams[r.Place.Upstream()]--
+	t.upstreams[cmp.Or(r.Place.Upstream(), string(r.Place))]--
 	if r.Place != "" {
 		t.placed--
 	}

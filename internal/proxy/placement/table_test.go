@@ -84,9 +84,7 @@ func compareWithModel(t *testing.T, table *Table, latest map[string]Record) {
 		if want.Migration.State != Done {
 			unfinished++
 		}
-		if want.Place != Local {
-			upstreams[string(want.Place[:1])]++
-		}
+		upstreams[strings.TrimSuffix(string(want.Place), "/1")]++
 		if want.At.After(owners[want.Names[0]].At) {
 			owners[want.Names[0]] = want
 		}

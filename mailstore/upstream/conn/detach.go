@@ -43,6 +43,7 @@ func (c *Conn) Detach(ctx context.Context) (*imaprelay.Link, error) {
 		d.Conn = c.tls
 	}
 	link := &imaprelay.Link{Conn: d, Socket: nonblock.New(c.socket.Conn), Fenced: c.socket.held != nil, Login: login}
+	link.Encrypted = c.tls != nil
 	if link.Socket != nil {
 		c.socket.Conn = link.Socket
 		c.socket.timeouts = func() Timeouts { return Timeouts{} } // nothing waits but Flush

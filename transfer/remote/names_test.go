@@ -1,0 +1,33 @@
+package remote
+
+import (
+	"testing"
+
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+func TestNamespaceWithEmptyPrefix(t *testing.T) {
+	empty, inbox := []conn.Prefix{{Delimiter: "."}}, []conn.Prefix{{Name: "INBOX.", Delimiter: "."}}
+	for _, c := range []struct {
+		spaces   conn.Namespaces
+		name     string
+		personal bool
+	}{
+		{conn.Namespaces{Personal: inbox, Shared: empty}, "news", false},
+		{conn.Namespaces{Personal: inbox, Shared: empty}, "INBOX.Sent", true},
+		{conn.Namespaces{Personal: inbox, Shared: empty}, "INBOX", true},
+		{conn.Namespaces{Personal: inbox}, "news", true},
+		{conn.Namespaces{Personal: empty, Shared: empty}, "news", true},
+	} {
+		if _, personal := home(c.spaces, c.name); personal != c.personal {
+			t.Errorf("%s in %+v: got personal = %t", c.name, c.spaces, personal)
+		}
+	}
+}
+
+func TestSubfolderDoesNotDisplaceInbox(t *testing.T) {
+	folders := []folder{{name: "INBOX.Inbox", levels: []string{"Inbox"}}, {name: "INBOX", levels: []string{"INBOX"}}}
+	if got := targetsOf(folders, nil, map[string]bool{}); got[1].name != "INBOX" || got[0].name == "INBOX" {
+		t.Errorf("got %+v, want INBOX for the second folder", got)
+	}
+}
