@@ -58,14 +58,14 @@ func (c *conn) delete() error {
 	if err != nil {
 		return err
 	}
+	if c.account.hasNoSelectFolders { // only the backend knows whether the name exists
+		return c.deleteUnchecked(mailbox.CanonicalName(name))
+	}
 	info, err := c.lookup(name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		if declined, failure := c.answerOffer(mailbox.CanonicalName(name), false); declined {
 			return failure
 		}
-	}
-	if err != nil && c.account.hasNoSelectFolders { // the name may be an empty folder with \Noselect
-		return c.srv.opts.Store.Delete(c.ctx(), c.user.Account, mailbox.CanonicalName(name))
 	}
 	if err != nil {
 		return err
@@ -76,11 +76,28 @@ func (c *conn) delete() error {
 	}
 	c.recordDeleted(info.Name)
 	if c.session != nil && c.session.box == info.ID {
-		// The deleting client gets CLOSED; other sessions in the mailbox end with BYE.
-		c.unselect()
-		c.untagged(imap.StatusResponseTypeOK, "CLOSED", "the selected mailbox was deleted")
+		c.closeDeleted()
 	}
 	return nil
+}
+
+// deleteUnchecked deletes a mailbox of the user, or an empty folder with \Noselect.
+func (c *conn) deleteUnchecked(name string) error {
+	if err := c.srv.opts.Store.Delete(c.ctx(), c.user.Account, name); err != nil {
+		return err
+	}
+	c.recordDeleted(name)
+	if s := c.session; s != nil && (s.name == name || s.view.Reach(c.ctx(), 0) != nil) {
+		c.closeDeleted()
+	}
+	return nil
+}
+
+// closeDeleted ends the session of the client that has deleted its mailbox. Other sessions in the
+// mailbox end with BYE.
+func (c *conn) closeDeleted() {
+	c.unselect()
+	c.untagged(imap.StatusResponseTypeOK, "CLOSED", "the selected mailbox was deleted")
 }
 
 // rename is RENAME (RFC 9051 §6.3.6).

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -38,6 +39,7 @@ type box struct {
 	isPublisher atomic.Bool                    // see Store.electPublisher
 	endIsKnown  atomic.Bool                    // its deletion, renaming or replacement needs no public event
 	lastHint    atomic.Pointer[mailbox.Change] // that the session itself has sent
+	survived    atomic.Pointer[time.Time]      // see isInSeries
 	generation  atomic.Uint64                  // see contentKey
 	handover    handover                       // guarded by Store.mu
 	held        bool                           // a subscriber has named it; guarded by Store.mu

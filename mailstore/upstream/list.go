@@ -22,6 +22,7 @@ const statusBatch = 32
 // A listing collects the answers to LIST, LSUB and STATUS. Its maps are keyed by the server's
 // names.
 type listing struct {
+	store      *Store
 	u          *session
 	counts     bool   // with message counts, not only names
 	prefix     string // of the wanted names; only without counts
@@ -75,7 +76,7 @@ func (s *Store) list(ctx context.Context, account mailbox.AccountID, counts bool
 	}
 	var l *listing
 	err := sess.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
-		l = &listing{u: sess, known: s.knownBoxes(sess), counts: counts, prefix: prefix}
+		l = &listing{store: s, u: sess, known: s.knownBoxes(sess), counts: counts, prefix: prefix}
 		return l.ask(ctx, c)
 	})
 	if err != nil {
@@ -100,7 +101,7 @@ func (l *listing) ask(ctx context.Context, c *conn.Conn) error {
 	sess := l.u
 	if l.counts && sess.can(imap.CapListStatus) {
 		l.list.Status = sess.statusItems()
-		if err := conn.IgnoreRefusal(c.Do(ctx, unselect(c, c.Selected().Name)...)); err != nil {
+		if err := conn.IgnoreRefusal(c.Do(ctx, l.store.beforeStatus(ctx, sess, c, c.Selected().Name)...)); err != nil {
 			return err
 		}
 	}
@@ -154,7 +155,17 @@ func (l *listing) ask(ctx context.Context, c *conn.Conn) error {
 			missing = append(missing, name)
 		}
 	}
-	for batch := range slices.Chunk(missing, statusBatch) {
+	return l.askAll(ctx, c, missing)
+}
+
+// newStatusListing returns a listing that is only used for askAll.
+func (s *Store) newStatusListing(sess *session) *listing {
+	return &listing{store: s, u: sess, known: s.knownBoxes(sess), status: map[string]*conn.StatusData{}}
+}
+
+// askAll asks for the status of any number of mailboxes.
+func (l *listing) askAll(ctx context.Context, c *conn.Conn, names []string) error {
+	for batch := range slices.Chunk(names, statusBatch) {
 		if more, err := l.askStatus(ctx, c, batch); err != nil || !more {
 			return err
 		}
@@ -184,7 +195,7 @@ func (l *listing) askStatus(ctx context.Context, c *conn.Conn, names []string) (
 		list[i] = conn.Status{Mailbox: name, Items: l.u.statusItems()}
 		cmds[i] = &list[i]
 	}
-	if err := conn.IgnoreRefusal(c.Do(ctx, append(unselect(c, names...), cmds...)...)); err != nil {
+	if err := conn.IgnoreRefusal(c.Do(ctx, append(l.store.beforeStatus(ctx, l.u, c, names...), cmds...)...)); err != nil {
 		return false, err
 	}
 	more = true

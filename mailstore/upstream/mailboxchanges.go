@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"context"
-	"math"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
@@ -14,14 +13,14 @@ import (
 )
 
 // changeNames runs commands that create, rename, delete or subscribe mailboxes.
-func (sess *session) changeNames(ctx context.Context, op string, how repetition, cmds func(*conn.Conn) []conn.Command) error {
-	return sess.write(ctx, writeRequest{
+func (w *sideWrite) changeNames(ctx context.Context, op string, how repetition, cmds func(*conn.Conn) []conn.Command) error {
+	return w.session.write(ctx, writeRequest{
 		op:         op,
 		repetition: how,
-		prepare:    func(l *connpool.Lease) (bool, error) { return l.Used, nil },
+		prepare:    func(l *connpool.Lease) (bool, error) { return l.Used, w.prepare(ctx, l.Conn) },
 		run: func(c *conn.Conn) error {
 			list := cmds(c)
-			doUnselected(ctx, c, "", list...)
+			w.do(ctx, c, list...)
 			return conn.FirstError(list...)
 		},
 	})
@@ -47,7 +46,8 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 	create := conn.Create{Mailbox: sess.serverName(name), Use: use}
 	st := conn.Status{Mailbox: create.Mailbox, Items: sess.statusItems()}
 	sent := false
-	err = sess.changeNames(ctx, op, atMostOnce, func(c *conn.Conn) []conn.Command {
+	w := sideWrite{store: s, session: sess}
+	err = w.changeNames(ctx, op, atMostOnce, func(c *conn.Conn) []conn.Command {
 		sent = true
 		// Courier, whose delimiter is always ".", would end the connection.
 		takesHint := sess.delimiter == mailbox.Delimiter || c.IsDovecot()
@@ -108,7 +108,8 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	// An empty folder with \Noselect has no status, so the server decides whether the name exists.
 	b := s.knownBoxes(sess)[sess.serverName(name)]
-	err := sess.changeNames(ctx, op, atMostOnce, func(*conn.Conn) []conn.Command {
+	w := sideWrite{store: s, session: sess, removed: sess.serverName(name)}
+	err := w.changeNames(ctx, op, atMostOnce, func(*conn.Conn) []conn.Command {
 		return []conn.Command{&conn.Delete{Mailbox: sess.serverName(name)}}
 	})
 	if lookupErr != nil && unexplained(err) {
@@ -118,69 +119,6 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 		s.forget(b, mailbox.EventDeleted)
 	}
 	return err
-}
-
-// Rename implements mailstore.Mailboxes. The mailbox keeps its ID only if the server has mailbox
-// IDs (RFC 8474); otherwise sessions of renamed mailboxes end. Renaming INBOX moves its messages.
-func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to string) error {
-	const op = "rename mailbox"
-	sess := s.session(ctx, account)
-	if sess == nil {
-		return s.noUser(ctx, op)
-	}
-	if err := mailbox.CheckName(to); err != nil {
-		return err
-	}
-	from, err := sess.shownName(ctx, from)
-	if err != nil {
-		return err
-	}
-	to, err = sess.shownName(ctx, to)
-	if err != nil {
-		return err
-	}
-	// List records the mailboxes below the renamed one, since sessions on other nodes may have
-	// selected them.
-	if _, err := s.List(ctx, account); err != nil {
-		return err
-	}
-	before := s.knownBoxes(sess)
-	old := sess.serverName(from)
-	err = sess.changeNames(ctx, op, atMostOnce, func(c *conn.Conn) []conn.Command {
-		rename := &conn.Rename{From: old, To: sess.serverName(to)}
-		if from == mailbox.Inbox && c.IsCyrus() { // Cyrus 3.6 crashes unless INBOX is selected
-			return []conn.Command{&conn.Select{Mailbox: mailbox.Inbox}, rename}
-		}
-		return []conn.Command{rename}
-	})
-	if err != nil {
-		return err
-	}
-	// The server decides which mailboxes below the renamed one are renamed too, so list them again.
-	// If that fails, the sessions of all these mailboxes end.
-	exists := map[string]bool{}
-	infos, _ := s.List(ctx, account)
-	for _, info := range infos {
-		exists[info.Name] = !info.ID.IsZero()
-	}
-	oldIDs := map[mailbox.ID]bool{}
-	for name, b := range before {
-		oldIDs[b.ID] = true
-		below := sess.delimiter != "" && strings.HasPrefix(name, old+sess.delimiter)
-		affected := name == old || below
-		if affected && name != mailbox.Inbox && !exists[swapDelimiters(name, sess.delimiter)] {
-			s.forget(b, mailbox.EventDeleted)
-		}
-	}
-	for _, info := range infos {
-		if info.UIDValidity != 0 && !oldIDs[info.ID] {
-			s.publish([]mailbox.Event{{Kind: mailbox.EventCreated, Account: account, Mailbox: info.ID, Name: info.Name}})
-		}
-	}
-	if b := s.knownBoxes(sess)[old]; b != nil && from == mailbox.Inbox {
-		s.resyncAfterWrite(ctx, b, imap.UIDSet{{Start: 1, Stop: math.MaxUint32}})
-	}
-	return nil
 }
 
 // Subscribe implements mailstore.Mailboxes.
@@ -194,7 +132,8 @@ func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name s
 	if err != nil {
 		return err
 	}
-	err = sess.changeNames(ctx, op, repeatable, func(*conn.Conn) []conn.Command {
+	w := sideWrite{store: s, session: sess}
+	err = w.changeNames(ctx, op, repeatable, func(*conn.Conn) []conn.Command {
 		return []conn.Command{&conn.Subscribe{Mailbox: sess.serverName(name), Off: !on}}
 	})
 	if err != nil {

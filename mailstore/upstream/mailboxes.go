@@ -126,7 +126,7 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 		if open != nil {
 			st, err = sess.statusByOpening(ctx, c, sess.serverName(name), open)
 		} else {
-			st, err = sess.statusWithValidity(ctx, c, sess.serverName(name), before != nil)
+			st, err = s.statusWithValidity(ctx, sess, c, sess.serverName(name), before != nil)
 		}
 		if unexplained(err) && !isInbox(name) {
 			if there, err := listed(ctx, c, st.Mailbox); err == nil && !there {
@@ -170,10 +170,12 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 
 // statusWithValidity sends STATUS, and further commands if the answer has no usable UIDVALIDITY. existed
 // says that this node has seen the mailbox before.
-func (sess *session) statusWithValidity(ctx context.Context, c *conn.Conn, serverName string, existed bool) (st conn.Status, err error) {
+func (s *Store) statusWithValidity(
+	ctx context.Context, sess *session, c *conn.Conn, serverName string, existed bool,
+) (st conn.Status, err error) {
 	for attempt := 1; ; attempt++ {
 		st = conn.Status{Mailbox: serverName, Items: sess.statusItems()}
-		err = c.Do(ctx, append(unselect(c, serverName), &st)...)
+		err = c.Do(ctx, append(s.beforeStatus(ctx, sess, c, serverName), &st)...)
 		if c.Err() == nil {
 			err = st.Err
 		}
@@ -217,21 +219,6 @@ func (sess *session) statusByOpening(ctx context.Context, c *conn.Conn, serverNa
 		st.Data.UIDValidity = sel.UIDValidity
 	}
 	return st, conn.IgnoreRefusal(err)
-}
-
-// unselect returns the commands to send before STATUS of these mailboxes. RFC 9051 §6.3.11 defines
-// STATUS only for mailboxes that are not selected: for a selected one some servers, such as Dovecot,
-// answer with the state that they last reported on c. Without UNSELECT, c selects the mailbox again.
-// Dovecot needs three times as long for that if the mailbox is a Maildir.
-func unselect(c *conn.Conn, names ...string) []conn.Command {
-	s := c.Selected()
-	switch {
-	case s.Name == "" || !slices.Contains(names, s.Name):
-		return nil
-	case c.Caps().Has(imap.CapUnselect):
-		return []conn.Command{&conn.Unselect{}}
-	}
-	return []conn.Command{&conn.Select{Mailbox: s.Name, ReadOnly: true}}
 }
 
 // Snapshot implements mailstore.Mailboxes.

@@ -73,7 +73,8 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		flags = flags.Union(m.Flags)
 	}
 	cmd, before := appendCommand(b, messages, true), b.status.Load()
-	prepare := func(l *connpool.Lease) (bool, error) {
+	w := sideWrite{store: s, session: b.session, target: b.name}
+	leaveExamined := func(l *connpool.Lease) (mayBeDead bool, err error) {
 		// Courier refuses APPEND to a mailbox selected by EXAMINE. Dovecot is known to accept it.
 		sel := l.Selected()
 		switch {
@@ -84,11 +85,18 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		}
 		return s.selectBox(ctx, b, l.Conn, false)
 	}
+	prepare := func(l *connpool.Lease) (bool, error) {
+		mayBeDead, err := leaveExamined(l)
+		if err != nil {
+			return false, err
+		}
+		return mayBeDead, w.prepare(ctx, l.Conn)
+	}
 	run := func(c *conn.Conn) error {
-		doUnselected(ctx, c, b.name, cmd)
+		w.do(ctx, c, cmd)
 		if refusesKeywords(cmd.Err, flags) {
 			cmd = appendCommand(b, messages, false)
-			doUnselected(ctx, c, b.name, cmd)
+			w.do(ctx, c, cmd)
 		}
 		return cmd.Err
 	}

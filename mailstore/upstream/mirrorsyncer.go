@@ -204,7 +204,7 @@ func (f *mirrorSyncer) examine(ctx context.Context, c *conn.Conn) (*conn.Select,
 	if s.NoExists {
 		s.Exists = 1 // so that the listing finds out
 	}
-	if s.NoModSeq {
+	if s.NoModSeq || !condStore { // Yahoo sends HIGHESTMODSEQ, but refuses CHANGEDSINCE
 		s.HighestModSeq = 0
 	}
 	return s, nil

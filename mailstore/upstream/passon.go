@@ -98,12 +98,16 @@ func (s *Store) Pass(
 		return mailstore.PassedReply{}, s.noUser(ctx, op)
 	}
 	p.names, p.shares = harmless[p.Name]
+	p.Arguments = p.session.serverArguments(p.names, p.Arguments, p.UTF8)
 	if (!p.shares || p.Name == "STATUS" || p.Name == "UID STORE") && !p.Selected.IsZero() {
 		var err error
 		p.selected, err = s.box(ctx, p.Selected, op)
 		if err != nil {
 			return mailstore.PassedReply{}, err
 		}
+	}
+	if p.Name == "STATUS" && p.selected != nil && !conn.SameName(p.firstName(), p.selected.name) {
+		p.selected = nil
 	}
 	var want connpool.Want
 	if p.byUID() {
@@ -131,7 +135,7 @@ func (s *Store) Pass(
 func (p *passing) run(ctx context.Context, l *connpool.Lease) (*conn.Raw, error) {
 	x := &conn.Raw{
 		Command:   p.Name,
-		Arguments: p.session.serverArguments(p.names, p.Arguments, p.UTF8),
+		Arguments: p.Arguments,
 		To:        p.to,
 		UTF8:      p.UTF8,
 		Local:     func(name string) string { return p.session.clientName(swapDelimiters(name, p.session.delimiter)) },
@@ -142,14 +146,30 @@ func (p *passing) run(ctx context.Context, l *connpool.Lease) (*conn.Raw, error)
 		}
 	}
 	switch {
-	case p.Name == "STATUS" || p.names == patterns && slices.ContainsFunc(p.Arguments, isStatusOption):
-		_ = l.Do(ctx, append(unselect(l.Conn, l.Selected().Name), x)...) // x has the result
+	case p.Name == "STATUS":
+		_ = l.Do(ctx, append(p.store.beforeStatus(ctx, p.session, l.Conn, p.firstName()), x)...) // x has the result
+	case p.names == patterns && slices.ContainsFunc(p.Arguments, isStatusOption):
+		_ = l.Do(ctx, append(p.store.beforeStatus(ctx, p.session, l.Conn, l.Selected().Name), x)...)
 	case p.byUID() || p.names == patterns:
 		_ = l.Do(ctx, x)
 	default:
-		doUnselected(ctx, l.Conn, "", x)
+		w := sideWrite{store: p.store, session: p.session}
+		if err := w.prepare(ctx, l.Conn); err != nil {
+			return x, err
+		}
+		w.do(ctx, l.Conn, x)
 	}
 	return x, conn.IgnoreRefusal(x.Err)
+}
+
+// firstName returns the first mailbox name among the arguments, in the server's form, or "".
+func (p *passing) firstName() string {
+	for _, v := range p.Arguments {
+		if v.Form == wire.Name {
+			return v.Text
+		}
+	}
+	return ""
 }
 
 func isStatusOption(v wire.Value) bool {

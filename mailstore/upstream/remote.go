@@ -151,7 +151,7 @@ func (r remote) Size(ctx context.Context, id mailbox.ID) (int64, error) {
 	var st conn.Status
 	err = b.session.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
 		st = conn.Status{Mailbox: b.name, Items: conn.StatusSize}
-		return c.Do(ctx, append(unselect(c, b.name), &st)...)
+		return c.Do(ctx, append(r.store.beforeStatus(ctx, b.session, c, b.name), &st)...)
 	})
 	return st.Data.Size, boxFault(op, b.name, err)
 }

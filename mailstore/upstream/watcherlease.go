@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -60,7 +59,7 @@ func (w *mailboxWatcher) passOnObstacle() bool {
 
 // wantedLease returns the watcher's request for a connection to wait on.
 func (w *mailboxWatcher) wantedLease(selected bool) scheduler.Request {
-	r := scheduler.Request{Mailbox: w.box.name, Fragile: !w.box.session.can(imap.CapCondStore)}
+	r := scheduler.Request{Mailbox: w.box.name}
 	inbox := w.name == mailbox.Inbox
 	switch {
 	case selected && inbox:

@@ -61,26 +61,6 @@ func (r *writeRequest) attempt(ctx context.Context, l *connpool.Lease) (begun bo
 	return true, r.run(l.Conn)
 }
 
-// doUnselected runs commands that change something, and need no selected mailbox. The mailbox that
-// c still has selected may have been deleted or renamed: Dovecot would then run the command, but end
-// the connection instead of answering. So the same write first leaves every mailbox but INBOX. target
-// is the mailbox that gets new messages, or "". Each command has its own result.
-func doUnselected(ctx context.Context, c *conn.Conn, target string, cmds ...conn.Command) {
-	was := c.Selected()
-	mustLeave := was.Name != "" && !isInbox(was.Name)
-	switch {
-	case !mustLeave:
-	case c.Caps().Has(imap.CapUnselect):
-		cmds = append([]conn.Command{&conn.Unselect{}}, cmds...)
-	default: // Courier refuses APPEND to a mailbox selected by EXAMINE
-		cmds = append([]conn.Command{&conn.Select{Mailbox: mailbox.Inbox, ReadOnly: !isInbox(target)}}, cmds...)
-	}
-	if target != "" && mustLeave && !was.ReadOnly && c.RoundTrip() > near {
-		cmds = append(cmds, &conn.Select{Mailbox: was.Name}) // saves the next STORE a round trip
-	}
-	_ = c.Do(ctx, cmds...)
-}
-
 // change calls write with the mailbox selected. After a lost answer it never runs f again, since
 // that could undo another client's changes. upTo is the highest UID that f uses, or 0
 // if f needs the current state of the whole mailbox.

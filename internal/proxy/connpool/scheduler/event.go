@@ -124,8 +124,6 @@ type Request struct {
 	Fresh          bool   // a new connection is preferred
 	Background     bool   // no client waits
 	Demand         Demand
-	// Fragile marks a watcher that must read its whole mailbox again if a command leaves it.
-	Fragile bool
 	// Exclusive marks a watcher of the released API. It fails instead of waiting, and is preempted
 	// only as a last resort.
 	Exclusive bool

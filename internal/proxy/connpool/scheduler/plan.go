@@ -188,8 +188,6 @@ func (a *Account) cost(cr *credential, c *conn, r *request) cost {
 		return costDisplacement
 	case watched && r.Mailbox != "" && r.Mailbox != c.mailbox:
 		return costDisplacement
-	case c.watching() && c.holder.Fragile && r.Mailbox == "" && r.Kind == Command: // it may be a STATUS
-		return costDisplacement
 	case c.watching() || watched && r.Mailbox == "":
 		return costInterruption
 	case r.Mailbox == c.mailbox && c.state == free:
