@@ -62,8 +62,9 @@ type IMAP struct {
 	// (NOTIFICATIONOVERFLOW).
 	NotifyLimit int `toml:"notify_limit" default:"5000" min:"1" max:"1000000" reload:"yes"`
 	// Memory for messages that clients have just read. The other devices of a user, which read the
-	// same new mail soon after, then get it without reading the store or the backend. Messages
-	// that nobody reads for two minutes are dropped. "0": no cache.
+	// same new mail soon after, then get it without reading the store. Messages of a backend serve
+	// only clients with the same password that share its connections and have the mailbox open.
+	// Messages that nobody reads for two minutes are dropped. "0": no cache.
 	BodyCache Size `toml:"body_cache" default:"32MiB" min:"0" max:"64GiB" reload:"yes"`
 	// If a client reads the messages of a backend one after another, Starling puts the next ones
 	// into this cache before the client requests them: at most 32 messages, of at most this size

@@ -36,6 +36,7 @@ type account struct {
 	findsNewMessages   bool // commands include messages of which the client has not been told yet
 	mergesChanges      bool // the Change of a write may contain changes by others
 	watchesOnDemand    bool // a mailbox is watched only while a view of it is open
+	takesRanges        bool // a set of UIDs may have gaps without messages, and any length
 	namesUnknown       bool // only the backend knows which mailboxes exist
 }
 
@@ -47,6 +48,11 @@ type mailboxAccess interface {
 	open(c *conn, name string, readOnly bool) (*session, mailstore.Info, error)
 	// catchUp brings the view of the selected mailbox up to a goal. Commands call conn.catchUp.
 	catchUp(c *conn, to goal) error
+	// awaitAppended reports whether a message of the client's APPEND has reached the view without a
+	// further question.
+	awaitAppended(c *conn, uid imap.UID) bool
+	// expungeOnClose removes the messages with \Deleted for CLOSE.
+	expungeOnClose(c *conn) error
 	// destination finds a mailbox to which messages are to be added. Unless there is an error, the
 	// caller must call done after its command.
 	destination(c *conn, name string) (info mailstore.Info, done func(), err error)
@@ -65,18 +71,28 @@ type mailboxAccess interface {
 	// contentKey returns a part of the keys under which messages of the selected mailbox are cached.
 	// It keeps credentials apart, and changes when a backend may have reused UIDs.
 	contentKey(c *conn) uint64
+	// trackedID returns the ID under which the trackers know a mailbox.
+	trackedID(box mailbox.ID) mailbox.ID
+	// sharesContent reports whether other clients may have the same contentKey.
+	sharesContent() bool
 }
 
 // A messageAccess reads the immutable data of an account's messages. The implementations are
 // storedMessages and remoteMessages. Only the owner of the conn calls the methods.
 type messageAccess interface {
-	// fetch writes the FETCH responses for at most pageSize messages of the selected mailbox.
+	// fetch writes the FETCH responses for messages of the selected mailbox.
 	fetch(f *fetcher, uids imap.UIDSet) error
 	// sift leaves out messages of uids that do not pass a filter, if that saves time. The result may
 	// have other messages too.
 	sift(c *conn, uids imap.UIDSet, only mailstore.Filter) (imap.UIDSet, error)
 	// sort returns uids in the order of the criteria. A nil result leaves the work to the caller.
 	sort(c *conn, box mailbox.ID, uids []imap.UID, criteria []wire.SortCriterion) ([]imap.UID, error)
+	// thread returns the text after "* THREAD" for these messages. A nil result leaves the work to the
+	// caller.
+	thread(c *conn, uids []imap.UID, algorithm imap.ThreadAlgorithm) ([]byte, error)
+	// inheritSortValues fills a new table of sort values with those of an earlier one that are still
+	// valid.
+	inheritSortValues(c *conn, table sorting.Mailbox) error
 	// sortValues reads the values by which messages are sorted. After an error, the result has the
 	// values read so far.
 	sortValues(r *sortReader, uids imap.UIDSet) ([]*sorting.Batch, error)
@@ -109,6 +125,7 @@ func (s *Server) newAccount(traits mailstore.Traits) account {
 		a.findsNewMessages = true
 		a.mergesChanges = true
 		a.watchesOnDemand = true
+		a.takesRanges = true
 	}
 	if traits.Relay != nil {
 		a.messages = remoteMessages{traits.Relay}

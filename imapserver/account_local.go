@@ -60,7 +60,7 @@ func (localMailboxes) contentKey(*conn) uint64 { return 0 }
 type storedMessages struct{}
 
 func (storedMessages) fetch(f *fetcher, uids imap.UIDSet) error {
-	return f.stored(uids)
+	return f.inBatches(uids, f.stored)
 }
 
 func (storedMessages) sift(c *conn, uids imap.UIDSet, only mailstore.Filter) (imap.UIDSet, error) {
@@ -82,3 +82,18 @@ func (storedMessages) sortValues(r *sortReader, uids imap.UIDSet) ([]*sorting.Ba
 func (storedMessages) openURL(c *conn, last *urlMessage, box *mailstore.Info, u *wire.URL) (*urlPart, error) {
 	return c.storedURL(last, box, u)
 }
+
+func (localMailboxes) expungeOnClose(c *conn) error {
+	_, err := c.expungeDeleted(allUIDs)
+	return err
+}
+
+func (localMailboxes) sharesContent() bool { return true }
+
+func (storedMessages) thread(*conn, []imap.UID, imap.ThreadAlgorithm) ([]byte, error) {
+	return nil, nil
+}
+
+func (localMailboxes) trackedID(box mailbox.ID) mailbox.ID { return box }
+
+func (localMailboxes) awaitAppended(*conn, imap.UID) bool { return false }

@@ -169,6 +169,38 @@ func (m remoteMailboxes) isPolled(ctx context.Context, box mailbox.ID) bool {
 	return ok && reporter.IsPolled(ctx, box)
 }
 
+// An appendReporter is a mailstore.Remote that may learn of a new message from the answer to its APPEND.
+type appendReporter interface {
+	Appended(ctx context.Context, id mailbox.ID, uid imap.UID) *mailbox.Change
+}
+
+func (m remoteMailboxes) awaitAppended(c *conn, uid imap.UID) bool {
+	reporter, ok := m.remote.(appendReporter)
+	if !ok {
+		return false
+	}
+	s := c.session
+	change := reporter.Appended(c.ctx(), s.box, uid)
+	return change != nil && s.view.ReachChange(c.ctx(), change) == nil && s.view.Untold().Contains(uid)
+}
+
+// A closeForwarder is a mailstore.Remote that leaves it to its server whether CLOSE removes messages.
+type closeForwarder interface {
+	Close(ctx context.Context, id mailbox.ID) (*mailbox.Change, error)
+}
+
+func (m remoteMailboxes) expungeOnClose(c *conn) error {
+	forwarder, ok := m.remote.(closeForwarder)
+	if !ok {
+		return localMailboxes{}.expungeOnClose(c)
+	}
+	change, err := forwarder.Close(c.ctx(), c.session.box)
+	if change != nil {
+		c.reachWritten(change) // for the other clients
+	}
+	return err
+}
+
 // A destinationFinder is a mailstore.Remote that need not ask its server before messages are added.
 type destinationFinder interface {
 	Destination(ctx context.Context, name string) (info mailstore.Info, done func(), err error)
@@ -236,6 +268,16 @@ func (m remoteMailboxes) contentKey(c *conn) uint64 {
 	return m.owner()
 }
 
+// A clientCounter is a mailstore.Remote that knows how many clients use it.
+type clientCounter interface {
+	Clients() int
+}
+
+func (m remoteMailboxes) sharesContent() bool {
+	counter, ok := m.remote.(clientCounter)
+	return !ok || counter.Clients() > 1
+}
+
 // owner returns the number of mailstore.Owned, or 0.
 func (m remoteMailboxes) owner() uint64 {
 	if owned, ok := m.remote.(mailstore.Owned); ok {
@@ -250,7 +292,12 @@ type remoteMessages struct {
 }
 
 func (m remoteMessages) fetch(f *fetcher, uids imap.UIDSet) error {
-	return f.fetchRemote(m.source, uids)
+	for page := range uidset.Chunks(uids, remotePage) {
+		if err := f.fetchRemote(m.source, page); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (remoteMessages) sift(_ *conn, uids imap.UIDSet, _ mailstore.Filter) (imap.UIDSet, error) {

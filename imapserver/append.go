@@ -65,7 +65,7 @@ func (c *conn) append() error {
 	uids := done.New()
 	c.markAdded(&box, uids, seen)
 	if c.session != nil && c.session.box == box.ID {
-		c.reachAdded(done.Change)
+		c.reachAdded(done.Change, uids)
 	}
 	if c.mayKnowUIDs(&box) && len(uids) > 0 {
 		c.reply = func(tag string) { c.enc.AppendUID(tag, done.UIDValidity, uids, "APPEND completed") }

@@ -48,7 +48,7 @@ func (c *conn) copyMessages(mode copyMode) error {
 	}
 	var done mailstore.Copied
 	err = c.whileWorking(func() (err error) {
-		done, err = c.transfer(&to, which.UIDs, mode)
+		done, err = c.transfer(&to, c.spans(which.named, which.UIDs), mode)
 		return err
 	})
 	copyUID := c.mayKnowUIDs(&to) && len(done.Dest) > 0
@@ -62,7 +62,7 @@ func (c *conn) copyMessages(mode copyMode) error {
 		return nil
 	}
 	if to.ID == c.session.box {
-		c.reachAdded(done.Change)
+		c.reachAdded(done.Change, nil)
 	}
 	if mode == copying {
 		if copyUID {

@@ -30,7 +30,7 @@ func (c *conn) uidExpunge() error {
 	if err != nil {
 		return err
 	}
-	uids := which.UIDs
+	uids := c.spans(which.named, which.UIDs)
 	if named, ok := imap.NumSet(set).(imap.UIDSet); ok && !named.Dynamic() && !imap.IsSearchRes(named) {
 		// The client may know the UID of a new message from another of its connections.
 		_, last := c.session.view.Told()

@@ -48,7 +48,8 @@ func (c *conn) fetch() error {
 	uids = partialSet(uids, args.Partial)
 	f := c.newFetcher(items)
 	f.since = since
-	if err := f.fetchAll(uids); err != nil {
+	f.named = which.named
+	if err := f.fetch(uids); err != nil {
 		return err
 	}
 	if f.failed != nil {
@@ -107,6 +108,7 @@ const maxFailures = 16
 type fetcher struct {
 	*conn
 	items  *wire.FetchItems
+	named  imap.NumSet // the client's set; nil if no client has asked
 	since  mailbox.ModSeq
 	fields mailstore.Fields
 	// immutableItems is the number of requested items that the tracker does not know: all but UID,
@@ -118,18 +120,27 @@ type fetcher struct {
 
 	failures int
 	unsent   imap.UIDSet // messages of this batch that the FETCH may have marked as \Seen, and has not sent
+	late     *lateSeen   // nil unless the messages get \Seen after they were sent
 }
 
 func (c *conn) newFetcher(items *wire.FetchItems) *fetcher {
 	return &fetcher{conn: c, items: items, fields: fieldsFor(items), immutableItems: immutableItems(items)}
 }
 
-// fetch writes the responses for at most pageSize messages.
+// fetch writes the responses for all messages.
 func (f *fetcher) fetch(uids imap.UIDSet) error {
-	if f.immutableItems == 0 {
-		return f.cached(uids)
+	if f.immutableItems > 0 {
+		return f.account.messages.fetch(f, uids)
 	}
-	return f.account.messages.fetch(f, uids)
+	for page := range uidset.Chunks(uids, f.flagsAtOnce()) {
+		if f.srv.closing.Err() != nil {
+			return errClosing
+		}
+		if err := f.cached(page); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // cached answers the FETCH with the flags that the tracker keeps, without reading the store.

@@ -3,6 +3,7 @@ package imapserver
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"io"
 	"slices"
 	"strconv"
@@ -19,6 +20,9 @@ import (
 // fetchRemote answers the FETCH with data from a backend. The messages' numbers and flags come from
 // the view. If the backend returns messages that the view does not have, they are ignored.
 func (f *fetcher) fetchRemote(from mailstore.Relay, uids imap.UIDSet) error {
+	if f.marksSeen() && uidset.Count(uids) > 1 {
+		return f.fetchThenMark(from, uids)
+	}
 	// Not at the same time on two connections: a virtual mailbox of unread mail would lose the messages
 	// before they are fetched.
 	seenModSeq, seen := f.markSeen(uids)
@@ -32,19 +36,63 @@ func (f *fetcher) fetchRemote(from mailstore.Relay, uids imap.UIDSet) error {
 	return err
 }
 
+// fetchThenMark is fetchRemote with a lateSeen.
+func (f *fetcher) fetchThenMark(from mailstore.Relay, uids imap.UIDSet) error {
+	f.late = new(lateSeen)
+	err := f.writeRemote(from, uids, nil)
+	promised := f.markSent()
+	if isFatal(err) || len(promised) == 0 {
+		return err
+	}
+	return cmp.Or(f.retractSeen(promised), err)
+}
+
+// readRows is readFlags, but does not load flags that the responses will not have.
+func (f *fetcher) readRows(uids imap.UIDSet) error {
+	if f.items.Flags || f.items.ModSeq || f.since > 0 || f.marksSeen() {
+		return f.readFlags(uids)
+	}
+	view := f.session.view
+	if err := view.Reach(f.ctx(), 0); err != nil { // the mailbox is gone
+		return err
+	}
+	live := uidset.List(view.ResolveUIDs(uids).UIDs)
+	f.rows = f.rows[:0]
+	for i, number := range view.Numbers(live, nil) {
+		f.rows = append(f.rows, tracker.FlagRow{Number: number, UID: live[i]})
+	}
+	return nil
+}
+
+// A spanFetcher is a mailstore.Relay that can ask for ranges that include gaps: UIDs without messages.
+type spanFetcher interface {
+	FetchAcross(ctx context.Context, box mailbox.ID, uids, gaps imap.UIDSet, items *wire.FetchItems) mailstore.Relayed
+}
+
+// askRemote requests data of messages in the selected mailbox.
+func (c *conn) askRemote(ctx context.Context, from mailstore.Relay, uids imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
+	if source, ok := from.(spanFetcher); ok {
+		return source.FetchAcross(ctx, c.session.box, uids, c.gapsAmong(uids), items)
+	}
+	return from.Fetch(ctx, c.session.box, uids, items)
+}
+
 func (f *fetcher) writeRemote(from mailstore.Relay, uids, seen imap.UIDSet) (err error) {
-	if err := f.readFlags(uids); err != nil {
+	if f.srv.closing.Err() != nil {
+		return errClosing
+	}
+	if err := f.readRows(uids); err != nil {
 		return err
 	}
 	rows := f.rows
 	f.missed = f.missed || uint32(len(rows)) < uidset.Count(uids)
-	rows = slices.DeleteFunc(rows, func(r tracker.FlagRow) bool { return r.ModSeq <= f.since })
+	rows = slices.DeleteFunc(rows, func(r tracker.FlagRow) bool { return f.since > 0 && r.ModSeq <= f.since })
 	if len(rows) == 0 {
 		return nil
 	}
 	var wanted imap.UIDSet
 	for i := range rows {
-		wanted.AddNum(rows[i].UID)
+		uidset.Add(&wanted, rows[i].UID)
 	}
 	f.bodyCache = f.bodyCacheSize(len(rows))
 	var key bodyKey
@@ -55,7 +103,7 @@ func (f *fetcher) writeRemote(from mailstore.Relay, uids, seen imap.UIDSet) (err
 			return err
 		}
 	}
-	answer := from.Fetch(f.ctx(), f.session.box, wanted, f.items)
+	answer := f.askRemote(f.ctx(), from, wanted, f.items)
 	left := len(rows)
 	var bodies []*mailstore.Row // for the cache
 	for err == nil {
@@ -75,6 +123,9 @@ func (f *fetcher) writeRemote(from mailstore.Relay, uids, seen imap.UIDSet) (err
 		}
 		rows[i].Number = 0
 		left--
+		if err == nil && left > 0 && f.srv.closing.Err() != nil {
+			err = errClosing
+		}
 	}
 	failure := answer.Close()
 	if err == nil && f.failed == nil && intact(failure) {
@@ -101,7 +152,8 @@ func intact(closed error) bool { return closed == nil || mailbox.KindOf(closed) 
 // writeRemoteMessage writes the response for one message. If the backend stops between two items, the
 // response ends there.
 func (f *fetcher) writeRemoteMessage(answer mailstore.Relayed, r *tracker.FlagRow, nowSeen bool, body *bodyCopy) error {
-	f.begin(r, nowSeen)
+	promised := f.promiseSeen(r)
+	f.begin(r, nowSeen || promised)
 	told := 0
 	for item := answer.Item(); item != nil; item = answer.Item() {
 		if err := f.writeRemoteItem(item, body); err != nil {
@@ -187,7 +239,8 @@ func (f *fetcher) writeFromCache(key bodyKey, rows []tracker.FlagRow, uids, seen
 	}
 	section := &f.items.Sections[0]
 	for i, r := range found {
-		f.begin(&rows[i], seen.Contains(r.UID))
+		promised := f.promiseSeen(&rows[i])
+		f.begin(&rows[i], seen.Contains(r.UID) || promised)
 		if f.items.Size {
 			f.enc.FetchSize(r.Size)
 		}
@@ -213,9 +266,10 @@ func (c *bodyCopy) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// tap returns item.Data. If the cache needs the message, the result also copies the octets to c.
+// tap returns item.Data. If another client could find the message in the cache, the result also copies
+// the octets to c.
 func (f *fetcher) tap(item *mailstore.RelayedItem, c *bodyCopy) io.Reader {
-	if f.bodyCache == 0 || item.Binary || item.Section.Partial != nil || item.Size > f.bodyCache/16 {
+	if f.bodyCache == 0 || item.Binary || item.Section.Partial != nil || item.Size > f.bodyCache/16 || !f.account.mailboxes.sharesContent() {
 		return item.Data
 	}
 	c.row.Body = make([]byte, 0, item.Size)

@@ -13,11 +13,14 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/tracker"
 )
 
 // A FETCH without PEEK sets \Seen before it sends a message, because the response has the new flags
 // (RFC 9051 §6.4.5). Programs that collect UNSEEN mail lose a message that is marked but never sent.
 // So messages are marked in small batches, and the flag is removed from those that were not sent.
+// At a backend each batch would cost two commands, so several messages are marked afterwards: see
+// lateSeen.
 
 const (
 	// seenBatch and seenBytes limit the unsent messages that stay marked if the node fails in a FETCH,
@@ -32,8 +35,8 @@ const (
 	unmarkGrace = 2 * time.Second
 )
 
-// fetchAll answers the FETCH for all messages, batch by batch.
-func (f *fetcher) fetchAll(uids imap.UIDSet) error {
+// inBatches calls fetch for at most pageSize messages at a time.
+func (f *fetcher) inBatches(uids imap.UIDSet, fetch func(imap.UIDSet) error) error {
 	marksSeen := f.marksSeen()
 	size := uint32(1) // the sizes of messages are not known in advance
 	for page := range uidset.Chunks(uids, pageSize) {
@@ -47,7 +50,7 @@ func (f *fetcher) fetchAll(uids imap.UIDSet) error {
 				batch, page = cutSet(batch, size)
 			}
 			before := f.written()
-			if err := f.fetch(batch); err != nil {
+			if err := fetch(batch); err != nil {
 				return err
 			}
 			average := max((f.written()-before)/uint64(uidset.Count(batch)), 1)
@@ -115,38 +118,107 @@ func (f *fetcher) finishMessage(uid imap.UID) error {
 	if err := f.flushFull(); err != nil {
 		return err
 	}
+	if f.late != nil {
+		f.late.sent = append(f.late.sent, uid)
+	}
 	if f.unsent.Contains(uid) {
 		f.unsent = uidset.Subtract(f.unsent, imap.UIDSetNum(uid))
 	}
 	return nil
 }
 
-// unmarkUnsent ends a batch. It undoes markSeen for the messages that were not sent. The usual reason
-// is a store that has just failed, so unmarkUnsent waits for it.
+// unmarkUnsent ends a batch. It undoes markSeen for the messages that were not sent.
 func (f *fetcher) unmarkUnsent() {
 	unsent := f.unsent
 	f.unsent = nil
 	if len(unsent) == 0 {
 		return
 	}
+	if _, err := f.settleSeen(unsent, imap.StoreFlagsDel); err != nil {
+		f.logFailure(zerolog.WarnLevel, "FETCH", err, "cannot remove \\Seen from messages that were not sent")
+	}
+}
+
+// settleSeen adds or removes \Seen at the end of a download, which may have broken. The usual reason
+// is a store that has just failed, so settleSeen waits for it.
+func (f *fetcher) settleSeen(uids imap.UIDSet, op imap.StoreFlagsOp) (*mailbox.Change, error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(f.ctx()))
 	defer cancel()
 	stop := context.AfterFunc(f.ctx(), func() { time.AfterFunc(unmarkGrace, cancel) })
 	defer stop()
 	began := time.Now()
 	for {
-		done, err := f.srv.opts.Store.UpdateFlags(ctx, f.session.box, unsent, f.seenUpdate(imap.StoreFlagsDel))
+		done, err := f.srv.opts.Store.UpdateFlags(ctx, f.session.box, uids, f.seenUpdate(op))
 		if err == nil {
 			if done.Change != nil {
 				f.reachWritten(done.Change)
 			}
-			return
+			return done.Change, nil
 		}
 		kind := mailbox.KindOf(err)
 		temporary := kind == mailbox.Unavailable || kind == mailbox.Unknown
 		if !temporary || time.Since(began) >= unmarkWait || pause.Sleep(f.srv.closing, unmarkPause) != nil {
-			f.logFailure(zerolog.WarnLevel, "FETCH", err, "cannot remove \\Seen from messages that were not sent")
-			return
+			return nil, err
 		}
 	}
+}
+
+// A lateSeen is the state of a FETCH that sets \Seen on messages after it has sent them. Their
+// responses have the flag already.
+type lateSeen struct {
+	promised []tracker.FlagRow // messages whose responses have gained \Seen, with their old flags
+	sent     []imap.UID
+}
+
+// promiseSeen adds \Seen to a row whose response is next, and reports whether the flag is new.
+func (f *fetcher) promiseSeen(r *tracker.FlagRow) bool {
+	permanent := f.session.permanent
+	keepsSeen := permanent == nil || slices.ContainsFunc(permanent, sameFlag(imap.FlagSeen))
+	if f.late == nil || !keepsSeen || r.Flags.System&mailbox.Seen != 0 {
+		return false
+	}
+	f.late.promised = append(f.late.promised, *r)
+	r.Flags.System |= mailbox.Seen
+	return true
+}
+
+// markSent sets \Seen on the messages that were sent. It returns those for which the promise of the
+// flag must be checked.
+func (f *fetcher) markSent() (doubtful imap.UIDSet) {
+	late := f.late
+	f.late = nil
+	for _, r := range late.promised {
+		doubtful = append(doubtful, imap.UIDRange{Start: r.UID, Stop: r.UID})
+	}
+	doubtful = uidset.Merge(doubtful)
+	slices.Sort(late.sent)
+	for chunk := range uidset.Chunks(uidset.Of(late.sent...), remoteChunk) {
+		change, err := f.settleSeen(f.spans(f.named, chunk), imap.StoreFlagsAdd)
+		if err != nil {
+			f.logFailure(zerolog.WarnLevel, "FETCH", err, "cannot set \\Seen on fetched messages")
+			break
+		}
+		if change == nil {
+			continue
+		}
+		// A client with CONDSTORE must still learn the new mod-sequences.
+		if !f.sendsModSeq() && isOnlyEffect(change, late.promised, f.seenUpdate(imap.StoreFlagsAdd)) {
+			f.session.suppressEcho(change, uidset.Intersect(chunk, doubtful))
+		}
+		doubtful = uidset.Subtract(doubtful, changedBy(change))
+	}
+	return doubtful
+}
+
+// retractSeen writes the flags of the messages among uids that lack \Seen.
+func (f *fetcher) retractSeen(uids imap.UIDSet) error {
+	if err := f.readFlags(uids); err != nil {
+		return err
+	}
+	for i := range f.rows {
+		if r := &f.rows[i]; r.Flags.System&mailbox.Seen == 0 {
+			f.writeFlags(r, f.byUID || f.sendsUID())
+		}
+	}
+	return f.flushFull()
 }

@@ -131,7 +131,7 @@ func (c *conn) nextUpdate(expunges bool) error {
 	view, u, n := c.session.view, &c.update, c.notifier
 	switch {
 	case n == nil || n.flags || n.catchUp:
-		return view.Flush(c.ctx(), expunges, pageSize, u)
+		return view.Flush(c.ctx(), expunges, int(c.flagsAtOnce()), u)
 	case n.messages || expunges && view.ExpungedHere(): // EXPUNGE must be answered in any case
 		view.FlushNumbers(expunges, u)
 	default:

@@ -45,6 +45,7 @@ func (c *conn) findFor(s *search, args *wire.Search, err error) (result found, _
 		if args.ModSeq {
 			c.useCondStore()
 		}
+		s.needsOnlyUIDs = !args.ModSeq && !args.Update
 		result, err = c.find(s, args.Key)
 	}
 	return result, c.unsave(args, err)
@@ -129,6 +130,9 @@ func (c *conn) find(s *search, keys wire.SearchAnd) (found, error) {
 	case len(s.byFlags) == 0 && s.upstream == nil:
 		return c.findStored(s, keys, candidates) // no flags are needed
 	}
+	if forwarded := c.keysForBackend(s, keys, candidates); forwarded != nil {
+		return c.findAtBackend(s, forwarded, candidates)
+	}
 	result, err := c.findByFlags(s, s.byFlags, candidates)
 	if err != nil || !stored || len(result.uids) == 0 {
 		return result, err
@@ -148,7 +152,7 @@ func (c *conn) find(s *search, keys wire.SearchAnd) (found, error) {
 // and knows which messages exist.
 func (c *conn) findByFlags(s *search, keys matchers, uids imap.UIDSet) (result found, err error) {
 	m := candidate{search: s} // one for all messages, because flags need no other data
-	for chunk := range uidset.Chunks(uids, pageSize) {
+	for chunk := range uidset.Chunks(uids, c.flagsAtOnce()) {
 		if err := s.checkDeadline(); err != nil {
 			return found{}, err
 		}

@@ -27,7 +27,8 @@ type search struct {
 	byFlags, byRows, byTexts matchers
 	within                   imap.UIDSet
 
-	ends ends // of the result that the answer needs
+	ends          ends // of the result that the answer needs
+	needsOnlyUIDs bool // the answer has no mod-sequences, and no updates follow it
 
 	fields  mailstore.Fields // that the store's rows must have
 	buffers *message.Matcher // the matcher that has the buffers; all matchers use them in turn

@@ -211,7 +211,7 @@ func (c *conn) close() error {
 		return err
 	}
 	if !c.session.readOnly && c.rights().Has(mailbox.RightExpunge) { // RFC 4314 §4
-		if _, err := c.expungeDeleted(allUIDs); err != nil {
+		if err := c.account.mailboxes.expungeOnClose(c); err != nil {
 			return err
 		}
 	}

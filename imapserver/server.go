@@ -46,6 +46,7 @@ type Server struct {
 	followers    guests // connections that follow mailboxes by NOTIFY: new rights may concern them
 	deflate      *stream.Deflate
 	sorted       sorting.Cache
+	sampled      sampleCache
 	sorting      sortQueue
 	// appending is the memory of messages that are waiting for the others of their APPEND.
 	appending atomic.Int64

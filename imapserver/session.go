@@ -307,6 +307,7 @@ func (c *conn) writeFlagList(uid imap.UID, flags mailbox.Flags) {
 // resolved has the messages that a command's set names.
 type resolved struct {
 	tracker.Resolved
+	named imap.NumSet // the client's set
 	byUID bool
 }
 
@@ -325,17 +326,18 @@ func (c *conn) resolve(set imap.NumSet) (resolved, error) {
 	if imap.IsSearchRes(set) {
 		set = c.session.saved
 	}
+	named := set
 	switch set := set.(type) {
 	case imap.UIDSet:
 		if err := c.announceNamed(set); err != nil {
 			return resolved{}, err
 		}
-		return resolved{Resolved: view.ResolveUIDs(set), byUID: true}, nil
+		return resolved{Resolved: view.ResolveUIDs(set), named: named, byUID: true}, nil
 	case imap.SeqSet:
 		r, err := view.Resolve(set)
 		// "1:*" is not valid in an empty mailbox (RFC 9051 §9, seq-number), but many clients send it.
 		if n, _ := view.Told(); err == nil || n == 0 && set.Dynamic() {
-			return resolved{Resolved: r}, nil
+			return resolved{Resolved: r, named: named}, nil
 		}
 	}
 	return resolved{}, bad("no message has this number")

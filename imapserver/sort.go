@@ -131,6 +131,16 @@ func (c *conn) thread() error {
 	if err != nil {
 		return err
 	}
+	lists, err := c.account.messages.thread(c, found.uids, args.Algorithm)
+	if err != nil {
+		return err
+	}
+	if lists != nil {
+		c.enc.Raw("* THREAD")
+		c.enc.Buf = append(c.enc.Buf, lists...)
+		c.enc.CRLF()
+		return nil
+	}
 	threads, err := c.threadFound(s, &found, args.Algorithm)
 	if err != nil {
 		return err

@@ -21,14 +21,18 @@ import (
 // sortValues returns the values of each key for the messages of f. Values that no earlier command
 // needed are read from the store. sortValues removes messages from f that were expunged meanwhile.
 func (c *conn) sortValues(s *search, f *found, keys []sorting.Key) (sorting.Selection, error) {
-	table := c.sortTable()
+	box := c.sortedMailbox() // it may change while the values are read
+	if err := c.account.messages.inheritSortValues(c, box); err != nil {
+		return sorting.Selection{}, err
+	}
+	table := c.sortTable(box)
 	values, lack := table.Select(keys, f.uids)
 	if lack == nil {
 		return values, nil
 	}
 	c.scanning = nil // the search has ended, so the client is no longer told its progress
 	batches, err := c.readSortValues(s, lack)
-	c.keepSortValues(batches) // also after an error, so that the client's next attempt takes less time
+	c.keepSortValues(box, batches) // also after an error, so that the client's next attempt takes less time
 	if err != nil {
 		return sorting.Selection{}, err
 	}
@@ -42,8 +46,8 @@ func (c *conn) sortValues(s *search, f *found, keys []sorting.Key) (sorting.Sele
 }
 
 // sortTable returns the values in memory for the selected mailbox.
-func (c *conn) sortTable() *sorting.Table {
-	table := c.srv.sorted.Get(c.sortedMailbox())
+func (c *conn) sortTable(box sorting.Mailbox) *sorting.Table {
+	table := c.srv.sorted.Get(box)
 	if count, _ := c.session.view.Told(); table.Len() > 2*int(count)+pageSize {
 		return new(sorting.Table) // most of its messages are expunged
 	}
@@ -52,13 +56,13 @@ func (c *conn) sortTable() *sorting.Table {
 
 // keepSortValues adds values to those in memory. Other connections may have added values since the
 // last call of sortTable.
-func (c *conn) keepSortValues(batches []*sorting.Batch) {
+func (c *conn) keepSortValues(box sorting.Mailbox, batches []*sorting.Batch) {
 	limit := int(c.srv.settings.Load().SortMemory)
-	table := c.sortTable().With(batches)
+	table := c.sortTable(box).With(batches)
 	if table.Bytes() > limit {
 		table = new(sorting.Table).With(batches)
 	}
-	c.srv.sorted.Put(c.sortedMailbox(), table, limit)
+	c.srv.sorted.Put(box, table, limit)
 }
 
 func (c *conn) sortedMailbox() sorting.Mailbox {
@@ -175,7 +179,7 @@ func (c *conn) remoteSortValues(from mailstore.Relay, uids imap.UIDSet, fields m
 	}
 	r := remoteHeader{parser: message.NewParser(message.Limits{}), add: add, items: immutableItems(&items)}
 	return c.whileConnected(func(ctx context.Context) error {
-		answer := from.Fetch(ctx, c.session.box, uids, &items)
+		answer := c.askRemote(ctx, from, uids, &items)
 		for uid := answer.Next(); uid != 0; uid = answer.Next() {
 			if err := r.next(answer, uid); err != nil {
 				answer.Close()

@@ -19,7 +19,7 @@ func (c *conn) storeOther(args *wire.Store) error {
 	if err != nil || len(which.UIDs) == 0 {
 		return err
 	}
-	set := []wire.Value{{Form: wire.Word, Text: which.UIDs.String()}, {Form: wire.Punctuation, Text: " "}}
+	set := []wire.Value{{Form: wire.Word, Text: c.spans(which.named, which.UIDs).String()}, {Form: wire.Punctuation, Text: " "}}
 	if err := c.pass("UID STORE", append(set, args.Other...)); err != nil {
 		return err
 	}
@@ -72,18 +72,22 @@ func (c *conn) store() error {
 	var modified imap.UIDSet
 	var suppressed mailbox.ModSeq // of the first Change that the View suppresses
 	missed := false
-	for chunk := range uidset.Chunks(which.UIDs, mailstore.ChunkSize) {
+	size := uint32(mailstore.ChunkSize)
+	if c.account.takesRanges {
+		size = remoteChunk
+	}
+	for chunk := range uidset.Chunks(which.UIDs, size) {
 		mayHide := args.Flags.Silent && c.account.mergesChanges
 		var before []tracker.FlagRow
 		if mayHide {
 			before = c.session.view.CachedFlags(chunk)
 		}
-		done, err := c.srv.opts.Store.UpdateFlags(c.ctx(), c.session.box, chunk, update)
+		done, err := c.srv.opts.Store.UpdateFlags(c.ctx(), c.session.box, c.spans(which.named, chunk), update)
 		if err != nil {
 			c.session.view.TellAgain(suppressed) // after NO the client must learn which flags have changed
 			return err
 		}
-		modified.AddSet(done.Modified)
+		modified.AddSet(uidset.Intersect(done.Modified, chunk))
 		var changed imap.UIDSet
 		if done.Change != nil {
 			c.reachWritten(done.Change)
@@ -173,7 +177,7 @@ func (c *conn) writeStored(args *wire.Store, chunk, changed imap.UIDSet) (gone b
 		chunk = changed
 	}
 	withUID := c.sendsUID() || c.byUID && c.enabled&uidOnly == 0
-	for part := range uidset.Chunks(chunk, pageSize) {
+	for part := range uidset.Chunks(chunk, c.flagsAtOnce()) {
 		if err := c.readFlags(part); err != nil {
 			return false, err
 		}

@@ -3,6 +3,8 @@ package sorting
 import (
 	"sync"
 
+	"github.com/emersion/go-imap/v2"
+
 	"github.com/starling-mail/starling/internal/base/lru"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -44,6 +46,18 @@ func (c *Cache) Put(box Mailbox, t *Table, limit int) {
 	*c.tables.At(box, int64(t.bytes)) = t
 	for c.tables.Size() > int64(limit) {
 		c.tables.RemoveOldest()
+	}
+}
+
+// Move removes the Table of from, and makes its values of the UIDs up to last the Table of to. If last is
+// 0, the Table of to stays as it is. limit is as for Put.
+func (c *Cache) Move(from, to Mailbox, last imap.UID, limit int) {
+	t := c.Get(from)
+	c.mu.Lock()
+	c.tables.Remove(from)
+	c.mu.Unlock()
+	if last > 0 {
+		c.Put(to, t.upTo(last), limit)
 	}
 }
 

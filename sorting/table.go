@@ -154,6 +154,23 @@ func (t *Table) With(batches []*Batch) *Table {
 	return &sum
 }
 
+// upTo returns a Table with the values of the UIDs up to last. It shares the memory of t.
+func (t *Table) upTo(last imap.UID) *Table {
+	part := *t
+	for key := range part.columns {
+		c := &part.columns[key]
+		n, found := slices.BinarySearch(c.uids, last)
+		if found {
+			n++
+		}
+		*c = column{head(c.uids, n), Values{head(c.Numbers, n), head(c.Texts, n), head(c.Links, n)}}
+	}
+	return &part
+}
+
+// head returns at most the first n values.
+func head[V any](values []V, n int) []V { return values[:min(n, len(values))] }
+
 // join returns a column with all values of the given columns. If several have the same message, its
 // values are equal.
 func join(columns []*column) column {

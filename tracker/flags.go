@@ -23,9 +23,12 @@ type FlagRow struct {
 }
 
 const (
-	loadRows  = 1024 // approximate number of messages in one read from the store
-	loadSlack = 64   // room for messages that arrive during the read
-	loadTries = 3    // reads of the same messages if the mailbox keeps changing
+	loadRows = 1024 // approximate number of messages in one read from the store
+	// maxLoadRows replaces loadRows for a caller that asks for more messages at once, because each
+	// read is a command to a backend.
+	maxLoadRows = 20_000
+	loadSlack   = 64 // room for messages that arrive during the read
+	loadTries   = 3  // reads of the same messages if the mailbox keeps changing
 	// A backend with several processes may return an older state than the one that the
 	// tracker knows, for example from another node's event. Then the read is repeated up to
 	// oldTries times, with a pause before each.
@@ -34,8 +37,8 @@ const (
 )
 
 // Flags appends flags to dst, in ascending order of UID: one row for each live message in uids that
-// the client was told of. uids must be static and ascending, and should contain at most about 1,000
-// messages. When Flags returns, the tracker has all changes that the rows are based on.
+// the client was told of. uids must be static and ascending, and few enough for their rows to fit
+// into memory. When Flags returns, the tracker has all changes that the rows are based on.
 func (v *View) Flags(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]FlagRow, error) {
 	v.t.mu.Lock()
 	n, told := len(dst), v.numbers.Told()
@@ -245,6 +248,10 @@ func (t *tracker) logged(uids imap.UIDSet, minUID imap.UID, dst []FlagRow) ([]Fl
 // the number of messages to request. It skips cached blocks. It returns whole blocks, so that
 // messages added to them during the read are included.
 func (t *tracker) toLoad(uids imap.UIDSet, minUID imap.UID) (load imap.UIDSet, n int) {
+	most := loadRows
+	if uidset.Count(uids) > loadRows {
+		most = maxLoadRows
+	}
 	for _, r := range uids {
 		if k := len(load); k > 0 {
 			if load[k-1].Stop == math.MaxUint32 {
@@ -252,7 +259,7 @@ func (t *tracker) toLoad(uids imap.UIDSet, minUID imap.UID) (load imap.UIDSet, n
 			}
 			minUID = load[k-1].Stop + 1
 		}
-		for start := max(r.Start, minUID); n < loadRows; {
+		for start := max(r.Start, minUID); n < most; {
 			// Skip blocks without live UIDs: a set may span millions of them.
 			uid, ok := t.index.UID(t.index.Rank(start-1) + 1)
 			if !ok || uid > r.Stop {

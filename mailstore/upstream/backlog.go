@@ -8,7 +8,8 @@ import (
 )
 
 // maxBacklog limits the updates in a backlog. Beyond that, the watcher reads its mailbox again.
-const maxBacklog = 1024
+// There is room for the answer to the largest STORE of package imapserver.
+const maxBacklog = 8192
 
 // A backlog collects the updates of a mailbox while commands use the watcher's connection. So the watcher
 // can continue there without reading the mailbox again.
@@ -24,7 +25,7 @@ type backlog struct {
 // startBacklog starts a backlog on c, which the watcher is about to release.
 func (w *mailboxWatcher) startBacklog(c *conn.Conn) {
 	b := &backlog{conn: c}
-	w.connection.backlog = b
+	w.backlog.Store(b)
 	w.unfollowed.Store(false)
 	c.Follow = func(u conn.Update) {
 		first, abandoned := b.record(u)
@@ -71,6 +72,37 @@ func (b *box) noteUse(c *conn.Conn) {
 	}
 }
 
+// mirrorBacklog is backlogOn for a mailbox with a mirror, and nil for others.
+func (b *box) mirrorBacklog(c *conn.Conn) *backlog {
+	if _, m := b.mirror(); m == nil {
+		return nil
+	}
+	return b.backlogOn(c)
+}
+
+// backlogOn returns the backlog by which the mailbox's watcher gets the responses of c, or nil.
+func (b *box) backlogOn(c *conn.Conn) *backlog {
+	w := b.currentWatcher()
+	if w == nil {
+		return nil
+	}
+	if log := w.backlog.Load(); log != nil && log.conn == c {
+		return log
+	}
+	return nil
+}
+
+// isPending reports whether the backlog is complete, and its watcher has yet to replay it or to list the
+// mailbox. Then the watcher will know the effects of all commands so far. b may be nil.
+func (b *backlog) isPending() bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.broken && !b.abandoned
+}
+
 // hasUpdates reports whether the server has reported anything. b may be nil.
 func (b *backlog) hasUpdates() bool {
 	if b == nil {
@@ -84,11 +116,10 @@ func (b *backlog) hasUpdates() bool {
 // abandonBacklog ends the backlog, and returns its connection and updates. The connection is nil if
 // they are incomplete.
 func (w *mailboxWatcher) abandonBacklog() (*conn.Conn, []conn.Update) {
-	b := w.connection.backlog
+	b := w.backlog.Swap(nil)
 	if b == nil {
 		return nil, nil
 	}
-	w.connection.backlog = nil
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	updates := b.updates

@@ -39,17 +39,21 @@ type box struct {
 	isPublisher atomic.Bool                    // see Store.electPublisher
 	endIsKnown  atomic.Bool                    // its deletion, renaming or replacement needs no public event
 	lastHint    atomic.Pointer[mailbox.Change] // that the session itself has sent
-	survived    atomic.Pointer[time.Time]      // see isInSeries
+	survived    atomic.Pointer[time.Time]      // see noteSurvival
+	lastAppend  atomic.Pointer[appendReport]   // until its client has taken it
 	generation  atomic.Uint64                  // see contentKey
 	handover    handover                       // guarded by Store.mu
+	lingering   *time.Timer                    // see Store.linger; guarded by Store.mu
+	lingersFor  mailbox.ModSeq                 // guarded by Store.mu
 	held        bool                           // a subscriber has named it; guarded by Store.mu
 
 	mu      sync.Mutex
 	watcher *mailboxWatcher // not nil while the mailbox is watched
 	// recentFrom is the first message that is recent and that no client has claimed; 0: unknown.
-	recentFrom imap.UID
-	recentTo   imap.UID // the server has given this session the recent messages below it
-	rights     *rights  // nil until a client has opened the mailbox by SELECT
+	recentFrom   imap.UID
+	recentTo     imap.UID // the server has given this session the recent messages below it
+	recentNumber uint32   // the sequence number of recentFrom while that is unlistedUID; 0: none
+	rights       *rights  // nil until a client has opened the mailbox by SELECT
 }
 
 // maxMessages returns the largest number of messages that a mailbox may have, so that a server

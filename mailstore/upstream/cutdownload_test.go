@@ -11,12 +11,15 @@ import (
 // the client, even if the server needs a while to come back. Message 20 was read before.
 func TestServerFailsInDownload(t *testing.T) {
 	for name, c := range map[string]struct {
+		set   string
 		cutAt string
 		want  string
 	}{
-		"within a message":      {cutAt: "mail 6", want: "* SEARCH 1 2 3 4 5 20\r\n"},
-		"in the second batch":   {cutAt: "mail 18", want: "* SEARCH 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 20\r\n"},
-		"in the reply to STORE": {cutAt: `FLAGS (\Seen`, want: "* SEARCH 20\r\n"},
+		"within a message":                 {"1:*", "mail 6", "* SEARCH 1 2 3 4 5 20\r\n"},
+		"within the first message":         {"1:*", "mail 1", "* SEARCH 20\r\n"},
+		"within the only message":          {"3", "mail 3", "* SEARCH 20\r\n"},
+		"in the reply to the STORE after":  {"2:4", `FLAGS (\Seen`, "* SEARCH 2 3 4 20\r\n"},
+		"in the reply to the STORE before": {"3", `FLAGS (\Seen`, "* SEARCH 20\r\n"},
 	} {
 		for _, hidden := range []string{"", "QRESYNC CONDSTORE"} {
 			t.Run(name+" without "+hidden, func(t *testing.T) {
@@ -29,7 +32,7 @@ func TestServerFailsInDownload(t *testing.T) {
 					reader := s.client(0, "secret", "SELECT INBOX", `STORE 20 +FLAGS (\Seen)`, "FETCH 1:* FLAGS")
 					s.set(func() { s.cutAt = c.cutAt })
 					time.AfterFunc(10*time.Second, func() { s.set(func() { s.down = false }) })
-					answer := reader.run("FETCH 1:* RFC822")
+					answer := reader.run("FETCH " + c.set + " RFC822")
 
 					direct.ok("EXAMINE INBOX")
 					direct.ok("UID SEARCH SEEN", c.want)

@@ -4,6 +4,8 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/rules"
 )
 
 // An effect is the Change of a client's command, as the server has reported it to that client. With
@@ -12,6 +14,9 @@ import (
 // publishEffect publishes the effect of a command, if the session knows all changes before it. So its
 // watcher need not ask the server. Otherwise publishEffect returns nil.
 func (s *Store) publishEffect(b *box, effect *mailbox.Change) *mailbox.Change {
+	if n, native := b.source.(*nativeSource); native && b.needsCounts() {
+		return s.showEffect(n, effect)
+	}
 	c, news := b.source.applyEffect(effect)
 	if news {
 		s.publishChange(b, c)
@@ -22,14 +27,37 @@ func (s *Store) publishEffect(b *box, effect *mailbox.Change) *mailbox.Change {
 	return c
 }
 
-// applyEffect implements changeSource.
-func (n *nativeSource) applyEffect(effect *mailbox.Change) (c *mailbox.Change, news bool) {
+// showEffect is publishEffect for a mailbox whose events need counts. The watcher publishes the
+// change later, so that the client does not wait for them.
+func (s *Store) showEffect(n *nativeSource, effect *mailbox.Change) *mailbox.Change {
+	if n.advanceBy(effect) < effect.Prev {
+		return nil
+	}
+	b := n.box
+	shown := s.showChange(b, effect)
+	if w := b.currentWatcher(); w != nil && shown {
+		w.request(resyncRequest{urgency: whenLeased, written: flaggedBy(effect), inBacklog: w.backlog.Load().isPending()})
+	} else if w != nil {
+		return nil // a program that does not use TrackedID gets only the published Change
+	}
+	s.tellOthers(b, flaggedBy(effect))
+	return effect
+}
+
+// advanceBy records an effect if it is the next change. It returns the mod-sequence that was known before.
+func (n *nativeSource) advanceBy(effect *mailbox.Change) (known mailbox.ModSeq) {
 	n.mu.Lock()
-	known := n.state.modseq
+	defer n.mu.Unlock()
+	known = n.state.modseq
 	if known == effect.Prev {
 		n.state.modseq = effect.ModSeq
 	}
-	n.mu.Unlock()
+	return known
+}
+
+// applyEffect implements changeSource.
+func (n *nativeSource) applyEffect(effect *mailbox.Change) (c *mailbox.Change, news bool) {
+	known := n.advanceBy(effect)
 	switch {
 	case known >= effect.ModSeq: // the server has reported it to the watcher, too
 		return effect, false
@@ -55,17 +83,31 @@ func flaggedBy(effect *mailbox.Change) (uids imap.UIDSet) {
 	return uids
 }
 
-// applyEffect implements changeSource. Another client may have changed the same flags since, and
-// the server may have reported this already. So the watcher checks the messages again, but the
-// client need not wait for that.
+// applyEffect implements changeSource.
 func (o *mirrorSource) applyEffect(effect *mailbox.Change) (c *mailbox.Change, news bool) {
 	w, m := o.box.mirror()
 	if w == nil {
 		return nil, false
 	}
 	c = m.commitFlags(effect.Flags)
-	w.remindLater(flaggedBy(effect))
 	return c, c != nil
+}
+
+// mirrorShows reports whether the mailbox has a mirror in which an update would change no message.
+func (b *box) mirrorShows(uids imap.UIDSet, u mailstore.FlagUpdate) bool {
+	_, m := b.mirror()
+	if m == nil {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for e := range m.messages.within(uids...) {
+		flags := m.messages.flags.list[e.flagSet&^changed]
+		if e.flagSet&changed != 0 || rules.Apply(flags, u.Op, u.Flags) != flags {
+			return false
+		}
+	}
+	return m.modseq > 0 && uids[len(uids)-1].Stop < m.next
 }
 
 // commitFlags sets flags that the server has reported to a client, and commits them. It returns nil

@@ -23,12 +23,37 @@ func TestEffectFollowsKnownModSeq(t *testing.T) {
 		"other message":   {1, 11, false},
 	} {
 		w := flagWriter{native: true, known: nativeState{modseq: 10, uidNext: 5}, uids: uidRange(3, 9), rows: []conn.Row{{UID: c.uid, ModSeq: c.modseq, HasFlags: true}}}
-		e, _ := w.effect(&box{})
+		e, _ := w.effect(&box{}, 0)
 		same(t, name, e != nil, c.want)
 	}
 	n := &nativeSource{state: nativeState{modseq: 9}}
 	change, _ := n.applyEffect(&mailbox.Change{Prev: 10, ModSeq: 11})
 	same(t, "applied after a gap", change != nil, false)
+}
+
+// TestEffectOfSeveralSteps: Cyrus gives each changed message its own mod-sequence. The answer is the whole
+// change only if it has each of them, and the server has reported nothing else.
+func TestEffectOfSeveralSteps(t *testing.T) {
+	for name, c := range map[string]struct {
+		modseqs  []mailbox.ModSeq
+		reported mailbox.ModSeq
+		want     mailbox.ModSeq // 0: no effect
+	}{
+		"each step":                {[]mailbox.ModSeq{11, 12, 13}, 13, 13},
+		"a step is missing":        {[]mailbox.ModSeq{11, 13}, 13, 0},
+		"an expunge was reported":  {[]mailbox.ModSeq{11, 12, 13}, 0, 0},
+		"a later step is reported": {[]mailbox.ModSeq{11, 12}, 13, 0},
+	} {
+		w := flagWriter{native: true, known: nativeState{modseq: 10, uidNext: 9}, uids: uidRange(1, 8)}
+		for i, modseq := range c.modseqs {
+			w.rows = append(w.rows, conn.Row{UID: imap.UID(i + 1), ModSeq: modseq, HasFlags: true})
+		}
+		e, _ := w.effect(&box{}, c.reported)
+		same(t, name, e != nil, c.want != 0)
+		if e != nil {
+			same(t, name, []any{e.Prev, e.ModSeq, e.Merged}, []any{10, c.want, true})
+		}
+	}
 }
 
 // TestEffectWaitsForEarlierChanges: a tracker has read changes that the watcher has not published yet.

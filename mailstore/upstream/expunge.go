@@ -3,6 +3,7 @@ package upstream
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -29,6 +30,7 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 		done         bool // some messages may be gone
 		marked, gone imap.UIDSet
 		known        mailbox.ModSeq // not 0: the only change after it is this expunge
+		log          *backlog       // of the connection; nil if the watcher does not get its responses
 	)
 	err = s.change(ctx, b, op, 0, func(c *conn.Conn) (err error) {
 		if !b.session.can(imap.CapUIDPlus) {
@@ -36,8 +38,12 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 			return err
 		}
 		// If Line is 0, the mailbox's watcher numbers the changes, and must check each removed
-		// message. uids may cover the whole mailbox, so find out which messages will be removed.
-		if b.Line == 0 {
+		// message unless it gets the responses of c. uids may cover the whole mailbox, so find out
+		// which messages will be removed.
+		if followed := b.backlogOn(c); followed.isPending() {
+			log = followed
+		}
+		if b.Line == 0 && log == nil {
 			deleted, err := searchDeleted(ctx, c)
 			if err != nil {
 				return err
@@ -47,7 +53,7 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 		before := c.ModSeq()
 		gone, err = uidExpunge(ctx, c, uids, &done)
 		switch {
-		case err != nil || before == 0:
+		case err != nil || before == 0 || b.Line == 0:
 		case isOnlyChange(before, c.ModSeq(), gone):
 			known = before
 		default:
@@ -62,6 +68,10 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 		return nil, err
 	}
 	switch {
+	case err == nil && b.Line == 0 && log != nil:
+		change := b.resyncFor(ctx, resyncRequest{inBacklog: log.isPending()})
+		s.tellOthers(b, expungedBy(change))
+		return change, nil
 	case err != nil || b.Line == 0:
 	case known == 0:
 		s.resyncSoon(b, nil)
@@ -69,7 +79,7 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 	case len(gone) == 0:
 		return b.hint(progress{b.Line, known}), nil
 	default:
-		s.resyncSoon(b, nil)
+		s.resyncSoonAfter(log, b, nil)
 		change := b.expunged(gone)
 		change.Prev = known
 		return change, nil
@@ -79,6 +89,39 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 		change = b.expunged(gone)
 	}
 	return change, partlyDone(op, done, err)
+}
+
+// expungedBy returns the messages that a Change, which may be nil, has removed.
+func expungedBy(c *mailbox.Change) imap.UIDSet {
+	if c == nil {
+		return nil
+	}
+	return c.Expunged
+}
+
+// Close removes the messages with \Deleted for a client's CLOSE. The server decides whether the user may
+// do so: otherwise CLOSE succeeds, and removes nothing (RFC 4314 §4).
+func (r remote) Close(ctx context.Context, id mailbox.ID) (*mailbox.Change, error) {
+	const op = "close mailbox"
+	s := r.store
+	ctx = r.context(ctx)
+	b, err := s.box(ctx, id, op)
+	if err != nil {
+		return nil, err
+	}
+	// CLOSE does not name the removed messages, and would take the mailbox from the watcher.
+	if r.Clients() > 1 || !s.o.NoWebhooks {
+		change, err := s.Expunge(ctx, id, imap.UIDSet{{Start: 1, Stop: math.MaxUint32}})
+		if _, refused := errors.AsType[*conn.StatusError](err); !refused || outcomeUnknown(err) {
+			return change, err
+		}
+	}
+	const wholeMailbox = 0
+	err = s.change(ctx, b, op, wholeMailbox, func(c *conn.Conn) error { return c.Do(ctx, &conn.Unselect{Expunge: true}) })
+	if err == nil || outcomeUnknown(err) {
+		s.resyncSoon(b, nil)
+	}
+	return nil, err
 }
 
 // isOnlyChange reports whether the removal of gone, which may be empty, explains the step between two

@@ -58,6 +58,7 @@ var featureRows = []featureRow{
 	},
 	{
 		name:      "THREAD",
+		native:    []imap.Cap{"THREAD=REFERENCES"},
 		emulation: "Starling reads the headers of a mailbox when it is first threaded",
 	},
 	{

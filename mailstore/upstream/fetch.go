@@ -8,6 +8,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/base/uidspan"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
@@ -36,7 +37,13 @@ type fetcher struct {
 
 // Fetch implements mailstore.Relay.
 func (f *fetcher) Fetch(ctx context.Context, box mailbox.ID, uids imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
-	a := &fetchAnswer{ctx: ctx, fetcher: f, request: newRequest(items)}
+	return f.FetchAcross(ctx, box, uids, nil, items)
+}
+
+// FetchAcross is Fetch for a caller that knows gaps: UIDs without messages, which the commands to the
+// server may include.
+func (f *fetcher) FetchAcross(ctx context.Context, box mailbox.ID, uids, gaps imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
+	a := &fetchAnswer{ctx: ctx, fetcher: f, gaps: gaps, request: newRequest(items)}
 	a.current = newHeldMessage(a.request)
 	a.target, a.err = f.find(ctx, box)
 	a.box = boxKey{box, a.target.want.UIDValidity, a.target.owner}
@@ -63,6 +70,7 @@ type fetchAnswer struct {
 	uids    imap.UIDSet // not looked up in the cache yet; ignore UIDs below the field next
 	next    imap.UID
 	missing imap.UIDSet // not in the cache, and not requested from the server yet
+	gaps    imap.UIDSet // see FetchAcross
 
 	lease     *connpool.Lease
 	selection *selection
@@ -134,9 +142,11 @@ func (a *fetchAnswer) ask() bool {
 	if len(a.missing) == 0 {
 		return false
 	}
-	for a.piece = range conn.Pieces(a.missing, max(maxSet-len(a.request.text), minSet)) {
+	var spans imap.UIDSet
+	for spans = range conn.Pieces(uidspan.Join(a.missing, a.gaps), max(maxSet-len(a.request.text), minSet)) {
 		break
 	}
+	a.piece = uidset.Intersect(a.missing, spans)
 	if a.lease == nil {
 		a.lease, a.err = a.target.session.Get(a.ctx, a.target.want)
 		if a.err != nil {
@@ -149,7 +159,7 @@ func (a *fetchAnswer) ask() bool {
 	}
 	a.reported = a.reported[:0]
 	a.incomplete.clear()
-	a.messages = a.lease.Fetch(a.ctx, conn.Fetch{UIDs: a.piece, Items: a.request.text}, a.selection.takePending()...)
+	a.messages = a.lease.Fetch(a.ctx, conn.Fetch{UIDs: spans, Items: a.request.text}, a.selection.takePending()...)
 	return true
 }
 
@@ -170,7 +180,7 @@ func (a *fetchAnswer) finishCommand() {
 	}
 	repairing := a.repair.active()
 	if !repairing {
-		a.missing = a.missing[len(a.piece):]
+		a.missing = uidset.Subtract(a.missing, a.piece)
 	}
 	if err != nil && !partial(err) {
 		a.err = a.fault(err)

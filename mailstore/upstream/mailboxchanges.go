@@ -97,7 +97,11 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	// Lookup records the mailbox's ID, which the event about the deletion needs: sessions on other
 	// nodes know the mailbox only by its ID.
-	info, lookupErr := s.Lookup(ctx, account, name)
+	info, known := remote{store: s, session: sess}.Known(name, false)
+	var lookupErr error
+	if !known {
+		info, lookupErr = s.Lookup(ctx, account, name)
+	}
 	switch {
 	case lookupErr == nil:
 		name = info.Name
@@ -112,6 +116,9 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	err := w.changeNames(ctx, op, atMostOnce, func(*conn.Conn) []conn.Command {
 		return []conn.Command{&conn.Delete{Mailbox: sess.serverName(name)}}
 	})
+	if known && unexplained(err) { // another program may have deleted it
+		_, lookupErr = s.Lookup(ctx, account, name)
+	}
 	if lookupErr != nil && unexplained(err) {
 		return lookupErr
 	}

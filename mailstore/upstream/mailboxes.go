@@ -121,6 +121,8 @@ func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name stri
 	var want connpool.Want
 	if open != nil {
 		want.Mailbox = sess.serverName(name)
+		isWatched := before != nil && before.currentWatcher() != nil
+		open.listsNext = !sess.qresync && !isWatched && clientSelectOf(ctx) != nil
 	}
 	err = sess.Run(ctx, want, func(c *conn.Conn) (err error) {
 		if open != nil {
@@ -197,7 +199,7 @@ func (s *Store) statusWithValidity(
 // which a tracker will need next. Otherwise the mailbox's watcher lists them.
 func (sess *session) statusByOpening(ctx context.Context, c *conn.Conn, serverName string, o *opening) (conn.Status, error) {
 	mustEnable := sess.can(imap.CapCondStore) && !sess.qresync
-	*o = opening{sel: conn.Select{Mailbox: serverName, ReadOnly: o.sel.ReadOnly, CondStore: mustEnable}}
+	*o = opening{sel: conn.Select{Mailbox: serverName, ReadOnly: o.sel.ReadOnly, CondStore: mustEnable}, listsNext: o.listsNext}
 	if sess.qresync && clientSelectOf(ctx) != nil {
 		o.all = listOfUIDs()
 	}

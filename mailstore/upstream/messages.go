@@ -18,6 +18,14 @@ import (
 // octets (RFC 7162 §4). Other long arguments take a part of it.
 const maxSet = 8000
 
+// fitsCommand reports whether the text of a set has at most size octets.
+func fitsCommand(uids imap.UIDSet, size int) bool {
+	for piece := range conn.Pieces(uids, size) {
+		return len(piece) == len(uids)
+	}
+	return true
+}
+
 // Page implements mailstore.Messages, but returns only flags. Clients get all other items through
 // the account's mailstore.Relay.
 func (s *Store) Page(
@@ -92,15 +100,23 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		}
 		return mayBeDead, w.prepare(ctx, l.Conn)
 	}
+	reported := false // to the mailbox's watcher
 	run := func(c *conn.Conn) error {
+		isFollowed := b.backlogOn(c).isPending()
+		exists := c.Exists()
 		w.do(ctx, c, cmd)
 		if refusesKeywords(cmd.Err, flags) {
 			cmd = appendCommand(b, messages, false)
 			w.do(ctx, c, cmd)
 		}
+		reported = isFollowed && c.Follow != nil && c.Exists() > exists && b.expectAppended(cmd.UIDs)
 		return cmd.Err
 	}
-	err = b.session.write(ctx, writeRequest{op: op, repetition: atMostOnce, prepare: prepare, run: run})
+	request := writeRequest{op: op, repetition: atMostOnce, prepare: prepare, run: run}
+	if b.writes.Load() { // where a client has selected the mailbox, the server reports the new messages at once
+		request.near = b.name
+	}
+	err = b.session.write(ctx, request)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		s.gone(b, mailbox.EventDeleted)
 	}
@@ -111,7 +127,11 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		return mailstore.Appended{}, err
 	}
 	out := s.appended(ctx, b, before, cmd)
-	s.resyncSoon(b, out.UIDs)
+	if reported && len(out.UIDs) > 0 {
+		s.tellOthers(b, out.UIDs)
+	} else {
+		s.resyncSoon(b, out.UIDs)
+	}
 	return out, nil
 }
 
@@ -200,7 +220,9 @@ func (s *Store) Replace(
 		return &conn.Replace{Append: *appendCommand(dst, []mailstore.Incoming{m}, keywords), Old: uid}
 	}
 	cmd, before := command(true), dst.status.Load()
-	err = s.change(ctx, src, op, 0, func(c *conn.Conn) error {
+	var log *backlog
+	err = s.change(ctx, src, op, uid, func(c *conn.Conn) error {
+		log = src.backlogOn(c)
 		err := c.Do(ctx, cmd)
 		if refusesKeywords(err, m.Flags) {
 			cmd = command(false)
@@ -212,6 +234,12 @@ func (s *Store) Replace(
 		return mailstore.Replaced{}, err
 	}
 	out := mailstore.Replaced{Appended: s.appended(ctx, dst, before, &cmd.Append)}
+	if err == nil && src != dst {
+		out.Expunge = src.expunged(imap.UIDSetNum(uid))
+		s.resyncSoonAfter(log, src, imap.UIDSetNum(uid))
+		s.resyncSoon(dst, out.UIDs)
+		return out, nil
+	}
 	var resyncs sync.WaitGroup
 	if src != dst {
 		resyncs.Go(func() { out.Expunge = s.resyncAfterWrite(ctx, src, imap.UIDSetNum(uid)) })

@@ -76,6 +76,13 @@ func (m *mirror) at() progress {
 	return progress{m.epoch, m.modseq}
 }
 
+// uidNext returns UIDNEXT at the last commit, or 0 if the mailbox was not listed yet.
+func (m *mirror) uidNext() imap.UID {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.next
+}
+
 // update applies an unsolicited response. The result news reports whether there are changes to
 // commit, or new messages to fetch.
 func (m *mirror) update(u *conn.Update) (news bool, err error) {

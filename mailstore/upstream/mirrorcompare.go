@@ -8,6 +8,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/base/uidspan"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -129,6 +130,14 @@ func (f *mirrorSyncer) baseline() *baseline {
 		b.messages = append(b.messages, listedMessage{e.uid, e.flagSet &^ changed})
 	}
 	return b
+}
+
+// updateBaseline caches the mirror's last state, so that the next comparison finds fewer differences.
+// With mod-sequences the baseline must stay as listed: the server would not confirm its flags.
+func (f *mirrorSyncer) updateBaseline() {
+	if f.listedModSeq == 0 && !f.desynced && f.isLarge() {
+		f.cache.putBaseline(f.box.cacheKey(), f.baseline())
+	}
 }
 
 // isLarge reports whether the mirror has a large mailbox.
@@ -253,10 +262,18 @@ func (f *mirrorSyncer) compareFlags(ctx context.Context, c *conn.Conn, base *bas
 		differing = append(differing, uidset.Subtract(found, expected[i])...)
 		differing = append(differing, uidset.Subtract(expected[i], found)...)
 	}
-	for set := range conn.Pieces(uidset.Merge(differing), maxSet) {
+	for set := range conn.Pieces(uidspan.Join(uidset.Merge(differing), gapsIn(uids)), maxSet) {
 		if err := f.fetch(ctx, c, f.building, conn.Fetch{UIDs: set}, nil); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// gapsIn returns the UIDs between the members of a set.
+func gapsIn(uids imap.UIDSet) imap.UIDSet {
+	if len(uids) == 0 {
+		return nil
+	}
+	return uidset.Subtract(uidspan.Cover(uids), uids)
 }

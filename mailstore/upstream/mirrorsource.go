@@ -22,7 +22,11 @@ type mirrorSource struct {
 // snapshot implements changeSource. A tracker may replace data of another epoch by the snapshot, and
 // epochs do not show which data are newer. So the snapshot must not be older than the call.
 func (o *mirrorSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error) {
-	m, err := o.resynced(ctx, "read mailbox")
+	read := o.resynced
+	if client := clientSelectOf(ctx); client != nil && client.opening != nil && client.opening.listsNext {
+		read = o.listed // the watcher has begun after the client's command
+	}
+	m, err := read(ctx, "read mailbox")
 	if err != nil {
 		return nil, err
 	}

@@ -168,6 +168,7 @@ func (f *mirrorSyncer) finishListing(s *conn.Select) error {
 	if err := f.m.replace(f.building); err != nil {
 		return err
 	}
+	f.box.findRecentIn(f.building)
 	f.listedModSeq = s.HighestModSeq
 	f.byNumber = false
 	f.fetchedAll = f.buildingFetched

@@ -127,8 +127,12 @@ func (n *nativeSource) read(ctx context.Context, ask func() (*conn.Select, error
 func (n *nativeSource) readForTracker(
 	ctx context.Context, op string, ask func(*conn.Conn) (*conn.Select, error),
 ) (*conn.Select, error) {
+	want := n.box.want(!n.box.writes.Load())
+	if clientSelectOf(ctx) != nil {
+		want.UIDValidity = 0 // the mailbox is selected again, so the watcher's connection is no better
+	}
 	s, err := n.read(ctx, func() (s *conn.Select, err error) {
-		err = n.box.session.Run(ctx, n.box.want(!n.box.writes.Load()), func(c *conn.Conn) error {
+		err = n.box.session.Run(ctx, want, func(c *conn.Conn) error {
 			s, err = ask(c)
 			return err
 		})
@@ -159,29 +163,4 @@ func (n *nativeSource) open(ctx context.Context, c *conn.Conn, o *opening, follo
 	}
 	n.box.opened(ctx, o)
 	return n.check(&o.sel)
-}
-
-// countsCommand asks for the counts that SELECT does not send.
-func (n *nativeSource) countsCommand() *conn.Status {
-	items := conn.StatusMessages | conn.StatusUIDNext | conn.StatusUnseen
-	if !n.sizeRefused.Load() {
-		items |= n.box.session.sizeItems()
-	}
-	return &conn.Status{Mailbox: n.box.name, Items: items}
-}
-
-// addCounts completes counts with the answer to countsCommand, which may be a refusal.
-func (n *nativeSource) addCounts(counts *mailbox.Counts, status *conn.Status) {
-	if status.Err == nil && status.Items&^status.Data.Has&conn.StatusSize != 0 {
-		n.sizeRefused.Store(true)
-	}
-	completeCounts(counts, &status.Data)
-}
-
-// askCounts completes counts on a connection that has just reported the mailbox's state.
-func (n *nativeSource) askCounts(ctx context.Context, c *conn.Conn, counts *mailbox.Counts) error {
-	status := n.countsCommand()
-	err := conn.IgnoreRefusal(c.Do(ctx, status))
-	n.addCounts(counts, status)
-	return err
 }

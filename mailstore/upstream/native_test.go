@@ -303,7 +303,7 @@ func TestNativePage(t *testing.T) {
 
 		s.set(func() {
 			answers["UID SEARCH RETURN (ALL) UID 1:4294967295"] = "* ESEARCH UID ALL 2,6:9\n$ OK\n"
-			answers["UID FETCH 2,6:7 "] = row(2, 1, "a") + row(6, 1, "b") + "$ OK\n" // 7 is gone
+			answers["UID FETCH 2:7 "] = row(2, 1, "a") + row(6, 1, "b") + "$ OK\n" // 7 is gone
 		})
 		same(t, "all UIDs", read(3, imap.UIDRange{Start: 1, Stop: 1<<32 - 1}), "at 50 2:1:a 6:1:b and more")
 		s.set(func() { answers["UID SEARCH RETURN (ALL) UID 1:4294967295"] = "* ESEARCH UID\n$ OK\n" })

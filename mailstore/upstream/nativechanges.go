@@ -57,7 +57,7 @@ func (n *nativeSource) askChanges(ctx context.Context, c *conn.Conn, since mailb
 	if n.reportedOn(c) == since && since >= n.at().modseq {
 		return n.reportedState(c), nil
 	}
-	s, err := n.fetchChanges(ctx, c, since, nil)
+	s, err := n.fetchChanges(ctx, c, since)
 	if s != nil || err != nil {
 		return s, err
 	}
@@ -98,25 +98,19 @@ func (n *nativeSource) reportedState(c *conn.Conn) *conn.Select {
 // fetchTries bounds the attempts to fetch the changes of a mailbox that keeps changing.
 const fetchTries = 3
 
-// fetchChanges returns the same data as a SELECT with QRESYNC, or nil if only SELECT can. The command
-// status may be nil.
+// fetchChanges returns the same data as a SELECT with QRESYNC, or nil if only SELECT can.
 //
 // The result must have no changes after its mod-sequence. Otherwise clients and other nodes that rely
 // on the mod-sequence would miss existing messages. So it counts only if the server has reported
 // nothing newer during the FETCH.
-func (n *nativeSource) fetchChanges(ctx context.Context, c *conn.Conn, since mailbox.ModSeq, status *conn.Status) (*conn.Select, error) {
+func (n *nativeSource) fetchChanges(ctx context.Context, c *conn.Conn, since mailbox.ModSeq) (*conn.Select, error) {
 	for range fetchTries {
 		modseq := n.reportedOn(c)
 		if modseq < max(since, n.at().modseq) {
 			break
 		}
-		var before []conn.Command
-		if status != nil {
-			*status = conn.Status{Mailbox: status.Mailbox, Items: status.Items}
-			before = append(before, status)
-		}
 		all := imap.UIDSet{{Start: 1}}
-		m := c.Fetch(ctx, conn.Fetch{UIDs: all, Items: "UID FLAGS MODSEQ", ChangedSince: since, EarlierToo: true}, before...)
+		m := c.Fetch(ctx, conn.Fetch{UIDs: all, Items: "UID FLAGS MODSEQ", ChangedSince: since, EarlierToo: true})
 		rows, truncated := changedRows(m)
 		if err := conn.IgnoreRefusal(m.Close()); err != nil {
 			return nil, err

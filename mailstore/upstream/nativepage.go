@@ -8,6 +8,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/base/uidspan"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -50,7 +51,9 @@ func (n *nativeSource) readPage(ctx context.Context, c *conn.Conn, uids imap.UID
 				return err
 			}
 			before = nil
-			piece, p.More = first(live.UIDs, limit-len(p.Rows))
+			var wanted imap.UIDSet
+			wanted, p.More = first(live.UIDs, limit-len(p.Rows))
+			piece = uidspan.Join(wanted, piece)
 		}
 		if err := n.fetch(ctx, c, piece, p, before); err != nil {
 			return err

@@ -24,7 +24,7 @@ type nativeSyncer struct {
 }
 
 // maxReportedRows limits nativeSyncer.rows.
-const maxReportedRows = 1024
+const maxReportedRows = maxBacklog
 
 func (f *nativeSyncer) begin(ctx context.Context, c *conn.Conn) (*mailbox.Change, error) {
 	return f.refresh(ctx, c, true, nil)
@@ -68,10 +68,6 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, wri
 	f.mu.Lock()
 	known := f.known
 	f.mu.Unlock()
-	var status *conn.Status // nil: the counts are not needed
-	if !f.n.box.session.noCounts && known.ModSeq > 0 {
-		status = f.n.countsCommand()
-	}
 
 	s, err := f.n.read(ctx, func() (s *conn.Select, err error) {
 		reported := f.n.reportedOn(c)
@@ -80,14 +76,15 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, wri
 		case reported == known.ModSeq && len(written) == 0:
 			return f.n.reportedState(c), nil
 		case !mustAsk && areAllChanges(rows, known, reported):
-			return f.fromRows(ctx, c, rows, status)
+			s = f.n.reportedState(c)
+			s.Changed = rows
 		default:
-			s, err = f.n.fetchChanges(ctx, c, known.ModSeq, status)
+			s, err = f.n.fetchChanges(ctx, c, known.ModSeq)
 		}
 		if s != nil || err != nil {
 			return s, err
 		}
-		return f.selectAgain(ctx, c, known, status)
+		return f.selectAgain(ctx, c, known)
 	})
 	if err != nil {
 		f.mustAsk = true
@@ -99,7 +96,7 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, wri
 			return f.refresh(ctx, c, full, nil)
 		}
 	}
-	return f.advance(s, status)
+	return f.advance(s)
 }
 
 // areAllChanges reports whether rows have new flags of known messages for each mod-sequence after the
@@ -117,33 +114,14 @@ func areAllChanges(rows []conn.Row, known Known, upTo mailbox.ModSeq) bool {
 	return len(found) > 0 && known.ModSeq+mailbox.ModSeq(len(found)) == upTo
 }
 
-// fromRows returns the reported state with these changes. status may be nil.
-func (f *nativeSyncer) fromRows(ctx context.Context, c *conn.Conn, rows []conn.Row, status *conn.Status) (*conn.Select, error) {
-	s := f.n.reportedState(c)
-	s.Changed = rows
-	if status == nil {
-		return s, nil
-	}
-	return s, conn.IgnoreRefusal(c.Do(ctx, status))
-}
-
-// selectAgain selects the mailbox, for changes if it was selected so before. status may be nil.
-func (f *nativeSyncer) selectAgain(ctx context.Context, c *conn.Conn, known Known, status *conn.Status) (*conn.Select, error) {
+// selectAgain selects the mailbox, for changes if it was selected so before.
+func (f *nativeSyncer) selectAgain(ctx context.Context, c *conn.Conn, known Known) (*conn.Select, error) {
 	name := f.n.box.name
 	s := &conn.Select{Mailbox: name, ReadOnly: !isWritable(c, name)}
 	if known.ModSeq > 0 {
 		s.Since = known.Since()
 	}
-	commands := []conn.Command{s}
-	if status != nil {
-		*status = conn.Status{Mailbox: status.Mailbox, Items: status.Items}
-		commands = append(commands, status)
-	}
-	err := c.Do(ctx, commands...)
-	if s.Err != nil {
-		return nil, s.Err
-	}
-	if err := conn.IgnoreRefusal(err); err != nil {
+	if err := c.Do(ctx, s); err != nil {
 		return nil, err
 	}
 	return s, f.n.check(s)
@@ -151,7 +129,7 @@ func (f *nativeSyncer) selectAgain(ctx context.Context, c *conn.Conn, known Know
 
 // advance makes s the known state, and returns the Change from the previous one, or nil. The effect of a
 // client's command may have raised the known mod-sequence since the request.
-func (f *nativeSyncer) advance(s *conn.Select, status *conn.Status) (change *mailbox.Change, err error) {
+func (f *nativeSyncer) advance(s *conn.Select) (change *mailbox.Change, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.known.ModSeq > 0 && s.HighestModSeq > f.known.ModSeq {
@@ -159,9 +137,6 @@ func (f *nativeSyncer) advance(s *conn.Select, status *conn.Status) (change *mai
 		if err != nil {
 			return nil, err
 		}
-	}
-	if change != nil && status != nil {
-		f.n.addCounts(&change.Counts, status)
 	}
 	f.known = Known{
 		UIDValidity: s.UIDValidity,

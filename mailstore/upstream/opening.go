@@ -23,6 +23,8 @@ type opening struct {
 	// arrived since are not recent any more: the server has reported them to this connection.
 	again       bool
 	firstRecent imap.UID // 0 if no message is recent, or the server does not say which
+	// listsNext means that a new watcher is about to list the messages, and so finds the first recent one.
+	listsNext bool
 }
 
 func listOfUIDs() *conn.Search { return &conn.Search{Key: wire.SearchAnd{}} }
@@ -51,13 +53,21 @@ func (o *opening) messages() (uids imap.UIDSet, whole bool) {
 	return uids, o.all.Err == nil && !o.all.Truncated && uidset.Count(uids) == o.sel.Exists
 }
 
+// firstRecentNumber returns the sequence number of the first recent message, or 0 if there is none.
+func (o *opening) firstRecentNumber() uint32 {
+	if o.sel.Recent == 0 || o.sel.Exists == 0 {
+		return 0
+	}
+	return o.sel.Exists - min(o.sel.Recent, o.sel.Exists) + 1
+}
+
 // findRecent sets firstRecent. The recent messages are the last ones, so the other answers usually
 // have the UID.
 func (o *opening) findRecent(ctx context.Context, c *conn.Conn) error {
-	if o.sel.Recent == 0 || o.sel.Exists == 0 {
+	number := o.firstRecentNumber()
+	if number == 0 || o.listsNext {
 		return nil
 	}
-	number := o.sel.Exists - min(o.sel.Recent, o.sel.Exists) + 1
 	if uids, whole := o.messages(); whole {
 		o.firstRecent = nth(uids, number)
 		return nil
@@ -101,17 +111,44 @@ func (b *box) opened(ctx context.Context, o *opening) {
 	}
 	b.noteRights(&o.sel)
 	b.generation.Store(rand.Uint64())
+	next := o.sel.UIDNext
+	if _, m := b.mirror(); next == 0 && m != nil {
+		next = m.uidNext()
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.recentNumber = 0
 	switch {
+	case o.listsNext && o.firstRecentNumber() > 0:
+		b.recentFrom = unlistedUID
+		b.recentNumber = o.firstRecentNumber()
 	case o.firstRecent > 0:
 		b.recentFrom = o.firstRecent
 		b.recentTo = max(o.sel.UIDNext, b.recentFrom+1)
 	case o.again && b.recentFrom > 0:
-	case o.sel.UIDNext > 0:
-		b.recentFrom = max(b.recentFrom, o.sel.UIDNext)
+	case next > 0:
+		b.recentFrom = max(b.recentFrom, next)
 	default:
-		b.recentFrom = math.MaxUint32
+		b.recentFrom = unlistedUID
+	}
+}
+
+// unlistedUID is box.recentFrom until the watcher has listed the messages, if SELECT does not show the
+// UID. Courier sends no UIDNEXT.
+const unlistedUID = math.MaxUint32
+
+// findRecentIn replaces unlistedUID with the help of a complete listing.
+func (b *box) findRecentIn(list *messageList) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.recentFrom != unlistedUID {
+		return
+	}
+	b.recentFrom = max(list.next, 1)
+	if b.recentNumber > 0 && b.recentNumber <= list.n {
+		block, i := list.at(b.recentNumber)
+		b.recentFrom = list.blocks[block].entries[i].uid
+		b.recentTo = list.next
 	}
 }
 

@@ -85,6 +85,7 @@ type passing struct {
 	// selected is the mailbox that the client has selected, if the command may change it. The client
 	// must also learn of new messages that STATUS counts.
 	selected *box
+	log      *backlog // of the selected mailbox, on the connection of a STATUS; may be nil
 	to       io.Writer
 }
 
@@ -147,6 +148,9 @@ func (p *passing) run(ctx context.Context, l *connpool.Lease) (*conn.Raw, error)
 	}
 	switch {
 	case p.Name == "STATUS":
+		if p.selected != nil {
+			p.log = p.selected.backlogOn(l.Conn)
+		}
 		_ = l.Do(ctx, append(p.store.beforeStatus(ctx, p.session, l.Conn, p.firstName()), x)...) // x has the result
 	case p.names == patterns && slices.ContainsFunc(p.Arguments, isStatusOption):
 		_ = l.Do(ctx, append(p.store.beforeStatus(ctx, p.session, l.Conn, l.Selected().Name), x)...)
@@ -199,7 +203,7 @@ func (p *passing) reply(ctx context.Context, x *conn.Raw, err error) (mailstore.
 		if p.Name != "STATUS" {
 			p.store.tellOthers(p.selected, written)
 		}
-		r.Change = p.selected.resync(ctx, written)
+		r.Change = p.selected.resyncFor(ctx, resyncRequest{written: written, inBacklog: p.log.isPending()})
 	}
 	return r, cmp.Or(x.Lost, err)
 }

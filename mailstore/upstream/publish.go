@@ -174,6 +174,7 @@ func (s *Store) publishChange(b *box, c *mailbox.Change) {
 		public = s.submit(b, e)
 	}
 	s.publishEvent(b, e, public)
+	s.endLinger(b, c.ModSeq)
 }
 
 // submit gives a change to the election, and reports whether the caller must publish it.
@@ -196,19 +197,11 @@ func (s *Store) publishEnd(b *box, e mailbox.Event) {
 // nodes if it is public.
 func (s *Store) publishEvent(b *box, e mailbox.Event, public bool) {
 	s.mu.Lock()
-	tracked, group := s.watches[b.trackedID] > 0, b.session.watcher
+	group := b.session.watcher
 	watchedByID := s.watches[b.ID] > 0
 	s.mu.Unlock()
-	here := s.o.Here
-	if here == nil {
-		here = s.o.Publish
-	}
-	if tracked && here != nil {
-		own := e
-		own.Mailbox = b.trackedID
-		own.Account = mailbox.AccountID(b.trackedID) // the listeners of the account must not get it
-		here([]mailbox.Event{own})
-	}
+	s.tellTracker(b, e)
+	here := s.deliverHere()
 	if watchedByID && !public && here != nil { // by a program that does not use TrackedID
 		here([]mailbox.Event{e})
 	}
@@ -219,6 +212,29 @@ func (s *Store) publishEvent(b *box, e mailbox.Event, public bool) {
 	if public {
 		s.publish([]mailbox.Event{e})
 	}
+}
+
+// deliverHere returns the function that passes events to the listeners on this node, or nil.
+func (s *Store) deliverHere() func([]mailbox.Event) {
+	if s.o.Here != nil {
+		return s.o.Here
+	}
+	return s.o.Publish
+}
+
+// tellTracker passes an event to the tracker of the mailbox's session, and reports whether there is one.
+func (s *Store) tellTracker(b *box, e mailbox.Event) bool {
+	s.mu.Lock()
+	tracked := s.watches[b.trackedID] > 0
+	s.mu.Unlock()
+	here := s.deliverHere()
+	if !tracked || here == nil {
+		return false
+	}
+	e.Mailbox = b.trackedID
+	e.Account = mailbox.AccountID(b.trackedID) // the listeners of the account must not get it
+	here([]mailbox.Event{e})
+	return true
 }
 
 // publish publishes events for all nodes and for webhooks.

@@ -101,6 +101,14 @@ func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
 // Parallel implements mailstore.Remote.
 func (r remote) Parallel() bool { return r.session != nil && r.session.Parallel() }
 
+// Clients returns the number of the session's clients.
+func (r remote) Clients() int {
+	if r.session == nil {
+		return 0
+	}
+	return r.session.Clients()
+}
+
 // Look implements mailstore.Remote.
 func (r remote) Look(ctx context.Context, id mailbox.ID) *mailbox.Change {
 	b, err := r.store.box(r.context(ctx), id, "read changes")

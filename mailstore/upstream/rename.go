@@ -88,8 +88,16 @@ func (s *Store) learnTree(ctx context.Context, sess *session, root string) (map[
 		if l.known[root] == nil {
 			commands = slices.Concat(unselect(c, root), commands, []conn.Command{status})
 		}
-		if err := conn.IgnoreRefusal(c.Do(ctx, commands...)); err != nil {
+		open := s.openBox(sess, c)
+		if open != nil && !isInbox(open.name) {
+			commands = append(commands, &conn.Noop{}) // saves the round trip of sideWrite.prepare
+		}
+		err := c.Do(ctx, commands...)
+		if conn.IgnoreRefusal(err) != nil {
 			return err
+		}
+		if err == nil && open != nil {
+			open.noteSurvival()
 		}
 		if status.Data.UIDValidity != 0 {
 			l.status[root] = &status.Data

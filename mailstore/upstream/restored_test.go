@@ -30,6 +30,7 @@ func TestRestoredMailbox(t *testing.T) {
 					c.ok("UID SORT (DISPLAYFROM SUBJECT) UTF-8 ALL", "* SORT "+order)
 				}
 
+				s.client(0, "secret") // bodies are cached only for several clients
 				c := s.client(0, "secret", "SELECT INBOX")
 				expect(c, "was lost", "1 2")
 				s.heard("")

@@ -36,6 +36,11 @@ const confirmTimeout = 30 * time.Second
 // The result is nil if the session does not watch the mailbox, the server fails, or confirmTimeout
 // passes. Clients then get the changes later.
 func (b *box) resync(ctx context.Context, written imap.UIDSet) *mailbox.Change {
+	return b.resyncFor(ctx, resyncRequest{written: written})
+}
+
+// resyncFor is resync with a request.
+func (b *box) resyncFor(ctx context.Context, r resyncRequest) *mailbox.Change {
 	w := b.currentWatcher()
 	if w == nil {
 		return nil
@@ -43,7 +48,7 @@ func (b *box) resync(ctx context.Context, written imap.UIDSet) *mailbox.Change {
 	tracing.AskServer(ctx)
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	change, at, err := w.requestResync(ctx, written)
+	change, at, err := w.awaitResync(ctx, r)
 	switch {
 	case err != nil:
 		w.log().Debug().Err(err).Msg("the mailbox's watcher has not confirmed a write in time")
@@ -62,15 +67,24 @@ func (s *Store) resyncAfterWrite(ctx context.Context, b *box, written imap.UIDSe
 }
 
 // resyncSoon is resyncAfterWrite for a client that knows its changes already, and does not wait.
-func (s *Store) resyncSoon(b *box, written imap.UIDSet) {
+func (s *Store) resyncSoon(b *box, written imap.UIDSet) { s.resyncSoonAfter(nil, b, written) }
+
+// resyncSoonAfter is resyncSoon for a write on a connection with a backlog, which may be nil. If the
+// server has reported the changes there, the watcher need not look for them.
+func (s *Store) resyncSoonAfter(log *backlog, b *box, written imap.UIDSet) {
 	s.tellOthers(b, written)
-	switch w := b.currentWatcher(); {
-	case w == nil:
-	case b.session.Clients() == 1:
-		w.remindLater(written) // the client's next command goes first
-	default:
-		w.remind(written)
+	w := b.currentWatcher()
+	if w == nil {
+		return
 	}
+	r := resyncRequest{urgency: urgent, written: written}
+	if log.isPending() && log.hasUpdates() {
+		r = resyncRequest{urgency: urgent, inBacklog: true}
+	}
+	if b.session.Clients() == 1 {
+		r.urgency = whenLeased // the client's next command goes first
+	}
+	w.request(r)
 }
 
 // A progress is the epoch and mod-sequence up to which a watcher has found all changes. The

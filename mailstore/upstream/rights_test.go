@@ -145,6 +145,8 @@ func TestCachesByCredential(t *testing.T) {
 	onSite(t, 1, nil, func(s *site) {
 		s.accept("phone", "laptop")
 		s.direct().ok(appendTo("INBOX", "one"))
+		s.client(0, "phone") // bodies are cached only for several clients
+		s.client(0, "laptop")
 		clients := []*siteClient{s.client(0, "phone", "SELECT INBOX", "FETCH 1 (FLAGS)"), s.client(0, "laptop", "SELECT INBOX", "FETCH 1 (FLAGS)")}
 		for _, command := range []string{"FETCH 1 (ENVELOPE)", "FETCH 1 (BODY.PEEK[])"} {
 			for _, c := range clients {

@@ -7,6 +7,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/base/uidspan"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -27,22 +28,24 @@ func (s *searcher) Search(ctx context.Context, box mailbox.ID, uids imap.UIDSet,
 	if err != nil {
 		return nil, err
 	}
+	asked := uids
+	if !fitsCommand(uids, maxSet/2) { // the other half is for the key
+		asked = uidspan.Cover(uids)
+	}
 	var found imap.UIDSet
-	err = p.session.Run(ctx, p.want, func(c *conn.Conn) error {
-		found = nil
+	err = p.session.Run(ctx, p.want, func(c *conn.Conn) (err error) {
 		v := p.selection(c, uids[len(uids)-1].Stop)
-		for piece := range conn.Pieces(uids, maxSet/2) { // the other half is for the key
-			some, err := v.search(ctx, piece, key)
-			if err != nil {
+		if v.sel == nil && !wire.EveryKey(key, isNoFlag) {
+			if err := p.catchUp(ctx, c); err != nil {
 				return err
 			}
-			found = append(found, some...)
 		}
-		return nil
+		found, err = v.search(ctx, asked, key)
+		return err
 	})
 	switch {
 	case err == nil:
-		return found, nil
+		return uidset.Intersect(found, uids), nil
 	case conn.CodeOf(err) == imap.ResponseCodeBadCharset:
 		return nil, &mailbox.Error{
 			Kind: mailbox.Cannot,
@@ -55,6 +58,11 @@ func (s *searcher) Search(ctx context.Context, box mailbox.ID, uids imap.UIDSet,
 		return nil, unavailable(err)
 	}
 	return nil, clientFault("search", err)
+}
+
+func isNoFlag(key wire.SearchKey) bool {
+	_, is := key.(wire.SearchFlag)
+	return !is
 }
 
 // search returns the messages in uids that match the key.

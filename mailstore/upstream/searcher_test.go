@@ -60,22 +60,20 @@ func TestSearchAsksTheServer(t *testing.T) {
 	}
 }
 
-// TestSearchCutsSets checks that long sets are split into short commands. From the result of each
-// command, only UIDs of its own part of the set may be used.
-func TestSearchCutsSets(t *testing.T) {
+// TestSearchOfLongSet checks that a set that does not fit into a command becomes one range. From the
+// result, only UIDs of the set may be used.
+func TestSearchOfLongSet(t *testing.T) {
 	var uids imap.UIDSet
 	for uid := imap.UID(100_000); uid < 104_000; uid += 2 {
 		uids = append(uids, imap.UIDRange{Start: uid, Stop: uid})
 	}
 	found, asked, err := searchOn(t, uids, wire.SearchSize{Size: 9}, "* SEARCH 100000 100001 102000 103998\n$ OK\n")
-	if err != nil || found != "100000,102000,103998" || len(asked) < 1+3*4 {
-		t.Errorf("found %s, %v, in %d commands", found, err, len(asked))
+	if err != nil || found != "100000,102000,103998" {
+		t.Errorf("found %s, %v", found, err)
 	}
-	for _, a := range asked {
-		if len(a) > 4100 {
-			t.Errorf("a command of %d octets", len(a))
-		}
-	}
+	const search = "UID SEARCH UID 100000:103998 SMALLER 9"
+	const examine = `EXAMINE "INBOX"`
+	sameLines(t, "asked", asked, []string{examine, search, examine, search, examine, search})
 }
 
 // TestSearchOfAnotherMailbox checks that results of a replaced mailbox are not used.

@@ -18,6 +18,7 @@ type readTarget struct {
 	want    connpool.Want // read-only, so that \Seen does not change
 	// noteUse is called before commands use the mailbox on a connection.
 	noteUse func(c *conn.Conn)
+	catchUp func(ctx context.Context, c *conn.Conn) error // see box.catchUp
 	// gone is called when the mailbox turns out to be deleted or replaced.
 	gone func(kind mailbox.EventKind)
 }
@@ -33,6 +34,7 @@ func (s *Store) readTarget(ctx context.Context, id mailbox.ID) (readTarget, erro
 		owner:   b.contentKey(),
 		want:    b.want(true),
 		noteUse: b.noteUse,
+		catchUp: b.catchUp,
 		gone:    func(kind mailbox.EventKind) { s.gone(b, kind) },
 	}, nil
 }

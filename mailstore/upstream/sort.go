@@ -8,6 +8,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/base/uidspan"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -28,8 +29,8 @@ func (f *fetcher) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, cr
 
 	last := uids[len(uids)-1].Stop
 	asked := uids
-	if len(uids) > maxSet/len("4294967295:4294967295,") { // the set may not fit into a command
-		asked = imap.UIDSet{{Start: uids[0].Start, Stop: last}}
+	if !fitsCommand(uids, maxSet) {
+		asked = uidspan.Cover(uids)
 	}
 	err = p.session.Run(ctx, p.want, func(c *conn.Conn) error {
 		v, sort := p.selection(c, last), &conn.Sort{Criteria: criteria, UIDs: asked}

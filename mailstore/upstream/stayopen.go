@@ -79,7 +79,7 @@ func (w *sideWrite) prepare(ctx context.Context, c *conn.Conn) error {
 	if b == nil {
 		return nil
 	}
-	if !b.isInSeries() {
+	if !b.hasJustSurvived() {
 		if err := c.Do(ctx, &conn.Noop{}); err != nil {
 			return conn.IgnoreRefusal(err)
 		}
@@ -100,13 +100,15 @@ func (w *sideWrite) do(ctx context.Context, c *conn.Conn, cmds ...conn.Command) 
 	}
 	err := c.Do(ctx, cmds...)
 	if err == nil && w.kept != nil {
-		w.kept.survived.Store(new(time.Now()))
+		w.kept.noteSurvival()
 	}
 }
 
-// isInSeries reports whether b has stayed selected during a sideWrite a moment ago. That answer was as
-// good as a NOOP.
-func (b *box) isInSeries() bool {
+// noteSurvival records that a command would have failed if b had been deleted or renamed.
+func (b *box) noteSurvival() { b.survived.Store(new(time.Now())) }
+
+// hasJustSurvived reports whether noteSurvival was called a moment ago, as in a series of commands.
+func (b *box) hasJustSurvived() bool {
 	at := b.survived.Load()
 	return at != nil && time.Since(*at) < scheduler.Settle
 }

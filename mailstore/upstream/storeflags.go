@@ -37,9 +37,11 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 	}
 	w := flagWriter{update: u, uids: uids, native: b.Line != 0}
 	var effect *mailbox.Change
+	var log *backlog
 	complete, distant := false, false
 	err = s.change(ctx, b, op, upTo, func(c *conn.Conn) error {
 		distant = c.RoundTrip() > near
+		log = b.mirrorBacklog(c)
 		n, native := b.source.(*nativeSource)
 		if native {
 			w.known = n.at()
@@ -52,10 +54,7 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 				return err
 			}
 		}
-		effect, complete = w.effect(b)
-		if effect != nil && native && !b.session.noCounts {
-			complete = n.askCounts(ctx, c, &effect.Counts) == nil
-		}
+		effect, complete = w.effect(b, c.ModSeq())
 		return nil
 	})
 	if err != nil && !w.done && !outcomeUnknown(err) {
@@ -68,8 +67,15 @@ func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet
 	if complete {
 		out.Change = s.publishEffect(b, effect)
 	}
+	// Another client may have changed the same flags since, and the mirror may have had that before the
+	// effect. Only a backlog has both in the right order.
+	if watcher, _ := b.mirror(); complete && watcher != nil && !log.isPending() {
+		watcher.remindLater(flaggedBy(effect))
+	}
 	switch {
 	case out.Change != nil:
+	case err == nil && b.mirrorShows(uids, u):
+		s.resyncSoonAfter(log, b, uids)
 	case err == nil && w.native && distant:
 		s.resyncSoon(b, uids)
 		out.Change = b.unknownChanges(nil)
@@ -120,8 +126,13 @@ func (w *flagWriter) send(ctx context.Context, c *conn.Conn, set imap.UIDSet, fl
 // false if the answers do not show the whole effect, or may also show changes by others.
 //
 // If the server numbers the changes, all changed messages must have the mod-sequence that follows
-// the known one. Then the command is the only change since.
-func (w *flagWriter) effect(b *box) (effect *mailbox.Change, complete bool) {
+// the known one. Then the command is the only change since. Cyrus gives each message its own, so the
+// rows may also have each mod-sequence up to reported, which is conn.Conn.ModSeq.
+func (w *flagWriter) effect(b *box, reported mailbox.ModSeq) (effect *mailbox.Change, complete bool) {
+	modseq := w.known.modseq + 1
+	if reported > modseq && areAllChanges(w.rows, Known{ModSeq: w.known.modseq, UIDNext: w.known.uidNext}, reported) {
+		modseq = reported
+	}
 	latest := map[imap.UID]mailbox.Flags{}
 	for _, r := range w.rows {
 		switch {
@@ -130,7 +141,7 @@ func (w *flagWriter) effect(b *box) (effect *mailbox.Change, complete bool) {
 		case !w.native:
 		case r.ModSeq != 0 && r.ModSeq <= w.known.modseq: // has not changed
 			continue
-		case r.ModSeq != w.known.modseq+1 || r.UID >= w.known.uidNext || !w.uids.Contains(r.UID):
+		case r.ModSeq == 0 || r.ModSeq > modseq || r.UID >= w.known.uidNext || !w.uids.Contains(r.UID):
 			return nil, false
 		}
 		latest[r.UID] = r.Flags
@@ -150,7 +161,8 @@ func (w *flagWriter) effect(b *box) (effect *mailbox.Change, complete bool) {
 		Account: b.Account,
 		Line:    b.Line,
 		Prev:    w.known.modseq,
-		ModSeq:  w.known.modseq + 1,
+		ModSeq:  modseq,
+		Merged:  modseq > w.known.modseq+1,
 		Flags:   g.flags,
 		Counts:  mailbox.Counts{Messages: w.known.messages, UIDNext: w.known.uidNext},
 	}, true

@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 
@@ -64,8 +65,10 @@ func (s *Store) transfer(
 		return mailstore.Copied{}, err
 	}
 	t := transferred{before: dest.status.Load()}
-	const wholeMailbox = 0
-	err = s.change(ctx, b, op, wholeMailbox, func(c *conn.Conn) error {
+	var log *backlog
+	const anyUID = math.MaxUint32 // the copies must have the flags that clients know
+	err = s.change(ctx, b, op, anyUID, func(c *conn.Conn) error {
+		log = b.backlogOn(c)
 		err := send(ctx, c, uids, dest, &t)
 		if err != nil && c.Err() == nil && t.canUndo(dest) {
 			t.undone = undo(ctx, c, dest, &t) == nil
@@ -112,7 +115,7 @@ func (s *Store) transfer(
 		out.Expunge = s.resyncAfterWrite(ctx, b, uids)
 	default:
 		out.Expunge = b.expunged(gone)
-		s.resyncSoon(b, uids)
+		s.resyncSoonAfter(log, b, uids)
 	}
 	return out, partlyDone(op, t.done, err)
 }
@@ -133,12 +136,8 @@ func (s *Store) ends(ctx context.Context, op string, from, to mailbox.ID) (src, 
 	return src, dst, nil
 }
 
-// sendCopy is the sendFunc of Copy. It uses as few commands as possible.
+// sendCopy is the sendFunc of Copy.
 func sendCopy(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, out *transferred) error {
-	uids, err := joined(ctx, c, uids)
-	if err != nil {
-		return err
-	}
 	return sendInPieces(ctx, c, uids, conn.Copy{Mailbox: dest.name}, out)
 }
 
@@ -248,34 +247,6 @@ func plausibleCopyUID(cmd *conn.Copy, requested imap.UIDSet, before *conn.Status
 	}
 	copied := uidset.Merge(slices.Clone(cmd.Source))
 	return len(uidset.Subtract(copied, requested)) == 0
-}
-
-// joined returns a set of UIDs that selects the same messages as uids in the selected mailbox. If
-// uids needs several commands, joined shortens the set: it merges ranges if no other message has a
-// UID between them.
-func joined(ctx context.Context, c *conn.Conn, uids imap.UIDSet) (imap.UIDSet, error) {
-	if len(slices.Collect(conn.Pieces(uids, maxSet))) <= 1 {
-		return uids, nil
-	}
-	all := conn.Search{Key: wire.SearchAnd{}}
-	if err := c.Do(ctx, &all); err != nil || all.Truncated || len(all.UIDs) == 0 {
-		return uids, conn.IgnoreRefusal(err)
-	}
-	last := all.UIDs[len(all.UIDs)-1].Stop // messages above it are not known
-	others := uidset.Subtract(all.UIDs, uids)
-	set := slices.Clone(uids[:1])
-	for _, r := range uids[1:] {
-		end := &set[len(set)-1]
-		for len(others) > 0 && others[0].Stop < end.Start {
-			others = others[1:]
-		}
-		if r.Stop <= last && (len(others) == 0 || others[0].Start > r.Stop) {
-			end.Stop = r.Stop
-		} else {
-			set = append(set, r)
-		}
-	}
-	return set, nil
 }
 
 // undo removes the copies. A failed COPY must leave its destination unchanged (RFC 9051 §6.4.7),

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/emersion/go-imap/v2"
-	"pgregory.net/rapid"
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
@@ -72,8 +71,7 @@ func (c *copyServer) reply(command string) string {
 	return ""
 }
 
-// TestManyUIDsAreCopied checks that Copy copies all messages or none, and that it uses one command
-// if possible.
+// TestManyUIDsAreCopied: Copy copies all messages or none, even if it needs several commands.
 func TestManyUIDsAreCopied(t *testing.T) {
 	const many = 1500
 	for name, c := range map[string]struct {
@@ -84,14 +82,13 @@ func TestManyUIDsAreCopied(t *testing.T) {
 		verbs  string
 		copies int // number of successful commands
 	}{
-		"all there are": {copyServer{there: every(many, 2), caps: "UIDPLUS"}, every(many, 2), false, 0, "SEARCH COPY", 1},
-		"every second":  {copyServer{there: every(2*many, 1), caps: "UIDPLUS"}, every(many, 2), false, 0, "SEARCH COPY COPY COPY", 3},
+		"every second": {copyServer{there: every(2*many, 1), caps: "UIDPLUS"}, every(many, 2), false, 0, "COPY COPY COPY", 3},
 		"refused": {copyServer{there: every(2*many, 1), caps: "UIDPLUS", refuses: "UID COPY", first: 2}, every(many, 2), false, mailbox.OverQuota,
-			"SEARCH COPY COPY COPY SELECT STORE EXPUNGE", 2},
-		"refused immediately": {copyServer{there: every(2*many, 1), caps: "UIDPLUS", refuses: "UID COPY"}, every(many, 2), false, mailbox.OverQuota, "SEARCH COPY", 0},
+			"COPY COPY COPY SELECT STORE EXPUNGE", 2},
+		"refused immediately": {copyServer{there: every(2*many, 1), caps: "UIDPLUS", refuses: "UID COPY"}, every(many, 2), false, mailbox.OverQuota, "COPY", 0},
 		"refused, and the copies stay": {copyServer{there: every(2*many, 1), caps: "UIDPLUS", refuses: "UID", first: 2}, every(many, 2), false, mailbox.Unknown,
-			"SEARCH COPY COPY SELECT STORE", 1},
-		"refused without UIDPLUS": {copyServer{there: every(2*many, 1), refuses: "UID COPY", first: 2}, every(many, 2), false, mailbox.Unknown, "SEARCH COPY COPY COPY", 2},
+			"COPY COPY COPY SELECT STORE", 2},
+		"refused without UIDPLUS": {copyServer{there: every(2*many, 1), refuses: "UID COPY", first: 2}, every(many, 2), false, mailbox.Unknown, "COPY COPY COPY", 2},
 		"a move that cannot mark": {copyServer{there: every(3, 2), caps: "UIDPLUS", refuses: "UID STORE 4"}, every(3, 2), true, mailbox.OverQuota,
 			"SEARCH SEARCH COPY STORE STORE SEARCH SEARCH SELECT STORE EXPUNGE", 1},
 		"a move that cannot expunge": {copyServer{there: every(3, 2), deleted: every(1, 2), caps: "UIDPLUS", refuses: "UID EXPUNGE 4"}, every(3, 2), true, mailbox.OverQuota,
@@ -142,35 +139,4 @@ func TestManyUIDsAreCopied(t *testing.T) {
 			})
 		})
 	}
-}
-
-// TestJoined checks that a shortened set selects the same messages as the original one.
-func TestJoined(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		var all, uids imap.UIDSet
-		uid := imap.UID(4_000_000_000)
-		for range 1200 { // enough UIDs for two commands
-			uid += 2
-			uids = append(uids, imap.UIDRange{Start: uid, Stop: uid})
-			if rapid.IntRange(0, 3).Draw(t, "gone") > 0 {
-				all = append(all, imap.UIDRange{Start: uid, Stop: uid})
-			}
-			if rapid.IntRange(0, 9).Draw(t, "another") == 0 {
-				uid += 2
-				all = append(all, imap.UIDRange{Start: uid, Stop: uid})
-			}
-		}
-		known := all[:rapid.IntRange(0, len(all)).Draw(t, "known")]
-		s := newOldServer()
-		s.say["UID SEARCH ALL"] = "* SEARCH " + strings.ReplaceAll(known.String(), ",", " ") + "\n$ OK done\n"
-		c, _ := s.connect(t)
-		defer c.Close()
-		set, err := joined(t.Context(), c, uids)
-		if err != nil || fmt.Sprint(uidset.Intersect(set, all)) != fmt.Sprint(uidset.Intersect(uids, all)) || len(uidset.Subtract(uids, set)) > 0 {
-			t.Fatalf("%v: %s of %s", err, set, uids)
-		}
-		if len(set) > len(uidset.Subtract(all, uids))+1+len(uids) || len(known) == len(all) && len(set) >= len(uids) {
-			t.Fatalf("%d ranges became %d", len(uids), len(set))
-		}
-	})
 }

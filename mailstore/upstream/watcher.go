@@ -30,6 +30,7 @@ type mailboxWatcher struct {
 	failing atomic.Bool // its last attempt has failed
 	// unfollowed is set if a command has used the mailbox on a connection without a backlog.
 	unfollowed atomic.Bool
+	backlog    atomic.Pointer[backlog] // of the connection that it has released last; may be nil
 
 	// Owned by the watcher's goroutine. A watcher that waits on a connection has none: see run.
 	connection watcherConnection
@@ -61,6 +62,8 @@ type resyncRequest struct {
 	urgency urgency
 	written imap.UIDSet // messages that clients have written
 	reopen  bool        // the mailbox must be selected again
+	// inBacklog means that the backlog has all changes in question, so that no NOOP is needed.
+	inBacklog bool
 }
 
 // add adds other requests.
@@ -92,6 +95,8 @@ func (r *resyncRequest) answer(result resyncResult) {
 // A host is the part of a Store that a watcher uses. Its methods do not block.
 type host interface {
 	publishChange(b *box, c *mailbox.Change)
+	// showChange gives clients a Change that will be published soon. It reports whether there are any.
+	showChange(b *box, c *mailbox.Change) bool
 	// failingChanged reports a new value of mailboxWatcher.failing.
 	failingChanged(b *box)
 	// gone reports that the mailbox was deleted or replaced, and that its watcher has ended. The
@@ -139,6 +144,9 @@ func (w *mailboxWatcher) start(work *sync.WaitGroup) {
 func (w *mailboxWatcher) finish() {
 	w.cancelTicket()
 	w.abandonBacklog()
+	if f, ok := w.syncer.(*mirrorSyncer); ok {
+		f.updateBaseline()
+	}
 	w.refuseResyncs()
 	w.abort()
 	w.group.remove(w)
@@ -173,8 +181,14 @@ func (w *mailboxWatcher) end() {
 // also returns the progress up to which all changes are published. If ctx ends first, the error has
 // the kind Unavailable.
 func (w *mailboxWatcher) requestResync(ctx context.Context, written imap.UIDSet) (*mailbox.Change, progress, error) {
+	return w.awaitResync(ctx, resyncRequest{written: written})
+}
+
+// awaitResync is requestResync with a request.
+func (w *mailboxWatcher) awaitResync(ctx context.Context, r resyncRequest) (*mailbox.Change, progress, error) {
 	w.box.session.server.resyncs.Add(1)
-	result := w.await(ctx, resyncRequest{urgency: urgent, written: written})
+	r.urgency = urgent
+	result := w.await(ctx, r)
 	return result.change, result.at, result.err
 }
 
@@ -222,8 +236,22 @@ func (w *mailboxWatcher) request(r resyncRequest) {
 		return
 	}
 	r.made = true
-	w.unpolled.add(r)
+	if r.inBacklog {
+		w.polled.add(r)
+	} else {
+		w.unpolled.add(r)
+	}
 	w.alarm.ring()
+}
+
+// hasRequests reports whether a resync must look for changes that the server has not reported. w may be nil.
+func (w *mailboxWatcher) hasRequests() bool {
+	if w == nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.unpolled.made
 }
 
 // setSelected says whether a client has selected the mailbox.

@@ -27,6 +27,8 @@ type recordingHost struct {
 	ended     []mailbox.EventKind
 }
 
+func (*recordingHost) showChange(*box, *mailbox.Change) bool { return false }
+
 func (n *recordingHost) publishChange(_ *box, c *mailbox.Change) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/mailbox"
@@ -288,4 +291,33 @@ func TestIdleRefused(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A failingSyncer fails in one refresh.
+type failingSyncer struct {
+	countingSyncer
+	failNext atomic.Bool
+}
+
+func (f *failingSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, written imap.UIDSet) (*mailbox.Change, error) {
+	if f.failNext.Swap(false) {
+		return nil, errors.New("the resync has failed")
+	}
+	return f.countingSyncer.refresh(ctx, c, full, written)
+}
+
+// TestFailedResyncKeepsItsCallers: the next attempt answers them.
+func TestFailedResyncKeepsItsCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScriptedServer(t, nil)
+		f := &failingSyncer{countingSyncer: countingSyncer{server: 100}}
+		w, _ := s.watch(f)
+		pass(time.Second)
+		f.change()
+		f.failNext.Store(true)
+		ctx, cancel := context.WithTimeout(t.Context(), confirmTimeout)
+		defer cancel()
+		_, at, err := w.requestResync(ctx, nil)
+		same(t, "resync", []any{at.modseq, err, f.failNext.Load()}, []any{101, nil, false})
+	})
 }

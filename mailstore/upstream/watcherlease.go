@@ -22,7 +22,6 @@ type watcherConnection struct {
 	lease    *connpool.Lease // nil without one
 	state    leaseState
 	leasedAt time.Time
-	backlog  *backlog // of the connection that it has released last; may be nil
 
 	failures int // attempts in a row that have failed
 	failedAt time.Time
@@ -45,7 +44,7 @@ func (w *mailboxWatcher) observeConnection(s *watcherState, selected bool) {
 	}
 	s.requested = c.ticket != nil && c.wanted == c.requested
 	s.degraded = s.requested && w.passOnObstacle()
-	s.backlogged = c.backlog.hasUpdates() || w.unfollowed.Load() && w.group.isDelayed(w)
+	s.backlogged = w.backlog.Load().hasUpdates() || w.unfollowed.Load() && w.group.isDelayed(w)
 }
 
 // passOnObstacle reports whether the pool will not grant the ticket soon, and tells the accountWatcher so.

@@ -174,12 +174,19 @@ func (w *mailboxWatcher) serve(find func(r resyncRequest, reported bool) (*mailb
 	w.connection.state = leaseResynced
 	w.pacer.resynced(began, time.Now())
 	at := w.syncer.at()
+	hasCallers := len(request.callers) > 0
+	if change != nil && w.box.needsCounts() {
+		if w.host.showChange(w.box, change) {
+			request.answer(resyncResult{change: change, at: at})
+		}
+		change = w.withCounts(change)
+	}
 	if change != nil {
 		w.pacer.interval = w.group.o.Current().PollMin
 		w.host.publishChange(w.box, change)
 	}
 	// Clients often send commands after an answer or a new message, and each IDLE costs a round trip.
-	if len(request.callers) > 0 || selected && change != nil && len(change.Added) > 0 {
+	if hasCallers || selected && change != nil && len(change.Added) > 0 {
 		w.pacer.delayIdle(scheduler.Settle)
 	}
 	w.recovered()

@@ -22,6 +22,7 @@ const (
 type writeRequest struct {
 	op         string // for errors
 	want       connpool.Want
+	near       string // see connpool.Session.GetNear
 	repetition repetition
 	// prepare runs first, for example to select a mailbox. It reports whether the connection may be
 	// dead, because it has got no answer on it.
@@ -33,7 +34,7 @@ type writeRequest struct {
 // uses another one, unless r.run has begun and is not repeatable. Then the error has the kind Unknown.
 func (sess *session) write(ctx context.Context, r writeRequest) error {
 	for {
-		l, err := sess.Get(ctx, r.want)
+		l, err := sess.GetNear(ctx, r.want, r.near)
 		if err != nil {
 			return Fault(r.op, err, false)
 		}
@@ -72,19 +73,33 @@ func (s *Store) change(ctx context.Context, b *box, op string, upTo imap.UID, f 
 			return false, err
 		}
 		mayLackMessages := upTo == 0 || upTo >= l.UIDNext() || !l.Quiet()
-		if mayLackMessages && !b.isCurrentOn(l.Conn) {
-			// Some servers, such as Dovecot, skip messages that arrived after their last response
-			// on the connection, so send a NOOP. Send it alone: if another command followed in the
-			// same write, Dovecot would look for new messages only after that command.
-			seen := b.knownModSeq()
-			err = l.Do(ctx, &conn.Noop{})
-			if err == nil {
-				l.Seen = seen
-			}
+		if !mayLackMessages || upTo > 0 && b.isMirroredFrom(l.Conn) {
+			return false, nil
 		}
-		return false, err
+		return false, b.catchUp(ctx, l.Conn)
 	}
-	return b.session.write(ctx, writeRequest{op: op, want: b.want(readOnly), repetition: atMostOnce, prepare: prepare, run: f})
+	return b.session.write(ctx, writeRequest{op: op, want: b.want(readOnly), near: b.name, repetition: atMostOnce, prepare: prepare, run: f})
+}
+
+// catchUp makes the server report on c all changes that the session's clients may know. Some servers,
+// such as Dovecot, skip messages that arrived after their last response on the connection.
+func (b *box) catchUp(ctx context.Context, c *conn.Conn) error {
+	if b.isCurrentOn(c) {
+		return nil
+	}
+	// NOOP goes alone: Dovecot looks for new messages only after the last command of a write.
+	seen := b.knownModSeq()
+	if err := c.Do(ctx, &conn.Noop{}); err != nil {
+		return err
+	}
+	c.Seen = seen
+	return nil
+}
+
+// isMirroredFrom reports whether all that the mailbox's mirror knows has come from c, and no write on
+// another connection waits for its check.
+func (b *box) isMirroredFrom(c *conn.Conn) bool {
+	return b.mirrorBacklog(c).isPending() && !b.currentWatcher().hasRequests() && c.Quiet()
 }
 
 // isCurrentOn reports whether the server has reported on c all changes that the session's clients may

@@ -16,7 +16,17 @@ type Session struct{ Credential *Credential }
 // Get leases a connection for a client's command, and waits for one. The error has the kind
 // Unavailable or Limit, or is the server's refusal of the login, or ctx's cause.
 func (s Session) Get(ctx context.Context, w Want) (*Lease, error) {
-	return s.get(ctx, scheduler.Request{Kind: scheduler.Command, Mailbox: w.Mailbox, Fresh: w.Fresh})
+	var near string
+	if w.UIDValidity != 0 { // otherwise the caller selects the mailbox again
+		near = w.Mailbox
+	}
+	return s.GetNear(ctx, w, near)
+}
+
+// GetNear is Get, but prefers the connection that has a mailbox selected to an unused one. The name may
+// be empty.
+func (s Session) GetNear(ctx context.Context, w Want, mailbox string) (*Lease, error) {
+	return s.get(ctx, scheduler.Request{Kind: scheduler.Command, Mailbox: w.Mailbox, Near: mailbox, Fresh: w.Fresh})
 }
 
 // get leases a connection that is not known to have ended.

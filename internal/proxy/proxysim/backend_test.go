@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,6 +28,7 @@ type backend struct {
 	scenario *scenario
 	server   *imaptest.Listener // it accepts any password for the accounts
 	store    mailstore.Store
+	octets   atomic.Int64 // of all responses
 
 	mu           sync.Mutex
 	secrets      map[string]secret // the valid ones

@@ -115,6 +115,7 @@ func (g *gate) withHighestModSeq(text string) string {
 
 func (g *gate) send(text string) {
 	g.trace("<", text)
+	g.backend.octets.Add(int64(len(text)))
 	_, _ = io.WriteString(g.outer, text) // run notices the end of the connection
 }
 

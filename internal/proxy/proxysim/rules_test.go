@@ -145,7 +145,7 @@ func TestRules(t *testing.T) {
 // TestManyChangesDuringCommand: the backend reports more changes during one command than a node keeps for
 // the mailbox's watcher. The client is told of all of them at once.
 func TestManyChangesDuringCommand(t *testing.T) {
-	const doublings = 11
+	const doublings = 13
 	for backend, hidden := range backendKinds {
 		synctest.Test(t, func(t *testing.T) {
 			s := &scenario{

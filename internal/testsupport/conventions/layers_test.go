@@ -77,7 +77,7 @@ var layers = map[string][]string{
 	"internal/storage/cleanup": {"mailbox", "mailstore", "blob"},            // shared by the SQL back ends: when data may be deleted (ADR 0086)
 	"mailstore/sqlite":         {"internal/storage/cleanup", "mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/storage/records", "blob/fs"},
 	"mailstore/postgres":       {"internal/storage/cleanup", "mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/storage/records"},
-	"mailstore/upstream": {"mailbox", "mailstore", "message", "blob", "seldom", // limits repeated log lines
+	"mailstore/upstream": {"mailbox", "mailstore", "mailstore/rules", "message", "blob", "seldom", // limits repeated log lines
 		"internal/proxy/connpool", "internal/proxy/connpool/scheduler", "internal/proxy/refusal", // ADR 0085
 		"imapserver/park",
 		"internal/proxy/imaprelay",              // ADR 0093

@@ -37,13 +37,23 @@ func (*Noop) write(w *writer) { w.raw("NOOP") }
 
 // Unselect leaves the selected mailbox without an expunge (RFC 3691 §2). The server must have
 // UNSELECT or IMAP4rev2.
-type Unselect struct{ Reply }
+type Unselect struct {
+	Reply
+	// Expunge makes it CLOSE, which every server has. It removes the messages with \Deleted if the user
+	// may do so (RFC 9051 §6.4.1).
+	Expunge bool
+}
 
-func (*Unselect) name() string { return "UNSELECT" }
+func (u *Unselect) name() string {
+	if u.Expunge {
+		return "CLOSE"
+	}
+	return "UNSELECT"
+}
 
-func (*Unselect) write(w *writer) {
+func (u *Unselect) write(w *writer) {
 	w.c.leaveMailbox()
-	w.raw("UNSELECT")
+	w.raw(u.name())
 }
 
 func (u *Unselect) ended(c *Conn) {

@@ -121,9 +121,11 @@ type Request struct {
 	ID, Credential ID
 	Kind           Kind
 	Mailbox        string // that the holder will select; may be empty
-	Fresh          bool   // a new connection is preferred
-	Background     bool   // no client waits
-	Demand         Demand
+	// Near is a mailbox whose connection suits the command best, even if a watcher has it. It may be empty.
+	Near       string
+	Fresh      bool // a new connection is preferred
+	Background bool // no client waits
+	Demand     Demand
 	// Exclusive marks a watcher of the released API. It fails instead of waiting, and is preempted
 	// only as a last resort.
 	Exclusive bool

@@ -172,6 +172,7 @@ type cost uint8
 
 const (
 	costSelected     cost = iota // it is unused, and has the right mailbox
+	costWatched                  // its watcher has the right mailbox, and must interrupt its IDLE
 	costUnused                   // it is unused
 	costInterruption             // a watcher must interrupt its IDLE
 	costDisplacement             // a watcher loses its mailbox, or the request gets less than it wants
@@ -181,6 +182,7 @@ const (
 // cost returns the cost of giving c to the command r.
 func (a *Account) cost(cr *credential, c *conn, r *request) cost {
 	watched := c.watching() || cr.awaited(c, r)
+	isNear := r.Near != "" && c.mailbox == r.Near
 	switch {
 	case c.claimed || c.closing || c.isDialing() || c.runsCommand() || a.stalled(c):
 		return unavailable
@@ -188,6 +190,10 @@ func (a *Account) cost(cr *credential, c *conn, r *request) cost {
 		return costDisplacement
 	case watched && r.Mailbox != "" && r.Mailbox != c.mailbox:
 		return costDisplacement
+	case c.watching() && isNear:
+		return costWatched
+	case isNear && c.state == free:
+		return costSelected
 	case c.watching() || watched && r.Mailbox == "":
 		return costInterruption
 	case r.Mailbox == c.mailbox && c.state == free:
@@ -324,11 +330,16 @@ func (a *Account) serveWatcher(cr *credential, r *request, earlier int) bool {
 }
 
 // connFor returns an unused connection for a watcher, or nil. Only an overdue watcher gets one that
-// has the mailbox of another waiting watcher.
+// has the mailbox of another waiting watcher, or gives up the one on which a command uses its own.
 func (a *Account) connFor(cr *credential, r *request, overdue bool) *conn {
+	lent := func(c *conn) bool { return c.runsCommand() && r.Mailbox != "" && c.mailbox == r.Mailbox }
+	waits := !overdue && cr.has(lent)
 	var best *conn
 	for _, c := range cr.conns {
 		if !c.unused() || c.claimed || c.closing || a.stalled(c) || !overdue && c.mailbox != r.Mailbox && cr.awaited(c, r) {
+			continue
+		}
+		if waits && c.mailbox != r.Mailbox {
 			continue
 		}
 		if best == nil || compareEqualCosts(c, best, r) < 0 {

@@ -1,0 +1,67 @@
+package imapserver
+
+import (
+	"context"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/mailbox/uidset"
+)
+
+// keysForBackend returns the keys with which the backend can do the whole search among candidates,
+// or nil. That saves loading the flags of all candidates.
+func (c *conn) keysForBackend(s *search, keys wire.SearchAnd, candidates imap.UIDSet) (forwarded wire.SearchAnd) {
+	if s.upstream == nil || !s.needsOnlyUIDs || !c.loadsFlags() {
+		return nil
+	}
+	for _, key := range keys {
+		if _, isSet := key.(wire.SearchSet); isSet {
+			continue // it has chosen the candidates
+		}
+		if !wire.EveryKey(key, isKnownToBackend) {
+			return nil
+		}
+		forwarded = append(forwarded, key)
+	}
+	if c.hasFlagsOf(candidates) {
+		return nil
+	}
+	return forwarded
+}
+
+// isKnownToBackend reports whether a key means the same at the backend. Numbers and \Recent belong to
+// the client's session.
+func isKnownToBackend(key wire.SearchKey) bool {
+	switch k := key.(type) {
+	case wire.SearchSet, wire.SearchModSeq:
+		return false
+	case wire.SearchFlag:
+		return imap.Flag(k) != wire.FlagRecent
+	}
+	return true
+}
+
+// hasFlagsOf reports whether this node has the flags of all these messages in memory.
+func (c *conn) hasFlagsOf(uids imap.UIDSet) bool {
+	for chunk := range uidset.Chunks(uids, pageSize) {
+		if len(c.session.view.CachedFlags(chunk)) < int(uidset.Count(chunk)) {
+			return false
+		}
+	}
+	return true
+}
+
+// findAtBackend lets the backend evaluate all keys.
+func (c *conn) findAtBackend(s *search, keys wire.SearchAnd, candidates imap.UIDSet) (found, error) {
+	var matches imap.UIDSet
+	err := c.whileConnected(func(ctx context.Context) (err error) {
+		matches, err = s.upstream.Search(ctx, s.box, candidates, keys)
+		return err
+	})
+	if err != nil {
+		return found{}, err
+	}
+	live := c.session.view.ResolveUIDs(uidset.Intersect(matches, candidates)).UIDs
+	return found{uids: uidset.List(live)}, nil
+}

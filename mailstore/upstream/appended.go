@@ -1,0 +1,55 @@
+package upstream
+
+import (
+	"context"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// If APPEND runs on the connection that has its mailbox selected, the server answers with EXISTS. The
+// watcher then fetches the new messages, and the client need not ask for them too.
+
+// An appendReport is the resync that follows such an APPEND.
+type appendReport struct {
+	uid    imap.UID // of the last message
+	result chan resyncResult
+}
+
+// expectAppended requests the resync for new messages, and reports whether it could. The caller still
+// holds the connection, so the watcher cannot have begun without the request.
+func (b *box) expectAppended(uids imap.UIDSet) bool {
+	w := b.currentWatcher()
+	if w == nil || len(uids) == 0 {
+		return false
+	}
+	report := &appendReport{uid: uids[len(uids)-1].Stop, result: make(chan resyncResult, 1)}
+	w.request(resyncRequest{callers: []chan resyncResult{report.result}, urgency: urgent, inBacklog: true})
+	b.lastAppend.Store(report)
+	return true
+}
+
+// Appended waits until the mailbox's watcher has found a message whose APPEND the server has answered
+// with EXISTS. It returns nil for other messages, and after an error.
+func (r remote) Appended(ctx context.Context, id mailbox.ID, uid imap.UID) *mailbox.Change {
+	b, err := r.store.box(r.context(ctx), id, "read changes")
+	if err != nil {
+		return nil
+	}
+	report := b.lastAppend.Load()
+	if report == nil || report.uid != uid || !b.lastAppend.CompareAndSwap(report, nil) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	select {
+	case <-ctx.Done():
+		return nil
+	case result := <-report.result:
+		if result.err == nil && result.change == nil {
+			return b.hint(result.at)
+		}
+		return result.change
+	}
+}
