@@ -3,6 +3,7 @@ package proxysim
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -45,9 +46,9 @@ var commonCommands = []string{
 	"LOGOUT",
 }
 
-// recordCommands returns, for each of commonCommands, the commands that the backend gets within a
+// recordCommands returns, for each command of a session, the commands that the backend gets within a
 // second.
-func recordCommands(t *testing.T, s scenario, proxied bool) (commands [][]string) {
+func recordCommands(t *testing.T, s scenario, session []string, proxied bool) (commands [][]string) {
 	synctest.Test(t, func(t *testing.T) {
 		ada := secret{kind: password, text: "secret0", user: "ada"}
 		s.nodes = 1
@@ -56,7 +57,7 @@ func recordCommands(t *testing.T, s scenario, proxied bool) (commands [][]string
 		s.clients = []profile{{ada, 0, "INBOX"}, {ada, 0, "Work"}}
 		r := newRun(t, &s, proxied)
 		c := r.dial(0)
-		for _, command := range commonCommands {
+		for _, command := range session {
 			switch command {
 			case "IDLE":
 				c.idle()
@@ -76,10 +77,10 @@ func recordCommands(t *testing.T, s scenario, proxied bool) (commands [][]string
 	return commands
 }
 
-// describeCommands returns a paragraph for each of commonCommands.
-func describeCommands(t *testing.T, backend string, s scenario) (paragraphs []string) {
-	direct, proxied := recordCommands(t, s, false), recordCommands(t, s, true)
-	for i, command := range commonCommands {
+// describeCommands returns a paragraph for each command of a session.
+func describeCommands(t *testing.T, backend string, s scenario, session []string) (paragraphs []string) {
+	direct, proxied := recordCommands(t, s, session, false), recordCommands(t, s, session, true)
+	for i, command := range session {
 		command, _, _ = strings.Cut(command, "\r\n")
 		heading := fmt.Sprintf("%s: %s (directly %d, through a node %d)", backend, command, len(direct[i]), len(proxied[i]))
 		paragraphs = append(paragraphs, strings.Join(append([]string{heading}, proxied[i]...), "\n\t"))
@@ -91,12 +92,18 @@ func describeCommands(t *testing.T, backend string, s scenario) (paragraphs []st
 // testdata/commands.txt. So a further command is a visible change; -update accepts it.
 func TestBackendCommands(t *testing.T) {
 	const path = "testdata/commands.txt"
+	dovecot := scenario{dovecot: true, noWebhooks: true}
+	basic := scenario{dovecot: true, noWebhooks: true, hidden: strings.Fields(withoutExtensions)}
 	got := slices.Concat(
-		describeCommands(t, "Dovecot", scenario{dovecot: true, noWebhooks: true}),
-		describeCommands(t, "Dovecot and webhooks", scenario{dovecot: true}),
-		describeCommands(t, "with QRESYNC", scenario{noWebhooks: true}),
-		describeCommands(t, "with CONDSTORE", scenario{dovecot: true, noWebhooks: true, hidden: []string{"QRESYNC"}}),
-		describeCommands(t, "without either", scenario{dovecot: true, noWebhooks: true, hidden: strings.Fields(withoutExtensions)}))
+		describeCommands(t, "Dovecot", dovecot, commonCommands),
+		describeCommands(t, "Dovecot and webhooks", scenario{dovecot: true}, commonCommands),
+		describeCommands(t, "with QRESYNC", scenario{noWebhooks: true}, commonCommands),
+		describeCommands(t, "with CONDSTORE", scenario{dovecot: true, noWebhooks: true, hidden: []string{"QRESYNC"}}, commonCommands),
+		describeCommands(t, "without either", basic, commonCommands))
+	for _, program := range slices.Sorted(maps.Keys(programSessions)) {
+		got = append(got, describeCommands(t, program+" at Dovecot", dovecot, programSessions[program])...)
+		got = append(got, describeCommands(t, program+" without either", basic, programSessions[program])...)
+	}
 	if *update {
 		if err := os.WriteFile(path, []byte(strings.Join(got, "\n\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
