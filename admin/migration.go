@@ -4,7 +4,9 @@ import (
 	"context"
 
 	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 )
 
 var errNoMigrations = &mailbox.Error{Kind: mailbox.Cannot, Op: "migrate", Text: "no server with an [[upstream]] is running here"}
@@ -28,4 +30,50 @@ func (o ContinueMigration) do(ctx context.Context, s *Service) (None, error) {
 		return None{}, errNoMigrations
 	}
 	return None{}, s.Migrations.Continue(ctx, o.Step)
+}
+
+// DropDecisions undoes the moves of users, and drops the records of their migrations. It leaves out users
+// who would then miss mail, unless Confirmed is set.
+type DropDecisions struct {
+	Users     []string `json:"users"` // at most 2,000
+	Confirmed bool     `json:"confirmed,omitempty"`
+}
+
+func (o DropDecisions) do(ctx context.Context, s *Service) (plan.Dropped, error) {
+	if s.Migrations == nil {
+		return plan.Dropped{}, errNoMigrations
+	}
+	return s.Migrations.Drop(ctx, o.Users, o.Confirmed)
+}
+
+// checkRename returns the reason why a user must not get another name, or nil.
+func (s *Service) checkRename(from, to string) error {
+	if err := s.refuseNewName(from, to); err != nil || s.CheckRename == nil {
+		return err
+	}
+	oldName, _ := s.Names.Normalize(from) // the renaming reports invalid names
+	newName, _ := s.Names.Normalize(to)
+	if newName == "" {
+		return nil
+	}
+	return s.CheckRename(oldName, newName)
+}
+
+// migrationNote restores the note that the user was migrated to the store, unless a later one exists.
+func (r *userRestorer) migrationNote(ctx context.Context) error {
+	from, hasNotes := r.from.(mailstore.Entries)
+	to, keepsNotes := r.to.(mailstore.Entries)
+	if !hasNotes || !keepsNotes || r.new.Name != r.old.Name {
+		return nil
+	}
+	notes, err := placement.ReadNotes(ctx, from)
+	saved := notes[r.old.Name]
+	if err != nil || saved.Place != placement.Local {
+		return err
+	}
+	return placement.ChangeNote(ctx, to, r.new.Name, func(note *placement.Note) {
+		if saved.At.After(note.At) {
+			*note = saved
+		}
+	})
 }

@@ -79,6 +79,7 @@ var operations = []handler{
 	answers[ChangeServer]("PUT /v1/servers", "upstream"),
 	answers[ServerOf]("GET /v1/users/{user}/server", ""),
 	answers[MoveToServer]("PUT /v1/users/{user}/server", "upstream move"),
+	answers[DropDecisions]("POST /v1/dropped-decisions", "upstream move"), // --back
 	reports[BeginMigration]("POST /v1/migrations", "migrate"),
 	answers[ContinueMigration]("PUT /v1/migrations", ""), // the node logs pauses and switches
 
@@ -114,6 +115,10 @@ var operations = []handler{
 	answers[subscribe]("POST /v1/accounts/{account}/subscriptions", ""),
 	answers[unsubscribe]("DELETE /v1/accounts/{account}/subscriptions", ""),
 	answers[deleteMailbox]("DELETE /v1/accounts/{account}/mailboxes", ""),
+	answers[listImportParts]("GET /v1/accounts/{account}/imports/{log}", ""),
+	answers[addImportPart]("POST /v1/accounts/{account}/imports/{log}", ""),
+	answers[deleteImportPart]("DELETE /v1/accounts/{account}/imports/{log}", ""),
+	answers[changesSince]("POST /v1/mailboxes/{box}/changes", ""),
 	answers[adoptUIDs]("PUT /v1/mailboxes/{box}/uids", ""),
 	answers[raiseModSeq]("PUT /v1/mailboxes/{box}/modseq", ""),
 	answers[changeFlags]("POST /v1/mailboxes/{box}/flags", ""),

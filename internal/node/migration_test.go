@@ -85,7 +85,7 @@ func TestMigrationNeedsItsPause(t *testing.T) {
 	s.fails(r.step(plan.Pause, time.Hour), "paused already")
 	s.fails(r.step(plan.Switch, 0), "expired")
 	if !s.proxy.Serves(migrant) || s.director.Switching(migrant) != nil {
-		t.Errorf("after the refusal: got %+v, want the user at the source", s.director.DecisionOn(migrant))
+		t.Errorf("after the refusal: got %+v, want the user at the source", s.director.PlacementOf(migrant))
 	}
 	r.end()
 
@@ -142,7 +142,7 @@ func TestLeftStore(t *testing.T) {
 	s.must(r.step(plan.Switch, 0))
 	r.end()
 	_, err = s.auth.LoginAs(t.Context(), netip.Addr{}, login)
-	s.fails(err, "was migrated")
+	s.fails(err, "connect to backend")
 	_, err = admin.Do(t.Context(), s.admin, admin.MoveToServer{User: user})
 	s.fails(err, "would lose all mail")
 	s.stop()

@@ -46,7 +46,7 @@ var layers = map[string][]string{
 	"internal/sizing":            {"docs"},
 	"internal/diagnosis/status":  {"latency", "internal/proxy/health"},                                                                   // ADR 0081
 	"internal/proxy/health":      {"latency"},                                                                                            // ADR 0076
-	"internal/proxy/director":    {"mailbox", "internal/proxy/health"},                                                                   // ADR 0060
+	"internal/proxy/director":    {"mailbox", "internal/proxy/health", "internal/proxy/placement"},                                       // ADR 0060
 	"internal/proxy/passthrough": {"mailbox", "auth", "imapserver/stream", "seldom", "internal/frontend", "internal/diagnosis/errorlog"}, // ADR 0060
 
 	"tracker": {"mailbox", "msn", "eventbus", "mailstore"},
@@ -72,9 +72,9 @@ var layers = map[string][]string{
 	// Back ends.
 	"blob/fs":                  {"mailbox", "blob"},
 	"blob/s3":                  {"mailbox", "blob"},
-	"mailstore/incoming":       {"mailbox", "mailstore", "message", "blob"}, // shared by the back ends: messages being received
-	"internal/storage/records": {"mailbox", "mailstore"},                    // shared by the SQL back ends: users and other data that change seldom
-	"internal/storage/cleanup": {"mailbox", "mailstore", "blob"},            // shared by the SQL back ends: when data may be deleted (ADR 0086)
+	"mailstore/incoming":       {"mailbox", "mailstore", "message", "blob"},            // shared by the back ends: messages being received
+	"internal/storage/records": {"mailbox", "mailstore", "internal/storage/importlog"}, // shared by the SQL back ends: users and other data that change seldom
+	"internal/storage/cleanup": {"mailbox", "mailstore", "blob"},                       // shared by the SQL back ends: when data may be deleted (ADR 0086)
 	"mailstore/sqlite":         {"internal/storage/cleanup", "mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/storage/records", "blob/fs"},
 	"mailstore/postgres":       {"internal/storage/cleanup", "mailbox", "mailstore", "message", "blob", "mailstore/incoming", "internal/storage/records"},
 	"mailstore/upstream": {"mailbox", "mailstore", "mailstore/rules", "message", "blob", "seldom", // limits repeated log lines
@@ -105,7 +105,7 @@ var layers = map[string][]string{
 	"imapserver": {"internal/diagnosis/errorlog", "mailbox", "msn", "tracker", "message", "eventbus", "mailstore", "quota", "search", "sorting", "sharing", "auth",
 		"imapserver/wire", "imapserver/park", "imapserver/stream", "latency", "seldom", "internal/frontend", "internal/proxy/imaprelay"},
 	"lmtp":  {"internal/diagnosis/errorlog", "mailbox", "mailstore", "message", "quota", "auth", "eventbus", "seldom", "internal/frontend", "imapserver/stream"},
-	"admin": {"mailbox", "internal/diagnosis/status", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/oauth/grant", "internal/newmail/push", "webhook"}, // shows dead letters as webhooks send them
+	"admin": {"mailbox", "internal/diagnosis/status", "mailstore", "message", "quota", "auth", "eventbus", "search", "sharing", "transfer", "internal/storage/importlog", "internal/proxy/placement", "internal/oauth/grant", "internal/newmail/push", "webhook"}, // shows dead letters as webhooks send them
 
 	// Users in LDAP, SQL databases, files and web services.
 	"auth/source": {"mailbox", "auth", "seldom"},
@@ -124,14 +124,17 @@ var layers = map[string][]string{
 
 	// Import and export of other programs' files. Package wire decodes mailbox names in modified
 	// UTF-7.
-	"transfer": {"mailbox", "mailstore", "imapserver/wire"},
+	"transfer": {"mailbox", "mailstore", "imapserver/wire", "internal/storage/importlog"},
 	// Import from IMAP servers, with the client for backends.
-	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire"},
+	"transfer/remote": {"mailbox", "mailstore", "transfer", "mailstore/upstream", "imapserver/wire", "internal/storage/importlog"},
+	// The records of imports, in the store (ADR 0096).
+	"internal/storage/importlog": {"mailbox", "mailstore"},
 
 	// Migrations of users (ADR 0094).
-	"internal/migration":      {"mailbox", "config", "mailstore", "mailstore/upstream", "transfer", "transfer/remote", "admin", "internal/proxy"},
-	"internal/migration/plan": {},
-	"internal/proxy/gate":     {"mailbox"},
+	"internal/migration":       {"mailbox", "config", "mailstore", "mailstore/upstream", "transfer", "transfer/remote", "admin", "internal/proxy"},
+	"internal/migration/plan":  {},
+	"internal/proxy/gate":      {"mailbox"},
+	"internal/proxy/placement": {"mailbox", "mailstore"},
 
 	// Test suites and fakes.
 	"eventbus/eventbustest":        {"mailbox", "eventbus"},
@@ -153,7 +156,7 @@ var layers = map[string][]string{
 	"examples": {},
 
 	// The account and the server of a login, for all protocols.
-	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/oauth/grant", "internal/proxy/failover", "internal/proxy/health", "internal/proxy/imaprelay", "internal/proxy/loginroute", "internal/proxy/passthrough"},
+	"internal/proxy": {"mailbox", "config", "auth", "auth/source", "mailstore", "mailstore/upstream", "imapserver/stream", "lmtp", "seldom", "internal/proxy/director", "internal/proxy/placement", "internal/oauth/grant", "internal/proxy/failover", "internal/proxy/health", "internal/proxy/imaprelay", "internal/proxy/loginroute", "internal/proxy/passthrough"},
 	// How clients fare at each stage of a protocol (ADR 0081).
 	"internal/diagnosis/stage": {"latency"},
 	// Refused commands, for the log and for administrators.
@@ -170,7 +173,7 @@ var layers = map[string][]string{
 	"internal/node": {"internal/storage/cleanup", "internal/sievescripts", "internal/diagnosis/status", "latency", "internal/newmail/mailwatch", "internal/oauth/tokenfile", "mailbox", "config", "message", "eventbus", "eventbus/durable", "webhook", "mailstore", "quota", "search", "sharing", "auth", "auth/source", "blob", "tracker",
 		"cluster", "blob/fs", "blob/s3", "mailstore/sqlite", "mailstore/postgres", "mailstore/sharded", "mailstore/upstream", "mailstore/routed",
 		"imapserver", "imapserver/wire", "imapserver/stream", "lmtp", "saslsocket", "admin", "admin/monitor", "autoconfig", "acme", "console", "seldom",
-		"internal/peers/balance", "internal/proxy/director", "internal/frontend", "internal/oauth/grant", "internal/proxy/health", "internal/peers/logins", "internal/newmail", "internal/proxy", "internal/newmail/push", "internal/proxy/passthrough"},
+		"internal/peers/balance", "internal/proxy/director", "internal/proxy/placement", "internal/frontend", "internal/oauth/grant", "internal/proxy/health", "internal/peers/logins", "internal/newmail", "internal/proxy", "internal/newmail/push", "internal/proxy/passthrough"},
 	// The programs behind commands: they take options, and return results.
 	"internal/diagnosis/upstreamcheck": {"config", "auth", "auth/source", "admin", "mailstore/upstream", "internal/proxy", "internal/proxy/passthrough",
 		"internal/proxy/health"},
