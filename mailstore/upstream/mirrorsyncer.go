@@ -168,6 +168,7 @@ func (f *mirrorSyncer) finishListing(s *conn.Select) error {
 	if err := f.m.replace(f.building); err != nil {
 		return err
 	}
+	f.box.findRecentIn(f.building)
 	f.listedModSeq = s.HighestModSeq
 	f.byNumber = false
 	f.fetchedAll = f.buildingFetched
@@ -204,7 +205,7 @@ func (f *mirrorSyncer) examine(ctx context.Context, c *conn.Conn) (*conn.Select,
 	if s.NoExists {
 		s.Exists = 1 // so that the listing finds out
 	}
-	if s.NoModSeq {
+	if s.NoModSeq || !condStore { // Yahoo sends HIGHESTMODSEQ, but refuses CHANGEDSINCE
 		s.HighestModSeq = 0
 	}
 	return s, nil

@@ -101,6 +101,14 @@ func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
 // Parallel implements mailstore.Remote.
 func (r remote) Parallel() bool { return r.session != nil && r.session.Parallel() }
 
+// Clients returns the number of the session's clients.
+func (r remote) Clients() int {
+	if r.session == nil {
+		return 0
+	}
+	return r.session.Clients()
+}
+
 // Look implements mailstore.Remote.
 func (r remote) Look(ctx context.Context, id mailbox.ID) *mailbox.Change {
 	b, err := r.store.box(r.context(ctx), id, "read changes")
@@ -151,7 +159,7 @@ func (r remote) Size(ctx context.Context, id mailbox.ID) (int64, error) {
 	var st conn.Status
 	err = b.session.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
 		st = conn.Status{Mailbox: b.name, Items: conn.StatusSize}
-		return c.Do(ctx, append(unselect(c, b.name), &st)...)
+		return c.Do(ctx, append(r.store.beforeStatus(ctx, b.session, c, b.name), &st)...)
 	})
 	return st.Data.Size, boxFault(op, b.name, err)
 }

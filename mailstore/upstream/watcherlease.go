@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -23,7 +22,6 @@ type watcherConnection struct {
 	lease    *connpool.Lease // nil without one
 	state    leaseState
 	leasedAt time.Time
-	backlog  *backlog // of the connection that it has released last; may be nil
 
 	failures int // attempts in a row that have failed
 	failedAt time.Time
@@ -46,7 +44,7 @@ func (w *mailboxWatcher) observeConnection(s *watcherState, selected bool) {
 	}
 	s.requested = c.ticket != nil && c.wanted == c.requested
 	s.degraded = s.requested && w.passOnObstacle()
-	s.backlogged = c.backlog.hasUpdates() || w.unfollowed.Load() && w.group.isDelayed(w)
+	s.backlogged = w.backlog.Load().hasUpdates() || w.unfollowed.Load() && w.group.isDelayed(w)
 }
 
 // passOnObstacle reports whether the pool will not grant the ticket soon, and tells the accountWatcher so.
@@ -60,7 +58,7 @@ func (w *mailboxWatcher) passOnObstacle() bool {
 
 // wantedLease returns the watcher's request for a connection to wait on.
 func (w *mailboxWatcher) wantedLease(selected bool) scheduler.Request {
-	r := scheduler.Request{Mailbox: w.box.name, Fragile: !w.box.session.can(imap.CapCondStore)}
+	r := scheduler.Request{Mailbox: w.box.name}
 	inbox := w.name == mailbox.Inbox
 	switch {
 	case selected && inbox:
