@@ -48,6 +48,7 @@ type Symptom struct {
 
 	Users     []string // known to be affected
 	Addresses int      // of the affected clients
+	Clients   int      // affected users, recipients and addresses, also unknown ones
 
 	// Groups has the groups of Users. Parts has the symptom that each group would show if no other
 	// failed, the worst first. Only SymptomsBy sets them.
@@ -280,23 +281,23 @@ func (j judge) failureOfUnknownClients(e *evidence) Symptom {
 	neverWorked := !j.hasEverWorked() && j.protocol != Admin // users do not need that listener
 	// Postfix answers guessers with 454, also if their wrong passwords came through another node.
 	provokable := j.protocol == "submission" && j.stage == Login
-	// Scanners and guessers fail at a healthy node too, so their failures must raise no alert.
-	extent := Isolated
+	// Scanners and guessers fail at a healthy node too, but only mail clients retry.
+	ifRetried := Isolated
 	if len(e.retrying.addresses) >= minUnknownClients {
-		extent = Many
+		ifRetried = j.extentOfUnknown(&e.retrying)
 	}
 	manyFail := len(e.failed.addresses) >= minUnknownClients && !provokable && !j.isProven()
 	switch {
+	case e.all.clients >= minUnknownClients && neverWorked && j.stage == Delivery: // only trusted MTAs get so far
+		return j.symptom(&e.all, Most)
 	case manyFail && j.stage == TLS: // anybody can reject a certificate
-		return j.symptom(&e.failed, extent)
+		return j.symptom(&e.failed, ifRetried)
 	case manyFail:
-		return j.symptom(&e.failed, Many)
+		return j.symptom(&e.failed, j.extentOfUnknown(&e.failed))
 	case len(e.all.addresses) >= minUnknownClients && neverWorked && e.unlisted.clients == 0:
-		return j.symptom(&e.all, extent)
+		return j.symptom(&e.all, ifRetried)
 	case e.failed.attempts >= minRepeats && neverWorked:
 		return j.symptom(&e.failed, Isolated)
-	case e.all.clients >= minUnknownClients && neverWorked && j.stage == Delivery:
-		return j.symptom(&e.all, Isolated)
 	case e.persistent.clients > 0 && !j.servesClients():
 		return j.symptom(&e.persistent, Isolated)
 	case e.unlisted.clients > 0 && neverWorked:
@@ -311,16 +312,22 @@ func (j judge) failureOfUnknownClients(e *evidence) Symptom {
 	return Symptom{}
 }
 
-// slowness looks at known clients only: the node itself delays guessers. It has the extent Most only if
-// the clients hang.
+// extentOfUnknown is extentOf for unknown clients that show a fault. Their addresses stand in for users.
+func (j judge) extentOfUnknown(t *tally) Extent {
+	if IsMost(len(t.addresses), j.passedSince(t.first, t)) {
+		return Most
+	}
+	return Many
+}
+
+// slowness has the extent Most only if the clients hang. Unknown clients count only while they hang,
+// because the node and its backends delay guessers.
 func (j judge) slowness() Symptom {
 	e := j.gatherLasting(true)
+	var unknownHung tally
 	for _, p := range j.recorder.pending {
 		waited := j.now.Sub(p.at)
-		if p.Protocol != j.protocol || p.Stage != j.stage || p.knownUser == "" || waited < SlowAfter {
-			continue
-		}
-		if j.ignores(p.knownUser) {
+		if p.Protocol != j.protocol || p.Stage != j.stage || waited < SlowAfter || j.ignores(p.knownUser) {
 			continue
 		}
 		s := setback{operation: p.Operation, address: p.Address, slow: true, first: p.at, last: j.now, count: 1}
@@ -329,10 +336,18 @@ func (j judge) slowness() Symptom {
 		if p.throttled {
 			s.Result = blameThrottle(s.Result)
 		}
-		e.add(s, p.knownUser)
+		switch {
+		case p.knownUser != "":
+			e.add(s, p.knownUser)
+		case s.hung && !p.throttled:
+			unknownHung.add(s)
+		}
 	}
-	if j.extentOf(&e.hung, minRefusedShare) == Most {
+	switch {
+	case j.extentOf(&e.hung, minRefusedShare) == Most:
 		return j.symptom(&e.known, Most)
+	case len(unknownHung.addresses) >= minUnknownClients && !j.isProven():
+		return j.symptom(&unknownHung, j.extentOfUnknown(&unknownHung))
 	}
 	return j.symptom(&e.known, min(j.extentOf(&e.known, minRefusedShare), Many))
 }
@@ -426,6 +441,7 @@ func (j judge) symptom(t *tally, extent Extent) Symptom {
 		Extent:    extent,
 		Users:     slices.Collect(maps.Keys(t.users)),
 		Addresses: len(t.addresses),
+		Clients:   t.clients,
 		Result:    t.latest.Result,
 		Operation: t.latest.operation,
 		Address:   t.latest.address,

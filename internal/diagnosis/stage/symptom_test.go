@@ -203,7 +203,7 @@ func TestUnknownClients(t *testing.T) {
 			s.want("tls isolated")
 			s.connect(TLS, firstUnknown, 20, Failed)
 		}
-		s.want("tls many")
+		s.want("tls most")
 	})
 	onSite(t, "they reject the certificate on a port without users", 10, func(s *site) {
 		s.connect(TLS, 0, 1, OK)
@@ -223,6 +223,17 @@ func TestUnknownClients(t *testing.T) {
 		}
 		s.want("login doubtful")
 	})
+	onSite(t, "they get server errors while most users log in", 10, func(s *site) {
+		for i := range minUnknownClients {
+			s.logIn(firstUnknown+i, firstUnknown+i, "right", Failed)
+		}
+		for i := range 10 {
+			s.logIn(i, i, "right", OK)
+		}
+		s.want("")
+		time.Sleep(provenFor + time.Second)
+		s.want("login many")
+	})
 	onSite(t, "nobody has ever logged in", 0, func(s *site) {
 		for i := range minUnknownClients {
 			s.want("")
@@ -234,7 +245,7 @@ func TestUnknownClients(t *testing.T) {
 				s.logIn(i, i, "right", Refused)
 			}
 		}
-		s.want("login many")
+		s.want("login most")
 	})
 	onSite(t, "scanners find a node without logins", 0, func(s *site) {
 		for range 10 {
@@ -261,7 +272,9 @@ func TestUnknownClients(t *testing.T) {
 			s.want("")
 			s.record(Attempt{Stage: Delivery, Address: address(0), User: user(firstUnknown + i)}, Refused)
 		}
-		s.want("delivery isolated")
+		s.want("delivery most")
+		s.use(Delivery, "", 0, 1, OK)
+		s.want("")
 	})
 	onSite(t, "unlisted load balancers", 10, func(s *site) {
 		for range minRepeats - 1 {

@@ -207,10 +207,10 @@ func backendProblems(b *BackendFacts) []Problem {
 		p = p.because(stuck.Err.Error()).causedBy(stuck.Accounts...)
 		if b.Symptoms.StuckInIdle { // no client's attempt fails, so the stage has no symptom
 			p.Stages = []string{"imap " + string(stage.Notification)}
-			if stage.IsMost(p.UserCount, len(b.Users)-p.UserCount) {
-				p.Severity = Critical
-				p.Impact = "Most users of this backend are not notified of new mail, and their commands hang."
-			}
+		}
+		if stage.IsMost(p.UserCount, len(b.Users)-p.UserCount) {
+			p.Severity = Critical
+			p.Impact = "The commands of most users of this backend hang, and new mail may not appear."
 		}
 		list = append(list, p)
 	}

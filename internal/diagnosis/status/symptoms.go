@@ -247,13 +247,7 @@ func describeSymptom(node string, s *stage.Symptom) Problem {
 		kind = StageDown
 	}
 
-	clients := count(s.Addresses, "address")
-	if len(s.Users) > 0 {
-		clients = count(len(s.Users), "user")
-	}
-	if len(s.Users) > 0 && s.Stage == stage.TLS {
-		clients = "clients at the addresses of " + clients // they fail before they give a name
-	}
+	clients := affectedClients(s)
 	var when string
 	if s.Intermittent {
 		when = ", intermittently"
@@ -261,6 +255,19 @@ func describeSymptom(node string, s *stage.Symptom) Problem {
 	attempts := protocol + " " + stageWords[s.Stage]
 	p := newProblem(kind, stageName(s), "On node %s, %s %s for %s%s.", node, attempts, verb, clients, when)
 	return p.jointly("On nodes NODES, %s %s%s.", attempts, verb, when)
+}
+
+// affectedClients returns a text such as "3 users".
+func affectedClients(s *stage.Symptom) string {
+	switch {
+	case len(s.Users) > 0 && s.Stage == stage.TLS: // they fail before they give a name
+		return "clients at the addresses of " + count(len(s.Users), "user")
+	case len(s.Users) > 0:
+		return count(len(s.Users), "user")
+	case s.Stage == stage.Delivery: // the addresses are those of the MTAs
+		return count(s.Clients, "recipient")
+	}
+	return count(s.Addresses, "address")
 }
 
 // symptomProblem returns the problem for a symptom without a known cause.

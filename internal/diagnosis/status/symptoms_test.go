@@ -459,6 +459,7 @@ func TestHarmToMostUsersIsCritical(t *testing.T) {
 			n := newTestNode(t)
 			n.Backends = []BackendFacts{backend()}
 			n.Backends[0].Symptoms = cause
+			n.Backends[0].Users = strings.Fields("ada bob cat dan eve fay")
 			n.Symptoms = []stage.Symptom{symptom("imap", stage.Command, extent)}
 			n.Symptoms[0].Slow = true
 			got := n.after(0).Problems
@@ -469,15 +470,18 @@ func TestHarmToMostUsersIsCritical(t *testing.T) {
 	}
 }
 
-func TestSessionsThatHangInIdle(t *testing.T) {
-	stuck := []string{"ada", "bob", "cat"}
+// TestSessionsThatHang: no stage has a symptom yet while sessions hang in IDLE or in a FETCH.
+func TestSessionsThatHang(t *testing.T) {
+	stuck := health.Refusals{Accounts: []string{"ada", "bob", "cat"}, Err: errors.New("the cause")}
 	for others, want := range map[string]Severity{"dan": Critical, "dan eve fay": Warning} {
-		n := newTestNode(t)
-		n.Backends = []BackendFacts{backend()}
-		n.Backends[0].Users = slices.Concat(stuck, strings.Fields(others))
-		n.Backends[0].Symptoms = health.Symptoms{Stuck: health.Refusals{Accounts: stuck, Err: errors.New("the cause")}, StuckInIdle: true}
-		if p := n.want("backend_stuck")[0]; p.Severity != want || p.IsEscalated() != (want == Critical) {
-			t.Errorf("beside %s: got %+v, want severity %s", others, p, want)
+		for _, inIdle := range []bool{false, true} {
+			n := newTestNode(t)
+			n.Backends = []BackendFacts{backend()}
+			n.Backends[0].Users = slices.Concat(stuck.Accounts, strings.Fields(others))
+			n.Backends[0].Symptoms = health.Symptoms{Stuck: stuck, StuckInIdle: inIdle}
+			if p := n.want("backend_stuck")[0]; p.Severity != want || p.IsEscalated() != (want == Critical) {
+				t.Errorf("beside %s, in IDLE %t: got %+v, want severity %s", others, inIdle, p, want)
+			}
 		}
 	}
 }
