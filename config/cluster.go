@@ -33,8 +33,8 @@ type Cluster struct {
 	// The name of the cluster. Nodes of other clusters are refused.
 	ClusterName string `toml:"cluster_name" default:"starling"`
 	// The file with the cluster's secret keys, at most 8, one in each line. The first is in use. "imapd
-	// cluster keys new" creates a key. All nodes need the same keys. The file is read again
-	// when it changes, but this setting is not reloaded. [reload]
+	// cluster keys new" creates a key. All nodes need the same keys. Starling reads the file again
+	// when it changes, and at SIGHUP. Another path needs a restart.
 	KeysFile string `toml:"keys_file" default:"cluster.keys" path:"yes"`
 	// The addresses to listen on: gossip uses UDP and TCP, stream uses TCP. Use IP addresses, not
 	// host names. 0.0.0.0 includes the machine's IPv6 addresses.

@@ -39,8 +39,8 @@ type Events struct {
 	// The time between two polls of an account of [[watch]], which find mail without a hint. At
 	// most 100 accounts are polled in a second.
 	WatchInterval time.Duration `toml:"watch_interval" default:"5m" min:"1s" max:"1d"`
-	// The connections with which such accounts wait for news: each reserves three, or without NOTIFY
-	// two and one for each mailbox. Further accounts rely on hints and polls.
+	// The limit of backend connections for the accounts of [[watch]]. Each account reserves three, or
+	// without NOTIFY two and one for each mailbox. Further accounts rely on hints and polls.
 	WatchConnections int `toml:"watch_connections" default:"400" min:"0" max:"1000000" decides:"yes"`
 }
 

@@ -56,7 +56,7 @@ type ACME struct {
 	EABHMACKey string `toml:"eab_hmac_key" secret:"yes"`
 	// A PEM file with the authority of the directory's own certificate. Empty: those of the system.
 	CAFile string `toml:"ca_file" path:"yes"`
-	// The authority sends questions to port 80 of each domain. They must arrive here.
+	// The listener for HTTP-01 challenges. Port 80 of each domain must lead to it.
 	Listen string `toml:"listen" default:":80"`
 	// A directory for the certificate that all nodes of a cluster share. Empty: PostgreSQL, or without
 	// it data_dir.

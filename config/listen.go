@@ -108,15 +108,16 @@ func (l Listen) Mode() (fs.FileMode, error) {
 // TLS configures TLS for IMAP clients.
 type TLS struct {
 	// One or more pairs of PEM files. The server name that the client sends (SNI) selects the pair;
-	// the first pair is the default. An empty list disables TLS and STARTTLS. The files are read
-	// again when they change, but this list is not reloaded. [reload]
+	// the first pair is the default. An empty list disables TLS and STARTTLS. Starling reads the
+	// files again when they change, and at SIGHUP. A change of the list itself needs a restart.
 	Certificates []Certificate `toml:"certificates"`
 	// Further cipher suites of TLS 1.2 for old clients without AES-GCM and ChaCha20, by their IANA
 	// names: ["TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA"].
 	ExtraCiphers []string `toml:"extra_ciphers"`
 	// Let users log in with certificates instead of passwords: a PEM file with the certificate
 	// authorities of these certificates, and another with lists of revoked certificates. Empty: no
-	// such logins. The files are read again when they change. [reload]
+	// such logins. Starling reads the files again when they change, and at SIGHUP. Other paths need
+	// a restart.
 	ClientCA  string `toml:"client_ca" path:"yes"`
 	ClientCRL string `toml:"client_crl" path:"yes"`
 	// The field of a certificate with the user's login name or alias: email, common-name or uid.

@@ -50,8 +50,9 @@ var (
 	tableHeader = regexp.MustCompile(`(?m)^\[\[?([a-z_]+)[a-z0-9_.]*\]`)
 )
 
-// TestManualExamples loads each configuration example of README.md and docs/.
-func TestManualExamples(t *testing.T) {
+// manualPages returns README.md and the pages of docs/.
+func manualPages(t *testing.T) []string {
+	t.Helper()
 	pages := []string{"../README.md"}
 	err := filepath.WalkDir("../docs", func(path string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(path, ".md") {
@@ -62,8 +63,13 @@ func TestManualExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return pages
+}
+
+// TestManualExamples loads each configuration example of README.md and docs/.
+func TestManualExamples(t *testing.T) {
 	examples := 0
-	for _, page := range pages {
+	for _, page := range manualPages(t) {
 		for _, block := range docstest.Blocks(t, page) {
 			if block.Language == "" && hasSection(block.Text) {
 				t.Errorf("%s:%d: mark the example as toml", page, block.Line)
@@ -79,6 +85,25 @@ func TestManualExamples(t *testing.T) {
 	}
 	if examples == 0 {
 		t.Error("the manual has no example")
+	}
+}
+
+// TestHarmlessExamples checks the lines whose absence shows only in production.
+func TestHarmlessExamples(t *testing.T) {
+	for _, page := range manualPages(t) {
+		if page == referencePage { // it shows the defaults
+			continue
+		}
+		for _, block := range docstest.Blocks(t, page) {
+			upstreams := strings.Count("\n"+block.Text, "\n[[upstream]]\n")
+			if strings.Count(block.Text, "keep_separator = true") < upstreams {
+				t.Errorf("%s:%d: without keep_separator, nested mailboxes get other names", page, block.Line)
+			}
+			isHAProxy := strings.Contains(block.Text, "mode tcp") && strings.Contains(block.Text, ":993")
+			if isHAProxy && !strings.Contains(block.Text, "option redispatch") {
+				t.Errorf("%s:%d: without option redispatch, clients fail while a node stops", page, block.Line)
+			}
+		}
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 
 // An Upstream is another IMAP server that keeps the mail of some users.
 type Upstream struct {
-	// The name in logs and metrics: lower-case letters, digits and hyphens. After a change of name
-	// clients see other mailboxes, and download all mail again.
+	// The name in logs and metrics: lower-case letters, digits and hyphens. Records of moved and migrated
+	// users refer to it, and so do the IDs of mailboxes and events, so choose one that can stay.
 	Name string `toml:"name" example:"dovecot"`
 	// host or host:port. The default port is 993, or 143 if tls is not "implicit". If the server has
 	// several addresses, separate them by spaces: the first one that accepts a connection is used.

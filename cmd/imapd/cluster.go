@@ -91,7 +91,7 @@ func showMembers(out io.Writer, c admin.Cluster) error {
 	} else if c.Alone {
 		joined = "no other node can be reached (see the log); "
 	}
-	_, err = fmt.Fprintf(out, "%s%s of events; %s\n", joined, display.Count(c.Losses, "loss"), feedLine(c))
+	_, err = fmt.Fprintf(out, "%s%s of events; %s\n", joined, display.Count(c.Losses, "loss"), repairLine(c))
 	return err
 }
 
@@ -104,7 +104,7 @@ func showStatus(out io.Writer, c admin.Cluster) error {
 	fmt.Fprintf(out, "%s of events, %s refused, %s, %s too large to send, %s queued for listeners here\n",
 		display.Count(c.Losses, "loss"), display.Count(c.Refused, "stream"), display.Count(c.Conflicts, "name conflict"),
 		display.Count(c.Unsent, "event"), display.Count(c.BusQueued, "event"))
-	fmt.Fprintln(out, feedLine(c))
+	fmt.Fprintln(out, repairLine(c))
 	fmt.Fprintf(out, "gossip: %s received, %d with an event that no stream had brought; "+
 		"%d dropped, %d waiting to be sent; packets and connections refused: %d\n\n",
 		display.Count(c.Gossip.Received, "broadcast"), c.Gossip.First, c.Gossip.Dropped, c.Gossip.Queued, c.Gossip.Refused)
@@ -124,9 +124,9 @@ func showStatus(out io.Writer, c admin.Cluster) error {
 	})
 }
 
-func feedLine(c admin.Cluster) string {
-	return fmt.Sprintf("the feed was read %s, last %v ago: %s came only from there; all state was reloaded %s",
-		display.Count(c.Repairs, "time"), c.FeedAge.Round(time.Millisecond), display.Count(c.Repaired, "event"), display.Count(c.Reloads, "time"))
+func repairLine(c admin.Cluster) string {
+	return fmt.Sprintf("%s for lost events, the last %v ago, recovered %s; all state was reloaded %s",
+		display.Count(c.Repairs, "check"), c.FeedAge.Round(time.Millisecond), display.Count(c.Repaired, "event"), display.Count(c.Reloads, "time"))
 }
 
 func stateOf(c admin.Cluster, m admin.Member) string {

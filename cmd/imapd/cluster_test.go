@@ -33,7 +33,7 @@ func TestShowMembers(t *testing.T) {
 
 const statusText = `node n1, version v1, instance 00000000000000aa: serving
 3 losses of events, 1 stream refused, 0 name conflicts, 0 events too large to send, 2 events queued for listeners here
-the feed was read 7 times, last 0s ago: 4 events came only from there; all state was reloaded 0 times
+7 checks for lost events, the last 0s ago, recovered 4 events; all state was reloaded 0 times
 gossip: 9 broadcasts received, 1 with an event that no stream had brought; 0 dropped, 5 waiting to be sent; packets and connections refused: 6
 
 TO  STATE     STREAM  OPENED  CODEC    ROUND TRIP  SENT  LAST  QUEUED  DROPPED  WITHHELD

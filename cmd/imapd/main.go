@@ -166,11 +166,11 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 	addGroup(root, "proxy", "In front of other servers:",
 		a.upstreamCommand(), a.migrateCommand(), a.checkUpstreamCommand(), a.oauthCommand(), a.watchCommand())
 	addGroup(root, "users", "Users and their clients:",
-		a.userCommand(), a.authCommand(), a.quotaCommand(), a.aclCommand(), a.mailboxCommand(),
-		a.whoCommand(), a.traceCommand(), a.kickCommand())
-	addGroup(root, "mail", "Mail:",
-		a.mailCommand(), a.deliverCommand(), a.importCommand(), a.exportCommand(), a.indexCommand(), a.eventsCommand())
-	addGroup(root, "store", "Store and backups:",
+		a.userCommand(), a.authCommand(), a.whoCommand(), a.traceCommand(), a.kickCommand(), a.eventsCommand())
+	addGroup(root, "mail", "Mail in the own store:",
+		a.mailCommand(), a.deliverCommand(), a.importCommand(), a.exportCommand(), a.indexCommand(),
+		a.quotaCommand(), a.aclCommand(), a.mailboxCommand())
+	addGroup(root, "store", "The own store and its backups:",
 		a.backupCommand(), a.checkStoreCommand(), a.resumeCleanupCommand(), a.storeFormatCommand(), a.accountCommand())
 	addGroup(root, "cluster", "Cluster:",
 		a.clusterCommand(), a.probeCommand())

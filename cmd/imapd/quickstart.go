@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -172,17 +173,20 @@ func (a *app) introduce(ctx context.Context, i *setup.Introduction, c *config.Co
 // compareFeatures prints the features that a server with these capabilities lacks.
 func compareFeatures(w io.Writer, server string, caps imap.CapSet) {
 	var text bytes.Buffer
-	for _, part := range []struct {
-		how   upstream.How
-		title string
-	}{{upstream.Emulated, "Starling adds to " + server}, {upstream.Absent, "Not available with this server"}} {
-		fmt.Fprintf(&text, "\n%s:\n", part.title)
-		for _, f := range upstream.Features(caps) {
-			name := upstreamcheck.FeatureName(f, caps)
-			if f.How == part.how && name != "" {
-				fmt.Fprintf(&text, "  %s: %s\n", name, f.Note)
-			}
+	var absent []string
+	fmt.Fprintf(&text, "\nStarling adds to %s:\n", server)
+	for _, f := range upstream.Features(caps) {
+		name := upstreamcheck.FeatureName(f, caps)
+		switch {
+		case name == "":
+		case f.How == upstream.Emulated:
+			fmt.Fprintf(&text, "  %s: %s\n", name, f.Note)
+		case f.How == upstream.Absent:
+			absent = append(absent, name)
 		}
+	}
+	if len(absent) > 0 {
+		fmt.Fprintf(&text, "\nNot available with this server: %s\n", strings.Join(absent, ", "))
 	}
 	fmt.Fprintln(&text)
 	_, _ = w.Write(text.Bytes())

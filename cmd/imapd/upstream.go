@@ -200,29 +200,37 @@ func voterFaults(s admin.Servers) (faults []string) {
 }
 
 func (a *app) upstreamMap() *cobra.Command {
-	return a.withJSON("a JSON object", &cobra.Command{
-		Use:   "map USER",
-		Short: "Show a user's backend",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			return showOne(a, admin.ServerOf{User: args[0]}, func(_ io.Writer, u admin.UserServer) error {
-				if c, err := a.config(); err == nil && u.Upstream == "" && c.Store.Kind == config.StoreNone {
-					return a.printf("%s: %s\n", u.User, node.NoUpstream)
+	return a.withJSON("a JSON object for each user", &cobra.Command{
+		Use:   "map USER...",
+		Short: "Show the backends of users",
+		Long:  "Show the backend of each user, in the order of the arguments. The first error ends the command.",
+		Args:  cobra.MinimumNArgs(1),
+		RunE: func(_ *cobra.Command, users []string) error {
+			for _, user := range users {
+				if err := showOne(a, admin.ServerOf{User: user}, a.showUserServer); err != nil {
+					return fmt.Errorf("%s: %w", display.Printable(user), err)
 				}
-				if u.Upstream == "" {
-					return a.printf("%s is a local user\n", u.User)
-				}
-				state := "not logged in; the next login goes there"
-				if u.Used {
-					state = "logged in there"
-				}
-				if u.Moved != "" {
-					state += "; moved by an administrator to " + u.Moved
-				}
-				return a.printf("%s\t%s/%s (%s)\n", u.User, u.Upstream, u.Address, state)
-			})
+			}
+			return nil
 		},
 	})
+}
+
+func (a *app) showUserServer(_ io.Writer, u admin.UserServer) error {
+	if c, err := a.config(); err == nil && u.Upstream == "" && c.Store.Kind == config.StoreNone {
+		return a.printf("%s: %s\n", u.User, node.NoUpstream)
+	}
+	if u.Upstream == "" {
+		return a.printf("%s is a local user\n", u.User)
+	}
+	state := "not logged in; the next login goes there"
+	if u.Used {
+		state = "logged in there"
+	}
+	if u.Moved != "" {
+		state += "; moved by an administrator to " + u.Moved
+	}
+	return a.printf("%s\t%s/%s (%s)\n", u.User, u.Upstream, u.Address, state)
 }
 
 // upstreamState returns the subcommand that puts a server into a state. short and long are its help.
