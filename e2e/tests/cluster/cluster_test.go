@@ -71,10 +71,14 @@ func cluster(t *testing.T, mode string) {
 	})
 	for last := 1; last < 1+2*each; {
 		var n int
-		if text := watcher.Next(t, e2e.Soon); !e2e.Scan(text, "* %d EXISTS", &n) || n <= last {
+		text := watcher.Next(t, e2e.Soon)
+		switch {
+		case e2e.Scan(text, "* %d EXISTS", &n) && n > last:
+			last = n
+		case e2e.Scan(text, "* %d FETCH", &n) && n >= 1 && n <= last: // the repair of a gap may repeat flags
+		default:
 			t.Fatalf("received %q after %d messages", text, last)
 		}
-		last = n
 	}
 	// The third node may receive the changes slightly later than the second.
 	var told []imap.UID

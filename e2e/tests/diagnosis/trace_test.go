@@ -154,6 +154,8 @@ func TestTrace(t *testing.T) {
 		t.Errorf("the notification is traced as %+v, and imapd who says %s, %v", told, who, err)
 	}
 
+	// A message stays in memory only if another client could read it.
+	e2e.RawConnect(t, first.IMAP).Command(t, "AUTHENTICATE PLAIN "+plainLogin)
 	c := e2e.RawConnect(t, first.IMAP)
 	c.Command(t, "AUTHENTICATE PLAIN "+plainLogin)
 	c.Command(t, "SELECT INBOX")

@@ -24,12 +24,13 @@ func TestJobsOnOwnServers(t *testing.T) {
 		users = 500
 	}
 	servers := []string{"127.0.0.2:1", "127.0.0.3:1", "[::1]:1"} // nothing connects to them
-	nodes := e2e.Plan{Repair: "2s", Spots: e2e.LoopbackSpots(t, 3), Settings: node.Settings{
+	plan := e2e.Plan{Repair: "2s", Spots: e2e.LoopbackSpots(t, 3), Settings: node.Settings{
 		"store":    {"kind": "none"},
 		"auth":     {"default_domain": "example.org"},
 		"upstream": {"pool": map[string]any{"servers": servers, "tls": "none", "users": []string{"*@example.org"}}},
 		"director": {"voters": []string{"n1", "n2", "n3"}, "lease": "5s", "pause": "1s"},
-	}}.Start(t)
+	}}
+	nodes := plan.Start(t)
 	e2e.Within(t, e2e.Soon, "the pool has a quorum", func() bool {
 		_, err := nodes[0].Run(t.Context(), "", "upstream", "move", "user7", servers[2])
 		return err == nil
