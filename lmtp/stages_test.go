@@ -38,7 +38,7 @@ func TestRefusedRecipientsAreRecorded(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	send(t, c, "", "text", "x2@example.net", "x3@example.net", "x4@example.net", "x5@example.net")
-	isDelivery := func(s stage.Symptom) bool { return s.Stage == stage.Delivery && s.Extent == stage.Isolated }
+	isDelivery := func(s stage.Symptom) bool { return s.Stage == stage.Delivery && s.Extent == stage.Most }
 	if got := s.frontend.Stages().Symptoms(); !slices.ContainsFunc(got, isDelivery) {
 		t.Errorf("%+v", got)
 	}
