@@ -143,8 +143,9 @@ func TestRelayModeEnds(t *testing.T) {
 		session.client.say("a NOOP")
 		s.must(session.client.Conn.(interface{ CloseWrite() error }).CloseWrite())
 		session.backend.hear("a NOOP")
-		session.backend.hearEnd()
-		session.backend.say("a OK done", "* BYE no more input")
+		session.backend.say("a OK done")
+		session.backend.hearEnd() // with TLS only after the answer
+		session.backend.say("* BYE no more input")
 		session.backend.Close()
 		session.client.hear("a OK", "* BYE no more input")
 		session.client.hearEnd()
