@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"os/signal"
-	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -55,7 +54,6 @@ Register an application at the provider first: see docs/guides/oauth.md.`,
   imapd serve --quickstart --data /tmp/mail`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			addProcessor()
 			ctx, stop := signalContext(cmd.Context())
 			defer stop()
 			err := f.check(cmd)
@@ -120,6 +118,7 @@ func (a *app) serve(ctx context.Context, q *setup.Introduction) (err error) {
 	if err != nil {
 		return err
 	}
+	addProcessor(c)
 	log, level := newLog(a.stderr, c.Server)
 	if q != nil {
 		level.set("warn") // until the introduction is printed
@@ -160,19 +159,10 @@ func (a *app) serve(ctx context.Context, q *setup.Introduction) (err error) {
 		}
 		level.set(c.Server.LogLevel)
 	}
+	scaling, stopScaling := context.WithCancel(ctx)
+	var scaler sync.WaitGroup
+	defer scaler.Wait()
+	defer stopScaling()
+	scaler.Go(func() { scaleProcessors(scaling, c) })
 	return s.Run(ctx, hangup)
-}
-
-// addProcessor lets Go run one goroutine more than the machine has cores, unless the operator has
-// set the environment variable GOMAXPROCS.
-//
-// Otherwise, while long searches use all cores, a goroutine that has waited for the disk has to
-// wait up to 10 ms more, because Go interrupts a search only then. With one more running goroutine,
-// the kernel divides the cores, and it prefers threads that have waited.
-//
-// Go then no longer follows later changes of a container's CPU limit, until imapd is restarted.
-func addProcessor() {
-	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
-	}
 }

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -412,20 +411,6 @@ func TestQuickstart(t *testing.T) {
 	}
 	if again, err := os.ReadFile(filepath.Join(data, "tls.crt")); err != nil || !bytes.Equal(again, cert) {
 		t.Errorf("the second run made another certificate, or: %v", err)
-	}
-}
-
-// TestAddProcessor: the operator's choice has precedence.
-func TestAddProcessor(t *testing.T) {
-	before := runtime.GOMAXPROCS(0)
-	defer runtime.GOMAXPROCS(before)
-	for set, want := range map[string]int{"7": before, "": before + 1} {
-		t.Setenv("GOMAXPROCS", set)
-		runtime.GOMAXPROCS(before)
-		addProcessor()
-		if got := runtime.GOMAXPROCS(0); got != want {
-			t.Errorf("GOMAXPROCS=%q: %d goroutines run at the same time, want %d", set, got, want)
-		}
 	}
 }
 

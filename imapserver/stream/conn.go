@@ -4,13 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"net/netip"
 	"sync/atomic"
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/nonblock"
+	"github.com/starling-mail/starling/internal/base/rawio"
 )
 
 // writeChunk is the number of bytes that a client must receive within one write timeout. A client
@@ -225,14 +225,18 @@ func (c *Conn) NetConn() net.Conn {
 }
 
 func (c *Conn) Read(p []byte) (int, error) {
-	var r io.Reader = c.top()
-	if c.inflate != nil {
-		r = c.inflate
-	}
-	n, err := r.Read(p)
+	n, err := c.read(p)
 	c.checkFirstInput(p[:n])
 	c.measure(n)
 	return n, err
+}
+
+// read reads from the highest layer.
+func (c *Conn) read(p []byte) (int, error) {
+	if c.inflate != nil {
+		return c.inflate.Read(p)
+	}
+	return rawio.Read(c.top(), p)
 }
 
 // SetMeter makes the Conn call meter with the size of all input, on the goroutine that reads it: of
@@ -267,7 +271,7 @@ func (c *belowTLS) Write(p []byte) (int, error) {
 }
 
 func (c *belowTLS) Read(p []byte) (int, error) {
-	n, err := c.owner.bottom().Read(p)
+	n, err := rawio.Read(c.owner.bottom(), p)
 	if c.owner.tls.Load() == nil {
 		c.owner.checkFirstInput(p[:n])
 		c.owner.measure(n)

@@ -4,16 +4,15 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starling-mail/starling/internal/base/rawio"
 )
 
 // HungUp reports whether the client has closed the connection or its sending half. In the second
 // case the client may still wait for a response. HungUp reads nothing and may be called while other
 // goroutines read or write.
-func (c *Conn) HungUp() (closed bool) {
-	c.control(func(fd uintptr) {
-		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
-		closed = n > 0
-	})
+func (c *Conn) HungUp() bool {
+	closed, _ := rawio.Poll(c.socket, unix.POLLRDHUP) // after Close, writing fails too
 	return closed
 }
 

@@ -35,7 +35,6 @@ func (n *clusterStage) openUpstreams(c *config.Config, peers watch.Peers) error 
 	if err := os.MkdirAll(o.Spool.Dir, 0o700); err != nil {
 		return err
 	}
-	o.Publish = n.bus.Publish
 	o.Here = n.bus.Deliver
 	o.Hints = n.bus.Publish
 	o.Listen = n.listenToAccount
@@ -43,10 +42,7 @@ func (n *clusterStage) openUpstreams(c *config.Config, peers watch.Peers) error 
 	o.NoWebhooks = len(c.Webhooks) == 0
 	o.Peers = peers
 	o.Log = n.log
-	n.recorder = n.recordUpstreams(c)
-	if n.recorder != nil {
-		o.Publish = n.recorder.Publish
-	}
+	n.recorder, o.Publish = n.recordUpstreams(c)
 	n.upstreams = upstream.Open(o)
 	n.proxy.Attach(n.upstreams, n.director)
 	n.director.Configure(n.directorSettings(c))

@@ -15,15 +15,16 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/routed"
 	"github.com/starling-mail/starling/mailstore/sqlite"
 	"github.com/starling-mail/starling/webhook"
 )
 
 // recordUpstreams returns a Recorder that stores the changes on backends for durable groups, in a
-// small database on this node. If the database cannot be opened, it logs the error and returns nil:
-// clients do not need the database.
-func (n *clusterStage) recordUpstreams(c *config.Config) *routed.Recorder {
+// small database on this node, and the function that publishes these changes. If the database cannot be
+// opened, it logs the error and returns no Recorder: clients do not need the database.
+func (n *clusterStage) recordUpstreams(c *config.Config) (*routed.Recorder, mailstore.Publish) {
 	s, err := sqlite.Open(context.Background(), sqlite.Options{
 		Dir:     filepath.Join(c.Server.DataDir, "upstream-events"),
 		Log:     n.log,
@@ -34,9 +35,23 @@ func (n *clusterStage) recordUpstreams(c *config.Config) *routed.Recorder {
 	})
 	if err != nil {
 		n.log.Error().Err(err).Msg("durable groups do not get the changes on backends until the next start")
-		return nil
+		return nil, n.bus.Publish
 	}
-	return routed.NewRecorder(s, n.bus.Publish, n.log)
+	recorder := routed.NewRecorder(s, n.bus.Publish, n.log)
+	if !mayHaveGroups(c, s) {
+		return recorder, n.bus.Publish // saves a transaction for each change
+	}
+	return recorder, recorder.Publish
+}
+
+// mayHaveGroups reports whether a durable group may need the changes on backends. The group of an
+// earlier configuration counts too, since its webhook may return.
+func mayHaveGroups(c *config.Config, events mailstore.Groups) bool {
+	if len(c.Webhooks) > 0 || c.Push.Enabled() || c.Store.Kind != config.StoreNone {
+		return true
+	}
+	earlier, err := events.GroupList(context.Background())
+	return err != nil || len(earlier) > 0
 }
 
 const (

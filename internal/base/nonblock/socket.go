@@ -125,7 +125,7 @@ func (s *Socket) Backlogged() bool { return s != nil && s.backlogged.Load() }
 
 // Broken reports whether the connection has failed, for a caller that does not read. A peer that has
 // only closed its sending side is not broken, and neither is a nil Socket.
-func (s *Socket) Broken() bool { return s != nil && broken(s.raw) }
+func (s *Socket) Broken() bool { return s != nil && broken(s.Conn) }
 
 // Flush waits until the system has taken all bytes. The peer must accept 32 KiB within each timeout;
 // 0 means no limit. One goroutine at a time may call it. An error closes the connection, since

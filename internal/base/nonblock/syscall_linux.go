@@ -1,10 +1,13 @@
 package nonblock
 
 import (
+	"net"
 	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starling-mail/starling/internal/base/rawio"
 )
 
 const supported = true
@@ -13,16 +16,13 @@ func read(raw syscall.RawConn, p []byte) (int, error)  { return transfer(raw, un
 func write(raw syscall.RawConn, p []byte) (int, error) { return transfer(raw, unix.SYS_WRITE, p) }
 
 // broken reports whether the system has ended the connection, or it is closed.
-func broken(raw syscall.RawConn) bool {
-	var events int
-	err := raw.Control(func(fd uintptr) {
-		events, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd)}}, 0) // errors and hang-ups need no request
-	})
-	return err != nil || events > 0
+func broken(c net.Conn) bool {
+	ended, err := rawio.Poll(c, 0) // errors and hang-ups need no request
+	return ended || err != nil
 }
 
-// transfer makes one system call with p, which is not empty. The call cannot block, so the runtime need
-// not learn of it. Otherwise an idle process would wake its monitor thread for each packet.
+// transfer makes one system call with p, which is not empty. The runtime does not learn of it, for
+// the reason that package rawio gives.
 func transfer(raw syscall.RawConn, call uintptr, p []byte) (int, error) {
 	var result struct {
 		n     uintptr

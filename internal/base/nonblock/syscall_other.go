@@ -4,6 +4,7 @@ package nonblock
 
 import (
 	"errors"
+	"net"
 	"syscall"
 )
 
@@ -12,4 +13,4 @@ const supported = false
 
 func read(syscall.RawConn, []byte) (int, error)  { return 0, errors.ErrUnsupported }
 func write(syscall.RawConn, []byte) (int, error) { return 0, errors.ErrUnsupported }
-func broken(syscall.RawConn) bool                { return false }
+func broken(net.Conn) bool                       { return false }

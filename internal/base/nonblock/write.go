@@ -5,6 +5,8 @@ import (
 	"net"
 	"os"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/rawio"
 )
 
 // probeWait is the time for a write that only looks for room in the socket's buffer.
@@ -15,8 +17,13 @@ const probeWait = 10 * time.Millisecond
 // A deadline alone would cut off slow receivers: Linux wakes a writer only when a third of the socket's
 // buffer is free, which may be a megabyte.
 func WriteSlowly(c net.Conn, p []byte, timeout time.Duration) (written int, err error) {
+	written, err = rawio.TryWrite(c, p)
+	if err != nil || written > 0 && written == len(p) {
+		return written, err
+	}
 	if timeout <= 0 {
-		return c.Write(p)
+		n, err := c.Write(p[written:])
+		return written + n, err
 	}
 	_, hasBuffer := c.(*net.TCPConn)
 	wait := timeout

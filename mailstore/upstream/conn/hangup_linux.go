@@ -1,9 +1,9 @@
 package conn
 
 import (
-	"syscall"
-
 	"golang.org/x/sys/unix"
+
+	"github.com/starling-mail/starling/internal/base/rawio"
 )
 
 // HungUp reports whether the server has closed its side of the connection. It neither reads nor
@@ -12,18 +12,6 @@ func (c *Conn) HungUp() bool {
 	if own, ok := c.socket.Conn.(interface{ HungUp() bool }); ok { // without a socket
 		return own.HungUp()
 	}
-	socket, ok := c.socket.Conn.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return false
-	}
-	hungUp := false
-	_ = raw.Control(func(fd uintptr) { // fails after Close, which is not the server's doing
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
-		hungUp = n > 0 && err == nil
-	})
+	hungUp, _ := rawio.Poll(c.socket.Conn, unix.POLLRDHUP) // fails after Close, which is not the server's doing
 	return hungUp
 }

@@ -145,8 +145,8 @@ func (c *Conn) hasInput(input awaited) bool {
 		return true
 	}
 	r.response()
-	c.socket.await(input)
-	defer c.socket.await(awaitResponse)
+	c.socket.awaitNext(input)
+	defer c.socket.awaitNext(awaitResponse)
 	if r.fill() || !errors.Is(r.err, os.ErrDeadlineExceeded) {
 		return true
 	}

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/rawio"
 )
 
 // writeChunk is how many octets must be written within one write timeout.
@@ -51,6 +53,13 @@ func (s *socket) await(data awaited) {
 	s.arm()
 }
 
+// awaitNext is await while no Read is in progress. It starts no timer.
+func (s *socket) awaitNext(data awaited) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.awaited = data
+}
+
 // arm sets the deadline of the next Read. mu is held. arm ignores the error for a closed
 // connection, since Read returns the same error.
 func (s *socket) arm() {
@@ -77,7 +86,7 @@ func (s *socket) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	s.arm()
 	s.mu.Unlock()
-	n, err := s.Conn.Read(p)
+	n, err := rawio.Read(s.Conn, p)
 	switch {
 	case !s.established:
 	case n > 0:
@@ -90,25 +99,34 @@ func (s *socket) Read(p []byte) (int, error) {
 
 func (s *socket) Write(p []byte) (int, error) {
 	written := 0
-	timeout := s.timeouts().Write
 	for {
 		if s.held != nil {
 			if err := s.held(); err != nil {
 				return written, err
 			}
 		}
-		if timeout > 0 {
-			if err := s.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
-				return written, err
-			}
-		}
 		if s.established {
 			s.observer.Sent()
 		}
-		n, err := s.Conn.Write(p[written:min(written+writeChunk, len(p))])
+		n, err := s.writeInTime(p[written:min(written+writeChunk, len(p))])
 		written += n
 		if err != nil || written == len(p) {
 			return written, err
 		}
 	}
+}
+
+// writeInTime writes a chunk within the write timeout. Most chunks need no timer.
+func (s *socket) writeInTime(chunk []byte) (int, error) {
+	written, err := rawio.TryWrite(s.Conn, chunk)
+	if err != nil || written == len(chunk) {
+		return written, err
+	}
+	if timeout := s.timeouts().Write; timeout > 0 {
+		if err := s.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
+			return written, err
+		}
+	}
+	n, err := s.Conn.Write(chunk[written:])
+	return written + n, err
 }

@@ -38,7 +38,7 @@ func (e LoggedIn) apply(a *Account) {
 	cr.admitted, cr.accepted = a.now, a.now
 	cr.suspect = false
 	cr.clearObstacle()
-	for _, c := range slices.Clone(cr.conns) {
+	for _, c := range cr.conns {
 		irreplaceable := cr.Expires && cr.count(a.current) <= expected
 		if c.unused() && c.opened.Before(e.Outdated) && !c.pinned && !irreplaceable {
 			a.close(cr, c)

@@ -67,7 +67,7 @@ func (a *Account) countConnections() {
 // closeReplaced closes the connections that only wait for their release or their replacement.
 func (a *Account) closeReplaced(cr *credential) {
 	replaced := cr.has(a.current)
-	for _, c := range slices.Clone(cr.conns) {
+	for _, c := range cr.conns {
 		switch {
 		case c.hung && replaced:
 			cr.remove(c)
@@ -80,7 +80,7 @@ func (a *Account) closeReplaced(cr *credential) {
 }
 
 func (a *Account) closeUnused(cr *credential) {
-	for _, c := range slices.Clone(cr.conns) {
+	for _, c := range cr.conns {
 		if c.unused() {
 			a.close(cr, c)
 		}
@@ -390,7 +390,7 @@ func (a *Account) degrade(cr *credential, r *request, obstacle Obstacle) {
 
 // tendUnused closes the unused connections that are no longer needed, and puts the others on standby.
 func (a *Account) tendUnused(cr *credential) {
-	for _, c := range slices.Clone(cr.conns) {
+	for _, c := range cr.conns {
 		if !c.unused() || c.claimed || c.closing {
 			continue
 		}

@@ -201,8 +201,9 @@ func (cr *credential) has(matches func(*conn) bool) bool {
 	return slices.ContainsFunc(cr.conns, matches)
 }
 
+// remove makes a new list, so that a loop over the old one can continue.
 func (cr *credential) remove(c *conn) {
-	cr.conns = slices.DeleteFunc(cr.conns, func(other *conn) bool { return other == c })
+	cr.conns = slices.DeleteFunc(slices.Clone(cr.conns), func(other *conn) bool { return other == c })
 }
 
 func (cr *credential) dequeue(id ID) {
