@@ -33,6 +33,7 @@ type section struct {
 func sections(imapd string, messages int) []section {
 	all := []section{
 		{"own-store", ownStore(imapd)},
+		{"cost", proxyCost(imapd)},
 		{"people", people(imapd, realisticUsers)},
 		{"proxy", proxies(imapd)},
 		{"relay", relayMode(imapd, relayUsers)},
@@ -59,7 +60,7 @@ func sections(imapd string, messages int) []section {
 
 // isDovecotVariant reports whether p is Dovecot in a special setup, such as "Dovecot, hibernating".
 func isDovecotVariant(p peer) bool {
-	return strings.HasPrefix(p.name, "Dovecot") && p.name != "Dovecot"
+	return strings.HasPrefix(p.name, "Dovecot") && p.name != "Dovecot" && p.name != dovecotProxy
 }
 
 func scenesOf(list []section) (scenes []scene) {

@@ -147,7 +147,7 @@ func people(imapd string, users int) []scene {
 			"upstream": {"prefer_notify": preferNotify, "max_idle": "5s"}, // not a minute: the run waits for it
 		})
 	}
-	const args = "people -conc 16 -settle 40s -size 20480"
+	const args = "people -conc 16 -settle 40s"
 	plain := measurement{
 		name: "people",
 		args: args,
@@ -162,8 +162,6 @@ func people(imapd string, users int) []scene {
 		args: args + " -tls",
 		rows: []row{
 			{"tls_kib", "TLS: memory of the proxy for a client, KiB", "memory_kib_per_session", true},
-			{"tls_connect_cpu_ms", "TLS: login, SELECT and IDLE: CPU time, ms", "connect_cpu_ms", true},
-			{"tls_mail_cpu_ms", "TLS: a device reads a new message of 20 KB: CPU time, ms", "mail_cpu_ms", true},
 		},
 	}
 	hibernated := measurement{

@@ -41,16 +41,6 @@ func relayMode(imapd string, users int) []scene {
 			},
 		})
 	}
-	work := func(name, label, flags string) scene {
-		return fresh(fewer, dovecot.Config{Format: "sdbox", NoSync: true}, measurement{
-			name: "relay_cpu_" + name,
-			args: "people -conc 16 -settle 2s -size 20480" + flags,
-			rows: []row{
-				{name + "_connect_cpu_ms", label + "login, SELECT and IDLE: CPU time, ms", "connect_cpu_ms", true},
-				{name + "_mail_cpu_ms", label + "a device reads a new message of 20 KB: CPU time, ms", "mail_cpu_ms", true},
-			},
-		})
-	}
 	hibernates := dovecot.Config{Format: "sdbox", NoSync: true, Hibernate: 2 * time.Second}
 	compresses := hibernates // nginx passes COMPRESS on
 	compresses.Deflate = true
@@ -66,8 +56,6 @@ func relayMode(imapd string, users int) []scene {
 		memory("plain", "", "", users, hibernates),
 		memory("tls", "TLS: ", " -tls", users, hibernates),
 		memory("compress", "COMPRESS: ", " -compress", fewer, compresses),
-		work("plain", "", ""),
-		work("tls", "TLS: ", " -tls"),
 		{
 			table:  table,
 			users:  1,

@@ -45,7 +45,9 @@ type measurement struct {
 	once    bool // it is not repeated
 	restart bool // the server is restarted before each run
 	indexed bool // only for servers with a search index
-	rows    []row
+	// onlyProxy means that imapload measures the proxy apart from its backend, as in all fresh scenes.
+	onlyProxy bool
+	rows      []row
 }
 
 // A runner takes measurements.
@@ -212,7 +214,7 @@ func (r *runner) measure(ctx context.Context, s scene, m measurement, on, behind
 	pids := slices.Clone(on.pids)
 	more := []string{}
 	switch {
-	case behind != nil && s.fresh:
+	case behind != nil && (s.fresh || m.onlyProxy):
 		more = []string{"-behind", behind.imap[0], "-behind-pids", strconv.Itoa(behind.pids[0])}
 	case behind != nil:
 		pids = append(pids, behind.pids...) // they are no other programs

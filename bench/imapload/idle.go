@@ -52,11 +52,12 @@ func runIdle(o *options) (report, error) {
 		return nil, err
 	}
 	time.Sleep(o.settle / 2)
-	cpu := proc.CPUSeconds(o.roots)
+	earlier := proc.MeasureActivity(o.roots)
 	time.Sleep(o.settle / 2)
-	cpu = proc.CPUSeconds(o.roots) - cpu
+	used := proc.MeasureActivity(o.roots).Since(earlier)
 	after := proc.MeasureMemory(o.roots)
-	r := report{"cpu_ms_per_session_s": cpu * 1000 / float64(o.n) / max(1, o.settle.Seconds()/2)}
+	r := report{"cpu_ms_per_s": ms(used.CPUTime) / max(1, o.settle.Seconds()/2)}
+	r["cpu_ms_per_session_s"] = r["cpu_ms_per_s"] / float64(o.n)
 	r["memory_before_mib"] = float64(before.PSS) / 1024
 	r["memory_mib"] = float64(after.PSS) / 1024
 	r["memory_kib_per_session"] = float64(after.PSS-before.PSS) / float64(o.n)

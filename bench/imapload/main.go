@@ -18,6 +18,7 @@ import (
 
 // runs maps each command to its function.
 var runs = map[string]func(*options) (report, error){
+	"cost":    runCost,
 	"folders": runFolders,
 	"idle":    runIdle,
 	"large":   runLarge,
@@ -49,7 +50,7 @@ type options struct {
 
 func main() {
 	if len(os.Args) < 2 || runs[os.Args[1]] == nil {
-		fatal(errors.New("usage: imapload folders|idle|large|latency|mix|people|storm [flags]   (imapload COMMAND -h lists the flags)"))
+		fatal(errors.New("usage: imapload cost|folders|idle|large|latency|mix|people|storm [flags]   (imapload COMMAND -h lists the flags)"))
 	}
 	o, err := parseOptions(os.Args[1], os.Args[2:])
 	if err != nil {
@@ -122,16 +123,16 @@ func parseOptions(cmd string, args []string) (*options, error) {
 		}
 	}
 	f.Func("pids", "server `PIDs`, with commas between them; their descendants count too", pids(&o.roots))
-	f.StringVar(&o.behind, "behind", "", "folders, idle, people: `host:port` of the server behind the proxy at -addr")
+	f.StringVar(&o.behind, "behind", "", "cost, folders, idle, people: `host:port` of the server behind the proxy at -addr")
 	f.Func("behind-pids", "folders, idle, people: `PIDs` of that server, as in -pids", pids(&o.behindRoots))
 	f.IntVar(&o.n, "n", 10, "number of connections")
 	f.IntVar(&o.conc, "conc", 64, "connections set up at the same time")
 	f.StringVar(&o.mailbox, "mailbox", "INBOX", "mailbox; created if missing")
 	f.StringVar(&o.op, "op", "noop", "mix, large: an operation in README.md; latency: append, deliver or store")
 	f.DurationVar(&o.every, "every", 100*time.Millisecond, "folders, latency: time between operations")
-	f.Float64Var(&o.rate, "rate", 0, "mix: operations a second, all connections together (0: without pause)")
-	f.DurationVar(&o.dur, "t", 10*time.Second, "mix, latency: how long to measure")
-	f.DurationVar(&o.settle, "settle", 0, "wait after -fill (mix), or after the sessions are up (folders, idle, latency, people)")
+	f.Float64Var(&o.rate, "rate", 0, "cost, mix: operations a second, all connections together (0: without pause)")
+	f.DurationVar(&o.dur, "t", 10*time.Second, "cost, mix, latency: how long to measure")
+	f.DurationVar(&o.settle, "settle", 0, "wait after -fill (mix), before each phase (cost), or after the sessions are up (folders, idle, latency, people)")
 	f.IntVar(&o.fill, "fill", 0, "messages to have in the mailbox before measuring")
 	f.IntVar(&o.size, "size", 1024, "size of a message in bytes")
 	if err := f.Parse(args); err != nil {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"time"
 
@@ -35,8 +34,7 @@ func population(users int) (clients []client) {
 	return clients
 }
 
-// runPeople measures users with one to three devices at different addresses: the cost of their logins,
-// of their idle connections, and of a new message.
+// runPeople measures the idle connections of users with one to three devices at different addresses.
 func runPeople(o *options) (report, error) {
 	if o.behind == "" {
 		return nil, errors.New("-behind is required")
@@ -52,13 +50,11 @@ func runPeople(o *options) (report, error) {
 	count := float64(len(clients))
 
 	before := proc.MeasureMemory(o.roots)
-	cpu := proc.CPUSeconds(o.roots)
 	err = parallel(len(clients), o.conc, func(i int) error { return clients[i].connect(o) })
 	if err != nil {
 		return nil, err
 	}
 	r := report{"clients": count}
-	r["connect_cpu_ms"] = (proc.CPUSeconds(o.roots) - cpu) * 1000 / count
 
 	time.Sleep(o.settle)
 	connections, err := proc.Connections(o.behind)
@@ -68,9 +64,7 @@ func runPeople(o *options) (report, error) {
 	r["memory_kib_per_session"] = float64(proc.MeasureMemory(o.roots).PSS-before.PSS) / count
 	r["behind_connections"] = float64(connections)
 	r["behind_memory_mib"] = float64(proc.MeasureMemory(o.behindRoots).PSS-untouched.PSS) / 1024
-
-	r["mail_cpu_ms"], err = measureReading(o, clients)
-	return r, err
+	return r, nil
 }
 
 // createMailboxes creates the mailboxes of one user, directly at the server.
@@ -113,47 +107,4 @@ func closeClients(clients []client) {
 			c.conn.close()
 		}
 	}
-}
-
-// measureReading adds a message to each INBOX directly at the server, and lets all devices read it. It
-// returns the proxy's CPU time for each device, in ms.
-func measureReading(o *options, clients []client) (float64, error) {
-	var inboxes []*conn
-	for _, c := range clients {
-		if c.mailbox == "INBOX" {
-			inboxes = append(inboxes, c.conn)
-		}
-	}
-	cpu := proc.CPUSeconds(o.roots)
-	err := parallel(o.users, o.conc, func(user int) error {
-		c, err := o.openBehind(user)
-		if err != nil {
-			return err
-		}
-		defer c.close()
-		return c.append("INBOX", message(user, o.size))
-	})
-	if err != nil {
-		return 0, err
-	}
-	err = parallel(len(inboxes), o.conc, func(i int) error { return readNewMessage(inboxes[i]) })
-	return (proc.CPUSeconds(o.roots) - cpu) * 1000 / float64(len(inboxes)), err
-}
-
-// readNewMessage waits in IDLE for a message, fetches it, and begins IDLE again.
-func readNewMessage(c *conn) error {
-	known := c.messages
-	c.deadline()
-	for c.messages <= known {
-		if _, err := c.read(); err != nil {
-			return fmt.Errorf("wait for a new message: %w", err)
-		}
-	}
-	if err := c.done(nil); err != nil {
-		return err
-	}
-	if err := c.cmd(fmt.Sprintf("FETCH %d (UID BODY[])", c.messages), nil); err != nil {
-		return err
-	}
-	return c.idle()
 }

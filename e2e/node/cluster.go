@@ -19,7 +19,8 @@ const meetTime = 2 * time.Minute
 
 // StartCluster starts nodes in folders below dir, and returns when all know each other. The caller
 // removes dir. Settings apply to every node; their section cluster needs only keys that differ from
-// the defaults. A single node does not form a cluster. After an error no node is running.
+// the defaults. A single node forms a cluster only if the settings enable it. After an error no node is
+// running.
 func StartCluster(ctx context.Context, binary, dir string, size int, settings Settings) (nodes []*Node, err error) {
 	defer func() {
 		if err != nil {
@@ -36,6 +37,7 @@ func StartCluster(ctx context.Context, binary, dir string, size int, settings Se
 		}
 	}
 	keys := filepath.Join(dir, "cluster.keys")
+	formsCluster := size > 1 || settings["cluster"]["enabled"] == true
 	for i := range size {
 		name := fmt.Sprint("n", i+1)
 		folder := filepath.Join(dir, name)
@@ -43,7 +45,7 @@ func StartCluster(ctx context.Context, binary, dir string, size int, settings Se
 			return nodes, err
 		}
 		own := maps.Clone(settings)
-		if size > 1 {
+		if formsCluster {
 			own["cluster"] = map[string]any{"enabled": true, "name": name, "keys_file": keys, "gossip": gossip[i], "stream": stream[i], "join": gossip}
 			maps.Copy(own["cluster"], settings["cluster"])
 		}
@@ -51,7 +53,7 @@ func StartCluster(ctx context.Context, binary, dir string, size int, settings Se
 		if err != nil {
 			return nodes, err
 		}
-		if i == 0 && size > 1 {
+		if i == 0 && formsCluster {
 			key, err := n.Run(ctx, "", "cluster", "keys", "new")
 			if err != nil {
 				return nodes, err

@@ -9,9 +9,9 @@ import (
 
 // proxyCosts are the measured costs of one client with TLS at a proxy.
 type proxyCosts struct {
-	MemoryKiB float64 `json:"tls_kib"`
-	Connect   float64 `json:"tls_connect_cpu_ms"` // login, SELECT and IDLE
-	Mail      float64 `json:"tls_mail_cpu_ms"`    // the notification of a message, and its download
+	MemoryKiB float64 `json:"idle_kib"`
+	Connect   float64 `json:"login_cpu_ms"` // login, SELECT and IDLE
+	Mail      float64 `json:"mail_cpu_ms"`  // the notification of a message, and its download
 }
 
 // maxProxyClients limits the clients of one node, and with them the logins that reach the backends at
@@ -27,7 +27,7 @@ func (l Load) PlanProxy() (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	c := f.Figures.People["Starling"]
+	c := f.Figures.Proxies["Starling"]
 	if min(c.MemoryKiB, c.Connect, c.Mail) <= 0 {
 		return Plan{}, errors.New("docs/performance.json lacks figures for a proxy")
 	}

@@ -97,9 +97,9 @@ const (
 // figures are the parts of performance.json that count here.
 type figures struct {
 	Figures struct {
-		Nodes  map[string]costs      `json:"nodes"`
-		People map[string]proxyCosts `json:"people"`
-		Own    map[string]struct {
+		Nodes   map[string]costs      `json:"nodes"`
+		Proxies map[string]proxyCosts `json:"cost"`
+		Own     map[string]struct {
 			Idle float64 `json:"idle_tls_kib"`
 		} `json:"own-store"`
 	} `json:"figures"`

@@ -95,7 +95,7 @@ func TestProxy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := f.Figures.People["Starling"]
+	c := f.Figures.Proxies["Starling"]
 	for _, users := range []int{1, 10_000, 1_000_000, 100_000_000} {
 		p, err := DefaultLoad(users).PlanProxy()
 		if err != nil {

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"github.com/starling-mail/starling/e2e/dovecot"
+	"github.com/starling-mail/starling/e2e/node"
+)
+
+// dovecotProxy is the column of Dovecot's login proxy in its high-performance mode.
+const dovecotProxy = "Dovecot's proxy"
+
+// proxyCost compares the CPU time of proxies whose clients use TLS. The nodes belong to a cluster.
+func proxyCost(imapd string) []scene {
+	clusterNode := func(name, mode string) peer {
+		return starling(name, imapd, 1, node.Settings{
+			"server":   {"log_level": "info"}, // the other proxies log their logins too
+			"store":    {"kind": "none"},
+			"cluster":  {"enabled": true},
+			"upstream": {"mode": mode, "keep_separator": true},
+		})
+	}
+	peers := []peer{
+		clusterNode("Starling", "track"),
+		nginxPeer(""),
+		clusterNode("Starling, relay", "relay"),
+		dovecotPeer(dovecotProxy, dovecot.Config{}),
+	}
+	work := measurement{
+		name:      "cost",
+		args:      "cost -tls -conc 16 -rate 25 -size 20480 -settle 1s -t 2s",
+		onlyProxy: true,
+		rows: []row{
+			{"mail_cpu_ms", "a device reads a new message: CPU time, ms", "mail_cpu_ms", true},
+			{"mail_wakeups", "the same: thread wake-ups", "mail_wakeups", true},
+			{"command_cpu_us", "a command on a saturated machine: CPU time, µs", "command_cpu_us", true},
+			{"login_cpu_ms", "handshake, login, SELECT and IDLE: CPU time, ms", "login_cpu_ms", true},
+		},
+	}
+	idle := measurement{
+		name: "cost_idle",
+		args: "idle -tls -n 2000 -conc 16 -settle 60s",
+		rows: []row{
+			{"idle_cpu_ms", "2,000 idle clients: CPU time in a second, ms", "cpu_ms_per_s", true},
+			{"idle_kib", "the same: memory for a client, KiB", "memory_kib_per_session", true},
+		},
+	}
+	backend := dovecot.Config{Format: "sdbox", NoSync: true}
+	hibernates := backend
+	hibernates.Hibernate = hibernating.Hibernate
+	return []scene{
+		{table: "cost", users: 30, behind: &backend, peers: peers, list: []measurement{work}},
+		{table: "cost", users: 555, behind: &hibernates, fresh: true, peers: peers, list: []measurement{idle}},
+	}
+}
