@@ -262,8 +262,6 @@ func folders(imapd string, users int) (scenes []scene) {
 			{"folders_connections", label + "connections to the server", "behind_connections", true},
 			{"folders_behind_mib", label + "memory of the server, MiB", "behind_memory_mib", true},
 			{"folders_p99_ms", label + "EXISTS after an APPEND at the server, p99, ms", "append_ms_p99", true},
-			{"delivery_p50_ms", "from a delivery by LMTP to EXISTS, median, ms", "delivery_ms_p50", true},
-			{"delivery_p99_ms", "from a delivery by LMTP to EXISTS, p99, ms", "delivery_ms_p99", true},
 		},
 	}
 	front := starling("Starling", imapd, 1, node.Settings{

@@ -1,13 +1,16 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -85,4 +88,37 @@ func TestUpstreamEvents(t *testing.T) {
 			t.Error("the change is lost after a restart")
 		}
 	})
+}
+
+// listedGroups is a store that only lists its groups.
+type listedGroups struct {
+	mailstore.Groups
+	list []mailstore.Group
+	err  error
+}
+
+func (g listedGroups) GroupList(context.Context) ([]mailstore.Group, error) { return g.list, g.err }
+
+// Only a node at which nothing can read the changes on backends does not record them.
+func TestMayHaveGroups(t *testing.T) {
+	for _, test := range []struct {
+		name      string
+		configure func(*config.Config)
+		stored    listedGroups
+		want      bool
+	}{
+		{"a plain proxy", func(*config.Config) {}, listedGroups{}, false},
+		{"a webhook", func(c *config.Config) { c.Webhooks = make([]config.Webhook, 1) }, listedGroups{}, true},
+		{"push", func(c *config.Config) { c.Push.AppleCertificate = "push.pem" }, listedGroups{}, true},
+		{"a store", func(c *config.Config) { c.Store.Kind = config.StorePostgres }, listedGroups{}, true},
+		{"an earlier webhook", func(*config.Config) {}, listedGroups{list: make([]mailstore.Group, 1)}, true},
+		{"an unreadable list", func(*config.Config) {}, listedGroups{err: io.ErrUnexpectedEOF}, true},
+	} {
+		var c config.Config
+		c.Store.Kind = config.StoreNone
+		test.configure(&c)
+		if got := mayHaveGroups(&c, test.stored); got != test.want {
+			t.Errorf("%s: got %t", test.name, got)
+		}
+	}
 }

@@ -46,21 +46,21 @@ type request struct {
 	count    int    // of the requested items
 	named    [namedItems]bool
 	sections []wire.FetchSection
-	keys     []string // of the sections, see sectionKey
+	names    []string // of the sections, as a response would have them
 	others   []string // items that Starling does not know
 
-	spelled map[string]string // sectionKey of each spelling that the server uses
+	spelled map[string]string // sectionKey of each spelling so far
 }
 
-// maxSpelled limits the entries of request.spelled. Normally a server always writes a name in the
-// same way.
+// maxSpelled limits the entries of request.spelled beyond two for each section. Normally a server
+// always writes a name in the same way.
 const maxSpelled = 64
 
 func newRequest(items *wire.FetchItems) *request {
 	q := &request{
 		sections: items.Sections,
 		others:   items.Others,
-		keys:     make([]string, len(items.Sections)),
+		names:    make([]string, len(items.Sections)),
 		count:    len(items.Sections) + len(items.Others),
 		named: [namedItems]bool{
 			itemEnvelope:      items.Envelope,
@@ -96,7 +96,7 @@ func newRequest(items *wire.FetchItems) *request {
 		s := plainSection(&items.Sections[i])
 		start := len(e.Buf)
 		e.SectionName(&s)
-		q.keys[i] = sectionKey(string(e.Buf[start:]))
+		q.names[i] = string(e.Buf[start:])
 		e.Buf = e.Buf[:start]
 		e.SP()
 		appendSection(&e, &s)
@@ -130,20 +130,29 @@ func (q *request) slot(name string, got []bool) int {
 	if !strings.Contains(name, "[") && !strings.HasPrefix(name, "RFC822") {
 		return -1
 	}
-	key := name
-	if !slices.Contains(q.keys, name) {
-		key = q.key(name)
+	if n := q.firstSection(); len(q.names) == 1 && !got[n] && strings.EqualFold(q.names[0], name) {
+		return n // the usual case needs no keys
 	}
-	// Servers add or omit the origin 0.
-	similar := -1
-	for i, k := range q.keys {
-		switch n := q.firstSection() + i; {
-		case got[n]:
-		case k == key:
+	return q.sectionSlot(q.key(name), got)
+}
+
+// sectionSlot is slot for the section with this key.
+func (q *request) sectionSlot(key string, got []bool) int {
+	similar := -1 // servers add or omit the origin 0
+	requested := false
+	for i, name := range q.names {
+		n, k := q.firstSection()+i, q.key(name)
+		switch {
+		case k == key && !got[n]:
 			return n
-		case similar < 0 && strings.TrimSuffix(k, "<0>") == strings.TrimSuffix(key, "<0>") && !slices.Contains(q.keys, key):
+		case k == key:
+			requested = true
+		case similar < 0 && !got[n] && strings.TrimSuffix(k, "<0>") == strings.TrimSuffix(key, "<0>"):
 			similar = n
 		}
+	}
+	if requested {
+		return -1
 	}
 	return similar
 }
@@ -153,7 +162,7 @@ func (q *request) key(name string) string {
 	key, ok := q.spelled[name]
 	if !ok {
 		key = sectionKey(name)
-		if q.spelled == nil || len(q.spelled) >= maxSpelled {
+		if q.spelled == nil || len(q.spelled) >= maxSpelled+2*len(q.names) {
 			q.spelled = map[string]string{}
 		}
 		q.spelled[name] = key
