@@ -18,7 +18,7 @@ func TestFaults(t *testing.T) {
 		{"empty", "", nil},
 		{"syntax", "[server]\nhostname = \n", []string{"f.toml:2: server.hostname: expected value"}},
 		{"syntax in table", "[server\n", []string{"f.toml:2: "}},
-		{"unknown section", "\n[sever]\nx = 1\n", []string{"f.toml:2: sever: did you mean server? unknown key; allowed here: acme, admin, auth, "}},
+		{"unknown section", "\n[sever]\nx = 1\n", []string{"f.toml:2: sever: unknown key; did you mean server?"}},
 		{"unknown key", "[server]\nhostname='a'\nhost='b'\n", []string{"f.toml:3: server.host: unknown key; allowed here: control_socket, "}},
 		{"unknown dotted key", "server.host = 'b'\n", []string{"f.toml:1: server.host: unknown key"}},
 		{"quota", "[quota]\ndefault_mailboxes = 5\nwarnings = [80, 101, 95]\n", []string{

@@ -2,8 +2,8 @@ package config
 
 import "strings"
 
-// unknownKey describes a key that its table does not have. A likely correction comes first, because
-// other programs cut the list of a large table short.
+// unknownKey describes a key that its table does not have. In a large table, a likely correction
+// replaces the list of keys, in which it would get lost.
 func unknownKey(name string, allowed []string) string {
 	const longList = 20
 	text := "unknown key; allowed here: " + strings.Join(allowed, ", ")
@@ -12,7 +12,7 @@ func unknownKey(name string, allowed []string) string {
 	}
 	for _, key := range allowed {
 		if differsByTypo(strings.ToLower(name), key) {
-			return "did you mean " + key + "? " + text
+			return "unknown key; did you mean " + key + "?"
 		}
 	}
 	return text
