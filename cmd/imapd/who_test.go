@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -41,6 +42,10 @@ func TestWhoAndKick(t *testing.T) {
 	defer func() {
 		cancel()
 		if err := d.stop(); err != nil {
+			t.Error(err)
+		}
+		// Nodes that save their known addresses in one file disturb each other.
+		if _, err := os.Stat(filepath.Join(folder, "known-addresses-n1")); err != nil {
 			t.Error(err)
 		}
 	}()

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"path/filepath"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
@@ -36,7 +35,7 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 	if n.sources != nil && c.Store.Kind != config.StoreNone { // otherwise they only know the servers of backends' users
 		o.Sources = n.sources
 	}
-	if err := n.loginMemory.Load(addressFile(c)); err != nil {
+	if err := n.loginMemory.Load(n.addressFile); err != nil {
 		n.log.Warn().Err(err).Msg("the known addresses of users cannot be read")
 	}
 	a := auth.New(o)
@@ -70,8 +69,6 @@ func (n *Node) forgetLogins(user string) {
 		n.sources.Forget(user)
 	}
 }
-
-func addressFile(c *config.Config) string { return filepath.Join(c.Server.DataDir, "known-addresses") }
 
 func newLoginMemory(c *config.Auth) *logins.Memory {
 	if c.CacheLife == 0 {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"path/filepath"
 	"sync/atomic"
 
 	"github.com/rs/zerolog"
@@ -18,6 +19,8 @@ type base struct {
 	bus       *eventbus.Bus
 	frontends frontend.Set // counts and drains the clients of all listeners, and records how they fare
 
+	addressFile string // keeps the known addresses of users over a restart
+
 	// server is for the few callbacks of an early stage that need a later one, such as the answers
 	// to other nodes. It is nil until all stages are built, and always nil in a subcommand.
 	server atomic.Pointer[Server]
@@ -28,6 +31,7 @@ func newBase(c *config.Config, log zerolog.Logger) *base {
 		log: log,
 		bus: eventbus.New(eventbus.Options{Delivery: delivery(c), QueueLimit: c.EventBus.QueueLimit, Log: log}),
 	}
+	b.addressFile = filepath.Join(c.Server.DataDir, "known-addresses")
 	b.config.Store(c)
 	return b
 }

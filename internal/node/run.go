@@ -129,7 +129,7 @@ func (s *Server) startBackgroundTasks(ctx context.Context, running *tasks) {
 	running.Go(func() { watchRenewals(ctx, s.renewals) })
 
 	c := s.config.Load()
-	running.Go(func() { s.loginMemory.Keep(ctx, addressFile(c), s.log) })
+	running.Go(func() { s.loginMemory.Keep(ctx, s.addressFile, s.log) })
 	if s.member != nil && !c.Cluster.Witness {
 		running.Go(func() { s.loginMemory.Share(ctx, s.member.Peers(), s.log) })
 		running.Go(func() { balance.Keep(ctx, s.connections, s.continuousRate, s.log) })

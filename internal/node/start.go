@@ -44,6 +44,9 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 	}()
 
 	b := newBase(c, o.Log)
+	if o.Shared != nil { // the nodes have one data directory, and would disturb each other's writes
+		b.addressFile += "-" + c.Cluster.Name
+	}
 	// The bus closes last, because the store publishes until its end. A handler that is still queued
 	// then gets errors from the store, as in an outage.
 	opened.add(b.bus.Close)
