@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ const chartHeight = 100
 type chart struct {
 	Width   int    // of the viewBox: one unit for each period
 	Span    string // the time that it covers, to follow "the last"
+	Start   string // the label at the left end of the time axis
 	Columns []column
 	Peak    string // the highest value; empty if there is no column
 }
@@ -27,8 +29,12 @@ type column struct {
 
 // newChart returns the chart of a value. The function also returns the value as text.
 func newChart(line status.Timeline, valueOf func(status.Period) (float64, string)) chart {
-	span := status.Span(time.Duration(len(line.Periods)) * line.Step)
-	c := chart{Width: len(line.Periods), Span: strings.TrimPrefix(span, "1 ")}
+	span := time.Duration(len(line.Periods)) * line.Step
+	c := chart{
+		Width: len(line.Periods),
+		Span:  strings.TrimPrefix(status.Span(span), "1 "),
+		Start: fmt.Sprintf("%d min ago", int(span.Minutes())),
+	}
 	peak := 0.0
 	for _, p := range line.Periods {
 		value, text := valueOf(p)

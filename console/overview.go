@@ -14,6 +14,7 @@ import (
 type overviewPage struct {
 	Status   status.Summary
 	Figures  []figure
+	Backends []backendRow
 	Activity *status.Activity // nil without Options.Activity
 	Nodes    []Node
 	Silent   []string // names of the nodes that do not answer
@@ -59,6 +60,7 @@ func (v *visit) overview() error {
 		Edges:  edges(nodes),
 	}
 	page.Activity = v.activity(nodes)
+	page.Backends = backendRows(page.Status.Backends)
 	page.Figures = figures(page.Status, nodes)
 	page.Users, err = v.userCount.get(v.r.Context(), v.o.Admin)
 	if err != nil {

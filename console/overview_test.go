@@ -26,6 +26,7 @@ func overviewOf(t *testing.T, f status.Facts) *browser {
 func TestOverviewOfOwnStore(t *testing.T) {
 	b := overviewOf(t, status.Facts{Clients: 4, Counters: status.Counters{Commands: 200, FailedCommands: 30, Work: status.Work{Failures: 3}}})
 	b.sees("No problems.", "4 connected clients", "1.5 % failed IMAP commands", "notification latency", "2 users", "peak 4")
+	b.sees("6 min ago now")
 	if strings.Contains(b.raw, "ackend") || strings.Count(b.raw, "<rect") != 2 {
 		t.Errorf("backends, or wrong charts: %s", b.raw)
 	}
@@ -38,7 +39,7 @@ func TestOverviewOfProxy(t *testing.T) {
 		Faults:   []status.ClientFault{{Kind: status.BadCommands, Address: "192.0.2.1", Count: 3, Last: time.Now()}},
 	})
 	b.sees("1 problem", "The backend mail/a:143 is unreachable.", "<b>refused", "Start the backend", "#a-backend-is-unreachable",
-		"backend latency", "mail/a:143 unreachable 1", "n1 ready, reports problems")
+		"backend latency", "mail/a:143 – unreachable 1", "n1 ready, reports problems")
 	b.find(`(?s)id="nodes".*<details id="client-notes">\s*<summary>1 note about individual clients: invalid commands.*has sent 3 bad commands`)
 	b.find(`href="https://[^"]*/docs/troubleshooting.md#a-backend-is-unreachable"`)
 	if strings.Contains(b.raw, "No problems") || strings.Contains(b.raw, "<b>refused") || !strings.Contains(b.raw, "/user?name=a%2bb%40example.org") {

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/admin"
@@ -11,10 +10,17 @@ import (
 // serversPage is the content of the page about the backends.
 type serversPage struct {
 	admin.Servers
+	Rows    []serverRow
 	Search  string            // name of a user
 	Found   *admin.UserServer // the server of this user
 	Missing string            // names of the voters that do not answer
 	Silent  string            // names of the nodes that do not answer
+}
+
+// A serverRow is a server with the decisions of administrators, and its row of the overview.
+type serverRow struct {
+	admin.UpstreamServer
+	Overview backendRow // empty if the overview lacks the server
 }
 
 func (v *visit) servers() error {
@@ -23,9 +29,12 @@ func (v *visit) servers() error {
 	if page.Servers, err = do(v, admin.ListServers{}); err != nil {
 		return err
 	}
-	if err := v.countUsersOnce(page.Servers.Servers); err != nil {
+	nodes, unanswered, err := v.o.Nodes(v.r.Context())
+	if err != nil {
 		return err
 	}
+	summary := Summarize(nodes, unanswered, v.o.ExpiryWarning)
+	page.Rows = serverRows(page.Servers.Servers, backendRows(summary.Backends))
 	page.Silent = strings.Join(page.Unanswered, ", ")
 	page.Missing = strings.Join(page.Servers.Missing, ", ")
 	if page.Search != "" {
@@ -38,20 +47,38 @@ func (v *visit) servers() error {
 	return v.show("servers", "Backends", page)
 }
 
-// countUsersOnce replaces the counts of users by those of the overview, in which a user with clients on
-// several nodes counts once. A backend that the overview lacks keeps its count.
-func (v *visit) countUsersOnce(servers []admin.UpstreamServer) error {
-	nodes, unanswered, err := v.o.Nodes(v.r.Context())
-	if err != nil {
-		return err
-	}
-	for _, b := range Summarize(nodes, unanswered, v.o.ExpiryWarning).Backends {
-		i := slices.IndexFunc(servers, func(s admin.UpstreamServer) bool { return s.Upstream+"/"+s.Address == b.Name })
-		if i >= 0 {
-			servers[i].Users = b.Users
+// serverRows joins the servers with their rows of the overview.
+func serverRows(servers []admin.UpstreamServer, overview []backendRow) []serverRow {
+	byName := make(map[string]backendRow)
+	isOtherPort := make(map[string]bool)
+	for _, row := range overview {
+		byName[row.Name] = row
+		for _, port := range row.otherPorts {
+			isOtherPort[port.Name] = true
 		}
 	}
-	return nil
+	var rows []serverRow
+	listed := make(map[string]bool)
+	for _, server := range servers {
+		name := server.Upstream + "/" + server.Address
+		listed[name] = true
+		if isOtherPort[name] {
+			continue
+		}
+		row, found := byName[name]
+		if found {
+			server.Users = row.Users // there, a user with clients on several nodes counts once
+		}
+		rows = append(rows, serverRow{UpstreamServer: server, Overview: row})
+	}
+	for _, row := range overview {
+		if !listed[row.Name] { // a server without IMAP, such as one for submission
+			upstream, address, _ := strings.Cut(row.Name, "/")
+			server := admin.UpstreamServer{Upstream: upstream, Address: address, State: "up"}
+			rows = append(rows, serverRow{UpstreamServer: server, Overview: row})
+		}
+	}
+	return rows
 }
 
 // Pools returns the names of the servers to which users can be moved.

@@ -46,7 +46,7 @@ func TestServers(t *testing.T) {
 	}}
 	s := newSite(t, func(o *Options) { o.Admin.Director = pool })
 	b := newBrowser(t, s).logIn(root, rootPassword).get("/servers")
-	b.sees("These voters do not answer: n3.", "pool/a:993 ok 100 7", "unreachable from n2", "old/c:993")
+	b.sees("These voters do not answer: n3.", "pool/a:993 – ok 100 7", "unreachable from n2", "old/c:993")
 	b.checkForms()
 	b.press("Drain").sees("Drain the backend pool/a:993?").press("Drain").sees("The backend is being drained.", "draining")
 	b.press("Use again").press("Use it again").sees("The backend is in use. These nodes will apply the change when they reconnect: n3.")
@@ -66,6 +66,38 @@ func TestBothPagesCountUsersOnce(t *testing.T) {
 		}
 	})
 	b := newBrowser(t, s).logIn(root, rootPassword)
-	b.get("/").sees("pool/a:993 ok 2")
-	b.get("/servers").sees("pool/a:993 ok – 2")
+	b.get("/").sees("pool/a:993 – ok 2")
+	b.get("/servers").sees("pool/a:993 – ok – 2")
+}
+
+func TestBothPagesHaveOneRowForEachServer(t *testing.T) {
+	port := func(name, state, service string) status.Backend {
+		return status.Backend{Name: name, State: state, Services: []string{service}}
+	}
+	report := status.Report{Backends: []status.Backend{
+		port("mail/a:993", "ok", "imap"),
+		port("mail/a:24", "unreachable", "lmtp"),
+		port("mail/a:995", "ok", "pop3"),
+		port("mail/smtp:587", "ok", "submission"),
+		port("pool/b:993", "ok", "imap"),
+		port("pool/b:1993", "ok", "imap"),
+	}}
+	s := newSite(t, func(o *Options) {
+		o.Admin.Director = &fakePool{servers: []admin.UpstreamServer{
+			{Upstream: "mail", Address: "a:993", State: "up"},
+			{Upstream: "mail", Address: "a:24", State: "up"},
+			{Upstream: "pool", Address: "b:993", State: "up"},
+			{Upstream: "pool", Address: "b:1993", State: "up"},
+		}}
+		o.Nodes = func(context.Context) ([]Node, []string, error) {
+			return []Node{{Name: "n1", Status: &report}}, nil, nil
+		}
+	})
+	b := newBrowser(t, s).logIn(root, rootPassword)
+	for _, page := range []string{"/", "/servers"} {
+		b.get(page)
+		b.sees("mail/a:993 imap, lmtp, pop3 lmtp unreachable", "mail/smtp:587 submission ok")
+		b.sees("pool/b:993 imap ok", "pool/b:1993 imap ok")
+		b.misses("a:24", "a:995")
+	}
 }

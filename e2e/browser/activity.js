@@ -26,6 +26,8 @@ async function watchDeliveries(page) {
   for (const width of [360, 780, 1280]) {
     await page.setViewportSize({ width, height: 800 });
     assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `the overview is wider than ${width} pixels`);
+    const matrix = page.locator('.scroll:has(.matrix)');
+    assert.ok(await matrix.evaluate((box) => box.scrollWidth <= box.clientWidth), `the events between nodes are cut off at ${width} pixels`);
   }
 }
 

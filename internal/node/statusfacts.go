@@ -198,6 +198,7 @@ func (s *Server) addBackendFacts(f *status.Facts) {
 			Upstream:   b.Upstream(),
 			Address:    b.Address(),
 			Pool:       b.Pool,
+			Services:   b.Services(),
 			Decided:    s.director.Decided(director.State + name),
 			Users:      users[name],
 			TurnedAway: turnedAway[name],

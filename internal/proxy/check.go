@@ -42,6 +42,17 @@ type Backend struct {
 	probes map[health.Service]probeFunc
 }
 
+// Services returns the services that the configuration puts on the server.
+func (b Backend) Services() []health.Service {
+	var list []health.Service
+	for _, service := range health.Probed() {
+		if b.probes[service] != nil {
+			list = append(list, service)
+		}
+	}
+	return list
+}
+
 // Backends returns the servers of the configuration, and those that lookups have named.
 func (p *Proxy) Backends() []Backend {
 	var list []Backend

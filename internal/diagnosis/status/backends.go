@@ -16,6 +16,9 @@ import (
 // A Backend is the state of a server of a backend.
 type Backend struct {
 	Name string `json:"name"` // UPSTREAM/ADDRESS
+	// Services has protocols such as "imap" and "lmtp". It is empty if only a lookup has named the
+	// server, or if the nodes are too old to tell.
+	Services []string `json:"services,omitempty"`
 	// State is "ok", the worst problem ("unreachable", "failing", "at limit", "slow"), or the
 	// decision of an administrator ("draining", "down").
 	State string `json:"state"`
@@ -80,6 +83,7 @@ func describeBackends(facts []BackendFacts) []Backend {
 			}
 		}
 		one := Backend{Name: b.name(), State: state, Users: len(b.Users), Response: Seconds(b.Symptoms.Response.Seconds())}
+		one.Services = protocolsOf(b.Services...)
 		if state == stateOfKind[BackendUnreachable] {
 			one.Response = 0 // it is from before the outage
 		}

@@ -91,6 +91,7 @@ type Conflict struct {
 type BackendFacts struct {
 	Upstream, Address string
 	Pool              bool
+	Services          []health.Service
 	Decided           string   // "draining" or "down" if an administrator has said so
 	Users             []string // who are logged in there through this node
 	TurnedAway        []string // whose logins have lately failed for a temporary reason

@@ -156,6 +156,9 @@ func joinBackends(nodes []Node) []Backend {
 			b.Users += other.Users
 			b.Names = slices.Concat(b.Names, other.Names)
 			b.Response = max(b.Response, other.Response)
+			if len(b.Services) == 0 {
+				b.Services = other.Services
+			}
 			byName[b.Name] = b
 		}
 	}
