@@ -232,7 +232,7 @@ func TestStartKubernetes(t *testing.T) {
 			e2e.Must(t, err)
 			e2e.Must(t, os.Symlink(packaging, filepath.Join(dir, "packaging")))
 			script := withoutKubernetes + fmt.Sprintf("cp %q tls.crt; cp %q tls.key\n", cert, key)
-			for _, b := range docstest.Blocks(t, "../docs/start/kubernetes.md") {
+			for _, b := range docstest.Blocks(t, "../docs/guides/kubernetes.md") {
 				if b.Heading != skip && b.Heading != checkHeading {
 					script += asScript(b)
 				}
