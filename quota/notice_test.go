@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/testsupport/docstest"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -26,5 +27,17 @@ func TestNotice(t *testing.T) {
 		if _, err := ParseNotice(bad); mailbox.KindOf(err) != mailbox.Cannot {
 			t.Errorf("%q: %v", bad, err)
 		}
+	}
+}
+
+func TestNoticeOfManual(t *testing.T) {
+	var example string
+	for _, block := range docstest.Blocks(t, "../docs/guides/quota.md") {
+		if strings.HasPrefix(block.Text, "From:") {
+			example = block.Text
+		}
+	}
+	if _, err := ParseNotice(example); err != nil {
+		t.Error(err)
 	}
 }
