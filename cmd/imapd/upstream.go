@@ -217,10 +217,11 @@ func (a *app) upstreamMap() *cobra.Command {
 }
 
 func (a *app) showUserServer(_ io.Writer, u admin.UserServer) error {
-	if c, err := a.config(); err == nil && u.Upstream == "" && c.Store.Kind == config.StoreNone {
-		return a.printf("%s: %s\n", u.User, node.NoUpstream)
-	}
 	if u.Upstream == "" {
+		c, err := a.config() // only here: a script may ask for all users
+		if err == nil && c.Store.Kind == config.StoreNone {
+			return a.printf("%s: %s\n", u.User, node.NoUpstream)
+		}
 		return a.printf("%s is a local user\n", u.User)
 	}
 	state := "not logged in; the next login goes there"
