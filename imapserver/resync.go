@@ -62,7 +62,8 @@ func (c *conn) resync(m missed) error {
 // (see agreed). When changesSince returns, the view is at least as new as the result.
 func (c *conn) changesSince(since mailbox.ModSeq, known imap.UIDSet, lastAgreed imap.UID) (changed, vanished imap.UIDSet, err error) {
 	s, store := c.session, c.srv.opts.Store
-	change, ok, err := store.ChangesSince(c.ctx(), s.box, since)
+	box := c.account.mailboxes.trackedID(s.box)
+	change, ok, err := store.ChangesSince(c.ctx(), box, since)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -75,7 +76,7 @@ func (c *conn) changesSince(since mailbox.ModSeq, known imap.UIDSet, lastAgreed 
 		// The store does not know all changes after the client's mod-sequence, for example because
 		// its expunge log is too short. So all missing messages are reported as vanished (RFC 7162
 		// §3.2.6).
-		is, err := store.Snapshot(c.ctx(), s.box)
+		is, err := store.Snapshot(c.ctx(), box)
 		if err != nil {
 			return nil, nil, err
 		}

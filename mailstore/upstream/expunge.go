@@ -54,7 +54,7 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 		gone, err = uidExpunge(ctx, c, uids, &done)
 		switch {
 		case err != nil || before == 0 || b.Line == 0:
-		case isOnlyChange(before, c.ModSeq(), gone):
+		case isOnlyChange(before, c.ModSeq(), gone, c.IsCyrus()):
 			known = before
 		default:
 			// The connection has learnt of other changes only now, and servers go by the flags that it
@@ -125,12 +125,12 @@ func (r remote) Close(ctx context.Context, id mailbox.ID) (*mailbox.Change, erro
 }
 
 // isOnlyChange reports whether the removal of gone, which may be empty, explains the step between two
-// values of conn.Conn.ModSeq.
-func isOnlyChange(before, after mailbox.ModSeq, gone imap.UIDSet) bool {
+// values of conn.Conn.ModSeq. Cyrus may give each message a mod-sequence of its own.
+func isOnlyChange(before, after mailbox.ModSeq, gone imap.UIDSet, isCyrus bool) bool {
 	if len(gone) == 0 {
 		return after == before
 	}
-	return after == before+1
+	return after == before+1 || isCyrus && after == before+mailbox.ModSeq(uidset.Count(gone))
 }
 
 // expunged returns a Change with messages that are gone for good, so that clients can be told at once.

@@ -257,3 +257,13 @@ func TestOverhead(t *testing.T) {
 		}
 	}
 }
+
+// For the size of a mailbox, a backend may have to read all its messages.
+func TestResyncAsksForNoSize(t *testing.T) {
+	resync := form{command: "UID FETCH 1:* (FLAGS) (CHANGEDSINCE 1)"}
+	spent := measureForms(t, scenario{noWebhooks: true}, "INBOX", []form{resync}, true)[0]
+	isStatus := func(command string) bool { return strings.HasPrefix(command, "STATUS") }
+	if spent.status != "OK" || len(spent.results) == 0 || slices.ContainsFunc(spent.commands, isStatus) {
+		t.Errorf("%s with %d messages; the backend got %q", spent.status, len(spent.results), spent.commands)
+	}
+}
