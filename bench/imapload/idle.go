@@ -25,19 +25,26 @@ func (o *options) idler(i int, addr string) (*conn, error) {
 	return c, nil
 }
 
+// prepareIdler excludes one-time costs, such as creating the mailbox. It bypasses a proxy: the garbage
+// of these logins would be missing from the growth of its memory.
+func (o *options) prepareIdler(user int) error {
+	open := o.openBehind
+	if o.behind == "" {
+		open = func(user int) (*conn, error) { return o.open(user, o.addrs[user%len(o.addrs)]) }
+	}
+	c, err := open(user)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	c.ensureBox(o.mailbox)
+	_, err = c.selectBox(o.mailbox)
+	return err
+}
+
 func runIdle(o *options) (report, error) {
 	untouched := proc.MeasureMemory(o.behindRoots)
-	// Each user connects once before, to exclude one-time costs such as creating mailboxes.
-	err := parallel(min(o.users, o.n), o.conc, func(i int) error {
-		c, err := o.open(i, o.addrs[i%len(o.addrs)])
-		if err != nil {
-			return err
-		}
-		defer c.close()
-		c.ensureBox(o.mailbox)
-		_, err = c.selectBox(o.mailbox)
-		return err
-	})
+	err := parallel(min(o.users, o.n), o.conc, o.prepareIdler)
 	if err != nil {
 		return nil, err
 	}
