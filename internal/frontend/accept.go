@@ -188,6 +188,7 @@ func (f *Frontend) arrive(nc net.Conn, l *Listener, o *stream.Options) Client {
 		f.refuse(conn, l, err)
 		return nil
 	}
+	f.addSocket(c, nc)
 	return c
 }
 

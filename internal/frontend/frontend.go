@@ -1,7 +1,7 @@
 // Package frontend lets the clients of all protocols in and out. It accepts connections, reads PROXY
 // headers, enforces the limits for connections, addresses, users, open files and input before the
-// login, and ends connections for a drain and at shutdown. It records the stages before the login. Each
-// server has a Frontend, and the Frontends of a node form a Set.
+// login, and ends connections of dead clients, for a drain and at shutdown. It records the stages before
+// the login. Each server has a Frontend, and the Frontends of a node form a Set.
 //
 // One implementation keeps the protocols from drifting apart, and the clients of one protocol from
 // taking all open files. The control socket and the cluster's listeners have no Frontend: they must

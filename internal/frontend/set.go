@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"container/list"
+	"net"
 	"net/netip"
 	"runtime"
 	"slices"
@@ -20,6 +21,8 @@ type Set struct {
 	handshakes stream.Turns
 	Drains     atomic.Int32 // running calls of Drain
 	Stages     stage.Recorder
+	probes     atomic.Pointer[net.KeepAliveConfig] // see SetKeepAlive
+	userFull   chan struct{}                       // holds an item after an addition to fullUsers
 
 	mu         sync.Mutex
 	frontends  []*Frontend
@@ -29,8 +32,10 @@ type Set struct {
 	perUser    int // the same
 	byAddress  map[netip.Addr]int
 	byUser     map[mailbox.AccountID]int
-	borrowers  list.List // of *stranger that use the input budget, the oldest first
-	borrowed   int       // bytes of the input budget
+	sockets    map[Client]clientSocket    // of the admitted clients that use TCP
+	fullUsers  map[mailbox.AccountID]bool // were refused for perUser, and wait for checkFullUsers
+	borrowers  list.List                  // of *stranger that use the input budget, the oldest first
+	borrowed   int                        // bytes of the input budget
 }
 
 func (s *Set) add(f *Frontend) {
@@ -40,6 +45,9 @@ func (s *Set) add(f *Frontend) {
 		s.handshakes = make(stream.Turns, runtime.GOMAXPROCS(0))
 		s.byAddress = map[netip.Addr]int{}
 		s.byUser = map[mailbox.AccountID]int{}
+		s.sockets = map[Client]clientSocket{}
+		s.fullUsers = map[mailbox.AccountID]bool{}
+		s.userFull = make(chan struct{}, 1)
 	}
 	s.frontends = append(s.frontends, f)
 }
@@ -166,9 +174,11 @@ func (f *Frontend) Login(c Client, user mailbox.AccountID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.perUser > 0 && s.byUser[user] >= s.perUser {
+		s.noteFullUser(user)
 		return false
 	}
 	s.byUser[user]++
+	s.setUser(c, user)
 	f.removeStranger(c)
 	return true
 }
@@ -197,6 +207,7 @@ func (f *Frontend) Replace(old, next Client, conn *Conn) bool {
 		return false
 	}
 	delete(f.clients, old)
+	f.set.moveSocket(old, next)
 	f.addStranger(next, conn, "")
 	f.clients[next].recorded = true // by the earlier login
 	return true
@@ -213,6 +224,7 @@ func (f *Frontend) Exit(c Client) {
 	f.removeStranger(c)
 	delete(f.clients, c)
 	delete(f.yielding, c)
+	delete(f.set.sockets, c)
 	if f.o.Public {
 		decrement(f.set.byAddress, stage.AddressKey(c.Remote()))
 	}

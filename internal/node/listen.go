@@ -22,6 +22,9 @@ import (
 func listenOn(ctx context.Context, l config.Listen) (net.Listener, error) {
 	network, address := l.Network()
 	var lc net.ListenConfig
+	if l.Protocol != config.ProtocolSASL {
+		lc.KeepAlive = -1 // the node's frontend.Set chooses the probes
+	}
 	if network != "unix" {
 		return lc.Listen(ctx, network, address)
 	}

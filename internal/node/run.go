@@ -123,6 +123,7 @@ func (s *Server) startBackgroundTasks(ctx context.Context, running *tasks) {
 	running.Go(func() { trimMemory(ctx) })
 	running.Go(func() { s.limitGarbage(ctx) })
 	running.Go(func() { s.followStatus(ctx) })
+	running.Go(func() { s.frontends.EndDeadClients(ctx) })
 	running.Go(func() { s.expungeOld(ctx) })
 	running.Go(func() { s.serveACME(ctx) })
 	running.Go(func() { s.watchCertificates(ctx) })

@@ -68,6 +68,7 @@ func (s *Server) listen(ctx context.Context, c *config.Config) error {
 		return err
 	}
 	s.control = control
+	s.frontends.SetKeepAlive(c.IMAP.KeepAlive)
 
 	var faults []error
 	faults = append(faults, s.monitor.listen(ctx, c.Admin))
