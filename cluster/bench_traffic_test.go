@@ -34,6 +34,11 @@ func (m meter) Gossip(ctx context.Context, d Delegate) error {
 	return m.Network.Gossip(ctx, meteredGossip{d, m.m})
 }
 
+func (m meter) SendPacket(to Member, b []byte) error {
+	m.m.gossip.Add(int64(len(b)))
+	return m.Network.(packetNetwork).SendPacket(to, b)
+}
+
 type meteredStream struct {
 	Stream
 	m *metered

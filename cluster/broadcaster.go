@@ -15,8 +15,8 @@ const (
 	// streamGrace is how long an event from gossip waits if a stream is expected to deliver it,
 	// too.
 	streamGrace = 50 * time.Millisecond
-	// broadcasterQueue is the largest number of broadcasts waiting to be read. It is also the
-	// largest number of events that wait because a stream may still deliver them.
+	// broadcasterQueue is the largest number of packets and single broadcasts waiting to be read.
+	// It is also the largest number of events that wait because a stream may still deliver them.
 	broadcasterQueue = 4096
 )
 
@@ -26,6 +26,7 @@ const (
 type broadcaster struct {
 	node    *Node
 	queue   broadcastQueue
+	gaps    broadcastGaps
 	inbox   chan []byte
 	number  atomic.Uint64 // number of this node's last broadcast
 	seen    generations   // broadcasts received from all nodes; used by run only
@@ -42,6 +43,7 @@ type heldEvent struct {
 
 func newBroadcaster(n *Node) *broadcaster {
 	bc := &broadcaster{node: n, inbox: make(chan []byte, broadcasterQueue)}
+	bc.queue.ready = make(chan struct{}, 1)
 	bc.queue.members = func() int {
 		n.members.mu.Lock()
 		defer n.members.mu.Unlock()
@@ -50,9 +52,9 @@ func newBroadcaster(n *Node) *broadcaster {
 	return bc
 }
 
-// gossiped queues a broadcast from the network. memberlist reuses b, so it is copied.
+// gossiped queues a packet or a single broadcast. memberlist reuses b, so it is copied.
 func (bc *broadcaster) gossiped(b []byte) {
-	if len(b) > maxBroadcast {
+	if len(b) > maxPacket {
 		bc.undecodable.Add(1)
 		return
 	}
@@ -68,9 +70,9 @@ func (bc *broadcaster) send(events []mailbox.Event) {
 	source := bc.node.source()
 	for i := range events {
 		number := bc.number.Add(1)
-		b, replace := newBroadcast(source, bc.node.instance, number, &events[i], bc.queue.crowded())
-		if b != nil {
-			bc.queue.put(b, replace)
+		frame := newBroadcast(source, bc.node.instance, number, &events[i])
+		if frame != nil {
+			bc.queue.put(frame)
 		}
 	}
 }
@@ -96,7 +98,7 @@ func (bc *broadcaster) run(ctx context.Context) {
 		}
 		select {
 		case b := <-bc.inbox:
-			bc.take(b)
+			bc.unpack(b)
 		case <-due:
 			bc.release(time.Now())
 		case <-ctx.Done():
@@ -105,33 +107,61 @@ func (bc *broadcaster) run(ctx context.Context) {
 	}
 }
 
+// unpack handles a packet or a single broadcast.
+func (bc *broadcaster) unpack(b []byte) {
+	if !isPacket(b) {
+		bc.take(b)
+		return
+	}
+	frames, err := parsePacket(b)
+	if err != nil {
+		bc.refuse(err, b)
+		return
+	}
+	for _, frame := range frames {
+		bc.take(frame)
+	}
+}
+
+// refuse counts and keeps unreadable bytes.
+func (bc *broadcaster) refuse(err error, b []byte) {
+	bc.undecodable.Add(1)
+	bc.node.keepDeadLetter("gossip", err, b)
+}
+
 // take handles one broadcast: it passes the broadcast on and delivers the event. If a stream from
 // the event's node is open, take delivers the event only after streamGrace.
 func (bc *broadcaster) take(b []byte) {
+	if len(b) > maxBroadcast {
+		bc.refuse(codec.ErrTooLarge, b)
+		return
+	}
 	f, err := codec.Decode(b)
 	if err != nil {
-		bc.undecodable.Add(1)
-		bc.node.keepDeadLetter("gossip", err, b)
+		bc.refuse(err, b)
 		return
 	}
 	bc.received.Add(1)
 	if f.Origin == bc.node.instance {
 		return
 	}
-	isNew := bc.seen.add([2]uint64{f.Origin, f.First})
-	if !isNew || len(f.Events) != 1 {
+	id := broadcastID{origin: f.Origin, number: f.First}
+	isNew := bc.seen.add(id)
+	if !isNew {
 		return
 	}
-	e := &f.Events[0]
+	bc.gaps.arrived(id)
+	if len(f.Events) != 1 {
+		return
+	}
 	// Every receiver passes the broadcast on. Otherwise the broadcast would not reach all members.
-	isHint := e.Change != nil && e.Change.Truncated
-	bc.queue.put(asBroadcast(e, b), isHint)
+	bc.queue.put(b)
 	switch {
 	case len(bc.node.trusted(&f)) == 0:
 	case !bc.node.hasStreamFrom(f.Origin):
 		bc.deliver(f.Events)
 	case len(bc.waiting) < broadcasterQueue:
-		bc.waiting = append(bc.waiting, heldEvent{until: time.Now().Add(streamGrace), event: *e})
+		bc.waiting = append(bc.waiting, heldEvent{until: time.Now().Add(streamGrace), event: f.Events[0]})
 	default:
 		bc.missed.Add(1)
 	}
@@ -170,17 +200,16 @@ func (n *Node) hasStreamFrom(instance uint64) bool {
 	return false
 }
 
-// generations is a set of broadcasts, each identified by its origin and number. The size of the set
-// is limited: when it is full, it forgets its older half.
-type generations struct{ young, old map[[2]uint64]bool }
+// generations is a set of broadcasts. Its size is limited: when it is full, it forgets its older half.
+type generations struct{ young, old map[broadcastID]bool }
 
 // add adds v and returns false if the set had it already.
-func (g *generations) add(v [2]uint64) bool {
+func (g *generations) add(v broadcastID) bool {
 	if g.young[v] || g.old[v] {
 		return false
 	}
 	if g.young == nil || len(g.young) >= recentSize {
-		g.young, g.old = make(map[[2]uint64]bool), g.young
+		g.young, g.old = make(map[broadcastID]bool), g.young
 	}
 	g.young[v] = true
 	return true

@@ -16,64 +16,51 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestBroadcastQueue shows that the queue is bounded, that its frames fit into the packet, that
-// each broadcast is sent the right number of times, and that the newest change of each mailbox is
-// kept.
+// TestBroadcastQueue shows that the frames fit into the packet, that new broadcasts leave in order,
+// and that each one is sent the right number of times.
 func TestBroadcastQueue(t *testing.T) {
-	boxes := []mailbox.ID{mailbox.NewID(), mailbox.NewID(), mailbox.NewID()}
 	rapid.Check(t, func(t *rapid.T) {
-		q := &broadcastQueue{members: func() int { return 9 }}
-		newest := map[mailbox.ID]mailbox.ModSeq{}
+		const members, overhead = 9, 3
+		q := &broadcastQueue{members: func() int { return members }}
+		var queued, left []string
 		sent := map[string]int{}
-		told := map[mailbox.ID]mailbox.ModSeq{}
-		take := func() int {
-			overhead, limit := 3, rapid.IntRange(100, 1400).Draw(t, "limit")
+		take := func() {
+			limit := rapid.IntRange(100, 1400).Draw(t, "limit")
+			receivers := rapid.IntRange(1, members-1).Draw(t, "receivers")
 			size := 0
-			frames := q.take(overhead, limit)
-			for _, b := range frames {
-				size += overhead + len(b)
-				sent[string(b)]++
-				f, err := codec.Decode(b)
-				if err != nil {
-					t.Fatal(err)
+			for _, b := range q.take(overhead, limit, receivers) {
+				frame := string(b)
+				size += overhead + len(frame)
+				if sent[frame] == 0 {
+					left = append(left, frame)
 				}
-				if e := f.Events[0]; e.Change != nil {
-					told[e.Mailbox] = max(told[e.Mailbox], e.Change.ModSeq)
+				if sent[frame] >= copies(members) {
+					t.Fatalf("sent again after %d copies", sent[frame])
 				}
+				sent[frame] += receivers
 			}
 			if size > limit {
 				t.Fatalf("%d bytes of %d", size, limit)
 			}
-			return len(frames)
 		}
 		for i := range rapid.IntRange(1, 60).Draw(t, "steps") {
 			if rapid.Bool().Draw(t, "take") {
 				take()
 				continue
 			}
-			id := rapid.SampledFrom(boxes).Draw(t, "mailbox")
-			newest[id]++
-			e := change(id, newest[id])
-			e.Change.Added = imap.UIDSet{{Start: 1, Stop: imap.UID(newest[id])}}
-			b, replace := newBroadcast(0, 1, uint64(i), &e, rapid.Bool().Draw(t, "hint"))
-			q.put(b, replace)
+			frame := fmt.Sprintf("%*d", rapid.IntRange(10, 90).Draw(t, "size"), i)
+			queued = append(queued, frame)
+			q.put([]byte(frame))
 		}
-		for n, idle := 1, 0; n > 0 || idle < 20; idle++ {
-			if n = take(); n > 0 {
-				idle = 0
-			}
+		for waiting, _ := q.figures(); waiting > 0; waiting, _ = q.figures() {
+			take()
 		}
-		if waiting, dropped := q.figures(); waiting != 0 || dropped != 0 {
-			t.Fatalf("%d queued, %d dropped", waiting, dropped)
-		}
-		for id, m := range newest {
-			if told[id] != m {
-				t.Fatalf("last change sent is %d, want %d", told[id], m)
-			}
+		if !slices.Equal(left, queued) {
+			t.Fatalf("sent %q, want %q", left, queued)
 		}
 		for _, n := range sent {
-			if n > copies(9) {
-				t.Fatalf("sent %d times", n)
+			if n < copies(members) {
+				t.Fatalf("sent only %d times", n)
 			}
 		}
 	})
@@ -88,42 +75,50 @@ func TestCopies(t *testing.T) {
 	}
 }
 
+// TestBroadcastQueueIsBounded also shows that repetitions yield to new broadcasts, and are no loss.
 func TestBroadcastQueueIsBounded(t *testing.T) {
 	q := &broadcastQueue{members: func() int { return 3 }}
-	n := uint64(0)
-	put := func() {
-		n++
-		e := change(mailbox.NewID(), 1)
-		b, replace := newBroadcast(0, 1, n, &e, q.crowded())
-		q.put(b, replace)
+	const size, repetitions = 8, 10
+	number := 0
+	put := func(count int) {
+		for range count {
+			number++
+			q.put(fmt.Appendf(nil, "%*d", size, number))
+		}
 	}
-	for range maxBroadcasts {
-		put()
+	want := func(wantDropped uint64) {
+		t.Helper()
+		if waiting, dropped := q.figures(); waiting != maxBroadcasts || dropped != wantDropped {
+			t.Errorf("%d queued, %d dropped, want %d dropped", waiting, dropped, wantDropped)
+		}
 	}
-	if first := q.take(3, 1400); len(first) < 10 {
-		t.Errorf("%d hints in a packet", len(first))
+	put(maxBroadcasts)
+	q.take(0, repetitions*size, 1)
+	put(repetitions)
+	want(0)
+	put(5)
+	want(5)
+	if next := q.take(0, size, 1); strings.TrimSpace(string(next[0])) != "16" {
+		t.Errorf("the next broadcast is %s, want 16", next[0])
 	}
-	for range maxBroadcasts {
-		put()
-	}
-	if waiting, dropped := q.figures(); waiting != maxBroadcasts || dropped != maxBroadcasts {
-		t.Errorf("%d queued, %d dropped", waiting, dropped)
-	}
+}
+
+func TestLargeBroadcasts(t *testing.T) {
 	// Events that are too large for a broadcast, even as a hint, are not queued. Other nodes read
 	// them from the feed.
 	huge := mailbox.Event{Kind: mailbox.EventCreated, Name: strings.Repeat("n", 2*maxBroadcast)}
-	if b, _ := newBroadcast(0, 1, 1, &huge, false); b != nil {
-		t.Errorf("a broadcast of %d bytes", len(b.frame))
+	if b := newBroadcast(0, 1, 1, &huge); b != nil {
+		t.Errorf("a broadcast of %d bytes", len(b))
 	}
 	large := change(mailbox.NewID(), 7)
 	for uid := imap.UID(1); uid < 2000; uid += 2 {
 		large.Change.Added = append(large.Change.Added, imap.UIDRange{Start: uid, Stop: uid})
 	}
 	large.Change.Line = 5
-	b, replace := newBroadcast(0, 1, 1, &large, false)
-	f, err := codec.Decode(b.frame)
-	if c := f.Events[0].Change; err != nil || !replace || !c.Truncated || c.ModSeq != 7 || c.Line != 5 || len(b.frame) > 100 {
-		t.Errorf("%v, %d bytes: %+v", err, len(b.frame), c)
+	b := newBroadcast(0, 1, 1, &large)
+	f, err := codec.Decode(b)
+	if c := f.Events[0].Change; err != nil || !c.Truncated || c.ModSeq != 7 || c.Line != 5 || len(b) > 100 {
+		t.Errorf("%v, %d bytes: %+v", err, len(b), c)
 	}
 }
 
@@ -227,8 +222,7 @@ func TestLane(t *testing.T) {
 		id := mailbox.NewID()
 		frame := func(origin, number uint64, m mailbox.ModSeq) []byte {
 			e := change(id, m)
-			b, _ := newBroadcast(0, origin, number, &e, false)
-			return b.frame
+			return newBroadcast(0, origin, number, &e)
 		}
 		queued := func() int { w, _ := l.queue.figures(); return w }
 
@@ -260,18 +254,18 @@ func TestLane(t *testing.T) {
 		}
 		// An event other than a Change is delivered unless a stream has just brought it.
 		e := mailbox.Event{Kind: mailbox.EventSubscribed, Account: mailbox.NewAccountID(), Name: "a"}
-		b, _ := newBroadcast(0, 8, 1, &e, false)
-		l.take(b.frame)
+		l.take(newBroadcast(0, 8, 1, &e))
 		n.take(s, &codec.Frame{Origin: 7, First: 1, Events: []mailbox.Event{e}})
-		b, _ = newBroadcast(0, 8, 2, &e, false)
-		l.take(b.frame)
+		l.take(newBroadcast(0, 8, 2, &e))
 		if len(to.events) != 2 {
 			t.Errorf("delivered %d times", len(to.events))
 		}
 		// Unreadable bytes, and more broadcasts than fit into the queue, are counted.
 		l.take([]byte("garbage"))
-		l.gossiped(make([]byte, maxBroadcast+1))
-		if l.undecodable.Load() != 2 || len(n.DeadLetters()) != 1 {
+		l.gossiped(make([]byte, maxPacket+1))
+		l.unpack([]byte{messageVersion, packetKind, 5, 1})
+		l.unpack(append(frame(7, 8, 8), make([]byte, maxBroadcast)...))
+		if l.undecodable.Load() != 4 || len(n.DeadLetters()) != 3 {
 			t.Errorf("%d undecodable, %d dead letters", l.undecodable.Load(), len(n.DeadLetters()))
 		}
 		borrowed := frame(7, 9, 9)
@@ -284,7 +278,7 @@ func TestLane(t *testing.T) {
 		}
 		var g generations
 		for i := range uint64(3 * recentSize) {
-			if !g.add([2]uint64{1, i}) || g.add([2]uint64{1, i}) {
+			if !g.add(broadcastID{1, i}) || g.add(broadcastID{1, i}) {
 				t.Fatal("not added exactly once")
 			}
 		}

@@ -86,8 +86,7 @@ func FuzzRead(f *testing.F) {
 // delivered at most once and passed on within limits, and memory use is bounded.
 func FuzzGossip(f *testing.F) {
 	for i, e := range []mailbox.Event{change(mailbox.ID{1}, 1), {Kind: mailbox.EventCreated, Account: mailbox.AccountID{2}, Name: "a"}} {
-		b, _ := newBroadcast(0, 7, uint64(i), &e, false)
-		f.Add(b.frame)
+		f.Add(newBroadcast(0, 7, uint64(i), &e))
 		f.Add(codec.JSON.AppendFrame(nil, 7, 3, encode(codec.JSON, []mailbox.Event{e})))
 		f.Add(codec.MessagePack.AppendFrame(nil, 7, 3, encode(codec.MessagePack, []mailbox.Event{e, e})))
 	}
@@ -110,7 +109,7 @@ func FuzzGossip(f *testing.F) {
 		if len(to.events) > 1 || waiting > 1 || len(l.waiting) > 0 {
 			t.Fatalf("delivered %d times, passed on %d times", len(to.events), waiting)
 		}
-		for _, frame := range l.queue.take(3, 1400) {
+		for _, frame := range l.queue.take(3, 1400, 1) {
 			if len(frame) > maxBroadcast {
 				t.Fatalf("%d bytes are passed on", len(frame))
 			}

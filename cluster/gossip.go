@@ -10,6 +10,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
+// maxGossipInterval limits the time between memberlist's own rounds, so that the four rounds of a
+// leaving node fit into leaveTime. Events do not wait for these rounds; see broadcaster.sendRounds.
+const maxGossipInterval = 200 * time.Millisecond
+
 // gossipConfig returns memberlist's configuration without the delegates. The node advertises
 // o.AdvertiseGossip or, if this is empty, the detected address.
 func gossipConfig(
@@ -43,7 +47,7 @@ func gossipConfig(
 	c.Keyring = keyring
 	c.Transport = keptTransport{t}
 	c.Logger = logger
-	c.GossipInterval = timesOf[o.Profile].gossip
+	c.GossipInterval = min(c.GossipInterval, maxGossipInterval)
 	// Do not compress packets: the length of compressed data reveals something about the content,
 	// although the content is encrypted.
 	c.EnableCompression = false

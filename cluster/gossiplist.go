@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/starling-mail/starling/internal/base/pause"
 )
 
 // An advertiser is a Network that chooses the address at which other nodes reach this one.
@@ -24,8 +27,8 @@ type gossipList struct {
 	*memberlist.Memberlist
 	advertised candidate // only its basis changes
 
-	mu       sync.Mutex      // held during reports about members
-	reported map[string]bool // the members of which the node was told; nil if the list is retired
+	mu       sync.Mutex                // held during reports about members
+	reported map[string]netip.AddrPort // the members of which the node was told; nil if the list is retired
 }
 
 // retire ends the reports about members, and returns those that the node still knows.
@@ -46,6 +49,37 @@ func (l *gossipList) report(f func()) {
 	}
 }
 
+// addresses returns the gossip addresses of the members, by name.
+func (l *gossipList) addresses() map[string]netip.AddrPort {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return maps.Clone(l.reported)
+}
+
+// hurry spreads this node's news until stop is called. memberlist cannot start a round on demand,
+// but adds its news to each ping. Without this, a shutdown would wait more than a second for rounds.
+func (t *tcpNetwork) hurry(list *gossipList) (stop func()) {
+	interval := timesOf[t.o.Profile].gossip
+	if interval >= maxGossipInterval {
+		return func() {} // pings would be no faster, and stop would wait long for a dead member
+	}
+	ctx, cancel := context.WithCancel(t.ctx)
+	var pinging sync.WaitGroup
+	pinging.Go(func() {
+		for range pause.Ticks(ctx, interval) {
+			for name, address := range list.addresses() {
+				if name != t.o.Name && ctx.Err() == nil {
+					_, _ = list.Ping(name, net.UDPAddrFromAddrPort(address)) // memberlist's own probes judge the member
+				}
+			}
+		}
+	})
+	return func() {
+		cancel()
+		pinging.Wait()
+	}
+}
+
 // A keptTransport outlives the memberlist that uses it.
 type keptTransport struct{ *gossipTransport }
 
@@ -60,7 +94,7 @@ type listDelegate struct {
 
 func (d listDelegate) Present(name string, gossip netip.AddrPort, meta []byte) {
 	d.list.report(func() {
-		d.list.reported[name] = true
+		d.list.reported[name] = gossip
 		d.Delegate.Present(name, gossip, meta)
 	})
 }
@@ -78,7 +112,7 @@ func (d listDelegate) Conflict(name string, gossip, other netip.AddrPort) {
 
 // newList starts a memberlist that knows only this node.
 func (t *tcpNetwork) newList(advertised candidate) (*gossipList, error) {
-	list := &gossipList{advertised: advertised, reported: make(map[string]bool)}
+	list := &gossipList{advertised: advertised, reported: make(map[string]netip.AddrPort)}
 	config := gossipConfig(t.o, advertised.address, t.keyring, t.transport, t.gossipLog)
 	about := gossipDelegate{listDelegate{t.delegate, list}}
 	config.Delegate, config.Events, config.Conflict = about, about, about

@@ -32,6 +32,9 @@ const (
 	closedFlag
 )
 
+// packetsFlag is in the second byte of flags, which releases up to 0.7.0 lack.
+const packetsFlag = 1
+
 var errMeta = errors.New("a member's metadata are malformed")
 
 // A meta is the metadata of a node that gossip distributes to the other nodes.
@@ -47,6 +50,7 @@ type meta struct {
 	requests bool          // the node accepts requests
 	quiet    bool          // the node tolerates fewer heartbeats on an idle stream, see pacemaker
 	messages bool          // the node exchanges requests by messages, see messenger
+	packets  bool          // the node reads packets with several broadcasts
 	codecs   []codec.Codec // codecs that the node can read
 	version  string        // version of the program, for people
 	stream   string        // host:port for streams; without a host, the host of the gossip address
@@ -56,7 +60,8 @@ type meta struct {
 }
 
 // append encodes m: the version, the instance, a byte of flags, then the codecs, the program's
-// version, the stream address and the keys, each after a byte with its length.
+// version, the stream address and the keys, each after a byte with its length, and a second byte
+// of flags.
 func (m *meta) append(dst []byte) []byte {
 	dst = append(dst, metaVersion)
 	dst = binary.BigEndian.AppendUint64(dst, m.instance)
@@ -71,7 +76,7 @@ func (m *meta) append(dst []byte) []byte {
 	for _, k := range m.keys {
 		dst = append(dst, k[:]...)
 	}
-	return dst
+	return append(dst, flagByte(m.packets))
 }
 
 // parseMeta decodes metadata and ignores trailing fields of newer versions.
@@ -99,6 +104,9 @@ func parseMeta(b []byte) (meta, error) {
 	var keys []byte
 	if r.Len() > 0 { // older nodes do not send keys
 		keys = metaField(r, maxKeys*keySize)
+	}
+	if r.Len() > 0 {
+		m.packets = r.Byte()&packetsFlag != 0
 	}
 	if r.Err() != nil || len(keys)%keySize != 0 {
 		return meta{}, errMeta

@@ -43,6 +43,14 @@ type messageNetwork interface {
 	SendMessage(to Member, b []byte) error
 }
 
+// A packetNetwork is a Network that also carries datagrams to single members. Without it, broadcasts
+// wait until the Network calls Delegate.Broadcasts.
+type packetNetwork interface {
+	// SendPacket sends b, of at most maxPacket bytes, to Delegate.Gossiped of a member. It does not
+	// wait for the member, and does not change b. Datagrams may get lost without an error.
+	SendPacket(to Member, b []byte) error
+}
+
 // A Stream is an open connection to an authenticated node. Close may be called concurrently and
 // repeatedly.
 type Stream interface {
@@ -63,8 +71,8 @@ type Delegate interface {
 	Gone(name string)
 	// Conflict reports that a node with a member's name was seen at another address.
 	Conflict(name string, gossip, other netip.AddrPort)
-	// Gossiped receives a frame from another node's Broadcasts, or a message for this node. Frames
-	// may arrive twice, late, out of order, or not at all.
+	// Gossiped receives a frame from another node's Broadcasts, or a packet or a message for this
+	// node. Frames may arrive twice, late, out of order, or not at all.
 	Gossiped(b []byte)
 	// Broadcasts returns the frames for one packet. The total size of the frames, plus overhead
 	// bytes for each frame, is at most limit.
@@ -104,7 +112,7 @@ func (d delegate) Broadcasts(overhead, limit int) [][]byte {
 	if d.broadcaster == nil {
 		return nil
 	}
-	return d.broadcaster.queue.take(overhead, limit)
+	return d.broadcaster.queue.take(overhead, limit, 1)
 }
 
 func (d delegate) Serve(name string, s Stream) { d.serve(name, s) }

@@ -128,6 +128,7 @@ func (n *Node) Start(ctx context.Context) (err error) {
 		requests:   n.o.Answer != nil,
 		quiet:      true,
 		messages:   hasMessages && n.o.Lanes.has(Broadcasts),
+		packets:    true,
 		codecs:     []codec.Codec{codec.MessagePack, codec.JSON},
 		version:    n.o.Version,
 		keys:       fingerprints(n.o.Keys),
@@ -145,6 +146,9 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	n.started.Store(true)
 	if n.broadcaster != nil {
 		n.work.Go(func() { n.broadcaster.run(n.running) })
+		if network, ok := n.network.(packetNetwork); ok {
+			n.work.Go(func() { n.broadcaster.sendRounds(n.running, network) })
+		}
 	}
 	if n.interest != nil {
 		n.work.Go(func() { n.interest.run(n.running) })

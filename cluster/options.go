@@ -34,8 +34,8 @@ type Lanes uint8
 // The lanes.
 const (
 	Streams Lanes = 1 << iota // a stream to each other node: immediate and in order
-	// Broadcasts selects gossip. Events arrive within a few gossip intervals. This lane needs no
-	// further port. It also carries requests while streams are missing, see Node.Ask.
+	// Broadcasts selects gossip. Events arrive within milliseconds, but in any order. This lane
+	// needs no further port. It also carries requests while streams are missing, see Node.Ask.
 	Broadcasts
 )
 
@@ -235,7 +235,7 @@ type times struct {
 	rejoin    time.Duration // between attempts to join missing nodes
 	heartbeat time.Duration // between heartbeats on a stream in use
 	timeout   time.Duration // a stream in use without an answer for this long is broken
-	gossip    time.Duration
+	gossip    time.Duration // the shortest pause between two rounds of broadcasts
 }
 
 var timesOf = map[Profile]times{

@@ -157,8 +157,8 @@ func TestBothEndsProveTheKey(t *testing.T) {
 }
 
 func TestMeta(t *testing.T) {
-	m := meta{instance: 1 << 63, draining: true, codecs: []codec.Codec{codec.MessagePack, codec.JSON}, version: strings.Repeat("v", maxVersion), stream: strings.Repeat("s", maxAddress)}
-	older := len(m.append(nil)) - 1 // length without keys, as from older nodes
+	m := meta{instance: 1 << 63, draining: true, packets: true, codecs: []codec.Codec{codec.MessagePack, codec.JSON}, version: strings.Repeat("v", maxVersion), stream: strings.Repeat("s", maxAddress)}
+	older := len(m.append(nil)) - 2 // length without keys and further flags, as from older nodes
 	for range maxKeys {
 		m.keys = append(m.keys, NewKey().Fingerprint())
 	}
@@ -176,6 +176,10 @@ func TestMeta(t *testing.T) {
 			if err != nil || got.keys != nil || got.stream != m.stream {
 				t.Errorf("an older node: %v, %+v", err, got)
 			}
+		} else if n == len(b)-1 {
+			if err != nil || got.packets || len(got.keys) != maxKeys {
+				t.Errorf("a node that reads no packets: %v, %+v", err, got)
+			}
 		} else if err == nil {
 			t.Errorf("%d of %d bytes are accepted", n, len(b))
 		}
@@ -191,7 +195,7 @@ func TestMeta(t *testing.T) {
 func FuzzMeta(f *testing.F) {
 	f.Add((&meta{instance: 7, codecs: []codec.Codec{codec.JSON}, version: "1", stream: ":7947", keys: []Fingerprint{{1}, {2}}}).append(nil))
 	half := (&meta{instance: 7}).append(nil)
-	f.Add(append(half[:len(half)-1], 1, 1)) // an eighth of a key
+	f.Add(append(half[:len(half)-2], 1, 1)) // an eighth of a key
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := parseMeta(b)
 		if err != nil {

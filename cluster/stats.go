@@ -31,7 +31,7 @@ type Stats struct {
 
 	Gossiped     uint64 // broadcasts received
 	GossipTold   uint64 // events that gossip brought first
-	GossipMissed uint64 // broadcasts dropped for lack of room, in either direction, or unreadable
+	GossipMissed uint64 // broadcasts lost on the way here, unreadable, or dropped for lack of room
 	GossipQueued int    // broadcasts in the queue
 	// Gossip packets and connections refused: not encrypted with a key of the cluster, from another
 	// cluster, or no gossip.
@@ -102,7 +102,7 @@ func (n *Node) Stats() Stats {
 	}
 	if l := n.broadcaster; l != nil {
 		s.GossipQueued, s.GossipMissed = l.queue.figures()
-		s.GossipMissed += l.missed.Load() + l.undecodable.Load()
+		s.GossipMissed += l.missed.Load() + l.undecodable.Load() + l.gaps.count()
 		s.Gossiped = l.received.Load()
 		s.GossipTold = l.delivered.Load()
 	}

@@ -115,19 +115,36 @@ func (t *tcpNetwork) Join(at netip.AddrPort) error {
 
 // SendMessage implements messageNetwork. See gossipConn.Close for the order of messages.
 func (t *tcpNetwork) SendMessage(to Member, b []byte) error {
-	node := &memberlist.Node{Name: to.Name, Addr: to.Gossip.Addr().AsSlice(), Port: to.Gossip.Port()}
-	return t.list.Load().SendReliable(node, b)
+	return t.list.Load().SendReliable(gossipNode(to), b)
+}
+
+// SendPacket implements packetNetwork.
+func (t *tcpNetwork) SendPacket(to Member, b []byte) error {
+	return t.list.Load().SendBestEffort(gossipNode(to), b)
+}
+
+// gossipNode returns a member as memberlist addresses it.
+func gossipNode(m Member) *memberlist.Node {
+	return &memberlist.Node{Name: m.Name, Addr: m.Gossip.Addr().AsSlice(), Port: m.Gossip.Port()}
 }
 
 // Update implements Network.
-func (t *tcpNetwork) Update(timeout time.Duration) error { return t.list.Load().UpdateNode(timeout) }
+func (t *tcpNetwork) Update(timeout time.Duration) error {
+	list := t.list.Load()
+	stop := t.hurry(list)
+	defer stop()
+	return list.UpdateNode(timeout)
+}
 
 // Leave implements Network.
 func (t *tcpNetwork) Leave(timeout time.Duration) error {
 	t.replacing.Lock()
 	defer t.replacing.Unlock()
 	t.left = true
-	return t.list.Load().Leave(timeout)
+	list := t.list.Load()
+	stop := t.hurry(list)
+	defer stop()
+	return list.Leave(timeout)
 }
 
 // SetKeys implements Network.

@@ -408,6 +408,17 @@ func (e *Endpoint) SendMessage(m cluster.Member, b []byte) error {
 	return nil
 }
 
+// SendPacket sends a datagram, which the network may delay, repeat or lose.
+func (e *Endpoint) SendPacket(m cluster.Member, b []byte) error {
+	e.net.mu.Lock()
+	sends := !e.dead && !e.frozen && e.table[m.Name] != nil
+	e.net.mu.Unlock()
+	if sends {
+		e.send(m.Name, packet{frames: [][]byte{b}})
+	}
+	return nil
+}
+
 // Update implements cluster.Network.
 func (e *Endpoint) Update(time.Duration) error {
 	meta := e.delegate.Meta()
