@@ -142,6 +142,7 @@ func (s *Server) addCounters(f *status.Facts) {
 func (s *Server) addClusterFacts(f *status.Facts) {
 	stats := s.member.Stats()
 	f.Latencies.Cluster = stats.Transit
+	f.Counters.LostBroadcasts = stats.GossipMissed
 	f.Cluster.Alone = stats.Alone
 	f.Cluster.OtherKey = stats.OtherKey
 	f.Cluster.Missing = s.member.Missing()
@@ -160,6 +161,9 @@ func (s *Server) addClusterFacts(f *status.Facts) {
 			f.Cluster.StreamOnly = append(f.Cluster.StreamOnly, m.Name)
 		} else if hasStreams && !m.Self && m.Stream != "" && !linked[m.Name] {
 			f.Cluster.Unlinked = append(f.Cluster.Unlinked, m.Name)
+		}
+		if !m.Self && !linked[m.Name] {
+			f.Cluster.ByBroadcast = true
 		}
 		if !linked[m.Name] && slices.Contains(stats.WithoutUDP, m.Name) {
 			f.Cluster.WithoutUDP = append(f.Cluster.WithoutUDP, m.Name)

@@ -30,6 +30,9 @@ const (
 	fullBytes      = 64 << 10
 	// conflictWindow spans the interval at which gossip exchanges the lists of members.
 	conflictWindow = time.Minute
+	// minLostBroadcasts in broadcastWindow are a problem. In a large cluster, gossip misses a few.
+	broadcastWindow   = time.Minute
+	minLostBroadcasts = 10
 	// maxFilesPercent leaves time to raise the limit.
 	maxFilesPercent = 80
 	// maxBackupAge allows one daily backup to fail.
@@ -58,6 +61,7 @@ func check(f *Facts, samples []sample) []Problem {
 	c.checkPolling()
 	c.checkLogins()
 	c.checkCluster()
+	c.checkBroadcasts()
 	c.checkNode()
 	c.checkEvents()
 	c.checkClients()
@@ -215,6 +219,17 @@ func (c *checker) addFailures(kind Kind, format string, failures []Failure) {
 	for subject, cause := range causes {
 		c.add(newProblem(kind, subject, format, subject).because(cause).affecting(users[subject]...))
 	}
+}
+
+func (c *checker) checkBroadcasts() {
+	lost := growth(c.before(broadcastWindow).LostBroadcasts, c.Counters.LostBroadcasts)
+	if !c.Cluster.ByBroadcast || lost < minLostBroadcasts {
+		return
+	}
+	p := newProblem(LinkCut, "", "Node %s loses broadcasts.", c.Node)
+	p.Impact = "Clients see some changes from other nodes with a delay."
+	p.Remedy = "Check the load on the nodes, and the network for lost UDP packets. Streams (cluster.lanes) carry more events."
+	c.add(p.because(fmt.Sprintf("%d were lost in the last minute", lost)))
 }
 
 func (c *checker) checkCluster() {

@@ -74,6 +74,7 @@ type ClusterFacts struct {
 	Unlinked    []string // members without a stream in one direction or both
 	WithoutUDP  []string // members that neither broadcasts nor streams reach
 	StreamOnly  []string // members that gossip has lost, although their streams work
+	ByBroadcast bool     // events of some member depend on broadcasts, for lack of a stream
 	DownVoters  []string
 	NoQuorum    []string   // a list of voters of which too few answer
 	Differences []string   // sentences about settings
@@ -153,6 +154,7 @@ type Counters struct {
 	Notifications            uint64
 	StoreOutages             uint64 // requests that found the database or the blobs unavailable
 	DeferredMail             uint64
+	LostBroadcasts           uint64
 	StoreFaults              uint64 // includes panics
 	Commits                  latency.Snapshot
 	Sources                  map[string]Attempts // by login source

@@ -150,6 +150,9 @@ func TestStates(t *testing.T) {
 
 		{Facts{Cluster: ClusterFacts{Alone: true, Missing: []string{"n2"}}}, "node_alone, node_missing", ""},
 		{Facts{Cluster: ClusterFacts{Unlinked: []string{"n0"}}}, "link_cut", "between n0 and n1"},
+		{Facts{Cluster: ClusterFacts{ByBroadcast: true}, Counters: Counters{LostBroadcasts: 10}}, "link_cut", "n1 loses broadcasts. 10 were lost"},
+		{Facts{Cluster: ClusterFacts{ByBroadcast: true}, Counters: Counters{LostBroadcasts: 9}}, "", ""},
+		{Facts{Counters: Counters{LostBroadcasts: 10}}, "", ""},
 		{Facts{Cluster: ClusterFacts{DownVoters: []string{"n2"}}}, "voter_down", "n2"},
 		{Facts{Cluster: ClusterFacts{DownVoters: []string{"n2"}, NoQuorum: []string{"n1", "n2"}}}, "quorum_lost", "no vote from n2"},
 		{Facts{Cluster: ClusterFacts{Differences: []string{"x differs"}}}, "settings_differ", "x differs"},
