@@ -271,7 +271,7 @@ type Cluster struct {
 type Broadcasts struct {
 	Received uint64 `json:"received"`
 	First    uint64 `json:"first"`   // events that had not arrived by a stream when gossip brought them
-	Dropped  uint64 `json:"dropped"` // events dropped because the queue was full, or because they were unreadable
+	Dropped  uint64 `json:"dropped"` // lost on the way here, unreadable, or dropped because a queue was full
 	Queued   int    `json:"queued"`  // waiting to be sent
 	// Refused counts packets and connections that are not encrypted with a key of the cluster, come
 	// from another cluster, or are not gossip.

@@ -55,9 +55,9 @@ type Cluster struct {
 	// The encoding of events between nodes: msgpack, or json for debugging.
 	Codec string `toml:"codec" default:"msgpack" oneof:"msgpack json"`
 	// How events reach the other nodes: streams (a TCP connection between every two nodes;
-	// immediate and in order), broadcast (by gossip; needs only the gossip port, and takes some
-	// tens of milliseconds), or both. With broadcast, the gossip port also carries events and
-	// requests while a stream is missing.
+	// immediate and in order), broadcast (by gossip; needs only the gossip port, and takes up to
+	// 20 ms in a LAN), or both. With broadcast, the gossip port also carries events and requests
+	// while a stream is missing.
 	Lanes []string `toml:"lanes" default:"streams broadcast"`
 	// A node announces the mailboxes that its clients have open, and gets their changes at once.
 	// broadcast: it gets all other changes too, in batches. interest: it does not. This needs the

@@ -76,6 +76,8 @@ type IMAP struct {
 	// How long a response may wait for a client that does not read.
 	WriteTimeout time.Duration `toml:"write_timeout" default:"1m" min:"1s" max:"1h" reload:"yes"`
 	// How often IDLE sends "* OK Still here", so that NAT routers keep the connection. "0s": never.
+	// To find dead clients, TCP probes the connections of all mail protocols after a silence that is 30
+	// seconds longer, but at least 2.5 and at most 10.5 minutes.
 	KeepAlive time.Duration `toml:"keepalive" default:"2m" min:"0s" max:"1d" reload:"yes"`
 	// If a client is silent for this long, its connection releases its buffers.
 	ParkAfter time.Duration `toml:"park_after" default:"20ms" min:"1ms" max:"1m" reload:"yes"`

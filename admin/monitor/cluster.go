@@ -32,7 +32,7 @@ func collectCluster(e emitter, s cluster.Stats) {
 	e.counter("gossip_received_total", "Broadcasts received.", s.Gossiped)
 	e.counter("gossip_first_total", "Events that had not arrived by a stream when gossip brought them.", s.GossipTold)
 	e.counter("gossip_dropped_total",
-		"Broadcasts dropped, in either direction, for lack of room or because they were unreadable.",
+		"Broadcasts that were lost on the way to this node, were unreadable, or were dropped for lack of room.",
 		s.GossipMissed)
 	e.counter("gossip_refused_total",
 		"Packets and connections refused: without a key of the cluster, from another cluster, or not gossip.",

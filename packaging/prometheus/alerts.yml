@@ -321,5 +321,5 @@ groups:
         for: 1m
         labels: { severity: warning, kind: link_cut }
         annotations:
-          summary: 'The cluster link between {{ $labels.instance }} and {{ $labels.subject }} is down, so changes are delayed. Port 7947 may be blocked.'
+          summary: 'The cluster link between {{ $labels.instance }} and {{ $labels.subject }} is down or loses events, so changes are delayed. Port 7947 may be blocked.'
           runbook: docs/troubleshooting.md#a-cluster-link-is-cut

@@ -226,7 +226,7 @@ func (c *checker) checkBroadcasts() {
 	if !c.Cluster.ByBroadcast || lost < minLostBroadcasts {
 		return
 	}
-	p := newProblem(LinkCut, "", "Node %s loses broadcasts.", c.Node)
+	p := newProblem(LinkCut, "other nodes", "Node %s loses broadcasts.", c.Node)
 	p.Impact = "Clients see some changes from other nodes with a delay."
 	p.Remedy = "Check the load on the nodes, and the network for lost UDP packets. Streams (cluster.lanes) carry more events."
 	c.add(p.because(fmt.Sprintf("%d were lost in the last minute", lost)))
