@@ -95,6 +95,9 @@ func (j judge) intermittent(slow bool) Symptom {
 // medianRecovery returns when half of the known clients with lapses had first recovered, or the zero
 // time if there are none.
 func (j judge) medianRecovery(slow bool) time.Time {
+	if j.record.isCalm(j.now) {
+		return time.Time{}
+	}
 	var times []time.Time
 	add := func(h *history) {
 		l, found := h.latestLapse(j.now, slow)

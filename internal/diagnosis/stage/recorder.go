@@ -47,7 +47,13 @@ type record struct {
 	users     lru.Map[string, history]
 	addresses lru.Map[netip.Addr, history]
 	blocked   setback // the latest one; later successes do not end it
+
+	lastSetback time.Time // of any history
 }
+
+// isCalm reports whether no history has a setback or a lapse within Window. This spares a healthy node
+// from reading the histories of all its users for each status.
+func (c *record) isCalm(now time.Time) bool { return now.Sub(c.lastSetback) >= Window }
 
 // A history has the recent attempts of one user or address at one stage.
 type history struct {
@@ -225,6 +231,9 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 		s.unknown = result.Outcome == Refused && !r.known.hasRecipient(user, now)
 	}
 	h.add(s)
+	if now.After(record.lastSetback) { // callers read the clock before they get the lock
+		record.lastSetback = now
+	}
 }
 
 // passProxyHeader records that a user who has logged in has also got past the PROXY header, whose

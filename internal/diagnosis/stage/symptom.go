@@ -177,9 +177,12 @@ func (j judge) gatherLasting(slow bool) *evidence {
 	return j.gather(func(h *history) (setback, bool) { return h.latest(j.now, slow) })
 }
 
-// gather sorts the setbacks that pick finds, at most one for each client.
+// gather sorts the setbacks that pick finds, at most one for each client. They must be within Window.
 func (j judge) gather(pick func(*history) (setback, bool)) *evidence {
 	e := new(evidence)
+	if j.record.isCalm(j.now) {
+		return e
+	}
 	for user, h := range j.record.users.All() {
 		s, found := pick(h)
 		if !found || j.ignores(user) {
