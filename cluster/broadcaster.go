@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"hash/maphash"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +30,7 @@ type broadcaster struct {
 	gaps    broadcastGaps
 	inbox   chan []byte
 	number  atomic.Uint64 // number of this node's last broadcast
+	seed    maphash.Seed  // for seen
 	seen    generations   // broadcasts received from all nodes; used by run only
 	waiting []heldEvent   // sorted by time; used by run only
 
@@ -42,7 +44,7 @@ type heldEvent struct {
 }
 
 func newBroadcaster(n *Node) *broadcaster {
-	bc := &broadcaster{node: n, inbox: make(chan []byte, broadcasterQueue)}
+	bc := &broadcaster{node: n, inbox: make(chan []byte, broadcasterQueue), seed: maphash.MakeSeed()}
 	bc.queue.ready = make(chan struct{}, 1)
 	bc.queue.members = func() int {
 		n.members.mu.Lock()
@@ -136,6 +138,12 @@ func (bc *broadcaster) take(b []byte) {
 		bc.refuse(codec.ErrTooLarge, b)
 		return
 	}
+	// Most broadcasts are copies, which need not be decoded.
+	isNew := bc.seen.add(maphash.Bytes(bc.seed, b))
+	if !isNew {
+		bc.received.Add(1)
+		return
+	}
 	f, err := codec.Decode(b)
 	if err != nil {
 		bc.refuse(err, b)
@@ -145,12 +153,7 @@ func (bc *broadcaster) take(b []byte) {
 	if f.Origin == bc.node.instance {
 		return
 	}
-	id := broadcastID{origin: f.Origin, number: f.First}
-	isNew := bc.seen.add(id)
-	if !isNew {
-		return
-	}
-	bc.gaps.arrived(id)
+	bc.gaps.arrived(broadcastID{origin: f.Origin, number: f.First})
 	if len(f.Events) != 1 {
 		return
 	}
@@ -200,16 +203,17 @@ func (n *Node) hasStreamFrom(instance uint64) bool {
 	return false
 }
 
-// generations is a set of broadcasts. Its size is limited: when it is full, it forgets its older half.
-type generations struct{ young, old map[broadcastID]bool }
+// generations is a set of the hashes of broadcasts. Its size is limited: when it is full, it forgets
+// its older half.
+type generations struct{ young, old map[uint64]bool }
 
 // add adds v and returns false if the set had it already.
-func (g *generations) add(v broadcastID) bool {
+func (g *generations) add(v uint64) bool {
 	if g.young[v] || g.old[v] {
 		return false
 	}
 	if g.young == nil || len(g.young) >= recentSize {
-		g.young, g.old = make(map[broadcastID]bool), g.young
+		g.young, g.old = make(map[uint64]bool), g.young
 	}
 	g.young[v] = true
 	return true

@@ -278,7 +278,7 @@ func TestLane(t *testing.T) {
 		}
 		var g generations
 		for i := range uint64(3 * recentSize) {
-			if !g.add(broadcastID{1, i}) || g.add(broadcastID{1, i}) {
+			if !g.add(i) || g.add(i) {
 				t.Fatal("not added exactly once")
 			}
 		}
