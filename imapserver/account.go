@@ -46,9 +46,6 @@ type mailboxAccess interface {
 	// open finds a mailbox and opens a view of it, which the caller must close unless there is an
 	// error. The view shows all that the store had when the command came.
 	open(c *conn, name string, readOnly bool) (*session, mailstore.Info, error)
-	// trackedID returns the ID under which the trackers know a mailbox. For this ID, a backend is not
-	// asked for counts that only webhooks need.
-	trackedID(box mailbox.ID) mailbox.ID
 	// catchUp brings the view of the selected mailbox up to a goal. Commands call conn.catchUp.
 	catchUp(c *conn, to goal) error
 	// awaitAppended reports whether a message of the client's APPEND has reached the view without a

@@ -25,8 +25,6 @@ func (localMailboxes) open(c *conn, name string, readOnly bool) (*session, mails
 	return s, info, err
 }
 
-func (localMailboxes) trackedID(box mailbox.ID) mailbox.ID { return box }
-
 func (localMailboxes) catchUp(c *conn, to goal) error {
 	if to != allChanges {
 		return nil // the bus brings the changes

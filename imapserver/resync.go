@@ -62,7 +62,7 @@ func (c *conn) resync(m missed) error {
 // (see agreed). When changesSince returns, the view is at least as new as the result.
 func (c *conn) changesSince(since mailbox.ModSeq, known imap.UIDSet, lastAgreed imap.UID) (changed, vanished imap.UIDSet, err error) {
 	s, store := c.session, c.srv.opts.Store
-	box := c.account.mailboxes.trackedID(s.box)
+	box := c.account.mailboxes.trackedID(s.box) // for this ID, a backend is not asked for the counts of webhooks
 	change, ok, err := store.ChangesSince(c.ctx(), box, since)
 	if err != nil {
 		return nil, nil, err
