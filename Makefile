@@ -42,7 +42,7 @@ BUILD_FOR_TESTS = $(GO) build -buildvcs=false -ldflags '-s -w'
 # The nodes of make e2e keep their default.
 test race race-packages vet lint api types: export GOGC ?= 400
 
-.PHONY: build run demo demo-postgres test test-patroni test-pods test-dovecot-2.4 packages e2e race race-nodes race-all race-servers race-packages long-simulations planted-faults release-check vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot console-screenshot lint api types model check format tidy package
+.PHONY: build run demo demo-postgres test test-patroni test-pods test-dovecot-2.4 packages e2e race race-nodes race-all race-servers race-packages long-simulations planted-faults mutants release-check vet fuzz bench bench-compare bench-proxies bench-nodes bench-mix bench-storm figures screenshot console-screenshot lint api types model check format tidy package
 
 build:
 	$(GO) build -trimpath -ldflags '-X github.com/starling-mail/starling/internal/node.Version=$(VERSION)' -o bin/ ./cmd/imapd
@@ -131,8 +131,21 @@ long-simulations:
 planted-faults:
 	$(GOTEST) $(TESTFLAGS) -count 1 -timeout 1h -v ./internal/testsupport/faults -plant
 
+# Code that can delete, hide or misroute mail, or give a client a wrong number.
+MUTATED = ./msn ./tracker eventbus/queue.go eventbus/gate.go \
+	./internal/migration ./internal/proxy/gate ./internal/storage/cleanup \
+	$(addprefix mailstore/sqlite/,backup.go backupguard.go backupprune.go) \
+	$(addprefix internal/proxy/director/,core.go hold.go voter.go) \
+	./internal/proxy/imaprelay \
+	./internal/base/uidspan mailbox/uidset/uidset.go \
+	$(addprefix mailstore/upstream/,expunge.go storeflags.go transfer.go)
+
+# A sample of broken conditions in that code; flags by ARGS (go run ./scripts/mutate -h).
+mutants:
+	$(GO) run ./scripts/mutate -sample 300 -min 80 $(ARGS) $(MUTATED)
+
 # All that CI leaves out; several hours, as root.
-release-check: packages package model race-all long-simulations planted-faults test-patroni test-dovecot-2.4 test-pods fuzz
+release-check: packages package model race-all long-simulations planted-faults mutants test-patroni test-dovecot-2.4 test-pods fuzz
 
 vet:
 	$(GO) vet ./...

@@ -1,7 +1,7 @@
-// Mutate removes guards, one at a time, and reports whether the tests of their package notice it.
+// Mutate breaks conditions, one at a time, and reports whether the tests of their package notice it.
 // It changes no source file, and needs Linux with unshare and ip. See docs/internals/testing.md.
 //
-//	go run ./scripts/mutate [-list | -uncovered] [-match REGEXP] [-sample N] [-seed S] PACKAGE...
+//	go run ./scripts/mutate [FLAG]... PACKAGE|FILE...
 package main
 
 import (
@@ -17,6 +17,7 @@ import (
 	"regexp"
 	"slices"
 	"syscall"
+	"time"
 )
 
 type options struct {
@@ -25,15 +26,21 @@ type options struct {
 	match     *regexp.Regexp
 	sample    int
 	seed      uint64
+	tests     *regexp.Regexp
+	budget    time.Duration
+	minimum   int // percent
 }
 
 func main() {
-	opts := options{match: regexp.MustCompile("")}
-	flag.BoolVar(&opts.list, "list", false, "print the guards, and run no tests")
-	flag.BoolVar(&opts.uncovered, "uncovered", false, "print the guards that apply in no test, and remove none")
-	flag.TextVar(opts.match, "match", opts.match, "only guards whose FILE:LINE matches this `regexp`")
-	flag.IntVar(&opts.sample, "sample", 0, "draw this many guards at random (default: all)")
+	opts := options{match: regexp.MustCompile(""), tests: regexp.MustCompile("")}
+	flag.BoolVar(&opts.list, "list", false, "print the mutants, and run no tests")
+	flag.BoolVar(&opts.uncovered, "uncovered", false, "print the mutants that affect no test, and try none")
+	flag.TextVar(opts.match, "match", opts.match, "only mutants whose FILE:LINE matches this `regexp`")
+	flag.IntVar(&opts.sample, "sample", 0, "draw this many mutants at random (default: all)")
 	flag.Uint64Var(&opts.seed, "seed", 1, "seed of the sample")
+	flag.TextVar(opts.tests, "run", opts.tests, "only tests whose name matches this `regexp`")
+	flag.DurationVar(&opts.budget, "budget", 0, "a mutant survives after passing tests for this much processor time (default: no limit)")
+	flag.IntVar(&opts.minimum, "min", 0, "fail if the tests notice less than this `percentage`")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -45,11 +52,11 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, out io.Writer, opts options, patterns []string) error {
-	if len(patterns) == 0 {
+func run(ctx context.Context, out io.Writer, opts options, targets []string) error {
+	if len(targets) == 0 {
 		return errors.New("name at least one package, for example ./internal/frontend")
 	}
-	packages, err := loadPackages(ctx, patterns)
+	packages, err := loadPackages(ctx, targets)
 	if err != nil {
 		return err
 	}
@@ -63,28 +70,28 @@ func run(ctx context.Context, out io.Writer, opts options, patterns []string) er
 			r.list(pkg, chosen[pkg])
 			continue
 		}
-		if err := r.test(ctx, pkg, chosen[pkg], opts.uncovered); err != nil {
+		if err := r.test(ctx, pkg, chosen[pkg], opts); err != nil {
 			return err
 		}
 	}
-	if !opts.list && !opts.uncovered {
-		r.summary()
+	if opts.list || opts.uncovered {
+		return nil
 	}
-	return nil
+	return r.summary(opts.minimum)
 }
 
-// choose returns the guards that the options select, in the order of the source. In a sample each
-// guard is equally likely, whatever its package.
-func choose(packages []*goPackage, opts options) map[*goPackage][]guard {
+// choose returns the mutants that the options select, in the order of the source. In a sample each
+// mutant is equally likely, whatever its package.
+func choose(packages []*goPackage, opts options) map[*goPackage][]mutant {
 	type candidate struct {
-		pkg   *goPackage
-		guard guard
+		pkg    *goPackage
+		mutant mutant
 	}
 	var candidates []candidate
 	for _, pkg := range packages {
-		for _, g := range pkg.guards {
-			if opts.match.MatchString(place(pkg, g)) {
-				candidates = append(candidates, candidate{pkg, g})
+		for _, m := range pkg.mutants {
+			if opts.match.MatchString(place(pkg, m)) {
+				candidates = append(candidates, candidate{pkg, m})
 			}
 		}
 	}
@@ -94,32 +101,32 @@ func choose(packages []*goPackage, opts options) map[*goPackage][]guard {
 	}
 	slices.Sort(drawn)
 
-	chosen := make(map[*goPackage][]guard)
+	chosen := make(map[*goPackage][]mutant)
 	for _, i := range drawn {
 		c := candidates[i]
-		chosen[c.pkg] = append(chosen[c.pkg], c.guard)
+		chosen[c.pkg] = append(chosen[c.pkg], c.mutant)
 	}
 	return chosen
 }
 
 // place returns FILE:LINE, with the name of the package's directory.
-func place(pkg *goPackage, g guard) string {
-	return fmt.Sprintf("%s/%s:%d", filepath.Base(pkg.Dir), g.file, g.line)
+func place(pkg *goPackage, m mutant) string {
+	return fmt.Sprintf("%s/%s:%d", filepath.Base(pkg.Dir), m.file, m.line)
 }
 
-// A report prints a line for each guard, and counts the verdicts.
+// A report prints a line for each mutant, and counts the verdicts.
 type report struct {
 	out    io.Writer
 	counts map[verdict]int
 }
 
-func (r report) list(pkg *goPackage, guards []guard) {
-	for _, g := range guards {
-		fmt.Fprintf(r.out, "%s: if %s\n", place(pkg, g), g.condition)
+func (r report) list(pkg *goPackage, mutants []mutant) {
+	for _, m := range mutants {
+		fmt.Fprintf(r.out, "%s: %s\n", place(pkg, m), m.change)
 	}
 }
 
-func (r report) test(ctx context.Context, pkg *goPackage, guards []guard, onlyUncovered bool) error {
+func (r report) test(ctx context.Context, pkg *goPackage, mutants []mutant, opts options) error {
 	// The name is short, because tests put Unix sockets below it.
 	dir, err := os.MkdirTemp("", "m")
 	if err != nil {
@@ -130,20 +137,20 @@ func (r report) test(ctx context.Context, pkg *goPackage, guards []guard, onlyUn
 	if err := os.Chmod(dir, 0o711); err != nil {
 		return err
 	}
-	s, err := newSuite(ctx, pkg, dir)
+	s, err := newSuite(ctx, pkg, dir, opts.tests)
 	if err != nil {
 		return err
 	}
-	for _, g := range guards {
-		if onlyUncovered && len(s.tests[g.id]) > 0 {
+	for _, m := range mutants {
+		if opts.uncovered && slices.ContainsFunc(s.tests, func(t test) bool { return t.affected[m.id] }) {
 			continue
 		}
-		v, failed := s.remove(ctx, g)
+		v, failed := s.try(ctx, m, opts.budget)
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		r.counts[v]++
-		line := fmt.Sprintf("%-9s %s: if %s", v, place(pkg, g), g.condition)
+		line := fmt.Sprintf("%-9s %s: %s", v, place(pkg, m), m.change)
 		if failed != "" {
 			line += " (" + failed + ")"
 		}
@@ -152,9 +159,14 @@ func (r report) test(ctx context.Context, pkg *goPackage, guards []guard, onlyUn
 	return nil
 }
 
-func (r report) summary() {
+// summary prints the score, and returns an error if it is below minimum percent.
+func (r report) summary(minimum int) error {
 	caught := r.counts[noticed] + r.counts[timedOut]
 	total := caught + r.counts[survived] + r.counts[uncovered]
-	fmt.Fprintf(r.out, "the tests notice %d of %d removals (%d by a timeout); %d survived, %d uncovered\n",
+	fmt.Fprintf(r.out, "the tests notice %d of %d mutants (%d by a timeout); %d survived, %d uncovered\n",
 		caught, total, r.counts[timedOut], r.counts[survived], r.counts[uncovered])
+	if 100*caught < minimum*total {
+		return fmt.Errorf("the tests notice less than %d %% of the mutants", minimum)
+	}
+	return nil
 }

@@ -1,6 +1,10 @@
 package main
 
 import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,41 +14,68 @@ import (
 	"testing"
 )
 
-func TestFindGuards(t *testing.T) {
+func TestFindMutants(t *testing.T) {
+	const declarations = `package p
+import "time"
+var (a, b, c bool; n int; s string; d time.Duration; err error)
+func wrap(err error) error { return err }
+`
+	fset := token.NewFileSet()
+	clock := types.NewPackage("time", "time")
+	duration := types.NewTypeName(token.NoPos, clock, "Duration", nil)
+	types.NewNamed(duration, types.Typ[types.Int64], nil)
+	clock.Scope().Insert(duration)
+	clock.MarkComplete()
+
 	for body, want := range map[string][]string{
-		"if a { return }": {"a"},
-		"for { if a { continue }; if b { f(); break } }":     {"a", "b"},
-		"if x := f(); x > 1 { return } else if b { return }": {"x > 1", "b"},
-		"if a { f() }; if b {}":                              nil,
-		"if err != nil { return err }":                       nil,
-		"if err != nil { f(); return wrap(err) }":            nil,
-		"if err != nil { return nil }":                       {"err != nil"},
-		"if err != nil || a { return err }":                  {"err != nil || a"},
+		"if a { return nil }":                            {"remove if a"},
+		"for { if a { continue }; if b { n++; break } }": {"remove if a", "remove if b"},
+		"if a { n++ }; if b {}":                          nil,
+		"if err != nil { return err }":                   nil,
+		"if err != nil { n++; return wrap(err) }":        nil,
+		"if err != nil { return nil }":                   {"remove if err != nil"},
+		"a = a && b && c":                                {"drop && c", "drop && a", "drop && b"},
+		"a = a || b && c":                                {"drop || a", "drop || b && c", "drop && b", "drop && c"},
+		"a = n >= 2":                                     {"move n >= 2 - 1", "move n >= 2 + 1"},
+		"a = s < s; a = d < 1; const k = 1 < 2 && true":  nil,
 	} {
-		guards, err := findGuards("p.go", []byte("package p\nfunc _() {"+body+"}"))
+		source := []byte(declarations + "func _() error {" + body + "; return nil }")
+		tree, err := parser.ParseFile(fset, "p.go", source, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
+		info := &types.Info{Types: make(map[ast.Expr]types.TypeAndValue)}
+		checker := types.Config{Importer: onlyImport{clock}}
+		if _, err := checker.Check("p", fset, []*ast.File{tree}, info); err != nil {
+			t.Fatal(err)
+		}
+		f := finder{fset: fset, info: info}
+		f.instrument("p.go", source, tree)
 		var got []string
-		for _, g := range guards {
-			got = append(got, g.condition)
+		for _, m := range f.mutants {
+			got = append(got, m.change)
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s: guards %q, want %q", body, got, want)
+			t.Errorf("%s: mutants %q, want %q", body, got, want)
 		}
 	}
 }
 
+// onlyImport is the importer of a program with one import.
+type onlyImport struct{ pkg *types.Package }
+
+func (i onlyImport) Import(string) (*types.Package, error) { return i.pkg, nil }
+
 func TestSample(t *testing.T) {
 	pkg := &goPackage{Dir: "p"}
 	for id := range 100 {
-		pkg.guards = append(pkg.guards, guard{id: id})
+		pkg.mutants = append(pkg.mutants, mutant{id: id})
 	}
-	draw := func(seed uint64) []guard {
+	draw := func(seed uint64) []mutant {
 		return choose([]*goPackage{pkg}, options{match: regexp.MustCompile(""), sample: 10, seed: seed})[pkg]
 	}
 	if got := len(draw(1)); got != 10 {
-		t.Errorf("%d guards, want 10", got)
+		t.Errorf("%d mutants, want 10", got)
 	}
 	if !slices.Equal(draw(1), draw(1)) || slices.Equal(draw(1), draw(2)) {
 		t.Error("the seed does not decide the sample")
@@ -60,10 +91,11 @@ func Abs(n int) int {
 	if n == 0 {
 		return 0
 	}
-	if func() bool { if n > 99 { return true }; return false }() {
-		return 99
-	}
 	return n
+}
+
+func IsDigit(c byte) bool {
+	return c>='0' && c<='9'
 }
 `
 
@@ -76,6 +108,12 @@ import (
 
 func TestAbs(t *testing.T) {
 	if Abs(-1) != 1 || Abs(0) != 0 {
+		t.Fail()
+	}
+}
+
+func TestIsDigit(t *testing.T) {
+	if IsDigit('/') || !IsDigit('0') || !IsDigit('9') {
 		t.Fail()
 	}
 }
@@ -108,14 +146,22 @@ func TestVerdicts(t *testing.T) {
 	}
 
 	var out strings.Builder
-	if err := run(t.Context(), &out, options{match: regexp.MustCompile("")}, []string{"."}); err != nil {
-		t.Fatal(err)
+	all := regexp.MustCompile("")
+	err := run(t.Context(), &out, options{match: all, tests: all, minimum: 61}, []string{"abs.go"})
+	if err == nil || !strings.Contains(err.Error(), "less than 61 %") {
+		t.Errorf("a score of 60 %%: %v", err)
 	}
-	const want = `noticed   example/abs.go:4: if n < 0 (TestAbs)
-SURVIVED  example/abs.go:7: if n == 0
-UNCOVERED example/abs.go:10: if func() bool { if n > 99 { return true }; return false }()
-UNCOVERED example/abs.go:10: if n > 99
-the tests notice 1 of 4 removals (0 by a timeout); 1 survived, 2 uncovered
+	const want = `noticed   example/abs.go:4: remove if n < 0 (TestAbs)
+noticed   example/abs.go:4: move n < 0 - 1 (TestAbs)
+SURVIVED  example/abs.go:4: move n < 0 + 1
+SURVIVED  example/abs.go:7: remove if n == 0
+noticed   example/abs.go:14: drop && c>='0' (TestIsDigit)
+UNCOVERED example/abs.go:14: drop && c<='9'
+noticed   example/abs.go:14: move c>='0' - 1 (TestIsDigit)
+noticed   example/abs.go:14: move c>='0' + 1 (TestIsDigit)
+noticed   example/abs.go:14: move c<='9' - 1 (TestIsDigit)
+UNCOVERED example/abs.go:14: move c<='9' + 1
+the tests notice 6 of 10 mutants (0 by a timeout); 2 survived, 2 uncovered
 `
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", &out, want)

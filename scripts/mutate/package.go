@@ -5,25 +5,80 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"go/ast"
+	"go/importer"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 )
 
-// A goPackage has the fields of `go list -json` that are needed here, and the package's guards.
+// A goPackage has the fields of `go list -json` that are needed here, and the package's mutants.
 type goPackage struct {
-	Name    string
-	Dir     string
-	GoFiles []string
+	Name       string
+	ImportPath string
+	Dir        string
+	GoFiles    []string
+	Export     string // the file with the compiled package
+	DepOnly    bool   // no argument names it
 
-	sources map[string][]byte // by file name
-	guards  []guard
+	instrumented map[string][]byte // by file name
+	mutants      []mutant
 }
 
-// loadPackages reads the packages that match the patterns of the go command.
-func loadPackages(ctx context.Context, patterns []string) ([]*goPackage, error) {
-	args := append([]string{"list", "-json=Name,Dir,GoFiles"}, patterns...)
-	list := exec.CommandContext(ctx, "go", args...)
+// loadPackages reads the targets, which are patterns of the go command or single Go files. If files
+// of a package are named, only these have mutants.
+func loadPackages(ctx context.Context, targets []string) ([]*goPackage, error) {
+	var patterns []string
+	namedFiles := make(map[string][]string) // by directory
+	for _, target := range targets {
+		if !strings.HasSuffix(target, ".go") {
+			patterns = append(patterns, target)
+			continue
+		}
+		path, err := filepath.Abs(target)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := os.Stat(path); err != nil {
+			return nil, err
+		}
+		dir := filepath.Dir(path)
+		patterns = append(patterns, dir)
+		namedFiles[dir] = append(namedFiles[dir], filepath.Base(path))
+	}
+	listed, err := listPackages(ctx, patterns)
+	if err != nil {
+		return nil, err
+	}
+
+	exports := make(map[string]string)
+	for _, p := range listed {
+		exports[p.ImportPath] = p.Export
+	}
+	fset := token.NewFileSet()
+	imports := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) {
+		return os.Open(exports[path])
+	})
+	packages := slices.DeleteFunc(listed, func(p *goPackage) bool { return p.DepOnly })
+	for _, p := range packages {
+		if err := p.findMutants(fset, imports, namedFiles[p.Dir]); err != nil {
+			return nil, err
+		}
+	}
+	return packages, nil
+}
+
+// listPackages compiles and returns the packages that match the patterns, and their dependencies.
+func listPackages(ctx context.Context, patterns []string) ([]*goPackage, error) {
+	args := []string{"list", "-deps", "-export", "-json=Name,ImportPath,Dir,GoFiles,Export,DepOnly"}
+	list := exec.CommandContext(ctx, "go", append(args, patterns...)...)
 	list.Stderr = os.Stderr
 	out, err := list.Output()
 	if err != nil {
@@ -36,53 +91,56 @@ func loadPackages(ctx context.Context, patterns []string) ([]*goPackage, error) 
 		if err := decoder.Decode(p); err != nil {
 			return nil, err
 		}
-		if err := p.readGuards(); err != nil {
-			return nil, err
-		}
 		packages = append(packages, p)
 	}
 	return packages, nil
 }
 
-func (p *goPackage) readGuards() error {
-	p.sources = make(map[string][]byte)
+// findMutants instruments the named files, or all files if none is named.
+func (p *goPackage) findMutants(fset *token.FileSet, imports types.Importer, named []string) error {
+	var sources [][]byte
+	var trees []*ast.File
 	for _, file := range p.GoFiles {
-		source, err := os.ReadFile(filepath.Join(p.Dir, file))
+		path := filepath.Join(p.Dir, file)
+		source, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
-		p.sources[file] = source
-		guards, err := findGuards(file, source)
+		tree, err := parser.ParseFile(fset, path, source, parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
-		p.guards = append(p.guards, guards...)
+		sources = append(sources, source)
+		trees = append(trees, tree)
 	}
-	for i := range p.guards {
-		p.guards[i].id = i + 1
+	info := &types.Info{Types: make(map[ast.Expr]types.TypeAndValue)}
+	checker := types.Config{Importer: imports}
+	if _, err := checker.Check(p.ImportPath, fset, trees, info); err != nil {
+		return err
 	}
+
+	f := finder{fset: fset, info: info}
+	p.instrumented = make(map[string][]byte)
+	for i, file := range p.GoFiles {
+		if len(named) == 0 || slices.Contains(named, file) {
+			p.instrumented[file] = f.instrument(file, sources[i], trees[i])
+		}
+	}
+	p.mutants = f.mutants
 	return nil
 }
 
-// compile builds the package's tests in dir, with a switch for each guard, and returns the path of
+// compile builds the package's tests in dir, with a switch for each mutant, and returns the path of
 // the program. The go command writes no program for a package without tests.
 func (p *goPackage) compile(ctx context.Context, dir string) (string, error) {
-	files := map[string][]byte{
-		"mutate_switch.go": fmt.Appendf(nil, switchSource, p.Name, len(p.guards)),
-	}
-	byFile := make(map[string][]guard)
-	for _, g := range p.guards {
-		byFile[g.file] = append(byFile[g.file], g)
-	}
-	for file, guards := range byFile {
-		files[file] = instrument(p.sources[file], guards)
-	}
+	files := maps.Clone(p.instrumented)
+	files["mutate_switch.go"] = fmt.Appendf(nil, switchSource, p.Name, len(p.mutants))
 	overlay, err := p.writeOverlay(dir, files)
 	if err != nil {
 		return "", err
 	}
 	program := filepath.Join(dir, p.Name+".test")
-	build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", program)
+	build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", program)
 	build.Dir = p.Dir
 	out, err := build.CombinedOutput()
 	if err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,131 +9,169 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
-// A removal that makes a test hang counts as noticed. The timeout is generous, so that a busy
-// machine is not taken for a hang.
+// A mutant that makes a test spin or hang counts as noticed. The limit of real time is generous, so
+// that a busy machine is not taken for a hang.
 const (
-	timeoutFactor = 5
-	timeoutMargin = 10 * time.Second
+	limitFactor     = 4
+	processorMargin = 3 * time.Second
+	realTimeMargin  = 30 * time.Second
 
-	baselineTimeout = 10 * time.Minute // as in go test
+	baselineLimit = 10 * time.Minute // as in go test
 )
 
-// isolation prepares the namespaces of a test. Without a guard, code may connect to an outside
-// address or allocate without end, so it gets only loopback and 4 GiB.
-const isolation = `ip link set lo up && ulimit -d 4194304 && "$@"`
+// isolation prepares the namespaces of a test. A mutant may connect to an outside address, allocate
+// without end or spin, so it gets only loopback, 4 GiB and $0 seconds of processor time.
+const isolation = `ip link set lo up && ulimit -d 4194304 && ulimit -t "$0" && "$@"`
 
-// A verdict says what the tests do without a guard.
+// killedStatus is the shell's exit status after the kernel has enforced the limit of processor time.
+const killedStatus = 128 + int(syscall.SIGKILL)
+
+// A verdict says what the tests do with a mutant.
 type verdict string
 
 const (
 	noticed   verdict = "noticed"   // a test fails
-	timedOut  verdict = "timeout"   // a test hangs
-	survived  verdict = "SURVIVED"  // the guard applies in tests, and they pass without it
-	uncovered verdict = "UNCOVERED" // the guard applies in no test
+	timedOut  verdict = "timeout"   // a test spins or hangs
+	survived  verdict = "SURVIVED"  // it changes a value in tests, and they pass
+	uncovered verdict = "UNCOVERED" // it changes a value in no test
 )
+
+// A cost is the time that a test takes, or may take.
+type cost struct {
+	processor time.Duration
+	real      time.Duration
+}
+
+// A test is one test function.
+type test struct {
+	name     string
+	cost     cost         // without a mutant
+	affected map[int]bool // the ids of the mutants that would change a value in it
+}
 
 // A suite is the compiled tests of one package.
 type suite struct {
-	pkg       *goPackage
-	dir       string // temporary
-	program   string
-	tests     map[int][]string         // by guard id: the tests in which the guard applies
-	durations map[string]time.Duration // by test, with all guards
+	pkg     *goPackage
+	dir     string // temporary
+	program string
+	tests   []test // the fastest first
 }
 
-// newSuite compiles the tests in dir, and runs each once to learn which guards apply in it.
-func newSuite(ctx context.Context, pkg *goPackage, dir string) (*suite, error) {
+// newSuite compiles the tests in dir. It runs each selected test once, to learn which mutants affect it.
+func newSuite(ctx context.Context, pkg *goPackage, dir string, selected *regexp.Regexp) (*suite, error) {
 	program, err := pkg.compile(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	s := &suite{
-		pkg:       pkg,
-		dir:       dir,
-		program:   program,
-		tests:     make(map[int][]string),
-		durations: make(map[string]time.Duration),
-	}
+	s := &suite{pkg: pkg, dir: dir, program: program}
 	if _, err := os.Stat(program); errors.Is(err, fs.ErrNotExist) {
 		return s, nil
 	}
-	names, err := s.run(ctx, "MUTATE_REMOVE=", "-test.list=^(Test|Fuzz|Example)")
+	list := s.command(ctx, baselineLimit, "-test.list=^(Test|Fuzz|Example)")
+	names, err := list.CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("listing the tests of %s: %w\n%s", pkg.Dir, err, names)
 	}
-	for test := range strings.FieldsSeq(names) {
-		if err := s.measure(ctx, test); err != nil {
+	for name := range strings.FieldsSeq(string(names)) {
+		if !selected.MatchString(name) {
+			continue
+		}
+		t, err := s.measure(ctx, name)
+		if err != nil {
 			return nil, err
 		}
+		s.tests = append(s.tests, t)
 	}
+	slices.SortStableFunc(s.tests, func(a, b test) int { return cmp.Compare(a.cost.real, b.cost.real) })
 	return s, nil
 }
 
-// measure runs one test with all guards.
-func (s *suite) measure(ctx context.Context, test string) error {
-	log := filepath.Join(s.dir, "applied")
+// measure runs one test without a mutant.
+func (s *suite) measure(ctx context.Context, name string) (test, error) {
+	log := filepath.Join(s.dir, "affected")
 	if err := os.WriteFile(log, nil, 0o600); err != nil {
-		return err
+		return test{}, err
 	}
+	cmd := s.testCommand(ctx, name, cost{processor: baselineLimit, real: baselineLimit})
+	cmd.Env = append(cmd.Env, "MUTATE_LOG="+log)
 	start := time.Now()
-	out, err := s.runTest(ctx, "MUTATE_LOG="+log, test, baselineTimeout)
+	out, err := cmd.CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("%s of %s fails with all guards: %w\n%s", test, s.pkg.Dir, err, out)
+		return test{}, fmt.Errorf("%s of %s fails without a mutant: %w\n%s", name, s.pkg.Dir, err, out)
 	}
-	s.durations[test] = time.Since(start)
+	t := test{name: name, affected: make(map[int]bool)}
+	t.cost.real = time.Since(start)
+	t.cost.processor = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 
-	applied, err := os.ReadFile(log)
+	ids, err := os.ReadFile(log)
 	if err != nil {
-		return err
+		return test{}, err
 	}
-	for field := range strings.FieldsSeq(string(applied)) {
+	for field := range strings.FieldsSeq(string(ids)) {
 		id, err := strconv.Atoi(field)
 		if err != nil {
-			return err
+			return test{}, err
 		}
-		s.tests[id] = append(s.tests[id], test)
+		t.affected[id] = true
 	}
-	return nil
+	return t, nil
 }
 
-// remove runs the tests in which g applies without it, until one fails, and names that test.
-func (s *suite) remove(ctx context.Context, g guard) (v verdict, failed string) {
-	if len(s.tests[g.id]) == 0 {
-		return uncovered, ""
-	}
-	for _, test := range s.tests[g.id] {
-		timeout := timeoutFactor*s.durations[test] + timeoutMargin
-		out, err := s.runTest(ctx, "MUTATE_REMOVE="+strconv.Itoa(g.id), test, timeout)
-		if strings.Contains(out, "panic: test timed out") {
-			return timedOut, test
+// try runs the tests that m affects until one fails, and names that test. With a budget other than
+// 0, it starts no further test after that much processor time.
+func (s *suite) try(ctx context.Context, m mutant, budget time.Duration) (v verdict, failed string) {
+	v = uncovered
+	var spent time.Duration
+	for _, t := range s.tests {
+		if !t.affected[m.id] {
+			continue
+		}
+		if budget > 0 && spent > budget {
+			break
+		}
+		limit := cost{
+			processor: limitFactor*t.cost.processor + processorMargin,
+			real:      limitFactor*t.cost.real + realTimeMargin,
+		}
+		cmd := s.testCommand(ctx, t.name, limit)
+		cmd.Env = append(cmd.Env, "MUTATE_ACTIVE="+strconv.Itoa(m.id))
+		out, err := cmd.CombinedOutput()
+		if cmd.ProcessState.ExitCode() == killedStatus || strings.Contains(string(out), "panic: test timed out") {
+			return timedOut, t.name
 		}
 		if err != nil {
-			return noticed, test
+			return noticed, t.name
 		}
+		v = survived
+		spent += t.cost.processor
 	}
-	return survived, ""
+	return v, ""
 }
 
-func (s *suite) runTest(ctx context.Context, env, test string, timeout time.Duration) (string, error) {
-	return s.run(ctx, env, "-test.run=^"+test+"$", "-test.failfast", "-test.timeout="+timeout.String())
+func (s *suite) testCommand(ctx context.Context, name string, limit cost) *exec.Cmd {
+	return s.command(ctx, limit.processor, "-test.run=^"+name+"$", "-test.failfast", "-test.timeout="+limit.real.String())
 }
 
-// run runs the test program with one more environment variable, and returns its output. Processes
-// that the program leaves behind end with its PID namespace.
-func (s *suite) run(ctx context.Context, env string, flags ...string) (string, error) {
+// command prepares a run of the test program. Processes that the program leaves behind end with its
+// PID namespace.
+func (s *suite) command(ctx context.Context, processorLimit time.Duration, flags ...string) *exec.Cmd {
 	args := []string{"--net", "--pid", "--mount-proc", "--kill-child"}
 	if os.Getuid() != 0 {
 		args = append(args, "--map-root-user")
 	}
-	args = append(args, "sh", "-c", isolation, "sh", s.program)
+	seconds := strconv.Itoa(int(processorLimit.Seconds()))
+	args = append(args, "sh", "-c", isolation, seconds, s.program)
 	cmd := exec.CommandContext(ctx, "unshare", append(args, flags...)...)
 	cmd.Dir = s.pkg.Dir
-	cmd.Env = append(os.Environ(), env, "TMPDIR="+s.dir)
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+	// rapid would spend a long time on making a failure smaller, and then save it in the source tree.
+	cmd.Env = append(os.Environ(), "TMPDIR="+s.dir, "RAPID_SHRINKTIME=0s", "RAPID_NOFAILFILE=true")
+	return cmd
 }
