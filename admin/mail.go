@@ -7,6 +7,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/transfer"
@@ -165,14 +166,14 @@ type raiseModSeq struct {
 }
 
 func (o raiseModSeq) do(ctx context.Context, s *Service) (None, error) {
-	store, ok := s.Store.(interface {
-		RaiseModSeq(context.Context, mailbox.ID, mailbox.ModSeq) error
-	})
+	store, ok := s.Store.(optional.ModSeqRaiser)
 	if !ok {
 		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "raise the mod-sequence", Text: "the store does not support this"}
 	}
 	return None{}, store.RaiseModSeq(ctx, o.Box, o.Least)
 }
+
+var _ optional.ModSeqRaiser = (*mail)(nil)
 
 // RaiseModSeq serves transfer.RaiseModSeq.
 func (m *mail) RaiseModSeq(ctx context.Context, box mailbox.ID, least mailbox.ModSeq) error {

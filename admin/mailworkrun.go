@@ -46,7 +46,7 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 	if err := s.refuseBridged("find the user's mail", "has the mail", w.User); err != nil {
 		return err
 	}
-	users, err := s.users(ctx, optional(w.User))
+	users, err := s.users(ctx, listOfName(w.User))
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/search"
@@ -29,9 +30,7 @@ type StoreFormat struct {
 }
 
 func (o StoreFormat) do(ctx context.Context, s *Service) (int, error) {
-	store, ok := s.Store.(interface {
-		Format(ctx context.Context, to int) (int, error)
-	})
+	store, ok := s.Store.(optional.FormatChanger)
 	if !ok {
 		return 0, &mailbox.Error{Kind: mailbox.Cannot, Op: "change format", Text: "only a store in PostgreSQL has a choice of formats"}
 	}
@@ -58,9 +57,7 @@ type CopyStore struct {
 }
 
 func (o CopyStore) do(ctx context.Context, s *Service) (None, error) {
-	b, ok := s.Store.(interface {
-		Backup(ctx context.Context, folder string) error
-	})
+	b, ok := s.Store.(optional.FolderBackuper)
 	if !ok {
 		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "back up", Text: "back up this kind of store with its own tools"}
 	}
@@ -233,7 +230,7 @@ func (s *Service) maintenance(rate int, report func(messages int)) search.Mainte
 }
 
 func (s *Service) indexedBoxes(ctx context.Context, w IndexWork) (list []indexedBox, err error) {
-	users, err := s.users(ctx, optional(w.User))
+	users, err := s.users(ctx, listOfName(w.User))
 	if err != nil {
 		return nil, err
 	}

@@ -182,7 +182,7 @@ func (h *handler) read(w http.ResponseWriter, r *http.Request, o any) error {
 			return badRequest(err)
 		}
 	}
-	if named, ok := fields.Interface().(interface{ command() string }); ok {
+	if named, ok := fields.Interface().(commandNamer); ok {
 		r.Pattern = named.command()
 	}
 	for _, f := range reflect.VisibleFields(fields.Type()) {
@@ -232,3 +232,19 @@ func (h *handler) path(o any) string {
 func badRequest(err error) error {
 	return &mailbox.Error{Kind: mailbox.Cannot, Op: "read request", Err: err}
 }
+
+// A commandNamer is an operation that stands for several commands, and names the one that it is.
+type commandNamer interface {
+	command() string
+}
+
+var (
+	_ commandNamer = ChangeEventGroup{}
+	_ commandNamer = ChangeServer{}
+	_ commandNamer = ImportUsers{}
+	_ commandNamer = IndexWork{}
+	_ commandNamer = MailWork{}
+	_ commandNamer = PrivateSeen{}
+	_ commandNamer = RenameDomain{}
+	_ commandNamer = SetDisabled{}
+)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/transfer"
@@ -98,7 +99,7 @@ func (c *mailboxCopier) read(ctx context.Context, messages []mailstore.Row) iter
 
 // omissionsOf returns the parts that a backup is known to lack, although it can be read without errors.
 func omissionsOf(backup mailstore.Store) []string {
-	if s, ok := backup.(interface{ Omissions() []string }); ok {
+	if s, ok := backup.(optional.OmissionLister); ok {
 		return s.Omissions()
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -146,9 +147,7 @@ type RebalanceStep struct {
 }
 
 func (o Rebalance) each(ctx context.Context, s *Service, report func(RebalanceStep)) error {
-	c, ok := s.Clients.(interface {
-		Rebalance(context.Context, int, func(RebalanceStep)) error
-	})
+	c, ok := s.Clients.(optional.Rebalancer[RebalanceStep])
 	if !ok || s.Members == nil {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "rebalance", Text: "no server in a cluster is running here"}
 	}

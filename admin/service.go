@@ -129,8 +129,8 @@ func (s *Service) users(ctx context.Context, names []string) ([]mailbox.User, er
 	return list, nil
 }
 
-// optional returns a list with the name, or none if the name is empty.
-func optional(name string) []string {
+// listOfName returns a list with the name, or none if the name is empty.
+func listOfName(name string) []string {
 	if name == "" {
 		return nil
 	}

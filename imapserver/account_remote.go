@@ -8,6 +8,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
@@ -122,7 +123,7 @@ func (m remoteMailboxes) tryOpen(c *conn, name string, readOnly, mustFind bool) 
 // trackedID returns the ID under which the trackers know a mailbox. Clients with different
 // credentials share no tracker: the same name and UIDVALIDITY may stand for other mail.
 func (m remoteMailboxes) trackedID(box mailbox.ID) mailbox.ID {
-	if scoped, ok := m.remote.(interface{ TrackedID(mailbox.ID) mailbox.ID }); ok {
+	if scoped, ok := m.remote.(optional.TrackingScope); ok {
 		return scoped.TrackedID(box)
 	}
 	return box
@@ -238,7 +239,7 @@ func (m remoteMailboxes) names(c *conn, prefix string) ([]mailstore.Info, error)
 }
 
 func (m remoteMailboxes) clientDelimiter() byte {
-	if remote, ok := m.remote.(interface{ ClientDelimiter() byte }); ok {
+	if remote, ok := m.remote.(optional.DelimiterReporter); ok {
 		return remote.ClientDelimiter()
 	}
 	return 0
@@ -259,10 +260,10 @@ func (m remoteMailboxes) alerts(cursor uint32) ([]string, uint32) {
 }
 
 func (m remoteMailboxes) contentKey(c *conn) uint64 {
-	if keyed, ok := m.remote.(interface{ ContentKey(mailbox.ID) uint64 }); ok {
+	if keyed, ok := m.remote.(optional.ContentKeyer); ok {
 		return keyed.ContentKey(c.session.box)
 	}
-	if keyed, ok := c.credential.(interface{ Key() uint64 }); ok {
+	if keyed, ok := c.credential.(optional.KeyedCredential); ok {
 		return keyed.Key()
 	}
 	return m.owner()

@@ -6,6 +6,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -169,7 +170,7 @@ func appendMemory(args *wire.Append, d mailstore.Draft) int64 {
 
 // draftMemory returns how much memory a draft takes, in bytes.
 func draftMemory(d mailstore.Draft) int64 {
-	if m, ok := d.(interface{ Memory() int64 }); ok {
+	if m, ok := d.(optional.MemoryReporter); ok {
 		return m.Memory()
 	}
 	return d.Size()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -31,9 +32,7 @@ func RaiseModSeq(ctx context.Context, store Store, box mailstore.Info, known mai
 	if box.ModSeq >= known+modSeqReserve/2 && known <= maxKnownModSeq {
 		return nil
 	}
-	raiser, ok := store.(interface {
-		RaiseModSeq(context.Context, mailbox.ID, mailbox.ModSeq) error
-	})
+	raiser, ok := store.(optional.ModSeqRaiser)
 	switch {
 	case !ok:
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the store does not support this"}

@@ -145,10 +145,20 @@ func NewSource(o SourceOptions) *Source {
 	}
 }
 
+// A protocolUser is a Backend whose answers may depend on the protocol of the login.
+type protocolUser interface {
+	usesProtocol() bool
+}
+
+var (
+	_ protocolUser = (*LDAP)(nil)
+	_ protocolUser = (*SQL)(nil)
+)
+
 // ask asks the Backend. Unless fresh is set, it may answer from the remembered lookups.
 func (s *Source) ask(ctx context.Context, l Login, fresh bool) (e Entry, err error) {
 	key := lookupKey{user: l.User}
-	if b, ok := s.o.Backend.(interface{ usesProtocol() bool }); ok && b.usesProtocol() {
+	if b, ok := s.o.Backend.(protocolUser); ok && b.usesProtocol() {
 		key.protocol = l.protocol()
 	}
 	_, isFile := s.o.Backend.(*PasswdFile) // it is in memory, and its changes count at once

@@ -182,7 +182,7 @@ func checkSources(c *config.Config) (warnings []string, err error) {
 		if file, ok := backend.(*source.PasswdFile); ok {
 			faults = append(faults, atKey(fmt.Sprintf("auth.source[%d].file", i), file.Check()))
 		}
-		if b, ok := backend.(interface{ Ignored() []string }); ok && len(b.Ignored()) > 0 {
+		if b, ok := backend.(ignoredFieldLister); ok && len(b.Ignored()) > 0 {
 			const format = "auth.source[%d]: Starling ignores these fields: %s (docs/guides/login-sources.md)"
 			warnings = append(warnings, fmt.Sprintf(format, i, strings.Join(b.Ignored(), ", ")))
 		}

@@ -249,7 +249,7 @@ func (f feed) Read(ctx context.Context, after string, limit int) ([]mailbox.Even
 
 // Source identifies the running database in the events of this node; see cluster.Feed.
 func (f feed) Source() uint64 {
-	if database, ok := f.local.(interface{ Source() uint64 }); ok {
+	if database, ok := f.local.(databaseIdentifier); ok {
 		return database.Source()
 	}
 	return 0

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailstore"
 )
 
@@ -43,7 +44,7 @@ func (s *Server) databaseIdentities(ctx context.Context) map[string]string {
 // missingShards returns the shards that have accounts, but are not in the configuration.
 func missingShards(store mailstore.Store) []string {
 	for _, source := range store.GroupSources() {
-		if shard, ok := source.Groups.(interface{ MissingShards() []string }); ok {
+		if shard, ok := source.Groups.(optional.MissingShardLister); ok {
 			return shard.MissingShards()
 		}
 	}

@@ -15,7 +15,7 @@ const deferralWindow = 10 * time.Minute
 
 // cleaners returns the parts of a store that decide about deleting: one for each database.
 func cleaners(store mailstore.Store) []*cleanup.Cleaner {
-	if s, ok := store.(interface{ Cleaners() []*cleanup.Cleaner }); ok {
+	if s, ok := store.(cleanerLister); ok {
 		return s.Cleaners()
 	}
 	return nil
@@ -62,7 +62,7 @@ func (n *eventStage) hazards() (list []status.Hazard) {
 			Remedy:  `Correct this, and run "imapd backup" again.`,
 		})
 	}
-	if s, ok := n.local.(interface{ DamagedLogs() []string }); ok {
+	if s, ok := n.local.(damagedLogLister); ok {
 		for _, path := range s.DamagedLogs() {
 			list = append(list, status.Hazard{
 				Kind:    status.StoreFault,

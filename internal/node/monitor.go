@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/starling-mail/starling/admin/monitor"
-	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/config"
 )
 
@@ -96,7 +95,7 @@ func (s *Server) metricSources() monitor.Sources {
 		Backup:  s.local.BackupState,
 		Trouble: s.local.Trouble,
 	}
-	if b, ok := s.local.(interface{ Blobs() blob.Stats }); ok {
+	if b, ok := s.local.(blobCounter); ok {
 		out.Blobs = b.Blobs
 	}
 	if s.member != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/admin/monitor"
 	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
@@ -125,7 +124,7 @@ func (s *Server) addCounters(f *status.Facts) {
 	store := s.local.Stats()
 	n.Commits = store.Commits
 	n.StoreOutages = store.Errors[mailbox.Unavailable] + store.Errors[mailbox.Unknown]
-	if b, ok := s.local.(interface{ Blobs() blob.Stats }); ok {
+	if b, ok := s.local.(blobCounter); ok {
 		n.StoreOutages += b.Blobs().Errors
 	}
 	n.StoreFaults = store.Errors[mailbox.Corrupt] + store.Errors[mailbox.Other] + bus.Panics

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/internal/base/optional"
 )
 
 // maxThreadKeys is the largest number of message IDs by which the store looks for the thread of a
@@ -107,6 +108,16 @@ func (d *Draft) Discard() {
 		d.blobRef.release(false)
 	}
 }
+
+// A draftHolder is a Draft, or a store's type that embeds one.
+type draftHolder interface {
+	draft() *Draft
+}
+
+var (
+	_ draftHolder             = (*Draft)(nil)
+	_ optional.MemoryReporter = (*Draft)(nil)
+)
 
 // draft finds the Draft in a mailstore.Draft that embeds it.
 func (d *Draft) draft() *Draft { return d }

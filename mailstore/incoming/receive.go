@@ -147,7 +147,7 @@ func (ref *blobRef) compare(r io.Reader) error {
 // share makes the caller a user of the blob of another recipient's draft. It returns nil if the
 // draft has no blob to share.
 func (rc *Receiver) share(other mailstore.Draft) *blobRef {
-	if o, ok := other.(interface{ draft() *Draft }); ok {
+	if o, ok := other.(draftHolder); ok {
 		if d := o.draft(); d.From(rc) && d.Encoding == Frames && d.use() {
 			return d.blobRef
 		}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/base/pause"
 )
 
@@ -55,6 +56,8 @@ func (s *Store) findMissing(ctx context.Context) (names []string, err error) {
 	}
 	return names, err
 }
+
+var _ optional.MissingShardLister = groups{}
 
 // MissingShards returns the shards that have accounts, but are not configured. It does not wait for
 // a database, and the result is the same for all shards.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
@@ -63,9 +64,7 @@ func Beside(b *testing.B, n int, open func(b *testing.B) mailstore.Store) {
 		m.measure("check", func(ctx context.Context) error {
 			return s.Check(ctx, mailstore.CheckOptions{Repair: true}, func(f mailstore.Finding) { b.Errorf("%+v", f) })
 		})
-		if c, ok := s.(interface {
-			Backup(ctx context.Context, dir string) error
-		}); ok {
+		if c, ok := s.(optional.FolderBackuper); ok {
 			m.measure("backup", func(ctx context.Context) error { return c.Backup(ctx, b.TempDir()) })
 		}
 		m.measure("delete", func(ctx context.Context) error { return s.Delete(ctx, busy, "old") })

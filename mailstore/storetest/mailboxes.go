@@ -1,12 +1,12 @@
 package storetest
 
 import (
-	"context"
 	"math"
 	"slices"
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -315,9 +315,7 @@ func testAdoptUIDs(f *fixture) {
 
 // testRaiseModSeq tests an optional method.
 func testRaiseModSeq(f *fixture) {
-	store, ok := f.store.(interface {
-		RaiseModSeq(context.Context, mailbox.ID, mailbox.ModSeq) error
-	})
+	store, ok := f.store.(optional.ModSeqRaiser)
 	if !ok {
 		return
 	}

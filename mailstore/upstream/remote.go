@@ -5,6 +5,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/diagnosis/tracing"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
@@ -19,6 +20,12 @@ type remote struct {
 	client  mailbox.Credential
 	session *session // nil if the session had ended when For was called
 }
+
+var (
+	_ optional.TrackingScope     = remote{}
+	_ optional.DelimiterReporter = remote{}
+	_ optional.ContentKeyer      = remote{}
+)
 
 // For implements mailstore.CredentialScoped.
 func (r remote) For(credential mailbox.Credential) mailstore.Remote {

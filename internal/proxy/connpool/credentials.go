@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -94,6 +95,8 @@ func (cr *Credential) Check(ctx context.Context) {
 		l.Release()
 	}
 }
+
+var _ optional.KeyedCredential = (*Credential)(nil)
 
 // Key identifies the credential in caches that outlive it. Later logins with the same password get
 // the same key, except for logins of somebody who acts for the user: those stay valid when the name

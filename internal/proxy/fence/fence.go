@@ -6,6 +6,8 @@ import (
 	"errors"
 	"net"
 	"syscall"
+
+	"github.com/starling-mail/starling/internal/base/optional"
 )
 
 // Conn returns a connection that calls held before each write. If held returns an error, nothing
@@ -33,9 +35,11 @@ func (c *conn) Write(b []byte) (int, error) {
 
 func (c *conn) Close() error { return Close(c.Conn) }
 
+var _ optional.HalfCloser = (*conn)(nil)
+
 // CloseWrite ends the sending half of the connection, or all of it if it has no halves.
 func (c *conn) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+	if half, ok := c.Conn.(optional.HalfCloser); ok {
 		return half.CloseWrite()
 	}
 	return c.Close()

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/mailbox"
@@ -228,7 +229,7 @@ func (l *link) passDirection(pass func() error, to net.Conn, reason string, ende
 		return
 	}
 	ended <- passEnd{reason, nil}
-	half, ok := to.(interface{ CloseWrite() error })
+	half, ok := to.(optional.HalfCloser)
 	if ok && l.client.ctx.Err() == nil {
 		half.CloseWrite() // the other side may still answer
 	}

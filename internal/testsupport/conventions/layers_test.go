@@ -39,6 +39,7 @@ var layers = map[string][]string{
 	"sharing":             {"mailbox"}, // ADR 0050
 	"blob":                {"mailbox"},
 
+	"internal/base/optional":     {"mailbox"},
 	"internal/diagnosis/tracing": {"mailbox"},
 
 	"acme":                       {},

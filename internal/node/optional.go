@@ -1,0 +1,64 @@
+package node
+
+import (
+	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/auth/source"
+	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/internal/base/optional"
+	"github.com/starling-mail/starling/internal/storage/cleanup"
+	"github.com/starling-mail/starling/mailstore/postgres"
+	"github.com/starling-mail/starling/mailstore/sharded"
+	"github.com/starling-mail/starling/mailstore/sqlite"
+)
+
+// A blobCounter is a store that keeps bodies as blobs.
+type blobCounter interface {
+	Blobs() blob.Stats
+}
+
+// A cleanerLister is a store that deletes data only with the consent of cleaners.
+type cleanerLister interface {
+	Cleaners() []*cleanup.Cleaner
+}
+
+// A databaseIdentifier is a store that identifies its running database; see cluster.Feed.
+type databaseIdentifier interface {
+	Source() uint64
+}
+
+// A damagedLogLister is a store that sets damaged write-ahead logs aside.
+type damagedLogLister interface {
+	DamagedLogs() []string
+}
+
+// An ignoredFieldLister is a source of users that may have fields which Starling ignores.
+type ignoredFieldLister interface {
+	Ignored() []string
+}
+
+// A databaseStore has the optional methods of all own stores.
+type databaseStore interface {
+	blobCounter
+	cleanerLister
+	optional.ModSeqRaiser
+}
+
+// A serverStore has those of the stores in PostgreSQL.
+type serverStore interface {
+	databaseStore
+	databaseIdentifier
+	optional.FormatChanger
+}
+
+// Type assertions find these methods, and would fail silently after a change to one.
+var (
+	_ databaseStore                            = (*sqlite.Store)(nil)
+	_ damagedLogLister                         = (*sqlite.Store)(nil)
+	_ optional.FolderBackuper                  = (*sqlite.Store)(nil)
+	_ optional.OmissionLister                  = (*sqlite.BackupStore)(nil)
+	_ serverStore                              = (*postgres.Store)(nil)
+	_ serverStore                              = (*sharded.Store)(nil)
+	_ ignoredFieldLister                       = (*source.SQL)(nil)
+	_ ignoredFieldLister                       = (*source.PasswdFile)(nil)
+	_ optional.Rebalancer[admin.RebalanceStep] = (*connections)(nil)
+)
