@@ -28,6 +28,10 @@ const (
 	// aheadNear is the largest distance between two messages that are near. It is more than 1
 	// because several connections of a user may share a download.
 	aheadNear = 8
+	// aheadCacheDivisor gives the share of the cache that all clients together may read in advance.
+	aheadCacheDivisor = 4
+	// aheadMessageDivisor gives the share of the cache that one such message may take.
+	aheadMessageDivisor = 16
 	// aheadMost is the largest number of messages that are read in advance.
 	aheadMost = 32
 	// aheadLeast is the smallest part of the cache, in octets, for which reading in advance is worth
@@ -87,7 +91,7 @@ func (b *bodyCache) follow(r readerKey, n uint32, limit int64) (next imap.SeqSet
 		b.inOrder++
 	}
 	b.keepAging()
-	return next, limit / 4 / max(b.inOrder, 1)
+	return next, limit / aheadCacheDivisor / max(b.inOrder, 1)
 }
 
 // readAhead reads the next messages in advance if the client has read one message and reads in
@@ -184,7 +188,7 @@ func (a *aheadReader) sizes() map[imap.UID]int64 {
 	left := a.size
 	for _, uid := range a.uids {
 		n := sizes[uid]
-		if n > a.cache/16 {
+		if n > a.cache/aheadMessageDivisor {
 			n = 0
 		}
 		left -= n

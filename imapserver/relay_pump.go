@@ -42,7 +42,7 @@ type relayStep struct {
 	stepResult
 }
 
-// A stepResult is what take leaves for the time without the lock.
+// A stepResult is the work that take leaves for the time without the lock.
 type stepResult struct {
 	chores
 	read     int       // bytes of input
@@ -69,7 +69,7 @@ func (c *chores) any() bool {
 	return c.follow || c.closeLink || len(c.changed) > 0 || len(c.refusals) > 0
 }
 
-// next is what a direction does after a step.
+// next is the action of a direction after a step.
 type next uint8
 
 const (

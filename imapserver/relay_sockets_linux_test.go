@@ -31,9 +31,9 @@ func TestRelayPassesBytes(t *testing.T) {
 		h.must(errors.Join(s.socket.SetDeadline(deadline), s.backend.SetDeadline(deadline)))
 		commands, responses := randomTraffic(seed)
 		const last = "* BYE no more input\r\n"
-		check := func(what string, got, want []byte) {
+		check := func(stream string, got, want []byte) {
 			if !bytes.Equal(got, want) {
-				t.Errorf("seed %d: got %d bytes of %s, which differ from the %d that were sent", seed, len(got), what, len(want))
+				t.Errorf("seed %d: got %d bytes of %s, which differ from the %d that were sent", seed, len(got), stream, len(want))
 			}
 		}
 		sessions.Go(func() {
@@ -90,7 +90,7 @@ func readInPieces(r io.Reader, seed uint64) (all []byte) {
 	}
 }
 
-// TestRelayHoldsBackSender: whatever passes, only a fixed number of bytes are on their way to a slow
+// TestRelayHoldsBackSender: with any traffic, only a fixed number of bytes are on their way to a slow
 // receiver, and all of them arrive.
 func TestRelayHoldsBackSender(t *testing.T) {
 	t.Parallel()

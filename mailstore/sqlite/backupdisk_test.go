@@ -81,7 +81,7 @@ func TestFullBackupDisk(t *testing.T) {
 	}
 }
 
-// TestFullDiskKeepsNewestBackup: whatever the number of backups and the limit, making room in vain
+// TestFullDiskKeepsNewestBackup: with any number of backups and any limit, making room in vain
 // leaves the newest backup, and all that the new one would not replace.
 func TestFullDiskKeepsNewestBackup(t *testing.T) {
 	for _, c := range []struct{ before, keep, want int }{
@@ -157,7 +157,7 @@ func TestLostEarlierBackup(t *testing.T) {
 	}
 }
 
-// TestVanishedBackups checks what an operator may do to a folder with backups.
+// TestVanishedBackups checks the changes that an operator may make to a folder with backups.
 func TestVanishedBackups(t *testing.T) {
 	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
 	account(t, s, "ada")

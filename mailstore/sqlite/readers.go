@@ -28,10 +28,10 @@ type readers struct {
 	stop   chan struct{} // closed by close
 }
 
-// A reader is a connection for reading. If other callers wait for it, its transaction stays open for
-// those of them that already waited when it began: they miss no change that is older than their
-// call. This saves much time on a busy server, because a connection forgets all pages that it has
-// read if another transaction was committed before it begins the next one.
+// A reader is a connection for reading. Callers that were already waiting when its transaction
+// began reuse its snapshot: they miss no change that is older than their call. This saves much time
+// on a busy server, because a connection forgets all pages that it has read if another transaction
+// was committed before it begins the next one.
 type reader struct {
 	*sqlite3.Conn
 	began time.Time // of the open transaction

@@ -21,6 +21,8 @@ const (
 	reserveName = "reserve"
 	// pollEvery is the interval for checking whether a full disk has space again.
 	pollEvery = time.Second
+	// diskPerReserve is the least size of a disk, in reserves.
+	diskPerReserve = 16
 )
 
 // A reserve is a file that only occupies space. On a full disk it is deleted, because removing
@@ -40,14 +42,23 @@ type reserve struct {
 func newReserve(dir string, size int64, log zerolog.Logger) *reserve {
 	r := &reserve{path: filepath.Join(dir, reserveName), size: max(size, 0), log: log}
 	if _, whole, err := diskSpace(dir); err == nil {
-		r.size = min(r.size, whole/16)
+		r.size = min(r.size, whole/diskPerReserve)
 	}
 	r.poll()
-	if free, _, err := diskSpace(dir); err == nil && free < r.size/8 { // SQLite needs space to open the database
+	if free, _, err := diskSpace(dir); err == nil && free < r.workingSpace() {
 		r.spend()
 	}
 	return r
 }
+
+// workingSpace is the share of the reserve that SQLite needs to open the database and to delete mail.
+func (r *reserve) workingSpace() int64 { return r.size / 8 }
+
+// spaceToCreate is the free space that a new reserve needs, so that the disk is not full again at once.
+func (r *reserve) spaceToCreate() int64 { return r.size * 3 / 2 }
+
+// spaceForLog is the share of the reserve that counts as room for emptying SQLite's log.
+func (r *reserve) spaceForLog() int64 { return r.size * 3 / 4 }
 
 // diskSpace returns the bytes available to this process on the disk of a folder, and the disk's
 // size.
@@ -83,7 +94,7 @@ func (r *reserve) keepForStart() {
 // short reports whether the disk lacks space for another reserve.
 func (r *reserve) short() bool {
 	free, _, err := diskSpace(filepath.Dir(r.path))
-	return err == nil && free < r.size*3/2
+	return err == nil && free < r.spaceToCreate()
 }
 
 // exhausted reports whether the disk is full. From time to time it checks the disk again.
@@ -133,7 +144,7 @@ func (t *tx) roomFor(op string, bytes int64) error {
 		t.s.reserve.spend()
 	}
 	free, _ := t.integer(`SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size`)
-	if free < 2*bytes+t.s.reserve.size/8 {
+	if free < 2*bytes+t.s.reserve.workingSpace() {
 		return mailbox.NoSpace(op, nil)
 	}
 	return nil
@@ -141,9 +152,9 @@ func (t *tx) roomFor(op string, bytes int64) error {
 
 // canGrow reports whether the disk has room for new data twice: in SQLite's log, and in the database
 // file. The file must also take the new pages that are in the log already. Otherwise the log could
-// not be emptied, and no mail could be deleted. Three quarters of the reserve count as room.
+// not be emptied, and no mail could be deleted.
 func (t *tx) canGrow(bytes int64) bool {
-	reserved := t.s.reserve.size * 3 / 4
+	reserved := t.s.reserve.spaceForLog()
 	bytes = min(bytes, t.s.reserve.size/2) // large amounts are mostly blobs and copies, which need few pages
 	if reserved == 0 || t.s.wal.size+2*bytes <= reserved {
 		return true

@@ -23,7 +23,7 @@ const statusBatch = 32
 // names.
 type listing struct {
 	store      *Store
-	u          *session
+	session    *session
 	counts     bool   // with message counts, not only names
 	prefix     string // of the wanted names; only without counts
 	list, lsub conn.List
@@ -41,18 +41,18 @@ type listing struct {
 // If the server has no LIST-STATUS, List asks for the STATUS of each mailbox.
 // If the server refuses a STATUS, List returns the last known counts of that mailbox.
 func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
-	return s.list(ctx, account, true, "")
+	return s.list(ctx, account, listOptions{counts: true})
 }
 
 // Names implements mailstore.Lister. It sends only LIST and LSUB, because some providers throttle
 // users who ask for the STATUS of each mailbox.
 func (s *Store) Names(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
-	return s.list(ctx, account, false, "")
+	return s.list(ctx, account, listOptions{})
 }
 
 // NamesWithPrefix implements mailstore.PrefixLister.
 func (r remote) NamesWithPrefix(ctx context.Context, prefix string) ([]mailstore.Info, error) {
-	return r.store.list(r.context(ctx), r.id, false, portablePrefix(prefix))
+	return r.store.list(r.context(ctx), r.id, listOptions{prefix: portablePrefix(prefix)})
 }
 
 // portablePrefix returns the start of prefix that is the same in the server's names: ASCII letters
@@ -68,7 +68,13 @@ func portablePrefix(prefix string) string {
 	return prefix
 }
 
-func (s *Store) list(ctx context.Context, account mailbox.AccountID, counts bool, prefix string) ([]mailstore.Info, error) {
+// listOptions select the content of a listing.
+type listOptions struct {
+	counts bool   // also ask for the status of each mailbox
+	prefix string // of the names; empty for all
+}
+
+func (s *Store) list(ctx context.Context, account mailbox.AccountID, o listOptions) ([]mailstore.Info, error) {
 	const op = "list mailboxes"
 	sess := s.session(ctx, account)
 	if sess == nil {
@@ -76,7 +82,7 @@ func (s *Store) list(ctx context.Context, account mailbox.AccountID, counts bool
 	}
 	var l *listing
 	err := sess.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
-		l = &listing{store: s, u: sess, known: s.knownBoxes(sess), counts: counts, prefix: prefix}
+		l = &listing{store: s, session: sess, known: s.knownBoxes(sess), counts: o.counts, prefix: o.prefix}
 		return l.ask(ctx, c)
 	})
 	if err != nil {
@@ -98,7 +104,7 @@ func (s *Store) list(ctx context.Context, account mailbox.AccountID, counts bool
 
 // ask asks for names, subscriptions and, if counts are wanted, the status of each mailbox.
 func (l *listing) ask(ctx context.Context, c *conn.Conn) error {
-	sess := l.u
+	sess := l.session
 	if l.counts && sess.can(imap.CapListStatus) {
 		l.list.Status = sess.statusItems()
 		if err := conn.IgnoreRefusal(c.Do(ctx, l.store.beforeStatus(ctx, sess, c, c.Selected().Name)...)); err != nil {
@@ -160,7 +166,7 @@ func (l *listing) ask(ctx context.Context, c *conn.Conn) error {
 
 // newStatusListing returns a listing that is only used for askAll.
 func (s *Store) newStatusListing(sess *session) *listing {
-	return &listing{store: s, u: sess, known: s.knownBoxes(sess), status: map[string]*conn.StatusData{}}
+	return &listing{store: s, session: sess, known: s.knownBoxes(sess), status: map[string]*conn.StatusData{}}
 }
 
 // askAll asks for the status of any number of mailboxes.
@@ -178,8 +184,8 @@ func (l *listing) skip(e conn.Entry) bool {
 	if _, twice := l.attrs[e.Name]; twice || !e.Selectable() {
 		return true
 	}
-	name, ok := l.u.localName(e.Name)
-	if !ok || l.u.serverName(name) != e.Name {
+	name, ok := l.session.localName(e.Name)
+	if !ok || l.session.serverName(name) != e.Name {
 		l.skipped++
 		return true
 	}
@@ -192,10 +198,10 @@ func (l *listing) askStatus(ctx context.Context, c *conn.Conn, names []string) (
 	list := make([]conn.Status, len(names))
 	cmds := make([]conn.Command, len(names))
 	for i, name := range names {
-		list[i] = conn.Status{Mailbox: name, Items: l.u.statusItems()}
+		list[i] = conn.Status{Mailbox: name, Items: l.session.statusItems()}
 		cmds[i] = &list[i]
 	}
-	if err := conn.IgnoreRefusal(c.Do(ctx, append(l.store.beforeStatus(ctx, l.u, c, names...), cmds...)...)); err != nil {
+	if err := conn.IgnoreRefusal(c.Do(ctx, append(l.store.beforeStatus(ctx, l.session, c, names...), cmds...)...)); err != nil {
 		return false, err
 	}
 	more = true
@@ -234,34 +240,34 @@ func (s *Store) infos(l *listing) []mailstore.Info {
 		}
 		if st == nil { // STATUS was not sent, or refused
 			info := mailstore.Info{
-				ID:         boxID(l.u.server.o.Name, l.u.Name(), "", name, 0),
-				Account:    l.u.id,
-				Name:       swapDelimiters(name, l.u.delimiter),
+				ID:         boxID(l.session.server.o.Name, l.session.Name(), "", name, 0),
+				Account:    l.session.id,
+				Name:       swapDelimiters(name, l.session.delimiter),
 				SpecialUse: specialUses(l.attrs[name]),
 			}
 			byName[info.Name] = info
 			continue
 		}
 		// A server may list one mailbox under two names.
-		id := l.u.boxID(name, st)
+		id := l.session.boxID(name, st)
 		if ids[id] {
 			continue
 		}
 		ids[id] = true
-		if b := s.learn(l.u, name, st); b != nil {
-			info := l.u.info(b, st)
+		if b := s.learn(l.session, name, st); b != nil {
+			info := l.session.info(b, st)
 			info.SpecialUse = specialUses(l.attrs[name])
 			byName[info.Name] = info
 		}
 	}
 	for _, name := range l.emptyFolders() {
 		if _, isMailbox := byName[name]; !isMailbox {
-			byName[name] = mailstore.Info{Account: l.u.id, Name: name, NoSelect: true}
+			byName[name] = mailstore.Info{Account: l.session.id, Name: name, NoSelect: true}
 		}
 	}
 	for _, name := range l.subscriptions() {
 		info := byName[name] // the mailbox need not exist
-		info.Account, info.Name, info.Subscribed = l.u.id, name, true
+		info.Account, info.Name, info.Subscribed = l.session.id, name, true
 		byName[name] = info
 	}
 	return slices.SortedFunc(maps.Values(byName), func(a, b mailstore.Info) int { return cmp.Compare(a.Name, b.Name) })
@@ -273,7 +279,7 @@ func (l *listing) subscriptions() []string {
 	var names []string
 	isParent, noSelect := map[string]bool{}, map[string]bool{}
 	for _, e := range l.lsub.Entries {
-		name, ok := l.u.localName(e.Name)
+		name, ok := l.session.localName(e.Name)
 		if !ok {
 			continue
 		}
@@ -294,7 +300,7 @@ func (l *listing) emptyFolders() []string {
 		if e.Selectable() || hasAttr(e.Attrs, imap.MailboxAttrNonExistent) {
 			continue
 		}
-		if name, ok := l.u.localName(e.Name); ok {
+		if name, ok := l.session.localName(e.Name); ok {
 			folders = append(folders, name)
 		}
 	}
@@ -303,7 +309,7 @@ func (l *listing) emptyFolders() []string {
 	}
 	isParent := map[string]bool{}
 	for _, e := range l.list.Entries {
-		name, ok := l.u.localName(e.Name)
+		name, ok := l.session.localName(e.Name)
 		if !ok || hasAttr(e.Attrs, imap.MailboxAttrNonExistent) {
 			continue
 		}

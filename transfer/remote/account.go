@@ -90,44 +90,44 @@ type accountImport struct {
 // to date. The next call of Sync then continues the import.
 func (a *Account) Sync(ctx context.Context) (Result, error) {
 	copied := *a
-	b := &accountImport{Account: &copied}
-	err := a.withState(ctx, func() error { return b.importAccount(ctx) })
-	return b.result, err
+	imp := &accountImport{Account: &copied}
+	err := a.withState(ctx, func() error { return imp.importAccount(ctx) })
+	return imp.result, err
 }
 
-func (b *accountImport) importAccount(ctx context.Context) error {
-	b.connection = b.connect(b.warn)
-	defer b.connection.close(ctx)
+func (imp *accountImport) importAccount(ctx context.Context) error {
+	imp.connection = imp.connect(imp.warn)
+	defer imp.connection.close(ctx)
 	var l *listing
-	err := b.connection.run(ctx, untilTimeout, func(c *conn.Conn) (err error) {
+	err := imp.connection.run(ctx, untilTimeout, func(c *conn.Conn) (err error) {
 		l, err = list(ctx, c)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	l.askStatus(ctx, b.connection.c)
-	b.boxes, err = b.Store.List(ctx)
+	l.askStatus(ctx, imp.connection.c)
+	imp.boxes, err = imp.Store.List(ctx)
 	if err != nil {
 		return err
 	}
 	if l.unread > 0 {
-		b.doubt("%d responses to LIST were invalid: folders may be missing", l.unread)
+		imp.doubt("%d responses to LIST were invalid: folders may be missing", l.unread)
 	}
 	if len(l.foreign) > 0 {
-		b.warn("mailboxes of other users are not imported: %s", strings.Join(l.foreign, ", "))
+		imp.warn("mailboxes of other users are not imported: %s", strings.Join(l.foreign, ", "))
 	}
-	b.listed = make(map[string]bool, len(l.folders))
+	imp.listed = make(map[string]bool, len(l.folders))
 	for _, f := range l.folders {
-		b.listed[f.name] = true
+		imp.listed[f.name] = true
 	}
-	b.folders = b.selectFolders(l.folders)
-	err = b.importFolders(ctx)
+	imp.folders = imp.selectFolders(l.folders)
+	err = imp.importFolders(ctx)
 	if err == nil {
-		err = b.importRights(ctx)
+		err = imp.importRights(ctx)
 	}
-	if len(b.stopped) > 0 {
-		return errors.Join(append(b.stopped, err)...)
+	if len(imp.stopped) > 0 {
+		return errors.Join(append(imp.stopped, err)...)
 	}
 	return err
 }
@@ -148,37 +148,37 @@ func (a *Account) connect(warn func(format string, args ...any)) *connection {
 	return c
 }
 
-func (b *accountImport) warn(format string, args ...any) {
-	if b.Watch.Warn != nil {
-		b.Watch.Warn(fmt.Sprintf(format, args...))
+func (imp *accountImport) warn(format string, args ...any) {
+	if imp.Watch.Warn != nil {
+		imp.Watch.Warn(fmt.Sprintf(format, args...))
 	}
 }
 
 // doubt gives a warning, and counts a problem that may have hidden mail.
-func (b *accountImport) doubt(format string, args ...any) {
-	b.result.Doubts++
-	b.warn(format, args...)
+func (imp *accountImport) doubt(format string, args ...any) {
+	imp.result.Doubts++
+	imp.warn(format, args...)
 }
 
 // selectFolders removes the folders that should not be imported.
-func (b *accountImport) selectFolders(folders []folder) []folder {
-	gmail := b.connection.c.Caps().Has(capGmail) && !b.Options.Exact
+func (imp *accountImport) selectFolders(folders []folder) []folder {
+	gmail := imp.connection.c.Caps().Has(capGmail) && !imp.Options.Exact
 	if gmail {
-		b.warn("this is Gmail: a message with several labels is imported into the folder of each label")
+		imp.warn("this is Gmail: a message with several labels is imported into the folder of each label")
 	}
 	return slices.DeleteFunc(folders, func(f folder) bool {
-		if b.Options.Exclude != nil && slices.ContainsFunc(f.path(), b.Options.Exclude) {
-			b.warn("%s is not imported: it is excluded", f.name)
+		if imp.Options.Exclude != nil && slices.ContainsFunc(f.path(), imp.Options.Exclude) {
+			imp.warn("%s is not imported: it is excluded", f.name)
 			return true
 		}
-		if b.Options.Exact {
+		if imp.Options.Exact {
 			return false
 		}
 		// These folders only show messages of other folders (RFC 6154 §2). Gmail's \All is an
 		// exception: it also has messages that are in no other folder.
 		for _, view := range []imap.MailboxAttr{imap.MailboxAttrFlagged, imap.MailboxAttrImportant, imap.MailboxAttrAll} {
 			if f.has(view) && (view != imap.MailboxAttrAll || !gmail) {
-				b.warn("%s is not imported: it only shows messages of other folders", f.name)
+				imp.warn("%s is not imported: it only shows messages of other folders", f.name)
 				return true
 			}
 		}
@@ -187,21 +187,21 @@ func (b *accountImport) selectFolders(folders []folder) []folder {
 }
 
 // importFolders imports the folders one after the other.
-func (b *accountImport) importFolders(ctx context.Context) error {
-	folders := b.folders
-	at := b.targets(folders)
-	b.protectFromEmptyAccount(folders)
+func (imp *accountImport) importFolders(ctx context.Context) error {
+	folders := imp.folders
+	at := imp.targets(folders)
+	imp.protectFromEmptyAccount(folders)
 	// Some mail programs ignore subscriptions. So if the user has none on the remote server,
 	// subscribe to all folders here.
 	everything := !slices.ContainsFunc(folders, func(f folder) bool { return f.subscribed && f.name != mailbox.Inbox })
-	var aside []int // folders that the server refused, perhaps only for the moment
+	var retryLater []int // folders that the server refused, perhaps only for the moment
 	for i := range folders {
 		folders[i].subscribed = folders[i].subscribed || everything
-		err := b.importFolder(ctx, &folders[i], at[i], false)
-		if errors.Is(err, errAside) {
-			aside = append(aside, i)
-			if b.connection.doubts > fewAttempts { // several refusals in a row: the server may be busy
-				err = b.connection.wait(ctx, untilTimeout, err)
+		err := imp.importFolder(ctx, &folders[i], at[i], false)
+		if errors.Is(err, errRetryLater) {
+			retryLater = append(retryLater, i)
+			if imp.connection.refusals > fewAttempts { // several refusals in a row: the server may be busy
+				err = imp.connection.wait(ctx, untilTimeout, err)
 			} else {
 				err = nil
 			}
@@ -210,23 +210,23 @@ func (b *accountImport) importFolders(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, i := range aside {
+	for _, i := range retryLater {
 		// If a request has succeeded since the last refusal, the server is not busy, so the folder
 		// must be broken.
-		err := b.importFolder(ctx, &folders[i], at[i], b.connection.doubts == 0)
-		for errors.Is(err, errAside) {
-			last := b.connection.wait(ctx, untilTimeout, err) != nil
-			err = b.importFolder(ctx, &folders[i], at[i], last)
+		err := imp.importFolder(ctx, &folders[i], at[i], imp.connection.refusals == 0)
+		for errors.Is(err, errRetryLater) {
+			last := imp.connection.wait(ctx, untilTimeout, err) != nil
+			err = imp.importFolder(ctx, &folders[i], at[i], last)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return b.forget(ctx)
+	return imp.forget(ctx)
 }
 
-// errAside means that the import should try the folder again after all others.
-var errAside = errors.New("refused without a reason")
+// errRetryLater means that the import should try the folder again after all others.
+var errRetryLater = errors.New("refused without a reason")
 
 // lacksRights is added to the error for an INBOX that the login cannot see.
 const lacksRights = ". The login lacks rights: for a master user of Dovecot with the plugin acl, " +
@@ -236,40 +236,40 @@ const lacksRights = ". The login lacks rights: for a master user of Dovecot with
 const cannotOpen = ". The server cannot read this folder: repair its files or rights there, " +
 	"or move it out of the account, and run the command again"
 
-// importFolder imports one folder. If the server refuses it without a reason, the error is errAside,
+// importFolder imports one folder. If the server refuses it without a reason, the error is errRetryLater,
 // unless this is the last attempt.
-func (b *accountImport) importFolder(ctx context.Context, f *folder, at target, lastAttempt bool) error {
-	v := &folderImport{accountImport: b, folder: f, target: at, count: transfer.Count{Folder: at.name}}
-	err := v.run(ctx)
+func (imp *accountImport) importFolder(ctx context.Context, f *folder, at target, lastAttempt bool) error {
+	current := &folderImport{accountImport: imp, folder: f, target: at, count: transfer.Count{Folder: at.name}}
+	err := current.run(ctx)
 	if err == nil {
-		b.inbox = b.inbox || f.name == mailbox.Inbox
-		b.result.Report = append(b.result.Report, v.count)
+		imp.inbox = imp.inbox || f.name == mailbox.Inbox
+		imp.result.Report = append(imp.result.Report, current.count)
 		return nil
 	}
-	mayPass := isFolderError(err) && v.count.Imported == 0 && b.Server.retry(err) == retryFew
+	mayPass := isFolderError(err) && current.count.Imported == 0 && imp.Server.retry(err) == retryFew
 	if mayPass && !lastAttempt {
-		return fmt.Errorf("%s: %w: %w", f.name, errAside, err)
+		return fmt.Errorf("%s: %w: %w", f.name, errRetryLater, err)
 	}
-	v.skipRest()
+	current.skipRest()
 	if errors.Is(err, errStopped) {
-		b.stopped = append(b.stopped, fmt.Errorf("%s: %w", f.name, err))
-		b.result.Report = append(b.result.Report, v.count)
+		imp.stopped = append(imp.stopped, fmt.Errorf("%s: %w", f.name, err))
+		imp.result.Report = append(imp.result.Report, current.count)
 		return nil
 	}
 	if !isFolderError(err) {
-		b.result.Report = append(b.result.Report, v.count)
+		imp.result.Report = append(imp.result.Report, current.count)
 		return fmt.Errorf("%s: %w", f.name, err)
 	}
 	advice := ""
-	if v.selected.Mailbox == "" {
+	if current.selected.Mailbox == "" {
 		advice = cannotOpen
 	}
 	hidden := conn.ReasonOf(err) == conn.NonExistent || conn.CodeOf(err) == imap.ResponseCodeNoPerm
 	if hidden && f.name == mailbox.Inbox {
 		advice = lacksRights
 	}
-	v.doubt("not imported: %v%s", err, advice)
-	b.result.Report = append(b.result.Report, v.count)
+	current.doubt("not imported: %v%s", err, advice)
+	imp.result.Report = append(imp.result.Report, current.count)
 	return nil
 }
 
@@ -285,52 +285,52 @@ func isFolderError(err error) bool {
 }
 
 // skipRest counts the remaining messages of the folder as skipped, after an error.
-func (v *folderImport) skipRest() {
-	if v.count.Found == 0 && v.folder.status != nil {
-		v.count.Found = int(v.folder.status.Messages)
+func (imp *folderImport) skipRest() {
+	if imp.count.Found == 0 && imp.folder.status != nil {
+		imp.count.Found = int(imp.folder.status.Messages)
 	}
-	left := v.count.Found - v.count.Imported - v.count.Known
-	for _, s := range v.count.Skipped {
+	left := imp.count.Found - imp.count.Imported - imp.count.Known
+	for _, s := range imp.count.Skipped {
 		left -= s.Messages
 	}
 	if left > 0 {
-		v.count.Skipped = append(v.count.Skipped, transfer.Skip{Reason: "the import of the folder ended early", Messages: left})
+		imp.count.Skipped = append(imp.count.Skipped, transfer.Skip{Reason: "the import of the folder ended early", Messages: left})
 	}
 }
 
 // protectFromEmptyAccount turns off Expunge if the remote account is empty. People may empty the old
 // account after the move, and their local mail must not be deleted because of that.
-func (b *accountImport) protectFromEmptyAccount(folders []folder) {
+func (imp *accountImport) protectFromEmptyAccount(folders []folder) {
 	mayHaveMail := func(f folder) bool { return f.status == nil || f.status.Messages > 0 }
-	if !b.Options.Expunge || slices.ContainsFunc(folders, mayHaveMail) {
+	if !imp.Options.Expunge || slices.ContainsFunc(folders, mayHaveMail) {
 		return
 	}
-	if slices.ContainsFunc(b.State.records, func(r *record) bool { return len(r.messages) > 0 }) {
-		b.doubt("the account on the old server is empty: no messages are deleted here")
-		b.Options.Expunge = false
+	if slices.ContainsFunc(imp.State.records, func(r *record) bool { return len(r.messages) > 0 }) {
+		imp.doubt("the account on the old server is empty: no messages are deleted here")
+		imp.Options.Expunge = false
 	}
 }
 
 // boxOf returns the local mailbox of a record, unless it was deleted.
-func (b *accountImport) boxOf(r *record) (info mailstore.Info, found bool) {
-	i := slices.IndexFunc(b.boxes, func(info mailstore.Info) bool { return info.ID == r.box })
+func (imp *accountImport) boxOf(r *record) (info mailstore.Info, found bool) {
+	i := slices.IndexFunc(imp.boxes, func(info mailstore.Info) bool { return info.ID == r.box })
 	if i < 0 {
 		return info, false
 	}
-	return b.boxes[i], true
+	return imp.boxes[i], true
 }
 
 // targets returns the local mailbox for each folder. If an earlier run has imported the folder,
 // this is the same mailbox, even if it was renamed since then.
-func (b *accountImport) targets(folders []folder) []target {
-	if b.Options.Exact {
-		return exactTargets(folders, b.boxes, b.Options)
+func (imp *accountImport) targets(folders []folder) []target {
+	if imp.Options.Exact {
+		return exactTargets(folders, imp.boxes, imp.Options)
 	}
 	at, taken := make([]target, len(folders)), map[string]bool{}
 	var fresh []folder
 	for i, f := range folders {
-		if r := b.State.latest(f.name, nil); r != nil {
-			if info, found := b.boxOf(r); found {
+		if r := imp.State.latest(f.name, nil); r != nil {
+			if info, found := imp.boxOf(r); found {
 				at[i] = target{name: info.Name}
 				taken[at[i].name] = true
 				continue
@@ -338,14 +338,14 @@ func (b *accountImport) targets(folders []folder) []target {
 		}
 		fresh = append(fresh, f)
 	}
-	found := targetsOf(fresh, b.boxes, taken)
+	found := targetsOf(fresh, imp.boxes, taken)
 	for i, f := range folders {
 		if at[i].name != "" {
 			continue
 		}
 		at[i], found = found[0], found[1:]
 		if plain := strings.Join(f.levels, mailbox.Delimiter); mailbox.CanonicalName(plain) != at[i].name {
-			b.warn("%s is named %s here", f.name, at[i].name)
+			imp.warn("%s is named %s here", f.name, at[i].name)
 		}
 	}
 	return at

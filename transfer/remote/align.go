@@ -19,14 +19,14 @@ const maxSet = 4000
 // that they need not be downloaded. Such messages exist if the State was lost or a run was
 // killed, or if the files of the remote server were imported first. align returns the UIDs of all
 // other messages.
-func (v *folderImport) align(ctx context.Context, fresh []imap.UID) ([]imap.UID, error) {
-	if v.record.settled && !v.Options.Exact || !v.keepUIDs || len(fresh) == 0 || fresh[0] >= v.next {
+func (imp *folderImport) align(ctx context.Context, fresh []imap.UID) ([]imap.UID, error) {
+	if imp.record.settled && !imp.Options.Exact || !imp.keepUIDs || len(fresh) == 0 || fresh[0] >= imp.next {
 		return fresh, nil
 	}
-	known := v.record.here(everything)
+	known := imp.record.here(everything)
 	here := map[imap.UID]transfer.Row{}
 	var ask imap.UIDSet
-	for row, err := range v.Store.Rows(ctx, v.record.box, fresh[0]) {
+	for row, err := range imp.Store.Rows(ctx, imp.record.box, fresh[0]) {
 		if err != nil {
 			return nil, err
 		}
@@ -37,19 +37,19 @@ func (v *folderImport) align(ctx context.Context, fresh []imap.UID) ([]imap.UID,
 	}
 	for some := range conn.Pieces(ask, maxSet) {
 		var found []pair
-		err := v.withFolder(ctx, func(c *conn.Conn) (err error) {
+		err := imp.withFolder(ctx, func(c *conn.Conn) (err error) {
 			found, err = same(ctx, c, some, here)
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
-		if err := v.join(ctx, found, here); err != nil {
+		if err := imp.join(ctx, found, here); err != nil {
 			return nil, err
 		}
 	}
 	return slices.DeleteFunc(fresh, func(uid imap.UID) bool {
-		_, ok := v.record.find(uid)
+		_, ok := imp.record.find(uid)
 		return ok
 	}), nil
 }
@@ -82,12 +82,12 @@ func same(ctx context.Context, c *conn.Conn, uids imap.UIDSet, here map[imap.UID
 
 // join records messages that exist on both servers, and adds the missing flags to the local
 // messages.
-func (v *folderImport) join(ctx context.Context, found []pair, here map[imap.UID]transfer.Row) error {
+func (imp *folderImport) join(ctx context.Context, found []pair, here map[imap.UID]transfer.Row) error {
 	need := deltas{}
 	pairs := make([]pair, 0, len(found))
 	for _, p := range found {
 		var err error
-		p.print, err = v.printHere(ctx, p.here)
+		p.print, err = imp.printHere(ctx, p.here)
 		if mailbox.KindOf(err) == mailbox.Expunged {
 			continue
 		} else if err != nil {
@@ -96,12 +96,12 @@ func (v *folderImport) join(ctx context.Context, found []pair, here map[imap.UID
 		need.need(p.here, match{flags: here[p.here].Flags}.change(p.flags))
 		pairs = append(pairs, p)
 	}
-	if err := v.apply(ctx, need); err != nil {
+	if err := imp.apply(ctx, need); err != nil {
 		return err
 	}
-	v.count.Known += len(pairs)
-	if err := v.State.saveCompared(v.record, 0); err != nil { // they may have further flags
+	imp.count.Known += len(pairs)
+	if err := imp.State.saveCompared(imp.record, 0); err != nil { // they may have further flags
 		return err
 	}
-	return v.State.saveMessages(v.record, pairs)
+	return imp.State.saveMessages(imp.record, pairs)
 }

@@ -31,14 +31,14 @@ func (d deltas) need(uid imap.UID, change delta) {
 	d[change] = set
 }
 
-func (v *folderImport) apply(ctx context.Context, d deltas) error {
+func (imp *folderImport) apply(ctx context.Context, d deltas) error {
 	for change, uids := range d {
 		for some := range uidset.Chunks(uids, mailstore.ChunkSize) {
-			err := v.Store.ChangeFlags(ctx, v.record.box, some, change.add, change.remove)
+			err := imp.Store.ChangeFlags(ctx, imp.record.box, some, change.add, change.remove)
 			if refusal(err) {
 				const format = "the flags of %d messages could not be changed (flags to add: %s): %v"
-				v.doubt(format, uidset.Count(some), change.add.Append(nil), err)
-				if err := v.State.saveCompared(v.record, 0); err != nil {
+				imp.doubt(format, uidset.Count(some), change.add.Append(nil), err)
+				if err := imp.State.saveCompared(imp.record, 0); err != nil {
 					return err
 				}
 				continue
@@ -46,7 +46,7 @@ func (v *folderImport) apply(ctx context.Context, d deltas) error {
 			if err != nil {
 				return err
 			}
-			v.result.Flagged += int(uidset.Count(some))
+			imp.result.Flagged += int(uidset.Count(some))
 		}
 	}
 	return nil
@@ -54,28 +54,28 @@ func (v *folderImport) apply(ctx context.Context, d deltas) error {
 
 // merge applies the remote changes of flags since the last run. It keeps local changes of other
 // flags.
-func (v *folderImport) merge(ctx context.Context, changed []conn.Row) error {
+func (imp *folderImport) merge(ctx context.Context, changed []conn.Row) error {
 	need := deltas{}
 	var pairs []pair
 	for _, row := range changed {
-		p, _ := v.record.find(row.UID)
+		p, _ := imp.record.find(row.UID)
 		need.need(p.here, deltaOf(p.flags, row.Flags))
 		pairs = append(pairs, p.withFlags(row.Flags))
 	}
-	if err := v.apply(ctx, need); err != nil {
+	if err := imp.apply(ctx, need); err != nil {
 		return err
 	}
-	return v.State.saveMessages(v.record, pairs)
+	return imp.State.saveMessages(imp.record, pairs)
 }
 
 // expunge deletes local messages that were deleted on the remote server, if Options.Expunge is set.
-func (v *folderImport) expunge(ctx context.Context) error {
-	if !v.Options.Expunge || v.record == nil || len(v.record.messages) == 0 {
+func (imp *folderImport) expunge(ctx context.Context) error {
+	if !imp.Options.Expunge || imp.record == nil || len(imp.record.messages) == 0 {
 		return nil
 	}
 	visible := conn.Search{}
-	if v.selected.Exists > 0 {
-		err := v.withFolder(ctx, func(c *conn.Conn) error {
+	if imp.selected.Exists > 0 {
+		err := imp.withFolder(ctx, func(c *conn.Conn) error {
 			visible = conn.Search{Key: wire.SearchAnd{}}
 			return c.Do(ctx, &visible)
 		})
@@ -84,68 +84,68 @@ func (v *folderImport) expunge(ctx context.Context) error {
 		}
 	}
 	if visible.Truncated {
-		v.doubt("the folder has too many messages to find out which ones were deleted on the old server")
+		imp.doubt("the folder has too many messages to find out which ones were deleted on the old server")
 		return nil
 	}
-	status := v.folder.status
-	countsMessages := v.selected.Exists > 0 || status != nil && status.Messages > 0
+	status := imp.folder.status
+	countsMessages := imp.selected.Exists > 0 || status != nil && status.Messages > 0
 	if countsMessages && len(visible.UIDs) == 0 {
-		v.doubt("the server's message counts contradict each other: no messages are deleted here")
+		imp.doubt("the server's message counts contradict each other: no messages are deleted here")
 		return nil
 	}
-	deleted, doubtful := deletedOf(v.record, visible.UIDs, v.before)
+	deleted, doubtful := deletedOf(imp.record, visible.UIDs, imp.before)
 	if n := uidset.Count(doubtful); n > 0 {
 		const format = "%s: the old server no longer shows %d of the imported messages. " +
 			"They stay here, because some servers show only the newest messages of a folder"
-		v.warn(format, v.folder.name, n)
+		imp.warn(format, imp.folder.name, n)
 	}
-	return v.remove(ctx, v.record, deleted)
+	return imp.remove(ctx, imp.record, deleted)
 }
 
 // remove deletes the imported messages of a folder that have these remote UIDs.
-func (b *accountImport) remove(ctx context.Context, r *record, there imap.UIDSet) error {
+func (imp *accountImport) remove(ctx context.Context, r *record, there imap.UIDSet) error {
 	here := r.here(there)
-	if b.Options.DryRun {
-		b.result.Removed += int(uidset.Count(here))
+	if imp.Options.DryRun {
+		imp.result.Removed += int(uidset.Count(here))
 		return nil
 	}
 	for some := range uidset.Chunks(here, mailstore.ChunkSize) {
-		if err := b.Store.Remove(ctx, r.box, some); err != nil {
+		if err := imp.Store.Remove(ctx, r.box, some); err != nil {
 			return err
 		}
-		b.result.Removed += int(uidset.Count(some))
+		imp.result.Removed += int(uidset.Count(some))
 	}
 	if len(there) == 0 {
 		return nil
 	}
-	return b.State.dropMessages(r, there)
+	return imp.State.dropMessages(r, there)
 }
 
 // forget deletes the imported messages of folders that were deleted on the remote server, if
 // Options.Expunge is set. A busy server may leave a folder out of its LIST response. So forget asks
 // the server about each missing folder.
-func (b *accountImport) forget(ctx context.Context) error {
-	if b.Options.Expunge && !b.inbox {
-		b.warn("INBOX cannot be read, so the login may lack rights on the old server: folders that are missing there stay here")
+func (imp *accountImport) forget(ctx context.Context) error {
+	if imp.Options.Expunge && !imp.inbox {
+		imp.warn("INBOX cannot be read, so the login may lack rights on the old server: folders that are missing there stay here")
 		return nil
 	}
-	for _, r := range b.State.records {
-		if !b.Options.Expunge || len(r.messages) == 0 || b.listed[r.name] || r != b.State.latest(r.name, nil) {
+	for _, r := range imp.State.records {
+		if !imp.Options.Expunge || len(r.messages) == 0 || imp.listed[r.name] || r != imp.State.latest(r.name, nil) {
 			continue
 		}
-		if _, found := b.boxOf(r); !found {
+		if _, found := imp.boxOf(r); !found {
 			continue // the user has deleted the local mailbox too
 		}
-		if r.server != b.Server.Dialer.Addr {
-			b.warn("%s was imported from %s and is not on this server: its messages stay here", r.name, r.server)
+		if r.server != imp.Server.Dialer.Addr {
+			imp.warn("%s was imported from %s and is not on this server: its messages stay here", r.name, r.server)
 			continue
 		}
-		if b.connection.c.Caps().Has(capGmail) {
-			b.warn("%s is no longer listed: its messages stay here, because users of Gmail can hide labels from IMAP", r.name)
+		if imp.connection.c.Caps().Has(capGmail) {
+			imp.warn("%s is no longer listed: its messages stay here, because users of Gmail can hide labels from IMAP", r.name)
 			continue
 		}
 		var s conn.Status
-		err := b.connection.run(ctx, fewAttempts, func(c *conn.Conn) error {
+		err := imp.connection.run(ctx, fewAttempts, func(c *conn.Conn) error {
 			s = conn.Status{Mailbox: r.name, Items: conn.StatusMessages}
 			err := c.Do(ctx, &s)
 			if c.Err() != nil { // a refusal is in s.Err
@@ -157,11 +157,11 @@ func (b *accountImport) forget(ctx context.Context) error {
 			return err
 		}
 		if conn.CodeOf(s.Err) != imap.ResponseCodeNonExistent {
-			b.warn("%s is no longer listed but may still exist: its messages stay here", r.name)
+			imp.warn("%s is no longer listed but may still exist: its messages stay here", r.name)
 			continue
 		}
-		b.warn("%s was deleted on the old server: its messages are deleted here too", r.name)
-		if err := b.remove(ctx, r, everything); err != nil {
+		imp.warn("%s was deleted on the old server: its messages are deleted here too", r.name)
+		if err := imp.remove(ctx, r, everything); err != nil {
 			return err
 		}
 	}

@@ -32,10 +32,10 @@ type connection struct {
 	credentials func(context.Context, imap.CapSet) (conn.Auth, error) // as Account.Login
 	warn        func(format string, args ...any)
 
-	c       *conn.Conn // nil: not yet connected
-	failing time.Time  // first failure since the last success, or zero
-	pause   time.Duration
-	doubts  int // refusals without a reason since the last success
+	c        *conn.Conn // nil: not yet connected
+	failing  time.Time  // first failure since the last success, or zero
+	pause    time.Duration
+	refusals int // refusals without a reason since the last success
 }
 
 // run calls f with a connection that is logged in. It repeats the call as long as the server
@@ -115,7 +115,7 @@ func LoginRefused(err error) bool {
 func (s *connection) succeeded() {
 	s.failing = time.Time{}
 	s.pause = 0
-	s.doubts = 0
+	s.refusals = 0
 }
 
 // wait pauses after the error err, before the next attempt. It returns an error if no further
@@ -132,8 +132,8 @@ func (s *connection) wait(ctx context.Context, maxAttempts int, err error) error
 	case retryNever:
 		return err
 	case retryFew:
-		s.doubts++
-		exhausted := maxAttempts != untilTimeout && s.doubts >= maxAttempts
+		s.refusals++
+		exhausted := maxAttempts != untilTimeout && s.refusals >= maxAttempts
 		if exhausted || s.refusedTooLong() {
 			return err
 		}

@@ -34,9 +34,9 @@ type download struct {
 	// text for messages that they cannot read.
 	empty imap.UID
 
-	aside []imap.UID // failed messages, to try once more at the end
-	last  bool       // failed messages are not put aside (any more)
-	fault error      // error of the local store or the spool, not of the server
+	retryLater []imap.UID // failed messages, to try once more at the end
+	last       bool       // failed messages are not put aside (any more)
+	fault      error      // error of the local store or the spool, not of the server
 	// retriedInVain is set when the first message that was put aside has failed again, usually after
 	// manyAttempts. The server is then probably not busy, so the other messages get only
 	// fewAttempts.
@@ -44,38 +44,38 @@ type download struct {
 }
 
 // importNew imports the new messages of the folder.
-func (v *folderImport) importNew(ctx context.Context, fresh []imap.UID) error {
-	fresh, err := v.align(ctx, fresh)
+func (imp *folderImport) importNew(ctx context.Context, fresh []imap.UID) error {
+	fresh, err := imp.align(ctx, fresh)
 	if err != nil {
 		return err
 	}
-	if err := v.checkOrder(fresh); err != nil || len(fresh) == 0 {
+	if err := imp.checkOrder(fresh); err != nil || len(fresh) == 0 {
 		return err
 	}
-	if err := v.recognise(ctx); err != nil {
+	if err := imp.recognise(ctx); err != nil {
 		return err
 	}
 	s := new(batch)
 	defer s.file.Close()
-	d := download{folderImport: v, spool: s, todo: fresh, size: window, last: v.inOrder()}
-	for len(d.now)+len(d.todo)+len(d.aside) > 0 && v.gap == nil {
+	d := download{folderImport: imp, spool: s, todo: fresh, size: window, last: imp.inOrder()}
+	for len(d.now)+len(d.todo)+len(d.retryLater) > 0 && imp.gap == nil {
 		if len(d.now)+len(d.todo) == 0 {
-			d.todo = d.aside
-			d.aside = nil
+			d.todo = d.retryLater
+			d.retryLater = nil
 			d.last = true
 		}
 		if err := d.step(ctx); err != nil {
 			// Store the messages that have already arrived, unless the store itself has failed.
 			if d.fault == nil && ctx.Err() == nil {
-				err = errors.Join(err, v.flush(ctx, s))
+				err = errors.Join(err, imp.flush(ctx, s))
 			}
 			return err
 		}
 	}
-	if err := v.flush(ctx, s); err != nil || v.gap == nil {
+	if err := imp.flush(ctx, s); err != nil || imp.gap == nil {
 		return err
 	}
-	return v.gap.err()
+	return imp.gap.err()
 }
 
 // step requests the next messages, and handles a failure.
@@ -143,7 +143,7 @@ func (d *download) retrySingle(ctx context.Context, failed error) error {
 		d.skip(uid, "not delivered by the server, see the warnings", failed)
 		return nil
 	}
-	d.aside = append(d.aside, uid)
+	d.retryLater = append(d.retryLater, uid)
 	d.failedInRow++
 	if d.failedInRow > 1 {
 		return d.connection.wait(ctx, untilTimeout, failed)
@@ -304,12 +304,12 @@ func (d *download) noticeEmpty(ctx context.Context, uid imap.UID) (again bool, e
 
 // skip counts a message as skipped, and gives a warning with its UID and the cause. If cause is nil,
 // the warning has the reason.
-func (v *folderImport) skip(uid imap.UID, reason string, cause error) {
-	v.missing = true
-	v.count.Skip(reason, false)
+func (imp *folderImport) skip(uid imap.UID, reason string, cause error) {
+	imp.missing = true
+	imp.count.Skip(reason, false)
 	cause = cmp.Or(cause, errors.New(reason))
-	v.warn("%s: message with UID %d is not imported: %v", v.folder.name, uid, cause)
-	if v.inOrder() && !v.gap.hides(uid) {
-		v.gap = &gap{uid: uid, cause: cause}
+	imp.warn("%s: message with UID %d is not imported: %v", imp.folder.name, uid, cause)
+	if imp.inOrder() && !imp.gap.hides(uid) {
+		imp.gap = &gap{uid: uid, cause: cause}
 	}
 }

@@ -15,7 +15,7 @@ import (
 var errStopped = errors.New("the copy of this folder has stopped")
 
 // inOrder reports whether each message must get its remote UID.
-func (v *folderImport) inOrder() bool { return v.Options.Exact && v.keepUIDs }
+func (imp *folderImport) inOrder() bool { return imp.Options.Exact && imp.keepUIDs }
 
 // A gap is the first message that an import in order could not copy.
 type gap struct {
@@ -34,18 +34,18 @@ func (g *gap) err() error {
 
 // checkOrder returns an error unless all listed messages have or can get their remote UIDs. fresh
 // are the UIDs of the messages that are not imported yet, ascending.
-func (v *folderImport) checkOrder(fresh []imap.UID) error {
-	if !v.inOrder() {
+func (imp *folderImport) checkOrder(fresh []imap.UID) error {
+	if !imp.inOrder() {
 		return nil
 	}
-	if v.partial && len(fresh) > 0 {
+	if imp.partial && len(fresh) > 0 {
 		return fmt.Errorf("%w, because the source lists only some of its messages: repair the folder there", errStopped)
 	}
 	var taken imap.UIDSet
-	for _, row := range v.rows {
-		p, recorded := v.record.find(row.UID)
+	for _, row := range imp.rows {
+		p, recorded := imp.record.find(row.UID)
 		_, isFresh := slices.BinarySearch(fresh, row.UID)
-		if isFresh && row.UID < v.next || recorded && p.renumbered() {
+		if isFresh && row.UID < imp.next || recorded && p.renumbered() {
 			taken.AddNum(row.UID)
 		}
 	}

@@ -20,8 +20,8 @@ var errTooMany = errors.New("the folder has too many messages to be held in memo
 
 // since returns the folder's mod-sequence at its last complete import. If this is unknown or the
 // server does not support mod-sequences, it returns 0, and all messages are read.
-func (v *folderImport) since(c *conn.Conn) mailbox.ModSeq {
-	if r := v.record; r != nil && r.mark != nil && r.server == v.Server.Dialer.Addr && condstore(c) && !v.selected.NoModSeq {
+func (imp *folderImport) since(c *conn.Conn) mailbox.ModSeq {
+	if r := imp.record; r != nil && r.mark != nil && r.server == imp.Server.Dialer.Addr && condstore(c) && !imp.selected.NoModSeq {
 		return r.mark.ModSeq
 	}
 	return 0
@@ -29,15 +29,15 @@ func (v *folderImport) since(c *conn.Conn) mailbox.ModSeq {
 
 // missesMessages reports whether the folder has more messages than the recorded and the new ones
 // together. In this case the server's mod-sequences are unreliable.
-func (v *folderImport) missesMessages(rows []conn.Row) bool {
-	fresh, _ := v.classify(rows)
-	return len(v.record.messages)+len(fresh) < int(v.selected.Exists)
+func (imp *folderImport) missesMessages(rows []conn.Row) bool {
+	fresh, _ := imp.classify(rows)
+	return len(imp.record.messages)+len(fresh) < int(imp.selected.Exists)
 }
 
 // fetchRows returns the UIDs and flags of all messages that have changed since the given
 // mod-sequence, in ascending order of UID.
-func (v *folderImport) fetchRows(ctx context.Context, c *conn.Conn, since mailbox.ModSeq) ([]conn.Row, error) {
-	if v.selected.Exists == 0 && !v.selected.NoExists {
+func (imp *folderImport) fetchRows(ctx context.Context, c *conn.Conn, since mailbox.ModSeq) ([]conn.Row, error) {
+	if imp.selected.Exists == 0 && !imp.selected.NoExists {
 		return nil, nil
 	}
 	m := c.Fetch(ctx, conn.Fetch{UIDs: everything, Items: "UID FLAGS", ChangedSince: since})
@@ -57,7 +57,7 @@ func (v *folderImport) fetchRows(ctx context.Context, c *conn.Conn, since mailbo
 		return nil, err
 	}
 	if partial || m.Unreadable > 0 {
-		v.doubt("the server's list of messages is incomplete: %v", cmp.Or(err, errors.New("some responses are invalid")))
+		imp.doubt("the server's list of messages is incomplete: %v", cmp.Or(err, errors.New("some responses are invalid")))
 	}
 	if tooMany {
 		return nil, errTooMany
@@ -69,13 +69,13 @@ func (v *folderImport) fetchRows(ctx context.Context, c *conn.Conn, since mailbo
 }
 
 // classify separates the new messages from the recorded ones whose flags have changed.
-func (v *folderImport) classify(rows []conn.Row) (fresh []imap.UID, changed []conn.Row) {
+func (imp *folderImport) classify(rows []conn.Row) (fresh []imap.UID, changed []conn.Row) {
 	for _, row := range rows {
-		if v.record == nil {
+		if imp.record == nil {
 			fresh = append(fresh, row.UID)
 			continue
 		}
-		p, recorded := v.record.find(row.UID)
+		p, recorded := imp.record.find(row.UID)
 		if !recorded {
 			fresh = append(fresh, row.UID)
 		} else if p.flags != row.Flags {
@@ -91,13 +91,13 @@ const sample = 3
 // verify compares some messages with the State if the server's address has changed since the last
 // run. Different servers with the same setup can have folders with the same name and UIDVALIDITY.
 // So if the messages differ, this is another folder, and verify does not use the record.
-func (v *folderImport) verify(ctx context.Context, c *conn.Conn, rows []conn.Row) error {
-	if v.record == nil || v.record.server == v.Server.Dialer.Addr {
+func (imp *folderImport) verify(ctx context.Context, c *conn.Conn, rows []conn.Row) error {
+	if imp.record == nil || imp.record.server == imp.Server.Dialer.Addr {
 		return nil
 	}
 	var uids imap.UIDSet
 	for _, row := range slices.Backward(rows) {
-		if _, ok := v.record.find(row.UID); ok {
+		if _, ok := imp.record.find(row.UID); ok {
 			uids.AddNum(row.UID)
 		}
 		if uidset.Count(uids) == sample {
@@ -105,8 +105,8 @@ func (v *folderImport) verify(ctx context.Context, c *conn.Conn, rows []conn.Row
 		}
 	}
 	if len(uids) == 0 {
-		if len(v.record.messages) > 0 { // otherwise Expunge would delete the recorded messages
-			v.former, v.record = v.record, nil
+		if len(imp.record.messages) > 0 { // otherwise Expunge would delete the recorded messages
+			imp.former, imp.record = imp.record, nil
 		}
 		return nil
 	}
@@ -126,7 +126,7 @@ func (v *folderImport) verify(ctx context.Context, c *conn.Conn, rows []conn.Row
 				is = &f
 			}
 		}
-		if p, ok := v.record.find(uid); ok && is != nil {
+		if p, ok := imp.record.find(uid); ok && is != nil {
 			other = other || p.print != *is
 		}
 	}
@@ -134,7 +134,7 @@ func (v *folderImport) verify(ctx context.Context, c *conn.Conn, rows []conn.Row
 		return err
 	}
 	if other { // a wrong decision costs only a download
-		v.former, v.record = v.record, nil
+		imp.former, imp.record = imp.record, nil
 	}
 	return nil
 }

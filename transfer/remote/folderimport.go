@@ -39,183 +39,183 @@ type folderImport struct {
 // errRenumbered means that the folder's UIDVALIDITY has changed during the import.
 var errRenumbered = errors.New("the old server gave all messages in the folder new UIDs during the import: run the import again")
 
-func (v *folderImport) doubt(format string, args ...any) {
-	v.count.Doubts++
-	v.missing = true
-	v.warn("%s: %s", v.folder.name, fmt.Sprintf(format, args...))
+func (imp *folderImport) doubt(format string, args ...any) {
+	imp.count.Doubts++
+	imp.missing = true
+	imp.warn("%s: %s", imp.folder.name, fmt.Sprintf(format, args...))
 }
 
 // run imports the folder: it lists the messages on the server, and then applies the differences.
-func (v *folderImport) run(ctx context.Context) error {
-	if v.unchanged() {
-		v.untouched = true
-		v.count.Found, v.count.Known = int(v.folder.status.Messages), int(v.folder.status.Messages)
-		if err := v.raiseUnchanged(ctx); err != nil {
+func (imp *folderImport) run(ctx context.Context) error {
+	if imp.unchanged() {
+		imp.untouched = true
+		imp.count.Found, imp.count.Known = int(imp.folder.status.Messages), int(imp.folder.status.Messages)
+		if err := imp.raiseUnchanged(ctx); err != nil {
 			return err
 		}
-		return v.overwrite(ctx)
+		return imp.overwrite(ctx)
 	}
-	if err := v.listMessages(ctx); err != nil {
+	if err := imp.listMessages(ctx); err != nil {
 		return err
 	}
-	fresh, changed := v.classify(v.rows)
-	v.countFound(fresh)
-	if v.folder.has(imap.MailboxAttrAll) && !v.Options.Exact {
+	fresh, changed := imp.classify(imp.rows)
+	imp.countFound(fresh)
+	if imp.folder.has(imap.MailboxAttrAll) && !imp.Options.Exact {
 		var err error
-		fresh, err = v.unlabelled(ctx, fresh)
+		fresh, err = imp.unlabelled(ctx, fresh)
 		if err != nil {
 			return err
 		}
 	}
-	if v.Options.DryRun {
+	if imp.Options.DryRun {
 		for range fresh {
-			v.count.Skip("dry run", true)
+			imp.count.Skip("dry run", true)
 		}
-		v.result.Flagged += len(changed)
-		return v.expunge(ctx)
+		imp.result.Flagged += len(changed)
+		return imp.expunge(ctx)
 	}
-	if err := v.open(ctx); err != nil {
+	if err := imp.open(ctx); err != nil {
 		return err
 	}
-	if err := v.merge(ctx, changed); err != nil {
+	if err := imp.merge(ctx, changed); err != nil {
 		return err
 	}
-	if err := v.importNew(ctx, fresh); err != nil {
+	if err := imp.importNew(ctx, fresh); err != nil {
 		return err
 	}
-	if err := v.expunge(ctx); err != nil {
+	if err := imp.expunge(ctx); err != nil {
 		return err
 	}
-	if err := v.overwrite(ctx); err != nil {
+	if err := imp.overwrite(ctx); err != nil {
 		return err
 	}
-	if err := v.reserveUIDs(ctx); err != nil {
+	if err := imp.reserveUIDs(ctx); err != nil {
 		return err
 	}
-	return v.recordComplete()
+	return imp.recordComplete()
 }
 
 // listMessages sets v.rows to the messages that have changed since the last run, or to all
 // messages.
-func (v *folderImport) listMessages(ctx context.Context) error {
+func (imp *folderImport) listMessages(ctx context.Context) error {
 	var rows []conn.Row
 	var since mailbox.ModSeq
-	err := v.withFolder(ctx, func(c *conn.Conn) (err error) {
-		v.findRecords()
-		since = v.since(c)
-		rows, err = v.fetchRows(ctx, c, since)
-		if err == nil && since > 0 && v.missesMessages(rows) {
+	err := imp.withFolder(ctx, func(c *conn.Conn) (err error) {
+		imp.findRecords()
+		since = imp.since(c)
+		rows, err = imp.fetchRows(ctx, c, since)
+		if err == nil && since > 0 && imp.missesMessages(rows) {
 			since = 0
-			rows, err = v.fetchRows(ctx, c, since)
+			rows, err = imp.fetchRows(ctx, c, since)
 		}
 		if err != nil {
 			return err
 		}
-		return v.verify(ctx, c, rows)
+		return imp.verify(ctx, c, rows)
 	})
 	if err != nil {
 		return err
 	}
-	v.rows = rows
-	counted := v.selected.Exists
-	if s := v.folder.status; s != nil && counted == 0 {
+	imp.rows = rows
+	counted := imp.selected.Exists
+	if s := imp.folder.status; s != nil && counted == 0 {
 		counted = s.Messages
 	}
 	if since == 0 && len(rows) < int(counted) {
-		v.doubt("the server counts %d messages but lists only %d", counted, len(rows))
+		imp.doubt("the server counts %d messages but lists only %d", counted, len(rows))
 	}
-	v.partial = v.missing
+	imp.partial = imp.missing
 	return nil
 }
 
 // countFound counts the folder's messages, and those of them that earlier runs have imported.
-func (v *folderImport) countFound(fresh []imap.UID) {
-	v.count.Found = int(v.selected.Exists)
+func (imp *folderImport) countFound(fresh []imap.UID) {
+	imp.count.Found = int(imp.selected.Exists)
 	for _, uid := range fresh {
-		if v.selected.UIDNext != 0 && uid >= v.selected.UIDNext {
-			v.count.Found++ // arrived after EXAMINE
+		if imp.selected.UIDNext != 0 && uid >= imp.selected.UIDNext {
+			imp.count.Found++ // arrived after EXAMINE
 		}
 	}
-	v.count.Found = max(v.count.Found, len(fresh))
-	v.count.Known = v.count.Found - len(fresh)
+	imp.count.Found = max(imp.count.Found, len(fresh))
+	imp.count.Known = imp.count.Found - len(fresh)
 }
 
 // recordComplete lets the next run skip the folder while its STATUS stays the same. It does nothing
 // if a message is missing.
-func (v *folderImport) recordComplete() error {
-	if v.missing {
+func (imp *folderImport) recordComplete() error {
+	if imp.missing {
 		return nil
 	}
-	if err := v.State.settle(v.record); err != nil {
+	if err := imp.State.settle(imp.record); err != nil {
 		return err
 	}
-	if s := v.folder.status; s != nil && s.UIDValidity == v.record.validity {
-		return v.State.saveMark(v.record, v.markOf(s))
+	if s := imp.folder.status; s != nil && s.UIDValidity == imp.record.validity {
+		return imp.State.saveMark(imp.record, imp.markOf(s))
 	}
 	return nil
 }
 
-func (v *folderImport) markOf(s *conn.StatusData) mark {
+func (imp *folderImport) markOf(s *conn.StatusData) mark {
 	return mark{Messages: s.Messages, UIDNext: s.UIDNext, Unseen: s.Unseen, ModSeq: s.HighestModSeq}
 }
 
 // unchanged reports whether the folder has the same STATUS as at its last complete import.
-func (v *folderImport) unchanged() bool {
-	s := v.folder.status
+func (imp *folderImport) unchanged() bool {
+	s := imp.folder.status
 	if s == nil || s.UIDValidity == 0 {
 		return false
 	}
-	r := v.recordOf(s.UIDValidity)
-	if r == nil || r.server != v.Server.Dialer.Addr || r.mark == nil || *r.mark != v.markOf(s) {
+	r := imp.recordOf(s.UIDValidity)
+	if r == nil || r.server != imp.Server.Dialer.Addr || r.mark == nil || *r.mark != imp.markOf(s) {
 		return false
 	}
-	if s.HighestModSeq == 0 && !v.Options.Quick { // such a STATUS does not show changed flags
+	if s.HighestModSeq == 0 && !imp.Options.Quick { // such a STATUS does not show changed flags
 		return false
 	}
-	if v.Options.Expunge && len(r.messages) > int(s.Messages) {
+	if imp.Options.Expunge && len(r.messages) > int(s.Messages) {
 		return false // an earlier run without Expunge has kept messages that were deleted on the remote server
 	}
-	v.record = r
+	imp.record = r
 	return true
 }
 
 // withFolder calls f with a connection on which the folder is selected. Like connection.run, it
 // repeats a call that failed temporarily.
-func (v *folderImport) withFolder(ctx context.Context, f func(*conn.Conn) error) error {
-	return v.connection.run(ctx, fewAttempts, func(c *conn.Conn) error {
-		if err := v.examine(ctx, c); err != nil {
+func (imp *folderImport) withFolder(ctx context.Context, f func(*conn.Conn) error) error {
+	return imp.connection.run(ctx, fewAttempts, func(c *conn.Conn) error {
+		if err := imp.examine(ctx, c); err != nil {
 			return err
 		}
 		return f(c)
 	})
 }
 
-func (v *folderImport) examine(ctx context.Context, c *conn.Conn) error {
-	if v.selected.Mailbox != "" && c.Selected().Name == v.folder.name {
+func (imp *folderImport) examine(ctx context.Context, c *conn.Conn) error {
+	if imp.selected.Mailbox != "" && c.Selected().Name == imp.folder.name {
 		return nil
 	}
-	s := conn.Select{Mailbox: v.folder.name, ReadOnly: true, CondStore: condstore(c)}
+	s := conn.Select{Mailbox: imp.folder.name, ReadOnly: true, CondStore: condstore(c)}
 	if err := c.Do(ctx, &s); err != nil {
 		return err
 	}
 	if s.NoUIDValidity {
 		s.UIDValidity = 0 // the UIDs may not last, so messages are recognised by their content
 	}
-	if v.selected.Mailbox == "" {
-		v.selected = s
-	} else if v.selected.UIDValidity != s.UIDValidity {
+	if imp.selected.Mailbox == "" {
+		imp.selected = s
+	} else if imp.selected.UIDValidity != s.UIDValidity {
 		return errRenumbered
 	}
 	return nil
 }
 
 // recordOf returns the folder's record with this UIDVALIDITY, or nil.
-func (v *folderImport) recordOf(validity uint32) *record {
-	r := v.State.record(v.folder.name, validity)
-	if r == nil || !v.Options.Exact {
+func (imp *folderImport) recordOf(validity uint32) *record {
+	r := imp.State.record(imp.folder.name, validity)
+	if r == nil || !imp.Options.Exact {
 		return r
 	}
-	info, found := v.boxOf(r)
+	info, found := imp.boxOf(r)
 	if !found { // no user has deleted it, so its messages are needed again
 		return nil
 	}
@@ -226,81 +226,81 @@ func (v *folderImport) recordOf(validity uint32) *record {
 }
 
 // findRecords finds the records of earlier runs for the folder.
-func (v *folderImport) findRecords() {
-	v.record, v.former = nil, nil
-	if v.selected.UIDValidity != 0 && !v.selected.UIDNotSticky {
-		v.record = v.recordOf(v.selected.UIDValidity)
+func (imp *folderImport) findRecords() {
+	imp.record, imp.former = nil, nil
+	if imp.selected.UIDValidity != 0 && !imp.selected.UIDNotSticky {
+		imp.record = imp.recordOf(imp.selected.UIDValidity)
 	}
-	if v.record == nil || !v.record.settled {
-		v.former = v.State.latest(v.folder.name, v.record)
+	if imp.record == nil || !imp.record.settled {
+		imp.former = imp.State.latest(imp.folder.name, imp.record)
 	}
-	v.before = 0
-	if v.record != nil && v.record.mark != nil {
-		v.before = v.record.mark.Messages
+	imp.before = 0
+	if imp.record != nil && imp.record.mark != nil {
+		imp.before = imp.record.mark.Messages
 	}
 }
 
 // open finds or creates the local mailbox and the record for it.
-func (v *folderImport) open(ctx context.Context) error {
-	info, err := v.mailbox(ctx)
+func (imp *folderImport) open(ctx context.Context) error {
+	info, err := imp.mailbox(ctx)
 	if err != nil {
 		return err
 	}
-	v.next = max(info.Counts.UIDNext, 1)
-	if err := v.remember(info.ID); err != nil {
+	imp.next = max(info.Counts.UIDNext, 1)
+	if err := imp.remember(info.ID); err != nil {
 		return err
 	}
-	if err := v.adopt(ctx, &info); err != nil {
+	if err := imp.adopt(ctx, &info); err != nil {
 		return err
 	}
-	if v.keepUIDs {
-		if err := v.raiseModSeq(ctx, info, v.selected.HighestModSeq); err != nil {
+	if imp.keepUIDs {
+		if err := imp.raiseModSeq(ctx, info, imp.selected.HighestModSeq); err != nil {
 			return err
 		}
 	}
-	if v.Options.Exact {
+	if imp.Options.Exact {
 		return nil
 	}
-	if !v.folder.subscribed || v.record.subscribed {
+	if !imp.folder.subscribed || imp.record.subscribed {
 		return nil // an earlier run has subscribed to the mailbox; since then the user decides
 	}
-	if err := v.Store.Subscribe(ctx, v.target.name); err != nil {
+	if err := imp.Store.Subscribe(ctx, imp.target.name); err != nil {
 		return err
 	}
-	v.record.subscribed = true
-	return v.State.note(v.record, stateLine{Subscribed: true})
+	imp.record.subscribed = true
+	return imp.State.note(imp.record, stateLine{Subscribed: true})
 }
 
 // mailbox finds or creates the local mailbox.
-func (v *folderImport) mailbox(ctx context.Context) (info mailstore.Info, err error) {
-	i := slices.IndexFunc(v.boxes, func(b mailstore.Info) bool { return b.Name == v.target.name && !b.ID.IsZero() })
+func (imp *folderImport) mailbox(ctx context.Context) (info mailstore.Info, err error) {
+	i := slices.IndexFunc(imp.boxes, func(b mailstore.Info) bool { return b.Name == imp.target.name && !b.ID.IsZero() })
 	if i >= 0 {
-		return v.boxes[i], nil
+		return imp.boxes[i], nil
 	}
-	if len(v.target.use) > 0 {
-		info, err = v.Store.CreateFor(ctx, v.target.name, v.target.use)
+	if len(imp.target.use) > 0 {
+		info, err = imp.Store.CreateFor(ctx, imp.target.name, imp.target.use)
 	} else {
-		info, err = v.Store.Create(ctx, v.target.name)
+		info, err = imp.Store.Create(ctx, imp.target.name)
 	}
 	if err == nil {
-		v.boxes = append(v.boxes, info) // needed if the import tries the folder again
+		imp.boxes = append(imp.boxes, info) // needed if the import tries the folder again
 	}
 	return info, err
 }
 
 // remember makes v.record the record for the given local mailbox. If there is no such record, it
 // creates one.
-func (v *folderImport) remember(box mailbox.ID) (err error) {
-	server := v.Server.Dialer.Addr
-	old := v.record
+func (imp *folderImport) remember(box mailbox.ID) (err error) {
+	server := imp.Server.Dialer.Addr
+	old := imp.record
 	if old != nil && old.box == box {
 		if old.server == server {
 			return nil
 		}
 		old.server = server
-		return v.State.note(old, stateLine{Server: server})
+		return imp.State.note(old, stateLine{Server: server})
 	}
-	v.record, err = v.State.begin(v.folder.name, v.selected.UIDValidity, server, box)
+	imp.record, err = imp.State.begin(imp.folder.name, imp.selected.UIDValidity, server, box)
 	if err != nil || old == nil {
 		return err
 	}
@@ -309,42 +309,42 @@ func (v *folderImport) remember(box mailbox.ID) (err error) {
 	for i := range deleted {
 		deleted[i].here = 0
 	}
-	return v.State.saveMessages(v.record, deleted)
+	return imp.State.saveMessages(imp.record, deleted)
 }
 
 // adopt gives the mailbox the remote UIDVALIDITY, if it never had a message. So clients need not
 // download their mail again.
-func (v *folderImport) adopt(ctx context.Context, info *mailstore.Info) error {
-	validity := v.selected.UIDValidity
-	v.keepUIDs = validity != 0 && validity == info.UIDValidity
-	if v.keepUIDs || validity == 0 || v.next > 1 || v.selected.UIDNotSticky {
+func (imp *folderImport) adopt(ctx context.Context, info *mailstore.Info) error {
+	validity := imp.selected.UIDValidity
+	imp.keepUIDs = validity != 0 && validity == info.UIDValidity
+	if imp.keepUIDs || validity == 0 || imp.next > 1 || imp.selected.UIDNotSticky {
 		return nil
 	}
-	err := v.Store.AdoptUIDs(ctx, info.ID, validity, 1)
+	err := imp.Store.AdoptUIDs(ctx, info.ID, validity, 1)
 	if mailbox.KindOf(err) == mailbox.Cannot {
 		return nil
 	}
-	v.keepUIDs = err == nil
+	imp.keepUIDs = err == nil
 	return err
 }
 
 // raiseModSeq keeps the mod-sequences of a mailbox with the remote UIDVALIDITY above the remote ones.
-func (v *folderImport) raiseModSeq(ctx context.Context, info mailstore.Info, remote mailbox.ModSeq) error {
-	err := transfer.RaiseModSeq(ctx, v.Store, info, remote)
+func (imp *folderImport) raiseModSeq(ctx context.Context, info mailstore.Info, remote mailbox.ModSeq) error {
+	err := transfer.RaiseModSeq(ctx, imp.Store, info, remote)
 	if mailbox.KindOf(err) == mailbox.Cannot {
-		v.warn("%s: clients may miss changes until they download the mailbox again: %v", v.folder.name, err)
+		imp.warn("%s: clients may miss changes until they download the mailbox again: %v", imp.folder.name, err)
 		return nil
 	}
 	return err
 }
 
 // raiseUnchanged is raiseModSeq for an unchanged folder, which an earlier version may have imported.
-func (v *folderImport) raiseUnchanged(ctx context.Context) error {
-	info, found := v.boxOf(v.record)
-	if !found || info.UIDValidity != v.record.validity || v.Options.DryRun {
+func (imp *folderImport) raiseUnchanged(ctx context.Context) error {
+	info, found := imp.boxOf(imp.record)
+	if !found || info.UIDValidity != imp.record.validity || imp.Options.DryRun {
 		return nil
 	}
-	return v.raiseModSeq(ctx, info, v.folder.status.HighestModSeq)
+	return imp.raiseModSeq(ctx, info, imp.folder.status.HighestModSeq)
 }
 
 // reserve is the number of UIDs that stay free above the remote UIDs. Until the last run, people
@@ -355,21 +355,21 @@ const reserve = 100_000
 
 // reserveUIDs raises the local UIDNEXT, so that it is higher than all UIDs that clients may know
 // from the remote server.
-func (v *folderImport) reserveUIDs(ctx context.Context) error {
-	next := v.selected.UIDNext
-	if n := len(v.record.messages); n > 0 { // Courier does not report UIDNEXT
-		next = max(next, v.record.messages[n-1].there+1)
+func (imp *folderImport) reserveUIDs(ctx context.Context) error {
+	next := imp.selected.UIDNext
+	if n := len(imp.record.messages); n > 0 { // Courier does not report UIDNEXT
+		next = max(next, imp.record.messages[n-1].there+1)
 	}
-	if v.Options.Exact {
-		if !v.keepUIDs || v.missing || v.next >= next {
+	if imp.Options.Exact {
+		if !imp.keepUIDs || imp.missing || imp.next >= next {
 			return nil
 		}
-		return v.Store.AdoptUIDs(ctx, v.record.box, v.selected.UIDValidity, next)
+		return imp.Store.AdoptUIDs(ctx, imp.record.box, imp.selected.UIDValidity, next)
 	}
-	enoughLeft := v.next >= next+reserve/2
+	enoughLeft := imp.next >= next+reserve/2
 	nearOverflow := next > math.MaxUint32-2*reserve
-	if !v.keepUIDs || enoughLeft || nearOverflow {
+	if !imp.keepUIDs || enoughLeft || nearOverflow {
 		return nil
 	}
-	return v.Store.AdoptUIDs(ctx, v.record.box, v.selected.UIDValidity, next+reserve)
+	return imp.Store.AdoptUIDs(ctx, imp.record.box, imp.selected.UIDValidity, next+reserve)
 }

@@ -19,11 +19,11 @@ import (
 const capGmail imap.Cap = "X-GM-EXT-1"
 
 // unlabelled returns the UIDs of archived messages, which are in no other imported folder.
-func (v *folderImport) unlabelled(ctx context.Context, uids []imap.UID) ([]imap.UID, error) {
+func (imp *folderImport) unlabelled(ctx context.Context, uids []imap.UID) ([]imap.UID, error) {
 	var left []imap.UID
 	for some := range slices.Chunk(uids, window) {
 		var archived []imap.UID
-		err := v.withFolder(ctx, func(c *conn.Conn) error {
+		err := imp.withFolder(ctx, func(c *conn.Conn) error {
 			archived = nil
 			m := c.Fetch(ctx, conn.Fetch{UIDs: imap.UIDSetNum(some...), Items: "UID X-GM-LABELS"})
 			for m.Next() {
@@ -34,7 +34,7 @@ func (v *folderImport) unlabelled(ctx context.Context, uids []imap.UID) ([]imap.
 					case "UID":
 						uid = imap.UID(i.Number)
 					case "X-GM-LABELS":
-						elsewhere = slices.ContainsFunc(labels(i.Raw), v.imported)
+						elsewhere = slices.ContainsFunc(labels(i.Raw), imp.imported)
 					}
 				}
 				if !elsewhere && slices.Contains(some, uid) {
@@ -49,7 +49,7 @@ func (v *folderImport) unlabelled(ctx context.Context, uids []imap.UID) ([]imap.
 		left = append(left, archived...)
 	}
 	for range len(uids) - len(left) {
-		v.count.Skip("imported in the folder of a label instead", true)
+		imp.count.Skip("imported in the folder of a label instead", true)
 	}
 	slices.Sort(left)
 	return slices.Compact(left), nil
@@ -57,19 +57,19 @@ func (v *folderImport) unlabelled(ctx context.Context, uids []imap.UID) ([]imap.
 
 // imported reports whether the folder of this label is imported. Users of Gmail can hide the
 // folders of some labels.
-func (v *folderImport) imported(label string) bool {
+func (imp *folderImport) imported(label string) bool {
 	switch strings.ToLower(label) {
 	case `\inbox`:
-		return slices.ContainsFunc(v.folders, func(f folder) bool { return strings.EqualFold(f.name, mailbox.Inbox) })
+		return slices.ContainsFunc(imp.folders, func(f folder) bool { return strings.EqualFold(f.name, mailbox.Inbox) })
 	case `\sent`:
-		return slices.ContainsFunc(v.folders, func(f folder) bool { return f.has(imap.MailboxAttrSent) })
+		return slices.ContainsFunc(imp.folders, func(f folder) bool { return f.has(imap.MailboxAttrSent) })
 	case `\draft`, `\drafts`:
-		return slices.ContainsFunc(v.folders, func(f folder) bool { return f.has(imap.MailboxAttrDrafts) })
+		return slices.ContainsFunc(imp.folders, func(f folder) bool { return f.has(imap.MailboxAttrDrafts) })
 	}
 	if name, ok := wire.DecodeUTF7(label); ok {
 		label = name
 	}
-	return slices.ContainsFunc(v.folders, func(f folder) bool { return f.name == label && !f.has(imap.MailboxAttrAll) })
+	return slices.ContainsFunc(imp.folders, func(f folder) bool { return f.name == label && !f.has(imap.MailboxAttrAll) })
 }
 
 // labels parses the value of X-GM-LABELS: a list of atoms and strings.

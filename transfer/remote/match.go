@@ -44,39 +44,39 @@ func (m match) change(there mailbox.Flags) delta {
 //   - messages without a record, because a run was killed before it could write the record, or
 //     because they arrived in another way;
 //   - messages with a record of an earlier UIDVALIDITY, whose remote UIDs are not valid any more.
-func (v *folderImport) recognise(ctx context.Context) error {
-	v.known = matches{}
-	if v.Options.Exact { // a copy with another UID is of no use
+func (imp *folderImport) recognise(ctx context.Context) error {
+	imp.known = matches{}
+	if imp.Options.Exact { // a copy with another UID is of no use
 		return nil
 	}
-	taken, from := v.record.here(everything), imap.UID(1)
-	if v.former != nil {
-		v.known.remember(v.former, v.record, taken)
-		if v.former.box == v.record.box {
-			taken.AddSet(v.former.here(everything))
+	taken, from := imp.record.here(everything), imap.UID(1)
+	if imp.former != nil {
+		imp.known.remember(imp.former, imp.record, taken)
+		if imp.former.box == imp.record.box {
+			taken.AddSet(imp.former.here(everything))
 		}
 	}
-	if v.record.settled {
-		from = max(v.record.next, 1)
+	if imp.record.settled {
+		from = max(imp.record.next, 1)
 	}
-	if v.next <= from {
+	if imp.next <= from {
 		return nil
 	}
-	for row, err := range v.Store.Rows(ctx, v.record.box, from) {
+	for row, err := range imp.Store.Rows(ctx, imp.record.box, from) {
 		if err != nil {
 			return err
 		}
 		if taken.Contains(row.UID) {
 			continue
 		}
-		f, err := v.printHere(ctx, row.UID)
+		f, err := imp.printHere(ctx, row.UID)
 		if mailbox.KindOf(err) == mailbox.Expunged {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		v.known[f] = append(v.known[f], match{here: row.UID, flags: row.Flags})
+		imp.known[f] = append(imp.known[f], match{here: row.UID, flags: row.Flags})
 	}
 	return nil
 }
@@ -100,8 +100,8 @@ func (m matches) remember(former, now *record, recorded imap.UIDSet) {
 	}
 }
 
-func (v *folderImport) printHere(ctx context.Context, uid imap.UID) (fingerprint, error) {
-	r, err := v.Store.Body(ctx, v.record.box, uid)
+func (imp *folderImport) printHere(ctx context.Context, uid imap.UID) (fingerprint, error) {
+	r, err := imp.Store.Body(ctx, imp.record.box, uid)
 	if err != nil {
 		return fingerprint{}, err
 	}

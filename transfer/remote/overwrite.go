@@ -15,39 +15,39 @@ type changeReader interface {
 }
 
 // overwrite gives all messages their remote flags, if Options.Overwrite is set.
-func (v *folderImport) overwrite(ctx context.Context) error {
-	if !v.Options.Overwrite || v.Options.DryRun || len(v.record.messages) == 0 {
+func (imp *folderImport) overwrite(ctx context.Context) error {
+	if !imp.Options.Overwrite || imp.Options.DryRun || len(imp.record.messages) == 0 {
 		return nil
 	}
-	info, _ := v.boxOf(v.record)
-	if v.untouched && v.record.compared != 0 && v.record.compared == info.ModSeq {
+	info, _ := imp.boxOf(imp.record)
+	if imp.untouched && imp.record.compared != 0 && imp.record.compared == info.ModSeq {
 		return nil
 	}
-	need, known, err := v.changedFlags(ctx)
+	need, known, err := imp.changedFlags(ctx)
 	if err == nil && !known {
-		need, err = v.differentFlags(ctx)
+		need, err = imp.differentFlags(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	if err := v.apply(ctx, need); err != nil {
+	if err := imp.apply(ctx, need); err != nil {
 		return err
 	}
-	sameUIDs := v.inOrder() || v.Options.Exact && info.UIDValidity == v.record.validity
-	if !sameUIDs || v.missing {
-		return v.State.saveCompared(v.record, 0)
+	sameUIDs := imp.inOrder() || imp.Options.Exact && info.UIDValidity == imp.record.validity
+	if !sameUIDs || imp.missing {
+		return imp.State.saveCompared(imp.record, 0)
 	}
-	return v.State.saveCompared(v.record, info.ModSeq)
+	return imp.State.saveCompared(imp.record, info.ModSeq)
 }
 
 // differentFlags compares the flags of all local messages with the remote ones.
-func (v *folderImport) differentFlags(ctx context.Context) (deltas, error) {
-	there := make(map[imap.UID]mailbox.Flags, len(v.record.messages))
-	for _, p := range v.record.messages {
+func (imp *folderImport) differentFlags(ctx context.Context) (deltas, error) {
+	there := make(map[imap.UID]mailbox.Flags, len(imp.record.messages))
+	for _, p := range imp.record.messages {
 		there[p.here] = p.flags
 	}
 	need := deltas{}
-	for row, err := range v.Store.Rows(ctx, v.record.box, 1) {
+	for row, err := range imp.Store.Rows(ctx, imp.record.box, 1) {
 		if err != nil {
 			return nil, err
 		}
@@ -60,12 +60,12 @@ func (v *folderImport) differentFlags(ctx context.Context) (deltas, error) {
 
 // changedFlags is differentFlags for the local messages that have changed since the last comparison.
 // It reports whether these are known.
-func (v *folderImport) changedFlags(ctx context.Context) (need deltas, known bool, err error) {
-	reader, ok := v.Store.(changeReader)
-	if !ok || v.record.compared == 0 {
+func (imp *folderImport) changedFlags(ctx context.Context) (need deltas, known bool, err error) {
+	reader, ok := imp.Store.(changeReader)
+	if !ok || imp.record.compared == 0 {
 		return nil, false, nil
 	}
-	change, err := reader.ChangesSince(ctx, v.record.box, v.record.compared)
+	change, err := reader.ChangesSince(ctx, imp.record.box, imp.record.compared)
 	if mailbox.KindOf(err) == mailbox.Cannot { // a running server of an earlier version
 		return nil, false, nil
 	}
@@ -79,7 +79,7 @@ func (v *folderImport) changedFlags(ctx context.Context) (need deltas, known boo
 		}
 		uids, _ := changed.UIDs.Nums() // always possible: the set has no "*"
 		for _, uid := range uids {
-			if p, found := v.record.find(uid); found && p.here == uid {
+			if p, found := imp.record.find(uid); found && p.here == uid {
 				need.need(uid, deltaOf(changed.Flags, p.flags))
 			}
 		}

@@ -16,14 +16,14 @@ import (
 
 // importRights imports the rights of other users on the folders (RFC 4314). Like flags, they are
 // compared with the last run, so that changes made here stay.
-func (b *accountImport) importRights(ctx context.Context) error {
-	if b.ChangeRights == nil || b.Options.DryRun || !b.connection.c.Caps().Has(imap.CapACL) {
+func (imp *accountImport) importRights(ctx context.Context) error {
+	if imp.ChangeRights == nil || imp.Options.DryRun || !imp.connection.c.Caps().Has(imap.CapACL) {
 		return nil
 	}
 	unknown := map[string]bool{}
-	for some := range slices.Chunk(b.folders, atOnce) {
+	for some := range slices.Chunk(imp.folders, atOnce) {
 		var asked []*conn.GetACL
-		err := b.connection.run(ctx, fewAttempts, func(c *conn.Conn) (err error) {
+		err := imp.connection.run(ctx, fewAttempts, func(c *conn.Conn) (err error) {
 			asked, err = askRights(ctx, c, some)
 			return err
 		})
@@ -32,7 +32,7 @@ func (b *accountImport) importRights(ctx context.Context) error {
 		}
 		for _, a := range asked {
 			if a.Err == nil {
-				if err := b.mergeRights(ctx, a, unknown); err != nil {
+				if err := imp.mergeRights(ctx, a, unknown); err != nil {
 					return err
 				}
 			}
@@ -40,19 +40,19 @@ func (b *accountImport) importRights(ctx context.Context) error {
 	}
 	if len(unknown) > 0 {
 		list := strings.Join(slices.Sorted(maps.Keys(unknown)), ", ")
-		b.warn("rights on mailboxes that could not be given here, because there is no such user: %s", list)
+		imp.warn("rights on mailboxes that could not be given here, because there is no such user: %s", list)
 	}
 	return nil
 }
 
 // mergeRights applies the changes of the rights on one folder since the last run. Rights that no
 // local user can get are added to unknown.
-func (b *accountImport) mergeRights(ctx context.Context, a *conn.GetACL, unknown map[string]bool) error {
-	r := b.State.latest(a.Mailbox, nil)
+func (imp *accountImport) mergeRights(ctx context.Context, a *conn.GetACL, unknown map[string]bool) error {
+	r := imp.State.latest(a.Mailbox, nil)
 	if r == nil {
 		return nil // the folder was not imported
 	}
-	i := slices.IndexFunc(b.boxes, func(info mailstore.Info) bool { return info.ID == r.box })
+	i := slices.IndexFunc(imp.boxes, func(info mailstore.Info) bool { return info.ID == r.box })
 	if i < 0 {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (b *accountImport) mergeRights(ctx context.Context, a *conn.GetACL, unknown
 		now[who] = "" // unless it is still listed
 	}
 	for _, e := range a.Entries {
-		if rights := b.rightsOf(e); rights&^mailbox.RightPost != 0 { // Cyrus lets anyone post to each mailbox
+		if rights := imp.rightsOf(e); rights&^mailbox.RightPost != 0 { // Cyrus lets anyone post to each mailbox
 			now[e.Identifier] = rights.String()
 		}
 	}
@@ -70,7 +70,7 @@ func (b *accountImport) mergeRights(ctx context.Context, a *conn.GetACL, unknown
 		if before := r.rights[who]; rights != before {
 			var err error
 			added, removed := without(rights, before), without(before, rights)
-			known, err = b.ChangeRights(ctx, b.boxes[i].Name, who, added, removed)
+			known, err = imp.ChangeRights(ctx, imp.boxes[i].Name, who, added, removed)
 			if err != nil {
 				return fmt.Errorf("%s: rights of %s: %w", a.Mailbox, who, err)
 			}
@@ -86,14 +86,14 @@ func (b *accountImport) mergeRights(ctx context.Context, a *conn.GetACL, unknown
 		return nil
 	}
 	r.rights = now
-	return b.State.note(r, stateLine{Rights: &now})
+	return imp.State.note(r, stateLine{Rights: &now})
 }
 
 // rightsOf returns the rights of an entry. Servers that know the letters of RFC 4314 send c and d
 // only for old clients.
-func (b *accountImport) rightsOf(e conn.ACLEntry) (all mailbox.Rights) {
+func (imp *accountImport) rightsOf(e conn.ACLEntry) (all mailbox.Rights) {
 	modern := false
-	for name := range b.connection.c.Caps() {
+	for name := range imp.connection.c.Caps() {
 		modern = modern || strings.HasPrefix(string(name), "RIGHTS=")
 	}
 	for _, letter := range e.Rights {

@@ -46,7 +46,7 @@ func (r *Recorder) usersHeldUpAt(key stageKey) (users []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for user, h := range r.stages[key].users.All() {
-		if len(h.setbacks) > 0 || len(h.lapses) > 0 {
+		if len(h.setbacks) > 0 || len(h.failureRuns) > 0 {
 			users = append(users, user)
 		}
 	}

@@ -7,50 +7,50 @@ import (
 
 // This file finds faults that a client's next attempt gets past.
 
-// A lapse sums up the setbacks of one client at one operation that successes have ended.
-type lapse struct {
+// A failureRun counts a client's failures at one operation that were followed by a success.
+type failureRun struct {
 	setback             // the latest one, but first and count cover all
 	recovered time.Time // the first success
 	successes int       // since then
 }
 
 // reaches reports whether the setbacks have this share of the attempts, in percent.
-func (l *lapse) reaches(share int) bool {
-	return l.count*100 >= (l.count+l.successes)*share
+func (run *failureRun) reaches(share int) bool {
+	return run.count*100 >= (run.count+run.successes)*share
 }
 
 // succeed records a prompt success, which ends the setback of its operation.
 func (h *history) succeed(operation string, now time.Time) {
-	h.lapses = slices.DeleteFunc(h.lapses, func(l lapse) bool {
-		return now.Sub(l.last) >= Window || !l.reaches(minFailedShare)
+	h.failureRuns = slices.DeleteFunc(h.failureRuns, func(run failureRun) bool {
+		return now.Sub(run.last) >= Window || !run.reaches(minFailedShare)
 	})
 	ended := h.remove(operation)
-	i := slices.IndexFunc(h.lapses, func(l lapse) bool { return l.operation == operation })
+	i := slices.IndexFunc(h.failureRuns, func(run failureRun) bool { return run.operation == operation })
 	switch {
 	case i < 0 && ended.count == 0:
 	case i < 0:
-		h.lapses = append(h.lapses, lapse{setback: ended, recovered: now, successes: 1})
+		h.failureRuns = append(h.failureRuns, failureRun{setback: ended, recovered: now, successes: 1})
 	case ended.count == 0:
-		h.lapses[i].successes++
+		h.failureRuns[i].successes++
 	default:
-		l := &h.lapses[i]
-		ended.first = l.first
-		ended.count += l.count
-		l.setback = ended
-		l.successes++
+		run := &h.failureRuns[i]
+		ended.first = run.first
+		ended.count += run.count
+		run.setback = ended
+		run.successes++
 	}
 }
 
-// latestLapse returns the latest lapse within Window whose failures or slow attempts are frequent.
-func (h *history) latestLapse(now time.Time, slow bool) (latest lapse, found bool) {
-	for _, l := range h.lapses {
+// latestRun returns the latest run within Window whose failures or slow attempts are frequent.
+func (h *history) latestRun(now time.Time, slow bool) (latest failureRun, found bool) {
+	for _, run := range h.failureRuns {
 		share := minRefusedShare
-		if l.Outcome == Failed {
+		if run.Outcome == Failed {
 			share = minFailedShare
 		}
-		counts := l.slow == slow && !l.unknown && now.Sub(l.last) < Window && l.reaches(share)
-		if counts && l.last.After(latest.last) {
-			latest = l
+		counts := run.slow == slow && !run.unknown && now.Sub(run.last) < Window && run.reaches(share)
+		if counts && run.last.After(latest.last) {
+			latest = run
 			found = true
 		}
 	}
@@ -80,8 +80,8 @@ func (j judge) intermittent(slow bool) Symptom {
 		return Symptom{}
 	}
 	e := j.gather(func(h *history) (setback, bool) {
-		l, found := h.latestLapse(j.now, slow)
-		return l.setback, found && l.began.After(recovered)
+		run, found := h.latestRun(j.now, slow)
+		return run.setback, found && run.began.After(recovered)
 	})
 	symptom := j.failureOfKnown(e)
 	if len(symptom.Users) < minUsers || symptom.Extent < Many {
@@ -92,14 +92,14 @@ func (j judge) intermittent(slow bool) Symptom {
 	return symptom
 }
 
-// medianRecovery returns when half of the known clients with lapses had first recovered, or the zero
+// medianRecovery returns when half of the known clients with runs had first recovered, or the zero
 // time if there are none.
 func (j judge) medianRecovery(slow bool) time.Time {
 	var times []time.Time
 	add := func(h *history) {
-		l, found := h.latestLapse(j.now, slow)
+		run, found := h.latestRun(j.now, slow)
 		if found {
-			times = append(times, l.recovered)
+			times = append(times, run.recovered)
 		}
 	}
 	for _, h := range j.record.users.All() {

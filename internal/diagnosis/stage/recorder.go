@@ -51,10 +51,10 @@ type record struct {
 
 // A history has the recent attempts of one user or address at one stage.
 type history struct {
-	passed   time.Time // the last success
-	setbacks []setback // at most one for each operation
-	lapses   []lapse   // likewise
-	silences []silence // only at the stage Idle
+	passed      time.Time    // the last success
+	setbacks    []setback    // at most one for each operation
+	failureRuns []failureRun // likewise
+	silences    []silence    // only at the stage Idle
 }
 
 // A setback is a series of failed or of slow attempts, without a prompt success between them.

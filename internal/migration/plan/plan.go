@@ -1,4 +1,4 @@
-// Package plan has what the command "imapd migrate" and the running server tell each other.
+// Package plan has the messages between the command "imapd migrate" and the running server.
 package plan
 
 import (
@@ -16,10 +16,10 @@ type Coordinator interface {
 	Begin(ctx context.Context, r Request, report func(Plan)) error
 	// Continue takes a step for a reserved user.
 	Continue(ctx context.Context, s Step) error
-	// Drop lets the configuration decide on users again. Unless confirmed is set, it leaves out those
+	// Drop lets the configuration decide on users again. Unless confirmed is set, it leaves out users
 	// who would then miss mail.
 	Drop(ctx context.Context, users []string, confirmed bool) (Dropped, error)
-	// Override gives a user a backend, a server or the own store, whatever mail this hides.
+	// Override gives a user a backend, a server or the own store, even if this hides mail.
 	Override(ctx context.Context, user, to string) (unanswered []string, err error)
 	// ReadNotes applies the own store's notes about migrated users, after a user was restored.
 	ReadNotes(ctx context.Context) error

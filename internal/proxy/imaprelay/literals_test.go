@@ -103,7 +103,7 @@ func hostileInput(random *rand.Rand) []byte {
 	return input
 }
 
-// TestNoInputUnauthenticates: whatever a client sends, and however the packets are delayed, a careless
+// TestNoInputUnauthenticates: with any input from a client, and any delay of the packets, a careless
 // backend never runs UNAUTHENTICATE.
 func TestNoInputUnauthenticates(t *testing.T) {
 	barriers := 0
