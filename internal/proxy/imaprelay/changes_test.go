@@ -40,13 +40,19 @@ func TestHintNeedsChange(t *testing.T) {
 		{[]string{"UID MOVE 9 B|* 1 EXPUNGE"}, "A B"},
 		{[]string{"MOVE 9 B|* OK [COPYUID 1 9 1] moved"}, "A B"},
 		{[]string{"COPY 9 B"}, "B"},
+		{[]string{`DELETE ""`}, ""},
+		{[]string{"UNSELECT", setDeleted}, ""},
+		{[]string{"FETCH 1 BODY[]|* 1 FETCH (FLAGS (" + long + ` \Seen ` + long + "))"}, "A"},
 
 		{[]string{"CLOSE"}, ""},
 		{[]string{`SELECT A|* FLAGS (\Deleted)|* OK [PERMANENTFLAGS (\Deleted)] x`, "CLOSE"}, ""},
 		{[]string{"FETCH 1 BODY.PEEK[]|* 1 FETCH (BODY[] {8}\r\n\\Deleted)", "CLOSE"}, ""},
 		{[]string{`STORE 1 +FLAGS.SILENT (\Seen)`, "CLOSE"}, ""},
 		{[]string{setDeleted, "CLOSE"}, "A"},
+		{[]string{setDeleted, "CLOSE|NO"}, ""},
 		{[]string{setDeleted, "UNSELECT"}, ""},
+		{[]string{setDeleted, "APPEND B {1+}\r\nx", "SELECT B", "CLOSE"}, ""},
+		{[]string{"SEARCH DELETED|* 3 EXISTS", "CLOSE"}, ""},
 		{[]string{setDeleted, "EXAMINE A", "CLOSE"}, ""},
 		{[]string{setDeleted, "SELECT B", "CLOSE"}, ""},
 		{[]string{setDeleted, "SELECT B", "CLOSE", "SELECT A", "CLOSE"}, "A"},
@@ -94,6 +100,8 @@ func TestMarkedMailboxesAreLimited(t *testing.T) {
 	for i := range maxMarked + 1 {
 		m.mark(strings.Repeat("x", i+1))
 	}
+	m.mark("")
+	m.mark("xxx")
 	if len(m.marked) != maxMarked || m.marked[0] != "xx" {
 		t.Errorf("got %q, want the latest %d", m.marked, maxMarked)
 	}

@@ -71,9 +71,6 @@ func (m *Machine) FromClient(out, in []byte) ([]byte, error) {
 // mustWait reports whether a piece must wait for responses, or for the node. confirms means that
 // the backend must confirm the piece's literal, if it announces one.
 func (m *Machine) mustWait(p piece, confirms bool) bool {
-	if p.isLiteral || m.discarding {
-		return false
-	}
 	if p.first && m.isContinuation() {
 		return m.idle.holdsBack(p)
 	}

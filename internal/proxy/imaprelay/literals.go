@@ -81,9 +81,9 @@ func hasWord(text []byte, matches func(word []byte) bool) bool {
 // hasHeader reports whether a lenient backend might find the header of a literal in the text.
 func hasHeader(text []byte) bool {
 	for {
-		_, rest, found := bytes.Cut(text, []byte("{"))
+		_, rest, _ := bytes.Cut(text, []byte("{"))
 		text = bytes.TrimLeft(rest, " \t-")
-		if !found || len(text) == 0 {
+		if len(text) == 0 {
 			return false
 		}
 		if bytes.IndexByte([]byte("0123456789+}"), text[0]) >= 0 {
