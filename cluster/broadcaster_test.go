@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/starling-mail/starling/eventbus/codec"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -218,6 +219,7 @@ func TestBrokenLink(t *testing.T) {
 // passed on. The event is delivered immediately or, if a stream may still deliver it, later.
 func TestLane(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		to := &receiver{make(chan []mailbox.Event, 100), make(chan struct{}, 100)}
 		n, err := New(Options{Name: "n1", Cluster: "test", Keys: []Key{NewKey()}, Gossip: "127.0.0.1:0", Stream: "127.0.0.1:0", Receiver: to, Log: zerolog.Nop()})
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -156,6 +157,7 @@ func (s silentNetwork) Join(at netip.AddrPort) error {
 // TestJoinPastSilence: the address of a node that has gone does not keep a new node unready.
 func TestJoinPastSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		n := &Node{members: newMembers("self", zerolog.Nop()), log: zerolog.Nop()}
 		n.members.present("self", netip.MustParseAddrPort("127.0.0.1:1"), (&meta{}).append(nil))
 		n.network = silentNetwork{t: t, members: n.members, answers: netip.MustParseAddrPort("127.0.0.3:1")}

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -142,6 +143,7 @@ func TestBucketsAgainstMap(t *testing.T) {
 // listener returns in time.
 func TestLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		const linger = 30 * time.Second
 		i := newInterest(linger, time.Second)
 		go i.run(t.Context())
@@ -181,6 +183,7 @@ func TestLinger(t *testing.T) {
 // the timeout.
 func TestAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		const wait = 200 * time.Millisecond
 		i := newInterest(time.Minute, wait)
 		closed := func(c <-chan struct{}) bool {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // A deadEnd is a Network in which no node can be reached.
@@ -20,6 +22,7 @@ func (deadEnd) Join(at netip.AddrPort) error { return errors.New("no way to " + 
 // intervals. The log says nothing if the node has reached another node or has no node to join.
 func TestAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var log logBuffer
 		self, other := netip.MustParseAddrPort("127.0.0.1:1"), netip.MustParseAddrPort("127.0.0.2:1")
 		n := &Node{network: deadEnd{}, members: newMembers("self", zerolog.Nop()), log: zerolog.New(&log).Level(zerolog.InfoLevel)}

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -62,6 +63,7 @@ func (f *memoryFeed) commit(bus *eventbus.Bus, events ...mailbox.Event) {
 // repair interval, and gets its own events once.
 func TestFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		feed := new(memoryFeed)
 		bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
 		defer bus.Close(t.Context())
@@ -161,6 +163,7 @@ func (r *receiver) Compare()                       { r.lost <- struct{}{} }
 // TestRepair shows when the feed is read, and how errors of the feed are handled.
 func TestRepair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		feed := new(memoryFeed)
 		to := &receiver{make(chan []mailbox.Event, 100), make(chan struct{}, 100)}
 		r := newRepair(feed, to, newRecent(time.Hour), time.Second, zerolog.Nop())

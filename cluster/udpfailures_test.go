@@ -7,11 +7,14 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // TestBlockedUDP: repeated failures name a member for a while, and a single one does not.
 func TestBlockedUDP(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var failures udpFailures
 		l := newGossipLogger(t.Context(), zerolog.Nop(), new(refusals), &failures)
 		for _, name := range []string{"n2", "n3", "n3", "n3"} {

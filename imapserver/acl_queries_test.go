@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/memory"
 	"github.com/starling-mail/starling/sharing"
@@ -27,6 +28,7 @@ func TestOwnMailboxesNeedNoRights(t *testing.T) {
 	var without []string
 	synctest.Test(t, func(t *testing.T) { without = storeCalls(t, false, commands) })
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		if with := storeCalls(t, true, commands); !slices.Equal(with, without) || len(with) < len(commands) {
 			t.Errorf("calls of the store:\n%v, without sharing:\n%v", with, without)
 		}

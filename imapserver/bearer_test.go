@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -57,6 +58,7 @@ func TestOAuthBearer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				store := &fakeUpstream{}
 				store.auth = tokenAuth{store, c.err}
 				conn := serveUpstream(t, store, imapserver.DefaultSettings()).Connect()
@@ -87,6 +89,7 @@ func TestTokenEnds(t *testing.T) {
 	for name, says := range map[string]string{"parked": "", "idle": "i IDLE\r\n"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				store := &fakeUpstream{}
 				store.auth = tokenAuth{store, nil}
 				settings := imapserver.DefaultSettings()

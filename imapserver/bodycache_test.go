@@ -8,6 +8,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"pgregory.net/rapid"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailstore"
 )
 
@@ -56,6 +57,7 @@ func TestBodyCacheSize(t *testing.T) {
 // timer.
 func TestBodyCacheAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var b bodyCache
 		const limit = 1 << 20
 		has := func(uid imap.UID) bool {
@@ -84,6 +86,7 @@ func TestBodyCacheAge(t *testing.T) {
 // for some minutes no longer counts.
 func TestFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var b bodyCache
 		read := func(login uint64, from, to uint32) (next imap.SeqSet, share int64) {
 			for n := from; n <= to; n++ {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -17,6 +18,7 @@ import (
 func TestExpungeAfterOtherNode(t *testing.T) {
 	for command, want := range map[string]string{"EXPUNGE": "* 2 EXPUNGE\r\n", "UID EXPUNGE 2,4": "* 2 EXPUNGE\r\n", "CLOSE": ". OK CLOSE"} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			must := func(err error) {
 				t.Helper()
 				if err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -48,6 +49,7 @@ func TestCatenateFromUpstream(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				source := &scriptedSource{messages: c.messages, failure: c.failure}
 				store := &fakeUpstream{backend: mailstore.Traits{Relay: source}}
 				received := &noter{store: store}

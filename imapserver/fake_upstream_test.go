@@ -14,6 +14,7 @@ import (
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -118,6 +119,7 @@ func (f *fakeUpstream) Rename(ctx context.Context, account mailbox.AccountID, fr
 // another mailbox of it. The connection stays.
 func TestRenameSelected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		conn := openUpstream(t, &fakeUpstream{renames: true})
 		conn.Send(". CREATE old\r\n. SELECT old\r\n")
 		synctest.Wait()
@@ -134,6 +136,7 @@ func TestRenameSelected(t *testing.T) {
 // return them: then they are reported like the changes of other clients.
 func TestVagueStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		store := &fakeUpstream{vague: true}
 		conn := openUpstream(t, store)
 		for _, c := range []struct{ command, want string }{
@@ -161,6 +164,7 @@ func TestLateStore(t *testing.T) {
 		". STORE 2 +FLAGS.SILENT (\\Deleted)\r\n. UID EXPUNGE 7\r\n. NOOP\r\n. STATUS INBOX (MESSAGES)\r\n": {"(MESSAGES 3)\r\n", "7"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			store := &fakeUpstream{backend: mailstore.Traits{Late: true}}
 			conn := openUpstream(t, store)
 			conn.Send(script)
@@ -179,6 +183,7 @@ func TestLateStore(t *testing.T) {
 // moved (RFC 9051 §6.4.8).
 func TestHalfAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		conn := openUpstream(t, &fakeUpstream{half: true})
 		conn.Send(". CREATE Other\r\n. MOVE 2:3 Other\r\n")
 		synctest.Wait()
@@ -196,6 +201,7 @@ func TestHalfAMove(t *testing.T) {
 // together with the changes of this session.
 func TestChangeOfOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		store := &fakeUpstream{others: imap.UIDSetNum(3)}
 		conn := openUpstream(t, store)
 		conn.Send(". STORE 1 +FLAGS.SILENT (\\Flagged)\r\n")
@@ -216,6 +222,7 @@ func TestChangeOfOthers(t *testing.T) {
 // mod-sequences (RFC 7162 §3.1.2.2).
 func TestMailboxWithoutModSeqs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		conn := openUpstream(t, &fakeUpstream{none: "INBOX"})
 		does := func(command string, want ...string) {
 			t.Helper()
@@ -255,6 +262,7 @@ func TestMailboxWithoutModSeqs(t *testing.T) {
 // if the store does not count them.
 func TestDeletedUncounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{DeletedUncounted: true}})
 		conn.Send(". STORE 1:2 +FLAGS.SILENT (\\Deleted)\r\n. STATUS INBOX (DELETED DELETED-STORAGE)\r\n")
 		synctest.Wait()
@@ -274,6 +282,7 @@ func (s stamper) Receive(ctx context.Context, r io.Reader, limit int64) (mailsto
 // TestReceiver shows that the Receiver of the account's store receives appended messages.
 func TestReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		store := &fakeUpstream{}
 		store.backend.Receiver = stamper{store}
 		conn := openUpstream(t, store)
@@ -309,6 +318,7 @@ func lacking(t *testing.T, script string) (lacks mailstore.Ability) {
 // TestNamespaces shows that clients get the namespaces of a backend.
 func TestNamespaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		for want, spaces := range map[string]*imap.NamespaceData{
 			`(("" "/")) NIL NIL`:                     nil,
 			`(("INBOX/" "/")) NIL (("Public/" "/"))`: {Personal: []imap.NamespaceDescriptor{{Prefix: "INBOX/", Delim: '/'}}, Shared: []imap.NamespaceDescriptor{{Prefix: "Public/", Delim: '/'}}},
@@ -332,6 +342,7 @@ func TestEndLogin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				store := &fakeUpstream{}
 				settings := imapserver.DefaultSettings()
 				settings.MaxPerUser = 1

@@ -10,6 +10,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -137,6 +138,7 @@ func TestFetchDamaged(t *testing.T) {
 // it, without the backend. Parts of messages and other items always come from the backend.
 func TestRemoteFetchCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		source := &scriptedSource{}
 		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
 		for _, step := range []struct {
@@ -176,6 +178,7 @@ func TestRemoteFetchCache(t *testing.T) {
 // TestCutBodyIsNotCached: if an answer turns out to be invalid at its end, the next FETCH asks again.
 func TestCutBodyIsNotCached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		source := &scriptedSource{messages: []scriptedMessage{{1, []mailstore.RelayedItem{text("who", nil)}}}, failure: &mailbox.Error{Kind: mailbox.Unavailable}}
 		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
 		for _, want := range []string{"who)\r\n. NO", "whole)\r\n. OK"} {

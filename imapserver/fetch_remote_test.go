@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/imapserver/imaptest"
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/message"
@@ -131,6 +132,7 @@ func TestRemoteFetch(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				source := &scriptedSource{messages: c.messages, failure: c.failure}
 				conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
 				conn.Send(". " + c.command + "\r\n")
@@ -162,6 +164,7 @@ func TestRemoteFetch(t *testing.T) {
 // be expunged, and that it ignores them in the source's answer.
 func TestRemoteFetchExpunged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		source := &scriptedSource{messages: []scriptedMessage{{1, []mailstore.RelayedItem{size("1")}}, {2, []mailstore.RelayedItem{size("2")}}, {3, []mailstore.RelayedItem{size("3")}}}}
 		store := &fakeUpstream{backend: mailstore.Traits{Relay: source}}
 		conn := openUpstream(t, store)
@@ -281,6 +284,7 @@ func TestSearcher(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				searcher := &scriptedSearcher{finds: finds, err: c.err}
 				store := &fakeUpstream{backend: mailstore.Traits{Searcher: searcher}}
 				conn := openUpstream(t, store)

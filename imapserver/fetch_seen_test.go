@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailstore/memory"
 )
 
@@ -15,6 +16,7 @@ import (
 // waits for its client, few of them are marked.
 func TestBrokenDownload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		store := &fakeUpstream{}
 		for range 100 {
 			store.mail = append(store.mail, "Subject: x\r\n\r\n"+strings.Repeat("text\r\n", 20_000))
@@ -57,6 +59,7 @@ func TestBrokenDownload(t *testing.T) {
 // TestShutdownInDownload: a shutdown that cuts off a slow client leaves its unsent messages unread.
 func TestShutdownInDownload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		large := "Subject: x\r\n\r\n" + strings.Repeat("text\r\n", 20_000)
 		store := &fakeUpstream{mail: []string{large, large, large}}
 		store.hook = func(ctx context.Context, _ memory.Step, _ string) error { return ctx.Err() }

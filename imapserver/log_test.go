@@ -12,6 +12,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -20,6 +21,7 @@ import (
 // and does not contain the password.
 func TestLogOfFailedLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		store := &fakeUpstream{}
 		store.auth = tokenAuth{store, &mailbox.Error{Kind: mailbox.Unavailable, Op: "connect", Err: errors.New("no route")}}
 		conn := serveUpstream(t, store, imapserver.DefaultSettings()).Connect()
@@ -39,6 +41,7 @@ func TestLogOfFailedLogin(t *testing.T) {
 // learn almost nothing about it. A repeated cause is not logged each time.
 func TestLogOfFailedCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		full := &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch", Err: errors.New("the disk is full")}
 		source := &scriptedSource{failure: full}
 		store := &fakeUpstream{backend: mailstore.Traits{Relay: source}}

@@ -11,6 +11,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -40,6 +41,7 @@ func (f *fakeUpstream) deliver(t *testing.T, inbox mailbox.ID) {
 // clients count from the EXISTS in it.
 func TestSelectTellsOneMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var store *fakeUpstream
 		var inbox mailstore.Info
 		var changes atomic.Bool
@@ -73,6 +75,7 @@ func TestSelectTellsOneMoment(t *testing.T) {
 // the other. Each message must be recent in exactly one session (RFC 3501 §2.3.2).
 func TestRecentInOneSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var slow atomic.Bool
 		one, store := serveMemory(t, func(_ context.Context, step memory.Step, op string) error {
 			if step == memory.Before && op == "ClaimRecent" && slow.CompareAndSwap(true, false) {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -17,6 +18,7 @@ import (
 // works again.
 func TestNotifyAfterOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var fails atomic.Value // name of the method that fails
 		fails.Store("")
 		conn, store := serveMemory(t, func(_ context.Context, step memory.Step, op string) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -32,6 +33,7 @@ func TestStoreGoesAway(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				var goes atomic.Value // the call after which the store fails
 				var away atomic.Bool
 				goes.Store("")
@@ -87,6 +89,7 @@ func TestStoreGoesAway(t *testing.T) {
 // must get nothing.
 func TestOutageInIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var away atomic.Bool
 		var asked atomic.Int32
 		conn, store := serveMemory(t, func(_ context.Context, step memory.Step, op string) error {
@@ -152,6 +155,7 @@ func TestOutageInIdle(t *testing.T) {
 // yet. The server must not send this mod-sequence as HIGHESTMODSEQ (RFC 7162 §6).
 func TestHalfOfAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var meanwhile func()
 		conn, store := serveMemory(t, func(_ context.Context, step memory.Step, op string) error {
 			if f := meanwhile; f != nil && op == "Page" && step == memory.Before {
@@ -202,6 +206,7 @@ func TestHalfOfAChange(t *testing.T) {
 // not its SELECT names a mod-sequence (QRESYNC).
 func TestKnowsMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		conn, store := serveMemory(t, func(context.Context, memory.Step, string) error { return nil })
 		do := func(conn *imaptest.Conn, command string) string {
 			conn.Send(". " + command + "\r\n")
@@ -252,6 +257,7 @@ func TestKnowsMore(t *testing.T) {
 // also notified of these changes, even if no event has arrived yet.
 func TestStatusOfSelected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		conn, store := serveMemory(t, func(context.Context, memory.Step, string) error { return nil })
 		do := func(command string) string {
 			conn.Send(". " + command + "\r\n")

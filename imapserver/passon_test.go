@@ -11,6 +11,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -61,6 +62,7 @@ func TestPassOn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				p := c.passer
 				conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Passer: &p, Lacks: mailstore.Sharing}})
 				conn.Send(". " + c.command + "\r\n")

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // TestCommandsJustAfterExpunge: an expunge wakes a connection with NOTIFY, and two commands arrive
@@ -13,6 +14,7 @@ import (
 func TestCommandsJustAfterExpunge(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		w := newWorld(t, dir, imapserver.DefaultSettings(), 0)
 		for _, line := range []string{
 			"login A B",

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailstore/memory"
 )
 
@@ -19,6 +20,7 @@ func TestProgress(t *testing.T) {
 		"m MOVE 1:3 INBOX":    `* OK [INPROGRESS ("m" NIL NIL)] Still working` + "\r\n",
 	} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			slow := map[string]bool{}
 			conn, _ := serveMemory(t, func(ctx context.Context, step memory.Step, op string) error {
 				if slow[op] && step == memory.Before {

@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/imapserver/imaptest"
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
@@ -108,6 +109,7 @@ func TestReadAhead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				source := &numberedSource{size: c.size}
 				settings := imapserver.DefaultSettings()
 				settings.ReadAhead, settings.BodyCache = c.ahead, c.cache
@@ -134,6 +136,7 @@ func TestReadAhead(t *testing.T) {
 func TestReadAheadWaits(t *testing.T) {
 	for fails, want := range map[string][]string{"": nil, "error": {"5", "size 6:37", "6:37"}, "panic": {"5", "size 6:37", "6:37"}} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			source := &numberedSource{size: "9", pause: make(chan struct{}), fails: fails}
 			conn, store := openNumbered(t, source, imapserver.DefaultSettings())
 			conn.Send(". FETCH 1 BODY.PEEK[]\r\n. FETCH 2 BODY.PEEK[]\r\n. FETCH 3 BODY.PEEK[]\r\n. FETCH 4 BODY.PEEK[]\r\n. NOOP\r\n")
@@ -165,6 +168,7 @@ func TestReadAheadWaits(t *testing.T) {
 // TestReadAheadShutdown: the server stops although it is reading messages in advance.
 func TestReadAheadShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		conn, _ := openNumbered(t, &numberedSource{size: "9", pause: make(chan struct{})}, imapserver.DefaultSettings())
 		for n := range 4 {
 			conn.Send(fmt.Sprintf(". FETCH %d BODY.PEEK[]\r\n", n+1))

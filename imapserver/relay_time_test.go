@@ -9,6 +9,7 @@ import (
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // A halfClosing is a client that can end its input, and still read.
@@ -46,6 +47,7 @@ func TestRelayTimeLimits(t *testing.T) {
 		"C a IDLE|C DONE|EOF|1h|S + go|1h": "",
 	} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			h := newRelayHost(t)
 			ln := imaptest.NewListener()
 			h.serve(ln, imapserver.ListenerOptions{})
@@ -93,6 +95,7 @@ func TestRelayTimeLimits(t *testing.T) {
 func TestRelayHalfCloseWithTLS(t *testing.T) {
 	for _, unfinished := range []string{"", "c APPEND x {9+}\r\nabc"} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			h := newRelayHost(t)
 			ln := imaptest.NewListener()
 			h.serve(ln, imapserver.ListenerOptions{})

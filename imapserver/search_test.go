@@ -12,6 +12,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -109,6 +110,7 @@ func TestSearchAgain(t *testing.T) {
 // it could be wrong.
 func TestSearchWithoutBodies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		const mails = 30
 		unreadable, asked := 0, 0
 		store := &fakeUpstream{mail: slices.Repeat([]string{"Subject: x\r\n\r\nneedle\r\n"}, mails)}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -19,6 +20,7 @@ import (
 // the client has missed follow later. Until then no HIGHESTMODSEQ includes them (RFC 7162 §3.2).
 func TestSelectWithoutFlags(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var away atomic.Bool
 		conn, store := serveMemory(t, func(_ context.Context, step memory.Step, op string) error {
 			if away.Load() && op == "Page" && step == memory.Before {
@@ -59,6 +61,7 @@ func TestSelectWithoutFlags(t *testing.T) {
 // node has claimed (RFC 3501 §2.3.2).
 func TestExamineClaimed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		conn, store := serveMemory(t, func(context.Context, memory.Step, string) error { return nil })
 		second := store.ln.Connect()
 		for _, c := range []interface{ Send(string) }{conn, second} {
@@ -85,6 +88,7 @@ func TestExamineClaimed(t *testing.T) {
 // whose EXPUNGE has not been sent yet.
 func TestRecentOfOneMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var expunge func(imap.UID)
 		var claiming atomic.Bool
 		conn, store := serveMemory(t, func(_ context.Context, step memory.Step, op string) error {

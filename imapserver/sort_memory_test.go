@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -16,6 +17,7 @@ import (
 // those that give up leave nothing behind.
 func TestSortQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		const limit = 1000
 		var q sortQueue
 		var used, done atomic.Int64
@@ -50,6 +52,7 @@ func TestSortQueue(t *testing.T) {
 // TestSortQueueIsFair: the many commands of one user delay no other user.
 func TestSortQueueIsFair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var q sortQueue
 		run := func(user byte) {
 			end, err := q.wait(t.Context(), mailbox.AccountID{user}, 900, 1000)

@@ -12,6 +12,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -79,6 +80,7 @@ func TestSortRemote(t *testing.T) {
 // the others.
 func TestSortContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		received := func(uid imap.UID, day int) scriptedMessage {
 			return scriptedMessage{uid, []mailstore.RelayedItem{{Name: "RFC822.SIZE", Value: []byte("5")},
 				{Name: "INTERNALDATE", Value: fmt.Appendf(nil, "\"%02d-Feb-2024 03:04:05 +0100\"", day)}}}
@@ -104,6 +106,7 @@ func TestSortContinues(t *testing.T) {
 // attempt reads it again.
 func TestSortInvalidDate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		message := func(uid imap.UID, date string) scriptedMessage {
 			items := []mailstore.RelayedItem{{Name: "RFC822.SIZE", Value: []byte("5")}}
 			if date != "" {

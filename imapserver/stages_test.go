@@ -17,6 +17,7 @@ import (
 	"github.com/starling-mail/starling/imapserver/imaptest"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -39,6 +40,7 @@ func TestSilencesAreRecorded(t *testing.T) {
 		{"a NOTIFY SET (SELECTED (MessageNew MessageExpunge))\r\n", "", time.Minute, 0, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			ln, stages, _, _ := serveRecorded(t, nil)
 			c := ln.Connect()
 			c.Send("a LOGIN alice secret\r\na SELECT INBOX\r\n" + test.before)
@@ -73,6 +75,7 @@ func (c heldCredential) Hold(h mailbox.CredentialHolder) { c.holders <- h }
 func TestLostLoginsAreRecorded(t *testing.T) {
 	for kind, want := range map[mailbox.Kind]stage.Outcome{mailbox.NoPerm: stage.Refused, mailbox.Unavailable: stage.Failed} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			credential := heldCredential{holders: make(chan mailbox.CredentialHolder, 1)}
 			ln, stages, _, server := serveRecorded(t, credential)
 			for _, user := range []string{"alice", "bob"} {
@@ -99,6 +102,7 @@ func TestLostLoginsAreRecorded(t *testing.T) {
 func TestReplacedInboxIsRecorded(t *testing.T) {
 	for name, isSymptom := range map[string]bool{"INBOX": true, "Work": false} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			ln, stages, store, _ := serveRecorded(t, nil)
 			for _, user := range []string{"alice", "bob"} {
 				c := ln.Connect()
@@ -137,6 +141,7 @@ func (c distantConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: c.address, 
 // TestLoginsWithoutTLSHaveARemedy: a load balancer may have ended TLS without saying so.
 func TestLoginsWithoutTLSHaveARemedy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		ln, stages, _, _ := serveRecorded(t, nil)
 		for i := range 10 {
 			c := distantConn{imaptest.NewConn(), net.IPv4(192, 0, 2, byte(i+1))}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -18,6 +19,7 @@ import (
 func TestExpungedDuringStore(t *testing.T) {
 	for command, want := range map[string]string{"STORE": ". NO [EXPUNGEISSUED]", "UID STORE": ". OK"} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			var meanwhile func()
 			conn, store := serveMemory(t, func(_ context.Context, step memory.Step, op string) error {
 				if op == "UpdateFlags" && step == memory.Before {

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -41,6 +42,7 @@ func (m manyStore) Watch(mailbox.ID) (stop func()) { return nil }
 // get the store's state. Mailboxes without Views are not read.
 func TestCompareAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		const watched, unwatched, rate = 40, 10, 20
 		bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
 		defer bus.Close(context.Background())

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -17,6 +18,7 @@ import (
 // still have the state that the clients know.
 func TestLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		bus := eventbus.New(eventbus.Options{Delivery: eventbus.Async, QueueLimit: 2, Log: zerolog.Nop()})
 		store := newFakeStore(bus.Publish)
 		set := New(Options{Store: store, Bus: bus, Log: zerolog.Nop()})

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/eventbus/durable"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -40,6 +41,7 @@ func (l *lines) text() string {
 // continues with the remaining events, and the log says that events were missed.
 func TestMissedForGood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var log lines
 		const retention = time.Hour
 		s := memory.New(memory.Options{FeedRetention: retention, GroupRetention: retention}).Open(memory.Node{})
@@ -104,6 +106,7 @@ func TestPauseWithoutDatabase(t *testing.T) {
 	for name, own := range map[string]bool{"own": true, "other": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				s := memory.New(memory.Options{}).Open(memory.Node{})
 				box := inbox(t, s)
 				one, two := &stuck{Groups: s}, &stuck{Groups: memory.New(memory.Options{}).Open(memory.Node{})}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/eventbus/durable"
 	"github.com/starling-mail/starling/eventbus/durable/durabletest"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/memory"
@@ -59,6 +60,7 @@ func mustWrite(t *testing.T, s mailstore.Store, box mailbox.ID) {
 // holder of the lease has just stopped.
 func TestAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		n := inMemory(t, nil)
 		box := inbox(t, n.Stores[0])
 		handled := make(chan time.Time, 1)
@@ -93,6 +95,7 @@ func TestAtOnce(t *testing.T) {
 // There are no other calls.
 func TestIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var mu sync.Mutex
 		calls := make(map[string]int)
 		n := inMemory(t, func(_ context.Context, step memory.Step, op string) error {
@@ -133,6 +136,7 @@ func (l later) RetryAfter() time.Duration { return time.Duration(l) }
 // listener asks for another pause.
 func TestPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		n := inMemory(t, nil)
 		box := inbox(t, n.Stores[0])
 		var at []time.Time
@@ -166,6 +170,7 @@ func TestPauses(t *testing.T) {
 // letters fill its queue, and then waits for an operator. No event is lost or repeated.
 func TestManyDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		n := inMemory(t, nil)
 		n.Options.Queue, n.Options.Attempts = 8, 1
 		box := inbox(t, n.Stores[0])
@@ -218,6 +223,7 @@ func TestManyDeadLetters(t *testing.T) {
 // until all of them are handled. The next node handles the rest.
 func TestStopWithBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		n := inMemory(t, nil)
 		n.Options.Batch = 1
 		box := inbox(t, n.Stores[0])

@@ -18,6 +18,7 @@ import (
 
 	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -428,6 +429,7 @@ func TestFetcherHoldsNothing(t *testing.T) {
 // MaxConnections do not read their answers.
 func TestSlowReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		s := messageServer(func(command string) string {
 			if strings.HasPrefix(command, "UID FETCH") {
 				return "* 1 FETCH (UID 1 BODY[] {2}\nab)\n$ OK\n"

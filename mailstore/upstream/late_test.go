@@ -13,6 +13,7 @@ import (
 
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/tracker"
 )
@@ -101,6 +102,7 @@ func TestLateMessage(t *testing.T) {
 		}
 		for left := 1; left <= 12; left++ {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				l := &lateServer{modseq: 5, added: []int{1, 2, 3, 4, 5}, flags: []int{1, 2, 3, 4, 5}, shown: map[*imaptest.Conn]int{}, told: map[*imaptest.Conn]int{}}
 				l.server = newLoginServer(t, caps, func(command string) string {
 					if strings.HasPrefix(command, "ENABLE") {

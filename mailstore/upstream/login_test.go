@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
@@ -76,6 +77,7 @@ func TestLoginWaits(t *testing.T) {
 func TestAddressForDovecot(t *testing.T) {
 	for hello, want := range map[string]int{"Dovecot (Debian) ready.": 1, "Courier-IMAP ready.": 0} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			st := newLoginServer(t, "ID", nil)
 			st.hello = hello
 			s := openTestStore(t, options(st.o.Dialer))

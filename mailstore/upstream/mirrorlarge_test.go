@@ -11,6 +11,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"pgregory.net/rapid"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
@@ -107,6 +108,7 @@ func TestLargeMailboxIsListedAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				s := newLargeServer("")
 				s.visit(t)
 				s.visit(t)

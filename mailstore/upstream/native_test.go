@@ -10,6 +10,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -52,6 +53,7 @@ func answering(t *testing.T, answers map[string]string) *scriptedServer {
 // in it.
 func TestNativeSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		s := answering(t, map[string]string{
 			"EXAMINE":                     "* OK [UNSEEN 5] x\n" + strings.Replace(examined(50, 10), "3 EXISTS", "6 EXISTS", 1),
 			"UID SEARCH RETURN (ALL) ALL": "* ESEARCH UID ALL 1:3,8:12\n$ OK\n",
@@ -85,6 +87,7 @@ func TestNth(t *testing.T) {
 func TestNativeSnapshotOfBillions(t *testing.T) {
 	for exists, want := range map[string]mailbox.Kind{"3": mailbox.Unavailable, "4294967294": mailbox.Limit} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			s := answering(t, map[string]string{
 				"EXAMINE":                     strings.Replace(examined(50, 4294967295), "3 EXISTS", exists+" EXISTS", 1),
 				"UID SEARCH RETURN (ALL) ALL": "* ESEARCH UID ALL 1:4294967294\n$ OK\n",
@@ -101,6 +104,7 @@ func TestNativeSnapshotOfBillions(t *testing.T) {
 // results.
 func TestNativeKeywords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		rows := ""
 		for i := range 100 {
 			rows += fmt.Sprintf("* %d FETCH (UID %d MODSEQ (60) FLAGS (%s%d))\n", i+1, i+1, strings.Repeat("x", 900), i)
@@ -164,6 +168,7 @@ func TestOlderState(t *testing.T) {
 		for _, oldAnswers := range []int{0, 1, behindTries - 1, behindTries} {
 			t.Run(fmt.Sprint(name, " after ", oldAnswers), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
+					testwait.LimitBubble(t)
 					left := oldAnswers
 					s := newScriptedServer(t, func(s *scriptedServer) {
 						s.caps = "ESEARCH QRESYNC"
@@ -200,6 +205,7 @@ func TestOlderState(t *testing.T) {
 // TestChangesSinceHigherModSeq: a tracker that remembers more than the server has needs a snapshot.
 func TestChangesSinceHigherModSeq(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		n, h := answering(t, map[string]string{"EXAMINE": examined(99, 10)}).numbered()
 		change, ok, err := n.changesSince(t.Context(), 101)
 		same(t, "result", []any{change, ok, err, h.ended}, []any{nil, false, nil, "[]"})
@@ -209,6 +215,7 @@ func TestChangesSinceHigherModSeq(t *testing.T) {
 // TestExpungeDuringSnapshot: the snapshot must not lack a message that exists at its mod-sequence.
 func TestExpungeDuringSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		answer := examined(100, 10)
 		s := newScriptedServer(t, func(s *scriptedServer) {
 			s.caps = "ESEARCH QRESYNC"
@@ -239,6 +246,7 @@ func TestNativeGone(t *testing.T) {
 		"$ NO [NONEXISTENT] no\n": mailbox.EventDeleted, "* OK [UIDVALIDITY 8] x\n* OK [HIGHESTMODSEQ 9] x\n$ OK\n": mailbox.EventUIDValidityChanged,
 		"* OK [UIDVALIDITY 7] x\n* OK [NOMODSEQ] x\n$ OK\n": mailbox.EventUIDValidityChanged, "$ NO [UNAVAILABLE] no\n": 0} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			s := answering(t, map[string]string{"EXAMINE": answer})
 			for i, ask := range []func(n *nativeSource) error{
 				func(n *nativeSource) error { _, err := n.snapshot(t.Context()); return err },
@@ -268,6 +276,7 @@ func TestNativeGone(t *testing.T) {
 // maxSpan, a SEARCH must find the existing ones first.
 func TestNativePage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		row := func(uid, modseq int, flags string) string {
 			return fmt.Sprintf("* %d FETCH (UID %d MODSEQ (%d) FLAGS (%s))\n", uid, uid, modseq, flags)
 		}
@@ -315,6 +324,7 @@ func TestNativePage(t *testing.T) {
 // TestMerged checks that a Change has Merged set if it combines several transactions.
 func TestMerged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		answers := map[string]string{}
 		s := answering(t, answers)
 		n, _ := s.numbered()

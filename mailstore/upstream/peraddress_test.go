@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -18,6 +19,7 @@ import (
 func TestFewPerAddress(t *testing.T) {
 	const allowed, users = 4, 7
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		log := &logLines{times: map[string]int{}}
 		st := newLoginServer(t, "", nil)
 		st.most = allowed

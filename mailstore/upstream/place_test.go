@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
@@ -24,6 +25,7 @@ import (
 // first. The mailboxes keep their IDs.
 func TestMovedUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		f := newFleet(t, "one two", nil)
 		defer f.Close()
 		f.at("ada", "one")
@@ -76,6 +78,7 @@ func TestMovedUser(t *testing.T) {
 // gets the new one. A wrong password is sent to the right server only once.
 func TestMovedWhileRemembered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		f := newFleet(t, "one two", func(o *ServerOptions) {
 			locate := o.Locate
 			o.Locate = func(ctx context.Context, q Question) (Place, error) {
@@ -109,6 +112,7 @@ func TestMovedWhileRemembered(t *testing.T) {
 // TestServerDown: while a server is down, only its own users wait.
 func TestServerDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		f := newFleet(t, "one two home", nil)
 		defer f.Close()
 		f.at("ada", "one")
@@ -142,6 +146,7 @@ func TestServerDown(t *testing.T) {
 // TestLookupFails: if a lookup names no valid server, the login fails for now, and no server is asked. Only the lookup itself can refuse a password.
 func TestLookupFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		f := newFleet(t, "one", func(o *ServerOptions) {
 			o.MaxServers = 2
 			o.Dialer.Addr = ""
@@ -197,6 +202,7 @@ func TestLookupFails(t *testing.T) {
 // TestLoop: the server of a user leads back to the same login. The chain of logins ends soon.
 func TestLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		var f *fleet
 		f = newFleet(t, "one", func(o *ServerOptions) {
 			o.LoginBurst, o.LoginInterval = 1000, 0
@@ -223,6 +229,7 @@ func TestLoop(t *testing.T) {
 // then verified the password itself.
 func TestOtherCredentials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		f := newFleet(t, "one", nil)
 		defer f.Close()
 		f.at("ada@example.org", "one")
@@ -261,6 +268,7 @@ func TestOtherCredentials(t *testing.T) {
 func TestLeaveAndLost(t *testing.T) {
 	for name, limit := range map[string]time.Duration{"leave": evictAfter, "lost": 0} {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			f := newFleet(t, "one two", nil)
 			defer f.Close()
 			take, released := make(chan struct{}), 0
@@ -310,6 +318,7 @@ func TestLeaveAndLost(t *testing.T) {
 // at once, and not after the login.
 func TestLostDuringLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		f := newFleet(t, "one", nil)
 		defer f.Close()
 		f.at("ada", "one")
@@ -331,6 +340,7 @@ func TestLostDuringLogin(t *testing.T) {
 // servers (see fleet), each Place is released once, and nothing is left.
 func TestManyMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		servers := strings.Fields("one two three four")
 		var given, released atomic.Int64
 		var mu sync.Mutex

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -43,6 +44,7 @@ func (p *busyPeer) Ask(ctx context.Context, _ string, request []byte) ([]byte, e
 // the requests of the election.
 func TestRequestLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		p := &busyPeer{slots: make(chan struct{}, 64)}
 		s := Open(StoreOptions{Peers: p, Takeover: time.Second})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/starling-mail/starling/imapserver/imaptest"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
@@ -158,6 +159,7 @@ func (s *scriptedServer) heard(command string) (n int) {
 func oddServer(t *testing.T, caps string, reply func(command string) string, change func(*ServerOptions), f func(s *testStore, st *scriptedServer)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		st := newLoginServer(t, caps, reply)
 		o := options(st.o.Dialer)
 		if change != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/memory"
 	"github.com/starling-mail/starling/mailstore/routed"
@@ -66,6 +67,7 @@ type siteNode struct {
 // onSite runs f with a site. ada has the password "secret"; the master user has "toor".
 func onSite(t *testing.T, nodes int, change func(*upstream.ServerOptions), f func(s *site)) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		t.Cleanup(func() { time.Sleep(roundTrip) }) // until the last messages have arrived
 		s := &site{T: t, conns: map[*imaptest.Conn]bool{}}
 		s.newOwner("secret")

@@ -9,12 +9,14 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailstore"
 )
 
 // TestStats checks that events are counted for the right server.
 func TestStats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		st := newLoginServer(t, "", func(command string) string {
 			if command == `LOGIN "ada" "wrong"` {
 				return "$ NO [AUTHENTICATIONFAILED] no\n"

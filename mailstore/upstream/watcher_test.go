@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/mailstore/upstream/pool"
@@ -204,6 +205,7 @@ func same(t *testing.T, what string, got, want any) {
 // it stops.
 func TestWatcherIdles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		s := newScriptedServer(t, func(s *scriptedServer) { s.o.CompareInterval = 0 })
 		f := &countingSyncer{server: 100}
 		w, n := s.watch(f)
@@ -242,6 +244,7 @@ func TestWatcherIdles(t *testing.T) {
 // during a refresh needs another refresh, since the server may have answered before the call.
 func TestResyncsAreServedTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		s := newScriptedServer(t, nil)
 		f := &countingSyncer{server: 100, slow: time.Second}
 		w, n := s.watch(f)
@@ -285,6 +288,7 @@ func TestResyncsAreServedTogether(t *testing.T) {
 // is down, and that changes made meanwhile are published when it is back.
 func TestWatcherComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		s := newScriptedServer(t, nil)
 		f := &countingSyncer{server: 100}
 		w, n := s.watch(f)
@@ -318,6 +322,7 @@ func TestWatcherComesBack(t *testing.T) {
 // and not for each mailbox.
 func TestWatchersLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		log := &logLines{times: map[string]int{}}
 		s := newScriptedServer(t, func(s *scriptedServer) { s.o.Log = zerolog.New(log).Level(zerolog.InfoLevel) })
 		const many = 30

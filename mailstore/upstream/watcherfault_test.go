@@ -13,6 +13,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
@@ -51,6 +52,7 @@ func TestWatcherFaults(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				ill := true
 				s := newScriptedServer(t, func(s *scriptedServer) {
 					s.reply = func(command string) string {
@@ -104,6 +106,7 @@ func TestWatcherEnds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				gone := false
 				s := newScriptedServer(t, func(s *scriptedServer) {
 					s.reply = func(command string) string {
@@ -157,6 +160,7 @@ func TestWatcherStops(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				s := newScriptedServer(t, func(s *scriptedServer) {
 					s.reply = func(command string) string {
 						if c.command != "" && strings.HasPrefix(command, c.command) {
@@ -197,6 +201,7 @@ func TestWatcherStops(t *testing.T) {
 // out, but the change must be published later, on the same connection.
 func TestLateDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		s := newScriptedServer(t, func(s *scriptedServer) {
 			s.reply = func(command string) string {
 				if command != "DONE" {
@@ -227,6 +232,7 @@ func TestLateDone(t *testing.T) {
 // happens, and often again after a change.
 func TestPolling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		exists := ""
 		s := newScriptedServer(t, func(s *scriptedServer) {
 			s.caps = "UIDPLUS"
@@ -269,6 +275,7 @@ func TestIdleRefused(t *testing.T) {
 	for name, answer := range map[string]string{"refused": "$ NO not now\n", "ended immediately": "+ idling\n$ OK enough\n"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
 				s := newScriptedServer(t, func(s *scriptedServer) {
 					s.o.CompareInterval = 0
 					s.reply = func(command string) string {
@@ -309,6 +316,7 @@ func (f *failingSyncer) refresh(ctx context.Context, c *conn.Conn, full bool, wr
 // TestFailedResyncKeepsItsCallers: the next attempt answers them.
 func TestFailedResyncKeepsItsCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		s := newScriptedServer(t, nil)
 		f := &failingSyncer{countingSyncer: countingSyncer{server: 100}}
 		w, _ := s.watch(f)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // ables returns the values passed to able.
@@ -24,6 +26,7 @@ func (n *recordingHost) ables() []bool {
 // connection is free.
 func TestTooManyWatchers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		log := &logLines{times: map[string]int{}}
 		messages := 1
 		s := newScriptedServer(t, func(s *scriptedServer) {

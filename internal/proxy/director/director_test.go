@@ -17,6 +17,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -102,6 +103,7 @@ func TestShares(t *testing.T) {
 // TestMoved: an administrator's decisions move users, outlive a restart and can be withdrawn.
 func TestMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		file := filepath.Join(t.TempDir(), "decisions.json")
 		d := alone(t, file)
 		h := d.mustHold(t, "ada")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -49,6 +50,7 @@ var testServers = []string{"a", "b", "c"}
 // inBubble runs a test with a network whose time is fake.
 func inBubble(t *testing.T, seed uint64, test func(*testing.T, *network)) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		n := &network{t: t, folder: t.TempDir(), settings: map[string]Settings{}, r: rand.New(rand.NewPCG(seed, 1)), nodes: map[string]*Director{},
 			released: map[string]bool{}, cut: map[[2]string]bool{}, suspended: map[string]chan struct{}{}, changed: make(chan struct{})}
 		test(t, n)

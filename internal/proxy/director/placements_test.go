@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 var done = placement.Migration{State: placement.Done, From: "old", To: "pool"}
@@ -55,6 +56,7 @@ func TestNodesLearnPlacements(t *testing.T) {
 // TestMoveKeepsPlacement moves a migrated user within the pool, and undoes the move.
 func TestMoveKeepsPlacement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		d := mustNew(t, Options{Settings: Settings{Lease: lease}})
 		decide := func(value string) {
 			time.Sleep(time.Second)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -32,6 +33,7 @@ func (s *site) Switching(user string) <-chan struct{} {
 
 func inBubble(t *testing.T, test func(*testing.T, *site)) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		s := &site{known: make(chan struct{})}
 		close(s.known)
 		s.Gate = New(s, func(mailbox.AccountID) bool { return s.online.Load() })

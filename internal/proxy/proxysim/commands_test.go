@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 var update = flag.Bool("update", false, "rewrite testdata/commands.txt")
@@ -50,6 +52,7 @@ var commonCommands = []string{
 // second.
 func recordCommands(t *testing.T, s scenario, session []string, proxied bool) (commands [][]string) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		ada := secret{kind: password, text: "secret0", user: "ada"}
 		s.nodes = 1
 		s.hidden = append([]string{"OBJECTID"}, s.hidden...)

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 var overheadSeeds = flag.Uint64("overhead-seeds", 2, "the number of seeds of TestOverhead")
@@ -118,6 +120,7 @@ func (r *run) measure(c *client, command string) (spent cost) {
 // measureForms runs forms on one connection that has selected home.
 func measureForms(t *testing.T, s scenario, home string, forms []form, proxied bool) (costs []cost) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		s.nodes = 1
 		s.dovecot = true
 		s.hidden = append([]string{"OBJECTID"}, s.hidden...)

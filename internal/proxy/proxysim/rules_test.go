@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 var (
@@ -148,6 +150,7 @@ func TestManyChangesDuringCommand(t *testing.T) {
 	const doublings = 13
 	for backend, hidden := range backendKinds {
 		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
 			s := &scenario{
 				nodes:     1,
 				hidden:    strings.Fields(hidden),

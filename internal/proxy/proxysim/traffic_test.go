@@ -5,12 +5,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // TestTrafficOfLargeCluster checks that a user with devices on two of 100 nodes causes a few messages
 // between nodes, and none while nothing happens.
 func TestTrafficOfLargeCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		t.Cleanup(func() { elapse(2 * slowness) }) // until the gates have ended
 		ada := secret{kind: password, text: "secret1", user: "ada"}
 		b := newBackend(t, &scenario{nodes: 100, roundTrip: 10 * time.Millisecond, clients: []profile{{secret: ada}}})
