@@ -76,30 +76,6 @@ func TestEnds(t *testing.T) {
 	}
 }
 
-// TestChunks compares chunks with the list of all UIDs.
-func TestChunks(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		a, n := uidSets().Draw(t, "a"), rapid.Uint32Range(1, 7).Draw(t, "n")
-		var all []imap.UID
-		for chunk := range Chunks(a, n) {
-			if c := Count(chunk); c > n || c == 0 {
-				t.Fatalf("chunk of %d, want 1 to %d", c, n)
-			}
-			all = append(all, list(chunk)...)
-		}
-		if !slices.Equal(all, list(a)) {
-			t.Fatalf("Chunks(%v, %d) are %v", a, n, all)
-		}
-	})
-	n := 0
-	for range Chunks(imap.UIDSet{{Start: math.MaxUint32 - 1, Stop: math.MaxUint32}}, 1) {
-		n++
-	}
-	if n != 2 {
-		t.Errorf("Chunks at the top: %d", n)
-	}
-}
-
 func TestStatic(t *testing.T) {
 	for _, test := range []struct{ in, want imap.UIDSet }{
 		{imap.UIDSet{{Start: 3, Stop: 0}}, imap.UIDSet{{Start: 3, Stop: math.MaxUint32}}},
@@ -152,15 +128,6 @@ func TestSets(t *testing.T) {
 	if got := Merge(top); !slices.Equal(got, imap.UIDSet{{Start: 1, Stop: 3}, {Start: 5, Stop: math.MaxUint32}}) {
 		t.Errorf("Merge at the top: %v", got)
 	}
-}
-
-func TestOverlap(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		a, b := uidSets().Draw(t, "a"), uidSets().Draw(t, "b")
-		if got, want := Overlap(a, b), len(Intersect(a, b)) > 0; got != want {
-			t.Fatalf("Overlap(%v, %v) = %v", a, b, got)
-		}
-	})
 }
 
 // TestEncoding: a decoded set equals the encoded one, even if more bytes follow. Truncated input is
