@@ -142,8 +142,8 @@ func (x *Index) shorten(i, splitAt int) {
 	uids := s.uids(&room)
 	first := uids[0] >> blockShift
 	// A bitmap may take up to twice the memory of the list, because it answers faster and grows by
-	// blocks instead of segments.
-	if blocks := int(s.last>>blockShift-first) + 1; blocks <= maxBlocks && blocks*blockBytes <= 2*len(s.list) {
+	// blocks instead of segments. No list is large enough to pay for maxBlocks.
+	if blocks := int(s.last>>blockShift-first) + 1; blocks*blockBytes <= 2*len(s.list) {
 		s.first, s.list = first, nil
 		s.bitmap = newDense(s.base(), blocks, uids)
 		return

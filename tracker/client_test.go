@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -209,6 +210,9 @@ func newBus(t testing.TB, o eventbus.Options) *eventbus.Bus {
 
 // newSet returns a Set with a fake store that publishes on the bus of the Set.
 func newSet(t testing.TB) (*Set, *fakeStore) {
+	if _, isBenchmark := t.(*testing.B); !isBenchmark {
+		testwait.Limit(t)
+	}
 	bus := newBus(t, eventbus.Options{})
 	store := newFakeStore(bus.Publish)
 	s := New(Options{Store: store, Bus: bus, Log: zerolog.Nop()})

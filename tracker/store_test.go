@@ -33,6 +33,10 @@ type fakeStore struct {
 	before      func(op string) // called before each read, without the lock
 	after       func(op string) // called after each read, without the lock
 	reads       map[string]int
+
+	// If set, these falsify the answers.
+	editChange   func(*mailbox.Change)
+	editSnapshot func(*mailstore.Snapshot)
 }
 
 func (s *fakeStore) Watch(mailbox.ID) (stop func()) { return nil }
@@ -269,6 +273,9 @@ func (s *fakeStore) Snapshot(_ context.Context, box mailbox.ID) (*mailstore.Snap
 			snap.FirstUnseen = uid
 		}
 	}
+	if s.editSnapshot != nil {
+		s.editSnapshot(snap)
+	}
 	return snap, nil
 }
 
@@ -292,6 +299,9 @@ func (s *fakeStore) ChangesSince(_ context.Context, box mailbox.ID, since mailbo
 		if m > since {
 			c.Expunged.AddNum(uid)
 		}
+	}
+	if s.editChange != nil {
+		s.editChange(c)
 	}
 	return c, true, nil
 }

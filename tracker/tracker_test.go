@@ -18,8 +18,8 @@ import (
 // The network delivers events only when f calls deliver.
 func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 	t.Helper()
+	testwait.Limit(t)
 	synctest.Test(t, func(t *testing.T) {
-		testwait.LimitBubble(t)
 		w := newWorld()
 		defer w.close()
 		f(t, w)

@@ -13,9 +13,9 @@ func TestBubbleLimitNamesTheWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reports := make(chan string)
 		start := time.Now()
-		watchCaller("TestName", func(report string) { reports <- report })
+		watch("TestName", bubbleLimit, ownHeader(), func(report string) { reports <- report })
 		report := awaitReport(reports)
-		if !strings.HasPrefix(report, "TestName") || !strings.Contains(report, "awaitReport") || strings.Contains(report, "stackOf") {
+		if !strings.HasPrefix(report, "TestName") || !strings.Contains(report, "awaitReport") || strings.Count(report, "\n\n") != 1 {
 			t.Errorf("got %s, want the test's name and only its stack", report)
 		}
 		if took := time.Since(start); took != bubbleLimit {
@@ -26,7 +26,7 @@ func TestBubbleLimitNamesTheWait(t *testing.T) {
 
 func TestBubbleLimitEndsWithTheTest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		stop := watchCaller("TestName", func(report string) { t.Error(report) })
+		stop := watch("TestName", bubbleLimit, ownHeader(), func(report string) { t.Error(report) })
 		stop()
 		time.Sleep(2 * bubbleLimit)
 	})
