@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -26,20 +27,20 @@ type options struct {
 	match     *regexp.Regexp
 	sample    int
 	seed      uint64
-	tests     *regexp.Regexp
+	tests     map[string]*regexp.Regexp // by the name of a package; without an entry, all tests run
 	budget    time.Duration
 	minimum   int // percent
 }
 
 func main() {
-	opts := options{match: regexp.MustCompile(""), tests: regexp.MustCompile("")}
+	opts := options{match: regexp.MustCompile(""), tests: map[string]*regexp.Regexp{}}
 	flag.BoolVar(&opts.list, "list", false, "print the mutants, and run no tests")
 	flag.BoolVar(&opts.uncovered, "uncovered", false, "print the mutants that affect no test, and try none")
 	flag.TextVar(opts.match, "match", opts.match, "only mutants whose FILE:LINE matches this `regexp`")
 	flag.IntVar(&opts.sample, "sample", 0, "draw this many mutants at random (default: all)")
 	flag.Uint64Var(&opts.seed, "seed", 1, "seed of the sample")
-	flag.TextVar(opts.tests, "run", opts.tests, "only tests whose name matches this `regexp`")
-	flag.DurationVar(&opts.budget, "budget", 0, "a mutant survives after passing tests for this much processor time (default: no limit)")
+	flag.Func("run", "in a package, run only the matching tests: `NAME:REGEXP`; may be repeated", opts.selectTests)
+	flag.DurationVar(&opts.budget, "budget", 0, "the tests of one mutant may take this much processor time (default: no limit)")
 	flag.IntVar(&opts.minimum, "min", 0, "fail if the tests notice less than this `percentage`")
 	flag.Parse()
 
@@ -50,6 +51,15 @@ func main() {
 		fmt.Fprintln(os.Stderr, "mutate:", err)
 		os.Exit(1)
 	}
+}
+
+func (o options) selectTests(argument string) (err error) {
+	name, pattern, found := strings.Cut(argument, ":")
+	if !found {
+		return errors.New("want NAME:REGEXP")
+	}
+	o.tests[name], err = regexp.Compile(pattern)
+	return err
 }
 
 func run(ctx context.Context, out io.Writer, opts options, targets []string) error {
@@ -137,7 +147,7 @@ func (r report) test(ctx context.Context, pkg *goPackage, mutants []mutant, opts
 	if err := os.Chmod(dir, 0o711); err != nil {
 		return err
 	}
-	s, err := newSuite(ctx, pkg, dir, opts.tests)
+	s, err := newSuite(ctx, pkg, dir, opts.tests[pkg.Name])
 	if err != nil {
 		return err
 	}

@@ -146,8 +146,7 @@ func TestVerdicts(t *testing.T) {
 	}
 
 	var out strings.Builder
-	all := regexp.MustCompile("")
-	err := run(t.Context(), &out, options{match: all, tests: all, minimum: 61}, []string{"abs.go"})
+	err := run(t.Context(), &out, options{match: regexp.MustCompile(""), minimum: 61}, []string{"abs.go"})
 	if err == nil || !strings.Contains(err.Error(), "less than 61 %") {
 		t.Errorf("a score of 60 %%: %v", err)
 	}

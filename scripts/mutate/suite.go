@@ -65,7 +65,8 @@ type suite struct {
 	tests   []test // the fastest first
 }
 
-// newSuite compiles the tests in dir. It runs each selected test once, to learn which mutants affect it.
+// newSuite compiles the tests in dir. It runs each test once, to learn which mutants affect it.
+// selected may be nil.
 func newSuite(ctx context.Context, pkg *goPackage, dir string, selected *regexp.Regexp) (*suite, error) {
 	program, err := pkg.compile(ctx, dir)
 	if err != nil {
@@ -81,7 +82,7 @@ func newSuite(ctx context.Context, pkg *goPackage, dir string, selected *regexp.
 		return nil, fmt.Errorf("listing the tests of %s: %w\n%s", pkg.Dir, err, names)
 	}
 	for name := range strings.FieldsSeq(string(names)) {
-		if !selected.MatchString(name) {
+		if selected != nil && !selected.MatchString(name) {
 			continue
 		}
 		t, err := s.measure(ctx, name)
@@ -126,7 +127,7 @@ func (s *suite) measure(ctx context.Context, name string) (test, error) {
 }
 
 // try runs the tests that m affects until one fails, and names that test. With a budget other than
-// 0, it starts no further test after that much processor time.
+// 0, it skips the tests that would exceed this processor time.
 func (s *suite) try(ctx context.Context, m mutant, budget time.Duration) (v verdict, failed string) {
 	v = uncovered
 	var spent time.Duration
@@ -134,8 +135,9 @@ func (s *suite) try(ctx context.Context, m mutant, budget time.Duration) (v verd
 		if !t.affected[m.id] {
 			continue
 		}
-		if budget > 0 && spent > budget {
-			break
+		v = survived
+		if budget > 0 && spent+t.cost.processor > budget {
+			continue
 		}
 		limit := cost{
 			processor: limitFactor*t.cost.processor + processorMargin,
@@ -150,7 +152,6 @@ func (s *suite) try(ctx context.Context, m mutant, budget time.Duration) (v verd
 		if err != nil {
 			return noticed, t.name
 		}
-		v = survived
 		spent += t.cost.processor
 	}
 	return v, ""
