@@ -1,8 +1,6 @@
 package cleanup
 
 import (
-	"context"
-	"errors"
 	"testing"
 	"time"
 
@@ -42,7 +40,7 @@ func TestUnusualNumberOfOrphans(t *testing.T) {
 	for _, c := range []struct {
 		orphans, blobs int
 		stops          bool
-	}{{5, 5, false}, {6, 119, true}, {6, 120, false}, {1000, 1e6, false}, {1001, 1e6, true}} {
+	}{{5, 5, false}, {6, 6, true}, {6, 119, true}, {6, 120, false}, {1000, 1e6, false}, {1001, 1e6, true}} {
 		s := Survey{Blobs: c.blobs, Orphans: make([]blob.Info, c.orphans)}
 		var r Record
 		if stops := r.objection(s, false) != ""; stops != c.stops {
@@ -77,22 +75,8 @@ func TestClock(t *testing.T) {
 	}
 }
 
-// A memoryRecord is a RecordStore.
-type memoryRecord struct{ record Record }
-
-func (m *memoryRecord) Load(context.Context) (*Record, error) { return new(m.record), nil }
-func (m *memoryRecord) Name() string                          { return "record" }
-
-func (m *memoryRecord) Delete(context.Context) error { return errors.ErrUnsupported }
-
-func (m *memoryRecord) Save(_ context.Context, r *Record) error {
-	m.record = *r
-	return nil
-}
-
 // TestProbation checks that only a restart or failover under a running node needs no quarantine.
 func TestProbation(t *testing.T) {
-	owner := History{"a", 1, 5, "x"}
 	for name, c := range map[string]struct {
 		successor History
 		sameNode  bool
@@ -102,7 +86,7 @@ func TestProbation(t *testing.T) {
 		"clone":    {History{"a", 1, 5, "y"}, false, true},
 		"restore":  {History{"a", 2, 3, "x"}, true, true},
 	} {
-		records := &memoryRecord{Record{History: owner, Renewed: time.Now().Add(-LineWait)}}
+		records := &memoryRecord{record: &Record{History: owner, Renewed: time.Now().Add(-LineWait)}}
 		cleaner := New(nil, records, zerolog.Nop())
 		if c.sameNode {
 			if _, err := cleaner.Claim(t.Context(), owner); err != nil {
