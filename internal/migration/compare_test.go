@@ -38,7 +38,8 @@ func TestCompare(t *testing.T) {
 		}},
 		{"INBOX/Lists: missing at the target", func(v *inventory, _ *remote.Mailbox) { v.boxes = nil }},
 		{"not subscribed", func(_ *inventory, b *remote.Mailbox) { b.Subscribed = false }},
-		{"UIDNEXT falls", func(_ *inventory, b *remote.Mailbox) { b.UIDNext = 6 }},
+		{"UIDNEXT falls", func(_ *inventory, b *remote.Mailbox) { b.UIDNext = 9 }},
+		{"", func(_ *inventory, b *remote.Mailbox) { b.UIDNext = 0 }},
 		{"HIGHESTMODSEQ falls", func(_ *inventory, b *remote.Mailbox) { b.ModSeq = 49 }},
 		{"lower mod-sequence: UID 3", func(_ *inventory, b *remote.Mailbox) { b.Messages[0].ModSeq = 19 }},
 		{"other flags: UID 3", func(_ *inventory, b *remote.Mailbox) { b.Messages[0].Flags = mailbox.Flags{} }},
@@ -92,7 +93,8 @@ func TestEncodingOfNames(t *testing.T) {
 	}{
 		{"Entwürfe", true, false, true},
 		{"R&D", true, false, true},
-		{"Drafts", true, false, false},
+		{"Drafts\x7f", true, false, false},
+		{"\u0080", true, false, true},
 		{"Entwürfe", true, true, false},
 		{"Entwürfe", false, false, false},
 	} {
@@ -109,5 +111,43 @@ func TestNewPrefixNeedsConsent(t *testing.T) {
 	target.boxes[0].Path = "INBOX/Lists"
 	if c := compare(testAccount(), target); !c.NewPrefix || !c.changesNames() {
 		t.Errorf("got %+v, want a new prefix", c)
+	}
+}
+
+// TestCompareCounts tries all small numbers of messages that both sides count and list.
+func TestCompareCounts(t *testing.T) {
+	box := func(name string, uidValidity uint32, exists, listed int) []remote.Mailbox {
+		messages := make([]remote.Message, listed)
+		return []remote.Mailbox{{Name: name, LocalName: name, Path: name, UIDValidity: uidValidity, Exists: exists, Messages: messages}}
+	}
+	for bits := range 1 << 4 {
+		fromExists, fromListed, toExists, toListed := bits&1, bits>>1&1, bits>>2&1, bits>>3&1
+		source := inventory{boxes: box("A", 7, fromExists, fromListed)}
+		target := inventory{boxes: box("A", 8, toExists, toListed)}
+		c := compare(source, target)
+		equal := fromExists <= fromListed && toExists <= toListed && fromListed == toListed
+		if (c.Differences == nil) != equal || len(c.NewUIDs) != fromListed*toListed {
+			t.Errorf("%+v and %+v: got %+v", source, target, c)
+		}
+		if c := compare(inventory{}, target); len(c.Differences) != max(toExists, toListed) {
+			t.Errorf("only at the target: %+v: got %+v", target, c)
+		}
+	}
+}
+
+func TestNameDecidesBeforePath(t *testing.T) {
+	source := []remote.Mailbox{{LocalName: "INBOX/A", Path: "A"}}
+	target := []remote.Mailbox{{LocalName: "A", Path: "A"}, {LocalName: "INBOX/A", Path: "INBOX/A"}}
+	if copies, others := pair(source, target); copies[0] != &target[1] || len(others) != 1 {
+		t.Errorf("got the copy %v and the others %v", copies[0], others)
+	}
+}
+
+func TestNamesWithoutHierarchy(t *testing.T) {
+	if got := (inventory{}).nameOf(&remote.Mailbox{Name: "a/b"}); got != "a/b" {
+		t.Errorf("got the name %q, want a/b", got)
+	}
+	if got := (inventory{keepSeparator: true}).separator(); got != mailbox.Delimiter {
+		t.Errorf("without mailboxes: got the separator %q", got)
 	}
 }

@@ -322,8 +322,7 @@ func (r *run) copyLive(ctx context.Context) (err error) {
 			_ = pause.Sleep(ctx, quickCopy/4) // the next copy reports the end of ctx
 			continue
 		}
-		stoppedShrinking := previous != 0 && took > previous/2
-		if err != nil || took < quickCopy || stoppedShrinking {
+		if err != nil || !anotherCopyHelps(previous, took) {
 			break
 		}
 		previous = took
@@ -342,6 +341,13 @@ func (r *run) copyLive(ctx context.Context) (err error) {
 		})
 	}
 	return r.askConsent(source, target)
+}
+
+// anotherCopyHelps reports whether a further copy would shorten the pause, given the durations of the
+// last two. previous is 0 after the first copy.
+func anotherCopyHelps(previous, took time.Duration) bool {
+	stillShrinks := previous == 0 || took <= previous/2
+	return took >= quickCopy && stillShrinks
 }
 
 // checkedInventories reads both sides, and returns an error if a copy has destroyed mail, or the next one would.

@@ -97,12 +97,3 @@ func TestTwinsAreNoCopies(t *testing.T) {
 		t.Errorf("got the late mail %v after it was fetched", late)
 	}
 }
-
-func TestKeepsInboxPrefix(t *testing.T) {
-	for name, want := range map[string]bool{"INBOX/Lists": true, "Lists": false} {
-		store := inventory{boxes: []remote.Mailbox{{Name: name, UIDValidity: 7}}}
-		if got := keepsInboxPrefix(testAccount(), store); got != want {
-			t.Errorf("with the copy %s: got %t, want %t", name, got, want)
-		}
-	}
-}

@@ -1,0 +1,65 @@
+package migration
+
+import (
+	"testing"
+
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/migration/plan"
+)
+
+// TestRefusalsBeforeTheCopy has several in one lab, because they leave it unchanged.
+func TestRefusalsBeforeTheCopy(t *testing.T) {
+	t.Parallel()
+	const carol = "carol@example.org"
+	l := newLab(t)
+	l.wantFailure(l.migrate(carol, plan.Local), "no such user")
+
+	l.inject("new", ada)
+	l.wantFailure(l.migrate(ada, "new"), "it has 1 message")
+
+	m := l.migrator("new")
+	m.Master.User = ""
+	l.wantFailure(m.Migrate(t.Context(), bob), "give --master-user")
+
+	m = l.migrator("new")
+	m.Config = new(config.Config)
+	l.wantFailure(m.Migrate(t.Context(), bob), "has no [[upstream]]")
+
+	for _, dryRun := range []bool{false, true} {
+		r := &run{Migrator: l.migrator(plan.Local), plan: plan.Plan{User: carol}}
+		r.DryRun = dryRun
+		if _, err := r.openLocal(t.Context()); (err == nil) != dryRun {
+			t.Errorf("without an account in the own store, in a dry run: %v: got %v", dryRun, err)
+		}
+	}
+}
+
+func TestRefusedLoginsAreLimited(t *testing.T) {
+	t.Parallel()
+	const onlyAtOld, onlyAtNew = "carol@example.org", "dave@example.org"
+	l := newLab(t)
+	l.routes[onlyAtOld] = "old"
+	l.routes[onlyAtNew] = "old"
+	l.restart()
+	l.places["old"].addUser(onlyAtOld)
+	l.places["new"].addUser(onlyAtNew)
+	refuse := func(m *Migrator) {
+		for range maxRefusedLogins - 1 {
+			l.wantFailure(m.Migrate(t.Context(), onlyAtOld), "check that the target has the user")
+		}
+		l.wantFailure(m.Migrate(t.Context(), onlyAtNew), "the source cannot be read")
+	}
+
+	m := l.migrator("new")
+	refuse(m)
+	l.wantFailure(m.Migrate(t.Context(), ada), "not tried")
+
+	m = l.migrator("new")
+	m.DryRun = true
+	for range 2 {
+		if r := m.Migrate(t.Context(), ada); r.Outcome != Planned {
+			t.Fatalf("after a login has worked: got %+v", r)
+		}
+		refuse(m)
+	}
+}

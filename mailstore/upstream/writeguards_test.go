@@ -1,0 +1,106 @@
+package upstream
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+func TestIsOnlyChange(t *testing.T) {
+	for steps := range mailbox.ModSeq(3) {
+		same(t, fmt.Sprint(steps, " steps without an expunge"), isOnlyChange(5, 5+steps, nil), steps == 0)
+		same(t, fmt.Sprint(steps, " steps with one"), isOnlyChange(5, 5+steps, uidRange(1, 1)), steps == 1)
+	}
+	if expungedBy(nil) != nil || new(box).expunged(nil) != nil {
+		t.Error("an expunge without messages is a change")
+	}
+}
+
+func TestCanUndo(t *testing.T) {
+	for name, c := range map[string]struct {
+		transferred
+		onlyName, want bool
+	}{
+		"copies":                 {transferred{done: true, uidValidity: 7}, false, true},
+		"no copies":              {transferred{uidValidity: 7}, false, false},
+		"originals are gone":     {transferred{done: true, uidValidity: 7, moved: true}, false, false},
+		"unknown copies":         {transferred{done: true, uidValidity: 7, keepCopies: true}, false, false},
+		"another UIDVALIDITY":    {transferred{done: true, uidValidity: 8}, false, false},
+		"an unknown UIDVALIDITY": {transferred{done: true, uidValidity: 8}, true, true},
+	} {
+		dest := new(box)
+		dest.uidValidity = 7
+		dest.onlyName = c.onlyName
+		same(t, name, c.canUndo(dest), c.want)
+	}
+}
+
+func TestPlausibleCopyUID(t *testing.T) {
+	before := &conn.StatusData{UIDValidity: 7, UIDNext: 10}
+	for name, c := range map[string]struct {
+		source, dest imap.UIDSet
+		want         bool
+	}{
+		"new UIDs":              {uidRange(1, 2), uidRange(10, 11), true},
+		"fewer copies":          {uidRange(1, 2), uidRange(10, 10), false},
+		"an old UID":            {uidRange(1, 2), uidRange(9, 10), false},
+		"an unrequested source": {uidRange(2, 3), uidRange(10, 11), false},
+	} {
+		cmd := &conn.Copy{UIDValidity: 7, Source: c.source, Dest: c.dest}
+		same(t, name, plausibleCopyUID(cmd, uidRange(1, 2), before), c.want)
+	}
+}
+
+// TestEffectOfEachRow gives STORE of the messages 3 to 9 each answer with one row.
+func TestEffectOfEachRow(t *testing.T) {
+	const change, nothing, unknown = "a change", "no change", "unknown"
+	known := nativeState{modseq: 10, uidNext: 5}
+	outcome := func(w flagWriter) string {
+		w.known = known
+		w.uids = uidRange(3, 9)
+		switch effect, complete := w.effect(new(box), 0); {
+		case !complete:
+			return unknown
+		case effect == nil:
+			return nothing
+		case effect.Merged:
+			return "several changes"
+		}
+		return change
+	}
+	for _, native := range []bool{false, true} {
+		for uid := range imap.UID(7) {
+			for _, modseq := range []mailbox.ModSeq{0, 9, 10, 11, 12} {
+				want := unknown
+				switch {
+				case uid == 0:
+				case !native, modseq == 11 && (uid == 3 || uid == 4):
+					want = change
+				case modseq == 9, modseq == 10:
+					want = nothing
+				}
+				row := conn.Row{UID: uid, ModSeq: modseq, HasFlags: true}
+				name := fmt.Sprintf("native %v, UID %d, mod-sequence %d", native, uid, modseq)
+				same(t, name, outcome(flagWriter{native: native, rows: []conn.Row{row}}), want)
+				same(t, name+", unclear", outcome(flagWriter{native: native, rows: []conn.Row{row}, unclear: true}), unknown)
+				row.HasFlags = false
+				same(t, name+", no flags", outcome(flagWriter{native: native, rows: []conn.Row{row}}), unknown)
+			}
+		}
+	}
+	same(t, "no row", outcome(flagWriter{}), unknown)
+	same(t, "no row with QRESYNC", outcome(flagWriter{native: true}), nothing)
+}
+
+func TestRefusesKeywords(t *testing.T) {
+	refusal := &conn.StatusError{Type: imap.StatusResponseTypeNo}
+	keyword := mailbox.NewFlags("$Work")
+	same(t, "a refusal of a keyword", refusesKeywords(refusal, keyword), true)
+	same(t, "a refusal of a system flag", refusesKeywords(refusal, mailbox.NewFlags(imap.FlagSeen)), false)
+	same(t, "another error", refusesKeywords(errors.New("broken"), keyword), false)
+}
