@@ -349,14 +349,17 @@ func TestCloseSendsWhatWaits(t *testing.T) {
 	all := startAll(t, 3, 20_000, nil)
 	id := mailbox.NewID()
 	a, b := watch(t, all[1].bus, id), watch(t, all[2].bus, id)
-	const n = 10_000
+	n := mailbox.ModSeq(10_000)
+	if testing.Short() {
+		n /= 10
+	}
 	for m := mailbox.ModSeq(1); m <= n; m++ {
 		all[0].publish(id, m)
 	}
 	all[0].stop()
 	for _, w := range []*watcher{a, b} {
 		w.await(t, n)
-		if got := w.all(); len(got) != n {
+		if got := w.all(); len(got) != int(n) {
 			t.Errorf("%d events received", len(got))
 		}
 	}

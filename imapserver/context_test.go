@@ -22,9 +22,17 @@ import (
 // REMOVEFROM to the results of its searches (RFC 5267 §4.3). They always remain equal to the
 // results of new searches, although events between the nodes are lost.
 func TestContexts(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range historySeeds() {
 		synctest.Test(t, func(t *testing.T) { searchRandomChanges(t, seed) })
 	}
+}
+
+// historySeeds returns the number of random histories in a test.
+func historySeeds() uint64 {
+	if testing.Short() {
+		return 2
+	}
+	return 10
 }
 
 func searchRandomChanges(t *testing.T, seed uint64) {

@@ -144,7 +144,11 @@ func TestStuckReaders(t *testing.T) {
 	settings := imapserver.DefaultSettings()
 	settings.WriteTimeout = 2 * testTimeout // a client that waits for the stuck ones fails earlier
 	h := newHost(t, settings)
-	h.deliver(100, 500_000)
+	messages := 100
+	if testing.Short() {
+		messages = 20 // still more than the buffers of a socket hold
+	}
+	h.deliver(messages, 500_000)
 	addr := h.listen(imapserver.ListenerOptions{})
 	other := h.login(addr)
 	other.ok("SELECT INBOX")

@@ -63,7 +63,7 @@ func serveNode(t *testing.T, store mailstore.Store, bus *eventbus.Bus, settings 
 // TestNotifyTellsAll makes random changes on one node. A client of another node, which gets only
 // notifications, always has the state of the store afterwards, although events are lost.
 func TestNotifyTellsAll(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range historySeeds() {
 		synctest.Test(t, func(t *testing.T) { notifyOfRandomChanges(t, seed) })
 	}
 }

@@ -33,6 +33,9 @@ func forEachTarget(t *testing.T, test func(l *lab, target string)) {
 	t.Parallel()
 	for _, target := range []string{"new", plan.Local} {
 		t.Run(target, func(t *testing.T) {
+			if target == plan.Local && testing.Short() {
+				t.Skip("whole nodes are slow under the race detector, and TestHistories has this target too")
+			}
 			t.Parallel()
 			test(newLab(t), target)
 		})

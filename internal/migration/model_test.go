@@ -49,7 +49,11 @@ type modelBackup struct {
 
 func TestHistories(t *testing.T) {
 	t.Parallel()
-	for seed := range *seeds {
+	count := *seeds
+	if testing.Short() {
+		count = 1
+	}
+	for seed := range count {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			m := &model{lab: newLab(t), r: rand.New(rand.NewPCG(seed, 0))}

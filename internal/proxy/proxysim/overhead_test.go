@@ -233,7 +233,12 @@ func TestOverhead(t *testing.T) {
 	for name, hidden := range backendKinds {
 		backends[name] = scenario{noWebhooks: true, hidden: strings.Fields(hidden)}
 	}
-	for seed := *first; seed < *first+*overheadSeeds; seed++ {
+	count := *overheadSeeds
+	if testing.Short() {
+		count = 1
+		backends = map[string]scenario{"with webhooks": {}}
+	}
+	for seed := *first; seed < *first+count; seed++ {
 		f := former{Rand: rand.New(rand.NewPCG(seed, 0)), home: []string{"Work", "INBOX"}[seed%2]}
 		var forms, last []form // a further login may replace the node's connection, so these come last
 		for _, i := range f.Perm(len(names)) {

@@ -28,7 +28,11 @@ func during(outer, inner stepKind, client int) step {
 // point of the nodes' work on the first.
 func overlaps(first stepKind, second step) (steps []step) {
 	const longestResync = 10 // in lines
-	for position := range longestResync {
+	stride := 1
+	if testing.Short() {
+		stride = 3
+	}
+	for position := 0; position < longestResync; position += stride {
 		steps = append(steps, step{kind: overlap, during: []step{{kind: first}, second}, position: position, pause: time.Second})
 	}
 	return steps
@@ -147,6 +151,9 @@ func TestRules(t *testing.T) {
 // TestManyChangesDuringCommand: the backend reports more changes during one command than a node keeps for
 // the mailbox's watcher. The client is told of all of them at once.
 func TestManyChangesDuringCommand(t *testing.T) {
+	if testing.Short() {
+		t.Skip("thousands of messages are slow under the race detector")
+	}
 	const doublings = 13
 	for backend, hidden := range backendKinds {
 		synctest.Test(t, func(t *testing.T) {

@@ -12,6 +12,9 @@ import (
 // TestTrafficOfLargeCluster checks that a user with devices on two of 100 nodes causes a few messages
 // between nodes, and none while nothing happens.
 func TestTrafficOfLargeCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("only counts messages, and 100 nodes are slow under the race detector")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		t.Cleanup(func() { elapse(2 * slowness) }) // until the gates have ended
