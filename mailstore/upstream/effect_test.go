@@ -40,6 +40,7 @@ func TestEffectOfSeveralSteps(t *testing.T) {
 		want     mailbox.ModSeq // 0: no effect
 	}{
 		"each step":                {[]mailbox.ModSeq{11, 12, 13}, 13, 13},
+		"two steps":                {[]mailbox.ModSeq{11, 12}, 12, 12},
 		"a step is missing":        {[]mailbox.ModSeq{11, 13}, 13, 0},
 		"an expunge was reported":  {[]mailbox.ModSeq{11, 12, 13}, 0, 0},
 		"a later step is reported": {[]mailbox.ModSeq{11, 12}, 13, 0},

@@ -108,7 +108,7 @@ func TestWatcherIsToldOfWrites(t *testing.T) {
 }
 
 // TestLostAnswer checks that a lost answer to a write yields the kind Unknown. The node must then
-// resync for changes, since sessions must see the effects of the write.
+// resync for changes, since sessions must see the effects of the write. After a refusal it need not.
 func TestLostAnswer(t *testing.T) {
 	uids := uidRange(2, 4)
 	for command, write := range map[string]func(s *testStore, inbox, other mailbox.ID) error{
@@ -129,22 +129,25 @@ func TestLostAnswer(t *testing.T) {
 			return err
 		},
 	} {
-		reply := func(said string) string {
-			if strings.HasPrefix(said, command) {
-				return "\x00"
+		for answer, lost := range map[string]bool{"\x00": true, "$ NO never\n": false} {
+			reply := func(said string) string {
+				if strings.HasPrefix(said, command) {
+					return answer
+				}
+				return ""
 			}
-			return ""
+			oddServer(t, "IDLE UIDPLUS MOVE", reply, func(o *ServerOptions) { o.CompareInterval = 0 }, func(s *testStore, _ *scriptedServer) {
+				s.login()
+				in, inbox := s.record("INBOX")
+				other, there := s.record("Other")
+				err := write(s, inbox, there)
+				same(t, command+": unknown outcome", outcomeUnknown(err), lost)
+				pass(time.Second)
+				transfers := command == "UID MOVE" || command == "UID COPY"
+				same(t, command+": resync of INBOX", len(in.written) > 0, lost)
+				same(t, command+": resync of Other", len(other.written) > 0, lost && transfers)
+			})
 		}
-		oddServer(t, "IDLE UIDPLUS MOVE", reply, func(o *ServerOptions) { o.CompareInterval = 0 }, func(s *testStore, _ *scriptedServer) {
-			s.login()
-			in, inbox := s.record("INBOX")
-			other, there := s.record("Other")
-			err := write(s, inbox, there)
-			s.kind(err, mailbox.Unknown)
-			pass(time.Second)
-			same(t, command+": resync of INBOX", len(in.written) > 0, true)
-			same(t, command+": resync of Other", len(other.written) > 0, command == "UID MOVE" || command == "UID COPY")
-		})
 	}
 }
 

@@ -223,3 +223,52 @@ func TestListThatAppearsLaterEndsNoHold(t *testing.T) {
 	c.lapse(c.links["n3"])
 	c.check("granted", u.granted, true)
 }
+
+func TestListWithoutUsers(t *testing.T) {
+	c := newCouncil(t, "n1")
+	adopt := func(voters ...string) bool {
+		c.configure(voters, shortTerms.Lease, shortTerms.Pause)
+		c.adoptVoters()
+		return slices.Equal(c.voters.names, voters)
+	}
+	adopt("n1")
+	c.check("granted after the same list", c.grant(&user{votes: c.live}), true)
+	c.check("a voter without a session is adopted", adopt("n2"), false)
+	c.check("no voters are adopted", adopt(), true)
+}
+
+func TestUnusedListIsForgotten(t *testing.T) {
+	c := newCouncil(t, "n1")
+	l := c.links["n1"]
+	c.receive(0, l, c.request(0, l), &reply{session: 1, lists: [][]string{{"n2"}}})
+	c.exchange(0, yes, "n1")
+	c.check("lists before its voter answers", len(c.others), 1)
+	c.exchange(0, yes, "n2")
+	c.check("lists afterwards", len(c.others), 0)
+}
+
+func TestFirstExchangeSettlesNothing(t *testing.T) {
+	c := newCouncil(t, "n1")
+	l := c.links["n1"]
+	c.lapse(l)
+	c.announced = false
+	unannounced := c.request(0, l)
+	c.exchange(0, yes, "n1")
+	c.check("complete", l.complete, false)
+	c.receive(0, l, unannounced, replyOf(unannounced, yes))
+	c.check("granted before a request has named the list", c.grant(&user{votes: c.live}), false)
+}
+
+func TestOnlyRefusedConsentsAreLacking(t *testing.T) {
+	for _, lacking := range []bool{false, true} {
+		for _, wanted := range []bool{false, true} {
+			for _, kind := range []byte{yes, later} {
+				c := newCouncil(t, "n1")
+				l := c.links["n1"]
+				l.lacking = lacking
+				c.count(l, task{u: &user{wanted: wanted}}, vote{kind: kind})
+				c.check("lacking", l.lacking, lacking || wanted && kind == later)
+			}
+		}
+	}
+}

@@ -60,6 +60,13 @@ func TestClaim(t *testing.T) {
 			s.Delay()
 			s.want("passing while blobs wait", s.Problems()[0].Passing, false)
 		},
+		"the node has followed another server": func(s *site) {
+			s.claim(owner)
+			s.records.record.Server = "z"
+			time.Sleep(ServerWait)
+			s.want("claimed", s.claim(restarted), true)
+			s.wantProblems("may be a clone")
+		},
 		"the node has followed another Line": func(s *site) {
 			s.claim(owner)
 			s.records.record.Line = 2

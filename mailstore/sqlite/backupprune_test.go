@@ -1,0 +1,105 @@
+package sqlite
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// threeBackups returns a store and its folder. Each backup has one large message that the others lack.
+func threeBackups(t *testing.T) (*Store, *Backups) {
+	s, folder := open(t, Options{NoMaintenance: true, Uncompress: true, Inline: 1000, Reserve: 3 << 20}), t.TempDir()
+	_, inbox := account(t, s, "ada")
+	for n := 1; n <= 3; n++ {
+		expungeAll(t, s, inbox, n)
+		add(t, s, inbox, mail(n, 5000))
+		noError(t, s.Maintain(t.Context()))
+		noError(t, s.Backup(t.Context(), folder))
+	}
+	return s, &Backups{dir: folder}
+}
+
+// TestPruneAfterMishap lets a fourth backup drop the first of three.
+func TestPruneAfterMishap(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		mishap         func(f *Backups) error
+		fails, damaged bool
+	}{
+		"the oldest is gone already": {mishap: func(f *Backups) error { return os.Remove(f.changesPath(1)) }},
+		"the oldest cannot be removed": {fails: true, mishap: func(f *Backups) error {
+			noError(t, os.Remove(f.changesPath(1)))
+			return os.MkdirAll(filepath.Join(f.changesPath(1), "content"), 0o700)
+		}},
+		"a kept one is damaged": {damaged: true, mishap: func(f *Backups) error { return os.Truncate(f.changesPath(2), 10) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, f := threeBackups(t)
+			noError(t, c.mishap(f))
+			done, err := s.BackUp(t.Context(), f.dir, 3)
+			if done.Time.IsZero() || (err != nil) != c.fails || done.Damaged != c.damaged {
+				t.Errorf("got %+v and %v", done, err)
+			}
+		})
+	}
+}
+
+// TestNoRoomAtCostOfBetterBackup: the newest backup has one damaged message in its database.
+func TestNoRoomAtCostOfBetterBackup(t *testing.T) {
+	t.Parallel()
+	s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()
+	_, inbox := account(t, s, "ada")
+	addLarge(t, s, inbox, 1, 1)
+	noError(t, s.Backup(t.Context(), folder))
+	noError(t, s.exec(t.Context(), "test", `UPDATE packed SET data = substr(data, 2)`))
+	noError(t, s.Backup(t.Context(), folder))
+
+	f, err := createBackups(folder)
+	noError(t, err)
+	defer func() { noError(t, f.Close()) }()
+	if err := f.makeRoom(t.Context(), 1, s.codec); mailbox.KindOf(err) != mailbox.Corrupt || len(f.list) != 2 {
+		t.Errorf("got %v and %d backups, want a refusal and 2", err, len(f.list))
+	}
+}
+
+func TestFirstBackupOnFullDisk(t *testing.T) {
+	s, folder := open(t, Options{NoMaintenance: true, Uncompress: true, Reserve: 3 << 20}), t.TempDir()
+	_, inbox := account(t, s, "ada")
+	add(t, s, inbox, mail(1, 2_000_000))
+	smallDisk(t, folder, "1m")
+	if _, err := s.BackUp(t.Context(), folder, 1); mailbox.KindOf(err) != mailbox.Limit {
+		t.Errorf("got %v, want a full disk", err)
+	}
+}
+
+func TestBackupOfUnusedStoreIsReplaced(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	for range 2 {
+		noError(t, open(t, Options{NoMaintenance: true, Reserve: 3 << 20}).Backup(t.Context(), folder))
+	}
+}
+
+// TestBackupOfStoreOneCommitBehind has no record of the blobs' owner either.
+func TestBackupOfStoreOneCommitBehind(t *testing.T) {
+	t.Parallel()
+	s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()
+	account(t, s, "ada")
+	noError(t, s.Backup(t.Context(), folder))
+	noError(t, s.ownerFile().Delete(t.Context()))
+	f, err := createBackups(folder)
+	noError(t, err)
+	defer func() { noError(t, f.Close()) }()
+	snapshot, err := s.connect(s.o.ReaderCache)
+	noError(t, err)
+	defer func() { noError(t, snapshot.Close()) }()
+
+	run := &backupRun{Backups: f, s: s}
+	noError(t, run.checkSuccession(t.Context(), snapshot))
+	noError(t, f.db.Exec(`UPDATE store SET commits = commits + 1`))
+	if err := run.checkSuccession(t.Context(), snapshot); mailbox.KindOf(err) != mailbox.AlreadyExists {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
