@@ -107,7 +107,7 @@ func compare(source, target inventory) (c Comparison) {
 		} else if source.encodesName(from) != target.encodesName(to) {
 			c.NewEncoding = append(c.NewEncoding, name)
 		}
-		if from.LocalName == to.LocalName && from.Path != to.Path {
+		if from.Path != to.Path { // so they were paired by name
 			c.NewPrefix = true
 		}
 		if from.UIDValidity != to.UIDValidity && len(from.Messages) > 0 && len(to.Messages) > 0 {

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -46,6 +47,7 @@ func (r *bareRun) count(text string) int { return strings.Count(strings.Join(r.s
 // useCopier sets a copier whose first runs fail. It returns a function that counts the runs.
 func (r *bareRun) useCopier(t *testing.T, failures int) (runs func() int) {
 	log := filepath.Join(t.TempDir(), "runs")
+	must(t, os.WriteFile(log, nil, 0o600))
 	r.Copy = []string{"sh", "-c", fmt.Sprintf(`echo >>%[1]s; test "$(wc -l <%[1]s)" -gt %d`, log, failures)}
 	return func() int {
 		lines, err := os.ReadFile(log)
@@ -303,5 +305,54 @@ func TestOnlyLastingRefusalsCount(t *testing.T) {
 		if got := isRefused(err); got != want {
 			t.Errorf("%v: got %v", err, got)
 		}
+	}
+}
+
+func TestLiveCopyEndsEarly(t *testing.T) {
+	for name, c := range map[string]struct {
+		targetHas      string // a mailbox with a message that the source has not had
+		failures, runs int
+		want           string
+	}{
+		"mail that the copy would delete": {mailbox.Inbox, 0, 0, "would delete it"},
+		"kept mail and a failure":         {keptName, 1, 1, "exit status 1"},
+		"kept mail and a success":         {keptName, 0, 1, ""},
+	} {
+		r := newBareRun(t)
+		runs := r.useCopier(t, c.failures)
+		r.target.store = newFakeStore(c.targetHas)
+		start := time.Now()
+		wantError(t, name, r.copyLive(t.Context()), c.want)
+		slowSuccess := c.want == "" && time.Since(start) >= quickCopy
+		if runs() != c.runs && !slowSuccess || r.count("has not created") > 0 {
+			t.Errorf("%s: got %d runs and the messages %q", name, runs(), r.said)
+		}
+	}
+
+	r := newBareRun(t)
+	r.useCopier(t, 0)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := r.copyLive(ended); err == nil || r.count("trying again") > 0 {
+		t.Errorf("after the end: got %v and the messages %q", err, r.said)
+	}
+}
+
+func TestInboxOfImport(t *testing.T) {
+	for name, c := range map[string]struct {
+		inbox remote.Mailbox
+		want  string
+	}{
+		"none":   {remote.Mailbox{}, ""},
+		"unused": {remote.Mailbox{LocalName: mailbox.Inbox, UIDValidity: 8, UIDNext: 1}, ""},
+		"a copy": {remote.Mailbox{LocalName: mailbox.Inbox, UIDValidity: 7, UIDNext: 2}, ""},
+		"used":   {remote.Mailbox{LocalName: mailbox.Inbox, UIDValidity: 8, UIDNext: 2}, "has had mail"},
+	} {
+		r := newBareRun(t)
+		r.AllowRenames = true
+		source := testAccount()
+		source.boxes = append(source.boxes, remote.Mailbox{LocalName: mailbox.Inbox, UIDValidity: 7})
+		target := inventory{boxes: []remote.Mailbox{c.inbox, {Name: "INBOX/Lists", UIDValidity: 7}}}
+		wantError(t, name, r.checkForImport(t.Context(), source, target), c.want)
 	}
 }

@@ -215,11 +215,11 @@ func TestFirstLateMailIsReported(t *testing.T) {
 	forEachTarget(t, func(l *lab, target string) {
 		l.deliver(ada)
 		l.mustMigrate(ada, target)
-		if r := l.migrate(ada, target); r.Outcome != Unchanged || r.Late != nil {
+		if r := l.migrate(ada, target); r.Outcome != Unchanged || r.Late != nil || r.FromUser != "" {
 			l.t.Errorf("got %+v, want no late mail", r)
 		}
 		l.inject("old", ada)
-		if r := l.migrate(ada, target); len(r.Late) != 1 || r.Late[0].UIDs != "2" {
+		if r := l.migrate(ada, target); len(r.Late) != 1 || r.Late[0].UIDs != "2" || r.FromUser == "" {
 			l.t.Errorf("got %+v, want late mail with UID 2", r)
 		}
 		must(l.t, os.Rename(l.migrator(target).Records, filepath.Join(l.front.dir, "aside")))

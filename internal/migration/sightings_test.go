@@ -97,3 +97,17 @@ func TestTwinsAreNoCopies(t *testing.T) {
 		t.Errorf("got the late mail %v after it was fetched", late)
 	}
 }
+
+func TestKnownSightingsAreNotWrittenAgain(t *testing.T) {
+	r := newBareRun(t)
+	var sizes []int64
+	for range 2 {
+		must(t, r.seen.add(testAccount().boxes...))
+		info, err := os.Stat(r.path(".seen"))
+		must(t, err)
+		sizes = append(sizes, info.Size())
+	}
+	if sizes[0] != sizes[1] {
+		t.Errorf("the file grows: %v", sizes)
+	}
+}

@@ -1,0 +1,131 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/transfer/remote"
+)
+
+// A scriptedBackend answers OK, unless it has another answer for a command. "$" stands for the tag.
+type scriptedBackend struct {
+	caps    string
+	answers map[string]string // by the name of the command
+
+	mu    sync.Mutex
+	heard string
+}
+
+func (b *scriptedBackend) connect(context.Context, string, string) (net.Conn, error) {
+	c := imaptest.NewConn()
+	c.Tap = func(data []byte) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.heard += string(data)
+		for line := range strings.Lines(string(data)) {
+			words := strings.Fields(line)
+			answer := cmp.Or(b.answers[words[1]], "$ OK [CAPABILITY IMAP4rev1 "+b.caps+"] done")
+			c.Send(strings.NewReplacer("$", words[0], "\n", "\r\n").Replace(answer + "\n"))
+		}
+	}
+	c.Send("* OK [CAPABILITY IMAP4rev1] ready\r\n")
+	return c, nil
+}
+
+func (b *scriptedBackend) count(text string) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return strings.Count(b.heard, text)
+}
+
+// account returns ada's account, whose INBOX has the UIDVALIDITY 7.
+func (b *scriptedBackend) account() account {
+	dialer := &conn.Dialer{Addr: "backend.invalid:143", Security: conn.Plain, Connect: b.connect}
+	dialer.Limits = conn.DefaultLimits()
+	dialer.Timeouts = conn.DefaultTimeouts()
+	return account{
+		remote:    &remote.Account{Server: &remote.Server{Dialer: dialer}, Auth: conn.Password(ada, password)},
+		upstream:  &config.Upstream{Login: config.LoginMaster, MasterUser: master, MasterPassword: password},
+		loginName: ada,
+		last:      []remote.Mailbox{{LocalName: mailbox.Inbox, UIDValidity: 7}},
+	}
+}
+
+func TestCheckIdentity(t *testing.T) {
+	const refusal = "$ NO [NOPERM] never"
+	for name, c := range map[string]struct {
+		answers map[string]string
+		creates int
+		want    string
+	}{
+		"another account":              {nil, 1, ""},
+		"the master has no own login":  {map[string]string{"LOGIN": "$ NO [AUTHENTICATIONFAILED] no"}, 0, ""},
+		"the master has no INBOX":      {map[string]string{"EXAMINE": refusal}, 0, ""},
+		"no marker, and another INBOX": {map[string]string{"CREATE": refusal, "EXAMINE": "* OK [UIDVALIDITY 8] x\n$ OK done"}, 1, ""},
+		"no marker, and the same":      {map[string]string{"CREATE": refusal, "EXAMINE": "* OK [UIDVALIDITY 7] x\n$ OK done"}, 1, "of mover itself"},
+	} {
+		backend := &scriptedBackend{answers: c.answers}
+		wantError(t, name, newBareRun(t).checkIdentity(t.Context(), new(backend.account()), "source"), c.want)
+		if got := backend.count(" CREATE "); got != c.creates {
+			t.Errorf("%s: got %d markers, want %d", name, got, c.creates)
+		}
+	}
+}
+
+func TestIdentityIsCheckedOnceADay(t *testing.T) {
+	backend := &scriptedBackend{caps: "NAMESPACE", answers: map[string]string{"NAMESPACE": `* NAMESPACE (("INBOX." ".")) NIL NIL` + "\n$ OK done"}}
+	r := newBareRun(t)
+	a := backend.account()
+	wantChecks := func(when string, want int) {
+		must(t, r.checkIdentity(t.Context(), &a, "source"))
+		if got := backend.count(`CREATE "INBOX.starling-`); got != want {
+			t.Errorf("%s: got %d checks, want %d", when, got, want)
+		}
+	}
+	a.loginName = master
+	wantChecks("for the master's own account", 0)
+	a.loginName = ada
+	wantChecks("at first", 1)
+	wantChecks("again", 1)
+	proofs, err := filepath.Glob(filepath.Join(r.Records, "*.identity"))
+	must(t, err)
+	must(t, os.Chtimes(proofs[0], time.Time{}, time.Now().Add(-identityLife)))
+	wantChecks("after a day", 2)
+}
+
+// TestSettleKept has one copy in the kept mailbox.
+func TestSettleKept(t *testing.T) {
+	for name, c := range map[string]struct {
+		caps              string
+		unlisted          int
+		foreign           *LateMail
+		deletes, expunges int
+	}{
+		"only copies":         {caps: "UIDPLUS", deletes: 1},
+		"other mail":          {caps: "UIDPLUS", foreign: new(LateMail), expunges: 1},
+		"an unlisted message": {caps: "UIDPLUS", unlisted: 1, expunges: 1},
+		"no UIDPLUS":          {foreign: new(LateMail)},
+	} {
+		backend := &scriptedBackend{caps: c.caps}
+		r := newBareRun(t)
+		r.target = backend.account()
+		r.result.Kept = c.foreign
+		kept := remote.Mailbox{Name: keptName, Exists: 1 + c.unlisted, Messages: []remote.Message{{UID: 1}}}
+		must(t, r.seen.add(kept))
+		must(t, r.settleKept(t.Context(), inventory{kept: &kept}))
+		if backend.count(" DELETE ") != c.deletes || backend.count(" EXPUNGE") != c.expunges {
+			t.Errorf("%s: got the commands %q", name, backend.heard)
+		}
+	}
+}
