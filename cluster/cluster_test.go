@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { goroutines.RunTests(m) }
 
 // testTimeout is the longest time that tests wait for an event. It is long, because the machine may
 // be busy.
-const testTimeout = 2 * time.Minute
+const testTimeout = time.Minute
 
 // await waits until the function happened returns true.
 func await(t testing.TB, what string, happened func() bool) {

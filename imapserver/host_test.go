@@ -35,7 +35,7 @@ const smallReserve = 3 << 20
 
 // testTimeout is how long a test waits for an expected event. It is long, because the machine may be
 // busy.
-const testTimeout = 2 * time.Minute
+const testTimeout = time.Minute
 
 // A host is a server on real loopback sockets. Its user is alice, whose password is "secret".
 type host struct {

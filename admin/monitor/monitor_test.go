@@ -44,7 +44,7 @@ func TestMain(m *testing.M) { goroutines.RunTests(m) }
 
 // testTimeout is how long a test waits for an expected event. It is long, because the machine may be
 // busy.
-const testTimeout = 2 * time.Minute
+const testTimeout = time.Minute
 
 // noop is the metric that counts successful NOOP commands.
 const noop = `starling_imap_command_seconds_count{command="noop",result="ok"}`

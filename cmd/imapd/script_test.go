@@ -145,7 +145,7 @@ func awaitNobody(path string) error {
 
 // testTimeout is how long a test waits for an expected event. It is long, because the machine may be
 // busy.
-const testTimeout = 2 * time.Minute
+const testTimeout = time.Minute
 
 // eventually calls f until it succeeds, or fails after a time limit.
 func eventually(f func() error) error {

@@ -32,7 +32,7 @@ protocol = "lmtp"
 `
 
 // testTimeout is how long a test waits for an expected event. The machine may be busy.
-const testTimeout = 2 * time.Minute
+const testTimeout = time.Minute
 
 // load returns the configuration that consists of testConfig and more, with a new data folder.
 func load(t *testing.T, more string) *config.Config {
