@@ -1,6 +1,7 @@
 package tracker
 
 import (
+	"math"
 	"testing"
 
 	"github.com/emersion/go-imap/v2"
@@ -78,6 +79,11 @@ func TestNews(t *testing.T) {
 			s.send(s.store.expunge(4))
 			s.want("untold after the expunge", s.v.Untold().String(), "")
 			s.want("Tellable", s.v.Tellable(), s.v.ModSeq())
+		},
+		"nothing is untold after the highest possible UID": func(s *scene) {
+			s.t.index.Add(math.MaxUint32)
+			s.v.Select()
+			s.want("untold", s.v.Untold().String(), "")
 		},
 		"a portion of exactly the limit": func(s *scene) {
 			portion, rest := s.t.split(imap.UIDSetNum(1, 2, 3), 3)

@@ -281,6 +281,10 @@ func TestOpenAndRelease(t *testing.T) {
 			s.want("error", open(s), error(errDown))
 			s.wantReads("Snapshot", 2)
 		},
+		"no goroutine stays": func(s *scene) {
+			s.must(open(s))
+			s.set.background.running.Wait() // synctest reports a deadlock otherwise
+		},
 		"a store without Watch": func(s *scene) {
 			s.v.Close()
 			s.set.Store = struct{ Source }{s.store}

@@ -1,6 +1,9 @@
 package migration
 
 import (
+	"context"
+	"errors"
+	"path/filepath"
 	"testing"
 
 	"github.com/starling-mail/starling/config"
@@ -61,5 +64,33 @@ func TestRefusedLoginsAreLimited(t *testing.T) {
 			t.Fatalf("after a login has worked: got %+v", r)
 		}
 		refuse(m)
+	}
+	if left, err := filepath.Glob(filepath.Join(m.Records, "*.seen")); err != nil || left != nil {
+		t.Errorf("got the files %q and %v after runs that have copied nothing", left, err)
+	}
+}
+
+// TestEndOfReservationExplainsFailure: but it must not hide that the user may have been switched.
+func TestEndOfReservationExplainsFailure(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	cause := errors.New("the reservation has ended")
+	for _, c := range []struct {
+		user         string
+		result, want error
+	}{
+		{ada, context.Canceled, cause},
+		{bob, errOutcomeUnknown, errOutcomeUnknown},
+	} {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		r := &run{Migrator: l.migrator("new"), result: Result{User: c.user}}
+		err := r.whileReserved(ctx, func(context.Context) error {
+			cancel(cause)
+			return c.result
+		})
+		cancel(nil)
+		if err != c.want {
+			t.Errorf("after %q: got %v, want %v", c.result, err, c.want)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package sqlite
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -69,8 +70,9 @@ func TestFirstBackupOnFullDisk(t *testing.T) {
 	_, inbox := account(t, s, "ada")
 	add(t, s, inbox, mail(1, 2_000_000))
 	smallDisk(t, folder, "1m")
-	if _, err := s.BackUp(t.Context(), folder, 1); mailbox.KindOf(err) != mailbox.Limit {
-		t.Errorf("got %v, want a full disk", err)
+	_, err := s.BackUp(t.Context(), folder, 1)
+	if mailbox.KindOf(err) != mailbox.Limit || strings.Contains(err.Error(), "no such table") {
+		t.Errorf("got %v, want only a full disk", err)
 	}
 }
 
@@ -101,5 +103,19 @@ func TestBackupOfStoreOneCommitBehind(t *testing.T) {
 	noError(t, f.db.Exec(`UPDATE store SET commits = commits + 1`))
 	if err := run.checkSuccession(t.Context(), snapshot); mailbox.KindOf(err) != mailbox.AlreadyExists {
 		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+// TestBackupAfterUnreadableOne: the earlier backups may be those of another store, so they all stay.
+func TestBackupAfterUnreadableOne(t *testing.T) {
+	t.Parallel()
+	s, f := threeBackups(t)
+	file, err := os.OpenFile(f.databasePath(), os.O_WRONLY, 0)
+	noError(t, err)
+	_, err = file.WriteAt(make([]byte, pageSize), (rootPage(t, s, "store")-1)*pageSize)
+	noError(t, err)
+	noError(t, file.Close())
+	if done, err := s.BackUp(t.Context(), f.dir, 1); err != nil || done.Kept != 4 {
+		t.Errorf("got %+v and %v, want 4 backups", done, err)
 	}
 }

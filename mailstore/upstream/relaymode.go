@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imaprelay"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // Relays logs in the clients that get a connection of their own to a server of a Store, and passes
@@ -44,12 +44,12 @@ type relayedSession struct {
 	link      imaprelay.Link
 	account   *relayedAccount
 	server    *server
-	pinned    *pool.Account // keeps the user on the server; nil if the backend has only one
-	stopFence func() bool   // nil unless pinned is set
-	address   string        // of the server
-	user      string        // RoutedLogin.User
-	loginName string        // RoutedLogin.Name
-	lastHint  atomic.Uint64 // the Line of the session's own latest hint
+	pinned    *connpool.Account // keeps the user on the server; nil if the backend has only one
+	stopFence func() bool       // nil unless pinned is set
+	address   string            // of the server
+	user      string            // RoutedLogin.User
+	loginName string            // RoutedLogin.Name
+	lastHint  atomic.Uint64     // the Line of the session's own latest hint
 
 	mu       sync.Mutex
 	holder   mailbox.CredentialHolder

@@ -130,7 +130,7 @@ func (w *flagWriter) send(ctx context.Context, c *conn.Conn, set imap.UIDSet, fl
 // rows may also have each mod-sequence up to reported, which is conn.Conn.ModSeq.
 func (w *flagWriter) effect(b *box, reported mailbox.ModSeq) (effect *mailbox.Change, complete bool) {
 	modseq := w.known.modseq + 1
-	if reported > modseq && areAllChanges(w.rows, Known{ModSeq: w.known.modseq, UIDNext: w.known.uidNext}, reported) {
+	if areAllChanges(w.rows, Known{ModSeq: w.known.modseq, UIDNext: w.known.uidNext}, reported) {
 		modseq = reported
 	}
 	latest := map[imap.UID]mailbox.Flags{}

@@ -271,3 +271,40 @@ func TestStoreScripts(t *testing.T) {
 		},
 	})
 }
+
+// TestExpungeOfNothingResyncs: the result must cover the changes that others have made before.
+func TestExpungeOfNothingResyncs(t *testing.T) {
+	oddServer(t, "IDLE", nil, func(o *ServerOptions) { o.CompareInterval = 0 }, func(s *testStore, _ *scriptedServer) {
+		s.login()
+		source, inbox := s.record("INBOX")
+		_, err := s.Expunge(s.Context(), inbox, uidRange(1, 1))
+		s.must(err)
+		same(t, "resynced", len(source.written) > 0, true)
+	})
+}
+
+// TestStoreAtDistantServer: only after a success does the writer's tracker ask the server itself.
+func TestStoreAtDistantServer(t *testing.T) {
+	for _, refusedAt := range []int{0, 2} {
+		stores := 0
+		reply := func(command string) string {
+			pass(2 * near)
+			if verbOf(command) != "STORE" {
+				return ""
+			}
+			stores++
+			if stores == refusedAt {
+				return overQuota
+			}
+			return "* 1 FETCH (FLAGS ())\n$ OK done\n"
+		}
+		oddServer(t, "", reply, nil, func(s *testStore, _ *scriptedServer) {
+			s.login()
+			inbox := s.lookup("INBOX").ID
+			s.boxes[inbox][0].Line = 1
+			out, err := s.UpdateFlags(s.Context(), inbox, every(1500, 2), mailstore.FlagUpdate{Op: imap.StoreFlagsSet})
+			same(t, "success", err == nil, refusedAt == 0)
+			same(t, "the tracker must ask", out.Change != nil && out.Change.Truncated, refusedAt == 0)
+		})
+	}
+}

@@ -139,3 +139,6 @@ func TestEndedSessionsAreForgotten(t *testing.T) {
 		}
 	})
 }
+
+// pass lets fake time pass.
+func (*site) pass(d time.Duration) { time.Sleep(d) }

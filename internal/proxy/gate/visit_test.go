@@ -89,7 +89,7 @@ func TestOneSessionForEachNameAndAccount(t *testing.T) {
 			s.logIn(t, u, "ada")
 		}
 		s.online.Store(true)
-		time.Sleep(time.Hour)
+		s.pass(time.Hour)
 		same := func(s Session, u mailbox.User) bool { return s.Name == u.Name && s.Account == u.Account }
 		if got := s.Sessions("ada"); !slices.EqualFunc(got, logins, same) {
 			t.Errorf("got the sessions %v, want those of %v", got, logins)

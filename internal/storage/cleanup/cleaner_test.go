@@ -63,14 +63,14 @@ func TestClaim(t *testing.T) {
 		"the node has followed another server": func(s *site) {
 			s.claim(owner)
 			s.records.record.Server = "z"
-			time.Sleep(ServerWait)
+			s.pass(ServerWait)
 			s.want("claimed", s.claim(restarted), true)
 			s.wantProblems("may be a clone")
 		},
 		"the node has followed another Line": func(s *site) {
 			s.claim(owner)
 			s.records.record.Line = 2
-			time.Sleep(ServerWait)
+			s.pass(ServerWait)
 			s.want("claimed", s.claim(History{"a", 2, 5, "y"}), true)
 			s.wantProblems("may be a clone")
 		},
@@ -82,10 +82,10 @@ func TestConfirm(t *testing.T) {
 	afterRenewal := func(h History, server string, silence time.Duration, refused bool) func(*site) {
 		return func(s *site) {
 			s.claim(restored)
-			time.Sleep(time.Minute)
+			s.pass(time.Minute)
 			s.records.record.Renewed = time.Now()
 			s.records.record.Server = server
-			time.Sleep(silence)
+			s.pass(silence)
 			s.want("refused", mailbox.KindOf(s.Confirm(s.Context(), h)) == mailbox.InUse, refused)
 		}
 	}
@@ -248,7 +248,7 @@ func TestCheckClock(t *testing.T) {
 			entry := new(memoryEntry)
 			for range 3 {
 				check(s, entry)
-				time.Sleep(saveEvery / 2)
+				s.pass(saveEvery / 2)
 			}
 			s.want("writes", entry.writes, 2)
 			s.want("log", s.log.String(), "")
@@ -256,7 +256,7 @@ func TestCheckClock(t *testing.T) {
 		"a jump is logged once": func(s *site) {
 			entry := new(memoryEntry)
 			check(s, entry)
-			time.Sleep(2 * maxGap)
+			s.pass(2 * maxGap)
 			check(s, entry)
 			check(s, entry)
 			s.wantLogged("has jumped", 1)

@@ -178,3 +178,6 @@ func (s *site) wantProblems(texts ...string) {
 		s.Errorf("got the problems %+v, want %q", got, texts)
 	}
 }
+
+// pass lets fake time pass.
+func (*site) pass(d time.Duration) { time.Sleep(d) }
