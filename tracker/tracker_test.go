@@ -10,6 +10,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -17,6 +18,7 @@ import (
 // The network delivers events only when f calls deliver.
 func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 	t.Helper()
+	testwait.Limit(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		defer w.close()

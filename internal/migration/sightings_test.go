@@ -98,11 +98,16 @@ func TestTwinsAreNoCopies(t *testing.T) {
 	}
 }
 
-func TestKeepsInboxPrefix(t *testing.T) {
-	for name, want := range map[string]bool{"INBOX/Lists": true, "Lists": false} {
-		store := inventory{boxes: []remote.Mailbox{{Name: name, UIDValidity: 7}}}
-		if got := keepsInboxPrefix(testAccount(), store); got != want {
-			t.Errorf("with the copy %s: got %t, want %t", name, got, want)
-		}
+func TestKnownSightingsAreNotWrittenAgain(t *testing.T) {
+	r := newBareRun(t)
+	var sizes []int64
+	for range 2 {
+		must(t, r.seen.add(testAccount().boxes...))
+		info, err := os.Stat(r.path(".seen"))
+		must(t, err)
+		sizes = append(sizes, info.Size())
+	}
+	if sizes[0] != sizes[1] {
+		t.Errorf("the file grows: %v", sizes)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 var overheadSeeds = flag.Uint64("overhead-seeds", 2, "the number of seeds of TestOverhead")
@@ -118,6 +120,7 @@ func (r *run) measure(c *client, command string) (spent cost) {
 // measureForms runs forms on one connection that has selected home.
 func measureForms(t *testing.T, s scenario, home string, forms []form, proxied bool) (costs []cost) {
 	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
 		s.nodes = 1
 		s.dovecot = true
 		s.hidden = append([]string{"OBJECTID"}, s.hidden...)
@@ -230,7 +233,12 @@ func TestOverhead(t *testing.T) {
 	for name, hidden := range backendKinds {
 		backends[name] = scenario{noWebhooks: true, hidden: strings.Fields(hidden)}
 	}
-	for seed := *first; seed < *first+*overheadSeeds; seed++ {
+	count := *overheadSeeds
+	if testing.Short() {
+		count = 1
+		backends = map[string]scenario{"with webhooks": {}}
+	}
+	for seed := *first; seed < *first+count; seed++ {
 		f := former{Rand: rand.New(rand.NewPCG(seed, 0)), home: []string{"Work", "INBOX"}[seed%2]}
 		var forms, last []form // a further login may replace the node's connection, so these come last
 		for _, i := range f.Perm(len(names)) {
