@@ -74,6 +74,7 @@ type fakeBackend struct {
 	link       imaprelay.Link
 	closeWrite func() error
 	closed     atomic.Bool
+	owesAnswer atomic.Bool
 }
 
 // expectLogin prepares a backend for the next login. own is the node's end of the connection.
@@ -95,8 +96,8 @@ func (b *fakeBackend) Release(mailbox.CredentialHolder) { b.Close() }
 func (b *fakeBackend) Check(context.Context)            {}
 func (b *fakeBackend) NetConn() net.Conn                { return b.Conn }
 func (b *fakeBackend) CloseWrite() error                { return b.closeWrite() }
-func (b *fakeBackend) Sent()                            {}
-func (b *fakeBackend) Received()                        {}
+func (b *fakeBackend) Sent()                            { b.owesAnswer.Store(true) }
+func (b *fakeBackend) Received()                        { b.owesAnswer.Store(false) }
 func (b *fakeBackend) Completed(imaprelay.Result)       {}
 
 func (b *fakeBackend) Write(p []byte) (int, error) {

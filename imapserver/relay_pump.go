@@ -48,12 +48,13 @@ type stepResult struct {
 	read     int       // bytes of input
 	deadline time.Time // for parking
 	halt     error     // not nil: the direction halts after its output
+	// owesAnswer means that the backend must answer the output, or has only reported progress.
+	owesAnswer bool
 
 	// Only for commands.
-	skipped    bool // the client's input was not read
-	holds      bool // it may not be read now
-	owesAnswer bool // the backend must answer the output
-	endsInput  bool // the client's half-close is due
+	skipped   bool // the client's input was not read
+	holds     bool // it may not be read now
+	endsInput bool // the client's half-close is due
 }
 
 // chores are the work of a step that may block: the log may stall, and the bus calls its listeners and

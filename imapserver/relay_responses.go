@@ -1,6 +1,7 @@
 package imapserver
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"time"
@@ -27,6 +28,9 @@ func (d *responseDirection) take(s *relayStep) {
 		r.link.Received()
 	}
 	r.takeResponses(s, readErr)
+	if s.owesAnswer {
+		r.link.Sent()
+	}
 	s.closeLink = s.halt != nil && s.halt != errOwnCommand
 }
 
@@ -71,6 +75,7 @@ func (r *relay) takeResponses(s *relayStep, readErr error) {
 	atBoundary := m.BetweenResponses()
 	var err error
 	s.out, err = m.FromBackend(s.out, s.in[:s.read])
+	s.owesAnswer = m.AwaitsBackend() && atBoundary && isProgressReport(s.in[:s.read])
 	r.noteRefreshed(now, len(s.out) > 0)
 	s.out, s.deadline = r.keepAlive(s.out, now)
 	r.noteOutput(s.out, atBoundary, now)
@@ -93,6 +98,13 @@ func (r *relay) takeResponses(s *relayStep, readErr error) {
 	r.responsesEnded = r.halt != nil
 	s.changed, r.changed = r.changed, nil
 	s.refusals, r.refusals = r.refusals, nil
+}
+
+// isProgressReport reports whether input is a single untagged OK or NO. Dovecot sends them while a
+// command hangs, as for a locked mailbox.
+func isProgressReport(input []byte) bool {
+	isStatus := bytes.HasPrefix(input, []byte("* OK ")) || bytes.HasPrefix(input, []byte("* NO "))
+	return isStatus && bytes.IndexByte(input, '\n') == len(input)-1
 }
 
 // endOfBackend returns the reason to end a session whose backend connection has failed. mu is held.

@@ -91,6 +91,42 @@ func TestRelayTimeLimits(t *testing.T) {
 	}
 }
 
+// TestRelayProgressIsNoAnswer: the status must show a hanging command, also if its backend is not silent.
+func TestRelayProgressIsNoAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
+		h := newRelayHost(t)
+		ln := imaptest.NewListener()
+		h.serve(ln, imapserver.ListenerOptions{})
+		client, backend := imaptest.NewConn(), imaptest.NewConn()
+		own := h.expectLogin(backend, nil, "IMAP4rev1 IDLE")
+		ln.Offer(client)
+		for _, step := range []struct {
+			command, response string
+			owesAnswer        bool
+		}{
+			{"l LOGIN alice secret\r\n", "", false},
+			{"a SELECT INBOX\r\n", "", true},
+			{"", "* NO Mailbox is locked\r\n", true},
+			{"", "* OK Hang in there\r\n", true},
+			{"", "* OK [UIDNEXT 1] next\r\na OK done\r\n", false},
+			{"", "* OK [ALERT] no command is running\r\n", false},
+			{"b IDLE\r\n", "+ idling\r\n", false},
+			{"", "* OK Still here\r\n", false},
+		} {
+			client.Send(step.command)
+			synctest.Wait()
+			backend.Send(step.response)
+			synctest.Wait()
+			if got := own.owesAnswer.Load(); got != step.owesAnswer {
+				t.Errorf("after %q: the backend owes an answer: %t", step.command+step.response, got)
+			}
+		}
+		client.HangUp()
+		backend.HangUp()
+	})
+}
+
 // TestRelayHalfCloseWithTLS: the backend learns of the half-close after its answers.
 func TestRelayHalfCloseWithTLS(t *testing.T) {
 	for _, unfinished := range []string{"", "c APPEND x {9+}\r\nabc"} {

@@ -99,13 +99,18 @@ func (k *known) firstUserAt(address netip.Addr, now time.Time) string {
 	return users[0]
 }
 
-// hasRecipient reports whether a user has got mail or has logged in.
+// hasRecipient reports whether a user has got mail or has logged in, perhaps without the domain.
 func (k *known) hasRecipient(user string, now time.Time) bool {
 	delivered := k.recipients.Get(user)
 	if delivered != nil && now.Sub(*delivered) <= knownFor {
 		return true
 	}
-	login := k.logins.Get(user)
+	localPart, _, _ := strings.Cut(user, "@")
+	return k.hasLogin(user, now) || k.hasLogin(localPart, now)
+}
+
+func (k *known) hasLogin(name string, now time.Time) bool {
+	login := k.logins.Get(name)
 	return login != nil && now.Sub(login.at) <= knownFor
 }
 

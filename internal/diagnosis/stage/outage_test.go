@@ -52,6 +52,22 @@ func TestTotalOutage(t *testing.T) {
 	}
 }
 
+// TestBouncesOfUsersWithoutDomain: users log in as "bob", and mail for "bob@example.org" bounces.
+func TestBouncesOfUsersWithoutDomain(t *testing.T) {
+	const users = 6
+	for first, want := range map[int]string{0: "delivery most", firstUnknown: ""} {
+		onSite(t, fmt.Sprint("recipients from ", first), users, func(s *site) {
+			s.record(Attempt{Stage: Delivery, User: "postmaster@example.org", Address: address(firstUnknown)}, OK)
+			for i := range users {
+				bounce := attemptOf(first+i, Delivery)
+				bounce.User += "@example.org"
+				s.record(bounce, Refused)
+			}
+			s.want(want)
+		})
+	}
+}
+
 // TestDelayedGuessers: logins with unknown passwords may hang at a healthy node.
 func TestDelayedGuessers(t *testing.T) {
 	guess := func(s *site) {
