@@ -114,6 +114,9 @@ func (n *clusterStage) logUpstreams(c *config.Config) {
 			Strs("users", u.Users).
 			Msg("serving users of a backend")
 	}
+	for _, warning := range patternWarnings(c) {
+		n.log.Warn().Str("warning", warning).Msg("a pattern matches no user")
+	}
 }
 
 // upstreamOptions returns the options of the store for the backends' mail.

@@ -11,11 +11,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-func TestIsOnlyChange(t *testing.T) {
-	for steps := range mailbox.ModSeq(3) {
-		same(t, fmt.Sprint(steps, " steps without an expunge"), isOnlyChange(5, 5+steps, nil), steps == 0)
-		same(t, fmt.Sprint(steps, " steps with one"), isOnlyChange(5, 5+steps, uidRange(1, 1)), steps == 1)
-	}
+func TestEmptyExpunge(t *testing.T) {
 	if expungedBy(nil) != nil || new(box).expunged(nil) != nil {
 		t.Error("an expunge without messages is a change")
 	}

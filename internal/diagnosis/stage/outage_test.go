@@ -68,6 +68,19 @@ func TestBouncesOfUsersWithoutDomain(t *testing.T) {
 	}
 }
 
+// TestBouncesAfterOneDelivery: a single known recipient tells an outage from spam.
+func TestBouncesAfterOneDelivery(t *testing.T) {
+	onSite(t, "", 0, func(s *site) {
+		s.record(attemptOf(0, Delivery), OK)
+		s.use(Delivery, "", 1, minUnknownClients, Refused)
+		s.want("")
+		s.record(attemptOf(0, Delivery), Refused)
+		s.want("delivery most")
+		s.record(attemptOf(firstUnknown, Delivery), OK)
+		s.want("")
+	})
+}
+
 // TestDelayedGuessers: logins with unknown passwords may hang at a healthy node.
 func TestDelayedGuessers(t *testing.T) {
 	guess := func(s *site) {

@@ -290,8 +290,9 @@ func (j judge) failureOfUnknownClients(e *evidence) Symptom {
 		ifRetried = j.extentOfUnknown(&e.retrying)
 	}
 	manyFail := len(e.failed.addresses) >= minUnknownClients && !provokable && !j.isProven()
+	manyBounce := j.stage == Delivery && e.all.clients >= minUnknownClients // only trusted MTAs get so far
 	switch {
-	case e.all.clients >= minUnknownClients && neverWorked && j.stage == Delivery: // only trusted MTAs get so far
+	case manyBounce && (neverWorked || e.known.clients > 0 && j.passedSince(e.all.first, &e.all) == 0):
 		return j.symptom(&e.all, Most)
 	case manyFail && j.stage == TLS: // anybody can reject a certificate
 		return j.symptom(&e.failed, ifRetried)
