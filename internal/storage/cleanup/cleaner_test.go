@@ -25,7 +25,9 @@ func TestClaim(t *testing.T) {
 			s.wantProblems("damaged")
 		},
 		"another store on a server": func(s *site) {
-			s.want("claimed", s.claim(foreign) || s.claim(foreign), false)
+			for range 2 {
+				s.want("claimed", s.claim(foreign), false)
+			}
 			s.want("WrongDatabase", s.WrongDatabase(), false)
 			s.want("mail is deferred", strings.Contains(s.Problems()[0].Text, "deferred"), false)
 			s.want("Delay", strings.Contains(s.Delay(), "imapd status"), true)
