@@ -6,13 +6,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 func TestAbsences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		testwait.LimitBubble(t)
 		at := func(port uint16) netip.AddrPort { return netip.AddrPortFrom(netip.MustParseAddr("192.0.2.1"), port) }
 		var a absences
 		var members []Member
