@@ -164,11 +164,18 @@ func (c *Conn) CloseWrite() error {
 			return err
 		}
 	}
-	if s, ok := c.socket.(interface{ CloseWrite() error }); ok {
+	if s, ok := c.socket.(halfCloser); ok {
 		return s.CloseWrite()
 	}
 	return errors.ErrUnsupported
 }
+
+// A halfCloser is a socket whose sending half can end alone.
+type halfCloser interface {
+	CloseWrite() error
+}
+
+var _ halfCloser = (*net.TCPConn)(nil)
 
 // Compressed reports whether StartDeflate was called.
 func (c *Conn) Compressed() bool { return c.deflate != nil }

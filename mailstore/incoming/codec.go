@@ -87,6 +87,7 @@ func (c *Codec) Pack(body []byte) ([]byte, Encoding) {
 		e := Plain
 		switch {
 		case c.s2 && len(body) > Small:
+			//lint:ignore SA1019 released versions must read these bodies
 			packed, e = s2.Encode(nil, body), S2
 		case c.enc != nil:
 			packed, e = c.enc.EncodeAll(body, make([]byte, 0, len(body))), Zstd

@@ -237,6 +237,7 @@ func FuzzUnpack(f *testing.F) {
 	data, _ := c.Pack([]byte(strings.Repeat("the same line again\r\n", 50)))
 	f.Add(data, byte(Zstd), int64(1050))
 	f.Add(data, byte(Zstd), int64(10))
+	//lint:ignore SA1019 stores have bodies in this format
 	f.Add(s2.Encode(nil, []byte(strings.Repeat("the same line again\r\n", 50))), byte(S2), int64(1050))
 	f.Add([]byte("\xff\xff\xff\xff\x07\x00"), byte(S2), int64(1<<20))
 	f.Add([]byte("plain"), byte(Plain), int64(5))

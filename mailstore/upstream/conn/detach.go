@@ -14,6 +14,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/base/nonblock"
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/proxy/fence"
 	"github.com/starling-mail/starling/internal/proxy/imaprelay"
 )
@@ -95,7 +96,7 @@ func (d *detached) CloseWrite() error {
 	if secured, ok := d.Conn.(*tls.Conn); ok {
 		return secured.CloseWrite()
 	}
-	if socket, ok := d.pauses.socket.(interface{ CloseWrite() error }); ok {
+	if socket, ok := d.pauses.socket.(optional.HalfCloser); ok {
 		return socket.CloseWrite()
 	}
 	return errors.ErrUnsupported

@@ -9,7 +9,7 @@ import (
 // HungUp reports whether the server has closed its side of the connection. It neither reads nor
 // writes, so any goroutine may call it, also during an operation.
 func (c *Conn) HungUp() bool {
-	if own, ok := c.socket.Conn.(interface{ HungUp() bool }); ok { // without a socket
+	if own, ok := c.socket.Conn.(simulatedSocket); ok {
 		return own.HungUp()
 	}
 	hungUp, _ := rawio.Poll(c.socket.Conn, unix.POLLRDHUP) // fails after Close, which is not the server's doing

@@ -9,13 +9,19 @@ import (
 	"github.com/starling-mail/starling/internal/base/rawio"
 )
 
+// A simulatedSocket is a connection without a descriptor that knows its state, as imaptest.Conn does.
+type simulatedSocket interface {
+	Quiet() bool
+	HungUp() bool
+}
+
 // Quiet reports whether the connection is open, and the server has sent nothing since the last
 // operation. It does not ask the server, which may have disappeared without closing the connection.
 func (c *Conn) Quiet() bool {
 	if c.Err() != nil || c.r.pos != c.r.end {
 		return false
 	}
-	if own, ok := c.socket.Conn.(interface{ Quiet() bool }); ok { // without a socket
+	if own, ok := c.socket.Conn.(simulatedSocket); ok {
 		return own.Quiet()
 	}
 	ready, err := rawio.Poll(c.socket.Conn, unix.POLLIN|unix.POLLRDHUP)
