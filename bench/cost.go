@@ -15,7 +15,7 @@ func proxyCost(imapd string) []scene {
 			"server":   {"log_level": "info"}, // the other proxies log their logins too
 			"store":    {"kind": "none"},
 			"cluster":  {"enabled": true},
-			"upstream": {"mode": mode, "keep_separator": true},
+			"upstream": {"mode": mode, "keep_separator": true, "max_idle": "5s"}, // not a minute: the run waits for it
 		})
 	}
 	peers := []peer{
