@@ -102,8 +102,10 @@ type processorScaler struct {
 
 // observe takes the load of one interval.
 func (s *processorScaler) observe(l processLoad) {
+	// Downloads run in few long turns, so that the runtime samples few waits.
+	delaysOthers := l.cpuTime > lowCPUTime && l.longWaits > 0
 	switch {
-	case l.cpuTime > highCPUTime || l.longWaits > toleratedWaits:
+	case l.cpuTime > highCPUTime || l.longWaits > toleratedWaits || delaysOthers:
 		s.single = false
 		s.quiet = 0
 	case l.cpuTime > lowCPUTime:

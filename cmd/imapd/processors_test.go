@@ -54,6 +54,7 @@ func TestProcessorScaler(t *testing.T) {
 	moderate := processLoad{cpuTime: highCPUTime}
 	high := processLoad{cpuTime: highCPUTime + 1}
 	crowded := processLoad{longWaits: toleratedWaits + 1}
+	downloads := processLoad{cpuTime: lowCPUTime + 1, longWaits: 1}
 	quiet := slices.Repeat([]processLoad{little}, quietIntervals)
 	almostQuiet := quiet[1:]
 	for _, test := range []struct {
@@ -67,6 +68,7 @@ func TestProcessorScaler(t *testing.T) {
 		{"moderate load keeps all processors", slices.Concat(almostQuiet, []processLoad{moderate}, almostQuiet), false},
 		{"high load", slices.Concat(quiet, []processLoad{high}), false},
 		{"a crowded machine", slices.Concat(quiet, []processLoad{crowded}), false},
+		{"downloads on a crowded machine", slices.Concat(quiet, []processLoad{downloads}), false},
 		{"a pause in high load", slices.Concat(quiet, []processLoad{high}, almostQuiet), false},
 		{"after high load", slices.Concat(quiet, []processLoad{high}, quiet), true},
 	} {
