@@ -99,7 +99,7 @@ func TestRelayProgressIsNoAnswer(t *testing.T) {
 		ln := imaptest.NewListener()
 		h.serve(ln, imapserver.ListenerOptions{})
 		client, backend := imaptest.NewConn(), imaptest.NewConn()
-		own := h.expectLogin(backend, nil, "IMAP4rev1 IDLE")
+		own := h.expectLogin(backend, backend.Close, "IMAP4rev1 IDLE")
 		ln.Offer(client)
 		for _, step := range []struct {
 			command, response string
