@@ -15,7 +15,7 @@ const maxHeld = 256
 type role uint8
 
 const (
-	undecided role = iota // holds them until its first claim is decided
+	undecided role = iota // holds them until its claim is decided
 	leader                // publishes them
 	standby               // holds them until the leader has confirmed that it leads
 )
@@ -59,6 +59,13 @@ func (e *Election) claim(c *candidacy, replace string) {
 	}
 	c.home = home
 	e.ask(c, home, entry{op: opClaim, box: c.box, node: replace})
+}
+
+// doubtLead makes a leader that was not able claim again. A successor may have published the changes
+// that it finds now.
+func (e *Election) doubtLead(c *candidacy) {
+	c.role = undecided
+	e.claim(c, "")
 }
 
 // check asks the rival whether it leads.

@@ -135,7 +135,7 @@ func (e *Election) SetAble(box mailbox.ID, able bool) {
 	}
 	c.able = able
 	if able && c.role == leader {
-		e.claim(c, "") // another node may lead too
+		e.doubtLead(c)
 	}
 	e.settle(c)
 }
@@ -165,6 +165,9 @@ func (e *Election) Submit(event mailbox.Event) (publish bool) {
 	c := e.candidacies[event.Mailbox]
 	if c == nil || c.repeats(event) {
 		return false
+	}
+	if c.role == leader && !c.able { // its watcher has just recovered
+		e.doubtLead(c)
 	}
 	overtakes := e.publishing || len(e.outbox) > 0
 	if c.role == leader && !overtakes {

@@ -157,6 +157,31 @@ func TestLeaderDoesNotPublish(t *testing.T) {
 	}
 }
 
+// A leader whose watcher recovers finds the changes that a successor has published meanwhile. It may
+// submit them before or after it reports the recovery.
+func TestRecoveredLeaderRepeatsNothing(t *testing.T) {
+	for _, reportsFirst := range []bool{false, true} {
+		inScene(t, func(t *testing.T, s scene) {
+			s.leader.SetAble(s.box, false)
+			elapse(moment)
+			change := s.change(s.box, s.standby)
+			wantPublishers(t, s.network, change, moment, s.standby.name)
+			s.leader.mu.Lock()
+			s.leader.candidacies[s.box].role = leader // it has not learnt of its successor
+			s.leader.mu.Unlock()
+
+			if reportsFirst {
+				s.leader.SetAble(s.box, true)
+			}
+			if s.leader.Submit(mailbox.ChangeEvent(&mailbox.Change{Mailbox: s.box, ModSeq: change})) {
+				t.Error("the recovered leader repeats the change")
+			}
+			s.leader.SetAble(s.box, true)
+			wantPublishers(t, s.network, change, time.Minute, s.standby.name)
+		})
+	}
+}
+
 // A leader that publishes a little later than a standby finds the change stays.
 func TestLateLeaderStays(t *testing.T) {
 	inScene(t, func(t *testing.T, s scene) {
