@@ -54,7 +54,6 @@ func relayMode(imapd string, users int) []scene {
 	}
 	return []scene{
 		memory("plain", "", "", users, hibernates),
-		memory("tls", "TLS: ", " -tls", users, hibernates),
 		memory("compress", "COMPRESS: ", " -compress", fewer, compresses),
 		{
 			table:  table,
