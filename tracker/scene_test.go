@@ -8,7 +8,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A scene is a world with one client, who knows the messages 1 to 3. They have no flags.
+// A scene is a world with one client. The client knows the messages 1 to 3, which have no flags.
 type scene struct {
 	*testing.T
 	*world

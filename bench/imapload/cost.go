@@ -15,7 +15,7 @@ import (
 const (
 	// costMailbox is emptied in each run.
 	costMailbox = "cost"
-	// listedHeader is what a client fetches for its list of messages.
+	// listedHeader has the fields that a client fetches for its list of messages.
 	listedHeader = "(BODY.PEEK[HEADER.FIELDS (From Subject Date)])"
 	// aftermath is the time for the work of a proxy that follows its last answer.
 	aftermath = 200 * time.Millisecond

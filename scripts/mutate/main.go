@@ -91,7 +91,7 @@ func run(ctx context.Context, out io.Writer, opts options, targets []string) err
 }
 
 // choose returns the mutants that the options select, in the order of the source. In a sample each
-// mutant is equally likely, whatever its package.
+// mutant is equally likely, in small and large packages alike.
 func choose(packages []*goPackage, opts options) map[*goPackage][]mutant {
 	type candidate struct {
 		pkg    *goPackage
