@@ -36,7 +36,7 @@ func (m remoteMailboxes) open(c *conn, name string, readOnly bool) (*session, ma
 // A selectForwarder is a mailstore.Remote that sends a client's SELECT to the backend, and passes on
 // its answer.
 type selectForwarder interface {
-	BeginSelect(ctx context.Context) context.Context
+	BeginSelect(ctx context.Context, writes bool) context.Context
 	FirstUnseen(ctx context.Context) (number, messages uint32)
 }
 
@@ -60,7 +60,7 @@ func (m remoteMailboxes) tryOpen(c *conn, name string, readOnly, mustFind bool) 
 	ctx := c.ctx()
 	forwarder, forwards := r.(selectForwarder)
 	if forwards {
-		ctx = forwarder.BeginSelect(ctx)
+		ctx = forwarder.BeginSelect(ctx, !readOnly)
 	}
 	numbered := func(info *mailstore.Info) bool { return !c.lacks(mailstore.ModSeqs) && !info.NoModSeqs }
 	// The tracker asks the server for the latest changes if the server numbers them. If this node knows

@@ -124,7 +124,7 @@ func (c *conn) reachWritten(change *mailbox.Change) {
 
 // reachAdded brings the view up to date after a command has added messages to the selected mailbox.
 // change is the Change of this command, or nil if the store learns of it later. appended has the
-// new UIDs of an APPEND, if they are known.
+// new UIDs, if they are known.
 func (c *conn) reachAdded(change *mailbox.Change, appended imap.UIDSet) {
 	if change != nil {
 		c.reachWritten(change)

@@ -62,7 +62,7 @@ func (c *conn) copyMessages(mode copyMode) error {
 		return nil
 	}
 	if to.ID == c.session.box {
-		c.reachAdded(done.Change, nil)
+		c.reachAdded(done.Change, done.Dest)
 	}
 	if mode == copying {
 		if copyUID {

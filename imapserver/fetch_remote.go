@@ -20,31 +20,18 @@ import (
 // fetchRemote answers the FETCH with data from a backend. The messages' numbers and flags come from
 // the view. If the backend returns messages that the view does not have, they are ignored.
 func (f *fetcher) fetchRemote(from mailstore.Relay, uids imap.UIDSet) error {
-	if f.marksSeen() && uidset.Count(uids) > 1 {
-		return f.fetchThenMark(from, uids)
+	if f.marksSeen() {
+		f.late = new(lateSeen)
 	}
-	// Not at the same time on two connections: a virtual mailbox of unread mail would lose the messages
-	// before they are fetched.
-	seenModSeq, seen := f.markSeen(uids)
-	err := f.writeRemote(from, uids, seen)
-	f.unmarkUnsent()
-	if err != nil || f.failed != nil || f.missed {
-		f.session.view.TellAgain(seenModSeq) // so that \Seen is reported for all messages
-	} else {
+	err := f.writeRemote(from, uids)
+	promised := f.markSent()
+	if len(promised) > 0 && !isFatal(err) {
+		err = cmp.Or(f.retractSeen(promised), err)
+	}
+	if err == nil && f.failed == nil && !f.missed {
 		f.readAhead(from)
 	}
 	return err
-}
-
-// fetchThenMark is fetchRemote with a lateSeen.
-func (f *fetcher) fetchThenMark(from mailstore.Relay, uids imap.UIDSet) error {
-	f.late = new(lateSeen)
-	err := f.writeRemote(from, uids, nil)
-	promised := f.markSent()
-	if isFatal(err) || len(promised) == 0 {
-		return err
-	}
-	return cmp.Or(f.retractSeen(promised), err)
 }
 
 // readRows is readFlags, but does not load flags that the responses will not have.
@@ -77,7 +64,7 @@ func (c *conn) askRemote(ctx context.Context, from mailstore.Relay, uids imap.UI
 	return from.Fetch(ctx, c.session.box, uids, items)
 }
 
-func (f *fetcher) writeRemote(from mailstore.Relay, uids, seen imap.UIDSet) (err error) {
+func (f *fetcher) writeRemote(from mailstore.Relay, uids imap.UIDSet) (err error) {
 	if f.srv.closing.Err() != nil {
 		return errClosing
 	}
@@ -99,7 +86,7 @@ func (f *fetcher) writeRemote(from mailstore.Relay, uids, seen imap.UIDSet) (err
 	if f.bodyCache > 0 {
 		key = f.bodyKey() // it may change while the messages are read
 		f.srv.bodies.ahead.wait(f.ctx(), key, wanted)
-		if done, err := f.writeFromCache(key, rows, wanted, seen); done {
+		if done, err := f.writeFromCache(key, rows, wanted); done {
 			return err
 		}
 	}
@@ -116,7 +103,7 @@ func (f *fetcher) writeRemote(from mailstore.Relay, uids, seen imap.UIDSet) (err
 			continue // not requested, or written already
 		}
 		var body bodyCopy
-		err = f.writeRemoteMessage(answer, &rows[i], seen.Contains(uid), &body)
+		err = f.writeRemoteMessage(answer, &rows[i], &body)
 		if len(body.row.Body) > 0 {
 			body.row.UID = uid
 			bodies = append(bodies, &body.row)
@@ -151,9 +138,9 @@ func intact(closed error) bool { return closed == nil || mailbox.KindOf(closed) 
 
 // writeRemoteMessage writes the response for one message. If the backend stops between two items, the
 // response ends there.
-func (f *fetcher) writeRemoteMessage(answer mailstore.Relayed, r *tracker.FlagRow, nowSeen bool, body *bodyCopy) error {
+func (f *fetcher) writeRemoteMessage(answer mailstore.Relayed, r *tracker.FlagRow, body *bodyCopy) error {
 	promised := f.promiseSeen(r)
-	f.begin(r, nowSeen || promised)
+	f.begin(r, promised)
 	told := 0
 	for item := answer.Item(); item != nil; item = answer.Item() {
 		if err := f.writeRemoteItem(item, body); err != nil {
@@ -228,7 +215,7 @@ func (f *fetcher) bodyCacheSize(n int) int64 {
 
 // writeFromCache answers the FETCH for rows, which have the given uids, from the cache. If the cache
 // lacks a message, writeFromCache writes nothing and returns false.
-func (f *fetcher) writeFromCache(key bodyKey, rows []tracker.FlagRow, uids, seen imap.UIDSet) (bool, error) {
+func (f *fetcher) writeFromCache(key bodyKey, rows []tracker.FlagRow, uids imap.UIDSet) (bool, error) {
 	var room [bodiesAtOnce]*mailstore.Row
 	found, ok := f.srv.bodies.find(key, uids, room[:0])
 	for _, r := range found {
@@ -240,7 +227,7 @@ func (f *fetcher) writeFromCache(key bodyKey, rows []tracker.FlagRow, uids, seen
 	section := &f.items.Sections[0]
 	for i, r := range found {
 		promised := f.promiseSeen(&rows[i])
-		f.begin(&rows[i], seen.Contains(r.UID) || promised)
+		f.begin(&rows[i], promised)
 		if f.items.Size {
 			f.enc.FetchSize(r.Size)
 		}

@@ -120,7 +120,7 @@ func TestRemoteFetch(t *testing.T) {
 		"not to be decoded": {[]scriptedMessage{{1, []mailstore.RelayedItem{text("ab", nil)}}}, &mailbox.Error{Kind: mailbox.Cannot, Op: "fetch", Err: message.ErrUnknownEncoding},
 			"FETCH 1:2 BINARY.PEEK[1]", "* 1 FETCH (BINARY[1] {2}\r\nab)\r\n. NO [UNKNOWN-CTE] unknown content transfer encoding\r\n"},
 		"not there":          {nil, cut, "FETCH 2 RFC822.SIZE", ". NO [UNAVAILABLE] temporarily unavailable\r\n"},
-		"not there, to read": {nil, cut, "FETCH 2 BODY[]", "* 2 FETCH (FLAGS (\\Recent))\r\n. NO [UNAVAILABLE] temporarily unavailable\r\n"},
+		"not there, to read": {nil, cut, "FETCH 2 BODY[]", ". NO [UNAVAILABLE] temporarily unavailable\r\n"},
 		"between messages": {[]scriptedMessage{{1, []mailstore.RelayedItem{size("5")}}}, cut,
 			"FETCH 1:2 RFC822.SIZE", "* 1 FETCH (RFC822.SIZE 5)\r\n. NO [UNAVAILABLE] temporarily unavailable\r\n"},
 		"between items": {[]scriptedMessage{{1, []mailstore.RelayedItem{size("5")}}}, cut,

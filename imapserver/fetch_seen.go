@@ -19,8 +19,7 @@ import (
 // A FETCH without PEEK sets \Seen before it sends a message, because the response has the new flags
 // (RFC 9051 §6.4.5). Programs that collect UNSEEN mail lose a message that is marked but never sent.
 // So messages are marked in small batches, and the flag is removed from those that were not sent.
-// At a backend each batch would cost two commands, so several messages are marked afterwards: see
-// lateSeen.
+// At a backend each batch would cost two commands, so messages are marked afterwards: see lateSeen.
 
 const (
 	// seenBatch and seenBytes limit the unsent messages that stay marked if the node fails in a FETCH,
@@ -186,6 +185,9 @@ func (f *fetcher) promiseSeen(r *tracker.FlagRow) bool {
 // flag must be checked.
 func (f *fetcher) markSent() (doubtful imap.UIDSet) {
 	late := f.late
+	if late == nil {
+		return nil
+	}
 	f.late = nil
 	for _, r := range late.promised {
 		doubtful = append(doubtful, imap.UIDRange{Start: r.UID, Stop: r.UID})

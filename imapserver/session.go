@@ -377,7 +377,7 @@ func (s *session) suppressEcho(change *mailbox.Change, uids imap.UIDSet) bool {
 	if change.Truncated || len(uidset.Subtract(changedBy(change), uids)) > 0 {
 		return false
 	}
-	s.view.Suppress(change.ModSeq)
+	s.view.SuppressChange(change)
 	return true
 }
 

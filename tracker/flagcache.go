@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	blockShift  = 9    // UIDs are cached in blocks of 512
+	blockShift  = 7    // UIDs are cached in blocks of 128
 	maxDistinct = 4096 // most sets of flags in one cache
 )
 

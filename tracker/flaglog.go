@@ -26,6 +26,7 @@ type flagLog struct {
 
 // A flagEntry is the flag changes of one Change.
 type flagEntry struct {
+	prev   mailbox.ModSeq
 	modseq mailbox.ModSeq
 	exact  bool // modseq is also the ModSeq of each message
 	flags  []mailbox.FlagChange
@@ -53,7 +54,7 @@ func (l *flagLog) append(c *mailbox.Change, exact bool, highestBefore imap.UID, 
 	if len(l.entries)%trimEvery == trimEvery-1 {
 		l.trim(views)
 	}
-	e := flagEntry{modseq: c.ModSeq, exact: exact, flags: c.Flags}
+	e := flagEntry{prev: c.Prev, modseq: c.ModSeq, exact: exact, flags: c.Flags}
 	for _, f := range c.Flags {
 		if f.User == c.Account {
 			e.owner = append(e.owner, f.UIDs...)
@@ -85,7 +86,7 @@ func (l *flagLog) trim(views []*View) {
 // size estimates the memory that the entries take, in bytes.
 func size(entries []flagEntry) (n int) {
 	for _, e := range entries {
-		n += 48
+		n += 56
 		for _, f := range e.flags {
 			n += 64 + 8*len(f.UIDs) + len(f.Flags.Keywords)
 		}

@@ -167,7 +167,7 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 			}
 			continue
 		}
-		loaded = t.cachePage(load, page) || loaded
+		loaded = t.cachePage(page) || loaded
 		if tries < loadTries {
 			continue
 		}
@@ -246,7 +246,7 @@ func (t *tracker) logged(uids imap.UIDSet, minUID imap.UID, dst []FlagRow) ([]Fl
 
 // toLoad returns the UIDs to read from the store to get the flags of uids, beginning at minUID, and
 // the number of messages to request. It skips cached blocks. It returns whole blocks, so that
-// messages added to them during the read are included.
+// messages added to them during the read are included. A range goes on across empty blocks.
 func (t *tracker) toLoad(uids imap.UIDSet, minUID imap.UID) (load imap.UIDSet, n int) {
 	most := loadRows
 	if uidset.Count(uids) > loadRows {
@@ -267,7 +267,7 @@ func (t *tracker) toLoad(uids imap.UIDSet, minUID imap.UID) (load imap.UIDSet, n
 			}
 			lo, hi := span(uint32(uid) >> blockShift)
 			if _, ok := t.cache.block(uint32(uid) >> blockShift); !ok {
-				if k := len(load); k > 0 && load[k-1].Stop == lo-1 {
+				if k := len(load); k > 0 && t.index.Rank(load[k-1].Stop) == t.index.Rank(lo-1) {
 					load[k-1].Stop = hi
 				} else {
 					load = append(load, imap.UIDRange{Start: lo, Stop: hi})
@@ -289,9 +289,9 @@ func span(b uint32) (lo, hi imap.UID) {
 	return max(lo, 1), lo | (1<<blockShift - 1)
 }
 
-// cachePage caches a page that contains the blocks in load. It returns false and caches nothing if
+// cachePage caches a page of whole blocks. It returns false and caches nothing if
 // the mailbox has changed since the page was read.
-func (t *tracker) cachePage(load imap.UIDSet, page *mailstore.Page) bool {
+func (t *tracker) cachePage(page *mailstore.Page) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.modseq != page.ModSeq || page.More || t.gone != nil {
@@ -301,26 +301,24 @@ func (t *tracker) cachePage(load imap.UIDSet, page *mailstore.Page) bool {
 		t.cache = newFlagCache()
 	}
 	t.cache.limitSets()
-	rows := page.Rows
-	for _, r := range load {
-		for b := uint32(r.Start) >> blockShift; b <= uint32(r.Stop)>>blockShift; b++ {
-			lo, hi := span(b)
-			n := sort.Search(len(rows), func(i int) bool { return rows[i].UID > hi })
-			own := rows[:n]
-			rows = rows[n:]
-			if n == 0 || !t.hasAllLive(own, lo, hi) {
-				continue // not cached, so it will be read again
-			}
-			block, set := make([]cachedFlags, n), uint32(0)
-			for i := range block {
-				row := &own[i]
-				if i == 0 || row.Flags != t.cache.sets[set] {
-					set = t.cache.intern(row.Flags)
-				}
-				block[i] = cachedFlags{row.UID, set, row.ModSeq}
-			}
-			t.cache.put(b, block)
+	for rows := page.Rows; len(rows) > 0; {
+		b := uint32(rows[0].UID) >> blockShift
+		lo, hi := span(b)
+		n := sort.Search(len(rows), func(i int) bool { return rows[i].UID > hi })
+		own := rows[:n]
+		rows = rows[n:]
+		if !t.hasAllLive(own, lo, hi) {
+			continue // not cached, so it will be read again
 		}
+		block, set := make([]cachedFlags, n), uint32(0)
+		for i := range block {
+			row := &own[i]
+			if i == 0 || row.Flags != t.cache.sets[set] {
+				set = t.cache.intern(row.Flags)
+			}
+			block[i] = cachedFlags{row.UID, set, row.ModSeq}
+		}
+		t.cache.put(b, block)
 	}
 	return true
 }

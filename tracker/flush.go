@@ -139,9 +139,10 @@ func (v *View) flagNews() bool {
 }
 
 // isSuppressed reports whether e is a Change that was passed to Suppress. The result is false if e
-// combines several transactions, because other sessions may have changed flags, too.
+// also has earlier transactions, because other sessions may have changed flags in them.
 func (v *View) isSuppressed(e flagEntry) bool {
-	return v.transient != nil && e.exact && slices.Contains(v.transient.suppressed, e.modseq)
+	hasEntry := func(r modSeqRange) bool { return r.last == e.modseq && (e.exact || r.prev <= e.prev) }
+	return v.transient != nil && slices.ContainsFunc(v.transient.suppressed, hasEntry)
 }
 
 // raiseFlagsTold marks all flag changes up to m as told.
@@ -150,7 +151,7 @@ func (v *View) raiseFlagsTold(m mailbox.ModSeq) {
 	if v.transient == nil {
 		return
 	}
-	v.transient.suppressed = slices.DeleteFunc(v.transient.suppressed, func(m mailbox.ModSeq) bool { return m <= v.flagsTold })
+	v.transient.suppressed = slices.DeleteFunc(v.transient.suppressed, func(r modSeqRange) bool { return r.last <= v.flagsTold })
 	v.freeTransient()
 }
 

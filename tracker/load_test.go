@@ -24,10 +24,12 @@ func TestToLoad(t *testing.T) {
 		want string
 	}{
 		{imap.UIDSet{{Start: 1, Stop: 511}}, "1:511"},
-		{scattered(1, loadRows-2), "1:1023,2048:2559"},
-		{scattered(1, loadRows-1), "1:1023,2048:3071"},
-		{scattered(512, 1100), "512:1535"},
-		{imap.UIDSetNum(top-3, top-1), "4294966784:4294967295"},
+		{scattered(1, loadRows-2), "1:1023,2432:2559"},
+		{scattered(1, loadRows-1), "1:1023,2432:2559,2816:2943"},
+		{scattered(512, 1500), "512:1535"},
+		{imap.UIDSetNum(top-3, top-1), "4294967168:4294967295"},
+		{imap.UIDSetNum(3000, top), "2944:4294967295"},
+		{imap.UIDSetNum(2900, top), "2816:2943,4294967168:4294967295"},
 	} {
 		if got, _ := tr.toLoad(c.uids, 1); got.String() != c.want {
 			t.Errorf("for %v: got %v, want %s", c.uids, got, c.want)
@@ -97,14 +99,14 @@ func TestLoadingFlags(t *testing.T) {
 			s.wantReads("Page", 1)
 		},
 		"a part of a block is not cached": func(s *scene) {
-			s.want("cached", s.t.cachePage(nil, &mailstore.Page{ModSeq: s.t.modseq, More: true}), false)
+			s.want("cached", s.t.cachePage(&mailstore.Page{ModSeq: s.t.modseq, More: true}), false)
 		},
 		"a deleted mailbox": func(s *scene) {
 			s.delete()
 			_, err := s.flags(1)
 			s.want("error", mailbox.KindOf(err), mailbox.NonExistent)
 			s.wantReads("Page", 0)
-			s.want("cached", s.t.cachePage(nil, &mailstore.Page{ModSeq: s.t.modseq}), false)
+			s.want("cached", s.t.cachePage(&mailstore.Page{ModSeq: s.t.modseq}), false)
 		},
 	})
 }

@@ -1,7 +1,9 @@
 package tracker
 
 import (
+	"fmt"
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/emersion/go-imap/v2"
@@ -54,12 +56,28 @@ func TestNews(t *testing.T) {
 			s.flag(imap.FlagSeen, 2)
 			s.want("HasNews", s.v.HasNews(), false)
 		},
+		"a merged Change is suppressed only as a whole": func(s *scene) {
+			for _, earlierToo := range []bool{false, true} {
+				first := s.store.flag([]imap.UID{1}, imap.Flag(fmt.Sprint("$First", earlierToo)))
+				own := *s.store.flag([]imap.UID{2}, imap.Flag(fmt.Sprint("$Second", earlierToo)))
+				merged := own
+				merged.Prev = first.Prev
+				merged.Flags = slices.Concat(first.Flags, own.Flags)
+				merged.Merged = true
+				s.send(&merged)
+				if !earlierToo {
+					own = merged
+				}
+				s.v.SuppressChange(&own)
+				s.want("flags are told", len(s.flush().Flags) > 0, earlierToo)
+			}
+		},
 		"suppressed Changes are limited": func(s *scene) {
 			for m := range mailbox.ModSeq(maxSuppressed + 2) {
 				s.v.Suppress(s.t.modseq + m)
 			}
 			s.want("remembered", len(s.v.transient.suppressed), maxSuppressed)
-			s.want("the first", s.v.transient.suppressed[0], s.t.modseq+1)
+			s.want("the first", s.v.transient.suppressed[0].last, s.t.modseq+1)
 		},
 		"an own message is no expunge, even after flags were told": func(s *scene) {
 			s.flag(imap.FlagSeen, 1)

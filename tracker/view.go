@@ -34,10 +34,10 @@ type View struct {
 // transient is the part of a View that is usually empty. It is allocated when needed, which saves
 // memory in idle sessions.
 type transient struct {
-	suppressed  []mailbox.ModSeq // this session's Changes after flagsTold whose flags Flush does not tell
-	rest        imap.UIDSet      // messages whose flags did not fit into the last portion of Flush
-	until       mailbox.ModSeq   // value for flagsTold when the flags of rest have been told
-	sessionUIDs imap.UIDSet      // messages that this session has added or expunged since the last Flush
+	suppressed  []modSeqRange  // this session's Changes after flagsTold whose flags Flush does not tell
+	rest        imap.UIDSet    // messages whose flags did not fit into the last portion of Flush
+	until       mailbox.ModSeq // value for flagsTold when the flags of rest have been told
+	sessionUIDs imap.UIDSet    // messages that this session has added or expunged since the last Flush
 }
 
 // needTransient returns v.transient. It allocates it if necessary.
@@ -351,11 +351,22 @@ const maxSuppressed = 1024
 
 // Suppress keeps Flush from telling the flags of the Change with ModSeq m. It is for a Change whose
 // flags the client knows from its own command, such as STORE with .SILENT (RFC 9051 §6.4.6).
-func (v *View) Suppress(m mailbox.ModSeq) {
+func (v *View) Suppress(m mailbox.ModSeq) { v.suppress(modSeqRange{prev: m - 1, last: m}) }
+
+// SuppressChange is Suppress for a Change that may combine several transactions. Cyrus makes one
+// for each message of a STORE.
+func (v *View) SuppressChange(c *mailbox.Change) {
+	v.suppress(modSeqRange{prev: c.Prev, last: c.ModSeq})
+}
+
+// A modSeqRange has the transactions after prev, up to last.
+type modSeqRange struct{ prev, last mailbox.ModSeq }
+
+func (v *View) suppress(r modSeqRange) {
 	v.t.mu.Lock()
 	defer v.t.mu.Unlock()
-	if m > v.flagsTold && len(v.needTransient().suppressed) < maxSuppressed {
-		v.transient.suppressed = append(v.transient.suppressed, m)
+	if r.last > v.flagsTold && len(v.needTransient().suppressed) < maxSuppressed {
+		v.transient.suppressed = append(v.transient.suppressed, r)
 	}
 }
 

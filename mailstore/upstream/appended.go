@@ -6,22 +6,23 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// If APPEND runs on the connection that has its mailbox selected, the server answers with EXISTS. The
-// watcher then fetches the new messages, and the client need not ask for them too.
+// If APPEND or COPY runs on the connection that has its target selected, the server answers with EXISTS.
+// The watcher then fetches the new messages, and the client need not ask for them too.
 
-// An appendReport is the resync that follows such an APPEND.
+// An appendReport is the resync that follows such a command.
 type appendReport struct {
 	uid    imap.UID // of the last message
 	result chan resyncResult
 }
 
-// expectAppended requests the resync for new messages, and reports whether it could. The caller still
-// holds the connection, so the watcher cannot have begun without the request.
-func (b *box) expectAppended(uids imap.UIDSet) bool {
+// expectAppended requests the resync for new messages if c has more than existed before, and reports
+// whether it has done so. The caller still holds c, so the watcher cannot have begun without the request.
+func (b *box) expectAppended(c *conn.Conn, existed uint32, uids imap.UIDSet) bool {
 	w := b.currentWatcher()
-	if w == nil || len(uids) == 0 {
+	if w == nil || len(uids) == 0 || c.Follow == nil || c.Exists() <= existed {
 		return false
 	}
 	report := &appendReport{uid: uids[len(uids)-1].Stop, result: make(chan resyncResult, 1)}
@@ -30,7 +31,16 @@ func (b *box) expectAppended(uids imap.UIDSet) bool {
 	return true
 }
 
-// Appended waits until the mailbox's watcher has found a message whose APPEND the server has answered
+// announceAdded makes all sessions find new messages. expected is the result of expectAppended.
+func (s *Store) announceAdded(b *box, uids imap.UIDSet, expected bool) {
+	if expected && len(uids) > 0 {
+		s.tellOthers(b, uids)
+	} else {
+		s.resyncSoon(b, uids)
+	}
+}
+
+// Appended waits until the mailbox's watcher has found a message whose command the server has answered
 // with EXISTS. It returns nil for other messages, and after an error.
 func (r remote) Appended(ctx context.Context, id mailbox.ID, uid imap.UID) *mailbox.Change {
 	b, err := r.store.box(r.context(ctx), id, "read changes")

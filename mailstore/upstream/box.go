@@ -32,8 +32,8 @@ type box struct {
 	onlyName bool
 	source   changeSource
 	status   atomic.Pointer[conn.StatusData] // the server's latest STATUS
-	// writes is set when a client has opened the mailbox by SELECT. Then commands that open it for the
-	// client use SELECT too, so that the client's next STORE need not.
+	// writes means that the latest client has opened the mailbox by SELECT. Then commands that open it
+	// again use SELECT too, so that the client's next STORE need not.
 	writes      atomic.Bool
 	isCandidate atomic.Bool                    // its changes stand for this node in the election
 	isPublisher atomic.Bool                    // see Store.electPublisher

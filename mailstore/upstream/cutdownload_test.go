@@ -15,11 +15,11 @@ func TestServerFailsInDownload(t *testing.T) {
 		cutAt string
 		want  string
 	}{
-		"within a message":                 {"1:*", "mail 6", "* SEARCH 1 2 3 4 5 20\r\n"},
-		"within the first message":         {"1:*", "mail 1", "* SEARCH 20\r\n"},
-		"within the only message":          {"3", "mail 3", "* SEARCH 20\r\n"},
-		"in the reply to the STORE after":  {"2:4", `FLAGS (\Seen`, "* SEARCH 2 3 4 20\r\n"},
-		"in the reply to the STORE before": {"3", `FLAGS (\Seen`, "* SEARCH 20\r\n"},
+		"within a message":               {"1:*", "mail 6", "* SEARCH 1 2 3 4 5 20\r\n"},
+		"within the first message":       {"1:*", "mail 1", "* SEARCH 20\r\n"},
+		"within the only message":        {"3", "mail 3", "* SEARCH 20\r\n"},
+		"in the reply to the STORE":      {"2:4", `FLAGS (\Seen`, "* SEARCH 2 3 4 20\r\n"},
+		"in the reply to the only STORE": {"3", `FLAGS (\Seen`, "* SEARCH 3 20\r\n"},
 	} {
 		for _, hidden := range []string{"", "QRESYNC CONDSTORE"} {
 			t.Run(name+" without "+hidden, func(t *testing.T) {
@@ -45,4 +45,19 @@ func TestServerFailsInDownload(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestClientLeavesDownload: a download that breaks does not undo the reading on another device.
+func TestClientLeavesDownload(t *testing.T) {
+	withAndWithoutQResync(t, 0, func(s *site, direct *siteClient) {
+		direct.ok(appendTo("INBOX", strings.Repeat("long", 100_000)))
+		phone := s.client(0, "secret", "SELECT INBOX")
+		phone.SetStuck(true)
+		phone.Send("t FETCH 1 BODY[]\r\n")
+		elapse(time.Second)
+		direct.ok(`UID STORE 1 +FLAGS (\Seen)`)
+		phone.Close()
+		elapse(time.Minute)
+		direct.ok("UID SEARCH SEEN", "* SEARCH 1\r\n")
+	})
 }

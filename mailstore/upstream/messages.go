@@ -109,7 +109,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 			cmd = appendCommand(b, messages, false)
 			w.do(ctx, c, cmd)
 		}
-		reported = isFollowed && c.Follow != nil && c.Exists() > exists && b.expectAppended(cmd.UIDs)
+		reported = isFollowed && b.expectAppended(c, exists, cmd.UIDs)
 		return cmd.Err
 	}
 	request := writeRequest{op: op, repetition: atMostOnce, prepare: prepare, run: run}
@@ -127,11 +127,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		return mailstore.Appended{}, err
 	}
 	out := s.appended(ctx, b, before, cmd)
-	if reported && len(out.UIDs) > 0 {
-		s.tellOthers(b, out.UIDs)
-	} else {
-		s.resyncSoon(b, out.UIDs)
-	}
+	s.announceAdded(b, out.UIDs, reported)
 	return out, nil
 }
 

@@ -127,7 +127,7 @@ func (n *nativeSource) read(ctx context.Context, ask func() (*conn.Select, error
 func (n *nativeSource) readForTracker(
 	ctx context.Context, op string, ask func(*conn.Conn) (*conn.Select, error),
 ) (*conn.Select, error) {
-	want := n.box.want(!n.box.writes.Load())
+	want := n.box.want(n.box.opensReadOnly(ctx))
 	if clientSelectOf(ctx) != nil {
 		want.UIDValidity = 0 // the mailbox is selected again, so the watcher's connection is no better
 	}
@@ -157,7 +157,7 @@ func (n *nativeSource) record(s *conn.Select) {
 // caller must check their results.
 func (n *nativeSource) open(ctx context.Context, c *conn.Conn, o *opening, following ...conn.Command) error {
 	o.sel.Mailbox = n.box.name
-	o.sel.ReadOnly = !n.box.writes.Load()
+	o.sel.ReadOnly = n.box.opensReadOnly(ctx)
 	if err := o.run(ctx, c, following...); err != nil {
 		return err
 	}

@@ -149,7 +149,7 @@ func TestOlderState(t *testing.T) {
 			return s.ModSeq, nil
 		},
 		"changes": func(ctx context.Context, n *nativeSource) (mailbox.ModSeq, error) {
-			c, _, err := n.changesSince(remote{}.BeginSelect(ctx), 98)
+			c, _, err := n.changesSince(remote{}.BeginSelect(ctx, false), 98)
 			if err != nil {
 				return 0, err
 			}
@@ -334,7 +334,7 @@ func TestMerged(t *testing.T) {
 				text += fmt.Sprintf("* %d FETCH (UID %d MODSEQ (%s) FLAGS ())\n", i+1, i+1, m)
 			}
 			s.set(func() { answers["EXAMINE"] = text + examined(12, 10) })
-			c, ok, err := n.changesSince(remote{}.BeginSelect(t.Context()), 5)
+			c, ok, err := n.changesSince(remote{}.BeginSelect(t.Context(), false), 5)
 			if err != nil || !ok || c.Merged != want {
 				t.Errorf("rows %q: %+v, %v", rows, c, err)
 			}

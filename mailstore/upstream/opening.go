@@ -108,6 +108,7 @@ func (o *opening) status(sess *session) conn.StatusData {
 func (b *box) opened(ctx context.Context, o *opening) {
 	if client := clientSelectOf(ctx); client != nil {
 		client.opening = o
+		b.writes.Store(client.writes)
 	}
 	b.noteRights(&o.sel)
 	b.generation.Store(rand.Uint64())
@@ -177,6 +178,7 @@ func (b *box) recent(next imap.UID) imap.UID {
 // A clientSelect is one SELECT or EXAMINE of a client, on its way through Find and a tracker. It travels
 // in the context, because the methods of mailstore.Store are released. Only the client's goroutine uses it.
 type clientSelect struct {
+	writes  bool     // SELECT, not EXAMINE
 	opening *opening // nil until the server has answered
 	foundIn *box     // by Find, until a tracker has taken the answer
 }
@@ -187,6 +189,14 @@ type clientSelectKey struct{}
 func clientSelectOf(ctx context.Context) *clientSelect {
 	client, _ := ctx.Value(clientSelectKey{}).(*clientSelect)
 	return client
+}
+
+// opensReadOnly reports whether a call that opens b for a client must use EXAMINE.
+func (b *box) opensReadOnly(ctx context.Context) bool {
+	if client := clientSelectOf(ctx); client != nil {
+		return !client.writes
+	}
+	return !b.writes.Load()
 }
 
 // take returns the opening with which Find has found b, once. client may be nil.

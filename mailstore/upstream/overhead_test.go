@@ -299,3 +299,19 @@ func TestRecentWithoutUIDNext(t *testing.T) {
 		c.ok("UID SEARCH NEW", "* SEARCH 2\r\n")
 	})
 }
+
+// TestExamineAfterSelect: EXAMINE must not take \Recent from new mail (RFC 3501 §6.3.2).
+func TestExamineAfterSelect(t *testing.T) {
+	isSelect := func(command string) bool { return strings.HasPrefix(command, "SELECT") }
+	for _, before := range [][]string{{"SELECT INBOX"}, {"SELECT INBOX", "CLOSE"}, {"SELECT INBOX", "UNSELECT"}} {
+		withAndWithoutQResync(t, 1, func(s *site, _ *siteClient) {
+			c := s.client(0, "secret", before...)
+			if sent := s.sent(c, "EXAMINE INBOX"); slices.ContainsFunc(sent, isSelect) {
+				s.Errorf("EXAMINE after %q: the server got %q", before, sent)
+			}
+			if sent := s.sent(c, "SELECT INBOX"); !slices.ContainsFunc(sent, isSelect) {
+				s.Errorf("SELECT after %q and EXAMINE: the server got %q", before, sent)
+			}
+		})
+	}
+}

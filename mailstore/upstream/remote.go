@@ -77,8 +77,8 @@ func (r remote) Find(ctx context.Context, name string, writes bool) (mailstore.I
 
 // BeginSelect returns the context for the calls that serve one SELECT or EXAMINE of a client. The server
 // then gets this command once.
-func (remote) BeginSelect(ctx context.Context) context.Context {
-	return context.WithValue(ctx, clientSelectKey{}, new(clientSelect))
+func (remote) BeginSelect(ctx context.Context, writes bool) context.Context {
+	return context.WithValue(ctx, clientSelectKey{}, &clientSelect{writes: writes})
 }
 
 // FirstUnseen returns the server's UNSEEN for the command of BeginSelect, and the number of messages

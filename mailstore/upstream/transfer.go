@@ -66,10 +66,14 @@ func (s *Store) transfer(
 	}
 	t := transferred{before: dest.status.Load()}
 	var log *backlog
+	reported := false             // the copies, to the watcher of dest
 	const anyUID = math.MaxUint32 // the copies must have the flags that clients know
 	err = s.change(ctx, b, op, anyUID, func(c *conn.Conn) error {
 		log = b.backlogOn(c)
+		isFollowed := dest.backlogOn(c).isPending()
+		exists := c.Exists()
 		err := send(ctx, c, uids, dest, &t)
+		reported = err == nil && isFollowed && dest.expectAppended(c, exists, t.dest)
 		if err != nil && c.Err() == nil && t.canUndo(dest) {
 			t.undone = undo(ctx, c, dest, &t) == nil
 		}
@@ -104,7 +108,7 @@ func (s *Store) transfer(
 		out.Source = uids
 		t.source, t.dest = nil, nil
 	}
-	s.resyncSoon(dest, t.dest)
+	s.announceAdded(dest, t.dest, reported)
 	gone := t.gone
 	if b.session.can(imap.CapMove) {
 		gone = uidset.Merge(append(gone, t.source...))

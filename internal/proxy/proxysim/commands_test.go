@@ -40,6 +40,7 @@ var commonCommands = []string{
 	"UID MOVE 3 Work",
 	`UID STORE 2 +FLAGS.SILENT (\Deleted)`,
 	"EXPUNGE",
+	"COPY 1 INBOX",
 	"APPEND Work {13+}\r\nSubject: hi\r\n",
 	"SELECT Work",
 	"SELECT INBOX",
