@@ -20,8 +20,14 @@ func (n *clusterStage) absentNodes() []string {
 	if other := namesake(n.member.LastConflict(), members, time.Now()); other != "" {
 		absent = append(absent, other)
 	}
+	missing := n.member.Missing()
+	stats := n.member.Stats()
+	// A node that has stopped cleanly is not lost, but it may be back with a wrong key.
+	if stats.OtherKey.IsValid() && len(missing) > 0 {
+		absent = append(absent, fmt.Sprintf("the node at %s (it has another cluster key)", stats.OtherKey))
+	}
 	// Before the first attempt, or without DNS, nobody knows who is missing.
-	unknown := !n.member.Joined() || len(absent)+len(n.member.Missing()) == 0 && n.member.Stats().Alone
+	unknown := !n.member.Joined() || len(absent)+len(missing) == 0 && stats.Alone
 	if unknown && len(members) == 1 {
 		absent = append(absent, "the nodes in cluster.join")
 	}

@@ -2,10 +2,12 @@ package node
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/starling-mail/starling/cluster"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 func TestNamesake(t *testing.T) {
@@ -26,4 +28,25 @@ func TestNamesake(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
+}
+
+// TestNodeReturnsWithOtherKey: a node that has stopped is not absent, until it is back with a wrong key.
+func TestNodeReturnsWithOtherKey(t *testing.T) {
+	t.Parallel()
+	key := cluster.NewKey()
+	store := new(SharedStore)
+	n2 := runMember(t, "n2", key, store)
+	n1 := runMember(t, "n1", key, store, n2)
+	testwait.Until(t, "the nodes are connected", func() bool { return len(n1.member.Peers().Others()) == 1 })
+
+	n2.stop()
+	testwait.Until(t, "n2 is missing", func() bool { return slices.Contains(n1.member.Missing(), "n2") })
+	if got := n1.absentNodes(); len(got) != 0 {
+		t.Errorf("after a clean stop: got %q, want no absent node", got)
+	}
+
+	runMember(t, "n2", cluster.NewKey(), store, n1)
+	testwait.Until(t, "n2 is absent", func() bool {
+		return slices.Equal(n1.absentNodes(), []string{"the node at 127.0.0.1 (it has another cluster key)"})
+	})
 }
