@@ -298,8 +298,8 @@ func (c *checker) checkNode() {
 	}
 	deferred := growth(c.before(eventWindow).DeferredMail, c.Counters.DeferredMail)
 	if deferred > 0 {
-		const text = "Node %s has deferred mail for %s in the last %s."
-		p := newProblem(MailDeferred, "", text, c.Node, count(deferred, "recipient"), Span(eventWindow))
+		const text = "Node %s has deferred mail %s in the last %s."
+		p := newProblem(MailDeferred, "", text, c.Node, count(deferred, "time"), Span(eventWindow))
 		c.add(p.jointly("Nodes NODES have deferred mail in the last %s.", Span(eventWindow)))
 	}
 	for _, certificate := range c.Certificates {
