@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/net/publicsuffix"
+
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/cafile"
 	"github.com/starling-mail/starling/internal/newmail/push"
@@ -76,12 +78,17 @@ func Warnings(c *config.Config, file string) (list []string) {
 	return list
 }
 
-// patternWarnings warns of patterns such as "@example.org", which stand for a domain in Postfix's tables.
+// patternWarnings warns of patterns such as "@example.org" and "example.org", which stand for a domain in
+// Postfix's tables.
 func patternWarnings(c *config.Config) (list []string) {
 	check := func(key string, patterns []string) {
 		for _, pattern := range patterns {
 			if strings.HasPrefix(pattern, "@") {
 				list = append(list, fmt.Sprintf(`%s: %q matches no user: write "*%s" for all users of the domain`, key, pattern, pattern))
+			}
+			if isDomain(pattern) {
+				const text = `%s: %q matches only a user with this name: write "*@%s" for all users of the domain`
+				list = append(list, fmt.Sprintf(text, key, pattern, pattern))
 			}
 		}
 	}
@@ -90,6 +97,12 @@ func patternWarnings(c *config.Config) (list []string) {
 		check(fmt.Sprintf("upstream[%d].users", i), u.Users)
 	}
 	return list
+}
+
+// isDomain tells "example.org" from a login name such as "john.doe" by its top-level domain.
+func isDomain(pattern string) bool {
+	suffix, isOfficial := publicsuffix.PublicSuffix(strings.ToLower(pattern))
+	return isOfficial && len(suffix) < len(pattern) && !strings.ContainsAny(pattern, "*@")
 }
 
 // unusedSettings warns of keys that need another one, as after uncommenting only a part of an example.
