@@ -187,7 +187,7 @@ func TestRefusedChecksAreRecorded(t *testing.T) {
 			}
 		}
 		symptoms := stages.Symptoms()
-		found := len(symptoms) == 1 && symptoms[0].Extent == stage.Many && strings.Contains(symptoms[0].Remedy, test.remedy)
+		found := len(symptoms) == 1 && symptoms[0].Extent == stage.Most && strings.Contains(symptoms[0].Remedy, test.remedy)
 		if found != (test.remedy != "") {
 			t.Errorf("%+v: %+v", test, symptoms)
 		}

@@ -49,6 +49,7 @@ const (
 	describeUser    = "describe user"
 	readJournal     = "read journal"
 	listLockouts    = "list lockouts"
+	listRecipients  = "list recipients"
 	listRefusals    = "list refusals"
 	listServers     = "list servers"
 	releaseClients  = "release clients"
@@ -71,6 +72,8 @@ type connectionsReply struct {
 	Journal     stage.Journal      `json:"journal,omitzero"` // for readJournal
 	Lockouts    []auth.Lockout     `json:"lockouts,omitempty"`
 	Refusals    []auth.Refusal     `json:"refusals,omitempty"`
+	// Recipients has the times of the last deliveries, for listRecipients.
+	Recipients map[string]time.Time `json:"recipients,omitempty"`
 	// Servers has the users on each server, by its name (UPSTREAM/ADDRESS), for listServers.
 	Servers map[string]admin.UpstreamServer `json:"servers,omitempty"`
 }
@@ -92,6 +95,8 @@ func (s *connections) here(ctx context.Context, r connectionsRequest) (connectio
 		return connectionsReply{Ended: ended}, err
 	case listLockouts:
 		return connectionsReply{Lockouts: s.auth.Lockouts(r.Which.User, network.Addr())}, nil
+	case listRecipients:
+		return connectionsReply{Recipients: s.frontends.Stages.Recipients()}, nil
 	case listRefusals:
 		return connectionsReply{Refusals: s.auth.Refusals()}, nil
 	case releaseClients:

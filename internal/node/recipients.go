@@ -171,12 +171,16 @@ func withoutLMTP(u *config.Upstream) string {
 		"set this key, or let the MTA deliver to that server", u.Name)
 }
 
+func hasLMTP(c *config.Config) bool {
+	return slices.ContainsFunc(c.Listen, func(l config.Listen) bool { return l.Protocol == config.ProtocolLMTP })
+}
+
 // deliveryWarnings returns the settings that make the node defer mail.
 func deliveryWarnings(c *config.Config) (list []string) {
 	if cause := wrongStoreKind(c); cause != "" {
 		list = append(list, cause)
 	}
-	if !slices.ContainsFunc(c.Listen, func(l config.Listen) bool { return l.Protocol == config.ProtocolLMTP }) {
+	if !hasLMTP(c) {
 		return list
 	}
 	for _, u := range c.Upstreams {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
@@ -137,6 +138,26 @@ func TestStatusOfMovedLoadBalancer(t *testing.T) {
 			return p.Kind == status.ClientsRefused && p.Severity == status.Critical && !p.Isolated
 		})
 	})
+}
+
+// TestStatusOfSpamAtStandby: only the other node has delivered mail.
+func TestStatusOfSpamAtStandby(t *testing.T) {
+	t.Parallel()
+	active, standby := runTwoMembers(t, cluster.NewKey())
+	deliver := func(s *testSite, outcome stage.Outcome, recipients ...string) {
+		for _, user := range recipients {
+			attempt := stage.Attempt{Protocol: "lmtp", Stage: stage.Delivery, User: user}
+			s.frontends.Stages.Record(attempt, 0, stage.Result{Outcome: outcome})
+		}
+	}
+	deliver(active, stage.OK, "ada")
+	standby.learnRecipients(t.Context())
+	deliver(standby, stage.Refused, "info", "sales", "office", "contact", "jobs")
+	if got := standby.symptoms(); len(got) != 0 {
+		t.Errorf("after spam: got %+v, want no symptom", got)
+	}
+	deliver(standby, stage.Refused, "ada")
+	awaitProblem(t, standby.Server, "stage_down lmtp delivery")
 }
 
 // TestSlowLoginInTheThrottle: the status and the user's report both name the setting.

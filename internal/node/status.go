@@ -78,8 +78,30 @@ func (s *Server) checkStatus() status.Report {
 // followStatus records the history, and the time at which problems begin, until ctx ends.
 func (s *Server) followStatus(ctx context.Context) {
 	for pause.Sleep(ctx, status.Interval) == nil {
+		if hasLMTP(s.config.Load()) {
+			s.learnRecipients(ctx)
+		}
 		s.status.Update(s.gatherFacts(s.queryStore()))
 	}
+}
+
+// learnRecipients asks the other nodes for their recipients, until this one has delivered mail.
+func (s *Server) learnRecipients(ctx context.Context) {
+	if s.member == nil || !s.frontends.Stages.NeedsRecipients() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // a silent node must not delay the status
+	defer cancel()
+	var asking sync.WaitGroup
+	for _, m := range s.member.Members() {
+		asking.Go(func() {
+			reply, err := s.connections.askNode(ctx, m.Name, connectionsRequest{Action: listRecipients})
+			if err == nil { // nodes of 0.7.0 and before refuse the request
+				s.frontends.Stages.AddRecipients(reply.Recipients)
+			}
+		})
+	}
+	asking.Wait()
 }
 
 // storedFacts are the facts that need the store to answer.

@@ -49,9 +49,16 @@ func (k *known) fingerprint(a Attempt) uint16 {
 	return uint16(maphash.String(k.seed, a.Password))
 }
 
-// credentialsOf is like fingerprint, but also covers the name.
-func (k *known) credentialsOf(a Attempt) uint16 {
-	return k.fingerprint(a) ^ uint16(maphash.String(k.seed, a.User))
+// An unknownLogin is a name at an address.
+type unknownLogin struct {
+	address netip.Addr
+	name    uint64 // a hash, since users also type their password there
+}
+
+// unknownLoginOf leaves out the domain, because a user may try the name with and without it.
+func (k *known) unknownLoginOf(a Attempt) unknownLogin {
+	localPart, _, _ := strings.Cut(strings.ToLower(a.User), "@")
+	return unknownLogin{AddressKey(a.Address), maphash.String(k.seed, localPart)}
 }
 
 // addLogin remembers a successful login of user.
@@ -68,8 +75,11 @@ func (k *known) addLogin(a Attempt, user string, now time.Time) {
 	}
 }
 
-func (k *known) addRecipient(user string, now time.Time) {
-	*limitedAt(&k.recipients, user, maxKnown) = now
+func (k *known) addRecipient(user string, delivered time.Time) {
+	latest := limitedAt(&k.recipients, user, maxKnown)
+	if delivered.After(*latest) {
+		*latest = delivered
+	}
 }
 
 // userOf returns the user who has last logged in with the credentials of a, or "".

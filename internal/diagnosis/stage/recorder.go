@@ -46,7 +46,9 @@ type record struct {
 	// Unknown clients are always in addresses, so that a flood of them displaces no user.
 	users     lru.Map[string, history]
 	addresses lru.Map[netip.Addr, history]
-	blocked   setback // the latest one; later successes do not end it
+	blocked   history // of all clients; later successes do not end its setback
+	// unknownLogins repeats the logins in addresses by name, since all users may share one address.
+	unknownLogins lru.Map[unknownLogin, history]
 
 	lastSetback time.Time // of any history
 }
@@ -74,10 +76,8 @@ type setback struct {
 	first, last time.Time
 	began       time.Time // of the last attempt
 	count       int
-	// retries counts the latest attempts that were all the same. Mail clients retry, while scanners
-	// move on and guessers try other passwords.
-	retries     int
-	credentials uint16 // see known.credentialsOf
+	retries     int    // the latest logins that all had these credentials
+	credentials uint16 // see known.fingerprint
 }
 
 // begun is an attempt without its password.
@@ -188,6 +188,7 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 		user = result.User
 		r.known.addLogin(a, user, now)
 		record.addresses.Remove(AddressKey(a.Address))
+		record.unknownLogins.Remove(r.known.unknownLoginOf(a))
 		r.passProxyHeader(a.Protocol, user, now)
 	case a.Stage == Delivery:
 		r.known.addRecipient(user, now)
@@ -202,7 +203,7 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 	s.began = now.Add(-took)
 	s.hung = slow && took >= HangAfter
 	if result.Outcome == Blocked {
-		record.blocked = s
+		record.blocked.add(s)
 		return
 	}
 	h := record.historyOf(user, a.Address)
@@ -216,11 +217,14 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 	if slow {
 		s.Result = Result{Outcome: result.Outcome, Err: slowError{took: took}}
 	}
-	s.retries = 1
 	switch a.Stage {
 	case Login:
 		s.unknown = user == "" && a.User != ""
-		s.credentials = r.known.credentialsOf(a)
+		if s.unknown {
+			s.retries = 1
+			s.credentials = r.known.fingerprint(a)
+			limitedAt(&record.unknownLogins, r.known.unknownLoginOf(a), maxClients).add(s)
+		}
 		if a.throttled && user != "" {
 			s.Result = blameThrottle(s.Result)
 		}

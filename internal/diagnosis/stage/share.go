@@ -16,7 +16,7 @@ func Weigh(symptoms []Symptom, connected func() []string) {
 	for i := range symptoms {
 		s := &symptoms[i]
 		Weigh(s.Parts, connected)
-		if s.Extent == Most && len(s.Users) > 0 && !IsMost(len(s.Users), bystanders(connected(), s.Users)) {
+		if s.Extent == Most && len(s.Users) > 0 && len(s.Users) <= bystanders(connected(), s.Users) {
 			s.Extent = Many
 		}
 	}

@@ -37,6 +37,13 @@ func TestShareOfHarmedUsers(t *testing.T) {
 		s.wantWeighed(20, Many)
 		s.wantWeighed(5, Most)
 	})
+	onSite(t, "two users keep failing", 20, func(s *site) {
+		for i := range 2 * minRepeats {
+			s.logIn(i%2, i%2, "right", Refused)
+		}
+		s.wantWeighed(20, Many)
+		s.wantWeighed(2, Most)
+	})
 	onSite(t, "nobody can log in, while the sessions of a large node continue", 1000, func(s *site) {
 		for i := range maxBystanders + 1 {
 			s.logIn(i, i, "right", Refused)
@@ -67,7 +74,7 @@ func TestShareOfHarmedUsers(t *testing.T) {
 func TestUnlistedLoadBalancer(t *testing.T) {
 	forward := func(s *site, firstClient int) {
 		for i := range 10 {
-			s.record(Attempt{Stage: ProxyHeader, Address: address(firstUnknown), Claimed: address(firstClient + i)}, Unlisted)
+			s.record(Attempt{Stage: ProxyHeader, Address: publicAddress(0), Claimed: address(firstClient + i)}, Unlisted)
 		}
 	}
 	onSite(t, "it names the addresses of users", 10, func(s *site) {
@@ -80,7 +87,7 @@ func TestUnlistedLoadBalancer(t *testing.T) {
 	})
 	onSite(t, "a scanner names other addresses", 10, func(s *site) {
 		forward(s, 2*firstUnknown)
-		s.want("proxy_header isolated")
+		s.want("proxy_header doubtful")
 	})
 }
 

@@ -1,6 +1,7 @@
 package stage
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -14,12 +15,14 @@ const (
 	// These shares of the users must fail, in percent. Some refusals and slow attempts are normal.
 	minFailedShare  = 5
 	minRefusedShare = 25
-	// minUnknownClients is the number of addresses that must fail if none of them is known.
+	// minUnknownClients is the number of addresses or recipients that must fail if they are not known.
 	minUnknownClients = 5
-	// minRepeats is the number of failures in a row by which one address shows a fault.
+	// minRepeats is the number of failures in a row by which one client shows a fault.
 	minRepeats = 3
 	// provenFor is how long the success of a known client outweighs the failures of unknown clients.
 	provenFor = 30 * time.Second
+	// scanTime is the time after which a scanner has moved on.
+	scanTime = 30 * time.Second
 )
 
 // An Extent says how far a Symptom reaches. Worse ones are greater.
@@ -95,58 +98,6 @@ func (r *Recorder) Symptoms() (list []Symptom) {
 	return list
 }
 
-// latest returns the latest failure or slow attempt within Window. h may be nil.
-func (h *history) latest(now time.Time, slow bool) (setback, bool) {
-	if h == nil {
-		return setback{}, false
-	}
-	for _, s := range slices.Backward(h.setbacks) {
-		if s.slow == slow && now.Sub(s.last) < Window {
-			return s, true
-		}
-	}
-	return setback{}, false
-}
-
-// A tally sums up setbacks.
-type tally struct {
-	clients   int // users or addresses
-	attempts  int
-	users     map[string]bool
-	addresses map[netip.Addr]bool
-	first     time.Time
-	latest    setback
-}
-
-func (t *tally) add(s setback, users ...string) {
-	if t.clients == 0 {
-		t.users = make(map[string]bool)
-		t.addresses = make(map[netip.Addr]bool)
-		t.first = s.first
-	}
-	t.clients++
-	t.attempts += s.count
-	for _, user := range users {
-		t.users[user] = true
-	}
-	t.addresses[AddressKey(s.address)] = true
-	if s.first.Before(t.first) {
-		t.first = s.first
-	}
-	if !s.last.Before(t.latest.last) {
-		t.latest = s
-	}
-}
-
-// evidence has the setbacks at one stage. A setback can be in several tallies.
-type evidence struct {
-	all, failed, unlisted tally
-	known, knownFailed    tally
-	hung                  tally // a part of known
-	persistent            tally // unlisted peers that keep trying, as load balancers do and scanners do not
-	retrying              tally // clients that keep sending the same credentials or rejecting the certificate
-}
-
 // A judge finds the symptom of one stage. The Recorder's lock is held.
 type judge struct {
 	recorder *Recorder
@@ -172,188 +123,42 @@ func (j judge) worst() Symptom {
 	return failure
 }
 
-// gatherLasting sorts the failures, or the slow attempts, that no success has ended.
-func (j judge) gatherLasting(slow bool) *evidence {
-	return j.gather(func(h *history) (setback, bool) { return h.latest(j.now, slow) })
-}
-
-// gather sorts the setbacks that pick finds, at most one for each client. They must be within Window.
-func (j judge) gather(pick func(*history) (setback, bool)) *evidence {
-	e := new(evidence)
-	if j.record.isCalm(j.now) {
-		return e
-	}
-	for user, h := range j.record.users.All() {
-		s, found := pick(h)
-		if !found || j.ignores(user) {
-			continue
-		}
-		// Clients often try a command once, to see whether it works.
-		probed := j.stage == Command && s.Outcome == Refused && s.count == 1
-		if s.unknown || probed {
-			e.add(s)
-		} else {
-			e.add(s, user)
-		}
-	}
-	for address, h := range j.record.addresses.All() {
-		s, found := pick(h)
-		if found && j.only == nil {
-			e.add(s, j.usersBehind(address, s)...)
-		}
-	}
-	return e
-}
-
-// usersBehind returns the users whom the setback of an address affects, as far as that is certain.
-func (j judge) usersBehind(address netip.Addr, s setback) []string {
-	users := j.recorder.known.usersAt(address, j.now)
-	switch {
-	case s.unknown || len(users) == 0:
-		return nil
-	case s.Outcome == Failed:
-		return users
-	case s.count == 1: // mobile networks lose connections
-		return nil
-	case len(users) >= sharedFrom: // health checks and unknown clients may come from there too
-		return nil
-	}
-	return users[:1]
-}
-
-func (e *evidence) add(s setback, users ...string) {
-	e.all.add(s)
-	if len(users) > 0 {
-		e.known.add(s, users...)
-	}
-	if len(users) > 0 && s.hung {
-		e.hung.add(s, users...)
-	}
-	if len(users) > 0 && s.Outcome == Failed {
-		e.knownFailed.add(s, users...)
-	}
-	switch s.Outcome {
-	case Failed:
-		e.failed.add(s)
-	case Unlisted:
-		e.unlisted.add(s)
-	}
-	if s.Outcome == Unlisted && s.count >= minRepeats {
-		e.persistent.add(s)
-	}
-	if s.retries >= minRepeats && (s.Outcome == Failed || s.unknown) {
-		e.retrying.add(s)
-	}
-}
-
-// failure applies the rules, those with the best evidence first.
+// failure judges each kind of evidence. Failures that outnumber the successes have the extent Most.
 func (j judge) failure() Symptom {
-	if blocked := j.record.blocked; j.now.Sub(blocked.last) < Window {
-		var t tally
-		t.add(blocked)
-		return j.symptom(&t, Many)
-	}
 	e := j.gatherLasting(false)
-	known := j.failureOfKnown(e)
-	listed := j.stage == ProxyHeader || j.protocol == Admin // only addresses in proxy_from fail here
-	switch {
-	case known.Extent != none:
-		return known
-	case j.stage == ProxyHeader && e.failed.attempts >= minRepeats && !j.anyHasJustPassed() && !j.servesClients():
-		return j.symptom(&e.failed, Most) // all users of the protocol are behind these load balancers
-	case listed && e.failed.attempts >= minRepeats:
-		return j.symptom(&e.failed, Many)
-	case listed && e.failed.attempts > 0:
-		return j.symptom(&e.failed, Isolated)
+	j.addRetries(e)
+	j.addLimit(e)
+	return worstOf(
+		j.failureOfKnown(e),
+		j.faultOfUnknown(&e.faults),
+		j.refusalOfUnknown(e),
+		j.failureOfGateways(e),
+		j.suspicion(e),
+	)
+}
+
+// slowness has the extent Most only if the clients hang.
+func (j judge) slowness() Symptom {
+	e := j.gatherLasting(true)
+	j.addPending(e)
+	extent := min(j.extentOf(&e.known, minRefusedShare), Many)
+	if j.extentOf(&e.hung, minRefusedShare) == Most {
+		extent = Most
 	}
-	return j.failureOfUnknownClients(e)
+	return worstOf(j.symptom(&e.known, extent), j.faultOfUnknown(&e.faults))
+}
+
+// worstOf returns the first of the symptoms with the greatest extent.
+func worstOf(symptoms ...Symptom) Symptom {
+	return slices.MaxFunc(symptoms, func(a, b Symptom) int { return cmp.Compare(a.Extent, b.Extent) })
 }
 
 // failureOfKnown finds faults that affect clients who have worked before.
 func (j judge) failureOfKnown(e *evidence) Symptom {
-	refused := j.extentOf(&e.known, minRefusedShare)
-	failed := j.extentOf(&e.knownFailed, minFailedShare)
-	if failed >= refused {
-		return j.symptom(&e.knownFailed, failed)
-	}
-	return j.symptom(&e.known, refused)
-}
-
-// failureOfUnknownClients finds faults that keep clients from ever becoming known.
-func (j judge) failureOfUnknownClients(e *evidence) Symptom {
-	neverWorked := !j.hasEverWorked() && j.protocol != Admin // users do not need that listener
-	// Postfix answers guessers with 454, also if their wrong passwords came through another node.
-	provokable := j.protocol == "submission" && j.stage == Login
-	// Scanners and guessers fail at a healthy node too, but only mail clients retry.
-	ifRetried := Isolated
-	if len(e.retrying.addresses) >= minUnknownClients {
-		ifRetried = j.extentOfUnknown(&e.retrying)
-	}
-	manyFail := len(e.failed.addresses) >= minUnknownClients && !provokable && !j.isProven()
-	manyBounce := j.stage == Delivery && e.all.clients >= minUnknownClients // only trusted MTAs get so far
-	switch {
-	case manyBounce && (neverWorked || e.known.clients > 0 && j.passedSince(e.all.first, &e.all) == 0):
-		return j.symptom(&e.all, Most)
-	case manyFail && j.stage == TLS: // anybody can reject a certificate
-		return j.symptom(&e.failed, ifRetried)
-	case manyFail:
-		return j.symptom(&e.failed, j.extentOfUnknown(&e.failed))
-	case len(e.all.addresses) >= minUnknownClients && neverWorked && e.unlisted.clients == 0:
-		return j.symptom(&e.all, ifRetried)
-	case e.failed.attempts >= minRepeats && neverWorked:
-		return j.symptom(&e.failed, Isolated)
-	case e.persistent.clients > 0 && !j.servesClients():
-		return j.symptom(&e.persistent, Isolated)
-	case e.unlisted.clients > 0 && neverWorked:
-		return j.symptom(&e.unlisted, Isolated)
-	case e.unlisted.clients > 0:
-		return j.symptom(&e.unlisted, Doubtful)
-	case e.all.clients > 0 && j.stage == Accept:
-		return j.symptom(&e.all, Doubtful)
-	case len(e.all.addresses) >= minUnknownClients && (j.stage == TLS || j.stage == Login) && !j.isProven():
-		return j.symptom(&e.all, Doubtful)
-	}
-	return Symptom{}
-}
-
-// extentOfUnknown is extentOf for unknown clients that show a fault. Their addresses stand in for users.
-func (j judge) extentOfUnknown(t *tally) Extent {
-	if IsMost(len(t.addresses), j.passedSince(t.first, t)) {
-		return Most
-	}
-	return Many
-}
-
-// slowness has the extent Most only if the clients hang. Unknown clients count only while they hang,
-// because the node and its backends delay guessers.
-func (j judge) slowness() Symptom {
-	e := j.gatherLasting(true)
-	var unknownHung tally
-	for _, p := range j.recorder.pending {
-		waited := j.now.Sub(p.at)
-		if p.Protocol != j.protocol || p.Stage != j.stage || waited < SlowAfter || j.ignores(p.knownUser) {
-			continue
-		}
-		s := setback{operation: p.Operation, address: p.Address, slow: true, first: p.at, last: j.now, count: 1}
-		s.Err = slowError{took: waited, pending: true}
-		s.hung = waited >= HangAfter
-		if p.throttled {
-			s.Result = blameThrottle(s.Result)
-		}
-		switch {
-		case p.knownUser != "":
-			e.add(s, p.knownUser)
-		case s.hung && !p.throttled:
-			unknownHung.add(s)
-		}
-	}
-	switch {
-	case j.extentOf(&e.hung, minRefusedShare) == Most:
-		return j.symptom(&e.known, Most)
-	case len(unknownHung.addresses) >= minUnknownClients && !j.isProven():
-		return j.symptom(&unknownHung, j.extentOfUnknown(&unknownHung))
-	}
-	return j.symptom(&e.known, min(j.extentOf(&e.known, minRefusedShare), Many))
+	return worstOf(
+		j.symptom(&e.knownFailed, j.extentOf(&e.knownFailed, minFailedShare)),
+		j.symptom(&e.known, j.extentOf(&e.known, minRefusedShare)),
+	)
 }
 
 // extentOf compares the users in t with the known clients that have passed the stage meanwhile.
@@ -363,17 +168,109 @@ func (j judge) extentOf(t *tally, minShare int) Extent {
 		return none
 	}
 	working := j.passedSince(t.first, t)
+	keepFailing := t.attempts >= minRepeats*t.clients
 	switch {
 	case affected < minUsers && working > 0, affected*100 < (affected+working)*minShare:
 		return none
-	case t.clients == 1 && t.attempts < minRepeats:
+	case t.clients == 1 && !keepFailing:
 		return none
 	case t.clients == 1: // a shared address
 		return Isolated
-	case t.clients >= minUsers && IsMost(affected, working):
+	case affected > working && (t.clients >= minUsers || keepFailing):
 		return Most
 	}
 	return Many
+}
+
+// faultOfUnknown judges server errors and hangs of clients who need not be known. Their addresses stand
+// in for users.
+func (j judge) faultOfUnknown(t *tally) Symptom {
+	switch {
+	case len(t.addresses) < minUnknownClients || j.isProven():
+		return Symptom{}
+	case len(t.addresses) > j.passedSince(t.first, t):
+		return j.symptom(t, Most)
+	}
+	return j.symptom(t, Many)
+}
+
+// refusalOfUnknown finds a node that refuses everybody. A healthy node refuses spam and old passwords
+// too, but it has had successes, and does not refuse known clients.
+func (j judge) refusalOfUnknown(e *evidence) Symptom {
+	t := &e.refusals
+	enough := minUnknownClients
+	if j.stage == Login && !j.hasEverWorked() {
+		enough = 2 // as for known users, since a cluster may have only a few on each node
+	}
+	mayBeHealthy := j.hasEverWorked() && e.known.clients == 0
+	if t.clients < enough || mayBeHealthy || j.passedSince(t.first, t) > 0 {
+		return Symptom{}
+	}
+	return j.symptom(t, Most)
+}
+
+// failureOfGateways judges load balancers, MTAs and limits. Each can keep out all clients.
+func (j judge) failureOfGateways(e *evidence) Symptom {
+	switch {
+	case e.gateways.attempts >= minRepeats && !j.isProvenSince(e.gateways.first):
+		return j.symptom(&e.gateways, Most)
+	case e.configured.clients > 0:
+		return j.symptom(&e.configured, Many)
+	}
+	return Symptom{}
+}
+
+// suspicion describes failures that are no evidence, or too little. It raises no alert.
+func (j judge) suspicion(e *evidence) Symptom {
+	isPublic := j.stage == TLS || j.stage == Login
+	manyFail := isPublic && len(e.all.addresses) >= minUnknownClients && !j.isProven()
+	switch {
+	case e.failed.clients > 0 && j.isEntrance(), e.failed.attempts >= minRepeats && !j.hasEverWorked():
+		return j.symptom(&e.failed, Isolated)
+	case e.neighbours.clients > 0 && !j.hasEverWorked():
+		return j.symptom(&e.neighbours, Isolated)
+	case manyFail && !j.hasEverWorked():
+		return j.symptom(&e.all, Isolated)
+	case manyFail, e.all.clients > 0 && j.isEntrance():
+		return j.symptom(&e.all, Doubtful)
+	}
+	return Symptom{}
+}
+
+// isEntrance reports whether the stage admits load balancers and MTAs. Only the addresses in proxy_from
+// have the outcome Failed there.
+func (k stageKey) isEntrance() bool {
+	return k.stage == Accept || k.stage == ProxyHeader || k.protocol == Admin
+}
+
+// isProvenBy reports whether a success at another stage shows that this one works.
+func (k stageKey) isProvenBy(other stageKey) bool {
+	switch {
+	case k.protocol == Admin: // the load balancer still sends clients
+		return other.stage == Login
+	case k.isEntrance():
+		return other.protocol == k.protocol && (other.stage == Login || other.stage == Delivery)
+	case k.stage == TLS: // all protocols have the same certificates
+		return other.stage == TLS
+	}
+	return other == k
+}
+
+// isProven reports whether a known client has just shown that the stage works.
+func (j judge) isProven() bool { return j.isProvenSince(time.Time{}) }
+
+// isProvenSince is like isProven, but ignores the successes before a time.
+func (j judge) isProvenSince(since time.Time) bool {
+	if j.now.Sub(since) > provenFor {
+		since = j.now.Add(-provenFor)
+	}
+	for key, record := range j.recorder.stages {
+		j.record = record
+		if j.isProvenBy(key) && j.passedSince(since, new(tally)) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // passedSince counts the known clients outside of t that have passed the stage since a time.
@@ -389,43 +286,6 @@ func (j judge) passedSince(since time.Time, t *tally) (n int) {
 		}
 	}
 	return n
-}
-
-// anyHasJustPassed reports whether any address, known or not, has just passed the stage.
-func (j judge) anyHasJustPassed() bool {
-	for _, h := range j.record.addresses.All() {
-		if j.now.Sub(h.passed) < provenFor {
-			return true
-		}
-	}
-	return false
-}
-
-// isProven reports whether a known client has just passed the stage. For TLS any protocol will do,
-// since all have the same certificates.
-func (j judge) isProven() bool {
-	for key, record := range j.recorder.stages {
-		j.record = record
-		proves := key == j.stageKey || key.stage == TLS && j.stage == TLS
-		if proves && j.passedSince(j.now.Add(-provenFor), new(tally)) > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// servesClients reports whether the protocol has just had a login or a delivery.
-// For health checks, a login by any protocol shows that clients still arrive.
-func (j judge) servesClients() bool {
-	protocol := j.protocol
-	for j.stageKey = range j.recorder.stages {
-		own := j.protocol == protocol && (j.stage == Login || j.stage == Delivery)
-		other := protocol == Admin && j.stage == Login
-		if (own || other) && j.isProven() {
-			return true
-		}
-	}
-	return false
 }
 
 // hasEverWorked reports whether the node has had a login, or for LMTP a delivery. A single

@@ -21,6 +21,10 @@ type site struct {
 func address(i int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)})
 }
+
+// publicAddress returns an address outside of the private networks.
+func publicAddress(i int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}) }
+
 func user(i int) string { return fmt.Sprint("user", i) }
 
 // firstUnknown is the number of the first address without a user.
@@ -151,6 +155,10 @@ func TestKnownClients(t *testing.T) {
 		s.connect(Accept, firstUnknown, 1, Blocked)
 		s.connect(Accept, firstUnknown, 1, OK)
 		s.want("accept many")
+		s.connect(Accept, firstUnknown, minRepeats, Blocked)
+		s.want("accept most")
+		s.logIn(0, 0, "right", OK)
+		s.want("accept many")
 	})
 }
 
@@ -200,7 +208,7 @@ func TestUnknownClients(t *testing.T) {
 		s.want("")
 		time.Sleep(provenFor)
 		for range minRepeats - 1 {
-			s.want("tls isolated")
+			s.want("tls doubtful")
 			s.connect(TLS, firstUnknown, 20, Failed)
 		}
 		s.want("tls most")
@@ -282,7 +290,7 @@ func TestUnknownClients(t *testing.T) {
 			s.want("proxy_header doubtful")
 		}
 		s.connect(ProxyHeader, firstUnknown, 1, Unlisted)
-		s.want("proxy_header isolated")
+		s.want("proxy_header most")
 		s.logIn(0, 0, "right", OK)
 		s.want("proxy_header doubtful")
 	})
@@ -292,10 +300,12 @@ func TestUnknownClients(t *testing.T) {
 	})
 	onSite(t, "a listed load balancer sends no header", 10, func(s *site) {
 		s.connect(ProxyHeader, firstUnknown, 1, Failed)
-		s.want("proxy_header isolated")
-		s.connect(ProxyHeader, firstUnknown, 2, Failed)
+		for range minRepeats - 1 {
+			s.want("proxy_header isolated")
+			s.connect(ProxyHeader, firstUnknown, 1, Failed)
+		}
 		s.want("proxy_header most")
-		s.connect(ProxyHeader, firstUnknown+2, 1, OK)
+		s.logIn(0, 0, "right", OK) // through another one
 		s.want("proxy_header many")
 	})
 }
@@ -382,11 +392,13 @@ func TestRefusedHealthChecks(t *testing.T) {
 		s.Record(Attempt{Protocol: Admin, Stage: Accept, Address: address(firstUnknown + from)}, 0, Result{Outcome: outcome})
 	}
 	onSite(t, "of a listed load balancer", 10, func(s *site) {
-		s.logIn(0, 0, "right", OK)
 		for range minRepeats {
 			check(s, 0, Failed)
 		}
+		s.logIn(0, 0, "right", OK)
 		s.want("accept many")
+		time.Sleep(provenFor + time.Second)
+		s.want("accept most")
 	})
 	onSite(t, "of another address, after which clients stay away", 10, func(s *site) {
 		s.logIn(0, 0, "right", OK)
@@ -394,8 +406,11 @@ func TestRefusedHealthChecks(t *testing.T) {
 			check(s, 0, Unlisted)
 		}
 		s.want("accept doubtful")
-		time.Sleep(provenFor + time.Second)
-		s.want("accept isolated")
+		time.Sleep(max(scanTime, provenFor) + time.Second)
+		check(s, 0, Unlisted)
+		s.want("accept most")
+		s.logIn(0, 0, "right", OK)
+		s.want("accept doubtful")
 	})
 	onSite(t, "scanners find a node that has just started", 0, func(s *site) {
 		for i := range 20 {

@@ -283,12 +283,14 @@ func symptomProblem(node string, s *stage.Symptom) Problem {
 	case s.Impact != "":
 		p.Impact = s.Impact
 	case s.Extent == stage.Most:
-		p.Severity = Critical // also if connections are refused
 		p.Impact = impactOnMost(s)
 	case p.Kind == ClientsRefused && s.Protocol == "lmtp":
 		p.Impact = "Mail from these MTAs is not delivered, and waits in their queues."
 	case p.Kind == StageFailing:
 		p.Impact = "Some " + stageWords[s.Stage] + " fail."
+	}
+	if s.Extent == stage.Most {
+		p.Severity = Critical // also if connections are refused
 	}
 	p.Stages = []string{stageName(s)}
 	p.Isolated = s.Extent == stage.Isolated

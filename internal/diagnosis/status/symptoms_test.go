@@ -47,6 +47,7 @@ func TestSymptomsWithoutKnownCause(t *testing.T) {
 		{slow, "stage_slow", "POP3 logins are slow"},
 		{limit, "clients_refused", "Raise the limit."},
 		{symptom("imap", stage.ProxyHeader, stage.Most), "clients_refused", "critical"},
+		{symptom(stage.Admin, stage.Accept, stage.Most), "clients_refused", "critical"},
 		{bounce, "stage_failing", "Mail bounces."},
 	} {
 		n := newTestNode(t)

@@ -1,0 +1,230 @@
+package stage
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// This file decides which setbacks are evidence of a fault.
+
+// A tally sums up setbacks.
+type tally struct {
+	clients   int // users or addresses
+	attempts  int
+	users     map[string]bool
+	addresses map[netip.Addr]bool
+	first     time.Time
+	latest    setback
+}
+
+func (t *tally) add(s setback, users ...string) {
+	if t.clients == 0 {
+		t.users = make(map[string]bool)
+		t.addresses = make(map[netip.Addr]bool)
+		t.first = s.first
+	}
+	t.clients++
+	t.attempts += s.count
+	for _, user := range users {
+		t.users[user] = true
+	}
+	t.addresses[AddressKey(s.address)] = true
+	if s.first.Before(t.first) {
+		t.first = s.first
+	}
+	if !s.last.Before(t.latest.last) {
+		t.latest = s
+	}
+}
+
+// evidence has the setbacks at one stage. A setback can be in several tallies.
+type evidence struct {
+	known, knownFailed, hung tally // the latter two are parts of known
+
+	faults     tally // server errors and hangs that scanners and guessers do not usually have
+	refusals   tally // recipients, and logins whose credentials are known or repeated
+	gateways   tally // load balancers, MTAs and limits
+	configured tally // the part of gateways that no scanner can imitate
+
+	// These are no evidence by themselves.
+	all, failed tally
+	neighbours  tally // unlisted peers in a private network
+}
+
+// latest returns the latest failure or slow attempt within Window. h may be nil.
+func (h *history) latest(now time.Time, slow bool) (setback, bool) {
+	if h == nil {
+		return setback{}, false
+	}
+	for _, s := range slices.Backward(h.setbacks) {
+		if s.slow == slow && now.Sub(s.last) < Window {
+			return s, true
+		}
+	}
+	return setback{}, false
+}
+
+// gatherLasting sorts the failures, or the slow attempts, that no success has ended.
+func (j judge) gatherLasting(slow bool) *evidence {
+	return j.gather(func(h *history) (setback, bool) { return h.latest(j.now, slow) })
+}
+
+// gather sorts the setbacks that pick finds, at most one for each client. They must be within Window.
+func (j judge) gather(pick func(*history) (setback, bool)) *evidence {
+	e := new(evidence)
+	if j.record.isCalm(j.now) {
+		return e
+	}
+	for user, h := range j.record.users.All() {
+		s, found := pick(h)
+		if !found || j.ignores(user) {
+			continue
+		}
+		// Clients often try a command once, to see whether it works.
+		probed := j.stage == Command && s.Outcome == Refused && s.count == 1
+		if s.unknown || probed {
+			j.sort(e, s)
+		} else {
+			j.sort(e, s, user)
+		}
+	}
+	for address, h := range j.record.addresses.All() {
+		s, found := pick(h)
+		if found && j.only == nil {
+			j.sort(e, s, j.usersBehind(address, s)...)
+		}
+	}
+	return e
+}
+
+// usersBehind returns the users whom the setback of an address affects, as far as that is certain.
+func (j judge) usersBehind(address netip.Addr, s setback) []string {
+	users := j.recorder.known.usersAt(address, j.now)
+	switch {
+	case s.unknown || len(users) == 0:
+		return nil
+	case s.Outcome == Failed:
+		return users
+	case s.count == 1: // mobile networks lose connections
+		return nil
+	case len(users) >= sharedFrom: // health checks and unknown clients may come from there too
+		return nil
+	}
+	return users[:1]
+}
+
+// sort adds a setback to its tallies. users are the known users whom it affects.
+func (j judge) sort(e *evidence, s setback, users ...string) {
+	e.all.add(s)
+	if s.Outcome == Failed {
+		e.failed.add(s)
+	}
+	if len(users) > 0 {
+		e.addKnown(s, users)
+	}
+	if j.isFault(s) {
+		e.faults.add(s)
+	}
+	if j.stage == Delivery || j.stage == Login && len(users) > 0 {
+		e.refusals.add(s)
+	}
+	if j.isNeighbour(s) {
+		e.neighbours.add(s)
+	}
+	if j.isGateway(s) {
+		e.addGateway(s)
+	}
+}
+
+func (e *evidence) addKnown(s setback, users []string) {
+	e.known.add(s, users...)
+	if s.hung {
+		e.hung.add(s, users...)
+	}
+	if s.Outcome == Failed {
+		e.knownFailed.add(s, users...)
+	}
+}
+
+func (e *evidence) addGateway(s setback) {
+	e.gateways.add(s)
+	if s.Outcome != Unlisted {
+		e.configured.add(s)
+	}
+}
+
+// isFault reports whether a failure is a server error that its client is unlikely to have provoked.
+func (j judge) isFault(s setback) bool {
+	switch {
+	case s.Outcome != Failed:
+		return false
+	case j.stage == TLS: // scanners reject certificates too, but only mail clients retry
+		return s.count >= minRepeats
+	}
+	// Postfix answers guessers with 454, also if their wrong passwords came through another node.
+	return j.protocol != "submission" || j.stage != Login
+}
+
+// isNeighbour reports whether an unlisted peer is in a private network. Admin is left out, because
+// administrators and their tools try requests there.
+func (j judge) isNeighbour(s setback) bool {
+	isPrivate := s.address.IsPrivate() || s.address.IsLoopback()
+	return s.Outcome == Unlisted && isPrivate && j.protocol != Admin
+}
+
+// isGateway reports whether a peer that is turned away is a load balancer or an MTA, and no scanner.
+func (j judge) isGateway(s setback) bool {
+	if !j.isEntrance() || s.count < minRepeats {
+		return false
+	}
+	outlastsScan := s.Outcome == Unlisted && s.last.Sub(s.first) >= scanTime
+	return s.Outcome == Failed || j.isNeighbour(s) || outlastsScan
+}
+
+// addLimit adds the clients that a limit has turned away.
+func (j judge) addLimit(e *evidence) {
+	s, found := j.record.blocked.latest(j.now, false)
+	if found {
+		e.addGateway(s)
+	}
+}
+
+// addRetries adds one setback for each unknown name whose client keeps sending the same password. Mail
+// clients do that, while guessers try other passwords.
+func (j judge) addRetries(e *evidence) {
+	if j.only != nil || j.record.isCalm(j.now) {
+		return
+	}
+	counted := make(map[uint64]bool) // by name, since a user may have several devices
+	for client, h := range j.record.unknownLogins.All() {
+		s, found := h.latest(j.now, false)
+		if found && s.retries >= minRepeats && !counted[client.name] {
+			counted[client.name] = true
+			e.refusals.add(s)
+		}
+	}
+}
+
+// addPending adds the attempts that are slow and have not ended. Unknown clients count only while they
+// hang, because the node and its backends delay guessers.
+func (j judge) addPending(e *evidence) {
+	for _, p := range j.recorder.pending {
+		waited := j.now.Sub(p.at)
+		if p.Protocol != j.protocol || p.Stage != j.stage || waited < SlowAfter || j.ignores(p.knownUser) {
+			continue
+		}
+		s := setback{operation: p.Operation, address: p.Address, slow: true, first: p.at, last: j.now, count: 1}
+		s.Err = slowError{took: waited, pending: true}
+		s.hung = waited >= HangAfter
+		if p.throttled {
+			s.Result = blameThrottle(s.Result)
+		}
+		switch {
+		case p.knownUser != "":
+			e.addKnown(s, []string{p.knownUser})
+		case s.hung && !p.throttled:
+			e.faults.add(s)
+		}
+	}
+}

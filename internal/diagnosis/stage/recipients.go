@@ -1,0 +1,37 @@
+package stage
+
+import (
+	"cmp"
+	"time"
+)
+
+// This file lets a node that has delivered no mail learn the recipients of other nodes.
+
+// NeedsRecipients reports whether the recipients of other nodes would help to tell spam from an outage:
+// the node has delivered no mail, and it knows no recipients or has just refused some.
+func (r *Recorder) NeedsRecipients() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	deliveries := cmp.Or(r.stages[stageKey{"lmtp", Delivery}], new(record))
+	return deliveries.counts[OK] == 0 && (r.known.recipients.Size() == 0 || !deliveries.isCalm(time.Now()))
+}
+
+// Recipients returns the known recipients, with the times of their last deliveries.
+func (r *Recorder) Recipients() map[string]time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	recipients := make(map[string]time.Time)
+	for user, delivered := range r.known.recipients.All() {
+		recipients[user] = *delivered
+	}
+	return recipients
+}
+
+// AddRecipients makes the Recipients of another node known.
+func (r *Recorder) AddRecipients(recipients map[string]time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for user, delivered := range recipients {
+		r.known.addRecipient(user, delivered)
+	}
+}
