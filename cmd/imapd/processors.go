@@ -38,7 +38,7 @@ func scaleProcessors(ctx context.Context, c *config.Config) {
 	var scaler processorScaler
 	latencies := []metrics.Sample{{Name: "/sched/latencies:seconds"}}
 	previous, known := measureLoad(latencies)
-	for known && pause.Sleep(ctx, loadInterval) == nil {
+	for known && pause.Sleep(ctx, pause.Aligned(loadInterval)) == nil {
 		current, _ := measureLoad(latencies)
 		wasSingle := scaler.single
 		scaler.observe(current.since(previous))

@@ -65,7 +65,7 @@ func (r *renewal) poll() {
 
 // watchRenewals polls the files until ctx ends.
 func watchRenewals(ctx context.Context, list []*renewal) {
-	for pause.Sleep(ctx, renewalInterval) == nil {
+	for pause.Sleep(ctx, pause.Aligned(renewalInterval)) == nil {
 		for _, r := range list {
 			r.poll()
 		}

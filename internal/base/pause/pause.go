@@ -20,6 +20,13 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
+// Aligned returns the time until the clock shows the next multiple of d. Frequent polls sleep for this
+// time, so that they wake an idle process together.
+func Aligned(d time.Duration) time.Duration {
+	now := time.Now()
+	return now.Truncate(d).Add(d).Sub(now)
+}
+
 // Ticks yields at once, and then at intervals of d, until ctx ends.
 func Ticks(ctx context.Context, d time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {

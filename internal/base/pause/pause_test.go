@@ -22,3 +22,15 @@ func TestSleep(t *testing.T) {
 		}
 	})
 }
+
+func TestAligned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if got := Aligned(time.Second); got != time.Second {
+			t.Errorf("at a full second: got %v", got)
+		}
+		time.Sleep(1300 * time.Millisecond)
+		if got := Aligned(time.Second); got != 700*time.Millisecond {
+			t.Errorf("after 1.3 s: got %v", got)
+		}
+	})
+}

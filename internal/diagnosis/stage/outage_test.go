@@ -187,6 +187,20 @@ func TestSpamAtStandby(t *testing.T) {
 	})
 }
 
+// TestBouncesBeforeRecipientsAreKnown: a node restarts with a faulty configuration, and gets mail at once.
+func TestBouncesBeforeRecipientsAreKnown(t *testing.T) {
+	onSite(t, "", 0, func(s *site) {
+		var other Recorder
+		for i := range minUnknownClients {
+			other.Record(attemptOf(i, Delivery), 0, Result{})
+			s.Record(attemptOf(i, Delivery), 0, Result{Outcome: Refused})
+		}
+		s.want("delivery most")
+		s.AddRecipients(other.Recipients())
+		s.want("delivery most")
+	})
+}
+
 // TestBouncesOfUsersWithoutDomain: users log in as "bob", and mail for "bob@example.org" bounces.
 func TestBouncesOfUsersWithoutDomain(t *testing.T) {
 	const users = 6

@@ -27,11 +27,18 @@ func (r *Recorder) Recipients() map[string]time.Time {
 	return recipients
 }
 
-// AddRecipients makes the Recipients of another node known.
+// AddRecipients makes the Recipients of another node known, also for their earlier refusals.
 func (r *Recorder) AddRecipients(recipients map[string]time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for user, delivered := range recipients {
 		r.known.addRecipient(user, delivered)
+	}
+	now := time.Now()
+	for user, h := range r.recordOf(Attempt{Protocol: "lmtp", Stage: Delivery}).users.All() {
+		for i := range h.setbacks {
+			s := &h.setbacks[i]
+			s.unknown = s.unknown && !r.known.hasRecipient(user, now)
+		}
 	}
 }

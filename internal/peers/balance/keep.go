@@ -27,7 +27,7 @@ const (
 // while rate returns 0.
 func Keep(ctx context.Context, c Cluster, rate func() int, log zerolog.Logger) {
 	k := keeper{cluster: c, rate: rate, log: log}
-	for pause.Sleep(ctx, pollInterval) == nil {
+	for pause.Sleep(ctx, pause.Aligned(pollInterval)) == nil {
 		k.poll(ctx)
 	}
 }

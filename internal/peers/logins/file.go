@@ -47,7 +47,7 @@ func (m *Memory) Keep(ctx context.Context, path string, log zerolog.Logger) {
 func (m *Memory) saveChanges(path string, log zerolog.Logger) time.Duration {
 	changed := m.addresses.changed.Swap(false)
 	if !changed {
-		return saveEvery
+		return pause.Aligned(saveEvery)
 	}
 	var b []byte
 	for shard := range shards {

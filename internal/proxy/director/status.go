@@ -109,7 +109,7 @@ func (d *Director) watchMembers(ctx context.Context) {
 		d.logHealth(now)
 		wait := d.lease / checksPerLease
 		d.mu.Unlock()
-		sleep(ctx, wait, changed)
+		sleep(ctx, pause.Aligned(wait), changed)
 	}
 }
 
