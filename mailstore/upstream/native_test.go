@@ -137,6 +137,30 @@ func TestNativeKeywords(t *testing.T) {
 	})
 }
 
+// TestContinueOnConnection: a connection has had responses that the watcher has missed.
+func TestContinueOnConnection(t *testing.T) {
+	for reported, want := range map[int]struct{ possible, behind bool }{49: {false, false}, 50: {true, false}, 51: {true, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
+			s := answering(t, map[string]string{"EXAMINE": examined(reported, 10)})
+			n, _ := s.numbered()
+			f := &nativeSyncer{n: n}
+			f.startAt(Known{UIDValidity: 7, ModSeq: 50, UIDNext: 10})
+			err := n.box.session.Run(t.Context(), n.box.want(true), func(c *conn.Conn) error {
+				err := c.Do(t.Context(), &conn.Select{Mailbox: "INBOX", ReadOnly: true})
+				possible, behind := f.continueOn(c)
+				if possible != want.possible || behind != want.behind {
+					t.Errorf("at %d: got %t and %t, want %+v", reported, possible, behind, want)
+				}
+				return err
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
 // TestOlderState: one of several machines of a server may answer with an older state for a moment. If the
 // state stays old, the server has lost changes, and the node's data of the mailbox are dropped.
 func TestOlderState(t *testing.T) {

@@ -169,13 +169,12 @@ func budgetFor(command string, direct cost) budget {
 	name, _, _ := strings.Cut(strings.TrimPrefix(command, "UID "), " ")
 	switch name {
 	case "SELECT", "EXAMINE": // without QRESYNC, the watcher opens the mailbox too, and lists it
-		b.commands += 2
-		b.roundTrips += 2
+		b.commands++
+		b.roundTrips++
 	case "APPEND": // the NOOP that shows whether the selected mailbox still exists
 		b.roundTrips++
-	case "FETCH": // the flags before the STORE of \Seen, and after it if the backend has made several steps
-		b.commands++
-		b.roundTrips += 2
+	case "FETCH": // the flags that the node does not have yet, and those after the STORE of \Seen
+		b.roundTrips++
 		b.octets += 2 * flagOctets * inboxMessages
 	case "STORE": // the new flags, and again with their mod-sequences if the backend has made several steps
 		b.octets += 2 * flagOctets * inboxMessages
@@ -240,7 +239,9 @@ func TestOverhead(t *testing.T) {
 	}
 	for seed := *first; seed < *first+count; seed++ {
 		f := former{Rand: rand.New(rand.NewPCG(seed, 0)), home: []string{"Work", "INBOX"}[seed%2]}
-		var forms, last []form // a further login may replace the node's connection, so these come last
+		var forms []form
+		// A login after `trust` has ended replaces the node's connections, so logins come last.
+		last := []form{{before: []string{"LOGIN ada " + phone.text}, command: "CAPABILITY", alone: true}}
 		for _, i := range f.Perm(len(names)) {
 			next, known := f.form(names[i])
 			if !known {
