@@ -13,9 +13,6 @@ import (
 )
 
 const (
-	// maxLookups limits the messages in a request that uses the cache. The cache would lack most
-	// messages of a larger request anyway.
-	maxLookups = 1 << 20
 	// pageUIDs is the number of neighbouring UIDs that share an entry of the cache. Clients ask for
 	// them together, and the garbage collector has less work with fewer entries.
 	pageUIDs = 16

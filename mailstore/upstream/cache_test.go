@@ -62,7 +62,7 @@ func TestCachedMessagesAreNotAskedFor(t *testing.T) {
 		{uidSet(1, 50), "(ENVELOPE RFC822.SIZE)", ""},
 		{uidSet(7, 8, 50, 50), "ENVELOPE", ""},
 		{uidSet(48, 52, 60, 61), "ENVELOPE", "UID FETCH 51:52,60:61 (UID ENVELOPE)"},
-		{uidSet(48, 61), "ENVELOPE", "UID FETCH 53:59 (UID ENVELOPE)"},
+		{uidSet(48, 61), "ENVELOPE", "UID FETCH 53:61 (UID ENVELOPE)"},
 		{uidSet(49, 51), "RFC822.SIZE", "UID FETCH 51 (UID RFC822.SIZE)"},
 		{uidSet(51, 51), "(RFC822.SIZE ENVELOPE)", ""},
 		{uidSet(1, 2), "BODYSTRUCTURE", "UID FETCH 1:2 (UID BODYSTRUCTURE)"},

@@ -47,11 +47,8 @@ func (f *fetcher) FetchAcross(ctx context.Context, box mailbox.ID, uids, gaps im
 	a.current = newHeldMessage(a.request)
 	a.target, a.err = f.find(ctx, box)
 	a.box = boxKey{box, a.target.want.UIDValidity, a.target.owner}
-	if a.request.cacheable() && len(uids) > 0 && uidset.Count(uids) <= maxLookups {
-		a.uids, a.next = uids, uids[0].Start
-	} else {
-		a.missing = uids
-	}
+	a.missing = slices.Clone(uids)
+	a.usesCache = a.request.cacheable()
 	return a
 }
 
@@ -67,10 +64,9 @@ type fetchAnswer struct {
 	missed  error // of kind Expunged: the reason why some messages are missing
 	failed  error // the reason why existing messages are missing or incomplete
 
-	uids    imap.UIDSet // not looked up in the cache yet; ignore UIDs below the field next
-	next    imap.UID
-	missing imap.UIDSet // not in the cache, and not requested from the server yet
-	gaps    imap.UIDSet // see FetchAcross
+	usesCache bool        // it has had all messages so far
+	missing   imap.UIDSet // not found in the cache, and not requested from the server yet
+	gaps      imap.UIDSet // see FetchAcross
 
 	lease     *connpool.Lease
 	selection *selection
@@ -200,31 +196,30 @@ func (a *fetchAnswer) fault(err error) error {
 	return Fault("fetch", err, false)
 }
 
-// nextCached moves to the next message for which the cache has all requested items, and reports
-// whether there is one. It adds the messages before it to missing.
+// nextCached moves to the lowest missing message if the cache has all its requested items. After the
+// first miss the server sends the rest, because many clients rely on the ascending order.
 func (a *fetchAnswer) nextCached() bool {
-	for len(a.uids) > 0 {
-		uid := a.next
-		a.next++
-		if uid == a.uids[0].Stop {
-			a.uids = a.uids[1:]
-			if len(a.uids) > 0 {
-				a.next = a.uids[0].Start
-			}
-		}
-		for n, value := range a.fetcher.cache.get(a.box, uid) {
-			if a.request.named[n] && value != nil {
-				a.current.set(n, mailstore.RelayedItem{Name: itemNames[n], Value: value})
-			}
-		}
-		if a.current.count == a.request.count {
-			a.current.uid = uid
-			return true
-		}
-		a.current.reset()
-		uidset.Add(&a.missing, uid)
+	if !a.usesCache || len(a.missing) == 0 {
+		return false
 	}
-	return false
+	uid := a.missing[0].Start
+	for n, value := range a.fetcher.cache.get(a.box, uid) {
+		if a.request.named[n] && value != nil {
+			a.current.set(n, mailstore.RelayedItem{Name: itemNames[n], Value: value})
+		}
+	}
+	if a.current.count != a.request.count {
+		a.current.reset()
+		a.usesCache = false
+		return false
+	}
+	a.current.uid = uid
+	if uid == a.missing[0].Stop {
+		a.missing = a.missing[1:]
+	} else {
+		a.missing[0].Start++
+	}
+	return true
 }
 
 // markReported adds the current message to the reported ones.

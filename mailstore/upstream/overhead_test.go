@@ -315,3 +315,15 @@ func TestExamineAfterSelect(t *testing.T) {
 		})
 	}
 }
+
+// TestFetchKeepsItsOrder: the cache has some of the messages.
+func TestFetchKeepsItsOrder(t *testing.T) {
+	withAndWithoutQResync(t, 5, func(s *site, direct *siteClient) {
+		c := s.client(0, "secret", "SELECT INBOX", "FETCH 1,3,5 RFC822.SIZE")
+		want, _, _ := strings.Cut(direct.ok("FETCH 1:* RFC822.SIZE"), "\r\nt")
+		sent := s.sent(c, "FETCH 1:* RFC822.SIZE", want)
+		if !slices.Equal(sent, []string{"UID FETCH 2:5 (UID RFC822.SIZE)"}) {
+			s.Errorf("the server got %q", sent)
+		}
+	})
+}
