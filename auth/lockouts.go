@@ -28,6 +28,12 @@ func (a *Authenticator) Lockouts(user string, address netip.Addr) []Lockout {
 	return a.throttle.lockouts(user, address)
 }
 
+// HasLoggedIn reports whether any node remembers a login of the user from the network of an address,
+// also from before a restart. The name is normalised.
+func (a *Authenticator) HasLoggedIn(user string, address netip.Addr) bool {
+	return a.throttle.o.Logins.Known(user, a.throttle.prefix(address))
+}
+
 func (t *throttle) lockouts(user string, address netip.Addr) []Lockout {
 	now := time.Now()
 	t.mu.Lock()

@@ -204,7 +204,7 @@ func (f *fetcher) markSent() (doubtful imap.UIDSet) {
 			continue
 		}
 		// A client with CONDSTORE must still learn the new mod-sequences.
-		if !f.sendsModSeq() && isOnlyEffect(change, late.promised, f.seenUpdate(imap.StoreFlagsAdd)) {
+		if !f.sendsModSeq() && f.isOnlyEffect(change, late.promised, f.seenUpdate(imap.StoreFlagsAdd)) {
 			f.session.suppressEcho(change, uidset.Intersect(chunk, doubtful))
 		}
 		doubtful = uidset.Subtract(doubtful, changedBy(change))

@@ -96,7 +96,8 @@ func (c *conn) store() error {
 		if c.session.behind {
 			continue // the view has the old flags; the new ones are reported later
 		}
-		gone, err := c.writeStored(&args, uidset.Subtract(chunk, done.Modified), changed)
+		stored := uidset.Subtract(chunk, done.Modified)
+		gone, err := c.writeStored(&args, stored, changed)
 		if isFatal(err) {
 			return err
 		}
@@ -105,10 +106,10 @@ func (c *conn) store() error {
 			continue
 		}
 		missed = missed || gone
-		if done.Change == nil || mayHide && !isOnlyEffect(done.Change, before, update) {
+		if done.Change == nil || mayHide && !c.isOnlyEffect(done.Change, before, update) {
 			continue
 		}
-		isSuppressed := c.session.suppressEcho(done.Change, chunk)
+		isSuppressed := c.session.suppressEcho(done.Change, stored)
 		if isSuppressed && suppressed == 0 {
 			suppressed = done.Change.ModSeq
 		}
@@ -135,8 +136,10 @@ func (c *conn) store() error {
 
 // isOnlyEffect reports whether a client can derive all flags of a Change from its update. A backend may
 // report another client's flags with them. before has the earlier flags, as far as they are known.
-func isOnlyEffect(change *mailbox.Change, before []tracker.FlagRow, update mailstore.FlagUpdate) bool {
-	isOneStep := change.ModSeq == change.Prev+1
+func (c *conn) isOnlyEffect(change *mailbox.Change, before []tracker.FlagRow, update mailstore.FlagUpdate) bool {
+	// A single step is another client's only if the update has changed nothing. A client with CONDSTORE
+	// would never learn of it, while others still have to fetch the flags that are not known.
+	isOwnStep := change.ModSeq == change.Prev+1 && !c.sendsModSeq()
 	for _, f := range change.Flags {
 		compared := uint32(0)
 		for _, row := range before {
@@ -148,7 +151,7 @@ func isOnlyEffect(change *mailbox.Change, before []tracker.FlagRow, update mails
 			}
 			compared++
 		}
-		if compared < uidset.Count(f.UIDs) && !isOneStep {
+		if compared < uidset.Count(f.UIDs) && !isOwnStep {
 			return false
 		}
 	}

@@ -61,6 +61,9 @@ type Page struct {
 	// More reports that the page ended at the limit or at PageSize: the requested set has messages
 	// after the last row.
 	More bool
+	// Newer reports that some rows have flags from after ModSeq, which only a backend may return. A
+	// later Change has these flags again.
+	Newer bool
 
 	// Guest is set by the caller: the account of a user who does not own the mailbox. If \Seen is
 	// private in the mailbox, the rows have the \Seen of this guest, and its ModSeqs. Zero: the

@@ -140,6 +140,7 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 		line, have := t.line, t.modseq
 		t.mu.Unlock()
 
+		page.Newer = false // only backends set it
 		if err := t.set.Store.Page(ctx, t.box, load, mailstore.FieldFlags, n, page); err != nil {
 			return dst, err
 		}
@@ -168,7 +169,7 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 			continue
 		}
 		loaded = t.cachePage(page) || loaded
-		if tries < loadTries {
+		if tries < loadTries && !page.Newer {
 			continue
 		}
 		// The mailbox changes too fast for the cache. Return the rows as read: Flush will tell the
@@ -290,11 +291,11 @@ func span(b uint32) (lo, hi imap.UID) {
 }
 
 // cachePage caches a page of whole blocks. It returns false and caches nothing if
-// the mailbox has changed since the page was read.
+// the mailbox has changed since the page's ModSeq: a silent STORE takes cached flags for told.
 func (t *tracker) cachePage(page *mailstore.Page) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.modseq != page.ModSeq || page.More || t.gone != nil {
+	if t.modseq != page.ModSeq || page.More || page.Newer || t.gone != nil {
 		return false
 	}
 	if t.cache == nil {

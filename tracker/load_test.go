@@ -98,6 +98,14 @@ func TestLoadingFlags(t *testing.T) {
 			s.want("error", err, error(errDown))
 			s.wantReads("Page", 1)
 		},
+		"flags that are newer than their page are not cached": func(s *scene) {
+			s.store.newerPages = true
+			rows, err := s.flags(1)
+			s.must(err)
+			s.want("rows", len(rows), 1)
+			s.wantReads("Page", 1)
+			s.want("cached", len(s.v.CachedFlags(imap.UIDSetNum(1))), 0)
+		},
 		"a part of a block is not cached": func(s *scene) {
 			s.want("cached", s.t.cachePage(&mailstore.Page{ModSeq: s.t.modseq, More: true}), false)
 		},

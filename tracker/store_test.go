@@ -15,6 +15,8 @@ import (
 // A fakeStore is a mailbox in memory. Like a real store, it passes each Change to the function
 // publish, in order and without holding its lock.
 type fakeStore struct {
+	newerPages bool // see mailstore.Page.Newer
+
 	box     mailbox.ID
 	publish func([]mailbox.Event)
 
@@ -324,7 +326,7 @@ func (s *fakeStore) Page(_ context.Context, _ mailbox.ID, uids imap.UIDSet, _ ma
 			panic(fmt.Sprintf("asked for %v", uids)) // some stores would return a message twice
 		}
 	}
-	*p = mailstore.Page{Rows: p.Rows[:0], ModSeq: s.modseq}
+	*p = mailstore.Page{Rows: p.Rows[:0], ModSeq: s.modseq, Newer: s.newerPages}
 	if err != nil {
 		return err
 	}

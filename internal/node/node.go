@@ -59,6 +59,7 @@ func newNode(events *eventStage, c *config.Config, certs *stream.Certificates, t
 	}
 	n.auth = n.newAuthenticator(c, tokens)
 	n.frontends.Stages.ThrottleDelay = n.throttleDelay
+	n.frontends.Stages.ReturningUser = n.returningUser
 	n.imap, err = n.newIMAP(c)
 	if err != nil {
 		n.closeWatchers()

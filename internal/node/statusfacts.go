@@ -386,6 +386,15 @@ func (n *Node) throttleDelay(user string, address netip.Addr) time.Duration {
 	return lockouts[0].Wait
 }
 
+// returningUser implements stage.Recorder.ReturningUser.
+func (n *Node) returningUser(user string, address netip.Addr) string {
+	name, err := n.names.Normalize(user)
+	if err != nil || !address.IsValid() || !n.auth.HasLoggedIn(name, address) {
+		return ""
+	}
+	return name
+}
+
 // lastBadAnswer returns the last command of a series with its answer, or "" if that is not known.
 func (s *Server) lastBadAnswer(series imapserver.BadCommands) (text string) {
 	var last time.Time

@@ -373,6 +373,7 @@ func (m *mirror) page(uids imap.UIDSet, limit int, p *mailstore.Page) {
 			p.More = true
 			return
 		}
+		p.Newer = p.Newer || e.flagSet&changed != 0
 		p.Rows = append(p.Rows, mailstore.Row{
 			UID:    e.uid,
 			ModSeq: m.modseq,

@@ -324,6 +324,9 @@ func TestNativePage(t *testing.T) {
 			if p.More {
 				text += " and more"
 			}
+			if p.Newer {
+				text += ", some newer"
+			}
 			return text
 		}
 		some := []imap.UIDRange{{Start: 1, Stop: 5}, {Start: 8, Stop: 8}}
@@ -332,7 +335,7 @@ func TestNativePage(t *testing.T) {
 		same(t, "three of three", read(3, some...), "at 50 2:6:d 3:8:e 8:9:a")
 
 		s.set(func() { answers["UID FETCH 4"] = row(4, 51, "x") + "$ OK\n" })
-		same(t, "changing all the time", read(10, imap.UIDRange{Start: 4, Stop: 4}), "at 50 4:50:x")
+		same(t, "changing all the time", read(10, imap.UIDRange{Start: 4, Stop: 4}), "at 50 4:50:x, some newer")
 
 		s.set(func() {
 			answers["UID SEARCH RETURN (ALL) UID 1:4294967295"] = "* ESEARCH UID ALL 2,6:9\n$ OK\n"

@@ -79,6 +79,7 @@ func (n *nativeSource) readPage(ctx context.Context, c *conn.Conn, uids imap.UID
 		p.ModSeq = s.HighestModSeq
 	}
 	for i := range p.Rows {
+		p.Newer = p.Newer || p.Rows[i].ModSeq > p.ModSeq
 		// A client assumes that it knows all changes up to the highest MODSEQ that it has received
 		// (RFC 7162 §3.1).
 		p.Rows[i].ModSeq = min(p.Rows[i].ModSeq, p.ModSeq)

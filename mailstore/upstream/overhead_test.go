@@ -327,3 +327,32 @@ func TestFetchKeepsItsOrder(t *testing.T) {
 		}
 	})
 }
+
+// TestStoreHidesNoChange: another client has set a flag, and the server has not reported it yet.
+func TestStoreHidesNoChange(t *testing.T) {
+	for _, commands := range [][]string{
+		{`STORE 1 +FLAGS.SILENT (\Flagged)`},
+		{`STORE 1 -FLAGS.SILENT (\Draft)`},
+		{`STORE 1 (UNCHANGEDSINCE 3) +FLAGS (\Flagged)`},
+		{"FETCH 2 FLAGS", `STORE 1 +FLAGS.SILENT (\Flagged)`},
+		{"FETCH 2 FLAGS", `STORE 1:2 +FLAGS.SILENT (\Flagged)`},
+	} {
+		onSite(t, 1, nil, func(s *site) {
+			s.set(func() { s.silent = true })
+			direct := s.direct()
+			direct.ok(appendTo("INBOX", "one"))
+			direct.ok(appendTo("INBOX", "two"))
+			direct.ok("SELECT INBOX")
+			c := s.client(0, "secret", "ENABLE CONDSTORE", "SELECT INBOX")
+			elapse(time.Second)
+			direct.ok(`STORE 1 +FLAGS (\Seen)`)
+			told := ""
+			for _, command := range append(commands, "NOOP") {
+				told += c.ok(command)
+			}
+			if !strings.Contains(told, `\Seen`) {
+				s.Errorf("%q: the client got %q", commands, told)
+			}
+		})
+	}
+}

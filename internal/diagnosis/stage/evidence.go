@@ -50,6 +50,7 @@ type evidence struct {
 	// These are no evidence by themselves.
 	all, failed tally
 	neighbours  tally // unlisted peers in a private network
+	persistent  tally // peers that may be gateways, or monitors
 }
 
 // latest returns the latest failure or slow attempt within Window. h may be nil.
@@ -132,8 +133,12 @@ func (j judge) sort(e *evidence, s setback, users ...string) {
 	if j.isNeighbour(s) {
 		e.neighbours.add(s)
 	}
-	if j.isGateway(s) {
+	switch {
+	case !j.isPersistent(s):
+	case s.Outcome == Failed || j.stage == ProxyHeader || !j.hasServed():
 		e.addGateway(s)
+	default:
+		e.persistent.add(s)
 	}
 }
 
@@ -173,8 +178,8 @@ func (j judge) isNeighbour(s setback) bool {
 	return s.Outcome == Unlisted && isPrivate && j.protocol != Admin
 }
 
-// isGateway reports whether a peer that is turned away is a load balancer or an MTA, and no scanner.
-func (j judge) isGateway(s setback) bool {
+// isPersistent reports whether a peer that is turned away acts like a load balancer or an MTA.
+func (j judge) isPersistent(s setback) bool {
 	if !j.isEntrance() || s.count < minRepeats {
 		return false
 	}

@@ -66,11 +66,7 @@ func TestTotalOutage(t *testing.T) {
 	const checkInterval = scanTime / (minRepeats - 1)
 	for _, p := range []pattern{
 		{"a limit is reached", siteUsers, usersAt(Accept), Blocked, 0},
-		{"an MTA is not trusted", 1, peersAt("lmtp", Accept, privateAddress), Unlisted, 0},
-		{"a public MTA is not trusted", 1, peersAt("lmtp", Accept, publicAddress), Unlisted, checkInterval},
-		{"health checks are not trusted", 1, peersAt(Admin, Accept, privateAddress), Unlisted, checkInterval},
 		{"health checks from proxy_from are not trusted", 1, peersAt(Admin, Accept, publicAddress), Failed, 0},
-		{"health checks have a wrong path", 1, peersAt(Admin, Command, privateAddress), Unlisted, checkInterval},
 		{"a load balancer is not listed", 1, peersAt("imap", ProxyHeader, privateAddress), Unlisted, 0},
 		{"a public load balancer is not listed", 1, peersAt("imap", ProxyHeader, publicAddress), Unlisted, checkInterval},
 		{"a load balancer sends no header", 1, peersAt("imap", ProxyHeader, publicAddress), Failed, 0},
@@ -86,6 +82,7 @@ func TestTotalOutage(t *testing.T) {
 		{"notifications fail", siteUsers, usersAt(Notification), Failed, 0},
 		{"mail is deferred", siteUsers, usersAt(Delivery), Failed, 0},
 		{"mail bounces", siteUsers, usersAt(Delivery), Refused, 0},
+		{"mail for both users bounces", 2, usersAt(Delivery), Refused, 0},
 	} {
 		onFreshAndOldNodes(t, p.name, func(s *site) {
 			s.play(p)
@@ -100,6 +97,58 @@ func TestTotalOutage(t *testing.T) {
 			}
 			s.wait(HangAfter)
 			s.want(string(at) + " most slow")
+		})
+	}
+}
+
+// TestUntrustedPeers: on a node that has served clients, they may be monitors or scanners.
+func TestUntrustedPeers(t *testing.T) {
+	const checkInterval = scanTime / (minRepeats - 1)
+	for _, p := range []pattern{
+		{"an MTA is not trusted", 1, peersAt("lmtp", Accept, privateAddress), Unlisted, 0},
+		{"a public MTA is not trusted", 1, peersAt("lmtp", Accept, publicAddress), Unlisted, checkInterval},
+		{"health checks are not trusted", 1, peersAt(Admin, Accept, privateAddress), Unlisted, checkInterval},
+		{"health checks have a wrong path", 1, peersAt(Admin, Command, privateAddress), Unlisted, checkInterval},
+	} {
+		at := p.attempt(0, 0)
+		onSite(t, p.name+", fresh node", 0, func(s *site) {
+			s.play(p)
+			s.want(string(at.Stage) + " most")
+		})
+		onSite(t, p.name+", old node", 0, func(s *site) {
+			s.Record(attemptOf(0, Delivery), 0, Result{})
+			s.Record(Attempt{Protocol: Admin, Stage: Command, Address: address(0)}, 0, Result{})
+			s.wait(provenFor)
+			s.play(p)
+			s.want(string(at.Stage) + " isolated")
+		})
+	}
+}
+
+// TestMonitorInProxyFrom: the load balancer's health checks show that headers arrive.
+func TestMonitorInProxyFrom(t *testing.T) {
+	onFreshAndOldNodes(t, "", func(s *site) {
+		s.wait(provenFor)
+		s.Record(Attempt{Protocol: "imap", Stage: ProxyHeader, Address: privateAddress(1)}, 0, Result{})
+		s.play(pattern{clients: 1, attempt: peersAt("imap", ProxyHeader, privateAddress), outcome: Failed})
+		s.want(string(ProxyHeader) + " many")
+	})
+}
+
+// TestReturningUsers: after a restart, a load balancer gives each node only some of the retries.
+func TestReturningUsers(t *testing.T) {
+	for first, want := range map[int]string{0: "login most", firstUnknown: ""} {
+		onSite(t, fmt.Sprint("users from ", first), 0, func(s *site) {
+			s.ReturningUser = func(name string, from netip.Addr) string {
+				if from.Less(address(minUsers)) {
+					return name
+				}
+				return ""
+			}
+			for i := range minUsers {
+				s.Begin(attemptOf(first+i, Login)).End(Result{Outcome: Refused, Err: errCause})
+			}
+			s.want(want)
 		})
 	}
 }
@@ -128,6 +177,7 @@ func TestNoise(t *testing.T) {
 		{"scanners leave before the login", 20, peersAt("imap", Login, publicAddress), Refused, scanTime},
 		{"the devices of one user have an old password", 4, oldPassword, Refused, scanTime},
 		{"one user tries two spellings", 2, spellings, Refused, time.Second},
+		{"a guesser repeats itself", 2, func(client, _ int) Attempt { return login(0, user(client), "admin") }, Refused, time.Second},
 		{"a guesser", 20, guesser, Refused, time.Second},
 		{"a guesser provokes errors", 20, guesser, Failed, time.Second},
 		{"many guessers", 20, botnet, Refused, scanTime},
@@ -175,6 +225,12 @@ func TestSpamAtStandby(t *testing.T) {
 		s.AddRecipients(active.Recipients())
 		wantNeed(false)
 
+		s.play(pattern{clients: 1, attempt: peersAt("lmtp", Accept, privateAddress), outcome: Unlisted})
+		s.want("accept isolated")
+		s.wait(Window)
+		if got := s.Recipients(); got != nil {
+			s.Errorf("a node without deliveries passes on %v", got)
+		}
 		for i := range 20 {
 			s.Record(attemptOf(firstUnknown+i, Delivery), 0, Result{Outcome: Refused})
 		}

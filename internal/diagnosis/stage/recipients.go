@@ -12,14 +12,23 @@ import (
 func (r *Recorder) NeedsRecipients() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	deliveries := cmp.Or(r.stages[stageKey{"lmtp", Delivery}], new(record))
+	deliveries := r.deliveries()
 	return deliveries.counts[OK] == 0 && (r.known.recipients.Size() == 0 || !deliveries.isCalm(time.Now()))
 }
 
-// Recipients returns the known recipients, with the times of their last deliveries.
+// deliveries returns the record of the stage Delivery, which may be empty. r.mu is held.
+func (r *Recorder) deliveries() *record {
+	return cmp.Or(r.stages[stageKey{"lmtp", Delivery}], new(record))
+}
+
+// Recipients returns the known recipients, with the times of their last deliveries. It returns none
+// until this node has delivered mail, so that a cluster whose nodes have all restarted starts anew.
 func (r *Recorder) Recipients() map[string]time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.deliveries().counts[OK] == 0 {
+		return nil
+	}
 	recipients := make(map[string]time.Time)
 	for user, delivered := range r.known.recipients.All() {
 		recipients[user] = *delivered
@@ -35,7 +44,7 @@ func (r *Recorder) AddRecipients(recipients map[string]time.Time) {
 		r.known.addRecipient(user, delivered)
 	}
 	now := time.Now()
-	for user, h := range r.recordOf(Attempt{Protocol: "lmtp", Stage: Delivery}).users.All() {
+	for user, h := range r.deliveries().users.All() {
 		for i := range h.setbacks {
 			s := &h.setbacks[i]
 			s.unknown = s.unknown && !r.known.hasRecipient(user, now)

@@ -22,6 +22,9 @@ type Recorder struct {
 	// ThrottleDelay, if set, returns how long the node's throttle would now delay a login. Set it before
 	// the first login.
 	ThrottleDelay func(user string, address netip.Addr) time.Duration
+	// ReturningUser, if set, returns the normalised name of a user who has logged in from an address
+	// before the node started, or "". Set it before the first login.
+	ReturningUser func(user string, address netip.Addr) string
 
 	mu      sync.Mutex
 	stages  map[stageKey]*record
@@ -106,6 +109,9 @@ type Pending struct {
 // must call End or Cancel.
 func (r *Recorder) Begin(a Attempt) Pending {
 	a.throttled = r.isThrottled(a)
+	if a.Stage == Login && r.ReturningUser != nil {
+		a.returning = r.ReturningUser(a.User, a.Address)
+	}
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -161,6 +167,9 @@ func (r *Recorder) recordOf(a Attempt) *record {
 // identify returns the user of an attempt, or "" if only its address is certain. r.mu is held.
 func (r *Recorder) identify(a Attempt, now time.Time) string {
 	if a.Stage == Login && !a.Repeated {
+		if r.known.logins.Size() == 0 { // no password is known yet
+			return a.returning
+		}
 		return r.known.userOf(a, now)
 	}
 	if a.Claimed.IsValid() {

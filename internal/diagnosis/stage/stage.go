@@ -88,7 +88,9 @@ type Attempt struct {
 	// Claimed is the client that the PROXY header of an unlisted peer names.
 	Claimed netip.Addr
 
-	throttled bool // set by Begin
+	// Begin sets these fields for a Login.
+	throttled bool
+	returning string // see Recorder.ReturningUser
 }
 
 // A Result is the end of an Attempt. The zero value is a success.

@@ -198,12 +198,11 @@ func (j judge) faultOfUnknown(t *tally) Symptom {
 // too, but it has had successes, and does not refuse known clients.
 func (j judge) refusalOfUnknown(e *evidence) Symptom {
 	t := &e.refusals
-	enough := minUnknownClients
-	if j.stage == Login && !j.hasEverWorked() {
-		enough = 2 // as for known users, since a cluster may have only a few on each node
-	}
+	// As with known users, two are enough if they keep failing. A guesser has many names at one address.
+	areSeveral := len(t.addresses) >= 2 || j.stage == Delivery && t.clients >= 2
+	keepFailing := areSeveral && t.attempts >= minRepeats*t.clients && !j.hasEverWorked()
 	mayBeHealthy := j.hasEverWorked() && e.known.clients == 0
-	if t.clients < enough || mayBeHealthy || j.passedSince(t.first, t) > 0 {
+	if t.clients < minUnknownClients && !keepFailing || mayBeHealthy || j.passedSince(t.first, t) > 0 {
 		return Symptom{}
 	}
 	return j.symptom(t, Most)
@@ -211,8 +210,10 @@ func (j judge) refusalOfUnknown(e *evidence) Symptom {
 
 // failureOfGateways judges load balancers, MTAs and limits. Each can keep out all clients.
 func (j judge) failureOfGateways(e *evidence) Symptom {
+	// A monitor in proxy_from sends no header, while the load balancer's health checks have one.
+	isMonitor := j.stage == ProxyHeader && e.configured.clients == e.gateways.clients && j.anyHasJustPassed()
 	switch {
-	case e.gateways.attempts >= minRepeats && !j.isProvenSince(e.gateways.first):
+	case e.gateways.attempts >= minRepeats && !isMonitor && !j.isProvenSince(e.gateways.first):
 		return j.symptom(&e.gateways, Most)
 	case e.configured.clients > 0:
 		return j.symptom(&e.configured, Many)
@@ -229,6 +230,8 @@ func (j judge) suspicion(e *evidence) Symptom {
 		return j.symptom(&e.failed, Isolated)
 	case e.neighbours.clients > 0 && !j.hasEverWorked():
 		return j.symptom(&e.neighbours, Isolated)
+	case e.persistent.clients > 0 && !j.isProven():
+		return j.symptom(&e.persistent, Isolated)
 	case manyFail && !j.hasEverWorked():
 		return j.symptom(&e.all, Isolated)
 	case manyFail, e.all.clients > 0 && j.isEntrance():
@@ -254,6 +257,24 @@ func (k stageKey) isProvenBy(other stageKey) bool {
 		return other.stage == TLS
 	}
 	return other == k
+}
+
+// hasServed reports whether anybody has got through a listener that is not public. Its list of trusted
+// addresses changes only with a restart, so it was right then.
+func (j judge) hasServed() bool {
+	requests := j.recorder.stages[stageKey{Admin, Command}]
+	hasAnswered := j.protocol == Admin && requests != nil && requests.counts[OK] > 0
+	return hasAnswered || j.hasEverWorked()
+}
+
+// anyHasJustPassed reports whether any address, known or not, has just passed the stage.
+func (j judge) anyHasJustPassed() bool {
+	for _, h := range j.record.addresses.All() {
+		if j.now.Sub(h.passed) < provenFor {
+			return true
+		}
+	}
+	return false
 }
 
 // isProven reports whether a known client has just shown that the stage works.

@@ -408,7 +408,7 @@ func TestRefusedHealthChecks(t *testing.T) {
 		s.want("accept doubtful")
 		time.Sleep(max(scanTime, provenFor) + time.Second)
 		check(s, 0, Unlisted)
-		s.want("accept most")
+		s.want("accept isolated")
 		s.logIn(0, 0, "right", OK)
 		s.want("accept doubtful")
 	})
