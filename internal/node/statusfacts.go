@@ -154,6 +154,8 @@ func (s *Server) addClusterFacts(f *status.Facts) {
 		linked[p.Name] = p.Connected && p.Receiving
 	}
 	members := s.member.Members()
+	takesClients := func(m cluster.Member) bool { return !m.Draining }
+	f.Cluster.AllDraining = len(members) > 1 && !slices.ContainsFunc(members, takesClients)
 	hasStreams := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Self && m.Stream != "" })
 	for _, m := range members {
 		if m.StreamOnly {

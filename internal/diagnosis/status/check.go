@@ -283,7 +283,12 @@ func (c *checker) checkCluster() {
 
 func (c *checker) checkNode() {
 	if c.NotReady != "" {
-		c.add(newProblem(NodeNotReady, "", "Node %s takes no new clients: %s.", c.Node, c.NotReady))
+		p := newProblem(NodeNotReady, "", "Node %s takes no new clients: %s.", c.Node, c.NotReady)
+		if c.Cluster.AllDraining {
+			p.Severity = Critical
+			p.Impact = "All nodes are drained, so nobody can log in."
+		}
+		c.add(p)
 	}
 	if c.Reload.Error != "" {
 		c.add(newProblem(ReloadFailed, "", "The last reload of node %s failed.", c.Node).because(c.Reload.Error))

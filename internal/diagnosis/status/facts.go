@@ -70,6 +70,7 @@ type StoreFacts struct {
 // ClusterFacts describe the other nodes, as this node sees them.
 type ClusterFacts struct {
 	Alone       bool
+	AllDraining bool     // of several members
 	Missing     []string // names or addresses of nodes that should be members
 	Unlinked    []string // members without a stream in one direction or both
 	WithoutUDP  []string // members that neither broadcasts nor streams reach

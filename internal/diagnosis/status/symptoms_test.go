@@ -372,6 +372,19 @@ func TestRestartIsNoProblem(t *testing.T) {
 	n.want("node_not_ready")
 }
 
+func TestAllNodesDrained(t *testing.T) {
+	for all, want := range map[bool]Severity{false: Warning, true: Critical} {
+		n := newTestNode(t)
+		n.NotReady = "draining"
+		n.Cluster.AllDraining = all
+		n.want("node_not_ready (note)")
+		n.after(3 * Interval)
+		if got := n.want("node_not_ready")[0].Severity; got != want {
+			t.Errorf("all are drained: %t: got %v, want %v", all, got, want)
+		}
+	}
+}
+
 // TestCauseExplainsOnlyItsUpstream: the server of the backend "mail" is down, and has most users.
 func TestCauseExplainsOnlyItsUpstream(t *testing.T) {
 	for _, test := range []struct {
