@@ -207,7 +207,7 @@ func (a *app) upstreamMap() *cobra.Command {
 		Args:  cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, users []string) error {
 			for _, user := range users {
-				if err := a.showUserServer(user); err != nil {
+				if err := showOne(a, admin.ServerOf{User: user}, a.showUserServer); err != nil {
 					return fmt.Errorf("%s: %w", display.Printable(user), err)
 				}
 			}
@@ -216,21 +216,12 @@ func (a *app) upstreamMap() *cobra.Command {
 	})
 }
 
-func (a *app) showUserServer(user string) error {
-	u, err := do(a, admin.ServerOf{User: user})
-	if err != nil {
-		return err
-	}
+func (a *app) showUserServer(_ io.Writer, u admin.UserServer) error {
 	if u.Upstream == "" {
 		c, err := a.config() // only here: a script may ask for all users
 		if err == nil && c.Store.Kind == config.StoreNone {
-			return errors.New(node.NoUpstream)
+			return a.printf("%s: %s\n", u.User, node.NoUpstream)
 		}
-	}
-	if a.json {
-		return printJSON(a.stdout, u)
-	}
-	if u.Upstream == "" {
 		return a.printf("%s is a local user\n", u.User)
 	}
 	state := "not logged in; the next login goes there"
