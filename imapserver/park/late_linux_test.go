@@ -70,3 +70,32 @@ func descriptorOf(t *testing.T, c *net.TCPConn) (fd uintptr) {
 	}
 	return fd
 }
+
+// A withdrawing connection offers its socket until withdrawn is set, as a stream does until COMPRESS.
+type withdrawing struct {
+	net.Conn
+	withdrawn bool
+}
+
+func (w *withdrawing) NetConn() net.Conn {
+	if w.withdrawn {
+		return nil
+	}
+	return w.Conn
+}
+
+// A socket that stayed in the set would keep the poller busy, and wake the next Spot with its index.
+func TestSwitchRemovesAWithdrawnSocket(t *testing.T) {
+	l := openLot(t, 0)
+	_, server := loopback(t)
+	stream := &withdrawing{Conn: server}
+	p := newParking(t, l, stream)
+	stream.withdrawn = true
+	if err := p.Switch(stream); err != nil {
+		t.Fatal(err)
+	}
+	err := unix.EpollCtl(l.poller.set, unix.EPOLL_CTL_DEL, int(descriptorOf(t, server)), nil)
+	if err != unix.ENOENT {
+		t.Errorf("removing the socket again: %v, want ENOENT", err)
+	}
+}

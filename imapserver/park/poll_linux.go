@@ -63,8 +63,7 @@ func (p *poller) open() error {
 
 // add adds the socket of s to the set, without arming it. It fails if s has no socket.
 func (p *poller) add(s *Spot) error {
-	socket := socketOf(s.conn)
-	if socket == nil {
+	if s.socket == nil {
 		return errors.ErrUnsupported
 	}
 	p.mu.Lock()
@@ -81,7 +80,7 @@ func (p *poller) add(s *Spot) error {
 	}
 	// The kernel reports a hang-up once, even if no event is requested. This event has the number
 	// of Park 0, which does not exist, so it wakes no Spot.
-	err := p.control(socket, unix.EPOLL_CTL_ADD, unix.EpollEvent{Events: unix.EPOLLONESHOT, Fd: int32(s.slot)})
+	err := p.control(s.socket, unix.EPOLL_CTL_ADD, unix.EpollEvent{Events: unix.EPOLLONESHOT, Fd: int32(s.slot)})
 	if err != nil {
 		p.release(s)
 	}
@@ -93,7 +92,7 @@ func (p *poller) add(s *Spot) error {
 func (p *poller) arm(s *Spot, number uint32) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	return p.control(socketOf(s.conn), unix.EPOLL_CTL_MOD, unix.EpollEvent{
+	return p.control(s.socket, unix.EPOLL_CTL_MOD, unix.EpollEvent{
 		Events: unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLONESHOT,
 		Fd:     int32(s.slot),
 		Pad:    int32(number),
@@ -107,7 +106,7 @@ const watchedBit = 1 << 30
 func (p *poller) watch(s *Spot) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	return p.control(socketOf(s.conn), unix.EPOLL_CTL_MOD, unix.EpollEvent{
+	return p.control(s.socket, unix.EPOLL_CTL_MOD, unix.EpollEvent{
 		Events: unix.EPOLLIN | unix.EPOLLRDHUP,
 		Fd:     int32(s.slot | watchedBit),
 	})
@@ -118,7 +117,7 @@ func (p *poller) disarm(s *Spot) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	// This fails if the connection or the set is closed: then there are no more events.
-	_ = p.control(socketOf(s.conn), unix.EPOLL_CTL_MOD, unix.EpollEvent{Events: unix.EPOLLONESHOT, Fd: int32(s.slot)})
+	_ = p.control(s.socket, unix.EPOLL_CTL_MOD, unix.EpollEvent{Events: unix.EPOLLONESHOT, Fd: int32(s.slot)})
 }
 
 // remove removes the socket of s from the set.
@@ -126,7 +125,7 @@ func (p *poller) remove(s *Spot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// This fails if the connection or the set is closed: then the kernel has removed the socket.
-	_ = p.control(socketOf(s.conn), unix.EPOLL_CTL_DEL, unix.EpollEvent{})
+	_ = p.control(s.socket, unix.EPOLL_CTL_DEL, unix.EpollEvent{})
 	p.release(s)
 }
 
@@ -139,7 +138,7 @@ func (p *poller) release(s *Spot) {
 // control changes the set's entry of a socket. While control runs, the socket cannot be closed, so
 // its descriptor cannot pass to another connection. p.mu is held.
 func (p *poller) control(socket syscall.Conn, op int, event unix.EpollEvent) error {
-	if p.file == nil || socket == nil {
+	if p.file == nil {
 		return net.ErrClosed
 	}
 	raw, err := socket.SyscallConn()

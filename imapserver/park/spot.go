@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -48,6 +49,7 @@ type Spot struct {
 	// wheel of deadlines. It also guards conn and reader against Close. Wake does not lock it.
 	mu     sync.Mutex
 	conn   net.Conn
+	socket syscall.Conn    // below conn when it was attached, or nil; conn may hide it later
 	reader *blockingReader // nil if the poller watches the socket
 	slot   uint32          // index in the poller's table
 
@@ -70,6 +72,7 @@ const (
 // attach prepares the Spot to wait for input on c.
 func (s *Spot) attach(c net.Conn) {
 	s.conn = c
+	s.socket = socketOf(c)
 	s.watched = false
 	if s.lot.poller.add(s) != nil {
 		s.reader = newBlockingReader(s, c)
