@@ -46,7 +46,7 @@ func recovery(imapd string) []scene {
 	}
 	return []scene{
 		{table: "recovery", fake: true, users: restartClients, peers: peers, list: []measurement{restart, loginStorm()}},
-		{table: "recovery", fake: true, peers: peers[:1], list: []measurement{steadyLoad(1), steadyLoad(3), steadyLoad(10)}},
+		{table: "recovery", fake: true, peers: peers, list: []measurement{steadyLoad(1), steadyLoad(3), steadyLoad(10)}},
 	}
 }
 

@@ -62,7 +62,7 @@ func byeFor(why frontend.Reason) *byeError {
 func (c *conn) greet(why park.Reason) error {
 	c.tap().Connected()
 	if c.listener.ImplicitTLS {
-		if err := c.handshake(); err != nil {
+		if err := c.handshakeFirst(); err != nil {
 			return err
 		}
 	}
@@ -73,4 +73,12 @@ func (c *conn) greet(why park.Reason) error {
 	c.enc.Raw("] ")
 	c.enc.Text(c.srv.policy.Load().greeting)
 	return c.serve(why)
+}
+
+// handshakeFirst is the handshake of implicit TLS. It returns the buffers meanwhile, because thousands of
+// clients may be queued for theirs.
+func (c *conn) handshakeFirst() error {
+	c.srv.releaseBuffers(c)
+	defer c.srv.attachBuffers(c)
+	return c.handshake(0)
 }

@@ -340,8 +340,8 @@ func (c *conn) end(err error) {
 	}
 	c.srv.releaseBuffers(c)
 	_, cutShort := errors.AsType[*cutShortError](err) // the client still reads the earlier messages
-	hasLeft := gone(err) && !cutShort || inHandshake && c.stream.HungUp()
-	if hasLeft || err == errFault || c.stream.CloseWrite() != nil {
+	hasLeft := gone(err) && !cutShort
+	if hasLeft || inHandshake || err == errFault || c.stream.CloseWrite() != nil {
 		c.hangUp()
 		return
 	}

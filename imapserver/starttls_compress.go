@@ -49,7 +49,7 @@ func (c *conn) startTLS() error {
 		if err := c.flush(); err != nil {
 			return err
 		}
-		return c.handshake()
+		return c.handshake(c.unread())
 	}
 	return nil
 }
@@ -57,9 +57,9 @@ func (c *conn) startTLS() error {
 // A handshakeError ends a connection without a response. The frontend has logged it.
 type handshakeError struct{ error }
 
-// handshake begins TLS.
-func (c *conn) handshake() error {
-	err := c.srv.frontend.StartTLS(c.srv.closing, "imap", (*frontendClient)(c), c.stream, c.srv.opts.TLS, c.unread())
+// handshake begins TLS. unread is the buffered input, in bytes.
+func (c *conn) handshake(unread int) error {
+	err := c.srv.frontend.StartTLS(c.srv.closing, "imap", (*frontendClient)(c), c.stream, c.srv.opts.TLS, unread)
 	if err != nil {
 		return handshakeError{fmt.Errorf("TLS handshake: %w", err)}
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -56,6 +57,11 @@ func (f *Frontend) Run(ctx context.Context, ln net.Listener, l Listener, grace t
 	return err
 }
 
+// acceptBatch is the number of connections that a listener accepts before it lets other goroutines run.
+// Accepting is much quicker than setting up. So a burst would put thousands of new goroutines ahead of
+// the connected clients.
+const acceptBatch = 16
+
 // accept calls serve for each admitted client of ln, on a goroutine of serving.
 func (f *Frontend) accept(ctx context.Context, ln net.Listener, l *Listener, serving *sync.WaitGroup, serve func(Client)) error {
 	defer ln.Close()
@@ -71,7 +77,10 @@ func (f *Frontend) accept(ctx context.Context, ln net.Listener, l *Listener, ser
 	// The connections share their options until the limits change, to save memory.
 	var limits *Limits
 	var shared *stream.Options
-	for {
+	for round := 1; ; round++ {
+		if round%acceptBatch == 0 {
+			runtime.Gosched()
+		}
 		nc, err := f.next(ctx, ln, l.Protocol)
 		if err != nil && ctx.Err() != nil {
 			return nil

@@ -81,14 +81,22 @@ func (f *Frontend) addSocket(c Client, nc net.Conn) {
 		f.set.sockets[c] = clientSocket{conn: conn}
 	}
 	f.set.mu.Unlock()
-	f.set.setProbes(conn)
+	if !f.o.Public { // other clients have a time limit until their login, which many never reach
+		f.set.setProbes(conn)
+	}
 }
 
-// setUser records the user of a client. The caller holds the lock.
+// setUser records the user of a client, and begins its probes.
 func (s *Set) setUser(c Client, user mailbox.AccountID) {
-	if socket, ok := s.sockets[c]; ok {
+	s.mu.Lock()
+	socket, isTCP := s.sockets[c]
+	if isTCP {
 		socket.user = user
 		s.sockets[c] = socket
+	}
+	s.mu.Unlock()
+	if isTCP {
+		s.setProbes(socket.conn)
 	}
 }
 

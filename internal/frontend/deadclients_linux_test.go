@@ -132,11 +132,14 @@ func (d device) fillWindow() int {
 func TestProbesFollowTheKeepAlive(t *testing.T) {
 	s := newSite(t)
 	earlier := s.connect()
+	earlier.logIn("ada")
 	if got := earlier.firstProbe(); got != 150*time.Second {
 		t.Errorf("the first probe comes after %v", got)
 	}
 	s.set.SetKeepAlive(5 * time.Minute)
-	for _, d := range []device{earlier, s.connect()} {
+	later := s.connect()
+	later.logIn("bob")
+	for _, d := range []device{earlier, later} {
 		if got := d.firstProbe(); got != 330*time.Second {
 			t.Errorf("after a reload, the first probe comes after %v", got)
 		}

@@ -73,13 +73,11 @@ func (f *Frontend) handshake(ctx context.Context, c Client, conn *Conn, config *
 	if f.set.Admission == nil || unread > 0 {
 		return conn.StartTLS(ctx, config, unread)
 	}
-	inTime := ctx
+	var deadline time.Time
 	if timeout := f.limits.Load().LoginTimeout; timeout > 0 {
-		var cancel context.CancelFunc
-		inTime, cancel = context.WithTimeout(ctx, timeout)
-		defer cancel()
+		deadline = time.Now().Add(timeout)
 	}
-	if err := awaitHello(inTime, conn); err != nil {
+	if err := awaitHello(ctx, conn, deadline); err != nil {
 		return err
 	}
 	done, err := f.await(withDeparture(ctx, c, conn, unread), admission.Handshake)
@@ -87,7 +85,12 @@ func (f *Frontend) handshake(ctx context.Context, c Client, conn *Conn, config *
 		return err
 	}
 	defer done()
-	return conn.StartTLS(inTime, config, unread)
+	if !deadline.IsZero() { // not earlier: the timers of a whole queue would start their goroutines at once
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
+	return conn.StartTLS(ctx, config, unread)
 }
 
 // markRecorded keeps Exit from recording c. It returns nil if c has yielded.

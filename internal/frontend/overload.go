@@ -56,9 +56,9 @@ func overloadResult(err error) stage.Result {
 
 // awaitHello waits for the client's first byte. A handshake that took its turn earlier would wait for the
 // network meanwhile, and then compute at the same time as all others.
-func awaitHello(ctx context.Context, conn *Conn) error {
+func awaitHello(ctx context.Context, conn *Conn, deadline time.Time) error {
 	socket := conn.NetConn()
-	if err := socket.SetReadDeadline(time.Time{}); err != nil {
+	if err := socket.SetReadDeadline(deadline); err != nil {
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { socket.Close() })()

@@ -172,6 +172,14 @@ func (s *Set) usedFiles() int {
 
 // Login counts c as a connection of a user, until Logout. It returns false if the user has too many.
 func (f *Frontend) Login(c Client, user mailbox.AccountID) bool {
+	if !f.countLogin(c, user) {
+		return false
+	}
+	f.set.setUser(c, user)
+	return true
+}
+
+func (f *Frontend) countLogin(c Client, user mailbox.AccountID) bool {
 	s := f.set
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,7 +188,6 @@ func (f *Frontend) Login(c Client, user mailbox.AccountID) bool {
 		return false
 	}
 	s.byUser[user]++
-	s.setUser(c, user)
 	f.removeStranger(c)
 	return true
 }

@@ -30,6 +30,8 @@ func (s *Server) describeAll(ctx context.Context) (nodes []console.Node, unanswe
 
 // describe describes this node for the console and for "imapd status".
 func (s *Server) describe() console.Node {
+	done := s.frontends.Admission.Prioritize()
+	defer done()
 	report := s.checkStatus()
 	report.Sieve = s.scripts != nil && s.scripts() != nil
 	stats := s.imap.Stats()

@@ -61,6 +61,8 @@ func (m *statusMonitor) lastReload() status.Reload {
 // summarizeStatus implements admin.Service.Status. This node probes all servers first, since an
 // operator who asks may have stopped one a moment ago.
 func (s *Server) summarizeStatus(ctx context.Context) (status.Summary, error) {
+	done := s.frontends.Admission.Prioritize()
+	defer done()
 	if s.upstreams != nil {
 		s.proxy.CheckBackends(true)
 	}

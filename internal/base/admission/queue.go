@@ -28,6 +28,8 @@ const (
 	busyTicks = 6
 	// standingWait is the wait from which the newest client goes first. The oldest ones are about to give up.
 	standingWait = time.Second
+	// maxPriority keeps urgent work that waits for a hung server from stopping the logins of a busy node.
+	maxPriority = 2 * time.Second
 )
 
 // A Step is a part of a login that takes much CPU time.
@@ -50,6 +52,7 @@ type Queue struct {
 	mu        sync.Mutex
 	waiting   [Handshake + 1]list.List // of *turn, by Step, the oldest first
 	running   int
+	urgent    int                          // calls of Prioritize that are in effect
 	unchecked [Handshake + 1]*list.Element // where sweep continues; nil: at the front
 	ticks     uint64                       // so far
 	ticking   bool
@@ -60,7 +63,6 @@ type turn struct {
 	ctx     context.Context
 	step    Step
 	arrived time.Time
-	limit   time.Duration
 	woken   chan struct{}
 
 	// Queue.mu guards these fields.
@@ -93,14 +95,9 @@ func (q *Queue) Await(ctx context.Context, step Step, limit time.Duration) (done
 	if q == nil {
 		return func() {}, nil
 	}
-	limit -= rand.N(limit/2 + 1) // clients that have come together must not all return together
-	t := &turn{ctx: ctx, step: step, arrived: time.Now(), limit: limit, woken: make(chan struct{})}
+	t := &turn{ctx: ctx, step: step, arrived: time.Now(), woken: make(chan struct{})}
 	q.add(t)
-	select {
-	case <-t.woken:
-	case <-ctx.Done():
-	}
-	err = t.obstacle()
+	err = t.wait(limit)
 	if err != nil {
 		q.remove(t)
 		return nil, err
@@ -108,12 +105,22 @@ func (q *Queue) Await(ctx context.Context, step Step, limit time.Duration) (done
 	return func() { q.remove(t) }, nil
 }
 
-// obstacle returns the reason why the step must not begin any more, or nil.
-func (t *turn) obstacle() error {
-	switch {
-	case t.limit > 0 && time.Since(t.arrived) >= t.limit:
+// wait returns nil when the step may begin, or the reason why it must not.
+func (t *turn) wait(limit time.Duration) error {
+	var expired <-chan time.Time
+	if limit > 0 {
+		// Clients that have come together must not all return together.
+		timer := time.NewTimer(limit - rand.N(limit/2+1))
+		defer timer.Stop()
+		expired = timer.C
+	}
+	select {
+	case <-t.woken:
+	case <-t.ctx.Done():
+	case <-expired:
 		return ErrOverloaded
-	case departure.Left(t.ctx, t.arrived):
+	}
+	if departure.Left(t.ctx, t.arrived) {
 		return departure.ErrLeft
 	}
 	return t.ctx.Err()
@@ -130,6 +137,25 @@ func (q *Queue) Overdue() int {
 		return 0
 	}
 	return q.countWaiting()
+}
+
+// Prioritize gives the caller's work priority over the logins of an overloaded node, until done is called or
+// maxPriority has passed. Meanwhile steps begin only if the processors have spare time.
+func (q *Queue) Prioritize() (done func()) {
+	if q.Overdue() == 0 {
+		return func() {}
+	}
+	q.addUrgent(1)
+	done = sync.OnceFunc(func() { q.addUrgent(-1) })
+	time.AfterFunc(maxPriority, done)
+	return done
+}
+
+func (q *Queue) addUrgent(n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.urgent += n
+	q.admit(0)
 }
 
 func (q *Queue) add(t *turn) {
@@ -161,7 +187,8 @@ func (q *Queue) onTick() {
 	q.ticks++
 	load := q.measure()
 	extra := 0
-	if q.ticks%busyTicks == 0 || load.hasSpareTime() {
+	shareIsDue := q.ticks%busyTicks == 0 && q.urgent == 0
+	if shareIsDue || load.hasSpareTime() {
 		extra = extraPerProcessor * load.processors
 	}
 	q.admit(extra)
@@ -169,24 +196,24 @@ func (q *Queue) onTick() {
 	q.sweep(Handshake)
 }
 
-// sweep checks the oldest waiting turn, and one other. With a timer for each, thousands would wake at once.
-// mu is held.
+// sweep checks whether the clients of the oldest waiting turn, and of one other, have left. With a timer for
+// each, thousands would wake at once. mu is held.
 func (q *Queue) sweep(step Step) {
-	q.dropIfOver(q.waiting[step].Front())
+	q.dropIfLeft(q.waiting[step].Front())
 	checked := cmp.Or(q.unchecked[step], q.waiting[step].Front())
 	if checked != nil {
 		q.unchecked[step] = checked.Next()
-		q.dropIfOver(checked)
+		q.dropIfLeft(checked)
 	}
 }
 
-// dropIfOver wakes the turn of e, which may be nil, if it waits and has an obstacle. mu is held.
-func (q *Queue) dropIfOver(e *list.Element) {
+// dropIfLeft wakes the turn of e, which may be nil, if it waits and its client has left. mu is held.
+func (q *Queue) dropIfLeft(e *list.Element) {
 	if e == nil {
 		return
 	}
 	t := e.Value.(*turn)
-	if t.element == e && t.obstacle() != nil {
+	if t.element == e && departure.Left(t.ctx, t.arrived) {
 		q.waiting[t.step].Remove(e)
 		t.element = nil
 		close(t.woken)
@@ -195,7 +222,10 @@ func (q *Queue) dropIfOver(e *list.Element) {
 
 // admit begins a step for each free slot, and extra ones. mu is held.
 func (q *Queue) admit(extra int) {
-	free := max(q.slots-q.running, 0)
+	free := 0
+	if q.urgent == 0 {
+		free = max(q.slots-q.running, 0)
+	}
 	for range min(free+extra, q.countWaiting()) {
 		t := q.takeNext()
 		t.element = nil

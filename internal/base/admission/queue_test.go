@@ -100,20 +100,17 @@ func newFull(t *testing.T, spareTime bool) (q *Queue, free func()) {
 func TestWaitBesideStepsThatHang(t *testing.T) {
 	for name, c := range map[string]struct {
 		spareTime, hungUp bool
-		limit             time.Duration
 		wait              time.Duration
-		err               error
 	}{
 		"an idle node":             {spareTime: true, wait: tick},
 		"a script at an idle node": {spareTime: true, hungUp: true, wait: tick},
 		"a busy node":              {wait: busyTicks * tick},
-		"a short limit":            {limit: tick, wait: tick, err: ErrOverloaded},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			q, _ := newFull(t, c.spareTime)
 			began := time.Now()
-			_, err := q.Await(departure.With(t.Context(), func() bool { return c.hungUp }), Credentials, c.limit)
-			if !errors.Is(err, c.err) || time.Since(began) != c.wait {
+			_, err := q.Await(departure.With(t.Context(), func() bool { return c.hungUp }), Credentials, 0)
+			if err != nil || time.Since(began) != c.wait {
 				t.Errorf("%s: %v after %v", name, err, time.Since(began))
 			}
 		})
@@ -180,4 +177,72 @@ func TestDepartedClientsLeaveBeforeTheirTurn(t *testing.T) {
 			t.Errorf("%d have left, and %d wait", left.Load(), q.Overdue())
 		}
 	})
+}
+
+// TestRefusalsAreSpread: refused clients return at once, and must not do so all together.
+func TestRefusalsAreSpread(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const (
+			clients = 3000
+			limit   = time.Minute
+		)
+		q := NewFixed(0)
+		var refused [limit/time.Second + 1]atomic.Int64 // by second
+		var waiting sync.WaitGroup
+		began := time.Now()
+		for range clients {
+			waiting.Go(func() {
+				_, err := q.Await(t.Context(), Handshake, limit)
+				if errors.Is(err, ErrOverloaded) {
+					refused[time.Since(began)/time.Second].Add(1)
+				}
+			})
+		}
+		waiting.Wait()
+		const expected = clients / 30
+		for second := range 60 {
+			count := refused[second].Load()
+			if second < 30 && count > 0 || second >= 30 && (count < expected/3 || count > 2*expected) {
+				t.Errorf("%d refusals in second %d", count, second)
+			}
+		}
+	})
+}
+
+func TestUrgentWorkGoesBeforeLogins(t *testing.T) {
+	const urgentWork = 100 * time.Millisecond
+	for name, c := range map[string]struct {
+		overloaded, spareTime bool
+		work                  time.Duration
+		wait                  time.Duration // of a login that arrives meanwhile
+	}{
+		"a calm node":                     {work: urgentWork},
+		"an overloaded node":              {overloaded: true, work: urgentWork, wait: urgentWork},
+		"work that waits for the network": {overloaded: true, spareTime: true, work: urgentWork, wait: tick},
+		"work that hangs on a busy node":  {overloaded: true, work: time.Hour, wait: maxPriority},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cpu := new(processor)
+			if !c.spareTime {
+				cpu.runnable.Add(1)
+			}
+			q := &Queue{slots: slotsPerProcessor, measure: cpu.measure}
+			if c.overloaded {
+				q.waiting[Handshake].PushBack(&turn{ctx: t.Context(), arrived: time.Now().Add(-standingWait), woken: make(chan struct{})})
+			}
+			began := time.Now()
+			time.AfterFunc(c.work, q.Prioritize())
+			_, err := q.Await(t.Context(), Credentials, 0)
+			if err != nil || time.Since(began) != c.wait {
+				t.Errorf("%s: %v after %v", name, err, time.Since(began))
+			}
+
+			time.Sleep(c.work)
+			began = time.Now()
+			q.Await(t.Context(), Credentials, 0)
+			if time.Since(began) > 0 {
+				t.Errorf("%s: a later login has waited for %v", name, time.Since(began))
+			}
+		})
+	}
 }
