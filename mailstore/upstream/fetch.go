@@ -65,6 +65,7 @@ type fetchAnswer struct {
 	missed  error // of kind Expunged: the reason why some messages are missing
 	failed  error // the reason why existing messages are missing or incomplete
 
+	asksFlags bool        // see AskFlags
 	usesCache bool        // it has had all messages so far
 	missing   imap.UIDSet // not found in the cache, and not requested from the server yet
 	gaps      imap.UIDSet // see FetchAcross
@@ -86,6 +87,7 @@ type fetchAnswer struct {
 
 // AskFlags implements contract.Answer.
 func (a *fetchAnswer) AskFlags() {
+	a.asksFlags = true
 	items := "UID FLAGS"
 	if a.target.hasModSeqs { // so the mailbox's watcher sees that these flags are no news
 		items += " MODSEQ"
@@ -170,8 +172,19 @@ func (a *fetchAnswer) ask() bool {
 	}
 	a.reported = a.reported[:0]
 	a.incomplete.clear()
-	a.messages = a.lease.Fetch(a.ctx, conn.Fetch{UIDs: spans, Items: a.request.text}, a.selection.takePending()...)
+	a.messages = a.lease.Fetch(a.ctx, conn.Fetch{UIDs: spans, Items: a.request.text}, a.commandsBefore()...)
 	return true
+}
+
+// commandsBefore returns the commands to send before the next FETCH. A server without mod-sequences may
+// answer with the flags that it has last reported on this connection, as Courier does.
+func (a *fetchAnswer) commandsBefore() []conn.Command {
+	before := a.selection.takePending()
+	mayBeOutdated := len(before) == 0 && !a.target.hasModSeqs && !a.fetcher.caps.Has(imap.CapCondStore)
+	if a.asksFlags && mayBeOutdated {
+		return []conn.Command{&conn.Noop{}}
+	}
+	return before
 }
 
 // finishCommand ends the command in progress after its last answer.

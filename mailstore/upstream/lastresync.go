@@ -84,6 +84,22 @@ func (w *mailboxWatcher) insistOnResync(ctx context.Context, r resyncRequest) {
 	}
 }
 
+// publishTree waits for the events of earlier writes in the mailbox root and in those below it. After a RENAME
+// or DELETE, their watchers could not read these changes any more.
+func (s *Store) publishTree(ctx context.Context, sess *session, root string) {
+	if s.o.NoWebhooks {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	for name, b := range s.knownBoxes(sess) {
+		w := b.currentWatcher()
+		if sess.isInTree(name, root) && w != nil && w.hasUnpublished() {
+			_, _ = w.requestPoll(ctx) // the client's command must not fail for the sake of an event
+		}
+	}
+}
+
 // finishLastResyncs waits for the last resyncs, at most for closeGrace, and allows no further ones.
 func (s *Store) finishLastResyncs() {
 	s.mu.Lock()

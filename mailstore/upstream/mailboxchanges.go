@@ -113,6 +113,7 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	// An empty folder with \Noselect has no status, so the server decides whether the name exists.
 	b := s.knownBoxes(sess)[sess.serverName(name)]
+	s.publishTree(ctx, sess, sess.serverName(name))
 	w := s.newSideWrite(ctx, sess)
 	w.leaveTree(sess.serverName(name))
 	err := w.changeNames(ctx, op, atMostOnce, func(*conn.Conn) []conn.Command {

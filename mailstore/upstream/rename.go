@@ -43,6 +43,7 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 		return Fault(op, err, false)
 	}
 	status := &conn.Status{Mailbox: rename.To, Items: sess.statusItems()}
+	s.publishTree(ctx, sess, rename.From)
 	w := s.newSideWrite(ctx, sess)
 	w.leaveTree(rename.From)
 	err = w.changeNames(ctx, op, atMostOnce, func(c *conn.Conn) []conn.Command {

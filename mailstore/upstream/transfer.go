@@ -18,7 +18,7 @@ import (
 
 // Copy implements mailstore.Messages. A long set of UIDs needs several commands. If the server
 // refuses one of them, Copy removes the copies made so far. If that is impossible, because the
-// server lacks UIDPLUS or the connection has ended, the error has the kind Unknown.
+// server lacks UIDPLUS, the user lacks the right, or the connection has ended, the error has the kind Unknown.
 func (s *Store) Copy(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
 	return s.transfer(ctx, "copy", from, to, uids, sendCopy)
 }
@@ -186,7 +186,7 @@ func moveByCopy(ctx context.Context, c *conn.Conn, uids imap.UIDSet, dest *box, 
 	}
 	err = storeDeleted(ctx, c, there, imap.StoreFlagsAdd)
 	if err == nil {
-		err = expungeOriginals(ctx, c, there, marked, out)
+		err = expungeAll(ctx, c, there, marked, out)
 	}
 	if err != nil && !out.moved && c.Err() == nil {
 		restored := unmark(ctx, c, there, marked)
@@ -237,9 +237,9 @@ func (t *shortText) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// expungeOriginals removes copied messages. A server may answer OK to a STORE or EXPUNGE that it ignores
-// for lack of rights. marked has the messages that had \Deleted before the move.
-func expungeOriginals(ctx context.Context, c *conn.Conn, uids, marked imap.UIDSet, out *transferred) error {
+// expungeAll removes messages, and checks that they are gone: a server may answer OK to a STORE or EXPUNGE
+// that it ignores for lack of rights. If only some are gone, the others keep \Deleted only if they are in marked.
+func expungeAll(ctx context.Context, c *conn.Conn, uids, marked imap.UIDSet, out *transferred) error {
 	const attempts = 3 // Courier skips a message whose flags another client has just changed
 	left := uids
 	for range attempts {
@@ -276,7 +276,7 @@ func present(ctx context.Context, c *conn.Conn, uids imap.UIDSet) (there, marked
 		there.AddSet(all.UIDs)
 		marked.AddSet(deleted.UIDs)
 	}
-	return there, marked, nil
+	return uidset.Intersect(there, uids), marked, nil // callers expunge these, whatever the server has found
 }
 
 // unmark removes \Deleted from messages that could not be moved, except from those in marked, which
@@ -341,6 +341,5 @@ func undo(ctx context.Context, c *conn.Conn, dest *box, t *transferred) error {
 	if err := storeDeleted(ctx, c, copies, imap.StoreFlagsAdd); err != nil {
 		return err
 	}
-	_, err := uidExpunge(ctx, c, copies, new(bool))
-	return err
+	return expungeAll(ctx, c, copies, copies, new(transferred))
 }

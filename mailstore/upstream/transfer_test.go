@@ -46,6 +46,9 @@ func (c *copyServer) reply(command string) string {
 	}
 	switch verb {
 	case "SEARCH":
+		if strings.HasPrefix(rest, "UID 100") { // the copies, after their EXPUNGE
+			return "* SEARCH\n$ OK done\n"
+		}
 		if strings.HasSuffix(rest, " DELETED") {
 			return "* SEARCH " + strings.ReplaceAll(c.deleted.String(), ",", " ") + "\n$ OK done\n"
 		}
@@ -84,15 +87,15 @@ func TestManyUIDsAreCopied(t *testing.T) {
 	}{
 		"every second": {copyServer{there: every(2*many, 1), caps: "UIDPLUS"}, every(many, 2), false, 0, "COPY COPY COPY", 3},
 		"refused": {copyServer{there: every(2*many, 1), caps: "UIDPLUS", refuses: "UID COPY", first: 2}, every(many, 2), false, mailbox.OverQuota,
-			"COPY COPY COPY SELECT STORE EXPUNGE", 2},
+			"COPY COPY COPY SELECT STORE EXPUNGE SEARCH SEARCH", 2},
 		"refused immediately": {copyServer{there: every(2*many, 1), caps: "UIDPLUS", refuses: "UID COPY"}, every(many, 2), false, mailbox.OverQuota, "COPY", 0},
 		"refused, and the copies stay": {copyServer{there: every(2*many, 1), caps: "UIDPLUS", refuses: "UID", first: 2}, every(many, 2), false, mailbox.Unknown,
 			"COPY COPY COPY SELECT STORE", 2},
 		"refused without UIDPLUS": {copyServer{there: every(2*many, 1), refuses: "UID COPY", first: 2}, every(many, 2), false, mailbox.Unknown, "COPY COPY COPY", 2},
 		"a move that cannot mark": {copyServer{there: every(3, 2), caps: "UIDPLUS", refuses: "UID STORE 4"}, every(3, 2), true, mailbox.OverQuota,
-			"SEARCH SEARCH COPY STORE STORE SEARCH SEARCH SELECT STORE EXPUNGE", 1},
+			"SEARCH SEARCH COPY STORE STORE SEARCH SEARCH SELECT STORE EXPUNGE SEARCH SEARCH", 1},
 		"a move that cannot expunge": {copyServer{there: every(3, 2), deleted: every(1, 2), caps: "UIDPLUS", refuses: "UID EXPUNGE 4"}, every(3, 2), true, mailbox.OverQuota,
-			"SEARCH SEARCH COPY STORE EXPUNGE STORE SEARCH SEARCH SELECT STORE EXPUNGE", 1},
+			"SEARCH SEARCH COPY STORE EXPUNGE STORE SEARCH SEARCH SELECT STORE EXPUNGE SEARCH SEARCH", 1},
 		"a move after which all commands fail": {copyServer{there: every(3, 2), caps: "UIDPLUS", refuses: "UID", first: 4}, every(3, 2), true, mailbox.Unknown,
 			"SEARCH SEARCH COPY STORE EXPUNGE STORE SEARCH SEARCH", 1},
 		"a move while others expunge": {copyServer{there: every(3, 2), caps: "UIDPLUS", refuses: "UID EXPUNGE 4", expunge: true}, every(3, 2), true, mailbox.Unknown,

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -134,7 +135,7 @@ func TestMoveByCopyLosesNothing(t *testing.T) {
 		},
 		"one is left out": {
 			answers: answersByVerb{"SEARCH": {both, "", last}, "COPY": {copiedFirst}},
-			write:   move, verbs: copied + " " + search + " SELECT STORE EXPUNGE", result: nothing, kind: mailbox.Unavailable,
+			write:   move, verbs: copied + " " + search + " SELECT STORE EXPUNGE " + search, result: nothing, kind: mailbox.Unavailable,
 		},
 		"a false COPYUID is not undone": {
 			answers: answersByVerb{"SEARCH": {both, "", both}, "COPY": {oldUIDs}, "STORE": {overQuota}},
@@ -178,7 +179,15 @@ func TestCopyUndoesOnlyKnownCopies(t *testing.T) {
 		},
 		"a refusal after some copies": {
 			answers: answersByVerb{"COPY": {"* OK [COPYUID 7 4000000000 11] some\n" + overQuota}},
-			write:   write, verbs: "COPY SELECT STORE EXPUNGE", result: "0 to 0", kind: mailbox.OverQuota,
+			write:   write, verbs: "COPY SELECT STORE EXPUNGE SEARCH SEARCH", result: "0 to 0", kind: mailbox.OverQuota,
+		},
+		"the server ignores the EXPUNGE of the copies": {
+			answers: answersByVerb{
+				"COPY":   {copied(0, 11), overQuota},
+				"SEARCH": slices.Repeat([]string{found(imap.UIDSetNum(11))}, 6),
+			},
+			write: write, verbs: "COPY COPY SELECT STORE" + strings.Repeat(" EXPUNGE SEARCH SEARCH", 3),
+			result: "1 to 1", kind: mailbox.Unknown,
 		},
 		"a missing COPYUID": {
 			answers: answersByVerb{"COPY": {"", copied(inSecond, 11), overQuota}},

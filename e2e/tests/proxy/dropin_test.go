@@ -161,17 +161,38 @@ func TestProxyCreatesParentOnMbox(t *testing.T) {
 	}
 }
 
-func TestProxyCreatesParentOnCourier(t *testing.T) {
-	t.Parallel()
+func startCourier(t *testing.T) (imap string) {
 	server, err := courier.Start(t.Context(), courier.Config{Users: []string{e2e.User}, Password: e2e.Password})
 	if errors.Is(err, courier.ErrMissing) && !e2e.Strict() {
 		t.Skip(err)
 	}
 	e2e.Must(t, err)
 	t.Cleanup(func() { e2e.Must(t, server.Close()) })
-	c := e2e.RawLogin(t, dropInProxy(t, server.IMAP, nil).IMAP)
+	return server.IMAP
+}
+
+func TestProxyCreatesParentOnCourier(t *testing.T) {
+	t.Parallel()
+	c := e2e.RawLogin(t, dropInProxy(t, startCourier(t), nil).IMAP)
 	c.Command(t, "CREATE INBOX.Work.")
 	e2e.WantOutput(t, c.Answer(t, "NAMESPACE"), "((INBOX. .))")
+}
+
+// Courier answers a FETCH with the flags that it knew before, and only then reports a change.
+func TestProxyMarksAsReadAgainOnCourier(t *testing.T) {
+	t.Parallel()
+	backend := startCourier(t)
+	direct := e2e.RawLogin(t, backend)
+	direct.Command(t, "APPEND INBOX (\\Seen) {17}\r\nSubject: x\r\n\r\nx\r\n")
+	direct.Command(t, "SELECT INBOX")
+	c := e2e.RawLogin(t, dropInProxy(t, backend, map[string]any{"idle": false}).IMAP)
+	c.Command(t, "SELECT INBOX")
+	c.Command(t, "FETCH 1 BODY.PEEK[]")
+
+	direct.Command(t, `STORE 1 -FLAGS (\Seen)`)
+	c.Command(t, "FETCH 1 BODY[]")
+	direct.Command(t, "SELECT INBOX")
+	e2e.WantOutput(t, direct.Answer(t, "FETCH 1 FLAGS"), `\Seen`)
 }
 
 func TestProxyRenamesInboxOnCyrus(t *testing.T) {

@@ -280,6 +280,10 @@ func (r *writeRun) depart(st writeStep) {
 			r.command(st.client, "UNSELECT")
 			delete(r.selected, st.client)
 		}
+	case renames:
+		r.command(st.client, "RENAME "+st.selects+" Away")
+		r.hangUp(st.client)
+		r.admin.run("RENAME Away " + st.selects) // for the next step
 	case stopsItself:
 		r.restartNode(r.clients[st.client].node)
 	}

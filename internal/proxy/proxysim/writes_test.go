@@ -24,7 +24,7 @@ func TestWrites(t *testing.T) {
 func TestOnlyWrite(t *testing.T) {
 	kinds := append([]writeKind{appendMail}, selectedWrites...)
 	for backend, hidden := range backendKinds {
-		for _, leaves := range []departure{logsOut, unselects, hangsUp, stopsItself} {
+		for _, leaves := range []departure{logsOut, unselects, renames, hangsUp, stopsItself} {
 			t.Run(fmt.Sprint(backend, ", ", leaves), func(t *testing.T) {
 				s := new(writeScenario)
 				s.scenario = scenario{

@@ -54,6 +54,7 @@ const (
 	stays       departure = ""
 	logsOut     departure = "LOGOUT"
 	unselects   departure = "UNSELECT"
+	renames     departure = "renames its mailbox"
 	hangsUp     departure = "hangs up"
 	stopsItself departure = "its node stops"
 )
