@@ -27,6 +27,8 @@ type Credentials struct {
 	// connection, from 1. Sources may decide by them. 0: not known.
 	Port    uint16
 	Attempt int
+	// Peer is the address of a webmail server that has reported the client's address; otherwise zero.
+	Peer netip.Addr
 
 	appPasswordVerified bool
 }

@@ -33,7 +33,7 @@ type Sources interface {
 // ProtocolSources are Sources whose answers can depend on the way in which a client logs in.
 type ProtocolSources interface {
 	Sources
-	// For returns the sources for logins with c.Protocol, c.Port and c.Attempt.
+	// For returns the sources for logins with c.Protocol, c.Port, c.Attempt and c.Peer.
 	For(c Credentials) Sources
 }
 

@@ -72,6 +72,9 @@ func (c *conn) verify(mechanism string, shown auth.Credentials) (*login, error) 
 	}
 	c.attempts = min(c.attempts, 254) + 1
 	shown.Until, shown.Attempt = &l.until, int(c.attempts)
+	if peer := frontend.AddressOf(c.stream); peer != c.remote {
+		shown.Peer = peer
+	}
 	if local, ok := c.stream.LocalAddr().(*net.TCPAddr); ok {
 		shown.Port = uint16(local.Port)
 	}

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -143,7 +144,7 @@ func (n *Nginx) ask(ctx context.Context, l Login, attempt int) (*http.Response, 
 	r.Header["Auth-User"] = []string{escapeHeader(l.User)}
 	r.Header["Auth-Pass"] = []string{escapeHeader(l.Password)}
 	r.Header["Auth-Protocol"] = []string{l.protocol()}
-	if n.o.UsesTLS != nil && n.o.UsesTLS(l.Remote) {
+	if n.o.UsesTLS != nil && n.o.UsesTLS(cmp.Or(l.Peer, l.Remote)) {
 		r.Header["Auth-SSL"] = []string{"on"}
 	}
 	r.Header["Auth-Login-Attempt"] = []string{strconv.Itoa(attempt)}

@@ -25,10 +25,11 @@ type Login struct {
 	User     string     // normalised
 	Password string     // empty: does the source know the name?
 	Remote   netip.Addr // address of the client; zero if it is not known
-	Protocol string     // as in auth.Credentials, like Port and Attempt
+	Protocol string     // as in auth.Credentials, like Port, Attempt and Peer
 	Delivery bool       // nobody logs in: where does mail for this user go?
 	Port     uint16
 	Attempt  int
+	Peer     netip.Addr
 }
 
 const protocolLMTP = "lmtp"

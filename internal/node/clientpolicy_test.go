@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
@@ -209,6 +211,36 @@ func TestOriginatingIPWithoutTLS(t *testing.T) {
 		}
 	}
 	s.lastLoginIsFrom("198.51.100.1")
+}
+
+func TestOriginatingIPIsNoProofOfTLS(t *testing.T) {
+	t.Parallel()
+	headers := make(chan http.Header, 10)
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		headers <- r.Header
+		w.Header().Set("Auth-Status", "Invalid login or password")
+	}))
+	defer service.Close()
+	for name, upstream := range map[string]string{
+		"a login source": "",
+		"a lookup":       `upstream = [{ name = "far", lookup = "web", users = ["*"] }]`,
+	} {
+		s := newTestSite(t)
+		s.start(s.configureInstead(`imap.plaintext_auth = "loopback"
+			imap.originating_ip_from = ["127.0.0.1/32"]
+			listen = [{ address = "127.0.0.1:0", protocol = "imap" }]
+			auth.source = [{ name = "web", kind = "nginx", url = "`+service.URL+`" }]
+			`+upstream), Options{})
+		c := s.connectTo("imap")
+		c.succeed(t, reportAddress, "198.51.100.1")
+		c.do("LOGIN ada secret")
+		if len(headers) != 1 {
+			t.Fatalf("%s got %d requests", name, len(headers))
+		}
+		if h := <-headers; h.Get("Client-IP") != "198.51.100.1" || h.Get("Auth-SSL") != "" {
+			t.Errorf("%s got %v", name, h)
+		}
+	}
 }
 
 func TestHiddenCapabilities(t *testing.T) {

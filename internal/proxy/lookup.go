@@ -121,6 +121,7 @@ func (k *lookup) ask(ctx context.Context, name, password string) (source.Locatio
 		Protocol: l.Protocol,
 		Port:     l.Port,
 		Attempt:  l.Attempt,
+		Peer:     l.Peer,
 		Delivery: l.noCredentials,
 	}
 	return k.proxy.o.Sources.Source(k.upstream.Lookup).Locate(ctx, question, l.fresh)
