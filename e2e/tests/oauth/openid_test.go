@@ -54,10 +54,11 @@ func startProvider(t *testing.T) *provider {
 	} else if err != nil {
 		t.Fatalf("build %s: %v\n%s", openID, err, out)
 	}
-	addr, err := testhost.FreeAddr()
+	everywhere, err := testhost.FreeAddrOf("0.0.0.0") // the provider cannot be bound to one address
 	if err != nil {
 		t.Fatal(err)
 	}
+	addr := "127.0.0.1:" + e2e.Port(everywhere)
 	users := e2e.WriteFile(t, dir, "users.json", fmt.Sprintf(`{"1": {"ID": "1", "Username": "ada", "Password": "lovelace", "Email": %q, "EmailVerified": true}}`, e2e.User))
 	p := &provider{t: t, issuer: "http://localhost:" + e2e.Port(addr) + "/"}
 	p.Process, err = testhost.Start(t.Context(), []testhost.Endpoint{{Network: "tcp", Addr: addr}},

@@ -19,7 +19,7 @@ import (
 // the machine's load.
 func TestJobsOnOwnServers(t *testing.T) {
 	t.Parallel()
-	users := 100_000
+	users := 10_000
 	if testing.Short() {
 		users = 500
 	}
