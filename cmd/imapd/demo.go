@@ -329,7 +329,8 @@ func (r demoRunner) start(ctx context.Context, folder string) (_ *demo, err erro
 func (r demoRunner) startServer(ctx context.Context, c *config.Config, store *node.SharedStore) (*demoServer, error) {
 	log, level := newLog(r.stderr, c.Server)
 	s, err := node.Start(ctx, c, node.Options{Log: log, Shared: store})
-	if errors.Is(err, syscall.EADDRINUSE) && !r.options.anyPort {
+	inUse := errors.Is(err, node.ErrAddressInUse) || errors.Is(err, syscall.EADDRINUSE)
+	if inUse && !r.options.anyPort {
 		err = fmt.Errorf("%w; --any-port listens on free ports instead", err)
 	}
 	if err != nil {

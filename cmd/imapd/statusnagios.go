@@ -64,6 +64,7 @@ func nagiosFailure(out io.Writer, err error) nagiosState {
 	if _, down := errors.AsType[serverDownError](err); down {
 		state = nagiosCritical
 	}
-	fmt.Fprintln(out, nagiosLine(state, err.Error()))
+	joinLines := strings.NewReplacer(".\n", ". ", ":\n", ": ", "\n", "; ")
+	fmt.Fprintln(out, nagiosLine(state, joinLines.Replace(err.Error())))
 	return state
 }

@@ -19,6 +19,9 @@ import (
 	"github.com/starling-mail/starling/internal/frontend"
 )
 
+// ErrAddressInUse is the cause of a failed start if a listener's address is taken.
+var ErrAddressInUse = errors.New("another program listens there; stop it or give [[listen]] another address")
+
 func listenOn(ctx context.Context, l config.Listen) (net.Listener, error) {
 	network, address := l.Network()
 	var lc net.ListenConfig
@@ -85,7 +88,7 @@ func listenFault(l config.Listen, err error) error {
 	network, _ := l.Network()
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Errorf("%s (%s): another program listens there; stop it or give [[listen]] another address", l.Address, l.Protocol)
+		return fmt.Errorf("%s (%s): %w", l.Address, l.Protocol, ErrAddressInUse)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return fmt.Errorf("%s (%s): %s", l.Address, l.Protocol, foreignAddress)
 	case errors.Is(err, fs.ErrPermission) && network != "unix":
