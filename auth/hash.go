@@ -217,7 +217,7 @@ func (h *Hasher) run(ctx context.Context, memory uint32, compute func()) error {
 func (h *Hasher) acquire(ctx context.Context, share int64) (release func(), err error) {
 	done := func() {}
 	if departure.HasClient(ctx) {
-		done, err = h.clients.Await(ctx, admission.Credentials, 0)
+		done, err = h.clients.Await(ctx, admission.LaterStep, 0)
 		if err != nil {
 			return nil, err
 		}

@@ -76,7 +76,7 @@ func TestNoHashForClientsThatHaveLeft(t *testing.T) {
 			s := newTestServer(t, func(*Options) {})
 			h := s.Authenticator.o.Hasher
 			h.clients = admission.NewFixed(1)
-			done, _ := h.clients.Await(t.Context(), admission.Credentials, 0)
+			done, _ := h.clients.Await(t.Context(), admission.LaterStep, 0)
 			time.AfterFunc(departure.Grace, done)
 			before := h.counters.done.Load()
 

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"runtime"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -51,16 +50,14 @@ func (f *Frontend) Run(ctx context.Context, ln net.Listener, l Listener, grace t
 		c.Serve()
 	})
 	stop() // sends the clients away, also if ln has failed
+	for _, q := range Clients(f, func(q *queuedClient) bool { return q.listener == &l }) {
+		q.Leave(Shutdown)
+	}
 	graceTimer := time.AfterFunc(grace, cutOff)
 	defer graceTimer.Stop()
 	serving.Wait()
 	return err
 }
-
-// acceptBatch is the number of connections that a listener accepts before it lets other goroutines run.
-// Accepting is much quicker than setting up. So a burst would put thousands of new goroutines ahead of
-// the connected clients.
-const acceptBatch = 16
 
 // accept calls serve for each admitted client of ln, on a goroutine of serving.
 func (f *Frontend) accept(ctx context.Context, ln net.Listener, l *Listener, serving *sync.WaitGroup, serve func(Client)) error {
@@ -77,10 +74,7 @@ func (f *Frontend) accept(ctx context.Context, ln net.Listener, l *Listener, ser
 	// The connections share their options until the limits change, to save memory.
 	var limits *Limits
 	var shared *stream.Options
-	for round := 1; ; round++ {
-		if round%acceptBatch == 0 {
-			runtime.Gosched()
-		}
+	for {
 		nc, err := f.next(ctx, ln, l.Protocol)
 		if err != nil && ctx.Err() != nil {
 			return nil
@@ -96,8 +90,13 @@ func (f *Frontend) accept(ctx context.Context, ln net.Listener, l *Listener, ser
 			nc.Close()
 			return nil
 		}
+		if len(l.ProxyFrom) == 0 && f.mustQueue(nc, l) {
+			f.enqueue(directConn(nc, shared), l, serving, serve)
+			f.open.Done()
+			continue
+		}
 		options := shared // the loop may replace shared before the goroutine reads it
-		serving.Go(func() { f.handle(nc, l, options, serve) })
+		serving.Go(func() { f.handle(nc, l, options, serving, serve) })
 	}
 }
 
@@ -116,18 +115,29 @@ func (f *Frontend) streamOptions(l *Listener, limits *Limits) *stream.Options {
 	}
 }
 
-// handle admits and serves a connection that addArrival has counted. A panic ends only this connection.
-func (f *Frontend) handle(nc net.Conn, l *Listener, o *stream.Options, serve func(Client)) {
+// handle admits and serves a connection that addArrival has counted.
+func (f *Frontend) handle(nc net.Conn, l *Listener, o *stream.Options, serving *sync.WaitGroup, serve func(Client)) {
 	defer f.open.Done()
-	defer func() {
-		if p := recover(); p != nil {
-			f.o.Log.Error().Interface("panic", p).Bytes("stack", debug.Stack()).Msg("new connection ended by a panic")
-			nc.Close()
-		}
-	}()
-	c := f.arrive(nc, l, o)
+	defer f.closeAfterPanic(nc)
+	conn := f.readHeader(nc, l, o)
+	if conn == nil {
+		return
+	}
+	if f.mustQueue(nc, l) {
+		f.enqueue(conn, l, serving, serve)
+		return
+	}
+	c := f.enter(conn, l, l.Open)
 	if c != nil {
 		serve(c)
+	}
+}
+
+// closeAfterPanic must be deferred. A panic then ends only this connection.
+func (f *Frontend) closeAfterPanic(nc net.Conn) {
+	if p := recover(); p != nil {
+		f.o.Log.Error().Interface("panic", p).Bytes("stack", debug.Stack()).Msg("new connection ended by a panic")
+		nc.Close()
 	}
 }
 
@@ -180,9 +190,9 @@ func (f *Frontend) next(ctx context.Context, ln net.Listener, protocol string) (
 	}
 }
 
-// arrive reads the PROXY header of a connection that addArrival has counted, and admits it. It returns
-// nil if the connection is refused.
-func (f *Frontend) arrive(nc net.Conn, l *Listener, o *stream.Options) Client {
+// readHeader reads the PROXY header of a connection that addArrival has counted, if it must have one. It
+// returns nil if the connection is refused.
+func (f *Frontend) readHeader(nc net.Conn, l *Listener, o *stream.Options) *Conn {
 	// The connection has no Client yet that Shutdown could send away.
 	stop := context.AfterFunc(f.closing, func() { nc.Close() })
 	began := time.Now()
@@ -194,14 +204,26 @@ func (f *Frontend) arrive(nc net.Conn, l *Listener, o *stream.Options) Client {
 		f.refuse(nc, l, err)
 		return nil
 	}
-	c, yielded, err := f.admit(conn, l)
+	return conn
+}
+
+// directConn is readHeader for a listener without proxies.
+func directConn(nc net.Conn, o *stream.Options) *Conn {
+	conn, _ := stream.Accept(nc, o) // only a PROXY header can fail
+	return conn
+}
+
+// enter admits a connection after its PROXY header, with the Client that open returns. It returns nil if
+// the connection is refused.
+func (f *Frontend) enter(conn *Conn, l *Listener, open func(*Conn) Client) Client {
+	c, yielded, err := f.admit(conn, l.Protocol, open)
 	sendAway(yielded) // clients without a login that have lost their place
 	f.recordAdmission(l, AddressOf(conn), err)
 	if err != nil {
 		f.refuse(conn, l, err)
 		return nil
 	}
-	f.addSocket(c, nc)
+	f.addSocket(c, conn.NetConn())
 	return c
 }
 

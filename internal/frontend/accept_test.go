@@ -74,7 +74,7 @@ func TestNobodyEntersAfterShutdown(t *testing.T) {
 	}
 	near, _ := net.Pipe()
 	conn, _ := stream.Accept(near, new(stream.Options))
-	if _, _, err := f.admit(conn, new(greeter(f))); err != Shutdown {
+	if _, _, err := f.admit(conn, "imap", greeter(f).Open); err != Shutdown {
 		t.Errorf("a connection that was arriving: %v", err)
 	}
 	if f.Replace(user, &pipeClient{testClient: user.testClient}, user.Conn) {

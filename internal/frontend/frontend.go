@@ -184,14 +184,13 @@ func (f *Frontend) Stats() Stats {
 	return stats
 }
 
-// Clients returns the clients that match, in any order. All clients of f must have the type C. The Frontend
-// holds its lock during match.
+// Clients returns the clients of the type C that match, in any order. The Frontend holds its lock during match.
 func Clients[C Client](f *Frontend, match func(C) bool) (list []C) {
 	f.set.mu.Lock()
 	defer f.set.mu.Unlock()
 	for c := range f.clients {
-		typed := c.(C)
-		if match(typed) {
+		typed, hasType := c.(C)
+		if hasType && match(typed) {
 			list = append(list, typed)
 		}
 	}

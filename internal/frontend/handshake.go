@@ -73,6 +73,10 @@ func (f *Frontend) handshake(ctx context.Context, c Client, conn *Conn, config *
 	if f.set.Admission == nil || unread > 0 {
 		return conn.StartTLS(ctx, config, unread)
 	}
+	if done := f.inheritedTurn(c); done != nil {
+		defer done()
+		return conn.StartTLS(ctx, config, unread)
+	}
 	var deadline time.Time
 	if timeout := f.limits.Load().LoginTimeout; timeout > 0 {
 		deadline = time.Now().Add(timeout)
@@ -80,7 +84,7 @@ func (f *Frontend) handshake(ctx context.Context, c Client, conn *Conn, config *
 	if err := awaitHello(ctx, conn, deadline); err != nil {
 		return err
 	}
-	done, err := f.await(withDeparture(ctx, c, conn, unread), admission.Handshake)
+	done, err := f.await(withDeparture(ctx, c, conn, unread), admission.FirstStep)
 	if err != nil {
 		return err
 	}

@@ -92,7 +92,7 @@ func (l *httpListener) admit(nc net.Conn) Client {
 	l.frontend.addArrival() // it cannot fail: this Frontend is never shut down
 	defer l.frontend.open.Done()
 	open := func(*stream.Conn) Client { return &httpConn{nc, l.frontend, l.protocol} }
-	return l.frontend.arrive(nc, &Listener{Protocol: l.protocol, Open: open}, new(stream.Options))
+	return l.frontend.enter(directConn(nc, new(stream.Options)), &Listener{Protocol: l.protocol}, open)
 }
 
 // An httpConn is served by net/http, and never drained.

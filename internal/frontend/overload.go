@@ -17,7 +17,11 @@ import (
 // unread is the client's input after the credentials, in bytes.
 func (f *Frontend) CheckCredentials(ctx context.Context, c Client, conn *Conn, unread int, check func(context.Context) error) error {
 	ctx = withDeparture(ctx, c, conn, unread)
-	done, err := f.await(ctx, admission.Credentials)
+	step := admission.FirstStep // otherwise clients without TLS could starve all handshakes
+	if _, hadHandshake := conn.TLS(); hadHandshake {
+		step = admission.LaterStep
+	}
+	done, err := f.await(ctx, step)
 	if err != nil {
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "login", Err: err}
 	}
@@ -34,12 +38,18 @@ func withDeparture(ctx context.Context, c Client, conn *Conn, unread int) contex
 // await is admission.Queue.Await, and logs refusals.
 func (f *Frontend) await(ctx context.Context, step admission.Step) (done func(), err error) {
 	done, err = f.set.Admission.Await(ctx, step, f.limits.Load().LoginTimeout)
-	if isOverload(err) {
-		if due, more := f.lines.Due("overload"); due {
-			f.o.Log.Warn().AnErr("reason", err).Int("not_logged", more).Msg("queued login dropped: the node is short of CPU time")
-		}
-	}
+	f.logOverload(err)
 	return done, err
+}
+
+// logOverload logs the result of a wait, if the client is dropped because of it.
+func (f *Frontend) logOverload(err error) {
+	if !isOverload(err) {
+		return
+	}
+	if due, more := f.lines.Due("overload"); due {
+		f.o.Log.Warn().AnErr("reason", err).Int("not_logged", more).Msg("queued login dropped: the node is short of CPU time")
+	}
 }
 
 func isOverload(err error) bool {

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/imapserver/stream"
@@ -85,4 +87,30 @@ func TestHandshakeQueuesOnlyAfterItsHello(t *testing.T) {
 			t.Errorf("at shutdown: %v", err)
 		}
 	}
+}
+
+func TestLoginsWithoutTLSDoNotOvertakeHandshakes(t *testing.T) {
+	_, conn := connectedPair(t)
+	synctest.Test(t, func(t *testing.T) {
+		queue := admission.NewFixed(1)
+		f := New(&Set{Admission: queue}, Options{})
+		free, _ := queue.Await(t.Context(), admission.FirstStep, 0)
+		var order []string
+		go func() {
+			done, _ := queue.Await(t.Context(), admission.FirstStep, 0)
+			order = append(order, "handshake")
+			done()
+		}()
+		synctest.Wait()
+		go f.CheckCredentials(t.Context(), stayingClient{}, conn, 0, func(context.Context) error {
+			order = append(order, "login")
+			return nil
+		})
+		synctest.Wait()
+		free()
+		synctest.Wait()
+		if !slices.Equal(order, []string{"handshake", "login"}) {
+			t.Errorf("order %q", order)
+		}
+	})
 }

@@ -78,7 +78,7 @@ func (f *Frontend) refuseArrival() {
 
 // admit ends the arrival of a connection. It counts the client, or returns why it is refused. In both
 // cases the caller must send the yielded clients away.
-func (f *Frontend) admit(conn *Conn, l *Listener) (c Client, yielded []*stranger, err error) {
+func (f *Frontend) admit(conn *Conn, protocol string, open func(*Conn) Client) (c Client, yielded []*stranger, err error) {
 	f.set.mu.Lock()
 	defer f.set.mu.Unlock()
 	f.stats.Arriving--
@@ -90,12 +90,12 @@ func (f *Frontend) admit(conn *Conn, l *Listener) (c Client, yielded []*stranger
 		f.stats.Refused++
 		return nil, yielded, err
 	}
-	c = l.Open(conn)
+	c = open(conn)
 	f.stats.Accepted++
 	f.open.Add(1) // until Exit
 	f.clients[c] = nil
 	if f.o.Public || f.o.Yielding {
-		f.addStranger(c, conn, l.Protocol)
+		f.addStranger(c, conn, protocol)
 	}
 	if f.o.Public {
 		f.set.byAddress[stage.AddressKey(c.Remote())]++

@@ -34,6 +34,7 @@ type stranger struct {
 	borrowing *list.Element // in Set.borrowers; nil if borrowed is 0
 	borrowed  int           // bytes of the input budget
 	recorded  bool          // its failed handshake or its login is recorded
+	endTurn   func()        // see inheritedTurn
 	limit     error         // why it has yielded
 }
 

@@ -27,7 +27,7 @@ func admitPipe(t *testing.T, f *Frontend) *pipeClient {
 		return &pipeClient{testClient: &testClient{Conn: conn, frontend: f}, far: far}
 	}
 	f.addArrival()
-	return f.arrive(near, &Listener{Open: open}, new(stream.Options)).(*pipeClient)
+	return f.enter(directConn(near, new(stream.Options)), new(Listener), open).(*pipeClient)
 }
 
 // sends makes the server read n bytes from the client.

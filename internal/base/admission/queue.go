@@ -6,7 +6,6 @@ package admission
 import (
 	"cmp"
 	"container/list"
-	"context"
 	"errors"
 	"math/rand/v2"
 	"runtime"
@@ -32,13 +31,13 @@ const (
 	maxPriority = 2 * time.Second
 )
 
-// A Step is a part of a login that takes much CPU time.
+// A Step is a part of a login that takes much CPU time, such as a TLS handshake or the check of credentials.
 type Step uint8
 
 // The steps, by priority.
 const (
-	Credentials Step = iota
-	Handshake
+	LaterStep Step = iota // of a client that has had a turn already
+	FirstStep
 )
 
 // ErrOverloaded means that a client has waited in vain.
@@ -50,24 +49,12 @@ type Queue struct {
 	measure func() load // called with mu held; nil: there are no ticks
 
 	mu        sync.Mutex
-	waiting   [Handshake + 1]list.List // of *turn, by Step, the oldest first
+	waiting   [FirstStep + 1]list.List // of *Turn, by Step, the oldest first
 	running   int
 	urgent    int                          // calls of Prioritize that are in effect
-	unchecked [Handshake + 1]*list.Element // where sweep continues; nil: at the front
+	unchecked [FirstStep + 1]*list.Element // where sweep continues; nil: at the front
 	ticks     uint64                       // so far
 	ticking   bool
-}
-
-// A turn is one step of one client.
-type turn struct {
-	ctx     context.Context
-	step    Step
-	arrived time.Time
-	woken   chan struct{}
-
-	// Queue.mu guards these fields.
-	running bool
-	element *list.Element // nil unless it waits
 }
 
 // New returns a Queue for the processors of this process.
@@ -89,41 +76,14 @@ func (l load) hasSpareTime() bool { return l.runnable <= l.processors/4 }
 // NewFixed returns a Queue for steps that only compute. No more than slots of them run at once.
 func NewFixed(slots int) *Queue { return &Queue{slots: slots} }
 
-// Await waits until a step may begin, but no longer than limit, unless that is 0. The caller must call done
-// once after the step. The error is ErrOverloaded, departure.ErrLeft, or that of ctx.
-func (q *Queue) Await(ctx context.Context, step Step, limit time.Duration) (done func(), err error) {
+// HasWaiting reports whether any client waits.
+func (q *Queue) HasWaiting() bool {
 	if q == nil {
-		return func() {}, nil
+		return false
 	}
-	t := &turn{ctx: ctx, step: step, arrived: time.Now(), woken: make(chan struct{})}
-	q.add(t)
-	err = t.wait(limit)
-	if err != nil {
-		q.remove(t)
-		return nil, err
-	}
-	return func() { q.remove(t) }, nil
-}
-
-// wait returns nil when the step may begin, or the reason why it must not.
-func (t *turn) wait(limit time.Duration) error {
-	var expired <-chan time.Time
-	if limit > 0 {
-		// Clients that have come together must not all return together.
-		timer := time.NewTimer(limit - rand.N(limit/2+1))
-		defer timer.Stop()
-		expired = timer.C
-	}
-	select {
-	case <-t.woken:
-	case <-t.ctx.Done():
-	case <-expired:
-		return ErrOverloaded
-	}
-	if departure.Left(t.ctx, t.arrived) {
-		return departure.ErrLeft
-	}
-	return t.ctx.Err()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.countWaiting() > 0
 }
 
 // Overdue returns the number of waiting clients, or 0 if none has waited for long.
@@ -133,7 +93,7 @@ func (q *Queue) Overdue() int {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if longestWait(&q.waiting[Credentials]) < standingWait && longestWait(&q.waiting[Handshake]) < standingWait {
+	if longestWait(&q.waiting[LaterStep]) < standingWait && longestWait(&q.waiting[FirstStep]) < standingWait {
 		return 0
 	}
 	return q.countWaiting()
@@ -158,23 +118,24 @@ func (q *Queue) addUrgent(n int) {
 	q.admit(0)
 }
 
-func (q *Queue) add(t *turn) {
+func (q *Queue) add(t *Turn, limit time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	t.element = q.waiting[t.step].PushBack(t)
 	q.admit(0)
+	if t.element != nil && limit > 0 {
+		limit -= rand.N(limit/2 + 1) // clients that have come together must not all return together
+		t.timer = time.AfterFunc(limit, func() { t.abort(ErrOverloaded) })
+	}
 	q.sweep(t.step)
 }
 
-// remove ends a turn in any state.
-func (q *Queue) remove(t *turn) {
+// release frees the slot of a turn, if it has one.
+func (q *Queue) release(t *Turn) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if t.element != nil {
-		q.waiting[t.step].Remove(t.element)
-		t.element = nil
-	}
 	if t.running {
+		t.running = false
 		q.running--
 	}
 	q.admit(0)
@@ -192,8 +153,8 @@ func (q *Queue) onTick() {
 		extra = extraPerProcessor * load.processors
 	}
 	q.admit(extra)
-	q.sweep(Credentials)
-	q.sweep(Handshake)
+	q.sweep(LaterStep)
+	q.sweep(FirstStep)
 }
 
 // sweep checks whether the clients of the oldest waiting turn, and of one other, have left. With a timer for
@@ -212,11 +173,9 @@ func (q *Queue) dropIfLeft(e *list.Element) {
 	if e == nil {
 		return
 	}
-	t := e.Value.(*turn)
+	t := e.Value.(*Turn)
 	if t.element == e && departure.Left(t.ctx, t.arrived) {
-		q.waiting[t.step].Remove(e)
-		t.element = nil
-		close(t.woken)
+		t.endWait(departure.ErrLeft)
 	}
 }
 
@@ -227,11 +186,10 @@ func (q *Queue) admit(extra int) {
 		free = max(q.slots-q.running, 0)
 	}
 	for range min(free+extra, q.countWaiting()) {
-		t := q.takeNext()
-		t.element = nil
+		t := q.next()
 		t.running = true
 		q.running++
-		close(t.woken)
+		t.endWait(nil)
 	}
 	if q.countWaiting() > 0 && !q.ticking && q.measure != nil {
 		q.ticking = true
@@ -239,25 +197,25 @@ func (q *Queue) admit(extra int) {
 	}
 }
 
-// takeNext removes the next one of the waiting turns, of which there must be one. mu is held.
-func (q *Queue) takeNext() *turn {
-	waiting := &q.waiting[Credentials]
+// next returns the next one of the waiting turns, of which there must be one. mu is held.
+func (q *Queue) next() *Turn {
+	waiting := &q.waiting[LaterStep]
 	if waiting.Len() == 0 {
-		waiting = &q.waiting[Handshake]
+		waiting = &q.waiting[FirstStep]
 	}
 	next := waiting.Front()
 	if longestWait(waiting) >= standingWait {
 		next = waiting.Back()
 	}
-	return waiting.Remove(next).(*turn)
+	return next.Value.(*Turn)
 }
 
-func (q *Queue) countWaiting() int { return q.waiting[Credentials].Len() + q.waiting[Handshake].Len() }
+func (q *Queue) countWaiting() int { return q.waiting[LaterStep].Len() + q.waiting[FirstStep].Len() }
 
 // longestWait returns the time for which the first turn of a list has waited, or 0 without one.
 func longestWait(turns *list.List) time.Duration {
 	if turns.Len() == 0 {
 		return 0
 	}
-	return time.Since(turns.Front().Value.(*turn).arrived)
+	return time.Since(turns.Front().Value.(*Turn).arrived)
 }

@@ -49,7 +49,7 @@ func TestCompletedLoginsDoNotFall(t *testing.T) {
 			logIn := func() {
 				arrived := time.Now()
 				gone := func() bool { return time.Since(arrived) > patience }
-				for _, step := range []Step{Handshake, Credentials} {
+				for _, step := range []Step{FirstStep, LaterStep} {
 					done, err := q.Await(departure.With(t.Context(), gone), step, time.Minute)
 					if err != nil {
 						return
@@ -92,7 +92,7 @@ func newFull(t *testing.T, spareTime bool) (q *Queue, free func()) {
 	}
 	q = &Queue{slots: slotsPerProcessor, measure: cpu.measure}
 	for range slotsPerProcessor {
-		free, _ = q.Await(t.Context(), Handshake, 0)
+		free, _ = q.Await(t.Context(), FirstStep, 0)
 	}
 	return q, free
 }
@@ -109,7 +109,7 @@ func TestWaitBesideStepsThatHang(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			q, _ := newFull(t, c.spareTime)
 			began := time.Now()
-			_, err := q.Await(departure.With(t.Context(), func() bool { return c.hungUp }), Credentials, 0)
+			_, err := q.Await(departure.With(t.Context(), func() bool { return c.hungUp }), LaterStep, 0)
 			if err != nil || time.Since(began) != c.wait {
 				t.Errorf("%s: %v after %v", name, err, time.Since(began))
 			}
@@ -122,11 +122,11 @@ func TestBegunLoginsGoFirst(t *testing.T) {
 		q, free := newFull(t, false)
 		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := q.Await(canceled, Credentials, 0); !errors.Is(err, context.Canceled) {
+		if _, err := q.Await(canceled, LaterStep, 0); !errors.Is(err, context.Canceled) {
 			t.Errorf("at shutdown: %v", err)
 		}
 		var order []int
-		for i, step := range []Step{Handshake, Credentials, Handshake, Credentials} {
+		for i, step := range []Step{FirstStep, LaterStep, FirstStep, LaterStep} {
 			go func() {
 				done, _ := q.Await(t.Context(), step, 0)
 				order = append(order, i)
@@ -165,7 +165,7 @@ func TestDepartedClientsLeaveBeforeTheirTurn(t *testing.T) {
 		var left atomic.Int64
 		for i := range clients {
 			go func() {
-				_, err := q.Await(departure.With(t.Context(), func() bool { return i%2 == 1 }), Handshake, 0)
+				_, err := q.Await(departure.With(t.Context(), func() bool { return i%2 == 1 }), FirstStep, 0)
 				if errors.Is(err, departure.ErrLeft) {
 					left.Add(1)
 				}
@@ -192,7 +192,7 @@ func TestRefusalsAreSpread(t *testing.T) {
 		began := time.Now()
 		for range clients {
 			waiting.Go(func() {
-				_, err := q.Await(t.Context(), Handshake, limit)
+				_, err := q.Await(t.Context(), FirstStep, limit)
 				if errors.Is(err, ErrOverloaded) {
 					refused[time.Since(began)/time.Second].Add(1)
 				}
@@ -228,18 +228,19 @@ func TestUrgentWorkGoesBeforeLogins(t *testing.T) {
 			}
 			q := &Queue{slots: slotsPerProcessor, measure: cpu.measure}
 			if c.overloaded {
-				q.waiting[Handshake].PushBack(&turn{ctx: t.Context(), arrived: time.Now().Add(-standingWait), woken: make(chan struct{})})
+				old := &Turn{queue: q, ctx: t.Context(), step: FirstStep, arrived: time.Now().Add(-standingWait), wake: func(*Turn) {}}
+				old.element = q.waiting[FirstStep].PushBack(old)
 			}
 			began := time.Now()
 			time.AfterFunc(c.work, q.Prioritize())
-			_, err := q.Await(t.Context(), Credentials, 0)
+			_, err := q.Await(t.Context(), LaterStep, 0)
 			if err != nil || time.Since(began) != c.wait {
 				t.Errorf("%s: %v after %v", name, err, time.Since(began))
 			}
 
 			time.Sleep(c.work)
 			began = time.Now()
-			q.Await(t.Context(), Credentials, 0)
+			q.Await(t.Context(), LaterStep, 0)
 			if time.Since(began) > 0 {
 				t.Errorf("%s: a later login has waited for %v", name, time.Since(began))
 			}

@@ -36,6 +36,12 @@ func poll(fd uintptr, events int16) (ready bool) {
 	}
 }
 
+// HasInput reports whether a Read of c would not wait. It is false if that cannot be known.
+func HasInput(c net.Conn) bool {
+	ready, _ := Poll(c, unix.POLLIN)
+	return ready
+}
+
 // AwaitInput returns when a Read of c would not wait, or at once if that cannot be known.
 func AwaitInput(c net.Conn) error {
 	tcp, isTCP := c.(*net.TCPConn)
