@@ -104,6 +104,7 @@ func (b *Backend) queueOf(l *Login) *list.List {
 
 // Enqueue adds a login, or gives a queued one another priority. Finish must follow.
 func (b *Backend) Enqueue(now time.Time, l *Login, priority Priority) {
+	b.limitNextTurn(now)
 	b.dequeue(l)
 	l.Priority = priority
 	l.since = now
@@ -128,6 +129,7 @@ func (b *Backend) dequeue(l *Login) {
 // is zero if it need not.
 func (b *Backend) Plan(now time.Time) (decided []*Login, deadline time.Time) {
 	b.slots = slices.DeleteFunc(b.slots, func(l *Login) bool { return now.Sub(l.since) >= slotTime })
+	b.limitNextTurn(now)
 	b.rateLimited = false
 	for _, queue := range []*list.List{&b.clients, &b.hinted, &b.background} {
 		for queue.Len() > 0 {
@@ -182,6 +184,14 @@ func (b *Backend) afterOutage(now time.Time, l *Login) (allowedAt time.Time, wor
 		allowedAt = b.retryAt
 	}
 	return allowedAt, l.failures == b.failures && allowedAt.Sub(l.since) <= Slow
+}
+
+// limitNextTurn keeps the logins under earlier, stricter limits from counting for more than one burst.
+func (b *Backend) limitNextTurn(now time.Time) {
+	afterBurst := now.Add(time.Duration(max(b.limits.LoginBurst, 1)) * b.limits.LoginInterval)
+	if b.nextTurn.After(afterBurst) {
+		b.nextTurn = afterBurst
+	}
 }
 
 // turnOf returns the time from which LoginInterval allows l.

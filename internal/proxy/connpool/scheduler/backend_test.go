@@ -83,6 +83,24 @@ func TestLoginsThatGiveUpDelayNobody(t *testing.T) {
 	wantVerdict(t, "after one interval", l, Begin)
 }
 
+func TestNewLimitsApplyAtOnce(t *testing.T) {
+	const interval = 5 * time.Millisecond
+	for name, change := range map[string]func(*BackendLimits){
+		"a shorter interval":  func(l *BackendLimits) { l.LoginInterval = interval },
+		"and a smaller burst": func(l *BackendLimits) { l.LoginInterval, l.LoginBurst = interval, 1 },
+	} {
+		r := newBackendRun(func(l *BackendLimits) { l.LoginInterval = time.Minute })
+		for range r.limits.LoginBurst {
+			r.login(ForNewClient)
+		}
+		change(r.limits)
+		l := r.login(ForNewClient)
+		wantVerdict(t, name+", right after the burst", l, Queued)
+		r.pass(interval)
+		wantVerdict(t, name, l, Begin)
+	}
+}
+
 func TestClientsDoNotQueueBehindBackgroundLogins(t *testing.T) {
 	r := newBackendRun(func(l *BackendLimits) { l.LoginBurst = 8 })
 	var background []*Login
