@@ -42,6 +42,8 @@ type client struct {
 	attempts int      // logins
 	reply    []string // to the current command before the login
 	server   *server
+
+	handshakeFailed bool // so the client can read no last words
 }
 
 // maxFaults limits the invalid commands and failed logins of a connection.
@@ -118,8 +120,7 @@ func (c *client) Serve() {
 // sayLastWords tells the client why its connection ends, if the cause is a frontend.Reason.
 func (c *client) sayLastWords() {
 	why, ok := errors.AsType[frontend.Reason](context.Cause(c.ctx))
-	_, secure := c.conn.TLS()
-	if !ok || c.o.ImplicitTLS && !secure {
+	if !ok || c.handshakeFailed {
 		return
 	}
 	io.WriteString(c.lineConn, frontend.LastWords(string(c.o.Service), why))
@@ -177,7 +178,9 @@ func (c *client) startTLS(answer string) error {
 }
 
 func (c *client) handshake(unread int) error {
-	return c.srv.frontend.StartTLS(c.ctx, string(c.o.Service), c, c.conn, c.srv.o.TLS, unread)
+	err := c.srv.frontend.StartTLS(c.ctx, string(c.o.Service), c, c.conn, c.srv.o.TLS, unread)
+	c.handshakeFailed = err != nil
+	return err
 }
 
 // offersTLS reports whether the client can begin TLS now.

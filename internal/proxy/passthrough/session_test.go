@@ -3,13 +3,17 @@ package passthrough
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
+	"io"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/admission"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // servers returns a fake for each service that accepts any login.
@@ -74,6 +78,24 @@ func TestLastWords(t *testing.T) {
 			go s.Shutdown(context.Background())
 			user.ends(lastWords(service, frontend.Shutdown))
 		})
+	}
+}
+
+func TestNoLastWordsInsideAHandshake(t *testing.T) {
+	frontends := &frontend.Set{Admission: admission.NewFixed(0)}
+	_, dial := start(t, POP3, servers(t)[POP3], func(o *Options) {
+		o.Frontends = frontends
+		o.TLS = new(tls.Config)
+	})
+	c := dial().greeted(POP3)
+	c.say("STLS", "+OK Begin TLS\n")
+	io.WriteString(c, "\x16")
+	testwait.Until(t, "the queued handshake", frontends.Admission.HasWaiting)
+	if err := frontends.Drain(t.Context(), 10, time.Millisecond, func(int) {}); err != nil {
+		t.Error(err)
+	}
+	if text, _ := io.ReadAll(c.r); len(text) > 0 {
+		t.Errorf("got %q", text)
 	}
 }
 
