@@ -108,7 +108,7 @@ type Upstream struct {
 	MaxIdle      time.Duration `toml:"max_idle" default:"1m" min:"1s" max:"1d"`
 	CheckAfter   time.Duration `toml:"check_after" default:"30s" min:"0s" max:"1d"`
 	CheckTimeout time.Duration `toml:"check_timeout" default:"5s" min:"100ms" max:"10m"`
-	// The rate of this node's logins to the backend: login_burst logins may come together, further
+	// The rate of this node's IMAP logins to the backend: login_burst logins may come together, further
 	// ones every login_interval. A client that would have to wait longer than login_wait is refused
 	// temporarily. At most a quarter of login_burst logins for which no client waits run at once.
 	LoginInterval time.Duration `toml:"login_interval" default:"5ms" min:"0s" max:"1m"`
