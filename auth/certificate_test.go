@@ -23,6 +23,7 @@ func TestCertificateUser(t *testing.T) {
 		field, want string
 	}{
 		{modern, CertificateEmail, "ada@example.org"},
+		{&x509.Certificate{Subject: subject, EmailAddresses: []string{"only@example.org"}}, CertificateEmail, "only@example.org"},
 		{old, CertificateEmail, "old@example.org"},
 		{old, CertificateName, "Ada Lovelace"},
 		{old, CertificateUID, "ada"},

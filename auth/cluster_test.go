@@ -188,7 +188,7 @@ func TestRememberedPasswordOfChangedHash(t *testing.T) {
 func TestLongNamesFromOtherNodes(t *testing.T) {
 	memory := logins.New(0, time.Hour)
 	throttle := newThrottle(ThrottleOptions{Logins: memory})
-	for _, length := range []int{MaxNameLen, 100_000} {
+	for _, length := range []int{2 * MaxNameLen, 2*MaxNameLen + 1, 100_000} {
 		if _, err := memory.Answer(fmt.Appendf(nil, `{"failures":[{"user":%q}]}`, strings.Repeat("a", length))); err != nil || throttle.users.Size() != 1 {
 			t.Errorf("%d users after a name of %d bytes: %v", throttle.users.Size(), length, err)
 		}

@@ -60,6 +60,7 @@ func TestLimitsOfHashes(t *testing.T) {
 			"{CRYPT}$5$rounds=1000001$s$" + text(43),
 			"{CRYPT}$2y$15$" + text(53),
 			"{CRYPT}" + yescryptHash(19, 1, "salt"),
+			"{CRYPT}" + yescryptHash(10, 33, "salt"),
 			"{PBKDF2}$1$salt$2000001$" + sha1Key,
 			"{ARGON2ID}" + argon2Hash("m=8,t=65,p=1", saltLen, keyLen),
 			"{ARGON2ID}" + argon2Hash("m=1024,t=1,p=65", saltLen, keyLen),
@@ -212,5 +213,36 @@ func TestLimitsOfSCRAM(t *testing.T) {
 		if _, err := NewHasher(HashOptions{SCRAM: iterations}); (err == nil) != valid {
 			t.Errorf("%d iterations: %v", iterations, err)
 		}
+	}
+}
+
+// TestStoredFormOfDigests: released nodes and exports expect these forms.
+func TestStoredFormOfDigests(t *testing.T) {
+	const md5 = "{PLAIN-MD5}5ebe2294ecd0e0f08eab7690d2a6ee69"
+	// As long as a SHA-1 in hexadecimal, but a salted one is in Base64.
+	salted := "{SSHA}" + bytes64(30)
+	for _, hash := range []string{md5, salted} {
+		if s, err := ParseSecret(hash); err != nil || s.Hash != hash {
+			t.Errorf("%s: got %q and %v", hash, s.Hash, err)
+		}
+	}
+}
+
+func TestLengthOfHashes(t *testing.T) {
+	key := "$5$" + strings.Repeat("ab", sha1.Size)
+	for length, want := range map[int]error{maxHashLen: nil, maxHashLen + 1: errBadHash} {
+		data := "$1$" + strings.Repeat("s", length-len("$1$")-len(key)) + key
+		if _, err := parseForeign("PBKDF2", "", data); err != want {
+			t.Errorf("%d bytes: got %v, want %v", length, err, want)
+		}
+	}
+}
+
+func TestHashMustBeginWithItsIdentifier(t *testing.T) {
+	if _, err := parsePHC("x" + argon2Hash("m=8,t=1,p=1", saltLen, keyLen)); err == nil {
+		t.Error("a hash with a prefix is accepted")
+	}
+	if _, err := parseCrypt("5$salt$" + strings.Repeat("a", 43)); err == nil {
+		t.Error("a hash without its first $ is accepted")
 	}
 }

@@ -32,6 +32,8 @@ func TestLookalikes(t *testing.T) {
 	add("jorg-2", 0)
 	add("x@еxample.org", mailbox.Cannot)
 	add("2026", 0)
+	add("оса-1", 0)              // Cyrillic, with characters of all scripts
+	add("oca-1", mailbox.Cannot) // Latin
 
 	if err := s.SetAliases(t.Context(), "alice", []string{"al", "аӏ"}); err != nil {
 		t.Errorf("one's own name in another script: %v", err)

@@ -340,3 +340,47 @@ func FuzzSCRAM(f *testing.F) {
 		}
 	})
 }
+
+func TestSCRAMPlusNeedsTLS(t *testing.T) {
+	e := Exchange{Keys: func(string) (Keys, error) { return Keys{}, nil }}
+	if _, offered := e.Server(SCRAMPlus); offered {
+		t.Error("it is offered without TLS")
+	}
+}
+
+// TestSCRAMPlusWithSeveralCertificates: the server does not know which one the client has seen.
+func TestSCRAMPlusWithSeveralCertificates(t *testing.T) {
+	s := newSCRAMServer(t, nil)
+	client, server, seen := tlsStates(t, tls.VersionTLS13)
+	_, _, other := tlsStates(t, tls.VersionTLS13)
+	binding, err := scram.NewTLSServerEndpointBinding(&client)
+	succeed(t, err)
+	for _, certificates := range [][]*x509.Certificate{{seen, other}, {other, seen}} {
+		conversation := scramClient(t, "alice", scramPassword, "").NewConversationWithChannelBinding(binding)
+		succeed(t, talk(t, s, SCRAMPlus, Exchange{TLS: &server, Certificates: certificates}, conversation))
+	}
+}
+
+// TestLengthOfSASLResponses pads the first response of each mechanism to its limit, and beyond it.
+func TestLengthOfSASLResponses(t *testing.T) {
+	s := newSCRAMServer(t, nil)
+	e := Exchange{
+		Keys:  func(user string) (Keys, error) { return s.Keys(t.Context(), user) },
+		Login: func(Credentials) error { return nil },
+	}
+	for _, c := range []struct {
+		mechanism, start, end string
+		limit                 int
+	}{
+		{SCRAM, "n,,n=alice,r=", "", MaxResponseLen},
+		{OAuthBearer, "n,,\x01host=", "\x01auth=Bearer token\x01\x01", MaxTokenLen + 2*MaxNameLen},
+	} {
+		for length, want := range map[int]error{c.limit: nil, c.limit + 1: ErrSASL} {
+			server, _ := e.Server(c.mechanism)
+			response := c.start + strings.Repeat("x", length-len(c.start)-len(c.end)) + c.end
+			if _, _, err := server.Next([]byte(response)); !errors.Is(err, want) {
+				t.Errorf("%s with %d bytes: got %v, want %v", c.mechanism, length, err, want)
+			}
+		}
+	}
+}
