@@ -101,7 +101,7 @@ func (a *account) read(ctx context.Context, list []messageRef, part section, f t
 func readFromMailbox(ctx context.Context, c *conn.Conn, list []messageRef, part section, f textReader) error {
 	selected := conn.Select{Mailbox: list[0].mailbox, ReadOnly: true}
 	err := c.Do(ctx, &selected)
-	if conn.ReasonOf(err) == conn.NonExistent || err == nil && selected.UIDValidity != list[0].uidValidity {
+	if conn.VerdictOf(err).Kind == mailbox.NonExistent || err == nil && selected.UIDValidity != list[0].uidValidity {
 		return nil
 	}
 	if err != nil {

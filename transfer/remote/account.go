@@ -272,7 +272,7 @@ func (imp *accountImport) importFolder(ctx context.Context, f *folder, at target
 	if current.selected.Mailbox == "" {
 		advice = cannotOpen
 	}
-	hidden := conn.ReasonOf(err) == conn.NonExistent || conn.CodeOf(err) == imap.ResponseCodeNoPerm
+	hidden := conn.VerdictOf(err).Kind == mailbox.NonExistent || conn.CodeOf(err) == imap.ResponseCodeNoPerm
 	if hidden && f.name == mailbox.Inbox {
 		advice = lacksRights
 	}

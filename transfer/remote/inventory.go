@@ -73,7 +73,7 @@ func (a *Account) InventorySince(ctx context.Context, earlier []Mailbox) (boxes 
 		boxes = nil
 		for _, f := range l.folders {
 			b, err := readMailbox(ctx, c, &f, known[f.name])
-			if conn.ReasonOf(err) == conn.NonExistent && l.isParent(f.name) {
+			if conn.VerdictOf(err).Kind == mailbox.NonExistent && l.isParent(f.name) {
 				continue // Dovecot may list a mere level of the hierarchy without \Noselect
 			}
 			if err != nil {
