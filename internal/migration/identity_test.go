@@ -35,6 +35,9 @@ func (b *scriptedBackend) connect(context.Context, string, string) (net.Conn, er
 		b.heard += string(data)
 		for line := range strings.Lines(string(data)) {
 			words := strings.Fields(line)
+			if len(words) == 0 { // the end of an empty message
+				continue
+			}
 			answer := b.answer(words[1])
 			c.Send(strings.NewReplacer("$", words[0], "\n", "\r\n").Replace(answer + "\n"))
 		}

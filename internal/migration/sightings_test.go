@@ -3,6 +3,7 @@ package migration
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -109,5 +110,35 @@ func TestKnownSightingsAreNotWrittenAgain(t *testing.T) {
 	}
 	if sizes[0] != sizes[1] {
 		t.Errorf("the file grows: %v", sizes)
+	}
+}
+
+// TestSecondCopyWithOriginalUIDIsForeign: some servers give all mailboxes of an account one UIDVALIDITY.
+func TestSecondCopyWithOriginalUIDIsForeign(t *testing.T) {
+	r := newBareRun(t)
+	must(t, r.seen.add(testAccount().boxes...))
+	boxes := append(testAccount().boxes, testAccount().boxes...)
+	boxes[1].Name = "Other"
+	if got := describeForeign(r.seen.findForeign(boxes, true)); got != "Other, UID 3,5" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// TestIncompleteSightingsStayIncomplete: later runs must know it too, but the file must not grow with each.
+func TestIncompleteSightingsStayIncomplete(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "seen")
+	for run := range 3 {
+		seen, err := openSightings(path, run == 0)
+		must(t, err)
+		if seen.incomplete != (run > 0) {
+			t.Errorf("run %d: incomplete is %t", run, seen.incomplete)
+		}
+		must(t, seen.markIncomplete())
+		must(t, seen.add(testAccount().boxes...))
+		seen.close(true)
+	}
+	text, err := os.ReadFile(path)
+	if err != nil || strings.Count(string(text), "incomplete") != 1 {
+		t.Errorf("got %s and %v", text, err)
 	}
 }
