@@ -3,6 +3,7 @@ package lmtp
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -54,4 +55,13 @@ func FuzzData(f *testing.F) {
 			t.Errorf("%q, then %q: %v; want %q", got, rest, err, want)
 		}
 	})
+}
+
+// TestDataWithoutEnd: the end of the input must not pass for the end of the message.
+func TestDataWithoutEnd(t *testing.T) {
+	for _, input := range []string{"", "x", "x\r\n", "x\r\n."} {
+		if _, err := io.ReadAll(dataReader(bufio.NewReader(strings.NewReader(input)))); !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("%q: got %v", input, err)
+		}
+	}
 }

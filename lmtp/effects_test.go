@@ -5,11 +5,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 )
 
 // TestEachAnswerIsCounted: the counters say what the client was told, whether at RCPT or after DATA.
@@ -159,4 +161,73 @@ func TestEnvelopeOfLaterMails(t *testing.T) {
 	if got := far.received(); strings.Count(got, "ORCPT") != 1 || !strings.Contains(got, "MAIL FROM:<root>") {
 		t.Errorf("the backend got %q", got)
 	}
+}
+
+// A copyingStore notes for each message whether it may share its text with the previous one.
+type copyingStore struct {
+	*fakeStore
+	notes *[]string
+}
+
+func (s copyingStore) Receive(ctx context.Context, r io.Reader, limit int64) (mailstore.Draft, error) {
+	note := "alone"
+	if c, isCopy := r.(mailstore.RecipientCopy); isCopy {
+		note = fmt.Sprint("shares:", c.Previous != nil)
+	}
+	*s.notes = append(*s.notes, note)
+	return s.fakeStore.Receive(ctx, r, limit)
+}
+
+// TestRecipientsShareTheText: a store can keep the mail to a list once.
+func TestRecipientsShareTheText(t *testing.T) {
+	var notes []string
+	s := newTestServer(t, func(o *Options) { o.Store = copyingStore{o.Store.(*fakeStore), &notes} })
+	c := s.client(t)
+	send(t, c, "", testMail, "alice@example.org")
+	send(t, c, "", testMail, "alice@example.org", "bob@example.org")
+	s.stopped(t)
+	if got, want := fmt.Sprint(notes), "[alone shares:false shares:true]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// TestLimitsHaveDefaults: a program that sets no options must not accept input without bounds.
+func TestLimitsHaveDefaults(t *testing.T) {
+	o := New(Options{}).o
+	if o.SpoolSize < o.MaxMessage || o.MaxRecipients == 0 || o.Grace == 0 {
+		t.Errorf("got %+v", o)
+	}
+}
+
+// TestWhoseFaultItIs: only the state of a mailbox, and the sender's leaving, are no failures of the service.
+func TestWhoseFaultItIs(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, c := range []struct {
+		ctx  context.Context
+		err  error
+		want stage.Outcome
+	}{
+		{t.Context(), reply(452, 4, 2, 2, "full"), stage.Refused},
+		{t.Context(), reply(452, 4, 3, 1, "the disk is full"), stage.Failed},
+		{t.Context(), net.ErrClosed, stage.Aborted},
+		{ended, failed("append", mailbox.Unknown), stage.Aborted},
+	} {
+		s := &session{srv: New(Options{}), ctx: c.ctx}
+		if got := s.receptionResult(c.err).Outcome; got != c.want {
+			t.Errorf("%v: got %v, want %v", c.err, got, c.want)
+		}
+	}
+}
+
+// TestLongLinesInEnvelope: a line may be longer than the buffer, and its rest is no command.
+func TestLongLinesInEnvelope(t *testing.T) {
+	const buffer = 4096 // of bufio
+	far := script(t, nil, nil)
+	s := forwardingTo(t, Route{Address: far.address})
+	d := s.talk(t)
+	d.say("LHLO x", "250 ")
+	d.say("NOOP "+strings.Repeat("x", buffer-len("NOOP "))+"LHLO x"+viaWord+s.id+",", "250 ")
+	d.say("MAIL FROM:<>", "250 ")
+	d.say("RCPT TO:<alice@example.org>"+strings.Repeat(" ", buffer), "250 ")
 }

@@ -37,6 +37,9 @@ func TestRoomInSpool(t *testing.T) {
 			second.Close()
 		}
 		first.Close()
+		if p.used != 0 {
+			t.Errorf("%v bytes in files: %d count as used afterwards", sizes, p.used)
+		}
 	}
 }
 
