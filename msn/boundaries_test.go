@@ -136,3 +136,51 @@ func TestViewAtItsEnds(t *testing.T) {
 		t.Errorf("got %v for 1:* without messages", got)
 	}
 }
+
+// TestGrowingMailbox adds single messages, in one list, in several lists and in a bitmap.
+func TestGrowingMailbox(t *testing.T) {
+	for _, step := range []imap.UID{1, 200} {
+		var x Index
+		var v View
+		for n := uint32(1); n <= 5*maxSparse; n++ {
+			uid := imap.UID(n) * step
+			x.Add(uid)
+			if exists, changed := v.Raise(&x); exists != n || !changed {
+				t.Fatalf("after UID %d: got %d EXISTS, and changed is %t", uid, exists, changed)
+			}
+			if got, _, _ := v.UID(&x, n); got != uid {
+				t.Fatalf("message %d has the UID %d, want %d", n, got, uid)
+			}
+			if _, exists := x.UID(n + 1); exists {
+				t.Fatalf("there is a message after %d", n)
+			}
+			if got := v.ReachUIDs(&x, imap.UIDSetNum(uid)); !got.Contains(uid) {
+				t.Fatalf("UID %d is not in %v", uid, got)
+			}
+			if got, beyond := v.Reach(&x, imap.SeqSetNum(n+1)); len(got) > 0 || !beyond {
+				t.Fatalf("message %d of %d: got %v, and beyond is %t", n+1, n, got, beyond)
+			}
+		}
+	}
+}
+
+func TestCloneSharesNoList(t *testing.T) {
+	x := spaced(3, 2)
+	x.Add(7)
+	clone := x.Clone()
+	x.Add(8)
+	clone.Add(9)
+	if got := x.AppendUIDs(nil); !slices.Equal(got, []imap.UID{2, 4, 6, 7, 8}) {
+		t.Errorf("the original has %v", got)
+	}
+}
+
+// TestBytesGrowWithMessages: the tracker's budget depends on it.
+func TestBytesGrowWithMessages(t *testing.T) {
+	const messages = 10_000
+	for step, least := range map[imap.UID]int{1: messages / 8, 200: 2 * messages} {
+		if got := spaced(messages, step).Bytes(); got < least {
+			t.Errorf("with gaps of %d: got %d bytes, want at least %d", step, got, least)
+		}
+	}
+}

@@ -108,3 +108,18 @@ func TestKeeper(t *testing.T) {
 		}
 	}
 }
+
+// TestGrantsThatOfferNothing: owners do not see their own mailboxes twice, and an answer is no right.
+func TestGrantsThatOfferNothing(t *testing.T) {
+	public := tableOf(grantTo(mailbox.Grantee{Group: mailbox.Anyone}, mailbox.RightRead))
+	if offers := public.Offers(User{Account: owner, Name: "owner"}); len(offers) > 0 {
+		t.Errorf("the owner gets the offers %v", offers)
+	}
+	if rights := public.Rights(guest, mailbox.AccountID{}, mailbox.ID{9}); rights != 0 {
+		t.Errorf("got %q for an unknown owner", rights)
+	}
+	answered := tableOf(grantTo(mailbox.Grantee{User: guest.Account}, mailbox.Accepted|mailbox.RightRead))
+	if rights := answered.Rights(guest, owner, box); rights != 0 {
+		t.Errorf("an answer gives %q", rights)
+	}
+}

@@ -142,3 +142,42 @@ func TestEndedSessionsAreForgotten(t *testing.T) {
 
 // pass lets fake time pass.
 func (*site) pass(d time.Duration) { time.Sleep(d) }
+
+// TestLaterLoginKeepsSession: a migration must wait for a session that is about to begin, however old the
+// user's first login is.
+func TestLaterLoginKeepsSession(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *site) {
+		s.logIn(t, mailbox.User{Name: "ada"}, "ada")
+		time.Sleep(2 * loginLag)
+		s.logIn(t, mailbox.User{Name: "ada"}, "ada")
+		if sessions := s.Sessions("ada"); len(sessions) != 1 {
+			t.Errorf("got the sessions %v", sessions)
+		}
+	})
+}
+
+// TestDrainFailsWhileClientStays: otherwise the last copy would run beside this client.
+func TestDrainFailsWhileClientStays(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *site) {
+		s.logIn(t, mailbox.User{Name: "ada"}, "ada")
+		s.online.Store(true)
+		limited, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := s.Drain(limited, "ada", func(Session) {}); err == nil {
+			t.Error("Drain reports success")
+		}
+	})
+}
+
+// TestEndedSessionsOfActiveUserAreForgotten: a user may log in under ever new names.
+func TestEndedSessionsOfActiveUserAreForgotten(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *site) {
+		for i := range 100 {
+			s.logIn(t, mailbox.User{Name: fmt.Sprint("name", i)}, "ada")
+			time.Sleep(2 * time.Minute)
+		}
+		if n := len(s.sessions["ada"]); n > 2 {
+			t.Errorf("got %d sessions", n)
+		}
+	})
+}

@@ -59,14 +59,19 @@ type memoryBlobs struct {
 	openErr, deleteErr error
 	readErr            error
 	deleted            int
+	open               int
 }
 
 type memoryBlob struct {
 	*strings.Reader
-	err error
+	err  error
+	open *int
 }
 
-func (b memoryBlob) Close() error { return nil }
+func (b memoryBlob) Close() error {
+	*b.open--
+	return nil
+}
 
 func (b memoryBlob) ReadAt(p []byte, offset int64) (int, error) {
 	if b.err != nil {
@@ -89,7 +94,8 @@ func (m *memoryBlobs) Open(_ context.Context, id blob.ID) (blob.Blob, error) {
 	if m.openErr != nil {
 		return nil, m.openErr
 	}
-	return memoryBlob{strings.NewReader(m.contents[id[0]]), m.readErr}, nil
+	m.open++
+	return memoryBlob{strings.NewReader(m.contents[id[0]]), m.readErr, &m.open}, nil
 }
 
 func (m *memoryBlobs) Delete(context.Context, blob.ID) error {
