@@ -16,6 +16,17 @@ import (
 // answersByVerb has the answers to the first commands with each verb. Later ones get the usual answers.
 type answersByVerb map[string][]string
 
+// next uses up the answer to a command.
+func (a answersByVerb) next(command string) string {
+	verb := verbOf(command)
+	left := a[verb]
+	if len(left) == 0 {
+		return ""
+	}
+	a[verb] = left[1:]
+	return left[0]
+}
+
 // A writeScript is one write to INBOX at a server with given answers.
 type writeScript struct {
 	answers answersByVerb
@@ -40,17 +51,8 @@ var tooManyFound = found(every(20_000, 2))
 func playScripts(t *testing.T, scripts map[string]writeScript) {
 	for name, script := range scripts {
 		t.Run(name, func(t *testing.T) {
-			reply := func(command string) string {
-				verb := verbOf(command)
-				left := script.answers[verb]
-				if len(left) == 0 {
-					return ""
-				}
-				script.answers[verb] = left[1:]
-				return left[0]
-			}
 			limitMemory := func(o *ServerOptions) { o.Dialer.Limits.Memory = 100_000 }
-			oddServer(t, "UIDPLUS", reply, limitMemory, func(s *testStore, st *scriptedServer) {
+			oddServer(t, "UIDPLUS", script.answers.next, limitMemory, func(s *testStore, st *scriptedServer) {
 				s.login()
 				inbox, other := s.lookup("INBOX").ID, s.lookup("Other").ID
 				st.came()
@@ -136,6 +138,14 @@ func TestMoveByCopyLosesNothing(t *testing.T) {
 		"one is left out": {
 			answers: answersByVerb{"SEARCH": {both, "", last}, "COPY": {copiedFirst}},
 			write:   move, verbs: copied + " " + search + " SELECT STORE EXPUNGE " + search, result: nothing, kind: mailbox.Unavailable,
+		},
+		"one may be left out": {
+			answers: answersByVerb{"SEARCH": {both, "", overQuota}, "COPY": {copiedFirst}},
+			write:   move, verbs: copied + " " + search + " SELECT STORE EXPUNGE " + search, result: nothing, kind: mailbox.OverQuota,
+		},
+		"the originals may stay": {
+			answers: answersByVerb{"SEARCH": {both, "", overQuota}, "COPY": {copiedBoth}},
+			write:   move, verbs: copied + " STORE EXPUNGE " + search, result: "2 to 1", kind: mailbox.Unknown,
 		},
 		"a false COPYUID is not undone": {
 			answers: answersByVerb{"SEARCH": {both, "", both}, "COPY": {oldUIDs}, "STORE": {overQuota}},

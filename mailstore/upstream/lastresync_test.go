@@ -1,0 +1,99 @@
+package upstream
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore/upstream/conn"
+)
+
+// A slowSource takes a while for each resync.
+type slowSource struct {
+	recordingSource
+	delay time.Duration
+	ended atomic.Int64 // resyncs
+}
+
+func (c *slowSource) newSyncer() syncer { return c }
+
+func (c *slowSource) refresh(ctx context.Context, on *conn.Conn, scope refreshScope, written imap.UIDSet) (*mailbox.Change, error) {
+	if err := pause.Sleep(ctx, c.delay); err != nil {
+		return nil, err
+	}
+	c.ended.Add(1)
+	return c.recordingSource.refresh(ctx, on, scope, written)
+}
+
+// TestEventsOfLastWrites has a client that has just written in the mailbox Work.
+func TestEventsOfLastWrites(t *testing.T) {
+	const checkTimeout = 5 * time.Second // the time that a stopped watcher gets for its command
+	for name, c := range map[string]struct {
+		delay      time.Duration
+		noWebhooks bool
+		then       func(s *testStore, leave func())
+		checked    bool
+		took       time.Duration
+	}{
+		"DELETE waits": {
+			delay: time.Second, checked: true, took: time.Second,
+			then: func(s *testStore, _ func()) { s.must(s.Delete(s.Context(), s.accountID, "Work")) },
+		},
+		"DELETE without webhooks does not": {
+			delay: time.Second, noWebhooks: true,
+			then: func(s *testStore, _ func()) { s.must(s.Delete(s.Context(), s.accountID, "Work")) },
+		},
+		"DELETE of another mailbox does not": {
+			delay: time.Second,
+			then:  func(s *testStore, _ func()) { s.must(s.Delete(s.Context(), s.accountID, "Old")) },
+		},
+		"a shutdown waits":                           {delay: time.Second, then: leaveAndClose, checked: true, took: time.Second},
+		"a shutdown without webhooks does not":       {delay: time.Second, noWebhooks: true, then: leaveAndClose},
+		"a shutdown does not wait for a slow server": {delay: time.Hour, then: leaveAndClose, took: closeGrace + checkTimeout},
+	} {
+		oddServer(t, "IDLE UIDPLUS MOVE", replying(map[string]string{"UID MOVE": "* VANISHED 1\n"}), nil, func(s *testStore, _ *scriptedServer) {
+			s.o.NoWebhooks = c.noWebhooks
+			s.login()
+			work := s.lookup("Work").ID
+			other := s.lookup("Other").ID
+			source := &slowSource{recordingSource: recordingSource{mailbox: "Work"}}
+			s.boxes[work][0].source = source
+			leave := s.Watch(work)
+			pass(time.Second)
+			before := source.ended.Load()
+			source.delay = c.delay
+			_, err := s.Move(s.Context(), work, other, uidRange(1, 1))
+			s.must(err)
+
+			start := time.Now()
+			c.then(s, leave)
+			same(t, name+": checked", source.ended.Load() > before, c.checked)
+			same(t, name+": time", time.Since(start).Truncate(time.Second), c.took)
+		})
+	}
+}
+
+func leaveAndClose(s *testStore, leave func()) {
+	leave()
+	s.Close()
+}
+
+// TestReaderLeavesAtOnce: without a write or a successor, no event is outstanding.
+func TestReaderLeavesAtOnce(t *testing.T) {
+	oddServer(t, "IDLE", nil, nil, func(s *testStore, _ *scriptedServer) {
+		s.login()
+		inbox := s.lookup("INBOX").ID
+		b := s.boxes[inbox][0]
+		b.source = &recordingSource{mailbox: "INBOX"}
+		leave := s.Watch(inbox)
+		pass(time.Minute)
+		same(t, "publishes", b.isPublisher.Load(), true)
+		leave()
+		same(t, "still watched", b.currentWatcher() != nil, false)
+	})
+}
