@@ -2,6 +2,7 @@ package migration
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,6 +52,10 @@ func TestCompare(t *testing.T) {
 			renumber(b)
 			b.UIDValidity, b.ModSeq = 8, 1
 		}},
+		{"{Differences:[] NewUIDs:[INBOX/Lists]", func(_ *inventory, b *remote.Mailbox) {
+			slices.Reverse(b.Messages)
+			b.UIDValidity = 8
+		}},
 		{"sizes or flags of the messages differ", func(_ *inventory, b *remote.Mailbox) { b.UIDValidity, b.Messages[0].Size = 8, 1 }},
 		{"{Differences:[] NewUIDs:[] Renamed:[{From:INBOX/Lists To:Lists}] NewSeparator:false NewPrefix:false NewEncoding:[]}", func(_ *inventory, b *remote.Mailbox) {
 			b.Name, b.LocalName = "Lists", "Lists"
@@ -74,15 +79,17 @@ func TestNamesInStore(t *testing.T) {
 		source := testAccount()
 		source.keepSeparator = keep
 		imported, err := source.asImported()
+		if !compare(source, imported).NewPrefix {
+			t.Errorf("keep_separator = %v: the prefix is reported as unchanged", keep)
+		}
 		if got := compare(source, imported).Renamed; err != nil || len(got) != want {
 			t.Errorf("keep_separator = %v: got %v and %v, want %d renamed", keep, got, err, want)
 		}
 	}
 	source := testAccount()
 	source.boxes = append(source.boxes, source.boxes[0])
-	if _, err := source.asImported(); err == nil {
-		t.Error("two folders get the same name")
-	}
+	_, err := source.asImported()
+	wantError(t, "two folders with one name", err, `"INBOX.Lists" and "INBOX.Lists"`)
 }
 
 func TestEncodingOfNames(t *testing.T) {

@@ -30,20 +30,28 @@ type scriptedBackend struct {
 func (b *scriptedBackend) connect(context.Context, string, string) (net.Conn, error) {
 	c := imaptest.NewConn()
 	c.Tap = func(data []byte) {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.heard += string(data)
 		for line := range strings.Lines(string(data)) {
-			words := strings.Fields(line)
-			if len(words) == 0 { // the end of an empty message
-				continue
-			}
-			answer := b.answer(words[1])
-			c.Send(strings.NewReplacer("$", words[0], "\n", "\r\n").Replace(answer + "\n"))
+			c.Send(b.hear(line))
 		}
 	}
-	c.Send("* OK [CAPABILITY IMAP4rev1 " + b.caps + "] ready\r\n")
+	c.Send(b.greeting())
 	return c, nil
+}
+
+func (b *scriptedBackend) greeting() string {
+	return "* OK [CAPABILITY IMAP4rev1 " + b.caps + "] ready\r\n"
+}
+
+// hear returns the responses to a line.
+func (b *scriptedBackend) hear(line string) string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.heard += line
+	words := strings.Fields(line)
+	if len(words) == 0 { // the end of an empty message
+		return ""
+	}
+	return strings.NewReplacer("$", words[0], "\n", "\r\n").Replace(b.answer(words[1]) + "\n")
 }
 
 func (b *scriptedBackend) count(text string) int {

@@ -118,7 +118,10 @@ func TestReadStoreReadsOnlyChangedMailboxes(t *testing.T) {
 		must(t, err)
 		c.change(&store.info)
 		store.calls = nil
-		_, err = readStore(t.Context(), store, earlier)
+		later, err := readStore(t.Context(), store, earlier)
+		if len(refsOf(later...)) != len(later) {
+			t.Errorf("%s: got %+v, want one message in each mailbox", name, later)
+		}
 		if err != nil || len(store.calls) != c.reads {
 			t.Errorf("%s: got %q and %v, want %d reads", name, store.calls, err, c.reads)
 		}

@@ -41,3 +41,17 @@ func TestMailThatWasPutAsideIsNotLost(t *testing.T) {
 	wantError(t, "put aside", checkSurvival(refsOf(box), inventory{kept: &box}), "")
 	wantError(t, "deleted", checkSurvival(refsOf(box), inventory{}), "the copier has deleted mail")
 }
+
+// TestCopyIsNamedWhileItRuns looks at the step during a message of the copy, and after it.
+func TestCopyIsNamedWhileItRuns(t *testing.T) {
+	r := newBareRun(t)
+	r.useCopier(t, 0)
+	r.target = accountWith("text")
+	r.unproven = []messageRef{{mailbox: "INBOX", uidValidity: 7, uid: 1}}
+	during := false
+	r.Say = func(string, string) { during = r.copying.Load() }
+	must(t, r.copy(t.Context(), inventory{}, inventory{}))
+	if !during || r.copying.Load() {
+		t.Errorf("copying: %t during the copy, and %t after it", during, r.copying.Load())
+	}
+}

@@ -119,6 +119,11 @@ func TestSecondCopyWithOriginalUIDIsForeign(t *testing.T) {
 	must(t, r.seen.add(testAccount().boxes...))
 	boxes := append(testAccount().boxes, testAccount().boxes...)
 	boxes[1].Name = "Other"
+	renumbered := testAccount().boxes
+	renumbered[0].UIDValidity++
+	if got := r.seen.findForeign(renumbered, true); got != nil {
+		t.Errorf("under another UIDVALIDITY: got %v", got)
+	}
 	if got := describeForeign(r.seen.findForeign(boxes, true)); got != "Other, UID 3,5" {
 		t.Errorf("got %q", got)
 	}
