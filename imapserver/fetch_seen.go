@@ -154,7 +154,8 @@ func (f *fetcher) settleSeen(uids imap.UIDSet, op imap.StoreFlagsOp) (*mailbox.C
 			return done.Change, nil
 		}
 		kind := mailbox.KindOf(err)
-		temporary := kind == mailbox.Unavailable || kind == mailbox.Unknown && op == imap.StoreFlagsDel
+		notDone := kind == mailbox.Unavailable || kind == mailbox.InUse
+		temporary := notDone || kind == mailbox.Unknown && op == imap.StoreFlagsDel
 		if !temporary || time.Since(began) >= unmarkWait || pause.Sleep(f.srv.closing, unmarkPause) != nil {
 			return nil, err
 		}

@@ -90,7 +90,7 @@ func TestShutdownInDownload(t *testing.T) {
 
 // TestSeenAtBackend: the flag is set when the client has the message, and again only if that has surely failed.
 func TestSeenAtBackend(t *testing.T) {
-	for failure, want := range map[mailbox.Kind]int{mailbox.Unavailable: 2, mailbox.Unknown: 1} {
+	for failure, want := range map[mailbox.Kind]int{mailbox.Unavailable: 2, mailbox.InUse: 2, mailbox.Unknown: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			testwait.LimitBubble(t)
 			source := &scriptedSource{messages: []scriptedMessage{{1, []mailstore.RelayedItem{text("whole", nil)}}}}
