@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
@@ -21,6 +23,7 @@ type link struct {
 	delay   time.Duration       // of each command
 	rewrite func(string) string // changes responses; nil: none
 	last    string              // the server goes down after a response with this text
+	late    string              // the next response with this text takes three seconds
 	down    bool
 }
 
@@ -74,6 +77,9 @@ func (c *linkConn) Read(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
+		if c.link.isLate(string(p[:n])) {
+			elapse(3 * time.Second)
+		}
 		if !c.pass(string(p[:n])) {
 			return 0, errDown
 		}
@@ -81,6 +87,16 @@ func (c *linkConn) Read(p []byte) (int, error) {
 	n := copy(p, c.unread)
 	c.unread = c.unread[n:]
 	return n, nil
+}
+
+func (l *link) isLate(responses string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	isLate := l.late != "" && strings.Contains(responses, l.late)
+	if isLate {
+		l.late = ""
+	}
+	return isLate
 }
 
 // pass makes responses readable, unless the server is down.
@@ -153,6 +169,36 @@ func TestAcknowledgedCreateGetsOK(t *testing.T) {
 			l.rewrite = func(responses string) string { return strings.SplitAfter(responses, "CREATE completed\r\n")[0] }
 		})
 		c.ok("CREATE Work")
+	})
+}
+
+// TestLateListingUndoesNoStore: the watcher gets older flags after a download has set \Seen on another connection.
+func TestLateListingUndoesNoStore(t *testing.T) {
+	behindLink(t, func(s *site, l *link) {
+		s.hidden += " CONDSTORE"
+		phone := s.client(0, "secret", appendTo("INBOX", "first"), "SELECT INBOX")
+		s.client(0, "secret", "SELECT INBOX")
+		elapse(time.Second)
+		l.set(func() { l.late = "BODY[]" })
+		var download sync.WaitGroup
+		download.Go(func() { phone.ok("FETCH 1 BODY[]", `\Seen`) })
+		elapse(time.Second / 4)
+		l.set(func() { l.late = "FETCH (UID 1 FLAGS ())" }) // the watcher lists the mailbox on a second connection
+		download.Wait()
+		elapse(time.Minute)
+
+		var reports []bool // of \Seen
+		s.set(func() {
+			for _, e := range s.published {
+				if e.Change != nil && len(e.Change.Flags) > 0 {
+					reports = append(reports, e.Change.Flags[0].Flags.System&mailbox.Seen != 0)
+				}
+			}
+		})
+		first := slices.Index(reports, true)
+		if first < 0 || slices.Contains(reports[first:], false) {
+			s.Errorf("the events say that the message is read: %v", reports)
+		}
 	})
 }
 

@@ -224,11 +224,6 @@ func (w *mailboxWatcher) remind(written imap.UIDSet) {
 	w.request(resyncRequest{urgency: urgent, written: written})
 }
 
-// remindLater is remind for a resync that must not delay the commands of clients.
-func (w *mailboxWatcher) remindLater(written imap.UIDSet) {
-	w.request(resyncRequest{urgency: whenLeased, written: written})
-}
-
 // recheck makes the watcher find out whether its mailbox still exists.
 func (w *mailboxWatcher) recheck() { w.request(resyncRequest{urgency: urgent, reopen: true}) }
 
