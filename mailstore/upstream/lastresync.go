@@ -64,7 +64,11 @@ func (s *Store) startLastResync(b *box, w *mailboxWatcher, r resyncRequest, time
 		defer s.EndLogin(acc.id)
 		ctx, cancel := context.WithTimeout(w.stopping, timeout)
 		defer cancel()
-		w.insistOnResync(ctx, r)
+		err := w.insistOnResync(ctx, r)
+		if err != nil && !b.endIsKnown.Load() {
+			s.o.Log.Warn().Err(err).Str("user", b.session.Name()).Str("mailbox", b.name).
+				Msg("webhooks may miss the last changes of a mailbox, because the backend has not answered in time")
+		}
 
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -74,11 +78,11 @@ func (s *Store) startLastResync(b *box, w *mailboxWatcher, r resyncRequest, time
 }
 
 // insistOnResync requests resyncs until one succeeds, or ctx ends.
-func (w *mailboxWatcher) insistOnResync(ctx context.Context, r resyncRequest) {
+func (w *mailboxWatcher) insistOnResync(ctx context.Context, r resyncRequest) error {
 	for {
 		_, _, err := w.awaitResync(ctx, r)
 		if err == nil || errors.Is(err, errStopped) || pause.Sleep(ctx, lastResyncPause) != nil {
-			return
+			return err
 		}
 		r.inBacklog = false // the connection may be another one
 	}

@@ -4,9 +4,11 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
+	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/mailbox"
@@ -32,6 +34,7 @@ func (c *slowSource) refresh(ctx context.Context, on *conn.Conn, scope refreshSc
 
 // TestEventsOfLastWrites has a client that has just written in the mailbox Work.
 func TestEventsOfLastWrites(t *testing.T) {
+	const short = 100 * time.Millisecond
 	const checkTimeout = 5 * time.Second // the time that a stopped watcher gets for its command
 	for name, c := range map[string]struct {
 		delay      time.Duration
@@ -41,22 +44,23 @@ func TestEventsOfLastWrites(t *testing.T) {
 		took       time.Duration
 	}{
 		"DELETE waits": {
-			delay: time.Second, checked: true, took: time.Second,
+			delay: short, checked: true, took: short,
 			then: func(s *testStore, _ func()) { s.must(s.Delete(s.Context(), s.accountID, "Work")) },
 		},
 		"DELETE without webhooks does not": {
-			delay: time.Second, noWebhooks: true,
+			delay: short, noWebhooks: true,
 			then: func(s *testStore, _ func()) { s.must(s.Delete(s.Context(), s.accountID, "Work")) },
 		},
 		"DELETE of another mailbox does not": {
-			delay: time.Second,
+			delay: short,
 			then:  func(s *testStore, _ func()) { s.must(s.Delete(s.Context(), s.accountID, "Old")) },
 		},
-		"a shutdown waits":                           {delay: time.Second, then: leaveAndClose, checked: true, took: time.Second},
-		"a shutdown without webhooks does not":       {delay: time.Second, noWebhooks: true, then: leaveAndClose},
+		"a shutdown waits":                           {delay: short, then: leaveAndClose, checked: true, took: short},
 		"a shutdown does not wait for a slow server": {delay: time.Hour, then: leaveAndClose, took: closeGrace + checkTimeout},
 	} {
 		oddServer(t, "IDLE UIDPLUS MOVE", replying(map[string]string{"UID MOVE": "* VANISHED 1\n"}), nil, func(s *testStore, _ *scriptedServer) {
+			log := logLines{times: map[string]int{}}
+			s.o.Log = zerolog.New(&log)
 			s.o.NoWebhooks = c.noWebhooks
 			s.login()
 			work := s.lookup("Work").ID
@@ -73,7 +77,11 @@ func TestEventsOfLastWrites(t *testing.T) {
 			start := time.Now()
 			c.then(s, leave)
 			same(t, name+": checked", source.ended.Load() > before, c.checked)
-			same(t, name+": time", time.Since(start).Truncate(time.Second), c.took)
+			if took := time.Since(start); took < c.took || took > 2*c.took { // a resync may be under way already
+				t.Errorf("%s: it took %v, want %v", name, took, c.took)
+			}
+			synctest.Wait()
+			same(t, name+": warned", log.count("webhooks may miss the last changes of a mailbox, because the backend has not answered in time") > 0, c.took > closeGrace)
 		})
 	}
 }

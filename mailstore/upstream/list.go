@@ -31,6 +31,7 @@ type listing struct {
 	status     map[string]*conn.StatusData
 	known      map[string]*box // before the listing
 	gone       []*box          // known mailboxes that were not found under their names
+	missing    []string        // names whose STATUS says that there is no such mailbox
 	skipped    int             // number of names that clients cannot use
 }
 
@@ -221,6 +222,7 @@ func (l *listing) askStatus(ctx context.Context, c *conn.Conn, names []string) (
 			l.status[st.Mailbox] = &st.Data
 		case mailbox.KindOf(boxFault("find mailbox", st.Mailbox, st.Err)) == mailbox.NonExistent:
 			delete(l.attrs, st.Mailbox)
+			l.missing = append(l.missing, st.Mailbox)
 			if b := l.known[st.Mailbox]; b != nil {
 				l.gone = append(l.gone, b)
 			}

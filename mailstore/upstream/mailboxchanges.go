@@ -68,6 +68,9 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 		return mailstore.Info{}, &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op} // RFC 9051 §6.3.4
 	case err == nil && st.Data.UIDValidity != 0:
 	case sent && create.Err == nil: // created, but without a status
+		if !forChildren {
+			s.publish([]mailbox.Event{sess.createdByName(st.Mailbox)})
+		}
 		return mailstore.Info{Account: account, Name: name}, nil
 	case mailbox.KindOf(err) == mailbox.Cannot && st.Data.UIDValidity != 0:
 		// The server has refused CREATE without a reason, but STATUS has found the mailbox.
@@ -83,6 +86,11 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 	info := sess.info(b, &st.Data)
 	info.SpecialUse = use
 	return info, nil
+}
+
+// createdByName returns the event for a new mailbox whose ID is unknown, because the server has given no status.
+func (sess *session) createdByName(serverName string) mailbox.Event {
+	return mailbox.Event{Kind: mailbox.EventCreated, Account: sess.id, Name: swapDelimiters(serverName, sess.delimiter)}
 }
 
 // Delete implements mailstore.Mailboxes. The server decides what happens to the mailboxes below the

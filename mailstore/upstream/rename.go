@@ -155,9 +155,14 @@ func (s *Store) finishRename(ctx context.Context, sess *session, rename *conn.Re
 			delete(before, e.Name)
 		}
 	}
-	for name, b := range before {
+	for _, name := range slices.Sorted(maps.Keys(before)) {
 		if !isInbox(name) {
-			s.forget(b, mailbox.EventDeleted)
+			s.forget(before[name], mailbox.EventDeleted)
+		}
+		newName := rename.To + name[len(rename.From):]
+		hasMoved := name == rename.From || !isInbox(rename.From) // RFC 9051 §6.3.6
+		if hasMoved && l.status[newName] == nil && !slices.Contains(l.missing, newName) {
+			created = append(created, sess.createdByName(newName)) // or listeners would take the mail for deleted
 		}
 	}
 	if len(created) > 0 {

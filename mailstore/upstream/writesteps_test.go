@@ -162,10 +162,11 @@ func TestViewsAfterFailedTransfer(t *testing.T) {
 		inbox, other bool // were checked
 		deleted      bool // the destination counts as deleted
 	}{
-		"a refused MOVE":          {answers: answersByVerb{"MOVE": {overQuota}}, inbox: true, other: true},
-		"a missing destination":   {answers: answersByVerb{"MOVE": {tryCreate}}, deleted: true},
-		"copies that were undone": {answers: answersByVerb{"COPY": {first, overQuota}}, other: true},
-		"TRYCREATE after copies":  {answers: answersByVerb{"COPY": {first, tryCreate}}, other: true},
+		"a refused MOVE":           {answers: answersByVerb{"MOVE": {overQuota}}, inbox: true, other: true},
+		"a missing destination":    {answers: answersByVerb{"MOVE": {tryCreate}}, deleted: true},
+		"a MOVE that breaks later": {answers: answersByVerb{"MOVE": {first, "* OK $\x00"}}, inbox: true, other: true},
+		"copies that were undone":  {answers: answersByVerb{"COPY": {first, overQuota}}, other: true},
+		"TRYCREATE after copies":   {answers: answersByVerb{"COPY": {first, tryCreate}}, other: true},
 	} {
 		oddServer(t, "IDLE UIDPLUS MOVE", c.answers.next, func(o *ServerOptions) { o.CompareInterval = 0 }, func(s *testStore, _ *scriptedServer) {
 			s.login()
@@ -259,4 +260,61 @@ func TestStoreWithRefusedKeyword(t *testing.T) {
 		s.flag(s.lookup("INBOX").ID, uidRange(1, 1), imap.StoreFlagsAdd, imap.FlagSeen, "$Work")
 		same(t, "the second STORE", st.heard(`UID STORE 1 +FLAGS (\Seen)`), 1)
 	})
+}
+
+// TestHintAfterBrokenMoveByCopy: the originals may be marked or gone, whichever answer is lost.
+func TestHintAfterBrokenMoveByCopy(t *testing.T) {
+	for _, verb := range []string{"COPY", "STORE", "EXPUNGE"} {
+		answers := answersByVerb{"SEARCH": {found(uidRange(1, 1))}, "COPY": {"$ OK [COPYUID 7 1 11] done\n"}}
+		answers[verb] = []string{"\x00"}
+		oddServer(t, "UIDPLUS", answers.next, nil, func(s *testStore, _ *scriptedServer) {
+			s.login()
+			inbox := s.lookup("INBOX").ID
+			_, err := s.Move(s.Context(), inbox, s.lookup("Other").ID, uidRange(1, 1))
+			s.kind(err, mailbox.Unknown)
+			same(t, "a hint after "+verb, s.boxes[inbox][0].lastHint.Load() != nil, true)
+		})
+	}
+}
+
+// TestNewNameWithoutStatus: an acknowledged command succeeds and has its events, whatever happens to the
+// node's own STATUS after it.
+func TestNewNameWithoutStatus(t *testing.T) {
+	create := func(name string) func(*testStore) error {
+		return func(s *testStore) error {
+			_, err := s.Create(s.Context(), s.accountID, name, nil)
+			return err
+		}
+	}
+	rename := func(from string) func(*testStore) error {
+		return func(s *testStore) error { return s.Rename(s.Context(), s.accountID, from, "New") }
+	}
+	for name, c := range map[string]struct {
+		write func(*testStore) error
+		want  string
+	}{
+		"CREATE":              {create("New"), "[created New]"},
+		"CREATE for children": {create("New/"), "[]"},
+		"RENAME":              {rename("Old"), "[deleted Old deleted Old/Child created New created New/Child]"},
+		"RENAME of INBOX":     {rename("INBOX"), "[created New]"},
+	} {
+		for _, failure := range []string{"$ NO [INUSE] locked\n", "\x00"} {
+			reply := func(command string) string {
+				if strings.HasPrefix(command, `STATUS "New`) {
+					return failure
+				}
+				if verbOf(command) == "LIST" {
+					return "* LIST () \"/\" INBOX/Child\n$ OK done\n"
+				}
+				return ""
+			}
+			oddServer(t, "", reply, nil, func(s *testStore, _ *scriptedServer) {
+				s.login()
+				s.lookup("Old/Child")
+				s.published()
+				s.must(c.write(s))
+				same(t, fmt.Sprintf("%s, then %q", name, failure), fmt.Sprint(s.published()), c.want)
+			})
+		}
+	}
 }
