@@ -109,6 +109,42 @@ func TestForward(t *testing.T) {
 	}
 }
 
+// TestForwardRefusalsOfTwoServers: each recipient gets the answer of its own server, whichever answers last.
+func TestForwardRefusalsOfTwoServers(t *testing.T) {
+	addresses := map[string]string{} // of the servers, by recipient
+	for _, to := range []string{"first@example.org", "second@example.org"} {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		serveOn(t, ln, nil)
+		addresses[to] = ln.Addr().String()
+	}
+	s := newTestServer(t, func(o *Options) {
+		o.Store = onlyBob{o.Store.(*fakeStore)}
+		o.Route = func(_ context.Context, name string) (*Route, error) {
+			return &Route{Address: addresses[name], User: "full@example.org"}, nil
+		}
+	})
+	c := s.client(t)
+	err := errors.Join(c.Mail("", nil), c.Rcpt("first@example.org", nil), c.Rcpt("second@example.org", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := c.Data()
+	if err != nil {
+		t.Fatal(err)
+	}
+	io.WriteString(w, testMail)
+	_, err = w.CloseWithLMTPResponse()
+	refused, _ := errors.AsType[smtp.LMTPDataError](err)
+	for to := range addresses {
+		if refused[to] == nil || refused[to].Code != 452 {
+			t.Errorf("%s has a full mailbox, but the sender got %v", to, refused[to])
+		}
+	}
+}
+
 // TestForwardNames: servers are found by the names with which users log in.
 func TestForwardNames(t *testing.T) {
 	for _, test := range []struct{ domain, address, known, asked string }{

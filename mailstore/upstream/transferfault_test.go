@@ -256,3 +256,28 @@ func TestMoveRepeatsASkippedExpunge(t *testing.T) {
 		m.check(s.T, uidRange(1, 2), true, err)
 	})
 }
+
+// TestMoveThatRemovesOnlySomeMessages: at a server without MOVE, the copies stay as soon as one message is
+// gone from the source.
+func TestMoveThatRemovesOnlySomeMessages(t *testing.T) {
+	for _, removable := range []imap.UIDSet{uidRange(1, 1), uidRange(1, 2)} {
+		t.Run(removable.String(), func(t *testing.T) {
+			m := &twoMailboxes{next: 100, uidPlus: true, ignored: "EXPUNGE", untilFail: -1}
+			inbox := map[imap.UID]storedMessage{1: {original: 1}, 2: {original: 2}, 3: {original: 3}}
+			m.boxes = map[string]map[imap.UID]storedMessage{mailbox.Inbox: inbox, "Other": {}}
+			reply := func(command string) string {
+				if strings.HasPrefix(command, "UID EXPUNGE") {
+					maps.DeleteFunc(inbox, func(uid imap.UID, _ storedMessage) bool { return removable.Contains(uid) })
+				}
+				return m.reply(command)
+			}
+			oddServer(t, "UIDPLUS", reply, nil, func(s *testStore, _ *scriptedServer) {
+				s.login()
+				_, err := s.Move(s.Context(), s.lookup("INBOX").ID, s.lookup("Other").ID, uidRange(1, 3))
+				s.kind(err, mailbox.Unknown)
+				m.check(s.T, uidRange(1, 3), true, err)
+				same(t, "messages that stay in the source", len(m.count(mailbox.Inbox)), len(inbox))
+			})
+		})
+	}
+}
