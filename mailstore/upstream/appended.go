@@ -26,7 +26,8 @@ func (b *box) expectAppended(c *conn.Conn, existed uint32, uids imap.UIDSet) boo
 		return false
 	}
 	report := &appendReport{uid: uids[len(uids)-1].Stop, result: make(chan resyncResult, 1)}
-	w.request(resyncRequest{callers: []chan resyncResult{report.result}, urgency: urgent, inBacklog: true})
+	inBacklog := b.backlogOn(c).isPending() // the watcher may have taken another connection meanwhile
+	w.request(resyncRequest{callers: []chan resyncResult{report.result}, urgency: urgent, inBacklog: inBacklog})
 	b.lastAppend.Store(report)
 	return true
 }

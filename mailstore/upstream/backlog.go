@@ -125,25 +125,19 @@ func (w *mailboxWatcher) abandonBacklog() (*conn.Conn, []conn.Update) {
 	updates := b.updates
 	b.updates, b.abandoned = nil, true
 	if b.broken {
-		return nil, nil
+		return nil, updates
 	}
 	return b.conn, updates
 }
 
-// replayBacklog gives the syncer the responses that c has had since the watcher released it. It
-// returns false if they are not known.
-func (w *mailboxWatcher) replayBacklog(c *conn.Conn) bool {
-	followed, updates := w.abandonBacklog()
-	if followed != c {
-		return false
-	}
+// replay gives the syncer the responses that a connection has had since the watcher released it.
+func (w *mailboxWatcher) replay(updates []conn.Update) {
 	if _, isMirrored := w.syncer.(*mirrorSyncer); isMirrored {
 		updates = withoutOutdatedFlags(updates)
 	}
 	for _, u := range updates {
 		w.onUpdate(u)
 	}
-	return true
 }
 
 // withoutOutdatedFlags removes the flags that a later update replaces. A mirror may have the later flags

@@ -36,8 +36,9 @@ type change struct {
 	listeners map[int]int
 
 	// See webhooks_test.go.
-	witnesses map[int]bool
-	disturbed bool
+	witnesses  map[int]bool
+	disturbed  bool
+	inHandover bool // a client has just left the mailbox, so its node and a successor may both publish
 }
 
 func (r *run) lastUID(at place) int { return r.uids[at][len(r.uids[at])-1] }

@@ -58,6 +58,12 @@ func (r *run) refuseOne(index int, command, refusal string) {
 // restart restarts the backend. Clients that lose their connections log in again if they can.
 func (r *run) restart() {
 	r.disturbAllWebhooks()
+	for _, index := range r.justLeft() { // the event of a client's last write is worth a login
+		r.excusedLogins++
+		if r.expired[r.clients[index].secret.text] {
+			r.excusedFailures++
+		}
+	}
 	r.backend.restart(3 * time.Second)
 	elapse(15*time.Second + 3*r.loginDelay)
 	if r.lacks("IDLE") {

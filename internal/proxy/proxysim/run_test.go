@@ -24,7 +24,8 @@ type run struct {
 	nextUID         map[place]int
 	ids             map[place]mailbox.ID // that the nodes use
 	changes         []*change
-	lastDisturbance time.Time // see disturbAllWebhooks
+	lastDisturbance time.Time         // see disturbAllWebhooks
+	left            map[int]time.Time // when each client has last left
 
 	// The faults that last at present.
 	pausedNode int    // -1: none
@@ -47,6 +48,7 @@ func newRun(t *testing.T, s *scenario, proxied bool) *run {
 		uids:       map[place][]int{},
 		nextUID:    map[place]int{},
 		ids:        map[place]mailbox.ID{},
+		left:       map[int]time.Time{},
 		pausedNode: -1,
 	}
 	r.fillMailboxes()
@@ -193,6 +195,17 @@ func (r *run) disconnect(index int) {
 	r.online[index].HangUp()
 	delete(r.online, index)
 	r.loseWitness(index)
+	r.left[index] = time.Now()
+}
+
+// justLeft returns the clients whose mailboxes may still be in their last resync.
+func (r *run) justLeft() (indexes []int) {
+	for index, at := range r.left {
+		if time.Since(at) < time.Second {
+			indexes = append(indexes, index)
+		}
+	}
+	return indexes
 }
 
 // command lets a client interrupt its IDLE for a command. It returns the time of the answer.

@@ -41,6 +41,7 @@ func TestRareSeeds(t *testing.T) {
 		"new mail during commands, after a second SELECT":        6374,
 		"an expunge during commands, after a second SELECT":      2720,
 		"a publisher that finds a change after its takeover":     6634,
+		"an APPEND while two connections are on standby":         1480,
 	} {
 		t.Run(name, func(t *testing.T) { simulate(t, newScenario(seed)) })
 	}

@@ -21,17 +21,24 @@ type writeRun struct {
 	serial      int                        // makes subjects, keywords and names unique
 	results     []string
 	promised    []promise
+	// justUnread is set if the step's interference has removed \Seen. If a download restores the flag
+	// before a node has noticed that, there is no change to publish.
+	justUnread bool
 }
 
 // A selection is the mailbox that a client has selected.
 type selection struct {
-	name string
-	id   mailbox.ID // in events
-	uids []int      // of the messages that the client got at SELECT
+	name   string
+	secret string     // of the client
+	id     mailbox.ID // in events
+	uids   []int      // of the messages that the client got at SELECT
 }
 
 // largeUID is the message that each mailbox begins with. No write removes it.
 const largeUID = 1
+
+// firstMessages is the number of messages in each mailbox before the first write.
+const firstMessages = 2
 
 // playWrites runs a scenario in a synctest bubble. It returns the answers to all writes, and then the
 // state of the backend.
@@ -124,7 +131,7 @@ func (r *writeRun) write(st writeStep) {
 
 func (r *writeRun) selectMailbox(index int, name string) {
 	r.command(index, "SELECT "+name)
-	s := &selection{name: name, uids: r.uidsOf(name)}
+	s := &selection{name: name, secret: r.clients[index].secret.text, uids: r.uidsOf(name)}
 	if r.cluster != nil {
 		s.id = r.cluster.nodes[r.clients[index].node].mailboxID(r.credentials[index], phone.user, name)
 	}
@@ -169,14 +176,21 @@ func (r *writeRun) writeInMailbox(st writeStep, in *selection) {
 
 // interfere changes a mailbox so shortly before a write that the nodes may not know it.
 func (r *writeRun) interfere(st writeStep, in *selection, uid int) {
+	r.justUnread = false
 	switch st.interference {
 	case newMail:
 		r.admin.run(r.newMessage(in.name, smallSize))
 	case markRead:
 		r.admin.run(fmt.Sprintf(`UID STORE %d +FLAGS.SILENT (\Seen)`, uid))
 	case markUnread:
+		r.justUnread = r.isRead(uid)
 		r.markUnread(in, uid)
 	}
+}
+
+// isRead reports whether a message in the administrator's mailbox has \Seen.
+func (r *writeRun) isRead(uid int) bool {
+	return strings.Contains(r.admin.run(fmt.Sprint("UID SEARCH SEEN UID ", uid)), strconv.Itoa(uid))
 }
 
 // markUnread removes \Seen in the administrator's mailbox. An event may then never show the flag.
@@ -190,11 +204,11 @@ func (r *writeRun) markUnread(in *selection, uid int) {
 // download reads a message without PEEK. If it is the large one and is read already, another device marks
 // it as unread in the middle of the download.
 func (r *writeRun) download(st writeStep, in *selection, uid int) {
-	wasRead := strings.Contains(r.admin.run(fmt.Sprint("UID SEARCH SEEN UID ", uid)), strconv.Itoa(uid))
+	wasRead := r.isRead(uid)
 	command := fmt.Sprintf("UID FETCH %d BODY[]", uid)
 	if uid != largeUID || !wasRead {
 		r.command(st.client, command)
-		if !wasRead {
+		if !wasRead && !r.justUnread {
 			r.promise(in, change{kind: flagged, uid: uid, keyword: `\Seen`})
 		}
 		return

@@ -10,6 +10,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -17,6 +18,22 @@ import (
 func TestWrites(t *testing.T) {
 	for _, seed := range chosenSeeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateWrites(t, newWriteScenario(seed)) })
+	}
+}
+
+// TestResyncOnAnotherConnection: a write has its event even if the watcher then gets a connection that has not
+// reported the write yet. These scenarios lead there in about one of ten runs.
+func TestResyncOnAnotherConnection(t *testing.T) {
+	runs := 5
+	if testhost.Thorough() && !testing.Short() {
+		runs = 50
+	}
+	for name, seed := range map[string]uint64{"EXPUNGE": 555, "APPEND": 5619} {
+		t.Run(name, func(t *testing.T) {
+			for range runs {
+				simulateWrites(t, newWriteScenario(seed))
+			}
+		})
 	}
 }
 
@@ -71,12 +88,18 @@ func simulateWrites(t *testing.T, s *writeScenario) {
 type promise struct {
 	change
 	box mailbox.ID
+	// shared is set if a client with another password has the mailbox selected too, and may be its publisher.
+	shared bool
 }
 
 func (r *writeRun) promise(in *selection, ch change) {
 	ch.place = place{phone.account(), in.name}
 	ch.at = time.Now()
-	r.promised = append(r.promised, promise{change: ch, box: in.id})
+	shared := false
+	for _, other := range r.selected {
+		shared = shared || other.name == in.name && other.secret != in.secret
+	}
+	r.promised = append(r.promised, promise{change: ch, box: in.id, shared: shared})
 }
 
 // promiseNewMessage follows a write that has added a message to target. in may be nil.
@@ -106,6 +129,11 @@ func (r *writeRun) checkPromises(t *testing.T) {
 	for _, p := range r.promised {
 		present := r.uidsOf(p.place.mailbox)
 		hidden := p.kind != expunged && !slices.Contains(present, p.uid) // one event may cover both changes
+		if p.kind == expunged && p.shared && p.uid > firstMessages {
+			// The message may have come and gone before the publisher has heard of it.
+			arrival := promise{change: change{kind: added, uid: p.uid}, box: p.box}
+			hidden = !slices.ContainsFunc(events, arrival.isKeptBy)
+		}
 		if !hidden && !slices.ContainsFunc(events, p.isKeptBy) {
 			t.Errorf("no event names the change %d %s of UID %d in %s at %s", p.kind, p.keyword, p.uid, p.place.mailbox, p.at.Format("04:05.000"))
 		}
