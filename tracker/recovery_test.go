@@ -82,6 +82,7 @@ func TestClientsLearnWithoutFurtherEvents(t *testing.T) {
 				s.bus.Compare()
 				time.Sleep(time.Minute)
 			}
+			synctest.Wait()
 			s.want("reports", strings.Count(log.String(), `"mailboxes":1`), 2)
 		},
 	}
