@@ -249,16 +249,34 @@ func TestOldNamesOfSuppress(t *testing.T) {
 	})
 }
 
-// TestIncompleteChangeAfterOwnExpunge: an expunge that was confirmed excuses no missing message later.
+// TestIncompleteChangeAfterOwnExpunge: an expunge that was confirmed excuses no missing message later, in
+// whichever order the backend's answer and the Change arrive.
 func TestIncompleteChangeAfterOwnExpunge(t *testing.T) {
-	inScene(t, func(s *scene) {
-		expunge := s.store.expunge(1)
-		s.must(s.v.ReachChange(s.Context(), &mailbox.Change{Expunged: expunge.Expunged}))
-		s.send(expunge)
-		incomplete := s.store.add(1, 0)
-		incomplete.Added = nil
-		s.send(incomplete)
-		synctest.Wait()
-		s.catchUp()
-	})
+	type report func(*scene, *mailbox.Change)
+	answer := func(s *scene, c *mailbox.Change) {
+		s.must(s.v.ReachChange(s.Context(), &mailbox.Change{Expunged: c.Expunged}))
+	}
+	event := func(s *scene, c *mailbox.Change) { s.send(c) }
+	repair := func(s *scene, _ *mailbox.Change) { s.must(s.v.Refresh(s.Context())) }
+	scenes := map[string]func(*scene){}
+	for name, reports := range map[string][]report{
+		"answer and event":           {answer, event},
+		"event and answer":           {event, answer},
+		"answer and repair":          {answer, repair},
+		"repair and answer":          {repair, answer},
+		"the answers of two clients": {answer, event, answer},
+	} {
+		scenes[name] = func(s *scene) {
+			expunge := s.store.expunge(1)
+			for _, report := range reports {
+				report(s, expunge)
+			}
+			incomplete := s.store.add(1, 0)
+			incomplete.Added = nil
+			s.send(incomplete)
+			synctest.Wait()
+			s.catchUp()
+		}
+	}
+	inScenes(t, scenes)
 }

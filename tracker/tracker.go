@@ -277,9 +277,8 @@ func (t *tracker) checkRevived(uids imap.UIDSet) {
 }
 
 // remove removes the UIDs of set from the Index and makes them pending in each View that was told
-// of them.
-func (t *tracker) remove(set imap.UIDSet, modSeqBefore mailbox.ModSeq) {
-	var removed []imap.UID
+// of them. It returns the UIDs that the Index had.
+func (t *tracker) remove(set imap.UIDSet, modSeqBefore mailbox.ModSeq) (removed []imap.UID) {
 	for _, r := range set {
 		removed = slices.AppendSeq(removed, t.index.Range(r.Start, r.Stop))
 	}
@@ -295,6 +294,7 @@ func (t *tracker) remove(set imap.UIDSet, modSeqBefore mailbox.ModSeq) {
 			v.numbers.Expunged(uid)
 		}
 	}
+	return removed
 }
 
 // expunge removes messages that are gone for good, before the Change arrives that reports this.
@@ -303,8 +303,8 @@ func (t *tracker) expunge(uids imap.UIDSet) {
 	if t.cache != nil {
 		t.cache.apply(gone, true, &t.index)
 	}
-	t.remove(uids, t.modseq)
-	t.ahead = uidset.Merge(slices.Concat(t.ahead, uids))
+	removed := t.remove(uids, t.modseq) // none if the Change has come first
+	t.ahead = uidset.Merge(slices.Concat(t.ahead, uidset.Of(removed...)))
 }
 
 // hasSurplusKeywords reports whether the store must have forgotten some keywords, which causes no event.
