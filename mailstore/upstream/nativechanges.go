@@ -109,6 +109,7 @@ func (n *nativeSource) fetchChanges(ctx context.Context, c *conn.Conn, since mai
 		if modseq < max(since, n.at().modseq) {
 			break
 		}
+		exists := c.Exists()
 		all := imap.UIDSet{{Start: 1}}
 		m := c.Fetch(ctx, conn.Fetch{UIDs: all, Items: "UID FLAGS MODSEQ", ChangedSince: since, EarlierToo: true})
 		rows, truncated := changedRows(m)
@@ -118,7 +119,7 @@ func (n *nativeSource) fetchChanges(ctx context.Context, c *conn.Conn, since mai
 		if m.Err != nil {
 			break
 		}
-		if n.reportedOn(c) == modseq {
+		if n.reportedOn(c) == modseq && c.Exists() == exists {
 			s := n.reportedState(c)
 			s.Changed = rows
 			s.Vanished = m.Vanished
