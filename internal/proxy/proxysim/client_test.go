@@ -124,7 +124,7 @@ func (c *client) run(command string) string { return c.answer(c.send(command)) }
 
 // facts matches the parts of an answer that must not depend on the proxy. Only the last command of a
 // run asks for UID and FLAGS.
-var facts = regexp.MustCompile(`^Subject: [\w -]+|^\* SEARCH[ \d]*|^\* \d+ FETCH \(UID \d+ FLAGS \([^)]*\)|^\* BYE`)
+var facts = regexp.MustCompile(`^(?:Subject: [\w -]+|\* SEARCH[ \d]*|\* \d+ FETCH \(UID \d+ FLAGS \([^)]*\)|\* BYE)`)
 
 var withoutRecent = strings.NewReplacer(` \Recent`, "", `\Recent `, "", `\Recent`, "")
 

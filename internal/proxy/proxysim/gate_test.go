@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/imapserver/imaptest"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 const (
@@ -31,16 +30,16 @@ type gate struct {
 	outer, inner *imaptest.Conn
 	fromNode     bool
 
-	mu       sync.Mutex
-	greeted  bool
-	idling   bool
-	account  string     // on the backend's server
-	mailbox  string     // the last one that a node has selected
-	selected mailbox.ID // of this mailbox; zero after it was closed
-	lastTag  string     // the connection ends instead of this command
-	exists   string     // the last EXISTS response, unless an expunge has followed
-	stalled  bool       // see stall
-	held     string     // responses that wait for the end of a stall, or in IDLE for scenario.reportDelay
+	mu          sync.Mutex
+	greeted     bool
+	idling      bool
+	account     string // on the backend's server
+	mailbox     string // the selected one, or ""
+	uidValidity uint32 // of this mailbox; 0 unless the server has opened it
+	exists      uint32 // the number of its messages that the server has reported
+	lastTag     string // the connection ends instead of this command
+	stalled     bool   // see stall
+	held        string // responses that wait for the end of a stall, or in IDLE for scenario.reportDelay
 }
 
 // trace prints a node's traffic, if the flag -trace asks for that.
@@ -68,11 +67,13 @@ func (g *gate) respond(data []byte) {
 		text = strings.Replace(text, "] ", "] Dovecot ", 1)
 	}
 	g.greeted = true
+	g.noteOpening(text)
 	if g.fromNode {
 		text = g.withoutRepeatedExists(text)
-	}
-	if g.fromNode && s.dovecot && !s.lacks("QRESYNC") {
-		text = g.withHighestModSeq(text)
+		end := g.countMessages(text)
+		if end > 0 && s.dovecot && !s.lacks("QRESYNC") {
+			text = g.withHighestModSeq(text, end)
+		}
 	}
 	late := g.stalled || g.idling && s.reportDelay > 0
 	if late {
@@ -86,38 +87,6 @@ func (g *gate) respond(data []byte) {
 	if !late {
 		g.send(text)
 	}
-}
-
-// countResponse matches the responses that change the number of messages.
-var countResponse = regexp.MustCompile(`(?m)^\* (\d+ EXISTS|\d+ EXPUNGE|VANISHED .*)\r\n`)
-
-// withoutRepeatedExists removes the EXISTS that the backend's server repeats at the start of IDLE. A node
-// cannot rely on that, and it would hide a missed response. mu is held.
-func (g *gate) withoutRepeatedExists(text string) string {
-	const idling = "+ idling\r\n"
-	text = strings.Replace(text, idling+g.exists, idling, 1)
-	for _, response := range countResponse.FindAllString(text, -1) {
-		g.exists = ""
-		if strings.HasSuffix(response, " EXISTS\r\n") {
-			g.exists = response
-		}
-	}
-	return text
-}
-
-// withHighestModSeq adds the response code that Dovecot sends after it has reported new or expunged
-// messages. mu is held.
-func (g *gate) withHighestModSeq(text string) string {
-	found := countResponse.FindAllStringIndex(text, -1)
-	if len(found) == 0 || strings.Contains(text, "[UIDVALIDITY") {
-		return text
-	}
-	last := found[len(found)-1]
-	if strings.Contains(text[last[0]:last[1]], "EARLIER") {
-		return text
-	}
-	code := fmt.Sprintf("* OK [HIGHESTMODSEQ %d] Highest\r\n", g.backend.lookup(g.account, g.mailbox).ModSeq)
-	return text[:last[1]] + code + text[last[1]:]
 }
 
 func (g *gate) send(text string) {

@@ -1,9 +1,8 @@
 package proxysim
 
 import (
+	"fmt"
 	"strings"
-
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // If the selected mailbox was deleted or renamed, Dovecot runs the next command, and then ends the
@@ -16,9 +15,20 @@ func (g *gate) noteSelection(name, command string) {
 	switch name {
 	case "SELECT", "EXAMINE":
 		g.mailbox = strings.Trim(strings.Fields(command)[1], `"`)
-		g.selected = g.backend.lookup(g.account, g.mailbox).ID
+		g.uidValidity = 0
 	case "UNSELECT", "CLOSE":
-		g.selected = mailbox.ID{}
+		g.mailbox = ""
+	}
+}
+
+// uidValidityCode is part of each successful answer to SELECT or EXAMINE.
+const uidValidityCode = "* OK [UIDVALIDITY "
+
+// noteOpening finds out from a response which mailbox the server has opened. Its name may have meant
+// another one when the command arrived. mu is held.
+func (g *gate) noteOpening(text string) {
+	if _, number, found := strings.Cut(text, uidValidityCode); found {
+		_, _ = fmt.Sscanf(number, "%d", &g.uidValidity) // the server's syntax is right
 	}
 }
 
@@ -26,10 +36,10 @@ func (g *gate) noteSelection(name, command string) {
 func (g *gate) checkSelection(tag string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.selected.IsZero() || g.lastTag != "" {
+	if g.mailbox == "" || g.uidValidity == 0 || g.lastTag != "" {
 		return
 	}
-	if g.backend.lookup(g.account, g.mailbox).ID != g.selected {
+	if g.backend.lookup(g.account, g.mailbox).UIDValidity != g.uidValidity {
 		g.lastTag = tag
 	}
 }
