@@ -24,6 +24,7 @@ import (
 
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
@@ -62,7 +63,7 @@ func newHostOver(t testing.TB, settings imapserver.Settings, wrap func(mailstore
 	t.Helper()
 	h := &host{t: t, log: &testLog{}}
 	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir(), Publish: bus.Publish, Log: zerolog.Nop(), Reserve: smallReserve})
+	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: emptystore.Dir(t), Publish: bus.Publish, Log: zerolog.Nop(), Reserve: smallReserve})
 	if err != nil {
 		t.Fatal(err)
 	}

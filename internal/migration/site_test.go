@@ -26,7 +26,6 @@ import (
 	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/sqlite"
 	"github.com/starling-mail/starling/transfer"
 )
 
@@ -69,32 +68,6 @@ func newSite(t *testing.T) *site {
 }
 
 func (s *site) data() string { return filepath.Join(s.dir, "data") }
-
-// emptyDatabases has a closed database without users for each name. Creating one takes most of a short test's time.
-var emptyDatabases struct {
-	sync.Mutex
-	byName map[string][]byte
-}
-
-// writeEmptyStore puts a new store into a folder. Different names get different stores.
-func writeEmptyStore(t *testing.T, folder, name string) {
-	t.Helper()
-	emptyDatabases.Lock()
-	defer emptyDatabases.Unlock()
-	if emptyDatabases.byName == nil {
-		emptyDatabases.byName = map[string][]byte{}
-	}
-	if emptyDatabases.byName[name] == nil {
-		dir := t.TempDir()
-		store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: dir, Log: zerolog.Nop(), Reserve: -1})
-		must(t, err)
-		must(t, store.Close())
-		emptyDatabases.byName[name], err = os.ReadFile(filepath.Join(dir, "mail.db"))
-		must(t, err)
-	}
-	must(t, os.MkdirAll(folder, 0o700))
-	must(t, os.WriteFile(filepath.Join(folder, "mail.db"), emptyDatabases.byName[name], 0o600))
-}
 
 // start starts the node, or restarts it, with these keys after siteKeys.
 func (s *site) start(keys string) {

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -23,6 +24,7 @@ server.hostname = "test.example"
 auth.default_domain = "example.org"
 auth.argon2_memory = "8KiB"
 auth.argon2_time = 1
+store.reserve = "1MiB" # also keeps the log small, which each start fills with zeros
 tls.certificates = []
 imap.plaintext_auth = "always"
 listen = [{ address = "127.0.0.1:0", protocol = "imap" }]
@@ -84,7 +86,14 @@ func (s *testSite) start(c *config.Config, o Options) *testSite {
 func runSite(t *testing.T, keys string) *testSite {
 	t.Helper()
 	s := newTestSite(t)
-	return s.start(s.configure(keys), Options{})
+	c := s.configure(keys)
+	if c.Store.Kind != config.StoreNone {
+		emptystore.Write(t, s.dir)
+	}
+	if len(c.Upstreams) > 0 {
+		emptystore.Write(t, s.path("upstream-events"))
+	}
+	return s.start(c, Options{})
 }
 
 func (s *testSite) must(err error) {

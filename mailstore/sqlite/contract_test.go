@@ -22,8 +22,22 @@ func testContract(t *testing.T, largeCopy, bundleSize int) {
 	t.Parallel()
 	storetest.Run(t, func(t *testing.T, o storetest.Options) mailstore.Store {
 		t.Parallel() // not in storetest, because the tests of other stores share a server
-		return open(t, Options{Publish: o.Publish, DefaultQuota: o.DefaultQuota, QuotaPolicy: o.QuotaPolicy, DefaultMailboxes: o.DefaultMailboxes, MaxMailboxes: o.MaxMailboxes, MaxKeywords: o.MaxKeywords,
-			MaxCopy: o.MaxCopy, FeedRetention: o.FeedRetention, GroupRetention: o.GroupRetention, ExpungeRetention: o.ExpungeRetention, RemovedRetention: o.RemovedRetention,
-			DeletedRetention: o.DeletedRetention, largeCopy: largeCopy, bundleSize: bundleSize})
+		return open(t, Options{
+			Publish:          o.Publish,
+			DefaultQuota:     o.DefaultQuota,
+			QuotaPolicy:      o.QuotaPolicy,
+			DefaultMailboxes: o.DefaultMailboxes,
+			MaxMailboxes:     o.MaxMailboxes,
+			MaxKeywords:      o.MaxKeywords,
+			MaxCopy:          o.MaxCopy,
+			FeedRetention:    o.FeedRetention,
+			GroupRetention:   o.GroupRetention,
+			ExpungeRetention: o.ExpungeRetention,
+			RemovedRetention: o.RemovedRetention,
+			DeletedRetention: o.DeletedRetention,
+			Reserve:          3 << 20, // by default, each store fills more than 40 MiB with zeros
+			largeCopy:        largeCopy,
+			bundleSize:       bundleSize,
+		})
 	})
 }

@@ -5,7 +5,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/emersion/go-imap/v2"
@@ -18,7 +21,7 @@ import (
 func open(t testing.TB, o Options) *Store {
 	t.Helper()
 	if o.Dir == "" {
-		o.Dir = t.TempDir()
+		o.Dir = dirWithSchema(t)
 	}
 	s, err := Open(t.Context(), o)
 	if err != nil {
@@ -30,6 +33,35 @@ func open(t testing.TB, o Options) *Store {
 		}
 	})
 	return s
+}
+
+// onlySchema returns the content of a database before a store opens it for the first time. The migrations would
+// take most of a short test's time.
+var onlySchema = sync.OnceValues(func() ([]byte, error) {
+	dir, err := os.MkdirTemp("", "schema")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	s := &Store{folder: &folder{o: Options{Dir: dir}, path: filepath.Join(dir, databaseName)}}
+	if err := s.migrate(context.Background()); err != nil {
+		return nil, err
+	}
+	return os.ReadFile(s.path)
+})
+
+// dirWithSchema returns a temporary folder with the database of onlySchema.
+func dirWithSchema(t testing.TB) string {
+	t.Helper()
+	content, err := onlySchema()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, databaseName), content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return dir
 }
 
 // account adds a user and returns the account and its INBOX.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/newmail"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite"
 	"github.com/starling-mail/starling/mailstore/upstream"
@@ -61,7 +62,7 @@ func newLabAt(t *testing.T, server string) *lab {
 	l.must(err)
 	t.Cleanup(func() { l.client.Close() })
 	l.must(l.client.Login("ada", "secret").Wait())
-	l.store, err = sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir(), Publish: func(events []mailbox.Event) {
+	l.store, err = sqlite.Open(t.Context(), sqlite.Options{Dir: emptystore.Dir(t), Reserve: 1 << 20, Publish: func(events []mailbox.Event) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for _, e := range events {

@@ -1,0 +1,71 @@
+// Package emptystore lets tests begin with an embedded store whose schema exists already. Running all
+// migrations takes most of a short test's time.
+package emptystore
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/starling-mail/starling/mailstore/sqlite"
+	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
+)
+
+const databaseName = "mail.db"
+
+// Dir returns a temporary folder with an empty store.
+func Dir(t testing.TB) string {
+	t.Helper()
+	dir := t.TempDir()
+	Write(t, dir)
+	return dir
+}
+
+// Write puts an empty store into a folder, which it creates if necessary. Each such store gets its own
+// identity when it is opened.
+func Write(t testing.TB, dir string) {
+	t.Helper()
+	content, err := database()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, databaseName), content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// database returns the content of a database that has only the schema.
+var database = sync.OnceValues(func() ([]byte, error) {
+	dir, err := os.MkdirTemp("", "emptystore")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	store, err := sqlite.Open(context.Background(), sqlite.Options{Dir: dir, Reserve: -1, NoMaintenance: true})
+	if err != nil {
+		return nil, err
+	}
+	if err := store.Close(); err != nil {
+		return nil, err
+	}
+	path := filepath.Join(dir, databaseName)
+	if err := removeIdentity(path); err != nil {
+		return nil, err
+	}
+	return os.ReadFile(path)
+})
+
+func removeIdentity(path string) error {
+	c, err := sqlite3.Open(path, "unix-excl")
+	if err != nil {
+		return err
+	}
+	err = c.Exec("DELETE FROM store")
+	return errors.Join(err, c.Close())
+}
