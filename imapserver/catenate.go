@@ -1,7 +1,6 @@
 package imapserver
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -26,15 +25,16 @@ type catenation struct {
 	last urlMessage
 	size int64 // octets read so far
 	err  error // the end of the message, or the first failure
+
+	binary bool // a part so far has binary content
 }
 
-// catenate receives a message that consists of parts. The function receive is that of the account's
-// store.
-func (c *conn) catenate(receive func(context.Context, io.Reader, int64) (mailstore.Draft, error)) (mailstore.Draft, error) {
+// catenate receives a message that consists of parts, and reports whether one of them is binary.
+func (c *conn) catenate() (draft mailstore.Draft, binary bool, err error) {
 	r := &catenation{conn: c, limit: c.appendLimit()}
 	defer r.last.close()
 	defer r.closeURL()
-	draft, err := receive(c.ctx(), r, r.limit)
+	draft, err = c.account.receiver.Receive(c.ctx(), r, r.limit)
 	switch {
 	case r.err != nil && r.err != io.EOF:
 		err = r.err // the store may have wrapped it
@@ -45,9 +45,9 @@ func (c *conn) catenate(receive func(context.Context, io.Reader, int64) (mailsto
 		err = errEmpty
 	}
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	return draft, nil
+	return draft, r.binary, nil
 }
 
 func (r *catenation) Read(p []byte) (int, error) {
@@ -92,6 +92,7 @@ func (r *catenation) next() error {
 	if text.Size > r.limit-r.size {
 		return errTooBig
 	}
+	r.binary = r.binary || isBinary(text, r.part.UTF8)
 	r.data = text
 	return text.Accept()
 }

@@ -183,7 +183,7 @@ func appendCommand(b *box, messages []mailstore.Incoming, keywords bool) *conn.A
 			Received: m.Received,
 			Size:     d.Size(),
 			Body:     d.Reader(),
-			Binary:   d.nul,
+			Binary:   d.nul || m.Binary && b.session.can(imap.CapBinary),
 		})
 	}
 	return cmd

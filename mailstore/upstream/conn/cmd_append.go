@@ -27,7 +27,7 @@ type Message struct {
 	Received time.Time // zero: the server's time
 	Size     int64     // octets, exactly as many as Body has
 	Body     io.Reader
-	Binary   bool // the message has a NUL: it is sent as literal8, for which the server must have BINARY (RFC 3516 §4.4)
+	Binary   bool // the message is sent as literal8, for which the server must have BINARY (RFC 3516 §4.4)
 }
 
 func (*Append) name() string { return "APPEND" }
