@@ -116,10 +116,16 @@ func TestLargeBroadcasts(t *testing.T) {
 		large.Change.Added = append(large.Change.Added, imap.UIDRange{Start: uid, Stop: uid})
 	}
 	large.Change.Line = 5
+	large.Name = huge.Name
 	b := newBroadcast(0, 1, 1, &large)
 	f, err := codec.Decode(b)
 	if c := f.Events[0].Change; err != nil || !c.Truncated || c.ModSeq != 7 || c.Line != 5 || len(b) > 100 {
 		t.Errorf("%v, %d bytes: %+v", err, len(b), c)
+	}
+	delivered := newRecent(time.Minute)
+	delivered.fromStream([]mailbox.Event{large})
+	if again := delivered.fromGossip(f.Events); len(again) > 0 {
+		t.Errorf("the shortened event is delivered after the whole one: %+v", again)
 	}
 }
 

@@ -131,6 +131,7 @@ func newBroadcast(source, origin, number uint64, e *mailbox.Event) []byte {
 		return frame
 	}
 	short := *e
+	short.Name = ""
 	short.Change = &mailbox.Change{
 		Mailbox:   e.Mailbox,
 		Account:   e.Account,

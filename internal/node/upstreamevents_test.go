@@ -17,10 +17,11 @@ import (
 	"github.com/starling-mail/starling/mailstore/routed"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
+	"github.com/starling-mail/starling/webhook"
 )
 
 // TestUpstreamEvents: a durable group gets the change of a mailbox on a backend, even after a
-// restart of this node.
+// restart of this node. The mailbox has its name then, although the user is not logged in.
 func TestUpstreamEvents(t *testing.T) {
 	c := load(t, fmt.Sprintf("[[upstream]]\nname = \"far\"\nusers = [\"ada\"]\naddress = %q\ntls = \"none\"\n", upstreamtest.Starling(t)))
 	// serve starts a node. It calls f with the node, with the source of the events of backends,
@@ -83,9 +84,19 @@ func TestUpstreamEvents(t *testing.T) {
 		}
 		await(source, l, true)
 	})
-	serve(func(_ *Server, source mailstore.GroupSource, l *mailstore.Lease) {
+	serve(func(n *Server, source mailstore.GroupSource, l *mailstore.Lease) {
 		if !has(source, l, true) {
 			t.Error("the change is lost after a restart")
+		}
+		events, _, err := source.ReadFeed(t.Context(), l.Cursor, 100)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range events {
+			out, err := webhook.NewNames(n.store).Event(t.Context(), e)
+			if err != nil || out.Mailbox != mailbox.Inbox {
+				t.Errorf("got %+v and %v, want the name of the mailbox", out, err)
+			}
 		}
 	})
 }

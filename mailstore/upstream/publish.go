@@ -17,7 +17,8 @@ import (
 
 // publishChange implements host.
 func (s *Store) publishChange(b *box, c *mailbox.Change) {
-	e := mailbox.ChangeEvent(c)
+	e := b.event(mailbox.EventChanged) // with the name, which nobody can look up after the client's logout
+	e.Change = c
 	public := b.isPublisher.Load()
 	onlyProgress := c.Prev == 0
 	if !onlyProgress {
