@@ -75,6 +75,9 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 	case mailbox.KindOf(err) == mailbox.Cannot && st.Data.UIDValidity != 0:
 		// The server has refused CREATE without a reason, but STATUS has found the mailbox.
 		return mailstore.Info{}, withKind(err, mailbox.AlreadyExists)
+	case outcomeUnknown(err):
+		s.publishIfCreated(ctx, sess, name)
+		return mailstore.Info{}, err
 	default:
 		return mailstore.Info{}, err
 	}
@@ -127,6 +130,10 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	err := w.changeNames(ctx, op, atMostOnce, func(*conn.Conn) []conn.Command {
 		return []conn.Command{&conn.Delete{Mailbox: sess.serverName(name)}}
 	})
+	if outcomeUnknown(err) {
+		s.publishIfDeleted(ctx, sess, name)
+		return err
+	}
 	if known && unexplained(err) { // another program may have deleted it
 		_, lookupErr = s.Lookup(ctx, account, name)
 	}

@@ -52,15 +52,20 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 		}
 		return []conn.Command{rename, status}
 	})
-	renamed := status.Err != nil && rename.Err == nil // only STATUS has failed
-	if err != nil && !renamed {
+	switch {
+	case err == nil:
+	case status.Err != nil && rename.Err == nil: // only STATUS has failed
+		err = nil
+	case outcomeUnknown(err) && s.showsRename(ctx, sess, from, to):
+		status = new(conn.Status) // so that finishRename asks again
+	default:
 		return err
 	}
 	s.finishRename(ctx, sess, rename, before, status)
 	if b := s.knownBoxes(sess)[rename.From]; b != nil && from == mailbox.Inbox {
 		s.resyncAfterWrite(ctx, b, imap.UIDSet{{Start: 1, Stop: math.MaxUint32}})
 	}
-	return nil
+	return err
 }
 
 // isInTree reports whether a name on the server is root, or below it.
