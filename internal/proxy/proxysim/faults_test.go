@@ -55,15 +55,21 @@ func (r *run) refuseOne(index int, command, refusal string) {
 	elapse(backoffMax)
 }
 
-// restart restarts the backend. Clients that lose their connections log in again if they can.
-func (r *run) restart() {
-	r.disturbAllWebhooks()
-	for _, index := range r.justLeft() { // the event of a client's last write is worth a login
+// excuseLastResyncs allows a login for each of these clients, which have left and whose connections to the
+// backend end. The event of a last change is worth it.
+func (r *run) excuseLastResyncs(clients []int) {
+	for _, index := range clients {
 		r.excusedLogins++
 		if r.expired[r.clients[index].secret.text] {
 			r.excusedFailures++
 		}
 	}
+}
+
+// restart restarts the backend. Clients that lose their connections log in again if they can.
+func (r *run) restart() {
+	r.disturbAllWebhooks()
+	r.excuseLastResyncs(r.justLeft())
 	r.backend.restart(3 * time.Second)
 	elapse(15*time.Second + 3*r.loginDelay)
 	if r.lacks("IDLE") {
@@ -135,6 +141,7 @@ func (r *run) loseEvents(st step) {
 	}
 	elapse(time.Second)
 	end()
+	r.lastLoss = time.Now()
 	ch.at = time.Now()
 	r.observeChange(ch)
 }
@@ -152,6 +159,9 @@ func (r *run) replaceNode(st step) {
 	switch {
 	case r.cluster == nil:
 	case st.kind == stopNode:
+		if time.Since(r.lastLoss) < time.Second { // the stop cuts off the repairs, and so closes their connections
+			r.excuseLastResyncs(clients)
+		}
 		r.cluster.leave(node)
 	default:
 		r.cluster.kill(node)

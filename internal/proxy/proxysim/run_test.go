@@ -25,6 +25,7 @@ type run struct {
 	ids             map[place]mailbox.ID // that the nodes use
 	changes         []*change
 	lastDisturbance time.Time         // see disturbAllWebhooks
+	lastLoss        time.Time         // when the nodes have last learnt of lost events
 	left            map[int]time.Time // when each client has last left
 
 	// The faults that last at present.
