@@ -91,7 +91,8 @@ func (a *accountWatcher) beginPoll() *statusPoll {
 	defer a.mu.Unlock()
 	p := &statusPoll{session: a.session, names: map[string]bool{}}
 	for _, m := range a.members {
-		if a.polls(m) {
+		m.isPolled = a.polls(m)
+		if m.isPolled {
 			p.names[m.name] = true
 		}
 	}

@@ -53,6 +53,7 @@ type member struct {
 	*mailboxWatcher
 	obstacle scheduler.Obstacle // None while it has a connection, or will have one in a moment
 	retryAt  time.Time          // see scheduler.Degrade
+	isPolled bool               // the last poll has included the mailbox, and the watcher has had no connection since
 	hidden   bool               // the last poll has not found the mailbox
 	reported time.Time
 }
@@ -146,16 +147,19 @@ func (a *accountWatcher) member(w *mailboxWatcher) *member {
 func (a *accountWatcher) setObstacle(w *mailboxWatcher, obstacle scheduler.Obstacle, retryAt time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	// Other members may need polls from now on, because w takes the connection that they wait for.
-	unpolled := slices.DeleteFunc(slices.Clone(a.members), a.polls)
 	m := a.member(w)
 	m.obstacle, m.retryAt = obstacle, retryAt
-	needsFirstPoll := slices.ContainsFunc(unpolled, a.polls)
+	if obstacle == scheduler.None {
+		m.isPolled = false
+	}
+	// Other members may need polls from now on, because w takes the connection that they wait for. A poll
+	// changes the obstacles too, so these do not show which poll is the first.
+	needsFirstPoll := slices.ContainsFunc(a.members, func(m *member) bool { return a.polls(m) && !m.isPolled })
 	if needsFirstPoll {
 		a.interval = a.o.Current().PollMin
 		a.pollAt(time.Now())
 	}
-	if needsFirstPoll || obstacle != scheduler.None {
+	if slices.ContainsFunc(a.members, a.polls) || obstacle != scheduler.None {
 		a.plan()
 		a.alarm.ring()
 	}
