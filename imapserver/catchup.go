@@ -25,16 +25,14 @@ const (
 	polledChanges
 	// unwatchedChanges are the polledChanges of a mailbox whose changes no connection reports.
 	unwatchedChanges
-	// addedMessages are those of the client's command, for which the store has returned no Change.
-	addedMessages
 )
 
 // errNoAnswer means that a backend has not reported its changes in time. The mailbox's watcher logs
 // the cause.
 var errNoAnswer = errors.New("the backend has not reported its changes")
 
-// catchUp brings the view up to a goal. It is the only way for a command to get changes for which it
-// has no Change or mod-sequence.
+// catchUp brings the view up to a goal. It is the only way for a command to get changes of others for
+// which it has no Change or mod-sequence.
 func (c *conn) catchUp(to goal) error {
 	s := c.session
 	if s.behind && to == polledChanges {
@@ -117,7 +115,7 @@ func (c *conn) announceSearched(keys wire.SearchKey) error {
 
 // reachWritten brings the view up to a Change that the client's command has made.
 func (c *conn) reachWritten(change *mailbox.Change) {
-	if err := c.session.view.ReachChange(c.ctx(), change); err != nil {
+	if err := c.account.mailboxes.reachWritten(c, change); err != nil {
 		c.fallBehind(err)
 	}
 }
@@ -130,10 +128,7 @@ func (c *conn) reachAdded(change *mailbox.Change, appended imap.UIDSet) {
 		c.reachWritten(change)
 		return
 	}
-	if len(appended) > 0 && c.account.mailboxes.awaitAppended(c, appended[len(appended)-1].Stop) {
-		return
-	}
-	if err := c.catchUp(addedMessages); err != nil {
+	if err := c.account.mailboxes.reachAdded(c, appended); err != nil {
 		c.fallBehind(err)
 	}
 }
