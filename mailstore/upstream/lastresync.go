@@ -20,7 +20,12 @@ const (
 )
 
 // A lastResync keeps a watcher and its account open after the last client has left. Store.mu guards it.
-type lastResync struct{ done bool }
+type lastResync struct {
+	done bool
+	// repeatUntil is the time until which it is repeated for further changes. Other sessions rely on a publisher
+	// for as long as it watches, and may have left since their writes.
+	repeatUntil time.Time
+}
 
 // awaitsLastResync reports whether a watcher that is not needed any more must stay for a moment. mu is
 // held.
@@ -55,8 +60,10 @@ func (s *Store) hasSuccessor(b *box) bool {
 
 // startLastResync stops the watcher after a resync, or after the timeout. mu is held.
 func (s *Store) startLastResync(b *box, w *mailboxWatcher, r resyncRequest, timeout time.Duration) {
-	last := new(lastResync)
-	b.lastResync = last
+	if b.lastResync == nil {
+		b.lastResync = &lastResync{repeatUntil: time.Now().Add(confirmTimeout)}
+	}
+	last := b.lastResync
 	acc := b.session.account
 	acc.logins++
 	acc.stopTimer()
@@ -72,6 +79,11 @@ func (s *Store) startLastResync(b *box, w *mailboxWatcher, r resyncRequest, time
 
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		mayRepeat := err == nil && b.lastResync == last && time.Now().Before(last.repeatUntil)
+		if mayRepeat && b.isPublisher.Load() && w.hasUnpublished() {
+			s.startLastResync(b, w, resyncRequest{}, confirmTimeout)
+			return
+		}
 		last.done = true
 		s.adjustWatcher(b)
 	})

@@ -40,9 +40,8 @@ const largeUID = 1
 // firstMessages is the number of messages in each mailbox before the first write.
 const firstMessages = 2
 
-// playWrites runs a scenario in a synctest bubble. It returns the answers to all writes, and then the
-// state of the backend.
-func playWrites(t *testing.T, s *writeScenario, proxied bool) []string {
+// newWriteRun is newRun for writes.
+func newWriteRun(t *testing.T, s *writeScenario, proxied bool) *writeRun {
 	base := s.scenario
 	base.clients = slices.Clone(s.clients)
 	for _, name := range mailboxes { // so that newRun fills them
@@ -56,6 +55,13 @@ func playWrites(t *testing.T, s *writeScenario, proxied bool) []string {
 	for _, name := range mailboxes {
 		r.admin.run(r.newMessage(name, smallSize))
 	}
+	return r
+}
+
+// playWrites runs a scenario in a synctest bubble. It returns the answers to all writes, and then the
+// state of the backend.
+func playWrites(t *testing.T, s *writeScenario, proxied bool) []string {
+	r := newWriteRun(t, s, proxied)
 	for _, st := range s.writes {
 		r.write(st)
 		elapse(st.pause)
