@@ -115,14 +115,16 @@ func start(t *testing.T, where, node string, c chan<- report) (kill func()) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	lines := bufio.NewScanner(out)
-	if !lines.Scan() {
+	// The first line need not be "ready": the group may report an event of an earlier child before it.
+	output := bufio.NewReader(out)
+	if _, err := output.Peek(1); err != nil {
 		cmd.Wait()
 		t.Fatal("the child said nothing")
 	}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
+		lines := bufio.NewScanner(output)
 		for lines.Scan() {
 			var r report
 			if n, _ := fmt.Sscan(lines.Text(), &r.what, &r.box, &r.prev, &r.modseq, &r.fence, &r.node); n == 6 {
