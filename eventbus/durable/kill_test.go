@@ -182,6 +182,13 @@ func modseqs(t *testing.T, s mailstore.Store) map[string]mailbox.ModSeq {
 	return m
 }
 
+// follows reports whether a change from prev is the next one after last. If a kill has cut a commit in two, the
+// store makes its mod-sequences jump.
+func follows(prev, last mailbox.ModSeq) bool {
+	const jump = 1 << 32
+	return prev >= last && (prev-last)%jump == 0
+}
+
 // verify handles the rest of the events. Then every change of the store must have been handled, in
 // order, although some may have been handled twice.
 func verify(t *testing.T, where, node string, since map[string]mailbox.ModSeq, reports []report) {
@@ -242,7 +249,7 @@ func verify(t *testing.T, where, node string, since map[string]mailbox.ModSeq, r
 	for _, r := range reports {
 		switch {
 		case r.what != "handled":
-		case r.prev == since[r.box]:
+		case follows(r.prev, since[r.box]):
 			since[r.box] = r.modseq
 			handled++
 		case r.prev > since[r.box]:
