@@ -13,8 +13,9 @@ import (
 // That holds even if the server has sent their mod-sequence before.
 func TestChangeDuringFetchOfChanges(t *testing.T) {
 	const (
-		arrival = "* 4 FETCH (UID 10 MODSEQ (51) FLAGS ())\n"
-		removal = "* VANISHED (EARLIER) 2\n"
+		arrival     = "* 4 FETCH (UID 10 MODSEQ (51) FLAGS ())\n"
+		replacement = "* 3 FETCH (UID 10 MODSEQ (52) FLAGS ())\n"
+		removal     = "* VANISHED (EARLIER) 2\n"
 	)
 	for name, c := range map[string]struct {
 		modseq   int      // before the first FETCH
@@ -27,6 +28,7 @@ func TestChangeDuringFetchOfChanges(t *testing.T) {
 		"new mail after its mod-sequence":   {51, []string{"* 4 EXISTS\n* OK [HIGHESTMODSEQ 51] x\n", arrival}, 1, ""},
 		"an expunge":                        {50, []string{"* VANISHED 2\n* OK [HIGHESTMODSEQ 51] x\n", removal}, 0, "2"},
 		"an expunge after its mod-sequence": {51, []string{"* VANISHED 2\n* OK [HIGHESTMODSEQ 51] x\n", removal}, 0, "2"},
+		"both":                              {50, []string{"* VANISHED 2\n* 3 EXISTS\n* OK [HIGHESTMODSEQ 52] x\n", removal + replacement}, 1, "2"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			testwait.LimitBubble(t)
