@@ -41,6 +41,9 @@ address = "unix:lmtp.sock"
 protocol = "lmtp"
 `
 
+// smallReserve may precede testConfig. By default, each start fills more than 40 MiB with zeros.
+const smallReserve = `store.reserve = "3MiB"`
+
 // TestScripts runs the scripts in testdata/script. In the mode "socket", the command "server" starts a
 // server, and subcommands use its control socket. In the mode "direct", which only CI adds, it does
 // nothing, and subcommands open the store themselves.
@@ -60,7 +63,7 @@ func TestScripts(t *testing.T) {
 				Setup: func(e *testscript.Env) error {
 					e.Setenv("IMAPD_CONFIG", filepath.Join(e.WorkDir, "config.toml"))
 					e.Setenv("MODE", mode)
-					return os.WriteFile(filepath.Join(e.WorkDir, "config.toml"), []byte(testConfig), 0o600)
+					return os.WriteFile(filepath.Join(e.WorkDir, "config.toml"), []byte(smallReserve+testConfig), 0o600)
 				},
 				Condition: func(cond string) (bool, error) { return cond == mode, nil },
 				Cmds: map[string]func(*testscript.TestScript, bool, []string){
