@@ -36,8 +36,8 @@ type offender struct {
 
 // offenders has the clients that have last sent bad commands.
 type offenders struct {
-	mu               sync.Mutex
-	users, strangers lru.Map[offender, BadCommands]
+	mu                     sync.Mutex
+	users, unauthenticated lru.Map[offender, BadCommands]
 }
 
 // noteBad records a command that got BAD. It keeps no text from the client, which may be a password.
@@ -47,7 +47,7 @@ func (c *conn) noteBad(name string) {
 	defer o.mu.Unlock()
 	table := &o.users
 	if c.user.Name == "" {
-		table = &o.strangers
+		table = &o.unauthenticated
 	}
 	series := table.At(offender{c.user.Name, c.remote}, 1)
 	if c.began.Sub(series.Last) > badCommandsLife {
@@ -66,7 +66,7 @@ func (s *Server) BadCommands() (list []BadCommands) {
 	o := &s.counters.offenders
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, table := range []*lru.Map[offender, BadCommands]{&o.users, &o.strangers} {
+	for _, table := range []*lru.Map[offender, BadCommands]{&o.users, &o.unauthenticated} {
 		for _, series := range table.All() {
 			list = append(list, *series)
 		}

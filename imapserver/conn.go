@@ -153,7 +153,7 @@ func (c *conn) serve(why park.Reason) error {
 		if err := c.checkGuest(); err != nil {
 			return err
 		}
-		if c.withholdsExpunges() {
+		if c.mustReportExpunges() {
 			// Run the commands that the client has sent already, because they may contain sequence
 			// numbers. Only then may EXPUNGE change these numbers.
 			drained = false // further commands may arrive with the first one
@@ -162,7 +162,7 @@ func (c *conn) serve(why park.Reason) error {
 				return err
 			}
 			if ready {
-				if err := c.nextTraced((*conn).run); err != nil {
+				if err := c.runNext(); err != nil {
 					return err
 				}
 				continue
@@ -184,7 +184,7 @@ func (c *conn) serve(why park.Reason) error {
 				return err
 			}
 			if ready {
-				if err := c.nextTraced((*conn).run); err != nil {
+				if err := c.runNext(); err != nil {
 					return err
 				}
 				continue
@@ -252,7 +252,9 @@ func (c *conn) Read(p []byte) (int, error) {
 	if err := c.spot.SetReadDeadline(now.Add(wait)); err != nil {
 		return 0, &clientError{err}
 	}
+	c.progress.receiving.Store(true)
 	n, err := c.spot.Read(p)
+	c.progress.receiving.Store(false)
 	c.srv.counters.received.Add(uint64(n))
 	c.received += uint64(n)
 	switch {

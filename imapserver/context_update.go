@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -80,7 +79,6 @@ func (c *conn) updateContexts(u *tracker.Update, withFlags bool) error {
 	if c.session.contexts == nil || n != nil && !n.messages && !n.catchUp { // by NOTIFY, the client can request silence
 		return nil
 	}
-	c.progressed = time.Now().Add(time.Hour) // the client expects no news of a command in progress
 	err := c.contextUpdater().updateAll(u, withFlags)
 	if err == nil || isFatal(err) {
 		return err

@@ -1,6 +1,7 @@
 package imapserver
 
 import (
+	"cmp"
 	"context"
 	"io"
 
@@ -29,13 +30,8 @@ func (c *conn) copyMessages(mode copyMode) error {
 	if err != nil {
 		return err
 	}
-	if mode == moving {
-		if err := c.mayWrite(); err != nil {
-			return err
-		}
-		if err := c.mayDelete(); err != nil {
-			return err
-		}
+	if err := c.mayTransfer(mode); err != nil {
+		return err
 	}
 	to, release, err := c.destination(args.Mailbox)
 	if err != nil {
@@ -49,12 +45,21 @@ func (c *conn) copyMessages(mode copyMode) error {
 	if err := which.expunged(); err != nil {
 		return err
 	}
-	var done mailstore.Copied
-	err = c.whileWorking(func() (err error) {
-		done, err = c.transfer(&to, c.spans(which.named, which.UIDs), mode)
-		return err
-	})
-	copyUID := c.access().mayKnowUIDs(&to) && len(done.Dest) > 0
+	done, err := c.transfer(&to, c.spans(which.named, which.UIDs), mode)
+	return c.respondToTransfer(&to, mode, done, err)
+}
+
+// mayTransfer returns an error if the originals would have to go, but must stay.
+func (c *conn) mayTransfer(mode copyMode) error {
+	if mode == copying {
+		return nil
+	}
+	return cmp.Or(c.mayWrite(), c.mayDelete())
+}
+
+// respondToTransfer continues COPY or MOVE with the results of transfer.
+func (c *conn) respondToTransfer(to *mailstore.Info, mode copyMode, done mailstore.Copied, err error) error {
+	copyUID := c.access().mayKnowUIDs(to) && len(done.Dest) > 0
 	if err != nil {
 		if mode == moving && copyUID { // some messages were moved; their EXPUNGEs follow (RFC 9051 §6.4.8)
 			c.enc.CopyUID("", done.UIDValidity, done.Source, done.Dest, "moved")

@@ -3,6 +3,7 @@ package imapserver
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -81,15 +82,16 @@ func (c *conn) expungeDeleted(uids imap.UIDSet) (expunged bool, err error) {
 	}
 	// The search covers only the messages that the client knows. The store checks the others.
 	deleted := slices.Concat(uidset.Of(found.uids...), uidset.Intersect(view.Untold(), uids))
-	gone, all := uint32(0), uidset.Count(deleted)
+	var gone atomic.Uint32
+	all := uidset.Count(deleted)
+	c.progress.countBy(func() (done, goal uint32) { return gone.Load(), all })
 	for chunk := range uidset.Chunks(deleted, mailstore.ChunkSize) {
 		some, err := c.expungeChunk(chunk)
 		expunged = expunged || some
 		if err != nil {
 			return expunged, err
 		}
-		gone += uidset.Count(chunk)
-		_ = c.writeProgress(gone, all) // continue even if the client has disconnected
+		gone.Add(uidset.Count(chunk))
 	}
 	return expunged, nil
 }

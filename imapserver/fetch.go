@@ -20,20 +20,11 @@ func (c *conn) fetch() error {
 	if err != nil {
 		return err
 	}
-	if args.Vanished && c.enabled&qResync == 0 {
-		return bad("enable QRESYNC first") // RFC 7162 §3.2.6
+	if err := c.checkFetch(&args); err != nil {
+		return err
 	}
 	items := &args.Items
-	if err := c.requireForFetch(items); err != nil {
-		return err
-	}
-	if err := c.requireModSeqs(items.ModSeq); err != nil {
-		return err
-	}
-	if items.ModSeq {
-		c.useCondStore()
-	}
-	c.noteLabels(items)
+	c.noteItems(items)
 	which, err := c.resolve(args.Set)
 	if err != nil {
 		return err
@@ -59,6 +50,25 @@ func (c *conn) fetch() error {
 		return no("EXPUNGEISSUED", "some of the messages no longer exist")
 	}
 	return which.expunged()
+}
+
+// checkFetch returns an error if the client may not use these arguments.
+func (c *conn) checkFetch(args *wire.Fetch) error {
+	if args.Vanished && c.enabled&qResync == 0 {
+		return bad("enable QRESYNC first") // RFC 7162 §3.2.6
+	}
+	if err := c.requireForFetch(&args.Items); err != nil {
+		return err
+	}
+	return c.requireModSeqs(args.Items.ModSeq)
+}
+
+// noteItems enables the extensions that a client shows it knows by asking for these items.
+func (c *conn) noteItems(items *wire.FetchItems) {
+	if items.ModSeq {
+		c.useCondStore()
+	}
+	c.noteLabels(items)
 }
 
 // changedAmong returns the messages among uids that changed after args.ChangedSince, and writes
@@ -149,6 +159,11 @@ func (f *fetcher) cached(uids imap.UIDSet) error {
 		return err
 	}
 	f.missed = f.missed || uint32(len(f.rows)) < uidset.Count(uids)
+	return f.writeRows()
+}
+
+// writeRows writes the responses of a FETCH that needs only f.rows.
+func (f *fetcher) writeRows() error {
 	for i := range f.rows {
 		r := &f.rows[i]
 		if r.ModSeq <= f.since {

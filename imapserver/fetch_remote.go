@@ -40,9 +40,13 @@ func (f *fetcher) fetchRemote(from contract.Messages, uids imap.UIDSet) error {
 	return err
 }
 
+func (f *fetcher) needsFlags() bool {
+	return f.items.Flags || f.items.ModSeq || f.since > 0 || f.marksSeen()
+}
+
 // readRows is readFlags, but does not load flags that the responses will not have.
 func (f *fetcher) readRows(uids imap.UIDSet) error {
-	if f.items.Flags || f.items.ModSeq || f.since > 0 || f.marksSeen() {
+	if f.needsFlags() {
 		return f.readFlags(uids)
 	}
 	view := f.session.view
@@ -62,7 +66,7 @@ func (s *session) askRemote(ctx context.Context, from contract.Messages, uids im
 	return from.FetchAcross(ctx, s.box, uids, s.gapsAmong(uids), items)
 }
 
-func (f *fetcher) writeRemote(from contract.Messages, uids imap.UIDSet) (err error) {
+func (f *fetcher) writeRemote(from contract.Messages, uids imap.UIDSet) error {
 	if err := f.checkStopped(); err != nil {
 		return err
 	}
@@ -94,6 +98,11 @@ func (f *fetcher) writeRemote(from contract.Messages, uids imap.UIDSet) (err err
 	if f.late != nil {
 		contract.AskFlags(answer)
 	}
+	return f.writeAnswer(answer, rows, key)
+}
+
+// writeAnswer writes the backend's answer for the messages of rows, and closes it. key is for the bodyCache.
+func (f *fetcher) writeAnswer(answer mailstore.Relayed, rows []tracker.FlagRow, key bodyKey) (err error) {
 	left := len(rows)
 	var bodies []*mailstore.Row // for the cache
 	for err == nil {

@@ -3,7 +3,6 @@ package imapserver
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/mailbox/uidset"
@@ -46,7 +45,6 @@ func (c *conn) tellLabels(changed []tracker.FlagRow) error {
 	if err := c.flush(); err != nil { // the other changes need not wait for the backend
 		return err
 	}
-	c.progressed = time.Now().Add(time.Hour) // this is no command whose progress the client expects
 	items := wire.FetchItems{UID: true, Others: []string{labelsItem}}
 	for chunk := range uidset.Chunks(slices.Clone(s.untoldLabels), pageSize) {
 		err := c.newFetcher(&items).fetch(chunk)

@@ -1,12 +1,10 @@
 package imapserver
 
 import (
-	"strings"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/tracker"
@@ -18,9 +16,9 @@ func (c *conn) listens() bool {
 	return c.idle != "" || c.notifier != nil && (c.notifier.messages || c.notifier.others != nil)
 }
 
-// withholdsExpunges reports whether the client must be told of expunges although no command is in
+// mustReportExpunges reports whether the client must be told of expunges although no command is in
 // progress (RFC 5465 §6.1.1).
-func (c *conn) withholdsExpunges() bool {
+func (c *conn) mustReportExpunges() bool {
 	n := c.notifier
 	return c.idle == "" && c.session != nil && n != nil && n.messages && !n.delayed && c.session.view.HasExpunges()
 }
@@ -92,7 +90,6 @@ func (c *conn) fetchNew(added imap.UIDSet) error {
 	if err := c.flush(); err != nil { // the client need not wait for the store to learn of the message
 		return err
 	}
-	c.progressed = time.Now().Add(time.Hour) // no command is in progress, so the client expects no news of it
 	items := *n.fetch
 	items.UID = true
 	items.ModSeq = c.sendsModSeq()
@@ -107,49 +104,4 @@ func (c *conn) fetchNew(added imap.UIDSet) error {
 		n.unsent = uidset.Subtract(n.unsent, chunk)
 	}
 	return nil
-}
-
-// beginIdle is IDLE (RFC 9051 §6.3.13). Until DONE the connection runs no command: it is parked,
-// and woken to report changes.
-func (c *conn) beginIdle() error {
-	if err := c.dec.End(); err != nil {
-		return err
-	}
-	c.enc.Continuation("idling")
-	c.lastCommand = time.Now()
-	c.lastWrite = c.lastCommand
-	if c.session != nil {
-		c.session.listen()
-		c.remind()
-	}
-	return nil
-}
-
-// endIdle reads the line that ends IDLE. Only DONE is valid: a command is not carried out, because the
-// server "will not be able to distinguish a command from a continuation" (RFC 9051 §6.3.13).
-func (c *conn) endIdle() error {
-	line, err := c.dec.ReadLine()
-	if err != nil {
-		return desync(err)
-	}
-	c.recordSilence(stage.OK)
-	tag := c.idle
-	c.idle, c.pause = "", 0 // most clients end IDLE to send another command
-	if c.session != nil {
-		c.session.wakeOnChange.Store(false)
-	}
-	done := strings.EqualFold(string(line), "DONE")
-	// If another command has a literal, the start of the next command cannot be found.
-	if !done && strings.HasSuffix(string(line), "}") {
-		c.enc.Status(tag, imap.StatusResponseTypeBad, "", "expected DONE")
-		return &byeError{code: imap.ResponseCodeClientBug, text: "expected DONE"}
-	}
-	if err := c.tell(true); err != nil {
-		return err
-	}
-	c.reply = nil
-	if !done {
-		return c.answer(wire.Command{Tag: tag, Name: "IDLE"}, bad("expected DONE"))
-	}
-	return c.answer(wire.Command{Tag: tag, Name: "IDLE"}, nil)
 }

@@ -43,13 +43,9 @@ func understood[T any](c *conn, name string, read func(*wire.Decoder) (T, error)
 	if err != nil {
 		return args, false, err
 	}
-	d, err := wire.Reread(list, c.dec.Limits, c.dec.UTF8)
+	args, err = reread(c, list, read)
 	if err == nil {
-		d.Delimiter = c.dec.Delimiter
-		args, err = read(d)
-		if err == nil {
-			err = knows(&args)
-		}
+		err = knows(&args)
 	}
 	if err != nil {
 		return args, false, c.pass(name, list)
@@ -57,13 +53,33 @@ func understood[T any](c *conn, name string, read func(*wire.Decoder) (T, error)
 	return args, true, nil
 }
 
+// reread parses arguments that were read as a list.
+func reread[T any](c *conn, list []wire.Value, read func(*wire.Decoder) (T, error)) (args T, err error) {
+	d, err := wire.Reread(list, c.dec.Limits, c.dec.UTF8)
+	if err != nil {
+		return args, err
+	}
+	d.Delimiter = c.dec.Delimiter
+	return read(d)
+}
+
 // pass runs a command on the account's server. The client gets the server's responses.
 func (c *conn) pass(name string, args []wire.Value) error {
+	reply, err := c.account.passer.Pass(c.ctx(), c.user.Account, c.passed(name, args), passedResponses{c})
+	return c.respondAsPassed(reply, err)
+}
+
+// passed returns a command for the account's server.
+func (c *conn) passed(name string, args []wire.Value) mailstore.Passed {
 	p := mailstore.Passed{Name: name, Arguments: args, UTF8: c.dec.UTF8}
 	if s := c.session; s != nil {
 		p.Selected, p.ReadOnly = s.box, s.readOnly
 	}
-	reply, err := c.account.passer.Pass(c.ctx(), c.user.Account, p, passedResponses{c})
+	return p
+}
+
+// respondAsPassed continues a command with the results of mailstore.Passer.Pass.
+func (c *conn) respondAsPassed(reply mailstore.PassedReply, err error) error {
 	switch {
 	case reply.Incomplete:
 		return &clientError{err}

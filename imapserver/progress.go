@@ -1,12 +1,16 @@
 package imapserver
 
 import (
+	"bytes"
 	"context"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/mailbox/uidset"
 )
@@ -15,20 +19,139 @@ import (
 // 9585 §4).
 const progressInterval = 10 * time.Second
 
-// writeProgress notifies the client that its command is in progress, unless it has done so within
-// progressInterval. Commands call it between two responses. The command has handled done of goal
-// messages; if this is unknown, goal is 0.
-func (c *conn) writeProgress(done, goal uint32) error {
-	now := time.Now()
-	if now.Sub(c.progressed) < progressInterval {
-		return nil
+// A progressReporter keeps the client of a running command from waiting in silence. It writes on the
+// goroutine of a timer, past the connection's write buffer, and only between complete responses.
+type progressReporter struct {
+	// receiving is set while the node waits for the client, and not the client for the node.
+	receiving atomic.Bool
+
+	// turn has a value while a goroutine writes to the client, or uses the following fields. It is no mutex,
+	// because a write may take long.
+	turn        chan struct{}
+	conn        *conn // nil unless a command is running
+	tag         string
+	timer       *time.Timer
+	silentSince time.Time
+	output      responseScanner // of the command's responses
+	count       func() (done, goal uint32)
+}
+
+func (p *progressReporter) lock()   { p.turn <- struct{}{} }
+func (p *progressReporter) unlock() { <-p.turn }
+
+// start begins the reports for the current command of c.
+func (p *progressReporter) start(c *conn) {
+	p.lock()
+	defer p.unlock()
+	p.conn = c
+	p.tag = c.tag
+	p.silentSince = c.began
+	if p.timer == nil {
+		p.timer = time.AfterFunc(progressInterval, p.report)
+	} else {
+		p.timer.Reset(progressInterval)
 	}
-	c.progressed = now
-	if c.scanning != nil {
-		done, goal = c.scanning.progress()
+}
+
+// stop ends the reports. It must precede the tagged response.
+func (p *progressReporter) stop() {
+	if p.conn == nil { // only the owner changes it
+		return
 	}
-	c.enc.InProgress(c.tag, done, goal, "Still working")
-	return c.flush()
+	p.lock()
+	defer p.unlock()
+	p.timer.Stop()
+	p.conn = nil
+	p.count = nil
+}
+
+// countBy sets the function that says how many messages the command has handled. Any goroutine may call
+// count, which is nil if the numbers are unknown.
+func (p *progressReporter) countBy(count func() (done, goal uint32)) {
+	p.lock()
+	defer p.unlock()
+	if p.conn != nil {
+		p.count = count
+	}
+}
+
+func (p *progressReporter) report() {
+	p.lock()
+	defer p.unlock()
+	c := p.conn
+	if c == nil {
+		return
+	}
+	if left := progressInterval - time.Since(p.silentSince); left > 0 {
+		p.timer.Reset(left)
+		return
+	}
+	p.timer.Reset(progressInterval)
+	if p.receiving.Load() || p.output.inResponse {
+		return
+	}
+	var done, goal uint32
+	if p.count != nil {
+		done, goal = p.count()
+	}
+	var e wire.Encoder
+	e.InProgress(p.tag, done, goal, "Still working")
+	c.trace.Current().Responses(e.Buf)
+	n, _ := c.stream.Write(e.Buf) // the owner's next write fails too
+	c.srv.counters.sent.Add(uint64(n))
+}
+
+// write sends responses of the connection's owner.
+func (p *progressReporter) write(c *conn, responses []byte) (int, error) {
+	p.lock()
+	defer p.unlock()
+	n, err := c.writeTraced(responses)
+	if p.conn == nil {
+		p.output = responseScanner{}
+		return n, err
+	}
+	p.output.scan(responses)
+	p.silentSince = time.Now()
+	return n, err
+}
+
+// A responseScanner finds out whether output ends within a response.
+type responseScanner struct {
+	inResponse bool
+	literal    int64  // bytes of a literal that have yet to come
+	tail       []byte // the end of an incomplete line
+}
+
+func (s *responseScanner) scan(output []byte) {
+	const maxTail = len("{9223372036854775807}\r")
+	for len(output) > 0 {
+		s.inResponse = true
+		skipped := min(s.literal, int64(len(output)))
+		s.literal -= skipped
+		line, rest, complete := bytes.Cut(output[skipped:], []byte("\n"))
+		output = rest
+		s.tail = append(s.tail, line[max(len(line)-maxTail, 0):]...)
+		if !complete {
+			s.tail = s.tail[max(len(s.tail)-maxTail, 0):]
+			return
+		}
+		s.literal, s.inResponse = literalAfter(s.tail)
+		s.tail = s.tail[:0]
+	}
+}
+
+// literalAfter returns the size of the literal that a line announces. The line lacks its LF.
+func literalAfter(line []byte) (size int64, found bool) {
+	line, found = bytes.CutSuffix(line, []byte("}\r"))
+	brace := bytes.LastIndexByte(line, '{')
+	if !found || brace < 0 {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(string(line[brace+1:]), 10, 63)
+	if err != nil {
+		return 0, false
+	}
+	return int64(n), true
 }
 
 // progress returns how many of its messages the scan has evaluated, without those that its
@@ -43,24 +166,6 @@ func (x *scan) progress() (done, goal uint32) {
 		}
 	}
 	return done, goal
-}
-
-// whileWorking calls the function work, which may take long and must not write to the client.
-// Meanwhile it notifies the client that the command is in progress. If the client disconnects, work
-// continues.
-func (c *conn) whileWorking(work func() error) error {
-	ctx, end := context.WithCancel(context.Background())
-	var writer sync.WaitGroup
-	defer writer.Wait() // also after a panic, because only one goroutine may own the connection
-	defer end()
-	writer.Go(func() {
-		for pause.Sleep(ctx, progressInterval-time.Since(c.progressed)) == nil {
-			if err := c.writeProgress(0, 0); err != nil {
-				return
-			}
-		}
-	})
-	return work()
 }
 
 // checkInterval is how long a command runs without writing before it checks that the client is
@@ -80,7 +185,7 @@ func (c *conn) checkClient() error {
 	}
 	c.lastWrite = now
 	if !c.stream.HungUp() {
-		return c.writeProgress(0, 0)
+		return nil
 	}
 	c.untagged(imap.StatusResponseTypeOK, "", "Still here")
 	return c.flush()

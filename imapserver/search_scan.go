@@ -263,7 +263,7 @@ type scan struct {
 func (sr *searcher) scan(s *search, keys wire.SearchAnd, stage searchStage, uids imap.UIDSet) (result found, err error) {
 	x := scan{chunks: slices.Collect(uidset.Chunks(uids, pageSize))}
 	x.found = make([]found, len(x.chunks))
-	sr.current.scanning = &x
+	sr.current.progress.countBy(x.progress)
 	first := true
 	maxWorkers := min(len(x.chunks), sr.settings.Load().SearchWorkers)
 	err = sr.workers.share(sr.client, maxWorkers, func() (worker, error) {

@@ -71,7 +71,7 @@ func (so *sorter) sortValues(s *search, f *found, keys []sorting.Key) (sorting.S
 	if lack == nil {
 		return values, nil
 	}
-	so.current.scanning = nil // the search has ended, so the client is no longer told its progress
+	so.current.progress.countBy(nil) // the search has ended, so the client is no longer told its progress
 	batches, err := so.readSortValues(s, lack)
 	so.keepSortValues(box, batches) // also after an error, so that the client's next attempt takes less time
 	if err != nil {

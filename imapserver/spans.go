@@ -17,6 +17,8 @@ const (
 	remotePage = 16_000
 	// remoteChunk limits the messages in one STORE at a backend, so that its Change can name them all.
 	remoteChunk = 4000
+	// remoteChunksAtOnce limits the chunks of a STORE that go in one round trip.
+	remoteChunksAtOnce = 16
 )
 
 // spans returns the set that names uids to the store, for a command with the set named. For a backend

@@ -93,7 +93,7 @@ func (c *conn) endCommand(running *runningCommand, fatal error, took time.Durati
 	}
 	small := c.received+c.written()-running.transferred < bulkFrom
 	timed := slices.Contains(promptCommands, operation) || slices.Contains(transferCommands, operation)
-	result.Bulk = !small || !timed
+	result.Bulk = !small || !timed || c.pipeline.inBatch
 	c.srv.frontend.Stages().Record(running.attempt, took, result)
 }
 

@@ -18,10 +18,15 @@ func (c *conn) status() error {
 	if !ok {
 		return err
 	}
+	info, err := c.lookup(args.Mailbox)
+	return c.respondToStatus(&args, info, err)
+}
+
+// respondToStatus continues STATUS with the results of the mailbox's lookup.
+func (c *conn) respondToStatus(args *wire.Status, info mailstore.Info, err error) error {
 	if args.Items.HighestModSeq {
 		c.useCondStore() // RFC 7162 §3.1.2
 	}
-	info, err := c.lookup(args.Mailbox)
 	if err != nil {
 		return err
 	}

@@ -1,11 +1,13 @@
 package imapserver
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
@@ -49,11 +51,58 @@ func (c *conn) store() error {
 	if args.Other != nil {
 		return c.storeOther(&args)
 	}
-	if err := c.requireModSeqs(args.Conditional); err != nil {
+	s, err := c.newStorer(&args)
+	if err != nil {
 		return err
 	}
-	if err := checkFlags(args.Flags.Flags); err != nil {
+	if args.Conditional {
+		c.useCondStore()
+	}
+	s.which, err = c.resolve(args.Set)
+	if err != nil {
 		return err
+	}
+	size := uint32(mailstore.ChunkSize)
+	if c.account.takesRanges {
+		size = remoteChunk
+	}
+	chunks := slices.Collect(uidset.Chunks(s.which.UIDs, size))
+	for len(chunks) > 0 {
+		stored, err := s.storeFirst(chunks)
+		if err != nil {
+			return err
+		}
+		chunks = chunks[stored:]
+	}
+	return s.result()
+}
+
+// A storer carries out one STORE of flags.
+type storer struct {
+	*conn
+	args   wire.Store
+	update mailstore.FlagUpdate
+	which  resolved
+	batch  *storeBatch // reads the flags for the responses; may be nil
+
+	modified   imap.UIDSet
+	suppressed mailbox.ModSeq // of the first Change that the View suppresses
+	missed     bool           // a message was expunged while the command ran
+}
+
+// A storeChunk is a part of a STORE's messages.
+type storeChunk struct {
+	uids   imap.UIDSet
+	before []tracker.FlagRow // see isOnlyEffect
+}
+
+// newStorer returns an error if the client may not store these flags.
+func (c *conn) newStorer(args *wire.Store) (storer, error) {
+	if err := c.requireModSeqs(args.Conditional); err != nil {
+		return storer{}, err
+	}
+	if err := checkFlags(args.Flags.Flags); err != nil {
+		return storer{}, err
 	}
 	update := mailstore.FlagUpdate{
 		Op:    args.Flags.Op,
@@ -62,78 +111,105 @@ func (c *conn) store() error {
 	}
 	if update.Op != imap.StoreFlagsDel && update.Flags.System&mailbox.Deleted != 0 { // any client may expunge
 		if err := c.mayDelete(); err != nil {
-			return err
+			return storer{}, err
 		}
 	}
+	var err error
 	update.By, err = c.mayStore(args.Flags.Flags)
 	if err != nil {
-		return err
+		return storer{}, err
 	}
 	if args.Conditional {
 		update.UnchangedSince = new(mailbox.ModSeq(args.UnchangedSince))
-		c.useCondStore()
 	}
-	which, err := c.resolve(args.Set)
+	return storer{conn: c, args: *args, update: update}, nil
+}
+
+// mayHide reports whether suppressing the command's Changes could hide those of others.
+func (s *storer) mayHide() bool { return s.args.Flags.Silent && s.account.mergesChanges }
+
+// prepare precedes the update of some messages.
+func (s *storer) prepare(uids imap.UIDSet) (storeChunk, contract.StoreRequest) {
+	chunk := storeChunk{uids: uids}
+	if s.mayHide() {
+		chunk.before = s.session.view.CachedFlags(uids)
+	}
+	return chunk, contract.StoreRequest{UIDs: s.spans(s.which.named, uids), Update: s.update}
+}
+
+// storeFirst updates the first of these sets, or several if a backend takes them together. It returns their
+// number.
+func (s *storer) storeFirst(sets []imap.UIDSet) (int, error) {
+	batcher := s.account.mailboxes.batcher()
+	if batcher == nil || len(sets) == 1 {
+		chunk, request := s.prepare(sets[0])
+		done, err := s.srv.opts.Store.UpdateFlags(s.ctx(), s.session.box, request.UIDs, request.Update)
+		return 1, s.respond(chunk, done, err)
+	}
+	chunks := make([]storeChunk, min(len(sets), remoteChunksAtOnce))
+	requests := make([]contract.StoreRequest, len(chunks))
+	for i := range chunks {
+		chunks[i], requests[i] = s.prepare(sets[i])
+	}
+	results := batcher.StoreAll(s.ctx(), s.session.box, requests)
+	for i, result := range results {
+		if err := s.respond(chunks[i], result.Value, result.Err); err != nil {
+			return 0, err
+		}
+	}
+	return len(results), nil
+}
+
+// respond writes the responses for a chunk whose update has had these results.
+func (s *storer) respond(chunk storeChunk, done mailstore.Flagged, err error) error {
 	if err != nil {
+		s.session.view.TellAgain(s.suppressed) // after NO the client must learn which flags have changed
 		return err
 	}
-	var modified imap.UIDSet
-	var suppressed mailbox.ModSeq // of the first Change that the View suppresses
-	missed := false
-	size := uint32(mailstore.ChunkSize)
-	if c.account.takesRanges {
-		size = remoteChunk
+	s.modified.AddSet(uidset.Intersect(done.Modified, chunk.uids))
+	var changed imap.UIDSet
+	if done.Change != nil {
+		s.reachWritten(done.Change)
+		changed = uidset.Intersect(changedBy(done.Change), chunk.uids)
 	}
-	for chunk := range uidset.Chunks(which.UIDs, size) {
-		mayHide := args.Flags.Silent && c.account.mergesChanges
-		var before []tracker.FlagRow
-		if mayHide {
-			before = c.session.view.CachedFlags(chunk)
-		}
-		done, err := c.srv.opts.Store.UpdateFlags(c.ctx(), c.session.box, c.spans(which.named, chunk), update)
-		if err != nil {
-			c.session.view.TellAgain(suppressed) // after NO the client must learn which flags have changed
-			return err
-		}
-		modified.AddSet(uidset.Intersect(done.Modified, chunk))
-		var changed imap.UIDSet
-		if done.Change != nil {
-			c.reachWritten(done.Change)
-			changed = uidset.Intersect(changedBy(done.Change), chunk)
-		}
-		if c.session.behind {
-			continue // the view has the old flags; the new ones are reported later
-		}
-		stored := uidset.Subtract(chunk, done.Modified)
-		gone, err := c.writeStored(&args, stored, changed)
-		if isFatal(err) {
-			return err
-		}
-		if err != nil {
-			c.fallBehind(err)
-			continue
-		}
-		missed = missed || gone
-		if done.Change == nil || mayHide && !c.isOnlyEffect(done.Change, before, update) {
-			continue
-		}
-		isSuppressed := c.session.suppressEcho(done.Change, stored)
-		if isSuppressed && suppressed == 0 {
-			suppressed = done.Change.ModSeq
-		}
+	if s.session.behind {
+		return nil // the view has the old flags; the new ones are reported later
 	}
-	if len(modified) > 0 {
-		return c.replyModified(modified)
+	stored := uidset.Subtract(chunk.uids, done.Modified)
+	gone, err := s.writeStored(stored, changed)
+	if isFatal(err) {
+		return err
 	}
-	if args.Flags.Silent {
+	if err != nil {
+		s.fallBehind(err)
+		return nil
+	}
+	s.missed = s.missed || gone
+	if done.Change == nil || s.mayHide() && !s.isOnlyEffect(done.Change, chunk.before, s.update) {
+		return nil
+	}
+	isSuppressed := s.session.suppressEcho(done.Change, stored)
+	if isSuppressed && s.suppressed == 0 {
+		s.suppressed = done.Change.ModSeq
+	}
+	return nil
+}
+
+// result returns the result of a command whose chunks have all succeeded.
+func (s *storer) result() error {
+	if len(s.modified) > 0 {
+		return s.replyModified(s.modified)
+	}
+	if s.args.Flags.Silent {
 		return nil // RFC 2180 §4.2.2: expunged messages do not matter
 	}
-	err = which.expunged()
-	if missed && !c.byUID {
+	err := s.which.expunged()
+	if s.missed && !s.byUID {
 		err = no("EXPUNGEISSUED", "some of the messages no longer exist")
 	}
-	if err != nil && c.account.storeOfExpungedOK {
+	if err != nil && s.account.storeOfExpungedOK {
 		// Dovecot says OK, and the clients of a backend have never had to handle a NO here.
+		c := s.conn
 		c.reply = func(tag string) {
 			c.enc.Status(tag, imap.StatusResponseTypeOK, "EXPUNGEISSUED", "some of the messages no longer exist")
 		}
@@ -179,7 +255,8 @@ func checkFlags(flags []imap.Flag) error {
 // writeStored writes the new flags of a chunk of messages. After .SILENT it writes only the new
 // mod-sequences, for clients that use them (RFC 7162 §3.1.3). It reports whether a message was
 // expunged meanwhile.
-func (c *conn) writeStored(args *wire.Store, chunk, changed imap.UIDSet) (gone bool, err error) {
+func (s *storer) writeStored(chunk, changed imap.UIDSet) (gone bool, err error) {
+	c, args := s.conn, &s.args
 	silent := args.Flags.Silent
 	switch {
 	case silent && !c.sendsModSeq():
@@ -189,7 +266,7 @@ func (c *conn) writeStored(args *wire.Store, chunk, changed imap.UIDSet) (gone b
 	}
 	withUID := c.sendsUID() || c.byUID && c.enabled&uidOnly == 0
 	for part := range uidset.Chunks(chunk, c.flagsAtOnce()) {
-		if err := c.readFlags(part); err != nil {
+		if err := s.readRows(part); err != nil {
 			return false, err
 		}
 		gone = gone || uint32(len(c.rows)) < uidset.Count(part)
@@ -211,6 +288,14 @@ func (c *conn) writeStored(args *wire.Store, chunk, changed imap.UIDSet) (gone b
 		}
 	}
 	return gone, nil
+}
+
+// readRows works like conn.readFlags.
+func (s *storer) readRows(uids imap.UIDSet) error {
+	if s.batch != nil {
+		return s.batch.readRows(uids)
+	}
+	return s.readFlags(uids)
 }
 
 // replyModified puts the messages that were not changed, because they had a newer mod-sequence,

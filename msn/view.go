@@ -124,3 +124,24 @@ func (v *View) TakeExpunges(x *Index) Expunges {
 	v.pending = nil
 	return e
 }
+
+// TakeExpungesOf is TakeExpunges for the messages among uids, which must be static, ascending and
+// disjoint. The others stay pending.
+func (v *View) TakeExpungesOf(x *Index, uids imap.UIDSet) Expunges {
+	pending := v.gone()
+	var e Expunges
+	for _, r := range uids {
+		e.UIDs = pending.AppendRuns(e.UIDs, r.Start, r.Stop)
+	}
+	for _, run := range e.UIDs {
+		first := x.Rank(run.Start) + pending.Rank(run.Start)
+		e.seqs = append(e.seqs, imap.SeqRange{Start: first, Stop: first + uint32(run.Stop-run.Start)})
+	}
+	v.pending = nil
+	for uid := range pending.Range(1, math.MaxUint32) {
+		if !e.UIDs.Contains(uid) {
+			v.Expunged(uid)
+		}
+	}
+	return e
+}

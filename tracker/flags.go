@@ -137,6 +137,11 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 			tries = 1
 		}
 		load, n := t.toLoad(uids, from)
+		scattered := areScattered(uids, load, n)
+		if scattered {
+			load = uidset.Above(uids, from-1)
+			n = int(uidset.Count(load)) + loadSlack
+		}
 		line, have := t.line, t.modseq
 		t.mu.Unlock()
 
@@ -168,12 +173,14 @@ func (t *tracker) rows(ctx context.Context, uids imap.UIDSet, dst []FlagRow) ([]
 			}
 			continue
 		}
-		loaded = t.cachePage(page) || loaded
-		if tries < loadTries && !page.Newer {
-			continue
+		if !scattered {
+			loaded = t.cachePage(page) || loaded
+			if tries < loadTries && !page.Newer {
+				continue
+			}
 		}
-		// The mailbox changes too fast for the cache. Return the rows as read: Flush will tell the
-		// client of later changes.
+		// The page has no whole blocks, or the mailbox changes too fast for the cache. Return the rows as
+		// read: Flush will tell the client of later changes.
 		var last imap.UID
 		dst, last = t.appendPage(uids, from, load, page, dst)
 		from = last + 1
@@ -308,6 +315,14 @@ func (t *tracker) toLoad(uids imap.UIDSet, minUID imap.UID) (load imap.UIDSet, n
 		}
 	}
 	return load, n + loadSlack
+}
+
+// areScattered reports whether a few messages lie in so many blocks that it is better to read only them.
+// load and n are the results of toLoad.
+func areScattered(uids, load imap.UIDSet, n int) bool {
+	const leastShare = 8 // of the messages in the blocks, one in so many must be wanted
+	needsFurtherReads := len(load) > 0 && n >= loadRows+loadSlack && load[len(load)-1].Stop < uids[len(uids)-1].Stop
+	return needsFurtherReads && uidset.Count(uids) <= loadRows && int(uidset.Count(uidset.Intersect(uids, load)))*leastShare < n
 }
 
 // span returns the first and the last UID of a block.

@@ -64,6 +64,23 @@ func (v *View) FlushNumbers(expunges bool, u *Update) {
 	}
 }
 
+// FlushExpunges is like Flush, but reports only the expunges among uids, which must be static and
+// ascending. It never reads the store.
+func (v *View) FlushExpunges(uids imap.UIDSet, u *Update) {
+	*u = Update{Expunged: u.Expunged[:0], Flags: u.Flags[:0]}
+	v.t.mu.Lock()
+	defer v.t.mu.Unlock()
+	if v.t.gone != nil {
+		return
+	}
+	e := v.numbers.TakeExpungesOf(&v.t.index, uids)
+	u.Vanished = e.UIDs
+	u.Expunged = slices.AppendSeq(u.Expunged, e.Numbers())
+	if !v.numbers.HasPending() {
+		v.beforePending = 0
+	}
+}
+
 // flushNumbers is the part of Flush that changes sequence numbers.
 func (v *View) flushNumbers(expunges bool, u *Update) {
 	if expunges && v.numbers.HasPending() {

@@ -36,14 +36,14 @@ type Decoder struct {
 	r *bufio.Reader
 	// err is the first error in the arguments of the current command. The line seems to be at its end
 	// then, so the grammar needs to check err only at the end, and loops over arguments end too.
-	err  error
-	open bool   // a command has begun, and its last CRLF has not been read
-	used int    // octets of this command's lines and buffered literals so far
-	seg  []byte // current line without its end; points into r's buffer, or is equal to long
-	pos  int    // index of the next octet in seg
-	long []byte // buffer for a line that is longer than r's buffer
-	cut  bool   // the current line is too long, and its rest has not been read
-	over int    // octets read of a line that is too long; otherwise 0
+	err          error
+	open         bool   // a command has begun, and its last CRLF has not been read
+	used         int    // octets of this command's lines and buffered literals so far
+	seg          []byte // current line without its end; points into r's buffer, or is equal to longLine
+	pos          int    // index of the next octet in seg
+	longLine     []byte // buffer for a line that is longer than r's buffer
+	truncated    bool   // the current line is too long, and its rest has not been read
+	overlongSize int    // octets read of a line that is too long; otherwise 0
 	// lit is the literal whose header was read last, if its octets have not been read.
 	lit *Literal
 }
@@ -147,7 +147,7 @@ func (d *Decoder) syntax(msg string) { d.fail(syntax(msg)) }
 func (d *Decoder) close() {
 	d.open, d.used, d.err = false, 0, nil
 	d.seg, d.pos = nil, 0
-	d.long, d.cut, d.over = nil, false, 0
+	d.longLine, d.truncated, d.overlongSize = nil, false, 0
 	d.lit = nil
 }
 

@@ -117,7 +117,7 @@ func TestNoMemoryBetweenCommands(t *testing.T) {
 	if _, err := rest(d, cmd); err != nil {
 		t.Fatal(err)
 	}
-	if d.long != nil || d.seg != nil || d.lit != nil {
+	if d.longLine != nil || d.seg != nil || d.lit != nil {
 		t.Error("the Decoder has kept a buffer")
 	}
 }

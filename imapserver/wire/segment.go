@@ -11,23 +11,23 @@ func (d *Decoder) next() error {
 	d.open, d.seg, d.pos = true, nil, 0
 	line, err := d.readSlice()
 	if err == bufio.ErrBufferFull {
-		d.long = d.long[:0]
-		for err == bufio.ErrBufferFull && len(d.long)+len(line) <= d.Limits.Line {
-			d.long = append(d.long, line...)
+		d.longLine = d.longLine[:0]
+		for err == bufio.ErrBufferFull && len(d.longLine)+len(line) <= d.Limits.Line {
+			d.longLine = append(d.longLine, line...)
 			line, err = d.readSlice()
 		}
 		if err == bufio.ErrBufferFull {
-			d.cut = true
-			d.long = append(d.long, line...)
-			d.seg, d.over = d.long, len(d.long)
+			d.truncated = true
+			d.longLine = append(d.longLine, line...)
+			d.seg, d.overlongSize = d.longLine, len(d.longLine)
 			return &TooBigError{What: "line", Limit: int64(d.Limits.Line)}
 		}
-		d.long = append(d.long, line...)
-		line = d.long
+		d.longLine = append(d.longLine, line...)
+		line = d.longLine
 	}
 	d.seg = line
 	if err == io.EOF && len(line) > d.Limits.Line {
-		d.cut, d.over = true, len(line)
+		d.truncated, d.overlongSize = true, len(line)
 		return &TooBigError{What: "line", Limit: int64(d.Limits.Line)}
 	}
 	if err != nil {
@@ -35,7 +35,7 @@ func (d *Decoder) next() error {
 	}
 	d.seg = trimLineEnd(line)
 	if len(d.seg) > d.Limits.Line {
-		d.over = len(line)
+		d.overlongSize = len(line)
 		return &TooBigError{What: "line", Limit: int64(d.Limits.Line)}
 	}
 	return d.spend(len(d.seg))
@@ -98,12 +98,12 @@ func (d *Decoder) Discard() error {
 	}
 	// If a line is too long, its octets that were already read count too, so that the result does
 	// not depend on the buffer size.
-	budget := d.Limits.Discard - int64(d.over)
+	budget := d.Limits.Discard - int64(d.overlongSize)
 	if budget < 0 {
 		return errSkip
 	}
 	tail := tailOf(d.seg)
-	if d.cut {
+	if d.truncated {
 		var err error
 		tail, err = d.skipLine(d.seg, &budget)
 		if err != nil {

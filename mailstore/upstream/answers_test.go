@@ -148,7 +148,10 @@ func TestAcknowledgedWriteGetsOK(t *testing.T) {
 		behindLink(t, func(s *site, l *link) {
 			c := s.client(0, "secret", appendTo("INBOX", "first"), "SELECT INBOX")
 			elapse(time.Second)
-			l.set(func() { l.last = write.acknowledgement })
+			l.set(func() {
+				l.last = write.acknowledgement
+				l.rewrite = func(responses string) string { return strings.SplitAfter(responses, "APPEND completed\r\n")[0] }
+			})
 			c.ok(write.command, write.acknowledgement)
 			c.refused(`UID STORE 2 +FLAGS (\Flagged)`, "[UNAVAILABLE]")
 			c.refused("UID FETCH 2 (FLAGS)", "[UNAVAILABLE]")

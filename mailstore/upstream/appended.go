@@ -12,6 +12,37 @@ import (
 // If APPEND or COPY runs on the connection that has its target selected, the server answers with EXISTS.
 // The watcher then fetches the new messages, and the client need not ask for them too.
 
+// dovecotQueue is the number of pipelined commands after which Dovecot looks for new messages.
+const dovecotQueue = 4
+
+// appendAndFetch sends commands that add messages to the selected mailbox, and fetches these in the same
+// write. The rows go to the backlog, so the watcher need not ask for them.
+func (b *box) appendAndFetch(ctx context.Context, c *conn.Conn, commands []conn.Command) {
+	delaysExists := &b.session.server.delaysExists
+	if c.IsDovecot() || delaysExists.Load() {
+		for range dovecotQueue - 1 {
+			commands = append(commands, &conn.Noop{})
+		}
+	}
+	fetch := conn.Fetch{UIDs: imap.UIDSet{{Start: max(c.UIDNext(), 1)}}, Items: "UID FLAGS"}
+	if b.Line != 0 {
+		fetch.Items += " MODSEQ"
+	}
+	m := c.Fetch(ctx, fetch, commands...)
+	for m.Next() {
+		m.Row()
+	}
+	if m.Close() != nil { // each command has its own result
+		return
+	}
+	for _, command := range commands {
+		a, ok := command.(*conn.Append)
+		if ok && a.Mailbox == b.name && len(a.UIDs) > 0 && a.UIDs[0].Start >= c.UIDNext() {
+			delaysExists.Store(true) // the FETCH has missed it, as at a Dovecot with another greeting
+		}
+	}
+}
+
 // An appendReport is the resync that follows such a command.
 type appendReport struct {
 	uid    imap.UID // of the last message

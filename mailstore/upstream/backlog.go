@@ -3,18 +3,20 @@ package upstream
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // maxBacklog limits the updates in a backlog. Beyond that, the watcher reads its mailbox again.
 // There is room for the answer to the largest STORE of package imapserver.
-const maxBacklog = 8192
+const maxBacklog = 1 << 16
 
 // A backlog collects the updates of a mailbox while commands use the watcher's connection. So the watcher
 // can continue there without reading the mailbox again.
 type backlog struct {
-	conn *conn.Conn
+	conn    *conn.Conn
+	watcher atomic.Pointer[mailboxWatcher] // nil until one has taken over a firstListing
 
 	mu        sync.Mutex
 	updates   []conn.Update
@@ -22,22 +24,32 @@ type backlog struct {
 	abandoned bool // the watcher has ended, or uses another connection
 }
 
+// newBacklog starts a backlog on c. w may be nil.
+func newBacklog(c *conn.Conn, w *mailboxWatcher) *backlog {
+	b := &backlog{conn: c}
+	b.watcher.Store(w)
+	c.Follow = b.follow
+	return b
+}
+
 // startBacklog starts a backlog on c, which the watcher is about to release.
 func (w *mailboxWatcher) startBacklog(c *conn.Conn) {
-	b := &backlog{conn: c}
-	w.backlog.Store(b)
+	w.backlog.Store(newBacklog(c, w))
 	w.unfollowed.Store(false)
-	c.Follow = func(u conn.Update) {
-		first, abandoned := b.record(u)
-		switch {
-		case u.Kind == conn.Left || u.Kind == conn.Flags:
-		case abandoned: // polls and NOTIFY still leave the mailbox to this connection
-			w.group.deliver(report{w.name, &conn.StatusData{HighestModSeq: u.Row.ModSeq}})
-		case u.Kind == conn.Exists: // new mail does not wait for the end of a series of commands
-			w.noteReport()
-		case first:
-			w.wakeUp()
-		}
+}
+
+// follow is conn.Conn.Follow.
+func (b *backlog) follow(u conn.Update) {
+	first, abandoned := b.record(u)
+	w := b.watcher.Load()
+	switch {
+	case w == nil || u.Kind == conn.Left || u.Kind == conn.Flags:
+	case abandoned: // polls and NOTIFY still leave the mailbox to this connection
+		w.group.deliver(report{w.name, &conn.StatusData{HighestModSeq: u.Row.ModSeq}})
+	case u.Kind == conn.Exists: // new mail does not wait for the end of a series of commands
+		w.noteReport()
+	case first:
+		w.wakeUp()
 	}
 }
 
@@ -141,7 +153,7 @@ func (w *mailboxWatcher) replay(updates []conn.Update) {
 }
 
 // withoutOutdatedFlags removes the flags that a later update replaces. A mirror may have the later flags
-// already, as the effect of a STORE, and would take the way back and forth for another change.
+// already, as the effect of a STORE, and would mistake the old flags for a new change.
 func withoutOutdatedFlags(updates []conn.Update) []conn.Update {
 	var kept []conn.Update
 	replaced := map[uint32]bool{} // by sequence number

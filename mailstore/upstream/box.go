@@ -28,29 +28,29 @@ type box struct {
 	session     *session
 	name        string // on the server
 	uidValidity uint32
-	// onlyName marks a destination that belongs to one command, and has no source; see remote.Destination.
+	// onlyName marks a box that belongs to one command, and has no source; see remote.Destination and openAndList.
 	onlyName bool
 	source   changeSource
 	status   atomic.Pointer[conn.StatusData] // the server's latest STATUS
 	// writes means that the latest client has opened the mailbox by SELECT. Then commands that open it
 	// again use SELECT too, so that the client's next STORE need not.
-	writes      atomic.Bool
-	isCandidate atomic.Bool                    // its changes stand for this node in the election
-	isPublisher atomic.Bool                    // see Store.electPublisher
-	endIsKnown  atomic.Bool                    // its deletion, renaming or replacement needs no public event
-	lastHint    atomic.Pointer[mailbox.Change] // that the session itself has sent
-	lastAppend  atomic.Pointer[appendReport]   // until its client has taken it
-	generation  atomic.Uint64                  // see contentKey
-	lastResync  *lastResync                    // nil while the watcher is needed; guarded by Store.mu
-	held        bool                           // a subscriber has named it; guarded by Store.mu
+	writes       atomic.Bool
+	isCandidate  atomic.Bool                    // its changes stand for this node in the election
+	isPublisher  atomic.Bool                    // see Store.electPublisher
+	endIsKnown   atomic.Bool                    // its deletion, renaming or replacement needs no public event
+	lastHint     atomic.Pointer[mailbox.Change] // that the session itself has sent
+	lastAppend   atomic.Pointer[appendReport]   // until its client has taken it
+	generation   atomic.Uint64                  // see contentKey
+	lastResync   *lastResync                    // nil while the watcher is needed; guarded by Store.mu
+	firstListing *firstListing                  // for the next watcher; may be nil; guarded by Store.mu
+	held         bool                           // a subscriber has named it; guarded by Store.mu
 
 	mu      sync.Mutex
 	watcher *mailboxWatcher // not nil while the mailbox is watched
 	// recentFrom is the first message that is recent and that no client has claimed; 0: unknown.
-	recentFrom   imap.UID
-	recentTo     imap.UID // the server has given this session the recent messages below it
-	recentNumber uint32   // the sequence number of recentFrom while that is unlistedUID; 0: none
-	rights       *rights  // nil until a client has opened the mailbox by SELECT
+	recentFrom imap.UID
+	recentTo   imap.UID // the server has given this session the recent messages below it
+	rights     *rights  // nil until a client has opened the mailbox by SELECT
 }
 
 // maxMessages returns the largest number of messages that a mailbox may have, so that a server

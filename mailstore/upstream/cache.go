@@ -58,8 +58,10 @@ func (r remote) ContentKey(id mailbox.ID) uint64 {
 	return b.contentKey()
 }
 
-// cacheKey returns the key of the mailbox's listing.
-func (b *box) cacheKey() boxKey { return boxKey{box: b.ID, uidValidity: b.uidValidity} }
+// cacheKey returns the key of the mailbox's listing. It is needed before SELECT has shown the mailbox's ID.
+func (b *box) cacheKey() boxKey {
+	return boxKey{box: mailbox.ID(hash("starling listing", string(b.Account[:]), b.name))}
+}
 
 // A cacheKey names a page of messages, an order or a baseline.
 type cacheKey struct {

@@ -54,7 +54,7 @@ func (r remote) Destination(ctx context.Context, name string) (info mailstore.In
 // messages to it. So sessions that watch the mailbox get a hint. uidValidity is that of the server's
 // answer, or 0.
 func (s *Store) identify(ctx context.Context, b *box, uidValidity uint32) {
-	if !b.onlyName {
+	if !b.onlyName || uidValidity != 0 && uidValidity == b.uidValidity {
 		return
 	}
 	sess := b.session

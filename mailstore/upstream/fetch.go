@@ -36,6 +36,10 @@ type fetcher struct {
 	receiver mailstore.Receiver
 }
 
+func (s *Store) newFetcher(caps imap.CapSet) *fetcher {
+	return &fetcher{find: s.readTarget, cache: s.cache, caps: caps, receiver: s}
+}
+
 // Fetch implements mailstore.Relay.
 func (f *fetcher) Fetch(ctx context.Context, box mailbox.ID, uids imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
 	return f.FetchAcross(ctx, box, uids, nil, items)
@@ -44,6 +48,10 @@ func (f *fetcher) Fetch(ctx context.Context, box mailbox.ID, uids imap.UIDSet, i
 // FetchAcross is Fetch for a caller that knows gaps: UIDs without messages, which the commands to the
 // server may include.
 func (f *fetcher) FetchAcross(ctx context.Context, box mailbox.ID, uids, gaps imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
+	return f.newAnswer(ctx, box, uids, gaps, items)
+}
+
+func (f *fetcher) newAnswer(ctx context.Context, box mailbox.ID, uids, gaps imap.UIDSet, items *wire.FetchItems) *fetchAnswer {
 	a := &fetchAnswer{ctx: ctx, fetcher: f, gaps: gaps, request: newRequest(items)}
 	a.current = newHeldMessage(a.request)
 	a.target, a.err = f.find(ctx, box)
@@ -71,6 +79,10 @@ type fetchAnswer struct {
 	usesCache bool        // it has had all messages so far
 	missing   imap.UIDSet // not found in the cache, and not requested from the server yet
 	gaps      imap.UIDSet // see FetchAcross
+
+	batch   *fetchBatch  // that has asked for the messages; nil once the answer has all of its responses
+	command conn.Command // in the batch
+	isEarly bool         // the batch reads a response before the answer's turn
 
 	lease     *connpool.Lease
 	selection *selection
@@ -132,6 +144,10 @@ func (a *fetchAnswer) nextAnswered() bool {
 			a.current, a.ready = a.ready[0], a.ready[1:]
 			a.cacheItems()
 			return true
+		case a.batch != nil:
+			if a.batch.next(a) {
+				return true
+			}
 		case a.messages == nil && a.repair.active():
 			a.askAgain()
 		case a.messages == nil && !a.ask():
@@ -141,7 +157,7 @@ func (a *fetchAnswer) nextAnswered() bool {
 		default:
 			a.received = true
 			a.err = a.selection.check()
-			if a.err == nil && a.readResponse() {
+			if a.err == nil && a.readResponse(a.messages.Item()) {
 				a.markReported()
 				a.cacheItems()
 				return true
@@ -163,11 +179,8 @@ func (a *fetchAnswer) ask() bool {
 	}
 	a.piece = uidset.Intersect(a.missing, spans)
 	if a.lease == nil {
-		a.lease, a.err = a.target.session.Get(a.ctx, a.target.want)
+		a.lease, a.err = a.target.lease(a.ctx)
 		if a.err != nil {
-			if mailbox.KindOf(a.err) == mailbox.Other {
-				a.err = unavailable(a.err)
-			}
 			return false
 		}
 		a.selection = a.target.selection(a.lease.Conn, a.missing[len(a.missing)-1].Stop)
@@ -296,11 +309,15 @@ func (a *fetchAnswer) Close() error {
 	}
 	a.incomplete.clear()
 	a.ready, a.delivering = nil, false
-	if a.messages != nil {
+	switch {
+	case a.batch != nil:
 		a.pending.discard()
-		a.err = cmp.Or(a.err, Fault("fetch", a.skipRest(), false))
-		a.messages = nil
+		a.batch = nil
+	case a.messages != nil:
+		a.pending.discard()
+		a.err = cmp.Or(a.err, Fault("fetch", skipRest(a.lease, a.messages), false))
 	}
+	a.messages = nil
 	if a.lease != nil {
 		a.lease.Release()
 		a.lease = nil
@@ -315,13 +332,13 @@ func (a *fetchAnswer) Close() error {
 
 // skipRest ends a FETCH whose client has gone. Closing the connection is fastest, but other clients
 // may be unable to log in again. So for them the rest is read, until the pool has a replacement.
-func (a *fetchAnswer) skipRest() error {
-	session := a.target.session
+func skipRest(l *connpool.Lease, m *conn.Messages) error {
+	session := connpool.Session{Credential: l.Credential()}
 	if session.Clients() < 2 {
-		return a.messages.Close()
+		return m.Close()
 	}
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
-	defer session.ExpectAnswer(a.lease, now)()
-	return a.messages.Drain()
+	defer session.ExpectAnswer(l, now)()
+	return m.Drain()
 }

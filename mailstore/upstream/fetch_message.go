@@ -155,13 +155,13 @@ func (in *incomplete) clear() {
 }
 
 // readResponse reads the current FETCH response into a.current, and reports whether this message is
-// complete. Otherwise a.current is empty afterwards.
-func (a *fetchAnswer) readResponse() bool {
+// complete. Otherwise a.current is empty afterwards. first is the item that was read last, or nil.
+func (a *fetchAnswer) readResponse(first *conn.Item) bool {
 	m, position := a.current, a.messages.Position()
 	var parsed *message.Message
 	last := -1 // slot of the last item
 	invalid := false
-	for i := a.messages.Item(); i != nil; i = a.messages.Item() {
+	for i := first; i != nil; i = a.messages.Item() {
 		switch {
 		case i.Name == "UID":
 			if !a.identify(imap.UID(i.Number), position) {
@@ -274,7 +274,7 @@ func (a *fetchAnswer) readSection(slot int, i *conn.Item) (streams bool) {
 		item.Data, item.Size = io.LimitReader(i.Body, p.Size), p.Size
 	}
 	var err error
-	streams = m.uid != 0 && m.count+1 == a.request.count && !a.waitsForRepair(item.Size)
+	streams = m.uid != 0 && m.count+1 == a.request.count && !a.isEarly && !a.waitsForRepair(item.Size)
 	switch {
 	case streams:
 	case item.Size <= int64(maxHeld-len(m.buf)):

@@ -102,72 +102,112 @@ const (
 	maxStatusDelay    = 320 * time.Millisecond
 )
 
+const lookupOp = "find mailbox"
+
+// A mailboxLookup is one call of Lookup.
+type mailboxLookup struct {
+	session *session
+	name    string   // as clients see it
+	before  *box     // that had the name; may be nil
+	open    *opening // takes the place of STATUS; may be nil
+	status  conn.Status
+}
+
 // lookup is Lookup. If open is not nil, it opens the mailbox for a client instead of sending STATUS.
 func (s *Store) lookup(ctx context.Context, account mailbox.AccountID, name string, open *opening) (mailstore.Info, error) {
-	const op = "find mailbox"
-	sess := s.session(ctx, account)
-	if sess == nil {
-		return mailstore.Info{}, s.noUser(ctx, op)
-	}
-	if err := mailbox.CheckName(name); err != nil {
-		return mailstore.Info{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Err: err}
-	}
-	name, err := sess.shownName(ctx, name)
+	l, err := s.newLookup(ctx, account, name)
 	if err != nil {
 		return mailstore.Info{}, err
 	}
-	before := s.knownBoxes(sess)[sess.serverName(name)]
-	var st conn.Status
+	sess := l.session
+	serverName := l.status.Mailbox
 	var want connpool.Want
 	if open != nil {
-		want.Mailbox = sess.serverName(name)
-		isWatched := before != nil && before.currentWatcher() != nil
-		open.listsNext = !sess.qresync && !isWatched && clientSelectOf(ctx) != nil
+		l.open = open
+		want.Mailbox = serverName
+		isWatched := l.before != nil && l.before.currentWatcher() != nil
+		open.lists = !sess.qresync && !isWatched && clientSelectOf(ctx) != nil
 	}
 	err = sess.Run(ctx, want, func(c *conn.Conn) (err error) {
 		if open != nil {
-			st, err = sess.statusByOpening(ctx, c, sess.serverName(name), open)
+			l.status, err = s.statusByOpening(ctx, sess, c, serverName, open)
 		} else {
-			st, err = s.statusWithValidity(ctx, sess, c, sess.serverName(name), before != nil)
+			l.status, err = s.statusWithValidity(ctx, sess, c, serverName, l.before != nil)
 		}
-		if unexplained(err) && !isInbox(name) {
-			if there, err := listed(ctx, c, st.Mailbox); err == nil && !there {
-				return errNoBox(op)
-			}
-		}
-		return err
+		return l.explain(ctx, c, err)
 	})
-	err = boxFault(op, name, err)
+	return s.finishLookup(ctx, l, err)
+}
+
+func (s *Store) newLookup(ctx context.Context, account mailbox.AccountID, name string) (*mailboxLookup, error) {
+	sess := s.session(ctx, account)
+	if sess == nil {
+		return nil, s.noUser(ctx, lookupOp)
+	}
+	if err := mailbox.CheckName(name); err != nil {
+		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: lookupOp, Err: err}
+	}
+	name, err := sess.shownName(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	l := &mailboxLookup{session: sess, name: name, status: conn.Status{Mailbox: sess.serverName(name)}}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l.before = sess.boxes[l.status.Mailbox]
+	return l, nil
+}
+
+// explain returns err, unless that is a refusal without a reason, and the mailbox does not exist.
+func (l *mailboxLookup) explain(ctx context.Context, c *conn.Conn, err error) error {
+	if unexplained(err) && !isInbox(l.name) {
+		if there, err := listed(ctx, c, l.status.Mailbox); err == nil && !there {
+			return errNoBox(lookupOp)
+		}
+	}
+	return err
+}
+
+// finishLookup records the server's answer, or its failure err. The caller must hold no connection.
+func (s *Store) finishLookup(ctx context.Context, l *mailboxLookup, err error) (mailstore.Info, error) {
+	sess := l.session
+	st := &l.status
+	err = boxFault(lookupOp, l.name, err)
 	if err != nil {
 		missing := mailbox.KindOf(err) == mailbox.NonExistent
-		if missing && isBelowInbox(name) && sess.inboxNames.Load() == nil {
+		if missing && isBelowInbox(l.name) && sess.inboxNames.Load() == nil {
 			// The list shows whether the server spells INBOX in another way.
-			_, err := s.Names(ctx, account)
-			if err == nil && sess.serverName(name) != st.Mailbox {
-				return s.lookup(ctx, account, name, open)
+			_, err := s.Names(ctx, sess.id)
+			if err == nil && sess.serverName(l.name) != st.Mailbox {
+				return s.lookup(ctx, sess.id, l.name, l.open)
 			}
 		}
-		if missing && before != nil {
-			s.gone(before, mailbox.EventDeleted)
+		if missing && l.before != nil {
+			s.gone(l.before, mailbox.EventDeleted)
 		}
 		return mailstore.Info{}, err
 	}
-	b := s.learn(sess, st.Mailbox, &st.Data)
+	data := st.Data // a copy, because the mailbox keeps it
+	b := s.learn(sess, st.Mailbox, &data)
 	if b == nil {
-		return mailstore.Info{}, s.noUser(ctx, op)
+		return mailstore.Info{}, s.noUser(ctx, lookupOp)
 	}
-	if open != nil {
-		b.opened(ctx, open)
-	}
-	if client := clientSelectOf(ctx); client != nil && open != nil {
-		client.foundIn = b
+	if o := l.open; o != nil {
+		b.opened(ctx, o)
+		if client := clientSelectOf(ctx); client != nil {
+			client.foundIn = b
+		}
+		if o.listing != nil {
+			s.keepListing(ctx, b, o.listing)
+			o.listing = nil
+		}
 	}
 	// If no connection watches this mailbox, or the watcher has not noticed the latest changes, some
 	// changes are unknown. Find them now, because a client may be about to select the mailbox.
-	if b.isPolled() || b.mirrorLacks(&st.Data) {
+	if b.isPolled() || b.mirrorLacks(&data) {
 		b.resync(ctx, nil)
 	}
-	return sess.info(b, &st.Data), nil
+	return sess.info(b, &data), nil
 }
 
 // statusWithValidity sends STATUS, and further commands if the answer has no usable UIDVALIDITY. existed
@@ -195,16 +235,22 @@ func (s *Store) statusWithValidity(
 	return st, err
 }
 
-// statusByOpening runs o, and returns its answer as a status. With QRESYNC it also lists the messages,
-// which a tracker will need next. Otherwise the mailbox's watcher lists them.
-func (sess *session) statusByOpening(ctx context.Context, c *conn.Conn, serverName string, o *opening) (conn.Status, error) {
+// statusByOpening runs o, and returns its answer as a status. It also lists the messages, which a
+// tracker will need next, unless the mailbox has a mirror.
+func (s *Store) statusByOpening(ctx context.Context, sess *session, c *conn.Conn, serverName string, o *opening) (conn.Status, error) {
 	mustEnable := sess.can(imap.CapCondStore) && !sess.qresync
-	*o = opening{sel: conn.Select{Mailbox: serverName, ReadOnly: o.sel.ReadOnly, CondStore: mustEnable}, listsNext: o.listsNext}
+	*o = opening{sel: conn.Select{Mailbox: serverName, ReadOnly: o.sel.ReadOnly, CondStore: mustEnable}, lists: o.lists}
 	if sess.qresync && clientSelectOf(ctx) != nil {
 		o.all = listOfUIDs()
 	}
 	st := conn.Status{Mailbox: serverName}
-	if err := o.run(ctx, c); err != nil {
+	var err error
+	if o.lists {
+		err = s.openAndList(ctx, sess, c, o)
+	} else {
+		err = o.run(ctx, c)
+	}
+	if err != nil {
 		return st, err
 	}
 	st.Data = o.status(sess)
@@ -216,7 +262,8 @@ func (sess *session) statusByOpening(ctx context.Context, c *conn.Conn, serverNa
 	// changes nothing else in an empty mailbox. But a connection that stayed after it would take \Recent
 	// from new messages.
 	sel := conn.Select{Mailbox: serverName}
-	err := c.Do(ctx, &sel, &conn.Select{Mailbox: serverName, ReadOnly: true})
+	o.listing = nil
+	err = c.Do(ctx, &sel, &conn.Select{Mailbox: serverName, ReadOnly: true})
 	if err == nil && !sel.NoUIDValidity {
 		st.Data.UIDValidity = sel.UIDValidity
 	}

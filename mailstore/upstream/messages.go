@@ -7,7 +7,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
@@ -17,6 +16,10 @@ import (
 // maxSet bounds the length of the UID set in one command, in octets: servers accept lines of 8,192
 // octets (RFC 7162 §4). Other long arguments take a part of it.
 const maxSet = 8000
+
+// maxSets bounds the UID sets of all commands in one write, in octets. Nothing is read meanwhile, so the
+// commands must fit into the buffers of the sockets while the server waits to send a long answer.
+const maxSets = 4 * maxSet
 
 // fitsCommand reports whether the text of a set has at most size octets.
 func fitsCommand(uids imap.UIDSet, size int) bool {
@@ -56,69 +59,6 @@ func (s *Store) Page(
 func (s *Store) Body(context.Context, mailbox.ID, imap.UID) (mailstore.Body, error) {
 	const text = "messages can only be read from their server, by FETCH"
 	return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "read message", Text: text}
-}
-
-// Append implements mailstore.Messages. It accepts several messages only if the server has
-// MULTIAPPEND (RFC 3502).
-func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.Incoming) (mailstore.Appended, error) {
-	const op = "append"
-	b, err := s.box(ctx, id, op)
-	if err != nil {
-		return mailstore.Appended{}, err
-	}
-	if len(messages) == 0 || len(messages) > 1 && !b.session.can(imap.CapMultiAppend) {
-		return mailstore.Appended{}, &mailbox.Error{
-			Kind: mailbox.Cannot,
-			Op:   op,
-			Text: "the server accepts only one message at a time",
-		}
-	}
-	flags := mailbox.Flags{}
-	for _, m := range messages {
-		if err := b.checkAppend(m); err != nil {
-			return mailstore.Appended{}, err
-		}
-		flags = flags.Union(m.Flags)
-	}
-	cmd, before := appendCommand(b, messages, true), b.status.Load()
-	w := s.newSideWrite(ctx, b.session)
-	w.target = b.name
-	leaveExamined := func(l *connpool.Lease) (mayBeDead bool, err error) {
-		// Courier refuses APPEND to a mailbox selected by EXAMINE. Dovecot is known to accept it.
-		sel := l.Selected()
-		switch {
-		case !sel.ReadOnly || sel.Name != b.name || l.IsDovecot():
-			return l.Used, nil
-		case l.Caps().Has(imap.CapUnselect): // SELECT would take \Recent from the client's own SELECT
-			return false, conn.IgnoreRefusal(l.Do(ctx, &conn.Unselect{}))
-		}
-		return s.selectBox(ctx, b, l.Conn, selectWritable)
-	}
-	reported := false // to the mailbox's watcher
-	run := func(c *conn.Conn) error {
-		isFollowed := b.backlogOn(c).isPending()
-		exists := c.Exists()
-		w.do(ctx, c, cmd)
-		if refusesKeywords(cmd.Err, flags) {
-			cmd = appendCommand(b, messages, false)
-			w.do(ctx, c, cmd)
-		}
-		reported = isFollowed && b.expectAppended(c, exists, cmd.UIDs)
-		return cmd.Err
-	}
-	err = b.session.write(ctx, writeRequest{op: op, need: w.need(), repetition: atMostOnce, prepare: leaveExamined, run: run})
-	if mailbox.KindOf(err) == mailbox.NonExistent {
-		s.gone(b, mailbox.EventDeleted)
-	}
-	if outcomeUnknown(err) {
-		s.resyncAfterWrite(ctx, b, nil)
-	}
-	if err != nil {
-		return mailstore.Appended{}, err
-	}
-	out := s.appended(ctx, b, before, cmd)
-	s.announceAdded(b, out.UIDs, reported)
-	return out, nil
 }
 
 // appended returns the result of an APPEND to a mailbox with this earlier status. It has no

@@ -22,6 +22,7 @@ func (f *mirrorSyncer) baseline() *mirror.Baseline {
 		Credential: f.box.session.Credential.Key(),
 		ModSeq:     f.listedModSeq,
 		Fetched:    f.fetchedAll,
+		Defined:    f.defined,
 	})
 }
 
@@ -39,33 +40,121 @@ func (f *mirrorSyncer) isLarge() bool {
 	return n >= mirror.LargeMailbox
 }
 
-// compare fills the new listing from the mirror, or else from the cache, and applies the server's
-// changes. If neither matches the server's messages, the listing stays empty, so that all messages are
-// fetched. New messages are always left to catchUp.
-func (f *mirrorSyncer) compare(ctx context.Context, c *conn.Conn, s *conn.Select) error {
-	listed := f.m.ModSeq() > 0
+// findBaseline returns the mirror's messages, or else the cached ones. It returns nil if there are none, or if
+// all messages must be fetched.
+func (f *mirrorSyncer) findBaseline() *mirror.Baseline {
 	var base *mirror.Baseline
 	switch {
-	case !listed:
+	case f.m.ModSeq() == 0:
 		base = f.cache.baseline(f.box.cacheKey())
 	case f.listedModSeq > 0 || f.isLarge():
 		base = f.baseline()
 	}
-	if base == nil {
-		return nil
-	}
-	known := base.UIDs()
-	trusted := known
-	if base.Credential != f.box.session.Credential.Key() {
-		// It is only a guess, of which the server must confirm each UID and flag.
+	if base != nil && !f.hasMade(base) {
 		guess := *base
 		guess.ModSeq = 0
-		base, trusted = &guess, nil
+		base = &guess
 	}
+	if base == nil || !base.Suits(base.Expected()) {
+		return nil
+	}
+	return base
+}
+
+// hasMade reports whether base is from the syncer's credential. Otherwise it is only a guess, of which the
+// server must confirm each UID and flag.
+func (f *mirrorSyncer) hasMade(base *mirror.Baseline) bool {
+	return base.Credential == f.box.session.Credential.Key()
+}
+
+// A comparison has the searches that show how a mailbox differs from a baseline.
+type comparison struct {
+	base  *mirror.Baseline
+	known imap.UIDSet // the messages of base
+	uids  conn.Search
+	// onlyOthers means that uids leaves out the range of the known messages.
+	onlyOthers bool
+	flags      []*flagSearch // none if the server has mod-sequences
+}
+
+// A flagSearch finds the messages that have a flag, or those that lack it.
+type flagSearch struct {
+	conn.Search
+	flag     imap.Flag
+	expected imap.UIDSet
+}
+
+func (f *mirrorSyncer) newComparison(base *mirror.Baseline) *comparison {
+	q := &comparison{base: base, known: base.UIDs(), uids: *listOfUIDs()}
+	q.onlyOthers = f.hasMade(base) && uidset.Count(q.known) >= mirror.LargeMailbox
+	if q.onlyOthers {
+		// A server that shows only the latest messages replaces an expunged one by an older one.
+		var others imap.UIDSet
+		if first := q.known[0].Start; first > 1 {
+			others = append(others, imap.UIDRange{Start: 1, Stop: first - 1})
+		}
+		others = append(others, imap.UIDRange{Start: base.UIDNext}) // up to "*": UIDNEXT may be outdated
+		q.uids.Key = wire.SearchSet{Set: others}
+	}
+	return q
+}
+
+// searches returns the searches that can be sent before the answer to SELECT.
+func (q *comparison) searches() []*conn.Search {
+	return append([]*conn.Search{&q.uids}, q.addFlags(q.base.Expected())...)
+}
+
+// addFlags adds and returns the searches that the comparison still lacks for a mailbox with this answer.
+func (q *comparison) addFlags(s *conn.Select) (added []*conn.Search) {
+	if q.base.ModSeq > 0 {
+		return nil
+	}
+	for _, flag := range q.base.SearchedFlags(s) {
+		if slices.ContainsFunc(q.flags, func(other *flagSearch) bool { return other.flag == flag }) {
+			continue
+		}
+		search := &flagSearch{flag: flag, expected: q.base.UIDsWith(flag)}
+		search.Key = wire.SearchFlag(flag)
+		if uidset.Count(search.expected) > uidset.Count(q.known)/2 { // the opposite has the shorter answer
+			search.Key = wire.SearchNot{Key: search.Key}
+			search.expected = uidset.Subtract(q.known, search.expected)
+		}
+		q.flags = append(q.flags, search)
+		added = append(added, &search.Search)
+	}
+	return added
+}
+
+// findUIDs returns the UIDs of the selected mailbox.
+func (q *comparison) findUIDs(ctx context.Context, c *conn.Conn, s *conn.Select) (imap.UIDSet, error) {
+	all := &q.uids
+	if q.onlyOthers {
+		// If the known messages and the others add up to the count, none was expunged.
+		uids := uidset.Merge(slices.Concat(q.known, q.uids.UIDs))
+		if uidset.Count(uids) == s.Exists && s.UIDNext >= q.base.UIDNext && !q.uids.Truncated {
+			return uids, nil
+		}
+		all = listOfUIDs()
+		if err := c.Do(ctx, all); err != nil {
+			return nil, err
+		}
+	}
+	if all.Truncated {
+		return nil, mirror.ErrContradiction
+	}
+	return all.UIDs, nil
+}
+
+// compare fills the new listing from the baseline, and applies the server's changes. If the baseline does
+// not match the server's messages, the listing stays empty, so that all messages are fetched.
+func (f *mirrorSyncer) compare(ctx context.Context, c *conn.Conn, q *comparison) error {
+	l := f.building
+	s := &l.answer
+	base := q.base
 	if !base.Suits(s) {
 		return nil
 	}
-	uids, err := findUIDs(ctx, c, s, trusted, base.UIDNext)
+	uids, err := q.findUIDs(ctx, c, s)
 	if err != nil && c.Err() != nil {
 		return err
 	}
@@ -73,21 +162,22 @@ func (f *mirrorSyncer) compare(ctx context.Context, c *conn.Conn, s *conn.Select
 	// SEARCH has omitted some messages, or the count has changed meanwhile, and the sequence
 	// numbers are unclear.
 	n := uidset.Count(uids)
-	if err != nil || f.renumbered || n != s.Exists || n > 0 && uids[len(uids)-1].Stop >= s.UIDNext {
+	disturbed := l.renumbered || len(l.reported) == maxReportedRows
+	if err != nil || disturbed || n != s.Exists || n > 0 && uids[len(uids)-1].Stop >= s.UIDNext {
 		return nil
 	}
 	remaining := below(uids, base.UIDNext)
 	// If the mirror has missed an expunge, it may have given later flags to the wrong messages.
-	missedExpunge := listed && !slices.Equal(known, remaining)
-	if missedExpunge && f.byNumber && base.ModSeq > 0 || len(uidset.Subtract(remaining, known)) > 0 {
+	missedExpunge := f.m.ModSeq() > 0 && !slices.Equal(q.known, remaining)
+	if missedExpunge && f.byNumber && base.ModSeq > 0 || len(uidset.Subtract(remaining, q.known)) > 0 {
 		return nil
 	}
-	base.CopyTo(f.building, remaining)
-	f.buildingFetched = base.Fetched
+	base.CopyTo(l.messages, remaining)
+	l.fetched = base.Fetched
 	if base.ModSeq > 0 { // RFC 7162 §3.1.4.1
-		err = f.fetch(ctx, c, f.building, conn.Fetch{UIDs: imap.UIDSet{{Start: 1}}, ChangedSince: base.ModSeq}, nil)
+		err = f.fetch(ctx, c, l, conn.Fetch{UIDs: imap.UIDSet{{Start: 1}}, ChangedSince: base.ModSeq}, nil)
 	} else {
-		err = f.compareFlags(ctx, c, base, remaining, base.SearchedFlags(s))
+		err = f.fetchDiffering(ctx, c, q, uids)
 	}
 	if f.desynced || err != nil && c.Err() == nil { // the server cannot list only the changes
 		return mirror.ErrContradiction
@@ -95,68 +185,30 @@ func (f *mirrorSyncer) compare(ctx context.Context, c *conn.Conn, s *conn.Select
 	return err
 }
 
-// findUIDs returns the UIDs of the selected mailbox. known are those at a time when UIDNEXT was next.
-func findUIDs(ctx context.Context, c *conn.Conn, s *conn.Select, known imap.UIDSet, next imap.UID) (imap.UIDSet, error) {
-	// If the known messages and those outside their range add up to the count, none was expunged. A
-	// server that shows only the latest messages replaces an expunged one by an older one.
-	if uidset.Count(known) >= mirror.LargeMailbox && s.UIDNext >= next {
-		var outside imap.UIDSet
-		if first := known[0].Start; first > 1 {
-			outside = append(outside, imap.UIDRange{Start: 1, Stop: first - 1})
-		}
-		outside = append(outside, imap.UIDRange{Start: next}) // up to "*": UIDNEXT may be outdated
-		others, err := searchUIDs(ctx, c, wire.SearchSet{Set: outside})
-		if err != nil {
-			return nil, err
-		}
-		uids := uidset.Merge(slices.Concat(known, others))
-		if uidset.Count(uids) == s.Exists {
-			return uids, nil
+// fetchDiffering fetches the messages among uids that are new, or whose flags differ from the baseline.
+func (f *mirrorSyncer) fetchDiffering(ctx context.Context, c *conn.Conn, q *comparison, uids imap.UIDSet) error {
+	l := f.building
+	for _, row := range l.reported { // they may be newer than the searches
+		if err := l.messages.Update(&conn.Update{Kind: conn.Fetched, Row: row}, nil); err != nil {
+			return err
 		}
 	}
-	return searchUIDs(ctx, c, wire.SearchAnd{})
-}
-
-func searchUIDs(ctx context.Context, c *conn.Conn, key wire.SearchKey) (imap.UIDSet, error) {
-	search := &conn.Search{Key: key}
-	if err := c.Do(ctx, search); err != nil {
-		return nil, err
-	}
-	if search.Truncated {
-		return nil, mirror.ErrContradiction
-	}
-	return search.UIDs, nil
-}
-
-// compareFlags searches for each flag, and fetches the messages among uids for which the result differs
-// from base.
-func (f *mirrorSyncer) compareFlags(ctx context.Context, c *conn.Conn, base *mirror.Baseline, uids imap.UIDSet, flags []imap.Flag) error {
-	searches := make([]conn.Search, len(flags))
-	commands := make([]conn.Command, len(flags))
-	expected := make([]imap.UIDSet, len(flags))
-	for i, flag := range flags {
-		searches[i].Key = wire.SearchFlag(flag)
-		expected[i] = uidset.Intersect(base.UIDsWith(flag), uids)
-		if uidset.Count(expected[i]) > uidset.Count(uids)/2 { // the opposite has the shorter answer
-			searches[i].Key = wire.SearchNot{Key: searches[i].Key}
-			expected[i] = uidset.Subtract(uids, expected[i])
+	if newKeywords := q.addFlags(&l.answer); len(newKeywords) > 0 {
+		if err := c.SearchAll(ctx, newKeywords); err != nil {
+			return err
 		}
-		commands[i] = &searches[i]
 	}
-	if err := c.Do(ctx, commands...); err != nil {
-		return err
-	}
-	var differing imap.UIDSet
-	for i := range searches {
-		if searches[i].Truncated {
+	differing := uidset.Subtract(uids, q.known)
+	for _, search := range q.flags {
+		if search.Truncated {
 			return mirror.ErrContradiction
 		}
-		found := uidset.Intersect(searches[i].UIDs, uids)
-		differing = append(differing, uidset.Subtract(found, expected[i])...)
-		differing = append(differing, uidset.Subtract(expected[i], found)...)
+		differing = append(differing, uidset.Subtract(search.UIDs, search.expected)...)
+		differing = append(differing, uidset.Subtract(search.expected, search.UIDs)...)
 	}
-	for set := range conn.Pieces(uidspan.Join(uidset.Merge(differing), gapsIn(uids)), maxSet) {
-		if err := f.fetch(ctx, c, f.building, conn.Fetch{UIDs: set}, nil); err != nil {
+	differing = uidset.Intersect(uidset.Merge(differing), uids)
+	for set := range conn.Pieces(uidspan.Join(differing, gapsIn(uids)), maxSet) {
+		if err := f.fetch(ctx, c, l, conn.Fetch{UIDs: set}, nil); err != nil {
 			return err
 		}
 	}

@@ -24,8 +24,8 @@ type mirrorSource struct {
 // epochs do not show which data are newer. So the snapshot must not be older than the call.
 func (o *mirrorSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error) {
 	read := o.resynced
-	if client := clientSelectOf(ctx); client != nil && client.opening != nil && client.opening.listsNext {
-		read = o.listed // the watcher has begun after the client's command
+	if client := clientSelectOf(ctx); client != nil && client.opening != nil && client.opening.lists {
+		read = o.listed // the listing has begun with the client's command, or later
 	}
 	m, err := read(ctx, "read mailbox")
 	if err != nil {
@@ -83,15 +83,17 @@ func (o *mirrorSource) resynced(ctx context.Context, op string) (*mirror.Mirror,
 }
 
 // newSyncer implements changeSource. Each syncer has a new mirror, and so a new epoch.
-func (o *mirrorSource) newSyncer() syncer {
+func (o *mirrorSource) newSyncer() syncer { return newMirrorSyncer(o.box, o.store.cache) }
+
+func newMirrorSyncer(b *box, c *cache) *mirrorSyncer {
 	m := mirror.New(mirror.Options{
-		Mailbox:     o.box.ID,
-		Account:     o.box.Account,
-		UIDValidity: o.box.uidValidity,
+		Mailbox:     b.ID,
+		Account:     b.Account,
+		UIDValidity: b.uidValidity,
 		Start:       mailbox.ModSeq(time.Now().UnixMicro()),
-		HasLabels:   o.box.session.can(capGmail),
+		HasLabels:   b.session.can(capGmail),
 	})
-	return &mirrorSyncer{box: o.box, m: m, cache: o.store.cache}
+	return &mirrorSyncer{box: b, m: m, cache: c}
 }
 
 // mirror returns the mailbox's watcher and mirror, or nil if the session does not watch it.

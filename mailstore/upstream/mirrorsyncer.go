@@ -28,20 +28,17 @@ type mirrorSyncer struct {
 	cache *cache
 
 	// Only the watcher's goroutine uses these fields.
-	building   *mirror.List // a listing in progress, to which sequence numbers refer
-	examining  bool         // responses still concern the mailbox selected before
-	refreshing bool         // begin or refresh is running, and handles news itself
-	desynced   bool         // sequence numbers are not understood: list all again
-	renumbered bool         // messages came or went since the mailbox was selected for the listing
+	building   *messageListing // in progress; sequence numbers refer to it
+	refreshing bool            // begin or refresh is running, and handles news itself
+	desynced   bool            // sequence numbers are not understood: list all again
 	// byNumber means that the mirror has taken flags by sequence number alone since the last listing.
 	byNumber bool
 	// listedModSeq is the server's HIGHESTMODSEQ when the last complete listing began. Messages
 	// whose mod-sequence is not higher still have the listed flags. listedModSeq is 0 if the server
 	// has no mod-sequences.
 	listedModSeq mailbox.ModSeq
-	// fetchedAll is when the flags of all messages were last fetched. buildingFetched is the same for
-	// the listing in progress.
-	fetchedAll, buildingFetched time.Time
+	fetchedAll   time.Time     // when the flags of all messages were last fetched
+	defined      mailbox.Flags // in the mailbox, at the last listing
 }
 
 func (f *mirrorSyncer) begin(ctx context.Context, c *conn.Conn) (*mailbox.Change, error) {
@@ -54,7 +51,7 @@ func (f *mirrorSyncer) begin(ctx context.Context, c *conn.Conn) (*mailbox.Change
 }
 
 func (f *mirrorSyncer) update(u conn.Update) bool {
-	if f.examining || f.desynced { // sequence numbers mean nothing any more
+	if f.desynced || f.building != nil && !f.building.isOpen() { // sequence numbers mean nothing now
 		return false
 	}
 	f.byNumber = f.byNumber || u.Kind == conn.Fetched && u.Row.UID == 0
@@ -64,8 +61,7 @@ func (f *mirrorSyncer) update(u conn.Update) bool {
 	case u.Kind == conn.Notice && u.Code == "UIDVALIDITY":
 		err = mirror.ErrContradiction // UIDVALIDITY has changed, or was not reported by EXAMINE
 	case f.building != nil:
-		f.renumbered = f.renumbered || u.Kind == conn.Exists || u.Kind == conn.Expunged || u.Kind == conn.Vanished
-		err = f.building.Update(&u, func(imap.UID) {})
+		err = f.building.update(&u)
 	default:
 		news, err = f.m.Update(&u)
 	}
@@ -132,88 +128,7 @@ func (r *uidRecorder) AddRow(row *conn.Row) error {
 	return r.rowTarget.AddRow(row)
 }
 
-// list selects the mailbox and reads its messages into the mirror. If trusted is set, no response
-// has contradicted the mirror. Then list asks only for the changes since an earlier listing, if
-// that is possible.
-func (f *mirrorSyncer) list(ctx context.Context, c *conn.Conn, trusted bool) error {
-	defer func() { f.building = nil }()
-	for try := 1; ; try++ {
-		s, err := f.examine(ctx, c)
-		if err != nil {
-			return err
-		}
-		f.building = mirror.NewList(s.Exists, s.UIDNext)
-		f.buildingFetched = time.Now()
-		f.desynced = false
-		f.renumbered = false
-		if trusted && try == 1 {
-			err = f.compare(ctx, c, s)
-		}
-		if err == nil {
-			err = f.catchUp(ctx, c, f.building)
-		}
-		if err == nil {
-			return f.finishListing(s)
-		}
-		if !errors.Is(err, mirror.ErrContradiction) {
-			return err
-		}
-		f.desynced = true
-		if try == listTries {
-			return &mailbox.Error{Kind: mailbox.Unavailable, Op: "list messages", Err: mirror.ErrContradiction}
-		}
-	}
-}
-
-// finishListing moves the complete listing into the mirror.
-func (f *mirrorSyncer) finishListing(s *conn.Select) error {
-	if err := f.m.Replace(f.building); err != nil {
-		return err
-	}
-	f.box.findRecentIn(f.building)
-	f.listedModSeq = s.HighestModSeq
-	f.byNumber = false
-	f.fetchedAll = f.buildingFetched
-	if f.isLarge() {
-		f.cache.putBaseline(f.box.cacheKey(), f.baseline())
-	}
-	return nil
-}
-
-// examine selects the mailbox. If a client has selected it for changes on c, it stays so.
-func (f *mirrorSyncer) examine(ctx context.Context, c *conn.Conn) (*conn.Select, error) {
-	f.building, f.examining = nil, true
-	defer func() { f.examining = false }()
-	condStore := c.Caps().Has(imap.CapCondStore)
-	readOnly := !isWritable(c, f.box.name)
-	s := &conn.Select{Mailbox: f.box.name, ReadOnly: readOnly, CondStore: condStore}
-	if err := c.Do(ctx, s); err != nil {
-		return nil, err
-	}
-	if s.UIDNext == 0 {
-		// Courier sends UIDNEXT only with STATUS. Select the mailbox again after STATUS, so that
-		// UIDNEXT is older than the listing. Otherwise a message that arrives between SELECT and
-		// STATUS would count as known.
-		st := conn.Status{Mailbox: f.box.name, Items: conn.StatusUIDNext}
-		s = &conn.Select{Mailbox: f.box.name, ReadOnly: readOnly, CondStore: condStore}
-		if err := c.Do(ctx, &st, s); err != nil && (s.Err != nil || c.Err() != nil) {
-			return nil, err
-		}
-		s.UIDNext = st.Data.UIDNext
-	}
-	if s.UIDValidity != f.box.uidValidity {
-		return nil, ErrUIDValidity
-	}
-	if s.NoExists {
-		s.Exists = 1 // so that the listing finds out
-	}
-	if s.NoModSeq || !condStore { // Yahoo sends HIGHESTMODSEQ, but refuses CHANGEDSINCE
-		s.HighestModSeq = 0
-	}
-	return s, nil
-}
-
-// A rowTarget receives the rows of a listing. It is a mirror.List or a mirror.Mirror.
+// A rowTarget receives the rows of a listing. It is a messageListing, its mirror.List, or a mirror.Mirror.
 type rowTarget interface {
 	// Known returns the number of messages with known UIDs, the number of all messages, and the
 	// highest known UID.

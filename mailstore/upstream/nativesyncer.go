@@ -17,6 +17,7 @@ type nativeSyncer struct {
 
 	// The reports since the last resync. Only the watcher's goroutine uses these fields.
 	rows    []conn.Row
+	counted bool // they have EXISTS
 	mustAsk bool // they have more than the rows
 
 	mu    sync.Mutex
@@ -38,7 +39,7 @@ func (f *nativeSyncer) continueOn(c *conn.Conn) (possible, behind bool) {
 	if known == 0 || reported < known {
 		return false, false
 	}
-	f.mustAsk = f.mustAsk || reported > known
+	f.mustAsk = f.mustAsk || f.counted || reported > known
 	return true, f.mustAsk
 }
 
@@ -48,7 +49,9 @@ func (f *nativeSyncer) update(u conn.Update) bool {
 		return false // a client on this node has written it
 	case u.Kind == conn.Fetched && len(f.rows) < maxReportedRows:
 		f.rows = append(f.rows, u.Row)
-	case u.Kind == conn.Fetched, u.Kind == conn.Exists, u.Kind == conn.Expunged:
+	case u.Kind == conn.Exists:
+		f.counted = true
+	case u.Kind == conn.Fetched, u.Kind == conn.Expunged:
 		f.mustAsk = true
 	case u.Kind == conn.Vanished && !u.Earlier, u.Kind == conn.Notice && u.Code == "UIDVALIDITY":
 		f.mustAsk = true
@@ -59,10 +62,11 @@ func (f *nativeSyncer) update(u conn.Update) bool {
 }
 
 func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, scope refreshScope, written imap.UIDSet) (*mailbox.Change, error) {
-	rows, mustAsk := f.rows, f.mustAsk
+	rows, counted, mustAsk := f.rows, f.counted, f.mustAsk
 	f.rows = nil
+	f.counted = false
 	f.mustAsk = false
-	if scope == reportedChanges && !mustAsk && len(rows)+len(written) == 0 {
+	if scope == reportedChanges && !mustAsk && !counted && len(rows)+len(written) == 0 {
 		return nil, nil
 	}
 	f.mu.Lock()
@@ -75,7 +79,8 @@ func (f *nativeSyncer) refresh(ctx context.Context, c *conn.Conn, scope refreshS
 		case scope == allChanges || reported < f.n.at().modseq:
 		case reported == known.ModSeq && len(written) == 0:
 			return f.n.reportedState(c), nil
-		case !mustAsk && areAllChanges(rows, known, reported):
+		case !mustAsk && !counted && areAllChanges(rows, known, reported),
+			!mustAsk && counted && f.includeNewMessages(rows, known, c):
 			s = f.n.reportedState(c)
 			s.Changed = rows
 		default:
@@ -112,6 +117,19 @@ func areAllChanges(rows []conn.Row, known Known, upTo mailbox.ModSeq) bool {
 		}
 	}
 	return len(found) > 0 && known.ModSeq+mailbox.ModSeq(len(found)) == upTo
+}
+
+// includeNewMessages is areAllChanges after EXISTS. The rows must also have each new message.
+func (f *nativeSyncer) includeNewMessages(rows []conn.Row, known Known, c *conn.Conn) bool {
+	added := map[imap.UID]bool{}
+	for _, r := range rows {
+		if r.UID >= known.UIDNext {
+			added[r.UID] = true
+		}
+	}
+	before := f.n.at()
+	hasAll := before.modseq == known.ModSeq && before.messages+uint32(len(added)) == c.Exists()
+	return hasAll && areAllChanges(rows, Known{ModSeq: known.ModSeq, UIDNext: c.UIDNext()}, f.n.reportedOn(c))
 }
 
 // selectAgain selects the mailbox, for changes if it was selected so before.

@@ -24,8 +24,9 @@ type opening struct {
 	// arrived since are not recent any more: the server has reported them to this connection.
 	again       bool
 	firstRecent imap.UID // 0 if no message is recent, or the server does not say which
-	// listsNext means that a new watcher is about to list the messages, and so finds the first recent one.
-	listsNext bool
+	// lists means that the mailbox needs a new mirror, so that its messages are listed too; see openAndList.
+	lists   bool
+	listing *firstListing // until the mailbox has it
 }
 
 func listOfUIDs() *conn.Search { return &conn.Search{Key: wire.SearchAnd{}} }
@@ -66,7 +67,7 @@ func (o *opening) firstRecentNumber() uint32 {
 // have the UID.
 func (o *opening) findRecent(ctx context.Context, c *conn.Conn) error {
 	number := o.firstRecentNumber()
-	if number == 0 || o.listsNext {
+	if number == 0 {
 		return nil
 	}
 	if uids, whole := o.messages(); whole {
@@ -119,11 +120,7 @@ func (b *box) opened(ctx context.Context, o *opening) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.recentNumber = 0
 	switch {
-	case o.listsNext && o.firstRecentNumber() > 0:
-		b.recentFrom = unlistedUID
-		b.recentNumber = o.firstRecentNumber()
 	case o.firstRecent > 0:
 		b.recentFrom = o.firstRecent
 		b.recentTo = max(o.sel.UIDNext, b.recentFrom+1)
@@ -143,13 +140,8 @@ const unlistedUID = math.MaxUint32
 func (b *box) findRecentIn(list *mirror.List) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.recentFrom != unlistedUID {
-		return
-	}
-	b.recentFrom = max(list.UIDNext(), 1)
-	if uid, known := list.UID(b.recentNumber); known {
-		b.recentFrom = uid
-		b.recentTo = list.UIDNext()
+	if b.recentFrom == unlistedUID {
+		b.recentFrom = max(list.UIDNext(), 1)
 	}
 }
 

@@ -76,6 +76,8 @@ func (r remote) Alerts(cursor uint32) (texts []string, next uint32) {
 	return texts, next
 }
 
+const passOp = "pass a command on"
+
 // A passing is the way of one command to the account's server.
 type passing struct {
 	mailstore.Passed
@@ -95,28 +97,14 @@ type passing struct {
 func (s *Store) Pass(
 	ctx context.Context, account mailbox.AccountID, command mailstore.Passed, to io.Writer,
 ) (mailstore.PassedReply, error) {
-	const op = "pass a command on"
-	p := passing{Passed: command, store: s, session: s.session(ctx, account), to: to}
-	if p.session == nil {
-		return mailstore.PassedReply{}, s.noUser(ctx, op)
+	p, err := s.newPassing(ctx, account, command, to)
+	if err != nil {
+		return mailstore.PassedReply{}, err
 	}
-	p.names, p.shares = harmless[p.Name]
-	p.Arguments = p.session.serverArguments(p.names, p.Arguments, p.UTF8)
-	if (!p.shares || p.Name == "STATUS" || p.Name == "UID STORE") && !p.Selected.IsZero() {
-		var err error
-		p.selected, err = s.box(ctx, p.Selected, op)
-		if err != nil {
-			return mailstore.PassedReply{}, err
-		}
-	}
-	if p.Name == "STATUS" && p.selected != nil && !conn.SameName(p.firstName(), p.selected.name) {
-		p.selected = nil
-	}
-	p.write = s.newSideWrite(clientbox.With(ctx, p.Selected), p.session)
 	for {
 		l, err := p.session.GetFor(ctx, p.need())
 		if err != nil {
-			return mailstore.PassedReply{}, Fault(op, err, false)
+			return mailstore.PassedReply{}, Fault(passOp, err, false)
 		}
 		x, err := p.run(ctx, l)
 		stale := l.Stale(ctx)
@@ -125,9 +113,30 @@ func (s *Store) Pass(
 		}
 		l.Release()
 		if !stale || x.Answered || !p.shares { // only harmless commands may run twice
-			return p.reply(ctx, x, Fault(op, err, !p.shares))
+			return p.reply(ctx, x, Fault(passOp, err, !p.shares))
 		}
 	}
+}
+
+func (s *Store) newPassing(ctx context.Context, account mailbox.AccountID, command mailstore.Passed, to io.Writer) (*passing, error) {
+	p := &passing{Passed: command, store: s, session: s.session(ctx, account), to: to}
+	if p.session == nil {
+		return nil, s.noUser(ctx, passOp)
+	}
+	p.names, p.shares = harmless[p.Name]
+	p.Arguments = p.session.serverArguments(p.names, p.Arguments, p.UTF8)
+	if (!p.shares || p.Name == "STATUS" || p.Name == "UID STORE") && !p.Selected.IsZero() {
+		var err error
+		p.selected, err = s.box(ctx, p.Selected, passOp)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if p.Name == "STATUS" && p.selected != nil && !conn.SameName(p.firstName(), p.selected.name) {
+		p.selected = nil
+	}
+	p.write = s.newSideWrite(clientbox.With(ctx, p.Selected), p.session)
+	return p, nil
 }
 
 // need returns the request for the command's connection.
@@ -143,15 +152,19 @@ func (p *passing) need() connpool.Need {
 	return need
 }
 
-// run runs the command on a connection.
-func (p *passing) run(ctx context.Context, l *connpool.Lease) (*conn.Raw, error) {
-	x := &conn.Raw{
+func (p *passing) command() *conn.Raw {
+	return &conn.Raw{
 		Command:   p.Name,
 		Arguments: p.Arguments,
 		To:        p.to,
 		UTF8:      p.UTF8,
 		Local:     func(name string) string { return p.session.clientName(swapDelimiters(name, p.session.delimiter)) },
 	}
+}
+
+// run runs the command on a connection.
+func (p *passing) run(ctx context.Context, l *connpool.Lease) (*conn.Raw, error) {
+	x := p.command()
 	if p.byUID() {
 		if _, err := p.store.selectBox(ctx, p.selected, l.Conn, selectMode(p.ReadOnly)); err != nil {
 			return x, err

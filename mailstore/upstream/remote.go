@@ -25,6 +25,7 @@ type remote struct {
 var (
 	_ mailstore.CredentialScoped = remote{}
 	_ contract.Mailboxes         = remote{}
+	_ contract.Batcher           = remote{}
 	_ contract.Messages          = (*fetcher)(nil)
 	_ contract.Answer            = (*fetchAnswer)(nil)
 	_ contract.Passer            = (*Store)(nil)

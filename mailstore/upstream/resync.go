@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -64,6 +65,20 @@ func (b *box) resyncFor(ctx context.Context, r resyncRequest) *mailbox.Change {
 func (s *Store) resyncAfterWrite(ctx context.Context, b *box, written imap.UIDSet) *mailbox.Change {
 	s.tellOthers(b, written)
 	return b.resync(ctx, written)
+}
+
+// doubtfulWrites has the mailboxes that failed commands may have changed, with the written messages.
+type doubtfulWrites map[*box]imap.UIDSet
+
+func (d doubtfulWrites) add(b *box, written imap.UIDSet) { d[b] = append(d[b], written...) }
+
+// resyncAll calls resyncAfterWrite for all mailboxes at once.
+func (s *Store) resyncAll(ctx context.Context, writes doubtfulWrites) {
+	var resyncs sync.WaitGroup
+	for b, written := range writes {
+		resyncs.Go(func() { s.resyncAfterWrite(ctx, b, written) })
+	}
+	resyncs.Wait()
 }
 
 // resyncSoon is resyncAfterWrite for a client that knows its changes already, and does not wait.

@@ -41,6 +41,15 @@ func (s *Store) readTarget(ctx context.Context, id mailbox.ID) (readTarget, erro
 	}, nil
 }
 
+// lease returns a connection for reading the mailbox.
+func (p readTarget) lease(ctx context.Context) (*connpool.Lease, error) {
+	l, err := p.session.Get(ctx, p.want)
+	if err != nil && mailbox.KindOf(err) == mailbox.Other {
+		err = unavailable(err)
+	}
+	return l, err
+}
+
 // A selection ensures that a connection has the right mailbox selected. If necessary, it sends
 // EXAMINE in one write with the first command. The results of that command may be used only after
 // check has succeeded.

@@ -84,6 +84,10 @@ type server struct {
 	lines   seldom.Lines                 // log lines about its mailboxes
 	idle    idleRecord
 	resyncs atomic.Uint64 // for mailstore.UpstreamStats
+
+	// These are learnt from answers, and decide which commands are sent together.
+	omitsUIDNext atomic.Bool // in the answer to SELECT, as Courier does
+	delaysExists atomic.Bool // see box.appendAndFetch
 }
 
 func newServer(o ServerOptions) *server {

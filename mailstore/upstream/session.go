@@ -31,14 +31,15 @@ type session struct {
 	// same password and address has the same scope, and so finds their data.
 	scope string
 
-	caps       imap.CapSet // after the login
-	qresync    bool        // QRESYNC was enabled: the server numbers changes itself
-	namesOnly  bool        // the server has no lasting mailbox IDs: names identify mailboxes
-	noSizes    bool        // see StoreOptions.SizesOnDemand
-	noCounts   bool        // see StoreOptions.NoWebhooks
-	delimiter  string      // one octet, or empty if the server's names have no levels
-	spaces     *imap.NamespaceData
-	inboxNames atomic.Pointer[map[string]string] // see noteSpellings
+	caps          imap.CapSet // after the login
+	qresync       bool        // QRESYNC was enabled: the server numbers changes itself
+	namesOnly     bool        // the server has no lasting mailbox IDs: names identify mailboxes
+	noSizes       bool        // see StoreOptions.SizesOnDemand
+	noCounts      bool        // see StoreOptions.NoWebhooks
+	delimiter     string      // one octet, or empty if the server's names have no levels
+	spaces        *imap.NamespaceData
+	inboxNames    atomic.Pointer[map[string]string] // see noteSpellings
+	takesKeywords atomic.Bool                       // the server has accepted an APPEND with keywords
 
 	// Store.mu guards these fields.
 	boxes     map[string]*box // by the server's names; nil after the session's end
@@ -224,7 +225,7 @@ func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
 		AppendLimit:      sess.appendLimit(),
 		Delimiter:        sess.ownDelimiter(),
 		Receiver:         accountReceiver{s.spool, sess.id},
-		Relay:            &fetcher{find: s.readTarget, cache: s.cache, caps: sess.caps, receiver: s},
+		Relay:            s.newFetcher(sess.caps),
 		Searcher:         &searcher{find: s.readTarget},
 		Remote:           latest,
 		Passer:           s,

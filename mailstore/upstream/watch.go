@@ -38,7 +38,7 @@ func (s *Store) adjustWatcher(b *box) {
 		b.lastResync = nil
 	case needed:
 		b.generation.Store(rand.Uint64())
-		w = newMailboxWatcher(s, s.useAccountWatcher(b.session), b, b.source.newSyncer())
+		w = s.newWatcher(b)
 		w.selected = selected
 		b.setWatcher(w)
 		s.election.Watch(b.ID, b.Line)

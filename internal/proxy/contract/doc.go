@@ -3,6 +3,7 @@
 // them:
 //
 //	Traits.Remote   Mailboxes   opens mailboxes, and finds their changes
+//	Traits.Remote   Batcher     sends several commands together
 //	Traits.Relay    Messages    reads, sorts and threads messages; FETCH gets an Answer
 //	Traits.Passer   Passer      runs other commands, and watches mailboxes for NOTIFY
 //
@@ -21,8 +22,8 @@
 //     uses the answer of step 3, or sends the SELECT now.
 //  5. FirstUnseen and Answer return UNSEEN, PERMANENTFLAGS and READ-ONLY from the backend's answer.
 //
-// In both cases, opening.run (mailstore/upstream/opening.go) sends the command. For a mailbox that is
-// new to the node, a backend with QRESYNC gets:
+// The first questions about the messages go with the command (mailstore/upstream/opening.go and
+// mirroropening.go). For a mailbox that is new to the node, a backend with QRESYNC gets:
 //
 //	SELECT "INBOX"
 //	UID SEARCH RETURN (ALL) ALL

@@ -25,7 +25,8 @@ const (
 // A Baseline is an earlier listing of a mailbox. It never changes.
 type Baseline struct {
 	Origin
-	UIDNext imap.UID
+	UIDValidity uint32
+	UIDNext     imap.UID
 
 	messages []listedMessage // without the bit changed
 	flags    []mailbox.Flags // by listedMessage.flagSet
@@ -38,6 +39,7 @@ type Origin struct {
 	Credential uint64
 	ModSeq     mailbox.ModSeq // the server's HIGHESTMODSEQ when the listing began; 0: it has none
 	Fetched    time.Time      // when the flags of all messages were last fetched
+	Defined    mailbox.Flags  // in the mailbox, according to SELECT
 }
 
 // Size returns the approximate memory of b in octets. b may be nil.
@@ -46,7 +48,7 @@ func (b *Baseline) Size() int {
 		return 0
 	}
 	const flagsSize = 24
-	size := EntrySize * cap(b.messages)
+	size := EntrySize*cap(b.messages) + len(b.Defined.Keywords)
 	for _, f := range b.flags {
 		size += flagsSize + len(f.Keywords)
 	}
@@ -100,10 +102,15 @@ func (b *Baseline) SearchedFlags(s *conn.Select) []imap.Flag {
 	return all.List()
 }
 
+// Expected returns the answer to SELECT, as far as Suits and SearchedFlags need it, if nothing has changed.
+func (b *Baseline) Expected() *conn.Select {
+	return &conn.Select{UIDValidity: b.UIDValidity, HighestModSeq: b.ModSeq, Flags: b.Defined.List()}
+}
+
 // Suits reports whether the server can tell the differences between b and the selected mailbox.
 func (b *Baseline) Suits(s *conn.Select) bool {
 	switch {
-	case time.Since(b.Fetched) > MaxBaselineAge, s.HighestModSeq < b.ModSeq:
+	case time.Since(b.Fetched) > MaxBaselineAge, s.HighestModSeq < b.ModSeq, s.UIDValidity != b.UIDValidity:
 		return false
 	case b.ModSeq > 0:
 		return true
@@ -119,10 +126,11 @@ func (m *Mirror) Baseline(origin Origin) *Baseline {
 		return nil
 	}
 	b := &Baseline{
-		Origin:   origin,
-		UIDNext:  m.messages.next,
-		messages: make([]listedMessage, 0, m.messages.n),
-		flags:    slices.Clone(m.messages.flags.list),
+		Origin:      origin,
+		UIDValidity: m.o.UIDValidity,
+		UIDNext:     m.messages.next,
+		messages:    make([]listedMessage, 0, m.messages.n),
+		flags:       slices.Clone(m.messages.flags.list),
 	}
 	for e := range m.messages.all(0) {
 		b.messages = append(b.messages, listedMessage{e.uid, e.flagSet &^ changed})

@@ -328,6 +328,10 @@ func (s *List) number(theirs uint32) uint32 {
 	return theirs - uint32(before)
 }
 
+// isNext reports whether the server's sequence number is that of the first message that it has counted,
+// but not listed.
+func (s *List) isNext(theirs uint32) bool { return s.n < s.exists && s.number(theirs) == s.n+1 }
+
 // fetched applies the flags of a FETCH response.
 func (s *List) fetched(r *conn.Row) error {
 	num := s.number(r.Num)

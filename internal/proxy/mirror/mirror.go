@@ -105,6 +105,9 @@ func (m *Mirror) UIDNext() imap.UID {
 func (m *Mirror) Update(u *conn.Update) (news bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if u.Kind == conn.Fetched && m.messages.isNext(u.Row.Num) {
+		return true, m.messages.AddRow(&u.Row)
+	}
 	err = m.messages.Update(u, m.expunged)
 	if err == nil && u.Kind == conn.Fetched && m.o.HasLabels {
 		m.markChanged(u.Row.Num)

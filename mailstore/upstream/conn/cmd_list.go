@@ -38,6 +38,13 @@ type Entry struct {
 	Status    *StatusData // nil if not requested, or not sent
 }
 
+// The approximate memory of results without their texts, in octets.
+const (
+	stringSize     = 16
+	entrySize      = 96
+	statusDataSize = 96
+)
+
 func (l *List) name() string {
 	if l.LSub {
 		return "LSUB"
@@ -87,7 +94,7 @@ func (l *List) data(c *Conn, kind string, r *reader) bool {
 		i, listed := l.byName[name]
 		if c.notifying && (!listed || l.Entries[i].Status != nil) {
 			c.notifyStatus(raw, items)
-		} else if listed && s.read(r, items, l.Status) && r.reserve(96) {
+		} else if listed && s.read(r, items, l.Status) && r.reserve(statusDataSize) {
 			l.Entries[i].Status = &s
 		}
 		return true
@@ -101,7 +108,7 @@ func (l *List) data(c *Conn, kind string, r *reader) bool {
 		// One response may have millions of attributes. Its list may lack the closing parenthesis.
 		for r.spaces(); r.err == nil && !r.accept(')') && r.peek() != '"'; r.spaces() {
 			a := r.atom()
-			fits = fits && r.reserve(16+len(a))
+			fits = fits && r.reserve(stringSize+len(a))
 			if fits {
 				e.Attrs = append(e.Attrs, imap.MailboxAttr(r.interned.string(a)))
 			}
@@ -130,7 +137,7 @@ func (l *List) data(c *Conn, kind string, r *reader) bool {
 	case !ok:
 		c.skipped++
 		l.Unreadable++
-	case !fits || !r.reserve(96+2*len(e.Name)):
+	case !fits || !r.reserve(entrySize+2*len(e.Name)): // the name is also a key of byName
 		l.Truncated = true
 	default:
 		if l.byName != nil {

@@ -108,7 +108,7 @@ func (x *Raw) data(c *Conn, kind string, r *reader) bool {
 	case "ACL", "ANNOTATION", "LISTRIGHTS", "METADATA", "MYRIGHTS", "QUOTAROOT":
 		x.mailbox(c, &e, r)
 	case "STATUS":
-		x.status(c, &e, r)
+		x = x.status(c, &e, r)
 	case "LIST", "LSUB", "XLIST":
 		x.listed(c, &e, r)
 	}
@@ -154,7 +154,8 @@ func (x *Raw) mailbox(c *Conn, e *wire.Encoder, r *reader) {
 var validityItem = regexp.MustCompile(`(?i)UIDVALIDITY +-?[0-9]+`)
 
 // status copies a STATUS response without its line end. UIDVALIDITY gets the value that Select has.
-func (x *Raw) status(c *Conn, e *wire.Encoder, r *reader) {
+// It returns the command that has asked for the response, which may be a later one than x.
+func (x *Raw) status(c *Conn, e *wire.Encoder, r *reader) *Raw {
 	name, items := r.nameAndRest(statusItemsAt)
 	e.SP()
 	x.localName(c, e, name)
@@ -162,6 +163,15 @@ func (x *Raw) status(c *Conn, e *wire.Encoder, r *reader) {
 	e.Buf = append(e.Buf, validityItem.ReplaceAllFunc(items, func(item []byte) []byte {
 		return fmt.Append(nil, "UIDVALIDITY ", lastingValidity(r.text(bytes.Fields(item)[1]).uidValidity()))
 	})...)
+
+	decoded, _ := decodeName(name, c.utf8)
+	for _, p := range c.pending {
+		asker, ok := p.cmd.(*Raw)
+		if ok && !p.done && len(p.mailboxes) > 0 && SameName(p.mailboxes[0], decoded) {
+			return asker
+		}
+	}
+	return x
 }
 
 func (x *Raw) localName(c *Conn, e *wire.Encoder, raw []byte) {

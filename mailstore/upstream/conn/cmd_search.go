@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -30,6 +31,31 @@ type Search struct {
 	retried bool
 	// below, if not 0, limits the search to lower UIDs, because the others were searched before.
 	below imap.UID
+
+	pipelined bool // see SearchAll
+	responses int  // the number of SEARCH responses that it has taken
+	declined  bool // it has left a response to a later search
+}
+
+// SearchAll sends the commands in before, and then the searches, in one write. Without ESEARCH, a response
+// does not name its command. It is assigned by its order (RFC 9051 §5.5), and if that is in doubt, the
+// searches are repeated one by one.
+func (c *Conn) SearchAll(ctx context.Context, searches []*Search, before ...Command) error {
+	var cmds []Command
+	for _, s := range searches {
+		s.pipelined = true
+		cmds = append(cmds, s)
+	}
+	err := c.Do(ctx, slices.Concat(before, cmds)...)
+	overlapped := slices.ContainsFunc(searches, func(s *Search) bool { return s.declined })
+	irregular := slices.ContainsFunc(searches, func(s *Search) bool { return s.responses != 1 })
+	if err != nil || !overlapped || !irregular {
+		return err
+	}
+	for _, s := range searches {
+		*s = Search{Key: s.Key, Lowest: s.Lowest}
+	}
+	return c.Do(ctx, cmds...)
 }
 
 func (*Search) name() string { return "UID SEARCH" }
@@ -67,11 +93,22 @@ func (s *Search) next(l *messageLimit, refused bool) (more, stuck bool) {
 	return true, false
 }
 
-func (s *Search) data(_ *Conn, kind string, r *reader) bool {
-	if kind == "SEARCH" {
-		s.plain(r)
+func (s *Search) data(c *Conn, kind string, r *reader) bool {
+	if kind != "SEARCH" {
+		return false
 	}
-	return kind == "SEARCH"
+	if s.pipelined && s.responses > 0 && slices.ContainsFunc(c.pending, lacksSearchResponse) {
+		s.declined = true
+		return false
+	}
+	s.responses++
+	s.plain(r)
+	return true
+}
+
+func lacksSearchResponse(p *pending) bool {
+	s, ok := p.cmd.(*Search)
+	return ok && !p.done && s.responses == 0
 }
 
 // plain reads a SEARCH response (RFC 3501 §7.2.5). A server may send several, or none if it has

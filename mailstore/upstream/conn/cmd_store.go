@@ -25,6 +25,7 @@ type Store struct {
 	Modified  imap.UIDSet // not changed because of UnchangedSince
 
 	remaining
+	Gone
 }
 
 func (*Store) name() string { return "UID STORE" }
@@ -46,6 +47,7 @@ func (s *Store) write(w *writer) {
 }
 
 func (s *Store) update(r *reader, u *Update) bool {
+	s.note(u)
 	if u.Kind != Fetched {
 		return false
 	}
@@ -114,7 +116,7 @@ func (c *Copy) write(w *writer) {
 	w.mailbox(c.Mailbox)
 }
 
-func (c *Copy) code(_ *Conn, code imap.ResponseCode, arg *reader) bool {
+func (c *Copy) code(on *Conn, code imap.ResponseCode, arg *reader) bool {
 	if code != "COPYUID" {
 		return false
 	}
@@ -127,9 +129,26 @@ func (c *Copy) code(_ *Conn, code imap.ResponseCode, arg *reader) bool {
 		dest, _ = arg.ranges()
 	}
 	if arg.err == nil {
-		c.UIDValidity, c.Source, c.Dest = uidValidity, append(c.Source, source...), append(c.Dest, dest...)
+		owner := c.ownerOf(on, source)
+		owner.UIDValidity = uidValidity
+		owner.Source = append(owner.Source, source...)
+		owner.Dest = append(owner.Dest, dest...)
 	}
 	return true
+}
+
+// ownerOf returns the command to which a COPYUID belongs. Dovecot sends those of several MOVEs before the
+// first reply.
+func (c *Copy) ownerOf(on *Conn, source imap.UIDSet) *Copy {
+	if !c.Move || len(source) == 0 {
+		return c
+	}
+	for _, p := range on.pending {
+		if other, ok := p.cmd.(*Copy); ok && !p.done && other.UIDs.Contains(source[0].Start) {
+			return other
+		}
+	}
+	return c
 }
 
 // Expunge is UID EXPUNGE (RFC 4315 §2.1), for which the server must have UIDPLUS. Without UIDs it

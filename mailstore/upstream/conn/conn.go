@@ -78,6 +78,7 @@ type Conn struct {
 	pending  []*pending
 	messages *Messages // of the Fetch in progress
 	bye      *ByeError
+	writeErr error // see readAcknowledgements
 	skipped  uint64
 	sentName bool        // by ID
 	alerts   *Alerts     // nil before the first ALERT or ShareAlerts
@@ -138,6 +139,14 @@ func (c *Conn) Caps() imap.CapSet { return c.caps }
 
 // Selected returns the selected mailbox.
 func (c *Conn) Selected() Selected { return c.selected }
+
+// Selecting reports whether a Select is in progress. Updates may then concern the previous mailbox.
+func (c *Conn) Selecting() bool {
+	return slices.ContainsFunc(c.pending, func(p *pending) bool {
+		_, isSelect := p.cmd.(*Select)
+		return isSelect && (!p.done || p.more)
+	})
+}
 
 // UIDNext returns a UID that is higher than all UIDs of the selected mailbox that Select and Fetch
 // have reported, or 0 if they have reported none. There may be newer messages: a server may look
@@ -303,11 +312,11 @@ func (c *Conn) send(cmds []Command) error {
 }
 
 // ambiguous reports whether cmd must wait for the commands in progress (RFC 9051 §5.5). A SEARCH
-// response does not name its command, and a search may have any number of them.
+// response does not name its command, and a search may have any number of them. See also SearchAll.
 func (c *Conn) ambiguous(cmd Command) bool {
 	isSearch := func(cmd Command) bool {
-		_, ok := cmd.(*Search)
-		return ok
+		s, ok := cmd.(*Search)
+		return ok && !s.pipelined
 	}
 	if !isSearch(cmd) || c.usesESearch() {
 		return false
@@ -317,14 +326,18 @@ func (c *Conn) ambiguous(cmd Command) bool {
 
 // wait reads responses until all commands have ended.
 func (c *Conn) wait() error {
-	_, err := c.advance(true)
+	_, err := c.advance(true, nil)
 	return err
 }
 
 // advance reads responses until a message for Messages begins, or until all commands have ended. If
-// repeat is set, it sends the commands again that have messages left.
-func (c *Conn) advance(repeat bool) (atMessage bool, err error) {
+// repeat is set, it sends the commands again that have messages left. The end of the command until, which
+// may be nil, also ends the call.
+func (c *Conn) advance(repeat bool, until Command) (atMessage bool, err error) {
 	for c.current() != nil || repeat && c.proceed() {
+		if until != nil && c.isDone(until) {
+			break
+		}
 		switch a, err := c.step(); {
 		case err != nil:
 			return false, err
@@ -344,7 +357,7 @@ func (c *Conn) await(p *pending) (bool, error) {
 		switch a, err := c.step(); {
 		case err != nil:
 			return false, err
-		case a == continued && c.current() == p.cmd:
+		case a == continued && (c.current() == p.cmd || isWrite(c.current())): // its reply may be delayed
 			return true, nil
 		case a == continued:
 			return false, c.end(&ProtocolError{Msg: "unexpected continuation request"})
@@ -353,6 +366,40 @@ func (c *Conn) await(p *pending) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// isWrite reports whether a command, which may be nil, adds messages or changes their flags.
+func isWrite(cmd Command) bool {
+	switch cmd.(type) {
+	case *Append, *Copy, *Store:
+		return true
+	}
+	return false
+}
+
+// readAcknowledgements reads the replies that have arrived before a write failed with err. Otherwise the
+// outcome of the earlier commands of the operation would be unknown.
+func (c *Conn) readAcknowledgements(err error) {
+	if len(c.pending) < 2 || !isWrite(c.pending[1].cmd) {
+		return
+	}
+	c.writeErr = err
+	c.socket.awaitNext(awaitArrived)
+	_ = c.wait() // the connection ends in any case
+}
+
+// lackedMessages reports whether p was sent behind a Select that has failed, or has found no messages. A
+// refusal of p then says nothing about the server's health.
+func (c *Conn) lackedMessages(p *pending) bool {
+	switch p.cmd.(type) {
+	case *Messages, *Search:
+	default:
+		return false
+	}
+	return slices.ContainsFunc(c.pending, func(earlier *pending) bool {
+		s, ok := earlier.cmd.(*Select)
+		return ok && earlier.done && (s.Err != nil || s.Exists == 0)
+	})
 }
 
 // RoundTrip returns the shortest time in which the server has answered commands. It is 0 before the

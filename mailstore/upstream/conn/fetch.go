@@ -54,8 +54,8 @@ type Messages struct {
 	remaining
 }
 
-// Fetch sends the commands in before, and then a UID FETCH, in one write. An Append is not allowed
-// among them, since a literal may need the server's permission. Messages.Close returns the errors.
+// Fetch sends the commands in before, and then a UID FETCH, in one write. Messages.Close returns the
+// errors.
 func (c *Conn) Fetch(ctx context.Context, f Fetch, before ...Command) *Messages {
 	if f.EarlierToo {
 		// For Cyrus, "*" is the highest existing UID, and it would not report expunges above it.
@@ -86,11 +86,32 @@ func (c *Conn) Fetch(ctx context.Context, f Fetch, before ...Command) *Messages 
 	return m
 }
 
+// FetchAll is Fetch for several commands, whose messages may arrive in any order. It also returns these
+// commands, for NextDuring and FirstError. None may use ChangedSince.
+func (c *Conn) FetchAll(ctx context.Context, fetches []Fetch, before ...Command) (*Messages, []Command) {
+	m := &Messages{c: c, cmds: slices.Clone(before)}
+	for _, f := range fetches {
+		m.cmds = append(m.cmds, &Messages{fetch: f})
+	}
+	m.finish, m.fault = c.begin(ctx)
+	if m.fault != nil {
+		_ = unsent(m.cmds, m.fault)
+	} else {
+		c.messages = m
+		m.fault = c.send(m.cmds)
+	}
+	return m, m.cmds[len(before):]
+}
+
 // Next goes to the next message and reports whether there is one. It skips unread items of the
 // previous message.
-func (m *Messages) Next() (found bool) {
+func (m *Messages) Next() (found bool) { return m.NextDuring(nil) }
+
+// NextDuring is Next, but finds no message once cmd has its reply. If the connection ends first, Close
+// gives cmd the error.
+func (m *Messages) NextDuring(cmd Command) (found bool) {
 	if m.fault == nil && m.finish != nil {
-		found, m.fault = m.c.advance(!m.closing)
+		found, m.fault = m.c.advance(!m.closing, cmd)
 	}
 	return found
 }

@@ -74,9 +74,12 @@ func (c *Conn) odd(text string) {
 // broken ends the connection with err, or with the server's BYE if it sent one before closing.
 func (c *Conn) broken(err error) error {
 	if e, ok := errors.AsType[*NetworkError](err); ok && e.Op == "read" {
-		if c.bye != nil {
+		switch {
+		case c.bye != nil:
 			err = c.bye
-		} else if e.Err == io.EOF {
+		case c.writeErr != nil:
+			err = c.writeErr
+		case e.Err == io.EOF:
 			err = &NetworkError{Op: "read", Err: io.ErrUnexpectedEOF}
 		}
 	}
@@ -124,7 +127,7 @@ func (c *Conn) tagged() arrival {
 			break
 		}
 		p.cmd.reply().Err = e
-		if c.Refused != nil {
+		if c.Refused != nil && !c.lackedMessages(p) {
 			c.Refused(e)
 		}
 	default:
@@ -241,7 +244,7 @@ func (c *Conn) numbered() arrival {
 	case "FETCH":
 		r.lost = false
 		r.spaces()
-		if m := c.messages; m != nil && !m.closing && c.offer(func(p *pending) bool { return p.cmd == Command(m) }) {
+		if m := c.messages; m != nil && !m.closing && c.offer(isFetch) {
 			m.begin(n)
 			if r.err != nil {
 				m.open = false
@@ -260,6 +263,11 @@ func (c *Conn) numbered() arrival {
 		c.skipUnknown()
 	}
 	return untagged
+}
+
+func isFetch(p *pending) bool {
+	_, ok := p.cmd.(*Messages)
+	return ok
 }
 
 // vanished reads VANISHED (RFC 7162 §3.2.10).

@@ -65,7 +65,9 @@ func (w *writer) flush() error {
 func (w *writer) send(b []byte) {
 	if w.err == nil && len(b) > 0 {
 		if err := w.c.write(b); err != nil {
-			w.fail(&NetworkError{Op: "write", Err: err})
+			w.err = &NetworkError{Op: "write", Err: err}
+			w.c.readAcknowledgements(w.err)
+			w.err = w.c.end(w.err)
 		}
 	}
 }
@@ -154,19 +156,24 @@ func (w *writer) flags(flags []imap.Flag) {
 	}
 }
 
-// literal writes the header of a literal of n octets. It then waits for the server's permission,
-// unless the server allows a non-synchronizing literal. Cyrus 3.6 allows them, but if it cannot
-// store a message (full disk), it executes the lines of the message as commands.
+// WaitsForLiteral reports whether a literal of this size is sent only after the server's permission. Cyrus
+// 3.6 allows non-synchronizing literals, but if it cannot store a message (full disk), it executes the lines
+// of the message as commands.
+func (c *Conn) WaitsForLiteral(size int64) bool {
+	allowed := c.caps.Has(imap.CapLiteralPlus) || size <= literalMinus && c.caps.Has(imap.CapLiteralMinus)
+	return !allowed || c.IsCyrus()
+}
+
+// literal writes the header of a literal of n octets, and waits for the server's permission if necessary.
 func (w *writer) literal(n int64, binary bool) {
 	if w.dead() {
 		return
 	}
-	allowed := w.c.caps.Has(imap.CapLiteralPlus) || n <= literalMinus && w.c.caps.Has(imap.CapLiteralMinus)
 	w.e.LiteralHeader(n, binary)
-	if allowed && !w.c.IsCyrus() {
-		w.e.Buf = append(w.e.Buf[:len(w.e.Buf)-len("}\r\n")], "+}\r\n"...)
-	} else {
+	if w.c.WaitsForLiteral(n) {
 		w.await()
+	} else {
+		w.e.Buf = append(w.e.Buf[:len(w.e.Buf)-len("}\r\n")], "+}\r\n"...)
 	}
 }
 

@@ -164,9 +164,10 @@ type conn struct {
 
 type request struct {
 	Request
-	since    time.Time
-	obstacle Obstacle // as last reported
-	retryAt  time.Time
+	since      time.Time
+	obstacle   Obstacle // as last reported
+	hasChecked bool     // see checkAlternatives
+	retryAt    time.Time
 }
 
 func (c *conn) heldAs(kinds ...Kind) bool {

@@ -1,0 +1,84 @@
+package imapserver
+
+import (
+	"slices"
+
+	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/proxy/contract"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+// An appendBatch is a batch of APPEND, each with one small message.
+type appendBatch struct {
+	conn         *conn
+	destinations batchDestinations
+	requests     []contract.AppendRequest
+	results      []contract.Result[mailstore.Appended]
+}
+
+func (b *appendBatch) add(d *wire.Decoder) bool {
+	c := b.conn
+	args, err := d.Append()
+	if err != nil || args.Catenate || args.Message.Size > smallMessage || c.checkMessage(&args) != nil {
+		return false
+	}
+	own := &mailstore.Info{Account: c.user.Account} // the backend checks rights and quotas
+	if c.mayAppend(&args, own) != nil {
+		return false
+	}
+	m, err := c.receiveMessage(&args, own)
+	if err != nil {
+		return false
+	}
+	if d.AppendEnd(args) != nil {
+		m.Draft.Discard()
+		return false
+	}
+	b.destinations.names = append(b.destinations.names, args.Mailbox)
+	b.requests = append(b.requests, contract.AppendRequest{Messages: []mailstore.Incoming{m}})
+	return true
+}
+
+func (b *appendBatch) send(to contract.Batcher) int {
+	c := b.conn
+	if err := b.destinations.find(c); err != nil {
+		b.results = contract.Failure[mailstore.Appended](err)
+		return 1
+	}
+	requests := b.requests[:len(b.destinations.boxes)]
+	for i, box := range b.destinations.boxes {
+		requests[i].To = box.ID
+	}
+	b.results = to.AppendAll(c.withSelected(c.ctx()), requests)
+	for i, result := range slices.Backward(b.results) {
+		if result.Err == nil && c.session != nil && c.session.box == requests[i].To {
+			c.reachAdded(result.Value.Change, result.Value.New()) // and so the earlier messages
+			break
+		}
+	}
+	return len(b.results)
+}
+
+func (b *appendBatch) respond(i int) error {
+	if err := b.results[i].Err; err != nil {
+		return tryCreate(b.destinations.names[i], err)
+	}
+	b.conn.replyAppendUID(&b.destinations.boxes[i], b.results[i].Value)
+	return nil
+}
+
+// tell reports the new messages of all commands with the first one.
+func (b *appendBatch) tell(i int) error {
+	if i > 0 {
+		return nil
+	}
+	return b.conn.tell(true)
+}
+
+func (b *appendBatch) close() {
+	b.destinations.release()
+	for _, request := range b.requests {
+		request.Messages[0].Draft.Discard()
+	}
+	b.requests = nil
+}

@@ -1,0 +1,68 @@
+package imapserver
+
+import (
+	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/proxy/contract"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+// A copyBatch is a batch of UID COPY, or of UID MOVE.
+type copyBatch struct {
+	conn         *conn
+	mode         copyMode
+	messages     batchMessages
+	destinations batchDestinations
+	requests     []contract.CopyRequest
+	results      []contract.Result[mailstore.Copied]
+}
+
+func (b *copyBatch) add(d *wire.Decoder) bool {
+	c := b.conn
+	args, err := d.Copy(true)
+	if err != nil || c.mayTransfer(b.mode) != nil {
+		return false
+	}
+	which, ok := b.messages.claim(c, args.Set)
+	if ok {
+		b.destinations.names = append(b.destinations.names, args.Mailbox)
+		b.requests = append(b.requests, contract.CopyRequest{UIDs: c.spans(which.named, which.UIDs)})
+	}
+	return ok
+}
+
+func (b *copyBatch) send(to contract.Batcher) int {
+	c := b.conn
+	err := b.destinations.find(c)
+	requests := b.requests[:len(b.destinations.boxes)]
+	for i, box := range b.destinations.boxes {
+		requests[i].To = box.ID
+	}
+	switch {
+	case err != nil:
+		b.results = contract.Failure[mailstore.Copied](err)
+	case b.mode == moving:
+		b.results = to.MoveAll(c.ctx(), c.session.box, requests)
+	default:
+		b.results = to.CopyAll(c.ctx(), c.session.box, requests)
+	}
+	return len(b.results)
+}
+
+func (b *copyBatch) respond(i int) error {
+	return b.conn.respondToTransfer(&b.destinations.boxes[i], b.mode, b.results[i].Value, b.results[i].Err)
+}
+
+// tell reports only the command's own expunges. Those of a later MOVE must follow its COPYUID.
+func (b *copyBatch) tell(i int) error {
+	c := b.conn
+	if b.mode == copying {
+		return nil
+	}
+	c.session.view.FlushExpunges(b.requests[i].UIDs, &c.update)
+	if err := c.loseExpunged(&c.update); err != nil {
+		return err
+	}
+	return c.writeUpdate(&c.update)
+}
+
+func (b *copyBatch) close() { b.destinations.release() }

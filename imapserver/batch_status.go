@@ -1,0 +1,67 @@
+package imapserver
+
+import (
+	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/proxy/contract"
+	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
+)
+
+// A statusBatch is a batch of STATUS. Either the backend's answers are passed on for all commands, or for none.
+type statusBatch struct {
+	conn   *conn
+	args   []wire.Status
+	passed []mailstore.Passed
+
+	infos   []contract.Result[mailstore.Info]
+	answers []contract.Result[contract.PassedAnswer]
+}
+
+func (b *statusBatch) add(d *wire.Decoder) bool {
+	c := b.conn
+	list, err := d.Arguments()
+	if err != nil {
+		return false
+	}
+	args, err := reread(c, list, (*wire.Decoder).Status)
+	if err != nil {
+		return false
+	}
+	isKnown := c.knowsStatus(&args.Items, args.MailboxID) == nil
+	switch {
+	case isKnown && len(b.passed) == 0:
+		b.args = append(b.args, args)
+	case !isKnown && len(b.args) == 0:
+		b.passed = append(b.passed, c.passed("STATUS", list))
+	default:
+		return false
+	}
+	return true
+}
+
+func (b *statusBatch) send(to contract.Batcher) int {
+	if len(b.passed) > 0 {
+		b.answers = to.PassAll(b.conn.ctx(), b.passed)
+		return len(b.answers)
+	}
+	requests := make([]contract.LookupRequest, len(b.args))
+	for i, args := range b.args {
+		requests[i] = contract.LookupRequest{Name: mailbox.CanonicalName(args.Mailbox), WithSize: args.Items.Size}
+	}
+	b.infos = to.LookupAll(b.conn.ctx(), requests)
+	return len(b.infos)
+}
+
+func (b *statusBatch) respond(i int) error {
+	c := b.conn
+	if len(b.passed) == 0 {
+		return c.respondToStatus(&b.args[i], b.infos[i].Value, b.infos[i].Err)
+	}
+	answer := &b.answers[i]
+	c.enc.Buf = append(c.enc.Buf, answer.Value.Responses...)
+	return c.respondAsPassed(answer.Value.Reply, answer.Err)
+}
+
+func (b *statusBatch) tell(int) error { return b.conn.tell(true) }
+
+func (*statusBatch) close() {}
