@@ -9,6 +9,10 @@
 // the feed makes them certain. Gossip carries events too, to reach nodes without a working stream,
 // and memberlist's reliable messages then carry the requests.
 //
+// A proxy has no feed for the mail on its backends. After a gap, the node reports the loss to its bus,
+// and the listeners compare their mailboxes with the backend. They also watch the backend themselves,
+// so a lost event only delays a notification.
+//
 // The promises, each with the test that shows it:
 //
 //   - Every node receives each event once, in the order of its publisher, as long as nothing is

@@ -70,7 +70,7 @@ func (b *Bus) Publish(events []mailbox.Event) {
 	}
 	defer b.work.leave()
 	b.stats.published.Add(uint64(len(events)))
-	events = without(events, idle)
+	events = without(events, isNoOp)
 	if len(events) == 0 {
 		return
 	}
@@ -147,8 +147,8 @@ func without(events []mailbox.Event, drop func(mailbox.Event) bool) []mailbox.Ev
 	return slices.DeleteFunc(slices.Clone(events), drop)
 }
 
-// idle reports whether e is a Change without effect.
-func idle(e mailbox.Event) bool {
+// isNoOp reports whether e is a Change without effect.
+func isNoOp(e mailbox.Event) bool {
 	return e.Kind == mailbox.EventChanged && (e.Change == nil || e.Change.ModSeq <= e.Change.Prev)
 }
 

@@ -114,7 +114,7 @@ func (b *Bus) Receive(events []mailbox.Event) {
 	}
 	defer b.work.leave()
 	b.stats.received.Add(uint64(len(events)))
-	b.deliver(without(events, idle))
+	b.deliver(without(events, isNoOp))
 }
 
 // Deliver passes events to the listeners on their keys, on this node only.
@@ -123,7 +123,7 @@ func (b *Bus) Deliver(events []mailbox.Event) {
 		return
 	}
 	defer b.work.leave()
-	events = without(events, idle)
+	events = without(events, isNoOp)
 	for i := range events {
 		b.deliverKeyed(events[i : i+1])
 	}

@@ -55,7 +55,7 @@ func TestOperatorLearnsOfEachResult(t *testing.T) {
 	} {
 		var log strings.Builder
 		s := newTestServer(t, func(o *Options) {
-			o.Store = doubtfulStore{o.Store.(*fakeStore)}
+			o.Store = deferringStore{o.Store.(*fakeStore)}
 			o.MaxMessage = 1000
 			o.Log = zerolog.New(zerolog.SyncWriter(&log)).Level(zerolog.InfoLevel)
 			o.Route = func(context.Context, string) (*Route, error) {
@@ -224,14 +224,14 @@ func TestPanicIsLogged(t *testing.T) {
 }
 
 // A detailStore knows that the first form of an address is no user.
-type detailStore struct{ doubtfulStore }
+type detailStore struct{ deferringStore }
 
 func (detailStore) Narrow(candidates []auth.Recipient) []auth.Recipient { return candidates[1:] }
 
 func TestRefusalCountsOnceForEachName(t *testing.T) {
 	backend := script(t, nil, map[string]string{"RCPT": "550 No such user"})
 	s := newTestServer(t, func(o *Options) {
-		o.Store = detailStore{doubtfulStore{o.Store.(*fakeStore)}}
+		o.Store = detailStore{deferringStore{o.Store.(*fakeStore)}}
 		o.Route = func(context.Context, string) (*Route, error) { return &Route{Address: backend.address}, nil }
 	})
 	send(t, s.client(t), "", testMail, "far+news@example.net")

@@ -51,21 +51,21 @@ func (s *testServer) codeOf(t *testing.T, err error) string {
 	return code(t, s.status(err))
 }
 
-// A doubtfulStore defers mail for addresses that contain "doubt", and knows that "bob+exact" has no detail.
-type doubtfulStore struct{ *fakeStore }
+// A deferringStore defers mail for addresses that contain "doubt", and knows that "bob+exact" has no detail.
+type deferringStore struct{ *fakeStore }
 
-func (doubtfulStore) Narrow(candidates []auth.Recipient) []auth.Recipient {
+func (deferringStore) Narrow(candidates []auth.Recipient) []auth.Recipient {
 	if candidates[0].Name == "bob+exact@example.org" {
 		return candidates[:1]
 	}
 	return candidates
 }
 
-func (s doubtfulStore) CheckFallback(candidates []auth.Recipient, _ string, _ bool) error {
-	return s.DoubtUnknown(context.Background(), candidates[0].Name)
+func (s deferringStore) CheckFallback(candidates []auth.Recipient, _ string, _ bool) error {
+	return s.DeferUnknown(context.Background(), candidates[0].Name)
 }
 
-func (doubtfulStore) DoubtUnknown(_ context.Context, address string) error {
+func (deferringStore) DeferUnknown(_ context.Context, address string) error {
 	if strings.Contains(address, "doubt") {
 		return failed("recipient", mailbox.Unavailable)
 	}
@@ -73,7 +73,7 @@ func (doubtfulStore) DoubtUnknown(_ context.Context, address string) error {
 }
 
 // User leaves the names that contain "far" to a backend.
-func (s doubtfulStore) User(ctx context.Context, name string) (mailbox.User, error) {
+func (s deferringStore) User(ctx context.Context, name string) (mailbox.User, error) {
 	if strings.Contains(name, "far") {
 		return mailbox.User{}, &mailbox.Error{Kind: mailbox.Unavailable, Op: "user", Err: ErrElsewhere}
 	}
@@ -103,7 +103,7 @@ func TestEachRecipientAtEachEntrance(t *testing.T) {
 	defer g.Resume("far-paused@example.org", "test")
 	s := newTestServer(t, func(o *Options) {
 		store := o.Store.(*fakeStore)
-		o.Store = doubtfulStore{store}
+		o.Store = deferringStore{store}
 		o.Gate = g
 		o.Route = route
 		o.Full = func(_ context.Context, account mailbox.AccountID) (bool, error) {

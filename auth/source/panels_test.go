@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/auth"
@@ -41,6 +40,51 @@ var panels = map[string]string{
 			('mute@example.org', 'mute@example.org', '{PLAIN}secret', '', 'y');`,
 }
 
+// A panelUser is a login name, with the answers that a panel's query must give for it.
+type panelUser struct {
+	name     string
+	login    error // by IMAP; nil: the user gets the account ann@example.org
+	getsMail bool
+}
+
+// panelAnswers has the expected answers for each of the panels.
+var panelAnswers = map[string]struct {
+	pop3  error // for ann@example.org
+	users []panelUser
+}{
+	"postfixadmin": {users: []panelUser{
+		{name: "ann@example.org", getsMail: true},
+		{name: "eve@example.org", login: ErrUnknown},
+		{name: "web1_ann", login: ErrUnknown},
+		{name: "off@example.org", login: auth.ErrDisabled},
+		{name: "off@example.com", login: auth.ErrDisabled},
+	}},
+	"mailcow": {users: []panelUser{
+		{name: "ann@example.org", getsMail: true},
+		{name: "eve@example.org", login: ErrUnknown},
+		{name: "web1_ann", login: ErrUnknown},
+		{name: "off@example.org", login: auth.ErrDisabled},
+		{name: "off@example.com", login: auth.ErrDisabled},
+		{name: "mute@example.org", login: auth.ErrDisabled, getsMail: true},
+		{name: "mute2@example.org", login: auth.ErrDisabled, getsMail: true},
+	}},
+	"iredmail": {pop3: auth.ErrDisabled, users: []panelUser{
+		{name: "ann@example.org", getsMail: true},
+		{name: "eve@example.org", login: ErrUnknown},
+		{name: "web1_ann", login: ErrUnknown},
+		{name: "off@example.org", login: auth.ErrDisabled},
+		{name: "off@example.com", login: auth.ErrDisabled},
+		{name: "mute@example.org", login: auth.ErrDisabled, getsMail: true},
+		{name: "lan@example.org", login: auth.ErrAddress, getsMail: true},
+	}},
+	"ispconfig": {users: []panelUser{
+		{name: "ann@example.org", getsMail: true},
+		{name: "eve@example.org", login: ErrUnknown},
+		{name: "web1_ann", getsMail: true},
+		{name: "mute@example.org", login: auth.ErrDisabled, getsMail: true},
+	}},
+}
+
 // TestPanels runs the queries of docs/guides/login-sources.md for mail administration programs.
 func TestPanels(t *testing.T) {
 	s := startMariaDB(t)
@@ -58,32 +102,28 @@ func TestPanels(t *testing.T) {
 			t.Fatal(name, err)
 		}
 		sql := newSQL(t, s.URL(name, "starling", mariaPassword), string(query[1]))
-		logins := map[string]error{"ann@example.org": nil, "ánn@example.org": nil, "web1_ann": ErrUnknown, "eve@example.org": ErrUnknown}
-		if name == "ispconfig" {
-			logins["web1_ann"] = nil
-		}
-		for user, want := range map[string]error{"off@example.org": auth.ErrDisabled, "off@example.com": auth.ErrDisabled,
-			"mute@example.org": auth.ErrDisabled, "mute2@example.org": auth.ErrDisabled, "lan@example.org": auth.ErrAddress} {
-			if strings.Contains(tables, user) {
-				logins[user] = want
-			}
-		}
-		for user, want := range logins {
-			login := Login{User: user, Password: "secret", Remote: netip.MustParseAddr("192.0.2.1")}
-			got, err := sql.Verify(t.Context(), login)
-			if user == "ánn@example.org" { // the collations of some tables ignore accents
-				if err == nil && got != "ann@example.org" {
-					t.Errorf("%s: %s has the account %q", name, user, got)
-				}
+		want := panelAnswers[name]
+		remote := netip.MustParseAddr("192.0.2.1")
+		for _, user := range want.users {
+			got, err := sql.Verify(t.Context(), Login{User: user.name, Password: "secret", Remote: remote})
+			wantAnswer(t, name+": "+user.name, got, err, "ann@example.org", user.login)
+			if user.login == ErrUnknown {
 				continue
 			}
-			wantAnswer(t, name+": "+user, got, err, "ann@example.org", want)
-			if e, err := sql.Find(t.Context(), Login{User: user}); want != ErrUnknown && (err != nil || e.Disabled != strings.HasPrefix(user, "off")) {
-				t.Errorf("%s: %s gets mail: %v, %v", name, user, !e.Disabled, err)
+			entry, err := sql.Find(t.Context(), Login{User: user.name})
+			getsMail := !entry.Disabled
+			if err != nil || getsMail != user.getsMail {
+				t.Errorf("%s: %s gets mail: %v, %v; want %v", name, user.name, getsMail, err, user.getsMail)
 			}
 		}
-		if _, err := sql.Verify(t.Context(), Login{User: "ann@example.org", Password: "secret", Protocol: auth.ProtocolPOP3}); errors.Is(err, auth.ErrDisabled) != (name == "iredmail") {
-			t.Errorf("%s: POP3: %v", name, err)
+		// The collations of some tables ignore accents.
+		got, err := sql.Verify(t.Context(), Login{User: "ánn@example.org", Password: "secret", Remote: remote})
+		if err == nil && got != "ann@example.org" {
+			t.Errorf("%s: the name with an accent has the account %q", name, got)
+		}
+		_, err = sql.Verify(t.Context(), Login{User: "ann@example.org", Password: "secret", Protocol: auth.ProtocolPOP3})
+		if !errors.Is(err, want.pop3) {
+			t.Errorf("%s: POP3: %v, want %v", name, err, want.pop3)
 		}
 		if _, err := sql.Verify(t.Context(), Login{User: "ann@example.org", Password: "Secret"}); !errors.Is(err, auth.ErrCredentials) {
 			t.Errorf("%s: wrong password: %v", name, err)

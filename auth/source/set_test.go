@@ -289,7 +289,7 @@ func TestRestrictions(t *testing.T) {
 				t.Errorf("mail while a source is down: %v", err)
 			}
 		}
-		time.Sleep(afterFault)
+		time.Sleep(deliveryBackoff)
 		if s.Recipient(t.Context(), "zoe@example.org"); a.asked.Load() != asked+2 {
 			t.Error("deliveries ask the source too often while it is down, or never again")
 		}

@@ -14,7 +14,7 @@ import (
 
 // wrongDefaultDomain returns the reason to suspect that an address has no user only because of
 // auth.default_domain. It returns "" if there is none.
-func (n cautiousFinder) wrongDefaultDomain(ctx context.Context, c *config.Config, address string) (string, error) {
+func (n deferringFinder) wrongDefaultDomain(ctx context.Context, c *config.Config, address string) (string, error) {
 	candidates, err := n.stage.names.Recipients(address)
 	if err != nil {
 		return "", err
@@ -47,7 +47,7 @@ func (n cautiousFinder) wrongDefaultDomain(ctx context.Context, c *config.Config
 }
 
 // hasName reports whether a local user has exactly this name or alias.
-func (n cautiousFinder) hasName(ctx context.Context, c *config.Config, name string) (bool, error) {
+func (n deferringFinder) hasName(ctx context.Context, c *config.Config, name string) (bool, error) {
 	if c.Store.Kind == config.StoreNone {
 		return false, nil
 	}
@@ -60,7 +60,7 @@ func (n cautiousFinder) hasName(ctx context.Context, c *config.Config, name stri
 
 // meantAddress returns an address with this local part that has a user, or "". It also returns "" if
 // defaultDomain has users, because the key is then right.
-func (n cautiousFinder) meantAddress(ctx context.Context, c *config.Config, local, defaultDomain string) (string, error) {
+func (n deferringFinder) meantAddress(ctx context.Context, c *config.Config, local, defaultDomain string) (string, error) {
 	index := new(nameIndex)
 	if c.Store.Kind != config.StoreNone {
 		var err error

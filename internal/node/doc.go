@@ -36,7 +36,7 @@
 //	deliveries     lmtp.go, recipients.go, defaultdomain.go
 //	operators      admin.go, api.go, clients.go, trace.go, console.go, consolelogins.go, describe.go, activity.go
 //	health         monitor.go, isolation.go, status.go, statusfacts.go, hazards.go, successes.go,
-//	               recipienttests.go, refusingservers.go
+//	               callouts.go, refusingservers.go
 package node
 
 // Version is the version of the program. The linker sets it.

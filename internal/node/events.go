@@ -28,9 +28,9 @@ const webhookGroup = "webhook:"
 // An eventStage has the consumers of stored events. They are idle until Node.startGroups.
 type eventStage struct {
 	*clusterStage
-	doubts recipientDoubts
-	runner *durable.Runner
-	holder string // this process's name in the leases of durable groups
+	deferrals deferralState
+	runner    *durable.Runner
+	holder    string // this process's name in the leases of durable groups
 
 	hooks     []*webhook.Hook // in the order of the configuration
 	hookNames *webhook.Names  // the names of users and mailboxes, for webhooks and devices

@@ -75,7 +75,7 @@ func (n *eventStage) hazards() (list []status.Hazard) {
 		}
 	}
 	cause := wrongStoreKind(n.config.Load())
-	last := n.doubts.last.Load()
+	last := n.deferrals.last.Load()
 	if cause == "" && last != nil && time.Since(last.at) < deferralWindow {
 		cause = last.cause
 	}

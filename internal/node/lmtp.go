@@ -14,15 +14,15 @@ import (
 
 // lmtpOptions returns the options for the deliveries of a server.
 func (n *eventStage) lmtpOptions(c *config.Config, hostname, temporary string) lmtp.Options {
-	o := n.deliveryOptions(c, hostname, temporary, &n.doubts)
+	o := n.deliveryOptions(c, hostname, temporary, &n.deferrals)
 	o.Gate = n.gate
 	return o
 }
 
 // deliveryOptions returns the options for deliveries, also those of a subcommand. temporary is a
 // directory.
-func (n *storeStage) deliveryOptions(c *config.Config, hostname, temporary string, doubts *recipientDoubts) lmtp.Options {
-	finder := cautiousFinder{n, doubts}
+func (n *storeStage) deliveryOptions(c *config.Config, hostname, temporary string, deferrals *deferralState) lmtp.Options {
+	finder := deferringFinder{n, deferrals}
 	return lmtp.Options{
 		Store:              deliveryStore{n.local, finder},
 		Find:               finder.find,

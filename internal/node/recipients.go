@@ -22,15 +22,15 @@ import (
 // traceName is the file in the data directory in which a node on PostgreSQL remembers its database.
 const traceName = "database-trace"
 
-// A cautiousFinder finds recipients. It makes a refusal temporary if a mistake of the operator may be
+// A deferringFinder finds recipients. It makes a refusal temporary if a mistake of the operator may be
 // its cause.
-type cautiousFinder struct {
+type deferringFinder struct {
 	stage *storeStage
-	*recipientDoubts
+	*deferralState
 }
 
-// recipientDoubts is the state of a cautiousFinder.
-type recipientDoubts struct {
+// deferralState is the state of a deferringFinder.
+type deferralState struct {
 	hadUsers atomic.Bool
 	last     atomic.Pointer[deferral]
 	index    nameIndexCache
@@ -39,7 +39,7 @@ type recipientDoubts struct {
 // A deliveryStore is the store as package lmtp sees it.
 type deliveryStore struct {
 	lmtp.Store
-	cautiousFinder
+	deferringFinder
 }
 
 // A deferral is the reason why mail was deferred that would otherwise have bounced.
@@ -49,7 +49,7 @@ type deferral struct {
 }
 
 // find implements lmtp.Options.Find. name is one of the names that lmtp tries for an address.
-func (n cautiousFinder) find(ctx context.Context, name string) (mailstore.Recipient, error) {
+func (n deferringFinder) find(ctx context.Context, name string) (mailstore.Recipient, error) {
 	r, err := n.stage.findRecipient(ctx, name)
 	switch {
 	case errors.Is(err, lmtp.ErrElsewhere):
@@ -76,18 +76,18 @@ func (n cautiousFinder) find(ctx context.Context, name string) (mailstore.Recipi
 }
 
 // Narrow implements an optional method of lmtp.Store.
-func (n cautiousFinder) Narrow(candidates []auth.Recipient) []auth.Recipient {
+func (n deferringFinder) Narrow(candidates []auth.Recipient) []auth.Recipient {
 	return n.stage.proxy.NarrowRecipients(candidates)
 }
 
 // CheckFallback implements an optional method of lmtp.Store.
-func (n cautiousFinder) CheckFallback(candidates []auth.Recipient, name string, onBackend bool) error {
+func (n deferringFinder) CheckFallback(candidates []auth.Recipient, name string, onBackend bool) error {
 	return n.stage.proxy.CheckFallback(candidates, name, onBackend)
 }
 
-// DoubtUnknown implements an optional method of lmtp.Store. It returns a temporary error if mail for
+// DeferUnknown implements an optional method of lmtp.Store. It returns a temporary error if mail for
 // an address without a user must not bounce.
-func (n cautiousFinder) DoubtUnknown(ctx context.Context, address string) error {
+func (n deferringFinder) DeferUnknown(ctx context.Context, address string) error {
 	if slices.ContainsFunc(cleaners(n.stage.local), (*cleanup.Cleaner).WrongDatabase) {
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "recipient", Err: cleanup.ErrWrongDatabase}
 	}
@@ -100,7 +100,7 @@ func (n cautiousFinder) DoubtUnknown(ctx context.Context, address string) error 
 }
 
 // findMistake returns the mistake that may explain why an address has no user, or "".
-func (n cautiousFinder) findMistake(ctx context.Context, address string) (string, error) {
+func (n deferringFinder) findMistake(ctx context.Context, address string) (string, error) {
 	c := n.stage.config.Load()
 	if cause := wrongStoreKind(c); cause != "" {
 		return cause, nil
@@ -147,7 +147,7 @@ func unknownDomain(c *config.Config, address string) string {
 
 // storeIsUnused reports whether the store should have users, but has none. A missing volume and a
 // first start look the same.
-func (n cautiousFinder) storeIsUnused(ctx context.Context, c *config.Config) (bool, error) {
+func (n deferringFinder) storeIsUnused(ctx context.Context, c *config.Config) (bool, error) {
 	usersElsewhere := c.Store.Kind == config.StoreNone || n.stage.sources != nil || len(c.Upstreams) > 0
 	if usersElsewhere || n.hadUsers.Load() {
 		return false, nil

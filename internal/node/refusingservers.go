@@ -18,41 +18,41 @@ import (
 // This file keeps the verdict that a server refuses all recipients (director.Refusal). While it lasts,
 // these refusals are deferred.
 
-// beginRefusal follows a failed test. Only recipients who have got mail in the same storage show that the
+// beginRefusal follows a failed callout. Only recipients who have got mail in the same storage show that the
 // server should know them.
-func (s *Server) beginRefusal(test stage.Test, result stage.TestResult, server proxy.LMTPServer) {
+func (s *Server) beginRefusal(callout stage.Callout, result stage.CalloutResult, server proxy.LMTPServer) {
 	var known []string
-	for _, c := range test.Candidates {
-		gotMailThere := c.Server == test.Server || slices.Contains(server.Pool, c.Server)
+	for _, c := range callout.Candidates {
+		gotMailThere := c.Server == callout.Server || slices.Contains(server.Pool, c.Server)
 		if gotMailThere && slices.Contains(result.Refused, c.Name) {
 			known = append(known, c.Name)
 		}
 	}
-	if len(known) < stage.MinRefused || s.director.RefusesAll(test.Server) {
+	if len(known) < stage.MinRefused || s.director.RefusesAll(callout.Server) {
 		return
 	}
-	s.director.BeginRefusal(test.Server, director.Refusal{Recipients: known, Reply: result.Err.Error()})
+	s.director.BeginRefusal(callout.Server, director.Refusal{Recipients: known, Reply: result.Err.Error()})
 	for _, other := range server.Pool { // they get its mail now, and may use the same user database
-		s.frontends.Stages.RequestTest(other)
+		s.frontends.Stages.RequestCallout(other)
 	}
 }
 
-// maxTestWait is far below the time that an MTA waits for the reply to RCPT.
-const maxTestWait = 30 * time.Second
+// maxCalloutWait is far below the time that an MTA waits for the reply to RCPT.
+const maxCalloutWait = 30 * time.Second
 
-// awaitTestOnRefusal makes the refusal of a recipient wait for the verdict of a running test, which takes
+// awaitCalloutOnRefusal makes the refusal of a recipient wait for the verdict of a running callout, which takes
 // many round trips.
-func (n *Node) awaitTestOnRefusal(ctx context.Context, r *lmtp.Route) {
+func (n *Node) awaitCalloutOnRefusal(ctx context.Context, r *lmtp.Route) {
 	report := r.Result
 	r.Result = func(err error) {
 		report(err)
 		if r.DeferRefusal || lmtpreply.Classify(err) != lmtpreply.Recipient {
 			return
 		}
-		if ended, running := n.runningTests.Load(r.Address); running {
+		if ended, running := n.runningCallouts.Load(r.Address); running {
 			select {
 			case <-ended.(chan struct{}):
-			case <-time.After(maxTestWait):
+			case <-time.After(maxCalloutWait):
 			case <-ctx.Done():
 			}
 		}
@@ -60,22 +60,22 @@ func (n *Node) awaitTestOnRefusal(ctx context.Context, r *lmtp.Route) {
 	}
 }
 
-// candidatesFor returns the candidates of a test without those that an administrator has dismissed. It adds
+// candidatesFor returns the candidates of a callout without those that an administrator has dismissed. It adds
 // those of a present verdict, since a node that has restarted may know no others.
-func (s *Server) candidatesFor(test stage.Test) []stage.Candidate {
-	dismissed := s.director.RefusalDismissed(test.Server)
-	list := slices.DeleteFunc(test.Candidates, func(c stage.Candidate) bool { return c.Delivered.Before(dismissed) })
-	if !s.director.RefusesAll(test.Server) {
+func (s *Server) candidatesFor(callout stage.Callout) []stage.Candidate {
+	dismissed := s.director.RefusalDismissed(callout.Server)
+	list := slices.DeleteFunc(callout.Candidates, func(c stage.Candidate) bool { return c.Delivered.Before(dismissed) })
+	if !s.director.RefusesAll(callout.Server) {
 		return list
 	}
 	refusals, _ := s.director.Refusals()
-	for _, name := range refusals[test.Server].Recipients {
+	for _, name := range refusals[callout.Server].Recipients {
 		list = append(list, stage.Candidate{Name: name})
 	}
 	return list
 }
 
-// followRefusals applies the verdicts of all nodes to this node's status, and repeats their tests, until
+// followRefusals applies the verdicts of all nodes to this node's status, and repeats their callouts, until
 // ctx ends.
 func (s *Server) followRefusals(ctx context.Context) {
 	refusals, changed := s.director.Refusals()
@@ -103,17 +103,17 @@ func (s *Server) followRefusals(ctx context.Context) {
 
 func (s *Server) applyRefusal(address string, r director.Refusal) {
 	for _, server := range s.proxy.LMTPServersAt(address) {
-		server.Health.TestFailed(r.Recipients, errors.New(r.Reply), false)
+		server.Health.CalloutFailed(r.Recipients, errors.New(r.Reply), false)
 		if hasLMTP(s.config.Load()) {
-			s.frontends.Stages.RequestTest(address)
+			s.frontends.Stages.RequestCallout(address)
 		}
 	}
 }
 
 func (s *Server) clearRefusal(address string) {
-	s.frontends.Stages.ForgetTests(address)
+	s.frontends.Stages.ForgetCallouts(address)
 	for _, server := range s.proxy.LMTPServersAt(address) {
-		server.Health.TestPassed()
+		server.Health.CalloutPassed()
 	}
 }
 

@@ -69,7 +69,7 @@ func (s *Server) successesRequest(peer *peerSuccesses) (request connections.Requ
 	request.AfterFailure = stages.NeedsRecipients(peer.recipientsAt)
 	// A node without recipients would take a refused connection to LMTP for an outage. And a standby
 	// keeps them for the active node, which may restart.
-	lacksRecipients := !stages.CanTest() && hasLMTP(s.config.Load())
+	lacksRecipients := !stages.CanCallOut() && hasLMTP(s.config.Load())
 	isDue := lacksRecipients && time.Since(peer.recipientsAt) >= status.Interval
 	if !isDue && !request.AfterFailure {
 		request.Action = connections.ListSuccesses
@@ -117,7 +117,7 @@ func (s *Server) answerSuccesses(r connections.Request) connections.Reply {
 	}
 	reply.Recipients = make(map[string]time.Time)
 	reply.RecipientServers = make(map[string]string)
-	// Recipients of other nodes are passed on only for a test. So a cluster whose nodes have all restarted
+	// Recipients of other nodes are passed on only for a callout. So a cluster whose nodes have all restarted
 	// starts anew.
 	if !r.AfterFailure && !s.frontends.Stages.HasDelivered() {
 		return reply

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/starling-mail/starling/internal/storage/records"
@@ -29,8 +30,9 @@ func newShared(s *Store) *shared {
 // userName returns an expression for the login name of the account whose ID is in a column. With
 // several databases, the directory in the first one has the names.
 func userName(id string) string {
+	removing := strconv.Itoa(int(Removing))
 	return `coalesce(
-		(SELECT d.username FROM directory d WHERE d.account = ` + id + ` AND d.state <> 2),
+		(SELECT d.username FROM directory d WHERE d.account = ` + id + ` AND d.state <> ` + removing + `),
 		(SELECT u.name FROM users u JOIN accounts a ON a.account = u.account
 			WHERE a.id = ` + id + ` AND NOT EXISTS (SELECT FROM directory d WHERE d.account = ` + id + `)),
 		'')`
@@ -77,8 +79,9 @@ func (t *tx) ChangeDomain(account mailbox.AccountID, was, now string) {
 }
 
 // LeaveQuotas implements records.Tx. The account's part of shared quotas must be gone before its ID
-// changes. Otherwise the trigger part_arrives would count this part as new on this shard. As
-// calm_terms becomes NULL, other nodes must lock the account before they add messages.
+// changes. Otherwise the trigger part_arrives would count this part as new on this shard. Clearing
+// calm_terms invalidates the recorded room below the limits (see staysCalm), so other nodes must lock the
+// account before they add messages.
 func (t *tx) LeaveQuotas(a records.Account, domain string) ([]string, error) {
 	t.Exec(`UPDATE accounts
 		SET quotas = NULL, part_storage = NULL, part_messages = NULL,

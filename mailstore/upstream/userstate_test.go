@@ -25,7 +25,7 @@ func TestAccountsOf(t *testing.T) {
 			store := s.nodes[0].store
 			got := store.AccountsOf("ada")
 			if len(got) != 1 || len(got[0].Watches) != len(names) || len(store.AccountsOf("bob")) > 0 {
-				s.Fatalf("%+v", got)
+				s.Fatalf("accounts of ada: %+v, of bob: %+v; want one with %d watches, and none", got, store.AccountsOf("bob"), len(names))
 			}
 			polled := 0
 			for _, w := range got[0].Watches {
@@ -34,12 +34,12 @@ func TestAccountsOf(t *testing.T) {
 				}
 				polled++
 				if w.Reason != c.reason || w.MaxInterval == 0 || w.Interval > w.MaxInterval {
-					s.Errorf("%+v, want %q", w, c.reason)
+					s.Errorf("polled mailbox %+v, want the reason %q and an interval up to its maximum", w, c.reason)
 				}
 			}
 			limit := got[0].Connections.Limit
 			if polled == 0 || limit.Open != c.limit || limit.At.IsZero() != (c.limit == 0) {
-				s.Errorf("%s: %d polled, %+v", c.reason, polled, limit)
+				s.Errorf("%s: %d polled mailboxes and the limit %+v, want some and the limit %d", c.reason, polled, limit, c.limit)
 			}
 		})
 	}

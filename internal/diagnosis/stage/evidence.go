@@ -48,7 +48,7 @@ func (t *tally) countBlocked(address netip.Addr) {
 // evidence has the setbacks at one stage. A setback can be in several tallies.
 type evidence struct {
 	known, knownFailed, hung tally // the latter two are parts of known
-	unrefuted                tally // the part of known for which no test has shown that the server works
+	unrefuted                tally // the part of known for which no callout has shown that the server works
 
 	overQuota  tally // these are in no other tally
 	faults     tally // server errors and hangs that scanners and guessers do not usually have

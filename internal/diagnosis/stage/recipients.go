@@ -11,7 +11,7 @@ import (
 // A Recipient describes the last delivery to a name.
 type Recipient struct {
 	Delivered time.Time
-	Server    string // as in Test; also empty if a node of an older version has delivered the mail
+	Server    string // as in Callout; also empty if a node of an older version has delivered the mail
 }
 
 // DeliveredAt records that another server has accepted a message for a recipient.
@@ -19,7 +19,7 @@ func (r *Recorder) DeliveredAt(server, name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.known.addRecipient(name, time.Now()).Server = server
-	r.endTests(server)
+	r.endCallouts(server)
 }
 
 // NeedsRecipients reports whether the recipients of other nodes would help to tell spam from an outage:
@@ -31,11 +31,11 @@ func (r *Recorder) NeedsRecipients(asked time.Time) bool {
 	defer r.mu.Unlock()
 	failed := r.deliveries().lastSetback
 	lasts := failed.After(r.deliveries().lastSuccess[""]) && time.Since(failed) < OutageLife
-	return failed.After(asked.Add(-margin)) || lasts && time.Since(asked) >= testPause
+	return failed.After(asked.Add(-margin)) || lasts && time.Since(asked) >= calloutPause
 }
 
-// CanTest reports whether enough recipients are known to test a server after one of them was refused.
-func (r *Recorder) CanTest() bool {
+// CanCallOut reports whether enough recipients are known for a callout after one of them was refused.
+func (r *Recorder) CanCallOut() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.known.recipients.Size() > latestCandidates
@@ -53,7 +53,7 @@ func (r *Recorder) deliveries() *record {
 	return cmp.Or(r.stages[stageKey{"lmtp", Delivery}], new(record))
 }
 
-// noteAccepted records that a test or another node has found deliveries to work. r.mu is held.
+// noteAccepted records that a callout or another node has found deliveries to work. r.mu is held.
 func (r *Recorder) noteAccepted(at time.Time) {
 	successes := r.deliveries().lastSuccess
 	if successes != nil && at.After(successes[""]) {

@@ -36,9 +36,9 @@ type Recorder struct {
 	pending map[uint64]begun // by Pending.id; each connection has at most a few
 	lastID  uint64
 
-	slowLogins lru.Map[string, []SlowLogin] // by user, oldest first
-	tests      lru.Map[string, testState]   // by server, as in Test
-	journal    *Journal                     // nil while nobody reads it
+	slowLogins lru.Map[string, []SlowLogin]  // by user, oldest first
+	callouts   lru.Map[string, calloutState] // by server, as in Callout
+	journal    *Journal                      // nil while nobody reads it
 }
 
 type stageKey struct {
@@ -85,7 +85,7 @@ type setback struct {
 	hung        bool   // it was slow for HangAfter or longer
 	unknown     bool   // its credentials or its recipient have never worked
 	atRcpt      bool   // the recipient was refused before the message was sent
-	server      string // that has refused it, as in Test
+	server      string // that has refused it, as in Callout
 	first, last time.Time
 	began       time.Time // of the last attempt
 	count       int
@@ -214,7 +214,7 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 		r.passProxyHeader(a.Protocol, user, now)
 	case a.Stage == Delivery:
 		r.known.addRecipient(user, now)
-		r.endTests(ThisNode)
+		r.endCallouts(ThisNode)
 	}
 
 	failed := result.Outcome != OK && result.Outcome != Aborted
@@ -351,7 +351,7 @@ type Count struct {
 	Stage     Stage
 	Attempts  [outcomes]uint64 // by Outcome
 	Durations latency.Snapshot
-	// LastSuccess is by Attempt.Operation. For Delivery, tests and the deliveries of other nodes count too.
+	// LastSuccess is by Attempt.Operation. For Delivery, callouts and the deliveries of other nodes count too.
 	LastSuccess map[string]time.Time
 }
 

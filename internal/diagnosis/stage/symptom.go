@@ -131,7 +131,7 @@ func (j judge) failure() Symptom {
 	j.addRetries(e)
 	j.addLimit(e)
 	return worstOf(
-		j.failureOfTests(),
+		j.failureOfCallouts(),
 		j.failureOfKnown(e),
 		j.failureOfQuotas(&e.overQuota),
 		j.faultOfUnknown(&e.faults),
@@ -233,7 +233,7 @@ func (j judge) refusalOfUnknown(e *evidence) Symptom {
 	if j.stage == Delivery {
 		enough = minUsers
 		areSeveral = t.clients >= 2
-		knownFail = j.refusedInTests(1).clients > 0 // one removed user beside spam is no outage
+		knownFail = j.refusedInCallouts(1).clients > 0 // one removed user beside spam is no outage
 	}
 	// As with known users, two are enough if they keep failing.
 	keepFailing := areSeveral && t.attempts >= minRepeats*t.clients && !j.hasEverWorked()

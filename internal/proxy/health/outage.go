@@ -35,9 +35,9 @@ func (s *Server) HandshakeSucceeded(name Service) {
 	}
 }
 
-// TestFailed reports that the LMTP service has refused recipients who have received mail before, and
+// CalloutFailed reports that the LMTP service has refused recipients who have received mail before, and
 // accepted none. err is the last answer. With avoid, a pool prefers its other servers for a while.
-func (s *Server) TestFailed(recipients []string, err error, avoid bool) {
+func (s *Server) CalloutFailed(recipients []string, err error, avoid bool) {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
 	now := time.Now()
@@ -51,9 +51,9 @@ func (s *Server) TestFailed(recipients []string, err error, avoid bool) {
 	s.notify()
 }
 
-// TestPassed reports that the LMTP service has accepted a recipient. That says nothing about failures
+// CalloutPassed reports that the LMTP service has accepted a recipient. That says nothing about failures
 // after DATA.
-func (s *Server) TestPassed() {
+func (s *Server) CalloutPassed() {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
 	s.served |= LMTP.bit() // the recipient has received mail, so tests can decide from now on

@@ -199,15 +199,15 @@ func TestFullMailboxes(t *testing.T) {
 func TestResultsOfTests(t *testing.T) {
 	withPool(t, func(t *testing.T, a, _ *Server) {
 		recipients := []string{"ada", "bob", "cat"}
-		a.TestFailed(recipients, failed.Err, false)
+		a.CalloutFailed(recipients, failed.Err, false)
 		expect(t, a, true, "lmtp failing (advisory)")
-		a.TestFailed(recipients, failed.Err, true)
+		a.CalloutFailed(recipients, failed.Err, true)
 		expect(t, a, true, "lmtp failing")
-		a.TestPassed()
+		a.CalloutPassed()
 		expect(t, a, true, "")
 
 		serve(a, LMTP, failed, recipients...)
-		a.TestPassed() // they have failed after DATA
+		a.CalloutPassed() // they have failed after DATA
 		time.Sleep(retryTime)
 		expect(t, a, true, "lmtp failing")
 	})

@@ -7,65 +7,66 @@ import (
 )
 
 // A refusal of RCPT does not show whether the recipient or the server is broken. So the node offers
-// the server other recipients. This file schedules these tests, and keeps their results.
+// the server other recipients, without sending a message. Exim calls this a callout. This file schedules
+// callouts, and keeps their results.
 
 const (
-	// TestSize is the number of users whom a test offers, unless one is accepted.
-	TestSize = 10
-	// latestCandidates is the number of the latest recipients with whom a test begins.
+	// CalloutSize is the number of users whom a callout offers, unless one is accepted.
+	CalloutSize = 10
+	// latestCandidates is the number of the latest recipients with whom a callout begins.
 	latestCandidates = 3
 	// MinRefused recipients show an outage if a site has no further ones.
 	MinRefused = 2
-	// testPause is the time between two tests of a server. After the first refusal of a known recipient,
-	// the pause is only shortTestPause, so that users leave a broken server soon.
-	testPause      = 10 * time.Second
-	shortTestPause = 2 * time.Second
+	// calloutPause is the time between two callouts of a server. After the first refusal of a known recipient,
+	// the pause is only shortCalloutPause, so that users leave a broken server soon.
+	calloutPause      = 10 * time.Second
+	shortCalloutPause = 2 * time.Second
 	// maxCandidates leaves room for recipients who have moved to another server.
-	maxCandidates = 2 * TestSize
-	// maxTestedServers limits the servers with a test, since a lookup can name any number.
-	maxTestedServers = 100
+	maxCandidates = 2 * CalloutSize
+	// maxCalloutServers limits the servers with a callout, since a lookup can name any number.
+	maxCalloutServers = 100
 )
 
 // ThisNode stands for the server if the node itself has refused a recipient, or has stored the mail.
 const ThisNode = ""
 
-// A Test asks whether a server accepts any recipient who has received mail before.
-type Test struct {
+// A Callout asks whether a server accepts any recipient who has received mail before.
+type Callout struct {
 	Server string // the address of an LMTP server, or ThisNode
 	// Candidates has the recipients to offer, the best first. Some may belong to other servers.
 	Candidates []Candidate
 }
 
-// A Candidate is a recipient for a Test.
+// A Candidate is a recipient for a Callout.
 type Candidate struct {
 	Name string
 	Recipient
 }
 
-// A TestResult is the result of a Test. It is zero if no recipient could be offered.
-type TestResult struct {
+// A CalloutResult is the result of a Callout. It is zero if no recipient could be offered.
+type CalloutResult struct {
 	Accepted bool
 	Refused  []string // empty if a recipient was accepted
 	Err      error    // the last refusal
 }
 
 // IsOutage reports whether the server refuses everybody.
-func (t TestResult) IsOutage() bool { return len(t.Refused) >= MinRefused }
+func (t CalloutResult) IsOutage() bool { return len(t.Refused) >= MinRefused }
 
-// A testState has the tests of one server.
-type testState struct {
-	due     time.Time // of the next test; zero if none is needed
-	began   time.Time // the last test
+// A calloutState has the callouts of one server.
+type calloutState struct {
+	due     time.Time // of the next callout; zero if none is needed
+	began   time.Time // the last callout
 	running bool
-	// unproven means that the last test has found no recipient whom the server accepts.
+	// unproven means that the last callout has found no recipient whom the server accepts.
 	unproven bool
-	failure  TestResult // the last one with refusals, unless the server has accepted a recipient since
+	failure  CalloutResult // the last one with refusals, unless the server has accepted a recipient since
 	failedAt time.Time
 	accepted time.Time // the last delivery
 }
 
-// dueAfter makes a test due when a pause after the last one has passed.
-func (t *testState) dueAfter(pause time.Duration) {
+// dueAfter makes a callout due when a pause after the last one has passed.
+func (t *calloutState) dueAfter(pause time.Duration) {
 	due := t.began.Add(pause)
 	if t.due.IsZero() || due.Before(t.due) {
 		t.due = due
@@ -76,49 +77,49 @@ func (t *testState) dueAfter(pause time.Duration) {
 func (r *Recorder) RefusedAt(server, name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	pause := testPause
+	pause := calloutPause
 	h := r.deliveries().users.Get(name)
 	if h != nil && len(h.setbacks) > 0 {
 		s := &h.setbacks[len(h.setbacks)-1]
 		s.atRcpt = true
 		s.server = server
 		if !s.unknown && s.count == 1 {
-			pause = shortTestPause
+			pause = shortCalloutPause
 		}
 	}
-	r.tests.Limited(server, maxTestedServers).dueAfter(pause)
+	r.callouts.Limited(server, maxCalloutServers).dueAfter(pause)
 }
 
-// RequestTest makes a test of a server due, after the usual pause.
-func (r *Recorder) RequestTest(server string) {
+// RequestCallout makes a callout of a server due, after the usual pause.
+func (r *Recorder) RequestCallout(server string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.tests.Limited(server, maxTestedServers).dueAfter(testPause)
+	r.callouts.Limited(server, maxCalloutServers).dueAfter(calloutPause)
 }
 
-// ForgetTests ends the failed tests of a server, because another node or an administrator has cleared it.
-func (r *Recorder) ForgetTests(server string) {
+// ForgetCallouts ends the failed callouts of a server, because another node or an administrator has cleared it.
+func (r *Recorder) ForgetCallouts(server string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.endTests(server)
+	r.endCallouts(server)
 	r.noteAccepted(time.Now())
 }
 
-// endTests follows a delivery, which makes a test needless. r.mu is held.
-func (r *Recorder) endTests(server string) {
-	t := r.tests.Get(server)
+// endCallouts follows a delivery, which makes a callout needless. r.mu is held.
+func (r *Recorder) endCallouts(server string) {
+	t := r.callouts.Get(server)
 	if t != nil {
-		*t = testState{began: t.began, running: t.running, accepted: time.Now()}
+		*t = calloutState{began: t.began, running: t.running, accepted: time.Now()}
 	}
 }
 
-// BeginTests returns the tests that are due. The caller must call EndTest for each.
-func (r *Recorder) BeginTests() (list []Test) {
+// BeginCallouts returns the callouts that are due. The caller must call EndCallout for each.
+func (r *Recorder) BeginCallouts() (list []Callout) {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var servers []string
-	for server, t := range r.tests.All() {
+	for server, t := range r.callouts.All() {
 		if t.running || t.due.IsZero() || now.Before(t.due) {
 			continue
 		}
@@ -128,19 +129,19 @@ func (r *Recorder) BeginTests() (list []Test) {
 		servers = append(servers, server)
 	}
 	for _, server := range servers {
-		list = append(list, r.testOf(server, now))
+		list = append(list, r.calloutOf(server, now))
 	}
 	return list
 }
 
-// testOf chooses the recipients of a server. Those who were refused come later, so that a few removed
-// users cannot fail one test after the other. Those of other servers come last. r.mu is held.
-func (r *Recorder) testOf(server string, now time.Time) Test {
+// calloutOf chooses the recipients of a server. Those who were refused come later, so that a few removed
+// users cannot fail one callout after the other. Those of other servers come last. r.mu is held.
+func (r *Recorder) calloutOf(server string, now time.Time) Callout {
 	refused := make(map[string]bool)
 	for name, h := range r.deliveries().users.All() {
 		_, refused[name] = h.latest(now, false)
 	}
-	if t := r.tests.Get(server); t != nil {
+	if t := r.callouts.Get(server); t != nil {
 		for _, name := range t.failure.Refused {
 			refused[name] = true
 		}
@@ -159,7 +160,7 @@ func (r *Recorder) testOf(server string, now time.Time) Test {
 		}
 	}
 	list := slices.Concat(spread(own), spread(ownRefused), spread(others))
-	return Test{Server: server, Candidates: list[:min(len(list), maxCandidates)]}
+	return Callout{Server: server, Candidates: list[:min(len(list), maxCandidates)]}
 }
 
 // spread puts the latest candidates first, and then earlier ones at equal distances, from the earliest on.
@@ -179,14 +180,14 @@ func spread(list []Candidate) []Candidate {
 	return out
 }
 
-// EndTest records the result of a test that BeginTests has returned. Tests of a server that refuses
-// everybody are repeated, so that the outage stays visible without mail, and its end shows. EndTest
+// EndCallout records the result of a callout that BeginCallouts has returned. Callouts of a server that refuses
+// everybody are repeated, so that the outage stays visible without mail, and its end shows. EndCallout
 // returns false if a delivery has outdated the result.
-func (r *Recorder) EndTest(server string, result TestResult) (current bool) {
+func (r *Recorder) EndCallout(server string, result CalloutResult) (current bool) {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	t := r.tests.Limited(server, maxTestedServers)
+	t := r.callouts.Limited(server, maxCalloutServers)
 	t.running = false
 	if t.accepted.After(t.began) {
 		return false
@@ -200,37 +201,37 @@ func (r *Recorder) EndTest(server string, result TestResult) (current bool) {
 		t.failedAt = now
 	}
 	if t.failure.IsOutage() && now.Sub(t.failedAt) < Window {
-		t.dueAfter(testPause)
+		t.dueAfter(calloutPause)
 	}
 	return true
 }
 
 // isRefuted reports whether a setback shows no outage, because the server accepts other recipients.
-// This is assumed until a test has ended. r.mu is held.
+// This is assumed until a callout has ended. r.mu is held.
 func (r *Recorder) isRefuted(s setback) bool {
 	if !s.atRcpt {
 		return false
 	}
-	t := r.tests.Get(s.server)
+	t := r.callouts.Get(s.server)
 	return t == nil || !t.unproven
 }
 
-// failureOfTests finds a server that refuses everybody, however little mail arrives.
-func (j judge) failureOfTests() Symptom {
-	t := j.refusedInTests(MinRefused)
+// failureOfCallouts finds a server that refuses everybody, however little mail arrives.
+func (j judge) failureOfCallouts() Symptom {
+	t := j.refusedInCallouts(MinRefused)
 	if t.clients == 0 {
 		return Symptom{}
 	}
 	return j.symptom(t, Most)
 }
 
-// refusedInTests returns the recipients of the current tests that have had at least so many refusals.
-func (j judge) refusedInTests(atLeast int) *tally {
+// refusedInCallouts returns the recipients of the current callouts that have had at least so many refusals.
+func (j judge) refusedInCallouts(atLeast int) *tally {
 	refused := new(tally)
 	if j.stage != Delivery {
 		return refused
 	}
-	for _, t := range j.recorder.tests.All() {
+	for _, t := range j.recorder.callouts.All() {
 		if len(t.failure.Refused) < atLeast || j.now.Sub(t.failedAt) >= Window {
 			continue
 		}

@@ -221,7 +221,7 @@ func TestDismissedOutage(t *testing.T) {
 
 	_, err := s.newServers().Change(t.Context(), admin.ChangeServer{Server: "mail/" + backend.lmtp, State: new(serverUp)})
 	s.must(err)
-	test := stage.Test{Server: backend.lmtp}
+	test := stage.Callout{Server: backend.lmtp}
 	for name, recipient := range s.frontends.Stages.Recipients(0) {
 		test.Candidates = append(test.Candidates, stage.Candidate{Name: name, Recipient: recipient})
 	}
@@ -237,7 +237,7 @@ func TestRefusalAwaitsRunningTest(t *testing.T) {
 	s := runDeliveringProxy(t, fmt.Sprintf("address = '%s'\nlmtp = ':%s'\n", backend.imap, backend.lmtpPort()), "", cluster.Key{})
 	backend.refuse("550 5.1.1 No such user")
 	ended := make(chan struct{})
-	s.runningTests.Store(backend.lmtp, ended)
+	s.runningCallouts.Store(backend.lmtp, ended)
 	code := make(chan int)
 	go func() { code <- s.sendMail("user0") }()
 	testwait.Until(t, "the backend has refused", func() bool { return len(s.proxy.Health().Questions(time.Time{})) > 0 })
@@ -266,9 +266,9 @@ func TestEvidenceOfTest(t *testing.T) {
 		{"unknown1 elsewhere", "unknown2 unknown3", false, false},
 		{"unknown1 unknown2 silent", "known", false, false},
 	} {
-		run := testRun{offer: func(name string) error { return answers[name[0]] }}
-		run.try(strings.Fields(test.recipients), stage.TestSize, true)
-		run.try(strings.Fields(test.connected), stage.TestSize, false)
+		run := calloutRun{offer: func(name string) error { return answers[name[0]] }}
+		run.try(strings.Fields(test.recipients), stage.CalloutSize, true)
+		run.try(strings.Fields(test.connected), stage.CalloutSize, false)
 		if run.result.Accepted != test.accepted || run.result.IsOutage() != test.outage {
 			t.Errorf("got %+v, want %+v", run.result, test)
 		}
@@ -283,7 +283,7 @@ func TestOutageAfterRestart(t *testing.T) {
 	active := runDeliveringProxy(t, keys, "n1", key)
 	active.deliverToUsers(5)
 	standby := runDeliveringProxy(t, keys, "n2", key, active)
-	testwait.Until(t, "the standby knows the recipients", standby.frontends.Stages.CanTest)
+	testwait.Until(t, "the standby knows the recipients", standby.frontends.Stages.CanCallOut)
 	active.stop()
 
 	restarted := runDeliveringProxy(t, keys, "n3", key, standby)
@@ -340,11 +340,11 @@ func TestTestOfLocalRecipients(t *testing.T) {
 	addUsers(t, s.Server, "ada")
 	gone := []string{"x@example.org", "y@example.org", "z@example.org"}
 	candidates := mapped(append(gone, "ada@example.org"), func(name string) stage.Candidate { return stage.Candidate{Name: name} })
-	result := s.offerRecipients(t.Context(), stage.Test{Candidates: candidates}, nil)
+	result := s.offerRecipients(t.Context(), stage.Callout{Candidates: candidates}, nil)
 	if !result.Accepted {
 		t.Errorf("with an existing user: got %+v", result)
 	}
-	result = s.offerRecipients(t.Context(), stage.Test{Candidates: candidates[:len(gone)]}, nil)
+	result = s.offerRecipients(t.Context(), stage.Callout{Candidates: candidates[:len(gone)]}, nil)
 	if !slices.Equal(result.Refused, gone) || mailbox.KindOf(result.Err) != mailbox.NonExistent {
 		t.Errorf("with three unknown users: got %+v", result)
 	}

@@ -27,10 +27,10 @@ func (s *site) refuse(first, n int) {
 	}
 }
 
-// runTest runs the only test that is due, and returns the recipients that it has offered.
-func (s *site) runTest(accepts bool) []string {
+// runCallout runs the only test that is due, and returns the recipients that it has offered.
+func (s *site) runCallout(accepts bool) []string {
 	s.Helper()
-	tests := s.BeginTests()
+	tests := s.BeginCallouts()
 	if len(tests) != 1 {
 		s.Fatalf("got the tests %v, want one", tests)
 	}
@@ -38,17 +38,17 @@ func (s *site) runTest(accepts bool) []string {
 	for _, c := range tests[0].Candidates[:min(len(tests[0].Candidates), latestCandidates)] {
 		offered = append(offered, c.Name)
 	}
-	result := TestResult{Accepted: true}
+	result := CalloutResult{Accepted: true}
 	if !accepts {
-		result = TestResult{Refused: offered, Err: errCause}
+		result = CalloutResult{Refused: offered, Err: errCause}
 	}
-	s.EndTest(tests[0].Server, result)
+	s.EndCallout(tests[0].Server, result)
 	return offered
 }
 
 func (s *site) wantNoTest() {
 	s.Helper()
-	if tests := s.BeginTests(); tests != nil {
+	if tests := s.BeginCallouts(); tests != nil {
 		s.Errorf("got the tests %v, want none", tests)
 	}
 }
@@ -59,41 +59,41 @@ func TestTests(t *testing.T) {
 		s.deliver("b:24", 10, 5)
 		s.refuse(6, 1)
 		s.want("")
-		if got := s.runTest(false); !slices.Equal(got, []string{"user5", "user4", "user3"}) {
+		if got := s.runCallout(false); !slices.Equal(got, []string{"user5", "user4", "user3"}) {
 			s.Errorf("offered %q, want the server's latest other recipients", got)
 		}
 		s.want("delivery most")
 		s.wantNoTest()
-		s.wait(testPause)
-		if got := s.runTest(false); !slices.Equal(got, []string{"user2", "user1", "user0"}) {
+		s.wait(calloutPause)
+		if got := s.runCallout(false); !slices.Equal(got, []string{"user2", "user1", "user0"}) {
 			s.Errorf("offered %q, want further recipients", got)
 		}
-		for range 2 * Window / testPause {
-			s.wait(testPause)
-			s.runTest(false)
+		for range 2 * Window / calloutPause {
+			s.wait(calloutPause)
+			s.runCallout(false)
 			s.want("delivery most")
 		}
-		s.wait(testPause)
-		s.runTest(true)
+		s.wait(calloutPause)
+		s.runCallout(true)
 		s.want("")
-		s.wait(testPause)
+		s.wait(calloutPause)
 		s.wantNoTest()
 	})
 	onSite(t, "removed users are no outage", 0, func(s *site) {
 		s.deliver(testServer, 0, 6)
 		s.refuse(0, 3)
 		s.want("delivery many")
-		s.runTest(true)
+		s.runCallout(true)
 		s.want("delivery many")
 	})
 	onSite(t, "a delivery ends an outage, and outdates a running test", 0, func(s *site) {
 		s.deliver(testServer, 0, 6)
 		s.refuse(firstUnknown, 1)
-		refused := s.runTest(false)
-		s.wait(testPause)
-		s.BeginTests()
+		refused := s.runCallout(false)
+		s.wait(calloutPause)
+		s.BeginCallouts()
 		s.deliver(testServer, 0, 1)
-		if s.EndTest(testServer, TestResult{Refused: refused, Err: errCause}) {
+		if s.EndCallout(testServer, CalloutResult{Refused: refused, Err: errCause}) {
 			s.Error("the result counts")
 		}
 		s.want("")
@@ -101,13 +101,13 @@ func TestTests(t *testing.T) {
 	onSite(t, "a site has two users", 0, func(s *site) {
 		s.deliver(testServer, 0, 2)
 		s.refuse(0, 1)
-		s.runTest(false)
+		s.runCallout(false)
 		s.want("delivery most")
 	})
 	onSite(t, "the latest recipients may have left together", 0, func(s *site) {
 		s.deliver(testServer, 0, 44)
 		s.refuse(43, 1)
-		candidates := s.BeginTests()[0].Candidates
+		candidates := s.BeginCallouts()[0].Candidates
 		for i, want := range []int{42, 41, 40, 0, 10, 20, 30} {
 			if candidates[i].Name != user(want) {
 				s.Errorf("candidate %d: got %s, want %s", i, candidates[i].Name, user(want))
@@ -128,7 +128,7 @@ func TestTests(t *testing.T) {
 	onSite(t, "only one user has received mail", 0, func(s *site) {
 		s.deliver(testServer, 0, 1)
 		s.refuse(firstUnknown, 1)
-		s.runTest(false)
+		s.runCallout(false)
 		s.want("")
 		s.refuse(firstUnknown, minUsers)
 		s.want("delivery most")
@@ -137,7 +137,7 @@ func TestTests(t *testing.T) {
 		s.deliver(testServer, 0, 6)
 		s.refuse(0, 1)
 		s.refuse(firstUnknown, 20)
-		s.runTest(true)
+		s.runCallout(true)
 		s.want("")
 		got := s.RefusedRecipients()
 		if len(got) != 21 || got[0].Name != user(0) || got[0].NeverWorked || !got[1].NeverWorked {
@@ -155,22 +155,22 @@ func TestTests(t *testing.T) {
 }
 
 func TestTestsAreFew(t *testing.T) {
-	for first, pause := range map[int]time.Duration{0: shortTestPause, firstUnknown: testPause} {
+	for first, pause := range map[int]time.Duration{0: shortCalloutPause, firstUnknown: calloutPause} {
 		onSite(t, fmt.Sprint("recipients from ", first), 0, func(s *site) {
 			s.deliver(testServer, 0, 6)
 			s.refuse(first, 1)
-			s.runTest(true)
+			s.runCallout(true)
 			s.refuse(first+1, 1)
 			s.wait(pause - time.Second)
 			s.wantNoTest()
 			s.wait(time.Second)
-			s.runTest(true)
+			s.runCallout(true)
 
 			s.refuse(first, 1) // once more
-			s.wait(testPause - time.Second)
+			s.wait(calloutPause - time.Second)
 			s.wantNoTest()
 			s.deliver(testServer, 5, 1)
-			s.wait(testPause)
+			s.wait(calloutPause)
 			s.wantNoTest()
 		})
 	}

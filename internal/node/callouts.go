@@ -25,90 +25,90 @@ import (
 const examineEvery = time.Second
 
 var (
-	// errOtherServer ends the check of a recipient before a server is asked that the test is not about.
+	// errOtherServer ends the check of a recipient before a server is asked that the callout is not about.
 	errOtherServer = errors.New("the recipient is on another server")
 	// errNoVerdict means that the check of a recipient says nothing about the server.
 	errNoVerdict = errors.New("the recipient could not be offered")
-	// errNoGreeting ends a test. Probes judge a server that does not greet.
+	// errNoGreeting ends a callout. Probes judge a server that does not greet.
 	errNoGreeting = errors.New("the server does not greet")
 )
 
-// examineFailures asks the other nodes about new failures, and runs the tests that are due, until ctx ends.
+// examineFailures asks the other nodes about new failures, and runs the callouts that are due, until ctx ends.
 func (s *Server) examineFailures(ctx context.Context) {
-	var testing sync.WaitGroup
-	defer testing.Wait()
+	var running sync.WaitGroup
+	defer running.Wait()
 	if s.director != nil {
-		testing.Go(func() { s.followRefusals(ctx) })
+		running.Go(func() { s.followRefusals(ctx) })
 	}
 	for pause.Sleep(ctx, examineEvery) == nil {
 		s.learnSuccesses(ctx)
-		for _, test := range s.frontends.Stages.BeginTests() {
-			testing.Go(func() { s.runTest(ctx, test) })
+		for _, callout := range s.frontends.Stages.BeginCallouts() {
+			running.Go(func() { s.runCallout(ctx, callout) })
 		}
 	}
 }
 
-// runTest runs a test, and reports its result.
-func (s *Server) runTest(ctx context.Context, test stage.Test) {
-	if test.Server == stage.ThisNode {
-		s.frontends.Stages.EndTest(test.Server, s.offerRecipients(ctx, test, nil))
+// runCallout runs a callout, and reports its result.
+func (s *Server) runCallout(ctx context.Context, callout stage.Callout) {
+	if callout.Server == stage.ThisNode {
+		s.frontends.Stages.EndCallout(callout.Server, s.offerRecipients(ctx, callout, nil))
 		return
 	}
 	ended := make(chan struct{})
-	s.runningTests.Store(test.Server, ended)
-	defer s.runningTests.CompareAndDelete(test.Server, ended)
+	s.runningCallouts.Store(callout.Server, ended)
+	defer s.runningCallouts.CompareAndDelete(callout.Server, ended)
 	defer close(ended)
 
-	servers := s.proxy.LMTPServersAt(test.Server)
-	test.Candidates = s.candidatesFor(test)
-	result := s.offerRecipients(ctx, test, servers)
-	current := s.frontends.Stages.EndTest(test.Server, result)
+	servers := s.proxy.LMTPServersAt(callout.Server)
+	callout.Candidates = s.candidatesFor(callout)
+	result := s.offerRecipients(ctx, callout, servers)
+	current := s.frontends.Stages.EndCallout(callout.Server, result)
 	if !current {
 		return
 	}
 	for _, server := range servers {
 		switch {
 		case result.Accepted:
-			s.director.EndRefusal(test.Server)
-			server.Health.TestPassed()
+			s.director.EndRefusal(callout.Server)
+			server.Health.CalloutPassed()
 		case result.IsOutage():
-			s.beginRefusal(test, result, server)
-			server.Health.TestFailed(result.Refused, result.Err, len(result.Refused) > stage.MinRefused)
+			s.beginRefusal(callout, result, server)
+			server.Health.CalloutFailed(result.Refused, result.Err, len(result.Refused) > stage.MinRefused)
 		}
 	}
 }
 
-// connectedInTest is the number of places in a test that are kept for connected users.
-const connectedInTest = 3
+// connectedInCallout is the number of places in a callout that are kept for connected users.
+const connectedInCallout = 3
 
-// offerRecipients offers a server the candidates of a test, and users who are connected there, until it
+// offerRecipients offers a server the candidates of a callout, and users who are connected there, until it
 // accepts one or has refused enough.
-func (s *Server) offerRecipients(ctx context.Context, test stage.Test, servers []proxy.LMTPServer) stage.TestResult {
-	run := testRun{offer: func(name string) error { return s.offerRecipient(ctx, test.Server, name) }}
-	recipients := mapped(test.Candidates, func(c stage.Candidate) string { return c.Name })
-	run.try(recipients, stage.TestSize-connectedInTest, true)
+func (s *Server) offerRecipients(ctx context.Context, callout stage.Callout, servers []proxy.LMTPServer) stage.CalloutResult {
+	run := calloutRun{offer: func(name string) error { return s.offerRecipient(ctx, callout.Server, name) }}
+	recipients := mapped(callout.Candidates, func(c stage.Candidate) string { return c.Name })
+	run.try(recipients, stage.CalloutSize-connectedInCallout, true)
 	if !run.ended {
-		run.try(s.usersConnectedTo(servers), stage.TestSize, false) // they may never get mail
+		run.try(s.usersConnectedTo(servers), stage.CalloutSize, false) // they may never get mail
 	}
-	run.try(recipients, stage.TestSize, true)
+	run.try(recipients, stage.CalloutSize, true)
 	if ctx.Err() != nil {
-		return stage.TestResult{}
+		return stage.CalloutResult{}
 	}
 	return run.result
 }
 
-// A testRun is a test in progress.
-type testRun struct {
+// A calloutRun is a callout in progress.
+type calloutRun struct {
 	offer    func(name string) error // see Server.offerRecipient
 	tried    []string
 	refusals int
 	ended    bool
-	result   stage.TestResult
+	result   stage.CalloutResult
 }
 
-// try offers the names that are new, until the test has had limit refusals. These count against the server
+// try offers the names that are new, until the callout has had limit refusals. These count against the server
 // only for names that have had mail.
-func (t *testRun) try(names []string, limit int, haveHadMail bool) {
+func (t *calloutRun) try(names []string, limit int, haveHadMail bool) {
 	for _, name := range names {
 		if t.ended || t.refusals >= limit || slices.Contains(t.tried, name) {
 			continue
@@ -117,10 +117,10 @@ func (t *testRun) try(names []string, limit int, haveHadMail bool) {
 		err := t.offer(name)
 		switch {
 		case err == nil, lmtpreply.Classify(err).KnowsUser(), mailbox.KindOf(err) == mailbox.OverQuota:
-			t.result = stage.TestResult{Accepted: true}
+			t.result = stage.CalloutResult{Accepted: true}
 			t.ended = true
 		case errors.Is(err, errNoGreeting):
-			t.result = stage.TestResult{}
+			t.result = stage.CalloutResult{}
 			t.ended = true
 		case errors.Is(err, errNoVerdict):
 		case haveHadMail:
@@ -144,7 +144,7 @@ func (s *Server) usersConnectedTo(servers []proxy.LMTPServer) (names []string) {
 		}
 	}
 	rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-	return names[:min(len(names), 2*stage.TestSize)]
+	return names[:min(len(names), 2*stage.CalloutSize)]
 }
 
 // offerRecipient returns the answer of a server to RCPT, errNoVerdict or errNoGreeting.
@@ -154,7 +154,7 @@ func (s *Server) usersConnectedTo(servers []proxy.LMTPServer) (names []string) {
 func (s *Server) offerRecipient(ctx context.Context, server, name string) error {
 	answer := errNoVerdict
 	o := s.lmtpOptions(s.config.Load(), s.hostname, "")
-	o.Store = deliveryStore{s.local, cautiousFinder{s.storeStage, new(recipientDoubts)}} // a test defers no mail
+	o.Store = deliveryStore{s.local, deferringFinder{s.storeStage, new(deferralState)}} // a callout defers no mail
 	o.Find = s.findExistingRecipient
 	o.Timeout = stage.HangAfter
 	o.Route = func(ctx context.Context, name string) (*lmtp.Route, error) {
