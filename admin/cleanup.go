@@ -3,15 +3,10 @@ package admin
 import (
 	"context"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
-
-// A cleaningStore deletes the remains of deleted mail in the background.
-type cleaningStore interface {
-	Erase(ctx context.Context) (remains []string, err error)
-	ResumeCleanup(ctx context.Context) error
-}
 
 // Erase removes what is left of purged messages and deleted accounts, and returns a line for each place
 // where they remain. It may read the whole store.
@@ -21,7 +16,7 @@ type Erase struct {
 }
 
 func (o Erase) do(ctx context.Context, s *Service) ([]string, error) {
-	store, ok := s.Store.(cleaningStore)
+	store, ok := s.Store.(optional.CleaningStore)
 	if !ok {
 		return nil, nil
 	}
@@ -64,7 +59,7 @@ func setErasurePending(ctx context.Context, store mailstore.Store, value string)
 type ResumeCleanup struct{}
 
 func (ResumeCleanup) do(ctx context.Context, s *Service) (None, error) {
-	store, ok := s.Store.(cleaningStore)
+	store, ok := s.Store.(optional.CleaningStore)
 	if !ok {
 		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "resume cleanup", Text: "this node has no store"}
 	}

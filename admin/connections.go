@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -152,12 +153,6 @@ func (o ListConnections) each(ctx context.Context, s *Service, report func(Conne
 	return err
 }
 
-// consoleLogins ends logins to the console. Service.Clients may implement it.
-type consoleLogins interface {
-	// EndConsoleLogins ends all console logins of a user on all nodes.
-	EndConsoleLogins(ctx context.Context, user string) error
-}
-
 // Disconnect ends the selected connections. If it selects only by the user, it also ends the user's
 // logins to the console.
 type Disconnect struct{ Selection }
@@ -169,7 +164,7 @@ func (o Disconnect) do(ctx context.Context, s *Service) (Ended, error) {
 	}
 	// First, because it makes the nodes forget cached passwords, which would open the console again.
 	ended, err := s.Clients.Disconnect(ctx, which)
-	console, ok := s.Clients.(consoleLogins)
+	console, ok := s.Clients.(optional.ConsoleLogins)
 	wholeUser := which.User != "" && which == Selection{User: which.User}
 	if !ok || !wholeUser {
 		return ended, err

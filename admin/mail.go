@@ -205,7 +205,11 @@ func (o raiseModSeq) do(ctx context.Context, s *Service) (None, error) {
 	return None{}, store.RaiseModSeq(ctx, o.Box, o.Least)
 }
 
-var _ optional.ModSeqRaiser = (*mail)(nil)
+var (
+	_ optional.ModSeqRaiser   = (*mail)(nil)
+	_ optional.ChangeReader   = (*mail)(nil)
+	_ optional.MailboxRemover = (*mail)(nil)
+)
 
 // RaiseModSeq serves transfer.RaiseModSeq.
 func (m *mail) RaiseModSeq(ctx context.Context, box mailbox.ID, least mailbox.ModSeq) error {

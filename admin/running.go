@@ -107,7 +107,7 @@ func (o Leave) each(ctx context.Context, s *Service, report func(DrainStep)) err
 	if err := o.Drain.each(ctx, s, report); err != nil {
 		return err
 	}
-	if sender, ok := s.Running.(eventSender); ok {
+	if sender, ok := s.Running.(optional.EventSender); ok {
 		err := sender.AwaitEvents(ctx, func(events int64) { report(DrainStep{Phase: DrainEvents, Events: events}) })
 		if err != nil {
 			return err
@@ -115,12 +115,6 @@ func (o Leave) each(ctx context.Context, s *Service, report func(DrainStep)) err
 	}
 	s.Running.Stop()
 	return nil
-}
-
-// An eventSender is a Runner with events that no other node has.
-type eventSender interface {
-	// AwaitEvents waits for a limited time until webhooks have got them, and reports changes of their number.
-	AwaitEvents(ctx context.Context, report func(events int64)) error
 }
 
 // Admit calls the method of the same name of the running server, see Runner.

@@ -4,13 +4,9 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 )
-
-// unlocker lifts throttles on all nodes. Service.Clients may implement it.
-type unlocker interface {
-	Unlock(ctx context.Context, which Selection) (Unlocked, error)
-}
 
 // Unlock makes all nodes forget the wrong passwords of a user, those from an address, or both. The error
 // is of kind Cannot if no server is running.
@@ -34,7 +30,7 @@ func (o Unlock) do(ctx context.Context, s *Service) (Unlocked, error) {
 	if o == (Unlock{}) {
 		return Unlocked{}, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "a user or an address is required"}
 	}
-	all, ok := s.Clients.(unlocker)
+	all, ok := s.Clients.(optional.Unlocker[Selection, Unlocked])
 	if !ok {
 		return Unlocked{}, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "no server is running here"}
 	}

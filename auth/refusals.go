@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/optional"
 )
 
 // A Refusal is a series of refused logins with the same name, address and reason.
@@ -69,14 +71,8 @@ func (r *refusals) add(c Credentials, address netip.Addr, reason string, err err
 	}
 }
 
-// A serverAnswer is an error with the answer of the server that has refused a login.
-type serverAnswer interface {
-	error
-	ServerText() string
-}
-
 func refusalText(reason string, err error) string {
-	if answer, ok := errors.AsType[serverAnswer](err); ok {
+	if answer, ok := errors.AsType[optional.ServerAnswer](err); ok {
 		return answer.ServerText()
 	}
 	if refusal, ok := errors.AsType[*RefusedError](err); ok {

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -37,15 +38,9 @@ type ProtocolSources interface {
 	For(c Credentials) Sources
 }
 
-// versionedSources are Sources that notice some of their own changes, such as those of a file.
-type versionedSources interface {
-	// Version returns a number that grows with each such change.
-	Version() uint64
-}
-
 // noticeSourceChanges drops the cached logins that a change of the sources may have made invalid.
 func (a *Authenticator) noticeSourceChanges() {
-	if sources, ok := a.o.Sources.(versionedSources); ok {
+	if sources, ok := a.o.Sources.(optional.VersionedSources); ok {
 		a.cache.setSourceVersion(sources.Version())
 	}
 }

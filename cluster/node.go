@@ -14,6 +14,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/eventbus/codec"
 	"github.com/starling-mail/starling/latency"
 	"github.com/starling-mail/starling/seldom"
@@ -64,6 +65,8 @@ type Node struct {
 
 	peerList peerList
 }
+
+var _ eventbus.Selective = (*Node)(nil)
 
 // New returns a node that is not running yet. Call Start next, and Close at the end. The error
 // lists all faults of o.

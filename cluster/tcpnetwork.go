@@ -56,6 +56,12 @@ type tcpNetwork struct {
 	left      bool       // list is not replaced any more
 }
 
+var (
+	_ advertiser     = (*tcpNetwork)(nil)
+	_ messageNetwork = (*tcpNetwork)(nil)
+	_ packetNetwork  = (*tcpNetwork)(nil)
+)
+
 func newTCPNetwork(o *Options, times *times, log zerolog.Logger, refused *refusals) (*tcpNetwork, error) {
 	id, err := newIdentity(o.Name, o.Cluster, o.Keys)
 	if err != nil {

@@ -104,6 +104,8 @@ type literal struct {
 	replies chan []byte
 }
 
+var _ responses.Replier = (*literal)(nil)
+
 func newLiteral(text string) *literal { return &literal{text: text, replies: make(chan []byte, 1)} }
 
 // Handle implements responses.Handler.

@@ -111,6 +111,8 @@ type tee struct {
 	next responses.Handler // may be nil
 }
 
+var _ responses.Replier = tee{}
+
 // Handle implements responses.Handler. It does not return an unexpected "+" as unhandled, because
 // the client would then start a goroutine that may wait for ever.
 func (t tee) Handle(resp imap.Resp) error {

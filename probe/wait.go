@@ -8,6 +8,7 @@ import (
 
 	"github.com/emersion/go-imap"
 	idle "github.com/emersion/go-imap-idle"
+	"github.com/emersion/go-imap/responses"
 )
 
 // A waiting is a connection that waits for reports: in IDLE, or polling if the server has no IDLE.
@@ -56,6 +57,8 @@ type idling struct {
 	once  sync.Once
 	began chan struct{} // closed by the server's "+"
 }
+
+var _ responses.Replier = (*idling)(nil)
 
 // Handle implements responses.Handler.
 func (h *idling) Handle(resp imap.Resp) error {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/mailbox"
@@ -33,8 +34,7 @@ type account struct {
 // A localStore is an account in the built-in store, as admin.Service.Mail returns it.
 type localStore interface {
 	remote.Store
-	Delete(ctx context.Context, name string) error
-	Unsubscribe(ctx context.Context, name string) error
+	optional.MailboxRemover
 }
 
 const (

@@ -8,18 +8,13 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// An identifiedDatabase is a database that all nodes must share. An embedded store is none.
-type identifiedDatabase interface {
-	Identity(context.Context) (string, error)
-}
-
 // databaseIdentities returns status.StoreFacts.Identities.
 func (s *Server) databaseIdentities(ctx context.Context) map[string]string {
 	identities := make(map[string]string)
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for i, source := range s.local.GroupSources() {
-		database, ok := source.Groups.(identifiedDatabase)
+		database, ok := source.Groups.(optional.IdentifiedDatabase)
 		if !ok {
 			continue
 		}

@@ -2,14 +2,18 @@ package node
 
 import (
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/storage/cleanup"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/postgres"
+	"github.com/starling-mail/starling/mailstore/routed"
 	"github.com/starling-mail/starling/mailstore/sharded"
 	"github.com/starling-mail/starling/mailstore/sqlite"
+	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/search"
 )
 
 // A blobCounter is a store that keeps bodies as blobs.
@@ -41,6 +45,8 @@ type ignoredFieldLister interface {
 type databaseStore interface {
 	blobCounter
 	cleanerLister
+	mailstore.Entries
+	optional.CleaningStore
 	optional.ModSeqRaiser
 	optional.NameLister[mailstore.Info]
 }
@@ -49,6 +55,8 @@ type databaseStore interface {
 type serverStore interface {
 	databaseStore
 	databaseIdentifier
+	sharedFiles
+	mailstore.RecipientFinder
 	optional.FormatChanger
 }
 
@@ -67,4 +75,22 @@ var (
 	_ admin.Refusals                           = adminClients{}
 	_ admin.UserReporter                       = adminClients{}
 	_ admin.MailboxChecker                     = adminClients{}
+	_ optional.ConsoleLogins                   = adminClients{}
+
+	_ optional.Unlocker[admin.Selection, admin.Unlocked] = adminClients{}
+
+	_ optional.RoutingStore[auth.Recipient] = deliveryStore{}
+	_ optional.DeferringStore               = deliveryStore{}
+	_ optional.EventSender                  = (*running)(nil)
+	_ optional.SourcedFeed                  = feed{}
+	_ optional.ReplaceableBlobs             = (*watchedFolder)(nil)
+	_ optional.RemoteBlobs                  = bucket{}
+	_ optional.IdentifiedDatabase           = (*postgres.Store)(nil)
+	_ optional.CredentialFinder             = (*upstream.Store)(nil)
+	_ optional.RoutedStore                  = (*routed.Store)(nil)
+	_ optional.VersionedSources             = (*source.Set)(nil)
+	_ auth.KeyStore                         = (*auth.Authenticator)(nil)
+	_ auth.KeyStore                         = recordedAuth{}
+	_ mailstore.LearningSearcher            = (*search.Memory)(nil)
+	_ mailstore.AttachmentSearcher          = (*search.Searcher)(nil)
 )

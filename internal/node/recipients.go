@@ -75,17 +75,17 @@ func (n deferringFinder) find(ctx context.Context, name string) (mailstore.Recip
 	return r, err
 }
 
-// Narrow implements an optional method of lmtp.Store.
+// Narrow implements optional.RoutingStore.
 func (n deferringFinder) Narrow(candidates []auth.Recipient) []auth.Recipient {
 	return n.stage.proxy.NarrowRecipients(candidates)
 }
 
-// CheckFallback implements an optional method of lmtp.Store.
+// CheckFallback implements optional.RoutingStore.
 func (n deferringFinder) CheckFallback(candidates []auth.Recipient, name string, onBackend bool) error {
 	return n.stage.proxy.CheckFallback(candidates, name, onBackend)
 }
 
-// DeferUnknown implements an optional method of lmtp.Store. It returns a temporary error if mail for
+// DeferUnknown implements optional.DeferringStore. It returns a temporary error if mail for
 // an address without a user must not bounce.
 func (n deferringFinder) DeferUnknown(ctx context.Context, address string) error {
 	if slices.ContainsFunc(cleaners(n.stage.local), (*cleanup.Cleaner).WrongDatabase) {

@@ -1,26 +1,25 @@
 package proxy
 
-import "errors"
+import (
+	"errors"
 
-// A serverAnswer is an error with the answer of a server that has refused a login. Package auth
-// keeps the answer for administrators.
-type serverAnswer interface {
-	error
-	ServerText() string
-}
+	"github.com/starling-mail/starling/internal/base/optional"
+)
 
-// An answeredRefusal is a refusal of package auth with a serverAnswer, which Error leaves out.
+// An answeredRefusal is a refusal of package auth with the server's answer, which Error leaves out.
 type answeredRefusal struct {
 	error
 	text string
 }
 
+var _ optional.ServerAnswer = answeredRefusal{}
+
 func (e answeredRefusal) Unwrap() error      { return e.error }
 func (e answeredRefusal) ServerText() string { return e.text }
 
-// withServerText returns refusal with the serverAnswer of its cause, if that has one.
+// withServerText returns refusal with the server's answer in its cause, if that has one.
 func withServerText(refusal, cause error) error {
-	answer, ok := errors.AsType[serverAnswer](cause)
+	answer, ok := errors.AsType[optional.ServerAnswer](cause)
 	if !ok {
 		return refusal
 	}

@@ -6,16 +6,11 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/storage/cleanup"
 	"github.com/starling-mail/starling/internal/storage/records"
 	"github.com/starling-mail/starling/mailbox"
 )
-
-// A replaceable blob store notices if its directory was replaced, also by a copy with the marker.
-type replaceable interface{ Replaced() bool }
-
-// A remote blob store takes a request for each check, and has no mount that could vanish.
-type remote interface{ Remote() }
 
 // remoteTrust is how long Put relies on the last check of a remote blob store. Maintenance repeats
 // the check sooner.
@@ -25,7 +20,7 @@ const remoteTrust = 2 * time.Minute
 // has opened. A blob that is stored there would be missing later, and a deletion would leave the real
 // blob behind.
 func (s *Store) checkBlobsInPlace(ctx context.Context) error {
-	if folder, ok := s.o.Blobs.(replaceable); ok && folder.Replaced() {
+	if folder, ok := s.o.Blobs.(optional.ReplaceableBlobs); ok && folder.Replaced() {
 		return s.misplaced()
 	}
 	marker, err := s.o.Blobs.Open(ctx, blob.ID(s.system))
@@ -43,7 +38,7 @@ func (s *Store) checkBlobsInPlace(ctx context.Context) error {
 // missingBlob returns the error for a message whose blob was not found. That is damage, unless the
 // whole directory is gone, as while it is not mounted.
 func (s *Store) missingBlob(ctx context.Context, op string, cause error) error {
-	if _, isRemote := s.o.Blobs.(remote); !isRemote {
+	if _, isRemote := s.o.Blobs.(optional.RemoteBlobs); !isRemote {
 		if err := s.checkBlobsInPlace(ctx); err != nil {
 			return err
 		}
@@ -85,7 +80,7 @@ func (s *Store) lacksBlobSince(ctx context.Context, since time.Time) (lacks bool
 			FROM bodies b JOIN messages m ON m.account = b.account AND m.body = b.body
 			WHERE b.blob = $1`
 	)
-	if _, isRemote := s.o.Blobs.(remote); isRemote {
+	if _, isRemote := s.o.Blobs.(optional.RemoteBlobs); isRemote {
 		return false
 	}
 	var ids [][]byte
@@ -109,7 +104,7 @@ func (s *Store) lacksBlobSince(ctx context.Context, since time.Time) (lacks bool
 
 // trustsBlobs reports whether Put may skip checkBlobsInPlace.
 func (s *Store) trustsBlobs() bool {
-	_, isRemote := s.o.Blobs.(remote)
+	_, isRemote := s.o.Blobs.(optional.RemoteBlobs)
 	seen := s.markerSeen.Load()
 	return isRemote && seen != nil && time.Since(*seen) < remoteTrust
 }

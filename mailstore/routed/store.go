@@ -8,6 +8,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -59,15 +60,10 @@ type Store struct {
 
 var _ mailstore.Store = (*Store)(nil)
 
-// A credentialFinder is an Upstream whose requests must name a credential.
-type credentialFinder interface {
-	ForMailbox(ctx context.Context, box mailbox.ID) (_ context.Context, ok bool)
-}
-
 // ForMailbox returns a context for work on a mailbox that belongs to no client. The result ok is false
 // if the mailbox is on a backend, and no login can read it now.
 func (s *Store) ForMailbox(ctx context.Context, account mailbox.AccountID, box mailbox.ID) (_ context.Context, ok bool) {
-	if finder, ok := s.upstream.(credentialFinder); ok && s.upstream.HasAccount(account) {
+	if finder, ok := s.upstream.(optional.CredentialFinder); ok && s.upstream.HasAccount(account) {
 		return finder.ForMailbox(ctx, box)
 	}
 	return ctx, true

@@ -57,7 +57,10 @@ func (s *Store) findMissing(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-var _ optional.MissingShardLister = groups{}
+var (
+	_ optional.MissingShardLister = groups{}
+	_ optional.IdentifiedDatabase = groups{}
+)
 
 // MissingShards returns the shards that have accounts, but are not configured. It does not wait for
 // a database, and the result is the same for all shards.

@@ -5,14 +5,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 )
-
-// A changeReader is a Store that tells the changes of a mailbox, as those of package admin do.
-type changeReader interface {
-	// ChangesSince returns the changes after a mod-sequence, or nil if they are not known.
-	ChangesSince(ctx context.Context, box mailbox.ID, since mailbox.ModSeq) (*mailbox.Change, error)
-}
 
 // overwrite gives all messages their remote flags, if Options.Overwrite is set.
 func (imp *folderImport) overwrite(ctx context.Context) error {
@@ -61,7 +56,7 @@ func (imp *folderImport) differentFlags(ctx context.Context) (deltas, error) {
 // changedFlags is differentFlags for the local messages that have changed since the last comparison.
 // It reports whether these are known.
 func (imp *folderImport) changedFlags(ctx context.Context) (need deltas, known bool, err error) {
-	reader, ok := imp.Store.(changeReader)
+	reader, ok := imp.Store.(optional.ChangeReader)
 	if !ok || imp.record.compared == 0 {
 		return nil, false, nil
 	}

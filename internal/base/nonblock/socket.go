@@ -44,6 +44,8 @@ type Socket struct {
 	backlog    []byte     // guarded by mu; Flush has taken the bytes before it
 }
 
+var _ syscall.Conn = (*Socket)(nil)
+
 // New returns a Socket for c, and removes the deadlines of c. It returns nil if c is no socket, or if
 // the system is not Linux.
 func New(c net.Conn) *Socket {

@@ -35,7 +35,10 @@ func (c *conn) Write(b []byte) (int, error) {
 
 func (c *conn) Close() error { return Close(c.Conn) }
 
-var _ optional.HalfCloser = (*conn)(nil)
+var (
+	_ optional.HalfCloser = (*conn)(nil)
+	_ syscall.Conn        = (*conn)(nil)
+)
 
 // CloseWrite ends the sending half of the connection, or all of it if it has no halves.
 func (c *conn) CloseWrite() error {

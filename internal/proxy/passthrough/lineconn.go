@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/frontend"
 )
 
@@ -92,6 +93,8 @@ func (r response) joined() string { return strings.Join(r.lines, " ") }
 
 // refusedError is the response of the user's server if it refuses a login. The client gets it.
 type refusedError struct{ response }
+
+var _ optional.ServerAnswer = refusedError{}
 
 func (e refusedError) Error() string {
 	return fmt.Sprintf("the server refuses the login: %q", e.joined())

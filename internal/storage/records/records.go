@@ -16,6 +16,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -107,6 +108,8 @@ func Text(s string) bool { return utf8.ValidString(s) && !strings.ContainsRune(s
 
 // ID is a destination for Scan: the first bytes of a column are copied to it.
 type ID []byte
+
+var _ optional.BytesScanner = ID{}
 
 // ScanBytes is called by Row.Scan.
 func (id ID) ScanBytes(b []byte) error {

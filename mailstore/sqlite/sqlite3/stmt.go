@@ -8,6 +8,8 @@ import (
 
 	"modernc.org/libc"
 	lib "modernc.org/sqlite/lib"
+
+	"github.com/starling-mail/starling/internal/base/optional"
 )
 
 // A Stmt is a prepared statement of a Conn. Usage:
@@ -156,7 +158,7 @@ func (s *Stmt) Scan(dest ...any) error {
 			*d = time.UnixMicro(s.Int(i))
 		case *[]byte:
 			*d = bytes.Clone(s.Bytes(i))
-		case interface{ ScanBytes([]byte) error }:
+		case optional.BytesScanner:
 			if err := d.ScanBytes(s.Bytes(i)); err != nil {
 				return err
 			}
