@@ -46,7 +46,7 @@ func (s *session) requestTest(to recipient, err error) {
 	case lmtpreply.Classify(s.srv.status(err)).KnowsUser():
 	case to.route == nil:
 		s.srv.frontend.Stages().RefusedAt(stage.ThisNode, name)
-	case replied: // a broken connection needs no test
+	case replied: // a broken connection needs no callout
 		s.srv.frontend.Stages().RefusedAt(to.route.Address, name)
 	}
 }

@@ -19,7 +19,7 @@ const dismissed = "dismissed"
 // A Refusal is the verdict that an LMTP server refuses all recipients. All nodes share it, since an MTA offers
 // deferred mail to the next node at once. It outlives a restart.
 type Refusal struct {
-	Recipients []string `json:"recipients"` // who have got mail there, and were refused in a test
+	Recipients []string `json:"recipients"` // who have got mail there, and were refused in a callout
 	Reply      string   `json:"reply"`
 }
 
@@ -54,7 +54,7 @@ func (d *Director) BeginRefusal(address string, r Refusal) {
 		Msg("a backend refuses all recipients: their mail is deferred")
 }
 
-// EndRefusal follows a successful test or delivery. It does not wait.
+// EndRefusal follows a successful callout or delivery. It does not wait.
 func (d *Director) EndRefusal(address string) {
 	if !d.RefusesAll(address) {
 		return

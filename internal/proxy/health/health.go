@@ -62,7 +62,7 @@ func (o Outcome) mayMeanFull() bool { return o == Busy || o == Unexplained }
 type Result struct {
 	Outcome Outcome
 	Err     error
-	// Testable marks a reply to RCPT. A test with other recipients shows whether the server is broken.
+	// Testable marks a reply to RCPT. A callout with other recipients shows whether the server is broken.
 	Testable bool
 }
 

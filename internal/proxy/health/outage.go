@@ -43,7 +43,7 @@ func (s *Server) CalloutFailed(recipients []string, err error, avoid bool) {
 	now := time.Now()
 	b := &s.services[LMTP].breaker
 	b.note(now, fmt.Errorf("in a test, it has refused %d recipients who have received mail before: %w", len(recipients), err))
-	b.testFailed = true
+	b.calloutFailed = true
 	s.tested = recipients
 	if avoid {
 		b.open(now)
@@ -56,9 +56,9 @@ func (s *Server) CalloutFailed(recipients []string, err error, avoid bool) {
 func (s *Server) CalloutPassed() {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
-	s.served |= LMTP.bit() // the recipient has received mail, so tests can decide from now on
+	s.served |= LMTP.bit() // the recipient has received mail, so callouts can decide from now on
 	b := &s.services[LMTP].breaker
-	if b.testFailed {
+	if b.calloutFailed {
 		*b = breaker{}
 		s.notify()
 	}

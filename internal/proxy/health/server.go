@@ -41,7 +41,7 @@ type Server struct {
 	// These are guarded by monitor.mu.
 	services              map[Service]*service
 	served                Services                    // that have worked for any account, through any node
-	tested                []string                    // the recipients of the latest test that has failed
+	tested                []string                    // the recipients of the latest callout that has failed
 	lastSuccess           map[Operation]time.Time     // through any node, as far as the others were asked
 	ownFailures           lru.Map[string, OwnFailure] // by account; only in a pool
 	compared              time.Time                   // the last call of WorksOnlyOn
@@ -337,7 +337,7 @@ func (s *Server) breakerStatus(name Service, now time.Time, sessionsWork bool) S
 	weigh := s.scaleOf(name)
 	b.update(now, weigh)
 	status := Status{Service: name, Advisory: !b.isOpen(now), Accounts: b.accounts(time.Time{}), Err: b.err}
-	if b.testFailed {
+	if b.calloutFailed {
 		status.Accounts = append(status.Accounts, s.tested...)
 	}
 	mayBeFull := sessionsWork && b.mayBeFull(weigh)

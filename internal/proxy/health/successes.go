@@ -149,7 +149,7 @@ func (s *Server) failedAfter(after time.Time) (accounts []string) {
 		b := &svc.breaker
 		accounts = append(accounts, b.accounts(after)...)
 		othersCanEnd := b.trips == 0 || name == LMTP || s.monitor.pinned[s.key] != nil // see Learn
-		if othersCanEnd && !b.testFailed && b.hasProblem(s.scaleOf(name)) {
+		if othersCanEnd && !b.calloutFailed && b.hasProblem(s.scaleOf(name)) {
 			accounts = append(accounts, b.accounts(time.Time{})...)
 		}
 	}
