@@ -3,11 +3,11 @@ package node
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/peers/connections"
+	"github.com/starling-mail/starling/internal/peers/nodemsg"
 )
 
 // journalWait is short, because the overview must still appear while a node hangs.
@@ -18,24 +18,22 @@ const journalWait = time.Second
 func (s *Server) activity(ctx context.Context, nodes []string) (activity status.Activity) {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
+	answers := nodemsg.AskAll(nodes, func(node string) *status.NodeJournal {
+		asked := time.Now()
+		reply, err := s.connections.AskNode(ctx, node, connections.Request{Action: connections.ReadJournal})
+		if err != nil {
+			return nil
+		}
+		return &status.NodeJournal{Journal: reply.Journal, Asked: asked, Answered: time.Now()}
+	})
 	journals := make(map[string]status.NodeJournal)
-	var mu sync.Mutex
-	var asking sync.WaitGroup
-	for _, node := range nodes {
-		asking.Go(func() {
-			asked := time.Now()
-			reply, err := s.connections.AskNode(ctx, node, connections.Request{Action: connections.ReadJournal})
-			answered := time.Now()
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				activity.Missing = append(activity.Missing, node)
-				return
-			}
-			journals[node] = status.NodeJournal{Journal: reply.Journal, Asked: asked, Answered: answered}
-		})
+	for i, node := range nodes {
+		if answers[i] == nil {
+			activity.Missing = append(activity.Missing, node)
+			continue
+		}
+		journals[node] = *answers[i]
 	}
-	asking.Wait()
 	slices.Sort(activity.Missing)
 	activity.Changes = status.LatestChanges(journals)
 	return activity

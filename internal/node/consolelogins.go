@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"sync"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/peers/connections"
@@ -77,13 +76,10 @@ func (s *Server) askToForgetConsoleLogins(ctx context.Context, user string) {
 	ctx, cancel := context.WithTimeout(ctx, connections.NodeWait)
 	defer cancel()
 	request := append([]byte{nodemsg.ConsoleLogout}, user...)
-	var asking sync.WaitGroup
-	for _, m := range s.member.Members() {
-		if !m.Self {
-			asking.Go(func() { _, _ = s.member.Ask(ctx, m.Name, request) })
-		}
-	}
-	asking.Wait()
+	nodemsg.AskAll(s.otherNodes(), func(node string) error {
+		_, err := s.member.Ask(ctx, node, request)
+		return err
+	})
 }
 
 // forgetConsoleLogins ends the console logins of a user that only this node knows.

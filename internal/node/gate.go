@@ -9,6 +9,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/migration/coordinator"
+	"github.com/starling-mail/starling/internal/peers/nodemsg"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/internal/proxy/placement"
@@ -70,12 +71,7 @@ func (n *clusterStage) learnDecisions(ctx context.Context) {
 		}
 	}
 	nodes := n.otherNodes()
-	answered := make([]bool, len(nodes))
-	var asking sync.WaitGroup
-	for i, node := range nodes {
-		asking.Go(func() { answered[i] = n.learnFrom(ctx, node) })
-	}
-	asking.Wait()
+	answered := nodemsg.AskAll(nodes, func(node string) bool { return n.learnFrom(ctx, node) })
 	var silent []string
 	for i, node := range nodes {
 		if !answered[i] {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
@@ -120,21 +119,17 @@ func (s *Server) compareBackends() {
 func (s *Server) hasReplacement(own backendUse) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), isolationTimeout)
 	defer cancel()
-	var found atomic.Bool
-	var asking sync.WaitGroup
 	peers := s.member.Peers()
-	for _, node := range peers.Others() {
-		asking.Go(func() {
-			var other backendUse
-			reply, err := peers.Ask(ctx, node, []byte{nodemsg.Backends})
-			if err == nil && json.Unmarshal(reply, &other) == nil && other.replaces(own) {
-				found.Store(true)
-				cancel()
-			}
-		})
-	}
-	asking.Wait()
-	return found.Load()
+	answers := nodemsg.AskAll(peers.Others(), func(node string) bool {
+		var other backendUse
+		reply, err := peers.Ask(ctx, node, []byte{nodemsg.Backends})
+		if err != nil || json.Unmarshal(reply, &other) != nil || !other.replaces(own) {
+			return false
+		}
+		cancel() // one replacement is enough
+		return true
+	})
+	return slices.Contains(answers, true)
 }
 
 // answerBackends answers nodemsg.Backends.

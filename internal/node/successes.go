@@ -8,6 +8,7 @@ import (
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/peers/connections"
+	"github.com/starling-mail/starling/internal/peers/nodemsg"
 )
 
 // This file learns from the other nodes which accounts have worked. Nodes are asked only after failures.
@@ -39,8 +40,12 @@ func (s *Server) learnSuccesses(ctx context.Context) {
 	defer l.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, factsWait)
 	defer cancel()
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	type question struct {
+		node    string
+		peer    *peerSuccesses
+		request connections.Request
+	}
+	var questions []question
 	earlier := l.peers
 	l.peers = make(map[uint64]*peerSuccesses)
 	for _, m := range s.member.Members() {
@@ -54,9 +59,13 @@ func (s *Server) learnSuccesses(ctx context.Context) {
 		l.peers[m.Instance] = peer
 		request, needed := s.successesRequest(peer)
 		if needed {
-			asking.Go(func() { s.learnFrom(ctx, m.Name, peer, request) })
+			questions = append(questions, question{m.Name, peer, request})
 		}
 	}
+	nodemsg.AskAll(questions, func(q question) struct{} {
+		s.learnFrom(ctx, q.node, q.peer, q.request)
+		return struct{}{}
+	})
 }
 
 // successesRequest returns the request for a node, and whether there is a reason to send it.

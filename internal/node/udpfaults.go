@@ -10,6 +10,7 @@ import (
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/peers/connections"
 	"github.com/starling-mail/starling/internal/peers/datagrams"
+	"github.com/starling-mail/starling/internal/peers/nodemsg"
 )
 
 // udpFaults compares the datagrams of this node with those of the members without a stream, since
@@ -21,21 +22,15 @@ func (s *Server) udpFaults(unlinked []cluster.Member, stats *cluster.Stats) []st
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), factsWait)
 	defer cancel()
-	faults := make([]status.UDPFault, len(members))
-	var asking sync.WaitGroup
-	for i, m := range members {
-		asking.Go(func() {
-			request := connections.Request{Action: connections.CountDatagrams, Node: s.member.Peers().Self()}
-			reply, _ := s.connections.AskNode(ctx, m.Name, request) // older nodes refuse, and leave Datagrams nil
-			faults[i] = status.UDPFault{
-				Peer:       m.Name,
-				ProbesFail: slices.Contains(stats.WithoutUDP, m.Name),
-				Loss:       datagrams.Compare(s.member.Datagrams(m.Gossip), reply.Datagrams),
-			}
-		})
-	}
-	asking.Wait()
-	return faults
+	return nodemsg.AskAll(members, func(m cluster.Member) status.UDPFault {
+		request := connections.Request{Action: connections.CountDatagrams, Node: s.member.Peers().Self()}
+		reply, _ := s.connections.AskNode(ctx, m.Name, request) // older nodes refuse, and leave Datagrams nil
+		return status.UDPFault{
+			Peer:       m.Name,
+			ProbesFail: slices.Contains(stats.WithoutUDP, m.Name),
+			Loss:       datagrams.Compare(s.member.Datagrams(m.Gossip), reply.Datagrams),
+		}
+	})
 }
 
 // A growingCounter remembers when a counter last grew. The zero value is ready.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/starling-mail/starling/config"
@@ -62,31 +61,33 @@ func (c *Coordinator) askAll(ctx context.Context, r migrationRequest) error {
 	b = append([]byte{nodemsg.Migration}, b...)
 	ctx, cancel := context.WithTimeout(ctx, max(r.Limit, copierWait)+nodeWait)
 	defer cancel()
-	nodes := c.o.Cluster.Others()
-	errs := make([]error, len(nodes))
-	var asking sync.WaitGroup
-	for i, node := range nodes {
-		asking.Go(func() {
-			_, err := c.o.Cluster.Ask(ctx, node, b)
-			refusal, refused := errors.AsType[*mailbox.Error](err)
-			switch {
-			case refused && refusal.Kind == mailbox.Cannot:
-				err = fmt.Errorf("the node %s cannot take part in migrations of this version; upgrade it", node)
-			case refused && refusal.Text != "":
-				err = fmt.Errorf("node %s: %s", node, refusal.Text)
-			}
-			errs[i] = err
-		})
-	}
-	errHere := c.here(ctx, r)
-	asking.Wait()
-	errs = append(errs, errHere)
+	const thisNode = ""
+	nodes := slices.Concat(c.o.Cluster.Others(), []string{thisNode})
+	errs := nodemsg.AskAll(nodes, func(node string) error {
+		if node == thisNode {
+			return c.here(ctx, r)
+		}
+		return c.askNode(ctx, node, b)
+	})
 	// A stopped node could start alone, and would then serve the source.
 	absent := slices.Compact(slices.Sorted(slices.Values(c.o.Cluster.Absent())))
 	if len(absent) > 0 {
 		errs = append(errs, fmt.Errorf("absent nodes may serve the user: %s; start them, or remove them from cluster.join and reload", strings.Join(absent, ", ")))
 	}
 	return errors.Join(errs...)
+}
+
+// askNode sends a request to another node, and words its refusal for the administrator.
+func (c *Coordinator) askNode(ctx context.Context, node string, request []byte) error {
+	_, err := c.o.Cluster.Ask(ctx, node, request)
+	refusal, refused := errors.AsType[*mailbox.Error](err)
+	switch {
+	case refused && refusal.Kind == mailbox.Cannot:
+		return fmt.Errorf("the node %s cannot take part in migrations of this version; upgrade it", node)
+	case refused && refusal.Text != "":
+		return fmt.Errorf("node %s: %s", node, refusal.Text)
+	}
+	return err
 }
 
 // Answer answers a request of the kind nodemsg.Migration, without its first byte.

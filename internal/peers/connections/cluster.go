@@ -98,25 +98,19 @@ func (c *Cluster) Each(
 	}
 	members := c.Member.Members()
 	unanswered = c.Absent()
-	var asking sync.WaitGroup
-	for _, m := range members {
-		asking.Go(func() {
-			failed := askPages(m.Name)
-			if failed == nil {
-				return
-			}
-			if due, _ := c.silent.Due(m.Name); due { // the console asks every two seconds
-				c.Log.Info().Err(failed).Str("peer", m.Name).Msg("a node did not answer a question about its connections or its state")
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			unanswered = append(unanswered, m.Name)
-			if m.Self {
-				err = failed
-			}
-		})
+	errs := nodemsg.AskAll(members, func(m cluster.Member) error { return askPages(m.Name) })
+	for i, m := range members {
+		if errs[i] == nil {
+			continue
+		}
+		if due, _ := c.silent.Due(m.Name); due { // the console asks every two seconds
+			c.Log.Info().Err(errs[i]).Str("peer", m.Name).Msg("a node did not answer a question about its connections or its state")
+		}
+		unanswered = append(unanswered, m.Name)
+		if m.Self {
+			err = errs[i]
+		}
 	}
-	asking.Wait()
 	slices.Sort(unanswered)
 	return slices.Compact(unanswered), errors.Join(err, context.Cause(ctx))
 }

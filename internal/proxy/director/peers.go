@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
@@ -75,12 +74,10 @@ func (d *Director) tellAll(ctx context.Context, timeout time.Duration, kind byte
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	names := d.o.Peers.Others()
-	errs := make([]error, len(names))
-	var asking sync.WaitGroup
-	for i, name := range names {
-		asking.Go(func() { _, errs[i] = d.o.Peers.Ask(ctx, name, b) })
-	}
-	asking.Wait()
+	errs := nodemsg.AskAll(names, func(name string) error {
+		_, err := d.o.Peers.Ask(ctx, name, b)
+		return err
+	})
 	for i, name := range names {
 		if errs[i] == nil {
 			reached = append(reached, name)
