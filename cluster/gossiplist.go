@@ -90,6 +90,7 @@ func (keptTransport) Shutdown() error { return nil }
 type listDelegate struct {
 	Delegate
 	list *gossipList
+	udp  *udpFailures
 }
 
 func (d listDelegate) Present(name string, gossip netip.AddrPort, meta []byte) {
@@ -102,6 +103,7 @@ func (d listDelegate) Present(name string, gossip netip.AddrPort, meta []byte) {
 func (d listDelegate) Gone(name string) {
 	d.list.report(func() {
 		delete(d.list.reported, name)
+		d.udp.forget(name)
 		d.Delegate.Gone(name)
 	})
 }
@@ -114,8 +116,9 @@ func (d listDelegate) Conflict(name string, gossip, other netip.AddrPort) {
 func (t *tcpNetwork) newList(advertised candidate) (*gossipList, error) {
 	list := &gossipList{advertised: advertised, reported: make(map[string]netip.AddrPort)}
 	config := gossipConfig(t.o, *t.times, advertised.address, t.keyring, t.transport, t.gossipLog)
-	about := gossipDelegate{listDelegate{t.delegate, list}}
+	about := gossipDelegate{listDelegate{t.delegate, list, &t.udp}}
 	config.Delegate, config.Events, config.Conflict = about, about, about
+	config.Ping = &t.udp
 	var err error
 	list.Memberlist, err = memberlist.Create(config)
 	return list, err
@@ -193,6 +196,7 @@ func (t *tcpNetwork) replaceList(chosen candidate) error {
 	}
 	for _, name := range reported {
 		if name != t.o.Name {
+			t.udp.forget(name)
 			t.delegate.Gone(name)
 		}
 	}

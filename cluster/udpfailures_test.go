@@ -2,30 +2,49 @@ package cluster
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/memberlist"
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
-// TestBlockedUDP: repeated failures name a member for a while, and a single one does not.
+// TestBlockedUDP: consecutive failures name a member, however rare its probes are. Single ones do not.
 func TestBlockedUDP(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		testwait.LimitBubble(t)
-		var failures udpFailures
-		l := newGossipLogger(t.Context(), zerolog.Nop(), new(refusals), &failures)
-		for _, name := range []string{"n2", "n3", "n3", "n3"} {
-			l.Printf("[WARN] memberlist: Was able to connect to %s over TCP but UDP probes failed, network may be misconfigured", name)
-		}
-		if got := failures.members(); !slices.Equal(got, []string{"n3"}) {
-			t.Errorf("got %q, want n3", got)
-		}
-		time.Sleep(udpWindow + time.Second)
-		if got := failures.members(); len(got) > 0 {
-			t.Errorf("later: got %q, want none", got)
-		}
-	})
+	for probes, want := range map[string]bool{
+		"failed failed":                      false,
+		"failed failed failed":               true,
+		"late answered failed failed failed": true,
+		"failed failed answered failed":      false,
+		"failed failed late failed":          false,
+		"failed failed failed answered":      false,
+		"failed failed failed late late":     false,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
+			var failures udpFailures
+			l := newGossipLogger(t.Context(), zerolog.Nop(), new(refusals), &failures)
+			const timedOut = "[DEBUG] memberlist: Failed UDP ping: n2 (timeout reached)"
+			for probe := range strings.FieldsSeq(probes) {
+				switch probe {
+				case "answered":
+					failures.NotifyPingComplete(&memberlist.Node{Name: "n2"}, 0, nil)
+				case "late":
+					l.Print(timedOut)
+				case "failed":
+					l.Print(timedOut)
+					l.Print("[WARN] memberlist: Was able to connect to n2 over TCP but UDP probes failed, network may be misconfigured")
+				}
+				failures.NotifyPingComplete(&memberlist.Node{Name: "n3"}, 0, nil)
+				time.Sleep(100 * time.Second) // a round of 100 members
+			}
+			if got := slices.Contains(failures.members(), "n2"); got != want {
+				t.Errorf("%s: reported: %v, want %v", probes, got, want)
+			}
+		})
+	}
 }
