@@ -1,6 +1,10 @@
 package config
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/starling-mail/starling/internal/base/typo"
+)
 
 // unknownKey describes a key that its table does not have. In a large table, a likely correction
 // replaces the list of keys, in which it would get lost.
@@ -11,20 +15,9 @@ func unknownKey(name string, allowed []string) string {
 		return text
 	}
 	for _, key := range allowed {
-		if differsByTypo(strings.ToLower(name), key) {
+		if typo.Resembles(strings.ToLower(name), key) {
 			return "unknown key; did you mean " + key + "?"
 		}
 	}
 	return text
-}
-
-// differsByTypo reports whether two words have the same beginning and end, and at most two letters between.
-func differsByTypo(a, b string) bool {
-	for a != "" && b != "" && a[0] == b[0] {
-		a, b = a[1:], b[1:]
-	}
-	for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
-		a, b = a[:len(a)-1], b[:len(b)-1]
-	}
-	return len(a) <= 2 && len(b) <= 2
 }

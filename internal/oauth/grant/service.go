@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"reflect"
 	"sync"
 	"time"
@@ -149,23 +148,6 @@ func Check(c *config.Config) error {
 		faults = append(faults, checkKeyFile(c))
 	}
 	return errors.Join(faults...)
-}
-
-// Warnings returns the problems of a configuration in which Check has found no fault.
-func Warnings(c *config.Config) (list []string) {
-	const readableByAll = 0o004
-	files := []string{c.Proxy.OAuthKeyFile}
-	for i := range c.Upstreams {
-		files = append(files, c.Upstreams[i].OAuth.ServiceAccountFile)
-	}
-	for _, file := range files {
-		info, err := os.Stat(file)
-		if err == nil && info.Mode()&readableByAll != 0 {
-			const text = "%s: every user of this machine may read this key (mode %04o): run chmod o-r"
-			list = append(list, fmt.Sprintf(text, file, info.Mode().Perm()))
-		}
-	}
-	return list
 }
 
 func checkKeyFile(c *config.Config) error {
