@@ -1,5 +1,5 @@
 // Packaging builds the files of a release for each architecture: a Debian package, an archive for
-// other systems, and an OCI image; and the Helm chart. The same source always gives the same files.
+// other systems, and an OCI image; and the Helm chart. The same commit always gives the same files.
 package main
 
 import (
@@ -9,14 +9,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"strings"
 	"time"
 )
 
 func main() {
 	var r release
-	flag.StringVar(&r.version, "version", "unknown", "the `version` of the source, from git describe")
+	flag.StringVar(&r.ldflags, "ldflags", "", "`flags` with which the linker records the commit; see the Makefile")
+	flag.BoolVar(&r.onlyDebian, "deb", false, "build only Debian packages")
 	flag.StringVar(&r.out, "out", "dist", "the `folder` of the new files")
 	flag.StringVar(&r.source, "source", "..", "the `folder` of Starling's source")
 	flag.StringVar(&r.program, "imapd", "", "a built `program` to use for all architectures; empty: build it for each one")
@@ -30,7 +30,9 @@ func main() {
 
 // A release is one version of Starling.
 type release struct {
-	version     string
+	version     string // as imapd prints it
+	ldflags     string
+	onlyDebian  bool
 	date        time.Time // of all files in packages
 	source, out string    // folders
 	program     string    // empty: build one for each architecture
@@ -38,11 +40,6 @@ type release struct {
 
 // buildAll builds the files of all architectures.
 func (r *release) buildAll(architectures []string) error {
-	seconds, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64)
-	if err != nil {
-		return fmt.Errorf("SOURCE_DATE_EPOCH must be the time of the last commit, as from git log -1 --format=%%ct: %w", err)
-	}
-	r.date = time.Unix(seconds, 0).UTC()
 	if err := os.MkdirAll(r.out, 0o755); err != nil {
 		return err
 	}
@@ -56,18 +53,28 @@ func (r *release) buildAll(architectures []string) error {
 	if err := r.compile(here, runtime.GOOS, runtime.GOARCH); err != nil {
 		return err
 	}
+	if err := r.readVersion(here); err != nil {
+		return err
+	}
+	writers := []func(tree, arch string) (string, error){r.writeDebian}
+	if !r.onlyDebian {
+		writers = append(writers, r.writeArchive, r.writeImage)
+	}
 	for _, arch := range architectures {
 		tree := filepath.Join(temporary, arch)
 		if err := r.fill(tree, here, arch); err != nil {
 			return fmt.Errorf("%s: %w", arch, err)
 		}
-		for _, write := range []func(tree, arch string) (string, error){r.writeDebian, r.writeArchive, r.writeImage} {
+		for _, write := range writers {
 			file, err := write(tree, arch)
 			if err != nil {
 				return fmt.Errorf("%s: %w", arch, err)
 			}
 			fmt.Println(file)
 		}
+	}
+	if r.onlyDebian {
+		return nil
 	}
 	file, err := r.writeChart(temporary)
 	if err != nil {
@@ -87,7 +94,7 @@ func (r *release) compile(file, system, arch string) error {
 		}
 		return os.WriteFile(file, data, 0o755)
 	}
-	ldflags := "-s -w -X github.com/starling-mail/starling/internal/node.Version=" + r.version
+	ldflags := "-s -w " + r.ldflags
 	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "timetzdata",
 		"-ldflags", ldflags, "-o", file, "./cmd/imapd")
 	cmd.Dir = r.source

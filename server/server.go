@@ -7,8 +7,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"runtime/debug"
-	"sync"
 
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
@@ -33,7 +31,6 @@ func Run(ctx context.Context, file string, started func(*Node) error) error {
 	if err != nil {
 		return err
 	}
-	adoptVersion()
 	log, level := serverlog.New(os.Stderr, c.Server)
 	o := node.Options{
 		File:      file,
@@ -64,16 +61,3 @@ func (n *Node) Listen(ctx context.Context, l *eventbus.Listener, user, mailboxNa
 func (n *Node) Names(ctx context.Context, e mailbox.Event) (user, mailboxName string, err error) {
 	return n.server.EventNames(ctx, e)
 }
-
-// adoptVersion makes nodes report the version of Starling that the program was built with.
-var adoptVersion = sync.OnceFunc(func() {
-	info, ok := debug.ReadBuildInfo()
-	if !ok || node.Version != "unknown" {
-		return
-	}
-	for _, module := range info.Deps {
-		if module.Path == "github.com/starling-mail/starling" && module.Replace == nil {
-			node.Version = module.Version
-		}
-	}
-})

@@ -30,7 +30,6 @@ const (
 )
 
 func main() {
-	adoptModuleVersion()
 	os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -50,15 +49,6 @@ func TestRoff(t *testing.T) {
 	} {
 		if got := roff(text); got != want {
 			t.Errorf("roff(%q) = %q, want %q", text, got, want)
-		}
-	}
-}
-
-// TestModuleVersion: "go install" records the module's version, and a build of a folder "(devel)".
-func TestModuleVersion(t *testing.T) {
-	for recorded, want := range map[string]string{"v1.2.3": "v1.2.3", "(devel)": "unknown", "": "unknown"} {
-		if got := moduleVersion(&debug.BuildInfo{Main: debug.Module{Version: recorded}}); got != want {
-			t.Errorf("%q: %q, want %q", recorded, got, want)
 		}
 	}
 }

@@ -150,7 +150,7 @@ func sourceBackend(
 			URL:          s.URL,
 			Headers:      headers,
 			RenewedRoots: roots,
-			UserAgent:    "Starling/" + Version,
+			UserAgent:    "Starling/" + ProgramVersion(),
 			UsesTLS:      func(client netip.Addr) bool { return !mayOmitTLS(c, client) },
 		}), nil
 	}
@@ -159,7 +159,7 @@ func sourceBackend(
 		LookupURL:    s.LookupURL,
 		Headers:      headers,
 		RenewedRoots: roots,
-		UserAgent:    "Starling/" + Version,
+		UserAgent:    "Starling/" + ProgramVersion(),
 	}), nil
 }
 

@@ -167,7 +167,7 @@ func newMember(
 		Name:            name,
 		Cluster:         settings.ClusterName,
 		Keys:            keys,
-		Version:         Version,
+		Version:         ProgramVersion(),
 		Gossip:          settings.Gossip,
 		Stream:          settings.Stream,
 		AdvertiseGossip: settings.AdvertiseGossip,

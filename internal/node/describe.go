@@ -37,7 +37,7 @@ func (s *Server) describe() console.Node {
 	stats := s.imap.Stats()
 	out := console.Node{
 		Name:         s.displayName(),
-		Version:      Version,
+		Version:      ProgramVersion(),
 		State:        s.state(),
 		Trouble:      s.local.Trouble(),
 		Clients:      stats.Authenticated + stats.Selected + stats.Idle,

@@ -38,6 +38,3 @@
 //	health         monitor.go, isolation.go, status.go, statusfacts.go, hazards.go, successes.go,
 //	               callouts.go, refusingservers.go
 package node
-
-// Version is the version of the program. The linker sets it.
-var Version = "unknown"

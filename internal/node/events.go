@@ -237,7 +237,7 @@ func webhookOptions(c *config.Config) (list []webhook.Options, err error) {
 			Connections: c.Events.Workers,
 			Roots:       roots,
 			RootsFile:   w.CAFile,
-			UserAgent:   "Starling/" + Version,
+			UserAgent:   "Starling/" + ProgramVersion(),
 			Kinds:       w.Kinds,
 			Users:       w.Wants,
 			Describe:    w.Describe,

@@ -78,7 +78,7 @@ func (m *monitorListener) close(ctx context.Context) error {
 // metricSources returns the functions that provide the metrics.
 func (s *Server) metricSources() monitor.Sources {
 	out := monitor.Sources{
-		Version:  Version,
+		Version:  ProgramVersion(),
 		Status:   s.checkStatus,
 		IMAP:     s.imap.Stats,
 		LMTP:     s.lmtp.Stats,

@@ -32,7 +32,7 @@ func (s *Server) Run(stop context.Context, hangup <-chan os.Signal) error {
 
 	s.monitor.started(s.metricSources()) // for health checks and metrics
 	notifySystemd("READY=1")
-	s.log.Info().Str("version", Version).Msg("serving")
+	s.log.Info().Str("version", ProgramVersion()).Msg("serving")
 
 	for ctx.Err() == nil {
 		select {

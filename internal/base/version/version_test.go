@@ -1,0 +1,75 @@
+package version
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestDescribe(t *testing.T) {
+	const (
+		pseudo = "v0.0.0-20270101000000-4e992b02abcd"
+		suffix = "-20270101000000-4e992b02"
+	)
+	built := func(version string) *debug.BuildInfo {
+		return &debug.BuildInfo{Main: debug.Module{Path: module, Version: version}}
+	}
+	embedded := &debug.BuildInfo{
+		Main: debug.Module{Path: "example.org/other", Version: "v0.0.0-20280101000000-111111111111"},
+		Deps: []*debug.Module{{Path: module, Version: pseudo}},
+	}
+	for name, c := range map[string]struct {
+		commit string
+		info   *debug.BuildInfo
+		want   string
+	}{
+		"make":                  {"1798761600-4e992b02", nil, suffix},
+		"make with changes":     {"1798761600-4e992b02-dirty", built(pseudo), suffix + "-dirty"},
+		"archive":               {"1798761600-4e992b02" + strings.Repeat("a", 32), built("(devel)"), suffix},
+		"go build":              {"", built(pseudo), suffix},
+		"go build with changes": {"", built(pseudo + "+dirty"), suffix + "-dirty"},
+		"go build after a tag":  {"", built("v0.9.1-0.20270101000000-4e992b02abcd"), suffix},
+		"tag":                   {"", built("v" + Release), ""},
+		"copy without git":      {"$Format:%ct-%H$", built("(devel)"), ""},
+		"no build information":  {"", nil, ""},
+		"embedded":              {"", embedded, suffix},
+	} {
+		if got := describe(c.commit, c.info); got != Release+c.want {
+			t.Errorf("%s: got %s, want %s", name, got, Release+c.want)
+		}
+	}
+}
+
+// TestReleaseFollowsChangelog: unreleased changes need a higher number than the latest release.
+func TestReleaseFollowsChangelog(t *testing.T) {
+	changelog, err := os.ReadFile("../../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	heading := regexp.MustCompile(`(?m)^## (\d+\.\d+\.\d+)`).FindSubmatch(changelog)
+	if heading == nil {
+		t.Fatal("the changelog has no release")
+	}
+	latest := string(heading[1])
+	order := slices.Compare(numbersOf(t, Release), numbersOf(t, latest))
+	hasUnreleased := strings.Contains(string(changelog), "\n## Unreleased")
+	if hasUnreleased && order <= 0 {
+		t.Errorf("Release is %s, but the changelog has changes after %s: raise it", Release, latest)
+	}
+	if !hasUnreleased && order != 0 {
+		t.Errorf("Release is %s, but the changelog begins with %s", Release, latest)
+	}
+}
+
+func numbersOf(t *testing.T, release string) []int {
+	t.Helper()
+	var major, minor, patch int
+	if _, err := fmt.Sscanf(release, "%d.%d.%d", &major, &minor, &patch); err != nil {
+		t.Fatalf("%s: %v", release, err)
+	}
+	return []int{major, minor, patch}
+}
