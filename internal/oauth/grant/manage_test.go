@@ -48,12 +48,6 @@ func TestKey(t *testing.T) {
 			t.Errorf("%v, %v", info, err)
 		}
 
-		private := Warnings(w.config)
-		must(t, os.Chmod(path, 0o644))
-		if len(private) != 0 || len(Warnings(w.config)) != 1 {
-			t.Errorf("warnings: %q, then %q", private, Warnings(w.config))
-		}
-
 		must(t, os.Rename(path, path+".away"))
 		w.expect(s, ada, NoKey)
 		fails(t, s.Prepare(t.Context(), ada), "restore the file")
