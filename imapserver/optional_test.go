@@ -5,12 +5,12 @@ import (
 
 	"github.com/starling-mail/starling/imapserver/stream"
 	"github.com/starling-mail/starling/internal/base/optional"
-	"github.com/starling-mail/starling/search"
+	indexes "github.com/starling-mail/starling/search"
 )
 
 // Type assertions find these methods, and would fail silently after a change to one.
 var (
-	_ remembering                     = (*search.Memory)(nil)
+	_ remembering                     = (*indexes.Memory)(nil)
 	_ optional.HalfCloser             = (*stream.Conn)(nil)
 	_ interface{ NetConn() net.Conn } = (*stream.Conn)(nil) // for package park
 )

@@ -41,7 +41,7 @@ func (Defaults) BackupChecked(string, bool) error { return errNoBackups }
 
 var (
 	errNoShards  = &mailbox.Error{Kind: mailbox.Cannot, Op: "find shard", Text: "this store has no shards"}
-	errNoBackups = &mailbox.Error{Kind: mailbox.Cannot, Op: "back up", Text: "this node stores no mail, so there is nothing to back up"}
+	errNoBackups = &mailbox.Error{Kind: mailbox.Cannot, Op: "back up", Text: "back up this kind of store with its own tools"}
 	errNoCheck   = &mailbox.Error{Kind: mailbox.Cannot, Op: "check store", Text: "this node stores no mail, so there is nothing to check"}
 	errNoMail    = &mailbox.Error{Kind: mailbox.NonExistent, Op: "use store", Text: "this server has no mail of its own"}
 	// errNoMailbox is also the answer for a backend's mailbox that the node has forgotten.

@@ -42,6 +42,7 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	cmd, err := root.ExecuteContextC(context.Background())
+	defer a.noteMissingStore(cmd, err) // below the error
 	if err == nil {
 		return 0
 	}
@@ -121,6 +122,7 @@ type app struct {
 	stdout, stderr io.Writer
 	configFile     string
 	dataDir        string // empty until the configuration is loaded
+	withoutStore   bool   // the loaded configuration has store.kind = "none"
 	began          bool   // the command line was valid and the command has started
 	json           bool   // the flag --json
 	nagios         bool   // the flag --nagios
@@ -236,6 +238,7 @@ func (a *app) config() (*config.Config, error) {
 	c, err := config.Load(a.configFile)
 	if err == nil {
 		a.dataDir = c.Server.DataDir
+		a.withoutStore = c.Store.Kind == config.StoreNone
 		return c, nil
 	}
 	if _, serr := os.Stat(a.configFile); errors.Is(serr, fs.ErrNotExist) {

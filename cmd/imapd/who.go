@@ -106,19 +106,21 @@ func showWho(out io.Writer, found whoResult, now time.Time) error {
 
 // writeClients writes a table of connections, and their number.
 func writeClients(out io.Writer, list []admin.Connection, now time.Time) error {
-	if len(list) > 0 {
-		const columns = "USER\tADDRESS\tCLIENT\tTLS\tMAILBOX\tSINCE\tIDLE\tSESSION\tNODE"
-		err := writeTable(out, list, columns, func(c admin.Connection) []any { return clientRow(c, now) })
-		if err != nil {
-			return err
-		}
+	if len(list) == 0 {
+		_, err := fmt.Fprintln(out, "No clients are connected.")
+		return err
+	}
+	const columns = "USER\tADDRESS\tCLIENT\tTLS\tMAILBOX\tSINCE\tIDLE\tSESSION\tNODE"
+	err := writeTable(out, list, columns, func(c admin.Connection) []any { return clientRow(c, now) })
+	if err != nil {
+		return err
 	}
 	users, nodes := map[string]bool{}, map[string]bool{}
 	for _, c := range list {
 		users[c.User] = true
 		nodes[c.Node] = true
 	}
-	_, err := fmt.Fprintf(out, "%s of %s on %s\n",
+	_, err = fmt.Fprintf(out, "%s of %s on %s\n",
 		display.Count(len(list), "connection"), display.Count(len(users), "user"), display.Count(len(nodes), "node"))
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -43,7 +44,7 @@ func (s storeOpener) open(ctx context.Context, c *config.Config) (mailstore.Stor
 		return s.openPostgres(ctx, c)
 	case config.StoreNone:
 		lock, err := lockDataDir(c)
-		return lockedNone{lock: lock, config: s.base.config.Load}, err
+		return &lockedNone{lock: lock, config: s.base.config.Load}, err
 	}
 	return s.openSQLite(ctx, c)
 }
@@ -132,7 +133,7 @@ type lockedShards struct {
 func (s lockedShards) Close() error { return errors.Join(s.Store.Close(), s.lock.Close()) }
 
 // A lockedNone is the store of a node without local mail (store.kind = "none"), with the lock of
-// this node's data directory.
+// this node's data directory. It is used by pointer, because stores are compared.
 type lockedNone struct {
 	routed.None
 	lock   *filelock.File
@@ -143,15 +144,22 @@ type lockedNone struct {
 const NoUpstream = "the name matches no [[upstream]], and this node stores no mail"
 
 // User implements mailstore.Store. Its error says if a name leads nowhere.
-func (s lockedNone) User(ctx context.Context, name string) (mailbox.User, error) {
+func (s *lockedNone) User(ctx context.Context, name string) (mailbox.User, error) {
 	if s.config().Upstream(name) < 0 {
 		return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "find user", Text: NoUpstream}
 	}
 	return s.None.User(ctx, name)
 }
 
+// BackUp implements mailstore.Store. Its error names the files that a proxy must save instead.
+func (s *lockedNone) BackUp(context.Context, string, int) (mailstore.Backup, error) {
+	const advice = "this node stores no mail; save its configuration, and the keys and records in %s (docs/guides/recovery.md)"
+	text := fmt.Sprintf(advice, s.config().Server.DataDir)
+	return mailstore.Backup{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "back up", Text: text}
+}
+
 // Close implements mailstore.Store.
-func (s lockedNone) Close() error { return s.lock.Close() }
+func (s *lockedNone) Close() error { return s.lock.Close() }
 
 func (s storeOpener) postgresOptions(c *config.Config, dsn string, blobs blob.Store) postgres.Options {
 	return postgres.Options{
