@@ -60,7 +60,6 @@ var proxyCommands = []struct {
 	{"cluster members", refused("in a cluster"), notRunning},
 	{"cluster rebalance", refused("in a cluster"), notRunning},
 	{"cluster status", refused("in a cluster"), notRunning},
-	{"deliver ada", outcome{75, "deliver it there"}, outcome{75, "deliver it there"}},
 	{"events dead delete --all", works, notRunning},
 	{"events dead list", works, notRunning},
 	{"events dead redeliver --all", works, notRunning},
@@ -147,7 +146,8 @@ var proxyCommands = []struct {
 	{"who", outcome{0, "No clients are connected."}, notRunning},
 	{"who ada", works, notRunning},
 
-	// These end the node.
+	// These come last, because they change the status or end the node.
+	{"deliver ada", outcome{75, "deliver it there"}, outcome{75, "deliver it there"}},
 	{"cluster drain --delay 0s", works, notRunning},
 	{"cluster leave --delay 0s", works, notRunning},
 }
@@ -186,7 +186,8 @@ func proxyFolder(t *testing.T) (dir, file string) {
 	t.Helper()
 	backend := freeAddr(t)
 	_, backendFile := folder(t, "")
-	write(t, backendFile, smallReserve+testConfig+"[[listen]]\naddress = '"+backend+"'\nprotocol = 'imap'\n")
+	listener := fmt.Sprintf("[[listen]]\naddress = %q\nprotocol = 'imap'\n[imap]\nplaintext_auth = 'loopback'\n", backend)
+	write(t, backendFile, smallReserve+testConfig+listener)
 	addAda(t, backendFile)
 	start(t, "serve", "-c", backendFile).await("serving")
 
