@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"net/textproto"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 )
 
 // This file has the clients of the measurements that must also control the servers, which imapload cannot.
@@ -23,8 +23,7 @@ const silenceLimit = 90 * time.Second
 
 // A client is a connection with a login.
 type client struct {
-	net.Conn
-	in     *bufio.Reader
+	*rawclient.IMAP
 	detach func() bool // from its context
 }
 
@@ -36,12 +35,13 @@ func logIn(ctx context.Context, server string, user, address int) (*client, erro
 	if err != nil {
 		return nil, err
 	}
+	secure := tls.Client(socket, &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}})
 	c := &client{
-		Conn:   tls.Client(socket, &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}}),
+		IMAP:   &rawclient.IMAP{Conn: secure, Reader: bufio.NewReaderSize(secure, 512)}, // small, for many clients
 		detach: context.AfterFunc(ctx, func() { socket.Close() }),
 	}
-	c.in = bufio.NewReaderSize(c, 512)
-	err = c.await("* OK")
+	c.SetDeadline(time.Now().Add(silenceLimit))
+	_, _, err = c.ReadUntil("* OK")
 	if err == nil {
 		err = c.do("LOGIN "+fmt.Sprintf(userPattern, user)+" "+password, "a OK")
 	}
@@ -57,28 +57,14 @@ func (c *client) close() {
 	c.Close()
 }
 
-// do sends a command, and reads up to the line that begins with answer.
+// do sends a command with the tag "a". Its tagged response must begin with answer.
 func (c *client) do(command, answer string) error {
 	c.SetDeadline(time.Now().Add(silenceLimit))
-	if _, err := fmt.Fprintf(c, "a %s\r\n", command); err != nil {
-		return err
+	_, status, err := c.Exchange("a", command)
+	if err == nil && !strings.HasPrefix("a "+status, answer) {
+		return fmt.Errorf("unexpected answer %q", status)
 	}
-	return c.await(answer)
-}
-
-func (c *client) await(prefix string) error {
-	c.SetDeadline(time.Now().Add(silenceLimit))
-	for {
-		line, err := c.in.ReadString('\n')
-		switch {
-		case err != nil:
-			return err
-		case strings.HasPrefix(line, prefix):
-			return nil
-		case strings.HasPrefix(line, "a "):
-			return fmt.Errorf("unexpected answer %q", line)
-		}
-	}
+	return err
 }
 
 // visit logs in, selects INBOX, and leaves.
@@ -132,7 +118,7 @@ func (all *crowd) stayConnected(ctx context.Context, server string, user int) {
 	c.SetDeadline(time.Now().Add(silenceLimit))
 	fmt.Fprint(c, "a SELECT INBOX\r\n")
 	for {
-		line, err := c.in.ReadString('\n')
+		line, err := c.ReadLine()
 		switch {
 		case strings.HasPrefix(line, "a OK"):
 			fmt.Fprint(c, "a IDLE\r\n")
@@ -189,31 +175,16 @@ func pollUntil(ctx context.Context, limit time.Duration, done func() bool) bool 
 
 // deliverTo sends each user a message by LMTP, one in each interval, and returns when each delivery began.
 func deliverTo(ctx context.Context, server string, users []int, interval time.Duration) (map[int]time.Time, error) {
-	c, err := textproto.Dial("tcp", server)
+	c, err := rawclient.DialLMTP(server)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	send := func(lines string, codes ...int) error {
-		err := c.PrintfLine("%s", lines)
-		for _, code := range codes {
-			if err == nil {
-				_, _, err = c.ReadResponse(code)
-			}
-		}
-		return err
-	}
-	if err := send("LHLO bench.example", 220, 250); err != nil {
-		return nil, err
-	}
 	sent := map[int]time.Time{}
 	for _, user := range users {
 		sent[user] = time.Now()
-		envelope := fmt.Sprintf("MAIL FROM:<sender@example.com>\r\nRCPT TO:<"+userPattern+"@example.org>\r\nDATA", user)
-		if err := send(envelope, 250, 250, 354); err != nil {
-			return nil, err
-		}
-		if err := send("Subject: news\r\n\r\nText\r\n.", 250); err != nil {
+		to := fmt.Sprintf(userPattern, user) + "@example.org"
+		if err := c.SendPipelined("Subject: news\r\n\r\nText\r\n", to); err != nil {
 			return nil, err
 		}
 		if err := pause.Sleep(ctx, interval); err != nil {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand"
-	"net/textproto"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,6 +18,7 @@ import (
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/node"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
@@ -84,30 +84,13 @@ func mailWithAttachment(size int) string {
 	return b.String()
 }
 
-// deliver sends one mail by LMTP to the first users. No line of the mail may begin with a dot.
+// deliver sends one mail by LMTP to the first users.
 func deliver(to *server, mail string, recipients int) error {
-	c, err := textproto.Dial("tcp", to.lmtp[0])
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	_, _, err = c.ReadResponse(220)
-	say := func(line string, code, replies int) {
-		if err == nil {
-			err = c.PrintfLine("%s", line)
-		}
-		for ; replies > 0 && err == nil; replies-- {
-			_, _, err = c.ReadResponse(code)
-		}
-	}
-	say("LHLO bench.example", 250, 1)
-	say("MAIL FROM:<sender@example.com>", 250, 1)
+	var addresses []string
 	for i := range recipients {
-		say("RCPT TO:<"+fmt.Sprintf(userPattern, i+1)+to.domain+">", 250, 1)
+		addresses = append(addresses, fmt.Sprintf(userPattern, i+1)+to.domain)
 	}
-	say("DATA", 354, 1)
-	say(mail+".", 250, recipients)
-	return err
+	return rawclient.Deliver(to.lmtp[0], mail, addresses...)
 }
 
 // largeOnDisk returns the size of the search index, and of everything else. Replaced blocks of the

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/textproto"
 	"os"
 	"slices"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/node"
 	"github.com/starling-mail/starling/e2e/testhost"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 )
 
 const (
@@ -222,29 +222,16 @@ func next[T any](ctx context.Context, c <-chan T) (v T, err error) {
 // median delivers mails one after the other, and returns the median time from the server's answer to
 // the request for the webhook or the phone, in ms.
 func (l *watchLab) median(ctx context.Context, lmtp, user string, count int) (float64, error) {
-	c, err := textproto.Dial("tcp", lmtp)
+	c, err := rawclient.DialLMTP(lmtp)
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
-	_, _, err = c.ReadResponse(220)
-	say := func(code int, text string) {
-		if err == nil {
-			err = c.PrintfLine("%s", text)
-		}
-		if err == nil {
-			_, _, err = c.ReadResponse(code)
-		}
-	}
-	say(250, "LHLO bench.example")
 	var times []float64
 	for range count {
 		time.Sleep(100 * time.Millisecond)
 		l.mails++
-		say(250, "MAIL FROM:<bench@example.org>")
-		say(250, "RCPT TO:<"+user+">")
-		say(354, "DATA")
-		say(250, fmt.Sprintf("Subject: mail %d\r\n\r\ntext\r\n.", l.mails))
+		err := c.Send(fmt.Sprintf("Subject: mail %d\r\n\r\ntext\r\n", l.mails), user)
 		if err != nil {
 			return 0, err
 		}

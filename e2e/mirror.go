@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"net"
@@ -16,6 +15,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
@@ -30,9 +30,7 @@ type mirror struct {
 	mu       sync.Mutex
 	picture  imaptest.Picture
 	validity uint64 // UIDVALIDITY
-	nc       net.Conn
-	r        *bufio.Reader
-	tags     int
+	client   *rawclient.IMAP
 	closed   bool
 	idling   bool     // in IDLE, and the picture is complete
 	breaks   int      // number of lost connections
@@ -68,8 +66,8 @@ func watch(addr, box string, qresync bool) *mirror {
 func (m *mirror) close() {
 	m.mu.Lock()
 	m.closed = true
-	if m.nc != nil {
-		m.nc.Close()
+	if m.client != nil {
+		m.client.Close()
 	}
 	m.mu.Unlock()
 	<-m.stopped
@@ -113,7 +111,7 @@ func (m *mirror) runConnection() bool {
 	defer m.mu.Unlock()
 	if err == nil {
 		defer nc.Close()
-		m.nc, m.r = nc, bufio.NewReader(nc)
+		m.client = rawclient.NewIMAP(nc)
 		if m.closed {
 			return false
 		}
@@ -228,9 +226,8 @@ func (m *mirror) command(format string, args ...any) error {
 // send sends a command. removing tells whether the server may send expunges during
 // the command.
 func (m *mirror) send(command string, removing bool) (string, error) {
-	m.tags++
 	m.picture.Removing = removing
-	tag := "m" + strconv.Itoa(m.tags)
+	tag := m.client.NextTag("m")
 	return tag, m.write(tag + " " + command)
 }
 
@@ -266,9 +263,8 @@ func (m *mirror) hear(line string) error {
 
 func (m *mirror) write(line string) error {
 	m.keep(line)
-	m.nc.SetWriteDeadline(time.Now().Add(TestTimeout))
-	_, err := m.nc.Write([]byte(line + "\r\n"))
-	return err
+	m.client.SetWriteDeadline(time.Now().Add(TestTimeout))
+	return m.client.WriteLine(line)
 }
 
 // line reads the next line, and releases the mutex meanwhile. If busy is true, the server must
@@ -278,14 +274,13 @@ func (m *mirror) line(busy bool) (string, error) {
 	if busy {
 		limit = time.Now().Add(TestTimeout)
 	}
-	m.nc.SetReadDeadline(limit)
+	m.client.SetReadDeadline(limit)
 	m.mu.Unlock()
-	line, err := m.r.ReadString('\n')
+	line, err := m.client.ReadLine()
 	m.mu.Lock()
 	if err != nil {
 		return "", err
 	}
-	line = strings.TrimSuffix(line, "\r\n")
 	m.keep(line)
 	return line, nil
 }

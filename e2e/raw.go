@@ -3,14 +3,14 @@
 package e2e
 
 import (
-	"bufio"
 	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 )
 
 // Answer returns the untagged responses to a command as one text, without quotes.
@@ -19,12 +19,11 @@ func (c *Raw) Answer(t *testing.T, command string) string {
 	return strings.ReplaceAll(strings.Join(c.Command(t, command), "\n"), `"`, "")
 }
 
-// A Raw client returns responses unchanged, byte for byte.
-type Raw struct {
-	Conn   net.Conn
-	Reader *bufio.Reader
-	Tags   int
-}
+// A Raw client is a rawclient.IMAP with deadlines, and with methods that fail the test.
+type Raw struct{ *rawclient.IMAP }
+
+// NewRaw returns a client on a connection. It does not read the greeting.
+func NewRaw(nc net.Conn) *Raw { return &Raw{rawclient.NewIMAP(nc)} }
 
 // RawLogin connects and logs the test's user in.
 func RawLogin(t *testing.T, addr string) *Raw {
@@ -42,7 +41,7 @@ func RawConnect(t *testing.T, addr string) *Raw {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { nc.Close() })
-	c := &Raw{Conn: nc, Reader: bufio.NewReaderSize(nc, 64<<10)}
+	c := NewRaw(nc)
 	if _, err := c.Response(); err != nil {
 		t.Fatal(err)
 	}
@@ -61,58 +60,12 @@ func (c *Raw) Command(t *testing.T, text string) []string {
 
 // Try is like command, but returns errors.
 func (c *Raw) Try(text string) (list []string, err error) {
-	c.Tags++
-	tag := "r" + strconv.Itoa(c.Tags)
-	c.Conn.SetDeadline(time.Now().Add(Soon))
-	if _, err := io.WriteString(c.Conn, tag+" "+text+"\r\n"); err != nil {
-		return nil, err
-	}
-	for {
-		line, err := c.Response()
-		if err != nil {
-			return list, err
-		}
-		if rest, ok := strings.CutPrefix(line, tag+" "); ok {
-			if !strings.HasPrefix(rest, "OK") {
-				err = fmt.Errorf("response %q", rest)
-			}
-			return list, err
-		}
-		list = append(list, line)
-	}
-}
-
-// Response reads one response with its literals, without the last CRLF. Literals stay in their form
-// {n}, CRLF and bytes.
-func (c *Raw) Response() (string, error) {
-	var b strings.Builder
-	for {
-		line, err := c.Reader.ReadString('\n')
-		if err != nil {
-			return "", err
-		}
-		line = strings.TrimSuffix(line, "\r\n")
-		b.WriteString(line)
-		n, ok := LiteralSize(line)
-		if !ok {
-			return b.String(), nil
-		}
-		b.WriteString("\r\n")
-		if _, err := io.CopyN(&b, c.Reader, int64(n)); err != nil {
-			return "", err
-		}
-	}
+	c.SetDeadline(time.Now().Add(Soon))
+	return c.Run(c.NextTag("r"), text)
 }
 
 // LiteralSize returns the size of the literal that a line announces.
-func LiteralSize(line string) (int, bool) {
-	i := strings.LastIndexByte(line, '{')
-	if i < 0 || !strings.HasSuffix(line, "}") {
-		return 0, false
-	}
-	n, err := strconv.Atoi(strings.Trim(line[i+1:len(line)-1], "+"))
-	return n, err == nil
-}
+func LiteralSize(line string) (int, bool) { return rawclient.LiteralSize(line) }
 
 // Fetched returns the items of a FETCH response by name. Quoted strings and literals both become
 // "s", followed by their bytes. NIL and numbers stay as they are.

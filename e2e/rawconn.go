@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bufio"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -20,11 +19,11 @@ import (
 )
 
 // Next returns the next response that reports a change.
-func (l *RawConn) Next(t *testing.T, limit time.Duration) string {
+func (c *Raw) Next(t *testing.T, limit time.Duration) string {
 	t.Helper()
-	l.SetReadDeadline(time.Now().Add(limit))
+	c.SetReadDeadline(time.Now().Add(limit))
 	for {
-		text, err := l.Reader.ReadString('\n')
+		text, err := c.Reader.ReadString('\n')
 		if err != nil {
 			t.Fatalf("waiting for a change: %v", err)
 		}
@@ -35,20 +34,20 @@ func (l *RawConn) Next(t *testing.T, limit time.Duration) string {
 }
 
 // Expect reads the next change, which must begin with prefix and contain part.
-func (l *RawConn) Expect(t *testing.T, limit time.Duration, prefix, part string) {
+func (c *Raw) Expect(t *testing.T, limit time.Duration, prefix, part string) {
 	t.Helper()
-	if got := l.Next(t, limit); !strings.HasPrefix(got, prefix) || !strings.Contains(got, part) {
+	if got := c.Next(t, limit); !strings.HasPrefix(got, prefix) || !strings.Contains(got, part) {
 		t.Fatalf("received %q, want %q ... %q", got, prefix, part)
 	}
 }
 
 // Expunged reads up to the notification that a message was expunged. On a busy machine, the flag
 // \Deleted is not reported before.
-func (l *RawConn) Expunged(t *testing.T, number int) {
+func (c *Raw) Expunged(t *testing.T, number int) {
 	t.Helper()
-	got := l.Next(t, Soon)
+	got := c.Next(t, Soon)
 	if strings.HasPrefix(got, fmt.Sprintf("* %d FETCH", number)) && strings.Contains(got, `\Deleted`) {
-		got = l.Next(t, Soon)
+		got = c.Next(t, Soon)
 	}
 	if want := fmt.Sprintf("* %d EXPUNGE", number); got != want {
 		t.Fatalf("received %q, want %q", got, want)
@@ -63,24 +62,21 @@ func Scan(text, format string, n *int) bool {
 }
 
 // UntilBye reads up to BYE and the end of the connection.
-func (l *RawConn) UntilBye() error {
-	l.SetReadDeadline(time.Now().Add(Soon))
-	rest, err := io.ReadAll(l.Reader)
+func (c *Raw) UntilBye() error {
+	c.SetReadDeadline(time.Now().Add(Soon))
+	rest, err := io.ReadAll(c.Reader)
 	if err != nil || !strings.Contains(string(rest), "* BYE [UNAVAILABLE]") {
 		return fmt.Errorf("%q, %w, want BYE", rest, err)
 	}
 	return nil
 }
 
-// A RawConn is a raw IMAP connection, for details that client libraries hide.
-type RawConn struct {
-	net.Conn
-	Reader *bufio.Reader
-}
+// RawConn is another name of Raw.
+type RawConn = Raw
 
 // Idling logs the test's user in and returns a connection that idles on INBOX. If secure is true,
 // it uses TLS.
-func Idling(t *testing.T, n *node.Node, secure bool) *RawConn {
+func Idling(t *testing.T, n *node.Node, secure bool) *Raw {
 	t.Helper()
 	var nc net.Conn
 	var err error
@@ -93,36 +89,22 @@ func Idling(t *testing.T, n *node.Node, secure bool) *RawConn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { nc.Close() })
-	l := &RawConn{Conn: nc, Reader: bufio.NewReader(nc)}
-	l.Until(t, "* OK")
-	l.Say(t, fmt.Sprintf("a LOGIN %q %q", User, Password))
-	l.Until(t, "a OK")
-	l.Say(t, "b SELECT INBOX")
-	l.Until(t, "b OK")
-	l.Say(t, "c IDLE")
-	l.Until(t, "+")
-	return l
+	c := NewRaw(nc)
+	Must(t, c.idleInInbox(User))
+	return c
 }
 
-func (l *RawConn) Say(t *testing.T, text string) {
+func (c *Raw) Say(t *testing.T, text string) {
 	t.Helper()
-	if _, err := fmt.Fprintf(l, "%s\r\n", text); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, c.WriteLine(text))
 }
 
 // Until reads up to the line that begins with prefix.
-func (l *RawConn) Until(t *testing.T, prefix string) {
+func (c *Raw) Until(t *testing.T, prefix string) {
 	t.Helper()
-	l.SetReadDeadline(time.Now().Add(Soon))
-	for {
-		text, err := l.Reader.ReadString('\n')
-		if err != nil {
-			t.Fatalf("waiting for %q: %v", prefix, err)
-		}
-		if strings.HasPrefix(text, prefix) {
-			return
-		}
+	c.SetReadDeadline(time.Now().Add(Soon))
+	if _, _, err := c.ReadUntil(prefix); err != nil {
+		t.Fatalf("waiting for %q: %v", prefix, err)
 	}
 }
 
@@ -143,43 +125,41 @@ func Authenticate(t *testing.T, n *node.Node, credentials sasl.Client) imap.Resp
 }
 
 // IdlingAs logs a user in, and returns a connection that idles on this user's INBOX.
-func IdlingAs(addr, user string) (*RawConn, error) {
+func IdlingAs(addr, user string) (*Raw, error) {
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	l := &RawConn{Conn: nc, Reader: bufio.NewReader(nc)}
-	nc.SetDeadline(time.Now().Add(Soon))
-	for _, step := range []struct{ say, hear string }{
-		{"", "* OK"}, {fmt.Sprintf("a LOGIN %q %q", user, Password), "a OK"}, {"b SELECT INBOX", "b OK"}, {"c IDLE", "+"},
-	} {
-		if step.say != "" {
-			if _, err = fmt.Fprintf(nc, "%s\r\n", step.say); err != nil {
-				break
-			}
-		}
-		var text string
-		for !strings.HasPrefix(text, step.hear) && err == nil {
-			text, err = l.Reader.ReadString('\n')
-			if text != "" && text[0] == step.hear[0] && !strings.HasPrefix(text, step.hear) && text[0] != '*' {
-				err = fmt.Errorf("%s: %s", step.say, strings.TrimSpace(text))
-			}
-		}
-	}
-	if err != nil {
+	c := NewRaw(nc)
+	if err := c.idleInInbox(user); err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("%s on %s: %w", user, addr, err)
 	}
-	nc.SetDeadline(time.Time{})
-	return l, nil
+	return c, nil
+}
+
+// idleInInbox takes a new connection from the greeting to IDLE, which has the tag "c".
+func (c *Raw) idleInInbox(user string) error {
+	c.SetDeadline(time.Now().Add(Soon))
+	defer c.SetDeadline(time.Time{})
+	if _, _, err := c.ReadUntil("* OK"); err != nil {
+		return fmt.Errorf("greeting: %w", err)
+	}
+	if _, err := c.Run("a", fmt.Sprintf("LOGIN %q %q", user, Password)); err != nil {
+		return fmt.Errorf("LOGIN: %w", err)
+	}
+	if _, err := c.Run("b", "SELECT INBOX"); err != nil {
+		return fmt.Errorf("SELECT: %w", err)
+	}
+	return c.Idle("c")
 }
 
 // Hear is like expect, but skips other reports of flags: a backend may repeat a notification, or
 // send flags that have not changed.
-func (l *RawConn) Hear(t *testing.T, prefix, part string) {
+func (c *Raw) Hear(t *testing.T, prefix, part string) {
 	t.Helper()
 	for {
-		got := l.Next(t, Soon)
+		got := c.Next(t, Soon)
 		if strings.HasPrefix(got, prefix) && strings.Contains(got, part) {
 			return
 		}
@@ -190,12 +170,12 @@ func (l *RawConn) Hear(t *testing.T, prefix, part string) {
 }
 
 // RawSession logs in, and runs commands that must succeed.
-func RawSession(t *testing.T, address, name string, commands ...string) *RawConn {
+func RawSession(t *testing.T, address, name string, commands ...string) *Raw {
 	t.Helper()
 	nc, err := net.Dial("tcp", address)
 	Must(t, err)
 	t.Cleanup(func() { nc.Close() })
-	c := &RawConn{Conn: nc, Reader: bufio.NewReader(nc)}
+	c := NewRaw(nc)
 	c.Until(t, "* OK")
 	for _, command := range append([]string{fmt.Sprintf("LOGIN %q %q", name, Password)}, commands...) {
 		c.Succeed(t, command)
@@ -203,25 +183,19 @@ func RawSession(t *testing.T, address, name string, commands ...string) *RawConn
 	return c
 }
 
-func (l *RawConn) Succeed(t *testing.T, command string) {
+func (c *Raw) Succeed(t *testing.T, command string) {
 	t.Helper()
-	l.Say(t, "t "+command)
-	for {
-		line := l.Next(t, Soon)
-		if strings.HasPrefix(line, "t OK") {
-			return
-		}
-		if strings.HasPrefix(line, "t ") {
-			t.Fatalf("%.40s: %s", command, line)
-		}
+	c.SetReadDeadline(time.Now().Add(Soon))
+	if _, err := c.Run("t", command); err != nil {
+		t.Fatalf("%.40s: %v", command, err)
 	}
 }
 
-func (l *RawConn) AppendMail(t *testing.T, folder string) {
+func (c *Raw) AppendMail(t *testing.T, folder string) {
 	t.Helper()
 	text := Mail("new")
-	l.Say(t, fmt.Sprintf("t APPEND %s {%d}", folder, len(text)))
-	l.Until(t, "+")
-	l.Say(t, text)
-	l.Until(t, "t OK")
+	c.Say(t, fmt.Sprintf("t APPEND %s {%d}", folder, len(text)))
+	c.Until(t, "+")
+	c.Say(t, text)
+	c.Until(t, "t OK")
 }

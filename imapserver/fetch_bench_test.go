@@ -51,7 +51,7 @@ func (r *repeater) run() {
 	if _, err := r.Write(r.command); err != nil {
 		r.t.Fatal(err)
 	}
-	if _, err := io.ReadFull(r.r, r.answer); err != nil {
+	if _, err := io.ReadFull(r.Reader, r.answer); err != nil {
 		r.t.Fatal(err)
 	}
 }

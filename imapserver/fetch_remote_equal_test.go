@@ -226,7 +226,7 @@ func (c *client) raw(command string) (before, tagged string) {
 	var b strings.Builder
 	for {
 		c.SetReadDeadline(time.Now().Add(testTimeout))
-		line, err := c.r.ReadString('\n')
+		line, err := c.Reader.ReadString('\n')
 		if err != nil {
 			c.t.Fatalf("read %q: %v", line, err)
 		}

@@ -1,7 +1,6 @@
 package imapserver_test
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"crypto/ecdsa"
@@ -14,7 +13,6 @@ import (
 	"fmt"
 	"math/big"
 	"net"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -25,6 +23,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/testsupport/emptystore"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
@@ -189,13 +188,11 @@ func (l *testLog) String() string {
 // A client is the client's end of a connection.
 type client struct {
 	t testing.TB
-	net.Conn
-	r    *bufio.Reader
-	tags int
+	*rawclient.IMAP
 }
 
 func newClient(t testing.TB, c net.Conn) *client {
-	return &client{t: t, Conn: c, r: bufio.NewReader(c)}
+	return &client{t: t, IMAP: rawclient.NewIMAP(c)}
 }
 
 // dial connects and neither sends nor reads anything.
@@ -236,11 +233,7 @@ func (c *client) send(s string) {
 // read returns the next line without CRLF, or the error that ended the connection.
 func (c *client) read() (string, error) {
 	c.SetReadDeadline(time.Now().Add(testTimeout))
-	s, err := c.r.ReadString('\n')
-	if err == nil && !strings.HasSuffix(s, "\r\n") {
-		err = errors.New("line without CRLF")
-	}
-	return strings.TrimSuffix(s, "\r\n"), err
+	return c.ReadLine()
 }
 
 func (c *client) line() string {
@@ -264,8 +257,7 @@ func (c *client) expect(prefix string) string {
 // do sends a command. It returns the untagged responses, and the tagged response without its tag.
 func (c *client) do(command string) (untagged []string, tagged string) {
 	c.t.Helper()
-	c.tags++
-	tag := "t" + strconv.Itoa(c.tags)
+	tag := c.NextTag("t")
 	c.send(tag + " " + command + "\r\n")
 	return c.answer(tag)
 }

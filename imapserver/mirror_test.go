@@ -46,8 +46,7 @@ func (m *mirror) hear(line string) {
 func (m *mirror) command(format string, args ...any) string {
 	command := fmt.Sprintf(format, args...)
 	m.Removing = !strings.HasPrefix(command, "FETCH") && !strings.HasPrefix(command, "STORE") && !strings.HasPrefix(command, "SEARCH")
-	m.tags++
-	tag := "m" + strconv.Itoa(m.tags)
+	tag := m.NextTag("m")
 	m.trace = append(m.trace, tag+" "+command)
 	m.send(tag + " " + command + "\r\n")
 	return m.listen(tag)

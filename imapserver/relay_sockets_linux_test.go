@@ -41,12 +41,12 @@ func TestRelayPassesBytes(t *testing.T) {
 			s.socket.CloseWrite()
 		})
 		sessions.Go(func() {
-			check("responses", readInPieces(s.client.r, seed), append(bytes.Clone(responses), last...))
+			check("responses", readInPieces(s.client.Reader, seed), append(bytes.Clone(responses), last...))
 		})
 		sessions.Go(func() {
 			var writer sync.WaitGroup
 			writer.Go(func() { writeInPieces(s.backend, responses, seed) })
-			check("commands", readInPieces(s.backend.r, seed), commands)
+			check("commands", readInPieces(s.backend.Reader, seed), commands)
 			writer.Wait()
 			writeInPieces(s.backend, []byte(last), seed)
 			s.backend.Close()
@@ -131,11 +131,11 @@ func TestRelayHoldsBackSender(t *testing.T) {
 					t.Fatalf("%d bytes are on their way, want at most %d", underWay, most)
 				}
 				if errors.Is(err, os.ErrDeadlineExceeded) {
-					_, err = io.CopyN(&got, receiver.r, int64(max(0, sent-got.Len()-scanned-8<<10)))
+					_, err = io.CopyN(&got, receiver.Reader, int64(max(0, sent-got.Len()-scanned-8<<10)))
 				}
 				h.must(err)
 			}
-			_, err := io.CopyN(&got, receiver.r, int64(len(tt.stream)-got.Len()))
+			_, err := io.CopyN(&got, receiver.Reader, int64(len(tt.stream)-got.Len()))
 			if err != nil || got.String() != tt.stream {
 				t.Errorf("the bytes differ: %v", err)
 			}

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -31,6 +30,7 @@ import (
 	"github.com/starling-mail/starling/internal/newmail/push"
 	"github.com/starling-mail/starling/internal/oauth/grant"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/latency"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/mailbox"
@@ -218,8 +218,7 @@ func get(t *testing.T, url string) (status int, body string) {
 // A client is an IMAP client that sends and reads single lines.
 type client struct {
 	t *testing.T
-	net.Conn
-	r *bufio.Reader
+	*rawclient.IMAP
 }
 
 func (h *testNode) dial(t *testing.T) *client {
@@ -227,26 +226,20 @@ func (h *testNode) dial(t *testing.T) *client {
 	c, err := net.Dial("tcp", h.imap)
 	must(t, err)
 	t.Cleanup(func() { c.Close() })
-	k := &client{t, c, bufio.NewReader(c)}
+	k := &client{t, rawclient.NewIMAP(c)}
 	k.await("* OK")
 	return k
 }
 
 func (c *client) await(prefix string) {
 	c.t.Helper()
-	for {
-		line, err := c.r.ReadString('\n')
-		must(c.t, err)
-		if strings.HasPrefix(line, prefix) {
-			return
-		}
-	}
+	_, _, err := c.ReadUntil(prefix)
+	must(c.t, err)
 }
 
 func (c *client) say(command, answer string) {
 	c.t.Helper()
-	_, err := fmt.Fprintf(c, "%s\r\n", command)
-	must(c.t, err)
+	must(c.t, c.WriteLine(command))
 	c.await(answer)
 }
 

@@ -159,7 +159,7 @@ func measureDeliveries(o *options, inboxes []folderSession) ([]float64, error) {
 	for user := range inboxes {
 		time.Sleep(o.every)
 		to := strings.ReplaceAll(o.user, "%d", fmt.Sprint(user+1)) + o.domain
-		if err := w.deliver(to, message(user, o.size)); err != nil {
+		if err := w.lmtp.SendPipelined(message(user, o.size), to); err != nil {
 			return nil, err
 		}
 		acknowledged[user] = time.Now()

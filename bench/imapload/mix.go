@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand"
-	"net/textproto"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/bench/proc"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 )
 
 // worker is one connection that repeats its operation.
@@ -27,7 +27,7 @@ type worker struct {
 	err     error
 
 	// For op deliver.
-	lmtp      *textproto.Conn
+	lmtp      *rawclient.LMTP
 	recipient int // number of the next user
 
 	// For op james.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/node"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 )
 
 // A process is imapd as a child process of the test.
@@ -155,9 +156,8 @@ func addAda(t *testing.T, file string) {
 
 // An imapClient is a connection to an IMAP server.
 type imapClient struct {
-	net.Conn
-	t     *testing.T
-	lines *bufio.Reader
+	*rawclient.IMAP
+	t *testing.T
 }
 
 func dialIMAP(t *testing.T, addr string) *imapClient {
@@ -168,7 +168,7 @@ func dialIMAP(t *testing.T, addr string) *imapClient {
 	}
 	t.Cleanup(func() { conn.Close() })
 	conn.SetDeadline(time.Now().Add(testTimeout))
-	c := &imapClient{conn, t, bufio.NewReader(conn)}
+	c := &imapClient{rawclient.NewIMAP(conn), t}
 	c.next("* OK")
 	return c
 }
@@ -176,16 +176,19 @@ func dialIMAP(t *testing.T, addr string) *imapClient {
 // do sends a command and checks the beginning of its tagged response.
 func (c *imapClient) do(command, want string) {
 	c.t.Helper()
-	fmt.Fprintf(c, "a %s\r\n", command)
-	if line := c.until("a "); !strings.HasPrefix(line, "a "+want) {
-		c.t.Errorf("%s: got %q, want %q", command, line, want)
+	_, status, err := c.Exchange("a", command)
+	if err != nil {
+		c.t.Fatalf("%s: %v", command, err)
+	}
+	if !strings.HasPrefix(status, want) {
+		c.t.Errorf("%s: got %q, want %q", command, status, want)
 	}
 }
 
 // next reads the next line, which must begin with prefix.
 func (c *imapClient) next(prefix string) {
 	c.t.Helper()
-	if line, err := c.lines.ReadString('\n'); !strings.HasPrefix(line, prefix) {
+	if line, err := c.ReadLine(); !strings.HasPrefix(line, prefix) {
 		c.t.Fatalf("the client got %q (%v), want %q", line, err, prefix)
 	}
 }
@@ -193,15 +196,11 @@ func (c *imapClient) next(prefix string) {
 // until reads lines until one begins with prefix, and returns this line.
 func (c *imapClient) until(prefix string) string {
 	c.t.Helper()
-	for {
-		line, err := c.lines.ReadString('\n')
-		if err != nil {
-			c.t.Fatalf("no line %q: %v", prefix, err)
-		}
-		if strings.HasPrefix(line, prefix) {
-			return line
-		}
+	_, line, err := c.ReadUntil(prefix)
+	if err != nil {
+		c.t.Fatalf("no line %q: %v", prefix, err)
 	}
+	return line
 }
 
 // TestStop: after SIGTERM the server sends BYE to idle clients, and removes its sockets.

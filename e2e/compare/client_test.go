@@ -3,15 +3,17 @@
 package compare
 
 import (
-	"bufio"
+	"errors"
 	"fmt"
-	"io"
 	"net"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 )
 
 // A client is one connection. Like a mail program, it knows the selected mailbox only from the
@@ -20,8 +22,7 @@ type client struct {
 	test *comparison
 	name string
 	side side
-	conn net.Conn
-	r    *bufio.Reader
+	conn *rawclient.IMAP
 
 	view   []message // by sequence number
 	idling bool
@@ -66,7 +67,7 @@ func (c *comparison) dial(name string, s side, from *net.TCPAddr, address string
 	conn, err := dialer.Dial("tcp", address)
 	c.must(err)
 	c.Cleanup(func() { conn.Close() })
-	cl := &client{test: c, name: name, side: s, conn: conn, r: bufio.NewReader(conn)}
+	cl := &client{test: c, name: name, side: s, conn: rawclient.NewIMAP(conn)}
 	if greeting, ok := cl.read(); ok && !strings.HasPrefix(greeting, "* OK") {
 		cl.fail("the greeting is %q", greeting)
 	}
@@ -96,14 +97,14 @@ func (c *client) send(command string) {
 
 func (c *client) write(line string) {
 	c.conn.SetWriteDeadline(time.Now().Add(responseTimeout))
-	io.WriteString(c.conn, line+"\r\n") // if the connection has ended, read reports it
+	c.conn.WriteLine(line) // if the connection has ended, read reports it
 }
 
 // awaitMessages reads responses in IDLE until the client knows n messages.
 func (c *client) awaitMessages(n int, deadline time.Time) {
 	for len(c.view) < n {
 		c.conn.SetReadDeadline(deadline)
-		if _, err := c.r.Peek(1); err != nil {
+		if _, err := c.conn.Reader.Peek(1); err != nil {
 			c.fail("IDLE has not reported message %d within %v: %v", n, notificationBound, err)
 		}
 		response, _ := c.read()
@@ -171,7 +172,6 @@ func (c *client) receive(command string) (r reply) {
 }
 
 var (
-	literal   = regexp.MustCompile(`\{(\d+)\}$`)
 	numbered  = regexp.MustCompile(`^\* (\d+) (EXISTS|EXPUNGE|FETCH)`)
 	removal   = regexp.MustCompile(`^\* (\d+ EXPUNGE|VANISHED)`)
 	uidItem   = regexp.MustCompile(`[( ]UID (\d+)`)
@@ -181,26 +181,11 @@ var (
 // read returns one response with its literals, or false if the connection has ended.
 func (c *client) read() (response string, ok bool) {
 	c.conn.SetReadDeadline(time.Now().Add(responseTimeout))
-	var b strings.Builder
-	for {
-		line, err := c.r.ReadString('\n')
-		if e, ok := err.(net.Error); ok && e.Timeout() {
-			c.fail("no response within %v", responseTimeout)
-		}
-		if err != nil {
-			return "", false
-		}
-		line = strings.TrimSuffix(line, "\r\n")
-		b.WriteString(line)
-		m := literal.FindStringSubmatch(line)
-		if m == nil {
-			return b.String(), true
-		}
-		b.WriteString("\r\n")
-		if _, err := io.CopyN(&b, c.r, int64(number(m[1]))); err != nil {
-			return "", false
-		}
+	response, err := c.conn.Response()
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		c.fail("no response within %v", responseTimeout)
 	}
+	return response, err == nil
 }
 
 // apply changes the view by an untagged response, and checks its numbers.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/textproto"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -24,6 +23,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/node"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/transfer"
@@ -175,24 +175,7 @@ func (s *site) deleteFirst(user string) {
 
 // deliver delivers a mail by LMTP. The error of a refusal is a textproto.Error.
 func (s *site) deliver(to, text string) error {
-	c, err := textproto.Dial("tcp", s.Addresses()["lmtp"])
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	for _, line := range []string{"LHLO example.org", "MAIL FROM:<x@example.org>", "RCPT TO:<" + to + ">", "DATA", text + ".", "QUIT"} {
-		code, reply, err := c.ReadResponse(0)
-		if err == nil && code >= 400 {
-			err = &textproto.Error{Code: code, Msg: reply}
-		}
-		if err == nil {
-			err = c.PrintfLine("%s", line)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return rawclient.Deliver(s.Addresses()["lmtp"], text, to)
 }
 
 // problemsOf returns the kinds of the problems in the status that name a user.

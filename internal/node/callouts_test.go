@@ -3,6 +3,7 @@ package node
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/textproto"
@@ -20,6 +21,7 @@ import (
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -145,19 +147,12 @@ func runDeliveringProxy(t *testing.T, upstreamKeys, name string, key cluster.Key
 // sendMail delivers a message by LMTP, and returns the code of the last reply.
 func (s *testSite) sendMail(user string) (code int) {
 	s.t.Helper()
-	text, err := textproto.Dial("tcp", s.Addresses()["lmtp"])
-	s.must(err)
-	defer text.Close()
-	text.ReadResponse(0)
-	for _, command := range []string{"LHLO mta", "MAIL FROM:<x@example.net>", "RCPT TO:<" + user + "@example.org>", "DATA", "\r\ntext\r\n."} {
-		s.must(text.PrintfLine("%s", command))
-		code, _, err = text.ReadResponse(0)
-		s.must(err)
-		if code >= 400 {
-			break
-		}
+	err := rawclient.Deliver(s.Addresses()["lmtp"], "\r\ntext\r\n", user+"@example.org")
+	if refusal, ok := errors.AsType[*textproto.Error](err); ok {
+		return refusal.Code
 	}
-	return code
+	s.must(err)
+	return 250
 }
 
 func (s *testSite) deliverToUsers(n int) {

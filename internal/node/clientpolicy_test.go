@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bufio"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -17,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
@@ -81,21 +81,17 @@ func (s *testSite) connectTo(protocol string) *mailClient {
 	s.must(err)
 	s.t.Cleanup(func() { socket.Close() })
 	socket.SetDeadline(time.Now().Add(testTimeout))
-	return &mailClient{socket, bufio.NewReader(socket)}
+	return &mailClient{rawclient.NewIMAP(socket)}
 }
 
 // lineWith returns the next line with a prefix.
 func (c *mailClient) lineWith(t *testing.T, prefix string) string {
 	t.Helper()
-	for {
-		line, err := c.in.ReadString('\n')
-		if err != nil {
-			t.Fatalf("no line begins with %q: %v", prefix, err)
-		}
-		if strings.HasPrefix(line, prefix) {
-			return strings.TrimSuffix(line, "\r\n")
-		}
+	_, line, err := c.ReadUntil(prefix)
+	if err != nil {
+		t.Fatalf("no line begins with %q: %v", prefix, err)
 	}
+	return line
 }
 
 func (c *mailClient) succeed(t *testing.T, format string, args ...any) string {

@@ -80,7 +80,7 @@ func TestRelayModeBothDirections(t *testing.T) {
 		}
 		receive := func(from *relayPeer, want []byte) {
 			got := make([]byte, len(want))
-			if _, err := io.ReadFull(from.reader, got); err != nil || !bytes.Equal(got, want) {
+			if _, err := io.ReadFull(from.Reader, got); err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("the bytes differ: %v", err)
 			}
 		}
@@ -111,7 +111,7 @@ func TestRelayModeOwnCommands(t *testing.T) {
 		session.client.hear("f OK")
 		deflater, err := flate.NewWriter(session.client.Conn, flate.BestSpeed)
 		s.must(err)
-		session.client.reader = bufio.NewReader(stream.NewInflater(session.client.Conn))
+		session.client.Reader = bufio.NewReader(stream.NewInflater(session.client.Conn))
 		say := func(line string) {
 			fmt.Fprintf(deflater, "%s\r\n", line)
 			s.must(deflater.Flush())

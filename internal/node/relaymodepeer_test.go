@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bufio"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 )
 
 // A relaySite is a node with mode = "relay". The test plays both the clients and the backend.
@@ -66,8 +66,7 @@ keep_separator = true
 // A relayPeer is one end of a connection.
 type relayPeer struct {
 	t *testing.T
-	net.Conn
-	reader *bufio.Reader
+	*rawclient.IMAP
 }
 
 func (s *relaySite) peer(c net.Conn, err error) *relayPeer {
@@ -75,12 +74,12 @@ func (s *relaySite) peer(c net.Conn, err error) *relayPeer {
 	s.must(err)
 	s.t.Cleanup(func() { c.Close() })
 	s.must(c.SetDeadline(time.Now().Add(testTimeout)))
-	return &relayPeer{t: s.t, Conn: c, reader: bufio.NewReader(c)}
+	return &relayPeer{t: s.t, IMAP: rawclient.NewIMAP(c)}
 }
 
 func (p *relayPeer) say(lines ...string) {
 	p.t.Helper()
-	if _, err := io.WriteString(p.Conn, strings.Join(lines, "\r\n")+"\r\n"); err != nil {
+	if err := p.WriteLine(strings.Join(lines, "\r\n")); err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -90,7 +89,7 @@ func (p *relayPeer) hear(beginnings ...string) (line string) {
 	p.t.Helper()
 	for _, want := range beginnings {
 		var err error
-		line, err = p.reader.ReadString('\n')
+		line, err = p.Reader.ReadString('\n')
 		if err != nil || !strings.HasPrefix(line, want) {
 			p.t.Fatalf("got %q, %v; want %q", line, err, want)
 		}
@@ -100,7 +99,7 @@ func (p *relayPeer) hear(beginnings ...string) (line string) {
 
 func (p *relayPeer) hearEnd() {
 	p.t.Helper()
-	if rest, err := io.ReadAll(p.reader); len(rest) > 0 || err != nil {
+	if rest, err := io.ReadAll(p.Reader); len(rest) > 0 || err != nil {
 		p.t.Fatalf("got %.100q, %v; want the end of the connection", rest, err)
 	}
 }
@@ -127,7 +126,7 @@ func (s *relaySite) acceptLogin() (backend *relayPeer, tag string) {
 	for {
 		backend = s.peer(s.backend.Accept())
 		_, _ = io.WriteString(backend.Conn, "* OK [CAPABILITY IMAP4rev1] Dovecot ready.\r\n") // a probe may have gone
-		line, _ := backend.reader.ReadString('\n')
+		line, _ := backend.Reader.ReadString('\n')
 		if tag, _, isLogin := strings.Cut(line, " LOGIN "); isLogin {
 			return backend, tag
 		}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bufio"
 	"fmt"
 	"io"
 	"net"
@@ -17,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
@@ -73,17 +73,14 @@ func administer[T any](s *testSite, o admin.Operation[T]) T {
 }
 
 // A mailClient is an IMAP connection.
-type mailClient struct {
-	net.Conn
-	in *bufio.Reader
-}
+type mailClient struct{ *rawclient.IMAP }
 
 // logInByIMAP returns nil if the login is refused.
 func (s *testSite) logInByIMAP(user, password string) *mailClient {
 	conn, err := net.Dial("tcp", s.Addresses()[config.ProtocolIMAP])
 	s.must(err)
 	s.t.Cleanup(func() { conn.Close() })
-	c := &mailClient{conn, bufio.NewReader(conn)}
+	c := &mailClient{rawclient.NewIMAP(conn)}
 	if _, ok := c.do("LOGIN %q %q", user, password); !ok {
 		conn.Close()
 		return nil
@@ -94,14 +91,11 @@ func (s *testSite) logInByIMAP(user, password string) *mailClient {
 // do returns the untagged responses to a command, and whether it has succeeded.
 func (c *mailClient) do(format string, args ...any) (untagged string, ok bool) {
 	c.SetDeadline(time.Now().Add(testTimeout))
-	fmt.Fprintf(c, "a "+format+"\r\n", args...)
-	for {
-		line, err := c.in.ReadString('\n')
-		if err != nil || strings.HasPrefix(line, "a ") {
-			return untagged, strings.HasPrefix(line, "a OK")
-		}
-		untagged += line
+	responses, err := c.Run("a", fmt.Sprintf(format, args...))
+	for _, response := range responses {
+		untagged += response + "\r\n"
 	}
+	return untagged, err == nil
 }
 
 // A consoleClient is a browser.

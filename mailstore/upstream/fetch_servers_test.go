@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"encoding/base64"
@@ -15,7 +14,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -27,6 +25,7 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/imapserver/stream"
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -83,8 +82,7 @@ func oddMails(t testing.TB) []string {
 // A rawClient finds the end of an answer, and parses nothing else.
 type rawClient struct {
 	t testing.TB
-	c net.Conn
-	r *bufio.Reader
+	*rawclient.IMAP
 }
 
 func (s *testStore) rawClient() *rawClient {
@@ -96,8 +94,8 @@ func (s *testStore) rawClient() *rawClient {
 		nc = tls.Client(nc, o.TLS)
 	}
 	s.Cleanup(func() { nc.Close() })
-	w := &rawClient{s, nc, bufio.NewReader(nc)}
-	if _, err := w.r.ReadString('\n'); err != nil {
+	w := &rawClient{s, rawclient.NewIMAP(nc)}
+	if _, err := w.Response(); err != nil {
 		s.Fatal(err)
 	}
 	w.ask(`LOGIN ada secret`)
@@ -110,39 +108,16 @@ var sequence = regexp.MustCompile(`^\* [0-9]+ FETCH \(`)
 // ask returns the FETCH responses to a command, without sequence numbers.
 func (w *rawClient) ask(command string) (told []string) {
 	w.t.Helper()
-	fmt.Fprintf(w.c, "q %s\r\n", command)
-	for {
-		line := ""
-		for {
-			s, err := w.r.ReadString('\n')
-			if err != nil {
-				w.t.Fatal(command, err)
-			}
-			line += s
-			open := strings.LastIndexByte(s, '{')
-			if open < 0 || !strings.HasSuffix(s, "}\r\n") {
-				break
-			}
-			n, err := strconv.Atoi(s[open+1 : len(s)-3])
-			if err != nil {
-				break
-			}
-			b := make([]byte, n)
-			if _, err := io.ReadFull(w.r, b); err != nil {
-				w.t.Fatal(err)
-			}
-			line += string(b)
-		}
-		if strings.HasPrefix(line, "q ") {
-			if !strings.HasPrefix(line, "q OK") {
-				w.t.Fatalf("%.200s: %s", command, line)
-			}
-			return told
-		}
-		if sequence.MatchString(line) {
-			told = append(told, sequence.ReplaceAllString(line, ""))
+	responses, err := w.Run("q", command)
+	if err != nil {
+		w.t.Fatalf("%.200s: %v", command, err)
+	}
+	for _, response := range responses {
+		if sequence.MatchString(response) {
+			told = append(told, sequence.ReplaceAllString(response, "")+"\r\n")
 		}
 	}
+	return told
 }
 
 // fetched returns the items of each message that clients get, in the server's notation.

@@ -3,7 +3,6 @@
 package install
 
 import (
-	"bufio"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -192,7 +191,7 @@ func (a *audience) login(ctx context.Context, user int) (*e2e.Raw, *pod, error) 
 	context.AfterFunc(ctx, func() { nc.Close() })
 	fmt.Fprintf(nc, "PROXY TCP4 127.1.%d.%d %s 40000 993\r\n", user/256, user%256, p.addr)
 	secure := tls.Client(nc, a.tls)
-	c := &e2e.Raw{Conn: secure, Reader: bufio.NewReader(secure)}
+	c := e2e.NewRaw(secure)
 	_, err = c.Try(fmt.Sprintf("LOGIN %q %q", tenant(user), e2e.Password))
 	return c, p, err
 }

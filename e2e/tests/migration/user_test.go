@@ -3,7 +3,6 @@
 package migration
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -77,7 +76,7 @@ func (u *user) connect(n *node.Node) error {
 	if err != nil {
 		return err
 	}
-	u.client = &e2e.Raw{Conn: nc, Reader: bufio.NewReader(nc)}
+	u.client = e2e.NewRaw(nc)
 	if _, err := u.try("LOGIN %q %q", u.name, e2e.Password); err != nil {
 		if strings.Contains(err.Error(), "AUTHENTICATIONFAILED") {
 			u.faults = append(u.faults, err.Error())

@@ -3,7 +3,6 @@
 package oauth
 
 import (
-	"bufio"
 	"fmt"
 	"io/fs"
 	"net"
@@ -58,7 +57,7 @@ func tryAppPassword(t *testing.T, n *node.Node, secret string) (*e2e.RawConn, st
 	nc, err := net.Dial("tcp", n.IMAP)
 	e2e.Must(t, err)
 	t.Cleanup(func() { nc.Close() })
-	c := &e2e.RawConn{Conn: nc, Reader: bufio.NewReader(nc)}
+	c := e2e.NewRaw(nc)
 	c.Say(t, fmt.Sprintf("a LOGIN %q %q", e2e.User, secret))
 	return c, c.Next(t, e2e.Soon)
 }

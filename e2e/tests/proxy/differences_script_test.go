@@ -3,7 +3,6 @@
 package proxy
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/base64"
 	"fmt"
@@ -91,7 +90,7 @@ func (a *account) client(name string) (*talker, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &talker{Raw: &e2e.Raw{Conn: nc, Reader: bufio.NewReader(nc)}, values: map[string]string{}}
+	c := &talker{Raw: e2e.NewRaw(nc), values: map[string]string{}}
 	nc.SetDeadline(time.Now().Add(e2e.Soon))
 	_, err = c.Response() // the greeting
 	if err == nil && name != "N" {

@@ -3,7 +3,6 @@
 package proxy
 
 import (
-	"bufio"
 	"crypto/tls"
 	"fmt"
 	"path/filepath"
@@ -99,7 +98,7 @@ func idleByTLS(t *testing.T, address string) *e2e.RawConn {
 		return err == nil
 	})
 	t.Cleanup(func() { nc.Close() })
-	c := &e2e.RawConn{Conn: nc, Reader: bufio.NewReader(nc)}
+	c := e2e.NewRaw(nc)
 	c.Until(t, "* OK")
 	c.Succeed(t, fmt.Sprintf("LOGIN alice %q", e2e.Password))
 	c.Succeed(t, "SELECT INBOX")

@@ -3,7 +3,6 @@
 package proxy
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"net"
@@ -55,7 +54,7 @@ func TestReloadUpstream(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	stays := &e2e.RawConn{Conn: nc, Reader: bufio.NewReader(nc)}
+	stays := e2e.NewRaw(nc)
 	stays.Say(t, fmt.Sprintf("a LOGIN %q %q", other, e2e.Password))
 	stays.Until(t, "a OK")
 	text, err := os.ReadFile(n.ConfigFile)
