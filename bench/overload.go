@@ -84,7 +84,7 @@ func measureLoginStorm(ctx context.Context, on, behind *server) (map[string]floa
 	clients := startCrowd(ctx, on.imaps[0], users, 0)
 	defer clients.close()
 	probes := map[string]func() []float64{
-		"noop_s": startProbe(ctx, time.Second, func() bool { return connected.do("NOOP") == nil }, "a OK"),
+		"noop_s": startProbe(ctx, time.Second, func() bool { return connected.do("NOOP", "a OK") == nil }),
 	}
 	if on.nodes != nil {
 		probes["status_s"] = startProbe(ctx, 5*time.Second, func() bool {

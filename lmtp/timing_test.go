@@ -120,7 +120,7 @@ func TestRefusalRequestsTest(t *testing.T) {
 			s.say("RCPT TO:<nobody>", "")
 			time.Sleep(10 * time.Minute)
 			var servers []string
-			for _, test := range s.server.frontend.Stages().BeginTests() {
+			for _, test := range s.server.frontend.Stages().BeginCallouts() {
 				servers = append(servers, test.Server)
 			}
 			if got := fmt.Sprintf("%q", servers); got != c.want {

@@ -123,7 +123,7 @@ func runLatency(o *options) (report, error) {
 		case "append":
 			err = writer.append(o.mailbox, text)
 		case "deliver":
-			err = mta.deliver(strings.ReplaceAll(o.user, "%d", "1")+o.domain, text)
+			err = mta.lmtp.SendPipelined(text, strings.ReplaceAll(o.user, "%d", "1")+o.domain)
 		default:
 			sign := map[bool]string{true: "+", false: "-"}[r.flagOn(i)]
 			err = writer.cmd(fmt.Sprintf(`STORE %d %sFLAGS (\Flagged)`, i%r.box+1, sign), nil)

@@ -6,7 +6,7 @@ import (
 )
 
 func TestLimitCountsEachRecentAddress(t *testing.T) {
-	synctest.Callout(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &site{T: t}
 		for _, addresses := range []int{2 * maxClients, 7, 1} {
 			s.connect(TLS, firstUnknown, addresses, Blocked)

@@ -302,7 +302,7 @@ func TestDelayedGuessers(t *testing.T) {
 		time.Sleep(HangAfter)
 	}
 	t.Run("in the throttle", func(t *testing.T) {
-		synctest.Callout(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := &site{T: t}
 			s.ThrottleDelay = func(string, netip.Addr) time.Duration { return HangAfter }
 			guess(s)
@@ -310,7 +310,7 @@ func TestDelayedGuessers(t *testing.T) {
 		})
 	})
 	t.Run("at the backend, while a user logs in", func(t *testing.T) {
-		synctest.Callout(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := &site{T: t}
 			guess(s)
 			s.logIn(0, 0, "right", OK)

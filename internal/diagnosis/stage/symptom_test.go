@@ -83,7 +83,7 @@ func (s *site) want(want string) {
 // onSite runs a test in fake time, an hour after some users have logged in.
 func onSite(t *testing.T, name string, users int, test func(*site)) {
 	t.Run(name, func(t *testing.T) {
-		synctest.Callout(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := &site{T: t}
 			for i := range users {
 				s.logIn(i, i, "right", OK)
