@@ -105,7 +105,7 @@ func (c *conn) refuseWork() error {
 func (c *conn) sayGoodbye(why frontend.Reason) {
 	limit := time.AfterFunc(ending.GoodbyeTime, func() { c.Conn.Close() }) // if the client does not read
 	defer limit.Stop()
-	io.WriteString(c, frontend.LastWords("lmtp", why))
+	io.WriteString(c, frontend.Goodbye("lmtp", why))
 }
 
 var past = time.Unix(1, 0)

@@ -22,8 +22,8 @@ type Conn = stream.Conn
 
 // A Listener describes the connections of one address.
 type Listener struct {
-	Protocol    string         // see LastWords
-	ImplicitTLS bool           // refused clients get no last words, because a handshake would cost too much
+	Protocol    string         // see Goodbye
+	ImplicitTLS bool           // refused clients get no goodbye, because a handshake would cost too much
 	ProxyFrom   []netip.Prefix // proxies whose connections begin with a PROXY header
 	// Open returns the Client for an admitted connection. The Frontend holds its lock during the call.
 	Open func(*Conn) Client
@@ -242,7 +242,7 @@ func (f *Frontend) refuse(nc net.Conn, l *Listener, err error) {
 	if !ok || l.ImplicitTLS {
 		return
 	}
-	if words := LastWords(l.Protocol, why); words != "" {
+	if words := Goodbye(l.Protocol, why); words != "" {
 		io.WriteString(nc, words)
 	}
 }

@@ -215,9 +215,9 @@ func TestUnixSocketsAreTrusted(t *testing.T) {
 	}
 }
 
-func TestLastWordsOfSMTP(t *testing.T) {
+func TestGoodbyeOfSMTP(t *testing.T) {
 	for why, want := range map[Reason]string{Untrusted: "421 4.7.1 ", Timeout: "421 4.4.2 ", Full: "421 4.3.2 "} {
-		if got := LastWords("lmtp", why); got != want+string(why)+"\r\n" {
+		if got := Goodbye("lmtp", why); got != want+string(why)+"\r\n" {
 			t.Error(got)
 		}
 	}

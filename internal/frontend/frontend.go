@@ -54,10 +54,10 @@ const (
 	Shutdown    Reason = "server is shutting down"
 )
 
-// LastWords returns the line with which a server ends a connection, or "" if the protocol has none.
+// Goodbye returns the line with which a server ends a connection, or "" if the protocol has none.
 // Protocols have the names of the configuration. The line is always a temporary error: after a
 // permanent one, some MTAs return their mail to its senders.
-func LastWords(protocol string, why Reason) string {
+func Goodbye(protocol string, why Reason) string {
 	text := string(why)
 	switch protocol {
 	case "imap":

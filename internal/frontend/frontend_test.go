@@ -33,7 +33,7 @@ func (c *testClient) User() string       { return "" }
 
 func (c *testClient) Leave(why Reason) {
 	c.leaving.Store(true)
-	io.WriteString(c, LastWords("pop3", why))
+	io.WriteString(c, Goodbye("pop3", why))
 	c.SetReadDeadline(time.Unix(1, 0))
 }
 

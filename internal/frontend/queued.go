@@ -129,7 +129,7 @@ func (q *queuedClient) drop(err error) {
 func (q *queuedClient) Serve()             {}
 func (q *queuedClient) Remote() netip.Addr { return AddressOf(q.conn) }
 
-// Leave has no last words, because they would need a handshake.
+// Leave has no goodbye, because they would need a handshake.
 func (q *queuedClient) Leave(why Reason) {
 	if successor := q.end(); successor != nil {
 		successor.Leave(why)

@@ -11,7 +11,7 @@ func (f *Frontend) handleUnlistedProxy(c *Conn, l *Listener, version int) {
 		return
 	}
 	if !l.ImplicitTLS {
-		io.WriteString(c, LastWords(l.Protocol, unlisted))
+		io.WriteString(c, Goodbye(l.Protocol, unlisted))
 	}
 	c.Close()
 }

@@ -44,9 +44,9 @@ func TestUnfinishedWorkIsNotIdle(t *testing.T) {
 	idle := dialPOP3().logIn(POP3)
 
 	notice.Give(ending.NewPlan(ending.Terms{Reason: ending.Moved}))
-	idle.ends(lastWords(POP3, ending.Moved))
+	idle.ends(goodbye(POP3, ending.Moved))
 	deleting.say("RSET", "+OK\n")
 	sending.say("RSET", "250 OK\n")
-	deleting.ends(lastWords(POP3, ending.Moved))
-	sending.ends(lastWords(Submission, ending.Moved))
+	deleting.ends(goodbye(POP3, ending.Moved))
+	sending.ends(goodbye(Submission, ending.Moved))
 }

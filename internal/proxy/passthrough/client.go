@@ -44,13 +44,13 @@ type client struct {
 	reply    []string // to the current command before the login
 	server   *server
 
-	handshakeFailed bool // so the client can read no last words
+	handshakeFailed bool // so the client can read no goodbye
 }
 
 // maxFaults limits the invalid commands and failed logins of a connection.
 const maxFaults = 10
 
-// errQuit ends a connection without last words.
+// errQuit ends a connection without a goodbye.
 var errQuit = errors.New("the client has logged out")
 
 const tooManyFaults frontend.Reason = "too many invalid commands or logins"
@@ -107,21 +107,21 @@ func (c *client) Serve() {
 	c.stop(err)
 	defer c.traceEnd(reason)
 	if canRead {
-		c.sayLastWords()
+		c.sayGoodbye()
 	}
 }
 
-// sayLastWords tells the client why its connection ends, if the cause is a frontend.Reason.
-func (c *client) sayLastWords() {
+// sayGoodbye tells the client why its connection ends, if the cause is a frontend.Reason.
+func (c *client) sayGoodbye() {
 	why, ok := errors.AsType[frontend.Reason](context.Cause(c.ctx))
 	if !ok || c.handshakeFailed {
 		return
 	}
-	io.WriteString(c.lineConn, frontend.LastWords(string(c.o.Service), why))
+	io.WriteString(c.lineConn, frontend.Goodbye(string(c.o.Service), why))
 	if why == frontend.Yield {
 		return // its file is needed now
 	}
-	// If unread input were left, the client would get "connection reset" instead of the last words.
+	// If unread input were left, the client would get "connection reset" instead of the goodbye.
 	if err := c.conn.CloseWrite(); err == nil {
 		c.conn.SetReadDeadline(time.Time{})
 		io.Copy(io.Discard, c.conn)

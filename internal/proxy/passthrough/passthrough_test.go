@@ -210,11 +210,11 @@ func (d *dialogue) upTo(begin string) {
 	}
 }
 
-// ends checks the last words of the connection.
+// ends checks the goodbye of the connection.
 func (d *dialogue) ends(want string) {
 	d.Helper()
 	if got, err := io.ReadAll(d.r); string(got) != crlf(want) || err != nil {
-		d.Errorf("last words %q, %v; want %q", got, err, want)
+		d.Errorf("goodbye %q, %v; want %q", got, err, want)
 	}
 	d.Close()
 }

@@ -63,7 +63,7 @@ func (c *client) answerLogin(r response, err error, with refusals) error {
 		return c.say(r.lines...)
 	}
 	if c.ctx.Err() != nil || errors.Is(err, tooLong) {
-		return err // Serve has the last words
+		return err // Serve has the goodbye
 	}
 	c.faults++
 	if own, ok := errors.AsType[refusedError](err); ok {

@@ -174,7 +174,7 @@ func (l *link) toClient(b []byte) (int, error) {
 }
 
 // passData passes data in both directions until one side has ended, or the session must end. Then it ends the
-// session, and returns the reason and whether the client can read last words. If welcomeErr is set,
+// session, and returns the reason and whether the client can read a goodbye. If welcomeErr is set,
 // the client has not got the answer to its login.
 func (c *client) passData(welcomeErr error) (reason string, canRead bool) {
 	l := &link{Session: c.session.Load(), server: c.server}

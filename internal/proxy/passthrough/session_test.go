@@ -48,41 +48,41 @@ func (d *dialogue) greeted(service Service) *dialogue {
 	return d
 }
 
-func lastWords(service Service, why frontend.Reason) string {
-	return strings.ReplaceAll(frontend.LastWords(string(service), why), "\r", "")
+func goodbye(service Service, why frontend.Reason) string {
+	return strings.ReplaceAll(frontend.Goodbye(string(service), why), "\r", "")
 }
 
-// TestLastWords: clients of each service learn why their connection ends.
-func TestLastWords(t *testing.T) {
+// TestGoodbye: clients of each service learn why their connection ends.
+func TestGoodbye(t *testing.T) {
 	for service, f := range servers(t) {
 		t.Run(string(service), func(t *testing.T) {
 			t.Parallel()
 			_, dial := start(t, service, f, func(o *Options) {
 				o.LoginTimeout, o.Servers = 100*time.Millisecond, func(Service) []*Target { return nil }
 			})
-			dial().greeted(service).ends(lastWords(service, frontend.NoLogin))
+			dial().greeted(service).ends(goodbye(service, frontend.NoLogin))
 
 			frontends := new(frontend.Set)
 			frontends.SetLimits(0, 1)
 			s, dial := start(t, service, f, func(o *Options) { o.Frontends, o.MaxConnections = frontends, 2 })
 			user, stranger := dial().logIn(service), dial().greeted(service)
 			second := dial().greeted(service)
-			stranger.ends(lastWords(service, frontend.Yield))
+			stranger.ends(goodbye(service, frontend.Yield))
 			second.say(strings.Repeat("x", 2*maxLine), "")
-			second.ends(lastWords(service, tooLong))
+			second.ends(goodbye(service, tooLong))
 			if err := frontends.Drain(t.Context(), 10, time.Millisecond, func(int) {}); err != nil {
 				t.Error(err)
 			}
-			user.ends(lastWords(service, frontend.Drained))
+			user.ends(goodbye(service, frontend.Drained))
 
 			user = dial().logIn(service)
 			go s.Shutdown(context.Background())
-			user.ends(lastWords(service, frontend.Shutdown))
+			user.ends(goodbye(service, frontend.Shutdown))
 		})
 	}
 }
 
-func TestNoLastWordsInsideAHandshake(t *testing.T) {
+func TestNoGoodbyeInsideAHandshake(t *testing.T) {
 	frontends := &frontend.Set{Admission: admission.NewCPUBound(0)}
 	_, dial := start(t, POP3, servers(t)[POP3], func(o *Options) {
 		o.Frontends = frontends
@@ -121,14 +121,14 @@ func TestLeavingWaitsForTheMessage(t *testing.T) {
 	chunks.say("BDAT 7\nchunk", "250 chunk\n")
 	idle := dial().logIn(Submission)
 	notice.Give(ending.NewPlan(ending.Terms{Reason: frontend.Moved}))
-	idle.ends(lastWords(Submission, frontend.Moved)) // a pause has passed
+	idle.ends(goodbye(Submission, frontend.Moved)) // a pause has passed
 	data.say("end\n.", "250 queued\n")
 	chunks.say("BDAT 5 LAST\nend", "250 queued\n")
-	data.ends(lastWords(Submission, frontend.Moved))
-	chunks.ends(lastWords(Submission, frontend.Moved))
+	data.ends(goodbye(Submission, frontend.Moved))
+	chunks.ends(goodbye(Submission, frontend.Moved))
 }
 
-// TestBusyClientLeaves: a client that never pauses gets the last words as the answer to a command.
+// TestBusyClientLeaves: a client that never pauses gets the goodbye as the answer to a command.
 func TestBusyClientLeaves(t *testing.T) {
 	t.Parallel()
 	notice := ending.NewNotice()
@@ -140,7 +140,7 @@ func TestBusyClientLeaves(t *testing.T) {
 		c.say("NOOP", "")
 		answer, _ = c.r.ReadString('\n')
 	}
-	equal(t, "last answer", answer, frontend.LastWords("pop3", frontend.Moved))
+	equal(t, "last answer", answer, frontend.Goodbye("pop3", frontend.Moved))
 }
 
 // TestLostHold: a session ends at once when its hold is lost, and writes nothing after the hold has expired.
@@ -164,9 +164,9 @@ func TestLostHold(t *testing.T) {
 	f.came()
 	expired.Store(true)
 	writing.say("DELE 1", "")
-	writing.ends(lastWords(POP3, "expired, log in again"))
+	writing.ends(goodbye(POP3, "expired, log in again"))
 	close(lost)
-	waiting.ends(lastWords(POP3, "expired, log in again"))
+	waiting.ends(goodbye(POP3, "expired, log in again"))
 	loggingIn.upTo("-ERR [SYS/TEMP]")
 	s.done.Wait()
 	equal(t, "commands without a hold", f.came(), "")
@@ -185,13 +185,13 @@ func TestNoXCLIENTAfterLogin(t *testing.T) {
 	}
 	c.say("NOOP\nDATA\nXCLIENT is text\nend\n.\nXCLIENT LOGIN=bob", "250 OK\n354 go\n250 queued\n502 5.5.1 This command is not available after the login\n")
 	c.say("BDAT x\nXCLIENT LOGIN=bob", "")
-	c.ends(lastWords(Submission, badChunk))
+	c.ends(goodbye(Submission, badChunk))
 	equal(t, "lines at the server", strings.TrimSuffix(f.came(), "\n."), "NOOP\nDATA\nXCLIENT is text\nend")
 
 	_, dial = start(t, Submission, smtpServer(t, "SIZE"))
 	c = dial().logIn(Submission)
 	c.say("BDAT 19\nXCLIENT LOGIN=bob", "")
-	c.ends(lastWords(Submission, badChunk))
+	c.ends(goodbye(Submission, badChunk))
 }
 
 // FuzzCopyMessage: the only line that any server could take for the end is the last one.
