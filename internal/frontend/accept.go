@@ -220,7 +220,7 @@ func directConn(nc net.Conn, o *stream.Options) *Conn {
 // the connection is refused.
 func (f *Frontend) enter(conn *Conn, l *Listener, open func(*Conn) Client) Client {
 	c, yielded, err := f.admit(conn, l.Protocol, open)
-	sendAway(yielded) // clients without a login that have lost their place
+	disconnect(yielded) // clients without a login that have lost their place
 	f.recordAdmission(l, AddressOf(conn), err)
 	if err != nil {
 		f.refuse(conn, l, err)

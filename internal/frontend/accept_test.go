@@ -132,7 +132,7 @@ func TestFailedListener(t *testing.T) {
 	}
 }
 
-// TestOutOfFiles: a stranger frees a file, and the listener goes on.
+// TestOutOfFiles: an unauthenticated client frees a file, and the listener goes on.
 func TestOutOfFiles(t *testing.T) {
 	f, ln := publicFrontend(nil), listen(t)
 	var full atomic.Bool
@@ -146,10 +146,10 @@ func TestOutOfFiles(t *testing.T) {
 	full.Store(true) // with nobody who could yield
 	dial(t, ln).reads("")
 	user := dial(t, ln).reads("hello").logsIn("ada", "true")
-	stranger := dial(t, ln).reads("hello")
+	unauthenticated := dial(t, ln).reads("hello")
 	full.Store(true)
 	dial(t, ln).reads("")
-	stranger.reads(string(Yield))
+	unauthenticated.reads(string(Yield))
 	user.logsIn("ada", "true")
 }
 
@@ -183,7 +183,7 @@ func TestYieldedClientIsNotReplaced(t *testing.T) {
 	first := admitPipe(t, f)
 	admitPipe(t, f)
 	f.SetLoggingIn(first, true)
-	if f.strangers() != 1 || f.Replace(first, &pipeClient{testClient: first.testClient}, first.Conn) {
+	if f.countUnauthenticated() != 1 || f.Replace(first, &pipeClient{testClient: first.testClient}, first.Conn) {
 		t.Error("the client counts again")
 	}
 	f.Exit(first)
@@ -210,7 +210,7 @@ func TestDrainBeginsWithIdleClients(t *testing.T) {
 func TestUnixSocketsAreTrusted(t *testing.T) {
 	f := New(nil, Options{Limits: Limits{Connections: 1}})
 	admitPipe(t, f)
-	if f.strangers() != 0 {
+	if f.countUnauthenticated() != 0 {
 		t.Error("a trusted client can be made to yield")
 	}
 }

@@ -25,13 +25,13 @@ func (f *Frontend) ChangeAddress(protocol string, c Client, to netip.Addr, apply
 func (f *Frontend) changeAddress(c Client, to netip.Addr, apply func()) Reason {
 	f.set.mu.Lock()
 	defer f.set.mu.Unlock()
-	st := f.clients[c]
-	if st == nil {
-		return Yield // sendAway reads the address without the lock
+	uc := f.clients[c]
+	if uc == nil {
+		return Yield // disconnect reads the address without the lock
 	}
 	countedThere := stage.AddressKey(c.Remote()) == stage.AddressKey(to)
 	if !countedThere && f.set.isFull(to) {
-		st.recorded = true // by the caller
+		uc.recorded = true // by the caller
 		return AddressFull
 	}
 	f.set.moveAddress(c.Remote(), to)

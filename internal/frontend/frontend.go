@@ -123,9 +123,9 @@ type Frontend struct {
 	// set.mu guards the following fields.
 
 	// clients has all admitted clients. The value is nil unless the client can yield.
-	clients   map[Client]*stranger
-	anonymous list.List           // of *stranger; the first one yields next
-	loggingIn list.List           // of *stranger whose credentials are being checked
+	clients   map[Client]*unauthenticatedClient
+	anonymous list.List           // of *unauthenticatedClient; the first one yields next
+	loggingIn list.List           // of *unauthenticatedClient whose credentials are being checked
 	yielding  map[Client]struct{} // the part of clients that has yielded, and counts for no total any more
 	draining  bool
 	stats     Stats
@@ -144,7 +144,7 @@ func New(set *Set, o Options) *Frontend {
 	if set == nil {
 		set = new(Set)
 	}
-	f := &Frontend{o: o, set: set, clients: map[Client]*stranger{}, yielding: map[Client]struct{}{}}
+	f := &Frontend{o: o, set: set, clients: map[Client]*unauthenticatedClient{}, yielding: map[Client]struct{}{}}
 	f.exited = make(chan struct{}, 1)
 	f.closing, f.beginClose = context.WithCancel(context.Background())
 	f.SetLimits(o.Limits)

@@ -120,20 +120,20 @@ func TestFrontendsShareLimitsOfAddressAndUser(t *testing.T) {
 	b("2001:db8::3").reads("hello")
 }
 
-// TestStrangersYield: clients without a login keep nobody out, neither at their own Frontend nor at another one.
-func TestStrangersYield(t *testing.T) {
+// TestUnauthenticatedYield: clients without a login keep nobody out, neither at their own Frontend nor at another one.
+func TestUnauthenticatedYield(t *testing.T) {
 	var set Set
 	set.SetFiles(7)
 	imap, pop3 := serve(t, &set, 10, 1), serve(t, &set, 3, 2)
 	slow := imap("192.0.2.1").reads("hello")
-	var strangers []caller
+	var unauthenticated []caller
 	for range 4 {
-		strangers = append(strangers, pop3("192.0.2.2").reads("hello"))
+		unauthenticated = append(unauthenticated, pop3("192.0.2.2").reads("hello"))
 	}
-	strangers[0].reads(string(Yield)) // for the limit of the Frontend
+	unauthenticated[0].reads(string(Yield)) // for the limit of the Frontend
 	imap("192.0.2.3").reads("hello").logsIn("ada", "true")
-	strangers[1].reads(string(Yield)) // for the files, although slow is older
-	for _, c := range []caller{slow, strangers[2], strangers[3]} {
+	unauthenticated[1].reads(string(Yield)) // for the files, although slow is older
+	for _, c := range []caller{slow, unauthenticated[2], unauthenticated[3]} {
 		c.logsIn("bob", "true")
 	}
 	pop3("192.0.2.4").reads("-ERR [SYS/TEMP] too many connections\r\n") // one file is left

@@ -48,9 +48,9 @@ func (f *Frontend) StartTLS(ctx context.Context, protocol string, c Client, conn
 		return nil
 	}
 
-	st := f.markRecorded(c)
-	endedHere := st == nil || f.closing.Err() != nil || errors.Is(err, net.ErrClosed) || context.Cause(ctx) == Drained
-	if endedHere || st.input == 0 && isHangUp(err) && took < portCheckWithin {
+	uc := f.markRecorded(c)
+	endedHere := uc == nil || f.closing.Err() != nil || errors.Is(err, net.ErrClosed) || context.Cause(ctx) == Drained
+	if endedHere || uc.input == 0 && isHangUp(err) && took < portCheckWithin {
 		f.Stages().Record(attempt, took, stage.Result{Outcome: stage.Aborted, Bulk: true})
 		return err
 	}
@@ -107,14 +107,14 @@ func (f *Frontend) handshake(ctx context.Context, c Client, conn *Conn, config *
 }
 
 // markRecorded keeps Exit from recording c. It returns nil if c has yielded.
-func (f *Frontend) markRecorded(c Client) *stranger {
+func (f *Frontend) markRecorded(c Client) *unauthenticatedClient {
 	f.set.mu.Lock()
 	defer f.set.mu.Unlock()
-	st := f.clients[c]
-	if st != nil {
-		st.recorded = true
+	uc := f.clients[c]
+	if uc != nil {
+		uc.recorded = true
 	}
-	return st
+	return uc
 }
 
 func faultOf(err error) handshakeFault {

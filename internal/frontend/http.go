@@ -39,7 +39,7 @@ const requestGrace = 100 * time.Millisecond
 func (f *Frontend) awaitRoom() {
 	for {
 		yielded, wait := f.yieldAfterGrace()
-		sendAway(yielded)
+		disconnect(yielded)
 		if wait <= 0 {
 			return
 		}
@@ -52,17 +52,17 @@ func (f *Frontend) awaitRoom() {
 
 // yieldAfterGrace lets a client of a full Frontend yield, or returns the rest of its requestGrace.
 // Both happen under one lock, because each request changes which client is next.
-func (f *Frontend) yieldAfterGrace() (yielded []*stranger, wait time.Duration) {
+func (f *Frontend) yieldAfterGrace() (yielded []*unauthenticatedClient, wait time.Duration) {
 	f.set.mu.Lock()
 	defer f.set.mu.Unlock()
-	if f.counted() < f.limits.Load().Connections || f.strangers() == 0 {
+	if f.counted() < f.limits.Load().Connections || f.countUnauthenticated() == 0 {
 		return nil, 0
 	}
 	wait = requestGrace - time.Since(f.nextToYield().arrived)
 	if wait > 0 {
 		return nil, wait
 	}
-	return []*stranger{f.yieldOldest(Full)}, 0
+	return []*unauthenticatedClient{f.yieldOldest(Full)}, 0
 }
 
 type httpListener struct {

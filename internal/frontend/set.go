@@ -38,7 +38,7 @@ type Set struct {
 	senders    map[mailbox.AccountID]int  // the part of byUser that only submits mail
 	sockets    map[Client]clientSocket    // of the admitted clients that use TCP
 	fullUsers  map[mailbox.AccountID]bool // were refused for perUser, and wait for checkFullUsers
-	borrowers  list.List                  // of *stranger that use the input budget, the oldest first
+	borrowers  list.List                  // of *unauthenticatedClient that use the input budget, the oldest first
 	borrowed   int                        // bytes of the input budget
 }
 
@@ -81,7 +81,7 @@ func (f *Frontend) refuseArrival() {
 
 // admit ends the arrival of a connection. It counts the client, or returns why it is refused. In both
 // cases the caller must send the yielded clients away.
-func (f *Frontend) admit(conn *Conn, protocol string, open func(*Conn) Client) (c Client, yielded []*stranger, err error) {
+func (f *Frontend) admit(conn *Conn, protocol string, open func(*Conn) Client) (c Client, yielded []*unauthenticatedClient, err error) {
 	f.set.mu.Lock()
 	defer f.set.mu.Unlock()
 	f.stats.Arriving--
@@ -98,7 +98,7 @@ func (f *Frontend) admit(conn *Conn, protocol string, open func(*Conn) Client) (
 	f.open.Add(1) // until Exit
 	f.clients[c] = nil
 	if f.o.Public || f.o.Yielding {
-		f.addStranger(c, conn, protocol)
+		f.addUnauthenticated(c, conn, protocol)
 	}
 	if f.o.Public {
 		f.set.byAddress[stage.AddressKey(c.Remote())]++
@@ -135,19 +135,19 @@ func isListed(list []netip.Prefix, remote netip.Addr) bool {
 	return slices.ContainsFunc(list, func(p netip.Prefix) bool { return p.Contains(remote.WithZone("")) })
 }
 
-// makeRoom lets clients without a login yield if the Frontend or the files are used up, so that strangers
+// makeRoom lets clients without a login yield if the Frontend or the files are used up, so that they
 // cannot keep users out. The caller holds the lock.
-func (f *Frontend) makeRoom() (yielded []*stranger, err error) {
+func (f *Frontend) makeRoom() (yielded []*unauthenticatedClient, err error) {
 	if f.counted() >= f.limits.Load().Connections {
-		if f.strangers() == 0 {
+		if f.countUnauthenticated() == 0 {
 			return nil, Full
 		}
 		yielded = append(yielded, f.yieldOldest(Full))
 	}
 	s := f.set
 	for f.o.Public && s.files > 0 && s.usedFiles()+f.o.Files > s.files {
-		crowded := s.mostStrangers()
-		if crowded.strangers() == 0 {
+		crowded := s.mostUnauthenticated()
+		if crowded.countUnauthenticated() == 0 {
 			return yielded, errNoFiles
 		}
 		yielded = append(yielded, crowded.yieldOldest(errNoFiles))
@@ -191,7 +191,7 @@ func (f *Frontend) countLogin(c Client, user mailbox.AccountID) bool {
 		return false
 	}
 	s.byUser[user]++
-	f.removeStranger(c)
+	f.removeUnauthenticated(c)
 	return true
 }
 
@@ -240,7 +240,7 @@ func (f *Frontend) Replace(old, next Client, conn *Conn) bool {
 	delete(f.clients, old)
 	f.set.moveSocket(old, next)
 	f.set.moveAddress(old.Remote(), next.Remote())
-	f.addStranger(next, conn, "")
+	f.addUnauthenticated(next, conn, "")
 	f.clients[next].recorded = true // by the earlier login
 	return true
 }
@@ -253,7 +253,7 @@ func (f *Frontend) Exit(c Client) {
 		return
 	}
 	f.recordDeparture(f.clients[c])
-	f.removeStranger(c)
+	f.removeUnauthenticated(c)
 	delete(f.clients, c)
 	delete(f.yielding, c)
 	delete(f.set.sockets, c)

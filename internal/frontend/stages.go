@@ -154,29 +154,29 @@ func (f *Frontend) recordUnlistedProxy(l *Listener, peer, claimed netip.Addr) {
 }
 
 // recordYield records that a client has lost its place before its login.
-func (f *Frontend) recordYield(st *stranger) {
+func (f *Frontend) recordYield(uc *unauthenticatedClient) {
 	if !f.o.Public { // its clients need no login
 		return
 	}
 	result := stage.Result{
 		Outcome: stage.Refused,
-		Err:     fmt.Errorf("disconnected before the login: %w", st.limit),
-		Remedy:  f.remedyFor(st.limit),
+		Err:     fmt.Errorf("disconnected before the login: %w", uc.limit),
+		Remedy:  f.remedyFor(uc.limit),
 	}
-	f.Stages().Record(st.loginAttempt(), time.Since(st.arrived), result)
+	f.Stages().Record(uc.loginAttempt(), time.Since(uc.arrived), result)
 }
 
 // recordDeparture records a client that has talked, but never sent credentials: it may miss STARTTLS
-// or its mechanism, or speak another protocol. st may be nil. The caller holds the lock.
-func (f *Frontend) recordDeparture(st *stranger) {
-	if st == nil || st.recorded || st.input == 0 || f.draining || f.closing.Err() != nil {
+// or its mechanism, or speak another protocol. uc may be nil. The caller holds the lock.
+func (f *Frontend) recordDeparture(uc *unauthenticatedClient) {
+	if uc == nil || uc.recorded || uc.input == 0 || f.draining || f.closing.Err() != nil {
 		return
 	}
-	f.Stages().Record(st.loginAttempt(), time.Since(st.arrived), stage.Result{Outcome: stage.Refused, Err: errLeft})
+	f.Stages().Record(uc.loginAttempt(), time.Since(uc.arrived), stage.Result{Outcome: stage.Refused, Err: errLeft})
 }
 
-func (st *stranger) loginAttempt() stage.Attempt {
-	return stage.Attempt{Protocol: st.protocol, Stage: stage.Login, Address: st.client.Remote()}
+func (uc *unauthenticatedClient) loginAttempt() stage.Attempt {
+	return stage.Attempt{Protocol: uc.protocol, Stage: stage.Login, Address: uc.client.Remote()}
 }
 
 // isHangUp reports whether the client has closed the connection.

@@ -71,7 +71,7 @@ func TestInputBudget(t *testing.T) {
 	}
 }
 
-// TestInputCountsAgainAfterReplace: a client that has undone its login is a stranger again.
+// TestInputCountsAgainAfterReplace: a client that has undone its login is unauthenticated again.
 func TestInputCountsAgainAfterReplace(t *testing.T) {
 	f := publicFrontend(nil)
 	c := admitPipe(t, f)
