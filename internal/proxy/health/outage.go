@@ -35,15 +35,15 @@ func (s *Server) HandshakeSucceeded(name Service) {
 	}
 }
 
-// TestFailed reports that the LMTP service has refused recipients who have received mail before, and
+// CalloutFailed reports that the LMTP service has refused recipients who have received mail before, and
 // accepted none. err is the last answer. With avoid, a pool prefers its other servers for a while.
-func (s *Server) TestFailed(recipients []string, err error, avoid bool) {
+func (s *Server) CalloutFailed(recipients []string, err error, avoid bool) {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
 	now := time.Now()
 	b := &s.services[LMTP].breaker
 	b.note(now, fmt.Errorf("in a test, it has refused %d recipients who have received mail before: %w", len(recipients), err))
-	b.testFailed = true
+	b.calloutFailed = true
 	s.tested = recipients
 	if avoid {
 		b.open(now)
@@ -51,14 +51,14 @@ func (s *Server) TestFailed(recipients []string, err error, avoid bool) {
 	s.notify()
 }
 
-// TestPassed reports that the LMTP service has accepted a recipient. That says nothing about failures
+// CalloutPassed reports that the LMTP service has accepted a recipient. That says nothing about failures
 // after DATA.
-func (s *Server) TestPassed() {
+func (s *Server) CalloutPassed() {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
-	s.served |= LMTP.bit() // the recipient has received mail, so tests can decide from now on
+	s.served |= LMTP.bit() // the recipient has received mail, so callouts can decide from now on
 	b := &s.services[LMTP].breaker
-	if b.testFailed {
+	if b.calloutFailed {
 		*b = breaker{}
 		s.notify()
 	}
